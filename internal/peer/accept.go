@@ -73,7 +73,7 @@ func (p *Port) welcome(raw net.Conn) (*conn, error) {
 		t.Close() // with a good-bye, so that the answer arrives
 		return nil, &refusal{peer: peer, err: err}
 	}
-	if err := errors.Join(writeErr, raw.SetDeadline(time.Time{})); err != nil {
+	if err := errors.Join(writeErr, c.judged(), raw.SetDeadline(time.Time{})); err != nil {
 		c.kill()
 		return nil, err
 	}
@@ -87,6 +87,7 @@ func (p *Port) judge(t *tls.Conn, raw net.Conn, peer *Peer) (*conn, error) {
 		return nil, err
 	}
 	c := newConn(t, raw, *peer, p.registry)
+	c.judging.Store(true)
 	p.limitLife(c)
 	victim, err := p.registry.add(c)
 	if victim != nil {

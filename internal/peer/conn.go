@@ -29,6 +29,7 @@ type conn struct {
 	registry *registry
 	once     sync.Once
 	killed   atomic.Bool
+	judging  atomic.Bool // inbound: the caller waits for its verdict
 }
 
 func newConn(t *tls.Conn, raw net.Conn, p Peer, r *registry) *conn {
@@ -60,11 +61,24 @@ func (c *conn) Read(b []byte) (int, error) {
 // PeerNode is the node at the other end, by its certificate.
 func (c *conn) PeerNode() ipam.NodeID { return c.peer.Node }
 
-// kill closes without a word and does not wait.
+// kill closes without a word and does not wait. It leaves the socket of a caller that
+// waits for its verdict to welcome, because the verdict tells a node why it is shut out.
 func (c *conn) kill() {
 	c.killed.Store(true)
 	c.forget()
-	c.raw.Close()
+	if !c.judging.Load() {
+		c.raw.Close()
+	}
+}
+
+// judged says that the verdict is written. It returns net.ErrClosed if the connection was
+// killed meanwhile.
+func (c *conn) judged() error {
+	c.judging.Store(false) // first: either kill sees this, or the next line sees kill
+	if c.killed.Load() {
+		return net.ErrClosed
+	}
+	return nil
 }
 
 func (c *conn) forget() {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"regexp"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -72,6 +74,10 @@ type raftNode struct {
 	fsm   *counter
 }
 
+// interrupted is what Raft's transport logs of a request that is under way when the test cuts
+// its connection or stops a node. Reading from a connection that the port has ended is not among it.
+var interrupted = regexp.MustCompile(`failed to flush response|transport shutdown|connection reset by peer`)
+
 // startRaft opens three rafts over three ports.
 func startRaft(t *testing.T, ca *pki.CA) []*raftNode {
 	t.Helper()
@@ -88,8 +94,10 @@ func startRaft(t *testing.T, ca *pki.CA) []*raftNode {
 	var log logs
 	logger := hclog.New(&hclog.LoggerOptions{Level: hclog.Error, Output: &log})
 	t.Cleanup(func() { // registered first, it runs after the shutdown of the rafts
-		if s := log.String(); s != "" {
-			t.Errorf("the transport complains: %s", s)
+		for line := range strings.Lines(log.String()) {
+			if !interrupted.MatchString(line) {
+				t.Errorf("the transport complains: %s", line)
+			}
 		}
 	})
 	for _, n := range nodes {
