@@ -2,11 +2,11 @@ package raftstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -56,24 +56,27 @@ var routine = map[string]bool{
 	"clearing log suffix":                                                                                            true,
 }
 
-// sendsSnapshot reports whether the library says only that a peer needs entries which
-// the log has no more: it then sends the snapshot instead. That is how every peer gets
-// a restored state, for a restore leaves a gap in the log on purpose; with any other
-// error the same message tells of a log that cannot be read.
-func sendsSnapshot(msg string, args []any) bool {
-	if msg != "failed to get log" {
-		return false
-	}
-	for _, a := range args {
-		if err, ok := a.(error); ok && errors.Is(err, raft.ErrLogNotFound) {
-			return true
-		}
-	}
-	return false
+// noTrouble lists, for each message, the errors that need no operator. It holds their texts,
+// because the library has no sentinel for some.
+var noTrouble = map[string][]string{
+	// The peer gets a snapshot instead. A restore leaves such a gap on purpose.
+	"failed to get log": {raft.ErrLogNotFound.Error()},
+	"failed to take snapshot": {
+		raft.ErrRaftShutdown.Error(),
+		raft.ErrNothingNewToSnapshot.Error(), // nothing was applied since the start
+		"cannot take snapshot now",           // a change of members is not applied yet
+	},
+}
+
+func isNoTrouble(msg string, args []any) bool {
+	return slices.ContainsFunc(args, func(a any) bool {
+		err, ok := a.(error)
+		return ok && slices.ContainsFunc(noTrouble[msg], func(text string) bool { return strings.Contains(err.Error(), text) })
+	})
 }
 
 func (h *hcLogger) level(level hclog.Level, msg string, args []any) slog.Level {
-	if routine[msg] || sendsSnapshot(msg, args) {
+	if routine[msg] || isNoTrouble(msg, args) {
 		return slog.LevelDebug
 	}
 	switch {

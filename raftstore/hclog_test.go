@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // TestLibraryLogLevels: an error is what a person must act on.
@@ -18,6 +19,10 @@ func TestLibraryLogLevels(t *testing.T) {
 		want slog.Level
 	}{
 		{"failed to take snapshot", []any{"error", errors.New("no space left on device")}, slog.LevelError},
+		{"failed to take snapshot", []any{"error", raft.ErrNothingNewToSnapshot}, slog.LevelDebug},
+		{"failed to take snapshot", []any{"error", errors.New("cannot take snapshot now, wait until the configuration entry at 9 has been applied (have applied 8)")}, slog.LevelDebug},
+		{"failed to get log", []any{"index", 3, "error", raft.ErrLogNotFound}, slog.LevelDebug},
+		{"failed to get log", []any{"index", 3, "error", ErrCorrupt}, slog.LevelError},
 		{"failed to make preVote RPC", []any{"error", errors.New("EOF")}, slog.LevelDebug},
 	} {
 		if got := h.level(hclog.Error, tt.msg, tt.args); got != tt.want {
