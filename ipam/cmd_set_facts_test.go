@@ -48,3 +48,38 @@ func TestSet(t *testing.T) {
 		t.Errorf("it is still %q", got)
 	}
 }
+
+// TestRestoredTunnelKeys: a key that the backup gives to one node stays with whoever has it
+// now. The node keeps its other facts.
+func TestRestoredTunnelKeys(t *testing.T) {
+	t.Parallel()
+	backup := cluster(t, 2)
+	old := factsCmd(1)
+	ok(t, backup, old)
+	letIn(t, backup, 2, "172.16.4.9", "laptop") // a client stays only if the backup has its address
+	copied, keyless, renewed := factsCmd(2), old, old
+	copied.Key = old.Key
+	keyless.Key, keyless.Port = [32]byte{}, 0
+	renewed.Key = hashOf(9)
+	for name, tt := range map[string]struct {
+		live Command
+		want SetFacts
+	}{
+		"nobody has it":          {factsCmd(2), old},
+		"the node has a new one": {renewed, renewed},
+		"another node has it":    {copied, keyless},
+		"a client has it":        {AddClient{fence(t, backup, 2), mustAddr("172.16.4.9"), Client{"laptop", old.Key}}, keyless},
+	} {
+		t.Run(name, func(t *testing.T) {
+			live := cluster(t, 2)
+			ok(t, live, tt.live)
+			out := merged(t, backup, live)
+			got, _ := out.Facts(old.Node)
+			equal(t, "facts", got, tt.want.Facts)
+			equal(t, "clients", clientNames(out), clientNames(live))
+			got, _ = out.Facts(nodeID(2))
+			want, _ := live.Facts(nodeID(2))
+			equal(t, "facts of the other node", got, want)
+		})
+	}
+}

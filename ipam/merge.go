@@ -37,7 +37,7 @@ func (s *State) ForRestore(live *State, life uint32) (*State, error) {
 	if err := m.cluster(); err != nil {
 		return nil, err
 	}
-	for _, step := range [...]func() error{m.networks, m.nodes, m.subnets, m.leases, m.reservations, m.tokens, m.facts, m.services, m.clients} {
+	for _, step := range [...]func() error{m.networks, m.nodes, m.subnets, m.leases, m.reservations, m.tokens, m.services, m.clients, m.facts, m.settings} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -71,7 +71,8 @@ type merger struct {
 type side uint8
 
 const (
-	fromBackup side = iota + 1
+	fromNeither side = iota
+	fromBackup
 	fromLive
 )
 
@@ -129,14 +130,32 @@ func (m *merger) tokens() error {
 	return nil
 }
 
-// facts: what members say now goes before what they once said.
+// facts: what members say now goes before what they once said. A member loses the tunnel key
+// of the backup if another member or a client has it now.
 func (m *merger) facts() error {
-	for _, s := range m.both() {
+	taken := map[[32]byte]bool{}
+	for _, c := range m.out.clients.all() {
+		taken[c.Key] = true
+	}
+	for _, s := range [...]*State{m.live, m.backup} {
 		for id, f := range s.facts.all() {
-			if n, ok := m.out.nodes.get(id); ok && !n.Removed {
-				m.out.facts.set(id, f)
+			_, said := m.out.facts.get(id)
+			if n, ok := m.out.nodes.get(id); said || !ok || n.Removed {
+				continue
 			}
+			if taken[f.Key] {
+				f.Key, f.Port = [32]byte{}, 0
+			}
+			taken[f.Key] = true
+			m.out.facts.set(id, f)
 		}
+	}
+	return nil
+}
+
+// settings: live's go before the backup's.
+func (m *merger) settings() error {
+	for _, s := range m.both() {
 		for k, v := range s.settings.all() {
 			if m.out.tables.checkSetting(k, v) == nil {
 				m.out.settings.set(k, v)

@@ -57,6 +57,9 @@ func (m *merger) choose(k SubnetKey) (Subnet, side, error) {
 		sub.State = Quarantined
 	case node.Mode != sub.Mode: // live's, which changed when there were no leases
 		sub.Mode, from = node.Mode, fromLive
+		if l.Epoch != sub.Epoch { // live's leases are those of an earlier holder
+			from = fromNeither
+		}
 	}
 	return sub, from, nil
 }

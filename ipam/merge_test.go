@@ -233,6 +233,24 @@ func TestForRestoreOwnerTwice(t *testing.T) {
 	equal(t, "state", l.State, Cooling)
 }
 
+// TestForRestoreOtherHolder: a subnet has changed hands in the backup, and its new holder has
+// another mode in live. It does not inherit the leases of the old holder.
+func TestForRestoreOtherHolder(t *testing.T) {
+	t.Parallel()
+	live := cluster(t, 1)
+	ok(t, live, UpdateNode{Node: nodeID(1), Mode: ModeRouted})
+	backup := restoredFrom(t, live)
+	old := bind(t, live, 1, "172.16.0.1", "a") // the gateway of mode bridge
+	ok(t, live, registerCmd(2))
+	replace := joinCmd(2)
+	replace.Replace, replace.Mode = registerCmd(1).Name, ModeRouted
+	ok(t, backup, tokenCmd(2), replace)
+	out := merged(t, backup, live)
+	sub, _ := out.Subnet(old.Subnet)
+	equal(t, "holder", [2]any{sub.Node, sub.Mode}, [2]any{nodeID(2), ModeBridge})
+	equal(t, "leases", out.Usage(old.Subnet).Used, 0)
+}
+
 // randomly applies random commands. Claims of what a node never held are left
 // out: with them two histories may disagree on one epoch.
 func randomly(t *rapid.T, s *State, label string) {
