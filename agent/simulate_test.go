@@ -11,9 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/testx/cpu"
 )
 
 // simSteps is how many things happen in one simulated history.
@@ -47,7 +46,7 @@ func TestSimulate(t *testing.T) {
 		}
 		seeds = n
 	}
-	begin, busy := time.Now(), cpuTime()
+	begin, busy := time.Now(), cpu.Used()
 	var next, steps atomic.Uint64
 	var failed sync.Map
 	var workers sync.WaitGroup
@@ -74,7 +73,7 @@ func TestSimulate(t *testing.T) {
 	if n > 0 {
 		t.Errorf("%d of %d seeds failed", n, seeds)
 	}
-	t.Logf("%d seeds, %d steps in %s, %s of processor time", seeds, steps.Load(), time.Since(begin).Round(10*time.Millisecond), (cpuTime() - busy).Round(10*time.Millisecond))
+	t.Logf("%d seeds, %d steps in %s, %s of processor time", seeds, steps.Load(), time.Since(begin).Round(10*time.Millisecond), (cpu.Used() - busy).Round(10*time.Millisecond))
 }
 
 // TestSimulateReplays: a seed is a history, byte for byte.
@@ -95,15 +94,6 @@ func TestSimulateReplays(t *testing.T) {
 			t.Errorf("seed %d: hardly anything happened", seed)
 		}
 	}
-}
-
-// cpuTime is the processor time of this process, which other load does not change.
-func cpuTime() time.Duration {
-	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		panic(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 func firstDifference(a, b []byte) string {

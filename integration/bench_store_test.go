@@ -13,11 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/peer"
 	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/testx/cpu"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 	"stellar.io/stellar/raftstore/holder"
@@ -315,9 +314,9 @@ func BenchmarkLeases(b *testing.B) {
 				for range b.N {
 					n.sent.Store(0)
 					n.took.Store(0)
-					before := processorTime(b)
+					before := cpu.Used()
 					took, each := s.bind(n, callers, leases)
-					b.ReportMetric(float64((processorTime(b)-before).Microseconds())/float64(leases), "cpu-µs/lease")
+					b.ReportMetric(float64((cpu.Used()-before).Microseconds())/float64(leases), "cpu-µs/lease")
 					b.ReportMetric(float64(leases)/float64(n.sent.Load()), "leases/entry")
 					b.ReportMetric(ms(time.Duration(n.took.Load()/n.sent.Load())), "propose-ms")
 					b.ReportMetric(float64(leases)/took.Seconds(), "leases/s")
@@ -332,14 +331,4 @@ func BenchmarkLeases(b *testing.B) {
 			})
 		}
 	}
-}
-
-// processorTime is what this process has used, all nodes of it.
-func processorTime(b *testing.B) time.Duration {
-	b.Helper()
-	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/testx/cpu"
 )
 
 const (
@@ -98,9 +99,9 @@ func TestManyEndpoints(t *testing.T) {
 	start := time.Now()
 	b.ensure()
 	t.Logf("everything compared in %s", time.Since(start).Round(time.Millisecond))
-	used := cpuTime()
+	used := cpu.Used()
 	time.Sleep(11 * time.Second) // an audit and ten polls
-	idle := cpuTime() - used
+	idle := cpu.Used() - used
 	t.Logf("idle: %.1f%% of a core", 100*idle.Seconds()/11)
 	if idle > 2*time.Second {
 		t.Errorf("%s of CPU in 11 s of doing nothing", idle)
@@ -276,11 +277,4 @@ func resident(t *testing.T) int {
 		t.Fatal(err)
 	}
 	return kib << 10
-}
-
-// cpuTime is what this process has used.
-func cpuTime() time.Duration {
-	var u unix.Rusage
-	_ = unix.Getrusage(unix.RUSAGE_SELF, &u)
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

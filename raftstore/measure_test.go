@@ -8,8 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"stellar.io/stellar/internal/testx/cpu"
 	"stellar.io/stellar/ipam"
 )
 
@@ -117,18 +116,10 @@ func BenchmarkIdle(b *testing.B) {
 			c.form(3, 3)
 			time.Sleep(500 * time.Millisecond)
 			for b.Loop() {
-				begin := cpuTime(b)
+				begin := cpu.Used()
 				time.Sleep(3 * time.Second)
-				b.ReportMetric(float64(cpuTime(b)-begin)/float64(3*time.Second)*100, "%-of-a-core")
+				b.ReportMetric(float64(cpu.Used()-begin)/float64(3*time.Second)*100, "%-of-a-core")
 			}
 		})
 	}
-}
-
-func cpuTime(t testing.TB) time.Duration {
-	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

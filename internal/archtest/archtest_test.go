@@ -105,6 +105,7 @@ var may = map[string][]string{
 	"internal/testx/chrome":       {"internal/testx"},
 	"internal/testx/cnicall":      {},
 	"internal/testx/caller":       {},
+	"internal/testx/cpu":          {},
 	"internal/testx/bench":        {},
 	"internal/testx/benchfigures": {"internal/testx/bench"},
 	"internal/testx/faults":       {},

@@ -200,7 +200,11 @@ func (b *Backend) ClusterEndpoints(ctx context.Context) ([]api.Endpoint, error) 
 // replicated are the addresses that owners on other nodes have. What only those nodes
 // know, such as a reason, is left empty.
 func replicated(s *ipam.State, self ipam.NodeID) []api.Endpoint {
-	var out []api.Endpoint
+	used := 0
+	for sub := range s.Subnets() {
+		used += s.Usage(sub.SubnetKey).Used
+	}
+	out := make([]api.Endpoint, 0, used) // growing it would cost more than filling it
 	for sub := range s.Subnets() {
 		if sub.Node == self || sub.State == ipam.SubnetFree {
 			continue

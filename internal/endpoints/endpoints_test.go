@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/leases"
 	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/testx/cpu"
 	"stellar.io/stellar/ipam"
 )
 
@@ -72,19 +73,19 @@ type replica struct {
 func (r replica) View(read func(*ipam.State)) { read(r.state) }
 
 // TestLargeClusterIsCheapToDescribe: an open page asks for all nodes, subnets and
-// endpoints every two seconds, of which 5 % are 100 ms.
+// endpoints every two seconds, and may take 5 % of a processor: 100 ms. It runs alone,
+// because the processor time of other tests would count.
 func TestLargeClusterIsCheapToDescribe(t *testing.T) {
-	t.Parallel()
 	const nodes, owners = 1024, 10000
 	s := largeState(t, nodes, owners)
 	subnetsOf := leases.Backend{Parts: func() (*leases.Parts, error) { return &leases.Parts{Cluster: replica{state: s}}, nil }}
 	const most = 100 * time.Millisecond
 	best := time.Hour
-	for began := time.Now(); best > most && time.Since(began) < 20*time.Second; { // others may have the processor
-		start := time.Now()
+	for range 20 { // some rounds also pay for a garbage collection
+		start := cpu.Used()
 		all, elsewhere := membership.DescribeNodes(s, nodeOf(0), nodeOf(1), nil, membership.Following{}), replicated(s, nodeOf(0))
 		subnets, err := subnetsOf.Subnets(t.Context())
-		best = min(best, time.Since(start))
+		best = min(best, cpu.Used()-start)
 		if err != nil || len(all) != nodes || len(subnets) != nodes || len(elsewhere) != owners {
 			t.Fatalf("%d nodes, %d subnets, %d endpoints", len(all), len(subnets), len(elsewhere))
 		}
