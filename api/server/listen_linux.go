@@ -173,14 +173,18 @@ func (l *Listener) Accept() (net.Conn, error) {
 // Path returns where the socket is.
 func (l *Listener) Path() string { return l.path }
 
+// InPlace reports whether whoever opens the path still finds this socket.
+func (l *Listener) InPlace() bool {
+	now, err := os.Lstat(l.path)
+	return err == nil && os.SameFile(now, l.id)
+}
+
 // Close stops listening and removes the socket if it is still this one. It may
 // be called more than once.
 func (l *Listener) Close() error {
 	l.closeOnce.Do(func() {
-		if l.id != nil {
-			if now, err := os.Lstat(l.path); err == nil && os.SameFile(now, l.id) {
-				l.closeErr = os.Remove(l.path)
-			}
+		if l.id != nil && l.InPlace() {
+			l.closeErr = os.Remove(l.path)
 		}
 		if err := l.UnixListener.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
 			l.closeErr = errors.Join(l.closeErr, err)

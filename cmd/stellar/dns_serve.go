@@ -80,7 +80,7 @@ func (c *dnsServe) Run(ctx context.Context, _ []string, _, stderr io.Writer) err
 		defer l.Close()
 		names.NotifyManager(c.app.getenv, "READY=1")
 		releaseMemory()
-		g.Go(func() error { return c.watchHome(ctx, cancel) })
+		g.Go(func() error { watchHome(ctx, l); cancel(); return nil })
 		return s.Control(ctx, l, func(successor int) {
 			if successor > 0 {
 				names.NotifyManager(c.app.getenv, "MAINPID="+strconv.Itoa(successor))
@@ -97,9 +97,13 @@ func releaseMemory() {
 	names.ReleaseProgram()
 }
 
-// listen waits for the process before to let the socket go.
+// listen waits for the process before to let the socket go. It does not make the socket's directory:
+// where that is removed, Stellar has left this machine.
 func (c *dnsServe) listen(ctx context.Context) (*server.Listener, error) {
 	for end := time.Now().Add(socketPatience); ; {
+		if _, err := os.Stat(filepath.Dir(c.socket)); err != nil {
+			return nil, fmt.Errorf("directory of the socket, which the agent makes: %w", err)
+		}
 		l, err := server.Listen(c.socket, "stellar")
 		if err == nil || !errors.Is(err, server.ErrInUse) || time.Now().After(end) {
 			return l, err
@@ -112,20 +116,16 @@ func (c *dnsServe) listen(ctx context.Context) (*server.Listener, error) {
 	}
 }
 
-// watchHome ends the server when somebody has removed the directory of its socket: then
-// Stellar has left this machine.
-func (c *dnsServe) watchHome(ctx context.Context, end func()) error {
+// watchHome waits until somebody has removed the socket, as its directory is when Stellar leaves
+// this machine, or another server has its place.
+func watchHome(ctx context.Context, l *server.Listener) {
 	tick := time.NewTicker(homeCheck)
 	defer tick.Stop()
-	for {
+	for l.InPlace() {
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case <-tick.C:
-			if _, err := os.Lstat(c.socket); errors.Is(err, os.ErrNotExist) {
-				end()
-				return nil
-			}
 		}
 	}
 }

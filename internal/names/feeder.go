@@ -14,7 +14,7 @@ import (
 const (
 	// retryPause is between two attempts to reach the server.
 	retryPause = 100 * time.Millisecond
-	// startAfter is how long a server that somebody else starts may take.
+	// startAfter is how long a server may take to answer before another one is started.
 	startAfter = 5 * time.Second
 	// chunk is how many hosts one update has when all are told.
 	chunk = 1000
@@ -112,7 +112,7 @@ func (f *Feeder) Applied(deltas []ipam.Delta) {
 // Run feeds the server until ctx ends, and has one started when there is none.
 func (f *Feeder) Run(ctx context.Context) error {
 	defer f.client.Close()
-	missing := time.Now()
+	start := f.mayStart()
 	var told error
 	for ctx.Err() == nil {
 		status, err := f.client.Status(ctx)
@@ -120,9 +120,9 @@ func (f *Feeder) Run(ctx context.Context) error {
 			told = nil
 			f.replaceOld(ctx, status)
 			_ = f.feed(ctx) // why it ended shows in the next status
-			missing = time.Now()
-		} else if f.cfg.Start != nil && (!f.cfg.Supervised || time.Since(missing) > startAfter) {
-			missing = time.Now() // its turn begins anew
+			start = f.mayStart()
+		} else if f.cfg.Start != nil && time.Now().After(start) {
+			start = time.Now().Add(startAfter)
 			if err = f.cfg.Start(); err != nil && told == nil && ctx.Err() == nil {
 				told = err
 				f.cfg.Logger.Warn("the DNS server does not start, will retry", "err", err)
@@ -134,6 +134,14 @@ func (f *Feeder) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// mayStart says from when on a server that is missing now is started.
+func (f *Feeder) mayStart() time.Time {
+	if f.cfg.Supervised {
+		return time.Now().Add(startAfter)
+	}
+	return time.Now()
 }
 
 // feed tells everything, and then what changes.

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -126,6 +127,20 @@ func TestFeeder(t *testing.T) {
 	tasks.Wait()
 	want("without an agent", "main.default", 0, "172.16.0.2")
 	want("without an agent", "nobody.default", dns.RcodeRefused, "")
+}
+
+// TestStartsOneServer: a server that takes a while to answer is not started again and again.
+func TestStartsOneServer(t *testing.T) {
+	var started atomic.Int64
+	f := NewFeeder(FeederConfig{
+		Socket: filepath.Join(t.TempDir(), "dns"), Logger: slog.New(slog.DiscardHandler),
+		Start: func() error { started.Add(1); return nil },
+	})
+	ctx, cancel := context.WithTimeout(t.Context(), 5*retryPause)
+	defer cancel()
+	if err := f.Run(ctx); err != nil || started.Load() != 1 {
+		t.Errorf("%d servers were started, %v", started.Load(), err)
+	}
 }
 
 // TestRemovedNode: the names of its containers go with it.

@@ -15,9 +15,9 @@ import (
 
 const (
 	// A machine is looked at every lookPause. After deadAfter attempts of lookTime each that
-	// nothing has answered, not even by a refusal, it is dead: 6 s after its end at the
+	// nothing has answered, not even by a refusal, it is dead: 8 s after its end at the
 	// latest. From then on it is looked at more often, and its return noticed within 1.5 s.
-	lookPause, lookTime = time.Second, 1500 * time.Millisecond
+	lookPause, lookTime = 3 * time.Second, 1500 * time.Millisecond
 	deadAfter           = 3
 	backPause, backTime = 500 * time.Millisecond, time.Second
 )
