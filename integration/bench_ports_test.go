@@ -2,6 +2,7 @@ package integration
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -15,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/publish"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/ipam"
@@ -24,7 +26,7 @@ import (
 const (
 	manyPorts   = 10_000 // published beside the one that is measured
 	portCallers = 8
-	portRounds  = 9
+	portRounds  = 21
 	portmapMany = 1000 // of CNI's portmap, which makes a rule for each
 )
 
@@ -49,8 +51,7 @@ func benchPorts(b *testing.B, t *table) {
 
 		tcp, udp := p.one(b, unix.IPPROTO_TCP), p.one(b, unix.IPPROTO_UDP)
 		t.spread("publish one more than 10,000, TCP"+in, "ms", tcp, bar{p50: 1})
-		t.spread("publish one more than 10,000, UDP"+in, "ms", udp, bar{p50: 1,
-			explained: "the kernel looks through its whole table of connections for datagrams that would go astray"})
+		t.spread("publish one more than 10,000, UDP"+in, "ms", udp, bar{p50: 1})
 
 		hears(b, p.web.ns)
 		ways := []way{{from: p.lan.Outside, to: p.web.addr.String()}, {from: p.lan.Outside, to: "192.0.2.1"}}
@@ -172,8 +173,17 @@ func (p *portBench) compare(b *testing.B, t *table, what string, others ...strin
 	return rows
 }
 
-// connections opens connections for half a second, each until the server closes it.
+// connections opens connections for half a second, each until the server closes it. The host has
+// forgotten those before: what it remembers of them would cost the next ones more and more.
 func (p *portBench) connections(b *testing.B, to string) float64 {
+	c, err := nlx.Dial(p.host.FD, unix.NETLINK_NETFILTER)
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer c.Close()
+	if _, err := c.DeleteFlowsIf(func(nlx.Flow) bool { return true }); err != nil {
+		b.Fatal(err)
+	}
 	var done atomic.Int64
 	end := time.Now().Add(500 * time.Millisecond)
 	errs := make(chan error, portCallers)
@@ -186,7 +196,9 @@ func (p *portBench) connections(b *testing.B, to string) float64 {
 						return err
 					}
 					_, err = io.Copy(io.Discard, c)
-					c.Close()
+					// By a port or not, the container sees the same addresses. One that it still
+					// waits to forget would hold up the next connection from there.
+					err = errors.Join(err, c.(*net.TCPConn).SetLinger(0), c.Close())
 					if err != nil {
 						return err
 					}

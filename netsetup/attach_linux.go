@@ -336,14 +336,19 @@ func (a *attachment) inside() error {
 // running waits until packets pass. "Up" is not enough: the kernel acts on a new
 // carrier later, on a work queue, and until then drops what is sent. If that is
 // the first address resolution, its sender waits a second before it tries again.
-// guest is the kernel's first answer about the container's end.
+// A bridge has its carrier from its first port. guest is the kernel's first answer
+// about the container's end.
 func (a *attachment) running(guest nlx.Reply) error {
 	deadline := time.Now().Add(runningLimit)
+	bridge := a.master
+	if a.n.table.anyBridged() {
+		bridge = 0 // another one has waited for it
+	}
 	for _, end := range []struct {
 		c     *nlx.Conn
 		index int
-	}{{a.guest, a.peer}, {a.host, a.index}} {
-		for {
+	}{{a.guest, a.peer}, {a.host, bridge}, {a.host, a.index}} {
+		for end.index != 0 {
 			l, err := guest.Link()
 			if err != nil {
 				l, err = end.c.LinkByIndex(end.index)
@@ -352,7 +357,7 @@ func (a *attachment) running(guest nlx.Reply) error {
 			if err != nil {
 				return fmt.Errorf("wait for carrier: %w", err)
 			}
-			if l.Running {
+			if l.Running || end.index == bridge && !l.Up { // a bridge that somebody has set down is for Run
 				a.downs = l.Downs // the host's end is the last
 				break
 			}

@@ -9,7 +9,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -78,6 +80,39 @@ func state(t *testing.T, ns *testx.NetNS) string {
 	}
 	out.WriteString(ns.Run(t, "nft", "-s", "list", "ruleset")) // -s: without counters
 	return carrier.ReplaceAllString(out.String(), "")
+}
+
+// TestFirstAnswer: when the first container of a node is attached the bridge passes packets, or the
+// answer to its first one could be lost.
+func TestFirstAnswer(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	conn, err := nlx.Dial(b.host.FD, unix.NETLINK_ROUTE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	const rounds = 20
+	early := 0
+	for range rounds {
+		c := b.ensure().attach("172.16.0.10")
+		links, err := conn.Links() // a list shows them as they are; for a single one the kernel first acts on its carrier
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, l := range links {
+			if l.Name == b.n.cfg.Bridge && !l.Running {
+				early++
+			}
+		}
+		if err := b.n.Cleanup(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.kill()
+	}
+	if early > 0 {
+		t.Errorf("%d of %d bridges pass nothing yet", early, rounds)
+	}
 }
 
 // carrier is what ip says of links' carriers, on which the kernel acts in its own time,

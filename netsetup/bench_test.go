@@ -12,6 +12,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/cpu"
 	"stellar.io/stellar/ipam"
 )
 
@@ -145,14 +146,14 @@ func BenchmarkBurst(b *testing.B) {
 						bed.run()
 					}
 					files, specs := manySpecs(b, bed, 1000)
-					used := cpuTime()
+					used := cpu.Used()
 					b.StartTimer()
 					attachMany(b, bed, specs)
 					b.StopTimer()
 					if watched {
 						time.Sleep(2 * settle)
 					}
-					spent += cpuTime() - used
+					spent += cpu.Used() - used
 					for i, f := range files {
 						specs[i].NS.Close()
 						f.Close()

@@ -73,6 +73,7 @@ type Network struct {
 	rules  *rules.Keeper
 	guard  *guard
 	ports  atomic.Pointer[ports.Publisher] // nil: nobody has published anything yet
+	moved  chan struct{}                   // Run is to call forgetMoved
 
 	syncMu     sync.Mutex // guards the repair of bridge, sysctls, filter and forward rule
 	filter     *rules.Section
@@ -92,7 +93,7 @@ func New(cfg Config) (_ *Network, err error) {
 		return nil, err
 	}
 	n := &Network{
-		cfg: cfg, log: cfg.Logger, table: newTable(), conns: make(chan *nlx.Conn, idleConns),
+		cfg: cfg, log: cfg.Logger, table: newTable(), conns: make(chan *nlx.Conn, idleConns), moved: make(chan struct{}, 1),
 		backends: newBackends(), seed: maphash.MakeSeed(),
 	}
 	one := &realms{network: cfg.Network}

@@ -20,6 +20,8 @@ import (
 // *publish.TakenError, and then nothing of the owner's is published anew. Who has no endpoint yet
 // is not known here: the caller keeps two such owners from one port.
 //
+// Datagrams of clients that sent to a port before follow it a moment later, by Run.
+//
 // Errors: ErrLocalPort, or the kernel's.
 func (n *Network) Publish(ctx context.Context, o ipam.Owner, addr netip.Addr, list []publish.Port) error {
 	if err := n.prepare(ctx); err != nil {
@@ -77,12 +79,26 @@ func (n *Network) publisher() *ports.Publisher {
 	c := ports.Config{
 		Keeper: n.rules, Gateway: n.cfg.Gateway, Group: group(linkGroup), InHost: n.inHost, FD: n.hostFD(),
 		Repaired: func() { n.repaired("filter", "tables "+ports.TableName) },
+		Moved: func() {
+			select {
+			case n.moved <- struct{}{}:
+			default:
+			}
+		},
 	}
 	if b, ok := n.layout.(*mixed); ok {
 		c.BridgeMAC = b.hardware()
 	}
 	n.ports.CompareAndSwap(nil, ports.New(c))
 	return n.ports.Load()
+}
+
+// forgetMoved has datagrams go where their ports lead now.
+func (n *Network) forgetMoved(context.Context) error {
+	if p := n.ports.Load(); p != nil {
+		return p.Forget()
+	}
+	return nil
 }
 
 // expose opens the way from the host's 127.0.0.1 to a container that publishes ports. It is

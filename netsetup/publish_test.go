@@ -296,40 +296,78 @@ func TestOutlives(t *testing.T) {
 	})
 }
 
+// talker is a client outside that goes on sending datagrams to port 53 of the host.
+func (b *bed) talker() net.Conn {
+	b.t.Helper()
+	var client net.Conn
+	if err := b.lan.Outside.Do(func() (err error) { client, err = net.Dial("udp4", "192.0.2.1:53"); return err }); err != nil {
+		b.t.Fatal(err)
+	}
+	b.t.Cleanup(func() { client.Close() })
+	return client
+}
+
+// led returns nil if the container answers the client's next datagram.
+func (c *container) led(client net.Conn) error {
+	answer := make([]byte, 100)
+	_ = client.SetDeadline(time.Now().Add(20 * time.Millisecond))
+	if _, err := client.Write([]byte("?")); err != nil { // of the one before
+		return err
+	}
+	n, err := client.Read(answer)
+	if want := c.spec.Addr.String(); err == nil && !strings.HasPrefix(string(answer[:n]), want+" ") {
+		return fmt.Errorf("%q answers, not %s", answer[:n], want)
+	}
+	return err
+}
+
 // TestRepublished: a UDP client that sends all the time is led to whoever publishes the port.
 func TestRepublished(t *testing.T) {
 	t.Parallel()
 	const rounds = 1000
 	b := newBed(t, routedMode).ensure()
-	turns := []*container{b.attach("172.16.0.10"), b.attach("172.16.0.11")}
-	for i, c := range turns {
-		serve(t, c.in, strconv.Itoa(i), ":80")
-	}
-	var client net.Conn
-	if err := b.lan.Outside.Do(func() (err error) { client, err = net.Dial("udp4", "192.0.2.1:53"); return err }); err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	answer := make([]byte, 100)
+	b.run()
+	turns := []*container{b.publishes("172.16.0.10", ":80"), b.publishes("172.16.0.11", ":80")}
+	client := b.talker()
 	for i := range rounds {
 		now, before := turns[i%2], turns[(i+1)%2]
-		_, _ = client.Write([]byte("in between"))
-		err := errors.Join(b.n.Publish(t.Context(), before.spec.Owner, before.spec.Addr, nil),
-			b.n.Publish(t.Context(), now.spec.Owner, now.spec.Addr, []publish.Port{udp(53, 80)}))
-		if err != nil {
+		if err := b.n.Publish(t.Context(), before.spec.Owner, before.spec.Addr, nil); err != nil {
 			t.Fatal(err)
 		}
-		_ = client.SetDeadline(time.Now().Add(2 * time.Second))
-		for got := ""; got != strconv.Itoa(i%2); {
-			if _, err := client.Write([]byte("?")); err != nil { // of the datagram in between
-				continue
-			}
-			n, err := client.Read(answer)
-			if err != nil && !errors.Is(err, unix.ECONNREFUSED) {
-				t.Fatalf("after %d changes the client is led nowhere, last to %q: %v", i, got, err)
-			}
-			got, _, _ = strings.Cut(string(answer[:n]), " ")
+		_ = now.led(client) // for a port that nobody publishes
+		if err := b.n.Publish(t.Context(), now.spec.Owner, now.spec.Addr, []publish.Port{udp(53, 80)}); err != nil {
+			t.Fatal(err)
 		}
+		eventually(t, 2*time.Second, fmt.Sprintf("the client is led right after %d changes", i), func() error { return now.led(client) })
+	}
+}
+
+// TestRepublishedByTheDead: the same when the agent died before it had seen to that. A client that
+// is led right is not disturbed.
+func TestRepublishedByTheDead(t *testing.T) {
+	t.Parallel()
+	b := newBed(t).ensure()
+	before, now := b.publishes("172.16.0.10", ":80", udp(53, 80)), b.publishes("172.16.0.11", ":80")
+	client := b.talker()
+	eventually(t, 5*time.Second, "the first container answers", func() error { return before.led(client) })
+	if err := errors.Join(b.n.Publish(t.Context(), before.spec.Owner, before.spec.Addr, nil),
+		b.n.Publish(t.Context(), now.spec.Owner, now.spec.Addr, []publish.Port{udp(53, 80)})); err != nil {
+		t.Fatal(err)
+	}
+	if err := before.led(client); err != nil {
+		t.Fatalf("nothing is to be mended: %v", err)
+	}
+	b.n.Close()
+	b.n = b.network()
+	b.run()
+	eventually(t, 5*time.Second, "the second container answers", func() error { return now.led(client) })
+
+	again := b.network()
+	if err := errors.Join(again.Ensure(t.Context()), again.Publish(t.Context(), before.spec.Owner, before.spec.Addr, nil), again.forgetMoved(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.hostSays("src=172.16.0.11 ", "conntrack", "-L", "-p", "udp", "--orig-port-dst", "53"); err != nil {
+		t.Errorf("the client's connection is forgotten: %v", err)
 	}
 }
 
@@ -366,6 +404,9 @@ func TestOthersAnswers(t *testing.T) {
 	}
 	before := remembered()
 	if err := b.n.Publish(t.Context(), c.spec.Owner, c.spec.Addr, []publish.Port{udp(53, 80)}); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.n.forgetMoved(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if after := remembered(); before == 0 || after != before {

@@ -136,6 +136,17 @@ func (r *realms) subnets() (out []netip.Prefix) {
 	return out
 }
 
+// core is the widest prefix around a subnet of the first network that no other network touches.
+func (r *realms) core(subnet netip.Prefix) netip.Prefix {
+	for bits := r.network.Bits(); bits < subnet.Bits(); bits++ {
+		p := netip.PrefixFrom(subnet.Addr(), bits).Masked()
+		if !slices.ContainsFunc(r.all, func(w Realm) bool { return w.Prefix.Overlaps(p) }) {
+			return p
+		}
+	}
+	return subnet
+}
+
 // elsewhere are the prefixes outside the cluster's.
 func (r *realms) elsewhere() (out []netip.Prefix) {
 	for _, w := range r.all {

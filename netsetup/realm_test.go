@@ -48,6 +48,22 @@ func TestNewRealms(t *testing.T) {
 	}
 }
 
+// TestCore: no other network touches it, however near.
+func TestCore(t *testing.T) {
+	t.Parallel()
+	for other, want := range map[string]string{
+		"10.0.0.0/8": "172.16.0.0/12", "172.31.0.0/24": "172.16.0.0/13", "172.17.0.0/16": "172.16.0.0/16", "172.16.4.0/24": "172.16.0.0/22",
+	} {
+		r, err := newRealms(oneNetwork, []Realm{{Prefix: netip.MustParsePrefix(other)}}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := r.core(oneNetwork.Subnet); got.String() != want {
+			t.Errorf("beside %s: %s, not %s", other, got, want)
+		}
+	}
+}
+
 // TestRecallRealms: whatever is told, the elements say all of it but the names, and no two
 // ranges of a set overlap.
 func TestRecallRealms(t *testing.T) {

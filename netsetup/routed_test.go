@@ -124,6 +124,23 @@ func TestRoutedRepair(t *testing.T) {
 	}
 }
 
+// TestRoutesBeforeAddress: when the address goes that all routes need, the kernel announces its end
+// after theirs. They are repaired all the same, without a warning.
+func TestRoutesBeforeAddress(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, routedMode).ensure()
+	c := b.attach("172.16.0.2")
+	w := &watch{n: b.n, wake: make(chan struct{}, 1), portsOf: b.n.layout.version()}
+	b.host.Run(t, "ip", "address", "del", "169.254.1.1/32", "dev", "lo")
+	w.note(func(s *news) { s.ports[c.ep.HostIndex] = true })
+	if err := w.act(t.Context()); err != nil {
+		t.Error(err)
+	}
+	if err := b.attached(c); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestRoutedSettings: what of a host's end nobody is told of is put right by the audit.
 func TestRoutedSettings(t *testing.T) {
 	t.Parallel()

@@ -250,6 +250,18 @@ func (t *table) within(h home) (n int) {
 	return n
 }
 
+// anyBridged reports whether any endpoint is a port of the bridge.
+func (t *table) anyBridged() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.byOwner {
+		if !p.Routed {
+			return true
+		}
+	}
+	return false
+}
+
 // anyRouted reports whether any endpoint has a link of its own.
 func (t *table) anyRouted() bool {
 	t.mu.Lock()

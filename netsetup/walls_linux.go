@@ -39,6 +39,7 @@ const (
 // one network. Networks and grants are elements: a hundred of them cost what one costs.
 //
 //	chain forward { type filter hook forward priority filter;
+//	    ip saddr & MASK == CORE ip daddr & MASK == CORE accept
 //	    ip saddr != @others ip daddr != @others accept
 //	    iifname TUNNEL oifname TUNNEL accept
 //	    ct status dnat accept
@@ -64,9 +65,15 @@ const (
 //
 // nft(8) ends with an error when it lists a rule that looks up two results of maps together.
 // So networks are ranges of addresses here, and have no numbers.
-func walls(c Config) []rules.Table {
+//
+// core is a part of the first network (realms.core). The first rule says nothing that the second
+// does not, but saves most packets of the first network the look into sets.
+func walls(c Config, core netip.Prefix) []rules.Table {
 	first := func(v rules.Value) rules.Expr { return rules.NotIn(otherSet, v) }
-	forward := []rules.Rule{rules.NewRule("not of other networks", first(rules.Source), first(rules.Destination), rules.Accept())}
+	forward := []rules.Rule{
+		rules.NewRule("far from other networks", rules.Source.Within(core), rules.Destination.Within(core), rules.Accept()),
+		rules.NewRule("not of other networks", first(rules.Source), first(rules.Destination), rules.Accept()),
+	}
 	if c.Tunnel != "" {
 		peer := rules.Name(c.Tunnel)
 		forward = append(forward, rules.NewRule("from peer to peer", rules.InName.Is(peer...), rules.OutName.Is(peer...), rules.Accept()))

@@ -3,8 +3,10 @@ package netsetup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -203,6 +205,8 @@ func (w *watch) loop(ctx context.Context, reader <-chan error) error {
 			case <-ctx.Done():
 			}
 			w.try(ctx, w.act)
+		case <-w.n.moved:
+			w.try(ctx, w.n.forgetMoved)
 		case <-walls.C:
 			w.try(ctx, w.walls)
 		case <-poll.C:
@@ -222,8 +226,18 @@ func (w *watch) try(ctx context.Context, step func(context.Context) error) {
 	case errors.Is(err, nlx.ErrInterrupted):
 		w.interrupted = true
 	default:
-		w.n.log.Warn("network repair failed, will retry", "err", err)
+		w.n.log.Warn("network repair failed, will retry", "err", brief(err))
 	}
+}
+
+// brief is the text of an error; of a thousand joined ones it has a few and their number.
+func brief(err error) string {
+	const few = 3
+	lines := strings.Split(err.Error(), "\n")
+	if len(lines) > few+1 {
+		lines = append(lines[:few], fmt.Sprintf("and %d more", len(lines)-few))
+	}
+	return strings.Join(lines, "\n")
 }
 
 // act puts right what notifications hinted at.
@@ -243,7 +257,13 @@ func (w *watch) act(ctx context.Context) error {
 	if w.outdated() {
 		errs = append(errs, w.ports(ctx))
 	} else {
-		errs = append(errs, w.n.repairPorts(ctx, slices.Sorted(maps.Keys(s.ports))))
+		suspects := slices.Sorted(maps.Keys(s.ports))
+		err := w.n.repairPorts(ctx, suspects)
+		if err != nil && !s.shared {
+			// When an address goes, the kernel announces first that the routes that need it are gone.
+			err = errors.Join(w.n.layout.sync(ctx), w.n.repairPorts(ctx, suspects))
+		}
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
@@ -254,7 +274,7 @@ func (w *watch) poll(ctx context.Context) error {
 		w.interrupted = false
 		return w.audit(ctx)
 	}
-	var errs []error
+	errs := []error{w.n.forgetMoved(ctx)} // should it have failed before
 	right, err := w.n.sysctlsRight()
 	errs = append(errs, err)
 	if !right {

@@ -123,8 +123,8 @@ func (l *look) forwarded() error {
 		switch {
 		case f.Replied && l.guest(f.Src.Addr()):
 			l.add(Use{Addr: f.Dst.Addr(), Live: true, How: fmt.Sprintf("a connection of %s behind this host to its port %d", f.Src.Addr(), f.Dst.Port())})
-		case f.Replied && l.guest(f.From):
-			l.add(Use{Addr: f.Src.Addr(), Live: true, How: fmt.Sprintf("a client of %s behind this host", f.From)})
+		case f.Replied && l.guest(f.From.Addr()):
+			l.add(Use{Addr: f.Src.Addr(), Live: true, How: fmt.Sprintf("a client of %s behind this host", f.From.Addr())})
 		case !f.Replied && slices.Contains(l.own, f.Dst.Addr()):
 			l.add(Use{Addr: f.Src.Addr(), Live: true, unanswered: true, How: fmt.Sprintf("calls port %d of this host and gets no answer", f.Dst.Port())})
 		}

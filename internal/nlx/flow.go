@@ -25,8 +25,8 @@ var ErrTooMany = errors.New("too many tracked connections to list")
 // Flow is a tracked IPv4 connection.
 type Flow struct {
 	Src, Dst netip.AddrPort // as it was begun
-	// From is where answers come from: Dst, or where its address was translated to.
-	From netip.Addr
+	// From is where answers come from: Dst, or what that was translated to.
+	From netip.AddrPort
 	// Back is where answers go: Src's address, or what that was translated to.
 	Back     netip.Addr
 	Replied  bool
@@ -93,7 +93,7 @@ func parseFlow(b []byte) (f Flow, ok bool) {
 			f.Protocol = protocolOf(v)
 		case ctaTupleReply:
 			from, back := parseTuple(v)
-			f.From, f.Back = from.Addr(), back.Addr()
+			f.From, f.Back = from, back.Addr()
 		case ctaStatus:
 			f.Replied = len(v) == 4 && binary.BigEndian.Uint32(v)&ctSeenReply != 0
 		case ctaProtoInfo:

@@ -1,6 +1,7 @@
 package nlx
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -17,10 +18,15 @@ const (
 	ctaFilterOrig     = 1
 	ctaFilterReply    = 2
 	ctaFilterBySource = 1 << 0
+	ctaFilterProtocol = 1 << 3
+	ctaFilterByPort   = 1 << 5 // that the connection was begun to
 )
 
 // deleteBatch bounds the messages of one datagram.
 const deleteBatch = 256
+
+// fewPorts are looked for one by one: a look costs the kernel a tenth of a list of all.
+const fewPorts = 4
 
 // DeleteFlows has the kernel forget the tracked IPv4 connections that any of the
 // addresses has begun or answered, whatever they were translated to, and returns how many
@@ -47,6 +53,24 @@ func (c *Conn) DeleteFlowsIf(match func(Flow) bool) (int, error) {
 	return c.forget([]*Message{listFlows()}, func(b []byte) bool {
 		f, ok := parseFlow(b)
 		return ok && match(f)
+	})
+}
+
+// DeleteFlowsTo is DeleteFlowsIf for connections that were begun to one of some ports. The kernel
+// picks them, where these are few.
+func (c *Conn) DeleteFlowsTo(protocol uint8, ports []uint16, match func(Flow) bool) (int, error) {
+	var lists []*Message
+	wanted := map[uint16]bool{}
+	for _, port := range ports {
+		lists = append(lists, flowsTo(protocol, port))
+		wanted[port] = true
+	}
+	if len(ports) > fewPorts {
+		lists = []*Message{listFlows()}
+	}
+	return c.forget(lists, func(b []byte) bool {
+		f, ok := parseFlow(b)
+		return ok && f.Protocol == protocol && wanted[f.Dst.Port()] && match(f)
 	})
 }
 
@@ -80,6 +104,19 @@ func flowsFrom(a netip.Addr, direction uint16) *Message {
 	flags := map[uint16]uint32{direction: ctaFilterBySource}
 	return m.Nest(unix.NLA_F_NESTED|ctaFilter, func() {
 		m.Uint32(ctaFilterOrig, flags[ctaTupleOrig]).Uint32(ctaFilterReply, flags[ctaTupleReply])
+	})
+}
+
+// flowsTo lists the connections that were begun to a port.
+func flowsTo(protocol uint8, port uint16) *Message {
+	m := listFlows()
+	m.Nest(unix.NLA_F_NESTED|ctaTupleOrig, func() {
+		m.Nest(unix.NLA_F_NESTED|ctaTupleProto, func() {
+			m.Uint8(ctaProtoNum, protocol).Bytes(ctaProtoDst, binary.BigEndian.AppendUint16(nil, port))
+		})
+	})
+	return m.Nest(unix.NLA_F_NESTED|ctaFilter, func() {
+		m.Uint32(ctaFilterOrig, ctaFilterProtocol|ctaFilterByPort).Uint32(ctaFilterReply, 0)
 	})
 }
 

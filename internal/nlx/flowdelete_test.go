@@ -22,7 +22,9 @@ const (
 // flow is an entry of UDP; from is where answers come from, to where they go.
 type flow struct{ src, dst, from, to netip.Addr }
 
-func addFlow(f flow, port int) *Message {
+func addFlow(f flow, port int) *Message { return addFlowTo(f, port, 53) }
+
+func addFlowTo(f flow, port int, to uint16) *Message {
 	tuple := func(m *Message, attr uint16, src, dst netip.Addr, sport, dport uint16) {
 		m.Nest(unix.NLA_F_NESTED|attr, func() {
 			m.Nest(unix.NLA_F_NESTED|ctaTupleIP, func() { m.Bytes(ctaIPv4Src, src.AsSlice()).Bytes(ctaIPv4Dst, dst.AsSlice()) })
@@ -33,8 +35,8 @@ func addFlow(f flow, port int) *Message {
 		})
 	}
 	m := NewMessage(ctNew, unix.NLM_F_CREATE|unix.NLM_F_EXCL).Raw([]byte{unix.AF_INET, 0, 0, 0})
-	tuple(m, ctaTupleOrig, f.src, f.dst, uint16(port), 53)
-	tuple(m, ctaTupleReply, f.from, f.to, 53, uint16(port))
+	tuple(m, ctaTupleOrig, f.src, f.dst, uint16(port), to)
+	tuple(m, ctaTupleReply, f.from, f.to, to, uint16(port))
 	m.Bytes(ctaStatus, binary.BigEndian.AppendUint32(nil, ctConfirmed))
 	return m.Bytes(ctaTimeout, binary.BigEndian.AppendUint32(nil, 600))
 }
@@ -113,6 +115,23 @@ func TestDeleteFlows(t *testing.T) {
 		if took > 5*time.Second {
 			t.Errorf("%d addresses among %d connections took %s", size, many, took)
 		}
+	}
+	all := func(Flow) bool { return true }
+	for _, ports := range [][]uint16{{5353}, {5353, 5354, 5355, 5356, 5357}} {
+		msgs = nil
+		for _, port := range ports {
+			msgs = append(msgs, addFlowTo(flow{out, host, host, out}, 3000, port))
+		}
+		addFlows(t, c, msgs)
+		begin := time.Now()
+		n, err := c.DeleteFlowsTo(unix.IPPROTO_UDP, ports, all)
+		t.Logf("to %d ports: %s", len(ports), time.Since(begin))
+		if err != nil || n != len(ports) || left() != many {
+			t.Errorf("to %d ports: %d deleted, %d of %d others are left, %v", len(ports), n, left(), many, err)
+		}
+	}
+	if n, err := c.DeleteFlowsTo(unix.IPPROTO_TCP, []uint16{53}, all); n != 0 || err != nil {
+		t.Errorf("of another protocol: %d, %v", n, err)
 	}
 	if n, err := c.DeleteFlows(nil); n != 0 || err != nil {
 		t.Errorf("no address: %d, %v", n, err)

@@ -3,14 +3,10 @@ package ports
 import (
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
-	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/publish"
 	"stellar.io/stellar/internal/rules"
 )
@@ -37,11 +33,13 @@ type Publisher struct {
 	mu      sync.Mutex // guards table and the order of changes in the kernel
 	table   *table     // nil: what an earlier process left is not read yet
 	written bool       // the tables are there
+	// moved are ports for datagrams that may have led elsewhere before.
+	moved map[uint16]bool
 }
 
 // New changes nothing.
 func New(c Config) *Publisher {
-	return &Publisher{cfg: c, section: c.Keeper.Section(TableName, c.Repaired, rules.IPv4, rules.Bridge)}
+	return &Publisher{cfg: c, section: c.Keeper.Section(TableName, c.Repaired, rules.IPv4, rules.Bridge), moved: map[uint16]bool{}}
 }
 
 // load takes over what an earlier process has published. p.mu is held.
@@ -56,6 +54,9 @@ func (p *Publisher) load() error {
 	p.table = tableOf(have)
 	if len(p.table.byAddr) == 0 {
 		return nil
+	}
+	for _, ports := range p.table.byAddr {
+		p.noteMoved(ports) // it may have died before it called Forget
 	}
 	return p.write()
 }
@@ -80,41 +81,29 @@ func (p *Publisher) write() error {
 }
 
 // Publish makes the ports that lead to an address exactly these. Without a change it asks
-// nobody. A *HeldError says who has one of them already; then all stays as it was. One call at
-// a time for an address.
+// nobody. A *HeldError says who has one of them already; then all stays as it was. Datagrams of
+// clients that sent to a port before may go where it led until Forget is called.
 func (p *Publisher) Publish(to netip.Addr, ports []publish.Port) error {
-	before, err := p.replace(to, ports)
-	if err != nil || publish.Equal(before, ports) || !hasUDP(before) && !hasUDP(ports) {
-		return err
-	}
-	if err = p.forget(slices.Concat(before, ports)); err != nil { // it takes milliseconds, and nobody else waits
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.table.set(to, before) // so that the next call tries again
-	}
-	return err
-}
-
-// replace is Publish but for what the kernel remembers of datagrams. It returns what led to the
-// address before.
-func (p *Publisher) replace(to netip.Addr, ports []publish.Port) (before []publish.Port, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.load(); err != nil {
-		return nil, err
+		return err
 	}
-	before = p.table.byAddr[to]
+	before := p.table.byAddr[to]
 	if publish.Equal(before, ports) {
-		return before, nil
+		return nil
 	}
 	if err := p.free(to, before, ports); err != nil {
-		return before, err
+		return err
 	}
 	p.table.set(to, ports)
-	if err = p.change(elements(to, before), elements(to, ports)); err != nil {
+	if err := p.change(elements(to, before), elements(to, ports)); err != nil {
 		p.table.set(to, before)
+		return err
 	}
-	return before, err
+	p.noteMoved(before)
+	p.noteMoved(ports)
+	return nil
 }
 
 // change replaces elements in the kernel. p.mu is held.
@@ -170,38 +159,6 @@ func (p *Publisher) free(to netip.Addr, before, ports []publish.Port) error {
 		}
 		return listened(added)
 	})
-}
-
-// forget ends what the kernel remembers of datagrams to these ports of the host: a client that
-// goes on sending would be led where its first packet went. Questions to others' DNS servers are
-// for the same port as 53:53/udp; they stay, or their answers would be lost.
-func (p *Publisher) forget(ports []publish.Port) error {
-	own := map[netip.Addr]bool{}
-	err := p.cfg.InHost(func() error {
-		addrs, err := net.InterfaceAddrs()
-		for _, a := range addrs {
-			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
-				own[prefix.Addr()] = true
-			}
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	c, err := nlx.Dial(p.cfg.FD, unix.NETLINK_NETFILTER)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	udp := map[uint16]bool{}
-	for _, port := range ports {
-		if port.Protocol == unix.IPPROTO_UDP {
-			udp[port.HostPort] = true
-		}
-	}
-	_, err = c.DeleteFlowsIf(func(f nlx.Flow) bool { return f.Protocol == unix.IPPROTO_UDP && udp[f.Dst.Port()] && own[f.Dst.Addr()] })
-	return err
 }
 
 // Ports returns what leads to an address.

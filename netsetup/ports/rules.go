@@ -108,4 +108,6 @@ type Config struct {
 	FD int
 	// Repaired is called when others had changed the tables; it must not block.
 	Repaired func()
+	// Moved is called when Forget has something to do; it must not block.
+	Moved func()
 }

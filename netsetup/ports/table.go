@@ -11,8 +11,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"golang.org/x/sys/unix"
-
 	"stellar.io/stellar/internal/publish"
 	"stellar.io/stellar/internal/rules"
 )
@@ -81,6 +79,33 @@ func (t *table) conflict(to netip.Addr, ports []publish.Port) (wanted publish.Po
 	return publish.Port{}, holding{}, false
 }
 
+// only is the part of the table for some of the host's ports.
+func (t *table) only(protocol uint8, ports map[uint16]bool) *table {
+	out := newTable()
+	for port := range ports {
+		if list := t.byPlace[place{protocol, port}]; len(list) > 0 {
+			out.byPlace[place{protocol, port}] = slices.Clone(list)
+		}
+	}
+	return out
+}
+
+// leads says where the rules send what comes from an address, or from a program of the host, for
+// a port of the host: to itself if nobody publishes it for that client.
+func (t *table) leads(protocol uint8, from netip.Addr, to netip.AddrPort, program bool) netip.AddrPort {
+	private := program || slices.ContainsFunc(privateNets, func(p netip.Prefix) bool { return p.Contains(from) })
+	out := to
+	for _, h := range t.byPlace[place{protocol, to.Port()}] {
+		switch there := netip.AddrPortFrom(h.to, h.Container); {
+		case h.Host == to.Addr():
+			return there
+		case !h.Host.IsValid() && (!h.Private || private):
+			out = there
+		}
+	}
+	return out
+}
+
 // elements are what the kernel has of an address's ports.
 func elements(to netip.Addr, ports []publish.Port) rules.Elements {
 	out := rules.Elements{}
@@ -135,8 +160,3 @@ func tableOf(have rules.Elements) *table {
 }
 
 func number(port uint16) []byte { return binary.BigEndian.AppendUint16(nil, port) }
-
-// hasUDP reports whether connections may go on to whom they led before: nothing ends them.
-func hasUDP(ports []publish.Port) bool {
-	return slices.ContainsFunc(ports, func(p publish.Port) bool { return p.Protocol == unix.IPPROTO_UDP })
-}

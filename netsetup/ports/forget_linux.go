@@ -1,0 +1,77 @@
+package ports
+
+import (
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/publish"
+)
+
+// noteMoved has Forget look at ports that may have led elsewhere before. p.mu is held.
+func (p *Publisher) noteMoved(ports []publish.Port) {
+	before := len(p.moved)
+	for _, port := range ports {
+		if port.Protocol == unix.IPPROTO_UDP {
+			p.moved[port.HostPort] = true
+		}
+	}
+	if len(p.moved) > before {
+		p.cfg.Moved()
+	}
+}
+
+// Forget has the datagrams of all clients go where their ports lead now: the kernel sends those
+// of a client that goes on sending where its first one went. It costs nothing when no such port
+// has changed, otherwise a look through the kernel's table of connections, tens of milliseconds.
+// After an error the next call tries again.
+func (p *Publisher) Forget() error {
+	p.mu.Lock()
+	moved := p.moved
+	if len(moved) == 0 {
+		p.mu.Unlock()
+		return nil
+	}
+	p.moved = map[uint16]bool{}
+	now := p.table.only(unix.IPPROTO_UDP, moved)
+	p.mu.Unlock()
+
+	err := p.forget(slices.Collect(maps.Keys(moved)), now)
+	if err != nil {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		maps.Copy(p.moved, moved)
+	}
+	return err
+}
+
+// forget deletes connections to these ports of the host that go elsewhere than now says. Others'
+// stay: a question to a DNS server elsewhere is for the same port as 53:53/udp.
+func (p *Publisher) forget(ports []uint16, now *table) error {
+	own := map[netip.Addr]bool{}
+	err := p.cfg.InHost(func() error {
+		addrs, err := net.InterfaceAddrs()
+		for _, a := range addrs {
+			if prefix, err := netip.ParsePrefix(a.String()); err == nil {
+				own[prefix.Addr()] = true
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	c, err := nlx.Dial(p.cfg.FD, unix.NETLINK_NETFILTER)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	_, err = c.DeleteFlowsTo(unix.IPPROTO_UDP, ports, func(f nlx.Flow) bool {
+		return own[f.Dst.Addr()] && f.From != now.leads(unix.IPPROTO_UDP, f.Src.Addr(), f.Dst, own[f.Src.Addr()])
+	})
+	return err
+}
