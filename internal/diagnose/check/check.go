@@ -22,8 +22,12 @@ import (
 func Judge(f Facts) []api.CheckFinding {
 	j := &judgement{f: f}
 	j.links()
-	j.endpoints()
-	j.insides()
+	for _, part := range f.byLink() {
+		j.f = part
+		j.endpoints()
+		j.insides()
+	}
+	j.f = f
 	j.forwarding()
 	j.routes()
 	j.overlaps()

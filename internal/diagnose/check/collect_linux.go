@@ -115,15 +115,22 @@ func (c *collector) look(ctx context.Context) error {
 			case <-time.After(settle):
 			}
 		}
-		var unread, noRoutes, err error
+		var unread, noRoutes error
 		if c.f.Snapshot, unread = host.Read(c.conn); c.f.Links == nil {
 			return unread
 		}
-		if c.f.Endpoints, err = netsetup.Look(-1); err != nil {
+		all, err := netsetup.Look(-1)
+		if err != nil {
 			return err
 		}
-		// What is judged of containers on a bridge does not hold for those beside it.
-		c.f.Endpoints = slices.DeleteFunc(c.f.Endpoints, func(e netsetup.Endpoint) bool { return e.Apart && !c.f.Routed })
+		c.f.Endpoints, c.f.Beside = nil, nil
+		for _, e := range all {
+			if e.Apart && !c.f.Routed {
+				c.f.Beside = append(c.f.Beside, e)
+			} else {
+				c.f.Endpoints = append(c.f.Endpoints, e)
+			}
+		}
 		if c.g.Wants.Network.IsValid() {
 			c.f.Routes, c.f.Conditions, noRoutes = routes.Look(-1, c.g.Wants)
 		}
@@ -215,11 +222,12 @@ func (c *collector) ways() {
 
 // homeward asks how this host sends to its containers, where each has a route.
 func (c *collector) homeward() error {
-	if !c.f.Routed {
-		return nil
+	routed := c.f.Beside
+	if c.f.Routed {
+		routed = c.f.Endpoints
 	}
 	var addrs []netip.Addr
-	for _, e := range c.f.Endpoints {
+	for _, e := range routed {
 		addrs = append(addrs, e.Addr)
 	}
 	answers, err := c.conn.RouteTo(addrs)

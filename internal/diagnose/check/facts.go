@@ -39,6 +39,7 @@ type Facts struct {
 	Arrivals []string // of them, those by which packets come in
 	host.Snapshot
 	Endpoints  []netsetup.Endpoint
+	Beside     []netsetup.Endpoint   // those of other networks, which are on no bridge although the node has one
 	MACs       map[netip.Addr]string // of the containers, as the agent knows them; without one it is not judged
 	Insides    []Inside              // of the containers that run, as far as an agent knows them
 	Published  []Published           // ports of the host that lead to containers
@@ -78,7 +79,7 @@ type Inside struct {
 	// What was found there.
 	host.Snapshot
 	Own nlx.Link    // of Ifname
-	Way *nlx.Lookup // to other nodes' containers; nil: there are none to be
+	Way *nlx.Lookup // to other containers by the gateway; nil: there are none to be
 }
 
 // Peer is another node.

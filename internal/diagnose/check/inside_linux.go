@@ -16,8 +16,11 @@ import (
 
 // insides looks into the containers. One that has ended meanwhile is left out.
 func (c *collector) insides() error {
-	way := c.f.elsewhere()
 	for _, in := range c.g.Insides {
+		way := c.f.elsewhere()
+		if !c.f.Subnet.Contains(in.Address) {
+			way = in.Address.Next() // of another network
+		}
 		there, err := in.look(way)
 		switch {
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ESRCH), errors.Is(err, unix.ENODEV):

@@ -182,10 +182,11 @@ func (j *judgement) others() {
 	}
 }
 
-// masquerades reports whether our own rule for the way out is there.
+// masquerades reports whether our own rule for the way out is there. Where there are several
+// networks it stands in their table.
 func (f Facts) masquerades() bool {
 	return slices.ContainsFunc(f.Filters.Chains, func(c *firewall.Chain) bool {
-		return c.Family == "inet" && c.Table == "stellar" && c.Name == "postrouting" &&
+		return (c.Family == "inet" && c.Table == "stellar" || c.Family == "ip" && c.Table == "stellar-networks") && c.Name == "postrouting" &&
 			slices.ContainsFunc(c.Rules, func(r firewall.Rule) bool { return strings.Contains(r.Text, "masquerade") })
 	})
 }

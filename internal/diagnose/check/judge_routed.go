@@ -14,6 +14,25 @@ import (
 	"stellar.io/stellar/netsetup"
 )
 
+// byLink are the facts with the containers on the bridge alone, and with those that have a link of
+// their own: on a node with a bridge, the ones of other networks than the first.
+func (f Facts) byLink() []Facts {
+	if f.Routed {
+		return []Facts{f}
+	}
+	bridged, beside := f, f
+	bridged.Insides, beside.Insides = nil, nil
+	for _, in := range f.Insides {
+		if f.Subnet.Contains(in.Address) {
+			bridged.Insides = append(bridged.Insides, in)
+		} else {
+			beside.Insides = append(beside.Insides, in)
+		}
+	}
+	beside.Routed, beside.Endpoints = true, f.Beside
+	return []Facts{bridged, beside}
+}
+
 // door is the interface by which a container's packets come to the host's IP: the
 // bridge, or where there is none the host's end; "": the container is only thought of.
 func (f Facts) door(g guest) string {
