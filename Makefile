@@ -22,6 +22,9 @@ export GOFLAGS := $(if $(FOUND),$(strip $(filter-out $(FLAGS),$(shell cd / && $(
 export CGO_ENABLED := 0
 test-unit test-kernel test-quiet test-containerd test-faults test-faults-long test-mutations test-mutations-whole: export CGO_ENABLED := 1
 
+# Property tests draw the same cases in each run.
+export RAPID_SEED ?= 1
+
 # What root makes in another user's checkout belongs to that user.
 GIVE := chown -hR --reference=Makefile
 
@@ -135,9 +138,11 @@ test-kernel: root ## Tests on the real kernel, in namespaces that they make
 .PHONY: test-quiet
 test-quiet: root ## Those that promise times for thousands of routes, containers and connections, with nothing beside them
 	$(call AGAIN,quiet,./routes ./netsetup ./internal/nlx,-race -vet=off -timeout 15m -p 1 -run '$(QUIET)')
+	$(call AGAIN,times,./integration,-vet=off -timeout 15m -run '$(TIMES)')
 
 # What test-quiet runs alone.
 QUIET := ^Test(FromNothing|Latency|DeleteFlows|ManyEndpoints|ManyRealms)$$
+TIMES := ^Test(NetworkTimes|ManyNodesNetworks)$$
 
 .PHONY: test-integration
 test-integration: build test-containerd test-broken test-nodes ## Tests with real containerd and runc
@@ -148,7 +153,7 @@ test-containerd: root ## Tests of single packages with real containerd and runc
 
 .PHONY: test-nodes
 test-nodes: root ## Tests of whole nodes, in namespaces that they make
-	$(call AGAIN,nodes,$(NODES),-vet=off -timeout 40m -parallel $(BEDS) -skip '$(SELDOM)|^Test(Fault|Broken)')
+	$(call AGAIN,nodes,$(NODES),-vet=off -timeout 40m -parallel $(BEDS) -skip '$(SELDOM)|$(TIMES)|^Test(Fault|Broken)')
 
 .PHONY: test-broken
 test-broken: root ## Each way of testdata/broken to break a cluster is found by `check` or `trace`
@@ -156,7 +161,7 @@ test-broken: root ## Each way of testdata/broken to break a cluster is found by 
 
 .PHONY: test-seldom
 test-seldom: root ## Those that take long and break seldom: many nodes, packages, a systemd of their own
-	$(call AGAIN,seldom,$(NODES),-vet=off -timeout 40m -p 1 -run '$(SELDOM)')
+	$(call AGAIN,seldom,$(NODES),-vet=off -timeout 40m -p 1 -run '$(SELDOM)' -skip '$(TIMES)')
 	STELLAR_TEST_RACE=1 $(GO) test -vet=off -timeout 15m -run '$(RACE)' ./integration
 
 # Whole nodes whose agents have the race detector.
@@ -166,14 +171,15 @@ RACE := ^Test(ThreeNodes|Repair|CNICalls|Followers)$$
 RELEASE ?=
 
 .PHONY: test-kernels
-test-kernels: ## The main job on Debian's kernels 5.10, 6.1 and 6.12, in virtual machines; RELEASE=bookworm: one of them
+test-kernels: ## The main job, published ports and networks apart on Debian's kernels 5.10, 6.1 and 6.12, in virtual machines; RELEASE=bookworm: one of them
 	./packaging/deps.sh kernels
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/kernels/ ./cmd/stellar ./internal/testx/probe
 	CGO_ENABLED=0 $(GO) test -c -o bin/kernels/job ./integration
+	CGO_ENABLED=0 $(GO) test -c -o bin/kernels/netsetup.test ./netsetup
 	./packaging/kernels.sh $(RELEASE)
 
 .PHONY: test-faults
-test-faults: root build ## The fault suite, the tests TestFault… of all packages; prints what they measured (docs/testing.md); MODE=routed or mixed: in that mode
+test-faults: root build ## The fault suite, the tests TestFault… of all packages; prints what they measured (testdata/README.md); MODE=routed or mixed: in that mode
 	STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/faultrun
 
 .PHONY: test-faults-long

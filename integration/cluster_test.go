@@ -34,13 +34,19 @@ func startClusterOf(t testing.TB, size int, o nodeOptions) []*node {
 	for i := range nodes {
 		nodes[i] = newNode(t, lan, i, o)
 	}
+	form(nodes)
+	return nodes
+}
+
+// form makes a cluster of nodes that have no agent yet.
+func form(nodes []*node) {
+	nodes[0].t.Helper()
 	nodes[0].startAgent("--init")
 	nodes[0].cli("status", "--wait", "--timeout", "30s")
 	for _, n := range nodes[1:] {
 		n.startAgent()
 		n.join(nodes[0], nodes[0].token())
 	}
-	return nodes
 }
 
 // token makes a join token.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"stellar.io/stellar/internal/networks"
 	"stellar.io/stellar/internal/pki"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -21,6 +22,7 @@ import (
 type manyCrowd struct {
 	list  []*crowdNode
 	first int
+	hosts int // so many of them have one
 }
 
 // crowdNode is one follower.
@@ -29,6 +31,8 @@ type crowdNode struct {
 	number int
 	seen   *changes
 	made   int // leases so far
+
+	networks *networks.Manager // of its host, if it has one
 }
 
 // CrowdArgs are the arguments of Crowd.Make.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"stellar.io/stellar/api/peerapi"
@@ -76,7 +77,7 @@ func (m *manyServer) Start(a ServerArgs, _ *None) error {
 // registered makes node i a member with a subnet.
 func registered(i int, role ipam.Role, address string) []ipam.Command {
 	return []ipam.Command{
-		ipam.RegisterNode{Node: manyID(i), Name: manyName(i), MachineID: string(manyID(i)), Address: address, Version: "1", Mode: ipam.ModeBridge, Role: role},
+		ipam.RegisterNode{Node: manyID(i), Name: manyName(i), MachineID: string(manyID(i)), Address: address, Version: ipam.VersionOf("1"), Mode: ipam.ModeBridge, Role: role},
 		ipam.ClaimSubnet{Node: manyID(i), Network: ipam.DefaultNetwork},
 	}
 }
@@ -268,7 +269,8 @@ func (m *manyServer) Seen(index uint64, at *int64) error {
 
 // changes notes when a node's state showed that subnets had changed.
 type changes struct {
-	mu   sync.Mutex // guards list
+	told atomic.Pointer[func()] // is called after each, unless nil
+	mu   sync.Mutex             // guards list
 	list []seenChange
 }
 
@@ -282,6 +284,9 @@ type seenChange struct {
 
 // applied is the store's OnApply, which is called when View shows it.
 func (c *changes) applied(index uint64, deltas []ipam.Delta) {
+	if fn := c.told.Load(); fn != nil {
+		defer (*fn)()
+	}
 	seen := seenChange{index: index, whole: deltas == nil}
 	for _, d := range deltas {
 		if put, ok := d.(ipam.SubnetPut); ok {

@@ -3,6 +3,7 @@ package integration
 import (
 	"encoding/json"
 	"fmt"
+	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -55,12 +56,20 @@ func (n *node) followed(network string) {
 func TestNetworks(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"bridge", "routed"} {
-		t.Run(mode, func(t *testing.T) { testNetworks(t, mode) })
+		t.Run(mode, func(t *testing.T) { testNetworks(t, startClusterOf(t, 3, nodeOptions{mode: mode})) })
 	}
+	t.Run("tunnel", func(t *testing.T) {
+		lan := testx.NewSites(t, 3)
+		nodes := make([]*node, 3)
+		for i := range nodes {
+			nodes[i] = newSiteNode(t, lan, i, nodeOptions{mode: []string{"bridge", "routed", "bridge"}[i]})
+		}
+		form(nodes)
+		testNetworks(t, nodes)
+	})
 }
 
-func testNetworks(t *testing.T, mode string) {
-	nodes := startClusterOf(t, 3, nodeOptions{mode: mode})
+func testNetworks(t *testing.T, nodes []*node) {
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	plain := b.start("plain")
 	before := a.start("before")
@@ -93,6 +102,18 @@ func testNetworks(t *testing.T, mode string) {
 			t.Errorf("trace %s %s finds %q, want %q:\n%s", way.from, way.to, cause, way.code, text)
 		}
 	}
+
+	// check judges them by their own way out
+	for _, n := range nodes {
+		n.finds()
+	}
+	x.unpin(b)
+	b.checkFinds("x", "container-neighbour")
+	b.cli("endpoint", "repair", "x")
+	b.finds()
+	b.reaches("x", y.Address)
+
+	firstPackets(t, nodes, 168)
 
 	// names
 	if got, err := b.asker("x").ask("y"); err != nil || len(got) != 1 || got[0] != y.Address {
@@ -143,4 +164,37 @@ func (n *node) causeOf(from, to string) (code, text string) {
 		code = r.Cause.Code
 	}
 	return code, r.String()
+}
+
+// unpin makes a container forget where its gateway is, which nobody would tell it again.
+func (e endpoint) unpin(n *node) {
+	n.t.Helper()
+	inside(n.t, n.pidOf(e.Container), func() error {
+		out, err := exec.Command("ip", "neigh", "del", "169.254.1.1", "dev", "eth0").CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return nil
+	})
+}
+
+// checkFinds fails the test unless `check` names this cause for a container of the default namespace.
+func (n *node) checkFinds(id, code string) {
+	n.t.Helper()
+	var report struct {
+		Items []struct{ Code, Subject string }
+	}
+	out, err := n.run("check", "-o", "json")
+	if bad := json.Unmarshal([]byte(out), &report); bad != nil {
+		n.t.Fatalf("%v, %v: %s", err, bad, out)
+	}
+	found := ""
+	for _, f := range report.Items {
+		if f.Subject == "default/"+id {
+			found = f.Code
+		}
+	}
+	if found != code {
+		n.t.Errorf("check finds %q of %s, want %q:\n%s", found, id, code, out)
+	}
 }

@@ -18,7 +18,6 @@ import (
 // within 200 ms; what is granted is reached, and what is revoked is silent, within 500 ms, also
 // when a server goes on sending over a connection that stands.
 func TestNetworkTimes(t *testing.T) {
-	t.Parallel()
 	const rounds = 50
 	nodes := startCluster(t, 3)
 	a := nodes[0]

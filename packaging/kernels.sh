@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs the main job on Debian's own kernels, each in a virtual machine.
+# Runs the main job, and the tests of published ports and of networks apart, on Debian's own
+# kernels, each in a virtual machine.
 #   kernels.sh [RELEASE …]            bullseye (5.10), bookworm (6.1), trixie (6.12); none: all
 #   kernels.sh --in RELEASE COMMAND … runs a command in such a machine instead, as root
 # A machine sees the files of this one, changes none of them, and has no network card.
@@ -12,7 +13,7 @@ releases=(bullseye bookworm trixie)
 cache=$PWD/.cache/kernels
 bin=$PWD/bin/kernels
 memory=4096  # MiB
-limit=600    # seconds for one machine
+limit=900    # seconds for one machine
 
 work=$(mktemp -d)
 qemu=
@@ -131,11 +132,15 @@ if [ "${1:-}" = --in ]; then
 fi
 
 # Each module takes as long to load as on a small board.
-job='printf "#!/bin/sh\nsleep 1\nexec /sbin/modprobe \"\$@\"\n" >/run/modprobe
+job='set -e
+printf "#!/bin/sh\nsleep 1\nexec /sbin/modprobe \"\$@\"\n" >/run/modprobe
 chmod +x /run/modprobe
 echo /run/modprobe >/proc/sys/kernel/modprobe
 cd integration
-exec "$STELLAR_TEST_PROGRAMS/job" -test.run "^TestJob$" -test.timeout 9m'
+"$STELLAR_TEST_PROGRAMS/job" -test.run "^TestJob$" -test.timeout 9m
+modprobe br_netfilter
+cd ../netsetup
+exec "$STELLAR_TEST_PROGRAMS/netsetup.test" -test.run "^Test(FirstAnswer|Grants|NobodyElse|Outlives|Reach|Revoked)$" -test.parallel 2 -test.timeout 5m'
 
 [ $# -gt 0 ] || set -- "${releases[@]}"
 for release; do fetch "$release"; done
@@ -150,7 +155,7 @@ for release; do
   0) echo "kernels: $name: all well after $took"; continue ;;
   124) echo "kernels: $name: not done after $took" ;;
   *)
-    parts=$(sed -n 's/^ *--- FAIL: TestJob\/\([^ ]*\) .*/\1/p' "$work/output" | paste -sd ' ')
+    parts=$(sed -n 's/^ *--- FAIL: \([^ ]*\) .*/\1/p' "$work/output" | paste -sd ' ')
     echo "kernels: $name failed after $took, in: ${parts:-the start of the machine or of the tests}"
     ;;
   esac

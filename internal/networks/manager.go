@@ -61,6 +61,7 @@ type Manager struct {
 	changed atomic.Pointer[func()]
 	leaving []Network // as the node remembered them at its start
 	kept    memory    // as it is on disk
+	settled bool      // the kernel has the plan in force, as a whole
 
 	mu      sync.Mutex    // guards what follows
 	problem error         // why a later plan is not in force
@@ -174,7 +175,10 @@ func (m *Manager) follow(ctx context.Context, p Plan) error {
 			realms[i].Subnet = m.left(r.Name)
 		}
 	}
-	err := m.cfg.Kernel.SetRealms(ctx, realms, grants)
+	var err error
+	if !m.settled || !p.same(before) {
+		err = m.cfg.Kernel.SetRealms(ctx, realms, grants)
+	}
 	if err == nil {
 		err = m.remember(p)
 	}
@@ -189,6 +193,7 @@ func (m *Manager) follow(ctx context.Context, p Plan) error {
 	close(m.moved)
 	m.moved = make(chan struct{})
 	m.mu.Unlock()
+	m.settled = err == nil
 	if fn := m.changed.Load(); err == nil && fn != nil && !before.sameForAgent(p) {
 		(*fn)()
 	}
@@ -259,7 +264,11 @@ func (m *Manager) closeEmpty(ctx context.Context) error {
 	var errs []error
 	closed := false
 	for _, o := range m.all() {
-		if !o.retired || len(o.All()) > 0 {
+		if !o.retired {
+			continue
+		}
+		m.settled = false // the kernel has to forget its subnet
+		if len(o.All()) > 0 {
 			continue
 		}
 		m.close(o)

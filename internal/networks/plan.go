@@ -5,6 +5,7 @@ package networks
 
 import (
 	"net/netip"
+	"reflect"
 	"slices"
 
 	"stellar.io/stellar/ipam"
@@ -41,6 +42,12 @@ func PlanOf(s *ipam.State, node ipam.NodeID) Plan {
 // newer reports whether p says more than what the node knew when it ended.
 func (p Plan) newer(than Plan) bool {
 	return p.Generation > than.Generation || p.Generation == than.Generation && p.Index >= than.Index
+}
+
+// same reports whether two plans say the same, though one is of a later state.
+func (p Plan) same(o Plan) bool {
+	o.Index = p.Index
+	return reflect.DeepEqual(p, o)
 }
 
 // prefixOf returns the prefix of a network, zero for one that is not there.

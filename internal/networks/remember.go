@@ -40,8 +40,7 @@ func (m *Manager) remember(p Plan) error {
 	if len(p.others())+len(now.Leaving)+len(m.kept.Plan.others())+len(m.kept.Leaving) == 0 {
 		return nil
 	}
-	was := m.kept
-	if was.Plan.Index = now.Plan.Index; reflect.DeepEqual(now, was) {
+	if now.Plan.same(m.kept.Plan) && reflect.DeepEqual(now.Leaving, m.kept.Leaving) {
 		return nil
 	}
 	if err := atomicfile.WriteJSON(m.cfg.File, now); err != nil {

@@ -3,7 +3,9 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"log"
 	"os"
 	"os/signal"
 	"syscall"
@@ -25,6 +27,18 @@ func main() {
 	}
 }
 
+// steady is an interface that goes on when the kernel had more news of links than its reader could
+// take, as when hundreds of containers end. The library closes it then.
+type steady struct{ tun.Device }
+
+func (s steady) Read(packets [][]byte, sizes []int, offset int) (int, error) {
+	for {
+		if n, err := s.Device.Read(packets, sizes, offset); !errors.Is(err, syscall.ENOBUFS) {
+			return n, err
+		}
+	}
+}
+
 func run(name string) error {
 	t, err := tun.CreateTUN(name, device.DefaultMTU)
 	if err != nil {
@@ -39,7 +53,7 @@ func run(name string) error {
 		return err
 	}
 	defer l.Close() // removes the socket
-	d := device.NewDevice(t, conn.NewDefaultBind(), device.NewLogger(device.LogLevelError, name+": "))
+	d := device.NewDevice(steady{t}, conn.NewDefaultBind(), &device.Logger{Verbosef: device.DiscardLogf, Errorf: log.New(os.Stderr, name+": ", log.LstdFlags).Printf})
 	defer d.Close()
 	failed := make(chan error, 1)
 	go func() {

@@ -1,0 +1,151 @@
+package integration
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/internal/networks"
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
+	"stellar.io/stellar/raftstore/holder"
+)
+
+// TestManyNodesNetworks: from the proposal of a network to its walls and its subnet on the last of
+// 64 nodes. All follow the state; eight of them have a host whose kernel they change, for this
+// machine's processors would be the limit of more. So eight turns together have 64 hosts.
+func TestManyNodesNetworks(t *testing.T) {
+	const size, hosts, rounds = 64, 8, 30
+	m := newMany(t, size, 2)
+	m.follow()
+	lan := testx.NewLAN(t, hosts)
+	crowd := m.crowds[0]
+	var paths []string
+	for _, h := range lan.Hosts {
+		paths = append(paths, h.Path)
+	}
+	crowd.call("Crowd.Host", paths, &None{}, 2*quiet)
+	leader, _ := m.leader()
+	var took []time.Duration
+	for range rounds {
+		var last int64
+		for range size / hosts {
+			var made Change
+			leader.call("Server.CreateNetwork", "staging", &made, quiet)
+			var since []int64
+			crowd.call("Crowd.InForce", made.Index, &since, quiet)
+			last = max(last, slices.Max(since)-made.Began)
+			leader.call("Server.RemoveNetwork", "staging", &made, quiet)
+			crowd.call("Crowd.InForce", made.Index, &since, quiet)
+		}
+		took = append(took, time.Duration(last))
+	}
+	notAbove(t, "a network is created → in force on 64 nodes", took, 200*time.Millisecond)
+}
+
+// CreateNetwork proposes a network.
+func (m *manyServer) CreateNetwork(name string, r *Change) error {
+	ctx, cancel := context.WithTimeout(context.Background(), quiet)
+	defer cancel()
+	c := ipam.CreateNetwork{Name: name, SubnetBits: 26, Namespaces: "default"}
+	r.Began = monotonic()
+	var err error
+	m.node.store.View(func(s *ipam.State) { c.Prefix, err = s.FreePrefix(c.SubnetBits, nil) })
+	if err != nil {
+		return err
+	}
+	if _, err := m.node.propose(ctx, []ipam.Command{c}); err != nil {
+		return err
+	}
+	m.node.store.View(func(s *ipam.State) { r.Index = s.Access(name).Changed })
+	return nil
+}
+
+// RemoveNetwork does that.
+func (m *manyServer) RemoveNetwork(name string, r *Change) error {
+	ctx, cancel := context.WithTimeout(context.Background(), quiet)
+	defer cancel()
+	_, err := m.node.propose(ctx, []ipam.Command{ipam.RemoveNetwork{Name: name}})
+	m.node.store.View(func(s *ipam.State) { r.Index = s.Index() })
+	return err
+}
+
+// Host gives the first followers a host each, whose kernel they keep as the cluster says.
+func (m *manyCrowd) Host(hosts []string, _ *None) error {
+	m.hosts = len(hosts)
+	for i, path := range hosts {
+		if err := m.list[i].host(path); err != nil {
+			return fmt.Errorf("%s: %w", m.list[i].id.Short(), err)
+		}
+	}
+	return nil
+}
+
+func (n *crowdNode) host(path string) error {
+	ctx := context.Background()
+	host, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	var network ipam.Network
+	var subnet ipam.Subnet
+	n.store.View(func(s *ipam.State) {
+		network, _ = s.Network(ipam.DefaultNetwork)
+		subnet, _ = s.SubnetIn(ipam.DefaultNetwork, n.id)
+	})
+	kernel, err := netsetup.New(netsetup.Config{Node: n.id, Network: network.Prefix, Subnet: subnet.Prefix, Masquerade: true, HostNS: host, Logger: processLog})
+	if err != nil {
+		return err
+	}
+	if err := kernel.Ensure(ctx); err != nil {
+		return err
+	}
+	first, err := holder.Open(holder.Config{Node: n.id, Subnet: subnet, JournalPath: filepath.Join(n.dir, "journal"), Store: n.store, Logger: processLog})
+	if err != nil {
+		return err
+	}
+	if err := first.Adopt(ctx, nil); err != nil {
+		return err
+	}
+	n.networks = networks.New(networks.Config{Node: n.id, File: filepath.Join(n.dir, "networks.json"), Cluster: crowdState{n}, Kernel: kernel, Logger: processLog})
+	n.networks.Start(ctx, first, ipam.DefaultNetwork)
+	changed := n.networks.Changed
+	n.seen.told.Store(&changed)
+	for _, run := range []func(context.Context) error{kernel.Run, n.networks.Run} {
+		go run(ctx) //nolint:errcheck // until the process ends
+	}
+	return nil
+}
+
+// InForce waits until all followers with a host keep to the state of an index, and answers since when.
+func (m *manyCrowd) InForce(index uint64, at *[]int64) error {
+	*at = make([]int64, m.hosts)
+	errs := make([]error, m.hosts)
+	ctx, cancel := context.WithTimeout(context.Background(), quiet)
+	defer cancel()
+	inParallel(m.hosts, m.hosts, func(i int) {
+		if now, err := m.list[i].networks.InForce(ctx, index); now < index {
+			errs[i] = fmt.Errorf("%s is at %d of %d: %w", m.list[i].id.Short(), now, index, err)
+		}
+		(*at)[i] = monotonic()
+	})
+	return errors.Join(errs...)
+}
+
+// crowdState is the state as networks.Manager asks for it.
+type crowdState struct{ n *crowdNode }
+
+func (f crowdState) View(fn func(*ipam.State)) { f.n.store.View(fn) }
+func (f crowdState) CaughtUp() bool            { return true }
+func (f crowdState) Barred() error             { return nil }
+
+func (f crowdState) Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error {
+	_, err := f.n.propose(ctx, append([]ipam.Command{c}, more...))
+	return err
+}
