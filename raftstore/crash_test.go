@@ -266,11 +266,12 @@ func TestDamagedLog(t *testing.T) {
 	}
 	refused := 0
 	const rounds = 200
+	rng := rand.New(rand.NewPCG(1, 0))
 	for range rounds {
 		bad := slices.Clone(good)
 		// Not in the two meta pages: if the newer is damaged, bbolt goes back to the
 		// older, for it may be a torn write.
-		bad[8192+rand.IntN(used-8192)] ^= 1 << rand.IntN(8)
+		bad[8192+rng.IntN(used-8192)] ^= 1 << rng.IntN(8)
 		if err := os.WriteFile(filepath.Join(cfg.Dir, logFile), bad, 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -19,17 +19,17 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// seeds returns the seeds of n cases, of more in the long variant: one alone when it is
-// given.
+// seeds returns the seeds of n cases, always the same. The long variant has more, and new ones
+// each time. A seed that is given runs alone.
 func seeds(t *testing.T, n, longer int) []uint64 {
 	t.Helper()
 	if text := os.Getenv(faults.EnvSeed); text != "" {
 		return []uint64{faults.Seed(t, "./raftstore")}
 	}
+	first := uint64(1)
 	if faults.Long() {
-		n = longer
+		first, n = rand.Uint64()>>12, longer
 	}
-	first := rand.Uint64() >> 12
 	out := make([]uint64, n)
 	for i := range out {
 		out[i] = first + uint64(i)

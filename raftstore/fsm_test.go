@@ -194,6 +194,7 @@ func TestHCLog(t *testing.T) {
 	h.Warn("failed to contact", "error", io.EOF)                                   // the store says it once, in its own words
 	h.Error("failed to get log", "index", uint64(7), "error", raft.ErrLogNotFound) // the snapshot is sent instead
 	h.Error("failed to get log", "index", uint64(8), "error", io.EOF)
+	h.Error("failed to take snapshot", "error", raft.ErrRaftShutdown)
 	h.Error("broken")
 	h.StandardLogger(nil).Print("from std")
 	for _, want := range []string{
@@ -201,6 +202,7 @@ func TestHCLog(t *testing.T) {
 		`level=WARN msg="failed to contact quorum of nodes, stepping down" component=raft error=EOF`,
 		`level=DEBUG msg="failed to contact" component=raft error=EOF`,
 		`level=DEBUG msg="failed to get log" component=raft index=7 error="log not found"`,
+		`level=DEBUG msg="failed to take snapshot" component=raft error="raft is already shutdown"`,
 		`level=ERROR msg="failed to get log" component=raft index=8 error=EOF`,
 		`level=ERROR msg=broken`, `level=DEBUG msg="from std"`,
 	} {

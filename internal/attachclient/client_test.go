@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -34,13 +35,17 @@ type recorder struct {
 	awaited api.Awaited
 	err     error
 	delay   time.Duration
-	left    time.Duration // until the deadline of the last call
+
+	mu   sync.Mutex    // guards left and asked: a call that was given up may be late
+	left time.Duration // until the deadline of the last call
 }
 
 func (r *recorder) see(ctx context.Context, asked ...any) error {
-	r.asked = asked
 	end, _ := ctx.Deadline()
+	r.mu.Lock()
+	r.asked = asked
 	r.left = time.Until(end)
+	r.mu.Unlock()
 	select {
 	case <-time.After(r.delay):
 	case <-ctx.Done():

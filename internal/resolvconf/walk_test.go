@@ -2,13 +2,26 @@ package resolvconf
 
 import (
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
+
+// kernelWalk is walk by openat2. The kernel gives up at ".." when any program of the machine
+// has renamed or mounted something meanwhile, so it asks again.
+func kernelWalk(root int, path string, flags int) (int, error) {
+	how := unix.OpenHow{Flags: uint64(unix.O_PATH | unix.O_CLOEXEC | flags), Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS}
+	for {
+		if fd, err := unix.Openat2(root, path, &how); !errors.Is(err, unix.EAGAIN) {
+			return fd, err
+		}
+	}
+}
 
 // TestWalk: a path leads where the kernel's own openat2 leads it.
 func TestWalk(t *testing.T) {
@@ -24,7 +37,7 @@ func TestWalk(t *testing.T) {
 	}
 	defer unix.Close(root)
 	parts := []string{"a", "b", "c", "file", "top", "..", ".", "", "nowhere"}
-	for name := range links {
+	for _, name := range slices.Sorted(maps.Keys(links)) {
 		parts = append(parts, filepath.Base(name))
 	}
 	r := rand.New(rand.NewPCG(1, 2))
@@ -51,7 +64,7 @@ func TestWalk(t *testing.T) {
 		}
 		flags := []int{0, unix.O_NOFOLLOW, unix.O_DIRECTORY}[r.IntN(3)]
 		got, err := where(walk(root, p, flags))
-		want, wantErr := where(unix.Openat2(root, p, &unix.OpenHow{Flags: uint64(unix.O_PATH | unix.O_CLOEXEC | flags), Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS}))
+		want, wantErr := where(kernelWalk(root, p, flags))
 		if got != want || !errors.Is(err, wantErr) {
 			t.Fatalf("%s with %#x: %v %v, the kernel says %v %v", p, flags, got, err, want, wantErr)
 		}

@@ -26,7 +26,7 @@ func follow(t *testing.T, base, query string) *follower {
 		t.Fatal(err)
 	}
 	req.Header.Set("Authorization", "Bearer "+token)
-	r, err := http.DefaultClient.Do(req)
+	r, err := (&http.Client{Timeout: time.Minute}).Do(req)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,6 +104,9 @@ func TestStreamFlood(t *testing.T) {
 	f := newFake()
 	base, _ := serve(t, f, "127.0.0.1:0")
 	s := follow(t, base, "")
+	// Wait until the stream follows: of what happened before, a page gets only the newest.
+	f.happen("attach", "first", "")
+	s.events()
 	const flood = 5000
 	for i := range flood {
 		f.happen("attach", fmt.Sprint(i), "")

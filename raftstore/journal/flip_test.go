@@ -38,9 +38,9 @@ func TestFaultJournalFlips(t *testing.T) {
 	if again := size(t, path); again != int64(len(good)) {
 		t.Errorf("a journal that was only opened has grown from %d to %d", len(good), again)
 	}
-	first, n := rand.Uint64()>>12, uint64(200)
+	first, n := uint64(1), uint64(200)
 	if faults.Long() {
-		n = 1000
+		first, n = rand.Uint64()>>12, 1000
 	}
 	if os.Getenv(faults.EnvSeed) != "" {
 		first, n = faults.Seed(t, "./raftstore/journal"), 1
