@@ -80,7 +80,9 @@ func (h *Holder) OpenSubnet(s ipam.Subnet) (*Holder, error) {
 		return nil, fmt.Errorf("open holder: %w", err)
 	}
 	other := newHolder(cfg, h.journal, h.seq)
-	other.created, other.shared = h.created, true
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	other.created, other.shared = h.created && !h.adopted, true // Adopt had the replica catch up
 	return other, nil
 }
 
