@@ -48,7 +48,6 @@ nav:
       - Performance: performance.md
       - Comparison: comparison.md
   - For contributors:
-      - Fault tests: testing.md
       - Broken set-ups: broken-setups.md
   - Decisions:
       - Overview: adr/index.md

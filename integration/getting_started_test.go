@@ -12,21 +12,21 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// blocks are the commands of docs/getting-started.md below the sentence that begins with
-// head, as typed.
-func blocks(t *testing.T, head string) []string {
+// moreMachines returns the commands below "More machines" in docs/getting-started.md, as
+// typed: those that make a token, those that join, and those that look at the cluster.
+func moreMachines(t *testing.T) (token, join, look []string) {
 	t.Helper()
 	text, err := os.ReadFile("../docs/getting-started.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, ok := strings.Cut(string(text), "\n"+head)
-	_, rest, ok2 := strings.Cut(rest, ":\n\n```\n")
-	block, _, ok3 := strings.Cut(rest, "\n```\n")
-	if !ok || !ok2 || !ok3 {
-		t.Fatalf("docs/getting-started.md has no commands below %q", head)
+	_, section, _ := strings.Cut(string(text), "\n## More machines\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	parts := strings.Split(section, "\n```\n")
+	if len(parts) != 7 {
+		t.Fatalf("docs/getting-started.md has not three blocks of commands below \"More machines\":\n%s", section)
 	}
-	return strings.Split(block, "\n")
+	return strings.Split(parts[1], "\n"), strings.Split(parts[3], "\n"), strings.Split(parts[5], "\n")
 }
 
 // TestMoreMachines types what docs/getting-started.md says for more machines.
@@ -62,13 +62,14 @@ func TestMoreMachines(t *testing.T) {
 		return string(out)
 	}
 
+	token, join, look := moreMachines(t)
 	types(0, "sudo stellar cluster init")
 	for i, n := range nodes[1:] {
-		for _, command := range blocks(t, "On the first one make a token") {
+		for _, command := range token {
 			types(0, command)
 		}
 		must(os.Rename(filepath.Join(homes[0], "token"), filepath.Join(homes[i+1], "token")))
-		for _, command := range blocks(t, "On the second and the third") {
+		for _, command := range join {
 			types(i+1, command)
 		}
 		if _, err := os.Stat(filepath.Join(homes[i+1], "token")); !os.IsNotExist(err) {
@@ -81,7 +82,7 @@ func TestMoreMachines(t *testing.T) {
 
 	shows := func(i int, want ...string) error {
 		var out strings.Builder
-		for _, command := range blocks(t, "On any of them") {
+		for _, command := range look {
 			out.WriteString(types(i, command))
 		}
 		for _, w := range want {

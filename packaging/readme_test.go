@@ -10,21 +10,19 @@ import (
 	"time"
 )
 
-// firstStart is the head of the README's commands from the checkout to a container
-// with an address, which says how many there are.
-const firstStart = "Five commands, from the checkout to a container with an address:\n\n```\n"
-
-// readmeCommands are those commands, as they are typed.
+// readmeCommands are the README's commands from the checkout to a container with an address, as
+// they are typed.
 func readmeCommands(t *testing.T) []string {
 	t.Helper()
 	text, err := os.ReadFile("../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rest, ok := strings.Cut(string(text), firstStart)
-	block, _, ok2 := strings.Cut(rest, "\n```\n")
-	if !ok || !ok2 {
-		t.Fatalf("README.md has no %q", firstStart)
+	_, section, _ := strings.Cut(string(text), "\n## Install\n")
+	_, rest, _ := strings.Cut(section, "\n```\n")
+	block, _, found := strings.Cut(rest, "\n```\n")
+	if !found {
+		t.Fatal("README.md has no commands below Install")
 	}
 	var commands []string
 	for line := range strings.Lines(block) {

@@ -49,8 +49,8 @@ func (a *app) nodeRmCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rm NAME", Aliases: []string{"remove"}, Short: "End the membership of a node, for good",
 		Long: "Refused while containers there have addresses, which stopped ones keep until they are\n" +
-			"deleted. With --force they may: the node's routes are withdrawn, and its subnet is\n" +
-			"quarantined, since its containers may still use it. With --force --dead you vouch that\n" +
+			"deleted. --force removes the node all the same: its routes are withdrawn, and its subnet\n" +
+			"is quarantined, since its containers may still use it. With --force --dead you vouch that\n" +
 			"it is switched off: its subnet may be handed out again. Removal of a node that is\n" +
 			"removed already and --force --dead end its quarantine.",
 		Args: func(cmd *cobra.Command, args []string) error {

@@ -276,7 +276,7 @@ func TestReadmeNamesGo(t *testing.T) {
 // tests of the package (TestInstall) type it.
 func TestFirstCommands(t *testing.T) {
 	t.Parallel()
-	readme := commandsAfter(t, "README.md", "Five commands,")
+	readme := commandsAfter(t, "README.md", "## Install")
 	if len(readme) != 5 {
 		t.Errorf("README has %d commands: %q", len(readme), readme)
 	}

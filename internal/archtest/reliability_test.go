@@ -2,6 +2,7 @@ package archtest
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -17,14 +18,14 @@ var (
 )
 
 // TestReliabilityIsHonest: every promise of docs/reliability.md has its row in
-// docs/testing.md, which names tests and mutations that exist.
+// testdata/README.md, which names tests and mutations that exist.
 func TestReliabilityIsHonest(t *testing.T) {
 	tests := testNames(t)
 	promises := rowsBelow(t, "docs/reliability.md", "| no. |", 3)
-	proofs := rowsBelow(t, "docs/testing.md", "| promise |", 3)
+	proofs := rowsBelow(t, "testdata/README.md", "| promise |", 3)
 	for number, cells := range proofs {
 		if promises[number] == nil {
-			t.Errorf("docs/testing.md proves %s, which docs/reliability.md does not promise", number)
+			t.Errorf("testdata/README.md proves %s, which docs/reliability.md does not promise", number)
 		}
 		named := quotedIn(cells[1], isTest)
 		if len(named) == 0 {
@@ -47,11 +48,27 @@ func TestReliabilityIsHonest(t *testing.T) {
 	}
 	for number := range promises {
 		if proofs[number] == nil {
-			t.Errorf("docs/testing.md does not say what proves %s of docs/reliability.md", number)
+			t.Errorf("testdata/README.md does not say what proves %s of docs/reliability.md", number)
 		}
 	}
 	if len(promises) < 10 {
 		t.Errorf("%d promises: the table is not read", len(promises))
+	}
+}
+
+// TestMutationsApply: a mutation that fits the code no more proves nothing. Whether the tests notice
+// them is for `make test-mutations`.
+func TestMutationsApply(t *testing.T) {
+	patches, err := filepath.Glob("../../testdata/mutations/*.patch")
+	if err != nil || len(patches) < 50 {
+		t.Fatalf("%d mutations, %v", len(patches), err)
+	}
+	for _, p := range patches {
+		cmd := exec.Command("git", "apply", "--check", "testdata/mutations/"+filepath.Base(p))
+		cmd.Dir = root
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%s: %s", filepath.Base(p), out)
+		}
 	}
 }
 
