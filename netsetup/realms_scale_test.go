@@ -39,45 +39,75 @@ func TestManyRealms(t *testing.T) {
 		b.setRealms(all, grants[1:]...)
 		t.Logf("one revoked in %s", time.Since(start).Round(time.Millisecond))
 
-		one, two := b.attach("172.16.0.2"), b.attach("172.16.0.3")
-		two.accept()
-		networks := map[string]func(){"one": func() { b.setRealms(nil) }, "a hundred": func() { b.setRealms(all, grants...) }}
-		attach, connect := map[string][]time.Duration{}, map[string][]time.Duration{}
-		_, specs := manySpecs(t, b, 2)
-		for round := range 25 {
-			for name, set := range networks {
-				set()
-				for i, s := range specs {
-					s.Addr = netip.AddrFrom4([4]byte{172, 16, 1, byte(i)})
-					if name != "one" && i%2 == 0 {
-						s.Addr = netip.AddrFrom4([4]byte{172, 31, byte(round), byte(i + 1)})
-					}
-					_, timing, err := b.n.Attach(t.Context(), s)
-					if err = errors.Join(err, b.n.Detach(t.Context(), s.Owner)); err != nil {
-						t.Fatal(err)
-					}
-					attach[name] = append(attach[name], timing.Total)
-				}
-				one.connectionCost(two, 1000) // the kernel has yet to clear away the rules of before
-				connect[name] = append(connect[name], one.connectionCost(two, 1000))
+		other := newBed(t, mode).ensure()
+		other.run()
+		few, many := newCosts(other), newCosts(b)
+		var attach, connect []float64
+		for range 4 {
+			few.setRealms(nil)
+			many.setRealms(all, grants...)
+			// A machine changes its speed by more than the bar within a second. So the samples
+			// are short, and the two nodes take turns.
+			for range 200 {
+				connect = append(connect, ratio(few.connection, many.connection))
 			}
+			for i := range 10 {
+				first := netip.AddrFrom4([4]byte{172, 16, 1, byte(i)})
+				addr := first
+				if i%2 == 0 {
+					addr = all[10*i].Subnet.Addr().Next()
+				}
+				attach = append(attach, ratio(
+					func() time.Duration { return few.attachment(first) },
+					func() time.Duration { return many.attachment(addr) }))
+			}
+			few, many = many, few
 		}
-		p50 := func(name string) time.Duration { slices.Sort(attach[name]); return attach[name][len(attach[name])/2] }
-		before, after := p50("one"), p50("a hundred")
-		t.Logf("attach p50: %s in one network, %s in a hundred", before, after)
-		if float64(after) > 1.2*float64(before) {
-			t.Errorf("attach takes %.2f times as long", float64(after)/float64(before))
-		}
-		var more []float64 // in each round, which is short enough for both to meet the same machine
-		for i, few := range connect["one"] {
-			more = append(more, float64(connect["a hundred"][i])/float64(few))
-		}
-		slices.Sort(more)
-		t.Logf("a connection takes %s of CPU in one network, in a hundred %.3f times that", connect["one"][0], more[len(more)/2])
-		if more[len(more)/2] > 1.05 {
-			t.Errorf("a connection takes %.1f%% more", 100*more[len(more)/2]-100)
-		}
+		checkMedian(t, "an attach", attach, 1.2)
+		checkMedian(t, "a connection", connect, 1.05)
 	})
+}
+
+// ratio is what b takes, in units of a. Each goes first once.
+func ratio(a, b func() time.Duration) float64 {
+	a1, b1, b2, a2 := a(), b(), b(), a()
+	return float64(b1+b2) / float64(a1+a2)
+}
+
+func checkMedian(t *testing.T, what string, ratios []float64, bar float64) {
+	t.Helper()
+	slices.Sort(ratios)
+	median := ratios[len(ratios)/2]
+	t.Logf("%s takes %.3f times as long in a hundred networks as in one", what, median)
+	if median > bar {
+		t.Errorf("%s: the bar is %.2f", what, bar)
+	}
+}
+
+// costs is a node with two containers that connect, and one to attach.
+type costs struct {
+	*bed
+	client, server *container
+	spare          Spec
+}
+
+func newCosts(b *bed) costs {
+	_, specs := manySpecs(b.t, b, 1)
+	c := costs{b, b.attach("172.16.0.2"), b.attach("172.16.0.3"), specs[0]}
+	c.server.accept()
+	return c
+}
+
+func (c costs) connection() time.Duration { return c.client.connectionCost(c.server, 20) }
+
+func (c costs) attachment(addr netip.Addr) time.Duration {
+	c.t.Helper()
+	c.spare.Addr = addr
+	_, timing, err := c.n.Attach(c.t.Context(), c.spare)
+	if err = errors.Join(err, c.n.Detach(c.t.Context(), c.spare.Owner)); err != nil {
+		c.t.Fatal(err)
+	}
+	return timing.Total
 }
 
 // accept takes connections at port 80 and ends them.
@@ -106,9 +136,9 @@ func (c *container) accept() {
 // it hardly depends on what else the machine does.
 func (c *container) connectionCost(to *container, n int) time.Duration {
 	c.t.Helper()
-	var before, after unix.Rusage
+	var before, after unix.Timespec // getrusage moves in whole ticks
 	err := c.in(func() error {
-		if err := unix.Getrusage(unix.RUSAGE_THREAD, &before); err != nil {
+		if err := unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &before); err != nil {
 			return err
 		}
 		for range n {
@@ -122,11 +152,10 @@ func (c *container) connectionCost(to *container, n int) time.Duration {
 				return err
 			}
 		}
-		return unix.Getrusage(unix.RUSAGE_THREAD, &after)
+		return unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &after)
 	})
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	used := after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano()
-	return time.Duration(used) / time.Duration(n)
+	return time.Duration(after.Nano()-before.Nano()) / time.Duration(n)
 }
