@@ -20,7 +20,7 @@ FLAGS := -buildvcs=false -trimpath -tags=hashicorpmetrics
 export GOFLAGS := $(if $(FOUND),$(strip $(filter-out $(FLAGS),$(shell cd / && $(FOUND) env GOFLAGS)) $(FLAGS)))
 # Only the race detector needs a C compiler.
 export CGO_ENABLED := 0
-test-unit test-kernel test-quiet test-containerd test-faults test-faults-long test-mutations test-mutations-whole: export CGO_ENABLED := 1
+test-pure test-clocked test-kernel test-quiet test-containerd test-faults test-faults-long test-mutations test-mutations-whole: export CGO_ENABLED := 1
 
 # Property tests draw the same cases in each run.
 export RAPID_SEED ?= 1
@@ -28,7 +28,9 @@ export RAPID_SEED ?= 1
 # What root makes in another user's checkout belongs to that user.
 GIVE := chown -hR --reference=Makefile
 
-UNIT   = $$($(GO) list ./... | grep -vE '/(netsetup|routes|integration|events)(/|$$)|internal/(diagnose|rules|nlx|nsx|ping|testx|hold)|stellar/packaging$$')
+UNIT   = $(GO) list ./... | grep -vE '/(netsetup|routes|integration|events)(/|$$)|internal/(diagnose|rules|nlx|nsx|ping|testx|hold)|stellar/packaging$$'
+# Those of UNIT that need much processor time and have no deadlines: they may wait for others.
+PURE   := /(ipam|internal/(archtest|failpoint)|raftstore/telemetry)$$
 KERNEL := ./netsetup/... ./routes/... ./internal/nlx/... ./internal/nsx/... ./internal/ping/... ./internal/diagnose/... ./internal/rules/...
 REAL   := ./events/... ./internal/testx/... ./internal/hold/...
 NODES  := ./integration/... ./packaging/...
@@ -89,12 +91,13 @@ test-fresh: root ## The demo as newcomers run it, on a bare Debian that is gone 
 # Each argument of parts.sh runs beside the others.
 .PHONY: test
 test: deps build ## What every change must pass (needs root); prints how long each part took
-	@rm -rf bin/unstable; ./packaging/parts.sh "lint test-unit" "test-kernel test-containerd test-broken" test-nodes; \
+	@rm -rf bin/unstable; ./packaging/parts.sh "lint test-pure" "test-kernel test-containerd test-broken" test-nodes; \
+	./packaging/parts.sh test-clocked; \
 	echo "all in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; $(UNSTABLE)
 
 .PHONY: test-more
 test-more: build test-quiet test-web ## What .ci/run adds: the fault suite, and what takes long and breaks seldom
-	@rm -rf bin/unstable; ./packaging/parts.sh test-sim test-faults "test-seldom test-fresh"; \
+	@./packaging/parts.sh test-sim test-faults "test-seldom test-fresh"; \
 	echo "all in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; $(UNSTABLE)
 
 UNSTABLE = ! grep -rH . bin/unstable 2>/dev/null || echo "unstable: these failed once and passed alone; mend them"
@@ -104,7 +107,7 @@ UNSTABLE = ! grep -rH . bin/unstable 2>/dev/null || echo "unstable: these failed
 # no load excuses: internal/testx/safety reads what the first attempts have said.
 # $(1): name, $(2): packages, $(3): flags of go test.
 # What runs in test-seldom alone.
-SELDOM := ^Test(ManyNodes|RouterNumbers|Scan|FiveNodes|Sandbox|Reproducible|Lintian|Demo|Install|Networkd|NetworkManager|Nerdctl$$|Proxies)
+SELDOM := ^Test(ManyNodes|Scan|FiveNodes|Sandbox|Reproducible|Lintian|Demo|Install|Networkd|NetworkManager|Nerdctl$$|Proxies)
 # Whole nodes are tested so many at a time: most of the time they wait.
 BEDS = $$((2 * $$(nproc)))
 
@@ -116,8 +119,17 @@ root:
 	@[ "$$(id -u)" = 0 ] || { echo "this makes network namespaces and starts containerd: run it as root (sudo make $(MAKECMDGOALS))" >&2; exit 1; }
 
 .PHONY: test-unit
-test-unit: ## Tests without kernel or containerd, with the race detector
-	packages=$(UNIT); $(GO) test -race -vet=off -timeout 15m -skip '^Test(Fault|Page)' $$packages
+test-unit: test-pure test-clocked ## Tests without kernel or containerd, with the race detector
+
+UNITTEST = xargs $(GO) test -race -vet=off -timeout 15m -skip '^Test(Fault|Page)'
+
+.PHONY: test-pure
+test-pure: ## The unit tests that only compute
+	$(UNIT) | grep -E '$(PURE)' | $(UNITTEST)
+
+.PHONY: test-clocked
+test-clocked: ## The other unit tests; they hold elections and have deadlines, so `make test` runs nothing beside them
+	$(UNIT) | grep -vE '$(PURE)' | $(UNITTEST)
 
 .PHONY: test-sim
 test-sim: ## 10,000 simulated histories of 1,000 steps, without the race detector
@@ -142,7 +154,7 @@ test-quiet: root ## Those that promise times for thousands of routes, containers
 
 # What test-quiet runs alone.
 QUIET := ^Test(FromNothing|Latency|DeleteFlows|ManyEndpoints|ManyRealms)$$
-TIMES := ^Test(NetworkTimes|ManyNodesNetworks)$$
+TIMES := ^Test(NetworkTimes|ManyNodesNetworks|RouterNumbers)$$
 
 .PHONY: test-integration
 test-integration: build test-containerd test-broken test-nodes ## Tests with real containerd and runc

@@ -110,7 +110,10 @@ func TestDecodeLeases(t *testing.T) {
 						continue
 					}
 					quick, ok := decodeLeases(d[1:])
-					if general, err := decodeAny(d[1:], &need{}); ok && (err != nil || !reflect.DeepEqual(quick, general)) {
+					if !ok {
+						continue
+					}
+					if general, err := decodeAny(d[1:], &need{}); err != nil || !reflect.DeepEqual(quick, general) {
 						t.Fatalf("byte %d: quick %+v\ngeneral: %+v, %v", i, quick, general, err)
 					}
 				}

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Runs targets of the Makefile: those of one argument one after the other, the arguments
-# beside each other. The first one gives way to the others: it is for what needs the
-# processors, they are for what mostly waits. What a target prints is kept in bin/parts,
-# and shown when it fails.
-#   parts.sh "lint test-unit" "test-kernel test-containerd" test-nodes
+# beside each other. The first of several gives way to the others: it is for what needs the
+# processors and has no deadline, they are for what mostly waits. What a target prints is
+# kept in bin/parts, and shown when it fails.
+#   parts.sh "lint test-pure" "test-kernel test-containerd" test-nodes
 set -uo pipefail
 cd "$(dirname "$0")/.."
 mkdir -p bin/parts
@@ -24,7 +24,8 @@ lane() { # lane TARGETS PROGRAM…
 }
 
 lanes=()
-give=(nice)
+give=(env)
+[ $# = 1 ] || give=(nice)
 for targets in "$@"; do
   lane "$targets" "${give[@]}" &
   lanes+=($!)

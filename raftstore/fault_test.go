@@ -233,7 +233,9 @@ func TestForwardExactlyOnce(t *testing.T) {
 			}
 		})
 	}
-	for range 6 {
+	// A slow machine needs more changes of leader for enough requests.
+	const enough = 100
+	for round := 0; round < 6 || round < 30 && done.Load() < enough; round++ {
 		time.Sleep(500 * time.Millisecond)
 		l := b.anyLeader()
 		b.f.breakConns(func(p *pipe) bool { return p.from == l.host || p.to == l.host })
@@ -256,7 +258,7 @@ func TestForwardExactlyOnce(t *testing.T) {
 		}
 	})
 	t.Logf("%d requests, %d unknown outcomes and %d refusals tried again", done.Load(), unknown.Load(), refused.Load())
-	if done.Load() < 100 {
+	if done.Load() < enough {
 		t.Error("too little was done")
 	}
 }
