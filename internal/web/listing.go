@@ -65,35 +65,40 @@ type page[T any] struct {
 // of returns the page of rows that q asks for. An offset past the end becomes that
 // of the last page. rows are not changed.
 func (l listing[T]) of(rows []T, q query) (page[T], error) {
-	p := page[T]{Total: len(rows), States: map[string]int{}}
+	p := page[T]{Items: []T{}, Total: len(rows), States: map[string]int{}}
 	by, ok := l.less[cmp.Or(q.sort, l.first)]
 	if !ok {
 		return p, api.Errorf(api.CodeInvalid, "no column %.40q to sort by", q.sort)
 	}
-	var matched []T
-	for _, row := range rows {
+	var matched []int // indexes, for rows are too large to move about
+	for i, row := range rows {
 		if q.node != "" && l.node(row) != q.node || !l.matches(row, q.terms) {
 			continue
 		}
 		state := l.state(row)
 		p.States[state]++
 		if q.state == "" || state == q.state {
-			matched = append(matched, row)
+			matched = append(matched, i)
 		}
 	}
-	slices.SortStableFunc(matched, func(a, b T) int {
-		c := by(a, b)
-		if q.descending {
-			c = -c
+	slices.SortFunc(matched, func(i, j int) int {
+		c := by(rows[i], rows[j])
+		if c == 0 {
+			return cmp.Or(l.less[l.first](rows[i], rows[j]), i-j)
 		}
-		return cmp.Or(c, l.less[l.first](a, b))
+		if q.descending {
+			return -c
+		}
+		return c
 	})
 	p.Matched = len(matched)
 	p.Offset = q.offset
 	if p.Offset >= p.Matched {
 		p.Offset = max(0, (p.Matched-1)/q.limit*q.limit)
 	}
-	p.Items = append([]T{}, matched[p.Offset:min(p.Offset+q.limit, p.Matched)]...)
+	for _, i := range matched[p.Offset:min(p.Offset+q.limit, p.Matched)] {
+		p.Items = append(p.Items, rows[i])
+	}
 	return p, nil
 }
 
