@@ -42,7 +42,12 @@ type Listener struct {
 // nothing but a socket of this very user on which nobody listens: ErrInUse when
 // somebody does, another error for a symbolic link, any other kind of file, and
 // a directory in which others could swap the socket.
-func Listen(path, group string) (*Listener, error) {
+func Listen(path, group string) (*Listener, error) { return listenAfter(prepareDir, path, group) }
+
+// ListenInDir is Listen for a directory that another process makes: fs.ErrNotExist if it is missing.
+func ListenInDir(path, group string) (*Listener, error) { return listenAfter(checkDir, path, group) }
+
+func listenAfter(prepare func(dir string) error, path, group string) (*Listener, error) {
 	if !filepath.IsAbs(path) {
 		return nil, fmt.Errorf("socket path %q is not absolute", path)
 	}
@@ -53,7 +58,7 @@ func Listen(path, group string) (*Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := prepareDir(filepath.Dir(path)); err != nil {
+	if err := prepare(filepath.Dir(path)); err != nil {
 		return nil, err
 	}
 	if err := removeStale(path); err != nil {
@@ -117,6 +122,11 @@ func prepareDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("make the socket's directory: %w", err)
 	}
+	return checkDir(dir)
+}
+
+// checkDir refuses a directory in which others could swap the socket.
+func checkDir(dir string) error {
 	info, err := os.Stat(dir)
 	if err != nil {
 		return fmt.Errorf("look at the socket's directory: %w", err)

@@ -101,10 +101,10 @@ func releaseMemory() {
 // where that is removed, Stellar has left this machine.
 func (c *dnsServe) listen(ctx context.Context) (*server.Listener, error) {
 	for end := time.Now().Add(socketPatience); ; {
-		if _, err := os.Stat(filepath.Dir(c.socket)); err != nil {
+		l, err := server.ListenInDir(c.socket, "stellar")
+		if errors.Is(err, os.ErrNotExist) {
 			return nil, fmt.Errorf("directory of the socket, which the agent makes: %w", err)
 		}
-		l, err := server.Listen(c.socket, "stellar")
 		if err == nil || !errors.Is(err, server.ErrInUse) || time.Now().After(end) {
 			return l, err
 		}
