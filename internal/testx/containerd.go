@@ -17,6 +17,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // Version chooses a containerd.
@@ -81,9 +84,22 @@ type Containerd struct {
 	done chan struct{} // closed when proc was reaped; nil if it is not our child
 }
 
+// NeedContainerd skips the test unless it can run containers on a containerd of version v.
+func NeedContainerd(t need.TB, v Version) {
+	t.Helper()
+	need.Root(t)
+	need.Programs(t, "containerd", "ctr", "runc", "busybox")
+	if v == V2 {
+		if _, err := findV2(); err != nil {
+			t.Skipf("%v", err)
+		}
+	}
+}
+
 // StartContainerd starts a containerd that ends with the test.
 func StartContainerd(t TB, o Options) *Containerd {
 	t.Helper()
+	NeedContainerd(t, o.Version)
 	c, err := NewContainerd(t, o)
 	if err != nil {
 		t.Fatalf("start containerd: %v", err)
@@ -240,7 +256,7 @@ func (c *Containerd) Start() error {
 	if err := c.proc.save(c.path("containerd.pid")); err != nil {
 		return err
 	}
-	if err := c.waitReady(30 * time.Second); err != nil {
+	if err := c.waitReady(wait.Timeout); err != nil {
 		return fmt.Errorf("%w; its last lines:\n%s", err, c.logTail())
 	}
 	return nil

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // The names of the images that are built here.
@@ -108,7 +110,11 @@ func MustProbe(t TB) Image {
 
 func must(t TB, build func() (Image, error)) Image {
 	t.Helper()
+	need.Programs(t, "busybox")
 	img, err := build()
+	if errors.Is(err, errNotStatic) {
+		t.Skipf("%v", err)
+	}
 	if err != nil {
 		t.Fatalf("build image: %v", err)
 	}
@@ -135,6 +141,8 @@ func skeleton() []File {
 	}
 }
 
+var errNotStatic = errors.New("not statically linked: install busybox-static")
+
 func checkStatic(file string) error {
 	f, err := elf.Open(file)
 	if err != nil {
@@ -142,7 +150,7 @@ func checkStatic(file string) error {
 	}
 	defer f.Close()
 	if slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP }) {
-		return errors.New(file + " is not statically linked: install busybox-static")
+		return fmt.Errorf("%s is %w", file, errNotStatic)
 	}
 	return nil
 }

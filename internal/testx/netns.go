@@ -17,6 +17,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // netnsDir is where ip(8) looks for namespaces by name.
@@ -34,6 +36,8 @@ type NetNS struct {
 // NewNetNS makes a namespace that lives as long as the test.
 func NewNetNS(t TB) *NetNS {
 	t.Helper()
+	need.Root(t)
+	need.Programs(t, "ip", "nft", "nsenter", "sysctl")
 	ns, err := newNetNS(t)
 	if err != nil {
 		t.Fatalf("make network namespace: %v", err)
@@ -162,6 +166,7 @@ func Sleeper(t TB, ns *NetNS) int {
 // the only thing that holds a namespace of its own, as a container's init does.
 func StartSleeper(t TB, ns *NetNS) (pid int, kill func()) {
 	t.Helper()
+	need.Root(t)
 	cmd := exec.Command("sleep", "infinity")
 	start := cmd.Start
 	if ns == nil {
@@ -269,7 +274,7 @@ func home(t TB, edge, host *NetNS) {
 // moment after both ends are up: from then on the link looks the same.
 func waitCarrier(t TB, ns *NetNS, link string) {
 	t.Helper()
-	for end := time.Now().Add(5 * time.Second); ; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(wait.Timeout); ; time.Sleep(time.Millisecond) {
 		out := ns.Run(t, "ip", "-o", "link", "show", "dev", link)
 		if strings.Contains(out, " state UP ") {
 			return

@@ -1,0 +1,62 @@
+// Package need skips a test whose environment lacks something, and says what. With it
+// `go test ./...` passes for any user; in CI the Makefile turns every skip into a failure.
+package need
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// TB is the part of testing.TB that this package uses.
+type TB interface {
+	Helper()
+	Skipf(format string, args ...any)
+}
+
+// Root skips the test unless it runs as root and may create network and mount namespaces.
+// Root in an unprivileged container may not.
+func Root(t TB) {
+	t.Helper()
+	if err := privileged(); err != nil {
+		t.Skipf("needs root (run `sudo make test`): %v", err)
+	}
+}
+
+var privileged = sync.OnceValue(func() error {
+	if uid := os.Geteuid(); uid != 0 {
+		return fmt.Errorf("running as user %d", uid)
+	}
+	// A child process, so that no thread of the test is left in another namespace.
+	cmd := exec.Command("/dev/null/probe")
+	cmd.SysProcAttr = &unix.SysProcAttr{Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS}
+	// The path cannot exist: ENOTDIR comes from execve, after clone has succeeded.
+	if err := cmd.Run(); !errors.Is(err, unix.ENOTDIR) {
+		return fmt.Errorf("create namespaces: %w", errors.Unwrap(err))
+	}
+	return nil
+})
+
+// Programs skips the test unless each program is on PATH. A name with a slash is a path.
+func Programs(t TB, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		if _, err := exec.LookPath(name); err != nil {
+			t.Skipf("needs the program %s (run `sudo make deps`)", name)
+		}
+	}
+}
+
+// Files skips the test unless each path exists.
+func Files(t TB, paths ...string) {
+	t.Helper()
+	for _, path := range paths {
+		if _, err := os.Stat(path); err != nil {
+			t.Skipf("needs %s: %v", path, errors.Unwrap(err))
+		}
+	}
+}

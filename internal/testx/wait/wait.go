@@ -1,0 +1,36 @@
+// Package wait polls for a condition under the one deadline that all tests share.
+package wait
+
+import "time"
+
+// Timeout is how long a test waits for anything on the real clock. It detects a hang and
+// says nothing about speed: speed targets belong in `make bench`.
+const Timeout = time.Minute
+
+// TB is the part of testing.TB that this package uses.
+type TB interface {
+	Helper()
+	Fatalf(format string, args ...any)
+}
+
+// Until calls try until it returns nil. After Timeout it fails the test with the last error.
+func Until(t TB, what string, try func() error) {
+	t.Helper()
+	if err := Poll(try); err != nil {
+		t.Fatalf("timeout after %s: %s: %v", Timeout, what, err)
+	}
+}
+
+// Poll calls try until it returns nil, and returns its last error after Timeout. It sleeps
+// at least as long as a try takes, so that polling leaves the processor to the code under test.
+func Poll(try func() error) error {
+	deadline := time.Now().Add(Timeout)
+	for interval := time.Millisecond; ; interval = min(2*interval, 20*time.Millisecond) {
+		start := time.Now()
+		err := try()
+		if err == nil || time.Now().After(deadline) {
+			return err
+		}
+		time.Sleep(min(max(time.Since(start), interval), 500*time.Millisecond))
+	}
+}

@@ -1,0 +1,34 @@
+package wait
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestPoll(t *testing.T) {
+	errNotYet := errors.New("not yet")
+	for _, tc := range []struct {
+		name  string
+		after time.Duration // when the condition begins to hold
+		want  error
+	}{
+		{"at once", 0, nil},
+		{"just before the deadline", Timeout - time.Millisecond, nil},
+		{"too late", Timeout + time.Second, errNotYet},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			err := Poll(func() error {
+				if time.Since(start) < tc.after {
+					return errNotYet
+				}
+				return nil
+			})
+			if !errors.Is(err, tc.want) {
+				t.Errorf("%s: got %v, want %v", tc.name, err, tc.want)
+			}
+		})
+	}
+}
