@@ -25,7 +25,7 @@ func TestContainersReachNoAgent(t *testing.T) {
 				args := []string{"--listen", "0.0.0.0:9640", "--advertise", n.address(), "--metrics-listen", "0.0.0.0:9642"}
 				if i == 0 {
 					n.startAgent(append(args, "--init")...)
-					n.cli("status", "--wait", "--timeout", "30s")
+					n.awaitReady()
 				} else {
 					n.startAgent(args...)
 					n.join(nodes[0], nodes[0].token())

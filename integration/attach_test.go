@@ -100,7 +100,7 @@ func TestShortLived(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	n.eventually(quiet, "nothing is left", func() error {
+	n.eventually("nothing is left", func() error {
 		if es := n.endpoints(); len(es) > 0 {
 			return fmt.Errorf("%d endpoints, such as %v", len(es), es)
 		}

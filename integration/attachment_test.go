@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
@@ -53,7 +52,7 @@ func TestByHand(t *testing.T) {
 	ctx := context.Background()
 	c := n.client()
 	var e api.Endpoint
-	n.eventually(5*time.Second, "the container is known", func() (err error) {
+	n.eventually("the container is known", func() (err error) {
 		e, err = c.Attach(ctx, api.AttachRequest{Ref: api.EndpointRef{Container: "plain"}, MAC: "02:00:00:00:00:77"})
 		return err
 	})
@@ -63,7 +62,7 @@ func TestByHand(t *testing.T) {
 	n.reaches("plain", neighbour.Address)
 	n.stopAgent(syscall.SIGKILL)
 	n.startAgent()
-	n.eventually(quiet, "the endpoint is known as what it was", func() error { // what the kernel has is shown before
+	n.eventually("the endpoint is known as what it was", func() error { // what the kernel has is shown before
 		es, err := n.list()
 		if now := es["default/plain"]; err != nil || now.State != "attached" || now.Address != e.Address.String() || now.Source != "manual" {
 			return fmt.Errorf("after a restart: %+v, %v", now, err)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
-	"time"
 
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
@@ -56,22 +55,11 @@ func (n *node) list() (map[string]endpoint, error) {
 // State "" means: not listed.
 func (n *node) await(id, state string) endpoint {
 	n.t.Helper()
-	return n.awaitFor(15*time.Second, id, state)
-}
-
-// awaitLong is await for what comes with the next listing of containerd.
-func (n *node) awaitLong(id, state string) endpoint {
-	n.t.Helper()
-	return n.awaitFor(time.Minute, id, state)
-}
-
-func (n *node) awaitFor(limit time.Duration, id, state string) endpoint {
-	n.t.Helper()
 	if !strings.Contains(id, "/") {
 		id = "default/" + id
 	}
 	var e endpoint
-	n.eventually(limit, id+" is "+state, func() error {
+	n.eventually(id+" is "+state, func() error {
 		es, err := n.list()
 		if err != nil {
 			return err
@@ -105,7 +93,7 @@ func (n *node) start(id string, more ...string) endpoint {
 // replicated a moment later.
 func (n *node) checked() {
 	n.t.Helper()
-	n.eventually(quiet, "ipam check finds nothing", n.problems)
+	n.eventually("ipam check finds nothing", n.problems)
 }
 
 // foundProblems is what `ipam check` ends with when it has found some.

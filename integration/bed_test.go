@@ -21,6 +21,7 @@ import (
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // binary is the program under test as users have it. All commands are typed to it.
@@ -154,7 +155,7 @@ func startNode(t testing.TB, o nodeOptions) *node {
 	n := newNode(t, testx.NewLAN(t, 1), 0, o)
 	if !o.noAgent {
 		n.startAgent("--init")
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 	}
 	return n
 }
@@ -255,7 +256,7 @@ func (n *node) through() []string {
 func (n *node) startAgent(extra ...string) {
 	n.t.Helper()
 	n.launch(extra...)
-	n.eventually(30*time.Second, "the agent answers", func() error {
+	n.eventually("the agent answers", func() error {
 		select {
 		case err := <-n.ended:
 			n.ended <- err
@@ -280,7 +281,7 @@ func (n *node) stopAgent(sig syscall.Signal) error {
 	select {
 	case err := <-n.ended:
 		return err
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Timeout):
 		n.t.Errorf("the agent does not end:\n%s", n.tail())
 		return errors.New("agent does not end")
 	}
@@ -288,7 +289,7 @@ func (n *node) stopAgent(sig syscall.Signal) error {
 
 // run calls the CLI; the error has its exit code and what it wrote to stderr.
 func (n *node) run(args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*wait.Timeout) // longer than any --timeout
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, append([]string{"-a", "unix://" + filepath.Join(n.dir, "run", "stellar.sock")}, args...)...)
 	cmd.Env = append(os.Environ(), raceOptions)
@@ -307,7 +308,7 @@ func (n *node) ask(call func(context.Context, *client.Client) error) error {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	defer cancel()
 	return call(ctx, c)
 }
@@ -370,25 +371,20 @@ func (n *node) background(host *testx.NetNS, name string, args ...string) (stop 
 }
 
 // quiet is how long everything may take to come to rest on a busy machine.
-const quiet = 30 * time.Second
+const quiet = wait.Timeout
 
-// eventually tries until it succeeds. It rests for as long as a try takes: a command in a
-// container costs more than what it waits for.
-func (n *node) eventually(limit time.Duration, what string, try func() error) {
+// eventually is wait.Until with the agent's log in the failure message.
+func (n *node) eventually(what string, try func() error) {
 	n.t.Helper()
-	deadline := time.Now().Add(limit)
-	for {
-		began := time.Now()
-		err := try()
-		took := time.Since(began)
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			n.t.Fatalf("not within %s: %s: %v\n%s", limit, what, err, n.tail())
-		}
-		time.Sleep(min(max(took, 20*time.Millisecond), 500*time.Millisecond))
+	if err := wait.Poll(try); err != nil {
+		n.t.Fatalf("timeout after %s: %s: %v\n%s", wait.Timeout, what, err, n.tail())
 	}
+}
+
+// awaitReady waits until the agent reports that it is ready.
+func (n *node) awaitReady() {
+	n.t.Helper()
+	n.cli("status", "--wait", "--timeout", wait.Timeout.String())
 }
 
 func (n *node) tail() string {

@@ -33,14 +33,14 @@ func benchFullNode(b *testing.B, t *table) {
 	n, peer := newNode(b, lan, 0, nodeOptions{}), newNode(b, lan, 1, nodeOptions{})
 	n.startAgent()
 	n.cli("cluster", "init", "--network", "10.0.0.0/8", "--subnet-prefix", "20")
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	peer.startAgent()
 	peer.join(n, n.token())
 	for _, r := range []struct {
 		n     *node
 		route string
 	}{{n, "10.0.16.0/20 via 192.0.2.2"}, {peer, "10.0.0.0/20 via 192.0.2.1"}} {
-		r.n.eventually(quiet, r.n.name+" has the other's route", func() error {
+		r.n.eventually(r.n.name+" has the other's route", func() error {
 			out, err := r.n.host.Output("ip", "route", "show", "proto", "147")
 			if err == nil && !strings.Contains(out, r.route) {
 				err = fmt.Errorf("no %s in %s", r.route, out)

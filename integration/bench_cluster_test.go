@@ -31,7 +31,7 @@ func benchCluster(b *testing.B, t *table) {
 	trio, alone := nodes[:3], nodes[3]
 	for _, n := range []*node{trio[0], alone} {
 		n.startAgent("--init")
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 	}
 	var typed time.Time
 	for _, n := range trio[1:] {
@@ -89,7 +89,7 @@ func benchLeases(b *testing.B, t *table, trio []*node, alone *node) {
 		if err := n.containerd.Create(testx.Run{ID: id, Labels: networked()}); err != nil {
 			b.Fatal(err)
 		}
-		n.eventually(quiet, id+" is bound", func() error {
+		n.eventually(id+" is bound", func() error {
 			var ok bool
 			err := logs[n].read()
 			if took, ok = logs[n].bound[id]; !ok && err == nil {

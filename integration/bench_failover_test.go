@@ -31,7 +31,7 @@ func benchFailover(b *testing.B, t *table, trio []*node) {
 		s, m := lost()
 		sent, missing = sent+s, missing+m
 		leader.startAgent()
-		leader.cli("status", "--wait", "--timeout", "30s")
+		leader.awaitReady()
 		awaitVoters(b, trio)
 		p.done(i + 1)
 	}

@@ -148,7 +148,7 @@ func (m *many) caughtUp(i int) {
 	m.t.Helper()
 	leader, _ := m.leader()
 	index := leader.stats().Index
-	m.eventually(quiet, "the server that was away has caught up", func() error {
+	m.eventually("the server that was away has caught up", func() error {
 		if st := m.servers[i].stats(); st.Index < index {
 			return fmt.Errorf("at %d of %d", st.Index, index)
 		}

@@ -29,7 +29,7 @@ func benchIdle(b *testing.B, t *table, n *node) {
 	each(b, "start endpoints", count, func(i int) error {
 		return n.containerd.Run(testx.Run{ID: id(i), Labels: networked()})
 	})
-	n.eventually(quiet, "all endpoints are attached", func() error {
+	n.eventually("all endpoints are attached", func() error {
 		attached := 0
 		for _, e := range n.endpoints() {
 			if e.State == "attached" {

@@ -45,7 +45,7 @@ func bareNodes(b testing.TB, count int, flags ...string) []*node {
 func (n *node) initBare() {
 	n.t.Helper()
 	n.startAgent("--init")
-	n.eventually(quiet, "the cluster is there", func() error {
+	n.eventually("the cluster is there", func() error {
 		_, err := n.run("node", "ls")
 		return err
 	})

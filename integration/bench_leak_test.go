@@ -109,7 +109,7 @@ func leaseChange(a, b map[string]leaseCount) (n int) {
 // rested is what the agent has once nothing cools any more.
 func (n *node) rested(b *testing.B) (have belongings) {
 	b.Helper()
-	n.eventually(leakWait, "all addresses have cooled", func() error {
+	n.eventually("all addresses have cooled", func() error {
 		have = n.belongings(b)
 		for subnet, l := range have.Leases {
 			if l.Cooling+l.Used > 0 {

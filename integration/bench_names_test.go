@@ -43,7 +43,7 @@ func benchNames(b *testing.B, t *table) {
 	asks := n.asker(e.Container)
 	gateway := asks.c.RemoteAddr().(*net.UDPAddr).AddrPort().Addr()
 	zone := fillZone(b, n, gateway, netip.MustParseAddr(e.Address))
-	asks.becomes(quiet, zone.names[zoneNames-1]+inDefault, zone.addrs[zoneNames-1].String())
+	asks.becomes(zone.names[zoneNames-1]+inDefault, zone.addrs[zoneNames-1].String())
 	ours, theirs := serverPID(b, n), startCoreDNS(b, n, gateway, zone)
 
 	pid, err := n.containerd.TaskPID("default", e.Container)
@@ -268,7 +268,7 @@ func startCoreDNS(b *testing.B, n *node, gateway netip.Addr, z *namedZone) (pid 
 		b.Fatal(err)
 	}
 	defer asks.c.Close()
-	asks.becomes(quiet, z.names[0]+inDefault, z.addrs[0].String())
+	asks.becomes(z.names[0]+inDefault, z.addrs[0].String())
 	return cmd.Process.Pid
 }
 

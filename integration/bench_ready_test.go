@@ -63,7 +63,7 @@ func readyNode(b *testing.B, enabled bool) *node {
 	b.Helper()
 	n := startNode(b, nodeOptions{noAgent: true})
 	n.startAgent("--init", "--config", n.holdConfig(enabled))
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	return n
 }
 

@@ -149,7 +149,7 @@ var attrPattern = regexp.MustCompile(`(\w+)=("(?:[^"\\]|\\.)*"|\S+)`)
 // attached waits for the line about a container.
 func (l *logTail) attached(b *testing.B, n *node, container string) attachLine {
 	b.Helper()
-	n.eventually(quiet, container+" is attached", func() error {
+	n.eventually(container+" is attached", func() error {
 		if err := l.read(); err != nil {
 			return err
 		}

@@ -107,7 +107,7 @@ func (n *node) dial(b *testing.B) *client.Client {
 // voters waits until so many nodes vote, as n says.
 func (n *node) voters(count int) {
 	n.t.Helper()
-	n.eventually(quiet, fmt.Sprint(count, " nodes vote"), func() error {
+	n.eventually(fmt.Sprint(count, " nodes vote"), func() error {
 		out, err := n.run("raft", "peers", "-o", "json")
 		if err != nil {
 			return err
@@ -135,7 +135,7 @@ type commitLine struct {
 // changed waits for the next change of the subnet that the log has.
 func (l *commitLog) changed(b *testing.B, n *node, subnet, state string) (at time.Time) {
 	b.Helper()
-	n.eventually(quiet, subnet+" is "+state, func() error {
+	n.eventually(subnet+" is "+state, func() error {
 		if err := l.read(); err != nil {
 			return err
 		}
@@ -223,7 +223,7 @@ func watchRoutes(b *testing.B, n *node) *routeWatch {
 // seen returns when the route came or went, and forgets it.
 func (w *routeWatch) seen(b *testing.B, subnet string, there bool) (at time.Time) {
 	b.Helper()
-	w.n.eventually(quiet, fmt.Sprintf("%s: route to %s: %t", w.n.name, subnet, there), func() error {
+	w.n.eventually(fmt.Sprintf("%s: route to %s: %t", w.n.name, subnet, there), func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		key := routeNews{subnet, there}

@@ -16,11 +16,11 @@ func benchTunnel(b *testing.B, t *table) {
 		lan := testx.NewSites(b, 2)
 		nodes := []*node{newSiteNode(b, lan, 0, nodeOptions{mode: mode}), newSiteNode(b, lan, 1, nodeOptions{mode: mode})}
 		nodes[0].startAgent("--init")
-		nodes[0].cli("status", "--wait", "--timeout", "30s")
+		nodes[0].awaitReady()
 		nodes[1].startAgent()
 		nodes[1].join(nodes[0], nodes[0].token())
 		from, to := nodes[0].start(unique("apart")), nodes[1].start(unique("apart"))
-		nodes[0].firstReply(from.Container, to.Address, 20*time.Second)
+		nodes[0].firstReply(from.Container, to.Address)
 		host := map[string]string{"bridge": "172.16.4.1", "routed": "172.16.4.0"}[mode]
 		hears(b, nodes[1].host)
 		hears(b, nodes[1].host, "nsenter", "-t", strconv.Itoa(nodes[1].pidOf(to.Container)), "-n")

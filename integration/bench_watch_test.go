@@ -77,7 +77,7 @@ func (w *eventWatch) line(line string) {
 
 func (w *eventWatch) taskCreate(b *testing.B, n *node, id string) (at time.Time) {
 	b.Helper()
-	n.eventually(quiet, "ctr events shows the task of "+id, func() error {
+	n.eventually("ctr events shows the task of "+id, func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		var ok bool

@@ -51,7 +51,7 @@ func newBrokenBed(t *testing.T, mode string) *brokenBed {
 	}
 	a := b.nodes["a"]
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	for _, name := range []string{"b", "c"} {
 		b.nodes[name].startAgent()
 		b.nodes[name].join(a, a.token())
@@ -78,7 +78,7 @@ func newSingleBed(t *testing.T, more int) *brokenBed {
 	} else {
 		n.cli("cluster", "init")
 	}
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	for i := range 2 + more {
 		id := fmt.Sprintf("a%d", i+1)
 		b.eps[id] = n.start(id)
@@ -249,7 +249,7 @@ func (b *brokenBed) wreck(t *testing.T, s broken.Setup) {
 			t.Fatal(err)
 		}
 		n.startAgent()
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 	}
 	if err := b.sh(s.On, s.Break); err != nil {
 		t.Fatal(err)

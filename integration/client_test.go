@@ -92,7 +92,7 @@ func (l *laptop) ping(addr string, more ...string) error {
 // reaches waits until addr answers.
 func (l *laptop) reaches(n *node, addr string) {
 	l.t.Helper()
-	n.eventually(20*time.Second, "the laptop reaches "+addr, func() error { return l.ping(addr) })
+	n.eventually("the laptop reaches "+addr, func() error { return l.ping(addr) })
 }
 
 // ask returns the address of a name in the first domain that is searched.
@@ -177,15 +177,15 @@ func TestClients(t *testing.T) {
 	lan := testx.NewSites(t, 4, 2, 3)
 	a, b := newSiteNode(t, lan, 0, nodeOptions{mode: "bridge"}), newSiteNode(t, lan, 1, nodeOptions{mode: "routed"})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	ca, cb := a.start("ca"), b.start("cb")
-	a.firstReply("ca", cb.Address, 20*time.Second)
+	a.firstReply("ca", cb.Address)
 
 	// Asked of one node, let in by the other.
 	var config string
-	b.eventually(20*time.Second, "a client is let in", func() (err error) { // both tunnels are known
+	b.eventually("a client is let in", func() (err error) { // both tunnels are known
 		config, err = b.run("client", "add", "laptop", "--via", "a")
 		return err
 	})
@@ -195,7 +195,7 @@ func TestClients(t *testing.T) {
 		l.reaches(a, ca.Address)
 		l.reaches(a, cb.Address)
 		for name, want := range map[string]string{"ca": ca.Address, "cb": cb.Address} {
-			a.eventually(10*time.Second, name+" by its name", func() error {
+			a.eventually(name+" by its name", func() error {
 				got, err := l.ask(name)
 				if err == nil && got != want {
 					err = fmt.Errorf("it is %s, not %s", got, want)
@@ -220,7 +220,7 @@ func TestClients(t *testing.T) {
 	_ = a.stopAgent(9)
 	time.Sleep(time.Second) // nobody is there to see anything
 	a.startAgent()
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	if sent, missing := lost(); missing > 0 {
 		t.Errorf("of %d pings %d were lost while an agent was killed and started", sent, missing)
 	}
@@ -267,7 +267,7 @@ func TestClients(t *testing.T) {
 	if err := two.ping(ca.Address); err != nil {
 		t.Errorf("the phone, which nobody has removed: %v", err)
 	}
-	a.eventually(10*time.Second, "the address cools", func() error {
+	a.eventually("the address cools", func() error {
 		if out := a.cli("ipam", "show", one.addr); !strings.Contains(out, "cooling") {
 			return fmt.Errorf("%s", out)
 		}

@@ -28,7 +28,7 @@ func TestAddressesOfOthers(t *testing.T) {
 	lan := testx.NewLAN(t, 3)
 	a, b, c := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{}), newNode(t, lan, 2, nodeOptions{})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	c.startAgent()
@@ -37,7 +37,7 @@ func TestAddressesOfOthers(t *testing.T) {
 
 	a.cli("ipam", "reserve", free, "--reason", "a printer")
 	for _, n := range []*node{a, b, c} {
-		n.eventually(quiet, n.name+" knows of the reservation", func() error {
+		n.eventually(n.name+" knows of the reservation", func() error {
 			if out := n.cli("ipam", "show", free); !strings.Contains(out, "a printer") {
 				return errors.New(out)
 			}
@@ -64,7 +64,7 @@ func TestAddressesOfOthers(t *testing.T) {
 	if out := a.cli("ipam", "release", "-y", free); !strings.Contains(out, "reservation") {
 		t.Errorf("release: %s", out)
 	}
-	b.awaitLong("static", "attached")
+	b.await("static", "attached")
 	a.cli("ipam", "reserve", other)
 	a.cli("ipam", "release", "-y", other)
 
@@ -73,7 +73,7 @@ func TestAddressesOfOthers(t *testing.T) {
 	heal := b.cut("input", "output")
 	a.refuses(3, "node b", "ipam", "reserve", other)
 	heal()
-	a.eventually(quiet, "b is reached again", func() error { // the connection of before may have to end first
+	a.eventually("b is reached again", func() error { // the connection of before may have to end first
 		_, err := a.run("ipam", "reserve", other)
 		return err
 	})

@@ -45,7 +45,7 @@ func (n *node) reissue(from *node, at time.Time, life time.Duration) {
 
 func (n *node) awaitStatus(want ...string) {
 	n.t.Helper()
-	n.eventually(quiet, "status says "+strings.Join(want, ", "), func() error {
+	n.eventually("status says "+strings.Join(want, ", "), func() error {
 		out, _ := n.run("status") // its exit code says how it is
 		out = strings.Join(strings.Fields(out), " ")
 		for _, w := range want {
@@ -81,7 +81,7 @@ func TestCertificateExpired(t *testing.T) {
 	b.mayLog = "certificate has expired"
 
 	a.startAgent()
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	a.awaitStatus("certificate OK")
 	b.startAgent()
 	b.awaitStatus("certificate has expired", "stellar cluster join")
@@ -126,7 +126,7 @@ func TestCertificateRenewed(t *testing.T) {
 		n.startAgent()
 	}
 	for _, n := range nodes {
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 	}
 	calls := 0
 	for renewed := 0; renewed < 2; {

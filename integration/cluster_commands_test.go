@@ -90,7 +90,7 @@ func TestClusterJoinOutlivesLeaders(t *testing.T) {
 		nodes = append(nodes, newNode(t, lan, i, nodeOptions{}))
 		if i == 0 {
 			nodes[0].startAgent("--init")
-			nodes[0].cli("status", "--wait", "--timeout", "30s")
+			nodes[0].awaitReady()
 			continue
 		}
 		nodes[i].startAgent()

@@ -35,7 +35,7 @@ func TestClusterContactLimit(t *testing.T) {
 	refused := func(id string) {
 		t.Helper()
 		c.runContainer(testx.Run{ID: id, Labels: networked()})
-		c.eventually(quiet, id+" is refused", func() error {
+		c.eventually(id+" is refused", func() error {
 			e := c.endpoints()["default/"+id]
 			if e.Address != "" {
 				t.Fatal(faults.Violation("attached: %+v", e))
@@ -59,21 +59,21 @@ func TestClusterContactLimit(t *testing.T) {
 	if err := c.containerd.StartTask("default", "before"); err != nil {
 		t.Fatal(err)
 	}
-	c.eventually(quiet, "the task has its network", func() error {
+	c.eventually("the task has its network", func() error {
 		return keeps(c.endpoints()["default/before"], before)
 	})
 	c.reaches("before", "192.0.2.254")
 
 	_ = c.stopAgent(syscall.SIGKILL)
 	c.startAgent()
-	c.eventually(quiet, "it is up again", func() error { _, err := c.list(); return err })
+	c.eventually("it is up again", func() error { _, err := c.list(); return err })
 	refused("after-restart")
 
 	for _, n := range []*node{a, b} {
 		n.returns()
 	}
 	for _, id := range []string{"late", "after-restart"} {
-		c.awaitLong(id, "attached")
+		c.await(id, "attached")
 	}
 	c.reaches("late", before.Address)
 	sameState(t, nodes)

@@ -18,7 +18,7 @@ import (
 // leaderIn returns the node of nodes that leads, as at says, and the others.
 func leaderIn(t testing.TB, nodes []*node, at *node) (leader *node, others []*node) {
 	t.Helper()
-	at.eventually(quiet, "a leader", func() error {
+	at.eventually("a leader", func() error {
 		leader, others = nil, nil
 		var s api.RaftStats
 		if err := at.ask(func(ctx context.Context, c *client.Client) (err error) {
@@ -45,7 +45,7 @@ func leaderIn(t testing.TB, nodes []*node, at *node) (leader *node, others []*no
 // awaitVoters waits until all of nodes vote and answer, as at says.
 func awaitVoters(t testing.TB, nodes []*node) {
 	t.Helper()
-	nodes[0].eventually(quiet, "all nodes vote", func() error {
+	nodes[0].eventually("all nodes vote", func() error {
 		leader, _ := leaderIn(t, nodes, nodes[0])
 		var peers []api.RaftPeer
 		if err := leader.ask(func(ctx context.Context, c *client.Client) (err error) {
@@ -100,7 +100,7 @@ func (n *node) committed(since time.Time, id string) time.Duration {
 // returns its address.
 func (n *node) replicated(id string) (address string) {
 	n.t.Helper()
-	n.eventually(quiet, "the lease of "+id+" is replicated", func() error {
+	n.eventually("the lease of "+id+" is replicated", func() error {
 		var e api.EndpointDetail
 		if err := n.ask(func(ctx context.Context, c *client.Client) (err error) {
 			e, err = c.Endpoint(ctx, api.EndpointRef{Container: id})
@@ -142,7 +142,7 @@ func TestClusterLeaderKilled(t *testing.T) {
 		best, worst = min(best, took), max(worst, took)
 		wantNoLoss(t, "leader killed", lost)
 		leader.startAgent()
-		leader.cli("status", "--wait", "--timeout", "30s")
+		leader.awaitReady()
 		if e := leader.await(eps[leader].Container, "attached"); e.Address != eps[leader].Address {
 			faults.Safety(t, "after its return %+v, was %+v", e, eps[leader])
 		}

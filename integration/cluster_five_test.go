@@ -120,7 +120,7 @@ func TestFiveNodes(t *testing.T) {
 	for _, n := range nodes { // what the minority began alone is replicated now
 		for id, e := range n.endpoints() {
 			if e.State == "provisional" {
-				n.awaitLong(id, "attached")
+				n.await(id, "attached")
 			}
 		}
 	}
@@ -130,7 +130,7 @@ func TestFiveNodes(t *testing.T) {
 // testMinority: it attaches from its own subnets, decides nothing, and says so.
 func testMinority(t *testing.T, small []*node) {
 	t.Helper()
-	small[0].eventually(quiet, "the old leader has stepped down", func() error {
+	small[0].eventually("the old leader has stepped down", func() error {
 		if out := small[0].cli("raft", "stats", "-o", "json"); strings.Contains(out, `"state": "leader"`) {
 			return errors.New(out)
 		}
@@ -143,7 +143,7 @@ func testMinority(t *testing.T, small []*node) {
 	for _, n := range small {
 		id := unique("alone")
 		n.runContainer(testx.Run{ID: id, Labels: networked()})
-		n.eventually(quiet, "a provisional endpoint", func() error {
+		n.eventually("a provisional endpoint", func() error {
 			if e := n.endpoints()["default/"+id]; e.State != "provisional" {
 				return fmt.Errorf("%+v", e)
 			}
@@ -170,5 +170,5 @@ func testMinority(t *testing.T, small []*node) {
 func (n *node) returns() {
 	n.t.Helper()
 	n.startAgent()
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 }

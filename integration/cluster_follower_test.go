@@ -20,7 +20,7 @@ func (n *node) joinToFollow(other *node) {
 	if out, err := n.tryJoin(other, other.token("--role", "node"), "--follow"); err != nil {
 		n.t.Fatalf("%v\n%s\n%s\n%s", err, out, n.tail(), other.tail())
 	}
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 }
 
 var followsServer = regexp.MustCompile(`follows (\w+), (\d+) behind`)
@@ -28,7 +28,7 @@ var followsServer = regexp.MustCompile(`follows (\w+), (\d+) behind`)
 // server returns which of nodes n follows, as its status says.
 func (n *node) server(nodes []*node) (s *node) {
 	n.t.Helper()
-	n.eventually(quiet, n.name+" follows a server", func() error {
+	n.eventually(n.name+" follows a server", func() error {
 		out, _ := n.run("status")
 		m := followsServer.FindStringSubmatch(out)
 		for _, o := range nodes {
@@ -68,7 +68,7 @@ func startFollowed(t *testing.T) (servers, followers, all []*node) {
 	}
 	servers, followers = all[:3], all[3:]
 	all[0].startAgent("--init")
-	all[0].cli("status", "--wait", "--timeout", "30s")
+	all[0].awaitReady()
 	for _, n := range servers[1:] {
 		n.startAgent()
 		n.join(all[0], all[0].token())
@@ -132,7 +132,7 @@ func TestFollowers(t *testing.T) {
 	}
 	wantNoLoss(t, "the followed server killed", lost)
 	s.startAgent()
-	s.cli("status", "--wait", "--timeout", "30s")
+	s.awaitReady()
 	sameState(t, all)
 
 	// Its own agent dies; then it comes up with no server there.
@@ -142,7 +142,7 @@ func TestFollowers(t *testing.T) {
 	}
 	_ = f.stopAgent(syscall.SIGKILL)
 	f.startAgent()
-	f.eventually(quiet, "a follower without a server attaches", func() error {
+	f.eventually("a follower without a server attaches", func() error {
 		_, err := f.run("endpoint", "inspect", eps[f].Container)
 		return err
 	})
@@ -155,7 +155,7 @@ func TestFollowers(t *testing.T) {
 		n.startAgent()
 	}
 	for _, n := range servers {
-		n.cli("status", "--wait", "--timeout", "60s")
+		n.awaitReady()
 	}
 	f.replicated(alone)
 	f.replicated(f.start(unique("again")).Container)
@@ -185,7 +185,7 @@ func TestFollowerPromoted(t *testing.T) {
 		t.Fatal(err)
 	}
 	g.startAgent()
-	g.cli("status", "--wait", "--timeout", "30s")
+	g.awaitReady()
 	sameState(t, all)
 
 	if out, err := f.run("raft", "promote", f.name); err == nil || !strings.Contains(out+err.Error(), "server") {
@@ -193,12 +193,12 @@ func TestFollowerPromoted(t *testing.T) {
 	}
 	lost := f.pinging(run.Container, other.Address)
 	servers[0].cli("raft", "promote", f.name)
-	f.cli("status", "--wait", "--timeout", "30s")
+	f.awaitReady()
 	wantNoLoss(t, "a follower promoted", lost)
 	if role, _ := servers[1].roleOf(f); role != "server" && role != "leader" {
 		t.Errorf("%s is %q after its promotion", f.name, role)
 	}
-	servers[0].eventually(quiet, f.name+" votes", func() error {
+	servers[0].eventually(f.name+" votes", func() error {
 		out := servers[0].cli("raft", "peers", "--no-headers")
 		for line := range strings.Lines(out) {
 			if strings.HasPrefix(line, f.name+" ") && strings.Contains(line, " yes ") {
@@ -211,17 +211,17 @@ func TestFollowerPromoted(t *testing.T) {
 	sameState(t, all)
 
 	_ = g.stopAgent(syscall.SIGKILL)
-	servers[0].eventually(quiet, "a follower that is off is lost", func() error {
+	servers[0].eventually("a follower that is off is lost", func() error {
 		if _, status := servers[0].roleOf(g); status != "lost" {
 			return fmt.Errorf("%s is %q", g.name, status)
 		}
 		return nil
 	})
 	g.startAgent()
-	g.cli("status", "--wait", "--timeout", "30s")
+	g.awaitReady()
 
 	servers[0].cli("node", "rm", "-y", g.name)
-	g.eventually(quiet, "the removed follower knows", func() error {
+	g.eventually("the removed follower knows", func() error {
 		if out, _ := g.run("status"); !strings.Contains(out, "removed from the cluster") {
 			return fmt.Errorf("%s", out)
 		}

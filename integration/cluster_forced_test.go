@@ -15,7 +15,7 @@ import (
 // statusOf waits until n's list of nodes gives a node that status.
 func (n *node) statusOf(name, status string) {
 	n.t.Helper()
-	n.eventually(quiet, n.name+" shows "+name+" as "+status, func() error {
+	n.eventually(n.name+" shows "+name+" as "+status, func() error {
 		out := n.cli("node", "ls", "--no-headers")
 		for line := range strings.Lines(out) {
 			if f := strings.Fields(line); strings.TrimSuffix(f[0], "*") == name && slices.Contains(f, status) {
@@ -56,7 +56,7 @@ func testForcedRemoval(t *testing.T, cut bool, state string, flags ...string) {
 	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
 	rest := []*node{a, b}
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	for _, n := range []*node{b, c} {
 		n.startAgent()
 		n.join(a, a.token())
@@ -103,14 +103,14 @@ func testForcedRemoval(t *testing.T, cut bool, state string, flags ...string) {
 	} else {
 		c.startAgent()
 	}
-	c.eventually(quiet, "it knows that it was removed", func() error {
+	c.eventually("it knows that it was removed", func() error {
 		if out, _ := c.run("status"); !strings.Contains(out, "removed from the cluster") {
 			return errorText(out)
 		}
 		return nil
 	})
 	c.runContainer(testx.Run{ID: "new", Labels: networked()})
-	c.eventually(quiet, "the new container is refused", func() error {
+	c.eventually("the new container is refused", func() error {
 		es, err := c.list()
 		if err != nil {
 			return err

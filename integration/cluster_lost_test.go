@@ -20,7 +20,7 @@ func TestClusterFromACopy(t *testing.T) {
 	lan := testx.NewLAN(t, 2)
 	a, b := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	a.routed(a, b)
@@ -32,7 +32,7 @@ func TestClusterFromACopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.startAgent()
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	since := a.start(unique("since-a"))
 	a.leased(before[0], since)
 	watchKernels(t, a, b)
@@ -51,7 +51,7 @@ func TestClusterFromACopy(t *testing.T) {
 		t.Fatalf("recover: %v\n%s", err, out)
 	}
 	a.startAgent()
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	a.cli("cluster", "end-reclaim", "-y") // before it nobody joins
 	if out, err := b.host.Output(binary, "agent", "cleanup", "-y", "--data-dir", filepath.Join(b.dir, "data"), "--run-dir", filepath.Join(b.dir, "run")); err != nil {
 		t.Fatalf("cleanup: %v\n%s", err, out)
@@ -60,7 +60,7 @@ func TestClusterFromACopy(t *testing.T) {
 	if out, err := b.tryJoin(a, a.token(), "--replace", b.name); err != nil {
 		t.Fatalf("b takes its place: %v\n%s", err, out)
 	}
-	b.cli("status", "--wait", "--timeout", "30s")
+	b.awaitReady()
 	for _, n := range []*node{a, b} {
 		n.routed(a, b)
 		n.leased(before[0], since)

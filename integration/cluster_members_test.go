@@ -17,7 +17,7 @@ import (
 func gone(nodes []*node, subnet string) {
 	for _, n := range nodes {
 		n.t.Helper()
-		n.eventually(quiet, n.name+" has no route to "+subnet, func() error {
+		n.eventually(n.name+" has no route to "+subnet, func() error {
 			if out := n.host.Run(n.t, "ip", "route", "show", subnet); strings.TrimSpace(out) != "" {
 				return errorText(out)
 			}
@@ -34,7 +34,7 @@ func (e errorText) Error() string { return string(e) }
 func wantSubnet(nodes []*node, subnet, state string) {
 	for _, n := range nodes {
 		n.t.Helper()
-		n.eventually(quiet, subnet+" is "+state, func() error {
+		n.eventually(subnet+" is "+state, func() error {
 			out, err := n.run("ipam", "ls", "-o", "wide")
 			if err != nil {
 				return err
@@ -80,7 +80,7 @@ func TestClusterRemoval(t *testing.T) {
 
 	// Of a node that runs something nothing is taken.
 	c.start("busy")
-	a.eventually(quiet, "a knows of it", func() error {
+	a.eventually("a knows of it", func() error {
 		if out := a.cli("node", "ls"); !strings.Contains(out, "172.16.8.0/22") {
 			return errorText(out)
 		}
@@ -110,7 +110,7 @@ func TestClusterRemoval(t *testing.T) {
 	if out, err := b.tryJoin(a, a.token(), "--replace", "b"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	b.cli("status", "--wait", "--timeout", "30s")
+	b.awaitReady()
 	if now := b.host.Run(t, "ip", "-br", "address", "show", "stellar0"); now != old {
 		t.Errorf("stellar0 is %q, was %q", now, old)
 	}
@@ -149,7 +149,7 @@ func TestClusterLeaderLeaves(t *testing.T) {
 	e := rest[0].start("keep")
 	lost := rest[1].pingingFrom(e.Address)
 	leader.cli("agent", "log-level", "debug")
-	leader.eventually(quiet, "it leaves", func() error { // its lease is released a moment later
+	leader.eventually("it leaves", func() error { // its lease is released a moment later
 		_, err := leader.run("cluster", "leave", "-y")
 		return err
 	})
@@ -171,7 +171,7 @@ func TestClusterLeaderLeaves(t *testing.T) {
 	}
 	wantNoLoss(t, "the leader leaves", lost)
 	sameState(t, rest)
-	leader.eventually(quiet, "it knows that it has left", func() error {
+	leader.eventually("it knows that it has left", func() error {
 		if out, _ := leader.run("status"); !strings.Contains(out, "removed") {
 			return errorText(out)
 		}
@@ -219,7 +219,7 @@ func TestPromoteNode(t *testing.T) {
 	lan := testx.NewLAN(t, 2)
 	a, b := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token("--role", "node"))
 	a.refuses(8, "never votes", "raft", "promote", "b")
@@ -235,14 +235,14 @@ func TestClusterDrain(t *testing.T) {
 	if out := a.cli("node", "ls"); !strings.Contains(out, "draining") {
 		t.Errorf("node ls:\n%s", out)
 	}
-	b.eventually(quiet, "b knows", func() error {
+	b.eventually("b knows", func() error {
 		if out := b.cli("node", "ls"); !strings.Contains(out, "draining") {
 			return errorText(out)
 		}
 		return nil
 	})
 	b.runContainer(testx.Run{ID: "new", Labels: networked()})
-	b.eventually(quiet, "the new container is refused", func() error {
+	b.eventually("the new container is refused", func() error {
 		if e := b.endpoints()["default/new"]; !strings.Contains(e.Reason, "drain") {
 			return errorText(e.State + ": " + e.Reason)
 		}
@@ -264,7 +264,7 @@ func TestClusterDrain(t *testing.T) {
 		t.Errorf("on a draining node: %+v", e)
 	}
 	b.cli("node", "drain", "b", "--off")
-	b.awaitLong("new", "attached")
+	b.await("new", "attached")
 	b.reaches("new", "192.0.2.254")
 }
 
@@ -285,7 +285,7 @@ func TestClusterLeaveByForce(t *testing.T) {
 	gone(rest, subnet)
 	wantSubnet(rest, subnet, "quarantined")
 	leader.runContainer(testx.Run{ID: "new", Labels: networked()})
-	leader.eventually(quiet, "the new container is refused", func() error {
+	leader.eventually("the new container is refused", func() error {
 		es, err := leader.list()
 		if e := es["default/new"]; err != nil || e.Address != "" || !strings.Contains(e.Reason, "removed") {
 			return errorText(e.State + " " + e.Address + ": " + e.Reason)

@@ -19,7 +19,7 @@ func (n *node) movesTo(host int) {
 	n.host.Run(n.t, "ip", "address", "add", fmt.Sprintf("192.0.2.%d/24", host), "dev", "eth0")
 	n.host.Run(n.t, "ip", "route", "replace", "default", "via", "192.0.2.254")
 	n.startAgent()
-	n.cli("status", "--wait", "--timeout", "60s")
+	n.awaitReady()
 }
 
 // TestClusterAddressChange: a node whose host has got another address says so by
@@ -43,14 +43,14 @@ func TestClusterAddressChange(t *testing.T) {
 			if n == moved {
 				continue
 			}
-			n.eventually(quiet, n.name+" has a route to the new address of "+moved.name, func() error {
+			n.eventually(n.name+" has a route to the new address of "+moved.name, func() error {
 				out := n.host.Run(t, "ip", "route", "show", subnet)
 				if !strings.Contains(out, "via "+address+" ") || strings.Count(out, "via") != 1 {
 					return errorText(out)
 				}
 				return nil
 			})
-			n.eventually(quiet, n.name+" shows the new address", func() error {
+			n.eventually(n.name+" shows the new address", func() error {
 				if out := n.cli("node", "ls"); !strings.Contains(out, address+":9640") {
 					return errorText(out)
 				}

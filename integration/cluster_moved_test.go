@@ -39,7 +39,7 @@ func wantMoved(t *testing.T, nodes []*node, moved *node, address string) {
 			continue
 		}
 		leadsTo(t, []*node{n}, n.subnetOf(moved.name), address)
-		n.eventually(quiet, n.name+" shows the new address of "+moved.name, func() error {
+		n.eventually(n.name+" shows the new address of "+moved.name, func() error {
 			out, err := n.run("raft", "peers")
 			if err == nil && !strings.Contains(out, address+":9640") {
 				err = errorText(out)
@@ -73,7 +73,7 @@ func TestClusterAddressChangeUnderAgent(t *testing.T) {
 			t.Fatalf("the agent of %s has ended: %v\n%s", moved.name, err, moved.tail())
 		default:
 		}
-		moved.cli("status", "--wait", "--timeout", "60s")
+		moved.awaitReady()
 		awaitVoters(t, nodes)
 		for _, n := range nodes {
 			n.reaches(eps[n].Container, eps[moved].Address)
@@ -105,7 +105,7 @@ func TestClusterAddressChangeOfAll(t *testing.T) {
 		n.getsAddress(moved(n))
 	}
 	for _, n := range nodes {
-		n.eventually(quiet, n.name+" listens at its new address", func() error {
+		n.eventually(n.name+" listens at its new address", func() error {
 			if out := n.host.Run(t, "ss", "-Hltn", "src", moved(n)); !strings.Contains(out, ":9640") {
 				return errorText(n.host.Run(t, "ss", "-ltn"))
 			}
@@ -113,7 +113,7 @@ func TestClusterAddressChangeOfAll(t *testing.T) {
 		})
 		id := unique("alone")
 		n.runContainer(testx.Run{ID: id, Labels: networked()})
-		n.awaitLong(id, "provisional")
+		n.await(id, "provisional")
 	}
 
 	for _, n := range nodes {
@@ -126,7 +126,7 @@ func TestClusterAddressChangeOfAll(t *testing.T) {
 		n.startAgent("--listen", "0.0.0.0:9640", "--advertise", moved(n)+":9640")
 	}
 	for _, n := range nodes {
-		n.cli("status", "--wait", "--timeout", "60s")
+		n.awaitReady()
 		wantMoved(t, nodes, n, moved(n))
 	}
 	for _, n := range nodes {
@@ -137,7 +137,7 @@ func TestClusterAddressChangeOfAll(t *testing.T) {
 			t.Error(err)
 		}
 		n.startAgent()
-		n.cli("status", "--wait", "--timeout", "60s")
+		n.awaitReady()
 	}
 	awaitVoters(t, nodes)
 	for _, n := range nodes {

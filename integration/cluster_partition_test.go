@@ -56,7 +56,7 @@ func TestClusterPartition(t *testing.T) {
 		// Who is alone attaches from its own subnet, and says that it is alone.
 		id := unique("alone")
 		leader.runContainer(testx.Run{ID: id, Labels: networked()})
-		leader.eventually(quiet, "a provisional endpoint", func() error {
+		leader.eventually("a provisional endpoint", func() error {
 			if s := leader.endpoints()["default/"+id].State; s != "provisional" {
 				return errors.New(s)
 			}

@@ -66,7 +66,7 @@ func TestFollowersRecover(t *testing.T) {
 	a, b, c, f, g := nodes[0], nodes[1], nodes[2], nodes[3], nodes[4]
 	servers, dead, alive := nodes[:3], nodes[:2], nodes[2:]
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	for _, n := range servers[1:] {
 		n.startAgent()
 		n.join(a, a.token())
@@ -74,7 +74,7 @@ func TestFollowersRecover(t *testing.T) {
 	f.startAgent()
 	f.joinToFollow(b)
 	awaitVoters(t, servers)
-	c.eventually(quiet, "c has the cluster's key", func() error {
+	c.eventually("c has the cluster's key", func() error {
 		_, err := os.Stat(filepath.Join(c.dir, "data", "tls", "ca.key"))
 		return err
 	})
@@ -106,7 +106,7 @@ func TestFollowersRecover(t *testing.T) {
 		}
 	}
 	for _, n := range []*node{f, g} {
-		n.eventually(quiet, n.name+" says that it follows nobody", func() error {
+		n.eventually(n.name+" says that it follows nobody", func() error {
 			s, err := n.follows()
 			if err != nil || s.Connected || s.Server != "" || s.LastBeatMs == nil {
 				return fmt.Errorf("%+v, %v", s, err)
@@ -129,10 +129,10 @@ func TestFollowersRecover(t *testing.T) {
 		t.Fatalf("recover: %v\n%s", err, out)
 	}
 	c.startAgent()
-	c.cli("status", "--wait", "--timeout", "30s")
+	c.awaitReady()
 	g.startAgent()
 	for _, n := range []*node{f, g} {
-		n.eventually(quiet, n.name+" follows c", func() error {
+		n.eventually(n.name+" follows c", func() error {
 			s, err := n.follows()
 			if err != nil || !s.Connected || s.Server != c.name {
 				return fmt.Errorf("%+v, %v", s, err)
@@ -140,7 +140,7 @@ func TestFollowersRecover(t *testing.T) {
 			return nil
 		})
 	}
-	c.eventually(2*quiet, "those that live have claimed", func() error {
+	c.eventually("those that live have claimed", func() error {
 		out, _ := c.run("status")
 		if !strings.Contains(out, "3 of 5 nodes have claimed what they hold, missing: a, b") {
 			return errors.New(out)
@@ -193,7 +193,7 @@ func TestFollowersRecover(t *testing.T) {
 	if out, err := c.run("raft", "promote", f.name); err == nil || !strings.Contains(err.Error(), "d is a server now, but has no vote yet") {
 		t.Errorf("the first of two: %s %v", out, err)
 	}
-	f.cli("status", "--wait", "--timeout", "30s")
+	f.awaitReady()
 	c.cli("raft", "promote", g.name)
 	awaitVoters(t, alive)
 	sameState(t, alive)

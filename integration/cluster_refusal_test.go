@@ -53,7 +53,7 @@ func TestJoinBadInput(t *testing.T) {
 	lan := testx.NewLAN(t, 3)
 	a, b, c := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{}), newNode(t, lan, 2, nodeOptions{})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	refused := func(what string, at *node, want string, flags ...string) {
@@ -120,7 +120,7 @@ func TestJoinClockOff(t *testing.T) {
 	lan := testx.NewLAN(t, 2)
 	a, b := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	set := b.clock(buildShifted(t))
 	token := a.token()
 	b.startAgent()
@@ -157,13 +157,13 @@ func TestWipedAndCloned(t *testing.T) {
 	lan := testx.NewLAN(t, 3)
 	a, b, c := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{}), newNode(t, lan, 2, nodeOptions{})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	run := b.start("run")
 	a.leased(run)
 	a.routed(b)
-	a.eventually(quiet, "b's endpoint is counted", func() error { // a second after its lease
+	a.eventually("b's endpoint is counted", func() error { // a second after its lease
 		if plan := a.plan(); !regexp.MustCompile(`(?m)^b .* 1 +dev$`).MatchString(plan) {
 			return errors.New(plan)
 		}
@@ -199,7 +199,7 @@ func TestWipedAndCloned(t *testing.T) {
 	// Wiped: what runs belongs to an identity that is no more.
 	_ = b.stopAgent(syscall.SIGKILL)
 	b.wipe()
-	a.eventually(quiet, "b is lost", func() error {
+	a.eventually("b is lost", func() error {
 		if out := a.cli("node", "ls"); !strings.Contains(out, "lost") {
 			return errors.New(out)
 		}
@@ -244,7 +244,7 @@ func TestQuorumIsKept(t *testing.T) {
 	leader, others := leaderIn(t, nodes, nodes[0])
 	dead, alive := others[0], others[1]
 	_ = dead.stopAgent(syscall.SIGKILL)
-	leader.eventually(quiet, "it is known to be gone", func() error {
+	leader.eventually("it is known to be gone", func() error {
 		if out := leader.cli("raft", "peers"); !strings.Contains(out, "silent") {
 			return os.ErrDeadlineExceeded
 		}
@@ -267,7 +267,7 @@ func TestQuorumIsKept(t *testing.T) {
 	if out := dead.cli("cluster", "leave", "-y"); !strings.Contains(out, dead.name) {
 		t.Errorf("leave:\n%s", out)
 	}
-	leader.eventually(quiet, "it has left", func() error {
+	leader.eventually("it has left", func() error {
 		if out := leader.cli("node", "ls", "--no-headers"); strings.Count(out, "\n") != 2 {
 			return errors.New(out)
 		}

@@ -19,7 +19,7 @@ func TestRestoreRefusals(t *testing.T) {
 	a, b, x := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{}), newNode(t, lan, 2, nodeOptions{})
 	for _, n := range []*node{a, x} {
 		n.startAgent("--init")
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 	}
 	b.startAgent()
 	b.join(a, a.token())

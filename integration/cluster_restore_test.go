@@ -40,7 +40,7 @@ func (n *node) subnets() map[string]string {
 func (n *node) leased(eps ...endpoint) {
 	n.t.Helper()
 	for _, e := range eps {
-		n.eventually(quiet*2, e.Address+" is replicated as "+e.Container+"'s", func() error {
+		n.eventually(e.Address+" is replicated as "+e.Container+"'s", func() error {
 			var a api.Address
 			if err := n.ask(func(ctx context.Context, c *client.Client) (err error) {
 				a, err = c.Address(ctx, mustAddr(e.Address))
@@ -81,7 +81,7 @@ func TestClusterRestore(t *testing.T) {
 	}
 	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	eps := []endpoint{a.start(unique("before-a")), b.start(unique("before-b"))}
@@ -107,7 +107,7 @@ func TestClusterRestore(t *testing.T) {
 		t.Errorf("restore: %s", out)
 	}
 	for _, n := range trio {
-		n.eventually(quiet, n.name+" is in the new generation", func() error {
+		n.eventually(n.name+" is in the new generation", func() error {
 			if g := n.generation(); g != 2 {
 				return fmt.Errorf("generation %d", g)
 			}
@@ -161,7 +161,7 @@ func (n *node) offline(args ...string) (string, error) {
 // they hold.
 func (n *node) claimed(members int) {
 	n.t.Helper()
-	n.eventually(2*quiet, "all have claimed", func() error {
+	n.eventually("all have claimed", func() error {
 		out, _ := n.run("status")
 		if !strings.Contains(out, fmt.Sprintf("all %d nodes have claimed", members)) {
 			return errors.New(out)
@@ -185,13 +185,13 @@ func TestClusterRecover(t *testing.T) {
 	trio := nodes[:3]
 	a, b, c, d, e := nodes[0], nodes[1], nodes[2], nodes[3], nodes[4]
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	for _, n := range trio[1:] {
 		n.startAgent()
 		n.join(a, a.token())
 	}
 	awaitVoters(t, trio)
-	c.eventually(quiet, "c has the cluster's key", func() error {
+	c.eventually("c has the cluster's key", func() error {
 		_, err := os.Stat(filepath.Join(c.dir, "data", "tls", "ca.key"))
 		return err
 	})
@@ -222,7 +222,7 @@ func TestClusterRecover(t *testing.T) {
 		t.Fatalf("recover: %v\n%s", err, out)
 	}
 	c.startAgent()
-	c.cli("status", "--wait", "--timeout", "30s")
+	c.awaitReady()
 	if g := c.generation(); g != 2 {
 		t.Errorf("generation %d", g)
 	}
@@ -238,7 +238,7 @@ func TestClusterRecover(t *testing.T) {
 	all := []*node{a, b, c, d}
 	c.claimed(len(all))
 	for _, n := range all {
-		n.eventually(2*quiet, n.name+" is in the new generation", func() error {
+		n.eventually(n.name+" is in the new generation", func() error {
 			if out, err := n.run("status", "--wait", "--timeout", "5s"); err != nil {
 				return errors.Join(err, errors.New(out))
 			}
@@ -289,7 +289,7 @@ func TestFaultSurvivorsApart(t *testing.T) {
 	eps := map[*node]endpoint{}
 	for _, n := range nodes {
 		n.routed(nodes...)
-		n.eventually(quiet, n.name+" has the cluster's key", func() error {
+		n.eventually(n.name+" has the cluster's key", func() error {
 			_, err := os.Stat(filepath.Join(n.dir, "data", "tls", "ca.key"))
 			return err
 		})
@@ -309,7 +309,7 @@ func TestFaultSurvivorsApart(t *testing.T) {
 		n.startAgent()
 	}
 	var out, in *node
-	b.eventually(quiet, "one of the two is fenced", func() error {
+	b.eventually("one of the two is fenced", func() error {
 		for _, n := range []*node{b, c} {
 			if text, _ := n.run("status"); strings.Contains(text, "without this node") {
 				out, in = n, map[*node]*node{b: c, c: b}[n]
@@ -325,7 +325,7 @@ func TestFaultSurvivorsApart(t *testing.T) {
 	}
 	id := unique("fenced")
 	out.runContainer(testx.Run{ID: id, Labels: networked()})
-	out.eventually(quiet, "nothing new on "+out.name, func() error {
+	out.eventually("nothing new on "+out.name, func() error {
 		if e := out.endpoints()["default/"+id]; e.Address != "" || !strings.Contains(e.Reason, "without this node") {
 			return fmt.Errorf("%+v", e)
 		}
@@ -341,7 +341,7 @@ func TestFaultSurvivorsApart(t *testing.T) {
 		t.Fatalf("recover: %v\n%s", err, text)
 	}
 	out.startAgent()
-	out.eventually(2*quiet, "the other one is taken back", func() error {
+	out.eventually("the other one is taken back", func() error {
 		for _, n := range []*node{b, c} {
 			if text, err := n.run("raft", "stats", "-o", "json"); err != nil || !strings.Contains(text, `"generation": 3`) || !strings.Contains(text, `"leader": "`+out.name) {
 				return fmt.Errorf("%s: %v %s", n.name, err, text)

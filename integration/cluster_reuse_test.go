@@ -28,7 +28,7 @@ func TestClusterSubnetReuse(t *testing.T) {
 	rest := []*node{a, nodes[1], nodes[3]}
 	a.startAgent()
 	a.cli("cluster", "init", "--network", "172.16.0.0/24", "--subnet-prefix", "26")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	for _, n := range nodes[1:4] {
 		n.startAgent()
 		n.join(a, a.token())
@@ -42,7 +42,7 @@ func TestClusterSubnetReuse(t *testing.T) {
 
 	_ = c.stopAgent(syscall.SIGKILL)
 	_, others := leaderIn(t, rest, nodes[1])
-	others[0].eventually(quiet, "c is removed", func() error {
+	others[0].eventually("c is removed", func() error {
 		_, err := others[0].run("node", "rm", "-y", "--force", "c")
 		return err
 	})
@@ -87,7 +87,7 @@ func TestClusterSubnetReuse(t *testing.T) {
 	}
 
 	c.startAgent() // switched on after all
-	c.eventually(quiet, "it knows that it was removed", func() error {
+	c.eventually("it knows that it was removed", func() error {
 		if out, _ := c.run("status"); !strings.Contains(out, "removed from the cluster") {
 			return errorText(out)
 		}
@@ -101,7 +101,7 @@ func TestClusterSubnetReuse(t *testing.T) {
 	id := unique("returned")
 	c.runContainer(testx.Run{ID: id, Labels: networked()})
 	for _, name := range []string{old[0].Container, old[1].Container, id} {
-		c.eventually(quiet, name+" is refused", func() error {
+		c.eventually(name+" is refused", func() error {
 			got, err := c.list()
 			if err != nil {
 				return err
@@ -126,7 +126,7 @@ func TestClusterSubnetReuse(t *testing.T) {
 func leadsTo(t *testing.T, nodes []*node, subnet, via string) {
 	t.Helper()
 	for _, n := range nodes {
-		n.eventually(quiet, n.name+" has a route to "+subnet+" via "+via, func() error {
+		n.eventually(n.name+" has a route to "+subnet+" via "+via, func() error {
 			out := n.host.Run(t, "ip", "route", "show", subnet)
 			if !strings.Contains(out, "via "+via+" ") || strings.Count(out, "via") != 1 {
 				return errorText(out)

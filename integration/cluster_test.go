@@ -42,7 +42,7 @@ func startClusterOf(t testing.TB, size int, o nodeOptions) []*node {
 func form(nodes []*node) {
 	nodes[0].t.Helper()
 	nodes[0].startAgent("--init")
-	nodes[0].cli("status", "--wait", "--timeout", "30s")
+	nodes[0].awaitReady()
 	for _, n := range nodes[1:] {
 		n.startAgent()
 		n.join(nodes[0], nodes[0].token())
@@ -61,7 +61,7 @@ func (n *node) join(other *node, token string) {
 	if out, err := n.tryJoin(other, token); err != nil {
 		n.t.Fatalf("%v\n%s\n%s\n%s", err, out, n.tail(), other.tail())
 	}
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 }
 
 func (n *node) tryJoin(other *node, token string, flags ...string) (string, error) {
@@ -96,7 +96,7 @@ func (n *node) routed(others ...*node) {
 			continue
 		}
 		via := fmt.Sprintf("172.16.%d.0/22 via 192.0.2.%d", (o.name[0]-'a')*4, o.name[0]-'a'+1)
-		n.eventually(quiet, n.name+" has a route to "+o.name, func() error {
+		n.eventually(n.name+" has a route to "+o.name, func() error {
 			if out := n.host.Run(n.t, "ip", "route"); !strings.Contains(out, via) {
 				return fmt.Errorf("no %q in\n%s", via, out)
 			}
@@ -144,7 +144,7 @@ func TestThreeNodes(t *testing.T) {
 	nodes[1].start(fmt.Sprintf("after-%d", time.Now().UnixNano()))
 	wantNoLoss(t, "a node's agent killed", lost)
 	nodes[2].startAgent()
-	nodes[2].cli("status", "--wait", "--timeout", "30s")
+	nodes[2].awaitReady()
 	if e := nodes[2].await(eps[2].Container, "attached"); e.Address != eps[2].Address {
 		faults.Safety(t, "after its return %+v, was %+v", e, eps[2])
 	}
@@ -154,7 +154,7 @@ func TestThreeNodes(t *testing.T) {
 // sameState waits until all nodes hold the same state at the same index.
 func sameState(t *testing.T, nodes []*node) {
 	t.Helper()
-	nodes[0].eventually(quiet, "all nodes have the same state", func() error {
+	nodes[0].eventually("all nodes have the same state", func() error {
 		seen, at := map[string]string{}, map[uint64]string{}
 		var differ error
 		for _, n := range nodes {
@@ -187,10 +187,10 @@ func TestJoinRefusals(t *testing.T) {
 	lan := testx.NewLAN(t, 3)
 	a, b, c := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{}), newNode(t, lan, 2, nodeOptions{})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	c.startAgent("--init")
-	c.cli("status", "--wait", "--timeout", "30s")
+	c.awaitReady()
 	refused := func(what, want string, n, at *node, token string) {
 		t.Helper()
 		own, _ := n.run("node", "ls") // c has a cluster of its own, b none

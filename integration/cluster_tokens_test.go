@@ -18,7 +18,7 @@ func TestClusterTokens(t *testing.T) {
 	lan := testx.NewLAN(t, 3)
 	a, b, c := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{}), newNode(t, lan, 2, nodeOptions{})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	c.startAgent()
@@ -46,7 +46,7 @@ func TestClusterTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.startAgent()
-	a.eventually(quiet, "c is lost", func() error {
+	a.eventually("c is lost", func() error {
 		if out := a.cli("node", "ls"); !strings.Contains(out, "lost") {
 			return errorText(out)
 		}

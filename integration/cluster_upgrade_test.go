@@ -126,7 +126,7 @@ func TestClusterRollingUpgrade(t *testing.T) {
 		}
 		n.build = next
 		n.startAgent()
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 		if e := n.await(eps[i].Container, "attached"); e.Address != eps[i].Address {
 			faults.Safety(t, "after the restart %+v, was %+v", e, eps[i])
 		}

@@ -42,7 +42,7 @@ func TestClusterUplinkChanges(t *testing.T) {
 	}
 	meet := func(one, other *node) {
 		t.Helper()
-		one.eventually(quiet, one.name+" and "+other.name+" reach each other", func() error {
+		one.eventually(one.name+" and "+other.name+" reach each other", func() error {
 			if out, err := one.exec(eps[one].Container, "ping", "-c", "1", "-W", "1", eps[other].Address); err != nil {
 				return errorText(out)
 			}
@@ -52,7 +52,7 @@ func TestClusterUplinkChanges(t *testing.T) {
 
 	closed := b.vpn()
 	b.restart()
-	b.cli("status", "--wait", "--timeout", "60s")
+	b.awaitReady()
 	wantMoved(t, nodes, b, b.lanAddress())
 	meet(a, b)
 	closed()
@@ -100,7 +100,7 @@ func TestClusterUplinkChanges(t *testing.T) {
 	time.Sleep(2 * addressLook)
 	c.host.Run(t, "ip", "address", "add", c.lanAddress()+"/24", "dev", "eth0")
 	c.host.Run(t, "ip", "route", "replace", "default", "via", "192.0.2.254")
-	c.cli("status", "--wait", "--timeout", "60s")
+	c.awaitReady()
 	meet(c, a)
 	awaitVoters(t, nodes)
 	sameState(t, nodes)
@@ -130,7 +130,7 @@ func TestClusterMajorityMoved(t *testing.T) {
 	wantMoved(t, []*node{a}, b, "192.0.2.102")
 	a.committed(time.Now(), unique("with-b"))
 	c.startAgent()
-	c.cli("status", "--wait", "--timeout", "60s")
+	c.awaitReady()
 	awaitVoters(t, nodes)
 	sameState(t, nodes)
 }

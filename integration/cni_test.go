@@ -135,7 +135,7 @@ func TestCNIGC(t *testing.T) {
 	if e := callPlugin(t, plugin, conf(valid), "GC", "", ""); e != nil {
 		t.Fatalf("GC: %+v", e)
 	}
-	n.eventually(quiet, "only what is valid is left", func() error {
+	n.eventually("only what is valid is left", func() error {
 		es, err := n.list()
 		if err == nil && (len(es) != 1 || es["stellar/kept"].State != "attached") {
 			err = fmt.Errorf("%+v", es)

@@ -113,7 +113,7 @@ func (n *node) bare() (b bare) {
 func wantBare(t *testing.T, what string, nodes []*node, before []bare) {
 	t.Helper()
 	for i, n := range nodes {
-		n.eventually(quiet, what+": nothing is left on "+n.name, func() error {
+		n.eventually(what+": nothing is left on "+n.name, func() error {
 			if got := n.bare(); got != before[i] {
 				return fmt.Errorf("%+v, before %+v", got, before[i])
 			}
@@ -242,8 +242,8 @@ func TestConnectivity(t *testing.T) {
 		t.Errorf("node %+v", r.Nodes[2])
 	}
 	c.startAgent()
-	c.cli("status", "--wait", "--timeout", "30s")
-	a.eventually(quiet, "all is well again", func() error {
+	c.awaitReady()
+	a.eventually("all is well again", func() error {
 		_, err := a.run("connectivity", "test")
 		return err
 	})
@@ -272,7 +272,7 @@ func TestConnectivityLeavesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, n := range nodes {
-			n.eventually(quiet, "endpoints are lent on "+n.name, func() error {
+			n.eventually("endpoints are lent on "+n.name, func() error {
 				es, err := n.list()
 				if err == nil && !slices.ContainsFunc(keys(es), func(id string) bool { return strings.HasPrefix(id, lentNetwork+"/") }) {
 					err = fmt.Errorf("%v", keys(es))
@@ -302,7 +302,7 @@ func TestConnectivityLeavesNothing(t *testing.T) {
 		t.Errorf("its agent is killed: %v", err)
 	}
 	a.startAgent()
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	wantBare(t, "its agent is killed", nodes, before)
 
 	cmd = running()
@@ -311,7 +311,7 @@ func TestConnectivityLeavesNothing(t *testing.T) {
 		t.Errorf("another agent is killed: %v", err)
 	}
 	c.startAgent()
-	c.cli("status", "--wait", "--timeout", "30s")
+	c.awaitReady()
 	wantBare(t, "another agent is killed", nodes, before)
 	for _, remove := range removes {
 		remove()
@@ -347,7 +347,7 @@ func TestPing(t *testing.T) {
 		n.routed(nodes...)
 	}
 	web, db := a.start("web"), b.start("db")
-	a.eventually(quiet, "a knows of db", func() error { _, err := a.run("ping", "db", "-c", "1"); return err })
+	a.eventually("a knows of db", func() error { _, err := a.run("ping", "db", "-c", "1"); return err })
 	for _, tt := range []struct{ args, head, from string }{
 		{"web", "PING default/web (" + web.Address + ") from node a:", web.Address},
 		{"default/db", "PING default/db (" + db.Address + ") from node a:", db.Address},

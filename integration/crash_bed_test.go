@@ -118,7 +118,7 @@ func (b *crashBed) restart(extra ...string) {
 	b.t.Helper()
 	b.table.Disarm()
 	b.startAgent(extra...)
-	b.cli("status", "--wait", "--timeout", "30s")
+	b.awaitReady()
 }
 
 // runs starts a labelled container and waits until it has its network.
@@ -163,7 +163,7 @@ func (b *crashBed) check() {
 // checkAll also waits until what was released has cooled off and is forgotten.
 func (b *crashBed) checkAll(cooled bool) {
 	b.t.Helper()
-	b.eventually(quiet, "everything is as it was acknowledged", func() error {
+	b.eventually("everything is as it was acknowledged", func() error {
 		es, err := b.list()
 		if err != nil {
 			return err

@@ -63,14 +63,14 @@ func (c *crashPair) enter(dying *crashBed, p failpoint.Name) {
 	dying.table.Disarm()
 	dying.startAgent()
 	if dying == c.a {
-		c.a.cli("status", "--wait", "--timeout", "30s")
+		c.a.awaitReady()
 	}
 	if err != nil {
 		if _, err := c.b.tryJoin(c.a.node, c.token); err != nil && !strings.Contains(err.Error(), "has a cluster already") {
 			t.Fatalf("the join cannot be repeated: %v\n%s", err, c.b.tail())
 		}
 	}
-	c.b.cli("status", "--wait", "--timeout", "30s")
+	c.b.awaitReady()
 }
 
 // works: containers of both nodes reach each other, both have the same state, and
@@ -95,7 +95,7 @@ func (c *crashPair) testing() *testing.T { return c.b.node.t.(*testing.T) }
 func (b *crashBed) members(names ...string) {
 	b.t.Helper()
 	want := fmt.Sprint(names)
-	b.eventually(quiet, "the members are "+want, func() error {
+	b.eventually("the members are "+want, func() error {
 		ctx, cancel := b.ctx()
 		defer cancel()
 		nodes, err1 := b.api.Nodes(ctx)
@@ -143,7 +143,7 @@ func (c *crashPair) leaves(p failpoint.Name) {
 	if p == "" {
 		c.b.must(err)
 	} else {
-		c.b.eventually(quiet, "b has left", func() error {
+		c.b.eventually("b has left", func() error {
 			_, err := c.b.run("cluster", "leave", "-y")
 			return err
 		})

@@ -34,7 +34,7 @@ func (b *crashBed) bears(p failpoint.Name, a failctl.Action, pause time.Duration
 	fired := b.table.Fired(string(p))
 	b.arm(p, a, 1, pause)
 	op.during()
-	b.eventually(quiet, fmt.Sprintf("%s is reached", p), func() error {
+	b.eventually(fmt.Sprintf("%s is reached", p), func() error {
 		if b.table.Fired(string(p)) == fired {
 			return fmt.Errorf("it was reached %d times", b.table.Reached(string(p)))
 		}

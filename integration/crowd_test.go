@@ -64,7 +64,7 @@ func TestCrowdedListeners(t *testing.T) {
 					t.Fatalf("connection %d: %v", i+1, err)
 				}
 			}
-			n.eventually(10*time.Second, "descriptors are given back", func() error {
+			n.eventually("descriptors are given back", func() error {
 				if more := descriptors() - before; more > l.kept+10 {
 					return fmt.Errorf("%d connections hold %d descriptors", l.opened, more)
 				}

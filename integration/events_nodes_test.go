@@ -79,20 +79,20 @@ func TestWatching(t *testing.T) {
 
 	all := a.follow("events", "-f", "--all-nodes", "--type", "attached", "--tail", "0", "-o", "json")
 	watch := b.follow("status", "--watch")
-	b.eventually(quiet, "the watch has begun", func() error { return has(watch.String(), "containerd", "OK") })
+	b.eventually("the watch has begun", func() error { return has(watch.String(), "containerd", "OK") })
 	b.start("fourth")
-	a.eventually(quiet, "b's event is followed", func() error { return has(all.String(), `"node":"b"`, `"subject":"default/fourth"`) })
+	a.eventually("b's event is followed", func() error { return has(all.String(), `"node":"b"`, `"subject":"default/fourth"`) })
 	_ = b.stopAgent(syscall.SIGKILL)
-	a.eventually(quiet, "b is told to be away", func() error { return has(all.String(), `"type":"unreachable"`, `"subject":"b"`) })
-	b.eventually(quiet, "the watch tells that the agent is away", func() error { return has(watch.String(), "agent ", "ERR") })
+	a.eventually("b is told to be away", func() error { return has(all.String(), `"type":"unreachable"`, `"subject":"b"`) })
+	b.eventually("the watch tells that the agent is away", func() error { return has(watch.String(), "agent ", "ERR") })
 	if _, err := a.run("events", "--node", "b"); exitCode(err) != 3 {
 		t.Errorf("events of a node that is away: %v", err)
 	}
 	b.startAgent()
-	b.cli("status", "--wait", "--timeout", "30s")
+	b.awaitReady()
 	b.start("fifth")
-	a.eventually(quiet, "b is followed again", func() error { return has(all.String(), `"subject":"default/fifth"`) })
-	b.eventually(quiet, "the watch tells that it answers", func() error { return has(watch.String(), "answers again") })
+	a.eventually("b is followed again", func() error { return has(all.String(), `"subject":"default/fifth"`) })
+	b.eventually("the watch tells that it answers", func() error { return has(watch.String(), "answers again") })
 	all.interrupt(t)
 	watch.interrupt(t)
 	for line := range strings.Lines(all.String()) {

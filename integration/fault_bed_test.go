@@ -85,7 +85,7 @@ func startFaults(t *testing.T, size int, o faultOptions) *faultBed {
 	first := b.nodes[0]
 	first.startAgent()
 	first.cli("cluster", "init", "--network", faultNetwork, "--subnet-prefix", faultPrefix)
-	first.cli("status", "--wait", "--timeout", "60s")
+	first.awaitReady()
 	for i, n := range b.nodes[1:] {
 		n.startAgent()
 		if i+1 >= size-o.follow {
@@ -110,7 +110,7 @@ func startFaults(t *testing.T, size int, o faultOptions) *faultBed {
 	}
 	for i, n := range b.nodes { // in a ring
 		next := b.steady[b.nodes[(i+1)%size]]
-		n.eventually(quiet, "the route to "+next.Address, func() error {
+		n.eventually("the route to "+next.Address, func() error {
 			_, err := n.exec(b.steady[n].Container, "ping", "-c", "1", "-w", "1", next.Address)
 			return err
 		})
@@ -140,8 +140,8 @@ func (b *faultBed) links(n *node) int {
 func (b *faultBed) settled() {
 	b.t.Helper()
 	for _, n := range b.nodes {
-		n.cli("status", "--wait", "--timeout", "60s")
-		n.eventually(time.Minute, n.name+" reads what is committed", func() error {
+		n.awaitReady()
+		n.eventually(n.name+" reads what is committed", func() error {
 			ctx, cancel := context.WithTimeout(b.t.Context(), 5*time.Second)
 			defer cancel()
 			_, err := b.api[n].Linearizable().Subnets(ctx)
@@ -221,7 +221,7 @@ func (b *faultBed) holdings() (all []*holding) {
 func (b *faultBed) askAgain() {
 	b.t.Helper()
 	for _, h := range b.holdings() {
-		h.on.eventually(quiet, "an answer for "+h.owner, func() error {
+		h.on.eventually("an answer for "+h.owner, func() error {
 			was, known := h.addr, h.resolved
 			if err := b.add(-1, h); err != nil {
 				return err
@@ -239,7 +239,7 @@ func (b *faultBed) replicated() {
 	b.t.Helper()
 	for _, h := range b.holdings() {
 		for _, n := range b.nodes {
-			n.eventually(time.Minute, n.name+" knows who has "+h.addr, func() error {
+			n.eventually(n.name+" knows who has "+h.addr, func() error {
 				ctx, cancel := context.WithTimeout(b.t.Context(), 10*time.Second)
 				defer cancel()
 				a, err := b.api[n].Linearizable().Address(ctx, mustAddr(h.addr))
@@ -267,7 +267,7 @@ func holds(a api.Address, owner string) error {
 func (b *faultBed) dropAll() {
 	b.t.Helper()
 	for _, h := range b.holdings() {
-		h.on.eventually(quiet, h.owner+" is given back", func() error { return b.del(-1, h) })
+		h.on.eventually(h.owner+" is given back", func() error { return b.del(-1, h) })
 	}
 }
 
@@ -275,7 +275,7 @@ func (b *faultBed) dropAll() {
 func (b *faultBed) atRest() {
 	b.t.Helper()
 	for _, n := range b.nodes {
-		n.eventually(time.Minute, "the links of "+n.name+" are those of before", func() error {
+		n.eventually("the links of "+n.name+" are those of before", func() error {
 			if now := b.links(n); now != b.baseline[n] {
 				return fmt.Errorf("%d, were %d:\n%s", now, b.baseline[n], n.host.Run(b.t, "ip", "-br", "link"))
 			}
@@ -284,8 +284,8 @@ func (b *faultBed) atRest() {
 		if was, exact := b.rest[n]; exact {
 			n.asBefore(b.t, was)
 		}
-		n.eventually(time.Minute, "`ipam check` of "+n.name+" is clean", n.problems)
-		n.eventually(time.Minute, n.name+" has its container alone", func() error {
+		n.eventually("`ipam check` of "+n.name+" is clean", n.problems)
+		n.eventually(n.name+" has its container alone", func() error {
 			es, err := n.list()
 			if err != nil {
 				return err
@@ -304,7 +304,7 @@ func (b *faultBed) atRest() {
 			b.t.Errorf("routes of %s: %v\n%s", n.name, err, out)
 		}
 	}
-	b.nodes[0].eventually(time.Minute, "no address is used but by the containers", func() error {
+	b.nodes[0].eventually("no address is used but by the containers", func() error {
 		text, err := b.nodes[0].run("ipam", "ls", "-o", "json", "--linearizable")
 		if err != nil {
 			return err

@@ -118,7 +118,7 @@ func TestFaultClockJumps(t *testing.T) {
 func (b *faultBed) shows(n *node, by time.Duration) {
 	b.t.Helper()
 	n.runContainer(testx.Run{ID: "wrong", Labels: networked("ip", "no address")})
-	n.awaitLong("wrong", "rejected")
+	n.await("wrong", "rejected")
 	var last api.Event
 	if err := b.api[n].Events(b.t.Context(), api.EventQuery{}, func(e api.Event) error {
 		last = e
@@ -132,5 +132,5 @@ func (b *faultBed) shows(n *node, by time.Duration) {
 	if err := n.containerd.Remove("default", "wrong"); err != nil {
 		b.t.Fatal(err)
 	}
-	n.awaitLong("wrong", "")
+	n.await("wrong", "")
 }

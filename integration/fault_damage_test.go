@@ -46,11 +46,11 @@ func TestFaultDamagedStore(t *testing.T) {
 	a, c := nodes[0], nodes[2]
 	c.mayLog = "level=ERROR"
 	e, other := c.start(unique("kept")), a.start(unique("other"))
-	a.eventually(quiet, "they reach each other", func() error {
+	a.eventually("they reach each other", func() error {
 		_, err := a.exec(other.Container, "ping", "-c", "1", "-w", "1", e.Address)
 		return err
 	})
-	c.eventually(quiet, "it knows the other nodes", func() error {
+	c.eventually("it knows the other nodes", func() error {
 		data, err := os.ReadFile(filepath.Join(c.dir, "data", "peers.json"))
 		if err == nil && !strings.Contains(string(data), a.address()) {
 			err = errors.New(string(data))
@@ -79,7 +79,7 @@ func TestFaultDamagedStore(t *testing.T) {
 	if out, err := c.tryJoin(a, a.token(), "--replace", "c"); err != nil {
 		t.Fatalf("%v\n%s\n%s", err, out, c.tail())
 	}
-	c.cli("status", "--wait", "--timeout", "60s")
+	c.awaitReady()
 	if now := c.await(e.Container, "attached"); now.Address != e.Address || now.MAC != e.MAC || now.HostIfname != e.HostIfname {
 		faults.Safety(t, "after the return %+v, was %+v", now, e)
 	}
@@ -92,7 +92,7 @@ func TestFaultDamagedStore(t *testing.T) {
 	_ = c.stopAgent(syscall.SIGKILL)
 	c.spoil("journal", "STLRJRNL")
 	c.startAgent()
-	c.cli("status", "--wait", "--timeout", "60s")
+	c.awaitReady()
 	for _, was := range []endpoint{e, second} {
 		if now := c.await(was.Container, "attached"); now.Address != was.Address {
 			faults.Safety(t, "after the journal's loss %+v, was %+v", now, was)
@@ -102,7 +102,7 @@ func TestFaultDamagedStore(t *testing.T) {
 	if third.Address == e.Address || third.Address == second.Address {
 		faults.Safety(t, "%s twice", third.Address)
 	}
-	a.eventually(quiet, "they still reach each other", func() error {
+	a.eventually("they still reach each other", func() error {
 		_, err := a.exec(other.Container, "ping", "-c", "1", "-w", "1", third.Address)
 		return err
 	})

@@ -69,7 +69,7 @@ func (n *node) stopAll() {
 // reason waits until status has an ERR of that check, and returns what it says.
 func (n *node) reason(check string) (reason string) {
 	n.t.Helper()
-	n.eventually(quiet, "status says what is wrong with the "+check, func() error {
+	n.eventually("status says what is wrong with the "+check, func() error {
 		text, _ := n.run("status", "-o", "json") // its exit code is 5
 		var r struct {
 			Checks []api.Check
@@ -107,7 +107,7 @@ func TestFaultDiskHang(t *testing.T) {
 		leader, others := leaderIn(t, b.nodes, b.nodes[0])
 		b.disks[leader].Hang()
 		begin := time.Now()
-		others[0].eventually(time.Minute, "another leader", func() error {
+		others[0].eventually("another leader", func() error {
 			text, err := others[0].run("raft", "stats", "-o", "json")
 			if err != nil {
 				return err
@@ -258,7 +258,7 @@ func TestFaultTmpfsFull(t *testing.T) {
 		}
 		t.Cleanup(func() {
 			n.stopAll()
-			n.eventually(quiet, "nobody uses the file system", func() error { return syscall.Unmount(data, 0) })
+			n.eventually("nobody uses the file system", func() error { return syscall.Unmount(data, 0) })
 		})
 	}})
 	b.load()

@@ -170,7 +170,7 @@ func TestFaultEvents(t *testing.T) {
 	proxy, path := newContainerdProxy(t, n.containerd.Address, rng)
 	n.flags = append(n.flags, "--containerd-address", path)
 	n.startAgent("--init")
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	const relist = 30 * time.Second
 	watchKernels(t, n)
 	steady := n.start("steady")
@@ -224,7 +224,7 @@ func (n *node) disorder(prefix string, steady endpoint) time.Duration {
 		want[id] = fate
 	}
 	last := time.Now()
-	n.eventually(90*time.Second, "everything is in order", func() error {
+	n.eventually("everything is in order", func() error {
 		es, err := n.list()
 		if err != nil {
 			return err
@@ -249,7 +249,7 @@ func (n *node) disorder(prefix string, steady endpoint) time.Duration {
 			do(n.containerd.Remove("default", id))
 		}
 	}
-	n.eventually(90*time.Second, "what was deleted is forgotten", func() error {
+	n.eventually("what was deleted is forgotten", func() error {
 		es, err := n.list()
 		if err == nil && len(es) != 1 {
 			err = fmt.Errorf("%+v", es)

@@ -83,7 +83,7 @@ func TestFollowersRestored(t *testing.T) {
 	lost := f.pinging(before.Container, eps[2].Address)
 	servers[0].cli("raft", "snapshot", "restore", "-y", file)
 	for _, n := range all {
-		n.eventually(quiet, n.name+" is in the new generation", func() error {
+		n.eventually(n.name+" is in the new generation", func() error {
 			if g := n.generation(); g != 2 {
 				return fmt.Errorf("generation %d", g)
 			}
@@ -91,7 +91,7 @@ func TestFollowersRestored(t *testing.T) {
 		})
 		n.leased(eps...)
 	}
-	servers[0].eventually(quiet, "all has been claimed", func() error {
+	servers[0].eventually("all has been claimed", func() error {
 		if now := servers[0].subnets(); fmt.Sprint(now) != fmt.Sprint(had) {
 			return fmt.Errorf("%v, was %v", now, had)
 		}

@@ -29,7 +29,7 @@ func TestFaultNames(t *testing.T) {
 		asks = append(asks, n.asker(id))
 	}
 	always := nodes[0].start(unique("always"), "hostname", "always").Address
-	asks[1].becomes(quiet, "always"+inDefault, always)
+	asks[1].becomes("always"+inDefault, always)
 
 	var now atomic.Pointer[life] // nil: it is changing
 	var asked, denied, stale atomic.Int64
@@ -97,7 +97,7 @@ func TestFaultNames(t *testing.T) {
 func everywhere(asks []*asker, name string, want ...string) (took time.Duration) {
 	began := time.Now()
 	for _, a := range asks {
-		a.becomes(quiet, name, want...)
+		a.becomes(name, want...)
 	}
 	return time.Since(began).Round(time.Millisecond)
 }

@@ -61,7 +61,7 @@ func TestFaultWithoutQuorum(t *testing.T) {
 	a.startAgent()
 	began := time.Now()
 	for _, e := range kept {
-		a.eventually(quiet, e.Container+" is adopted", func() error {
+		a.eventually(e.Container+" is adopted", func() error {
 			es, err := a.list()
 			if err != nil {
 				return err
@@ -94,7 +94,7 @@ func TestFaultWithoutQuorum(t *testing.T) {
 		seen[e.Address] = id
 		fresh = append(fresh, e)
 	}
-	a.eventually(quiet, "the started task has its address again", func() error {
+	a.eventually("the started task has its address again", func() error {
 		return keeps(a.endpoints()["default/"+again.Container], again)
 	})
 	a.reaches(fresh[0].Container, eps[c].Address)
@@ -110,7 +110,7 @@ func TestFaultWithoutQuorum(t *testing.T) {
 	back := time.Now()
 	all := append(append(kept, fresh...), eps[b], eps[c])
 	for _, n := range nodes {
-		n.eventually(time.Minute, n.name+" is ready", func() error { _, err := n.run("status", "--wait", "--timeout", "5s"); return err })
+		n.eventually(n.name+" is ready", func() error { _, err := n.run("status", "--wait", "--timeout", "5s"); return err })
 		n.leased(all...)
 	}
 	replicated := time.Since(back)

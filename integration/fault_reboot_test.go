@@ -80,7 +80,7 @@ func TestFaultReboot(t *testing.T) {
 	// What had the pod's path is another namespace now.
 	n.rebooted(t)
 	n.startAgent()
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	for _, e := range []endpoint{restarted, idle} {
 		if now := n.await(e.Container, "bound"); now.Address != e.Address {
 			faults.Safety(t, "%+v, was %+v", now, e)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -29,7 +28,7 @@ type rest struct {
 // rests says what there is now, when the routes to all of others are there.
 func (n *node) rests(t testing.TB, others int) (r rest) {
 	t.Helper()
-	n.eventually(time.Minute, n.name+" has a route to each other node", func() error {
+	n.eventually(n.name+" has a route to each other node", func() error {
 		out := n.host.Run(t, "ip", "route", "show", "proto", "147")
 		if got := strings.Count(out, " via "); got != others {
 			return fmt.Errorf("%d routes:\n%s", got, out)
@@ -70,13 +69,13 @@ func (n *node) use(t testing.TB) (descriptors, goroutines int) {
 // asBefore waits until the host is as it was and the agent has no more than it had.
 func (n *node) asBefore(t testing.TB, was rest) {
 	t.Helper()
-	n.eventually(time.Minute, "the network of "+n.name+"'s host is as it was", func() error {
+	n.eventually("the network of "+n.name+"'s host is as it was", func() error {
 		if diff := cmp.Diff(was.host, n.hostLines()); diff != "" {
 			return fmt.Errorf("(- before, + now):\n%s", diff)
 		}
 		return nil
 	})
-	n.eventually(time.Minute, "the agent of "+n.name+" has given back what it used", func() error {
+	n.eventually("the agent of "+n.name+" has given back what it used", func() error {
 		d, g := n.use(t)
 		if d > was.descriptors+restDescriptors || g > was.goroutines+restGoroutines {
 			return fmt.Errorf("%d descriptors, were %d; %d goroutines, were %d", d, was.descriptors, g, was.goroutines)

@@ -16,7 +16,7 @@ import (
 func (n *node) kept(before []endpoint) {
 	n.t.Helper()
 	for _, was := range before {
-		if e := n.awaitLong(was.Container, "attached"); e.Address != was.Address || e.MAC != was.MAC || e.HostIfname != was.HostIfname {
+		if e := n.await(was.Container, "attached"); e.Address != was.Address || e.MAC != was.MAC || e.HostIfname != was.HostIfname {
 			faults.Safety(n.t, "%+v, was %+v", e, was)
 		}
 	}
@@ -55,7 +55,7 @@ func TestFaultRestarts(t *testing.T) {
 		if err := n.containerd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		n.cli("status", "--wait", "--timeout", "60s")
+		n.awaitReady()
 		n.kept(before)
 		n.start(unique("new"))
 	}
@@ -95,7 +95,7 @@ func TestFaultContainerdAway(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	n.eventually(10*time.Second, "the link of what has ended is gone", func() error {
+	n.eventually("the link of what has ended is gone", func() error {
 		if out := n.host.Run(t, "ip", "-br", "link"); strings.Contains(out, dies.HostIfname) {
 			return errors.New(out)
 		}
@@ -112,13 +112,13 @@ func TestFaultContainerdAway(t *testing.T) {
 	if err := n.containerd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	n.cli("status", "--wait", "--timeout", "60s")
+	n.awaitReady()
 	n.kept(before)
-	if e := n.awaitLong("dies", "bound"); e.Address != dies.Address {
+	if e := n.await("dies", "bound"); e.Address != dies.Address {
 		faults.Safety(t, "%+v, was %+v", e, dies)
 	}
 	n.runContainer(testx.Run{ID: "new", Labels: networked()})
-	fresh := n.awaitLong("new", "attached")
+	fresh := n.await("new", "attached")
 	sent, missing := lost()
 	if missing > 0 || fresh.Address == dies.Address {
 		faults.Safety(t, "%d of %d pings lost, the new container has %s", missing, sent, fresh.Address)

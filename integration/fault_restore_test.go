@@ -144,7 +144,7 @@ func TestFaultBackupRestore(t *testing.T) {
 	}
 	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	for _, n := range []*node{b, c} {
 		n.startAgent()
 		n.join(a, a.token())
@@ -172,7 +172,7 @@ func TestFaultBackupRestore(t *testing.T) {
 		b.cli("raft", "snapshot", "restore", "-y", file)
 		restored := time.Now()
 		for _, n := range nodes {
-			n.eventually(2*limit, "every lease is claimed, as "+n.name+" sees it", func() error {
+			n.eventually("every lease is claimed, as "+n.name+" sees it", func() error {
 				return wantUsed(context.Background(), clients[n], pods)
 			})
 		}
@@ -199,7 +199,7 @@ func TestFaultBackupRestore(t *testing.T) {
 			}
 			seen[p.address] = p.id
 		}
-		a.eventually(quiet, "nothing is wrong", func() error {
+		a.eventually("nothing is wrong", func() error {
 			out, err := a.run("ipam", "check")
 			if err == nil && !strings.Contains(out, "no problems") {
 				err = fmt.Errorf("%s", out)

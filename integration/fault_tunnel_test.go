@@ -22,12 +22,12 @@ func TestFaultTunnel(t *testing.T) {
 	}
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	ea, eb := a.start("ca"), b.start("cb")
-	a.takes(quiet, "direct", b)
-	b.takes(quiet, "direct", a)
+	a.takes("direct", b)
+	b.takes("direct", a)
 	total := 0
 	under := func(what string, do func()) {
 		t.Helper()
@@ -47,8 +47,8 @@ func TestFaultTunnel(t *testing.T) {
 	}
 	path := func(set, path string) {
 		a.cli("cluster", "set", "encrypt="+set)
-		a.takes(quiet, path, b)
-		b.takes(quiet, path, a)
+		a.takes(path, b)
+		b.takes(path, a)
 	}
 	for _, filter := range []string{"0", "2"} {
 		for _, n := range []*node{a, b} {
@@ -70,11 +70,11 @@ func TestFaultTunnel(t *testing.T) {
 		c.startAgent()
 		c.join(a, a.token())
 		c.start("cc")
-		c.firstReply("cc", ea.Address, 20*time.Second)
+		c.firstReply("cc", ea.Address)
 		if err := c.containerd.Remove("default", "cc"); err != nil {
 			t.Fatal(err)
 		}
-		c.eventually(quiet, "its address is free, and it leaves", func() error {
+		c.eventually("its address is free, and it leaves", func() error {
 			_, err := c.run("cluster", "leave", "-y")
 			return err
 		})

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
 )
@@ -93,7 +92,7 @@ func TestMoreMachines(t *testing.T) {
 		return nil
 	}
 	for i, own := range [][]string{{"192.0.2.2"}, {"web-b", "192.0.2.1"}, {"web-c", "192.0.2.1"}} {
-		nodes[i].eventually(10*time.Second, "the commands show it", func() error {
+		nodes[i].eventually("the commands show it", func() error {
 			return shows(i, append(own, "172.16.0.0/22", "172.16.4.0/22", "172.16.8.0/22")...)
 		})
 	}

@@ -99,7 +99,7 @@ func TestIpamCheckEveryNode(t *testing.T) {
 	}
 	b.startAgent()
 	var path string
-	a.eventually(quiet, "b is checked", func() error {
+	a.eventually("b is checked", func() error {
 		var r report
 		out, err := a.run("ipam", "check", "-o", "json")
 		if json.Unmarshal([]byte(out), &r) != nil || len(r.Nodes) != 3 || strings.Contains(fmt.Sprintf("%+v", r.Nodes), "Error:n") {
@@ -108,7 +108,7 @@ func TestIpamCheckEveryNode(t *testing.T) {
 		path = filepath.Join(t.TempDir(), "leaked")
 		return os.WriteFile(path, []byte(out), 0o600)
 	})
-	b.cli("status", "--wait", "--timeout", "30s")
+	b.awaitReady()
 	// The report also names a lease that is in use: as if it had been taken up since.
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -146,7 +146,7 @@ func TestIpamCheckEveryNode(t *testing.T) {
 	if err == nil || strings.Contains(out, eps[b].Address) || strings.Contains(out, eps[c].Address) || !strings.Contains(err.Error(), "carried") {
 		t.Errorf("release: %v\n%s", err, out)
 	}
-	a.eventually(quiet, "nothing is wrong any more", func() error {
+	a.eventually("nothing is wrong any more", func() error {
 		_, err := a.run("ipam", "check")
 		return err
 	})

@@ -21,7 +21,7 @@ func (n *node) startSlowly(extra ...string) {
 
 func (n *node) awaitSlowly() {
 	n.t.Helper()
-	n.eventually(2*time.Minute, "the agent is ready", func() error {
+	n.eventually("the agent is ready", func() error {
 		select {
 		case err := <-n.ended:
 			n.ended <- err
@@ -67,7 +67,7 @@ func testTwoSites(t *testing.T) {
 	b.join(a, a.token())
 	first := a.start("first")
 	b.start("second")
-	b.firstReply("second", first.Address, time.Minute)
+	b.firstReply("second", first.Address)
 	_ = a.stopAgent(syscall.SIGKILL)
 	b.reaches("second", first.Address)
 }

@@ -152,7 +152,7 @@ func TestTokenTakesNoLivingMember(t *testing.T) {
 	if got := a.subnetOf("d"); got != subnet {
 		faults.Safety(t, "d has %s, c had %s", got, subnet)
 	}
-	c.eventually(quiet, "c knows that it was replaced", func() error {
+	c.eventually("c knows that it was replaced", func() error {
 		if out, _ := c.run("status"); !strings.Contains(out, "removed") {
 			return errorText(out)
 		}

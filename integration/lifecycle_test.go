@@ -44,7 +44,7 @@ func TestAgentKilled(t *testing.T) {
 		_ = n.stopAgent(syscall.SIGKILL)
 		time.Sleep(200 * time.Millisecond)
 		n.startAgent()
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 		for id, before := range map[string]endpoint{"a": a, "b": b} {
 			after := n.await(id, "attached")
 			if after.Address != before.Address || after.HostIfname != before.HostIfname {
@@ -99,7 +99,7 @@ func TestContainerdKilled(t *testing.T) {
 	if err := n.containerd.Kill9(); err != nil {
 		t.Fatal(err)
 	}
-	n.eventually(10*time.Second, "status tells", func() error {
+	n.eventually("status tells", func() error {
 		out, _ := n.run("status")
 		if !strings.Contains(out, "WARN") || !strings.Contains(out, "containerd") {
 			return fmt.Errorf("%s", out)
@@ -114,7 +114,7 @@ func TestContainerdKilled(t *testing.T) {
 	if err := n.containerd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	wantNoLoss(t, "containerd killed", lost)
 	for id, before := range map[string]endpoint{"a": a, "b": b} {
 		if after := n.await(id, "attached"); after.Address != before.Address || after.HostIfname != before.HostIfname {
@@ -139,7 +139,7 @@ func TestExitMissedByContainerd(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	n.eventually(2*time.Second, "the link of the dead container is gone", func() error {
+	n.eventually("the link of the dead container is gone", func() error {
 		if out := n.host.Run(t, "ip", "-br", "link"); strings.Contains(out, a.HostIfname) {
 			return fmt.Errorf("%s", out)
 		}
@@ -224,7 +224,7 @@ func TestRecordDeletedWhileTaskRuns(t *testing.T) {
 	}
 	lost := n.pinging("b", a.Address)
 	n.deleteRecord("default", "a")
-	n.eventually(quiet, "the reason is shown", func() error {
+	n.eventually("the reason is shown", func() error {
 		if e := n.endpoints()["default/a"]; e.State != "attached" || !strings.Contains(e.Reason, "deleted") {
 			return fmt.Errorf("%+v", e)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"stellar.io/stellar/internal/peer"
 	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -75,7 +76,7 @@ func newMany(t testing.TB, size, processes int) *many {
 			m.servers[0].call("Server.Add", m.servers[i].ServerArgs, &None{}, quiet)
 		}
 	}
-	m.eventually(quiet, "three servers vote", func() error {
+	m.eventually("three servers vote", func() error {
 		if st := m.servers[0].stats(); st.Voters != manyServers {
 			return fmt.Errorf("%d", st.Voters)
 		}
@@ -113,15 +114,9 @@ func (m *many) check(err error) {
 	}
 }
 
-func (m *many) eventually(limit time.Duration, what string, try func() error) {
+func (m *many) eventually(what string, try func() error) {
 	m.t.Helper()
-	var err error
-	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if err = try(); err == nil {
-			return
-		}
-	}
-	m.t.Fatalf("%s: not within %s: %v", what, limit, err)
+	wait.Until(m.t, what, try)
 }
 
 // startServer starts a server's process, for the first time or again.
@@ -165,7 +160,7 @@ func (p *manyPeer) stats() (st ServerStats) {
 // leader returns the server that leads, and the others.
 func (m *many) leader() (leader *manyPeer, others []*manyPeer) {
 	m.t.Helper()
-	m.eventually(quiet, "there is a leader", func() error {
+	m.eventually("there is a leader", func() error {
 		leader, others = nil, nil
 		for _, s := range m.servers {
 			if st := s.stats(); st.State == "leader" {
@@ -283,7 +278,7 @@ func (m *many) changes(count int, crowds []*crowd) (s spread) {
 // equal waits until all servers and followers have the same state.
 func (m *many) equal(crowds []*crowd) {
 	m.t.Helper()
-	m.eventually(2*quiet, "all have the same state", func() error {
+	m.eventually("all have the same state", func() error {
 		all := map[string]int{}
 		for _, s := range m.servers {
 			all[s.stats().Hash]++

@@ -146,7 +146,7 @@ func TestProxies(t *testing.T) {
 			}
 			return err
 		}
-		nodes[0].eventually(quiet, name+" answers", get)
+		nodes[0].eventually(name+" answers", get)
 		proxies.Go(func() { asks(t, name, stop, get) })
 	}
 	for i, old := range backends {

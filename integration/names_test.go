@@ -74,10 +74,10 @@ func (a *asker) ask(name string) (addrs []string, err error) {
 
 // becomes waits until a name has these addresses, and returns how long that took. Without
 // any the name may have gone.
-func (a *asker) becomes(limit time.Duration, name string, want ...string) time.Duration {
+func (a *asker) becomes(name string, want ...string) time.Duration {
 	a.n.t.Helper()
 	began := time.Now()
-	a.n.eventually(limit, fmt.Sprintf("%s is %v", name, want), func() error {
+	a.n.eventually(fmt.Sprintf("%s is %v", name, want), func() error {
 		got, err := a.ask(name)
 		if slices.Equal(got, want) && (err == nil || len(want) == 0 && strings.Contains(err.Error(), "NXDOMAIN")) {
 			return nil
@@ -132,8 +132,8 @@ func TestNames(t *testing.T) {
 	a.start(idA)
 	there := b.start(idB)
 	asks := a.asker(idA)
-	t.Logf("the name of a container on another node: after %s", asks.becomes(quiet, idB+inDefault, there.Address))
-	asks.becomes(quiet, b.name+".node.stellar.internal", "192.0.2.2")
+	t.Logf("the name of a container on another node: after %s", asks.becomes(idB+inDefault, there.Address))
+	asks.becomes(b.name+".node.stellar.internal", "192.0.2.2")
 	if out, err := a.exec(idA, "nslookup", idB+inDefault, "172.16.0.1"); a.mode != "routed" && (err != nil || !strings.Contains(out, there.Address)) {
 		t.Errorf("nslookup in the container: %v\n%s", err, out)
 	}
@@ -150,7 +150,7 @@ func TestNames(t *testing.T) {
 	_ = a.stopAgent(syscall.SIGTERM)
 	a.build = next
 	a.startAgent()
-	a.eventually(quiet, "the new version answers", func() error {
+	a.eventually("the new version answers", func() error {
 		log, err := os.ReadFile(filepath.Join(a.dir, "data", "dns", "log"))
 		if err == nil && !strings.Contains(string(log), "another version takes over") {
 			err = fmt.Errorf("log: %s", log)
@@ -164,9 +164,9 @@ func TestNames(t *testing.T) {
 	time.Sleep(3 * time.Second)
 	asks.becomes(0, idB+inDefault, there.Address)
 	b.host.Run(t, "ip", "link", "set", "eth0", "down")
-	t.Logf("its machine dead: its addresses are gone after %s", asks.becomes(10*time.Second, idB+inDefault))
+	t.Logf("its machine dead: its addresses are gone after %s", asks.becomes(idB+inDefault))
 	b.host.Run(t, "ip", "link", "set", "eth0", "up")
-	t.Logf("back after %s", asks.becomes(quiet, idB+inDefault, there.Address))
+	t.Logf("back after %s", asks.becomes(idB+inDefault, there.Address))
 }
 
 // TestNamesRouted: without a bridge the same is answered at 169.254.1.1.
@@ -177,14 +177,14 @@ func TestNamesRouted(t *testing.T) {
 	n.start(idA)
 	e := n.start(idB, "hostname", "Main")
 	asks := n.asker(idA)
-	asks.becomes(quiet, "main"+inDefault, e.Address)
+	asks.becomes("main"+inDefault, e.Address)
 	if out := n.cli("dns", "query", "main"); !strings.Contains(out, e.Address) {
 		t.Errorf("dns query: %s", out)
 	}
 	if err := n.containerd.Remove("default", idB); err != nil {
 		t.Fatal(err)
 	}
-	asks.becomes(quiet, "main"+inDefault)
+	asks.becomes("main" + inDefault)
 }
 
 // TestServices: a service's name answers with the containers that are ready, wherever they run;
@@ -211,33 +211,33 @@ func TestServices(t *testing.T) {
 		}
 	}
 	serve(a, one)
-	t.Logf("ready: after %s", asks.becomes(quiet, web, first.Address))
+	t.Logf("ready: after %s", asks.becomes(web, first.Address))
 	serve(b, two)
 	both := []string{first.Address, second.Address}
 	slices.Sort(both)
-	asks.becomes(quiet, web, both...)
-	asks.becomes(quiet, plain+inDefault)
+	asks.becomes(web, both...)
+	asks.becomes(plain + inDefault)
 	serve(b, plain)
-	asks.becomes(quiet, plain+inDefault, alone.Address)
+	asks.becomes(plain+inDefault, alone.Address)
 	if out := a.cli("dns", "query", "_http._tcp.web", "SRV"); strings.Count(out, " 8080 ") != 2 {
 		t.Errorf("SRV of the service:\n%s", out)
 	}
 	if out, err := b.exec(two, "killall", "httpd"); err != nil {
 		t.Fatalf("killall: %v\n%s", err, out)
 	}
-	t.Logf("its program has ended: gone after %s", asks.becomes(quiet, web, first.Address))
+	t.Logf("its program has ended: gone after %s", asks.becomes(web, first.Address))
 	if out := a.cli("dns", "ls"); !strings.Contains(out, "not ready") {
 		t.Errorf("dns ls does not say who is not ready:\n%s", out)
 	}
 	if err := a.containerd.Remove("default", one); err != nil {
 		t.Fatal(err)
 	}
-	asks.becomes(quiet, web)
+	asks.becomes(web)
 
 	b.cli("dns", "set", "Printer", "192.0.2.77", "192.0.2.78")
-	asks.becomes(quiet, "printer"+inDefault, "192.0.2.77", "192.0.2.78")
+	asks.becomes("printer"+inDefault, "192.0.2.77", "192.0.2.78")
 	b.cli("dns", "set", "alias", plain+inDefault)
-	asks.becomes(quiet, "alias.stellar.internal", alone.Address)
+	asks.becomes("alias.stellar.internal", alone.Address)
 	b.cli("dns", "rm", "printer.stellar.internal")
-	asks.becomes(quiet, "printer"+inDefault)
+	asks.becomes("printer" + inDefault)
 }

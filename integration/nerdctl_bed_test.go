@@ -139,7 +139,7 @@ func (b *nerdctlBed) comesBack(when, name string) {
 	if _, err := b.within("kill", "-9", strconv.Itoa(old)); err != nil {
 		b.t.Fatal(err)
 	}
-	b.eventually(quiet, when+": "+name+", which shall run always, runs again", func() error {
+	b.eventually(when+": "+name+", which shall run always, runs again", func() error {
 		if pid := b.pid(name); pid == 0 || pid == old {
 			return errors.New("not yet")
 		}

@@ -30,7 +30,7 @@ func (n *node) cannot(id, addr string) {
 // followed waits until all nodes follow the latest change of a network.
 func (n *node) followed(network string) {
 	n.t.Helper()
-	n.eventually(quiet, "all nodes follow network "+network, func() error {
+	n.eventually("all nodes follow network "+network, func() error {
 		var d struct {
 			Members []struct {
 				Node, Subnet, Reason string
@@ -131,7 +131,7 @@ func testNetworks(t *testing.T, nodes []*node) {
 	a.cli("network", "create", "prod", "--internal")
 	b.reaches("x", y.Address)
 	c.startAgent()
-	c.cli("status", "--wait", "--timeout", "30s")
+	c.awaitReady()
 	a.followed("staging")
 	a.followed("prod")
 	c.reaches("y", plain.Address)

@@ -124,7 +124,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 		nodes[i].startAgent([][]string{{"--init"}, {}, {}}[i]...)
 	}
 	a := nodes[0]
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	nodes[1].join(a, a.token())
 	nodes[2].joinToFollow(a)
 	a.start("unmistakable")
@@ -133,7 +133,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	// The parts of Raft that only come with a snapshot from the leader, or every ten seconds.
 	sometimes := []string{"raft_replication_installSnapshot", "raft_leader_oldestLogAge"}
 	want := documentedMetrics(t)
-	a.eventually(30*time.Second, "all metrics are there", func() error {
+	a.eventually("all metrics are there", func() error {
 		got := map[string]family{}
 		for _, n := range nodes {
 			n.scrape(got)
@@ -168,7 +168,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 	if err := a.containerd.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	a.eventually(30*time.Second, "containerd's absence is seen", func() error {
+	a.eventually("containerd's absence is seen", func() error {
 		if _, body := a.get("/readyz?verbose"); !strings.Contains(body, "WARN containerd: away for ") {
 			return errors.New(body)
 		}
@@ -218,9 +218,9 @@ func TestLogLevelAtRunTime(t *testing.T) {
 		t.Errorf("the log:\n%s", n.tail())
 	}
 	write("[log]\nlevel = \"info\"")
-	n.eventually(10*time.Second, "SIGHUP takes the level from the file", func() error { return level("info") })
+	n.eventually("SIGHUP takes the level from the file", func() error { return level("info") })
 	write("[log]\nlevel = \"loud\"")
-	n.eventually(10*time.Second, "a bad file is told", func() error {
+	n.eventually("a bad file is told", func() error {
 		if count(`msg="the configuration was not read anew"`) != 1 {
 			return errors.New(n.tail())
 		}

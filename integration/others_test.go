@@ -61,7 +61,7 @@ func TestInitAmongOthers(t *testing.T) {
 				n.cli(strings.Fields(typed[1])...)
 			}
 		}
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 		n.host.Run(t, "ping", "-c", "1", "-W", "3", desk)
 	})
 	t.Run("service", func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestInitAmongOthers(t *testing.T) {
 		n := startNode(t, nodeOptions{noAgent: true})
 		n.loggedIn()
 		n.startAgent("--init")
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 		n.host.Run(t, "ping", "-c", "1", "-W", "3", desk)
 	})
 }
@@ -82,7 +82,7 @@ func TestJoinAmongOthers(t *testing.T) {
 	lan := testx.NewLAN(t, 2)
 	a, b := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	token := a.token()
 	refused := func(cause, mend string) string {
@@ -109,6 +109,6 @@ func TestJoinAmongOthers(t *testing.T) {
 	if out, err := b.tryJoin(a, token); err != nil || !strings.Contains(out, "172.16.16.0/22") {
 		t.Errorf("join: %v\n%s", err, out)
 	}
-	b.cli("status", "--wait", "--timeout", "30s")
+	b.awaitReady()
 	b.host.Run(t, "ping", "-c", "1", "-W", "3", desk)
 }

@@ -29,7 +29,7 @@ func TestNetworkPlans(t *testing.T) {
 			if _, err := n.run("cluster", "init"); err == nil || !strings.Contains(err.Error(), "already") {
 				t.Errorf("second cluster init: %v", err)
 			}
-			n.cli("status", "--wait", "--timeout", "30s")
+			n.awaitReady()
 			if a := n.start("a"); a.Address != tt.first {
 				t.Errorf("address %s, want %s", a.Address, tt.first)
 			}
@@ -45,7 +45,7 @@ func TestHostRangesAreReserved(t *testing.T) {
 	n := startNode(t, nodeOptions{noAgent: true})
 	n.host.Run(t, "ip", "route", "add", "172.16.0.0/15", "via", "192.0.2.254")
 	n.startAgent("--init")
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	if a := n.start("a"); a.Address != "172.18.0.2" {
 		t.Errorf("address %s, want the first outside of the host's range", a.Address)
 	}
@@ -58,7 +58,7 @@ func TestSubnetFull(t *testing.T) {
 	n := startNode(t, nodeOptions{noAgent: true, flags: []string{"--config", writeConfig(t, `cool-down = "1s"`)}})
 	n.startAgent()
 	n.cli("cluster", "init", "--network", "192.168.0.0/24", "--subnet-prefix", "29")
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	ids := []string{"a", "b", "c", "d", "e"} // 8 less network, gateway and broadcast
 	for _, id := range ids {
 		n.start(id)
@@ -73,6 +73,6 @@ func TestSubnetFull(t *testing.T) {
 	if err := n.containerd.Remove("default", "c"); err != nil {
 		t.Fatal(err)
 	}
-	n.awaitLong("f", "attached")
+	n.await("f", "attached")
 	n.reaches("f", "192.168.0.1")
 }

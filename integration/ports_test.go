@@ -23,7 +23,7 @@ func (n *node) publisher(id, ports string) {
 // answers waits until a host gets an answer at the address, and returns whom the server saw.
 func (n *node) answers(host *testx.NetNS, address string) (caller string) {
 	n.t.Helper()
-	n.eventually(quiet, address+" answers", func() error {
+	n.eventually(address+" answers", func() error {
 		out, err := host.Output("timeout", "5", probe, "call", address)
 		caller = callerIn(out)
 		if err == nil && caller == "" {
@@ -59,7 +59,7 @@ func TestPublishedPort(t *testing.T) {
 	}
 	n.answers(n.outside, at)
 	n.startAgent()
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	if again := n.await("web", "attached"); again.Address != e.Address {
 		t.Errorf("address %s, was %s", again.Address, e.Address)
 	}
@@ -191,7 +191,7 @@ func TestPublishedByNerdctl(t *testing.T) {
 		t.Errorf("the exit code is not the program's: %v\n%s", err, out)
 	}
 	b.must(append(data, "rm", "-f", "label", "cni", "run")...)
-	b.eventually(quiet, "no port answers", func() error {
+	b.eventually("no port answers", func() error {
 		for _, at := range []string{"192.0.2.1:8081", "192.0.2.1:8083"} {
 			if out, err := b.outside.Output("timeout", "2", probe, "call", at); err == nil {
 				return fmt.Errorf("%s still answers: %s", at, out)

@@ -103,7 +103,7 @@ func (n *node) firstInstruction(p *progress, prefix string, total, burst int, la
 // a /22 cool faster than it frees.
 func (n *node) awaitFree(need int) {
 	n.t.Helper()
-	n.eventually(2*time.Minute, "free addresses", func() error {
+	n.eventually("free addresses", func() error {
 		out, err := n.run("ipam", "ls", "-o", "json")
 		var list struct{ Items []api.Subnet }
 		if err == nil {
@@ -130,7 +130,7 @@ func TestHold(t *testing.T) {
 			n := startNode(t, nodeOptions{version: version, noAgent: true})
 			n.build = binary // it is about time
 			n.startAgent("--init", "--config", n.holdConfig(true))
-			n.cli("status", "--wait", "--timeout", "30s")
+			n.awaitReady()
 			const alone, burst, bursts = 10, 20, 2
 			start := time.Now()
 			if got := n.firstInstruction(nil, "one", alone, 1, networked()); got != alone {

@@ -21,7 +21,7 @@ import (
 // it has a WireGuard device.
 func (n *node) fingerprint() string {
 	n.t.Helper()
-	n.eventually(quiet, "IPv6 addresses are settled", func() error {
+	n.eventually("IPv6 addresses are settled", func() error {
 		if out := n.host.Run(n.t, "ip", "-6", "address", "show", "tentative"); out != "" {
 			return fmt.Errorf("%s", out)
 		}
@@ -81,7 +81,7 @@ func TestStrict(t *testing.T) {
 	case !strings.Contains(err.Error(), "has stopped"): // the best that can be: killed before it was started
 		t.Fatal(err)
 	}
-	n.eventually(quiet, "its task is over", func() error {
+	n.eventually("its task is over", func() error {
 		out, err := n.containerd.Ctr("tasks", "ls")
 		if err == nil && (!strings.Contains(out, "fine") || strings.Contains(out, "bad") && !strings.Contains(out, "STOPPED")) {
 			err = fmt.Errorf("%s", out)
@@ -191,7 +191,7 @@ func TestContainerdAbsentAtStart(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, nodeOptions{noContainerd: true, noAgent: true})
 	n.startAgent("--init")
-	n.eventually(quiet, "a warning of containerd", func() error {
+	n.eventually("a warning of containerd", func() error {
 		out, _ := n.run("status")
 		for line := range strings.Lines(out) {
 			if strings.HasPrefix(line, "containerd") && strings.Contains(line, "WARN") {
@@ -203,7 +203,7 @@ func TestContainerdAbsentAtStart(t *testing.T) {
 	if err := n.containerd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	n.start("a")
 }
 
@@ -226,8 +226,8 @@ func TestContainerdKilledDuringBurst(t *testing.T) {
 	if err := n.containerd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	n.cli("status", "--wait", "--timeout", "30s")
-	n.eventually(quiet, "what runs is attached", func() error {
+	n.awaitReady()
+	n.eventually("what runs is attached", func() error {
 		tasks, err := n.containerd.Ctr("tasks", "ls")
 		if err != nil {
 			return err
@@ -248,7 +248,7 @@ func TestContainerdKilledDuringBurst(t *testing.T) {
 		}
 		seen[e.Address] = id
 	}
-	n.eventually(quiet, "ipam check is content", func() error {
+	n.eventually("ipam check is content", func() error {
 		_, err := n.run("ipam", "check")
 		return err
 	})

@@ -29,7 +29,7 @@ func TestRepair(t *testing.T) {
 	} {
 		n.host.Run(t, tt.breakIt[0], tt.breakIt[1:]...)
 		start := time.Now()
-		n.eventually(5*time.Second, tt.name, func() error {
+		n.eventually(tt.name, func() error {
 			_, err := n.exec("a", "ping", "-c", "1", "-W", "1", tt.reach)
 			return err
 		})
@@ -38,7 +38,7 @@ func TestRepair(t *testing.T) {
 		}
 	}
 	n.host.Run(t, "ip", "route", "flush", "proto", "147")
-	n.eventually(2*time.Second, "route is back", func() error {
+	n.eventually("route is back", func() error {
 		if out := n.host.Run(t, "ip", "route"); !strings.Contains(out, "unreachable 172.16.0.0/12") {
 			return fmt.Errorf("%s", out)
 		}
@@ -62,7 +62,7 @@ func (n *node) bringsRoutesBack(id string) {
 	for _, state := range []string{"down", "up"} {
 		n.host.Run(n.t, "nsenter", "--net=/proc/"+strconv.Itoa(int(pid))+"/ns/net", "--", "ip", "link", "set", "eth0", state)
 	}
-	n.eventually(5*time.Second, "the way out of "+id, func() error {
+	n.eventually("the way out of "+id, func() error {
 		_, err := n.exec(id, "ping", "-c", "1", "-W", "1", "192.0.2.254")
 		return err
 	})
@@ -92,7 +92,7 @@ func (n *node) repairsMAC(id, reach string) {
 		n.t.Errorf("trace does not say what to type: %v\n%s", err, out)
 	}
 	n.cli("endpoint", "repair", id)
-	n.eventually(quiet, "the hardware address is back", ping)
+	n.eventually("the hardware address is back", ping)
 	if now := inside("-br", "link", "show", "eth0"); now != before {
 		n.t.Errorf("eth0 of %s is %q, was %q", id, now, before)
 	}
@@ -108,7 +108,7 @@ func TestForwardPolicyDrop(t *testing.T) {
 			n.host.Run(t, "sysctl", "-qw", "net.bridge.bridge-nf-call-iptables=1")
 			n.host.Run(t, iptables, "-P", "FORWARD", "DROP")
 			for _, addr := range []string{b.Address, "192.0.2.254"} {
-				n.eventually(quiet, "a reaches "+addr, func() error {
+				n.eventually("a reaches "+addr, func() error {
 					_, err := n.exec("a", "ping", "-c", "1", "-W", "1", addr)
 					return err
 				})

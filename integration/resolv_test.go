@@ -172,7 +172,7 @@ func TestResolvFirst(t *testing.T) {
 				t.Fatal(err)
 			}
 			db := n.start("db").Address
-			n.eventually(quiet, "db has a name", func() error {
+			n.eventually("db has a name", func() error {
 				_, err := n.run("dns", "query", "db")
 				return err
 			})

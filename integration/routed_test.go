@@ -73,7 +73,7 @@ func TestRouted(t *testing.T) {
 	for range 3 {
 		_ = n.stopAgent(syscall.SIGKILL)
 		n.startAgent()
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 		if e := n.await("a", "attached"); e.Address != a.Address || e.HostIfname != a.HostIfname {
 			faults.Safety(t, "after a restart %+v, was %+v", e, a)
 		} else if e.Ready != "adopted" {
@@ -96,7 +96,7 @@ func (n *node) says(command, word string) {
 // has no unit and its host no limit of neighbours.
 func (n *node) finds() {
 	n.t.Helper()
-	n.eventually(quiet, "check finds nothing", func() error {
+	n.eventually("check finds nothing", func() error {
 		out, err := n.run("check")
 		if err != nil {
 			return fmt.Errorf("%w\n%s", err, out)
@@ -123,7 +123,7 @@ func TestRoutedRepair(t *testing.T) {
 	} {
 		n.host.Run(t, tt.breakIt[0], tt.breakIt[1:]...)
 		start := time.Now()
-		n.eventually(5*time.Second, tt.name, func() error {
+		n.eventually(tt.name, func() error {
 			_, err := n.exec("a", "ping", "-c", "1", "-W", "1", tt.reach)
 			return err
 		})
@@ -169,7 +169,7 @@ func TestMixedModes(t *testing.T) {
 		nodes = append(nodes, newNode(t, lan, i, nodeOptions{mode: mode}))
 	}
 	nodes[0].startAgent("--init")
-	nodes[0].cli("status", "--wait", "--timeout", "30s")
+	nodes[0].awaitReady()
 	for _, n := range nodes[1:] {
 		n.startAgent()
 		n.join(nodes[0], nodes[0].token())
@@ -221,7 +221,7 @@ func TestMixedModes(t *testing.T) {
 		n.startAgent()
 	}
 	for _, n := range nodes {
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 	}
 	wantNoLoss(t, "all agents killed, mixed modes", lost)
 }
@@ -244,7 +244,7 @@ func TestLargeSubnets(t *testing.T) {
 	refused(err)
 	a.startAgent()
 	a.cli(large...)
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	_, err = b.tryJoin(a, a.token())
 	refused(err)
 	b.stopAgent(syscall.SIGTERM)
@@ -259,7 +259,7 @@ func TestLargeSubnets(t *testing.T) {
 	if ea.Address != "10.0.0.1" || eb.Address != "10.0.16.1" {
 		t.Errorf("addresses %s and %s", ea.Address, eb.Address)
 	}
-	a.eventually(quiet, "a reaches b", func() error {
+	a.eventually("a reaches b", func() error {
 		_, err := a.exec("a1", "ping", "-c", "1", "-W", "1", eb.Address)
 		return err
 	})
@@ -364,7 +364,7 @@ func TestCNIRouted(t *testing.T) {
 	if out, err := pod.Output("ip", "link", "show", "eth0"); err == nil {
 		t.Errorf("after DEL: %s", out)
 	}
-	n.eventually(quiet, "its route is gone", func() error {
+	n.eventually("its route is gone", func() error {
 		if out := n.host.Run(t, "ip", "route", "show", "172.16.0.1"); out != "" {
 			return errors.New(out)
 		}
@@ -384,7 +384,7 @@ func TestModeOfWhatRuns(t *testing.T) {
 	lan := testx.NewLAN(t, 2)
 	a, b := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{mode: config.ModeBridge, flags: []string{"--config", writeConfig(t, `cool-down = "1s"`)}})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	one, two := a.start("one"), b.start("two")

@@ -53,7 +53,7 @@ func TestRouterAgent(t *testing.T) {
 		t.Errorf("the router has\n%s\nwant\n%s", got(), want)
 	}
 	for _, n := range []*node{a, b} {
-		n.eventually(quiet, "node ls shows the router", func() error {
+		n.eventually("node ls shows the router", func() error {
 			for line := range strings.Lines(n.cli("node", "ls")) {
 				if f := strings.Fields(line); f[0] == "gw" && strings.Contains(line, " router ") && strings.Contains(line, " ready ") {
 					return nil
@@ -74,7 +74,7 @@ func TestRouterAgent(t *testing.T) {
 		t.Errorf("without its agent the router has\n%s", got())
 	}
 	gw.startAgent()
-	gw.cli("status", "--wait", "--timeout", "30s")
+	gw.awaitReady()
 	wantNoLoss(t, "the router's agent killed and started again", lost)
 	wantNoLoss(t, "and the other way", back)
 	log, _ := os.ReadFile(gw.log)
@@ -84,7 +84,7 @@ func TestRouterAgent(t *testing.T) {
 
 	gw.refuses(7, "infrastructure router", "node", "ls")
 	a.cli("node", "rm", "gw", "--yes")
-	gw.eventually(quiet, "the router hears of its removal", func() error {
+	gw.eventually("the router hears of its removal", func() error {
 		if out, err := gw.run("status"); !strings.Contains(out, "removed") {
 			return fmt.Errorf("%w\n%s", err, out)
 		}

@@ -75,7 +75,7 @@ func startFRR(t *testing.T, n *node, host *testx.NetNS, dir, conf string, daemon
 	for _, daemon := range daemons {
 		stops = append(stops, n.background(host, "/usr/lib/frr/"+daemon, "-u", "frr", "-g", "frr", "-f", conf, "-i", filepath.Join(dir, daemon+".pid"), "-z", filepath.Join(dir, "zserv.api"), "--vty_socket", dir, "-P", "0"))
 		if daemon == "zebra" {
-			n.eventually(10*time.Second, "zebra listens", func() error {
+			n.eventually("zebra listens", func() error {
 				_, err := os.Stat(filepath.Join(dir, "zserv.api"))
 				return err
 			})
@@ -111,7 +111,7 @@ func TestRouterBGP(t *testing.T) {
 
 			a := newRoutedNode(t, s, 0, "[routes]\nrouter = \"192.168.1.2\"")
 			a.startAgent("--init")
-			a.cli("status", "--wait", "--timeout", "30s")
+			a.awaitReady()
 			gw := newRouter(t, s.Router)
 			gw.startAgent()
 			gw.join(a, a.token())
@@ -121,7 +121,7 @@ func TestRouterBGP(t *testing.T) {
 			startBird(t, gw, neighbour, other, fileIn(t, other, "bird.conf", neighbourConf))
 			learnt := func(want ...string) {
 				t.Helper()
-				a.eventually(time.Minute, "the neighbour learns the subnets", func() error {
+				a.eventually("the neighbour learns the subnets", func() error {
 					var got []string
 					out := neighbour.Run(t, "ip", "-4", "route", "show", "proto", "bird")
 					for line := range strings.Lines(out) {

@@ -15,10 +15,10 @@ func TestRouterExported(t *testing.T) {
 	a := newRoutedNode(t, s, 0, "[routes]\nrouter = \"192.168.1.2\"")
 	b := newRoutedNode(t, s, 1, "[routes]\nrouter = \"192.168.2.2\"")
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
-	a.takes(quiet, "router", b)
+	a.takes("router", b)
 	a.start("ca")
 	eb := b.start("cb")
 	for _, speaker := range []struct {
@@ -35,7 +35,7 @@ func TestRouterExported(t *testing.T) {
 		}
 		dir := speakerDir(t)
 		stop := speaker.run(dir, fileIn(t, dir, "conf", speaker.before+a.cli("route", "export", "--format", speaker.format)))
-		a.firstReply("ca", eb.Address, 20*time.Second)
+		a.firstReply("ca", eb.Address)
 		stop()
 		for _, proto := range []string{"bird", "static"} { // killed, they leave their routes
 			s.Router.Run(t, "ip", "route", "flush", "proto", proto)

@@ -35,7 +35,7 @@ func TestRouterNumbers(t *testing.T) {
 	a := newRoutedNode(t, s, 0, "[routes]\nrouter = \"192.168.1.2\"")
 	b := newRoutedNode(t, s, 1, "[routes]\nrouter = \"192.168.2.2\"")
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	gw := newRouter(t, s.Router)
 	gw.startAgent()
 	gw.join(a, a.token())
@@ -45,7 +45,7 @@ func TestRouterNumbers(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	joined := time.Now()
-	a.eventually(quiet, "the new node's subnet answers", func() error {
+	a.eventually("the new node's subnet answers", func() error {
 		_, err := a.host.Output("ping", "-c1", "-W1", "172.16.4.1")
 		return err
 	})
@@ -103,7 +103,7 @@ func routerComplete(t *testing.T, a, gw *node) {
 	gw.host.Run(t, "ip", "address", "add", "198.18.0.1/15", "dev", "eth1")
 	gw.host.Run(t, binary, "agent", "cleanup", "--yes", "--data-dir", filepath.Join(gw.dir, "data"), "--run-dir", filepath.Join(gw.dir, "run"))
 	a.startAgent()
-	a.cli("status", "--wait", "--timeout", "60s")
+	a.awaitReady()
 	count := func(host *testx.NetNS) int { return len(networkRoutes(t, host)) }
 	var took []time.Duration
 	for range 3 {
@@ -114,7 +114,7 @@ func routerComplete(t *testing.T, a, gw *node) {
 			t.Fatalf("the router has %d routes before it starts", n)
 		}
 		gw.startAgent()
-		gw.eventually(quiet, "the router is complete", func() error {
+		gw.eventually("the router is complete", func() error {
 			if n := count(gw.host); n != manySubnets {
 				return fmt.Errorf("%d routes", n)
 			}

@@ -34,7 +34,7 @@ func startSwitches(t testing.TB, s testx.Switches) []*node {
 		n := newRoutedNode(t, s, i, router)
 		if nodes = append(nodes, n); i == 0 {
 			n.startAgent("--init")
-			n.cli("status", "--wait", "--timeout", "30s")
+			n.awaitReady()
 			continue
 		}
 		n.startAgent()
@@ -67,7 +67,7 @@ func TestRouterByHand(t *testing.T) {
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	ea, eb := a.start("ca"), b.start("cb")
 	c.start("cc")
-	a.takes(quiet, "router", b, c)
+	a.takes("router", b, c)
 	for i, n := range nodes {
 		want := "172.16.0.0/12 via " + s.RouterOf(i) + " dev eth0"
 		if got := networkRoutes(t, n.host); len(got) != 1 || got[0] != want {
@@ -79,7 +79,7 @@ func TestRouterByHand(t *testing.T) {
 	}
 	named := func(n *node, command, want string) {
 		t.Helper()
-		n.eventually(quiet, command+" names "+want, func() error {
+		n.eventually(command+" names "+want, func() error {
 			if out, err := n.run(strings.Fields(command)...); !strings.Contains(out+fmt.Sprint(err), want) {
 				return fmt.Errorf("%w\n%s", err, out)
 			}
@@ -97,7 +97,7 @@ func TestRouterByHand(t *testing.T) {
 	s.Router.Run(t, "ip", "-batch", file)
 	a.reaches("ca", eb.Address)
 	c.reaches("cc", ea.Address) // both on one switch
-	a.eventually(quiet, "the router passes packets", func() error {
+	a.eventually("the router passes packets", func() error {
 		if out := a.cli("status"); !slices.Equal(strings.Fields(out[strings.Index(out, "\nnetwork"):])[:2], []string{"network", "OK"}) {
 			return errorText(out)
 		}
@@ -110,8 +110,8 @@ func TestRouterByHand(t *testing.T) {
 		t.Errorf("node set c:\n%s", out)
 	}
 	b.cli("node", "set", "c", "router=")
-	a.takes(quiet, "direct", c)
-	c.takes(quiet, "direct", a)
+	a.takes("direct", c)
+	c.takes("direct", a)
 	c.reaches("cc", ea.Address)
 	a.reaches("ca", eb.Address)
 }

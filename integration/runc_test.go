@@ -41,7 +41,7 @@ func (n *node) seenBy(runtime, id string, labels map[string]string) (out string)
 	n.runContainer(testx.Run{
 		ID: id, Image: testx.ProbeName, Labels: labels, Flags: []string{"--runc-binary", runtime}, Args: []string{"probe", "now"},
 	})
-	n.eventually(quiet, id+" has looked", func() (err error) {
+	n.eventually(id+" has looked", func() (err error) {
 		if out, err = n.containerd.Logs("default", id); err == nil {
 			_, err = sawNetwork(out)
 		}
@@ -134,7 +134,7 @@ func (n *node) lifeBehind(runtime, id string) {
 	if err := n.containerd.Remove("default", id); err != nil {
 		n.t.Error(err)
 	}
-	n.awaitLong(id, "")
+	n.await(id, "")
 }
 
 // TestRuncWrapperStrict: where a strict container cannot have its network, its
@@ -179,8 +179,8 @@ func TestRuncWrapperStrict(t *testing.T) {
 				t.Errorf("without an agent and a label: %v", err)
 			}
 			n.startAgent()
-			n.awaitLong("late", "attached")
-			n.eventually(quiet, "strict containers start again", func() error { return run("again", networked("strict", "true")) })
+			n.await("late", "attached")
+			n.eventually("strict containers start again", func() error { return run("again", networked("strict", "true")) })
 		})
 	}
 }
@@ -201,7 +201,7 @@ func TestRuncWrapperAgentDies(t *testing.T) {
 			}
 		})
 	}
-	n.eventually(quiet, "some have their network", func() error {
+	n.eventually("some have their network", func() error {
 		es, err := n.list()
 		if err == nil && len(es) < 3 {
 			err = fmt.Errorf("%d endpoints", len(es))
@@ -214,7 +214,7 @@ func TestRuncWrapperAgentDies(t *testing.T) {
 	wg.Wait()
 	n.startAgent()
 	for i := range containers {
-		n.awaitLong(fmt.Sprintf("c%d", i), "attached")
+		n.await(fmt.Sprintf("c%d", i), "attached")
 	}
 }
 

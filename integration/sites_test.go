@@ -29,10 +29,10 @@ func newSiteNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 }
 
 // firstReply returns how long it took until addr answered the container.
-func (n *node) firstReply(id, addr string, limit time.Duration) time.Duration {
+func (n *node) firstReply(id, addr string) time.Duration {
 	n.t.Helper()
 	began := time.Now()
-	n.eventually(limit, id+" reaches "+addr, func() error {
+	n.eventually(id+" reaches "+addr, func() error {
 		out, err := n.exec(id, "ping", "-c", "1", "-W", "1", addr)
 		if err != nil {
 			return fmt.Errorf("%w: %s\n%s", err, out, n.cli("route", "ls", "-o", "wide"))
@@ -52,7 +52,7 @@ func TestSites(t *testing.T) {
 		nodes[i] = newSiteNode(t, lan, i, nodeOptions{mode: []string{"bridge", "routed", "bridge"}[i]})
 	}
 	nodes[0].startAgent("--init")
-	nodes[0].cli("status", "--wait", "--timeout", "30s")
+	nodes[0].awaitReady()
 	first := nodes[0].start("first")
 	for i, n := range nodes[1:] {
 		n.startAgent()
@@ -60,7 +60,7 @@ func TestSites(t *testing.T) {
 		n.join(nodes[0], nodes[0].token())
 		id := fmt.Sprintf("c%d", i)
 		n.start(id)
-		n.firstReply(id, first.Address, 20*time.Second)
+		n.firstReply(id, first.Address)
 		t.Logf("%s: from `cluster join` to the first reply %s", n.name, time.Since(began).Round(time.Millisecond))
 	}
 	if out := nodes[1].cli("route", "ls", "-o", "wide"); strings.Count(out, "tunnel") < 2 || !strings.Contains(out, "not on one link") {
@@ -74,9 +74,9 @@ func TestSites(t *testing.T) {
 	lost := nodes[0].pinging("first", e.Address)
 	_ = nodes[2].stopAgent(9)
 	nodes[2].startAgent()
-	nodes[2].cli("status", "--wait", "--timeout", "30s")
+	nodes[2].awaitReady()
 	wantNoLoss(t, "a node's agent killed and started again", lost)
-	nodes[2].eventually(20*time.Second, "the tunnel's packets fit", func() error {
+	nodes[2].eventually("the tunnel's packets fit", func() error {
 		if out := nodes[2].host.Run(t, "ip", "route", "show", "172.16.0.0/22"); !strings.Contains(out, "mtu 1328") {
 			return fmt.Errorf("%s", out)
 		}
@@ -107,7 +107,7 @@ func TestVPNUp(t *testing.T) {
 		n.host.Run(t, "ip", "route", "add", to, "dev", "vpn")
 	}
 	n.startAgent("--init")
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	if out := n.cli("node", "ls", "-o", "wide"); !strings.Contains(out, "192.0.2.2:9640") {
 		t.Errorf("the VPN was chosen:\n%s", out)
 	}
@@ -128,13 +128,13 @@ func TestIPv6Between(t *testing.T) {
 	lan.Outside.Run(t, "nft", "add table bridge six; add chain bridge six f { type filter hook forward priority 0; }; add rule bridge six f ether type { ip, arp } drop")
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	ea := a.start("ca")
 	b.startAgent()
 	b.join(a, a.token())
 	b.start("cb")
-	t.Logf("the first reply after %s", b.firstReply("cb", ea.Address, 20*time.Second))
-	a.takes(quiet, "tunnel", b)
+	t.Logf("the first reply after %s", b.firstReply("cb", ea.Address))
+	a.takes("tunnel", b)
 	b.reaches("cb", "192.0.2.254")
 
 	c.host.Run(t, "ip", "-4", "address", "flush", "dev", "eth0")
@@ -162,10 +162,10 @@ func (n *node) paths() map[string]string {
 	return out
 }
 
-func (n *node) takes(limit time.Duration, path string, to ...*node) {
+func (n *node) takes(path string, to ...*node) {
 	n.t.Helper()
 	for _, o := range to {
-		n.eventually(limit, fmt.Sprintf("%s reaches %s: %s", n.name, o.name, path), func() error {
+		n.eventually(fmt.Sprintf("%s reaches %s: %s", n.name, o.name, path), func() error {
 			if got := n.paths()[o.name]; got != path+" ok" {
 				return fmt.Errorf("it is %q", got)
 			}
@@ -192,28 +192,28 @@ func TestProviderDropsContainers(t *testing.T) {
 	}
 	a, b, c := nodes[0], nodes[1], nodes[2]
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	for _, n := range nodes[1:] {
 		n.startAgent()
 		n.join(a, a.token())
 	}
 	ea, ec := a.start("ca"), c.start("cc")
 	b.start("cb")
-	c.firstReply("cc", ea.Address, 20*time.Second)
-	a.takes(quiet, "tunnel", c)
+	c.firstReply("cc", ea.Address)
+	a.takes("tunnel", c)
 	if out := c.cli("route", "ls", "-o", "wide"); !strings.Contains(out, "the switch drops packets of containers") {
 		t.Errorf("the reason for the tunnel is not told:\n%s", out)
 	}
-	a.takes(quiet, "direct", b)
-	b.takes(quiet, "direct", a)
-	b.takes(quiet, "tunnel", c)
-	b.firstReply("cb", ec.Address, 5*time.Second)
+	a.takes("direct", b)
+	b.takes("direct", a)
+	b.takes("tunnel", c)
+	b.firstReply("cb", ec.Address)
 	b.reaches("cb", ea.Address)
 
 	lost := a.pinging("ca", ec.Address)
 	lan.Outside.Run(t, "nft", "flush table bridge provider")
-	c.takes(time.Minute, "direct", a, b)
-	a.takes(quiet, "direct", c)
+	c.takes("direct", a, b)
+	a.takes("direct", c)
 	wantNoLoss(t, "from the tunnel to the link", lost)
 }
 
@@ -229,18 +229,18 @@ func TestBehindNAT(t *testing.T) {
 	}
 	a, b, d, e := nodes[0], nodes[1], nodes[3], nodes[4]
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	first := a.start("ca")
 	for _, n := range nodes[1:] {
 		n.startAgent()
 		began := time.Now()
 		n.join(a, a.token())
 		n.start("c" + n.name)
-		n.firstReply("c"+n.name, first.Address, 20*time.Second)
+		n.firstReply("c"+n.name, first.Address)
 		t.Logf("%s: from `cluster join` to the first reply %s", n.name, time.Since(began).Round(time.Millisecond))
 	}
 	for _, n := range []*node{a, b} {
-		n.eventually(10*time.Second, "both homes answer "+n.name, func() error {
+		n.eventually("both homes answer "+n.name, func() error {
 			out, err := n.run("node", "ls", "-o", "wide")
 			if err != nil || strings.Count(out, "ready") != 5 {
 				return fmt.Errorf("%w\n%s", err, out)
@@ -251,16 +251,16 @@ func TestBehindNAT(t *testing.T) {
 	a.cli("node", "drain", "d")
 	a.cli("node", "drain", "d", "--off")
 	ce := e.await("ce", "attached")
-	took := d.firstReply("cd", ce.Address, 20*time.Second)
+	took := d.firstReply("cd", ce.Address)
 	t.Logf("between two homes after %s", took.Round(time.Millisecond))
-	d.takes(quiet, "relay", e)
+	d.takes("relay", e)
 
 	// A router that forgets, and chooses other ports from then on: nobody outside knows them.
 	began := time.Now()
 	lan.Routers[3].Run(t, "nft", "flush chain ip home out; add rule ip home out oifname wan meta l4proto { tcp, udp } masquerade to :20000-30000; add rule ip home out oifname wan masquerade")
 	lan.Routers[3].Run(t, "conntrack", "-F")
 	cd := d.await("cd", "attached")
-	a.firstReply("ca", cd.Address, 10*time.Second)
+	a.firstReply("ca", cd.Address)
 	t.Logf("a home's router has chosen other ports: reached again after %s", time.Since(began).Round(time.Millisecond))
 
 	relay := map[string]*node{"a": a, "b": b, "c": nodes[2]}[b.relay()]
@@ -268,7 +268,7 @@ func TestBehindNAT(t *testing.T) {
 		t.Fatalf("the relay is %q", b.relay())
 	}
 	relay.host.Run(t, "ip", "link", "set", "eth0", "down")
-	took = d.firstReply("cd", ce.Address, time.Minute)
+	took = d.firstReply("cd", ce.Address)
 	t.Logf("%s, the relay, died: by %s after %s", relay.name, d.relay(), took.Round(time.Millisecond))
 }
 
@@ -291,12 +291,12 @@ func TestTunnelCauses(t *testing.T) {
 	a, b := newSiteNode(t, lan, 0, nodeOptions{}), newSiteNode(t, lan, 1, nodeOptions{mode: "routed"})
 	bare := newNode(t, lan, 2, nodeOptions{}) // without WireGuard
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	ea := a.start("ca")
 	b.start("cb")
-	b.firstReply("cb", ea.Address, 20*time.Second)
+	b.firstReply("cb", ea.Address)
 
 	causes := func(n *node) (first, traced string) {
 		var r struct {
@@ -324,7 +324,7 @@ func TestTunnelCauses(t *testing.T) {
 	}
 	names := func(n *node, what, check, trace string) {
 		t.Helper()
-		n.eventually(time.Minute, n.name+" names: "+what, func() error {
+		n.eventually(n.name+" names: "+what, func() error {
 			if c, tr := causes(n); c != check || tr != trace {
 				return fmt.Errorf("check %q, want %q; trace %q, want %q\n%s", c, check, tr, trace, n.cli("route", "ls", "-o", "wide"))
 			}
@@ -387,11 +387,11 @@ func TestEncryptAlways(t *testing.T) {
 	lan := testx.NewLAN(t, 2)
 	a, b := newSiteNode(t, lan, 0, nodeOptions{}), newSiteNode(t, lan, 1, nodeOptions{mode: "routed"})
 	a.startAgent("--init")
-	a.cli("status", "--wait", "--timeout", "30s")
+	a.awaitReady()
 	b.startAgent()
 	b.join(a, a.token())
 	ea, eb := a.start("ca"), b.start("cb")
-	a.takes(quiet, "direct", b)
+	a.takes("direct", b)
 	capture := func() {
 		lan.Outside.Run(t, "nft", "add table bridge capture; delete table bridge capture; add table bridge capture; add chain bridge capture f { type filter hook prerouting priority 0; }; add rule bridge capture f ip saddr 172.16.0.0/12 counter; add rule bridge capture f ip daddr 172.16.0.0/12 counter")
 	}
@@ -407,8 +407,8 @@ func TestEncryptAlways(t *testing.T) {
 	capture()
 	lost := a.pinging("ca", eb.Address)
 	a.cli("cluster", "set", "encrypt=always")
-	a.takes(quiet, "tunnel", b)
-	b.takes(quiet, "tunnel", a)
+	a.takes("tunnel", b)
+	b.takes("tunnel", a)
 	wantNoLoss(t, "from the link to the tunnel", lost)
 	if plain() == "" {
 		t.Error("the capture has not seen the plain packets of before")
@@ -418,7 +418,7 @@ func TestEncryptAlways(t *testing.T) {
 	there, back := a.pinging("ca", eb.Address), b.pinging("cb", ea.Address)
 	restart := func(n *node) {
 		n.startAgent()
-		n.cli("status", "--wait", "--timeout", "30s")
+		n.awaitReady()
 	}
 	for _, fault := range []struct {
 		name string
@@ -452,7 +452,7 @@ func TestEncryptAlways(t *testing.T) {
 			capture()
 		}
 	}
-	a.firstReply("ca", eb.Address, 30*time.Second)
+	a.firstReply("ca", eb.Address)
 	sent, _ := there()
 	sentBack, _ := back()
 	if sent+sentBack < 1000 {

@@ -62,7 +62,7 @@ func TestWebPage(t *testing.T) {
 	}
 	p.Until(quiet, "it is seen that the agent is gone", `document.getElementById("link").dataset.state === "gone"`)
 	n.startAgent()
-	n.cli("status", "--wait", "--timeout", "30s")
+	n.awaitReady()
 	view("endpoints")
 	p.Until(quiet, "the page comes back by itself, its token good", webLive+" && "+webSays(e.Address))
 	for _, problem := range p.Problems() {
