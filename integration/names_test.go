@@ -162,7 +162,9 @@ func TestNames(t *testing.T) {
 
 	_ = b.stopAgent(syscall.SIGKILL) // takes nothing away: its port refuses
 	time.Sleep(3 * time.Second)
-	asks.becomes(0, idB+inDefault, there.Address)
+	if got, err := asks.ask(idB + inDefault); err != nil || !slices.Equal(got, []string{there.Address}) {
+		t.Errorf("with its agent dead %s is %v, %v; want %s", idB, got, err, there.Address)
+	}
 	b.host.Run(t, "ip", "link", "set", "eth0", "down")
 	t.Logf("its machine dead: its addresses are gone after %s", asks.becomes(idB+inDefault))
 	b.host.Run(t, "ip", "link", "set", "eth0", "up")
