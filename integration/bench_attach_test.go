@@ -131,8 +131,7 @@ func newAttachBench(b *testing.B, mode ipam.Mode) *attachBench {
 		a.bridge = link.Attrs().Index
 	}
 	a.worker = newRawWorker(b, a.host.FD, a.bridge)
-	a.tools, err = testx.CNITools()
-	a.check(err)
+	a.tools = testx.CNITools(b)
 	a.cniConf = fmt.Sprintf(`{"cniVersion": "1.0.0", "name": "bench", "type": "bridge", "bridge": "cni0", "isGateway": true,
 		"ipam": {"type": "host-local", "dataDir": %q, "ranges": [[{"subnet": "10.88.0.0/16"}]], "routes": [{"dst": "0.0.0.0/0"}]}}`,
 		filepath.Join(scratch(b), "ipam"))

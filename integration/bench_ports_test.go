@@ -31,19 +31,14 @@ const (
 )
 
 // benchPorts measures what clients of another host get from a container by its address and by
-// a published port, and by the ports of CNI's portmap and of a proxy beside it; and how long
-// it takes to publish one more port.
+// a published port, and how long it takes to publish one more port.
 func benchPorts(b *testing.B, t *table) {
 	for _, mode := range []ipam.Mode{ipam.ModeBridge, ipam.ModeRouted} {
 		p := newPortBench(b, mode)
 		in := fmt.Sprintf(", mode %s", mode)
-		p.publish(b, p.web, port(8080, 80), port(5201, 5201))
+		p.publish(b, p.web, port(8080, 80))
 		one := p.compare(b, t, "1 port published"+in, "192.0.2.1:8080")
-		var many []publish.Port
-		for i := range manyPorts {
-			many = append(many, port(uint16(20_000+i), 80))
-		}
-		p.publish(b, p.other, many...)
+		p.publishMany(b)
 		full := p.compare(b, t, "10,000 ports published"+in, "192.0.2.1:8080")
 		at := bar{p50: 0.95, atLeast: true}
 		t.ratio("published / by the address, 1 port"+in, one[1], one[0], at)
@@ -52,7 +47,17 @@ func benchPorts(b *testing.B, t *table) {
 		tcp, udp := p.one(b, unix.IPPROTO_TCP), p.one(b, unix.IPPROTO_UDP)
 		t.spread("publish one more than 10,000, TCP"+in, "ms", tcp, bar{p50: 1})
 		t.spread("publish one more than 10,000, UDP"+in, "ms", udp, bar{p50: 1})
+	}
+}
 
+// benchPortsCompared measures the throughput of a published port, and new connections by
+// CNI's portmap and by a proxy.
+func benchPortsCompared(b *testing.B, t *table) {
+	for _, mode := range []ipam.Mode{ipam.ModeBridge, ipam.ModeRouted} {
+		p := newPortBench(b, mode)
+		in := fmt.Sprintf(", mode %s", mode)
+		p.publish(b, p.web, port(5201, 5201))
+		p.publishMany(b)
 		hears(b, p.web.ns)
 		ways := []way{{from: p.lan.Outside, to: p.web.addr.String()}, {from: p.lan.Outside, to: "192.0.2.1"}}
 		names := []string{"  by a published port" + in}
@@ -130,6 +135,15 @@ func (p *portBench) publish(b *testing.B, h *portHolder, ports ...publish.Port) 
 	if err := p.net.Publish(b.Context(), h.owner, h.addr, ports); err != nil {
 		b.Fatal(err)
 	}
+}
+
+// publishMany publishes manyPorts ports of a container that is not measured.
+func (p *portBench) publishMany(b *testing.B) {
+	var many []publish.Port
+	for i := range manyPorts {
+		many = append(many, port(uint16(20_000+i), 80))
+	}
+	p.publish(b, p.other, many...)
 }
 
 func (p *portBench) withdraw(b *testing.B) {
@@ -247,10 +261,7 @@ func (p *portBench) proxy(b *testing.B) {
 // portmap has CNI's plugin publish port 9002, and others after it, for the container.
 func (p *portBench) portmap(b *testing.B, n int) {
 	b.Helper()
-	tools, err := testx.CNITools()
-	if err != nil {
-		b.Fatal(err)
-	}
+	tools := testx.CNITools(b)
 	var list []string
 	for i := range n {
 		list = append(list, fmt.Sprintf(`{"hostPort": %d, "containerPort": 80, "protocol": "tcp"}`, 9002+i))
@@ -264,7 +275,8 @@ func (p *portBench) portmap(b *testing.B, n int) {
 			strings.Join(list, ","), p.web.ns.Path, p.web.addr))
 		var out bytes.Buffer
 		cmd.Stdout, cmd.Stderr = &out, &out
-		if err = start(); err == nil {
+		err := start()
+		if err == nil {
 			err = cmd.Wait()
 		}
 		if err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/cnicall"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // cniPlugins builds the plugins as they are shipped, beside the agent, where
@@ -40,19 +41,19 @@ type cniBed struct {
 	dir  string // holds etc, opt and lib
 	bins string // opt/cni/bin
 	conf string // etc/cni/net.d
+
+	tools string // directory of cnitool and the reference plugins
 }
 
 // newCNIBed installs Stellar's plugins and network, and the reference plugins.
 func newCNIBed(n *node) *cniBed {
 	n.t.Helper()
+	need.Programs(n.t, "unshare")
+	tools := testx.CNITools(n.t)
 	if err := cniPlugins(); err != nil {
 		n.t.Fatal(err)
 	}
-	tools, err := testx.CNITools()
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	b := &cniBed{n: n, dir: n.t.TempDir()}
+	b := &cniBed{n: n, dir: n.t.TempDir(), tools: tools}
 	b.bins, b.conf = filepath.Join(b.dir, "opt/cni/bin"), filepath.Join(b.dir, "etc/cni/net.d")
 	for _, dir := range []string{b.bins, b.conf, filepath.Join(b.dir, "lib")} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -87,13 +88,9 @@ func (b *cniBed) socket() string { return "unix://" + filepath.Join(b.n.dir, "ru
 
 // cnitool runs cnitool and returns what it printed.
 func (b *cniBed) cnitool(args ...string) (string, error) {
-	tools, err := testx.CNITools()
-	if err != nil {
-		return "", err
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	argv := append(append(b.through(), filepath.Join(tools, "cnitool")), args...)
+	argv := append(append(b.through(), filepath.Join(b.tools, "cnitool")), args...)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), "CNI_PATH=/opt/cni/bin", "NETCONFPATH=/etc/cni/net.d")
 	var out, problems strings.Builder

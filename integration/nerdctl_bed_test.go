@@ -7,27 +7,43 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
-// ownFolders becomes containerd with folders of its own: what nerdctl, its hooks and the
-// CNI plugins write to /etc, /opt, /run, /usr/lib/cni and /var/lib stays in $0. The plugins
-// of the distribution are kept in $0/plugins.
+// ownFolders runs containerd with private system folders: what nerdctl, its hooks and the
+// CNI plugins write to /etc, /opt, /run, /usr and /var/lib stays in $0. The marker is
+// written last, so whoever sees it sees all the mounts.
 const ownFolders = `set -e
-mkdir -p "$0"/opt "$0"/var "$0"/lib "$0"/etc "$0"/work1 "$0"/work2
-cp -a /usr/lib/cni "$0"/plugins
+mkdir -p "$0"/opt "$0"/var "$0"/usr "$0"/etc "$0"/work1 "$0"/work2
 mount --make-rprivate /
-mount -t overlay overlay -o lowerdir=/usr/lib,upperdir="$0"/lib,workdir="$0"/work1 /usr/lib
+mount -t overlay overlay -o lowerdir=/usr,upperdir="$0"/usr,workdir="$0"/work1 /usr
 mount -t overlay overlay -o lowerdir=/etc,upperdir="$0"/etc,workdir="$0"/work2 /etc
 mount --bind "$0"/opt /opt
 mount --bind "$0"/var /var/lib
 mount -t tmpfs tmpfs /run
+touch ` + ownFoldersMarker + `
 exec "$@"`
+
+const ownFoldersMarker = "/run/stellar-test-folders"
+
+// inOwnFolders runs its arguments, unless they would see the machine's own folders.
+const inOwnFolders = `[ -e ` + ownFoldersMarker + ` ] || { echo "refused: not in the test's private mounts" >&2; exit 125; }
+exec "$@"`
+
+// Where the reference CNI plugins are installed: by Debian's package, and by their own archive.
+const (
+	debianPlugins   = "/usr/lib/cni"
+	upstreamPlugins = "/opt/cni/bin"
+)
 
 // nerdctlBed is a node whose containers nerdctl makes, with containerd 2.x.
 type nerdctlBed struct {
@@ -36,16 +52,19 @@ type nerdctlBed struct {
 	nerdctl string
 }
 
-func newNerdctlBed(t *testing.T) *nerdctlBed {
+// newNerdctlBed starts a node that has the reference plugins in the given folders alone.
+func newNerdctlBed(t *testing.T, pluginFolders ...string) *nerdctlBed {
 	t.Helper()
+	testx.NeedContainerd(t, testx.V2)
+	need.Programs(t, "unshare", "iptables", debianPlugins+"/host-local")
+	nerdctl := testx.Nerdctl(t)
 	if err := cniPlugins(); err != nil {
 		t.Fatal(err)
 	}
-	nerdctl, err := testx.Nerdctl()
-	if err != nil {
+	dir := t.TempDir()
+	if err := placePlugins(dir, pluginFolders); err != nil {
 		t.Fatal(err)
 	}
-	dir := t.TempDir()
 	n := startNode(t, nodeOptions{version: testx.V2, through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}})
 	b := &nerdctlBed{node: n, dir: dir, nerdctl: nerdctl}
 	t.Cleanup(func() {
@@ -62,11 +81,30 @@ func newNerdctlBed(t *testing.T) *nerdctlBed {
 	return b
 }
 
+// placePlugins prepares dir for ownFolders. It writes only below dir: the distribution's
+// plugins are hidden by a whiteout in the overlay's upper layer.
+func placePlugins(dir string, folders []string) error {
+	if slices.Contains(folders, upstreamPlugins) {
+		if err := os.CopyFS(filepath.Join(dir, upstreamPlugins), os.DirFS(debianPlugins)); err != nil {
+			return err
+		}
+	}
+	if slices.Contains(folders, debianPlugins) {
+		return nil
+	}
+	whiteout := filepath.Join(dir, debianPlugins)
+	if err := os.MkdirAll(filepath.Dir(whiteout), 0o755); err != nil {
+		return err
+	}
+	return unix.Mknod(whiteout, unix.S_IFCHR, 0)
+}
+
 // within runs a program where containerd runs, and returns what it wrote.
 func (b *nerdctlBed) within(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	argv := append([]string{"--target", strconv.Itoa(b.containerd.PID()), "--mount", "--net", "--"}, args...)
+	// Entering a mount namespace leaves a chroot; --root and --wd return to it.
+	argv := append([]string{"--target", strconv.Itoa(b.containerd.PID()), "--mount", "--net", "--root", "--wd", "--", "sh", "-c", inOwnFolders, "sh"}, args...)
 	cmd := exec.CommandContext(ctx, "nsenter", argv...)
 	cmd.Env = append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin", raceOptions)
 	cmd.WaitDelay = time.Second
@@ -147,18 +185,6 @@ func (b *nerdctlBed) comesBack(when, name string) {
 	})
 }
 
-// plugins puts the distribution's plugins into the folders, and into no other.
-func (b *nerdctlBed) plugins(folders ...string) {
-	b.t.Helper()
-	script := "rm -rf /opt/cni /usr/lib/cni"
-	for _, dir := range folders {
-		script += fmt.Sprintf(" && mkdir -p %[1]s && cp -a %[2]s/. %[1]s", dir, filepath.Join(b.dir, "plugins"))
-	}
-	if _, err := b.within("sh", "-c", script); err != nil {
-		b.t.Fatal(err)
-	}
-}
-
 // stellar runs our command line where containerd runs.
 func (b *nerdctlBed) stellar(args ...string) string {
 	b.t.Helper()
@@ -168,4 +194,20 @@ func (b *nerdctlBed) stellar(args ...string) string {
 		b.t.Fatal(err)
 	}
 	return out
+}
+
+// TestOwnFoldersProtectTheMachine: a command that misses the private mounts is refused, and
+// hiding the distribution's plugins from a node leaves them on the machine.
+func TestOwnFoldersProtectTheMachine(t *testing.T) {
+	t.Parallel()
+	b := newNerdctlBed(t)
+	if out, err := exec.Command("sh", "-c", inOwnFolders, "sh", "true").CombinedOutput(); err == nil || !strings.Contains(string(out), "refused") {
+		t.Errorf("a command outside the private mounts: %v: %s", err, out)
+	}
+	if _, err := b.within("test", "!", "-e", debianPlugins); err != nil {
+		t.Errorf("the node sees the hidden plugins: %v", err)
+	}
+	if _, err := os.Stat(debianPlugins + "/host-local"); err != nil {
+		t.Errorf("the machine lost its plugins: %v", err)
+	}
 }

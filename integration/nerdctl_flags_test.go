@@ -12,11 +12,7 @@ import (
 // TestFlagsOfNerdctl: `stellar run` knows of each flag whether a value follows.
 func TestFlagsOfNerdctl(t *testing.T) {
 	t.Parallel()
-	path, err := testx.Nerdctl()
-	if err != nil {
-		t.Fatal(err)
-	}
-	help, err := exec.Command(path, "run", "--help").Output()
+	help, err := exec.Command(testx.Nerdctl(t), "run", "--help").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,19 +14,18 @@ import (
 // `stellar cni install`, after it, and after uninstall; ours works in between.
 func TestNerdctl(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t)
 	for _, tt := range []struct {
 		name    string
 		folders []string
 	}{
-		{"debian", []string{"/usr/lib/cni"}},
-		{"upstream", []string{"/opt/cni/bin"}},
-		{"both", []string{"/opt/cni/bin", "/usr/lib/cni"}},
+		{"debian", []string{debianPlugins}},
+		{"upstream", []string{upstreamPlugins}},
+		{"both", []string{upstreamPlugins, debianPlugins}},
 		{"none", nil},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			b.t = t
-			b.plugins(tt.folders...)
+			t.Parallel()
+			b := newNerdctlBed(t, tt.folders...)
 			if len(tt.folders) > 0 {
 				b.keep(tt.name)
 			}
@@ -36,7 +35,11 @@ func TestNerdctl(t *testing.T) {
 					t.Errorf("--net none: %+v %v", s, err)
 				}
 				// Who has read the warning installs the distribution's package.
-				if _, err := b.within("sh", "-c", "cp -a "+filepath.Join(b.dir, "plugins")+"/. /usr/lib/cni"); err != nil {
+				pkg := t.TempDir()
+				if err := os.CopyFS(pkg, os.DirFS(debianPlugins)); err != nil {
+					t.Fatal(err)
+				}
+				if _, err := b.within("cp", "-a", pkg+"/.", debianPlugins); err != nil {
 					t.Fatal(err)
 				}
 				b.keep(tt.name)
@@ -105,7 +108,7 @@ networks:
 // other's, and a way to our network.
 func TestNerdctlTwoNetworks(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t)
+	b := newNerdctlBed(t, debianPlugins)
 	b.stellar("cni", "install")
 	neighbour := b.start("neighbour")
 	for i := range 4 {

@@ -119,14 +119,10 @@ func TestPublishedByCNI(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, nodeOptions{})
 	b := newCNIBed(n)
-	tools, err := testx.CNITools()
-	if err != nil {
-		t.Fatal(err)
-	}
 	pod := testx.NewNetNS(t)
 	cnitool := func(ports, verb string) (string, error) {
 		argv := append(b.through(), "env", `CAP_ARGS={"portMappings":[`+ports+`]}`, "CNI_PATH=/opt/cni/bin", "NETCONFPATH=/etc/cni/net.d",
-			filepath.Join(tools, "cnitool"), verb, "stellar", pod.Path)
+			filepath.Join(b.tools, "cnitool"), verb, "stellar", pod.Path)
 		out, err := exec.CommandContext(t.Context(), argv[0], argv[1:]...).CombinedOutput()
 		return string(out), err
 	}
@@ -150,8 +146,7 @@ func TestPublishedByCNI(t *testing.T) {
 // TestPublishedByNerdctl: -p under both nets, and `stellar run`.
 func TestPublishedByNerdctl(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t)
-	b.plugins("/opt/cni/bin")
+	b := newNerdctlBed(t, upstreamPlugins)
 	b.stellar("cni", "install")
 	// The agent reads the ports there, and does not see the folders that containerd has.
 	data := []string{"--data-root", filepath.Join(b.dir, "data")}

@@ -11,7 +11,7 @@ import (
 // stays, and the rest is ours.
 func TestResolvNerdctl(t *testing.T) {
 	t.Parallel()
-	b := newNerdctlBed(t)
+	b := newNerdctlBed(t, debianPlugins)
 	b.stellar("cni", "install")
 	own := filepath.Join(b.dir, "own")
 	if err := os.WriteFile(own, []byte("nameserver 192.0.2.77\n"), 0o644); err != nil {

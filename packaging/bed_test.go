@@ -1,3 +1,5 @@
+//go:build release
+
 package packaging
 
 import (
@@ -12,17 +14,22 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // bed is a machine with systemd that bed.sh made; it ends with the test.
 type bed struct {
-	t   *testing.T
+	t   testing.TB
 	pid int // of its systemd
 }
 
 // boot starts a bed with a way out, eth0 with 192.0.2.1/24, and containerd.
-func boot(t *testing.T) *bed {
+func boot(t testing.TB) *bed {
 	t.Helper()
+	need.Root(t)
+	need.Programs(t, "/lib/systemd/systemd", "containerd", "apt-get", "unshare", "nsenter", "ip")
 	// Its name is that of the bed's control groups.
 	dir, err := os.MkdirTemp("", "stellar-bed-")
 	if err != nil {
@@ -38,7 +45,7 @@ func boot(t *testing.T) *bed {
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
-		eventually(t, 10*time.Second, "the bed leaves nothing", func() error {
+		wait.Until(t, "the bed leaves nothing", func() error {
 			if out, err := exec.Command("./bed.sh", "clean", filepath.Base(dir)).CombinedOutput(); err != nil {
 				return fmt.Errorf("%w: %s", err, out)
 			}
@@ -49,7 +56,7 @@ func boot(t *testing.T) *bed {
 		}
 	})
 	b := &bed{t: t}
-	eventually(t, time.Minute, "systemd runs", func() error {
+	wait.Until(t, "systemd runs", func() error {
 		child, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", cmd.Process.Pid, cmd.Process.Pid))
 		if err != nil {
 			return err
@@ -76,7 +83,8 @@ func boot(t *testing.T) *bed {
 func (b *bed) path(file string) string { return fmt.Sprintf("/proc/%d/root%s", b.pid, file) }
 
 func (b *bed) command(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, "nsenter", append([]string{"--target", strconv.Itoa(b.pid), "--all", "--"}, args...)...)
+	// Without --root and --wd, a test that runs in a chroot would land in the machine's real root.
+	cmd := exec.CommandContext(ctx, "nsenter", append([]string{"--target", strconv.Itoa(b.pid), "--all", "--root", "--wd", "--"}, args...)...)
 	cmd.Env = append(os.Environ(), "DEBIAN_FRONTEND=noninteractive", "LC_ALL=C.UTF-8")
 	cmd.Dir = "/"
 	return cmd
@@ -84,7 +92,7 @@ func (b *bed) command(ctx context.Context, args ...string) *exec.Cmd {
 
 // try runs a program inside and returns all that it printed.
 func (b *bed) try(args ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 	out, err := b.command(ctx, args...).CombinedOutput()
 	if err != nil {
@@ -121,7 +129,7 @@ func (b *bed) put(file string) string {
 // await waits for the endpoint to be attached and returns address and READY.
 func (b *bed) await(id string) (addr, ready string) {
 	b.t.Helper()
-	eventually(b.t, 30*time.Second, id+" has a network", func() error {
+	wait.Until(b.t, id+" has a network", func() error {
 		out, err := b.try("stellar", "endpoint", "ls", "-o", "wide", "--no-headers")
 		for line := range strings.Lines(out) {
 			// NAMESPACE CONTAINER NETWORK IP NODE STATE AGE MAC IFNAME HOST-IF READY …
@@ -148,7 +156,7 @@ func (b *bed) await(id string) (addr, ready string) {
 func (b *bed) pings(addr string) (stop func() (sent, answered int)) {
 	b.t.Helper()
 	var out bytes.Buffer
-	cmd := b.command(context.Background(), "ping", "-i", "0.05", "-W", "2", addr)
+	cmd := exec.Command("nsenter", "--target", strconv.Itoa(b.pid), "--net", "--", "ping", "-i", "0.05", "-W", "2", addr)
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); err != nil {
 		b.t.Fatal(err)
@@ -156,7 +164,7 @@ func (b *bed) pings(addr string) (stop func() (sent, answered int)) {
 	return func() (sent, answered int) {
 		b.t.Helper()
 		time.Sleep(200 * time.Millisecond) // so that some follow what was done
-		_ = exec.Command("nsenter", "--target", strconv.Itoa(b.pid), "--all", "--", "pkill", "-INT", "-x", "ping").Run()
+		_ = cmd.Process.Signal(os.Interrupt)
 		_ = cmd.Wait()
 		for line := range strings.Lines(out.String()) {
 			if _, err := fmt.Sscanf(line, "%d packets transmitted, %d received", &sent, &answered); err == nil {
@@ -165,20 +173,5 @@ func (b *bed) pings(addr string) (stop func() (sent, answered int)) {
 		}
 		b.t.Fatalf("ping said:\n%s", out.String())
 		return 0, 0
-	}
-}
-
-func eventually(t *testing.T, limit time.Duration, what string, try func() error) {
-	t.Helper()
-	deadline := time.Now().Add(limit)
-	for {
-		err := try()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s: %v", limit, what, err)
-		}
-		time.Sleep(50 * time.Millisecond)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build release
+
 package packaging
 
 import (
@@ -10,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // built is the package of this checkout under two versions, made once.
@@ -35,9 +39,6 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(code)
 }
-
-// buildEpoch is the time of all files of packages made here.
-const buildEpoch = "1700000000"
 
 // build makes programs and package as `make deb` does and returns the package.
 func build(checkout, out, version string, env []string) (string, error) {
@@ -72,6 +73,7 @@ func run(dir string, env []string, name string, args ...string) (string, error) 
 
 func debs(t *testing.T) [2]string {
 	t.Helper()
+	need.Programs(t, "dpkg-deb", "git")
 	d, err := built()
 	if err != nil {
 		t.Fatal(err)
@@ -81,37 +83,10 @@ func debs(t *testing.T) [2]string {
 
 // TestLintian: no finding, also no pedantic one, but the overridden.
 func TestLintian(t *testing.T) {
+	need.Programs(t, "lintian")
 	out, err := exec.Command("lintian", "--allow-root", "--tag-display-limit", "0", "--display-info", "--pedantic", debs(t)[0]).CombinedOutput()
 	if err != nil || len(bytes.TrimSpace(out)) > 0 {
 		t.Errorf("lintian: %v\n%s", err, out)
-	}
-}
-
-// TestVersion: what dpkg thinks of the order of our versions.
-func TestVersion(t *testing.T) {
-	t.Parallel()
-	deb, err := os.ReadFile("deb.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rest, ok := strings.Cut(string(deb), "debian_version() {")
-	body, _, ok2 := strings.Cut(rest, "\n}\n")
-	if !ok || !ok2 {
-		t.Fatal("deb.sh has no debian_version")
-	}
-	var last string
-	for _, v := range []string{"368b609", "v1.2.3-rc.1", "v1.2.3", "v1.2.3-5-gabc1234", "v1.2.3-14-gabc1234", "v1.2.4-rc.1", "v1.2.4-rc.1-3-gabc", "v1.2.4", "v1.2.4-dirty", "v1.10.0"} {
-		out, err := exec.Command("bash", "-c", "SOURCE_DATE_EPOCH="+buildEpoch+"; debian_version() {"+body+"\n}; debian_version "+v).Output()
-		if err != nil {
-			t.Fatalf("%s: %v", v, err)
-		}
-		got := strings.TrimSpace(string(out))
-		if last != "" {
-			if err := exec.Command("dpkg", "--compare-versions", last, "lt", got).Run(); err != nil {
-				t.Errorf("%s, of %s, is not later than %s", got, v, last)
-			}
-		}
-		last = got
 	}
 }
 

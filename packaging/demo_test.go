@@ -1,3 +1,5 @@
+//go:build release
+
 package packaging
 
 import (
@@ -7,6 +9,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 var pinged = regexp.MustCompile(`(\d+) packets transmitted, (\d+) (packets )?received`)
@@ -16,7 +21,9 @@ var pinged = regexp.MustCompile(`(\d+) packets transmitted, (\d+) (packets )?rec
 func TestDemo(t *testing.T) {
 	for _, mode := range []string{"", "routed"} {
 		t.Run("mode="+mode, func(t *testing.T) {
-			dir, err := os.MkdirTemp("/var/lib", "stellar-demo-test-") // containerd's root cannot be a tmpfs
+			testx.NeedContainerd(t, testx.V1)
+			need.Programs(t, "../bin/stellar")
+			dir, err := os.MkdirTemp("/var/tmp", "stellar-demo-test-") // containerd's root cannot be a tmpfs
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // alone runs a command where the machine has no Go but what the test puts there.
@@ -16,6 +18,8 @@ const alone = `for d in /usr/local/go /usr/lib/go-* /usr/lib/golang /snap/bin; d
 // have it, and says otherwise what is wrong with theirs and what to type.
 func TestGoIsFound(t *testing.T) {
 	t.Parallel()
+	need.Root(t)
+	need.Programs(t, "unshare", "bash")
 	type gos map[string]string // directory in the home, or "path" → version and GOTOOLCHAIN
 	for _, tt := range []struct {
 		name  string

@@ -1,14 +1,13 @@
+//go:build release
+
 package packaging
 
 import (
 	"strings"
 	"testing"
-	"time"
-)
 
-// allowed is the limit for what an operator waits for, from the checkout to a
-// container with an address.
-const allowed = 60 * time.Second
+	"stellar.io/stellar/internal/testx/wait"
+)
 
 // TestInstall follows a machine's life with the package: the README's first
 // commands, upgrade, removal, purge. What runs keeps its network through all but
@@ -18,7 +17,7 @@ func TestInstall(t *testing.T) {
 	new := b.put(debs(t)[1])
 	b.registry()
 	before := b.traces()
-	container, addr, ready := b.follow(readmeCommands(t))
+	container, addr, ready, _ := b.follow(readmeCommands(t))
 	if ready != "held" {
 		t.Errorf("READY is %q under the unit's restrictions, want held", ready)
 	}
@@ -71,7 +70,7 @@ func TestInstall(t *testing.T) {
 	b.run("apt-get", "remove", "-y", "-q", "stellar")
 	b.run("apt-get", "purge", "-y", "-q", "stellar")
 	b.run("ctr", "task", "kill", "-s", "KILL", container)
-	eventually(t, 10*time.Second, "the container ends", func() error {
+	wait.Until(t, "the container ends", func() error {
 		_, err := b.try("ctr", "task", "rm", container)
 		return err
 	})

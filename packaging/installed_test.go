@@ -1,3 +1,5 @@
+//go:build release
+
 package packaging
 
 import (
@@ -5,7 +7,8 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // installed looks at what the package brought beside the programs.
@@ -65,7 +68,7 @@ func (b *bed) reloaded() {
 		b.t.Fatalf("no log level in %s", config)
 	}
 	b.run("systemctl", "reload", "stellar")
-	eventually(b.t, 10*time.Second, "the level is debug", func() error {
+	wait.Until(b.t, "the level is debug", func() error {
 		out, err := b.try("stellar", "agent", "log-level")
 		if err == nil && !strings.Contains(out, "debug") {
 			err = fmt.Errorf("it is %s", out)

@@ -6,11 +6,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // TestLimitsAreRaised: a kernel's low limits are raised, and a machine's higher ones stay.
 func TestLimitsAreRaised(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "sh")
+	need.Files(t, "/proc/sys/net/ipv4/neigh/default") // only the first network namespace has it
 	dir := t.TempDir()
 	limits := map[string][2]string{ // before, after
 		"net/ipv4/neigh/default/gc_thresh1": {"128", "4096"},

@@ -40,6 +40,7 @@ groups_mount() {
 # groups_clean NAME: removes what it has left, once its last process has ended.
 groups_clean() {
   local h g
+  : "${1:?the name of a machine}" # without one, every empty group of this machine would go
   for h in "${hierarchies[@]}" ""; do
     g=/sys/fs/cgroup/$h/$1
     [ ! -d "$g" ] || find "$g" -depth -type d -exec rmdir {} + || return

@@ -1,3 +1,5 @@
+//go:build release
+
 package packaging
 
 import (
@@ -6,7 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // networkd is told to manage every link of our kinds, and one of another name.
@@ -26,7 +29,7 @@ func (b *bed) networkd(ours []string) {
 		out, _ := b.try("sh", "-c", "grep ^ADMIN_STATE= /run/systemd/netif/links/$(cat /sys/class/net/"+link+"/ifindex)")
 		return strings.TrimSpace(out)
 	}
-	eventually(b.t, 20*time.Second, "networkd has looked at all links", func() error {
+	wait.Until(b.t, "networkd has looked at all links", func() error {
 		for _, link := range append([]string{theirs}, ours...) {
 			if s := state(link); s == "" || strings.HasSuffix(s, "=pending") || strings.HasSuffix(s, "=initialized") {
 				return fmt.Errorf("%s: %q", link, s)
@@ -84,7 +87,7 @@ func TestNetworkdLeavesRoutes(t *testing.T) {
 	b.run("apt-get", "install", "-y", "-q", b.put(debs(t)[0]))
 	b.run("stellar", "cluster", "init")
 	routes := func() string { return b.run("ip", "route", "show", "proto", "stellar") }
-	eventually(t, 30*time.Second, "the agent's own route", func() error {
+	wait.Until(t, "the agent's own route", func() error {
 		if out := routes(); !strings.Contains(out, "unreachable 172.16.0.0/12") {
 			return fmt.Errorf("routes: %s", out)
 		}

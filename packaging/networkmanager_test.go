@@ -1,3 +1,5 @@
+//go:build release
+
 package packaging
 
 import (
@@ -6,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // TestNetworkManager: NetworkManager reads its drop-in, and adds our links to those that
@@ -17,6 +21,7 @@ func TestNetworkManager(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	need.Programs(t, program)
 	libs, err := filepath.Glob("../.cache/NetworkManager/usr/lib/*-linux-*")
 	if err != nil || len(libs) == 0 {
 		t.Fatalf("make deps brings NetworkManager: %q, %v", libs, err)

@@ -1,3 +1,5 @@
+//go:build release
+
 package packaging
 
 import (
@@ -8,11 +10,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/bench"
 )
 
 // readmeCommands are the README's commands from the checkout to a container with an address, as
 // they are typed.
-func readmeCommands(t *testing.T) []string {
+func readmeCommands(t testing.TB) []string {
 	t.Helper()
 	text, err := os.ReadFile("../README.md")
 	if err != nil {
@@ -36,8 +40,8 @@ func readmeCommands(t *testing.T) []string {
 
 // follow types the README's commands on a machine that has a checkout, Go with the
 // modules, containerd and a registry, and nothing else of this project. It returns
-// what the last of them started, with its address.
-func (b *bed) follow(commands []string) (container, addr, ready string) {
+// what the last of them started, with its address, and the time until then.
+func (b *bed) follow(commands []string) (container, addr, ready string, took time.Duration) {
 	b.t.Helper()
 	checkout := b.checkout()
 	start := time.Now()
@@ -51,12 +55,18 @@ func (b *bed) follow(commands []string) (container, addr, ready string) {
 	last := strings.Fields(commands[len(commands)-1])
 	container = last[len(last)-1]
 	addr, ready = b.await(container)
-	took := time.Since(start)
+	took = time.Since(start)
 	b.t.Logf("%6.2fs  all of it, with a container at %s (%s)", took.Seconds(), addr, ready)
-	if took > allowed {
-		b.t.Errorf("from the checkout to an address in %s, want %s at most", took, allowed)
-	}
-	return container, addr, ready
+	return container, addr, ready, took
+}
+
+// BenchmarkTargetInstall measures the README's commands, from the checkout to a container
+// with an address.
+func BenchmarkTargetInstall(b *testing.B) {
+	machine := boot(b)
+	machine.registry()
+	_, _, _, took := machine.follow(readmeCommands(b))
+	bench.AtMost(b, "from the checkout to an address", took, time.Minute)
 }
 
 // checkout copies this one's files into the bed, where git knows nothing of them.

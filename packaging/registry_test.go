@@ -1,3 +1,5 @@
+//go:build release
+
 package packaging
 
 import (
@@ -64,7 +66,7 @@ func (b *bed) registry() {
 }
 
 // repository answers as the distribution API does for one image, to any name.
-func repository(t *testing.T) http.Handler {
+func repository(t testing.TB) http.Handler {
 	t.Helper()
 	img, err := testx.Busybox()
 	if err != nil {
@@ -116,7 +118,7 @@ func repository(t *testing.T) http.Handler {
 }
 
 // certificate makes one for the name that signs itself.
-func certificate(t *testing.T, name string) (cert tls.Certificate, root []byte) {
+func certificate(t testing.TB, name string) (cert tls.Certificate, root []byte) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -133,7 +135,7 @@ func certificate(t *testing.T, name string) (cert tls.Certificate, root []byte) 
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-func appendTo(t *testing.T, file string, data []byte) {
+func appendTo(t testing.TB, file string, data []byte) {
 	t.Helper()
 	if err := os.MkdirAll(path.Dir(file), 0o755); err != nil {
 		t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build release
+
 package packaging
 
 import (
@@ -12,6 +14,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // underRestrictions are the tests of package integration that the agent must pass
@@ -64,7 +68,7 @@ func TestSandbox(t *testing.T) {
 // under runs tests of whole nodes, their agents under the restrictions.
 func under(t *testing.T, tool, restrictions, pattern string) string {
 	t.Helper()
-	args := []string{"test", "-tags=hashicorpmetrics", "-count=1", "-timeout=20m", "-v", "-run", pattern}
+	args := []string{"test", "-tags=hashicorpmetrics,release", "-count=1", "-timeout=20m", "-v", "-run", pattern}
 	cmd := exec.Command("go", append(args, "./integration")...)
 	cmd.Dir, cmd.Env = "..", append(os.Environ(), fmt.Sprintf("STELLAR_AGENT_THROUGH=%s run %s {}", tool, restrictions))
 	out, err := cmd.CombinedOutput()
@@ -129,14 +133,14 @@ func contains(all []string, some ...string) bool {
 func bite(t *testing.T, tool, restrictions string) {
 	t.Helper()
 	dir := t.TempDir()
-	const same = `cat "$0" >/dev/null && cat "$0" | { read -r v; echo "$v" >"$0"; }` // nothing changes
+	const writable = `test -w "$0"` // asks the kernel, and writes nothing to this machine
 	for _, refused := range [][]string{
 		{"unshare", "--uts", "true"},
 		{"mknod", filepath.Join(dir, "null"), "c", "1", "3"},
 		{"mkfifo", filepath.Join(dir, "fifo")},
-		{"sh", "-c", same, "/proc/sys/kernel/core_pattern"},
-		{"touch", "/etc/stellar-sandbox"},
-		{"touch", "/run/stellar-sandbox"},
+		{"sh", "-c", writable, "/proc/sys/kernel/core_pattern"},
+		{"sh", "-c", writable, "/etc"},
+		{"sh", "-c", writable, "/run"},
 		{"sh", "-c", "ls -A /root | grep ."},
 		{"chown", "1:1", dir},
 	} {
@@ -145,7 +149,7 @@ func bite(t *testing.T, tool, restrictions string) {
 		}
 	}
 	for _, allowed := range [][]string{
-		{"sh", "-c", same, "/proc/sys/net/ipv4/ip_forward"},
+		{"sh", "-c", writable, "/proc/sys/net/ipv4/ip_forward"},
 		{"touch", filepath.Join(dir, "file")},
 		{"chrt", "--reset-on-fork", "--fifo", "1", "true"},
 	} {
@@ -164,7 +168,7 @@ func (b *bed) scheduling() {
 for g in . system.slice system.slice/stellar.service; do [ ! -e $g/cpu.rt_runtime_us ] || echo 10000 >$g/cpu.rt_runtime_us; done`)
 	b.run("stellar", "cluster", "init") // the hold begins with it
 	pid := strings.TrimSpace(b.pidOfAgent())
-	eventually(b.t, 10*time.Second, "one thread is SCHED_FIFO, the others have nice value -10", func() error {
+	wait.Until(b.t, "one thread is SCHED_FIFO, the others have nice value -10", func() error {
 		out, err := b.try("ps", "-L", "-o", "cls=,rtprio=,ni=", "-p", pid)
 		if err != nil {
 			return err
@@ -181,7 +185,7 @@ for g in . system.slice system.slice/stellar.service; do [ ! -e $g/cpu.rt_runtim
 }
 
 // named is the bounding set that the unit's text asks for.
-func named(t *testing.T) (set uint64) {
+func named(t testing.TB) (set uint64) {
 	t.Helper()
 	unit, err := os.ReadFile("systemd/stellar.service")
 	if err != nil {

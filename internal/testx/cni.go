@@ -1,9 +1,10 @@
 package testx
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 const (
@@ -13,37 +14,34 @@ const (
 	dirNerdctl = ".cache/nerdctl-2.4.2"
 )
 
-// Nerdctl returns the path of nerdctl, as `make deps` builds it.
-func Nerdctl() (string, error) {
-	path := os.Getenv(envNerdctl)
-	if path == "" {
-		root, err := moduleRoot()
-		if err != nil {
-			return "", err
-		}
-		path = filepath.Join(root, dirNerdctl, "nerdctl")
-	}
-	if _, err := os.Stat(path); err != nil {
-		return "", fmt.Errorf("nerdctl is not built (run `make deps`, or set %s): %w", envNerdctl, err)
-	}
-	return path, nil
+// Nerdctl returns the path of nerdctl, as `make deps` builds it, or skips the test.
+func Nerdctl(t TB) string {
+	t.Helper()
+	path := cached(t, envNerdctl, filepath.Join(dirNerdctl, "nerdctl"))
+	need.Programs(t, path)
+	return path
 }
 
-// CNITools returns the directory of the reference CNI plugins bridge, ptp,
-// host-local and portmap, and of cnitool, as `make deps` builds them.
-func CNITools() (string, error) {
-	dir := os.Getenv(envCNI)
-	if dir == "" {
-		root, err := moduleRoot()
-		if err != nil {
-			return "", err
-		}
-		dir = filepath.Join(root, dirCNI)
-	}
+// CNITools returns the directory of the reference CNI plugins bridge, ptp, host-local and
+// portmap, and of cnitool, as `make deps` builds them, or skips the test.
+func CNITools(t TB) string {
+	t.Helper()
+	dir := cached(t, envCNI, dirCNI)
 	for _, name := range []string{"bridge", "ptp", "host-local", "portmap", "cnitool"} {
-		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
-			return "", fmt.Errorf("the CNI plugins are not built (run `make deps`, or set %s): %w", envCNI, err)
-		}
+		need.Programs(t, filepath.Join(dir, name))
 	}
-	return dir, nil
+	return dir
+}
+
+// cached returns the value of the variable env, or else the given path in the checkout.
+func cached(t TB, env, path string) string {
+	t.Helper()
+	if set := os.Getenv(env); set != "" {
+		return set
+	}
+	root, err := moduleRoot()
+	if err != nil {
+		t.Fatalf("%v", err)
+	}
+	return filepath.Join(root, path)
 }
