@@ -18,22 +18,17 @@ export PATH := $(if $(filter /%,$(FOUND)),$(FOUND:%/go=%):)$(PATH)
 # All use the same flags, so that Go compiles once for them; the user's own stay.
 FLAGS := -buildvcs=false -trimpath -tags=hashicorpmetrics
 export GOFLAGS := $(if $(FOUND),$(strip $(filter-out $(FLAGS),$(shell cd / && $(FOUND) env GOFLAGS)) $(FLAGS)))
+# The tag `release` adds the tests of all tiers (CONTRIBUTING.md).
+ALL_TIERS := -tags=hashicorpmetrics,release
 # Only the race detector needs a C compiler.
 export CGO_ENABLED := 0
-test-pure test-clocked test-kernel test-quiet test-containerd test-faults test-faults-long test-mutations test-mutations-whole: export CGO_ENABLED := 1
+test-packages test-mutations test-mutations-whole: export CGO_ENABLED := 1
 
 # Property tests draw the same cases in each run.
 export RAPID_SEED ?= 1
 
 # What root makes in another user's checkout belongs to that user.
 GIVE := chown -hR --reference=Makefile
-
-UNIT   = $(GO) list ./... | grep -vE '/(netsetup|routes|integration|events)(/|$$)|internal/(diagnose|rules|nlx|nsx|ping|testx|hold)|stellar/packaging$$'
-# Those of UNIT that need much processor time and have no deadlines: they may wait for others.
-PURE   := /(ipam|internal/(archtest|failpoint)|raftstore/telemetry)$$
-KERNEL := ./netsetup/... ./routes/... ./internal/nlx/... ./internal/nsx/... ./internal/ping/... ./internal/diagnose/... ./internal/rules/...
-REAL   := ./events/... ./internal/testx/... ./internal/hold/...
-NODES  := ./integration/... ./packaging/...
 
 # How the nodes of the demo and of the fault suite attach containers: bridge, routed; mixed in the suite.
 MODE ?=
@@ -56,7 +51,7 @@ deb: build ## Make the Debian package in bin, for this machine's architecture
 
 .PHONY: reproducible
 reproducible: ## Build programs and package twice, in two places, and compare
-	$(GO) test -count 1 -v -run '^TestReproducible$$' ./packaging
+	$(GO) test $(ALL_TIERS) -count 1 -v -run '^TestReproducible$$' ./packaging
 
 # Where the Go vulnerability database is: file:///DIR for a copy (docs/systemd.md).
 VULNDB ?= https://vuln.go.dev
@@ -66,7 +61,7 @@ govulncheck: ## Look for known vulnerabilities in what is called (VULNDB=file://
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.9.0 -db $(VULNDB) ./...
 
 .PHONY: deps
-deps: ## Install what a fresh Debian or Ubuntu lacks (containerd, runc, nftables, iproute2, …)
+deps: ## Install what any test needs on Debian or Ubuntu; each test target installs its own part
 	./packaging/deps.sh
 
 .PHONY: demo-deps
@@ -88,96 +83,43 @@ SUITE ?= bookworm
 test-fresh: root ## The demo as newcomers run it, on a bare Debian that is gone afterwards; SUITE=trixie: Debian 13
 	@./packaging/fresh.sh $(SUITE)
 
-# Each argument of parts.sh runs beside the others.
-.PHONY: test
-test: deps build ## What every change must pass (needs root); prints how long each part took
-	@rm -rf bin/unstable; ./packaging/parts.sh "lint test-pure" "test-kernel test-containerd test-broken" test-nodes; \
-	./packaging/parts.sh test-clocked; \
-	echo "all in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; $(UNSTABLE)
-
-.PHONY: test-more
-test-more: build test-quiet test-web ## What .ci/run adds: the fault suite, and what takes long and breaks seldom
-	@./packaging/parts.sh test-sim test-faults "test-seldom test-fresh"; \
-	echo "all in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; $(UNSTABLE)
-
-UNSTABLE = ! grep -rH . bin/unstable 2>/dev/null || echo "unstable: these failed once and passed alone; mend them"
-
-# A test that fails once among others is run again, alone; what then passes is named as
-# unstable, in bin/unstable (CONTRIBUTING.md). Not when many fail, and in vain after what
-# no load excuses: internal/testx/safety reads what the first attempts have said.
-# $(1): name, $(2): packages, $(3): flags of go test.
-# What runs in test-seldom alone.
-SELDOM := ^Test(ManyNodes|Scan|FiveNodes|Sandbox|Reproducible|Lintian|Demo|Install|Networkd|NetworkManager|Nerdctl$$|Proxies)
-# Whole nodes are tested so many at a time: most of the time they wait.
-BEDS = $$((2 * $$(nproc)))
-
-GOTESTSUM := $(GO) run gotest.tools/gotestsum@v1.13.0
-AGAIN      = mkdir -p bin/unstable && rm -f bin/unstable/$(1) bin/events-$(1).json && $(GOTESTSUM) --format standard-quiet --jsonfile bin/events-$(1).json --rerun-fails=2 --rerun-fails-max-failures=5 --rerun-fails-run-root-test --rerun-fails-abort-on-data-race --rerun-fails-report=bin/unstable/$(1) --packages='$(2)' -- $(3) && $(GO) run ./internal/testx/safety bin/events-$(1).json
-
 .PHONY: root
 root:
 	@[ "$$(id -u)" = 0 ] || { echo "this makes network namespaces and starts containerd: run it as root (sudo make $(MAKECMDGOALS))" >&2; exit 1; }
 
-.PHONY: test-unit
-test-unit: test-pure test-clocked ## Tests without kernel or containerd, with the race detector
+.PHONY: test-deps
+test-deps: root
+	@./packaging/deps.sh test
 
-UNITTEST = xargs $(GO) test -race -vet=off -timeout 15m -skip '^Test(Fault|Page)'
+# Whole nodes mostly wait, and the packages' tests use the processors meanwhile.
+.PHONY: test
+test: test-deps ## What every change must pass: all tests without a build tag, on real containerd (needs root)
+	@status=0; $(MAKE) --no-print-directory --keep-going --jobs 2 test-packages test-nodes || status=$$?; \
+	echo "make test: $$([ $$status = 0 ] && echo passed || echo FAILED) in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; exit $$status
 
-.PHONY: test-pure
-test-pure: ## The unit tests that only compute
-	$(UNIT) | grep -E '$(PURE)' | $(UNITTEST)
-
-.PHONY: test-clocked
-test-clocked: ## The other unit tests; they hold elections and have deadlines, so `make test` runs nothing beside them
-	$(UNIT) | grep -vE '$(PURE)' | $(UNITTEST)
-
-.PHONY: test-sim
-test-sim: ## 10,000 simulated histories of 1,000 steps, without the race detector
-	$(GO) test -vet=off -timeout 40m -run '^TestSimulate' ./agent
-
-.PHONY: web-deps
-web-deps:
-	./packaging/deps.sh web
-
-.PHONY: test-web
-test-web: web-deps ## Tests of the web page in headless Chromium; pictures in bin/pictures
-	$(call AGAIN,web,./internal/web,-vet=off -timeout 15m -run '^TestPage')
-
-.PHONY: test-kernel
-test-kernel: root ## Tests on the real kernel, in namespaces that they make
-	$(call AGAIN,kernel,$(KERNEL),-race -vet=off -timeout 15m -p 2 -skip '$(QUIET)|^TestFault')
-
-.PHONY: test-quiet
-test-quiet: root ## Those that promise times for thousands of routes, containers and connections, with nothing beside them
-	$(call AGAIN,quiet,./routes ./netsetup ./internal/nlx,-race -vet=off -timeout 15m -p 1 -run '$(QUIET)')
-	$(call AGAIN,times,./integration,-vet=off -timeout 15m -run '$(TIMES)')
-
-# What test-quiet runs alone.
-QUIET := ^Test(FromNothing|Latency|DeleteFlows|ManyEndpoints|ManyRealms)$$
-TIMES := ^Test(NetworkTimes|ManyNodesNetworks|RouterNumbers)$$
-
-.PHONY: test-integration
-test-integration: build test-containerd test-broken test-nodes ## Tests with real containerd and runc
-
-.PHONY: test-containerd
-test-containerd: root ## Tests of single packages with real containerd and runc
-	$(call AGAIN,real,$(REAL),-race -vet=off -timeout 15m -p 1 -skip '^TestFault')
+.PHONY: test-packages
+test-packages: root ## One half of `make test`: each package's own tests, with the race detector
+	@./packaging/gotest.sh pkgname -race $$($(GO) list ./... | grep -v '/integration$$')
 
 .PHONY: test-nodes
-test-nodes: root ## Tests of whole nodes, in namespaces that they make
-	$(call AGAIN,nodes,$(NODES),-vet=off -timeout 40m -parallel $(BEDS) -skip '$(SELDOM)|$(TIMES)|^Test(Fault|Broken)')
+test-nodes: root ## The other half: whole nodes, in namespaces that they make
+	@./packaging/gotest.sh testname -parallel $$((2 * $$(nproc))) ./integration
 
-.PHONY: test-broken
-test-broken: root ## Each way of testdata/broken to break a cluster is found by `check` or `trace`
-	$(call AGAIN,broken,./integration,-vet=off -timeout 30m -run '^TestBroken$$')
+.PHONY: test-faults
+test-faults: test-deps ## What CI adds: one fault test per promise (testdata/README.md); MODE=routed or mixed: in that mode
+	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier faults
 
-.PHONY: test-seldom
-test-seldom: root ## Those that take long and break seldom: many nodes, packages, a systemd of their own
-	$(call AGAIN,seldom,$(NODES),-vet=off -timeout 40m -p 1 -run '$(SELDOM)' -skip '$(TIMES)')
-	STELLAR_TEST_RACE=1 $(GO) test -vet=off -timeout 15m -run '$(RACE)' ./integration
+.PHONY: test-release
+test-release: root ## All tests that CI leaves out; takes hours
+	@$(MAKE) --no-print-directory --keep-going --jobs 1 test-long test-race test-fresh test-kernels test-mutations
 
-# Whole nodes whose agents have the race detector.
-RACE := ^Test(ThreeNodes|Repair|CNICalls|Followers)$$
+.PHONY: test-long
+test-long: root deps build ## The tests with the tag release: long simulations, all broken set-ups, other faults, packages, the browser
+	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier release -at-once $$(nproc)
+
+.PHONY: test-race
+test-race: test-deps ## The whole nodes of `make test`, with the race detector in their agents
+	@STELLAR_TEST_RACE=1 ./packaging/gotest.sh testname ./integration
 
 # Which of Debian's releases the kernels are from: bullseye, bookworm, trixie; none is all.
 RELEASE ?=
@@ -186,32 +128,27 @@ RELEASE ?=
 test-kernels: ## The main job, published ports and networks apart on Debian's kernels 5.10, 6.1 and 6.12, in virtual machines; RELEASE=bookworm: one of them
 	./packaging/deps.sh kernels
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/kernels/ ./cmd/stellar ./internal/testx/probe
-	CGO_ENABLED=0 $(GO) test -c -o bin/kernels/job ./integration
-	CGO_ENABLED=0 $(GO) test -c -o bin/kernels/netsetup.test ./netsetup
+	CGO_ENABLED=0 $(GO) test $(ALL_TIERS) -c -o bin/kernels/job ./integration
+	CGO_ENABLED=0 $(GO) test $(ALL_TIERS) -c -o bin/kernels/netsetup.test ./netsetup
 	./packaging/kernels.sh $(RELEASE)
 
-.PHONY: test-faults
-test-faults: root build ## The fault suite, the tests TestFault… of all packages; prints what they measured (testdata/README.md); MODE=routed or mixed: in that mode
-	STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/faultrun
-
 .PHONY: test-faults-long
-test-faults-long: root build ## A part of the suite's long figures, SHARD=1/24: within an hour; the same command goes on
+test-faults-long: test-deps ## A part of the suite's long figures, SHARD=1/24: within an hour; the same command goes on
 	@[ -n "$(SHARD)" ] || { echo "which part? SHARD=1/24 is the first of twenty-four" >&2; exit 2; }
-	STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/faultrun -shard $(SHARD)
+	STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -shard $(SHARD)
 
 .PHONY: test-mutations
-test-mutations: ## Break each promise of testdata/mutations in a copy, and see its test fail (needs root)
+test-mutations: root deps ## Break each promise of testdata/mutations in a copy, and see its test fail
 	./packaging/mutations.sh
 
 .PHONY: test-mutations-whole
-test-mutations-whole: root ## The same with the tests on whole nodes, one at a time: the better part of an hour
+test-mutations-whole: root deps ## The same with the tests on whole nodes, one at a time: the better part of an hour
 	JOBS=1 ./packaging/mutations.sh --whole
 
 .PHONY: lint
-lint: ## gofmt, go vet, staticcheck; known vulnerabilities if their database can be reached
-	@f=$$(gofmt -l $$(git ls-files '*.go')); [ -z "$$f" ] || { echo "gofmt: $$f" >&2; exit 1; }
-	$(GO) vet ./...
-	$(GO) tool staticcheck ./...
+lint: ## Formatting, linters, go.mod, API compatibility; known vulnerabilities if their database can be reached
+	@./packaging/deps.sh lint
+	@./packaging/lint.sh
 	@if curl -sfo /dev/null -m 10 $(VULNDB)/index/db.json; then $(MAKE) --no-print-directory govulncheck; \
 	else echo "lint: $(VULNDB) cannot be reached, known vulnerabilities are not looked for"; fi
 
@@ -224,9 +161,18 @@ SECTION ?= .*
 FIGURES := testdata/bench/last.json
 
 .PHONY: bench
-bench: bench-deps root build ## Measure a node, a cluster and its peers; one table (SECTION=Attach: a part)
+bench: ## Measure, and fail for a missed speed or memory target; SECTION=Attach: that part of the table alone
+	@$(MAKE) --no-print-directory --keep-going --jobs 1 bench-table $(if $(filter file,$(origin SECTION)),bench-targets)
+
+.PHONY: bench-targets
+bench-targets: root bench-deps ## One half of `make bench`: the BenchmarkTarget… of all packages
+	$(GO) test $(ALL_TIERS) -vet=off -v -p 1 -timeout 60m -run '^$$' -bench '^BenchmarkTarget' -benchtime 1x \
+		$$(grep -rl --include='*_test.go' --exclude-dir=.cache '^func BenchmarkTarget' . | xargs dirname | sort -u)
+
+.PHONY: bench-table
+bench-table: root bench-deps build ## The other half: a node, a cluster and its peers, in one table
 	@echo "building what is measured …" >&2
-	$(GO) test -c -ldflags "-X stellar.io/stellar/integration.builtFrom=$$($(GIT) describe --always --dirty --abbrev=12 '--exclude=*' 2>/dev/null || echo unknown)" -o bin/bench ./integration
+	$(GO) test $(ALL_TIERS) -c -ldflags "-X stellar.io/stellar/integration.builtFrom=$$($(GIT) describe --always --dirty --abbrev=12 '--exclude=*' 2>/dev/null || echo unknown)" -o bin/bench ./integration
 	cd integration && STELLAR_BENCH_JSON='$(CURDIR)/bin/bench.json' ../bin/bench -test.run '^$$' -test.bench '^BenchmarkTable$$/^$(SECTION)$$' -test.benchtime 1x -test.timeout 60m
 	$(GO) run ./internal/testx/benchfigures compare bin/bench.json $(FIGURES)
 

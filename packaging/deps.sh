@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # Installs what a fresh Debian or Ubuntu lacks for building, demo and tests, and
 # says so. What is there already is left alone; a second run does nothing.
-#   deps.sh          all: packages, and containerd 2.x built from its module
+#   deps.sh          what any test needs
+#   deps.sh test     what `make test` and `make test-faults` need
+#   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
 #   deps.sh bench    what the benchmark needs
 #   deps.sh docs     what makes a site of the documentation
-#   deps.sh web      what the tests of the web page need
 #   deps.sh kernels  what the tests on other kernels need
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -19,16 +20,17 @@ declare -A needs=(
 )
 what=${1:-all}
 case "$what" in
-  all) needs+=([gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack [crun]=crun
-    [setpriv]=util-linux [unshare]=util-linux [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3 [lintian]=lintian [systemd-analyze]=systemd
-    [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [ps]=procps [curl]=curl [chromium]=chromium [debootstrap]=debootstrap [/usr/lib/cni/host-local]=containernetworking-plugins
-    [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
-  web) needs=([gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [chromium]=chromium) ;;
-  bench) needs+=([iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [chromium]=chromium [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
+  test | all) needs+=([gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
+    [setpriv]=util-linux [unshare]=util-linux [ps]=procps [/usr/lib/cni/host-local]=containernetworking-plugins) ;;&
+  all) needs+=([crun]=crun [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
+    [lintian]=lintian [systemd-analyze]=systemd [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl
+    [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
+  lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
+  bench) needs+=([iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [systemd-analyze]=systemd [chromium]=chromium [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
   docs) needs=([mkdocs]=mkdocs) ;;
   kernels) needs+=([qemu-system-x86_64]=qemu-system-x86 [cpio]=cpio [depmod]=kmod [xz]=xz-utils) ;;
-  demo) ;;
-  *) echo "deps: all, demo, bench, docs, web or kernels, not $what" >&2; exit 2 ;;
+  test | demo) ;;
+  *) echo "deps: all, test, lint, demo, bench, docs or kernels, not $what" >&2; exit 2 ;;
 esac
 
 missing=()
@@ -83,18 +85,26 @@ taken() {
   rm -rf "$at"
 }
 
-[[ $what = all || $what = bench ]] || exit 0
+[[ $what = all || $what = test || $what = bench ]] || exit 0
+# What root makes in another user's checkout belongs to that user.
+mkdir -p .cache
+trap '[ -z "${policy:-}" ] || rm -f /usr/sbin/policy-rc.d; chown -hR --reference=Makefile .cache' EXIT
 go=$(./packaging/go.sh ready)
 [ "$go" = go ] || PATH=${go%/*}:$PATH
 # So that no distribution's older CNI plugins are what ours are compared with.
 ./internal/testx/build-cni.sh .cache/cni-1.9.1
-# What leases are compared with.
-taken etcd etcd-server
 if [ "$what" = bench ]; then
+  # What leases are compared with.
+  taken etcd etcd-server
   # What the DNS server is compared with.
   ./internal/testx/build-coredns.sh .cache/coredns
   exit 0
 fi
+
+# The tests run on the distribution's containerd and on a 2.x, which Debian 12 lacks.
+./internal/testx/build-containerd.sh .cache/containerd-2.4.2
+./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
+[ "$what" = all ] || exit 0
 
 # promtool judges the alert rules.
 taken promtool prometheus
@@ -112,8 +122,4 @@ if [ ! -x .cache/NetworkManager/usr/sbin/NetworkManager ]; then
   rm -rf "$at"
 fi
 
-# The tests run on the distribution's containerd and on a 2.x, which Debian 12 lacks.
-./internal/testx/build-containerd.sh .cache/containerd-2.4.2
-./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
-chown -hR --reference=Makefile .cache
 echo "deps: all there"

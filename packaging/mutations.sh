@@ -16,13 +16,13 @@
 # tests on whole nodes that notice as well, in minutes instead of seconds: they run with
 # --whole, and only then. A patch that only a whole node notices has no Test. What a whole
 # test says when it fails is printed: it may have failed for another reason. Whole tests
-# are not run without their patches first: make test-faults does.
+# are not run without their patches first: make test-faults and make test-long do.
 #
 # JOBS patches are tried at a time (two). The copies lie in .cache/mutations, always at
 # the same place, so that what was compiled for one run is good for the next.
 set -euo pipefail
 cd "$(git rev-parse --show-toplevel)"
-export GOFLAGS='-trimpath -tags=hashicorpmetrics'
+export GOFLAGS='-trimpath -buildvcs=false -tags=hashicorpmetrics,release'
 jobs=${JOBS:-2}
 export copies=$PWD/.cache/mutations
 export header=Test

@@ -111,8 +111,8 @@ var may = map[string][]string{
 	"internal/testx/bench":        {},
 	"internal/testx/benchfigures": {"internal/testx/bench"},
 	"internal/testx/faults":       {},
-	"internal/testx/faultrun":     {"internal/testx/faults"},
-	"internal/testx/safety":       {"internal/testx/faults"},
+	"internal/testx/tiers":        {},
+	"internal/testx/tierrun":      {"internal/testx/faults", "internal/testx/tiers"},
 	"internal/membership": {
 		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/config", "internal/inuse", "internal/logs", "internal/names", "internal/peer", "internal/pki", "ipam",
 		"raftstore", "raftstore/holder",

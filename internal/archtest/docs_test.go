@@ -174,7 +174,7 @@ func TestDocumentNavigation(t *testing.T) {
 // that a document names exist.
 func TestDocumentsNameWhatIs(t *testing.T) {
 	t.Parallel()
-	tests := testNames(t)
+	tests := testTiers(t)
 	makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
 	if err != nil {
 		t.Fatal(err)
@@ -183,7 +183,7 @@ func TestDocumentsNameWhatIs(t *testing.T) {
 	for path, d := range documents(t) {
 		text := strings.Join(d.lines, "\n")
 		for _, name := range quotedIn(text, isTest) {
-			if !tests[name] {
+			if tests[name] == "" {
 				t.Errorf("%s: there is no %s", path, name)
 			}
 		}

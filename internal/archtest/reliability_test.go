@@ -8,19 +8,21 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/tiers"
 )
 
 var (
 	quoted     = regexp.MustCompile("`([^`\n]+)`")
 	isTest     = regexp.MustCompile(`^Test[A-Z]\w*$`)
 	isMutation = regexp.MustCompile(`^[a-z]+(-[a-z]+)+$`)
-	testFunc   = regexp.MustCompile(`(?m)^func (Test[A-Z]\w*)\(`)
 )
 
 // TestReliabilityIsHonest: every promise of docs/reliability.md has its row in
-// testdata/README.md, which names tests and mutations that exist.
+// testdata/README.md, which names tests and mutations that exist, and CI runs one of the tests.
 func TestReliabilityIsHonest(t *testing.T) {
-	tests := testNames(t)
+	tests := testTiers(t)
 	promises := rowsBelow(t, "docs/reliability.md", "| no. |", 3)
 	proofs := rowsBelow(t, "testdata/README.md", "| promise |", 3)
 	for number, cells := range proofs {
@@ -28,11 +30,11 @@ func TestReliabilityIsHonest(t *testing.T) {
 			t.Errorf("testdata/README.md proves %s, which docs/reliability.md does not promise", number)
 		}
 		named := quotedIn(cells[1], isTest)
-		if len(named) == 0 {
-			t.Errorf("no test proves %s", number)
+		if !slices.ContainsFunc(named, func(name string) bool { return tests[name] == tiers.Default || tests[name] == tiers.Faults }) {
+			t.Errorf("CI runs no test of %s: it has %v", number, named)
 		}
 		for _, name := range named {
-			if !tests[name] {
+			if tests[name] == "" {
 				t.Errorf("there is no %s", name)
 			}
 		}
@@ -59,6 +61,7 @@ func TestReliabilityIsHonest(t *testing.T) {
 // TestMutationsApply: a mutation that fits the code no more proves nothing. Whether the tests notice
 // them is for `make test-mutations`.
 func TestMutationsApply(t *testing.T) {
+	need.Programs(t, "git")
 	patches, err := filepath.Glob("../../testdata/mutations/*.patch")
 	if err != nil || len(patches) < 50 {
 		t.Fatalf("%d mutations, %v", len(patches), err)
@@ -99,28 +102,16 @@ func rowsBelow(t *testing.T, path, head string, columns int) map[string][]string
 	return rows
 }
 
-// testNames returns the tests of all packages.
-func testNames(t *testing.T) map[string]bool {
+// testTiers returns the tier of each test of all packages, by name.
+func testTiers(t *testing.T) map[string]tiers.Tier {
 	t.Helper()
-	tests := map[string]bool{}
-	err := filepath.WalkDir("../..", func(path string, d os.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if d.IsDir() && d.Name() == ".cache" {
-			return filepath.SkipDir
-		}
-		if !strings.HasSuffix(path, "_test.go") {
-			return nil
-		}
-		text, err := os.ReadFile(path)
-		for _, m := range testFunc.FindAllStringSubmatch(string(text), -1) {
-			tests[m[1]] = true
-		}
-		return err
-	})
+	all, err := tiers.Find(root)
 	if err != nil {
 		t.Fatal(err)
+	}
+	tests := map[string]tiers.Tier{}
+	for _, test := range all {
+		tests[test.Name] = test.Tier
 	}
 	return tests
 }

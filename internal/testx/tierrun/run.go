@@ -29,7 +29,6 @@ type outcome struct {
 	unit   unit
 	place  int // among all units
 	failed bool
-	again  bool // it failed among others and passed alone
 	took   time.Duration
 	rows   []faults.Row
 	said   string // the last line that the test logged
@@ -37,11 +36,8 @@ type outcome struct {
 
 // result is the table's word for o.
 func (o outcome) result() string {
-	switch {
-	case o.failed:
+	if o.failed {
 		return "FAILED"
-	case o.again:
-		return "UNSTABLE"
 	}
 	return "ok"
 }
@@ -52,25 +48,24 @@ var said = regexp.MustCompile(`^ +[a-z0-9_]+_test\.go:\d+: (.*)`)
 // runAll runs units, atOnce of them at a time: most of their time they wait. Each has
 // processes, namespaces and directories of its own. It prints the table.
 func runAll(units []unit, l *ledger, atOnce int, out io.Writer) error {
-	dir, err := os.MkdirTemp("", "faultrun-")
+	dir, err := os.MkdirTemp("", "tierrun-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	s := suite{units: units, ledger: l, out: out, dir: dir, built: map[string]string{}, logs: map[string]string{}, began: time.Now()}
+	s := suite{units: units, ledger: l, out: out, dir: dir, built: map[string]string{}, began: time.Now()}
 	var workers sync.WaitGroup
 	for range atOnce {
 		workers.Go(s.work)
 	}
 	workers.Wait()
-	s.again()
 	if s.err != nil {
 		return s.err
 	}
 	slices.SortFunc(s.all, func(a, b outcome) int { return a.place - b.place })
 	fmt.Fprintln(out)
 	err = table(out, s.all)
-	fmt.Fprintf(out, "\n%d tests, %d failed, %d unstable, %d left, %d finished before; %s\n", len(s.all), s.failed, s.unstable, s.left, s.skipped, time.Since(s.began).Round(time.Second))
+	_, _ = fmt.Fprintf(out, "\n%d tests, %d failed, %d left, %d finished before; %s\n", len(s.all), s.failed, s.left, s.skipped, time.Since(s.began).Round(time.Second))
 	if s.failed > 0 {
 		err = errors.Join(err, fmt.Errorf("%d tests failed", s.failed))
 	}
@@ -87,14 +82,13 @@ type suite struct {
 	dir    string // of the test binaries
 	began  time.Time
 
-	mu                              sync.Mutex // guards everything below
-	out                             io.Writer
-	next                            int
-	built                           map[string]string // by package
-	all                             []outcome
-	logs                            map[string]string // of what failed, by unit
-	failed, unstable, left, skipped int
-	err                             error
+	mu                    sync.Mutex // guards everything below
+	out                   io.Writer
+	next                  int
+	built                 map[string]string // by package
+	all                   []outcome
+	failed, left, skipped int
+	err                   error
 }
 
 // work runs one unit after the other until none is left.
@@ -152,7 +146,6 @@ func (s *suite) finish(o outcome, log string) {
 	fmt.Fprintf(s.out, "%d/%d %s: %s in %s\n", len(s.all)+s.skipped, len(s.units), u, o.result(), o.took.Round(10*time.Millisecond))
 	if o.failed {
 		s.failed++
-		s.logs[u.String()] = log
 		fmt.Fprintln(s.out, log)
 		if !strings.Contains(log, faults.ReplayMark) { // who draws a seed says which
 			fmt.Fprintln(s.out, faults.Replay(u.name, u.pkg, max(1, u.seed), u.long))
@@ -162,40 +155,16 @@ func (s *suite) finish(o outcome, log string) {
 	}
 }
 
-// maxAgain is how many failures may be a busy machine's.
-const maxAgain = 3
+// withoutRace lists the packages whose tagged tests gain nothing from the race detector: they
+// drive other processes or, like the agent's simulation, run in one goroutine.
+var withoutRace = []string{"./integration", "./packaging", "./internal/web", "./agent"}
 
-// again runs alone what failed beside others on whole nodes, where the load of a small
-// machine can make a deadline pass. What passes is named as unstable. A test in one
-// process has no such excuse, nor has what faults.Final finds, nor the long run.
-func (s *suite) again() {
-	if s.err != nil || s.failed > maxAgain || s.ledger.dir != "" {
-		return
-	}
-	for i, o := range s.all {
-		log := s.logs[o.unit.String()]
-		if !o.failed || bedOf(o.unit.pkg) == faults.InProcess || faults.Final(log) {
-			continue
-		}
-		fmt.Fprintf(s.out, "again, alone: %s\n", o.unit)
-		second, log := o.unit.run(s.built[o.unit.pkg], s.limit())
-		if second.failed {
-			fmt.Fprintln(s.out, log)
-			continue
-		}
-		second.place, second.again = o.place, true
-		s.all[i] = second
-		s.failed, s.unstable = s.failed-1, s.unstable+1
-	}
-}
-
-// build compiles a package's tests, with the race detector where what they test is in
-// their own process.
+// build compiles the tests of a package, of all tiers.
 func build(dir, pkg string) (string, error) {
 	bin := filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(pkg, "./"), "/", "-")+".test")
-	cmd := exec.Command("go", "test", "-tags", "hashicorpmetrics", "-vet=off", "-c", "-o", bin, pkg)
+	cmd := exec.Command("go", "test", "-tags", "hashicorpmetrics,release", "-vet=off", "-c", "-o", bin, pkg)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if pkg != "./integration" {
+	if !slices.Contains(withoutRace, pkg) {
 		cmd.Args = slices.Insert(cmd.Args, 2, "-race")
 		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
 	}
@@ -254,7 +223,7 @@ func table(out io.Writer, all []outcome) error {
 // bedOf is what tests that do not say it run on.
 func bedOf(pkg string) faults.Bed {
 	switch pkg {
-	case "./integration", "./events":
+	case "./integration", "./events", "./packaging", "./internal/hold":
 		return faults.RealContainerd
 	case "./netsetup", "./routes":
 		return faults.Namespaces

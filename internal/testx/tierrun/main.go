@@ -1,8 +1,9 @@
-// Command faultrun runs the fault suite, the tests TestFault… of all packages, and
-// prints what they measured as one table.
+// Command tierrun runs the tests that a build tag adds, each once and in a process of its
+// own, and prints what they measured as one table. A skipped test fails the run.
 //
-//	faultrun                every test once: `make test-faults`
-//	faultrun -shard 1/16    a part of the long figures: `make test-faults-long SHARD=1/16`
+//	tierrun -tier faults    one fault test per promise: `make test-faults`
+//	tierrun -tier release   all other tagged tests: `make test-long`
+//	tierrun -shard 1/16     a part of the long run of all TestFault…: `make test-faults-long SHARD=1/16`
 //
 // The long run is made of units, each a test with a seed or in its long form. A
 // finished unit is noted under .cache/faults for the commit it ran on and not run
@@ -15,37 +16,38 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
 	"time"
 
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/tiers"
 )
 
 func main() {
+	tier := flag.String("tier", "", "run the tests that the build `TAG` adds: faults or release")
 	shard := flag.String("shard", "", "`I/N`: run the I-th of N parts of the long figures")
 	list := flag.Bool("list", false, "list the units and run nothing")
 	atOnce := flag.Int("at-once", 2*runtime.NumCPU(), "run `N` tests at a time: they mostly wait")
 	flag.Parse()
-	if *atOnce < 1 {
-		fmt.Fprintln(os.Stderr, "faultrun: -at-once must be 1 or more")
+	if *atOnce < 1 || (*tier == "") == (*shard == "") {
+		fmt.Fprintln(os.Stderr, "tierrun: give either -tier or -shard; -at-once must be 1 or more")
 		os.Exit(2)
 	}
-	if err := run(*shard, *atOnce, *list); err != nil {
-		fmt.Fprintln(os.Stderr, "faultrun:", err)
+	if err := run(tiers.Tier(*tier), *shard, *atOnce, *list); err != nil {
+		fmt.Fprintln(os.Stderr, "tierrun:", err)
 		os.Exit(1)
 	}
 }
 
-func run(shard string, atOnce int, list bool) error {
-	tests, err := find(".")
+func run(tier tiers.Tier, shard string, atOnce int, list bool) error {
+	tests, err := find(".", tier)
 	if err != nil {
 		return err
 	}
 	if len(tests) == 0 {
-		return fmt.Errorf("no test is called TestFault…: run it in the checkout's root")
+		return fmt.Errorf("no tests in tier %q below the current directory", tier)
 	}
 	units := short(tests)
 	l := &ledger{}
@@ -72,27 +74,14 @@ type test struct {
 	name string
 }
 
-var testFunc = regexp.MustCompile(`(?m)^func (TestFault[A-Za-z0-9_]*)\(`)
-
-// find lists the suite's tests, by package and name.
-func find(root string) (tests []test, err error) {
-	err = filepath.WalkDir(root, func(path string, d os.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case d.IsDir() && path != root && (strings.HasPrefix(d.Name(), ".") || d.Name() == "bin" || d.Name() == "testdata"):
-			return filepath.SkipDir
-		case !strings.HasSuffix(path, "_test.go"):
-			return nil
+// find lists the tests of a tier. Without a tier it lists the tagged TestFault… of all tiers.
+func find(root string, tier tiers.Tier) (tests []test, err error) {
+	all, err := tiers.Find(root)
+	for _, t := range all {
+		if t.Tier == tier || tier == "" && t.Tier != tiers.Default && strings.HasPrefix(t.Name, "TestFault") {
+			tests = append(tests, test{t.Package, t.Name})
 		}
-		text, err := os.ReadFile(path)
-		dir, _ := filepath.Rel(root, filepath.Dir(path))
-		for _, m := range testFunc.FindAllSubmatch(text, -1) {
-			tests = append(tests, test{"./" + filepath.ToSlash(dir), string(m[1])})
-		}
-		return err
-	})
-	slices.SortFunc(tests, func(a, b test) int { return strings.Compare(a.pkg+" "+a.name, b.pkg+" "+b.name) })
+	}
 	return tests, err
 }
 

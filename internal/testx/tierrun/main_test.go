@@ -1,9 +1,6 @@
 package main
 
 import (
-	"errors"
-	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,12 +8,13 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/tiers"
 )
 
 // TestParts: every unit is in exactly one part.
 func TestParts(t *testing.T) {
-	tests, err := find("../../..")
+	tests, err := find("../../..", "")
 	if err != nil || len(tests) < 5 {
 		t.Fatalf("%d tests, %v", len(tests), err)
 	}
@@ -90,6 +88,8 @@ func TestRun(t *testing.T) {
 // TestRunAll: every unit runs once, whoever takes it, the table is in their order, and
 // one that failed is not noted.
 func TestRunAll(t *testing.T) {
+	need.Programs(t, "go")
+	withoutRace = append(withoutRace, "./p") // the detector needs a C compiler
 	root := t.TempDir()
 	t.Chdir(root)
 	if err := os.MkdirAll("p", 0o755); err != nil {
@@ -97,7 +97,9 @@ func TestRunAll(t *testing.T) {
 	}
 	for name, text := range map[string]string{
 		"go.mod": "module x\n\ngo 1.24\n",
-		"p/p_test.go": `package p
+		"p/p_test.go": `//go:build faults || release
+
+package p
 
 import "testing"
 
@@ -111,7 +113,7 @@ FUNC TestFaultC(t *testing.T) { t.Log("c") }
 			t.Fatal(err)
 		}
 	}
-	tests, err := find(".")
+	tests, err := find(".", tiers.Faults)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,65 +129,8 @@ FUNC TestFaultC(t *testing.T) { t.Log("c") }
 	}
 	out.Reset()
 	_ = runAll(short(tests), l, 2, &out)
-	if !strings.Contains(out.String(), "1 tests, 1 failed, 0 unstable, 0 left, 2 finished before") {
+	if !strings.Contains(out.String(), "1 tests, 1 failed, 0 left, 2 finished before") {
 		t.Errorf("again:\n%s", out.String())
-	}
-}
-
-// failure is what a test's log has of a failure.
-type failure struct{ log string }
-
-func (*failure) Helper() {}
-
-func (f *failure) Errorf(format string, args ...any) {
-	f.log += "    x_test.go:1: " + fmt.Sprintf(format, args...) + "\n"
-}
-
-// safety is the log of a test that calls faults.Safety.
-func safety(format string, args ...any) string {
-	f := &failure{}
-	faults.Safety(f, format, args...)
-	return f.log
-}
-
-// TestAgain: only a failure on whole nodes is tried again, alone, and stays named; not
-// one that lost an address, nor many.
-func TestAgain(t *testing.T) {
-	dir := t.TempDir()
-	for _, tt := range []struct {
-		name, pkg, first, second string
-		others                   int
-		long                     bool
-		want                     string
-	}{
-		{name: "passes alone", pkg: "./integration", first: "late", second: "exit 0", want: "UNSTABLE"},
-		{name: "fails alone", pkg: "./integration", first: "late", second: "exit 1", want: "FAILED"},
-		{name: "in one process", pkg: "./raftstore", first: "late", second: "exit 0", want: "FAILED"},
-		{name: "given twice", pkg: "./integration", first: safety("%s twice", "172.16.0.2"), second: "exit 0", want: "FAILED"},
-		{name: "lost at last", pkg: "./integration", first: fmt.Sprintf("not within 30s: everything is as it was: %v", errors.Join(io.EOF, faults.Violation("a has 172.16.0.2"))), second: "exit 0", want: "FAILED"},
-		{name: "race", pkg: "./integration", first: "WARNING: DATA RACE", second: "exit 0", want: "FAILED"},
-		{name: "crash", pkg: "./integration", first: "x\npanic: nil", second: "exit 0", want: "FAILED"},
-		{name: "many", pkg: "./integration", first: "late", second: "exit 0", others: maxAgain, want: "FAILED"},
-		{name: "long", pkg: "./integration", first: "late", second: "exit 0", long: true, want: "FAILED"},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			script := filepath.Join(dir, strings.ReplaceAll(tt.name, " ", "-"))
-			if err := os.WriteFile(script, []byte("#!/bin/sh\necho '--- x'\n"+tt.second+"\n"), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			u := unit{test: test{tt.pkg, "TestFaultX"}}
-			s := suite{ledger: &ledger{}, out: &strings.Builder{}, built: map[string]string{tt.pkg: script}, logs: map[string]string{}}
-			t.Chdir("../../..")
-			if tt.long {
-				s.ledger.dir = dir
-			}
-			s.finish(outcome{unit: u, failed: true}, tt.first)
-			s.failed += tt.others
-			s.again()
-			if got := s.all[0].result(); got != tt.want || (got == "UNSTABLE") != (s.unstable == 1) {
-				t.Errorf("%s, want %s; %d failed, %d unstable", got, tt.want, s.failed, s.unstable)
-			}
-		})
 	}
 }
 

@@ -1,0 +1,79 @@
+// Package tiers lists the tests of a checkout with the tier that their build tags put them in.
+package tiers
+
+import (
+	"fmt"
+	"go/build"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+// Tier says which command runs a test.
+type Tier string
+
+// The tiers. Faults and Release are also the names of their build tags.
+const (
+	// Default tests have no tag and run in `go test ./...` and `make test`.
+	Default Tier = "default"
+	// Faults tests have `//go:build faults || release` and run in `make test-faults`.
+	Faults Tier = "faults"
+	// Release tests have `//go:build release` and run in `make test-release`.
+	Release Tier = "release"
+)
+
+// Test is a top-level test function.
+type Test struct {
+	Package string // "./integration"
+	Name    string
+	Tier    Tier
+}
+
+var testFunc = regexp.MustCompile(`(?m)^func (Test\w*)\(\w+ \*testing\.T\)`)
+
+// Find lists the tests below root, in the order of their files.
+func Find(root string) ([]Test, error) {
+	var tests []Test
+	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && path != root && (strings.HasPrefix(d.Name(), ".") || d.Name() == "bin" || d.Name() == "testdata"):
+			return filepath.SkipDir
+		case !strings.HasSuffix(path, "_test.go"):
+			return nil
+		}
+		tier, err := tierOf(path)
+		if err != nil || tier == "" {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		dir, err := filepath.Rel(root, filepath.Dir(path))
+		for _, m := range testFunc.FindAllSubmatch(text, -1) {
+			tests = append(tests, Test{Package: "./" + filepath.ToSlash(dir), Name: string(m[1]), Tier: tier})
+		}
+		return err
+	})
+	return tests, err
+}
+
+// tierOf returns the first tier that builds the file, or "" if none does on this platform.
+func tierOf(path string) (Tier, error) {
+	for _, tier := range []Tier{Default, Faults, Release} {
+		ctx := build.Default
+		ctx.BuildTags = []string{"hashicorpmetrics", string(tier)}
+		match, err := ctx.MatchFile(filepath.Split(path))
+		if err != nil {
+			return "", fmt.Errorf("read build tags of %s: %w", path, err)
+		}
+		if match {
+			return tier, nil
+		}
+	}
+	return "", nil
+}
