@@ -166,7 +166,7 @@ func (r Role) String() string {
 	return fmt.Sprintf("Role(%d)", uint8(r))
 }
 
-// DefaultNetwork is the name of the one network that is served today.
+// DefaultNetwork is the name of the network that every cluster has.
 const DefaultNetwork = "default"
 
 // SubnetKey names a subnet of a network.

@@ -44,7 +44,7 @@ const auto = "auto"
 func (f *cniFlags) add(cmd *cobra.Command) {
 	f.cmd = cmd
 	cmd.Flags().StringVar(&f.name, "name", "stellar", "by which CNI's clients know the network; with --network that name, unless it is given")
-	cmd.Flags().StringVar(&f.network, "network", "", "network of Stellar that containers join; by default the first, or the one that their label names")
+	cmd.Flags().StringVar(&f.network, "network", "", "network of Stellar that containers join; if empty, the network that their label names, or else 'default'")
 	cmd.Flags().StringSliceVar(&f.binDirs, "bin-dir", []string{auto}, "where runtimes look for plugins; auto: /opt/cni/bin, and those of the distribution and containerd")
 	cmd.Flags().StringVar(&f.confDir, "conf-dir", "/etc/cni/net.d", "where runtimes look for networks")
 	cmd.Flags().StringVar(&f.from, "from", auto, "where the plugins are copied from; auto: beside this program, or "+packagedPlugins)

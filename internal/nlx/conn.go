@@ -2,8 +2,8 @@
 //
 // It answers these real problems: a dump that races with changes is cut short
 // and, taken for the truth, leads to deletions of what is there (Dump retries
-// and never returns a partial one); the usual library waits 60 s for an answer
-// (5 s here); descriptors that leak pin namespaces (everything here has one
+// and never returns a partial one); a request that gets no answer must not hang
+// (it fails after 5 s); descriptors that leak pin namespaces (everything here has one
 // Close); and requests that depend on each other cost a system call each (Do
 // sends a batch in one).
 package nlx
