@@ -47,8 +47,6 @@ nav:
       - Reliability: reliability.md
       - Performance: performance.md
       - Comparison: comparison.md
-  - For contributors:
-      - Broken set-ups: broken-setups.md
   - Decisions:
       - Overview: adr/index.md
       - Why not …: adr/why-not.md

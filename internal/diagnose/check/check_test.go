@@ -377,10 +377,10 @@ func TestCodesAreExplained(t *testing.T) {
 	}
 }
 
-// TestDocIsCurrent: docs/broken-setups.md is about the set-ups that there are.
+// TestDocIsCurrent: testdata/broken/results.md is about the set-ups that there are.
 func TestDocIsCurrent(t *testing.T) {
 	t.Parallel()
-	doc, err := os.ReadFile("../../../docs/broken-setups.md")
+	doc, err := os.ReadFile("../../../testdata/broken/results.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -395,11 +395,11 @@ func TestDocIsCurrent(t *testing.T) {
 		}
 	}
 	if want := len(list.Broken) + len(list.Healthy); rows != want {
-		t.Errorf("docs/broken-setups.md has %d set-ups, there are %d: STELLAR_UPDATE_DOCS=1 go test -run TestBroken ./integration", rows, want)
+		t.Errorf("testdata/broken/results.md has %d set-ups, there are %d: STELLAR_UPDATE_DOCS=1 go test -tags release -run '^TestBroken$' ./integration", rows, want)
 	}
 	for _, s := range list.Broken {
 		if head := "| `" + s.Name + "` | " + s.About + " | `" + s.Code + "` |"; !strings.Contains(string(doc), head) {
-			t.Errorf("docs/broken-setups.md lacks %q", head)
+			t.Errorf("testdata/broken/results.md lacks %q", head)
 		}
 	}
 }
