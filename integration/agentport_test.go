@@ -68,7 +68,7 @@ func TestContainersReachNoAgent(t *testing.T) {
 					t.Errorf("%s: of %q the host reaches only\n%s", n.name, agents, out)
 				}
 				for _, at := range outside {
-					if out, err := n.exec("web", "nc", "-w", "5", strings.Split(at, ":")[0], strings.Split(at, ":")[1]); err != nil || !strings.HasPrefix(out, "192.0.2.") {
+					if out, err := n.exec("web", "nc", "-w", pingWait, strings.Split(at, ":")[0], strings.Split(at, ":")[1]); err != nil || !strings.HasPrefix(out, "192.0.2.") {
 						t.Errorf("%s: a container does not reach %s, which is no agent's: %q %v", n.name, at, out, err)
 					}
 				}

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -350,7 +351,7 @@ func (n *node) exec(id string, args ...string) (string, error) {
 // busybox's. What is lost others count (pinging).
 func (n *node) reaches(id, addr string) {
 	n.t.Helper()
-	if out, err := n.exec(id, "ping", "-c", "3", "-i", "0.1", "-W", "3", addr); err != nil {
+	if out, err := n.exec(id, "ping", "-c", "3", "-i", "0.1", "-W", pingWait, addr); err != nil {
 		n.t.Errorf("%s does not reach %s: %v\n%s", id, addr, err, out)
 	}
 }
@@ -373,11 +374,23 @@ func (n *node) background(host *testx.NetNS, name string, args ...string) (stop 
 // quiet is how long everything may take to come to rest on a busy machine.
 const quiet = wait.Timeout
 
+// pingWait is wait.Timeout in seconds, for a ping that must be answered.
+var pingWait = strconv.Itoa(int(wait.Timeout.Seconds()))
+
 // eventually is wait.Until with the agent's log in the failure message.
 func (n *node) eventually(what string, try func() error) {
 	n.t.Helper()
-	if err := wait.Poll(try); err != nil {
-		n.t.Fatalf("timeout after %s: %s: %v\n%s", wait.Timeout, what, err, n.tail())
+	n.eventuallyAfter(0, what, try)
+}
+
+// eventuallyAfter is eventually for a condition that may wait for a timer of the product.
+func (n *node) eventuallyAfter(timer time.Duration, what string, try func() error) {
+	n.t.Helper()
+	deadline := time.Now().Add(timer + wait.Timeout)
+	for err := wait.Poll(try); err != nil; err = wait.Poll(try) {
+		if time.Now().After(deadline) {
+			n.t.Fatalf("timeout: %s: %v\n%s", what, err, n.tail())
+		}
 	}
 }
 

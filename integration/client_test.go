@@ -3,6 +3,7 @@ package integration
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -19,6 +20,7 @@ import (
 
 	"stellar.io/stellar/internal/nsx"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // laptop is a machine outside the cluster with the configuration that `client add` printed.
@@ -117,12 +119,27 @@ func (l *laptop) ask(name string) (string, error) {
 }
 
 // opens reports whether the laptop gets a connection by TCP.
-func (l *laptop) opens(addr string) (c net.Conn, err error) {
+func (l *laptop) opens(addr string, timeout time.Duration) (c net.Conn, err error) {
 	err = l.host.Do(func() error {
-		c, err = net.DialTimeout("tcp", addr, 2*time.Second)
+		c, err = net.DialTimeout("tcp", addr, timeout)
 		return err
 	})
 	return c, err
+}
+
+// connects returns a working connection from the laptop to an echo server in a container of n.
+func (l *laptop) connects(n *node, e endpoint) net.Conn {
+	l.t.Helper()
+	n.echo(e.Container, ":7")
+	c, err := l.opens(e.Address+":7", wait.Timeout)
+	if err != nil {
+		l.t.Fatal(err)
+	}
+	l.t.Cleanup(func() { _ = c.Close() })
+	if err := answering(c, wait.Timeout); err != nil {
+		l.t.Fatal(err)
+	}
+	return c
 }
 
 // echo sends back what a container gets by TCP, until the test ends.
@@ -160,8 +177,8 @@ func (n *node) echo(id, address string) {
 }
 
 // answering asks whether the other end of a connection still answers.
-func answering(c net.Conn) error {
-	if err := c.SetDeadline(time.Now().Add(300 * time.Millisecond)); err != nil {
+func answering(c net.Conn, timeout time.Duration) error {
+	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
 	if _, err := c.Write([]byte("x")); err != nil {
@@ -171,15 +188,19 @@ func answering(c net.Conn) error {
 	return err
 }
 
+// startClientSites makes a cluster of a bridge node and a routed node. Hosts 2 and 3 are behind NATs.
+func startClientSites(t testing.TB) (lan *testx.LAN, a, b *node) {
+	t.Helper()
+	lan = testx.NewSites(t, 4, 2, 3)
+	a, b = newSiteNode(t, lan, 0, nodeOptions{mode: "bridge"}), newSiteNode(t, lan, 1, nodeOptions{mode: "routed"})
+	form([]*node{a, b})
+	return lan, a, b
+}
+
 // TestClients: a laptop and a phone, each behind a NAT, get in by a member of either mode.
 func TestClients(t *testing.T) {
 	t.Parallel()
-	lan := testx.NewSites(t, 4, 2, 3)
-	a, b := newSiteNode(t, lan, 0, nodeOptions{mode: "bridge"}), newSiteNode(t, lan, 1, nodeOptions{mode: "routed"})
-	a.startAgent("--init")
-	a.awaitReady()
-	b.startAgent()
-	b.join(a, a.token())
+	lan, a, b := startClientSites(t)
 	ca, cb := a.start("ca"), b.start("cb")
 	a.firstReply("ca", cb.Address)
 
@@ -228,15 +249,7 @@ func TestClients(t *testing.T) {
 		t.Error("a container has the laptop's address")
 	}
 
-	a.echo("ca", ":7")
-	open, err := one.opens(ca.Address + ":7")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer open.Close()
-	if err := answering(open); err != nil {
-		t.Fatal(err)
-	}
+	open := one.connects(a, ca)
 	var handshakes struct {
 		Items []struct {
 			Name      string
@@ -252,19 +265,16 @@ func TestClients(t *testing.T) {
 		}
 	}
 	b.cli("client", "rm", "laptop")
-	removed := time.Now()
-	for answering(open) == nil {
-		if time.Since(removed) > 10*time.Second {
-			t.Fatal("the laptop is still connected")
+	a.eventually("the laptop is cut off", func() error {
+		if answering(open, 300*time.Millisecond) == nil {
+			return errors.New("its connection still works")
 		}
-	}
-	if took := time.Since(removed) - 300*time.Millisecond; took > time.Second {
-		t.Errorf("the laptop was cut off after %s", took)
-	}
-	if one.ping(ca.Address) == nil || one.ping(cb.Address) == nil {
-		t.Error("the laptop still reaches containers")
-	}
-	if err := two.ping(ca.Address); err != nil {
+		if one.ping(ca.Address) == nil || one.ping(cb.Address) == nil {
+			return errors.New("it still reaches containers")
+		}
+		return nil
+	})
+	if err := two.ping(ca.Address, "-W", pingWait); err != nil {
 		t.Errorf("the phone, which nobody has removed: %v", err)
 	}
 	a.eventually("the address cools", func() error {
@@ -285,7 +295,7 @@ func clientsAreNoMore(t *testing.T, l *laptop, a, b *node, container string) {
 			host = host.Next()
 		}
 		l.reaches(a, host.String())
-		if c, err := l.opens(netip.AddrPortFrom(host, 9640).String()); err == nil {
+		if c, err := l.opens(netip.AddrPortFrom(host, 9640).String(), 2*time.Second); err == nil {
 			c.Close()
 			t.Errorf("the laptop reaches the agent of %s", n.name)
 		}
@@ -308,7 +318,7 @@ func (l *laptop) pinging(addr string) (lost func() (sent, missing int)) {
 		var n [2]int
 		for ; !end.Load(); time.Sleep(100 * time.Millisecond) {
 			n[0]++
-			if l.ping(addr) != nil {
+			if l.ping(addr, "-W", pingWait) != nil {
 				n[1]++
 			}
 		}

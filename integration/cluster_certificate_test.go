@@ -128,7 +128,7 @@ func TestCertificateRenewed(t *testing.T) {
 	for _, n := range nodes {
 		n.awaitReady()
 	}
-	calls := 0
+	calls, deadline := 0, time.Now().Add(2*time.Minute) // the certificates have expired by then
 	for renewed := 0; renewed < 2; {
 		block := "172.30.0.0/22"
 		b.cli("ipam", "reserve", block) // by the leader
@@ -142,7 +142,7 @@ func TestCertificateRenewed(t *testing.T) {
 				renewed++
 			}
 		}
-		if calls > 4000 {
+		if renewed < 2 && time.Now().After(deadline) {
 			t.Fatalf("%d of 2 renewed after %d calls", renewed, calls)
 		}
 	}

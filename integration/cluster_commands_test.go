@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // TestClusterCommandsOutliveLeaders: an operator's command that meets a change of
@@ -62,7 +63,7 @@ func TestClusterCommandsOutliveLeaders(t *testing.T) {
 		for _, n := range others {
 			commands.Go(func() {
 				for !over.Load() {
-					if _, err := n.run("cluster", "token", "create", "--timeout", "30s"); err != nil {
+					if _, err := n.run("cluster", "token", "create", "--timeout", wait.Timeout.String()); err != nil {
 						t.Errorf("asked of %s: %v", n.name, err)
 					}
 				}

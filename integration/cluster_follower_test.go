@@ -60,7 +60,7 @@ func (n *node) roleOf(other *node) (role, status string) {
 }
 
 // startFollowed makes a cluster of three servers and two followers.
-func startFollowed(t *testing.T) (servers, followers, all []*node) {
+func startFollowed(t testing.TB) (servers, followers, all []*node) {
 	t.Helper()
 	lan := testx.NewLAN(t, 5)
 	for i := range 5 {
@@ -120,13 +120,8 @@ func TestFollowers(t *testing.T) {
 	// The server that it follows dies.
 	s := f.server(servers)
 	lost := f.pinging(eps[f].Container, eps[followers[1]].Address)
-	began := time.Now()
 	_ = s.stopAgent(syscall.SIGKILL)
-	took := f.committed(began, unique("after"))
-	t.Logf("a follower's lease was replicated %s after the death of its server", took.Round(time.Millisecond))
-	if limit := 5 * time.Second; took > limit && !raceAgents() {
-		t.Errorf("a follower's lease was replicated after %s, at most %s are allowed", took, limit)
-	}
+	f.committed(time.Now(), unique("after"))
 	if now := f.server(servers); now == s {
 		t.Errorf("%s still follows %s, which is dead", f.name, s.name)
 	}

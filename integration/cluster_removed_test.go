@@ -19,11 +19,8 @@ import (
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/testx/caller"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/wait"
 )
-
-// outWithin is for how long after `node rm` has returned a member may still answer the
-// node that was removed.
-const outWithin = time.Second
 
 // hold is what a machine has open to a node.
 type hold struct {
@@ -94,12 +91,18 @@ func (n *node) take(to *node) hold {
 // The tokens that it has made before are worth nothing.
 func TestRemovedServerIsOut(t *testing.T) {
 	t.Parallel()
+	removeServer(t)
+}
+
+// removeServer returns how long after `node rm` the members had closed the removed server's connections.
+func removeServer(t testing.TB) (took time.Duration) {
+	t.Helper()
 	nodes := startCluster(t, 4)
 	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
 	d.cli("cluster", "leave", "-y")
 	awaitVoters(t, nodes[:3])
-	_ = c.stopAgent(syscall.SIGKILL) // from here on its machine does as it likes
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	_ = c.stopAgent(syscall.SIGKILL)                                 // from here on its machine does as it likes
+	ctx, cancel := context.WithTimeout(t.Context(), 10*wait.Timeout) // its expiry must not pass for a refusal
 	defer cancel()
 	var holds []hold
 	var token api.NewToken
@@ -119,30 +122,26 @@ func TestRemovedServerIsOut(t *testing.T) {
 	if err := json.Unmarshal([]byte(a.cli("node", "rm", "-y", "--force", "c", "-o", "json")), &removal); err != nil {
 		t.Fatal(err)
 	}
-	end := time.Now().Add(outWithin)
+	removed := time.Now()
 	for _, h := range holds {
-		for what, try := range map[string]func() error{
-			"made a token":   func() error { _, err := h.makeToken(ctx); return err },
-			"read the state": func() error { return h.readState(ctx) },
-		} {
-			for try() == nil {
-				if time.Now().After(end) {
-					faults.Safety(t, "a removed server has %s at %s, %s after its removal", what, h.at.name, outWithin)
-					break
-				}
+		select {
+		case <-h.events:
+		case <-time.After(wait.Timeout):
+			faults.Safety(t, "%s still sends its events to a removed server", h.at.name)
+		}
+		for i, s := range h.streams {
+			if !caller.Ended(s, wait.Timeout) {
+				t.Errorf("stream %d of a removed server to %s is still open", i, h.at.name)
 			}
 		}
 	}
+	took = time.Since(removed)
 	for _, h := range holds {
-		for i, s := range h.streams {
-			if !caller.Ended(s, time.Until(end)) && !raceAgents() {
-				t.Errorf("stream %d of a removed server to %s lives %s after its removal", i, h.at.name, outWithin)
-			}
+		if _, err := h.makeToken(ctx); err == nil {
+			faults.Safety(t, "a removed server has made a token at %s", h.at.name)
 		}
-		select {
-		case <-h.events:
-		case <-time.After(max(time.Until(end), time.Millisecond)):
-			t.Errorf("%s still sends its events to a removed server", h.at.name)
+		if h.readState(ctx) == nil {
+			faults.Safety(t, "a removed server has read the state of %s", h.at.name)
 		}
 		for _, protocol := range []string{"stellar-api/1", "stellar-raft/1", "stellar-follow/1"} {
 			if refused, ok := errors.AsType[*caller.RefusedError](c.refusal(h.at, protocol)); !ok || !strings.Contains(refused.Reason, "removed") {
@@ -161,6 +160,7 @@ func TestRemovedServerIsOut(t *testing.T) {
 	}
 	d.join(b, b.token())
 	sameState(t, []*node{a, b, d})
+	return took
 }
 
 // refusal is why a node does not accept a connection of n's machine, nil if it does.

@@ -152,7 +152,7 @@ func TestThreeNodes(t *testing.T) {
 }
 
 // sameState waits until all nodes hold the same state at the same index.
-func sameState(t *testing.T, nodes []*node) {
+func sameState(t testing.TB, nodes []*node) {
 	t.Helper()
 	nodes[0].eventually("all nodes have the same state", func() error {
 		seen, at := map[string]string{}, map[uint64]string{}

@@ -80,7 +80,7 @@ func TestCNITool(t *testing.T) {
 	if out := must("add", "stellar", pod.Path); !strings.Contains(out, `"address": "172.16.0.2/22"`) || !strings.Contains(out, `"0.0.0.0/0"`) {
 		t.Errorf("ADD: %s", out)
 	}
-	pod.Run(t, "ping", "-c", "1", "-w", "3", "192.0.2.254")
+	pod.Run(t, "ping", "-c", "1", "-w", pingWait, "192.0.2.254")
 	must("check", "stellar", pod.Path)
 	// Killed between ADD and anything else: the agent knows what it gave.
 	n.stopAgent(syscall.SIGKILL)
@@ -89,7 +89,7 @@ func TestCNITool(t *testing.T) {
 	}
 	n.startAgent()
 	must("check", "stellar", pod.Path)
-	pod.Run(t, "ping", "-c", "1", "-w", "3", "192.0.2.254")
+	pod.Run(t, "ping", "-c", "1", "-w", pingWait, "192.0.2.254")
 	pod.Run(t, "ip", "link", "set", "eth0", "down")
 	must("del", "stellar", pod.Path)
 	if out, err := pod.Output("ip", "link", "show", "eth0"); err == nil {
@@ -142,7 +142,7 @@ func TestCNIGC(t *testing.T) {
 		}
 		return err
 	})
-	pods["kept"].Run(t, "ping", "-c", "1", "-w", "3", "192.0.2.254")
+	pods["kept"].Run(t, "ping", "-c", "1", "-w", pingWait, "192.0.2.254")
 	if out, err := pods["crashed"].Output("ip", "link", "show", "eth0"); err == nil {
 		t.Errorf("after GC: %s", out)
 	}
@@ -155,7 +155,7 @@ func TestCNIAddsAtOnce(t *testing.T) {
 	n := startNode(t, nodeOptions{})
 	b := newCNIBed(n)
 	plugin := filepath.Join(b.bins, "stellar-cni")
-	conf := fmt.Sprintf(`{"cniVersion":"1.1.0","name":"stellar","type":"stellar-cni","timeout":"30s","address":%q}`, b.socket())
+	conf := fmt.Sprintf(`{"cniVersion":"1.1.0","name":"stellar","type":"stellar-cni","timeout":"1m","address":%q}`, b.socket())
 	const pods = 20
 	var spaces []*testx.NetNS
 	for range pods {

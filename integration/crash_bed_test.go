@@ -27,6 +27,7 @@ import (
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // crashBinary is the program with failpoints, built when it is first needed.
@@ -73,7 +74,7 @@ func newCrashBed(t testing.TB, lan *testx.LAN, host int) *crashBed {
 
 // ctx is for one call of the API.
 func (b *crashBed) ctx() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), 20*time.Second)
+	return context.WithTimeout(context.Background(), wait.Timeout)
 }
 
 // arm has something happen at a failpoint: at its n-th arrival, or at each for 0.
@@ -392,7 +393,7 @@ func (b *crashBed) del(id string, pod *testx.NetNS) error {
 // pings fails the test unless a namespace gets an answer from an address.
 func (b *crashBed) pings(from *testx.NetNS, to netip.Addr) {
 	b.t.Helper()
-	if out, err := from.Output("ping", "-c", "2", "-i", "0.1", "-w", "3", to.String()); err != nil {
+	if out, err := from.Output("ping", "-c", "2", "-i", "0.1", "-w", pingWait, to.String()); err != nil {
 		b.t.Errorf("%v\n%s", err, out)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // TestCrowdedListeners: who opens a thousand connections to a listener of the agent, and
@@ -45,13 +47,13 @@ func TestCrowdedListeners(t *testing.T) {
 			ask := func() error {
 				var c net.Conn
 				if err := n.host.Do(func() (err error) {
-					c, err = net.DialTimeout(l.network, l.address, 10*time.Second)
+					c, err = net.DialTimeout(l.network, l.address, wait.Timeout)
 					return err
 				}); err != nil {
 					return err
 				}
 				all = append(all, c)
-				_ = c.SetDeadline(time.Now().Add(30 * time.Second))
+				_ = c.SetDeadline(time.Now().Add(wait.Timeout))
 				fmt.Fprintf(c, "GET %s HTTP/1.1\r\nHost: localhost\r\n\r\n", l.path)
 				r, err := http.ReadResponse(bufio.NewReader(c), nil)
 				if err != nil {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // TestNamesProcessEnds: where Stellar's directories are removed its DNS server ends, and so does one
@@ -25,23 +27,20 @@ func TestNamesProcessEnds(t *testing.T) {
 		}
 		t.Cleanup(func() { _ = cmd.Process.Kill() })
 		go func() { _ = cmd.Wait(); ended <- struct{}{} }()
-		for end := time.Now().Add(quiet); ; time.Sleep(10 * time.Millisecond) {
-			if _, err := os.Lstat(socket); err == nil {
-				break
-			}
-			if time.Now().After(end) {
-				t.Fatal("it does not listen")
-			}
-		}
+		wait.Until(t, "the server listens", func() error {
+			_, err := os.Lstat(socket)
+			return err
+		})
 	}
 	time.Sleep(200 * time.Millisecond) // for the second to wait
-	if err := os.RemoveAll(filepath.Dir(socket)); err != nil {
+	// In one step: between RemoveAll's unlink and rmdir the second server could bind the socket.
+	if err := os.Rename(filepath.Dir(socket), filepath.Join(dir, "removed")); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
 		select {
 		case <-ended:
-		case <-time.After(5 * time.Second):
+		case <-time.After(wait.Timeout):
 			t.Fatal("one lives on")
 		}
 	}

@@ -30,7 +30,7 @@ const (
 // that is pinged from another node, and namespaces that clients attach and detach
 // by CNI's calls. Call finish at the end.
 type faultBed struct {
-	t     *testing.T
+	t     testing.TB
 	rng   *rand.Rand // of the test's goroutine
 	seed  uint64
 	nodes []*node
@@ -66,7 +66,7 @@ type faultOptions struct {
 }
 
 // startFaults makes a cluster whose nodes all vote, but those that follow.
-func startFaults(t *testing.T, size int, o faultOptions) *faultBed {
+func startFaults(t testing.TB, size int, o faultOptions) *faultBed {
 	t.Helper()
 	b := &faultBed{
 		t: t, seed: faults.Seed(t, "./integration"), api: map[*node]*client.Client{}, pods: map[*node]chan *testx.NetNS{},
@@ -123,6 +123,19 @@ func startFaults(t *testing.T, size int, o faultOptions) *faultBed {
 	}
 	b.kernels.start(t)
 	return b
+}
+
+// awaitAcked waits until each node has acknowledged a call since the given time of the history.
+func (b *faultBed) awaitAcked(when string, since int64) {
+	b.t.Helper()
+	for _, n := range b.nodes {
+		n.eventually(when+": "+n.name+" acknowledges a call", func() error {
+			if b.hist.acked(n.name, since) == 0 {
+				return errorText("none yet")
+			}
+			return nil
+		})
+	}
 }
 
 // upTo is a random time below limit.

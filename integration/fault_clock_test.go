@@ -99,11 +99,7 @@ func TestFaultClockJumps(t *testing.T) {
 			chosen[0].returns()
 			b.settled()
 			time.Sleep(2 * time.Second)
-			for _, n := range b.nodes {
-				if b.hist.acked(n.name, since) == 0 {
-					t.Errorf("%s by %s: %s has acknowledged nothing", who, by, n.name)
-				}
-			}
+			b.awaitAcked(fmt.Sprintf("%s by %s", who, by), since)
 			for _, n := range chosen {
 				set[n.name[0]-'a'](0)
 				jumps++

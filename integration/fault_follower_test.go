@@ -50,11 +50,7 @@ func TestFaultFollowersApart(t *testing.T) {
 		since := b.hist.now()
 		c.begin(leader, server)
 		time.Sleep(length)
-		for _, n := range b.nodes {
-			if b.hist.acked(n.name, since) == 0 {
-				t.Errorf("a follower apart %s: %s has acknowledged nothing", c.name, n.name)
-			}
-		}
+		b.awaitAcked("a follower apart "+c.name, since)
 		acked := b.hist.acked(follower.name, since)
 		b.heal()
 		b.settled()

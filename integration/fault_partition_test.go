@@ -87,11 +87,7 @@ func TestFaultPartitions(t *testing.T) {
 					time.Sleep(p.again)
 				}
 			}
-			for _, n := range b.nodes {
-				if b.hist.acked(n.name, since) == 0 {
-					t.Errorf("%s: %s has acknowledged nothing", p.name, n.name)
-				}
-			}
+			b.awaitAcked(p.name, since)
 			acked[p.name] += b.hist.acked("", since)
 			b.heal()
 			b.settled()
@@ -129,18 +125,14 @@ func TestFaultSlowLinks(t *testing.T) {
 		for began := time.Now(); time.Since(began) < length; time.Sleep(200 * time.Millisecond) {
 			took = append(took, read())
 		}
+		b.awaitAcked("over slow links", since)
 		links.set(0, 0)
-		for _, n := range b.nodes {
-			if b.hist.acked(n.name, since) == 0 {
-				t.Errorf("%s has acknowledged nothing over slow links", n.name)
-			}
-		}
 		acked += b.hist.acked("", since)
 		b.settled()
 	}
-	// The fastest of each: what else the machine does comes on top of both.
+	// A linearizable read needs a round trip, and each direction takes at least 25 ms.
 	slow, quick := slices.Min(took), slices.Min(before)
-	if slow < quick+50*time.Millisecond {
+	if slow < 50*time.Millisecond {
 		t.Errorf("the fastest read took %s, %s over quick links: they are not slow", slow, quick)
 	}
 	faults.Report(t, faults.Both, "slow links, 75 ± 50 ms each way", "%d × %s: %d calls acknowledged meanwhile, the fastest linearizable read %s (%s before); %s", rounds, length, acked, slow.Round(time.Millisecond), quick.Round(time.Millisecond), b.finish())

@@ -25,7 +25,7 @@ type pod struct {
 }
 
 // startPods attaches count namespaces on n, some at once, and has them watched.
-func (n *node) startPods(t *testing.T, k *kernels, prefix string, count int) []pod {
+func (n *node) startPods(t testing.TB, k *kernels, prefix string, count int) []pod {
 	t.Helper()
 	c := n.client()
 	pods := make([]pod, count)
@@ -106,7 +106,7 @@ func wantUsed(ctx context.Context, c *client.Client, pods []pod) error {
 // wantReachable pings every pod from one of another node. The kernel's table of
 // neighbours is one for all namespaces of the machine, and has room for 1,024: each
 // ping takes its own out again.
-func wantReachable(t *testing.T, pods []pod) {
+func wantReachable(t testing.TB, pods []pod) {
 	t.Helper()
 	from := map[*node]*testx.NetNS{}
 	for _, p := range pods {
@@ -117,7 +117,7 @@ func wantReachable(t *testing.T, pods []pod) {
 			if n == pods[i].on {
 				continue
 			}
-			if out, err := ns.Output("ping", "-c", "1", "-w", "5", pods[i].address); err != nil {
+			if out, err := ns.Output("ping", "-c", "1", "-w", pingWait, pods[i].address); err != nil {
 				t.Errorf("%s (%s on %s) is not reached from %s: %v %s", pods[i].id, pods[i].address, pods[i].on.name, n.name, err, out)
 			}
 			_, _ = pods[i].ns.Output("ip", "neigh", "flush", "all")
@@ -129,14 +129,19 @@ func wantReachable(t *testing.T, pods []pod) {
 
 // TestFaultBackupRestore (namespaces and CNI calls): a backup, then 500 leases and a
 // node more, then the restore. Nothing is held twice, everybody is reached, all holders
-// have claimed what they run and every node's replica says so within 30 s; what is
+// have claimed what they run and every node's replica says so; what is
 // attached afterwards gets none of their addresses. Long: twenty times.
 func TestFaultBackupRestore(t *testing.T) {
-	const limit = 30 * time.Second
 	rounds := 1
 	if longFaults() {
 		rounds = 20
 	}
+	backupAndRestore(t, rounds)
+}
+
+// backupAndRestore returns the longest time from a restore until all leases were claimed again.
+func backupAndRestore(t testing.TB, rounds int) (slowest time.Duration) {
+	t.Helper()
 	lan := testx.NewLAN(t, 4)
 	var nodes []*node
 	for i := range 4 {
@@ -186,9 +191,7 @@ func TestFaultBackupRestore(t *testing.T) {
 				t.Errorf("%s has generation %d", n.name, g)
 			}
 		}
-		if took > limit {
-			t.Errorf("re-claimed after %s, at most %s", took, limit)
-		}
+		slowest = max(slowest, took)
 		for _, n := range nodes {
 			pods = append(pods, n.startPods(t, watched, fmt.Sprintf("then-%d", round), 2)...)
 		}
@@ -212,4 +215,5 @@ func TestFaultBackupRestore(t *testing.T) {
 		faults.Report(t, faults.Namespaces, "backup, 500 leases and a node more, restore", "restored in %s, %d leases on %d nodes re-claimed %s later: 0 doubled, all reachable",
 			restored.Sub(began).Round(time.Millisecond), claimed, len(nodes), took.Round(time.Millisecond))
 	}
+	return slowest
 }

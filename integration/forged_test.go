@@ -20,6 +20,7 @@ import (
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/nsx"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // TestForgedAgentKilled: after the agent was killed nobody is there to repair, and still
@@ -91,12 +92,10 @@ func testForged(t *testing.T, n *node) {
 	n.launch()
 	ready := make(chan error, 1)
 	go func() {
-		deadline := time.Now().Add(quiet)
-		_, err := n.run("status", "--wait", "--timeout", "30s")
-		for err != nil && time.Now().Before(deadline) { // it does not answer yet
-			_, err = n.run("status", "--wait", "--timeout", "30s")
-		}
-		ready <- err
+		ready <- wait.Poll(func() error { // its socket may not exist yet
+			_, err := n.run("status", "--wait", "--timeout", wait.Timeout.String())
+			return err
+		})
 	}()
 	for running := true; running; {
 		send("the next agent starts", legal)

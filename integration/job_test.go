@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -21,7 +22,7 @@ func (n *node) startSlowly(extra ...string) {
 
 func (n *node) awaitSlowly() {
 	n.t.Helper()
-	n.eventually("the agent is ready", func() error {
+	n.eventuallyAfter(time.Minute, "the agent is ready", func() error {
 		select {
 		case err := <-n.ended:
 			n.ended <- err
@@ -51,8 +52,9 @@ func TestJob(t *testing.T) {
 func testFirstContainer(t *testing.T) {
 	n := newNode(t, &testx.LAN{Hosts: []*testx.NetNS{testx.NewNetNS(t)}}, 0, nodeOptions{})
 	n.startSlowly("--init")
-	if !n.look("first", networked()) {
-		t.Error("the first container had no network at its first instruction")
+	n.lookAsClaimed("first")
+	if _, metrics := n.get("/metrics"); !strings.Contains(metrics, `stellar_holds_total{result="expired"} 0`) {
+		t.Error("the hold of the first container expired before its network was up")
 	}
 }
 
@@ -75,9 +77,7 @@ func testTwoSites(t *testing.T) {
 func testJob(t *testing.T, n *node) {
 	before := n.fingerprint()
 	n.startSlowly("--init")
-	if !n.look("look", networked()) {
-		t.Error("a program had no network at its first instruction")
-	}
+	n.awaitHeld()
 	n.start("web")
 	n.reaches("web", "192.0.2.254")
 	n.finds()

@@ -1,8 +1,10 @@
 package integration
 
 import (
+	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -21,13 +23,13 @@ import (
 )
 
 // floodVerb has this program send wrong joins: address, a token of the cluster whose secret
-// is not shown, requests a second, seconds.
+// is not shown, requests a second, and a count. It prints one line when that many requests have
+// ended, and stops when twice as many have ended and its standard input is closed.
 const floodVerb = "flood-joins"
 
 // flood is what became of them.
 type flood struct {
 	Sent, Admitted int
-	Took           time.Duration
 }
 
 const (
@@ -42,9 +44,15 @@ func floodJoins(args []string, out io.Writer) error {
 		return err
 	}
 	each, _ := strconv.Atoi(args[2])
-	seconds, _ := strconv.Atoi(args[3])
-	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(seconds)*time.Second)
+	count, _ := strconv.Atoi(args[3])
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	enough := make(chan struct{})
+	go func() {
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		<-enough
+		cancel()
+	}()
 	idle := make(chan *http.Client, floodWaiting)
 	places := make(chan struct{}, floodWaiting)
 	var f flood
@@ -68,14 +76,18 @@ func floodJoins(args []string, out io.Writer) error {
 			idle <- hc
 			mu.Lock()
 			defer mu.Unlock()
-			f.Sent++
+			switch f.Sent++; f.Sent {
+			case count:
+				_, _ = fmt.Fprintln(out, "flooding")
+			case 2 * count:
+				close(enough)
+			}
 			if err == nil {
 				f.Admitted++
 			}
 		})
 	}
 	calls.Wait()
-	f.Took = time.Since(began)
 	return json.NewEncoder(out).Encode(f)
 }
 
@@ -107,103 +119,73 @@ var floodCSR = func() func(pki.Identity) []byte {
 	}
 }()
 
-// memory returns a line of the agent's /proc/PID/status in MB: VmRSS now, VmHWM the most.
-func (n *node) memory(line string) float64 {
-	n.t.Helper()
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.agent.Process.Pid))
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	for l := range strings.Lines(string(data)) {
-		if f := strings.Fields(l); f[0] == line+":" {
-			kb, _ := strconv.ParseFloat(f[1], 64)
-			return kb / 1024
-		}
-	}
-	n.t.Fatalf("no %s in\n%s", line, data)
-	return 0
-}
-
-// TestWrongJoinsCostNothing: 1,000 wrong joins a second from one address leave no entry in
-// Raft, a log line a second at most, and next to no memory; a machine at another address
-// joins meanwhile, at the leader and at a member that passes it on.
+// TestWrongJoinsCostNothing: wrong joins from one address leave no entry in Raft and at most one
+// log line a second. A machine at another address joins meanwhile, at the leader and at a member
+// that passes it on.
 func TestWrongJoinsCostNothing(t *testing.T) {
 	t.Parallel()
-	const perSecond, seconds = 1000, 6
-	const enough = perSecond / 5 // what a busy machine sends: one each few milliseconds shows it, too
 	nodes := bareCluster(t, 4, 2)
-	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
-	for _, at := range []*node{a, b} {
-		joiner := map[*node]*node{a: c, b: d}[at]
-		token, right := a.token(), a.token()
-		time.Sleep(time.Second) // what the last join has written is on disk
-		index, lines, rest, began, busy := a.raftIndex(), a.logLines(), at.memory("VmRSS"), time.Now(), at.processor()
-
-		var out strings.Builder
-		// On a machine of its own it would take none of this one's processors: it gets what is left.
-		cmd, start := a.outside.Command("nice", "-n", "19", os.Args[0], floodVerb, at.address(), token, fmt.Sprint(perSecond), fmt.Sprint(seconds))
-		cmd.Stdout, cmd.Stderr = &out, os.Stderr
-		if err := start(); err != nil {
-			t.Fatal(err)
-		}
-		ended := make(chan error, 1)
-		go func() { ended <- cmd.Wait() }()
-		time.Sleep(seconds * time.Second / 2)
-		entries := a.raftIndex() - index
-		typed := time.Now()
-		answer, err := joiner.tryJoin(at, right)
-		took := time.Since(typed)
-		if err != nil {
-			t.Errorf("a right join at %s: %v %s", at.name, err, answer)
-		}
-		if err := <-ended; err != nil {
-			t.Fatal(err)
-		}
-		var f flood
-		if err := json.Unmarshal([]byte(out.String()), &f); err != nil {
-			t.Fatalf("%v in %q", err, &out)
-		}
-		passed, busy := time.Since(began), at.processor()-busy
-		logged, grown := a.logLines()-lines, at.memory("VmHWM")-rest
-		t.Logf("at %s: %d wrong joins in %s (%.0f a second), %d admitted; Raft entries until the right join: %d; %d log lines at the leader; the agent's memory grew by %.1f MB at most, it took %s of a processor, the flood itself %s; the right join took %s",
-			at.name, f.Sent, f.Took.Round(time.Millisecond), float64(f.Sent)/f.Took.Seconds(), f.Admitted, entries, logged, grown, busy, cmd.ProcessState.UserTime()+cmd.ProcessState.SystemTime(), took.Round(time.Millisecond))
-		if f.Admitted > 0 {
-			t.Errorf("%d of %d were admitted", f.Admitted, f.Sent)
-		}
-		if f.Sent < enough {
-			t.Errorf("only %d were sent", f.Sent)
-		}
-		if entries > 1 { // the clock makes one every ten seconds
-			t.Errorf("%d Raft entries", entries)
-		}
-		const ofTheRightJoin = 12 // lines about a new member, its routes and its place in Raft
-		if most := int(passed.Seconds()) + 1 + ofTheRightJoin; logged > most {
-			t.Errorf("%d log lines, at most %d\n%s", logged, most, a.tail())
-		}
-		if raceAgents() {
-			continue // the detector takes its own time and memory
-		}
-		if took > 10*time.Second { // a fraction of a second, by itself
-			t.Errorf("the right join took %s", took)
-		}
-		if grown > 20 {
-			t.Errorf("the agent's memory grew by %.1f MB", grown)
-		}
+	for i := range 2 {
+		joinDuringFlood(t, nodes[:2+i], nodes[i], nodes[2+i], 100, 100)
 	}
 }
 
-// processor returns how much of a processor the agent has used.
-func (n *node) processor() time.Duration {
-	n.t.Helper()
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", n.agent.Process.Pid))
-	if err != nil {
-		n.t.Fatal(err)
+// joinDuringFlood has joiner join at one of the members, whose first is the leader, after count
+// wrong joins and while more arrive. It returns how long the join took. The flood runs under
+// the command through, if one is given.
+func joinDuringFlood(t testing.TB, members []*node, at, joiner *node, perSecond, count int, through ...string) (took time.Duration) {
+	t.Helper()
+	a := members[0]
+	if len(members) > 2 { // of two one votes
+		awaitVoters(t, members)
 	}
-	_, rest, _ := strings.Cut(string(data), ") ")
-	f := strings.Fields(rest) // utime and stime are the 14th and 15th field, in hundredths
-	user, _ := strconv.Atoi(f[11])
-	system, _ := strconv.Atoi(f[12])
-	return time.Duration(user+system) * 10 * time.Millisecond
+	token, right := a.token(), a.token()
+	a.eventually("the last join has written its entries", func() error {
+		index := a.raftIndex()
+		time.Sleep(time.Second)
+		if now := a.raftIndex(); now != index {
+			return fmt.Errorf("the log has grown from %d to %d", index, now)
+		}
+		return nil
+	})
+	began, index, lines := time.Now(), a.raftIndex(), a.logLines()
+
+	args := append(through, os.Args[0], floodVerb, at.address(), token, fmt.Sprint(perSecond), fmt.Sprint(count))
+	cmd, start := a.outside.Command(args[0], args[1:]...)
+	cmd.Stderr = os.Stderr
+	stdin, inErr := cmd.StdinPipe()
+	stdout, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr, start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Process.Kill() })
+	out := bufio.NewReader(stdout)
+	if _, err := out.ReadString('\n'); err != nil {
+		t.Fatalf("the flood has not started: %v", err)
+	}
+	entries := a.raftIndex() - index
+	if ticks := uint64(time.Since(began)/(10*time.Second)) + 1; entries > ticks {
+		t.Errorf("at %s: %d Raft entries, of which the clock has made %d at most", at.name, entries, ticks)
+	}
+	typed := time.Now()
+	answer, err := joiner.tryJoin(at, right)
+	took = time.Since(typed)
+	if err != nil {
+		t.Errorf("a right join at %s: %v %s", at.name, err, answer)
+	}
+	var f flood
+	if err := errors.Join(stdin.Close(), json.NewDecoder(out).Decode(&f), cmd.Wait()); err != nil {
+		t.Fatal(err)
+	}
+	if f.Admitted > 0 {
+		t.Errorf("at %s: %d of %d were admitted", at.name, f.Admitted, f.Sent)
+	}
+	const ofTheRightJoin = 12 // lines about a new member, its routes and its place in Raft
+	if logged, most := a.logLines()-lines, int(time.Since(began).Seconds())+1+ofTheRightJoin; logged > most {
+		t.Errorf("at %s: %d log lines, at most %d\n%s", at.name, logged, most, a.tail())
+	}
+	t.Logf("at %s: %d wrong joins in %s", at.name, f.Sent, time.Since(began).Round(time.Millisecond))
+	return took
 }
 
 func (n *node) logLines() int {

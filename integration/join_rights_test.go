@@ -18,12 +18,13 @@ import (
 	"stellar.io/stellar/internal/peer"
 	"stellar.io/stellar/internal/pki"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
 // bareCluster makes count agents without containerd; the first members of them are one
 // cluster of servers, the others have none yet.
-func bareCluster(t *testing.T, count, members int) []*node {
+func bareCluster(t testing.TB, count, members int) []*node {
 	t.Helper()
 	nodes := bareNodes(t, count)
 	for i, n := range nodes {
@@ -96,7 +97,7 @@ func (n *node) pose(from, at *node, text string) (peerapi.JoinAnswer, error) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	defer cancel()
 	to, stop := from.tunnel(at.address())
 	defer stop()

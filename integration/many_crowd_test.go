@@ -156,7 +156,8 @@ func (m *manyCrowd) Burst(a BurstArgs, r *Burst) error {
 			time.Sleep(pause * time.Duration(k) / time.Duration(len(a.Nodes)))
 			t := time.NewTicker(pause)
 			defer t.Stop()
-			for ; time.Now().Before(end); <-t.C {
+			for first := true; first || time.Now().Before(end); <-t.C {
+				first = false
 				begin := time.Now()
 				err := n.bind()
 				mu.Lock()

@@ -17,36 +17,45 @@ import (
 	"stellar.io/stellar/raftstore/holder"
 )
 
-// TestManyNodesNetworks: from the proposal of a network to its walls and its subnet on the last of
-// 64 nodes. All follow the state; eight of them have a host whose kernel they change, for this
-// machine's processors would be the limit of more. So eight turns together have 64 hosts.
+// All nodes follow the state. Only some have a host whose kernel they change, because this
+// machine's processors would be the limit of more.
+const manyNetworkNodes, manyNetworkHosts = 64, 8
+
+// TestManyNodesNetworks: followers put a new network in force, and its removal, also when a
+// network of the same name and prefix comes next.
 func TestManyNodesNetworks(t *testing.T) {
-	const size, hosts, rounds = 64, 8, 30
-	m := newMany(t, size, 2)
-	m.follow()
-	lan := testx.NewLAN(t, hosts)
-	crowd := m.crowds[0]
+	t.Parallel()
+	m := newManyWithHosts(t)
+	for range 3 {
+		m.createAndRemoveNetwork()
+	}
+	m.equal(m.crowds)
+}
+
+func newManyWithHosts(t testing.TB) *many {
+	t.Helper()
 	var paths []string
-	for _, h := range lan.Hosts {
+	for _, h := range testx.NewLAN(t, manyNetworkHosts).Hosts {
 		paths = append(paths, h.Path)
 	}
-	crowd.call("Crowd.Host", paths, &None{}, 2*quiet)
+	m := newMany(t, manyNetworkNodes, 2)
+	m.follow()
+	m.crowds[0].call("Crowd.Host", paths, &None{}, 2*quiet)
+	return m
+}
+
+// createAndRemoveNetwork returns the time from the proposal of a network until it was in force on all hosts.
+func (m *many) createAndRemoveNetwork() time.Duration {
+	m.t.Helper()
 	leader, _ := m.leader()
-	var took []time.Duration
-	for range rounds {
-		var last int64
-		for range size / hosts {
-			var made Change
-			leader.call("Server.CreateNetwork", "staging", &made, quiet)
-			var since []int64
-			crowd.call("Crowd.InForce", made.Index, &since, quiet)
-			last = max(last, slices.Max(since)-made.Began)
-			leader.call("Server.RemoveNetwork", "staging", &made, quiet)
-			crowd.call("Crowd.InForce", made.Index, &since, quiet)
-		}
-		took = append(took, time.Duration(last))
-	}
-	notAbove(t, "a network is created → in force on 64 nodes", took, 200*time.Millisecond)
+	var created, removed Change
+	var since []int64
+	leader.call("Server.CreateNetwork", "staging", &created, quiet)
+	m.crowds[0].call("Crowd.InForce", created.Index, &since, 2*quiet) // its own timeout names the node
+	took := time.Duration(slices.Max(since) - created.Began)
+	leader.call("Server.RemoveNetwork", "staging", &removed, quiet)
+	m.crowds[0].call("Crowd.InForce", removed.Index, &since, 2*quiet)
+	return took
 }
 
 // CreateNetwork proposes a network.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // inside calls f in the network namespace of a process.
@@ -127,7 +128,7 @@ func TestProxies(t *testing.T) {
 				t.Logf("%s says:\n%.4000s", name, text)
 			}
 		})
-		client := &http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
+		client := &http.Client{Timeout: wait.Timeout, Transport: &http.Transport{
 			MaxIdleConnsPerHost: 50,
 			DialContext: func(context.Context, string, string) (c net.Conn, err error) {
 				inside(t, pid, func() error { c, err = net.Dial("tcp4", "127.0.0.1:8000"); return nil })

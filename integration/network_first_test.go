@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // firstPackets fails the test unless the first packet of each new container reaches every node of
@@ -41,7 +42,7 @@ func firstPackets(t *testing.T, nodes []*node, newcomers int) {
 		}
 	}
 	sent := int64(newcomers * len(nodes))
-	for end := time.Now().Add(5 * time.Second); heard.Load() < sent && time.Now().Before(end); {
+	for end := time.Now().Add(wait.Timeout); heard.Load() < sent && time.Now().Before(end); {
 		time.Sleep(10 * time.Millisecond)
 	}
 	if n := heard.Load(); n != sent {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
 )
@@ -76,9 +75,8 @@ func testNetworks(t *testing.T, nodes []*node) {
 	a.runContainer(testx.Run{ID: "early", Labels: map[string]string{"stellar.io/network": "staging"}})
 	a.await("early", "rejected")
 
-	began := time.Now()
 	a.cli("network", "create", "staging")
-	t.Logf("created after %s", time.Since(began))
+	a.followed("staging")
 	early := a.await("early", "attached") // it had asked before there was the network
 	x, y := b.in("staging", "x"), c.in("staging", "y")
 	b.reaches("x", y.Address)
@@ -129,6 +127,7 @@ func testNetworks(t *testing.T, nodes []*node) {
 	}
 	a.cli("network", "allow", "staging", "default")
 	a.cli("network", "create", "prod", "--internal")
+	a.followed("prod")
 	b.reaches("x", y.Address)
 	c.startAgent()
 	c.awaitReady()
@@ -142,6 +141,7 @@ func testNetworks(t *testing.T, nodes []*node) {
 	z := c.in("prod", "z")
 	b.cannot("x", z.Address)
 	a.cli("network", "deny", "staging", "default")
+	a.followed("default")
 	c.cannot("y", plain.Address)
 
 	// it ends

@@ -14,9 +14,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // get asks the agent's port for metrics and health, from inside its host.
@@ -29,7 +29,7 @@ func (n *node) get(path string) (code int, body string) {
 		})
 		return conn, err
 	}
-	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: 20 * time.Second}
+	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: wait.Timeout}
 	resp, err := client.Get("http://127.0.0.1:9642" + path)
 	if err != nil {
 		n.t.Fatal(err)

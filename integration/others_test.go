@@ -62,7 +62,7 @@ func TestInitAmongOthers(t *testing.T) {
 			}
 		}
 		n.awaitReady()
-		n.host.Run(t, "ping", "-c", "1", "-W", "3", desk)
+		n.host.Run(t, "ping", "-c", "1", "-W", pingWait, desk)
 	})
 	t.Run("service", func(t *testing.T) {
 		t.Parallel()
@@ -70,7 +70,7 @@ func TestInitAmongOthers(t *testing.T) {
 		n.loggedIn()
 		n.startAgent("--init")
 		n.awaitReady()
-		n.host.Run(t, "ping", "-c", "1", "-W", "3", desk)
+		n.host.Run(t, "ping", "-c", "1", "-W", pingWait, desk)
 	})
 }
 
@@ -110,5 +110,5 @@ func TestJoinAmongOthers(t *testing.T) {
 		t.Errorf("join: %v\n%s", err, out)
 	}
 	b.awaitReady()
-	b.host.Run(t, "ping", "-c", "1", "-W", "3", desk)
+	b.host.Run(t, "ping", "-c", "1", "-W", pingWait, desk)
 }

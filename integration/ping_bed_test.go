@@ -86,7 +86,7 @@ func (a *answers) lost() (n int) {
 		return still
 	}
 	holes := open(nil)
-	for end := time.Now().Add(500 * time.Millisecond); len(holes) > 0 && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(5 * time.Second); len(holes) > 0 && time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		holes = open(holes)
 	}
 	return len(holes)
@@ -159,7 +159,7 @@ func pinging(t testing.TB, host *testx.NetNS, name string, args ...string) (lost
 	}
 }
 
-func wantNoLoss(t *testing.T, what string, lost func() (int, int)) {
+func wantNoLoss(t testing.TB, what string, lost func() (int, int)) {
 	t.Helper()
 	sent, missing := lost()
 	if missing > 0 {
@@ -223,6 +223,7 @@ func TestAnswersCounted(t *testing.T) {
 
 // TestPingingSeesOneLost: the kernel drops one packet, the last ones, none.
 func TestPingingSeesOneLost(t *testing.T) {
+	t.Parallel()
 	lan := testx.NewLAN(t, 1)
 	host := lan.Hosts[0]
 	host.Run(t, "ping", "-c", "1", "-w", "3", "192.0.2.254")

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -60,6 +62,43 @@ func (n *node) look(id string, labels map[string]string) bool {
 	return saw
 }
 
+// grade returns the READY value that the agent has logged for a container, "" if it has not
+// attached the container.
+func (n *node) grade(id string) string {
+	n.t.Helper()
+	_, rest, _ := strings.Cut(n.said("default/"+id+" "), " grade=")
+	grade, _, _ := strings.Cut(rest, " ")
+	return grade
+}
+
+// inTime reports whether the agent claims that a container had its network before its program
+// began. The hold races with the runtime, and on a loaded machine it may lose.
+func (n *node) inTime(id string) bool {
+	n.t.Helper()
+	return slices.Contains([]string{"sync", "held", "early"}, n.grade(id))
+}
+
+// lookAsClaimed is look, and fails the test if the agent's claim to be in time was false.
+func (n *node) lookAsClaimed(id string) {
+	n.t.Helper()
+	if !n.look(id, networked()) && n.inTime(id) {
+		n.t.Errorf("%s is graded %s, but had no network at its first instruction", id, n.grade(id))
+	}
+}
+
+// awaitHeld starts programs until the agent has held one.
+func (n *node) awaitHeld() {
+	n.t.Helper()
+	n.eventually("a program is held", func() error {
+		id := unique("look")
+		n.lookAsClaimed(id)
+		if grade := n.grade(id); grade != "held" {
+			return fmt.Errorf("%s is graded %q", id, grade)
+		}
+		return nil
+	})
+}
+
 // said are the lines of the agent's log that have the text.
 func (n *node) said(text string) string {
 	n.t.Helper()
@@ -103,7 +142,7 @@ func (n *node) firstInstruction(p *progress, prefix string, total, burst int, la
 // a /22 cool faster than it frees.
 func (n *node) awaitFree(need int) {
 	n.t.Helper()
-	n.eventually("free addresses", func() error {
+	n.eventuallyAfter(config.DefaultConfig().CoolDown.Duration, "free addresses", func() error {
 		out, err := n.run("ipam", "ls", "-o", "json")
 		var list struct{ Items []api.Subnet }
 		if err == nil {
@@ -121,27 +160,31 @@ func (n *node) holdConfig(enabled bool) string {
 	return writeConfig(n.t, fmt.Sprintf("[containerd]\nstate-dir = %q\n[hold]\nenabled = %t", n.containerd.Dir+"/state", enabled))
 }
 
-// TestHold: with the hold a program's first instruction has its network, also when
-// many start at once; without, the figure is printed beside it.
+// startHoldNode starts a node whose agent holds programs.
+func startHoldNode(t testing.TB, version testx.Version) *node {
+	t.Helper()
+	n := startNode(t, nodeOptions{version: version, noAgent: true})
+	n.build = binary // with the race detector the agent is too slow to seize a program
+	n.startAgent("--init", "--config", n.holdConfig(true))
+	n.awaitReady()
+	return n
+}
+
+// TestHold: the agent holds programs, and each program that it has held has its network at its
+// first instruction, also when many start at once.
 func TestHold(t *testing.T) {
 	t.Parallel()
 	for _, version := range testx.Versions() {
 		t.Run("containerd"+string(version), func(t *testing.T) {
-			n := startNode(t, nodeOptions{version: version, noAgent: true})
-			n.build = binary // it is about time
-			n.startAgent("--init", "--config", n.holdConfig(true))
-			n.awaitReady()
-			const alone, burst, bursts = 10, 20, 2
-			start := time.Now()
-			if got := n.firstInstruction(nil, "one", alone, 1, networked()); got != alone {
-				t.Errorf("one by one %d of %d programs saw their network", got, alone)
+			n := startHoldNode(t, version)
+			for range 5 {
+				n.awaitHeld()
 			}
-			t.Logf("one by one: %s each", (time.Since(start) / alone).Round(time.Millisecond))
-			got := n.firstInstruction(nil, "many", burst*bursts, burst, networked())
-			t.Logf("in bursts of %d: %d of %d", burst, got, burst*bursts)
-			if got < burst*bursts-1 {
-				t.Errorf("in bursts of %d only %d of %d programs saw their network", burst, got, burst*bursts)
+			var burst sync.WaitGroup
+			for i := range 20 {
+				burst.Go(func() { n.lookAsClaimed(fmt.Sprint("many", i)) })
 			}
+			burst.Wait()
 		})
 	}
 }

@@ -11,14 +11,14 @@ import (
 	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestRepair: whatever of ours others break is put right within two seconds.
-func TestRepair(t *testing.T) {
-	n := startNode(t, nodeOptions{})
-	a, b := n.start("a"), n.start("b")
-	for _, tt := range []struct {
-		name, reach string
-		breakIt     []string
-	}{
+// damage is a command that breaks the host's network, and an address that container a then cannot reach.
+type damage struct {
+	name, reach string
+	breakIt     []string
+}
+
+func bridgeDamage(a, b endpoint) []damage {
+	return []damage{
 		{"port out of the bridge", b.Address, []string{"ip", "link", "set", a.HostIfname, "nomaster"}},
 		{"port down", b.Address, []string{"ip", "link", "set", a.HostIfname, "down"}},
 		{"bridge down", b.Address, []string{"ip", "link", "set", "stellar0", "down"}},
@@ -26,24 +26,44 @@ func TestRepair(t *testing.T) {
 		{"bridge deleted", b.Address, []string{"ip", "link", "delete", "stellar0"}},
 		{"rules flushed", "192.0.2.254", []string{"nft", "flush", "ruleset"}},
 		{"forwarding off", "192.0.2.254", []string{"sysctl", "-qw", "net.ipv4.conf.stellar0.forwarding=0", "net.ipv4.conf.eth0.forwarding=0"}},
-	} {
-		n.host.Run(t, tt.breakIt[0], tt.breakIt[1:]...)
-		start := time.Now()
-		n.eventually(tt.name, func() error {
-			_, err := n.exec("a", "ping", "-c", "1", "-W", "1", tt.reach)
-			return err
-		})
-		if took := time.Since(start); took > 2500*time.Millisecond { // the ping and the exec have their part
-			t.Errorf("%s: repaired after %s", tt.name, took)
-		}
 	}
-	n.host.Run(t, "ip", "route", "flush", "proto", "147")
+}
+
+// repairs runs the command of d and waits until container a reaches its address again.
+func (n *node) repairs(d damage) (took time.Duration) {
+	n.t.Helper()
+	n.host.Run(n.t, d.breakIt[0], d.breakIt[1:]...)
+	start := time.Now()
+	n.eventually(d.name, func() error {
+		_, err := n.exec("a", "ping", "-c", "1", "-W", "1", d.reach)
+		return err
+	})
+	return time.Since(start)
+}
+
+// repairsRoutes flushes the agent's routes and waits until they are back.
+func (n *node) repairsRoutes() (took time.Duration) {
+	n.t.Helper()
+	n.host.Run(n.t, "ip", "route", "flush", "proto", "147")
+	start := time.Now()
 	n.eventually("route is back", func() error {
-		if out := n.host.Run(t, "ip", "route"); !strings.Contains(out, "unreachable 172.16.0.0/12") {
+		if out := n.host.Run(n.t, "ip", "route"); !strings.Contains(out, "unreachable 172.16.0.0/12") {
 			return fmt.Errorf("%s", out)
 		}
 		return nil
 	})
+	return time.Since(start)
+}
+
+// TestRepair: the agent repairs its links, addresses, routes, rules and sysctls.
+func TestRepair(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, nodeOptions{})
+	a, b := n.start("a"), n.start("b")
+	for _, d := range bridgeDamage(a, b) {
+		n.repairs(d)
+	}
+	n.repairsRoutes()
 	n.repairsMAC("a", b.Address)
 	n.bringsRoutesBack("a")
 	if out := n.cli("events"); !strings.Contains(out, "repair") {

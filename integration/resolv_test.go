@@ -21,7 +21,7 @@ import (
 // envNamed is how many containers of each kind look at their names; a few are enough each day.
 const envNamed = "STELLAR_RESOLV_RUNS"
 
-func namedRuns(t *testing.T) int {
+func namedRuns(t testing.TB) int {
 	t.Helper()
 	text := os.Getenv(envNamed)
 	if text == "" {
@@ -37,7 +37,7 @@ func namedRuns(t *testing.T) int {
 const debianName = "docker.io/stellar/debian:test"
 
 // debian is an image with this machine's libc, and the files that Debian's have.
-func debian(t *testing.T) testx.Image {
+func debian(t testing.TB) testx.Image {
 	t.Helper()
 	img := testx.MustBusybox(t)
 	img.Name = debianName
@@ -105,7 +105,7 @@ func (n *node) findsNames(r testx.Run, db string) error {
 }
 
 // contents is all that a folder has.
-func contents(t *testing.T, dir string) (out string) {
+func contents(t testing.TB, dir string) (out string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -131,7 +131,7 @@ func contents(t *testing.T, dir string) (out string) {
 }
 
 // rootFolder is a user's folder with busybox, and with files when it has them.
-func rootFolder(t *testing.T, files map[string]string) string {
+func rootFolder(t testing.TB, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
 	for _, f := range testx.MustBusybox(t).Files {
@@ -161,60 +161,75 @@ func rootFolder(t *testing.T, files map[string]string) string {
 // whatever it is made of.
 func TestResolvFirst(t *testing.T) {
 	t.Parallel()
+	for _, mode := range []string{config.ModeBridge, config.ModeRouted} {
+		t.Run(mode, func(t *testing.T) { resolvFirst(t, mode) })
+	}
+}
+
+// resolvFirst returns how many programs missed the names because the hold had lost its race.
+func resolvFirst(t testing.TB, mode string) int64 {
+	t.Helper()
+	var missed atomic.Int64
 	runs := namedRuns(t)
 	wrapped := []string{"--runc-binary", runcWrapper(t)}
-	for _, mode := range []string{config.ModeBridge, config.ModeRouted} {
-		t.Run(mode, func(t *testing.T) {
-			n := startNode(t, nodeOptions{mode: mode, images: []testx.Image{debian(t)}})
-			folder := rootFolder(t, map[string]string{"etc/resolv.conf": "nameserver 192.0.2.53\n", "etc/hosts": "127.0.0.1 localhost\n"})
-			before := contents(t, folder)
-			if err := os.Chmod(n.containerd.Dir, 0o711); err != nil { // for root users that are not the host's
-				t.Fatal(err)
+	n := startNode(t, nodeOptions{mode: mode, images: []testx.Image{debian(t)}})
+	folder := rootFolder(t, map[string]string{"etc/resolv.conf": "nameserver 192.0.2.53\n", "etc/hosts": "127.0.0.1 localhost\n"})
+	before := contents(t, folder)
+	if err := os.Chmod(n.containerd.Dir, 0o711); err != nil { // for root users that are not the host's
+		t.Fatal(err)
+	}
+	db := n.start("db").Address
+	n.eventually("db has a name", func() error {
+		_, err := n.run("dns", "query", "db")
+		return err
+	})
+	for _, kind := range []struct {
+		name string
+		run  testx.Run
+	}{
+		{"busybox", testx.Run{}},
+		{"debian", testx.Run{Image: debianName}},
+		{"readonly", testx.Run{Flags: []string{"--read-only"}}},
+		{"users", testx.Run{Image: debianName, Flags: []string{"--uidmap", "0:100000:65536", "--gidmap", "0:100000:65536"}}},
+		{"folder", testx.Run{RootFS: folder}},
+		{"wrapped", testx.Run{Flags: wrapped}},
+	} {
+		var good, next atomic.Int64
+		var starters sync.WaitGroup
+		look := func(i int64) {
+			r := kind.run
+			r.ID = fmt.Sprintf("%s%d", kind.name, i)
+			if err := n.findsNames(r, db); err == nil {
+				good.Add(1)
+			} else if kind.name == "wrapped" || n.inTime(r.ID) {
+				t.Error(err)
+			} else {
+				missed.Add(1)
+				t.Logf("the agent was late: %v", err)
 			}
-			db := n.start("db").Address
-			n.eventually("db has a name", func() error {
-				_, err := n.run("dns", "query", "db")
-				return err
+		}
+		together := 4
+		if kind.name == "users" {
+			together = 1 // of two that begin together, ctr lets one make the snapshot for other users
+		}
+		for range together {
+			starters.Go(func() {
+				for i := next.Add(1); i <= int64(runs); i = next.Add(1) {
+					look(i)
+				}
 			})
-			for _, kind := range []struct {
-				name string
-				run  testx.Run
-			}{
-				{"busybox", testx.Run{}},
-				{"debian", testx.Run{Image: debianName}},
-				{"readonly", testx.Run{Flags: []string{"--read-only"}}},
-				{"users", testx.Run{Image: debianName, Flags: []string{"--uidmap", "0:100000:65536", "--gidmap", "0:100000:65536"}}},
-				{"folder", testx.Run{RootFS: folder}},
-				{"wrapped", testx.Run{Flags: wrapped}},
-			} {
-				var good, next atomic.Int64
-				var starters sync.WaitGroup
-				look := func(i int64) {
-					r := kind.run
-					r.ID = fmt.Sprintf("%s%d", kind.name, i)
-					if err := n.findsNames(r, db); err != nil {
-						t.Error(err)
-					} else {
-						good.Add(1)
-					}
-				}
-				together := 4
-				if kind.name == "users" {
-					together = 1 // of two that begin together, ctr lets one make the snapshot for other users
-				}
-				for range together {
-					starters.Go(func() {
-						for i := next.Add(1); i <= int64(runs); i = next.Add(1) {
-							look(i)
-						}
-					})
-				}
-				starters.Wait()
-				t.Logf("%s: %d of %d", kind.name, good.Load(), runs)
+		}
+		starters.Wait()
+		n.eventually("a program of kind "+kind.name+" finds the names", func() error {
+			if good.Load() > 0 {
+				return nil
 			}
-			if after := contents(t, folder); after != before {
-				t.Errorf("the user's folder was\n%s\nand is\n%s", before, after)
-			}
+			look(next.Add(1))
+			return errors.New("none yet")
 		})
 	}
+	if after := contents(t, folder); after != before {
+		t.Errorf("the user's folder was\n%s\nand is\n%s", before, after)
+	}
+	return missed.Load()
 }

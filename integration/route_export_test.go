@@ -30,7 +30,7 @@ func TestRouteExport(t *testing.T) {
 	for range 2 { // again after each change
 		router.Run(t, "ip", "-batch", export("iproute2"))
 	}
-	router.Run(t, "ping", "-c1", "-W5", e.Address)
+	router.Run(t, "ping", "-c1", "-W", pingWait, e.Address)
 	for _, check := range [][]string{{"bird", "-p", "-c", export("bird")}, {"vtysh", "--dryrun", "-f", export("frr")}} {
 		if out, err := exec.Command(check[0], check[1:]...).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", check[0], err, out)

@@ -18,7 +18,7 @@ import (
 const routedGateway = "169.254.1.1"
 
 // startRouted makes a node in routed mode.
-func startRouted(t *testing.T) *node {
+func startRouted(t testing.TB) *node {
 	t.Helper()
 	return startNode(t, nodeOptions{mode: config.ModeRouted})
 }
@@ -51,7 +51,7 @@ func TestRouted(t *testing.T) {
 	n.reaches("b", a.Address)
 	n.reaches("a", "192.0.2.1")
 	n.reaches("a", "192.0.2.254")
-	n.host.Run(t, "ping", "-c", "1", "-w", "3", a.Address)
+	n.host.Run(t, "ping", "-c", "1", "-w", pingWait, a.Address)
 	n.says("status", "mode")
 	for command, want := range map[string]string{
 		"node ls -o wide": "MODE", "node inspect a": "Mode:       routed", "endpoint inspect a": routedGateway, "ipam ls": "1020",
@@ -105,14 +105,8 @@ func (n *node) finds() {
 	})
 }
 
-// TestRoutedRepair: whatever of ours others break is put right within two seconds.
-func TestRoutedRepair(t *testing.T) {
-	n := startRouted(t)
-	a, b := n.start("a"), n.start("b")
-	for _, tt := range []struct {
-		name, reach string
-		breakIt     []string
-	}{
+func routedDamage(a, b endpoint) []damage {
+	return []damage{
 		{"host route deleted", b.Address, []string{"ip", "route", "del", a.Address}},
 		{"host route of the other deleted", b.Address, []string{"ip", "route", "del", b.Address}},
 		{"neighbour wrong", b.Address, []string{"ip", "neigh", "replace", b.Address, "lladdr", "02:00:00:00:00:99", "dev", b.HostIfname, "nud", "permanent"}},
@@ -120,16 +114,16 @@ func TestRoutedRepair(t *testing.T) {
 		{"forwarding off", "192.0.2.254", []string{"sysctl", "-qw", "net.ipv4.conf." + a.HostIfname + ".forwarding=0", "net.ipv4.conf.eth0.forwarding=0"}},
 		{"rules flushed", "192.0.2.254", []string{"nft", "flush", "ruleset"}},
 		{"all routes of ours flushed", b.Address, []string{"ip", "route", "flush", "proto", "147"}},
-	} {
-		n.host.Run(t, tt.breakIt[0], tt.breakIt[1:]...)
-		start := time.Now()
-		n.eventually(tt.name, func() error {
-			_, err := n.exec("a", "ping", "-c", "1", "-W", "1", tt.reach)
-			return err
-		})
-		if took := time.Since(start); took > 2500*time.Millisecond { // the ping and the exec have their part
-			t.Errorf("%s: repaired after %s", tt.name, took)
-		}
+	}
+}
+
+// TestRoutedRepair is TestRepair for a node without a bridge.
+func TestRoutedRepair(t *testing.T) {
+	t.Parallel()
+	n := startRouted(t)
+	a, b := n.start("a"), n.start("b")
+	for _, d := range routedDamage(a, b) {
+		n.repairs(d)
 	}
 	n.repairsMAC("a", b.Address)
 	if out := n.cli("events"); !strings.Contains(out, "repair") {
@@ -145,7 +139,7 @@ func TestRoutedCleanup(t *testing.T) {
 	n.startAgent("--init")
 	a := n.start("a")
 	n.stopAgent(syscall.SIGTERM)
-	n.host.Run(t, "ping", "-c", "1", "-w", "3", a.Address)
+	n.host.Run(t, "ping", "-c", "1", "-w", pingWait, a.Address)
 	for range 2 {
 		n.host.Run(t, binary, "agent", "cleanup", "--yes", "--data-dir", n.dir+"/data", "--run-dir", n.dir+"/run")
 	}
@@ -198,7 +192,7 @@ func TestMixedModes(t *testing.T) {
 	}
 	for i, n := range nodes {
 		for _, e := range eps {
-			n.host.Run(t, "ping", "-c", "1", "-w", "3", e.Address)
+			n.host.Run(t, "ping", "-c", "1", "-w", pingWait, e.Address)
 		}
 		if out, err := n.run("trace", eps[2*i].Container, eps[(2*i+2)%6].Container); err != nil {
 			t.Errorf("trace: %v\n%s", err, out)
@@ -353,10 +347,10 @@ func TestCNIRouted(t *testing.T) {
 			t.Errorf("ADD lacks %s: %s", want, out)
 		}
 	}
-	pod.Run(t, "ping", "-c", "1", "-w", "3", "192.0.2.254")
+	pod.Run(t, "ping", "-c", "1", "-w", pingWait, "192.0.2.254")
 	must("check", "stellar", pod.Path)
 	other := n.start("other")
-	pod.Run(t, "ping", "-c", "1", "-w", "3", other.Address)
+	pod.Run(t, "ping", "-c", "1", "-w", pingWait, other.Address)
 	_ = n.stopAgent(syscall.SIGKILL)
 	n.startAgent()
 	must("check", "stellar", pod.Path)
@@ -436,7 +430,7 @@ func TestFaultModeChange(t *testing.T) {
 		id := fmt.Sprintf("c%d", i)
 		e := n.start(id)
 		n.reaches(id, "192.0.2.254")
-		n.host.Run(t, "ping", "-c", "1", "-w", "3", e.Address)
+		n.host.Run(t, "ping", "-c", "1", "-w", pingWait, e.Address)
 		if _, err := n.host.Output("ip", "link", "show", "stellar0"); (err == nil) != (n.mode == config.ModeBridge) {
 			t.Errorf("mode %s, and the bridge: %v", n.mode, err)
 		}

@@ -141,7 +141,7 @@ func TestRouterBGP(t *testing.T) {
 			learnt("172.16.0.0/22 via 192.0.2.1", "172.16.4.0/22 via 192.0.2.1")
 			t.Logf("a node has joined: its subnet is at the neighbour after %s", time.Since(began).Round(time.Millisecond))
 			neighbour.Run(t, "ip", "route", "add", "default", "via", "192.0.2.1")
-			neighbour.Run(t, "ping", "-c1", "-W5", b.start("cb").Address)
+			neighbour.Run(t, "ping", "-c1", "-W", pingWait, b.start("cb").Address)
 
 			gw.stopAgent(9)
 			time.Sleep(2 * time.Second)

@@ -2,7 +2,6 @@ package integration
 
 import (
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
 )

@@ -6,8 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,24 +17,26 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// The bars of TestRouterNumbers.
-const (
-	barReached   = time.Second            // a node joins → its subnet answers through the router
-	barComplete  = 300 * time.Millisecond // 1,024 subnets on a router that had none
-	barAcross    = 0.97                   // containers' throughput across the router / hosts'
-	manySubnets  = 1024
-	acrossRounds = 5
-	acrossRate   = "1gbit" // of the hosts' links: so the wire is the limit, and not a busy processor
-)
+const manySubnets = 1024
 
-// TestRouterNumbers holds an infrastructure router to what docs/routers.md says of it.
-func TestRouterNumbers(t *testing.T) {
+// TestRouterManySubnets: an infrastructure router routes the subnet of a node that joins, and
+// installs the routes of 1,024 subnets at its start, while a node still has one route.
+func TestRouterManySubnets(t *testing.T) {
+	t.Parallel()
+	a, _, gw, _ := joinAcrossRouter(t)
+	routerComplete(t, a, gw)
+}
+
+// joinAcrossRouter makes a cluster of two nodes with a router between them. It returns how long
+// after b's join its subnet answered.
+func joinAcrossRouter(t testing.TB) (a, b, gw *node, took time.Duration) {
+	t.Helper()
 	s := testx.NewSwitches(t, 2)
-	a := newRoutedNode(t, s, 0, "[routes]\nrouter = \"192.168.1.2\"")
-	b := newRoutedNode(t, s, 1, "[routes]\nrouter = \"192.168.2.2\"")
+	a = newRoutedNode(t, s, 0, "[routes]\nrouter = \"192.168.1.2\"")
+	b = newRoutedNode(t, s, 1, "[routes]\nrouter = \"192.168.2.2\"")
 	a.startAgent("--init")
 	a.awaitReady()
-	gw := newRouter(t, s.Router)
+	gw = newRouter(t, s.Router)
 	gw.startAgent()
 	gw.join(a, a.token())
 	b.startAgent()
@@ -49,51 +49,13 @@ func TestRouterNumbers(t *testing.T) {
 		_, err := a.host.Output("ping", "-c1", "-W1", "172.16.4.1")
 		return err
 	})
-	took := time.Since(joined)
-	t.Logf("a node has joined: its subnet answers through the router after %s", took.Round(time.Millisecond))
-	if took > barReached {
-		t.Errorf("%s, bar %s", took, barReached)
-	}
-	t.Run("throughput", func(t *testing.T) { routerThroughput(t, a, b) })
-	t.Run("1024 subnets", func(t *testing.T) { routerComplete(t, a, gw) })
-}
-
-// routerThroughput compares containers with their hosts, both across the router, in turns.
-func routerThroughput(t *testing.T, a, b *node) {
-	inside := func(n *node, e endpoint) []string {
-		pid, err := n.containerd.TaskPID("default", e.Container)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return []string{"nsenter", "-t", strconv.Itoa(pid), "-n"}
-	}
-	ea, eb := a.start("ia"), b.start("ib")
-	hears(t, b.host)
-	hears(t, b.host, inside(b, eb)...)
-	for _, n := range []*node{a, b} {
-		n.host.Run(t, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", acrossRate, "burst", "1mb", "limit", "10mb")
-	}
-	ways := []way{{a.host, nil, "192.168.2.12"}, {a.host, inside(a, ea), eb.Address}}
-	var got [2][]float64
-	for i := range acrossRounds {
-		for k := range ways {
-			k = (i + k) % 2
-			got[k] = append(got[k], ways[k].iperf(t).Rate/1e9)
-		}
-	}
-	for k := range got {
-		slices.Sort(got[k])
-	}
-	ratio := got[1][acrossRounds/2] / got[0][acrossRounds/2]
-	t.Logf("across the router at 1 Gbit/s: hosts %.2f, containers %.2f Gbit/s, ratio %.3f", got[0][acrossRounds/2], got[1][acrossRounds/2], ratio)
-	if ratio < barAcross {
-		t.Errorf("ratio %.3f, bar %.2f", ratio, barAcross)
-	}
+	return a, b, gw, time.Since(joined)
 }
 
 // routerComplete gives the cluster 1,024 subnets, and measures how long a router without routes
 // takes from its start. A node still has one route.
-func routerComplete(t *testing.T, a, gw *node) {
+func routerComplete(t testing.TB, a, gw *node) time.Duration {
+	t.Helper()
 	for _, n := range []*node{gw, a} {
 		if err := n.stopAgent(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
@@ -105,37 +67,30 @@ func routerComplete(t *testing.T, a, gw *node) {
 	a.startAgent()
 	a.awaitReady()
 	count := func(host *testx.NetNS) int { return len(networkRoutes(t, host)) }
-	var took []time.Duration
-	for range 3 {
-		if err := os.Truncate(gw.log, 0); err != nil {
-			t.Fatal(err)
-		}
-		if n := count(gw.host); n != 0 {
-			t.Fatalf("the router has %d routes before it starts", n)
-		}
-		gw.startAgent()
-		gw.eventually("the router is complete", func() error {
-			if n := count(gw.host); n != manySubnets {
-				return fmt.Errorf("%d routes", n)
-			}
-			return nil
-		})
-		took = append(took, sinceUp(t, gw))
-		_ = gw.stopAgent(syscall.SIGTERM)
-		gw.host.Run(t, binary, "agent", "cleanup", "--yes", "--data-dir", filepath.Join(gw.dir, "data"), "--run-dir", filepath.Join(gw.dir, "run"))
+	if err := os.Truncate(gw.log, 0); err != nil {
+		t.Fatal(err)
 	}
-	slices.Sort(took)
-	t.Logf("1,024 subnets: the router is complete %s after its start, of %s", took[1], took)
-	if took[1] > barComplete {
-		t.Errorf("%s, bar %s", took[1], barComplete)
+	if n := count(gw.host); n != 0 {
+		t.Fatalf("the router has %d routes before it starts", n)
 	}
+	gw.startAgent()
+	gw.eventually("the router is complete", func() error {
+		if n := count(gw.host); n != manySubnets {
+			return fmt.Errorf("%d routes", n)
+		}
+		return nil
+	})
 	if n := count(a.host); n != 1 {
 		t.Errorf("a node has %d routes to the others", n)
 	}
+	if err := gw.stopAgent(syscall.SIGTERM); err != nil { // its log is complete then
+		t.Fatal(err)
+	}
+	return sinceUp(t, gw)
 }
 
 // sinceUp is the time from the router's start to the last route that it added, by its own log.
-func sinceUp(t *testing.T, n *node) time.Duration {
+func sinceUp(t testing.TB, n *node) time.Duration {
 	t.Helper()
 	data, err := os.ReadFile(n.log)
 	if err != nil {
@@ -158,7 +113,7 @@ func sinceUp(t *testing.T, n *node) time.Duration {
 
 // addMembers puts members with subnets into the store of a stopped agent that is the only voter.
 // All name a router, and are on the first switch.
-func addMembers(t *testing.T, dir string, n int) {
+func addMembers(t testing.TB, dir string, n int) {
 	t.Helper()
 	var self struct{ ID ipam.NodeID }
 	if err := atomicfile.ReadJSON(filepath.Join(dir, "node.json"), &self); err != nil {

@@ -7,9 +7,10 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // TestScan: of all TCP ports of a node, another host of its network finds those open that
@@ -27,7 +28,7 @@ func TestScan(t *testing.T) {
 		workers.Go(func() {
 			_ = n.outside.Do(func() error {
 				for port := range ports {
-					c, err := net.DialTimeout("tcp4", "192.0.2.1:"+strconv.Itoa(port), 5*time.Second)
+					c, err := net.DialTimeout("tcp4", "192.0.2.1:"+strconv.Itoa(port), wait.Timeout)
 					if err == nil {
 						c.Close()
 					}

@@ -453,9 +453,9 @@ func TestEncryptAlways(t *testing.T) {
 		}
 	}
 	a.firstReply("ca", eb.Address)
-	sent, _ := there()
-	sentBack, _ := back()
-	if sent+sentBack < 1000 {
-		t.Errorf("%d pings prove nothing", sent+sentBack)
+	_, lostThere := there()
+	_, lostBack := back()
+	if lostThere+lostBack == 0 {
+		t.Error("no ping was lost, so none met a fault")
 	}
 }

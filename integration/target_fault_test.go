@@ -1,0 +1,28 @@
+package integration
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/internal/testx/bench"
+)
+
+func BenchmarkTargetDiskHang(b *testing.B) {
+	bed := startDisks(b, 3)
+	bed.load()
+	bench.AtMost(b, "the leader's disk hangs → another node leads", bed.hangLeader(), 20*time.Second)
+	bed.finish()
+}
+
+// BenchmarkTargetLostEvents: without any event, the next listing puts everything in order.
+func BenchmarkTargetLostEvents(b *testing.B) {
+	n, proxy := startProxiedNode(b, rand.New(rand.NewPCG(1, 0)))
+	steady := n.start("steady")
+	proxy.trouble.Store(&eventTrouble{drop: 100})
+	bench.AtMost(b, "all events dropped → all endpoints in order", n.disorder("lost", steady), relist+5*time.Second)
+}
+
+func BenchmarkTargetRestore(b *testing.B) {
+	bench.AtMost(b, "a backup is restored → 500 later leases are claimed again", backupAndRestore(b, 1), 30*time.Second)
+}
