@@ -13,7 +13,9 @@ import (
 
 // TestFarBehind: a node that was away for longer than the log reaches back gets the
 // leader's snapshot, and shows the leader's state before Raft has brought it there.
-func TestFarBehind(t *testing.T) {
+func TestFarBehind(t *testing.T) { simulate(t, testFarBehind) }
+
+func testFarBehind(t *testing.T) {
 	b := newBed(t, func(c *Config) {
 		c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 50, 20*time.Millisecond, 20
 	})
@@ -22,15 +24,13 @@ func TestFarBehind(t *testing.T) {
 	f.stop()
 	mustProposeAny(t, b, 300)
 	l := b.anyLeader()
-	waitIn(t, 5*time.Second, func() bool { return l.Stats().SnapshotIndex > 200 })
+	waitFor(t, func() bool { return l.Stats().SnapshotIndex > 200 })
 	f.configure()
 	f.cfg.SnapshotThreshold = 1 << 20 // none of its own
 	f.start()
-	begin := time.Now()
 	b.waitLeader(f)
-	t.Logf("caught up by a snapshot in %s", time.Since(begin).Round(time.Millisecond))
 	b.same()
-	waitIn(t, time.Second, func() bool { st := f.Stats(); return st.SnapshotIndex >= 200 && st.Ahead == 0 })
+	waitFor(t, func() bool { st := f.Stats(); return st.SnapshotIndex >= 200 && st.Ahead == 0 })
 	// It has no entry at the snapshot's index, but entries after it; a leader that has
 	// lost the answers for those begins again at the snapshot.
 	mustProposeAny(t, b, 3)
@@ -51,7 +51,9 @@ func TestFarBehind(t *testing.T) {
 
 // TestAhead: while Raft's messages do not get through but the API's do, View shows
 // the leader's state, once, and never an older one afterwards.
-func TestAhead(t *testing.T) {
+func TestAhead(t *testing.T) { simulate(t, testAhead) }
+
+func testAhead(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.CommitTimeout = 50 * time.Millisecond })
 	b.form(3, 3)
 	f := b.follower()
@@ -72,7 +74,7 @@ func TestAhead(t *testing.T) {
 	f.start()
 	ahead := false
 	shown := uint64(0)
-	waitIn(t, 15*time.Second, func() bool {
+	waitFor(t, func() bool {
 		st := f.Stats()
 		ahead = ahead || st.Ahead > 0
 		f.View(func(s *ipam.State) {

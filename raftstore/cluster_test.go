@@ -12,8 +12,10 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -45,14 +47,24 @@ type member1 struct {
 	served  func()
 }
 
+// newBed returns an empty cluster on an in-memory network, for a test under simulate.
 func newBed(t testing.TB, prepare func(*Config)) *bed {
 	b := &bed{t: t, f: newFabric(t), base: t.TempDir(), prepare: prepare,
 		moved: map[ipam.NodeID]string{}, unfit: map[ipam.NodeID]bool{}}
+	b.f.latency = time.Millisecond
 	t.Cleanup(func() {
 		for _, n := range b.nodes {
 			n.stop()
 		}
 	})
+	return b
+}
+
+// newTCPBed returns an empty cluster on loopback TCP, for the real clock. On a busy machine
+// it may hold an election at any time.
+func newTCPBed(t testing.TB, prepare func(*Config)) *bed {
+	b := newBed(t, prepare)
+	b.f.tcp, b.f.latency = true, 0
 	return b
 }
 
@@ -90,6 +102,9 @@ func (n *member1) configure() {
 			data, err := n.calls.call(ctx, "rpc:"+address, []byte{'s'})
 			return io.NopCloser(bytes.NewReader(data)), err
 		},
+	}
+	if b.f.tcp {
+		n.cfg.ShutdownTimeout = wait.Timeout
 	}
 	if os.Getenv("STELLAR_TEST_LOG") != "" {
 		n.cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", n.host)
@@ -148,6 +163,9 @@ func (n *member1) stop() {
 	if n.cancel == nil {
 		return
 	}
+	if !n.b.f.tcp {
+		synctest.Wait() // Raft never answers what reaches it during its shutdown: see Store.verify
+	}
 	begin := time.Now()
 	n.cancel()
 	n.cancel = nil
@@ -157,11 +175,11 @@ func (n *member1) stop() {
 		if err != nil {
 			t.Errorf("%s: Run: %v", n.host, err)
 		}
-	case <-time.After(15 * time.Second):
+	case <-time.After(wait.Timeout):
 		t.Fatalf("%s: Run does not end", n.host)
 	}
-	if took := time.Since(begin); took > 5*time.Second {
-		t.Errorf("%s: Run took %s to end", n.host, took)
+	if took := time.Since(begin); !n.b.f.tcp && took > 5*time.Second {
+		t.Errorf("%s: Run waited for %s of timeouts before it ended", n.host, took)
 	}
 	n.calls.close()
 	n.b.f.breakConns(func(p *pipe) bool { return p.from == n.host || p.to == n.host })
@@ -196,7 +214,7 @@ func (b *bed) form(count, voters int) {
 	for i := 1; i < count; i++ {
 		b.join(i)
 	}
-	waitIn(t, 15*time.Second, func() bool {
+	waitFor(t, func() bool {
 		for _, n := range b.nodes { // the leader shows what is not yet committed
 			if st := n.Stats(); st.Voters != voters || st.Leader == "" {
 				return false
@@ -227,7 +245,7 @@ func (b *bed) join(i int) *member1 {
 		t.Fatal(err)
 	}
 	n.start()
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
 	defer cancel()
 	b.retry(func() error { return b.anyLeader().AddServer(ctx, n.id, n.address) })
 	b.retry(func() error {
@@ -241,18 +259,12 @@ func (b *bed) join(i int) *member1 {
 // retry tries until it works.
 func (b *bed) retry(fn func() error) {
 	b.t.Helper()
-	var err error
-	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-		if err = fn(); err == nil {
-			return
-		}
-	}
-	b.t.Fatal(err)
+	wait.Until(b.t, "the call succeeds", fn)
 }
 
 func (b *bed) waitLeader(n *member1) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(b.t.Context(), 15*time.Second)
+	ctx, cancel := context.WithTimeout(b.t.Context(), wait.Timeout)
 	defer cancel()
 	if err := n.WaitLeader(ctx); err != nil {
 		b.t.Fatalf("%s: %v", n.host, err)
@@ -278,7 +290,7 @@ func (b *bed) leader() *member1 {
 func (b *bed) anyLeader() *member1 {
 	b.t.Helper()
 	var l *member1
-	waitIn(b.t, 15*time.Second, func() bool { l = b.leader(); return l != nil })
+	waitFor(b.t, func() bool { l = b.leader(); return l != nil })
 	return l
 }
 
@@ -338,15 +350,6 @@ func (b *bed) same() {
 					t.Errorf("%s: %v", n.host, err)
 				}
 			})
-		}
-	}
-}
-
-func waitIn(t testing.TB, limit time.Duration, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(limit); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("did not happen within %s", limit)
 		}
 	}
 }

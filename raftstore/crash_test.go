@@ -18,14 +18,17 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
 // crashDirEnv makes the test binary a child that proposes until it is killed, and
-// crashStubbornEnv one that goes on past errors.
+// crashStubbornEnv one that goes on past errors. crashLimitEnv is how many leases a child
+// binds at most, so that it cannot fill the subnet while its parent waits for a processor.
 const (
 	crashDirEnv      = "STELLAR_TEST_CRASH_DIR"
 	crashStubbornEnv = "STELLAR_TEST_CRASH_STUBBORN"
+	crashLimitEnv    = "STELLAR_TEST_CRASH_LIMIT"
 )
 
 // crashChild binds one address after another and prints each host number once its
@@ -35,9 +38,10 @@ func crashChild(dir string) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	stubborn, patience := os.Getenv(crashStubbornEnv) != "", time.Minute
-	if stubborn {
-		patience = 300 * time.Millisecond
+	stubborn := os.Getenv(crashStubbornEnv) != ""
+	limit, err := strconv.Atoi(os.Getenv(crashLimitEnv))
+	if err != nil {
+		fail(err)
 	}
 	cfg := testConfig(dir)
 	cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 50, 5*time.Millisecond, 20
@@ -59,8 +63,8 @@ func crashChild(dir string) {
 			next = max(next, hostOf(l)+1)
 		}
 	})
-	for i := next; i < 1000; i++ {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+	for i := next; i < next+limit; i++ {
+		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 		res, err := s.Propose(ctx, ipam.Envelope{
 			Request:  ipam.RequestID{Node: testNode, Seq: uint64(i)},
 			Commands: []ipam.Command{bind(sub, i, strconv.Itoa(i))},
@@ -89,6 +93,8 @@ func hostOf(l ipam.Lease) int {
 }
 
 // A process killed in the middle of proposing has lost nothing that it acknowledged.
+//
+// Not parallel: between fork and exec a child holds the file locks of all running tests.
 func TestKillLosesNothing(t *testing.T) {
 	dir := t.TempDir()
 	cfg := testConfig(dir)
@@ -96,7 +102,7 @@ func TestKillLosesNothing(t *testing.T) {
 	acked := map[int]bool{}
 	for round := range 8 {
 		cmd := exec.Command(os.Args[0], "-test.run=^$")
-		cmd.Env = append(os.Environ(), crashDirEnv+"="+dir)
+		cmd.Env = append(os.Environ(), crashDirEnv+"="+dir, crashLimitEnv+"=100")
 		cmd.Stderr = os.Stderr
 		out, err := cmd.StdoutPipe()
 		if err != nil {
@@ -142,7 +148,9 @@ func TestKillLosesNothing(t *testing.T) {
 	t.Logf("%d acknowledged leases over 8 kills", len(acked))
 }
 
-func TestInitOnce(t *testing.T) {
+func TestInitOnce(t *testing.T) { simulate(t, testInitOnce) }
+
+func testInitOnce(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	mustInit(t, cfg)
 	if err := Init(t.Context(), cfg, firstEnvelope()); !errors.Is(err, ErrExists) {
@@ -164,7 +172,9 @@ func TestInitOnce(t *testing.T) {
 	}
 }
 
-func TestInitForeignDirectory(t *testing.T) {
+func TestInitForeignDirectory(t *testing.T) { simulate(t, testInitForeignDirectory) }
+
+func testInitForeignDirectory(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -189,7 +199,9 @@ func TestInitForeignDirectory(t *testing.T) {
 }
 
 // Whatever part of a store a killed Init has left, the next one succeeds.
-func TestInitAfterCrash(t *testing.T) {
+func TestInitAfterCrash(t *testing.T) { simulate(t, testInitAfterCrash) }
+
+func testInitAfterCrash(t *testing.T) {
 	whole := testConfig(t.TempDir())
 	mustInit(t, whole)
 	var steps []string
@@ -243,7 +255,9 @@ func copyPart(t *testing.T, from, to string) {
 // Damage to the log is a clean refusal at Open, or does not matter; it never gives a
 // state that there was not. (It may give an earlier one: bbolt has no checksums, and a
 // page that has lost its last entries looks like one that never had them.)
-func TestDamagedLog(t *testing.T) {
+func TestDamagedLog(t *testing.T) { simulate(t, testDamagedLog) }
+
+func testDamagedLog(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	mustInit(t, cfg)
 	r := mustRun(t, cfg)
@@ -307,7 +321,9 @@ func checkDamaged(t *testing.T, s *Store, known map[[32]byte]bool) {
 }
 
 // A committed entry that nobody can decode stops Raft here; View goes on.
-func TestUndecodableEntryStops(t *testing.T) {
+func TestUndecodableEntryStops(t *testing.T) { simulate(t, testUndecodableEntryStops) }
+
+func testUndecodableEntryStops(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	mustInit(t, cfg)
 	r := mustRun(t, cfg)
@@ -354,8 +370,9 @@ func TestUndecodableEntryStops(t *testing.T) {
 
 // TestSweep: a snapshot and a backup that a crash has left half written are gone when
 // the store is open, and whole ones stay.
-func TestSweep(t *testing.T) {
-	t.Parallel()
+func TestSweep(t *testing.T) { simulate(t, testSweep) }
+
+func testSweep(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	mustInit(t, cfg)
 	left := []string{filepath.Join(cfg.Dir, snapshotDir, "1-2-3.tmp"), filepath.Join(cfg.Dir, backupDir, backupNew+"1")}

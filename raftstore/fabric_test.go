@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net"
 	"strings"
 	"sync"
@@ -13,12 +14,14 @@ import (
 	"time"
 )
 
-// fabric is the network between the stores of a test: real TCP over loopback, whose
+// fabric is the network between the stores of a test: in memory, or TCP over loopback. Its
 // connections pass gates that can be held (packets are late, as on a link that drops
 // them), cut (connections break) and delayed, each direction for itself.
 type fabric struct {
-	t      testing.TB
-	direct bool // connections without gates, to measure
+	t       testing.TB
+	tcp     bool
+	direct  bool          // TCP connections without gates, to measure
+	latency time.Duration // mean of one direction; set before the first connection
 
 	mu    sync.Mutex
 	ports map[string]*port // address → who listens there
@@ -53,9 +56,12 @@ func newFabric(t testing.TB) *fabric {
 // listen opens a port under a symbolic address.
 func (f *fabric) listen(host, address string) net.Listener {
 	f.t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		f.t.Fatal(err)
+	var l net.Listener = newMemListener()
+	if f.tcp {
+		var err error
+		if l, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+			f.t.Fatal(err)
+		}
 	}
 	f.mu.Lock()
 	f.ports[address] = &port{host, l, !strings.HasPrefix(address, "rpc:")}
@@ -183,23 +189,42 @@ func (p *pipe) close() {
 	})
 }
 
+// dial connects to the port, past the gates.
+func (p *port) dial() (net.Conn, error) {
+	if l, ok := p.l.(*memListener); ok {
+		return l.dial()
+	}
+	return net.Dial("tcp", p.l.Addr().String())
+}
+
+// pair returns both ends of a new connection.
+func (f *fabric) pair() (client, server net.Conn, err error) {
+	if !f.tcp {
+		client, server = net.Pipe()
+		return client, server, nil
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, nil, err
+	}
+	defer func() { _ = l.Close() }()
+	if client, err = net.Dial("tcp", l.Addr().String()); err != nil {
+		return nil, nil, err
+	}
+	if server, err = l.Accept(); err != nil {
+		return nil, nil, errors.Join(err, client.Close())
+	}
+	return client, server, nil
+}
+
 func (f *fabric) connect(from string, to *port) (net.Conn, error) {
-	b, err := net.Dial("tcp", to.l.Addr().String())
+	b, err := to.dial()
 	if err != nil {
 		return nil, err
 	}
-	mid, err := net.Listen("tcp", "127.0.0.1:0")
+	c, a, err := f.pair()
 	if err != nil {
 		return nil, errors.Join(err, b.Close())
-	}
-	defer mid.Close()
-	c, err := net.Dial("tcp", mid.Addr().String())
-	if err != nil {
-		return nil, errors.Join(err, b.Close())
-	}
-	a, err := mid.Accept()
-	if err != nil {
-		return nil, errors.Join(err, b.Close(), c.Close())
 	}
 	p := &pipe{f: f, from: from, to: to.host, a: a, b: b, slow: to.slow, done: make(chan struct{})}
 	f.mu.Lock()
@@ -216,6 +241,9 @@ func (p *pipe) copy(dst io.Writer, src io.Reader, from, to string) {
 	buf := make([]byte, 64<<10)
 	for {
 		n, err := src.Read(buf)
+		if mean := p.f.latency; n > 0 && mean > 0 {
+			time.Sleep(mean/2 + rand.N(mean))
+		}
 		for n > 0 {
 			p.f.mu.Lock()
 			g := p.f.gate(from, to)

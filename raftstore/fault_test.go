@@ -4,23 +4,31 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/testx/bench"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
-// TestLeaderKill: a lease is committed again soon after the leader has died, from
-// any node that is left.
+// TestLeaderKill: a lease is committed again after the leader has died, from any node
+// that is left.
 func TestLeaderKill(t *testing.T) {
-	b := newBed(t, nil)
+	simulate(t, func(t *testing.T) { killLeaders(newBed(t, nil), 10) })
+}
+
+func BenchmarkTargetLeaderKill(b *testing.B) {
+	bench.AtMost(b, "leader killed to next commit, worst of 20", killLeaders(newTCPBed(b, nil), 20), 3*time.Second)
+}
+
+// killLeaders kills one leader after another, and returns the longest time to the next commit.
+func killLeaders(b *bed, kills int) (worst time.Duration) {
+	t := b.t
 	b.form(3, 3)
-	kills := 20
-	var took []time.Duration
 	for i := range kills {
 		old := b.anyLeader()
 		var n *member1
@@ -32,41 +40,30 @@ func TestLeaderKill(t *testing.T) {
 		sub := b.subnet(n.Store, n.id)
 		b.f.kill(old.host, b.hosts())
 		begin := time.Now()
-		for {
-			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-			_, err := n.Propose(ctx, ipam.Envelope{Commands: []ipam.Command{bind(sub, 2+i, strconv.Itoa(i))}})
-			cancel()
-			if err == nil {
-				break
-			}
-			if time.Since(begin) > 10*time.Second {
-				t.Fatalf("kill %d: %v", i, err)
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		took = append(took, time.Since(begin))
+		b.retry(func() error {
+			_, err := n.Propose(within(t, 500*time.Millisecond), ipam.Envelope{Commands: []ipam.Command{bind(sub, 2+i, strconv.Itoa(i))}})
+			return err
+		})
+		worst = max(worst, time.Since(begin))
 		old.stop()
 		old.restart()
 		b.waitLeader(old)
 	}
 	b.same()
-	slices.Sort(took)
-	worst := took[len(took)-1]
-	t.Logf("leader killed %d times: committed again after p50 %s, worst %s", kills, took[len(took)/2].Round(time.Millisecond), worst.Round(time.Millisecond))
-	if worst > 3*time.Second {
-		t.Errorf("worst %s, promised are 3s", worst)
-	}
+	return worst
 }
 
 // TestHungLeader: a leader whose disk hangs says nothing any more, so another leads; when
 // the disk answers it follows.
-func TestHungLeader(t *testing.T) {
+func TestHungLeader(t *testing.T) { simulate(t, testHungLeader) }
+
+func testHungLeader(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	old := b.anyLeader()
 	answered := old.files.bolt.busy.start(time.Now().Add(-hangAfter)) // as of a write that was begun then
 	begin := time.Now()
-	waitIn(t, 20*time.Second, func() bool {
+	waitFor(t, func() bool {
 		for _, n := range b.nodes {
 			if n != old && n.Stats().State == "leader" {
 				return true
@@ -74,7 +71,9 @@ func TestHungLeader(t *testing.T) {
 		}
 		return false
 	})
-	t.Logf("another leads after %s", time.Since(begin).Round(time.Millisecond))
+	if took := time.Since(begin); took > 20*time.Second {
+		t.Errorf("the timeouts add up to %s before another node leads", took)
+	}
 	next := b.anyLeader()
 	mustPropose(t, next.Store, ipam.Envelope{Commands: []ipam.Command{bind(b.subnet(next.Store, next.id), 2, "x")}})
 	answered()
@@ -83,16 +82,29 @@ func TestHungLeader(t *testing.T) {
 }
 
 // TestHandOver: a leader that stops orderly has given its leadership away.
-func TestHandOver(t *testing.T) {
-	b := newBed(t, nil)
+func TestHandOver(t *testing.T) { simulate(t, testHandOver) }
+
+func BenchmarkTargetHandOver(b *testing.B) {
+	_, took := stopLeader(newTCPBed(b, nil))
+	bench.AtMost(b, "leader stopped to next commit", took, 700*time.Millisecond)
+}
+
+// stopLeader forms a cluster and stops its leader. It returns that node and the time to the
+// next commit.
+func stopLeader(b *bed) (*member1, time.Duration) {
 	b.form(3, 3)
 	old := b.anyLeader()
 	begin := time.Now()
 	old.stop()
-	waitIn(t, 5*time.Second, func() bool { return b.leader() != nil })
-	mustProposeAny(t, b, 1)
-	if took := time.Since(begin); took > 700*time.Millisecond {
-		t.Errorf("handing over took %s", took)
+	mustProposeAny(b.t, b, 1)
+	return old, time.Since(begin)
+}
+
+func testHandOver(t *testing.T) {
+	b := newBed(t, nil)
+	old, took := stopLeader(b)
+	if took >= DefaultConfig().HeartbeatTimeout/2 {
+		t.Errorf("the next leader was elected after %s, not handed the leadership", took)
 	}
 	old.restart()
 	b.waitLeader(old)
@@ -100,14 +112,16 @@ func TestHandOver(t *testing.T) {
 	if err := b.anyLeader().TransferLeader(within(t, 5*time.Second), to.id); err != nil {
 		t.Fatal(err)
 	}
-	waitIn(t, time.Second, func() bool { return b.leader() == to })
+	waitFor(t, func() bool { return b.leader() == to })
 	other := b.follower()
 	b.retry(func() error { return other.TransferLeader(within(t, 5*time.Second), other.id) })
-	waitIn(t, time.Second, func() bool { return b.leader() == other })
+	waitFor(t, func() bool { return b.leader() == other })
 }
 
 // TestPartitions: a follower and a leader cut off both ways and one way, and healed.
-func TestPartitions(t *testing.T) {
+func TestPartitions(t *testing.T) { simulate(t, testPartitions) }
+
+func testPartitions(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 
@@ -118,9 +132,7 @@ func TestPartitions(t *testing.T) {
 	time.Sleep(2500 * time.Millisecond)
 	mustProposeAny(t, b, 20)
 	b.f.isolate(f.host, b.hosts(), false)
-	begin := time.Now()
 	b.waitLeader(f)
-	t.Logf("a follower that was away for 2.5s has caught up %s after the link is back", time.Since(begin).Round(time.Millisecond))
 	if st := b.anyLeader().Stats(); st.Term != before.Term || st.Leader != before.Leader {
 		t.Errorf("term %d, was %d; leader %s, was %s", st.Term, before.Term, st.Leader.Short(), before.Leader.Short())
 	}
@@ -138,7 +150,7 @@ func TestPartitions(t *testing.T) {
 	if err := l.LinearizableRead(within(t, 2*time.Second)); err == nil {
 		t.Error("a linearizable read without a quorum")
 	}
-	waitIn(t, 5*time.Second, func() bool { n := b.leader(); return n != nil && n != l })
+	waitFor(t, func() bool { n := b.leader(); return n != nil && n != l })
 	mustProposeAny(t, b, 5)
 	b.f.isolate(l.host, b.hosts(), false)
 	b.waitLeader(l)
@@ -157,7 +169,7 @@ func TestPartitions(t *testing.T) {
 				b.f.hold(o, l.host, true)
 			}
 		}
-		waitIn(t, 10*time.Second, func() bool { n := b.leader(); return n != nil && n != l })
+		waitFor(t, func() bool { n := b.leader(); return n != nil && n != l })
 		mustProposeAny(t, b, 5)
 		b.f.isolate(l.host, b.hosts(), false)
 		b.waitLeader(l)
@@ -167,20 +179,18 @@ func TestPartitions(t *testing.T) {
 
 // TestAskedLeaderReplaced: a proposal to a leader that was cut off ends once another
 // leads, not when its caller's patience does, and the other takes it.
-func TestAskedLeaderReplaced(t *testing.T) {
+func TestAskedLeaderReplaced(t *testing.T) { simulate(t, testAskedLeaderReplaced) }
+
+func testAskedLeaderReplaced(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	l, f := b.anyLeader(), b.follower()
 	sub := b.subnet(f.Store, f.id)
 	env := ipam.Envelope{Request: ipam.RequestID{Node: f.id, Seq: 1}, Commands: []ipam.Command{bind(sub, 2, "waits")}}
 	b.f.isolate(l.host, b.hosts(), true)
-	began := time.Now()
-	_, err := f.Propose(within(t, 30*time.Second), env)
-	took := time.Since(began)
-	if !errors.Is(err, ErrUnknownOutcome) || took > 15*time.Second {
-		t.Errorf("after %s: %v", took, err)
+	if _, err := f.Propose(within(t, wait.Timeout), env); !errors.Is(err, ErrUnknownOutcome) || !errors.Is(err, errReplaced) {
+		t.Errorf("got %v, want %v and %v", err, ErrUnknownOutcome, errReplaced)
 	}
-	t.Logf("given up %s after the leader was cut off: %v", took.Round(time.Millisecond), err)
 	b.retry(func() error {
 		results, err := f.Propose(within(t, 5*time.Second), env)
 		if err == nil {
@@ -196,8 +206,11 @@ func TestAskedLeaderReplaced(t *testing.T) {
 // TestForwardExactlyOnce: nodes propose through leaders that come and go, try again
 // what has an unknown outcome under the same request id, and each lease is bound
 // exactly once.
-func TestForwardExactlyOnce(t *testing.T) {
+func TestForwardExactlyOnce(t *testing.T) { simulate(t, testForwardExactlyOnce) }
+
+func testForwardExactlyOnce(t *testing.T) {
 	b := newBed(t, nil)
+	b.f.latency = 10 * time.Millisecond // keeps requests in flight when a fault begins
 	b.form(3, 3)
 	var wg sync.WaitGroup
 	var unknown, refused, done atomic.Int64
@@ -233,16 +246,14 @@ func TestForwardExactlyOnce(t *testing.T) {
 			}
 		})
 	}
-	// A slow machine needs more changes of leader for enough requests.
-	const enough = 100
-	for round := 0; round < 6 || round < 30 && done.Load() < enough; round++ {
+	for range 6 {
 		time.Sleep(500 * time.Millisecond)
 		l := b.anyLeader()
 		b.f.breakConns(func(p *pipe) bool { return p.from == l.host || p.to == l.host })
 		time.Sleep(200 * time.Millisecond)
 		l = b.anyLeader()
 		b.f.isolate(l.host, b.hosts(), true)
-		waitIn(t, 10*time.Second, func() bool { n := b.leader(); return n != nil && n != l })
+		waitFor(t, func() bool { n := b.leader(); return n != nil && n != l })
 		b.f.isolate(l.host, b.hosts(), false)
 		b.waitLeader(l)
 	}
@@ -258,8 +269,8 @@ func TestForwardExactlyOnce(t *testing.T) {
 		}
 	})
 	t.Logf("%d requests, %d unknown outcomes and %d refusals tried again", done.Load(), unknown.Load(), refused.Load())
-	if done.Load() < enough {
-		t.Error("too little was done")
+	if done.Load() < 100 || unknown.Load() == 0 {
+		t.Error("want at least 100 requests and one unknown outcome")
 	}
 }
 
@@ -301,7 +312,9 @@ func proposeUntil(t *testing.T, n *member1, env ipam.Envelope, unknown, refused 
 
 // TestAnswerLost: the leader commits, its answer never comes; the node that waits
 // sees the entry itself.
-func TestAnswerLost(t *testing.T) {
+func TestAnswerLost(t *testing.T) { simulate(t, testAnswerLost) }
+
+func testAnswerLost(t *testing.T) {
 	b := newBed(t, nil)
 	var lose atomic.Bool
 	b.prepare = func(c *Config) {

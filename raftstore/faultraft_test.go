@@ -1,3 +1,5 @@
+//go:build faults || release
+
 package raftstore
 
 import (
@@ -77,7 +79,7 @@ type fuzz struct {
 
 func fuzzRaft(t *testing.T, seed uint64, took time.Duration) fuzzed {
 	z := &fuzz{rng: rand.New(rand.NewPCG(seed, 3)), leaders: map[uint64]ipam.NodeID{}, done: make(chan struct{})}
-	z.bed = newBed(t, func(c *Config) {
+	z.bed = newTCPBed(t, func(c *Config) {
 		c.Voters, c.SnapshotThreshold, c.TrailingLogs, c.SnapshotInterval = fuzzNodes, 50, 30, 200*time.Millisecond
 		c.Forward = z.unreliable(c.Forward, seed)
 	})

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -16,6 +15,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/testx/bench"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -61,7 +62,7 @@ func (b *bed) followOf(i int) *member1 {
 func (b *bed) atSameIndex(servers ...*member1) {
 	b.t.Helper()
 	l := b.anyLeader()
-	waitIn(b.t, 10*time.Second, func() bool {
+	waitFor(b.t, func() bool {
 		at := l.fsm.index()
 		return !slices.ContainsFunc(servers, func(n *member1) bool { return n.fsm.index() != at })
 	})
@@ -71,7 +72,7 @@ func (b *bed) atSameIndex(servers ...*member1) {
 func (b *bed) server(n *member1) *member1 {
 	b.t.Helper()
 	var s *member1
-	waitIn(b.t, 15*time.Second, func() bool {
+	waitFor(b.t, func() bool {
 		id := n.Stats().Following
 		i := slices.IndexFunc(b.nodes, func(o *member1) bool { return o.id == id })
 		if i >= 0 {
@@ -82,14 +83,15 @@ func (b *bed) server(n *member1) *member1 {
 	return s
 }
 
-func TestFollower(t *testing.T) {
-	t.Parallel()
+func TestFollower(t *testing.T) { simulate(t, testFollower) }
+
+func testFollower(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	one, two := b.followOf(3), b.followOf(4)
 	b.same()
 	for _, n := range []*member1{one, two} {
-		waitIn(t, 5*time.Second, func() bool { return n.Stats().Voters == 3 })
+		waitFor(t, func() bool { return n.Stats().Voters == 3 })
 		st := n.Stats()
 		if st.State != "following" || st.Leader != b.anyLeader().id || st.Servers != 3 || st.Voters != 3 || st.LastContact < 0 || st.LastContact > 3*time.Second {
 			t.Errorf("%s: %+v", n.host, st)
@@ -119,7 +121,7 @@ func TestFollower(t *testing.T) {
 	}
 	// A membership change goes through, and the followers hear of it.
 	b.retry(func() error { return one.TransferLeader(within(t, 5*time.Second), "") })
-	waitIn(t, 5*time.Second, func() bool {
+	waitFor(t, func() bool {
 		l := b.anyLeader()
 		return one.Stats().Leader == l.id && two.Stats().Leader == l.id
 	})
@@ -127,8 +129,9 @@ func TestFollower(t *testing.T) {
 }
 
 // A follower needs no way to the leader, when its server has one.
-func TestFollowerAsksItsServer(t *testing.T) {
-	t.Parallel()
+func TestFollowerAsksItsServer(t *testing.T) { simulate(t, testFollowerAsksItsServer) }
+
+func testFollowerAsksItsServer(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	n := b.followOf(3)
@@ -140,7 +143,7 @@ func TestFollowerAsksItsServer(t *testing.T) {
 	if b.server(n) == l {
 		t.Fatal("the follower follows the leader")
 	}
-	waitIn(t, 5*time.Second, func() bool { return n.Stats().Leader == l.id })
+	waitFor(t, func() bool { return n.Stats().Leader == l.id })
 	b.f.isolate(n.host, []string{l.host}, true)
 	b.f.breakConns(func(p *pipe) bool { return p.from == n.host && p.to == l.host })
 	for range 5 {
@@ -158,8 +161,20 @@ func TestFollowerAsksItsServer(t *testing.T) {
 
 // The subnet of a new node is seen by followers as soon as by members.
 func TestFollowerHearsAtOnce(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, nil)
+	simulate(t, func(t *testing.T) {
+		if lag := followerLag(newBed(t, nil)); lag >= beatEvery/2 {
+			t.Errorf("seen after %s: the entry waited for the next beat", lag)
+		}
+	})
+}
+
+func BenchmarkTargetFollowerLag(b *testing.B) {
+	bench.AtMost(b, "proposal to a follower's view, worst of 10", followerLag(newTCPBed(b, nil)), 2*time.Second)
+}
+
+// followerLag returns the longest time from a proposal until a follower has applied it.
+func followerLag(b *bed) (worst time.Duration) {
+	t := b.t
 	b.form(1, 1)
 	n := b.followOf(1)
 	for i := 10; i < 20; i++ {
@@ -168,65 +183,88 @@ func TestFollowerHearsAtOnce(t *testing.T) {
 		if _, err := b.nodes[0].Propose(t.Context(), ipam.Envelope{Commands: []ipam.Command{register(i), ipam.ClaimSubnet{Node: idOf(i), Network: ipam.DefaultNetwork}}}); err != nil {
 			t.Fatal(err)
 		}
-		<-seen
-		if took := time.Since(begin); took > 2*time.Second {
-			t.Errorf("seen after %s", took)
+		select {
+		case <-seen:
+		case <-time.After(wait.Timeout):
+			t.Fatal("the follower does not see the entry")
 		}
+		worst = max(worst, time.Since(begin))
 	}
 	b.same()
+	return worst
+}
+
+// serverLosses are the ways in which a follower loses its server.
+var serverLosses = []struct {
+	name string
+	lose func(b *bed, server *member1)
+}{
+	{"silent", func(b *bed, s *member1) { b.f.isolate(s.host, b.hosts(), true) }},
+	{"killed", func(b *bed, s *member1) { b.f.kill(s.host, b.hosts()) }},
+	{"cut off from the others", func(b *bed, s *member1) { b.f.isolate(s.host, []string{"n0", "n1", "n2"}, true) }},
+	{"stopped", func(_ *bed, s *member1) { s.stop() }},
 }
 
 // A server that falls silent, and one that is cut off from its leader, are left.
 func TestFollowerGoesToAnotherServer(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		name string
-		lose func(b *bed, server *member1)
-	}{
-		{"silent", func(b *bed, s *member1) { b.f.isolate(s.host, b.hosts(), true) }},
-		{"killed", func(b *bed, s *member1) { b.f.kill(s.host, b.hosts()) }},
-		{"cut off from the others", func(b *bed, s *member1) { b.f.isolate(s.host, []string{"n0", "n1", "n2"}, true) }},
-		{"stopped", func(_ *bed, s *member1) { s.stop() }},
-	} {
+	for _, c := range serverLosses {
 		t.Run(c.name, func(t *testing.T) {
-			t.Parallel()
-			b := newBed(t, nil)
-			b.form(3, 3)
-			n := b.followOf(3)
-			s := b.server(n)
-			received := n.Stats().Received
-			c.lose(b, s)
-			begin := time.Now()
-			for {
-				ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
-				_, err := n.Propose(ctx, tickEnvelope())
-				cancel()
-				if err == nil && n.Stats().Following != s.id {
-					break
-				}
-				if time.Since(begin) > 20*time.Second {
-					t.Fatalf("nothing can be proposed: %v; %+v", err, n.Stats())
-				}
-				time.Sleep(20 * time.Millisecond)
-			}
-			took := time.Since(begin)
-			t.Logf("%s: the next proposal went through after %s", c.name, took)
-			if took > 10*time.Second { // 5 s on a machine that has nothing else to do
-				t.Errorf("the next proposal went through after %s", took)
-			}
-			if st := n.Stats(); st.Received != received {
-				t.Errorf("a snapshot was sent, although the other server has what came since")
-			}
-			b.f.isolate(s.host, b.hosts(), false)
+			simulate(t, func(t *testing.T) { loseServer(newBed(t, nil), c.lose) })
 		})
 	}
+}
+
+func BenchmarkTargetFollowerFailover(b *testing.B) {
+	for _, c := range serverLosses {
+		b.Run(c.name, func(b *testing.B) {
+			bench.AtMost(b, "server "+c.name+" to a follower's next commit", loseServer(newTCPBed(b, nil), c.lose), 10*time.Second)
+		})
+	}
+}
+
+// loseServer takes a follower's server away, and returns the time until the follower commits
+// through another.
+func loseServer(b *bed, lose func(*bed, *member1)) time.Duration {
+	b.form(3, 3)
+	n := b.followOf(3)
+	s := b.server(n)
+	received := n.Stats().Received
+	lose(b, s)
+	begin := time.Now()
+	b.retry(func() error {
+		_, err := n.Propose(within(b.t, 500*time.Millisecond), tickEnvelope())
+		if err == nil && n.Stats().Following == s.id {
+			return errors.New("still follows the lost server")
+		}
+		return err
+	})
+	took := time.Since(begin)
+	if n.Stats().Received != received {
+		b.t.Errorf("a snapshot was sent, although the other server has what came since")
+	}
+	b.f.isolate(s.host, b.hosts(), false)
+	return took
 }
 
 // A follower that does not read holds up nobody and comes back by a snapshot when it
 // has missed more than is kept.
 func TestFollowerTooSlow(t *testing.T) {
-	t.Parallel()
-	b := newBed(t, func(c *Config) { c.FollowLog = 8 })
+	simulate(t, func(t *testing.T) {
+		// A server without peers commits in no time on synctest's clock.
+		if took := stallFollower(t, newBed); took > 0 {
+			t.Errorf("a proposal waited %s for a follower that does not read", took)
+		}
+	})
+}
+
+func BenchmarkTargetStalledFollower(b *testing.B) {
+	bench.AtMost(b, "proposal beside a stalled follower, worst of 50", stallFollower(b, newTCPBed), 3*time.Second)
+}
+
+// stallFollower keeps a follower from reading, and returns the slowest proposal meanwhile.
+func stallFollower(t testing.TB, makeBed func(testing.TB, func(*Config)) *bed) (worst time.Duration) {
+	b := makeBed(t, func(c *Config) { c.FollowLog = 8 })
 	b.form(1, 1)
 	n, other := b.followOf(1), b.followOf(2)
 	l := b.nodes[0]
@@ -239,26 +277,27 @@ func TestFollowerTooSlow(t *testing.T) {
 		if _, err := l.Propose(within(t, 10*time.Second), ipam.Envelope{Commands: []ipam.Command{node}}); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(begin); took > 3*time.Second {
-			t.Errorf("a proposal took %s beside a follower that does not read", took)
-		}
+		worst = max(worst, time.Since(begin))
+		time.Sleep(5 * time.Millisecond) // lets the stream run into the held link
 	}
 	b.atSameIndex(other)
 	if st := l.Stats(); st.FollowLog > 8 {
 		t.Errorf("%d commands are kept, want 8 at most", st.FollowLog)
 	}
-	waitIn(t, 20*time.Second, func() bool { return n.Stats().Following == "" })
+	waitFor(t, func() bool { return n.Stats().Following == "" })
 	b.f.hold(l.host, n.host, false)
 	b.atSameIndex(n, other)
 	if st := n.Stats(); st.Received < 2 {
 		t.Errorf("%d snapshots, want one more for what was missed", st.Received)
 	}
 	b.same()
+	return worst
 }
 
 // A follower that was off goes on where it was; without a server it shows what it had.
-func TestFollowerRestarts(t *testing.T) {
-	t.Parallel()
+func TestFollowerRestarts(t *testing.T) { simulate(t, testFollowerRestarts) }
+
+func testFollowerRestarts(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(1, 1)
 	n := b.followOf(1)
@@ -281,7 +320,7 @@ func TestFollowerRestarts(t *testing.T) {
 	if got := n.fsm.index(); got != index {
 		t.Errorf("without a server it is at %d, was at %d", got, index)
 	}
-	waitIn(t, 5*time.Second, func() bool { return n.Stats().State == "following" })
+	waitFor(t, func() bool { return n.Stats().State == "following" })
 	if _, err := n.Propose(within(t, time.Second), tickEnvelope()); !errors.Is(err, ErrNoLeader) {
 		t.Errorf("without a server: %v, want %v", err, ErrNoLeader)
 	}
@@ -290,8 +329,9 @@ func TestFollowerRestarts(t *testing.T) {
 	b.same()
 }
 
-func TestFollowerDamagedSnapshot(t *testing.T) {
-	t.Parallel()
+func TestFollowerDamagedSnapshot(t *testing.T) { simulate(t, testFollowerDamagedSnapshot) }
+
+func testFollowerDamagedSnapshot(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(1, 1)
 	n := b.followOf(1)
@@ -321,8 +361,9 @@ func TestFollowerDamagedSnapshot(t *testing.T) {
 }
 
 // After a restore the followers go on with what was restored.
-func TestFollowerRestore(t *testing.T) {
-	t.Parallel()
+func TestFollowerRestore(t *testing.T) { simulate(t, testFollowerRestore) }
+
+func testFollowerRestore(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	n := b.followOf(3)
@@ -341,7 +382,7 @@ func TestFollowerRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitIn(t, 10*time.Second, func() (same bool) {
+	waitFor(t, func() (same bool) {
 		n.View(func(st *ipam.State) {
 			c, _ := st.Cluster()
 			same = c.Life == 7
@@ -353,9 +394,11 @@ func TestFollowerRestore(t *testing.T) {
 }
 
 // Followers are at the same state as members while all propose at once.
-func TestFollowersUnderLoad(t *testing.T) {
-	t.Parallel()
+func TestFollowersUnderLoad(t *testing.T) { simulate(t, testFollowersUnderLoad) }
+
+func testFollowersUnderLoad(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.FollowLog = 32 })
+	b.f.latency = 5 * time.Millisecond // bounds the number of proposals
 	b.form(3, 3)
 	one, two := b.followOf(3), b.followOf(4)
 	var tasks sync.WaitGroup

@@ -117,7 +117,9 @@ func FuzzSnapshotInspect(f *testing.F) {
 
 // TestHandleForward: what is not a request, or cannot be executed by everybody, or
 // comes from somebody who is no member, is refused before it is proposed.
-func TestHandleForward(t *testing.T) {
+func TestHandleForward(t *testing.T) { simulate(t, testHandleForward) }
+
+func testHandleForward(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.Voters = -1 })
 	b.form(2, 1)
 	l := b.nodes[0]

@@ -148,6 +148,7 @@ func (s tcpStreams) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 }
 
 func TestStreamLayer(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -165,7 +166,9 @@ func TestStreamLayer(t *testing.T) {
 	}
 }
 
-func TestSilentWhenHealthy(t *testing.T) {
+func TestSilentWhenHealthy(t *testing.T) { simulate(t, testSilentWhenHealthy) }
+
+func testSilentWhenHealthy(t *testing.T) {
 	var buf bytes.Buffer
 	cfg := testConfig(t.TempDir())
 	cfg.Logger = slog.New(slog.NewTextHandler(&buf, &slog.HandlerOptions{Level: slog.LevelInfo}))

@@ -9,16 +9,37 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/ipam"
 )
 
 // TestHint: what concerns all nodes is applied everywhere long before the library's
 // own message; on nodes that do not vote too.
-func TestHint(t *testing.T) {
+func TestHint(t *testing.T) { simulate(t, testHint) }
+
+func testHint(t *testing.T) {
+	lags, forwarded := hintLags(t, newBed, 20)
+	if worst := max(slices.Max(lags), forwarded); worst >= hintCommitTimeout/2 {
+		t.Errorf("a node waited for the commit timeout: lags %v, forwarded lease %s", lags, forwarded)
+	}
+}
+
+func BenchmarkTargetHint(b *testing.B) {
+	lags, forwarded := hintLags(b, newTCPBed, 100)
+	bench.AtMost(b, "first to last of four nodes applying an entry, p50", lags[len(lags)/2], 30*time.Millisecond)
+	bench.AtMost(b, "forwarded lease", forwarded, time.Second)
+}
+
+// hintCommitTimeout delays the library's own message by 2 to 4 s.
+const hintCommitTimeout = 2 * time.Second
+
+// hintLags returns, sorted, how long after the first of four nodes the last one applied each
+// of count entries, and how long a forwarded lease took.
+func hintLags(t testing.TB, makeBed func(testing.TB, func(*Config)) *bed, count int) (lags []time.Duration, forwarded time.Duration) {
 	var mu sync.Mutex
 	at := map[uint64][]time.Time{}
-	b := newBed(t, func(c *Config) {
-		c.CommitTimeout = 2 * time.Second // the library's message would come after 2 to 4 s
+	b := makeBed(t, func(c *Config) {
+		c.CommitTimeout = hintCommitTimeout
 		c.OnApply = func(index uint64, _ []ipam.Delta) {
 			mu.Lock()
 			at[index] = append(at[index], time.Now())
@@ -27,12 +48,11 @@ func TestHint(t *testing.T) {
 	})
 	b.form(4, 3)
 	l := b.anyLeader()
-	var lags []time.Duration
-	for i := range 100 {
+	for i := range count {
 		mustPropose(t, l.Store, ipam.Envelope{Commands: []ipam.Command{ipam.UpdateNode{
 			Node: l.id, Address: "10.1.1.1:9640", Version: ipam.Version(rune('a' + i%26)), Mode: ipam.ModeBridge}}})
 		index := l.fsm.index()
-		waitIn(t, 5*time.Second, func() bool {
+		waitFor(t, func() bool {
 			mu.Lock()
 			defer mu.Unlock()
 			list := at[index]
@@ -44,18 +64,12 @@ func TestHint(t *testing.T) {
 		})
 	}
 	slices.Sort(lags)
-	t.Logf("first to last of four nodes: p50 %s, p99 %s", lags[50], lags[98])
-	if lags[50] > 30*time.Millisecond {
-		t.Errorf("p50 %s", lags[50])
-	}
 	// A lease is its holder's business, and a forwarded one the forwarder's.
 	f := b.follower()
 	sub := b.subnet(l.Store, f.id)
 	begin := time.Now()
 	mustPropose(t, f.Store, ipam.Envelope{Commands: []ipam.Command{bind(sub, 2, "x")}})
-	if took := time.Since(begin); took > time.Second {
-		t.Errorf("a forwarded lease took %s", took)
-	}
+	return lags, time.Since(begin)
 }
 
 func TestWide(t *testing.T) {

@@ -28,8 +28,9 @@ func drainIsNew(s *Store) {
 
 // TestOldMember: while a member's program does not know a command, whoever proposes that
 // reads who has to be upgraded, and nothing is written. Other commands pass.
-func TestOldMember(t *testing.T) {
-	t.Parallel()
+func TestOldMember(t *testing.T) { simulate(t, testOldMember) }
+
+func testOldMember(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	for _, n := range b.nodes {

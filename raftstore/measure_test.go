@@ -15,7 +15,7 @@ import (
 // BenchmarkLeaseCommit is the time of one lease change proposed on each of three
 // nodes, one after the other, on real disks over loopback TCP.
 func BenchmarkLeaseCommit(b *testing.B) {
-	c := newBed(b, nil)
+	c := newTCPBed(b, nil)
 	c.f.direct = true
 	c.form(3, 3)
 	l := c.anyLeader()
@@ -44,7 +44,7 @@ func BenchmarkLeaseCommit(b *testing.B) {
 func BenchmarkLeaseParallel(b *testing.B) {
 	for _, clients := range []int{16, 256} {
 		b.Run(fmt.Sprint(clients), func(b *testing.B) {
-			c := newBed(b, nil)
+			c := newTCPBed(b, nil)
 			c.f.direct = true
 			c.form(3, 3)
 			subs := map[*member1]ipam.Subnet{}
@@ -76,7 +76,7 @@ func BenchmarkLeaseParallel(b *testing.B) {
 func BenchmarkCommitToApply(b *testing.B) {
 	var mu sync.Mutex
 	at := map[uint64][]time.Time{} // index → when it was applied
-	c := newBed(b, func(cfg *Config) {
+	c := newTCPBed(b, func(cfg *Config) {
 		cfg.OnApply = func(index uint64, _ []ipam.Delta) {
 			now := time.Now()
 			mu.Lock()
@@ -92,7 +92,7 @@ func BenchmarkCommitToApply(b *testing.B) {
 		mustPropose(b, l.Store, ipam.Envelope{Commands: []ipam.Command{
 			ipam.UpdateNode{Node: l.id, Address: fmt.Sprintf("10.1.%d.%d:9640", i/200%200, i%200), Version: "1", Mode: ipam.ModeBridge}}})
 		index := l.fsm.index()
-		waitIn(b, 5*time.Second, func() bool {
+		waitFor(b, func() bool {
 			mu.Lock()
 			defer mu.Unlock()
 			list := at[index]
@@ -111,7 +111,7 @@ func BenchmarkCommitToApply(b *testing.B) {
 func BenchmarkIdle(b *testing.B) {
 	for _, commit := range []time.Duration{50 * time.Millisecond, 200 * time.Millisecond} {
 		b.Run(commit.String(), func(b *testing.B) {
-			c := newBed(b, func(cfg *Config) { cfg.CommitTimeout = commit })
+			c := newTCPBed(b, func(cfg *Config) { cfg.CommitTimeout = commit })
 			c.f.direct = true
 			c.form(3, 3)
 			time.Sleep(500 * time.Millisecond)

@@ -12,31 +12,36 @@ import (
 )
 
 func TestForm(t *testing.T) {
+	t.Parallel()
 	for _, count := range []int{3, 5} {
 		t.Run(fmt.Sprint(count), func(t *testing.T) {
-			b := newBed(t, func(c *Config) { c.Voters = count })
-			b.form(count, count)
-			b.same()
-			l := b.anyLeader()
-			peers := l.Peers()
-			if len(peers) != count {
-				t.Fatalf("peers: %+v", peers)
-			}
-			for i, p := range peers {
-				want := "follower"
-				if p.ID == l.id {
-					want = "leader"
-				}
-				if p.Node != b.node(p.ID).host || !p.Voter || p.State != want || p.TrailsLeaderBy < 0 || p.TrailsLeaderBy > 5 || p.Address != b.node(p.ID).address {
-					t.Errorf("peer %d: %+v", i, p)
-				}
-			}
-			for _, n := range b.nodes {
-				waitIn(t, 2*time.Second, func() bool {
-					st := n.Stats()
-					return st.Voters == count && st.Leader == l.id && st.Ahead == 0
-				})
-			}
+			simulate(t, func(t *testing.T) { testForm(t, count) })
+		})
+	}
+}
+
+func testForm(t *testing.T, count int) {
+	b := newBed(t, func(c *Config) { c.Voters = count })
+	b.form(count, count)
+	b.same()
+	l := b.anyLeader()
+	peers := l.Peers()
+	if len(peers) != count {
+		t.Fatalf("peers: %+v", peers)
+	}
+	for i, p := range peers {
+		want := "follower"
+		if p.ID == l.id {
+			want = "leader"
+		}
+		if p.Node != b.node(p.ID).host || !p.Voter || p.State != want || p.TrailsLeaderBy < 0 || p.TrailsLeaderBy > 5 || p.Address != b.node(p.ID).address {
+			t.Errorf("peer %d: %+v", i, p)
+		}
+	}
+	for _, n := range b.nodes {
+		waitFor(t, func() bool {
+			st := n.Stats()
+			return st.Voters == count && st.Leader == l.id && st.Ahead == 0
 		})
 	}
 }
@@ -59,7 +64,9 @@ func within(t testing.TB, d time.Duration) context.Context {
 
 // TestMembershipRefusals: what would lose the quorum is refused with the arithmetic,
 // on any node, and nothing changes.
-func TestMembershipRefusals(t *testing.T) {
+func TestMembershipRefusals(t *testing.T) { simulate(t, testMembershipRefusals) }
+
+func testMembershipRefusals(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.Voters = -1 })
 	b.form(2, 1)
 	ctx := within(t, 30*time.Second)
@@ -85,7 +92,7 @@ func TestMembershipRefusals(t *testing.T) {
 	expect("remove unknown", f.Remove(ctx, idOf(9), false), nil, "")
 
 	b.f.kill(f.host, b.hosts())
-	waitIn(t, 5*time.Second, func() bool { return l.Peers()[1].State == "silent" })
+	waitFor(t, func() bool { return l.Peers()[1].State == "silent" })
 	expect("silent", l.Promote(ctx, f.id, false), ErrNotReady, "has not answered")
 	if st := l.Stats(); st.Voters != 1 || st.Servers != 2 {
 		t.Errorf("something changed: %+v", st)
@@ -104,7 +111,7 @@ func TestMembershipRefusals(t *testing.T) {
 	l = b.anyLeader()
 	victim := b.follower()
 	b.f.kill(victim.host, b.hosts())
-	waitIn(t, 5*time.Second, func() bool {
+	waitFor(t, func() bool {
 		for _, p := range l.Peers() {
 			if p.ID == victim.id {
 				return p.State == "silent"
@@ -127,7 +134,9 @@ func tickEnvelope() ipam.Envelope {
 }
 
 // TestLeave: leaders and followers that are removed or demoted, under load.
-func TestLeave(t *testing.T) {
+func TestLeave(t *testing.T) { simulate(t, testLeave) }
+
+func testLeave(t *testing.T) {
 	// Without contact for so long nodes ask for an election: who leads before has been
 	// handed the leadership.
 	const silence = 3 * time.Second
@@ -140,18 +149,18 @@ func TestLeave(t *testing.T) {
 		if err := leave(old); err != nil {
 			t.Fatal(err)
 		}
-		waitIn(t, 5*silence, func() bool { l := b.leader(); return l != nil && l != old })
+		waitFor(t, func() bool { l := b.leader(); return l != nil && l != old })
 		if took := time.Since(began); took >= silence {
 			t.Errorf("%s: another leads after %s, elected", what, took)
 		}
 	}
 	handsOver("demoted", func(l *member1) error { return l.Demote(ctx, l.id, false) })
 	// Eligible and well, it is promoted again to make three.
-	waitIn(t, 10*time.Second, func() bool { l := b.leader(); return l != nil && l.Stats().Voters == 3 })
+	waitFor(t, func() bool { l := b.leader(); return l != nil && l.Stats().Voters == 3 })
 
 	old := b.anyLeader()
 	handsOver("removed", func(l *member1) error { return l.Remove(ctx, l.id, false) })
-	waitIn(t, 5*time.Second, func() bool { return old.Stats().State == "removed" })
+	waitFor(t, func() bool { return old.Stats().State == "removed" })
 	if _, err := old.Propose(ctx, tickEnvelope()); !errors.Is(err, ErrNoLeader) || errors.Is(err, ErrUnknownOutcome) {
 		t.Errorf("propose on a removed node: %v", err)
 	}
@@ -172,7 +181,9 @@ func TestLeave(t *testing.T) {
 // TestUnsteadyNodeDoesNotVote: with the default times, a node that is away for a second
 // again and again does not vote, nor does the one that would be promoted with it. Once
 // it is steady, both do.
-func TestUnsteadyNodeDoesNotVote(t *testing.T) {
+func TestUnsteadyNodeDoesNotVote(t *testing.T) { simulate(t, testUnsteadyNodeDoesNotVote) }
+
+func testUnsteadyNodeDoesNotVote(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.StabilizeTime, c.DeadTime = 0, 0 })
 	b.form(1, 1)
 	l := b.nodes[0]
@@ -187,14 +198,14 @@ func TestUnsteadyNodeDoesNotVote(t *testing.T) {
 			t.Fatalf("%d of %d vote", st.Voters, st.Servers)
 		}
 	}
-	began := time.Now()
-	waitIn(t, 15*time.Second, func() bool { return l.Stats().Voters == 3 })
-	t.Logf("promoted %s after the last gap", (time.Since(began) + time.Second).Round(time.Millisecond))
+	waitFor(t, func() bool { return l.Stats().Voters == 3 })
 }
 
 // TestShortSilenceKeepsVote: a voter that is away for less than DeadTime keeps its vote,
 // however long it was well before, and although another could take its place.
-func TestShortSilenceKeepsVote(t *testing.T) {
+func TestShortSilenceKeepsVote(t *testing.T) { simulate(t, testShortSilenceKeepsVote) }
+
+func testShortSilenceKeepsVote(t *testing.T) {
 	b := newBed(t, func(c *Config) { c.DeadTime = 4 * time.Second })
 	b.form(4, 3)
 	time.Sleep(4 * time.Second)
@@ -225,7 +236,9 @@ func TestShortSilenceKeepsVote(t *testing.T) {
 
 // TestReplaceVoters: a voter that should not vote changes places with another, also when
 // it leads; a dead one too, and comes back as a non-voter.
-func TestReplaceVoters(t *testing.T) {
+func TestReplaceVoters(t *testing.T) { simulate(t, testReplaceVoters) }
+
+func testReplaceVoters(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(4, 3)
 	old := b.anyLeader()
@@ -247,7 +260,7 @@ func TestReplaceVoters(t *testing.T) {
 	threeWithout := func(id ipam.NodeID) func() bool {
 		return func() bool { l := b.leader(); return l != nil && l.Stats().Voters == 3 && !votes(id) }
 	}
-	waitIn(t, 15*time.Second, threeWithout(old.id))
+	waitFor(t, threeWithout(old.id))
 	if b.anyLeader() == old {
 		t.Error("the draining node leads")
 	}
@@ -266,7 +279,7 @@ func TestReplaceVoters(t *testing.T) {
 		}
 	}
 	b.f.kill(victim.host, b.hosts())
-	waitIn(t, 15*time.Second, threeWithout(victim.id))
+	waitFor(t, threeWithout(victim.id))
 	if st := b.anyLeader().Stats(); st.Servers != 4 {
 		t.Errorf("somebody was removed: %+v", st)
 	}
@@ -277,7 +290,9 @@ func TestReplaceVoters(t *testing.T) {
 
 // TestAddressChange: a node that comes back elsewhere is reached at once where it
 // says it is, and the configuration follows.
-func TestAddressChange(t *testing.T) {
+func TestAddressChange(t *testing.T) { simulate(t, testAddressChange) }
+
+func testAddressChange(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	for _, n := range []*member1{b.follower(), b.anyLeader()} {
@@ -290,7 +305,7 @@ func TestAddressChange(t *testing.T) {
 		b.mu.Unlock()
 		n.restart()
 		b.waitLeader(n)
-		waitIn(t, 10*time.Second, func() bool {
+		waitFor(t, func() bool {
 			l := b.leader()
 			if l == nil {
 				return false
@@ -319,7 +334,9 @@ func TestAddressChange(t *testing.T) {
 
 // TestWipedNode: a node that has lost its disk comes back as a new one; its old self
 // is removed and does not return.
-func TestWipedNode(t *testing.T) {
+func TestWipedNode(t *testing.T) { simulate(t, testWipedNode) }
+
+func testWipedNode(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	ctx := within(t, 30*time.Second)
@@ -328,7 +345,7 @@ func TestWipedNode(t *testing.T) {
 	mustProposeAny(t, b, 10)
 	b.join(7)
 	b.retry(func() error { return b.anyLeader().Remove(ctx, lost.id, false) })
-	waitIn(t, 10*time.Second, func() bool { l := b.leader(); return l != nil && l.Stats().Voters == 3 })
+	waitFor(t, func() bool { l := b.leader(); return l != nil && l.Stats().Voters == 3 })
 	b.same()
 	if err := b.anyLeader().Remove(ctx, lost.id, false); err != nil {
 		t.Error(err)

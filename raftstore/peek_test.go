@@ -11,7 +11,9 @@ import (
 
 // TestPeek: the state is read while a process uses the store, and nothing of the store
 // changes.
-func TestPeek(t *testing.T) {
+func TestPeek(t *testing.T) { simulate(t, testPeek) }
+
+func testPeek(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	if _, err := Peek(cfg); !errors.Is(err, os.ErrNotExist) && !errors.Is(err, ErrNotFound) {
 		t.Errorf("without a store: %v", err)

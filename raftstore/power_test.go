@@ -1,3 +1,5 @@
+//go:build faults || release
+
 package raftstore
 
 import (
@@ -12,10 +14,10 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx/faultfs"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/ipam"
 )
 
@@ -37,6 +39,8 @@ type failingDisk struct {
 
 func newFailingDisk(t *testing.T) *failingDisk {
 	t.Helper()
+	need.Root(t)
+	need.Files(t, "/dev/fuse")
 	dir := t.TempDir()
 	d := &failingDisk{t: t, backing: filepath.Join(dir, "backing"), at: filepath.Join(dir, "disk"), acked: map[int]bool{}}
 	if err := errors.Join(os.Mkdir(d.backing, 0o700), os.Mkdir(d.at, 0o700)); err != nil {
@@ -56,11 +60,11 @@ func newFailingDisk(t *testing.T) *failingDisk {
 	return d
 }
 
-// run starts a process that proposes without end.
-func (d *failingDisk) run(env ...string) {
+// run starts a process that binds up to limit leases.
+func (d *failingDisk) run(limit int, env ...string) {
 	d.t.Helper()
 	d.child = exec.Command(os.Args[0], "-test.run=^$")
-	d.child.Env = append(append(os.Environ(), crashDirEnv+"="+d.at), env...)
+	d.child.Env = append(append(os.Environ(), crashDirEnv+"="+d.at, crashLimitEnv+"="+strconv.Itoa(limit)), env...)
 	d.child.Stderr = os.Stderr
 	out, err := d.child.StdoutPipe()
 	if err == nil {
@@ -105,7 +109,7 @@ func (d *failingDisk) count() (acked, refused int) {
 func (d *failingDisk) more(n int) {
 	d.t.Helper()
 	before, _ := d.count()
-	waitIn(d.t, 20*time.Second, func() bool {
+	waitFor(d.t, func() bool {
 		now, _ := d.count()
 		return now >= before+n
 	})
@@ -137,7 +141,7 @@ func TestFaultPowerLossStore(t *testing.T) {
 		cuts, each = 100, 5 // the subnet has room for 1,000
 	}
 	for cut := range cuts {
-		d.run()
+		d.run(1000 / cuts)
 		d.more(1 + rng.IntN(each))
 		d.kill()
 		survive := float64(cut%3) / 2
@@ -157,7 +161,7 @@ func TestFaultPowerLossStore(t *testing.T) {
 // on without a restart when they no longer do, and has lost nothing.
 func TestFaultFailingDiskStore(t *testing.T) {
 	d := newFailingDisk(t)
-	d.run(crashStubbornEnv + "=1")
+	d.run(1000, crashStubbornEnv+"=1")
 	d.more(5)
 	fails := []func(){
 		func() { d.FailWrites(syscall.ENOSPC) }, func() { d.FailSyncs(syscall.EIO) }, func() { d.FailWrites(syscall.EROFS) },
@@ -170,7 +174,7 @@ func TestFaultFailingDiskStore(t *testing.T) {
 		for _, fail := range fails {
 			_, before := d.count()
 			fail()
-			waitIn(t, 20*time.Second, func() bool { _, now := d.count(); return now > before })
+			waitFor(t, func() bool { _, now := d.count(); return now > before })
 			d.Heal()
 			d.more(5)
 		}

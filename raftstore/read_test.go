@@ -42,6 +42,7 @@ func checkHistory(ops []op) error {
 }
 
 func TestCheckHistory(t *testing.T) {
+	t.Parallel()
 	at := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
 	w := func(b, e, v int) op { return op{at(b), at(e), v, true, true} }
 	r := func(b, e, v int) op { return op{at(b), at(e), v, false, true} }
@@ -63,8 +64,11 @@ func TestCheckHistory(t *testing.T) {
 
 // TestLinearizableRead reads on all nodes while leaders are frozen, cut off and
 // replaced: the old leader must never answer from what it has.
-func TestLinearizableRead(t *testing.T) {
+func TestLinearizableRead(t *testing.T) { simulate(t, testLinearizableRead) }
+
+func testLinearizableRead(t *testing.T) {
 	b := newBed(t, nil)
+	b.f.latency = 5 * time.Millisecond // bounds the number of operations
 	b.form(3, 3)
 	sub := b.subnet(b.nodes[0].Store, b.nodes[0].id)
 	var mu sync.Mutex
@@ -126,7 +130,7 @@ func TestLinearizableRead(t *testing.T) {
 		time.Sleep(300 * time.Millisecond)
 		l := b.anyLeader()
 		b.f.isolate(l.host, b.hosts(), true) // frozen: its lease of 500 ms still runs
-		waitIn(t, 10*time.Second, func() bool { n := b.leader(); return n != nil && n != l })
+		waitFor(t, func() bool { n := b.leader(); return n != nil && n != l })
 		time.Sleep(200 * time.Millisecond)
 		b.f.isolate(l.host, b.hosts(), false)
 		b.waitLeader(l)
@@ -143,7 +147,9 @@ func TestLinearizableRead(t *testing.T) {
 }
 
 // TestReadNeedsVoters: nodes that do not vote do not make a leader sure of itself.
-func TestReadNeedsVoters(t *testing.T) {
+func TestReadNeedsVoters(t *testing.T) { simulate(t, testReadNeedsVoters) }
+
+func testReadNeedsVoters(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(5, 3)
 	l := b.anyLeader()

@@ -31,7 +31,9 @@ func mustSave(t testing.TB, s *Store) ([]byte, SnapshotInfo) {
 
 // TestRestore: the cluster goes back to a snapshot, with what is added to it, on all
 // nodes, and over a restart; a node that was away gets it too.
-func TestRestore(t *testing.T) {
+func TestRestore(t *testing.T) { simulate(t, testRestore) }
+
+func testRestore(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	l := b.anyLeader()
@@ -104,7 +106,9 @@ func TestRestore(t *testing.T) {
 
 // TestRestoreRefuses: a file that is not a whole snapshot of this cluster changes
 // nothing, and neither does an adjustment that is refused.
-func TestRestoreRefusals(t *testing.T) {
+func TestRestoreRefusals(t *testing.T) { simulate(t, testRestoreRefusals) }
+
+func testRestoreRefusals(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	mustInit(t, cfg)
 	r := mustRun(t, cfg)
@@ -182,7 +186,9 @@ func TestRestoreRefusals(t *testing.T) {
 
 // TestRecover: two of three nodes are lost; the third goes on alone, the rest comes
 // back empty.
-func TestRecover(t *testing.T) {
+func TestRecover(t *testing.T) { simulate(t, testRecover) }
+
+func testRecover(t *testing.T) {
 	b := newBed(t, nil)
 	b.form(3, 3)
 	l := b.anyLeader()
@@ -211,6 +217,7 @@ func TestRecover(t *testing.T) {
 	if again, err := Examine(n.cfg); err != nil || again != sv {
 		t.Errorf("a refused recovery changed the store: %+v %v", again, err)
 	}
+	time.Sleep(time.Second) // each recovery names its copy of the store after the time
 	res, err := Recover(ctx, n.cfg, RecoverOptions{Adjust: func(st, live *ipam.State) (ipam.Envelope, error) {
 		if live != nil {
 			t.Error("a live state, offline")
@@ -251,6 +258,6 @@ func TestRecover(t *testing.T) {
 	})
 	b.join(5)
 	b.join(6)
-	waitIn(t, 15*time.Second, func() bool { m := b.leader(); return m != nil && m.Stats().Voters == 3 })
+	waitFor(t, func() bool { m := b.leader(); return m != nil && m.Stats().Voters == 3 })
 	b.same()
 }

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -30,7 +31,8 @@ const (
 )
 
 func testConfig(dir string) Config {
-	return Config{Dir: filepath.Join(dir, "raft"), NodeID: testNode, LockTimeout: 200 * time.Millisecond}
+	return Config{Dir: filepath.Join(dir, "raft"), NodeID: testNode, LockTimeout: 200 * time.Millisecond,
+		EnqueueTimeout: wait.Timeout, ShutdownTimeout: wait.Timeout}
 }
 
 // firstEnvelope makes a cluster, its first node and the node's subnet.
@@ -71,7 +73,7 @@ func mustRun(t testing.TB, cfg Config) *running {
 			r.mustStop(t)
 		}
 	})
-	wctx, wcancel := context.WithTimeout(t.Context(), 10*time.Second)
+	wctx, wcancel := context.WithTimeout(t.Context(), wait.Timeout)
 	defer wcancel()
 	if err := s.WaitLeader(wctx); err != nil {
 		t.Fatal(err)
@@ -83,17 +85,13 @@ func (r *running) mustStop(t testing.TB) {
 	t.Helper()
 	r.cancel()
 	r.cancel = nil
-	begin := time.Now()
 	select {
 	case err := <-r.done:
 		if err != nil {
 			t.Errorf("Run: %v", err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Timeout):
 		t.Fatal("Run does not end")
-	}
-	if took := time.Since(begin); took > 5*time.Second {
-		t.Errorf("Run took %s to end", took)
 	}
 }
 
@@ -136,7 +134,9 @@ func mustPropose(t testing.TB, s *Store, env ipam.Envelope) []ipam.Result {
 	return res
 }
 
-func TestRestartKeepsState(t *testing.T) {
+func TestRestartKeepsState(t *testing.T) { simulate(t, testRestartKeepsState) }
+
+func testRestartKeepsState(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	mustInit(t, cfg)
 	r := mustRun(t, cfg)
@@ -171,7 +171,9 @@ func TestRestartKeepsState(t *testing.T) {
 	}
 }
 
-func TestSnapshotAndRestore(t *testing.T) {
+func TestSnapshotAndRestore(t *testing.T) { simulate(t, testSnapshotAndRestore) }
+
+func testSnapshotAndRestore(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs = 20, 10*time.Millisecond, 5
 	mustInit(t, cfg)
@@ -179,6 +181,7 @@ func TestSnapshotAndRestore(t *testing.T) {
 	sub := testSubnet(t, r.Store)
 	for i := range 200 {
 		mustPropose(t, r.Store, ipam.Envelope{Commands: []ipam.Command{bind(sub, 2+i, strconv.Itoa(i))}})
+		time.Sleep(time.Millisecond) // lets snapshots happen between the proposals
 	}
 	waitFor(t, func() bool { return r.Stats().SnapshotIndex > 150 })
 	var hash [32]byte
@@ -200,7 +203,9 @@ func TestSnapshotAndRestore(t *testing.T) {
 	}
 }
 
-func TestOpenRefuses(t *testing.T) {
+func TestOpenRefuses(t *testing.T) { simulate(t, testOpenRefuses) }
+
+func testOpenRefuses(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	if _, err := Open(cfg); !errors.Is(err, ErrNotFound) {
 		t.Errorf("no store: %v", err)
@@ -219,7 +224,7 @@ func TestOpenRefuses(t *testing.T) {
 		t.Errorf("before Run: %v", err)
 	}
 	begin := time.Now()
-	if _, err := Open(cfg); !errors.Is(err, ErrLocked) || time.Since(begin) > 2*time.Second {
+	if _, err := Open(cfg); !errors.Is(err, ErrLocked) || time.Since(begin) < cfg.LockTimeout || time.Since(begin) > 2*cfg.LockTimeout {
 		t.Errorf("second open: %v after %s", err, time.Since(begin))
 	}
 	if err := s.Close(); err != nil {
@@ -239,7 +244,9 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-func TestWatch(t *testing.T) {
+func TestWatch(t *testing.T) { simulate(t, testWatch) }
+
+func testWatch(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	var seen []uint64 // touched by the apply goroutine, read after Run
 	cfg.OnApply = func(index uint64, deltas []ipam.Delta) { seen = append(seen, index) }
@@ -275,7 +282,9 @@ func TestWatch(t *testing.T) {
 	}
 }
 
-func TestProposeContext(t *testing.T) {
+func TestProposeContext(t *testing.T) { simulate(t, testProposeContext) }
+
+func testProposeContext(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	mustInit(t, cfg)
 	r := mustRun(t, cfg)
@@ -289,7 +298,9 @@ func TestProposeContext(t *testing.T) {
 	}
 }
 
-func TestTick(t *testing.T) {
+func TestTick(t *testing.T) { simulate(t, testTick) }
+
+func testTick(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	cfg.TickEvery = 20 * time.Millisecond
 	mustInit(t, cfg)
@@ -310,11 +321,12 @@ func TestTick(t *testing.T) {
 
 func waitFor(t testing.TB, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("did not happen within 10 s")
+	wait.Until(t, "condition", func() error {
+		if !ok() {
+			return errors.New("still false")
 		}
-	}
+		return nil
+	})
 }
 
 func BenchmarkProposeSerial(b *testing.B) {

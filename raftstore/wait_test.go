@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,8 +27,9 @@ func applyAt(t *testing.T, f *fsm, index uint64, env ipam.Envelope) {
 
 // TestHashAt: the state at an index is the one after the last command up to it,
 // whether commands come at the index, after it, or not at all.
-func TestHashAt(t *testing.T) {
-	t.Parallel()
+func TestHashAt(t *testing.T) { simulate(t, testHashAt) }
+
+func testHashAt(t *testing.T) {
 	f := newFSM(nil)
 	s := &Store{fsm: f}
 	applyAt(t, f, 2, firstEnvelope())
@@ -46,14 +48,7 @@ func TestHashAt(t *testing.T) {
 			i, sum, err := s.Hash(t.Context(), at)
 			ch <- result{i, sum, err}
 		}()
-		for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
-			f.mu.Lock()
-			n := len(f.waiters)
-			f.mu.Unlock()
-			if n > 0 {
-				break
-			}
-		}
+		synctest.Wait()
 		return ch
 	}
 	between := ask(3)
