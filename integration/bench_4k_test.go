@@ -79,7 +79,7 @@ func benchFullNode(b *testing.B, t *table) {
 		sample = append(sample, addrs[i])
 	}
 	sampled := echoes(b, int(from.Fd()), sample)
-	t.spread(fmt.Sprintf("one of %d attachments of a node, lease and all, %d at a time", size, fullNodeWorkers), "ms", took, bar{})
+	t.spread(fmt.Sprintf("one attachment of a node, lease and all, %d at a time", fullNodeWorkers), "ms", took, bar{})
 	t.spread(fmt.Sprintf("  one of the first %d", size/8), "ms", took[:size/8], bar{})
 	t.spread(fmt.Sprintf("  one of the last %d", size/8), "ms", took[size-size/8:], bar{})
 	t.value("  rate", "/s", size, rate, bar{})

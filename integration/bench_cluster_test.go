@@ -3,8 +3,6 @@ package integration
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -17,12 +15,10 @@ const (
 	nearAlone   = 1.5 // ms that an attach in a cluster may take longer than on one node
 )
 
-// benchCluster measures three nodes on real containerd, beside one that is alone.
+// benchCluster measures three nodes on real containerd, beside one that is alone. The hold
+// is off, so that an attach is timed from containerd's event, as in benchByEvents.
 func benchCluster(b *testing.B, t *table) {
-	file := filepath.Join(scratch(b), "agent.toml")
-	if err := os.WriteFile(file, []byte("cool-down = \"2s\"\n"), 0o600); err != nil {
-		b.Fatal(err)
-	}
+	file := writeConfig(b, "cool-down = \"2s\"\n[hold]\nenabled = false")
 	lan := testx.NewLAN(b, 4)
 	var nodes []*node
 	for i := range lan.Hosts {
@@ -117,6 +113,7 @@ func benchAttaches(b *testing.B, t *table, trio []*node, alone *node) {
 		n.runContainer(testx.Run{ID: id, Labels: networked()})
 		told := logs[n].attached(b, n, "default/"+id)
 		n.mustBeLeased(id)
+		n.mustHaveDNSFiles(id, told)
 		if err := n.remove(id); err != nil {
 			b.Fatal(err)
 		}

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/config"
 )
 
 const (
@@ -13,10 +15,18 @@ const (
 	filterRest  = 50 * time.Millisecond // for what the change itself has put off
 )
 
-// benchFilters measures the way between containers of two nodes with the filters of
+// benchFilters measures the cost of the anti-spoofing filters in both modes.
+func benchFilters(b *testing.B, t *table) {
+	for _, mode := range []string{config.ModeBridge, config.ModeRouted} {
+		w, nodes := containersApart(b, mode)
+		benchFiltersIn(b, t, mode, w, nodes)
+	}
+}
+
+// benchFiltersIn measures the way between containers of two nodes with the filters of
 // senders and without them, in turns, over a link that is as fast as the processor copies.
 // The agents are killed before: they would put back what is missing.
-func benchFilters(b *testing.B, t *table, mode string, w way, nodes []*node) {
+func benchFiltersIn(b *testing.B, t *table, mode string, w way, nodes []*node) {
 	for _, n := range nodes {
 		_ = n.stopAgent(syscall.SIGKILL)
 	}

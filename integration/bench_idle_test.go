@@ -45,7 +45,7 @@ func benchIdle(b *testing.B, t *table, n *node) {
 	rest, before := idleTime/time.Duration(idleEndpoints/count), cpuTime(b, pid)
 	took := pause("idle", rest)
 	used := cpuTime(b, pid) - before
-	t.value(fmt.Sprintf("VmRSS with %d endpoints, after %s idle", count, rest), "MB", count, residentMB(b, pid), bar{p50: 60})
+	t.value("VmRSS of an idle agent with endpoints", "MB", count, residentMB(b, pid), bar{p50: 60})
 	t.value("  processor time meanwhile, of one core", "%", count, 100*used.Seconds()/took.Seconds(), bar{p50: 1})
 	each(b, "remove endpoints", count, func(i int) error { return n.remove(id(i)) })
 }

@@ -39,7 +39,12 @@ type belongings struct {
 type leaseCount struct{ Used, Cooling, Free, Reserved int }
 
 // benchLeak runs many containers that end at once and compares.
-func benchLeak(b *testing.B, t *table, n *node, before belongings) {
+func benchLeak(b *testing.B, t *table) {
+	n := startBenchNode(b, true)
+	for i := range benchWarm { // the first attach opens what the agent then keeps
+		n.timed(fmt.Sprintf("warm%d", i))
+	}
+	before := n.rested(b)
 	cycles := scaled(leakCycles)
 	const attached = `stellar_attach_total{result="attached",source="label"}`
 	had := n.metric(b, attached)

@@ -25,7 +25,6 @@ const (
 // instruction, told by programs that look and exit, and what that costs.
 func benchReady(b *testing.B, t *table) {
 	held, bare := readyNode(b, true), readyNode(b, false)
-	share := func(got, of int) float64 { return 100 * float64(got) / float64(of) }
 	for _, s := range []struct {
 		what, prefix string
 		n            *node
@@ -38,7 +37,7 @@ func benchReady(b *testing.B, t *table) {
 	} {
 		total := scaled(s.total)
 		p := newProgress("programs that look, "+strings.TrimPrefix(strings.TrimSpace(s.what), "network at the first instruction, "), total)
-		t.value(s.what, "%", total, share(s.n.firstInstruction(p, s.prefix, total, s.burst, networked()), total), s.bar)
+		t.value(s.what, "%", total, percentOf(s.n.firstInstruction(p, s.prefix, total, s.burst, networked()), total), s.bar)
 	}
 
 	var with, without samples
@@ -51,18 +50,25 @@ func benchReady(b *testing.B, t *table) {
 	t.spread("ctr run of a program that ends at once, held", "ms", with, bar{})
 	t.spread("  without the hold", "ms", without, bar{})
 	t.value("  the hold adds", "ms", len(with), max(0, with.quantile(0.5)-without.quantile(0.5)), bar{p50: 2})
+}
 
+// benchStrict measures how many strict containers start on a node without the hold.
+func benchStrict(b *testing.B, t *table) {
 	n := scaled(readyStrict)
-	running, left := bare.strictByEvents(n)
-	t.value("strict containers that start, by events alone", "%", n, share(running, n), bar{p50: 99, atLeast: true})
+	running, left := readyNode(b, false).strictByEvents(n)
+	t.value("strict containers that start, by events alone", "%", n, percentOf(running, n), bar{p50: 99, atLeast: true})
 	t.value("  left running without a network", "", n, float64(left), bar{none: true})
 }
 
-// readyNode is a node whose hold is on or off.
+func percentOf(got, of int) float64 { return 100 * float64(got) / float64(of) }
+
+// readyNode is a node whose hold is on or off. Its addresses cool for two seconds only, so
+// that thousands of containers do not wait for free ones.
 func readyNode(b *testing.B, enabled bool) *node {
 	b.Helper()
 	n := startNode(b, nodeOptions{noAgent: true})
-	n.startAgent("--init", "--config", n.holdConfig(enabled))
+	file := writeConfig(b, fmt.Sprintf("cool-down = \"2s\"\n[containerd]\nstate-dir = %q\n[hold]\nenabled = %t", n.containerd.Dir+"/state", enabled))
+	n.startAgent("--init", "--config", file)
 	n.awaitReady()
 	return n
 }

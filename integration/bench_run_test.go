@@ -93,18 +93,20 @@ func benchRuns(b *testing.B, n *node, what string, each func(id string, told att
 
 // benchByEvents measures from containerd's event to an endpoint that is up, as the agent
 // tells it and as a watcher of the kernel sees it. The hold is off: with it an endpoint is
-// up before the event, which then says nothing about the agent's figure.
+// up before the event, and gets its DNS files in a later pass that the agent's figure omits.
+// The watcher sees no mounts, so it is compared with the agent's figure less the DNS step.
 func benchByEvents(b *testing.B, t *table) {
 	n := startBenchNode(b, false)
 	timeline, kernel := watchEvents(b, n.containerd), watchKernel(b, n.host)
 	var seen, apart samples
 	r := benchRuns(b, n, "by events alone", func(id string, told attachLine) {
 		took := kernel.ready(b, told.attrs["ip"]).Sub(timeline.taskCreate(b, n, id))
+		n.mustHaveDNSFiles(id, told)
 		seen.add(took)
-		apart.add((took - told.duration("total")).Abs())
+		apart.add((took - (told.duration("total") - told.duration("names"))).Abs())
 	})
 	_ = n.stopAgent(syscall.SIGTERM)
-	r.rows(t, "/tasks/create → endpoint up, without the hold, by the agent")
+	r.rows(t, "/tasks/create → endpoint up with its DNS files, without the hold, by the agent")
 	t.spread("/tasks/create → endpoint up, without the hold, by a watcher of the kernel", "ms", seen, bar{p50: 4, p99: 20})
 	t.spread("  apart from the agent's figure, either way", "ms", apart, bar{p50: watchSlack})
 }
@@ -112,6 +114,22 @@ func benchByEvents(b *testing.B, t *table) {
 // benchHeld measures from the moment in which the hold sees a container start.
 func benchHeld(b *testing.B, t *table, n *node) {
 	benchRuns(b, n, "with the hold", nil).rows(t, "start seen by the hold → endpoint up, by the agent")
+}
+
+// mustHaveDNSFiles fails the benchmark unless the attach had a DNS step and the container has
+// Stellar's resolv.conf and hosts.
+func (n *node) mustHaveDNSFiles(id string, told attachLine) {
+	n.t.Helper()
+	if _, ok := told.attrs["names"]; !ok {
+		n.t.Fatalf("the attach of %s had no DNS step: %v", id, told.phases)
+	}
+	pid := n.pidOf(id)
+	for _, name := range []string{"resolv.conf", "hosts"} {
+		text, err := os.ReadFile(fmt.Sprintf("/proc/%d/root/etc/%s", pid, name))
+		if err != nil || !bytes.Contains(text, []byte("stellar.internal")) {
+			n.t.Fatalf("/etc/%s of %s is not Stellar's: %v\n%s", name, id, err, text)
+		}
+	}
 }
 
 // mustBeLeased fails the benchmark unless the lease is committed: a provisional

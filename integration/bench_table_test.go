@@ -185,7 +185,7 @@ func (t *table) section(b *testing.B, name string, fn func(*testing.B, *table)) 
 		fn(b, t)
 		t.report.Sections = append(t.report.Sections, bench.Section{
 			Name: name, Time: start.UTC().Truncate(time.Second), Commit: t.commit, Seconds: math.Round(time.Since(start).Seconds()),
-			Load: before + " → " + load(), Rows: slices.Clone(t.Rows[began:]),
+			Load: before + " → " + load(), Quick: os.Getenv(envQuick) == "1", Rows: slices.Clone(t.Rows[began:]),
 		})
 		t.save(b) // what follows may be interrupted
 	})

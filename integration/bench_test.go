@@ -14,10 +14,11 @@ func BenchmarkTable(b *testing.B) {
 		name  string
 		bench func(*testing.B, *table)
 	}{
-		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"State", benchState}, {"Node", benchOneNode}, {"Ready", benchReady},
-		{"Runtime", benchRuntime}, {"Web", benchWeb}, {"Join", benchJoin}, {"Subnets", benchSubnets}, {"Routes", benchRoutes}, {"Node4k", benchFullNode},
-		{"Cluster", benchCluster}, {"Followers", benchFollowers}, {"Throughput", benchThroughput}, {"Tunnel", benchTunnel}, {"Names", benchNames},
-		{"Ports", benchPorts},
+		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"State", benchState}, {"Node", benchOneNode}, {"Leak", benchLeak},
+		{"Ready", benchReady}, {"Strict", benchStrict}, {"Runtime", benchRuntime}, {"Web", benchWeb}, {"Join", benchJoin},
+		{"Subnets", benchSubnets}, {"Routes", benchRoutes}, {"Node4k", benchFullNode}, {"Cluster", benchCluster}, {"Followers", benchFollowers},
+		{"Throughput", benchThroughput}, {"Filters", benchFilters}, {"Tunnel", benchTunnel}, {"Names", benchNames},
+		{"Ports", benchPorts}, {"PortsCompared", benchPortsCompared},
 	} {
 		t.section(b, s.name, s.bench)
 	}
@@ -49,7 +50,5 @@ func benchOneNode(b *testing.B, t *table) {
 	n := startBenchNode(b, true)
 	benchHeld(b, t, n)
 	benchCNI(b, t, n)
-	before := n.rested(b)
 	benchIdle(b, t, n)
-	benchLeak(b, t, n, before)
 }

@@ -81,9 +81,6 @@ func benchThroughput(b *testing.B, t *table) {
 	t.ratio("  container to container, bridge / host to host", packets[1], packets[0], bar{})
 	t.ratio("  container to container, routed / host to host", packets[2], packets[0], bar{})
 	t.ratio("  routed by hand / host to host", packets[5], packets[0], bar{})
-
-	benchFilters(b, t, config.ModeBridge, bridge, bridgeNodes)
-	benchFilters(b, t, config.ModeRouted, routed, routedNodes)
 }
 
 // containersApart is the way between containers of two nodes in a mode; also the nodes.

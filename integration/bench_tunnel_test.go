@@ -3,7 +3,6 @@ package integration
 import (
 	"strconv"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
 )

@@ -1,8 +1,9 @@
 // Package bench holds what `make bench` has measured: the machine, the rows of each
-// section, their samples and their bars, as a file and as tables.
+// section, their samples and their bars, as a file and as documentation.
 package bench
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -17,7 +18,7 @@ const Schema = 1
 // KeptSamples is how many samples of a row are kept, evenly spread over the run.
 const KeptSamples = 40
 
-// Report is one run, or several whose sections were put together.
+// Report is one run, or several on one machine whose sections were put together.
 type Report struct {
 	Schema   int       `json:"schema"`
 	Machine  Machine   `json:"machine"`
@@ -41,8 +42,8 @@ type Section struct {
 	Time    time.Time `json:"time"`
 	Commit  string    `json:"commit"`
 	Seconds float64   `json:"seconds"`
-	Load    string    `json:"load"`              // of the machine before and after
-	Machine *Machine  `json:"machine,omitempty"` // nil: the report's
+	Load    string    `json:"load"`            // of the machine before and after
+	Quick   bool      `json:"quick,omitempty"` // of STELLAR_BENCH_QUICK: too few samples to keep
 	Rows    []Row     `json:"rows"`
 }
 
@@ -125,14 +126,17 @@ func Figure(v float64, unit string) string {
 	return s + " " + unit
 }
 
-// Read reads a file that Write wrote.
+// Read reads a file that Write wrote. A field that Write does not write is an error, so
+// no section can name a machine of its own.
 func Read(path string) (Report, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return Report{}, err
 	}
 	var r Report
-	if err := json.Unmarshal(data, &r); err != nil {
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&r); err != nil {
 		return Report{}, fmt.Errorf("%s: %w", path, err)
 	}
 	if r.Schema != Schema {
@@ -179,16 +183,14 @@ func comma(i, n int) string {
 	return ","
 }
 
-// Merge returns old with the sections of r in the place of those of the same name. Where
-// they are of another machine than those that stay, they say so.
+// Merge returns old with the sections of r in the place of those of the same name. If old
+// is of another machine, none of its sections stay.
 func (r Report) Merge(old Report) Report {
-	out := Report{Schema: Schema, Machine: r.Machine, Sections: slices.Clone(old.Sections)}
-	var own *Machine
-	if !old.Machine.Same(r.Machine) {
-		out.Machine, own = old.Machine, &r.Machine
+	out := Report{Schema: Schema, Machine: r.Machine}
+	if old.Machine.Same(r.Machine) {
+		out.Sections = slices.Clone(old.Sections)
 	}
 	for _, s := range r.Sections {
-		s.Machine = own
 		i := slices.IndexFunc(out.Sections, func(o Section) bool { return o.Name == s.Name })
 		if i < 0 {
 			out.Sections = append(out.Sections, s)
@@ -196,29 +198,12 @@ func (r Report) Merge(old Report) Report {
 			out.Sections[i] = s
 		}
 	}
-	if slices.ContainsFunc(out.Sections, func(s Section) bool { return !r.Machine.Same(out.MachineOf(s.Name)) }) {
-		return out
-	}
-	out.Machine = r.Machine // nothing of another one is left
-	for i := range out.Sections {
-		out.Sections[i].Machine = nil
-	}
 	return out
-}
-
-// MachineOf returns what the section of a name was measured on.
-func (r Report) MachineOf(name string) Machine {
-	for _, s := range r.Sections {
-		if s.Name == name && s.Machine != nil {
-			return *s.Machine
-		}
-	}
-	return r.Machine
 }
 
 // Same reports whether figures of the two machines can be compared.
 func (m Machine) Same(o Machine) bool {
-	return m.CPU == o.CPU && m.Cores == o.Cores && m.Filesystem == o.Filesystem
+	return m.CPU == o.CPU && m.Cores == o.Cores && m.Kernel == o.Kernel && m.Filesystem == o.Filesystem
 }
 
 func (m Machine) String() string {

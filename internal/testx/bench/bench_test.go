@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"flag"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,37 +9,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 )
-
-var update = flag.Bool("update", false, "write docs/performance.md's tables anew")
-
-var root = filepath.Join("..", "..", "..")
-
-// The tables of the page are those of the figures that were kept.
-func TestDocumentation(t *testing.T) {
-	t.Parallel()
-	report, err := Read(filepath.Join(root, "testdata", "bench", "last.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	file := filepath.Join(root, "docs", "performance.md")
-	page, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want, err := report.Document(string(page))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if *update {
-		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	if diff := cmp.Diff(want, string(page)); diff != "" {
-		t.Errorf("not the figures of testdata/bench/last.json (`make generate-docs` if they are meant):\n%s", diff)
-	}
-}
 
 func sample() Report {
 	p99 := 2.5
@@ -76,6 +44,12 @@ func TestFile(t *testing.T) {
 	if _, err := Read(path); err == nil || !strings.Contains(err.Error(), "schema 99") {
 		t.Errorf("of another schema: %v", err)
 	}
+	if err := os.WriteFile(path, []byte(`{"schema": 1, "sections": [{"name": "A", "machine": {"cpu": "another"}}]}`), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Read(path); err == nil || !strings.Contains(err.Error(), `"machine"`) {
+		t.Errorf("of two machines: %v", err)
+	}
 }
 
 func TestNames(t *testing.T) {
@@ -102,13 +76,8 @@ func TestMerge(t *testing.T) {
 		t.Error(diff)
 	}
 	fresh.Machine.CPU = "another"
-	mixed := fresh.Merge(old)
-	if a, b := mixed.MachineOf("A"), mixed.MachineOf("B"); a.CPU != "c" || b.CPU != "another" || !strings.Contains(mixed.Sections[1].Markdown(), "another, 2 cores") {
-		t.Errorf("figures of two machines do not say of which: %+v", mixed)
-	}
-	fresh.Sections = mixed.Sections
-	if got := fresh.Merge(mixed); got.Machine.CPU != "another" || got.Sections[1].Machine != nil {
-		t.Errorf("all is of the new machine, and it does not say so: %+v", got)
+	if diff := cmp.Diff(fresh, fresh.Merge(old)); diff != "" {
+		t.Errorf("figures of another machine stay: %s", diff)
 	}
 }
 
@@ -143,33 +112,6 @@ func TestChanges(t *testing.T) {
 		}
 		if diff := cmp.Diff(tc.want, got); diff != "" {
 			t.Errorf("%s: %s", tc.name, diff)
-		}
-	}
-}
-
-func TestDocument(t *testing.T) {
-	t.Parallel()
-	r := sample()
-	r.Sections = r.Sections[:1]
-	const page = "x\n<!-- bench machine -->\n<!-- end -->\ny\n<!-- bench A -->\nold\n<!-- end -->\nz\n"
-	got, err := r.Document(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"c, 2 cores", "| one | 4 | 1.500 ms | 2.500 ms | ≤ 2 ms |", "| … of that | 1 | 2× |  | ≤ 1×: missed, it is \\| so |", "<!-- end -->\nz\n"} {
-		if !strings.Contains(got, want) {
-			t.Errorf("no %q in:\n%s", want, got)
-		}
-	}
-	if again, err := r.Document(got); err != nil || again != got {
-		t.Errorf("a second time: %v\n%s", err, cmp.Diff(got, again))
-	}
-	if got, err := r.Document(page + "<!-- bench B -->\n<!-- end -->"); err != nil || !strings.Contains(got, "SECTION=B") {
-		t.Errorf("of a section without figures: %v\n%s", err, got)
-	}
-	for _, bad := range []string{"no table", "<!-- bench A -->\n"} {
-		if _, err := r.Document(bad); err == nil {
-			t.Errorf("%q is taken", bad)
 		}
 	}
 }

@@ -1,70 +1,162 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
 	"strings"
 )
 
-// Markdown is the section as a table of docs/performance.md. Date, commit and load are in
-// the report alone.
-func (s Section) Markdown() string {
-	var out strings.Builder
-	fmt.Fprintf(&out, "| %s | n | median | p99 | bar |\n|---|---|---|---|---|\n", s.Name)
-	for _, r := range s.Rows {
-		what, p99, bar := r.What, "", r.Bar
-		if strings.HasPrefix(what, " ") {
-			what = "… " + strings.TrimSpace(what)
+// minTailSamples is the fewest samples whose p99 is not simply their maximum.
+const minTailSamples = 100
+
+// Documentation is what a report contributes to the manual.
+type Documentation struct {
+	Page     string // Markdown for docs/performance.md: chart, machine and tables
+	Headline string // Markdown for README.md
+	Chart    string // docs/images/performance.svg
+}
+
+// Documentation renders the report. A missing or negative figure is an error.
+func (r Report) Documentation() (Documentation, error) {
+	rows := map[string]Row{}
+	for _, s := range r.Sections {
+		for i, name := range s.Names() {
+			rows[name] = s.Rows[i]
 		}
-		if r.P99 != nil && r.N > 1 {
-			p99 = Figure(*r.P99, r.Unit)
-		}
-		switch r.Verdict {
-		case Miss:
-			bar += ": **missed**"
-		case Explained:
-			bar += ": missed, " + r.Why
-		}
-		fmt.Fprintf(&out, "| %s | %d | %s | %s | %s |\n", cell(what), r.N, Figure(r.P50, r.Unit), p99, cell(bar))
 	}
-	if s.Machine != nil {
-		fmt.Fprintf(&out, "\nMeasured on another machine: %s.\n", s.Machine)
+	if err := checkSources(rows); err != nil {
+		return Documentation{}, err
+	}
+	return Documentation{Page: tables(r.Machine, rows), Headline: headline(r.Machine, rows), Chart: chart(rows)}, nil
+}
+
+// sources returns the names of all rows that the page shows.
+func sources() (names []string) {
+	for _, table := range page {
+		for _, f := range table.figures {
+			names = append(names, f.source)
+			for _, b := range f.beside {
+				names = append(names, b.source)
+			}
+		}
+	}
+	return names
+}
+
+// checkSources reports each unusable source, and the command that measures them again.
+func checkSources(rows map[string]Row) error {
+	var errs []error
+	sections := map[string]bool{}
+	for _, name := range sources() {
+		switch row := rows[name]; {
+		case row.N == 0:
+			errs = append(errs, fmt.Errorf("missing row %q", name))
+		case row.P50 < 0:
+			errs = append(errs, fmt.Errorf("negative row %q: %g", name, row.P50))
+		default:
+			continue
+		}
+		section, _, _ := strings.Cut(name, ":")
+		sections[section] = true
+	}
+	if len(errs) == 0 {
+		return nil
+	}
+	pattern := strings.Join(slices.Sorted(maps.Keys(sections)), "|")
+	return fmt.Errorf("%w\nrun `make bench SECTION='(%s)'`, then `make bench-keep`", errors.Join(errs...), pattern)
+}
+
+func tables(m Machine, rows map[string]Row) string {
+	var out strings.Builder
+	out.WriteString("![Bar chart of the figures below: Stellar beside CNI's plugins, the hosts, a VXLAN and CoreDNS](images/performance.svg)\n\n")
+	fmt.Fprintf(&out, "Measured on: %s.\n", m)
+	for _, table := range page {
+		fmt.Fprintf(&out, "\n## %s\n\n| | Stellar | p99 | compared with |\n|---|---|---|---|\n", table.title)
+		for _, f := range table.figures {
+			row, show := rows[f.source], median
+			if f.share {
+				show = share
+			}
+			var beside []string
+			for _, b := range f.beside {
+				beside = append(beside, b.label+": "+show(rows[b.source]))
+			}
+			label := strings.ReplaceAll(f.label, "{n}", thousands(row.N))
+			fmt.Fprintf(&out, "| %s | %s | %s | %s |\n", label, show(row), tail(row), strings.Join(beside, "; "))
+		}
 	}
 	return out.String()
 }
 
-func cell(s string) string { return strings.ReplaceAll(s, "|", "\\|") }
-
-// Document replaces in a page what stands between the lines "<!-- bench NAME -->" and
-// "<!-- end -->" by the section of that name, and "<!-- bench machine -->" by the machine.
-// A section that the page does not show is an error; of one that the report does not have
-// it says so.
-func (r Report) Document(page string) (string, error) {
-	texts := map[string]string{"machine": r.Machine.String() + ".\n"}
-	for _, s := range r.Sections {
-		texts[s.Name] = s.Markdown()
-	}
+func headline(m Machine, rows map[string]Row) string {
 	var out strings.Builder
-	for {
-		head, rest, ok := strings.Cut(page, "<!-- bench ")
-		out.WriteString(head)
-		if !ok {
-			break
-		}
-		name, rest, ok1 := strings.Cut(rest, " -->\n")
-		_, tail, ok2 := strings.Cut(rest, "<!-- end -->")
-		if !ok1 || !ok2 {
-			return "", fmt.Errorf("no end of the table %q", name)
-		}
-		text, measured := texts[name]
-		if !measured {
-			text = fmt.Sprintf("No figures are kept: `make bench SECTION=%s`.\n", name)
-		}
-		delete(texts, name)
-		fmt.Fprintf(&out, "<!-- bench %s -->\n\n%s\n<!-- end -->", name, text)
-		page = tail
+	kernel, _, _ := strings.Cut(m.Kernel, "-")
+	attach, memory := median(rows[attachTime]), rows[idleMemory]
+	if p99 := tail(rows[attachTime]); p99 != "" {
+		attach += " (p99 " + p99 + ")"
 	}
-	for name := range texts {
-		return "", fmt.Errorf("the page does not show %q", name)
+	fmt.Fprintf(&out, "| measured on %d cores, Linux %s | |\n|---|---|\n", m.Cores, kernel)
+	fmt.Fprintf(&out, "| from containerd's event to a working network, DNS included | %s |\n", attach)
+	fmt.Fprintf(&out, "| network ready at the program's first instruction | %s containers, one by one |\n", share(rows[readyAlone]))
+	fmt.Fprintf(&out, "| TCP between containers of two nodes, 10 Gbit/s link | %s; the hosts reach %s |\n", median(rows[tcpWire+containers]), median(rows[tcpWire]))
+	fmt.Fprintf(&out, "| memory of the agent with %s containers | %s |\n", thousands(memory.N), median(memory))
+	return out.String()
+}
+
+func median(r Row) string { return rounded(r.P50, r.Unit) }
+
+// tail returns the row's p99, or "" if it has too few samples for one.
+func tail(r Row) string {
+	if r.P99 == nil || r.N < minTailSamples {
+		return ""
 	}
-	return out.String(), nil
+	return rounded(*r.P99, r.Unit)
+}
+
+// share writes a percentage as a count, so that one failure in 2,000 is not rounded away.
+func share(r Row) string {
+	return thousands(int(math.Round(r.P50*float64(r.N)/100))) + " of " + thousands(r.N)
+}
+
+// rounded writes v with three significant digits; a count, which has no unit, is exact.
+func rounded(v float64, unit string) string {
+	var text string
+	switch {
+	case unit == "":
+		return thousands(int(v))
+	case v >= 99.95:
+		step := math.Pow(10, max(0, math.Floor(math.Log10(v))-2))
+		text = thousands(int(math.Round(v/step) * step))
+	case v >= 9.995:
+		text = fmt.Sprintf("%.1f", v)
+	default:
+		text = fmt.Sprintf("%.2f", v)
+	}
+	if unit == "%" || unit == "/s" {
+		return text + unit
+	}
+	return text + " " + unit
+}
+
+func thousands(n int) string {
+	if n < 1000 {
+		return strconv.Itoa(n)
+	}
+	return fmt.Sprintf("%s,%03d", thousands(n/1000), n%1000)
+}
+
+// Splice replaces what stands between the lines "<!-- bench -->" and "<!-- end -->" of a
+// Markdown document.
+func Splice(document, text string) (string, error) {
+	const begin, end = "<!-- bench -->\n", "<!-- end -->\n"
+	head, rest, _ := strings.Cut(document, begin)
+	_, foot, ok := strings.Cut(rest, end)
+	if !ok {
+		return "", fmt.Errorf("no block from %q to %q", begin, end)
+	}
+	return head + begin + "\n" + text + "\n" + end + foot, nil
 }

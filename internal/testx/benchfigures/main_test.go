@@ -39,4 +39,11 @@ func TestRun(t *testing.T) {
 	if err != nil || len(r.Sections) != 2 {
 		t.Errorf("kept %+v, %v", r.Sections, err)
 	}
+	r.Sections[0].Quick = true
+	if err := r.Write(fresh); err != nil {
+		t.Fatal(err)
+	}
+	if err := run([]string{"keep", fresh, kept}, &out); err == nil || !strings.Contains(err.Error(), "quick run") {
+		t.Errorf("keeping a quick run: %v", err)
+	}
 }

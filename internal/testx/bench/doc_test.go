@@ -1,0 +1,126 @@
+package bench
+
+import (
+	"encoding/xml"
+	"flag"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+var update = flag.Bool("update", false, "write the figures of README.md and docs anew")
+
+// TestDocumentation: the page, its chart and the README show the figures that were kept.
+func TestDocumentation(t *testing.T) {
+	t.Parallel()
+	const root = "../../.."
+	report, err := Read(filepath.Join(root, "testdata/bench/last.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	doc, err := report.Documentation()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"README.md": doc.Headline, "docs/performance.md": doc.Page, "docs/images/performance.svg": doc.Chart} {
+		path := filepath.Join(root, name)
+		got, err := os.ReadFile(path)
+		if err != nil && !*update {
+			t.Fatal(err)
+		}
+		if strings.HasSuffix(name, ".md") {
+			if want, err = Splice(string(got), want); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+		}
+		if *update {
+			if err := os.WriteFile(path, []byte(want), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		} else if diff := cmp.Diff(want, string(got)); diff != "" {
+			t.Errorf("%s differs from testdata/bench/last.json (run `make generate-docs`):\n%s", name, diff)
+		}
+	}
+}
+
+// complete returns a report with every source of the page, one section for each.
+func complete() Report {
+	r := Report{Machine: Machine{CPU: "c", Cores: 2, Kernel: "6.1.0-x"}}
+	p99 := 2.5
+	for _, name := range sources() {
+		section, what, _ := strings.Cut(name, ": ")
+		r.Sections = append(r.Sections, Section{Name: section, Rows: []Row{{What: what, N: 2000, Unit: "ms", P50: 99.95, P99: &p99, Bar: "≤ 1 ms", Verdict: Miss}}})
+	}
+	return r
+}
+
+func TestRender(t *testing.T) {
+	t.Parallel()
+	doc, err := complete().Documentation()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tc := range []struct{ text, want string }{
+		{doc.Page, "| CNI ADD | 100 ms | 2.50 ms | bridge + host-local: 100 ms |"},
+		{doc.Page, "with 2,000 containers"},
+		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
+		{doc.Headline, "1,999 of 2,000 containers"},
+		{doc.Chart, ">CoreDNS<"},
+	} {
+		if !strings.Contains(tc.text, tc.want) {
+			t.Errorf("no %q in:\n%s", tc.want, tc.text)
+		}
+	}
+	if strings.Contains(doc.Page, "≤") || strings.Contains(doc.Page, Miss) {
+		t.Errorf("the page shows targets:\n%s", doc.Page)
+	}
+	if err := xml.Unmarshal([]byte(doc.Chart), new(struct{})); err != nil {
+		t.Errorf("chart: %v", err)
+	}
+}
+
+func TestRenderRefuses(t *testing.T) {
+	t.Parallel()
+	missing, negative := complete(), complete()
+	missing.Sections = slices.DeleteFunc(missing.Sections, func(s Section) bool { return s.Name == "Join" || s.Name == "Names" })
+	negative.Sections[0].Rows[0].P50 = -0.9
+	for want, r := range map[string]Report{"SECTION='(Join|Names)'": missing, "negative row": negative} {
+		if _, err := r.Documentation(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestRounded(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		v          float64
+		unit, want string
+	}{
+		{0, "", "0"}, {1441, "", "1,441"}, {0.48, "%", "0.48%"}, {1.031, "ms", "1.03 ms"},
+		{9.999, "ms", "10.0 ms"}, {56.4, "MB", "56.4 MB"}, {722.4, "/s", "722/s"}, {39018, "/s", "39,000/s"},
+	} {
+		if got := rounded(tc.v, tc.unit); got != tc.want {
+			t.Errorf("rounded(%v, %q) = %q, want %q", tc.v, tc.unit, got, tc.want)
+		}
+	}
+}
+
+func TestSplice(t *testing.T) {
+	t.Parallel()
+	const want = "x\n<!-- bench -->\n\nnew\n\n<!-- end -->\ny\n"
+	for _, in := range []string{"x\n<!-- bench -->\nold\n<!-- end -->\ny\n", want} {
+		if got, err := Splice(in, "new\n"); err != nil || got != want {
+			t.Errorf("Splice(%q) = %q, %v", in, got, err)
+		}
+	}
+	for _, bad := range []string{"no block", "<!-- bench -->\n", "<!-- end -->\n"} {
+		if _, err := Splice(bad, ""); err == nil {
+			t.Errorf("%q is accepted", bad)
+		}
+	}
+}

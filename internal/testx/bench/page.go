@@ -1,0 +1,87 @@
+package bench
+
+// figure is a row of the table in docs/performance.md. A source is a name from Section.Names.
+type figure struct {
+	label  string // {n} stands for the source's number of samples
+	source string
+	beside []baseline
+	chart  string // title of the figure's panel in the chart; empty: not drawn
+	share  bool   // a percentage that is shown as "k of n"
+}
+
+// baseline is what a figure is compared with, measured in the same run.
+type baseline struct{ label, source string }
+
+// The sources that README.md shows too.
+const (
+	attachTime = "Node: /tasks/create → endpoint up with its DNS files, without the hold, by the agent"
+	readyAlone = "Ready: network at the first instruction, one by one"
+	idleMemory = "Node: VmRSS of an idle agent with endpoints"
+	tcpWire    = "Throughput: TCP host to host, link at 10 Gbit/s"
+)
+
+// Parts of the names of other sources.
+const (
+	tcpUnlimited = "Throughput: TCP host to host, link at memory's speed"
+	udpUnlimited = "Throughput: UDP host to host, link at memory's speed"
+	containers   = ": container to container of another node, bridge"
+	vxlan        = ": by hand: containers through VXLAN"
+	heldRun      = "Ready: ctr run of a program that ends at once, held"
+	runcRun      = "Runtime: ctr run by stellar-runc, with a network"
+	onePort      = "Ports: new connections by the container's address, 1 port published, mode bridge"
+	manyPorts    = "Ports: new connections by the container's address, 10,000 ports published, mode bridge"
+	byPort       = ": by a port of the host"
+	dnsRate      = "Names: questions of a container for 10000 names"
+	dnsMemory    = "Names: VmRSS of the DNS server after that"
+	failover     = "Cluster: leader killed → a lease of another node committed, median"
+	manyNodes    = "Followers: 1024 nodes: a follower started, 64 at a time → it has the state"
+)
+
+// traffic compares the containers of two nodes with their hosts and with a VXLAN.
+func traffic(label, hosts, chart string) figure {
+	return figure{label: label, source: hosts + containers, chart: chart, beside: []baseline{{"host to host", hosts}, {"VXLAN", hosts + vxlan}}}
+}
+
+// page lists the tables of docs/performance.md.
+var page = []struct {
+	title   string
+	figures []figure
+}{
+	{"Starting containers", []figure{
+		{label: "from containerd's event to a working network, DNS included", source: attachTime},
+		{label: "the same in a cluster of three nodes", source: "Cluster: /tasks/create → endpoint up, on one node alone: on the followers"},
+		{label: "network ready at the program's first instruction, started one by one", source: readyAlone, share: true},
+		{label: "the same, started 50 at a time", source: readyAlone + ": in bursts of 50", share: true,
+			beside: []baseline{{"without the hold", readyAlone + ": in bursts of 50, without the hold"}}},
+		{label: "a whole `ctr run` of a program that exits at once", source: heldRun,
+			beside: []baseline{{"without the hold", heldRun + ": without the hold"}}},
+		{label: "the same with `stellar-runc`", source: runcRun, beside: []baseline{{"runc", runcRun + ": by runc"}}},
+		{label: "CNI ADD", source: "Node: CNI ADD, stellar-cni (exec)", chart: "CNI ADD",
+			beside: []baseline{{"bridge + host-local", "Node: CNI ADD, bridge + host-local v1.9.1 (exec)"}}},
+		{label: "attach rate while a node fills up to {n} endpoints", source: "Node4k: one attachment of a node, lease and all, 8 at a time: rate"},
+	}},
+	{"Traffic", []figure{
+		traffic("TCP between containers of two nodes, 10 Gbit/s link", tcpWire, "TCP between two nodes, 10 Gbit/s link"),
+		traffic("the same on an unlimited link", tcpUnlimited, ""),
+		traffic("UDP packets of 1,200 bytes, unlimited link", udpUnlimited, "UDP between two nodes, unlimited link"),
+		{label: "new connections to a published port", source: onePort + byPort, beside: []baseline{{"to the container's address", onePort}}},
+		{label: "the same with 10,000 ports published", source: manyPorts + byPort, beside: []baseline{{"to the container's address", manyPorts}}},
+		{label: "DNS queries, 10,000 names", source: dnsRate, chart: "DNS queries, 10,000 names",
+			beside: []baseline{{"CoreDNS", dnsRate + ": CoreDNS 1.15.0"}}},
+	}},
+	{"Cluster", []figure{
+		{label: "from `cluster join` until all other nodes, up to 20, route to the new one", source: "Join: cluster join typed → routed on all peers, 1 to 20"},
+		{label: "from the leader's death until the cluster commits a new address", source: failover},
+		{label: "pings lost between containers meanwhile, of {n}", source: failover + ": pings lost between containers of the others, every 10 ms"},
+		{label: "1,024 nodes: a change reaches a follower", source: manyNodes + ": a subnet's change proposed by a server → seen by each follower"},
+		{label: "1,024 nodes: from the leader's death until all have the next change", source: manyNodes + ": the leader is killed → the last follower has seen the next change"},
+	}},
+	{"Memory and CPU", []figure{
+		{label: "memory of the agent with {n} containers", source: idleMemory},
+		{label: "CPU of that agent when idle, of one core", source: idleMemory + ": processor time meanwhile, of one core"},
+		{label: "memory of the agent with {n} endpoints", source: "Node4k: VmRSS of the agent with all of them"},
+		{label: "memory of the DNS server with {n} names", source: dnsMemory, beside: []baseline{{"CoreDNS", dnsMemory + ": CoreDNS"}}},
+		{label: "1,024 nodes: memory of the leader", source: manyNodes + ": memory of the leader"},
+		{label: "1,024 nodes: CPU of the idle leader, of one core", source: manyNodes + ": at rest: processor time of the leader, of one core"},
+	}},
+}
