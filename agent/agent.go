@@ -115,7 +115,7 @@ type Agent struct {
 	doubt      doubt
 	link       linkState
 
-	watchers sync.WaitGroup // one for each attached process
+	watchers sync.WaitGroup // one for each watched process
 }
 
 type linkState struct {

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 func TestEventLog(t *testing.T) {
@@ -65,7 +67,7 @@ func TestEventLogReadersMissNothing(t *testing.T) {
 				if got, next = got+len(list), to; got < n {
 					select {
 					case <-more:
-					case <-time.After(10 * time.Second):
+					case <-time.After(wait.Timeout):
 						t.Errorf("not woken after %d events", got)
 						return
 					}

@@ -166,6 +166,7 @@ func (c *fakeContainerd) task(x *fakeContainer) *fakeProc {
 		defer c.k.unpin(ns)
 	}
 	p := c.k.fork(ns)
+	c.k.setShim(p, x.Key)
 	c.mu.Lock()
 	x.proc, x.changed = p, time.Now()
 	x.Task = &events.Task{PID: uint32(p.pid), Status: events.TaskCreated}

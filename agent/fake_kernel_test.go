@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stellar.io/stellar/events"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -54,6 +55,7 @@ type fakeNS struct {
 
 type fakeProc struct {
 	pid    int
+	shim   events.Key // the container whose shim is its parent
 	ns     *fakeNS
 	start  time.Time
 	parked bool
@@ -182,6 +184,19 @@ func (k *fakeKernel) OpenPID(pid int, before time.Time) (Process, error) {
 	p.ns.fds++
 	k.open++
 	return &fakeHandle{k: k, p: p, inNS: true, closed: make(chan struct{})}, nil
+}
+
+func (k *fakeKernel) childOfShim(pid int, key events.Key) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.procs[pid] != nil && k.procs[pid].shim == key
+}
+
+// setShim makes the shim of a container the parent of p.
+func (k *fakeKernel) setShim(p *fakeProc, key events.Key) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	p.shim = key
 }
 
 // OpenPath opens a namespace that pathOf has named.
@@ -328,6 +343,11 @@ func (h *fakeHandle) Attach(_ context.Context, s netsetup.Spec) (e netsetup.Endp
 		return e, t, fmt.Errorf("attach: %w", netsetup.ErrDefaultRouteExists)
 	}
 	if l == nil {
+		for o, other := range k.links {
+			if other.ns == h.p.ns && o.Kind == ipam.OwnerContainer && s.Owner.Kind == ipam.OwnerContainer {
+				k.breaks("%s gets a link in the namespace that has the link of %s", s.Owner, o)
+			}
+		}
 		l = &fakeLink{ns: h.p.ns, mtu: s.MTU}
 		k.links[s.Owner] = l
 	}

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -181,23 +182,62 @@ func (j *job) lookPresent(ctx context.Context, c *events.Container, seen time.Ti
 		// A client waits in the middle of the task's creation.
 		f.task, j.pid, before = taskLive, w.pid, w.since
 	}
-	if f.task != taskLive || !f.wanted || f.rejected {
+	attachable := f.wanted && !f.rejected
+	// A rejected container keeps its endpoint only for the task that has it.
+	unplaced := f.rejected && j.endpoint != nil && !j.watches(j.pid)
+	if f.task != taskLive || !attachable && !unplaced {
 		return f, j.lookAtEndpoint(ctx, &f)
 	}
-	// The kernel overrules containerd: a process that has exited, or that started after its
-	// pid was first seen here, is not the task.
-	err := j.open(before)
+	err := j.openTask(before)
 	switch refused, isRefused := asRejection(err); {
+	case err == nil && f.rejected:
+		return f, j.placeRejected(ctx, &f)
 	case err == nil:
 		return f, j.place(ctx, &f)
 	case isRefused:
-		j.refused, f.rejected = refused, true
+		j.refused, f.rejected = cmp.Or(j.refused, refused), true
+		if j.endpoint != nil && !j.watches(j.pid) {
+			f.endpoint = placeOld // no endpoint is in a namespace of the host
+			return f, nil
+		}
 	case taskGone(err):
 		f.task = taskNone
 	default:
 		return f, err
 	}
 	return f, j.lookAtEndpoint(ctx, &f)
+}
+
+// openTask opens the namespace of the task that containerd reports. The kernel overrules
+// containerd: a process that has exited is not the task. Nor is one that started after before,
+// unless the container's own shim is its parent: then it is a new task with the pid of the
+// previous one, and the events of both were lost.
+func (j *job) openTask(before time.Time) error {
+	err := j.open(before)
+	shims, ok := j.cfg.Network.(shimChecker)
+	if !ok || !errors.Is(err, netsetup.ErrPIDReused) {
+		return err
+	}
+	now := j.now() // before the check, so that open refuses a process that started after it
+	if !shims.childOfShim(j.pid, j.Key) {
+		return err
+	}
+	j.pidSeen = now
+	return j.open(now)
+}
+
+// placeRejected fills in whether a rejected container's endpoint is in the opened namespace.
+func (j *job) placeRejected(ctx context.Context, f *facts) error {
+	defer j.closeNS()
+	e, ok, err := j.ns.Endpoint(ctx)
+	if err != nil {
+		return fmt.Errorf("look for the endpoint: %w", err)
+	}
+	f.endpoint = placeOld
+	if ok && e.Owner == j.owner {
+		f.endpoint, f.inhabited = placeHere, true
+	}
+	return nil
 }
 
 // moved reports whether another address, or one of another network, is asked for than the lease has.
@@ -247,8 +287,11 @@ func (j *job) place(ctx context.Context, f *facts) error {
 		return errUnknown
 	}
 	left := j.endpoint != nil && slices.ContainsFunc(j.former(), func(r *record) bool { return r.endpoint != nil })
-	if j.endpoint != nil && j.nsid == (netsetup.NSID{}) && !j.hint.repair && !j.path && !j.shared && !left {
-		return nil // most likely it is here: an earlier agent has made it
+	if j.endpoint != nil && j.nsid == (netsetup.NSID{}) && !j.hint.repair && !j.path && !j.shared && !left && !j.ifnamesDiffer() {
+		// Most likely it is here: an earlier agent has made it. If another container's is here
+		// instead, the attach fails on the interface name. That saves a dump of all links for
+		// each adopted endpoint.
+		return nil
 	}
 	e, ok, err := j.ns.Endpoint(ctx)
 	if err != nil {
@@ -257,8 +300,8 @@ func (j *job) place(ctx context.Context, f *facts) error {
 	if ok && left && j.swapOwner(e.Owner) {
 		return errLookAgain
 	}
-	if ok && slices.ContainsFunc(j.former(), func(r *record) bool { return r.wrong && r.owner == e.Owner }) {
-		ok = false // it is removed before anything is made
+	if i := slices.IndexFunc(j.former(), func(r *record) bool { return r.wrong && r.owner == e.Owner }); ok && i >= 0 {
+		j.occupant, ok = j.former()[i], false // it is removed before anything is made
 	}
 	j.host = nil
 	if f.foreign = ok && e.Owner != j.owner; f.foreign {
@@ -266,6 +309,20 @@ func (j *job) place(ctx context.Context, f *facts) error {
 	}
 	j.shared = f.foreign
 	return nil
+}
+
+// ifnamesDiffer reports whether an owner of another subject has another interface name than the
+// present owner.
+func (j *job) ifnamesDiffer() bool {
+	differs := func(r *record) bool { return r.owner != (ipam.Owner{}) && r.owner.Interface != j.owner.Interface }
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for s, c := range j.containers {
+		if s != j.subject && slices.ContainsFunc(c.records, differs) {
+			return true
+		}
+	}
+	return false
 }
 
 // swapOwner exchanges the present owner with the former one o: of several endpoints that an

@@ -81,6 +81,7 @@ func TestSameNumberAgain(t *testing.T) {
 			if b.c.task(x).pid != p.pid {
 				b.Fatal("the number was not used again")
 			}
+			b.k.setShim(x.proc, key("sandbox")) // only the event proves that it is a new task
 			b.c.run(x)
 		})
 		b.a.Hint(exit)

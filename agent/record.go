@@ -2,6 +2,7 @@ package agent
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -86,6 +87,7 @@ type record struct {
 	wrong     bool                // a former owner's endpoint is in a namespace that was never its own
 	nsid      netsetup.NSID       // where endpoint is, zero when not known yet
 	proc      Process             // the attached process; its namespace descriptor is closed
+	guest     Process             // likewise the process that shares another container's endpoint
 	host      *netsetup.Endpoint  // the other container's endpoint in the task's namespace
 	shared    bool                // its task's namespace has another container's endpoint
 	routed    bool                // endpoint has the container's default route
@@ -274,10 +276,35 @@ func (j *job) closeNS() {
 // alive reports whether the attached process is known to run.
 func (r *record) alive() bool { return r.proc != nil && !r.proc.Exited() }
 
+// watches reports whether pid is the attached process and runs: its exit queues the container.
+func (r *record) watches(pid int) bool { return r.alive() && r.proc.PID() == pid }
+
 func (r *record) closeProc() {
 	if r.proc != nil {
 		r.proc.Close()
 		r.proc = nil
+	}
+	r.closeGuest()
+}
+
+func (r *record) closeGuest() {
+	if r.guest != nil {
+		_ = r.guest.Close()
+		r.guest = nil
+	}
+}
+
+// watchGuest has the exit of a task that shares another container's endpoint queue its
+// container. It takes over the opened process.
+func (j *job) watchGuest(ctx context.Context) {
+	switch {
+	case j.shown.State != StateShared:
+		j.closeGuest()
+	case j.ns != nil && (j.guest == nil || j.guest.Exited() || j.guest.PID() != j.ns.PID()):
+		j.closeGuest()
+		j.guest, j.ns = j.ns, nil
+		_ = j.guest.CloseNS() // an open descriptor would keep the namespace alive
+		j.onExit(ctx, j.guest, func() { j.queue.add(j.subject) })
 	}
 }
 

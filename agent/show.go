@@ -109,7 +109,9 @@ func (j *job) showOutcome(f facts, p plan) {
 		e.Address, e.Ifname, e.HostIfname = j.host.Addr, j.host.Ifname, j.host.HostIfname
 		e.Reason = "the namespace has the endpoint of " + j.host.Owner.Namespace + "/" + j.host.Owner.ID
 	}
-	unsettled := e.State == StateProvisional || f.task == taskUnknown || j.published.refused != nil
+	// A listing shows neither an exit that containerd has missed nor a new task with the same pid.
+	unwatched := j.taskPID != 0 && !j.watches(j.taskPID) && e.State != StateShared // see watchGuest
+	unsettled := e.State == StateProvisional || f.task == taskUnknown || j.published.refused != nil || unwatched
 	was := j.show(e, unsettled)
 	j.mayHeal(j.published.refused)
 	if was.State == e.State || e.State == "" || e.State == StateAttached {

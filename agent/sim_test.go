@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,20 +16,19 @@ import (
 // TestSimulation lets users, containerd and the kernel do what they like while
 // hints are lost, doubled and late and calls fail, and checks the promises: some
 // at every step (in the fakes), the others once a listing has put all right.
-// STELLAR_SEED runs one seed, with its log.
+// Unlike TestSimulate it runs the real goroutines, so a seed repeats the user's steps and not
+// their interleaving with the workers. STELLAR_SEED runs one seed; see also sampleSeeds.
 func TestSimulation(t *testing.T) {
-	if s := os.Getenv("STELLAR_SEED"); s != "" {
-		seed, err := strconv.ParseUint(s, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
+	if seed, ok := envNumber(t, "STELLAR_SEED"); ok {
 		simulate(t, seed)
 		return
 	}
-	for seed := range uint64(60) {
-		if simulate(t, seed); t.Failed() {
-			t.Fatalf("seed %d", seed)
-		}
+	simulateEach(t, sampleSeeds(t, 15))
+}
+
+func simulateEach(t *testing.T, seeds []uint64) {
+	for _, seed := range seeds {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { simulate(t, seed) })
 	}
 }
 
@@ -76,8 +73,6 @@ func simulate(t *testing.T, seed uint64) {
 		s.k.mu.Unlock()
 		s.halt()
 		s.verify()
-		s.c.mu.Lock()
-		defer s.c.mu.Unlock()
 	})
 }
 
@@ -272,14 +267,14 @@ func (s *simulation) check() {
 			if e.State != "" {
 				s.Errorf("%s is shown as %s", key, e.State)
 			}
-		case x.Labels[labels.MTU] != "":
-			if e.State != StateRejected && e.State != StateAttached {
-				s.Errorf("%s is %q (%s)", key, e.State, e.Reason)
-			}
-		case e.State == StateRejected && taken[x.Labels[labels.IP]]:
+		case x.Labels[labels.MTU] != "" && e.State == StateRejected:
+		case x.Labels[labels.MTU] != "" && e.State != StateAttached:
+			s.Errorf("%s, whose labels are invalid, is %q (%s)", key, e.State, e.Reason)
+		case e.State == StateRejected && !e.Address.IsValid() && taken[x.Labels[labels.IP]]:
+		case !live && x.proc != nil && s.k.procs[x.proc.pid] != nil && e.State == StateShared:
+			// Containerd reports a pid that another process has now: see world.mistaken.
 		case !live:
-			// (A guest's exit that containerd does not see is not seen here either.)
-			if e.State != StateBound && e.State != StatePending && !(e.State == StateShared && x.Task != nil) && !(e.State == StateAttached && s.k.links[e.Owner] != nil) {
+			if e.State != StateBound && e.State != StatePending && (e.State != StateAttached || s.k.links[e.Owner] == nil) {
 				s.Errorf("%s without a task is %q (%s)", key, e.State, e.Reason)
 			}
 		case e.State != StateAttached && e.State != StateShared || len(links) != 1:

@@ -31,7 +31,9 @@ func (s simLeases) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease
 		return holder.Lease{}, errDead // nobody hears it
 	}
 	if err != nil {
-		s.w.tried[r.Owner] = true
+		if free == 0 {
+			s.w.tried[r.Owner] = true
+		}
 		return got, err
 	}
 	s.w.judgeBind(r.Owner, got, free)
@@ -74,6 +76,7 @@ func (w *world) judgeBind(o ipam.Owner, got holder.Lease, free int) {
 		w.breaks("%s was picked for %s %s after its release by %s", got.Addr, o, w.now-r.since, r.by)
 	}
 	w.acked[o] = got.Addr
+	delete(w.tried, o)
 }
 
 // recently is how old the truth that a release or a detach follows may be: a look
@@ -96,7 +99,7 @@ func (w *world) judgeRelease(o ipam.Owner) {
 		w.breaks("%s is released %s after containerd forgot all it knew", o, w.now-f.at)
 	case x == nil:
 		w.breaks("%s is released, a container that never was", o)
-	case w.now-x.changed < recently, w.unwanted(o, x):
+	case w.now-x.changed < recently, w.unwanted(o, x), w.superseded(o):
 	default:
 		w.breaks("%s is released, its container has a record and wants it", o)
 	}
@@ -108,15 +111,22 @@ func (w *world) unwanted(o ipam.Owner, x *simContainer) bool {
 		return true // a guest has no use for an address
 	}
 	want := x.Labels[labels.IP]
-	return want != "" && want != w.addressOf(o).String() || w.ownerIn(x) != o || w.hasAnother(o)
+	return want != "" && want != w.addressOf(o).String() || w.ownerIn(x) != o
 }
 
-// hasAnother reports whether an owner's container has an address by another interface, too: a
-// store that was behind brings back what was released. It keeps one of them.
-func (w *world) hasAnother(o ipam.Owner) bool {
-	return slices.ContainsFunc(w.life.holder.All(), func(l holder.Lease) bool {
-		return l.Owner != o && keyOf(l.Owner) == keyOf(o) && l.Owner.Created == o.Created
-	})
+// superseded reports whether o's lease was released before and its container was given one
+// under another interface name. A reboot brings such a lease back if neither the journal nor
+// the replica has the release yet.
+func (w *world) superseded(o ipam.Owner) bool {
+	if _, held := w.acked[o]; held {
+		return false
+	}
+	for other := range w.acked {
+		if keyOf(other) == keyOf(o) && other.Created == o.Created {
+			return true
+		}
+	}
+	return false
 }
 
 func (w *world) addressOf(o ipam.Owner) netip.Addr {
@@ -185,11 +195,12 @@ func (w *world) checkEnd() {
 		if h, ok := w.life.holder.Lookup(l.Owner); !ok || h.Addr != l.Addr {
 			w.breaks("at the end the link of %s has %s, its lease %s", l.Owner, l.Addr, h.Addr)
 		}
-		if l.ns.procs == 0 && !w.unheard(l.Owner) {
+		if l.ns.procs == 0 {
 			w.breaks("at the end the link of %s is in a namespace without processes", l.Owner)
 		}
 	}
 	w.checkPorts()
+	w.checkHandles()
 	for _, x := range w.c.slots {
 		if x != nil {
 			w.checkContainer(x, shown[x.Key], taken)
@@ -226,12 +237,27 @@ func (w *world) checkPorts() {
 	}
 }
 
-// unheard reports whether containerd has missed the end of a task whose container's
-// labels were made invalid: its endpoint stays until the task ends, and nobody looks
-// after the process of what is rejected.
-func (w *world) unheard(o ipam.Owner) bool {
-	x := w.c.slots[slices.Index(simKeys, keyOf(o))]
-	return x != nil && x.Labels[labels.MTU] != "" && x.proc != nil && x.proc.dead
+// checkHandles: between passes the agent keeps only the processes of its records open.
+func (w *world) checkHandles() {
+	kept := 0
+	for _, c := range w.life.agent.containers {
+		for _, r := range c.records {
+			for _, p := range []Process{r.proc, r.guest} {
+				if p != nil {
+					kept++
+				}
+			}
+		}
+	}
+	if w.life.open != kept {
+		w.breaks("at the end %d processes are open, the records have %d", w.life.open, kept)
+	}
+}
+
+// portTakenFrom reports whether another owner than o publishes the simulation's only port.
+func (w *world) portTakenFrom(o ipam.Owner) bool {
+	_, own := w.k.ports.published[o]
+	return !own && len(w.k.ports.published) > 0
 }
 
 // checkLease: a lease is some container's that asks for it, or a link's.
@@ -264,16 +290,13 @@ func (w *world) checkContainer(x *simContainer, e Endpoint, taken map[string]boo
 		if e.State != "" || len(links) > 0 && links[0].Owner.Created == x.Created.UnixNano() {
 			w.breaks("at the end %s, which asks for nothing, is %q with %d links", x.Key, e.State, len(links))
 		}
-	case x.Labels[labels.MTU] != "":
-		if e.State != StateRejected && e.State != StateAttached {
-			w.breaks("at the end %s is %q (%s)", x.Key, e.State, e.Reason)
-		}
-	case live && x.twin && (e.State == StateBound || e.State == StatePending || e.State == StateAttached && len(links) == 0): // its exit was not heard of: a limit of what is promised
-	case e.State == StateRejected && x.Labels[labels.Publish] != "" && len(w.k.ports.published) > 0: // another has the port
-	case e.State == StateRejected && (taken[x.Labels[labels.IP]] || len(taken) == 13):
+	case x.Labels[labels.MTU] != "" && e.State == StateRejected:
+	case x.Labels[labels.MTU] != "" && e.State != StateAttached:
+		w.breaks("at the end %s, whose labels are invalid, is %q (%s)", x.Key, e.State, e.Reason)
+	case e.State == StateRejected && x.Labels[labels.Publish] != "" && w.portTakenFrom(e.Owner):
+	case e.State == StateRejected && !e.Address.IsValid() && (taken[x.Labels[labels.IP]] || len(taken) == 13):
 	case !live:
-		// (A guest's exit that containerd does not see is not seen here either.)
-		if e.State != StateBound && e.State != StatePending && !(e.State == StateShared && x.Task != nil) && !(e.State == StateAttached && w.k.link(e.Owner) != nil) {
+		if e.State != StateBound && e.State != StatePending && (e.State != StateAttached || w.k.link(e.Owner) == nil) {
 			w.breaks("at the end %s without a task is %q (%s)", x.Key, e.State, e.Reason)
 		}
 	case e.State != StateAttached && e.State != StateShared || len(links) != 1:

@@ -37,8 +37,6 @@ type simContainer struct {
 	proc    *simProc
 	join    *simNS // of the spec's path; nil: each task has a new one
 	changed time.Duration
-	pids    []int // of its tasks
-	twin    bool  // the task has the pid of one before
 }
 
 // simList is a listing under way: tasks are read before containers.
@@ -128,8 +126,7 @@ func (c *simContainerd) task(x *simContainer) {
 		defer func() { ns.fds--; c.w.k.reap(ns) }()
 	}
 	x.proc, x.changed = c.w.k.fork(ns), c.w.now
-	x.twin = slices.Contains(x.pids, x.proc.pid)
-	x.pids = append(x.pids, x.proc.pid)
+	x.proc.task = x.Key
 	x.Task = &events.Task{PID: uint32(x.proc.pid), Status: events.TaskCreated}
 	c.tell(x.Key, events.TaskCreate, x.proc.pid)
 }
@@ -278,7 +275,7 @@ func (c simLooks) Kill(_ context.Context, key events.Key, pid int) error {
 	}
 	x := c.slots[slices.Index(simKeys, key)]
 	if x != nil && x.proc != nil && x.proc.pid == pid {
-		if l := c.w.k.link(c.w.ownerIn(x)); x.Labels[labels.Strict] == "" && l != nil {
+		if x.Labels[labels.Strict] == "" && c.w.now-x.changed >= recently {
 			c.w.breaks("%s was killed and is not strict", key)
 		}
 		c.exit(x)

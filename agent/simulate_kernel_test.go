@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"stellar.io/stellar/events"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -38,6 +39,7 @@ type simNS struct {
 
 type simProc struct {
 	pid    int
+	task   events.Key // the container whose shim is its parent
 	ns     *simNS
 	start  time.Time
 	parked bool
@@ -170,7 +172,12 @@ func (n simNet) OpenPID(pid int, before time.Time) (Process, error) {
 		return nil, netsetup.ErrPIDReused
 	}
 	p.ns.fds++
+	n.l.open++
 	return &simHandle{n: n, p: p, inNS: true}, nil
+}
+
+func (n simNet) childOfShim(pid int, key events.Key) bool {
+	return n.procs[pid] != nil && n.procs[pid].task == key
 }
 
 func (n simNet) OpenPath(path string) (Process, error) {
@@ -264,6 +271,9 @@ func (h *simHandle) Attach(_ context.Context, s netsetup.Spec) (e netsetup.Endpo
 		return e, t, netsetup.ErrDefaultRouteExists
 	}
 	if l == nil {
+		if i := slices.IndexFunc(k.links, func(x *simLink) bool { return x.ns == h.p.ns }); i >= 0 {
+			w.breaks("%s gets a link in the namespace that has the link of %s", s.Owner, k.links[i].Owner)
+		}
 		l = &simLink{ns: h.p.ns}
 		k.links = append(k.links, l)
 		w.trace.line("attach").owner(s.Owner).addr(s.Addr).num(int64(h.p.pid)).end(w)
@@ -305,6 +315,9 @@ func (h *simHandle) CloseNS() error {
 }
 
 func (h *simHandle) Close() error {
-	h.closed = true
+	if !h.closed {
+		h.closed = true
+		h.n.l.open--
+	}
 	return h.CloseNS()
 }

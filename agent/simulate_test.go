@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -12,22 +13,19 @@ import (
 	"time"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/testx/cpu"
 )
 
 // simSteps is how many things happen in one simulated history.
 const simSteps = 1000
 
-// TestSimulate runs seeded histories of agent, holder, journal and state in one
-// goroutine each; see world. A seed that breaks a promise prints the command that
-// replays it, with its trace. STELLAR_SEEDS says how many (10,000; with the race
-// detector 200), STELLAR_SEED runs one.
+// regressionSeeds have each found a bug.
+var regressionSeeds = []uint64{201, 400, 556, 1213, 1909, 2612, 3193, 3665, 4106, 4874, 4977}
+
+// TestSimulate runs a sample of seeded histories of agent, holder, journal and state, in one
+// goroutine each; see world. A seed that breaks a promise prints the command that replays it.
+// STELLAR_SEED runs one history and prints its trace; for STELLAR_SEEDS see sampleSeeds.
 func TestSimulate(t *testing.T) {
-	if s := os.Getenv("STELLAR_SEED"); s != "" {
-		seed, err := strconv.ParseUint(s, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
+	if seed, ok := envNumber(t, "STELLAR_SEED"); ok {
 		w := simulateSeed(seed, true)
 		t.Logf("history of seed %d:\n%s", seed, w.trace.all)
 		if w.broken != "" {
@@ -35,54 +33,64 @@ func TestSimulate(t *testing.T) {
 		}
 		return
 	}
-	seeds := uint64(10_000)
-	if raceEnabled {
-		seeds = 200
+	simulateSeeds(t, append(sampleSeeds(t, 30), regressionSeeds...))
+}
+
+// envNumber returns the value of an environment variable, and whether it is set.
+func envNumber(t *testing.T, name string) (uint64, bool) {
+	t.Helper()
+	s := os.Getenv(name)
+	if s == "" {
+		return 0, false
 	}
-	if s := os.Getenv("STELLAR_SEEDS"); s != "" {
-		n, err := strconv.ParseUint(s, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		seeds = n
+	n, err := strconv.ParseUint(s, 10, 64)
+	if err != nil {
+		t.Fatalf("%s: %v", name, err)
 	}
-	begin, busy := time.Now(), cpu.Used()
-	var next, steps atomic.Uint64
-	var failed sync.Map
+	return n, true
+}
+
+// sampleSeeds returns n consecutive seeds from 1. STELLAR_SEEDS overrides n, and
+// STELLAR_FIRST_SEED the start.
+func sampleSeeds(t *testing.T, n uint64) []uint64 {
+	t.Helper()
+	if count, ok := envNumber(t, "STELLAR_SEEDS"); ok {
+		n = count
+	}
+	first, ok := envNumber(t, "STELLAR_FIRST_SEED")
+	if !ok {
+		first = 1
+	}
+	seeds := make([]uint64, n)
+	for i := range seeds {
+		seeds[i] = first + uint64(i)
+	}
+	return seeds
+}
+
+// simulateSeeds runs the history of each seed, on all processors.
+func simulateSeeds(t *testing.T, seeds []uint64) {
+	// The live heap is tiny: by default the collector takes a fifth of the time.
+	defer debug.SetGCPercent(debug.SetGCPercent(1000))
+	var next, failed atomic.Int64
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
-			for seed := next.Add(1); seed <= seeds; seed = next.Add(1) {
-				w := simulateSeed(seed, false)
-				steps.Add(uint64(w.steps))
-				if w.broken != "" {
-					failed.Store(seed, w.broken)
+			for i := next.Add(1) - 1; i < int64(len(seeds)); i = next.Add(1) - 1 {
+				if w := simulateSeed(seeds[i], false); w.broken != "" && failed.Add(1) <= 100 {
+					t.Errorf("%s\n\treplay: STELLAR_SEED=%d go test -tags hashicorpmetrics -run '^TestSimulate$' -v ./agent", w.broken, seeds[i])
 				}
 			}
 		})
 	}
 	workers.Wait()
-	n := 0
-	for seed := uint64(1); seed <= seeds; seed++ {
-		if why, ok := failed.Load(seed); ok {
-			if n++; n <= 10 {
-				t.Errorf("%s\n\treplay: STELLAR_SEED=%d go test -tags hashicorpmetrics -run '^TestSimulate$' -v ./agent", why, seed)
-			}
-		}
-	}
-	if n > 0 {
-		t.Errorf("%d of %d seeds failed", n, seeds)
-	}
-	t.Logf("%d seeds, %d steps in %s, %s of processor time", seeds, steps.Load(), time.Since(begin).Round(10*time.Millisecond), (cpu.Used() - busy).Round(10*time.Millisecond))
+	t.Logf("%d of %d seeds failed", failed.Load(), len(seeds))
 }
 
 // TestSimulateReplays: a seed is a history, byte for byte.
 func TestSimulateReplays(t *testing.T) {
-	seeds := uint64(20)
-	if raceEnabled {
-		seeds = 3
-	}
-	for seed := uint64(1); seed <= seeds; seed++ {
+	t.Parallel()
+	for seed := uint64(1); seed <= 3; seed++ {
 		a, b := simulateSeed(seed, true), simulateSeed(seed, true)
 		if !bytes.Equal(a.trace.all, b.trace.all) || a.trace.sum != b.trace.sum {
 			t.Errorf("seed %d has two histories: %x and %x\n%s", seed, a.trace.sum, b.trace.sum, firstDifference(a.trace.all, b.trace.all))

@@ -48,7 +48,7 @@ type world struct {
 	over []func() // exits that pidfds tell of, not yet delivered
 
 	acked    map[ipam.Owner]netip.Addr // reported by Bind, not yet released
-	tried    map[ipam.Owner]bool       // a Bind has failed
+	tried    map[ipam.Owner]bool       // since its last successful Bind, one has failed while no address was free
 	released map[netip.Addr]rest
 	busy     bool // a round of the holder is under way
 }
@@ -65,6 +65,7 @@ type life struct {
 	agent     *Agent
 	holder    *holder.Holder
 	dead      bool
+	open      int      // processes that it has not closed
 	connected bool     // to containerd, as the agent was told
 	server    int      // the start of containerd that it is connected to
 	listing   *simList // begun, not yet delivered

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -21,6 +22,8 @@ type job struct {
 	entered netsetup.NSID // by enterNS
 	pid     int           // the present task's init process, 0 for none
 	wanted  ipam.Owner    // by what the container asks for; the present one may have a task still
+	// occupant is the former record whose endpoint has to leave the present task's namespace.
+	occupant *record
 }
 
 func (a *Agent) job(s subject) *job {
@@ -48,6 +51,7 @@ func (a *Agent) work(ctx context.Context, s subject) (failed bool) {
 	}
 	j.enforce(ctx)
 	j.hold(ctx)
+	j.watchGuest(ctx)
 	return err != nil
 }
 
@@ -63,6 +67,9 @@ func (j *job) converge(ctx context.Context) error {
 	}
 	j.lookAtPorts(&f)
 	formerErr := j.convergeFormer(ctx, f)
+	if j.occupant != nil && j.occupant.endpoint != nil {
+		return cmp.Or(formerErr, errUnknown) // an attach would be the namespace's second link
+	}
 	p := decide(f)
 	err = j.take(ctx, p)
 	if refused, ok := asRejection(err); ok {
