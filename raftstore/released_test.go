@@ -1,142 +1,177 @@
 package raftstore
 
 import (
-	"context"
+	"bytes"
 	"encoding/hex"
-	"net/netip"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore/journal"
 )
 
-// released holds a store of each version, as that version left it, and in
-// state.sha256 the hash of its state. None is ever changed or removed.
+// released holds the stores of earlier versions; see its README.md.
 const released = "../testdata/raft"
 
-// makeReleased, set to a directory's name, makes one: once for each version.
-const makeReleased = "STELLAR_MAKE_STORE"
-
-func TestReleasedStores(t *testing.T) {
-	if name := os.Getenv(makeReleased); name != "" {
-		makeReleasedStore(t, filepath.Join(released, name))
-	}
-	dirs, err := filepath.Glob(filepath.Join(released, "*"))
-	if err != nil || len(dirs) == 0 {
-		t.Fatalf("no released stores: %v", err)
-	}
-	for _, dir := range dirs {
-		t.Run(filepath.Base(dir), func(t *testing.T) {
-			t.Parallel()
-			want, err := os.ReadFile(filepath.Join(dir, "state.sha256"))
-			if err != nil {
-				t.Fatal(err)
-			}
-			copied := filepath.Join(t.TempDir(), "raft")
-			if err := os.CopyFS(copied, os.DirFS(filepath.Join(dir, "raft"))); err != nil {
-				t.Fatal(err)
-			}
-			if got := stateOf(t, copied); got != strings.TrimSpace(string(want)) {
-				t.Errorf("state has hash %s, want %s", got, want)
-			}
-		})
-	}
-}
-
-// stateOf runs the store and returns the hash of its state, which it checks.
-func stateOf(t *testing.T, dir string) string {
+// runReleased runs a copy of a version's store. Call it under simulate: on the real clock
+// a tick could change the state before the test has read it.
+func runReleased(t *testing.T, version string) *running {
 	t.Helper()
+	dir := filepath.Join(t.TempDir(), "raft")
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(released, version, "raft"))); err != nil {
+		t.Fatal(err)
+	}
 	id, err := readIdentity(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg := DefaultConfig()
-	cfg.Dir, cfg.NodeID, cfg.TickEvery = dir, id.Node, 10*time.Second
-	s, err := Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
-	defer stop()
-	run, end := context.WithCancel(ctx)
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(run) }()
-	if err := s.WaitLeader(ctx); err != nil {
-		t.Fatal(err)
-	}
-	var sum [32]byte
-	s.View(func(st *ipam.State) {
-		sum, err = st.Hash(), st.Check()
-	})
-	if err != nil {
-		t.Error(err)
-	}
-	end()
-	if err := <-ended; err != nil {
-		t.Error(err)
-	}
-	return hex.EncodeToString(sum[:])
+	return mustRun(t, Config{Dir: dir, NodeID: id.Node})
 }
 
-// makeReleasedStore makes a store with some of everything.
-func makeReleasedStore(t *testing.T, dir string) {
+func readReleased(t *testing.T, version, name string) []byte {
 	t.Helper()
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	root, err := filepath.Abs(dir)
+	data, err := os.ReadFile(filepath.Join(released, version, name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	node := ipam.NodeID(strings.Repeat("0a", 16))
-	cfg := DefaultConfig()
-	cfg.Dir, cfg.NodeID = filepath.Join(root, "raft"), node
-	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
-	defer stop()
-	err = Init(ctx, cfg, ipam.Envelope{Commands: []ipam.Command{
-		ipam.InitCluster{ClusterID: strings.Repeat("0c", 16), Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.16.0.0/12"), SubnetBits: 22},
-	}})
-	if err != nil {
-		t.Fatal(err)
+	return data
+}
+
+func TestReleasedStores(t *testing.T) {
+	t.Parallel()
+	dirs, err := filepath.Glob(filepath.Join(released, "*", "raft"))
+	if err != nil || len(dirs) == 0 {
+		t.Fatalf("no released stores: %v", err)
 	}
-	s, err := Open(cfg)
-	if err != nil {
-		t.Fatal(err)
+	for _, dir := range dirs {
+		version := filepath.Base(filepath.Dir(dir))
+		t.Run(version, func(t *testing.T) {
+			simulate(t, func(t *testing.T) {
+				want := strings.TrimSpace(string(readReleased(t, version, "state.sha256")))
+				runReleased(t, version).View(func(st *ipam.State) {
+					if err := st.Check(); err != nil {
+						t.Error(err)
+					}
+					if sum := st.Hash(); hex.EncodeToString(sum[:]) != want {
+						t.Errorf("state has hash %x, want %s", sum, want)
+					}
+				})
+			})
+		})
 	}
-	run, end := context.WithCancel(ctx)
-	ended := make(chan error, 1)
-	go func() { ended <- s.Run(run) }()
-	if err := s.WaitLeader(ctx); err != nil {
-		t.Fatal(err)
+}
+
+// TestReleasedContent: the store of 2bc412c holds what that program listed before it stopped.
+func TestReleasedContent(t *testing.T) { simulate(t, testReleasedContent) }
+
+func testReleasedContent(t *testing.T) {
+	r := runReleased(t, "2bc412c")
+	if got := r.Stats().SnapshotIndex; got != 22 {
+		t.Errorf("snapshot index %d, want 22", got)
 	}
-	fence := ipam.Fence{Subnet: ipam.SubnetKey{Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.16.0.0/22")}, Node: node, Epoch: ipam.Epoch{Generation: 1, Counter: 1}}
-	owner := ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: "web", Created: 1, Interface: "eth0"}
-	addr := netip.MustParseAddr("172.16.0.2")
-	for i, c := range []ipam.Command{
-		ipam.RegisterNode{Node: node, Name: "a", Version: "v0", Mode: ipam.ModeBridge, Address: "192.0.2.1:9640"},
-		ipam.ClaimSubnet{Node: node, Network: ipam.DefaultNetwork},
-		ipam.BindLease{Fence: fence, Addr: addr, Owner: owner, Hostname: "web"},
-		ipam.MarkLease{Fence: fence, Addr: addr, Owner: owner, State: ipam.Attached},
-		ipam.BindLease{Fence: fence, Addr: addr.Next(), Owner: ipam.Owner{Kind: ipam.OwnerManual, Namespace: "default", ID: "x", Interface: "eth0"}, Static: true},
-		ipam.ReleaseLease{Fence: fence, Addr: addr.Next(), Owner: ipam.Owner{Kind: ipam.OwnerManual, Namespace: "default", ID: "x", Interface: "eth0"}},
-		ipam.ReserveAddress{Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.17.0.0/16"), Reason: "docker"},
-		ipam.CreateToken{ID: "0123456789abcdef", SecretHash: [32]byte{1}, Role: ipam.RoleServer, Expires: 2_000_000_000, Now: 1_900_000_000},
-	} {
-		results, err := s.Propose(ctx, ipam.Envelope{Request: ipam.RequestID{Node: node, Seq: uint64(i + 1)}, Commands: []ipam.Command{c}})
-		if err != nil || results[0].Err != nil {
-			t.Fatalf("%T: %v, %v", c, err, results)
+	want := []string{
+		// From the snapshot.
+		`node a at 192.0.2.1:9640, version 2bc412c, level 2`,
+		`network default 172.16.0.0/12 in /22, internal false, namespaces "*"`,
+		`network staging 10.99.0.0/16 in /26, internal false, namespaces "ci default"`,
+		`grant staging to default, protocol 6, port 5432`,
+		`record printer: 192.0.2.77 192.0.2.78`,
+		`client laptop at 172.16.0.2`,
+		`lease 172.16.0.2 in 172.16.0.0/22 of laptop`,
+		`lease 172.16.0.3 in 172.16.0.0/22 of web`,
+		`lease 10.99.0.2 in 10.99.0.0/26 of job`,
+		`service shop at 172.16.0.3, port 7000, ready true`,
+		// From the log entries after it, which also remove the record "old".
+		`network prod 10.98.0.0/16 in /26, internal true, namespaces "default"`,
+		`grant default to prod, protocol 0, port 0`,
+		`grant staging to prod, protocol 17, port 53`,
+		`record db: web.default.stellar.internal`,
+		`client phone at 172.16.0.4`,
+		`lease 172.16.0.4 in 172.16.0.0/22 of phone`,
+		`lease 172.16.0.5 in 172.16.0.0/22 of manual`,
+		`lease 10.98.0.2 in 10.98.0.0/26 of vault`,
+		`service secrets at 10.98.0.2, port 0, ready true`,
+	}
+	slices.Sort(want)
+	r.View(func(st *ipam.State) {
+		if diff := cmp.Diff(want, listState(st)); diff != "" {
+			t.Errorf("state (-want +got):\n%s", diff)
+		}
+	})
+}
+
+// listState returns one line for each record, sorted.
+func listState(st *ipam.State) (lines []string) {
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	for n := range st.Nodes() {
+		add("node %s at %s, version %s, level %d", n.Name, n.Address, n.Version, n.Version.Level())
+	}
+	c, _ := st.Cluster()
+	for _, n := range c.Networks {
+		a := st.Access(n.Name)
+		add("network %s %s in /%d, internal %t, namespaces %q", n.Name, n.Prefix, n.SubnetBits, a.Internal, a.Namespaces)
+	}
+	for g := range st.Grants() {
+		add("grant %s to %s, protocol %d, port %d", g.From, g.To, g.Protocol, g.Port)
+	}
+	for name, value := range st.Names() {
+		add("record %s: %s", name, value)
+	}
+	for c, l := range st.Clients() {
+		add("client %s at %s", c.Name, l.Addr)
+	}
+	for sub := range st.Subnets() {
+		key := sub.Fence().Subnet
+		for l := range st.Leases(key) {
+			add("lease %s in %s of %s", l.Addr, sub.Prefix, l.Owner.ID)
+		}
+		for l, s := range st.Services(key) {
+			add("service %s at %s, port %d, ready %t", s.Name, l.Addr, s.Port, s.Ready)
 		}
 	}
-	var sum [32]byte
-	s.View(func(st *ipam.State) { sum = st.Hash() })
-	end()
-	if err := <-ended; err != nil {
+	slices.Sort(lines)
+	return lines
+}
+
+func TestReleasedJournal(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "journal")
+	if err := os.WriteFile(path, readReleased(t, "2bc412c", "journal"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(root, "state.sha256"), []byte(hex.EncodeToString(sum[:])+"\n"), 0o644); err != nil {
+	header := journal.Header{Node: "2b7f30b7e3992b777ff46a5646d32adf", Cluster: "580778fe2a826de4f67ea840fcb08a55"}
+	j, found, err := journal.Open(path, journal.Options{Header: header})
+	if err != nil {
 		t.Fatal(err)
+	}
+	if err := j.Close(); err != nil {
+		t.Error(err)
+	}
+	got := map[string]string{}
+	for _, r := range found.Records {
+		if r.Op == journal.OpBind {
+			got[r.Owner.ID] = r.Addr.String()
+		}
+	}
+	want := map[string]string{
+		"laptop": "172.16.0.2", "web": "172.16.0.3", "phone": "172.16.0.4", "manual": "172.16.0.5", "job": "10.99.0.2", "vault": "10.98.0.2",
+	}
+	if diff := cmp.Diff(want, got); diff != "" || found.Torn != 0 {
+		t.Errorf("%d bytes cut off; leases (-want +got):\n%s", found.Torn, diff)
+	}
+}
+
+func TestReleasedBackup(t *testing.T) {
+	t.Parallel()
+	data := readReleased(t, "2bc412c", "raft/backups/before-restore-00000000000000000020.snapshot")
+	info, err := SnapshotInspect(bytes.NewReader(data))
+	if err != nil || info.Cluster != "580778fe2a826de4f67ea840fcb08a55" || info.Index != 20 {
+		t.Errorf("SnapshotInspect = %+v, %v", info, err)
 	}
 }
