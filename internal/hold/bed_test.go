@@ -17,10 +17,20 @@ import (
 
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
-// program is testdata/parked.c, compiled.
+// program is where compile puts testdata/parked.c.
 var program string
+
+var compile = sync.OnceValue(func() error {
+	if out, err := exec.Command("gcc", "-O1", "-Wall", "-Werror", "-o", program, "testdata/parked.c", "-lpthread").CombinedOutput(); err != nil {
+		return fmt.Errorf("compile testdata/parked.c: %w: %s", err, out)
+	}
+	return nil
+})
 
 func TestMain(m *testing.M) {
 	if mode := os.Getenv(envMode); mode != "" {
@@ -31,9 +41,6 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	program = filepath.Join(dir, "parked")
-	if out, err := exec.Command("gcc", "-O1", "-Wall", "-Werror", "-o", program, "testdata/parked.c", "-lpthread").CombinedOutput(); err != nil {
-		panic(fmt.Sprintf("compile testdata/parked.c: %v: %s", err, out))
-	}
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
 		os.RemoveAll(dir)
 		os.Exit(code)
@@ -42,29 +49,30 @@ func TestMain(m *testing.M) {
 
 // bed is a running Holder with a state directory of its own.
 type bed struct {
-	*testing.T
+	testing.TB
 	root string
 	h    *Holder
 	rec  *recorder
 	stop func() // ends Run and waits
 }
 
-func newBed(t *testing.T, change ...func(*Config)) *bed {
+func newBed(t testing.TB, change ...func(*Config)) *bed {
 	t.Helper()
 	root := t.TempDir()
-	cfg := Config{Roots: []string{root}, Deadline: 20 * time.Second}
+	cfg := Config{Roots: []string{root}, Deadline: time.Hour}
 	return newBedOf(t, root, cfg, change...)
 }
 
-func newBedOf(t *testing.T, root string, cfg Config, change ...func(*Config)) *bed {
+func newBedOf(t testing.TB, root string, cfg Config, change ...func(*Config)) *bed {
 	t.Helper()
+	need.Root(t)
 	rec := newRecorder()
 	cfg.OnHeld, cfg.OnEnd = rec.onHeld, rec.onEnd
 	cfg.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
 	for _, c := range change {
 		c(&cfg)
 	}
-	b := &bed{T: t, root: root, h: New(cfg), rec: rec}
+	b := &bed{TB: t, root: root, h: New(cfg), rec: rec}
 	b.run()
 	return b
 }
@@ -82,12 +90,12 @@ func (b *bed) run() {
 			if err != nil {
 				b.Errorf("Run: %v", err)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(wait.Timeout):
 			b.Errorf("Run does not end")
 		}
 	})
 	b.Cleanup(b.stop)
-	within(b.T, "the holder works", func() bool { return b.h.Status().Reason != notRunning })
+	within(b.TB, "the holder works", func() bool { return b.h.Status().Reason != notRunning })
 }
 
 // recorder keeps what the callbacks said.
@@ -131,19 +139,19 @@ func (r *recorder) end(pid int) (End, bool) {
 // waitHeld waits for the hold of p.
 func (b *bed) waitHeld(p *parked) {
 	b.Helper()
-	within(b.T, fmt.Sprintf("process %d is held", p.pid), func() bool { return b.rec.isHeld(p.pid) })
+	within(b.TB, fmt.Sprintf("process %d is held", p.pid), func() bool { return b.rec.isHeld(p.pid) })
 }
 
 // waitEnd waits for the end of p's hold.
 func (b *bed) waitEnd(p *parked) End {
 	b.Helper()
-	within(b.T, fmt.Sprintf("the hold of %d ends", p.pid), func() bool { _, ok := b.rec.end(p.pid); return ok })
+	within(b.TB, fmt.Sprintf("the hold of %d ends", p.pid), func() bool { _, ok := b.rec.end(p.pid); return ok })
 	e, _ := b.rec.end(p.pid)
 	return e
 }
 
 // waitStopped waits until p stands in its exec.
-func waitStopped(t *testing.T, p *parked) {
+func waitStopped(t testing.TB, p *parked) {
 	t.Helper()
 	within(t, fmt.Sprintf("process %d stands in its exec", p.pid), func() bool {
 		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.pid))
@@ -171,18 +179,19 @@ func tracerOf(pid int) string {
 	return ""
 }
 
-func within(t *testing.T, what string, ok func() bool) {
+func within(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within 10 s: %s", what)
+	wait.Until(t, what, func() error {
+		if !ok() {
+			return errors.New("not yet")
 		}
-	}
+		return nil
+	})
 }
 
 // parked is a process that waits to execute its program, as a runtime's init does.
 type parked struct {
-	t     *testing.T
+	t     testing.TB
 	pid   int
 	fifo  string
 	stamp string
@@ -191,8 +200,11 @@ type parked struct {
 
 // park starts one; flags are those of testdata/parked.c. With sleep it lives on for
 // so many seconds after its program has begun.
-func park(t *testing.T, sleep int, flags ...string) *parked {
+func park(t testing.TB, sleep int, flags ...string) *parked {
 	t.Helper()
+	need.Root(t)
+	need.Programs(t, "gcc")
+	must(t, compile())
 	dir := t.TempDir()
 	p := &parked{t: t, fifo: filepath.Join(dir, "fifo"), stamp: filepath.Join(dir, "stamp"), code: make(chan int, 1)}
 	if err := unix.Mkfifo(p.fifo, 0o600); err != nil {
@@ -273,7 +285,7 @@ func (p *parked) exit() int {
 	case code := <-p.code:
 		p.code <- code
 		return code
-	case <-time.After(20 * time.Second):
+	case <-time.After(wait.Timeout):
 		p.t.Fatalf("process %d does not end", p.pid)
 		return 0
 	}
@@ -285,7 +297,7 @@ func monotonic() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

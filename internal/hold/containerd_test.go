@@ -1,6 +1,7 @@
 package hold
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -13,14 +14,17 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // first prints the time of the first instruction, or nearly, in hundredths of a
 // second after boot, and ends.
 var first = []string{"cut", "-d", " ", "-f1", "/proc/uptime"}
 
-func startContainerd(t *testing.T, v testx.Version) (*testx.Containerd, string) {
+func startContainerd(t testing.TB, v testx.Version) (*testx.Containerd, string) {
 	t.Helper()
+	testx.NeedContainerd(t, v)
 	c := testx.StartContainerd(t, testx.Options{Version: v, Images: []testx.Image{testx.MustBusybox(t)}})
 	return c, filepath.Join(c.Dir, "state")
 }
@@ -34,55 +38,87 @@ func onEach(t *testing.T, test func(t *testing.T, c *testx.Containerd, state str
 	}
 }
 
-// releaser releases each held init some time after its seizure, as an agent does.
-type releaser struct {
-	after time.Duration
-	h     *Holder
-	rec   *recorder
-	wg    sync.WaitGroup
-	mu    sync.Mutex // guards held
-	held  int        // how many were held when released
+// startGate wraps an OCI runtime so that `start` waits until the test opens the gate for
+// the container. Without it the holder races the runtime, and may lose on a busy machine;
+// BenchmarkTargetShare measures how often.
+type startGate struct {
+	t     testing.TB
+	dir   string
+	flags []string // for ctr run
 }
 
-func (r *releaser) onHeld(k Key, pid int, at time.Time) {
-	r.rec.onHeld(k, pid, at)
-	r.wg.Go(func() {
-		time.Sleep(time.Until(at.Add(r.after)))
-		if r.h.Release(k, pid).Held {
-			r.mu.Lock()
-			r.held++
-			r.mu.Unlock()
-		}
-	})
+func newStartGate(t testing.TB, c *testx.Containerd, runtime string) *startGate {
+	t.Helper()
+	need.Programs(t, runtime, "sleep")
+	g := &startGate{t: t, dir: filepath.Join(c.Dir, "gate")}
+	wrapper := filepath.Join(g.dir, "runtime")
+	g.flags = []string{"--runc-binary", wrapper}
+	script := fmt.Sprintf(`#!/bin/sh
+for arg; do verb=$id id=$arg; done
+if [ "$verb" = start ]; then
+	left=%d
+	until [ -e "%s/$id.open" ]; do
+		[ $((left -= 1)) -gt 0 ] || { echo "the start gate was never opened" >&2; exit 1; }
+		sleep 0.05
+	done
+fi
+exec %s "$@"
+`, wait.Timeout/(50*time.Millisecond), g.dir, runtime)
+	must(t, os.Mkdir(g.dir, 0o700))
+	must(t, os.WriteFile(wrapper, []byte(script), 0o700))
+	return g
 }
 
-// TestBursts: in bursts of 20, each held for 100 ms, all are held, by the answer of Release.
+func (g *startGate) open(id string) {
+	if err := os.WriteFile(filepath.Join(g.dir, id+".open"), nil, 0o600); err != nil {
+		g.t.Error(err)
+	}
+}
+
+// TestBursts: containers that start at the same time are all stopped in their exec, and
+// run when they are released.
 func TestBursts(t *testing.T) {
-	onEach(t, func(t *testing.T, c *testx.Containerd, state string) {
-		const bursts, size = 2, 20
-		r := &releaser{after: 100 * time.Millisecond}
-		b := newBedOf(t, state, Config{Roots: []string{state}}, func(cfg *Config) { cfg.OnHeld = r.onHeld })
-		r.h, r.rec = b.h, b.rec
-		burst(t, c, b, bursts, size, nil)
-		b.stop()
-		r.wg.Wait()
-		s := b.h.Status()
-		if r.held != bursts*size || s.Holds != bursts*size || s.Ends[Released] != bursts*size {
-			t.Errorf("%d of %d were held when released; %+v", r.held, bursts*size, s)
-		}
-		for _, e := range b.rec.ends {
-			if !e.InTime || e.Held < 100*time.Millisecond {
-				t.Errorf("end: %+v", e)
+	onEach(t, func(t *testing.T, c *testx.Containerd, state string) { holdBurst(t, c, state, "runc", 6) })
+}
+
+func holdBurst(t *testing.T, c *testx.Containerd, state, runtime string, size int) {
+	t.Helper()
+	gate := newStartGate(t, c, runtime)
+	var b *bed
+	var releases sync.WaitGroup
+	release := func(k Key, pid int) {
+		gate.open(k.ID)
+		err := wait.Poll(func() error {
+			if !atExec(pid, first[0]) {
+				return errors.New("not stopped in its exec")
 			}
+			return nil
+		})
+		if r := b.h.Release(k, pid); err != nil || !r.Held {
+			t.Errorf("%s: %v; Release: %+v", k.ID, err, r)
 		}
+	}
+	b = newBedOf(t, state, Config{Roots: []string{state}, Deadline: time.Hour}, func(cfg *Config) {
+		cfg.OnHeld = func(k Key, pid int, _ time.Time) { releases.Go(func() { release(k, pid) }) }
 	})
+	burst(t, c, b, 1, size, gate.flags)
+	b.stop()
+	releases.Wait()
+	if s := b.h.Status(); int(s.Holds) != size || int(s.Ends[Released]) != size || len(b.rec.ends) != size {
+		t.Errorf("%d containers, %d reported ends: %+v", size, len(b.rec.ends), s)
+	}
+	for _, e := range b.rec.ends {
+		if !e.InTime || e.Stopped <= 0 {
+			t.Errorf("end: %+v", e)
+		}
+	}
 }
 
 // serial makes ids that are unique on the machine.
 var serial atomic.Int64
 
 // burst runs containers, size at a time, armed in b if that is not nil.
-func burst(t *testing.T, c *testx.Containerd, b *bed, bursts, size int, flags []string) (took []time.Duration) {
+func burst(t testing.TB, c *testx.Containerd, b *bed, bursts, size int, flags []string) (took []time.Duration) {
 	t.Helper()
 	var mu sync.Mutex
 	for range bursts {
@@ -114,22 +150,24 @@ func burst(t *testing.T, c *testx.Containerd, b *bed, bursts, size int, flags []
 // TestWhileHeld: a held task can be listed, paused, entered and killed as always.
 func TestWhileHeld(t *testing.T) {
 	onEach(t, func(t *testing.T, c *testx.Containerd, state string) {
-		b := newBedOf(t, state, Config{Roots: []string{state}, Deadline: time.Minute})
+		need.Programs(t, "ps")
+		gate := newStartGate(t, c, "runc")
+		b := newBedOf(t, state, Config{Roots: []string{state}, Deadline: time.Hour}, func(cfg *Config) {
+			cfg.OnHeld = func(k Key, _ int, _ time.Time) { gate.open(k.ID) }
+		})
 		run := func(id string) int {
 			t.Helper()
 			b.h.Arm(Key{Namespace: "default", ID: id}, 0)
-			must(t, c.Run(testx.Run{ID: id, Args: []string{"sh", "-c", "echo begun; exec sleep 1000"}}))
+			must(t, c.Run(testx.Run{ID: id, Flags: gate.flags, Args: []string{"sh", "-c", "echo begun; exec sleep 1000"}}))
 			pid, err := c.TaskPID("default", id)
 			must(t, err)
-			within(t, id+" stands in its exec", func() bool { return atShell(pid) })
+			within(t, id+" stands in its exec", func() bool { return atExec(pid, "sh") })
 			return pid
 		}
 		ctr := func(args ...string) string {
 			t.Helper()
-			begin := time.Now()
 			out, err := c.Ctr(args...)
 			must(t, err)
-			t.Logf("ctr %s: %v", strings.Join(args, " "), time.Since(begin).Round(time.Millisecond))
 			return out
 		}
 		silent := func(id string) {
@@ -191,8 +229,30 @@ func TestWhileHeld(t *testing.T) {
 	})
 }
 
-// atShell reports whether pid is in a tracing stop with the program in place.
-func atShell(pid int) bool {
+// atExec reports whether pid is in a tracing stop with the program in place.
+func atExec(pid int, name string) bool {
 	args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	return state(pid) == 't' && strings.HasPrefix(string(args), "sh\x00-c\x00")
+	return state(pid) == 't' && strings.HasPrefix(string(args), name+"\x00")
+}
+
+// TestRefusedByKernel: containers start as always beside a holder that may not trace.
+func TestRefusedByKernel(t *testing.T) {
+	onEach(t, func(t *testing.T, c *testx.Containerd, state string) {
+		id := filepath.Base(c.Dir) + "-refused"
+		gate := newStartGate(t, c, "runc")
+		h := startHolder(t, holderConfig{Root: state, Keys: []Key{{Namespace: "default", ID: id}}, Seccomp: true})
+		var run sync.WaitGroup
+		defer run.Wait()
+		run.Go(func() {
+			if out, err := c.Output(testx.Run{ID: id, Flags: gate.flags, Args: first}); err != nil {
+				t.Errorf("run: %q, %v", out, err)
+			}
+		})
+		within(t, "the refusal is counted", func() bool { return h.status().Ends[Refused] == 1 })
+		gate.open(id)
+		run.Wait()
+		if s := h.status(); s.Working || s.Ends[Refused] != 1 {
+			t.Errorf("status: %+v", s)
+		}
+	})
 }

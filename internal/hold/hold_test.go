@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 var one = Key{Namespace: "default", ID: "one"}
@@ -168,9 +170,13 @@ func TestDeadline(t *testing.T) {
 			b := newBed(t, func(c *Config) { c.Deadline = tc.config })
 			p := park(t, 0)
 			b.h.Arm(one, tc.arm)
-			p.announce(b.root, one)
-			b.waitHeld(p)
-			p.start()
+			// On the loop's thread, so that the deadline cannot fire before the exec.
+			b.h.tell(func(l *loop) {
+				p.announce(b.root, one)
+				within(t, "the init is seized", func() bool { l.watch.read(); return l.trace.held[p.pid] != nil })
+				p.start()
+				waitStopped(t, p)
+			})
 			p.waitRan()
 			e := b.waitEnd(p)
 			if e.How != Expired || e.InTime || e.Held < 300*time.Millisecond || e.Stopped == 0 {
@@ -274,9 +280,10 @@ func TestNextInit(t *testing.T) {
 // TestSecond: where inotify does not work, Status says so, and the event leads to a
 // hold; inotify is taken into use as soon as it works.
 func TestSecond(t *testing.T) {
+	need.Root(t)
 	root := t.TempDir()
 	rec := newRecorder()
-	h := New(Config{Roots: []string{root}, Deadline: time.Minute, OnHeld: rec.onHeld, OnEnd: rec.onEnd})
+	h := New(Config{Roots: []string{root}, Deadline: time.Hour, OnHeld: rec.onHeld, OnEnd: rec.onEnd})
 	broken := make(chan struct{})
 	h.newInotify = func() (int, error) {
 		select {
@@ -286,7 +293,7 @@ func TestSecond(t *testing.T) {
 			return -1, unix.EMFILE
 		}
 	}
-	b := &bed{T: t, root: root, h: h, rec: rec}
+	b := &bed{TB: t, root: root, h: h, rec: rec}
 	b.run()
 	if s := h.Status(); s.Working || s.Reason == "" {
 		t.Errorf("status without inotify: %+v", s)
@@ -332,7 +339,7 @@ func TestTwoUnreadable(t *testing.T) {
 func TestNotRunning(t *testing.T) {
 	root := t.TempDir()
 	rec := newRecorder()
-	h := New(Config{Roots: []string{root}, OnHeld: rec.onHeld, OnEnd: rec.onEnd, Deadline: time.Minute})
+	h := New(Config{Roots: []string{root}, OnHeld: rec.onHeld, OnEnd: rec.onEnd, Deadline: time.Hour})
 	if s := h.Status(); s.Working || s.Reason != notRunning {
 		t.Errorf("status before Run: %+v", s)
 	}
@@ -345,7 +352,7 @@ func TestNotRunning(t *testing.T) {
 		t.Errorf("Release before Run: %+v", r)
 	}
 	p.announce(root, one)
-	b := &bed{T: t, root: root, h: h, rec: rec}
+	b := &bed{TB: t, root: root, h: h, rec: rec}
 	b.run()
 	b.waitHeld(p)
 	if err := h.Run(t.Context()); err != ErrRunning {

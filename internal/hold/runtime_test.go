@@ -1,3 +1,5 @@
+//go:build release
+
 package hold
 
 import (
@@ -6,9 +8,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // TestCrun: a container of crun is held as well. Debian's crun 1.8.1 refuses cgroups
@@ -16,10 +18,8 @@ import (
 // mounted; and it refuses the specifications that containerd 2.x writes ("unknown
 // version specified"), so it runs under 1.6 alone.
 func TestCrun(t *testing.T) {
-	crun, err := exec.LookPath("crun")
-	if err != nil {
-		t.Fatalf("crun is missing: run `make deps`: %v", err)
-	}
+	testx.NeedContainerd(t, testx.V1)
+	need.Programs(t, "crun", "unshare", "sh", "mount", "umount")
 	const inside = "HOLD_TEST_CRUN"
 	if os.Getenv(inside) == "" {
 		cmd := exec.Command("unshare", "-m", "sh", "-c", `! umount /sys/fs/cgroup/unified 2>/dev/null || mount -t tmpfs none /sys/fs/cgroup/unified; exec "$0" "$@"`, os.Args[0], "-test.run=^TestCrun$", "-test.v")
@@ -36,32 +36,10 @@ func TestCrun(t *testing.T) {
 	t.Cleanup(func() {
 		os.RemoveAll(filepath.Join("/sys/fs/cgroup/unified", strings.ReplaceAll(strings.Trim(c.Dir, "/"), "/", "-")))
 	})
-	r := &releaser{after: time.Second} // long enough for all to be started
-	b := newBedOf(t, state, Config{Roots: []string{state}}, func(cfg *Config) { cfg.OnHeld = r.onHeld })
-	r.h, r.rec = b.h, b.rec
-	burst(t, c, b, 1, 10, []string{"--runc-binary", crun})
-	b.stop()
-	r.wg.Wait()
-	if s := b.h.Status(); r.held != 10 || s.Ends[Released] != 10 {
-		t.Errorf("%d of 10 were held; %+v", r.held, s)
-	}
-	for _, e := range b.rec.ends {
-		if !e.InTime || e.Stopped <= 0 {
-			t.Errorf("end: %+v", e)
-		}
-	}
+	holdBurst(t, c, state, "crun", 10)
 }
 
-// TestRefusedByKernel: containers start as always beside a holder that may not trace.
-func TestRefusedByKernel(t *testing.T) {
-	onEach(t, func(t *testing.T, c *testx.Containerd, state string) {
-		id := filepath.Base(c.Dir) + "-refused"
-		h := startHolder(t, holderConfig{Root: state, Keys: []Key{{Namespace: "default", ID: id}}, Seccomp: true})
-		if out, err := c.Output(testx.Run{ID: id, Args: first}); err != nil || out == "" {
-			t.Errorf("run: %q, %v", out, err)
-		}
-		if s := h.status(); s.Working || s.Ends[Refused] != 1 {
-			t.Errorf("status: %+v", s)
-		}
-	})
+// TestLargeBursts is TestBursts with 40 containers.
+func TestLargeBursts(t *testing.T) {
+	onEach(t, func(t *testing.T, c *testx.Containerd, state string) { holdBurst(t, c, state, "runc", 40) })
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // hold1 holds a new process of key one.
@@ -34,12 +36,10 @@ func TestKilledWhileHeld(t *testing.T) {
 				p.start()
 				waitStopped(t, p)
 			}
-			before := time.Now()
 			must(t, unix.Kill(p.pid, unix.SIGKILL))
 			if code := p.exit(); code != 100+int(unix.SIGKILL) {
 				t.Errorf("its parent sees %d", code)
 			}
-			t.Logf("its parent knew after %v", time.Since(before))
 			if e := b.waitEnd(p); e.How != Exited || e.InTime {
 				t.Errorf("end: %+v", e)
 			}
@@ -158,6 +158,9 @@ func TestLeftAlone(t *testing.T) {
 			return 1
 		}, doubted},
 		{"kernel thread", func(t *testing.T, b *bed) int {
+			if name, err := os.ReadFile("/proc/2/comm"); err != nil || string(name) != "kthreadd\n" {
+				t.Skip("needs the initial PID namespace: no kernel thread is visible")
+			}
 			(&parked{t: t, pid: 2}).announce(b.root, one)
 			return 2
 		}, doubted},
@@ -234,7 +237,7 @@ func TestOldTask(t *testing.T) {
 func TestTracedAlready(t *testing.T) {
 	b := newBed(t)
 	first := hold1(t, b, 0)
-	other := newBedOf(t, b.root, Config{Roots: []string{b.root}, Deadline: time.Minute})
+	other := newBedOf(t, b.root, Config{Roots: []string{b.root}, Deadline: time.Hour})
 	other.h.Arm(one, 0)
 	if e := other.waitEnd(first); e.How != Refused {
 		t.Errorf("end: %+v", e)
@@ -255,6 +258,7 @@ func TestTracedAlready(t *testing.T) {
 
 // TestChildrenOfOthers: the children of this process are not waited for.
 func TestChildrenOfOthers(t *testing.T) {
+	need.Programs(t, "sh")
 	b := newBed(t)
 	p := hold1(t, b, 0)
 	p.start()
