@@ -33,6 +33,8 @@ type Client struct {
 	log     *slog.Logger
 	ignored map[string]bool
 	conn    *grpc.ClientConn
+	// dialSocket is dialUnix, except in tests.
+	dialSocket func(ctx context.Context, path string) (conn net.Conn, pid int, err error)
 
 	containers    containersapi.ContainersClient
 	content       contentapi.ContentClient
@@ -86,6 +88,7 @@ func New(cfg Config) (*Client, error) {
 	}
 	cfg = cfg.withDefaults()
 	c := &Client{cfg: cfg, log: cfg.Logger, ignored: make(map[string]bool), records: make(turns, maxRecords), readers: make(turns, maxReaders)}
+	c.dialSocket = dialUnix
 	for _, ns := range cfg.IgnoreNamespaces {
 		c.ignored[ns] = true
 	}
@@ -185,14 +188,23 @@ func (c *Client) Run(ctx context.Context, sink Sink) error {
 }
 
 func (c *Client) dial(ctx context.Context, path string) (net.Conn, error) {
-	var d net.Dialer
-	conn, err := d.DialContext(ctx, "unix", path)
+	conn, pid, err := c.dialSocket(ctx, path)
 	if err != nil {
 		return nil, err
 	}
-	c.serverPID.Store(int64(peerPID(conn)))
+	c.serverPID.Store(int64(pid))
 	c.dials.Add(1)
 	return conn, nil
+}
+
+// dialUnix connects to a socket and returns the pid of the process that listens on it.
+func dialUnix(ctx context.Context, path string) (net.Conn, int, error) {
+	var d net.Dialer
+	conn, err := d.DialContext(ctx, "unix", path)
+	if err != nil {
+		return nil, 0, err
+	}
+	return conn, peerPID(conn), nil
 }
 
 // peerPID returns the listening process of a unix connection, 0 if unknown.

@@ -18,11 +18,12 @@ import (
 
 // The server registers a subscriber long after Subscribe has returned. What is
 // created meanwhile must be in the listing, what comes later must be hinted.
-func TestSlowSubscribeMissesNothing(t *testing.T) {
-	f := newFake(t)
+func TestSlowSubscribeMissesNothing(t *testing.T) { onFakeClock(t, testSlowSubscribeMissesNothing) }
+
+func testSlowSubscribeMissesNothing(t *testing.T, f *fake) {
 	f.subscribeDelay = 400 * time.Millisecond
 	f.start(t)
-	_, r := watch(t, quick(f))
+	_, r := watch(t, quick(f), f.connect)
 	var keys []Key
 	for i := range 100 {
 		key := Key{"default", fmt.Sprintf("c%d", i)}
@@ -66,45 +67,47 @@ func TestReconnect(t *testing.T) {
 		}, want: ErrStreamSilent},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			f := newFake(t)
-			f.start(t)
-			f.create(Key{"default", "a"}, 1)
-			cfg := quick(f)
-			cfg.ConnectTimeout = 200 * time.Millisecond
-			c, r := watch(t, cfg)
-			r.waitSynced(t, 1)
-			tc.fault(t, f)
-			r.wait(t, "report of the outage", func() bool { return slices.Contains(r.states, false) })
-			if _, err := c.Look(t.Context(), Key{"default", "nobody"}); !errors.Is(err, ErrNotConnected) && tc.name != "stream cut" {
-				t.Errorf("Look during the outage: %v", err)
-			}
-			if tc.heal != nil {
-				tc.heal(t, f)
-			}
-			r.waitSynced(t, 2)
-			f.create(Key{"default", "b"}, 2)
-			r.wait(t, "hint after the outage", func() bool { return r.hinted(Key{"default", "b"}, TaskCreate) })
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			if want := []string{"up", "synced", "down", "up", "synced"}; !slices.Equal(slices.DeleteFunc(slices.Clone(r.order), func(s string) bool { return s == "hint" }), want) {
-				t.Errorf("order %v, want %v", r.order, want)
-			}
-			if tc.want != nil && !errors.Is(r.errs[1], tc.want) {
-				t.Errorf("reported %v, want %v", r.errs[1], tc.want)
-			}
-			if !r.listings[1].First {
-				t.Error("the listing after a reconnect is not marked as the first")
-			}
-			if s := c.Stats(); s.Reconnects != 1 || !s.Connected || s.Relists != 2 {
-				t.Errorf("stats %+v", s)
-			}
+			onFakeClock(t, func(t *testing.T, f *fake) {
+				f.start(t)
+				f.create(Key{"default", "a"}, 1)
+				cfg := quick(f)
+				cfg.ConnectTimeout = 200 * time.Millisecond
+				c, r := watch(t, cfg, f.connect)
+				r.waitSynced(t, 1)
+				tc.fault(t, f)
+				r.wait(t, "report of the outage", func() bool { return slices.Contains(r.states, false) })
+				if _, err := c.Look(t.Context(), Key{"default", "nobody"}); !errors.Is(err, ErrNotConnected) && tc.name != "stream cut" {
+					t.Errorf("Look during the outage: %v", err)
+				}
+				if tc.heal != nil {
+					tc.heal(t, f)
+				}
+				r.waitSynced(t, 2)
+				f.create(Key{"default", "b"}, 2)
+				r.wait(t, "hint after the outage", func() bool { return r.hinted(Key{"default", "b"}, TaskCreate) })
+				r.mu.Lock()
+				defer r.mu.Unlock()
+				if want := []string{"up", "synced", "down", "up", "synced"}; !slices.Equal(slices.DeleteFunc(slices.Clone(r.order), func(s string) bool { return s == "hint" }), want) {
+					t.Errorf("order %v, want %v", r.order, want)
+				}
+				if tc.want != nil && !errors.Is(r.errs[1], tc.want) {
+					t.Errorf("reported %v, want %v", r.errs[1], tc.want)
+				}
+				if !r.listings[1].First {
+					t.Error("the listing after a reconnect is not marked as the first")
+				}
+				if s := c.Stats(); s.Reconnects != 1 || !s.Connected || s.Relists != 2 {
+					t.Errorf("stats %+v", s)
+				}
+			})
 		})
 	}
 }
 
-func TestAbsentServer(t *testing.T) {
-	f := newFake(t)
-	c, r := watch(t, quick(f))
+func TestAbsentServer(t *testing.T) { onFakeClock(t, testAbsentServer) }
+
+func testAbsentServer(t *testing.T, f *fake) {
+	c, r := watch(t, quick(f), f.connect)
 	r.wait(t, "report", func() bool { return len(r.states) > 0 })
 	if _, err := c.Look(t.Context(), Key{"default", "a"}); !errors.Is(err, ErrNotConnected) || errors.Is(err, ErrNotFound) {
 		t.Errorf("Look: %v", err)
@@ -130,19 +133,20 @@ func TestMuteServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	cfg := quick(f)
+	cfg := patient(f.address)
 	cfg.ConnectTimeout = 100 * time.Millisecond
 	_, r := watch(t, cfg)
 	r.wait(t, "report", func() bool { return len(r.states) > 0 })
 }
 
-func TestRelist(t *testing.T) {
-	f := newFake(t)
+func TestRelist(t *testing.T) { onFakeClock(t, testRelist) }
+
+func testRelist(t *testing.T, f *fake) {
 	f.start(t)
 	f.create(Key{"default", "a"}, 1)
 	cfg := quick(f)
 	cfg.RelistEvery = 50 * time.Millisecond
-	c, r := watch(t, cfg)
+	c, r := watch(t, cfg, f.connect)
 	r.waitSynced(t, 2)
 	f.failLists.Store(2)
 	r.waitSynced(t, 4)
@@ -161,7 +165,7 @@ func TestFirstListingMustSucceed(t *testing.T) {
 	f.start(t)
 	f.create(Key{"default", "a"}, 1)
 	f.failLists.Store(1)
-	_, r := watch(t, quick(f))
+	_, r := watch(t, patient(f.address))
 	r.waitSynced(t, 1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -181,7 +185,7 @@ func TestListing(t *testing.T) {
 	delete(f.tasks, Key{"default", "idle"})
 	f.tasks[Key{"default", "lost"}] = &tasktypes.Process{ID: "lost", Pid: 10, Status: tasktypes.Status_PAUSING}
 	f.mu.Unlock()
-	_, r := watch(t, quick(f))
+	_, r := watch(t, patient(f.address))
 	r.waitSynced(t, 1)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -215,15 +219,16 @@ func TestLargeListing(t *testing.T) {
 		f.containers[key].Labels = map[string]string{"big": strings.Repeat("x", 1<<20)}
 		f.mu.Unlock()
 	}
-	_, r := watch(t, quick(f))
+	_, r := watch(t, patient(f.address))
 	r.wait(t, "listing", func() bool { return len(r.listings) > 0 && len(r.listings[0].Containers) == 40 })
 }
 
 func TestHints(t *testing.T) {
 	f := newFake(t)
 	f.start(t)
-	c, r := watch(t, quick(f))
+	c, r := watch(t, patient(f.address))
 	r.waitSynced(t, 1)
+	before := time.Now()
 	f.emit("default", "/tasks/exit", &eventtypes.TaskExit{ContainerID: "a", ID: "exec-1", Pid: 3})
 	f.emit("default", "/tasks/oom", &eventtypes.TaskOOM{ContainerID: "a"})
 	f.emit("default", "/tasks/exit", &eventtypes.ContainerDelete{ID: "a"})
@@ -236,8 +241,8 @@ func TestHints(t *testing.T) {
 	if len(r.hints) != 1 || h.Key != (Key{"default", "a"}) || h.Topic != TaskExit || h.PID != 5 {
 		t.Errorf("hints %+v", r.hints)
 	}
-	if lag := h.Received.Sub(h.Time); lag <= 0 || lag > 5*time.Second {
-		t.Errorf("lag %s", lag)
+	if h.Time.Before(before) || !h.Received.After(h.Time) || h.Received.After(time.Now()) {
+		t.Errorf("emitted after %s: published at %s, received at %s", before, h.Time, h.Received)
 	}
 	s := c.Stats()
 	if s.Execs != 1 || s.Unknown != 1 || s.DecodeErrors != 1 || s.Received[TaskExit] != 1 || s.Lag.Count != 1 || s.LastProbe.IsZero() {
@@ -250,8 +255,8 @@ func TestHints(t *testing.T) {
 func TestProbes(t *testing.T) {
 	f := newFake(t)
 	f.start(t)
-	_, r1 := watch(t, quick(f))
-	_, r2 := watch(t, quick(f))
+	_, r1 := watch(t, patient(f.address))
+	_, r2 := watch(t, patient(f.address))
 	r1.waitSynced(t, 1)
 	r2.waitSynced(t, 1)
 	topics := slices.Compact(slices.Sorted(slices.Values(f.published())))
@@ -267,12 +272,13 @@ func TestProbes(t *testing.T) {
 
 // Everybody sees our probes: there are none while nothing happens, nor while the stream
 // tells what happens. A silent one is noticed as soon as it should have spoken.
-func TestQuietWhileTheStreamLives(t *testing.T) {
-	f := newFake(t)
+func TestQuietWhileTheStreamLives(t *testing.T) { onFakeClock(t, testQuietWhileTheStreamLives) }
+
+func testQuietWhileTheStreamLives(t *testing.T, f *fake) {
 	f.store(t)
 	f.start(t)
 	cfg := quick(f)
-	_, r := watch(t, cfg)
+	_, r := watch(t, cfg, f.connect)
 	r.waitSynced(t, 1)
 	probes := func() int {
 		return len(slices.DeleteFunc(f.published(), func(topic string) bool { return !strings.HasPrefix(topic, probeTopic) }))
@@ -302,7 +308,7 @@ func TestLookNotFound(t *testing.T) {
 	f := newFake(t)
 	f.start(t)
 	f.create(Key{"default", "a"}, 1)
-	c, r := watch(t, quick(f))
+	c, r := watch(t, patient(f.address))
 	r.waitSynced(t, 1)
 	for _, tc := range []struct {
 		name string
@@ -333,7 +339,7 @@ func TestLookWithoutRun(t *testing.T) {
 	f.mu.Lock()
 	delete(f.tasks, Key{"default", "a"})
 	f.mu.Unlock()
-	c, err := New(quick(f))
+	c, err := New(patient(f.address))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -347,12 +353,13 @@ func TestLookWithoutRun(t *testing.T) {
 	}
 }
 
-func TestLookAtTask(t *testing.T) {
-	f := newFake(t)
+func TestLookAtTask(t *testing.T) { onFakeClock(t, testLookAtTask) }
+
+func testLookAtTask(t *testing.T, f *fake) {
 	f.start(t)
 	key := Key{"default", "a"}
 	f.create(key, 42)
-	c, r := watch(t, quick(f))
+	c, r := watch(t, quick(f), f.connect)
 	r.waitSynced(t, 1)
 	ctr, err := c.Look(t.Context(), key)
 	if err != nil || ctr.Task == nil || *ctr.Task != (Task{42, TaskRunning}) || ctr.NetNS != NetNSNew || ctr.Hostname != "h" {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	eventtypes "github.com/containerd/containerd/api/events"
@@ -29,6 +30,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -41,12 +43,15 @@ type fake struct {
 	address string
 	srv     *grpc.Server
 
+	inMemory bool                             // no socket; see onFakeClock
+	pipe     atomic.Pointer[bufconn.Listener] // in its place
+
 	subscribeDelay time.Duration // before the subscriber is registered
 	deaf           atomic.Bool   // subscribers get nothing any more
 	failLists      atomic.Int32  // so many container listings fail
 	lists          atomic.Int32
 	blobReads      atomic.Int32
-	database       *os.File // grows with each container; nil: there is none to be seen
+	database       *os.File // is touched for each container; nil: there is none to be seen
 
 	mu          sync.Mutex // guards what follows
 	uuid        string
@@ -73,6 +78,38 @@ func newFake(t *testing.T) *fake {
 	return f
 }
 
+// onFakeClock runs a test of timeouts under synctest. The fake listens in memory, since a
+// goroutine that waits on a socket stops the clock; clients connect with f.connect.
+func onFakeClock(t *testing.T, test func(t *testing.T, f *fake)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t)
+		f.inMemory = true
+		test(t, f)
+	})
+}
+
+// connect makes a client dial the listener in memory.
+func (f *fake) connect(c *Client) {
+	c.dialSocket = func(ctx context.Context, _ string) (net.Conn, int, error) {
+		l := f.pipe.Load()
+		if l == nil {
+			return nil, 0, os.ErrNotExist
+		}
+		conn, err := l.DialContext(ctx)
+		return conn, os.Getpid(), err
+	}
+}
+
+func (f *fake) listen() (net.Listener, error) {
+	if !f.inMemory {
+		return net.Listen("unix", f.address)
+	}
+	l := bufconn.Listen(1 << 20)
+	f.pipe.Store(l)
+	return l, nil
+}
+
 // store opens a database where containerd has its own. The fake is this process, so a
 // client finds it among our open files.
 func (f *fake) store(t *testing.T) {
@@ -90,7 +127,7 @@ func (f *fake) store(t *testing.T) {
 
 func (f *fake) start(t *testing.T) {
 	t.Helper()
-	l, err := net.Listen("unix", f.address)
+	l, err := f.listen()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -153,7 +190,9 @@ func (f *fake) create(key Key, pid uint32) {
 	f.tasks[key] = &tasktypes.Process{ID: key.ID, Pid: pid, Status: tasktypes.Status_RUNNING}
 	f.mu.Unlock()
 	if f.database != nil {
-		_, _ = f.database.WriteString(key.ID)
+		if err := os.Chtimes(f.database.Name(), time.Time{}, time.Now()); err != nil {
+			panic(err)
+		}
 	}
 	f.emit(key.Namespace, string(ContainerCreate), &eventtypes.ContainerCreate{ID: key.ID})
 	f.emit(key.Namespace, string(TaskCreate), &eventtypes.TaskCreate{ContainerID: key.ID, Pid: pid, Bundle: "/bundle"})

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	imagesapi "github.com/containerd/containerd/api/services/images/v1"
 	"github.com/containerd/containerd/api/types"
@@ -164,9 +163,7 @@ func TestImageLabels(t *testing.T) {
 			f.mu.Lock()
 			f.containers[key].Image, f.containers[key].Labels = "img", tc.container
 			f.mu.Unlock()
-			cfg := quick(f)
-			cfg.CallTimeout = 10 * time.Second // some images are large on purpose
-			c, r := watch(t, cfg)
+			c, r := watch(t, patient(f.address))
 			r.waitSynced(t, 1)
 			for range 2 { // from the store, then from the cache
 				ctr, err := c.Look(t.Context(), key)
@@ -190,7 +187,7 @@ func TestImageCache(t *testing.T) {
 	f.mu.Lock()
 	f.containers[key].Image = "img"
 	f.mu.Unlock()
-	c, r := watch(t, quick(f))
+	c, r := watch(t, patient(f.address))
 	r.waitSynced(t, 1)
 	look := func(want string, known bool) {
 		t.Helper()

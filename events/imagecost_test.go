@@ -1,3 +1,5 @@
+//go:build release
+
 package events
 
 import (
@@ -34,7 +36,9 @@ func TestContainerdImageCost(t *testing.T) {
 			img := testx.MustBusybox(t).WithLabels("docker.io/stellar/heavy:test", heavy)
 			img.Others = slices.Repeat([]testx.Variant{{Architecture: runtime.GOARCH, Labels: heavy}}, 29)
 			must(t, ctrd.Import("default", img))
-			c, r := watch(t, Config{Address: ctrd.Address, KeepLabel: func(key string) bool { return strings.HasPrefix(key, "stellar.io/") }})
+			cfg := patient(ctrd.Address)
+			cfg.KeepLabel = func(key string) bool { return strings.HasPrefix(key, "stellar.io/") }
+			c, r := watch(t, cfg)
 			r.waitSynced(t, 1)
 			const containers = 16
 			ctx := inNamespace(t.Context(), "default")

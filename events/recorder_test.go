@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -48,9 +50,9 @@ func (r *recorder) Connected(ok bool, err error) {
 }
 
 // wait blocks until cond, which is called with the lock held, is true.
-func (r *recorder) wait(t *testing.T, what string, cond func() bool) {
+func (r *recorder) wait(t testing.TB, what string, cond func() bool) {
 	t.Helper()
-	limit := time.After(20 * time.Second)
+	limit := time.After(wait.Timeout)
 	for {
 		r.mu.Lock()
 		ok, changed := cond(), r.changed
@@ -61,12 +63,12 @@ func (r *recorder) wait(t *testing.T, what string, cond func() bool) {
 		select {
 		case <-changed:
 		case <-limit:
-			t.Fatalf("no %s within 20 s", what)
+			t.Fatalf("no %s within %s", what, wait.Timeout)
 		}
 	}
 }
 
-func (r *recorder) waitSynced(t *testing.T, n int) {
+func (r *recorder) waitSynced(t testing.TB, n int) {
 	t.Helper()
 	r.wait(t, "listing", func() bool { return len(r.listings) >= n })
 }
@@ -76,11 +78,14 @@ func (r *recorder) hinted(key Key, topic Topic) bool {
 }
 
 // watch runs a client until the test ends.
-func watch(t *testing.T, cfg Config) (*Client, *recorder) {
+func watch(t testing.TB, cfg Config, change ...func(*Client)) (*Client, *recorder) {
 	t.Helper()
 	c, err := New(cfg)
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, f := range change {
+		f(c)
 	}
 	r := newRecorder()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -98,7 +103,13 @@ func watch(t *testing.T, cfg Config) (*Client, *recorder) {
 	return c, r
 }
 
-// quick is a config for tests against the fake.
+// patient is a config for tests on the real clock: no timeout ends, and no probe is missed,
+// because the machine is busy.
+func patient(address string) Config {
+	return Config{Address: address, ProbeEvery: time.Hour, RelistEvery: time.Hour, ConnectTimeout: wait.Timeout, CallTimeout: wait.Timeout}
+}
+
+// quick is a config for tests on the fake clock; see onFakeClock.
 func quick(f *fake) Config {
 	return Config{
 		Address: f.address, ProbeEvery: 20 * time.Millisecond, RelistEvery: time.Minute,
