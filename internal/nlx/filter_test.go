@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // TestNoLoopback: where a link may lead to 127.0.0.1, a neighbour reaches the host's
@@ -36,16 +37,16 @@ func TestNoLoopback(t *testing.T) {
 	}
 	defer l.Close()
 	_, port, _ := strings.Cut(l.Addr().String(), ":")
-	dial := func(host string) error {
+	dial := func(host string, timeout time.Duration) error {
 		return guest.Do(func() error {
-			c, err := net.DialTimeout("tcp4", host+":"+port, time.Second)
+			c, err := net.DialTimeout("tcp4", host+":"+port, timeout)
 			if err == nil {
 				c.Close()
 			}
 			return err
 		})
 	}
-	if err := dial("127.0.0.1"); err != nil {
+	if err := dial("127.0.0.1", wait.Timeout); err != nil {
 		t.Fatalf("the test shows nothing: without a filter it is not reached: %v", err)
 	}
 	c, err := Dial(host.FD, unix.NETLINK_ROUTE)
@@ -71,10 +72,10 @@ func TestNoLoopback(t *testing.T) {
 	if found, err := c.TrafficFilters(link.Index); err != nil || len(found) > 0 {
 		t.Errorf("it counts as another's: %v, %v", found, err)
 	}
-	if err := dial("127.0.0.1"); err == nil {
+	if err := dial("127.0.0.1", time.Second); err == nil {
 		t.Error("127.0.0.1 is reached")
 	}
-	if err := dial("192.0.2.1"); err != nil {
+	if err := dial("192.0.2.1", wait.Timeout); err != nil {
 		t.Errorf("another address is not reached: %v", err)
 	}
 }

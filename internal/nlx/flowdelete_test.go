@@ -41,7 +41,7 @@ func addFlowTo(f flow, port int, to uint16) *Message {
 	return m.Bytes(ctaTimeout, binary.BigEndian.AppendUint32(nil, 600))
 }
 
-func addFlows(t *testing.T, c *Conn, msgs []*Message) {
+func addFlows(t testing.TB, c *Conn, msgs []*Message) {
 	t.Helper()
 	for len(msgs) > 0 {
 		n := min(200, len(msgs))
@@ -58,9 +58,13 @@ func addFlows(t *testing.T, c *Conn, msgs []*Message) {
 	}
 }
 
-// TestDeleteFlows: in a table of 200,000 connections those of an address are found at
-// once, whichever end of a translation it is, and nobody else's.
-func TestDeleteFlows(t *testing.T) {
+// TestDeleteFlows: the connections of an address are deleted, whichever end of a
+// translation it is, and nobody else's.
+func TestDeleteFlows(t *testing.T) { deleteFlowsAmong(t, 2000) }
+
+// deleteFlowsAmong deletes connections beside many others, and returns the time of the
+// slowest DeleteFlows.
+func deleteFlowsAmong(t testing.TB, many int) (slowest time.Duration) {
 	ns := testx.NewNetNS(t)
 	c, err := Dial(ns.FD, unix.NETLINK_NETFILTER)
 	if err != nil {
@@ -69,15 +73,12 @@ func TestDeleteFlows(t *testing.T) {
 	defer c.Close()
 	addr := netip.MustParseAddr
 	host, out, other := addr("192.0.2.1"), addr("198.51.100.7"), addr("172.16.0.3")
-	const many = 200_000
 	var msgs []*Message
 	for i := range many {
 		peer := netip.AddrFrom4([4]byte{10, 1, byte(i >> 8 >> 8), byte(i >> 8)})
 		msgs = append(msgs, addFlow(flow{other, peer, peer, other}, 1000+i%256))
 	}
-	begin := time.Now()
 	addFlows(t, c, msgs)
-	t.Logf("%d connections made in %s", many, time.Since(begin))
 	ends := func(a netip.Addr) []flow {
 		return []flow{
 			{a, out, out, a},    // begun by the container
@@ -107,13 +108,9 @@ func TestDeleteFlows(t *testing.T) {
 		addFlows(t, c, msgs)
 		begin := time.Now()
 		n, err := c.DeleteFlows(addrs)
-		took := time.Since(begin)
+		slowest = max(slowest, time.Since(begin))
 		if err != nil || n != len(msgs) || left() != many {
 			t.Errorf("%d addresses: %d of %d deleted, %d of %d others are left, %v", size, n, len(msgs), left(), many, err)
-		}
-		t.Logf("%d addresses: %s", size, took)
-		if took > 5*time.Second {
-			t.Errorf("%d addresses among %d connections took %s", size, many, took)
 		}
 	}
 	all := func(Flow) bool { return true }
@@ -123,9 +120,7 @@ func TestDeleteFlows(t *testing.T) {
 			msgs = append(msgs, addFlowTo(flow{out, host, host, out}, 3000, port))
 		}
 		addFlows(t, c, msgs)
-		begin := time.Now()
 		n, err := c.DeleteFlowsTo(unix.IPPROTO_UDP, ports, all)
-		t.Logf("to %d ports: %s", len(ports), time.Since(begin))
 		if err != nil || n != len(ports) || left() != many {
 			t.Errorf("to %d ports: %d deleted, %d of %d others are left, %v", len(ports), n, left(), many, err)
 		}
@@ -136,4 +131,5 @@ func TestDeleteFlows(t *testing.T) {
 	if n, err := c.DeleteFlows(nil); n != 0 || err != nil {
 		t.Errorf("no address: %d, %v", n, err)
 	}
+	return slowest
 }

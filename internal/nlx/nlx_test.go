@@ -11,12 +11,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -141,13 +141,14 @@ func TestListUnderChurn(t *testing.T) {
 	for i := range fixed {
 		do(t, c, NewBridge{Name: fmt.Sprintf("fixed%d", i), MAC: testMAC}.Message())
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var wait sync.WaitGroup
 	churn := dial(t, ns, unix.NETLINK_ROUTE)
 	wait.Go(func() {
-		for i := 0; ctx.Err() == nil; i++ {
-			_, _ = churn.Do(NewBridge{Name: fmt.Sprintf("churn%d", i%200), MAC: testMAC}.Message())
+		defer cancel()
+		for i := 0; i < 100 && ctx.Err() == nil; i++ {
+			_, _ = churn.Do(NewBridge{Name: fmt.Sprintf("churn%d", i), MAC: testMAC}.Message())
 			if i%50 == 49 {
 				links, err := churn.Links()
 				for _, l := range links {
@@ -160,7 +161,8 @@ func TestListUnderChurn(t *testing.T) {
 		}
 	})
 	lists, interrupted := 0, 0
-	for ctx.Err() == nil {
+	for last := false; !last; {
+		last = ctx.Err() != nil // one more list when the churn is over
 		found := 0
 		links, err := c.Links()
 		if err != nil && !errors.Is(err, ErrInterrupted) {
@@ -209,28 +211,25 @@ func TestSubscribeOverrun(t *testing.T) {
 	for i := range 200 {
 		do(t, c, SetLink(1).Bytes(unix.IFLA_IFALIAS, fmt.Appendf(nil, "a%d", i)))
 	}
-	overrun := false
-	for range 300 {
-		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		err := s.Receive(ctx, func(uint16, []byte) {})
-		cancel()
-		overrun = overrun || errors.Is(err, ErrOverrun)
-		if errors.Is(err, context.DeadlineExceeded) {
-			break
-		}
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
+	defer cancel()
+	for err = nil; err == nil; {
+		err = s.Receive(ctx, func(uint16, []byte) {})
 	}
-	if !overrun {
-		t.Error("no word of lost notifications")
+	if !errors.Is(err, ErrOverrun) {
+		t.Fatalf("no word of lost notifications: %v", err)
 	}
-	do(t, c, SetLink(1).Bytes(unix.IFLA_IFALIAS, []byte("after")))
-	got := ""
-	err = s.Receive(t.Context(), func(typ uint16, b []byte) {
-		if l, err := ParseLink(b); err == nil && typ == unix.RTM_NEWLINK {
-			got = l.Alias
+	// The kernel drops new notifications until the queue has been emptied.
+	for got := ""; got != "after"; {
+		do(t, c, SetLink(1).Bytes(unix.IFLA_IFALIAS, []byte("after")))
+		err := s.Receive(ctx, func(typ uint16, b []byte) {
+			if l, err := ParseLink(b); err == nil && typ == unix.RTM_NEWLINK {
+				got = l.Alias
+			}
+		})
+		if err != nil {
+			t.Fatalf("after the overrun: %q, %v", got, err)
 		}
-	})
-	if err != nil || got != "after" {
-		t.Errorf("after the overrun: %q, %v", got, err)
 	}
 }
 

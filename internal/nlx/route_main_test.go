@@ -2,13 +2,14 @@ package nlx
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // TestMainRoutes: what ip(8) makes is read in full, and what is read can be deleted.
@@ -145,15 +146,13 @@ func TestRouteTo(t *testing.T) {
 	}
 	lan.Outside.Run(t, "ip", "link", "set", "port1", "down")
 	// The kernel acts on a lost carrier a while later, on a work queue.
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	wait.Until(t, "the route loses its carrier", func() error {
 		got, err := c.RouteTo(addrs[:1])
-		if err == nil && got[0].LinkDown {
-			break
+		if err == nil && !got[0].LinkDown {
+			return fmt.Errorf("%+v", got[0])
 		}
-		if err != nil || time.Now().After(end) {
-			t.Fatalf("without carrier: %+v, %v", got, err)
-		}
-	}
+		return err
+	})
 	// A rule and another table have their say.
 	host.Run(t, "ip", "rule", "add", "to", "192.0.2.9", "lookup", "77")
 	host.Run(t, "ip", "route", "add", "192.0.2.9", "via", "192.0.2.254", "table", "77")

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -15,6 +17,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // newNS makes a namespace that lives as long as its descriptor.
 func newNS(t *testing.T) *os.File {
 	t.Helper()
+	need.Root(t)
 	before := current(t)
 	f, err := New()
 	if err != nil {

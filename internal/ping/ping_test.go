@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/internal/ping"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // open opens a socket inside a namespace.
@@ -30,7 +31,7 @@ func open(t *testing.T, ns *testx.NetNS, dontFragment bool) *ping.Socket {
 func collect(t *testing.T, s *ping.Socket, o ping.Options) []ping.Result {
 	t.Helper()
 	var got []ping.Result
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*wait.Timeout)
 	defer cancel()
 	if err := s.Run(ctx, o, func(r ping.Result) error { got = append(got, r); return nil }); err != nil {
 		t.Fatal(err)
@@ -45,9 +46,10 @@ var (
 )
 
 func TestRun(t *testing.T) {
+	t.Parallel()
 	lan := testx.NewLAN(t, 2)
 	s := open(t, lan.Hosts[0], false)
-	o := ping.Options{Target: second, Count: 3, Interval: 10 * time.Millisecond, Wait: 5 * time.Second, Size: 56}
+	o := ping.Options{Target: second, Count: 3, Interval: 10 * time.Millisecond, Wait: wait.Timeout, Size: 56}
 	for i, r := range collect(t, s, o) {
 		if !r.OK() || r.Seq != i+1 || r.From != second || r.Bytes != 64 || r.TTL != 64 || r.RTT <= 0 || r.RTT > o.Wait {
 			t.Errorf("reply %+v", r)
@@ -69,9 +71,9 @@ func TestRun(t *testing.T) {
 		want             string
 	}{
 		{"dropped", "ip saddr 192.0.2.1 drop", "input", second, 300 * time.Millisecond, ping.NoAnswer},
-		{"refused", "ip saddr 192.0.2.1 reject with icmp type admin-prohibited", "input", second, 5 * time.Second, "administratively prohibited: a filter refuses it"},
-		{"refused here", "", "output", second, 5 * time.Second, "not sent: a filter of this host refuses it"},
-		{"nobody there", "", "", nobody, 30 * time.Second, "host unreachable"},
+		{"refused", "ip saddr 192.0.2.1 reject with icmp type admin-prohibited", "input", second, wait.Timeout, "administratively prohibited: a filter refuses it"},
+		{"refused here", "", "output", second, wait.Timeout, "not sent: a filter of this host refuses it"},
+		{"nobody there", "", "", nobody, wait.Timeout, "host unreachable"},
 		{"no address of a host", "", "", netip.MustParseAddr("240.0.0.1"), 300 * time.Millisecond, "not sent: "},
 	} {
 		switch tt.host {
@@ -98,13 +100,14 @@ func TestRun(t *testing.T) {
 // Two sockets in one namespace do not take each other's replies, and late ends are
 // the caller's.
 func TestRunTogether(t *testing.T) {
+	t.Parallel()
 	lan := testx.NewLAN(t, 2)
 	done := make(chan int, 2)
 	for range cap(done) {
 		s := open(t, lan.Hosts[0], false)
 		go func() {
 			n := 0
-			err := s.Run(t.Context(), ping.Options{Target: second, Count: 200, Interval: time.Millisecond, Wait: 10 * time.Second}, func(r ping.Result) error {
+			err := s.Run(t.Context(), ping.Options{Target: second, Count: 200, Interval: time.Millisecond, Wait: wait.Timeout}, func(r ping.Result) error {
 				if r.OK() {
 					n++
 				}
@@ -136,6 +139,7 @@ func TestRunTogether(t *testing.T) {
 // A link on the way that is smaller than both ends': with a router that tells, and
 // behind one that keeps silent.
 func TestPathMTU(t *testing.T) {
+	t.Parallel()
 	a, router, b := testx.NewNetNS(t), testx.NewNetNS(t), testx.NewNetNS(t)
 	for i, ns := range []*testx.NetNS{a, b} {
 		router.Run(t, "ip", "link", "add", fmt.Sprintf("p%d", i), "type", "veth", "peer", "name", "eth0", "netns", ns.Name)
@@ -147,13 +151,12 @@ func TestPathMTU(t *testing.T) {
 	}
 	router.Run(t, "sysctl", "-qw", "net.ipv4.ip_forward=1")
 	o := ping.MTUOptions{Target: netip.MustParseAddr("198.51.100.130"), Expected: 1500, Tries: 2, Interval: 10 * time.Millisecond, Wait: time.Second}
-	for deadline := time.Now().Add(20 * time.Second); ; { // the kernel takes its time to believe in new links
-		if got := collect(t, open(t, a, false), ping.Options{Target: o.Target, Count: 1, Wait: time.Second}); got[0].OK() {
-			break
-		} else if time.Now().After(deadline) {
-			t.Fatalf("no way at all: %+v", got)
+	wait.Until(t, "the new links pass packets", func() error {
+		if got := collect(t, open(t, a, false), ping.Options{Target: o.Target, Count: 1, Wait: time.Second}); !got[0].OK() {
+			return errors.New(got[0].Problem)
 		}
-	}
+		return nil
+	})
 	find := func(what string, want int) {
 		t.Helper()
 		if got, err := open(t, a, true).PathMTU(t.Context(), o); got != want || err != nil {

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"os"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"stellar.io/stellar/api"
@@ -52,50 +53,55 @@ func TestCollectGuard(t *testing.T) {
 		t.Run(mode.String(), func(t *testing.T) {
 			t.Parallel()
 			host := testx.NewLAN(t, 1).Hosts[0]
-			g := Given{
-				Node: "a", Member: true, Bridge: "stellar0", Routed: mode == ipam.ModeRouted,
-				Wants: routes.Wants{Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: netip.MustParsePrefix("172.16.0.0/22")},
-			}
-			collect := func() (lacks netsetup.Guard) {
-				t.Helper()
-				if err := host.Do(func() error {
-					c := &collector{f: &Facts{AgentDown: g.AgentDown, Routed: g.Routed, Subnet: g.Wants.Subnet}, g: g}
-					var err error
-					if c.f.Endpoints, err = netsetup.Look(-1); err != nil {
-						return err
-					}
-					err = c.guard(t.Context())
-					lacks = c.f.Guard
-					return err
-				}); err != nil {
-					t.Fatal(err)
-				}
-				return lacks
-			}
-			if got := collect(); !got.Complete() {
-				t.Errorf("without a container %+v", got)
-			}
-			endpoint(t, host, mode)
-			g.AgentDown = "no socket"
-			if got := collect(); len(got.Missing) < 3 || len(got.Dropped) > 0 {
-				t.Errorf("without tables %+v", got)
-			}
-			g.AgentDown = ""
-			back := make(chan error, 1)
-			time.AfterFunc(settle/2, func() { back <- ensure(host, mode, g.Wants) })
-			got := collect()
-			if err := <-back; err != nil {
-				t.Fatal(err)
-			}
-			if !got.Complete() {
-				t.Errorf("an agent puts it back, and it is found: %+v", got)
-			}
-			set := map[ipam.Mode]string{ipam.ModeBridge: "bridge", ipam.ModeRouted: "ip"}[mode]
-			host.Run(t, "nft", "flush set "+set+" stellar endpoints")
-			if got := collect(); len(got.Missing) > 0 || len(got.Dropped) != 1 || got.Dropped[0].Owner.ID != "a1" {
-				t.Errorf("without an element, and an agent that does nothing: %+v", got)
-			}
+			// The fake clock stands still while the agent works in the kernel, so it is never late.
+			synctest.Test(t, func(t *testing.T) { testCollectGuard(t, mode, host) })
 		})
+	}
+}
+
+func testCollectGuard(t *testing.T, mode ipam.Mode, host *testx.NetNS) {
+	g := Given{
+		Node: "a", Member: true, Bridge: "stellar0", Routed: mode == ipam.ModeRouted,
+		Wants: routes.Wants{Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: netip.MustParsePrefix("172.16.0.0/22")},
+	}
+	collect := func() (lacks netsetup.Guard) {
+		t.Helper()
+		if err := host.Do(func() error {
+			c := &collector{f: &Facts{AgentDown: g.AgentDown, Routed: g.Routed, Subnet: g.Wants.Subnet}, g: g}
+			var err error
+			if c.f.Endpoints, err = netsetup.Look(-1); err != nil {
+				return err
+			}
+			err = c.guard(t.Context())
+			lacks = c.f.Guard
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+		return lacks
+	}
+	if got := collect(); !got.Complete() {
+		t.Errorf("without a container %+v", got)
+	}
+	endpoint(t, host, mode)
+	g.AgentDown = "no socket"
+	if got := collect(); len(got.Missing) < 3 || len(got.Dropped) > 0 {
+		t.Errorf("without tables %+v", got)
+	}
+	g.AgentDown = ""
+	back := make(chan error, 1)
+	time.AfterFunc(settle/2, func() { back <- ensure(host, mode, g.Wants) })
+	got := collect()
+	if err := <-back; err != nil {
+		t.Fatal(err)
+	}
+	if !got.Complete() {
+		t.Errorf("an agent puts it back, and it is found: %+v", got)
+	}
+	set := map[ipam.Mode]string{ipam.ModeBridge: "bridge", ipam.ModeRouted: "ip"}[mode]
+	host.Run(t, "nft", "flush set "+set+" stellar endpoints")
+	if got := collect(); len(got.Missing) > 0 || len(got.Dropped) != 1 || got.Dropped[0].Owner.ID != "a1" {
+		t.Errorf("without an element, and an agent that does nothing: %+v", got)
 	}
 }
 

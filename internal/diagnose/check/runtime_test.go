@@ -6,12 +6,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // TestRuntimes: what containerd would start is found as it would find it, and asked as
 // it would ask.
 func TestRuntimes(t *testing.T) {
-	t.Parallel()
+	need.Files(t, "/bin/sh")
 	root := t.TempDir()
 	program := func(name, script string) {
 		t.Helper()
@@ -34,6 +36,8 @@ func TestRuntimes(t *testing.T) {
 	if err := os.Symlink("loop", filepath.Join(root, "loop")); err != nil {
 		t.Fatal(err)
 	}
+	// Only now: a fork by another test while a script is open for writing makes its exec fail with ETXTBSY.
+	t.Parallel()
 	runc := Runtime{Name: "runc", Kind: "runc", Version: "1.1.5+ds1"}
 	for _, tt := range []struct {
 		name, path string

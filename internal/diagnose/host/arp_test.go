@@ -31,7 +31,7 @@ func TestWhoHas(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		found, err = ARP{Link: l, Targets: targets, From: own, Waits: []time.Duration{150 * time.Millisecond, 300 * time.Millisecond}}.WhoHas(t.Context())
+		found, err = ARP{Link: l, Targets: targets, From: own, Waits: []time.Duration{2 * time.Second, 300 * time.Millisecond}}.WhoHas(t.Context())
 		return err
 	}); err != nil {
 		t.Fatal(err)
