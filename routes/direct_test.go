@@ -1,6 +1,7 @@
 package routes
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // desk is where a test changes what a manager is to want.
@@ -52,7 +55,7 @@ func (m *managed) state(node string) (State, string) {
 // expect waits until a peer's route has a state and ip(8) shows it, or not.
 func (m *managed) expect(t *testing.T, host *testx.NetNS, node string, want State, route string, there bool) {
 	t.Helper()
-	eventually(t, 2*time.Second, node+" is "+string(want)+"; "+route, func() bool {
+	eventually(t, node+" is "+string(want)+"; "+route, func() bool {
 		state, _ := m.state(node)
 		return state == want && strings.Contains(host.Run(t, "ip", "route"), route) == there
 	})
@@ -63,10 +66,14 @@ const (
 	ipC = "172.16.8.0/22 via 192.0.2.3 dev eth0 proto 147"
 )
 
+// pingTimeout is the flag of a ping that must get a reply or an error.
+var pingTimeout = fmt.Sprint("-W", wait.Timeout.Seconds())
+
 // TestPing: packets reach a peer's subnet; when it is quarantined they are
 // answered at once, and those of the other peer go on.
 func TestPing(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "ping")
 	lan := testx.NewLAN(t, 3)
 	for i, gateway := range []string{"172.16.0.1/22", "172.16.4.1/22", "172.16.8.1/22"} {
 		lan.Hosts[i].Run(t, "ip", "link", "add", "stellar0", "type", "bridge")
@@ -77,22 +84,21 @@ func TestPing(t *testing.T) {
 	m, d := startAt(t, a)
 	m.expect(t, a, "b", OK, ipB, true)
 	lan.Hosts[1].Run(t, "ip", "route", "add", "172.16.0.0/22", "via", "192.0.2.1")
-	a.Run(t, "ping", "-c1", "-W2", "-I", "172.16.0.1", "172.16.4.1")
-	a.Run(t, "ping", "-c1", "-W2", "172.16.8.1")
+	a.Run(t, "ping", "-c1", pingTimeout, "-I", "172.16.0.1", "172.16.4.1")
+	a.Run(t, "ping", "-c1", pingTimeout, "172.16.8.1")
 	d.set(func(w *Wants) { w.Peers[1].Quarantined = true })
 	m.Changed()
 	m.expect(t, a, "b", "", ipB, false)
-	a.Run(t, "ping", "-c1", "-W2", "172.16.8.1")
+	a.Run(t, "ping", "-c1", pingTimeout, "172.16.8.1")
 	refused(t, a, "172.16.4.1")
 }
 
-// refused: the kernel says at once that there is no way.
+// refused checks that the route lookup fails, so that nothing is sent and nothing waited for.
 func refused(t *testing.T, ns *testx.NetNS, addr string) {
 	t.Helper()
-	began := time.Now()
-	out, err := ns.Output("ping", "-c1", "-W5", addr)
-	if took := time.Since(began); err == nil || took > 2*time.Second || !strings.Contains(strings.ToLower(out), "no route to host") {
-		t.Errorf("ping %s after %s: %s", addr, took, out)
+	out, err := ns.Output("ping", "-c1", pingTimeout, addr)
+	if err == nil || !strings.Contains(strings.ToLower(out), "no route to host") {
+		t.Errorf("ping %s: %s", addr, out)
 	}
 }
 
@@ -101,6 +107,7 @@ func refused(t *testing.T, ns *testx.NetNS, addr string) {
 // container, whenever there is no way.
 func TestPeerBehindRouter(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "ping")
 	lan := testx.NewLAN(t, 1)
 	host, inside := lan.Hosts[0], testx.NewNetNS(t)
 	host.Run(t, "ip", "link", "add", "stellar0", "type", "veth", "peer", "name", "eth0", "netns", inside.Name)
@@ -116,9 +123,8 @@ func TestPeerBehindRouter(t *testing.T) {
 	m.expect(t, host, "b", NotAdjacent, "172.16.4.0/22", false)
 	m.expect(t, host, "c", OK, ipC, true)
 	refused(t, host, "172.16.4.1")
-	began := time.Now()
-	if out, err := inside.Output("ping", "-c1", "-W5", "172.16.4.1"); err == nil || time.Since(began) > 2*time.Second || !strings.Contains(out, "Destination Host Unreachable") {
-		t.Errorf("from a container after %s: %s", time.Since(began), out)
+	if out, err := inside.Output("ping", "-c1", pingTimeout, "172.16.4.1"); err == nil || !strings.Contains(out, "Destination Host Unreachable") {
+		t.Errorf("from a container: %s", out)
 	}
 	for range 2 {
 		host.Run(t, "ip", "address", "add", "198.51.100.9/24", "dev", "eth0")
@@ -134,6 +140,7 @@ func TestPeerBehindRouter(t *testing.T) {
 
 func TestUplinkFlaps(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "ping")
 	lan := testx.NewLAN(t, 1)
 	host := lan.Hosts[0]
 	m, _ := startAt(t, host)
@@ -146,19 +153,17 @@ func TestUplinkFlaps(t *testing.T) {
 			refused(t, host, "172.16.4.1")
 		}
 		host.Run(t, "ip", "link", "set", "eth0", "up")
-		began := time.Now()
 		m.expect(t, host, "c", OK, ipC, true)
 		m.expect(t, host, "b", OK, ipB, true)
-		t.Logf("down for %s: routes are back after %s", down, time.Since(began))
 	}
 	carrier := func() bool {
 		c := m.Conditions()
 		return len(c) == 1 && c[0] == Condition{"carrier", "eth0", "eth0 has no carrier; it leads to b, c"}
 	}
 	lan.Outside.Run(t, "ip", "link", "set", "port1", "down")
-	eventually(t, 2*time.Second, "carrier is missed", carrier)
+	eventually(t, "carrier is missed", carrier)
 	lan.Outside.Run(t, "ip", "link", "set", "port1", "up")
-	eventually(t, 2*time.Second, "carrier is back", func() bool { return len(m.Conditions()) == 0 })
+	eventually(t, "carrier is back", func() bool { return len(m.Conditions()) == 0 })
 	m.expect(t, host, "b", OK, ipB, true)
 }
 
@@ -239,14 +244,14 @@ func TestReversePathFilter(t *testing.T) {
 	d.set(func(w *Wants) { w.Peers[0].Address = netip.MustParseAddr("198.51.100.3") })
 	m.Changed()
 	told := func(n int) func() bool { return func() bool { return len(m.Conditions()) == n } }
-	eventually(t, 2*time.Second, "strict filter is told of", told(1))
+	eventually(t, "strict filter is told of", told(1))
 	// The kernel uses the larger of the two; each change is noticed.
 	for _, s := range []struct {
 		setting string
 		n       int
 	}{{"all.rp_filter=2", 0}, {"all.rp_filter=1", 1}, {"eth0.rp_filter=2", 0}} {
 		host.Run(t, "sysctl", "-q", "net.ipv4.conf."+s.setting)
-		eventually(t, 2*time.Second, s.setting, told(s.n))
+		eventually(t, s.setting, told(s.n))
 	}
 }
 
@@ -256,6 +261,7 @@ func TestSync(t *testing.T) {
 	host := testx.NewLAN(t, 1).Hosts[0]
 	m, d := startAt(t, host)
 	m.expect(t, host, "b", OK, ipB, true)
+	m.syncNow(t)
 	d.set(func(w *Wants) {
 		w.Peers[0].Quarantined = true
 		w.Peers[1].Address = netip.MustParseAddr("192.0.2.22")
@@ -297,10 +303,14 @@ func TestSync(t *testing.T) {
 	}
 }
 
-// TestFlips: a next hop changes 1,000 times. At every moment there is exactly
+// TestFlips: a next hop changes 100 times. At every moment there is exactly
 // one route, and each lookup in between finds one of the two next hops.
 func TestFlips(t *testing.T) {
 	t.Parallel()
+	testFlips(t, 100)
+}
+
+func testFlips(t *testing.T, flips int) {
 	host := testx.NewLAN(t, 1).Hosts[0]
 	m, d := startAt(t, host)
 	m.expect(t, host, "b", OK, ipB, true)
@@ -354,10 +364,10 @@ func TestFlips(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	for i := 1; i <= 1000; i++ {
+	for i := 1; i <= flips; i++ {
 		d.set(func(w *Wants) { w.Peers[1].Address = hops[i%2] })
 		m.Changed()
-		eventually(t, 2*time.Second, "flip", func() bool {
+		eventually(t, "flip", func() bool {
 			l, err := c.RouteTo(target)
 			return err == nil && l[0].Via == hops[i%2]
 		})

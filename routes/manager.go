@@ -48,6 +48,8 @@ type Manager struct {
 	moved chan struct{} // capacity 1: the kernel's side has changed
 	asks  chan ask
 	view  view
+	// auditInterval is auditEvery, except in tests.
+	auditInterval time.Duration
 
 	mu         sync.Mutex // guards what follows
 	last       []Status
@@ -60,7 +62,7 @@ func New(cfg Config) *Manager {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Manager{
-		cfg: cfg, log: cfg.Logger,
+		cfg: cfg, log: cfg.Logger, auditInterval: auditEvery,
 		kick: make(chan struct{}, 1), moved: make(chan struct{}, 1), asks: make(chan ask),
 	}
 }
@@ -98,7 +100,7 @@ func (m *Manager) Run(ctx context.Context) error {
 // loop is the one place that reads and changes the kernel's table.
 func (m *Manager) loop(ctx context.Context, k fib) error {
 	r := newRound(m, k)
-	p := pacer{next: time.Now()}
+	p := pacer{next: time.Now(), auditInterval: m.auditInterval}
 	for {
 		timer := time.NewTimer(time.Until(p.next))
 		select {
@@ -127,7 +129,7 @@ func (m *Manager) loop(ctx context.Context, k fib) error {
 // round runs one round, and says what it could not do and when it is tried again.
 func (m *Manager) round(r *round, p *pacer) ([]Change, error) {
 	start := time.Now()
-	if start.Sub(p.audited) >= auditEvery {
+	if start.Sub(p.audited) >= p.auditInterval {
 		r.forget()
 		p.audited = start
 	}
@@ -144,6 +146,8 @@ func (m *Manager) round(r *round, p *pacer) ([]Change, error) {
 
 // pacer says when the next round is due.
 type pacer struct {
+	auditInterval time.Duration
+
 	next    time.Time
 	audited time.Time // when everything was last asked anew without a reason
 	end     time.Time // of the last round
@@ -179,7 +183,7 @@ func (p *pacer) ended(start time.Time, repaired bool, err error) {
 	case p.end.Sub(p.fought) > auditEvery:
 		p.settle = 0
 	}
-	pause := auditEvery
+	pause := p.auditInterval
 	p.fails++
 	if err == nil {
 		p.fails = 0

@@ -2,6 +2,7 @@ package routes
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net/netip"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 var wants = Wants{
@@ -34,14 +36,25 @@ type managed struct {
 	restored int
 }
 
-func start(t *testing.T, ns *testx.NetNS, want func() Wants) *managed {
+// start runs a manager that never audits: only a notification or Changed makes it act.
+func start(t testing.TB, ns *testx.NetNS, want func() Wants) *managed {
+	t.Helper()
+	return startAuditing(t, ns, want, time.Hour)
+}
+
+func startAuditing(t testing.TB, ns *testx.NetNS, want func() Wants, interval time.Duration) *managed {
 	t.Helper()
 	m := &managed{}
-	m.Manager = New(Config{Namespace: ns.FD, Wants: want, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), OnRepair: func(Route) {
+	log := slog.New(slog.NewTextHandler(t.Output(), nil))
+	if _, ok := t.(*testing.B); ok {
+		log = nil
+	}
+	m.Manager = New(Config{Namespace: ns.FD, Wants: want, Logger: log, OnRepair: func(Route) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.restored++
 	}})
+	m.auditInterval = interval
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()
@@ -54,22 +67,28 @@ func start(t *testing.T, ns *testx.NetNS, want func() Wants) *managed {
 	return m
 }
 
+// syncNow runs a round, which takes the place of any round that was due.
+func (m *managed) syncNow(t *testing.T) {
+	t.Helper()
+	if _, err := m.Sync(t.Context(), false); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func (m *managed) repairs() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.restored
 }
 
-func eventually(t *testing.T, limit time.Duration, what string, ok func() bool) {
+func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(limit); ; time.Sleep(5 * time.Millisecond) {
-		if ok() {
-			return
+	wait.Until(t, what, func() error {
+		if !ok() {
+			return errors.New("not yet")
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %s: %s", limit, what)
-		}
-	}
+		return nil
+	})
 }
 
 func TestUnreachableNetwork(t *testing.T) {
@@ -80,7 +99,7 @@ func TestUnreachableNetwork(t *testing.T) {
 		return strings.Contains(host.Run(t, "ip", "route"), "unreachable 172.16.0.0/12 proto 147 metric 4294967295")
 	}
 	repairs := run(t, host)
-	eventually(t, 2*time.Second, "route is there", hasIt)
+	eventually(t, "route is there", hasIt)
 	if out, err := host.Output("ip", "route", "get", "172.20.1.1"); err == nil {
 		t.Errorf("a subnet that nobody has is reachable: %s", out)
 	}
@@ -88,9 +107,9 @@ func TestUnreachableNetwork(t *testing.T) {
 		t.Errorf("outside: %s", out)
 	}
 	for i := range 3 {
-		host.Run(t, "ip", "route", "flush", "proto", "147")
-		eventually(t, 2*time.Second, "route is back", hasIt)
-		eventually(t, time.Second, "repair is told", func() bool { return repairs() == i+1 })
+		host.Run(t, "ip", "route", "del", "unreachable", "172.16.0.0/12", "proto", "147")
+		eventually(t, "route is back", hasIt)
+		eventually(t, "repair is told", func() bool { return repairs() == i+1 })
 	}
 }
 
@@ -102,7 +121,7 @@ func TestForeignRoutesAreLeftAlone(t *testing.T) {
 	host.Run(t, "ip", "route", "add", "unreachable", "172.31.0.0/16", "proto", "147")
 	before := host.Run(t, "ip", "route", "show", "proto", "static")
 	run(t, host)
-	eventually(t, 2*time.Second, "stray of ours is gone", func() bool {
+	eventually(t, "stray of ours is gone", func() bool {
 		out := host.Run(t, "ip", "route")
 		return !strings.Contains(out, "172.31.0.0/16") && strings.Contains(out, "unreachable 172.16.0.0/12")
 	})

@@ -4,7 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"slices"
+	"os"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -15,16 +16,8 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// slack is for the race detector, on a machine with other work.
-func slack(bar time.Duration) time.Duration {
-	if raceEnabled {
-		return 4 * bar
-	}
-	return bar
-}
-
 // crowd is a state with n peers, and a host that has all of them on link.
-func crowd(t *testing.T, n int) (*testx.NetNS, Wants) {
+func crowd(t testing.TB, n int) (*testx.NetNS, Wants) {
 	t.Helper()
 	host := testx.NewLAN(t, 1).Hosts[0]
 	host.Run(t, "ip", "address", "add", "198.18.0.1/15", "dev", "eth0")
@@ -41,7 +34,7 @@ func crowd(t *testing.T, n int) (*testx.NetNS, Wants) {
 	return host, w
 }
 
-func count(t *testing.T, c *nlx.Conn) (n int) {
+func count(t testing.TB, c *nlx.Conn) (n int) {
 	t.Helper()
 	rs, err := c.MainRoutes()
 	if err != nil {
@@ -50,7 +43,7 @@ func count(t *testing.T, c *nlx.Conn) (n int) {
 	return len(filter(rs, true))
 }
 
-func conn(t *testing.T, host *testx.NetNS) *nlx.Conn {
+func conn(t testing.TB, host *testx.NetNS) *nlx.Conn {
 	t.Helper()
 	c, err := nlx.Dial(host.FD, unix.NETLINK_ROUTE)
 	if err != nil {
@@ -60,73 +53,64 @@ func conn(t *testing.T, host *testx.NetNS) *nlx.Conn {
 	return c
 }
 
-// TestFromNothing: the start of a manager to the last of its routes in the
-// kernel, the median of five.
+// TestFromNothing: a manager that starts installs the routes of a thousand peers.
 func TestFromNothing(t *testing.T) {
-	for _, s := range []struct {
-		peers int
-		bar   time.Duration
-	}{{1023, 150 * time.Millisecond}, {4095, 600 * time.Millisecond}} {
-		t.Run(fmt.Sprint(s.peers), func(t *testing.T) {
-			host, w := crowd(t, s.peers)
-			c := conn(t, host)
-			var took []time.Duration
-			for range 5 {
-				if err := Cleanup(host.FD); err != nil {
-					t.Fatal(err)
-				}
-				m := New(Config{Namespace: host.FD, Wants: fixed(w)})
-				ctx, stop := context.WithCancel(t.Context())
-				ended := make(chan error, 1)
-				began := time.Now()
-				go func() { ended <- m.Run(ctx) }()
-				for len(m.Drift()) > 0 || len(m.Status()) == 1 {
-					if time.Since(began) > time.Minute {
-						t.Fatal("does not end")
-					}
-					time.Sleep(time.Millisecond)
-				}
-				took = append(took, time.Since(began))
-				if n := count(t, c); n != s.peers+1 {
-					t.Errorf("%d routes", n)
-				}
-				stop()
-				if err := <-ended; err != nil {
-					t.Error(err)
-				}
-			}
-			slices.Sort(took)
-			t.Logf("%d peer routes from nothing: median %s of %s", s.peers, took[2].Round(time.Millisecond/10), took)
-			if took[2] > slack(s.bar) {
-				t.Errorf("median %s, bar %s", took[2], slack(s.bar))
-			}
-		})
+	t.Parallel()
+	host, w := crowd(t, 1023)
+	fromNothing(t, host, w)
+}
+
+// fromNothing returns the time from the start of a manager to the last of its routes.
+func fromNothing(t testing.TB, host *testx.NetNS, w Wants) time.Duration {
+	t.Helper()
+	if err := Cleanup(host.FD); err != nil {
+		t.Fatal(err)
 	}
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var took time.Duration
+	began := time.Now()
+	m := New(Config{Namespace: host.FD, Wants: fixed(w), OnRound: func(_ time.Duration, _ int, err error) {
+		if err != nil {
+			t.Error(err)
+		}
+		took = time.Since(began)
+		stop()
+	}})
+	if err := m.Run(ctx); err != nil {
+		t.Fatal(err)
+	}
+	if n := count(t, conn(t, host)); n != len(w.Peers)+1 || len(m.Drift()) > 0 {
+		t.Errorf("%d routes for %d peers, %d drifted", n, len(w.Peers), len(m.Drift()))
+	}
+	return took
 }
 
 // TestFlushOfMany: somebody removes a thousand routes, three times.
 func TestFlushOfMany(t *testing.T) {
+	t.Parallel()
 	host, w := crowd(t, 1000)
 	m := start(t, host, fixed(w))
 	c := conn(t, host)
 	all := func() bool { return count(t, c) == 1001 }
-	eventually(t, 5*time.Second, "routes are there", all)
+	eventually(t, "routes are there", all)
+	// Not `ip route flush`: it repeats until no route is left, so it may delete some twice.
+	batch, commands := filepath.Join(t.TempDir(), "batch"), fmt.Appendf(nil, "route del unreachable %s proto 147\n", w.Network)
+	for _, p := range w.Peers {
+		commands = fmt.Appendf(commands, "route del %s\n", p.Subnet)
+	}
+	if err := os.WriteFile(batch, commands, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for i := range 3 {
-		began := time.Now()
-		host.Run(t, "ip", "route", "flush", "proto", "147")
-		if all() {
-			t.Error("nothing was flushed")
-		}
-		eventually(t, 2*time.Second, "routes are back", all)
-		t.Logf("1,001 routes are back %s after the flush began", time.Since(began).Round(time.Millisecond))
-		eventually(t, time.Second, "repairs are told", func() bool { return m.repairs() == (i+1)*1001 })
+		host.Run(t, "ip", "-batch", batch)
+		eventually(t, "routes are back", all)
+		eventually(t, "repairs are told", func() bool { return m.repairs() == (i+1)*1001 })
 	}
 	host.Run(t, "ip", "link", "set", "eth0", "down")
-	eventually(t, 2*time.Second, "routes are gone with the link", func() bool { return count(t, c) == 1 })
+	eventually(t, "routes are gone with the link", func() bool { return count(t, c) == 1 })
 	host.Run(t, "ip", "link", "set", "eth0", "up")
-	began := time.Now()
-	eventually(t, 2*time.Second, "routes are back with the link", all)
-	t.Logf("1,000 routes are back %s after the link", time.Since(began).Round(time.Millisecond))
+	eventually(t, "routes are back with the link", all)
 }
 
 // TestSteadyStateWritesNothing counts the kernel's notifications of routes while
@@ -141,11 +125,16 @@ func TestSteadyStateWritesNothing(t *testing.T) {
 	defer sub.Close()
 	ctx, stop := context.WithCancel(t.Context())
 	var changes atomic.Int64
+	var last atomic.Bool
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for sub.Receive(ctx, func(typ uint16, _ []byte) {
-			if typ == unix.RTM_NEWROUTE || typ == unix.RTM_DELROUTE {
+		for sub.Receive(ctx, func(typ uint16, b []byte) {
+			const rtmType = 7 // offset in struct rtmsg
+			switch {
+			case typ == unix.RTM_NEWROUTE && b[rtmType] == unix.RTN_BLACKHOLE:
+				last.Store(true)
+			case typ == unix.RTM_NEWROUTE || typ == unix.RTM_DELROUTE:
 				changes.Add(1)
 			}
 		}) == nil {
@@ -153,7 +142,7 @@ func TestSteadyStateWritesNothing(t *testing.T) {
 	}()
 	defer func() { stop(); <-done }()
 	first := start(t, host, fixed(w))
-	eventually(t, 5*time.Second, "routes are told of", func() bool { return changes.Load() == 201 })
+	eventually(t, "routes are told of", func() bool { return changes.Load() == 201 })
 	for _, m := range []*managed{first, start(t, host, fixed(w))} {
 		for range 50 {
 			m.Changed()
@@ -165,7 +154,12 @@ func TestSteadyStateWritesNothing(t *testing.T) {
 			}
 		}
 	}
-	time.Sleep(auditEvery + time.Second)
+	var audits atomic.Int64
+	startAuditing(t, host, func() Wants { audits.Add(1); return w }, 10*time.Millisecond)
+	eventually(t, "audits", func() bool { return audits.Load() > 5 })
+	// Notifications keep their order: this one is the last.
+	host.Run(t, "ip", "route", "add", "blackhole", "203.0.113.0/24")
+	eventually(t, "the last notification", last.Load)
 	if n := changes.Load(); n != 201 {
 		t.Errorf("%d changes of routes, 201 are needed", n)
 	}
@@ -178,9 +172,10 @@ func TestContainersDoNotWakeUs(t *testing.T) {
 	host, w := crowd(t, 1)
 	var rounds atomic.Int64
 	m := start(t, host, func() Wants { rounds.Add(1); return w })
-	eventually(t, 2*time.Second, "route is there", func() bool { return len(m.Status()) == 3 && len(m.Drift()) == 0 })
+	eventually(t, "route is there", func() bool { return len(m.Status()) == 3 && len(m.Drift()) == 0 })
 	time.Sleep(2 * settleMin) // what the test bed itself has stirred up
-	before, _ := rounds.Load(), m.Changed
+	m.syncNow(t)
+	before := rounds.Load()
 	for range 5 {
 		host.Run(t, "ip", "link", "add", "veth7", "type", "veth", "peer", "name", "veth8")
 		host.Run(t, "ip", "link", "set", "veth7", "up")
@@ -191,39 +186,5 @@ func TestContainersDoNotWakeUs(t *testing.T) {
 	time.Sleep(4 * settleMin)
 	if n := rounds.Load() - before; n != 0 {
 		t.Errorf("%d rounds", n)
-	}
-}
-
-// TestLatency: from Changed to the route in the kernel, beside 1,022 others.
-func TestLatency(t *testing.T) {
-	host, w := crowd(t, 1023)
-	d := &desk{w: w}
-	m := start(t, host, d.wants)
-	c := conn(t, host)
-	eventually(t, 5*time.Second, "routes are there", func() bool { return count(t, c) == 1024 })
-	target := []netip.Addr{w.Peers[500].Subnet.Addr().Next()}
-	var took []time.Duration
-	for i := range 200 {
-		gone := i%2 == 0
-		d.set(func(w *Wants) { w.Peers[500].Quarantined = gone })
-		began := time.Now()
-		m.Changed()
-		for {
-			l, err := c.RouteTo(target)
-			if err != nil || time.Since(began) > 5*time.Second {
-				t.Fatalf("%v after %s", err, time.Since(began))
-			}
-			if (l[0].Err != nil) == gone {
-				break
-			}
-			time.Sleep(200 * time.Microsecond)
-		}
-		took = append(took, time.Since(began))
-		time.Sleep(10 * time.Millisecond)
-	}
-	slices.Sort(took)
-	t.Logf("changed → kernel beside 1,022 routes: p50 %s, p99 %s", took[100], took[197])
-	if bar := slack(30 * time.Millisecond); took[197] > bar {
-		t.Errorf("p99 %s, bar %s", took[197], bar)
 	}
 }

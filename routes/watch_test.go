@@ -2,6 +2,7 @@ package routes
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -76,31 +77,35 @@ func TestViewLinks(t *testing.T) {
 // after a while, longer while somebody works against us, and failures back off.
 func TestPacer(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testPacer)
+}
+
+func testPacer(t *testing.T) {
 	now := time.Now()
-	about := func(p *pacer, want time.Duration) {
+	dueIn := func(p *pacer, want time.Duration) {
 		t.Helper()
-		if got := time.Until(p.next); got > want || got < want-want/4-20*time.Millisecond {
+		if got := time.Until(p.next); got != want {
 			t.Errorf("due in %s, want %s", got, want)
 		}
 	}
-	p := &pacer{}
+	p := &pacer{auditInterval: auditEvery}
 	p.ended(now, false, nil)
-	about(p, auditEvery)
+	dueIn(p, auditEvery)
 	p.settled()
-	about(p, settleMin)
+	dueIn(p, settleMin)
 	p.soon()
-	about(p, 0)
+	dueIn(p, 0)
 	p.settled()
-	about(p, 0)
+	dueIn(p, 0)
 	for _, want := range []time.Duration{2 * settleMin, 4 * settleMin, 8 * settleMin, 16 * settleMin, settleMax, settleMax} {
 		p.ended(time.Now(), true, nil)
 		p.settled()
-		about(p, want)
+		dueIn(p, want)
 	}
 	p.fought = p.fought.Add(-2 * auditEvery)
 	p.ended(time.Now(), false, nil)
 	p.settled()
-	about(p, settleMin)
+	dueIn(p, settleMin)
 	for i := range 20 {
 		p.ended(time.Now(), false, unix.ENETDOWN)
 		if max, got := 6*min(retryMin<<min(i, 10), auditEvery)/5, time.Until(p.next); got > max || got < max/2 {
@@ -108,7 +113,7 @@ func TestPacer(t *testing.T) {
 		}
 	}
 	p.soon()
-	about(p, 0)
+	dueIn(p, 0)
 	p.ended(time.Now(), false, nil)
 	if p.fails != 0 {
 		t.Error("a success leaves the failures")

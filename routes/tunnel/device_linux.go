@@ -30,6 +30,8 @@ type Device struct {
 	wg    *wgctrl.Client
 	wants func() (peers []Peer, complete bool)
 	kick  chan struct{} // capacity 1
+	// idleInterval is steadyPause, except in tests.
+	idleInterval time.Duration
 
 	mu    sync.Mutex // guards what follows
 	index int
@@ -48,7 +50,7 @@ func Open(cfg Config, wants func() (peers []Peer, complete bool)) (*Device, erro
 	if err != nil {
 		return nil, fmt.Errorf("wireguard: %w", err)
 	}
-	d := &Device{cfg: cfg, log: cfg.Logger, wg: wg, wants: wants, kick: make(chan struct{}, 1)}
+	d := &Device{cfg: cfg, log: cfg.Logger, wg: wg, wants: wants, kick: make(chan struct{}, 1), idleInterval: steadyPause}
 	if _, err := d.ensure(); err != nil {
 		return nil, errors.Join(err, wg.Close())
 	}
@@ -148,7 +150,7 @@ func (d *Device) Run(ctx context.Context, moved func()) error {
 			moved()
 		}
 		was = alive
-		pause := steadyPause
+		pause := d.idleInterval
 		if busy && err == nil {
 			pause = busyPause
 		}

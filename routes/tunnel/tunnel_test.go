@@ -2,6 +2,7 @@ package tunnel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -15,6 +16,8 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // end is a node with a tunnel.
@@ -37,7 +40,7 @@ func (e *end) set(peers ...Peer) {
 }
 
 // openEnd gives host a device and runs it until the test ends.
-func openEnd(t *testing.T, host *testx.NetNS, address string) *end {
+func openEnd(t testing.TB, host *testx.NetNS, address string) *end {
 	t.Helper()
 	e := &end{host: host, name: fmt.Sprintf("t%d-%s", os.Getpid()%100000, host.Name[len(host.Name)-4:])}
 	host.WireGuard(t, e.name)
@@ -57,6 +60,7 @@ func openEnd(t *testing.T, host *testx.NetNS, address string) *end {
 	if err != nil {
 		t.Fatal(err)
 	}
+	e.idleInterval = time.Hour // only Changed or a pending handshake leads to a round
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- host.Do(func() error { return e.Run(ctx, func() {}) }) }()
@@ -77,13 +81,14 @@ func at(addrs ...string) (out []netip.AddrPort) {
 	return out
 }
 
-// TestTunnel: two nodes reach each other's subnet by the second of two addresses, long
-// before the kernel would repeat a handshake; a change of one peer leaves the other alone.
-func TestTunnel(t *testing.T) {
+// connect opens a tunnel from a to b, which answers at the second of its two addresses. It
+// returns the time to the first reply.
+func connect(t testing.TB) (a *end, toB Peer, took time.Duration) {
+	t.Helper()
+	need.Programs(t, "ping")
 	lan := testx.NewLAN(t, 2)
 	a, b := openEnd(t, lan.Hosts[0], "172.16.0.1"), openEnd(t, lan.Hosts[1], "172.16.4.1")
-	subnet := func(s string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(s)} }
-	toB := Peer{Node: "b", Key: b.Public(), At: at("192.0.2.99", "192.0.2.2"), Subnets: subnet("172.16.4.0/22"), Used: true}
+	toB = Peer{Node: "b", Key: b.Public(), At: at("192.0.2.99", "192.0.2.2"), Subnets: subnet("172.16.4.0/22"), Used: true}
 	toA := Peer{Node: "a", Key: a.Public(), Subnets: subnet("172.16.0.0/22"), Used: true}
 	for _, e := range []*end{a, b} {
 		e.host.Run(t, "ip", "route", "add", "172.16.0.0/12", "dev", e.name)
@@ -91,46 +96,56 @@ func TestTunnel(t *testing.T) {
 	began := time.Now()
 	a.set(toB)
 	b.set(toA) // it only answers
-	for {
-		if _, err := a.host.Output("ping", "-c1", "-W1", "172.16.4.1"); err == nil {
-			break
+	wait.Until(t, "a reply through the tunnel", func() error {
+		if _, err := a.host.Output("ping", "-c1", "-W1", "172.16.4.1"); err != nil {
+			return fmt.Errorf("%w\n%+v\n%+v", err, a.Contacts(), b.Contacts())
 		}
-		if time.Since(began) > 20*time.Second {
-			t.Fatalf("no way through the tunnel:\n%+v\n%+v", a.Contacts(), b.Contacts())
-		}
-	}
-	if took := time.Since(began); took > 4*time.Second {
-		t.Errorf("the first reply took %s", took)
-	}
+		return nil
+	})
+	return a, toB, time.Since(began)
+}
+
+func subnet(s string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(s)} }
+
+// TestTunnel: two nodes reach each other's subnet by the second of two addresses; a change
+// of one peer leaves the other alone.
+func TestTunnel(t *testing.T) {
+	a, toB, _ := connect(t)
 	if out := a.host.Run(t, "ip", "-4", "address", "show", a.name); !strings.Contains(out, "172.16.0.1/32") || !strings.Contains(out, "mtu 1440") {
 		t.Error(out)
 	}
 	if dev, err := a.wg.Device(a.name); err != nil || Key(dev.PrivateKey) != a.cfg.Private {
 		t.Errorf("the device does not have the key as we know it: it is set again with each look (%v)", err)
 	}
-	if _, err := a.host.Output("ping", "-c1", "-W1", "-M", "do", "-s", "1412", "172.16.4.1"); err != nil {
+	if _, err := a.host.Output("ping", "-c1", fmt.Sprint("-W", wait.Timeout.Seconds()), "-M", "do", "-s", "1412", "172.16.4.1"); err != nil {
 		t.Errorf("a packet of the device's whole size does not pass: %v", err)
 	}
-	waitFor(t, func() bool { return a.Contacts()[0].Alive(time.Now()) }) // it is looked at now and then
+	waitFor(t, "a handshake", func() bool { c := a.Contacts(); return len(c) == 1 && c[0].Alive(time.Now()) }) // it is looked at now and then
 	before := a.Contacts()
 	other := Peer{Node: "c", Key: Key{1, 2, 3}, At: at("192.0.2.98"), Subnets: subnet("172.16.8.0/22")}
 	a.set(toB, other)
-	waitFor(t, func() bool { return len(a.Contacts()) == 2 })
+	waitFor(t, "two peers", func() bool { return len(a.Contacts()) == 2 })
 	a.set(toB)
-	waitFor(t, func() bool { return len(a.Contacts()) == 1 })
+	waitFor(t, "one peer", func() bool { return len(a.Contacts()) == 1 })
 	if now := a.Contacts(); now[0].Handshake != before[0].Handshake {
 		t.Errorf("the connection to b was made anew: %+v, %+v", before, now)
 	}
 	a.set()
-	waitFor(t, func() bool { return len(a.Contacts()) == 0 })
+	waitFor(t, "no peer", func() bool { return len(a.Contacts()) == 0 })
 	if _, err := a.host.Output("ping", "-c1", "-W1", "172.16.4.1"); err == nil {
 		t.Error("a removed peer still answers")
 	}
 }
 
-// TestManyPeers: a thousand nodes are set up hardly slower than by one bare call, which is what
-// `wg addconf` makes.
+// TestManyPeers: one round sets up a thousand nodes.
 func TestManyPeers(t *testing.T) {
+	d, peers := openCrowded(t)
+	setPeers(t, d, len(peers), func() error { _, _, err := d.round(map[Key]attempt{}); return err })
+}
+
+// openCrowded opens a device that wants 1,023 peers and does not run.
+func openCrowded(t testing.TB) (*end, []Peer) {
+	t.Helper()
 	lan := testx.NewLAN(t, 1)
 	var peers []Peer
 	for i := range 1023 {
@@ -141,54 +156,49 @@ func TestManyPeers(t *testing.T) {
 	}
 	name := fmt.Sprintf("m%d", os.Getpid()%100000)
 	lan.Hosts[0].WireGuard(t, name)
-	if err := lan.Hosts[0].Do(func() error {
-		d, err := Open(Config{Name: name, Port: 9640, Private: Key{1}, Address: netip.MustParseAddr("172.16.0.1")}, func() ([]Peer, bool) { return peers, true })
-		if err != nil {
-			return err
-		}
-		defer d.Close()
-		best := [2]time.Duration{time.Hour, time.Hour}
-		for range 5 {
-			for i, set := range []func() error{
-				func() error { _, _, err := d.round(map[Key]attempt{}); return err },
-				func() error {
-					var all []wgtypes.PeerConfig
-					for _, p := range peers {
-						all = append(all, change{key: p.Key, at: p.At[0], peer: p}.config()...)
-					}
-					return d.configure(all)
-				},
-			} {
-				if err := d.wg.ConfigureDevice(name, wgtypes.Config{ReplacePeers: true}); err != nil {
-					return err
-				}
-				began := time.Now()
-				if err := set(); err != nil {
-					return err
-				}
-				best[i] = min(best[i], time.Since(began))
-				if dev, err := d.wg.Device(name); err != nil || len(dev.Peers) != len(peers) {
-					t.Fatalf("%v, %d peers", err, len(dev.Peers))
-				}
-			}
-		}
-		t.Logf("1,023 peers in %s, by one bare call in %s", best[0], best[1])
-		if best[0] > best[1]*3/2+time.Millisecond {
-			t.Errorf("%s, a bare call %s", best[0], best[1])
-		}
-		return nil
+	d := &end{host: lan.Hosts[0]}
+	if err := d.host.Do(func() (err error) {
+		d.Device, err = Open(Config{Name: name, Port: 9640, Private: Key{1}, Address: netip.MustParseAddr("172.16.0.1")}, func() ([]Peer, bool) { return peers, true })
+		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = d.Close() })
+	return d, peers
 }
 
-func waitFor(t *testing.T, is func() bool) {
+// setPeers empties the device and returns how long set takes to give it n peers.
+func setPeers(t testing.TB, d *end, n int, set func() error) (took time.Duration) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !is(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("timed out")
+	err := d.host.Do(func() error {
+		if err := d.wg.ConfigureDevice(d.cfg.Name, wgtypes.Config{ReplacePeers: true}); err != nil {
+			return err
 		}
+		began := time.Now()
+		if err := set(); err != nil {
+			return err
+		}
+		took = time.Since(began)
+		dev, err := d.wg.Device(d.cfg.Name)
+		if err == nil && len(dev.Peers) != n {
+			return fmt.Errorf("%d peers, want %d", len(dev.Peers), n)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
+	return took
+}
+
+func waitFor(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	wait.Until(t, what, func() error {
+		if !ok() {
+			return errors.New("not yet")
+		}
+		return nil
+	})
 }
 
 // TestLoadKey: the key stays; a damaged file is named.

@@ -1,0 +1,82 @@
+//go:build release
+
+package routes
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/internal/testx/bench"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// BenchmarkTargetFromNothing: the start of a manager to the last of its routes in the
+// kernel, the median of five.
+func BenchmarkTargetFromNothing(b *testing.B) {
+	for _, s := range []struct {
+		peers  int
+		target time.Duration
+	}{{1023, 150 * time.Millisecond}, {4095, 600 * time.Millisecond}} {
+		host, w := crowd(b, s.peers)
+		var took []time.Duration
+		for range 5 {
+			took = append(took, fromNothing(b, host, w))
+		}
+		slices.Sort(took)
+		bench.AtMost(b, fmt.Sprintf("%d peer routes from nothing, median", s.peers), took[2], s.target)
+	}
+}
+
+// BenchmarkTargetLatency: from Changed to the route in the kernel, beside 1,022 others.
+func BenchmarkTargetLatency(b *testing.B) {
+	host, w := crowd(b, 1023)
+	d := &desk{w: w}
+	m := start(b, host, d.wants)
+	c := conn(b, host)
+	eventually(b, "routes are there", func() bool { return count(b, c) == 1024 })
+	target := []netip.Addr{w.Peers[500].Subnet.Addr().Next()}
+	var took []time.Duration
+	for i := range 200 {
+		gone := i%2 == 0
+		d.set(func(w *Wants) { w.Peers[500].Quarantined = gone })
+		began := time.Now()
+		m.Changed()
+		for {
+			l, err := c.RouteTo(target)
+			if err != nil || time.Since(began) > wait.Timeout {
+				b.Fatalf("%v after %s", err, time.Since(began))
+			}
+			if (l[0].Err != nil) == gone {
+				break
+			}
+			time.Sleep(200 * time.Microsecond)
+		}
+		took = append(took, time.Since(began))
+		time.Sleep(10 * time.Millisecond)
+	}
+	slices.Sort(took)
+	bench.AtMost(b, "a changed route beside 1,022 others, p99", took[197], 30*time.Millisecond)
+}
+
+// BenchmarkTargetRepair: a thousand routes come back after a flush, and after their link.
+func BenchmarkTargetRepair(b *testing.B) {
+	host, w := crowd(b, 1000)
+	start(b, host, fixed(w))
+	c := conn(b, host)
+	all := func() bool { return count(b, c) == 1001 }
+	eventually(b, "routes are there", all)
+	restored := func(what string) {
+		began := time.Now()
+		eventually(b, what, all)
+		bench.AtMost(b, what, time.Since(began), 2*time.Second)
+	}
+	host.Run(b, "ip", "route", "flush", "proto", "147")
+	restored("1,001 routes restored after a flush")
+	host.Run(b, "ip", "link", "set", "eth0", "down")
+	eventually(b, "routes are gone with the link", func() bool { return count(b, c) == 1 })
+	host.Run(b, "ip", "link", "set", "eth0", "up")
+	restored("1,000 routes restored after the uplink is back")
+}

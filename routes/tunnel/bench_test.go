@@ -1,0 +1,40 @@
+//go:build release
+
+package tunnel
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"stellar.io/stellar/internal/testx/bench"
+)
+
+// BenchmarkTargetSecondAddress: the second address is tried before the kernel would repeat
+// its handshake to the first.
+func BenchmarkTargetSecondAddress(b *testing.B) {
+	_, _, took := connect(b)
+	bench.AtMost(b, "first reply by a peer's second address", took, 4*time.Second)
+}
+
+// BenchmarkTargetManyPeers: a thousand nodes are set up hardly slower than by one bare call,
+// which is what `wg addconf` makes.
+func BenchmarkTargetManyPeers(b *testing.B) {
+	d, peers := openCrowded(b)
+	var rounds, bare []time.Duration
+	for range 5 {
+		rounds = append(rounds, setPeers(b, d, len(peers), func() error { _, _, err := d.round(map[Key]attempt{}); return err }))
+		bare = append(bare, setPeers(b, d, len(peers), func() error {
+			var all []wgtypes.PeerConfig
+			for _, p := range peers {
+				all = append(all, change{key: p.Key, at: p.At[0], peer: p}.config()...)
+			}
+			return d.configure(all)
+		}))
+	}
+	slices.Sort(rounds)
+	slices.Sort(bare)
+	bench.AtMost(b, "1,023 peers, median, against 1.5 bare calls", rounds[2], bare[2]*3/2+time.Millisecond)
+}
