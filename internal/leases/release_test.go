@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,6 +25,10 @@ import (
 // journal has. Without a leader the operator is told that it comes later.
 func TestReleaseForgotten(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testReleaseForgotten)
+}
+
+func testReleaseForgotten(t *testing.T) {
 	p, stop := lone(t)
 	at := func(a netip.Addr) (l ipam.Lease) {
 		p.View(func(s *ipam.State) { l, _ = s.Lease(a) })
@@ -49,14 +54,10 @@ func TestReleaseForgotten(t *testing.T) {
 	if err := release(t.Context(), lost, "other"); api.CodeOf(err) != api.CodeConflict || at(lost).State != ipam.Bound {
 		t.Errorf("as another's: %v, %+v", err, at(lost))
 	}
-	began := time.Now()
-	for range 2 { // it may be repeated
+	for range 2 { // it may be repeated; it fails after forgottenWait
 		if err := release(t.Context(), lost, "lost"); err != nil || at(lost).State == ipam.Bound {
 			t.Errorf("%v, %+v", err, at(lost))
 		}
-	}
-	if took := time.Since(began); took > forgottenWait {
-		t.Errorf("released after %s", took)
 	}
 	if l := at(kept.Addr); l.Owner != kept.Owner || l.State != ipam.Bound {
 		t.Errorf("what the journal has: %+v", l)

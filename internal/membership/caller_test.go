@@ -13,8 +13,9 @@ import (
 
 // TestRecord: a node that the state does not know has the rights of its certificate only
 // while it may be the state that is wrong.
-func TestRecord(t *testing.T) {
-	t.Parallel()
+func TestRecord(t *testing.T) { simulate(t, testRecord) }
+
+func testRecord(t *testing.T) {
 	n := lone(t)
 	p, _ := n.runStore(t)
 	stranger := ipam.NodeID(strings.Repeat("1", 32))
@@ -42,8 +43,9 @@ func TestRecord(t *testing.T) {
 
 // TestAftermath: what a removed server can know is named, and revoked when nobody knows
 // what it does; of a dead one nothing is said.
-func TestAftermath(t *testing.T) {
-	t.Parallel()
+func TestAftermath(t *testing.T) { simulate(t, testAftermath) }
+
+func testAftermath(t *testing.T) {
 	n := lone(t)
 	p, _ := n.runStore(t)
 	token := func(id string, expires int64) ipam.CreateToken {

@@ -13,8 +13,9 @@ import (
 
 // TestClaimWithoutAnAnswer: a claim that was sent and is never answered, as of a node
 // that is removed meanwhile, does not keep a node from going on with what it held.
-func TestClaimWithoutAnAnswer(t *testing.T) {
-	t.Parallel()
+func TestClaimWithoutAnAnswer(t *testing.T) { simulate(t, testClaimWithoutAnAnswer) }
+
+func testClaimWithoutAnAnswer(t *testing.T) {
 	n := lone(t)
 	p, stop := n.runStore(t)
 	if _, later, err := p.AwaitSubnet(t.Context()); later || err != nil {
@@ -47,8 +48,9 @@ func TestClaimWithoutAnAnswer(t *testing.T) {
 }
 
 // TestPassedOnOnce: a request that another node has passed on goes no further.
-func TestPassedOnOnce(t *testing.T) {
-	t.Parallel()
+func TestPassedOnOnce(t *testing.T) { simulate(t, testPassedOnOnce) }
+
+func testPassedOnOnce(t *testing.T) {
 	n := lone(t)
 	p, _ := n.runStore(t)
 	other := ipam.NodeID("00000000000000000000000000000001")

@@ -130,8 +130,9 @@ func TestClocks(t *testing.T) {
 
 // TestSilentNodePicksNothing: it binds nothing new, says why, and lets an owner keep
 // what it has.
-func TestSilentNodePicksNothing(t *testing.T) {
-	t.Parallel()
+func TestSilentNodePicksNothing(t *testing.T) { simulate(t, testSilentNodePicksNothing) }
+
+func testSilentNodePicksNothing(t *testing.T) {
 	n := lone(t)
 	m := newMachine(t)
 	n.contact = m.open()

@@ -58,8 +58,9 @@ func (n *Self) membership(p *Member) (state api.CheckState, reason string) {
 
 // TestFencedNodeBindsNothingNew: draining passes, removal does not; an owner that has
 // an address keeps it through both.
-func TestFencedNodeBindsNothingNew(t *testing.T) {
-	t.Parallel()
+func TestFencedNodeBindsNothingNew(t *testing.T) { simulate(t, testFencedNodeBindsNothingNew) }
+
+func testFencedNodeBindsNothingNew(t *testing.T) {
 	n := lone(t)
 	p, _ := n.runStore(t)
 	n.withHolder(t, p)
@@ -98,8 +99,9 @@ func TestFencedNodeBindsNothingNew(t *testing.T) {
 }
 
 // TestRemovedNodeGoesOn: its process starts again with the subnet that it remembers.
-func TestRemovedNodeGoesOn(t *testing.T) {
-	t.Parallel()
+func TestRemovedNodeGoesOn(t *testing.T) { simulate(t, testRemovedNodeGoesOn) }
+
+func testRemovedNodeGoesOn(t *testing.T) {
 	n := lone(t)
 	p, stop := n.runStore(t)
 	if _, later, err := p.AwaitSubnet(t.Context()); later || err != nil {
@@ -240,8 +242,9 @@ func TestFenceIsForEver(t *testing.T) {
 
 // TestAdmission: a node of an ended life that Raft does not know is refused; one that
 // Raft knows only lags behind.
-func TestAdmission(t *testing.T) {
-	t.Parallel()
+func TestAdmission(t *testing.T) { simulate(t, testAdmission) }
+
+func testAdmission(t *testing.T) {
 	n := lone(t)
 	p, _ := n.runStore(t)
 	p.mustPropose(t, ipam.RaiseGeneration{Generation: 3})
@@ -281,8 +284,9 @@ func TestAdmission(t *testing.T) {
 // TestFenceOutlivesTheProcess: a node that was left behind knows it when it starts
 // again, tells nobody that it has a state, and speaks Raft only with the era that it
 // was left behind by; one that has that era is a member again.
-func TestFenceOutlivesTheProcess(t *testing.T) {
-	t.Parallel()
+func TestFenceOutlivesTheProcess(t *testing.T) { simulate(t, testFenceOutlivesTheProcess) }
+
+func testFenceOutlivesTheProcess(t *testing.T) {
 	n := lone(t)
 	p, stop := n.runStore(t)
 	since := era{2, 7}

@@ -8,12 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -45,6 +47,13 @@ func lone(t testing.TB) *Self {
 	return n
 }
 
+// simulate runs a test in parallel with the others, on synctest's clock: on a busy machine
+// the real one would let claims and proposals time out.
+func simulate(t *testing.T, test func(*testing.T)) {
+	t.Parallel()
+	synctest.Test(t, test)
+}
+
 // runStore has the node's store work until stop is called, at the latest when the
 // test ends.
 func (n *Self) runStore(t testing.TB, change ...func(*raftstore.Config)) (p *Member, stop func()) {
@@ -72,7 +81,7 @@ func (n *Self) runStore(t testing.TB, change ...func(*raftstore.Config)) (p *Mem
 		}
 	}
 	t.Cleanup(stop)
-	within, end := context.WithTimeout(t.Context(), 10*time.Second)
+	within, end := context.WithTimeout(t.Context(), wait.Timeout)
 	defer end()
 	if err := store.WaitLeader(within); err != nil {
 		t.Fatal(err)
@@ -102,8 +111,9 @@ func (p *Member) cluster() (c ipam.Cluster) {
 
 // TestRestoreKeepsWhatIsOut: a node that came after the backup keeps its subnet, and
 // its removal is not undone.
-func TestRestoreKeepsWhatIsOut(t *testing.T) {
-	t.Parallel()
+func TestRestoreKeepsWhatIsOut(t *testing.T) { simulate(t, testRestoreKeepsWhatIsOut) }
+
+func testRestoreKeepsWhatIsOut(t *testing.T) {
 	n := lone(t)
 	p, _ := n.runStore(t)
 	var backup bytes.Buffer
@@ -149,8 +159,9 @@ func TestRestoreKeepsWhatIsOut(t *testing.T) {
 }
 
 // TestRecoverRaisesTheGeneration: offline, after a look that changes nothing.
-func TestRecoverRaisesTheGeneration(t *testing.T) {
-	t.Parallel()
+func TestRecoverRaisesTheGeneration(t *testing.T) { simulate(t, testRecoverRaisesTheGeneration) }
+
+func testRecoverRaisesTheGeneration(t *testing.T) {
 	n := lone(t)
 	_, stop := n.runStore(t)
 	stop()
@@ -186,8 +197,9 @@ func TestRecoverRaisesTheGeneration(t *testing.T) {
 
 // TestJoinWithAWrongClock: more than ten minutes off is refused, either way, and the
 // token is as good as before.
-func TestJoinWithAWrongClock(t *testing.T) {
-	t.Parallel()
+func TestJoinWithAWrongClock(t *testing.T) { simulate(t, testJoinWithAWrongClock) }
+
+func testJoinWithAWrongClock(t *testing.T) {
 	const cluster = "0123456789abcdef0123456789abcdef"
 	n := lone(t)
 	if err := n.makeCA(cluster); err != nil {

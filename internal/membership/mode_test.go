@@ -42,8 +42,9 @@ func TestWantedMode(t *testing.T) {
 }
 
 // TestAdmittedMode: as a joiner asks, or as the plan implies; who has a mode keeps it.
-func TestAdmittedMode(t *testing.T) {
-	t.Parallel()
+func TestAdmittedMode(t *testing.T) { simulate(t, testAdmittedMode) }
+
+func testAdmittedMode(t *testing.T) {
 	n := lone(t)
 	p, _ := n.runStore(t)
 	other := ipam.NodeID(strings.Repeat("7", 32))
@@ -64,8 +65,9 @@ func TestAdmittedMode(t *testing.T) {
 
 // TestModeGivesWay: a member whose leases keep it in its mode is registered in that one,
 // with all else that is new; without leases it changes.
-func TestModeGivesWay(t *testing.T) {
-	t.Parallel()
+func TestModeGivesWay(t *testing.T) { simulate(t, testModeGivesWay) }
+
+func testModeGivesWay(t *testing.T) {
 	n := lone(t)
 	p, _ := n.runStore(t)
 	member := n.member()

@@ -18,8 +18,9 @@ import (
 // TestClaims: after a recovery the leader takes in what live nodes hold, also those
 // that its state has never heard of; what two nodes claim is refused to the second and
 // shown. Nobody unknown is taken in when the re-claim has ended.
-func TestClaims(t *testing.T) {
-	t.Parallel()
+func TestClaims(t *testing.T) { simulate(t, testClaims) }
+
+func testClaims(t *testing.T) {
 	n := lone(t)
 	p, _ := n.runStore(t)
 	if _, later, err := p.AwaitSubnet(t.Context()); later || err != nil {
@@ -79,8 +80,9 @@ func TestClaims(t *testing.T) {
 
 // TestEmptyForReturn: however often it is killed, a node that comes back has an empty
 // store, and what it had stays beside it.
-func TestEmptyForReturn(t *testing.T) {
-	t.Parallel()
+func TestEmptyForReturn(t *testing.T) { simulate(t, testEmptyForReturn) }
+
+func testEmptyForReturn(t *testing.T) {
 	n := lone(t)
 	_, stop := n.runStore(t)
 	stop()

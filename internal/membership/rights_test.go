@@ -14,8 +14,9 @@ import (
 // TestRenewalGivesNothing: a node of role node has the leader do all that it may ask for
 // about itself, and its next certificate says what the last one did. A server that makes it
 // one changes that.
-func TestRenewalGivesNothing(t *testing.T) {
-	t.Parallel()
+func TestRenewalGivesNothing(t *testing.T) { simulate(t, testRenewalGivesNothing) }
+
+func testRenewalGivesNothing(t *testing.T) {
 	const cluster = "0123456789abcdef0123456789abcdef"
 	n := lone(t)
 	if err := n.makeCA(cluster); err != nil {

@@ -86,6 +86,8 @@ type Self struct {
 	broken      error                     // why the store that is there cannot be used; nil: it can, or there is none
 	Restart     chan struct{}             // filled when the node is to be started anew
 	router      bool                      // this machine is an infrastructure router
+
+	tuneStore func(*raftstore.Config) // lets a test change the store's timeouts; may be nil
 }
 
 // Load reads or makes the identity in the data directory, which the caller has locked,
@@ -167,6 +169,9 @@ func (n *Self) StoreConfig() raftstore.Config {
 	}
 	if n.opts.Meters != nil {
 		c.OnPropose = n.opts.Meters.Proposed
+	}
+	if n.tuneStore != nil {
+		n.tuneStore(&c)
 	}
 	return c
 }

@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/peer"
 	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -44,6 +45,12 @@ func serveNode(t *testing.T, name string, first *served) *served {
 	cfg.DataDir, cfg.NodeName, cfg.Listen = t.TempDir(), name, netip.MustParseAddrPort(l.Addr().String())
 	n, err := Load(options(cfg))
 	check(err)
+	n.tuneStore = func(c *raftstore.Config) {
+		// The first node must stay the leader on a busy machine. Longer timeouts would delay
+		// the heartbeats too, which replication waits for after a failure.
+		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = 15*time.Second, 15*time.Second, 15*time.Second
+		c.EnqueueTimeout, c.ShutdownTimeout = wait.Timeout, wait.Timeout
+	}
 	n.listening = early{cfg.Listen, l}
 	s := &served{Self: n, address: l.Addr().String()}
 	sc := n.StoreConfig()
@@ -65,7 +72,7 @@ func serveNode(t *testing.T, name string, first *served) *served {
 		check(err)
 	}
 	s.run(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
 	defer cancel()
 	if first != nil {
 		check(raftstore.Retry(ctx, func(ctx context.Context) error { return first.p.Store.AddServer(ctx, n.id.ID, sc.Address) }))
@@ -124,9 +131,10 @@ func (s *served) awaitVoters(t *testing.T, count int) {
 
 func (s *served) await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s waited in vain: %s", s.id.Name, what)
+	wait.Until(t, s.id.Name+": "+what, func() error {
+		if !ok() {
+			return errors.New("still false")
 		}
-	}
+		return nil
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // TestNotify: systemd hears READY once the API serves, WATCHDOG while the node
@@ -40,7 +41,7 @@ func TestNotify(t *testing.T) {
 	next := func() string {
 		t.Helper()
 		buf := make([]byte, 256)
-		if err := conn.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+		if err := conn.SetReadDeadline(time.Now().Add(wait.Timeout)); err != nil {
 			t.Fatal(err)
 		}
 		size, err := conn.Read(buf)
@@ -63,10 +64,10 @@ func TestNotify(t *testing.T) {
 		}
 	}
 	stop()
-	if err := <-ended; err != nil {
-		t.Errorf("Run: %v", err)
-	}
 	for said := ""; !strings.Contains(said, "STOPPING=1"); {
 		said = next()
+	}
+	if err := <-ended; err != nil {
+		t.Errorf("Run: %v", err)
 	}
 }
