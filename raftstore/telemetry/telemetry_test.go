@@ -11,6 +11,8 @@ import (
 
 	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 var (
@@ -30,6 +32,7 @@ var unused = map[string]string{
 // table, with its type, and nothing else is.
 func TestTableIsTheLibraries(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "go")
 	sent := map[string]string{}
 	for _, module := range []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-boltdb/v2"} {
 		out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module).Output()
@@ -78,6 +81,7 @@ func TestTableIsTheLibraries(t *testing.T) {
 // TestCollectorWithoutTags: raft's metrics arrive in a plain `go build`, too.
 func TestCollectorWithoutTags(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "go")
 	if out, err := exec.Command("go", "test", "-vet=off", "-tags=", "-run", "^TestCollector$", ".").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}

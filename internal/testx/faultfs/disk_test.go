@@ -12,10 +12,14 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 func mount(t *testing.T) (*Disk, string) {
 	t.Helper()
+	need.Root(t)
+	need.Files(t, "/dev/fuse")
 	backing, at := filepath.Join(t.TempDir(), "backing"), t.TempDir()
 	if err := os.Mkdir(backing, 0o700); err != nil {
 		t.Fatal(err)
@@ -92,6 +96,7 @@ func TestPowerCut(t *testing.T) {
 
 // TestDiskEndsWithItsProcess: no program that is started inherits the kernel's end.
 func TestDiskEndsWithItsProcess(t *testing.T) {
+	need.Programs(t, "ls")
 	mount(t)
 	out, err := exec.Command("ls", "-l", "/proc/self/fd").Output()
 	if err != nil || strings.Contains(string(out), "/dev/fuse") {
