@@ -16,6 +16,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -286,6 +287,10 @@ func (f countingFile) Sync() error {
 
 func TestGroupCommit(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testGroupCommit)
+}
+
+func testGroupCommit(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "j")
 	disk := &countingFS{delay: time.Millisecond}
 	j, _ := mustOpen(t, path, Options{FS: disk})
@@ -371,6 +376,10 @@ func TestDiskErrors(t *testing.T) {
 // A caller may leave a disk that hangs; the append goes on.
 func TestAppendContext(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testAppendContext)
+}
+
+func testAppendContext(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "j")
 	hang := make(chan struct{})
 	disk := &countingFS{}
