@@ -41,7 +41,7 @@ func (j *job) look(ctx context.Context) (facts, error) {
 	case err != nil:
 		return facts{}, &lookError{err}
 	}
-	j.absent, j.deleted = time.Time{}, false
+	j.absent, j.deleted, j.fresh = time.Time{}, false, true
 	return j.lookPresent(ctx, &c, j.now())
 }
 

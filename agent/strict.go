@@ -29,6 +29,10 @@ func (j *job) enforce(ctx context.Context) {
 		j.queue.addAfter(j.subject, wait)
 		return
 	}
+	if !j.fresh {
+		j.queue.addAfter(j.subject, strictPatience) // the container may not be strict any more
+		return
+	}
 	reason := j.shown.Reason
 	if err := j.cfg.Containers.Kill(ctx, j.Key, j.taskPID); err != nil {
 		j.log.Warn("strict container could not be killed", "container", j.Key, "err", err)

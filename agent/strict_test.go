@@ -69,6 +69,32 @@ func TestStrictPatience(t *testing.T) {
 	})
 }
 
+// TestStrictKillNeedsALook: the agent kills by the labels that containerd reports now, not by
+// those from before a failed look.
+func TestStrictKillNeedsALook(t *testing.T) {
+	t.Parallel()
+	withAgent(t, func(b *bed) {
+		failLooks := func(fail func(events.Key) error) {
+			b.c.mu.Lock()
+			defer b.c.mu.Unlock()
+			b.c.fail = fail
+		}
+		b.failKernel("attach")
+		strict, relaxed := b.c.create(key("strict"), with(labels.Strict, "true")), b.c.create(key("relaxed"), with(labels.Strict, "true"))
+		b.c.task(strict)
+		b.c.task(relaxed)
+		b.wait(strictPatience / 2)
+		failLooks(func(events.Key) error { return events.ErrNotConnected })
+		b.c.update(relaxed, networked)
+		b.wait(time.Minute)
+		failLooks(nil)
+		b.wait(strictPatience)
+		if strict.proc != nil || relaxed.proc == nil {
+			b.Errorf("killed: the strict container %t, the other %t", strict.proc == nil, relaxed.proc == nil)
+		}
+	})
+}
+
 // heldUntil is a hold that knows when it lets go by itself, and what was released before.
 type heldUntil struct {
 	mu       sync.Mutex // guards both

@@ -22,6 +22,7 @@ type job struct {
 	entered netsetup.NSID // by enterNS
 	pid     int           // the present task's init process, 0 for none
 	wanted  ipam.Owner    // by what the container asks for; the present one may have a task still
+	fresh   bool          // containerd has returned the container's record in this pass
 	// occupant is the former record whose endpoint has to leave the present task's namespace.
 	occupant *record
 }
