@@ -1,0 +1,73 @@
+#!/usr/bin/env bash
+# Checks the exported Go API of all packages outside internal/ against the releases
+# (CONTRIBUTING.md, "Compatibility").
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# The latest release's API must be intact. Of an earlier release the names must exist.
+latest=2bc412c10be86af6c80aa894226b3c161dae0641
+earlier=(2b33d33fc3b2a01fdbd065c44c481ceb8463e7a5)
+
+# Permitted changes, as patterns for apidiff's report.
+allowed=(
+  # A new RPC adds a method to the generated interfaces.
+  -e '^- \./api/stellar/[a-z0-9/]+connect\.\w+(Client|Handler)\.\w+: added$'
+  # A new replicated command raises the level.
+  -e '^- \./ipam\.Level: value changed from [0-9]+ to [0-9]+$'
+)
+# The latest release has a field of the same name.
+allowed_earlier=(-e '^- \./agent\.\(\*RejectError\)\.Strict: removed$')
+
+module=stellar.io/stellar
+version=v0.0.0-20261121134650-e1094eeca1b5
+cache=$PWD/.cache/apidiff-$version
+apidiff=$cache/apidiff
+
+# With explicit directories git accepts a checkout of another user.
+repo() { git --git-dir=.git --work-tree=. "$@"; }
+
+for commit in "$latest" "${earlier[@]}"; do
+  repo cat-file -e "$commit^{commit}" 2>/dev/null || {
+    echo "apidiff: release commit ${commit:0:7} is missing. Use a git clone; in a shallow one run: git fetch --unshallow" >&2
+    exit 1
+  }
+done
+
+tmp=$(mktemp -d)
+trap 'rm -rf "$tmp"' EXIT
+[ -x "$apidiff" ] || GOBIN=$cache go install "golang.org/x/exp/cmd/apidiff@$version"
+
+# breaks COMMIT writes the incompatible changes since COMMIT to $tmp/breaks.
+breaks() {
+  local api
+  api=$cache/$1-$(go env GOVERSION).api
+  if [ ! -f "$api" ]; then
+    mkdir "$tmp/$1"
+    repo archive "$1" | tar -x -C "$tmp/$1"
+    (cd "$tmp/$1" && "$apidiff" -m -w "$api.new" "$module")
+    mv "$api.new" "$api"
+  fi
+  # apidiff names each internal package on stderr.
+  "$apidiff" -m -incompatible "$api" "$tmp/now.api" >"$tmp/breaks" 2>"$tmp/stderr" || {
+    cat "$tmp/stderr" >&2
+    exit 1
+  }
+}
+
+"$apidiff" -m -w "$tmp/now.api" "$module"
+status=0
+
+breaks "$latest"
+if grep -vE "${allowed[@]}" "$tmp/breaks"; then
+  echo "apidiff: these changes break programs written against ${latest:0:7}" >&2
+  status=1
+fi
+
+for commit in "${earlier[@]}"; do
+  breaks "$commit"
+  if grep ': removed$' "$tmp/breaks" | grep -vE "${allowed_earlier[@]}"; then
+    echo "apidiff: these names of ${commit:0:7} are missing; keep them in the package's deprecated.go" >&2
+    status=1
+  fi
+done
+exit "$status"
