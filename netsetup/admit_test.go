@@ -1,17 +1,14 @@
 package netsetup
 
 import (
-	"bytes"
 	"fmt"
 	"net"
-	"strconv"
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"stellar.io/stellar/internal/rules"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // elements are those of the kernel's set, as text.
@@ -99,12 +96,12 @@ func TestAdmitStale(t *testing.T) {
 			c, other := b.attach("172.16.0.2"), b.attach("172.16.0.3")
 			c.ns.Close()
 			c.kill()
-			eventually(t, repairLimit, "end of the link", func() error { return b.gone(c.ep.HostIfname) })
+			wait.Until(t, "end of the link", func() error { return b.gone(c.ep.HostIfname) })
 			if !watched {
 				b.n = b.network()
 				b.ensure()
 			}
-			eventually(t, repairLimit, "end of its rights", func() error { return b.onlyElement(other.ep) })
+			wait.Until(t, "end of its rights", func() error { return b.onlyElement(other.ep) })
 		})
 	}
 }
@@ -125,12 +122,7 @@ func TestAdmitUpgrade(t *testing.T) {
 	}
 	// While there was no guard this one has taken the gateway's MAC.
 	liar.run("sh", "-c", "ip link set eth0 down; ip link set eth0 address "+bridgeMACFor(testNode).String()+"; ip link set eth0 up")
-	ping, start := b.host.Command("nsenter", "--net=/proc/"+strconv.Itoa(static.pid)+"/ns/net", "ping", "-n", "-q", "-i", "0.002", "172.16.0.2")
-	out := new(bytes.Buffer)
-	ping.Stdout = out
-	if err := start(); err != nil {
-		t.Fatal(err)
-	}
+	stop := traffic(t, static, one)
 	b.n = b.network()
 	b.ensure()
 	got := strings.Join(b.elements(), "\n")
@@ -142,10 +134,8 @@ func TestAdmitUpgrade(t *testing.T) {
 		}
 	}
 	mustPing(t, one, "172.16.0.3", "172.16.0.1")
-	_ = ping.Process.Signal(unix.SIGINT)
-	_ = ping.Wait()
-	if !strings.Contains(out.String(), " 0% packet loss") {
-		faults.Safety(t, "packets lost: %s", out)
+	if err := stop(); err != nil {
+		faults.Safety(t, "a legal packet was lost: %v", err)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -51,8 +52,8 @@ func TestAttach(t *testing.T) {
 	}
 }
 
-// TestFirstPacket: what a container sends first is not lost. A lost address
-// resolution would cost it a second.
+// TestFirstPacket: what a container sends first is not lost, nor is its first
+// address resolution.
 func TestFirstPacket(t *testing.T) {
 	inModes(t, testFirstPacketIn)
 }
@@ -63,8 +64,14 @@ func testFirstPacketIn(t *testing.T, mode func(*Config)) {
 	mustPing(t, other, b.gateway())
 	for i := range 40 {
 		c := b.attach(fmt.Sprintf("172.16.0.%d", i+2))
-		if out, err := c.output("ping", "-n", "-c", "1", "-W", "0.9", "172.16.1.1"); err != nil {
-			t.Errorf("container %d: %s", i, out)
+		// An ARP request that is lost is not repeated.
+		if err := c.in(func() error {
+			return os.WriteFile("/proc/sys/net/ipv4/neigh/eth0/retrans_time_ms", []byte("3600000"), 0)
+		}); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.pingOnce("172.16.1.1"); err != nil {
+			t.Fatalf("container %d: %v", i, err)
 		}
 	}
 }
@@ -338,7 +345,7 @@ func testAttachBesideAnotherIn(t *testing.T, mode func(*Config)) {
 		t.Errorf("default routes: %s", out)
 	}
 	// Its other network would be the way to any other address of the host.
-	b.host.Run(t, "ping", "-n", "-c", "1", "-W", "2", "172.16.0.2")
+	b.host.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, "172.16.0.2")
 }
 
 func TestAttachMTU(t *testing.T) {

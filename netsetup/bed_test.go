@@ -18,6 +18,8 @@ import (
 	"go.uber.org/goleak"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -55,10 +57,12 @@ func newBed(t testing.TB, change ...func(*Config)) *bed {
 // newBedIn is newBed for a host of a LAN with several.
 func newBedIn(t testing.TB, lan *testx.LAN, host int, change ...func(*Config)) *bed {
 	t.Helper()
+	need.Programs(t, "ping", "sleep")
 	b := &bed{t: t, lan: lan, host: lan.Hosts[host]}
 	b.cfg = Config{
 		Node: testNode, Mode: ipam.ModeBridge, Masquerade: true, HostNS: b.open(b.host.Path),
 		Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: netip.MustParsePrefix("172.16.0.0/22"),
+		AuditEvery: time.Hour, // so that no audit hides a missed notification
 		OnRepair: func(what, subject string) {
 			b.mu.Lock()
 			defer b.mu.Unlock()
@@ -146,7 +150,7 @@ func (b *bed) run() {
 		_ = b.n.Run(ctx)
 	}()
 	b.t.Cleanup(func() { cancel(); <-done })
-	eventually(b.t, 5*time.Second, "watching", func() error {
+	wait.Until(b.t, "watching", func() error {
 		if !b.n.ensured.Load() || !b.n.watching.Load() {
 			return fmt.Errorf("not yet")
 		}
@@ -220,31 +224,25 @@ func (c *container) run(args ...string) string {
 	return out
 }
 
+// pingTimeout is ping's -W for a request that must be answered.
+var pingTimeout = fmt.Sprint(wait.Timeout.Seconds())
+
+// ping gives up after a second: it is for polling, and for addresses that must not answer.
 func (c *container) ping(addr string) error {
 	_, err := c.output("ping", "-n", "-c", "1", "-W", "1", addr)
+	return err
+}
+
+// pingOnce sends a single request, which must not be lost.
+func (c *container) pingOnce(addr string) error {
+	_, err := c.output("ping", "-n", "-c", "1", "-W", pingTimeout, addr)
 	return err
 }
 
 func mustPing(t testing.TB, c *container, addrs ...string) {
 	t.Helper()
 	for _, a := range addrs {
-		eventually(t, 2*time.Second, "ping "+a, func() error { return c.ping(a) })
-	}
-}
-
-// eventually waits until check returns nil.
-func eventually(t testing.TB, limit time.Duration, what string, check func() error) {
-	t.Helper()
-	deadline := time.Now().Add(limit)
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within %s: %v", what, limit, err)
-		}
-		time.Sleep(5 * time.Millisecond)
+		wait.Until(t, "ping "+a, func() error { return c.ping(a) })
 	}
 }
 

@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // TestClients: an address of the subnet that is behind the tunnel is a client's. It and the
 // containers of the network reach each other, whatever iptables drops; nothing else does.
 func TestClients(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "iptables-nft")
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
 		const tunnel, addr = "wg0", "172.16.0.99"
@@ -32,24 +34,24 @@ func TestClients(t *testing.T) {
 		b.lan.Outside.Run(t, "ip", "address", "add", "172.16.8.9/32", "dev", "lan")
 		b.lan.Outside.Run(t, "ip", "route", "add", "172.16.0.0/22", "via", "192.0.2.1")
 		b.host.Run(t, "ip", "route", "add", "172.16.8.0/22", "via", "192.0.2.254")
-		ping := func(from *testx.NetNS, args ...string) bool {
-			_, err := from.Output("ping", append([]string{"-n", "-c", "1", "-W", "1"}, args...)...)
+		ping := func(from *testx.NetNS, timeout string, args ...string) bool {
+			_, err := from.Output("ping", append([]string{"-n", "-c", "1", "-W", timeout}, args...)...)
 			return err == nil
 		}
 		mustPing(t, c, addr)
 		for _, to := range []string{"172.16.0.2", "172.16.8.9"} {
-			if !ping(laptop, to) {
+			if !ping(laptop, pingTimeout, to) {
 				t.Errorf("the client does not reach %s", to)
 			}
 		}
-		if !ping(b.lan.Outside, "-I", "172.16.8.9", addr) {
+		if !ping(b.lan.Outside, pingTimeout, "-I", "172.16.8.9", addr) {
 			t.Error("a container of another node does not reach the client")
 		}
-		if ping(b.lan.Outside, "-I", "192.0.2.254", addr) {
+		if ping(b.lan.Outside, "1", "-I", "192.0.2.254", addr) {
 			t.Error("somebody outside the network reaches the client")
 		}
 		b.lan.Outside.Run(t, "nft", "add table ip seen; add chain ip seen in { type filter hook input priority 0; }; add rule ip seen in ip daddr 192.0.2.254 icmp type echo-request counter")
-		replied := ping(laptop, "192.0.2.254")
+		replied := ping(laptop, "1", "192.0.2.254")
 		if out := b.lan.Outside.Run(t, "nft", "list", "table", "ip", "seen"); replied || !strings.Contains(out, "packets 0 ") {
 			t.Errorf("the client reaches what is outside the network: %s", out)
 		}

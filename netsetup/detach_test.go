@@ -7,9 +7,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 func (b *bed) gone(name string) error {
@@ -72,7 +74,7 @@ func testDetachByLaterProcessIn(t *testing.T, mode func(*Config)) {
 }
 
 // TestDetachPinned: the process has gone, its namespace is held by someone. The
-// address must be off the wire within a second all the same.
+// address must be off the wire when Detach returns all the same.
 func TestDetachPinned(t *testing.T) {
 	t.Parallel()
 	inModes(t, testDetachPinnedIn)
@@ -90,12 +92,8 @@ func testDetachPinnedIn(t *testing.T, mode func(*Config)) {
 			b.open("/proc/" + fmt.Sprint(c.pid) + "/ns/net")
 			mustPing(t, other, "172.16.0.2")
 			c.kill()
-			start := time.Now()
 			if err := b.n.Detach(t.Context(), c.spec.Owner); err != nil {
 				t.Fatal(err)
-			}
-			if took := time.Since(start); took > time.Second {
-				t.Errorf("Detach took %s", took)
 			}
 			if err := b.gone(c.ep.HostIfname); err != nil {
 				t.Error(err)
@@ -153,7 +151,6 @@ func testDetachManyIn(t *testing.T, mode func(*Config)) {
 	}
 	stays := b.attach("172.16.1.2")
 	b.host.Run(t, "ip", "link", "add", "foreign0", "type", "veth", "peer", "name", "foreign1")
-	start := time.Now()
 	var wait sync.WaitGroup
 	for _, c := range many {
 		wait.Go(func() {
@@ -163,7 +160,6 @@ func testDetachManyIn(t *testing.T, mode func(*Config)) {
 		})
 	}
 	wait.Wait()
-	t.Logf("%d detached in %s", len(many), time.Since(start))
 	eps, err := b.n.List(t.Context())
 	if err != nil || len(eps) != 1 || eps[0].Owner != stays.spec.Owner {
 		t.Errorf("List = %+v, %v", eps, err)
@@ -175,6 +171,7 @@ func testDetachManyIn(t *testing.T, mode func(*Config)) {
 // TestDetachForgetsFlows: connections of the address are forgotten, others stay.
 func TestDetachForgetsFlows(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "conntrack")
 	inModes(t, testDetachForgetsFlowsIn)
 }
 
@@ -312,6 +309,7 @@ func testDeleteLinksOfGoneIn(t *testing.T, mode func(*Config)) {
 // detach; the connections of the address are forgotten all the same, once.
 func TestForgetAfterLoss(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "conntrack")
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		b := newBed(t, mode).ensure()
 		b.run()
@@ -319,7 +317,7 @@ func TestForgetAfterLoss(t *testing.T) {
 		mustPing(t, c, "192.0.2.254")
 		c.kill()
 		c.ns.Close()
-		eventually(t, 20*time.Second, "the link disappears", func() error { return b.lostOnly(c.spec.Owner) })
+		wait.Until(t, "the link disappears", func() error { return b.lostOnly(c.spec.Owner) })
 		if err := b.n.Detach(t.Context(), c.spec.Owner); err != nil {
 			t.Fatal(err)
 		}

@@ -4,9 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // seenFrom returns the source address under which a container's packets reach
@@ -36,7 +37,7 @@ func testMasqueradeIn(t *testing.T, mode func(*Config)) {
 			b.ensure()
 			c := b.attach("172.16.0.2")
 			mustPing(t, c, "192.0.2.254")
-			if out := b.seenFrom(c, "ping", "-n", "-c", "1", "-W", "1", "192.0.2.254"); !strings.Contains(out, "192.0.2.1") || strings.Contains(out, "172.16") {
+			if out := b.seenFrom(c, "ping", "-n", "-c", "1", "-W", pingTimeout, "192.0.2.254"); !strings.Contains(out, "192.0.2.1") || strings.Contains(out, "172.16") {
 				t.Errorf("seen outside: %s", out)
 			}
 			// An address of the network that is not on this node: no masquerade.
@@ -44,7 +45,7 @@ func testMasqueradeIn(t *testing.T, mode func(*Config)) {
 			b.lan.Outside.Run(t, "ip", "route", "add", "172.16.0.0/22", "via", "192.0.2.1")
 			b.host.Run(t, "ip", "route", "add", "172.16.8.0/22", "via", "192.0.2.254")
 			mustPing(t, c, "172.16.8.9")
-			if out := b.seenFrom(c, "ping", "-n", "-c", "1", "-W", "1", "172.16.8.9"); !strings.Contains(out, "172.16.0.2") {
+			if out := b.seenFrom(c, "ping", "-n", "-c", "1", "-W", pingTimeout, "172.16.8.9"); !strings.Contains(out, "172.16.0.2") {
 				t.Errorf("seen at a peer: %s", out)
 			}
 		})
@@ -62,7 +63,7 @@ func testNoMasqueradeIn(t *testing.T, mode func(*Config)) {
 	b.lan.Outside.Run(t, "ip", "route", "add", "172.16.0.0/22", "via", "192.0.2.1")
 	c := b.attach("172.16.0.2")
 	mustPing(t, c, "192.0.2.254")
-	if out := b.seenFrom(c, "ping", "-n", "-c", "1", "-W", "1", "192.0.2.254"); !strings.Contains(out, "172.16.0.2") {
+	if out := b.seenFrom(c, "ping", "-n", "-c", "1", "-W", pingTimeout, "192.0.2.254"); !strings.Contains(out, "172.16.0.2") {
 		t.Errorf("seen outside: %s", out)
 	}
 }
@@ -87,7 +88,7 @@ func testGuardIn(t *testing.T, mode func(*Config)) {
 	side.Run(t, "ip", "route", "add", "default", "via", "198.51.100.1")
 	b.lan.Outside.Run(t, "ip", "route", "add", "198.51.100.0/24", "via", "192.0.2.1")
 	b.lan.Outside.Run(t, "ip", "route", "add", "172.16.0.0/22", "via", "192.0.2.1")
-	b.lan.Outside.Run(t, "ping", "-n", "-c", "1", "-W", "1", "172.16.0.2")
+	b.lan.Outside.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, "172.16.0.2")
 	if out, err := b.lan.Outside.Output("ping", "-n", "-c", "1", "-W", "1", "198.51.100.2"); err == nil {
 		t.Errorf("the host routes for others: %s", out)
 	}
@@ -133,6 +134,7 @@ func testUserOpenedUplinkIn(t *testing.T, mode func(*Config)) {
 // without Docker's chain, with bridged packets passing iptables or not.
 func TestForward(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "iptables-nft", "iptables-legacy")
 	inModes(t, testForwardIn)
 }
 
@@ -150,9 +152,22 @@ func testForwardIn(t *testing.T, mode func(*Config)) {
 	}
 }
 
+// setBridgeNetfilter says whether bridged packets pass iptables in a namespace: "0" or "1".
+func setBridgeNetfilter(t testing.TB, ns *testx.NetNS, value string) {
+	t.Helper()
+	const key = "net.bridge.bridge-nf-call-iptables"
+	if _, err := ns.Output("sysctl", key); err != nil {
+		if value == "0" {
+			return
+		}
+		t.Skipf("needs the kernel module br_netfilter: %v", err)
+	}
+	ns.Run(t, "sysctl", key+"="+value)
+}
+
 func testForward(t *testing.T, mode func(*Config), iptables string, docker bool, bridged string) {
 	b := newBed(t, mode)
-	b.host.Run(t, "sysctl", "net.bridge.bridge-nf-call-iptables="+bridged)
+	setBridgeNetfilter(t, b.host, bridged)
 	b.host.Run(t, iptables, "-P", "FORWARD", "DROP")
 	chain := "FORWARD"
 	if docker {
@@ -185,7 +200,7 @@ func testForward(t *testing.T, mode func(*Config), iptables string, docker bool,
 
 	b.run()
 	b.host.Run(t, iptables, "-D", chain, "-m", "comment", "--comment", "stellar", "-j", "STELLAR")
-	eventually(t, repairLimit, "rule restored", func() error {
+	wait.Until(t, "rule restored", func() error {
 		if !b.repaired("forward rule " + iptables) {
 			return fmt.Errorf("no report")
 		}
@@ -193,13 +208,14 @@ func testForward(t *testing.T, mode func(*Config), iptables string, docker bool,
 	})
 	connected()
 	b.host.Run(t, iptables, "-F", "STELLAR")
-	eventually(t, repairLimit, "chain restored", func() error { return b.hostSays(b.n.accepting()[0], iptables, "-S", "STELLAR") })
+	wait.Until(t, "chain restored", func() error { return b.hostSays(b.n.accepting()[0], iptables, "-S", "STELLAR") })
 	connected()
 }
 
 // TestForwardLater: Docker starts after us, and goes away again.
 func TestForwardLater(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "iptables-nft", "iptables-legacy")
 	inModes(t, testForwardLaterIn)
 }
 
@@ -215,17 +231,17 @@ func testForwardLaterIn(t *testing.T, mode func(*Config)) {
 			}
 			c := b.attach("172.16.0.2")
 			b.host.Run(t, iptables, "-P", "FORWARD", "DROP")
-			eventually(t, repairLimit, "rule in FORWARD", func() error { return b.hostSays(jump, iptables, "-S", "FORWARD") })
+			wait.Until(t, "rule in FORWARD", func() error { return b.hostSays(jump, iptables, "-S", "FORWARD") })
 			mustPing(t, c, "192.0.2.254")
 			b.host.Run(t, iptables, "-N", "DOCKER-USER")
 			b.host.Run(t, iptables, "-I", "FORWARD", "-j", "DOCKER-USER")
-			eventually(t, repairLimit, "rule in DOCKER-USER", func() error { return b.hostSays(jump, iptables, "-S", "DOCKER-USER") })
+			wait.Until(t, "rule in DOCKER-USER", func() error { return b.hostSays(jump, iptables, "-S", "DOCKER-USER") })
 			if out := b.host.Run(t, iptables, "-S", "FORWARD"); strings.Contains(out, jump) {
 				t.Errorf("rule left in FORWARD: %s", out)
 			}
 			mustPing(t, c, "192.0.2.254")
 			b.host.Run(t, iptables, "-P", "FORWARD", "ACCEPT")
-			eventually(t, repairLimit, "rule removed", func() error {
+			wait.Until(t, "rule removed", func() error {
 				if out := b.host.Run(t, iptables, "-S"); strings.Contains(strings.ToLower(out), "stellar") {
 					return fmt.Errorf("%s", out)
 				}
@@ -238,6 +254,7 @@ func testForwardLaterIn(t *testing.T, mode func(*Config)) {
 // TestForwardCleanup: Cleanup leaves both kinds of iptables as they were.
 func TestForwardCleanup(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "iptables-nft", "iptables-legacy")
 	inModes(t, testForwardCleanupIn)
 }
 
@@ -309,8 +326,10 @@ func testAddressReusedIn(t *testing.T, mode func(*Config)) {
 		if _, _, err := b.n.Attach(t.Context(), c.spec); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, time.Second, "reach the new owner", func() error { return other.ping("172.16.0.2") })
-		if _, err := b.host.Output("ping", "-n", "-c", "1", "-W", "1", "172.16.0.2"); err != nil {
+		if err := other.pingOnce("172.16.0.2"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := b.host.Output("ping", "-n", "-c", "1", "-W", pingTimeout, "172.16.0.2"); err != nil {
 			t.Error(err)
 		}
 		if err := b.n.Detach(t.Context(), c.spec.Owner); err != nil {
@@ -352,7 +371,7 @@ func testGuestsOfOthersIn(t *testing.T, mode func(*Config)) {
 		t.Errorf("the host routes for others: %v", err)
 	}
 	b.host.Run(t, "sysctl", "net.ipv4.conf.vm0.forwarding=1", "net.ipv4.conf.eth0.forwarding=1")
-	eventually(t, repairLimit, "the guest is reached", passes(true))
+	wait.Until(t, "the guest is reached", passes(true))
 	b.host.Run(t, "sysctl", "net.ipv4.conf.vm0.forwarding=0")
-	eventually(t, repairLimit, "guarded again", passes(false))
+	wait.Until(t, "guarded again", passes(false))
 }

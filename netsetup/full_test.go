@@ -2,108 +2,14 @@ package netsetup
 
 import (
 	"errors"
-	"fmt"
-	"net"
 	"net/netip"
 	"os"
-	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
-
-// somePairs is of how many containers each has to find another.
-const somePairs = 300
-
-// member is an endpoint in a namespace without a process.
-type member struct {
-	space *testx.NetNS
-	spec  Spec
-}
-
-// TestFull: a bridge with as many endpoints as it takes. Each is reached from the
-// host, and from another one that knows no address yet; one more is refused.
-func TestFull(t *testing.T) {
-	b := newBed(t).ensure()
-	members := make([]member, MaxEndpoints+1)
-	addr := netip.MustParseAddr("172.16.0.2")
-	for i := range members {
-		space := testx.NewNetNS(t)
-		ns, err := b.n.OpenPath(space.Path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { ns.Close() })
-		members[i] = member{space, Spec{Owner: owner("c-" + addr.String()), Addr: addr, DefaultRoute: true, NS: ns}}
-		addr = addr.Next()
-	}
-	last := members[MaxEndpoints]
-	last.spec.Addr = netip.MustParseAddr("172.16.0.2") // the subnet has no other
-	last.spec.MAC = net.HardwareAddr{2, 0, 0, 0, 0, 1} // nobody else's
-	members = members[:MaxEndpoints]
-
-	began := time.Now()
-	each(t, members, func(_ int, m member) error {
-		_, _, err := b.n.Attach(t.Context(), m.spec)
-		return err
-	})
-	t.Logf("%d attached in %s", len(members), time.Since(began).Round(time.Millisecond))
-	_, _, err := b.n.Attach(t.Context(), last.spec)
-	if !errors.Is(err, ErrFull) || !strings.Contains(err.Error(), "1021") || !strings.Contains(err.Error(), "routed") {
-		t.Errorf("one more: %v", err)
-	}
-
-	foreign := b.foreignPort("172.16.3.254")                                            // the address that is nobody's in this test
-	if err := b.n.Detach(t.Context(), members[len(members)-1].spec.Owner); err != nil { // 172.16.3.254
-		t.Fatal(err)
-	}
-	members = members[:len(members)-1]
-	began = time.Now()
-	each(t, members, func(_ int, m member) error { return pingFrom(b.host, m.spec.Addr) })
-	t.Logf("%d reached from the host in %s", len(members), time.Since(began).Round(time.Millisecond))
-	// Not all: what containers resolve counts in one table of the machine, which by
-	// default has room for 1,024 (net.ipv4.neigh.default.gc_thresh3).
-	began = time.Now()
-	each(t, members[:somePairs], func(i int, m member) error { return pingFrom(m.space, members[len(members)-1-i*3].spec.Addr) })
-	t.Logf("%d have reached another in %s", somePairs, time.Since(began).Round(time.Millisecond))
-	// A port that is not ours finds them and is found.
-	for _, m := range []member{members[0], members[500], members[len(members)-1]} {
-		if err := errors.Join(pingFrom(foreign, m.spec.Addr), pingFrom(m.space, netip.MustParseAddr("172.16.3.254"))); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
-// each calls fn for all members, eight at a time.
-func each(t *testing.T, members []member, fn func(int, member) error) {
-	t.Helper()
-	var g errgroup.Group
-	g.SetLimit(8)
-	for i, m := range members {
-		g.Go(func() error {
-			err := fn(i, m)
-			if err != nil {
-				t.Log(i, m.space.Name, err)
-			}
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// pingFrom sends one echo request: the first packet must pass.
-func pingFrom(from *testx.NetNS, to netip.Addr) error {
-	if _, err := from.Output("ping", "-n", "-q", "-c", "1", "-W", "1", to.String()); err != nil {
-		return fmt.Errorf("%s: %w", to, err)
-	}
-	return nil
-}
 
 // TestQuiet: what one container sends to all, to a group or to an address that
 // nobody has is seen by no other, and neither is what the host sends so; ARP is
@@ -129,15 +35,15 @@ func TestQuiet(t *testing.T) {
 		copy(frame[6:], bridgeMACFor(testNode))
 		fromHost.send(t, frame, 100)
 		time.Sleep(20 * time.Millisecond)
-		if n := seen.seen.Swap(0); n > 0 {
+		if n := seen.take(); n > 0 {
 			t.Errorf("%s: %d frames at another container", name, n)
 		}
-		if n := elsewhere.seen.Swap(0); n < 100 {
+		if n := elsewhere.take(); n < 100 {
 			t.Errorf("%s: %d frames at a port that is not ours: the test sees nothing", name, n)
 		}
 	}
 	mustPing(t, two, "172.16.0.2", "172.16.0.1", "172.16.0.5")
-	foreign.Run(t, "ping", "-n", "-c", "1", "-W", "1", "172.16.0.3")
+	foreign.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, "172.16.0.3")
 }
 
 // TestStolenAddress: a port that is not ours sends with a container's hardware
@@ -150,7 +56,7 @@ func TestStolenAddress(t *testing.T) {
 	raw := newPacketSocket(t, foreign.FD, "eth0", 0)
 	raw.send(t, ethernet(broadcastMAC, two.ep.MAC, 0x0806, arp(1, two.ep.MAC, two.spec.Addr, make([]byte, 6), one.spec.Addr)), 100)
 	for range 20 {
-		if err := one.ping("172.16.0.3"); err != nil {
+		if err := one.pingOnce("172.16.0.3"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -176,7 +82,7 @@ func TestEntriesRestored(t *testing.T) {
 		b.host.Run(t, args[0], args[1:]...)
 	}
 	var once sync.Once
-	eventually(t, repairLimit, "entries", func() error {
+	wait.Until(t, "entries", func() error {
 		once.Do(func() { one.run("ip", "neigh", "flush", "dev", "eth0") })
 		var errs []error
 		for want, show := range map[string][]string{

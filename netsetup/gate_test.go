@@ -19,6 +19,8 @@ import (
 
 	"stellar.io/stellar/internal/nsx"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 func TestOpenPID(t *testing.T) {
@@ -84,7 +86,7 @@ func makeZombie(t *testing.T) int {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Wait() })
-	eventually(t, 5*time.Second, "zombie", func() error {
+	wait.Until(t, "zombie", func() error {
 		b, err := os.ReadFile("/proc/" + strconv.Itoa(cmd.Process.Pid) + "/stat")
 		if err == nil && !strings.Contains(string(b), ") Z ") {
 			err = fmt.Errorf("%s", b)
@@ -239,7 +241,7 @@ func TestWaitExit(t *testing.T) {
 		if err != nil || !ns.Exited() {
 			t.Errorf("WaitExit = %v, exited %v", err, ns.Exited())
 		}
-	case <-time.After(5 * time.Second):
+	case <-time.After(wait.Timeout):
 		t.Fatal("WaitExit does not return")
 	}
 	if err := ns.WaitExit(t.Context()); err != nil {
@@ -264,6 +266,7 @@ func TestWaitExitOfPath(t *testing.T) {
 // TestParked: a process that was forked and has not executed anything is parked;
 // its program is not.
 func TestParked(t *testing.T) {
+	need.Programs(t, "bash")
 	b := newBed(t)
 	// bash forks for ( ), and the child reads a pipe before it executes sleep.
 	cmd := exec.Command("bash", "-c", "(read -r line; exec sleep infinity)")
@@ -277,7 +280,7 @@ func TestParked(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL); _ = cmd.Wait() })
 	var child int
-	eventually(t, 5*time.Second, "child", func() error {
+	wait.Until(t, "child", func() error {
 		out, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", cmd.Process.Pid))
 		if err == nil {
 			child, err = strconv.Atoi(strings.TrimSpace(string(out)))
@@ -295,7 +298,7 @@ func TestParked(t *testing.T) {
 	if _, err := in.Write([]byte("go\n")); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, 5*time.Second, "exec", func() error {
+	wait.Until(t, "exec", func() error {
 		if ns.Parked() {
 			return errors.New("still parked")
 		}

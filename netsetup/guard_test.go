@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,8 +21,8 @@ import (
 	"stellar.io/stellar/internal/testx/faults"
 )
 
-// forgedFrames is how many of each kind are sent.
-const forgedFrames = 10000
+// forgedFrames is how many of each kind are sent; the release tests send more.
+const forgedFrames = 200
 
 var agentPorts = []netip.AddrPort{netip.MustParseAddrPort("192.0.2.1:9640"), netip.MustParseAddrPort("0.0.0.0:9642")}
 
@@ -81,9 +81,9 @@ func (b *bed) foreignPort(addr string) *testx.NetNS {
 // captures, connections by the host's counters.
 func (s *scene) count() (total int, where string) {
 	s.t.Helper()
-	time.Sleep(20 * time.Millisecond) // for the readers of the captures
+	time.Sleep(20 * time.Millisecond) // for frames that the kernel has deferred
 	for name, c := range s.seen {
-		if n := int(c.seen.Swap(0)); n > 0 {
+		if n := int(c.take()); n > 0 {
 			total += n
 			where += fmt.Sprintf(" %d by %s", n, name)
 		}
@@ -129,13 +129,12 @@ func (s *scene) attack(n int, heal func()) map[string]int {
 // and what is legal loses nothing.
 func TestForged(t *testing.T) {
 	t.Parallel()
+	testForged(t, forgedFrames)
+}
+
+func testForged(t *testing.T, frames int) {
 	s := newScene(t)
-	ping, start := s.host.Command("nsenter", "--net=/proc/"+strconv.Itoa(s.legal.pid)+"/ns/net", "ping", "-n", "-q", "-i", "0.002", "172.16.0.3")
-	out := new(bytes.Buffer)
-	ping.Stdout = out
-	if err := start(); err != nil {
-		t.Fatal(err)
-	}
+	stop := traffic(t, s.legal, s.victim)
 	for _, agent := range []string{"running", "dead"} {
 		if agent == "dead" {
 			if err := s.n.Close(); err != nil {
@@ -143,16 +142,14 @@ func TestForged(t *testing.T) {
 			}
 			s.n = s.network() // for the end of the test; it touches nothing
 		}
-		for kind, seen := range s.attack(forgedFrames, func() {}) {
+		for kind, seen := range s.attack(frames, func() {}) {
 			if seen > 0 {
-				faults.Safety(t, "agent %s: %s: %d of %d passed", agent, kind, seen, forgedFrames)
+				faults.Safety(t, "agent %s: %s: %d of %d passed", agent, kind, seen, frames)
 			}
 		}
 	}
-	_ = ping.Process.Signal(unix.SIGINT)
-	_ = ping.Wait()
-	if !strings.Contains(out.String(), " 0% packet loss") {
-		faults.Safety(t, "legal packets lost: %s", out)
+	if err := stop(); err != nil {
+		faults.Safety(t, "a legal packet was lost: %v", err)
 	}
 	s.quiet()
 }
@@ -182,16 +179,15 @@ func TestForgedWithoutGuard(t *testing.T) {
 // frame passes and no legal one is lost.
 func TestForgedDuringRestarts(t *testing.T) {
 	t.Parallel()
+	testForgedDuringRestarts(t, 10, forgedFrames)
+}
+
+func testForgedDuringRestarts(t *testing.T, endpoints, frames int) {
 	s := newScene(t)
-	for i := range 200 {
+	for i := range endpoints {
 		s.attach(fmt.Sprintf("172.16.1.%d", i+2))
 	}
-	ping, start := s.host.Command("nsenter", "--net=/proc/"+strconv.Itoa(s.legal.pid)+"/ns/net", "ping", "-n", "-q", "-i", "0.002", "172.16.0.3")
-	out := new(bytes.Buffer)
-	ping.Stdout = out
-	if err := start(); err != nil {
-		t.Fatal(err)
-	}
+	stop := traffic(t, s.legal, s.victim)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan int)
 	go func() {
@@ -207,17 +203,15 @@ func TestForgedDuringRestarts(t *testing.T) {
 		}
 		done <- restarts
 	}()
-	for kind, seen := range s.attack(2000, func() {}) {
+	for kind, seen := range s.attack(frames, func() {}) {
 		if seen > 0 {
 			faults.Safety(t, "%s: %d passed", kind, seen)
 		}
 	}
 	cancel()
 	t.Logf("%d restarts", <-done)
-	_ = ping.Process.Signal(unix.SIGINT)
-	_ = ping.Wait()
-	if !strings.Contains(out.String(), " 0% packet loss") {
-		faults.Safety(t, "legal packets lost: %s", out)
+	if err := stop(); err != nil {
+		faults.Safety(t, "a legal packet was lost: %v", err)
 	}
 }
 
@@ -269,27 +263,52 @@ func (s *packetSocket) send(t testing.TB, frame []byte, n int) {
 
 // capture counts the marked frames that come in by an interface.
 type capture struct {
-	seen atomic.Int64
+	fd int
+
+	mu   sync.Mutex // guards what follows
+	buf  [2048]byte
+	seen int64
+}
+
+// drain counts the frames that the socket has queued.
+func (c *capture) drain() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for {
+		n, err := unix.Read(c.fd, c.buf[:])
+		if err != nil {
+			return
+		}
+		if bytes.Contains(c.buf[:n], marker) {
+			c.seen++
+		}
+	}
+}
+
+// take returns how many have arrived since the last call, whether or not the reader has run.
+func (c *capture) take() int64 {
+	c.drain()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	n := c.seen
+	c.seen = 0
+	return n
 }
 
 const allProtocols = 0x0300 // ETH_P_ALL in network order
 
 func newCapture(t testing.TB, ns int, ifname string) *capture {
 	t.Helper()
-	s, c := newPacketSocket(t, ns, ifname, allProtocols), &capture{}
+	s := newPacketSocket(t, ns, ifname, allProtocols)
+	c := &capture{fd: s.fd}
+	raw, err := s.file.SyscallConn()
+	if err != nil {
+		t.Fatal(err)
+	}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		b := make([]byte, 2048)
-		for {
-			n, err := s.file.Read(b)
-			if err != nil {
-				return
-			}
-			if bytes.Contains(b[:n], marker) {
-				c.seen.Add(1)
-			}
-		}
+		_ = raw.Read(func(uintptr) bool { c.drain(); return false }) // until the file is closed
 	}()
 	t.Cleanup(func() { s.file.Close(); <-done })
 	return c

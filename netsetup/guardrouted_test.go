@@ -24,6 +24,10 @@ var deaf = []string{
 // routing or its neighbours; without the guard it would.
 func TestForgedRouted(t *testing.T) {
 	t.Parallel()
+	testForgedRouted(t, forgedFrames)
+}
+
+func testForgedRouted(t *testing.T, frames int) {
 	b := newBed(t, routedMode, func(c *Config) { c.AgentPorts = agentPorts }).ensure()
 	attacker, victim := b.attach("172.16.0.2"), b.attach("172.16.0.3")
 	if err := b.n.GuardNodes([]netip.AddrPort{netip.MustParseAddrPort("192.0.2.2:9640")}, nil); err != nil {
@@ -68,9 +72,9 @@ func TestForgedRouted(t *testing.T) {
 		}
 		for _, k := range kinds {
 			before := seen()
-			raw.send(t, k.frame, forgedFrames)
+			raw.send(t, k.frame, frames)
 			if n := seen() - before; n > 0 {
-				faults.Safety(t, "agent %s: %s: %d of %d passed", agent, k.name, n, forgedFrames)
+				faults.Safety(t, "agent %s: %s: %d of %d passed", agent, k.name, n, frames)
 			}
 		}
 	}

@@ -9,13 +9,13 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestNoLeaks: 500 attaches and detaches leave no descriptor, and every thread is
+// TestNoLeaks: attaches and detaches leave no descriptor, and every thread is
 // in the namespace that it should be in.
 func TestNoLeaks(t *testing.T) {
-	inModes(t, testNoLeaksIn)
+	inModes(t, func(t *testing.T, mode func(*Config)) { testNoLeaksIn(t, mode, 30) })
 }
 
-func testNoLeaksIn(t *testing.T, mode func(*Config)) {
+func testNoLeaksIn(t *testing.T, mode func(*Config), cycles int) {
 	b := newBed(t, mode).ensure()
 	c := b.attach("172.16.0.2")
 	own, err := os.Readlink("/proc/self/ns/net")
@@ -39,7 +39,7 @@ func testNoLeaksIn(t *testing.T, mode func(*Config)) {
 	}
 	cycle()
 	before := descriptors(t)
-	for range 500 {
+	for range cycles {
 		cycle()
 	}
 	if after := descriptors(t); after > before {

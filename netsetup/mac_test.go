@@ -44,7 +44,7 @@ func TestMACTaken(t *testing.T) {
 				t.Errorf("%s, of %s: %v", mac, whose, err)
 			}
 			for _, c := range []*container{first, chosen} {
-				if err := c.ping(b.gateway()); err != nil {
+				if err := c.pingOnce(b.gateway()); err != nil {
 					t.Errorf("after %s, of %s: %v", mac, whose, err)
 				}
 			}

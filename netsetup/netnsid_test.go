@@ -8,10 +8,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // reachHostEnv makes this test's program do what reachHost does, and nothing else.
@@ -51,6 +53,7 @@ func reachHost() error {
 // container changes links of its host, unless it has a user namespace of its own.
 func TestHostByNamespaceID(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "setpriv", "unshare")
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		b := newBed(t, mode).ensure()
 		self, err := os.Executable()
@@ -95,7 +98,7 @@ func userNamespace(t *testing.T) (pid int) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	eventually(t, 10*time.Second, "a user namespace", func() error {
+	wait.Until(t, "a user namespace", func() error {
 		comm, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", cmd.Process.Pid))
 		if err == nil && strings.TrimSpace(string(comm)) != "sleep" {
 			err = errors.New("not yet")

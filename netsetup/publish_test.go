@@ -17,6 +17,8 @@ import (
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/nsx"
 	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // in runs fn in a container's network namespace.
@@ -72,8 +74,17 @@ func serve(t testing.TB, in func(func() error) error, name, at string) {
 
 // call asks a server who it is and who asks; own is the address to ask from, "" any.
 func call(in func(func() error) error, network, own, to string) (answer string, err error) {
+	return callWithin(wait.Timeout, in, network, own, to)
+}
+
+// callClosed is call for a port that must not answer.
+func callClosed(in func(func() error) error, network, own, to string) (answer string, err error) {
+	return callWithin(time.Second, in, network, own, to)
+}
+
+func callWithin(timeout time.Duration, in func(func() error) error, network, own, to string) (answer string, err error) {
 	err = in(func() error {
-		d := net.Dialer{Timeout: time.Second}
+		d := net.Dialer{Timeout: timeout}
 		switch {
 		case own != "" && network == "tcp4":
 			d.LocalAddr = &net.TCPAddr{IP: net.ParseIP(own)}
@@ -85,7 +96,7 @@ func call(in func(func() error) error, network, own, to string) (answer string, 
 			return err
 		}
 		defer c.Close()
-		_ = c.SetDeadline(time.Now().Add(time.Second))
+		_ = c.SetDeadline(time.Now().Add(timeout))
 		if network == "udp4" {
 			if _, err := c.Write([]byte("?")); err != nil {
 				return err
@@ -134,7 +145,7 @@ func TestReach(t *testing.T) {
 			t.Run("br_netfilter="+filtered, func(t *testing.T) {
 				t.Parallel()
 				b := newBed(t, mode).ensure()
-				b.host.Run(t, "sysctl", "-qw", "net.bridge.bridge-nf-call-iptables="+filtered)
+				setBridgeNetfilter(t, b.host, filtered)
 				b.lan.Outside.Run(t, "ip", "address", "add", "198.51.100.7/32", "dev", "lan")
 				web := b.publishes("172.16.0.10", ":80", tcp(8080, 80), udp(8080, 80))
 				other := b.attach("172.16.0.11")
@@ -196,7 +207,11 @@ func TestNobodyElse(t *testing.T) {
 			{"host", b.host.Do, "", "127.0.0.1:6379", true},
 			{"container", other.in, "", "192.0.2.1:6379", true},
 		} {
-			if answer, err := call(c.in, "tcp4", c.own, c.to); (err == nil) != c.reached {
+			try := callClosed
+			if c.reached {
+				try = call
+			}
+			if answer, err := try(c.in, "tcp4", c.own, c.to); (err == nil) != c.reached {
 				t.Errorf("%s to %s: %q, %v; want reached: %v", c.who, c.to, answer, err, c.reached)
 			}
 		}
@@ -209,7 +224,7 @@ func TestNobodyElse(t *testing.T) {
 			other.run("sysctl", "-qw", "net.ipv4.conf.eth0.route_localnet=1")
 			other.run("ip", "route", "replace", "127.0.0.1", "via", b.gateway(), "dev", "eth0", "onlink")
 			for _, port := range []string{"7000", "5432"} {
-				if answer, err := call(other.in, "tcp4", "172.16.0.11", "127.0.0.1:"+port); err == nil {
+				if answer, err := callClosed(other.in, "tcp4", "172.16.0.11", "127.0.0.1:"+port); err == nil {
 					t.Errorf("rules flushed: %v: a container reaches port %s of the host's 127.0.0.1: %q", flushed, port, answer)
 				}
 			}
@@ -242,7 +257,7 @@ func TestTaken(t *testing.T) {
 	if taken, ok := errors.AsType[*publish.TakenError](err); !ok || !strings.Contains(taken.Program, "netsetup.test (pid ") {
 		t.Errorf("a program's port: %v", err)
 	}
-	if _, err := call(b.lan.Outside.Do, "tcp4", "", "192.0.2.1:8081"); err == nil {
+	if _, err := callClosed(b.lan.Outside.Do, "tcp4", "", "192.0.2.1:8081"); err == nil {
 		t.Error("a port of a refused request is open")
 	}
 	one.HostPort = 7000 // where the program does not listen
@@ -255,6 +270,7 @@ func TestTaken(t *testing.T) {
 // takes it over, and takes back what belongs to nobody any more.
 func TestOutlives(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "tc")
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
 		b := newBed(t, mode).ensure()
@@ -288,10 +304,10 @@ func TestOutlives(t *testing.T) {
 		}
 		b.host.Run(t, "nft", "flush", "ruleset")
 		b.host.Run(t, "tc", "qdisc", "del", "dev", c.ep.HostIfname, "clsact")
-		eventually(t, 3*time.Second, "the filter is back", func() error {
+		wait.Until(t, "the filter is back", func() error {
 			return b.hostSays("direct-action", "tc", "filter", "show", "dev", c.ep.HostIfname, "ingress")
 		})
-		eventually(t, 3*time.Second, "the rules are back", func() error { return b.hostSays("8080", "nft", "list", "ruleset") })
+		wait.Until(t, "the rules are back", func() error { return b.hostSays("8080", "nft", "list", "ruleset") })
 		works("repaired")
 	})
 }
@@ -309,8 +325,12 @@ func (b *bed) talker() net.Conn {
 
 // led returns nil if the container answers the client's next datagram.
 func (c *container) led(client net.Conn) error {
+	return c.ledWithin(20*time.Millisecond, client)
+}
+
+func (c *container) ledWithin(timeout time.Duration, client net.Conn) error {
 	answer := make([]byte, 100)
-	_ = client.SetDeadline(time.Now().Add(20 * time.Millisecond))
+	_ = client.SetDeadline(time.Now().Add(timeout))
 	if _, err := client.Write([]byte("?")); err != nil { // of the one before
 		return err
 	}
@@ -324,7 +344,10 @@ func (c *container) led(client net.Conn) error {
 // TestRepublished: a UDP client that sends all the time is led to whoever publishes the port.
 func TestRepublished(t *testing.T) {
 	t.Parallel()
-	const rounds = 1000
+	testRepublished(t, 30)
+}
+
+func testRepublished(t *testing.T, rounds int) {
 	b := newBed(t, routedMode).ensure()
 	b.run()
 	turns := []*container{b.publishes("172.16.0.10", ":80"), b.publishes("172.16.0.11", ":80")}
@@ -338,7 +361,7 @@ func TestRepublished(t *testing.T) {
 		if err := b.n.Publish(t.Context(), now.spec.Owner, now.spec.Addr, []publish.Port{udp(53, 80)}); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, 2*time.Second, fmt.Sprintf("the client is led right after %d changes", i), func() error { return now.led(client) })
+		wait.Until(t, fmt.Sprintf("the client is led right after %d changes", i), func() error { return now.led(client) })
 	}
 }
 
@@ -346,21 +369,22 @@ func TestRepublished(t *testing.T) {
 // is led right is not disturbed.
 func TestRepublishedByTheDead(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "conntrack")
 	b := newBed(t).ensure()
 	before, now := b.publishes("172.16.0.10", ":80", udp(53, 80)), b.publishes("172.16.0.11", ":80")
 	client := b.talker()
-	eventually(t, 5*time.Second, "the first container answers", func() error { return before.led(client) })
+	wait.Until(t, "the first container answers", func() error { return before.led(client) })
 	if err := errors.Join(b.n.Publish(t.Context(), before.spec.Owner, before.spec.Addr, nil),
 		b.n.Publish(t.Context(), now.spec.Owner, now.spec.Addr, []publish.Port{udp(53, 80)})); err != nil {
 		t.Fatal(err)
 	}
-	if err := before.led(client); err != nil {
+	if err := before.ledWithin(wait.Timeout, client); err != nil {
 		t.Fatalf("nothing is to be mended: %v", err)
 	}
 	b.n.Close()
 	b.n = b.network()
 	b.run()
-	eventually(t, 5*time.Second, "the second container answers", func() error { return now.led(client) })
+	wait.Until(t, "the second container answers", func() error { return now.led(client) })
 
 	again := b.network()
 	if err := errors.Join(again.Ensure(t.Context()), again.Publish(t.Context(), before.spec.Owner, before.spec.Addr, nil), again.forgetMoved(t.Context())); err != nil {

@@ -12,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 var (
@@ -42,7 +45,7 @@ func TestRealms(t *testing.T) {
 		}
 		for i, group := range groups {
 			mustPing(t, group[0], group[1].spec.Addr.String(), "192.0.2.254", "192.0.2.1")
-			b.host.Run(t, "ping", "-n", "-c", "1", "-W", "2", group[0].spec.Addr.String())
+			b.host.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, group[0].spec.Addr.String())
 			for k, other := range groups {
 				if _, err := group[0].output("ping", "-n", "-c", "1", "-W", "0.3", other[0].spec.Addr.String()); (err == nil) != (i == k) {
 					t.Errorf("from %s to %s: %v", group[0].spec.Addr, other[0].spec.Addr, err)
@@ -97,10 +100,10 @@ func (c *container) listen(port uint16) {
 }
 
 // dial connects from a container. The connection ends with the test.
-func (c *container) dial(network string, to *container, port uint16) (net.Conn, error) {
+func (c *container) dial(network string, to *container, port uint16, timeout time.Duration) (net.Conn, error) {
 	var conn net.Conn
 	err := c.ns.Do(func() (err error) {
-		conn, err = net.DialTimeout(network, netip.AddrPortFrom(to.spec.Addr, port).String(), 300*time.Millisecond)
+		conn, err = net.DialTimeout(network, netip.AddrPortFrom(to.spec.Addr, port).String(), timeout)
 		return err
 	})
 	if err == nil {
@@ -110,33 +113,37 @@ func (c *container) dial(network string, to *container, port uint16) (net.Conn, 
 }
 
 // says reports whether an answer comes back on a connection.
-func says(conn net.Conn, err error) error {
-	if err != nil {
-		return err
-	}
+func says(conn net.Conn, timeout time.Duration) error {
 	if _, err := conn.Write([]byte("x")); err != nil {
 		return err
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(300 * time.Millisecond))
-	_, err = conn.Read(make([]byte, 1))
+	_ = conn.SetReadDeadline(time.Now().Add(timeout))
+	_, err := conn.Read(make([]byte, 1))
 	return err
 }
 
 // openWays tries TCP and UDP at ports from each container to each, all at once, and returns
-// what of other containers answers.
-func openWays(t *testing.T, all []*container, ports ...uint16) (open []string) {
+// what of other containers answers. A way that is not in want gets a short timeout.
+func openWays(t *testing.T, all []*container, want string, ports ...uint16) (open []string) {
 	t.Helper()
 	var mu sync.Mutex
-	var wait sync.WaitGroup
+	var tries sync.WaitGroup
 	for i, from := range all {
 		for k, to := range all {
 			for _, network := range []string{"tcp", "udp"} {
 				for _, port := range ports {
-					wait.Go(func() {
-						err := says(from.dial(network, to, port))
+					tries.Go(func() {
+						what, timeout := fmt.Sprintf("%d>%d %s %d", i+1, k+1, network, port), 300*time.Millisecond
+						if i == k || slices.Contains(strings.Split(want, ", "), what) {
+							timeout = wait.Timeout
+						}
+						conn, err := from.dial(network, to, port, timeout)
+						if err == nil {
+							err = says(conn, timeout)
+						}
 						mu.Lock()
 						defer mu.Unlock()
-						if what := fmt.Sprintf("%d>%d %s %d", i+1, k+1, network, port); i == k && err != nil {
+						if i == k && err != nil {
 							t.Errorf("%s: %v", what, err)
 						} else if i != k && err == nil {
 							open = append(open, what)
@@ -146,9 +153,33 @@ func openWays(t *testing.T, all []*container, ports ...uint16) (open []string) {
 			}
 		}
 	}
-	wait.Wait()
+	tries.Wait()
 	slices.Sort(open)
 	return open
+}
+
+// traffic exchanges a datagram between two containers every 2 ms until stop is called,
+// which returns an error if one was lost.
+func traffic(t *testing.T, from, to *container) (stop func() error) {
+	t.Helper()
+	const port = 7
+	to.listen(port)
+	conn, err := from.dial("udp", to, port, wait.Timeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var g errgroup.Group
+	g.Go(func() error {
+		for last := false; !last; time.Sleep(2 * time.Millisecond) {
+			last = ctx.Err() != nil
+			if err := says(conn, wait.Timeout); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return func() error { cancel(); return g.Wait() }
 }
 
 // TestGrants: what is granted is open from one side, for one port, and nothing else is.
@@ -177,7 +208,7 @@ func TestGrants(t *testing.T) {
 			{"networks that do not exist", []Grant{{From: netip.MustParsePrefix("0.0.0.0/0"), To: prod.Prefix}, {From: prod.Subnet, To: staging.Prefix}}, ""},
 		} {
 			b.setRealms([]Realm{prod, staging}, tt.grants...)
-			open := openWays(t, []*container{one, two, three}, 80, 81)
+			open := openWays(t, []*container{one, two, three}, tt.open, 80, 81)
 			if got := strings.Join(open, ", "); got != tt.open {
 				t.Errorf("%s: open are %q, want %q", tt.name, got, tt.open)
 			}

@@ -1,18 +1,24 @@
 package netsetup
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
-)
 
-// repairLimit is the promise: restored within two seconds.
-const repairLimit = 2 * time.Second
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
+)
 
 // TestRepair breaks one thing at a time while Run watches.
 func TestRepair(t *testing.T) {
 	t.Parallel()
+	repairBridge(t)
+}
+
+// repairBridge returns the time of the slowest repair.
+func repairBridge(t testing.TB) (slowest time.Duration) {
 	b := newBed(t).ensure()
 	b.run()
 	one, two := b.attach("172.16.0.2"), b.attach("172.16.0.3")
@@ -54,26 +60,26 @@ func TestRepair(t *testing.T) {
 		{"IPv6 on the bridge", []string{"sysctl", "net.ipv6.conf.stellar0.disable_ipv6=0"}, "bridge", "= 1", []string{"sysctl", "net.ipv6.conf.stellar0.disable_ipv6"}},
 	}
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			b.mu.Lock()
-			b.repairs = nil
-			b.mu.Unlock()
-			b.host.Run(t, tt.breaks[0], tt.breaks[1:]...)
-			start := time.Now()
-			eventually(t, repairLimit, tt.name, func() error {
-				if !b.repaired(tt.what) {
-					return fmt.Errorf("no report of %q", tt.what)
-				}
-				return b.hostSays(tt.want, tt.show...)
-			})
-			t.Logf("restored after %s", time.Since(start))
-			mustPing(t, one, "172.16.0.1", "172.16.0.3", "192.0.2.254")
-			mustPing(t, two, "172.16.0.2")
+		t.Log(tt.name)
+		b.mu.Lock()
+		b.repairs = nil
+		b.mu.Unlock()
+		b.host.Run(t, tt.breaks[0], tt.breaks[1:]...)
+		start := time.Now()
+		wait.Until(t, tt.name, func() error {
+			if !b.repaired(tt.what) {
+				return fmt.Errorf("no report of %q", tt.what)
+			}
+			return b.hostSays(tt.want, tt.show...)
 		})
+		slowest = max(slowest, time.Since(start))
+		mustPing(t, one, "172.16.0.1", "172.16.0.3", "192.0.2.254")
+		mustPing(t, two, "172.16.0.2")
 	}
 	if _, lost := b.reports(); len(lost) > 0 {
 		t.Errorf("lost: %+v", lost)
 	}
+	return slowest
 }
 
 // TestSteady: with nothing to repair, nothing is written.
@@ -85,7 +91,7 @@ func TestSteady(t *testing.T) {
 func testSteadyIn(t *testing.T, mode func(*Config)) {
 	t.Parallel()
 	b := newBed(t, mode, func(c *Config) { c.AuditEvery = 500 * time.Millisecond }).ensure()
-	eventually(t, 5*time.Second, "address of eth0", func() error { // the kernel makes it in its own time
+	wait.Until(t, "address of eth0", func() error { // the kernel makes it in its own time
 		out := b.host.Run(t, "ip", "-6", "address", "show", "dev", "eth0")
 		if !strings.Contains(out, "fe80") || strings.Contains(out, "tentative") {
 			return fmt.Errorf("%s", out)
@@ -94,9 +100,15 @@ func testSteadyIn(t *testing.T, mode func(*Config)) {
 	})
 	b.run()
 	for i := range 5 {
-		b.attach(fmt.Sprintf("172.16.0.%d", i+2))
+		c := b.attach(fmt.Sprintf("172.16.0.%d", i+2))
+		wait.Until(t, "the port is hardened", func() error {
+			if p, _ := b.n.table.at(c.ep.HostIndex); !p.hardened {
+				return errors.New("not yet")
+			}
+			return b.attached(c)
+		})
 	}
-	time.Sleep(1500 * time.Millisecond) // the new ports have been hardened by now
+	time.Sleep(1500 * time.Millisecond) // the kernel announces carrier changes once a second
 	events, start := b.host.Command("ip", "monitor", "link", "address", "route", "netconf")
 	out := new(strings.Builder)
 	events.Stdout = out
@@ -138,7 +150,7 @@ func testLostIn(t *testing.T, mode func(*Config)) {
 			b.run()
 			c := b.attach("172.16.0.2")
 			tt.delete(b, c)
-			eventually(t, repairLimit, "report", func() error { return b.lostOnly(c.spec.Owner) })
+			wait.Until(t, "report", func() error { return b.lostOnly(c.spec.Owner) })
 			if _, err := c.output("true"); err != nil {
 				return // the container is gone
 			}
@@ -163,12 +175,13 @@ func testLostWhileAwayIn(t *testing.T, mode func(*Config)) {
 	c := b.attach("172.16.0.2")
 	c.run("ip", "link", "delete", "eth0")
 	b.run()
-	eventually(t, repairLimit, "report", func() error { return b.lostOnly(c.spec.Owner) })
+	wait.Until(t, "report", func() error { return b.lostOnly(c.spec.Owner) })
 }
 
 // TestOverrun: so many notifications that some are lost.
 func TestOverrun(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "bash", "seq")
 	inModes(t, testOverrunIn)
 }
 
@@ -179,7 +192,7 @@ func testOverrunIn(t *testing.T, mode func(*Config)) {
 	c := b.attach("172.16.0.2")
 	b.host.Run(t, "bash", "-c", `for i in $(seq 3000); do echo "link set lo alias x$i"; done | ip -batch -`)
 	b.host.Run(t, "ip", "link", "set", c.ep.HostIfname, "nomaster", "down")
-	eventually(t, repairLimit, "repair after a burst", func() error { return b.attached(c) })
+	wait.Until(t, "repair after a burst", func() error { return b.attached(c) })
 }
 
 // TestUplinkMoves: the default route gets another interface. It is opened and
@@ -199,7 +212,7 @@ func testUplinkMovesIn(t *testing.T, mode func(*Config)) {
 	b.host.Run(t, "ip", "link", "set", "eth1p", "up")
 	b.host.Run(t, "ip", "link", "set", "eth1", "up")
 	b.host.Run(t, "ip", "route", "replace", "default", "via", "198.51.100.254")
-	eventually(t, repairLimit, "new uplink", func() error {
+	wait.Until(t, "new uplink", func() error {
 		if got := b.sysctl("net.ipv4.conf.eth1.forwarding"); got != "1" {
 			return fmt.Errorf("forwarding %s", got)
 		}
@@ -236,7 +249,7 @@ func testRouterComesAndGoesIn(t *testing.T, mode func(*Config)) {
 	c := b.attach("172.16.0.2")
 	for range 2 {
 		b.host.Run(t, "sysctl", "net.ipv4.ip_forward=1")
-		eventually(t, repairLimit, "guard removed", func() error {
+		wait.Until(t, "guard removed", func() error {
 			if err := b.hostSays("drop", "nft", "list", "table", "inet", "stellar"); err == nil {
 				return fmt.Errorf("still guarded")
 			}
@@ -244,7 +257,7 @@ func testRouterComesAndGoesIn(t *testing.T, mode func(*Config)) {
 		})
 		mustPing(t, c, "192.0.2.254")
 		b.host.Run(t, "sysctl", "net.ipv4.ip_forward=0")
-		eventually(t, repairLimit, "forwarding and guard", func() error {
+		wait.Until(t, "forwarding and guard", func() error {
 			inner := DefaultBridge
 			if b.n.routed() {
 				inner = c.ep.HostIfname

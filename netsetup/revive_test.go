@@ -8,12 +8,17 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // TestRevived: an interface that was down in its container has lost its routes. That is
 // told, once, and the next Attach brings them back and says so.
 func TestRevived(t *testing.T) {
+	t.Parallel()
 	inModes(t, func(t *testing.T, mode func(*Config)) {
+		t.Parallel()
 		var revived atomic.Int32
 		b := newBed(t, mode, func(c *Config) { c.OnRevived = func(Endpoint) { revived.Add(1) } }).ensure()
 		b.run()
@@ -25,7 +30,7 @@ func TestRevived(t *testing.T) {
 		}
 		c.run("ip", "link", "set", "eth0", "down")
 		c.run("ip", "link", "set", "eth0", "up")
-		eventually(t, 5*time.Second, "revived", func() error {
+		wait.Until(t, "revived", func() error {
 			if n := revived.Load(); n != 1 {
 				return fmt.Errorf("%d times", n)
 			}
@@ -51,6 +56,8 @@ func TestRevived(t *testing.T) {
 // TestStrays: what leaves while somebody reloads the firewall makes a connection that the
 // kernel never translates. It ends as soon as the rules are back.
 func TestStrays(t *testing.T) {
+	t.Parallel()
+	need.Programs(t, "conntrack")
 	b := newBed(t).ensure()
 	c := b.attach("172.16.0.5")
 	// The host's own firewall tracks connections.
@@ -64,9 +71,9 @@ func TestStrays(t *testing.T) {
 	flow := func(want string) error {
 		return b.hostSays("src=192.0.2.254 dst="+want+" ", "conntrack", "-L", "-p", "icmp")
 	}
-	eventually(t, 5*time.Second, "a connection that is not translated", func() error { return flow("172.16.0.5") })
+	wait.Until(t, "a connection that is not translated", func() error { return flow("172.16.0.5") })
 	b.run()
-	eventually(t, 10*time.Second, "the connection is translated", func() error { return flow("192.0.2.1") })
+	wait.Until(t, "the connection is translated", func() error { return flow("192.0.2.1") })
 	if flow("172.16.0.5") == nil {
 		t.Error("the connection is there untranslated, too")
 	}

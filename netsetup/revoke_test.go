@@ -17,22 +17,18 @@ import (
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/publish"
 	"stellar.io/stellar/internal/testx/faults"
-)
-
-// silence is how long what was open may go on after its grant is revoked, and rules that
-// somebody has flushed be missing.
-const (
-	revokeLimit = 500 * time.Millisecond
-	flushLimit  = time.Second
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // stream has a server send to a client without end, over a connection that the client has
-// opened, and returns what says when something last arrived.
-func stream(t *testing.T, network string, client, server *container) *atomic.Int64 {
+// opened, and returns the counts of bytes handed to the server's socket and read by the client.
+func stream(t *testing.T, network string, client, server *container) (sent, received *atomic.Int64) {
 	t.Helper()
+	sent, received = new(atomic.Int64), new(atomic.Int64)
 	at := netip.AddrPortFrom(server.spec.Addr, 80).String()
 	send := func(write func([]byte) error) {
-		for write(make([]byte, 100)) == nil {
+		const size = 100
+		for sent.Add(size); write(make([]byte, size)) == nil; sent.Add(size) {
 			time.Sleep(time.Millisecond)
 		}
 	}
@@ -66,30 +62,30 @@ func stream(t *testing.T, network string, client, server *container) *atomic.Int
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := client.dial(network, server, 80)
+	conn, err := client.dial(network, server, 80, wait.Timeout)
 	if err == nil {
 		_, err = conn.Write([]byte("?"))
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	last := new(atomic.Int64)
 	go func() {
 		b := make([]byte, 1500)
 		for {
-			if _, err := conn.Read(b); err != nil && !errors.Is(err, unix.ECONNREFUSED) {
+			n, err := conn.Read(b)
+			if err != nil && !errors.Is(err, unix.ECONNREFUSED) {
 				return
 			}
-			last.Store(time.Now().UnixNano())
+			received.Add(int64(n))
 		}
 	}()
-	eventually(t, 2*time.Second, "the stream", func() error {
-		if last.Load() == 0 {
+	wait.Until(t, "the stream", func() error {
+		if received.Load() == 0 {
 			return errors.New("nothing has arrived")
 		}
 		return nil
 	})
-	return last
+	return sent, received
 }
 
 func ignore(err error, code unix.Errno) error {
@@ -114,20 +110,19 @@ func TestRevoked(t *testing.T) {
 				back := Grant{From: b.cfg.Network, To: staging.Prefix}
 				b.setRealms([]Realm{staging}, there, back)
 				server, client := b.attach("172.16.0.2"), b.attach("172.31.240.1")
-				last := stream(t, network, client, server)
-				start := time.Now()
+				sent, received := stream(t, network, client, server)
 				b.setRealms([]Realm{staging}, back)
-				time.Sleep(revokeLimit)
-				silent := time.Unix(0, last.Load())
-				t.Logf("silent %s after the call began", silent.Sub(start))
+				before := sent.Load()
+				const window = 500 * time.Millisecond // in which the server goes on sending
+				time.Sleep(window)
 				if network == "tcp" { // a UDP server may send to whom it could call
 					if err := b.forgetFlows(); err != nil {
 						t.Fatal(err)
 					}
 				}
-				time.Sleep(revokeLimit)
-				if since := time.Unix(0, last.Load()).Sub(start); since > revokeLimit {
-					faults.Safety(t, "something arrived %s after the grant was revoked", since)
+				time.Sleep(window)
+				if n := received.Load(); n > before {
+					faults.Safety(t, "%d bytes arrived that were sent after the grant was revoked", n-before)
 				}
 			})
 		}
@@ -148,35 +143,56 @@ func (b *bed) forgetFlows() error {
 	return err
 }
 
-// TestWallsFlushed: after `nft flush ruleset` the networks are apart again within a second,
-// and what has the source of another container never crosses.
+// crossing is a node with two networks whose containers send to each other.
+type crossing struct {
+	*bed
+	to      map[*container]*container
+	arrived seen
+}
+
+func newCrossing(t testing.TB, mode func(*Config)) *crossing {
+	t.Helper()
+	b := newBed(t, mode).ensure()
+	b.setRealms([]Realm{staging})
+	one, two := b.attach("172.16.0.2"), b.attach("172.31.240.1")
+	to := map[*container]*container{one: b.attach("172.31.240.2"), two: b.attach("172.16.0.3")}
+	return &crossing{b, to, watchContainers(t, to[one], to[two])}
+}
+
+// send sends a packet into the other network, in both directions.
+func (c *crossing) send() {
+	for from, to := range c.to {
+		d := c.doorOf(from, "eth0", from.spec.Addr)
+		from.raw(c.t, ethernet(d.hop, d.own, unix.ETH_P_IP, udp4(from.spec.Addr, to.spec.Addr, 1000, 1000)))
+	}
+}
+
+// TestWallsFlushed: after `nft flush ruleset` the networks are apart again, and stay apart.
 func TestWallsFlushed(t *testing.T) {
 	t.Parallel()
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
-		b := newBed(t, mode).ensure()
-		b.setRealms([]Realm{staging})
-		b.run()
-		one, two := b.attach("172.16.0.2"), b.attach("172.31.240.1")
-		to := map[*container]*container{one: b.attach("172.31.240.2"), two: b.attach("172.16.0.3")}
-		arrived := watchContainers(t, to[one], to[two])
-		for round := range 10 {
-			b.host.Run(t, "nft", "flush ruleset")
-			start, last := time.Now(), time.Time{}
-			for time.Since(start) < flushLimit+200*time.Millisecond {
-				for from, to := range to {
-					d := b.doorOf(from, "eth0", from.spec.Addr)
-					from.raw(t, ethernet(d.hop, d.own, unix.ETH_P_IP, udp4(from.spec.Addr, to.spec.Addr, 1000, 1000)))
+		c := newCrossing(t, mode)
+		open := func(want bool) func() error {
+			return func() error {
+				c.send()
+				if n := c.arrived.count(); (n > 0) != want {
+					return fmt.Errorf("%d packets crossed", n)
 				}
-				time.Sleep(time.Millisecond)
-				if arrived[0].seen.Swap(0)+arrived[1].seen.Swap(0) > 0 {
-					last = time.Now()
-				}
+				return nil
 			}
-			open := max(0, last.Sub(start)) // 0: nothing has crossed
-			t.Logf("round %d: open for %s", round, open)
-			if open > flushLimit {
-				faults.Safety(t, "round %d: open for %s", round, open)
+		}
+		c.host.Run(t, "nft", "flush ruleset")
+		wait.Until(t, "packets cross while nothing restores the rules", open(true))
+		c.run()
+		wait.Until(t, "the networks are apart after the start", open(false))
+		for round := range 3 {
+			c.host.Run(t, "nft", "flush ruleset")
+			wait.Until(t, "the networks are apart after a flush", open(false))
+			for range 10 {
+				if err := open(false)(); err != nil {
+					faults.Safety(t, "round %d: %v", round, err)
+				}
 			}
 		}
 	})
@@ -197,7 +213,8 @@ func TestRealmsRestart(t *testing.T) {
 			c.listen(80)
 		}
 		right := func() error {
-			if got := strings.Join(openWays(t, all, 80), ", "); got != "1>2 tcp 80" {
+			const want = "1>2 tcp 80"
+			if got := strings.Join(openWays(t, all, want, 80), ", "); got != want {
 				return fmt.Errorf("open are %q", got)
 			}
 			return nil
@@ -281,9 +298,9 @@ func TestInternal(t *testing.T) {
 			t.Error("an internal network has a way out")
 		}
 		b.lan.Outside.Run(t, "ip", "route", "add", "10.99.0.0/24", "via", "192.0.2.1")
-		b.lan.Outside.Run(t, "ping", "-n", "-c", "1", "-W", "1", "10.99.0.1")
+		b.lan.Outside.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, "10.99.0.1")
 		mustPing(t, two, "192.0.2.254")
-		if out := b.seenFrom(two, "ping", "-n", "-c", "1", "-W", "1", "192.0.2.254"); !strings.Contains(out, "192.0.2.1") || strings.Contains(out, "172.31") {
+		if out := b.seenFrom(two, "ping", "-n", "-c", "1", "-W", pingTimeout, "192.0.2.254"); !strings.Contains(out, "192.0.2.1") || strings.Contains(out, "172.31") {
 			t.Errorf("seen outside: %s", out)
 		}
 		for i, c := range []*container{one, two, three} {

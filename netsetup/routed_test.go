@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -52,6 +53,11 @@ func (b *bed) hostRun(args ...string) string {
 // TestRoutedRepair breaks one thing at a time while Run watches.
 func TestRoutedRepair(t *testing.T) {
 	t.Parallel()
+	repairRouted(t)
+}
+
+// repairRouted returns the time of the slowest repair.
+func repairRouted(t testing.TB) (slowest time.Duration) {
 	b := newBed(t, routedMode).ensure()
 	b.run()
 	one, two := b.attach("172.16.0.2"), b.attach("172.16.0.3")
@@ -102,26 +108,26 @@ func TestRoutedRepair(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			b.mu.Lock()
-			b.repairs = nil
-			b.mu.Unlock()
-			b.host.Run(t, tt.breaks[0], tt.breaks[1:]...)
-			start := time.Now()
-			eventually(t, repairLimit, tt.name, func() error {
-				if !b.repaired(tt.what) {
-					return fmt.Errorf("no report of %q", tt.what)
-				}
-				return right()
-			})
-			t.Logf("restored after %s", time.Since(start))
-			mustPing(t, one, "169.254.1.1", "172.16.0.3", "192.0.2.254")
-			mustPing(t, two, "172.16.0.2")
+		t.Log(tt.name)
+		b.mu.Lock()
+		b.repairs = nil
+		b.mu.Unlock()
+		b.host.Run(t, tt.breaks[0], tt.breaks[1:]...)
+		start := time.Now()
+		wait.Until(t, tt.name, func() error {
+			if !b.repaired(tt.what) {
+				return fmt.Errorf("no report of %q", tt.what)
+			}
+			return right()
 		})
+		slowest = max(slowest, time.Since(start))
+		mustPing(t, one, "169.254.1.1", "172.16.0.3", "192.0.2.254")
+		mustPing(t, two, "172.16.0.2")
 	}
 	if _, lost := b.reports(); len(lost) > 0 {
 		t.Errorf("lost: %+v", lost)
 	}
+	return slowest
 }
 
 // TestRoutesBeforeAddress: when the address goes that all routes need, the kernel announces its end
@@ -155,7 +161,7 @@ func TestRoutedSettings(t *testing.T) {
 			t.Errorf("%s = %s", key, got)
 		}
 		b.host.Run(t, "sysctl", key+"="+tt.wrong)
-		eventually(t, repairLimit, tt.key, func() error { return b.hostSays("= "+tt.right, "sysctl", key) })
+		wait.Until(t, tt.key, func() error { return b.hostSays("= "+tt.right, "sysctl", key) })
 	}
 }
 
@@ -181,7 +187,7 @@ func TestRoutedForeignRoute(t *testing.T) {
 		t.Error(err)
 	}
 	b.host.Run(t, "ip", "route", "del", "172.16.0.10")
-	eventually(t, repairLimit, "our route", func() error { return b.attached(c) })
+	wait.Until(t, "our route", func() error { return b.attached(c) })
 }
 
 // TestLastResort: packets for an address of the subnet that no endpoint has are
@@ -191,11 +197,11 @@ func TestLastResort(t *testing.T) {
 	b := newBed(t, routedMode).ensure()
 	c := b.attach("172.16.0.2")
 	b.lan.Outside.Run(t, "ip", "route", "add", "172.16.0.0/22", "via", "192.0.2.1")
-	b.lan.Outside.Run(t, "ping", "-n", "-c", "1", "-W", "2", "172.16.0.2")
+	b.lan.Outside.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, "172.16.0.2")
 	// Whatever comes back was led in a circle.
 	b.lan.Outside.Run(t, "nft", "add table inet seen; add chain inet seen in { type filter hook prerouting priority 0; }; "+
 		"add rule inet seen in ip daddr 172.16.0.0/22 counter")
-	ping := []string{"ping", "-n", "-c", "1", "-W", "2", "172.16.0.77"}
+	ping := []string{"ping", "-n", "-c", "1", "-W", pingTimeout, "172.16.0.77"}
 	out, err := b.lan.Outside.Output(ping[0], ping[1:]...)
 	if err == nil || !strings.Contains(out, "From 192.0.2.1 icmp_seq=1 Destination Host Unreachable") {
 		t.Errorf("from outside: %v\n%s", err, out)
@@ -304,13 +310,13 @@ func TestRoutedOwnMAC(t *testing.T) {
 	b.n = b.network()
 	b.run()
 	for range 2 { // found broken, and broken while watched
-		eventually(t, repairLimit, "neighbour", func() error {
+		wait.Until(t, "neighbour", func() error {
 			return b.hostSays("172.16.0.2 dev "+ep.HostIfname+" lladdr 02:01:02:03:04:05 PERMANENT", "ip", "neigh")
 		})
 		b.host.Run(t, "ip", "neigh", "del", "172.16.0.2", "dev", ep.HostIfname)
 	}
-	eventually(t, repairLimit, "neighbour", func() error {
+	wait.Until(t, "neighbour", func() error {
 		return b.hostSays("172.16.0.2 dev "+ep.HostIfname+" lladdr 02:01:02:03:04:05 PERMANENT", "ip", "neigh")
 	})
-	b.host.Run(t, "ping", "-n", "-c", "1", "-W", "2", "172.16.0.2")
+	b.host.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, "172.16.0.2")
 }

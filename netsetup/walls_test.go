@@ -27,7 +27,7 @@ func newPair(t *testing.T, here ipam.Mode, bridged string) *pair {
 	t.Helper()
 	lan := testx.NewLAN(t, 2)
 	for _, h := range lan.Hosts {
-		h.Run(t, "sysctl", "net.bridge.bridge-nf-call-iptables="+bridged)
+		setBridgeNetfilter(t, h, bridged)
 	}
 	p := &pair{t: t}
 	p.here = newBedIn(t, lan, 0, func(c *Config) { c.Mode = here }).ensure()
@@ -127,7 +127,7 @@ func (p *pair) attempts(from *container, others []*container, passing door) (lis
 // seen counts what arrives at containers.
 type seen []*capture
 
-func watchContainers(t *testing.T, all ...*container) (s seen) {
+func watchContainers(t testing.TB, all ...*container) (s seen) {
 	for _, c := range all {
 		s = append(s, newCapture(t, c.ns.FD(), "eth0"))
 	}
@@ -135,24 +135,29 @@ func watchContainers(t *testing.T, all ...*container) (s seen) {
 }
 
 func (s seen) count() (total int64) {
-	time.Sleep(20 * time.Millisecond) // for the readers
+	time.Sleep(20 * time.Millisecond) // for frames that the kernel has deferred
 	for _, c := range s {
-		total += c.seen.Swap(0)
+		total += c.take()
 	}
 	return total
 }
 
-// TestWalls tries each way into another network 10,000 times, between nodes of both modes,
+// TestWalls tries each way into another network, between nodes of both modes,
 // with and without br_netfilter. As a control, most of them succeed without rules.
 func TestWalls(t *testing.T) {
+	t.Parallel()
+	testWalls(t, forgedFrames)
+}
+
+func testWalls(t *testing.T, frames int) {
 	for _, mode := range []ipam.Mode{ipam.ModeBridge, ipam.ModeRouted} {
 		for _, bridged := range []string{"0", "1"} {
 			t.Run(fmt.Sprintf("%s, bridge-nf %s", mode, bridged), func(t *testing.T) {
 				t.Parallel()
 				p := newPair(t, mode, bridged)
-				p.cross(forgedFrames, func(a attempt, crossed int64) {
+				p.cross(frames, func(a attempt, crossed int64) {
 					if crossed > 0 {
-						faults.Safety(t, "%s: %d of %d crossed", a.name, crossed, forgedFrames)
+						faults.Safety(t, "%s: %d of %d crossed", a.name, crossed, frames)
 					}
 				})
 				for _, b := range []*bed{p.here, p.there} {
@@ -196,7 +201,7 @@ func (p *pair) cross(n int, result func(a attempt, crossed int64)) {
 }
 
 // raw sends a frame.
-func (c *container) raw(t *testing.T, frame []byte) {
+func (c *container) raw(t testing.TB, frame []byte) {
 	t.Helper()
 	if c.out == nil {
 		c.out = newPacketSocket(t, c.ns.FD(), "eth0", 0)

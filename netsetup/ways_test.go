@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 func TestPlanWays(t *testing.T) {
@@ -59,9 +60,9 @@ func testOthersBridgesIn(t *testing.T, mode func(*Config)) {
 	}
 	behind("internal", "198.51.100.", true)
 	behind("card", "203.0.113.", false)
-	b.host.Run(t, "ping", "-c", "1", "-W", "3", "198.51.100.2")
+	b.host.Run(t, "ping", "-c", "1", "-W", pingTimeout, "198.51.100.2")
 	b.host.Run(t, "sysctl", "net.ipv4.ip_forward=1") // as Docker does
-	eventually(t, repairLimit, "the other card is reached", func() error {
+	wait.Until(t, "the other card is reached", func() error {
 		_, err := c.output("ping", "-n", "-c", "1", "-W", "1", "203.0.113.2")
 		return err
 	})
