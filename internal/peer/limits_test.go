@@ -60,6 +60,9 @@ func TestPendingEvicts(t *testing.T) {
 	if !conns["b1"].closed || !conns["a4"].closed {
 		t.Error("closeAll left some")
 	}
+	if add("late", "192.0.2.5"); !conns["late"].closed {
+		t.Error("a connection added after closeAll stays open, and delays Run's end by the handshake timeout")
+	}
 }
 
 func TestRemoteIP(t *testing.T) {

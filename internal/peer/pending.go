@@ -14,8 +14,9 @@ import (
 type pending struct {
 	max, maxPerIP int
 
-	mu   sync.Mutex // guards what follows
-	list []waiting  // oldest first
+	mu     sync.Mutex // guards what follows
+	list   []waiting  // oldest first
+	closed bool       // by closeAll
 }
 
 type waiting struct {
@@ -28,6 +29,11 @@ type waiting struct {
 func (p *pending) add(c net.Conn) (done func()) {
 	w := waiting{c, remoteIP(c)}
 	p.mu.Lock()
+	if p.closed { // accepted just before the port stopped
+		p.mu.Unlock()
+		_ = c.Close()
+		return func() {}
+	}
 	victim := p.victim(w.from)
 	if victim >= 0 {
 		defer p.list[victim].c.Close() // its handshake fails, and calls done for it
@@ -75,9 +81,11 @@ func (p *pending) remove(c net.Conn) {
 	}
 }
 
+// closeAll closes the pending connections, and those that are added later.
 func (p *pending) closeAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.closed = true
 	for _, w := range p.list {
 		w.c.Close()
 	}
