@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"sync"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/internal/pki"
 )
@@ -18,13 +17,13 @@ func TestBack(t *testing.T) {
 	follower := member(2)
 	follower.Role, follower.Raft = pki.RoleNode, false
 	server := start(t, Config{TLS: newStore(t, ca, member(1))})
-	hidden := start(t, Config{TLS: newStore(t, ca, follower), Advertise: netip.MustParseAddrPort("192.0.2.77:9")})
+	hidden := start(t, Config{TLS: newStore(t, ca, follower), Advertise: netip.MustParseAddrPort("127.0.0.1:1")})
 	serveAll(server)
 	serveAll(hidden)
 	ctx, stop := context.WithCancel(t.Context())
 	var offering sync.WaitGroup
 	offering.Go(func() { hidden.Offer(ctx, member(1).Node, func() string { return server.Advertise().String() }) })
-	ask := func() (string, error) { return get(server.HTTPClient(member(2).Node), "192.0.2.77:9") }
+	ask := func() (string, error) { return get(server.HTTPClient(member(2).Node), "127.0.0.1:1") }
 	waitFor(t, "the hidden node answers", func() bool {
 		answer, err := ask()
 		return err == nil && answer != ""
@@ -35,9 +34,7 @@ func TestBack(t *testing.T) {
 	waitFor(t, "it comes back by itself", func() bool { _, err := ask(); return err == nil })
 	stop()
 	offering.Wait()
-	quick, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	if err := server.Reaches(quick, member(2).Node, "127.0.0.1:1"); err == nil {
+	if err := server.Reaches(t.Context(), member(2).Node, "127.0.0.1:1"); err == nil {
 		t.Error("a closed port answers")
 	}
 }

@@ -2,11 +2,13 @@ package peer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"log/slog"
 	"math/big"
 	"net"
@@ -15,12 +17,14 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -51,23 +55,28 @@ func newCA(cluster string) *pki.CA { return must(pki.NewCA(cluster, time.Now()))
 // newStore returns the store of a node with a certificate of the CA.
 func newStore(t testing.TB, ca *pki.CA, id pki.Identity) *pki.Store {
 	t.Helper()
-	return storeWith(t, ca, id, 0)
+	return storeAt(t, ca, id, time.Now)
 }
 
-func storeWith(t testing.TB, ca *pki.CA, id pki.Identity, life time.Duration) *pki.Store {
+// clock is the real time plus an offset that a test advances.
+type clock struct{ offset atomic.Int64 }
+
+func (c *clock) now() time.Time          { return time.Now().Add(time.Duration(c.offset.Load())) }
+func (c *clock) advance(d time.Duration) { c.offset.Add(int64(d)) }
+
+// renew installs a certificate that is issued at the given time, as pki's renewal does.
+func renew(t testing.TB, s *pki.Store, ca *pki.CA, id pki.Identity, at time.Time) {
 	t.Helper()
-	return signedStore(t, ca, id, life, must(pki.Open(filepath.Join(t.TempDir(), "tls"), pki.Options{})))
+	if err := s.Install(must(ca.Sign(must(s.Request(id)), id, at, 0)), nil); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // storeAt is newStore for a node with another clock.
 func storeAt(t testing.TB, ca *pki.CA, id pki.Identity, now func() time.Time) *pki.Store {
 	t.Helper()
-	return signedStore(t, ca, id, 0, must(pki.Open(filepath.Join(t.TempDir(), "tls"), pki.Options{Now: now})))
-}
-
-func signedStore(t testing.TB, ca *pki.CA, id pki.Identity, life time.Duration, s *pki.Store) *pki.Store {
-	t.Helper()
-	der := must(ca.Sign(must(s.Request(id)), id, time.Now(), life))
+	s := must(pki.Open(filepath.Join(t.TempDir(), "tls"), pki.Options{Now: now}))
+	der := must(ca.Sign(must(s.Request(id)), id, time.Now(), 0))
 	if err := s.Install(der, must(pki.ParseCerts(ca.CertPEM()))); err != nil {
 		t.Fatal(err)
 	}
@@ -129,11 +138,15 @@ func start(t testing.TB, cfg Config) *Port {
 	if !cfg.Listen.IsValid() {
 		cfg.Listen = loopback
 	}
+	cfg.HandshakeTimeout = cmp.Or(cfg.HandshakeTimeout, wait.Timeout)
 	p := must(New(cfg))
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- p.Run(ctx) }()
 	t.Cleanup(func() {
+		if l := p.raft.Load(); l != nil {
+			_ = l.Close() // Raft ends first, or Run waits for it to accept
+		}
 		cancel()
 		if err := <-done; err != nil {
 			t.Errorf("port ended with %v", err)
@@ -183,7 +196,7 @@ func serveAll(p *Port) {
 
 // get sends one request and returns the answer's text.
 func get(c *http.Client, address string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	defer cancel()
 	req := must(http.NewRequestWithContext(ctx, "GET", "https://"+address+"/x", nil))
 	resp, err := c.Do(req)
@@ -196,18 +209,21 @@ func get(c *http.Client, address string) (string, error) {
 	return b.String(), err
 }
 
-// waitFor waits for a condition that comes true within a moment.
+// waitFor waits for a condition.
 func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("waited in vain: %s", what)
+	wait.Until(t, what, func() error {
+		if !ok() {
+			return errors.New("not yet")
 		}
-	}
+		return nil
+	})
 }
 
 func exchange(c net.Conn) error {
-	c.SetDeadline(time.Now().Add(10 * time.Second))
+	if err := c.SetDeadline(time.Now().Add(wait.Timeout)); err != nil {
+		return err
+	}
 	if _, err := c.Write([]byte("ping")); err != nil {
 		return err
 	}

@@ -198,7 +198,7 @@ func TestJoinAtAStranger(t *testing.T) {
 func TestJoinLimits(t *testing.T) {
 	t.Parallel()
 	ca := newCA(clusterA)
-	p := start(t, Config{TLS: newStore(t, ca, member(0)), MaxJoinsPerIP: 3, JoinBurst: 6, JoinEvery: time.Hour, JoinLife: 3 * time.Second})
+	p := start(t, Config{TLS: newStore(t, ca, member(0)), MaxJoinsPerIP: 3, JoinBurst: 6, JoinEvery: time.Hour, JoinLife: time.Hour})
 	serveAll(p)
 	try := func() error {
 		c, err := call(p, nil, Join, 0)
@@ -214,6 +214,9 @@ func TestJoinLimits(t *testing.T) {
 	}
 	if err := try(); !errors.Is(err, ErrTooMany) {
 		t.Errorf("fourth at once: %v", err)
+	}
+	for _, c := range p.registry.list(func(*conn) bool { return true }) {
+		c.life.Reset(0) // TestLifetime checks when the timer fires by itself
 	}
 	waitFor(t, "the end of their life", func() bool { return connections(p) == 0 })
 	for i := range 2 {

@@ -11,9 +11,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -197,63 +199,85 @@ func TestMaxPerNode(t *testing.T) {
 	}
 }
 
-// TestRecycling: old connections end, and no call notices.
+// TestRecycling: a connection is reused until it is too old, then replaced, and no call fails.
 func TestRecycling(t *testing.T) {
 	t.Parallel()
 	ca := newCA(clusterA)
 	var handshakes atomic.Int64
 	var log logs
-	p := start(t, Config{TLS: newStore(t, ca, member(0)), Logger: log.logger(), MaxAge: 200 * time.Millisecond, Admit: func(Peer) error {
+	p := start(t, Config{TLS: newStore(t, ca, member(0)), Logger: log.logger(), Admit: func(Peer) error {
 		handshakes.Add(1)
 		return nil
 	}})
-	// The end by force comes an hour later for a day, and 8 ms later here.
-	p.HandleAPI(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		r.Context().Value(callerKey{}).(*conn).life.Stop()
-		w.Write([]byte("ok"))
+	var expire atomic.Bool
+	p.HandleAPI(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if expire.Swap(false) {
+			r.Context().Value(callerKey{}).(*conn).maxAge = time.Nanosecond
+		}
 	}))
 	client := start(t, Config{TLS: newStore(t, ca, member(1))}).HTTPClient("")
-	begin := time.Now()
-	for time.Since(begin) < 2*time.Second || handshakes.Load() < 4 && time.Since(begin) < 30*time.Second {
+	request := func() int64 {
 		if _, err := get(client, p.Addr().String()); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Millisecond)
+		return handshakes.Load()
+	}
+	for want := int64(1); want <= 4; want++ {
+		for range 5 {
+			if got := request(); got != want {
+				t.Fatalf("%d handshakes, want %d", got, want)
+			}
+		}
+		expire.Store(true)
+		waitFor(t, "a new connection", func() bool { return request() > want })
 	}
 	if strings.Contains(log.String(), "level=WARN") {
 		t.Errorf("log %s", &log)
 	}
-	if n, most := handshakes.Load(), int64(time.Since(begin)/(100*time.Millisecond)); n < 4 || n > most {
-		t.Errorf("%d handshakes in %s at 200 ms each", n, time.Since(begin))
+}
+
+// TestLifetime: when an inbound connection counts as old, and when it is closed by force.
+func TestLifetime(t *testing.T) {
+	t.Parallel()
+	cfg := DefaultConfig()
+	earliest := cfg.MaxAge - cfg.MaxAge/10
+	for _, tt := range []struct {
+		proto        Protocol
+		open, closed time.Duration
+	}{
+		{Join, cfg.JoinLife - 1, cfg.JoinLife},
+		{Raft, earliest - 1, cfg.MaxAge},
+		{API, earliest + cfg.MaxAge/24 - 1, cfg.MaxAge + cfg.MaxAge/24},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newConn(nil, &fakeConn{from: "192.0.2.1"}, Peer{Protocol: tt.proto}, &registry{})
+			(&Port{cfg: cfg}).limitLife(c)
+			sleepUntil := func(age time.Duration) {
+				time.Sleep(age - time.Since(c.since))
+				synctest.Wait()
+			}
+			if sleepUntil(min(tt.open, earliest)); c.old() {
+				t.Errorf("%s: old after %s", tt.proto, time.Since(c.since))
+			}
+			if sleepUntil(tt.open); c.killed.Load() {
+				t.Errorf("%s: closed after %s", tt.proto, tt.open)
+			}
+			if sleepUntil(tt.closed); !c.killed.Load() || tt.proto == API && !c.old() {
+				t.Errorf("%s after %s: closed %t, old %t", tt.proto, tt.closed, c.killed.Load(), c.old())
+			}
+		})
 	}
 }
 
-// renewing keeps a store's certificate fresh from the CA until the test ends.
-func renewing(t *testing.T, s *pki.Store, ca *pki.CA, id pki.Identity, life time.Duration, count *atomic.Int64) {
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		s.RunRenewal(ctx, func(_ context.Context, csr []byte) ([]byte, error) {
-			count.Add(1)
-			return ca.Sign(csr, id, time.Now(), life)
-		})
-	}()
-	t.Cleanup(func() { cancel(); <-done })
-}
-
-// TestRenewalUnderLoad: certificates of a few seconds on both sides, renewed
-// several times under calls over fresh and over kept connections; none fails.
+// TestRenewalUnderLoad: certificates on both sides are renewed several times, and the old
+// ones expire, under calls over fresh and over kept connections; none fails.
 func TestRenewalUnderLoad(t *testing.T) {
 	t.Parallel()
-	const life, runs = 4 * time.Second, 14 * time.Second
 	ca := newCA(clusterA)
+	var clock clock
 	var ports [2]*Port
-	var renewals [2]atomic.Int64
 	for i := range ports {
-		s := storeWith(t, ca, member(i), life)
-		renewing(t, s, ca, member(i), life, &renewals[i])
-		ports[i] = start(t, Config{TLS: s})
+		ports[i] = start(t, Config{TLS: storeAt(t, ca, member(i), clock.now)})
 		serveAll(ports[i])
 	}
 	server, client := ports[0], ports[1]
@@ -261,10 +285,14 @@ func TestRenewalUnderLoad(t *testing.T) {
 	address := RaftAddress(member(0).Node, server.Addr().String())
 	kept := must(layer.Dial(address, 0))
 	defer kept.Close()
-	var calls atomic.Int64
-	ctx, cancel := context.WithTimeout(context.Background(), runs)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	var counters []*atomic.Int64
 	loop := func(what string, f func() error) func() {
+		calls := new(atomic.Int64)
+		counters = append(counters, calls)
 		return func() {
 			for ctx.Err() == nil {
 				if err := f(); err != nil {
@@ -276,7 +304,6 @@ func TestRenewalUnderLoad(t *testing.T) {
 			}
 		}
 	}
-	var wg sync.WaitGroup
 	wg.Go(loop("API, kept connection", func() error { _, err := get(client.HTTPClient(""), server.Addr().String()); return err }))
 	wg.Go(loop("API, fresh connection", func() error {
 		fresh := httpClient(func(ctx context.Context, _, address string) (net.Conn, error) {
@@ -295,22 +322,27 @@ func TestRenewalUnderLoad(t *testing.T) {
 		return exchange(c)
 	}))
 	wg.Go(loop("raft, kept connection", func() error { return exchange(kept) }))
-	wg.Wait()
-	for i := range renewals {
-		if n := renewals[i].Load(); n < 4 {
-			t.Errorf("node %d renewed %d times", i, n)
+	for range 4 {
+		clock.advance(pki.LeafLife * 6 / 10)
+		for i, p := range ports {
+			renew(t, p.cfg.TLS, ca, member(i), clock.now())
+		}
+		// The second call from now has begun after the renewal.
+		for _, calls := range counters {
+			want := calls.Load() + 2
+			waitFor(t, "calls after the renewal", func() bool { return calls.Load() >= want || t.Failed() })
 		}
 	}
-	t.Logf("%d calls, %d and %d renewals, no failure", calls.Load(), renewals[0].Load(), renewals[1].Load())
 }
 
 // Without a renewal the same certificates stop to work, on both sides.
 func TestExpiry(t *testing.T) {
 	t.Parallel()
 	ca := newCA(clusterA)
-	server := start(t, Config{TLS: newStore(t, ca, member(0))})
+	var clock clock
+	server := start(t, Config{TLS: storeAt(t, ca, member(0), clock.now)})
 	serveAll(server)
-	s := storeWith(t, ca, member(1), 2*time.Second)
+	s := storeAt(t, ca, member(1), clock.now)
 	client := start(t, Config{TLS: s})
 	serveAll(client)
 	if c, err := client.Raft().Dial(server.Addr().String(), 0); err != nil {
@@ -319,7 +351,8 @@ func TestExpiry(t *testing.T) {
 		c.Close()
 	}
 	until, _ := s.Expires()
-	time.Sleep(time.Until(until) + 1100*time.Millisecond)
+	clock.advance(time.Until(until) + 2*time.Second)
+	renew(t, server.cfg.TLS, ca, member(0), clock.now())
 	if _, err := client.Raft().Dial(server.Addr().String(), 0); !errors.Is(err, pki.ErrExpired) || !errors.Is(err, ErrRefused) {
 		t.Errorf("as client: %v", err)
 	}
@@ -327,10 +360,7 @@ func TestExpiry(t *testing.T) {
 		t.Errorf("as server: %v", err)
 	}
 	// An expired node that joins again gets a new certificate into the same store.
-	der := must(ca.Sign(must(s.Request(member(1))), member(1), time.Now(), 0))
-	if err := s.Install(der, nil); err != nil {
-		t.Fatal(err)
-	}
+	renew(t, s, ca, member(1), clock.now())
 	go echo(server.Raft())
 	if c, err := client.Raft().Dial(server.Addr().String(), 0); err != nil {
 		t.Errorf("with a new certificate: %v", err)
@@ -343,10 +373,10 @@ func TestExpiry(t *testing.T) {
 func TestWithoutCertificates(t *testing.T) {
 	t.Parallel()
 	empty := must(pki.Open(filepath.Join(t.TempDir(), "tls"), pki.Options{}))
-	p := start(t, Config{TLS: empty, HandshakeTimeout: 2 * time.Second})
+	p := start(t, Config{TLS: empty})
 	serveAll(p)
 	ca := newCA(clusterA)
-	member := start(t, Config{TLS: newStore(t, ca, member(1)), HandshakeTimeout: 2 * time.Second})
+	member := start(t, Config{TLS: newStore(t, ca, member(1))})
 	serveAll(member)
 	if _, err := member.Raft().Dial(p.Addr().String(), 0); err == nil {
 		t.Error("dialled a node without a certificate")
@@ -382,7 +412,7 @@ func TestRunEnds(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(wait.Timeout):
 		t.Fatal("Run does not end")
 	}
 	if err := <-failed; err == nil {
@@ -448,11 +478,11 @@ func TestDialTimeout(t *testing.T) {
 	t.Parallel()
 	l := must(net.Listen("tcp", "127.0.0.1:0")) // connects, and says nothing
 	defer l.Close()
-	p := start(t, Config{TLS: newStore(t, newCA(clusterA), member(0))})
-	begin := time.Now()
-	_, err := p.Raft().Dial(l.Addr().String(), 200*time.Millisecond)
-	if !errors.Is(err, context.DeadlineExceeded) || time.Since(begin) > 3*time.Second {
-		t.Errorf("%v after %s", err, time.Since(begin))
+	// If Dial ignores its timeout, the closing listener ends it with another error.
+	defer time.AfterFunc(wait.Timeout, func() { _ = l.Close() }).Stop()
+	p := start(t, Config{TLS: newStore(t, newCA(clusterA), member(0)), HandshakeTimeout: time.Hour})
+	if _, err := p.Raft().Dial(l.Addr().String(), 200*time.Millisecond); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("error = %v, want a timeout", err)
 	}
 	if _, err := p.Raft().Dial("not an address", 0); err == nil {
 		t.Error("dialled nonsense")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -43,7 +44,7 @@ func wrongs(ca *pki.CA) []wrong {
 
 // call does a client's side with any certificate and believes any server.
 func call(p *Port, cert *tls.Certificate, proto Protocol, generation uint64) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	defer cancel()
 	cfg := clientTLS(proto, func(tls.ConnectionState) error { return nil })
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -173,7 +174,7 @@ func newImpostor(t *testing.T, cert *tls.Certificate) *impostor {
 				return
 			}
 			s := tls.Server(c, cfg)
-			s.SetDeadline(time.Now().Add(10 * time.Second))
+			_ = s.SetDeadline(time.Now().Add(wait.Timeout))
 			err = s.Handshake()
 			b, _ := io.ReadAll(s)
 			s.Close()
@@ -193,7 +194,7 @@ func TestMatrixClient(t *testing.T) {
 	token := must(pki.NewToken(ca.Cluster(), ca.SPKIHash(), pki.RoleServer, time.Now().Add(time.Hour)))
 	raft := p.Raft()
 	clients := map[Protocol]func(address string) error{
-		Raft: func(address string) error { _, err := raft.Dial(address, 10*time.Second); return err },
+		Raft: func(address string) error { _, err := raft.Dial(address, wait.Timeout); return err },
 		API:  func(address string) error { _, err := get(p.HTTPClient(member(1).Node), address); return err },
 		Join: func(address string) error { _, err := get(JoinClient(token, address), address); return err },
 	}

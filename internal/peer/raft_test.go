@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -149,15 +150,9 @@ func TestRaftReplicates(t *testing.T) {
 	apply := func(n int) {
 		t.Helper()
 		for range n {
-			for end := time.Now().Add(10 * time.Second); ; {
-				err := leader(t, nodes).raft.Apply(fmt.Appendf(nil, "entry %d", want), 5*time.Second).Error()
-				if err == nil {
-					break
-				}
-				if time.Now().After(end) {
-					t.Fatal(err)
-				}
-			}
+			wait.Until(t, "an entry is committed", func() error {
+				return leader(t, nodes).raft.Apply(fmt.Appendf(nil, "entry %d", want), wait.Timeout).Error()
+			})
 			want++
 		}
 		waitFor(t, "the entries everywhere", func() bool {
@@ -171,14 +166,18 @@ func TestRaftReplicates(t *testing.T) {
 	}
 	apply(200)
 	// Followers know the leader's address in a form that they can dial.
-	lead := leader(t, nodes)
-	for _, n := range nodes {
-		address, id := n.raft.LeaderWithID()
-		if node, at := splitRaftAddress(string(address)); string(id) != string(lead.id.Node) || at != lead.port.Addr().String() ||
-			node != "" && node != lead.id.Node {
-			t.Errorf("%s sees the leader %s at %s", n.id, id, address)
+	var lead *raftNode
+	wait.Until(t, "all nodes know the leader", func() error {
+		lead = leader(t, nodes)
+		for _, n := range nodes {
+			address, id := n.raft.LeaderWithID()
+			if node, at := splitRaftAddress(string(address)); string(id) != string(lead.id.Node) || at != lead.port.Addr().String() ||
+				node != "" && node != lead.id.Node {
+				return fmt.Errorf("%s sees the leader %s at %s", n.id, id, address)
+			}
 		}
-	}
+		return nil
+	})
 	// All connections of one follower are cut, in both directions.
 	for _, n := range nodes {
 		if n != lead {
@@ -187,9 +186,8 @@ func TestRaftReplicates(t *testing.T) {
 		}
 	}
 	apply(50)
-	if err := leader(t, nodes).raft.LeadershipTransfer().Error(); err != nil {
-		t.Fatal(err)
-	}
+	// Raft gives up a transfer after one election timeout.
+	wait.Until(t, "leadership is transferred", func() error { return leader(t, nodes).raft.LeadershipTransfer().Error() })
 	apply(50)
 	for _, n := range nodes {
 		if got := n.fsm.len(); got < want {

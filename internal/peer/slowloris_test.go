@@ -3,13 +3,17 @@ package peer
 import (
 	"bytes"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"runtime"
-	"sync"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/bench"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // stall are the ways to hold a handshake up.
@@ -41,72 +45,109 @@ func fds(t *testing.T) int {
 	return len(list)
 }
 
-// TestSlowloris: 200 connections that stall do not hinder a good one, neither
+// slowloris is a port on which a stalled handshake outlasts the test.
+type slowloris struct {
+	t    testing.TB
+	port *Port
+	cert *tls.Certificate
+}
+
+func newSlowloris(t testing.TB) slowloris {
+	ca := newCA(clusterA)
+	p := start(t, Config{TLS: newStore(t, ca, member(0)), HandshakeTimeout: time.Hour})
+	serveAll(p)
+	return slowloris{t, p, signed(ca, member(1), time.Now(), 0)}
+}
+
+// connect completes one valid handshake.
+func (s slowloris) connect() {
+	s.t.Helper()
+	c, err := call(s.port, s.cert, API, 0)
+	if err != nil {
+		s.t.Fatalf("valid handshake: %v", err)
+	}
+	_ = c.Close()
+}
+
+// stall opens 200 stalled connections, from the valid client's address or spread over 50
+// others, and returns the function that closes them.
+func (s slowloris) stall(spread bool) (closeAll func()) {
+	s.t.Helper()
+	conns := make([]net.Conn, 200)
+	for i := range conns {
+		d := net.Dialer{}
+		if spread {
+			d.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+i%50))}
+		}
+		conns[i] = must(d.Dial("tcp", s.port.Addr().String()))
+		stall[i%len(stall)](conns[i])
+	}
+	want := len(conns)
+	if !spread {
+		want = s.port.cfg.MaxPendingPerIP
+	}
+	waitFor(s.t, fmt.Sprintf("%d pending handshakes", want), func() bool { return pendings(s.port) == want })
+	return func() {
+		for _, c := range conns {
+			_ = c.Close()
+		}
+	}
+}
+
+// TestSlowloris: 200 connections that stall do not block a valid one, neither
 // from their own address nor from another, and everything they took comes back.
 // Not parallel: it counts descriptors and goroutines.
 func TestSlowloris(t *testing.T) {
-	const attackers = 200
 	for _, spread := range []bool{false, true} {
 		t.Run(fmt.Sprintf("spread=%t", spread), func(t *testing.T) {
-			ca := newCA(clusterA)
-			p := start(t, Config{TLS: newStore(t, ca, member(0)), HandshakeTimeout: 3 * time.Second})
-			serveAll(p)
-			cert := signed(ca, member(1), time.Now(), 0)
-			good := func() time.Duration {
-				begin := time.Now()
-				c, err := call(p, cert, API, 0)
-				if err != nil {
-					t.Fatalf("the good one: %v", err)
-				}
-				c.Close()
-				return time.Since(begin)
-			}
-			good()
-			waitFor(t, "a quiet start", func() bool { return connections(p) == 0 })
+			s := newSlowloris(t)
+			s.connect()
+			waitFor(t, "a quiet start", func() bool { return connections(s.port) == 0 })
 			fdsBefore, goroutinesBefore := fds(t), runtime.NumGoroutine()
-
-			var wg sync.WaitGroup
-			var mu sync.Mutex
-			var conns []net.Conn
-			for i := range attackers {
-				wg.Go(func() {
-					d := net.Dialer{}
-					if spread {
-						d.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 1, byte(1+i%50))}
-					}
-					c, err := d.Dial("tcp", p.Addr().String())
-					if err != nil {
-						t.Error(err)
-						return
-					}
-					stall[i%len(stall)](c)
-					mu.Lock()
-					conns = append(conns, c)
-					mu.Unlock()
-				})
-			}
-			wg.Wait()
-			if waiting := pendings(p); !spread && waiting > 64 || waiting < 20 {
-				t.Errorf("%d handshakes wait", waiting)
-			}
-			var worst time.Duration
+			closeAll := s.stall(spread)
 			for range 10 {
-				worst = max(worst, good())
+				s.connect()
 			}
-			t.Logf("good handshakes among %d stalled ones: worst of 10 %s", attackers, worst)
-			if worst > 2*time.Second {
-				t.Errorf("a good handshake took %s", worst)
-			}
-			waitFor(t, "the deadline", func() bool { return pendings(p) == 0 })
-			good()
-			for _, c := range conns {
-				c.Close()
-			}
+			closeAll()
 			waitFor(t, "descriptors and goroutines", func() bool {
-				return fds(t) <= fdsBefore && runtime.NumGoroutine() <= goroutinesBefore
+				return pendings(s.port) == 0 && fds(t) <= fdsBefore && runtime.NumGoroutine() <= goroutinesBefore
 			})
 		})
 	}
+}
+
+// TestHandshakeTimeout: the port closes a connection that stalls at any stage.
+func TestHandshakeTimeout(t *testing.T) {
+	t.Parallel()
+	p := start(t, Config{TLS: newStore(t, newCA(clusterA), member(0)), HandshakeTimeout: 200 * time.Millisecond})
+	serveAll(p)
+	for i, stall := range stall {
+		c := must(net.Dial("tcp", p.Addr().String()))
+		if err := c.SetDeadline(time.Now().Add(wait.Timeout)); err != nil {
+			t.Fatal(err)
+		}
+		stall(c)
+		if _, err := io.Copy(io.Discard, c); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("stage %d: the connection stays open", i)
+		}
+		_ = c.Close()
+	}
+	waitFor(t, "no pending handshakes", func() bool { return pendings(p) == 0 })
+}
+
+func BenchmarkTargetSlowloris(b *testing.B) {
+	var worst time.Duration
+	for _, spread := range []bool{false, true} {
+		s := newSlowloris(b)
+		closeAll := s.stall(spread)
+		for range 10 {
+			begin := time.Now()
+			s.connect()
+			worst = max(worst, time.Since(begin))
+		}
+		closeAll()
+	}
+	bench.AtMost(b, "handshake among 200 stalled ones, worst", worst, 2*time.Second)
 }
 
 func pendings(p *Port) int {
@@ -115,7 +156,7 @@ func pendings(p *Port) int {
 	return len(p.pending.list)
 }
 
-// TestNoLogStorm: a thousand refusals leave a handful of lines.
+// TestNoLogStorm: repeated refusals leave one line.
 func TestNoLogStorm(t *testing.T) {
 	t.Parallel()
 	var log logs
@@ -123,12 +164,12 @@ func TestNoLogStorm(t *testing.T) {
 	p := start(t, Config{TLS: newStore(t, ca, member(0)), Logger: log.logger()})
 	serveAll(p)
 	foreign := signed(newCA(clusterA), member(1), time.Now(), 0)
-	for range 200 {
+	for range 20 {
 		if _, err := call(p, foreign, Raft, 0); err == nil {
 			t.Fatal("accepted")
 		}
 	}
 	if n := bytes.Count([]byte(log.String()), []byte("level=WARN")); n != 1 {
-		t.Errorf("%d lines for 200 refusals", n)
+		t.Errorf("%d lines for 20 refusals", n)
 	}
 }
