@@ -2,6 +2,7 @@ package names
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -9,10 +10,11 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/miekg/dns"
 
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -96,15 +98,13 @@ func TestFeeder(t *testing.T) {
 	defer func() { end() }()
 	want := func(what, name string, code int, value string) {
 		t.Helper()
-		var a answer
-		for range 500 {
-			a = server.zone.ask(dns.Question{Name: name + "." + Domain, Qtype: dns.TypeA}, at)
-			if a.code == code && values(a.rrs) == value {
-				return
+		wait.Until(t, what, func() error {
+			a := server.zone.ask(dns.Question{Name: name + "." + Domain, Qtype: dns.TypeA}, at)
+			if a.code != code || values(a.rrs) != value {
+				return fmt.Errorf("%s is %s %q, want %s %q", name, dns.RcodeToString[a.code], values(a.rrs), dns.RcodeToString[code], value)
 			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		t.Fatalf("%s: %s is %s %q, want %s %q", what, name, dns.RcodeToString[a.code], values(a.rrs), dns.RcodeToString[code], value)
+			return nil
+		})
 	}
 	want("a machine", "alpha.node", 0, "192.0.2.1")
 	s.apply(ipam.BindLease{Fence: fence, Addr: at, Owner: owner})
@@ -131,16 +131,18 @@ func TestFeeder(t *testing.T) {
 
 // TestStartsOneServer: a server that takes a while to answer is not started again and again.
 func TestStartsOneServer(t *testing.T) {
-	var started atomic.Int64
-	f := NewFeeder(FeederConfig{
-		Socket: filepath.Join(t.TempDir(), "dns"), Logger: slog.New(slog.DiscardHandler),
-		Start: func() error { started.Add(1); return nil },
+	synctest.Test(t, func(t *testing.T) {
+		var started atomic.Int64
+		f := NewFeeder(FeederConfig{
+			Socket: filepath.Join(t.TempDir(), "dns"), Logger: slog.New(slog.DiscardHandler),
+			Start: func() error { started.Add(1); return nil },
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), startAfter-retryPause)
+		defer cancel()
+		if err := f.Run(ctx); err != nil || started.Load() != 1 {
+			t.Errorf("%d servers were started, %v", started.Load(), err)
+		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), 5*retryPause)
-	defer cancel()
-	if err := f.Run(ctx); err != nil || started.Load() != 1 {
-		t.Errorf("%d servers were started, %v", started.Load(), err)
-	}
 }
 
 // TestRemovedNode: the names of its containers go with it.

@@ -42,6 +42,9 @@ type resolver struct {
 	path string
 	// own reports whether an address is where we listen ourselves.
 	own func(netip.Addr) bool
+	// The servers' port and the timeout for one server; tests change them.
+	port    uint16
+	timeout time.Duration
 
 	mu      sync.Mutex // guards what follows
 	looked  time.Time
@@ -53,7 +56,10 @@ type resolver struct {
 }
 
 func newResolver(path string, own func(netip.Addr) bool) *resolver {
-	return &resolver{path: path, own: own, missed: map[netip.AddrPort]int{}, until: map[netip.AddrPort]time.Time{}}
+	return &resolver{
+		path: path, own: own, port: 53, timeout: serverTime,
+		missed: map[netip.AddrPort]int{}, until: map[netip.AddrPort]time.Time{},
+	}
 }
 
 // config returns the servers to ask, in order, and the domains that the host searches.
@@ -89,13 +95,13 @@ func (r *resolver) reread() {
 		return
 	}
 	r.file = info
-	r.servers, r.search = parseResolvConf(string(text))
+	r.servers, r.search = parseResolvConf(string(text), r.port)
 	clear(r.missed)
 	clear(r.until)
 }
 
 // parseResolvConf reads what resolv.conf(5) says, the last search or domain line of several.
-func parseResolvConf(text string) (servers []netip.AddrPort, search []string) {
+func parseResolvConf(text string, port uint16) (servers []netip.AddrPort, search []string) {
 	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
 		if len(f) < 2 {
@@ -104,7 +110,7 @@ func parseResolvConf(text string) (servers []netip.AddrPort, search []string) {
 		switch f[0] {
 		case "nameserver":
 			if a, err := netip.ParseAddr(f[1]); err == nil && len(servers) < maxServers {
-				servers = append(servers, netip.AddrPortFrom(a.Unmap(), 53))
+				servers = append(servers, netip.AddrPortFrom(a.Unmap(), port))
 			}
 		case "search", "domain":
 			search = nil
@@ -116,7 +122,7 @@ func parseResolvConf(text string) (servers []netip.AddrPort, search []string) {
 		}
 	}
 	if len(servers) == 0 {
-		servers = []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:53")}
+		servers = []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), port)}
 	}
 	return servers, search
 }
@@ -146,7 +152,7 @@ func (r *resolver) exchange(ctx context.Context, question []byte, network string
 		servers = append(servers, servers[0]) // a packet may get lost
 	}
 	for _, s := range servers {
-		got, e := ask(ctx, s, question, network)
+		got, e := r.ask(ctx, s, question, network)
 		r.answered(s, e)
 		if e != nil {
 			err = cmp.Or(err, e)
@@ -167,8 +173,8 @@ func (r *resolver) exchange(ctx context.Context, question []byte, network string
 var buffers = sync.Pool{New: func() any { b := make([]byte, maxMessage); return &b }}
 
 // ask asks one server, by a port and an id that nobody can guess.
-func ask(ctx context.Context, server netip.AddrPort, question []byte, network string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, serverTime)
+func (r *resolver) ask(ctx context.Context, server netip.AddrPort, question []byte, network string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, network, server.String())
 	if err != nil {

@@ -91,7 +91,7 @@ func (q *query) pack(m *dns.Msg) []byte {
 
 // forward answers what the zone alone cannot.
 func (s *Server) forward(ctx context.Context, q *query) []byte {
-	ctx, cancel := context.WithTimeout(ctx, forwardTime)
+	ctx, cancel := context.WithTimeout(ctx, s.forwardTimeout)
 	defer cancel()
 	a := s.zone.ask(q.msg.Question[0], q.client)
 	switch {

@@ -51,6 +51,8 @@ type Server struct {
 	lastFail atomic.Int64  // when the host's resolver was last complained about, unix seconds
 	problem  atomic.Pointer[string]
 
+	forwardTimeout time.Duration // forwardTime, except in tests
+
 	mu      sync.Mutex // guards what follows
 	sockets *Sockets   // nil: nothing listens
 	feed    int        // number of the last feed
@@ -70,6 +72,7 @@ func New(cfg Config) *Server {
 	}
 	s := &Server{cfg: cfg, log: cfg.Logger, zone: NewZone(), limits: newLimits(), changed: make(chan struct{}, 1), dirty: make(chan struct{}, 1)}
 	s.host = newResolver(cfg.ResolvConf, s.own)
+	s.forwardTimeout = forwardTime
 	s.settings.Store(&Settings{})
 	if err := s.load(); err != nil {
 		s.log.Warn("the last names cannot be read: waiting for the agent", "err", err)

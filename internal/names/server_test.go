@@ -2,32 +2,39 @@ package names
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/testx/bench"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // bed is a server with a resolver of the host's that the test plays.
 type bed struct {
-	*testing.T
+	testing.TB
 	*Server
 	at     string // where it answers
 	conf   string // the host's resolv.conf
 	resign func()
 }
 
-// startServer starts one at an address of lo; its clients are all others of lo.
-func startServer(t *testing.T, state string, servers ...string) *bed {
+// startServer starts one at an address of lo; its clients are all others of lo. Upstream
+// servers share its port, and their timeout is longer than a client's, so no test passes by it.
+func startServer(t testing.TB, state string, servers ...string) *bed {
 	t.Helper()
-	b := &bed{T: t, conf: filepath.Join(t.TempDir(), "resolv.conf")}
+	b := &bed{TB: t, conf: filepath.Join(t.TempDir(), "resolv.conf")}
 	b.resolvers(servers...)
 	listen := addr("127.0.0.53")
 	l, err := net.Listen("tcp", "127.0.0.53:0") // a port that is free
@@ -37,6 +44,7 @@ func startServer(t *testing.T, state string, servers ...string) *bed {
 	port := l.Addr().(*net.TCPAddr).Port
 	l.Close()
 	b.Server = New(Config{StateFile: state, ResolvConf: b.conf, Port: uint16(port)})
+	b.host.port, b.host.timeout, b.forwardTimeout = b.cfg.Port, 2*wait.Timeout, 2*wait.Timeout
 	b.at = net.JoinHostPort(listen.String(), strconv.Itoa(port))
 	b.Apply(Update{Settings: &Settings{Listen: listen, Clients: []netip.Prefix{netip.MustParsePrefix("127.0.1.0/24"), netip.MustParsePrefix("127.0.0.9/32")}}})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -50,14 +58,11 @@ func startServer(t *testing.T, state string, servers ...string) *bed {
 		done <- nil
 	}
 	t.Cleanup(b.resign)
-	for range 500 {
-		if _, _, err := b.ask("127.0.0.9", "stellar.internal.", dns.TypeSOA, "udp"); err == nil {
-			return b
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Fatal("it does not answer")
-	return nil
+	wait.Until(t, "the server answers", func() error {
+		_, _, err := b.ask("127.0.0.9", "stellar.internal.", dns.TypeSOA, "udp")
+		return err
+	})
+	return b
 }
 
 func (b *bed) resolvers(servers ...string) {
@@ -76,7 +81,7 @@ func (b *bed) ask(from, name string, kind uint16, network string) (*dns.Msg, tim
 	if network == "tcp" {
 		local = &net.TCPAddr{IP: net.ParseIP(from)}
 	}
-	c := dns.Client{Net: network, Timeout: 6 * time.Second, Dialer: &net.Dialer{LocalAddr: local, Timeout: time.Second}}
+	c := dns.Client{Net: network, Timeout: wait.Timeout, Dialer: &net.Dialer{LocalAddr: local}}
 	return c.Exchange(new(dns.Msg).SetQuestion(name, kind).SetEdns0(maxUDP, false), b.at)
 }
 
@@ -89,9 +94,9 @@ func (b *bed) must(name string, kind uint16, network string) *dns.Msg {
 	return m
 }
 
-// upstream plays a resolver at port 53 of an address of lo; 0 answers from it are none.
-func upstream(t *testing.T, at string, answer func(*dns.Msg) *dns.Msg) *atomic.Int64 {
-	t.Helper()
+// upstream plays a resolver at an address of lo; a nil answer is not sent.
+func (b *bed) upstream(at string, answer func(*dns.Msg) *dns.Msg) *atomic.Int64 {
+	b.Helper()
 	asked := new(atomic.Int64)
 	h := dns.HandlerFunc(func(w dns.ResponseWriter, m *dns.Msg) {
 		asked.Add(1)
@@ -108,15 +113,15 @@ func upstream(t *testing.T, at string, answer func(*dns.Msg) *dns.Msg) *atomic.I
 	})
 	for _, network := range []string{"udp", "tcp"} {
 		up := make(chan struct{})
-		s := &dns.Server{Addr: at + ":53", Net: network, Handler: h, NotifyStartedFunc: func() { close(up) }}
+		s := &dns.Server{Addr: netip.AddrPortFrom(addr(at), b.host.port).String(), Net: network, Handler: h, NotifyStartedFunc: func() { close(up) }}
 		failed := make(chan error, 1)
 		go func() { failed <- s.ListenAndServe() }()
 		select {
 		case <-up:
 		case err := <-failed:
-			t.Fatal(err)
+			b.Fatal(err)
 		}
-		t.Cleanup(func() { _ = s.Shutdown() })
+		b.Cleanup(func() { _ = s.Shutdown() })
 	}
 	return asked
 }
@@ -135,22 +140,21 @@ func says(value string) func(*dns.Msg) *dns.Msg {
 
 func TestOtherNamesGoToTheHostsResolver(t *testing.T) {
 	b := startServer(t, "", "127.0.3.1")
-	upstream(t, "127.0.3.1", says("A 192.0.2.7"))
+	b.upstream("127.0.3.1", says("A 192.0.2.7"))
 	for _, network := range []string{"udp", "tcp"} {
 		if m := b.must("www.example.com.", dns.TypeA, network); values(m.Answer) != "192.0.2.7" {
 			t.Errorf("%s: %s", network, m)
 		}
 	}
 	// Another resolver is taken up without a restart.
-	upstream(t, "127.0.3.2", says("A 192.0.2.8"))
+	b.upstream("127.0.3.2", says("A 192.0.2.8"))
 	b.resolvers("127.0.3.2")
-	for end := time.Now().Add(5 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		if m := b.must("www.example.com.", dns.TypeA, "udp"); values(m.Answer) == "192.0.2.8" {
-			break
-		} else if time.Now().After(end) {
-			t.Fatal("resolv.conf was not read again")
+	wait.Until(t, "resolv.conf is read again", func() error {
+		if got := values(b.must("www.example.com.", dns.TypeA, "udp").Answer); got != "192.0.2.8" {
+			return fmt.Errorf("answer %q", got)
 		}
-	}
+		return nil
+	})
 	b.Apply(Update{Records: []Record{{Name: "away.default." + Domain, Target: "www.example.com."}}})
 	if m := b.must("away.default."+Domain, dns.TypeA, "udp"); values(m.Answer) != "192.0.2.8 www.example.com." {
 		t.Errorf("an alias of a name outside: %s", m)
@@ -161,12 +165,12 @@ func TestOtherNamesGoToTheHostsResolver(t *testing.T) {
 // even to say that there is no such name, and it is when the first is dead.
 func TestOneResolverAfterTheOther(t *testing.T) {
 	b := startServer(t, "", "127.0.3.3", "127.0.3.4")
-	public := upstream(t, "127.0.3.4", says("A 192.0.2.66"))
+	public := b.upstream("127.0.3.4", says("A 192.0.2.66"))
 	if m := b.must("www.example.com.", dns.TypeA, "udp"); values(m.Answer) != "192.0.2.66" {
 		t.Errorf("with a dead first one: %s", m)
 	}
 	public.Store(0)
-	upstream(t, "127.0.3.3", func(m *dns.Msg) *dns.Msg {
+	b.upstream("127.0.3.3", func(m *dns.Msg) *dns.Msg {
 		time.Sleep(300 * time.Millisecond)
 		return new(dns.Msg).SetRcode(m, dns.RcodeNameError)
 	})
@@ -175,27 +179,51 @@ func TestOneResolverAfterTheOther(t *testing.T) {
 	}
 }
 
+// TestDeadResolver: a closed port fails the query without a wait for the timeout.
 func TestDeadResolver(t *testing.T) {
 	b := startServer(t, "", "127.0.3.5")
-	m, took, err := b.ask("127.0.0.9", "www.example.com.", dns.TypeA, "udp")
-	if err != nil || m.Rcode != dns.RcodeServerFailure || took > time.Second {
-		t.Errorf("after %s: %v %v", took, m, err)
+	m, _, err := b.ask("127.0.0.9", "www.example.com.", dns.TypeA, "udp")
+	if err != nil || m.Rcode != dns.RcodeServerFailure {
+		t.Errorf("%v %v", m, err)
 	}
+}
+
+// TestSilentResolver: an upstream server that does not answer runs into the timeout.
+func TestSilentResolver(t *testing.T) {
+	b := startServer(t, "", "127.0.3.9")
+	b.upstream("127.0.3.9", func(*dns.Msg) *dns.Msg { return nil })
+	r := newResolver(b.conf, b.own)
+	r.port, r.timeout = b.host.port, 20*time.Millisecond
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
+	defer cancel()
+	_, err := r.exchange(ctx, packQuery(t, "www.example.com."), "udp")
+	if e, ok := errors.AsType[net.Error](err); !ok || !e.Timeout() || ctx.Err() != nil {
+		t.Errorf("error = %v, want the resolver's own timeout", err)
+	}
+}
+
+func packQuery(t testing.TB, name string) []byte {
+	t.Helper()
+	raw, err := new(dns.Msg).SetQuestion(name, dns.TypeA).Pack()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return raw
 }
 
 // TestLoop: the host's resolver asks us, who would ask it.
 func TestLoop(t *testing.T) {
 	b := startServer(t, "", "127.0.0.53", "127.0.3.6")
-	upstream(t, "127.0.3.6", func(m *dns.Msg) *dns.Msg {
+	b.upstream("127.0.3.6", func(m *dns.Msg) *dns.Msg {
 		r, _, err := b.ask("127.0.0.53", m.Question[0].Name, m.Question[0].Qtype, "udp") // from the host's own address
 		if err != nil {
 			return nil
 		}
 		return r.SetRcode(m, r.Rcode)
 	})
-	m, took, err := b.ask("127.0.0.9", "www.example.com.", dns.TypeA, "udp")
-	if err != nil || m.Rcode != dns.RcodeRefused || took > time.Second {
-		t.Errorf("after %s: %v %v", took, m, err)
+	m, _, err := b.ask("127.0.0.9", "www.example.com.", dns.TypeA, "udp")
+	if err != nil || m.Rcode != dns.RcodeRefused {
+		t.Errorf("%v %v", m, err)
 	}
 }
 
@@ -203,7 +231,7 @@ func TestLoop(t *testing.T) {
 func TestLargeAnswers(t *testing.T) {
 	b := startServer(t, "", "127.0.3.7")
 	text := `TXT "` + strings.Repeat("x", 250) + `"`
-	upstream(t, "127.0.3.7", func(m *dns.Msg) *dns.Msg {
+	b.upstream("127.0.3.7", func(m *dns.Msg) *dns.Msg {
 		r := says(text)(m)
 		for range 14 {
 			r.Answer = append(r.Answer, dns.Copy(r.Answer[0]))
@@ -222,7 +250,7 @@ func TestLargeAnswers(t *testing.T) {
 				t.Errorf("%s by %s: %d records, truncated %v", name, network, len(m.Answer), m.Truncated)
 			}
 		}
-		c := dns.Client{Dialer: &net.Dialer{LocalAddr: &net.UDPAddr{IP: net.ParseIP("127.0.0.9")}}}
+		c := dns.Client{Timeout: wait.Timeout, Dialer: &net.Dialer{LocalAddr: &net.UDPAddr{IP: net.ParseIP("127.0.0.9")}}}
 		m, _, err := c.Exchange(new(dns.Msg).SetQuestion(name, kind), b.at)
 		if m != nil {
 			m.Compress = true
@@ -265,58 +293,92 @@ func TestNonsense(t *testing.T) {
 	} {
 		m := new(dns.Msg).SetQuestion(Domain, dns.TypeA)
 		change(m)
-		client := dns.Client{Dialer: &net.Dialer{LocalAddr: &net.UDPAddr{IP: net.ParseIP("127.0.0.9")}}}
+		client := dns.Client{Timeout: wait.Timeout, Dialer: &net.Dialer{LocalAddr: &net.UDPAddr{IP: net.ParseIP("127.0.0.9")}}}
 		if r, _, err := client.Exchange(m, b.at); err != nil || r.Rcode != code {
 			t.Errorf("want %s: %v %v", dns.RcodeToString[code], r, err)
 		}
 	}
 }
 
-// TestOneAsksTooMuch: 10,000 names a second that the host's resolver does not find keep
-// nobody else waiting.
-func TestOneAsksTooMuch(t *testing.T) {
+// stalledUpstream starts a server with the host db, whose upstream answers www.example.com
+// and holds all other queries until the test ends. It returns the count of upstream queries
+// and a second client's socket.
+func stalledUpstream(t testing.TB) (*bed, *atomic.Int64, *net.UDPConn) {
+	t.Helper()
 	b := startServer(t, "", "127.0.3.8")
-	upstream(t, "127.0.3.8", func(*dns.Msg) *dns.Msg { return nil }) // never answers
+	asked := b.upstream("127.0.3.8", func(m *dns.Msg) *dns.Msg {
+		if m.Question[0].Name != "www.example.com." {
+			<-t.Context().Done()
+		}
+		return says("A 192.0.2.7")(m)
+	})
 	b.Apply(Update{Hosts: []Host{{Addr: addr("172.16.0.2"), Network: "default", Name: "db"}}})
 	c, err := net.DialUDP("udp", &net.UDPAddr{IP: net.ParseIP("127.0.1.66")}, net.UDPAddrFromAddrPort(netip.MustParseAddrPort(b.at)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close()
-	stop := make(chan struct{})
-	done := make(chan int)
-	go func() {
-		sent := 0
-		tick := time.NewTicker(time.Millisecond)
-		defer tick.Stop()
-		for {
-			select {
-			case <-stop:
-				done <- sent
-				return
-			case <-tick.C:
+	t.Cleanup(func() { _ = c.Close() })
+	return b, asked, c
+}
+
+// fillShare sends as many queries as one client may have pending, one at a time so that
+// no socket buffer overflows.
+func (b *bed) fillShare(c net.Conn, asked *atomic.Int64) {
+	b.Helper()
+	for i := range maxPendingEach {
+		if _, err := c.Write(packQuery(b, "n"+strconv.Itoa(i)+".example.com.")); err != nil {
+			b.Fatal(err)
+		}
+		wait.Until(b, "the query is forwarded", func() error {
+			if n := asked.Load(); n <= int64(i) {
+				return fmt.Errorf("%d of %d queries", n, i+1)
 			}
+			return nil
+		})
+	}
+}
+
+// TestOneAsksTooMuch: a client whose share of pending queries is full gets SERVFAIL, and other
+// clients are answered while those queries are still pending.
+func TestOneAsksTooMuch(t *testing.T) {
+	b, asked, c := stalledUpstream(t)
+	b.fillShare(c, asked)
+	if m, _, err := b.ask("127.0.1.66", "www.example.com.", dns.TypeA, "udp"); err != nil || m.Rcode != dns.RcodeServerFailure {
+		t.Errorf("beyond the share: %v %v", m, err)
+	}
+	for name, want := range map[string]string{"db.default." + Domain: "172.16.0.2", "www.example.com.": "192.0.2.7"} {
+		if m := b.must(name, dns.TypeA, "udp"); values(m.Answer) != want {
+			t.Errorf("another client: %s", m)
+		}
+	}
+}
+
+// BenchmarkTargetFlood measures a client's worst latency while another one sends 10,000
+// queries a second that the upstream does not answer.
+func BenchmarkTargetFlood(b *testing.B) {
+	s, asked, c := stalledUpstream(b)
+	s.fillShare(c, asked)
+	raw := packQuery(b, "flood.example.com.")
+	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
+	var flood sync.WaitGroup
+	defer flood.Wait()
+	defer cancel()
+	flood.Go(func() {
+		for tick := time.Tick(time.Millisecond); ctx.Err() == nil; <-tick {
 			for range 10 {
-				sent++
-				raw, _ := new(dns.Msg).SetQuestion("n"+strconv.Itoa(sent)+".example.com.", dns.TypeA).Pack()
 				_, _ = c.Write(raw)
 			}
 		}
-	}()
-	began, worst := time.Now(), time.Duration(0)
-	for time.Since(began) < 2*time.Second {
-		m, took, err := b.ask("127.0.0.9", "db.default."+Domain, dns.TypeA, "udp")
+	})
+	var worst time.Duration
+	for ; ctx.Err() == nil; time.Sleep(5 * time.Millisecond) {
+		m, took, err := s.ask("127.0.0.9", "db.default."+Domain, dns.TypeA, "udp")
 		if err != nil || values(m.Answer) != "172.16.0.2" {
-			t.Fatalf("another client: %v %v", m, err)
+			b.Fatalf("another client: %v %v", m, err)
 		}
 		worst = max(worst, took)
-		time.Sleep(5 * time.Millisecond)
 	}
-	close(stop)
-	t.Logf("%d questions in 2 s by one; another one waited %s at most", <-done, worst)
-	if worst > time.Second {
-		t.Errorf("another client waited %s", worst)
-	}
+	bench.AtMost(b, "DNS answer during another client's flood, worst", worst, time.Second)
 }
 
 // TestLastZoneIsKept: a server that starts without an agent answers what was known last, and
