@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/apitest"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // dialEnv makes this test binary a caller of the socket that it names: it prints
@@ -103,23 +104,22 @@ func as(t *testing.T, path string, cred *syscall.Credential) string {
 	return string(out)
 }
 
-func needRoot(t *testing.T) {
+// needGroup skips the test on a machine without the group.
+func needGroup(t *testing.T, name string) *user.Group {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		t.Fatal("this test changes users and needs root")
+	g, err := user.LookupGroup(name)
+	if err != nil {
+		t.Skipf("needs the group %s: %v", name, err)
 	}
+	return g
 }
 
 const otherUID, otherGID = 65534, 65534
 
 func TestOnlyRootAndTheGroupMayCall(t *testing.T) {
-	needRoot(t)
+	need.Root(t)
 	const group = "daemon"
-	g, err := user.LookupGroup(group)
-	if err != nil {
-		t.Fatal(err)
-	}
-	gid, err := strconv.ParseUint(g.Gid, 10, 32)
+	gid, err := strconv.ParseUint(needGroup(t, group).Gid, 10, 32)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -159,7 +159,7 @@ func TestOnlyRootAndTheGroupMayCall(t *testing.T) {
 }
 
 func TestNobodyButRootWithoutTheGroup(t *testing.T) {
-	needRoot(t)
+	need.Root(t)
 	path := filepath.Join(socketDir(t), "s")
 	serve(t, apitest.New(nil), path, "no-such-group-here")
 	if got := mode(t, path); got != 0o600 {
@@ -183,9 +183,9 @@ func mode(t *testing.T, path string) fs.FileMode {
 }
 
 func TestSocketBelongsToTheGroup(t *testing.T) {
-	needRoot(t)
+	need.Root(t)
 	path := filepath.Join(socketDir(t), "new", "deeper", "s")
-	l, err := Listen(path, "daemon")
+	l, err := Listen(path, needGroup(t, "daemon").Name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -250,14 +250,14 @@ func TestListenReplacesOnlyItsOwnStaleSocket(t *testing.T) {
 			}
 		}, "not a socket"},
 		{"stale socket of another user", func(t *testing.T, path string) {
-			needRoot(t)
+			need.Root(t)
 			stale(t, path)
 			if err := os.Lchown(path, otherUID, -1); err != nil {
 				t.Fatal(err)
 			}
 		}, "left alone"},
 		{"directory of another user", func(t *testing.T, path string) {
-			needRoot(t)
+			need.Root(t)
 			if err := os.Chown(filepath.Dir(path), otherUID, -1); err != nil {
 				t.Fatal(err)
 			}

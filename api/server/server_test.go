@@ -8,8 +8,10 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -20,7 +22,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/apitest"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/httpd"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
 
@@ -189,18 +191,48 @@ func TestEventsFollow(t *testing.T) {
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("cancelled follow: %v", err)
 	}
-	var began time.Time
+	var once sync.Once
+	stopped := make(chan struct{})
 	err = c.Events(t.Context(), api.EventQuery{Follow: true}, func(api.Event) error {
-		if began.IsZero() {
-			began = time.Now()
-			go stop()
-		}
+		once.Do(func() { go func() { stop(); close(stopped) }() })
 		return nil
 	})
-	if api.CodeOf(err) != api.CodeUnreachable || time.Since(began) > httpd.StopGrace/2 {
-		t.Errorf("a stop ended the stream after %s with %v, want agent_unreachable at once", time.Since(began), err)
+	if api.CodeOf(err) != api.CodeUnreachable || !strings.Contains(err.Error(), "the agent is stopping") {
+		t.Fatalf("a stop ended the stream with %v, want agent_unreachable and the reason", err)
 	}
-	stop()
+	<-stopped
+}
+
+// TestStopEndsFollowWithoutGrace: a follower ends with the context of Run. The HTTP server
+// here has no grace period that could end the stream instead.
+func TestStopEndsFollowWithoutGrace(t *testing.T) {
+	b := apitest.New(nil)
+	b.AddEvent("a", "one", "")
+	path := filepath.Join(socketDir(t), "s")
+	l, err := Listen(path, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	run, stop := context.WithCancel(t.Context())
+	defer stop()
+	srv := &http.Server{Handler: New(b, nil).handler(), Protocols: new(http.Protocols), ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+		return withPeer(context.WithValue(ctx, servingKey{}, run), c)
+	}}
+	srv.Protocols.SetHTTP1(true)
+	srv.Protocols.SetUnencryptedHTTP2(true)
+	go func() { _ = srv.Serve(l) }()
+	defer func() { _ = srv.Close() }()
+	c, err := client.New(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer time.AfterFunc(wait.Timeout, cancel).Stop()
+	err = c.Events(ctx, api.EventQuery{Follow: true}, func(api.Event) error { stop(); return nil })
+	if api.CodeOf(err) != api.CodeUnreachable {
+		t.Errorf("the stream ended with %v, want agent_unreachable", err)
+	}
 }
 
 // stuck is a backend that answers when it is told to.
@@ -229,16 +261,24 @@ func TestStopLetsAnswersFinish(t *testing.T) {
 	if _, err := c.Version(t.Context()); api.CodeOf(err) != api.CodeInternal {
 		t.Errorf("a panic in the backend: %v", err)
 	}
-	go func() {
+	var tasks sync.WaitGroup
+	tasks.Go(func() {
+		defer close(b.release)
 		<-b.entered
-		go stop()
-		time.Sleep(50 * time.Millisecond)
-		close(b.release)
-	}()
+		tasks.Go(stop)
+		if err := wait.Poll(func() error {
+			if _, err := os.Lstat(path); err == nil {
+				return errors.New("the socket is still there")
+			}
+			return nil
+		}); err != nil {
+			t.Error(err)
+		}
+	})
 	if r, err := c.Status(t.Context()); err != nil || r.Node != "n" {
 		t.Errorf("Status during a stop = %+v, %v", r, err)
 	}
-	stop()
+	tasks.Wait()
 	if _, err := c.Status(t.Context()); api.CodeOf(err) != api.CodeUnreachable {
 		t.Errorf("Status after the stop: %v", err)
 	}
