@@ -23,6 +23,7 @@ import (
 	"stellar.io/stellar/api/apitest"
 	"stellar.io/stellar/api/server"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 var equate = cmp.Options{cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{})}
@@ -232,20 +233,16 @@ func TestAgentsErrors(t *testing.T) {
 func TestDeadline(t *testing.T) {
 	r := &recorder{Backend: apitest.New(nil)}
 	c := New(serve(t, r))
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
-	if err := c.Ready(ctx); err != nil || r.left > 9910*time.Millisecond || r.left < 5*time.Second {
-		t.Errorf("of 10 s the agent was given %v: %v", r.left, err)
+	if err := c.Ready(ctx); err != nil || r.left > time.Hour-100*time.Millisecond || r.left < time.Hour-wait.Timeout {
+		t.Errorf("of an hour the agent was given %v: %v", r.left, err)
 	}
-	r.delay = time.Minute
+	r.delay = wait.Timeout // then it answers without an error
 	ctx, cancel = context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
-	start := time.Now()
 	if code, hint := codeAndHint(c.Ready(ctx)); code != api.CodeTimeout || hint == "" {
 		t.Errorf("a slow agent is %q, hint %q", code, hint)
-	}
-	if d := time.Since(start); d > 5*time.Second {
-		t.Errorf("200 ms took %v", d)
 	}
 	ctx, cancel = context.WithCancel(t.Context())
 	time.AfterFunc(50*time.Millisecond, cancel)
@@ -319,7 +316,7 @@ func TestNoAgent(t *testing.T) {
 		"moved":             {listen(t, answer("302 Found\r\nLocation: http://stellar/elsewhere", "")), api.CodeInternal, "302"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
 			defer cancel()
 			_, err := New(tt.address).Del(ctx, api.Attachment{})
 			code, hint := codeAndHint(err)

@@ -3,6 +3,7 @@ package cniplugin
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"stellar.io/stellar/api/apitest"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/testx/cnicall"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // TestMain lets the test's binary be the plugins, so that what is tested is a
@@ -23,6 +25,9 @@ func TestMain(m *testing.M) {
 	switch name := filepath.Base(os.Args[0]); name {
 	case "stellar-cni", "stellar-cni-ipam":
 		os.Exit(Main(Config{Name: name, Version: "test", IPAMOnly: name == "stellar-cni-ipam"}))
+	case namespaceHolder:
+		_, _ = io.Copy(io.Discard, os.Stdin)
+		os.Exit(0)
 	}
 	os.Exit(m.Run())
 }
@@ -39,12 +44,15 @@ type agent struct {
 	added []api.AttachmentSpec
 	check []api.AttachmentCheck
 	delay time.Duration
+	left  time.Duration               // until the deadline of the last ADD
 	face  func(*api.AttachmentResult) // changes what is answered
 }
 
 func (a *agent) AddAttachment(ctx context.Context, s api.AttachmentSpec) (api.AttachmentResult, error) {
 	a.mu.Lock()
 	a.added = append(a.added, s)
+	deadline, _ := ctx.Deadline()
+	a.left = time.Until(deadline)
 	delay, face := a.delay, a.face
 	a.mu.Unlock()
 	select {
@@ -163,7 +171,7 @@ func (a *agent) run(t *testing.T, c call) cnicall.Answer {
 
 func (a *agent) exec(t *testing.T, plugin string, c cnicall.Call) cnicall.Answer {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
 	defer cancel()
 	// With -race each process would take a second to end.
 	got, err := c.Run(ctx, filepath.Join(a.plugins, plugin), "GORACE=atexit_sleep_ms=0")

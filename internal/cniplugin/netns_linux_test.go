@@ -8,22 +8,26 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// makeNamespace returns the path of a network namespace that is not this
-// process's: that of a child.
+// namespaceHolder is the name under which the test binary only waits for the end of its input.
+const namespaceHolder = "namespace-holder"
+
+// makeNamespace returns the path of a network namespace that is not this process's: that
+// of a child. It skips the test where the user may not create one.
 func makeNamespace(t *testing.T) string {
 	t.Helper()
-	cmd := exec.Command("sleep", "600")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	cmd := &exec.Cmd{Path: "/proc/self/exe", Args: []string{namespaceHolder}, SysProcAttr: &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNET}}
 	if os.Getuid() != 0 {
 		cmd.SysProcAttr.Cloneflags |= unix.CLONE_NEWUSER
 	}
-	if err := cmd.Start(); err != nil {
+	if _, err := cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Skipf("needs root or user namespaces to create a network namespace: %v", err)
 	}
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
@@ -32,7 +36,15 @@ func makeNamespace(t *testing.T) string {
 	return fmt.Sprintf("/proc/%d/ns/net", cmd.Process.Pid)
 }
 
+// isOtherNamespace reports whether path is readable and not this process's network namespace.
+func isOtherNamespace(path string) bool {
+	theirs, err := os.Readlink(path)
+	own, ownErr := os.Readlink("/proc/self/ns/net")
+	return err == nil && ownErr == nil && theirs != own
+}
+
 func TestNamespaceThatIsNone(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
@@ -58,9 +70,11 @@ func TestNamespaceThatIsNone(t *testing.T) {
 		"init's, or its":   {"/proc/1/ns/net", "", 8},
 		"control sequence": {"/tmp/\x1b[2J", `\x1b`, 8},
 	} {
-		began := time.Now()
+		if tt.netns == "/proc/1/ns/net" && isOtherNamespace(tt.netns) {
+			continue // the test runs in a network namespace of its own, so init's is valid
+		}
 		e := a.run(t, call{command: "ADD", netns: tt.netns}).Error()
-		if e == nil || e.Code != tt.code || !strings.Contains(e.Msg, tt.text) || strings.Contains(e.Msg, "\x1b") || time.Since(began) > 20*time.Second {
+		if e == nil || e.Code != tt.code || !strings.Contains(e.Msg, tt.text) || strings.Contains(e.Msg, "\x1b") {
 			t.Errorf("%s: %+v, want code %d", name, e, tt.code)
 		}
 		// A DEL does not need it.

@@ -1,13 +1,14 @@
 package cniplugin
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -15,9 +16,11 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx/cnicall"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 func TestAddResultOfEachVersion(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	ip := func(version, more string) string {
 		return fmt.Sprintf(`{"cniVersion":%q,"interfaces":[{"name":"vethfake","mac":"02:00:00:00:00:02"%s},`+
@@ -48,6 +51,7 @@ func TestAddResultOfEachVersion(t *testing.T) {
 }
 
 func TestAddWithoutDefaultRoute(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	a.face = func(r *api.AttachmentResult) {
 		r.DefaultRoute, r.Warnings = false, []string{"it has a default route of its own"}
@@ -70,6 +74,7 @@ func TestAddWithoutDefaultRoute(t *testing.T) {
 }
 
 func TestAddInAChain(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	prev := `{"cniVersion":"0.4.0","interfaces":[{"name":"lo","sandbox":"/x"}],"ips":[{"version":"4","address":"127.0.0.1/8","interface":0}],` +
 		`"routes":[{"dst":"192.0.2.0/24"}],"dns":{"nameservers":["192.0.2.53"]}}`
@@ -84,6 +89,7 @@ func TestAddInAChain(t *testing.T) {
 }
 
 func TestIPAMResult(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	add := func(ipam map[string]any) any {
 		return decoded(t, mustSucceed(t, a.run(t, call{plugin: "stellar-cni-ipam", command: "ADD", ipam: ipam})))
@@ -115,6 +121,7 @@ func TestIPAMResult(t *testing.T) {
 
 // TestRecordedCalls replays what the real clients send.
 func TestRecordedCalls(t *testing.T) {
+	t.Parallel()
 	const id = "5f2b0c9e7d41a83660f1e2c4b5a69788d0e1f2a3b4c5d6e7f8091a2b3c4d5e6f"
 	for file, refusals := range map[string]map[string]string{
 		"nerdctl-run.txtar": {}, "ctr.txtar": {}, "cri.txtar": {},
@@ -162,6 +169,7 @@ func TestRecordedCalls(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	prev := decoded(t, mustSucceed(t, a.run(t, call{command: "ADD"})))
 	mustSucceed(t, a.run(t, call{command: "CHECK", keys: map[string]any{"prevResult": prev}}))
@@ -190,6 +198,7 @@ func TestCheck(t *testing.T) {
 }
 
 func TestGC(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	for _, id := range []string{"default-web", "default-crashed", "default-db"} {
 		mustSucceed(t, a.run(t, call{command: "ADD", id: id}))
@@ -229,6 +238,7 @@ func TestGC(t *testing.T) {
 // TestAgentDown: ADD and DEL are to be tried again, STATUS says so, and VERSION
 // needs nobody.
 func TestAgentDown(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	down := map[string]any{"address": "unix:///nonexistent/s", "cni.dev/valid-attachments": []any{}}
 	for command, code := range map[string]uint{"ADD": 11, "DEL": 11, "GC": 11, "STATUS": 50} {
@@ -254,12 +264,19 @@ func TestAgentDown(t *testing.T) {
 }
 
 func TestAgentSlow(t *testing.T) {
+	t.Parallel()
 	a := start(t)
-	a.delay = time.Minute
-	began := time.Now()
+	mustSucceed(t, a.run(t, call{command: "ADD", keys: map[string]any{"timeout": "1h"}}))
+	a.mu.Lock()
+	left := a.left
+	a.delay = time.Hour
+	a.mu.Unlock()
+	if left > time.Hour || left < time.Hour-wait.Timeout {
+		t.Errorf("of a timeout of 1h the agent was given %s", left)
+	}
 	e := a.run(t, call{command: "ADD", keys: map[string]any{"timeout": "300ms"}}).Error()
-	if e == nil || e.Code != 11 || time.Since(began) > 20*time.Second {
-		t.Errorf("after %v: %+v", time.Since(began), e)
+	if e == nil || e.Code != 11 {
+		t.Errorf("a slow agent: %+v", e)
 	}
 	// One that does not even read.
 	path := strings.TrimPrefix(a.address, "unix://") + "2"
@@ -277,29 +294,58 @@ func TestAgentSlow(t *testing.T) {
 // TestAgentStarting: a call waits for an agent that is only just starting, and
 // gives its reason when that takes too long.
 func TestAgentStarting(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	a.Fail("AddAttachment", api.Errorf(api.CodeNoLeader, "the node is not ready"))
 	a.Once("AddAttachment", func() { a.Fail("AddAttachment", nil) })
-	mustSucceed(t, a.run(t, call{command: "ADD", keys: map[string]any{"timeout": "30s"}}))
+	mustSucceed(t, a.run(t, call{command: "ADD", keys: map[string]any{"timeout": "1h"}}))
 	if len(a.added) < 2 {
 		t.Error("it was served at once, which proves nothing")
 	}
-	// One whose socket comes a moment later.
-	late := a.address + "2"
-	served := make(chan error, 1)
-	time.AfterFunc(200*time.Millisecond, func() { served <- os.Symlink("s", strings.TrimPrefix(late, "unix://")) })
-	mustSucceed(t, a.run(t, call{command: "DEL", keys: map[string]any{"address": late}}))
-	if err := <-served; err != nil {
-		t.Error(err)
-	}
+	a.Fail("DelAttachment", api.Errorf(api.CodeNoLeader, "the node is not ready"))
+	a.Once("DelAttachment", func() { a.Fail("DelAttachment", nil) })
+	mustSucceed(t, a.run(t, call{command: "DEL"}))
 	a.Fail("AddAttachment", api.Errorf(api.CodeNoLeader, "the node is not ready"))
 	if e := a.run(t, call{command: "ADD", keys: map[string]any{"timeout": "3s"}}).Error(); e == nil || e.Code != 11 || e.Msg != "the node is not ready" {
 		t.Errorf("too long: %+v", e)
 	}
 }
 
+// TestRetry: an absent agent is retried for as long as a restart takes, a starting one until
+// the timeout.
+func TestRetry(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name       string
+		code       api.Code
+		away, took time.Duration
+	}{
+		{"restarted", api.CodeUnreachable, restart / 2, restart / 2},
+		{"gone", api.CodeUnreachable, time.Hour, restart},
+		{"starting", api.CodeNoLeader, 3 * restart, 3 * restart},
+		{"never ready", api.CodeNoLeader, time.Hour, defaultTimeout},
+		{"refused", api.CodeDenied, time.Hour, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), defaultTimeout)
+			defer cancel()
+			began := time.Now()
+			err := patiently(ctx, func() error {
+				if time.Since(began) < tt.away {
+					return api.Errorf(tt.code, "away")
+				}
+				return nil
+			})
+			if took := time.Since(began); took != tt.took || (err == nil) != (tt.took == tt.away) || err != nil && api.CodeOf(err) != tt.code {
+				t.Errorf("%s: %v after %s, want the end after %s", tt.name, err, took, tt.took)
+			}
+		})
+	}
+}
+
 // TestAgentsRefusals: each has its code, and what the agent hints at.
 func TestAgentsRefusals(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	for code, want := range map[api.Code]uint{
 		api.CodeInternal: 999, api.CodeInvalid: 7, api.CodeUnreachable: 11, api.CodeNotFound: 999, api.CodeUnhealthy: 11, api.CodeNoLeader: 11,

@@ -20,6 +20,7 @@ func ips(list ...any) []any { return list }
 // TestMalformed: what cannot be right is refused before the agent is asked, with
 // CNI's code for it.
 func TestMalformed(t *testing.T) {
+	t.Parallel()
 	a := start(t)
 	for name, tt := range map[string]struct {
 		call
@@ -113,6 +114,7 @@ func TestMalformed(t *testing.T) {
 }
 
 func TestWish(t *testing.T) {
+	t.Parallel()
 	addr := netip.MustParseAddr("172.16.0.9")
 	for name, tt := range map[string]struct {
 		args, conf string
