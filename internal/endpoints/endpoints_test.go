@@ -9,12 +9,13 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/leases"
 	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/internal/testx/cpu"
 	"stellar.io/stellar/ipam"
 )
 
 // largeState is a cluster of so many nodes, with leases in turn on each but the first.
-func largeState(t *testing.T, nodes, leases int) *ipam.State {
+func largeState(t testing.TB, nodes, leases int) *ipam.State {
 	t.Helper()
 	s := ipam.New()
 	do := func(cmds ...ipam.Command) {
@@ -72,31 +73,38 @@ type replica struct {
 
 func (r replica) View(read func(*ipam.State)) { read(r.state) }
 
-// TestLargeClusterIsCheapToDescribe: an open page asks for all nodes, subnets and
-// endpoints every two seconds, and may take 5 % of a processor: 100 ms. It runs alone,
-// because the processor time of other tests would count.
-func TestLargeClusterIsCheapToDescribe(t *testing.T) {
-	const nodes, owners = 1024, 10000
+// describer builds a cluster, and returns a function that lists and checks its nodes, subnets
+// and endpoints, as one refresh of the web page does.
+func describer(t testing.TB, nodes, owners int) func() {
 	s := largeState(t, nodes, owners)
 	subnetsOf := leases.Backend{Parts: func() (*leases.Parts, error) { return &leases.Parts{Cluster: replica{state: s}}, nil }}
-	const most = 100 * time.Millisecond
-	best := time.Hour
-	for range 20 { // some rounds also pay for a garbage collection
-		start := cpu.Used()
+	return func() {
 		all, elsewhere := membership.DescribeNodes(s, nodeOf(0), nodeOf(1), nil, membership.Following{}), replicated(s, nodeOf(0))
 		subnets, err := subnetsOf.Subnets(t.Context())
-		best = min(best, cpu.Used()-start)
 		if err != nil || len(all) != nodes || len(subnets) != nodes || len(elsewhere) != owners {
-			t.Fatalf("%d nodes, %d subnets, %d endpoints", len(all), len(subnets), len(elsewhere))
+			t.Fatalf("%d nodes, %d subnets, %d endpoints: %v", len(all), len(subnets), len(elsewhere), err)
 		}
 		if e := elsewhere[0]; e.State != api.StateAttached || e.Node != "node-0001" || e.Container == "" || !e.Address.IsValid() {
 			t.Fatalf("%+v", e)
 		}
 	}
-	t.Logf("%d nodes and %d endpoints are described in %s", nodes, owners, best)
-	if best > most {
-		t.Errorf("it takes %s, want %s", best, most)
+}
+
+func TestDescribeCluster(t *testing.T) {
+	t.Parallel()
+	describer(t, 64, 500)()
+}
+
+// BenchmarkTargetDescribeCluster: an open page refreshes every two seconds and may take 5 %
+// of a processor, which is 100 ms a refresh. The mean includes garbage collection.
+func BenchmarkTargetDescribeCluster(b *testing.B) {
+	const rounds = 20
+	describe := describer(b, 1024, 10000)
+	start := cpu.Used()
+	for range rounds {
+		describe()
 	}
+	bench.AtMost(b, "processor time to list 1,024 nodes and 10,000 endpoints", (cpu.Used()-start)/rounds, 100*time.Millisecond)
 }
 
 func TestReplicated(t *testing.T) {

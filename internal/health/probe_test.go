@@ -5,7 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"stellar.io/stellar/api"
 )
@@ -51,25 +51,20 @@ func TestReadyz(t *testing.T) {
 
 func TestLivezOfAWedgedAgent(t *testing.T) {
 	t.Parallel()
-	calls, wedged := make(chan struct{}, 10), make(chan struct{})
-	h := livez(func() { calls <- struct{}{}; <-wedged }, 20*time.Millisecond)
-	for range 3 {
-		if code, body := get(h, "/livez"); code != http.StatusServiceUnavailable || !strings.Contains(body, "bugreport") {
-			t.Errorf("%d %s", code, body)
+	synctest.Test(t, func(t *testing.T) {
+		calls, wedged := make(chan struct{}, 10), make(chan struct{})
+		h := livez(func() { calls <- struct{}{}; <-wedged }, alivePatience)
+		for range 3 {
+			if code, body := get(h, "/livez"); code != http.StatusServiceUnavailable || !strings.Contains(body, "bugreport") {
+				t.Errorf("%d %s", code, body)
+			}
 		}
-	}
-	if len(calls) != 1 {
-		t.Errorf("%d goroutines hang in a part that does", len(calls))
-	}
-	close(wedged)
-	deadline := time.Now().Add(10 * time.Second)
-	for {
-		if code, _ := get(h, "/livez"); code == http.StatusOK {
-			break
+		if len(calls) != 1 {
+			t.Errorf("%d goroutines hang in a part that does", len(calls))
 		}
-		if time.Now().After(deadline) {
-			t.Fatal("it stays dead")
+		close(wedged)
+		if code, body := get(h, "/livez"); code != http.StatusOK {
+			t.Errorf("after recovery: %d %s", code, body)
 		}
-		time.Sleep(time.Millisecond)
-	}
+	})
 }

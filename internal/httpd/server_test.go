@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -56,13 +58,13 @@ type client struct {
 
 func dial(t *testing.T, address, from string) *client {
 	t.Helper()
-	d := net.Dialer{Timeout: 10 * time.Second, LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
+	d := net.Dialer{Timeout: wait.Timeout, LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 	c, err := d.Dial("tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(wait.Timeout))
 	return &client{c, bufio.NewReader(c)}
 }
 
@@ -156,7 +158,8 @@ func TestLimits(t *testing.T) {
 	if r, err := http.ReadResponse(c.answers, nil); err != nil || r.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
 		t.Errorf("a long header: %v, %v", r, err)
 	}
-	slow, began := dial(t, address, "127.0.0.1"), time.Now()
+	began := time.Now() // before the dial, which starts the server's timeout
+	slow := dial(t, address, "127.0.0.1")
 	fmt.Fprint(slow, "GET / HTTP/1.1\r\n")
 	if _, err := io.ReadAll(slow.answers); err != nil || time.Since(began) < headerTimeout {
 		t.Errorf("half a header: %v after %s", err, time.Since(began))

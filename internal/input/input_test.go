@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 func TestText(t *testing.T) {
@@ -69,7 +71,7 @@ func TestReadsEnd(t *testing.T) {
 	} {
 		done := make(chan error, 1)
 		go func() { done <- read() }()
-		for deadline := time.Now().Add(30 * time.Second); ; {
+		for deadline := time.Now().Add(wait.Timeout); ; {
 			_ = syscall.Kill(os.Getpid(), syscall.SIGINT)
 			select {
 			case err := <-done:

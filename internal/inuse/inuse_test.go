@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +15,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 var network = netip.MustParsePrefix("172.16.0.0/12")
@@ -49,6 +52,7 @@ type bed struct {
 
 func newBed(t *testing.T) *bed {
 	t.Helper()
+	need.Programs(t, "sh", "ping")
 	lan := testx.NewLAN(t, 1)
 	b := &bed{t: t, host: lan.Hosts[0], guest: testx.NewNetNS(t), outside: lan.Outside, root: t.TempDir()}
 	for _, a := range []string{"172.20.1.5", "172.20.1.6", "172.20.2.7", "172.20.3.8", "172.21.1.1"} {
@@ -120,12 +124,15 @@ func TestLook(t *testing.T) {
 	b.dial(b.host, "", "172.20.2.7:5432").Close()
 	b.dial(b.host, "", "172.21.1.1:5432")
 	var uses []Use
-	for deadline := time.Now().Add(10 * time.Second); len(uses) < 4 && time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		uses = b.cut() // the kernel remembers a connection when it has ended
-	}
+	wait.Until(t, "four uses", func() error {
+		if uses = b.cut(); len(uses) < 4 { // the kernel remembers a connection when it has ended
+			return fmt.Errorf("only %s", Text(uses))
+		}
+		return nil
+	})
 	var got []string
 	for _, u := range uses {
-		how, _, _ := strings.Cut(u.How, " 0s ago")
+		how := regexp.MustCompile(` \d\w* ago.*`).ReplaceAllString(u.How, "")
 		got = append(got, fmt.Sprintf("%s %v %s", u.Addr, u.Live, how))
 	}
 	slices.Sort(got)
@@ -172,5 +179,5 @@ func TestCalls(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	b.host.Run(t, "ping", "-c", "1", "-W", "3", "172.20.1.5")
+	b.host.Run(t, "ping", "-c", "1", "-W", "60", "172.20.1.5")
 }

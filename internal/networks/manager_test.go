@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore"
@@ -102,11 +103,12 @@ func (c *cluster) start(dir string) (m *Manager, stop func()) {
 
 func (c *cluster) until(what string, ok func() bool) {
 	c.t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			c.t.Fatalf("not in time: %s", what)
+	wait.Until(c.t, what, func() error {
+		if !ok() {
+			return errors.New("not yet")
 		}
-	}
+		return nil
+	})
 }
 
 func web(id string) ipam.Owner {

@@ -6,6 +6,8 @@ import (
 	"os/exec"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // TestParseStat: the name of a process may hold anything.
@@ -43,8 +45,9 @@ func FuzzParseStat(f *testing.F) {
 }
 
 func TestReadStat(t *testing.T) {
+	need.Programs(t, "sleep")
 	before := time.Now()
-	cmd := exec.Command("sleep", "100")
+	cmd := exec.Command("sleep", "3600")
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // envRoot makes the test's program a container's init with that folder as its root.
@@ -74,16 +76,17 @@ func contained(dir string) error {
 
 // process is such an init.
 type process struct {
-	t   *testing.T
+	t   testing.TB
 	pid int
-	in  io.Writer
+	in  io.WriteCloser
 	out *json.Decoder
 }
 
-func start(t *testing.T, dir string, users bool, env ...string) *process {
+func start(t testing.TB, dir string, users bool, env ...string) *process {
 	t.Helper()
+	need.Root(t)
 	cmd := exec.Command("/proc/self/exe")
-	cmd.Env = append(os.Environ(), append(env, envRoot+"="+dir)...)
+	cmd.Env = append(os.Environ(), append(env, envRoot+"="+dir, "GORACE=atexit_sleep_ms=0")...)
 	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWNS}
 	if users {
@@ -127,7 +130,7 @@ var mounter = sync.OnceValue(func() *Mounter {
 
 // folder makes a container's root: names ending in "/" are directories, texts beginning with "->"
 // links.
-func folder(t *testing.T, files map[string]string) string {
+func folder(t testing.TB, files map[string]string) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "stellar-root-")
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 )
 
 var (
@@ -124,19 +123,19 @@ func TestMountRefusesHost(t *testing.T) {
 	}
 }
 
-// TestMountTime: what it costs.
-func TestMountTime(t *testing.T) {
-	const runs = 50
-	dir := folder(t, map[string]string{"etc/hosts": "", "etc/resolv.conf": ""})
-	var all time.Duration
-	for range runs {
-		p := start(t, dir, false)
+// BenchmarkMount measures the mounts for one new container.
+func BenchmarkMount(b *testing.B) {
+	dir := folder(b, map[string]string{"etc/hosts": "", "etc/resolv.conf": ""})
+	for b.Loop() {
+		b.StopTimer()
+		p := start(b, dir, false)
 		p.enter()
-		begin := time.Now()
-		if err := mounter().Mount(t.Context(), wanted(p.pid)); err != nil {
-			t.Fatal(err)
+		b.StartTimer()
+		if err := mounter().Mount(b.Context(), wanted(p.pid)); err != nil {
+			b.Fatal(err)
 		}
-		all += time.Since(begin)
+		b.StopTimer()
+		_ = p.in.Close() // ends the process
+		b.StartTimer()
 	}
-	t.Logf("%s each", all/runs)
 }
