@@ -18,7 +18,8 @@ import (
 // simSteps is how many things happen in one simulated history.
 const simSteps = 1000
 
-// regressionSeeds have each found a bug.
+// regressionSeeds have each found a bug. A change in the calls that the agent makes changes the
+// histories, so each bug has a deterministic test as well.
 var regressionSeeds = []uint64{80, 201, 400, 556, 1213, 1909, 2612, 3193, 3665, 4106, 4874, 4977}
 
 // TestSimulate runs a sample of seeded histories of agent, holder, journal and state, in one
