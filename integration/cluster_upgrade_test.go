@@ -14,19 +14,21 @@ import (
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // underLoad starts containers on every node, one after the other, until stop is called,
-// which returns them with the nodes that they run on.
+// which returns them with the nodes that they run on. Each node starts at least two.
 func underLoad(t *testing.T, nodes []*node) (stop func() map[string]*node) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var tasks sync.WaitGroup
 	var mu sync.Mutex
 	started := map[string]*node{}
+	t.Cleanup(tasks.Wait)
 	for _, n := range nodes {
 		tasks.Go(func() {
-			for i := 0; ctx.Err() == nil; i++ {
+			for i := 0; i < 2 || ctx.Err() == nil; i++ {
 				id := fmt.Sprintf("load-%s-%d", n.name, i)
 				if err := n.containerd.Run(testx.Run{ID: id, Labels: networked()}); err != nil {
 					t.Errorf("%s: %v", id, err)
@@ -49,40 +51,47 @@ func underLoad(t *testing.T, nodes []*node) (stop func() map[string]*node) {
 	}
 }
 
-// firstVersion is the commit whose programs are of level 1 (ipam.Level).
-const firstVersion = "2b33d33"
-
-// buildFirst builds the program as it was at firstVersion. Go's cache makes it quick from
-// the second time on. false: a shallow clone has no such commit.
-func buildFirst(t *testing.T, path string) bool {
-	t.Helper()
-	if exec.Command("git", "-C", "..", "cat-file", "-e", firstVersion).Run() != nil {
-		if out, err := exec.Command("git", "-C", "..", "rev-parse", "--is-shallow-repository").Output(); err != nil || strings.TrimSpace(string(out)) != "true" {
-			t.Fatalf("the history lacks commit %s, which this test upgrades from", firstVersion)
-		}
-		t.Logf("a shallow clone has no commit %s: the upgrade is from today's program", firstVersion)
-		return false
-	}
-	source := t.TempDir()
-	archive := fmt.Sprintf("git -C .. archive %s | tar -x -C %s", firstVersion, source)
-	if out, err := exec.Command("bash", "-o", "pipefail", "-c", archive).CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	build := exec.Command("go", "build", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags", "-X main.version="+firstVersion, "-o", path, "./cmd/stellar")
-	build.Dir, build.Env = source, append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", firstVersion, err, out)
-	}
-	return true
+// release is a commit that counts as released (CONTRIBUTING.md, "Compatibility").
+type release struct {
+	commit string
+	level  int // its ipam.Level
 }
 
-// wantNewCommand types a command to the upgraded nodes that the old ones do not know.
-func wantNewCommand(t *testing.T, upgraded, old []*node) {
+var releases = []release{{"2b33d33", 1}, {"2bc412c", 2}}
+
+// build builds the release's program and returns its path. It skips the test in a checkout
+// that lacks the commit.
+func (r release) build(t *testing.T) string {
+	t.Helper()
+	need.Programs(t, "git", "tar")
+	// With an explicit directory git accepts a checkout of another user.
+	const gitDir = "--git-dir=../.git"
+	if exec.Command("git", gitDir, "cat-file", "-e", r.commit+"^{commit}").Run() != nil {
+		t.Skipf("needs release commit %s: use a git clone; in a shallow one run `git fetch --unshallow`", r.commit)
+	}
+	source := t.TempDir()
+	archive, program := filepath.Join(source, "source.tar"), filepath.Join(source, "stellar")
+	for _, args := range [][]string{
+		{"git", gitDir, "archive", "-o", archive, r.commit},
+		{"tar", "-xf", archive, "-C", source},
+		{"go", "build", "-C", source, "-buildvcs=false", "-trimpath", "-tags", "hashicorpmetrics", "-ldflags", "-X main.version=" + r.commit, "-o", program, "./cmd/stellar"},
+	} {
+		cmd := exec.Command(args[0], args[1:]...)
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", cmd, err, out)
+		}
+	}
+	return program
+}
+
+// wantNewCommand types a command to the upgraded nodes that nodes of level 1 do not know.
+func wantNewCommand(t *testing.T, from release, upgraded, old []*node) {
 	t.Helper()
 	for _, n := range upgraded {
 		_, err := n.run("cluster", "set", "encrypt=auto")
 		for _, o := range old {
-			if want := o.name + " (version " + firstVersion + ")"; err == nil || !strings.Contains(err.Error(), want) {
+			if want := o.name + " (version " + from.commit + ")"; err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("a new command at %s, while %s is old: %v", n.name, o.name, err)
 			}
 		}
@@ -92,27 +101,82 @@ func wantNewCommand(t *testing.T, upgraded, old []*node) {
 	}
 }
 
-// TestClusterRollingUpgrade: one node after the other is upgraded from the first version
-// while containers are made on all of them. No packet, address or lease is lost. What the
-// first version does not know is refused until the last node is upgraded.
+// useLevel2 sets up what came with level 2: a network, a grant, a DNS record and a published
+// port. target is a container of the default network on the first node. The
+// returned function checks that all four are listed and work.
+func useLevel2(t *testing.T, nodes []*node, target endpoint) (check func()) {
+	t.Helper()
+	a, b, c := nodes[0], nodes[1], nodes[2]
+	a.cli("network", "create", "staging")
+	a.cli("network", "allow", "staging", "default")
+	a.cli("dns", "set", "printer", "192.0.2.77")
+	a.followed("staging")
+	client := b.in("staging", unique("client"))
+	web := unique("web")
+	a.publisher(web, "8080:7000")
+	a.await(web, "attached")
+	check = func() {
+		t.Helper()
+		for _, n := range nodes {
+			n.wantListed(`"to": "default"`, "network", "inspect", "staging", "-o", "json")
+			n.wantListed("192.0.2.77", "dns", "ls")
+		}
+		a.wantListed("8080:7000/tcp", "endpoint", "ls", "-o", "wide")
+		a.answers(a.outside, "192.0.2.1:8080")
+		b.asker(client.Container).becomes("printer.stellar.internal", "192.0.2.77")
+		// A new container gets its address and rules from the stored state.
+		fresh := c.in("staging", unique("fresh"))
+		c.reaches(fresh.Container, client.Address)
+		c.reaches(fresh.Container, target.Address)
+		b.reaches(client.Container, target.Address)
+		a.cannot(target.Container, client.Address)
+	}
+	check()
+	return check
+}
+
+// wantListed waits until a command prints the text.
+func (n *node) wantListed(text string, args ...string) {
+	n.t.Helper()
+	n.eventually(fmt.Sprintf("%s: %v prints %q", n.name, args, text), func() error {
+		out, err := n.run(args...)
+		if err == nil && !strings.Contains(out, text) {
+			err = fmt.Errorf("output:\n%s", out)
+		}
+		return err
+	})
+}
+
+// TestClusterRollingUpgrade: one node after the other is upgraded from a release while
+// containers are made on all of them. No packet, address or lease is lost. What the release
+// stored stays, and what it does not know is refused until the last node is upgraded.
 func TestClusterRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	const version = "v9.9.9-next"
-	dir := t.TempDir()
-	first, next := filepath.Join(dir, "stellar-first"), filepath.Join(dir, "stellar-next")
-	if err := buildAgent(next, "-ldflags", "-X main.version="+version); err != nil {
+	need.Root(t)
+	need.Programs(t, "go")
+	next := filepath.Join(t.TempDir(), "stellar-next")
+	if err := buildAgent(next, "-ldflags", "-X main.version="+nextVersion); err != nil {
 		t.Fatal(err)
 	}
-	hasFirst := buildFirst(t, first)
-	if !hasFirst {
-		first = ""
+	for _, from := range releases {
+		t.Run(from.commit, func(t *testing.T) { testRollingUpgrade(t, from, next) })
 	}
-	nodes := startClusterOf(t, 3, nodeOptions{build: first})
+}
+
+// nextVersion is the version of the program that the nodes are upgraded to.
+const nextVersion = "v9.9.9-next"
+
+func testRollingUpgrade(t *testing.T, from release, next string) {
+	nodes := startClusterOf(t, 3, nodeOptions{build: from.build(t)})
 	awaitVoters(t, nodes)
 	var eps []endpoint
 	for _, n := range nodes {
 		n.routed(nodes...)
 		eps = append(eps, n.start(unique("run-"+n.name)))
+	}
+	checkLevel2 := func() {}
+	if from.level >= 2 {
+		checkLevel2 = useLevel2(t, nodes, eps[0])
 	}
 	lost := []func() (int, int){
 		nodes[0].pinging(eps[0].Container, eps[1].Address),
@@ -131,11 +195,15 @@ func TestClusterRollingUpgrade(t *testing.T) {
 			faults.Safety(t, "after the restart %+v, was %+v", e, eps[i])
 		}
 		awaitVoters(t, nodes)
-		if out := nodes[0].cli("node", "ls", "--linearizable"); strings.Count(out, version) != i+1 {
-			t.Errorf("node ls after %s was upgraded:\n%s", n.name, out)
-		}
-		if hasFirst {
-			wantNewCommand(t, nodes[:i+1], nodes[i+1:])
+		n.eventually("node ls shows the upgrade of "+n.name, func() error {
+			out, err := nodes[0].run("node", "ls", "--linearizable")
+			if err == nil && (strings.Count(out, nextVersion) != i+1 || strings.Count(out, from.commit) != len(nodes)-i-1) {
+				err = fmt.Errorf("output:\n%s", out)
+			}
+			return err
+		})
+		if from.level < 2 {
+			wantNewCommand(t, from, nodes[:i+1], nodes[i+1:])
 		}
 	}
 	started := stop()
@@ -156,8 +224,6 @@ func TestClusterRollingUpgrade(t *testing.T) {
 		}
 	}
 	t.Logf("%d containers were started meanwhile, each has its lease", len(started))
-	if len(started) < 5 {
-		t.Errorf("%d containers are no load", len(started))
-	}
+	checkLevel2()
 	sameState(t, nodes)
 }
