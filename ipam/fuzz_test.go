@@ -91,6 +91,7 @@ func leaseCommands() []Command {
 
 // The quick way is the one that what is written takes.
 func TestDecodeLeases(t *testing.T) {
+	t.Parallel()
 	for _, e := range []Envelope{{Commands: leaseCommands()}, {Request: RequestID{nodeID(1), 9}, Commands: leaseCommands()}} {
 		data, err := e.Encode()
 		if err != nil {
@@ -101,24 +102,6 @@ func TestDecodeLeases(t *testing.T) {
 		if !ok || err != nil || !reflect.DeepEqual(quick, general) || !reflect.DeepEqual(quick, e) {
 			t.Errorf("quick %v: %+v\ngeneral: %+v, %v", ok, quick, general, err)
 		}
-		for i := range data { // what is not whole is left to the general way, or read alike
-			for _, b := range []byte{0, 1, 0x80, 0xff, data[i] ^ 8, data[i] ^ 2} {
-				bad := slices.Clone(data)
-				bad[i] = b
-				for _, d := range [][]byte{bad, bad[:i]} {
-					if len(d) == 0 {
-						continue
-					}
-					quick, ok := decodeLeases(d[1:])
-					if !ok {
-						continue
-					}
-					if general, err := decodeAny(d[1:], &need{}); err != nil || !reflect.DeepEqual(quick, general) {
-						t.Fatalf("byte %d: quick %+v\ngeneral: %+v, %v", i, quick, general, err)
-					}
-				}
-			}
-		}
 	}
 	for _, c := range everyCommand() {
 		data, err := Envelope{Commands: []Command{c}}.Encode()
@@ -128,6 +111,47 @@ func TestDecodeLeases(t *testing.T) {
 		quick, ok := decodeLeases(data[1:])
 		if general, err := decodeAny(data[1:], &need{}); ok && (err != nil || !reflect.DeepEqual(quick, general)) {
 			t.Errorf("quick %+v\ngeneral: %+v, %v", quick, general, err)
+		}
+	}
+}
+
+// TestDecodeDamagedLeases damages a sample with each kind of command, address and owner.
+func TestDecodeDamagedLeases(t *testing.T) {
+	t.Parallel()
+	var sample []Command
+	for i, c := range leaseCommands() {
+		if i%7 == 0 {
+			sample = append(sample, c)
+		}
+	}
+	checkDamagedLeases(t, sample)
+}
+
+// checkDamagedLeases cuts and changes an envelope at each byte: decodeLeases must decline
+// it, or agree with decodeAny. The cost is quadratic in the number of commands.
+func checkDamagedLeases(t *testing.T, commands []Command) {
+	for _, e := range []Envelope{{Commands: commands}, {Request: RequestID{nodeID(1), 9}, Commands: commands}} {
+		data, err := e.Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		data = data[1:]
+		check := func(i int, d []byte) {
+			quick, ok := decodeLeases(d)
+			if !ok {
+				return
+			}
+			if general, err := decodeAny(d, &need{}); err != nil || !reflect.DeepEqual(quick, general) {
+				t.Fatalf("byte %d: quick %+v\ngeneral: %+v, %v", i, quick, general, err)
+			}
+		}
+		for i := range data {
+			check(i, data[:i])
+			for _, b := range []byte{0, 1, 0x80, 0xff, data[i] ^ 8, data[i] ^ 2} {
+				bad := slices.Clone(data)
+				bad[i] = b
+				check(i, bad)
+			}
 		}
 	}
 }

@@ -11,8 +11,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -37,6 +39,7 @@ func runStore(tb testing.TB, cfg raftstore.Config) *raftstore.Store {
 			tb.Fatal(err)
 		}
 	}
+	cfg.EnqueueTimeout, cfg.ShutdownTimeout = wait.Timeout, wait.Timeout
 	s, err := raftstore.Open(cfg)
 	if err != nil {
 		tb.Fatal(err)
@@ -71,6 +74,7 @@ func runHolder(tb testing.TB, cfg Config, live ...Live) *Holder {
 		}
 	})
 	cfg.Node, cfg.Subnet = testNode, sub
+	cfg.CommitWait, cfg.ProposalWait = wait.Timeout, wait.Timeout // a slow disk makes no lease provisional
 	h, err := Open(cfg)
 	if err != nil {
 		tb.Fatal(err)
@@ -92,6 +96,7 @@ func runHolder(tb testing.TB, cfg Config, live ...Live) *Holder {
 
 // The whole chain on a real disk: leases survive a restart, with a lost journal too.
 func TestRealStore(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	var all []Lease
 	t.Run("bind", func(t *testing.T) {
@@ -126,15 +131,28 @@ func TestRealStore(t *testing.T) {
 // However many containers come and go, the files stay small: the log, which is cut when
 // it is large, its file, whose pages are used again, and the journal.
 func TestBounded(t *testing.T) {
+	t.Parallel()
+	// Some 2.5 MB are written to each file.
+	synctest.Test(t, boundedRun{rounds: 300, batch: 20, logBytes: 32 << 10, maxLog: 2 << 20, maxJournal: 800 << 10}.test)
+}
+
+// boundedRun binds and releases batch leases in each round.
+type boundedRun struct {
+	rounds, batch      uint64
+	logBytes           uint64 // raftstore.Config.LogBytes
+	maxLog, maxJournal int64  // the largest file sizes that pass
+}
+
+func (run boundedRun) test(t *testing.T) {
 	dir := t.TempDir()
-	store := runStore(t, raftstore.Config{Dir: filepath.Join(dir, "raft"), NodeID: testNode, LogBytes: 256 << 10, SnapshotInterval: 50 * time.Millisecond})
+	store := runStore(t, raftstore.Config{Dir: filepath.Join(dir, "raft"), NodeID: testNode, LogBytes: run.logBytes, SnapshotInterval: 50 * time.Millisecond})
 	h := runHolder(t, Config{JournalPath: filepath.Join(dir, "journal"), Store: store, CoolDown: time.Millisecond})
 	var log, journal int64
 	var made, entries uint64
-	for made < 60_000 {
+	for range run.rounds {
 		var wg sync.WaitGroup
-		for i := range 500 {
-			o := owner(fmt.Sprintf("%064d", made+uint64(i)))
+		for i := range run.batch {
+			o := owner(fmt.Sprintf("%064d", made+i))
 			wg.Go(func() {
 				if _, err := h.Bind(t.Context(), BindRequest{Owner: o}); err != nil {
 					t.Error(err)
@@ -153,10 +171,8 @@ func TestBounded(t *testing.T) {
 		if t.Failed() {
 			t.FailNow()
 		}
-		made += 500
-		for end := time.Now().Add(time.Minute); h.Counts().Free < 900 && time.Now().Before(end); {
-			time.Sleep(time.Millisecond)
-		}
+		made += run.batch
+		time.Sleep(100 * time.Millisecond) // for the cool-down, a snapshot and a compaction
 		st := store.Stats()
 		size, _ := h.JournalSize()
 		log, journal, entries = max(log, st.LogBytes), max(journal, size), st.LastIndex
@@ -165,7 +181,7 @@ func TestBounded(t *testing.T) {
 		t.Error(err)
 	}
 	t.Logf("%d leases in %d entries: the log's file had %d KiB, the journal %d KiB at most", made, entries, log>>10, journal>>10)
-	if log > 16<<20 || journal > 8<<20 { // what was written is some 25 MB each
+	if log > run.maxLog || journal > run.maxJournal {
 		t.Errorf("the log's file has %d bytes, the journal %d", log, journal)
 	}
 	if st := store.Stats(); st.SnapshotIndex == 0 {

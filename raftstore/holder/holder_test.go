@@ -134,6 +134,11 @@ func TestFullSubnet(t *testing.T) {
 }
 
 func TestNothingBeforeAdopt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, testNothingBeforeAdopt)
+}
+
+func testNothingBeforeAdopt(t *testing.T) {
 	store := newFakeStore(t, 24)
 	h, err := Open(Config{Node: testNode, Subnet: store.subnet(), JournalPath: filepath.Join(t.TempDir(), "j"), Store: store})
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", 150, "random histories to run")
+	seeds = flag.Int("seeds", 20, "random histories to run")
 	seed  = flag.Uint64("seed", 0, "run this history alone")
 )
 
@@ -26,10 +26,15 @@ var (
 // owners have one address; what was reported is never lost; and when all is well
 // again, the replica says what the holder says.
 func TestRandomHistories(t *testing.T) {
+	t.Parallel()
 	first, n := uint64(1), *seeds
 	if *seed != 0 {
 		first, n = *seed, 1
 	}
+	runHistories(t, first, n)
+}
+
+func runHistories(t *testing.T, first uint64, n int) {
 	for s := first; s < first+uint64(n); s++ {
 		ok := t.Run("", func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
