@@ -24,13 +24,13 @@ func testFarBehind(t *testing.T) {
 	f.stop()
 	mustProposeAny(t, b, 300)
 	l := b.anyLeader()
-	waitFor(t, func() bool { return l.Stats().SnapshotIndex > 200 })
+	waitIn(t, 5*time.Second, func() bool { return l.Stats().SnapshotIndex > 200 })
 	f.configure()
 	f.cfg.SnapshotThreshold = 1 << 20 // none of its own
 	f.start()
 	b.waitLeader(f)
 	b.same()
-	waitFor(t, func() bool { st := f.Stats(); return st.SnapshotIndex >= 200 && st.Ahead == 0 })
+	waitIn(t, time.Second, func() bool { st := f.Stats(); return st.SnapshotIndex >= 200 && st.Ahead == 0 })
 	// It has no entry at the snapshot's index, but entries after it; a leader that has
 	// lost the answers for those begins again at the snapshot.
 	mustProposeAny(t, b, 3)
@@ -74,7 +74,7 @@ func testAhead(t *testing.T) {
 	f.start()
 	ahead := false
 	shown := uint64(0)
-	waitFor(t, func() bool {
+	waitIn(t, 15*time.Second, func() bool {
 		st := f.Stats()
 		ahead = ahead || st.Ahead > 0
 		f.View(func(s *ipam.State) {

@@ -63,8 +63,15 @@ func crashChild(dir string) {
 			next = max(next, hostOf(l)+1)
 		}
 	})
+	// A proposal blocks while the disk fails, so a stubborn child times out early. Its timeout
+	// doubles until a proposal succeeds, however slow the machine is.
+	initial := wait.Timeout
+	if stubborn {
+		initial = 300 * time.Millisecond
+	}
+	timeout := initial
 	for i := next; i < next+limit; i++ {
-		ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		res, err := s.Propose(ctx, ipam.Envelope{
 			Request:  ipam.RequestID{Node: testNode, Seq: uint64(i)},
 			Commands: []ipam.Command{bind(sub, i, strconv.Itoa(i))},
@@ -76,12 +83,16 @@ func crashChild(dir string) {
 		if err != nil && stubborn {
 			fmt.Println("refused")
 			time.Sleep(20 * time.Millisecond)
+			if errors.Is(err, context.DeadlineExceeded) {
+				timeout *= 2
+			}
 			i--
 			continue
 		}
 		if err != nil {
 			fail(err)
 		}
+		timeout = initial
 		fmt.Println(i)
 	}
 	select {}

@@ -62,8 +62,7 @@ func testHungLeader(t *testing.T) {
 	b.form(3, 3)
 	old := b.anyLeader()
 	answered := old.files.bolt.busy.start(time.Now().Add(-hangAfter)) // as of a write that was begun then
-	begin := time.Now()
-	waitFor(t, func() bool {
+	waitIn(t, 20*time.Second, func() bool {
 		for _, n := range b.nodes {
 			if n != old && n.Stats().State == "leader" {
 				return true
@@ -71,9 +70,6 @@ func testHungLeader(t *testing.T) {
 		}
 		return false
 	})
-	if took := time.Since(begin); took > 20*time.Second {
-		t.Errorf("the timeouts add up to %s before another node leads", took)
-	}
 	next := b.anyLeader()
 	mustPropose(t, next.Store, ipam.Envelope{Commands: []ipam.Command{bind(b.subnet(next.Store, next.id), 2, "x")}})
 	answered()
@@ -112,10 +108,10 @@ func testHandOver(t *testing.T) {
 	if err := b.anyLeader().TransferLeader(within(t, 5*time.Second), to.id); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, func() bool { return b.leader() == to })
+	waitIn(t, time.Second, func() bool { return b.leader() == to })
 	other := b.follower()
 	b.retry(func() error { return other.TransferLeader(within(t, 5*time.Second), other.id) })
-	waitFor(t, func() bool { return b.leader() == other })
+	waitIn(t, time.Second, func() bool { return b.leader() == other })
 }
 
 // TestPartitions: a follower and a leader cut off both ways and one way, and healed.
@@ -150,7 +146,7 @@ func testPartitions(t *testing.T) {
 	if err := l.LinearizableRead(within(t, 2*time.Second)); err == nil {
 		t.Error("a linearizable read without a quorum")
 	}
-	waitFor(t, func() bool { n := b.leader(); return n != nil && n != l })
+	waitIn(t, 5*time.Second, func() bool { n := b.leader(); return n != nil && n != l })
 	mustProposeAny(t, b, 5)
 	b.f.isolate(l.host, b.hosts(), false)
 	b.waitLeader(l)
@@ -169,7 +165,7 @@ func testPartitions(t *testing.T) {
 				b.f.hold(o, l.host, true)
 			}
 		}
-		waitFor(t, func() bool { n := b.leader(); return n != nil && n != l })
+		waitIn(t, 10*time.Second, func() bool { n := b.leader(); return n != nil && n != l })
 		mustProposeAny(t, b, 5)
 		b.f.isolate(l.host, b.hosts(), false)
 		b.waitLeader(l)
@@ -253,7 +249,7 @@ func testForwardExactlyOnce(t *testing.T) {
 		time.Sleep(200 * time.Millisecond)
 		l = b.anyLeader()
 		b.f.isolate(l.host, b.hosts(), true)
-		waitFor(t, func() bool { n := b.leader(); return n != nil && n != l })
+		waitIn(t, 10*time.Second, func() bool { n := b.leader(); return n != nil && n != l })
 		b.f.isolate(l.host, b.hosts(), false)
 		b.waitLeader(l)
 	}

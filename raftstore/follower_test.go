@@ -91,7 +91,7 @@ func testFollower(t *testing.T) {
 	one, two := b.followOf(3), b.followOf(4)
 	b.same()
 	for _, n := range []*member1{one, two} {
-		waitFor(t, func() bool { return n.Stats().Voters == 3 })
+		waitIn(t, 5*time.Second, func() bool { return n.Stats().Voters == 3 })
 		st := n.Stats()
 		if st.State != "following" || st.Leader != b.anyLeader().id || st.Servers != 3 || st.Voters != 3 || st.LastContact < 0 || st.LastContact > 3*time.Second {
 			t.Errorf("%s: %+v", n.host, st)
@@ -121,7 +121,7 @@ func testFollower(t *testing.T) {
 	}
 	// A membership change goes through, and the followers hear of it.
 	b.retry(func() error { return one.TransferLeader(within(t, 5*time.Second), "") })
-	waitFor(t, func() bool {
+	waitIn(t, 5*time.Second, func() bool {
 		l := b.anyLeader()
 		return one.Stats().Leader == l.id && two.Stats().Leader == l.id
 	})
@@ -143,7 +143,7 @@ func testFollowerAsksItsServer(t *testing.T) {
 	if b.server(n) == l {
 		t.Fatal("the follower follows the leader")
 	}
-	waitFor(t, func() bool { return n.Stats().Leader == l.id })
+	waitIn(t, 5*time.Second, func() bool { return n.Stats().Leader == l.id })
 	b.f.isolate(n.host, []string{l.host}, true)
 	b.f.breakConns(func(p *pipe) bool { return p.from == n.host && p.to == l.host })
 	for range 5 {
@@ -320,7 +320,7 @@ func testFollowerRestarts(t *testing.T) {
 	if got := n.fsm.index(); got != index {
 		t.Errorf("without a server it is at %d, was at %d", got, index)
 	}
-	waitFor(t, func() bool { return n.Stats().State == "following" })
+	waitIn(t, 5*time.Second, func() bool { return n.Stats().State == "following" })
 	if _, err := n.Propose(within(t, time.Second), tickEnvelope()); !errors.Is(err, ErrNoLeader) {
 		t.Errorf("without a server: %v, want %v", err, ErrNoLeader)
 	}
@@ -382,7 +382,7 @@ func testFollowerRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, func() (same bool) {
+	waitIn(t, 10*time.Second, func() (same bool) {
 		n.View(func(st *ipam.State) {
 			c, _ := st.Cluster()
 			same = c.Life == 7

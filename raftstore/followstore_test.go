@@ -16,14 +16,14 @@ func testFollowerStats(t *testing.T) {
 	if st := server.Stats(); st.Followers != 1 || st.SnapshotsSent != 1 {
 		t.Errorf("the server counts %d followers and %d snapshots, want 1 and 1", st.Followers, st.SnapshotsSent)
 	}
-	waitFor(t, func() bool { return server.SlowestBehind() == 0 })
+	waitIn(t, 5*time.Second, func() bool { return server.SlowestBehind() == 0 })
 	if st := n.Stats(); st.Following != server.id || st.Heard < 0 || st.Heard > followSilence {
 		t.Errorf("follows %q, heard %s ago", st.Following, st.Heard)
 	}
 	server.stop()
-	waitFor(t, func() bool { return n.Stats().Following == "" })
+	waitIn(t, 20*time.Second, func() bool { return n.Stats().Following == "" })
 	before := n.Stats().Heard
-	waitFor(t, func() bool { return n.Stats().Heard > before+100*time.Millisecond })
+	waitIn(t, 5*time.Second, func() bool { return n.Stats().Heard > before+100*time.Millisecond })
 	if got := server.SlowestBehind(); got != 0 {
 		t.Errorf("a server that nobody follows is %d ahead of somebody", got)
 	}

@@ -39,7 +39,7 @@ func testForm(t *testing.T, count int) {
 		}
 	}
 	for _, n := range b.nodes {
-		waitFor(t, func() bool {
+		waitIn(t, 2*time.Second, func() bool {
 			st := n.Stats()
 			return st.Voters == count && st.Leader == l.id && st.Ahead == 0
 		})
@@ -92,7 +92,7 @@ func testMembershipRefusals(t *testing.T) {
 	expect("remove unknown", f.Remove(ctx, idOf(9), false), nil, "")
 
 	b.f.kill(f.host, b.hosts())
-	waitFor(t, func() bool { return l.Peers()[1].State == "silent" })
+	waitIn(t, 5*time.Second, func() bool { return l.Peers()[1].State == "silent" })
 	expect("silent", l.Promote(ctx, f.id, false), ErrNotReady, "has not answered")
 	if st := l.Stats(); st.Voters != 1 || st.Servers != 2 {
 		t.Errorf("something changed: %+v", st)
@@ -111,7 +111,7 @@ func testMembershipRefusals(t *testing.T) {
 	l = b.anyLeader()
 	victim := b.follower()
 	b.f.kill(victim.host, b.hosts())
-	waitFor(t, func() bool {
+	waitIn(t, 5*time.Second, func() bool {
 		for _, p := range l.Peers() {
 			if p.ID == victim.id {
 				return p.State == "silent"
@@ -149,18 +149,18 @@ func testLeave(t *testing.T) {
 		if err := leave(old); err != nil {
 			t.Fatal(err)
 		}
-		waitFor(t, func() bool { l := b.leader(); return l != nil && l != old })
+		waitIn(t, 5*silence, func() bool { l := b.leader(); return l != nil && l != old })
 		if took := time.Since(began); took >= silence {
 			t.Errorf("%s: another leads after %s, elected", what, took)
 		}
 	}
 	handsOver("demoted", func(l *member1) error { return l.Demote(ctx, l.id, false) })
 	// Eligible and well, it is promoted again to make three.
-	waitFor(t, func() bool { l := b.leader(); return l != nil && l.Stats().Voters == 3 })
+	waitIn(t, 10*time.Second, func() bool { l := b.leader(); return l != nil && l.Stats().Voters == 3 })
 
 	old := b.anyLeader()
 	handsOver("removed", func(l *member1) error { return l.Remove(ctx, l.id, false) })
-	waitFor(t, func() bool { return old.Stats().State == "removed" })
+	waitIn(t, 5*time.Second, func() bool { return old.Stats().State == "removed" })
 	if _, err := old.Propose(ctx, tickEnvelope()); !errors.Is(err, ErrNoLeader) || errors.Is(err, ErrUnknownOutcome) {
 		t.Errorf("propose on a removed node: %v", err)
 	}
@@ -198,7 +198,7 @@ func testUnsteadyNodeDoesNotVote(t *testing.T) {
 			t.Fatalf("%d of %d vote", st.Voters, st.Servers)
 		}
 	}
-	waitFor(t, func() bool { return l.Stats().Voters == 3 })
+	waitIn(t, 15*time.Second, func() bool { return l.Stats().Voters == 3 })
 }
 
 // TestShortSilenceKeepsVote: a voter that is away for less than DeadTime keeps its vote,
@@ -260,7 +260,7 @@ func testReplaceVoters(t *testing.T) {
 	threeWithout := func(id ipam.NodeID) func() bool {
 		return func() bool { l := b.leader(); return l != nil && l.Stats().Voters == 3 && !votes(id) }
 	}
-	waitFor(t, threeWithout(old.id))
+	waitIn(t, 15*time.Second, threeWithout(old.id))
 	if b.anyLeader() == old {
 		t.Error("the draining node leads")
 	}
@@ -279,7 +279,7 @@ func testReplaceVoters(t *testing.T) {
 		}
 	}
 	b.f.kill(victim.host, b.hosts())
-	waitFor(t, threeWithout(victim.id))
+	waitIn(t, 15*time.Second, threeWithout(victim.id))
 	if st := b.anyLeader().Stats(); st.Servers != 4 {
 		t.Errorf("somebody was removed: %+v", st)
 	}
@@ -305,7 +305,7 @@ func testAddressChange(t *testing.T) {
 		b.mu.Unlock()
 		n.restart()
 		b.waitLeader(n)
-		waitFor(t, func() bool {
+		waitIn(t, 10*time.Second, func() bool {
 			l := b.leader()
 			if l == nil {
 				return false
@@ -345,7 +345,7 @@ func testWipedNode(t *testing.T) {
 	mustProposeAny(t, b, 10)
 	b.join(7)
 	b.retry(func() error { return b.anyLeader().Remove(ctx, lost.id, false) })
-	waitFor(t, func() bool { l := b.leader(); return l != nil && l.Stats().Voters == 3 })
+	waitIn(t, 10*time.Second, func() bool { l := b.leader(); return l != nil && l.Stats().Voters == 3 })
 	b.same()
 	if err := b.anyLeader().Remove(ctx, lost.id, false); err != nil {
 		t.Error(err)

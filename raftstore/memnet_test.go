@@ -23,6 +23,17 @@ func simulate(t *testing.T, test func(*testing.T)) {
 	})
 }
 
+// waitIn waits for ok under simulate. The limit bounds the timers that may pass: a longer
+// wait would let the next tick or election repair what the test is to notice.
+func waitIn(t *testing.T, limit time.Duration, ok func() bool) {
+	t.Helper()
+	for end := time.Now().Add(limit); !ok(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("did not happen within %s of simulated time", limit)
+		}
+	}
+}
+
 // memListener accepts in-memory connections. Sockets would stop synctest's clock.
 type memListener struct {
 	conns  chan net.Conn

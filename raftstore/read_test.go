@@ -130,7 +130,7 @@ func testLinearizableRead(t *testing.T) {
 		time.Sleep(300 * time.Millisecond)
 		l := b.anyLeader()
 		b.f.isolate(l.host, b.hosts(), true) // frozen: its lease of 500 ms still runs
-		waitFor(t, func() bool { n := b.leader(); return n != nil && n != l })
+		waitIn(t, 10*time.Second, func() bool { n := b.leader(); return n != nil && n != l })
 		time.Sleep(200 * time.Millisecond)
 		b.f.isolate(l.host, b.hosts(), false)
 		b.waitLeader(l)

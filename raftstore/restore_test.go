@@ -258,6 +258,6 @@ func testRecover(t *testing.T) {
 	})
 	b.join(5)
 	b.join(6)
-	waitFor(t, func() bool { m := b.leader(); return m != nil && m.Stats().Voters == 3 })
+	waitIn(t, 15*time.Second, func() bool { m := b.leader(); return m != nil && m.Stats().Voters == 3 })
 	b.same()
 }
