@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
@@ -106,7 +107,8 @@ BinaryName='crun'
 		t.Errorf("named %q", got)
 	}
 	d, err := daemonOf(os.Getpid())
-	if err != nil || d.path != os.Getenv("PATH") || !slices.Contains(d.env, "PATH="+d.path) {
-		t.Errorf("this process: %+v, %v", d, err)
+	path, set := os.LookupEnv("PATH")
+	if err != nil || d.path != cmp.Or(path, defaultPath) || slices.Contains(d.env, "PATH="+path) != set {
+		t.Errorf("this process has PATH %q: found %q, %v", path, d.path, err)
 	}
 }
