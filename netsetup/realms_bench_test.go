@@ -103,10 +103,10 @@ func (c *container) accept() {
 			if err != nil {
 				return
 			}
-			conn.Close()
+			_ = conn.Close()
 		}
 	}()
-	c.t.Cleanup(func() { l.Close(); <-done })
+	c.t.Cleanup(func() { _ = l.Close(); <-done })
 }
 
 // connectionCost is the CPU time of a connection to another container: the kernel takes the

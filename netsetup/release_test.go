@@ -61,7 +61,7 @@ func TestFull(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { ns.Close() })
+		t.Cleanup(func() { _ = ns.Close() })
 		members[i] = member{space, Spec{Owner: owner("c-" + addr.String()), Addr: addr, DefaultRoute: true, NS: ns}}
 		addr = addr.Next()
 	}
