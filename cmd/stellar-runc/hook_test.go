@@ -5,9 +5,11 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 const webState = `{"ociVersion":"1.0.2","id":"web","status":"creating","pid":4711,"bundle":"/b","annotations":{"a":"b"}}`
@@ -15,7 +17,7 @@ const webState = `{"ociVersion":"1.0.2","id":"web","status":"creating","pid":471
 // runHook runs the hook as a runtime does: nothing in the environment.
 func (b *bed) runHook(state string, args ...string) (int, string) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, built, append([]string{hookVerb, "--address", "unix://" + b.socket, "--namespace", "default"}, args...)...)
 	cmd.Env = []string{}
@@ -91,7 +93,7 @@ func TestHookOfMuteAgent(t *testing.T) {
 	b.mute()
 	began := time.Now()
 	code, stderr := b.runHook(webState)
-	if d := time.Since(began); code != 0 || d < lenientTime-100*time.Millisecond || d > 15*time.Second || !strings.Contains(stderr, "no answer from the agent in time") {
+	if d := time.Since(began); code != 0 || d < lenientTime-100*time.Millisecond || !strings.Contains(stderr, "no answer from the agent in time") {
 		t.Errorf("exit code %d after %s, stderr %q", code, d, stderr)
 	}
 }
@@ -119,13 +121,44 @@ func (f *flaky) Await(context.Context, api.ContainerRef, int) (api.Awaited, erro
 
 func TestAwaitFindsAgentAgain(t *testing.T) {
 	t.Parallel()
-	f := &flaky{away: 3}
-	if err := await(f, web, 4711, time.Minute); err != nil || f.calls != 4 {
-		t.Errorf("%v after %d calls", err, f.calls)
-	}
-	f = &flaky{away: 1 << 30}
-	began := time.Now()
-	if err := await(f, web, 4711, strictTime); api.CodeOf(err) != api.CodeUnreachable || time.Since(began) > strictTime {
-		t.Errorf("%v after %s", err, time.Since(began))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := &flaky{away: 3}
+		if err := await(f, web, 4711, strictTime); err != nil || f.calls != 4 {
+			t.Errorf("%v after %d calls", err, f.calls)
+		}
+		began := time.Now()
+		if err := await(&flaky{away: 1 << 30}, web, 4711, strictTime); api.CodeOf(err) != api.CodeUnreachable || time.Since(began) != patience {
+			t.Errorf("%v after %s, want agent_unreachable after %s", err, time.Since(began), patience)
+		}
+	})
+}
+
+// silent is an agent that never answers.
+type silent struct{}
+
+func (silent) Asked(ctx context.Context, _ api.ContainerRef) (api.Asked, error) {
+	<-ctx.Done()
+	return api.Asked{}, api.Errorf(api.CodeTimeout, "no answer")
+}
+
+func (s silent) Await(ctx context.Context, c api.ContainerRef, _ int) (api.Awaited, error) {
+	_, err := s.Asked(ctx, c)
+	return api.Awaited{}, err
+}
+
+// TestTimeouts: how long a silent agent delays a container.
+func TestTimeouts(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		for want, call := range map[time.Duration]func() error{
+			time.Second:      func() error { _, err := ask(silent{}, web, askTime, 0); return err },
+			2 * time.Second:  func() error { return await(silent{}, web, 4711, hookTime(false)) },
+			10 * time.Second: func() error { return await(silent{}, web, 4711, hookTime(true)) },
+		} {
+			began := time.Now()
+			if err := call(); api.CodeOf(err) != api.CodeTimeout || time.Since(began) != want {
+				t.Errorf("%v after %s, want a timeout after %s", err, time.Since(began), want)
+			}
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 	"unsafe"
@@ -20,6 +21,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/apitest"
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // built is the program under test.
@@ -79,7 +81,7 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 	built = filepath.Join(dir, "stellar-runc")
-	build := exec.Command("go", "build", "-o", built, ".")
+	build := exec.Command("go", "build", "-buildvcs=false", "-o", built, ".")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		log.Fatalf("build: %v\n%s", err, out)
@@ -132,7 +134,10 @@ func newBed(t *testing.T, config string) *bed {
 }
 
 // serve starts the agent.
-func (b *bed) serve() {
+func (b *bed) serve() { b.serveAfter(0) }
+
+// serveAfter starts an agent that first closes so many connections unanswered.
+func (b *bed) serveAfter(drops int) {
 	b.t.Helper()
 	l, err := server.Listen(b.socket, "")
 	if err != nil {
@@ -140,9 +145,17 @@ func (b *bed) serve() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- server.New(b.Backend, nil).Run(ctx, l) }()
+	go func() {
+		for range drops {
+			if c, err := l.Accept(); err == nil {
+				_ = c.Close()
+			}
+		}
+		done <- server.New(b.Backend, nil).Run(ctx, l)
+	}()
 	b.t.Cleanup(func() {
 		cancel()
+		_ = l.Close() // ends a pending Accept
 		<-done
 	})
 }
@@ -181,6 +194,17 @@ func (b *bed) refuse() {
 	l.Close()
 }
 
+// writeProgram writes an executable file. It keeps parallel tests from forking meanwhile: a
+// child would inherit the open file, and executing it would fail with ETXTBSY.
+func writeProgram(t *testing.T, path, content string) {
+	t.Helper()
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	if err := os.WriteFile(path, []byte(content), 0o700); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // createArgs are what containerd's shim says.
 func (b *bed) createArgs() []string {
 	return []string{
@@ -197,7 +221,7 @@ func (b *bed) run(args ...string) (int, string) {
 
 func (b *bed) runAs(program string, args ...string) (int, string) {
 	b.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.Dir = b.env, b.dir

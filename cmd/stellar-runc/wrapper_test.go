@@ -9,9 +9,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // reached fails the test unless the runtime was called with args, and ended as it did.
@@ -159,7 +159,7 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestWithoutAgent: a container that is not strict starts, soon and untouched.
+// TestWithoutAgent: a container that is not strict starts, untouched.
 func TestWithoutAgent(t *testing.T) {
 	t.Parallel()
 	const network = `{"annotations":{"stellar.io/network":"true"}}`
@@ -180,12 +180,8 @@ func TestWithoutAgent(t *testing.T) {
 			t.Parallel()
 			b := newBed(t, tc.config)
 			tc.agent(b)
-			began := time.Now()
 			code, stderr := b.run(b.createArgs()...)
 			b.reached(code, stderr, b.createArgs())
-			if d := time.Since(began); d > 10*time.Second {
-				t.Errorf("took %s", d)
-			}
 			if !strings.Contains(stderr, tc.want) || tc.want == "" && stderr != "" || strings.Count(stderr, "\n") > 1 {
 				t.Errorf("stderr %q", stderr)
 			}
@@ -202,8 +198,7 @@ func TestAgentComesBack(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, `{"annotations":{"stellar.io/strict":"true"}}`)
 	b.PutContainer(web, api.Asked{Wanted: true, Strict: true})
-	back := time.AfterFunc(500*time.Millisecond, b.serve)
-	defer back.Stop()
+	b.serveAfter(2) // the first question, and the first of those that a strict container repeats
 	code, stderr := b.run(b.createArgs()...)
 	b.reached(code, stderr, b.createArgs())
 	if len(b.hooks()) != 1 {
@@ -310,17 +305,14 @@ func TestWhichRuntime(t *testing.T) {
 		}},
 		{name: "no program", fail: true, prep: func(t *testing.T, b *bed) (string, string) {
 			path := filepath.Join(b.dir, "x")
-			if err := os.WriteFile(path, []byte("\x7fELF"), 0o700); err != nil {
-				t.Fatal(err)
-			}
+			writeProgram(t, path, "\x7fELF")
 			set(b, envRuntime, path)
 			return built, "exec format error"
 		}},
 		{name: "a script that calls it again", fail: true, prep: func(t *testing.T, b *bed) (string, string) {
+			need.Programs(t, "/bin/sh")
 			path := filepath.Join(b.dir, "runc")
-			if err := os.WriteFile(path, []byte("#!/bin/sh\nexec "+built+" \"$@\"\n"), 0o700); err != nil {
-				t.Fatal(err)
-			}
+			writeProgram(t, path, "#!/bin/sh\nexec "+built+" \"$@\"\n")
 			set(b, envRuntime, path)
 			return built, "is stellar-runc again"
 		}},
@@ -341,8 +333,8 @@ func TestWhichRuntime(t *testing.T) {
 	}
 }
 
-// TestProcessIsHandedOver: the runtime is the same process, with the signals and
-// limits that containerd's shim has given it.
+// TestProcessIsHandedOver: the runtime is the same process, with the signals
+// that containerd's shim has given it.
 func TestProcessIsHandedOver(t *testing.T) {
 	t.Parallel()
 	runtime.LockOSThread() // the death of this thread would be the parent's death
@@ -359,12 +351,17 @@ func TestProcessIsHandedOver(t *testing.T) {
 			t.Fatalf("became %+v, process %d", r, cmd.Process.Pid)
 		}
 	}
+}
+
+// TestLimitsAreHandedOver: the runtime gets the shim's limit of open files, which Go raises.
+func TestLimitsAreHandedOver(t *testing.T) {
+	t.Parallel()
+	need.Programs(t, "/bin/sh")
+	b := newBed(t, plainConfig)
 	out := filepath.Join(b.dir, "limits")
 	script := filepath.Join(b.dir, "script")
-	if err := os.WriteFile(script, []byte("#!/bin/sh\nulimit -Sn >"+out+"\n"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command("sh", "-c", "ulimit -Sn 512; exec "+built+" list")
+	writeProgram(t, script, "#!/bin/sh\nulimit -Sn >"+out+"\n")
+	cmd := exec.Command("/bin/sh", "-c", "ulimit -Sn 512; exec "+built+" list")
 	cmd.Env = append(b.env, envRuntime+"="+script)
 	said, err := cmd.CombinedOutput()
 	data, err2 := os.ReadFile(out)
