@@ -16,6 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // lockEnv makes this test binary an agent that opens a data directory, says how
@@ -28,7 +30,7 @@ func lockChild(dir string) {
 		os.Exit(1)
 	}
 	fmt.Println("locked")
-	time.Sleep(time.Minute)
+	time.Sleep(10 * wait.Timeout)
 	os.Exit(0)
 }
 
@@ -36,7 +38,7 @@ func lockChild(dir string) {
 func child(t *testing.T, bin, dir string, cred *syscall.Credential) (*exec.Cmd, string) {
 	t.Helper()
 	cmd := exec.Command(bin)
-	cmd.Env = []string{lockEnv + "=" + dir}
+	cmd.Env = []string{lockEnv + "=" + dir, "GORACE=atexit_sleep_ms=0"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: cred}
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -178,6 +180,9 @@ func TestDataDirThatIsNotOurs(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
+			if tt.code == api.CodeDenied { // only root can give a directory away
+				need.Root(t)
+			}
 			dir := filepath.Join(t.TempDir(), "data")
 			if err := errors.Join(os.Mkdir(dir, 0o755), tt.prepare(dir)); err != nil {
 				t.Fatal(err)
@@ -206,9 +211,7 @@ func TestDataDirThatIsNotOurs(t *testing.T) {
 
 func TestUnwritableDataDir(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Fatal("this test changes users and needs root")
-	}
+	need.Root(t)
 	base, err := os.MkdirTemp("", "stellar-lock-")
 	if err != nil {
 		t.Fatal(err)
@@ -219,7 +222,9 @@ func TestUnwritableDataDir(t *testing.T) {
 		t.Fatal(err)
 	}
 	bin, dir := filepath.Join(base, "agent"), filepath.Join(base, "data")
+	syscall.ForkLock.RLock() // a child of a parallel test would keep bin open for writing: ETXTBSY
 	err = errors.Join(os.Chmod(base, 0o755), os.WriteFile(bin, self, 0o755), os.Mkdir(dir, 0o500), os.Chown(dir, 65534, 65534))
+	syscall.ForkLock.RUnlock()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,6 +23,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/apitest"
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -33,12 +34,12 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(lockEnv); dir != "" {
 		lockChild(dir)
 	}
-	testscript.Main(m, map[string]func(){"stellar": main})
+	testscript.Main(m, map[string]func(){"stellar": scriptMain})
 }
 
 // TestScripts runs the real binary against a backend in memory on a real socket.
 // Commands besides testscript's own: `fake` (see runFake), `exits CODE
-// COMMAND…`, `lock DIR`, `plugins DIR` (the CNI plugins), and those that damage a file into another: `truncate IN
+// COMMAND…`, `upon` (see runUpon), `lock DIR`, `plugins DIR` (the CNI plugins), and those that damage a file into another: `truncate IN
 // OUT`, `flip IN OUT BYTE`, `newer IN OUT`.
 func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
@@ -63,7 +64,7 @@ func TestScripts(t *testing.T) {
 			env.Setenv("ESC", "\x1b[2Jreason")
 			return nil
 		},
-		Cmds: map[string]func(*testscript.TestScript, bool, []string){"fake": runFake, "exits": runExits, "lock": runLock, "plugins": runPlugins,
+		Cmds: map[string]func(*testscript.TestScript, bool, []string){"fake": runFake, "exits": runExits, "upon": runUpon, "lock": runLock, "plugins": runPlugins,
 			"truncate": damage(func(b []byte, _ int) []byte { return b[:len(b)-7] }),
 			"flip":     damage(func(b []byte, at int) []byte { b[at] ^= 1; return b }),
 			"newer":    damage(newer),
@@ -80,7 +81,7 @@ type fakeAgent struct {
 	*apitest.Backend
 	path string
 
-	mu     sync.Mutex // guards what follows; a script may start and stop "later"
+	mu     sync.Mutex // guards what follows; `fake once` stops from another goroutine
 	cancel context.CancelFunc
 	done   chan error
 }
@@ -125,18 +126,11 @@ func (f *fakeAgent) stop() {
 //	fake trace ok|broken|unknown
 //	fake snapshot FILE [CLUSTER-ID]: makes one, and has the backend save it
 //	fake drop ADDRESS [PROBLEM]; fake connectivity healthy|filtered|absent PACE
-//	fake later DURATION …: any of these, after a while
 //	fake once METHOD …: any of these, when the agent has been called so
 func runFake(ts *testscript.TestScript, neg bool, args []string) {
 	f := ts.Value(fakeKey{}).(*fakeAgent)
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: fake VERB …")
-	}
-	if args[0] == "later" {
-		d, err := time.ParseDuration(args[1])
-		ts.Check(err)
-		time.AfterFunc(d, func() { _ = f.do(args[2:]) }) // the script sees what came of it
-		return
 	}
 	if args[0] == "once" {
 		f.Once(args[1], func() {
@@ -303,7 +297,7 @@ func makeSnapshot(cluster string) (file []byte, err error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
 	defer cancel()
 	cfg := raftstore.Config{Dir: filepath.Join(dir, "raft"), NodeID: apitest.NodeID}
 	err = raftstore.Init(ctx, cfg, ipam.Envelope{Commands: []ipam.Command{
