@@ -76,7 +76,6 @@ func testNetworks(t *testing.T, nodes []*node) {
 	a.await("early", "rejected")
 
 	a.cli("network", "create", "staging")
-	a.followed("staging")
 	early := a.await("early", "attached") // it had asked before there was the network
 	x, y := b.in("staging", "x"), c.in("staging", "y")
 	b.reaches("x", y.Address)
@@ -127,7 +126,6 @@ func testNetworks(t *testing.T, nodes []*node) {
 	}
 	a.cli("network", "allow", "staging", "default")
 	a.cli("network", "create", "prod", "--internal")
-	a.followed("prod")
 	b.reaches("x", y.Address)
 	c.startAgent()
 	c.awaitReady()
