@@ -46,7 +46,10 @@ export async function ask(path, signal) {
   if (last) headers['If-None-Match'] = last.tag;
   const response = await patiently(() => fetch(path, { headers, signal, cache: 'no-store' }), signal);
   if (response.status === 304) return { data: last.data, changed: false };
-  const data = await response.json().catch(() => ({ error: { code: 'internal', message: `The answer (${response.status}) cannot be read.` } }));
+  const data = await response.json().catch((e) => {
+    if (signal?.aborted) throw e;
+    throw new Problem({ code: 'internal', message: `The answer (${response.status}) cannot be read.` }, response.status === 401 && used === token);
+  });
   if (!response.ok) throw new Problem(data.error, response.status === 401 && used === token);
   known.delete(path);
   known.set(path, { tag: response.headers.get('ETag'), data });
