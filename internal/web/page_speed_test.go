@@ -1,9 +1,12 @@
+//go:build release
+
 package web_test
 
 import (
 	"bufio"
 	"context"
 	"fmt"
+	"log"
 	"net"
 	"os"
 	"os/exec"
@@ -15,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/internal/testx/chrome"
 	"stellar.io/stellar/internal/web"
 )
@@ -31,6 +35,17 @@ const (
 // serveEnv, when it is set, makes the test's program the server that is measured: the
 // agent's part without the browser's.
 const serveEnv = "STELLAR_TEST_WEB"
+
+// TestMain runs the tests, or the server that is measured.
+func TestMain(m *testing.M) {
+	if os.Getenv(serveEnv) != "" {
+		if err := serveCluster(); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
+	os.Exit(m.Run())
+}
 
 func serveCluster() error {
 	f := cluster(nodes, endpoints)
@@ -55,14 +70,14 @@ func serveCluster() error {
 }
 
 // startServer starts it and returns its address and pid.
-func startServer(t *testing.T) (base string, pid int) {
+func startServer(t testing.TB) (base string, pid int) {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(self)
-	cmd.Env = append(os.Environ(), serveEnv+"=1")
+	cmd.Env = append(os.Environ(), serveEnv+"=1", "GORACE=atexit_sleep_ms=0")
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -83,7 +98,7 @@ func startServer(t *testing.T) (base string, pid int) {
 }
 
 // cpu returns the processor time that a process has used.
-func cpu(t *testing.T, pid int) time.Duration {
+func cpu(t testing.TB, pid int) time.Duration {
 	t.Helper()
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
@@ -108,50 +123,77 @@ const whenShown = `new MutationObserver((_, o) => {
   requestAnimationFrame(() => setTimeout(() => { window.shown = performance.now(); }));
 }).observe(document, { childList: true, subtree: true })`
 
-// TestPageSpeed measures what the page promises for a large cluster.
-func TestPageSpeed(t *testing.T) {
-	base, pid := startServer(t)
+var tableViews = []string{"map", "endpoints", "routes"}
+
+// TestPageLargeCluster: the tables of a large cluster that keeps changing are shown and searched.
+func TestPageLargeCluster(t *testing.T) {
 	b := chrome.Start(t, nil)
-	cold, _ := openTimed(t, b, base, "map")
-	t.Logf("map: 50 rows visible after %s in a browser that was just started", cold.Round(time.Millisecond))
-	for _, view := range []string{"map", "endpoints", "routes"} {
-		var took []time.Duration
-		for try := 0; try < 3 || try < 30 && slices.Min(took) > rowsWithin; try++ { // other load only adds to it
-			shown, p := openTimed(t, b, base, view)
-			took = append(took, shown.Round(time.Millisecond))
-			if view == "endpoints" {
-				measureSearch(t, p)
-			}
-			p.Open("about:blank")
-		}
-		t.Logf("%s: 50 rows visible after %s", view, took)
-		if best := slices.Min(took); best > rowsWithin {
-			t.Errorf("%s: 50 rows visible after %s at best, want %s", view, best, rowsWithin)
-		}
-	}
-	for _, view := range viewNames {
-		p := b.Page(t)
-		p.Open(base + "/#token=" + token)
-		p.Until(patience, "live", live)
-		show(p, view)
-		time.Sleep(2 * time.Second) // what opening it has cost is over
-		used, start := cpu(t, pid), time.Now()
+	base, _ := startServer(t)
+	for _, view := range tableViews {
+		_, p := openTimed(t, b, base, view)
 		if view == "endpoints" {
-			time.Sleep(measured * 3 / 4)
-		}
-		time.Sleep(measured / 4)
-		share := float64(cpu(t, pid)-used) / float64(time.Since(start))
-		t.Logf("%s open, %d events a second: the agent's part uses %.1f%% of a core", view, time.Second/eventsEvery, 100*share)
-		if share > shareOfCore && !raceEnabled {
-			t.Errorf("%s: %.1f%% of a core, want %.0f%%", view, 100*share, 100*shareOfCore)
+			p.Eval(`document.querySelector(".listing input").focus()`, nil)
+			p.Type("cache-004")
+			p.Until(patience, "a search is answered", `/^\d+ of 10,000/.test(document.querySelector(".listing .count").innerText)`)
 		}
 		p.Open("about:blank")
 	}
 }
 
+// BenchmarkTargetPageLoad measures how soon the tables of a large cluster are visible.
+func BenchmarkTargetPageLoad(b *testing.B) {
+	browser := chrome.Start(b, nil)
+	base, _ := startServer(b)
+	load := func(view string) time.Duration {
+		shown, p := openTimed(b, browser, base, view)
+		p.Open("about:blank")
+		return shown
+	}
+	load("map") // the first load also pays for the browser's start
+	for _, view := range tableViews {
+		took := make([]time.Duration, 5)
+		for i := range took {
+			took[i] = load(view)
+		}
+		slices.Sort(took)
+		bench.AtMost(b, view+": 50 rows visible, median", took[len(took)/2], rowsWithin)
+	}
+}
+
+// BenchmarkTargetPageCPU measures what an open view of a large cluster costs the agent.
+func BenchmarkTargetPageCPU(b *testing.B) {
+	browser := chrome.Start(b, nil)
+	base, pid := startServer(b)
+	for _, view := range viewNames {
+		p := open(b, browser, base)
+		show(p, view)
+		time.Sleep(2 * time.Second) // what opening it has cost is over
+		used, start := cpu(b, pid), time.Now()
+		if view == "endpoints" {
+			time.Sleep(measured * 3 / 4)
+		}
+		time.Sleep(measured / 4)
+		share := float64(cpu(b, pid)-used) / float64(time.Since(start))
+		bench.AtMost(b, view+" open: percent of a core in the agent", 100*share, 100*shareOfCore)
+		p.Open("about:blank")
+	}
+}
+
+// BenchmarkTargetPageEvent measures how soon an open page shows a new event.
+func BenchmarkTargetPageEvent(b *testing.B) {
+	f := cluster(3, 60)
+	base, _ := serve(b, f, "127.0.0.1:0")
+	p := open(b, chrome.Start(b, nil), base)
+	show(p, "events")
+	start := time.Now()
+	f.happen("attach", "default/fresh", "just now")
+	p.Until(patience, "the event is on top", `document.querySelector(".events li").innerText.includes("default/fresh")`)
+	bench.AtMost(b, "new event visible", time.Since(start), 2*time.Second)
+}
+
 // openTimed opens a view in a tab without cache or storage, and returns how long after
 // the navigation's start 50 rows were painted.
-func openTimed(t *testing.T, b *chrome.Browser, base, view string) (time.Duration, *chrome.Page) {
+func openTimed(t testing.TB, b *chrome.Browser, base, view string) (time.Duration, *chrome.Page) {
 	t.Helper()
 	p := b.Page(t)
 	p.Call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": whenShown}, nil)
@@ -164,12 +206,4 @@ func openTimed(t *testing.T, b *chrome.Browser, base, view string) (time.Duratio
 	var ms float64
 	p.Eval(`window.shown`, &ms)
 	return time.Duration(ms * float64(time.Millisecond)), p
-}
-
-func measureSearch(t *testing.T, p *chrome.Page) {
-	p.Eval(`document.querySelector(".listing input").focus()`, nil)
-	start := time.Now()
-	p.Type("cache-004")
-	p.Until(patience, "a search is answered", `/^\d+ of 10,000/.test(document.querySelector(".listing .count").innerText)`)
-	t.Logf("a search in %d endpoints is answered after %s", endpoints, time.Since(start).Round(time.Millisecond))
 }

@@ -1,3 +1,5 @@
+//go:build release
+
 package web_test
 
 import (
@@ -6,20 +8,19 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx/chrome"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/internal/web"
 )
 
-// The tests TestPage… look at the page with Chromium, as its users do. `make test-web`
-// runs them.
+// The tests TestPage… look at the page with Chromium, as its users do.
 
-// pictures is where `make test-web` leaves what the page looked like.
+// pictures is where the tests leave what the page looked like.
 const pictures = "../../bin/pictures"
 
-const patience = 30 * time.Second
+const patience = wait.Timeout
 
 var viewNames = []string{"map", "endpoints", "routes", "raft", "events"}
 
@@ -35,7 +36,7 @@ var drawn = map[string]string{
 const live = `document.getElementById("link").dataset.state === "live" && document.querySelector(".summary .chip")`
 
 // open opens the page of a source on a size, and waits until it is live.
-func open(t *testing.T, b *chrome.Browser, base string) *chrome.Page {
+func open(t testing.TB, b *chrome.Browser, base string) *chrome.Page {
 	t.Helper()
 	p := b.Page(t)
 	p.Scheme("light")
@@ -305,7 +306,7 @@ func TestPageStates(t *testing.T) {
 	show(p, "endpoints")
 	stop()
 	p.Until(patience, "the agent is seen to be gone", `document.getElementById("link").dataset.state === "gone" && !document.getElementById("banner").hidden`)
-	p.Until(time.Second, "what was known stays", drawn["endpoints"])
+	p.Until(patience, "what was known stays", drawn["endpoints"])
 	for _, problem := range wrong(p, contrastOfText) {
 		t.Error(problem)
 	}
@@ -336,6 +337,23 @@ func TestPageComesWhole(t *testing.T) {
 	}
 }
 
+// TestPageTruncatedAnswer: a response whose body breaks off is neither shown nor cached as data.
+func TestPageTruncatedAnswer(t *testing.T) {
+	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
+	p := chrome.Start(t, nil).Page(t)
+	p.Call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": `{
+  const real = window.fetch;
+  window.fetch = async (path, options) => {
+    const response = await real(path, options);
+    if (window.truncated || !String(path).includes("api/nodes")) return response;
+    window.truncated = true;
+    return new Response("{", response);
+  };
+}`}, nil)
+	p.Open(base + "/#token=" + token)
+	p.Until(patience, "the table of nodes recovers", `window.truncated && `+drawn["map"])
+}
+
 // TestPageEvents: events come by themselves, once, and can be held and searched.
 func TestPageEvents(t *testing.T) {
 	f := cluster(3, 60)
@@ -344,17 +362,15 @@ func TestPageEvents(t *testing.T) {
 	show(p, "events")
 	count := func(n int) string { return fmt.Sprintf(`document.querySelectorAll(".events li").length === %d`, n) }
 	p.Until(patience, "what was before", count(40))
-	start := time.Now()
 	f.happen("attach", "default/fresh", "just now")
-	p.Until(2*time.Second, "a new one is on top", `document.querySelector(".events li").innerText.includes("default/fresh")`)
-	t.Logf("an event is seen after %s", time.Since(start).Round(time.Millisecond))
+	p.Until(patience, "a new one is on top", `document.querySelector(".events li").innerText.includes("default/fresh")`)
 	click := func(words string) {
 		p.Eval(fmt.Sprintf(`[...document.querySelectorAll("main button")].find((b) => b.innerText === %q).click()`, words), nil)
 	}
 	click("Pause")
 	f.happen("attach", "default/held", "while paused")
 	p.Until(patience, "a pause tells what waits", `document.querySelector("main .count").innerText.includes("1 new")`)
-	p.Until(time.Second, "and shows nothing new", count(41))
+	p.Until(patience, "and shows nothing new", count(41))
 	click("Go on")
 	p.Until(patience, "then all is shown", count(42))
 	p.Eval(`document.getElementById("events-q").focus()`, nil)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"log"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -13,24 +12,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/internal/web"
 )
 
 const token = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-
-// TestMain is the tests, or, for those that measure, the agent's part alone.
-func TestMain(m *testing.M) {
-	if os.Getenv(serveEnv) != "" {
-		if err := serveCluster(); err != nil {
-			log.Fatal(err)
-		}
-		return
-	}
-	os.Exit(m.Run())
-}
 
 // do asks a handler as a browser on this machine does, unless change says otherwise.
 func do(t *testing.T, h http.Handler, url string, change func(*http.Request)) *http.Response {
@@ -208,21 +198,23 @@ func TestTables(t *testing.T) {
 // Many questions are one for the node; an answer that is the same is not sent again.
 func TestNodeIsAskedOnce(t *testing.T) {
 	t.Parallel()
-	f := cluster(3, 10)
-	h := web.New(f, token, nil).Handler(t.Context())
-	first := do(t, h, "/api/endpoints?q=web", nil)
-	for _, q := range []string{"a", "b", "c"} {
-		do(t, h, "/api/endpoints?q="+q, nil)
-	}
-	f.set(func() {
-		if f.asked["ClusterEndpoints"] != 1 {
-			t.Errorf("asked %d times, want once", f.asked["ClusterEndpoints"])
+	synctest.Test(t, func(t *testing.T) { // the cache does not expire meanwhile
+		f := cluster(3, 10)
+		h := web.New(f, token, nil).Handler(t.Context())
+		first := do(t, h, "/api/endpoints?q=web", nil)
+		for _, q := range []string{"a", "b", "c"} {
+			do(t, h, "/api/endpoints?q="+q, nil)
+		}
+		f.set(func() {
+			if f.asked["ClusterEndpoints"] != 1 {
+				t.Errorf("asked %d times, want once", f.asked["ClusterEndpoints"])
+			}
+		})
+		again := do(t, h, "/api/endpoints?q=web", func(r *http.Request) { r.Header.Set("If-None-Match", first.Header.Get("ETag")) })
+		if body, _ := io.ReadAll(again.Body); again.StatusCode != http.StatusNotModified || len(body) > 0 {
+			t.Errorf("status %d with %d bytes, want 304 and none", again.StatusCode, len(body))
 		}
 	})
-	again := do(t, h, "/api/endpoints?q=web", func(r *http.Request) { r.Header.Set("If-None-Match", first.Header.Get("ETag")) })
-	if body, _ := io.ReadAll(again.Body); again.StatusCode != http.StatusNotModified || len(body) > 0 {
-		t.Errorf("status %d with %d bytes, want 304 and none", again.StatusCode, len(body))
-	}
 }
 
 func TestErrorsKeepTheirHint(t *testing.T) {
@@ -305,7 +297,7 @@ func TestToken(t *testing.T) {
 }
 
 // serve runs a server on a free port until the test ends, or stop is called.
-func serve(t *testing.T, src web.Source, address string) (base string, stop func()) {
+func serve(t testing.TB, src web.Source, address string) (base string, stop func()) {
 	t.Helper()
 	l, err := net.Listen("tcp4", address)
 	if err != nil {
@@ -326,7 +318,7 @@ func serve(t *testing.T, src web.Source, address string) (base string, stop func
 			if err != nil {
 				t.Error(err)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(wait.Timeout):
 			t.Error("the server does not end")
 		}
 	}

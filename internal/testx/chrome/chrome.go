@@ -56,21 +56,21 @@ type message struct {
 }
 
 // Start starts a browser in ns, nil for this process's own namespace. Without the
-// program the test fails and says what to install.
+// program the test skips and says what to install.
 func Start(t testx.TB, ns *testx.NetNS) *Browser {
 	t.Helper()
-	b, err := start(t, ns)
+	path, err := find()
+	if err != nil {
+		t.Skipf("needs Chromium: %v", err)
+	}
+	b, err := start(t, ns, path)
 	if err != nil {
 		t.Fatalf("start Chromium: %v", err)
 	}
 	return b
 }
 
-func start(t testx.TB, ns *testx.NetNS) (*Browser, error) {
-	path, err := find()
-	if err != nil {
-		return nil, err
-	}
+func start(t testx.TB, ns *testx.NetNS, path string) (*Browser, error) {
 	home, err := os.MkdirTemp("", "stellar-chrome-")
 	if err != nil {
 		return nil, err
@@ -123,7 +123,7 @@ func find() (string, error) {
 			return path, nil
 		}
 	}
-	return "", errors.New("there is none: apt-get install chromium (or: make web-deps)")
+	return "", errors.New("not on PATH (apt-get install chromium)")
 }
 
 // end asks the browser to go and ends what is left of its processes, which are a
