@@ -10,14 +10,16 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // traces are the failpoints' symbols and names that a program holds.
 func traces(t *testing.T, tags string) (found []string) {
 	t.Helper()
+	need.Programs(t, "go")
 	path := filepath.Join(t.TempDir(), "program")
-	build := exec.Command("go", "test", "-c", "-tags", tags, "-o", path, "stellar.io/stellar/raftstore/holder")
-	build.Env = append(os.Environ(), "GOFLAGS=")
+	build := exec.Command("go", "test", "-c", "-vet=off", "-buildvcs=false", "-tags", tags, "-o", path, "stellar.io/stellar/raftstore/holder")
+	build.Env = append(os.Environ(), "CGO_ENABLED=0") // with the inherited GOFLAGS, to share the build cache
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
