@@ -70,6 +70,9 @@ func testLinearizableRead(t *testing.T) {
 	b := newBed(t, nil)
 	b.f.latency = 5 * time.Millisecond // bounds the number of operations
 	b.form(3, 3)
+	for _, host := range b.hosts() { // on one node the leader's answer overtakes the entries
+		b.f.delay(host, b.nodes[2].host, 20*time.Millisecond)
+	}
 	sub := b.subnet(b.nodes[0].Store, b.nodes[0].id)
 	var mu sync.Mutex
 	var ops []op
