@@ -340,18 +340,21 @@ func TestPageComesWhole(t *testing.T) {
 // TestPageTruncatedAnswer: a response whose body breaks off is neither shown nor cached as data.
 func TestPageTruncatedAnswer(t *testing.T) {
 	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
-	p := chrome.Start(t, nil).Page(t)
-	p.Call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": `{
-  const real = window.fetch;
-  window.fetch = async (path, options) => {
-    const response = await real(path, options);
-    if (window.truncated || !String(path).includes("api/nodes")) return response;
-    window.truncated = true;
-    return new Response("{", response);
+	p := open(t, chrome.Start(t, nil), base)
+	var got []string
+	p.Eval(`import("/link.js").then(async ({ ask }) => {
+  const path = "/api/nodes?limit=2", real = window.fetch;
+  window.fetch = async (url, options) => {
+    if (url !== path) return real(url, options);
+    window.fetch = real;
+    return new Response("{", await real(url, options));
   };
-}`}, nil)
-	p.Open(base + "/#token=" + token)
-	p.Until(patience, "the table of nodes recovers", `window.truncated && `+drawn["map"])
+  const outcome = () => ask(path).then(({ data }) => data.items?.length + " rows", () => "error");
+  return [await outcome(), await outcome()];
+})`, &got)
+	if want := []string{"error", "2 rows"}; !slices.Equal(got, want) {
+		t.Errorf("two requests gave %q, want %q", got, want)
+	}
 }
 
 // TestPageEvents: events come by themselves, once, and can be held and searched.
