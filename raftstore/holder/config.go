@@ -1,6 +1,7 @@
 package holder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,10 @@ type Config struct {
 	// MaxGroups are under way at once; 0: 4. Another one starts when Gather binds wait, or
 	// when the last one takes long; 0: 128. With 1 no bind waits for another, up to MaxGroups.
 	MaxGroups, Gather int
+	// Flights is used when MaxGroups is 0.
+	//
+	// Deprecated: Use MaxGroups.
+	Flights int
 
 	// OnSync is called with the time that each fsync of the journal took. It must not
 	// block. nil: nobody is told.
@@ -68,9 +73,7 @@ func (c Config) withDefaults() Config {
 			*f.v = f.def
 		}
 	}
-	if c.MaxGroups == 0 {
-		c.MaxGroups = 4
-	}
+	c.MaxGroups = cmp.Or(c.MaxGroups, c.Flights, 4)
 	if c.Gather == 0 {
 		c.Gather = 128
 	}
