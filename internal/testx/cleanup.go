@@ -23,10 +23,12 @@ type note struct {
 	NetNS   string  `json:"netns"`
 	// Owner is the process that will clean up; the zero process with Options.Keep.
 	Owner process `json:"owner"`
+	// PIDNS is the PID namespace of Owner. In any other, a live owner would look dead.
+	PIDNS string `json:"pidns"`
 }
 
 func (c *Containerd) record(keep bool) error {
-	n := note{Version: c.Version, NetNS: c.NetNS}
+	n := note{Version: c.Version, NetNS: c.NetNS, PIDNS: pidNamespace()}
 	if !keep {
 		n.Owner = processOf(os.Getpid())
 	}
@@ -62,13 +64,13 @@ func Open(log Logger, dir string) (*Containerd, error) {
 	return c, nil
 }
 
-// sweep closes what dead processes have left.
+// sweep closes what dead processes of this PID namespace have left.
 func sweep(log Logger) {
 	dirs, _ := filepath.Glob(filepath.Join(os.TempDir(), dirPrefix+"*"))
 	for _, dir := range dirs {
 		data, err := os.ReadFile(filepath.Join(dir, "testx.json"))
 		var n note
-		if err != nil || json.Unmarshal(data, &n) != nil || n.Owner == (process{}) || n.Owner.alive() {
+		if err != nil || json.Unmarshal(data, &n) != nil || n.Owner == (process{}) || n.PIDNS != pidNamespace() || n.Owner.alive() {
 			continue
 		}
 		c, err := Open(log, dir)

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 func TestContainerd(t *testing.T) {
@@ -118,6 +120,7 @@ func TestCloseLeavesNothing(t *testing.T) {
 }
 
 func TestDirInUse(t *testing.T) {
+	need.Root(t)
 	t.Parallel()
 	dir := t.TempDir()
 	file := filepath.Join(dir, "precious")
@@ -134,6 +137,12 @@ func TestDirInUse(t *testing.T) {
 
 // What a test has left that died before its clean-up is cleared by the next one.
 func TestSweep(t *testing.T) {
+	tmp, err := os.MkdirTemp("", "") // short, for sockets; other packages' tests do not sweep it
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(tmp) })
+	t.Setenv("TMPDIR", tmp)
 	c := StartContainerd(t, Options{Images: []Image{MustBusybox(t)}})
 	if err := c.Run(Run{ID: "left"}); err != nil {
 		t.Fatal(err)
@@ -142,14 +151,21 @@ func TestSweep(t *testing.T) {
 	if c.PID() == 0 {
 		t.Fatal("sweep ended a containerd whose owner lives")
 	}
-	data, err := json.Marshal(note{Version: V1, Owner: process{PID: os.Getpid(), Start: 1}}) // not us: started at boot
-	if err != nil {
-		t.Fatal(err)
+	sweepWithoutOwner := func(pidns string) {
+		data, err := json.Marshal(note{Version: V1, Owner: process{PID: os.Getpid(), Start: 1}, PIDNS: pidns}) // not us: started at boot
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(c.path("testx.json"), data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		sweep(t)
 	}
-	if err := os.WriteFile(c.path("testx.json"), data, 0o600); err != nil {
-		t.Fatal(err)
+	sweepWithoutOwner("1")
+	if c.PID() == 0 {
+		t.Fatal("sweep ended a containerd of another PID namespace")
 	}
-	sweep(t)
+	sweepWithoutOwner(pidNamespace())
 	if _, err := os.Lstat(c.Dir); err == nil || c.PID() != 0 || len(c.remains()) != 0 {
 		t.Errorf("sweep left %v, containerd %d, processes %v", err, c.PID(), c.remains())
 	}

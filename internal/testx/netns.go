@@ -56,7 +56,7 @@ func newNetNS(log Logger) (*NetNS, error) {
 		return nil, err
 	}
 	sweepNetNS(log)
-	name := fmt.Sprintf("%s%d-%s", dirPrefix, os.Getpid(), strings.ToLower(rand.Text()[:8]))
+	name := fmt.Sprintf("%s%d-%s-%s", dirPrefix, os.Getpid(), pidNamespace(), strings.ToLower(rand.Text()[:8]))
 	ns := &NetNS{Name: name, Path: filepath.Join(netnsDir, name), FD: -1}
 	if err := os.WriteFile(ns.Path, nil, 0o444); err != nil {
 		return nil, err
@@ -106,9 +106,9 @@ func removeNetNS(path string) error {
 	return nil
 }
 
-// sweepNetNS removes what dead processes have left.
+// sweepNetNS removes what dead processes of this PID namespace have left.
 func sweepNetNS(log Logger) {
-	left, _ := filepath.Glob(filepath.Join(netnsDir, dirPrefix+"*"))
+	left, _ := filepath.Glob(filepath.Join(netnsDir, dirPrefix+"*-"+pidNamespace()+"-*"))
 	for _, path := range left {
 		pid, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(path), dirPrefix), "-")
 		n, err := strconv.Atoi(pid)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -68,6 +69,12 @@ func loadProcess(path string) (process, error) {
 		return p, err
 	}
 	return p, json.Unmarshal(data, &p)
+}
+
+// pidNamespace returns the inode number of this process's PID namespace.
+func pidNamespace() string {
+	link, _ := os.Readlink("/proc/self/ns/pid") // "pid:[4026531836]"; without it there is only one
+	return strings.Trim(link, "pid:[]")
 }
 
 // pids lists all processes.
