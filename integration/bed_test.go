@@ -22,6 +22,7 @@ import (
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -56,24 +57,21 @@ var image = sync.OnceValues(func() (testx.Image, error) {
 	return img.Packed()
 })
 
+// verbs are the helper programs that the test binary becomes when its first argument names
+// one. Files with a build tag add theirs in init.
+var verbs = map[string]func(args []string) error{
+	hookVerb: func(args []string) error { return cniHook(args, os.Stdin) },
+}
+
 func TestMain(m *testing.M) {
-	if len(os.Args) > 1 && os.Args[1] == hookVerb {
-		if err := cniHook(os.Args[2:], os.Stdin); err != nil {
+	if len(os.Args) > 1 && verbs[os.Args[1]] != nil {
+		if err := verbs[os.Args[1]](os.Args[2:]); err != nil {
 			log.Fatal(err)
 		}
 		os.Exit(0)
 	}
-	if len(os.Args) > 1 && os.Args[1] == manyVerb {
-		if err := serveMany(); err != nil {
-			log.Fatal(err)
-		}
-		os.Exit(0)
-	}
-	if len(os.Args) > 1 && os.Args[1] == floodVerb {
-		if err := floodJoins(os.Args[2:], os.Stdout); err != nil {
-			log.Fatal(err)
-		}
-		os.Exit(0)
+	if os.Geteuid() != 0 { // the tests that need the programs skip
+		os.Exit(m.Run())
 	}
 	dir, err := os.MkdirTemp("", "stellar-test-")
 	if err != nil {
@@ -105,7 +103,7 @@ func buildAgent(path string, flags ...string) error {
 
 // buildBinary builds the program under test.
 func buildBinary(path string, flags ...string) error {
-	args := append([]string{"build", "-tags", "hashicorpmetrics", "-o", path}, flags...)
+	args := append([]string{"build", "-tags", "hashicorpmetrics", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", path}, flags...)
 	cmd := exec.Command("go", append(args, "stellar.io/stellar/cmd/stellar")...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if slices.Contains(flags, "-race") {
@@ -164,6 +162,7 @@ func startNode(t testing.TB, o nodeOptions) *node {
 // newNode starts a containerd on a host of the LAN, and no agent yet.
 func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 	t.Helper()
+	need.Programs(t, "ping", "iptables", "conntrack", "hostname")
 	dir, err := os.MkdirTemp("", "stl") // short: it holds a socket
 	if err != nil {
 		t.Fatal(err)
@@ -173,6 +172,7 @@ func newNode(t testing.TB, lan *testx.LAN, host int, o nodeOptions) *node {
 		t: t, name: string(rune('a' + host)), host: lan.Hosts[host], outside: lan.Outside, dir: dir, flags: o.flags,
 		log: filepath.Join(dir, "agent.log"), mode: cmp.Or(o.mode, suiteMode(host)), build: o.build,
 	}
+	testx.NeedContainerd(t, o.version)
 	img, err := image()
 	if err != nil {
 		t.Fatal(err)

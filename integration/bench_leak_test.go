@@ -1,15 +1,12 @@
+//go:build release
+
 package integration
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -159,37 +156,4 @@ func (n *node) belongings(b *testing.B) belongings {
 func (n *node) lines(b *testing.B, name string, args ...string) []string {
 	b.Helper()
 	return slices.Sorted(strings.Lines(n.host.Run(b, name, args...)))
-}
-
-// metric reads one value of the agent's, from inside its host.
-func (n *node) metric(b testing.TB, name string) int {
-	b.Helper()
-	dial := func(ctx context.Context, network, address string) (conn net.Conn, err error) {
-		err = n.host.Do(func() error {
-			conn, err = (&net.Dialer{}).DialContext(ctx, network, address)
-			return err
-		})
-		return conn, err
-	}
-	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: 10 * time.Second}
-	resp, err := client.Get("http://127.0.0.1:9642/metrics")
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		b.Fatal(err)
-	}
-	for line := range strings.Lines(string(body)) {
-		if f := strings.Fields(line); len(f) == 2 && f[0] == name {
-			v, err := strconv.ParseFloat(f[1], 64)
-			if err != nil {
-				b.Fatal(err)
-			}
-			return int(v)
-		}
-	}
-	b.Fatalf("no metric %s", name)
-	return 0
 }

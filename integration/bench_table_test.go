@@ -3,7 +3,6 @@ package integration
 import (
 	"fmt"
 	"io"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -173,59 +172,6 @@ func (t *table) write(w io.Writer) error {
 		fmt.Fprintf(tw, "%s\t%d\t%s\t%s\t%s\t%s\n", r.What, r.N, bench.Figure(r.P50, r.Unit), p99, r.Bar, r.Verdict)
 	}
 	return tw.Flush()
-}
-
-// section runs a part of the table and keeps its rows under its name.
-func (t *table) section(b *testing.B, name string, fn func(*testing.B, *table)) {
-	// Each with an end of its own: what one has started does not slow the next.
-	b.Run(name, func(b *testing.B) {
-		b.ReportMetric(0, "ns/op") // the table says it all
-		began, before, start := len(t.Rows), load(), time.Now()
-		defer goesOn(name)()
-		fn(b, t)
-		t.report.Sections = append(t.report.Sections, bench.Section{
-			Name: name, Time: start.UTC().Truncate(time.Second), Commit: t.commit, Seconds: math.Round(time.Since(start).Seconds()),
-			Load: before + " → " + load(), Quick: os.Getenv(envQuick) == "1", Rows: slices.Clone(t.Rows[began:]),
-		})
-		t.save(b) // what follows may be interrupted
-	})
-}
-
-// save writes the file, if one is asked for.
-func (t *table) save(b *testing.B) {
-	if path := os.Getenv(envJSON); path != "" {
-		if err := t.report.Write(path); err != nil {
-			b.Error(err)
-		}
-	}
-}
-
-// publish prints the table, and fails the benchmark for what
-// was missed.
-func (t *table) publish(b *testing.B) {
-	b.Helper()
-	if len(t.report.Sections) == 0 && !b.Failed() {
-		b.Error("nothing was measured: the sections are those in BenchmarkTable")
-		return
-	}
-	fmt.Printf("\nmachine: %s\n", t.report.Machine)
-	for _, s := range t.report.Sections {
-		fmt.Printf("%s: load %s over 1, 5 and 15 minutes, %.0f s\n", s.Name, s.Load, s.Seconds)
-	}
-	if b.Failed() {
-		fmt.Println("INCOMPLETE: something failed, see below")
-	}
-	if err := t.write(os.Stdout); err != nil {
-		b.Error(err)
-	}
-	fmt.Println()
-	for _, r := range t.misses() {
-		if os.Getenv(envReport) == "1" {
-			b.Logf("missed: %s: bar %s", r.What, r.Bar)
-			continue
-		}
-		b.Errorf("missed: %s: bar %s", r.What, r.Bar)
-	}
 }
 
 // scaled is n, or a tenth of it for a quick look.

@@ -1,25 +1,16 @@
+//go:build release
+
 package integration
 
 import (
 	"errors"
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
 )
-
-// refuses fails the test unless the command ends with the exit code and says want.
-func (n *node) refuses(code int, want string, args ...string) {
-	n.t.Helper()
-	out, err := n.run(args...)
-	exit, _ := errors.AsType[*exec.ExitError](err)
-	if exit == nil || exit.ExitCode() != code || !strings.Contains(err.Error(), want) {
-		n.t.Errorf("on %s: %v %s; want exit code %d and %q", n.name, err, out, code, want)
-	}
-}
 
 // TestAddressesOfOthers: an address of another node's subnet is reserved and released
 // by that node, whichever is asked; without it nothing is decided.

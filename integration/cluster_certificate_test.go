@@ -1,7 +1,8 @@
+//go:build release
+
 package integration
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -41,20 +42,6 @@ func (n *node) reissue(from *node, at time.Time, life time.Duration) {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-}
-
-func (n *node) awaitStatus(want ...string) {
-	n.t.Helper()
-	n.eventually("status says "+strings.Join(want, ", "), func() error {
-		out, _ := n.run("status") // its exit code says how it is
-		out = strings.Join(strings.Fields(out), " ")
-		for _, w := range want {
-			if !strings.Contains(out, w) {
-				return errors.New(out)
-			}
-		}
-		return nil
-	})
 }
 
 // TestCertificateExpired: a node was off for longer than its certificate lived. One

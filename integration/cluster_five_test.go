@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -164,11 +166,4 @@ func testMinority(t *testing.T, small []*node) {
 			faults.Safety(t, "%s, of the minority, has committed: %d, was %d", n.name, now, before[i])
 		}
 	}
-}
-
-// returns starts the agent of a node again.
-func (n *node) returns() {
-	n.t.Helper()
-	n.startAgent()
-	n.awaitReady()
 }

@@ -1,13 +1,12 @@
+//go:build faults || release
+
 package integration
 
 import (
 	"fmt"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
-
-	"stellar.io/stellar/internal/testx"
 )
 
 // lanAddress is the host's first on the LAN.
@@ -87,66 +86,16 @@ func TestClusterAddressChangeUnderAgent(t *testing.T) {
 	}
 }
 
-// TestClusterAddressChangeOfAll: all three hosts get other addresses at once, so that no
-// node finds another. What runs goes on, and new containers are attached. Given their old
-// addresses beside the new ones for a while, the nodes meet there, agree on the new ones,
-// and do without the old ones (docs/operations/nodes.md).
-func TestClusterAddressChangeOfAll(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	awaitVoters(t, nodes)
+// leadsTo waits until all of nodes have one route to a subnet, by way of via.
+func leadsTo(t *testing.T, nodes []*node, subnet, via string) {
+	t.Helper()
 	for _, n := range nodes {
-		n.routed(nodes...)
-	}
-	watchAddresses(t, nodes...)
-	eps, lost := pairs(nodes)
-	moved := func(n *node) string { return fmt.Sprintf("192.0.2.%d", 100+int(n.name[0]-'a'+1)) }
-	for _, n := range nodes {
-		n.getsAddress(moved(n))
-	}
-	for _, n := range nodes {
-		n.eventually(n.name+" listens at its new address", func() error {
-			if out := n.host.Run(t, "ss", "-Hltn", "src", moved(n)); !strings.Contains(out, ":9640") {
-				return errorText(n.host.Run(t, "ss", "-ltn"))
+		n.eventually(n.name+" has a route to "+subnet+" via "+via, func() error {
+			out := n.host.Run(t, "ip", "route", "show", subnet)
+			if !strings.Contains(out, "via "+via+" ") || strings.Count(out, "via") != 1 {
+				return errorText(out)
 			}
 			return nil
 		})
-		id := unique("alone")
-		n.runContainer(testx.Run{ID: id, Labels: networked()})
-		n.await(id, "provisional")
 	}
-
-	for _, n := range nodes {
-		n.host.Run(t, "ip", "address", "add", n.lanAddress()+"/24", "dev", "eth0")
-		if err := n.stopAgent(syscall.SIGTERM); err != nil {
-			t.Error(err)
-		}
-	}
-	for _, n := range nodes {
-		n.startAgent("--listen", "0.0.0.0:9640", "--advertise", moved(n)+":9640")
-	}
-	for _, n := range nodes {
-		n.awaitReady()
-		wantMoved(t, nodes, n, moved(n))
-	}
-	for _, n := range nodes {
-		n.host.Run(t, "ip", "address", "del", n.lanAddress()+"/24", "dev", "eth0")
-	}
-	for _, n := range nodes { // one after the other
-		if err := n.stopAgent(syscall.SIGTERM); err != nil {
-			t.Error(err)
-		}
-		n.startAgent()
-		n.awaitReady()
-	}
-	awaitVoters(t, nodes)
-	for _, n := range nodes {
-		for _, o := range nodes {
-			n.reaches(eps[n].Container, eps[o].Address)
-		}
-		n.committed(time.Now(), unique("moved"))
-		wantNoLoss(t, "within "+n.name, lost[n])
-	}
-	nodes[0].checked()
-	sameState(t, nodes)
 }

@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -7,22 +9,6 @@ import (
 
 	"stellar.io/stellar/internal/testx"
 )
-
-// cut drops the node-to-node port's packets in the host's hooks until heal is called.
-func (n *node) cut(hooks ...string) (heal func()) {
-	n.t.Helper()
-	n.host.Run(n.t, "nft", "add table inet cut")
-	for _, h := range hooks {
-		n.host.Run(n.t, "nft", "add chain inet cut "+h+" { type filter hook "+h+" priority 0; policy accept; }")
-		for _, port := range []string{"sport", "dport"} {
-			n.host.Run(n.t, "nft", "add rule inet cut "+h+" tcp "+port+" 9640 drop")
-		}
-	}
-	return func() {
-		n.t.Helper()
-		n.host.Run(n.t, "nft", "delete table inet cut")
-	}
-}
 
 // cutDirections are the ways to cut a node off.
 var cutDirections = []struct {

@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -14,38 +16,6 @@ import (
 
 	"stellar.io/stellar/internal/testx"
 )
-
-// plan is what a refusal must not change: who is a member and who has what.
-func (n *node) plan() string {
-	n.t.Helper()
-	return n.cli("node", "ls") + n.cli("ipam", "ls")
-}
-
-// unchanged runs what must be refused and compares the plan before and after.
-func (n *node) unchanged(what string, try func()) {
-	n.t.Helper()
-	before := n.plan()
-	try()
-	if after := n.plan(); after != before {
-		n.t.Errorf("%s changed\n%sto\n%s", what, before, after)
-	}
-}
-
-// revoked is a token that n has made and taken back.
-func (n *node) revoked() (token string) {
-	n.t.Helper()
-	list := func() string { return n.cli("cluster", "token", "ls", "-o", "name") }
-	before := list()
-	token = n.token()
-	for line := range strings.Lines(list()) {
-		if !strings.Contains(before, line) {
-			n.cli("cluster", "token", "revoke", "-y", strings.TrimSpace(line))
-			return token
-		}
-	}
-	n.t.Fatalf("no new token in\n%s", list())
-	return ""
-}
 
 // TestJoinBadInput: what a machine brings to a join can be wrong in many ways.
 func TestJoinBadInput(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -120,20 +122,6 @@ func TestClusterSubnetReuse(t *testing.T) {
 		wantNoLoss(t, "the subnet's last holder is back", l)
 	}
 	sameState(t, append(rest, e))
-}
-
-// leadsTo waits until all of nodes have one route to a subnet, by way of via.
-func leadsTo(t *testing.T, nodes []*node, subnet, via string) {
-	t.Helper()
-	for _, n := range nodes {
-		n.eventually(n.name+" has a route to "+subnet+" via "+via, func() error {
-			out := n.host.Run(t, "ip", "route", "show", subnet)
-			if !strings.Contains(out, "via "+via+" ") || strings.Count(out, "via") != 1 {
-				return errorText(out)
-			}
-			return nil
-		})
-	}
 }
 
 // epochNumbers are generation and counter of a subnet's epoch, as n's replica says.

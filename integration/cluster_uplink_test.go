@@ -1,3 +1,5 @@
+//go:build faults || release
+
 package integration
 
 import (
@@ -108,29 +110,3 @@ func TestClusterUplinkChanges(t *testing.T) {
 
 // addressLook is how often an agent looks at its host's address.
 const addressLook = time.Second
-
-// TestClusterMajorityMoved: two of three servers are there after a power failure, one of them
-// with another address and without the last commands. They agree on a leader all the same.
-func TestClusterMajorityMoved(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	awaitVoters(t, nodes)
-	a, b, c := nodes[0], nodes[1], nodes[2]
-	if err := b.stopAgent(syscall.SIGTERM); err != nil {
-		t.Error(err)
-	}
-	a.committed(time.Now(), unique("without-b"))
-	for _, n := range []*node{a, c} {
-		_ = n.stopAgent(syscall.SIGKILL) // says that it was killed
-	}
-	b.getsAddress("192.0.2.102")
-	a.startAgent()
-	b.startAgent()
-	leaderIn(t, nodes, a)
-	wantMoved(t, []*node{a}, b, "192.0.2.102")
-	a.committed(time.Now(), unique("with-b"))
-	c.startAgent()
-	c.awaitReady()
-	awaitVoters(t, nodes)
-	sameState(t, nodes)
-}

@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -12,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -19,6 +22,7 @@ import (
 // uses each once, keeps nobody from it and does not hold the agent's descriptors.
 func TestCrowdedListeners(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "curl")
 	n := startNode(t, nodeOptions{flags: []string{"--config", writeConfig(t, "[web]\nlisten = \"127.0.0.1:9643\"")}})
 	socket := filepath.Join(n.dir, "run", "stellar.sock")
 	descriptors := func() int {

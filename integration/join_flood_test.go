@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -192,3 +194,5 @@ func (n *node) logLines() int {
 	data, _ := os.ReadFile(n.log)
 	return strings.Count(string(data), "\n")
 }
+
+func init() { verbs[floodVerb] = func(args []string) error { return floodJoins(args, os.Stdout) } }

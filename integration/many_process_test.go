@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -210,3 +212,5 @@ func (p *process) profile(when string, d time.Duration) (wait func()) {
 		}
 	}
 }
+
+func init() { verbs[manyVerb] = func([]string) error { return serveMany() } }

@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -16,22 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
-
-// inside calls f in the network namespace of a process.
-func inside(t testing.TB, pid int, f func() error) {
-	t.Helper()
-	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ns.Close()
-	if err := nsx.Do(int(ns.Fd()), f); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // backend is a container with a program that answers by HTTP.
 type backend struct {
@@ -83,6 +72,7 @@ func exampleOf(t *testing.T, word string) string {
 // TestProxies: HAProxy and Caddy, with the lines of docs/names.md, lose no request while all
 // containers of a service are replaced, one after the other.
 func TestProxies(t *testing.T) {
+	need.Programs(t, "haproxy", "caddy")
 	nodes := startClusterOf(t, 2, nodeOptions{})
 	var backends []*backend
 	for i := range 10 {

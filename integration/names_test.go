@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/nsx"
 )
 
 // asker asks the DNS server of a node from inside a container, by one socket.
@@ -242,4 +244,17 @@ func TestServices(t *testing.T) {
 	asks.becomes("alias.stellar.internal", alone.Address)
 	b.cli("dns", "rm", "printer.stellar.internal")
 	asks.becomes("printer" + inDefault)
+}
+
+// inside calls f in the network namespace of a process.
+func inside(t testing.TB, pid int, f func() error) {
+	t.Helper()
+	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ns.Close()
+	if err := nsx.Do(int(ns.Fd()), f); err != nil {
+		t.Fatal(err)
+	}
 }

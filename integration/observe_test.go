@@ -11,9 +11,11 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
@@ -226,4 +228,37 @@ func TestLogLevelAtRunTime(t *testing.T) {
 		}
 		return level("info")
 	})
+}
+
+// metric reads one value of the agent's, from inside its host.
+func (n *node) metric(b testing.TB, name string) int {
+	b.Helper()
+	dial := func(ctx context.Context, network, address string) (conn net.Conn, err error) {
+		err = n.host.Do(func() error {
+			conn, err = (&net.Dialer{}).DialContext(ctx, network, address)
+			return err
+		})
+		return conn, err
+	}
+	client := http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: 10 * time.Second}
+	resp, err := client.Get("http://127.0.0.1:9642/metrics")
+	if err != nil {
+		b.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		b.Fatal(err)
+	}
+	for line := range strings.Lines(string(body)) {
+		if f := strings.Fields(line); len(f) == 2 && f[0] == name {
+			v, err := strconv.ParseFloat(f[1], 64)
+			if err != nil {
+				b.Fatal(err)
+			}
+			return int(v)
+		}
+	}
+	b.Fatalf("no metric %s", name)
+	return 0
 }

@@ -16,6 +16,7 @@ import (
 
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // envNamed is how many containers of each kind look at their names; a few are enough each day.
@@ -43,6 +44,7 @@ func debian(t testing.TB) testx.Image {
 	img.Name = debianName
 	img.Files = slices.DeleteFunc(slices.Clone(img.Files), func(f testx.File) bool { return f.Path == "bin/getent" })
 	for _, path := range []string{"/usr/bin/getent", "/lib64/ld-linux-x86-64.so.2", "/lib/x86_64-linux-gnu/libc.so.6"} {
+		need.Files(t, path)
 		data, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)

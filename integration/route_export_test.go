@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -5,12 +7,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // TestRouteExport: with the exported routes a router leads other machines to the containers; FRR and
 // BIRD take theirs.
 func TestRouteExport(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "bird", "vtysh")
 	nodes := startClusterOf(t, 2, nodeOptions{})
 	router := nodes[0].outside
 	e := nodes[1].start(unique("there"))

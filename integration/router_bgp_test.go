@@ -1,3 +1,5 @@
+//go:build release
+
 package integration
 
 import (
@@ -10,6 +12,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // neighbourConf is another router, which puts what it learns by BGP into its kernel.
@@ -92,6 +95,7 @@ func startFRR(t *testing.T, n *node, host *testx.NetNS, dir, conf string, daemon
 // subnets, also of a new one, and containers are reached from there.
 func TestRouterBGP(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "bird", "/usr/lib/frr/bgpd")
 	for _, speaker := range []struct {
 		name, file string
 		start      func(t *testing.T, n *node, host *testx.NetNS, dir, conf string) func()

@@ -1,15 +1,19 @@
+//go:build release
+
 package integration
 
 import (
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // TestRouterExported: a router that runs BIRD or FRR without an agent forwards with what `route
 // export` prints for it, as it stands.
 func TestRouterExported(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "bird", "/usr/lib/frr/staticd")
 	s := testx.NewSwitches(t, 2)
 	a := newRoutedNode(t, s, 0, "[routes]\nrouter = \"192.168.1.2\"")
 	b := newRoutedNode(t, s, 1, "[routes]\nrouter = \"192.168.2.2\"")
