@@ -7,7 +7,6 @@ import (
 
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // TestContainersReachNoAgent: agents listen at every address of their hosts, and at no
@@ -62,7 +61,7 @@ func TestContainersReachNoAgent(t *testing.T) {
 				const try = `for at in "$@"; do { nc -w 3 $at -e true 2>/dev/null && echo $at; } & done; wait`
 				call := append([]string{"sh", "-c", try, "sh"}, agents...)
 				if out, err := n.exec("web", call...); err != nil || strings.TrimSpace(out) != "" {
-					faults.Safety(t, "%s: a container reaches agents at\n%s%v", n.name, out, err)
+					t.Errorf("%s: a container reaches agents at\n%s%v", n.name, out, err)
 				}
 				if out := n.host.Run(t, "busybox", call...); strings.Count(out, "\n") != len(agents) {
 					t.Errorf("%s: of %q the host reaches only\n%s", n.name, agents, out)

@@ -11,7 +11,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // client returns a client of the node's agent.
@@ -141,7 +140,7 @@ func TestCNICalls(t *testing.T) {
 		}
 	}
 	if e := n.await("web-1", "bound"); e.Address != added.Address.Addr().String() {
-		faults.Safety(t, "after DEL: %+v", e)
+		t.Errorf("after DEL: %+v", e)
 	}
 	if again, err := c.AddAttachment(ctx, api.AttachmentSpec{Attachment: web}); err != nil || again.Address != added.Address {
 		t.Errorf("ADD after DEL: %+v, %v", again, err)

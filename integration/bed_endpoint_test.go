@@ -9,7 +9,6 @@ import (
 
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // endpoint is what the agent says of one container, as `endpoint ls -o json` shows it.
@@ -106,7 +105,7 @@ func (n *node) problems() error {
 	case err == nil:
 		return nil
 	case foundProblems.MatchString(err.Error()):
-		return faults.Violation("%w\n%s", err, out)
+		return fmt.Errorf("%w\n%s", err, out)
 	}
 	return fmt.Errorf("%w\n%s", err, out)
 }

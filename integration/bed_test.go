@@ -423,7 +423,7 @@ func (n *node) checkLog() {
 	for line := range strings.Lines(string(data)) {
 		for _, crash := range []string{"DATA RACE", "panic:", "fatal error:"} {
 			if strings.Contains(line, crash) {
-				faults.Safety(n.t, "agent's log has %q: %s", crash, line)
+				n.t.Errorf("agent's log has %q: %s", crash, line)
 			}
 		}
 		if strings.Contains(line, "level=ERROR") && (n.mayLog == "" || !strings.Contains(line, n.mayLog)) {

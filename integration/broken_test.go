@@ -9,7 +9,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx/broken"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -79,7 +78,7 @@ func (b *brokenBed) judges(t *testing.T, s broken.Setup) outcome {
 	o := b.finds(t, s)
 	switch o.verdict() {
 	case "wrong":
-		faults.Safety(t, "wrong: want %s, have %v", s.Code, o.by)
+		t.Errorf("wrong: want %s, have %v", s.Code, o.by)
 	case "silent":
 		t.Logf("silent: want %s, have %v", s.Code, o.by)
 	}
@@ -168,14 +167,14 @@ func (b *brokenBed) findsNothing(t *testing.T, s broken.Setup) {
 		if found, err := b.check(n); err != nil {
 			t.Errorf("check on %s: %v", n.name, err)
 		} else if len(found) > 0 {
-			faults.Safety(t, "check on %s:%s", n.name, findingsText(found))
+			t.Errorf("check on %s:%s", n.name, findingsText(found))
 		}
 	}
 	code, text, err := b.traced(s)
 	if err != nil {
 		t.Errorf("trace: %v\n%s", err, text)
 	} else if code != "" {
-		faults.Safety(t, "trace names %s:\n%s", code, text)
+		t.Errorf("trace names %s:\n%s", code, text)
 	}
 	from := b.nodes[s.Trace[0][:1]]
 	if out, err := from.exec(s.Trace[0], "ping", "-c", "2", "-i", "0.1", "-w", "3", b.eps[s.Trace[1]].Address); err != nil {

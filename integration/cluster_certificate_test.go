@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/pki"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // reissue gives n, whose agent is stopped, a certificate that was made at another
@@ -73,7 +72,7 @@ func TestCertificateExpired(t *testing.T) {
 	b.startAgent()
 	b.awaitStatus("certificate has expired", "stellar cluster join")
 	if e := b.await("two", "provisional"); e.Address != eps[1].Address {
-		faults.Safety(t, "%+v, was %+v", e, eps[1])
+		t.Errorf("%+v, was %+v", e, eps[1])
 	}
 	b.reaches("two", eps[0].Address)
 

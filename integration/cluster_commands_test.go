@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -118,7 +117,7 @@ func TestClusterJoinOutlivesLeaders(t *testing.T) {
 			t.Fatal(err)
 		}
 		if s, want := n.subnetOf(n.name), fmt.Sprintf("172.16.%d.0/22", 4*(size+i)); s != want {
-			faults.Safety(t, "%s has %s, want %s", n.name, s, want)
+			t.Errorf("%s has %s, want %s", n.name, s, want)
 		}
 		members = append(members, n)
 	}

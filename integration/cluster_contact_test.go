@@ -3,13 +3,13 @@
 package integration
 
 import (
+	"fmt"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // TestClusterContactLimit: a node that has heard no leader for too long hands out
@@ -40,7 +40,7 @@ func TestClusterContactLimit(t *testing.T) {
 		c.eventually(id+" is refused", func() error {
 			e := c.endpoints()["default/"+id]
 			if e.Address != "" {
-				t.Fatal(faults.Violation("attached: %+v", e))
+				t.Fatal(fmt.Errorf("attached: %+v", e))
 			}
 			if !strings.Contains(e.Reason, "no contact with a leader for") {
 				return errorText(e.State + ": " + e.Reason)

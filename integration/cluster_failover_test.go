@@ -12,7 +12,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // leaderIn returns the node of nodes that leads, as at says, and the others.
@@ -138,7 +137,7 @@ func TestClusterLeaderKilled(t *testing.T) {
 	leader.startAgent()
 	leader.awaitReady()
 	if e := leader.await(eps[leader].Container, "attached"); e.Address != eps[leader].Address {
-		faults.Safety(t, "after its return %+v, was %+v", e, eps[leader])
+		t.Errorf("after its return %+v, was %+v", e, eps[leader])
 	}
 	awaitVoters(t, nodes)
 	sameState(t, nodes)

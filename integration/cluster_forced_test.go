@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // statusOf waits until n's list of nodes gives a node that status.
@@ -97,7 +96,7 @@ func testForcedRemoval(t *testing.T, cut bool, state string, flags ...string) {
 	d.startAgent()
 	d.join(b, b.token())
 	if s := d.subnetOf("d"); s != "172.16.12.0/22" {
-		faults.Safety(t, "d has %s", s)
+		t.Errorf("d has %s", s)
 	}
 
 	if cut {
@@ -119,7 +118,7 @@ func testForcedRemoval(t *testing.T, cut bool, state string, flags ...string) {
 		}
 		e := es["default/new"]
 		if e.Address != "" {
-			t.Fatal(faults.Violation("attached by a node that was removed: %+v", e))
+			t.Fatal(fmt.Errorf("attached by a node that was removed: %+v", e))
 		}
 		if !strings.Contains(e.Reason, "removed") {
 			return fmt.Errorf("%+v", e)
@@ -136,7 +135,7 @@ func testForcedRemoval(t *testing.T, cut bool, state string, flags ...string) {
 	if es, err := c.list(); err != nil {
 		t.Error(err)
 	} else if e := es["default/new"]; e.Address != "" {
-		faults.Safety(t, "attached by a node that was removed: %+v", e)
+		t.Errorf("attached by a node that was removed: %+v", e)
 	}
 	wantNoLoss(t, "removed and back", lost)
 	sameState(t, []*node{a, b, d})

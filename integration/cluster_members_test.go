@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // gone waits until none of nodes has a route to a subnet.
@@ -115,7 +114,7 @@ func TestClusterRemoval(t *testing.T) {
 		t.Errorf("stellar0 is %q, was %q", now, old)
 	}
 	if now := a.epochOf("172.16.4.0/22"); now == epoch || now == "" {
-		faults.Safety(t, "taken over at epoch %q, it was %q before", now, epoch)
+		t.Errorf("taken over at epoch %q, it was %q before", now, epoch)
 	}
 	e := b.start("again")
 	a.reaches("keep", e.Address)
@@ -258,7 +257,7 @@ func TestClusterDrain(t *testing.T) {
 		t.Fatal(err)
 	}
 	if e := b.await("before", "attached"); e.Address != before.Address {
-		faults.Safety(t, "after its restart %+v, was %+v", e, before)
+		t.Errorf("after its restart %+v, was %+v", e, before)
 	}
 	if e := b.endpoints()["default/new"]; e.Address != "" || e.State == "attached" {
 		t.Errorf("on a draining node: %+v", e)
@@ -294,7 +293,7 @@ func TestClusterLeaveByForce(t *testing.T) {
 	})
 	wantNoLoss(t, "left by force", lost)
 	if e := leader.endpoints()["default/stays"]; e.Address != stays.Address {
-		faults.Safety(t, "what stays: %+v, was %+v", e, stays)
+		t.Errorf("what stays: %+v, was %+v", e, stays)
 	}
 	for _, n := range rest {
 		n.committed(time.Now(), unique("after"))

@@ -20,7 +20,6 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/testx/caller"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -129,7 +128,7 @@ func removeServer(t testing.TB) (took time.Duration) {
 		select {
 		case <-h.events:
 		case <-time.After(wait.Timeout):
-			faults.Safety(t, "%s still sends its events to a removed server", h.at.name)
+			t.Errorf("%s still sends its events to a removed server", h.at.name)
 		}
 		for i, s := range h.streams {
 			if !caller.Ended(s, wait.Timeout) {
@@ -140,10 +139,10 @@ func removeServer(t testing.TB) (took time.Duration) {
 	took = time.Since(removed)
 	for _, h := range holds {
 		if _, err := h.makeToken(ctx); err == nil {
-			faults.Safety(t, "a removed server has made a token at %s", h.at.name)
+			t.Errorf("a removed server has made a token at %s", h.at.name)
 		}
 		if h.readState(ctx) == nil {
-			faults.Safety(t, "a removed server has read the state of %s", h.at.name)
+			t.Errorf("a removed server has read the state of %s", h.at.name)
 		}
 		for _, protocol := range []string{"stellar-api/1", "stellar-raft/1", "stellar-follow/1"} {
 			if refused, ok := errors.AsType[*caller.RefusedError](c.refusal(h.at, protocol)); !ok || !strings.Contains(refused.Reason, "removed") {

@@ -11,7 +11,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // subnets returns who has each subnet that somebody has, as n's replica says.
@@ -46,7 +45,7 @@ func (n *node) leased(eps ...endpoint) {
 			}
 			switch {
 			case a.Owner == nil || a.Owner.Container != e.Container:
-				return faults.Violation("%s is not %s's: %+v, owner %+v", e.Address, e.Container, a, a.Owner)
+				return fmt.Errorf("%s is not %s's: %+v, owner %+v", e.Address, e.Container, a, a.Owner)
 			case a.State != "attached" && a.State != "bound" || a.Provisional:
 				return fmt.Errorf("%+v", a)
 			}

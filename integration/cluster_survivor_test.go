@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // offline calls the CLI on n's host without an agent to speak to.
@@ -93,7 +92,7 @@ func TestClusterRecover(t *testing.T) {
 		t.Errorf("generation %d", g)
 	}
 	if e := c.await(eps[c].Container, "attached"); e.Address != eps[c].Address {
-		faults.Safety(t, "%+v, was %+v", e, eps[c])
+		t.Errorf("%+v, was %+v", e, eps[c])
 	}
 	c.leased(eps[a], eps[b], eps[c]) // those of the dead are not for others
 
@@ -121,7 +120,7 @@ func TestClusterRecover(t *testing.T) {
 	wantNoLoss(t, "recovery, seen from the node that was not known", lostD)
 	for _, n := range all {
 		if e := n.await(eps[n].Container, "attached"); e.Address != eps[n].Address {
-			faults.Safety(t, "%+v, was %+v", e, eps[n])
+			t.Errorf("%+v, was %+v", e, eps[n])
 		}
 	}
 	if s := c.subnets(); s["172.16.12.0/22"] != "d held" || len(s) != 4 {

@@ -17,7 +17,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // startCluster makes a cluster of size nodes: one is made, the others join.
@@ -116,7 +115,7 @@ func TestThreeNodes(t *testing.T) {
 		id := fmt.Sprintf("c%s-%d", n.name, time.Now().UnixNano())
 		e := n.start(id)
 		if want := fmt.Sprintf("172.16.%d.2", 4*i); e.Address != want {
-			faults.Safety(t, "%s has %s, want %s", id, e.Address, want)
+			t.Errorf("%s has %s, want %s", id, e.Address, want)
 		}
 		eps = append(eps, e)
 	}
@@ -146,7 +145,7 @@ func TestThreeNodes(t *testing.T) {
 	nodes[2].startAgent()
 	nodes[2].awaitReady()
 	if e := nodes[2].await(eps[2].Container, "attached"); e.Address != eps[2].Address {
-		faults.Safety(t, "after its return %+v, was %+v", e, eps[2])
+		t.Errorf("after its return %+v, was %+v", e, eps[2])
 	}
 	sameState(t, nodes)
 }
@@ -170,7 +169,7 @@ func sameState(t testing.TB, nodes []*node) {
 			}
 			seen[fmt.Sprintf("%s at %d", h.Hash, h.Index)] = n.name
 			if other := at[h.Index]; other != "" && other != h.Hash {
-				differ = faults.Violation("two states at index %d", h.Index)
+				differ = fmt.Errorf("two states at index %d", h.Index)
 			}
 			at[h.Index] = h.Hash
 		}

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/need"
 )
 
@@ -194,7 +193,7 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		n.startAgent()
 		n.awaitReady()
 		if e := n.await(eps[i].Container, "attached"); e.Address != eps[i].Address {
-			faults.Safety(t, "after the restart %+v, was %+v", e, eps[i])
+			t.Errorf("after the restart %+v, was %+v", e, eps[i])
 		}
 		awaitVoters(t, nodes)
 		n.eventually("node ls shows the upgrade of "+n.name, func() error {
@@ -216,13 +215,13 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	for id, n := range started {
 		address := n.replicated(id)
 		if other, twice := seen[address]; twice {
-			faults.Safety(t, "%s and %s both have %s", id, other, address)
+			t.Errorf("%s and %s both have %s", id, other, address)
 		}
 		seen[address] = id
 	}
 	for i, n := range nodes {
 		if e := n.await(eps[i].Container, "attached"); e.Address != eps[i].Address {
-			faults.Safety(t, "at the end %+v, was %+v", e, eps[i])
+			t.Errorf("at the end %+v, was %+v", e, eps[i])
 		}
 	}
 	t.Logf("%d containers were started meanwhile, each has its lease", len(started))

@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 const nerdctlRun = "../testdata/cni/nerdctl-run.txtar"
@@ -162,17 +161,17 @@ func TestNerdctlSequence(t *testing.T) {
 				t.Fatal(err)
 			}
 			if down := n.await("web", "bound"); down.Address != e.Address {
-				faults.Safety(t, "stopped: %+v", down)
+				t.Errorf("stopped: %+v", down)
 			}
 			h.calls(t, "3", "4")
 			if down := n.await("web", "bound"); down.Address != e.Address {
-				faults.Safety(t, "after DEL: %+v", down)
+				t.Errorf("after DEL: %+v", down)
 			}
 			if err := n.containerd.StartTask("default", "web"); err != nil {
 				t.Fatal(err)
 			}
 			if again := n.await("web", "attached"); again.Address != e.Address {
-				faults.Safety(t, "started again: %+v, before: %+v", again, e)
+				t.Errorf("started again: %+v, before: %+v", again, e)
 			} else if again.Ready != "sync" {
 				t.Errorf("started again: %+v", again)
 			}

@@ -15,7 +15,6 @@ import (
 	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/internal/failpoint/failctl"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // key is what `endpoint ls` calls a container of the default namespace.
@@ -155,7 +154,7 @@ func (b *crashBed) cniDown() crashOp {
 			_, err := b.api.DelAttachment(ctx, at)
 			b.must(err)
 			if e := b.await(id, "bound"); e.Address != b.held[key(id)].String() {
-				faults.Safety(b.t, "after DEL: %+v, it had %s", e, b.held[key(id)])
+				b.t.Errorf("after DEL: %+v, it had %s", e, b.held[key(id)])
 			}
 			b.removes(id)
 		},

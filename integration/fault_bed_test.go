@@ -188,7 +188,7 @@ func (b *faultBed) finish() verdict {
 		b.t.Error(err)
 	}
 	for _, wrong := range b.kernels.wrong() {
-		faults.Safety(b.t, "seen in the kernels: %s", wrong)
+		b.t.Errorf("seen in the kernels: %s", wrong)
 	}
 	if v.samples < 10 || v.addresses < 2*len(b.nodes) {
 		b.t.Errorf("%d samples of at most %d addresses prove nothing", v.samples, v.addresses)
@@ -197,7 +197,7 @@ func (b *faultBed) finish() verdict {
 		sent, missing := lost()
 		v.pings, v.missing = v.pings+sent, v.missing+missing
 		if missing > 0 {
-			faults.Safety(b.t, "%d of %d pings from %s lost", missing, sent, b.nodes[i].name)
+			b.t.Errorf("%d of %d pings from %s lost", missing, sent, b.nodes[i].name)
 		}
 		if sent < 50 {
 			b.t.Errorf("%d pings from %s prove nothing", sent, b.nodes[i].name)
@@ -240,7 +240,7 @@ func (b *faultBed) askAgain() {
 				return err
 			}
 			if known && was != "" && h.addr != was {
-				faults.Safety(b.t, "lost: %s had %s, has %s", h.owner, was, h.addr)
+				b.t.Errorf("lost: %s had %s, has %s", h.owner, was, h.addr)
 			}
 			return nil
 		})
@@ -269,7 +269,7 @@ func (b *faultBed) replicated() {
 func holds(a api.Address, owner string) error {
 	switch {
 	case a.Owner == nil || a.Owner.Container != owner || a.State == api.AddressCooling:
-		return faults.Violation("%s is not %s's: %+v, owner %+v", a.Address, owner, a, a.Owner)
+		return fmt.Errorf("%s is not %s's: %+v, owner %+v", a.Address, owner, a, a.Owner)
 	case a.Provisional:
 		return fmt.Errorf("%+v", a)
 	}
@@ -306,7 +306,7 @@ func (b *faultBed) atRest() {
 			was := b.steady[n]
 			e := es["default/"+was.Container]
 			if e.Address != was.Address || e.MAC != was.MAC || e.HostIfname != was.HostIfname {
-				return faults.Violation("%+v, was %+v", e, was)
+				return fmt.Errorf("%+v, was %+v", e, was)
 			}
 			if len(es) != 1 || e.State != "attached" {
 				return fmt.Errorf("%+v, want %+v alone", es, was)

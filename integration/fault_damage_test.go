@@ -83,11 +83,11 @@ func TestFaultDamagedStore(t *testing.T) {
 	}
 	c.awaitReady()
 	if now := c.await(e.Container, "attached"); now.Address != e.Address || now.MAC != e.MAC || now.HostIfname != e.HostIfname {
-		faults.Safety(t, "after the return %+v, was %+v", now, e)
+		t.Errorf("after the return %+v, was %+v", now, e)
 	}
 	second := c.start(unique("second"))
 	if second.Address == e.Address {
-		faults.Safety(t, "%s twice", e.Address)
+		t.Errorf("%s twice", e.Address)
 	}
 	awaitVoters(t, nodes)
 
@@ -97,12 +97,12 @@ func TestFaultDamagedStore(t *testing.T) {
 	c.awaitReady()
 	for _, was := range []endpoint{e, second} {
 		if now := c.await(was.Container, "attached"); now.Address != was.Address {
-			faults.Safety(t, "after the journal's loss %+v, was %+v", now, was)
+			t.Errorf("after the journal's loss %+v, was %+v", now, was)
 		}
 	}
 	third := c.start(unique("third"))
 	if third.Address == e.Address || third.Address == second.Address {
-		faults.Safety(t, "%s twice", third.Address)
+		t.Errorf("%s twice", third.Address)
 	}
 	a.eventually("they still reach each other", func() error {
 		_, err := a.exec(other.Container, "ping", "-c", "1", "-w", "1", third.Address)
@@ -111,7 +111,7 @@ func TestFaultDamagedStore(t *testing.T) {
 	sameState(t, nodes)
 	sent, missing := lost()
 	if missing > 0 {
-		faults.Safety(t, "%d of %d pings lost", missing, sent)
+		t.Errorf("%d of %d pings lost", missing, sent)
 	}
 	if sent < 50 {
 		t.Errorf("%d pings prove nothing", sent)

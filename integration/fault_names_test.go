@@ -89,7 +89,7 @@ func TestFaultNames(t *testing.T) {
 	close(end)
 	clients.Wait()
 	if stale.Load()+denied.Load() > 0 {
-		faults.Safety(t, "%d stale answers, %d living names denied", stale.Load(), denied.Load())
+		t.Errorf("%d stale answers, %d living names denied", stale.Load(), denied.Load())
 	}
 	faults.Report(t, faults.RealContainerd, "the container behind a name replaced, 50 clients ask", "%d times, %d questions: 0 stale answers, 0 living names denied; known on all nodes after %s (99 %%: %s), gone after %s (99 %%: %s)",
 		times, asked.Load(), quantile(known, 0.5), quantile(known, 0.99), quantile(gone, 0.5), quantile(gone, 0.99))

@@ -28,7 +28,7 @@ func withoutQuorum() time.Duration {
 func keeps(now, was endpoint) error {
 	switch {
 	case now.Address != was.Address:
-		return faults.Violation("%+v, was %+v", now, was)
+		return fmt.Errorf("%+v, was %+v", now, was)
 	case now.State != "attached" && now.State != "provisional":
 		return fmt.Errorf("%+v", now)
 	}
@@ -91,7 +91,7 @@ func TestFaultWithoutQuorum(t *testing.T) {
 		a.runContainer(testx.Run{ID: id, Labels: networked()})
 		e := a.await(id, "provisional")
 		if other := seen[e.Address]; other != "" {
-			faults.Safety(t, "%s has the address of %s: %+v", id, other, e)
+			t.Errorf("%s has the address of %s: %+v", id, other, e)
 		}
 		seen[e.Address] = id
 		fresh = append(fresh, e)

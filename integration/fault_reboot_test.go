@@ -13,7 +13,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // cniAdd is what a CNI client asks for a namespace that is no container's. It returns
@@ -85,11 +84,11 @@ func TestFaultReboot(t *testing.T) {
 	n.awaitReady()
 	for _, e := range []endpoint{restarted, idle} {
 		if now := n.await(e.Container, "bound"); now.Address != e.Address {
-			faults.Safety(t, "%+v, was %+v", now, e)
+			t.Errorf("%+v, was %+v", now, e)
 		}
 	}
 	if now := n.await("stellar/pod", "bound"); now.Address != attached {
-		faults.Safety(t, "the pod: %+v, it had %s", now, attached)
+		t.Errorf("the pod: %+v, it had %s", now, attached)
 	} else if !strings.Contains(now.Reason, "started anew") {
 		t.Errorf("the pod: %+v", now)
 	}
@@ -100,11 +99,11 @@ func TestFaultReboot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if now := n.await(restarted.Container, "attached"); now.Address != restarted.Address {
-		faults.Safety(t, "%+v, was %+v", now, restarted)
+		t.Errorf("%+v, was %+v", now, restarted)
 	}
 	other := n.start(unique("other"))
 	if other.Address == idle.Address || other.Address == attached {
-		faults.Safety(t, "a new container got a kept address: %+v", other)
+		t.Errorf("a new container got a kept address: %+v", other)
 	}
 	if out := n.cli("endpoint", "ls"); !strings.Contains(out, idle.Container) || !strings.Contains(out, idle.Address) {
 		t.Errorf("endpoint ls:\n%s", out)

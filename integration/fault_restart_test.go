@@ -19,7 +19,7 @@ func (n *node) kept(before []endpoint) {
 	n.t.Helper()
 	for _, was := range before {
 		if e := n.await(was.Container, "attached"); e.Address != was.Address || e.MAC != was.MAC || e.HostIfname != was.HostIfname {
-			faults.Safety(n.t, "%+v, was %+v", e, was)
+			n.t.Errorf("%+v, was %+v", e, was)
 		}
 	}
 }
@@ -63,7 +63,7 @@ func TestFaultRestarts(t *testing.T) {
 	}
 	sent2, missing2 := containerds()
 	if missing+missing2 > 0 {
-		faults.Safety(t, "%d of %d pings lost with the agent, %d of %d with containerd", missing, sent, missing2, sent2)
+		t.Errorf("%d of %d pings lost with the agent, %d of %d with containerd", missing, sent, missing2, sent2)
 	}
 	if sent < 100 || sent2 < 100 {
 		t.Errorf("%d and %d pings prove nothing", sent, sent2)
@@ -106,7 +106,7 @@ func TestFaultContainerdAway(t *testing.T) {
 	for time.Since(gone) < away {
 		for _, was := range before {
 			if e := n.endpoints()["default/"+was.Container]; e.State != "attached" || e.Address != was.Address {
-				t.Fatal(faults.Violation("without containerd %+v, was %+v", e, was))
+				t.Fatal(fmt.Errorf("without containerd %+v, was %+v", e, was))
 			}
 		}
 		time.Sleep(time.Second)
@@ -117,13 +117,13 @@ func TestFaultContainerdAway(t *testing.T) {
 	n.awaitReady()
 	n.kept(before)
 	if e := n.await("dies", "bound"); e.Address != dies.Address {
-		faults.Safety(t, "%+v, was %+v", e, dies)
+		t.Errorf("%+v, was %+v", e, dies)
 	}
 	n.runContainer(testx.Run{ID: "new", Labels: networked()})
 	fresh := n.await("new", "attached")
 	sent, missing := lost()
 	if missing > 0 || fresh.Address == dies.Address {
-		faults.Safety(t, "%d of %d pings lost, the new container has %s", missing, sent, fresh.Address)
+		t.Errorf("%d of %d pings lost, the new container has %s", missing, sent, fresh.Address)
 	}
 	n.cli("ipam", "check")
 	faults.Report(t, faults.RealContainerd, fmt.Sprintf("containerd away for %s", away), "%d of %d packets lost, 0 addresses changed", missing, sent)

@@ -200,7 +200,7 @@ func backupAndRestore(t testing.TB, rounds int) (slowest time.Duration) {
 		seen := map[string]string{}
 		for _, p := range pods {
 			if other := seen[p.address]; other != "" {
-				faults.Safety(t, "%s has the address of %s: %s", p.id, other, p.address)
+				t.Errorf("%s has the address of %s: %s", p.id, other, p.address)
 			}
 			seen[p.address] = p.id
 		}

@@ -43,7 +43,7 @@ func TestFaultTunnel(t *testing.T) {
 		for i, stop := range stops {
 			sent, lost := stop()
 			if total += sent; lost > 0 {
-				faults.Safety(t, "%s: %d of %d packets lost (%s)", what, lost, sent, []string{"a → b", "b → a", "host a → b"}[i])
+				t.Errorf("%s: %d of %d packets lost (%s)", what, lost, sent, []string{"a → b", "b → a", "host a → b"}[i])
 			}
 		}
 	}

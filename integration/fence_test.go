@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // TestRemovedNodeReturns: a node that was removed while it was away finds itself
@@ -45,7 +44,7 @@ func TestRemovedNodeReturns(t *testing.T) {
 	})
 	// Its lease is replicated to nobody any more.
 	if e := c.await("old", "provisional"); e.Address != old.Address {
-		faults.Safety(t, "the old endpoint: %+v, was %+v", e, old)
+		t.Errorf("the old endpoint: %+v, was %+v", e, old)
 	}
 	c.reaches("old", "172.16.8.1")
 	if out := a.cli("ipam", "ls"); !strings.Contains(out, "quarantined") {

@@ -19,7 +19,6 @@ import (
 
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/nsx"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -79,7 +78,7 @@ func testForged(t *testing.T, n *node) {
 		after := seen()
 		for i, k := range kinds {
 			if got := after[i] - before[i]; !want(k) && got != 0 {
-				faults.Safety(t, "%s: %s: %d of %d arrived", when, k.name, got, frames)
+				t.Errorf("%s: %s: %d of %d arrived", when, k.name, got, frames)
 			} else if want(k) && got != frames {
 				t.Errorf("%s: %s: %d of %d came through", when, k.name, got, frames)
 			}

@@ -19,7 +19,6 @@ import (
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/peer"
 	"stellar.io/stellar/internal/pki"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
@@ -153,7 +152,7 @@ func TestTokenTakesNoLivingMember(t *testing.T) {
 		t.Fatalf("a token that names c: %v\n%s", err, out)
 	}
 	if got := a.subnetOf("d"); got != subnet {
-		faults.Safety(t, "d has %s, c had %s", got, subnet)
+		t.Errorf("d has %s, c had %s", got, subnet)
 	}
 	c.eventually("c knows that it was replaced", func() error {
 		if out, _ := c.run("status"); !strings.Contains(out, "removed") {

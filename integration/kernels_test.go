@@ -18,7 +18,6 @@ import (
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/nsx"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // ownAddr is an address of the plan in a process's /proc/PID/net/fib_trie.
@@ -128,7 +127,7 @@ func (k *kernels) judge(t testing.TB) {
 	k.stop()
 	t.Logf("%d samples, up to %d addresses at once", k.samples, k.most)
 	for _, wrong := range k.wrong() {
-		faults.Safety(t, "seen in the kernels: %s", wrong)
+		t.Errorf("seen in the kernels: %s", wrong)
 	}
 	for _, err := range k.errs {
 		t.Error(err)

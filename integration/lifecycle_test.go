@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 func TestTaskRestartKeepsAddress(t *testing.T) {
@@ -23,13 +22,13 @@ func TestTaskRestartKeepsAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 		if e := n.await("a", "bound"); e.Address != first.Address {
-			faults.Safety(t, "without a task: %s, want %s", e.Address, first.Address)
+			t.Errorf("without a task: %s, want %s", e.Address, first.Address)
 		}
 		if err := n.containerd.StartTask("default", "a"); err != nil {
 			t.Fatal(err)
 		}
 		if e := n.await("a", "attached"); e.Address != first.Address || e.MAC != first.MAC {
-			faults.Safety(t, "after restart: %+v, was %+v", e, first)
+			t.Errorf("after restart: %+v, was %+v", e, first)
 		}
 		n.reaches("b", first.Address)
 	}
@@ -48,7 +47,7 @@ func TestAgentKilled(t *testing.T) {
 		for id, before := range map[string]endpoint{"a": a, "b": b} {
 			after := n.await(id, "attached")
 			if after.Address != before.Address || after.HostIfname != before.HostIfname {
-				faults.Safety(t, "%s is %+v, was %+v", id, after, before)
+				t.Errorf("%s is %+v, was %+v", id, after, before)
 			}
 			if after.Ready != "adopted" {
 				t.Errorf("%s is %+v, not adopted", id, after)
@@ -68,7 +67,7 @@ func TestAgentKilled(t *testing.T) {
 		t.Errorf("grade %q of a container that ran before the agent, want late", c.Ready)
 	}
 	if c.Address == a.Address || c.Address == b.Address {
-		faults.Safety(t, "%s was given again", c.Address)
+		t.Errorf("%s was given again", c.Address)
 	}
 	n.await("a", "")
 	n.reaches("b", c.Address)
@@ -114,7 +113,7 @@ func TestContainerdKilled(t *testing.T) {
 	wantNoLoss(t, "containerd killed", lost)
 	for id, before := range map[string]endpoint{"a": a, "b": b} {
 		if after := n.await(id, "attached"); after.Address != before.Address || after.HostIfname != before.HostIfname {
-			faults.Safety(t, "%s is %+v, was %+v", id, after, before)
+			t.Errorf("%s is %+v, was %+v", id, after, before)
 		}
 	}
 	n.start("d")
@@ -178,7 +177,7 @@ func TestExecsCauseNothing(t *testing.T) {
 		t.Errorf("execs caused events:\n%s\nbefore:\n%s", after, history)
 	}
 	if after := n.await("a", "attached"); after != before {
-		faults.Safety(t, "endpoint %+v, was %+v", after, before)
+		t.Errorf("endpoint %+v, was %+v", after, before)
 	}
 	_ = b
 }
@@ -227,7 +226,7 @@ func TestRecordDeletedWhileTaskRuns(t *testing.T) {
 		return nil
 	})
 	if c := n.start("c"); c.Address == a.Address {
-		faults.Safety(t, "%s was given to another", c.Address)
+		t.Errorf("%s was given to another", c.Address)
 	}
 	wantNoLoss(t, "record deleted", lost)
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {

@@ -36,7 +36,7 @@ func TestModeOfWhatRuns(t *testing.T) {
 	}
 	b.awaitStatus("mode ERR", "bridge, for containers run in that mode", "node drain")
 	if e := b.await("two", "attached"); e.Address != two.Address {
-		faults.Safety(t, "%+v, was %+v", e, two)
+		t.Errorf("%+v, was %+v", e, two)
 	}
 	b.start("three")
 	b.reaches("three", one.Address)

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // answers reads what ping(8) prints while it prints it.
@@ -150,7 +149,7 @@ func pinging(t testing.TB, host *testx.NetNS, name string, args ...string) (lost
 			t.Fatalf("ping ended without a summary: %s", out.rest)
 		}
 		if out.doubled {
-			faults.Safety(t, "duplicate answers")
+			t.Errorf("duplicate answers")
 		}
 		if silent {
 			lost = out.missing(true)
@@ -163,7 +162,7 @@ func wantNoLoss(t testing.TB, what string, lost func() (int, int)) {
 	t.Helper()
 	sent, missing := lost()
 	if missing > 0 {
-		faults.Safety(t, "%s: %d of %d pings lost", what, missing, sent)
+		t.Errorf("%s: %d of %d pings lost", what, missing, sent)
 	}
 	if sent < 50 {
 		t.Errorf("%s: %d pings prove nothing", what, sent)

@@ -7,8 +7,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // damage is a command that breaks the host's network, and an address that container a then cannot reach.
@@ -165,7 +163,7 @@ func TestCleanup(t *testing.T) {
 	// The next agent attaches again what still runs.
 	n.startAgent()
 	if e := n.await("a", "attached"); e.Address != a.Address {
-		faults.Safety(t, "address %s, want %s", e.Address, a.Address)
+		t.Errorf("address %s, want %s", e.Address, a.Address)
 	}
 	n.reaches("a", "172.16.0.1")
 }

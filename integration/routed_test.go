@@ -9,7 +9,6 @@ import (
 
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // routedGateway is what containers without a bridge have for a gateway.
@@ -73,7 +72,7 @@ func TestRouted(t *testing.T) {
 		n.startAgent()
 		n.awaitReady()
 		if e := n.await("a", "attached"); e.Address != a.Address || e.HostIfname != a.HostIfname {
-			faults.Safety(t, "after a restart %+v, was %+v", e, a)
+			t.Errorf("after a restart %+v, was %+v", e, a)
 		} else if e.Ready != "adopted" {
 			t.Errorf("after a restart %+v, not adopted", e)
 		}
@@ -146,7 +145,7 @@ func TestRoutedCleanup(t *testing.T) {
 	}
 	n.startAgent() // the next agent attaches again what still runs
 	if e := n.await("a", "attached"); e.Address != a.Address {
-		faults.Safety(t, "address %s, want %s", e.Address, a.Address)
+		t.Errorf("address %s, want %s", e.Address, a.Address)
 	}
 	n.reaches("a", "192.0.2.254")
 }
@@ -176,7 +175,7 @@ func TestMixedModes(t *testing.T) {
 		for k := range 2 {
 			e := n.start(fmt.Sprintf("%s%d", n.name, k+1))
 			if want := fmt.Sprintf("172.16.%d.%d", 4*i, first+k); e.Address != want {
-				faults.Safety(t, "%s has %s, want %s", e.Container, e.Address, want)
+				t.Errorf("%s has %s, want %s", e.Container, e.Address, want)
 			}
 			eps = append(eps, e)
 		}
@@ -279,7 +278,7 @@ func TestModeChange(t *testing.T) {
 	restart(config.ModeRouted)
 	n.awaitStatus("mode ERR", "1 addresses in use", "node drain")
 	if e := n.await("a", "attached"); e.Address != a.Address || e.Ready != "adopted" {
-		faults.Safety(t, "it was not left alone: %+v", e)
+		t.Errorf("it was not left alone: %+v", e)
 	}
 	b := n.start("b")
 	n.reaches("b", a.Address)

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/rules"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -135,7 +134,7 @@ func TestAdmitUpgrade(t *testing.T) {
 	}
 	mustPing(t, one, "172.16.0.3", "172.16.0.1")
 	if err := stop(); err != nil {
-		faults.Safety(t, "a legal packet was lost: %v", err)
+		t.Errorf("a legal packet was lost: %v", err)
 	}
 }
 

@@ -18,7 +18,6 @@ import (
 
 	"stellar.io/stellar/internal/nsx"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // forgedFrames is how many of each kind are sent; the release tests send more.
@@ -144,12 +143,12 @@ func testForged(t *testing.T, frames int) {
 		}
 		for kind, seen := range s.attack(frames, func() {}) {
 			if seen > 0 {
-				faults.Safety(t, "agent %s: %s: %d of %d passed", agent, kind, seen, frames)
+				t.Errorf("agent %s: %s: %d of %d passed", agent, kind, seen, frames)
 			}
 		}
 	}
 	if err := stop(); err != nil {
-		faults.Safety(t, "a legal packet was lost: %v", err)
+		t.Errorf("a legal packet was lost: %v", err)
 	}
 	s.quiet()
 }
@@ -205,13 +204,13 @@ func testForgedDuringRestarts(t *testing.T, endpoints, frames int) {
 	}()
 	for kind, seen := range s.attack(frames, func() {}) {
 		if seen > 0 {
-			faults.Safety(t, "%s: %d passed", kind, seen)
+			t.Errorf("%s: %d passed", kind, seen)
 		}
 	}
 	cancel()
 	t.Logf("%d restarts", <-done)
 	if err := stop(); err != nil {
-		faults.Safety(t, "a legal packet was lost: %v", err)
+		t.Errorf("a legal packet was lost: %v", err)
 	}
 }
 

@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-
-	"stellar.io/stellar/internal/testx/faults"
 )
 
 // deaf are the kinds that the kernel of a host without a bridge itself hands on to
@@ -74,7 +72,7 @@ func testForgedRouted(t *testing.T, frames int) {
 			before := seen()
 			raw.send(t, k.frame, frames)
 			if n := seen() - before; n > 0 {
-				faults.Safety(t, "agent %s: %s: %d of %d passed", agent, k.name, n, frames)
+				t.Errorf("agent %s: %s: %d of %d passed", agent, k.name, n, frames)
 			}
 		}
 	}

@@ -16,7 +16,6 @@ import (
 
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/publish"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -122,7 +121,7 @@ func TestRevoked(t *testing.T) {
 				}
 				time.Sleep(window)
 				if n := received.Load(); n > before {
-					faults.Safety(t, "%d bytes arrived that were sent after the grant was revoked", n-before)
+					t.Errorf("%d bytes arrived that were sent after the grant was revoked", n-before)
 				}
 			})
 		}
@@ -191,7 +190,7 @@ func TestWallsFlushed(t *testing.T) {
 			wait.Until(t, "the networks are apart after a flush", open(false))
 			for range 10 {
 				if err := open(false)(); err != nil {
-					faults.Safety(t, "round %d: %v", round, err)
+					t.Errorf("round %d: %v", round, err)
 				}
 			}
 		}

@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/ipam"
 )
 
@@ -157,7 +156,7 @@ func testWalls(t *testing.T, frames int) {
 				p := newPair(t, mode, bridged)
 				p.cross(frames, func(a attempt, crossed int64) {
 					if crossed > 0 {
-						faults.Safety(t, "%s: %d of %d crossed", a.name, crossed, frames)
+						t.Errorf("%s: %d of %d crossed", a.name, crossed, frames)
 					}
 				})
 				for _, b := range []*bed{p.here, p.there} {

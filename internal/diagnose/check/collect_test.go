@@ -11,7 +11,6 @@ import (
 
 	"stellar.io/stellar/internal/diagnose/cause"
 	"stellar.io/stellar/internal/testx"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/routes"
 )
 
@@ -64,7 +63,7 @@ func TestCollectAsAMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := []string{cause.BridgeMissing, cause.RouteMissing, cause.RouteMissing}; !slices.Equal(codes, want) {
-		faults.Safety(t, "found %v, want %v", codes, want)
+		t.Errorf("found %v, want %v", codes, want)
 	}
 }
 

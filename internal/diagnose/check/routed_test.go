@@ -10,7 +10,6 @@ import (
 
 	"stellar.io/stellar/internal/diagnose/cause"
 	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -101,7 +100,7 @@ func TestJudgeRouted(t *testing.T) {
 				said += found.Message + "\n"
 			}
 			if got := strings.Join(codes, " "); got != tt.want || !strings.Contains(said, tt.says) {
-				faults.Safety(t, "codes %q, want %q with %q:\n%s", got, tt.want, tt.says, said)
+				t.Errorf("codes %q, want %q with %q:\n%s", got, tt.want, tt.says, said)
 			}
 		})
 	}
