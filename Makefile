@@ -99,7 +99,7 @@ test: test-deps ## What every change must pass: all tests without a build tag, o
 
 .PHONY: test-packages
 test-packages: root ## One half of `make test`: each package's own tests, with the race detector
-	@./packaging/gotest.sh pkgname -race $$($(GO) list ./... | grep -v '/integration$$')
+	@./packaging/gotest.sh pkgname -race -parallel $$((4 * $$(nproc))) $$($(GO) list ./... | grep -v '/integration$$')
 
 .PHONY: test-nodes
 test-nodes: root ## The other half: whole nodes, in namespaces that they make
@@ -148,7 +148,7 @@ test-mutations-whole: root deps ## The same with the tests on whole nodes, one a
 .PHONY: lint
 lint: ## Formatting, linters, go.mod, API compatibility; known vulnerabilities if their database can be reached
 	@./packaging/deps.sh lint
-	@./packaging/lint.sh
+	@trap '[ ! -d .cache ] || $(GIVE) .cache' EXIT; ./packaging/lint.sh
 	@if curl -sfo /dev/null -m 10 $(VULNDB)/index/db.json; then $(MAKE) --no-print-directory govulncheck; \
 	else echo "lint: $(VULNDB) cannot be reached, known vulnerabilities are not looked for"; fi
 
