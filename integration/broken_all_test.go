@@ -38,7 +38,7 @@ func TestBroken(t *testing.T) {
 		var b *brokenBed
 		bed := func() *brokenBed { // made when it is needed
 			if b == nil {
-				b = newBrokenBed(t, l.mode)
+				b = newBrokenBed(t, l.mode, func(c *node) { c.clock(buildShifted(t)) })
 				b.healthy(t)
 				b.allNodes(t)
 				t.Logf("a bed of mode %q stands after %s", l.mode, time.Since(began).Round(time.Second))

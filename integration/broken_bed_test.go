@@ -37,15 +37,15 @@ type brokenBed struct {
 // brokenDisk is the size of the file systems of the data directories.
 const brokenDisk = "192m"
 
-func newBrokenBed(t *testing.T, mode string) *brokenBed {
+// newBrokenBed starts the nodes. If prepare is not nil, it gets node c before its agent starts.
+func newBrokenBed(t *testing.T, mode string, prepare func(c *node)) *brokenBed {
 	t.Helper()
 	b := &brokenBed{t: t, mode: mode, lan: testx.NewLAN(t, 3), nodes: map[string]*node{}, eps: map[string]endpoint{}, hostMACs: map[string]string{}, builds: map[string]string{}}
 	b.lan.Outside.Run(t, "ip", "address", "add", "198.51.100.1/32", "dev", "lo")
-	shifted := buildShifted(t)
 	for i := range 3 {
 		n := b.add(newNode(t, b.lan, i, nodeOptions{mode: mode}))
-		if n.name == "c" {
-			n.clock(shifted)
+		if n.name == "c" && prepare != nil {
+			prepare(n)
 		}
 		b.builds[n.name] = n.build
 	}

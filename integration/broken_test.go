@@ -33,7 +33,7 @@ func TestBrokenSample(t *testing.T) {
 		}
 		return setups[i]
 	}
-	b := newBrokenBed(t, "")
+	b := newBrokenBed(t, "", nil)
 	b.healthy(t)
 	b.allNodes(t)
 	healthy := named(list.Healthy, "three-nodes")

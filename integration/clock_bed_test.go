@@ -1,3 +1,5 @@
+//go:build faults || release
+
 package integration
 
 import (
