@@ -28,11 +28,23 @@ var unused = map[string]string{
 	"raft/log.go":               "EmitLogStoreMetrics is not called",
 }
 
+// needGo skips the test unless this user's go command can load the package. A test binary
+// that another user has built may run without a build cache or the modules' sources.
+func needGo(t *testing.T) {
+	t.Helper()
+	need.Programs(t, "go")
+	cmd := exec.Command("go", "list", "-deps", "-f", "{{if .Error}}{{.Error}}{{end}}", ".")
+	cmd.Env = append(os.Environ(), "GOPROXY=off")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Skipf("needs a working go command and module cache: %v: %s", err, out)
+	}
+}
+
 // TestTableIsTheLibraries: what the sources of the versions in go.mod send is in the
 // table, with its type, and nothing else is.
 func TestTableIsTheLibraries(t *testing.T) {
 	t.Parallel()
-	need.Programs(t, "go")
+	needGo(t)
 	sent := map[string]string{}
 	for _, module := range []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-boltdb/v2"} {
 		out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", module).Output()
@@ -81,7 +93,7 @@ func TestTableIsTheLibraries(t *testing.T) {
 // TestCollectorWithoutTags: raft's metrics arrive in a plain `go build`, too.
 func TestCollectorWithoutTags(t *testing.T) {
 	t.Parallel()
-	need.Programs(t, "go")
+	needGo(t)
 	if out, err := exec.Command("go", "test", "-vet=off", "-tags=", "-run", "^TestCollector$", ".").CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
