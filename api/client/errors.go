@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"syscall"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -31,6 +32,11 @@ var codes = map[connect.Code]api.Code{
 func (c *Client) fail(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
+	}
+	// The agent gets the deadline in whole milliseconds and can report it just before ctx ends.
+	// Callers rely on ctx.Err to tell their own timeout from a failure.
+	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < time.Millisecond {
+		<-ctx.Done()
 	}
 	if d, ok := errors.AsType[*dialError](err); ok && ctx.Err() == nil {
 		return fromDial(d)
