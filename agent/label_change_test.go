@@ -390,3 +390,29 @@ func TestNextTaskKeepsItsAddress(t *testing.T) {
 		}
 	})
 }
+
+// TestLabelsRemovedBesideFormerContainer: after a restart, a container that asks for no network
+// loses its link under another interface name, although a deleted namesake has left a link too.
+func TestLabelsRemovedBesideFormerContainer(t *testing.T) {
+	withAgent(t, func(b *bed) {
+		old := b.running("a", networked)
+		b.c.remove(old) // its task keeps running
+		x := b.running("a", with(labels.Ifname, "net1"))
+		b.wantLinks(2)
+		b.halt()
+		b.c.update(x, nil)
+		b.start()
+		b.wait(time.Second)
+		b.a.mu.Lock()
+		if r := b.a.containers[subject{Key: x.Key}].records; r[0].owner.Interface == "net1" {
+			r[0], r[1] = r[1], r[0] // the kernel lists links in any order
+		}
+		b.a.mu.Unlock()
+		b.relist()
+		if l := b.link(x); l != nil {
+			b.Errorf("it still has the link of %s", l.Owner)
+		}
+		b.wantLinks(1)
+		b.wantLeases(1)
+	})
+}

@@ -83,8 +83,8 @@ func (j *job) quickLook(ctx context.Context) (facts, bool) {
 		h.pid == 0 || h.created.UnixNano() < j.owner.Created || h.record || h.repair {
 		return facts{}, false
 	}
-	if j.alive() && j.proc.PID() == h.pid {
-		return facts{}, false
+	if j.alive() {
+		return facts{}, false // the event is about that process, or about a later container with the id
 	}
 	if _, leased := j.cfg.Leases.Lookup(j.owner); !leased || j.moved() || j.renamed() {
 		return facts{}, false
@@ -119,6 +119,10 @@ func (j *job) lookFormer(ctx context.Context, present facts) (facts, error) {
 	err := j.lookAtEndpoint(ctx, &f)
 	// A namespace that was never its own belongs to the present container, if there is one.
 	f.inhabited = f.inhabited && !(j.wrong && present.containerd == answerPresent)
+	// A container that asks for no network keeps no link, under any interface name.
+	if present.containerd == answerPresent && !present.wanted && !present.rejected && j.owner.Created == j.created.UnixNano() {
+		f.inhabited = false
+	}
 	return f, err
 }
 

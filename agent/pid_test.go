@@ -127,3 +127,22 @@ func TestWrongEndpointOfDeletedContainer(t *testing.T) {
 		b.wantLeases(0)
 	})
 }
+
+// TestTaskEventOfNamesake: a deleted container's task still runs, and only the task event of the
+// next container with its id arrives. Each task ends up with its own link.
+func TestTaskEventOfNamesake(t *testing.T) {
+	withAgent(t, func(b *bed) {
+		old := b.running("web", networked)
+		var x *fakeContainer
+		b.silently(func() {
+			b.c.remove(old)
+			x = b.c.create(key("web"), networked)
+		})
+		b.c.task(x)
+		b.wait(time.Minute)
+		b.want(x, StateAttached)
+		if b.link(old) == nil || b.link(x) == nil {
+			b.Errorf("links: of the deleted container %+v, of the next %+v", b.link(old), b.link(x))
+		}
+	})
+}

@@ -43,6 +43,7 @@ func simulate(t *testing.T, seed uint64) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &simulation{bed: newBed(t, "172.16.0.0/26"), rng: rand.New(rand.NewPCG(seed, 1))}
 		s.k.sparePIDs = 8
+		s.k.mayDetach = func(o ipam.Owner, ns *fakeNS) bool { return s.mayDetach(o, ns) || s.pidReused(keyOf(o)) }
 		s.ownNetwork = s.k.newNS()
 		s.ownNetwork.foreign["eth0"], s.ownNetwork.gateway = true, true
 		s.c.create(events.Key{Namespace: "other", ID: "witness"}, nil) // no listing is empty
@@ -74,6 +75,15 @@ func simulate(t *testing.T, seed uint64) {
 		s.halt()
 		s.verify()
 	})
+}
+
+// pidReused reports whether containerd has missed the exit of a task whose pid another process
+// has now: see world.mistaken. The caller holds the kernel's lock.
+func (s *simulation) pidReused(key events.Key) bool {
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	x := s.c.all[key]
+	return x != nil && x.proc != nil && s.k.procs[x.proc.pid] != nil && s.k.procs[x.proc.pid] != x.proc
 }
 
 // disturb makes calls fail and hints get lost, doubled and late.
