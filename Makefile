@@ -99,7 +99,7 @@ test: test-deps ## What every change must pass: all tests without a build tag, o
 
 .PHONY: test-packages
 test-packages: root ## One half of `make test`: each package's own tests, with the race detector
-	@./packaging/gotest.sh pkgname -race -parallel $$((4 * $$(nproc))) $$($(GO) list ./... | grep -v '/integration$$')
+	@./packaging/gotest.sh pkgname -race -p 3 -parallel $$((4 * $$(nproc))) $$($(GO) list ./... | grep -v '/integration$$')
 
 .PHONY: test-nodes
 test-nodes: root ## The other half: whole nodes, in namespaces that they make
