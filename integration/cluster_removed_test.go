@@ -126,7 +126,8 @@ func removeServer(t testing.TB) (took time.Duration) {
 	removed := time.Now()
 	for _, h := range holds {
 		select {
-		case <-h.events:
+		case err := <-h.events:
+			t.Logf("events of %s ended: %v", h.at.name, err)
 		case <-time.After(wait.Timeout):
 			t.Errorf("%s still sends its events to a removed server", h.at.name)
 		}

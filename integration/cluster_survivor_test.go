@@ -209,7 +209,7 @@ func TestFaultSurvivorsApart(t *testing.T) {
 	out.eventually("the other one is taken back", func() error {
 		for _, n := range []*node{b, c} {
 			if text, err := n.run("raft", "stats", "-o", "json"); err != nil || !strings.Contains(text, `"generation": 3`) || !strings.Contains(text, `"leader": "`+out.name) {
-				return fmt.Errorf("%s: %v %s", n.name, err, text)
+				return errors.Join(err, fmt.Errorf("%s: %s", n.name, text))
 			}
 		}
 		return nil

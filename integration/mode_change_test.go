@@ -61,7 +61,7 @@ func TestFaultModeChange(t *testing.T) {
 	modes := []string{config.ModeRouted, config.ModeBridge}
 	const changes, kills = 6, 4
 	for i := range changes {
-		n.stopAgent(syscall.SIGTERM)
+		_ = n.stopAgent(syscall.SIGTERM)
 		n.mode = modes[i%2]
 		for range kills {
 			n.launch()
