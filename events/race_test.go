@@ -1,5 +1,0 @@
-//go:build release && race
-
-package events
-
-const raceEnabled = true
