@@ -103,7 +103,7 @@ test-packages: root ## One half of `make test`: each package's own tests, with t
 
 .PHONY: test-nodes
 test-nodes: root ## The other half: whole nodes, in namespaces that they make
-	@./packaging/gotest.sh testname -parallel $$((2 * $$(nproc))) ./integration
+	@./packaging/gotest.sh testname ./integration
 
 .PHONY: test-faults
 test-faults: test-deps ## What CI adds: one fault test per promise (testdata/README.md); MODE=routed or mixed: in that mode
@@ -119,7 +119,7 @@ test-long: root deps build ## The tests with the tag release: long simulations, 
 
 .PHONY: test-race
 test-race: test-deps ## The whole nodes of `make test`, with the race detector in their agents
-	@STELLAR_TEST_RACE=1 ./packaging/gotest.sh testname ./integration
+	@STELLAR_TEST_RACE=1 ./packaging/gotest.sh testname -parallel $$(nproc) ./integration
 
 # Which of Debian's releases the kernels are from: bullseye, bookworm, trixie; none is all.
 RELEASE ?=

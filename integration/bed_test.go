@@ -5,12 +5,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strconv"
 	"strconv"
 	"strings"
 	"sync"
@@ -69,6 +72,10 @@ func TestMain(m *testing.M) {
 			log.Fatal(err)
 		}
 		os.Exit(0)
+	}
+	// Whole nodes mostly wait, so twice as many run at once as usual; -parallel overrides it.
+	if err := flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0))); err != nil {
+		log.Fatal(err)
 	}
 	if os.Geteuid() != 0 { // the tests that need the programs skip
 		os.Exit(m.Run())
