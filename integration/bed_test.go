@@ -14,7 +14,6 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
