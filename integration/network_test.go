@@ -64,6 +64,7 @@ func TestNetworks(t *testing.T) {
 			nodes[i] = newSiteNode(t, lan, i, nodeOptions{mode: []string{"bridge", "routed", "bridge"}[i]})
 		}
 		form(nodes)
+		awaitTunnels(nodes)
 		testNetworks(t, nodes)
 	})
 }

@@ -44,7 +44,7 @@ func TestRouterAgent(t *testing.T) {
 	gw.refuses(7, "infrastructure router", "cluster", "init")
 	gw.join(a, a.token())
 	ea, eb := a.start("ca"), b.start("cb")
-	a.reaches("ca", eb.Address)
+	a.firstReply("ca", eb.Address)
 	want := "172.16.0.0/22 via 192.168.1.11 dev eth1 blackhole 172.16.0.0/12 metric 4294967295 172.16.4.0/22 via 192.168.2.12 dev eth2 172.16.8.0/22 via 192.168.1.13 dev eth1"
 	got := func() string {
 		return strings.Join(strings.Fields(s.Router.Run(t, "ip", "-4", "route", "show", "proto", "147")), " ")

@@ -63,11 +63,12 @@ func TestSites(t *testing.T) {
 		n.firstReply(id, first.Address)
 		t.Logf("%s: from `cluster join` to the first reply %s", n.name, time.Since(began).Round(time.Millisecond))
 	}
+	awaitTunnels(nodes)
 	if out := nodes[1].cli("route", "ls", "-o", "wide"); strings.Count(out, "tunnel") < 2 || !strings.Contains(out, "not on one link") {
 		t.Error(out)
 	}
 	e := nodes[2].await("c1", "attached")
-	nodes[1].reaches("c0", e.Address)
+	nodes[1].firstReply("c0", e.Address)
 	nodes[0].reaches("first", "192.0.2.254")
 	// A link on the way drops packets of more than 1400 bytes and tells nobody.
 	lan.Outside.Run(t, "nft", "add table ip narrow; add chain ip narrow f { type filter hook forward priority 0; }; add rule ip narrow f oifname port3 ip length > 1400 drop")
@@ -120,6 +121,19 @@ func (n *node) takes(path string, to ...*node) {
 			}
 			return nil
 		})
+	}
+}
+
+// awaitTunnels waits until each node reaches each other one through the tunnel. A join returns
+// before the new node's handshakes with the other nodes are done.
+func awaitTunnels(nodes []*node) {
+	nodes[0].t.Helper()
+	for _, from := range nodes {
+		for _, to := range nodes {
+			if to != from {
+				from.takes("tunnel", to)
+			}
+		}
 	}
 }
 
