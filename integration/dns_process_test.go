@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -14,6 +15,7 @@ import (
 // that waited for its place.
 func TestNamesProcessEnds(t *testing.T) {
 	t.Parallel()
+	need.Root(t)
 	dir := t.TempDir()
 	socket := filepath.Join(dir, "run", "dns.sock")
 	if err := os.Mkdir(filepath.Dir(socket), 0o700); err != nil {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // moreMachines returns the commands below "More machines" in docs/getting-started.md, as
@@ -31,6 +32,7 @@ func moreMachines(t *testing.T) (token, join, look []string) {
 // TestMoreMachines types what docs/getting-started.md says for more machines.
 func TestMoreMachines(t *testing.T) {
 	t.Parallel()
+	need.Root(t)
 	programs := t.TempDir()
 	must := func(err error) {
 		t.Helper()

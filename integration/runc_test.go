@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 )
 
 // wrapper is stellar-runc, built once.
@@ -26,6 +27,7 @@ var wrapper = sync.OnceValues(func() (string, error) {
 
 func runcWrapper(t testing.TB) string {
 	t.Helper()
+	need.Root(t)
 	path, err := wrapper()
 	if err != nil {
 		t.Fatal(err)

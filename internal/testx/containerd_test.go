@@ -172,6 +172,8 @@ func TestSweep(t *testing.T) {
 }
 
 func TestNetNS(t *testing.T) {
+	NeedContainerd(t, V1)
+	need.Programs(t, "ip")
 	name := fmt.Sprintf("stx-%d", os.Getpid())
 	ip := func(args ...string) error {
 		out, err := exec.Command("ip", args...).CombinedOutput()
