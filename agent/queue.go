@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"stellar.io/stellar/internal/backoff"
 )
 
 const (
@@ -105,7 +107,8 @@ func (q *queue) done(s subject, failed bool) {
 	e := q.entries[s]
 	if failed {
 		e.fails++
-		q.schedule(s, backoff(e.fails, q.jitter), false)
+		delay := backoff.JitterWith(q.jitter, backoff.Delay(e.fails-1, retryMin, retryMax), 0.8, 1.2)
+		q.schedule(s, min(delay, retryMax), false)
 	} else {
 		e.fails = 0
 	}
@@ -116,15 +119,6 @@ func (q *queue) done(s subject, failed bool) {
 	}
 	q.push(e)
 	q.signal()
-}
-
-// backoff is the pause after the n-th failure in a row: doubling, with ±20% jitter.
-func backoff(n int, jitter func(time.Duration) time.Duration) time.Duration {
-	d := retryMax
-	if n < 11 { // 100 ms << 10 is above retryMax
-		d = min(retryMin<<(n-1), retryMax)
-	}
-	return min(d*4/5+jitter(d*2/5+1), retryMax)
 }
 
 // run calls work for each subject that becomes due, n at a time, until ctx ends,

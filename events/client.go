@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"net"
 	"sync/atomic"
 	"time"
@@ -20,10 +19,12 @@ import (
 	versionapi "github.com/containerd/containerd/api/services/version/v1"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/backoff"
+	grpcbackoff "google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"stellar.io/stellar/internal/backoff"
 )
 
 // Client watches one containerd. Its methods may be called from any goroutine;
@@ -99,7 +100,7 @@ func New(cfg Config) (*Client, error) {
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return c.dial(ctx, path) }),
 		grpc.WithAuthority("localhost"),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: cfg.MaxBackoff},
+			Backoff:           grpcbackoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: cfg.MaxBackoff},
 			MinConnectTimeout: cfg.ConnectTimeout,
 		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage)),
@@ -149,15 +150,15 @@ func (c *Client) Ignored(namespace string) bool { return c.ignored[namespace] }
 // anything of that fails. Sink tells what sink must not do.
 func (c *Client) Run(ctx context.Context, sink Sink) error {
 	var (
-		pause = newPauses(c.cfg.MaxBackoff)
-		down  = false // an outage was reported
+		attempt = 0     // retries since the last proven subscription
+		down    = false // an outage was reported
 	)
 	for {
 		proven := false
 		err := c.session(ctx, sink, func() {
 			c.log.Info("connected to containerd", "address", c.cfg.Address, "pid", c.ServerPID())
 			down, proven = false, true
-			pause.reset()
+			attempt = 0
 		})
 		c.proven.Store(0)
 		if ctx.Err() != nil {
@@ -181,8 +182,9 @@ func (c *Client) Run(ctx context.Context, sink Sink) error {
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(pause.next()):
+		case <-time.After(retryDelay(attempt, c.cfg.MaxBackoff)):
 		}
+		attempt++
 		c.conn.ResetConnectBackoff()
 	}
 }
@@ -227,18 +229,10 @@ func inNamespace(ctx context.Context, namespace string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, "containerd-namespace", namespace)
 }
 
-// pauses grow by doubling, with jitter, from firstPause to limit.
-type pauses struct{ step, limit time.Duration }
+// retryMin is the first delay after a failed subscription or listing.
+const retryMin = 100 * time.Millisecond
 
-const firstPause = 100 * time.Millisecond
-
-func newPauses(limit time.Duration) *pauses { return &pauses{firstPause, limit} }
-
-func (p *pauses) reset() { p.step = firstPause }
-
-// next returns the pause to make now: between half and all of the present step.
-func (p *pauses) next() time.Duration {
-	d := min(p.step, p.limit)
-	p.step = min(2*d, p.limit)
-	return d/2 + rand.N(d/2+1)
+// retryDelay doubles from retryMin to limit; jitter takes off up to half.
+func retryDelay(attempt int, limit time.Duration) time.Duration {
+	return backoff.Jitter(backoff.Delay(attempt, retryMin, limit), 0.5, 1)
 }

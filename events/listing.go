@@ -18,7 +18,7 @@ import (
 // one must succeed; a later one that fails is tried again soon, since the
 // stream, which is watched on its own, still works.
 func (s *session) list(ctx context.Context) error {
-	retry := newPauses(s.c.cfg.RelistEvery)
+	attempt := 0
 	for first := true; ; {
 		listing, err := s.c.list(ctx, s.dials)
 		s.c.stats.relist(time.Now(), err)
@@ -29,10 +29,11 @@ func (s *session) list(ctx context.Context) error {
 		case err != nil && first:
 			return fmt.Errorf("list: %w", err)
 		case err != nil:
-			pause = retry.next()
+			pause = retryDelay(attempt, s.c.cfg.RelistEvery)
+			attempt++
 			s.c.log.Warn("listing failed, will retry", "pause", pause, "error", err)
 		default:
-			retry.reset()
+			attempt = 0
 			listing.First, first = first, false
 			s.sink.Synced(listing)
 			pause -= rand.N(pause/10 + 1) // agents of many nodes do not list in step

@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"stellar.io/stellar/internal/backoff"
 )
 
 // probeNamespace is the containerd namespace in which probes are published. An
@@ -163,8 +165,7 @@ func (s *session) read(stream eventsapi.Events_SubscribeClient) error {
 func (s *session) prove(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, s.c.cfg.ConnectTimeout)
 	defer cancel()
-	pause := 2 * time.Millisecond
-	for {
+	for attempt := 0; ; attempt++ {
 		if err := s.publish(ctx); err != nil {
 			return err
 		}
@@ -176,8 +177,7 @@ func (s *session) prove(ctx context.Context) error {
 				return fmt.Errorf("%w: no probe came back within %s", ErrStreamSilent, s.c.cfg.ConnectTimeout)
 			}
 			return ctx.Err()
-		case <-time.After(pause):
-			pause = min(2*pause, 500*time.Millisecond)
+		case <-time.After(backoff.Delay(attempt, 2*time.Millisecond, 500*time.Millisecond)):
 		}
 	}
 }

@@ -137,19 +137,14 @@ func TestValidIdentifier(t *testing.T) {
 	}
 }
 
-func TestPauses(t *testing.T) {
+func TestRetryDelay(t *testing.T) {
 	t.Parallel()
-	p := newPauses(5 * time.Second)
-	limit := firstPause
-	for range 20 {
-		if d := p.next(); d < limit/2 || d > limit {
+	limit := retryMin
+	for attempt := range 20 {
+		if d := retryDelay(attempt, 5*time.Second); d < limit/2 || d > limit {
 			t.Fatalf("pause %s, want within %s and %s", d, limit/2, limit)
 		}
 		limit = min(2*limit, 5*time.Second)
-	}
-	p.reset()
-	if d := p.next(); d > firstPause {
-		t.Errorf("pause after a reset: %s", d)
 	}
 }
 

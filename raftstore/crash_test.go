@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
@@ -69,9 +71,9 @@ func crashChild(dir string) {
 	if stubborn {
 		initial = 300 * time.Millisecond
 	}
-	timeout := initial
+	timeouts := 0
 	for i := next; i < next+limit; i++ {
-		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		ctx, cancel := context.WithTimeout(context.Background(), backoff.Delay(timeouts, initial, math.MaxInt64))
 		res, err := s.Propose(ctx, ipam.Envelope{
 			Request:  ipam.RequestID{Node: testNode, Seq: uint64(i)},
 			Commands: []ipam.Command{bind(sub, i, strconv.Itoa(i))},
@@ -84,7 +86,7 @@ func crashChild(dir string) {
 			fmt.Println("refused")
 			time.Sleep(20 * time.Millisecond)
 			if errors.Is(err, context.DeadlineExceeded) {
-				timeout *= 2
+				timeouts++
 			}
 			i--
 			continue
@@ -92,7 +94,7 @@ func crashChild(dir string) {
 		if err != nil {
 			fail(err)
 		}
-		timeout = initial
+		timeouts = 0
 		fmt.Println(i)
 	}
 	select {}

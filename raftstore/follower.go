@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/ipam"
 )
 
@@ -164,21 +165,21 @@ func (s *Store) runFollower(ctx context.Context) error {
 // run follows one server after the other until ctx ends or the state has stopped.
 func (f *follower) run(ctx context.Context) {
 	log := f.s.cfg.Logger
-	pause, patience := followPause, leaderless
-	var left ipam.NodeID // the server that was left last
+	var failedRounds, leaderlessServers int // in a row
+	var left ipam.NodeID                    // the server that was left last
 	for ctx.Err() == nil && f.s.fsm.err() == nil {
 		served := false
 		for _, c := range f.candidates(left) {
-			led, err := f.follow(ctx, c, patience)
+			led, err := f.follow(ctx, c, backoff.Delay(leaderlessServers, leaderless, maxLeaderless))
 			f.leave()
 			if ctx.Err() != nil || f.s.fsm.err() != nil {
 				return
 			}
 			left = c.id
 			if led {
-				patience = leaderless
+				leaderlessServers = 0
 			} else if errors.Is(err, errNoLeaderThere) {
-				patience = min(2*patience, maxLeaderless)
+				leaderlessServers++
 			}
 			if errors.Is(err, errSettle) {
 				left, served = "", true
@@ -192,13 +193,13 @@ func (f *follower) run(ctx context.Context) {
 			log.Debug("cannot follow a server", "server", c.id.Short(), "error", err)
 		}
 		if served {
-			pause = followPause
+			failedRounds = 0
 			sleep(ctx, rand.N(f.jitter()))
 			continue
 		}
 		left = ""
-		sleep(ctx, pause/2+rand.N(pause))
-		pause = min(2*pause, maxFollowPause)
+		sleep(ctx, backoff.Jitter(backoff.Delay(failedRounds, followPause, maxFollowPause), 0.5, 1.5))
+		failedRounds++
 	}
 }
 

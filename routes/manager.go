@@ -3,12 +3,13 @@ package routes
 import (
 	"context"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/internal/backoff"
 )
 
 const (
@@ -152,9 +153,9 @@ type pacer struct {
 	audited time.Time // when everything was last asked anew without a reason
 	end     time.Time // of the last round
 	took    time.Duration
-	fails   int           // in a row
-	settle  time.Duration // 0: settleMin
-	fought  time.Time     // the last repair
+	fails   int       // in a row
+	repairs int       // rounds that repaired a route, since the last quiet auditEvery
+	fought  time.Time // the last repair
 }
 
 // soon is for a change of what is wanted: at once, but rounds take at most half
@@ -164,7 +165,7 @@ func (p *pacer) soon() { p.due(p.end.Add(p.took)) }
 // settled is for a change in the kernel: when things have calmed down, and so
 // that somebody who changes routes all the time does not keep us busy.
 func (p *pacer) settled() {
-	p.due(time.Now().Add(max(settleMin, p.settle, min(5*p.took, settleMax))))
+	p.due(time.Now().Add(max(backoff.Delay(p.repairs, settleMin, settleMax), min(5*p.took, settleMax))))
 }
 
 func (p *pacer) due(t time.Time) {
@@ -179,17 +180,17 @@ func (p *pacer) ended(start time.Time, repaired bool, err error) {
 	p.took = p.end.Sub(start)
 	switch {
 	case repaired:
-		p.settle, p.fought = min(max(2*p.settle, 2*settleMin), settleMax), p.end
+		p.repairs++
+		p.fought = p.end
 	case p.end.Sub(p.fought) > auditEvery:
-		p.settle = 0
+		p.repairs = 0
 	}
 	pause := p.auditInterval
 	p.fails++
 	if err == nil {
 		p.fails = 0
 	} else {
-		pause = min(retryMin<<min(p.fails-1, 10), auditEvery)
-		pause = pause*4/5 + rand.N(pause*2/5)
+		pause = backoff.Jitter(backoff.Delay(p.fails-1, retryMin, auditEvery), 0.8, 1.2)
 	}
 	p.next = p.end.Add(pause)
 }

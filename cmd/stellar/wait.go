@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/backoff"
 )
 
 // Pauses between two looks: short first, since most waits are.
@@ -49,7 +50,7 @@ func (a *app) poll(ctx context.Context, what string, cond condition) error {
 	}
 	end := endWatch{path: pathOfEnd(address), out: a.stderr}
 	last := ""
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+	for attempt := 0; ; attempt++ {
 		err := cond(ctx)
 		switch code := api.CodeOf(err); {
 		case err == nil:
@@ -73,7 +74,7 @@ func (a *app) poll(ctx context.Context, what string, cond condition) error {
 				last = "no answer"
 			}
 			return api.Errorf(api.CodeTimeout, "%s: %s", what, last).WithHint("`stellar status` shows what is missing")
-		case <-time.After(pause):
+		case <-time.After(backoff.Delay(attempt, firstPause, lastPause)):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/ipam"
 )
@@ -45,7 +46,7 @@ func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err
 	defer func() { n.assigned = h }()
 	before, known := n.Remembered()
 	patience := time.Now().Add(claimPatience)
-	for pause := 10 * time.Millisecond; ; pause = min(2*pause, claimPause) {
+	for attempt := 0; ; attempt++ {
 		h, err := n.claimOnce(ctx, 0)
 		switch {
 		case err == nil:
@@ -69,7 +70,7 @@ func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err
 		case errors.Is(err, ipam.ErrReclaiming), errors.Is(err, ipam.ErrNoAvailableSubnets):
 			n.opts.Phase("waiting for a subnet: " + err.Error())
 		}
-		if err := n.rest(ctx, pause); err != nil {
+		if err := n.rest(ctx, backoff.Delay(attempt, 10*time.Millisecond, claimPause)); err != nil {
 			return h, false, err
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/peer"
 	"stellar.io/stellar/internal/pki"
@@ -139,17 +140,17 @@ func (r *Router) Run(ctx context.Context) error {
 	var renewing sync.WaitGroup
 	defer renewing.Wait()
 	renewing.Go(func() { _ = r.tls.RunRenewal(ctx, r.renew) }) // it ends with ctx
-	for pause := watchMin; ctx.Err() == nil; pause = min(2*pause, watchMax) {
+	for attempt := 0; ctx.Err() == nil; attempt++ {
 		for _, s := range r.servers() {
 			began := time.Now()
 			r.watch(ctx, s)
 			if time.Since(began) > watchMax { // it has told for a while
-				pause = watchMin
+				attempt = 0
 			}
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(pause + rand.N(pause)):
+		case <-time.After(backoff.Jitter(backoff.Delay(attempt, watchMin, watchMax), 1, 2)):
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/ipam"
 )
 
@@ -157,21 +158,22 @@ func (p *Port) Run(ctx context.Context) error {
 
 // accept takes connections in until the listener is closed.
 func (p *Port) accept() error {
-	var pause time.Duration
+	failures := 0
 	for {
 		c, err := p.listener.Accept()
 		switch {
 		case err == nil:
-			pause = 0
+			failures = 0
 			p.wg.Go(func() { p.serve(c) })
 		case errors.Is(err, net.ErrClosed):
 			return nil
 		default:
 			// Out of descriptors, most likely. They come back; the port must not go.
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
+			delay := backoff.Delay(failures, 5*time.Millisecond, time.Second)
+			failures++
 			p.quiet.warn(netip.Addr{}, codeOther, "cannot accept a connection, will retry", slog.Any("error", err))
 			select {
-			case <-time.After(pause):
+			case <-time.After(delay):
 			case <-p.done:
 			}
 		}

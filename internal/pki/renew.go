@@ -4,6 +4,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"stellar.io/stellar/internal/backoff"
 )
 
 // RunRenewal keeps the certificate fresh until ctx ends: it asks for a new one
@@ -67,7 +69,7 @@ func (s *Store) due(m *material) time.Time {
 	if m == nil {
 		return time.Time{}
 	}
-	return m.leaf.NotAfter.Add(-m.life() / 2).Add(jitter(m.life() / 10))
+	return m.leaf.NotAfter.Add(-m.life() / 2).Add(rand.N(m.life() / 10))
 }
 
 const (
@@ -76,17 +78,13 @@ const (
 )
 
 func retryPause(life time.Duration, failures int) time.Duration {
-	pause := time.Second << min(failures-1, 10)
-	pause = min(pause, life/20, maxRetryPause)
-	return pause + jitter(pause/2)
+	return backoff.Jitter(backoff.Delay(failures-1, time.Second, min(life/20, maxRetryPause)), 1, 1.5)
 }
 
 // life is how long the certificate was meant to live, without the backdating.
 func (m *material) life() time.Duration {
 	return max(m.leaf.NotAfter.Sub(m.leaf.NotBefore)-Backdate, time.Second)
 }
-
-func jitter(below time.Duration) time.Duration { return rand.N(max(below, 1)) }
 
 // sleepUntil waits for the time, the next change of the certificate, or an hour:
 // timers stand still while a machine is suspended, so the wall clock is looked at

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/internal/diagnose/cause"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -184,13 +185,14 @@ func (w *Ways) Fill(to *routes.Wants) {
 // introduce tells the others what this node is, and again whenever that has changed. As
 // long as some member is too old to know of tunnels, it is refused (ipam.Level).
 func (w *Ways) introduce(ctx context.Context) error {
-	for again := publishPause; ; {
+	for failures := 0; ; {
 		pause := linkPause
 		if !w.cluster.CaughtUp() {
 			pause = catchUpPause
 		} else if err := w.published(ctx); err != nil {
 			w.log.Debug("the others do not know this node's tunnel yet", "err", err)
-			pause, again = again, min(2*again, time.Minute)
+			pause = backoff.Delay(failures, publishPause, time.Minute)
+			failures++
 		}
 		select {
 		case <-ctx.Done():

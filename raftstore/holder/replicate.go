@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"time"
 
+	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -60,12 +60,14 @@ func (h *Holder) Run(ctx context.Context) error {
 				level, failing = slog.LevelWarn, err.Error()
 			}
 			h.log.Log(ctx, level, "journal and replica differ, will be tried again", "subnet", h.cfg.Subnet.Prefix, "after", retry, "error", err)
-			next = min(next, retry+rand.N(retry/2+1))
+			next = min(next, backoff.Jitter(retry, 1, 1.5))
 			limit := h.cfg.RetryMax
 			if errors.Is(err, raftstore.ErrNoLeader) {
 				limit = min(limit, leaderRetry) // costs nobody anything, and there will be one any moment
 			}
-			retry = min(2*retry, limit)
+			// Double the last delay rather than count attempts: a long election must not
+			// make the next error wait for RetryMax.
+			retry = backoff.Delay(1, retry, limit)
 		}
 		timer.Reset(next)
 	}

@@ -1,7 +1,11 @@
 // Package wait polls for a condition under the one deadline that all tests share.
 package wait
 
-import "time"
+import (
+	"time"
+
+	"stellar.io/stellar/internal/backoff"
+)
 
 // Timeout is how long a test waits for anything on the real clock. It detects a hang and
 // says nothing about speed: speed targets belong in `make bench`.
@@ -25,12 +29,13 @@ func Until(t TB, what string, try func() error) {
 // at least as long as a try takes, so that polling leaves the processor to the code under test.
 func Poll(try func() error) error {
 	deadline := time.Now().Add(Timeout)
-	for interval := time.Millisecond; ; interval = min(2*interval, 20*time.Millisecond) {
+	for attempt := 0; ; attempt++ {
 		start := time.Now()
 		err := try()
 		if err == nil || time.Now().After(deadline) {
 			return err
 		}
+		interval := backoff.Delay(attempt, time.Millisecond, 20*time.Millisecond)
 		time.Sleep(min(max(time.Since(start), interval), 500*time.Millisecond))
 	}
 }
