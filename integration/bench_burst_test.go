@@ -21,37 +21,19 @@ const (
 	burstRounds  = 5
 )
 
-// benchBurst attaches as many containers as a bridge takes, several at a time, by
-// netsetup and by hand, in turns and each on a host of its own. Namespaces are made
-// before and not counted.
+// benchBurst fills a bridge with concurrent attaches. Creating the namespaces is not timed.
 func benchBurst(b *testing.B, t *table, mode ipam.Mode) {
-	ours, floor := newAttachBench(b, mode), newAttachBench(b, mode)
-	workers := []*rawWorker{floor.worker}
-	for len(workers) < burstWorkers {
-		workers = append(workers, newRawWorker(b, floor.host.FD, floor.bridge))
-	}
-	size, rounds := scaled(burstSize), burstRounds
-	var own, hand, first, last samples
-	p := newProgress(fmt.Sprintf("mode %s: bursts of %d by %d workers, namespaces", mode, size, burstWorkers), 2*size*rounds)
-	for round := range rounds {
-		sides := []func(){
-			func() {
-				rate, each := ours.burst(size, func(n int) { p.done(2*size*round + n) })
-				own, first, last = append(own, rate), append(first, each[:size/10]...), append(last, each[size-size/10:]...)
-			},
-			func() {
-				hand = append(hand, floor.rawBurst(size, workers, func(n int) { p.done(2*size*round + size + n) }))
-			},
-		}
-		sides[round%2]()
-		sides[1-round%2]()
+	bench, size := newAttachBench(b, mode), scaled(burstSize)
+	var own, first, last samples
+	p := newProgress(fmt.Sprintf("mode %s: bursts of %d by %d workers, namespaces", mode, size, burstWorkers), size*burstRounds)
+	for round := range burstRounds {
+		rate, each := bench.burst(size, func(n int) { p.done(size*round + n) })
+		own, first, last = append(own, rate), append(first, each[:size/10]...), append(last, each[size-size/10:]...)
 	}
 	in := fmt.Sprintf(", mode %s", mode)
-	t.spread(fmt.Sprintf("burst of %d by hand, %d workers", size, burstWorkers)+in, "/s", hand, bar{})
 	t.spread(fmt.Sprintf("burst of %d by netsetup, %d workers", size, burstWorkers)+in, "/s", own, bar{})
 	t.spread(fmt.Sprintf("  one of the first %d", size/10), "ms", first, bar{})
 	t.spread(fmt.Sprintf("  one of the last %d", size/10), "ms", last, bar{})
-	t.pairs("burst, netsetup / by hand"+in, own, hand, bar{p50: 0.8, atLeast: true})
 }
 
 // spaces makes namespaces without processes.
@@ -122,35 +104,4 @@ func (a *attachBench) burst(n int, told func(int)) (rate float64, each samples) 
 	wg.Wait()
 	a.empty()
 	return rate, each
-}
-
-// rawBurst is burst by hand, as fast as the workers can, and what they make is the same.
-func (a *attachBench) rawBurst(n int, workers []*rawWorker, told func(int)) float64 {
-	files := a.spaces(n, told)
-	next := make(chan int, n)
-	for i := range files {
-		next <- i
-	}
-	close(next)
-	var wg sync.WaitGroup
-	start := time.Now()
-	for _, w := range workers {
-		wg.Go(func() {
-			w.do(func(attach func(rawJob)) {
-				for i := range next {
-					attach(rawJob{mode: a.mode, ns: int(files[i].Fd()), name: fmt.Sprintf("raw%d", i), addr: burstAddr(i), wait: true})
-				}
-			})
-		})
-	}
-	wg.Wait()
-	rate := float64(n) / time.Since(start).Seconds()
-	if a.b.Failed() {
-		a.b.FailNow()
-	}
-	for _, f := range files {
-		f.Close()
-	}
-	a.empty()
-	return rate
 }

@@ -24,32 +24,39 @@ const (
 	ticksPerSecond = 100
 )
 
-// benchIdle measures an agent that has endpoints and nothing to do.
-func benchIdle(b *testing.B, t *table, n *node) {
-	count := scaled(idleEndpoints)
+// benchIdle measures an idle agent with endpoints beside one of the baseline release. Both
+// are new and get their containers in turns, because memory depends on what an agent has done.
+func benchIdle(b *testing.B, t *table, baseline string) {
+	current, old := startBenchNode(b, true, ""), startBenchNode(b, true, baseline)
+	nodes, count := []*node{current, old}, scaled(idleEndpoints)
 	id := func(i int) string { return fmt.Sprintf("idle%d", i) }
-	each(b, "start endpoints", count, func(i int) error {
-		return n.containerd.Run(testx.Run{ID: id(i), Labels: networked()})
+	each(b, "start endpoints", len(nodes)*count, func(i int) error {
+		return nodes[i%len(nodes)].containerd.Run(testx.Run{ID: id(i), Labels: networked()})
 	})
-	n.eventually("all endpoints are attached", func() error {
-		attached := 0
-		for _, e := range n.endpoints() {
-			if e.State == "attached" {
-				attached++
+	for _, n := range nodes {
+		n.eventually("all endpoints are attached", func() error {
+			attached := 0
+			for _, e := range n.endpoints() {
+				if e.State == "attached" {
+					attached++
+				}
 			}
-		}
-		if attached != count {
-			return fmt.Errorf("%d of %d", attached, count)
-		}
-		return nil
-	})
-	pid := n.agent.Process.Pid
+			if attached != count {
+				return fmt.Errorf("%d of %d", attached, count)
+			}
+			return nil
+		})
+	}
+	pid := current.agent.Process.Pid
 	rest, before := idleTime/time.Duration(idleEndpoints/count), cpuTime(b, pid)
 	took := pause("idle", rest)
 	used := cpuTime(b, pid) - before
-	t.value("VmRSS of an idle agent with endpoints", "MB", count, residentMB(b, pid), bar{p50: 60})
+	memory, oldMemory := residentMB(b, pid), residentMB(b, old.agent.Process.Pid)
+	t.value("VmRSS of an idle agent with endpoints", "MB", count, memory, bar{})
+	t.value("  release "+baselineRelease.commit, "MB", count, oldMemory, bar{})
+	t.value("  memory / release "+baselineRelease.commit, "×", count, memory/oldMemory, bar{p50: 1.1})
 	t.value("  processor time meanwhile, of one core", "%", count, 100*used.Seconds()/took.Seconds(), bar{p50: 1})
-	each(b, "remove endpoints", count, func(i int) error { return n.remove(id(i)) })
+	each(b, "remove endpoints", len(nodes)*count, func(i int) error { return nodes[i%len(nodes)].remove(id(i)) })
 }
 
 // each calls fn for 0 … n-1, some at once, and fails the benchmark if any fails.

@@ -37,7 +37,7 @@ type leaseCount struct{ Used, Cooling, Free, Reserved int }
 
 // benchLeak runs many containers that end at once and compares.
 func benchLeak(b *testing.B, t *table) {
-	n := startBenchNode(b, true)
+	n := startBenchNode(b, true, "")
 	for i := range benchWarm { // the first attach opens what the agent then keeps
 		n.timed(fmt.Sprintf("warm%d", i))
 	}

@@ -16,9 +16,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/publish"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/ipam"
@@ -192,12 +193,12 @@ func (p *portBench) compare(b *testing.B, t *table, what string, others ...strin
 // connections opens connections for half a second, each until the server closes it. The host has
 // forgotten those before: what it remembers of them would cost the next ones more and more.
 func (p *portBench) connections(b *testing.B, to string) float64 {
-	c, err := nlx.Dial(p.host.FD, unix.NETLINK_NETFILTER)
+	h, err := netlink.NewHandleAt(netns.NsHandle(p.host.FD), unix.NETLINK_NETFILTER)
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer c.Close()
-	if _, err := c.DeleteFlowsIf(func(nlx.Flow) bool { return true }); err != nil {
+	defer h.Close()
+	if err := h.ConntrackTableFlush(netlink.ConntrackTable); err != nil {
 		b.Fatal(err)
 	}
 	var done atomic.Int64

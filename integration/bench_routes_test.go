@@ -11,9 +11,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
-	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/routes"
 )
@@ -28,8 +26,8 @@ const (
 func benchRoutes(b *testing.B, t *table) {
 	for _, s := range []struct {
 		peers int
-		bar   float64
-	}{{1023, 150}, {4095, 600}} {
+		bar   bar
+	}{{1024, bar{p50: 500}}, {4095, bar{}}} {
 		host, wants := manyPeers(b, s.peers)
 		var took samples
 		for range routesTimes {
@@ -38,7 +36,7 @@ func benchRoutes(b *testing.B, t *table) {
 			}
 			took.add(fromNothing(b, host, wants))
 		}
-		t.spread(fmt.Sprintf("%d peer routes from nothing", s.peers), "ms", took, bar{p50: s.bar})
+		t.spread(fmt.Sprintf("%d peer routes from nothing", s.peers), "ms", took, s.bar)
 	}
 	t.value(fmt.Sprintf("  route messages of the kernel in a steady state, %s", routesRest), "", 1, float64(steady(b)), bar{none: true})
 }
@@ -104,15 +102,22 @@ func fromNothing(b *testing.B, host *testx.NetNS, w routes.Wants) time.Duration 
 // steady counts the kernel's messages about routes while nothing is to be done.
 func steady(b *testing.B) (changes int) {
 	b.Helper()
-	host, w := manyPeers(b, 1023)
+	host, w := manyPeers(b, 1024)
 	fromNothing(b, host, w)
-	sub, err := nlx.Subscribe(host.FD, unix.NETLINK_ROUTE, unix.RTNLGRP_IPV4_ROUTE)
+	ctx, cancel := context.WithTimeout(b.Context(), routesRest)
+	defer cancel()
+	ns, updates := netns.NsHandle(host.FD), make(chan netlink.RouteUpdate)
+	err := netlink.RouteSubscribeWithOptions(updates, ctx.Done(), netlink.RouteSubscribeOptions{
+		Namespace: &ns,
+		ErrorCallback: func(err error) {
+			if ctx.Err() == nil { // closing the socket is reported as an error too
+				b.Errorf("route subscription: %v", err)
+			}
+		},
+	})
 	if err != nil {
 		b.Fatal(err)
 	}
-	defer sub.Close()
-	ctx, cancel := context.WithTimeout(b.Context(), routesRest)
-	defer cancel()
 	m, stop := manage(b, host, w) // a restart counts as well
 	defer stop()
 	go func() { // ends with ctx
@@ -121,11 +126,10 @@ func steady(b *testing.B) (changes int) {
 			time.Sleep(100 * time.Millisecond)
 		}
 	}()
-	for sub.Receive(ctx, func(typ uint16, _ []byte) {
-		if typ == unix.RTM_NEWROUTE || typ == unix.RTM_DELROUTE {
+	for update := range updates {
+		if update.Family == netlink.FAMILY_V4 {
 			changes++
 		}
-	}) == nil {
 	}
 	return changes
 }

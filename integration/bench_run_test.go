@@ -25,11 +25,11 @@ const (
 )
 
 // startBenchNode starts a node whose addresses cool for two seconds only, with or without
-// the hold.
-func startBenchNode(b *testing.B, hold bool) *node {
+// the hold. program is the agent's binary; "" is that of the working tree.
+func startBenchNode(b *testing.B, hold bool, program string) *node {
 	b.Helper()
 	file := writeConfig(b, fmt.Sprintf("cool-down = \"2s\"\n[hold]\nenabled = %t", hold))
-	return startNode(b, nodeOptions{flags: []string{"--config", file}})
+	return startNode(b, nodeOptions{flags: []string{"--config", file}, build: program})
 }
 
 // runs are attaches as the agent tells them, phase by phase.
@@ -57,8 +57,8 @@ func (r *runs) add(told attachLine) {
 }
 
 // rows adds what the agent tells to the table.
-func (r *runs) rows(t *table, what string) {
-	t.spread(what, "ms", r.total, bar{p50: 4, p99: 20})
+func (r *runs) rows(t *table, what string, target bar) {
+	t.spread(what, "ms", r.total, target)
 	for _, name := range r.order {
 		t.spread("  phase "+name, "ms", *r.phases[name], bar{})
 	}
@@ -66,56 +66,70 @@ func (r *runs) rows(t *table, what string) {
 	t.value("  ready before the program's first instruction", "%", len(r.total), 100*float64(r.ready)/float64(max(len(r.total), 1)), bar{})
 }
 
-// benchRuns runs containers, one after the other, and calls each, which may be nil, for
-// those that count, while they run.
-func benchRuns(b *testing.B, n *node, what string, each func(id string, told attachLine)) *runs {
+// benchRuns runs containers one at a time and returns the attaches of each node. The nodes
+// take turns in rotating order, so that machine drift cancels. each, which may be nil, is
+// called for every measured container while it runs.
+func benchRuns(b *testing.B, what string, each func(n *node, id string, told attachLine), nodes ...*node) map[*node]*runs {
 	b.Helper()
-	log := &logTail{path: n.log}
-	r := &runs{phases: map[string]*samples{}}
+	logs, results := map[*node]*logTail{}, map[*node]*runs{}
+	for _, n := range nodes {
+		logs[n], results[n] = &logTail{path: n.log}, &runs{phases: map[string]*samples{}}
+	}
 	count := scaled(benchRunCount)
 	p := newProgress("ctr run, "+what, benchWarm+count)
 	for i := range benchWarm + count {
-		id := fmt.Sprintf("run%d", i)
-		n.runContainer(testx.Run{ID: id, Labels: networked()})
-		told := log.attached(b, n, "default/"+id)
-		n.mustBeLeased(id)
-		if i >= benchWarm {
-			r.add(told)
-			if each != nil {
-				each(id, told)
+		for k := range nodes {
+			n, id := nodes[(i+k)%len(nodes)], fmt.Sprintf("run%d", i)
+			n.runContainer(testx.Run{ID: id, Labels: networked()})
+			told := logs[n].attached(b, n, "default/"+id)
+			n.mustBeLeased(id)
+			if i >= benchWarm {
+				results[n].add(told)
+				if each != nil {
+					each(n, id, told)
+				}
 			}
-		}
-		if err := n.remove(id); err != nil {
-			b.Fatal(err)
+			if err := n.remove(id); err != nil {
+				b.Fatal(err)
+			}
 		}
 		p.done(i)
 	}
-	return r
+	return results
 }
 
 // benchByEvents measures from containerd's event to an endpoint that is up, as the agent
 // tells it and as a watcher of the kernel sees it. The hold is off: with it an endpoint is
 // up before the event, and gets its DNS files in a later pass that the agent's figure omits.
 // The watcher sees no mounts, so it is compared with the agent's figure less the DNS step.
-func benchByEvents(b *testing.B, t *table) {
-	n := startBenchNode(b, false)
-	timeline, kernel := watchEvents(b, n.containerd), watchKernel(b, n.host)
+func benchByEvents(b *testing.B, t *table, baseline string) {
+	current, old := startBenchNode(b, false, ""), startBenchNode(b, false, baseline)
+	// The watchers cost time, so both nodes have them.
+	timeline, kernel := map[*node]*eventWatch{}, map[*node]*kernelWatch{}
+	for _, n := range []*node{current, old} {
+		timeline[n], kernel[n] = watchEvents(b, n.containerd), watchKernel(b, n.host)
+	}
 	var seen, apart samples
-	r := benchRuns(b, n, "by events alone", func(id string, told attachLine) {
-		took := kernel.ready(b, told.attrs["ip"]).Sub(timeline.taskCreate(b, n, id))
+	r := benchRuns(b, "by events alone", func(n *node, id string, told attachLine) {
+		took := kernel[n].ready(b, told.attrs["ip"]).Sub(timeline[n].taskCreate(b, n, id))
 		n.mustHaveDNSFiles(id, told)
-		seen.add(took)
-		apart.add((took - (told.duration("total") - told.duration("names"))).Abs())
-	})
-	_ = n.stopAgent(syscall.SIGTERM)
-	r.rows(t, "/tasks/create → endpoint up with its DNS files, without the hold, by the agent")
-	t.spread("/tasks/create → endpoint up, without the hold, by a watcher of the kernel", "ms", seen, bar{p50: 4, p99: 20})
+		if n == current {
+			seen.add(took)
+			apart.add((took - (told.duration("total") - told.duration("names"))).Abs())
+		}
+	}, current, old)
+	_ = current.stopAgent(syscall.SIGTERM)
+	_ = old.stopAgent(syscall.SIGTERM)
+	r[current].rows(t, "/tasks/create → endpoint up with its DNS files, without the hold, by the agent", bar{p99: 20})
+	t.spread("  release "+baselineRelease.commit, "ms", r[old].total, bar{})
+	t.ratio("  event to network / release "+baselineRelease.commit, r[current].total, r[old].total, bar{p50: 1.3})
+	t.spread("/tasks/create → endpoint up, without the hold, by a watcher of the kernel", "ms", seen, bar{p99: 20})
 	t.spread("  apart from the agent's figure, either way", "ms", apart, bar{p50: watchSlack})
 }
 
 // benchHeld measures from the moment in which the hold sees a container start.
 func benchHeld(b *testing.B, t *table, n *node) {
-	benchRuns(b, n, "with the hold", nil).rows(t, "start seen by the hold → endpoint up, by the agent")
+	benchRuns(b, "with the hold", nil, n)[n].rows(t, "start seen by the hold → endpoint up, by the agent", bar{p50: 4, p99: 20})
 }
 
 // mustHaveDNSFiles fails the benchmark unless the attach had a DNS step and the container has

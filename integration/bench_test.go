@@ -7,6 +7,7 @@ import (
 	"math"
 	"os"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -51,13 +52,30 @@ func buildAll(b *testing.B) {
 	}
 }
 
-// benchOneNode measures one node.
+// baselineRelease is the release that attach latency and memory are compared with.
+var baselineRelease = release{commit: "2bc412c"}
+
+// buildBaseline builds baselineRelease and returns the program's path.
+func buildBaseline(b *testing.B) string {
+	b.Helper()
+	defer func() {
+		if b.Skipped() { // a skipped benchmark is silent, and its targets would seem to be met
+			b.Fail()
+		}
+	}()
+	tell("building release %s …", baselineRelease.commit)
+	return baselineRelease.build(b)
+}
+
+// benchOneNode measures one node, partly against a node that runs baselineRelease.
 func benchOneNode(b *testing.B, t *table) {
-	benchByEvents(b, t)
-	n := startBenchNode(b, true)
+	baseline := buildBaseline(b)
+	benchByEvents(b, t, baseline)
+	n := startBenchNode(b, true, "")
 	benchHeld(b, t, n)
 	benchCNI(b, t, n)
-	benchIdle(b, t, n)
+	_ = n.stopAgent(syscall.SIGTERM)
+	benchIdle(b, t, baseline)
 }
 
 // section runs a part of the table and keeps its rows under its name.

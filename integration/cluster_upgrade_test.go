@@ -62,7 +62,7 @@ var releases = []release{{"2b33d33", 1}, {"2bc412c", 2}}
 
 // build builds the release's program and returns its path. It skips the test in a checkout
 // that lacks the commit.
-func (r release) build(t *testing.T) string {
+func (r release) build(t testing.TB) string {
 	t.Helper()
 	need.Programs(t, "git", "tar")
 	// With an explicit directory git accepts a checkout of another user.

@@ -2,25 +2,20 @@ package netsetup
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/cpu"
 	"stellar.io/stellar/ipam"
 )
 
-// benchPorts is how many containers a benchmark attaches before it starts over,
-// so that both see the same number of ports.
+// benchPorts is how many containers a benchmark attaches before it starts over.
 const benchPorts = 32
 
-// BenchmarkAttach is to be compared with BenchmarkRawFloor of the same run.
+// BenchmarkAttach reports the time of an attach and of its phases.
 func BenchmarkAttach(b *testing.B) {
 	bed := newBed(b).ensure()
 	var sum Timing
@@ -61,52 +56,6 @@ func BenchmarkAttach(b *testing.B) {
 	b.ReportMetric(per(sum.Guest), "guest-µs")
 }
 
-// BenchmarkRawFloor is the least that any program does for an attach: a handle
-// in the namespace, the pair, find the peer, address, up, default route.
-func BenchmarkRawFloor(b *testing.B) {
-	bed := newBed(b).ensure()
-	host, err := netlink.NewHandleAt(netns.NsHandle(bed.host.FD), 0)
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer host.Close()
-	check := func(err error) {
-		if err != nil {
-			b.Fatal(err)
-		}
-	}
-	bridge, err := host.LinkByName(DefaultBridge)
-	check(err)
-	benchmark(b, bed, func(i int, ns *testx.NetNS) func() {
-		return func() {
-			h, err := netlink.NewHandleAt(netns.NsHandle(ns.FD), 0)
-			check(err)
-			defer h.Close()
-			attrs := netlink.NewLinkAttrs()
-			attrs.Name, attrs.MasterIndex, attrs.Flags = hostName(owner(ns.Name), 0), bridge.Attrs().Index, net.FlagUp
-			check(host.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(ns.FD)}))
-			peer, err := h.LinkByName("eth0")
-			check(err)
-			addr := &netlink.Addr{IPNet: &net.IPNet{IP: net.IPv4(172, 16, 1, byte(i)), Mask: net.CIDRMask(22, 32)}}
-			check(h.AddrAdd(peer, addr))
-			check(h.LinkSetUp(peer))
-			check(h.RouteAdd(&netlink.Route{LinkIndex: peer.Attrs().Index, Gw: net.IPv4(172, 16, 0, 1)}))
-		}
-	}, func() {
-		links, err := host.LinkList()
-		check(err)
-		var indexes []int
-		for _, l := range links {
-			if l.Attrs().MasterIndex == bridge.Attrs().Index {
-				indexes = append(indexes, l.Attrs().Index)
-			}
-		}
-		for _, err := range bed.n.deleteLinks(indexes) {
-			check(err)
-		}
-	})
-}
-
 // benchmark times attach in rounds of benchPorts fresh namespaces.
 func benchmark(b *testing.B, bed *bed, prepare func(i int, ns *testx.NetNS) (attach func()), clear func()) {
 	for done := 0; done < b.N; done += benchPorts {
@@ -133,7 +82,7 @@ func benchmark(b *testing.B, bed *bed, prepare func(i int, ns *testx.NetNS) (att
 }
 
 // BenchmarkBurst attaches a thousand at a time, while Run watches and while it does
-// not. By hand the same is measured in integration.
+// not.
 func BenchmarkBurst(b *testing.B) {
 	for _, mode := range []ipam.Mode{ipam.ModeBridge, ipam.ModeRouted} {
 		for _, watched := range []bool{false, true} {

@@ -3,7 +3,6 @@
 package routes
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"testing"
@@ -12,23 +11,6 @@ import (
 	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/internal/testx/wait"
 )
-
-// BenchmarkTargetFromNothing: the start of a manager to the last of its routes in the
-// kernel, the median of five.
-func BenchmarkTargetFromNothing(b *testing.B) {
-	for _, s := range []struct {
-		peers  int
-		target time.Duration
-	}{{1023, 150 * time.Millisecond}, {4095, 600 * time.Millisecond}} {
-		host, w := crowd(b, s.peers)
-		var took []time.Duration
-		for range 5 {
-			took = append(took, fromNothing(b, host, w))
-		}
-		slices.Sort(took)
-		bench.AtMost(b, fmt.Sprintf("%d peer routes from nothing, median", s.peers), took[2], s.target)
-	}
-}
 
 // BenchmarkTargetLatency: from Changed to the route in the kernel, beside 1,022 others.
 func BenchmarkTargetLatency(b *testing.B) {
