@@ -388,14 +388,17 @@ func TestSweep(t *testing.T) { simulate(t, testSweep) }
 func testSweep(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	mustInit(t, cfg)
-	left := []string{filepath.Join(cfg.Dir, snapshotDir, "1-2-3.tmp"), filepath.Join(cfg.Dir, backupDir, backupNew+"1")}
+	left := []string{filepath.Join(cfg.Dir, snapshotDir, "1-2-3.tmp")}
+	for _, name := range []string{".store.json.1", "store.json.new", "backups/.before-restore.1", "backups/.new-1"} {
+		left = append(left, filepath.Join(cfg.Dir, name))
+	}
 	whole := filepath.Join(cfg.Dir, backupDir, "before-restore-1.snapshot")
 	for _, dir := range append(left[:1:1], filepath.Join(cfg.Dir, backupDir)) {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, path := range []string{filepath.Join(left[0], "state.bin"), left[1], whole} {
+	for _, path := range append([]string{filepath.Join(left[0], "state.bin"), whole}, left[1:]...) {
 		if err := os.WriteFile(path, []byte("half"), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"stellar.io/stellar/internal/atomicfile"
 )
 
 // files are the open files of a store.
@@ -194,11 +196,15 @@ func verifyEntry(l *raft.Log) error {
 	return nil
 }
 
-// sweep removes snapshots and backups that a crash has left half written. The lock of
-// the log keeps other processes out.
+// sweep removes the temporary files and unfinished snapshots that a crash has left. The caller
+// holds the store's lock.
 func sweep(dir string) error {
-	var err error
-	for _, pattern := range []string{filepath.Join(snapshotDir, "*.tmp"), filepath.Join(backupDir, backupNew+"*")} {
+	err := errors.Join(atomicfile.Sweep(dir), atomicfile.Sweep(filepath.Join(dir, backupDir)))
+	for _, pattern := range []string{
+		filepath.Join(snapshotDir, "*.tmp"),
+		// The temporary files of older releases.
+		identityFile + ".new", stateFile + ".new", filepath.Join(backupDir, ".new-*"),
+	} {
 		left, _ := filepath.Glob(filepath.Join(dir, pattern)) // the pattern is right
 		for _, path := range left {
 			err = errors.Join(err, os.RemoveAll(path))

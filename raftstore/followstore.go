@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/atomicfile"
 	"stellar.io/stellar/ipam"
 )
 
@@ -82,6 +83,9 @@ func openFollower(cfg Config, id identity) (*Store, error) {
 	s.following = &follower{s: s, unlock: unlock, told: id.Servers}
 	if _, err := rand.Read(s.tagBase[:]); err != nil {
 		return nil, fmt.Errorf("open store: %w", errors.Join(err, unlock()))
+	}
+	if err := sweep(cfg.Dir); err != nil {
+		cfg.Logger.Warn("cannot remove temporary files", "error", err)
 	}
 	st, err := readState(cfg.Dir)
 	switch {
@@ -167,33 +171,30 @@ func (f *follower) saved() uint64 {
 }
 
 // save writes the state beside the last one and puts it in its place, durably.
-func (f *follower) save() (err error) {
+func (f *follower) save() error {
 	if f.s.fsm.index() == f.saved() {
 		return nil
 	}
-	path := filepath.Join(f.s.cfg.Dir, stateFile)
-	file, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	file, err := atomicfile.Create(filepath.Join(f.s.cfg.Dir, stateFile))
 	if err != nil {
 		return err
 	}
+	defer file.Discard()
 	term, _ := f.s.term()
 	info, err := f.s.writeBackup(file, term)
-	if err == nil {
-		err = file.Sync()
-	}
-	if err = errors.Join(err, file.Close()); err == nil {
-		err = os.Rename(path+".new", path)
-	}
 	if errors.Is(err, ipam.ErrNotInitialized) {
-		return os.Remove(path + ".new") // there is nothing to save
+		return nil // there is nothing to save
 	}
 	if err != nil {
+		return err
+	}
+	if err := file.Commit(); err != nil {
 		return err
 	}
 	f.mu.Lock()
 	f.savedAt = info.Index
 	f.mu.Unlock()
-	return syncDir(f.s.cfg.Dir)
+	return nil
 }
 
 // term returns the term that this node knows of; false before Run.

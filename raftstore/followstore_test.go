@@ -2,6 +2,9 @@ package raftstore
 
 import (
 	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 )
@@ -31,6 +34,31 @@ func testFollowerStats(t *testing.T) {
 	n.restart()
 	if st := n.Stats(); st.Heard >= 0 {
 		t.Errorf("a follower that has heard nobody yet: %s ago", st.Heard)
+	}
+}
+
+// Opening a follower's store removes the temporary files of interrupted saves.
+func TestFollowerSweep(t *testing.T) { simulate(t, testFollowerSweep) }
+
+func testFollowerSweep(t *testing.T) {
+	b := newBed(t, nil)
+	b.form(1, 1)
+	n := b.followOf(1)
+	n.stop()
+	temps := []string{".state.snapshot.1", "state.snapshot.new"}
+	for _, name := range temps {
+		if err := os.WriteFile(filepath.Join(n.cfg.Dir, name), []byte("half"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n.restart()
+	for _, name := range temps {
+		if _, err := os.Stat(filepath.Join(n.cfg.Dir, name)); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("%s was not removed: %v", name, err)
+		}
+	}
+	if _, err := readState(n.cfg.Dir); err != nil {
+		t.Errorf("saved state: %v", err)
 	}
 }
 

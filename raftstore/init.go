@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/atomicfile"
 	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/ipam"
 )
@@ -112,7 +113,7 @@ func initAt(ctx context.Context, cfg Config, fill func(dir string) error) error 
 	if err := failpoint.Err(failpoint.InitMoved); err != nil {
 		return err
 	}
-	return syncDir(parent)
+	return atomicfile.SyncDir(parent)
 }
 
 // lockDir keeps a second Init out until the returned function is called.
@@ -167,7 +168,7 @@ func makeStore(cfg Config, dir string, data []byte) error {
 		e.Index, e.Term = firstIndex, firstTerm
 		err = f.bolt.StoreLog(&e)
 	}
-	return errors.Join(err, f.bolt.Close(), syncDir(filepath.Join(dir, snapshotDir)), syncDir(dir))
+	return errors.Join(err, f.bolt.Close(), atomicfile.SyncDir(filepath.Join(dir, snapshotDir)), atomicfile.SyncDir(dir))
 }
 
 // makeEmpty writes a store without a single entry into the empty directory dir.
@@ -179,5 +180,5 @@ func makeEmpty(cfg Config, dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.bolt.Close(), syncDir(filepath.Join(dir, snapshotDir)), syncDir(dir))
+	return errors.Join(f.bolt.Close(), atomicfile.SyncDir(filepath.Join(dir, snapshotDir)), atomicfile.SyncDir(dir))
 }

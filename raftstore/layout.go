@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"stellar.io/stellar/internal/atomicfile"
 	"stellar.io/stellar/ipam"
 )
 
@@ -81,19 +82,7 @@ func writeIdentity(dir string, id identity) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, identityFile)
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(append(b, '\n'))
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		return err
-	}
-	return syncDir(dir)
+	return atomicfile.Write(filepath.Join(dir, identityFile), append(b, '\n'), 0o600)
 }
 
 // finish ends what a killed process may have left undone: the removal of entries that
@@ -115,13 +104,4 @@ func finish(f files, dir string, id identity) error {
 	}
 	id.Joined = false
 	return writeIdentity(dir, id)
-}
-
-// syncDir makes the names in a directory durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

@@ -12,6 +12,8 @@ import (
 	"sync"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"stellar.io/stellar/internal/atomicfile"
 )
 
 // marked is how far a store has come. What is found in it must not be less.
@@ -73,7 +75,7 @@ func createMark(dir string, m marked) (*mark, error) {
 			return nil, errors.Join(err, f.Close())
 		}
 	}
-	if err := errors.Join(f.Sync(), syncDir(dir)); err != nil {
+	if err := errors.Join(f.Sync(), atomicfile.SyncDir(dir)); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return k, nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/atomicfile"
 	"stellar.io/stellar/ipam"
 )
 
@@ -221,7 +222,7 @@ func copyStore(dir string) (string, error) {
 		}
 		return copyFile(path, filepath.Join(to, rel))
 	})
-	return to, errors.Join(err, syncDirs(to), syncDir(filepath.Dir(to)))
+	return to, errors.Join(err, syncDirs(to), atomicfile.SyncDir(filepath.Dir(to)))
 }
 
 // syncDirs makes the names in a directory and all below it durable.
@@ -230,7 +231,7 @@ func syncDirs(dir string) error {
 		if err != nil || !d.IsDir() {
 			return err
 		}
-		return syncDir(path)
+		return atomicfile.SyncDir(path)
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/atomicfile"
 	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/ipam"
 )
@@ -42,9 +43,6 @@ type Restored struct {
 	Index    uint64 // of the state after the restore
 	Backup   string // file that holds the state before it
 }
-
-// backupNew begins the name of a backup that is being written.
-const backupNew = ".new-"
 
 // backupsKept is how many automatic backups stay.
 const backupsKept = 3
@@ -218,29 +216,25 @@ func (s *Store) install(ctx context.Context, r *raft.Raft, meta *raft.SnapshotMe
 
 // autoBackup saves the state before it is replaced, durably, and forgets the oldest
 // of earlier such files.
-func (s *Store) autoBackup(term uint64) (path string, err error) {
+func (s *Store) autoBackup(term uint64) (string, error) {
 	dir := filepath.Join(s.cfg.Dir, backupDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	f, err := os.CreateTemp(dir, backupNew)
+	f, err := atomicfile.Create(filepath.Join(dir, "before-restore"))
 	if err != nil {
 		return "", err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
+	defer f.Discard()
 	info, err := s.writeBackup(f, term)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err != nil {
 		return "", err
 	}
-	path = filepath.Join(dir, fmt.Sprintf("before-restore-%020d.snapshot", info.Index))
-	if err := os.Rename(f.Name(), path); err != nil {
+	path := filepath.Join(dir, fmt.Sprintf("before-restore-%020d.snapshot", info.Index))
+	if err := f.CommitAs(path); err != nil {
 		return "", err
 	}
-	return path, errors.Join(pruneBackups(dir), syncDir(dir))
+	return path, errors.Join(pruneBackups(dir), atomicfile.SyncDir(dir))
 }
 
 func pruneBackups(dir string) error {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/atomicfile"
 	"stellar.io/stellar/internal/failpoint"
 )
 
@@ -138,7 +139,7 @@ type snapshotSink struct {
 // Close implements raft.SnapshotSink. The names come first: the library renames the
 // directory, and removes from the log what the snapshot holds once this has returned.
 func (s *snapshotSink) Close() error {
-	if err := syncDir(filepath.Join(s.store.dir, s.ID()+".tmp")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := atomicfile.SyncDir(filepath.Join(s.store.dir, s.ID()+".tmp")); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, s.Cancel())
 	}
 	if err := s.SnapshotSink.Close(); err != nil {
@@ -193,5 +194,5 @@ func setAside(dir, name string) error {
 	if err := os.Rename(filepath.Join(dir, snapshotDir, name), filepath.Join(to, name)); err != nil {
 		return err
 	}
-	return errors.Join(syncDir(to), syncDir(filepath.Join(dir, snapshotDir)))
+	return errors.Join(atomicfile.SyncDir(to), atomicfile.SyncDir(filepath.Join(dir, snapshotDir)))
 }

@@ -7,9 +7,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
+
+	"stellar.io/stellar/internal/atomicfile"
 )
 
 // spec is the config.json of a bundle, as its author wrote it.
@@ -254,7 +255,7 @@ func (r *reader) close() error {
 
 // replace makes the file hold data, at once, with owner and mode as they were.
 // Nothing is synced: a bundle does not outlive a crash of the machine.
-func replace(path string, data []byte) (err error) {
+func replace(path string, data []byte) error {
 	st, err := os.Lstat(path)
 	if err != nil {
 		return err
@@ -262,26 +263,21 @@ func replace(path string, data []byte) (err error) {
 	if !st.Mode().IsRegular() {
 		return fmt.Errorf("%s is no regular file", path)
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".config-*.json")
+	f, err := atomicfile.Create(path)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
+	defer f.Discard()
 	if sys, ok := st.Sys().(*syscall.Stat_t); ok {
-		err = f.Chown(int(sys.Uid), int(sys.Gid))
+		if err := f.Chown(int(sys.Uid), int(sys.Gid)); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = f.Chmod(st.Mode().Perm())
-	}
-	if err == nil {
-		_, err = f.Write(data)
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
+	if err := f.Chmod(st.Mode().Perm()); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), path)
+	if _, err := f.Write(data); err != nil {
+		return err
+	}
+	return f.CommitNoSync()
 }

@@ -115,7 +115,7 @@ func TestReplace(t *testing.T) {
 			t.Errorf("replaced %s", bad)
 		}
 	}
-	if left, err := filepath.Glob(filepath.Join(filepath.Dir(path), ".config-*")); err != nil || len(left) > 0 {
+	if left, err := filepath.Glob(filepath.Join(filepath.Dir(path), ".config*")); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %q, %v", left, err)
 	}
 }

@@ -7,14 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/atomicfile"
 	"stellar.io/stellar/internal/input"
 )
 
@@ -151,19 +150,16 @@ func releasable(r api.IpamReport) int {
 
 // writeReport replaces the file as a whole or not at all.
 func writeReport(path string, r api.IpamReport) error {
-	f, err := os.CreateTemp(filepath.Dir(path), ".stellar-report-*")
+	f, err := atomicfile.Create(path)
 	if err != nil {
 		return fmt.Errorf("write report: %w", err)
 	}
+	defer f.Discard()
 	err = printJSON(f, reportKind, r)
-	if e := f.Close(); err == nil {
-		err = e
-	}
 	if err == nil {
-		err = os.Rename(f.Name(), path)
+		err = f.CommitNoSync()
 	}
 	if err != nil {
-		os.Remove(f.Name())
 		return fmt.Errorf("write report: %w", err)
 	}
 	return nil

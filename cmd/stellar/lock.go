@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -13,12 +14,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/atomicfile"
 )
 
 const (
-	lockName   = "lock"   // flocked while an agent runs; holds its pid
-	formatFile = "FORMAT" // says that the directory is ours, and what is in it
-	formatTemp = "FORMAT.tmp"
+	lockName   = "lock"       // flocked while an agent runs; holds its pid
+	formatFile = "FORMAT"     // says that the directory is ours, and what is in it
+	formatTemp = "FORMAT.tmp" // the temporary file of older releases
 	dataFormat = "stellar/1\n"
 )
 
@@ -50,7 +52,7 @@ func openDataDir(path string) (*dataDir, error) {
 		return nil, err
 	}
 	if !marked {
-		if err := markDataDir(root); err != nil {
+		if err := markDataDir(path); err != nil {
 			return nil, errors.Join(fmt.Errorf("data directory %s: %w", path, err), d.Close())
 		}
 	}
@@ -131,7 +133,8 @@ func onlyLeftovers(path string, root *os.Root) error {
 		return fmt.Errorf("data directory %s: %w", path, err)
 	}
 	for _, e := range entries {
-		if e.Name() != lockName && e.Name() != formatTemp {
+		target, _ := atomicfile.TempTarget(e.Name())
+		if e.Name() != lockName && e.Name() != formatTemp && target != formatFile {
 			return api.Errorf(api.CodeConflict, "data directory %s is not empty and not Stellar's: it has %q and no file %s", path, e.Name(), formatFile).
 				WithHint("name an empty or new directory with --data-dir")
 		}
@@ -140,24 +143,12 @@ func onlyLeftovers(path string, root *os.Root) error {
 }
 
 // markDataDir writes the marker so that it is there as a whole or not at all.
-func markDataDir(root *os.Root) error {
-	f, err := root.OpenFile(formatTemp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
+// membership.Load sweeps the temporary file of an interrupted write.
+func markDataDir(path string) error {
+	if err := os.Remove(filepath.Join(path, formatTemp)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	_, err = f.WriteString(dataFormat)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err != nil {
-		return err
-	}
-	if err := root.Rename(formatTemp, formatFile); err != nil {
-		return err
-	}
-	dir, err := root.Open(".")
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return atomicfile.Write(filepath.Join(path, formatFile), []byte(dataFormat), 0o600)
 }
 
 // lockIn takes the lock or says which pid has it. The kernel drops the lock when

@@ -167,6 +167,8 @@ func TestDataDirThatIsNotOurs(t *testing.T) {
 		{"left by a crash before the marker", func(dir string) error {
 			return errors.Join(touch(dir, lockName, ""), touch(dir, formatTemp, "stel"))
 		}, "", ""},
+		{"left by a crash while writing the marker", func(dir string) error { return touch(dir, ".FORMAT.123", "stel") }, "", ""},
+		{"somebody's numbered file", func(dir string) error { return touch(dir, ".notes.123", "x") }, api.CodeConflict, `".notes.123"`},
 		{"somebody's files", func(dir string) error { return touch(dir, "letter.txt", "x") }, api.CodeConflict, `"letter.txt"`},
 		{"somebody's hidden file", func(dir string) error { return touch(dir, ".bashrc", "x") }, api.CodeConflict, `".bashrc"`},
 		{"newer format", func(dir string) error { return touch(dir, formatFile, "stellar/9\n") }, api.CodeConflict, `"stellar/9"`},
@@ -196,6 +198,9 @@ func TestDataDirThatIsNotOurs(t *testing.T) {
 				defer d.Close()
 				if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 {
 					t.Errorf("mode = %v, %v", info.Mode(), err)
+				}
+				if _, err := os.Lstat(filepath.Join(dir, formatTemp)); !errors.Is(err, os.ErrNotExist) {
+					t.Errorf("%s was not removed: %v", formatTemp, err)
 				}
 				return
 			}

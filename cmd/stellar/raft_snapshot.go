@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -41,24 +40,17 @@ func (a *app) snapshotSaveCommand() *cobra.Command {
 }
 
 // saveSnapshot makes path hold a whole snapshot or leaves it as it is.
-func saveSnapshot(ctx context.Context, cl *client.Client, path string) (info api.SnapshotInfo, err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // 0600
+func saveSnapshot(ctx context.Context, cl *client.Client, path string) (api.SnapshotInfo, error) {
+	f, err := atomicfile.Create(path)
 	if err != nil {
-		return info, fmt.Errorf("save snapshot: %w", err)
+		return api.SnapshotInfo{}, fmt.Errorf("save snapshot: %w", err)
 	}
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, os.Remove(f.Name()))
-		}
-	}()
-	info, err = cl.SaveSnapshot(ctx, f)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	defer f.Discard()
+	info, err := cl.SaveSnapshot(ctx, f)
+	if err != nil {
 		return info, err
 	}
-	if err = os.Rename(f.Name(), path); err != nil {
-		return info, fmt.Errorf("save snapshot: %w", err)
-	}
-	if err := atomicfile.SyncDir(filepath.Dir(path)); err != nil {
+	if err := f.Commit(); err != nil {
 		return info, fmt.Errorf("save snapshot: %w", err)
 	}
 	return info, nil

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -43,14 +44,77 @@ func TestWriteLeavesOldContentOnFailure(t *testing.T) {
 	}
 }
 
+func TestFile(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("x", 255)
+	tests := []struct {
+		name, target string
+		finish       func(f *File, dir string) error
+		want         map[string]string
+	}{
+		{"commit", "f", func(f *File, _ string) error { return f.Commit() }, map[string]string{"f": "new"}},
+		{"commit without fsync", "f", func(f *File, _ string) error { return f.CommitNoSync() }, map[string]string{"f": "new"}},
+		{"commit as", "f", func(f *File, dir string) error { return f.CommitAs(filepath.Join(dir, "g")) }, map[string]string{"f": "old", "g": "new"}},
+		{"discard", "f", func(*File, string) error { return nil }, map[string]string{"f": "old"}},
+		{"longest name", long, func(f *File, _ string) error { return f.Commit() }, map[string]string{long: "new"}},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			path := filepath.Join(dir, tt.target)
+			if err := Write(path, []byte("old"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			f, err := Create(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := f.WriteString("new"); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := os.ReadFile(path); err != nil || string(got) != "old" {
+				t.Errorf("before the commit: %q, %v", got, err)
+			}
+			if err := tt.finish(f, dir); err != nil {
+				t.Fatal(err)
+			}
+			f.Discard()
+			if entries, err := os.ReadDir(dir); err != nil || len(entries) != len(tt.want) {
+				t.Errorf("directory has %v, %v; want %v", entries, err, tt.want)
+			}
+			for name, want := range tt.want {
+				if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(got) != want {
+					t.Errorf("%s: %q, %v; want %q", name, got, err, want)
+				}
+				if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode() != 0o600 {
+					t.Errorf("%s: %v, %v; want mode 0600", name, info, err)
+				}
+			}
+		})
+	}
+}
+
+func TestTempTarget(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{
+		".f.1": "f", ".f.json.123": "f.json", "..f.1": ".f",
+		"": "", ".": "", "f.1": "", ".f": "", ".f.": "", ".1": "", "..1": "", ".f.1a2": "", ".f.-1": "",
+	} {
+		if got, ok := TempTarget(name); got != want || ok != (want != "") {
+			t.Errorf("TempTarget(%q) = %q, %v; want %q", name, got, ok, want)
+		}
+	}
+}
+
 func TestSweep(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	if err := Sweep(filepath.Join(dir, "none")); err != nil {
 		t.Error(err)
 	}
-	// A crash in the midst of a Write leaves what CreateTemp has made.
-	f, err := os.CreateTemp(dir, ".f.json.*")
+	// A crash before the commit leaves the temporary file.
+	f, err := Create(filepath.Join(dir, "f.json"))
 	if err != nil {
 		t.Fatal(err)
 	}
