@@ -5,52 +5,43 @@
 package ping
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
-)
 
-// ICMP types (RFC 792).
-const (
-	typeEchoReply    = 0
-	typeUnreachable  = 3
-	typeEcho         = 8
-	typeTimeExceeded = 11
-	typeParameter    = 12
+	"golang.org/x/net/icmp"
+	"golang.org/x/net/ipv4"
+	"golang.org/x/sys/unix"
 )
 
 const (
-	ipHeader   = 20
-	icmpHeader = 8
+	icmpHeaderLen = 8
 	// Overhead is what IP and ICMP add to the payload of a request, in bytes.
-	Overhead = ipHeader + icmpHeader
+	Overhead = ipv4.HeaderLen + icmpHeaderLen
 	// MaxSize is the largest payload that an IP packet can carry.
 	MaxSize = 65535 - Overhead
 
-	protoICMP = 1
-	// codeTooBig is "fragmentation needed and DF set"; RFC 1191 puts the MTU beside it.
+	// codeTooBig is the Destination Unreachable code "fragmentation needed and DF set".
 	codeTooBig = 4
 )
 
-// cookie tells this socket's requests from those of others with the same identifier,
-// where the payload has room for it.
+// cookie starts the payload of a request. It distinguishes sockets that have the same
+// echo identifier, if the payload is long enough.
 type cookie [8]byte
 
-// echo makes a request.
-func echo(id, seq uint16, c cookie, size int) []byte {
-	b := make([]byte, icmpHeader+size)
-	b[0] = typeEcho
-	binary.BigEndian.PutUint16(b[4:], id)
-	binary.BigEndian.PutUint16(b[6:], seq)
-	n := copy(b[icmpHeader:], c[:])
-	for i := icmpHeader + n; i < len(b); i++ {
-		b[i] = byte(i)
+// marshalEcho returns an echo request with size bytes of payload.
+func marshalEcho(id, seq uint16, c cookie, size int) ([]byte, error) {
+	data := make([]byte, size)
+	for i := copy(data, c[:]); i < size; i++ {
+		data[i] = byte(icmpHeaderLen + i)
 	}
-	binary.BigEndian.PutUint16(b[2:], Checksum(b))
-	return b
+	m := icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{ID: int(id), Seq: int(seq), Data: data}}
+	return m.Marshal(nil)
 }
 
-// Checksum is the Internet's (RFC 1071).
+// Checksum returns the Internet checksum of b (RFC 1071). x/net neither verifies ICMP
+// checksums nor computes IPv4 header checksums.
 func Checksum(b []byte) uint16 {
 	var sum uint32
 	for ; len(b) > 1; b = b[2:] {
@@ -65,86 +56,85 @@ func Checksum(b []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// answer is a packet that is about one of our requests.
+// answer is an echo reply or an ICMP error for one of the socket's requests.
 type answer struct {
 	from    netip.Addr
 	seq     uint16
 	ttl     int
 	bytes   int    // of ICMP, header included
-	problem string // empty: it is the reply
-	mtu     int    // of the link that was too small for the request; 0: not told
+	problem string // empty for an echo reply
+	mtu     int    // next-hop MTU of a "fragmentation needed" error; 0 if absent
 }
 
-// parse reads an IPv4 packet as a raw socket gives it; false: it is not about a
-// request to target with our identifier.
+// parse decodes an IPv4 packet from a raw socket. It reports false unless the packet
+// answers a request to target with the given identifier.
 func parse(b []byte, target netip.Addr, id uint16, c cookie) (answer, bool) {
-	icmp, ip, ok := payload(b)
-	if !ok || len(icmp) < icmpHeader {
+	p, ok := parsePacket(b)
+	if !ok {
 		return answer{}, false
 	}
-	a := answer{from: ip.from, ttl: ip.ttl, bytes: len(icmp)}
-	if icmp[0] == typeEchoReply {
-		data := icmp[icmpHeader:]
-		mine := binary.BigEndian.Uint16(icmp[4:]) == id && ip.from == target && Checksum(icmp) == 0 &&
-			(len(data) < len(c) || cookie(data[:len(c)]) == c)
-		a.seq = binary.BigEndian.Uint16(icmp[6:])
-		return a, mine
-	}
-	text, isProblem := problem(icmp[0], icmp[1])
-	if !isProblem {
-		return answer{}, false
-	}
-	// The packet that it is about: its IP header and at least 8 bytes.
-	inner, about, ok := payload(icmp[icmpHeader:])
-	if !ok || len(inner) < icmpHeader || about.to != target || inner[0] != typeEcho || binary.BigEndian.Uint16(inner[4:]) != id {
-		return answer{}, false
-	}
-	a.seq, a.problem = binary.BigEndian.Uint16(inner[6:]), text
-	if icmp[0] == typeUnreachable && icmp[1] == codeTooBig {
-		if a.mtu = int(binary.BigEndian.Uint16(icmp[6:])); a.mtu > 0 {
-			a.problem += fmt.Sprintf(", MTU %d", a.mtu)
+	a := answer{from: p.src, ttl: p.ttl, bytes: len(p.raw)}
+	var quoted []byte // the request's IP header and at least 8 bytes of ICMP
+	switch body := p.message.Body.(type) {
+	case *icmp.Echo:
+		a.seq = uint16(body.Seq)
+		return a, p.message.Type == ipv4.ICMPTypeEchoReply && body.ID == int(id) && p.src == target && Checksum(p.raw) == 0 &&
+			(len(body.Data) < len(c) || bytes.HasPrefix(body.Data, c[:]))
+	case *icmp.DstUnreach:
+		quoted, a.problem = body.Data, unreachable[p.message.Code]
+		if a.problem == "" {
+			a.problem = fmt.Sprintf("destination unreachable, code %d", p.message.Code)
 		}
+		if p.message.Code == codeTooBig {
+			// icmp.DstUnreach omits the next-hop MTU (RFC 1191).
+			if a.mtu = int(binary.BigEndian.Uint16(p.raw[6:])); a.mtu > 0 {
+				a.problem += fmt.Sprintf(", MTU %d", a.mtu)
+			}
+		}
+	case *icmp.TimeExceeded:
+		quoted, a.problem = body.Data, "time to live exceeded: packets go round in a circle, or too far"
+	case *icmp.ParamProb:
+		quoted, a.problem = body.Data, "parameter problem"
+	default:
+		return answer{}, false
 	}
+	request, ok := parsePacket(quoted)
+	if !ok || request.dst != target || request.message.Type != ipv4.ICMPTypeEcho {
+		return answer{}, false
+	}
+	echo, ok := request.message.Body.(*icmp.Echo)
+	if !ok || echo.ID != int(id) {
+		return answer{}, false
+	}
+	a.seq = uint16(echo.Seq)
 	return a, true
 }
 
-// ipInfo is what counts of an IP header.
-type ipInfo struct {
-	from, to netip.Addr
+// icmpPacket is an IPv4 packet that carries an ICMP message.
+type icmpPacket struct {
+	src, dst netip.Addr
 	ttl      int
+	message  *icmp.Message
+	raw      []byte // message as received
 }
 
-// payload returns what an IPv4 packet with ICMP in it carries.
-func payload(b []byte) ([]byte, ipInfo, bool) {
-	if len(b) < ipHeader || b[0]>>4 != 4 || b[9] != protoICMP {
-		return nil, ipInfo{}, false
+func parsePacket(b []byte) (icmpPacket, bool) {
+	h, err := icmp.ParseIPv4Header(b)
+	if err != nil || h.Version != ipv4.Version || h.Len < ipv4.HeaderLen || h.Protocol != unix.IPPROTO_ICMP {
+		return icmpPacket{}, false
 	}
-	head := int(b[0]&15) * 4
-	if head < ipHeader || len(b) < head {
-		return nil, ipInfo{}, false
+	m, err := icmp.ParseMessage(h.Protocol, b[h.Len:])
+	if err != nil {
+		return icmpPacket{}, false
 	}
-	return b[head:], ipInfo{netip.AddrFrom4([4]byte(b[12:16])), netip.AddrFrom4([4]byte(b[16:20])), int(b[8])}, true
+	src, _ := netip.AddrFromSlice(h.Src.To4())
+	dst, _ := netip.AddrFromSlice(h.Dst.To4())
+	return icmpPacket{src: src, dst: dst, ttl: h.TTL, message: m, raw: b[h.Len:]}, true
 }
 
-// unreachable are the codes of typeUnreachable.
-var unreachable = map[byte]string{
+// unreachable describes the codes of Destination Unreachable.
+var unreachable = map[int]string{
 	0: "network unreachable", 1: "host unreachable", 2: "protocol unreachable", 3: "port unreachable",
 	codeTooBig: "packet too big for a link on the way", 5: "source route failed",
 	9: "network administratively prohibited", 10: "host administratively prohibited", 13: "administratively prohibited: a filter refuses it",
-}
-
-// problem says what a router's message means; false: it is no answer to a request.
-func problem(typ, code byte) (string, bool) {
-	switch typ {
-	case typeUnreachable:
-		if text, ok := unreachable[code]; ok {
-			return text, true
-		}
-		return fmt.Sprintf("destination unreachable, code %d", code), true
-	case typeTimeExceeded:
-		return "time to live exceeded: packets go round in a circle, or too far", true
-	case typeParameter:
-		return "parameter problem", true
-	}
-	return "", false
 }

@@ -13,6 +13,21 @@ var (
 	mine   = cookie{1, 2, 3, 4, 5, 6, 7, 8}
 )
 
+// The fixtures are built byte by byte, so that they do not depend on x/net.
+const (
+	ipHeader      = 20
+	protoICMP     = 1
+	typeEchoReply = 0
+)
+
+func echo(id, seq uint16, c cookie, size int) []byte {
+	b, err := marshalEcho(id, seq, c, size)
+	if err != nil {
+		panic(err)
+	}
+	return b
+}
+
 // packet puts an IPv4 header before ICMP.
 func packet(from, to netip.Addr, ttl byte, icmp []byte) []byte {
 	b := make([]byte, ipHeader, ipHeader+len(icmp))
@@ -33,10 +48,10 @@ func reply(request []byte) []byte {
 
 // complaint is a router's message about a request.
 func complaint(typ, code byte, mtu uint16, about []byte) []byte {
-	b := make([]byte, icmpHeader)
+	b := make([]byte, icmpHeaderLen)
 	b[0], b[1] = typ, code
 	binary.BigEndian.PutUint16(b[6:], mtu)
-	return append(b, about[:min(len(about), ipHeader+icmpHeader)]...)
+	return append(b, about[:min(len(about), ipHeader+icmpHeaderLen)]...)
 }
 
 func TestChecksum(t *testing.T) {
@@ -46,7 +61,7 @@ func TestChecksum(t *testing.T) {
 		t.Errorf("%04x", got)
 	}
 	for _, size := range []int{0, 1, 7, 8, 56, 1472} {
-		if b := echo(7, 9, mine, size); Checksum(b) != 0 || len(b) != size+icmpHeader {
+		if b := echo(7, 9, mine, size); Checksum(b) != 0 || len(b) != size+icmpHeaderLen {
 			t.Errorf("size %d: %d bytes, checksum over the whole %04x", size, len(b), Checksum(b))
 		}
 	}
@@ -74,6 +89,12 @@ func TestParse(t *testing.T) {
 		{"host unreachable", packet(router, self, 60, complaint(3, 1, 0, sent)), answer{from: router, seq: 9, ttl: 60, bytes: 36, problem: "host unreachable"}, true},
 		{"too big", packet(router, self, 60, complaint(3, 4, 1400, sent)), answer{from: router, seq: 9, ttl: 60, bytes: 36, problem: "packet too big for a link on the way, MTU 1400", mtu: 1400}, true},
 		{"a circle", packet(router, self, 60, complaint(11, 0, 0, sent)), answer{from: router, seq: 9, ttl: 60, bytes: 36, problem: "time to live exceeded: packets go round in a circle, or too far"}, true},
+		{"parameter problem", packet(router, self, 60, complaint(12, 0, 0, sent)), answer{from: router, seq: 9, ttl: 60, bytes: 36, problem: "parameter problem"}, true},
+		{"long quote", packet(router, self, 60, append(complaint(3, 1, 0, nil), packet(self, target, 64, echo(7, 9, mine, 1400))[:548]...)), answer{from: router, seq: 9, ttl: 60, bytes: 556, problem: "host unreachable"}, true},
+		{"short quote", packet(router, self, 60, complaint(3, 1, 0, sent[:27])), answer{}, false},
+		{"quoted reply", packet(router, self, 60, complaint(3, 1, 0, packet(self, target, 64, reply(req)))), answer{}, false},
+		{"truncated error", packet(router, self, 60, complaint(3, 4, 1400, nil)[:7]), answer{}, false},
+		{"request from the target", packet(target, self, 62, req), answer{}, false},
 		{"a new code", packet(router, self, 60, complaint(3, 99, 0, sent)), answer{from: router, seq: 9, ttl: 60, bytes: 36, problem: "destination unreachable, code 99"}, true},
 		{"about a request to another", packet(router, self, 60, complaint(3, 1, 0, packet(self, router, 64, req))), answer{}, false},
 		{"about another socket", packet(router, self, 60, complaint(3, 1, 0, packet(self, target, 64, echo(8, 9, mine, 56)))), answer{}, false},

@@ -69,8 +69,10 @@ func (s *Socket) Close() error {
 
 // send sends one request.
 func (s *Socket) send(to netip.Addr, seq uint16, size int) error {
-	request := echo(s.id, seq, s.cookie, size)
-	var err error
+	request, err := marshalEcho(s.id, seq, s.cookie, size)
+	if err != nil {
+		return err
+	}
 	if e := s.control(func(fd int) { err = unix.Sendto(fd, request, 0, &unix.SockaddrInet4{Addr: to.As4()}) }); e != nil {
 		return e
 	}

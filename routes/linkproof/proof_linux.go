@@ -17,6 +17,8 @@ import (
 	"net/netip"
 	"time"
 
+	"golang.org/x/net/icmp"
+	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/ping"
@@ -26,10 +28,6 @@ const (
 	// Frames is how many have to arrive: what is sent is repeated until then.
 	Frames = 5
 	pause  = 10 * time.Millisecond
-
-	ipHeader   = 20
-	icmpHeader = 8
-	protoICMP  = 1
 )
 
 // Nonce tells the packets of one exchange from all others.
@@ -60,7 +58,11 @@ func (e Exchange) Run(ctx context.Context, enough bool) (heard int, err error) {
 	}
 	to := unix.SockaddrLinklayer{Protocol: networkOrder(unix.ETH_P_IP), Ifindex: e.Interface, Halen: uint8(len(e.MAC))}
 	copy(to.Addr[:], e.MAC)
-	packet, buf := e.packet(), make([]byte, 256)
+	packet, err := e.packet()
+	if err != nil {
+		return 0, fmt.Errorf("build probe packet: %w", err)
+	}
+	buf := make([]byte, 256)
 	var sent time.Time
 	for ctx.Err() == nil && (!enough || heard < Frames) {
 		if time.Since(sent) >= pause {
@@ -76,32 +78,46 @@ func (e Exchange) Run(ctx context.Context, enough bool) (heard int, err error) {
 		case err != nil:
 			return heard, fmt.Errorf("packet socket: %w", err)
 		}
-		if l, ok := from.(*unix.SockaddrLinklayer); ok && l.Pkttype != unix.PACKET_OUTGOING && e.is(buf[:n]) {
+		if l, ok := from.(*unix.SockaddrLinklayer); ok && l.Pkttype != unix.PACKET_OUTGOING && e.fromPeer(buf[:n]) {
 			heard++
 		}
 	}
 	return heard, nil
 }
 
-// packet is an echo reply, which hosts pass over when they have not asked.
-func (e Exchange) packet() []byte {
-	b := make([]byte, ipHeader+icmpHeader, ipHeader+icmpHeader+len(e.Nonce))
-	b = append(b, e.Nonce[:]...)
-	b[0], b[8], b[9] = 0x45, 64, protoICMP
-	binary.BigEndian.PutUint16(b[2:], uint16(len(b)))
-	copy(b[12:], e.From.AsSlice())
-	copy(b[16:], e.To.AsSlice())
-	binary.BigEndian.PutUint16(b[10:], ping.Checksum(b[:ipHeader]))
-	icmp := b[ipHeader:]
-	binary.BigEndian.PutUint16(icmp[2:], ping.Checksum(icmp))
-	return b
+// packet returns an IPv4 packet with an echo reply, which hosts ignore when unsolicited.
+func (e Exchange) packet() ([]byte, error) {
+	reply := icmp.Message{Type: ipv4.ICMPTypeEchoReply, Body: &icmp.Echo{Data: e.Nonce[:]}}
+	payload, err := reply.Marshal(nil)
+	if err != nil {
+		return nil, err
+	}
+	h := ipv4.Header{
+		Version: ipv4.Version, Len: ipv4.HeaderLen, TotalLen: ipv4.HeaderLen + len(payload),
+		TTL: 64, Protocol: unix.IPPROTO_ICMP, Src: e.From.AsSlice(), Dst: e.To.AsSlice(),
+	}
+	header, err := h.Marshal()
+	if err != nil {
+		return nil, err
+	}
+	// The kernel does not fill in the header checksum on a packet socket.
+	binary.BigEndian.PutUint16(header[10:], ping.Checksum(header))
+	return append(header, payload...), nil
 }
 
-// is reports whether b is the other side's packet.
-func (e Exchange) is(b []byte) bool {
-	return len(b) >= ipHeader+icmpHeader+len(e.Nonce) && b[0] == 0x45 && b[9] == protoICMP &&
-		bytes.Equal(b[12:16], e.To.AsSlice()) && bytes.Equal(b[16:20], e.From.AsSlice()) &&
-		bytes.Equal(b[ipHeader+icmpHeader:][:len(e.Nonce)], e.Nonce[:])
+// fromPeer reports whether b is the other side's packet.
+func (e Exchange) fromPeer(b []byte) bool {
+	h, err := icmp.ParseIPv4Header(b)
+	if err != nil || h.Version != ipv4.Version || h.Len != ipv4.HeaderLen || h.Protocol != unix.IPPROTO_ICMP ||
+		!h.Src.Equal(e.To.AsSlice()) || !h.Dst.Equal(e.From.AsSlice()) {
+		return false
+	}
+	m, err := icmp.ParseMessage(h.Protocol, b[h.Len:])
+	if err != nil {
+		return false
+	}
+	echo, ok := m.Body.(*icmp.Echo)
+	return ok && bytes.HasPrefix(echo.Data, e.Nonce[:])
 }
 
 func networkOrder(v uint16) uint16 {

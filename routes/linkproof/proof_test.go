@@ -2,6 +2,7 @@ package linkproof
 
 import (
 	"context"
+	"encoding/hex"
 	"net"
 	"net/netip"
 	"strings"
@@ -76,5 +77,29 @@ func TestExchange(t *testing.T) {
 	}, "; "))
 	if a, b := between(t, lan, 500*time.Millisecond); a+b > 0 {
 		t.Errorf("%d and %d arrived, though the switch drops the packets of containers", a, b)
+	}
+}
+
+// TestPacket pins the wire format, which nodes of other versions must recognise.
+func TestPacket(t *testing.T) {
+	t.Parallel()
+	a, b := netip.MustParseAddr("172.16.0.1"), netip.MustParseAddr("172.16.4.0")
+	sender := Exchange{From: a, To: b, Nonce: Nonce{7}}
+	packet, err := sender.packet()
+	const want = "4500002c0000000040011eb0ac100001ac100400" + "0000f8ff00000000" + "07000000000000000000000000000000"
+	if got := hex.EncodeToString(packet); err != nil || got != want {
+		t.Fatalf("got %s, %v; want %s", got, err, want)
+	}
+	receiver := Exchange{From: b, To: a, Nonce: Nonce{7}}
+	if !receiver.fromPeer(packet) || !receiver.fromPeer(append(packet, 0, 0)) {
+		t.Error("the packet is not recognised, with or without Ethernet padding")
+	}
+	if sender.fromPeer(packet) || (Exchange{From: b, To: a, Nonce: Nonce{8}}).fromPeer(packet) {
+		t.Error("a packet with the wrong direction or nonce is recognised")
+	}
+	for n := range packet {
+		if receiver.fromPeer(packet[:n]) {
+			t.Errorf("a packet truncated to %d bytes is recognised", n)
+		}
 	}
 }
