@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/ipam"
@@ -105,27 +107,19 @@ func (a *Agent) waitExit(ctx context.Context, proc Process, then func()) {
 	})
 }
 
-// A container can delete its interface as often as it likes: lostBurst repairs of one
-// endpoint's link may follow each other, then lostPause lies between two.
+// A container can delete its interface at any rate, so link repairs are limited:
+// repairBurst at once, then one per repairInterval.
 const (
-	lostBurst = 3
-	lostPause = 10 * time.Second
+	repairBurst    = 3
+	repairInterval = 10 * time.Second
 )
 
-// pace is when the next repairs of a link are due. The zero value lets lostBurst of them pass.
-type pace struct{ until time.Time }
-
-// wait returns how long the next repair has to wait.
-func (p pace) wait(now time.Time) time.Duration {
-	return max(0, p.until.Add(-(lostBurst-1)*lostPause).Sub(now))
-}
-
-// count counts a repair.
-func (p *pace) count(now time.Time) {
-	if p.until.Before(now) {
-		p.until = now
+// reserveRepair counts a link repair and returns its delay. The caller holds the agent's lock.
+func (c *container) reserveRepair(now time.Time) time.Duration {
+	if c.repairs == nil {
+		c.repairs = rate.NewLimiter(rate.Every(repairInterval), repairBurst)
 	}
-	p.until = p.until.Add(lostPause)
+	return c.repairs.ReserveN(now, 1).DelayFrom(now)
 }
 
 // Lost queues the container whose endpoint vanished from the kernel. That happens with every
@@ -140,8 +134,7 @@ func (a *Agent) Lost(o ipam.Owner, what string) {
 	}
 	h := a.hintLocked(s)
 	h.repair, h.lost = true, what
-	wait := c.lost.wait(a.now())
-	c.lost.count(a.now())
+	wait := c.reserveRepair(a.now())
 	a.mu.Unlock()
 	a.queue.addAfter(s, wait)
 }

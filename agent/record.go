@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/failpoint"
@@ -69,9 +71,9 @@ type container struct {
 	labels    map[string]string
 	name      string // what nerdctl calls the container
 	taskPID   int
-	judged    *judged // nil: not looked at yet
-	lost      pace    // of making a lost link again
-	unsettled bool    // the container is not as it should be: look again at each listing
+	judged    *judged       // nil: not looked at yet
+	repairs   *rate.Limiter // of link repairs; nil before the first
+	unsettled bool          // the container is not as it should be: look again at each listing
 }
 
 // record is the lease and the endpoint of one owner, that is of one interface of a container.

@@ -40,7 +40,7 @@ func (p *Port) EnterJoin(ctx context.Context, from netip.Addr) (forgive func(), 
 	if !p.asked.allow(who, time.Now()) {
 		return nil, ErrTooMany
 	}
-	return func() { p.asked.forgive(who) }, nil
+	return func() { p.asked.refund(who, time.Now()) }, nil
 }
 
 // JoinerOf returns the address that a request to join came from, as far as limits go; the

@@ -83,9 +83,34 @@ func TestRemoteIP(t *testing.T) {
 	}
 }
 
+// TestRateRefund: a refund returns one token, also after later events, and never exceeds the burst.
+func TestRateRefund(t *testing.T) {
+	t.Parallel()
+	for refunds, want := range []int{0, 1, 2, 2, 2} {
+		l := newKeyedLimiter[string](2, time.Hour)
+		now := time.Unix(1000, 0)
+		l.allow("a", now)
+		l.allow("a", now.Add(time.Second))
+		now = now.Add(time.Minute)
+		for range refunds {
+			l.refund("a", now)
+			l.refund("unknown", now)
+		}
+		got := 0
+		for range 5 {
+			if l.allow("a", now) {
+				got++
+			}
+		}
+		if got != want {
+			t.Errorf("after %d refunds: %d events allowed, want %d", refunds, got, want)
+		}
+	}
+}
+
 func TestRate(t *testing.T) {
 	t.Parallel()
-	r := &rate[netip.Addr]{burst: 2, every: time.Second}
+	r := newKeyedLimiter[netip.Addr](2, time.Second)
 	at := time.Unix(1000, 0)
 	x, y := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	for i, c := range []struct {
@@ -105,8 +130,8 @@ func TestRate(t *testing.T) {
 	for i := range 3 * maxBuckets { // many strangers do not fill the memory
 		r.allow(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), at)
 	}
-	if len(r.taken) > maxBuckets {
-		t.Errorf("%d buckets", len(r.taken))
+	if len(r.buckets) > maxBuckets {
+		t.Errorf("%d buckets", len(r.buckets))
 	}
 }
 

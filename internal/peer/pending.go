@@ -4,7 +4,6 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"time"
 )
 
 // pending bounds the connections whose handshake is not over. A new one is never
@@ -88,70 +87,5 @@ func (p *pending) closeAll() {
 	p.closed = true
 	for _, w := range p.list {
 		w.c.Close()
-	}
-}
-
-// rate allows each K, an address for one, burst events at once and one more each interval.
-type rate[K comparable] struct {
-	burst int
-	every time.Duration
-
-	mu    sync.Mutex // guards what follows
-	taken map[K]bucket
-}
-
-// bucket: level events were counted at the time at; it drains one each interval.
-type bucket struct {
-	level float64
-	at    time.Time
-}
-
-// maxBuckets bounds the memory that strangers can take; when it is reached, the
-// addresses that have been quiet longest are forgotten.
-const maxBuckets = 4096
-
-func (r *rate[K]) allow(from K, now time.Time) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.taken == nil {
-		r.taken = map[K]bucket{}
-	}
-	b := r.drained(r.taken[from], now)
-	if b.level+1 > float64(r.burst) {
-		return false
-	}
-	if len(r.taken) >= maxBuckets {
-		r.prune(now)
-	}
-	r.taken[from] = bucket{b.level + 1, now}
-	return true
-}
-
-// forgive takes back what allow has counted last.
-func (r *rate[K]) forgive(from K) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if b, ok := r.taken[from]; ok {
-		b.level = max(0, b.level-1)
-		r.taken[from] = b
-	}
-}
-
-func (r *rate[K]) drained(b bucket, now time.Time) bucket {
-	if b.at.IsZero() {
-		return bucket{0, now}
-	}
-	return bucket{max(0, b.level-float64(now.Sub(b.at))/float64(r.every)), now}
-}
-
-// prune drops what has drained, and the whole table if nothing has.
-func (r *rate[K]) prune(now time.Time) {
-	for a, b := range r.taken {
-		if r.drained(b, now).level == 0 {
-			delete(r.taken, a)
-		}
-	}
-	if len(r.taken) >= maxBuckets {
-		clear(r.taken)
 	}
 }

@@ -29,8 +29,8 @@ type Port struct {
 	pending  *pending
 	turns    turns
 	registry *registry
-	joins    *rate[netip.Addr] // connections of joining machines
-	asked    *rate[asker]      // wrong requests to join
+	joins    *keyedLimiter[netip.Addr] // connections of joining machines
+	asked    *keyedLimiter[asker]      // wrong requests to join
 	quiet    *quiet
 	wg       sync.WaitGroup // of the handshakes
 
@@ -105,8 +105,8 @@ func New(cfg Config) (*Port, error) {
 			maxPerNode: cfg.MaxPerNode, maxJoins: cfg.MaxJoins, maxJoinsPerIP: cfg.MaxJoinsPerIP,
 			conns: map[*conn]struct{}{},
 		},
-		joins:   &rate[netip.Addr]{burst: cfg.JoinBurst, every: cfg.JoinEvery},
-		asked:   &rate[asker]{burst: cfg.JoinBurst, every: cfg.JoinEvery},
+		joins:   newKeyedLimiter[netip.Addr](cfg.JoinBurst, cfg.JoinEvery),
+		asked:   newKeyedLimiter[asker](cfg.JoinBurst, cfg.JoinEvery),
 		quiet:   &quiet{log: cfg.Logger},
 		clients: map[ipam.NodeID]*http.Client{},
 	}
