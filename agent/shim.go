@@ -1,11 +1,11 @@
 package agent
 
 import (
-	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"stellar.io/stellar/events"
 )
@@ -19,22 +19,20 @@ type shimChecker interface {
 
 func (kernel) childOfShim(pid int, key events.Key) bool { return childOfShim("/proc", pid, key) }
 
-// childOfShim reads the procfs that is mounted at proc. Any process can choose its command line,
+// childOfShim reads the procfs that is mounted at mount. Any process can choose its command line,
 // so the parent must also run as root and in the PID namespace of that procfs.
-func childOfShim(proc string, pid int, key events.Key) bool {
-	parent := statusField(fmt.Sprintf("%s/%d", proc, pid), "PPid")
-	if len(parent) != 1 {
-		return false
-	}
-	dir := filepath.Join(proc, parent[0])
-	if uids := statusField(dir, "Uid"); len(uids) == 0 || uids[0] != "0" || len(statusField(dir, "NSpid")) != 1 {
-		return false
-	}
-	cmdline, err := os.ReadFile(filepath.Join(dir, "cmdline"))
+func childOfShim(mount string, pid int, key events.Key) bool {
+	parent, err := parentOf(mount, pid)
 	if err != nil {
 		return false
 	}
-	args := strings.Split(string(cmdline), "\x00")
+	if status, err := parent.NewStatus(); err != nil || status.UIDs[0] != 0 || len(status.NSpids) != 1 {
+		return false
+	}
+	args, err := parent.CmdLine()
+	if err != nil || len(args) == 0 {
+		return false
+	}
 	hasFlag := func(name, value string) bool {
 		i := slices.Index(args, name)
 		return i > 0 && i+1 < len(args) && args[i+1] == value
@@ -42,17 +40,18 @@ func childOfShim(proc string, pid int, key events.Key) bool {
 	return strings.HasPrefix(filepath.Base(args[0]), "containerd-shim") && hasFlag("-namespace", key.Namespace) && hasFlag("-id", key.ID)
 }
 
-// statusField returns the values of one line of the status file in a process's directory, nil
-// if it cannot be read.
-func statusField(dir, name string) []string {
-	status, err := os.ReadFile(filepath.Join(dir, "status"))
+func parentOf(mount string, pid int) (procfs.Proc, error) {
+	fs, err := procfs.NewFS(mount)
 	if err != nil {
-		return nil
+		return procfs.Proc{}, err
 	}
-	for line := range strings.Lines(string(status)) {
-		if values, ok := strings.CutPrefix(line, name+":"); ok {
-			return strings.Fields(values)
-		}
+	child, err := fs.Proc(pid)
+	if err != nil {
+		return procfs.Proc{}, err
 	}
-	return nil
+	stat, err := child.Stat()
+	if err != nil {
+		return procfs.Proc{}, err
+	}
+	return fs.Proc(stat.PPID)
 }

@@ -27,11 +27,12 @@ func TestChildOfShim(t *testing.T) {
 		{"flag without a value", root, "containerd-shim -namespace default -id", false},
 		{"not root", "Uid:\t1000\t1000\t1000\t1000\nNSpid:\t7\n", shim, false},
 		{"in a container", "Uid:\t0\t0\t0\t0\nNSpid:\t7\t1\n", shim, false},
+		{"no command line", root, "", false},
 		{"empty files", "", "", false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			proc := t.TempDir()
-			for name, text := range map[string]string{"9/status": "PPid:\t7\n", "7/status": tt.status, "7/cmdline": strings.ReplaceAll(tt.cmdline, " ", "\x00")} {
+			for name, text := range map[string]string{"9/stat": "9 (a) S 1 (b) S 7" + strings.Repeat(" 0", 48) + "\n", "7/status": tt.status, "7/cmdline": strings.ReplaceAll(tt.cmdline, " ", "\x00")} {
 				path := filepath.Join(proc, name)
 				if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 					t.Fatal(err)

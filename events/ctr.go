@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"syscall"
+
+	"github.com/prometheus/procfs"
 )
 
 // newestProcesses bounds how many processes CtrCNI looks at. The one that it looks for has
@@ -18,26 +20,19 @@ const newestProcesses = 256
 // who had taken the interface by then would make it fail. It reads the command lines of
 // root's newest processes, which takes some milliseconds.
 func CtrCNI(key Key) bool {
-	entries, err := os.ReadDir("/proc")
+	procs, err := procfs.AllProcs()
 	if err != nil {
 		return false
 	}
-	var pids []int
-	for _, e := range entries {
-		if pid, err := strconv.Atoi(e.Name()); err == nil {
-			pids = append(pids, pid)
-		}
-	}
 	last := lastPID()
-	age := func(pid int) int { return (last - pid + maxPID) % maxPID } // numbers begin anew
-	slices.SortFunc(pids, func(a, b int) int { return age(a) - age(b) })
-	for _, pid := range pids[:min(len(pids), newestProcesses)] {
-		dir := "/proc/" + strconv.Itoa(pid)
-		line, err := os.ReadFile(dir + "/cmdline")
-		if err != nil || !runsWithCNI(line, key.ID) {
+	age := func(p procfs.Proc) int { return (last - p.PID + maxPID) % maxPID } // PIDs wrap around
+	slices.SortFunc(procs, func(a, b procfs.Proc) int { return age(a) - age(b) })
+	for _, p := range procs[:min(len(procs), newestProcesses)] {
+		args, err := p.CmdLine()
+		if err != nil || !runsWithCNI(args, key.ID) {
 			continue
 		}
-		if st, err := os.Stat(dir); err == nil && st.Sys().(*syscall.Stat_t).Uid == 0 {
+		if st, err := os.Stat("/proc/" + strconv.Itoa(p.PID)); err == nil && st.Sys().(*syscall.Stat_t).Uid == 0 {
 			return true
 		}
 	}
@@ -59,13 +54,12 @@ func lastPID() int {
 }
 
 // runsWithCNI reports whether a command line is `ctr run --cni IMAGE ID`.
-func runsWithCNI(line []byte, id string) bool {
-	args := bytes.Split(bytes.TrimRight(line, "\x00"), []byte{0})
-	if filepath.Base(string(args[0])) != "ctr" {
+func runsWithCNI(args []string, id string) bool {
+	if len(args) == 0 || filepath.Base(args[0]) != "ctr" {
 		return false
 	}
 	has := func(words ...string) bool {
-		return slices.ContainsFunc(args[1:], func(a []byte) bool { return slices.Contains(words, string(a)) })
+		return slices.ContainsFunc(args[1:], func(a string) bool { return slices.Contains(words, a) })
 	}
 	return has("run") && has("--cni", "-cni", "--cni=true", "-cni=true") && has(id)
 }

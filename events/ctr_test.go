@@ -18,7 +18,7 @@ func TestRunsWithCNI(t *testing.T) {
 		"ctr run --cni=false busybox web":                  false,
 		"ctr c create --label a=--cni docker.io/x/run web": false,
 	} {
-		if got := runsWithCNI([]byte(strings.ReplaceAll(line, " ", "\x00")+"\x00"), "web"); got != want {
+		if got := runsWithCNI(strings.Fields(line), "web"); got != want {
 			t.Errorf("%q: %t", line, got)
 		}
 	}

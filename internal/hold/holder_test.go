@@ -198,17 +198,3 @@ func TestRefused(t *testing.T) {
 		})
 	}
 }
-
-func TestReasons(t *testing.T) {
-	for status, want := range map[string]bool{
-		"Name:\tx\nCapEff:\t000001ffffffffff\n": true,
-		"CapEff:\t0000000000080000\n":           true,
-		"CapEff:\t000001fffff7ffff\n":           false,
-		"CapEff:\tnonsense\n":                   false,
-		"":                                      false,
-	} {
-		if got := hasPtrace(status); got != want {
-			t.Errorf("hasPtrace(%q) = %v", status, got)
-		}
-	}
-}

@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"strconv"
 	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -23,8 +25,9 @@ func preferThread() {
 // demanded even where a seizure would be permitted without: a program that is
 // traced without it does not get the privileges that its file gives.
 func probe() string {
-	status, _ := os.ReadFile("/proc/thread-self/status")
-	if !hasPtrace(string(status)) {
+	runtime.LockOSThread() // capabilities are per thread
+	defer runtime.UnlockOSThread()
+	if thread, err := procfs.NewProc(unix.Gettid()); err != nil || !hasPtrace(thread) {
 		return "ptrace is not permitted: CAP_SYS_PTRACE is missing"
 	}
 	// No process has the number 0: a kernel that permits the call does not find it.
@@ -34,15 +37,10 @@ func probe() string {
 	return yama()
 }
 
-// hasPtrace reads CapEff of /proc/PID/status.
-func hasPtrace(status string) bool {
-	for line := range strings.Lines(status) {
-		if hex, ok := strings.CutPrefix(line, "CapEff:"); ok {
-			caps, err := strconv.ParseUint(strings.TrimSpace(hex), 16, 64)
-			return err == nil && caps&(1<<unix.CAP_SYS_PTRACE) != 0
-		}
-	}
-	return false
+// hasPtrace reports whether CAP_SYS_PTRACE is in the effective set of thread.
+func hasPtrace(thread procfs.Proc) bool {
+	status, err := thread.NewStatus()
+	return err == nil && status.CapEff&(1<<unix.CAP_SYS_PTRACE) != 0
 }
 
 // yama: only its scope 3 refuses a tracer that has CAP_SYS_PTRACE.
@@ -56,6 +54,7 @@ func yama() string {
 
 // refusal says why pid could not be seized.
 func refusal(pid int, err error) string {
+	// procfs.ProcStatus has no TracerPid.
 	status, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/status")
 	for line := range strings.Lines(string(status)) {
 		if tracer, ok := strings.CutPrefix(line, "TracerPid:"); ok && strings.TrimSpace(tracer) != "0" {

@@ -1,18 +1,18 @@
 package procfs
 
 import (
-	"bufio"
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"iter"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/prometheus/procfs"
 )
 
 // States of a socket, of the kernel's tcp_states.h; UDP uses them, too: one that is
@@ -29,62 +29,51 @@ type Socket struct {
 	Inode         string
 }
 
-// Sockets yields the sockets of the calling thread's network namespace, by table: tcp,
-// tcp6, udp or udp6. An IPv4 address is one in every table. A table that the kernel does
-// not have is empty.
+// Sockets yields the sockets of the calling thread's network namespace from one table: tcp,
+// tcp6, udp or udp6. IPv4-mapped addresses are unmapped. A table that the kernel lacks is empty.
 func Sockets(table string) iter.Seq2[Socket, error] {
 	return func(yield func(Socket, error) bool) {
-		f, err := os.Open("/proc/thread-self/net/" + table)
-		if errors.Is(err, os.ErrNotExist) {
-			return
-		}
-		if err != nil {
+		lines, err := readTable(table)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			yield(Socket{}, err)
 			return
 		}
-		defer f.Close()
-		lines := bufio.NewScanner(f)
-		for lines.Scan() {
-			if s, ok := parseSocket(lines.Text()); ok && !yield(s, nil) {
+		for _, l := range lines {
+			s := Socket{
+				Local: addrPort(l.LocalAddr, l.LocalPort), Remote: addrPort(l.RemAddr, l.RemPort),
+				State: uint8(l.St), Inode: strconv.FormatUint(l.Inode, 10),
+			}
+			if !yield(s, nil) {
 				return
 			}
 		}
-		if err := lines.Err(); err != nil {
-			yield(Socket{}, err)
-		}
 	}
 }
 
-func parseSocket(line string) (s Socket, ok bool) {
-	f := strings.Fields(line)
-	if len(f) < 10 {
-		return s, false
-	}
-	state, err := strconv.ParseUint(f[3], 16, 8)
+func readTable(table string) (procfs.NetTCP, error) {
+	// /proc/net would show the namespace of the main thread.
+	thread, err := procfs.NewFS("/proc/thread-self")
 	if err != nil {
-		return s, false // the heading
+		return nil, err
 	}
-	local, ok1 := socketAddr(f[1])
-	remote, ok2 := socketAddr(f[2])
-	return Socket{local, remote, uint8(state), f[9]}, ok1 && ok2
+	switch table {
+	case "tcp":
+		return thread.NetTCP()
+	case "tcp6":
+		return thread.NetTCP6()
+	case "udp":
+		lines, err := thread.NetUDP()
+		return procfs.NetTCP(lines), err
+	case "udp6":
+		lines, err := thread.NetUDP6()
+		return procfs.NetTCP(lines), err
+	}
+	return nil, fmt.Errorf("unknown socket table %q", table)
 }
 
-// socketAddr reads an address as /proc/net has it: words in the machine's order.
-func socketAddr(s string) (netip.AddrPort, bool) {
-	host, port, _ := strings.Cut(s, ":")
-	p, err := strconv.ParseUint(port, 16, 16)
-	if err != nil {
-		return netip.AddrPort{}, false
-	}
-	raw, err := hex.DecodeString(host)
-	if err != nil || len(raw)%4 != 0 {
-		return netip.AddrPort{}, false
-	}
-	for i := 0; i < len(raw); i += 4 {
-		binary.NativeEndian.PutUint32(raw[i:], binary.BigEndian.Uint32(raw[i:]))
-	}
-	a, ok := netip.AddrFromSlice(raw)
-	return netip.AddrPortFrom(a.Unmap(), uint16(p)), ok
+func addrPort(ip net.IP, port uint64) netip.AddrPort {
+	addr, _ := netip.AddrFromSlice(ip) // the parser returns 4 or 16 bytes
+	return netip.AddrPortFrom(addr.Unmap(), uint16(port))
 }
 
 // SocketOwner names the process that has a socket, as "nginx (pid 12)"; "": nobody was found.

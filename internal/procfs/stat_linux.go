@@ -1,13 +1,12 @@
-// Package procfs reads what /proc says of a process.
+// Package procfs derives process state and socket lists from /proc, which
+// github.com/prometheus/procfs parses.
 package procfs
 
 import (
-	"bytes"
-	"fmt"
 	"os"
-	"strconv"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -20,9 +19,6 @@ const (
 	flagExiting    = 0x4
 	flagForkNoExec = 0x40
 	flagKThread    = 0x200000
-
-	// Fields of /proc/PID/stat, counted from 1 as proc(5) does.
-	fieldState, fieldParent, fieldFlags, fieldStart = 3, 4, 9, 22
 )
 
 // Tick is the resolution of start times.
@@ -43,16 +39,28 @@ type Stat struct {
 	Dead bool
 }
 
-// ReadStat reads what pid is now. The error of a process that does not exist is
-// os.ErrNotExist, or ESRCH when it goes while it is looked at.
+// ReadStat returns the current state of pid. The error is os.ErrNotExist if the process
+// does not exist, or ESRCH if it is reaped during the read.
 func ReadStat(pid int) (Stat, error) {
-	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	proc, err := procfs.NewProc(pid)
 	if err != nil {
 		return Stat{}, err
 	}
-	s, err := ParseStat(b)
-	s.PID = pid
-	return s, err
+	return statOf(proc)
+}
+
+func statOf(proc procfs.Proc) (Stat, error) {
+	s, err := proc.Stat()
+	if err != nil {
+		return Stat{}, err
+	}
+	return Stat{
+		PID: s.PID, Parent: s.PPID, Start: s.Starttime,
+		ForkedOnly: s.Flags&flagForkNoExec != 0,
+		Kernel:     s.Flags&flagKThread != 0,
+		Exiting:    s.Flags&flagExiting != 0,
+		Dead:       s.State == "Z" || s.State == "X" || s.State == "x",
+	}, nil
 }
 
 // ReadLive is ReadStat for a process that has not exited; one that has is
@@ -63,40 +71,6 @@ func ReadLive(pid int) (Stat, error) {
 		return Stat{}, os.ErrProcessDone
 	}
 	return s, err
-}
-
-// ParseStat decodes the file, without its PID. The second field is the name in
-// parentheses, which may hold anything, so fields are counted from the last one.
-func ParseStat(b []byte) (Stat, error) {
-	i := bytes.LastIndexByte(b, ')')
-	if i < 0 {
-		return Stat{}, fmt.Errorf("stat line %q", b)
-	}
-	f := bytes.Fields(b[i+1:]) // f[0] is the state
-	if len(f) <= fieldStart-fieldState {
-		return Stat{}, fmt.Errorf("stat line of %d fields", len(f)+2)
-	}
-	number := func(field, bits int) (uint64, error) {
-		return strconv.ParseUint(string(f[field-fieldState]), 10, bits)
-	}
-	parent, err := number(fieldParent, 31)
-	if err != nil {
-		return Stat{}, fmt.Errorf("stat parent: %w", err)
-	}
-	flags, err := number(fieldFlags, 32)
-	if err != nil {
-		return Stat{}, fmt.Errorf("stat flags: %w", err)
-	}
-	start, err := number(fieldStart, 63)
-	if err != nil {
-		return Stat{}, fmt.Errorf("stat start time: %w", err)
-	}
-	s := Stat{Parent: int(parent), Start: start, ForkedOnly: flags&flagForkNoExec != 0, Kernel: flags&flagKThread != 0, Exiting: flags&flagExiting != 0}
-	switch f[0][0] {
-	case 'Z', 'X', 'x':
-		s.Dead = true
-	}
-	return s, nil
 }
 
 // StartedAfter reports whether the process was started later than t. Both are

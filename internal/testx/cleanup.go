@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // dirPrefix begins the name of every directory made here.
@@ -140,11 +142,14 @@ func (c *Containerd) remains() []process {
 }
 
 func (c *Containerd) isShim(pid int) bool {
-	args, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	proc, err := procfs.NewProc(pid)
 	if err != nil {
 		return false
 	}
-	list := strings.Split(string(args), "\x00")
+	list, err := proc.CmdLine()
+	if err != nil || len(list) == 0 {
+		return false
+	}
 	return strings.Contains(filepath.Base(list[0]), "containerd-shim") && slices.ContainsFunc(list, func(arg string) bool {
 		return arg == c.Address || arg == c.Address+".ttrpc"
 	})

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/config"
@@ -62,25 +63,28 @@ type daemon struct {
 }
 
 func daemonOf(pid int) (daemon, error) {
-	dir := "/proc/" + strconv.Itoa(pid)
-	environ, err := os.ReadFile(dir + "/environ")
+	proc, err := procfs.NewProc(pid)
 	if err != nil {
 		return daemon{}, err
 	}
-	cmdline, err := os.ReadFile(dir + "/cmdline")
+	environ, err := proc.Environ()
 	if err != nil {
 		return daemon{}, err
 	}
-	d := daemon{root: dir + "/root", path: defaultPath, env: []string{}} // nil would be our own
-	for e := range bytes.SplitSeq(environ, []byte{0}) {
-		if len(e) > 0 {
-			d.env = append(d.env, string(e))
+	args, err := proc.CmdLine()
+	if err != nil {
+		return daemon{}, err
+	}
+	d := daemon{root: "/proc/" + strconv.Itoa(pid) + "/root", path: defaultPath, env: []string{}} // nil would be our own
+	for _, e := range environ {
+		if e != "" {
+			d.env = append(d.env, e)
 		}
-		if p, ok := strings.CutPrefix(string(e), "PATH="); ok && p != "" {
+		if p, ok := strings.CutPrefix(e, "PATH="); ok && p != "" {
 			d.path = p
 		}
 	}
-	d.config = configOf(strings.Split(string(cmdline), "\x00"))
+	d.config = configOf(args)
 	return d, nil
 }
 
