@@ -9,11 +9,11 @@ import (
 )
 
 // OwnName answers requests that call this machine by an address or by a name that is
-// its own: see Host.
-func OwnName(node string, next http.Handler) http.Handler {
+// its own: see Host. domains returns the domains that may follow the host name.
+func OwnName(node string, domains func() []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, _ := Host(r)
-		if name != "" && name != "localhost" && !strings.EqualFold(name, node) && !hasName(name, "/etc/hosts", "/etc/resolv.conf") {
+		if name != "" && name != "localhost" && !strings.EqualFold(name, node) && !hasName(name, "/etc/hosts", domains) {
 			http.Error(w, fmt.Sprintf("%.80q is not known to be a name of this machine\nask for an address or the host name, or add the name to /etc/hosts there", name),
 				http.StatusMisdirectedRequest)
 			return
@@ -22,10 +22,10 @@ func OwnName(node string, next http.Handler) http.Handler {
 	})
 }
 
-// hasName reports whether name is the host's, by itself or in a domain that resolv.conf
-// searches, or is in the file of hosts, whatever its address: nobody else decides where
+// hasName reports whether name is the host's, by itself or in one of the
+// domains, or is in the file of hosts, whatever its address: nobody else decides where
 // that name leads.
-func hasName(name, hosts, resolv string) bool {
+func hasName(name, hosts string, domains func() []string) bool {
 	host, _ := os.Hostname() // "": no name is this
 	host = strings.ToLower(host)
 	if name == host {
@@ -38,16 +38,8 @@ func hasName(name, hosts, resolv string) bool {
 	}
 	short, _, _ := strings.Cut(host, ".")
 	domain, ok := strings.CutPrefix(name, short+".")
-	if !ok || short == "" {
-		return false
-	}
-	for fields := range fieldsOf(resolv) {
-		if (fields[0] == "search" || fields[0] == "domain") &&
-			slices.ContainsFunc(fields[1:], func(f string) bool { return strings.EqualFold(strings.TrimSuffix(f, "."), domain) }) {
-			return true
-		}
-	}
-	return false
+	return ok && short != "" &&
+		slices.ContainsFunc(domains(), func(d string) bool { return strings.EqualFold(strings.TrimSuffix(d, "."), domain) })
 }
 
 // fieldsOf yields the words of each line, without comments. A file that cannot be read

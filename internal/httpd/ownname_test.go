@@ -17,7 +17,7 @@ func TestOwnName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := OwnName("db-7", http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	h := OwnName("db-7", func() []string { return nil }, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	for _, tc := range []struct {
 		host string
 		want int
@@ -51,16 +51,16 @@ func TestHasName(t *testing.T) {
 		return path
 	}
 	hosts := file("hosts", "\ufeff127.0.0.1 localhost # not.this\r\n10.0.0.9\tMetrics.Example.com m\r\n")
-	resolv := file("resolv.conf", "nameserver 10.0.0.1\nsearch corp.example. Lab.example\n")
+	domains := func() []string { return []string{"corp.example.", "Lab.example"} }
 	for name, want := range map[string]bool{
 		"metrics.example.com": true, "m": true, "not.this": false, "10.0.0.9": false, short + ".corp.example": true, short + ".lab.example": true,
 		short + ".other.example": false, "x.corp.example": false, "corp.example": false,
 	} {
-		if got := hasName(name, hosts, resolv); got != want {
+		if got := hasName(name, hosts, domains); got != want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
-	if hasName("m", hosts+"-", resolv+"-") {
+	if hasName("m", hosts+"-", domains) {
 		t.Error("a name from files that are not there")
 	}
 }

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/resolvconf"
 )
 
 const (
@@ -90,36 +92,23 @@ func (r *resolver) reread() {
 	if err != nil || r.file != nil && os.SameFile(info, r.file) && info.ModTime().Equal(r.file.ModTime()) && info.Size() == r.file.Size() {
 		return
 	}
-	text, err := os.ReadFile(r.path)
+	conf, err := resolvconf.Read(r.path)
 	if err != nil {
 		return
 	}
 	r.file = info
-	r.servers, r.search = parseResolvConf(string(text), r.port)
+	r.servers, r.search = upstreams(conf, r.port)
 	clear(r.missed)
 	clear(r.until)
 }
 
-// parseResolvConf reads what resolv.conf(5) says, the last search or domain line of several.
-func parseResolvConf(text string, port uint16) (servers []netip.AddrPort, search []string) {
-	for line := range strings.Lines(text) {
-		f := strings.Fields(line)
-		if len(f) < 2 {
-			continue
-		}
-		switch f[0] {
-		case "nameserver":
-			if a, err := netip.ParseAddr(f[1]); err == nil && len(servers) < maxServers {
-				servers = append(servers, netip.AddrPortFrom(a.Unmap(), port))
-			}
-		case "search", "domain":
-			search = nil
-			for _, d := range f[1:] {
-				if d != "." {
-					search = append(search, dns.CanonicalName(d))
-				}
-			}
-		}
+// upstreams returns the servers that libc would ask, and the canonical search domains.
+func upstreams(conf resolvconf.Settings, port uint16) (servers []netip.AddrPort, search []string) {
+	for _, addr := range conf.Servers[:min(len(conf.Servers), maxServers)] {
+		servers = append(servers, netip.AddrPortFrom(addr.Unmap(), port))
+	}
+	for _, domain := range conf.Search {
+		search = append(search, dns.CanonicalName(domain))
 	}
 	if len(servers) == 0 {
 		servers = []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), port)}

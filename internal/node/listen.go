@@ -51,7 +51,7 @@ func (n *Node) serve(ctx context.Context, g *errgroup.Group) (err error) {
 			return fmt.Errorf("metrics and health: %w", err)
 		}
 		n.log.Info("metrics and health", "address", port.Addr().String())
-		srv := httpd.Server{Name: "metrics and health", Handler: httpd.OwnName(n.id.Name, n.Handler(n.reg)), Connections: scrapers, Brief: true, Logger: n.log}
+		srv := httpd.Server{Name: "metrics and health", Handler: httpd.OwnName(n.id.Name, hostDomains, n.Handler(n.reg)), Connections: scrapers, Brief: true, Logger: n.log}
 		run = append(run, func() error { return srv.Run(ctx, port) })
 	}
 	for _, f := range run {

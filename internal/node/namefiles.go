@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"os"
 
 	"golang.org/x/sync/errgroup"
 
@@ -23,13 +22,18 @@ func (p *parts) resolver(network string) (servers []netip.Addr, search []string)
 	return []netip.Addr{p.gateway()}, names.Search(network)
 }
 
+const hostResolvConf = "/etc/resolv.conf"
+
 // hostSearch returns the domains that this host searches.
 func hostSearch() []string {
-	text, err := os.ReadFile("/etc/resolv.conf")
-	if err != nil {
-		return nil // a host without one searches none
-	}
-	return resolvconf.Search(text)
+	conf, _ := resolvconf.Read(hostResolvConf) // a host without one searches none
+	return conf.Search
+}
+
+// hostDomains returns every domain that this host's resolv.conf names.
+func hostDomains() []string {
+	conf, _ := resolvconf.Read(hostResolvConf) // a missing file names none
+	return conf.Domains
 }
 
 // nameFiles are resolvconf's as the agent uses them.

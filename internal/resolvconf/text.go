@@ -39,18 +39,6 @@ func conf(servers []netip.Addr, search []string) []byte {
 	return b.Bytes()
 }
 
-// Search returns the domains that a resolv.conf searches: of several lines the last counts.
-func Search(conf []byte) (domains []string) {
-	for line := range strings.Lines(string(conf)) {
-		f := strings.Fields(line)
-		if len(f) < 2 || f[0] != "search" && f[0] != "domain" {
-			continue
-		}
-		domains = slices.DeleteFunc(f[1:], func(d string) bool { return d == "." })
-	}
-	return domains
-}
-
 // mark ends our line of a hosts file.
 const mark = "# stellar"
 

@@ -2,7 +2,6 @@ package resolvconf
 
 import (
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -20,22 +19,6 @@ func TestConf(t *testing.T) {
 	for line := range strings.Lines(string(conf(servers, []string{long, long, long, long, long, long}))) {
 		if !strings.HasPrefix(line, "#") && len(line) > maxSearch+len("search\n") {
 			t.Errorf("%d characters are searched", len(line))
-		}
-	}
-}
-
-func TestSearch(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string][]string{
-		"":                              nil,
-		"nameserver 1.1.1.1\n":          nil,
-		"search a b\n":                  {"a", "b"},
-		"domain a\nsearch b c":          {"b", "c"},
-		"search .\n":                    {},
-		"  search\ta\n#search c\nx y\n": {"a"},
-	} {
-		if got := Search([]byte(text)); !slices.Equal(got, want) {
-			t.Errorf("%q: %q, want %q", text, got, want)
 		}
 	}
 }
