@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/chromedp/chromedp"
+
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/chrome"
 )
@@ -19,9 +21,9 @@ func startWeb(t testing.TB) (*node, *chrome.Page) {
 	file := writeConfig(t, webConfig)
 	n := startNode(t, nodeOptions{flags: []string{"--config", file}})
 	url := strings.TrimSpace(n.host.Run(t, binary, "web", "--config", file, "--data-dir", filepath.Join(n.dir, "data")))
-	p := chrome.Start(t, n.host).Page(t)
+	p := chrome.Start(t, n.host, url).Page(t)
 	p.Scheme("light")
-	p.Open(url)
+	chrome.Run(p, chromedp.Navigate(url))
 	p.Until(quiet, "the page is live", webLive)
 	return n, p
 }
@@ -47,14 +49,14 @@ func TestWebPage(t *testing.T) {
 	p.Until(quiet, "with all that is known of it", webSays("The attach took")+" && "+webSays(e.HostIfname))
 	n.runContainer(testx.Run{ID: "bad", Labels: networked("ip", "1.2.3.4.5")})
 	p.Until(quiet, "a rejection has its reason", webSays("rejected")+" && "+webSays("1.2.3.4.5"))
-	p.Picture("../bin/pictures/agent-endpoints.png", true)
+	p.Save("../bin/pictures/agent-endpoints.png", chromedp.FullScreenshot(100))
 	view("events")
 	p.Until(quiet, "the events", webSays("attach")+" && "+webSays("default/web"))
 	view("routes")
 	p.Until(quiet, "the own route, without drift", webSays("no drift")+" && "+webSays("stellar0"))
 	view("raft")
 	p.Until(quiet, "Raft", webSays("One voter")+` && document.querySelectorAll(".voters .leader").length === 1`)
-	p.Picture("../bin/pictures/agent-raft.png", true)
+	p.Save("../bin/pictures/agent-raft.png", chromedp.FullScreenshot(100))
 
 	if err := n.stopAgent(syscall.SIGKILL); err == nil {
 		t.Error("the agent was not killed")

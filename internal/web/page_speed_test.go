@@ -18,6 +18,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/page"
+	"github.com/chromedp/chromedp"
+
 	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/internal/testx/chrome"
 	"stellar.io/stellar/internal/web"
@@ -127,26 +130,26 @@ var tableViews = []string{"map", "endpoints", "routes"}
 
 // TestPageLargeCluster: the tables of a large cluster that keeps changing are shown and searched.
 func TestPageLargeCluster(t *testing.T) {
-	b := chrome.Start(t, nil)
 	base, _ := startServer(t)
+	b := chrome.Start(t, nil, base)
 	for _, view := range tableViews {
 		_, p := openTimed(t, b, base, view)
 		if view == "endpoints" {
 			p.Eval(`document.querySelector(".listing input").focus()`, nil)
-			p.Type("cache-004")
-			p.Until(patience, "a search is answered", `/^\d+ of 10,000/.test(document.querySelector(".listing .count").innerText)`)
+			press(p, "cache-004")
+			p.Until(timeout, "a search is answered", `/^\d+ of 10,000/.test(document.querySelector(".listing .count").innerText)`)
 		}
-		p.Open("about:blank")
+		chrome.Run(p, chromedp.Navigate("about:blank"))
 	}
 }
 
 // BenchmarkTargetPageLoad measures how soon the tables of a large cluster are visible.
 func BenchmarkTargetPageLoad(b *testing.B) {
-	browser := chrome.Start(b, nil)
 	base, _ := startServer(b)
+	browser := chrome.Start(b, nil, base)
 	load := func(view string) time.Duration {
 		shown, p := openTimed(b, browser, base, view)
-		p.Open("about:blank")
+		chrome.Run(p, chromedp.Navigate("about:blank"))
 		return shown
 	}
 	load("map") // the first load also pays for the browser's start
@@ -162,8 +165,8 @@ func BenchmarkTargetPageLoad(b *testing.B) {
 
 // BenchmarkTargetPageCPU measures what an open view of a large cluster costs the agent.
 func BenchmarkTargetPageCPU(b *testing.B) {
-	browser := chrome.Start(b, nil)
 	base, pid := startServer(b)
+	browser := chrome.Start(b, nil, base)
 	for _, view := range viewNames {
 		p := open(b, browser, base)
 		show(p, view)
@@ -175,7 +178,7 @@ func BenchmarkTargetPageCPU(b *testing.B) {
 		time.Sleep(measured / 4)
 		share := float64(cpu(b, pid)-used) / float64(time.Since(start))
 		bench.AtMost(b, view+" open: percent of a core in the agent", 100*share, 100*shareOfCore)
-		p.Open("about:blank")
+		chrome.Run(p, chromedp.Navigate("about:blank"))
 	}
 }
 
@@ -183,11 +186,11 @@ func BenchmarkTargetPageCPU(b *testing.B) {
 func BenchmarkTargetPageEvent(b *testing.B) {
 	f := cluster(3, 60)
 	base, _ := serve(b, f, "127.0.0.1:0")
-	p := open(b, chrome.Start(b, nil), base)
+	p := open(b, chrome.Start(b, nil, base), base)
 	show(p, "events")
 	start := time.Now()
 	f.happen("attach", "default/fresh", "just now")
-	p.Until(patience, "the event is on top", `document.querySelector(".events li").innerText.includes("default/fresh")`)
+	p.Until(timeout, "the event is on top", `document.querySelector(".events li").innerText.includes("default/fresh")`)
 	bench.AtMost(b, "new event visible", time.Since(start), 2*time.Second)
 }
 
@@ -196,13 +199,13 @@ func BenchmarkTargetPageEvent(b *testing.B) {
 func openTimed(t testing.TB, b *chrome.Browser, base, view string) (time.Duration, *chrome.Page) {
 	t.Helper()
 	p := b.Page(t)
-	p.Call("Page.addScriptToEvaluateOnNewDocument", map[string]any{"source": whenShown}, nil)
-	p.Open(base + "/#token=" + token)
+	chrome.Call(p, page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{Source: whenShown})
+	chrome.Run(p, chromedp.Navigate(base+"/#token="+token))
 	if view != "map" { // the address takes the place of the token's
-		p.Until(patience, "live", live)
+		p.Until(timeout, "live", live)
 		p.Eval(`window.shown = 0; location.hash = "#/`+view+`"; location.reload()`, nil)
 	}
-	p.Until(patience, "50 rows are visible", `location.hash === "#/`+view+`" && window.shown`)
+	p.Until(timeout, "50 rows are visible", `location.hash === "#/`+view+`" && window.shown`)
 	var ms float64
 	p.Eval(`window.shown`, &ms)
 	return time.Duration(ms * float64(time.Millisecond)), p

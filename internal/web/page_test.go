@@ -3,11 +3,17 @@
 package web_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/chromedp/cdproto/accessibility"
+	"github.com/chromedp/cdproto/network"
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx/chrome"
@@ -20,7 +26,7 @@ import (
 // pictures is where the tests leave what the page looked like.
 const pictures = "../../bin/pictures"
 
-const patience = wait.Timeout
+const timeout = wait.Timeout
 
 var viewNames = []string{"map", "endpoints", "routes", "raft", "events"}
 
@@ -40,14 +46,14 @@ func open(t testing.TB, b *chrome.Browser, base string) *chrome.Page {
 	t.Helper()
 	p := b.Page(t)
 	p.Scheme("light")
-	p.Open(base + "/#token=" + token)
-	p.Until(patience, "the page is live", live)
+	chrome.Run(p, chromedp.Navigate(base+"/#token="+token))
+	p.Until(timeout, "the page is live", live)
 	return p
 }
 
 func show(p *chrome.Page, view string) {
 	p.Eval(fmt.Sprintf(`location.hash = "#/%s"`, view), nil)
-	p.Until(patience, view+" is drawn", drawn[strings.Split(view, "?")[0]]+` && document.querySelector("nav [aria-current]").hash.startsWith("#/`+strings.Split(view, "?")[0]+`")`)
+	p.Until(timeout, view+" is drawn", drawn[strings.Split(view, "?")[0]]+` && document.querySelector("nav [aria-current]").hash.startsWith("#/`+strings.Split(view, "?")[0]+`")`)
 }
 
 // wrong returns what an inspection in the page has found.
@@ -61,21 +67,21 @@ func wrong(p *chrome.Page, inspection string) (found []string) {
 func TestPageLooks(t *testing.T) {
 	small, _ := serve(t, cluster(3, 60), "127.0.0.1:0")
 	large, _ := serve(t, cluster(1024, 10000), "127.0.0.1:0")
-	b := chrome.Start(t, nil)
+	b := chrome.Start(t, nil, small, large)
 	for size, base := range map[string]string{"small": small, "large": large} {
 		p := open(t, b, base)
 		for _, view := range viewNames {
 			show(p, view)
 			for _, scheme := range []string{"light", "dark"} {
-				for _, width := range []int{360, 1600} {
+				for _, width := range []int64{360, 1600} {
 					name := fmt.Sprintf("%s-%s-%s-%d", size, view, scheme, width)
 					t.Run(name, func(t *testing.T) {
 						p.Scheme(scheme)
-						p.Size(width, 900)
+						chrome.Run(p, chromedp.EmulateViewport(width, 900))
 						for _, f := range slices.Concat(wrong(p, contrastOfText), wrong(p, sticksOut), nameless(p)) {
 							t.Error(f)
 						}
-						p.Picture(filepath.Join(pictures, name+".png"), true)
+						p.Save(filepath.Join(pictures, name+".png"), chromedp.FullScreenshot(100))
 					})
 				}
 			}
@@ -84,29 +90,41 @@ func TestPageLooks(t *testing.T) {
 			t.Errorf("the console says: %s", problem)
 		}
 		p.Scheme(map[string]string{"small": "dark", "large": "light"}[size])
-		p.Size(1280, 800)
+		chrome.Run(p, chromedp.EmulateViewport(1280, 800))
 		show(p, "map")
 		p.Eval(`document.activeElement.blur()`, nil)
-		p.Picture(filepath.Join(pictures, "window-"+size+".png"), false)
+		p.Save(filepath.Join(pictures, "window-"+size+".png"), chromedp.CaptureScreenshot())
 	}
 }
 
 // nameless returns what can be focused and tells assistive technology nothing.
 func nameless(p *chrome.Page) (found []string) {
 	focusable := 0
-	for _, n := range p.Tree() {
-		if !n.Focusable || n.Role == "RootWebArea" || n.Role == "main" {
+	for _, n := range chrome.Call(p, accessibility.GetFullAXTree, accessibility.GetFullAXTreeParams{}).Nodes {
+		role := axValue[string](n.Role)
+		canFocus := slices.ContainsFunc(n.Properties, func(prop *accessibility.Property) bool {
+			return prop.Name == accessibility.PropertyNameFocusable && axValue[bool](prop.Value)
+		})
+		if n.Ignored || !canFocus || role == "RootWebArea" || role == "main" {
 			continue
 		}
 		focusable++
-		if strings.TrimSpace(n.Name) == "" {
-			found = append(found, fmt.Sprintf("a %s has no name", n.Role))
+		if strings.TrimSpace(axValue[string](n.Name)) == "" {
+			found = append(found, fmt.Sprintf("a %s has no name", role))
 		}
 	}
 	if focusable < 8 {
 		found = append(found, fmt.Sprintf("only %d controls are in the accessibility tree", focusable))
 	}
 	return found
+}
+
+// axValue decodes an accessibility value. A missing value, or one of another type, is zero.
+func axValue[T any](v *accessibility.Value) (value T) {
+	if v != nil {
+		_ = json.Unmarshal(v.Value, &value)
+	}
+	return value
 }
 
 // contrastOfText computes, for each text that is seen, the contrast with what is
@@ -154,7 +172,7 @@ const sticksOut = `() => {
 // TestPageTheme: the button goes before the system, and is remembered.
 func TestPageTheme(t *testing.T) {
 	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
-	p := open(t, chrome.Start(t, nil), base)
+	p := open(t, chrome.Start(t, nil, base), base)
 	back := func() (c string) {
 		p.Eval(`getComputedStyle(document.body).backgroundColor`, &c)
 		return c
@@ -165,22 +183,22 @@ func TestPageTheme(t *testing.T) {
 	if light == dark {
 		t.Fatalf("light and dark are both %s", light)
 	}
-	press := func() { p.Eval(`document.getElementById("theme").click()`, nil) }
-	press()
+	toggle := func() { p.Eval(`document.getElementById("theme").click()`, nil) }
+	toggle()
 	if back() != light {
 		t.Error("the theme light is not light")
 	}
 	p.Eval(`window.before = true; location.reload()`, nil)
-	p.Until(patience, "the page is live again, the token not forgotten", "!window.before && "+live)
+	p.Until(timeout, "the page is live again, the token not forgotten", "!window.before && "+live)
 	if back() != light {
 		t.Error("the choice was forgotten")
 	}
 	p.Scheme("light")
-	press()
+	toggle()
 	if back() != dark {
 		t.Error("the theme dark is not dark")
 	}
-	press()
+	toggle()
 	if back() != light {
 		t.Error("as the system is not as the system")
 	}
@@ -189,7 +207,7 @@ func TestPageTheme(t *testing.T) {
 // TestPageToken: the token leaves the address bar at once; without it the page asks.
 func TestPageToken(t *testing.T) {
 	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
-	b := chrome.Start(t, nil)
+	b := chrome.Start(t, nil, base)
 	p := open(t, b, base)
 	var url string
 	p.Eval(`location.href`, &url)
@@ -201,35 +219,31 @@ func TestPageToken(t *testing.T) {
 	if cookies != "" {
 		t.Errorf("cookies: %s", cookies)
 	}
-	var history struct {
-		Entries []struct{ URL string }
-	}
-	p.Call("Page.getNavigationHistory", nil, &history)
-	for _, e := range history.Entries {
+	for _, e := range chrome.Run(p, chromedp.NavigationEntries()).Entries {
 		if strings.Contains(e.URL, token) {
 			t.Errorf("the tab's history has %s", e.URL)
 		}
 	}
 	other := b.Page(t)
-	other.Open(base)
-	other.Until(patience, "the page asks for its token", `document.activeElement === document.getElementById("token")`)
+	chrome.Run(other, chromedp.Navigate(base))
+	other.Until(timeout, "the page asks for its token", `document.activeElement === document.getElementById("token")`)
 	other.Scheme("light")
 	for _, f := range slices.Concat(wrong(other, sticksOut), nameless(other)) {
 		if !strings.HasPrefix(f, "only ") {
 			t.Error(f)
 		}
 	}
-	other.Picture(filepath.Join(pictures, "token.png"), false)
-	other.Type("wrongwrongwrongwrongwrongwrong")
-	other.Press("Enter")
-	other.Until(patience, "a wrong token is asked for again", `document.getElementById("token")?.value === ""`)
-	other.Type(token)
-	other.Press("Enter")
-	other.Until(patience, "the page is live", live)
+	other.Save(filepath.Join(pictures, "token.png"), chromedp.CaptureScreenshot())
+	press(other, "wrongwrongwrongwrongwrongwrong")
+	press(other, kb.Enter)
+	other.Until(timeout, "a wrong token is asked for again", `document.getElementById("token")?.value === ""`)
+	press(other, token)
+	press(other, kb.Enter)
+	other.Until(timeout, "the page is live", live)
 	other.Eval(`location.hash = "#token=wrongwrongwrong"`, nil)
-	other.Until(patience, "another address with a wrong token asks", `document.getElementById("token")`)
+	other.Until(timeout, "another address with a wrong token asks", `document.getElementById("token")`)
 	other.Eval(`location.hash = "#token=`+token+`"`, nil)
-	other.Until(patience, "one with the right token opens", live)
+	other.Until(timeout, "one with the right token opens", live)
 }
 
 // TestPageUntrusted: names that others chose are text and nothing else.
@@ -241,7 +255,7 @@ func TestPageUntrusted(t *testing.T) {
 	f.status.Checks[2].Reason = evil
 	f.happen("attach", evil, evil)
 	base, _ := serve(t, f, "127.0.0.1:0")
-	p := open(t, chrome.Start(t, nil), base)
+	p := open(t, chrome.Start(t, nil, base), base)
 	for _, view := range viewNames {
 		show(p, view)
 		var bad bool
@@ -251,8 +265,8 @@ func TestPageUntrusted(t *testing.T) {
 		}
 	}
 	show(p, "endpoints")
-	p.Until(patience, "the name is shown as it is", `document.querySelector("main").innerText.includes("<img src=x onerror=")`)
-	p.Until(patience, "what cannot be seen is shown", `document.querySelector("main").innerText.includes("right\\u202eto left\\u0007")`)
+	p.Until(timeout, "the name is shown as it is", `document.querySelector("main").innerText.includes("<img src=x onerror=")`)
+	p.Until(timeout, "what cannot be seen is shown", `document.querySelector("main").innerText.includes("right\\u202eto left\\u0007")`)
 	if got := p.Problems(); len(got) > 0 {
 		t.Errorf("the console says: %s", got)
 	}
@@ -268,79 +282,78 @@ func TestPageStates(t *testing.T) {
 		f.fail[m] = none
 	}
 	base, stop := serve(t, f, "127.0.0.1:0")
-	b := chrome.Start(t, nil)
+	b := chrome.Start(t, nil, base)
 	p := open(t, b, base)
 	says := func(what string) string {
 		return fmt.Sprintf(`document.querySelector("main").textContent.includes(%q)`, what)
 	}
 	for _, view := range []string{"map", "endpoints", "routes", "raft"} {
 		p.Eval(`location.hash = "#/`+view+`"`, nil)
-		p.Until(patience, view+" says why it is empty", says("belongs to no cluster")+" && "+says("stellar cluster init"))
+		p.Until(timeout, view+" says why it is empty", says("belongs to no cluster")+" && "+says("stellar cluster init"))
 	}
-	p.Picture(filepath.Join(pictures, "no-cluster.png"), false)
+	p.Save(filepath.Join(pictures, "no-cluster.png"), chromedp.CaptureScreenshot())
 
 	full := cluster(3, 20)
 	f.set(func() {
 		f.fail = map[string]error{}
 		f.status, f.nodes, f.subnets, f.stats, f.peers = full.status, full.nodes, full.subnets, full.stats, full.peers
 	})
-	p.Until(patience, "a cluster that comes is seen without a reload", says("Leader answers"))
+	p.Until(timeout, "a cluster that comes is seen without a reload", says("Leader answers"))
 	p.Eval(`location.hash = "#/endpoints"`, nil)
-	p.Until(patience, "no endpoints yet", says("No endpoints yet")+" && "+says("stellar.io/network=true"))
+	p.Until(timeout, "no endpoints yet", says("No endpoints yet")+" && "+says("stellar.io/network=true"))
 	for _, problem := range wrong(p, contrastOfText) {
 		t.Error(problem)
 	}
-	p.Picture(filepath.Join(pictures, "empty.png"), false)
+	p.Save(filepath.Join(pictures, "empty.png"), chromedp.CaptureScreenshot())
 	p.Eval(`location.hash = "#/routes"`, nil)
-	p.Until(patience, "no routes yet", says("No routes yet"))
+	p.Until(timeout, "no routes yet", says("No routes yet"))
 	p.Eval(`location.hash = "#/events"`, nil)
-	p.Until(patience, "no events yet", says("No events yet"))
+	p.Until(timeout, "no events yet", says("No events yet"))
 
 	f.set(func() { f.fail["RaftStats"] = api.Errorf(api.CodeInternal, "the disk is gone") })
 	p.Eval(`location.hash = "#/raft"`, nil)
-	p.Until(patience, "an error is shown", says("the disk is gone"))
+	p.Until(timeout, "an error is shown", says("the disk is gone"))
 	f.set(func() { delete(f.fail, "RaftStats"); f.endpoints = full.endpoints })
 	p.Eval(`document.querySelector(".state button").click()`, nil)
-	p.Until(patience, "trying again helps", drawn["raft"])
+	p.Until(timeout, "trying again helps", drawn["raft"])
 
 	show(p, "endpoints")
 	stop()
-	p.Until(patience, "the agent is seen to be gone", `document.getElementById("link").dataset.state === "gone" && !document.getElementById("banner").hidden`)
-	p.Until(patience, "what was known stays", drawn["endpoints"])
+	p.Until(timeout, "the agent is seen to be gone", `document.getElementById("link").dataset.state === "gone" && !document.getElementById("banner").hidden`)
+	p.Until(timeout, "what was known stays", drawn["endpoints"])
 	for _, problem := range wrong(p, contrastOfText) {
 		t.Error(problem)
 	}
-	p.Picture(filepath.Join(pictures, "gone.png"), false)
+	p.Save(filepath.Join(pictures, "gone.png"), chromedp.CaptureScreenshot())
 	p.Eval(`location.hash = "#/raft"`, nil)
-	p.Until(patience, "a view that has no data yet says that, too", says("does not answer"))
+	p.Until(timeout, "a view that has no data yet says that, too", says("does not answer"))
 	p.Eval(`location.hash = "#/endpoints"`, nil)
 	serve(t, f, strings.TrimPrefix(base, "http://"))
-	p.Until(patience, "it comes back by itself", live+` && document.getElementById("banner").hidden && `+drawn["endpoints"])
+	p.Until(timeout, "it comes back by itself", live+` && document.getElementById("banner").hidden && `+drawn["endpoints"])
 	f.happen("attach", "default/after", "the restart")
 	p.Eval(`location.hash = "#/events"`, nil)
-	p.Until(patience, "events go on", says("default/after"))
+	p.Until(timeout, "events go on", says("default/after"))
 }
 
 // TestPageComesWhole: what a browser breaks off (Chromium does when the network of its
 // machine changes) is loaded again; a page without a part would be dead.
 func TestPageComesWhole(t *testing.T) {
 	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
-	b := chrome.Start(t, nil)
+	b := chrome.Start(t, nil, base)
 	for _, part := range []string{"app.js", "raft.js", "views.css"} {
 		p := b.Page(t)
-		p.Call("Network.enable", nil, nil)
-		p.Call("Network.setBlockedURLs", map[string]any{"urls": []string{"*/" + part}}, nil)
-		p.Open(base + "/#token=" + token)
-		p.Until(patience, "it was seen that "+part+" is missing", `sessionStorage.getItem("stellar-boots") === "1"`)
-		p.Call("Network.setBlockedURLs", map[string]any{"urls": []string{}}, nil)
-		p.Until(patience, "the page came whole", live+` && !sessionStorage.getItem("stellar-boots")`)
+		chrome.Call(p, network.SetBlockedURLs, network.SetBlockedURLsParams{URLPatterns: []*network.BlockPattern{{URLPattern: base + "/" + part, Block: true}}})
+		chrome.Run(p, chromedp.Navigate(base+"/#token="+token))
+		p.Until(timeout, "it was seen that "+part+" is missing", `sessionStorage.getItem("stellar-boots") === "1"`)
+		chrome.Call(p, network.SetBlockedURLs, network.SetBlockedURLsParams{URLPatterns: []*network.BlockPattern{{URLPattern: base + "/" + part, Block: false}}})
+		p.Until(timeout, "the page came whole", live+` && !sessionStorage.getItem("stellar-boots")`)
 	}
 }
 
 // TestPageTruncatedAnswer: a response whose body breaks off is neither shown nor cached as data.
 func TestPageTruncatedAnswer(t *testing.T) {
 	base, _ := serve(t, cluster(3, 10), "127.0.0.1:0")
-	p := open(t, chrome.Start(t, nil), base)
+	p := open(t, chrome.Start(t, nil, base), base)
 	var got []string
 	p.Eval(`import("/link.js").then(async ({ ask }) => {
   const path = "/api/nodes?limit=2", real = window.fetch;
@@ -361,32 +374,32 @@ func TestPageTruncatedAnswer(t *testing.T) {
 func TestPageEvents(t *testing.T) {
 	f := cluster(3, 60)
 	base, stop := serve(t, f, "127.0.0.1:0")
-	p := open(t, chrome.Start(t, nil), base)
+	p := open(t, chrome.Start(t, nil, base), base)
 	show(p, "events")
 	count := func(n int) string { return fmt.Sprintf(`document.querySelectorAll(".events li").length === %d`, n) }
-	p.Until(patience, "what was before", count(40))
+	p.Until(timeout, "what was before", count(40))
 	f.happen("attach", "default/fresh", "just now")
-	p.Until(patience, "a new one is on top", `document.querySelector(".events li").innerText.includes("default/fresh")`)
+	p.Until(timeout, "a new one is on top", `document.querySelector(".events li").innerText.includes("default/fresh")`)
 	click := func(words string) {
 		p.Eval(fmt.Sprintf(`[...document.querySelectorAll("main button")].find((b) => b.innerText === %q).click()`, words), nil)
 	}
 	click("Pause")
 	f.happen("attach", "default/held", "while paused")
-	p.Until(patience, "a pause tells what waits", `document.querySelector("main .count").innerText.includes("1 new")`)
-	p.Until(patience, "and shows nothing new", count(41))
+	p.Until(timeout, "a pause tells what waits", `document.querySelector("main .count").innerText.includes("1 new")`)
+	p.Until(timeout, "and shows nothing new", count(41))
 	click("Go on")
-	p.Until(patience, "then all is shown", count(42))
+	p.Until(timeout, "then all is shown", count(42))
 	p.Eval(`document.getElementById("events-q").focus()`, nil)
-	p.Type("FRESH")
-	p.Until(patience, "a search finds", count(1))
+	press(p, "FRESH")
+	p.Until(timeout, "a search finds", count(1))
 	p.Eval(`const q = document.getElementById("events-q"); q.value = ""; q.dispatchEvent(new Event("input"))`, nil)
-	p.Until(patience, "all again", count(42))
+	p.Until(timeout, "all again", count(42))
 	stop()
-	p.Until(patience, "gone", `document.getElementById("link").dataset.state === "gone"`)
+	p.Until(timeout, "gone", `document.getElementById("link").dataset.state === "gone"`)
 	serve(t, f, strings.TrimPrefix(base, "http://"))
-	p.Until(patience, "back", live)
+	p.Until(timeout, "back", live)
 	f.happen("attach", "default/last", "after the return")
-	p.Until(patience, "none is doubled by a reconnect, none lost", count(43))
+	p.Until(timeout, "none is doubled by a reconnect, none lost", count(43))
 }
 
 var _ web.Source = (*fake)(nil)

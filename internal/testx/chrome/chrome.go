@@ -1,228 +1,110 @@
-// Package chrome drives a headless Chromium in tests: it starts Debian's program with
-// --remote-debugging-pipe and speaks the DevTools protocol over two pipes (JSON, each
-// message ended by a zero byte), so that no port is opened and no library is needed.
+//go:build release
+
+// Package chrome is the fixture of the browser tests: it starts a headless Chromium for
+// chromedp and records the console errors of each tab. The build tag keeps chromedp out of
+// the other test tiers.
 package chrome
 
 import (
-	"bufio"
-	"bytes"
-	"encoding/json"
+	"context"
 	"errors"
-	"fmt"
-	"io"
+	"net/url"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"sync"
+	"slices"
 	"syscall"
+	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp"
+
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
-const (
-	// answerTimeout bounds one command on a busy machine.
-	answerTimeout = 60 * time.Second
-	endTimeout    = 10 * time.Second
-)
-
-// programs are the names under which distributions install it.
+// programs are the names under which distributions install Chromium.
 var programs = []string{"chromium", "chromium-browser", "google-chrome-stable"}
 
-// Browser is a running Chromium. It ends with the test that started it.
+// Browser is a running Chromium. Its processes are killed when the test ends.
 type Browser struct {
-	cmd   *exec.Cmd
-	ended chan struct{} // closed when the process has been waited for
-	said  *bytes.Buffer // what it wrote to stderr; read after ended
-	to    io.WriteCloser
-
-	mu      sync.Mutex // guards what follows, and writing
-	next    int
-	waiting map[int]chan message
-	pages   map[string]*Page // by session
-	closed  error            // why nothing is read any more
+	ctx context.Context // chromedp's handle of the browser
 }
 
-type message struct {
-	ID      int             `json:"id"`
-	Session string          `json:"sessionId"`
-	Method  string          `json:"method"`
-	Params  json.RawMessage `json:"params"`
-	Result  json.RawMessage `json:"result"`
-	Error   *struct {
-		Message string `json:"message"`
-		Data    string `json:"data"`
-	} `json:"error"`
-}
-
-// Start starts a browser in ns, nil for this process's own namespace. Without the
-// program the test skips and says what to install.
-func Start(t testx.TB, ns *testx.NetNS) *Browser {
+// Start starts Chromium in ns, or in the test's own namespace if ns is nil. The browser can
+// connect only to the hosts and ports of serverURLs. The test skips if Chromium is missing.
+func Start(t testing.TB, ns *testx.NetNS, serverURLs ...string) *Browser {
 	t.Helper()
-	path, err := find()
-	if err != nil {
-		t.Skipf("needs Chromium: %v", err)
+	i := slices.IndexFunc(programs, func(name string) bool {
+		_, err := exec.LookPath(name)
+		return err == nil
+	})
+	if i < 0 {
+		t.Skip("needs Chromium: not on PATH (apt-get install chromium)")
 	}
-	b, err := start(t, ns, path)
-	if err != nil {
-		t.Fatalf("start Chromium: %v", err)
-	}
-	return b
-}
-
-func start(t testx.TB, ns *testx.NetNS, path string) (*Browser, error) {
+	// Not t.TempDir: its path can be too long for Chromium's Unix socket.
 	home, err := os.MkdirTemp("", "stellar-chrome-")
 	if err != nil {
-		return nil, err
+		t.Fatal(err)
 	}
-	t.Cleanup(func() { os.RemoveAll(home) })
-	in, to, err := os.Pipe()
-	if err != nil {
-		return nil, err
-	}
-	from, out, err := os.Pipe()
-	if err != nil {
-		return nil, errors.Join(err, in.Close(), to.Close())
-	}
-	// no-sandbox: root may not use it, and what is shown is our own page.
-	cmd := exec.Command(path, "--headless=new", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage",
-		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-breakpad",
-		"--disable-crash-reporter", "--disable-extensions", "--mute-audio", "--hide-scrollbars", "--force-color-profile=srgb", "--lang=en-GB",
-		"--user-data-dir="+filepath.Join(home, "profile"), "about:blank")
-	b := &Browser{cmd: cmd, ended: make(chan struct{}), said: new(bytes.Buffer), to: to, waiting: map[int]chan message{}, pages: map[string]*Page{}}
-	cmd.ExtraFiles = []*os.File{in, out} // descriptors 3 and 4
-	cmd.Env = append(os.Environ(), "HOME="+home, "XDG_RUNTIME_DIR="+home, "TZ=UTC")
-	cmd.Stderr = b.said
-	cmd.WaitDelay = endTimeout // a child of its may keep stderr open
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	run := cmd.Start
-	if ns != nil {
-		run = func() error { return ns.Do(cmd.Start) }
-	}
-	err = run()
-	in.Close()
-	out.Close()
-	if err != nil {
-		return nil, errors.Join(err, to.Close(), from.Close())
-	}
-	go func() {
-		_ = cmd.Wait() // how it ended is of no interest
-		close(b.ended)
-	}()
-	go b.read(from)
-	t.Cleanup(b.end)
-	if err := b.call("", "Browser.getVersion", nil, nil); err != nil {
-		return nil, fmt.Errorf("%s does not answer: %w", path, err)
-	}
-	return b, nil
-}
-
-func find() (string, error) {
-	for _, name := range programs {
-		if path, err := exec.LookPath(name); err == nil {
-			return path, nil
+	t.Cleanup(func() {
+		if err := os.RemoveAll(home); err != nil {
+			t.Error(err)
 		}
+	})
+	ctx, stop := chromedp.NewExecAllocator(context.Background(), append(chromedp.DefaultExecAllocatorOptions[:],
+		chromedp.ExecPath(programs[i]),
+		chromedp.NoSandbox, // unavailable to root, and only our own page is loaded
+		chromedp.Flag("disable-gpu", true),
+		chromedp.Flag("disable-component-update", true),
+		chromedp.Flag("lang", "en-GB"),
+		chromedp.Flag("no-proxy-server", true),
+		chromedp.Flag("host-resolver-rules", resolverRules(t, serverURLs)),
+		chromedp.Env("HOME="+home, "XDG_RUNTIME_DIR="+home, "TMPDIR="+home, "TZ=UTC"),
+		chromedp.Env("DBUS_SYSTEM_BUS_ADDRESS=disabled:", "DBUS_SESSION_BUS_ADDRESS=disabled:"),
+		chromedp.ModifyCmdFunc(func(cmd *exec.Cmd) { isolate(cmd, ns) }),
+	)...)
+	t.Cleanup(stop) // kills the browser and waits for it
+	ctx, cancel := chromedp.NewContext(ctx)
+	t.Cleanup(cancel)
+	if err := connect(ctx, cancel); err != nil {
+		t.Fatalf("start Chromium: %v", err)
 	}
-	return "", errors.New("not on PATH (apt-get install chromium)")
+	return &Browser{ctx: ctx}
 }
 
-// end asks the browser to go and ends what is left of its processes, which are a
-// group of their own.
-func (b *Browser) end() {
-	_ = b.send(message{ID: -1, Method: "Browser.close"})
-	select {
-	case <-b.ended:
-	case <-time.After(endTimeout):
-	}
-	_ = syscall.Kill(-b.cmd.Process.Pid, syscall.SIGKILL)
-	<-b.ended
-	b.to.Close()
-}
-
-// read hands out what the browser says until it ends.
-func (b *Browser) read(from io.ReadCloser) {
-	defer from.Close()
-	r := bufio.NewReaderSize(from, 1<<20)
-	for {
-		data, err := r.ReadBytes(0)
-		var m message
-		if err == nil {
-			err = json.Unmarshal(data[:len(data)-1], &m)
-		}
-		b.mu.Lock()
+// resolverRules makes every name, address and port unresolvable except those of serverURLs.
+// This also stops the requests that Chromium makes on its own.
+func resolverRules(t testing.TB, serverURLs []string) string {
+	t.Helper()
+	var rules string
+	for _, s := range serverURLs {
+		u, err := url.Parse(s)
 		if err != nil {
-			b.closed = fmt.Errorf("the browser has ended: %w", err)
-			for id, c := range b.waiting {
-				delete(b.waiting, id)
-				close(c)
-			}
-			b.mu.Unlock()
-			return
+			t.Fatal(err)
 		}
-		reply, page := b.waiting[m.ID], b.pages[m.Session]
-		if m.Method == "" {
-			delete(b.waiting, m.ID)
-		}
-		b.mu.Unlock()
-		switch {
-		case m.Method == "" && reply != nil:
-			reply <- m
-		case m.Method != "" && page != nil:
-			page.happened(m)
-		}
+		rules += "MAP " + u.Host + " " + u.Host + ","
 	}
+	return rules + "MAP * ~NOTFOUND"
 }
 
-func (b *Browser) send(m message) error {
-	data, err := json.Marshal(struct {
-		ID      int             `json:"id"`
-		Session string          `json:"sessionId,omitempty"`
-		Method  string          `json:"method"`
-		Params  json.RawMessage `json:"params,omitempty"`
-	}{m.ID, m.Session, m.Method, m.Params})
-	if err != nil {
-		return err
+// isolate runs cmd in ns and in a process group that is killed as a whole.
+func isolate(cmd *exec.Cmd, ns *testx.NetNS) {
+	if ns != nil {
+		// chromedp starts cmd on a thread of its own, so ns.Do would have no effect.
+		cmd.Args = append([]string{"nsenter", "--net=" + ns.Path}, cmd.Args...)
+		cmd.Path, cmd.Err = exec.LookPath("nsenter")
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	_, err = b.to.Write(append(data, 0))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+}
+
+// connect starts the browser or tab of ctx, and cancels it if that hangs. A deadline on ctx
+// would instead limit the lifetime of the browser or tab.
+func connect(ctx context.Context, cancel context.CancelFunc) error {
+	timer := time.AfterFunc(wait.Timeout, cancel)
+	err := chromedp.Do(ctx)
+	if !timer.Stop() {
+		return errors.Join(context.DeadlineExceeded, err)
+	}
 	return err
-}
-
-// call sends a command and decodes its result into out, unless that is nil.
-func (b *Browser) call(session, method string, params, out any) error {
-	data, err := json.Marshal(params)
-	if err != nil {
-		return err
-	}
-	if params == nil {
-		data = []byte("{}")
-	}
-	reply := make(chan message, 1)
-	b.mu.Lock()
-	b.next++
-	id := b.next
-	err = b.closed
-	b.waiting[id] = reply
-	b.mu.Unlock()
-	if err == nil {
-		err = b.send(message{ID: id, Session: session, Method: method, Params: data})
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", method, err)
-	}
-	select {
-	case m, ok := <-reply:
-		switch {
-		case !ok:
-			return fmt.Errorf("%s: the browser has ended", method)
-		case m.Error != nil:
-			return fmt.Errorf("%s: %s %s", method, m.Error.Message, m.Error.Data)
-		case out == nil:
-			return nil
-		}
-		return json.Unmarshal(m.Result, out)
-	case <-time.After(answerTimeout):
-		return fmt.Errorf("%s: no answer within %s", method, answerTimeout)
-	}
 }

@@ -1,272 +1,154 @@
+//go:build release
+
 package chrome
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
+	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/testx"
+	"github.com/chromedp/cdproto/cdp"
+	"github.com/chromedp/cdproto/emulation"
+	"github.com/chromedp/cdproto/log"
+	"github.com/chromedp/cdproto/runtime"
+	"github.com/chromedp/chromedp"
+
+	"stellar.io/stellar/internal/testx/wait"
 )
 
-// Page is one tab, with a session, storage and cookies of its own. Its methods fail
-// the test when the browser refuses.
-type Page struct {
-	t       testx.TB
-	b       *Browser
-	session string
+const pollInterval = 15 * time.Millisecond
 
-	mu       sync.Mutex // guards what follows
+// Page is a tab with its own storage, cache and cookies. An action that fails, or takes
+// longer than wait.Timeout, fails the test.
+type Page struct {
+	t   testing.TB
+	ctx context.Context // chromedp's handle of the tab
+
+	mu       sync.Mutex // guards problems
 	problems []string
 }
 
-// Page opens an empty tab of 1280 by 800.
-func (b *Browser) Page(t testx.TB) *Page {
+// Page opens an empty tab of 1280 by 800 pixels.
+func (b *Browser) Page(t testing.TB) *Page {
 	t.Helper()
-	p := &Page{t: t, b: b}
-	var world struct{ BrowserContextID string }
-	var target struct{ TargetID string }
-	var attached struct{ SessionID string }
-	p.must(b.call("", "Target.createBrowserContext", nil, &world))
-	p.must(b.call("", "Target.createTarget", map[string]any{"url": "about:blank", "browserContextId": world.BrowserContextID}, &target))
-	p.must(b.call("", "Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &attached))
-	p.session = attached.SessionID
-	b.mu.Lock()
-	b.pages[p.session] = p
-	b.mu.Unlock()
-	for _, domain := range []string{"Page", "Runtime", "Log", "Accessibility"} {
-		p.Call(domain+".enable", nil, nil)
+	p := &Page{t: t}
+	ctx, cancel := chromedp.NewContext(b.ctx, chromedp.WithNewBrowserContext(), chromedp.WithListener(p.record))
+	t.Cleanup(cancel)
+	if err := connect(ctx, cancel); err != nil {
+		t.Fatalf("open tab: %v", err)
 	}
-	p.Size(1280, 800)
-	t.Cleanup(func() {
-		// The browser may have gone before.
-		_ = b.call("", "Target.disposeBrowserContext", map[string]any{"browserContextId": world.BrowserContextID}, nil)
-	})
+	p.ctx = ctx
+	Run(p, chromedp.EmulateViewport(1280, 800))
 	return p
 }
 
-func (p *Page) must(err error) {
-	p.t.Helper()
-	if err != nil {
-		p.t.Fatalf("%v", err)
+// record keeps the events that the console shows as errors. Unlike chromedp.Console, a
+// listener has seen all earlier events by the time an action returns.
+func (p *Page) record(event any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch e := event.(type) {
+	case *runtime.EventExceptionThrown:
+		p.problems = append(p.problems, (&chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails}).Error())
+	case *log.EventEntryAdded:
+		if e.Entry.Level == log.EntryLevelError {
+			p.problems = append(p.problems, fmt.Sprintf("%s: %s %s", e.Entry.Source, e.Entry.Text, e.Entry.URL))
+		}
+	case *runtime.EventConsoleAPICalled:
+		if e.Type == runtime.ConsoleAPICalledTypeError {
+			text := "console.error:"
+			for _, arg := range e.Args {
+				text += " " + cmp.Or(arg.Description, string(arg.Value))
+			}
+			p.problems = append(p.problems, text)
+		}
 	}
 }
 
-// happened notes what a developer would see in the console as wrong.
-func (p *Page) happened(m message) {
-	var found string
-	switch m.Method {
-	case "Runtime.exceptionThrown":
-		found = string(m.Params)
-	case "Log.entryAdded":
-		var e struct {
-			Entry struct{ Level, Text, Source, URL string }
-		}
-		if json.Unmarshal(m.Params, &e) == nil && e.Entry.Level == "error" {
-			found = e.Entry.Source + ": " + e.Entry.Text + " " + e.Entry.URL
-		}
-	case "Runtime.consoleAPICalled":
-		if strings.Contains(string(m.Params), `"type":"error"`) {
-			found = string(m.Params)
-		}
-	}
-	if found != "" {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.problems = append(p.problems, found)
-	}
-}
-
-// Problems returns, once, the errors that the console has got: exceptions, refusals
-// by the content security policy, requests that failed.
+// Problems returns and clears the console errors: uncaught exceptions, console.error calls,
+// Content Security Policy violations and failed requests.
 func (p *Page) Problems() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	out := p.problems
+	problems := p.problems
 	p.problems = nil
-	return out
+	return problems
 }
 
-// Call is one command of the protocol; out may be nil.
-func (p *Page) Call(method string, params, out any) {
-	p.t.Helper()
-	p.must(p.b.call(p.session, method, params, out))
+func run[T any](p *Page, action chromedp.Action[T]) (T, error) {
+	ctx, cancel := context.WithTimeout(p.ctx, wait.Timeout)
+	defer cancel()
+	return chromedp.Run(ctx, action)
 }
 
-// Open goes to a URL and returns when it was loaded.
-func (p *Page) Open(url string) {
+// Run runs an action in p and returns its result.
+func Run[T any](p *Page, action chromedp.Action[T]) T {
 	p.t.Helper()
-	var r struct{ ErrorText string }
-	p.Call("Page.navigate", map[string]any{"url": url}, &r)
-	if r.ErrorText != "" {
-		p.t.Fatalf("open %s: %s", url, r.ErrorText)
+	result, err := run(p, action)
+	if err != nil {
+		p.t.Fatal(err)
 	}
-	p.Until(answerTimeout, "the page is loaded", `document.readyState === "complete"`)
+	return result
 }
 
-// Size sets the window, in CSS pixels.
-func (p *Page) Size(width, height int) {
+// Call sends a protocol command for which chromedp has no action.
+func Call[P, R any](p *Page, command cdp.Command[P, R], params P) R {
 	p.t.Helper()
-	p.Call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
+	return Run(p, func(ctx context.Context, t *chromedp.Target) (R, error) { return cdp.Call(ctx, t, command, params) })
 }
 
-// Scheme sets what the system is said to prefer: light or dark; and no motion.
-func (p *Page) Scheme(scheme string) {
-	p.t.Helper()
-	p.Call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{
-		{"name": "prefers-color-scheme", "value": scheme}, {"name": "prefers-reduced-motion", "value": "reduce"},
-	}}, nil)
-}
-
-// Eval evaluates an expression, a promise's outcome included, into out; nil discards.
+// Eval evaluates a JavaScript expression, awaits it if it is a promise, and decodes the
+// result into out unless out is nil.
 func (p *Page) Eval(expression string, out any) {
 	p.t.Helper()
-	p.must(p.eval(expression, out))
+	data, err := run(p, chromedp.Evaluate[[]byte](expression, chromedp.EvalAwaitPromise, userGesture))
+	if err == nil && out != nil {
+		err = json.Unmarshal(data, out)
+	}
+	if err != nil {
+		p.t.Fatalf("evaluate %.200s: %v", expression, err)
+	}
 }
 
-func (p *Page) eval(expression string, out any) error {
-	var r struct {
-		Result           struct{ Value json.RawMessage }
-		ExceptionDetails json.RawMessage
-	}
-	err := p.b.call(p.session, "Runtime.evaluate", map[string]any{
-		"expression": expression, "returnByValue": true, "awaitPromise": true, "userGesture": true,
-	}, &r)
-	switch {
-	case err != nil:
-		return err
-	case r.ExceptionDetails != nil:
-		return fmt.Errorf("%.200s: %s", expression, r.ExceptionDetails)
-	case out == nil:
-		return nil
-	}
-	if err := json.Unmarshal(r.Result.Value, out); err != nil {
-		return fmt.Errorf("%.200s: %w: %s", expression, err, r.Result.Value)
-	}
-	return nil
-}
+func userGesture(params *runtime.EvaluateParams) { params.UserGesture = new(true) }
 
-// Until waits until an expression is true. It may fail before, as while a page loads.
-func (p *Page) Until(limit time.Duration, what, expression string) {
+// Until polls a JavaScript expression until it is truthy. Unlike chromedp.Poll, it survives
+// exceptions and reloads.
+func (p *Page) Until(timeout time.Duration, what, expression string) {
 	p.t.Helper()
-	deadline := time.Now().Add(limit)
-	for {
-		var ok bool
-		err := p.eval("Boolean("+expression+")", &ok)
+	for deadline := time.Now().Add(timeout); ; time.Sleep(pollInterval) {
+		ok, err := run(p, chromedp.Evaluate[bool]("Boolean("+expression+")", userGesture))
 		if ok {
 			return
 		}
 		if time.Now().After(deadline) {
-			var text string
-			_ = p.eval("document.body.innerText", &text) // to be shown, if it can be
-			p.t.Fatalf("not within %s: %s: %s: %v\nthe page says:\n%s\nits console: %q", limit, what, expression, err, text, p.Problems())
+			text, _ := run(p, chromedp.Evaluate[string]("document.body.innerText")) // best effort
+			p.t.Fatalf("timeout after %s: %s: %s: %v\npage text:\n%s\nconsole: %q", timeout, what, expression, err, text, p.Problems())
 		}
-		time.Sleep(15 * time.Millisecond)
 	}
 }
 
-// keys are those that tests press, with the code that Chromium wants beside the name.
-var keys = map[string]int{
-	"Tab": 9, "Enter": 13, "Escape": 27, " ": 32, "PageUp": 33, "PageDown": 34, "End": 35, "Home": 36,
-	"ArrowLeft": 37, "ArrowUp": 38, "ArrowRight": 39, "ArrowDown": 40,
-}
-
-// Press presses keys one after the other; "Shift+Tab" is Tab with Shift.
-func (p *Page) Press(names ...string) {
+// Scheme emulates a system that prefers reduced motion and the "light" or "dark" color scheme.
+func (p *Page) Scheme(scheme string) {
 	p.t.Helper()
-	for _, name := range names {
-		key, shifted := strings.CutPrefix(name, "Shift+")
-		code, ok := keys[key]
-		if !ok {
-			p.t.Fatalf("no key %q", name)
-		}
-		e := map[string]any{"type": "keyDown", "key": key, "code": key, "windowsVirtualKeyCode": code, "modifiers": 0}
-		if shifted {
-			e["modifiers"] = 8
-		}
-		switch key {
-		case "Enter":
-			e["text"] = "\r"
-		case " ":
-			e["text"], e["code"] = " ", "Space"
-		}
-		p.Call("Input.dispatchKeyEvent", e, nil)
-		delete(e, "text")
-		e["type"] = "keyUp"
-		p.Call("Input.dispatchKeyEvent", e, nil)
-	}
+	Call(p, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
+		{Name: "prefers-color-scheme", Value: scheme}, {Name: "prefers-reduced-motion", Value: "reduce"},
+	}})
 }
 
-// Type enters text where the focus is.
-func (p *Page) Type(text string) {
+// Save writes the result of a screenshot action to path.
+func (p *Page) Save(path string, screenshot chromedp.Action[[]byte]) {
 	p.t.Helper()
-	p.Call("Input.insertText", map[string]any{"text": text}, nil)
-}
-
-// Picture writes what is seen as a PNG; whole: the page to its end, not the window.
-func (p *Page) Picture(path string, whole bool) {
-	p.t.Helper()
-	var r struct{ Data []byte } // base64, as encoding/json has bytes
-	params := map[string]any{"format": "png"}
-	if whole {
-		var m struct {
-			CSSContentSize struct{ Width, Height float64 }
-		}
-		p.Call("Page.getLayoutMetrics", nil, &m)
-		params["captureBeyondViewport"] = true
-		params["clip"] = map[string]any{"x": 0, "y": 0, "width": m.CSSContentSize.Width, "height": m.CSSContentSize.Height, "scale": 1}
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		p.t.Fatal(err)
 	}
-	p.Call("Page.captureScreenshot", params, &r)
-	p.must(os.MkdirAll(filepath.Dir(path), 0o755))
-	p.must(os.WriteFile(path, r.Data, 0o644))
-}
-
-// Node is what assistive technology is told of an element.
-type Node struct {
-	Role, Name         string
-	Focusable, Focused bool
-}
-
-// Tree returns the whole accessibility tree, without what it ignores.
-func (p *Page) Tree() []Node {
-	p.t.Helper()
-	type value struct{ Value any }
-	var r struct {
-		Nodes []struct {
-			Ignored    bool
-			Role, Name value
-			Properties []struct {
-				Name  string
-				Value value
-			}
-		}
+	if err := os.WriteFile(path, Run(p, screenshot), 0o644); err != nil {
+		p.t.Fatal(err)
 	}
-	p.Call("Accessibility.getFullAXTree", nil, &r)
-	var out []Node
-	for _, n := range r.Nodes {
-		if n.Ignored {
-			continue
-		}
-		node := Node{Role: text(n.Role.Value), Name: text(n.Name.Value)}
-		for _, prop := range n.Properties {
-			switch prop.Name {
-			case "focusable":
-				node.Focusable = prop.Value.Value == true
-			case "focused":
-				node.Focused = prop.Value.Value == true
-			}
-		}
-		out = append(out, node)
-	}
-	return out
-}
-
-func text(v any) string {
-	if v == nil {
-		return ""
-	}
-	return fmt.Sprint(v)
 }
