@@ -3,31 +3,14 @@ package rules
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/userdata"
-	"github.com/mdlayher/netlink"
-	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/nlx"
-)
-
-const (
-	// nftTimeout bounds one exchange from the opening of its socket. The kernel does the
-	// work before it takes the next message, and loads its modules for that: on a slow
-	// machine one after the other, for seconds each. Only a lost answer takes all of it.
-	nftTimeout = time.Minute
-	// nftBuffer holds the one datagram that replaces the tables with 4,094 elements.
-	nftBuffer = 4 << 20
-	// elementsPerMessage keeps the list of elements of one message below 64 KiB, the
-	// longest attribute.
-	elementsPerMessage = 500
 )
 
 // state is what the kernel has of a section.
@@ -44,18 +27,6 @@ type found struct {
 	dormant bool // with its table: ours are made awake
 	handle  uint64
 	expr    Expr // without what its counters have counted
-}
-
-// connect makes a connection that opens a socket of its own for each exchange.
-func (k *Keeper) connect() (*nftables.Conn, error) {
-	opts := []nftables.ConnOption{nftables.WithSockOptions(func(c *netlink.Conn) error {
-		_ = c.SetWriteBuffer(nftBuffer)
-		return c.SetDeadline(time.Now().Add(nftTimeout))
-	})}
-	if k.nsfd >= 0 {
-		opts = append(opts, nftables.WithNetNSFd(k.nsfd))
-	}
-	return nftables.New(opts...)
 }
 
 // HasChain reports whether anybody's table has a chain.
@@ -236,10 +207,7 @@ func add(c *nftables.Conn, t *nftables.Table, want Table, elements Elements) err
 		if err := c.AddSet(set, nil); err != nil {
 			return fmt.Errorf("write set %s: %w", w.Name, err)
 		}
-		var list []nftables.SetElement
-		for key, value := range elements[w.Name] {
-			list = append(list, nftables.SetElement{Key: []byte(key), Val: []byte(value)})
-		}
+		list := setElements(elements[w.Name])
 		if w.Ranges {
 			list = bounds(w, elements[w.Name])
 		}
@@ -272,37 +240,6 @@ func joined(types []Type) Type {
 		return types[0]
 	}
 	return nftables.MustConcatSetType(types...)
-}
-
-// additions returns the requests that add elements; those that the set has are left.
-func (s *Section) additions(family Family, set string, elements map[string]string) []*nlx.Message {
-	return s.messages(unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, family, set, slices.Collect(maps.Keys(elements)), elements)
-}
-
-// deletions returns the requests that delete elements; one that the set has not is
-// unix.ENOENT.
-func (s *Section) deletions(family Family, set string, keys []string) []*nlx.Message {
-	return s.messages(unix.NFT_MSG_DELSETELEM, 0, family, set, keys, nil)
-}
-
-func (s *Section) messages(typ, flags uint16, family Family, set string, keys []string, values map[string]string) (msgs []*nlx.Message) {
-	for part := range slices.Chunk(keys, elementsPerMessage) {
-		m := nlx.NewMessage(unix.NFNL_SUBSYS_NFTABLES<<8|typ, flags).Raw([]byte{byte(family), unix.NFNETLINK_V0, 0, 0})
-		m.String(unix.NFTA_SET_ELEM_LIST_TABLE, s.name)
-		m.String(unix.NFTA_SET_ELEM_LIST_SET, set)
-		m.Nest(unix.NLA_F_NESTED|unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() {
-			for _, key := range part {
-				m.Nest(unix.NLA_F_NESTED|unix.NFTA_LIST_ELEM, func() {
-					m.Nest(unix.NLA_F_NESTED|unix.NFTA_SET_ELEM_KEY, func() { m.Bytes(unix.NFTA_DATA_VALUE, []byte(key)) })
-					if value := values[key]; value != "" {
-						m.Nest(unix.NLA_F_NESTED|unix.NFTA_SET_ELEM_DATA, func() { m.Bytes(unix.NFTA_DATA_VALUE, []byte(value)) })
-					}
-				})
-			}
-		})
-		msgs = append(msgs, m)
-	}
-	return msgs
 }
 
 // distinct returns what err joins, of equal texts only the first.

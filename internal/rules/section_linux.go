@@ -10,8 +10,6 @@ import (
 
 	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
-
-	"stellar.io/stellar/internal/nlx"
 )
 
 // writeTries bounds how often a section is written anew because somebody else changed
@@ -32,7 +30,7 @@ type Keeper struct {
 
 	mu       sync.Mutex // guards everything below, all of the sections, and one exchange with the kernel
 	sections []*Section
-	conn     *nlx.Conn // kept open: dialling costs more than a transaction
+	conn     *lastingConn // kept open: dialling costs more than a transaction
 	// own counts our transactions. Each raises the kernel's generation by one, and so
 	// does each of anybody else: the difference changes only when others change rules.
 	own uint32
@@ -46,10 +44,7 @@ func New(nsfd int) *Keeper { return &Keeper{nsfd: nsfd} }
 func (k *Keeper) Close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.conn != nil {
-		k.conn.Close()
-		k.conn = nil
-	}
+	k.disconnect()
 }
 
 // Others returns a number that changes whenever somebody else changes an nftables rule,
@@ -61,20 +56,8 @@ func (k *Keeper) Others() (uint32, error) {
 }
 
 func (k *Keeper) others() (uint32, error) {
-	c, err := k.dial()
-	if err != nil {
-		return 0, err
-	}
-	generation, err := c.RulesetGeneration()
+	generation, err := k.generation()
 	return generation - k.own, err
-}
-
-func (k *Keeper) dial() (*nlx.Conn, error) {
-	var err error
-	if k.conn == nil {
-		k.conn, err = nlx.Dial(k.nsfd, unix.NETLINK_NETFILTER)
-	}
-	return k.conn, err
 }
 
 // Restore puts right what others have changed in any section since it was written. It
@@ -158,7 +141,7 @@ func (s *Section) Change(set string, remove []string, add map[string]string) err
 	}
 	maps.Copy(elements, add)
 	family := s.tables[i].Family
-	err := s.commit(append(s.deletions(family, set, remove), s.additions(family, set, add)...))
+	err := s.commit([]setChange{{family, set, remove, add}})
 	if err == nil {
 		return nil
 	}
@@ -285,32 +268,18 @@ func (s *Section) write(tables []Table, elements Elements) error {
 	return ErrBusy
 }
 
-// commit makes changes of elements in one transaction.
-func (s *Section) commit(msgs []*nlx.Message) error {
-	if len(msgs) == 0 {
-		return nil
-	}
-	c, err := s.keeper.dial()
-	if err != nil {
-		return err
-	}
-	if err := c.Commit(msgs...); err != nil {
-		return err
-	}
-	s.keeper.own++
-	return nil
-}
-
-// difference returns the messages that make want of what the section's sets have.
-func (s *Section) difference(have, want Elements) (msgs []*nlx.Message) {
+// difference returns the changes that turn the elements of the section's sets from have into want.
+func (s *Section) difference(have, want Elements) (changes []setChange) {
 	for _, t := range s.tables {
 		for _, set := range t.Sets {
 			has, wanted := have[set.Name], want[set.Name]
-			msgs = append(msgs, s.deletions(t.Family, set.Name, slices.Collect(maps.Keys(lacking(wanted, has))))...)
-			msgs = append(msgs, s.additions(t.Family, set.Name, lacking(has, wanted))...)
+			remove, add := slices.Collect(maps.Keys(lacking(wanted, has))), lacking(has, wanted)
+			if len(remove)+len(add) > 0 {
+				changes = append(changes, setChange{t.Family, set.Name, remove, add})
+			}
 		}
 	}
-	return msgs
+	return changes
 }
 
 // sameRanges compares the sets whose elements do not change one by one: before Linux 5.18

@@ -1,0 +1,154 @@
+package rules
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/nftables"
+	"github.com/mdlayher/netlink"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// nftTimeout bounds one exchange. The kernel does the work before it takes the next
+	// message, and loads its modules for that: on a slow machine one after the other, for
+	// seconds each. Only a lost reply takes the whole timeout.
+	nftTimeout = time.Minute
+	// nftBuffer bounds a transaction, which is one datagram, and its replies, which all
+	// wait in the socket. It is a limit, not an allocation.
+	nftBuffer = 32 << 20
+	// elementsPerMessage keeps the list of elements of one message below 64 KiB, the
+	// longest attribute.
+	elementsPerMessage = 500
+	// nfgenmsgSize is the size of the header that precedes a message's attributes.
+	nfgenmsgSize = 4
+)
+
+// connect returns a connection that opens a socket for each exchange, unless options say otherwise.
+func (k *Keeper) connect(options ...nftables.ConnOption) (*nftables.Conn, error) {
+	options = append(options, nftables.WithSockOptions(func(c *netlink.Conn) error {
+		// Without the privilege to exceed the system's maximum, small transactions still fit.
+		_, _ = c.SetWriteBuffer(nftBuffer), c.SetReadBuffer(nftBuffer)
+		return c.SetDeadline(time.Now().Add(nftTimeout))
+	}))
+	if k.nsfd >= 0 {
+		options = append(options, nftables.WithNetNSFd(k.nsfd))
+	}
+	return nftables.New(options...)
+}
+
+// lastingConn is a connection that keeps its socket.
+type lastingConn struct {
+	*nftables.Conn
+	socket *netlink.Conn
+}
+
+// exchange runs fn with the keeper's connection. After an error the connection is closed,
+// since unread replies may be left in it. k.mu is held.
+func (k *Keeper) exchange(fn func(*lastingConn) error) (err error) {
+	if k.conn == nil {
+		c := &lastingConn{}
+		c.Conn, err = k.connect(nftables.AsLasting(), nftables.WithSockOptions(func(socket *netlink.Conn) error {
+			c.socket = socket
+			return nil
+		}))
+		if err != nil {
+			return err
+		}
+		k.conn = c
+	}
+	if err = k.conn.socket.SetDeadline(time.Now().Add(nftTimeout)); err == nil {
+		err = fn(k.conn)
+	}
+	if err != nil {
+		k.disconnect()
+	}
+	return err
+}
+
+// disconnect closes the keeper's connection, if it has one. k.mu is held.
+func (k *Keeper) disconnect() {
+	if k.conn != nil {
+		_ = k.conn.CloseLasting()
+		k.conn = nil
+	}
+}
+
+// generation returns the number that the kernel increments with each nftables transaction in
+// the namespace. Polling it is cheaper than a subscription to the changes of all tables.
+func (k *Keeper) generation() (generation uint32, err error) {
+	err = k.exchange(func(c *lastingConn) error {
+		replies, err := c.socket.Execute(netlink.Message{
+			Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
+			Data:   make([]byte, nfgenmsgSize),
+		})
+		if err != nil {
+			return err
+		}
+		for _, m := range replies {
+			attrs, _ := netlink.UnmarshalAttributes(m.Data[min(nfgenmsgSize, len(m.Data)):])
+			for _, a := range attrs {
+				if a.Type == unix.NFTA_GEN_ID && len(a.Data) == 4 {
+					generation = binary.BigEndian.Uint32(a.Data)
+					return nil
+				}
+			}
+		}
+		return errors.New("no generation in the reply")
+	})
+	if err != nil {
+		return 0, fmt.Errorf("read nftables generation: %w", err)
+	}
+	return generation, nil
+}
+
+// setChange removes keys from a set or map and then adds elements. Removing an absent key is
+// unix.ENOENT; adding an existing element is no error.
+type setChange struct {
+	family Family
+	set    string
+	remove []string
+	add    map[string]string
+}
+
+// commit applies changes in one transaction.
+func (s *Section) commit(changes []setChange) error {
+	if !slices.ContainsFunc(changes, func(c setChange) bool { return len(c.remove)+len(c.add) > 0 }) {
+		return nil
+	}
+	err := s.keeper.exchange(func(c *lastingConn) error {
+		for _, change := range changes {
+			set := &nftables.Set{Table: &nftables.Table{Name: s.name, Family: change.family}, Name: change.set}
+			var keys []nftables.SetElement
+			for _, key := range change.remove {
+				keys = append(keys, nftables.SetElement{Key: []byte(key)})
+			}
+			for part := range slices.Chunk(keys, elementsPerMessage) {
+				if err := c.SetDeleteElements(set, part); err != nil {
+					return err
+				}
+			}
+			for part := range slices.Chunk(setElements(change.add), elementsPerMessage) {
+				if err := c.SetAddElements(set, part); err != nil {
+					return err
+				}
+			}
+		}
+		return distinct(c.Flush())
+	})
+	if err != nil {
+		return fmt.Errorf("change elements of table %s: %w", s.name, err)
+	}
+	s.keeper.own++
+	return nil
+}
+
+func setElements(elements map[string]string) (list []nftables.SetElement) {
+	for key, value := range elements {
+		list = append(list, nftables.SetElement{Key: []byte(key), Val: []byte(value)})
+	}
+	return list
+}
