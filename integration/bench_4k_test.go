@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
@@ -136,7 +137,7 @@ func attachAll(b *testing.B, n *node, spaces []*os.File) (took samples, addrs []
 func echoes(b *testing.B, ns int, addrs []netip.Addr) int {
 	b.Helper()
 	fd := -1
-	err := nsx.Do(ns, func() (err error) {
+	err := nsx.Do(netns.NsHandle(ns), func() (err error) {
 		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMP)
 		return err
 	})

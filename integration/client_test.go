@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+	"github.com/vishvananda/netns"
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 
@@ -155,7 +156,7 @@ func (n *node) echo(id, address string) {
 	}
 	defer ns.Close()
 	var l net.Listener
-	if err := nsx.Do(int(ns.Fd()), func() (err error) {
+	if err := nsx.Do(netns.NsHandle(ns.Fd()), func() (err error) {
 		l, err = net.Listen("tcp", address)
 		return err
 	}); err != nil {

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
@@ -232,12 +233,12 @@ func addressesIn(path string) (out []netip.Addr, err error) {
 		return nil, err
 	}
 	defer f.Close()
-	c, err := nlx.Dial(int(f.Fd()), unix.NETLINK_ROUTE)
+	c, err := nlx.Dial(netns.NsHandle(f.Fd()), unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
-	addrs, err := c.Addrs(0)
+	addrs, err := c.Addrs()
 	for _, a := range addrs {
 		if a := a.Prefix.Addr(); a.Is4() && !a.IsLoopback() {
 			out = append(out, a)
@@ -249,12 +250,12 @@ func addressesIn(path string) (out []netip.Addr, err error) {
 // links: the host has a veth for each endpoint, on the bridge or with a route of its own,
 // and no other of ours.
 func (b *crashBed) links(es map[string]endpoint) error {
-	c, err := nlx.Dial(b.host.FD, unix.NETLINK_ROUTE)
+	c, err := nlx.Dial(netns.NsHandle(b.host.FD), unix.NETLINK_ROUTE)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	links, err := c.Links()
+	links, err := c.LinkList()
 	if err != nil {
 		return err
 	}
@@ -271,7 +272,7 @@ func (b *crashBed) links(es map[string]endpoint) error {
 		}
 	}
 	for name, e := range es {
-		if l, ok := ours[e.HostIfname]; !ok || !l.Up || l.Alias == "" || l.Master != bridge {
+		if l, ok := ours[e.HostIfname]; !ok || !l.Up() || l.Alias == "" || l.MasterIndex != bridge {
 			errs = append(errs, fmt.Errorf("the interface of %s is %+v", name, l))
 		}
 		if route := b.host.Run(b.t, "ip", "route", "show", e.Address); b.mode == config.ModeRouted && !strings.Contains(route, "dev "+e.HostIfname+" ") {

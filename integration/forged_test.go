@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/config"
@@ -182,7 +183,7 @@ func (n *node) packetSocket(id string) (fd int) {
 		n.t.Fatal(err)
 	}
 	defer ns.Close()
-	err = nsx.Do(int(ns.Fd()), func() (err error) {
+	err = nsx.Do(netns.NsHandle(ns.Fd()), func() (err error) {
 		if fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0); err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -85,11 +86,11 @@ func newKernels(t testing.TB, nodes ...*node) *kernels {
 
 func openPlace(t testing.TB, ns *testx.NetNS) place {
 	t.Helper()
-	id, err := nsx.IDOf(ns.FD)
+	id, err := nsx.IDOf(netns.NsHandle(ns.FD))
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := nlx.Dial(ns.FD, unix.NETLINK_ROUTE)
+	c, err := nlx.Dial(netns.NsHandle(ns.FD), unix.NETLINK_ROUTE)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +159,7 @@ func (k *kernels) run() {
 func (k *kernels) nextHops() {
 	via := map[netip.Prefix]netip.Addr{}
 	for i, h := range k.hosts {
-		routes, err := h.conn.MainRoutes()
+		routes, err := h.conn.Routes()
 		if err != nil {
 			k.errs = append(k.errs, fmt.Errorf("look at %s: %w", k.nodes[i].name, err))
 		}
@@ -227,7 +228,7 @@ func (p place) addresses() (out []string) {
 		slices.Sort(out)
 		return slices.Compact(out) // it shows the tables main and local as one, or each
 	}
-	list, err := p.conn.Addrs(0)
+	list, err := p.conn.Addrs()
 	if err != nil {
 		return nil
 	}

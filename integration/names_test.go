@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+	"github.com/vishvananda/netns"
 
 	"stellar.io/stellar/internal/nsx"
 )
@@ -254,7 +255,7 @@ func inside(t testing.TB, pid int, f func() error) {
 		t.Fatal(err)
 	}
 	defer ns.Close()
-	if err := nsx.Do(int(ns.Fd()), f); err != nil {
+	if err := nsx.Do(netns.NsHandle(ns.Fd()), f); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -88,12 +88,12 @@ func (n *Network) admissions(c *nlx.Conn, admitted, recorded map[string]admissio
 func (n *Network) guestMAC(c *nlx.Conn, p port) net.HardwareAddr {
 	derived := MACFor(p.Addr)
 	l, err := c.LinkByIndex(p.HostIndex)
-	if err != nil || l.NSID == nlx.NoNSID {
+	if err != nil || l.NetNsID == nlx.NoNSID {
 		return derived
 	}
-	guest, err := c.LinkIn(l.NSID, l.Peer)
-	if err != nil || !validMAC(guest.MAC) || guest.MAC[0] == macLocal && (guest.MAC[1] == macContainer || guest.MAC[1] == macHost || guest.MAC[1] == macBridge) {
+	guest, err := c.LinkIn(l.NetNsID, l.ParentIndex)
+	if err != nil || !validMAC(guest.HardwareAddr) || guest.HardwareAddr[0] == macLocal && (guest.HardwareAddr[1] == macContainer || guest.HardwareAddr[1] == macHost || guest.HardwareAddr[1] == macBridge) {
 		return derived
 	}
-	return guest.MAC
+	return guest.HardwareAddr
 }

@@ -1,6 +1,7 @@
 package netsetup
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -42,7 +43,7 @@ func (a *attachment) adopt(index int) (done bool, err error) {
 	if err := failpoint.Err(failpoint.NetAdopt); err != nil {
 		return false, err
 	}
-	a.name, a.index, a.peer, a.t.Adopted = l.Name, l.Index, l.Peer, true
+	a.name, a.index, a.peer, a.t.Adopted = l.Name, l.Index, l.ParentIndex, true
 	if err := a.admit(); err != nil {
 		return false, err
 	}
@@ -66,7 +67,7 @@ func (a *attachment) adopt(index int) (done bool, err error) {
 // foreignRoute returns conflict if the container has a route to dst, of whatever
 // metric, that is not the one we make.
 func (a *attachment) foreignRoute(dst netip.Prefix, conflict error) error {
-	routes, err := a.guest.Routes(0)
+	routes, err := a.guest.Routes()
 	if err != nil {
 		return err
 	}
@@ -84,16 +85,18 @@ func (a *attachment) stepBack() error {
 	if a.spec.DefaultRoute {
 		return nil
 	}
-	routes, err := a.guest.Routes(a.peer)
+	routes, err := a.guest.Routes()
 	if err != nil {
 		return err
 	}
 	for _, r := range routes {
-		if r.Dst != defaultRoute || r.Via != a.home.gateway || r.Protocol != protocol {
+		if r.Dst != defaultRoute || r.Index != a.peer || r.Via != a.home.gateway || r.Protocol != protocol {
 			continue
 		}
-		if reply, err := a.guest.Do(nlx.DelRoute(r)); firstError(reply, err, unix.ESRCH) != nil {
-			return fmt.Errorf("take the default route of %s away: %w", a.spec.Ifname, firstError(reply, err, unix.ESRCH))
+		route := r.Netlink()
+		route.LinkIndex = a.peer // also of an onlink route: the other network's may have our protocol, too
+		if err := a.guest.RouteDel(route); ignoreErrno(err, unix.ESRCH) != nil {
+			return fmt.Errorf("delete the default route of %s: %w", a.spec.Ifname, err)
 		}
 	}
 	return nil
@@ -102,14 +105,17 @@ func (a *attachment) stepBack() error {
 // fits reports whether the pair leads from the host's link l to an interface of
 // the wanted name in the wanted namespace, and was made for the wanted address.
 func (a *attachment) fits(l nlx.Link, m mark) (bool, error) {
-	if m.addr != a.spec.Addr || l.NSID == nlx.NoNSID {
+	if m.addr != a.spec.Addr || l.NetNsID == nlx.NoNSID {
 		return false, nil
 	}
-	nsid, err := a.host.NSID(int(a.spec.NS.file.Fd()))
-	if err != nil || nsid != l.NSID {
-		return false, err
+	nsid, err := a.host.GetNetNsIdByFd(int(a.spec.NS.file.Fd()))
+	if err != nil {
+		return false, fmt.Errorf("get namespace id: %w", err)
 	}
-	guest, err := a.guest.LinkByIndex(l.Peer)
+	if nsid != l.NetNsID {
+		return false, nil
+	}
+	guest, err := a.guest.LinkByIndex(l.ParentIndex)
 	if errors.Is(err, unix.ENODEV) {
 		return false, nil
 	}
@@ -122,21 +128,17 @@ func (a *attachment) fits(l nlx.Link, m mark) (bool, error) {
 
 // repairGuest restores the hardware address and the MTU of the container's end.
 func (a *attachment) repairGuest() error {
-	fix := nlx.SetLink(a.peer)
-	wrong := false
-	if a.foundGuest.MAC.String() != a.spec.MAC.String() {
-		fix.Bytes(unix.IFLA_ADDRESS, a.spec.MAC)
-		wrong = true
+	var requests []nlx.Request
+	if !bytes.Equal(a.foundGuest.HardwareAddr, a.spec.MAC) {
+		requests = append(requests, setMAC(a.guest, a.peer, a.spec.MAC))
 	}
 	if a.foundGuest.MTU != a.spec.MTU {
-		fix.Uint32(unix.IFLA_MTU, uint32(a.spec.MTU))
-		wrong = true
+		requests = append(requests, setMTU(a.guest, a.peer, a.spec.MTU))
 	}
-	if !wrong {
+	if len(requests) == 0 {
 		return nil
 	}
-	r, err := a.guest.Do(fix)
-	if err := firstError(r, err); err != nil {
+	if err := nlx.Sequence(requests...); err != nil {
 		return fmt.Errorf("repair %s: %w", a.spec.Ifname, err)
 	}
 	a.n.repaired("container interface", a.name)
@@ -149,7 +151,7 @@ type portWant struct {
 	mac      []byte
 	mtu      int
 	master   int
-	port     nlx.PortSettings // where it has a master
+	port     nlx.BridgePort // where it has a master
 	settings []nlx.Setting
 	loopback bool // its container publishes ports: see openLoopback
 }
@@ -179,46 +181,40 @@ func planPort(have nlx.Link, want portWant) []portFix {
 	}
 	add(have.Alias != want.alias, fixAlias)
 	add(have.Group != linkGroup, fixGroup)
-	add(string(have.MAC) != string(want.mac), fixMAC)
+	add(string(have.HardwareAddr) != string(want.mac), fixMAC)
 	add(have.MTU != want.mtu, fixMTU)
-	add(have.Master != want.master, fixMaster)
-	add(want.master != 0 && (have.Master != want.master || have.Settings != want.port), fixPort)
+	add(have.MasterIndex != want.master, fixMaster)
+	add(want.master != 0 && (have.MasterIndex != want.master || have.Port != want.port), fixPort)
 	add(!have.IPv4.Has(want.settings), fixConf)
-	add(!have.Up, fixUp)
+	add(!have.Up(), fixUp)
 	return fixes
 }
 
-// applyPort puts a host end right and returns what was wrong with it, "" for nothing.
+// applyPort repairs a host end and returns what was wrong with it, "" for nothing.
 func applyPort(c *nlx.Conn, have nlx.Link, want portWant) (string, error) {
-	fixes := planPort(have, want)
-	if len(fixes) == 0 {
-		return "", nil
-	}
-	msgs := make([]*nlx.Message, 0, len(fixes))
-	names := make([]string, 0, len(fixes))
-	for _, f := range fixes {
-		m := nlx.SetLink(have.Index)
+	var requests []nlx.Request
+	var names []string
+	for _, f := range planPort(have, want) {
+		var r nlx.Request
 		switch f {
 		case fixAlias:
-			m.Bytes(unix.IFLA_IFALIAS, []byte(want.alias))
+			r = setAlias(c, have.Index, want.alias)
 		case fixGroup:
-			m.Uint32(unix.IFLA_GROUP, linkGroup)
+			r = setGroup(c, have.Index)
 		case fixMAC:
-			m.Bytes(unix.IFLA_ADDRESS, want.mac)
+			r = setMAC(c, have.Index, want.mac)
 		case fixMTU:
-			m.Uint32(unix.IFLA_MTU, uint32(want.mtu))
+			r = setMTU(c, have.Index, want.mtu)
 		case fixMaster:
-			m.Uint32(unix.IFLA_MASTER, uint32(want.master))
+			r = setMaster(c, have.Index, want.master)
 		case fixPort:
-			m.BridgePort(want.port)
+			r = setBridgePort(c, have.Index, want.port)
 		case fixConf:
-			m.IPv4Conf(want.settings)
+			r = setSysctls(c, have.Index, want.settings...)
 		case fixUp:
-			m = nlx.SetLinkUp(have.Index)
+			r = setUp(c, have.Index)
 		}
-		msgs = append(msgs, m)
-		names = append(names, string(f))
+		requests, names = append(requests, r), append(names, string(f))
 	}
-	r, err := c.Do(msgs...)
-	return strings.Join(names, " "), firstError(r, err)
+	return strings.Join(names, " "), nlx.Sequence(requests...)
 }

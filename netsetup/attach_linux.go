@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"time"
 
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/failpoint"
@@ -36,8 +39,7 @@ var defaultRoute = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 // An owner that is attached already keeps its link; what is wrong with it is put
 // right. On an error nothing that this call made stays.
 //
-// A new attachment costs one veth request, one datagram to the host namespace and
-// one to the container's: no lists, no processes, no sysctls. A link of
+// A new attachment takes about twenty netlink requests: no dumps, no processes, no /proc/sys. A link of
 // the owner that leads to another namespace (a task that was restarted faster
 // than its old namespace died) is deleted first.
 //
@@ -89,7 +91,7 @@ func (n *Network) attach(ctx context.Context, spec Spec, t *Timing) (Endpoint, e
 
 	a := attachment{n: n, spec: spec, home: home, alias: alias, host: host, t: t}
 	mark := time.Now()
-	if a.guest, err = nlx.Dial(int(spec.NS.file.Fd()), unix.NETLINK_ROUTE); err != nil {
+	if a.guest, err = nlx.Dial(netns.NsHandle(spec.NS.file.Fd()), unix.NETLINK_ROUTE); err != nil {
 		return Endpoint{}, err
 	}
 	defer a.guest.Close()
@@ -177,7 +179,7 @@ func (a *attachment) link(ctx context.Context) (adopted bool, err error) {
 			return false, err
 		}
 		a.name = hostName(a.spec.Owner, generation)
-		err := a.request()
+		err := a.createVeth()
 		switch {
 		case err == nil:
 			return false, nil
@@ -204,37 +206,42 @@ func (a *attachment) link(ctx context.Context) (adopted bool, err error) {
 	return false, fmt.Errorf("create veth pair: no free name after %s", a.name)
 }
 
-// request sends the one veth request and learns both indexes from its echo.
-func (a *attachment) request() error {
-	v := nlx.NewVeth{
-		Host:   nlx.VethEnd{Name: a.name, MAC: hostMACFor(a.spec.Addr)},
-		Peer:   nlx.VethEnd{Name: a.spec.Ifname, MAC: a.spec.MAC},
-		PeerNS: int(a.spec.NS.file.Fd()),
-		MTU:    a.spec.MTU,
-		Group:  linkGroup,
+// createVeth creates the pair, with the peer in the container's namespace, and adds the host's
+// end to the bridge, if there is one. If that fails, the pair is deleted.
+func (a *attachment) createVeth() error {
+	a.master = a.n.layout.want(a.port()).master
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.HardwareAddr, attrs.MTU, attrs.Group = a.name, hostMACFor(a.spec.Addr), a.spec.MTU, linkGroup
+	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // the default is one per CPU; without XDP a veth uses one
+	veth := netlink.NewVeth(attrs)
+	veth.PeerName, veth.PeerHardwareAddr, veth.PeerNamespace = a.spec.Ifname, a.spec.MAC, netlink.NsFd(a.spec.NS.file.Fd())
+	if err := a.host.LinkAdd(veth); err != nil {
+		return err
 	}
-	a.n.layout.veth(a, &v)
-	r, err := a.host.Do(v.Message())
-	if err == nil {
-		err = r[0].Err
-	}
+	l, err := a.host.LinkByName(a.name)
 	if err != nil {
 		return err
 	}
-	a.index, a.peer = 0, 0
-	if len(r[0].Data) > 0 {
-		if l, err := nlx.ParseLink(r[0].Data[0]); err == nil && l.Name == a.name {
-			a.index, a.peer = l.Index, l.Peer
-		}
+	a.index, a.peer = l.Index, l.ParentIndex
+	if a.master == 0 {
+		return nil
 	}
-	if a.index == 0 || a.peer == 0 { // before Linux 6.2 there is no echo
-		l, err := a.host.LinkByName(a.name)
-		if err != nil {
-			return err
-		}
-		a.index, a.peer = l.Index, l.Peer
+	// LinkAdd would set the master by a second request, too, and leave the pair if that failed.
+	if err = failpoint.Err(failpoint.NetVeth); err == nil {
+		err = nlx.Sequence(setMaster(a.host, a.index, a.master))
+	}
+	if err != nil {
+		return errors.Join(err, a.n.removeLink(a.index))
 	}
 	return nil
+}
+
+// loadVeth has the kernel load the veth module, which takes a slow machine seconds. The driver
+// refuses the request for its MAC address, so nothing is created; that error is returned.
+func loadVeth(c *nlx.Conn) error {
+	attrs := netlink.NewLinkAttrs()
+	attrs.Name, attrs.HardwareAddr = hostPrefix+"%d", make(net.HardwareAddr, 6)
+	return c.LinkAdd(netlink.NewVeth(attrs))
 }
 
 // taken finds out what is in the way of the pair: a link of the host with our
@@ -276,9 +283,11 @@ func (a *attachment) configure() error {
 	}
 	a.t.Guard = time.Since(mark)
 	mark = time.Now()
-	alias := nlx.SetLink(a.index).Bytes(unix.IFLA_IFALIAS, []byte(a.alias))
-	r, err := a.host.Do(a.n.layout.host(a, alias)...)
-	if err := firstError(r, err); err != nil {
+	var requests []nlx.Request
+	if a.noIPv6() {
+		requests = append(requests, disableLinkLocal(a.host, a.index))
+	}
+	if err := nlx.Sequence(append(requests, a.n.layout.host(a)...)...); err != nil {
 		return fmt.Errorf("set up %s: %w", a.name, a.n.layout.refused(a, err))
 	}
 	a.t.Host = time.Since(mark)
@@ -292,8 +301,8 @@ func (a *attachment) configure() error {
 // flood each new port's first packets to all others, and 1,000 ports take four times as long.
 func (a *attachment) noIPv6() bool { return a.n.ipv6 && a.spec.MTU >= ipv6MinMTU }
 
-// inside configures the container's end. It only adds, so it may run on an end
-// that is configured already.
+// inside configures the container's end. It only adds, so it completes an end that an
+// earlier process has configured in part.
 func (a *attachment) inside() error {
 	mark := time.Now()
 	defer func() { a.t.Guest = time.Since(mark) }()
@@ -307,27 +316,24 @@ func (a *attachment) inside() error {
 			return err
 		}
 	}
-	var msgs []*nlx.Message
+	var requests []nlx.Request
 	if a.noIPv6() {
-		msgs = append(msgs, nlx.SetLink(a.peer).NoIPv6Address())
+		requests = append(requests, disableLinkLocal(a.guest, a.peer))
 	}
-	msgs = append(msgs, a.n.layout.guest(a, dst)...)
-	// The last answer shows the link as all that has left it.
-	r, err := a.guest.Do(append(msgs, nlx.GetLink(a.peer))...)
-	if err := firstError(r, err, unix.EEXIST); err != nil {
-		return fmt.Errorf("set up %s: %w", a.spec.Ifname, err)
-	}
-	if errors.Is(r[len(r)-2].Err, unix.EEXIST) {
+	switch err := nlx.Sequence(append(requests, a.n.layout.guest(a, dst)...)...); {
+	case errors.Is(err, unix.EEXIST): // the route to dst
 		if err := a.foreignRoute(dst, conflict); err != nil {
 			return err
 		}
-	} else if a.t.Adopted {
+	case err != nil:
+		return fmt.Errorf("set up %s: %w", a.spec.Ifname, err)
+	case a.t.Adopted:
 		a.n.repaired("container route", a.name)
 	}
 	if err := failpoint.Err(failpoint.NetInside); err != nil {
 		return err
 	}
-	if err := a.running(r[len(r)-1]); err != nil {
+	if err := a.running(); err != nil {
 		return err
 	}
 	return failpoint.Err(failpoint.NetRunning)
@@ -336,9 +342,8 @@ func (a *attachment) inside() error {
 // running waits until packets pass. "Up" is not enough: the kernel acts on a new
 // carrier later, on a work queue, and until then drops what is sent. If that is
 // the first address resolution, its sender waits a second before it tries again.
-// A bridge has its carrier from its first port. guest is the kernel's first answer
-// about the container's end.
-func (a *attachment) running(guest nlx.Reply) error {
+// A bridge has its carrier from its first port.
+func (a *attachment) running() error {
 	deadline := time.Now().Add(runningLimit)
 	bridge := a.master
 	if a.n.table.anyBridged() {
@@ -349,16 +354,12 @@ func (a *attachment) running(guest nlx.Reply) error {
 		index int
 	}{{a.guest, a.peer}, {a.host, bridge}, {a.host, a.index}} {
 		for end.index != 0 {
-			l, err := guest.Link()
-			if err != nil {
-				l, err = end.c.LinkByIndex(end.index)
-			}
-			guest = nlx.Reply{}
+			l, err := end.c.LinkByIndex(end.index)
 			if err != nil {
 				return fmt.Errorf("wait for carrier: %w", err)
 			}
-			if l.Running || end.index == bridge && !l.Up { // a bridge that somebody has set down is for Run
-				a.downs = l.Downs // the host's end is the last
+			if l.Running() || end.index == bridge && !l.Up() { // a bridge that somebody has set down is for Run
+				a.downs = l.CarrierDowns // the host's end is the last
 				break
 			}
 			if time.Now().After(deadline) {
@@ -366,26 +367,6 @@ func (a *attachment) running(guest nlx.Reply) error {
 			}
 			time.Sleep(runningPoll)
 		}
-	}
-	return nil
-}
-
-// firstError returns the first refusal in a batch that is not among the allowed.
-func firstError(replies []nlx.Reply, err error, allowed ...unix.Errno) error {
-	if err != nil {
-		return err
-	}
-next:
-	for _, r := range replies {
-		if r.Err == nil {
-			continue
-		}
-		for _, e := range allowed {
-			if errors.Is(r.Err, e) {
-				continue next
-			}
-		}
-		return r.Err
 	}
 	return nil
 }

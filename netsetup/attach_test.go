@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -94,7 +95,7 @@ func state(t *testing.T, ns *testx.NetNS) string {
 func TestFirstAnswer(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
-	conn, err := nlx.Dial(b.host.FD, unix.NETLINK_ROUTE)
+	conn, err := nlx.Dial(netns.NsHandle(b.host.FD), unix.NETLINK_ROUTE)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,12 +104,12 @@ func TestFirstAnswer(t *testing.T) {
 	early := 0
 	for range rounds {
 		c := b.ensure().attach("172.16.0.10")
-		links, err := conn.Links() // a list shows them as they are; for a single one the kernel first acts on its carrier
+		links, err := conn.LinkList() // a list shows them as they are; for a single one the kernel first acts on its carrier
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, l := range links {
-			if l.Name == b.n.cfg.Bridge && !l.Running {
+			if l.Name == b.n.cfg.Bridge && !l.Running() {
 				early++
 			}
 		}

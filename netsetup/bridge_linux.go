@@ -1,12 +1,15 @@
 package netsetup
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/failpoint"
@@ -78,14 +81,14 @@ func (s *bridgeSync) repaired(what string) {
 func (n *Network) uplinkMTU(c *nlx.Conn) error {
 	mtu := n.cfg.MTU
 	if mtu == 0 {
-		routes, err := c.Routes(0)
+		uplinks, err := defaultRouteLinks(c)
 		if err != nil {
 			return err
 		}
 		if mtu = n.MTU(); mtu == 0 {
 			mtu = defaultMTU
 		}
-		if uplinks := defaultRouteLinks(routes); len(uplinks) > 0 {
+		if len(uplinks) > 0 {
 			if l, err := c.LinkByIndex(uplinks[0]); err == nil {
 				mtu = l.MTU
 			}
@@ -96,23 +99,26 @@ func (n *Network) uplinkMTU(c *nlx.Conn) error {
 }
 
 // defaultRouteLinks returns the interfaces of the default routes, the preferred first.
-func defaultRouteLinks(routes []nlx.Route) []int {
-	var defaults []nlx.Route
-	for _, r := range routes {
-		if r.Default() && r.Index != 0 {
-			defaults = append(defaults, r)
-		}
+func defaultRouteLinks(c *nlx.Conn) ([]int, error) {
+	routes, err := c.RouteTable(unix.RT_TABLE_MAIN)
+	if err != nil {
+		return nil, err
 	}
-	slices.SortStableFunc(defaults, func(a, b nlx.Route) int { return int(int64(a.Metric) - int64(b.Metric)) })
+	routes = slices.DeleteFunc(routes, func(r netlink.Route) bool { return nlx.Prefix(r.Dst).Bits() != 0 || r.Type != unix.RTN_UNICAST })
+	slices.SortStableFunc(routes, func(a, b netlink.Route) int { return cmp.Compare(uint32(a.Priority), uint32(b.Priority)) })
 	var links []int
-	for _, r := range defaults {
-		for _, i := range append([]int{r.Index}, r.Others...) {
-			if !slices.Contains(links, i) {
-				links = append(links, i)
-			}
+	add := func(index int) {
+		if index != 0 && !slices.Contains(links, index) {
+			links = append(links, index)
 		}
 	}
-	return links
+	for _, r := range routes {
+		add(r.LinkIndex)
+		for _, hop := range r.MultiPath {
+			add(hop.LinkIndex)
+		}
+	}
+	return links, nil
 }
 
 // find gets the bridge or makes it. Only a bridge with our mark is taken; one
@@ -121,9 +127,10 @@ func (s *bridgeSync) find() error {
 	name := s.n.cfg.Bridge
 	l, err := s.c.LinkByName(name)
 	if errors.Is(err, unix.ENODEV) {
-		v := nlx.NewBridge{Name: name, MAC: s.b.hardware(), Group: linkGroup}
-		r, err := s.c.Do(v.Message())
-		if err := firstError(r, err); err != nil {
+		attrs := netlink.NewLinkAttrs()
+		attrs.Name, attrs.HardwareAddr, attrs.Group = name, s.b.hardware(), linkGroup
+		// No multicast snooping: the bridge has no querier.
+		if err := s.c.LinkAdd(&netlink.Bridge{LinkAttrs: attrs, MulticastSnooping: new(false)}); err != nil {
 			return fmt.Errorf("create: %w", err)
 		}
 		if err := failpoint.Err(failpoint.NetBridge); err != nil {
@@ -140,86 +147,83 @@ func (s *bridgeSync) find() error {
 		return ErrForeignBridge
 	}
 	if l.Alias == bridgeAlias {
-		s.b.keep(l.MAC)
+		s.b.keep(l.HardwareAddr)
 	}
 	s.link = l
 	return nil
 }
 
+// attributes completes a new bridge or repairs an existing one.
 func (s *bridgeSync) attributes() error {
-	mac, mtu := s.b.hardware(), s.n.MTU()
-	var msgs []*nlx.Message
-	wrong := func(what string, m ...*nlx.Message) {
-		msgs = append(msgs, m...)
+	index, mac, mtu := s.link.Index, s.b.hardware(), s.n.MTU()
+	var requests []nlx.Request
+	repair := func(what string, r nlx.Request) {
+		requests = append(requests, r)
 		s.repaired(what)
 	}
-	set := func() *nlx.Message { return nlx.SetLink(s.link.Index) }
 	fresh := s.link.Alias == ""
 	if fresh {
 		// Without an MTU of its own a bridge takes the least of its ports. The
 		// kernel notes an own one only on a change, hence the step aside.
-		msgs = append(msgs, set().Bytes(unix.IFLA_IFALIAS, []byte(bridgeAlias)),
-			set().Uint32(unix.IFLA_MTU, uint32(max(mtu-1, minMTU))), set().Uint32(unix.IFLA_MTU, uint32(mtu)))
+		requests = append(requests, setMTU(s.c, index, max(mtu-1, minMTU)), setMTU(s.c, index, mtu))
 		if s.n.ipv6 && mtu >= ipv6MinMTU {
-			msgs = append(msgs, set().NoIPv6Address())
+			requests = append(requests, disableLinkLocal(s.c, index))
 		}
+		// The alias comes last: after a crash before it, all of this is repeated.
+		requests = append(requests, setAlias(s.c, index, bridgeAlias))
 	} else if s.link.MTU != mtu {
-		wrong("mtu", set().Uint32(unix.IFLA_MTU, uint32(mtu)))
+		repair("mtu", setMTU(s.c, index, mtu))
 	}
 	if s.link.Group != linkGroup {
-		wrong("group", set().Uint32(unix.IFLA_GROUP, linkGroup))
+		repair("group", setGroup(s.c, index))
 	}
-	if s.link.MAC.String() != mac.String() {
-		wrong("mac", set().Bytes(unix.IFLA_ADDRESS, mac))
+	if !bytes.Equal(s.link.HardwareAddr, mac) {
+		repair("mac", setMAC(s.c, index, mac))
 	}
-	if !s.link.Up {
+	if !s.link.Up() {
 		if !fresh {
 			s.repaired("down")
 		}
-		msgs = append(msgs, nlx.SetLinkUp(s.link.Index))
+		requests = append(requests, setUp(s.c, index))
 	}
-	if len(msgs) == 0 {
-		return nil
-	}
-	r, err := s.c.Do(msgs...)
-	return firstError(r, err)
+	return nlx.Sequence(requests...)
 }
 
 // gateway is the bridge's address with the subnet's length.
 func (c Config) gateway() netip.Prefix { return netip.PrefixFrom(c.Gateway, c.Subnet.Bits()) }
 
 func (s *bridgeSync) address() error {
-	addrs, err := s.c.Addrs(s.link.Index)
+	addrs, err := s.c.Addrs()
 	if err != nil {
 		return err
 	}
 	for _, a := range addrs {
-		if a.Prefix == s.n.cfg.gateway() {
+		if a.Index == s.link.Index && a.Prefix == s.n.cfg.gateway() {
 			return nil
 		}
 	}
 	if s.link.Alias != "" {
 		s.repaired("address")
 	}
-	r, err := s.c.Do(nlx.NewAddr(s.link.Index, s.n.cfg.gateway()))
-	return firstError(r, err, unix.EEXIST)
+	return nlx.Sequence(addAddr(s.c, s.link.Index, s.n.cfg.gateway()))
 }
 
 // route restores the connected route: flushing routes takes it, and no address
 // event tells.
 func (s *bridgeSync) route() error {
-	routes, err := s.c.Routes(s.link.Index)
+	routes, err := s.c.Routes()
 	if err != nil {
 		return err
 	}
 	for _, r := range routes {
-		if r.Dst == s.n.cfg.Subnet && !r.Via.IsValid() {
+		if r.Index == s.link.Index && r.Dst == s.n.cfg.Subnet && !r.Via.IsValid() {
 			return nil
 		}
 	}
 	if s.link.Alias != "" {
 		s.repaired("route")
 	}
-	r, err := s.c.Do(nlx.NewConnectedRoute(s.link.Index, s.n.cfg.gateway()))
-	return firstError(r, err, unix.EEXIST)
+	return nlx.Sequence(addRoute(s.c, &netlink.Route{
+		LinkIndex: s.link.Index, Dst: nlx.IPNet(s.n.cfg.gateway().Masked()), Src: s.n.cfg.Gateway.AsSlice(), Scope: netlink.SCOPE_LINK, Protocol: unix.RTPROT_KERNEL,
+	}, unix.EEXIST))
 }

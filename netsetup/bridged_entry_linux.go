@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -34,18 +35,17 @@ func (b *bridged) entries(c *nlx.Conn, ports []port) error {
 		if p.MAC == nil {
 			continue // the guard learns it first
 		}
-		var msgs []*nlx.Message
+		var requests []nlx.Request
 		if !have[p.HostIndex].entry {
-			msgs = append(msgs, nlx.NewBridgeEntry(p.HostIndex, p.MAC))
+			requests = append(requests, setFDB(c, p.HostIndex, p.MAC))
 		}
 		if !have[p.HostIndex].neighbour {
-			msgs = append(msgs, b.neighbour(p.Addr, p.MAC))
+			requests = append(requests, b.setNeighbour(c, p.Addr, p.MAC))
 		}
-		if len(msgs) == 0 {
+		if len(requests) == 0 {
 			continue
 		}
-		r, err := c.Do(msgs...)
-		if err = firstError(r, err, unix.ENODEV); err != nil {
+		if err := nlx.Sequence(requests...); ignoreErrno(err, unix.ENODEV) != nil {
 			errs = append(errs, fmt.Errorf("entries of %s: %w", p.HostIfname, err))
 		} else if len(ports) > 1 {
 			b.n.log.Info("endpoint restored", "interface", p.HostIfname, "owner", p.Owner, "what", "bridge entries")
@@ -58,11 +58,11 @@ func (b *bridged) entries(c *nlx.Conn, ports []port) error {
 // look lists what bridge and host know. stale are addresses of neighbours that we
 // made for endpoints that are gone: an Attach is admitted before it makes its own.
 func (b *bridged) look(c *nlx.Conn, ports []port, bridge int) (have map[int]plugged, stale []netip.Addr, err error) {
-	table, err := c.BridgeEntries()
+	table, err := c.FDB()
 	if err != nil {
 		return nil, nil, err
 	}
-	neighbours, err := c.Neighbours()
+	neighbours, err := c.MarkedNeighbours()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -72,21 +72,22 @@ func (b *bridged) look(c *nlx.Conn, ports []port, bridge int) (have map[int]plug
 	}
 	have = make(map[int]plugged, len(ports))
 	for _, e := range table {
-		p, ok := byIndex[e.Index]
-		if ok && e.Bridge == bridge && e.State == unix.NUD_NOARP && e.Sticky && e.MAC.String() == p.MAC.String() {
-			have[e.Index] = plugged{entry: true}
+		p, ok := byIndex[e.LinkIndex]
+		if ok && e.MasterIndex == bridge && e.State == unix.NUD_NOARP && e.Flags&netlink.NTF_STICKY != 0 && e.HardwareAddr.String() == p.MAC.String() {
+			have[e.LinkIndex] = plugged{entry: true}
 		}
 	}
 	for _, e := range neighbours {
-		if e.Index != bridge || e.State != unix.NUD_PERMANENT {
+		if e.LinkIndex != bridge || e.State != unix.NUD_PERMANENT {
 			continue
 		}
-		p, ok := byAddr[e.Addr]
+		addr := nlx.IP(e.IP)
+		p, ok := byAddr[addr]
 		switch {
-		case ok && e.MAC.String() == p.MAC.String():
+		case ok && e.HardwareAddr.String() == p.MAC.String():
 			have[p.HostIndex] = plugged{entry: have[p.HostIndex].entry, neighbour: true}
-		case !ok && e.Mark == protocol && !b.n.guard.admits(e.Addr):
-			stale = append(stale, e.Addr)
+		case !ok && e.Protocol == protocol && !b.n.guard.admits(addr):
+			stale = append(stale, addr)
 		}
 	}
 	return have, stale, nil
@@ -95,17 +96,20 @@ func (b *bridged) look(c *nlx.Conn, ports []port, bridge int) (have map[int]plug
 // entry reads that what is known of a port has changed: with the bridge's address, or
 // when it goes down, all neighbours go.
 func (b *bridged) entry(w *watch, typ uint16, body []byte) {
-	if e, ok := nlx.ParseBridgeEntry(body); ok {
-		if p, ok := b.n.table.at(e.Index); ok && typ == unix.RTM_DELNEIGH && e.MAC.String() == p.MAC.String() {
+	e, err := netlink.NeighDeserialize(body)
+	if err != nil {
+		return
+	}
+	if e.Family == unix.AF_BRIDGE {
+		if p, ok := b.n.table.at(e.LinkIndex); ok && typ == unix.RTM_DELNEIGH && e.HardwareAddr.String() == p.MAC.String() {
 			w.suspect(p)
 		}
 		return
 	}
-	e, ok := nlx.ParseNeigh(body)
-	if !ok || e.Index != int(b.index.Load()) {
+	if e.Family != unix.AF_INET || e.LinkIndex != int(b.index.Load()) {
 		return
 	}
-	if p, ok := b.n.table.holder(e.Addr); ok && (typ == unix.RTM_DELNEIGH || e.State != unix.NUD_PERMANENT || e.MAC.String() != p.MAC.String()) {
+	if p, ok := b.n.table.holder(nlx.IP(e.IP)); ok && (typ == unix.RTM_DELNEIGH || e.State != unix.NUD_PERMANENT || e.HardwareAddr.String() != p.MAC.String()) {
 		w.suspect(p)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -77,17 +79,14 @@ func (b *bridged) beStrict(c *nlx.Conn) error {
 	if b.strict.Swap(true) || !b.ready() {
 		return nil // or else sync does it
 	}
-	replies, err := c.Do(nlx.SetLink(int(b.index.Load())).IPv4Conf([]nlx.Setting{{Number: nlx.ConfRPFilter, Value: 1}}))
-	return firstError(replies, err, unix.ENODEV)
+	if err := c.LinkSetIPv4Conf(int(b.index.Load()), nlx.Setting{Number: nlx.ConfRPFilter, Value: 1}); ignoreErrno(err, unix.ENODEV) != nil {
+		return fmt.Errorf("set rp_filter of %s: %w", b.n.cfg.Bridge, err)
+	}
+	return nil
 }
 
 // leave removes what routed mode shares.
 func (b *bridged) leave(c *nlx.Conn, _ []nlx.Link) error { return removeRouted(c) }
-
-func (b *bridged) veth(a *attachment, v *nlx.NewVeth) {
-	a.master = int(b.index.Load())
-	v.Master = a.master
-}
 
 // again makes the bridge anew if it went away under us; a new one has another index.
 func (b *bridged) again(ctx context.Context, a *attachment, refused error) (bool, error) {
@@ -100,44 +99,42 @@ func (b *bridged) again(ctx context.Context, a *attachment, refused error) (bool
 	return int(b.index.Load()) != a.master, nil
 }
 
-func (b *bridged) host(a *attachment, alias *nlx.Message) []*nlx.Message {
-	if a.noIPv6() {
-		alias.NoIPv6Address()
-	}
-	msgs := b.plug(a, alias.BridgePort(quietPort))
+func (b *bridged) host(a *attachment) []nlx.Request {
+	requests := b.portRequests(a)
 	if b.guarded.Load() {
-		msgs = append(msgs, nlx.NoLoopback(a.index)...)
+		requests = append(requests, loopbackFilter(a.host, a.index)...)
 	}
-	return append(msgs, nlx.SetLinkUp(a.index))
+	return append(requests, setAlias(a.host, a.index, a.alias), setUp(a.host, a.index))
 }
 
 // quietPort are the settings of our ports. Nothing is learnt from them and nothing
 // flooded to them: the bridge is told where each address is, and answers ARP itself,
 // so that no frame is for more than one of them however many there are. All frames
 // to link-local groups are judged as others are.
-var quietPort = nlx.PortSettings{ProxyARP: true, ProxyARPFor: true, Forward: 0xffff &^ (1 << 1)} // pause frames end here anyway
+var quietPort = nlx.BridgePort{ProxyARP: true, ProxyARPWiFi: true, GroupFwdMask: 0xffff &^ (1 << 1)} // pause frames end here anyway
 
-// plug adds to the message that makes a link a quiet port those that tell bridge and
-// host whose it is.
-func (b *bridged) plug(a *attachment, port *nlx.Message) []*nlx.Message {
-	return []*nlx.Message{port, nlx.NewBridgeEntry(a.index, a.spec.MAC), b.neighbour(a.spec.Addr, a.spec.MAC)}
+// portRequests set the flags of a new port, its FDB entry and its neighbour entry.
+func (b *bridged) portRequests(a *attachment) []nlx.Request {
+	return []nlx.Request{setBridgePort(a.host, a.index, quietPort), setFDB(a.host, a.index, a.spec.MAC), b.setNeighbour(a.host, a.spec.Addr, a.spec.MAC)}
 }
 
-func (b *bridged) neighbour(addr netip.Addr, mac net.HardwareAddr) *nlx.Message {
-	return nlx.NewNeigh(int(b.index.Load()), addr, mac).MarkNeigh(protocol)
+// setNeighbour makes an endpoint's neighbour entry on the bridge. The entry outlives the
+// endpoint's link, so it is marked as ours.
+func (b *bridged) setNeighbour(c *nlx.Conn, addr netip.Addr, mac net.HardwareAddr) nlx.Request {
+	return nlx.Request{Op: "set neighbour " + addr.String(), Send: func() error { return c.NeighSetMarked(int(b.index.Load()), addr, mac, protocol) }}
 }
 
 func (b *bridged) refused(_ *attachment, err error) error { return err }
 
-func (b *bridged) guest(a *attachment, dst netip.Prefix) []*nlx.Message {
-	return []*nlx.Message{
-		nlx.NewAddr(a.peer, netip.PrefixFrom(a.spec.Addr, b.n.cfg.Subnet.Bits())),
-		nlx.SetLinkUp(a.peer),
-		nlx.SetLinkUp(loIndex),
+func (b *bridged) guest(a *attachment, dst netip.Prefix) []nlx.Request {
+	return []nlx.Request{
+		addAddr(a.guest, a.peer, netip.PrefixFrom(a.spec.Addr, b.n.cfg.Subnet.Bits())),
+		setUp(a.guest, a.peer),
+		setUp(a.guest, loIndex),
 		// Permanent: entries that are not share one table of the machine, which by default
 		// has room for 1,024.
-		nlx.NewNeigh(a.peer, b.n.cfg.Gateway, b.hardware()),
-		nlx.NewRoute(a.peer, dst, b.n.cfg.Gateway, protocol),
+		setNeighbour(a.guest, a.peer, b.n.cfg.Gateway, b.hardware()),
+		addRoute(a.guest, &netlink.Route{LinkIndex: a.peer, Dst: nlx.IPNet(dst), Gw: b.n.cfg.Gateway.AsSlice(), Protocol: protocol}, nil),
 	}
 }
 
@@ -147,9 +144,7 @@ func (b *bridged) entered(a *attachment) error {
 	if now == a.master {
 		return nil
 	}
-	r, err := a.host.Do(append([]*nlx.Message{nlx.SetLink(a.index).Uint32(unix.IFLA_MASTER, uint32(now))},
-		b.plug(a, nlx.SetLink(a.index).BridgePort(quietPort))...)...)
-	if err := firstError(r, err); err != nil {
+	if err := nlx.Sequence(append([]nlx.Request{setMaster(a.host, a.index, now)}, b.portRequests(a)...)...); err != nil {
 		return fmt.Errorf("move %s to the new bridge: %w", a.name, err)
 	}
 	return nil
@@ -168,8 +163,9 @@ func (b *bridged) forget(c *nlx.Conn, addrs []netip.Addr) error {
 	}
 	var errs []error
 	for _, a := range addrs {
-		r, err := c.Do(nlx.DelNeigh(bridge, a))
-		errs = append(errs, firstError(r, err, unix.ENOENT, unix.ENODEV))
+		if err := c.NeighDel(&netlink.Neigh{LinkIndex: bridge, IP: a.AsSlice()}); ignoreErrno(err, unix.ENOENT, unix.ENODEV) != nil {
+			errs = append(errs, fmt.Errorf("delete neighbour %s: %w", a, err))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -178,15 +174,13 @@ func (b *bridged) notice(w *watch, typ uint16, body []byte) (done bool) {
 	wrong := false
 	switch typ {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
-		index, _ := nlx.LinkState(body)
-		if index != int(b.index.Load()) {
+		if int64(nl.DeserializeIfInfomsg(body).Index) != b.index.Load() {
 			return false
 		}
 		l, err := nlx.ParseLink(body)
 		done, wrong = true, err == nil && (typ == unix.RTM_DELLINK || !b.right(l))
 	case unix.RTM_DELADDR:
-		a, ok := nlx.ParseAddr(body)
-		wrong = ok && a.Index == int(b.index.Load())
+		wrong = int64(nl.DeserializeIfAddrmsg(body).Index) == b.index.Load()
 	case unix.RTM_NEWNEIGH, unix.RTM_DELNEIGH:
 		b.entry(w, typ, body)
 		return true
@@ -200,12 +194,10 @@ func (b *bridged) notice(w *watch, typ uint16, body []byte) (done bool) {
 	return done
 }
 
-func (b *bridged) groups() []int { return []int{unix.RTNLGRP_NEIGH} }
-
 // right compares the bridge's link with what it must be.
 func (b *bridged) right(l nlx.Link) bool {
-	return l.Up && l.MTU == b.n.MTU() && l.Group == linkGroup && l.Alias == bridgeAlias &&
-		l.MAC.String() == b.hardware().String()
+	return l.Up() && l.MTU == b.n.MTU() && l.Group == linkGroup && l.Alias == bridgeAlias &&
+		l.HardwareAddr.String() == b.hardware().String()
 }
 
 func (b *bridged) sides() []side { return []side{{link: b.n.cfg.Bridge, networks: b.n.cfg.Network}} }

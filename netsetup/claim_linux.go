@@ -37,13 +37,13 @@ func (n *Network) claimMAC(host *nlx.Conn, spec Spec, home home) (done func(), e
 // foreignPort names the port with the hardware address that somebody else has put on
 // the bridge, "" if there is none.
 func (n *Network) foreignPort(host *nlx.Conn, mac net.HardwareAddr) (string, error) {
-	links, err := host.Links()
+	links, err := host.LinkList()
 	if err != nil {
 		return "", err
 	}
 	bridge := slices.IndexFunc(links, func(l nlx.Link) bool { return l.Name == n.cfg.Bridge })
 	for _, l := range links {
-		if bridge >= 0 && l.Master == links[bridge].Index && bytes.Equal(l.MAC, mac) {
+		if bridge >= 0 && l.MasterIndex == links[bridge].Index && bytes.Equal(l.HardwareAddr, mac) {
 			return "interface " + l.Name + " on " + n.cfg.Bridge, nil
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/sys/unix"
-
 	"stellar.io/stellar/internal/nlx"
 )
 
@@ -32,7 +30,7 @@ func (n *Network) cleanLinks(ctx context.Context) error {
 		return err
 	}
 	defer n.release(c)
-	links, err := c.Links()
+	links, err := c.LinkList()
 	if err != nil {
 		return err
 	}
@@ -51,8 +49,9 @@ func (n *Network) cleanLinks(ctx context.Context) error {
 		errs = append(errs, n.deleteLinks(veths)...)
 	}
 	for _, index := range bridges {
-		r, err := c.Do(nlx.DelLink(index))
-		errs = append(errs, firstError(r, err, unix.ENODEV))
+		if err := deleteLink(c, index); err != nil {
+			errs = append(errs, fmt.Errorf("delete bridge %s: %w", n.cfg.Bridge, err))
+		}
 	}
 	errs = append(errs, removeRouted(c))
 	n.layout = newLayout(n)

@@ -26,8 +26,6 @@ const (
 	// while it is waited for, without and with notifications.
 	pollGone        = 5 * time.Millisecond
 	pollGoneWatched = 50 * time.Millisecond
-	// deleteBatch bounds the messages of one datagram.
-	deleteBatch = 64
 )
 
 // Detach takes an owner's interface away. When it returns nil the host's link is
@@ -205,29 +203,16 @@ func (n *Network) deleteLinks(indexes []int) []error {
 	}
 	defer n.release(c)
 	if len(indexes) == 1 {
-		r, err := c.Do(nlx.DelLink(indexes[0]))
-		errs[0] = firstError(r, err, unix.ENODEV)
+		errs[0] = deleteLink(c, indexes[0])
 		return errs
 	}
 	group := leavingGroup | rand.Uint32N(leavingGroup)
-	for start := 0; start < len(indexes); start += deleteBatch {
-		part := indexes[start:min(start+deleteBatch, len(indexes))]
-		msgs := make([]*nlx.Message, len(part))
-		for i, index := range part {
-			msgs[i] = nlx.SetLink(index).Uint32(unix.IFLA_GROUP, group)
-		}
-		replies, err := c.Do(msgs...)
-		for i := range part {
-			if errs[start+i] = err; err == nil && !errors.Is(replies[i].Err, unix.ENODEV) {
-				errs[start+i] = replies[i].Err
-			}
+	for i, index := range indexes {
+		if err := c.LinkSetGroup(nlx.ByIndex(index), int(group)); ignoreErrno(err, unix.ENODEV) != nil {
+			errs[i] = fmt.Errorf("set link group: %w", err)
 		}
 	}
-	r, err := c.Do(nlx.DelLinkGroup(group))
-	if err := firstError(r, err, unix.ENODEV); err != nil {
-		return fill(errs, err)
-	}
-	return errs
+	return fill(errs, ignoreErrno(c.LinkDelGroup(group), unix.ENODEV))
 }
 
 // dismissGone takes the rights of the links that could be deleted.
@@ -268,7 +253,7 @@ func (n *Network) forgetNeighbours(addrs []netip.Addr) error {
 }
 
 func (n *Network) forgetFlows(addrs []netip.Addr) error {
-	c, err := nlx.Dial(n.hostFD(), unix.NETLINK_NETFILTER)
+	c, err := nlx.Dial(n.hostNS(), unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
 	}

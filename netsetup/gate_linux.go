@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nsx"
@@ -74,7 +75,7 @@ func newGate(host *os.File, forbidden func() []int) (*gate, error) {
 		return nil, fmt.Errorf("open network namespace of pid 1: %w", err)
 	}
 	for _, f := range append(g.refused, host) {
-		id, err := nsx.IDOf(int(f.Fd()))
+		id, err := nsx.IDOf(netns.NsHandle(f.Fd()))
 		if err != nil {
 			g.close()
 			return nil, err
@@ -104,7 +105,7 @@ func (g *gate) check(f *os.File) (NSID, error) {
 	if kind, err := unix.IoctlRetInt(fd, nsGetNSType); err != nil || kind != unix.CLONE_NEWNET {
 		return NSID{}, ErrNotNamespace
 	}
-	id, err := nsx.IDOf(fd)
+	id, err := nsx.IDOf(netns.NsHandle(fd))
 	if err != nil {
 		return NSID{}, err
 	}
@@ -113,7 +114,7 @@ func (g *gate) check(f *os.File) (NSID, error) {
 	}
 	if g.askInitial {
 		var initial bool
-		if err := nsx.Do(fd, func() (err error) { initial, err = inInitial(); return err }); err != nil {
+		if err := nsx.Do(netns.NsHandle(fd), func() (err error) { initial, err = inInitial(); return err }); err != nil {
 			return NSID{}, err
 		}
 		if initial {
@@ -128,7 +129,7 @@ func (g *gate) check(f *os.File) (NSID, error) {
 		if err != nil {
 			return NSID{}, fmt.Errorf("open network namespace of pid %d: %w", pid, err)
 		}
-		otherID, err := nsx.IDOf(int(other.Fd()))
+		otherID, err := nsx.IDOf(netns.NsHandle(other.Fd()))
 		other.Close()
 		if err != nil {
 			return NSID{}, err
@@ -301,7 +302,7 @@ func (ns *Namespace) FD() int { return int(ns.file.Fd()) }
 func (ns *Namespace) PID() int { return ns.pid }
 
 // Do runs fn inside the namespace; see nsx.Do. Sockets that fn opens stay there.
-func (ns *Namespace) Do(fn func() error) error { return nsx.Do(int(ns.file.Fd()), fn) }
+func (ns *Namespace) Do(fn func() error) error { return nsx.Do(netns.NsHandle(ns.file.Fd()), fn) }
 
 // Exited reports whether the process has exited. A namespace opened by path has
 // no process and never exits.

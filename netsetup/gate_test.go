@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nsx"
@@ -182,7 +183,7 @@ func ownNamespace() (NSID, error) {
 		return NSID{}, err
 	}
 	defer f.Close()
-	return nsx.IDOf(int(f.Fd()))
+	return nsx.IDOf(netns.NsHandle(f.Fd()))
 }
 
 // TestOpenPathSwapped: somebody swaps the path between a good namespace, a link
@@ -190,7 +191,7 @@ func ownNamespace() (NSID, error) {
 func TestOpenPathSwapped(t *testing.T) {
 	b := newBed(t)
 	good := testx.NewNetNS(t)
-	want, err := nsx.IDOf(good.FD)
+	want, err := nsx.IDOf(netns.NsHandle(good.FD))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nsx"
@@ -223,7 +224,7 @@ type packetSocket struct {
 func newPacketSocket(t testing.TB, ns int, ifname string, protocol uint16) *packetSocket {
 	t.Helper()
 	var fd int
-	err := nsx.Do(ns, func() (err error) {
+	err := nsx.Do(netns.NsHandle(ns), func() (err error) {
 		if fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0); err != nil {
 			return err
 		}

@@ -52,10 +52,10 @@ func (n *Network) Inhabited(ctx context.Context, owner ipam.Owner) (bool, error)
 	if m, ours := parseAlias(l.Alias); !ours || m.owner != owner {
 		return false, nil
 	}
-	if l.NSID == nlx.NoNSID {
+	if l.NetNsID == nlx.NoNSID {
 		return false, nil // the container's end was moved into the host's own namespace
 	}
-	return inhabited(c, l.NSID)
+	return inhabited(c, l.NetNsID)
 }
 
 // inhabited looks for a process whose namespace c's namespace knows as nsid.
@@ -79,7 +79,7 @@ func inhabited(c *nlx.Conn, nsid int) (bool, error) {
 			delete(seen, name)
 			continue
 		}
-		id, err := c.NSID(int(f.Fd()))
+		id, err := c.GetNetNsIdByFd(int(f.Fd()))
 		f.Close()
 		if err != nil {
 			return false, fmt.Errorf("look up namespace of pid %s: %w", filepath.Base(dir), err)
@@ -102,16 +102,19 @@ func (n *Network) EndpointIn(ctx context.Context, ns *Namespace) (Endpoint, bool
 		return Endpoint{}, false, err
 	}
 	defer n.release(c)
-	id, err := c.NSID(int(ns.file.Fd()))
-	if err != nil || id == nlx.NoNSID {
-		return Endpoint{}, false, err // without a number, no link of the host leads there
+	id, err := c.GetNetNsIdByFd(int(ns.file.Fd()))
+	if err != nil {
+		return Endpoint{}, false, fmt.Errorf("get id of namespace %s: %w", ns.id, err)
 	}
-	links, err := c.Links()
+	if id == nlx.NoNSID {
+		return Endpoint{}, false, nil // without a number, no link of the host leads there
+	}
+	links, err := c.LinkList()
 	if err != nil {
 		return Endpoint{}, false, err
 	}
 	for _, l := range links {
-		if p, ok := portOf(l); ok && l.NSID == id {
+		if p, ok := portOf(l); ok && l.NetNsID == id {
 			return p.Endpoint, true, nil
 		}
 	}

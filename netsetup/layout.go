@@ -27,18 +27,16 @@ type layout interface {
 	// leave removes what the other mode has left, links being all of the host's.
 	leave(c *nlx.Conn, links []nlx.Link) error
 
-	// veth completes the request for a pair.
-	veth(a *attachment, v *nlx.NewVeth)
 	// again says whether a request for a pair that was refused may succeed now.
 	again(ctx context.Context, a *attachment, refused error) (bool, error)
-	// host are the messages that make the host's end work; they begin with the one
-	// that sets its alias.
-	host(a *attachment, alias *nlx.Message) []*nlx.Message
+	// host returns the requests that configure the host's end. A later process deletes a link
+	// without an alias and repairs one with it, so what adopt does not repair precedes the alias.
+	host(a *attachment) []nlx.Request
 	// refused says what it means that the kernel has refused one of them.
 	refused(a *attachment, err error) error
-	// guest are the messages that make the container's end work; the route to dst
-	// comes last.
-	guest(a *attachment, dst netip.Prefix) []*nlx.Message
+	// guest returns the requests that configure the container's end. The route to dst comes
+	// last, and is the only one that can fail with unix.EEXIST.
+	guest(a *attachment, dst netip.Prefix) []nlx.Request
 	// entered is called when the table knows of the port.
 	entered(a *attachment) error
 
@@ -54,8 +52,6 @@ type layout interface {
 	// notice reads a notification that is about no port's link; done: nothing else is
 	// to be learnt from it.
 	notice(w *watch, typ uint16, body []byte) (done bool)
-	// groups are those that notice needs besides links, addresses and routes.
-	groups() []int
 
 	// sides are what iptables tells our endpoints by.
 	sides() []side

@@ -2,8 +2,10 @@ package netsetup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -32,11 +34,23 @@ func (n *Network) scan(ctx context.Context, c *nlx.Conn) ([]nlx.Link, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	links, err := c.Links()
+	links, err := c.LinkList()
 	if err != nil {
 		return nil, err
 	}
 	n.table.merge(links)
+	return links, nil
+}
+
+// existingLinks returns the links with the given indexes, without those that are gone.
+func existingLinks(c *nlx.Conn, indexes []int) (links []nlx.Link, err error) {
+	for _, index := range indexes {
+		if l, err := c.LinkByIndex(index); err == nil {
+			links = append(links, l)
+		} else if !errors.Is(err, unix.ENODEV) {
+			return nil, err
+		}
+	}
 	return links, nil
 }
 
@@ -49,9 +63,9 @@ func portOf(l nlx.Link) (port, bool) {
 	return port{
 		Endpoint: Endpoint{
 			Owner: m.owner, Node: m.node, Addr: m.addr, Ifname: m.owner.Interface,
-			HostIfname: l.Name, HostIndex: l.Index, Up: l.Up, Apart: m.apart, Routed: m.routed || m.apart,
+			HostIfname: l.Name, HostIndex: l.Index, Up: l.Up(), Apart: m.apart, Routed: m.routed || m.apart,
 		},
-		alias: l.Alias, mtu: l.MTU, downs: l.Downs,
+		alias: l.Alias, mtu: l.MTU, downs: l.CarrierDowns,
 	}, true
 }
 
@@ -68,20 +82,20 @@ func (n *Network) inspect(ctx context.Context, ns *Namespace) (info NSInfo, err 
 	if err := ctx.Err(); err != nil {
 		return NSInfo{}, err
 	}
-	c, err := nlx.Dial(int(ns.file.Fd()), unix.NETLINK_ROUTE)
+	c, err := nlx.Dial(netns.NsHandle(ns.file.Fd()), unix.NETLINK_ROUTE)
 	if err != nil {
 		return NSInfo{}, err
 	}
 	defer c.Close()
-	links, err := c.Links()
+	links, err := c.LinkList()
 	if err != nil {
 		return NSInfo{}, err
 	}
-	addrs, err := c.Addrs(0)
+	addrs, err := c.Addrs()
 	if err != nil {
 		return NSInfo{}, err
 	}
-	routes, err := c.Routes(0)
+	routes, err := c.Routes()
 	if err != nil {
 		return NSInfo{}, err
 	}
@@ -91,11 +105,11 @@ func (n *Network) inspect(ctx context.Context, ns *Namespace) (info NSInfo, err 
 		if l.Index == loIndex {
 			continue
 		}
-		f := Interface{Name: l.Name, MAC: l.MAC, Up: l.Up}
+		f := Interface{Name: l.Name, MAC: l.HardwareAddr, Up: l.Up()}
 		for _, a := range addrs {
 			if a.Index == l.Index {
 				f.Addrs = append(f.Addrs, a.Prefix)
-				f.Ours = f.Ours || l.MAC.String() == MACFor(a.Prefix.Addr()).String()
+				f.Ours = f.Ours || l.HardwareAddr.String() == MACFor(a.Prefix.Addr()).String()
 			}
 		}
 		info.Interfaces = append(info.Interfaces, f)

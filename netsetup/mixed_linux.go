@@ -59,19 +59,15 @@ func (m *mixed) leave(c *nlx.Conn, links []nlx.Link) error {
 	return m.bridged.leave(c, links)
 }
 
-func (m *mixed) veth(a *attachment, v *nlx.NewVeth) { m.of(a.home.routed).veth(a, v) }
-
 func (m *mixed) again(ctx context.Context, a *attachment, refused error) (bool, error) {
 	return m.of(a.home.routed).again(ctx, a, refused)
 }
 
-func (m *mixed) host(a *attachment, alias *nlx.Message) []*nlx.Message {
-	return m.of(a.home.routed).host(a, alias)
-}
+func (m *mixed) host(a *attachment) []nlx.Request { return m.of(a.home.routed).host(a) }
 
 func (m *mixed) refused(a *attachment, err error) error { return m.of(a.home.routed).refused(a, err) }
 
-func (m *mixed) guest(a *attachment, dst netip.Prefix) []*nlx.Message {
+func (m *mixed) guest(a *attachment, dst netip.Prefix) []nlx.Request {
 	return m.of(a.home.routed).guest(a, dst)
 }
 

@@ -22,6 +22,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/failpoint"
@@ -115,7 +116,7 @@ func New(cfg Config) (_ *Network, err error) {
 	}
 	_, err = os.Stat("/proc/sys/net/ipv6")
 	n.ipv6 = err == nil
-	n.rules = rules.New(n.hostFD())
+	n.rules = rules.New(int(n.hostNS()))
 	// The first that is restored after all rules were flushed.
 	n.walls = n.rules.Section(wallsName, func() { n.repaired("filter", "ip "+wallsName) }, rules.IPv4)
 	n.guard = newGuard(n.rules, cfg, n.ipv6, func() { n.repaired("filter", "tables stellar of the endpoints") })
@@ -138,8 +139,8 @@ func openHost(given *os.File) (host *os.File, isOwn bool, err error) {
 		return nil, false, fmt.Errorf("host namespace: %w", err)
 	}
 	host = os.NewFile(uintptr(fd), given.Name())
-	a, errA := nsx.IDOf(fd)
-	b, errB := nsx.IDOf(int(own.Fd()))
+	a, errA := nsx.IDOf(netns.NsHandle(fd))
+	b, errB := nsx.IDOf(netns.NsHandle(own.Fd()))
 	if err := errors.Join(errA, errB); err != nil {
 		host.Close()
 		return nil, false, err
@@ -177,7 +178,7 @@ func (n *Network) conn() (*nlx.Conn, error) {
 	case c := <-n.conns:
 		return c, nil
 	default:
-		return nlx.Dial(n.hostFD(), unix.NETLINK_ROUTE)
+		return nlx.Dial(n.hostNS(), unix.NETLINK_ROUTE)
 	}
 }
 
@@ -189,12 +190,12 @@ func (n *Network) release(c *nlx.Conn) {
 	}
 }
 
-// hostFD is the descriptor to open sockets at; -1 needs no switch.
-func (n *Network) hostFD() int {
+// hostNS is the namespace to open sockets in; netns.None() needs no switch.
+func (n *Network) hostNS() netns.NsHandle {
 	if n.hostIsOwn {
-		return -1
+		return netns.None()
 	}
-	return int(n.host.Fd())
+	return netns.NsHandle(n.host.Fd())
 }
 
 // inHost runs fn in the host namespace. Only for what sockets cannot do: sysctls
@@ -203,7 +204,7 @@ func (n *Network) inHost(fn func() error) error {
 	if n.hostIsOwn {
 		return fn()
 	}
-	return nsx.Do(int(n.host.Fd()), fn)
+	return nsx.Do(netns.NsHandle(n.host.Fd()), fn)
 }
 
 // MTU returns the MTU that new endpoints get, 0 before the first Ensure or Attach.
@@ -300,7 +301,10 @@ func (n *Network) Ensure(ctx context.Context) error {
 		return err
 	}
 	if !n.ensured.Load() { // the first container need not wait for it
-		if err := n.shared(ctx, (*nlx.Conn).LoadVeth); err != nil {
+		if err := n.shared(ctx, func(c *nlx.Conn) error {
+			_ = loadVeth(c) // a kernel without veth says so at the first attach
+			return nil
+		}); err != nil {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package netsetup
 
 import (
 	"errors"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/vishvananda/netlink"
 
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/ipam"
@@ -18,7 +20,7 @@ import (
 func TestPlanPort(t *testing.T) {
 	t.Parallel()
 	want := portWant{alias: "a", mac: hostMACFor(netip.MustParseAddr("172.16.0.2")), mtu: 1500, master: 3, settings: []nlx.Setting{{Number: nlx.ConfForwarding, Value: 1}}}
-	right := nlx.Link{Alias: "a", Group: linkGroup, MAC: want.mac, MTU: 1500, Master: 3, Up: true}
+	right := nlx.Link{LinkAttrs: netlink.LinkAttrs{Alias: "a", Group: linkGroup, HardwareAddr: want.mac, MTU: 1500, MasterIndex: 3, Flags: net.FlagUp}}
 	right.IPv4[nlx.ConfForwarding] = 1
 	tests := []struct {
 		name  string
@@ -26,11 +28,11 @@ func TestPlanPort(t *testing.T) {
 		want  []portFix
 	}{
 		{"right", func(*nlx.Link) {}, nil},
-		{"down", func(l *nlx.Link) { l.Up = false }, []portFix{fixUp}},
-		{"no master", func(l *nlx.Link) { l.Master = 0 }, []portFix{fixMaster, fixPort}},
-		{"other bridge", func(l *nlx.Link) { l.Master = 9 }, []portFix{fixMaster, fixPort}},
+		{"down", func(l *nlx.Link) { l.Flags = 0 }, []portFix{fixUp}},
+		{"no master", func(l *nlx.Link) { l.MasterIndex = 0 }, []portFix{fixMaster, fixPort}},
+		{"other bridge", func(l *nlx.Link) { l.MasterIndex = 9 }, []portFix{fixMaster, fixPort}},
 		{"settings", func(l *nlx.Link) { l.IPv4[nlx.ConfForwarding] = 0 }, []portFix{fixConf}},
-		{"mac", func(l *nlx.Link) { l.MAC = nil }, []portFix{fixMAC}},
+		{"mac", func(l *nlx.Link) { l.HardwareAddr = nil }, []portFix{fixMAC}},
 		{"all", func(l *nlx.Link) { *l = nlx.Link{} }, []portFix{fixAlias, fixGroup, fixMAC, fixMTU, fixMaster, fixPort, fixConf, fixUp}},
 	}
 	for _, tt := range tests {

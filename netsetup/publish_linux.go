@@ -3,11 +3,8 @@ package netsetup
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
-
-	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/publish"
@@ -77,7 +74,7 @@ func (n *Network) publisher() *ports.Publisher {
 		return p
 	}
 	c := ports.Config{
-		Keeper: n.rules, Gateway: n.cfg.Gateway, Group: group(linkGroup), InHost: n.inHost, FD: n.hostFD(),
+		Keeper: n.rules, Gateway: n.cfg.Gateway, Group: group(linkGroup), InHost: n.inHost, FD: int(n.hostNS()),
 		Repaired: func() { n.repaired("filter", "tables "+ports.TableName) },
 		Moved: func() {
 			select {
@@ -119,68 +116,4 @@ func (n *Network) expose(p port) error {
 		return nil
 	}
 	return err
-}
-
-// openLoopback has the kernel take answers to 127.0.0.1 from a link. Before that guardLoopback
-// must keep containers from sending there.
-func openLoopback(c *nlx.Conn, index int) error {
-	replies, err := c.Do(nlx.SetLink(index).IPv4Conf([]nlx.Setting{{Number: nlx.ConfRouteLocalnet, Value: 1}}))
-	return firstError(replies, err)
-}
-
-// guardLoopback has a filter drop what a container's link brings for 127.0.0.1: one that no
-// change of nftables rules takes away. It is idempotent.
-func guardLoopback(c *nlx.Conn, index int) error {
-	replies, err := c.Do(nlx.NoLoopback(index)...)
-	if err = firstError(replies, err, unix.EEXIST); err != nil {
-		return fmt.Errorf("%w: %w", ErrLocalPort, err)
-	}
-	return nil
-}
-
-func (r *routed) expose(c *nlx.Conn, p port) error {
-	if err := guardLoopback(c, p.HostIndex); err != nil {
-		return err
-	}
-	return openLoopback(c, p.HostIndex)
-}
-
-// expose needs the filter at all ports of the bridge: with br_netfilter an answer has the
-// address 127.0.0.1 already when it comes out of the bridge.
-func (b *bridged) expose(c *nlx.Conn, p port) error {
-	if err := b.openLoopback(c); err != nil {
-		return err
-	}
-	// With br_netfilter, what a container sends to its own published port goes back by the
-	// bridge.
-	replies, err := c.Do(nlx.SetLink(p.HostIndex).BridgePort(b.want(p).port))
-	return firstError(replies, err)
-}
-
-// openLoopback opens the way through the bridge, once. From then on host puts the filter on
-// new ports.
-func (b *bridged) openLoopback(c *nlx.Conn) error {
-	if b.loopback.Load() {
-		return nil
-	}
-	b.guarded.Store(true)
-	for _, p := range b.n.table.all() {
-		if err := guardLoopback(c, p.HostIndex); err != nil && !errors.Is(err, unix.ENODEV) {
-			b.guarded.Store(false)
-			return err
-		}
-	}
-	b.loopback.Store(true) // from now on a repair opens it, too
-	return openLoopback(c, int(b.index.Load()))
-}
-
-// unfiltered reads that somebody has taken a filter away: ours may be gone, too.
-func (w *watch) unfiltered(body []byte) {
-	index, ok := nlx.FilterLink(body)
-	if !ok {
-		return
-	}
-	if p, ok := w.n.table.at(index); ok {
-		w.suspect(p)
-	}
 }

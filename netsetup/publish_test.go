@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -28,7 +29,7 @@ func (c *container) in(fn func() error) error {
 		return err
 	}
 	defer f.Close()
-	return nsx.Do(int(f.Fd()), fn)
+	return nsx.Do(netns.NsHandle(f.Fd()), fn)
 }
 
 // serve answers at a port, by TCP and UDP, with the name and the client's address.
@@ -410,7 +411,7 @@ func TestOthersAnswers(t *testing.T) {
 	}
 	ask()
 	remembered := func() (n int) {
-		conn, err := nlx.Dial(b.host.FD, unix.NETLINK_NETFILTER)
+		conn, err := nlx.Dial(netns.NsHandle(b.host.FD), unix.NETLINK_NETFILTER)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -18,7 +18,7 @@ func (n *Network) repairPorts(ctx context.Context, indexes []int) error {
 		return err
 	}
 	defer n.release(c)
-	links, err := c.LinksByIndex(indexes) // the deletion of others is announced, too
+	links, err := existingLinks(c, indexes) // the deletion of others is announced, too
 	if err != nil {
 		return err
 	}
@@ -80,8 +80,8 @@ func (n *Network) restore(c *nlx.Conn, links []nlx.Link) error {
 			n.log.Info("port restored", "interface", l.Name, "owner", p.Owner, "what", what)
 			n.cfg.OnRepair("port", l.Name)
 		}
-		if l.Running && l.Downs != p.downs {
-			n.table.change(l.Index, func(p *port) { p.downs = l.Downs })
+		if l.Running() && l.CarrierDowns != p.downs {
+			n.table.change(l.Index, func(p *port) { p.downs = l.CarrierDowns })
 			n.cfg.OnRevived(p.Endpoint)
 		}
 		p.HostIfname = l.Name

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -130,7 +131,7 @@ func TestRevoked(t *testing.T) {
 
 // forgetFlows has the kernel forget all connections.
 func (b *bed) forgetFlows() error {
-	c, err := nlx.Dial(b.host.FD, unix.NETLINK_NETFILTER)
+	c, err := nlx.Dial(netns.NsHandle(b.host.FD), unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -18,13 +20,13 @@ const askEach = 64
 // entry is what the host has for a port besides its link.
 type entry struct {
 	route     *nlx.Route // the one in use for its address alone
-	neighbour *nlx.Neighbour
+	neighbour *netlink.Neigh
 }
 
 // entryFix is one thing that is wrong with it, and what to send.
 type entryFix struct {
-	what string // "endpoint route" or "neighbour"
-	msgs []*nlx.Message
+	what     string // "endpoint route" or "neighbour"
+	requests []nlx.Request
 }
 
 // entries makes route and neighbour entry of each port what they must be. It goes
@@ -46,12 +48,10 @@ func (r *routed) entries(c *nlx.Conn, ports []port) error {
 		if p.MAC == nil {
 			p.MAC = r.learn(c, p, have[i])
 		}
-		fixes, err := planEntry(p, have[i])
+		fixes, err := planEntry(c, p, have[i])
 		errs = append(errs, err)
 		for _, f := range fixes {
-			replies, err := c.Do(f.msgs...)
-			err = firstError(replies, err, unix.ESRCH)
-			switch {
+			switch err := nlx.Sequence(f.requests...); {
 			case err == nil:
 				r.n.log.Info("endpoint restored", "interface", p.HostIfname, "owner", p.Owner, "what", f.what)
 				r.n.cfg.OnRepair(f.what, p.HostIfname)
@@ -72,8 +72,8 @@ func (r *routed) entries(c *nlx.Conn, ports []port) error {
 // the entry that it made says it, or else the container's end does.
 func (r *routed) learn(c *nlx.Conn, p port, have entry) net.HardwareAddr {
 	var mac net.HardwareAddr
-	if e := have.neighbour; e != nil && e.State == unix.NUD_PERMANENT && validMAC(e.MAC) {
-		mac = e.MAC
+	if e := have.neighbour; e != nil && e.State == unix.NUD_PERMANENT && validMAC(e.HardwareAddr) {
+		mac = slices.Clone(e.HardwareAddr)
 	} else {
 		mac = r.n.guestMAC(c, p)
 	}
@@ -85,12 +85,12 @@ func (r *routed) learn(c *nlx.Conn, p port, have entry) net.HardwareAddr {
 	return mac
 }
 
-// planEntry compares what the host has for a port with what it must have. Pure.
-func planEntry(p port, have entry) (fixes []entryFix, err error) {
-	if have.neighbour == nil || !neighbourRight(p, *have.neighbour) {
-		fixes = append(fixes, entryFix{"neighbour", []*nlx.Message{nlx.NewNeigh(p.HostIndex, p.Addr, p.MAC)}})
+// planEntry compares what the host has for a port with what it must have. It sends nothing.
+func planEntry(c *nlx.Conn, p port, have entry) (fixes []entryFix, err error) {
+	if have.neighbour == nil || !neighbourRight(p, have.neighbour) {
+		fixes = append(fixes, entryFix{"neighbour", []nlx.Request{setNeighbour(c, p.HostIndex, p.Addr, p.MAC)}})
 	}
-	route := []*nlx.Message{nlx.NewHostRoute(p.HostIndex, p.Addr, RoutedGateway, protocol)}
+	route := []nlx.Request{addRoute(c, hostRoute(p.HostIndex, p.Addr, RoutedGateway), nil)}
 	switch has := have.route; {
 	case has == nil:
 	case routeRight(p, *has):
@@ -98,33 +98,24 @@ func planEntry(p port, have entry) (fixes []entryFix, err error) {
 	case has.Protocol != protocol:
 		return fixes, fmt.Errorf("route of %s: %w: %s", p.HostIfname, ErrHostRoute, p.Addr)
 	default:
-		route = append([]*nlx.Message{nlx.DelRoute(*has)}, route...)
+		route = append([]nlx.Request{deleteRoute(c, has.Netlink())}, route...)
 	}
 	return append(fixes, entryFix{"endpoint route", route}), nil
 }
 
-// askEntries asks for each port.
+// askEntries looks up the route and the neighbour entry of each port.
 func askEntries(c *nlx.Conn, ports []port) ([]entry, error) {
-	msgs := make([]*nlx.Message, 0, 2*len(ports))
-	for _, p := range ports {
-		msgs = append(msgs, nlx.GetRoute(p.Addr), nlx.GetNeigh(p.HostIndex, p.Addr))
-	}
-	replies, err := c.Ask(msgs)
-	if err != nil {
-		return nil, fmt.Errorf("look at %d endpoints: %w", len(ports), err)
-	}
 	out := make([]entry, len(ports))
 	for i, p := range ports {
-		route, neighbour := replies[2*i], replies[2*i+1]
-		if route.Err == nil && len(route.Data) == 1 {
-			if r, ok := nlx.ParseRoute(route.Data[0]); ok && r.Dst == netip.PrefixFrom(p.Addr, 32) {
-				out[i].route = &r
-			}
+		l, err := c.LookupRoute(nlx.Query{Dst: p.Addr})
+		if err != nil {
+			return nil, err
 		}
-		if neighbour.Err == nil && len(neighbour.Data) == 1 {
-			if e, ok := nlx.ParseNeigh(neighbour.Data[0]); ok {
-				out[i].neighbour = &e
-			}
+		if l.Err == nil && l.Dst == netip.PrefixFrom(p.Addr, 32) {
+			out[i].route = &l.Route
+		}
+		if out[i].neighbour, err = c.NeighGet(p.HostIndex, p.Addr); ignoreErrno(err, unix.ENOENT, unix.ENODEV) != nil {
+			return nil, err
 		}
 	}
 	return out, nil
@@ -132,7 +123,7 @@ func askEntries(c *nlx.Conn, ports []port) ([]entry, error) {
 
 // listEntries lists all routes and neighbours of the host.
 func listEntries(c *nlx.Conn, ports []port) ([]entry, error) {
-	routes, err := c.Routes(0)
+	routes, err := c.Routes()
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +144,7 @@ func listEntries(c *nlx.Conn, ports []port) ([]entry, error) {
 	}
 	for k := range neighbours {
 		e := &neighbours[k]
-		if i, ok := byAddr[e.Addr]; ok && e.Index == ports[i].HostIndex {
+		if i, ok := byAddr[nlx.IP(e.IP)]; ok && e.LinkIndex == ports[i].HostIndex {
 			out[i].neighbour = e
 		}
 	}

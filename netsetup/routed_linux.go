@@ -9,8 +9,11 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/internal/nlx"
 )
 
@@ -47,7 +50,7 @@ type routed struct {
 	served []netip.Prefix // the subnets that have a last resort; guarded by syncMu
 }
 
-// routedSettings are those of a host's end. They are set before it comes up, with
+// routedSettings are those of a host's end. They are set before it comes up, and before
 // its alias. A setting of all interfaces may be stricter, or, for rp_filter,
 // looser (2): the guard's tables tell a container's packets by its link, too.
 var routedSettings = []nlx.Setting{
@@ -94,24 +97,29 @@ func (r *routed) syncWith(c *nlx.Conn) error {
 			return fmt.Errorf("remove the routes of earlier subnets: %w", err)
 		}
 	}
-	msgs := []*nlx.Message{nlx.NewLinkAddr(loIndex, RoutedGateway, protocol)}
-	for _, s := range subnets {
-		msgs = append(msgs, nlx.NewMainRoute(lastResort(s), false))
-	}
-	replies, err := c.Do(msgs...)
-	if err := firstError(replies, err, unix.EEXIST); err != nil {
-		return fmt.Errorf("gateway %s: %w", RoutedGateway, err)
-	}
-	if replies[0].Err == nil {
+	switch err := c.AddrAddMarked(loIndex, RoutedGateway, protocol); {
+	case err == nil:
 		r.turns.Add(1) // the routes that name it have gone with it
 		if known {
 			n.repaired("gateway", RoutedGateway.String())
 		}
+	case !errors.Is(err, unix.EEXIST):
+		return fmt.Errorf("add gateway address %s: %w", RoutedGateway, err)
 	}
-	for i, s := range subnets {
-		if replies[i+1].Err == nil && slices.Contains(r.served, s) {
+	if err := failpoint.Err(failpoint.NetGateway); err != nil {
+		return err
+	}
+	var errs []error
+	for _, s := range subnets {
+		switch err := c.RouteAdd(lastResort(s).Netlink()); {
+		case err == nil && slices.Contains(r.served, s):
 			n.repaired("unreachable route", s.String())
+		case ignoreErrno(err, unix.EEXIST) != nil:
+			errs = append(errs, fmt.Errorf("add unreachable route %s: %w", s, err))
 		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
 	}
 	r.served = subnets
 	r.known.Store(true)
@@ -120,27 +128,23 @@ func (r *routed) syncWith(c *nlx.Conn) error {
 
 // lastResort refuses the subnet's addresses that no endpoint has: their packets
 // must neither leave by the default route nor go back to the node that sent them.
-func lastResort(subnet netip.Prefix) nlx.FIBRoute {
-	return nlx.FIBRoute{Dst: subnet, Metric: lastResortMetric, Protocol: protocol, Type: unix.RTN_UNREACHABLE}
+func lastResort(subnet netip.Prefix) nlx.Route {
+	return nlx.Route{Dst: subnet, Metric: lastResortMetric, Protocol: protocol, Type: unix.RTN_UNREACHABLE}
 }
 
-// delLastResorts deletes those of all other subnets.
-func delLastResorts(c *nlx.Conn, but []netip.Prefix) error {
-	routes, err := c.MainRoutes()
+// delLastResorts deletes the last resorts of all subnets but those to keep.
+func delLastResorts(c *nlx.Conn, keep []netip.Prefix) error {
+	routes, err := c.Routes()
 	if err != nil {
 		return err
 	}
-	var msgs []*nlx.Message
+	var requests []nlx.Request
 	for _, r := range routes {
-		if r.Type == unix.RTN_UNREACHABLE && r.Protocol == protocol && r.Metric == lastResortMetric && !slices.Contains(but, r.Dst) {
-			msgs = append(msgs, nlx.DelMainRoute(r))
+		if r.Type == unix.RTN_UNREACHABLE && r.Protocol == protocol && r.Metric == lastResortMetric && !slices.Contains(keep, r.Dst) {
+			requests = append(requests, deleteRoute(c, r.Netlink()))
 		}
 	}
-	if len(msgs) == 0 {
-		return nil
-	}
-	replies, err := c.Do(msgs...)
-	return firstError(replies, err, unix.ESRCH)
+	return nlx.Sequence(requests...)
 }
 
 // removeRouted removes what the endpoints of routed mode share, of whatever subnet.
@@ -148,22 +152,14 @@ func removeRouted(c *nlx.Conn) error {
 	if err := delLastResorts(c, nil); err != nil {
 		return err
 	}
-	addrs, err := c.Addrs(loIndex)
-	if err != nil {
-		return err
+	mark, err := c.AddrMark(loIndex, RoutedGateway)
+	if err == nil && (mark == protocol || mark == 0) { // before Linux 5.18 it has no mark
+		err = c.AddrDel(nlx.ByIndex(loIndex), &netlink.Addr{IPNet: nlx.IPNet(netip.PrefixFrom(RoutedGateway, 32))})
 	}
-	var msgs []*nlx.Message
-	for _, a := range addrs {
-		// Before Linux 5.18 it bears no mark.
-		if a.Prefix == netip.PrefixFrom(RoutedGateway, 32) && (a.Mark == protocol || a.Mark == 0) {
-			msgs = append(msgs, nlx.DelLinkAddr(loIndex, RoutedGateway))
-		}
+	if ignoreErrno(err, unix.EADDRNOTAVAIL) != nil {
+		return fmt.Errorf("delete gateway address %s: %w", RoutedGateway, err)
 	}
-	if len(msgs) == 0 {
-		return nil
-	}
-	replies, err := c.Do(msgs...)
-	return firstError(replies, err, unix.EADDRNOTAVAIL)
+	return nil
 }
 
 // leave removes the bridge of bridge mode, which has none of our endpoints.
@@ -172,8 +168,7 @@ func (r *routed) leave(c *nlx.Conn, links []nlx.Link) error {
 		if l.Kind != "bridge" || l.Alias != bridgeAlias || l.Group != linkGroup {
 			continue
 		}
-		replies, err := c.Do(nlx.DelLink(l.Index))
-		if err := firstError(replies, err, unix.ENODEV); err != nil {
+		if err := deleteLink(c, l.Index); err != nil {
 			return fmt.Errorf("remove bridge %s: %w", l.Name, err)
 		}
 		r.n.log.Info("bridge removed, the mode is now routed", "interface", l.Name)
@@ -181,17 +176,21 @@ func (r *routed) leave(c *nlx.Conn, links []nlx.Link) error {
 	return nil
 }
 
-func (r *routed) veth(*attachment, *nlx.NewVeth) {}
-
 func (r *routed) again(context.Context, *attachment, error) (bool, error) { return false, nil }
 
-func (r *routed) host(a *attachment, alias *nlx.Message) []*nlx.Message {
-	return []*nlx.Message{
-		alias.RoutedPort(routedSettings, a.noIPv6()),
-		nlx.SetLinkUp(a.index),
-		nlx.NewNeigh(a.index, a.spec.Addr, a.spec.MAC),
-		nlx.NewHostRoute(a.index, a.spec.Addr, RoutedGateway, protocol),
+func (r *routed) host(a *attachment) []nlx.Request {
+	return []nlx.Request{
+		setSysctls(a.host, a.index, routedSettings...),
+		setAlias(a.host, a.index, a.alias),
+		setUp(a.host, a.index),
+		setNeighbour(a.host, a.index, a.spec.Addr, a.spec.MAC),
+		addRoute(a.host, hostRoute(a.index, a.spec.Addr, RoutedGateway), nil),
 	}
+}
+
+// hostRoute is the route to one address on a link. A zero src leaves the source to the kernel.
+func hostRoute(index int, a, src netip.Addr) *netlink.Route {
+	return &netlink.Route{LinkIndex: index, Dst: nlx.IPNet(netip.PrefixFrom(a, a.BitLen())), Src: src.AsSlice(), Scope: netlink.SCOPE_LINK, Protocol: protocol}
 }
 
 func (r *routed) refused(a *attachment, err error) error {
@@ -204,23 +203,26 @@ func (r *routed) refused(a *attachment, err error) error {
 	return err
 }
 
-func (r *routed) guest(a *attachment, dst netip.Prefix) []*nlx.Message {
-	msgs := []*nlx.Message{
-		nlx.NewAddr(a.peer, netip.PrefixFrom(a.spec.Addr, 32)),
-		nlx.SetLinkUp(a.peer),
-		nlx.SetLinkUp(loIndex),
-		nlx.NewNeigh(a.peer, RoutedGateway, hostMACFor(a.spec.Addr)),
+func (r *routed) guest(a *attachment, dst netip.Prefix) []nlx.Request {
+	viaGateway := func(dst netip.Prefix) *netlink.Route {
+		return &netlink.Route{LinkIndex: a.peer, Dst: nlx.IPNet(dst), Gw: RoutedGateway.AsSlice(), Flags: unix.RTNH_F_ONLINK, Protocol: protocol}
+	}
+	requests := []nlx.Request{
+		addAddr(a.guest, a.peer, netip.PrefixFrom(a.spec.Addr, 32)),
+		setUp(a.guest, a.peer),
+		setUp(a.guest, loIndex),
+		setNeighbour(a.guest, a.peer, RoutedGateway, hostMACFor(a.spec.Addr)),
 	}
 	if a.spec.DefaultRoute && a.home.apart {
 		// Another network of the container may have a route to all of the cluster.
-		msgs = append(msgs, nlx.NewOnLinkRoute(a.peer, a.home.network, RoutedGateway, protocol))
+		requests = append(requests, addRoute(a.guest, viaGateway(a.home.network), unix.EEXIST))
 	}
 	if !a.spec.DefaultRoute {
 		// The host's address leads back to it. A route that another network of the
 		// container has to it is left alone.
-		msgs = append(msgs, nlx.NewHostRoute(a.peer, RoutedGateway, netip.Addr{}, protocol))
+		requests = append(requests, addRoute(a.guest, hostRoute(a.peer, RoutedGateway, netip.Addr{}), unix.EEXIST))
 	}
-	return append(msgs, nlx.NewOnLinkRoute(a.peer, dst, RoutedGateway, protocol))
+	return append(requests, addRoute(a.guest, viaGateway(dst), nil))
 }
 
 func (r *routed) entered(*attachment) error { return nil }
@@ -237,12 +239,10 @@ func (r *routed) want(p port) portWant {
 // forget has nothing to do: neighbours go with the link.
 func (r *routed) forget(*nlx.Conn, []netip.Addr) error { return nil }
 
-func (r *routed) groups() []int { return []int{unix.RTNLGRP_NEIGH} }
-
 func (r *routed) notice(w *watch, typ uint16, body []byte) (done bool) {
 	switch typ {
 	case unix.RTM_DELADDR:
-		if a, ok := nlx.ParseAddr(body); ok && a.Index == loIndex && a.Prefix.Addr() == RoutedGateway {
+		if nl.DeserializeIfAddrmsg(body).Index == loIndex { // it may be the gateway
 			w.note(func(s *news) { s.shared = true })
 		}
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
@@ -252,14 +252,12 @@ func (r *routed) notice(w *watch, typ uint16, body []byte) (done bool) {
 		}
 		r.route(w, typ, route)
 	case unix.RTM_NEWNEIGH, unix.RTM_DELNEIGH:
-		if e, ok := nlx.ParseNeigh(body); ok {
+		if e, err := netlink.NeighDeserialize(body); err == nil && e.Family == unix.AF_INET {
 			r.neighbour(w, typ, e)
 		}
 	case unix.RTM_NEWNETCONF:
-		if index, all := nlx.NetconfIndex(body); !all {
-			if p, ok := r.n.table.at(index); ok {
-				w.suspect(p)
-			}
+		if p, ok := r.n.table.at(nlx.ParseNetconf(body).Index); ok {
+			w.suspect(p)
 		}
 	default:
 		return false
@@ -280,9 +278,9 @@ func (r *routed) route(w *watch, typ uint16, route nlx.Route) {
 	}
 }
 
-func (r *routed) neighbour(w *watch, typ uint16, e nlx.Neighbour) {
-	p, ok := r.n.table.at(e.Index)
-	if ok && e.Addr == p.Addr && (typ == unix.RTM_DELNEIGH || !neighbourRight(p, e)) {
+func (r *routed) neighbour(w *watch, typ uint16, e *netlink.Neigh) {
+	p, ok := r.n.table.at(e.LinkIndex)
+	if ok && nlx.IP(e.IP) == p.Addr && (typ == unix.RTM_DELNEIGH || !neighbourRight(p, e)) {
 		w.suspect(p)
 	}
 }
@@ -292,8 +290,8 @@ func routeRight(p port, r nlx.Route) bool {
 	return r.Type == unix.RTN_UNICAST && r.Protocol == protocol && r.Index == p.HostIndex && !r.Via.IsValid() && r.Src == RoutedGateway
 }
 
-func neighbourRight(p port, e nlx.Neighbour) bool {
-	return e.State == unix.NUD_PERMANENT && (p.MAC == nil || bytes.Equal(e.MAC, p.MAC))
+func neighbourRight(p port, e *netlink.Neigh) bool {
+	return e.State == unix.NUD_PERMANENT && (p.MAC == nil || bytes.Equal(e.HardwareAddr, p.MAC))
 }
 
 // sides name addresses, since other programs have routed links of such names, too.

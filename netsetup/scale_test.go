@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
@@ -175,7 +176,7 @@ func attachMany(t testing.TB, b *bed, specs []Spec) {
 func pingAll(t *testing.T, nsfd int, specs []Spec) (missing []netip.Addr) {
 	t.Helper()
 	fd := -1
-	if err := nsx.Do(nsfd, func() (err error) {
+	if err := nsx.Do(netns.NsHandle(nsfd), func() (err error) {
 		fd, err = unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMP)
 		return err
 	}); err != nil {

@@ -3,6 +3,7 @@ package netsetup
 import (
 	"net/netip"
 
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -16,7 +17,7 @@ import (
 func stray(f nlx.Flow, subnet netip.Prefix, networks *realms) bool {
 	from := f.Src.Addr()
 	other, _ := networks.of(from)
-	return (subnet.Contains(from) || other.Subnet.Contains(from)) && !networks.has(f.Dst.Addr()) && f.Back == from && f.TCP <= nlx.TCPSynSent
+	return (subnet.Contains(from) || other.Subnet.Contains(from)) && !networks.has(f.Dst.Addr()) && f.ReplyDst == from && f.TCPState <= nl.TCP_CONNTRACK_SYN_SENT
 }
 
 // forgetStrays deletes them, so that their next packets are translated.
@@ -24,7 +25,7 @@ func (n *Network) forgetStrays() error {
 	if !n.cfg.Masquerade || n.table.len() == 0 {
 		return nil
 	}
-	c, err := nlx.Dial(n.hostFD(), unix.NETLINK_NETFILTER)
+	c, err := nlx.Dial(n.hostNS(), unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
 	}

@@ -69,12 +69,12 @@ type forwarding struct {
 // uplinks returns the names of the default routes' interfaces and of the
 // configured ones.
 func (n *Network) uplinks(c *nlx.Conn) ([]string, error) {
-	routes, err := c.Routes(0)
+	indexes, err := defaultRouteLinks(c)
 	if err != nil {
 		return nil, err
 	}
 	names := slices.Clone(n.cfg.Uplinks)
-	for _, i := range defaultRouteLinks(routes) {
+	for _, i := range indexes {
 		l, err := c.LinkByIndex(i)
 		if errors.Is(err, unix.ENODEV) {
 			continue
@@ -180,7 +180,7 @@ func (n *Network) syncFilterLocked() error {
 // routers returns the interfaces that forward by somebody else's doing, sorted: neither
 // ours nor those that we opened.
 func (n *Network) routers(c *nlx.Conn, opened []string) ([]string, error) {
-	indexes, err := c.Forwarding()
+	indexes, err := c.ForwardingLinks()
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +188,7 @@ func (n *Network) routers(c *nlx.Conn, opened []string) ([]string, error) {
 		_, ours := n.table.at(i)
 		return ours || i == loIndex
 	})
-	links, err := c.LinksByIndex(indexes)
+	links, err := existingLinks(c, indexes)
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -39,8 +41,8 @@ func (n *Network) Run(ctx context.Context) error {
 	if !n.cfg.Subnet.IsValid() {
 		return ErrNoSubnet
 	}
-	sub, err := nlx.Subscribe(n.hostFD(), unix.NETLINK_ROUTE,
-		slices.Concat([]int{unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_NETCONF, unix.RTNLGRP_TC}, n.layout.groups())...)
+	sub, err := nlx.Subscribe(n.hostNS(),
+		unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_NETCONF, unix.RTNLGRP_TC, unix.RTNLGRP_NEIGH)
 	if err != nil {
 		return err
 	}
@@ -48,7 +50,9 @@ func (n *Network) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	reader := make(chan error, 1)
 	n.watching.Store(true)
-	go func() { reader <- w.read(ctx, sub) }()
+	go func() {
+		reader <- sub.Run(ctx, w.classify, func() { w.note(func(s *news) { s.overrun = true }) })
+	}()
 	err = w.loop(ctx, reader)
 	cancel()
 	n.watching.Store(false)
@@ -117,25 +121,11 @@ func (w *watch) take() news {
 	return taken
 }
 
-// read receives notifications until ctx ends.
-func (w *watch) read(ctx context.Context, sub *nlx.Subscription) error {
-	for {
-		err := sub.Receive(ctx, w.classify)
-		switch {
-		case err == nil:
-		case errors.Is(err, nlx.ErrOverrun):
-			w.note(func(s *news) { s.overrun = true })
-		default:
-			return err
-		}
-	}
-}
-
 func (w *watch) classify(typ uint16, body []byte) {
-	if isLink := typ == unix.RTM_NEWLINK || typ == unix.RTM_DELLINK; isLink && len(body) > 0 && body[0] == unix.AF_BRIDGE {
+	if isLink := typ == unix.RTM_NEWLINK || typ == unix.RTM_DELLINK; isLink && nl.DeserializeIfInfomsg(body).Family == unix.AF_BRIDGE {
 		// About the port of a bridge, not the link: "deleted" means taken out of it.
 		l, err := nlx.ParseLink(body)
-		if p, ok := w.n.table.at(l.Index); err == nil && ok && (typ == unix.RTM_DELLINK || l.Settings != w.n.layout.want(p).port) {
+		if p, ok := w.n.table.at(l.Index); err == nil && ok && (typ == unix.RTM_DELLINK || l.Port != w.n.layout.want(p).port) {
 			w.suspect(p)
 		}
 		return
@@ -181,7 +171,7 @@ func (w *watch) link(typ uint16, body []byte) {
 		}
 	default:
 		p, ok := w.n.table.at(l.Index)
-		if ok && !p.leaving && (!p.hardened || l.Running && l.Downs != p.downs || len(planPort(l, w.n.layout.want(p))) > 0) {
+		if ok && !p.leaving && (!p.hardened || l.Running() && l.CarrierDowns != p.downs || len(planPort(l, w.n.layout.want(p))) > 0) {
 			w.suspect(p)
 		}
 	}
@@ -223,7 +213,7 @@ func (w *watch) try(ctx context.Context, step func(context.Context) error) {
 	err := step(ctx)
 	switch {
 	case err == nil || ctx.Err() != nil:
-	case errors.Is(err, nlx.ErrInterrupted):
+	case errors.Is(err, netlink.ErrDumpInterrupted):
 		w.interrupted = true
 	default:
 		w.n.log.Warn("network repair failed, will retry", "err", brief(err))

@@ -16,7 +16,7 @@ func planWays(links []nlx.Link, addrs []nlx.Addr, uplinks []string) []string {
 	for _, l := range links {
 		addressed := slices.ContainsFunc(addrs, func(a nlx.Addr) bool { return a.Index == l.Index })
 		toGuests := l.Kind == "bridge" && !slices.ContainsFunc(links, func(p nlx.Link) bool {
-			return p.Master == l.Index && p.Kind != "veth" && p.Kind != "tun"
+			return p.MasterIndex == l.Index && p.Kind != "veth" && p.Kind != "tuntap"
 		})
 		switch {
 		case l.Index == loIndex || l.Group == linkGroup:
@@ -40,11 +40,11 @@ func (n *Network) syncWays() error {
 	if err != nil {
 		return err
 	}
-	links, err := c.Links()
+	links, err := c.LinkList()
 	if err != nil {
 		return err
 	}
-	addrs, err := c.Addrs(0)
+	addrs, err := c.Addrs()
 	if err != nil {
 		return err
 	}
@@ -107,8 +107,8 @@ func (n *Network) accept(sides []side, networks *realms) (rules []string) {
 
 // forwarding: somebody has switched it on or off for an interface that is not ours.
 func (w *watch) forwarding(body []byte) {
-	index, ok := nlx.ForwardingOf(body)
-	if _, ours := w.n.table.at(index); ok && !ours {
+	conf := nlx.ParseNetconf(body)
+	if _, ours := w.n.table.at(conf.Index); conf.HasForwarding && !ours {
 		w.note(func(s *news) { s.uplinks = true })
 	}
 }

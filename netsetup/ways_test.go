@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/vishvananda/netlink"
 
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/testx"
@@ -14,12 +15,12 @@ import (
 func TestPlanWays(t *testing.T) {
 	t.Parallel()
 	links := []nlx.Link{
-		{Index: 1, Name: "lo"}, {Index: 2, Name: "eth0"}, {Index: 3, Name: "wg0", Kind: "wireguard"}, {Index: 4, Name: "eth1"},
-		{Index: 5, Name: "docker0", Kind: "bridge"}, {Index: 6, Name: "veth1", Kind: "veth", Master: 5},
-		{Index: 7, Name: "virbr0", Kind: "bridge"}, {Index: 8, Name: "tap0", Kind: "tun", Master: 7},
-		{Index: 9, Name: "br0", Kind: "bridge"}, {Index: 10, Name: "eth2", Master: 9},
-		{Index: 11, Name: "stellar0", Kind: "bridge", Group: linkGroup},
-		{Index: 12, Name: "lab0", Kind: "bridge"},
+		{LinkAttrs: netlink.LinkAttrs{Index: 1, Name: "lo"}}, {LinkAttrs: netlink.LinkAttrs{Index: 2, Name: "eth0"}}, {LinkAttrs: netlink.LinkAttrs{Index: 3, Name: "wg0"}, Kind: "wireguard"}, {LinkAttrs: netlink.LinkAttrs{Index: 4, Name: "eth1"}},
+		{LinkAttrs: netlink.LinkAttrs{Index: 5, Name: "docker0"}, Kind: "bridge"}, {LinkAttrs: netlink.LinkAttrs{Index: 6, Name: "veth1", MasterIndex: 5}, Kind: "veth"},
+		{LinkAttrs: netlink.LinkAttrs{Index: 7, Name: "virbr0"}, Kind: "bridge"}, {LinkAttrs: netlink.LinkAttrs{Index: 8, Name: "tap0", MasterIndex: 7}, Kind: "tuntap"},
+		{LinkAttrs: netlink.LinkAttrs{Index: 9, Name: "br0"}, Kind: "bridge"}, {LinkAttrs: netlink.LinkAttrs{Index: 10, Name: "eth2", MasterIndex: 9}},
+		{LinkAttrs: netlink.LinkAttrs{Index: 11, Name: "stellar0", Group: linkGroup}, Kind: "bridge"},
+		{LinkAttrs: netlink.LinkAttrs{Index: 12, Name: "lab0"}, Kind: "bridge"},
 	}
 	var addrs []nlx.Addr
 	for _, i := range []int{1, 2, 3, 5, 7, 9, 11, 12} {

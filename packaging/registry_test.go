@@ -26,6 +26,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
+
 	"stellar.io/stellar/internal/nsx"
 	"stellar.io/stellar/internal/testx"
 )
@@ -48,7 +50,7 @@ func (b *bed) registry() {
 	}
 	defer ns.Close()
 	var l net.Listener
-	if err := nsx.Do(int(ns.Fd()), func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:443"); return err }); err != nil {
+	if err := nsx.Do(netns.NsHandle(ns.Fd()), func() (err error) { l, err = net.Listen("tcp4", "127.0.0.1:443"); return err }); err != nil {
 		b.t.Fatal(err)
 	}
 	server := &http.Server{

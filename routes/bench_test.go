@@ -3,11 +3,11 @@
 package routes
 
 import (
-	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/testx/bench"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -19,7 +19,7 @@ func BenchmarkTargetLatency(b *testing.B) {
 	m := start(b, host, d.wants)
 	c := conn(b, host)
 	eventually(b, "routes are there", func() bool { return count(b, c) == 1024 })
-	target := []netip.Addr{w.Peers[500].Subnet.Addr().Next()}
+	target := nlx.Query{Dst: w.Peers[500].Subnet.Addr().Next()}
 	var took []time.Duration
 	for i := range 200 {
 		gone := i%2 == 0
@@ -27,11 +27,11 @@ func BenchmarkTargetLatency(b *testing.B) {
 		began := time.Now()
 		m.Changed()
 		for {
-			l, err := c.RouteTo(target)
+			l, err := c.LookupRoute(target)
 			if err != nil || time.Since(began) > wait.Timeout {
 				b.Fatalf("%v after %s", err, time.Since(began))
 			}
-			if (l[0].Err != nil) == gone {
+			if (l.Err != nil) == gone {
 				break
 			}
 			time.Sleep(200 * time.Microsecond)

@@ -55,13 +55,13 @@ func TestPlanClients(t *testing.T) {
 	w := abc()
 	w.Peers = nil
 	w.Tunnel = TunnelEnd{Device: "stellar-wg", Index: device, Source: netip.MustParseAddr("172.16.0.1"), MTU: 1440}
-	route := func(addr string, scope uint8) nlx.FIBRoute {
-		r := nlx.FIBRoute{Dst: netip.MustParsePrefix(addr), Type: unix.RTN_UNICAST, Protocol: Protocol, Scope: scope, Index: device, Src: w.Tunnel.Source, MTU: ClientMTU}
+	route := func(addr string, scope uint8) nlx.Route {
+		r := nlx.Route{Dst: netip.MustParsePrefix(addr), Type: unix.RTN_UNICAST, Protocol: Protocol, Scope: scope, Index: device, Src: w.Tunnel.Source, MTU: ClientMTU}
 		return r
 	}
 	laptop := route("172.16.0.9/32", unix.RT_SCOPE_UNIVERSE)
 	container := route("172.16.0.8/32", unix.RT_SCOPE_LINK)
-	ops := func(w Wants, have ...nlx.FIBRoute) (out []Op) {
+	ops := func(w Wants, have ...nlx.Route) (out []Op) {
 		add, del := plan(w, desired(w), tableOf(relevant(w, append(have, network))))
 		for _, a := range append(add, del...) {
 			if a.fib != laptop {

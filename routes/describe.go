@@ -11,7 +11,7 @@ import (
 )
 
 // describe writes a route as ip(8) does, so that it can be found there.
-func describe(r nlx.FIBRoute, name func(index int) string) string {
+func describe(r nlx.Route, name func(index int) string) string {
 	var b strings.Builder
 	if t := typeName(r.Type); t != "" {
 		b.WriteString(t + " ")

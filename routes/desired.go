@@ -33,8 +33,8 @@ func (g goal) placed() bool { return g.state == "" && !g.covered }
 func (g goal) leadsTo() string { return cmp.Or(g.Node, "the router "+g.Gateway.String()) }
 
 // fib is the goal as the kernel has it when all is well.
-func (g goal) fib() nlx.FIBRoute {
-	r := nlx.FIBRoute{Dst: g.Destination, Metric: g.Metric, Protocol: Protocol, Type: unix.RTN_UNREACHABLE}
+func (g goal) fib() nlx.Route {
+	r := nlx.Route{Dst: g.Destination, Metric: g.Metric, Protocol: Protocol, Type: unix.RTN_UNREACHABLE}
 	if g.Device == blackhole {
 		r.Type = unix.RTN_BLACKHOLE
 	}
@@ -57,7 +57,7 @@ const blackhole = "blackhole"
 // package netsetup's.
 const clientScope = unix.RT_SCOPE_UNIVERSE
 
-func toClient(r nlx.FIBRoute) bool {
+func toClient(r nlx.Route) bool {
 	return ours(r) && r.Type == unix.RTN_UNICAST && r.Dst.IsSingleIP() && !r.Routed && r.Scope == clientScope
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -318,7 +319,7 @@ func testFlips(t *testing.T, flips int) {
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	observe := func(look func(*nlx.Conn) bool) *int {
-		c, err := nlx.Dial(host.FD, unix.NETLINK_ROUTE)
+		c, err := nlx.Dial(netns.NsHandle(host.FD), unix.NETLINK_ROUTE)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -336,17 +337,17 @@ func testFlips(t *testing.T, flips int) {
 		})
 		return n
 	}
-	target := []netip.Addr{netip.MustParseAddr("172.16.4.1")}
+	target := nlx.Query{Dst: netip.MustParseAddr("172.16.4.1")}
 	lookups := observe(func(c *nlx.Conn) bool {
-		l, err := c.RouteTo(target)
-		if err != nil || l[0].Err != nil || !slices.Contains(hops, l[0].Via) {
+		l, err := c.LookupRoute(target)
+		if err != nil || l.Err != nil || !slices.Contains(hops, l.Via) {
 			t.Errorf("lookup: %+v, %v", l, err)
 			return false
 		}
 		return true
 	})
 	dumps := observe(func(c *nlx.Conn) bool {
-		rs, err := c.MainRoutes()
+		rs, err := c.Routes()
 		n := 0
 		for _, r := range rs {
 			if r.Dst == routeB.Dst {
@@ -359,7 +360,7 @@ func testFlips(t *testing.T, flips int) {
 		}
 		return true
 	})
-	c, err := nlx.Dial(host.FD, unix.NETLINK_ROUTE)
+	c, err := nlx.Dial(netns.NsHandle(host.FD), unix.NETLINK_ROUTE)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -368,8 +369,8 @@ func testFlips(t *testing.T, flips int) {
 		d.set(func(w *Wants) { w.Peers[1].Address = hops[i%2] })
 		m.Changed()
 		eventually(t, "flip", func() bool {
-			l, err := c.RouteTo(target)
-			return err == nil && l[0].Via == hops[i%2]
+			l, err := c.LookupRoute(target)
+			return err == nil && l.Via == hops[i%2]
 		})
 	}
 	close(stop)

@@ -17,11 +17,11 @@ var errFake = errors.New("made to fail")
 
 // fakeFIB does with routes what the kernel does. Routes are kept in its order.
 type fakeFIB struct {
-	rs      []nlx.FIBRoute
+	rs      []nlx.Route
 	offLink map[netip.Addr]bool
 	writes  int // accepted changes
 	calls   int
-	failAt  int // this call fails, 0: none. A failing change is half done.
+	failAt  int // this call fails, 0: none.
 	refuse  func(action) error
 }
 
@@ -30,50 +30,38 @@ func (f *fakeFIB) fails() bool {
 	return f.calls == f.failAt
 }
 
-func (f *fakeFIB) routes() ([]nlx.FIBRoute, error) {
+func (f *fakeFIB) Routes() ([]nlx.Route, error) {
 	if f.fails() {
 		return nil, errFake
 	}
 	return slices.Clone(f.rs), nil
 }
 
-func (f *fakeFIB) lookup(addrs []netip.Addr) ([]nlx.Lookup, error) {
-	if f.fails() {
-		return nil, errFake
+func (f *fakeFIB) LookupRoute(q nlx.Query) (nlx.Lookup, error) {
+	switch {
+	case f.fails():
+		return nlx.Lookup{}, errFake
+	case f.offLink[q.Dst]:
+		return nlx.Lookup{Err: unix.ENETUNREACH}, nil
 	}
-	out := make([]nlx.Lookup, len(addrs))
-	for i, a := range addrs {
-		out[i].FIBRoute = nlx.FIBRoute{Type: unix.RTN_UNICAST, Index: eth0}
-		if f.offLink[a] {
-			out[i] = nlx.Lookup{Err: unix.ENETUNREACH}
-		}
-	}
-	return out, nil
+	return nlx.Lookup{Route: nlx.Route{Type: unix.RTN_UNICAST, Index: eth0}}, nil
 }
 
-func (f *fakeFIB) change(actions []action) ([]error, error) {
-	fail := f.fails()
-	if fail {
-		actions = actions[:len(actions)/2]
+func (f *fakeFIB) change(a action) error {
+	if f.fails() {
+		return errFake
 	}
-	errs := make([]error, len(actions))
-	for i, a := range actions {
-		if f.refuse != nil {
-			errs[i] = f.refuse(a)
-		}
-		if errs[i] == nil {
-			errs[i] = f.apply(a)
+	if f.refuse != nil {
+		if err := f.refuse(a); err != nil {
+			return err
 		}
 	}
-	if fail {
-		return nil, errFake
-	}
-	return errs, nil
+	return f.apply(a)
 }
 
 func (f *fakeFIB) apply(a action) error {
 	f.writes++
-	i := slices.IndexFunc(f.rs, func(r nlx.FIBRoute) bool { return keyOf(r) == keyOf(a.fib) })
+	i := slices.IndexFunc(f.rs, func(r nlx.Route) bool { return keyOf(r) == keyOf(a.fib) })
 	switch {
 	case a.op == Add && i >= 0:
 		return ErrRouteExists
@@ -89,14 +77,14 @@ func (f *fakeFIB) apply(a action) error {
 	return nil
 }
 
-func (f *fakeFIB) name(index int) string         { return ethName(index) }
-func (f *fakeFIB) noRedirects(_, _ string) error { return nil }
-func (f *fakeFIB) rpFilter(int) (int, error)     { return 1, nil }
-func (f *fakeFIB) forget()                       {}
-func (f *fakeFIB) foreign() (out []nlx.FIBRoute) { return filter(f.rs, false) }
-func (f *fakeFIB) ours() (out []nlx.FIBRoute)    { return filter(f.rs, true) }
+func (f *fakeFIB) name(index int) string              { return ethName(index) }
+func (f *fakeFIB) noRedirects(_, _ string) error      { return nil }
+func (f *fakeFIB) ReversePathFilter(int) (int, error) { return 1, nil }
+func (f *fakeFIB) forget()                            {}
+func (f *fakeFIB) foreign() (out []nlx.Route)         { return filter(f.rs, false) }
+func (f *fakeFIB) ours() (out []nlx.Route)            { return filter(f.rs, true) }
 
-func filter(rs []nlx.FIBRoute, our bool) (out []nlx.FIBRoute) {
+func filter(rs []nlx.Route, our bool) (out []nlx.Route) {
 	for _, r := range rs {
 		if ours(r) == our {
 			out = append(out, r)
@@ -117,10 +105,10 @@ func TestConverges(t *testing.T) {
 	}
 	hops := []netip.Addr{netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("192.0.2.3"), netip.MustParseAddr("192.0.2.4")}
 	rapid.Check(t, func(t *rapid.T) {
-		anyRoute := rapid.Custom(func(t *rapid.T) nlx.FIBRoute {
+		anyRoute := rapid.Custom(func(t *rapid.T) nlx.Route {
 			r := via(rapid.SampledFrom(subnets).Draw(t, "dst").String(), rapid.SampledFrom(hops).Draw(t, "hop").String(), eth0)
 			r.Metric = rapid.SampledFrom([]uint32{0, 0, 0, 7}).Draw(t, "metric")
-			r.Odd = rapid.Bool().Draw(t, "odd")
+			r.Extended = rapid.Bool().Draw(t, "odd")
 			r.Protocol = rapid.SampledFrom([]uint8{Protocol, unix.RTPROT_STATIC}).Draw(t, "protocol")
 			return r
 		})
@@ -139,8 +127,8 @@ func TestConverges(t *testing.T) {
 			f.offLink[rapid.SampledFrom(hops).Draw(t, "hop")] = rapid.Bool().Draw(t, "off link")
 			foreign, own := f.foreign(), f.ours()
 			r.forget()
-			f.calls, f.failAt = 0, rapid.IntRange(0, 3).Draw(t, "fail at")
-			if _, err := r.run(false); (err != nil) != (f.failAt > 0) {
+			f.calls, f.failAt = 0, rapid.IntRange(0, 10).Draw(t, "fail at")
+			if _, err := r.run(false); (err != nil) != (f.failAt > 0 && f.calls >= f.failAt) {
 				t.Fatalf("call %d fails: %v", f.failAt, err)
 			}
 			f.failAt = 0
@@ -172,11 +160,10 @@ func checkRight(t *rapid.T, w Wants, f *fakeFIB) {
 	goals := desired(w)
 	answers := map[netip.Addr]nlx.Lookup{}
 	for _, a := range nextHops(goals) {
-		l, _ := f.lookup([]netip.Addr{a})
-		answers[a] = l[0]
+		answers[a], _ = f.LookupRoute(nlx.Query{Dst: a})
 	}
 	locate(goals, answers, ethName)
-	want := map[key]nlx.FIBRoute{}
+	want := map[key]nlx.Route{}
 	for _, g := range goals {
 		if g.state == "" {
 			want[keyOf(g.fib())] = g.fib()
@@ -201,7 +188,7 @@ func checkRight(t *rapid.T, w Wants, f *fakeFIB) {
 }
 
 // TestRefusals: the kernel refuses one route; the others are placed, the state
-// has the kernel's words, and Sync returns them.
+// has the kernel's error, and Sync returns them.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	f := &fakeFIB{refuse: func(a action) error {

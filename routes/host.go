@@ -2,31 +2,35 @@ package routes
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 )
 
 // Cleanup removes every route that bears our mark from the namespace.
 func Cleanup(namespace int) error {
-	k, err := openKernel(namespace)
+	k, err := openKernel(netns.NsHandle(namespace))
 	if err != nil {
 		return err
 	}
-	defer k.close()
-	have, err := k.routes()
+	defer k.Close()
+	have, err := k.Routes()
 	if err != nil {
 		return err
 	}
-	var del []action
+	var errs []error
 	for _, r := range have {
-		if ours(r) {
-			del = append(del, action{Delete, r, routeOf(r)})
+		if !ours(r) {
+			continue
+		}
+		if err := k.change(action{Delete, r, routeOf(r)}); err != nil {
+			errs = append(errs, fmt.Errorf("delete route %s: %w", r.Dst, err))
 		}
 	}
-	errs, err := k.change(del)
-	return errors.Join(append(errs, err)...)
+	return errors.Join(errs...)
 }
 
 // Use is a range that the host itself uses.
@@ -40,12 +44,12 @@ type Use struct {
 // ignoreDevice left out. Routes shorter than /8, such as the default route,
 // say nothing about use and are left out too.
 func Overlaps(namespace int, p netip.Prefix, ignoreDevice string) ([]Use, error) {
-	k, err := openKernel(namespace)
+	k, err := openKernel(netns.NsHandle(namespace))
 	if err != nil {
 		return nil, err
 	}
-	defer k.close()
-	have, err := k.routes()
+	defer k.Close()
+	have, err := k.Routes()
 	if err != nil {
 		return nil, err
 	}

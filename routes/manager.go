@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/internal/backoff"
@@ -82,16 +83,16 @@ func signal(c chan struct{}) {
 // Run compares and repairs until ctx ends. It is called once.
 func (m *Manager) Run(ctx context.Context) error {
 	// Before the first look, so that nothing is missed between the two.
-	sub, err := subscribe(m.cfg.Namespace)
+	sub, err := subscribe(netns.NsHandle(m.cfg.Namespace))
 	if err != nil {
 		return err
 	}
 	defer sub.Close()
-	k, err := openKernel(m.cfg.Namespace)
+	k, err := openKernel(netns.NsHandle(m.cfg.Namespace))
 	if err != nil {
 		return err
 	}
-	defer k.close()
+	defer k.Close()
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return watch(ctx, sub, &m.view, func() { signal(m.moved) }) })
 	g.Go(func() error { return m.loop(ctx, k) })

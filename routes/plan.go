@@ -17,22 +17,22 @@ type key struct {
 	metric      uint32
 }
 
-func keyOf(r nlx.FIBRoute) key { return key{r.Dst, r.TOS, r.Metric} }
+func keyOf(r nlx.Route) key { return key{r.Dst, r.TOS, r.Metric} }
 
-func ours(r nlx.FIBRoute) bool { return r.Protocol == Protocol }
+func ours(r nlx.Route) bool { return r.Protocol == Protocol }
 
 // same reports whether the kernel treats both alike. Whether the link is down
 // is the link's affair.
-func same(a, b nlx.FIBRoute) bool {
+func same(a, b nlx.Route) bool {
 	a.LinkDown, b.LinkDown = false, false
 	return a == b
 }
 
 // table is what the kernel has, by the kernel's own key. Of several routes with
 // one key the first is in use.
-type table map[key][]nlx.FIBRoute
+type table map[key][]nlx.Route
 
-func tableOf(routes []nlx.FIBRoute) table {
+func tableOf(routes []nlx.Route) table {
 	t := make(table, len(routes))
 	for _, r := range routes {
 		t[keyOf(r)] = append(t[keyOf(r)], r)
@@ -43,7 +43,7 @@ func tableOf(routes []nlx.FIBRoute) table {
 // action is one change of the kernel's table.
 type action struct {
 	op    Op
-	fib   nlx.FIBRoute
+	fib   nlx.Route
 	route Route
 }
 
@@ -86,8 +86,8 @@ func plan(w Wants, goals []goal, have table) (add, del []action) {
 
 // settleKey says what to do so that want is the only one of ours among has, the
 // routes with its key, and which of ours to delete after that.
-func settleKey(want nlx.FIBRoute, has []nlx.FIBRoute) (Op, []nlx.FIBRoute) {
-	var others []nlx.FIBRoute // of ours
+func settleKey(want nlx.Route, has []nlx.Route) (Op, []nlx.Route) {
+	var others []nlx.Route // of ours
 	foreign, there := false, false
 	for _, r := range has {
 		switch {
@@ -111,7 +111,7 @@ func settleKey(want nlx.FIBRoute, has []nlx.FIBRoute) (Op, []nlx.FIBRoute) {
 // stray reports whether r, which no goal asks for, is ours to delete: our mark,
 // and inside the network. What serves this node's containers is not, whether or not
 // the state (still) says that their subnet is this node's.
-func stray(w Wants, r nlx.FIBRoute) bool {
+func stray(w Wants, r nlx.Route) bool {
 	if toClient(r) {
 		return w.within(r.Dst)
 	}
@@ -120,7 +120,7 @@ func stray(w Wants, r nlx.FIBRoute) bool {
 
 // local reports whether r is what package netsetup makes without a bridge: the route
 // to a container, or the last resort of the subnet, one better than the network's.
-func local(r nlx.FIBRoute) bool {
+func local(r nlx.Route) bool {
 	if r.Type == unix.RTN_UNREACHABLE {
 		return r.Metric == worstMetric-1
 	}
@@ -128,7 +128,7 @@ func local(r nlx.FIBRoute) bool {
 }
 
 // routeOf is a kernel's route in our terms, without the device.
-func routeOf(r nlx.FIBRoute) Route {
+func routeOf(r nlx.Route) Route {
 	kind := Via
 	if r.Type != unix.RTN_UNICAST {
 		kind = Unreachable
@@ -191,7 +191,7 @@ func routerGoal(goals []goal) goal {
 }
 
 // stands says how a goal stands among the routes with its key.
-func stands(g goal, has []nlx.FIBRoute, failed error, name func(index int) string) (State, string) {
+func stands(g goal, has []nlx.Route, failed error, name func(index int) string) (State, string) {
 	want := g.fib()
 	if len(has) > 0 && same(has[0], want) {
 		return OK, ""
@@ -208,17 +208,17 @@ func stands(g goal, has []nlx.FIBRoute, failed error, name func(index int) strin
 	return Missing, "not in the kernel's table"
 }
 
-func firstForeign(rs []nlx.FIBRoute) (nlx.FIBRoute, bool) {
-	i := slices.IndexFunc(rs, func(r nlx.FIBRoute) bool { return !ours(r) })
+func firstForeign(rs []nlx.Route) (nlx.Route, bool) {
+	i := slices.IndexFunc(rs, func(r nlx.Route) bool { return !ours(r) })
 	if i < 0 {
-		return nlx.FIBRoute{}, false
+		return nlx.Route{}, false
 	}
 	return rs[i], true
 }
 
 // intruders finds, by the destination of the goal, a route of somebody else
 // that takes a part of its traffic: a more specific one, or one for a TOS.
-func intruders(goals []goal, have table) map[netip.Prefix]nlx.FIBRoute {
+func intruders(goals []goal, have table) map[netip.Prefix]nlx.Route {
 	vias := make(map[netip.Prefix]bool, len(goals))
 	shortest := 32
 	for _, g := range goals {
@@ -227,7 +227,7 @@ func intruders(goals []goal, have table) map[netip.Prefix]nlx.FIBRoute {
 			shortest = min(shortest, g.Destination.Bits())
 		}
 	}
-	out := map[netip.Prefix]nlx.FIBRoute{}
+	out := map[netip.Prefix]nlx.Route{}
 	for k, rs := range have {
 		r, foreign := firstForeign(rs)
 		if !foreign || len(vias) == 0 {

@@ -28,35 +28,35 @@ const (
 	eth1 = 3
 )
 
-func via(destination, gateway string, index int) nlx.FIBRoute {
-	return nlx.FIBRoute{
+func via(destination, gateway string, index int) nlx.Route {
+	return nlx.Route{
 		Dst: netip.MustParsePrefix(destination), Type: unix.RTN_UNICAST, Protocol: Protocol,
 		Via: netip.MustParseAddr(gateway), Routed: true, Index: index,
 	}
 }
 
-func static(r nlx.FIBRoute) nlx.FIBRoute {
+func static(r nlx.Route) nlx.Route {
 	r.Protocol = unix.RTPROT_STATIC
 	return r
 }
 
-func metric(r nlx.FIBRoute, m uint32) nlx.FIBRoute {
+func metric(r nlx.Route, m uint32) nlx.Route {
 	r.Metric = m
 	return r
 }
 
-func tos(r nlx.FIBRoute, t uint8) nlx.FIBRoute {
+func tos(r nlx.Route, t uint8) nlx.Route {
 	r.TOS = t
 	return r
 }
 
-func odd(r nlx.FIBRoute) nlx.FIBRoute {
-	r.Odd = true
+func odd(r nlx.Route) nlx.Route {
+	r.Extended = true
 	return r
 }
 
 var (
-	network = nlx.FIBRoute{Dst: netip.MustParsePrefix("172.16.0.0/12"), Type: unix.RTN_UNREACHABLE, Protocol: Protocol, Metric: worstMetric}
+	network = nlx.Route{Dst: netip.MustParsePrefix("172.16.0.0/12"), Type: unix.RTN_UNREACHABLE, Protocol: Protocol, Metric: worstMetric}
 	routeB  = via("172.16.4.0/22", "192.0.2.2", eth0)
 	routeC  = via("172.16.8.0/22", "192.0.2.3", eth0)
 )
@@ -77,7 +77,7 @@ func abc() Wants {
 func onLink(goals []goal) map[netip.Addr]nlx.Lookup {
 	out := map[netip.Addr]nlx.Lookup{}
 	for _, a := range nextHops(goals) {
-		out[a] = nlx.Lookup{FIBRoute: nlx.FIBRoute{Type: unix.RTN_UNICAST, Index: eth0}}
+		out[a] = nlx.Lookup{Route: nlx.Route{Type: unix.RTN_UNICAST, Index: eth0}}
 	}
 	return out
 }
@@ -85,47 +85,47 @@ func onLink(goals []goal) map[netip.Addr]nlx.Lookup {
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	old := via("172.16.4.0/22", "192.0.2.9", eth0)
-	all := []nlx.FIBRoute{network, routeB, routeC}
+	all := []nlx.Route{network, routeB, routeC}
 	tests := []struct {
 		name       string
-		have       []nlx.FIBRoute
+		have       []nlx.Route
 		incomplete bool
-		add, del   []nlx.FIBRoute
+		add, del   []nlx.Route
 		ops        []Op
 		states     []State // of 172.16.0.0/12, b, c, and strays by address
 	}{
-		{"nothing there", nil, false, []nlx.FIBRoute{network, routeB, routeC}, nil,
+		{"nothing there", nil, false, []nlx.Route{network, routeB, routeC}, nil,
 			[]Op{Add, Add, Add}, []State{Missing, Missing, Missing}},
 		{"all there", all, false, nil, nil, nil, []State{OK, OK, OK}},
-		{"without carrier", []nlx.FIBRoute{network, routeC, {Dst: routeB.Dst, Type: unix.RTN_UNICAST, Protocol: Protocol, Via: routeB.Via, Routed: true, Index: eth0, LinkDown: true}},
+		{"without carrier", []nlx.Route{network, routeC, {Dst: routeB.Dst, Type: unix.RTN_UNICAST, Protocol: Protocol, Via: routeB.Via, Routed: true, Index: eth0, LinkDown: true}},
 			false, nil, nil, nil, []State{OK, OK, OK}},
-		{"another next hop", []nlx.FIBRoute{network, old, routeC}, false, []nlx.FIBRoute{routeB}, nil, []Op{Replace}, []State{OK, Missing, OK}},
-		{"another next hop, not complete", []nlx.FIBRoute{network, old}, true, []nlx.FIBRoute{routeC}, nil, []Op{Add}, []State{OK, Missing, Missing}},
-		{"another interface", []nlx.FIBRoute{network, via("172.16.4.0/22", "192.0.2.2", eth1), routeC}, false, []nlx.FIBRoute{routeB}, nil, []Op{Replace}, []State{OK, Missing, OK}},
-		{"altered", []nlx.FIBRoute{network, odd(routeB), routeC}, false, []nlx.FIBRoute{routeB}, nil, []Op{Replace}, []State{OK, Missing, OK}},
+		{"another next hop", []nlx.Route{network, old, routeC}, false, []nlx.Route{routeB}, nil, []Op{Replace}, []State{OK, Missing, OK}},
+		{"another next hop, not complete", []nlx.Route{network, old}, true, []nlx.Route{routeC}, nil, []Op{Add}, []State{OK, Missing, Missing}},
+		{"another interface", []nlx.Route{network, via("172.16.4.0/22", "192.0.2.2", eth1), routeC}, false, []nlx.Route{routeB}, nil, []Op{Replace}, []State{OK, Missing, OK}},
+		{"altered", []nlx.Route{network, odd(routeB), routeC}, false, []nlx.Route{routeB}, nil, []Op{Replace}, []State{OK, Missing, OK}},
 		{"one too many", append(all, via("172.16.12.0/22", "192.0.2.4", eth0)), false, nil,
-			[]nlx.FIBRoute{via("172.16.12.0/22", "192.0.2.4", eth0)}, []Op{Delete}, []State{OK, OK, OK, Stray}},
+			[]nlx.Route{via("172.16.12.0/22", "192.0.2.4", eth0)}, []Op{Delete}, []State{OK, OK, OK, Stray}},
 		{"one too many, not complete", append(all, via("172.16.12.0/22", "192.0.2.4", eth0)), true, nil, nil, nil, []State{OK, OK, OK, Stray}},
-		{"another metric", append(all, metric(routeB, 7)), false, nil, []nlx.FIBRoute{metric(routeB, 7)}, []Op{Delete}, []State{OK, OK, Stray, OK}},
-		{"two of ours, the right one second", []nlx.FIBRoute{network, old, routeB, routeC}, false, nil, []nlx.FIBRoute{old}, []Op{Delete}, []State{OK, Missing, OK}},
-		{"two of ours, none right", []nlx.FIBRoute{network, old, via("172.16.4.0/22", "192.0.2.8", eth0), routeC}, false,
-			[]nlx.FIBRoute{routeB}, []nlx.FIBRoute{via("172.16.4.0/22", "192.0.2.8", eth0)}, []Op{Replace, Delete}, []State{OK, Missing, OK}},
-		{"foreign route in the way", []nlx.FIBRoute{network, static(old), routeC}, false, nil, nil, nil, []State{OK, Conflict, OK}},
-		{"identical foreign route", []nlx.FIBRoute{network, static(routeB), routeC}, false, nil, nil, nil, []State{OK, Conflict, OK}},
-		{"foreign route before ours", []nlx.FIBRoute{network, static(old), routeB, routeC}, false, nil, nil, nil, []State{OK, Conflict, OK}},
-		{"foreign route behind ours", []nlx.FIBRoute{network, routeB, static(old), routeC}, false, nil, nil, nil, []State{OK, OK, OK}},
-		{"foreign route behind a wrong one of ours: no replace", []nlx.FIBRoute{network, old, static(routeB), routeC}, false, nil, []nlx.FIBRoute{old}, []Op{Delete}, []State{OK, Conflict, OK}},
+		{"another metric", append(all, metric(routeB, 7)), false, nil, []nlx.Route{metric(routeB, 7)}, []Op{Delete}, []State{OK, OK, Stray, OK}},
+		{"two of ours, the right one second", []nlx.Route{network, old, routeB, routeC}, false, nil, []nlx.Route{old}, []Op{Delete}, []State{OK, Missing, OK}},
+		{"two of ours, none right", []nlx.Route{network, old, via("172.16.4.0/22", "192.0.2.8", eth0), routeC}, false,
+			[]nlx.Route{routeB}, []nlx.Route{via("172.16.4.0/22", "192.0.2.8", eth0)}, []Op{Replace, Delete}, []State{OK, Missing, OK}},
+		{"foreign route in the way", []nlx.Route{network, static(old), routeC}, false, nil, nil, nil, []State{OK, Conflict, OK}},
+		{"identical foreign route", []nlx.Route{network, static(routeB), routeC}, false, nil, nil, nil, []State{OK, Conflict, OK}},
+		{"foreign route before ours", []nlx.Route{network, static(old), routeB, routeC}, false, nil, nil, nil, []State{OK, Conflict, OK}},
+		{"foreign route behind ours", []nlx.Route{network, routeB, static(old), routeC}, false, nil, nil, nil, []State{OK, OK, OK}},
+		{"foreign route behind a wrong one of ours: no replace", []nlx.Route{network, old, static(routeB), routeC}, false, nil, []nlx.Route{old}, []Op{Delete}, []State{OK, Conflict, OK}},
 		{"foreign route with another metric", append(all, metric(static(old), 100)), false, nil, nil, nil, []State{OK, OK, OK}},
 		{"foreign route to a part", append(all, static(via("172.16.5.0/24", "192.0.2.9", eth0))), false, nil, nil, nil, []State{OK, Conflict, OK}},
 		{"foreign route for a TOS", append(all, tos(static(old), 16)), false, nil, nil, nil, []State{OK, Conflict, OK}},
-		{"ours to single containers of this node", append(all, nlx.FIBRoute{Dst: netip.MustParsePrefix("172.16.0.9/32"), Type: unix.RTN_UNICAST, Scope: unix.RT_SCOPE_LINK, Protocol: Protocol, Index: 9}),
+		{"ours to single containers of this node", append(all, nlx.Route{Dst: netip.MustParsePrefix("172.16.0.9/32"), Type: unix.RTN_UNICAST, Scope: unix.RT_SCOPE_LINK, Protocol: Protocol, Index: 9}),
 			false, nil, nil, nil, []State{OK, OK, OK}},
-		{"ours to single containers of a subnet that the state has lost", append(all, nlx.FIBRoute{Dst: netip.MustParsePrefix("172.16.20.9/32"), Type: unix.RTN_UNICAST, Scope: unix.RT_SCOPE_LINK, Protocol: Protocol, Index: 9, Odd: true}),
+		{"ours to single containers of a subnet that the state has lost", append(all, nlx.Route{Dst: netip.MustParsePrefix("172.16.20.9/32"), Type: unix.RTN_UNICAST, Scope: unix.RT_SCOPE_LINK, Protocol: Protocol, Index: 9, Extended: true}),
 			false, nil, nil, nil, []State{OK, OK, OK}},
-		{"the last resort of a subnet that the state has lost", append(all, nlx.FIBRoute{Dst: netip.MustParsePrefix("172.16.20.0/22"), Type: unix.RTN_UNREACHABLE, Protocol: Protocol, Metric: worstMetric - 1}),
+		{"the last resort of a subnet that the state has lost", append(all, nlx.Route{Dst: netip.MustParsePrefix("172.16.20.0/22"), Type: unix.RTN_UNREACHABLE, Protocol: Protocol, Metric: worstMetric - 1}),
 			false, nil, nil, nil, []State{OK, OK, OK}},
 		{"ours to our own subnet, from another holder's time", append(all, via("172.16.0.0/22", "192.0.2.9", eth0)), false, nil,
-			[]nlx.FIBRoute{via("172.16.0.0/22", "192.0.2.9", eth0)}, []Op{Delete}, []State{Stray, OK, OK, OK}},
+			[]nlx.Route{via("172.16.0.0/22", "192.0.2.9", eth0)}, []Op{Delete}, []State{Stray, OK, OK, OK}},
 		{"our mark outside the network", append(all, via("10.0.0.0/8", "192.0.2.9", eth0)), false, nil, nil, nil, []State{OK, OK, OK}},
 	}
 	for _, tt := range tests {
@@ -173,9 +173,9 @@ func TestReclaimKeepsRoutes(t *testing.T) {
 	goals := desired(w)
 	locate(goals, onLink(goals), ethName)
 	unknown, wrong := via("172.16.12.0/22", "192.0.2.4", eth0), via("172.16.4.0/22", "192.0.2.9", eth0)
-	have := tableOf([]nlx.FIBRoute{network, wrong, routeC, unknown})
+	have := tableOf([]nlx.Route{network, wrong, routeC, unknown})
 	add, del := plan(w, goals, have)
-	if d := cmp.Diff([]nlx.FIBRoute{routeB}, fibs(add), equate); d != "" || len(del) > 0 {
+	if d := cmp.Diff([]nlx.Route{routeB}, fibs(add), equate); d != "" || len(del) > 0 {
 		t.Errorf("add (-want +got):\n%s\ndelete %v", d, fibs(del))
 	}
 	for _, s := range compare(w, goals, have, nil, ethName) {
@@ -189,8 +189,8 @@ func TestReclaimKeepsRoutes(t *testing.T) {
 	}
 }
 
-func fibs(actions []action) []nlx.FIBRoute {
-	var out []nlx.FIBRoute
+func fibs(actions []action) []nlx.Route {
+	var out []nlx.Route
 	for _, a := range actions {
 		out = append(out, a.fib)
 	}
@@ -228,15 +228,15 @@ func TestDesired(t *testing.T) {
 			[]string{"172.16.4.0/22 invalid IP  not-adjacent the node has no address yet"}},
 		{"IPv6", with(func(p *Peer) { p.Address = netip.MustParseAddr("2001:db8::1") }), nil,
 			[]string{"172.16.4.0/22 2001:db8::1  not-adjacent 2001:db8::1 is no IPv4 address"}},
-		{"behind a router", []Peer{b}, answerB(nlx.Lookup{FIBRoute: nlx.FIBRoute{Type: unix.RTN_UNICAST, Index: eth1, Routed: true, Via: netip.MustParseAddr("192.0.2.254")}}),
+		{"behind a router", []Peer{b}, answerB(nlx.Lookup{Route: nlx.Route{Type: unix.RTN_UNICAST, Index: eth1, Routed: true, Via: netip.MustParseAddr("192.0.2.254")}}),
 			[]string{"172.16.4.0/22 192.0.2.2  not-adjacent 192.0.2.2 is behind the router 192.0.2.254 on eth1; direct routes need it on the same link"}},
-		{"behind a router by IPv6", []Peer{b}, answerB(nlx.Lookup{FIBRoute: nlx.FIBRoute{Type: unix.RTN_UNICAST, Index: eth1, Routed: true}}),
+		{"behind a router by IPv6", []Peer{b}, answerB(nlx.Lookup{Route: nlx.Route{Type: unix.RTN_UNICAST, Index: eth1, Routed: true}}),
 			[]string{"172.16.4.0/22 192.0.2.2  not-adjacent 192.0.2.2 is behind a router on eth1; direct routes need it on the same link"}},
 		{"no route", []Peer{b}, answerB(nlx.Lookup{Err: unix.ENETUNREACH}),
 			[]string{"172.16.4.0/22 192.0.2.2  not-adjacent this host cannot reach 192.0.2.2: network is unreachable"}},
-		{"our own address", []Peer{b}, answerB(nlx.Lookup{FIBRoute: nlx.FIBRoute{Type: unix.RTN_LOCAL, Index: eth0}}),
+		{"our own address", []Peer{b}, answerB(nlx.Lookup{Route: nlx.Route{Type: unix.RTN_LOCAL, Index: eth0}}),
 			[]string{"172.16.4.0/22 192.0.2.2  not-adjacent 192.0.2.2 is an address of this host itself"}},
-		{"broadcast", []Peer{b}, answerB(nlx.Lookup{FIBRoute: nlx.FIBRoute{Type: unix.RTN_BROADCAST, Index: eth0}}),
+		{"broadcast", []Peer{b}, answerB(nlx.Lookup{Route: nlx.Route{Type: unix.RTN_BROADCAST, Index: eth0}}),
 			[]string{"172.16.4.0/22 192.0.2.2  not-adjacent 192.0.2.2 is no other host's address"}},
 	}
 	for _, tt := range tests {
@@ -273,10 +273,10 @@ func answerB(l nlx.Lookup) map[netip.Addr]nlx.Lookup {
 // TestReasons: what is in the way is named so that ip(8) finds it.
 func TestReasons(t *testing.T) {
 	t.Parallel()
-	blackhole := nlx.FIBRoute{Dst: routeB.Dst, Type: unix.RTN_BLACKHOLE, Protocol: unix.RTPROT_BOOT}
+	blackhole := nlx.Route{Dst: routeB.Dst, Type: unix.RTN_BLACKHOLE, Protocol: unix.RTPROT_BOOT}
 	tests := []struct {
 		name string
-		have nlx.FIBRoute
+		have nlx.Route
 		want string
 	}{
 		{"static", static(via("172.16.4.0/22", "192.0.2.9", eth1)), "its place has 172.16.4.0/22 via 192.0.2.9 dev eth1 proto static"},
@@ -287,7 +287,7 @@ func TestReasons(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
-			have := []nlx.FIBRoute{network, tt.have}
+			have := []nlx.Route{network, tt.have}
 			if keyOf(tt.have) != keyOf(routeB) {
 				have = append(have, routeB)
 			}
@@ -302,7 +302,7 @@ func TestReasons(t *testing.T) {
 	// The way round a router that an operator has made by hand.
 	goals := desired(abc())
 	locate(goals, answerB(nlx.Lookup{Err: unix.ENETUNREACH}), ethName)
-	s := compare(abc(), goals, tableOf([]nlx.FIBRoute{static(routeB)}), nil, ethName)[1]
+	s := compare(abc(), goals, tableOf([]nlx.Route{static(routeB)}), nil, ethName)[1]
 	if want := "this host cannot reach 192.0.2.2: network is unreachable; in use is 172.16.4.0/22 via 192.0.2.2 dev eth0 proto static"; s.State != Conflict || s.Reason != want {
 		t.Errorf("%+v", s)
 	}
@@ -313,7 +313,7 @@ func TestConditions(t *testing.T) {
 	w := abc()
 	goals := desired(w)
 	answers := onLink(goals)
-	answers[w.Address] = nlx.Lookup{FIBRoute: nlx.FIBRoute{Type: unix.RTN_LOCAL, Index: eth0}}
+	answers[w.Address] = nlx.Lookup{Route: nlx.Route{Type: unix.RTN_LOCAL, Index: eth0}}
 	locate(goals, answers, ethName)
 	if _, nodes := asymmetric(w, goals, answers); nodes != nil {
 		t.Errorf("one uplink: %v", nodes)
@@ -321,7 +321,7 @@ func TestConditions(t *testing.T) {
 	if c := carriers(goals); c != nil {
 		t.Errorf("carrier: %v", c)
 	}
-	answers[routeC.Via] = nlx.Lookup{FIBRoute: nlx.FIBRoute{Type: unix.RTN_UNICAST, Index: eth1, LinkDown: true}}
+	answers[routeC.Via] = nlx.Lookup{Route: nlx.Route{Type: unix.RTN_UNICAST, Index: eth1, LinkDown: true}}
 	locate(goals, answers, ethName)
 	if index, nodes := asymmetric(w, goals, answers); index != eth0 || len(nodes) != 1 || nodes[0] != "c" {
 		t.Errorf("two uplinks: %d, %v", index, nodes)
@@ -330,17 +330,17 @@ func TestConditions(t *testing.T) {
 	if d := cmp.Diff(want, carriers(goals)); d != "" {
 		t.Errorf("carriers (-want +got):\n%s", d)
 	}
-	docker := nlx.FIBRoute{Dst: netip.MustParsePrefix("172.16.0.0/16"), Type: unix.RTN_UNICAST, Protocol: unix.RTPROT_KERNEL, Index: eth1}
+	docker := nlx.Route{Dst: netip.MustParsePrefix("172.16.0.0/16"), Type: unix.RTN_UNICAST, Protocol: unix.RTPROT_KERNEL, Index: eth1}
 	ownPart := static(via("172.16.1.0/24", "192.0.2.9", eth1))
 	elsewhere := static(via("172.20.0.0/16", "192.0.2.9", eth1))
 	whole := static(via("172.16.0.0/12", "192.0.2.9", eth1))
-	got := overlaps(w, goals, tableOf([]nlx.FIBRoute{network, routeB, ownPart, elsewhere, whole}), ethName)
+	got := overlaps(w, goals, tableOf([]nlx.Route{network, routeB, ownPart, elsewhere, whole}), ethName)
 	want = []Condition{{"overlap", "172.16.1.0/24", "172.16.1.0/24 via 192.0.2.9 dev eth1 proto static overlaps this node's own subnet 172.16.0.0/22"}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("overlaps (-want +got):\n%s", d)
 	}
 	w.Subnet = netip.MustParsePrefix("172.24.0.0/22")
-	got = overlaps(w, goals, tableOf([]nlx.FIBRoute{network, routeB, docker}), ethName)
+	got = overlaps(w, goals, tableOf([]nlx.Route{network, routeB, docker}), ethName)
 	want = []Condition{{"overlap", "172.16.0.0/16", "172.16.0.0/16 dev eth1 proto kernel overlaps 172.16.4.0/22 of node b"}}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Errorf("overlaps of a peer (-want +got):\n%s", d)

@@ -36,7 +36,7 @@ func (k *kernel) noRedirects(device, what string) error {
 		}
 		return nil
 	}
-	if k.namespace < 0 {
+	if !k.namespace.IsOpen() {
 		return off()
 	}
 	return nsx.Do(k.namespace, off)

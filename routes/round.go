@@ -11,11 +11,11 @@ import (
 
 // fib is the kernel's side of a round.
 type fib interface {
-	routes() ([]nlx.FIBRoute, error)
-	lookup([]netip.Addr) ([]nlx.Lookup, error)
-	change([]action) ([]error, error)
+	Routes() ([]nlx.Route, error)
+	LookupRoute(nlx.Query) (nlx.Lookup, error)
+	ReversePathFilter(index int) (int, error)
+	change(action) error
 	name(index int) string
-	rpFilter(index int) (int, error)
 	noRedirects(device, what string) error
 	forget()
 }
@@ -28,12 +28,12 @@ type round struct {
 	answers map[netip.Addr]nlx.Lookup
 	// placed are the desired routes that the kernel had after the last round: if
 	// one is missing now, somebody has removed it.
-	placed   map[key]nlx.FIBRoute
+	placed   map[key]nlx.Route
 	repaired int // in the last round
 }
 
 func newRound(m *Manager, k fib) *round {
-	return &round{m: m, k: k, answers: map[netip.Addr]nlx.Lookup{}, placed: map[key]nlx.FIBRoute{}}
+	return &round{m: m, k: k, answers: map[netip.Addr]nlx.Lookup{}, placed: map[key]nlx.Route{}}
 }
 
 // forget has everything about links and addresses asked again.
@@ -53,7 +53,7 @@ func (r *round) run(dryRun bool) ([]Change, error) {
 		return nil, err
 	}
 	locate(goals, r.answers, r.k.name)
-	list, err := r.k.routes()
+	list, err := r.k.Routes()
 	if err != nil {
 		return nil, err
 	}
@@ -78,9 +78,12 @@ func (r *round) run(dryRun bool) ([]Change, error) {
 			return nil, err
 		}
 	}
-	errs, err := r.k.change(actions)
-	if err != nil {
-		return nil, err
+	errs := make([]error, len(actions))
+	for i, a := range actions {
+		if i > 0 {
+			failpoint.Hit(failpoint.RoutesPartial)
+		}
+		errs[i] = r.k.change(a)
 	}
 	if len(actions) > 0 {
 		failpoint.Hit(failpoint.RoutesApplied)
@@ -113,8 +116,8 @@ func (r *round) silence(w Wants, goals []goal) error {
 
 // relevant leaves out what lies neither in nor around the network, and what only
 // leads to single containers of this node.
-func relevant(w Wants, list []nlx.FIBRoute) []nlx.FIBRoute {
-	out := make([]nlx.FIBRoute, 0, len(list))
+func relevant(w Wants, list []nlx.Route) []nlx.Route {
+	out := make([]nlx.Route, 0, len(list))
 	for _, f := range list {
 		if w.within(f.Dst) && (f.Dst.Bits() < 32 || !w.mine(f.Dst) || ours(f) && f.Routed || toClient(f)) {
 			out = append(out, f)
@@ -129,18 +132,15 @@ func (r *round) ask(w Wants, goals []goal) error {
 	if w.Address.Is4() {
 		hops = append(hops, w.Address)
 	}
-	var unknown []netip.Addr
 	for _, a := range hops {
-		if _, known := r.answers[a]; !known {
-			unknown = append(unknown, a)
+		if _, known := r.answers[a]; known {
+			continue
 		}
-	}
-	got, err := r.k.lookup(unknown)
-	if err != nil {
-		return err
-	}
-	for i, a := range unknown {
-		r.answers[a] = got[i]
+		answer, err := r.k.LookupRoute(nlx.Query{Dst: a})
+		if err != nil {
+			return err
+		}
+		r.answers[a] = answer
 	}
 	return nil
 }
@@ -196,7 +196,7 @@ func (t table) apply(a action) {
 func (r *round) conditions(w Wants, goals []goal, have table) []Condition {
 	out := append(carriers(goals), overlaps(w, goals, have, r.k.name)...)
 	if index, nodes := asymmetric(w, goals, r.answers); len(nodes) > 0 {
-		if v, err := r.k.rpFilter(index); err != nil {
+		if v, err := r.k.ReversePathFilter(index); err != nil {
 			r.m.log.Debug("rp_filter is not known", "err", err)
 		} else if v == rpStrict {
 			out = append(out, strictFilter(w, r.k.name(index), nodes))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -36,7 +37,7 @@ func crowd(t testing.TB, n int) (*testx.NetNS, Wants) {
 
 func count(t testing.TB, c *nlx.Conn) (n int) {
 	t.Helper()
-	rs, err := c.MainRoutes()
+	rs, err := c.Routes()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +46,7 @@ func count(t testing.TB, c *nlx.Conn) (n int) {
 
 func conn(t testing.TB, host *testx.NetNS) *nlx.Conn {
 	t.Helper()
-	c, err := nlx.Dial(host.FD, unix.NETLINK_ROUTE)
+	c, err := nlx.Dial(netns.NsHandle(host.FD), unix.NETLINK_ROUTE)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,24 +58,12 @@ func conn(t testing.TB, host *testx.NetNS) *nlx.Conn {
 func TestFromNothing(t *testing.T) {
 	t.Parallel()
 	host, w := crowd(t, 1023)
-	fromNothing(t, host, w)
-}
-
-// fromNothing returns the time from the start of a manager to the last of its routes.
-func fromNothing(t testing.TB, host *testx.NetNS, w Wants) time.Duration {
-	t.Helper()
-	if err := Cleanup(host.FD); err != nil {
-		t.Fatal(err)
-	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	var took time.Duration
-	began := time.Now()
 	m := New(Config{Namespace: host.FD, Wants: fixed(w), OnRound: func(_ time.Duration, _ int, err error) {
 		if err != nil {
 			t.Error(err)
 		}
-		took = time.Since(began)
 		stop()
 	}})
 	if err := m.Run(ctx); err != nil {
@@ -83,7 +72,6 @@ func fromNothing(t testing.TB, host *testx.NetNS, w Wants) time.Duration {
 	if n := count(t, conn(t, host)); n != len(w.Peers)+1 || len(m.Drift()) > 0 {
 		t.Errorf("%d routes for %d peers, %d drifted", n, len(w.Peers), len(m.Drift()))
 	}
-	return took
 }
 
 // TestFlushOfMany: somebody removes a thousand routes, three times.
@@ -118,7 +106,7 @@ func TestFlushOfMany(t *testing.T) {
 func TestSteadyStateWritesNothing(t *testing.T) {
 	t.Parallel()
 	host, w := crowd(t, 200)
-	sub, err := nlx.Subscribe(host.FD, unix.NETLINK_ROUTE, unix.RTNLGRP_IPV4_ROUTE)
+	sub, err := nlx.Subscribe(netns.NsHandle(host.FD), unix.RTNLGRP_IPV4_ROUTE)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -129,7 +117,7 @@ func TestSteadyStateWritesNothing(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for sub.Receive(ctx, func(typ uint16, b []byte) {
+		_ = sub.Run(ctx, func(typ uint16, b []byte) {
 			const rtmType = 7 // offset in struct rtmsg
 			switch {
 			case typ == unix.RTM_NEWROUTE && b[rtmType] == unix.RTN_BLACKHOLE:
@@ -137,8 +125,7 @@ func TestSteadyStateWritesNothing(t *testing.T) {
 			case typ == unix.RTM_NEWROUTE || typ == unix.RTM_DELROUTE:
 				changes.Add(1)
 			}
-		}) == nil {
-		}
+		}, func() { t.Error("notifications were lost") })
 	}()
 	defer func() { stop(); <-done }()
 	first := start(t, host, fixed(w))

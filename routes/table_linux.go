@@ -3,8 +3,8 @@ package routes
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -12,30 +12,22 @@ import (
 
 // kernel is the main routing table of one network namespace. One goroutine uses it.
 type kernel struct {
-	c         *nlx.Conn
-	namespace int // a descriptor of it; -1: the calling thread's
+	*nlx.Conn
+	namespace netns.NsHandle // netns.None(): the calling thread's
 	names     map[int]string
 }
 
-func openKernel(nsfd int) (*kernel, error) {
-	c, err := nlx.Dial(nsfd, unix.NETLINK_ROUTE)
+func openKernel(ns netns.NsHandle) (*kernel, error) {
+	c, err := nlx.Dial(ns, unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, err
 	}
-	return &kernel{c: c, namespace: nsfd, names: map[int]string{}}, nil
+	return &kernel{Conn: c, namespace: ns, names: map[int]string{}}, nil
 }
-
-func (k *kernel) close() { k.c.Close() }
 
 func (k *kernel) forget() { clear(k.names) }
 
-func (k *kernel) routes() ([]nlx.FIBRoute, error) { return k.c.MainRoutes() }
-
-func (k *kernel) lookup(addrs []netip.Addr) ([]nlx.Lookup, error) { return k.c.RouteTo(addrs) }
-
-func (k *kernel) rpFilter(index int) (int, error) { return k.c.ReversePathFilter(index) }
-
-// name returns the name of an interface, something to show for one that is gone.
+// name returns the name of an interface, or a placeholder if it is gone.
 func (k *kernel) name(index int) string {
 	if index == 0 {
 		return ""
@@ -43,7 +35,7 @@ func (k *kernel) name(index int) string {
 	name, known := k.names[index]
 	if !known {
 		name = fmt.Sprintf("interface %d", index)
-		if link, err := k.c.LinkByIndex(index); err == nil {
+		if link, err := k.LinkByIndex(index); err == nil {
 			name = link.Name
 		}
 		k.names[index] = name
@@ -51,29 +43,21 @@ func (k *kernel) name(index int) string {
 	return name
 }
 
-// change makes the changes in order and returns the kernel's answer to each.
-// What is already as it should be is no error.
-func (k *kernel) change(actions []action) ([]error, error) {
-	msgs := make([]*nlx.Message, len(actions))
-	for i, a := range actions {
-		if a.op == Delete {
-			msgs[i] = nlx.DelMainRoute(a.fib)
-		} else {
-			msgs[i] = nlx.NewMainRoute(a.fib, a.op == Replace)
+// change applies one action. Deleting an absent route is no error.
+func (k *kernel) change(a action) error {
+	var err error
+	switch route := a.fib.Netlink(); a.op {
+	case Delete:
+		if err = k.RouteDel(route); errors.Is(err, unix.ESRCH) {
+			return nil
 		}
+	case Replace:
+		err = k.RouteReplace(route)
+	default:
+		err = k.RouteAdd(route)
 	}
-	errs, err := k.c.ChangeRoutes(msgs)
-	if err != nil {
-		return nil, fmt.Errorf("change routes: %w", err)
+	if errors.Is(err, unix.EEXIST) {
+		return ErrRouteExists
 	}
-	for i, a := range actions {
-		switch {
-		case errs[i] == nil:
-		case a.op == Delete && errors.Is(errs[i], unix.ESRCH):
-			errs[i] = nil
-		case a.op != Delete && errors.Is(errs[i], unix.EEXIST):
-			errs[i] = ErrRouteExists
-		}
-	}
-	return errs, nil
+	return err
 }

@@ -2,10 +2,11 @@ package routes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 
+	"github.com/vishvananda/netlink/nl"
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -16,7 +17,7 @@ import (
 type view struct {
 	mu     sync.Mutex // guards what follows
 	wants  Wants
-	expect map[key]nlx.FIBRoute // what is ours and desired
+	expect map[key]nlx.Route // what is ours and desired
 	// Interfaces that lead to peers, or did: whether packets pass. The kernel
 	// does not tell of the routes that go with an interface.
 	uplinks map[int]bool
@@ -24,7 +25,7 @@ type view struct {
 
 // set is called before the kernel is changed.
 func (v *view) set(w Wants, goals []goal) {
-	expect := make(map[key]nlx.FIBRoute, len(goals))
+	expect := make(map[key]nlx.Route, len(goals))
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.uplinks == nil {
@@ -49,22 +50,23 @@ func (v *view) matters(typ uint16, body []byte) bool {
 	case unix.RTM_NEWADDR, unix.RTM_DELADDR, unix.RTM_NEWRULE, unix.RTM_DELRULE:
 		return true
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
-		r, ok := nlx.ParseFIBRoute(body)
+		r, ok := nlx.ParseRoute(body)
 		return ok && v.routeMatters(typ, r)
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
-		index, running := nlx.LinkState(body)
-		return v.linkMatters(index, running && typ == unix.RTM_NEWLINK)
+		const running = unix.IFF_UP | unix.IFF_RUNNING
+		msg := nl.DeserializeIfInfomsg(body) // the header suffices, and containers cause many
+		return v.linkMatters(int(msg.Index), typ == unix.RTM_NEWLINK && msg.Flags&running == running)
 	case unix.RTM_NEWNETCONF:
-		index, all := nlx.NetconfIndex(body)
+		index := nlx.ParseNetconf(body).Index
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		_, uplink := v.uplinks[index]
-		return all || uplink
+		return index == nlx.NetconfAll || uplink
 	}
 	return false
 }
 
-func (v *view) routeMatters(typ uint16, r nlx.FIBRoute) bool {
+func (v *view) routeMatters(typ uint16, r nlx.Route) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if !ours(r) {
@@ -92,8 +94,8 @@ func (v *view) linkMatters(index int, running bool) bool {
 	return true
 }
 
-func subscribe(nsfd int) (*nlx.Subscription, error) {
-	sub, err := nlx.Subscribe(nsfd, unix.NETLINK_ROUTE, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_LINK,
+func subscribe(ns netns.NsHandle) (*nlx.Subscription, error) {
+	sub, err := nlx.Subscribe(ns, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_LINK,
 		unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV4_NETCONF)
 	if err != nil {
 		return nil, fmt.Errorf("watch routes: %w", err)
@@ -101,22 +103,16 @@ func subscribe(nsfd int) (*nlx.Subscription, error) {
 	return sub, nil
 }
 
-// watch calls moved whenever something in the namespace changes that matters,
-// until ctx ends. Lost notifications matter.
+// watch calls moved after each relevant change in the namespace, and after lost
+// notifications, until ctx ends.
 func watch(ctx context.Context, sub *nlx.Subscription, v *view, moved func()) error {
-	for {
-		err := sub.Receive(ctx, func(typ uint16, body []byte) {
-			if v.matters(typ, body) {
-				moved()
-			}
-		})
-		switch {
-		case ctx.Err() != nil:
-			return nil
-		case errors.Is(err, nlx.ErrOverrun):
+	err := sub.Run(ctx, func(typ uint16, body []byte) {
+		if v.matters(typ, body) {
 			moved()
-		case err != nil:
-			return fmt.Errorf("watch routes: %w", err)
 		}
+	}, moved)
+	if ctx.Err() != nil {
+		return nil
 	}
+	return fmt.Errorf("watch routes: %w", err)
 }

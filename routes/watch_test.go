@@ -21,12 +21,12 @@ func TestViewRoutes(t *testing.T) {
 	v.set(w, goals)
 	old := via("172.16.4.0/22", "192.0.2.9", eth0)
 	stray := via("172.16.12.0/22", "192.0.2.9", eth0)
-	container := nlx.FIBRoute{Dst: w.Subnet, Type: unix.RTN_UNICAST, Protocol: unix.RTPROT_KERNEL, Index: 9}
+	container := nlx.Route{Dst: w.Subnet, Type: unix.RTN_UNICAST, Protocol: unix.RTPROT_KERNEL, Index: 9}
 	const add, del = unix.RTM_NEWROUTE, unix.RTM_DELROUTE
 	tests := []struct {
 		name string
 		typ  uint16
-		r    nlx.FIBRoute
+		r    nlx.Route
 		want bool
 	}{
 		{"we add", add, routeB, false},

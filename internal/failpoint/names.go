@@ -148,6 +148,7 @@ const (
 // Routes.
 const (
 	RoutesApply   Name = "routes/apply"   // the table's changes are planned, none is made
+	RoutesPartial Name = "routes/partial" // some of them are made
 	RoutesApplied Name = "routes/applied" // they are made, and not noted
 )
 
@@ -156,6 +157,9 @@ const (
 	NetBridge      Name = "net/bridge"       // the bridge is made, without alias, address or MTU
 	NetBridgeSet   Name = "net/bridge-set"   // it has its attributes and is up, without address
 	NetBridgeReady Name = "net/bridge-ready" // it has its address and route, no sysctl is set
+	NetGateway     Name = "net/gateway"      // lo has the routed gateway, the subnets may lack their unreachable routes
+	NetVeth        Name = "net/veth"         // a pair of links is made, and not yet a port of the bridge
+	NetSequence    Name = "net/sequence"     // some requests of a sequence are sent, the next is not
 	NetLink        Name = "net/link"         // a pair of links is made, without alias
 	NetAlias       Name = "net/alias"        // the host's end has its alias and is up, the container's end has nothing
 	NetInside      Name = "net/inside"       // the container's end has address and routes, packets may not pass
@@ -191,8 +195,8 @@ func All() []Point {
 		{AdmitRegister, true}, {AdmitRegistered, true}, {AdmitSigned, true}, {AdmitAdded, false},
 		{MemberChange, true}, {MemberChanged, false}, {TransferBegin, true}, {TransferDone, false}, {CAKeyReceived, true}, {LeaveHandOver, false}, {LeaveBury, true}, {LeaveBuried, false}, {LeaveOut, false},
 		{HoldSeized, false}, {HoldAtExec, false}, {HoldRelease, false}, {HoldDetached, false},
-		{RoutesApply, true}, {RoutesApplied, false},
-		{NetBridge, true}, {NetBridgeSet, true}, {NetBridgeReady, true}, {NetLink, true}, {NetAlias, true}, {NetInside, true}, {NetRunning, true}, {NetAdopt, true}, {NetHalfMade, true}, {NetRemove, true}, {NetRemoved, false}, {NetFilter, true}, {NetFilterSet, true},
+		{RoutesApply, true}, {RoutesPartial, false}, {RoutesApplied, false},
+		{NetBridge, true}, {NetBridgeSet, true}, {NetBridgeReady, true}, {NetGateway, true}, {NetVeth, true}, {NetSequence, true}, {NetLink, true}, {NetAlias, true}, {NetInside, true}, {NetRunning, true}, {NetAdopt, true}, {NetHalfMade, true}, {NetRemove, true}, {NetRemoved, false}, {NetFilter, true}, {NetFilterSet, true},
 	}
 }
 

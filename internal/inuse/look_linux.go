@@ -4,16 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/procfs"
+	"stellar.io/stellar/internal/resolvconf"
 )
 
 const (
@@ -42,20 +42,20 @@ type look struct {
 // name servers in the files below root ("" for /), and changes nothing. What could not be
 // learned is in the error; the uses are good nevertheless.
 func Look(root string, network netip.Prefix) ([]Use, error) {
-	conn, err := nlx.Dial(-1, unix.NETLINK_ROUTE)
+	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
 	l := &look{conn: conn, links: map[int]string{}, ways: map[netip.Addr]nlx.Lookup{}}
-	addrs, err := conn.Addrs(0)
+	addrs, err := conn.Addrs()
 	if err != nil {
 		return nil, err
 	}
 	for _, a := range addrs {
 		l.own = append(l.own, a.Prefix.Addr())
 	}
-	links, err := conn.Links()
+	links, err := conn.LinkList()
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (l *look) sockets() error {
 // forwarded are the connections of guests, such as virtual machines and containers, of
 // whom the host's sockets know nothing; and who calls this host and gets no answer.
 func (l *look) forwarded() error {
-	conn, err := nlx.Dial(-1, unix.NETLINK_NETFILTER)
+	conn, err := nlx.Dial(netns.None(), unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
 	}
@@ -123,8 +123,8 @@ func (l *look) forwarded() error {
 		switch {
 		case f.Replied && l.guest(f.Src.Addr()):
 			l.add(Use{Addr: f.Dst.Addr(), Live: true, How: fmt.Sprintf("a connection of %s behind this host to its port %d", f.Src.Addr(), f.Dst.Port())})
-		case f.Replied && l.guest(f.From.Addr()):
-			l.add(Use{Addr: f.Src.Addr(), Live: true, How: fmt.Sprintf("a client of %s behind this host", f.From.Addr())})
+		case f.Replied && l.guest(f.ReplySrc.Addr()):
+			l.add(Use{Addr: f.Src.Addr(), Live: true, How: fmt.Sprintf("a client of %s behind this host", f.ReplySrc.Addr())})
 		case !f.Replied && slices.Contains(l.own, f.Dst.Addr()):
 			l.add(Use{Addr: f.Src.Addr(), Live: true, unanswered: true, How: fmt.Sprintf("calls port %d of this host and gets no answer", f.Dst.Port())})
 		}
@@ -142,7 +142,7 @@ func (l *look) guest(a netip.Addr) bool {
 }
 
 func (l *look) recent() error {
-	conn, err := nlx.Dial(-1, unix.NETLINK_GENERIC)
+	conn, err := nlx.Dial(netns.None(), unix.NETLINK_GENERIC)
 	if err != nil {
 		return err
 	}
@@ -167,7 +167,7 @@ func (l *look) neighbours() error {
 	}
 	for _, n := range list {
 		if n.State&(unix.NUD_REACHABLE|unix.NUD_STALE|unix.NUD_DELAY|unix.NUD_PROBE|unix.NUD_PERMANENT) != 0 {
-			l.add(Use{Addr: n.Addr, Live: n.State&unix.NUD_REACHABLE != 0, How: "a neighbour on " + l.links[n.Index]})
+			l.add(Use{Addr: nlx.IP(n.IP), Live: n.State&unix.NUD_REACHABLE != 0, How: "a neighbour on " + l.links[n.LinkIndex]})
 		}
 	}
 	return nil
@@ -178,17 +178,13 @@ func (l *look) nameServers(root string) {
 		root = "/"
 	}
 	for _, name := range resolvers {
-		text, err := os.ReadFile(filepath.Join(root, name))
+		conf, err := resolvconf.Read(filepath.Join(root, name))
 		if err != nil {
 			continue // not every host has each
 		}
-		for line := range strings.Lines(string(text)) {
-			if f := strings.Fields(line); len(f) > 1 && f[0] == "nameserver" {
-				if a, err := netip.ParseAddr(f[1]); err == nil {
-					l.found = slices.DeleteFunc(l.found, func(u Use) bool { return u.Addr == a && !u.Live })
-					l.add(Use{Addr: a, Live: true, NameServer: true, How: "a name server in /" + name})
-				}
-			}
+		for _, a := range conf.Servers {
+			l.found = slices.DeleteFunc(l.found, func(u Use) bool { return u.Addr == a && !u.Live })
+			l.add(Use{Addr: a, Live: true, NameServer: true, How: "a name server in /" + name})
 		}
 	}
 }
@@ -233,7 +229,7 @@ func (l *look) reached(network netip.Prefix) ([]Use, error) {
 
 // router is where the default route leads.
 func (l *look) router() (via netip.Addr, device string) {
-	list, err := l.conn.Routes(0)
+	list, err := l.conn.Routes()
 	if i := slices.IndexFunc(list, nlx.Route.Default); err == nil && i >= 0 {
 		return list[i].Via, l.links[list[i].Index]
 	}

@@ -1,83 +1,68 @@
 package nlx
 
 import (
-	"encoding/binary"
-	"net"
-
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
-// ndaProtocol is NDA_PROTOCOL of linux/neighbour.h.
-const ndaProtocol = 12
+// brStateForwarding is BR_STATE_FORWARDING of linux/if_bridge.h.
+const brStateForwarding = 3
 
-// ntfSticky is NTF_STICKY of linux/neighbour.h: the entry stays at its port.
-const ntfSticky = 0x40
-
-// PortSettings are the settings of a port of a bridge.
-type PortSettings struct {
-	Learning bool // by source addresses
-	Unknown  bool // unicast to addresses that the bridge does not know goes here, too
-	Group    bool // so does multicast
-	All      bool // so does broadcast
-	// ProxyARP: requests that come in here are answered by the bridge if it knows the
-	// answer, and nothing at all is flooded to here. ProxyARPFor: so are requests for
-	// what is behind this port, wherever they come in.
-	ProxyARP    bool
-	ProxyARPFor bool
-	Hairpin     bool // frames may go back to where they came from
-	// Forward says which frames to link-local groups (01:80:c2:00:00:0x, bit x) are
-	// handled as all others.
-	Forward uint16
+// BridgePort holds the settings of a bridge's port. The library can neither set nor read the
+// multicast and broadcast flood flags, and takes one request for each of the others.
+type BridgePort struct {
+	Learning                                     bool
+	UnicastFlood, MulticastFlood, BroadcastFlood bool
+	// ProxyARP: the bridge answers requests that arrive here, and floods nothing to this port.
+	// ProxyARPWiFi: it answers requests for addresses behind this port, wherever they arrive.
+	ProxyARP, ProxyARPWiFi bool
+	Hairpin                bool
+	// GroupFwdMask selects the link-local groups (01:80:c2:00:00:0x, bit x) whose frames are
+	// handled like all others.
+	GroupFwdMask uint16
 }
 
-// BridgePort adds settings of a bridge's port to a change of the link. It must be
-// one already.
-func (m *Message) BridgePort(p PortSettings) *Message {
-	binary.NativeEndian.PutUint16(m.b[4:], unix.RTM_NEWLINK) // RTM_SETLINK would ignore them
-	return m.Nest(unix.IFLA_LINKINFO, func() {
-		m.Nest(unix.IFLA_INFO_SLAVE_DATA, func() {
-			for attr, on := range p.flags() {
-				v := uint8(0)
-				if *on {
-					v = 1
-				}
-				m.Uint8(attr, v)
-			}
-			m.Bytes(unix.IFLA_BRPORT_GROUP_FWD_MASK, binary.NativeEndian.AppendUint16(nil, p.Forward))
-		})
-	})
-}
-
-func (p *PortSettings) flags() map[uint16]*bool {
+func (p *BridgePort) flags() map[uint16]*bool {
 	return map[uint16]*bool{
-		unix.IFLA_BRPORT_LEARNING: &p.Learning, unix.IFLA_BRPORT_UNICAST_FLOOD: &p.Unknown, unix.IFLA_BRPORT_MCAST_FLOOD: &p.Group,
-		unix.IFLA_BRPORT_BCAST_FLOOD: &p.All, unix.IFLA_BRPORT_PROXYARP: &p.ProxyARP, unix.IFLA_BRPORT_PROXYARP_WIFI: &p.ProxyARPFor,
-		unix.IFLA_BRPORT_MODE: &p.Hairpin,
+		unix.IFLA_BRPORT_LEARNING:      &p.Learning,
+		unix.IFLA_BRPORT_UNICAST_FLOOD: &p.UnicastFlood,
+		unix.IFLA_BRPORT_MCAST_FLOOD:   &p.MulticastFlood,
+		unix.IFLA_BRPORT_BCAST_FLOOD:   &p.BroadcastFlood,
+		unix.IFLA_BRPORT_PROXYARP:      &p.ProxyARP,
+		unix.IFLA_BRPORT_PROXYARP_WIFI: &p.ProxyARPWiFi,
+		unix.IFLA_BRPORT_MODE:          &p.Hairpin,
 	}
 }
 
-// parse reads the settings from IFLA_INFO_SLAVE_DATA or IFLA_PROTINFO.
-func (p *PortSettings) parse(b []byte) {
-	flags := p.flags()
-	attrs(b, func(typ uint16, v []byte) {
-		switch on := flags[typ]; {
-		case on != nil && len(v) == 1:
-			*on = v[0] != 0
-		case typ == unix.IFLA_BRPORT_GROUP_FWD_MASK && len(v) == 2:
-			p.Forward = binary.NativeEndian.Uint16(v)
+// LinkSetBridgePort applies all settings to a link that is a bridge's port.
+func (c *Conn) LinkSetBridgePort(index int, p BridgePort) error {
+	data := nested(unix.IFLA_INFO_SLAVE_DATA, nl.NewRtAttr(unix.IFLA_BRPORT_GROUP_FWD_MASK, nl.Uint16Attr(p.GroupFwdMask)))
+	for typ, on := range p.flags() {
+		value := uint8(0)
+		if *on {
+			value = 1
 		}
-	})
+		data.AddRtAttr(int(typ), nl.Uint8Attr(value))
+	}
+	// RTM_SETLINK would ignore IFLA_LINKINFO.
+	return c.change(unix.RTM_NEWLINK, 0, ifInfo(index), nested(unix.IFLA_LINKINFO, data))
 }
 
-// NewBridgeEntry tells a bridge that a hardware address is behind one of its ports
-// and stays there, whatever anybody sends.
-func NewBridgeEntry(port int, mac net.HardwareAddr) *Message {
-	b := ndmsg(port)
-	b[0] = unix.AF_BRIDGE
-	binary.NativeEndian.PutUint16(b[8:], unix.NUD_NOARP)
-	b[10] = unix.NTF_MASTER | ntfSticky
-	return NewMessage(unix.RTM_NEWNEIGH, unix.NLM_F_CREATE|unix.NLM_F_REPLACE).Raw(b).Bytes(unix.NDA_LLADDR, mac)
+// parsePort decodes IFLA_INFO_SLAVE_DATA or IFLA_PROTINFO.
+func (l *Link) parsePort(b []byte) {
+	if len(b) == 0 {
+		return
+	}
+	flags := l.Port.flags()
+	flags[unix.IFLA_BRPORT_ISOLATED] = &l.Isolated
+	for typ, v := range attrs(b, 0) {
+		switch on := flags[typ]; {
+		case on != nil:
+			*on = number(v) != 0
+		case typ == unix.IFLA_BRPORT_STATE:
+			l.Forwarding = number(v) == brStateForwarding
+		case typ == unix.IFLA_BRPORT_GROUP_FWD_MASK:
+			l.Port.GroupFwdMask = uint16(number(v))
+		}
+	}
 }
-
-// MarkNeigh adds to NewNeigh who made the entry (Linux 5.0).
-func (m *Message) MarkNeigh(protocol uint8) *Message { return m.Uint8(ndaProtocol, protocol) }

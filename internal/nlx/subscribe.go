@@ -2,80 +2,92 @@ package nlx
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"os"
-	"time"
 
+	"github.com/vishvananda/netlink/nl"
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 )
 
-// subscriptionBuffer holds some 8,000 link notifications (about 2 KiB of kernel
-// memory each) while the reader is busy.
+// subscriptionBuffer holds about 8,000 link notifications while the reader is busy.
 const subscriptionBuffer = 16 << 20
 
-// Subscription receives the kernel's notifications of one protocol.
+// Subscription receives rtnetlink notifications of several groups, in order, on one socket.
+// The library's typed subscriptions take a socket per group, know no netconf, rule or tc
+// notifications, and end on an overrun.
 type Subscription struct {
-	file *os.File
-	in   []byte
+	ns     netns.NsHandle
+	groups []uint
+	socket *nl.NetlinkSocket
 }
 
-// Subscribe listens to multicast groups (RTNLGRP_LINK, …) in the namespace with
-// the open descriptor nsfd. Changes after its return are seen.
-func Subscribe(nsfd, protocol int, groups ...int) (*Subscription, error) {
-	fd, err := socketAt(nsfd, protocol, unix.SOCK_NONBLOCK)
-	if err != nil {
+// Subscribe joins multicast groups (unix.RTNLGRP_LINK, …, at most 32) in ns, which stays
+// open until Close. Run sees every change after Subscribe has returned.
+func Subscribe(ns netns.NsHandle, groups ...uint) (*Subscription, error) {
+	s := &Subscription{ns: ns, groups: groups}
+	if err := s.open(); err != nil {
 		return nil, err
 	}
-	// Beyond rmem_max only with CAP_NET_ADMIN in the initial user namespace; a
-	// smaller buffer merely resynchronises more often.
-	if unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, subscriptionBuffer) != nil {
-		_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, subscriptionBuffer)
-	}
-	for _, g := range groups {
-		if err := unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_ADD_MEMBERSHIP, g); err != nil {
-			unix.Close(fd)
-			return nil, fmt.Errorf("netlink group %d: %w", g, err)
-		}
-	}
-	return &Subscription{file: os.NewFile(uintptr(fd), "netlink"), in: make([]byte, receiveBuffer)}, nil
+	return s, nil
 }
 
-// Close releases the socket; a waiting Receive returns an error.
-func (s *Subscription) Close() error { return s.file.Close() }
-
-// Receive waits for notifications and calls fn for each message of one datagram:
-// its type and its payload, valid during the call. It returns ErrOverrun when
-// notifications were lost; the subscription goes on after that. One goroutine
-// receives.
-func (s *Subscription) Receive(ctx context.Context, fn func(typ uint16, body []byte)) error {
-	if err := s.file.SetReadDeadline(time.Time{}); err != nil {
-		return fmt.Errorf("netlink receive: %w", err)
-	}
-	stop := context.AfterFunc(ctx, func() { _ = s.file.SetReadDeadline(time.Unix(1, 0)) })
-	defer stop()
-	raw, err := s.file.SyscallConn()
-	if err != nil {
-		return fmt.Errorf("netlink receive: %w", err)
-	}
-	var n int
-	var from unix.Sockaddr
-	var failed error
-	err = raw.Read(func(fd uintptr) bool {
-		n, from, failed = unix.Recvfrom(int(fd), s.in, 0)
-		return failed != unix.EAGAIN && failed != unix.EINTR
+func (s *Subscription) open() error {
+	err := in(s.ns, func() error {
+		socket, err := nl.Subscribe(unix.NETLINK_ROUTE, s.groups...)
+		if err == nil {
+			s.socket = socket
+		}
+		return err
 	})
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
 	if err != nil {
-		return fmt.Errorf("netlink receive: %w", err)
+		return fmt.Errorf("subscribe to netlink notifications: %w", err)
 	}
-	if failed != nil {
-		return exchangeError("receive", failed)
+	// Exceeding rmem_max takes CAP_NET_ADMIN in the initial user namespace. A smaller
+	// buffer only overruns sooner.
+	if s.socket.SetReceiveBufferSize(subscriptionBuffer, true) != nil {
+		_ = s.socket.SetReceiveBufferSize(subscriptionBuffer, false)
 	}
-	if sa, ok := from.(*unix.SockaddrNetlink); !ok || sa.Pid != 0 {
-		return nil
-	}
-	split(s.in[:n], func(h header, body []byte) { fn(h.typ, body) })
 	return nil
+}
+
+// Close releases the socket. Run must not be running.
+func (s *Subscription) Close() { s.socket.Close() }
+
+// Run calls handle with the type and payload of each notification until ctx ends, and then
+// returns ctx's error. When notifications were lost it subscribes again and calls resync,
+// which must cause a full listing.
+func (s *Subscription) Run(ctx context.Context, handle func(typ uint16, payload []byte), resync func()) error {
+	for {
+		err := s.receive(ctx, handle)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if !errors.Is(err, unix.ENOBUFS) {
+			return fmt.Errorf("receive netlink notifications: %w", err)
+		}
+		// Until its queue is empty, the old socket drops notifications without another
+		// error, also those of changes after the listing.
+		s.Close()
+		if err := s.open(); err != nil {
+			return err
+		}
+		resync()
+	}
+}
+
+func (s *Subscription) receive(ctx context.Context, handle func(typ uint16, payload []byte)) error {
+	defer context.AfterFunc(ctx, s.socket.Close)()
+	for {
+		messages, from, err := s.socket.Receive()
+		if err != nil {
+			return err
+		}
+		if from.Pid != nl.PidKernel {
+			continue
+		}
+		for _, m := range messages {
+			handle(m.Header.Type, m.Data)
+		}
+	}
 }

@@ -12,11 +12,12 @@ import (
 	"os"
 	"runtime"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 )
 
-// selfPath is the namespace of the calling thread. /proc/self would be the
-// namespace of the process's first thread, which need not be the same.
+// selfPath is the namespace of the calling thread. netns.Get and netns.New name the thread by
+// its ids instead, which are another thread's if /proc is that of another PID namespace.
 const selfPath = "/proc/thread-self/ns/net"
 
 // ID is the identity of a namespace: device and inode of its file in nsfs. It
@@ -26,10 +27,10 @@ type ID struct{ Dev, Ino uint64 }
 
 func (id ID) String() string { return fmt.Sprintf("net:[%d]", id.Ino) }
 
-// IDOf returns the identity of the open namespace descriptor fd.
-func IDOf(fd int) (ID, error) {
+// IDOf returns the identity of an open namespace.
+func IDOf(ns netns.NsHandle) (ID, error) {
 	var st unix.Stat_t
-	if err := unix.Fstat(fd, &st); err != nil {
+	if err := unix.Fstat(int(ns), &st); err != nil {
 		return ID{}, fmt.Errorf("stat namespace: %w", err)
 	}
 	return ID{Dev: uint64(st.Dev), Ino: st.Ino}, nil
@@ -53,7 +54,7 @@ func New() (*os.File, error) {
 	}
 	defer own.Close()
 	var made *os.File
-	err = Do(int(own.Fd()), func() (err error) { // which goes back to where it came from
+	err = Do(netns.NsHandle(own.Fd()), func() (err error) { // which goes back to where it came from
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return fmt.Errorf("make a network namespace: %w", err)
 		}
@@ -63,27 +64,27 @@ func New() (*os.File, error) {
 	return made, err
 }
 
-// Do runs fn with the namespace fd as the current one and returns fn's error.
+// Do runs fn with ns as the current namespace and returns fn's error.
 //
 // fn runs on a goroutine of its own, locked to its thread. The thread goes back
 // to the pool only if the switch back worked; otherwise it ends together with
 // the goroutine. Goroutines that fn starts are NOT inside the namespace; child
 // processes that fn itself starts are. Do returns when fn has returned.
-func Do(fd int, fn func() error) error {
+func Do(ns netns.NsHandle, fn func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		// A panic or runtime.Goexit (t.Fatal) in fn must not leave the caller waiting.
 		result := errors.New("function ended its goroutine")
 		defer func() { done <- result }()
 		runtime.LockOSThread()
-		origin, err := Current()
+		origin, err := netns.GetFromPath(selfPath)
 		if err != nil {
 			runtime.UnlockOSThread()
-			result = err
+			result = fmt.Errorf("open own network namespace: %w", err)
 			return
 		}
-		defer origin.Close()
-		if err := unix.Setns(fd, unix.CLONE_NEWNET); err != nil {
+		defer func() { _ = origin.Close() }()
+		if err := netns.Set(ns); err != nil {
 			runtime.UnlockOSThread()
 			result = fmt.Errorf("enter network namespace: %w", err)
 			return
@@ -91,7 +92,7 @@ func Do(fd int, fn func() error) error {
 		// Deferred, so that it also happens when fn does not return. Without
 		// the unlock the runtime destroys the thread with this goroutine.
 		defer func() {
-			if err := unix.Setns(int(origin.Fd()), unix.CLONE_NEWNET); err == nil {
+			if err := netns.Set(origin); err == nil {
 				runtime.UnlockOSThread()
 			}
 		}()

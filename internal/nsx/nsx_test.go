@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/vishvananda/netns"
 	"go.uber.org/goleak"
 
 	"stellar.io/stellar/internal/testx/need"
@@ -23,7 +24,7 @@ func newNS(t *testing.T) *os.File {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if id, err := IDOf(int(f.Fd())); err != nil || id == before || current(t) != before {
+	if id, err := IDOf(netns.NsHandle(f.Fd())); err != nil || id == before || current(t) != before {
 		t.Fatalf("made %v, %v; the caller is in %v, was in %v", id, err, current(t), before)
 	}
 	t.Cleanup(func() { f.Close() })
@@ -37,7 +38,7 @@ func current(t *testing.T) ID {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	id, err := IDOf(int(f.Fd()))
+	id, err := IDOf(netns.NsHandle(f.Fd()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,17 +48,17 @@ func current(t *testing.T) ID {
 func TestDo(t *testing.T) {
 	before := current(t)
 	ns := newNS(t)
-	want, err := IDOf(int(ns.Fd()))
+	want, err := IDOf(netns.NsHandle(ns.Fd()))
 	if err != nil || want == before {
 		t.Fatalf("namespace %v, %v", want, err)
 	}
 	boom := errors.New("boom")
 	var inside ID
-	err = Do(int(ns.Fd()), func() error { inside = current(t); return boom })
+	err = Do(netns.NsHandle(ns.Fd()), func() error { inside = current(t); return boom })
 	if !errors.Is(err, boom) || inside != want {
 		t.Errorf("Do = %v in %v, want %v", err, inside, want)
 	}
-	if err := Do(int(ns.Fd()), func() error { runtime.Goexit(); return nil }); err == nil {
+	if err := Do(netns.NsHandle(ns.Fd()), func() error { runtime.Goexit(); return nil }); err == nil {
 		t.Error("Do of a function that does not return = nil")
 	}
 	if err := Do(-1, func() error { t.Error("called"); return nil }); err == nil {
@@ -75,7 +76,7 @@ func TestDoMany(t *testing.T) {
 	spaces := []*os.File{newNS(t), newNS(t), newNS(t)}
 	var ids []ID
 	for _, ns := range spaces {
-		id, err := IDOf(int(ns.Fd()))
+		id, err := IDOf(netns.NsHandle(ns.Fd()))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +86,7 @@ func TestDoMany(t *testing.T) {
 	for i := range 16 {
 		wait.Go(func() {
 			for range 500 {
-				err := Do(int(spaces[i%3].Fd()), func() error {
+				err := Do(netns.NsHandle(spaces[i%3].Fd()), func() error {
 					if got := current(t); got != ids[i%3] {
 						t.Errorf("in %v, want %v", got, ids[i%3])
 					}
@@ -111,7 +112,7 @@ func TestDoMany(t *testing.T) {
 		if err != nil {
 			continue
 		}
-		id, err := IDOf(int(f.Fd()))
+		id, err := IDOf(netns.NsHandle(f.Fd()))
 		f.Close()
 		if err != nil || id != want {
 			t.Errorf("thread %s is in %v, %v", task.Name(), id, err)

@@ -10,8 +10,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes/linkproof"
@@ -29,20 +31,19 @@ const (
 
 // proofs says when links that have failed a proof are tried again.
 type proofs map[string]struct {
-	next  time.Time
-	pause time.Duration
+	next     time.Time
+	failures int
 }
 
 func (p proofs) due(lan string, now time.Time) bool { return !now.Before(p[lan].next) }
 
 // failed notes a verdict, and reports whether it is the first.
 func (p proofs) failed(lan string, now time.Time) bool {
-	was := p[lan]
-	is := was
-	is.pause = min(max(2*was.pause, againMin), againMax)
-	is.next = now.Add(is.pause)
-	p[lan] = is
-	return was.pause == 0
+	proof := p[lan]
+	proof.next = now.Add(backoff.Delay(proof.failures, againMin, againMax))
+	proof.failures++
+	p[lan] = proof
+	return proof.failures == 1
 }
 
 // neighbour is a member that may be on this node's link.
@@ -125,7 +126,7 @@ func neighbours(s *ipam.State, self ipam.NodeID) (out []neighbour, first bool) {
 
 // onLink asks the kernel whether it would send to an address without a router.
 func (w *Ways) onLink(a netip.Addr) (index int, ok bool) {
-	c, err := nlx.Dial(-1, unix.NETLINK_ROUTE)
+	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
 		return 0, false
 	}
@@ -201,7 +202,7 @@ func (w *Ways) exchange(ctx context.Context, o neighbour, index int, nonce linkp
 
 // hardware waits until the kernel knows who has an address on a link.
 func hardware(ctx context.Context, index int, a netip.Addr) (net.HardwareAddr, error) {
-	c, err := nlx.Dial(-1, unix.NETLINK_ROUTE)
+	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, err
 	}
@@ -212,8 +213,8 @@ func hardware(ctx context.Context, index int, a netip.Addr) (net.HardwareAddr, e
 			return nil, err
 		}
 		for _, n := range list {
-			if n.Index == index && n.Addr == a && len(n.MAC) > 0 {
-				return n.MAC, nil
+			if n.LinkIndex == index && nlx.IP(n.IP) == a && len(n.HardwareAddr) > 0 {
+				return n.HardwareAddr, nil
 			}
 		}
 		select {

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nsx"
@@ -68,7 +69,7 @@ func newNetNS(log Logger) (*NetNS, error) {
 	defer own.Close()
 	// Do switches back to the namespace from which it started, so the thread
 	// may leave it here.
-	err = nsx.Do(int(own.Fd()), func() error {
+	err = nsx.Do(netns.NsHandle(own.Fd()), func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return err
 		}
@@ -120,7 +121,7 @@ func sweepNetNS(log Logger) {
 }
 
 // Do runs fn with the namespace as the current one; see nsx.Do.
-func (ns *NetNS) Do(fn func() error) error { return nsx.Do(ns.FD, fn) }
+func (ns *NetNS) Do(fn func() error) error { return nsx.Do(netns.NsHandle(ns.FD), fn) }
 
 // Command prepares a program and returns how to start it inside the namespace.
 func (ns *NetNS) Command(name string, args ...string) (cmd *exec.Cmd, start func() error) {

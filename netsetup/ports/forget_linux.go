@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -65,13 +66,13 @@ func (p *Publisher) forget(ports []uint16, now *table) error {
 	if err != nil {
 		return err
 	}
-	c, err := nlx.Dial(p.cfg.FD, unix.NETLINK_NETFILTER)
+	c, err := nlx.Dial(netns.NsHandle(p.cfg.FD), unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	_, err = c.DeleteFlowsTo(unix.IPPROTO_UDP, ports, func(f nlx.Flow) bool {
-		return own[f.Dst.Addr()] && f.From != now.leads(unix.IPPROTO_UDP, f.Src.Addr(), f.Dst, own[f.Src.Addr()])
+		return own[f.Dst.Addr()] && f.ReplySrc != now.leads(unix.IPPROTO_UDP, f.Src.Addr(), f.Dst, own[f.Src.Addr()])
 	})
 	return err
 }

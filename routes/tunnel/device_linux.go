@@ -5,16 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/netip"
-	"os"
 	"sync"
 	"time"
 
-	"golang.org/x/sys/unix"
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
-
-	"stellar.io/stellar/internal/nlx"
 )
 
 const (
@@ -219,145 +214,4 @@ func (d *Device) apply(changes []change) error {
 
 func (d *Device) configure(peers []wgtypes.PeerConfig) error {
 	return d.wg.ConfigureDevice(d.cfg.Name, wgtypes.Config{Peers: peers})
-}
-
-// ensure makes the device what it must be, whoever deleted or changed it. made: it has
-// another index than before.
-func (d *Device) ensure() (made bool, err error) {
-	c, err := nlx.Dial(-1, unix.NETLINK_ROUTE)
-	if err != nil {
-		return false, err
-	}
-	defer c.Close()
-	l, err := c.LinkByName(d.cfg.Name)
-	if errors.Is(err, unix.ENODEV) {
-		if err = makeLink(c, d.cfg.Name); err == nil {
-			l, err = c.LinkByName(d.cfg.Name)
-		}
-	}
-	if err != nil {
-		d.setIndex(0)
-		return false, err
-	}
-	if err := d.setKey(); err != nil {
-		return false, err
-	}
-	if err := d.setLink(c, l); err != nil {
-		return false, err
-	}
-	return d.setIndex(l.Index), nil
-}
-
-func makeLink(c *nlx.Conn, name string) error {
-	m := nlx.NewMessage(unix.RTM_NEWLINK, unix.NLM_F_CREATE|unix.NLM_F_EXCL).Raw(make([]byte, unix.SizeofIfInfomsg)).
-		String(unix.IFLA_IFNAME, name)
-	m.Nest(unix.IFLA_LINKINFO, func() { m.String(unix.IFLA_INFO_KIND, "wireguard") })
-	r, err := c.Do(m)
-	if err != nil {
-		return err
-	}
-	if errors.Is(r[0].Err, unix.EOPNOTSUPP) {
-		return ErrUnsupported
-	}
-	return r[0].Err
-}
-
-// setKey gives the device our key and port, if it has others.
-func (d *Device) setKey() error {
-	dev, err := d.wg.Device(d.cfg.Name)
-	if errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("interface %s is no WireGuard device: delete it, or name another one in the configuration", d.cfg.Name)
-	}
-	if err != nil {
-		return err
-	}
-	key, port := wgtypes.Key(d.cfg.Private), int(d.cfg.Port)
-	if dev.PrivateKey == key && dev.ListenPort == port {
-		return nil
-	}
-	err = d.wg.ConfigureDevice(d.cfg.Name, wgtypes.Config{PrivateKey: &key, ListenPort: &port})
-	if errors.Is(err, unix.EADDRINUSE) {
-		return fmt.Errorf("UDP port %d is %w: end it, or set another tunnel.port", port, ErrPortTaken)
-	}
-	return err
-}
-
-// settings: answers may come back by another interface while a path changes, and the
-// tunnel tells nobody of shorter ways.
-var settings = []nlx.Setting{
-	{Number: nlx.ConfRPFilter, Value: 2}, {Number: nlx.ConfSendRedirects, Value: 0}, {Number: nlx.ConfAcceptRedirects, Value: 0},
-}
-
-// setLink gives the interface its MTU, its address and its settings, and puts it up.
-func (d *Device) setLink(c *nlx.Conn, l nlx.Link) error {
-	var msgs []*nlx.Message
-	if l.MTU != d.cfg.mtu() {
-		msgs = append(msgs, nlx.SetLink(l.Index).Uint32(unix.IFLA_MTU, uint32(d.cfg.mtu())))
-	}
-	if !l.IPv4.Has(settings) {
-		msgs = append(msgs, nlx.SetLink(l.Index).IPv4Conf(settings))
-	}
-	if !l.Up {
-		msgs = append(msgs, nlx.SetLinkUp(l.Index))
-	}
-	addrs, err := c.Addrs(l.Index)
-	if err != nil {
-		return err
-	}
-	own := netip.PrefixFrom(d.cfg.Address, d.cfg.Address.BitLen())
-	there := false
-	for _, a := range addrs {
-		if there = there || a.Prefix == own; a.Prefix != own && a.Prefix.Addr().Is4() {
-			msgs = append(msgs, nlx.DelLinkAddr(l.Index, a.Prefix.Addr()))
-		}
-	}
-	if !there {
-		msgs = append(msgs, nlx.NewAddr(l.Index, own))
-	}
-	if len(msgs) == 0 {
-		return nil
-	}
-	replies, err := c.Do(msgs...)
-	if err != nil {
-		return err
-	}
-	for _, r := range replies {
-		if r.Err != nil && !errors.Is(r.Err, unix.EEXIST) {
-			return fmt.Errorf("set up %s: %w", d.cfg.Name, r.Err)
-		}
-	}
-	return nil
-}
-
-func (d *Device) setIndex(index int) (changed bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	changed = d.index != index
-	d.index = index
-	return changed
-}
-
-// Remove deletes the device. One that does not exist is no error, and an interface of
-// another kind stays.
-func Remove(name string) error {
-	c, err := nlx.Dial(-1, unix.NETLINK_ROUTE)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	l, err := c.LinkByName(name)
-	if errors.Is(err, unix.ENODEV) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if l.Kind != "wireguard" {
-		return nil
-	}
-	r, err := c.Do(nlx.DelLink(l.Index))
-	if err != nil {
-		return err
-	}
-	return r[0].Err
 }

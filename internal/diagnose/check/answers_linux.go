@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vishvananda/netlink"
+
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/netsetup"
@@ -36,7 +38,7 @@ func (c *collector) answers(ctx context.Context) error {
 	}
 	for name, targets := range byLink {
 		l, ok := c.f.Link(name)
-		if !ok || !l.Running {
+		if !ok || !l.Running() {
 			continue
 		}
 		found, err := host.ARP{Link: l, Targets: targets, From: own, Waits: arpWaits}.WhoHas(ctx)
@@ -93,8 +95,10 @@ func (c *collector) residents(ctx context.Context) error {
 	asked := 0
 	for _, e := range c.f.Endpoints {
 		l, ok := c.f.Link(e.HostIfname)
-		suspect := slices.ContainsFunc(c.f.Neighbours, func(n nlx.Neighbour) bool { return pins(n, e) && n.MAC.String() != netsetup.MACFor(e.Addr).String() })
-		if !suspect || !ok || !l.Running || asked == residentsMost {
+		suspect := slices.ContainsFunc(c.f.Neighbours, func(n netlink.Neigh) bool {
+			return pins(n, e) && n.HardwareAddr.String() != netsetup.MACFor(e.Addr).String()
+		})
+		if !suspect || !ok || !l.Running() || asked == residentsMost {
 			continue
 		}
 		asked++

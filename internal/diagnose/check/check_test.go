@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
@@ -51,15 +52,15 @@ func healthy() Facts {
 		Uplinks: []string{"eth0"}, Arrivals: []string{"eth0"},
 		Snapshot: host.Snapshot{
 			Links: []nlx.Link{
-				{Index: 2, Name: "eth0", MAC: mac(macA), MTU: 1500, Up: true, Running: true},
-				{Index: 3, Name: "stellar0", Kind: "bridge", MTU: 1500, Up: true, Running: true},
-				{Index: 4, Name: "vethx", Kind: "veth", MTU: 1500, Master: 3, Up: true, Running: true},
+				{LinkAttrs: netlink.LinkAttrs{Index: 2, Name: "eth0", HardwareAddr: mac(macA), MTU: 1500, Flags: net.FlagUp | net.FlagRunning}},
+				{LinkAttrs: netlink.LinkAttrs{Index: 3, Name: "stellar0", MTU: 1500, Flags: net.FlagUp | net.FlagRunning}, Kind: "bridge"},
+				{LinkAttrs: netlink.LinkAttrs{Index: 4, Name: "vethx", MTU: 1500, MasterIndex: 3, Flags: net.FlagUp | net.FlagRunning}, Kind: "veth"},
 			},
 			Addrs: []nlx.Addr{{Index: 2, Prefix: netip.MustParsePrefix("192.0.2.1/24")}, {Index: 3, Prefix: netip.MustParsePrefix("172.16.0.1/22")}},
 			Tables: []nlx.TableRoute{
-				{FIBRoute: nlx.FIBRoute{Dst: netip.MustParsePrefix("172.16.0.0/22"), Index: 3, Type: unix.RTN_UNICAST, Protocol: unix.RTPROT_KERNEL}, Table: unix.RT_TABLE_MAIN},
-				{FIBRoute: nlx.FIBRoute{Dst: peer.Subnet, Index: 2, Type: unix.RTN_UNICAST, Protocol: routes.Protocol, Routed: true}, Table: unix.RT_TABLE_MAIN},
-				{FIBRoute: nlx.FIBRoute{Dst: netip.MustParsePrefix("0.0.0.0/0"), Index: 2, Type: unix.RTN_UNICAST, Routed: true}, Table: unix.RT_TABLE_MAIN},
+				{Route: nlx.Route{Dst: netip.MustParsePrefix("172.16.0.0/22"), Index: 3, Type: unix.RTN_UNICAST, Protocol: unix.RTPROT_KERNEL}, Table: unix.RT_TABLE_MAIN},
+				{Route: nlx.Route{Dst: peer.Subnet, Index: 2, Type: unix.RTN_UNICAST, Protocol: routes.Protocol, Routed: true}, Table: unix.RT_TABLE_MAIN},
+				{Route: nlx.Route{Dst: netip.MustParsePrefix("0.0.0.0/0"), Index: 2, Type: unix.RTN_UNICAST, Routed: true}, Table: unix.RT_TABLE_MAIN},
 			},
 			Rules: []nlx.PolicyRule{{Priority: 32766, Table: unix.RT_TABLE_MAIN, Lookup: true, Always: true}},
 		},
@@ -68,7 +69,7 @@ func healthy() Facts {
 		}},
 		Forwarding: map[string]bool{"eth0": true, "stellar0": true},
 		Routes:     []routes.Status{{Route: route, State: routes.OK}},
-		Ways:       []Way{{Peer: peer, Answer: nlx.Lookup{FIBRoute: nlx.FIBRoute{Via: peer.Address.Addr(), Index: 2, Type: unix.RTN_UNICAST}, Table: unix.RT_TABLE_MAIN}}},
+		Ways:       []Way{{Peer: peer, Answer: nlx.Lookup{Route: nlx.Route{Via: peer.Address.Addr(), Index: 2, Type: unix.RTN_UNICAST}, Table: unix.RT_TABLE_MAIN}}},
 		Filters: ruleset(`table inet stellar {
 	chain postrouting { # handle 1
 		ip saddr 172.16.0.0/22 masquerade # handle 2
@@ -107,10 +108,10 @@ func inside(change func(*Inside)) func(*Facts) {
 		address := netip.MustParseAddr("172.16.0.2")
 		in := Inside{
 			Who: "default/a1", Ifname: "eth0", HostIfname: "vethx", Address: address, MAC: macA, Out: true,
-			Own: nlx.Link{Index: 2, MAC: mac(macA)}, Snapshot: host.Snapshot{
+			Own: nlx.Link{LinkAttrs: netlink.LinkAttrs{Index: 2, HardwareAddr: mac(macA)}}, Snapshot: host.Snapshot{
 				Addrs: []nlx.Addr{{Index: 2, Prefix: netip.PrefixFrom(address, 22)}}, Tables: []nlx.TableRoute{connected("0.0.0.0/0", 254)},
 			},
-			Way: &nlx.Lookup{FIBRoute: nlx.FIBRoute{Index: 2, Via: netip.MustParseAddr("172.16.0.1")}},
+			Way: &nlx.Lookup{Route: nlx.Route{Index: 2, Via: netip.MustParseAddr("172.16.0.1")}},
 		}
 		change(&in)
 		f.Insides = []Inside{in}
@@ -136,39 +137,39 @@ func TestJudge(t *testing.T) {
 			*f = Facts{Node: "a", Bridge: "stellar0", Snapshot: host.Snapshot{Links: f.Links[:1], Addrs: f.Addrs[:1]}, Machine: f.Machine, AgentDown: "no socket"}
 		}, nil},
 		{"uplink down", func(f *Facts) {
-			link(f, "eth0").Up = false
+			link(f, "eth0").Flags = 0
 			f.Routes[0].State, f.Peers[0].Silent = routes.Missing, "no route to host"
 			f.Status[0] = api.Check{Name: api.CheckLeader, State: api.Warn, Reason: "no leader answers"}
 		}, []string{cause.UplinkDown}},
-		{"cable", func(f *Facts) { link(f, "eth0").Running = false }, []string{cause.UplinkDown}},
+		{"cable", func(f *Facts) { link(f, "eth0").Flags &^= net.FlagRunning }, []string{cause.UplinkDown}},
 		{"own address gone", func(f *Facts) { f.Addrs = f.Addrs[1:] }, []string{cause.NodeAddress}},
 		{"bridge gone", func(f *Facts) {
 			f.Links, f.Tables = slices.Delete(f.Links, 1, 2), f.Tables[1:]
-			link(f, "vethx").Master = 0
+			link(f, "vethx").MasterIndex = 0
 			delete(f.Forwarding, "stellar0")
 		}, []string{cause.BridgeMissing}},
-		{"bridge down", func(f *Facts) { link(f, "stellar0").Up = false; link(f, "vethx").Running = false }, []string{cause.BridgeDown}},
+		{"bridge down", func(f *Facts) { link(f, "stellar0").Flags = 0; link(f, "vethx").Flags &^= net.FlagRunning }, []string{cause.BridgeDown}},
 		{"gateway gone", func(f *Facts) { f.Addrs = f.Addrs[:1] }, []string{cause.BridgeDown}},
-		{"host end down", func(f *Facts) { link(f, "vethx").Up, link(f, "vethx").Running = false, false }, []string{cause.HostLinkDown}},
-		{"host end out", func(f *Facts) { link(f, "vethx").Master = 0 }, []string{cause.HostLinkBridge}},
-		{"container's end down", func(f *Facts) { link(f, "vethx").Running = false }, []string{cause.ContainerLinkDown}},
+		{"host end down", func(f *Facts) { link(f, "vethx").Flags = 0 }, []string{cause.HostLinkDown}},
+		{"host end out", func(f *Facts) { link(f, "vethx").MasterIndex = 0 }, []string{cause.HostLinkBridge}},
+		{"container's end down", func(f *Facts) { link(f, "vethx").Flags &^= net.FlagRunning }, []string{cause.ContainerLinkDown}},
 		{"one default route", inside(func(*Inside) {}), nil},
 		{"two default routes", inside(func(in *Inside) { in.Tables = append(in.Tables, in.Tables...) }), []string{cause.DefaultRoute}},
 		{"no default route", inside(func(in *Inside) { in.Tables = nil }), []string{cause.DefaultRoute}},
 		{"no default route, and down", func(f *Facts) {
 			inside(func(in *Inside) { in.Tables, in.Way = nil, &nlx.Lookup{Err: unix.ENETUNREACH} })(f)
-			link(f, "vethx").Running = false
+			link(f, "vethx").Flags &^= net.FlagRunning
 		}, []string{cause.ContainerLinkDown}},
 		{"container's address gone", inside(func(in *Inside) { in.Addrs, in.Tables = nil, nil }), []string{cause.ContainerAddress}},
-		{"container's hardware address changed", inside(func(in *Inside) { in.Own.MAC = mac(macX) }), []string{cause.ContainerMAC}},
+		{"container's hardware address changed", inside(func(in *Inside) { in.Own.HardwareAddr = mac(macX) }), []string{cause.ContainerMAC}},
 		{"container without a way", inside(func(in *Inside) { in.Tables, in.Way = nil, &nlx.Lookup{Err: unix.ENETUNREACH} }), []string{cause.ContainerRoute}},
 		{"container's way by somebody else", inside(func(in *Inside) { in.Way.Via = netip.MustParseAddr("172.16.0.9") }), []string{cause.ContainerRoute}},
 		{"container with a VPN of its own", inside(func(in *Inside) { in.Way.Index, in.Way.Via = 7, netip.Addr{} }), nil},
 		{"container's neighbour", inside(func(in *Inside) {
-			in.Neighbours = []nlx.Neighbour{{Index: 2, Addr: netip.MustParseAddr("172.16.0.1"), MAC: mac(macX), State: unix.NUD_PERMANENT}}
+			in.Neighbours = []netlink.Neigh{{LinkIndex: 2, IP: net.ParseIP("172.16.0.1"), HardwareAddr: mac(macX), State: unix.NUD_PERMANENT}}
 		}), []string{cause.ContainerNeighbour}},
 		{"container's neighbour, learned", inside(func(in *Inside) {
-			in.Neighbours = []nlx.Neighbour{{Index: 2, Addr: netip.MustParseAddr("172.16.0.1"), MAC: mac(macX), State: unix.NUD_STALE}}
+			in.Neighbours = []netlink.Neigh{{LinkIndex: 2, IP: net.ParseIP("172.16.0.1"), HardwareAddr: mac(macX), State: unix.NUD_STALE}}
 		}), nil},
 		{"host without a default route", func(f *Facts) { f.Tables = slices.Delete(f.Tables, 2, 3) }, []string{cause.DefaultRoute}},
 		{"host without a default route, and without a network", func(f *Facts) { f.Tables = slices.Delete(f.Tables, 2, 3); f.Addrs = f.Addrs[1:] }, []string{cause.NodeAddress}},
@@ -176,7 +177,7 @@ func TestJudge(t *testing.T) {
 		{"large packets to a peer", func(f *Facts) { f.Peers[0].Passes, f.Peers[0].Sent = 1400, 1500 }, []string{cause.PathMTU}},
 		{"mtu", func(f *Facts) { link(f, "eth0").MTU = 1400 }, []string{cause.PathMTU}},
 		{"fdb", func(f *Facts) {
-			f.Entries = []nlx.Neighbour{{Bridge: 3, Index: 2, State: unix.NUD_NOARP, MAC: netsetup.MACFor(f.Endpoints[0].Addr)}}
+			f.Entries = []netlink.Neigh{{MasterIndex: 3, LinkIndex: 2, State: unix.NUD_NOARP, HardwareAddr: netsetup.MACFor(f.Endpoints[0].Addr)}}
 		}, []string{cause.FDB}},
 		{"forwarding", func(f *Facts) { f.Forwarding["stellar0"] = false; f.Ways[0].Answer.Err = unix.EHOSTUNREACH }, []string{cause.Forwarding}},
 		{"route missing", func(f *Facts) { f.Routes[0].State, f.Routes[0].Reason = routes.Missing, "not there" }, []string{cause.RouteMissing}},
@@ -186,7 +187,7 @@ func TestJudge(t *testing.T) {
 			f.Answers = nil
 		}, []string{cause.NotAdjacent}},
 		{"rule", func(f *Facts) {
-			f.Ways[0].Answer = nlx.Lookup{FIBRoute: nlx.FIBRoute{Index: 9, Type: unix.RTN_UNICAST}, Table: 51820}
+			f.Ways[0].Answer = nlx.Lookup{Route: nlx.Route{Index: 9, Type: unix.RTN_UNICAST}, Table: 51820}
 			f.Rules = append([]nlx.PolicyRule{{Priority: 90, Table: 51820, Lookup: true}}, f.Rules...)
 		}, []string{cause.RouteRule}},
 		{"rule that refuses", func(f *Facts) { f.Ways[0].Answer = nlx.Lookup{Err: unix.EINVAL} }, []string{cause.RouteRule}},
@@ -213,12 +214,12 @@ func TestJudge(t *testing.T) {
 		{"all but some ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,9000:9700 -j ACCEPT\nCOMMIT\n"), nil},
 		{"all but other ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,80 -j ACCEPT\nCOMMIT\n"), []string{cause.PortFiltered}},
 		{"xfrm", func(f *Facts) {
-			f.Blocks = []nlx.BlockPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix(ofNode), Direction: "fwd"}}
+			f.Blocks = []BlockPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix(ofNode), Direction: "fwd"}}
 		}, []string{cause.XfrmDrop}},
 		{"xfrm elsewhere", func(f *Facts) {
-			f.Blocks = []nlx.BlockPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("10.0.0.0/8"), Direction: "fwd"}}
+			f.Blocks = []BlockPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("10.0.0.0/8"), Direction: "fwd"}}
 		}, nil},
-		{"tc", func(f *Facts) { f.Traffic = map[string][]nlx.TrafficFilter{"vethx": {{Kind: "bpf", Ingress: true}}} }, []string{cause.TCDrop}},
+		{"tc", func(f *Facts) { f.Traffic = map[string][]TrafficFilter{"vethx": {{Kind: "bpf", Ingress: true}}} }, []string{cause.TCDrop}},
 		{"masquerade", func(f *Facts) { f.Filters = firewall.Ruleset{} }, []string{cause.Masquerade}},
 		{"masquerade is not wanted", func(f *Facts) { f.Filters, f.Masquerade = firewall.Ruleset{}, false }, nil},
 		{"filters are not known", func(f *Facts) { f.Filters, f.FiltersRead = firewall.Ruleset{}, false }, nil},
@@ -230,7 +231,7 @@ func TestJudge(t *testing.T) {
 		}, []string{cause.Masquerade, cause.Guard, cause.AgentDown}},
 		{"what drops a container's packets and what it cannot send", func(f *Facts) {
 			iptablesRules("*filter\n:FORWARD DROP [0:0]\nCOMMIT\n")(f)
-			f.Guard.Dropped, link(f, "vethx").Master = f.Endpoints, 0
+			f.Guard.Dropped, link(f, "vethx").MasterIndex = f.Endpoints, 0
 		}, []string{cause.HostLinkBridge, cause.ForwardDrop, cause.Guard}},
 		{"one port, by nftables", nft(9640), []string{cause.PortFiltered}},
 		{"another port, by nftables", nft(22), nil},
@@ -263,11 +264,11 @@ func TestJudge(t *testing.T) {
 		}, []string{cause.AddressDuplicate}},
 		{"another has our address", func(f *Facts) { f.Answers[netip.MustParseAddr("192.0.2.1")] = []string{macX} }, []string{cause.AddressDuplicate}},
 		{"pinned wrongly", func(f *Facts) {
-			f.Neighbours = []nlx.Neighbour{{Index: 2, Addr: netip.MustParseAddr("192.0.2.2"), MAC: mac(macX), State: unix.NUD_PERMANENT}}
+			f.Neighbours = []netlink.Neigh{{LinkIndex: 2, IP: net.ParseIP("192.0.2.2"), HardwareAddr: mac(macX), State: unix.NUD_PERMANENT}}
 			f.Peers[0].Silent = "no route to host"
 		}, []string{cause.Neighbour}},
 		{"pinned rightly", func(f *Facts) {
-			f.Neighbours = []nlx.Neighbour{{Index: 2, Addr: netip.MustParseAddr("192.0.2.2"), MAC: mac(macB), State: unix.NUD_PERMANENT}}
+			f.Neighbours = []netlink.Neigh{{LinkIndex: 2, IP: net.ParseIP("192.0.2.2"), HardwareAddr: mac(macB), State: unix.NUD_PERMANENT}}
 		}, nil},
 		{"clock", func(f *Facts) { f.Peers[0].Ahead, f.Peers[0].Within = -3*time.Minute, time.Millisecond }, []string{cause.Clock}},
 		{"a slow answer says nothing of the clock", func(f *Facts) { f.Peers[0].Ahead, f.Peers[0].Within = 6*time.Second, 2*time.Second }, nil},
@@ -322,7 +323,7 @@ func TestJudge(t *testing.T) {
 }
 
 func connected(prefix string, table uint32) nlx.TableRoute {
-	return nlx.TableRoute{FIBRoute: nlx.FIBRoute{Dst: netip.MustParsePrefix(prefix), Index: 9, Type: unix.RTN_UNICAST, Scope: unix.RT_SCOPE_LINK}, Table: table}
+	return nlx.TableRoute{Route: nlx.Route{Dst: netip.MustParsePrefix(prefix), Index: 9, Type: unix.RTN_UNICAST, Scope: unix.RT_SCOPE_LINK}, Table: table}
 }
 
 // TestLacks: a module that the kernel neither has nor can load is named; without the

@@ -2,12 +2,12 @@ package check
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
@@ -64,7 +64,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 		Network: g.Wants.Network, Subnet: g.Wants.Subnet, Gateway: g.Gateway, Address: g.Address, Peers: g.Peers, Subnets: g.Subnets, Doubts: g.Doubts, Published: g.Published,
 	}
 	c := &collector{f: &f, g: g}
-	conn, err := nlx.Dial(-1, unix.NETLINK_ROUTE)
+	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
 		return f, err
 	}
@@ -147,11 +147,11 @@ func (c *collector) look(ctx context.Context) error {
 func (f Facts) changes() bool {
 	return slices.ContainsFunc(f.Endpoints, func(e netsetup.Endpoint) bool {
 		l, ok := f.Link(e.HostIfname)
-		there := l.Master != 0
+		there := l.MasterIndex != 0
 		if f.Routed {
 			there = slices.ContainsFunc(f.Tables, func(r nlx.TableRoute) bool { return r.Index == e.HostIndex })
 		}
-		return ok && (!l.Running || !there)
+		return ok && (!l.Running() || !there)
 	}) || slices.ContainsFunc(f.Routes, func(s routes.Status) bool { return s.State == routes.Missing })
 }
 
@@ -226,17 +226,13 @@ func (c *collector) homeward() error {
 	if c.f.Routed {
 		routed = c.f.Endpoints
 	}
-	var addrs []netip.Addr
-	for _, e := range routed {
-		addrs = append(addrs, e.Addr)
-	}
-	answers, err := c.conn.RouteTo(addrs)
-	if err != nil {
-		return err
-	}
 	c.f.Homeward = map[netip.Addr]nlx.Lookup{}
-	for i, a := range addrs {
-		c.f.Homeward[a] = answers[i]
+	for _, e := range routed {
+		answer, err := c.conn.LookupRoute(nlx.Query{Dst: e.Addr})
+		if err != nil {
+			return err
+		}
+		c.f.Homeward[e.Addr] = answer
 	}
 	return nil
 }
@@ -259,35 +255,4 @@ func (c *collector) sysctls() {
 			_, _ = fmt.Sscan(v, to)
 		}
 	}
-}
-
-// traffic reads the filters of tc at the hosts' ends, where only Stellar has a say.
-func (c *collector) traffic() error {
-	c.f.Traffic = map[string][]nlx.TrafficFilter{}
-	for _, e := range c.f.Endpoints {
-		found, err := c.conn.TrafficFilters(e.HostIndex)
-		if errors.Is(err, unix.ENODEV) {
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if len(found) > 0 {
-			c.f.Traffic[e.HostIfname] = found
-		}
-	}
-	return nil
-}
-
-func (c *collector) ipsec() error {
-	conn, err := nlx.Dial(-1, unix.NETLINK_XFRM)
-	if errors.Is(err, unix.EPROTONOSUPPORT) {
-		return nil // a kernel without IPsec
-	}
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	c.f.Blocks, err = conn.BlockPolicies()
-	return err
 }

@@ -57,9 +57,9 @@ type Facts struct {
 	FiltersRead bool // Filters are complete
 	Guard       netsetup.Guard
 	BrNetfilter bool // bridged packets go through iptables
-	Blocks      []nlx.BlockPolicy
-	Traffic     map[string][]nlx.TrafficFilter // by interface
-	Answers     map[netip.Addr][]string        // hardware addresses that answer for an address on the link; nil: nobody was asked
+	Blocks      []BlockPolicy
+	Traffic     map[string][]TrafficFilter // by interface
+	Answers     map[netip.Addr][]string    // hardware addresses that answer for an address on the link; nil: nobody was asked
 
 	Machine Machine
 	Doubts  []string

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/host"
@@ -41,10 +42,10 @@ func (in *Inside) look(way netip.Addr) (there bool, err error) {
 		return false, err
 	}
 	defer ns.Close()
-	if id, err := nsx.IDOf(int(ns.Fd())); err != nil || id.Ino != in.NetNS {
+	if id, err := nsx.IDOf(netns.NsHandle(ns.Fd())); err != nil || id.Ino != in.NetNS {
 		return false, err
 	}
-	conn, err := nlx.Dial(int(ns.Fd()), unix.NETLINK_ROUTE)
+	conn, err := nlx.Dial(netns.NsHandle(ns.Fd()), unix.NETLINK_ROUTE)
 	if err != nil {
 		return false, err
 	}

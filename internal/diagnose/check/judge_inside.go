@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/cause"
@@ -18,7 +19,7 @@ import (
 func (j *judgement) insides() {
 	for _, in := range j.f.Insides {
 		mend := "stellar endpoint repair " + in.Who
-		mac := in.Own.MAC.String()
+		mac := in.Own.HardwareAddr.String()
 		switch {
 		case !slices.ContainsFunc(in.Addrs, func(a nlx.Addr) bool { return a.Prefix.Addr() == in.Address }):
 			j.error(cause.ContainerAddress, in.Who, fmt.Sprintf("%s lacks its address %s", in.Who, in.Address), mend)
@@ -53,12 +54,12 @@ func (j *judgement) gatewayOf(in Inside, mend string) (wrong bool) {
 	if !known {
 		return false
 	}
-	i := slices.IndexFunc(in.Neighbours, func(n nlx.Neighbour) bool { return n.Index == in.Own.Index && n.Addr == j.f.gateway() })
+	i := slices.IndexFunc(in.Neighbours, func(n netlink.Neigh) bool { return n.LinkIndex == in.Own.Index && nlx.IP(n.IP) == j.f.gateway() })
 	switch {
 	case i < 0 && j.f.Routed:
 		j.error(cause.ContainerNeighbour, in.Who, fmt.Sprintf("%s does not know the hardware address of its gateway %s, and nobody answers for it", in.Who, j.f.gateway()), mend)
-	case i >= 0 && in.Neighbours[i].State&unix.NUD_PERMANENT != 0 && in.Neighbours[i].MAC.String() != door.MAC.String():
-		j.error(cause.ContainerNeighbour, in.Who, fmt.Sprintf("%s sends what is for its gateway %s to %s, which was set by hand; the gateway has %s", in.Who, j.f.gateway(), in.Neighbours[i].MAC, door.MAC),
+	case i >= 0 && in.Neighbours[i].State&unix.NUD_PERMANENT != 0 && in.Neighbours[i].HardwareAddr.String() != door.HardwareAddr.String():
+		j.error(cause.ContainerNeighbour, in.Who, fmt.Sprintf("%s sends what is for its gateway %s to %s, which was set by hand; the gateway has %s", in.Who, j.f.gateway(), in.Neighbours[i].HardwareAddr, door.HardwareAddr),
 			j.f.clearNeighbour(in, mend))
 	default:
 		return false

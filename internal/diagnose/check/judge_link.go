@@ -28,9 +28,9 @@ func (j *judgement) links() {
 	for _, name := range f.Uplinks {
 		switch l, ok := f.Link(name); {
 		case !ok:
-		case !l.Up:
+		case !l.Up():
 			j.error(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, is down", name), "ip link set "+name+" up")
-		case !l.Running:
+		case !l.Running():
 			j.error(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, has no carrier", name), "check its cable and the switch's port: ip -br link show "+name)
 		}
 	}
@@ -49,7 +49,7 @@ func (j *judgement) links() {
 		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("the bridge %s does not exist", f.Bridge), f.repair(restartMend))
 	case b.Kind != "bridge":
 		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("%s is no bridge", f.Bridge), "rename that interface, or choose another name: bridge in /etc/stellar/config.toml")
-	case !b.Up:
+	case !b.Up():
 		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s is down", f.Bridge), f.repair("ip link set "+f.Bridge+" up"))
 	case !slices.ContainsFunc(f.Addrs, func(a nlx.Addr) bool { return a.Index == b.Index && a.Prefix.Addr() == f.Gateway }):
 		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s lacks the gateway's address %s", f.Bridge, f.Gateway),
@@ -68,13 +68,13 @@ func (j *judgement) endpoints() {
 		}
 		who := e.Owner.Namespace + "/" + e.Owner.ID
 		switch {
-		case !l.Up:
+		case !l.Up():
 			j.error(cause.HostLinkDown, who, fmt.Sprintf("%s, the host's end of %s, is down", l.Name, who), f.repair("ip link set "+l.Name+" up"))
-		case f.Routed && l.Master != 0:
-			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host's end of %s, is a port of %s: its packets do not come to the host", l.Name, who, f.LinkName(l.Master)), f.repair("ip link set "+l.Name+" nomaster"))
-		case !f.Routed && l.Master != bridge.Index:
+		case f.Routed && l.MasterIndex != 0:
+			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host's end of %s, is a port of %s: its packets do not come to the host", l.Name, who, f.LinkName(l.MasterIndex)), f.repair("ip link set "+l.Name+" nomaster"))
+		case !f.Routed && l.MasterIndex != bridge.Index:
 			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host's end of %s, is no port of %s", l.Name, who, f.Bridge), f.repair("ip link set "+l.Name+" master "+f.Bridge))
-		case !l.Running:
+		case !l.Running():
 			j.error(cause.ContainerLinkDown, who, fmt.Sprintf("%s has no carrier: the interface %s inside %s is down", l.Name, e.Ifname, who), "inside the container: ip link set "+e.Ifname+" up; or restart it")
 		}
 		if f.Routed {
@@ -88,9 +88,9 @@ func (j *judgement) endpoints() {
 			}
 		}
 		for _, n := range f.Entries {
-			if n.Bridge == bridge.Index && n.State&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0 && n.Index != l.Index && n.MAC.String() == netsetup.MACFor(e.Addr).String() {
-				j.error(cause.FDB, who, fmt.Sprintf("a static entry of %s sends the frames of %s (%s) to %s instead of %s", f.Bridge, who, n.MAC, f.LinkName(n.Index), l.Name),
-					fmt.Sprintf("bridge fdb del %s dev %s master", n.MAC, f.LinkName(n.Index)))
+			if n.MasterIndex == bridge.Index && n.State&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0 && n.LinkIndex != l.Index && n.HardwareAddr.String() == netsetup.MACFor(e.Addr).String() {
+				j.error(cause.FDB, who, fmt.Sprintf("a static entry of %s sends the frames of %s (%s) to %s instead of %s", f.Bridge, who, n.HardwareAddr, f.LinkName(n.LinkIndex), l.Name),
+					fmt.Sprintf("bridge fdb del %s dev %s master", n.HardwareAddr, f.LinkName(n.LinkIndex)))
 			}
 		}
 	}

@@ -115,7 +115,7 @@ func (f Facts) foreign(p Peer, macs []string) []string {
 func (j *judgement) ownAddress() {
 	a := j.f.Address.Addr()
 	for _, m := range j.f.Answers[a] {
-		if !slices.ContainsFunc(j.f.Links, func(l nlx.Link) bool { return l.MAC.String() == m }) {
+		if !slices.ContainsFunc(j.f.Links, func(l nlx.Link) bool { return l.HardwareAddr.String() == m }) {
 			j.error(cause.AddressDuplicate, a.String(), fmt.Sprintf("another machine, %s, answers for this node's address %s", m, a),
 				fmt.Sprintf("find that machine and give it another address: arping -D -I %s %s", first(j.f.Uplinks), a))
 		}
@@ -125,8 +125,8 @@ func (j *judgement) ownAddress() {
 // pinned is the hardware address that somebody has set for a neighbour.
 func (f Facts) pinned(a netip.Addr) string {
 	for _, n := range f.Neighbours {
-		if n.Addr == a && n.State&unix.NUD_PERMANENT != 0 {
-			return n.MAC.String()
+		if nlx.IP(n.IP) == a && n.State&unix.NUD_PERMANENT != 0 {
+			return n.HardwareAddr.String()
 		}
 	}
 	return ""
@@ -134,8 +134,8 @@ func (f Facts) pinned(a netip.Addr) string {
 
 func (f Facts) pinnedAt(a netip.Addr) string {
 	for _, n := range f.Neighbours {
-		if n.Addr == a && n.State&unix.NUD_PERMANENT != 0 {
-			return f.LinkName(n.Index)
+		if nlx.IP(n.IP) == a && n.State&unix.NUD_PERMANENT != 0 {
+			return f.LinkName(n.LinkIndex)
 		}
 	}
 	return ""

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/cause"
@@ -91,8 +92,8 @@ func (j *judgement) routed(e netsetup.Endpoint, who string) {
 	}
 	mac := f.MACs[e.Addr]
 	for _, n := range f.Neighbours {
-		if pins(n, e) && mac != "" && n.MAC.String() != mac {
-			j.error(cause.Neighbour, who, fmt.Sprintf("the host sends packets for %s of %s to %s, which was set by hand; the container has %s", e.Addr, who, n.MAC, mac),
+		if pins(n, e) && mac != "" && n.HardwareAddr.String() != mac {
+			j.error(cause.Neighbour, who, fmt.Sprintf("the host sends packets for %s of %s to %s, which was set by hand; the container has %s", e.Addr, who, n.HardwareAddr, mac),
 				f.repair(fmt.Sprintf("ip neigh replace %s lladdr %s dev %s nud permanent", e.Addr, mac, e.HostIfname)))
 		}
 	}
@@ -100,6 +101,6 @@ func (j *judgement) routed(e netsetup.Endpoint, who string) {
 
 // pins reports whether n is a container's neighbour entry that does not follow what it
 // answers.
-func pins(n nlx.Neighbour, e netsetup.Endpoint) bool {
-	return n.Index == e.HostIndex && n.Addr == e.Addr && n.State&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0
+func pins(n netlink.Neigh, e netsetup.Endpoint) bool {
+	return n.LinkIndex == e.HostIndex && nlx.IP(n.IP) == e.Addr && n.State&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0
 }

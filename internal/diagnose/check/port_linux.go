@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/host"
@@ -32,7 +33,7 @@ func (f Facts) arrival(in string, from netip.Addr, at netip.AddrPort) (firewall.
 // port of this one, and the command that opens it; both are empty where nothing is known
 // to.
 func ClosedPort(ctx context.Context, from netip.Addr, at netip.AddrPort) (what, mend string, err error) {
-	conn, err := nlx.Dial(-1, unix.NETLINK_ROUTE)
+	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
 		return "", "", err
 	}

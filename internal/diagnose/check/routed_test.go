@@ -1,11 +1,13 @@
 package check
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/cause"
@@ -20,8 +22,8 @@ func healthyRouted() Facts {
 	f := healthy()
 	f.Routed, f.Gateway = true, netip.Addr{}
 	f.Links = slices.DeleteFunc(f.Links, func(l nlx.Link) bool { return l.Kind == "bridge" })
-	link(&f, "vethx").Master = 0
-	f.Links = append(f.Links, nlx.Link{Index: 5, Name: "vethy", Kind: "veth", MTU: 1500, Up: true, Running: true})
+	link(&f, "vethx").MasterIndex = 0
+	f.Links = append(f.Links, nlx.Link{LinkAttrs: netlink.LinkAttrs{Index: 5, Name: "vethy", MTU: 1500, Flags: net.FlagUp | net.FlagRunning}, Kind: "veth"})
 	f.Addrs = append(f.Addrs[:1], nlx.Addr{Index: 1, Prefix: netip.PrefixFrom(netsetup.RoutedGateway, 32)})
 	f.Endpoints = append(f.Endpoints, netsetup.Endpoint{
 		Owner: ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: "a2", Interface: "eth0"},
@@ -31,10 +33,10 @@ func healthyRouted() Facts {
 	f.Tables, f.MACs = f.Tables[1:], map[netip.Addr]string{}
 	for _, e := range f.Endpoints {
 		f.MACs[e.Addr] = netsetup.MACFor(e.Addr).String()
-		f.Tables = append(f.Tables, nlx.TableRoute{FIBRoute: nlx.FIBRoute{
+		f.Tables = append(f.Tables, nlx.TableRoute{Route: nlx.Route{
 			Dst: netip.PrefixFrom(e.Addr, 32), Index: e.HostIndex, Type: unix.RTN_UNICAST, Protocol: routes.Protocol,
 		}, Table: unix.RT_TABLE_MAIN})
-		f.Neighbours = append(f.Neighbours, nlx.Neighbour{Index: e.HostIndex, Addr: e.Addr, MAC: netsetup.MACFor(e.Addr), State: unix.NUD_PERMANENT})
+		f.Neighbours = append(f.Neighbours, netlink.Neigh{LinkIndex: e.HostIndex, IP: e.Addr.AsSlice(), HardwareAddr: netsetup.MACFor(e.Addr), State: unix.NUD_PERMANENT})
 	}
 	return f
 }
@@ -71,20 +73,20 @@ func TestJudgeRouted(t *testing.T) {
 		{"blackhole", func(f *Facts) { f.Tables[of1].Type = unix.RTN_BLACKHOLE }, cause.HostRoute, "leads elsewhere"},
 		{"gateway gone, and the routes with it", func(f *Facts) { f.Addrs, f.Tables = f.Addrs[:1], f.Tables[:of1] }, cause.GatewayMissing, "169.254.1.1"},
 		{"host end down", func(f *Facts) {
-			*link(f, "vethx") = nlx.Link{Index: 4, Name: "vethx", Kind: "veth", MTU: 1500}
+			*link(f, "vethx") = nlx.Link{LinkAttrs: netlink.LinkAttrs{Index: 4, Name: "vethx", MTU: 1500}, Kind: "veth"}
 			f.Tables = slices.Delete(f.Tables, of1, of1+1) // the kernel takes it away with the link
 		}, cause.HostLinkDown, ""},
-		{"host end on a bridge", func(f *Facts) { link(f, "vethx").Master = 2 }, cause.HostLinkBridge, "is a port of eth0"},
-		{"container's end down", func(f *Facts) { link(f, "vethx").Running = false }, cause.ContainerLinkDown, ""},
+		{"host end on a bridge", func(f *Facts) { link(f, "vethx").MasterIndex = 2 }, cause.HostLinkBridge, "is a port of eth0"},
+		{"container's end down", func(f *Facts) { link(f, "vethx").Flags &^= net.FlagRunning }, cause.ContainerLinkDown, ""},
 		{"a rule leads elsewhere", func(f *Facts) {
-			f.Homeward = map[netip.Addr]nlx.Lookup{netip.MustParseAddr("172.16.0.2"): {FIBRoute: nlx.FIBRoute{Index: 2}}, netip.MustParseAddr("172.16.0.1"): {FIBRoute: nlx.FIBRoute{Index: 5}}}
+			f.Homeward = map[netip.Addr]nlx.Lookup{netip.MustParseAddr("172.16.0.2"): {Route: nlx.Route{Index: 2}}, netip.MustParseAddr("172.16.0.1"): {Route: nlx.Route{Index: 5}}}
 		}, cause.RouteRule, "policy rule"},
-		{"neighbour by hand", func(f *Facts) { f.Neighbours[1].MAC = mac(macB) }, cause.Neighbour, "172.16.0.1"},
-		{"neighbour by hand, the container's not known", func(f *Facts) { f.Neighbours[1].MAC, f.MACs = mac(macB), nil }, "", ""},
+		{"neighbour by hand", func(f *Facts) { f.Neighbours[1].HardwareAddr = mac(macB) }, cause.Neighbour, "172.16.0.1"},
+		{"neighbour by hand, the container's not known", func(f *Facts) { f.Neighbours[1].HardwareAddr, f.MACs = mac(macB), nil }, "", ""},
 		{"a container with a hardware address of its own", func(f *Facts) {
-			f.Neighbours[1].MAC, f.MACs[netip.MustParseAddr("172.16.0.1")] = mac(macB), macB
+			f.Neighbours[1].HardwareAddr, f.MACs[netip.MustParseAddr("172.16.0.1")] = mac(macB), macB
 		}, "", ""},
-		{"neighbour learned", func(f *Facts) { f.Neighbours[1].State, f.Neighbours[1].MAC = unix.NUD_STALE, mac(macB) }, "", ""},
+		{"neighbour learned", func(f *Facts) { f.Neighbours[1].State, f.Neighbours[1].HardwareAddr = unix.NUD_STALE, mac(macB) }, "", ""},
 		{"forwarding", func(f *Facts) { f.Forwarding["vethy"] = false }, cause.Forwarding, "vethy"},
 		{"forward policy", iptablesRules("*filter\n:FORWARD DROP [0:0]\nCOMMIT\n"), cause.ForwardDrop, ""},
 		{"a rule between containers", iptablesRules("*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -i vethx -o vethy -j DROP\nCOMMIT\n"), cause.ForwardDrop, "172.16.0.2 to 172.16.0.1"},

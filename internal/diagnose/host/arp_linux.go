@@ -36,7 +36,7 @@ type ARP struct {
 // WhoHas returns which hardware addresses answered for each target, sorted. A link that
 // is no Ethernet is errors.ErrUnsupported.
 func (q ARP) WhoHas(ctx context.Context) (map[netip.Addr][]string, error) {
-	if len(q.Link.MAC) != 6 || slices.Max(q.Link.MAC) == 0 {
+	if len(q.Link.HardwareAddr) != 6 {
 		return nil, fmt.Errorf("ask on %s: %w", q.Link.Name, errors.ErrUnsupported)
 	}
 	s, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, int(htons(unix.ETH_P_ARP)))
@@ -60,7 +60,7 @@ func (q ARP) WhoHas(ctx context.Context) (map[netip.Addr][]string, error) {
 			if a == from || !from.Is4() {
 				from = netip.IPv4Unspecified()
 			}
-			if err := unix.Sendto(s, request(q.Link.MAC, from, a), 0, to); err != nil {
+			if err := unix.Sendto(s, request(q.Link.HardwareAddr, from, a), 0, to); err != nil {
 				return nil, fmt.Errorf("send on %s: %w", q.Link.Name, err)
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -22,7 +23,7 @@ func TestWhoHas(t *testing.T) {
 	targets := []netip.Addr{own, netip.MustParseAddr("192.0.2.2"), netip.MustParseAddr("192.0.2.3"), netip.MustParseAddr("192.0.2.254")}
 	var found map[netip.Addr][]string
 	if err := lan.Hosts[0].Do(func() error {
-		c, err := nlx.Dial(-1, unix.NETLINK_ROUTE)
+		c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 		if err != nil {
 			return err
 		}

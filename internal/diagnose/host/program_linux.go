@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vishvananda/netns"
+
 	"stellar.io/stellar/internal/nsx"
 )
 
@@ -50,7 +52,7 @@ func inside(ns int, fn func() error) error {
 	if ns < 0 {
 		return fn()
 	}
-	return nsx.Do(ns, fn)
+	return nsx.Do(netns.NsHandle(ns), fn)
 }
 
 // Sysctl reads a setting below net of the calling thread's namespace; ok is false where

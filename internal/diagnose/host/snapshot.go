@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
@@ -17,20 +18,20 @@ type Snapshot struct {
 	Addrs      []nlx.Addr
 	Tables     []nlx.TableRoute // of all tables but local
 	Rules      []nlx.PolicyRule
-	Neighbours []nlx.Neighbour
-	Entries    []nlx.Neighbour // of the tables of all bridges
+	Neighbours []netlink.Neigh
+	Entries    []netlink.Neigh // the FDB of all bridges
 }
 
 // Read takes a snapshot of the namespace that the socket is in. The error is about all
 // that could not be read.
 func Read(c *nlx.Conn) (s Snapshot, err error) {
 	var errs [6]error
-	s.Links, errs[0] = c.Links()
-	s.Addrs, errs[1] = c.Addrs(0)
+	s.Links, errs[0] = c.LinkList()
+	s.Addrs, errs[1] = c.Addrs()
 	s.Tables, errs[2] = c.AllRoutes()
 	s.Rules, errs[3] = c.PolicyRules()
 	s.Neighbours, errs[4] = c.Neighbours()
-	s.Entries, errs[5] = c.BridgeEntries()
+	s.Entries, errs[5] = c.FDB()
 	return s, errors.Join(errs[:]...)
 }
 

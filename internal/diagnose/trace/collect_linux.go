@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
@@ -37,7 +38,7 @@ type space struct {
 
 // enter looks into the namespace ns; -1 is the process's own. The caller closes conn.
 func enter(ns int) (space, error) {
-	conn, err := nlx.Dial(ns, unix.NETLINK_ROUTE)
+	conn, err := nlx.Dial(netns.NsHandle(ns), unix.NETLINK_ROUTE)
 	if err != nil {
 		return space{}, err
 	}
@@ -71,8 +72,8 @@ func Collect(ctx context.Context, f *Facts, p Place) error {
 	f.Host.Groups = map[string]uint32{}
 	for _, l := range k.Links {
 		f.Host.Groups[l.Name] = l.Group
-		if l.Group != linkGroup && len(l.MAC) == 6 && l.MAC.String() != "00:00:00:00:00:00" {
-			f.Host.MACs = append(f.Host.MACs, l.MAC.String())
+		if l.Group != linkGroup && len(l.HardwareAddr) == 6 {
+			f.Host.MACs = append(f.Host.MACs, l.HardwareAddr.String())
 		}
 	}
 	if err := k.ports(); err != nil {
@@ -112,8 +113,8 @@ func (s space) link(name string) (Link, error) {
 		return Link{}, fmt.Errorf("interface %s: %w", name, err)
 	}
 	out := Link{
-		Name: name, Exists: true, Up: l.Up, Carrier: l.Running, MTU: l.MTU, MAC: l.MAC.String(), Master: s.LinkName(l.Master),
-		Forwards: l.Forwards, Isolated: l.Isolated,
+		Name: name, Exists: true, Up: l.Up(), Carrier: l.Running(), MTU: l.MTU, MAC: l.HardwareAddr.String(), Master: s.LinkName(l.MasterIndex),
+		Forwards: l.Forwarding, Isolated: l.Isolated,
 	}
 	for _, a := range s.Addrs {
 		if a.Index == l.Index {
@@ -138,12 +139,12 @@ func (k *collector) ports() (err error) {
 		}
 		bridge, _ := k.Link(k.f.BridgeName)
 		for _, e := range k.Entries {
-			switch mac := e.MAC.String(); {
-			case e.Bridge != bridge.Index:
+			switch mac := e.HardwareAddr.String(); {
+			case e.MasterIndex != bridge.Index:
 			case mac == k.p.MAC:
-				h.LocalPort = k.LinkName(e.Index)
+				h.LocalPort = k.LinkName(e.LinkIndex)
 			case mac == k.p.RemoteMAC:
-				h.RemotePort = k.LinkName(e.Index)
+				h.RemotePort = k.LinkName(e.LinkIndex)
 			}
 		}
 	}
@@ -157,23 +158,23 @@ func (k *collector) ports() (err error) {
 func (s space) neigh(ifname string, a netip.Addr) Neigh {
 	l, _ := s.Link(ifname)
 	for _, n := range s.Neighbours {
-		if n.Index != l.Index || n.Addr != a {
+		if n.LinkIndex != l.Index || nlx.IP(n.IP) != a {
 			continue
 		}
 		out := Neigh{Exists: true, State: stateName(n.State)}
 		out.Failed = n.State&(unix.NUD_FAILED|unix.NUD_INCOMPLETE) != 0
 		out.Permanent = n.State&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0
-		if len(n.MAC) == 6 && !out.Failed {
-			out.MAC = n.MAC.String()
+		if len(n.HardwareAddr) == 6 && !out.Failed {
+			out.MAC = n.HardwareAddr.String()
 		}
 		return out
 	}
 	return Neigh{}
 }
 
-func stateName(s uint16) string {
+func stateName(s int) string {
 	for _, n := range []struct {
-		bit  uint16
+		bit  int
 		name string
 	}{
 		{unix.NUD_PERMANENT, "permanent"}, {unix.NUD_NOARP, "noarp"}, {unix.NUD_REACHABLE, "reachable"}, {unix.NUD_PROBE, "probe"},
@@ -249,7 +250,7 @@ func (s space) longest(a netip.Addr) Route {
 	if !found {
 		return Route{Err: "network is unreachable"}
 	}
-	return s.routeOf(nlx.Lookup{FIBRoute: best.FIBRoute, Table: tableMain})
+	return s.routeOf(nlx.Lookup{Route: best.Route, Table: tableMain})
 }
 
 // wire looks at the interfaces to the others and at the next hop.
@@ -309,7 +310,7 @@ func (k *collector) uplinks(out Route) (err error) {
 		arrival = uplink
 	}
 	for _, l := range k.Links {
-		if k.p.ArrivalMAC != "" && l.MAC.String() == k.p.ArrivalMAC && l.Group != linkGroup && l.Master == 0 {
+		if k.p.ArrivalMAC != "" && l.HardwareAddr.String() == k.p.ArrivalMAC && l.Group != linkGroup && l.MasterIndex == 0 {
 			arrival = l.Name
 		}
 	}

@@ -2,7 +2,6 @@ package trace
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -10,12 +9,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vishvananda/netns"
+	"golang.org/x/net/icmp"
+	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/nsx"
-	"stellar.io/stellar/internal/ping"
 )
 
 const (
@@ -48,7 +49,7 @@ func Probe(ctx context.Context, ns int, from, to netip.Addr, mtu int) (api.Trace
 	if ns < 0 {
 		err = open()
 	} else {
-		err = nsx.Do(ns, open)
+		err = nsx.Do(netns.NsHandle(ns), open)
 	}
 	if err != nil {
 		return out, fmt.Errorf("probe: %w", err)
@@ -145,11 +146,11 @@ func newPinger(from, to netip.Addr) (*pinger, error) {
 // What the kernel does not send is not answered.
 func (p *pinger) ping(size int, wait time.Duration) (rtt time.Duration, ok bool, err error) {
 	p.seq++
-	b := make([]byte, size-headers+8)
-	b[0] = 8 // echo request
-	binary.BigEndian.PutUint16(b[4:], p.id)
-	binary.BigEndian.PutUint16(b[6:], p.seq)
-	binary.BigEndian.PutUint16(b[2:], ping.Checksum(b))
+	request := icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{ID: int(p.id), Seq: int(p.seq), Data: make([]byte, size-headers)}}
+	b, err := request.Marshal(nil)
+	if err != nil {
+		return 0, false, err
+	}
 	start := time.Now()
 	switch err := unix.Sendto(p.fd, b, 0, &p.to); {
 	case errors.Is(err, unix.EMSGSIZE), errors.Is(err, unix.ENETUNREACH), errors.Is(err, unix.EHOSTUNREACH), errors.Is(err, unix.EPERM),
@@ -178,17 +179,18 @@ func (p *pinger) ping(size int, wait time.Duration) (rtt time.Duration, ok bool,
 	return 0, false, nil
 }
 
-// answers reports whether b, with its IP header, is the answer to the last request.
+// answers reports whether b, an IPv4 packet, is the reply to the last request.
 func (p *pinger) answers(b []byte) bool {
-	if len(b) < 20 {
+	h, err := icmp.ParseIPv4Header(b)
+	if err != nil {
 		return false
 	}
-	head := int(b[0]&0x0f) * 4
-	if len(b) < head+8 {
+	m, err := icmp.ParseMessage(unix.IPPROTO_ICMP, b[h.Len:])
+	if err != nil || m.Type != ipv4.ICMPTypeEchoReply {
 		return false
 	}
-	b = b[head:]
-	return b[0] == 0 && binary.BigEndian.Uint16(b[4:]) == p.id && binary.BigEndian.Uint16(b[6:]) == p.seq
+	echo, ok := m.Body.(*icmp.Echo)
+	return ok && echo.ID == int(p.id) && echo.Seq == int(p.seq)
 }
 
 // Counters reads what has passed the interfaces of this node's part, from the local
@@ -199,7 +201,7 @@ func Counters(f *Facts, p Place) []api.TraceCounter {
 		if dev == "" {
 			return
 		}
-		c, err := nlx.Dial(ns, unix.NETLINK_ROUTE)
+		c, err := nlx.Dial(netns.NsHandle(ns), unix.NETLINK_ROUTE)
 		if err != nil {
 			return
 		}
@@ -208,7 +210,7 @@ func Counters(f *Facts, p Place) []api.TraceCounter {
 		if err != nil {
 			return
 		}
-		n := api.TraceCounter{Name: name, Leave: l.RxPackets, Enter: l.TxPackets}
+		n := api.TraceCounter{Name: name, Leave: l.Statistics.RxPackets, Enter: l.Statistics.TxPackets}
 		if !towards { // what leaves is what this interface sends
 			n.Leave, n.Enter = n.Enter, n.Leave
 		}

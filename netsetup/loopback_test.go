@@ -1,21 +1,22 @@
-package nlx
+package netsetup
 
 import (
-	"errors"
 	"net"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// TestNoLoopback: where a link may lead to 127.0.0.1, a neighbour reaches the host's
+// TestLoopbackFilter: where a link may lead to 127.0.0.1, a neighbour reaches the host's
 // loopback services, and with the filter it does not; the rest passes.
-func TestNoLoopback(t *testing.T) {
+func TestLoopbackFilter(t *testing.T) {
 	t.Parallel()
 	host, guest := testx.NewNetNS(t), testx.NewNetNS(t)
 	host.Run(t, "ip", "link", "add", "g0", "type", "veth", "peer", "name", "eth0", "netns", guest.Path)
@@ -49,7 +50,7 @@ func TestNoLoopback(t *testing.T) {
 	if err := dial("127.0.0.1", wait.Timeout); err != nil {
 		t.Fatalf("the test shows nothing: without a filter it is not reached: %v", err)
 	}
-	c, err := Dial(host.FD, unix.NETLINK_ROUTE)
+	c, err := nlx.Dial(netns.NsHandle(host.FD), unix.NETLINK_ROUTE)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,19 +59,10 @@ func TestNoLoopback(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []error{nil, unix.EEXIST} {
-		replies, err := c.Do(NoLoopback(link.Index)...)
-		if err != nil {
+	for range 2 { // it is idempotent
+		if err := guardLoopback(c, link.Index); err != nil {
 			t.Fatal(err)
 		}
-		for i, r := range replies {
-			if !errors.Is(r.Err, want) {
-				t.Errorf("message %d: %v, want %v", i, r.Err, want)
-			}
-		}
-	}
-	if found, err := c.TrafficFilters(link.Index); err != nil || len(found) > 0 {
-		t.Errorf("it counts as another's: %v, %v", found, err)
 	}
 	if err := dial("127.0.0.1", time.Second); err == nil {
 		t.Error("127.0.0.1 is reached")

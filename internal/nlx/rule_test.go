@@ -5,12 +5,13 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestPolicy: what ip(8) and tc(8) have set up is read back.
+// TestPolicy: what ip(8) has set up is read back.
 func TestPolicy(t *testing.T) {
 	ns := testx.NewNetNS(t)
 	c := dial(t, ns, unix.NETLINK_ROUTE)
@@ -30,10 +31,6 @@ ip rule add not fwmark 0xca6c lookup 51820 pref 79
 ip rule add lookup main suppress_prefixlength 0 pref 80
 ip neigh add 192.0.2.2 lladdr 02:00:00:00:00:02 dev v0 nud permanent
 bridge fdb add 02:00:00:00:00:03 dev v1 master static
-tc qdisc add dev v0 clsact
-tc filter add dev v0 ingress bpf da bytecode '1,6 0 0 2'
-ip xfrm policy add src 0.0.0.0/0 dst 172.16.4.0/22 dir fwd action block
-ip xfrm policy add src 0.0.0.0/0 dst 172.16.8.0/22 dir out action allow
 `)
 	rules, err := c.PolicyRules()
 	if err != nil {
@@ -68,15 +65,9 @@ ip xfrm policy add src 0.0.0.0/0 dst 172.16.8.0/22 dir out action allow
 	if err != nil {
 		t.Fatal(err)
 	}
-	if found, err := c.TrafficFilters(v0.Index); err != nil || !slices.Equal(found, []TrafficFilter{{Kind: "bpf", Ingress: true}}) {
-		t.Errorf("filters %+v, %v", found, err)
-	}
-	if found, err := c.TrafficFilters(v0.Peer); err != nil || len(found) > 0 {
-		t.Errorf("filters of the other end %+v, %v", found, err)
-	}
 	neighbours, err := c.Neighbours()
-	if err != nil || !slices.ContainsFunc(neighbours, func(n Neighbour) bool {
-		return n.Addr == netip.MustParseAddr("192.0.2.2") && n.MAC.String() == "02:00:00:00:00:02" && n.State == unix.NUD_PERMANENT
+	if err != nil || !slices.ContainsFunc(neighbours, func(n netlink.Neigh) bool {
+		return IP(n.IP) == netip.MustParseAddr("192.0.2.2") && n.HardwareAddr.String() == "02:00:00:00:00:02" && n.State == unix.NUD_PERMANENT
 	}) {
 		t.Errorf("neighbours %+v, %v", neighbours, err)
 	}
@@ -84,15 +75,10 @@ ip xfrm policy add src 0.0.0.0/0 dst 172.16.8.0/22 dir out action allow
 	if err != nil {
 		t.Fatal(err)
 	}
-	entries, err := c.BridgeEntries()
-	if err != nil || !slices.ContainsFunc(entries, func(n Neighbour) bool {
-		return n.Bridge == br.Index && n.Index == v0.Peer && n.MAC.String() == "02:00:00:00:00:03" && n.State&unix.NUD_NOARP != 0
+	entries, err := c.FDB()
+	if err != nil || !slices.ContainsFunc(entries, func(n netlink.Neigh) bool {
+		return n.MasterIndex == br.Index && n.LinkIndex == v0.ParentIndex && n.HardwareAddr.String() == "02:00:00:00:00:03" && n.State&unix.NUD_NOARP != 0
 	}) {
 		t.Errorf("bridge's table %+v, %v", entries, err)
-	}
-	blocks, err := dial(t, ns, unix.NETLINK_XFRM).BlockPolicies()
-	want := []BlockPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("172.16.4.0/22"), Direction: "fwd"}}
-	if err != nil || !slices.Equal(blocks, want) {
-		t.Errorf("policies %+v, %v", blocks, err)
 	}
 }

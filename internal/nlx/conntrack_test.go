@@ -1,60 +1,33 @@
 package nlx
 
 import (
-	"encoding/binary"
 	"net/netip"
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/testx"
 )
 
-// Constants of linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_common.h.
-const (
-	ctNew          = unix.NFNL_SUBSYS_CTNETLINK << 8
-	ctaTimeout     = 7
-	ctaProtoNumber = 1
-	ctConfirmed    = 1 << 3
-)
-
 // flow is an entry of UDP; from is where answers come from, to where they go.
 type flow struct{ src, dst, from, to netip.Addr }
 
-func addFlow(f flow, port int) *Message { return addFlowTo(f, port, 53) }
+func addFlow(f flow, port int) *netlink.ConntrackFlow { return addFlowTo(f, port, 53) }
 
-func addFlowTo(f flow, port int, to uint16) *Message {
-	tuple := func(m *Message, attr uint16, src, dst netip.Addr, sport, dport uint16) {
-		m.Nest(unix.NLA_F_NESTED|attr, func() {
-			m.Nest(unix.NLA_F_NESTED|ctaTupleIP, func() { m.Bytes(ctaIPv4Src, src.AsSlice()).Bytes(ctaIPv4Dst, dst.AsSlice()) })
-			m.Nest(unix.NLA_F_NESTED|ctaTupleProto, func() {
-				m.Uint8(ctaProtoNumber, unix.IPPROTO_UDP)
-				m.Bytes(ctaProtoSrc, binary.BigEndian.AppendUint16(nil, sport)).Bytes(ctaProtoDst, binary.BigEndian.AppendUint16(nil, dport))
-			})
-		})
+func addFlowTo(f flow, port int, to uint16) *netlink.ConntrackFlow {
+	return &netlink.ConntrackFlow{
+		FamilyType: netlink.FAMILY_V4, TimeOut: 600,
+		Forward: netlink.IPTuple{Protocol: unix.IPPROTO_UDP, SrcIP: f.src.AsSlice(), DstIP: f.dst.AsSlice(), SrcPort: uint16(port), DstPort: to},
+		Reverse: netlink.IPTuple{Protocol: unix.IPPROTO_UDP, SrcIP: f.from.AsSlice(), DstIP: f.to.AsSlice(), SrcPort: to, DstPort: uint16(port)},
 	}
-	m := NewMessage(ctNew, unix.NLM_F_CREATE|unix.NLM_F_EXCL).Raw([]byte{unix.AF_INET, 0, 0, 0})
-	tuple(m, ctaTupleOrig, f.src, f.dst, uint16(port), to)
-	tuple(m, ctaTupleReply, f.from, f.to, to, uint16(port))
-	m.Bytes(ctaStatus, binary.BigEndian.AppendUint32(nil, ctConfirmed))
-	return m.Bytes(ctaTimeout, binary.BigEndian.AppendUint32(nil, 600))
 }
 
-func addFlows(t testing.TB, c *Conn, msgs []*Message) {
+func addFlows(t testing.TB, c *Conn, flows []*netlink.ConntrackFlow) {
 	t.Helper()
-	for len(msgs) > 0 {
-		n := min(200, len(msgs))
-		replies, err := c.Do(msgs[:n]...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, r := range replies {
-			if r.Err != nil {
-				t.Fatal(r.Err)
-			}
-		}
-		msgs = msgs[n:]
+	for _, f := range flows {
+		must(t, c.ConntrackCreate(netlink.ConntrackTable, netlink.FAMILY_V4, f))
 	}
 }
 
@@ -66,19 +39,15 @@ func TestDeleteFlows(t *testing.T) { deleteFlowsAmong(t, 2000) }
 // slowest DeleteFlows.
 func deleteFlowsAmong(t testing.TB, many int) (slowest time.Duration) {
 	ns := testx.NewNetNS(t)
-	c, err := Dial(ns.FD, unix.NETLINK_NETFILTER)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := dial(t, ns, unix.NETLINK_NETFILTER)
 	addr := netip.MustParseAddr
 	host, out, other := addr("192.0.2.1"), addr("198.51.100.7"), addr("172.16.0.3")
-	var msgs []*Message
+	var flows []*netlink.ConntrackFlow
 	for i := range many {
 		peer := netip.AddrFrom4([4]byte{10, 1, byte(i >> 8 >> 8), byte(i >> 8)})
-		msgs = append(msgs, addFlow(flow{other, peer, peer, other}, 1000+i%256))
+		flows = append(flows, addFlow(flow{other, peer, peer, other}, 1000+i%256))
 	}
-	addFlows(t, c, msgs)
+	addFlows(t, c, flows)
 	ends := func(a netip.Addr) []flow {
 		return []flow{
 			{a, out, out, a},    // begun by the container
@@ -89,7 +58,7 @@ func deleteFlowsAmong(t testing.TB, many int) (slowest time.Duration) {
 	}
 	left := func() int {
 		t.Helper()
-		data, err := c.Dump(listFlows())
+		data, err := dump(c, parseFlow, ctGet, conntrackMsg())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -97,29 +66,29 @@ func deleteFlowsAmong(t testing.TB, many int) (slowest time.Duration) {
 	}
 	for _, size := range []int{1, 2, 200} {
 		var addrs []netip.Addr
-		msgs = nil
+		flows = nil
 		for i := range size {
 			a := netip.AddrFrom4([4]byte{172, 16, 1, byte(i)})
 			addrs = append(addrs, a)
 			for k, f := range ends(a) {
-				msgs = append(msgs, addFlow(f, 2000+10*i+k))
+				flows = append(flows, addFlow(f, 2000+10*i+k))
 			}
 		}
-		addFlows(t, c, msgs)
+		addFlows(t, c, flows)
 		begin := time.Now()
 		n, err := c.DeleteFlows(addrs)
 		slowest = max(slowest, time.Since(begin))
-		if err != nil || n != len(msgs) || left() != many {
-			t.Errorf("%d addresses: %d of %d deleted, %d of %d others are left, %v", size, n, len(msgs), left(), many, err)
+		if err != nil || n != len(flows) || left() != many {
+			t.Errorf("%d addresses: %d of %d deleted, %d of %d others are left, %v", size, n, len(flows), left(), many, err)
 		}
 	}
 	all := func(Flow) bool { return true }
 	for _, ports := range [][]uint16{{5353}, {5353, 5354, 5355, 5356, 5357}} {
-		msgs = nil
+		flows = nil
 		for _, port := range ports {
-			msgs = append(msgs, addFlowTo(flow{out, host, host, out}, 3000, port))
+			flows = append(flows, addFlowTo(flow{out, host, host, out}, 3000, port))
 		}
-		addFlows(t, c, msgs)
+		addFlows(t, c, flows)
 		n, err := c.DeleteFlowsTo(unix.IPPROTO_UDP, ports, all)
 		if err != nil || n != len(ports) || left() != many {
 			t.Errorf("to %d ports: %d deleted, %d of %d others are left, %v", len(ports), n, left(), many, err)

@@ -1,0 +1,94 @@
+package check
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/nlx"
+)
+
+// loopbackFilterPriority is the tc priority of netsetup's own BPF filter.
+const loopbackFilterPriority = 147
+
+// TrafficFilter is a tc filter on one direction of an interface.
+type TrafficFilter struct {
+	Kind    string // bpf, u32, flower, …
+	Ingress bool
+}
+
+// BlockPolicy is an IPsec policy that drops what it selects.
+type BlockPolicy struct {
+	Src, Dst  netip.Prefix
+	Direction string // in, out or fwd
+}
+
+// traffic reads the tc filters of the endpoints' host ends, which only Stellar should configure.
+func (c *collector) traffic() error {
+	c.f.Traffic = map[string][]TrafficFilter{}
+	for _, e := range c.f.Endpoints {
+		found, err := foreignFilters(c.conn, e.HostIndex)
+		if err != nil {
+			return fmt.Errorf("list tc filters of %s: %w", e.HostIfname, err)
+		}
+		if len(found) > 0 {
+			c.f.Traffic[e.HostIfname] = found
+		}
+	}
+	return nil
+}
+
+// foreignFilters returns one filter of each kind and direction that a link's clsact or ingress
+// qdisc has, without Stellar's own. A link that is gone has none.
+func foreignFilters(c *nlx.Conn, index int) (found []TrafficFilter, err error) {
+	for _, parent := range []uint32{netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS} {
+		filters, err := nlx.Dump(func() ([]netlink.Filter, error) { return c.FilterList(nlx.ByIndex(index), parent) })
+		if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENODEV) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range filters {
+			filter := TrafficFilter{Kind: f.Type(), Ingress: parent == netlink.HANDLE_MIN_INGRESS}
+			ours := filter.Kind == "bpf" && f.Attrs().Priority == loopbackFilterPriority
+			if !ours && !slices.Contains(found, filter) {
+				found = append(found, filter)
+			}
+		}
+	}
+	return found, nil
+}
+
+func (c *collector) ipsec() (err error) {
+	c.f.Blocks, err = blockPolicies(netns.None())
+	return err
+}
+
+// blockPolicies returns the IPv4 policies that drop packets; none on a kernel without IPsec.
+func blockPolicies(ns netns.NsHandle) (blocks []BlockPolicy, err error) {
+	c, err := nlx.Dial(ns, unix.NETLINK_XFRM)
+	if errors.Is(err, unix.EPROTONOSUPPORT) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	policies, err := nlx.Dump(func() ([]netlink.XfrmPolicy, error) { return c.XfrmPolicyList(netlink.FAMILY_V4) })
+	if err != nil {
+		return nil, fmt.Errorf("list IPsec policies: %w", err)
+	}
+	directions := map[netlink.Dir]string{netlink.XFRM_DIR_IN: "in", netlink.XFRM_DIR_OUT: "out", netlink.XFRM_DIR_FWD: "fwd"}
+	for _, p := range policies {
+		if direction, ok := directions[p.Dir]; ok && p.Action == netlink.XFRM_POLICY_BLOCK {
+			blocks = append(blocks, BlockPolicy{Src: nlx.Prefix(p.Src), Dst: nlx.Prefix(p.Dst), Direction: direction})
+		}
+	}
+	return blocks, nil
+}

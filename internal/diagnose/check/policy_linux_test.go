@@ -1,0 +1,56 @@
+package check
+
+import (
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/testx"
+)
+
+// TestForeignFilters: tc filters are read back, without Stellar's own.
+func TestForeignFilters(t *testing.T) {
+	t.Parallel()
+	ns := testx.NewNetNS(t)
+	ns.Run(t, "sh", "-ec", `
+ip link add v0 type veth peer name v1
+tc qdisc add dev v0 clsact
+tc filter add dev v0 ingress bpf da bytecode '1,6 0 0 2'
+tc filter add dev v0 ingress bpf da bytecode '1,6 0 0 0'
+tc filter add dev v0 egress pref 147 bpf da bytecode '1,6 0 0 2'
+`)
+	c, err := nlx.Dial(netns.NsHandle(ns.FD), unix.NETLINK_ROUTE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	v0, err := c.LinkByName("v0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	const absent = 99
+	for index, want := range map[int][]TrafficFilter{v0.Index: {{Kind: "bpf", Ingress: true}}, v0.ParentIndex: nil, absent: nil} {
+		if got, err := foreignFilters(c, index); err != nil || !slices.Equal(got, want) {
+			t.Errorf("link %d: %+v, %v; want %+v", index, got, err, want)
+		}
+	}
+}
+
+func TestBlockPolicies(t *testing.T) {
+	t.Parallel()
+	ns := testx.NewNetNS(t)
+	ns.Run(t, "sh", "-ec", `
+ip xfrm policy add src 0.0.0.0/0 dst 172.16.4.0/22 dir fwd action block
+ip xfrm policy add src 0.0.0.0/0 dst 172.16.8.0/22 dir out action allow
+ip xfrm policy add src ::/0 dst 2001:db8::/32 dir out action block
+`)
+	got, err := blockPolicies(netns.NsHandle(ns.FD))
+	want := []BlockPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("172.16.4.0/22"), Direction: "fwd"}}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("%+v, %v; want %+v", got, err, want)
+	}
+}

@@ -1,0 +1,84 @@
+package nlx
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// ifaProto is IFA_PROTO of linux/if_addr.h.
+const ifaProto = 11
+
+// IP converts an address of the library; nil gives the zero Addr.
+func IP(ip net.IP) netip.Addr {
+	a, _ := netip.AddrFromSlice(ip)
+	return a.Unmap()
+}
+
+// Prefix converts a prefix of the library; nil gives the zero Prefix.
+func Prefix(n *net.IPNet) netip.Prefix {
+	if n == nil {
+		return netip.Prefix{}
+	}
+	bits, _ := n.Mask.Size()
+	return netip.PrefixFrom(IP(n.IP), bits)
+}
+
+// IPNet converts a prefix for the library, keeping its host bits.
+func IPNet(p netip.Prefix) *net.IPNet {
+	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
+}
+
+// Addr is an IPv4 address of an interface.
+type Addr struct {
+	Index  int
+	Prefix netip.Prefix // the address with the length of its subnet, or of its peer's
+}
+
+// Addrs returns the IPv4 addresses of all interfaces.
+func (c *Conn) Addrs() ([]Addr, error) {
+	list, err := Dump(func() ([]netlink.Addr, error) { return c.AddrList(nil, netlink.FAMILY_V4) })
+	if err != nil {
+		return nil, fmt.Errorf("list addresses: %w", err)
+	}
+	var addrs []Addr
+	for _, a := range list {
+		p := Prefix(a.IPNet)
+		if a.Peer != nil {
+			p = netip.PrefixFrom(p.Addr(), Prefix(a.Peer).Bits())
+		}
+		addrs = append(addrs, Addr{a.LinkIndex, p})
+	}
+	return addrs, nil
+}
+
+// AddrAddMarked adds a single IPv4 address with link scope, so that the kernel never picks
+// it as a source, and records protocol as its origin (Linux 5.18). An existing address is
+// unix.EEXIST.
+func (c *Conn) AddrAddMarked(index int, a netip.Addr, protocol uint8) error {
+	msg := nl.NewIfAddrmsg(unix.AF_INET)
+	msg.Index, msg.Prefixlen, msg.Scope = uint32(index), uint8(a.BitLen()), unix.RT_SCOPE_LINK
+	return c.change(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_EXCL, msg,
+		nl.NewRtAttr(unix.IFA_LOCAL, a.AsSlice()), nl.NewRtAttr(ifaProto, nl.Uint8Attr(protocol)))
+}
+
+// AddrMark returns the protocol of what AddrAddMarked adds, 0 if the kernel records none.
+// An absent address is unix.EADDRNOTAVAIL.
+func (c *Conn) AddrMark(index int, a netip.Addr) (uint8, error) {
+	marks, err := dump(c, func(b []byte) (uint8, bool) {
+		msg := nl.DeserializeIfAddrmsg(b)
+		found := int(msg.Index) == index && int(msg.Prefixlen) == a.BitLen() && IP(attr(b, msg.Len(), unix.IFA_LOCAL)) == a
+		return uint8(number(attr(b, msg.Len(), ifaProto))), found
+	}, unix.RTM_GETADDR, nl.NewIfAddrmsg(unix.AF_INET))
+	if err != nil {
+		return 0, fmt.Errorf("list addresses: %w", err)
+	}
+	if len(marks) == 0 {
+		return 0, unix.EADDRNOTAVAIL
+	}
+	return marks[0], nil
+}

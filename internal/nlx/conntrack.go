@@ -1,0 +1,200 @@
+package nlx
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// The library's conntrack calls drop a flow's status, cannot have the kernel filter, and hold
+// the whole table in memory, which is gigabytes on a busy router. The calls here need a
+// connection of unix.NETLINK_NETFILTER.
+
+const (
+	// maxFlows is the largest table that Flows lists.
+	maxFlows = 50_000
+	// maxPortFilters is the number of ports up to which the kernel filters each: a filtered
+	// dump costs a tenth of a full one.
+	maxPortFilters = 4
+)
+
+// Constants of linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_common.h.
+const (
+	ctGet    = unix.NFNL_SUBSYS_CTNETLINK<<8 | nl.IPCTNL_MSG_CT_GET
+	ctDelete = unix.NFNL_SUBSYS_CTNETLINK<<8 | nl.IPCTNL_MSG_CT_DELETE
+
+	ctaFilter        = 25
+	ctaFilterOrig    = 1
+	ctaFilterReply   = 2
+	ctaFilterSrc     = 1 << 0
+	ctaFilterProto   = 1 << 3
+	ctaFilterDstPort = 1 << 5
+	ipsSeenReply     = 1 << 1
+)
+
+// ErrTooMany is returned by Flows for a table of more than 50,000 connections.
+var ErrTooMany = errors.New("too many tracked connections to list")
+
+// Flow is a tracked IPv4 connection.
+type Flow struct {
+	Src, Dst netip.AddrPort // of the original direction
+	// ReplySrc is Dst after DNAT; ReplyDst is Src's address after SNAT.
+	ReplySrc netip.AddrPort
+	ReplyDst netip.Addr
+	Replied  bool
+	Protocol uint8
+	TCPState uint8 // nl.TCP_CONNTRACK_…; 0 for other protocols
+}
+
+// Flows returns the tracked IPv4 connections; none if the kernel tracks nothing. The calling
+// thread must be in the connection's namespace.
+func (c *Conn) Flows() ([]Flow, error) {
+	text, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	if n, err := strconv.Atoi(strings.TrimSpace(string(text))); err != nil || n == 0 {
+		return nil, err
+	} else if n > maxFlows {
+		return nil, fmt.Errorf("%w: %d", ErrTooMany, n)
+	}
+	flows, err := dump(c, parseFlow, ctGet, conntrackMsg())
+	if err != nil {
+		return nil, fmt.Errorf("list tracked connections: %w", err)
+	}
+	return flows, nil
+}
+
+// DeleteFlows deletes the connections in which one of addrs sends, before or after NAT, and
+// returns their number. A kernel without connection tracking is no error.
+func (c *Conn) DeleteFlows(addrs []netip.Addr) (int, error) {
+	set := make(map[netip.Addr]bool, len(addrs))
+	for _, a := range addrs {
+		set[a] = true
+	}
+	// The kernel takes one filter per dump. Two filtered dumps cost half of a full one, so
+	// for several addresses the full one is cheaper.
+	var filters []flowFilter
+	if len(addrs) == 1 {
+		src := nested(unix.NLA_F_NESTED|nl.CTA_TUPLE_IP, nl.NewRtAttr(nl.CTA_IP_V4_SRC, addrs[0].AsSlice()))
+		filters = []flowFilter{{nl.CTA_TUPLE_ORIG, ctaFilterSrc, src}, {nl.CTA_TUPLE_REPLY, ctaFilterSrc, src}}
+	}
+	return c.deleteFlows(filters, func(f Flow) bool { return set[f.Src.Addr()] || set[f.ReplySrc.Addr()] })
+}
+
+// DeleteFlowsIf is DeleteFlows for the connections that match selects.
+func (c *Conn) DeleteFlowsIf(match func(Flow) bool) (int, error) { return c.deleteFlows(nil, match) }
+
+// DeleteFlowsTo is DeleteFlowsIf among the connections to some ports.
+func (c *Conn) DeleteFlowsTo(protocol uint8, ports []uint16, match func(Flow) bool) (int, error) {
+	var filters []flowFilter
+	set := make(map[uint16]bool, len(ports))
+	for _, port := range ports {
+		set[port] = true
+		if len(ports) <= maxPortFilters {
+			filters = append(filters, flowFilter{nl.CTA_TUPLE_ORIG, ctaFilterProto | ctaFilterDstPort, nested(unix.NLA_F_NESTED|nl.CTA_TUPLE_PROTO,
+				nl.NewRtAttr(nl.CTA_PROTO_NUM, nl.Uint8Attr(protocol)), nl.NewRtAttr(nl.CTA_PROTO_DST_PORT, nl.BEUint16Attr(port)))})
+		}
+	}
+	return c.deleteFlows(filters, func(f Flow) bool { return f.Protocol == protocol && set[f.Dst.Port()] && match(f) })
+}
+
+// flowFilter has the kernel dump only the connections with some fields in one direction's
+// tuple. Kernels before 5.8 ignore it.
+type flowFilter struct {
+	direction int
+	fields    uint32
+	tuple     *nl.RtAttr
+}
+
+func (f flowFilter) request() []nl.NetlinkRequestData {
+	if f.tuple == nil {
+		return []nl.NetlinkRequestData{conntrackMsg()}
+	}
+	fields := map[int]uint32{f.direction: f.fields}
+	return []nl.NetlinkRequestData{conntrackMsg(), nested(unix.NLA_F_NESTED|f.direction, f.tuple), nested(unix.NLA_F_NESTED|ctaFilter,
+		nl.NewRtAttr(ctaFilterOrig, nl.Uint32Attr(fields[nl.CTA_TUPLE_ORIG])),
+		nl.NewRtAttr(ctaFilterReply, nl.Uint32Attr(fields[nl.CTA_TUPLE_REPLY])))}
+}
+
+// deleteFlows deletes what match selects from one dump per filter, or from a full dump.
+func (c *Conn) deleteFlows(filters []flowFilter, match func(Flow) bool) (deleted int, err error) {
+	if len(filters) == 0 {
+		filters = []flowFilter{{}}
+	}
+	for _, filter := range filters {
+		found, err := dump(c, func(b []byte) ([]byte, bool) {
+			if f, ok := parseFlow(b); !ok || !match(f) {
+				return nil, false
+			}
+			return slices.Clone(b), true
+		}, ctGet, filter.request()...)
+		if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EINVAL) {
+			return deleted, nil // no connection tracking in this kernel
+		}
+		if err != nil {
+			return deleted, fmt.Errorf("list tracked connections: %w", err)
+		}
+		for _, b := range found {
+			// The dumped entry identifies itself by its tuple, zone and id.
+			req := c.request(ctDelete, unix.NLM_F_ACK, conntrackMsg())
+			req.AddRawData(b[nl.SizeofNfgenmsg:])
+			if _, err := req.Execute(c.protocol, 0); err == nil {
+				deleted++
+			} else if !errors.Is(err, unix.ENOENT) {
+				return deleted, fmt.Errorf("delete tracked connection: %w", err)
+			}
+		}
+	}
+	return deleted, nil
+}
+
+func conntrackMsg() *nl.Nfgenmsg { return &nl.Nfgenmsg{NfgenFamily: unix.AF_INET} }
+
+func parseFlow(b []byte) (f Flow, ok bool) {
+	for typ, v := range attrs(b, nl.SizeofNfgenmsg) {
+		switch typ {
+		case nl.CTA_TUPLE_ORIG:
+			f.Src, f.Dst, f.Protocol = parseTuple(v)
+		case nl.CTA_TUPLE_REPLY:
+			src, dst, _ := parseTuple(v)
+			f.ReplySrc, f.ReplyDst = src, dst.Addr()
+		case nl.CTA_STATUS:
+			f.Replied = len(v) == 4 && binary.BigEndian.Uint32(v)&ipsSeenReply != 0
+		case nl.CTA_PROTOINFO:
+			f.TCPState = uint8(number(attr(v, 0, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)))
+		}
+	}
+	return f, f.Src.IsValid() && f.Dst.IsValid()
+}
+
+func parseTuple(b []byte) (src, dst netip.AddrPort, protocol uint8) {
+	var srcAddr, dstAddr netip.Addr
+	var srcPort, dstPort uint16
+	for outer, v := range attrs(b, 0) {
+		for inner, v := range attrs(v, 0) {
+			switch {
+			case outer == nl.CTA_TUPLE_IP && inner == nl.CTA_IP_V4_SRC:
+				srcAddr = IP(v)
+			case outer == nl.CTA_TUPLE_IP && inner == nl.CTA_IP_V4_DST:
+				dstAddr = IP(v)
+			case outer != nl.CTA_TUPLE_PROTO:
+			case inner == nl.CTA_PROTO_NUM:
+				protocol = uint8(number(v))
+			case inner == nl.CTA_PROTO_SRC_PORT && len(v) == 2:
+				srcPort = binary.BigEndian.Uint16(v)
+			case inner == nl.CTA_PROTO_DST_PORT && len(v) == 2:
+				dstPort = binary.BigEndian.Uint16(v)
+			}
+		}
+	}
+	return netip.AddrPortFrom(srcAddr, srcPort), netip.AddrPortFrom(dstAddr, dstPort), protocol
+}

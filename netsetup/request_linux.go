@@ -1,0 +1,102 @@
+package netsetup
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/nlx"
+)
+
+// The requests that attach and repair combine with nlx.Sequence. All are idempotent, but for
+// addRoute, whose callers differ in what an existing route means.
+
+func setUp(c *nlx.Conn, index int) nlx.Request {
+	return nlx.Request{Op: "set link up", Send: func() error { return c.LinkSetUp(nlx.ByIndex(index)) }}
+}
+
+func setAlias(c *nlx.Conn, index int, alias string) nlx.Request {
+	return nlx.Request{Op: "set alias", Send: func() error { return c.LinkSetAlias(nlx.ByIndex(index), alias) }}
+}
+
+func setMTU(c *nlx.Conn, index, mtu int) nlx.Request {
+	return nlx.Request{Op: "set MTU", Send: func() error { return c.LinkSetMTU(nlx.ByIndex(index), mtu) }}
+}
+
+func setMAC(c *nlx.Conn, index int, mac net.HardwareAddr) nlx.Request {
+	return nlx.Request{Op: "set MAC address", Send: func() error { return c.LinkSetHardwareAddr(nlx.ByIndex(index), mac) }}
+}
+
+func setGroup(c *nlx.Conn, index int) nlx.Request {
+	return nlx.Request{Op: "set link group", Send: func() error { return c.LinkSetGroup(nlx.ByIndex(index), linkGroup) }}
+}
+
+func setMaster(c *nlx.Conn, index, bridge int) nlx.Request {
+	return nlx.Request{Op: "set master", Send: func() error { return c.LinkSetMasterByIndex(nlx.ByIndex(index), bridge) }}
+}
+
+func setBridgePort(c *nlx.Conn, index int, p nlx.BridgePort) nlx.Request {
+	return nlx.Request{Op: "set bridge port flags", Send: func() error { return c.LinkSetBridgePort(index, p) }}
+}
+
+func setSysctls(c *nlx.Conn, index int, settings ...nlx.Setting) nlx.Request {
+	return nlx.Request{Op: "set sysctls", Send: func() error { return c.LinkSetIPv4Conf(index, settings...) }}
+}
+
+// disableLinkLocal keeps a link from generating an IPv6 link-local address when it comes up.
+// A kernel without IPv6 refuses it.
+func disableLinkLocal(c *nlx.Conn, index int) nlx.Request {
+	return nlx.Request{Op: "disable IPv6 link-local address", Send: func() error {
+		return c.LinkSetIP6AddrGenMode(nlx.ByIndex(index), nl.IN6_ADDR_GEN_MODE_NONE)
+	}}
+}
+
+func addAddr(c *nlx.Conn, index int, p netip.Prefix) nlx.Request {
+	return nlx.Request{Op: "add address " + p.String(), Ignore: unix.EEXIST, Send: func() error {
+		return c.AddrAdd(nlx.ByIndex(index), &netlink.Addr{IPNet: nlx.IPNet(p)})
+	}}
+}
+
+// setNeighbour makes a permanent entry, in place of any other for the address.
+func setNeighbour(c *nlx.Conn, index int, a netip.Addr, mac net.HardwareAddr) nlx.Request {
+	return nlx.Request{Op: "set neighbour " + a.String(), Send: func() error {
+		return c.NeighSet(&netlink.Neigh{LinkIndex: index, State: unix.NUD_PERMANENT, IP: a.AsSlice(), HardwareAddr: mac})
+	}}
+}
+
+// setFDB pins a MAC address to a bridge's port, whatever other ports send.
+func setFDB(c *nlx.Conn, port int, mac net.HardwareAddr) nlx.Request {
+	return nlx.Request{Op: "set FDB entry", Send: func() error {
+		return c.NeighSet(&netlink.Neigh{
+			LinkIndex: port, Family: unix.AF_BRIDGE, State: unix.NUD_NOARP, Flags: netlink.NTF_MASTER | netlink.NTF_STICKY, HardwareAddr: mac,
+		})
+	}}
+}
+
+// addRoute fails with unix.EEXIST if a route has the same destination and metric, unless that
+// error is ignore.
+func addRoute(c *nlx.Conn, r *netlink.Route, ignore error) nlx.Request {
+	return nlx.Request{Op: "add route " + r.Dst.String(), Ignore: ignore, Send: func() error { return c.RouteAdd(r) }}
+}
+
+func deleteRoute(c *nlx.Conn, r *netlink.Route) nlx.Request {
+	return nlx.Request{Op: "delete route " + r.Dst.String(), Ignore: unix.ESRCH, Send: func() error { return c.RouteDel(r) }}
+}
+
+// deleteLink deletes a link; an absent one is no error.
+func deleteLink(c *nlx.Conn, index int) error {
+	return ignoreErrno(c.LinkDel(nlx.ByIndex(index)), unix.ENODEV)
+}
+
+// ignoreErrno returns nil if err is one of the errnos, otherwise err.
+func ignoreErrno(err error, errnos ...unix.Errno) error {
+	if slices.ContainsFunc(errnos, func(e unix.Errno) bool { return errors.Is(err, e) }) {
+		return nil
+	}
+	return err
+}
