@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -31,13 +32,19 @@ type crashOp struct {
 // dies has the operation meet its end at a failpoint, and checks what is left.
 func (b *crashBed) dies(p failpoint.Name, op crashOp) {
 	b.t.Helper()
+	b.diesAt(p, 1, op)
+}
+
+// diesAt is dies at the n-th arrival.
+func (b *crashBed) diesAt(p failpoint.Name, n int, op crashOp) {
+	b.t.Helper()
 	if !b.running() { // an earlier case has failed
 		b.restart()
 	}
 	if op.before != nil {
 		op.before()
 	}
-	b.arm(p, failctl.Crash, 1, 0)
+	b.arm(p, failctl.Crash, n, 0)
 	op.during()
 	b.awaitCrash(p)
 	b.restart()
@@ -185,12 +192,12 @@ func (b *crashBed) newNodeHere() crashOp {
 	}
 }
 
-// makeNew is dies for newNodeHere, which needs --init after the crash as well.
-func (b *crashBed) makeNew(p failpoint.Name) {
+// makeNew is diesAt for newNodeHere, which needs --init after the crash as well.
+func (b *crashBed) makeNew(p failpoint.Name, n int) {
 	b.t.Helper()
 	op := b.newNodeHere()
 	op.before()
-	b.arm(p, failctl.Crash, 1, 0)
+	b.arm(p, failctl.Crash, n, 0)
 	op.during()
 	b.awaitCrash(p)
 	b.restart("--init")
@@ -290,6 +297,27 @@ func (b *crashBed) reroute() crashOp {
 	return crashOp{during: func() {
 		b.host.Run(b.t, "ip", "route", "del", "unreachable", "172.16.0.0/12", "metric", b.metric())
 	}}
+}
+
+// twoRoutes: a starting agent has one route to add and one to delete.
+func (b *crashBed) twoRoutes() crashOp {
+	const stray = "172.31.0.0/22"
+	return crashOp{
+		before: func() {
+			_ = b.stopAgent(syscall.SIGKILL)
+			b.reroute().during()
+			b.host.Run(b.t, "ip", "route", "add", stray, "via", "192.0.2.9", "proto", "147")
+		},
+		during: func() { b.launch() },
+		after: func() {
+			b.eventually("the stray route is deleted", func() error {
+				if left := b.host.Run(b.t, "ip", "route", "show", "exact", stray); left != "" {
+					return errors.New(left)
+				}
+				return nil
+			})
+		},
+	}
 }
 
 // metric is that of the route of the whole network.

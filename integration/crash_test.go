@@ -30,7 +30,7 @@ var nodeCrashes = []crashCase{
 		failpoint.HolderPicked, failpoint.HolderBegun, failpoint.HolderCommitted, failpoint.HolderWritten,
 		failpoint.JournalAppend, failpoint.JournalWritten, failpoint.JournalSynced,
 		failpoint.RaftPropose, failpoint.RaftLog, failpoint.RaftLogged, failpoint.RaftApply, failpoint.RaftApplied, failpoint.RaftProposed,
-		failpoint.NetLink, failpoint.NetAlias, failpoint.NetInside, failpoint.NetRunning,
+		failpoint.NetVeth, failpoint.NetLink, failpoint.NetAlias, failpoint.NetInside, failpoint.NetRunning,
 		failpoint.HoldSeized, failpoint.HoldRelease,
 	}},
 	{"attach late", (*crashBed).attachHeld, []failpoint.Name{failpoint.HoldAtExec, failpoint.HoldDetached}},
@@ -69,12 +69,13 @@ var nodeCrashes = []crashCase{
 		failpoint.SnapshotRead, failpoint.SnapshotRestored, failpoint.BackupRestored, failpoint.HolderStray,
 	}},
 	{"reroute", (*crashBed).reroute, []failpoint.Name{failpoint.RoutesApply, failpoint.RoutesApplied}},
+	{"two routes", (*crashBed).twoRoutes, []failpoint.Name{failpoint.RoutesPartial}},
 }
 
 // firstDay are the failpoints of a node that is made.
 var firstDay = []failpoint.Name{
 	failpoint.InitKeys, failpoint.InitFilled, failpoint.InitMoved, failpoint.NodeRemembered,
-	failpoint.NetBridge, failpoint.NetBridgeSet, failpoint.NetBridgeReady, failpoint.NetFilter,
+	failpoint.NetBridge, failpoint.NetBridgeSet, failpoint.NetBridgeReady, failpoint.NetGateway, failpoint.NetFilter,
 	failpoint.JournalRewrite, failpoint.JournalRenamed, failpoint.FileCreated, failpoint.RoutesApply,
 }
 
@@ -120,14 +121,24 @@ func (b *crashBed) each(t *testing.T, op string, p failpoint.Name, fn func()) {
 	})
 }
 
+// reachable reports whether the default network passes a failpoint in the node's mode.
+func (b *crashBed) reachable(p failpoint.Name) bool {
+	if b.mode == config.ModeRouted {
+		return p != failpoint.NetVeth && !strings.HasPrefix(string(p), string(failpoint.NetBridge))
+	}
+	return p != failpoint.NetGateway
+}
+
 // TestFaultCrashNode: the agent of a node dies at each failpoint, within everything
 // that reaches it, and is started once. Real containerd, runc, kernel and Raft.
 func TestFaultCrashNode(t *testing.T) {
 	b, began, crashes := newLoneBed(t), time.Now(), 0
 	for _, c := range inOrder(t, nodeCrashes) {
 		for _, p := range c.reach {
-			b.each(t, c.op, p, func() { b.dies(p, c.make(b)) })
-			crashes++
+			if b.reachable(p) {
+				b.each(t, c.op, p, func() { b.dies(p, c.make(b)) })
+				crashes++
+			}
 		}
 	}
 	b.checkAll(true)
@@ -139,10 +150,9 @@ func TestFaultCrashNode(t *testing.T) {
 func TestFaultCrashFirstDay(t *testing.T) {
 	b, began := newLoneBed(t), time.Now()
 	for _, p := range inOrder(t, firstDay) {
-		if b.mode == config.ModeRouted && strings.HasPrefix(string(p), string(failpoint.NetBridge)) {
-			continue // there is none
+		if b.reachable(p) {
+			b.each(t, "init", p, func() { b.makeNew(p, 1) })
 		}
-		b.each(t, "init", p, func() { b.makeNew(p) })
 	}
 	b.checkAll(true)
 	crashReport(t, "a node that is made", len(firstDay), began)
@@ -151,7 +161,7 @@ func TestFaultCrashFirstDay(t *testing.T) {
 // TestFaultCrashCovers: there is a crash for every failpoint. That the failpoint is
 // reached there, each crash proves by its end.
 func TestFaultCrashCovers(t *testing.T) {
-	covered := map[failpoint.Name]bool{}
+	covered := map[failpoint.Name]bool{failpoint.NetSequence: true} // TestFaultCrashSequence
 	for _, c := range nodeCrashes {
 		for _, p := range c.reach {
 			covered[p] = true

@@ -153,6 +153,7 @@ var rounds = map[string]round{
 	"TestFaultPowerLoss":       {runs: 20},
 	"TestFaultCrashNode":       {runs: 50, takes: 10 * time.Minute},
 	"TestFaultCrashFirstDay":   {runs: 50},
+	"TestFaultCrashSequence":   {runs: 20},
 	"TestFaultCrashForward":    {runs: 50},
 	"TestFaultCrashJoin":       {runs: 50},
 	"TestFaultDelays":          {runs: 50},
