@@ -26,7 +26,7 @@ case "$what" in
     [lintian]=lintian [systemd-analyze]=systemd [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
-  bench) needs+=([iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [systemd-analyze]=systemd [chromium]=chromium [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
+  bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [systemd-analyze]=systemd [chromium]=chromium [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
   docs) needs=([mkdocs]=mkdocs) ;;
   kernels) needs+=([qemu-system-x86_64]=qemu-system-x86 [cpio]=cpio [depmod]=kmod [xz]=xz-utils) ;;
   test | demo) ;;

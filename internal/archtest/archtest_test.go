@@ -45,7 +45,7 @@ func packages(t *testing.T) []pkg {
 // package that is missing here may import nothing of ours.
 var may = map[string][]string{
 	"ipam":                              {"ipam/ipampb"},
-	"raftstore":                         {"ipam"},
+	"raftstore":                         {"internal/atomicfile", "ipam"},
 	"raftstore/journal":                 {"ipam"},
 	"raftstore/telemetry":               {},
 	"raftstore/holder":                  {"ipam", "raftstore", "raftstore/journal"},
@@ -57,9 +57,9 @@ var may = map[string][]string{
 	"routes/linkproof":                  {"internal/ping"},
 	"internal/reach":                    {"internal/diagnose/cause", "internal/nlx", "internal/ping", "ipam", "routes", "routes/linkproof", "routes/tunnel"},
 	"internal/nlx":                      {"internal/nsx"},
-	"internal/rules":                    {"internal/nlx"},
+	"internal/rules":                    {},
 	"internal/firewall":                 {},
-	"internal/inuse":                    {"internal/nlx", "internal/procfs"},
+	"internal/inuse":                    {"internal/nlx", "internal/procfs", "internal/resolvconf"},
 	"internal/publish":                  {"ipam"},
 	"internal/nerdctl":                  {"agent/labels", "internal/publish"},
 	"agent":                             {"agent/labels", "events", "internal/atomicfile", "internal/publish", "ipam", "netsetup", "raftstore/holder"},
@@ -90,8 +90,8 @@ var may = map[string][]string{
 	"internal/pki":          {"internal/atomicfile", "ipam"},
 	"internal/peer":         {"internal/pki", "ipam"},
 	"internal/hold":         {"internal/nsx", "internal/procfs"},
-	"internal/resolvconf":   {"internal/nsx"},
-	"internal/names":        {"internal/atomicfile", "ipam"},
+	"internal/resolvconf":   {"internal/input", "internal/nsx"},
+	"internal/names":        {"internal/atomicfile", "internal/resolvconf", "ipam"},
 	"internal/diagnose": {
 		"agent", "api", "api/client", "api/server", "events", "internal/config", "internal/diagnose/cause", "internal/diagnose/check", "internal/diagnose/trace", "internal/hold", "internal/membership", "internal/names", "internal/networks", "internal/nsx", "internal/ping", "internal/publish", "ipam", "netsetup",
 		"raftstore", "raftstore/holder", "routes",
@@ -99,12 +99,11 @@ var may = map[string][]string{
 	"internal/diagnose/cause":     {},
 	"internal/diagnose/host":      {"internal/firewall", "internal/nlx", "internal/nsx"},
 	"internal/diagnose/check":     {"api", "internal/config", "internal/diagnose/cause", "internal/diagnose/host", "internal/firewall", "internal/inuse", "internal/nlx", "internal/nsx", "internal/ping", "internal/procfs", "internal/publish", "ipam", "netsetup", "routes"},
-	"internal/diagnose/trace":     {"api", "internal/diagnose/cause", "internal/diagnose/host", "internal/firewall", "internal/nlx", "internal/nsx", "internal/ping"},
+	"internal/diagnose/trace":     {"api", "internal/diagnose/cause", "internal/diagnose/host", "internal/firewall", "internal/nlx", "internal/nsx"},
 	"internal/testx":              {"internal/nsx", "internal/procfs", "internal/testx/need", "internal/testx/wait"},
 	"internal/testx/need":         {},
 	"internal/testx/wait":         {},
 	"internal/testx/testbed":      {"internal/testx"},
-	"internal/testx/chrome":       {"internal/testx"},
 	"internal/testx/cnicall":      {},
 	"internal/testx/caller":       {},
 	"internal/testx/cpu":          {},
@@ -133,33 +132,38 @@ var may = map[string][]string{
 		"internal/endpoints", "internal/feed", "internal/health", "internal/hold", "internal/httpd", "internal/inuse", "internal/leases", "internal/logs",
 		"internal/membership", "internal/metrics", "internal/names", "internal/networks", "internal/reach", "internal/resolvconf", "internal/web", "ipam", "netsetup", "raftstore/holder", "routes", "routes/tunnel",
 	},
-	"cmd/stellar-runc": {"api", "internal/attachclient"},
+	"cmd/stellar-runc": {"api", "internal/atomicfile", "internal/attachclient"},
 	"cmd/stellar": {
 		"api", "api/client", "api/server", "internal/atomicfile", "internal/cniinstall", "internal/config", "internal/diagnose", "internal/input", "internal/logs", "internal/membership", "internal/names", "internal/nerdctl", "internal/node", "internal/redact", "internal/web", "ipam", "netsetup", "raftstore", "routes", "routes/tunnel",
 	},
 }
 
-// failpoints is what every package may import but those that are pure: without its
-// build tag it is empty.
-const failpoints = "internal/failpoint"
+// common is what every package may import but those that are pure.
+var common = []string{"internal/backoff", "internal/failpoint"}
 
 // owners says which packages may import a library, and no other.
 var owners = map[string][]string{
-	"github.com/containerd/":          {"events"},
-	"google.golang.org/grpc":          {"events"},
-	"github.com/hashicorp/":           {"raftstore", "raftstore/telemetry"},
-	"go.etcd.io/bbolt":                {"raftstore"},
-	"golang.zx2c4.com/wireguard":      {"routes/tunnel", "internal/testx/wgdevice"},
-	"github.com/vishvananda/":         {}, // tests and benchmarks alone
+	"github.com/containerd/":     {"events"},
+	"google.golang.org/grpc":     {"events"},
+	"github.com/hashicorp/":      {"raftstore", "raftstore/telemetry"},
+	"go.etcd.io/bbolt":           {"raftstore"},
+	"golang.zx2c4.com/wireguard": {"routes/tunnel", "internal/testx/wgdevice"},
+	"github.com/vishvananda/": {
+		"internal/diagnose/check", "internal/diagnose/host", "internal/diagnose/trace", "internal/inuse", "internal/nlx", "internal/nsx", "internal/reach", "internal/testx",
+		"netsetup", "netsetup/ports", "routes", "routes/tunnel",
+	},
+	"github.com/chromedp/":            {}, // browser tests alone
+	"github.com/mdlayher/netlink":     {"internal/rules"},
+	"github.com/prometheus/procfs":    {"agent", "events", "internal/diagnose/check", "internal/hold", "internal/procfs", "internal/testx"},
 	"github.com/google/nftables":      {"internal/rules"},
 	"connectrpc.com/connect":          {"api/stellar/v1/stellarv1connect", "api/stellar/peer/v1/peerv1connect", "api/internal/rpc", "api/server", "api/client", "api/peerapi"},
-	"github.com/prometheus/":          {"agent", "internal/bugreport", "internal/health", "internal/metrics", "internal/node", "raftstore/telemetry"},
+	"github.com/prometheus/client_":   {"agent", "internal/bugreport", "internal/health", "internal/metrics", "internal/node", "raftstore/telemetry"},
 	"github.com/spf13/cobra":          {"cmd/stellar"},
 	"github.com/pelletier/go-toml/v2": {"internal/config", "internal/testx/broken"},
 	"github.com/coreos/go-systemd/":   {"internal/health"},
 	"github.com/containernetworking/": {"internal/cniplugin"},
 	"golang.org/x/text":               {"internal/input"},
-	"github.com/miekg/dns":            {"internal/names", "cmd/stellar"},
+	"github.com/miekg/dns":            {"internal/names", "internal/resolvconf", "cmd/stellar"},
 	"github.com/boombuler/barcode":    {"cmd/stellar"},
 }
 
@@ -173,7 +177,7 @@ func TestImportMap(t *testing.T) {
 		name := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 		for _, imp := range p.Imports {
 			if own, ok := strings.CutPrefix(imp, module+"/"); ok {
-				if own == failpoints && pure[name] == nil {
+				if slices.Contains(common, own) && pure[name] == nil {
 					continue
 				}
 				if !slices.Contains(may[name], own) {
@@ -188,6 +192,39 @@ func TestImportMap(t *testing.T) {
 			}
 			if slices.Contains(pure[name], imp) {
 				t.Errorf("%s imports %s, but is pure", name, imp)
+			}
+		}
+	}
+}
+
+// required lists the libraries that the project is built on, with the packages that must
+// import them in the program, not only in tests.
+var required = map[string][]string{
+	"github.com/containerd/containerd/api": {"events"},
+	"github.com/containerd/typeurl/v2":     {"events"},
+	"github.com/hashicorp/raft":            {"raftstore"},
+	"github.com/hashicorp/raft-boltdb/v2":  {"raftstore"},
+	"github.com/vishvananda/netlink":       {"internal/diagnose/check", "netsetup", "routes", "routes/tunnel"},
+	"github.com/vishvananda/netns":         {"internal/nsx", "netsetup", "routes"},
+}
+
+func TestRequiredLibraries(t *testing.T) {
+	imports := map[string][]string{}
+	for _, p := range packages(t) {
+		imports[strings.TrimPrefix(p.ImportPath, module+"/")] = p.Imports
+	}
+	out, err := exec.Command("go", "list", "-tags", "hashicorpmetrics", "-deps", module+"/cmd/stellar").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	linked := strings.Fields(string(out))
+	for library, users := range required {
+		for _, user := range users {
+			if !slices.ContainsFunc(imports[user], func(imp string) bool { return imp == library || strings.HasPrefix(imp, library+"/") }) {
+				t.Errorf("%s does not import %s", user, library)
+			}
+			if !slices.Contains(linked, module+"/"+user) {
+				t.Errorf("cmd/stellar does not link %s", user)
 			}
 		}
 	}
