@@ -62,5 +62,5 @@ nav:
       - "23 Filters against forged packets, and no flooding": adr/0023-nobody-speaks-for-another.md
       - "24 Three servers vote, and followers read the log": adr/0024-a-follower-is-sent-the-log.md
       - "25 Networks are kept apart on the IP layer": adr/0025-networks-are-apart-on-the-ip-layer.md
-      - "26. Netlink through the library": adr/0026-netlink-through-the-library.md
+      - "26 Netlink through the library": adr/0026-netlink-through-the-library.md
   - Dependencies: dependencies.md

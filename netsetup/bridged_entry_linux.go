@@ -58,7 +58,7 @@ func (b *bridged) entries(c *nlx.Conn, ports []port) error {
 // look lists what bridge and host know. stale are addresses of neighbours that we
 // made for endpoints that are gone: an Attach is admitted before it makes its own.
 func (b *bridged) look(c *nlx.Conn, ports []port, bridge int) (have map[int]plugged, stale []netip.Addr, err error) {
-	table, err := c.FDB()
+	table, err := c.Neighbours(unix.AF_BRIDGE)
 	if err != nil {
 		return nil, nil, err
 	}

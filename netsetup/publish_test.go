@@ -416,8 +416,8 @@ func TestOthersAnswers(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		var flows []nlx.Flow
-		if err := b.host.Do(func() (err error) { flows, err = conn.Flows(); return err }); err != nil {
+		flows, err := conn.Flows()
+		if err != nil {
 			t.Fatal(err)
 		}
 		for _, f := range flows {

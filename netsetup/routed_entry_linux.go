@@ -127,7 +127,7 @@ func listEntries(c *nlx.Conn, ports []port) ([]entry, error) {
 	if err != nil {
 		return nil, err
 	}
-	neighbours, err := c.Neighbours()
+	neighbours, err := c.Neighbours(unix.AF_INET)
 	if err != nil {
 		return nil, err
 	}

@@ -256,7 +256,8 @@ func (r *routed) notice(w *watch, typ uint16, body []byte) (done bool) {
 			r.neighbour(w, typ, e)
 		}
 	case unix.RTM_NEWNETCONF:
-		if p, ok := r.n.table.at(nlx.ParseNetconf(body).Index); ok {
+		index, _ := nlx.ParseNetconf(body)
+		if p, ok := r.n.table.at(index); ok {
 			w.suspect(p)
 		}
 	default:

@@ -180,21 +180,14 @@ func (n *Network) syncFilterLocked() error {
 // routers returns the interfaces that forward by somebody else's doing, sorted: neither
 // ours nor those that we opened.
 func (n *Network) routers(c *nlx.Conn, opened []string) ([]string, error) {
-	indexes, err := c.ForwardingLinks()
-	if err != nil {
-		return nil, err
-	}
-	indexes = slices.DeleteFunc(indexes, func(i int) bool {
-		_, ours := n.table.at(i)
-		return ours || i == loIndex
-	})
-	links, err := existingLinks(c, indexes)
+	links, err := c.LinkList()
 	if err != nil {
 		return nil, err
 	}
 	var out []string
 	for _, l := range links {
-		if l.Group != linkGroup && !slices.Contains(opened, l.Name) {
+		_, ours := n.table.at(l.Index)
+		if l.IPv4[nlx.ConfForwarding] != 0 && !ours && l.Index != loIndex && l.Group != linkGroup && !slices.Contains(opened, l.Name) {
 			out = append(out, l.Name)
 		}
 	}

@@ -107,8 +107,8 @@ func (n *Network) accept(sides []side, networks *realms) (rules []string) {
 
 // forwarding: somebody has switched it on or off for an interface that is not ours.
 func (w *watch) forwarding(body []byte) {
-	conf := nlx.ParseNetconf(body)
-	if _, ours := w.n.table.at(conf.Index); conf.HasForwarding && !ours {
+	index, forwarding := nlx.ParseNetconf(body)
+	if _, ours := w.n.table.at(index); forwarding && !ours {
 		w.note(func(s *news) { s.uplinks = true })
 	}
 }

@@ -77,12 +77,12 @@ func (f *fakeFIB) apply(a action) error {
 	return nil
 }
 
-func (f *fakeFIB) name(index int) string              { return ethName(index) }
-func (f *fakeFIB) noRedirects(_, _ string) error      { return nil }
-func (f *fakeFIB) ReversePathFilter(int) (int, error) { return 1, nil }
-func (f *fakeFIB) forget()                            {}
-func (f *fakeFIB) foreign() (out []nlx.Route)         { return filter(f.rs, false) }
-func (f *fakeFIB) ours() (out []nlx.Route)            { return filter(f.rs, true) }
+func (f *fakeFIB) name(index int) string         { return ethName(index) }
+func (f *fakeFIB) noRedirects(_, _ string) error { return nil }
+func (f *fakeFIB) rpFilter(string) (int, error)  { return 1, nil }
+func (f *fakeFIB) forget()                       {}
+func (f *fakeFIB) foreign() (out []nlx.Route)    { return filter(f.rs, false) }
+func (f *fakeFIB) ours() (out []nlx.Route)       { return filter(f.rs, true) }
 
 func filter(rs []nlx.Route, our bool) (out []nlx.Route) {
 	for _, r := range rs {

@@ -13,9 +13,9 @@ import (
 type fib interface {
 	Routes() ([]nlx.Route, error)
 	LookupRoute(nlx.Query) (nlx.Lookup, error)
-	ReversePathFilter(index int) (int, error)
 	change(action) error
 	name(index int) string
+	rpFilter(device string) (int, error)
 	noRedirects(device, what string) error
 	forget()
 }
@@ -196,7 +196,7 @@ func (t table) apply(a action) {
 func (r *round) conditions(w Wants, goals []goal, have table) []Condition {
 	out := append(carriers(goals), overlaps(w, goals, have, r.k.name)...)
 	if index, nodes := asymmetric(w, goals, r.answers); len(nodes) > 0 {
-		if v, err := r.k.ReversePathFilter(index); err != nil {
+		if v, err := r.k.rpFilter(r.k.name(index)); err != nil {
 			r.m.log.Debug("rp_filter is not known", "err", err)
 		} else if v == rpStrict {
 			out = append(out, strictFilter(w, r.k.name(index), nodes))

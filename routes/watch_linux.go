@@ -57,7 +57,7 @@ func (v *view) matters(typ uint16, body []byte) bool {
 		msg := nl.DeserializeIfInfomsg(body) // the header suffices, and containers cause many
 		return v.linkMatters(int(msg.Index), typ == unix.RTM_NEWLINK && msg.Flags&running == running)
 	case unix.RTM_NEWNETCONF:
-		index := nlx.ParseNetconf(body).Index
+		index, _ := nlx.ParseNetconf(body)
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		_, uplink := v.uplinks[index]

@@ -153,7 +153,7 @@ var owners = map[string][]string{
 		"netsetup", "netsetup/ports", "routes", "routes/tunnel",
 	},
 	"github.com/chromedp/":            {}, // browser tests alone
-	"github.com/mdlayher/netlink":     {"internal/rules"},
+	"github.com/mdlayher/":            {"internal/inuse", "internal/rules"},
 	"github.com/prometheus/procfs":    {"agent", "events", "internal/diagnose/check", "internal/hold", "internal/procfs", "internal/testx"},
 	"github.com/google/nftables":      {"internal/rules"},
 	"connectrpc.com/connect":          {"api/stellar/v1/stellarv1connect", "api/stellar/peer/v1/peerv1connect", "api/internal/rpc", "api/server", "api/client", "api/peerapi"},

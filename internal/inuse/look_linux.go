@@ -4,8 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/vishvananda/netns"
@@ -22,6 +25,8 @@ const (
 	lately = time.Hour
 	// most bounds the addresses that the kernel is asked about.
 	most = 4096
+	// maxFlows is the largest conntrack table that is listed: a busy router's is 100 MB.
+	maxFlows = 50_000
 )
 
 // resolvers are the files with name servers, below the root. The second and third have
@@ -110,6 +115,15 @@ func (l *look) sockets() error {
 // forwarded are the connections of guests, such as virtual machines and containers, of
 // whom the host's sockets know nothing; and who calls this host and gets no answer.
 func (l *look) forwarded() error {
+	count, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
+	if errors.Is(err, os.ErrNotExist) {
+		return nil // the kernel tracks nothing
+	}
+	if n, err := strconv.Atoi(strings.TrimSpace(string(count))); err != nil || n == 0 {
+		return err
+	} else if n > maxFlows {
+		return fmt.Errorf("too many tracked connections to list: %d", n)
+	}
 	conn, err := nlx.Dial(netns.None(), unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
@@ -142,18 +156,13 @@ func (l *look) guest(a netip.Addr) bool {
 }
 
 func (l *look) recent() error {
-	conn, err := nlx.Dial(netns.None(), unix.NETLINK_GENERIC)
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	list, err := conn.RecentPeers()
+	list, err := recentPeers()
 	if err != nil {
 		return err
 	}
 	for _, r := range list {
-		if r.Age < lately && slices.Contains(l.own, r.Local) {
-			l.add(Use{Addr: r.Remote, Live: false, How: fmt.Sprintf("a connection %s ago", r.Age.Round(time.Second))})
+		if r.age < lately && slices.Contains(l.own, r.local) {
+			l.add(Use{Addr: r.remote, Live: false, How: fmt.Sprintf("a connection %s ago", r.age.Round(time.Second))})
 		}
 	}
 	return nil
@@ -161,7 +170,7 @@ func (l *look) recent() error {
 
 // neighbours answer on a link, also where only a default route leads to it.
 func (l *look) neighbours() error {
-	list, err := l.conn.Neighbours()
+	list, err := l.conn.Neighbours(unix.AF_INET)
 	if err != nil {
 		return err
 	}

@@ -201,7 +201,7 @@ func FuzzParse(f *testing.F) {
 		}
 		parseRule(slices.Concat(route, b))
 		parseFlow(slices.Concat(conntrackMsg().Serialize(), b))
-		ParseNetconf(slices.Concat(netconfMsg().Serialize(), b))
+		ParseNetconf(slices.Concat(make([]byte, netconfHeader), b))
 		new(Link).parsePort(b)
 		new(IPv4Conf).parse(b)
 	})

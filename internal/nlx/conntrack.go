@@ -5,10 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
@@ -18,13 +15,9 @@ import (
 // the whole table in memory, which is gigabytes on a busy router. The calls here need a
 // connection of unix.NETLINK_NETFILTER.
 
-const (
-	// maxFlows is the largest table that Flows lists.
-	maxFlows = 50_000
-	// maxPortFilters is the number of ports up to which the kernel filters each: a filtered
-	// dump costs a tenth of a full one.
-	maxPortFilters = 4
-)
+// maxPortFilters is the number of ports up to which the kernel filters each: a filtered dump
+// costs a tenth of a full one.
+const maxPortFilters = 4
 
 // Constants of linux/netfilter/nfnetlink_conntrack.h and nf_conntrack_common.h.
 const (
@@ -40,9 +33,6 @@ const (
 	ipsSeenReply     = 1 << 1
 )
 
-// ErrTooMany is returned by Flows for a table of more than 50,000 connections.
-var ErrTooMany = errors.New("too many tracked connections to list")
-
 // Flow is a tracked IPv4 connection.
 type Flow struct {
 	Src, Dst netip.AddrPort // of the original direction
@@ -54,18 +44,8 @@ type Flow struct {
 	TCPState uint8 // nl.TCP_CONNTRACK_…; 0 for other protocols
 }
 
-// Flows returns the tracked IPv4 connections; none if the kernel tracks nothing. The calling
-// thread must be in the connection's namespace.
+// Flows returns the tracked IPv4 connections.
 func (c *Conn) Flows() ([]Flow, error) {
-	text, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	if n, err := strconv.Atoi(strings.TrimSpace(string(text))); err != nil || n == 0 {
-		return nil, err
-	} else if n > maxFlows {
-		return nil, fmt.Errorf("%w: %d", ErrTooMany, n)
-	}
 	flows, err := dump(c, parseFlow, ctGet, conntrackMsg())
 	if err != nil {
 		return nil, fmt.Errorf("list tracked connections: %w", err)

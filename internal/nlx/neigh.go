@@ -13,20 +13,12 @@ import (
 // ndaProtocol is NDA_PROTOCOL of linux/neighbour.h.
 const ndaProtocol = 12
 
-// Neighbours returns the IPv4 neighbours of all interfaces.
-func (c *Conn) Neighbours() ([]netlink.Neigh, error) {
-	list, err := Dump(func() ([]netlink.Neigh, error) { return c.NeighList(0, unix.AF_INET) })
+// Neighbours returns the neighbours of all interfaces for unix.AF_INET, and the forwarding
+// databases of all bridges for unix.AF_BRIDGE.
+func (c *Conn) Neighbours(family int) ([]netlink.Neigh, error) {
+	list, err := Dump(func() ([]netlink.Neigh, error) { return c.NeighList(0, family) })
 	if err != nil {
 		return nil, fmt.Errorf("list neighbours: %w", err)
-	}
-	return list, nil
-}
-
-// FDB returns the forwarding databases of all bridges.
-func (c *Conn) FDB() ([]netlink.Neigh, error) {
-	list, err := Dump(func() ([]netlink.Neigh, error) { return c.NeighList(0, unix.AF_BRIDGE) })
-	if err != nil {
-		return nil, fmt.Errorf("list FDB entries: %w", err)
 	}
 	return list, nil
 }
@@ -53,7 +45,7 @@ type MarkedNeigh struct {
 	Protocol uint8
 }
 
-// MarkedNeighbours is Neighbours with their protocols.
+// MarkedNeighbours returns the IPv4 neighbours with their protocols.
 func (c *Conn) MarkedNeighbours() ([]MarkedNeigh, error) {
 	list, err := dump(c, func(b []byte) (MarkedNeigh, bool) {
 		n, err := netlink.NeighDeserialize(b)

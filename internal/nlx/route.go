@@ -69,6 +69,30 @@ func routeOf(in netlink.Route) Route {
 	return r
 }
 
+// RouteAdd, RouteReplace and RouteDel are the Handle's calls, which on a 32-bit machine drop a
+// metric of 2^31 or more: it is a negative Priority there. Such a route must have no next hop.
+func (c *Conn) RouteAdd(r *netlink.Route) error {
+	return c.changeRoute(c.Handle.RouteAdd, unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, r)
+}
+
+func (c *Conn) RouteReplace(r *netlink.Route) error {
+	return c.changeRoute(c.Handle.RouteReplace, unix.RTM_NEWROUTE, unix.NLM_F_CREATE|unix.NLM_F_REPLACE, r)
+}
+
+func (c *Conn) RouteDel(r *netlink.Route) error {
+	return c.changeRoute(c.Handle.RouteDel, unix.RTM_DELROUTE, 0, r)
+}
+
+func (c *Conn) changeRoute(typed func(*netlink.Route) error, typ, flags int, r *netlink.Route) error {
+	if r.Priority >= 0 {
+		return typed(r)
+	}
+	dst, msg := Prefix(r.Dst), nl.NewRtMsg()
+	msg.Family, msg.Dst_len, msg.Tos = unix.AF_INET, uint8(dst.Bits()), uint8(r.Tos)
+	msg.Protocol, msg.Scope, msg.Type = uint8(r.Protocol), uint8(r.Scope), uint8(r.Type)
+	return c.change(typ, flags, msg, nl.NewRtAttr(unix.RTA_DST, dst.Addr().AsSlice()), nl.NewRtAttr(unix.RTA_PRIORITY, nl.Uint32Attr(uint32(r.Priority))))
+}
+
 // RouteTable returns the IPv4 routes of a table in the kernel's order: of several with one
 // destination, TOS and metric, the first is in use. unix.RT_TABLE_UNSPEC is all tables.
 func (c *Conn) RouteTable(table int) ([]netlink.Route, error) {

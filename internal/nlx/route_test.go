@@ -41,7 +41,7 @@ func TestRoutes(t *testing.T) {
 		{"metric and tos", "172.16.4.0/22 tos 0x10 via 192.0.2.9 proto 147 metric 7", with(func(r *Route) { r.Metric, r.TOS = 7, 16 })},
 		{"on link", "172.16.4.0/22 dev eth0 proto 147", with(func(r *Route) { r.Via, r.Routed, r.Scope = netip.Addr{}, false, unix.RT_SCOPE_LINK })},
 		{"unreachable", "unreachable 172.16.4.0/22 proto 147", Route{Type: unix.RTN_UNREACHABLE, Protocol: 147}},
-		{"largest metric", "172.16.4.0/22 via 192.0.2.9 proto 147 metric 4294967295", with(func(r *Route) { r.Metric = 1<<32 - 1 })},
+		{"largest metric", "unreachable 172.16.4.0/22 proto 147 metric 4294967295", Route{Type: unix.RTN_UNREACHABLE, Protocol: 147, Metric: 1<<32 - 1}},
 		{"mtu", "172.16.4.0/22 via 192.0.2.9 proto 147 mtu 1000", with(func(r *Route) { r.MTU = 1000 })},
 		{"another metric", "172.16.4.0/22 via 192.0.2.9 proto 147 window 1000", with(func(r *Route) { r.Extended = true })},
 		{"source", "172.16.4.0/22 via 192.0.2.9 proto 147 src 192.0.2.1", with(func(r *Route) { r.Src = netip.MustParseAddr("192.0.2.1") })},
@@ -79,6 +79,7 @@ func TestRoutes(t *testing.T) {
 			continue
 		}
 		route := tt.want.Netlink()
+		route.Priority = int(int32(route.Priority)) // as on a 32-bit machine
 		must(t, c.RouteAdd(route))
 		if got := ours(t, c); len(got) != 1 || got[0] != tt.want {
 			t.Errorf("%s, made here: %+v", tt.name, got)
@@ -187,28 +188,6 @@ func TestLookupKinds(t *testing.T) {
 	host.Run(t, "ip", "route", "add", "192.0.2.9", "via", "192.0.2.254", "table", "77")
 	if got, err := c.LookupRoute(onLink); err != nil || got.Via != router {
 		t.Errorf("by a rule: %+v, %v", got, err)
-	}
-}
-
-func TestReversePathFilter(t *testing.T) {
-	t.Parallel()
-	host := testx.NewLAN(t, 1).Hosts[0]
-	c := dial(t, host, unix.NETLINK_ROUTE)
-	eth0, err := c.LinkByName("eth0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, tt := range []struct {
-		all, own string
-		want     int
-	}{{"0", "0", 0}, {"0", "1", 1}, {"1", "0", 1}, {"1", "2", 2}, {"2", "1", 2}} {
-		host.Run(t, "sysctl", "-q", "net.ipv4.conf.all.rp_filter="+tt.all, "net.ipv4.conf.eth0.rp_filter="+tt.own)
-		if got, err := c.ReversePathFilter(eth0.Index); err != nil || got != tt.want {
-			t.Errorf("all %s, own %s: %d, %v; want %d", tt.all, tt.own, got, err, tt.want)
-		}
-	}
-	if _, err := c.ReversePathFilter(99); err == nil {
-		t.Error("no error for an interface that does not exist")
 	}
 }
 

@@ -65,7 +65,7 @@ bridge fdb add 02:00:00:00:00:03 dev v1 master static
 	if err != nil {
 		t.Fatal(err)
 	}
-	neighbours, err := c.Neighbours()
+	neighbours, err := c.Neighbours(unix.AF_INET)
 	if err != nil || !slices.ContainsFunc(neighbours, func(n netlink.Neigh) bool {
 		return IP(n.IP) == netip.MustParseAddr("192.0.2.2") && n.HardwareAddr.String() == "02:00:00:00:00:02" && n.State == unix.NUD_PERMANENT
 	}) {
@@ -75,7 +75,7 @@ bridge fdb add 02:00:00:00:00:03 dev v1 master static
 	if err != nil {
 		t.Fatal(err)
 	}
-	entries, err := c.FDB()
+	entries, err := c.Neighbours(unix.AF_BRIDGE)
 	if err != nil || !slices.ContainsFunc(entries, func(n netlink.Neigh) bool {
 		return n.MasterIndex == br.Index && n.LinkIndex == v0.ParentIndex && n.HardwareAddr.String() == "02:00:00:00:00:03" && n.State&unix.NUD_NOARP != 0
 	}) {

@@ -208,7 +208,7 @@ func hardware(ctx context.Context, index int, a netip.Addr) (net.HardwareAddr, e
 	}
 	defer c.Close()
 	for {
-		list, err := c.Neighbours()
+		list, err := c.Neighbours(unix.AF_INET)
 		if err != nil {
 			return nil, err
 		}

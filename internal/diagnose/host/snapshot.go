@@ -30,8 +30,8 @@ func Read(c *nlx.Conn) (s Snapshot, err error) {
 	s.Addrs, errs[1] = c.Addrs()
 	s.Tables, errs[2] = c.AllRoutes()
 	s.Rules, errs[3] = c.PolicyRules()
-	s.Neighbours, errs[4] = c.Neighbours()
-	s.Entries, errs[5] = c.FDB()
+	s.Neighbours, errs[4] = c.Neighbours(unix.AF_INET)
+	s.Entries, errs[5] = c.Neighbours(unix.AF_BRIDGE)
 	return s, errors.Join(errs[:]...)
 }
 

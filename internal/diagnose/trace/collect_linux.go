@@ -285,7 +285,7 @@ func (k *collector) wire(ctx context.Context) error {
 		h.Answers = ofOneMachine(h.Answers, own)
 	}
 	var err error
-	if k.Neighbours, err = k.conn.Neighbours(); err != nil { // which the answers may have changed
+	if k.Neighbours, err = k.conn.Neighbours(unix.AF_INET); err != nil { // which the answers may have changed
 		return err
 	}
 	h.Hop = k.neigh(uplink.Name, h.HopAddr)

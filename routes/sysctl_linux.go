@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"strconv"
 
 	"stellar.io/stellar/internal/nsx"
 )
@@ -22,8 +23,8 @@ const (
 // noRedirects switches one of the two off for a device; "all" is for what the kernel sends by
 // any device, where it is on if either is.
 func (k *kernel) noRedirects(device, what string) error {
-	path := "/proc/sys/net/ipv4/conf/" + device + "/" + what
-	off := func() error {
+	path := confPath(device, what)
+	return k.inNamespace(func() error {
 		now, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) { // the device has gone
 			return nil
@@ -35,9 +36,34 @@ func (k *kernel) noRedirects(device, what string) error {
 			return fmt.Errorf("redirects on %s: %w", device, err)
 		}
 		return nil
-	}
+	})
+}
+
+// rpFilter returns the rp_filter in force on a device (0 off, 1 strict, 2 loose): the larger of
+// its own and that of "all".
+func (k *kernel) rpFilter(device string) (value int, err error) {
+	err = k.inNamespace(func() error {
+		for _, name := range []string{"all", device} {
+			text, err := os.ReadFile(confPath(name, "rp_filter"))
+			if err != nil {
+				return err
+			}
+			n, err := strconv.Atoi(string(bytes.TrimSpace(text)))
+			if err != nil {
+				return fmt.Errorf("rp_filter of %s: %w", name, err)
+			}
+			value = max(value, n)
+		}
+		return nil
+	})
+	return value, err
+}
+
+func confPath(device, name string) string { return "/proc/sys/net/ipv4/conf/" + device + "/" + name }
+
+func (k *kernel) inNamespace(fn func() error) error {
 	if !k.namespace.IsOpen() {
-		return off()
+		return fn()
 	}
-	return nsx.Do(k.namespace, off)
+	return nsx.Do(k.namespace, fn)
 }
