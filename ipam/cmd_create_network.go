@@ -17,7 +17,8 @@ type CreateNetwork struct {
 	Prefix     netip.Prefix
 	SubnetBits int
 	Internal   bool
-	Namespaces string // as in Access
+	Namespaces string    // as in Access
+	AllowFrom  AllowFrom // empty: not set, which allows any source
 }
 
 func (c CreateNetwork) apply(t *tx) Result {
@@ -32,9 +33,13 @@ func (c CreateNetwork) apply(t *tx) Result {
 	if err := ValidatePlan(c.Prefix, c.SubnetBits); err != nil {
 		return Result{Err: err}
 	}
+	if err := c.AllowFrom.validate(); err != nil {
+		return Result{Err: err}
+	}
 	if n, ok := t.networks.get(c.Name); ok {
 		a := t.Access(c.Name)
-		if n.Prefix == c.Prefix && n.SubnetBits == c.SubnetBits && a.Internal == c.Internal && a.Namespaces == c.Namespaces {
+		if n.Prefix == c.Prefix && n.SubnetBits == c.SubnetBits && a.Internal == c.Internal && a.Namespaces == c.Namespaces &&
+			t.sameAllowFrom(c.Name, c.AllowFrom) {
 			return Result{}
 		}
 		return Result{Err: fmt.Errorf("%s has %s: %w", c.Name, n.Prefix, ErrNetworkExists)}
@@ -50,6 +55,7 @@ func (c CreateNetwork) apply(t *tx) Result {
 	if count := n.SubnetCount(); uint64(len(members)) > uint64(count) {
 		return Result{Err: fmt.Errorf("%s has %d subnets of /%d for %d nodes: %w", c.Prefix, count, c.SubnetBits, len(members), ErrNoAvailableSubnets)}
 	}
+	t.putAllowFrom(c.Name, c.AllowFrom)
 	t.putNetwork(n)
 	t.touch(Access{Network: c.Name, Internal: c.Internal, Namespaces: c.Namespaces})
 	for i, m := range members {
@@ -163,12 +169,13 @@ func (c CreateNetwork) pb() (*ipampb.Command, error) {
 	}
 	return &ipampb.Command{Kind: &ipampb.Command_CreateNetwork{CreateNetwork: &ipampb.CreateNetwork{
 		Name: c.Name, Prefix: prefixToPB(c.Prefix), SubnetBits: uint32(c.SubnetBits), Internal: c.Internal, Namespaces: c.Namespaces,
+		AllowFrom: string(c.AllowFrom),
 	}}}, nil
 }
 
 func createNetworkFromPB(m *ipampb.CreateNetwork) Command {
 	return CreateNetwork{
 		Name: m.GetName(), Prefix: prefixFromPB(m.GetPrefix()), SubnetBits: int(m.GetSubnetBits()),
-		Internal: m.GetInternal(), Namespaces: m.GetNamespaces(),
+		Internal: m.GetInternal(), Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom()),
 	}
 }

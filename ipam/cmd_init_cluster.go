@@ -14,6 +14,7 @@ type InitCluster struct {
 	Network    string
 	Prefix     netip.Prefix
 	SubnetBits int
+	AllowFrom  AllowFrom // empty: not set, which allows any source
 }
 
 func (c InitCluster) apply(t *tx) Result {
@@ -26,14 +27,18 @@ func (c InitCluster) apply(t *tx) Result {
 	if err := ValidatePlan(c.Prefix, c.SubnetBits); err != nil {
 		return Result{Err: err}
 	}
+	if err := c.AllowFrom.validate(); err != nil {
+		return Result{Err: err}
+	}
 	if t.cluster.ID != "" {
 		n, ok := t.networks.get(c.Network)
-		if t.cluster.ID == c.ClusterID && ok && n.Prefix == c.Prefix && n.SubnetBits == c.SubnetBits {
+		if t.cluster.ID == c.ClusterID && ok && n.Prefix == c.Prefix && n.SubnetBits == c.SubnetBits && t.sameAllowFrom(c.Network, c.AllowFrom) {
 			return Result{}
 		}
 		return Result{Err: fmt.Errorf("cluster %s: %w", t.cluster.ID, ErrAlreadyInitialized)}
 	}
 	t.putCluster(clusterRecord{ID: c.ClusterID, Generation: 1})
+	t.putAllowFrom(c.Network, c.AllowFrom)
 	t.putNetwork(Network{Name: c.Network, ID: 1, Prefix: c.Prefix, SubnetBits: c.SubnetBits})
 	return Result{}
 }
@@ -44,13 +49,13 @@ func (c InitCluster) pb() (*ipampb.Command, error) {
 	}
 	return &ipampb.Command{Kind: &ipampb.Command_InitCluster{InitCluster: &ipampb.InitCluster{
 		ClusterId: c.ClusterID, Network: c.Network,
-		Prefix: prefixToPB(c.Prefix), SubnetBits: uint32(c.SubnetBits),
+		Prefix: prefixToPB(c.Prefix), SubnetBits: uint32(c.SubnetBits), AllowFrom: string(c.AllowFrom),
 	}}}, nil
 }
 
 func initClusterFromPB(m *ipampb.InitCluster) Command {
 	return InitCluster{
 		ClusterID: m.GetClusterId(), Network: m.GetNetwork(),
-		Prefix: prefixFromPB(m.GetPrefix()), SubnetBits: int(m.GetSubnetBits()),
+		Prefix: prefixFromPB(m.GetPrefix()), SubnetBits: int(m.GetSubnetBits()), AllowFrom: AllowFrom(m.GetAllowFrom()),
 	}
 }

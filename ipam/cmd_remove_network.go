@@ -73,6 +73,7 @@ func (t *tx) closeNetwork(n Network) {
 		t.removeGrant(g)
 	}
 	t.access.delete(n.Name)
+	t.allowFrom.delete(n.Name)
 	t.networks.delete(n.Name)
 	delete(t.netNames, n.ID)
 	t.emit(NetworkRemoved{n})

@@ -10,13 +10,17 @@ import (
 // stays as it is. The first network always reaches out: that is refused with ErrInvalid.
 type SetNetwork struct {
 	Name       string
-	Internal   *bool  // nil: as it is
-	Namespaces string // as in Access; empty: as they are
+	Internal   *bool     // nil: as it is
+	Namespaces string    // as in Access; empty: as they are
+	AllowFrom  AllowFrom // empty: unchanged
 }
 
 func (c SetNetwork) apply(t *tx) Result {
 	n, err := t.inNetwork(c.Name)
 	if err != nil {
+		return Result{Err: err}
+	}
+	if err := c.AllowFrom.validate(); err != nil {
 		return Result{Err: err}
 	}
 	was := t.Access(c.Name)
@@ -32,7 +36,8 @@ func (c SetNetwork) apply(t *tx) Result {
 		return Result{Err: fmt.Errorf("%w: containerd namespaces %q", ErrInvalid, c.Namespaces)}
 	case a.Internal && n.First():
 		return Result{Err: fmt.Errorf("%w: %s cannot be internal, it is the cluster's own network: create another one", ErrInvalid, c.Name)}
-	case a != was:
+	}
+	if t.putAllowFrom(c.Name, c.AllowFrom) || a != was {
 		t.touch(a)
 	}
 	return Result{}
@@ -40,10 +45,10 @@ func (c SetNetwork) apply(t *tx) Result {
 
 func (c SetNetwork) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_SetNetwork{SetNetwork: &ipampb.SetNetwork{
-		Name: c.Name, Internal: c.Internal, Namespaces: c.Namespaces,
+		Name: c.Name, Internal: c.Internal, Namespaces: c.Namespaces, AllowFrom: string(c.AllowFrom),
 	}}}, nil
 }
 
 func setNetworkFromPB(m *ipampb.SetNetwork) Command {
-	return SetNetwork{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces()}
+	return SetNetwork{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom())}
 }

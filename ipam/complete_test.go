@@ -233,6 +233,8 @@ func contents(v reflect.Value) any {
 		return collect(x)
 	case *tree[string, Access]:
 		return collect(x)
+	case *tree[string, AllowFrom]:
+		return collect(x)
 	case *tree[Grant, struct{}]:
 		return collect(x)
 	}

@@ -43,7 +43,7 @@ func everyCommand() []Command {
 		RaiseGeneration{7}, EndReclaim{7}, ClaimHeld{f}, factsCmd(1), Set{SettingEncrypt, EncryptAlways},
 		SetService{f, addr, o, Service{"web", 8080, true}},
 		AddClient{f, addr, Client{"laptop", hashOf(9)}}, RemoveClient{nodeID(1), "laptop"},
-		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a"}, SetNetwork{"staging", new(bool), "team-b"},
+		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", AllowNone}, SetNetwork{"staging", new(bool), "team-b", AllowPrivate},
 		RemoveNetwork{"staging", true}, AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}}, DenyNetwork{Grant{"staging", DefaultNetwork, 0, 0}},
 	}
 }

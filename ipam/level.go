@@ -15,7 +15,7 @@ import (
 // cluster to it (Cluster.Level), for good: it is in every member's log.
 
 // Level is what this program can read and write. Level 1 is that of the first programs.
-const Level = 2
+const Level = 3
 
 // since has the level of each field, command and enum value of ipam.proto that is not of
 // level 1, by its full name: a command is a field of message Command. A test fails as
@@ -33,6 +33,10 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.Command.remove_network": 2,
 	"stellar.ipam.v1.Command.allow_network":  2,
 	"stellar.ipam.v1.Command.deny_network":   2,
+
+	"stellar.ipam.v1.InitCluster.allow_from":   allowFromLevel,
+	"stellar.ipam.v1.CreateNetwork.allow_from": allowFromLevel,
+	"stellar.ipam.v1.SetNetwork.allow_from":    allowFromLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

@@ -14,6 +14,7 @@ import "fmt"
 //     when both have the same. A subnet whose holder was removed is quarantined;
 //   - the hand-out marks, the higher ones, and the networks, but for those that were removed
 //     and whose addresses are others' by now;
+//   - each network's allowed sources, the newer ones, unless they are wider than live's;
 //   - tombstones; members of either side, as live describes them;
 //   - reservations, except on subnets that a node has by now;
 //   - tokens: used or revoked on one side is used or revoked.

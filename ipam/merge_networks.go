@@ -33,6 +33,7 @@ func (m *merger) networks() error {
 		}
 	}
 	m.access(newer, older)
+	m.allowFrom(newer, older)
 	return nil
 }
 
@@ -68,6 +69,18 @@ func (m *merger) access(newer, older *State) {
 	for g := range older.grants.all() {
 		if (revived(g.From) || revived(g.To)) && m.has(older, g.From) && m.has(older, g.To) {
 			m.out.grants.set(g, struct{}{})
+		}
+	}
+}
+
+// allowFrom takes each network's allowed sources from the newer side, or from the older one if
+// only that has set them. It never allows a source that the live state refuses.
+func (m *merger) allowFrom(newer, older *State) {
+	for _, s := range [...]*State{older, newer} {
+		for name, a := range s.allowFrom.all() {
+			if m.has(s, name) && (!m.has(m.live, name) || !a.widerThan(m.live.AllowFrom(name))) {
+				m.out.allowFrom.set(name, a)
+			}
 		}
 	}
 }

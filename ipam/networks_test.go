@@ -180,13 +180,14 @@ func TestFreePrefix(t *testing.T) {
 func drawNetworks(t *rapid.T, s *State) Command {
 	name := func() string { return rapid.SampledFrom([]string{"a", "b", "c", DefaultNetwork}).Draw(t, "name") }
 	grant := Grant{name(), name(), rapid.SampledFrom([]uint8{0, 1, 6}).Draw(t, "protocol"), rapid.SampledFrom([]uint16{0, 0, 80}).Draw(t, "port")}
+	allow := rapid.SampledFrom([]AllowFrom{"", "", AllowAny, AllowNone, AllowPrivate, "10.0.0.0/8", "private,203.0.113.0/24", "Private"}).Draw(t, "allow from")
 	switch rapid.IntRange(0, 12).Draw(t, "networks") {
 	case 0, 1, 2:
 		p := mustPrefix(rapid.SampledFrom([]string{"192.168.0.0/24", "192.168.3.0/24", "192.168.2.0/23", "10.1.0.0/24", "10.1.0.0/23", "192.0.2.0/24"}).Draw(t, "prefix"))
-		return CreateNetwork{name(), p, rapid.SampledFrom([]int{26, 27}).Draw(t, "bits"), rapid.Bool().Draw(t, "internal"), "default"}
+		return CreateNetwork{name(), p, rapid.SampledFrom([]int{26, 27}).Draw(t, "bits"), rapid.Bool().Draw(t, "internal"), "default", allow}
 	case 3:
 		internal := rapid.Bool().Draw(t, "internal")
-		return SetNetwork{name(), &internal, rapid.SampledFrom([]string{"", "x", "*", "b a"}).Draw(t, "namespaces")}
+		return SetNetwork{name(), &internal, rapid.SampledFrom([]string{"", "x", "*", "b a"}).Draw(t, "namespaces"), allow}
 	case 4:
 		return RemoveNetwork{name(), rapid.Bool().Draw(t, "force")}
 	case 5:
@@ -231,7 +232,13 @@ func TestNetworksStaySound(t *testing.T) {
 				backup = restored
 			}
 		}
-		merged(t, backup, s)
-		merged(t, s, backup)
+		for _, side := range [][2]*State{{backup, s}, {s, backup}} {
+			out, live := merged(t, side[0], side[1]), side[1]
+			for name, n := range live.networks.all() {
+				if kept, _ := out.Network(name); kept.ID == n.ID && out.AllowFrom(name).widerThan(live.AllowFrom(name)) {
+					t.Fatalf("restore widens %s from %s to %s", name, live.AllowFrom(name), out.AllowFrom(name))
+				}
+			}
+		}
 	})
 }

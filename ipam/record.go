@@ -19,9 +19,10 @@ const (
 	tagFacts
 	tagSetting
 	tagService
-	tagClient = 14
-	tagAccess = 15
-	tagGrant  = 16
+	tagClient    = 14
+	tagAccess    = 15
+	tagGrant     = 16
+	tagAllowFrom = 17
 )
 
 func (e *encoder) cluster(c clusterRecord) {

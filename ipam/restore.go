@@ -117,6 +117,8 @@ func (l *loader) record(tag byte, d *decoder) error {
 		return s.access.add(a.Network, a)
 	case tagGrant:
 		return s.grants.add(d.grant(), struct{}{})
+	case tagAllowFrom:
+		return s.allowFrom.add(d.text(), AllowFrom(d.text()))
 	}
 	return fmt.Errorf("record of unknown kind %d", tag)
 }

@@ -29,6 +29,7 @@ func (s *State) Snapshot() *Snapshot {
 		clients:      s.clients.snapshot(),
 		access:       s.access.snapshot(),
 		grants:       s.grants.snapshot(),
+		allowFrom:    s.allowFrom.snapshot(),
 	}}
 }
 
@@ -98,6 +99,7 @@ func (t *tables) encode(piece func([]byte) error) error {
 	encodeTable(w, tagClient, &t.clients, func(_ string, c Client) { w.client(c) })
 	encodeTable(w, tagAccess, &t.access, func(_ string, a Access) { w.access(a) })
 	encodeTable(w, tagGrant, &t.grants, func(g Grant, _ struct{}) { w.grant(g) })
+	encodeTable(w, tagAllowFrom, &t.allowFrom, func(network string, a AllowFrom) { w.text(network); w.text(string(a)) })
 	w.flush(1)
 	return w.err
 }

@@ -30,6 +30,7 @@ type tables struct {
 	clients      tree[string, Client]
 	access       tree[string, Access]
 	grants       tree[Grant, struct{}]
+	allowFrom    tree[string, AllowFrom] // by network
 }
 
 // clusterRecord is the part of Cluster that is not kept in a table of its own.
@@ -90,6 +91,7 @@ func newTables() tables {
 		clients:      newTree[string, Client](compareString[string]),
 		access:       newTree[string, Access](compareString[string]),
 		grants:       newTree[Grant, struct{}](compareGrants),
+		allowFrom:    newTree[string, AllowFrom](compareString[string]),
 	}
 }
 

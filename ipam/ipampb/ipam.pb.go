@@ -1141,6 +1141,7 @@ type InitCluster struct {
 	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
 	Prefix        *Prefix                `protobuf:"bytes,3,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	SubnetBits    uint32                 `protobuf:"varint,4,opt,name=subnet_bits,json=subnetBits,proto3" json:"subnet_bits,omitempty"`
+	AllowFrom     string                 `protobuf:"bytes,5,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"` // canonical; empty: any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1201,6 +1202,13 @@ func (x *InitCluster) GetSubnetBits() uint32 {
 		return x.SubnetBits
 	}
 	return 0
+}
+
+func (x *InitCluster) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
 }
 
 type RegisterNode struct {
@@ -2621,7 +2629,8 @@ type CreateNetwork struct {
 	Prefix        *Prefix                `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	SubnetBits    uint32                 `protobuf:"varint,3,opt,name=subnet_bits,json=subnetBits,proto3" json:"subnet_bits,omitempty"`
 	Internal      bool                   `protobuf:"varint,4,opt,name=internal,proto3" json:"internal,omitempty"`
-	Namespaces    string                 `protobuf:"bytes,5,opt,name=namespaces,proto3" json:"namespaces,omitempty"` // a space between two
+	Namespaces    string                 `protobuf:"bytes,5,opt,name=namespaces,proto3" json:"namespaces,omitempty"`                // a space between two
+	AllowFrom     string                 `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"` // canonical; empty: any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2691,11 +2700,19 @@ func (x *CreateNetwork) GetNamespaces() string {
 	return ""
 }
 
+func (x *CreateNetwork) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
+}
+
 type SetNetwork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Internal      *bool                  `protobuf:"varint,2,opt,name=internal,proto3,oneof" json:"internal,omitempty"`
-	Namespaces    string                 `protobuf:"bytes,3,opt,name=namespaces,proto3" json:"namespaces,omitempty"` // a space between two; empty: as they are
+	Namespaces    string                 `protobuf:"bytes,3,opt,name=namespaces,proto3" json:"namespaces,omitempty"`                // a space between two; empty: as they are
+	AllowFrom     string                 `protobuf:"bytes,4,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"` // canonical; empty: unchanged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2747,6 +2764,13 @@ func (x *SetNetwork) GetInternal() bool {
 func (x *SetNetwork) GetNamespaces() string {
 	if x != nil {
 		return x.Namespaces
+	}
+	return ""
+}
+
+func (x *SetNetwork) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
 	}
 	return ""
 }
@@ -3219,14 +3243,16 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12/\n" +
 	"\x06prefix\x18\x02 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12,\n" +
-	"\x05epoch\x18\x04 \x01(\v2\x16.stellar.ipam.v1.EpochR\x05epoch\"\x98\x01\n" +
+	"\x05epoch\x18\x04 \x01(\v2\x16.stellar.ipam.v1.EpochR\x05epoch\"\xb7\x01\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x18\n" +
 	"\anetwork\x18\x02 \x01(\tR\anetwork\x12/\n" +
 	"\x06prefix\x18\x03 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\x12\x1f\n" +
 	"\vsubnet_bits\x18\x04 \x01(\rR\n" +
-	"subnetBits\"\xdf\x01\n" +
+	"subnetBits\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\x05 \x01(\tR\tallowFrom\"\xdf\x01\n" +
 	"\fRegisterNode\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
@@ -3338,7 +3364,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\fR\x03key\"6\n" +
 	"\fRemoveClient\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\xb1\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xd0\x01\n" +
 	"\rCreateNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x06prefix\x18\x02 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\x12\x1f\n" +
@@ -3347,14 +3373,18 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\binternal\x18\x04 \x01(\bR\binternal\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x05 \x01(\tR\n" +
-	"namespaces\"n\n" +
+	"namespaces\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\x06 \x01(\tR\tallowFrom\"\x8d\x01\n" +
 	"\n" +
 	"SetNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\binternal\x18\x02 \x01(\bH\x00R\binternal\x88\x01\x01\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x03 \x01(\tR\n" +
-	"namespacesB\v\n" +
+	"namespaces\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\x04 \x01(\tR\tallowFromB\v\n" +
 	"\t_internal\"9\n" +
 	"\rRemoveNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
