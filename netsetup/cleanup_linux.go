@@ -92,7 +92,7 @@ func (n *Network) cleanForwarding(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(n.filter.Remove(), n.walls.Remove()); err != nil {
+	if err := errors.Join(n.filter.Remove(), n.walls.Remove(), n.ingress.remove()); err != nil {
 		return err
 	}
 	n.built.Store(&realms{network: n.cfg.Network})

@@ -69,12 +69,13 @@ type Network struct {
 	watching atomic.Bool              // Run receives link notifications
 	ways     atomic.Pointer[[]string] // as planWays says; nil: nobody has looked
 
-	remove *batcher[int]        // deletes host links by index
-	flush  *batcher[netip.Addr] // forgets what the kernel remembers of an address
-	rules  *rules.Keeper
-	guard  *guard
-	ports  atomic.Pointer[ports.Publisher] // nil: nobody has published anything yet
-	moved  chan struct{}                   // Run is to call forgetMoved
+	remove  *batcher[int]        // deletes host links by index
+	flush   *batcher[netip.Addr] // forgets what the kernel remembers of an address
+	rules   *rules.Keeper
+	guard   *guard
+	ingress ingress
+	ports   atomic.Pointer[ports.Publisher] // nil: nobody has published anything yet
+	moved   chan struct{}                   // Run is to call forgetMoved
 
 	syncMu     sync.Mutex // guards the repair of bridge, sysctls, filter and forward rule
 	filter     *rules.Section
@@ -119,6 +120,7 @@ func New(cfg Config) (_ *Network, err error) {
 	n.rules = rules.New(int(n.hostNS()))
 	// The first that is restored after all rules were flushed.
 	n.walls = n.rules.Section(wallsName, func() { n.repaired("filter", "ip "+wallsName) }, rules.IPv4)
+	n.ingress.section = n.rules.Section(ingressName, func() { n.repaired("filter", "ip "+ingressName) }, rules.IPv4)
 	n.guard = newGuard(n.rules, cfg, n.ipv6, func() { n.repaired("filter", "tables stellar of the endpoints") })
 	n.filter = n.rules.Section(tablesName, func() { n.repaired("filter", "inet stellar") }, rules.INet)
 	return n, nil
@@ -245,6 +247,9 @@ func (n *Network) prepare(ctx context.Context) error {
 		if err := n.syncFilter(ctx); err != nil {
 			return err
 		}
+	}
+	if err := n.retryIngress(ctx); err != nil {
+		return err
 	}
 	return n.load(ctx)
 }

@@ -83,10 +83,10 @@ func (n *Network) syncWalls(rest func(masquerade bool) error) error {
 	return err
 }
 
-// walls restores all rules if somebody has taken the walls away. A node with one network
-// has none.
+// walls restores all rules if the isolation or the ingress table is gone. A node with one
+// network that accepts any source has neither.
 func (w *watch) walls(ctx context.Context) error {
-	if len(w.n.built.Load().all) == 0 {
+	if len(w.n.built.Load().all) == 0 && !w.n.ingress.active.Load() {
 		return nil
 	}
 	now, err := w.n.rules.Others()
@@ -94,6 +94,9 @@ func (w *watch) walls(ctx context.Context) error {
 		return err
 	}
 	gone, err := w.n.walls.Gone()
+	if err == nil && !gone {
+		gone, err = w.n.ingress.section.Gone()
+	}
 	if err != nil {
 		return err
 	}

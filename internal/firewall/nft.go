@@ -71,9 +71,11 @@ func ParseNFT(data []byte, text string, skip func(family, table string) bool) (R
 // isGuard recognises the tables of netsetup's guard; `inet stellar` is another matter.
 func isGuard(family, table string) bool { return table == "stellar" && family != "inet" }
 
-// isWall recognises what keeps networks apart: who asks about it knows the networks. The way
+// isWall recognises what keeps networks apart and limits their sources: who asks about it knows the networks. The way
 // out of them is another matter.
-func isWall(c *nftChain) bool { return c.Table == "stellar-networks" && c.Type != "nat" }
+func isWall(c *nftChain) bool {
+	return c.Table == "stellar-networks" && c.Type != "nat" || c.Table == "stellar-ingress"
+}
 
 type nftChain struct {
 	Family, Table, Name, Type, Hook, Policy string

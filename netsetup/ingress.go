@@ -1,0 +1,168 @@
+package netsetup
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/rules"
+)
+
+const (
+	// ingressName is the nftables table that limits who may connect to container addresses.
+	ingressName = "stellar-ingress"
+
+	memberSet  = "members" // the sources that belong to the cluster
+	openSet    = "open"    // the networks that accept any source
+	allowedSet = "allowed" // source . network, for the others
+)
+
+// Ingress says which sources outside the cluster may open connections to the addresses of this
+// node's containers and WireGuard clients. Replies, published ports and packets from the tunnel
+// always pass.
+type Ingress struct {
+	// Networks are all networks. An address of no network accepts only members, unless every
+	// network accepts any source.
+	Networks []NetworkIngress
+	// Members are the addresses and subnets of the other nodes and routers.
+	Members []netip.Prefix
+	// Partial: Members may be outdated, so those that the kernel already has stay.
+	Partial bool
+}
+
+// NetworkIngress is the part of an Ingress for one network.
+type NetworkIngress struct {
+	Prefix    netip.Prefix   // names the network, as in a Grant
+	AllowFrom []netip.Prefix // empty: no source; 0.0.0.0/0: any
+}
+
+func (n NetworkIngress) open() bool {
+	return slices.ContainsFunc(n.AllowFrom, func(p netip.Prefix) bool { return p.Bits() == 0 })
+}
+
+func (in Ingress) clone() Ingress {
+	in.Networks, in.Members = slices.Clone(in.Networks), slices.Clone(in.Members)
+	for i := range in.Networks {
+		in.Networks[i].AllowFrom = slices.Clone(in.Networks[i].AllowFrom)
+	}
+	return in
+}
+
+func (in Ingress) validate() error {
+	all := slices.Clone(in.Members)
+	for _, n := range in.Networks {
+		all = append(append(all, n.Prefix), n.AllowFrom...)
+	}
+	if i := slices.IndexFunc(all, func(p netip.Prefix) bool { return !p.IsValid() || !p.Addr().Is4() }); i >= 0 {
+		return fmt.Errorf("%w: %s is no IPv4 prefix", ErrInvalid, all[i])
+	}
+	return nil
+}
+
+// ingressTable returns the table `ip stellar-ingress`:
+//
+//	chain forward { type filter hook forward priority filter;
+//	    iifgroup 147 accept
+//	    oifgroup != 147 ip daddr != SUBNET accept
+//	    ip saddr @members accept
+//	    ct direction reply accept
+//	    ct status dnat accept
+//	    iifname TUNNEL accept
+//	    ct state related accept
+//	    ip daddr @open accept
+//	    ip saddr . ip daddr @allowed accept
+//	    drop }
+//
+// An address of the subnet that is not behind our links is a WireGuard client's. Every packet
+// of a connection is checked, not only the first, so narrowing the sources ends what is open.
+// Isolation between networks is another table's job.
+func ingressTable(c Config) []rules.Table {
+	list := []rules.Rule{
+		rules.NewRule("from this node's containers", fromOurs(), rules.Accept()),
+		rules.NewRule("not to this node's containers or clients", notToContainers(), rules.Destination.Outside(c.Subnet), rules.Accept()),
+		rules.NewRule("from members", rules.In(memberSet, rules.Source), rules.Accept()),
+		rules.NewRule("replies", rules.ConnDirection.Is(1), rules.Accept()),
+		rules.NewRule("published ports", rules.ConnStatus.Has(rules.StatusTranslated), rules.Accept()),
+	}
+	if c.Tunnel != "" {
+		list = append(list, rules.NewRule("from the tunnel", rules.InName.Is(rules.Name(c.Tunnel)...), rules.Accept()))
+	}
+	list = append(list,
+		rules.NewRule("ICMP errors", rules.ConnState.Has(rules.StateRelated), rules.Accept()),
+		rules.NewRule("allow-from any", rules.In(openSet, rules.Destination), rules.Accept()),
+		rules.NewRule("allow-from", rules.In(allowedSet, rules.Source, rules.Destination), rules.Accept()),
+		rules.NewRule("not in allow-from", rules.Count(), rules.Drop()))
+	addr := rules.IPv4Addr
+	return []rules.Table{{
+		Family: rules.IPv4,
+		Sets: []rules.Set{
+			{Name: memberSet, Key: []rules.Type{addr}, Ranges: true},
+			{Name: openSet, Key: []rules.Type{addr}, Ranges: true},
+			{Name: allowedSet, Key: []rules.Type{addr, addr}, Ranges: true},
+		},
+		Chains: []rules.Chain{{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: list}},
+	}}
+}
+
+// elements returns those of the table's sets; nil if every network accepts any source, which
+// needs no table. kept are further members. Adjacent networks with the same sources share
+// their elements: the kernel's time to insert a concatenated range grows with the set.
+func (in Ingress) elements(c Config, kept []span) rules.Elements {
+	type group struct{ sources, networks []span }
+	groups := map[string]group{}
+	var open []span
+	for _, n := range in.Networks {
+		prefix := n.Prefix
+		if prefix == c.Network {
+			prefix = c.Subnet // the rest of the range also holds the other networks
+		}
+		if n.open() {
+			open = append(open, spanOf(prefix.Masked()))
+			continue
+		}
+		key := fmt.Sprint(n.AllowFrom)
+		groups[key] = group{spansOf(n.AllowFrom), append(groups[key].networks, spanOf(prefix.Masked()))}
+	}
+	if len(groups) == 0 {
+		return nil
+	}
+	e := rules.Elements{memberSet: {}, openSet: {}, allowedSet: {}}
+	for set, spans := range map[string][]span{memberSet: append(spansOf(in.Members), kept...), openSet: open} {
+		for _, s := range mergeSpans(spans) {
+			e[set][joinSpans([]span{s})] = ""
+		}
+	}
+	for _, g := range groups {
+		sources := mergeSpans(g.sources)
+		for _, network := range mergeSpans(g.networks) {
+			for _, source := range sources {
+				e[allowedSet][joinSpans([]span{source, network})] = ""
+			}
+		}
+	}
+	return e
+}
+
+func spansOf(prefixes []netip.Prefix) (spans []span) {
+	for _, p := range prefixes {
+		spans = append(spans, spanOf(p.Masked()))
+	}
+	return spans
+}
+
+// mergeSpans sorts ranges of IPv4 addresses and joins those that overlap or touch.
+func mergeSpans(spans []span) (merged []span) {
+	number := func(addr []byte) uint64 { return uint64(binary.BigEndian.Uint32(addr)) }
+	slices.SortFunc(spans, func(a, b span) int { return bytes.Compare(a[0], b[0]) })
+	for _, s := range spans {
+		switch last := len(merged) - 1; {
+		case last < 0 || number(s[0]) > number(merged[last][1])+1:
+			merged = append(merged, s)
+		case number(s[1]) > number(merged[last][1]):
+			merged[last][1] = s[1]
+		}
+	}
+	return merged
+}

@@ -1,0 +1,104 @@
+package netsetup
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"sync"
+	"sync/atomic"
+
+	"stellar.io/stellar/internal/rules"
+)
+
+// ingress keeps the table that limits who may connect to container addresses.
+type ingress struct {
+	section *rules.Section
+	// active: the table is needed. pending: the kernel lacks what SetIngress was given last.
+	active, pending atomic.Bool
+
+	mu   sync.Mutex // guards want and one change of the table
+	want Ingress
+}
+
+// SetIngress replaces the limits on connections from outside the cluster, also for connections
+// that are open. It is idempotent. Until the first call, those of an earlier process hold.
+//
+// After an error other than ErrInvalid, Attach fails until the limits are applied; Attach and
+// the next call try again.
+func (n *Network) SetIngress(ctx context.Context, in Ingress) error {
+	if !n.cfg.Subnet.IsValid() {
+		return ErrNoSubnet
+	}
+	if err := in.validate(); err != nil {
+		return err
+	}
+	n.ingress.mu.Lock()
+	defer n.ingress.mu.Unlock()
+	if !n.ingress.pending.Load() && reflect.DeepEqual(in, n.ingress.want) && len(in.Networks) > 0 {
+		return nil
+	}
+	n.ingress.want = in.clone()
+	return n.syncIngressLocked(ctx)
+}
+
+// retryIngress applies what SetIngress could not.
+func (n *Network) retryIngress(ctx context.Context) error {
+	if !n.ingress.pending.Load() {
+		return nil
+	}
+	n.ingress.mu.Lock()
+	defer n.ingress.mu.Unlock()
+	return n.syncIngressLocked(ctx)
+}
+
+func (n *Network) syncIngressLocked(ctx context.Context) error {
+	err := ctx.Err()
+	if err == nil {
+		err = n.ingress.write(n.cfg)
+	}
+	n.ingress.pending.Store(err != nil)
+	if err != nil {
+		return fmt.Errorf("limit connections from outside the cluster: nftables table %s: %w", ingressName, err)
+	}
+	return nil
+}
+
+func (i *ingress) write(c Config) error {
+	var kept []span
+	if i.want.Partial {
+		have, err := i.section.Elements()
+		if err != nil {
+			return err
+		}
+		for key := range have[memberSet] {
+			kept = append(kept, splitSpans(key)...)
+		}
+	}
+	elements := i.want.elements(c, kept)
+	i.active.Store(elements != nil)
+	if elements == nil {
+		return i.section.Remove()
+	}
+	return i.section.Sync(ingressTable(c), elements)
+}
+
+// remove deletes the table and forgets what was wanted.
+func (i *ingress) remove() error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	i.want = Ingress{}
+	i.active.Store(false)
+	i.pending.Store(false)
+	return i.section.Remove()
+}
+
+// LookIngress returns the parts of the table of SetIngress that a namespace (-1: the calling
+// thread's) lacks, as nft(8) names them. It needs no Network and changes nothing.
+func LookIngress(namespace int) (missing []string, err error) {
+	tables := ingressTable(Config{Subnet: defaultRoute})
+	parts, _, err := rules.New(namespace).Section(ingressName, nil, rules.IPv4).Missing(tables)
+	for _, p := range parts {
+		missing = append(missing, p.String())
+	}
+	return missing, err
+}

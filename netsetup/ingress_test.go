@@ -1,0 +1,211 @@
+package netsetup
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"pgregory.net/rapid"
+
+	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// Addresses of the bed's outside machine.
+const (
+	fromPublic  = "203.0.113.9"
+	fromPrivate = "192.168.7.9"
+	fromMember  = "198.51.100.9"
+)
+
+func prefixes(list ...string) (out []netip.Prefix) {
+	for _, p := range list {
+		out = append(out, netip.MustParsePrefix(p))
+	}
+	return out
+}
+
+// newIngressBed has three networks, and an outside machine that routes to all of them.
+func newIngressBed(t *testing.T, change ...func(*Config)) *bed {
+	t.Helper()
+	b := newBed(t, change...).ensure()
+	b.setRealms([]Realm{staging, prod})
+	for _, a := range []string{fromPublic, fromPrivate, fromMember} {
+		b.lan.Outside.Run(t, "ip", "address", "add", a+"/32", "dev", "lo")
+	}
+	for _, p := range []netip.Prefix{b.cfg.Network, prod.Prefix} {
+		b.lan.Outside.Run(t, "ip", "route", "add", p.String(), "via", "192.0.2.1")
+	}
+	return b
+}
+
+// limited lets private addresses into the default network, nobody into staging, anybody into prod.
+func (b *bed) limited() Ingress {
+	return Ingress{Members: prefixes(fromMember + "/32"), Networks: []NetworkIngress{
+		{b.cfg.Network, prefixes("10.0.0.0/8", "192.168.0.0/16")}, {staging.Prefix, nil}, {prod.Prefix, prefixes("0.0.0.0/0")},
+	}}
+}
+
+func (b *bed) setIngress(in Ingress) {
+	b.t.Helper()
+	if err := b.n.SetIngress(b.t.Context(), in); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// dialFromOutside opens a TCP connection, which ends with the test.
+func (b *bed) dialFromOutside(from, to string, timeout time.Duration) (conn net.Conn, err error) {
+	err = b.lan.Outside.Do(func() (err error) {
+		conn, err = (&net.Dialer{Timeout: timeout, LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}).Dial("tcp4", to)
+		return err
+	})
+	if err == nil {
+		b.t.Cleanup(func() { _ = conn.Close() })
+	}
+	return conn, err
+}
+
+// expectIngress fails the test unless a connection from outside succeeds or times out as wanted.
+func (b *bed) expectIngress(from, to string, want bool) {
+	b.t.Helper()
+	timeout := 300 * time.Millisecond
+	if want {
+		timeout = wait.Timeout
+	}
+	_, err := b.dialFromOutside(from, to, timeout)
+	if e, ok := errors.AsType[net.Error](err); (err == nil) != want || err != nil && (!ok || !e.Timeout()) {
+		b.t.Errorf("from %s to %s: %v, want a connection: %t", from, to, err, want)
+	}
+}
+
+// TestIngress: each network accepts members and its own sources; published ports and the
+// containers' own connections are not affected.
+func TestIngress(t *testing.T) {
+	t.Parallel()
+	inModes(t, func(t *testing.T, mode func(*Config)) {
+		t.Parallel()
+		b := newIngressBed(t, mode)
+		b.setIngress(b.limited())
+		for i, tt := range []struct {
+			addr            string
+			public, private bool
+		}{{"172.16.0.2", false, true}, {"172.31.240.1", false, false}, {"10.99.0.1", true, true}} {
+			c := b.attach(tt.addr)
+			c.listen(80)
+			port := publish.Port{Protocol: unix.IPPROTO_TCP, HostPort: uint16(8000 + i), Container: 80}
+			if err := b.n.Publish(t.Context(), c.spec.Owner, c.spec.Addr, []publish.Port{port}); err != nil {
+				t.Fatal(err)
+			}
+			b.expectIngress(fromMember, tt.addr+":80", true)
+			b.expectIngress(fromPublic, tt.addr+":80", tt.public)
+			b.expectIngress(fromPrivate, tt.addr+":80", tt.private)
+			b.expectIngress(fromPublic, fmt.Sprintf("192.0.2.1:%d", port.HostPort), true)
+			mustPing(t, c, fromPublic)
+		}
+		b.quiet()
+	})
+}
+
+// TestIngressChanges: narrowing ends open connections, the limits outlive the process and a
+// flush of the rule set, and networks that accept any source need no table.
+func TestIngressChanges(t *testing.T) {
+	t.Parallel()
+	b := newIngressBed(t)
+	b.attach("172.16.0.2").listen(80)
+	const target = "172.16.0.2:80"
+	open, err := b.dialFromOutside(fromPublic, target, wait.Timeout)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.setIngress(b.limited())
+	if _, err := open.Write([]byte("x")); err != nil {
+		t.Fatal(err)
+	}
+	if err := open.SetReadDeadline(time.Now().Add(300 * time.Millisecond)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := open.Read(make([]byte, 1)); err == nil {
+		t.Error("the open connection goes on")
+	}
+
+	b.n = b.network()
+	b.ensure().expectIngress(fromPublic, target, false)
+	outdated := b.limited()
+	outdated.Members, outdated.Partial = nil, true
+	b.setIngress(outdated)
+	b.expectIngress(fromMember, target, true)
+	outdated.Partial = false
+	b.setIngress(outdated)
+	b.expectIngress(fromMember, target, false)
+
+	b.host.Run(t, "nft", "flush chain ip "+ingressName+" forward")
+	if missing, err := LookIngress(b.host.FD); err != nil || len(missing) == 0 {
+		t.Errorf("after a flush, missing are %v, %v", missing, err)
+	}
+	b.run()
+	b.host.Run(t, "nft", "flush ruleset")
+	wait.Until(t, "the table is restored", func() error {
+		if missing, err := LookIngress(b.host.FD); err != nil || len(missing) > 0 {
+			return errors.Join(err, fmt.Errorf("missing: %v", missing))
+		}
+		return nil
+	})
+	b.expectIngress(fromPublic, target, false)
+
+	b.setIngress(Ingress{Networks: []NetworkIngress{{b.cfg.Network, prefixes("0.0.0.0/0")}}})
+	b.expectIngress(fromPublic, target, true)
+	if tables := b.host.Run(t, "nft", "list tables"); strings.Contains(tables, ingressName) {
+		t.Errorf("tables:\n%s", tables)
+	}
+}
+
+// TestIngressFailsClosed: while the kernel refuses the table, no container is attached.
+func TestIngressFailsClosed(t *testing.T) {
+	t.Parallel()
+	b := newIngressBed(t)
+	refused := b.limited()
+	refused.Networks = append(refused.Networks, NetworkIngress{b.cfg.Network, prefixes("10.1.0.0/16")}) // its element overlaps another
+	if err := b.n.SetIngress(t.Context(), refused); err == nil {
+		t.Fatal("the kernel has taken overlapping elements")
+	}
+	c := b.container("172.16.0.2")
+	if _, _, err := b.n.Attach(t.Context(), c.spec); err == nil || !strings.Contains(err.Error(), ingressName) {
+		t.Errorf("attach without the limits: %v", err)
+	}
+	b.setIngress(b.limited())
+	if _, _, err := b.n.Attach(t.Context(), c.spec); err != nil {
+		t.Error(err)
+	}
+	if err := b.n.SetIngress(t.Context(), Ingress{Members: prefixes("2001:db8::/32")}); !errors.Is(err, ErrInvalid) {
+		t.Errorf("an IPv6 member: %v", err)
+	}
+}
+
+// TestMergeSpans: the result covers the same addresses, and its ranges neither overlap nor touch.
+func TestMergeSpans(t *testing.T) {
+	t.Parallel()
+	addr := func(b []byte) netip.Addr { return netip.AddrFrom4([4]byte(b)) }
+	rapid.Check(t, func(t *rapid.T) {
+		list := rapid.SliceOf(rapid.Custom(func(t *rapid.T) netip.Prefix {
+			return netip.PrefixFrom(addr([]byte{255, 255, 255, rapid.Byte().Draw(t, "address")}), rapid.IntRange(25, 32).Draw(t, "bits"))
+		})).Draw(t, "prefixes")
+		merged := mergeSpans(spansOf(list))
+		for i := 1; i < len(merged); i++ {
+			if addr(merged[i][0]).Prev().Compare(addr(merged[i-1][1])) <= 0 {
+				t.Fatalf("%v touches %v", merged[i-1], merged[i])
+			}
+		}
+		for a := addr([]byte{255, 255, 255, 0}); a.IsValid(); a = a.Next() {
+			want := slices.ContainsFunc(list, func(p netip.Prefix) bool { return p.Contains(a) })
+			if got := slices.ContainsFunc(merged, func(s span) bool { return addr(s[0]).Compare(a) <= 0 && a.Compare(addr(s[1])) <= 0 }); got != want {
+				t.Fatalf("%s is covered: %t, want %t", a, got, want)
+			}
+		}
+	})
+}
