@@ -156,12 +156,15 @@ func (g *guard) sync(wanted func(admitted, recorded map[string]admission) map[st
 // write hands in the section. g.mu is held.
 func (g *guard) write() error {
 	nodes, tunnelled := make(map[string]string, len(g.nodes)), make(map[string]string, len(g.tunnel))
-	elements := rules.Elements{endpointSet: make(map[string]string, len(g.admitted)), apartSet: {}, nodeSet: nodes, tunnelledSet: tunnelled}
+	elements := rules.Elements{endpointSet: make(map[string]string, len(g.admitted)), apartSet: {}, nodeSet: nodes, nodePortSet: {}, tunnelledSet: tunnelled}
 	for name, a := range g.admitted {
 		elements[g.set(a)][a.key(name)] = ""
 	}
 	for _, p := range g.nodes {
 		nodes[nodeKey(p)] = ""
+		if p.Addr().IsUnspecified() {
+			elements[nodePortSet][string(port16(p.Port()))] = ""
+		}
 	}
 	lengths := len(g.lengths)
 	for _, s := range g.tunnel {

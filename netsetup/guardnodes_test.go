@@ -1,6 +1,7 @@
 package netsetup
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -38,13 +39,13 @@ func TestGuardNodesAgain(t *testing.T) {
 	}
 }
 
-// TestTunnelledOf: what is told of tunnelled subnets comes back, and so does what a process
-// has left that knew one length.
+// TestTunnelledOf: what is told of tunnelled subnets comes back, and so does what earlier
+// releases have left.
 func TestTunnelledOf(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"172.16.4.0/22", "172.31.240.64/26"} {
 		want := netip.MustParsePrefix(p)
-		for _, key := range []string{tunnelledKey(want), string(want.Addr().AsSlice())} {
+		for _, key := range []string{tunnelledKey(want), string(want.Addr().AsSlice()), rules.Key(want.Addr().AsSlice(), net.CIDRMask(want.Bits(), 32))} {
 			got := tunnelledOf(rules.Elements{tunnelledSet: {key: ""}}, want.Bits())
 			if !slices.Equal(got, []netip.Prefix{want}) {
 				t.Errorf("%x is %v, want %s", key, got, want)

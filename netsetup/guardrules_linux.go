@@ -18,6 +18,8 @@ const (
 	apartSet = "apart"
 	// nodeSet lists ports of other nodes that are no container's business.
 	nodeSet = "nodes"
+	// nodePortSet lists the ports of nodeSet that are listed for any address.
+	nodePortSet = "node-ports"
 	// tunnelledSet lists the subnets to which packets go by the tunnel and by nothing else.
 	tunnelledSet = "tunnelled"
 
@@ -99,20 +101,38 @@ func nodesOf(have rules.Elements) (ports []netip.AddrPort) {
 	return ports
 }
 
-// tunnelledKey is an element of tunnelledSet: address and mask.
+// tunnelledKey is an element of tunnelledSet: the first and the last address.
 func tunnelledKey(p netip.Prefix) string {
-	return rules.Key(p.Addr().AsSlice(), net.CIDRMask(p.Bits(), 32))
+	return rules.Key(p.Masked().Addr().AsSlice(), lastOf(p).AsSlice())
 }
 
-// tunnelledOf returns the subnets that an earlier process was told of. When there was one
-// network it left out the mask, which is that of bits.
+// inTunnelled matches where addr is in a subnet of tunnelledSet that has the given prefix length.
+// The set is no interval set, because those change only together with the whole section.
+func inTunnelled(addr rules.Value, bits int) rules.Expr {
+	mask := net.CIDRMask(bits, 32)
+	hostBits := make([]byte, len(mask))
+	for i, b := range mask {
+		hostBits[i] = ^b
+	}
+	return rules.In(tunnelledSet, addr.And(mask, nil), addr.And(mask, hostBits))
+}
+
+// tunnelledOf returns the subnets that an earlier process was told of. Earlier releases stored
+// the address and the mask, or only the address of a subnet with the prefix length bits.
 func tunnelledOf(have rules.Elements, bits int) (subnets []netip.Prefix) {
 	for key := range have[tunnelledSet] {
-		if len(key) == 8 {
-			bits, _ = net.IPMask(key[4:]).Size()
+		var p netip.Prefix
+		switch b := []byte(key); len(b) {
+		case 4:
+			p = netip.PrefixFrom(netip.AddrFrom4([4]byte(b)), bits)
+		case 8:
+			p = prefixOf(span{b[:4], b[4:]})
+			if ones, size := net.IPMask(b[4:]).Size(); size != 0 {
+				p = netip.PrefixFrom(netip.AddrFrom4([4]byte(b)), ones)
+			}
 		}
-		if a, ok := netip.AddrFromSlice([]byte(key[:min(4, len(key))])); ok {
-			subnets = append(subnets, netip.PrefixFrom(a, bits))
+		if p.IsValid() {
+			subnets = append(subnets, p)
 		}
 	}
 	return subnets
@@ -141,14 +161,13 @@ func guardTables(c Config, ipv6 bool, lengths []int) []rules.Table {
 	return tables
 }
 
-// bridgeTable judges every frame that a port of ours hands to the bridge. The
-// tag of a VLAN is part of what is read as the Ethernet header.
+// bridgeTable judges every frame that a port of ours hands to the bridge.
 func bridgeTable() rules.Table {
 	return rules.Table{Family: rules.Bridge, Sets: []rules.Set{endpoints(endpointSet)}, Chains: []rules.Chain{
 		first(rules.NewRule("from containers", fromOurs(), rules.Goto(chainEndpoint)), leaving()),
-		{Name: chainEndpoint, Rules: append(senders(endpointSet),
+		{Name: chainEndpoint, Rules: append(senders(rules.Bridge, endpointSet),
 			rules.NewRule("ARP that speaks for itself",
-				etherType.Is(port16(unix.ETH_P_ARP)...),
+				rules.Carries(unix.ETH_P_ARP),
 				arpFormat.Is(0, 1, 8, 0, 6, 4), // Ethernet, IPv4 and their lengths
 				rules.In(endpointSet, rules.InName, etherSource, arpSenderAddr),
 				rules.In(endpointSet, rules.InName, arpSenderMAC, arpSenderAddr),
@@ -164,14 +183,21 @@ func bridgeTable() rules.Table {
 // senders accepts IPv4 packets of which hardware address and address are the
 // endpoint's, unless they come from a DHCP server. Of UDP, what has no readable
 // port passes only as a later fragment.
-func senders(set string) []rules.Rule {
-	ip := etherType.Is(port16(unix.ETH_P_IP)...)
-	udp := protocolField.Is(unix.IPPROTO_UDP)
+//
+// The first rule drops frames with a VLAN tag. It is a rule of its own because nft(8) omits
+// `ether type ip` before an IP field, and loads such a rule as one that ignores the tag.
+func senders(family rules.Family, set string) []rules.Rule {
+	var ethernet rules.Expr
+	ip := rules.Carries(unix.ETH_P_IP)
+	if family != rules.Bridge {
+		ethernet, ip = rules.FromEthernet(), rules.FromEthernet()
+	}
 	sender := rules.In(set, rules.InName, etherSource, rules.Source)
 	return []rules.Rule{
+		rules.NewRule("neither IPv4 nor ARP", ethernet, etherType.Not(port16(unix.ETH_P_IP)...), etherType.Not(port16(unix.ETH_P_ARP)...), rules.Count(), rules.Drop()),
 		rules.NewRule("IPv4 that speaks for itself", ip, protocolField.Not(unix.IPPROTO_UDP), sender, rules.Accept()),
-		rules.NewRule("UDP, but no DHCP server", ip, udp, rules.SourcePort.Not(port16(dhcpServerPort)...), sender, rules.Accept()),
-		rules.NewRule("later fragments of UDP", ip, udp, fragment.And([]byte{0x1f, 0xff}, nil).Not(0, 0), sender, rules.Accept()),
+		rules.NewRule("UDP, but no DHCP server", ip, rules.Protocol.Is(unix.IPPROTO_UDP), rules.SourcePort.Not(port16(dhcpServerPort)...), sender, rules.Accept()),
+		rules.NewRule("later fragments of UDP", ip, protocolField.Is(unix.IPPROTO_UDP), fragment.And([]byte{0x1f, 0xff}, nil).Not(0, 0), sender, rules.Accept()),
 	}
 }
 
@@ -186,7 +212,7 @@ func ipTable(c Config, lengths []int) rules.Table {
 	}
 	t := rules.Table{Family: rules.IPv4, Sets: []rules.Set{endpoints(set)}, Chains: []rules.Chain{
 		first(from, leaving()),
-		{Name: chainEndpoint, Rules: append(senders(set), everythingElse())},
+		{Name: chainEndpoint, Rules: append(senders(rules.IPv4, set), everythingElse())},
 	}}
 	input := []rules.Rule{
 		rules.NewRule("from this node's containers", fromOurs(), rules.Goto(chainAgent)),
@@ -198,7 +224,8 @@ func ipTable(c Config, lengths []int) rules.Table {
 	}
 	input = append(input, dnsRules(c.Gateway)...)
 	byTunnel := onlyByTunnel(c, lengths)
-	t.Sets = append(t.Sets, rules.Set{Name: nodeSet, Key: []rules.Type{rules.IPv4Addr, rules.Port}})
+	t.Sets = append(t.Sets, rules.Set{Name: nodeSet, Key: []rules.Type{rules.IPv4Addr, rules.Port}},
+		rules.Set{Name: nodePortSet, Key: []rules.Type{rules.Port}})
 	t.Chains = append(t.Chains,
 		rules.Chain{Name: chainAgent, Rules: agentRules(c.AgentPorts)},
 		rules.Chain{Name: chainInput, Type: rules.Filter, Hook: rules.Input, Rules: input},
@@ -212,9 +239,8 @@ func ipTable(c Config, lengths []int) rules.Table {
 // routes into it are gone.
 func onlyByTunnel(c Config, lengths []int) (list []rules.Rule) {
 	for _, bits := range lengths {
-		mask := net.CIDRMask(bits, 32)
 		list = append(list, rules.NewRule("by the tunnel or not at all", rules.OutName.Not(rules.Name(c.Tunnel)...),
-			rules.In(tunnelledSet, rules.Destination.And(mask, nil), rules.Constant(mask...)), rules.Count(), rules.Drop()))
+			inTunnelled(rules.Destination, bits), rules.Count(), rules.Drop()))
 	}
 	return list
 }
@@ -249,12 +275,11 @@ func agentRules(ports []netip.AddrPort) (list []rules.Rule) {
 // looks like its own node. What is called at an address that is known to be an agent's
 // is dropped here; for the addresses that only the other node knows, see callMark.
 func otherAgents() []rules.Rule {
-	anywhere := rules.Constant(netip.IPv4Unspecified().AsSlice()...)
 	return []rules.Rule{
 		rules.NewRule("other agents' ports", fromOurs(), rules.IsTCP(),
 			rules.In(nodeSet, rules.Destination, rules.DestPort), rules.Count(), rules.Drop()),
 		rules.NewRule("ports that some agent has", fromOurs(), rules.IsTCP(),
-			rules.In(nodeSet, anywhere, rules.DestPort), rules.Write(0, trafficClass.And([]byte{0xff, 0x03}, []byte{0, callMark << 2}))),
+			rules.In(nodePortSet, rules.DestPort), rules.Write(0, trafficClass.And([]byte{0xff, 0x03}, []byte{0, callMark << 2}))),
 	}
 }
 

@@ -49,8 +49,8 @@ const (
 //	    ip saddr @internal drop }
 //	chain between {
 //	    ct state new tcp flags & (fin|syn|rst|ack) != syn drop
-//	    ct direction original ip saddr . ip daddr . meta l4proto . th dport @grants accept
-//	    ct direction reply ip daddr . ip saddr . meta l4proto . th sport @grants accept
+//	    ct direction original ip saddr . ip daddr . ip protocol . th dport @grants accept
+//	    ct direction reply ip daddr . ip saddr . ip protocol . th sport @grants accept
 //	    the same for the first network, and for ICMP errors
 //	    drop }
 //
@@ -121,7 +121,8 @@ func wallSets() (sets []rules.Set) {
 	return sets
 }
 
-// between judges packets from one network to another.
+// between judges packets from one network to another. Keys have `ip protocol`, because nft 1.0.6
+// cannot load `meta l4proto` in the key of an interval set.
 func between() []rules.Rule {
 	const fin, syn, rst, ack = 1, 2, 4, 16
 	list := []rules.Rule{
@@ -139,11 +140,11 @@ func between() []rules.Rule {
 	} {
 		direction := rules.ConnDirection.Is(way.direction)
 		list = append(list,
-			rules.NewRule(way.name, direction, rules.In(grantSet, way.opener, way.opened, rules.Protocol, way.port), rules.Accept()),
+			rules.NewRule(way.name, direction, rules.In(grantSet, way.opener, way.opened, protocolField, way.port), rules.Accept()),
 			rules.NewRule(way.name+" to the first network", direction, rules.NotIn(otherSet, way.opener),
-				rules.In(fromFirstSet, way.opened, rules.Protocol, way.port), rules.Accept()),
+				rules.In(fromFirstSet, way.opened, protocolField, way.port), rules.Accept()),
 			rules.NewRule(way.name+" by the first network", direction, rules.NotIn(otherSet, way.opened),
-				rules.In(toFirstSet, way.opener, rules.Protocol, way.port), rules.Accept()))
+				rules.In(toFirstSet, way.opener, protocolField, way.port), rules.Accept()))
 	}
 	errors := append(rules.Protocol.Is(unix.IPPROTO_ICMP), rules.ConnState.Has(rules.StateRelated)...)
 	return append(list,

@@ -20,7 +20,7 @@ func Goto(chain string) Expr { return Expr{&expr.Verdict{Kind: expr.VerdictGoto,
 func Count() Expr            { return Expr{&expr.Counter{}} }
 func Masquerade() Expr       { return Expr{&expr.Masq{}} }
 
-// Value is something of a packet, or a constant, that conditions are about.
+// Value is something of a packet that conditions are about.
 type Value struct {
 	size uint32 // bytes
 	load func(register uint32) Expr
@@ -95,8 +95,8 @@ func header(base expr.PayloadBase, offset, size uint32) Value {
 	}}
 }
 
-// Constant is always the same.
-func Constant(data ...byte) Value {
+// constant is for statements only: nft(8) cannot load a lookup that has a constant in its key.
+func constant(data ...byte) Value {
 	return Value{uint32(len(data)), func(r uint32) Expr { return Expr{&expr.Immediate{Register: r, Data: data}} }}
 }
 
@@ -164,6 +164,18 @@ func Write(offset uint32, v Value) Expr {
 
 // IsIPv4 matches in the family INet.
 func IsIPv4() Expr { return network.Is(unix.NFPROTO_IPV4) }
+
+// Carries matches, in the family Bridge, frames with a payload of the given type, whether or not
+// they have a VLAN tag.
+func Carries(etherType uint16) Expr {
+	return meta(expr.MetaKeyPROTOCOL, 2).Is(binary.BigEndian.AppendUint16(nil, etherType)...)
+}
+
+// FromEthernet matches packets that came in by an Ethernet interface. Outside the family Bridge it
+// must precede EthernetHeader, or nft(8) lists a rule that it cannot load.
+func FromEthernet() Expr {
+	return meta(expr.MetaKeyIIFTYPE, 2).Is(binary.NativeEndian.AppendUint16(nil, unix.ARPHRD_ETHER)...)
+}
 
 // IsTCP matches TCP.
 func IsTCP() Expr { return Protocol.Is(unix.IPPROTO_TCP) }

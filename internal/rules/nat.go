@@ -35,14 +35,14 @@ func SendTo(m string, key ...Value) Expr {
 
 // SendAs translates the source of IPv4 packets.
 func SendAs(a netip.Addr) Expr {
-	return append(Constant(a.AsSlice()...).load(unix.NFT_REG_1),
+	return append(constant(a.AsSlice()...).load(unix.NFT_REG_1),
 		&expr.NAT{Type: expr.NATTypeSourceNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: unix.NFT_REG_1})
 }
 
 // TakeIn has a bridge hand a frame to the host instead of passing it on. mac is the bridge's.
 func TakeIn(mac []byte) Expr {
 	const host = 0 // PACKET_HOST of linux/if_packet.h
-	return append(Constant(mac...).load(unix.NFT_REG_1),
+	return append(constant(mac...).load(unix.NFT_REG_1),
 		&expr.Payload{OperationType: expr.PayloadWrite, SourceRegister: unix.NFT_REG_1, Base: expr.PayloadBaseLLHeader, Offset: 0, Len: uint32(len(mac))},
 		&expr.Immediate{Register: unix.NFT_REG_1, Data: []byte{host}},
 		&expr.Meta{Key: expr.MetaKeyPKTTYPE, SourceRegister: true, Register: unix.NFT_REG_1})
