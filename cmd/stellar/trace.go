@@ -24,11 +24,13 @@ func (a *app) traceCommand() *cobra.Command {
 		Long: "FROM and TO are addresses, or the first of these that there is: a container's id, a\n" +
 			"node's name, the name that nerdctl gave a container, its name in DNS (db, db.default), the\n" +
 			"first digits of a long id; for a container also NAMESPACE/CONTAINER. TO may be an\n" +
-			"address outside of the cluster. Every hop is looked at, there and back: interfaces,\n" +
-			"bridge, filters, routes, neighbours, and the other node's part, for which its agent is\n" +
-			"asked. STATE is OK, BROKEN (packets end there), WARN (some packets may end there) or\n" +
-			"UNKNOWN (it could not be looked at). The first broken hop is the cause; it is named with\n" +
-			"a command that mends it, and the exit code is 5.\n\n" +
+			"address outside of the cluster, and so may FROM if TO is a container: the trace then\n" +
+			"shows whether its network accepts that source (--allow-from).\n\n" +
+			"Every hop is looked at, there and back: interfaces, bridge, filters, routes, neighbours,\n" +
+			"and the other node's part, for which its agent is asked. STATE is OK, BROKEN (packets\n" +
+			"end there), WARN (some packets may end there) or UNKNOWN (it could not be looked at).\n" +
+			"The first broken hop is the cause; it is named with a command that mends it, and the\n" +
+			"exit code is 5.\n\n" +
 			"Nothing is changed, and nothing is sent but an ARP request for the next hop. With --probe\n" +
 			"real packets are: ICMP echo requests from FROM, small ones and then the largest that the\n" +
 			"path takes. Where they vanish is told if the counters of the interfaces show it.",

@@ -134,7 +134,7 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 		}
 	}
 	if g.Wants.Complete { // an agent that has just started may not know all subnets yet
-		p.View(func(s *ipam.State) { g.Subnets = subnetsOf(s) })
+		p.View(func(s *ipam.State) { g.Subnets, g.Sources = subnetsOf(s), sourcesOf(s, b.id.ID) })
 	}
 	g.Peers = p.askPeers(ctx, g.Wants)
 	var silent []string
@@ -183,6 +183,14 @@ func (p *Parts) askPeers(ctx context.Context, w routes.Wants) []check.Peer {
 func subnetsOf(s *ipam.State) (out []netip.Prefix) {
 	for sub := range s.Subnets() {
 		out = append(out, sub.Prefix)
+	}
+	return out
+}
+
+// sourcesOf returns the allowed sources of the networks in which a node has a subnet.
+func sourcesOf(s *ipam.State, id ipam.NodeID) (out []check.NetworkSources) {
+	for sub := range s.SubnetsOf(id) {
+		out = append(out, check.NetworkSources{Name: sub.Network, AllowFrom: s.AllowFrom(sub.Network), Internal: s.Access(sub.Network).Internal})
 	}
 	return out
 }

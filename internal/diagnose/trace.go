@@ -38,9 +38,12 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 		return api.Trace{}, err
 	}
 	switch {
-	case from.Kind == api.TraceOutside:
-		return api.Trace{}, api.Errorf(api.CodeInvalid, "%s is outside of the cluster: a trace begins at a container or a node", from.Address).
+	case from.Kind == api.TraceOutside && to.Kind != api.TraceContainer:
+		return api.Trace{}, api.Errorf(api.CodeInvalid, "%s is outside of the cluster: from there a trace leads to a container", from.Address).
 			WithHint("`stellar trace " + s.To + " " + s.From + "` shows both directions")
+	case from.Kind == api.TraceOutside && s.Probe:
+		return api.Trace{}, api.Errorf(api.CodeInvalid, "%s is outside of the cluster: no packets can be sent from there", from.Address).
+			WithHint("trace without --probe")
 	case from.TraceEnd == to.TraceEnd:
 		return api.Trace{}, api.Errorf(api.CodeInvalid, "both ends are %s", from)
 	}
@@ -50,6 +53,9 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 		}
 	}
 	w := tracing{b: b, p: p, from: from, to: to}
+	if from.Kind == api.TraceOutside {
+		return w.inbound(ctx)
+	}
 	return w.run(ctx, s.Probe)
 }
 
@@ -101,6 +107,15 @@ func (w *tracing) run(ctx context.Context, probe bool) (api.Trace, error) {
 		}
 	}
 	return trace.Join(w.from.TraceEnd, w.to.TraceEnd, &here, there, silent), nil
+}
+
+// inbound traces a connection from outside the cluster, from the container's node on.
+func (w *tracing) inbound(ctx context.Context) (api.Trace, error) {
+	there, err := w.ask(ctx, w.to, api.TraceSideSpec{Local: w.to.TraceEnd, Remote: w.from.TraceEnd, Answering: true})
+	if err != nil {
+		return api.Trace{}, err
+	}
+	return trace.Join(w.from.TraceEnd, w.to.TraceEnd, &api.TraceSide{}, &there, nil), nil
 }
 
 // probe has packets sent and looks at the counters before and after.

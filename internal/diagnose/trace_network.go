@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"fmt"
 	"net/netip"
 
 	"stellar.io/stellar/api"
@@ -41,6 +42,9 @@ func (b *Backend) attached(p *Parts, f *trace.Facts) {
 	p.View(func(s *ipam.State) {
 		if key, ok := s.SubnetOf(own.Address); ok && own.Kind == api.TraceContainer {
 			f.Subnet = key.Prefix
+			if f.Answering && f.Remote.Kind == api.TraceOutside {
+				f.Ingress = ingressOf(key.Network, s.AllowFrom(key.Network), f.Remote.Address, networks.IsMemberSource(s, b.id.ID, f.Remote.Address))
+			}
 		}
 		f.Wall = wallOf(networks.PlanOf(s, b.id.ID), f)
 	})
@@ -66,4 +70,23 @@ func wallOf(plan networks.Plan, f *trace.Facts) (w trace.Wall) {
 		w.Mend = "stellar network set " + v.From + " --internal=false"
 	}
 	return w
+}
+
+// ingressOf evaluates a connection from a source that is no container or node. Its fix allows
+// that one address.
+func ingressOf(network string, allowed ipam.AllowFrom, source netip.Addr, member bool) trace.Wall {
+	switch {
+	case member:
+		return trace.Wall{Rule: fmt.Sprintf("%s belongs to a member of the cluster", source)}
+	case allowed.Contains(source):
+		return trace.Wall{Rule: fmt.Sprintf("network %s accepts %s (--allow-from %s)", network, source, allowed)}
+	}
+	wider := source.String()
+	if allowed != ipam.AllowNone {
+		wider = string(allowed) + "," + wider
+	}
+	return trace.Wall{
+		Rule: fmt.Sprintf("network %s accepts no connection from %s to a container's address (--allow-from %s); published ports are not affected", network, source, allowed),
+		Mend: fmt.Sprintf("stellar network set %s --allow-from %s", network, wider),
+	}
 }

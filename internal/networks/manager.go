@@ -29,6 +29,7 @@ type Cluster interface {
 // Kernel keeps networks apart.
 type Kernel interface {
 	SetRealms(ctx context.Context, realms []netsetup.Realm, grants []netsetup.Grant) error
+	SetIngress(ctx context.Context, in netsetup.Ingress) error
 	List(ctx context.Context) ([]netsetup.Endpoint, error)
 }
 
@@ -46,6 +47,8 @@ const (
 	retryPause = 200 * time.Millisecond
 	// emptyPause is how often a network that was removed is looked at, until it is empty.
 	emptyPause = 500 * time.Millisecond
+	// catchUpInterval is how often the plan is compared until the state has caught up.
+	catchUpInterval = time.Second
 	// claimPause is between two attempts to get a subnet, and claimWait bounds one.
 	claimPause, claimWait = 5 * time.Second, 3 * time.Second
 )
@@ -150,6 +153,8 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 		return retryPause
 	case slices.ContainsFunc(m.all(), func(o *opened) bool { return o.retired }):
 		return emptyPause
+	case !m.cfg.Cluster.CaughtUp(): // catching up may change nothing, and still ends Ingress.Partial
+		return catchUpInterval
 	}
 	return 0
 }
@@ -175,9 +180,9 @@ func (m *Manager) follow(ctx context.Context, p Plan) error {
 			realms[i].Subnet = m.left(r.Name)
 		}
 	}
-	var err error
+	err := m.setIngress(ctx, p)
 	if !m.settled || !p.same(before) {
-		err = m.cfg.Kernel.SetRealms(ctx, realms, grants)
+		err = errors.Join(err, m.cfg.Kernel.SetRealms(ctx, realms, grants))
 	}
 	if err == nil {
 		err = m.remember(p)

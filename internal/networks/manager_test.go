@@ -24,6 +24,7 @@ type cluster struct {
 	mu      sync.Mutex // guards what follows
 	state   *ipam.State
 	alone   bool // no leader answers, and the state has not caught up
+	ingress netsetup.Ingress
 	realms  []netsetup.Realm
 	refuses error // of the kernel
 }
@@ -73,6 +74,13 @@ func (c *cluster) SetRealms(_ context.Context, realms []netsetup.Realm, _ []nets
 		c.realms = realms
 	}
 	return c.refuses
+}
+
+func (c *cluster) SetIngress(_ context.Context, in netsetup.Ingress) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.ingress = in
+	return nil
 }
 
 func (c *cluster) List(context.Context) ([]netsetup.Endpoint, error) { return nil, nil }

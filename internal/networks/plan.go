@@ -23,8 +23,9 @@ type Plan struct {
 // Network is one of them, and this node's part of it.
 type Network struct {
 	ipam.Network
-	Access ipam.Access `json:"access"`
-	Subnet ipam.Subnet `json:"subnet"` // zero: the node has none
+	Access    ipam.Access    `json:"access"`
+	Subnet    ipam.Subnet    `json:"subnet"`              // zero: the node has none
+	AllowFrom ipam.AllowFrom `json:"allowFrom,omitempty"` // empty: any
 }
 
 // PlanOf reads the plan for a node out of the state. It is a pure function.
@@ -34,7 +35,7 @@ func PlanOf(s *ipam.State, node ipam.NodeID) Plan {
 	for _, n := range c.Networks {
 		sub, _ := s.SubnetIn(n.Name, node)
 		n.NextSubnet = 0 // moves, and means nothing here
-		p.Networks = append(p.Networks, Network{n, s.Access(n.Name), sub})
+		p.Networks = append(p.Networks, Network{n, s.Access(n.Name), sub, s.AllowFrom(n.Name)})
 	}
 	return p
 }

@@ -28,8 +28,8 @@ func (m *Manager) recall() {
 	m.kept = kept
 }
 
-// remember stores the plan that is about to be in force. A node that has never had another
-// network than the first keeps no file.
+// remember stores the plan that is about to be in force. A node that has only ever had the
+// default network, open to any source, keeps no file.
 func (m *Manager) remember(p Plan) error {
 	now := memory{Plan: p}
 	for _, o := range m.all() {
@@ -37,7 +37,7 @@ func (m *Manager) remember(p Plan) error {
 			now.Leaving = append(now.Leaving, o.network)
 		}
 	}
-	if len(p.others())+len(now.Leaving)+len(m.kept.Plan.others())+len(m.kept.Leaving) == 0 {
+	if len(p.others())+len(now.Leaving)+len(m.kept.Plan.others())+len(m.kept.Leaving) == 0 && !p.limited() && !m.kept.Plan.limited() {
 		return nil
 	}
 	if now.Plan.same(m.kept.Plan) && reflect.DeepEqual(now.Leaving, m.kept.Leaving) {

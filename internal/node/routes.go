@@ -68,22 +68,18 @@ func (p *parts) applied(deltas []ipam.Delta) {
 		p.networks.Changed()
 		return
 	}
-	changed, networks := false, false
+	changed := false
 	for _, d := range deltas {
 		switch d := d.(type) {
 		case ipam.SubnetPut:
-			changed, networks = true, networks || d.Subnet.Network != ipam.DefaultNetwork
+			changed = true
 			p.log.Debug("subnet changed", "subnet", d.Subnet.Prefix, "state", d.Subnet.State, "node", d.Subnet.Node.Short())
-		case ipam.NetworkPut, ipam.NetworkRemoved:
-			changed, networks = true, true
-		case ipam.NodePut, ipam.ClusterPut:
+		case ipam.NetworkPut, ipam.NetworkRemoved, ipam.NodePut, ipam.ClusterPut:
 			changed = true
 		}
 	}
-	if networks {
-		p.networks.Changed()
-	}
 	if changed {
+		p.networks.Changed()
 		p.ways.Changed()
 		m.Changed()
 		p.clients.Changed()

@@ -70,6 +70,7 @@ const (
 	NoRelay            = "no-relay"
 	Router             = "router"
 	NetworkApart       = "network-apart"
+	AllowFrom          = "allow-from"
 )
 
 // Finding is a cause that another part has found.
@@ -79,7 +80,7 @@ type Finding struct{ Code, Subject, Message, Mend string }
 var Order = []string{
 	Kernel, UplinkDown, NodeAddress, AddressDuplicate, BridgeMissing, BridgeDown, GatewayMissing, Forwarding, HostLinkDown, HostLinkBridge, ContainerLinkDown, ContainerAddress, ContainerMAC, ContainerRoute, ContainerNeighbour, HostRoute,
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
-	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkApart, FDB, Masquerade, Guard, DefaultRoute, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
+	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 }
 

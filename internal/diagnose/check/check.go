@@ -37,6 +37,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.filters()
 	j.published()
 	j.guard()
+	j.ingress()
 	j.peers()
 	j.tunnels()
 	j.machine()

@@ -224,6 +224,13 @@ func TestJudge(t *testing.T) {
 		{"masquerade is not wanted", func(f *Facts) { f.Filters, f.Masquerade = firewall.Ruleset{}, false }, nil},
 		{"filters are not known", func(f *Facts) { f.Filters, f.FiltersRead = firewall.Ruleset{}, false }, nil},
 		{"guard gone", func(f *Facts) { f.Guard.Missing = []string{"table bridge stellar"} }, []string{cause.Guard}},
+		{"ingress table gone", func(f *Facts) { f.IngressMissing = []string{"table ip stellar-ingress"} }, []string{cause.Guard}},
+		{"any source, public address", func(f *Facts) { f.Sources = []NetworkSources{{Name: "default", AllowFrom: "any"}} }, []string{cause.AllowFrom}},
+		{"private sources, public address", func(f *Facts) { f.Sources = []NetworkSources{{Name: "default", AllowFrom: "private"}} }, nil},
+		{"any source, private address", func(f *Facts) {
+			f.Sources, f.Address = []NetworkSources{{Name: "default", AllowFrom: "any"}}, netip.MustParseAddrPort("192.168.1.2:9640")
+			f.Addrs[0].Prefix = netip.MustParsePrefix("192.168.1.2/24")
+		}, nil},
 		{"not admitted", func(f *Facts) { f.Guard.Dropped = f.Endpoints }, []string{cause.Guard}},
 		{"nft flush ruleset while the agent is away", func(f *Facts) {
 			f.Filters, f.AgentDown = firewall.Ruleset{}, "no socket"

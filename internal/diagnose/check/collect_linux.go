@@ -37,6 +37,7 @@ type Given struct {
 	Insides    []Inside              // without Defaults
 	Published  []Published           // as Facts.Published
 	Tunnels    []cause.Finding       // as Facts.Tunnels
+	Sources    []NetworkSources      // as Facts.Sources
 	Containerd Containerd
 	Ptrace     string
 	HoldOff    bool
@@ -60,7 +61,7 @@ const (
 func Collect(ctx context.Context, g Given) (Facts, error) {
 	f := Facts{
 		Node: g.Node, Member: g.Member, AgentDown: g.AgentDown, Status: g.Status, Bridge: g.Bridge, Routed: g.Routed, MACs: g.MACs, Masquerade: g.Masquerade,
-		Tunnel: g.Wants.Tunnel.Device, Tunnels: g.Tunnels,
+		Tunnel: g.Wants.Tunnel.Device, Tunnels: g.Tunnels, Sources: g.Sources,
 		Network: g.Wants.Network, Subnet: g.Wants.Subnet, Gateway: g.Gateway, Address: g.Address, Peers: g.Peers, Subnets: g.Subnets, Doubts: g.Doubts, Published: g.Published,
 	}
 	c := &collector{f: &f, g: g}
@@ -79,6 +80,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	c.sysctls()
 	c.doubt("filters", c.filters(ctx))
 	c.doubt("guard", c.guard(ctx))
+	c.doubt("allowed sources", c.ingress(ctx))
 	c.doubt("tc", c.traffic())
 	c.doubt("ipsec", c.ipsec())
 	c.doubt("arp", c.answers(ctx))

@@ -53,13 +53,15 @@ type Facts struct {
 	Ways       []Way
 	Homeward   map[netip.Addr]nlx.Lookup // how this host sends to its containers that have a route each
 
-	Filters     firewall.Ruleset
-	FiltersRead bool // Filters are complete
-	Guard       netsetup.Guard
-	BrNetfilter bool // bridged packets go through iptables
-	Blocks      []BlockPolicy
-	Traffic     map[string][]TrafficFilter // by interface
-	Answers     map[netip.Addr][]string    // hardware addresses that answer for an address on the link; nil: nobody was asked
+	Filters        firewall.Ruleset
+	FiltersRead    bool // Filters are complete
+	Guard          netsetup.Guard
+	Sources        []NetworkSources // of the networks in which this node has a subnet
+	IngressMissing []string         // parts of the table that enforces them
+	BrNetfilter    bool             // bridged packets go through iptables
+	Blocks         []BlockPolicy
+	Traffic        map[string][]TrafficFilter // by interface
+	Answers        map[netip.Addr][]string    // hardware addresses that answer for an address on the link; nil: nobody was asked
 
 	Machine Machine
 	Doubts  []string

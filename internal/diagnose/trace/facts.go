@@ -30,6 +30,8 @@ type Facts struct {
 	// RemoteBridged: Remote is a container of this node that is on the bridge, and Local is not.
 	RemoteBridged bool
 	Wall          Wall
+	// Ingress is what the network of Local says of Remote, a source outside the cluster.
+	Ingress Wall
 
 	Network, Subnet netip.Prefix
 	Gateway         netip.Addr // of this node's containers

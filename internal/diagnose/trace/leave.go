@@ -34,7 +34,7 @@ func Leave(f *Facts) []api.TraceHop {
 		if f.Remote.Kind == api.TraceContainer || !f.SameNode { // what is for the host itself is not forwarded
 			p.forwarding(f.door())
 		}
-		p.wall()
+		p.networkRule(whatWall, cause.NetworkApart, f.Wall)
 	default:
 		p.hostFilter("output")
 	}
@@ -61,6 +61,7 @@ func Enter(f *Facts) []api.TraceHop {
 	p := &path{f: f}
 	if !f.SameNode {
 		p.arrive()
+		p.networkRule(whatIngress, cause.AllowFrom, f.Ingress)
 	}
 	if f.Local.Kind != api.TraceContainer {
 		p.hostFilter("input")
@@ -84,14 +85,14 @@ func Enter(f *Facts) []api.TraceHop {
 	return p.hops
 }
 
-// wall is what separates networks.
-func (p *path) wall() {
-	switch w := p.f.Wall; {
+// networkRule adds the hop of a network's setting, if one applies.
+func (p *path) networkRule(what, code string, w Wall) {
+	switch {
 	case w.Rule == "":
 	case w.Mend != "":
-		p.add(whatWall, p.f.Remote.Address.String(), broken(cause.NetworkApart, w.Mend, "%s", w.Rule))
+		p.add(what, p.f.Remote.Address.String(), broken(code, w.Mend, "%s", w.Rule))
 	default:
-		p.add(whatWall, p.f.Remote.Address.String(), fine("%s", w.Rule))
+		p.add(what, p.f.Remote.Address.String(), fine("%s", w.Rule))
 	}
 }
 

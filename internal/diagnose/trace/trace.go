@@ -32,6 +32,7 @@ const (
 	whatHostRoute  = "route"
 	whatForward    = "forward filter"
 	whatWall       = "networks"
+	whatIngress    = "allowed sources"
 	whatHostFilter = "host filter"
 	whatSource     = "source address"
 	whatNextHop    = "next hop"

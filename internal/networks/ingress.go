@@ -1,0 +1,68 @@
+package networks
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
+	"stellar.io/stellar/routes"
+)
+
+// Limited reports whether the network refuses any source outside the cluster.
+func (n Network) Limited() bool { return n.AllowFrom != "" && n.AllowFrom != ipam.AllowAny }
+
+// limited reports whether any network does.
+func (p Plan) limited() bool { return slices.ContainsFunc(p.Networks, Network.Limited) }
+
+// setIngress has the kernel enforce the allowed sources of a plan. A node that knows no network
+// yet leaves the rules of the previous process in place.
+func (m *Manager) setIngress(ctx context.Context, p Plan) error {
+	if len(p.Networks) == 0 {
+		return nil
+	}
+	var in netsetup.Ingress
+	for _, n := range p.Networks {
+		in.Networks = append(in.Networks, netsetup.NetworkIngress{Prefix: n.Prefix, AllowFrom: n.AllowFrom.Prefixes()})
+	}
+	if p.limited() {
+		in.Partial = !m.cfg.Cluster.CaughtUp()
+		m.cfg.Cluster.View(func(s *ipam.State) { in.Members = memberSources(s, m.cfg.Node) })
+	}
+	return m.cfg.Kernel.SetIngress(ctx, in)
+}
+
+// IsMemberSource reports whether node self accepts connections from addr whatever its networks allow.
+func IsMemberSource(s *ipam.State, self ipam.NodeID, addr netip.Addr) bool {
+	return slices.ContainsFunc(memberSources(s, self), func(p netip.Prefix) bool { return p.Contains(addr) })
+}
+
+// memberSources returns the source addresses of the other members: their subnets, and the link
+// addresses of those that send without the tunnel. The link address of a node at another site
+// may belong to a stranger here.
+func memberSources(s *ipam.State, self ipam.NodeID) (sources []netip.Prefix) {
+	addHost := func(a netip.Addr) {
+		if a.Is4() {
+			sources = append(sources, netip.PrefixFrom(a, a.BitLen()))
+		}
+	}
+	for _, p := range routes.PeersOf(s, self) {
+		if p.Quarantined || p.Client {
+			continue
+		}
+		sources = append(sources, p.Subnet)
+		if p.SameLAN || p.Path == routes.Direct || p.Path == routes.Router {
+			addHost(p.Address)
+		}
+	}
+	for n := range s.Nodes() {
+		if n.Role == ipam.RoleRouter && !n.Removed {
+			nextHop, _ := s.RouterOf(self) // a router has an address on each link
+			addHost(s.LinkOf(n))
+			addHost(nextHop)
+		}
+	}
+	slices.SortFunc(sources, netip.Prefix.Compare)
+	return slices.Compact(sources)
+}
