@@ -28,6 +28,7 @@ nav:
   - Reference:
       - Commands: cli.md
       - Configuration: config.md
+      - Limits: limits.md
       - Package and unit, uninstall, boot order: systemd.md
   - Operations:
       - Overview: operations/index.md

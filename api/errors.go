@@ -20,7 +20,7 @@ const (
 	CodeDenied         Code = "denied"          // the caller may not
 	CodeTimeout        Code = "timeout"         // no answer in time; what was asked may still happen
 	CodeUnknownOutcome Code = "unknown_outcome" // what was asked may or may not have happened
-	CodeExhausted      Code = "exhausted"       // addresses or subnets have run out
+	CodeExhausted      Code = "exhausted"       // addresses or subnets have run out, or a limit is reached
 )
 
 // Error is an error with a code for programs and a hint for people. It wraps

@@ -45,6 +45,13 @@ func validNamespaces(s string) bool {
 		!slices.ContainsFunc(names, func(n string) bool { return !plainText(n, maxNamespace) })
 }
 
+func checkNamespaces(s string) error {
+	if !validNamespaces(s) {
+		return fmt.Errorf("%w: containerd namespaces %q", ErrInvalid, s)
+	}
+	return nil
+}
+
 // Grant lets the containers of one network open connections to those of another, which
 // answer. Port 0 stands for all ports, and Protocol 0, then without a port, for all protocols.
 type Grant struct {
@@ -101,6 +108,9 @@ func (s *State) Grants() iter.Seq[Grant] {
 
 // Default returns the network that the cluster was made with.
 func (s *State) Default() Network {
+	if n, _ := s.networks.get(DefaultNetwork); n.First() {
+		return n
+	}
 	for _, n := range s.networks.all() {
 		if n.ID == firstNetwork {
 			return n

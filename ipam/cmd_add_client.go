@@ -28,10 +28,17 @@ func (c AddClient) apply(t *tx) Result {
 	return r
 }
 
-// judge compares the client with everybody else.
-func (c AddClient) judge(t *tx) error {
+func (c AddClient) validate() error {
 	if !ValidClientName(c.Name) || c.Key == ([32]byte{}) {
 		return errors.New("a client has a name, as nodes have, and a key")
+	}
+	return nil
+}
+
+// judge compares the client with everybody else.
+func (c AddClient) judge(t *tx) error {
+	if err := c.validate(); err != nil {
+		return err
 	}
 	if old, ok := t.clients.get(c.Name); ok && old != c.Client {
 		return fmt.Errorf("there is a client %s already", c.Name)

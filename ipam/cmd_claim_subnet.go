@@ -79,8 +79,8 @@ func (t *tx) nextSubnet(n Network, blocks []SubnetKey) (SubnetKey, error) {
 		return k, nil
 	}
 	var best Subnet
-	for _, sub := range t.subnets.all() {
-		if sub.Network != n.Name || sub.State != SubnetFree || best.State != 0 && sub.Since >= best.Since {
+	for _, sub := range t.subnetsIn(n) {
+		if sub.State != SubnetFree || best.State != 0 && sub.Since >= best.Since {
 			continue
 		}
 		if _, blocked := t.blocked(n, sub.SubnetKey, blocks); !blocked {

@@ -21,16 +21,21 @@ type CreateNetwork struct {
 	AllowFrom  AllowFrom // empty: not set, which allows any source
 }
 
-func (c CreateNetwork) apply(t *tx) Result {
-	switch {
-	case t.cluster.ID == "":
-		return Result{Err: ErrNotInitialized}
-	case !validNetworkName(c.Name):
-		return Result{Err: fmt.Errorf("%w: network name %q: lower-case letters, digits and dashes, at most 32, a letter first", ErrInvalid, c.Name)}
-	case !validNamespaces(c.Namespaces):
-		return Result{Err: fmt.Errorf("%w: containerd namespaces %q", ErrInvalid, c.Namespaces)}
+func (c CreateNetwork) validate() error {
+	if err := checkNetworkName(c.Name); err != nil {
+		return err
 	}
-	if err := ValidatePlan(c.Prefix, c.SubnetBits); err != nil {
+	if err := checkNamespaces(c.Namespaces); err != nil {
+		return err
+	}
+	return ValidatePlan(c.Prefix, c.SubnetBits)
+}
+
+func (c CreateNetwork) apply(t *tx) Result {
+	if t.cluster.ID == "" {
+		return Result{Err: ErrNotInitialized}
+	}
+	if err := c.validate(); err != nil {
 		return Result{Err: err}
 	}
 	if err := c.AllowFrom.validate(); err != nil {

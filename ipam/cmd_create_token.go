@@ -42,15 +42,18 @@ func (c CreateToken) apply(t *tx) Result {
 	return Result{}
 }
 
-// pruneTokens drops the tokens that expired more than tokenKept ago.
-func (t *tx) pruneTokens(now int64) {
-	var old []Token
+// expiredTokens returns the tokens that expired more than tokenKept ago.
+func (t *tables) expiredTokens(now int64) (old []Token) {
 	for _, k := range t.tokens.all() {
 		if k.Expires <= now-tokenKept {
 			old = append(old, k)
 		}
 	}
-	for _, k := range old {
+	return old
+}
+
+func (t *tx) pruneTokens(now int64) {
+	for _, k := range t.expiredTokens(now) {
 		t.tokens.delete(k.ID)
 		t.emit(TokenRemoved{k})
 	}

@@ -22,9 +22,16 @@ type ReserveAddress struct {
 	Epoch   Epoch
 }
 
-func (c ReserveAddress) apply(t *tx) Result {
+func (c ReserveAddress) validate() error {
 	if !plainLine(c.Reason, maxText) {
-		return Result{Err: fmt.Errorf("%w: reason", ErrInvalid)}
+		return fmt.Errorf("%w: reason", ErrInvalid)
+	}
+	return nil
+}
+
+func (c ReserveAddress) apply(t *tx) Result {
+	if err := c.validate(); err != nil {
+		return Result{Err: err}
 	}
 	n, sub, err := t.checkBlock(c.Network, c.Prefix, c.Node, c.Epoch)
 	if err != nil {

@@ -17,9 +17,16 @@ type UpdateNode struct {
 	Mode    Mode
 }
 
-func (c UpdateNode) apply(t *tx) Result {
+func (c UpdateNode) validate() error {
 	if !plainText(c.Address, maxText) || !plainLine(string(c.Version), maxText) {
-		return Result{Err: fmt.Errorf("%w: node address or version", ErrInvalid)}
+		return fmt.Errorf("%w: node address or version", ErrInvalid)
+	}
+	return nil
+}
+
+func (c UpdateNode) apply(t *tx) Result {
+	if err := c.validate(); err != nil {
+		return Result{Err: err}
 	}
 	n, err := t.member(c.Node)
 	if err != nil {

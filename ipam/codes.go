@@ -48,6 +48,7 @@ var codes = [...]struct {
 	{37, ErrNetworkExists},
 	{38, ErrNetworkInUse},
 	{39, ErrPrefixInUse},
+	{40, ErrLimit},
 }
 
 // codedError is an error that came back from a code.

@@ -85,6 +85,10 @@ var (
 	ErrStaleGeneration = errors.New("cluster generation does not match")
 )
 
+// ErrLimit is returned by Admit when a command would take a table past its limit. It is in
+// no Result: such a command is not proposed.
+var ErrLimit = errors.New("limit reached")
+
 // The errors of Apply. The state is unchanged, and the caller must stop.
 var (
 	// ErrUnknownCommand is returned when a committed entry cannot be decoded or

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 	"net/netip"
+	"slices"
 )
 
 // spare is for how many times today's nodes a network has room.
@@ -31,25 +32,22 @@ func (s *State) FreePrefix(subnetBits int, used []netip.Prefix) (netip.Prefix, e
 	}
 	// The first network hands its subnets out from the bottom.
 	kept := lastAddr(first.Subnet(min(want, first.SubnetCount()) - 1).Prefix)
-	for at := lastAddr(first.Prefix); kept.Less(at); {
-		p := netip.PrefixFrom(at, size).Masked()
-		if !kept.Less(p.Addr()) {
-			break
+	blocks = slices.DeleteFunc(blocks, func(o obstacle) bool { return !o.prefix.Overlaps(first.Prefix) })
+	slices.SortFunc(blocks, func(a, b obstacle) int { return lastAddr(b.prefix).Compare(lastAddr(a.prefix)) })
+	// Walk down from the top, past each obstacle that the candidate touches.
+	p := netip.PrefixFrom(lastAddr(first.Prefix), size).Masked()
+	for _, o := range blocks {
+		if !o.prefix.Overlaps(p) {
+			continue
 		}
-		below, free := p.Addr(), true
-		for _, o := range blocks {
-			if !o.prefix.Overlaps(p) {
-				continue
-			}
-			free = false
-			if a := o.prefix.Masked().Addr(); a.Less(below) {
-				below = a
-			}
+		if o.prefix.Bits() <= first.Prefix.Bits() {
+			return none()
 		}
-		if free {
-			return p, nil
-		}
-		at = below.Prev()
+		start := netip.PrefixFrom(o.prefix.Masked().Addr(), size).Masked().Addr()
+		p = netip.PrefixFrom(start.Prev(), size).Masked()
 	}
-	return none()
+	if !kept.Less(p.Addr()) {
+		return none()
+	}
+	return p, nil
 }

@@ -73,17 +73,3 @@ func ValidatePlan(network netip.Prefix, bits int) error {
 	}
 	return nil
 }
-
-// validNetworkName reports whether s matches [a-z][a-z0-9-]{0,31}.
-func validNetworkName(s string) bool {
-	if len(s) == 0 || len(s) > 32 || s[0] < 'a' || s[0] > 'z' {
-		return false
-	}
-	for i := range len(s) {
-		c := s[i]
-		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
-			return false
-		}
-	}
-	return true
-}

@@ -67,8 +67,11 @@ func (s *State) SubnetsOf(id NodeID) iter.Seq[Subnet] {
 
 // SubnetIn returns the one subnet that the node holds in a network.
 func (s *State) SubnetIn(network string, id NodeID) (Subnet, bool) {
-	for sub := range s.SubnetsOf(id) {
-		if sub.Network == network {
+	for k := range s.byNode.from(nodeSubnet{id, SubnetKey{Network: network}}) {
+		if k.Node != id || k.Network != network {
+			break
+		}
+		if sub, _ := s.subnets.get(k.SubnetKey); sub.State == Held {
 			return sub, true
 		}
 	}

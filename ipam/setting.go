@@ -67,12 +67,16 @@ func (s *State) Names() iter.Seq2[string, string] {
 	}
 }
 
+func checkRecord(name, value string) error {
+	if name == "" || !plainText(name, maxHostname) || !plainLine(value, maxNameValue) {
+		return fmt.Errorf("name %q", name)
+	}
+	return nil
+}
+
 func (t *tables) checkSetting(key, value string) error {
 	if name, ok := strings.CutPrefix(key, SettingName); ok {
-		if name == "" || !plainText(name, maxHostname) || !plainLine(value, maxNameValue) {
-			return fmt.Errorf("name %q", name)
-		}
-		return nil
+		return checkRecord(name, value)
 	}
 	if id, ok := strings.CutPrefix(key, SettingRouter); ok {
 		return t.checkRouter(NodeID(id), value)

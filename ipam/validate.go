@@ -4,6 +4,7 @@ import "fmt"
 
 // Limits of the texts that enter the state, in bytes.
 const (
+	maxID        = 32  // of a cluster, a node or a token
 	maxNamespace = 76  // containerd's limit for identifiers
 	maxOwnerID   = 128 // containerd allows 76; CNI sets no limit
 	maxInterface = 15  // Linux: IFNAMSIZ without the final zero

@@ -231,8 +231,12 @@ func (s *Store) HandleForward(ctx context.Context, data []byte) (answer []byte, 
 
 // proposeFor proposes for another node.
 func (s *Store) proposeFor(ctx context.Context, q request) (uint64, error) {
-	if _, err := ipam.DecodeEnvelope(q.envelope); err != nil {
+	env, err := ipam.DecodeEnvelope(q.envelope)
+	if err != nil {
 		return 0, err // committed, it would stop every node
+	}
+	if err := validateForwarded(env, len(q.envelope)); err != nil {
+		return 0, err
 	}
 	if err := failpoint.Err(failpoint.RaftReceived); err != nil {
 		return 0, fmt.Errorf("%w: %w", ErrBusy, err)
@@ -249,7 +253,7 @@ func (s *Store) proposeFor(ctx context.Context, q request) (uint64, error) {
 		s.proposals.Done()
 		return 0, ErrRemoved // it would wait for an entry that it never gets
 	}
-	a := s.apply(ctx, r, taggedEntry(q.envelope, q.tag[:]))
+	a := s.apply(ctx, r, env, taggedEntry(q.envelope, q.tag[:]))
 	failpoint.Hit(failpoint.RaftAnswer)
 	if a.err == nil {
 		s.tellOf(r, q.node, a.index)

@@ -17,7 +17,7 @@ import (
 // visible to View. An error that wraps ErrUnknownOutcome (also when ctx ended
 // first) means that the envelope may have been committed or may yet be; any other
 // error means that it was not and never will be: ErrNoLeader, ErrBusy,
-// ErrNotStarted, ErrShutdown, ErrStopped, ErrOldMember, ipam.ErrInvalid, or ctx's error.
+// ErrNotStarted, ErrShutdown, ErrStopped, ErrOldMember, ipam.ErrInvalid, ipam.ErrLimit, or ctx's error.
 //
 // A node that does not lead sends it to the leader, once (Config.Forward).
 func (s *Store) Propose(ctx context.Context, env ipam.Envelope) ([]ipam.Result, error) {
@@ -33,6 +33,9 @@ func (s *Store) Propose(ctx context.Context, env ipam.Envelope) ([]ipam.Result, 
 }
 
 func (s *Store) propose(ctx context.Context, env ipam.Envelope) ([]ipam.Result, error) {
+	if err := env.Validate(); err != nil {
+		return nil, err
+	}
 	data, err := env.Encode()
 	if err != nil {
 		return nil, err
@@ -50,14 +53,17 @@ func (s *Store) propose(ctx context.Context, env ipam.Envelope) ([]ipam.Result, 
 	}
 	if r == nil || s.cfg.Forward != nil && r.State() != raft.Leader {
 		defer s.proposals.Done()
+		if err := s.admitForOldLeader(r, env); err != nil {
+			return nil, err
+		}
 		return s.forwardProposal(ctx, r, data)
 	}
-	a := s.apply(ctx, r, newEntry(data))
+	a := s.apply(ctx, r, env, newEntry(data))
 	return a.results, a.err
 }
 
-// apply replicates an entry from this node, which leads. The caller has called begin.
-func (s *Store) apply(ctx context.Context, r *raft.Raft, entry raft.Log) applied {
+// apply replicates the entry of env from this node, which leads. The caller has called begin.
+func (s *Store) apply(ctx context.Context, r *raft.Raft, env ipam.Envelope, entry raft.Log) applied {
 	if err := s.mayPropose(r, entry.Data); err != nil {
 		s.proposals.Done()
 		return applied{err: err}
@@ -66,9 +72,15 @@ func (s *Store) apply(ctx context.Context, r *raft.Raft, entry raft.Log) applied
 		s.proposals.Done()
 		return applied{err: fmt.Errorf("%w: %w", ErrBusy, err)}
 	}
+	release, err := s.admit(ctx, r, env)
+	if err != nil {
+		s.proposals.Done()
+		return applied{err: err}
+	}
 	answer := make(chan applied, 1)
 	go func() {
 		defer s.proposals.Done()
+		defer release()
 		f := r.ApplyLog(entry, s.cfg.EnqueueTimeout)
 		if err := f.Error(); err != nil {
 			answer <- applied{err: classify(err)}

@@ -141,7 +141,7 @@ var answerCodes = [...]struct {
 	{1, ErrUnknownOutcome}, // first: it wraps others
 	{2, ErrNoLeader}, {3, ErrBusy}, {4, ErrNotStarted}, {5, ErrShutdown}, {6, ErrStopped},
 	{7, ipam.ErrInvalid}, {8, ErrNotMember}, {9, ErrQuorum}, {10, ErrNotReady}, {11, ErrRequest},
-	{12, ipam.ErrUnknownCommand}, {13, ErrRemoved}, {14, ErrOldMember},
+	{12, ipam.ErrUnknownCommand}, {13, ErrRemoved}, {14, ErrOldMember}, {15, ipam.ErrLimit},
 }
 
 const otherRefusal = 255

@@ -30,8 +30,9 @@ type Store struct {
 	tagBase  [8]byte // of this process's tags
 	tagCount atomic.Uint64
 
-	absent  absences
-	levelOf func(entry []byte) (level int, what string, err error) // ipam.EntryLevel; tests have commands of their own
+	admission admission
+	absent    absences
+	levelOf   func(entry []byte) (level int, what string, err error) // ipam.EntryLevel; tests have commands of their own
 
 	mu        sync.Mutex // guards the block
 	raft      *raft.Raft // nil before Run has started it
@@ -79,7 +80,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("open store: %w", errors.Join(err, f.bolt.Close()))
 	}
 	s := &Store{
-		cfg: cfg, fsm: newFSM(cfg.OnApply), files: f, levelOf: ipam.EntryLevel,
+		cfg: cfg, fsm: newFSM(cfg.OnApply), files: f, levelOf: ipam.EntryLevel, admission: newAdmission(),
 		started: make(chan struct{}), ended: make(chan struct{}),
 	}
 	if cfg.Followers != nil {

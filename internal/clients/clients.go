@@ -214,6 +214,11 @@ func (b *Backend) letIn(ctx context.Context, p *Parts, s api.ClientSpec) (out ap
 	b.adding.Lock()
 	defer b.adding.Unlock()
 	defer b.Changed() // what was begun in vain is released
+	// The lease is an entry of its own, so check the limit before it.
+	p.Cluster.View(func(st *ipam.State) { err = st.Admit(ipam.AddClient{Client: ipam.Client{Name: s.Name}}) })
+	if err != nil {
+		return out, err
+	}
 	owner := ipam.ClientOwner(s.Name)
 	l, err := p.Leases.Bind(ctx, holder.BindRequest{Owner: owner})
 	if err != nil {

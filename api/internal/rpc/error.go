@@ -35,6 +35,7 @@ var sentinels = []struct {
 	{ipam.ErrNotInitialized, api.CodeNotInitialized, hintInit},
 	{ipam.ErrAlreadyInitialized, api.CodeConflict, "`stellar status` shows the cluster of this node"},
 	{ipam.ErrInvalid, api.CodeInvalid, ""},
+	{ipam.ErrLimit, api.CodeExhausted, ""},
 	{ipam.ErrNetworkNotFound, api.CodeNotFound, "`stellar network ls` shows them"},
 	{ipam.ErrNetworkExists, api.CodeConflict, "`stellar network ls` shows them"},
 	{ipam.ErrNetworkInUse, api.CodeConflict, "`stellar endpoint ls -a` shows its containers; --force takes the network from them"},

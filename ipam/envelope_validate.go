@@ -1,0 +1,164 @@
+package ipam
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// Validate returns ErrInvalid for an envelope that must not reach the log, whatever the state
+// is: one with a text over its limit, or with a malformed command of an operator. Its error
+// never quotes an oversized text. Apply does not call it.
+//
+// The commands that nodes send in batches, those about leases and services, are checked for
+// size only, so that one bad container cannot hold back the others in its batch.
+func (e Envelope) Validate() error {
+	if err := checkSize("node id", string(e.Request.Node), maxID); err != nil {
+		return err
+	}
+	for _, c := range e.Commands {
+		if err := checkSizes(c); err != nil {
+			return err
+		}
+		if err := checkContent(c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkSize(what, text string, limit int) error {
+	if len(text) > limit {
+		return fmt.Errorf("%w: %s is too long: %d bytes (maximum %d)", ErrInvalid, what, len(text), limit)
+	}
+	return nil
+}
+
+func checkNodeSize(id NodeID) error      { return checkSize("node id", string(id), maxID) }
+func checkNetworkSize(name string) error { return checkSize("network name", name, maxNetworkName) }
+
+func (f Fence) checkSizes() error {
+	return errors.Join(checkNetworkSize(f.Subnet.Network), checkNodeSize(f.Node))
+}
+
+func (o Owner) checkSizes() error {
+	return errors.Join(checkSize("containerd namespace", o.Namespace, maxNamespace), checkSize("container id", o.ID, maxOwnerID),
+		checkSize("interface name", o.Interface, maxInterface))
+}
+
+func (g Grant) checkSizes() error {
+	return errors.Join(checkNetworkSize(g.From), checkNetworkSize(g.To))
+}
+
+func (c RegisterNode) checkSizes() error {
+	return errors.Join(checkNodeSize(c.Node), checkSize("node name", c.Name, maxName), checkSize("machine id", c.MachineID, maxText),
+		checkSize("node address", c.Address, maxText), checkSize("version", string(c.Version), maxText))
+}
+
+// checkSizes bounds every text of a command. A test fails for a text that is missing here.
+func checkSizes(c Command) error {
+	switch c := c.(type) {
+	case BindLease:
+		return errors.Join(c.Fence.checkSizes(), c.Owner.checkSizes(), checkSize("host name", c.Hostname, maxHostname))
+	case MarkLease:
+		return errors.Join(c.Fence.checkSizes(), c.Owner.checkSizes())
+	case ReleaseLease:
+		return errors.Join(c.Fence.checkSizes(), c.Owner.checkSizes())
+	case FreeLease:
+		return errors.Join(c.Fence.checkSizes(), c.Owner.checkSizes())
+	case SetService:
+		return errors.Join(c.Fence.checkSizes(), c.Owner.checkSizes(), checkSize("service name", c.Name, maxHostname))
+	case ClaimHeld:
+		return c.checkSizes()
+	case ClaimSubnet:
+		return errors.Join(checkNodeSize(c.Node), checkNetworkSize(c.Network))
+	case ReleaseSubnet:
+		return checkNetworkSize(c.Network)
+	case ReserveAddress:
+		return errors.Join(checkNodeSize(c.Node), checkNetworkSize(c.Network), checkSize("reason", c.Reason, maxText))
+	case UnreserveAddress:
+		return errors.Join(checkNodeSize(c.Node), checkNetworkSize(c.Network))
+	case InitCluster:
+		return errors.Join(checkSize("cluster id", c.ClusterID, maxID), checkNetworkSize(c.Network))
+	case RegisterNode:
+		return c.checkSizes()
+	case JoinNode:
+		return errors.Join(c.checkSizes(), checkSize("token id", c.TokenID, maxID), checkNetworkSize(c.Network), checkSize("node name", c.Replace, maxName))
+	case JoinRouter:
+		return errors.Join(c.checkSizes(), checkSize("token id", c.TokenID, maxID))
+	case UpdateNode:
+		return RegisterNode{Node: c.Node, Address: c.Address, Version: c.Version}.checkSizes()
+	case DrainNode:
+		return checkNodeSize(c.Node)
+	case RemoveNode:
+		return checkNodeSize(c.Node)
+	case SetFacts:
+		return errors.Join(checkNodeSize(c.Node), checkSize("LAN id", c.LAN, maxID))
+	case CreateToken:
+		return checkSize("token id", c.ID, maxID)
+	case RevokeToken:
+		return checkSize("token id", c.ID, maxID)
+	case Set:
+		return errors.Join(checkSize("name", strings.TrimPrefix(c.Key, SettingName), maxHostname), checkSize("value", c.Value, maxNameValue))
+	case AddClient:
+		return errors.Join(c.checkSizes(), checkSize("client name", c.Name, maxName))
+	case RemoveClient:
+		return errors.Join(checkNodeSize(c.Node), checkSize("client name", c.Name, maxName))
+	case CreateNetwork:
+		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces))
+	case SetNetwork:
+		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces))
+	case RemoveNetwork:
+		return checkNetworkSize(c.Name)
+	case AllowNetwork:
+		return c.checkSizes()
+	case DenyNetwork:
+		return c.checkSizes()
+	}
+	return nil
+}
+
+// checkContent makes those checks of apply that need no state.
+func checkContent(c Command) error {
+	switch c := c.(type) {
+	case CreateNetwork:
+		return c.validate()
+	case SetNetwork:
+		if c.Namespaces != "" {
+			return checkNamespaces(c.Namespaces)
+		}
+	case AllowNetwork:
+		return asInvalid(c.validate())
+	case DenyNetwork:
+		return asInvalid(c.validate())
+	case Set:
+		if name, ok := strings.CutPrefix(c.Key, SettingName); ok {
+			return asInvalid(checkRecord(name, c.Value))
+		}
+	case AddClient:
+		return asInvalid(c.validate())
+	case ReserveAddress:
+		return c.validate()
+	case CreateToken:
+		return Token{ID: c.ID, SecretHash: c.SecretHash, Role: c.Role, Expires: c.Expires}.validate()
+	case RegisterNode:
+		return c.validate()
+	case JoinNode:
+		return c.validate()
+	case JoinRouter:
+		return c.validate()
+	case UpdateNode:
+		return c.validate()
+	case SetFacts:
+		return asInvalid(c.validate())
+	}
+	return nil
+}
+
+// asInvalid wraps err in ErrInvalid; nil stays nil.
+func asInvalid(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %w", ErrInvalid, err)
+}

@@ -1,0 +1,224 @@
+package ipam
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Limits of the replicated tables; docs/limits.md lists them. They are checked before a
+// command is proposed (State.Admit) and never when it is applied: a log or a snapshot that is
+// over a limit loads whole, and its tables can shrink.
+const (
+	MaxNetworks         = 1_000   // besides the first
+	MaxGrants           = 10_000  // between networks
+	MaxRecords          = 10_000  // names set with SettingName
+	MaxRecordValues     = 50_000  // addresses and targets in all records
+	MaxClients          = 1_000   // in the cluster
+	MaxNodes            = 4_096   // members, routers included
+	MaxNodeIncarnations = 100_000 // members and tombstones
+	MaxSubnets          = 32_768  // held or quarantined, in all networks
+	MaxReservations     = 10_000  // of kind ReservedOperator
+	MaxTokens           = 10_000  // until a day after they expire
+)
+
+// limit is the bound of one table.
+type limit struct {
+	what   string
+	max    int
+	remedy string
+	count  func(*State) int
+}
+
+var (
+	networkLimit = &limit{"networks", MaxNetworks, "remove one with `stellar network rm`", func(s *State) int { return s.networks.len() - 1 }}
+	grantLimit   = &limit{"grants", MaxGrants, "remove one with `stellar network deny`", func(s *State) int { return s.grants.len() }}
+	recordLimit  = &limit{"DNS records", MaxRecords, "remove one with `stellar dns rm`", (*State).countRecords}
+	valueLimit   = &limit{"addresses in DNS records", MaxRecordValues, "remove a record with `stellar dns rm`", (*State).countRecordValues}
+	clientLimit  = &limit{"clients", MaxClients, "remove one with `stellar client rm`", func(s *State) int { return s.clients.len() }}
+	nodeLimit    = &limit{"nodes and routers", MaxNodes, "remove one with `stellar node rm`", func(s *State) int { return len(s.byName) }}
+	subnetLimit  = &limit{"subnets", MaxSubnets, "each node has one in each network, so remove a network or a node", func(s *State) int { return len(s.usage) }}
+
+	incarnationLimit = &limit{"nodes that ever joined", MaxNodeIncarnations, "removed nodes stay on record, so start a new cluster", func(s *State) int { return s.nodes.len() }}
+	reservationLimit = &limit{"reservations", MaxReservations, "remove one with `stellar ipam release`", (*State).countReservations}
+	tokenLimit       = &limit{"join tokens", MaxTokens, "a token counts until a day after it expires", func(s *State) int { return s.tokens.len() }}
+)
+
+// growth is the number of rows that commands add to a table.
+type growth struct {
+	limit *limit
+	rows  int
+}
+
+// grower is a command that can add rows to a table with a limit. ClaimHeld is none: what a
+// node holds is never refused for a limit.
+type grower interface {
+	// growth returns what applying the command to s would add. It changes nothing.
+	growth(s *State) []growth
+}
+
+// Grows reports whether the envelope may add to a table with a limit. The leader admits and
+// applies such envelopes one at a time.
+func (e Envelope) Grows() bool {
+	for _, c := range e.Commands {
+		if _, ok := c.(grower); ok {
+			return true
+		}
+	}
+	return false
+}
+
+// Admit returns ErrLimit if applying the commands would take a table past its limit, and
+// ErrInvalid for a new network with a reserved name. Commands that add nothing pass, also
+// when a table is over its limit. Each command is compared with s, not with the result of
+// the commands before it.
+func (s *State) Admit(commands ...Command) error {
+	var order []*limit
+	added := map[*limit]int{}
+	for _, c := range commands {
+		if c, ok := c.(CreateNetwork); ok {
+			if _, exists := s.networks.get(c.Name); !exists && ReservedNetworkName(c.Name) != "" {
+				return CheckNewNetworkName(c.Name)
+			}
+		}
+		g, ok := c.(grower)
+		if !ok {
+			continue
+		}
+		for _, g := range g.growth(s) {
+			if _, seen := added[g.limit]; !seen {
+				order = append(order, g.limit)
+			}
+			added[g.limit] += max(g.rows, 0)
+		}
+	}
+	for _, l := range order {
+		if added[l] == 0 {
+			continue
+		}
+		have := l.count(s)
+		if l == tokenLimit {
+			have -= s.prunedBy(commands)
+		}
+		if have+added[l] > l.max {
+			return fmt.Errorf("%w: too many %s: %d (maximum %d); %s", ErrLimit, l.what, have+added[l], l.max, l.remedy)
+		}
+	}
+	return nil
+}
+
+func (c CreateNetwork) growth(s *State) []growth {
+	if _, exists := s.networks.get(c.Name); exists {
+		return nil
+	}
+	return []growth{{networkLimit, 1}, {subnetLimit, len((&tx{State: s}).members())}}
+}
+
+func (c AllowNetwork) growth(s *State) []growth {
+	if _, exists := s.grants.get(c.Grant); exists {
+		return nil
+	}
+	return []growth{{grantLimit, 1}}
+}
+
+func (c Set) growth(s *State) []growth {
+	if !strings.HasPrefix(c.Key, SettingName) || c.Value == "" {
+		return nil // the other settings are one per cluster or one per node
+	}
+	old := s.Setting(c.Key)
+	values := growth{valueLimit, countFields(c.Value) - countFields(old)}
+	if old != "" {
+		return []growth{values}
+	}
+	return []growth{{recordLimit, 1}, values}
+}
+
+func (c AddClient) growth(s *State) []growth {
+	if _, exists := s.clients.get(c.Name); exists {
+		return nil
+	}
+	return []growth{{clientLimit, 1}}
+}
+
+func (c CreateToken) growth(s *State) []growth {
+	if _, exists := s.tokens.get(c.ID); exists {
+		return nil
+	}
+	return []growth{{tokenLimit, 1}}
+}
+
+func (c ReserveAddress) growth(s *State) []growth {
+	if _, exists := s.reservations.get(reservationKey{c.Network, c.Prefix, ReservedOperator}); exists {
+		return nil
+	}
+	return []growth{{reservationLimit, 1}}
+}
+
+// growth is also that of JoinRouter.
+func (c RegisterNode) growth(s *State) []growth {
+	if _, known := s.nodes.get(c.Node); known {
+		return nil
+	}
+	return []growth{{nodeLimit, 1}, {incarnationLimit, 1}}
+}
+
+func (c JoinNode) growth(s *State) []growth {
+	p, err := c.plan(&tx{State: s})
+	switch {
+	case err != nil:
+		return c.RegisterNode.growth(s)
+	case p.again || p.known:
+		return nil // a member can always renew its certificate
+	case p.gone.ID != "":
+		return []growth{{incarnationLimit, 1}, {reservationLimit, len(p.blocks)}}
+	}
+	return append(c.RegisterNode.growth(s), growth{subnetLimit, s.networks.len()}, growth{reservationLimit, len(p.blocks)})
+}
+
+// growth exempts the first network: a member cannot start without a subnet of it.
+func (c ClaimSubnet) growth(s *State) []growth {
+	n, exists := s.networks.get(c.Network)
+	if _, holds := s.SubnetIn(c.Network, c.Node); holds || !exists || n.First() {
+		return nil
+	}
+	return []growth{{subnetLimit, 1}}
+}
+
+// prunedBy counts the expired tokens that the first new token among commands drops.
+func (s *State) prunedBy(commands []Command) int {
+	for _, c := range commands {
+		if c, ok := c.(CreateToken); ok && len(c.growth(s)) > 0 {
+			return len(s.expiredTokens(c.Now))
+		}
+	}
+	return 0
+}
+
+func (s *State) countRecords() (n int) {
+	for range s.Names() {
+		n++
+	}
+	return n
+}
+
+func (s *State) countRecordValues() (n int) {
+	for _, value := range s.Names() {
+		n += countFields(value)
+	}
+	return n
+}
+
+func (s *State) countReservations() (n int) {
+	for k := range s.reservations.all() {
+		if k.Kind == ReservedOperator {
+			n++
+		}
+	}
+	return n
+}
+
+func countFields(s string) (n int) {
+	for range strings.FieldsSeq(s) {
+		n++
+	}
+	return n
+}

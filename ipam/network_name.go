@@ -1,0 +1,55 @@
+package ipam
+
+import (
+	"fmt"
+	"strings"
+)
+
+// maxNetworkName bounds the name of a network, in bytes.
+const maxNetworkName = 32
+
+// validNetworkName reports whether s matches [a-z][a-z0-9-]{0,31}.
+func validNetworkName(s string) bool {
+	if len(s) == 0 || len(s) > maxNetworkName || s[0] < 'a' || s[0] > 'z' {
+		return false
+	}
+	for i := range len(s) {
+		c := s[i]
+		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
+			return false
+		}
+	}
+	return true
+}
+
+func checkNetworkName(name string) error {
+	if !validNetworkName(name) {
+		return fmt.Errorf("%w: network name %q: lower-case letters, digits and dashes, at most %d, a letter first", ErrInvalid, name, maxNetworkName)
+	}
+	return nil
+}
+
+// ReservedNetworkName returns why no new network may have the name, in any case; "" if one
+// may. Earlier versions created such networks, and those stay.
+func ReservedNetworkName(name string) (reason string) {
+	switch strings.ToLower(name) {
+	case "node":
+		return "the machines have their DNS names under node.stellar.internal"
+	case "true", "false":
+		return "true and false switch the label stellar.io/network on and off"
+	case "none", "host":
+		return "none and host are network modes of --net"
+	}
+	return ""
+}
+
+// CheckNewNetworkName returns ErrInvalid for a name that is too long, reserved or malformed.
+func CheckNewNetworkName(name string) error {
+	if err := checkNetworkSize(name); err != nil {
+		return err
+	}
+	if reason := ReservedNetworkName(name); reason != "" {
+		return fmt.Errorf("%w: network name %q is reserved: %s", ErrInvalid, name, reason)
+	}
+	return checkNetworkName(name)
+}
