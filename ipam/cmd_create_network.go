@@ -28,7 +28,10 @@ func (c CreateNetwork) validate() error {
 	if err := checkNamespaces(c.Namespaces); err != nil {
 		return err
 	}
-	return ValidatePlan(c.Prefix, c.SubnetBits)
+	if err := ValidatePlan(c.Prefix, c.SubnetBits); err != nil {
+		return err
+	}
+	return c.AllowFrom.validate()
 }
 
 func (c CreateNetwork) apply(t *tx) Result {
@@ -36,9 +39,6 @@ func (c CreateNetwork) apply(t *tx) Result {
 		return Result{Err: ErrNotInitialized}
 	}
 	if err := c.validate(); err != nil {
-		return Result{Err: err}
-	}
-	if err := c.AllowFrom.validate(); err != nil {
 		return Result{Err: err}
 	}
 	if n, ok := t.networks.get(c.Name); ok {

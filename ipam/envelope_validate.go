@@ -37,6 +37,10 @@ func checkSize(what, text string, limit int) error {
 func checkNodeSize(id NodeID) error      { return checkSize("node id", string(id), maxID) }
 func checkNetworkSize(name string) error { return checkSize("network name", name, maxNetworkName) }
 
+func (a AllowFrom) checkSize() error {
+	return checkSize("list of sources", string(a), maxAllowFromText)
+}
+
 func (f Fence) checkSizes() error {
 	return errors.Join(checkNetworkSize(f.Subnet.Network), checkNodeSize(f.Node))
 }
@@ -79,7 +83,7 @@ func checkSizes(c Command) error {
 	case UnreserveAddress:
 		return errors.Join(checkNodeSize(c.Node), checkNetworkSize(c.Network))
 	case InitCluster:
-		return errors.Join(checkSize("cluster id", c.ClusterID, maxID), checkNetworkSize(c.Network))
+		return errors.Join(checkSize("cluster id", c.ClusterID, maxID), checkNetworkSize(c.Network), c.AllowFrom.checkSize())
 	case RegisterNode:
 		return c.checkSizes()
 	case JoinNode:
@@ -105,9 +109,9 @@ func checkSizes(c Command) error {
 	case RemoveClient:
 		return errors.Join(checkNodeSize(c.Node), checkSize("client name", c.Name, maxName))
 	case CreateNetwork:
-		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces))
+		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces), c.AllowFrom.checkSize())
 	case SetNetwork:
-		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces))
+		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces), c.AllowFrom.checkSize())
 	case RemoveNetwork:
 		return checkNetworkSize(c.Name)
 	case AllowNetwork:
@@ -125,8 +129,9 @@ func checkContent(c Command) error {
 		return c.validate()
 	case SetNetwork:
 		if c.Namespaces != "" {
-			return checkNamespaces(c.Namespaces)
+			return errors.Join(checkNamespaces(c.Namespaces), c.AllowFrom.validate())
 		}
+		return c.AllowFrom.validate()
 	case AllowNetwork:
 		return asInvalid(c.validate())
 	case DenyNetwork:

@@ -11,6 +11,7 @@ import (
 const (
 	MaxNetworks         = 1_000   // besides the first
 	MaxGrants           = 10_000  // between networks
+	MaxSourcePrefixes   = 10_000  // in the AllowFrom of all networks
 	MaxRecords          = 10_000  // names set with SettingName
 	MaxRecordValues     = 50_000  // addresses and targets in all records
 	MaxClients          = 1_000   // in the cluster
@@ -38,6 +39,7 @@ var (
 	nodeLimit    = &limit{"nodes and routers", MaxNodes, "remove one with `stellar node rm`", func(s *State) int { return len(s.byName) }}
 	subnetLimit  = &limit{"subnets", MaxSubnets, "each node has one in each network, so remove a network or a node", func(s *State) int { return len(s.usage) }}
 
+	sourceLimit      = &limit{"allow-from prefixes", MaxSourcePrefixes, "shorten a list with `stellar network set --allow-from`", (*State).countSourcePrefixes}
 	incarnationLimit = &limit{"nodes that ever joined", MaxNodeIncarnations, "removed nodes stay on record, so start a new cluster", func(s *State) int { return s.nodes.len() }}
 	reservationLimit = &limit{"reservations", MaxReservations, "remove one with `stellar ipam release`", (*State).countReservations}
 	tokenLimit       = &limit{"join tokens", MaxTokens, "a token counts until a day after it expires", func(s *State) int { return s.tokens.len() }}
@@ -110,7 +112,11 @@ func (c CreateNetwork) growth(s *State) []growth {
 	if _, exists := s.networks.get(c.Name); exists {
 		return nil
 	}
-	return []growth{{networkLimit, 1}, {subnetLimit, len((&tx{State: s}).members())}}
+	return []growth{{networkLimit, 1}, {subnetLimit, len((&tx{State: s}).members())}, {sourceLimit, c.AllowFrom.countPrefixes()}}
+}
+
+func (c SetNetwork) growth(s *State) []growth {
+	return []growth{{sourceLimit, c.AllowFrom.countPrefixes() - s.AllowFrom(c.Name).countPrefixes()}}
 }
 
 func (c AllowNetwork) growth(s *State) []growth {
@@ -191,6 +197,16 @@ func (s *State) prunedBy(commands []Command) int {
 		}
 	}
 	return 0
+}
+
+// countPrefixes does not count keywords, so a network can always be closed.
+func (a AllowFrom) countPrefixes() int { return strings.Count(string(a), "/") }
+
+func (s *State) countSourcePrefixes() (n int) {
+	for _, a := range s.allowFrom.all() {
+		n += a.countPrefixes()
+	}
+	return n
 }
 
 func (s *State) countRecords() (n int) {

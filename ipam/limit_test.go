@@ -17,7 +17,7 @@ import (
 // force applies a command as the log of an earlier version would: without Admit.
 func force(t *testing.T, s *State, c Command) {
 	t.Helper()
-	s.index++
+	s.index, s.cluster.Level = s.index+1, Level
 	if r := c.apply(&tx{State: s}); r.Err != nil {
 		t.Fatalf("%+v: %v", c, r.Err)
 	}
@@ -45,6 +45,10 @@ func TestLimits(t *testing.T) {
 	grant := func(i int) Grant { return Grant{"n0", DefaultNetwork, ProtocolTCP, uint16(i + 1)} }
 	block := func(i int) netip.Prefix { return addrPrefix(uintToAddr(addrToUint(mustAddr("10.0.0.0")) + uint32(i))) }
 	record := func(i int) string { return fmt.Sprint(SettingName, "r", i) }
+	var sources []string
+	for i := range 50 {
+		sources = append(sources, fmt.Sprintf("192.0.2.%d/32", 2*i))
+	}
 	for _, c := range []struct {
 		limit       *limit
 		rows        int // that fit, if not limit.max
@@ -53,6 +57,11 @@ func TestLimits(t *testing.T) {
 	}{
 		{limit: networkLimit, add: func(i int) Command { return nthNetwork(i) }, remove: func(i int) Command { return RemoveNetwork{Name: nthNetwork(i).Name} }},
 		{limit: grantLimit, prepare: nthNetwork(0), add: func(i int) Command { return AllowNetwork{grant(i)} }, remove: func(i int) Command { return DenyNetwork{grant(i)} }},
+		{limit: sourceLimit, rows: MaxSourcePrefixes / 50, add: func(i int) Command {
+			c := nthNetwork(i)
+			c.AllowFrom = AllowFrom(strings.Join(sources, ","))
+			return c
+		}, remove: func(i int) Command { return SetNetwork{Name: nthNetwork(i).Name, AllowFrom: AllowNone} }},
 		{limit: recordLimit, add: func(i int) Command { return Set{record(i), "192.0.2.1"} }, remove: func(i int) Command { return Set{Key: record(i)} }},
 		{
 			limit: valueLimit, rows: MaxRecordValues / 50,
@@ -258,14 +267,15 @@ func eachText(v reflect.Value, name string, fn func(string, reflect.Value)) {
 func TestLimitsAreDocumented(t *testing.T) {
 	t.Parallel()
 	want := map[string]int{
-		"host ranges of a joining node": MaxHostRanges, "remembered requests per node": maxRequests,
+		"allow-from prefixes of one network": MaxAllowFrom,
+		"host ranges of a joining node":      MaxHostRanges, "remembered requests per node": maxRequests,
 		"bytes in a network name": maxNetworkName, "bytes in a network's list of namespaces": maxNamespaces,
 		"bytes in a containerd namespace": maxNamespace, "bytes in a container id": maxOwnerID, "bytes in an interface name": maxInterface,
 		"bytes in a node or client name": maxName, "bytes in a host, service or record name": maxHostname,
 		"bytes in the value of a record": maxNameValue, "bytes in a reason, node address, machine id or version": maxText,
 		"commands in a Raft entry": MaxCommands, "bytes in a Raft entry": maxEntry,
 	}
-	for _, l := range []*limit{networkLimit, grantLimit, recordLimit, valueLimit, clientLimit, nodeLimit, incarnationLimit, subnetLimit, reservationLimit, tokenLimit} {
+	for _, l := range []*limit{networkLimit, grantLimit, sourceLimit, recordLimit, valueLimit, clientLimit, nodeLimit, incarnationLimit, subnetLimit, reservationLimit, tokenLimit} {
 		want[l.what] = l.max
 	}
 	page, err := os.ReadFile("../docs/limits.md")
