@@ -61,6 +61,7 @@ type Network struct {
 	realms atomic.Pointer[realms] // what SetRealms was told last; never nil
 	built  atomic.Pointer[realms] // what the kernel keeps apart; never nil
 	told   atomic.Bool            // SetRealms was called
+	ownDNS atomic.Bool            // what SetOwnDNS was told last
 
 	loadMu   sync.Mutex               // one load at a time
 	loaded   atomic.Bool              // load is done

@@ -71,7 +71,7 @@ func (n *Network) syncWalls(rest func(masquerade bool) error) error {
 	r := n.realms.Load()
 	var err error
 	if len(r.all) > 0 {
-		if err = n.walls.Sync(walls(n.cfg, r.core(n.cfg.Subnet)), r.elements(n.cfg.Subnet)); err == nil {
+		if err = n.walls.Sync(walls(n.cfg, r.core(n.cfg.Subnet)), n.withOwnDNS(r.elements(n.cfg.Subnet))); err == nil {
 			err = rest(false)
 		}
 	} else if err = rest(true); err == nil {

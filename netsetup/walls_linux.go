@@ -94,6 +94,7 @@ func walls(c Config, core netip.Prefix) []rules.Table {
 		{Name: chainInput, Type: rules.Filter, Hook: rules.Input, Rules: input},
 		{Name: chainAgent, Rules: agentRules(c.AgentPorts)},
 	}}
+	t.Chains = append(t.Chains, internalDNSChains(c.Gateway, core)...)
 	if c.Masquerade {
 		t.Chains = append(t.Chains, rules.Chain{
 			Name: chainWayOut, Type: rules.NAT, Hook: rules.Postrouting, Priority: wayOutPriority,
@@ -111,7 +112,7 @@ func wallSets() (sets []rules.Set) {
 		key  []rules.Type
 	}{
 		{clusterSet, []rules.Type{network}}, {otherSet, []rules.Type{network}}, {internalSet, []rules.Type{network}},
-		{subnetSet, []rules.Type{network}}, {joinedFirstSet, []rules.Type{network}},
+		{ownDNSSet, []rules.Type{network}}, {subnetSet, []rules.Type{network}}, {joinedFirstSet, []rules.Type{network}},
 		{withinSet, []rules.Type{network, network}}, {joinedSet, []rules.Type{network, network}},
 		{grantSet, append([]rules.Type{network, network}, what...)},
 		{fromFirstSet, append([]rules.Type{network}, what...)}, {toFirstSet, append([]rules.Type{network}, what...)},

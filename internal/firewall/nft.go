@@ -74,7 +74,7 @@ func isGuard(family, table string) bool { return table == "stellar" && family !=
 // isWall recognises what keeps networks apart and limits their sources: who asks about it knows the networks. The way
 // out of them is another matter.
 func isWall(c *nftChain) bool {
-	return c.Table == "stellar-networks" && c.Type != "nat" || c.Table == "stellar-ingress"
+	return c.Table == "stellar-networks" && c.Hook != "postrouting" || c.Table == "stellar-ingress"
 }
 
 type nftChain struct {

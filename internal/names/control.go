@@ -28,10 +28,16 @@ const (
 	pathStop   = "/stop"   // POST
 )
 
+// Protocol is raised when a server must understand more of the feed. A server of protocol 0
+// ignores Settings.Forwarded.
+const Protocol = 1
+
 // Status is what the server tells about itself.
 type Status struct {
 	Version   string     `json:"version"`
+	Protocol  int        `json:"protocol"`
 	Listen    netip.Addr `json:"listen,omitzero"`
+	Bound     bool       `json:"bound"`             // it holds the port at Listen
 	Current   bool       `json:"current"`           // the agent tells what is new
 	Problem   string     `json:"problem,omitempty"` // why it does not answer
 	Questions uint64     `json:"questions"`
@@ -113,15 +119,17 @@ func writeJSON(w http.ResponseWriter, v any) {
 	_ = json.NewEncoder(w).Encode(v) // who asked has gone
 }
 
-// query answers as a container of this node would be.
+// query answers as a container of the default network on this node would be.
 func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxQuestion))
 	if err != nil {
 		return
 	}
 	q := &query{raw: raw, network: "tcp"}
-	if of := s.settings.Load().Clients; len(of) > 0 {
-		q.client = of[0].Addr()
+	for _, subnet := range s.settings.Load().Clients {
+		if !q.client.IsValid() || s.zone.inDefault(subnet.Addr()) {
+			q.client = subnet.Addr()
+		}
 	}
 	reply, done := s.first(q)
 	if !done {
@@ -172,6 +180,9 @@ func (s *Server) takeFeed(w http.ResponseWriter, r *http.Request) {
 // Status tells about the server.
 func (s *Server) Status() Status {
 	out := Status{Version: s.cfg.Version, Listen: s.settings.Load().Listen, Questions: s.served.Load(), Refused: s.refused.Load()}
+	s.mu.Lock()
+	out.Protocol, out.Bound = Protocol, s.sockets != nil
+	s.mu.Unlock()
 	if p := s.problem.Load(); p != nil {
 		out.Problem = *p
 	}

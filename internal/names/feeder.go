@@ -26,6 +26,8 @@ type FeederConfig struct {
 	Settings Settings
 	// Clients are the node's subnets by the state, in place of Settings.Clients; nil: those.
 	Clients func(*ipam.State) []netip.Prefix
+	// Forwarded returns Settings.Forwarded; nil: the configured ones. It is not called inside View.
+	Forwarded func() []netip.Prefix
 	// View shows the replicated state, as raftstore.Store.View.
 	View func(func(*ipam.State))
 	// Current reports whether the state hears what is new. It is asked every second.
@@ -188,7 +190,7 @@ func (f *Feeder) news() []Update {
 		if c.rest {
 			u.Networks, u.Machines, u.Records = others(s)
 		}
-		if c.rest || len(c.subnets) > 0 {
+		if c.rest || len(c.subnets) > 0 || !same {
 			u.Settings = f.settings(s)
 		}
 		for k := range c.subnets {
@@ -205,6 +207,7 @@ func (f *Feeder) news() []Update {
 			}
 		}
 	})
+	f.setForwarded(u.Settings)
 	return []Update{u}
 }
 
@@ -217,6 +220,13 @@ func (f *Feeder) settings(s *ipam.State) *Settings {
 		}
 	}
 	return &out
+}
+
+// setForwarded completes settings, which may be nil.
+func (f *Feeder) setForwarded(s *Settings) {
+	if s != nil && f.cfg.Forwarded != nil {
+		s.Forwarded = append([]netip.Prefix{}, f.cfg.Forwarded()...) // empty is not nil
+	}
 }
 
 // everything is the whole zone, in several updates.
@@ -234,6 +244,7 @@ func (f *Feeder) everything(current bool) []Update {
 			}
 		}
 	})
+	f.setForwarded(first.Settings)
 	out := []Update{first}
 	for len(hosts) > 0 {
 		n := min(chunk, len(hosts))
@@ -268,7 +279,7 @@ func others(s *ipam.State) (networks []Network, all []Machine, records []Record)
 
 // replaceOld has a server of another version make room for one of this.
 func (f *Feeder) replaceOld(ctx context.Context, s Status) {
-	if s.Version == f.cfg.Version {
+	if s.Version == f.cfg.Version && s.Protocol == Protocol {
 		return
 	}
 	f.cfg.Logger.Info("the DNS server is of another version: the new one takes over its sockets", "was", s.Version)

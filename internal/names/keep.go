@@ -34,6 +34,7 @@ func (s *Server) keep(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
+		case <-s.urgent:
 		case <-time.After(keepPause):
 		}
 	}

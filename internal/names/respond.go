@@ -51,8 +51,11 @@ func (q *query) read() (final *dns.Msg, ok bool) {
 // respond answers from the zone; nil: the host's resolver is to be asked, see forward.
 func (s *Server) respond(q *query) []byte {
 	a := s.zone.ask(q.msg.Question[0], q.client)
-	if !a.ours || a.follow != "" || a.unsure {
-		return nil
+	if a.needsUpstream() {
+		if s.policyOf(q.client) != clusterOnly {
+			return nil
+		}
+		a = a.withoutUpstream()
 	}
 	return q.pack(q.reply(a))
 }
@@ -62,7 +65,7 @@ func (q *query) reply(a answer) *dns.Msg {
 	m := new(dns.Msg).SetRcode(&q.msg, a.code)
 	m.Authoritative, m.RecursionAvailable = true, true
 	m.Answer, m.Extra = a.rrs, a.extra
-	if len(a.rrs) == 0 && a.code != dns.RcodeRefused {
+	if a.ours && len(a.rrs) == 0 && a.code != dns.RcodeRefused {
 		m.Ns = []dns.RR{authority()}
 	}
 	return m
@@ -89,12 +92,17 @@ func (q *query) pack(m *dns.Msg) []byte {
 	return out
 }
 
-// forward answers what the zone alone cannot.
+// forward answers what the zone alone cannot. No other path leads to the host's resolver.
 func (s *Server) forward(ctx context.Context, q *query) []byte {
 	ctx, cancel := context.WithTimeout(ctx, s.forwardTimeout)
 	defer cancel()
+	policy := s.awaitPolicy(ctx, q.client)
 	a := s.zone.ask(q.msg.Question[0], q.client)
 	switch {
+	case policy == undecided && (!a.ours || a.follow != ""):
+		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
+	case policy != forwarded:
+		a = a.withoutUpstream()
 	case a.ours && a.unsure && s.elsewhere(ctx, q.msg.Question[0].Name):
 		a.code = dns.RcodeNameError
 	case a.ours && a.follow != "":

@@ -16,6 +16,9 @@ type Settings struct {
 	Listen  netip.Addr     `json:"listen"`  // the containers' gateway
 	Clients []netip.Prefix `json:"clients"` // the node's own subnets
 	Node    string         `json:"node"`    // the machine's name, for people
+	// Forwarded are the subnets whose queries may go to the host's resolver: those of networks
+	// that are not internal. It is nil if an agent of protocol 0 has written the settings.
+	Forwarded []netip.Prefix `json:"forwarded"`
 }
 
 // Config is what a Server is made of. It is not changed after New.
@@ -46,12 +49,15 @@ type Server struct {
 	settings atomic.Pointer[Settings]
 	changed  chan struct{} // filled when the settings are others
 	dirty    chan struct{} // filled when the zone is to be kept
+	urgent   chan struct{} // filled when the next save must not wait
 	served   atomic.Uint64 // questions
 	refused  atomic.Uint64 // questions beyond a client's share
 	lastFail atomic.Int64  // when the host's resolver was last complained about, unix seconds
 	problem  atomic.Pointer[string]
 
 	forwardTimeout time.Duration // forwardTime, except in tests
+	// handoverEnd is until when a query may wait for Settings.Forwarded; zero without a predecessor.
+	handoverEnd time.Time
 
 	mu      sync.Mutex // guards what follows
 	sockets *Sockets   // nil: nothing listens
@@ -71,6 +77,10 @@ func New(cfg Config) *Server {
 		cfg.Port = 53
 	}
 	s := &Server{cfg: cfg, log: cfg.Logger, zone: NewZone(), limits: newLimits(), changed: make(chan struct{}, 1), dirty: make(chan struct{}, 1)}
+	s.urgent = make(chan struct{}, 1)
+	if cfg.Passed != nil {
+		s.handoverEnd = time.Now().Add(handoverTimeout)
+	}
 	s.host = newResolver(cfg.ResolvConf, s.own)
 	s.forwardTimeout = forwardTime
 	s.settings.Store(&Settings{})
@@ -180,7 +190,9 @@ func (s *Server) set(to *Settings) {
 	if to == nil {
 		return
 	}
-	s.settings.Store(to)
+	if old := s.settings.Swap(to); !slices.Equal(old.Forwarded, to.Forwarded) {
+		s.wake(s.urgent) // a restarted server must not forward for a network that became internal
+	}
 	s.wake(s.changed)
 }
 

@@ -46,7 +46,8 @@ func startServer(t testing.TB, state string, servers ...string) *bed {
 	b.Server = New(Config{StateFile: state, ResolvConf: b.conf, Port: uint16(port)})
 	b.host.port, b.host.timeout, b.forwardTimeout = b.cfg.Port, 2*wait.Timeout, 2*wait.Timeout
 	b.at = net.JoinHostPort(listen.String(), strconv.Itoa(port))
-	b.Apply(Update{Settings: &Settings{Listen: listen, Clients: []netip.Prefix{netip.MustParsePrefix("127.0.1.0/24"), netip.MustParsePrefix("127.0.0.9/32")}}})
+	clients := []netip.Prefix{netip.MustParsePrefix("127.0.1.0/24"), netip.MustParsePrefix("127.0.0.9/32")}
+	b.Apply(Update{Settings: &Settings{Listen: listen, Clients: clients, Forwarded: clients}})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- b.Server.Run(ctx) }()

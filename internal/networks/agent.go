@@ -20,6 +20,17 @@ func (m *Manager) Names() []string {
 	return out
 }
 
+// OutboundSubnets returns this node's subnets in the named networks that are not internal, by
+// the newest plan that the node has heard or remembers.
+func (m *Manager) OutboundSubnets() (subnets []netip.Prefix) {
+	for _, n := range m.latest().others() {
+		if !n.Access.Internal && n.Subnet.Prefix.IsValid() {
+			subnets = append(subnets, n.Subnet.Prefix)
+		}
+	}
+	return subnets
+}
+
 // Admits reports whether containers of a containerd namespace may use a network.
 func (m *Manager) Admits(network, namespace string) bool {
 	p := m.plan.Load()

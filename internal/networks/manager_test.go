@@ -123,6 +123,41 @@ func web(id string) ipam.Owner {
 	return ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: id, Created: 1, Interface: "eth0"}
 }
 
+// TestOutboundSubnets: a replica that is older than the remembered plan does not make an
+// internal network an open one again.
+func TestOutboundSubnets(t *testing.T) {
+	t.Parallel()
+	open := func() *ipam.State {
+		c := &cluster{t: t, state: state(t)}
+		if err := c.Propose(t.Context(), staging, ipam.SetNetwork{Name: "staging", Internal: new(false)}); err != nil {
+			t.Fatal(err)
+		}
+		return c.state
+	}
+	c, dir := &cluster{t: t, state: open()}, t.TempDir()
+	m, stop := c.start(dir)
+	if got := m.OutboundSubnets(); len(got) != 1 || !staging.Prefix.Overlaps(got[0]) {
+		t.Errorf("with an open network: %v", got)
+	}
+	if err := c.Propose(t.Context(), ipam.SetNetwork{Name: "staging", Internal: new(true)}); err != nil {
+		t.Fatal(err)
+	}
+	m.Changed()
+	var index uint64
+	c.View(func(s *ipam.State) { index = s.Access("staging").Changed })
+	if _, err := m.InForce(t.Context(), index); err != nil {
+		t.Fatal(err)
+	}
+	stop()
+
+	c.state, c.alone = open(), true
+	m, stop = c.start(dir)
+	defer stop()
+	if got := m.OutboundSubnets(); len(got) != 0 {
+		t.Errorf("after a start with an old replica: %v", got)
+	}
+}
+
 // TestManager: a network comes while the node works, is there after a start without a leader,
 // and ends when its last address has been released.
 func TestManager(t *testing.T) {

@@ -46,6 +46,9 @@ func (n *Node) setUpHost(ctx context.Context, p *parts) (err error) {
 		if p.net, err = netsetup.New(n.netConfig(p)); err != nil {
 			return err
 		}
+		if err := n.presetOwnDNS(ctx, p); err != nil {
+			return err
+		}
 		if err = p.net.Ensure(ctx); !errors.Is(err, netsetup.ErrOtherMode) || p.stated != 0 {
 			return err
 		}

@@ -28,7 +28,8 @@ func (n *Node) newNames(p *parts) *names.Feeder {
 			}
 			return own
 		},
-		View: p.Store.View, Current: func() bool { return p.Store.Stats().Leader != "" },
+		Forwarded: func() []netip.Prefix { return append(p.networks.OutboundSubnets(), p.subnet.Prefix) },
+		View:      p.Store.View, Current: func() bool { return p.Store.Stats().Leader != "" },
 		Version: n.opts.DNSVersion, Start: n.opts.StartDNS, Supervised: os.Getenv("NOTIFY_SOCKET") != "", Logger: n.log,
 	})
 }
@@ -55,7 +56,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.Reason = "switched off: containers are not reached by name"
 		return out
 	}
-	cl := names.NewClient(names.SocketOf(c.SocketPath()))
+	cl := n.dnsClient()
 	defer cl.Close()
 	s, err := cl.Status(ctx)
 	out.State = api.Warn
@@ -64,6 +65,9 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.Reason = "the DNS server does not answer: " + err.Error()
 	case s.Problem != "":
 		out.Reason = "names are not answered: " + s.Problem
+	case s.Protocol < names.Protocol:
+		out.State = api.Err
+		out.Reason = "the DNS server is of an earlier version and forwards the queries of internal networks: `systemctl restart stellar-dns`, or end its process"
 	case len(s.Silent) > 0:
 		out.Reason = "left out, for their machines do not answer: the containers of " + strings.Join(s.Silent, ", ")
 	default:

@@ -212,6 +212,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	if f := n.newNames(p); f != nil {
 		p.names.Store(f)
 		g.Go(func() error { return f.Run(ctx) })
+		g.Go(func() error { return n.watchOwnDNS(ctx, p) })
 	}
 	p.agent = agent.New(agent.Config{
 		NodeName: n.id.Name, Containers: p.containerd, Leases: p.Leases(p.networks, p.net.Forget), Networks: p.networks, Network: agent.Kernel(p.net),

@@ -33,6 +33,13 @@ func SendTo(m string, key ...Value) Expr {
 	})
 }
 
+// SendToAddr translates the destination address of IPv4 packets. Later NAT chains of the hook
+// do not see the packet, also if a is its destination already.
+func SendToAddr(a netip.Addr) Expr {
+	return append(constant(a.AsSlice()...).load(unix.NFT_REG_1),
+		&expr.NAT{Type: expr.NATTypeDestNAT, Family: unix.NFPROTO_IPV4, RegAddrMin: unix.NFT_REG_1})
+}
+
 // SendAs translates the source of IPv4 packets.
 func SendAs(a netip.Addr) Expr {
 	return append(constant(a.AsSlice()...).load(unix.NFT_REG_1),

@@ -1,0 +1,71 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"stellar.io/stellar/internal/names"
+)
+
+const (
+	// The DNS server is asked whether it holds its port every dnsPollInterval, and every
+	// dnsStartInterval while it is starting.
+	dnsPollInterval, dnsStartInterval = time.Second, 100 * time.Millisecond
+	dnsStatusTimeout                  = time.Second
+)
+
+// dnsClient returns a client of this node's DNS server. The caller closes it.
+func (n *Node) dnsClient() *names.Client {
+	return names.NewClient(names.SocketOf(n.opts.Config.SocketPath()))
+}
+
+// ownsDNSPort reports whether the DNS server holds port 53 at the gateway. known is false while
+// the server starts or hands over to its successor.
+func (p *parts) ownsDNSPort(ctx context.Context, cl *names.Client) (own, known bool) {
+	ctx, cancel := context.WithTimeout(ctx, dnsStatusTimeout)
+	defer cancel()
+	s, err := cl.Status(ctx)
+	if err != nil || s.Problem != "" {
+		return false, err == nil
+	}
+	own = s.Listen == p.gateway() && (s.Bound || s.Protocol == 0) // protocol 0 lacks Bound
+	return own, own
+}
+
+// presetOwnDNS comes before the rules are written, so that a restart of the agent does not cut
+// internal networks off from a running DNS server.
+func (n *Node) presetOwnDNS(ctx context.Context, p *parts) error {
+	if !n.opts.Config.DNS.Enabled {
+		return nil
+	}
+	cl := n.dnsClient()
+	defer cl.Close()
+	own, _ := p.ownsDNSPort(ctx, cl)
+	return p.net.SetOwnDNS(ctx, own)
+}
+
+// watchOwnDNS opens port 53 of the gateway to internal networks while the DNS server holds it,
+// until ctx ends.
+func (n *Node) watchOwnDNS(ctx context.Context, p *parts) error {
+	cl := n.dnsClient()
+	defer cl.Close()
+	var last, applied, logged bool
+	for {
+		interval := dnsPollInterval
+		switch own, known := p.ownsDNSPort(ctx, cl); {
+		case !known:
+			interval = dnsStartInterval
+		case !applied || own != last:
+			err := p.net.SetOwnDNS(ctx, own)
+			if err != nil && !logged && ctx.Err() == nil {
+				n.log.Warn("the DNS rules of internal networks are not current, will retry", "err", err)
+			}
+			last, applied, logged = own, err == nil, err != nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(interval):
+		}
+	}
+}
