@@ -3,13 +3,16 @@ package api
 import (
 	"net/netip"
 	"time"
+
+	"stellar.io/stellar/ipam"
 )
 
 // ClusterSpec is what a new cluster is made of. Zero values mean the defaults,
-// 172.16.0.0/12 and 22.
+// 172.16.0.0/12, 22 and private.
 type ClusterSpec struct {
 	Network      netip.Prefix
 	SubnetPrefix int
+	AllowFrom    ipam.AllowFrom // of the default network
 }
 
 // Cluster is the answer to making one.
@@ -18,6 +21,8 @@ type Cluster struct {
 	Node    string       `json:"node"`
 	Network netip.Prefix `json:"network"`
 	Subnet  netip.Prefix `json:"subnet"` // the subnet of this node
+	// AllowFrom are the sources outside the cluster that may connect to the default network.
+	AllowFrom ipam.AllowFrom `json:"allowFrom"`
 }
 
 // Roles of a token, and of a node in what concerns Raft.

@@ -15,7 +15,8 @@ type NetworkSpec struct {
 	Subnet       netip.Prefix // of the whole network
 	SubnetPrefix int          // prefix length of each node's subnet
 	Internal     bool
-	Namespaces   []string // containerd namespaces that may use it, "*" being all
+	Namespaces   []string       // containerd namespaces that may use it, "*" being all
+	AllowFrom    ipam.AllowFrom // empty: ipam.DefaultAllowFrom
 }
 
 // NetworkChange changes a network; what is nil stays as it is.
@@ -23,17 +24,19 @@ type NetworkChange struct {
 	Name       string
 	Internal   *bool
 	Namespaces []string
+	AllowFrom  ipam.AllowFrom // empty: unchanged, or none if the network becomes internal
 }
 
 // Network is an address space whose containers others do not reach.
 type Network struct {
-	Name         string       `json:"name"`
-	Subnet       netip.Prefix `json:"subnet"`
-	SubnetPrefix int          `json:"subnetPrefix"`
-	Internal     bool         `json:"internal"`
-	Namespaces   []string     `json:"namespaces"`
-	Nodes        int          `json:"nodes"` // with a subnet of it
-	Used         int          `json:"used"`  // addresses
+	Name         string         `json:"name"`
+	Subnet       netip.Prefix   `json:"subnet"`
+	SubnetPrefix int            `json:"subnetPrefix"`
+	Internal     bool           `json:"internal"`
+	Namespaces   []string       `json:"namespaces"`
+	AllowFrom    ipam.AllowFrom `json:"allowFrom"` // sources outside the cluster that may connect
+	Nodes        int            `json:"nodes"`     // with a subnet of it
+	Used         int            `json:"used"`      // addresses
 }
 
 // NetworkGrant lets containers of one network open connections to another's.
@@ -57,6 +60,8 @@ type NetworkDetail struct {
 	Network
 	Grants  []NetworkGrant `json:"grants"`
 	Members []NetworkNode  `json:"members"`
+	// Notice tells the operator a consequence of a change that the request did not name.
+	Notice string `json:"notice,omitempty"`
 }
 
 // Late names the nodes that do not follow the latest change yet.

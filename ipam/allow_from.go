@@ -20,6 +20,17 @@ const (
 	AllowNone    AllowFrom = "none"
 )
 
+// DefaultAllowFrom returns the allowed sources of a new network for which none are named.
+func DefaultAllowFrom(internal bool) AllowFrom {
+	if internal {
+		return AllowNone
+	}
+	return AllowPrivate
+}
+
+// AllowFromLevel is the Level that introduced AllowFrom.
+const AllowFromLevel = 3
+
 // MaxAllowFrom is the maximum number of prefixes in an AllowFrom, after merging.
 const MaxAllowFrom = 64
 
@@ -195,12 +206,9 @@ func (t *tx) putAllowFrom(network string, a AllowFrom) bool {
 	return true
 }
 
-// allowFromLevel is the level of the commands that fill the table.
-const allowFromLevel = 3
-
 func (t *tables) checkAllowFrom() error {
 	for name, a := range t.allowFrom.all() {
-		if _, ok := t.networks.get(name); !ok || a == "" || a.validate() != nil || t.cluster.Level < allowFromLevel {
+		if _, ok := t.networks.get(name); !ok || a == "" || a.validate() != nil || t.cluster.Level < AllowFromLevel {
 			return fmt.Errorf("allowed sources of network %q at level %d: %.50q", name, t.cluster.Level, a)
 		}
 	}

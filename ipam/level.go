@@ -34,9 +34,9 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.Command.allow_network":  2,
 	"stellar.ipam.v1.Command.deny_network":   2,
 
-	"stellar.ipam.v1.InitCluster.allow_from":   allowFromLevel,
-	"stellar.ipam.v1.CreateNetwork.allow_from": allowFromLevel,
-	"stellar.ipam.v1.SetNetwork.allow_from":    allowFromLevel,
+	"stellar.ipam.v1.InitCluster.allow_from":   AllowFromLevel,
+	"stellar.ipam.v1.CreateNetwork.allow_from": AllowFromLevel,
+	"stellar.ipam.v1.SetNetwork.allow_from":    AllowFromLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

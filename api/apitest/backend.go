@@ -272,8 +272,11 @@ func (b *Backend) InitCluster(_ context.Context, s api.ClusterSpec) (api.Cluster
 	if s.SubnetPrefix == 0 {
 		s.SubnetPrefix = 22
 	}
+	if s.AllowFrom == "" {
+		s.AllowFrom = ipam.DefaultAllowFrom(false)
+	}
 	err = b.apply(
-		ipam.InitCluster{ClusterID: ClusterID, Network: ipam.DefaultNetwork, Prefix: s.Network, SubnetBits: s.SubnetPrefix},
+		ipam.InitCluster{ClusterID: ClusterID, Network: ipam.DefaultNetwork, Prefix: s.Network, SubnetBits: s.SubnetPrefix, AllowFrom: s.AllowFrom},
 		ipam.RegisterNode{Node: NodeID, Name: NodeName, MachineID: "m", Address: "192.0.2.1:9640", Version: "v9.9.9", Mode: ipam.ModeBridge},
 		ipam.ClaimSubnet{Node: NodeID, Network: ipam.DefaultNetwork})
 	if err != nil {
@@ -281,7 +284,7 @@ func (b *Backend) InitCluster(_ context.Context, s api.ClusterSpec) (api.Cluster
 	}
 	sub, err := b.subnet()
 	b.addEvent("cluster", ClusterID, "initialised")
-	return api.Cluster{Cluster: ClusterID, Node: NodeName, Network: s.Network, Subnet: sub.Prefix}, err
+	return api.Cluster{Cluster: ClusterID, Node: NodeName, Network: s.Network, Subnet: sub.Prefix, AllowFrom: s.AllowFrom}, err
 }
 
 // Nodes implements server.Cluster.

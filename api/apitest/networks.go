@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -20,6 +21,7 @@ func (b *Backend) CreateNetwork(_ context.Context, s api.NetworkSpec) (api.Netwo
 		return api.NetworkDetail{}, err
 	}
 	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces)}
+	c.AllowFrom = cmp.Or(s.AllowFrom, ipam.DefaultAllowFrom(s.Internal))
 	if c.Namespaces == "" {
 		c.Namespaces = "default"
 	}
@@ -46,6 +48,7 @@ func (b *Backend) network(name string) (api.NetworkDetail, error) {
 	a := b.state.Access(name)
 	d := api.NetworkDetail{Network: api.Network{
 		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
+		AllowFrom: b.state.AllowFrom(name),
 	}}
 	for g := range b.state.Grants() {
 		if g.From == name || g.To == name {
@@ -107,7 +110,7 @@ func (b *Backend) changeNetwork(method, name string, c ipam.Command) (api.Networ
 
 // SetNetwork implements server.Networks.
 func (b *Backend) SetNetwork(_ context.Context, c api.NetworkChange) (api.NetworkDetail, error) {
-	return b.changeNetwork("SetNetwork", c.Name, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces)})
+	return b.changeNetwork("SetNetwork", c.Name, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces), AllowFrom: c.AllowFrom})
 }
 
 // AllowNetwork implements server.Networks.

@@ -167,12 +167,20 @@ func (c *Client) Events(ctx context.Context, q api.EventQuery, each func(api.Eve
 
 // InitCluster makes a new cluster.
 func (c *Client) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster, error) {
-	req := &stellarv1.ClusterInitRequest{SubnetPrefix: int32(s.SubnetPrefix)}
+	if err := c.requireAllowFrom(ctx, s.AllowFrom); err != nil {
+		return api.Cluster{}, err
+	}
+	req := &stellarv1.ClusterInitRequest{SubnetPrefix: int32(s.SubnetPrefix), AllowFrom: string(s.AllowFrom)}
 	if s.Network.IsValid() {
 		req.Network = s.Network.String()
 	}
 	m, err := c.agent.ClusterInit(ctx, req)
-	return wire.ToCluster(m), c.fail(ctx, err)
+	if err != nil {
+		return api.Cluster{}, c.fail(ctx, err)
+	}
+	cluster := wire.ToCluster(m)
+	cluster.AllowFrom = reportedAllowFrom(cluster.AllowFrom)
+	return cluster, nil
 }
 
 // Endpoints lists the endpoints of the node, of one containerd namespace or, if

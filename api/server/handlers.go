@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
+	"stellar.io/stellar/ipam"
 )
 
 // The handlers translate, resolve names, sort lists and log who changed what;
@@ -32,7 +33,9 @@ func (h agentHandler) Version(ctx context.Context, _ *stellarv1.VersionRequest) 
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
-	return wire.FromVersion(v), nil
+	m := wire.FromVersion(v)
+	m.Level = ipam.Level
+	return m, nil
 }
 
 func (h agentHandler) Events(ctx context.Context, m *stellarv1.EventsRequest, out *connect.ServerStream[stellarv1.EventsResponse]) error {
@@ -97,11 +100,15 @@ func (h agentHandler) ClusterInit(ctx context.Context, m *stellarv1.ClusterInitR
 		}
 		spec.Network = p
 	}
+	var err error
+	if spec.AllowFrom, err = parseAllowFrom(m.GetAllowFrom()); err != nil {
+		return nil, rpc.Error(err)
+	}
 	c, err := h.backend.InitCluster(ctx, spec)
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
-	h.audit(ctx, "cluster initialised", "cluster", c.Cluster, "network", c.Network)
+	h.audit(ctx, "cluster initialised", "cluster", c.Cluster, "network", c.Network, "allow_from", c.AllowFrom)
 	return wire.FromCluster(c), nil
 }
 

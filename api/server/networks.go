@@ -41,14 +41,26 @@ func detail(d api.NetworkDetail, err error) (*stellarv1.NetworksInspectResponse,
 	return wire.FromNetworkDetail(d), nil
 }
 
+// parseAllowFrom returns the canonical form of a request's allow_from, which may be empty.
+func parseAllowFrom(text string) (ipam.AllowFrom, error) {
+	if text == "" {
+		return "", nil
+	}
+	return ipam.ParseAllowFrom(text)
+}
+
 func (h networksHandler) Create(ctx context.Context, m *stellarv1.NetworksCreateRequest) (*stellarv1.NetworksInspectResponse, error) {
 	s := wire.ToNetworkSpec(m)
 	if _, err := netip.ParsePrefix(m.GetSubnet()); err != nil && m.GetSubnet() != "" {
 		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "subnet %s is not like 172.31.0.0/20", quoted(m.GetSubnet())))
 	}
+	var err error
+	if s.AllowFrom, err = parseAllowFrom(m.GetAllowFrom()); err != nil {
+		return nil, rpc.Error(err)
+	}
 	d, err := h.backend.CreateNetwork(ctx, s)
 	if err == nil {
-		h.audit(ctx, "network created on request", "network", d.Name, "subnet", d.Subnet)
+		h.audit(ctx, "network created on request", "network", d.Name, "subnet", d.Subnet, "allow_from", d.AllowFrom)
 	}
 	return detail(d, err)
 }
@@ -67,9 +79,14 @@ func (h networksHandler) Inspect(ctx context.Context, m *stellarv1.NetworksInspe
 }
 
 func (h networksHandler) Set(ctx context.Context, m *stellarv1.NetworksSetRequest) (*stellarv1.NetworksInspectResponse, error) {
-	d, err := h.backend.SetNetwork(ctx, api.NetworkChange{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces()})
+	c := api.NetworkChange{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces()}
+	var err error
+	if c.AllowFrom, err = parseAllowFrom(m.GetAllowFrom()); err != nil {
+		return nil, rpc.Error(err)
+	}
+	d, err := h.backend.SetNetwork(ctx, c)
 	if err == nil {
-		h.audit(ctx, "network changed on request", "network", d.Name, "internal", d.Internal, "namespaces", d.Namespaces)
+		h.audit(ctx, "network changed on request", "network", d.Name, "internal", d.Internal, "namespaces", d.Namespaces, "allow_from", d.AllowFrom)
 	}
 	return detail(d, err)
 }

@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/names"
 	"stellar.io/stellar/internal/node"
+	"stellar.io/stellar/ipam"
 )
 
 // agentFlags are the flags from which the configuration of an agent is resolved.
@@ -20,6 +21,8 @@ type agentFlags struct {
 	file string
 	set  map[string]*string // flag → value, "" not given
 	init bool
+	// allowFrom is for the cluster that init makes.
+	allowFrom ipam.AllowFrom
 	// router: this machine is an infrastructure router.
 	router bool
 }
@@ -78,7 +81,10 @@ func (g *agentFlags) apply(cfg *config.Config, address string) error {
 	if address != "" {
 		cfg.Address = address
 	}
-	cfg.Init = g.init
+	cfg.Init, cfg.InitAllowFrom = g.init, g.allowFrom
+	if g.allowFrom != "" && !g.init {
+		errs = append(errs, api.Errorf(api.CodeInvalid, "--allow-from needs --init").WithHint("in an existing cluster: stellar network set default --allow-from "+string(g.allowFrom)))
+	}
 	if g.router && g.init {
 		errs = append(errs, api.Errorf(api.CodeInvalid, "--router and --init: a router joins a cluster, it makes none"))
 	}
@@ -123,6 +129,7 @@ func (a *app) agentCommand() *cobra.Command {
 	}
 	c.add(cmd, "data-dir", "containerd-address", "node-name", "listen", "advertise", "metrics-listen", "run-dir", "mode")
 	cmd.Flags().BoolVar(&c.init, "init", false, "make a new cluster if the data directory is empty")
+	addAllowFromFlag(cmd, &c.allowFrom, "for the cluster that --init makes: "+allowFromUsage+" (default private)")
 	cmd.Flags().BoolVar(&c.router, "router", false, "this machine routes between the nodes, and has no containers")
 	cmd.AddCommand(a.agentCleanupCommand(), a.agentConfigCommand(), a.agentLogLevelCommand(), a.agentSameMachineCommand())
 	return a.attach(cmd, leavingEnd{c}, noTimeout)

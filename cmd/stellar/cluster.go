@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/ipam"
 )
 
 func (a *app) clusterCommand() *cobra.Command {
@@ -19,6 +20,7 @@ type clusterInit struct {
 	app          *app
 	network      string
 	subnetPrefix int
+	allowFrom    ipam.AllowFrom
 	chosen       func(flag string) bool // the operator has typed it
 }
 
@@ -26,12 +28,14 @@ func (a *app) clusterInitCommand() *cobra.Command {
 	c := &clusterInit{app: a}
 	cmd := &cobra.Command{
 		Use: "init", Short: "Make a new cluster with this node as its first member", Args: cobra.NoArgs,
-		Long: "Makes a new cluster, once. What is chosen here holds for the life of the cluster.",
+		Long: "Makes a new cluster, once. --network and --subnet-prefix hold for the life of the cluster;\n" +
+			"`stellar network set default --allow-from` changes the allowed sources.",
 	}
 	f := cmd.Flags()
 	c.chosen = f.Changed
 	f.StringVar(&c.network, "network", "172.16.0.0/12", "address space of all containers")
 	f.IntVar(&c.subnetPrefix, "subnet-prefix", 22, "prefix length of the subnet of each node")
+	addAllowFromFlag(cmd, &c.allowFrom, allowFromUsage+" (default private)")
 	return a.attach(cmd, c, waitTimeout)
 }
 
@@ -48,7 +52,7 @@ func (c *clusterInit) Run(ctx context.Context, _ []string, stdout, _ io.Writer) 
 		return err
 	}
 	defer cl.Close()
-	spec := api.ClusterSpec{SubnetPrefix: c.subnetPrefix}
+	spec := api.ClusterSpec{SubnetPrefix: c.subnetPrefix, AllowFrom: c.allowFrom}
 	if c.chosen("network") {
 		spec.Network = network
 	}
@@ -58,5 +62,6 @@ func (c *clusterInit) Run(ctx context.Context, _ []string, stdout, _ io.Writer) 
 	}
 	return printObject(c.app, stdout, "Cluster", got, got.Cluster, []field{
 		{"Cluster", got.Cluster}, {"Node", got.Node}, {"Network", got.Network.String()}, {"Subnet", prefixCell(got.Subnet)},
+		{"Allow from", string(got.AllowFrom)},
 	})
 }

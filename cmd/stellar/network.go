@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/ipam"
 )
 
 func (a *app) networkCommand() *cobra.Command {
@@ -44,6 +45,7 @@ func (a *app) networkCreateCommand() *cobra.Command {
 	f.IntVar(&c.spec.SubnetPrefix, "subnet-prefix", 0, "prefix length of the subnet of each node; 0: 26, which has room for 61 containers")
 	f.BoolVar(&c.spec.Internal, "internal", false, "without a way out of the cluster")
 	f.StringSliceVar(&c.spec.Namespaces, "allow-namespace", []string{"default"}, "containerd namespaces whose containers may use it; \"*\": all")
+	addAllowFromFlag(cmd, &c.spec.AllowFrom, allowFromUsage+" (default private; none with --internal)")
 	return a.attach(cmd, c, callTimeout)
 }
 
@@ -69,6 +71,9 @@ func (a *app) changeNetwork(_ context.Context, stdout, stderr io.Writer, change 
 	if err != nil {
 		return err
 	}
+	if d.Notice != "" {
+		fmt.Fprintln(stderr, printable(d.Notice))
+	}
 	if late := d.Late(); len(late) > 0 {
 		fmt.Fprintf(stderr, "Not there yet: %s. `stellar network inspect %s` says why; they follow by themselves.\n", printable(strings.Join(late, ", ")), d.Name)
 	}
@@ -78,7 +83,7 @@ func (a *app) changeNetwork(_ context.Context, stdout, stderr io.Writer, change 
 func printNetwork(a *app, stdout io.Writer, d api.NetworkDetail) error {
 	return printObject(a, stdout, "Network", d, d.Name, []field{
 		{"Name", d.Name}, {"Subnet", d.Subnet.String()}, {"Per node", "/" + strconv.Itoa(d.SubnetPrefix)}, {"Way out", yesNo(!d.Internal)},
-		{"Namespaces", strings.Join(d.Namespaces, ", ")}, {"Nodes", strconv.Itoa(d.Nodes)}, {"Used", strconv.Itoa(d.Used)},
+		{"Allow from", string(d.AllowFrom)}, {"Namespaces", strings.Join(d.Namespaces, ", ")}, {"Nodes", strconv.Itoa(d.Nodes)}, {"Used", strconv.Itoa(d.Used)},
 		{"Reaches", grantsText(d, true)}, {"Reached by", grantsText(d, false)},
 	})
 }
@@ -113,6 +118,7 @@ func networkList() listing[api.Network] {
 			{head: "USED", cell: func(n api.Network) string { return strconv.Itoa(n.Used) }},
 			{head: "WAY OUT", cell: func(n api.Network) string { return yesNo(!n.Internal) }},
 			{head: "NAMESPACES", cell: func(n api.Network) string { return strings.Join(n.Namespaces, ",") }},
+			{head: "ALLOW FROM", cell: func(n api.Network) string { return string(n.AllowFrom) }},
 		},
 	}
 }
@@ -121,7 +127,8 @@ func (a *app) networkLsCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "ls", Aliases: aliases("ls"), Short: "List the networks", Args: cobra.NoArgs,
 		Long: "NODES have a subnet of the network, USED counts addresses, and containers of the containerd\n" +
-			"NAMESPACES may use it.",
+			"NAMESPACES may use it. ALLOW FROM are the sources outside the cluster that may connect to\n" +
+			"its container addresses.",
 	}
 	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, _ []string, stdout io.Writer) error {
 		all, _, err := cl.Networks(ctx)
@@ -169,30 +176,34 @@ type networkSet struct {
 	app        *app
 	internal   bool
 	namespaces []string
+	allowFrom  ipam.AllowFrom
 	cmd        *cobra.Command
 }
 
 func (a *app) networkSetCommand() *cobra.Command {
 	c := &networkSet{app: a}
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Change who may use a network, and its way out", Args: cobra.ExactArgs(1),
-		Long:              "Containers that run stay in the network, also those of a namespace that may not use it any more.",
-		Example:           "  stellar network set staging --allow-namespace default,team-a --internal=false",
+		Use: "set NAME", Short: "Change who may use and reach a network, and its way out", Args: cobra.ExactArgs(1),
+		Long: "Containers that run stay in the network, also those of a namespace that may not use it any more.\n" +
+			"A network that becomes internal gets --allow-from none, unless you name other sources.",
+		Example: "  stellar network set staging --allow-namespace default,team-a --internal=false\n" +
+			"  stellar network set default --allow-from private,203.0.113.0/24",
 		ValidArgsFunction: a.completeNetworks,
 	}
 	c.cmd = cmd
 	cmd.Flags().BoolVar(&c.internal, "internal", false, "without a way out of the cluster; --internal=false: with one")
 	cmd.Flags().StringSliceVar(&c.namespaces, "allow-namespace", nil, "containerd namespaces whose containers may use it, in place of the present ones; \"*\": all")
+	addAllowFromFlag(cmd, &c.allowFrom, allowFromUsage+"; replaces the present ones")
 	return a.attach(cmd, c, callTimeout)
 }
 
 func (c *networkSet) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	change := api.NetworkChange{Name: args[0], Namespaces: c.namespaces}
+	change := api.NetworkChange{Name: args[0], Namespaces: c.namespaces, AllowFrom: c.allowFrom}
 	if c.cmd.Flags().Changed("internal") {
 		change.Internal = &c.internal
 	}
-	if change.Internal == nil && len(change.Namespaces) == 0 {
-		return api.Errorf(api.CodeInvalid, "nothing to change: name --internal or --allow-namespace")
+	if change.Internal == nil && len(change.Namespaces) == 0 && change.AllowFrom == "" {
+		return api.Errorf(api.CodeInvalid, "nothing to change: name --internal, --allow-namespace or --allow-from")
 	}
 	return c.app.changeNetwork(ctx, stdout, stderr, func(cl *client.Client) (api.NetworkDetail, error) { return cl.SetNetwork(ctx, change) })
 }

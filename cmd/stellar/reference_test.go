@@ -127,7 +127,7 @@ func TestWhatSetsAKey(t *testing.T) {
 		}
 	}
 	(&app{}).agentCommand().Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Name == "config" || f.Name == "init" || f.Name == "help" {
+		if f.Name == "config" || f.Name == "init" || f.Name == "allow-from" || f.Name == "help" {
 			return // no keys
 		}
 		if !slices.Contains(slices.Collect(maps.Values(byFlag)), f.Name) {

@@ -78,6 +78,8 @@ type Config struct {
 
 	// Init makes a new cluster when the data directory is empty. A flag only.
 	Init bool `toml:"-"`
+	// InitAllowFrom are the allowed sources of the cluster that Init makes. A flag only.
+	InitAllowFrom ipam.AllowFrom `toml:"-"`
 }
 
 // Tunnel is the WireGuard interface that leads to nodes on other links.

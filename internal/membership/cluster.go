@@ -52,7 +52,7 @@ func (n *Self) Init(ctx context.Context, s api.ClusterSpec) error {
 	rand.Read(raw[:])
 	id := hex.EncodeToString(raw[:])
 	env := ipam.Envelope{Commands: []ipam.Command{
-		ipam.InitCluster{ClusterID: id, Network: ipam.DefaultNetwork, Prefix: s.Network, SubnetBits: s.SubnetPrefix},
+		ipam.InitCluster{ClusterID: id, Network: ipam.DefaultNetwork, Prefix: s.Network, SubnetBits: s.SubnetPrefix, AllowFrom: initialAllowFrom(s.AllowFrom)},
 	}}
 	if err := n.refuseLeftovers(ctx, false); err != nil {
 		return err
@@ -85,6 +85,18 @@ func (n *Self) Init(ctx context.Context, s api.ClusterSpec) error {
 	n.log.Info("cluster made", "cluster", id, "network", s.Network, "subnet_prefix", s.SubnetPrefix)
 	close(n.Initialized)
 	return nil
+}
+
+// initialAllowFrom returns what a new cluster stores for the requested sources. AllowAny needs
+// no record, and without one, nodes of an earlier level can join.
+func initialAllowFrom(requested ipam.AllowFrom) ipam.AllowFrom {
+	switch requested {
+	case "":
+		return ipam.DefaultAllowFrom(false)
+	case ipam.AllowAny:
+		return ""
+	}
+	return requested
 }
 
 // reserveHostRanges keeps the subnets that this host itself uses from being

@@ -56,17 +56,20 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 	if err != nil {
 		return api.NetworkDetail{}, err
 	}
-	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces)}
+	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces), AllowFrom: s.AllowFrom}
 	if len(s.Namespaces) == 0 {
 		c.Namespaces = defaultNamespace
 	}
 	if err := p.place(ctx, &c); err != nil {
 		return api.NetworkDetail{}, err
 	}
-	if err := p.Propose(ctx, c); err != nil {
+	notice, err := proposeCreate(ctx, p, c)
+	if err != nil {
 		return api.NetworkDetail{}, explain(err, c.Name)
 	}
-	return b.detail(ctx, p, s.Name, followWait)
+	d, err := b.detail(ctx, p, s.Name, followWait)
+	d.Notice = notice
+	return d, err
 }
 
 // place gives a network that is to be made its addresses, or refuses those that hosts use. One
@@ -147,6 +150,7 @@ func Describe(s *ipam.State, n ipam.Network) api.NetworkDetail {
 	a := s.Access(n.Name)
 	d := api.NetworkDetail{Network: api.Network{
 		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
+		AllowFrom: s.AllowFrom(n.Name),
 	}}
 	for g := range s.Grants() {
 		if g.From == n.Name || g.To == n.Name {

@@ -21,7 +21,17 @@ func (b *Backend) change(ctx context.Context, name string, c ipam.Command) (api.
 
 // SetNetwork implements server.Networks.
 func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.NetworkDetail, error) {
-	return b.change(ctx, c.Name, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces)})
+	p, err := b.Parts()
+	if err != nil {
+		return api.NetworkDetail{}, err
+	}
+	notice, err := proposeSet(ctx, p, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces), AllowFrom: c.AllowFrom})
+	if err != nil {
+		return api.NetworkDetail{}, explain(err, c.Name)
+	}
+	d, err := b.detail(ctx, p, c.Name, followWait)
+	d.Notice = notice
+	return d, err
 }
 
 // AllowNetwork implements server.Networks.

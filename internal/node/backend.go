@@ -21,6 +21,7 @@ import (
 	"stellar.io/stellar/internal/names"
 	"stellar.io/stellar/internal/networks"
 	"stellar.io/stellar/internal/web"
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
 
@@ -160,7 +161,9 @@ func (n *Node) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster,
 		return api.Cluster{}, err
 	}
 	p, _ := n.current()
-	return api.Cluster{Cluster: p.ClusterID(), Node: n.id.Name, Network: p.network.Prefix, Subnet: p.subnet.Prefix}, nil
+	c := api.Cluster{Cluster: p.ClusterID(), Node: n.id.Name, Network: p.network.Prefix, Subnet: p.subnet.Prefix}
+	p.View(func(s *ipam.State) { c.AllowFrom = s.AllowFrom(p.network.Name) })
+	return c, nil
 }
 
 // JoinCluster implements server.Membership. It returns when the node holds its subnet. A

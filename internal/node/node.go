@@ -165,7 +165,9 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 		n.setPhase("waiting for `stellar cluster join`")
 		n.log.Info("no cluster yet: waiting for `stellar cluster join`")
 	} else if n.opts.Config.Init {
-		return n.Init(ctx, n.Unattended())
+		spec := n.Unattended()
+		spec.AllowFrom = n.opts.Config.InitAllowFrom
+		return n.Init(ctx, spec)
 	} else {
 		n.setPhase("waiting for `stellar cluster init`")
 		n.log.Info("no cluster yet: waiting for `stellar cluster init`")

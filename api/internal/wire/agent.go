@@ -3,6 +3,7 @@ package wire
 import (
 	"stellar.io/stellar/api"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
+	"stellar.io/stellar/ipam"
 )
 
 var checkStates = map[api.CheckState]stellarv1.CheckState{
@@ -73,10 +74,14 @@ func ToEventQuery(m *stellarv1.EventsRequest) api.EventQuery {
 
 // FromCluster makes the message of a cluster.
 func FromCluster(c api.Cluster) *stellarv1.ClusterInitResponse {
-	return &stellarv1.ClusterInitResponse{Cluster: c.Cluster, Node: c.Node, Network: prefixText(c.Network), Subnet: prefixText(c.Subnet)}
+	return &stellarv1.ClusterInitResponse{
+		Cluster: c.Cluster, Node: c.Node, Network: prefixText(c.Network), Subnet: prefixText(c.Subnet), AllowFrom: string(c.AllowFrom),
+	}
 }
 
 // ToCluster reads a cluster.
 func ToCluster(m *stellarv1.ClusterInitResponse) api.Cluster {
-	return api.Cluster{Cluster: m.GetCluster(), Node: m.GetNode(), Network: prefix(m.GetNetwork()), Subnet: prefix(m.GetSubnet())}
+	return api.Cluster{
+		Cluster: m.GetCluster(), Node: m.GetNode(), Network: prefix(m.GetNetwork()), Subnet: prefix(m.GetSubnet()), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
+	}
 }

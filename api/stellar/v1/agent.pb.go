@@ -271,11 +271,14 @@ func (*VersionRequest) Descriptor() ([]byte, []int) {
 }
 
 type VersionResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
-	Commit        string                 `protobuf:"bytes,2,opt,name=commit,proto3" json:"commit,omitempty"`
-	GoVersion     string                 `protobuf:"bytes,3,opt,name=go_version,json=goVersion,proto3" json:"go_version,omitempty"`
-	Platform      string                 `protobuf:"bytes,4,opt,name=platform,proto3" json:"platform,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Version   string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`
+	Commit    string                 `protobuf:"bytes,2,opt,name=commit,proto3" json:"commit,omitempty"`
+	GoVersion string                 `protobuf:"bytes,3,opt,name=go_version,json=goVersion,proto3" json:"go_version,omitempty"`
+	Platform  string                 `protobuf:"bytes,4,opt,name=platform,proto3" json:"platform,omitempty"`
+	// The agent's level of replicated commands. Agents below level 3 report 0, and ignore
+	// allow_from in requests.
+	Level         int32 `protobuf:"varint,5,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -336,6 +339,13 @@ func (x *VersionResponse) GetPlatform() string {
 		return x.Platform
 	}
 	return ""
+}
+
+func (x *VersionResponse) GetLevel() int32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 type EventsRequest struct {
@@ -525,7 +535,9 @@ type ClusterInitRequest struct {
 	// The address space, e.g. "172.16.0.0/12"; empty: the default.
 	Network string `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
 	// Length of each node's subnet prefix, e.g. 22; 0: the default.
-	SubnetPrefix  int32 `protobuf:"varint,2,opt,name=subnet_prefix,json=subnetPrefix,proto3" json:"subnet_prefix,omitempty"`
+	SubnetPrefix int32 `protobuf:"varint,2,opt,name=subnet_prefix,json=subnetPrefix,proto3" json:"subnet_prefix,omitempty"`
+	// Of the default network, as in NetworksCreateRequest; empty: "private".
+	AllowFrom     string `protobuf:"bytes,3,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -574,6 +586,13 @@ func (x *ClusterInitRequest) GetSubnetPrefix() int32 {
 	return 0
 }
 
+func (x *ClusterInitRequest) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
+}
+
 type ClusterInitResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Cluster string                 `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -581,6 +600,7 @@ type ClusterInitResponse struct {
 	Network string                 `protobuf:"bytes,3,opt,name=network,proto3" json:"network,omitempty"`
 	// The subnet of this node.
 	Subnet        string `protobuf:"bytes,4,opt,name=subnet,proto3" json:"subnet,omitempty"`
+	AllowFrom     string `protobuf:"bytes,5,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -643,6 +663,13 @@ func (x *ClusterInitResponse) GetSubnet() string {
 	return ""
 }
 
+func (x *ClusterInitResponse) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
+}
+
 var File_stellar_v1_agent_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_agent_proto_rawDesc = "" +
@@ -658,13 +685,14 @@ const file_stellar_v1_agent_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x16.stellar.v1.CheckStateR\x05state\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"\x10\n" +
-	"\x0eVersionRequest\"~\n" +
+	"\x0eVersionRequest\"\x94\x01\n" +
 	"\x0fVersionResponse\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\tR\aversion\x12\x16\n" +
 	"\x06commit\x18\x02 \x01(\tR\x06commit\x12\x1d\n" +
 	"\n" +
 	"go_version\x18\x03 \x01(\tR\tgoVersion\x12\x1a\n" +
-	"\bplatform\x18\x04 \x01(\tR\bplatform\"\xe4\x01\n" +
+	"\bplatform\x18\x04 \x01(\tR\bplatform\x12\x14\n" +
+	"\x05level\x18\x05 \x01(\x05R\x05level\"\xe4\x01\n" +
 	"\rEventsRequest\x12\x16\n" +
 	"\x06follow\x18\x01 \x01(\bR\x06follow\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x12\n" +
@@ -679,15 +707,19 @@ const file_stellar_v1_agent_proto_rawDesc = "" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x18\n" +
 	"\asubject\x18\x04 \x01(\tR\asubject\x12\x18\n" +
-	"\amessage\x18\x05 \x01(\tR\amessage\"S\n" +
+	"\amessage\x18\x05 \x01(\tR\amessage\"r\n" +
 	"\x12ClusterInitRequest\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12#\n" +
-	"\rsubnet_prefix\x18\x02 \x01(\x05R\fsubnetPrefix\"u\n" +
+	"\rsubnet_prefix\x18\x02 \x01(\x05R\fsubnetPrefix\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\x03 \x01(\tR\tallowFrom\"\x94\x01\n" +
 	"\x13ClusterInitResponse\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x18\n" +
 	"\anetwork\x18\x03 \x01(\tR\anetwork\x12\x16\n" +
-	"\x06subnet\x18\x04 \x01(\tR\x06subnet*h\n" +
+	"\x06subnet\x18\x04 \x01(\tR\x06subnet\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\x05 \x01(\tR\tallowFrom*h\n" +
 	"\n" +
 	"CheckState\x12\x1b\n" +
 	"\x17CHECK_STATE_UNSPECIFIED\x10\x00\x12\x12\n" +

@@ -30,7 +30,11 @@ type NetworksCreateRequest struct {
 	SubnetPrefix int32 `protobuf:"varint,3,opt,name=subnet_prefix,json=subnetPrefix,proto3" json:"subnet_prefix,omitempty"`
 	Internal     bool  `protobuf:"varint,4,opt,name=internal,proto3" json:"internal,omitempty"`
 	// containerd namespaces that may use it; "*" stands for all.
-	Namespaces    []string `protobuf:"bytes,5,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	Namespaces []string `protobuf:"bytes,5,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	// Sources outside the cluster that may connect to container addresses: "none", "private",
+	// "any", or IPv4 prefixes separated by commas. Empty: "private", or "none" if internal;
+	// "any", with a notice, while a member is too old for the setting.
+	AllowFrom     string `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -98,6 +102,13 @@ func (x *NetworksCreateRequest) GetNamespaces() []string {
 		return x.Namespaces
 	}
 	return nil
+}
+
+func (x *NetworksCreateRequest) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
 }
 
 type NetworksListRequest struct {
@@ -236,8 +247,10 @@ type NetworksInspectResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Network *Network               `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
 	// From it and to it.
-	Grants        []*NetworkGrant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
-	Members       []*NetworkNode  `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
+	Grants  []*NetworkGrant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
+	Members []*NetworkNode  `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
+	// For the operator: a consequence of the change that the request did not name.
+	Notice        string `protobuf:"bytes,4,opt,name=notice,proto3" json:"notice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -293,12 +306,21 @@ func (x *NetworksInspectResponse) GetMembers() []*NetworkNode {
 	return nil
 }
 
+func (x *NetworksInspectResponse) GetNotice() string {
+	if x != nil {
+		return x.Notice
+	}
+	return ""
+}
+
 type NetworksSetRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Internal *bool                  `protobuf:"varint,2,opt,name=internal,proto3,oneof" json:"internal,omitempty"`
 	// Empty: as they are.
-	Namespaces    []string `protobuf:"bytes,3,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	Namespaces []string `protobuf:"bytes,3,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
+	// As in NetworksCreateRequest. Empty: unchanged, or "none" if the network becomes internal.
+	AllowFrom     string `protobuf:"bytes,4,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -352,6 +374,13 @@ func (x *NetworksSetRequest) GetNamespaces() []string {
 		return x.Namespaces
 	}
 	return nil
+}
+
+func (x *NetworksSetRequest) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
 }
 
 type NetworksRemoveRequest struct {
@@ -640,7 +669,9 @@ type Network struct {
 	// How many nodes have a subnet of it.
 	Nodes int32 `protobuf:"varint,6,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	// Addresses in use.
-	Used          int32 `protobuf:"varint,7,opt,name=used,proto3" json:"used,omitempty"`
+	Used int32 `protobuf:"varint,7,opt,name=used,proto3" json:"used,omitempty"`
+	// Sources outside the cluster that may connect to container addresses.
+	AllowFrom     string `protobuf:"bytes,8,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -722,6 +753,13 @@ func (x *Network) GetUsed() int32 {
 		return x.Used
 	}
 	return 0
+}
+
+func (x *Network) GetAllowFrom() string {
+	if x != nil {
+		return x.AllowFrom
+	}
+	return ""
 }
 
 type NetworkGrant struct {
@@ -867,7 +905,7 @@ var File_stellar_v1_networks_proto protoreflect.FileDescriptor
 const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"\x19stellar/v1/networks.proto\x12\n" +
-	"stellar.v1\"\xa4\x01\n" +
+	"stellar.v1\"\xc3\x01\n" +
 	"\x15NetworksCreateRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -875,23 +913,28 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\binternal\x18\x04 \x01(\bR\binternal\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x05 \x03(\tR\n" +
-	"namespaces\"\x15\n" +
+	"namespaces\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\x06 \x01(\tR\tallowFrom\"\x15\n" +
 	"\x13NetworksListRequest\"y\n" +
 	"\x14NetworksListResponse\x12/\n" +
 	"\bnetworks\x18\x01 \x03(\v2\x13.stellar.v1.NetworkR\bnetworks\x120\n" +
 	"\x06grants\x18\x02 \x03(\v2\x18.stellar.v1.NetworkGrantR\x06grants\",\n" +
 	"\x16NetworksInspectRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xad\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xc5\x01\n" +
 	"\x17NetworksInspectResponse\x12-\n" +
 	"\anetwork\x18\x01 \x01(\v2\x13.stellar.v1.NetworkR\anetwork\x120\n" +
 	"\x06grants\x18\x02 \x03(\v2\x18.stellar.v1.NetworkGrantR\x06grants\x121\n" +
-	"\amembers\x18\x03 \x03(\v2\x17.stellar.v1.NetworkNodeR\amembers\"v\n" +
+	"\amembers\x18\x03 \x03(\v2\x17.stellar.v1.NetworkNodeR\amembers\x12\x16\n" +
+	"\x06notice\x18\x04 \x01(\tR\x06notice\"\x95\x01\n" +
 	"\x12NetworksSetRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\binternal\x18\x02 \x01(\bH\x00R\binternal\x88\x01\x01\x12\x1e\n" +
 	"\n" +
 	"namespaces\x18\x03 \x03(\tR\n" +
-	"namespacesB\v\n" +
+	"namespaces\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\x04 \x01(\tR\tallowFromB\v\n" +
 	"\t_internal\"A\n" +
 	"\x15NetworksRemoveRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -905,7 +948,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"I\n" +
 	"\x17NetworksInForceResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
-	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xc0\x01\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xdf\x01\n" +
 	"\aNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -915,7 +958,9 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"namespaces\x18\x05 \x03(\tR\n" +
 	"namespaces\x12\x14\n" +
 	"\x05nodes\x18\x06 \x01(\x05R\x05nodes\x12\x12\n" +
-	"\x04used\x18\a \x01(\x05R\x04used\"F\n" +
+	"\x04used\x18\a \x01(\x05R\x04used\x12\x1d\n" +
+	"\n" +
+	"allow_from\x18\b \x01(\tR\tallowFrom\"F\n" +
 	"\fNetworkGrant\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +

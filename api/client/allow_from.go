@@ -1,0 +1,45 @@
+package client
+
+import (
+	"cmp"
+	"context"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/wire"
+	stellarv1 "stellar.io/stellar/api/stellar/v1"
+	"stellar.io/stellar/ipam"
+)
+
+// requireAllowFrom refuses a request that names allowed sources if the agent is too old for
+// them: that agent would ignore the field and leave the network open.
+func (c *Client) requireAllowFrom(ctx context.Context, a ipam.AllowFrom) error {
+	if a == "" {
+		return nil
+	}
+	m, err := c.agent.Version(ctx, &stellarv1.VersionRequest{})
+	if err != nil {
+		return c.fail(ctx, err)
+	}
+	if m.GetLevel() < ipam.AllowFromLevel {
+		return api.Errorf(api.CodeConflict, "the agent (version %s) is too old for --allow-from", m.GetVersion()).
+			WithHint("`stellar version` shows both versions: restart the agent after an upgrade")
+	}
+	return nil
+}
+
+// reportedAllowFrom interprets an agent's answer. An old agent reports nothing and allows any source.
+func reportedAllowFrom(a ipam.AllowFrom) ipam.AllowFrom { return cmp.Or(a, ipam.AllowAny) }
+
+func toNetwork(m *stellarv1.Network) api.Network {
+	n := wire.ToNetwork(m)
+	if m != nil {
+		n.AllowFrom = reportedAllowFrom(n.AllowFrom)
+	}
+	return n
+}
+
+func toNetworkDetail(m *stellarv1.NetworksInspectResponse) api.NetworkDetail {
+	d := wire.ToNetworkDetail(m)
+	d.Network = toNetwork(m.GetNetwork())
+	return d
+}

@@ -1,0 +1,44 @@
+package client
+
+import (
+	"context"
+	"testing"
+
+	"stellar.io/stellar/api"
+	stellarv1 "stellar.io/stellar/api/stellar/v1"
+	"stellar.io/stellar/api/stellar/v1/stellarv1connect"
+	"stellar.io/stellar/ipam"
+)
+
+// oldAgent and oldNetworks answer as an agent of level 2 does. Their other methods panic.
+type (
+	oldAgent    struct{ stellarv1connect.AgentClient }
+	oldNetworks struct {
+		stellarv1connect.NetworksClient
+	}
+)
+
+func (oldAgent) Version(context.Context, *stellarv1.VersionRequest) (*stellarv1.VersionResponse, error) {
+	return &stellarv1.VersionResponse{Version: "old"}, nil
+}
+
+func (oldNetworks) Inspect(context.Context, *stellarv1.NetworksInspectRequest) (*stellarv1.NetworksInspectResponse, error) {
+	return &stellarv1.NetworksInspectResponse{Network: &stellarv1.Network{Name: "staging"}}, nil
+}
+
+// TestAllowFromOldAgent: an agent that would ignore the sources is not sent the request.
+func TestAllowFromOldAgent(t *testing.T) {
+	t.Parallel()
+	c := &Client{agent: oldAgent{}, networks: oldNetworks{}}
+	_, initErr := c.InitCluster(t.Context(), api.ClusterSpec{AllowFrom: ipam.AllowNone})
+	_, createErr := c.CreateNetwork(t.Context(), api.NetworkSpec{Name: "staging", AllowFrom: ipam.AllowNone})
+	_, setErr := c.SetNetwork(t.Context(), api.NetworkChange{Name: "staging", AllowFrom: ipam.AllowNone})
+	for name, err := range map[string]error{"init": initErr, "create": createErr, "set": setErr} {
+		if api.CodeOf(err) != api.CodeConflict {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if d, err := c.Network(t.Context(), "staging"); err != nil || d.AllowFrom != ipam.AllowAny {
+		t.Errorf("an old agent's network allows %q (%v), want any", d.AllowFrom, err)
+	}
+}
