@@ -19,6 +19,7 @@ import (
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/nftsave"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
@@ -81,6 +82,13 @@ func newBedIn(t testing.TB, lan *testx.LAN, host int, change ...func(*Config)) *
 		c(&b.cfg)
 	}
 	b.n = b.network()
+	if _, isTest := t.(*testing.T); isTest {
+		t.Cleanup(func() { // whatever rules the test has led to
+			if err := nftsave.RoundTrip(t, b.host); err != nil {
+				t.Error(err)
+			}
+		})
+	}
 	return b
 }
 

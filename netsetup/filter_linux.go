@@ -1,10 +1,6 @@
 package netsetup
 
 import (
-	"slices"
-
-	"golang.org/x/sys/unix"
-
 	"stellar.io/stellar/internal/rules"
 )
 
@@ -95,10 +91,14 @@ func nameKeys(names []string) map[string]string {
 
 // recordedOpened returns the interfaces that an earlier process has made forward, sorted.
 func (n *Network) recordedOpened() (names []string, err error) {
-	have, err := n.filter.Elements()
-	for key := range have[openedSet] {
-		names = append(names, unix.ByteSliceToString([]byte(key)))
+	c, err := n.conn()
+	if err != nil {
+		return nil, err
 	}
-	slices.Sort(names)
-	return names, err
+	defer n.release(c)
+	links, err := c.LinkList()
+	if err != nil {
+		return nil, err
+	}
+	return stillOpened(n.filter, links)
 }

@@ -52,8 +52,8 @@ func parseRuleset(out string) ruleset {
 // jump is the one rule, as iptables lists it.
 const jump = "-m comment --comment " + forwardComment + " -j " + forwardChain
 
-// ours reports whether a rule is the one rule.
-func ours(rule string) bool { return rule == jump }
+// ours reports whether a rule is the one rule. It loses its comment in `nft list ruleset`.
+func ours(rule string) bool { return rule == jump || rule == "-j "+forwardChain }
 
 // wanted returns the chain that must carry the one rule, "" for none.
 func (r ruleset) wanted() string {
@@ -85,7 +85,7 @@ func planForward(r ruleset, accepting []string, none bool) string {
 			if !ours(rule) {
 				continue
 			}
-			if chain == want && !placed && !afterReturn(rules, i) {
+			if rule == jump && chain == want && !placed && !afterReturn(rules, i) {
 				placed = true
 				continue
 			}

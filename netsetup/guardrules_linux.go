@@ -167,7 +167,7 @@ func bridgeTable() rules.Table {
 		first(rules.NewRule("from containers", fromOurs(), rules.Goto(chainEndpoint)), leaving()),
 		{Name: chainEndpoint, Rules: append(senders(rules.Bridge, endpointSet),
 			rules.NewRule("ARP that speaks for itself",
-				rules.Carries(unix.ETH_P_ARP),
+				etherType.Is(port16(unix.ETH_P_ARP)...),
 				arpFormat.Is(0, 1, 8, 0, 6, 4), // Ethernet, IPv4 and their lengths
 				rules.In(endpointSet, rules.InName, etherSource, arpSenderAddr),
 				rules.In(endpointSet, rules.InName, arpSenderMAC, arpSenderAddr),
@@ -239,7 +239,7 @@ func ipTable(c Config, lengths []int) rules.Table {
 // routes into it are gone.
 func onlyByTunnel(c Config, lengths []int) (list []rules.Rule) {
 	for _, bits := range lengths {
-		list = append(list, rules.NewRule("by the tunnel or not at all", rules.OutName.Not(rules.Name(c.Tunnel)...),
+		list = append(list, rules.NewRule("by the tunnel or not at all", notNamed(rules.OutName, c.Tunnel),
 			inTunnelled(rules.Destination, bits), rules.Count(), rules.Drop()))
 	}
 	return list
@@ -316,7 +316,16 @@ func leaving() rules.Rule {
 // fromOurs matches what comes in by a link with our mark.
 func fromOurs() rules.Expr { return rules.InGroup.Is(group(linkGroup)...) }
 
-func notBy(ifname string) rules.Expr { return rules.InName.Not(rules.Name(ifname)...) }
+func notBy(ifname string) rules.Expr { return notNamed(rules.InName, ifname) }
+
+// notNamed matches all interfaces but one. Without a name there is no condition, for nft(8) cannot
+// load an empty name.
+func notNamed(v rules.Value, ifname string) rules.Expr {
+	if ifname == "" {
+		return nil
+	}
+	return v.Not(rules.Name(ifname)...)
+}
 
 func group(g uint32) []byte { return binary.NativeEndian.AppendUint32(nil, g) }
 

@@ -2,6 +2,7 @@ package netsetup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"sync"
@@ -52,7 +53,7 @@ func (n *Network) retryIngress(ctx context.Context) error {
 }
 
 func (n *Network) syncIngressLocked(ctx context.Context) error {
-	err := ctx.Err()
+	err := errors.Join(ctx.Err(), n.discardSavedOnce())
 	if err == nil {
 		err = n.ingress.write(n.cfg)
 	}

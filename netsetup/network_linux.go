@@ -63,6 +63,9 @@ type Network struct {
 	told   atomic.Bool            // SetRealms was called
 	ownDNS atomic.Bool            // what SetOwnDNS was told last
 
+	savedMu      sync.Mutex // guards savedChecked
+	savedChecked bool       // DiscardSavedTables is done
+
 	loadMu   sync.Mutex               // one load at a time
 	loaded   atomic.Bool              // load is done
 	alone    atomic.Bool              // no endpoint of the other mode was found

@@ -318,6 +318,9 @@ func (n *Network) settleMode(ctx context.Context) error {
 	if n.alone.Load() {
 		return nil
 	}
+	if err := n.discardSavedOnce(); err != nil {
+		return err
+	}
 	c, err := n.conn()
 	if err != nil {
 		return err

@@ -104,6 +104,7 @@ var may = map[string][]string{
 	"internal/testx/need":         {},
 	"internal/testx/wait":         {},
 	"internal/testx/testbed":      {"internal/testx"},
+	"internal/testx/nftsave":      {"internal/testx"},
 	"internal/testx/cnicall":      {},
 	"internal/testx/caller":       {},
 	"internal/testx/cpu":          {},
@@ -155,7 +156,7 @@ var owners = map[string][]string{
 	"github.com/chromedp/":            {}, // browser tests alone
 	"github.com/mdlayher/":            {"internal/inuse", "internal/rules"},
 	"github.com/prometheus/procfs":    {"agent", "events", "internal/diagnose/check", "internal/hold", "internal/procfs", "internal/testx"},
-	"github.com/google/nftables":      {"internal/rules"},
+	"github.com/google/nftables":      {"internal/rules", "internal/testx/nftsave"},
 	"connectrpc.com/connect":          {"api/stellar/v1/stellarv1connect", "api/stellar/peer/v1/peerv1connect", "api/internal/rpc", "api/server", "api/client", "api/peerapi"},
 	"github.com/prometheus/client_":   {"agent", "internal/bugreport", "internal/health", "internal/metrics", "internal/node", "raftstore/telemetry"},
 	"github.com/spf13/cobra":          {"cmd/stellar"},

@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"path/filepath"
 	"sync"
@@ -140,6 +141,10 @@ func (n *Node) Run(ctx context.Context) error {
 		}
 	})
 	g.Go(func() error {
+		// The host is set up only once the node has a cluster and a subnet, which may be never.
+		if err := netsetup.DiscardSavedTables(-1); err != nil && !errors.Is(err, fs.ErrPermission) {
+			n.log.Warn("tables of a saved ruleset may still be in force", "err", err)
+		}
 		if err := n.awaitCluster(ctx); err != nil {
 			return err
 		}

@@ -196,7 +196,9 @@ func add(c *nftables.Conn, t *nftables.Table, want Table, elements Elements) err
 	for i, w := range want.Sets {
 		// The number is given by us, for the library counts them in a variable that
 		// transactions at the same time would share.
-		set := &nftables.Set{Table: t, Name: w.Name, ID: uint32(i + 1), KeyType: joined(w.Key), Concatenation: len(w.Key) > 1}
+		set := &nftables.Set{Table: t, Name: w.Name, ID: uint32(i + 1), KeyType: joined(w.Key)}
+		// As in nft(8), which otherwise cannot load a listing of the set while the set exists.
+		set.Concatenation = w.Ranges && len(w.Key) > 1
 		if set.KeyType == Ifname {
 			set.KeyByteOrder = binaryutil.NativeEndian
 		}

@@ -60,17 +60,22 @@ func (k *Keeper) others() (uint32, error) {
 	return generation - k.own, err
 }
 
-// Restore puts right what others have changed in any section since it was written. It
-// reads nothing while nobody has. It goes on past a failure.
+// Restore puts right what others have changed in any section since it was written, and deletes
+// the tables of a removed section that others have loaded again. It reads nothing while nobody
+// has changed rules. It goes on past a failure.
 func (k *Keeper) Restore() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	var errs []error
 	for _, s := range k.sections {
-		if s.left == nil {
-			continue
+		var err error
+		switch {
+		case s.left != nil:
+			err = s.put(s.tables, s.left.elements)
+		case s.removed:
+			err = s.keepRemoved()
 		}
-		if err := s.put(s.tables, s.left.elements); err != nil {
+		if err != nil {
 			errs = append(errs, fmt.Errorf("restore nftables tables %s: %w", s.name, err))
 		}
 	}
@@ -88,6 +93,9 @@ type Section struct {
 	left   *state  // what the kernel had after our last change; nil: not written
 	seen   uint32  // others, when left was true
 	doubt  bool    // left may be wrong, whatever others says
+	// removed: Remove was called, and no write was tried since. Then seen is others when the
+	// tables were last known to be absent.
+	removed bool
 }
 
 // Section makes a section of tables with the given name, one in each family at most.
@@ -180,19 +188,45 @@ func (s *Section) Gone() (bool, error) {
 	return false, nil
 }
 
-// Remove deletes the section's tables; absent ones are no error.
+// Remove deletes the section's tables; absent ones are no error. Restore keeps them absent.
 func (s *Section) Remove() error {
 	s.keeper.mu.Lock()
 	defer s.keeper.mu.Unlock()
-	have, err := s.read()
-	if err == nil && len(have.parts) > 0 {
-		err = s.replace(nil, nil)
-	}
-	if err != nil {
+	if _, err := s.remove(); err != nil {
 		return fmt.Errorf("delete nftables tables %s: %w", s.name, err)
 	}
-	s.left = nil
 	return nil
+}
+
+// remove reports whether there was a table to delete. The keeper's lock is held.
+func (s *Section) remove() (found bool, err error) {
+	now, err := s.keeper.others()
+	if err != nil {
+		return false, err
+	}
+	have, err := s.read()
+	if err != nil {
+		return false, err
+	}
+	if found = len(have.parts) > 0; found {
+		if err := s.replace(nil, nil); err != nil {
+			return false, err
+		}
+	}
+	s.left, s.removed, s.seen = nil, true, now
+	return found, nil
+}
+
+// keepRemoved is Restore for a removed section. The keeper's lock is held.
+func (s *Section) keepRemoved() error {
+	if now, err := s.keeper.others(); err != nil || now == s.seen {
+		return err
+	}
+	found, err := s.remove()
+	if found {
+		s.repaired()
+	}
+	return err
 }
 
 // Missing returns what the kernel has not of the tables, and the elements that it has.
@@ -243,7 +277,7 @@ func (s *Section) put(tables []Table, elements Elements) error {
 // later. If somebody else changed rules before they were read,
 // both are done again: what that one left must not be taken for what was written.
 func (s *Section) write(tables []Table, elements Elements) error {
-	s.doubt = true
+	s.doubt, s.removed = true, false
 	for range writeTries {
 		before, err := s.keeper.others()
 		if err != nil {

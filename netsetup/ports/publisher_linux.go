@@ -53,7 +53,7 @@ func (p *Publisher) load() error {
 	}
 	p.table = tableOf(have)
 	if len(p.table.byAddr) == 0 {
-		return nil
+		return p.section.Remove() // and keeps those of a saved ruleset away
 	}
 	for _, ports := range p.table.byAddr {
 		p.noteMoved(ports) // it may have died before it called Forget

@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/netip"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/internal/rules"
 )
 
@@ -81,7 +83,7 @@ func fromPrivate() (list []rules.Rule) {
 
 // detour has the bridge give the host what publishers send and receive.
 func detour(c Config) rules.Table {
-	ipv4 := rules.EthernetHeader(12, 2).Is(0x08, 0x00)
+	ipv4 := rules.Carries(unix.ETH_P_IP)
 	from := rules.InGroup.Is(c.Group...)
 	return rules.Table{Family: rules.Bridge,
 		Sets: []rules.Set{{Name: publishersSet, Key: []rules.Type{rules.IPv4Addr}}},

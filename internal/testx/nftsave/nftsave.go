@@ -1,0 +1,80 @@
+// Package nftsave saves and loads nftables rules with nft(8), as an administrator does, and checks
+// that Stellar's tables keep their meaning.
+package nftsave
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/internal/testx"
+)
+
+// tablePrefix begins the names of Stellar's tables.
+const tablePrefix = "stellar"
+
+var ownTable = regexp.MustCompile(`(?ms)^table \w+ ` + tablePrefix + `\S* \{$.*?^\}$`)
+
+// Save returns what `nft list ruleset` writes to a file.
+func Save(t testx.TB, ns *testx.NetNS) string {
+	t.Helper()
+	return ns.Run(t, "sh", "-c", "nft list ruleset 2>/dev/null")
+}
+
+// Load runs `nft -f` on text.
+func Load(ns *testx.NetNS, text string) error {
+	cmd, start := ns.Command("nft", "-f", "-")
+	var out strings.Builder
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(text), &out, &out
+	err := start()
+	if err == nil {
+		err = cmd.Wait()
+	}
+	if err != nil {
+		return fmt.Errorf("nft -f: %w: %s", err, out.String())
+	}
+	return nil
+}
+
+// RoundTrip lists Stellar's tables in ns and loads them into an empty namespace. It returns an
+// error if nft refuses them, or if the kernel gets other rules or elements than ns has. The
+// tables must not change meanwhile.
+func RoundTrip(t testx.TB, ns *testx.NetNS) error {
+	t.Helper()
+	tables := ownTable.FindAllString(Save(t, ns), -1)
+	if len(tables) == 0 {
+		return nil
+	}
+	empty := testx.NewNetNS(t)
+	if err := Load(empty, strings.Join(tables, "\n")+"\n"); err != nil {
+		return fmt.Errorf("saved tables do not load: %w", err)
+	}
+	want, err := Describe(ns)
+	if err != nil {
+		return err
+	}
+	got, err := Describe(empty)
+	if err != nil {
+		return err
+	}
+	if diff := Diff(want, got); diff != "" {
+		return fmt.Errorf("saved tables change when nft loads them (-written +loaded):\n%s", diff)
+	}
+	return nil
+}
+
+// Diff returns the lines that only one of two results of Describe has.
+func Diff(want, got []string) string {
+	var out strings.Builder
+	only := func(sign string, lines, others []string) {
+		for _, line := range lines {
+			if _, found := slices.BinarySearch(others, line); !found {
+				out.WriteString(sign + line + "\n")
+			}
+		}
+	}
+	only("-", want, got)
+	only("+", got, want)
+	return out.String()
+}
