@@ -3,44 +3,23 @@ package netsetup
 import (
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/tcfilter"
 )
 
-const (
-	// loopbackFilterPriority is the tc priority of the filter that runs dropLoopback.
-	loopbackFilterPriority = 147
-
-	ethernetHeader  = 14
-	ipv4Source      = ethernetHeader + 12 // offsets in the frame
-	ipv4Destination = ethernetHeader + 16
-	loopbackNet     = 127
-	tcActUnspec     = math.MaxUint32 // TC_ACT_UNSPEC: the next filter decides
-)
-
-// dropLoopback is a classic BPF program that drops IPv4 packets from or to 127.0.0.0/8.
-var dropLoopback = []unix.SockFilter{
-	{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: ipv4Source},
-	{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jt: 3, K: loopbackNet},
-	{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_ABS, K: ipv4Destination},
-	{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jt: 1, K: loopbackNet},
-	{Code: unix.BPF_RET | unix.BPF_K, K: tcActUnspec},
-	{Code: unix.BPF_RET | unix.BPF_K, K: uint32(netlink.TC_ACT_SHOT)},
-}
-
-// loopbackFilter returns the requests that run dropLoopback on a link, in both directions.
+// loopbackFilter returns the requests that run tcfilter.DropLoopback on a link, in both directions.
 func loopbackFilter(c *nlx.Conn, index int) []nlx.Request {
 	requests := []nlx.Request{{Op: "add clsact qdisc", Ignore: unix.EEXIST, Send: func() error {
 		return c.QdiscAdd(&netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}})
 	}}}
 	for _, parent := range []uint32{netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS} {
-		filter := netlink.FilterAttrs{LinkIndex: index, Handle: 1, Parent: parent, Priority: loopbackFilterPriority, Protocol: unix.ETH_P_IP}
-		requests = append(requests, nlx.Request{Op: "add tc filter", Ignore: unix.EEXIST, Send: func() error { return c.FilterAddClassicBPF(filter, dropLoopback) }})
+		filter := netlink.FilterAttrs{LinkIndex: index, Handle: 1, Parent: parent, Priority: tcfilter.Priority, Protocol: unix.ETH_P_IP}
+		requests = append(requests, nlx.Request{Op: "add tc filter", Ignore: unix.EEXIST, Send: func() error { return c.FilterAddClassicBPF(filter, tcfilter.DropLoopback()) }})
 	}
 	return requests
 }

@@ -24,3 +24,29 @@ func (c *Conn) FilterAddClassicBPF(f netlink.FilterAttrs, program []unix.SockFil
 			nl.NewRtAttr(nl.TCA_BPF_OPS, ops),
 			nl.NewRtAttr(nl.TCA_BPF_FLAGS, nl.Uint32Attr(nl.TCA_BPF_FLAG_ACT_DIRECT))))
 }
+
+// Filter is a tc filter.
+type Filter struct {
+	Kind     string // bpf, u32, flower, …
+	Priority uint16
+	Handle   uint32
+	// Program is that of a classic BPF filter that returns the action, else nil.
+	Program []unix.SockFilter
+}
+
+// Filters lists the tc filters under a parent of a link. The library's FilterList omits classic
+// BPF programs, and filters of kinds that it does not know.
+func (c *Conn) Filters(index int, parent uint32) ([]Filter, error) {
+	return dump(c, func(b []byte) (Filter, bool) {
+		msg := nl.DeserializeTcMsg(b)
+		priority, _ := netlink.MajorMinor(msg.Info)
+		f := Filter{Kind: unix.ByteSliceToString(attr(b, msg.Len(), nl.TCA_KIND)), Priority: priority, Handle: msg.Handle}
+		if f.Kind == "bpf" && number(attr(b, msg.Len(), nl.TCA_OPTIONS, nl.TCA_BPF_FLAGS))&nl.TCA_BPF_FLAG_ACT_DIRECT != 0 {
+			if ops := attr(b, msg.Len(), nl.TCA_OPTIONS, nl.TCA_BPF_OPS); ops != nil {
+				f.Program = make([]unix.SockFilter, len(ops)/unix.SizeofSockFilter)
+				_, _ = binary.Decode(ops, binary.NativeEndian, f.Program) // the size fits
+			}
+		}
+		return f, msg.Handle != 0 // without a handle it is the head of a priority
+	}, unix.RTM_GETTFILTER, &nl.TcMsg{Ifindex: int32(index), Parent: parent})
+}

@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/cause"
 	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/tcfilter"
 	"stellar.io/stellar/routes"
 )
 
@@ -174,7 +175,8 @@ func (j *judgement) others() {
 			side := map[bool]string{true: "ingress", false: "egress"}[t.Ingress]
 			who := e.Owner.Namespace + "/" + e.Owner.ID
 			j.error(cause.TCDrop, who, fmt.Sprintf("a filter of tc (%s) that is not Stellar's decides on the packets of %s at %s of %s", t.Kind, who, side, e.HostIfname),
-				fmt.Sprintf("tc filter show dev %s %s; tc filter del dev %s %s", e.HostIfname, side, e.HostIfname, side))
+				fmt.Sprintf("tc filter show dev %s %s; %s", e.HostIfname, side, tcfilter.DeleteCommand(e.HostIfname, side, t.Priority, t.Kind, t.Handle)))
+			break
 		}
 	}
 	if f.FiltersRead && f.Masquerade && !f.masquerades() {

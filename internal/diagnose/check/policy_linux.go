@@ -4,22 +4,21 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/tcfilter"
 )
-
-// loopbackFilterPriority is the tc priority of netsetup's own BPF filter.
-const loopbackFilterPriority = 147
 
 // TrafficFilter is a tc filter on one direction of an interface.
 type TrafficFilter struct {
-	Kind    string // bpf, u32, flower, …
-	Ingress bool
+	Kind     string // bpf, u32, flower, …
+	Ingress  bool
+	Priority uint16
+	Handle   uint32
 }
 
 // BlockPolicy is an IPsec policy that drops what it selects.
@@ -43,11 +42,11 @@ func (c *collector) traffic() error {
 	return nil
 }
 
-// foreignFilters returns one filter of each kind and direction that a link's clsact or ingress
-// qdisc has, without Stellar's own. A link that is gone has none.
+// foreignFilters returns the filters of a link's clsact or ingress qdisc, without
+// Stellar's own. A link that is gone has none.
 func foreignFilters(c *nlx.Conn, index int) (found []TrafficFilter, err error) {
 	for _, parent := range []uint32{netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS} {
-		filters, err := nlx.Dump(func() ([]netlink.Filter, error) { return c.FilterList(nlx.ByIndex(index), parent) })
+		filters, err := c.Filters(index, parent)
 		if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENODEV) {
 			continue
 		}
@@ -55,10 +54,8 @@ func foreignFilters(c *nlx.Conn, index int) (found []TrafficFilter, err error) {
 			return nil, err
 		}
 		for _, f := range filters {
-			filter := TrafficFilter{Kind: f.Type(), Ingress: parent == netlink.HANDLE_MIN_INGRESS}
-			ours := filter.Kind == "bpf" && f.Attrs().Priority == loopbackFilterPriority
-			if !ours && !slices.Contains(found, filter) {
-				found = append(found, filter)
+			if !tcfilter.IsOwn(f.Priority, f.Program) {
+				found = append(found, TrafficFilter{f.Kind, parent == netlink.HANDLE_MIN_INGRESS, f.Priority, f.Handle})
 			}
 		}
 	}

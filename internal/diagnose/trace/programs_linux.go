@@ -7,10 +7,14 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/tcfilter"
 )
 
 // filters reads all that filters packets in a namespace. What cannot be read is a
@@ -63,17 +67,19 @@ func trafficControl(ctx context.Context, ns int) map[string]TC {
 	return out
 }
 
-// droppingFilters reads `tc -j filter show`: what drops everything, and what may drop.
+// droppingFilters reads `tc -j filter show`: what drops everything, and what may drop, without
+// Stellar's own filter.
 func droppingFilters(text []byte, dev, side string) []TCFilter {
 	var list []struct {
 		Protocol string
-		Pref     int
+		Pref     uint16
 		Kind     string
 		Options  *struct {
-			DirectAction bool `json:"direct-action"`
+			Handle       json.RawMessage // a number or a string, by the kind
+			DirectAction bool            `json:"direct-action"`
 			Name         string
 			BpfName      string `json:"bpf_name"`
-			Bytecode     *struct{ Insns []struct{ Code, K int } }
+			Bytecode     *struct{ Insns []unix.SockFilter }
 			Actions      []struct {
 				ControlAction struct{ Type string } `json:"control_action"`
 			}
@@ -88,9 +94,12 @@ func droppingFilters(text []byte, dev, side string) []TCFilter {
 		if l.Options == nil || l.Protocol != "all" && l.Protocol != "ip" && l.Protocol != "arp" {
 			continue
 		}
+		if b := l.Options.Bytecode; b != nil && l.Options.DirectAction && tcfilter.IsOwn(l.Pref, b.Insns) {
+			continue
+		}
 		t := TCFilter{
 			Text: fmt.Sprintf("%s of %s, pref %d, %s", side, dev, l.Pref, l.Kind),
-			Mend: fmt.Sprintf("tc filter del dev %s %s pref %d", dev, side, l.Pref),
+			Mend: fmt.Sprintf("tc -s filter show dev %s %s pref %d", dev, side, l.Pref), // it may protect the host
 		}
 		drops := false
 		for _, a := range l.Options.Actions {
@@ -105,6 +114,10 @@ func droppingFilters(text []byte, dev, side string) []TCFilter {
 			if l.Options.BpfName != "" {
 				t.Text += " " + l.Options.BpfName
 			}
+		}
+		if t.Certain {
+			handle, _ := strconv.ParseUint(strings.Trim(string(l.Options.Handle), `"`), 0, 32) // needed of bpf alone
+			t.Mend = tcfilter.DeleteCommand(dev, side, l.Pref, l.Kind, uint32(handle))
 		}
 		if drops {
 			out = append(out, t)
