@@ -28,12 +28,11 @@ type Packet struct {
 	// SrcMAC and DstMAC are known inside a bridge; empty: not known.
 	SrcMAC, DstMAC string
 	ARP            bool // it asks for the hardware address of Dst
-	// Bridge is the interface whose packets a command to mend things excepts; "": the
-	// packet's own addresses.
-	Bridge string
-	// Network are the addresses whose packets a command to mend things excepts where
-	// there is no bridge; zero: these two.
-	Network netip.Prefix
+	// Cluster are prefixes of containers. A command that mends a firewall accepts the first
+	// one that contains an address of the packet, instead of that address alone.
+	Cluster []netip.Prefix
+	// OtherSources are further addresses for which such a command opens Port.
+	OtherSources []netip.Addr
 	// Established: it answers one that went the other way.
 	Established bool
 	// Protocol is tcp or udp, and Port where it goes; "": it stands for packets of all
@@ -42,6 +41,8 @@ type Packet struct {
 	Port     uint16
 	// Published: it came to a published port, so its destination has been translated.
 	Published bool
+	// HostPorts are the published ports; it came to the first.
+	HostPorts PortRange
 }
 
 // Hook is a place where the kernel shows packets to the filters.
@@ -58,7 +59,7 @@ type Finding struct {
 	Verdict string // drop or reject
 	Where   string // "nftables chain inet filter forward", with the program that manages it
 	Rule    string // as its program lists it
-	// Mend is a command that ends it.
+	// Mend is a command that lets the packet pass, and as few others as possible.
 	Mend string
 }
 
@@ -176,7 +177,7 @@ func (r Ruleset) chain(like *Chain, name string) *Chain {
 func (r Ruleset) Judge(h Hook, p Packet) []Finding {
 	var out []Finding
 	for _, c := range r.at(h, p) {
-		w, begin := walk{rules: r, packet: p}, everything
+		w, begin := walk{rules: r, hook: h, packet: p}, everything
 		if c.Family == "netdev" && len(c.Devices) == 0 {
 			begin = perhaps
 		}
@@ -194,18 +195,19 @@ type Rewrite struct {
 	Certain bool
 	Where   string
 	Rule    string
-	Mend    string // removes it
+	Mend    string // exempts the packet
 }
 
 // Rewrites returns the rules at postrouting that change the source of the packet,
 // the first that applies certainly last.
 func (r Ruleset) Rewrites(p Packet) []Rewrite {
 	var out []Rewrite
-	for _, c := range r.at(Hook{Family: "ip", Name: "postrouting"}, p) {
+	h := Hook{Family: "ip", Name: "postrouting"}
+	for _, c := range r.at(h, p) {
 		if c.Type != "nat" {
 			continue
 		}
-		w := walk{rules: r, packet: p}
+		w := walk{rules: r, hook: h, packet: p}
 		w.chain(c, everything)
 		for _, f := range w.rewrites {
 			out = append(out, f)
@@ -319,6 +321,12 @@ func (p Packet) field(key string) (value, bool) {
 			return value{}, p.Protocol != "" // equals nothing
 		}
 		return value{word: strconv.Itoa(int(p.Port))}, p.Protocol != ""
+	case "ct original dport":
+		port := p.Port
+		if p.Published {
+			port = p.HostPorts.First
+		}
+		return value{word: strconv.Itoa(int(port))}, port != 0 && !p.Established
 	case "pkttype":
 		return word("unicast")
 	}

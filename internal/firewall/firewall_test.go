@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -151,7 +152,8 @@ func TestPriority(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []Finding{{Certain: true, Verdict: "drop", Where: "nftables chain ip late f", Rule: "policy drop",
-		Mend: "nft insert rule ip late f ip saddr 172.16.0.2 ip daddr 172.16.4.2 accept"}}
+		Mend: `nft 'add rule ip late f iifname "stellar0" oifname "eth0" ip saddr 172.16.0.2 ip daddr 172.16.4.2 accept; ` +
+			`add rule ip late f iifname "eth0" oifname "stellar0" ip saddr 172.16.4.2 ip daddr 172.16.0.2 ct state established,related accept'`}}
 	if diff := cmp.Diff(want, rs.Judge(forward, out)); diff != "" {
 		t.Error(diff)
 	}
@@ -189,7 +191,7 @@ func TestReal(t *testing.T) {
 		}
 	}
 	rewrites := rs.Rewrites(Packet{Out: "eth0", Src: out.Src, Dst: out.Dst})
-	want := []Rewrite{{true, "nftables chain inet foo po", "ip saddr 172.16.0.0/22 masquerade", "nft delete rule inet foo po handle 40"}}
+	want := []Rewrite{{true, "nftables chain inet foo po", "ip saddr 172.16.0.0/22 masquerade", `nft 'insert rule inet foo po position 40 oifname "eth0" ip saddr 172.16.0.2 ip daddr 172.16.4.2 accept'`}}
 	if diff := cmp.Diff(want, rewrites); diff != "" {
 		t.Error(diff)
 	}
@@ -227,6 +229,10 @@ func TestIptables(t *testing.T) {
 	through := out
 	through.In, through.Out = "eth1", "stellar0"
 	elsewhere := Packet{In: "eth0", Out: "eth1", Src: out.Src, Dst: out.Dst}
+	accepts := func(at string, p Packet) string {
+		return fmt.Sprintf("iptables-nft %[1]s -i %[2]s -o %[3]s -s %[4]s -d %[5]s -j ACCEPT && "+
+			"iptables-nft %[1]s -i %[3]s -o %[2]s -s %[5]s -d %[4]s -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT", at, p.In, p.Out, p.Src, p.Dst)
+	}
 	tests := []struct {
 		name, save string
 		p          Packet
@@ -234,14 +240,14 @@ func TestIptables(t *testing.T) {
 	}{
 		{"ours let through, a port rejected", docker, out, []Finding{
 			{false, "reject", "iptables-nft chain DOCKER-USER", "-p tcp -m tcp --dport 25 -j REJECT --reject-with icmp-port-unreachable",
-				"iptables-nft -D DOCKER-USER -p tcp -m tcp --dport 25 -j REJECT --reject-with icmp-port-unreachable"}}},
+				accepts("-I DOCKER-USER 2", out)}}},
 		{"the user's own rule comes first", docker, through, []Finding{
 			{true, "drop", "iptables-nft chain DOCKER-USER", `-i eth1 -m comment --comment "the user's own" -j DROP`,
-				`iptables-nft -D DOCKER-USER -i eth1 -m comment --comment "the user's own" -j DROP`}}},
+				accepts("-I DOCKER-USER 1", through)}}},
 		{"policy", strings.Replace(docker, "-A DOCKER-USER -p tcp -m tcp --dport 25 -j REJECT --reject-with icmp-port-unreachable\n", "", 1), elsewhere, []Finding{
-			{true, "drop", "iptables-nft chain FORWARD", "policy drop", "iptables-nft -I FORWARD -s 172.16.0.2 -d 172.16.4.2 -j ACCEPT"}}},
+			{true, "drop", "iptables-nft chain FORWARD", "policy drop", accepts("-A FORWARD", elsewhere)}}},
 		{"a set", "*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -m set --match-set bad src -j DROP\nCOMMIT\n", out, []Finding{
-			{false, "drop", "iptables-nft chain FORWARD", "-m set --match-set bad src -j DROP", "iptables-nft -I FORWARD -s 172.16.0.2 -d 172.16.4.2 -j ACCEPT"}}},
+			{false, "drop", "iptables-nft chain FORWARD", "-m set --match-set bad src -j DROP", accepts("-I FORWARD 1", out)}}},
 		{"interfaces by their beginning", "*raw\n:PREROUTING ACCEPT [0:0]\nCOMMIT\n*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -i stell+ -g G\n:G - [0:0]\n-A G -j LOG\nCOMMIT\n", out, nil},
 	}
 	for _, tt := range tests {
@@ -250,7 +256,7 @@ func TestIptables(t *testing.T) {
 		}
 	}
 	rewrites := ParseIptables("iptables-legacy", docker).Rewrites(Packet{Out: "eth0", Src: netip.MustParseAddr("192.168.7.7"), Dst: out.Dst})
-	if len(rewrites) != 1 || !rewrites[0].Certain || rewrites[0].Mend != "iptables-legacy -t nat -D POSTROUTING -s 192.168.0.0/16 ! -o docker0 -j MASQUERADE" {
+	if len(rewrites) != 1 || !rewrites[0].Certain || rewrites[0].Mend != "iptables-legacy -t nat -I POSTROUTING 1 -o eth0 -s 192.168.7.7 -d 172.16.4.2 -j ACCEPT" {
 		t.Errorf("%+v", rewrites)
 	}
 }
@@ -309,7 +315,7 @@ func TestManagers(t *testing.T) {
 	}
 	second := ParseIptables("iptables-nft", read(t, "ufw.txt"))
 	through := out
-	through.Network = netip.MustParsePrefix("172.16.0.0/12")
+	through.Cluster = []netip.Prefix{netip.MustParsePrefix("172.16.0.0/12")}
 	arrives := Packet{In: "eth0", Src: netip.MustParseAddr("192.0.2.2"), Dst: netip.MustParseAddr("192.0.2.1"), Protocol: "tcp", Port: 9640}
 	answer, ssh := through, arrives
 	answer.Established, ssh.Port = true, 22
@@ -321,12 +327,16 @@ func TestManagers(t *testing.T) {
 		p    Packet
 		want string
 	}{
-		{"firewalld, forwarded", first, forward, through, "firewall-cmd --permanent --zone=trusted --add-source=172.16.0.0/12 && firewall-cmd --reload"},
+		{"firewalld, forwarded", first, forward, through, "firewall-cmd --permanent --new-policy=stellar; " +
+			"firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY --add-egress-zone=ANY && firewall-cmd --permanent --policy=stellar " +
+			"--add-rich-rule='rule family=ipv4 source address=172.16.0.0/12 destination address=172.16.0.0/12 accept' && firewall-cmd --reload"},
 		{"firewalld, an answer", first, forward, answer, ""},
-		{"firewalld, the port", first, input, arrives, "firewall-cmd --permanent --zone=public --add-port=9640/tcp && firewall-cmd --reload"},
+		{"firewalld, the port", first, input, arrives, "firewall-cmd --permanent --zone=public " +
+			"--add-rich-rule='rule family=ipv4 source address=192.0.2.2 destination address=192.0.2.1 port port=9640 protocol=tcp accept' && firewall-cmd --reload"},
 		{"firewalld, an open port", first, input, ssh, ""},
-		{"ufw, forwarded", second, forward, through, "ufw route allow from 172.16.0.0/12 && ufw route allow to 172.16.0.0/12"},
-		{"ufw, the port", second, input, arrives, "ufw allow 9640/tcp"},
+		{"ufw, forwarded", second, forward, through, "ufw route allow in on stellar0 out on eth0 from 172.16.0.0/12 to 172.16.0.0/12 && " +
+			"ufw route allow in on eth0 out on stellar0 from 172.16.0.0/12 to 172.16.0.0/12"},
+		{"ufw, the port", second, input, arrives, "ufw allow from 192.0.2.2 to 192.0.2.1 port 9640 proto tcp"},
 		{"ufw, an open port", second, input, ssh, ""},
 	} {
 		got := ""

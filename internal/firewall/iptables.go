@@ -97,6 +97,8 @@ func iptablesRule(spec string) Rule {
 				m.values = append(m.values, value{word: strings.Replace(s, ":", "-", 1)})
 			}
 			r.matches = append(r.matches, m)
+		case "--ctorigdstport":
+			r.matches = append(r.matches, match{key: "ct original dport", part: true, negate: negate, values: []value{{word: strings.Replace(v, ":", "-", 1)}}})
 		case "-f", "--sport", "--sports", "--ports", "--tcp-flags", "--syn", "--tcp-option":
 			r.matches, negate = append(r.matches, match{part: true}), false
 			continue // what follows is its value, or no word of ours

@@ -1,7 +1,9 @@
 package firewall
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -25,27 +27,73 @@ func (r Ruleset) manager(c *Chain) string {
 	return ""
 }
 
-// open is the command by which a manager lets the packet pass, and all of its kind, "" if
-// it is not known. Who writes it into a script gets the same at each run.
-func open(manager string, c *Chain, p Packet) string {
-	arrives := p.Out == "" && p.Port != 0
-	port := fmt.Sprintf("%d/%s", p.Port, p.Protocol)
-	switch {
-	case manager == firewalld && arrives:
-		zone := ""
-		for _, head := range []string{"filter_IN_", "IN_"} {
-			if z, ok := strings.CutPrefix(c.Name, head); ok {
-				zone = " --zone=" + z
-				break
-			}
-		}
-		return fmt.Sprintf("firewall-cmd --permanent%s --add-port=%s && firewall-cmd --reload", zone, port)
-	case manager == ufw && arrives:
-		return "ufw allow " + port
-	case manager == firewalld && p.Network.IsValid():
-		return fmt.Sprintf("firewall-cmd --permanent --zone=trusted --add-source=%s && firewall-cmd --reload", p.Network)
-	case manager == ufw && p.Network.IsValid():
-		return fmt.Sprintf("ufw route allow from %s && ufw route allow to %s", p.Network, p.Network)
+// open returns the command by which a manager adds the exceptions, "" if it is not known. Both
+// managers accept established connections by themselves.
+func open(manager string, h Hook, c *Chain, list []exception) string {
+	if manager == "" || h.Family != "ip" || h.Name != "input" && h.Name != "forward" {
+		return ""
 	}
-	return ""
+	var commands []string
+	for _, e := range list {
+		if e.established {
+			continue
+		}
+		sources := addresses(e.src)
+		if len(sources) == 0 {
+			sources = []string{""}
+		}
+		for _, src := range sources {
+			command := e.ufw(h, c, src)
+			if manager == firewalld {
+				command = e.firewalld(h, c, src)
+			}
+			commands = append(commands, command)
+		}
+	}
+	text := strings.Join(slices.Compact(commands), " && ")
+	switch {
+	case text == "" || manager == ufw:
+		return text
+	case h.Name == "forward": // the first command fails if the policy exists
+		text = "firewall-cmd --permanent --new-policy=stellar; " +
+			"firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY --add-egress-zone=ANY && " + text
+	}
+	return text + " && firewall-cmd --reload"
+}
+
+// ufw formats the rule for one source ("": any). c is the chain that drops.
+func (e exception) ufw(h Hook, c *Chain, src string) string {
+	w := words{"ufw"}
+	w.add(h.Name == "forward", "route")
+	w.add(strings.HasPrefix(c.Name, "ufw-user-"), "prepend") // before the user's own deny rule
+	w.add(true, "allow")
+	w.add(e.in.name != "", "in on %s", e.in.pattern())
+	w.add(e.out.name != "", "out on %s", e.out.pattern())
+	w.add(true, "from %s to %s", cmp.Or(src, "any"), addresses(e.dst)[0])
+	w.add(e.port != 0, "port %d proto %s", e.port, e.protocol)
+	return w.String()
+}
+
+// firewalld formats the rule for one source ("": any). c is the chain that drops. A rich rule
+// cannot name an interface.
+func (e exception) firewalld(h Hook, c *Chain, src string) string {
+	w := words{"firewall-cmd --permanent"}
+	w.add(h.Name == "forward", "--policy=stellar")
+	zone, isZone := strings.CutPrefix(strings.TrimPrefix(c.Name, "filter_"), "IN_")
+	zone, denied := strings.CutSuffix(zone, "_deny")
+	w.add(isZone, "--zone=%s", zone)
+	w.add(true, "--add-rich-rule='rule")
+	w.add(denied, "priority=-1") // before the user's own rule
+	w.add(true, "family=ipv4")
+	w.add(src != "", "source address=%s", src)
+	w.add(true, "destination address=%s", addresses(e.dst)[0])
+	w.add(e.port != 0, "port port=%d protocol=%s", e.port, e.protocol)
+	return append(w, "accept'").String()
+}
+
+// OpenPort says how to open a port for one source on a host whose rules cannot be read from here.
+// from is an address, or a placeholder for the reader.
+func OpenPort(from string, port uint16, protocol string) string {
+	return fmt.Sprintf("with ufw: ufw allow from %[1]s to any port %[2]d proto %[3]s; with firewalld: firewall-cmd --permanent "+
+		"--add-rich-rule='rule family=ipv4 source address=%[1]s port port=%[2]d protocol=%[3]s accept' && firewall-cmd --reload", from, port, protocol)
 }

@@ -1,6 +1,10 @@
 package firewall
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
 
 // where names a chain as people look for it.
 func (c *Chain) where() string {
@@ -13,46 +17,38 @@ func (c *Chain) where() string {
 	return fmt.Sprintf("%s table %s chain %s", c.Program, c.Table, c.Name)
 }
 
-// mend returns the command that lets the packet p pass a chain. A firewall at the
-// forward hook is somebody's intention: there the packets of containers are
-// excepted; elsewhere the rule is taken out.
-func (c *Chain) mend(r Rule, p Packet) string {
-	policy := r.Handle == 0 && r.Text == "policy drop"
-	excepts := c.Hook == "forward" && c.Family != "bridge"
-	switch {
-	case excepts && p.Published && c.Program == "nft":
-		return fmt.Sprintf("nft insert rule %s %s %s ct status dnat accept", c.Family, c.Table, c.Name)
-	case excepts && p.Published:
-		return fmt.Sprintf("%s%s -I %s -m conntrack --ctstate DNAT -j ACCEPT", c.Program, c.option(), c.Name)
-	case excepts && p.Bridge != "" && c.Program == "nft":
-		insert := fmt.Sprintf("insert rule %s %s %s", c.Family, c.Table, c.Name)
-		return fmt.Sprintf(`nft '%s iifname "%s" accept; %s oifname "%s" accept'`, insert, p.Bridge, insert, p.Bridge)
-	case excepts && p.Bridge != "":
-		insert := c.Program + c.option() + " -I " + c.Name
-		return fmt.Sprintf("%s -i %s -j ACCEPT && %s -o %s -j ACCEPT", insert, p.Bridge, insert, p.Bridge)
-	case excepts && p.Network.IsValid() && c.Program == "nft":
-		insert := fmt.Sprintf("insert rule %s %s %s", c.Family, c.Table, c.Name)
-		return fmt.Sprintf(`nft '%s ip saddr %s accept; %s ip daddr %s accept'`, insert, p.Network, insert, p.Network)
-	case excepts && p.Network.IsValid():
-		insert := c.Program + c.option() + " -I " + c.Name
-		return fmt.Sprintf("%s -s %s -j ACCEPT && %s -d %s -j ACCEPT", insert, p.Network, insert, p.Network)
-	case excepts && c.Program == "nft":
-		return fmt.Sprintf("nft insert rule %s %s %s ip saddr %s ip daddr %s accept", c.Family, c.Table, c.Name, p.Src, p.Dst)
-	case excepts:
-		return fmt.Sprintf("%s%s -I %s -s %s -d %s -j ACCEPT", c.Program, c.option(), c.Name, p.Src, p.Dst)
-	case policy && c.Program == "nft":
-		return fmt.Sprintf("nft chain %s %s %s '{ policy accept; }'", c.Family, c.Table, c.Name)
-	case policy:
-		return fmt.Sprintf("%s%s -P %s ACCEPT", c.Program, c.option(), c.Name)
+// policy stands for a chain's policy where the index of a rule is expected.
+const policy = -1
+
+// except returns the command that puts exceptions directly before rule i of the chain, or before
+// its policy. So earlier rules keep their effect, and no rule or policy is changed.
+func (c *Chain) except(i int, list []exception) string {
+	if i == policy { // a packet may get there from the middle of the chain
+		i = slices.IndexFunc(c.Rules, Rule.leaves)
 	}
-	return c.remove(r)
+	var commands []string
+	for _, e := range list {
+		switch {
+		case c.Program == "nft" && i < 0:
+			commands = append(commands, fmt.Sprintf("add rule %s %s %s %s", c.Family, c.Table, c.Name, e.nft()))
+		case c.Program == "nft":
+			commands = append(commands, fmt.Sprintf("insert rule %s %s %s position %d %s", c.Family, c.Table, c.Name, c.Rules[i].Handle, e.nft()))
+		case i < 0:
+			commands = append(commands, fmt.Sprintf("%s%s -A %s %s", c.Program, c.option(), c.Name, e.iptables()))
+		default:
+			commands = append(commands, fmt.Sprintf("%s%s -I %s %d %s", c.Program, c.option(), c.Name, i+1, e.iptables()))
+		}
+	}
+	if c.Program == "nft" {
+		return "nft '" + strings.Join(commands, "; ") + "'"
+	}
+	return strings.Join(commands, " && ")
 }
 
-func (c *Chain) remove(r Rule) string {
-	if c.Program == "nft" {
-		return fmt.Sprintf("nft delete rule %s %s %s handle %d", c.Family, c.Table, c.Name, r.Handle)
-	}
-	return fmt.Sprintf("%s%s -D %s %s", c.Program, c.option(), c.Name, r.Text)
+// leaves reports whether the rule may skip the rest of its chain without a final verdict.
+func (r Rule) leaves() bool {
+	leaves := func(v verdict) bool { return v.kind == "return" || v.kind == "goto" }
+	return leaves(r.verdict) || slices.ContainsFunc(r.vmap, func(b branch) bool { return leaves(b.verdict) })
 }
 
 func (c *Chain) option() string {

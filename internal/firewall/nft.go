@@ -210,7 +210,7 @@ func keyed(left json.RawMessage) match {
 	var e struct {
 		Meta    *struct{ Key string }
 		Payload *struct{ Protocol, Field string }
-		Ct      *struct{ Key string }
+		Ct      *struct{ Key, Dir string }
 		Fib     *struct {
 			Result string
 			Flags  json.RawMessage // a word or several
@@ -228,6 +228,8 @@ func keyed(left json.RawMessage) match {
 		return payloadKey(e.Payload.Protocol, e.Payload.Field)
 	case e.Ct != nil && (e.Ct.Key == "state" || e.Ct.Key == "status"):
 		return match{key: "ct " + e.Ct.Key}
+	case e.Ct != nil && e.Ct.Key == "proto-dst" && e.Ct.Dir == "original":
+		return match{key: "ct original dport", part: true}
 	case e.Fib != nil && e.Fib.Result == "type":
 		return match{key: map[string]string{"daddr": "dst type", "saddr": "src type"}[strings.Trim(string(e.Fib.Flags), "[\" ]")]}
 	case e.Numgen != nil:

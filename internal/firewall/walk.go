@@ -22,6 +22,7 @@ const maxSteps = 100_000
 
 type walk struct {
 	rules    Ruleset
+	hook     Hook
 	packet   Packet
 	found    []Finding
 	rewrites []Rewrite
@@ -50,12 +51,12 @@ func (w *walk) chain(c *Chain, in reach) reach {
 			continue
 		}
 		if r.vmap == nil {
-			cur = w.act(c, r, r.verdict, m, cur, &back)
+			cur = w.act(c, i, r.verdict, m, cur, &back)
 			continue
 		}
 		for _, b := range r.vmap {
 			if mm := min(m, w.one(c, b.match)); mm != no && cur != nothing {
-				if cur = w.act(c, r, b.verdict, mm, cur, &back); mm == yes {
+				if cur = w.act(c, i, b.verdict, mm, cur, &back); mm == yes {
 					break
 				}
 			}
@@ -65,19 +66,19 @@ func (w *walk) chain(c *Chain, in reach) reach {
 		return max(cur, back)
 	}
 	if cur = max(cur, back); cur != nothing && c.Policy == "drop" {
-		w.report(c, Rule{Text: "policy drop"}, "drop", cur)
+		w.report(c, policy, "drop", cur)
 	}
 	return cur
 }
 
-// act does what a rule says that matches as m, with packets that come to it as cur,
+// act does what rule i says, which matches as m, with packets that come to it as cur,
 // and returns how they come to the next rule.
-func (w *walk) act(c *Chain, r *Rule, v verdict, m outcome, cur reach, back *reach) reach {
+func (w *walk) act(c *Chain, i int, v verdict, m outcome, cur reach, back *reach) reach {
 	switch v.kind {
 	case "accept":
 		return without(cur, m)
 	case "drop", "reject":
-		w.report(c, *r, v.kind, with(cur, m))
+		w.report(c, i, v.kind, with(cur, m))
 		if m == yes {
 			return nothing
 		}
@@ -86,7 +87,7 @@ func (w *walk) act(c *Chain, r *Rule, v verdict, m outcome, cur reach, back *rea
 		*back = max(*back, with(cur, m))
 		return without(cur, m)
 	case "masquerade", "snat":
-		w.rewrites = append(w.rewrites, Rewrite{Certain: with(cur, m) >= rest, Where: c.where(), Rule: r.Text, Mend: c.remove(*r)})
+		w.rewrites = append(w.rewrites, Rewrite{Certain: with(cur, m) >= rest, Where: c.where(), Rule: c.Rules[i].Text, Mend: c.except(i, exceptions(w.hook, w.packet))})
 		return without(cur, m)
 	case "jump", "goto":
 		target := w.rules.chain(c, v.target)
@@ -134,13 +135,17 @@ func without(cur reach, m outcome) reach {
 	return cur
 }
 
-func (w *walk) report(c *Chain, r Rule, verdict string, how reach) {
+func (w *walk) report(c *Chain, i int, verdict string, how reach) {
 	if how == nothing {
 		return
 	}
-	f := Finding{Certain: how >= rest, Verdict: verdict, Where: c.where(), Rule: r.Text, Mend: c.mend(r, w.packet)}
+	list := exceptions(w.hook, w.packet)
+	f := Finding{Certain: how >= rest, Verdict: verdict, Where: c.where(), Rule: "policy drop", Mend: c.except(i, list)}
+	if i != policy {
+		f.Rule = c.Rules[i].Text
+	}
 	manager := w.rules.manager(c)
-	if mend := open(manager, c, w.packet); mend != "" {
+	if mend := open(manager, w.hook, c, list); mend != "" {
 		f.Mend = mend
 	}
 	if !strings.Contains(f.Where, manager) {

@@ -214,10 +214,10 @@ func TestJudge(t *testing.T) {
 		{"all but some ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,9000:9700 -j ACCEPT\nCOMMIT\n"), nil},
 		{"all but other ports", iptablesRules("*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp -m multiport --dports 22,80 -j ACCEPT\nCOMMIT\n"), []string{cause.PortFiltered}},
 		{"xfrm", func(f *Facts) {
-			f.Blocks = []BlockPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix(ofNode), Direction: "fwd"}}
+			f.Blocks = []firewall.XfrmPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix(ofNode), Direction: "fwd"}}
 		}, []string{cause.XfrmDrop}},
 		{"xfrm elsewhere", func(f *Facts) {
-			f.Blocks = []BlockPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("10.0.0.0/8"), Direction: "fwd"}}
+			f.Blocks = []firewall.XfrmPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("10.0.0.0/8"), Direction: "fwd"}}
 		}, nil},
 		{"tc", func(f *Facts) { f.Traffic = map[string][]TrafficFilter{"vethx": {{Kind: "bpf", Ingress: true}}} }, []string{cause.TCDrop}},
 		{"masquerade", func(f *Facts) { f.Filters = firewall.Ruleset{} }, []string{cause.Masquerade}},

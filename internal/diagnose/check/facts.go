@@ -59,7 +59,8 @@ type Facts struct {
 	Sources        []NetworkSources // of the networks in which this node has a subnet
 	IngressMissing []string         // parts of the table that enforces them
 	BrNetfilter    bool             // bridged packets go through iptables
-	Blocks         []BlockPolicy
+	Blocks         []firewall.XfrmPolicy
+	Allows         []firewall.XfrmPolicy      // IPsec policies that may override Blocks
 	Traffic        map[string][]TrafficFilter // by interface
 	Answers        map[netip.Addr][]string    // hardware addresses that answer for an address on the link; nil: nobody was asked
 

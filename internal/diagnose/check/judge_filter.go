@@ -150,14 +150,20 @@ func (j *judgement) ports() {
 	if !f.Address.IsValid() || len(f.Uplinks) == 0 {
 		return
 	}
+	var first firewall.Finding
+	var dropped []netip.Addr // by the same rule
 	for _, p := range f.Peers {
-		if !p.Address.Addr().Is4() {
+		from := p.Address.Addr()
+		if !from.Is4() || slices.Contains(dropped, from) {
 			continue
 		}
-		if d, closed := f.arrival(f.Uplinks[0], p.Address.Addr(), f.Address); closed {
-			j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s drops what other nodes send to %s (tcp): %s", d.Where, f.Address, d.Rule), d.Mend)
-			return
+		if d, closed := f.arrival(f.Uplinks[0], from, f.Address); closed && (dropped == nil || d.Where == first.Where && d.Rule == first.Rule) {
+			first, dropped = d, append(dropped, from)
 		}
+	}
+	if dropped != nil {
+		d, _ := f.arrival(f.Uplinks[0], dropped[0], f.Address, dropped[1:]...)
+		j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s drops what other nodes send to %s (tcp): %s", d.Where, f.Address, d.Rule), d.Mend)
 	}
 }
 
@@ -165,9 +171,9 @@ func (j *judgement) ports() {
 func (j *judgement) others() {
 	f := j.f
 	for _, b := range f.Blocks {
-		if b.Direction == "fwd" && f.Network.IsValid() && b.Dst.Overlaps(f.Network) && (b.Src.Overlaps(f.Network) || b.Src.Bits() == 0) {
+		if b.Direction == "fwd" && f.Network.IsValid() && b.Dst.Overlaps(f.Network) && b.Src.Overlaps(f.Network) && !f.exempt(b) {
 			j.error(cause.XfrmDrop, b.Dst.String(), fmt.Sprintf("an IPsec policy blocks what is forwarded from %s to %s", b.Src, b.Dst),
-				fmt.Sprintf("ip xfrm policy delete src %s dst %s dir fwd", b.Src, b.Dst))
+				b.Except(f.Network, f.Network))
 		}
 	}
 	for _, e := range f.Endpoints {
@@ -182,6 +188,11 @@ func (j *judgement) others() {
 	if f.FiltersRead && f.Masquerade && !f.masquerades() {
 		j.error(cause.Masquerade, "inet stellar", "the rule that gives packets out of the cluster the host's address is missing (nftables table inet stellar)", f.repair(restartMend))
 	}
+}
+
+// exempt reports whether an earlier policy allows all that b blocks between containers.
+func (f Facts) exempt(b firewall.XfrmPolicy) bool {
+	return slices.ContainsFunc(f.Allows, func(a firewall.XfrmPolicy) bool { return a.Overrides(b, f.Network, f.Network) })
 }
 
 // masquerades reports whether our own rule for the way out is there. Where there are several

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/firewall"
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/routes"
 )
@@ -69,10 +70,8 @@ func (j *judgement) tunnels() {
 	}
 }
 
-// OpenPort says what opens a port on a host that cannot be looked at from here.
-func OpenPort(port uint16) string {
-	return fmt.Sprintf("with ufw: ufw allow %d/tcp; with firewalld: firewall-cmd --permanent --add-port=%d/tcp && firewall-cmd --reload", port, port)
-}
+// OpenPort says what opens a TCP port for this node on a host that cannot be looked at from here.
+func OpenPort(port uint16) string { return firewall.OpenPort("THIS-NODES-ADDRESS", port, "tcp") }
 
 func first(list []string) string {
 	if len(list) == 0 {

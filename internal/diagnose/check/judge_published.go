@@ -74,8 +74,11 @@ func (j *judgement) reaches(p Published) {
 	}
 	packet := j.f.packet(j.f.Uplinks[0], j.f.door(guest{p.Address, p.HostIfname}), from, p.Address)
 	packet.Protocol, packet.Port, packet.Published = p.ProtocolName(), p.Container, true
+	packet.HostPorts = firewall.PortRange{First: p.HostPort, Last: p.HostPort + uint16(p.Count) - 1}
 	for _, d := range j.f.Filters.Judge(firewall.Hook{Family: "ip", Name: "forward"}, packet) {
-		told := slices.ContainsFunc(j.found, func(f api.CheckFinding) bool { return f.Subject == d.Where })
+		told := slices.ContainsFunc(j.found, func(f api.CheckFinding) bool {
+			return f.Subject == d.Where && (f.Code != cause.PortDropped || f.Mend == d.Mend)
+		})
 		if d.Certain && !told {
 			j.warn(cause.PortDropped, d.Where, fmt.Sprintf("%s drops what comes to the published port %s of container %s: %s", d.Where, p.Range, p.Who, d.Rule), d.Mend)
 		}

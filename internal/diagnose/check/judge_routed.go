@@ -65,7 +65,12 @@ func (f Facts) packet(in, out string, src, dst netip.Addr) firewall.Packet {
 			p.Groups[name] = l.Group
 		}
 	}
-	p.Network = f.Network
+	p.Cluster = []netip.Prefix{f.Network}
+	for _, r := range f.Routes { // a network may lie outside the cluster's prefix
+		if !f.Network.Overlaps(r.Destination) && (r.Destination.Contains(src) || r.Destination.Contains(dst)) {
+			p.Cluster = append(p.Cluster, r.Destination)
+		}
+	}
 	return p
 }
 

@@ -3,12 +3,12 @@ package check
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/firewall"
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/tcfilter"
 )
@@ -19,12 +19,6 @@ type TrafficFilter struct {
 	Ingress  bool
 	Priority uint16
 	Handle   uint32
-}
-
-// BlockPolicy is an IPsec policy that drops what it selects.
-type BlockPolicy struct {
-	Src, Dst  netip.Prefix
-	Direction string // in, out or fwd
 }
 
 // traffic reads the tc filters of the endpoints' host ends, which only Stellar should configure.
@@ -63,29 +57,35 @@ func foreignFilters(c *nlx.Conn, index int) (found []TrafficFilter, err error) {
 }
 
 func (c *collector) ipsec() (err error) {
-	c.f.Blocks, err = blockPolicies(netns.None())
+	c.f.Blocks, c.f.Allows, err = ipsecPolicies(netns.None())
 	return err
 }
 
-// blockPolicies returns the IPv4 policies that drop packets; none on a kernel without IPsec.
-func blockPolicies(ns netns.NsHandle) (blocks []BlockPolicy, err error) {
+// ipsecPolicies returns the IPv4 policies that drop packets, and those that let packets of all
+// protocols pass; none on a kernel without IPsec.
+func ipsecPolicies(ns netns.NsHandle) (blocks, allows []firewall.XfrmPolicy, err error) {
 	c, err := nlx.Dial(ns, unix.NETLINK_XFRM)
 	if errors.Is(err, unix.EPROTONOSUPPORT) {
-		return nil, nil
+		return nil, nil, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer c.Close()
 	policies, err := nlx.Dump(func() ([]netlink.XfrmPolicy, error) { return c.XfrmPolicyList(netlink.FAMILY_V4) })
 	if err != nil {
-		return nil, fmt.Errorf("list IPsec policies: %w", err)
+		return nil, nil, fmt.Errorf("list IPsec policies: %w", err)
 	}
 	directions := map[netlink.Dir]string{netlink.XFRM_DIR_IN: "in", netlink.XFRM_DIR_OUT: "out", netlink.XFRM_DIR_FWD: "fwd"}
 	for _, p := range policies {
-		if direction, ok := directions[p.Dir]; ok && p.Action == netlink.XFRM_POLICY_BLOCK {
-			blocks = append(blocks, BlockPolicy{Src: nlx.Prefix(p.Src), Dst: nlx.Prefix(p.Dst), Direction: direction})
+		policy := firewall.XfrmPolicy{Src: nlx.Prefix(p.Src), Dst: nlx.Prefix(p.Dst), Direction: directions[p.Dir], Priority: p.Priority}
+		switch {
+		case policy.Direction == "":
+		case p.Action == netlink.XFRM_POLICY_BLOCK:
+			blocks = append(blocks, policy)
+		case p.Proto == 0:
+			allows = append(allows, policy)
 		}
 	}
-	return blocks, nil
+	return blocks, allows, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/firewall"
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/tcfilter"
 	"stellar.io/stellar/internal/testx"
@@ -53,8 +54,8 @@ ip xfrm policy add src 0.0.0.0/0 dst 172.16.4.0/22 dir fwd action block
 ip xfrm policy add src 0.0.0.0/0 dst 172.16.8.0/22 dir out action allow
 ip xfrm policy add src ::/0 dst 2001:db8::/32 dir out action block
 `)
-	got, err := blockPolicies(netns.NsHandle(ns.FD))
-	want := []BlockPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("172.16.4.0/22"), Direction: "fwd"}}
+	got, _, err := ipsecPolicies(netns.NsHandle(ns.FD))
+	want := []firewall.XfrmPolicy{{Src: netip.MustParsePrefix("0.0.0.0/0"), Dst: netip.MustParsePrefix("172.16.4.0/22"), Direction: "fwd"}}
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("%+v, %v; want %+v", got, err, want)
 	}

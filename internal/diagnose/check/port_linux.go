@@ -16,9 +16,10 @@ import (
 	"stellar.io/stellar/internal/nlx"
 )
 
-// arrival judges what comes from another node to a port of this one.
-func (f Facts) arrival(in string, from netip.Addr, at netip.AddrPort) (firewall.Finding, bool) {
-	packet := firewall.Packet{In: in, Src: from, Dst: at.Addr(), Protocol: "tcp", Port: at.Port()}
+// arrival judges what comes from another node to a port of this one. The command that opens the
+// port does so for others, too.
+func (f Facts) arrival(in string, from netip.Addr, at netip.AddrPort, others ...netip.Addr) (firewall.Finding, bool) {
+	packet := firewall.Packet{In: in, Src: from, Dst: at.Addr(), Protocol: "tcp", Port: at.Port(), OtherSources: others}
 	for _, hook := range arrived.hooks {
 		for _, d := range f.Filters.Judge(hook, packet) {
 			if d.Certain {

@@ -87,7 +87,7 @@ func Collect(ctx context.Context, f *Facts, p Place) error {
 	}
 	k.sysctls()
 	f.Host.Filters = filters(ctx, -1)
-	f.Host.Xfrm = xfrmBlocks(ctx)
+	f.Host.Xfrm = xfrmPolicies(ctx)
 	f.Host.TC = trafficControl(ctx, -1)
 	if p.NS >= 0 {
 		if f.Guest, err = k.guest(ctx); err != nil {

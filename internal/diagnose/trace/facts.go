@@ -165,7 +165,7 @@ type Host struct {
 	Filters    firewall.Ruleset
 	BridgeCall bool // net.bridge.bridge-nf-call-iptables
 	TC         map[string]TC
-	Xfrm       []XfrmBlock
+	Xfrm       []XfrmPolicy
 	MACs       []string
 	Groups     map[string]uint32 // of the interfaces
 }
@@ -176,11 +176,11 @@ type Rule struct {
 	Table    uint32
 }
 
-// XfrmBlock is an IPsec policy that blocks.
-type XfrmBlock struct {
-	Src, Dst netip.Prefix
-	Dir      string // in, out or fwd
-	Text     string
+// XfrmPolicy is an IPsec policy.
+type XfrmPolicy struct {
+	firewall.XfrmPolicy
+	Allow bool // it blocks nothing, but may override a policy that does
+	Text  string
 	// Part: it selects by protocol or port, too.
 	Part bool
 }

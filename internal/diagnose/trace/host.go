@@ -2,6 +2,7 @@ package trace
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -55,11 +56,7 @@ func (p *path) reply(in, out string) firewall.Packet {
 // lets through.
 func (p *path) except(pkt firewall.Packet) firewall.Packet {
 	pkt.Groups = p.f.Host.Groups
-	if p.f.Routed {
-		pkt.Network = p.f.Network
-	} else {
-		pkt.Bridge = p.f.BridgeName
-	}
+	pkt.Cluster = []netip.Prefix{p.f.Network, p.f.Subnet, p.f.PeerSubnet}
 	return pkt
 }
 
@@ -124,7 +121,6 @@ func (p *path) frames(hooks ...string) {
 		w := p.judge(f.Host.Filters, f.BridgeName, call, []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "forward"}, {Family: "ip", Name: "postrouting"}}, cause.BrNetfilter)
 		if w.state == api.TraceBroken {
 			w.detail = "bridged packets go through iptables (br_netfilter); " + w.detail
-			w.mend = "sysctl -w net.bridge.bridge-nf-call-iptables=0"
 		}
 		v = worst(v, w)
 	}
@@ -183,15 +179,16 @@ func (p *path) hostFilter(hook string) {
 
 // xfrm are IPsec policies that block.
 func (p *path) xfrm(pkt firewall.Packet, dirs ...string) verdict {
+	src, dst := netip.PrefixFrom(pkt.Src, pkt.Src.BitLen()), netip.PrefixFrom(pkt.Dst, pkt.Dst.BitLen())
 	for _, b := range p.f.Host.Xfrm {
-		if !slices.Contains(dirs, b.Dir) || !b.Src.Contains(pkt.Src) || !b.Dst.Contains(pkt.Dst) {
+		exempts := func(a XfrmPolicy) bool { return a.Allow && !a.Part && a.Overrides(b.XfrmPolicy, src, dst) }
+		if b.Allow || !slices.Contains(dirs, b.Direction) || !b.Src.Contains(pkt.Src) || !b.Dst.Contains(pkt.Dst) || slices.ContainsFunc(p.f.Host.Xfrm, exempts) {
 			continue
 		}
-		mend := fmt.Sprintf("ip xfrm policy delete src %s dst %s dir %s", b.Src, b.Dst, b.Dir)
 		if b.Part {
-			return doubt(cause.XfrmDrop, mend, "an IPsec policy may block it: %s", b.Text)
+			return doubt(cause.XfrmDrop, "ip xfrm policy list", "an IPsec policy may block it: %s", b.Text)
 		}
-		return broken(cause.XfrmDrop, mend, "an IPsec policy blocks it: %s", b.Text)
+		return broken(cause.XfrmDrop, b.Except(src, dst), "an IPsec policy blocks it: %s", b.Text)
 	}
 	return fine("nothing drops")
 }

@@ -126,8 +126,8 @@ func droppingFilters(text []byte, dev, side string) []TCFilter {
 	return out
 }
 
-// xfrmBlocks reads the IPsec policies that block.
-func xfrmBlocks(ctx context.Context) []XfrmBlock {
+// xfrmPolicies reads the IPsec policies.
+func xfrmPolicies(ctx context.Context) []XfrmPolicy {
 	text, err := host.Run(ctx, -1, "ip", "xfrm", "policy", "list")
 	if err != nil {
 		return nil
@@ -136,9 +136,9 @@ func xfrmBlocks(ctx context.Context) []XfrmBlock {
 }
 
 // parseXfrm reads `ip xfrm policy list`: a line with the selector, then indented ones.
-func parseXfrm(text string) []XfrmBlock {
-	var out []XfrmBlock
-	var at XfrmBlock
+func parseXfrm(text string) []XfrmPolicy {
+	var out []XfrmPolicy
+	var at XfrmPolicy
 	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
 		word := func(name string) string {
@@ -149,12 +149,13 @@ func parseXfrm(text string) []XfrmBlock {
 		}
 		switch {
 		case strings.HasPrefix(line, "src "):
-			at = XfrmBlock{Text: strings.TrimSpace(line)}
+			at = XfrmPolicy{Text: strings.TrimSpace(line)}
 			at.Src, _ = netip.ParsePrefix(word("src"))
 			at.Dst, _ = netip.ParsePrefix(word("dst"))
 			at.Part = word("proto") != "" || word("sport") != "" || word("dport") != "" || word("dev") != ""
-		case word("action") == "block" && at.Src.IsValid() && at.Dst.IsValid():
-			at.Dir = word("dir")
+		case word("dir") != "" && at.Src.IsValid() && at.Dst.IsValid():
+			at.Direction, at.Allow = word("dir"), word("action") != "block"
+			at.Priority, _ = strconv.Atoi(word("priority"))
 			at.Text += " " + strings.TrimSpace(line)
 			out = append(out, at)
 		}

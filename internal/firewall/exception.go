@@ -1,0 +1,170 @@
+package firewall
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// containerGroup is the link group of Stellar's bridge and of the host ends of its containers.
+const containerGroup = 147
+
+// exception is a rule that accepts packets. Zero fields match everything.
+type exception struct {
+	in, out  link
+	src, dst []netip.Prefix
+	arp      bool
+	protocol string
+	port     uint16
+	// hostPorts are the published ports to which the connection was opened.
+	hostPorts PortRange
+	// established limits the rule to connections that the other side has opened.
+	established bool
+}
+
+// link is an interface. The names of the containers' host ends change, so one stands for all.
+type link struct {
+	name       string
+	containers bool
+}
+
+// exceptions returns the narrowest rules that let p pass a hook, together with the packets that
+// differ from it only by being another container's.
+func exceptions(h Hook, p Packet) []exception {
+	e := exception{
+		in: p.link(p.In), out: p.link(p.Out), src: p.scope(p.Src), dst: p.scope(p.Dst),
+		protocol: p.Protocol, port: p.Port, established: p.Established && h.Family == "ip",
+	}
+	switch h.Name {
+	case "prerouting", "input":
+		e.out = link{}
+	case "output", "postrouting":
+		e.in = link{}
+	case "ingress", "egress": // the chain belongs to an interface
+		e.in, e.out = link{}, link{}
+	}
+	inCluster := p.inCluster(p.Src) && p.inCluster(p.Dst)
+	switch {
+	case p.ARP:
+		return []exception{{in: e.in, out: e.out, arp: true}}
+	case p.Published:
+		e.src = nil // Stellar's own rules say who reaches the port
+		e.dst, e.hostPorts = []netip.Prefix{single(p.Dst)}, p.HostPorts
+		return []exception{e}
+	case h.Family == "ip" && (h.Name == "input" || h.Name == "output") || p.Port != 0:
+		// The host's own services are not for all containers.
+		e.src, e.dst = []netip.Prefix{single(p.Src)}, []netip.Prefix{single(p.Dst)}
+		for _, a := range p.OtherSources {
+			e.src = append(e.src, single(a))
+		}
+		if p.Port != 0 {
+			e.in = link{} // other nodes may call by any interface
+		}
+		return []exception{e}
+	case inCluster:
+		e.established = false
+	}
+	back := exception{in: e.out, out: e.in, src: e.dst, dst: e.src, established: !inCluster && !p.Established && h.Family == "ip"}
+	if h.Name != "forward" || back.in == e.in && slices.Equal(back.src, e.src) {
+		return []exception{e}
+	}
+	return []exception{e, back}
+}
+
+func (p Packet) link(name string) link {
+	return link{name: name, containers: p.Groups[name] == containerGroup}
+}
+
+func (p Packet) inCluster(a netip.Addr) bool {
+	return slices.ContainsFunc(p.Cluster, func(c netip.Prefix) bool { return c.Contains(a) })
+}
+
+// scope returns the first prefix of the cluster that contains a, or else a alone.
+func (p Packet) scope(a netip.Addr) []netip.Prefix {
+	if i := slices.IndexFunc(p.Cluster, func(c netip.Prefix) bool { return c.Contains(a) }); i >= 0 {
+		return p.Cluster[i : i+1]
+	}
+	return []netip.Prefix{single(a)}
+}
+
+func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) }
+
+// addresses formats prefixes, single addresses without a length.
+func addresses(list []netip.Prefix) (out []string) {
+	for _, p := range list {
+		out = append(out, strings.TrimSuffix(p.String(), "/32"))
+	}
+	return out
+}
+
+// pattern is the link as iptables and ufw name it.
+func (l link) pattern() string {
+	if l.containers && strings.HasPrefix(l.name, "veth") {
+		return "veth+"
+	}
+	return l.name
+}
+
+// words collects the parts of a command.
+type words []string
+
+// add appends a part if ok.
+func (w *words) add(ok bool, format string, args ...any) {
+	if ok {
+		*w = append(*w, fmt.Sprintf(format, args...))
+	}
+}
+
+func (w words) String() string { return strings.Join(w, " ") }
+
+// nft formats the rule for nft(8).
+func (e exception) nft() string {
+	var w words
+	if e.hostPorts.First != 0 { // matches the replies, too
+		return fmt.Sprintf("meta l4proto %s ct original proto-dst %s ct status dnat accept", e.protocol, e.hostPorts.format("-"))
+	}
+	w.add(e.in.containers, "iifgroup %d", containerGroup)
+	w.add(!e.in.containers && e.in.name != "", "iifname %q", e.in.name)
+	w.add(e.out.containers, "oifgroup %d", containerGroup)
+	w.add(!e.out.containers && e.out.name != "", "oifname %q", e.out.name)
+	w.add(e.arp, "ether type arp")
+	w.add(len(e.src) > 0, "ip saddr %s", nftSetOf(e.src))
+	w.add(len(e.dst) > 0, "ip daddr %s", nftSetOf(e.dst))
+	w.add(e.port != 0, "%s dport %d", e.protocol, e.port)
+	w.add(e.established, "ct state established,related")
+	return append(w, "accept").String()
+}
+
+func nftSetOf(list []netip.Prefix) string {
+	text := strings.Join(addresses(list), ", ")
+	if len(list) > 1 {
+		return "{ " + text + " }"
+	}
+	return text
+}
+
+// iptables formats the rule for iptables(8).
+func (e exception) iptables() string {
+	var w words
+	if e.hostPorts.First != 0 { // matches the replies, too
+		return fmt.Sprintf("-p %s -m conntrack --ctstate DNAT --ctorigdstport %s -j ACCEPT", e.protocol, e.hostPorts.format(":"))
+	}
+	w.add(e.in.name != "", "-i %s", e.in.pattern())
+	w.add(e.out.name != "", "-o %s", e.out.pattern())
+	w.add(len(e.src) > 0, "-s %s", strings.Join(addresses(e.src), ","))
+	w.add(len(e.dst) > 0, "-d %s", strings.Join(addresses(e.dst), ","))
+	w.add(e.port != 0, "-p %s --dport %d", e.protocol, e.port)
+	w.add(e.established, "-m conntrack --ctstate ESTABLISHED,RELATED")
+	return append(w, "-j ACCEPT").String()
+}
+
+// PortRange is a range of ports; the zero PortRange is none.
+type PortRange struct{ First, Last uint16 }
+
+func (r PortRange) format(separator string) string {
+	if r.Last <= r.First {
+		return fmt.Sprint(r.First)
+	}
+	return fmt.Sprintf("%d%s%d", r.First, separator, r.Last)
+}

@@ -1,0 +1,41 @@
+package firewall
+
+import (
+	"fmt"
+	"net/netip"
+)
+
+// XfrmPolicy is an IPsec policy for all packets from Src to Dst.
+type XfrmPolicy struct {
+	Src, Dst  netip.Prefix
+	Direction string // in, out or fwd
+	Priority  int    // the lowest number wins
+}
+
+// Except returns the command that exempts packets from src to dst from a policy that blocks,
+// and leaves the others blocked. Both overlap the policy's prefixes.
+func (p XfrmPolicy) Except(src, dst netip.Prefix) string {
+	selector := func(src, dst netip.Prefix) string { return fmt.Sprintf("src %s dst %s dir %s", src, dst, p.Direction) }
+	src, dst = narrower(p.Src, src), narrower(p.Dst, dst)
+	if src == p.Src && dst == p.Dst {
+		return "ip xfrm policy delete " + selector(src, dst)
+	}
+	allow := fmt.Sprintf("ip xfrm policy add %s action allow priority %d", selector(src, dst), max(p.Priority-1, 0))
+	if p.Priority > 0 {
+		return allow
+	}
+	return fmt.Sprintf("ip xfrm policy update %s action block priority 1 && %s", selector(p.Src, p.Dst), allow)
+}
+
+// Overrides reports whether p decides on all packets from src to dst that other selects.
+func (p XfrmPolicy) Overrides(other XfrmPolicy, src, dst netip.Prefix) bool {
+	covers := func(outer, inner netip.Prefix) bool { return outer.Bits() <= inner.Bits() && outer.Overlaps(inner) }
+	return p.Direction == other.Direction && p.Priority < other.Priority && covers(p.Src, narrower(other.Src, src)) && covers(p.Dst, narrower(other.Dst, dst))
+}
+
+func narrower(a, b netip.Prefix) netip.Prefix {
+	if a.Bits() >= b.Bits() {
+		return a
+	}
+	return b
+}
