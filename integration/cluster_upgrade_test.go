@@ -102,6 +102,39 @@ func wantNewCommand(t *testing.T, from release, upgraded, old []*node) {
 	}
 }
 
+// wantAllowFromRefused checks --allow-from while nodes of level 2 remain: both an upgraded and
+// an old agent refuse it, and a network can still be created without it.
+func wantAllowFromRefused(t *testing.T, from release, upgraded, old *node) {
+	t.Helper()
+	for n, want := range map[*node]string{upgraded: old.name + " (version " + from.commit + ")", old: "too old for --allow-from"} {
+		for _, args := range [][]string{{"set", "default"}, {"create", "refused"}} {
+			if _, err := n.run("network", args[0], args[1], "--allow-from", "none"); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("network %s at %s: got %v, want %q", args[0], n.name, err, want)
+			}
+		}
+	}
+	name := "mixed-" + upgraded.name
+	out := upgraded.cli("network", "create", name, "-o", "json")
+	if !strings.Contains(out, `"allowFrom": "any"`) || !strings.Contains(out, "stellar network set "+name+" --allow-from private") {
+		t.Errorf("network create at %s, while %s is old:\n%s", upgraded.name, old.name, out)
+	}
+	old.followed(name)
+}
+
+// useLevel3 checks that an upgraded cluster keeps its sources open, and can restrict them.
+func useLevel3(t *testing.T, nodes []*node) {
+	t.Helper()
+	for _, n := range nodes {
+		n.wantListed(`"allowFrom": "any"`, "network", "inspect", "default", "-o", "json")
+	}
+	nodes[0].cli("network", "create", "upgraded")
+	nodes[1].cli("network", "set", "default", "--allow-from", "none")
+	for _, n := range nodes {
+		n.wantListed(`"allowFrom": "private"`, "network", "inspect", "upgraded", "-o", "json")
+		n.wantListed(`"allowFrom": "none"`, "network", "inspect", "default", "-o", "json")
+	}
+}
+
 // useLevel2 sets up what came with level 2: a network, a grant, a DNS record and a published
 // port. target is a container of the default network on the first node. The
 // returned function checks that all four are listed and work.
@@ -205,6 +238,8 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		})
 		if from.level < 2 {
 			wantNewCommand(t, from, nodes[:i+1], nodes[i+1:])
+		} else if i+1 < len(nodes) {
+			wantAllowFromRefused(t, from, n, nodes[i+1])
 		}
 	}
 	started := stop()
@@ -226,5 +261,30 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	}
 	t.Logf("%d containers were started meanwhile, each has its lease", len(started))
 	checkLevel2()
+	useLevel3(t, nodes)
 	sameState(t, nodes)
+}
+
+// TestOldNodeJoinsNewCluster: a new cluster stores its allowed sources, so it refuses a node
+// that could not read them. With --allow-from any it stores none, and the node joins.
+func TestOldNodeJoinsNewCluster(t *testing.T) {
+	t.Parallel()
+	need.Root(t)
+	need.Programs(t, "go")
+	from := releases[1]
+	lan := testx.NewLAN(t, 3)
+	restricted, open := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
+	old := newNode(t, lan, 2, nodeOptions{build: from.build(t)})
+	restricted.startAgent("--init")
+	open.startAgent("--init", "--allow-from", "any")
+	old.startAgent()
+	restricted.awaitReady()
+	open.awaitReady()
+	restricted.wantListed(`"allowFrom": "private"`, "network", "inspect", "default", "-o", "json")
+
+	_, err := old.tryJoin(restricted, restricted.token())
+	if want := "version " + from.commit + " of Stellar is too old for this cluster"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("join: got %v, want %q", err, want)
+	}
+	old.join(open, open.token())
 }
