@@ -30,6 +30,14 @@ func (n *Network) GuardNodes(ports []netip.AddrPort, tunnelled []netip.Prefix) e
 	return nil
 }
 
+// GuardPorts is GuardNodes for the ports alone; see BlockPlainTo.
+func (n *Network) GuardPorts(ports []netip.AddrPort) error {
+	n.guard.listsMu.Lock()
+	defer n.guard.listsMu.Unlock()
+	_, tunnelled := n.guard.lists()
+	return n.GuardNodes(ports, tunnelled)
+}
+
 // syncGuard makes the guard's tables what they must be for the endpoints that the
 // table of ports has. The first time, what an earlier process admitted stays.
 func (n *Network) syncGuard(ctx context.Context) error {

@@ -30,6 +30,8 @@ type guard struct {
 	config  Config
 	ipv6    bool // the kernel has it
 
+	listsMu sync.Mutex // serializes changes of only one of nodes and tunnel
+
 	mu       sync.Mutex // guards everything below
 	tables   []rules.Table
 	admitted map[string]admission
@@ -177,6 +179,13 @@ func (g *guard) write() error {
 		g.tables = guardTables(g.config, g.ipv6, g.lengths)
 	}
 	return g.section.Sync(g.tables, elements)
+}
+
+// lists returns what changeNodes was given last.
+func (g *guard) lists() (ports []netip.AddrPort, tunnelled []netip.Prefix) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.nodes, g.tunnel
 }
 
 // changeNodes names the ports of other nodes' agents, and the subnets behind the tunnel.

@@ -79,7 +79,8 @@ type Network struct {
 	guard   *guard
 	ingress ingress
 	ports   atomic.Pointer[ports.Publisher] // nil: nobody has published anything yet
-	moved   chan struct{}                   // Run is to call forgetMoved
+	sources sourceFilter
+	moved   chan struct{} // Run is to call forgetMoved
 
 	syncMu     sync.Mutex // guards the repair of bridge, sysctls, filter and forward rule
 	filter     *rules.Section
@@ -126,6 +127,7 @@ func New(cfg Config) (_ *Network, err error) {
 	n.walls = n.rules.Section(wallsName, func() { n.repaired("filter", "ip "+wallsName) }, rules.IPv4)
 	n.ingress.section = n.rules.Section(ingressName, func() { n.repaired("filter", "ip "+ingressName) }, rules.IPv4)
 	n.guard = newGuard(n.rules, cfg, n.ipv6, func() { n.repaired("filter", "tables stellar of the endpoints") })
+	n.sources.section = n.rules.Section(sourcesName, func() { n.repaired("filter", "ip "+sourcesName) }, rules.IPv4)
 	n.filter = n.rules.Section(tablesName, func() { n.repaired("filter", "inet stellar") }, rules.INet)
 	return n, nil
 }

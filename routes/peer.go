@@ -11,8 +11,11 @@ import (
 // PeersOf returns the other nodes' blocks of addresses and where packets for them go next,
 // as the replicated state says. It is a pure function. A peer without a good address is
 // among them, and shown as not adjacent.
-func PeersOf(s *ipam.State, self ipam.NodeID) (peers []Peer) {
-	own, policy := sideOf(s, self), policyOf(s)
+func PeersOf(s *ipam.State, self ipam.NodeID) []Peer { return PolicyOf(s).Peers(s, self) }
+
+// Peers is PeersOf under a policy that may differ from the state's.
+func (policy Policy) Peers(s *ipam.State, self ipam.NodeID) (peers []Peer) {
+	own := sideOf(s, self)
 	for sub := range s.Subnets() {
 		m, ok := s.Node(sub.Node)
 		if !ok || sub.Node == self || sub.State == ipam.SubnetFree {
@@ -43,8 +46,13 @@ func single(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen()) 
 // TunnelPeers returns whom the tunnel of self is to know: all members that have one, so that a
 // way can change without a gap, and its own clients. The relay's peer stands for the subnets
 // behind it. It is a pure function.
-func TunnelPeers(s *ipam.State, self ipam.NodeID) (peers []tunnel.Peer) {
-	own, policy := sideOf(s, self), policyOf(s)
+func TunnelPeers(s *ipam.State, self ipam.NodeID) []tunnel.Peer {
+	return PolicyOf(s).TunnelPeers(s, self)
+}
+
+// TunnelPeers is the function TunnelPeers under a policy that may differ from the state's.
+func (policy Policy) TunnelPeers(s *ipam.State, self ipam.NodeID) (peers []tunnel.Peer) {
+	own := sideOf(s, self)
 	relay := ipam.NodeID(s.Setting(ipam.SettingRelay))
 	var relayed []netip.Prefix
 	for m := range s.Nodes() {
@@ -80,8 +88,8 @@ func TunnelPeers(s *ipam.State, self ipam.NodeID) (peers []tunnel.Peer) {
 	return peers
 }
 
-// policyOf is what the cluster asks of all paths.
-func policyOf(s *ipam.State) Policy {
+// PolicyOf is what the cluster asks of all paths.
+func PolicyOf(s *ipam.State) Policy {
 	relay, _ := s.Facts(ipam.NodeID(s.Setting(ipam.SettingRelay)))
 	return Policy{Encrypt: s.Setting(ipam.SettingEncrypt) == ipam.EncryptAlways, Relay: relay.Key != [32]byte{} && !relay.Hidden}
 }
@@ -107,7 +115,7 @@ func sideOf(s *ipam.State, id ipam.NodeID) Side {
 // RouterOf returns the router to which self sends what it has no other route for; zero: none,
 // also where nothing may leave a node in plain text.
 func RouterOf(s *ipam.State, self ipam.NodeID) netip.Addr {
-	if policyOf(s).Encrypt {
+	if PolicyOf(s).Encrypt {
 		return netip.Addr{}
 	}
 	router, _ := s.RouterOf(self)

@@ -61,7 +61,8 @@ func plan(w Wants, goals []goal, have table) (add, del []action) {
 		k := keyOf(want)
 		keep[k] = true
 		a, d := settleKey(want, have[k])
-		if a != "" && (w.Complete || a == Add) {
+		leavesPlain := w.Encrypt && g.tunnelled() && slices.ContainsFunc(have[k], func(r nlx.Route) bool { return r.Routed })
+		if a != "" && (w.Complete || a == Add || leavesPlain) {
 			add = append(add, action{a, want, g.Route})
 		}
 		for _, r := range d {

@@ -121,6 +121,9 @@ type Wants struct {
 	Router      netip.Addr // by which the whole network is reached; zero: there is none
 	// Forwards: this machine is the router between the nodes, and has no containers.
 	Forwards bool
+	// Encrypt: no container packet may leave in plain text. A route is then moved into the
+	// tunnel even before Complete.
+	Encrypt bool
 	// Complete: the state from which this was made has caught up. Until then
 	// routes are added, but none is changed or removed.
 	Complete bool

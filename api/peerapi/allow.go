@@ -149,6 +149,7 @@ var rules = []Rule{
 	members(v1.RoutesListProcedure),
 	members(v1.RoutesDriftProcedure),
 	servers(v1.RoutesSyncProcedure),
+	members(v1.RoutesProbeTunnelsProcedure),
 
 	members(v1.RaftPeersProcedure),
 	members(v1.RaftStatsProcedure),

@@ -14,10 +14,13 @@ import (
 
 type routesHandler struct{ *Server }
 
-func (h routesHandler) List(ctx context.Context, _ *stellarv1.RoutesListRequest) (*stellarv1.RoutesListResponse, error) {
+func (h routesHandler) List(ctx context.Context, m *stellarv1.RoutesListRequest) (*stellarv1.RoutesListResponse, error) {
 	all, err := h.backend.Routes(ctx)
 	if err != nil {
 		return nil, rpc.Error(err)
+	}
+	if node := m.GetNode(); node != "" {
+		all = slices.DeleteFunc(slices.Clone(all), func(r api.Route) bool { return r.Node != node })
 	}
 	return &stellarv1.RoutesListResponse{Routes: wire.Each(sortedRoutes(all), wire.FromRoute)}, nil
 }

@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -26,6 +28,7 @@ func (a *app) clusterSetCommand() *cobra.Command {
 		Use: "set [KEY=VALUE]", Short: "Change a setting of the whole cluster, or show all", Args: cobra.MaximumNArgs(1),
 		Long: "encrypt=auto    packets of containers are encrypted where they leave the machines' link\n" +
 			"encrypt=always  they are encrypted between all nodes; what cannot be is not sent\n\n" +
+			"encrypt=always first tests the tunnels, and warns of the pairs of nodes that it cuts off.\n\n" +
 			"relay names the node that passes packets on between two nodes behind NATs. The cluster\n" +
 			"chooses it.",
 	}
@@ -41,12 +44,43 @@ func (a *app) clusterSetCommand() *cobra.Command {
 		if !ok {
 			return api.Errorf(api.CodeInvalid, "%q is not KEY=VALUE", args[0]).WithHint("stellar cluster set encrypt=always")
 		}
-		list, err := cl.ChangeSetting(ctx, api.Setting{Key: strings.TrimSpace(key), Value: strings.TrimSpace(value)})
+		setting := api.Setting{Key: strings.TrimSpace(key), Value: strings.TrimSpace(value)}
+		if setting == (api.Setting{Key: "encrypt", Value: "always"}) {
+			warnOfCutPairs(ctx, cl, a.stderr)
+		}
+		list, err := cl.ChangeSetting(ctx, setting)
 		if err != nil {
 			return err
 		}
 		return settingList.print(a, stdout, withoutNames(list))
-	}}, callTimeout)
+	}}, 3*callTimeout)
+}
+
+// warnOfCutPairs prints the nodes and pairs that encrypt=always will cut off. It takes at most
+// two thirds of the time that ctx has left, and its failure does not stop the change.
+func warnOfCutPairs(ctx context.Context, cl *client.Client, stderr io.Writer) {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)*2/3)
+		defer cancel()
+	}
+	warn := func(format string, args ...any) {
+		fmt.Fprintln(stderr, printable("warning: "+fmt.Sprintf(format, args...)))
+	}
+	report, err := cl.ProbeTunnels(ctx, true)
+	if err != nil {
+		warn("the tunnels were not tested: %v", err)
+		return
+	}
+	for _, n := range report.Silent {
+		warn("node %s may go on sending plain text: %s", n.Node, n.Error)
+	}
+	for _, p := range report.Pairs {
+		warn("this cuts off the containers of %s and %s from each other: %s", p.Node, p.Peer, p.Problem)
+	}
+	if len(report.Pairs) > 0 {
+		fmt.Fprintln(stderr, "`stellar check` says how to fix that; to undo: stellar cluster set encrypt=auto")
+	}
 }
 
 // withoutNames leaves out what `stellar dns set` and `stellar node set` have set.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -90,6 +91,8 @@ func readyNow(cl *client.Client, seen *api.StatusReport) condition {
 		if seen != nil {
 			*seen = r
 		}
+		// A peer that is cut off, or switched off, does not keep this node from being ready.
+		r.Checks = slices.DeleteFunc(slices.Clone(r.Checks), func(c api.Check) bool { return c.Name == api.CheckEncryption })
 		if bad := notOK(r, api.Err); bad != "" {
 			return notYet{bad}
 		}

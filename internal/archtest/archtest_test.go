@@ -55,7 +55,7 @@ var may = map[string][]string{
 	"routes":                            {"api", "ipam", "internal/nlx", "internal/nsx", "routes/tunnel"},
 	"routes/tunnel":                     {"internal/atomicfile", "internal/nlx"},
 	"routes/linkproof":                  {"internal/ping"},
-	"internal/reach":                    {"internal/diagnose/cause", "internal/nlx", "internal/ping", "ipam", "routes", "routes/linkproof", "routes/tunnel"},
+	"internal/reach":                    {"api", "internal/atomicfile", "internal/diagnose/cause", "internal/nlx", "internal/ping", "ipam", "routes", "routes/linkproof", "routes/tunnel"},
 	"internal/nlx":                      {"internal/nsx"},
 	"internal/rules":                    {},
 	"internal/tcfilter":                 {},
@@ -130,7 +130,7 @@ var may = map[string][]string{
 	},
 	"internal/bugreport": {"api", "api/server", "events", "internal/config", "internal/hold", "internal/logs", "internal/redact", "ipam", "raftstore/holder"},
 	"internal/node": {
-		"agent", "agent/labels", "api", "api/peerapi", "api/server", "events", "internal/atomicfile", "internal/attachments", "internal/bugreport", "internal/clients", "internal/config", "internal/diagnose", "internal/diagnose/cause", "internal/diagnose/check",
+		"agent", "agent/labels", "api", "api/client", "api/peerapi", "api/server", "events", "internal/atomicfile", "internal/attachments", "internal/bugreport", "internal/clients", "internal/config", "internal/diagnose", "internal/diagnose/cause", "internal/diagnose/check",
 		"internal/endpoints", "internal/feed", "internal/health", "internal/hold", "internal/httpd", "internal/inuse", "internal/leases", "internal/logs",
 		"internal/membership", "internal/metrics", "internal/names", "internal/networks", "internal/reach", "internal/resolvconf", "internal/web", "ipam", "netsetup", "raftstore/holder", "routes", "routes/tunnel",
 	},

@@ -92,6 +92,8 @@ func writeReady(w http.ResponseWriter, report api.StatusReport, ignoreLeader, ve
 			return c.State != api.OK && !ignoreLeader
 		case Mode:
 			return false // containers are attached in either mode
+		case api.CheckEncryption:
+			return false // and while a peer is cut off
 		}
 		return c.State == api.Err
 	}

@@ -30,8 +30,9 @@ type Parts struct {
 	Routes *routes.Manager
 	Subnet netip.Prefix
 	Mode   api.Check
-	// Tunnels says what keeps packets from nodes on other links.
-	Tunnels func() []cause.Finding
+	// Tunnels says what keeps packets from nodes on other links, and whether the cluster has
+	// encrypt=always.
+	Tunnels func() (found []cause.Finding, encrypt bool)
 	// DNS says whether names are answered.
 	DNS func(context.Context) api.Check
 }
@@ -161,8 +162,18 @@ func (p *Parts) checkEndpoints(add addCheck) {
 }
 
 func (p *Parts) checkNetwork(add addCheck) {
-	for _, t := range p.Tunnels() {
-		add("network", api.Warn, t.Message+" (`stellar check` says what to do)")
+	found, encrypt := p.Tunnels()
+	problem := ""
+	if len(found) > 0 {
+		problem = found[0].Message + " (`stellar check` says what to do)"
+	}
+	switch {
+	case encrypt && problem != "":
+		add(api.CheckEncryption, api.Err, "encrypt=always: "+problem)
+	case encrypt:
+		add(api.CheckEncryption, api.OK, "always")
+	case problem != "":
+		add("network", api.Warn, problem)
 		return
 	}
 	checkRoutes(p.Routes, add)

@@ -88,7 +88,10 @@ func (n *Node) newBackends() backends {
 				return nil, phase
 			}
 			return &health.Parts{Member: p.Member, Agent: p.agent, Hold: p.hold, Routes: p.routes, Subnet: p.subnet.Prefix, Mode: n.checkMode(p), DNS: n.checkNames,
-				Tunnels: func() []cause.Finding { return p.ways.Findings(p.wants(n.id, n.opts.Config.Bridge)().Peers) }}, ""
+				Tunnels: func() ([]cause.Finding, bool) {
+					w := p.wants(n.id, n.opts.Config.Bridge)()
+					return p.ways.Findings(w.Peers), w.Encrypt
+				}}, ""
 		}},
 		networkBackend: &networks.Backend{ID: n.id.ID, Parts: of(n, func(p *parts) *networks.Parts { return &networks.Parts{Members: realm{p.Member}, Manager: p.networks} })},
 		attachBackend: &attachments.Backend{Name: n.id.Name, Parts: of(n, func(p *parts) *attachments.Parts {

@@ -249,7 +249,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return p.networks.Run(ctx) })
 	g.Go(func() error { return p.net.Run(ctx) })
 	g.Go(func() error { return p.routes.Run(ctx) })
-	g.Go(func() error { return p.ways.Run(ctx, p.routes.Changed) })
+	g.Go(func() error { return p.runWays(ctx) })
 	g.Go(func() error { return p.clients.Run(ctx) })
 	runHold(ctx, g, p.hold)
 	g.Go(func() error { return p.agent.Run(ctx) })
@@ -267,6 +267,9 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 func (n *Node) prepareKernel(ctx context.Context, p *parts) (err error) {
 	if err := n.setUpHost(ctx, p); err != nil {
 		return fmt.Errorf("set up the host's network: %w", err)
+	}
+	if err := p.blockPlain(); err != nil { // as an earlier process has decided
+		n.log.Warn("plain packets are not blocked, will retry", "err", err)
 	}
 	endpoints, err := p.net.List(ctx)
 	if err != nil {

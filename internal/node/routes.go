@@ -16,10 +16,7 @@ func (p *parts) wants(id membership.Identity, bridge string) func() routes.Wants
 		if p.Port != nil {
 			w.Address = p.Port.Advertise().Addr()
 		}
-		p.Store.View(func(s *ipam.State) {
-			w.Peers, w.Router = routes.PeersOf(s, id.ID), routes.RouterOf(s, id.ID)
-			w.Others, w.Own = otherNetworks(s, id.ID)
-		})
+		p.Store.View(func(s *ipam.State) { w.Others, w.Own = otherNetworks(s, id.ID) })
 		p.ways.Fill(&w)
 		return w
 	}
@@ -88,16 +85,19 @@ func (p *parts) applied(deltas []ipam.Delta) {
 
 // guardNodes has the kernel keep containers from the other nodes' agents, too, each
 // time that the routes are compared. Before the state is known to be whole, what an
-// earlier process named stays.
+// earlier process named stays. Plain packets are blocked in any case.
 func (n *Node) guardNodes(p *parts, wants func() routes.Wants) func() routes.Wants {
 	return func() routes.Wants {
 		w := wants()
+		if err := p.blockPlain(); err != nil {
+			n.log.Warn("plain packets are not blocked, will retry", "err", err)
+		}
 		if !w.Complete {
 			return w
 		}
 		var ports []netip.AddrPort
 		p.Store.View(func(s *ipam.State) { ports = othersPorts(s, n.id.ID, n.opts.Config) })
-		if err := p.net.GuardNodes(ports, p.ways.Sealed(w.Peers, p.routes.Changed)); err != nil {
+		if err := p.net.GuardPorts(ports); err != nil {
 			n.log.Warn("containers may reach other nodes' agents, will retry", "err", err)
 		}
 		return w

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"path/filepath"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/membership"
 	"stellar.io/stellar/internal/reach"
 	"stellar.io/stellar/ipam"
@@ -19,6 +20,13 @@ func (c cluster) View(fn func(*ipam.State)) { c.Store.View(fn) }
 
 func (c cluster) ProveLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (int, error) {
 	return c.AskLink(ctx, m, at, nonce)
+}
+
+func (c cluster) RoutesTo(ctx context.Context, id ipam.NodeID, at netip.AddrPort, name string) ([]api.Route, error) {
+	if c.Port == nil {
+		return nil, errors.New("this node has no address for other nodes")
+	}
+	return c.RelayTo(ctx, id, at.String()).RoutesTo(ctx, name)
 }
 
 // openWays opens the tunnel to nodes on other links.
@@ -40,6 +48,7 @@ func (n *Node) openWays(p *parts) error {
 	source := reach.HostAddress(p.subnet)
 	p.ways, err = reach.New(reach.Config{
 		Self: n.id.ID, Subnet: p.subnet.Prefix, Source: source, Link: n.LinkAddress(), Hidden: n.Hidden(), Router: n.opts.Config.Routes.Router, Logger: n.log,
+		File:   filepath.Join(n.opts.Config.DataDir, reach.PathsFile),
 		Tunnel: tunnel.Config{Name: n.opts.Config.Tunnel.Interface, Port: port, Private: key, Address: source, Logger: n.log},
 	}, cluster{p.Member})
 	return err

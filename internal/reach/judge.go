@@ -29,6 +29,11 @@ type known struct {
 	trouble  error // why it is not as it should be
 	unknown  error // why the others do not know this node's key
 	now      time.Time
+
+	encrypt    bool
+	overdue    map[string]peerPath // peers for which the grace period of encrypt has ended
+	enforceErr error               // why plain packets are not blocked
+	saveErr    error               // why the applied paths are not on disk
 }
 
 // Findings says what keeps packets from nodes on other links. Nobody is told of what only a
@@ -52,6 +57,7 @@ func (w *Ways) Findings(peers []routes.Peer) []cause.Finding {
 	}
 	w.mu.Lock()
 	k.unknown = w.unknown
+	k.encrypt, k.overdue, k.enforceErr, k.saveErr = w.applied.Encrypt, w.applied.overdue(k.now), w.enforceErr, w.saveErr
 	router := w.router
 	w.mu.Unlock()
 	return append(k.judge(), router...)
@@ -69,19 +75,41 @@ func connected(a netip.Addr) bool {
 
 // judge is pure.
 func (k known) judge() (out []cause.Finding) {
+	if k.enforceErr != nil {
+		out = append(out, cause.Finding{Code: cause.Guard, Subject: k.self, Message: k.enforceErr.Error(), Mend: "journalctl -u stellar -n 50; the agent tries again"})
+	}
+	if k.encrypt && k.saveErr != nil {
+		out = append(out, cause.Finding{
+			Code: cause.DataDir, Subject: k.self, Message: "encrypt=always is not saved, and may not hold after a reboot without a leader: " + k.saveErr.Error(),
+			Mend: "make the data directory writable; the agent tries again",
+		})
+	}
+	return append(out, k.tunnels()...)
+}
+
+// tunnels evaluates the paths that need WireGuard.
+func (k known) tunnels() (out []cause.Finding) {
 	var beyond []string // whom only a tunnel reaches
+	seen := map[string]bool{}
 	for _, p := range k.peers {
+		if p.Quarantined || seen[p.Node] {
+			continue
+		}
+		seen[p.Node] = true
 		switch {
-		case p.Quarantined:
 		case p.Path == routes.NoPath && p.Why == routes.WhyNoRelay:
 			out = append(out, cause.Finding{
 				Code: cause.NoRelay, Subject: p.Node, Message: fmt.Sprintf("neither this node nor %s can be called, and no node is there to relay", p.Node),
 				Mend: "join a machine with a public address, or have the router pass a UDP port on and start the agent with --advertise ADDRESS:PORT",
 			})
 		case p.Path == routes.NoPath, p.Why == routes.WhyNoTunnel && !p.SameLAN:
+			why := "is not on a link of this one"
+			if k.encrypt {
+				why = "encrypt=always forbids plain text"
+			}
 			if k.lack == nil {
 				out = append(out, cause.Finding{
-					Code: cause.WireGuard, Subject: p.Node, Message: fmt.Sprintf("node %s has no WireGuard, and is not on a link of this one", p.Node),
+					Code: cause.WireGuard, Subject: p.Node, Message: fmt.Sprintf("node %s has no WireGuard, and %s", p.Node, why),
 					Mend: fmt.Sprintf("on node %s: modprobe wireguard (Linux 5.6 and newer), then systemctl restart stellar", p.Node),
 				})
 			}
@@ -90,6 +118,11 @@ func (k known) judge() (out []cause.Finding) {
 			beyond = append(beyond, p.Node)
 			if f, silent := k.silent(p); silent && k.trouble == nil {
 				out = append(out, f)
+			} else if !silent && k.overdue[p.Node].Plain.Path != "" {
+				out = append(out, cause.Finding{
+					Code: cause.AgentDown, Subject: p.Node, Message: fmt.Sprintf("node %s has not confirmed encrypt=always: this node drops its plain packets", p.Node),
+					Mend: fmt.Sprintf("on node %s: systemctl restart stellar; stellar check", p.Node),
+				})
 			}
 		}
 	}
@@ -116,8 +149,9 @@ func (k known) judge() (out []cause.Finding) {
 }
 
 func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
+	_, overdue := k.overdue[p.Node]
 	for _, c := range k.contacts {
-		if c.Node != p.Node || c.Alive(k.now) || c.Tries < enoughTries {
+		if c.Node != p.Node || c.Alive(k.now) || c.Tries < enoughTries && !overdue {
 			continue
 		}
 		at := "it has to call, and does not"

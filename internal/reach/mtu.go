@@ -97,7 +97,7 @@ func (w *Ways) unmeasured() map[string]probed {
 	for _, c := range w.device.Contacts() {
 		w.mu.Lock()
 		s := w.sizes[c.Node]
-		tunnelled := w.taken[c.Node] == routes.Tunnel
+		tunnelled := w.applied.Peers[c.Node].Path == routes.Tunnel
 		w.mu.Unlock()
 		if tunnelled && c.Alive(now) && (s.at != c.Endpoint || now.Sub(s.when) > mtuAgain) {
 			out[c.Node] = probed{at: c.Endpoint}

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/internal/diagnose/cause"
 	"stellar.io/stellar/ipam"
@@ -40,6 +41,8 @@ type Cluster interface {
 	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
 	// ProveLink has another member do its part of a proof; see peerapi.Client.
 	ProveLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (heard int, err error)
+	// RoutesTo asks the member id, at an address, for its routes to the node with the given name.
+	RoutesTo(ctx context.Context, id ipam.NodeID, at netip.AddrPort, name string) ([]api.Route, error)
 }
 
 // Config says for which node the ways are kept. It is not changed after New.
@@ -50,6 +53,7 @@ type Config struct {
 	Link   netip.Addr // this host's, by which others reach it on their link
 	Hidden bool       // the others cannot call it
 	Router netip.Addr // that its configuration names; zero: none
+	File   string     // see PathsFile
 	Tunnel tunnel.Config
 	Logger *slog.Logger
 }
@@ -64,10 +68,17 @@ type Ways struct {
 
 	proofs proofs // of introduce's goroutine
 
-	mu     sync.Mutex // guards what follows, by the other node's name
-	taken  map[string]routes.Path
-	sizes  map[string]size
-	behind map[netip.Prefix]time.Time // subnets behind the tunnel, since when; nil: nobody has asked
+	deadline              *time.Timer   // fires when Fill may have another result
+	saveWake, confirmWake chan struct{} // capacity 1
+	enforceMu             sync.Mutex    // serializes Enforce
+
+	mu         sync.Mutex // guards what follows, by the other node's name; taken before Cluster.View
+	applied    applied
+	unsaved    bool  // applied differs from its file
+	saveErr    error // of the last save
+	enforceErr error // of the last Enforce
+	probing    int   // calls of Probe that run
+	sizes      map[string]size
 	// dropped: the switch between the two drops packets of containers.
 	dropped map[string]bool
 	// router is what is wrong with the infrastructure router.
@@ -79,8 +90,14 @@ type Ways struct {
 // New opens this node's tunnel. A host that has no WireGuard goes on without: it reaches
 // the nodes on its own link.
 func New(cfg Config, c Cluster) (*Ways, error) {
-	w := &Ways{cfg: cfg, log: cfg.Logger, cluster: c, taken: map[string]routes.Path{}, sizes: map[string]size{}, dropped: map[string]bool{}, proofs: proofs{}}
+	w := &Ways{
+		cfg: cfg, log: cfg.Logger, cluster: c, sizes: map[string]size{}, dropped: map[string]bool{}, proofs: proofs{},
+		deadline: time.NewTimer(0), saveWake: make(chan struct{}, 1), confirmWake: make(chan struct{}, 1),
+	}
 	var err error
+	if w.applied, err = loadApplied(cfg.File); err != nil {
+		w.log.Warn("cannot read the applied paths: encrypting all until a leader answers", "err", err)
+	}
 	if w.device, err = tunnel.Open(cfg.Tunnel, w.peers); err != nil {
 		w.lack = err
 		if !errors.Is(err, tunnel.ErrUnsupported) {
@@ -126,14 +143,25 @@ func (w *Ways) Look() ([]tunnel.Contact, error) {
 // Run keeps the tunnel's peers and what the others know of this node until ctx ends. moved
 // is called when the routes may have to change.
 func (w *Ways) Run(ctx context.Context, moved func()) error {
-	if w.device == nil {
-		return w.keepRouter(ctx)
-	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return w.keepRouter(ctx) })
-	g.Go(func() error { return w.device.Run(ctx, moved) })
-	g.Go(func() error { return w.introduce(ctx) })
-	g.Go(func() error { return w.measure(ctx, moved) })
+	g.Go(func() error { return w.keepSaved(ctx) })
+	g.Go(func() error { return w.keepConfirming(ctx, moved) })
+	g.Go(func() error {
+		for {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-w.deadline.C:
+				moved()
+			}
+		}
+	})
+	if w.device != nil {
+		g.Go(func() error { return w.device.Run(ctx, moved) })
+		g.Go(func() error { return w.introduce(ctx) })
+		g.Go(func() error { return w.measure(ctx, moved) })
+	}
 	return g.Wait()
 }
 
@@ -147,38 +175,65 @@ func (w *Ways) Changed() {
 // peers says whom the tunnel is to know: every member that has a key, so that a way can
 // change without a gap.
 func (w *Ways) peers() (out []tunnel.Peer, complete bool) {
-	w.cluster.View(func(s *ipam.State) { out = routes.TunnelPeers(s, w.cfg.Self) })
-	return out, w.cluster.CaughtUp()
+	complete = w.cluster.CaughtUp()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.cluster.View(func(s *ipam.State) {
+		policy, _ := w.applied.policy(s, complete)
+		out = policy.TunnelPeers(s, w.cfg.Self)
+	})
+	for i := range out {
+		p, isNode := w.applied.Peers[out[i].Node]
+		probed := w.probing > 0 && isNode && len(out[i].At) > 0
+		out[i].Used = out[i].Used || probed || p.Path == routes.Tunnel
+	}
+	return out, complete
 }
 
-// Fill adds the tunnel to what the routes of this node follow from. A way that packets take
-// is left for the tunnel only when the other end has answered there.
+// Fill sets the peers, the router and the tunnel of to, whose other fields the caller has set.
+// While a path changes, a peer has the path in use rather than the wanted one; see peerPath.
 func (w *Ways) Fill(to *routes.Wants) {
+	alive := alivePeers(w.Contacts(), time.Now())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now, changed := time.Now(), false
+	w.cluster.View(func(s *ipam.State) { changed = w.applied.update(to, s, w.cfg, alive, now) })
+	if next := w.applied.nextDeadline(now); !next.IsZero() {
+		w.deadline.Reset(next.Sub(now))
+	}
+	if changed {
+		w.unsaved = true
+		wake(w.saveWake)
+		w.Changed()
+	}
+	if w.applied.startsWaiting() {
+		wake(w.confirmWake)
+	}
 	if w.device == nil {
 		return
 	}
 	to.Tunnel = routes.TunnelEnd{Device: w.cfg.Tunnel.Name, Index: w.device.Index(), Source: w.cfg.Source, MTU: w.device.MTU()}
-	alive := map[string]bool{}
-	for _, c := range w.device.Contacts() {
-		alive[c.Node] = c.Alive(time.Now())
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	for i := range to.Peers {
 		p := &to.Peers[i]
 		if p.Client {
 			continue
 		}
-		if p.Path == routes.Tunnel && w.taken[p.Node] == routes.Direct && !alive[p.Node] {
-			p.Path, p.Why = routes.Direct, "the tunnel does not answer yet"
+		if p.MTU = w.sizes[p.Node].mtu; plain(p.Path) || p.Why == whyPeerPending {
+			continue
 		}
-		w.taken[p.Node], p.MTU = p.Path, w.sizes[p.Node].mtu
 		if p.Path == routes.Tunnel && w.dropped[p.Node] {
 			p.Why = "the switch drops packets of containers"
 		}
 		if p.MTU != 0 && p.MTU < w.device.MTU() {
 			p.Why += fmt.Sprintf("; packets of more than %d bytes do not pass", p.MTU)
 		}
+	}
+}
+
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }
 

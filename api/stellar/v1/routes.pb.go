@@ -22,7 +22,9 @@ const (
 )
 
 type RoutesListRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only the routes to this node, by name. Older agents ignore it.
+	Node          string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -55,6 +57,13 @@ func (x *RoutesListRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RoutesListRequest.ProtoReflect.Descriptor instead.
 func (*RoutesListRequest) Descriptor() ([]byte, []int) {
 	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *RoutesListRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
 }
 
 type RoutesListResponse struct {
@@ -101,6 +110,165 @@ func (x *RoutesListResponse) GetRoutes() []*Route {
 	return nil
 }
 
+type RoutesProbeTunnelsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Ask all members, and return only the pairs that have a problem.
+	AllNodes      bool `protobuf:"varint,1,opt,name=all_nodes,json=allNodes,proto3" json:"all_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoutesProbeTunnelsRequest) Reset() {
+	*x = RoutesProbeTunnelsRequest{}
+	mi := &file_stellar_v1_routes_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoutesProbeTunnelsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoutesProbeTunnelsRequest) ProtoMessage() {}
+
+func (x *RoutesProbeTunnelsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_routes_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoutesProbeTunnelsRequest.ProtoReflect.Descriptor instead.
+func (*RoutesProbeTunnelsRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RoutesProbeTunnelsRequest) GetAllNodes() bool {
+	if x != nil {
+		return x.AllNodes
+	}
+	return false
+}
+
+type RoutesProbeTunnelsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pairs []*TunnelProbe         `protobuf:"bytes,1,rep,name=pairs,proto3" json:"pairs,omitempty"`
+	// Members that could not be asked.
+	Silent        []*SilentNode `protobuf:"bytes,2,rep,name=silent,proto3" json:"silent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoutesProbeTunnelsResponse) Reset() {
+	*x = RoutesProbeTunnelsResponse{}
+	mi := &file_stellar_v1_routes_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoutesProbeTunnelsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoutesProbeTunnelsResponse) ProtoMessage() {}
+
+func (x *RoutesProbeTunnelsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_routes_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoutesProbeTunnelsResponse.ProtoReflect.Descriptor instead.
+func (*RoutesProbeTunnelsResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RoutesProbeTunnelsResponse) GetPairs() []*TunnelProbe {
+	if x != nil {
+		return x.Pairs
+	}
+	return nil
+}
+
+func (x *RoutesProbeTunnelsResponse) GetSilent() []*SilentNode {
+	if x != nil {
+		return x.Silent
+	}
+	return nil
+}
+
+type TunnelProbe struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Peer  string                 `protobuf:"bytes,2,opt,name=peer,proto3" json:"peer,omitempty"`
+	// Why encrypt=always would cut the pair off; empty: it would not.
+	Problem       string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TunnelProbe) Reset() {
+	*x = TunnelProbe{}
+	mi := &file_stellar_v1_routes_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TunnelProbe) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TunnelProbe) ProtoMessage() {}
+
+func (x *TunnelProbe) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_routes_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TunnelProbe.ProtoReflect.Descriptor instead.
+func (*TunnelProbe) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TunnelProbe) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *TunnelProbe) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
+func (x *TunnelProbe) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 type RoutesDriftRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -109,7 +277,7 @@ type RoutesDriftRequest struct {
 
 func (x *RoutesDriftRequest) Reset() {
 	*x = RoutesDriftRequest{}
-	mi := &file_stellar_v1_routes_proto_msgTypes[2]
+	mi := &file_stellar_v1_routes_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -121,7 +289,7 @@ func (x *RoutesDriftRequest) String() string {
 func (*RoutesDriftRequest) ProtoMessage() {}
 
 func (x *RoutesDriftRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_routes_proto_msgTypes[2]
+	mi := &file_stellar_v1_routes_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -134,7 +302,7 @@ func (x *RoutesDriftRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoutesDriftRequest.ProtoReflect.Descriptor instead.
 func (*RoutesDriftRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{2}
+	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{5}
 }
 
 type RoutesDriftResponse struct {
@@ -146,7 +314,7 @@ type RoutesDriftResponse struct {
 
 func (x *RoutesDriftResponse) Reset() {
 	*x = RoutesDriftResponse{}
-	mi := &file_stellar_v1_routes_proto_msgTypes[3]
+	mi := &file_stellar_v1_routes_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -158,7 +326,7 @@ func (x *RoutesDriftResponse) String() string {
 func (*RoutesDriftResponse) ProtoMessage() {}
 
 func (x *RoutesDriftResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_routes_proto_msgTypes[3]
+	mi := &file_stellar_v1_routes_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -171,7 +339,7 @@ func (x *RoutesDriftResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoutesDriftResponse.ProtoReflect.Descriptor instead.
 func (*RoutesDriftResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{3}
+	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RoutesDriftResponse) GetRoutes() []*Route {
@@ -191,7 +359,7 @@ type RoutesSyncRequest struct {
 
 func (x *RoutesSyncRequest) Reset() {
 	*x = RoutesSyncRequest{}
-	mi := &file_stellar_v1_routes_proto_msgTypes[4]
+	mi := &file_stellar_v1_routes_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -203,7 +371,7 @@ func (x *RoutesSyncRequest) String() string {
 func (*RoutesSyncRequest) ProtoMessage() {}
 
 func (x *RoutesSyncRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_routes_proto_msgTypes[4]
+	mi := &file_stellar_v1_routes_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -216,7 +384,7 @@ func (x *RoutesSyncRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoutesSyncRequest.ProtoReflect.Descriptor instead.
 func (*RoutesSyncRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{4}
+	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RoutesSyncRequest) GetDryRun() bool {
@@ -235,7 +403,7 @@ type RoutesSyncResponse struct {
 
 func (x *RoutesSyncResponse) Reset() {
 	*x = RoutesSyncResponse{}
-	mi := &file_stellar_v1_routes_proto_msgTypes[5]
+	mi := &file_stellar_v1_routes_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -247,7 +415,7 @@ func (x *RoutesSyncResponse) String() string {
 func (*RoutesSyncResponse) ProtoMessage() {}
 
 func (x *RoutesSyncResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_routes_proto_msgTypes[5]
+	mi := &file_stellar_v1_routes_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -260,7 +428,7 @@ func (x *RoutesSyncResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RoutesSyncResponse.ProtoReflect.Descriptor instead.
 func (*RoutesSyncResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{5}
+	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RoutesSyncResponse) GetChanges() []*RouteChange {
@@ -290,7 +458,7 @@ type Route struct {
 
 func (x *Route) Reset() {
 	*x = Route{}
-	mi := &file_stellar_v1_routes_proto_msgTypes[6]
+	mi := &file_stellar_v1_routes_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -302,7 +470,7 @@ func (x *Route) String() string {
 func (*Route) ProtoMessage() {}
 
 func (x *Route) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_routes_proto_msgTypes[6]
+	mi := &file_stellar_v1_routes_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -315,7 +483,7 @@ func (x *Route) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Route.ProtoReflect.Descriptor instead.
 func (*Route) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{6}
+	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Route) GetDestination() string {
@@ -385,7 +553,7 @@ type RouteChange struct {
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stellar_v1_routes_proto_msgTypes[7]
+	mi := &file_stellar_v1_routes_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -397,7 +565,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_routes_proto_msgTypes[7]
+	mi := &file_stellar_v1_routes_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -410,7 +578,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{7}
+	return file_stellar_v1_routes_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RouteChange) GetAction() string {
@@ -432,10 +600,20 @@ var File_stellar_v1_routes_proto protoreflect.FileDescriptor
 const file_stellar_v1_routes_proto_rawDesc = "" +
 	"\n" +
 	"\x17stellar/v1/routes.proto\x12\n" +
-	"stellar.v1\"\x13\n" +
-	"\x11RoutesListRequest\"?\n" +
+	"stellar.v1\x1a\x1astellar/v1/endpoints.proto\"'\n" +
+	"\x11RoutesListRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\"?\n" +
 	"\x12RoutesListResponse\x12)\n" +
-	"\x06routes\x18\x01 \x03(\v2\x11.stellar.v1.RouteR\x06routes\"\x14\n" +
+	"\x06routes\x18\x01 \x03(\v2\x11.stellar.v1.RouteR\x06routes\"8\n" +
+	"\x19RoutesProbeTunnelsRequest\x12\x1b\n" +
+	"\tall_nodes\x18\x01 \x01(\bR\ballNodes\"{\n" +
+	"\x1aRoutesProbeTunnelsResponse\x12-\n" +
+	"\x05pairs\x18\x01 \x03(\v2\x17.stellar.v1.TunnelProbeR\x05pairs\x12.\n" +
+	"\x06silent\x18\x02 \x03(\v2\x16.stellar.v1.SilentNodeR\x06silent\"O\n" +
+	"\vTunnelProbe\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04peer\x18\x02 \x01(\tR\x04peer\x12\x18\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblem\"\x14\n" +
 	"\x12RoutesDriftRequest\"@\n" +
 	"\x13RoutesDriftResponse\x12)\n" +
 	"\x06routes\x18\x01 \x03(\v2\x11.stellar.v1.RouteR\x06routes\",\n" +
@@ -455,11 +633,12 @@ const file_stellar_v1_routes_proto_rawDesc = "" +
 	"pathReason\"N\n" +
 	"\vRouteChange\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12'\n" +
-	"\x05route\x18\x02 \x01(\v2\x11.stellar.v1.RouteR\x05route2\xe0\x01\n" +
+	"\x05route\x18\x02 \x01(\v2\x11.stellar.v1.RouteR\x05route2\xbf\x02\n" +
 	"\x06Routes\x12E\n" +
 	"\x04List\x12\x1d.stellar.v1.RoutesListRequest\x1a\x1e.stellar.v1.RoutesListResponse\x12H\n" +
 	"\x05Drift\x12\x1e.stellar.v1.RoutesDriftRequest\x1a\x1f.stellar.v1.RoutesDriftResponse\x12E\n" +
-	"\x04Sync\x12\x1d.stellar.v1.RoutesSyncRequest\x1a\x1e.stellar.v1.RoutesSyncResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\x04Sync\x12\x1d.stellar.v1.RoutesSyncRequest\x1a\x1e.stellar.v1.RoutesSyncResponse\x12]\n" +
+	"\fProbeTunnels\x12%.stellar.v1.RoutesProbeTunnelsRequest\x1a&.stellar.v1.RoutesProbeTunnelsResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_routes_proto_rawDescOnce sync.Once
@@ -473,33 +652,41 @@ func file_stellar_v1_routes_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_routes_proto_rawDescData
 }
 
-var file_stellar_v1_routes_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_stellar_v1_routes_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_stellar_v1_routes_proto_goTypes = []any{
-	(*RoutesListRequest)(nil),   // 0: stellar.v1.RoutesListRequest
-	(*RoutesListResponse)(nil),  // 1: stellar.v1.RoutesListResponse
-	(*RoutesDriftRequest)(nil),  // 2: stellar.v1.RoutesDriftRequest
-	(*RoutesDriftResponse)(nil), // 3: stellar.v1.RoutesDriftResponse
-	(*RoutesSyncRequest)(nil),   // 4: stellar.v1.RoutesSyncRequest
-	(*RoutesSyncResponse)(nil),  // 5: stellar.v1.RoutesSyncResponse
-	(*Route)(nil),               // 6: stellar.v1.Route
-	(*RouteChange)(nil),         // 7: stellar.v1.RouteChange
+	(*RoutesListRequest)(nil),          // 0: stellar.v1.RoutesListRequest
+	(*RoutesListResponse)(nil),         // 1: stellar.v1.RoutesListResponse
+	(*RoutesProbeTunnelsRequest)(nil),  // 2: stellar.v1.RoutesProbeTunnelsRequest
+	(*RoutesProbeTunnelsResponse)(nil), // 3: stellar.v1.RoutesProbeTunnelsResponse
+	(*TunnelProbe)(nil),                // 4: stellar.v1.TunnelProbe
+	(*RoutesDriftRequest)(nil),         // 5: stellar.v1.RoutesDriftRequest
+	(*RoutesDriftResponse)(nil),        // 6: stellar.v1.RoutesDriftResponse
+	(*RoutesSyncRequest)(nil),          // 7: stellar.v1.RoutesSyncRequest
+	(*RoutesSyncResponse)(nil),         // 8: stellar.v1.RoutesSyncResponse
+	(*Route)(nil),                      // 9: stellar.v1.Route
+	(*RouteChange)(nil),                // 10: stellar.v1.RouteChange
+	(*SilentNode)(nil),                 // 11: stellar.v1.SilentNode
 }
 var file_stellar_v1_routes_proto_depIdxs = []int32{
-	6, // 0: stellar.v1.RoutesListResponse.routes:type_name -> stellar.v1.Route
-	6, // 1: stellar.v1.RoutesDriftResponse.routes:type_name -> stellar.v1.Route
-	7, // 2: stellar.v1.RoutesSyncResponse.changes:type_name -> stellar.v1.RouteChange
-	6, // 3: stellar.v1.RouteChange.route:type_name -> stellar.v1.Route
-	0, // 4: stellar.v1.Routes.List:input_type -> stellar.v1.RoutesListRequest
-	2, // 5: stellar.v1.Routes.Drift:input_type -> stellar.v1.RoutesDriftRequest
-	4, // 6: stellar.v1.Routes.Sync:input_type -> stellar.v1.RoutesSyncRequest
-	1, // 7: stellar.v1.Routes.List:output_type -> stellar.v1.RoutesListResponse
-	3, // 8: stellar.v1.Routes.Drift:output_type -> stellar.v1.RoutesDriftResponse
-	5, // 9: stellar.v1.Routes.Sync:output_type -> stellar.v1.RoutesSyncResponse
-	7, // [7:10] is the sub-list for method output_type
-	4, // [4:7] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	9,  // 0: stellar.v1.RoutesListResponse.routes:type_name -> stellar.v1.Route
+	4,  // 1: stellar.v1.RoutesProbeTunnelsResponse.pairs:type_name -> stellar.v1.TunnelProbe
+	11, // 2: stellar.v1.RoutesProbeTunnelsResponse.silent:type_name -> stellar.v1.SilentNode
+	9,  // 3: stellar.v1.RoutesDriftResponse.routes:type_name -> stellar.v1.Route
+	10, // 4: stellar.v1.RoutesSyncResponse.changes:type_name -> stellar.v1.RouteChange
+	9,  // 5: stellar.v1.RouteChange.route:type_name -> stellar.v1.Route
+	0,  // 6: stellar.v1.Routes.List:input_type -> stellar.v1.RoutesListRequest
+	5,  // 7: stellar.v1.Routes.Drift:input_type -> stellar.v1.RoutesDriftRequest
+	7,  // 8: stellar.v1.Routes.Sync:input_type -> stellar.v1.RoutesSyncRequest
+	2,  // 9: stellar.v1.Routes.ProbeTunnels:input_type -> stellar.v1.RoutesProbeTunnelsRequest
+	1,  // 10: stellar.v1.Routes.List:output_type -> stellar.v1.RoutesListResponse
+	6,  // 11: stellar.v1.Routes.Drift:output_type -> stellar.v1.RoutesDriftResponse
+	8,  // 12: stellar.v1.Routes.Sync:output_type -> stellar.v1.RoutesSyncResponse
+	3,  // 13: stellar.v1.Routes.ProbeTunnels:output_type -> stellar.v1.RoutesProbeTunnelsResponse
+	10, // [10:14] is the sub-list for method output_type
+	6,  // [6:10] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_routes_proto_init() }
@@ -507,13 +694,14 @@ func file_stellar_v1_routes_proto_init() {
 	if File_stellar_v1_routes_proto != nil {
 		return
 	}
+	file_stellar_v1_endpoints_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_routes_proto_rawDesc), len(file_stellar_v1_routes_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

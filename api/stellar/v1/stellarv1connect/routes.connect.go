@@ -39,6 +39,8 @@ const (
 	RoutesDriftProcedure = "/stellar.v1.Routes/Drift"
 	// RoutesSyncProcedure is the fully-qualified name of the Routes's Sync RPC.
 	RoutesSyncProcedure = "/stellar.v1.Routes/Sync"
+	// RoutesProbeTunnelsProcedure is the fully-qualified name of the Routes's ProbeTunnels RPC.
+	RoutesProbeTunnelsProcedure = "/stellar.v1.Routes/ProbeTunnels"
 )
 
 // RoutesClient is a client for the stellar.v1.Routes service.
@@ -48,6 +50,8 @@ type RoutesClient interface {
 	Drift(context.Context, *v1.RoutesDriftRequest) (*v1.RoutesDriftResponse, error)
 	// Sync makes the kernel's routes right now and says what it changed.
 	Sync(context.Context, *v1.RoutesSyncRequest) (*v1.RoutesSyncResponse, error)
+	// ProbeTunnels tries the WireGuard handshakes that encrypt=always needs. It changes no route.
+	ProbeTunnels(context.Context, *v1.RoutesProbeTunnelsRequest) (*v1.RoutesProbeTunnelsResponse, error)
 }
 
 // NewRoutesClient constructs a client for the stellar.v1.Routes service. By default, it uses the
@@ -79,14 +83,21 @@ func NewRoutesClient(httpClient connect.HTTPClient, baseURL string, opts ...conn
 			connect.WithSchema(routesMethods.ByName("Sync")),
 			connect.WithClientOptions(opts...),
 		),
+		probeTunnels: connect.NewClient[v1.RoutesProbeTunnelsRequest, v1.RoutesProbeTunnelsResponse](
+			httpClient,
+			baseURL+RoutesProbeTunnelsProcedure,
+			connect.WithSchema(routesMethods.ByName("ProbeTunnels")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // routesClient implements RoutesClient.
 type routesClient struct {
-	list  *connect.Client[v1.RoutesListRequest, v1.RoutesListResponse]
-	drift *connect.Client[v1.RoutesDriftRequest, v1.RoutesDriftResponse]
-	sync  *connect.Client[v1.RoutesSyncRequest, v1.RoutesSyncResponse]
+	list         *connect.Client[v1.RoutesListRequest, v1.RoutesListResponse]
+	drift        *connect.Client[v1.RoutesDriftRequest, v1.RoutesDriftResponse]
+	sync         *connect.Client[v1.RoutesSyncRequest, v1.RoutesSyncResponse]
+	probeTunnels *connect.Client[v1.RoutesProbeTunnelsRequest, v1.RoutesProbeTunnelsResponse]
 }
 
 // List calls stellar.v1.Routes.List.
@@ -116,6 +127,15 @@ func (c *routesClient) Sync(ctx context.Context, req *v1.RoutesSyncRequest) (*v1
 	return nil, err
 }
 
+// ProbeTunnels calls stellar.v1.Routes.ProbeTunnels.
+func (c *routesClient) ProbeTunnels(ctx context.Context, req *v1.RoutesProbeTunnelsRequest) (*v1.RoutesProbeTunnelsResponse, error) {
+	response, err := c.probeTunnels.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // RoutesHandler is an implementation of the stellar.v1.Routes service.
 type RoutesHandler interface {
 	List(context.Context, *v1.RoutesListRequest) (*v1.RoutesListResponse, error)
@@ -123,6 +143,8 @@ type RoutesHandler interface {
 	Drift(context.Context, *v1.RoutesDriftRequest) (*v1.RoutesDriftResponse, error)
 	// Sync makes the kernel's routes right now and says what it changed.
 	Sync(context.Context, *v1.RoutesSyncRequest) (*v1.RoutesSyncResponse, error)
+	// ProbeTunnels tries the WireGuard handshakes that encrypt=always needs. It changes no route.
+	ProbeTunnels(context.Context, *v1.RoutesProbeTunnelsRequest) (*v1.RoutesProbeTunnelsResponse, error)
 }
 
 // NewRoutesHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -150,6 +172,12 @@ func NewRoutesHandler(svc RoutesHandler, opts ...connect.HandlerOption) (string,
 		connect.WithSchema(routesMethods.ByName("Sync")),
 		connect.WithHandlerOptions(opts...),
 	)
+	routesProbeTunnelsHandler := connect.NewUnaryHandlerSimple(
+		RoutesProbeTunnelsProcedure,
+		svc.ProbeTunnels,
+		connect.WithSchema(routesMethods.ByName("ProbeTunnels")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/stellar.v1.Routes/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case RoutesListProcedure:
@@ -158,6 +186,8 @@ func NewRoutesHandler(svc RoutesHandler, opts ...connect.HandlerOption) (string,
 			routesDriftHandler.ServeHTTP(w, r)
 		case RoutesSyncProcedure:
 			routesSyncHandler.ServeHTTP(w, r)
+		case RoutesProbeTunnelsProcedure:
+			routesProbeTunnelsHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -177,4 +207,8 @@ func (UnimplementedRoutesHandler) Drift(context.Context, *v1.RoutesDriftRequest)
 
 func (UnimplementedRoutesHandler) Sync(context.Context, *v1.RoutesSyncRequest) (*v1.RoutesSyncResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Routes.Sync is not implemented"))
+}
+
+func (UnimplementedRoutesHandler) ProbeTunnels(context.Context, *v1.RoutesProbeTunnelsRequest) (*v1.RoutesProbeTunnelsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Routes.ProbeTunnels is not implemented"))
 }

@@ -1,0 +1,74 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/reach"
+	"stellar.io/stellar/ipam"
+)
+
+// tunnelProbeTimeout is how long another member may take to probe its tunnels.
+const tunnelProbeTimeout = 8 * time.Second
+
+var _ server.TunnelProber = (*Node)(nil)
+
+// blockPlain has the kernel drop the plain packets that the applied paths forbid.
+func (p *parts) blockPlain() error {
+	return p.ways.Enforce(func(only reach.TunnelOnly) error {
+		var err error
+		if only.Known { // otherwise the list of an earlier process stays
+			err = p.net.BlockPlainTo(only.To)
+		}
+		return errors.Join(err, p.net.BlockPlainFrom(only.From))
+	})
+}
+
+// runWays keeps the paths until ctx ends. It leaves no grace period of encrypt=always running.
+func (p *parts) runWays(ctx context.Context) error {
+	err := p.ways.Run(ctx, p.routes.Changed)
+	if p.ways.EndGrace() {
+		err = errors.Join(err, p.blockPlain())
+	}
+	return err
+}
+
+// ProbeTunnels implements server.TunnelProber. All members probe at the same time, because a
+// node behind a NAT has to start the handshake.
+func (n *Node) ProbeTunnels(ctx context.Context, allNodes bool) (report api.TunnelReport, err error) {
+	p, err := n.ready()
+	if err != nil {
+		return report, err
+	}
+	if !allNodes {
+		return api.TunnelReport{Pairs: p.ways.Probe(ctx)}, nil
+	}
+	own := make(chan []api.TunnelProbe, 1)
+	go func() { own <- p.ways.Probe(ctx) }()
+	answers := membership.AskPeers(ctx, p.Member, tunnelProbeTimeout, func(ctx context.Context, c *client.Client) (api.TunnelReport, error) {
+		return c.ProbeTunnels(ctx, false)
+	})
+	results := <-own
+	var stalled []api.TunnelProbe
+	for _, a := range answers {
+		results = append(results, a.Value.Pairs...)
+		if a.Err == nil {
+			continue
+		}
+		silent := api.SilentNode{Node: a.Node.Name, Error: "its agent does not answer"}
+		if code := api.CodeOf(a.Err); code == api.CodeUnreachable || code == api.CodeTimeout {
+			p.Store.View(func(s *ipam.State) { stalled = append(stalled, reach.PlainPairs(s, a.Node)...) })
+		} else {
+			silent.Error = a.Err.Error()
+		}
+		report.Silent = append(report.Silent, silent)
+	}
+	report.Pairs = reach.CutPairs(slices.Concat(reach.CutPairs(results), stalled))
+	return report, nil
+}

@@ -1,0 +1,138 @@
+package reach
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
+	"stellar.io/stellar/routes/tunnel"
+)
+
+const (
+	// probeTimeout allows for a lost handshake and a second address.
+	probeTimeout  = 3500 * time.Millisecond
+	probeInterval = 50 * time.Millisecond
+)
+
+// Probe tries a handshake with each peer that encrypt=always would reach by the tunnel, and
+// returns one result for each peer that this node can evaluate. It changes no route.
+func (w *Ways) Probe(ctx context.Context) []api.TunnelProbe {
+	w.setProbing(+1)
+	defer w.setProbing(-1)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	for {
+		contacts, err := w.Look()
+		if err != nil {
+			contacts = w.Contacts()
+		}
+		var results []api.TunnelProbe
+		waiting := false
+		w.cluster.View(func(s *ipam.State) { results, waiting = evaluateProbe(s, w.cfg.Self, contacts, time.Now()) })
+		if !waiting || w.device == nil {
+			return results
+		}
+		select {
+		case <-ctx.Done():
+			return results
+		case <-time.After(probeInterval):
+		}
+	}
+}
+
+func (w *Ways) setProbing(delta int) {
+	w.mu.Lock()
+	w.probing += delta
+	w.mu.Unlock()
+	w.Changed()
+}
+
+// evaluateProbe is pure. waiting: a handshake is missing. A pair that needs the relay has no
+// result, for it works if both have a handshake with the relay.
+func evaluateProbe(s *ipam.State, self ipam.NodeID, contacts []tunnel.Contact, now time.Time) (out []api.TunnelProbe, waiting bool) {
+	policy := routes.PolicyOf(s)
+	policy.Encrypt = true
+	hasKey := map[string]bool{}
+	for m := range s.Nodes() {
+		f, _ := s.Facts(m.ID)
+		if !m.Removed && f.Key != [32]byte{} {
+			hasKey[m.Name] = true
+			policy.Relay = policy.Relay || !f.Hidden // the leader chooses one when it is needed
+		}
+	}
+	own, _ := s.Node(self)
+	alive := alivePeers(contacts, now)
+	for _, p := range nodesOf(policy.Peers(s, self)) {
+		result := api.TunnelProbe{Node: own.Name, Peer: p.Node}
+		switch {
+		case p.Path == routes.Relay:
+			continue
+		case !hasKey[own.Name]:
+			result.Problem = own.Name + " has no WireGuard"
+		case !hasKey[p.Node]:
+			result.Problem = p.Node + " has no WireGuard"
+		case p.Path == routes.NoPath:
+			result.Problem = "both are behind a NAT, and no node can relay"
+		case !alive[p.Node]:
+			result.Problem, waiting = "no WireGuard handshake (is the UDP port open on both?)", true
+		}
+		out = append(out, result)
+	}
+	return out, waiting
+}
+
+// CutPairs merges the probe results of several nodes into the pairs that have a problem, sorted.
+// A handshake that either end has seen counts for both.
+func CutPairs(results []api.TunnelProbe) (cut []api.TunnelProbe) {
+	problems := map[[2]string]string{}
+	for _, r := range results {
+		pair := [2]string{min(r.Node, r.Peer), max(r.Node, r.Peer)}
+		if _, seen := problems[pair]; !seen || r.Problem == "" {
+			problems[pair] = r.Problem
+		}
+	}
+	for pair, problem := range problems {
+		if problem != "" {
+			cut = append(cut, api.TunnelProbe{Node: pair[0], Peer: pair[1], Problem: problem})
+		}
+	}
+	slices.SortFunc(cut, func(a, b api.TunnelProbe) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Peer, b.Peer))
+	})
+	return cut
+}
+
+// PlainPairs returns a result for each pair with a plain path of which the node silent is a part.
+// While its agent is stopped it keeps that path, and encrypt=always has the other end drop it.
+func PlainPairs(s *ipam.State, silent ipam.Node) (out []api.TunnelProbe) {
+	for _, p := range nodesOf(routes.PeersOf(s, silent.ID)) {
+		if plain(p.Path) {
+			out = append(out, api.TunnelProbe{Node: silent.Name, Peer: p.Node, Problem: "until the agent of " + silent.Name + " applies the setting"})
+		}
+	}
+	return out
+}
+
+// nodesOf returns one peer for each node that holds a subnet.
+func nodesOf(peers []routes.Peer) (out []routes.Peer) {
+	seen := map[string]bool{}
+	for _, p := range peers {
+		if !p.Client && !p.Quarantined && !seen[p.Node] {
+			seen[p.Node] = true
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+func alivePeers(contacts []tunnel.Contact, now time.Time) map[string]bool {
+	alive := make(map[string]bool, len(contacts))
+	for _, c := range contacts {
+		alive[c.Node] = c.Alive(now)
+	}
+	return alive
+}
