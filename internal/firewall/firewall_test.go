@@ -328,7 +328,7 @@ func TestManagers(t *testing.T) {
 		want string
 	}{
 		{"firewalld, forwarded", first, forward, through, "firewall-cmd --permanent --new-policy=stellar; " +
-			"firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY --add-egress-zone=ANY && firewall-cmd --permanent --policy=stellar " +
+			"firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY && firewall-cmd --permanent --policy=stellar --add-egress-zone=ANY && firewall-cmd --permanent --policy=stellar " +
 			"--add-rich-rule='rule family=ipv4 source address=172.16.0.0/12 destination address=172.16.0.0/12 accept' && firewall-cmd --reload"},
 		{"firewalld, an answer", first, forward, answer, ""},
 		{"firewalld, the port", first, input, arrives, "firewall-cmd --permanent --zone=public " +

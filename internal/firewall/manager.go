@@ -56,7 +56,7 @@ func open(manager string, h Hook, c *Chain, list []exception) string {
 		return text
 	case h.Name == "forward": // the first command fails if the policy exists
 		text = "firewall-cmd --permanent --new-policy=stellar; " +
-			"firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY --add-egress-zone=ANY && " + text
+			"firewall-cmd --permanent --policy=stellar --add-ingress-zone=ANY && firewall-cmd --permanent --policy=stellar --add-egress-zone=ANY && " + text
 	}
 	return text + " && firewall-cmd --reload"
 }
