@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/firewall"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/tunnel"
@@ -160,7 +161,8 @@ func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
 		}
 		return cause.Finding{
 			Code: cause.UDPFiltered, Subject: p.Node, Message: fmt.Sprintf("node %s does not answer by the tunnel: %s", p.Node, at),
-			Mend: fmt.Sprintf("open %d/udp on both nodes and on what is between them: ufw allow %d/udp; firewall-cmd --permanent --add-port=%d/udp && firewall-cmd --reload; a provider's firewall has a page of its own", k.port, k.port, k.port),
+			Mend: fmt.Sprintf("open %d/udp on both nodes and on what is between them, each for the other's address (for any if that is behind a NAT): %s; a provider's firewall has a page of its own",
+				k.port, firewall.OpenPort("ADDRESS", k.port, "udp")),
 		}, true
 	}
 	return f, false
