@@ -66,30 +66,20 @@ func halfMade(l nlx.Link) bool {
 	return l.Kind == "veth" && l.Group == linkGroup && l.Alias == ""
 }
 
-// cleanForwarding switches off what we switched on, as the table has recorded it,
-// and then deletes the table, so that nothing forwards unguarded in between.
+// cleanForwarding switches off what we switched on, and then deletes the tables,
+// so that nothing forwards unguarded in between.
 func (n *Network) cleanForwarding(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	n.syncMu.Lock()
 	defer n.syncMu.Unlock()
-	opened, err := n.recordedOpened()
+	c, err := n.conn()
 	if err != nil {
 		return err
 	}
-	err = n.inHost(func() error {
-		if global, err := readSysctl(sysctlForward); err != nil || global == "1" {
-			return err // the host has become a router by someone else's doing
-		}
-		var errs []error
-		for _, ifname := range opened {
-			_, err := setSysctl(sysctlConf4(ifname, "forwarding"), "0")
-			errs = append(errs, err)
-		}
-		return errors.Join(errs...)
-	})
-	if err != nil {
+	defer n.release(c)
+	if err := n.closeOpened(c); err != nil {
 		return err
 	}
 	if err := errors.Join(n.filter.Remove(), n.walls.Remove(), n.ingress.remove()); err != nil {

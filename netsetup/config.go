@@ -44,7 +44,7 @@ type Config struct {
 	Mode    ipam.Mode    // zero: ModeBridge
 	MTU     int          // bytes; 0: that of the default route's interface
 	Bridge  string       // empty: DefaultBridge; not used in routed mode
-	Uplinks []string     // interfaces that lead to peers, besides those of the default routes
+	Uplinks []string     // interfaces that lead to peers; others that carry container traffic are found
 	Tunnel  string       // one of them, by which this node passes packets on between peers; "": none
 
 	// Masquerade lets packets from this subnet to outside the network leave

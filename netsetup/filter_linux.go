@@ -1,18 +1,16 @@
 package netsetup
 
 import (
+	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/uplinks"
 )
 
 const (
 	// tablesName is that of all our nftables tables.
 	tablesName = "stellar"
-	// openedSet lists the interfaces whose forwarding we switched on. It is what
-	// the guard works with and, for a later process, the record of what we did.
+	// openedSet lists the interfaces whose forwarding we switched on.
 	openedSet = "opened"
-	// routersSet lists the interfaces that forward by somebody else's doing, such as
-	// those of virtual machines.
-	routersSet = "routers"
 
 	chainWayOut = "postrouting"
 	chainGuard  = "forward"
@@ -30,18 +28,17 @@ const (
 //	    iifname TUNNEL oifname TUNNEL accept
 //	    iifname TUNNEL ip saddr SUBNET accept
 //	    oifname TUNNEL ip saddr NETWORK ip daddr SUBNET accept
-//	    meta nfproto ipv4 iifname @opened oifgroup != 147 oifname != @routers drop }
+//	    iifname BRIDGE oifname BRIDGE accept
+//	    meta nfproto ipv4 iifname @opened oifgroup != 147 drop }
 //
 // In group 147 is what containers are behind: the bridge, or their own links. An address of
 // the subnet that is behind the tunnel is a client's: the cluster is open to it, and not
 // what else the host can reach.
 //
-// The last rule exists only where the host was no router and we made some
-// interfaces forward: it keeps those from forwarding anything but to us, and to
-// interfaces that somebody else has made forward. Whoever does that for the guests
-// behind one means both directions, and switches it on for the uplink, too: that it
-// was on already by our doing does not show.
-func wayOut(c Config, opened, routers []string) ([]rules.Table, rules.Elements) {
+// The last rule keeps the interfaces that we made forward from forwarding anything but to us.
+// With br_netfilter, frames that cross an opened bridge pass this chain without being routed;
+// the rule before it lets them through.
+func wayOut(c Config, opened []nlx.Link) ([]rules.Table, rules.Elements) {
 	t := rules.Table{Family: rules.INet}
 	if c.Masquerade {
 		t.Chains = append(t.Chains, rules.Chain{
@@ -53,10 +50,15 @@ func wayOut(c Config, opened, routers []string) ([]rules.Table, rules.Elements) 
 	forward := rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: throughTunnel(c)}
 	var elements rules.Elements
 	if len(opened) > 0 {
-		t.Sets = []rules.Set{{Name: openedSet, Key: []rules.Type{rules.Ifname}}, {Name: routersSet, Key: []rules.Type{rules.Ifname}}}
-		elements = rules.Elements{openedSet: nameKeys(opened), routersSet: nameKeys(routers)}
+		t.Sets = []rules.Set{{Name: openedSet, Key: []rules.Type{rules.Ifname}}}
+		elements = rules.Elements{openedSet: nameKeys(uplinks.Names(opened))}
+		for _, l := range opened {
+			if name := rules.Name(l.Name); isBridge(l) {
+				forward.Rules = append(forward.Rules, rules.NewRule("across a bridge", rules.InName.Is(name...), rules.OutName.Is(name...), rules.Accept()))
+			}
+		}
 		forward.Rules = append(forward.Rules, rules.NewRule("forward only to containers", rules.IsIPv4(),
-			rules.In(openedSet, rules.InName), notToContainers(), rules.NotIn(routersSet, rules.OutName), rules.Drop()))
+			rules.In(openedSet, rules.InName), notToContainers(), rules.Drop()))
 	}
 	if len(forward.Rules) > 0 {
 		t.Chains = append(t.Chains, forward)
@@ -87,18 +89,4 @@ func nameKeys(names []string) map[string]string {
 		keys[string(rules.Name(name))] = ""
 	}
 	return keys
-}
-
-// recordedOpened returns the interfaces that an earlier process has made forward, sorted.
-func (n *Network) recordedOpened() (names []string, err error) {
-	c, err := n.conn()
-	if err != nil {
-		return nil, err
-	}
-	defer n.release(c)
-	links, err := c.LinkList()
-	if err != nil {
-		return nil, err
-	}
-	return stillOpened(n.filter, links)
 }

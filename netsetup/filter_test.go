@@ -88,20 +88,20 @@ func testGuardIn(t *testing.T, mode func(*Config)) {
 	side.Run(t, "ip", "route", "add", "default", "via", "198.51.100.1")
 	b.lan.Outside.Run(t, "ip", "route", "add", "198.51.100.0/24", "via", "192.0.2.1")
 	b.lan.Outside.Run(t, "ip", "route", "add", "172.16.0.0/22", "via", "192.0.2.1")
+	b.ensure()
 	b.lan.Outside.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, "172.16.0.2")
 	if out, err := b.lan.Outside.Output("ping", "-n", "-c", "1", "-W", "1", "198.51.100.2"); err == nil {
 		t.Errorf("the host routes for others: %s", out)
 	}
-	if got := b.sysctl("net.ipv4.conf.side0.forwarding") + b.sysctl("net.ipv4.ip_forward"); got != "00" {
-		t.Errorf("forwarding of others: %s", got)
+	if got := b.sysctl("net.ipv4.conf.side0.forwarding") + b.sysctl("net.ipv4.ip_forward"); got != "20" {
+		t.Errorf("forwarding of side0 and of the host: %s", got)
 	}
-	// A later process reads from the table that eth0 is by our doing.
-	b.cfg.Uplinks = []string{"side0"}
+	// A later process knows that both forward by our doing.
 	later := b.network()
 	if err := later.Ensure(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	mustPing(t, c, "198.51.100.2") // behind an uplink now
+	mustPing(t, c, "198.51.100.2")
 	if out, err := b.lan.Outside.Output("ping", "-n", "-c", "1", "-W", "1", "198.51.100.2"); err == nil {
 		t.Errorf("the host routes for others after a restart: %s", out)
 	}
@@ -339,7 +339,7 @@ func testAddressReusedIn(t *testing.T, mode func(*Config)) {
 }
 
 // TestGuestsOfOthers: somebody has interfaces forward for his own guests, after us. The
-// uplink forwards by our doing already, and the guard lets their packets pass, both ways.
+// uplink forwards by our doing already, and is theirs from then on.
 func TestGuestsOfOthers(t *testing.T) {
 	t.Parallel()
 	inModes(t, testGuestsOfOthersIn)

@@ -104,9 +104,6 @@ func (n *Network) forwardBackend(ctx context.Context, b *backend, remove bool) e
 	if err != nil {
 		return err
 	}
-	if err := n.syncWays(); err != nil {
-		return err
-	}
 	input := planForward(parseRuleset(out), n.accepting(), remove)
 	if input == "" {
 		return nil

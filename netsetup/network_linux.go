@@ -29,6 +29,7 @@ import (
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/nsx"
 	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/uplinks"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup/ports"
 )
@@ -66,12 +67,12 @@ type Network struct {
 	savedMu      sync.Mutex // guards savedChecked
 	savedChecked bool       // DiscardSavedTables is done
 
-	loadMu   sync.Mutex               // one load at a time
-	loaded   atomic.Bool              // load is done
-	alone    atomic.Bool              // no endpoint of the other mode was found
-	mtu      atomic.Int64             // of new endpoints
-	watching atomic.Bool              // Run receives link notifications
-	ways     atomic.Pointer[[]string] // as planWays says; nil: nobody has looked
+	loadMu   sync.Mutex                // one load at a time
+	loaded   atomic.Bool               // load is done
+	alone    atomic.Bool               // no endpoint of the other mode was found
+	mtu      atomic.Int64              // of new endpoints
+	watching atomic.Bool               // Run receives link notifications
+	observed atomic.Pointer[hostState] // by the last syncFilter; nil: none yet
 
 	remove  *batcher[int]        // deletes host links by index
 	flush   *batcher[netip.Addr] // forgets what the kernel remembers of an address
@@ -85,6 +86,7 @@ type Network struct {
 	syncMu     sync.Mutex // guards the repair of bridge, sysctls, filter and forward rule
 	filter     *rules.Section
 	walls      *rules.Section
+	replies    *rules.Section
 	fwd        forwarding
 	backends   []*backend
 	seed       maphash.Seed // of the fingerprints of legacy iptables
@@ -129,6 +131,7 @@ func New(cfg Config) (_ *Network, err error) {
 	n.guard = newGuard(n.rules, cfg, n.ipv6, func() { n.repaired("filter", "tables stellar of the endpoints") })
 	n.sources.section = n.rules.Section(sourcesName, func() { n.repaired("filter", "ip "+sourcesName) }, rules.IPv4)
 	n.filter = n.rules.Section(tablesName, func() { n.repaired("filter", "inet stellar") }, rules.INet)
+	n.replies = n.rules.Section(uplinks.ReplyTable, func() { n.repaired("filter", "ip "+uplinks.ReplyTable) }, rules.IPv4)
 	return n, nil
 }
 

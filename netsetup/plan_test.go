@@ -4,7 +4,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -40,31 +39,6 @@ func TestPlanPort(t *testing.T) {
 			have := right
 			tt.wrong(&have)
 			if diff := cmp.Diff(tt.want, planPort(have, want)); diff != "" {
-				t.Error(diff)
-			}
-		})
-	}
-}
-
-func TestPlanOpened(t *testing.T) {
-	t.Parallel()
-	tests := []struct {
-		name            string
-		router          bool
-		uplinks, opened []string
-		forwards        []string
-		want            []string
-	}{
-		{"host is a router", true, []string{"eth0"}, []string{"eth0"}, nil, nil},
-		{"fresh", false, []string{"eth1", "eth0"}, nil, nil, []string{"eth0", "eth1"}},
-		{"opened by the user", false, []string{"eth0"}, nil, []string{"eth0"}, nil},
-		{"opened by us", false, []string{"eth0"}, []string{"eth0"}, []string{"eth0"}, []string{"eth0"}},
-		{"default route moved", false, []string{"eth1"}, []string{"eth0"}, []string{"eth0"}, []string{"eth0", "eth1"}},
-	}
-	for _, tt := range tests {
-		t.Run(tt.name, func(t *testing.T) {
-			got := planOpened(tt.router, tt.uplinks, tt.opened, func(n string) bool { return slices.Contains(tt.forwards, n) })
-			if diff := cmp.Diff(tt.want, got); diff != "" {
 				t.Error(diff)
 			}
 		})

@@ -56,7 +56,7 @@ func repairBridge(t testing.TB) (slowest time.Duration) {
 		{"guard against ARP deleted", []string{"nft", "delete", "table", "arp", "stellar"}, "filter", "past the bridge", []string{"nft", "list", "table", "arp", "stellar"}},
 		{"opened set emptied", []string{"nft", "flush", "set", "inet", "stellar", "opened"}, "filter", `elements = { "eth0" }`, []string{"nft", "list", "ruleset"}},
 		{"bridge forwarding", []string{"sysctl", "net.ipv4.conf.stellar0.forwarding=0"}, "bridge", "= 1", []string{"sysctl", "net.ipv4.conf.stellar0.forwarding"}},
-		{"uplink forwarding", []string{"sysctl", "net.ipv4.conf.eth0.forwarding=0"}, "forwarding", "= 1", []string{"sysctl", "net.ipv4.conf.eth0.forwarding"}},
+		{"uplink forwarding", []string{"sysctl", "net.ipv4.conf.eth0.forwarding=0"}, "forwarding", "= 2", []string{"sysctl", "net.ipv4.conf.eth0.forwarding"}},
 		{"IPv6 on the bridge", []string{"sysctl", "net.ipv6.conf.stellar0.disable_ipv6=0"}, "bridge", "= 1", []string{"sysctl", "net.ipv6.conf.stellar0.disable_ipv6"}},
 	}
 	for _, tt := range tests {
@@ -213,7 +213,7 @@ func testUplinkMovesIn(t *testing.T, mode func(*Config)) {
 	b.host.Run(t, "ip", "link", "set", "eth1", "up")
 	b.host.Run(t, "ip", "route", "replace", "default", "via", "198.51.100.254")
 	wait.Until(t, "new uplink", func() error {
-		if got := b.sysctl("net.ipv4.conf.eth1.forwarding"); got != "1" {
+		if got := b.sysctl("net.ipv4.conf.eth1.forwarding"); got != "2" {
 			return fmt.Errorf("forwarding %s", got)
 		}
 		for _, opened := range []string{`"eth0"`, `"eth1"`} {
@@ -262,7 +262,7 @@ func testRouterComesAndGoesIn(t *testing.T, mode func(*Config)) {
 			if b.n.routed() {
 				inner = c.ep.HostIfname
 			}
-			if got := b.sysctl("net.ipv4.conf.eth0.forwarding") + b.sysctl("net.ipv4.conf."+inner+".forwarding"); got != "11" {
+			if got := b.sysctl("net.ipv4.conf.eth0.forwarding") + b.sysctl("net.ipv4.conf."+inner+".forwarding"); got != "21" {
 				return fmt.Errorf("forwarding %s", got)
 			}
 			return b.hostSays("drop", "nft", "list", "table", "inet", "stellar")

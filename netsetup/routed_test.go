@@ -102,7 +102,7 @@ func repairRouted(t testing.TB) (slowest time.Duration) {
 			b.hostSays(one.spec.Owner.ID, "ip", "link", "show", port),
 			b.hostSays(hostMACFor(one.spec.Addr).String(), "ip", "link", "show", port),
 			b.hostSays("= 1", "sysctl", conf("forwarding")), b.hostSays("= 1", "sysctl", conf("rp_filter")),
-			b.hostSays("= 1", "sysctl", "net.ipv4.conf.eth0.forwarding"))
+			b.hostSays("= 2", "sysctl", "net.ipv4.conf.eth0.forwarding"))
 	}
 	if err := right(); err != nil {
 		t.Fatal(err)

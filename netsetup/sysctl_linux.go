@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
+	"strconv"
 
-	"golang.org/x/sys/unix"
-
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/uplinks"
 )
 
 // Paths of kernel parameters. A reader sees those of its thread's namespace, so
@@ -59,53 +57,6 @@ func (s *bridgeSync) sysctls() error {
 	})
 }
 
-// forwarding says which interfaces must forward for packets to come back.
-type forwarding struct {
-	uplinks []string // besides what the containers are behind
-	opened  []string // of them, and of earlier ones, those that we switched on; sorted
-	read    bool     // opened was taken over from the kernel's record
-}
-
-// uplinks returns the names of the default routes' interfaces and of the
-// configured ones.
-func (n *Network) uplinks(c *nlx.Conn) ([]string, error) {
-	indexes, err := defaultRouteLinks(c)
-	if err != nil {
-		return nil, err
-	}
-	names := slices.Clone(n.cfg.Uplinks)
-	for _, i := range indexes {
-		l, err := c.LinkByIndex(i)
-		if errors.Is(err, unix.ENODEV) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		if !slices.Contains(names, l.Name) {
-			names = append(names, l.Name)
-		}
-	}
-	return names, nil
-}
-
-// planOpened decides whose forwarding must be on by our doing. Pure. A host that
-// is a router is left as it is. What we opened once stays opened and guarded,
-// also when the default route has moved; what someone else opened is not ours.
-func planOpened(router bool, uplinks, opened []string, forwards func(string) bool) []string {
-	if router {
-		return nil
-	}
-	want := slices.Clone(opened)
-	for _, u := range uplinks {
-		if !forwards(u) && !slices.Contains(want, u) {
-			want = append(want, u)
-		}
-	}
-	slices.Sort(want)
-	return want
-}
-
 // syncFilter makes the nftables table and the forwarding of our uplinks what they
 // must be. The guard is in place before an interface begins to forward.
 func (n *Network) syncFilter(ctx context.Context) error {
@@ -126,73 +77,26 @@ func (n *Network) syncFilterLocked() error {
 		return err
 	}
 	defer n.release(c)
-	names, err := n.uplinks(c)
+	if err := n.adoptOpened(); err != nil {
+		return err
+	}
+	h, err := n.observeHost(c)
 	if err != nil {
 		return err
 	}
-	first := !n.fwd.read
-	if first {
-		if n.fwd.opened, err = n.recordedOpened(); err != nil {
-			return err
-		}
-	}
-	n.fwd.uplinks = names
-	var opened []string
-	err = n.inHost(func() error {
-		global, err := readSysctl(sysctlForward)
-		opened = planOpened(global == "1", names, n.fwd.opened, func(ifname string) bool {
-			v, err := readSysctl(sysctlConf4(ifname, "forwarding"))
-			return err != nil || v == "1"
-		})
-		return err
-	})
+	opened, err := n.toOpen(h)
 	if err != nil {
 		return err
-	}
-	var routers []string
-	if len(opened) > 0 {
-		if routers, err = n.routers(c, opened); err != nil {
-			return err
-		}
 	}
 	if err := n.syncWalls(func(masquerade bool) error {
 		c := n.cfg
 		c.Masquerade = c.Masquerade && masquerade
-		return n.filter.Sync(wayOut(c, opened, routers))
+		return n.filter.Sync(wayOut(c, opened))
 	}); err != nil {
 		return err
 	}
-	n.fwd.read = true
-	n.fwd.opened = opened
-	return n.inHost(func() error {
-		var errs []error
-		for _, u := range opened {
-			changed, err := setSysctl(sysctlConf4(u, "forwarding"), "1")
-			errs = append(errs, err)
-			if changed && !first {
-				n.repaired("forwarding", u)
-			}
-		}
-		return errors.Join(errs...)
-	})
-}
-
-// routers returns the interfaces that forward by somebody else's doing, sorted: neither
-// ours nor those that we opened.
-func (n *Network) routers(c *nlx.Conn, opened []string) ([]string, error) {
-	links, err := c.LinkList()
-	if err != nil {
-		return nil, err
-	}
-	var out []string
-	for _, l := range links {
-		_, ours := n.table.at(l.Index)
-		if l.IPv4[nlx.ConfForwarding] != 0 && !ours && l.Index != loIndex && l.Group != linkGroup && !slices.Contains(opened, l.Name) {
-			out = append(out, l.Name)
-		}
-	}
-	slices.Sort(out)
-	return out, nil
+	n.syncPolicy(c, h, opened)
+	return n.open(opened)
 }
 
 func (n *Network) repaired(what, subject string) {
@@ -209,22 +113,20 @@ func (n *Network) sysctlsRight() (right bool, err error) {
 		}
 	}
 	n.syncMu.Lock()
-	opened, uplinks := n.fwd.opened, n.fwd.uplinks
+	opened := n.fwd.opened
 	n.syncMu.Unlock()
 	err = n.inHost(func() error {
 		for _, p := range n.layout.sysctls() {
 			check(p[0], p[1])
 		}
-		global, err := readSysctl(sysctlForward)
-		if err != nil {
-			return err
+		for _, l := range opened {
+			check(sysctlConf4(l.Name, "forwarding"), strconv.Itoa(uplinks.Opened))
 		}
-		if global == "1" {
-			right = right && len(opened) == 0
-			return nil
-		}
-		for _, u := range slices.Concat(opened, uplinks) {
-			check(sysctlConf4(u, "forwarding"), "1")
+		if h := n.observed.Load(); h != nil {
+			for _, l := range h.uplinks {
+				now, _ := readSysctl(sysctlConf4(l.Name, "forwarding")) // an absent interface needs nothing
+				right = right && now != "0"
+			}
 		}
 		return nil
 	})

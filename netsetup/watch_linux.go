@@ -42,7 +42,8 @@ func (n *Network) Run(ctx context.Context) error {
 		return ErrNoSubnet
 	}
 	sub, err := nlx.Subscribe(n.hostNS(),
-		unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_NETCONF, unix.RTNLGRP_TC, unix.RTNLGRP_NEIGH)
+		unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV4_NETCONF,
+		unix.RTNLGRP_TC, unix.RTNLGRP_NEIGH)
 	if err != nil {
 		return err
 	}
@@ -80,7 +81,7 @@ type watch struct {
 // kernel first: a notification tells what was, not what is.
 type news struct {
 	shared  bool         // what all endpoints share
-	uplinks bool         // default routes, addresses, and which interfaces forward
+	uplinks bool         // routes, rules, addresses, and which interfaces forward
 	ports   map[int]bool // host ends that looked wrong
 	gone    []int        // host ends that were deleted
 	overrun bool         // some notifications were lost: anything may have happened
@@ -134,21 +135,11 @@ func (w *watch) classify(typ uint16, body []byte) {
 		w.unfiltered(body)
 		return
 	}
-	if typ == unix.RTM_NEWNETCONF {
-		w.forwarding(body)
-	}
-	if w.n.layout.notice(w, typ, body) {
-		return
-	}
-	switch typ {
-	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
-		w.link(typ, body)
-	case unix.RTM_NEWADDR: // of a VPN, or another card
+	if w.uplinksChanged(typ, body) {
 		w.note(func(s *news) { s.uplinks = true })
-	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
-		if r, ok := nlx.ParseRoute(body); ok && r.Default() {
-			w.note(func(s *news) { s.uplinks = true })
-		}
+	}
+	if !w.n.layout.notice(w, typ, body) && (typ == unix.RTM_NEWLINK || typ == unix.RTM_DELLINK) {
+		w.link(typ, body)
 	}
 }
 
@@ -169,6 +160,8 @@ func (w *watch) link(typ uint16, body []byte) {
 			w.n.log.Info("endpoint link disappeared", "owner", p.Owner, "interface", p.HostIfname)
 			w.n.cfg.OnLost(p.Endpoint)
 		}
+	case w.joinedBridge(l):
+		w.note(func(s *news) { s.uplinks = true })
 	default:
 		p, ok := w.n.table.at(l.Index)
 		if ok && !p.leaving && (!p.hardened || l.Running() && l.CarrierDowns != p.downs || len(planPort(l, w.n.layout.want(p))) > 0) {

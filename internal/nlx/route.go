@@ -147,7 +147,8 @@ type Query struct {
 	Src netip.Addr // zero: the kernel's choice
 	// In is the interface that the packet arrives on; 0: this host sends it. For an
 	// arriving packet the kernel also checks the source and whether it forwards.
-	In int
+	In   int
+	Mark uint32
 }
 
 // Lookup is the kernel's routing decision for a packet.
@@ -161,7 +162,7 @@ type Lookup struct {
 // LookupRoute returns the route that the kernel uses for a packet, considering all rules
 // and tables. A refusal is in the result; the error means that the request failed.
 func (c *Conn) LookupRoute(q Query) (Lookup, error) {
-	list, err := c.RouteGetWithOptions(q.Dst.AsSlice(), &netlink.RouteGetOptions{FIBMatch: true, SrcAddr: q.Src.AsSlice(), IifIndex: q.In})
+	list, err := c.RouteGetWithOptions(q.Dst.AsSlice(), &netlink.RouteGetOptions{FIBMatch: true, SrcAddr: q.Src.AsSlice(), IifIndex: q.In, Mark: q.Mark})
 	errno, refused := errors.AsType[syscall.Errno](err)
 	switch {
 	case refused && errno != unix.EAGAIN && errno != unix.ENOBUFS:

@@ -3,20 +3,32 @@ package nlx
 import (
 	"fmt"
 	"math"
+	"net/netip"
 
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 )
 
-// PolicyRule is an IPv4 routing rule. The library's RuleList drops a rule's action.
+// PolicyRule is an IPv4 routing rule. The library's RuleList drops a rule's action, and its
+// RuleAdd drops suppress_prefixlength for tables above 255.
 type PolicyRule struct {
 	Priority uint32
-	Lookup   bool // its action is a lookup in Table; otherwise it rejects or jumps
+	Protocol uint8 // who added it
+	Lookup   bool  // its action is a lookup in Table; otherwise it rejects or jumps
 	Table    uint32
 	// Always: the rule has no selector.
 	Always bool
+
+	Src, Dst   netip.Prefix // zero: any
+	In         string       // incoming interface; "": any
+	Mark, Mask uint32       // zero Mask: any
+	// Extended: the rule is inverted, or has a selector or suppressor without a field here.
+	Extended bool
+
 	// MinBits: routes with shorter prefixes are ignored (suppress_prefixlength).
 	MinBits int
+	// Grouped: routes by interfaces of the default group are ignored (suppress_ifgroup 0).
+	Grouped bool
 }
 
 // PolicyRules returns the IPv4 routing rules in the order of their evaluation.
@@ -28,25 +40,90 @@ func (c *Conn) PolicyRules() ([]PolicyRule, error) {
 	return rules, nil
 }
 
+// PolicyRuleAdd adds a rule behind those of its priority, also if an equal one exists. A rule
+// that is no lookup drops packets (blackhole).
+func (c *Conn) PolicyRuleAdd(r PolicyRule) error {
+	if err := c.change(unix.RTM_NEWRULE, unix.NLM_F_CREATE, r.request()...); err != nil {
+		return fmt.Errorf("add routing rule %d: %w", r.Priority, err)
+	}
+	return nil
+}
+
+// PolicyRuleDel deletes the first rule that has all of r's attributes. None is unix.ENOENT.
+func (c *Conn) PolicyRuleDel(r PolicyRule) error {
+	if err := c.change(unix.RTM_DELRULE, 0, r.request()...); err != nil {
+		return fmt.Errorf("delete routing rule %d: %w", r.Priority, err)
+	}
+	return nil
+}
+
+func (r PolicyRule) request() []nl.NetlinkRequestData {
+	msg := &nl.RtMsg{RtMsg: unix.RtMsg{Family: unix.AF_INET, Type: unix.FR_ACT_BLACKHOLE}}
+	data := []nl.NetlinkRequestData{msg}
+	add := func(typ int, value []byte) { data = append(data, nl.NewRtAttr(typ, value)) }
+	add(unix.FRA_PRIORITY, nl.Uint32Attr(r.Priority))
+	add(unix.FRA_PROTOCOL, nl.Uint8Attr(r.Protocol))
+	if r.Lookup {
+		msg.Type = unix.FR_ACT_TO_TBL
+		add(unix.FRA_TABLE, nl.Uint32Attr(r.Table))
+	}
+	if r.Src.IsValid() {
+		msg.Src_len = uint8(r.Src.Bits())
+		add(unix.FRA_SRC, r.Src.Addr().AsSlice())
+	}
+	if r.Dst.IsValid() {
+		msg.Dst_len = uint8(r.Dst.Bits())
+		add(unix.FRA_DST, r.Dst.Addr().AsSlice())
+	}
+	if r.In != "" {
+		add(unix.FRA_IIFNAME, nl.ZeroTerminated(r.In))
+	}
+	if r.Mask != 0 {
+		add(unix.FRA_FWMARK, nl.Uint32Attr(r.Mark))
+		add(unix.FRA_FWMASK, nl.Uint32Attr(r.Mask))
+	}
+	if r.MinBits > 0 {
+		add(unix.FRA_SUPPRESS_PREFIXLEN, nl.Uint32Attr(uint32(r.MinBits-1)))
+	}
+	if r.Grouped {
+		add(unix.FRA_SUPPRESS_IFGROUP, nl.Uint32Attr(0))
+	}
+	return data
+}
+
 func parseRule(b []byte) (PolicyRule, bool) {
 	msg := nl.DeserializeRtMsg(b) // struct fib_rule_hdr has the same layout; Type is the action
-	r := PolicyRule{Table: uint32(msg.Table), Lookup: msg.Type == unix.FR_ACT_TO_TBL, Always: msg.Tos == 0 && msg.Flags&unix.FIB_RULE_INVERT == 0}
+	r := PolicyRule{Table: uint32(msg.Table), Lookup: msg.Type == unix.FR_ACT_TO_TBL}
+	selective := msg.Tos != 0 || msg.Flags&unix.FIB_RULE_INVERT != 0
 	for typ, v := range attrs(b, msg.Len()) {
 		switch n := number(v); typ {
 		case unix.FRA_PRIORITY:
 			r.Priority = n
+		case unix.FRA_PROTOCOL:
+			r.Protocol = uint8(n)
 		case unix.FRA_TABLE:
 			r.Table = n
 		case unix.FRA_SUPPRESS_PREFIXLEN:
 			if n != math.MaxUint32 {
 				r.MinBits = int(n) + 1
 			}
-		case unix.FRA_FWMARK, unix.FRA_FWMASK:
-			r.Always = r.Always && n == 0
-		case unix.FRA_DST, unix.FRA_SRC, unix.FRA_IIFNAME, unix.FRA_OIFNAME, unix.FRA_UID_RANGE, unix.FRA_IP_PROTO,
-			unix.FRA_SPORT_RANGE, unix.FRA_DPORT_RANGE, unix.FRA_TUN_ID, unix.FRA_L3MDEV:
-			r.Always = false
+		case unix.FRA_SUPPRESS_IFGROUP:
+			r.Grouped, r.Extended = n == 0, n != 0
+		case unix.FRA_FWMARK:
+			r.Mark = n
+		case unix.FRA_FWMASK:
+			r.Mask = n
+		case unix.FRA_SRC:
+			r.Src = netip.PrefixFrom(IP(v), int(msg.Src_len))
+		case unix.FRA_DST:
+			r.Dst = netip.PrefixFrom(IP(v), int(msg.Dst_len))
+		case unix.FRA_IIFNAME:
+			r.In = unix.ByteSliceToString(v)
+		case unix.FRA_OIFNAME, unix.FRA_UID_RANGE, unix.FRA_IP_PROTO, unix.FRA_SPORT_RANGE, unix.FRA_DPORT_RANGE, unix.FRA_TUN_ID, unix.FRA_L3MDEV:
+			selective = true
 		}
 	}
+	r.Extended = r.Extended || selective
+	r.Always = !selective && !r.Src.IsValid() && !r.Dst.IsValid() && r.In == "" && r.Mark == 0 && r.Mask == 0
 	return r, msg.Family == unix.AF_INET
 }

@@ -41,9 +41,11 @@ bridge fdb add 02:00:00:00:00:03 dev v1 master static
 		got[r.Priority] = r
 	}
 	for _, want := range []PolicyRule{
-		{Priority: 200, Table: 200, Lookup: true, Always: true}, {Priority: 77, Table: 77, Lookup: true}, {Priority: 78, Table: 78, Lookup: true},
-		{Priority: 79, Table: 51820, Lookup: true}, {Priority: 80, Table: unix.RT_TABLE_MAIN, Lookup: true, Always: true, MinBits: 1},
-		{Priority: 32766, Table: unix.RT_TABLE_MAIN, Lookup: true, Always: true},
+		{Priority: 200, Table: 200, Lookup: true, Always: true}, {Priority: 77, Table: 77, Lookup: true, Mark: 0x4d, Mask: ^uint32(0)},
+		{Priority: 78, Table: 78, Lookup: true, Src: netip.MustParsePrefix("10.0.0.0/8")},
+		{Priority: 79, Table: 51820, Lookup: true, Mark: 0xca6c, Mask: ^uint32(0), Extended: true},
+		{Priority: 80, Table: unix.RT_TABLE_MAIN, Lookup: true, Always: true, MinBits: 1},
+		{Priority: 32766, Protocol: unix.RTPROT_KERNEL, Table: unix.RT_TABLE_MAIN, Lookup: true, Always: true},
 	} {
 		if got[want.Priority] != want {
 			t.Errorf("rule %+v, want %+v", got[want.Priority], want)

@@ -244,7 +244,7 @@ func (c *collector) sysctls() {
 	c.f.Forwarding = map[string]bool{}
 	for _, name := range append(c.f.doors(), c.f.Arrivals...) {
 		if v, ok := host.Sysctl("ipv4/conf/" + name + "/forwarding"); ok {
-			c.f.Forwarding[name] = v == "1"
+			c.f.Forwarding[name] = v != "0"
 		}
 	}
 	v, ok := host.Sysctl("bridge/bridge-nf-call-iptables")

@@ -1,0 +1,44 @@
+package rules
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// labelsSize is the size of a connection's 128 labels, in bytes.
+const labelsSize = 16
+
+// MarkIs matches packets with exactly this mark.
+func MarkIs(mark uint32) Expr {
+	return meta(expr.MetaKeyMARK, 4).Is(binary.NativeEndian.AppendUint32(nil, mark)...)
+}
+
+// SetMark replaces the packet's mark.
+func SetMark(mark uint32) Expr {
+	return append(constant(binary.NativeEndian.AppendUint32(nil, mark)...).load(unix.NFT_REG_1),
+		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: unix.NFT_REG_1})
+}
+
+// HasLabel matches packets whose connection has a conntrack label, from 0 to 127.
+func HasLabel(label int) Expr {
+	return connection(expr.CtKeyLABELS, labelsSize).And(labelBits(label), nil).Not(make([]byte, labelsSize)...)
+}
+
+// SetLabel adds a label to those of the packet's connection.
+func SetLabel(label int) Expr {
+	return append(constant(labelBits(label)...).load(unix.NFT_REG_1),
+		&expr.Ct{Key: expr.CtKeyLABELS, SourceRegister: true, Register: unix.NFT_REG_1})
+}
+
+// labelBits is a label as nft(8) encodes it: one bit of a number in the host's byte order.
+func labelBits(label int) []byte {
+	bits := make([]byte, labelsSize)
+	bits[label/8] = 1 << (label % 8)
+	if binary.NativeEndian.Uint16([]byte{0, 1}) == 1 {
+		slices.Reverse(bits)
+	}
+	return bits
+}

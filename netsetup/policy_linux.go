@@ -1,0 +1,141 @@
+package netsetup
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/uplinks"
+)
+
+const (
+	labelPriority  = -110 // after the host's mangle chains, before destination NAT
+	markPriority   = -90  // after destination NAT
+	unmarkPriority = -400 // before all other forward chains
+)
+
+// replyTable says what the table `ip stellar-replies` is. It exists where the host routes by
+// source address (uplinks.SourceRoute).
+//
+//	chain label { type filter hook prerouting priority -110;
+//	    ct state new iifname "eth1" ip daddr 192.168.7.1 ct label set 103 }
+//	chain mark-route { type filter hook prerouting priority -90;
+//	    ct label 103 ct status dnat meta mark 0 ip daddr @subnets meta mark set 0x9a000000
+//	    ct label 103 ct status dnat meta mark 0 ip saddr @subnets meta mark set 0x9a000000 }
+//	chain unmark { type filter hook forward priority -400;
+//	    ct label 103 meta mark 0x9a000000 meta mark set 0 }
+//
+// Only packets from and to this node's subnets are marked, and only for the route lookup. The
+// host's own packet marks win, and its connection marks are not touched. Requests are marked,
+// too, for the reverse path filter.
+func replyTable(routes []uplinks.SourceRoute, subnets []netip.Prefix) ([]rules.Table, rules.Elements) {
+	label := rules.Chain{Name: "label", Type: rules.Filter, Hook: rules.Prerouting, Priority: labelPriority}
+	mark := rules.Chain{Name: "mark-route", Type: rules.Filter, Hook: rules.Prerouting, Priority: markPriority}
+	unmark := rules.Chain{Name: "unmark", Type: rules.Filter, Hook: rules.Forward, Priority: unmarkPriority}
+	for _, s := range routes {
+		for _, a := range s.Arrivals {
+			label.Rules = append(label.Rules, rules.NewRule("called at "+a.Addr.String(), rules.ConnState.Has(rules.StateNew),
+				rules.InName.Is(rules.Name(a.Link.Name)...), rules.Destination.Is(a.Addr.AsSlice()...), rules.SetLabel(s.Label)))
+		}
+		unmarked := slices.Concat(rules.HasLabel(s.Label), rules.ConnStatus.Has(rules.StatusTranslated), rules.MarkIs(0))
+		mark.Rules = append(mark.Rules,
+			rules.NewRule(fmt.Sprint("requests with label ", s.Label), unmarked, rules.In(subnetSet, rules.Destination), rules.SetMark(s.Mark)),
+			rules.NewRule(fmt.Sprint("replies with label ", s.Label), unmarked, rules.In(subnetSet, rules.Source), rules.SetMark(s.Mark)))
+		unmark.Rules = append(unmark.Rules,
+			rules.NewRule(fmt.Sprint("routed with label ", s.Label), rules.HasLabel(s.Label), rules.MarkIs(s.Mark), rules.SetMark(0)))
+	}
+	ranges := map[string]string{}
+	for _, p := range subnets {
+		ranges[rules.RangeKey(p.Addr().AsSlice(), lastOf(p).AsSlice())] = ""
+	}
+	return []rules.Table{{
+		Family: rules.IPv4, Chains: []rules.Chain{label, mark, unmark},
+		Sets: []rules.Set{{Name: subnetSet, Key: []rules.Type{rules.IPv4Addr}, Ranges: true}},
+	}}, rules.Elements{subnetSet: ranges}
+}
+
+// syncPolicy makes our routing rules and the table for replies what they must be. A kernel
+// without policy routing or conntrack labels still runs containers, so a failure is logged, once,
+// and the next audit tries again. n.syncMu is held.
+func (n *Network) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link) {
+	isTunnel := func(l nlx.Link) bool { return l.Name == n.cfg.Tunnel }
+	foreign := slices.DeleteFunc(slices.Clone(h.uplinks), isTunnel)
+	opened = slices.DeleteFunc(slices.Clone(opened), isTunnel)
+	subnets := append([]netip.Prefix{n.cfg.Subnet}, n.realms.Load().subnets()...)
+	routes := h.SourceRoutes(foreign)
+
+	want := uplinks.SourceRules(routes, subnets)
+	// Routing rules slow down every lookup, so a host with a single card goes without.
+	if len(foreign) > 1 || len(opened) > 1 || slices.ContainsFunc(opened, isBridge) {
+		want = append(want, uplinks.TransitRules(uplinks.Names(opened), n.cfg.Subnet)...)
+	}
+	err := errors.Join(syncPolicyRules(c, h, want), n.syncValidMark(h, routes), n.syncReplies(routes, subnets))
+	if err == nil {
+		n.fwd.warned = ""
+	} else if err.Error() != n.fwd.warned {
+		n.fwd.warned = err.Error()
+		n.log.Warn("policy routing for the uplinks failed, will retry", "err", brief(err))
+	}
+}
+
+func isBridge(l nlx.Link) bool { return l.Kind == "bridge" }
+
+func (n *Network) syncReplies(routes []uplinks.SourceRoute, subnets []netip.Prefix) error {
+	if len(routes) > 0 {
+		n.fwd.noReplies = false
+		return n.replies.Sync(replyTable(routes, subnets))
+	}
+	if n.fwd.noReplies {
+		return nil
+	}
+	err := n.replies.Remove()
+	n.fwd.noReplies = err == nil
+	return err
+}
+
+// syncPolicyRules makes our routing rules exactly want. It stops at the first failure, so that no
+// rule drops packets without its exceptions.
+func syncPolicyRules(c *nlx.Conn, h *hostState, want []nlx.PolicyRule) error {
+	add, remove := h.Diff(want)
+	for _, r := range add {
+		if err := c.PolicyRuleAdd(r); err != nil {
+			return err
+		}
+	}
+	for _, r := range remove {
+		if err := c.PolicyRuleDel(r); err != nil && !errors.Is(err, unix.ENOENT) {
+			return err
+		}
+	}
+	return nil
+}
+
+// syncValidMark has the reverse path filter use our marks on the interfaces of routes, and
+// restores the setting elsewhere. A host that routes by marks of its own is left alone.
+func (n *Network) syncValidMark(h *hostState, routes []uplinks.SourceRoute) error {
+	needed := map[int]bool{}
+	for _, s := range routes {
+		for _, a := range s.Arrivals {
+			needed[a.Link.Index] = !h.RoutesByMark()
+		}
+	}
+	var errs []error
+	for _, l := range h.Links {
+		from, to := uplinks.Opened, 0
+		if needed[l.Index] {
+			from, to = to, from
+		}
+		if int(l.IPv4[nlx.ConfSrcValidMark]) == from {
+			errs = append(errs, n.inHost(func() error {
+				_, err := swapConf(l.Name, "src_valid_mark", from, to)
+				return err
+			}))
+		}
+	}
+	return errors.Join(errs...)
+}
