@@ -167,7 +167,7 @@ func TestSourceRouting(t *testing.T) {
 			answers(t, other.in, "", "192.168.7.1:8080")
 			mustPing(t, other, "192.168.7.2")
 
-			b.host.Run(t, "sh", "-ec", "{ echo flush ruleset; nft list ruleset; } | nft -f -")
+			b.host.Run(t, "sh", "-ec", "for t in 'ip stellar-replies' 'inet stellar'; do { echo delete table $t; nft list table $t; } | nft -f -; done")
 			answers(t, side.Do, "198.51.100.9", "192.168.7.1:8080")
 
 			b.host.Run(t, "ip", "rule", "del", "from", tt.from)

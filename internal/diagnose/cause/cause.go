@@ -2,7 +2,10 @@
 // check` and `stellar trace` name it. docs/troubleshooting.md says what each means.
 package cause
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Codes of causes.
 const (
@@ -75,6 +78,12 @@ const (
 
 // Finding is a cause that another part has found.
 type Finding struct{ Code, Subject, Message, Mend string }
+
+// Sysctl is the name of an interface's IPv4 setting for sysctl(8), which writes a dot in the
+// interface's name as a slash.
+func Sysctl(ifname, key string) string {
+	return "net.ipv4.conf." + strings.ReplaceAll(ifname, ".", "/") + "." + key
+}
 
 // Order has what causes before what it leads to.
 var Order = []string{

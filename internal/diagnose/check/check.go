@@ -36,6 +36,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.rules()
 	j.filters()
 	j.published()
+	j.sourceRouting()
 	j.guard()
 	j.ingress()
 	j.peers()

@@ -79,6 +79,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	c.doubt("routes to containers", c.homeward())
 	c.sysctls()
 	c.doubt("filters", c.filters(ctx))
+	c.doubt("source routing", c.sourceRouting())
 	c.doubt("guard", c.guard(ctx))
 	c.doubt("allowed sources", c.ingress(ctx))
 	c.doubt("tc", c.traffic())
@@ -242,7 +243,7 @@ func (c *collector) homeward() error {
 // sysctls are read from the namespace of the calling thread.
 func (c *collector) sysctls() {
 	c.f.Forwarding = map[string]bool{}
-	for _, name := range append(c.f.doors(), c.f.Arrivals...) {
+	for _, name := range append(c.f.doors(), c.f.forwarders()...) {
 		if v, ok := host.Sysctl("ipv4/conf/" + name + "/forwarding"); ok {
 			c.f.Forwarding[name] = v != "0"
 		}

@@ -53,6 +53,8 @@ type Facts struct {
 	Ways       []Way
 	Homeward   map[netip.Addr]nlx.Lookup // how this host sends to its containers that have a route each
 
+	SourceRouted []SourceRouted // published ports on uplinks with source rules
+
 	Filters        firewall.Ruleset
 	FiltersRead    bool // Filters are complete
 	Guard          netsetup.Guard

@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/internal/diagnose/cause"
 	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/uplinks"
 	"stellar.io/stellar/netsetup"
 )
 
@@ -97,9 +98,14 @@ func (j *judgement) endpoints() {
 }
 
 func (j *judgement) forwarding() {
-	for _, name := range append(j.f.doors(), j.f.Arrivals...) {
+	doors := j.f.doors()
+	for i, name := range slices.Concat(doors, j.f.forwarders()) {
+		value := 1
+		if i >= len(doors) {
+			value = uplinks.Opened // with 1 the agent would not guard it
+		}
 		if on, known := j.f.Forwarding[name]; known && !on && j.f.Subnet.IsValid() {
-			j.error(cause.Forwarding, name, fmt.Sprintf("the kernel does not forward what comes in by %s", name), j.f.repair("sysctl -w net.ipv4.conf."+name+".forwarding=1"))
+			j.error(cause.Forwarding, name, fmt.Sprintf("the kernel does not forward what comes in by %s", name), j.f.repair(fmt.Sprintf("sysctl -w %s=%d", cause.Sysctl(name, "forwarding"), value)))
 		}
 	}
 }

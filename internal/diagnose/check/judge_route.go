@@ -49,7 +49,7 @@ func (j *judgement) routes() {
 	for _, c := range f.Conditions {
 		switch c.Name {
 		case "rp_filter":
-			j.error(cause.RPFilter, c.Subject, c.Reason, fmt.Sprintf("sysctl -w net.ipv4.conf.%s.rp_filter=2", c.Subject))
+			j.error(cause.RPFilter, c.Subject, c.Reason, "sysctl -w "+cause.Sysctl(c.Subject, "rp_filter")+"=2")
 		case "carrier":
 			if !slices.Contains(f.Uplinks, c.Subject) {
 				j.error(cause.UplinkDown, c.Subject, c.Reason, "ip -br link show "+c.Subject)
@@ -142,7 +142,7 @@ func (j *judgement) rules() {
 func (f Facts) suspects(table uint32) string {
 	var out []string
 	for _, r := range f.Rules {
-		if r.Priority == 0 || r.Priority >= 32766 || table != 0 && r.Table != table {
+		if r.Priority == 0 || r.Priority >= 32766 || r.Protocol == routes.Protocol || table != 0 && r.Table != table {
 			continue
 		}
 		out = append(out, fmt.Sprintf("priority %d", r.Priority))

@@ -136,7 +136,11 @@ func (p *path) forwarding(dev string) {
 	case !known:
 		p.add(whatForwarding, dev, unknown("net.ipv4.conf.%s.forwarding cannot be read", dev))
 	case on != "1":
-		p.add(whatForwarding, dev, broken(cause.Forwarding, fmt.Sprintf("sysctl -w net.ipv4.conf.%s.forwarding=1", dev), "the kernel does not forward what comes in by %s", dev))
+		value := "2" // with 1 the agent would not guard an uplink
+		if dev == p.f.door() {
+			value = "1"
+		}
+		p.add(whatForwarding, dev, broken(cause.Forwarding, "sysctl -w "+cause.Sysctl(dev, "forwarding")+"="+value, "the kernel does not forward what comes in by %s", dev))
 	default:
 		p.add(whatForwarding, dev, fine("on"))
 	}

@@ -175,7 +175,10 @@ func (k *collector) sysctls() {
 	all := number(read("ipv4/conf/all/rp_filter"))
 	for _, dev := range []string{k.f.door(), h.Uplink.Name, h.Arrival.Name, h.Own.Name} {
 		if v := read("ipv4/conf/" + dev + "/forwarding"); v != "" && dev != "" {
-			h.Forwarding[dev] = strconv.Itoa(min(number(v), 1)) // the agent sets it to 2
+			if v != "0" {
+				v = "1" // the agent sets it to 2
+			}
+			h.Forwarding[dev] = v
 			h.RPFilter[dev] = max(all, number(read("ipv4/conf/"+dev+"/rp_filter")))
 		}
 	}

@@ -89,7 +89,7 @@ func (p *path) peerRoute(r Route) verdict {
 	case r.Err != "" && f.Local.Kind == api.TraceContainer && f.Host.Forwarding[f.door()] == "0" && mainRight:
 		return unknown("the kernel does not forward what comes in by %s", f.door())
 	case r.Invalid && mainRight && !f.Host.Plain.bad() && f.Host.RPFilter[f.door()] == strict:
-		return broken(cause.RPFilter, fmt.Sprintf("sysctl -w net.ipv4.conf.%s.rp_filter=2", f.door()), "the kernel does not take %s as a source on %s", f.Local.Address, f.door())
+		return broken(cause.RPFilter, "sysctl -w "+cause.Sysctl(f.door(), "rp_filter")+"=2", "the kernel does not take %s as a source on %s", f.Local.Address, f.door())
 	case !r.bad() && r.Table != tableMain, r.bad() && mainRight:
 		return p.byRule(r)
 	case f.Tunnel.Device == "" && !f.Host.ToNextHop.bad() && f.Host.ToNextHop.Routed:
@@ -163,7 +163,7 @@ func (p *path) outsideRoute(r Route) verdict {
 	case up.state == api.TraceBroken && f.Host.Uplink.Name != "":
 		return unknown("no route to %s: %s", f.Remote.Address, up.detail)
 	case r.Invalid && !f.Host.Plain.bad() && f.Host.RPFilter[f.door()] == strict:
-		return broken(cause.RPFilter, fmt.Sprintf("sysctl -w net.ipv4.conf.%s.rp_filter=2", f.door()), "the kernel does not take %s as a source on %s", f.Local.Address, f.door())
+		return broken(cause.RPFilter, "sysctl -w "+cause.Sysctl(f.door(), "rp_filter")+"=2", "the kernel does not take %s as a source on %s", f.Local.Address, f.door())
 	case f.Host.Forwarding[f.door()] != "1" && f.Local.Kind == api.TraceContainer && !f.Host.Plain.bad():
 		return unknown("the kernel does not forward")
 	case !f.Host.Main.bad():
@@ -240,7 +240,7 @@ func (p *path) reverse(arrival Link, in Route) {
 	case linkDown(arrival).state == api.TraceBroken:
 		v = unknown("%s is down", dev)
 	case rightBack && (in.Invalid || in.Err != "") && f.Host.RPFilter[dev] == strict:
-		v = broken(cause.RPFilter, fmt.Sprintf("sysctl -w net.ipv4.conf.%s.rp_filter=2", dev),
+		v = broken(cause.RPFilter, "sysctl -w "+cause.Sysctl(dev, "rp_filter")+"=2",
 			"rp_filter is strict on %s, but this host reaches %s by %s: packets from there are dropped", dev, f.Remote.Address, orNothing(f.Host.Plain.Dev))
 	case rightBack && in.Invalid:
 		v = broken(cause.RangeOverlap, "ip route get "+f.Remote.Address.String(), "the kernel does not take %s as a source on %s: %s", f.Remote.Address, dev, in.Err)

@@ -1,0 +1,90 @@
+package check
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/uplinks"
+)
+
+// SourceRouted is a published port at an address whose packets the host routes by a table of
+// their own.
+type SourceRouted struct {
+	Uplink string
+	Addr   netip.Addr
+	Table  uint32
+	Port   Published
+	// Copyable: the agent can apply the host's rule to replies of containers.
+	Copyable bool
+	// Request and Reply are the kernel's decisions about a remote client's packet and its answer.
+	Request, Reply nlx.Lookup
+}
+
+// uplinkHost returns the host as the agent sees it, and its interfaces that carry container traffic.
+func (f Facts) uplinkHost() (uplinks.Host, []nlx.Link) {
+	h := uplinks.Host{Links: f.Links, Addrs: f.Addrs, Rules: f.Rules}
+	for _, r := range f.Tables {
+		if r.Table == unix.RT_TABLE_MAIN {
+			h.Routes = append(h.Routes, r.Route)
+		}
+	}
+	return h, h.Select(f.Arrivals)
+}
+
+// forwarders are the host's interfaces that must forward.
+func (f Facts) forwarders() []string {
+	_, links := f.uplinkHost()
+	names := slices.Concat(f.Arrivals, uplinks.Names(links))
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// sourceTable returns the table that a source rule chooses for an address, if its default route
+// leaves by the uplink on which the address is called.
+func (f Facts) sourceTable(a uplinks.Arrival) (uint32, bool) {
+	for _, r := range f.Rules {
+		if r.Lookup && r.Src.Contains(a.Addr) && slices.ContainsFunc(f.Tables, func(t nlx.TableRoute) bool {
+			return t.Table == r.Table && t.Default() && t.Index == a.Link.Index
+		}) {
+			return r.Table, true
+		}
+	}
+	return 0, false
+}
+
+// sourceRouting reports published ports that do not answer by the uplink that they are called on.
+func (j *judgement) sourceRouting() {
+	f := j.f
+	for _, s := range f.SourceRouted {
+		uplink, _ := f.Link(s.Uplink)
+		// A host that marks connections for that table may route the replies itself.
+		ownMarks := slices.ContainsFunc(f.Rules, func(r nlx.PolicyRule) bool {
+			return r.Protocol != uplinks.Protocol && r.Table == s.Table && r.Mask != 0 && !r.Src.IsValid()
+		})
+		port := fmt.Sprintf("the published port %s of container %s", s.Port.Range, s.Port.Who)
+		switch {
+		case !f.Forwarding[s.Uplink]: // reported as such
+		case s.Reply.Err != nil || s.Reply.Index != uplink.Index:
+			if ownMarks {
+				continue
+			}
+			how := "have no route"
+			if s.Reply.Err == nil {
+				how = "leave by " + f.LinkName(s.Reply.Index)
+			}
+			why, fix := "Stellar's copy of the host's rule for that address is missing or comes too late", "systemctl restart stellar; ip rule shows the order"
+			if !s.Copyable {
+				why, fix = "Stellar follows only rules that select by addresses alone", fmt.Sprintf("ip rule add from %s lookup %d", s.Addr, s.Table)
+			}
+			j.warn(cause.RouteRule, s.Uplink, fmt.Sprintf("replies of %s to clients that call %s on %s %s: %s", port, s.Addr, s.Uplink, how, why), fix)
+		case s.Request.Err != nil:
+			j.warn(cause.RPFilter, s.Uplink, fmt.Sprintf("the reverse path filter of %s drops what comes to %s at %s", s.Uplink, port, s.Addr),
+				"sysctl -w "+cause.Sysctl(s.Uplink, "src_valid_mark")+"=1")
+		}
+	}
+}

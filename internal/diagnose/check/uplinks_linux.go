@@ -1,0 +1,56 @@
+package check
+
+import (
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/uplinks"
+)
+
+// remoteClient stands for a client that only a default route leads to (RFC 2544).
+var remoteClient = netip.MustParseAddr("198.18.77.77")
+
+// sourceRouting asks the kernel how it routes a published port's packets on each uplink that
+// has a source rule.
+func (c *collector) sourceRouting() error {
+	f := c.f
+	h, links := f.uplinkHost()
+	routes := h.SourceRoutes(links)
+	marking := !f.FiltersRead || slices.ContainsFunc(f.Filters.Chains, func(c *firewall.Chain) bool { return c.Table == uplinks.ReplyTable })
+	for _, a := range h.Arrivals(links) {
+		table, routed := f.sourceTable(a)
+		i := slices.IndexFunc(f.Published, func(p Published) bool { return p.Reach() != publish.Host && (!p.Host.IsValid() || p.Host == a.Addr) })
+		if !routed || i < 0 {
+			continue
+		}
+		s := SourceRouted{Uplink: a.Link.Name, Addr: a.Addr, Table: table, Port: f.Published[i]}
+		var mark uint32
+		for _, r := range routes {
+			if slices.ContainsFunc(r.Arrivals, func(b uplinks.Arrival) bool { return b.Addr == a.Addr && b.Link.Index == a.Link.Index }) {
+				s.Copyable = true
+				if marking {
+					mark = r.Mark
+				}
+			}
+		}
+		door, ok := f.Link(s.Port.HostIfname)
+		if !ok {
+			continue
+		}
+		if door.MasterIndex != 0 {
+			door.Index = door.MasterIndex
+		}
+		var err error
+		if s.Request, err = c.conn.LookupRoute(nlx.Query{Dst: s.Port.Address, Src: remoteClient, In: a.Link.Index, Mark: mark}); err != nil {
+			return err
+		}
+		if s.Reply, err = c.conn.LookupRoute(nlx.Query{Dst: remoteClient, Src: s.Port.Address, In: door.Index, Mark: mark}); err != nil {
+			return err
+		}
+		f.SourceRouted = append(f.SourceRouted, s)
+	}
+	return nil
+}
