@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/uplinks"
 	"stellar.io/stellar/netsetup/ports"
 )
 
@@ -44,7 +45,7 @@ func discardSavedTables(namespace int) error {
 	if err == nil && len(opened) == 0 {
 		err = filter.Remove()
 	}
-	for _, name := range []string{tablesName, wallsName, ingressName, ports.TableName} {
+	for _, name := range []string{tablesName, wallsName, ingressName, ports.TableName, uplinks.ReplyTable} {
 		err = errors.Join(err, k.Section(name, nil, rules.IPv4, rules.IPv6, rules.ARP, rules.Bridge).Remove())
 	}
 	return err
