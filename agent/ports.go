@@ -95,6 +95,9 @@ func (j *job) setPorts(ctx context.Context, addr netip.Addr, ports []publish.Por
 // explainTaken says who has the port, by the name that people know.
 func (j *job) explainTaken(e *publish.TakenError) string {
 	port := fmt.Sprintf("port %d/%s", e.Port.HostPort, e.Port.ProtocolName())
+	if e.Rule != "" {
+		return fmt.Sprintf("%s of the host is taken: a NAT rule forwards it, in %s", port, e.Rule)
+	}
 	if e.Program != "" {
 		return fmt.Sprintf("%s of the host is taken: %s listens there", port, e.Program)
 	}

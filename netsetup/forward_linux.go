@@ -124,15 +124,15 @@ func (n *Network) active(b *backend) (bool, error) {
 	if b.name == "nft" {
 		return n.rules.HasChain(rules.IPv4, "filter", chainForward)
 	}
-	return n.legacyTable()
+	return n.legacyTable("filter")
 }
 
-// legacyTable reports whether legacy iptables has a filter table here.
-func (n *Network) legacyTable() (found bool, err error) {
+// legacyTable reports whether legacy iptables has the table here.
+func (n *Network) legacyTable(table string) (found bool, err error) {
 	err = n.inHost(func() error {
 		b, err := os.ReadFile("/proc/thread-self/net/ip_tables_names")
 		for name := range strings.Lines(string(b)) {
-			found = found || strings.TrimSpace(name) == "filter"
+			found = found || strings.TrimSpace(name) == table
 		}
 		if errors.Is(err, os.ErrNotExist) {
 			return nil // a kernel without legacy iptables
@@ -168,10 +168,10 @@ const (
 	iptEntryComefrom = 92 // comefrom and counters, which change by themselves, end the entry
 )
 
-// legacyFingerprint condenses the legacy filter table without its counters. It
+// legacyFingerprint condenses a legacy table without its counters. It
 // lets the watch notice a change without starting a program each second. Only
 // called where the table exists: asking for it would create it.
-func (n *Network) legacyFingerprint() (sum uint64, err error) {
+func (n *Network) legacyFingerprint(table string) (sum uint64, err error) {
 	err = n.inHost(func() error {
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 		if err != nil {
@@ -179,13 +179,13 @@ func (n *Network) legacyFingerprint() (sum uint64, err error) {
 		}
 		defer unix.Close(fd)
 		info := make([]byte, iptInfoLen)
-		copy(info, "filter")
+		copy(info, table)
 		if err := getsockopt(fd, iptGetInfo, info); err != nil {
 			return err
 		}
 		size := binary.NativeEndian.Uint32(info[iptInfoSize:])
 		entries := make([]byte, iptEntriesHeader+int(size))
-		copy(entries, "filter")
+		copy(entries, table)
 		binary.NativeEndian.PutUint32(entries[iptNameLen:], size)
 		if err := getsockopt(fd, iptGetEntries, entries); err != nil {
 			return err

@@ -82,6 +82,7 @@ type Network struct {
 	ports   atomic.Pointer[ports.Publisher] // nil: nobody has published anything yet
 	sources sourceFilter
 	moved   chan struct{} // Run is to call forgetMoved
+	nat     natCache
 
 	syncMu     sync.Mutex // guards the repair of bridge, sysctls, filter and forward rule
 	filter     *rules.Section

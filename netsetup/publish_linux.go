@@ -24,6 +24,9 @@ func (n *Network) Publish(ctx context.Context, o ipam.Owner, addr netip.Addr, li
 	if err := n.prepare(ctx); err != nil {
 		return err
 	}
+	if err := n.takenByRule(ctx, o, addr, list); err != nil {
+		return err
+	}
 	err := n.publisher().Publish(addr, list)
 	var held *ports.HeldError
 	if errors.As(err, &held) {

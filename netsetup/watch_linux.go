@@ -311,11 +311,11 @@ func (w *watch) rules(ctx context.Context) error {
 
 // legacyChanged reports whether legacy iptables' filter table has changed.
 func (n *Network) legacyChanged() (bool, error) {
-	exists, err := n.legacyTable()
+	exists, err := n.legacyTable("filter")
 	if err != nil || !exists {
 		return false, err
 	}
-	sum, err := n.legacyFingerprint()
+	sum, err := n.legacyFingerprint("filter")
 	changed := err == nil && sum != n.legacySeen
 	n.legacySeen = sum
 	return changed, err

@@ -68,6 +68,8 @@ type Ruleset struct {
 	Chains []*Chain
 	// Doubts say what could not be read.
 	Doubts []string
+	// Partial are the tables of iptables-nft that have chains which only nft can list.
+	Partial []string
 }
 
 // Chain is a chain of rules; one with a Hook is where packets come in.
@@ -85,6 +87,7 @@ type Chain struct {
 	Rules   []Rule
 
 	sets map[string][]value
+	maps map[string][]entry
 }
 
 // Rule is one rule.
@@ -94,6 +97,7 @@ type Rule struct {
 	matches []match
 	// vmap, if there is one, decides by the value of one key.
 	vmap    []branch
+	lookup  *lookup // of a vmap, also a named one, or of a translation
 	verdict verdict
 }
 
@@ -104,8 +108,8 @@ type branch struct {
 
 // verdict of a rule.
 type verdict struct {
-	kind   string // accept, drop, reject, return, jump, goto, masquerade, snat, "": goes on
-	target string
+	kind   string // accept, drop, reject, return, jump, goto, masquerade, snat, dnat, redirect, "": goes on
+	target string // a chain, or the address of dnat
 }
 
 // match is one condition.
@@ -118,13 +122,19 @@ type match struct {
 	// protocol is what the packet must be for the rule to look at it: ip, ip6, arp
 	// or "", anything.
 	protocol string
+	// parts are those of a concatenation, which has no key.
+	parts []match
 }
+
+// keyDestinationSet is the key of a match of the destination against an ipset.
+const keyDestinationSet = "ipset dst"
 
 // value is a word, an address or a block, of which the one that is set counts.
 type value struct {
 	word   string
 	block  netip.Prefix
 	lo, hi netip.Addr
+	parts  *[]value // of a concatenation
 }
 
 // outcome of comparing a packet with a match.
@@ -141,6 +151,18 @@ const (
 func (r *Ruleset) Append(other Ruleset) {
 	r.Chains = append(r.Chains, other.Chains...)
 	r.Doubts = append(r.Doubts, other.Doubts...)
+	r.Partial = append(r.Partial, other.Partial...)
+}
+
+// AppendSaved adds what iptables lists to what nft lists. Of a chain that both list, packets meet
+// the one of iptables, which shows its extensions.
+func (r *Ruleset) AppendSaved(saved Ruleset) {
+	for _, c := range r.Chains {
+		if saved.chain(&Chain{Program: "iptables-nft", Family: c.Family, Table: c.Table}, c.Name) != nil {
+			c.Hook = ""
+		}
+	}
+	r.Append(saved)
 }
 
 // at returns the chains of a hook in the order in which packets meet them.
@@ -308,7 +330,7 @@ func (p Packet) field(key string) (value, bool) {
 		}
 		return word("none")
 	case "dst type":
-		if p.Out == "" {
+		if p.Out == "" || p.Out == "lo" {
 			return word("local")
 		}
 		return word("unicast")

@@ -20,6 +20,10 @@ func ParseIptables(program, text string) Ruleset {
 			if strings.Contains(line, "is incompatible") {
 				out.Doubts = append(out.Doubts, program+": "+strings.TrimLeft(line, "# "))
 			}
+			if rest, ok := strings.CutPrefix(line, "# Table `"); ok && strings.Contains(rest, "incompatible base-chains") {
+				name, _, _ := strings.Cut(rest, "'")
+				out.Partial = append(out.Partial, name)
+			}
 		case line[0] == '*':
 			table = line[1:]
 		case line[0] == ':':
@@ -48,10 +52,12 @@ func ParseIptables(program, text string) Ruleset {
 // iptablesTarget is what a target does with a packet, "" for what lets it go on.
 func iptablesTarget(name string) verdict {
 	switch name {
-	case "ACCEPT", "DROP", "REJECT", "RETURN", "MASQUERADE", "SNAT":
+	case "ACCEPT", "DROP", "REJECT", "RETURN", "MASQUERADE", "SNAT", "DNAT", "REDIRECT":
 		return verdict{kind: strings.ToLower(name)}
+	case "NETMAP":
+		return verdict{kind: "dnat"}
 	case "LOG", "NFLOG", "MARK", "CONNMARK", "CT", "NOTRACK", "TCPMSS", "CHECKSUM", "TRACE", "TOS", "DSCP", "CLASSIFY", "SET", "ULOG",
-		"DNAT", "REDIRECT", "NETMAP", "TTL", "SECMARK", "CONNSECMARK", "AUDIT", "TEE", "":
+		"TTL", "SECMARK", "CONNSECMARK", "AUDIT", "TEE", "":
 		return verdict{}
 	}
 	return verdict{kind: "jump", target: name}
@@ -89,6 +95,13 @@ func iptablesRule(spec string) Rule {
 		case "-s", "-d":
 			key := map[string]string{"-s": "ip saddr", "-d": "ip daddr"}[words[i]]
 			r.matches = append(r.matches, match{key: key, negate: negate, values: []value{valueOf(v)}})
+		case "--src-range", "--dst-range":
+			key := map[string]string{"--src-range": "ip saddr", "--dst-range": "ip daddr"}[words[i]]
+			r.matches = append(r.matches, match{key: key, negate: negate, values: []value{valueOf(v)}})
+		case "--match-set":
+			if strings.HasPrefix(next(i+1), "dst") {
+				r.matches = append(r.matches, match{key: keyDestinationSet, negate: negate})
+			}
 		case "-p":
 			r.matches = append(r.matches, match{key: "l4proto", part: true, negate: negate, values: []value{{word: v}}})
 		case "--dport", "--dports":
@@ -121,6 +134,9 @@ func iptablesRule(spec string) Rule {
 			r.matches = append(r.matches, match{})
 		case "-j":
 			r.verdict = iptablesTarget(v)
+			if next(i+1) == "--to-destination" {
+				r.verdict.target, _, _ = strings.Cut(next(i+2), ":")
+			}
 			return r
 		case "-g":
 			r.verdict = verdict{kind: "goto", target: v}
@@ -137,7 +153,7 @@ func iptablesRule(spec string) Rule {
 func (r *Rule) extension(name string) {
 	switch {
 	case name == "comment" || name == "conntrack" || name == "state" || name == "addrtype":
-	case name == "tcp" || name == "udp" || name == "multiport": // their options follow
+	case name == "tcp" || name == "udp" || name == "multiport" || name == "iprange": // their options follow
 	case slices.Contains(partial, name):
 		r.matches = append(r.matches, match{part: true})
 	default:

@@ -33,7 +33,15 @@ func ParseNFT(data []byte, text string, skip func(family, table string) bool) (R
 	var out Ruleset
 	shown, devices := ruleTexts(text)
 	sets := map[string]map[string][]value{}
+	maps := map[string]map[string][]entry{}
 	for _, o := range doc.Nftables {
+		if m := o.Map; m != nil && !skip(m.Family, m.Table) {
+			key := m.Family + " " + m.Table
+			if maps[key] == nil {
+				maps[key] = map[string][]entry{}
+			}
+			maps[key][m.Name] = entriesOf(m.Elem)
+		}
 		if s := o.Set; s != nil && !skip(s.Family, s.Table) {
 			key := s.Family + " " + s.Table
 			if sets[key] == nil {
@@ -46,7 +54,7 @@ func ParseNFT(data []byte, text string, skip func(family, table string) bool) (R
 		if c := o.Chain; c != nil && !skip(c.Family, c.Table) && !isWall(c) {
 			out.Chains = append(out.Chains, &Chain{
 				Program: "nft", Family: c.Family, Table: c.Table, Name: c.Name, Type: c.Type, Hook: c.Hook, Prio: c.Prio, Policy: c.Policy,
-				Devices: c.devices(devices), sets: sets[c.Family+" "+c.Table],
+				Devices: c.devices(devices), sets: sets[c.Family+" "+c.Table], maps: maps[c.Family+" "+c.Table],
 			})
 		}
 	}
@@ -135,7 +143,9 @@ func (r *Rule) statement(name string, body json.RawMessage) {
 		_ = json.Unmarshal(body, &t) // without a target there is no such chain
 		r.verdict = verdict{kind: name, target: t.Target}
 	case "vmap":
-		r.vmap = nftVmap(body)
+		r.vmap, r.lookup = nftVmap(body), nftLookup(body)
+	case "dnat", "redirect":
+		r.nat(name, body)
 	case "limit", "quota", "connlimit", "ct count":
 		r.matches = append(r.matches, match{part: true})
 	case "xt":
@@ -198,6 +208,10 @@ func nftMatch(body json.RawMessage) match {
 	out := keyed(m.Left)
 	out.negate = m.Op == "!="
 	if m.Op != "==" && m.Op != "!=" && m.Op != "in" {
+		if ports, ok := portRange(m.Op, m.Right); ok && out.selectsPort() {
+			out.values = []value{ports}
+			return out
+		}
 		if out.part { // of some packets it is true either way
 			return match{part: true, protocol: out.protocol}
 		}
@@ -218,6 +232,7 @@ func keyed(left json.RawMessage) match {
 			Flags  json.RawMessage // a word or several
 		}
 		Numgen json.RawMessage
+		Concat []json.RawMessage
 		And    []json.RawMessage `json:"&"`
 	}
 	if json.Unmarshal(left, &e) != nil {
@@ -234,6 +249,12 @@ func keyed(left json.RawMessage) match {
 		return match{key: "ct original dport", part: true}
 	case e.Fib != nil && e.Fib.Result == "type":
 		return match{key: map[string]string{"daddr": "dst type", "saddr": "src type"}[strings.Trim(string(e.Fib.Flags), "[\" ]")]}
+	case e.Concat != nil:
+		var m match
+		for _, part := range e.Concat {
+			m.parts = append(m.parts, keyed(part))
+		}
+		return m
 	case e.Numgen != nil:
 		return match{part: true}
 	case len(e.And) > 0 && keyed(e.And[0]).part:
@@ -317,8 +338,9 @@ func valuesOf(raw json.RawMessage) []value {
 			Addr string
 			Len  int
 		}
-		Range []json.RawMessage
-		Elem  *struct{ Val json.RawMessage }
+		Range  []json.RawMessage
+		Concat json.RawMessage
+		Elem   *struct{ Val json.RawMessage }
 	}
 	if json.Unmarshal(raw, &e) != nil {
 		return nil
@@ -326,6 +348,8 @@ func valuesOf(raw json.RawMessage) []value {
 	switch {
 	case e.Set != nil:
 		return valuesOf(e.Set)
+	case e.Concat != nil:
+		return []value{{parts: new(valuesOf(e.Concat))}}
 	case e.Elem != nil:
 		return valuesOf(e.Elem.Val)
 	case e.Prefix != nil:

@@ -7,14 +7,18 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TakenError is returned when somebody else has a port. Exactly one of Owner and Program is set.
+// TakenError is returned when somebody else has a port. Exactly one of Owner, Program and Rule is set.
 type TakenError struct {
 	Port    Port       // the wanted one
 	Owner   ipam.Owner // the container that publishes it
 	Program string     // what listens there on the host, such as "nginx (pid 12)" or "the agent"
+	Rule    string     // another program's NAT rule for the port, with its chain
 }
 
 func (e *TakenError) Error() string {
+	if e.Rule != "" {
+		return fmt.Sprintf("port %s cannot be published: a NAT rule forwards it, in %s", e.Port, e.Rule)
+	}
 	if e.Program != "" {
 		return fmt.Sprintf("port %s cannot be published: %s listens there", e.Port, e.Program)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/cause"
@@ -40,6 +41,7 @@ func (j *judgement) published() {
 	for _, p := range j.f.Published {
 		j.exposed(p)
 		j.reaches(p)
+		j.translated(p)
 	}
 	for _, s := range j.f.Shadowed {
 		program := s.Program
@@ -48,6 +50,22 @@ func (j *judgement) published() {
 		}
 		j.warn(cause.PortShadowed, s.Who, fmt.Sprintf("%s listens at port %d, which leads to container %s: nobody reaches the program there", program, s.Port, s.Who),
 			fmt.Sprintf("stop it, or publish another port of the host, such as %d:%d", s.Port+10000, s.Container))
+	}
+}
+
+// translated warns of another program's NAT rule for a published port. The agent refuses such a
+// port, so the rule came later.
+func (j *judgement) translated(p Published) {
+	h, links := j.f.uplinkHost()
+	namespace, id, _ := strings.Cut(p.Who, "/")
+	port := p.Port
+	for range p.Count {
+		if d, found := h.ForeignDNAT(j.f.Filters, links, port, firewall.Container{Addr: p.Address, Namespace: namespace, ID: id}); found {
+			j.warn(cause.PortShadowed, p.Who, fmt.Sprintf("another program's NAT rule also forwards port %d/%s of container %s, and only one of them gets the clients: %s", port.HostPort, port.ProtocolName(), p.Who, d),
+				"remove that rule or its container, or publish another port of the host")
+			return
+		}
+		port.HostPort++
 	}
 }
 

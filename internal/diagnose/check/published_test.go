@@ -36,6 +36,7 @@ func corp(more string) func(*Facts) {
 
 func TestJudgePublished(t *testing.T) {
 	t.Parallel()
+	const natRule = "*nat\n:PREROUTING ACCEPT [0:0]\n-A PREROUTING -p tcp -m tcp --dport 8000 -j DNAT --to-destination "
 	const forwardDrops = "*filter\n:FORWARD DROP [0:0]\n-A FORWARD -s 172.16.0.0/12 -j ACCEPT\n"
 	for name, tt := range map[string]struct {
 		ports  string
@@ -58,6 +59,8 @@ func TestJudgePublished(t *testing.T) {
 		"iptables and the agent":    {"8080:80", iptablesRules(forwardDrops + "-A FORWARD -d 172.16.0.0/12 -j ACCEPT\nCOMMIT\n"), nil, ""},
 		"one port is accepted":      {"8080:80", iptablesRules(forwardDrops + "-A FORWARD -p tcp -m tcp --dport 80 -j ACCEPT\nCOMMIT\n"), nil, ""},
 		"the host's port is, which": {"8080:80", iptablesRules(forwardDrops + "-A FORWARD -p tcp -m tcp --dport 8080 -j ACCEPT\nCOMMIT\n"), []string{cause.PortDropped}, ""},
+		"a later rule":              {"7999-8001:7999-8001", iptablesRules(natRule + "10.4.0.2:80\nCOMMIT\n"), []string{cause.PortShadowed}, "remove that rule"},
+		"a rule for the container":  {"8000:80", iptablesRules(natRule + "172.16.0.2:80\nCOMMIT\n"), nil, ""},
 		"a program": {"8080:80", func(f *Facts) { f.Shadowed = []Shadowed{{f.Published[0], 8080, "nginx (pid 12)"}} },
 			[]string{cause.PortShadowed}, "18080:80"},
 	} {

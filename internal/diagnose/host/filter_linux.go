@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"os"
+	"slices"
 
 	"stellar.io/stellar/internal/firewall"
 )
@@ -42,9 +43,11 @@ func Filters(ctx context.Context, ns int) (rules firewall.Ruleset, err error) {
 	}
 	text, e := Run(ctx, ns, "nft", "-a", "list", "ruleset")
 	problem(e) // the rules are shown as JSON
-	rules, e = firewall.ParseNFT(data, string(text), func(family, table string) bool { return family == "ip" && managed[table] })
+	rules, e = firewall.ParseNFT(data, string(text), func(family, table string) bool {
+		return family == "ip" && managed[table] && !slices.Contains(saved.Partial, table)
+	})
 	problem(e)
-	rules.Append(saved)
+	rules.AppendSaved(saved)
 	return rules, err
 }
 

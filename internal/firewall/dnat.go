@@ -1,0 +1,208 @@
+package firewall
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// remoteHost stands for an address that this host does not have (RFC 2544).
+var remoteHost = netip.MustParseAddr("198.18.77.77")
+
+// Call is a new connection to a port of the host.
+type Call struct {
+	In       string // the interface on which it arrives; "": a program of the host makes it
+	Addr     netip.Addr
+	Protocol string // tcp or udp
+	Port     uint16
+}
+
+// Container identifies the rules that another program has written for the same container.
+type Container struct {
+	Addr          netip.Addr
+	Namespace, ID string
+}
+
+// DNAT is a rule that changes the destination of connections.
+type DNAT struct {
+	Where string
+	Rule  string
+}
+
+func (d DNAT) String() string { return d.Where + " (" + d.Rule + ")" }
+
+// ForeignDNAT returns another program's DNAT or REDIRECT rule that takes the call, at least for
+// some clients. These rules do not count: Stellar's own; those that lead to the container or name
+// it in a comment; those that intercept the host's outgoing connections to any address; and
+// those that name no port, unless they certainly send everything to another machine.
+func (r Ruleset) ForeignDNAT(call Call, own Container) (DNAT, bool) {
+	p := Packet{In: call.In, Dst: call.Addr, Protocol: call.Protocol, Port: call.Port}
+	hook := "prerouting"
+	if call.In == "" {
+		hook, p.Out = "output", "lo"
+	}
+	found := r.dnats(hook, p, own)
+	if len(found) > 0 && call.In == "" {
+		p.Out, p.Dst = "remote", remoteHost
+		outgoing := r.dnats(hook, p, own)
+		found = slices.DeleteFunc(found, func(d DNAT) bool { return slices.Contains(outgoing, d) })
+	}
+	if len(found) == 0 {
+		return DNAT{}, false
+	}
+	return found[0], true
+}
+
+// OwnTable reports whether Stellar writes the nftables table of this name.
+func OwnTable(name string) bool {
+	return name == "stellar" || name == "stellar-ports" || name == "stellar-networks"
+}
+
+func (r Ruleset) dnats(hook string, p Packet, own Container) []DNAT {
+	w := natWalk{walk: walk{rules: r, packet: p}, own: own}
+	for _, c := range r.at(Hook{Family: "ip", Name: hook}, p) {
+		if c.Type == "nat" && !OwnTable(c.Table) {
+			w.visit(c, natPath{certain: true})
+		}
+	}
+	return w.dnats
+}
+
+// natWalk follows a packet through NAT chains, into every branch that it may take.
+type natWalk struct {
+	walk
+	own   Container
+	dnats []DNAT
+}
+
+// natPath describes the rules that have led to a point.
+type natPath struct {
+	certain bool // all packets of the kind pass them
+	port    bool // one has selected the port
+	own     bool // one names the container
+}
+
+// visit walks a chain and reports whether the packet certainly gets its verdict there.
+func (w *natWalk) visit(c *Chain, path natPath) (done bool) {
+	w.depth++
+	defer func() { w.depth-- }()
+	if w.depth > 16 { // the kernel allows no more
+		return false
+	}
+	sure := true // no earlier rule may have returned
+	for i := range c.Rules {
+		if w.steps++; w.steps > maxSteps {
+			return false
+		}
+		r := &c.Rules[i]
+		v, how, port := w.evaluate(c, r)
+		if how == no || v.kind == "" {
+			continue
+		}
+		next := natPath{certain: path.certain && how == yes, port: path.port || port, own: path.own || w.own.namedIn(r.Text)}
+		ends := true
+		switch v.kind {
+		case "return":
+			if how == yes {
+				return false
+			}
+			sure = false
+		case "jump", "goto":
+			target := w.rules.chain(c, v.target)
+			if ends = target != nil && w.visit(target, next); !ends && v.kind == "goto" && how == yes {
+				return false
+			}
+		case "dnat", "redirect":
+			own := next.own || w.own.Addr.IsValid() && v.target == w.own.Addr.String()
+			if !own && (next.port || next.certain && v.kind == "dnat") {
+				w.dnats = append(w.dnats, DNAT{Where: c.where(), Rule: r.Text})
+			}
+		}
+		if ends && how == yes {
+			return sure
+		}
+	}
+	return false
+}
+
+// evaluate returns what a rule does with the packet, how sure that is, and whether the rule
+// selects the packet by its port.
+func (w *natWalk) evaluate(c *Chain, r *Rule) (v verdict, how outcome, port bool) {
+	how = yes
+	for _, m := range r.matches {
+		if how = min(how, w.test(c, m)); how == no {
+			return verdict{}, no, false
+		}
+		port = port || m.selectsPort()
+	}
+	if r.lookup == nil {
+		return r.verdict, how, port
+	}
+	entries := r.lookup.entries
+	if r.lookup.name != "" {
+		entries = c.maps[r.lookup.name]
+	}
+	for _, e := range entries {
+		m := r.lookup.key
+		m.values = e.keys
+		if hit := w.test(c, m); hit != no {
+			if v = e.verdict; r.verdict.kind != "" {
+				v.kind = r.verdict.kind // the map holds addresses or ports
+			}
+			return v, min(how, hit), port || m.selectsPort()
+		}
+	}
+	return verdict{}, no, false
+}
+
+// test is walk.one, which it extends to concatenations.
+func (w *natWalk) test(c *Chain, m match) outcome {
+	switch {
+	case m.key == keyDestinationSet && !m.negate:
+		return no // its members are not listed, and usually other hosts or services
+	case strings.HasSuffix(m.key, " dport") && m.key != "th dport" && m.key != w.packet.Protocol+" dport":
+		return no
+	case m.parts == nil:
+		return w.one(c, m)
+	}
+	best := no
+	for _, v := range m.values {
+		candidates := []value{v}
+		if name, ok := strings.CutPrefix(v.word, "@"); ok {
+			candidates = c.sets[name]
+		}
+		for _, v := range candidates {
+			if v.parts == nil || len(*v.parts) != len(m.parts) {
+				continue
+			}
+			how := yes
+			for i, part := range m.parts {
+				part.values = (*v.parts)[i : i+1]
+				how = min(how, w.test(c, part))
+			}
+			best = max(best, how)
+		}
+	}
+	switch {
+	case m.negate && best == yes:
+		return no
+	case m.negate && best == no:
+		return yes
+	}
+	return best
+}
+
+func (m match) selectsPort() bool {
+	return !m.negate && (strings.HasSuffix(m.key, " dport") || slices.ContainsFunc(m.parts, match.selectsPort))
+}
+
+// namedIn reports whether a rule's comment has the container's ID as CNI plugins write it:
+// NAMESPACE-ID, or an ID that is too long to be a word.
+func (c Container) namedIn(rule string) bool {
+	const minBareID = 32
+	if c.ID == "" || !strings.Contains(rule, c.ID) {
+		return false
+	}
+	words := strings.FieldsFunc(rule, func(r rune) bool { return strings.ContainsRune(` "\:,`, r) })
+	return slices.Contains(words, c.Namespace+"-"+c.ID) || len(c.ID) >= minBareID && slices.Contains(words, c.ID)
+}

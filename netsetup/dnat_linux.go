@@ -1,0 +1,148 @@
+package netsetup
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"os"
+	"os/exec"
+	"slices"
+
+	"sync"
+
+	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/ipam"
+)
+
+// natCache holds other programs' NAT rules until somebody changes a rule.
+type natCache struct {
+	mu      sync.Mutex // guards all fields, and makes concurrent attaches share one reading
+	valid   bool
+	version natVersion
+	rules   firewall.Ruleset
+	warned  string // the last failure that was logged
+}
+
+// natVersion changes whenever another program's NAT rules may have.
+type natVersion struct {
+	nft       uint32 // rules.Keeper.Others
+	hasLegacy bool
+	legacy    uint64 // fingerprint of the legacy nat table
+}
+
+// takenByRule returns a *publish.TakenError if another program translates one of the ports. Those
+// that addr publishes already are not tested: a rule that came later takes nothing away.
+func (n *Network) takenByRule(ctx context.Context, o ipam.Owner, addr netip.Addr, list []publish.Port) error {
+	if len(list) == 0 {
+		return nil
+	}
+	have := n.publisher().Ports(addr)
+	added := slices.DeleteFunc(slices.Clone(list), func(p publish.Port) bool {
+		return slices.ContainsFunc(have, func(q publish.Port) bool { return q.Overlaps(p) && (!q.Host.IsValid() || q.Host == p.Host) })
+	})
+	if len(added) == 0 {
+		return nil
+	}
+	foreign, err := n.foreignNAT(ctx)
+	if err != nil || len(foreign.Chains) == 0 {
+		return err
+	}
+	if n.observed.Load() == nil {
+		if err := n.syncFilter(ctx); err != nil {
+			return err
+		}
+	}
+	h := n.observed.Load()
+	for _, p := range added {
+		if d, found := h.ForeignDNAT(foreign, h.uplinks, p, firewall.Container{Addr: addr, Namespace: o.Namespace, ID: o.ID}); found {
+			return &publish.TakenError{Port: p, Rule: d.String()}
+		}
+	}
+	return nil
+}
+
+// foreignNAT returns other programs' NAT rules. It runs a program only if there are such rules
+// and any rule has changed. Rules that cannot be listed are logged and left out, or a missing
+// nft(8) would close all ports.
+func (n *Network) foreignNAT(ctx context.Context) (firewall.Ruleset, error) {
+	c := &n.nat
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	version, err := n.natVersion()
+	if err != nil || c.valid && version == c.version {
+		return c.rules, err
+	}
+	tables, err := n.rules.DNATTables()
+	if err != nil {
+		return firewall.Ruleset{}, err
+	}
+	listCtx, cancel := context.WithTimeout(ctx, iptablesTimeout)
+	defer cancel()
+	c.rules, c.version, c.valid = firewall.Ruleset{}, version, true
+	var errs []error
+	add := func(r firewall.Ruleset, err error) {
+		c.rules.Append(r)
+		errs = append(errs, err)
+		c.valid = c.valid && (err == nil || errors.Is(err, exec.ErrNotFound) || errors.Is(err, os.ErrNotExist))
+	}
+	for _, t := range tables {
+		if !firewall.OwnTable(t.Name) {
+			add(n.listNFT(listCtx, t))
+		}
+	}
+	if version.hasLegacy {
+		add(n.listIptablesNAT(listCtx, "legacy"))
+	}
+	if err := errors.Join(errs...); err != nil && ctx.Err() == nil && err.Error() != c.warned {
+		c.warned = err.Error()
+		n.log.Warn("cannot list other programs' NAT rules; their ports are not seen as taken", "err", err)
+	}
+	return c.rules, ctx.Err()
+}
+
+func (n *Network) natVersion() (v natVersion, err error) {
+	if v.nft, err = n.rules.Others(); err != nil {
+		return v, err
+	}
+	if v.hasLegacy, err = n.legacyTable("nat"); err != nil || !v.hasLegacy {
+		return v, err
+	}
+	v.legacy, err = n.legacyFingerprint("nat")
+	return v, err
+}
+
+// listNFT reads one nftables table. Only iptables can list the extensions in its own table, and
+// only nft the chains that somebody added to that table by hand.
+func (n *Network) listNFT(ctx context.Context, t rules.TableName) (firewall.Ruleset, error) {
+	var saved firewall.Ruleset
+	if t == (rules.TableName{Family: "ip", Name: "nat"}) {
+		var err error
+		if saved, err = n.listIptablesNAT(ctx, "nft"); err == nil && len(saved.Chains) > 0 && len(saved.Doubts)+len(saved.Partial) == 0 {
+			return saved, nil
+		}
+	}
+	nft, err := lookPath("nft")
+	if err != nil {
+		return saved, err
+	}
+	data, err := n.iptables(ctx, "", nft, "-j", "list", "table", t.Family, t.Name)
+	if err != nil {
+		return saved, err
+	}
+	text, _ := n.iptables(ctx, "", nft, "-a", "list", "table", t.Family, t.Name) // without it, rules are shown as JSON
+	listed, err := firewall.ParseNFT([]byte(data), text, nil)
+	listed.AppendSaved(saved)
+	return listed, err
+}
+
+func (n *Network) listIptablesNAT(ctx context.Context, backendName string) (firewall.Ruleset, error) {
+	program := "iptables-" + backendName
+	save, err := lookPath(program + "-save")
+	if err != nil {
+		return firewall.Ruleset{}, err
+	}
+	text, err := n.iptables(ctx, "", save, "-t", "nat")
+	return firewall.ParseIptables(program, text), err
+}
