@@ -13,7 +13,7 @@ import (
 // that we switched on, the nftables tables. It goes on past failures and may be
 // repeated. Containers lose their network. It needs no subnet; Run must not run.
 func (n *Network) Cleanup(ctx context.Context) error {
-	err := errors.Join(n.cleanLinks(ctx), n.guard.remove(), n.BlockPlainFrom(nil), n.publisher().Remove(), n.cleanForwarding(ctx), n.forward(ctx, true))
+	err := errors.Join(n.cleanLinks(ctx), n.guard.remove(), n.BlockPlainFrom(nil), n.publisher().Remove(), n.forgetMoved(ctx), n.cleanForwarding(ctx), n.forward(ctx, true))
 	if err != nil {
 		return fmt.Errorf("clean up host network: %w", err)
 	}

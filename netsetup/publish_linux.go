@@ -78,6 +78,10 @@ func (n *Network) publisher() *ports.Publisher {
 	}
 	c := ports.Config{
 		Keeper: n.rules, Gateway: n.cfg.Gateway, Group: group(linkGroup), InHost: n.inHost, FD: int(n.hostNS()),
+		IsContainer: func(a netip.Addr) bool {
+			other, _ := n.realms.Load().of(a)
+			return n.cfg.Subnet.Contains(a) || other.Subnet.Contains(a)
+		},
 		Repaired: func() { n.repaired("filter", "tables "+ports.TableName) },
 		Moved: func() {
 			select {

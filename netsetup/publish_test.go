@@ -396,6 +396,38 @@ func TestRepublishedByTheDead(t *testing.T) {
 	}
 }
 
+// TestWithdrawnByTheDead: a port that the agent withdrew just before it died leads nowhere.
+func TestWithdrawnByTheDead(t *testing.T) {
+	t.Parallel()
+	b := newBed(t).ensure()
+	c := b.publishes("172.16.0.10", ":80", udp(53, 80))
+	client := b.talker()
+	wait.Until(t, "the container answers", func() error { return c.led(client) })
+	if err := b.n.Publish(t.Context(), c.spec.Owner, c.spec.Addr, nil); err != nil {
+		t.Fatal(err)
+	}
+	b.n = b.network()
+	if err := b.ensure().n.forgetMoved(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.host.Do(func() error {
+		conn, err := nlx.Dial(netns.None(), unix.NETLINK_NETFILTER)
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		flows, err := conn.Flows()
+		for _, f := range flows {
+			if f.ReplySrc.Addr() == c.spec.Addr {
+				t.Errorf("a flow still leads to the container: %+v", f)
+			}
+		}
+		return err
+	}); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // TestOthersAnswers: to publish port 53 ends no question that a container has asked elsewhere.
 func TestOthersAnswers(t *testing.T) {
 	t.Parallel()

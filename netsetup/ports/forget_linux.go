@@ -32,27 +32,36 @@ func (p *Publisher) noteMoved(ports []publish.Port) {
 // After an error the next call tries again.
 func (p *Publisher) Forget() error {
 	p.mu.Lock()
-	moved := p.moved
-	if len(moved) == 0 {
+	moved, sweep := p.moved, p.sweep
+	if len(moved) == 0 && !sweep {
 		p.mu.Unlock()
 		return nil
 	}
-	p.moved = map[uint16]bool{}
+	p.moved, p.sweep = map[uint16]bool{}, false
+	if sweep {
+		for at := range p.table.byPlace {
+			if at.protocol == unix.IPPROTO_UDP {
+				moved[at.port] = true
+			}
+		}
+	}
 	now := p.table.only(unix.IPPROTO_UDP, moved)
 	p.mu.Unlock()
 
-	err := p.forget(slices.Collect(maps.Keys(moved)), now)
+	err := p.forget(moved, sweep, now)
 	if err != nil {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		maps.Copy(p.moved, moved)
+		p.sweep = p.sweep || sweep
 	}
 	return err
 }
 
-// forget deletes connections to these ports of the host that go elsewhere than now says. Others'
-// stay: a question to a DNS server elsewhere is for the same port as 53:53/udp.
-func (p *Publisher) forget(ports []uint16, now *table) error {
+// forget deletes connections to these ports of the host that go elsewhere than now says; with
+// sweep also those to any other port that still lead to a container. Others' stay: a question to
+// a DNS server elsewhere is for the same port as 53:53/udp.
+func (p *Publisher) forget(ports map[uint16]bool, sweep bool, now *table) error {
 	own := map[netip.Addr]bool{}
 	err := p.cfg.InHost(func() error {
 		addrs, err := net.InterfaceAddrs()
@@ -71,8 +80,15 @@ func (p *Publisher) forget(ports []uint16, now *table) error {
 		return err
 	}
 	defer c.Close()
-	_, err = c.DeleteFlowsTo(unix.IPPROTO_UDP, ports, func(f nlx.Flow) bool {
-		return own[f.Dst.Addr()] && f.ReplySrc != now.leads(unix.IPPROTO_UDP, f.Src.Addr(), f.Dst, own[f.Src.Addr()])
+	stale := func(f nlx.Flow) bool {
+		return (own[f.Dst.Addr()] || f.Dst.Addr().IsLoopback()) && f.ReplySrc != now.leads(unix.IPPROTO_UDP, f.Src.Addr(), f.Dst, own[f.Src.Addr()])
+	}
+	if !sweep {
+		_, err = c.DeleteFlowsTo(unix.IPPROTO_UDP, slices.Collect(maps.Keys(ports)), stale)
+		return err
+	}
+	_, err = c.DeleteFlowsIf(func(f nlx.Flow) bool {
+		return f.Protocol == unix.IPPROTO_UDP && stale(f) && (ports[f.Dst.Port()] || p.cfg.IsContainer != nil && p.cfg.IsContainer(f.ReplySrc.Addr()))
 	})
 	return err
 }

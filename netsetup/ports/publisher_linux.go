@@ -1,6 +1,7 @@
 package ports
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -35,6 +36,8 @@ type Publisher struct {
 	written bool       // the tables are there
 	// moved are ports for datagrams that may have led elsewhere before.
 	moved map[uint16]bool
+	// sweep: any port may have, since an earlier process may have died before it called Forget.
+	sweep bool
 }
 
 // New changes nothing.
@@ -52,11 +55,10 @@ func (p *Publisher) load() error {
 		return err
 	}
 	p.table = tableOf(have)
+	p.sweep = true
+	p.cfg.Moved()
 	if len(p.table.byAddr) == 0 {
 		return p.section.Remove() // and keeps those of a saved ruleset away
-	}
-	for _, ports := range p.table.byAddr {
-		p.noteMoved(ports) // it may have died before it called Forget
 	}
 	return p.write()
 }
@@ -181,10 +183,14 @@ func (p *Publisher) Publishers() []netip.Addr {
 	return slices.Collect(maps.Keys(p.table.byAddr))
 }
 
-// Remove publishes nothing any more.
+// Remove publishes nothing any more. Datagrams may go where their ports led until Forget is called.
 func (p *Publisher) Remove() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	have, err := p.section.Elements()
+	for _, ports := range tableOf(have).byAddr {
+		p.noteMoved(ports)
+	}
 	p.table, p.written = newTable(), false
-	return p.section.Remove()
+	return errors.Join(err, p.section.Remove())
 }

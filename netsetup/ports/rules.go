@@ -104,6 +104,8 @@ type Config struct {
 	Group []byte
 	// BridgeMAC is that of the bridge that the containers are on; nil: there is none.
 	BridgeMAC net.HardwareAddr
+	// IsContainer reports whether an address is in one of this node's subnets. Nil: none is.
+	IsContainer func(netip.Addr) bool
 	// InHost runs fn in the host's network namespace.
 	InHost func(fn func() error) error
 	// FD is a descriptor of that namespace, -1 the process's own.
