@@ -91,8 +91,9 @@ func readyNow(cl *client.Client, seen *api.StatusReport) condition {
 		if seen != nil {
 			*seen = r
 		}
-		// A peer that is cut off, or switched off, does not keep this node from being ready.
-		r.Checks = slices.DeleteFunc(slices.Clone(r.Checks), func(c api.Check) bool { return c.Name == api.CheckEncryption })
+		if seen == nil { // a peer that is cut off makes the report unhealthy, but the node is ready
+			r.Checks = slices.DeleteFunc(r.Checks, func(c api.Check) bool { return c.Name == api.CheckEncryption })
+		}
 		if bad := notOK(r, api.Err); bad != "" {
 			return notYet{bad}
 		}

@@ -32,6 +32,7 @@ type known struct {
 	now      time.Time
 
 	encrypt    bool
+	keyless    bool                // the state lacks this node's key
 	overdue    map[string]peerPath // peers for which the grace period of encrypt has ended
 	enforceErr error               // why plain packets are not blocked
 	saveErr    error               // why the applied paths are not on disk
@@ -43,7 +44,8 @@ func (w *Ways) Findings(peers []routes.Peer) []cause.Finding {
 	k := known{port: w.cfg.Tunnel.Port, lack: w.lack, now: time.Now()}
 	w.cluster.View(func(s *ipam.State) {
 		m, _ := s.Node(w.cfg.Self)
-		k.self = m.Name
+		f, _ := s.Facts(w.cfg.Self)
+		k.self, k.keyless = m.Name, f.Key == [32]byte{}
 	})
 	k.peers = slices.Clone(peers)
 	for i := range k.peers {
@@ -97,7 +99,14 @@ func (k known) tunnels() (out []cause.Finding) {
 			continue
 		}
 		seen[p.Node] = true
+		_, overdue := k.overdue[p.Node]
 		switch {
+		case k.encrypt && p.Path == routes.NoPath && k.lack == nil && k.keyless:
+			return []cause.Finding{{
+				Code: cause.TunnelKey, Subject: k.self, Message: "the other nodes do not have this node's tunnel key yet",
+				Mend: "stellar status; the key needs a leader, and must not be a copy of another node's",
+			}}
+		case k.encrypt && p.Path == routes.NoPath && k.lack == nil && !overdue: // it has just joined
 		case p.Path == routes.NoPath && p.Why == routes.WhyNoRelay:
 			out = append(out, cause.Finding{
 				Code: cause.NoRelay, Subject: p.Node, Message: fmt.Sprintf("neither this node nor %s can be called, and no node is there to relay", p.Node),

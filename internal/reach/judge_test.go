@@ -47,6 +47,9 @@ func TestJudge(t *testing.T) {
 		{name: "interface of another kind", in: known{peers: []routes.Peer{tunnelled}, trouble: errors.New("interface stellar-wg is no WireGuard device")}, want: "wireguard self", says: "no WireGuard device"},
 		{name: "a copied machine", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(time.Minute, 0), unknown: fmt.Errorf("%w: b has this tunnel key", ipam.ErrInvalid)}, want: "tunnel-key self", says: "wireguard.key"},
 		{name: "no leader yet", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(time.Minute, 0), unknown: errors.New("no leader")}},
+		{name: "a peer joins under encrypt", in: known{peers: []routes.Peer{{Node: "b", Path: routes.NoPath}}, encrypt: true}},
+		{name: "it has no WireGuard", in: known{peers: []routes.Peer{{Node: "b", Path: routes.NoPath}}, encrypt: true, overdue: map[string]peerPath{"b": {}}}, want: "wireguard b", says: "encrypt=always"},
+		{name: "this node joins under encrypt", in: known{peers: []routes.Peer{{Node: "b", Path: routes.NoPath}}, encrypt: true, keyless: true}, want: "tunnel-key self"},
 		{name: "no relay", in: known{peers: []routes.Peer{{Node: "b", Path: routes.NoPath, Why: routes.WhyNoRelay}}}, want: "no-relay b", says: "--advertise"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
