@@ -46,7 +46,7 @@ func (n *Node) serve(ctx context.Context, g *errgroup.Group) (err error) {
 		run, open = append(run, func() error { return page.Run(ctx, port) }), append(open, port.Close)
 	}
 	if c.MetricsListen.IsValid() {
-		port, err := net.Listen("tcp", c.MetricsListen.String())
+		port, err := listenTCP(c.MetricsListen)
 		if err != nil {
 			return fmt.Errorf("metrics and health: %w", err)
 		}
@@ -69,4 +69,13 @@ func (n *Node) agentPorts() (ports []netip.AddrPort) {
 		}
 	}
 	return ports
+}
+
+// listenTCP keeps 0.0.0.0 to IPv4. Go would take IPv6 connections there, too, which a firewall
+// written for that setting does not stop.
+func listenTCP(at netip.AddrPort) (net.Listener, error) {
+	if at.Addr().Is4() {
+		return net.Listen("tcp4", at.String())
+	}
+	return net.Listen("tcp", at.String())
 }

@@ -1,10 +1,14 @@
 package node
 
 import (
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx"
 )
 
 // Metrics and health are served before there is a cluster.
@@ -27,5 +31,18 @@ func TestHealthWithoutACluster(t *testing.T) {
 	}
 	if _, body := get("/metrics"); !strings.Contains(body, `stellar_check_state{check="ready"} 1`) || !strings.Contains(body, "raft_apply ") {
 		t.Errorf("metrics before there is a cluster:\n%s", body)
+	}
+}
+
+// TestListenTCPKeepsFamily: an IPv4 wildcard opens no IPv6 socket.
+func TestListenTCPKeepsFamily(t *testing.T) {
+	t.Parallel()
+	var l net.Listener
+	if err := testx.NewNetNS(t).Do(func() (err error) { l, err = listenTCP(netip.MustParseAddrPort("0.0.0.0:0")); return err }); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	if at := l.Addr().String(); !strings.HasPrefix(at, "0.0.0.0:") {
+		t.Errorf("it listens at %s", at)
 	}
 }
