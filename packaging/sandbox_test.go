@@ -29,7 +29,7 @@ var underRestrictions = []string{
 }
 
 // capabilities are the numbers of those that the unit may name (capabilities(7)).
-var capabilities = map[string]int{"CAP_DAC_OVERRIDE": 1, "CAP_SYS_CHROOT": 18, "CAP_NET_ADMIN": 12, "CAP_NET_RAW": 13, "CAP_SYS_PTRACE": 19, "CAP_SYS_ADMIN": 21, "CAP_SYS_NICE": 23}
+var capabilities = map[string]int{"CAP_DAC_OVERRIDE": 1, "CAP_NET_BIND_SERVICE": 10, "CAP_SYS_CHROOT": 18, "CAP_NET_ADMIN": 12, "CAP_NET_RAW": 13, "CAP_SYS_PTRACE": 19, "CAP_SYS_ADMIN": 21, "CAP_SYS_NICE": 23}
 
 // maxExposure is what systemd 252 may think of the unit: none of the options that
 // it is made of can go unnoticed.

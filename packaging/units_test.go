@@ -10,6 +10,36 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
+// TestAgentUnitCanRunDNS: the agent starts a DNS server while stellar-dns.service is stopped, so
+// its unit permits what that unit does.
+func TestAgentUnitCanRunDNS(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"CapabilityBoundingSet", "RestrictAddressFamilies"} {
+		agent := setting(t, "systemd/stellar.service", key)
+		for _, needed := range setting(t, "systemd/stellar-dns.service", key) {
+			if !slices.Contains(agent, needed) {
+				t.Errorf("%s of stellar.service lacks %s", key, needed)
+			}
+		}
+	}
+}
+
+// setting returns the words of all lines of a unit that set key, sorted.
+func setting(t *testing.T, unit, key string) (words []string) {
+	t.Helper()
+	text, err := os.ReadFile(unit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(text)) {
+		if list, ok := strings.CutPrefix(line, key+"="); ok {
+			words = append(words, strings.Fields(list)...)
+		}
+	}
+	slices.Sort(words)
+	return words
+}
+
 // TestUnitAddressFamilies: each unit permits the socket families that its documented settings
 // need, and no others.
 func TestUnitAddressFamilies(t *testing.T) {
@@ -24,18 +54,7 @@ func TestUnitAddressFamilies(t *testing.T) {
 	}
 	got := map[string][]string{}
 	for _, unit := range units {
-		text, err := os.ReadFile(unit)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var families []string
-		for line := range strings.Lines(string(text)) {
-			if list, ok := strings.CutPrefix(line, "RestrictAddressFamilies="); ok {
-				families = append(families, strings.Fields(list)...)
-			}
-		}
-		slices.Sort(families)
-		got[filepath.Base(unit)] = families
+		got[filepath.Base(unit)] = setting(t, unit, "RestrictAddressFamilies")
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("RestrictAddressFamilies (-want +got):\n%s", diff)

@@ -27,6 +27,9 @@ const (
 	dnsDir, dnsZone, dnsLog = "dns", "zone.json", "log"
 	// socketRetry is how often the local socket is tried while the process before has it.
 	socketRetry, socketPatience = 20 * time.Millisecond, 20 * time.Second
+	displaceTimeout             = 2 * time.Second
+	// notifySocket is set in the environment of a service that systemd has started.
+	notifySocket = "NOTIFY_SOCKET"
 	// homeCheck is how often the server looks whether its socket still is there.
 	homeCheck = time.Second
 	// dnsGarbage is how much garbage the DNS server has at most, in percent of what it needs.
@@ -65,6 +68,9 @@ func (c *dnsServe) Run(ctx context.Context, _ []string, _, stderr io.Writer) err
 	if err != nil {
 		return err
 	}
+	if passed == nil && c.app.getenv(notifySocket) != "" {
+		c.displace(ctx)
+	}
 	debug.SetGCPercent(dnsGarbage)
 	s := names.New(names.Config{StateFile: c.state, Version: dnsVersion(), Logger: log, Passed: passed, Begun: begun, Kept: releaseMemory})
 	ctx, cancel := context.WithCancel(ctx)
@@ -89,6 +95,16 @@ func (c *dnsServe) Run(ctx context.Context, _ []string, _, stderr io.Writer) err
 		})
 	})
 	return g.Wait()
+}
+
+// displace ends a server that the agent has started while the unit was stopped. It would
+// keep the unit from starting for good.
+func (c *dnsServe) displace(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, displaceTimeout)
+	defer cancel()
+	cl := names.NewClient(c.socket)
+	defer cl.Close()
+	_ = cl.Stop(ctx) // usually there is none; listen reports one that stays
 }
 
 // releaseMemory gives the machine back what is not needed at present.
@@ -150,6 +166,7 @@ func startDNS(cfg config.Config) error {
 	defer log.Close()
 	cmd := exec.Command(program, "dns", "serve", "--socket", names.SocketOf(cfg.SocketPath()), "--state", filepath.Join(dir, dnsZone))
 	cmd.Stdout, cmd.Stderr, cmd.Dir = log, log, "/"
+	cmd.Env = append(os.Environ(), notifySocket+"=") // it is not the service that systemd waits for
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s dns serve: %w", program, err)
