@@ -143,6 +143,7 @@ func TestJudge(t *testing.T) {
 		}, []string{cause.UplinkDown}},
 		{"cable", func(f *Facts) { link(f, "eth0").Flags &^= net.FlagRunning }, []string{cause.UplinkDown}},
 		{"own address gone", func(f *Facts) { f.Addrs = f.Addrs[1:] }, []string{cause.NodeAddress}},
+		{"own address is IPv6", func(f *Facts) { f.Address = netip.MustParseAddrPort("[2001:db8::1]:9640") }, nil},
 		{"bridge gone", func(f *Facts) {
 			f.Links, f.Tables = slices.Delete(f.Links, 1, 2), f.Tables[1:]
 			link(f, "vethx").MasterIndex = 0

@@ -35,7 +35,8 @@ func (j *judgement) links() {
 			j.error(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, has no carrier", name), "check its cable and the switch's port: ip -br link show "+name)
 		}
 	}
-	if a := f.Address.Addr(); a.IsValid() && f.Addrs != nil && !slices.ContainsFunc(f.Addrs, func(o nlx.Addr) bool { return o.Prefix.Addr() == a }) {
+	// The snapshot has IPv4 addresses only.
+	if a := f.Address.Addr(); a.Is4() && f.Addrs != nil && !slices.ContainsFunc(f.Addrs, func(o nlx.Addr) bool { return o.Prefix.Addr() == a }) {
 		j.error(cause.NodeAddress, a.String(), fmt.Sprintf("no interface has %s, by which the other nodes know this one", a), "give it back to its interface, ip address add "+a.String()+"/PREFIX dev IFACE, or name another one with --advertise")
 	}
 	if !f.Subnet.IsValid() || f.Links == nil {
