@@ -72,7 +72,10 @@ func TestFeaturesUnderUnits(t *testing.T) {
 	a.dnsWithoutUnit()
 
 	for _, node := range []*bed{a, b} {
-		log := node.run("journalctl", "-u", "stellar", "-u", "stellar-dns", "-o", "cat")
+		log := node.run("journalctl", "--merge", "-u", "stellar", "-u", "stellar-dns", "-o", "cat")
+		if !strings.Contains(log, "node is up") {
+			t.Errorf("the journal lacks the agent's log:\n%s", log)
+		}
 		for line := range strings.Lines(strings.ToLower(log)) {
 			for _, denial := range []string{"not permitted", "permission denied", "read-only file system", "address family not supported"} {
 				if strings.Contains(line, denial) {
@@ -84,7 +87,7 @@ func TestFeaturesUnderUnits(t *testing.T) {
 }
 
 // bootNode starts machine i on the switch lan, with the package and an image. Its FORWARD chain
-// drops by the given iptables program.
+// drops by the given iptables program. It gets another machine id, so journalctl needs --merge.
 func bootNode(t *testing.T, lan *testx.NetNS, i int, iptables string) *bed {
 	t.Helper()
 	b, port := boot(t), "port"+strconv.Itoa(i)
@@ -150,7 +153,7 @@ func (b *bed) says(want string, args ...string) {
 	b.t.Helper()
 	wait.Until(b.t, fmt.Sprintf("%s prints %q", args, want), func() error {
 		if out, _ := b.try(args...); !strings.Contains(out, want) {
-			journal, _ := b.try("journalctl", "-u", "stellar", "-u", "stellar-dns", "-o", "cat", "-n", "20")
+			journal, _ := b.try("journalctl", "--merge", "-u", "stellar", "-u", "stellar-dns", "-o", "cat", "-n", "20")
 			return fmt.Errorf("it prints %s\n%s", out, journal)
 		}
 		return nil
@@ -227,7 +230,7 @@ func (b *bed) dnsHandsOver() {
 	if resp, err := c.Post("http://dns/succeed", "text/plain", strings.NewReader("/usr/bin/stellar")); err == nil {
 		_ = resp.Body.Close()
 	}
-	b.says("another version takes over", "journalctl", "-u", "stellar-dns", "-o", "cat")
+	b.says("another version takes over", "journalctl", "--merge", "-u", "stellar-dns", "-o", "cat")
 	b.says("gone", "sh", "-c", "test -e /proc/"+before+" || echo gone")
 	b.resolves()
 	if restarts := b.run("systemctl", "show", "-P", "NRestarts", "stellar-dns"); restarts != "0\n" || b.pidOfDNS() == "0" {
