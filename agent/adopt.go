@@ -80,7 +80,11 @@ func (a *Agent) enter(r *record) (present bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c := a.containerLocked(subjectOf(r.owner))
-	if first := c.records[0].owner; first == (ipam.Owner{}) || first == r.owner {
+	first := c.records[0]
+	// An attachment keeps the owner that it was made with, whatever its node tag: releases wrote
+	// none, and a node that replaces another takes over its leases.
+	firstAttachment := r.owner.Kind == ipam.OwnerCNI && first.shown.State == ""
+	if first.owner == (ipam.Owner{}) || first.owner == r.owner || firstAttachment {
 		c.records[0] = r
 		return true
 	}

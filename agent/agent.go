@@ -72,6 +72,8 @@ type Config struct {
 	Barred func() error
 	// Dir keeps what was asked for by other means than labels; "": in memory only.
 	Dir string
+	// Node tells this node's CNI attachments from those with the same ID on other nodes.
+	Node ipam.NodeID
 	// Boot is the id of the machine's present boot; "": not known.
 	Boot     string
 	Networks Networks // nil: ipam.DefaultNetwork alone

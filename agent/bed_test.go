@@ -106,7 +106,7 @@ func (b *bed) start() {
 	b.stop, b.reg = stop, prometheus.NewRegistry()
 	b.metrics = NewMetrics(b.reg)
 	b.a = New(Config{
-		NodeName: "n1", Containers: b.c, Leases: b.l, Network: b.k, Metrics: b.metrics,
+		NodeName: "n1", Node: "0123456789abcdef0123456789abcdef", Containers: b.c, Leases: b.l, Network: b.k, Metrics: b.metrics,
 		Logger: log, Dir: b.dir, Hold: b.hold, Barred: func() error {
 			if why := b.barred.Load(); why != nil {
 				return *why

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"time"
@@ -34,13 +35,23 @@ func subjectOf(o ipam.Owner) subject {
 // isAttachment reports whether the subject has no container of containerd.
 func (s subject) isAttachment() bool { return s.Ifname != "" }
 
-// owner returns the owner of an attachment's address. A container's depends on its creation
+// owner returns the owner of a new attachment on a node. A container's depends on its creation
 // time: the zero Owner.
-func (s subject) owner() ipam.Owner {
+func (s subject) owner(node ipam.NodeID) ipam.Owner {
 	if !s.isAttachment() {
 		return ipam.Owner{}
 	}
-	return ipam.Owner{Kind: ipam.OwnerCNI, Namespace: s.Namespace, ID: s.ID, Interface: s.Ifname}
+	return ipam.Owner{Kind: ipam.OwnerCNI, Namespace: s.Namespace, ID: s.ID, Created: nodeTag(node), Interface: s.Ifname}
+}
+
+// nodeTag is Owner.Created of the attachments of a node, 0 without a node. Owners are unique in
+// the cluster, CNI container IDs only in one runtime. The tag is short because it is part of
+// the interface alias.
+func nodeTag(node ipam.NodeID) int64 {
+	if node == "" {
+		return 0
+	}
+	return int64(crc32.ChecksumIEEE([]byte(node))) + 1
 }
 
 // container is what the agent knows of one subject. The first half belongs to the worker that
@@ -114,7 +125,7 @@ func (a *Agent) container(s subject) *container {
 func (a *Agent) containerLocked(s subject) *container {
 	c := a.containers[s]
 	if c == nil {
-		c = &container{subject: s, records: []*record{{owner: s.owner()}}}
+		c = &container{subject: s, records: []*record{{owner: s.owner(a.cfg.Node)}}}
 		a.containers[s] = c
 	}
 	return c

@@ -209,7 +209,7 @@ func (s *requests) unlink(of subject) error {
 func (s *requests) path(of subject) string {
 	name := "container " + of.String()
 	if of.isAttachment() {
-		name = of.owner().String()
+		name = of.owner("").String()
 	}
 	sum := sha256.Sum256([]byte(name))
 	return filepath.Join(s.dir, hex.EncodeToString(sum[:16])+requestSuffix)

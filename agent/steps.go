@@ -58,6 +58,8 @@ func bindError(err error, want netip.Addr) error {
 		return nil
 	case errors.Is(err, holder.ErrUnresolved):
 		// A former owner has released it, so it will be free in a moment.
+	case errors.Is(err, holder.ErrOwnerElsewhere):
+		return labels.Reject("address", "%v; if this machine is a clone of that one, recreate the container", err)
 	case errors.Is(err, ipam.ErrOutOfSubnet):
 		return labels.Reject("address", "address %s is not in this node's subnet", want)
 	case errors.Is(err, ipam.ErrAddressTaken):

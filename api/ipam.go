@@ -32,7 +32,7 @@ type Owner struct {
 // OwnerOf returns an owner as it is shown.
 func OwnerOf(o ipam.Owner) *Owner {
 	out := &Owner{Kind: o.Kind.String(), Namespace: o.Namespace, Container: o.ID, Ifname: o.Interface}
-	if o.Created != 0 {
+	if o.Created != 0 && o.Kind != ipam.OwnerCNI {
 		out.Created = time.Unix(0, o.Created).UTC()
 	}
 	return out

@@ -85,7 +85,8 @@ func (k OwnerKind) String() string {
 
 // Owner is what holds an address. It is comparable. Created tells a container
 // from a later one that reuses its id: nanoseconds since the Unix epoch as
-// containerd recorded them, 0 where there is no containerd container.
+// containerd recorded them. For OwnerCNI it is no time but a tag of the node, because
+// runtimes on two nodes may use one id; 0 in leases of level 1 and 2 programs.
 type Owner struct {
 	Kind      OwnerKind
 	Namespace string // containerd namespace

@@ -226,6 +226,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		Logger: n.log, Metrics: agent.NewMetrics(n.reg), Dir: filepath.Join(n.opts.Config.DataDir, requestDir), Boot: membership.BootID(),
 		Hold:             holdOf(p.hold),
 		NameFiles:        n.nameFiles(ctx, g, p.resolver),
+		Node:             n.id.ID,
 		ClientCNI:        events.CtrCNI,
 		Barred:           p.Removed,
 		IgnoreNamespaces: n.opts.Config.Containerd.IgnoreNamespaces,

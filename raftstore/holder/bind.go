@@ -31,10 +31,19 @@ const maxPicks = 16
 // or, after Config.CommitWait, provisional. It may be repeated after any error, that
 // of ctx included. Refusals: ipam.ErrAddressTaken (with ErrUnresolved when it may
 // pass), ipam.ErrAddressReserved, ipam.ErrOutOfSubnet, ipam.ErrNoAvailableIP,
-// ipam.ErrOwnerHasAddress (it has another than r.Want), ipam.ErrInvalid; also
+// ipam.ErrOwnerHasAddress (it has another than r.Want, or with ErrOwnerElsewhere one on
+// another node), ipam.ErrInvalid; also
 // ErrNotAdopted, ErrFenced, raftstore.ErrStopped, ErrClosed, journal.ErrFailed.
 func (h *Holder) Bind(ctx context.Context, r BindRequest) (Lease, error) {
 	got, err := h.bindFor(ctx, r)
+	if errors.Is(err, ipam.ErrOwnerHasAddress) {
+		h.cfg.Store.View(func(s *ipam.State) {
+			if l, ok := s.LeaseByOwner(r.Owner); ok && l.Node != h.cfg.Node {
+				other, _ := s.Node(l.Node)
+				err = fmt.Errorf("%w, %s: %w", ErrOwnerElsewhere, other.Name, err)
+			}
+		})
+	}
 	if err != nil {
 		return Lease{}, fmt.Errorf("bind %s: %w", r.Owner, err)
 	}

@@ -23,6 +23,9 @@ var (
 	// ErrUnresolved is returned, with ipam.ErrAddressTaken, for an address with a
 	// command whose outcome is not known yet. It may be free soon.
 	ErrUnresolved = errors.New("outcome of a command on the address is unknown")
+	// ErrOwnerElsewhere is returned, with ipam.ErrOwnerHasAddress, when the owner has an
+	// address on another node.
+	ErrOwnerElsewhere = errors.New("the same container ID and creation time are in use on another node")
 	// ErrConflict is returned by Adopt when the kernel carries one address for two
 	// owners, or two addresses for one. Everything else is adopted, and none of
 	// these addresses is handed out.
