@@ -299,7 +299,7 @@ func (n *node) run(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*wait.Timeout) // longer than any --timeout
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, append([]string{"-a", "unix://" + filepath.Join(n.dir, "run", "stellar.sock")}, args...)...)
-	cmd.Env = append(os.Environ(), raceOptions)
+	cmd.Env = append(os.Environ(), raceOptions, "XDG_STATE_HOME="+filepath.Join(n.dir, "cli"))
 	var out, problems bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &problems
 	if err := cmd.Run(); err != nil {
