@@ -147,9 +147,17 @@ func TestRouterBGP(t *testing.T) {
 			neighbour.Run(t, "ip", "route", "add", "default", "via", "192.0.2.1")
 			neighbour.Run(t, "ping", "-c1", "-W", pingWait, b.start("cb").Address)
 
+			a.cli("network", "create", "big", "--subnet", "10.99.0.0/16")
+			a.cli("network", "create", "staging", "--subnet", "172.31.0.0/24")
+			all := []string{
+				"10.99.0.0/26 via 192.0.2.1", "10.99.0.64/26 via 192.0.2.1", "172.16.0.0/22 via 192.0.2.1", "172.16.4.0/22 via 192.0.2.1",
+				"172.31.0.0/26 via 192.0.2.1", "172.31.0.64/26 via 192.0.2.1",
+			}
+			learnt(all...)
+
 			gw.stopAgent(9)
 			time.Sleep(2 * time.Second)
-			learnt("172.16.0.0/22 via 192.0.2.1", "172.16.4.0/22 via 192.0.2.1")
+			learnt(all...)
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package netsetup
 
 import (
+	"net/netip"
 	"strings"
 	"testing"
 
@@ -54,6 +55,23 @@ func TestClients(t *testing.T) {
 		replied := ping(laptop, "1", "192.0.2.254")
 		if out := b.lan.Outside.Run(t, "nft", "list", "table", "ip", "seen"); replied || !strings.Contains(out, "packets 0 ") {
 			t.Errorf("the client reaches what is outside the network: %s", out)
+		}
+
+		// A network outside the cluster's range: open by a grant, closed without one and once removed.
+		big := Realm{Name: "big", Prefix: netip.MustParsePrefix("10.99.0.0/16"), Subnet: netip.MustParsePrefix("10.99.0.0/26")}
+		b.lan.Outside.Run(t, "ip", "address", "add", "10.99.0.66/32", "dev", "lan")
+		b.host.Run(t, "ip", "route", "add", "10.99.0.64/26", "via", "192.0.2.254")
+		for _, step := range []struct {
+			networks []Realm
+			grants   []Grant
+			timeout  string
+		}{{[]Realm{big}, nil, "1"}, {[]Realm{big}, []Grant{{From: b.n.cfg.Network, To: big.Prefix}}, pingTimeout}, {nil, nil, "1"}} {
+			if err := b.n.SetRealms(t.Context(), step.networks, step.grants); err != nil {
+				t.Fatal(err)
+			}
+			if got := ping(laptop, step.timeout, "10.99.0.66"); got != (step.grants != nil) {
+				t.Errorf("with networks %v and grants %v, the client reaches 10.99.0.66: %t", step.networks, step.grants, got)
+			}
 		}
 	})
 }

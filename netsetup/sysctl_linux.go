@@ -91,7 +91,7 @@ func (n *Network) syncFilterLocked() error {
 	if err := n.syncWalls(func(masquerade bool) error {
 		c := n.cfg
 		c.Masquerade = c.Masquerade && masquerade
-		return n.filter.Sync(wayOut(c, opened))
+		return n.filter.Sync(n.withOutsideNetworks(wayOut(c, opened)))
 	}); err != nil {
 		return err
 	}

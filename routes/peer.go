@@ -35,6 +35,21 @@ func (policy Policy) Peers(s *ipam.State, self ipam.NodeID) (peers []Peer) {
 	return peers
 }
 
+// OtherNetworks returns Wants.Others and Wants.Own of a node. It is a pure function.
+func OtherNetworks(s *ipam.State, id ipam.NodeID) (all, own []netip.Prefix) {
+	c, _ := s.Cluster()
+	for _, n := range c.Networks {
+		if n.First() {
+			continue
+		}
+		all = append(all, n.Prefix)
+		if sub, ok := s.SubnetIn(n.Name, id); ok {
+			own = append(own, sub.Prefix)
+		}
+	}
+	return all, own
+}
+
 // ClientMTU is the size of packets that every way to a client carries, wherever it is.
 const ClientMTU = 1280
 

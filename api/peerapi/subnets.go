@@ -14,9 +14,10 @@ import (
 
 // Subnets is what an infrastructure router knows of the cluster.
 type Subnets struct {
-	Network netip.Prefix `json:"network"` // the whole cluster's
-	Subnets []SubnetAt   `json:"subnets"` // by their addresses
-	Servers []MemberInfo `json:"servers"` // that tell about them
+	Network netip.Prefix   `json:"network"`          // the whole cluster's
+	Others  []netip.Prefix `json:"others,omitempty"` // the networks outside that range
+	Subnets []SubnetAt     `json:"subnets"`          // by their addresses
+	Servers []MemberInfo   `json:"servers"`          // that tell about them
 }
 
 // SubnetAt is where a node's containers are.
@@ -69,6 +70,9 @@ func (c *Client) WatchSubnets(ctx context.Context, each func(Subnets)) error {
 
 func subnetsToPB(s Subnets) *peerv1.WatchSubnetsResponse {
 	m := &peerv1.WatchSubnetsResponse{Network: prefixText(s.Network)}
+	for _, p := range s.Others {
+		m.Others = append(m.Others, p.String())
+	}
 	for _, at := range s.Subnets {
 		p := &peerv1.SubnetAt{Subnet: at.Subnet.String(), Node: at.Node}
 		if at.Link.IsValid() {
@@ -85,6 +89,13 @@ func subnetsToPB(s Subnets) *peerv1.WatchSubnetsResponse {
 func subnetsFromPB(m *peerv1.WatchSubnetsResponse) (s Subnets, err error) {
 	if s.Network, err = netip.ParsePrefix(m.GetNetwork()); err != nil {
 		return s, api.Errorf(api.CodeInternal, "the answer has no network: %w", err)
+	}
+	for _, text := range m.GetOthers() {
+		p, err := netip.ParsePrefix(text)
+		if err != nil {
+			return s, api.Errorf(api.CodeInternal, "the answer has a wrong network: %w", err)
+		}
+		s.Others = append(s.Others, p)
 	}
 	for _, p := range m.GetSubnets() {
 		at := SubnetAt{Node: p.GetNode()}

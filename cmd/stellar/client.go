@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -14,6 +16,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes/tunnel"
 )
 
@@ -34,7 +37,9 @@ func (a *app) clientAddCommand() *cobra.Command {
 		Use: "add NAME", Short: "Let a laptop or a phone in, and print its WireGuard configuration",
 		Long: "Prints a complete configuration for WireGuard and nothing else. It has the only copy of\n" +
 			"the private key: nobody can print it again. The machine calls one member of the cluster,\n" +
-			"and reaches all containers of all nodes as a container of that member does.",
+			"and reaches all containers of all nodes as a container of that member does.\n\n" +
+			"AllowedIPs lists the cluster's range and today's networks outside it. Add the prefix of a\n" +
+			"network that is created outside that range later.",
 		Example: "  stellar client add laptop >wg.conf   # there: wg-quick up ./wg.conf\n" +
 			"  stellar client add phone --qr",
 		Args: cobra.ExactArgs(1),
@@ -160,4 +165,15 @@ func (a *app) completeClients(cmd *cobra.Command, args []string, _ string) (out 
 		out = append(out, c.Name)
 	}
 	return out, cobra.ShellCompDirectiveNoFileComp
+}
+
+// noteOutsideRange says what knows only the cluster's range, if a new network lies outside it:
+// Stellar cannot change the configuration of a client or a firewall.
+func noteOutsideRange(ctx context.Context, cl *client.Client, prefix netip.Prefix, stderr io.Writer) {
+	networks, _, _ := cl.Networks(ctx) // the network exists: a missing note must not fail the command
+	i := slices.IndexFunc(networks, func(n api.Network) bool { return n.Name == ipam.DefaultNetwork })
+	if i >= 0 && !networks[i].Subnet.Overlaps(prefix) {
+		fmt.Fprintf(stderr, "%s is outside the cluster's range %s: add it to the AllowedIPs of existing clients, and to firewall rules and routes that name that range.\n",
+			prefix, networks[i].Subnet)
+	}
 }

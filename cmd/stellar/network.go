@@ -57,7 +57,13 @@ func (c *networkCreate) Run(ctx context.Context, args []string, stdout, stderr i
 			return api.Errorf(api.CodeInvalid, "--subnet %q is not like 10.99.0.0/16", c.subnet)
 		}
 	}
-	return c.app.changeNetwork(ctx, stdout, stderr, func(cl *client.Client) (api.NetworkDetail, error) { return cl.CreateNetwork(ctx, c.spec) })
+	return c.app.changeNetwork(ctx, stdout, stderr, func(cl *client.Client) (api.NetworkDetail, error) {
+		d, err := cl.CreateNetwork(ctx, c.spec)
+		if err == nil && c.spec.Subnet.IsValid() {
+			noteOutsideRange(ctx, cl, d.Subnet, stderr)
+		}
+		return d, err
+	})
 }
 
 // changeNetwork prints what a network has become, and who does not follow yet.

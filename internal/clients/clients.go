@@ -50,7 +50,6 @@ type Leases interface {
 // Parts are what the node has once it belongs to a cluster.
 type Parts struct {
 	Cluster Cluster
-	Network ipam.Network
 	Subnet  ipam.Subnet
 	Leases  Leases
 	// Held returns all leases of the subnet.
@@ -234,10 +233,10 @@ func (b *Backend) letIn(ctx context.Context, p *Parts, s api.ClientSpec) (out ap
 		at, _ := netip.ParseAddrPort(n.Address)
 		out = api.ClientAccess{
 			Client: api.Client{Name: s.Name, Address: l.Addr, Via: n.Name}, Endpoint: netip.AddrPortFrom(at.Addr(), f.Port), Key: f.Key,
-			Reaches: []netip.Prefix{p.Network.Prefix}, DNS: p.DNS, Search: p.Search,
+			Reaches: st.Ranges(), DNS: p.DNS, Search: p.Search,
 		}
 	})
-	if out.DNS.IsValid() && !p.Network.Prefix.Contains(out.DNS) {
+	if out.DNS.IsValid() && !slices.ContainsFunc(out.Reaches, func(r netip.Prefix) bool { return r.Contains(out.DNS) }) {
 		out.Reaches = append(out.Reaches, netip.PrefixFrom(out.DNS, out.DNS.BitLen()))
 	}
 	return out, nil

@@ -109,10 +109,9 @@ var called = time.Unix(1_000_000, 0)
 
 func (b *bed) backend() *Backend {
 	return New(id("a"), func() (*Parts, error) {
-		network, _ := b.state.Network(ipam.DefaultNetwork)
 		sub, _ := b.state.SubnetIn(ipam.DefaultNetwork, id("a"))
 		return &Parts{
-			Cluster: b, Network: network, Subnet: sub, Leases: b, Held: b.held, DNS: netip.MustParseAddr("169.254.1.1"),
+			Cluster: b, Subnet: sub, Leases: b, Held: b.held, DNS: netip.MustParseAddr("169.254.1.1"),
 			Look: func() ([]tunnel.Contact, error) {
 				return []tunnel.Contact{{Node: routes.ClientPeer("laptop"), Handshake: called}}, nil
 			},
@@ -227,5 +226,18 @@ func TestClient(t *testing.T) {
 	settle(1)
 	if _, err := e.RemoveClient(t.Context(), "laptop"); api.CodeOf(err) != api.CodeNotFound {
 		t.Errorf("again: %v", err)
+	}
+}
+
+// TestClientReachesAllRanges: AllowedIPs cover the networks outside the cluster's range, too.
+func TestClientReachesAllRanges(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	b.member(t, "a", "203.0.113.1", ipam.Facts{Port: 51820})
+	b.apply(t, ipam.CreateNetwork{Name: "big", Prefix: netip.MustParsePrefix("10.99.0.0/16"), SubnetBits: 26, Namespaces: "default"},
+		ipam.CreateNetwork{Name: "staging", Prefix: netip.MustParsePrefix("172.31.255.0/24"), SubnetBits: 26, Namespaces: "default"})
+	got, err := b.backend().AddClient(t.Context(), api.ClientSpec{Name: "laptop", Key: [32]byte{1}})
+	if want := "[172.16.0.0/12 10.99.0.0/16 169.254.1.1/32]"; err != nil || fmt.Sprint(got.Reaches) != want {
+		t.Errorf("got %v, %v, want %s", got.Reaches, err, want)
 	}
 }

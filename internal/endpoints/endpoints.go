@@ -44,6 +44,8 @@ type Parts struct {
 	Kernel  Kernel
 	Subnet  netip.Prefix
 	Gateway netip.Addr // of the containers
+	// Placement returns the subnet and gateway for an address of a named network.
+	Placement func(netip.Addr) (subnet netip.Prefix, gateway netip.Addr, named bool)
 }
 
 // Backend implements server.Endpoints, and ClusterEndpoints of web.Source.
@@ -122,6 +124,9 @@ func (b *Backend) Endpoint(_ context.Context, ref api.EndpointRef) (api.Endpoint
 	d := api.EndpointDetail{
 		Endpoint: Describe(b.Name, e), Created: e.Created, PID: e.PID, NetNS: e.NetNS, Subnet: p.Subnet, Gateway: p.Gateway,
 		DefaultRoute: e.DefaultRoute, MTU: e.MTU, Hostname: e.Hostname, Strict: e.Strict,
+	}
+	if subnet, gateway, named := p.Placement(e.Address); named {
+		d.Subnet, d.Gateway = subnet, gateway
 	}
 	if e.Reason != "" && d.Up() {
 		d.Warnings = []string{e.Reason}

@@ -42,7 +42,7 @@ func (w *routerWatch) next() <-chan struct{} {
 func (w *routerWatch) applied(deltas []ipam.Delta) {
 	if len(deltas) > 0 && !slices.ContainsFunc(deltas, func(d ipam.Delta) bool {
 		switch d.(type) {
-		case ipam.SubnetPut, ipam.NodePut, ipam.NetworkPut, ipam.ClusterPut:
+		case ipam.SubnetPut, ipam.NodePut, ipam.NetworkPut, ipam.NetworkRemoved, ipam.ClusterPut:
 			return true
 		}
 		return false
@@ -109,15 +109,16 @@ func (n *Member) WatchSubnets(ctx context.Context, c peerapi.Caller, send func(p
 }
 
 func same(a, b peerapi.Subnets) bool {
-	return a.Network == b.Network && slices.Equal(a.Subnets, b.Subnets) && slices.Equal(a.Servers, b.Servers)
+	return a.Network == b.Network && slices.Equal(a.Others, b.Others) && slices.Equal(a.Subnets, b.Subnets) && slices.Equal(a.Servers, b.Servers)
 }
 
-// subnetsOf is what a router is told: all subnets inside the cluster's network. It is pure.
+// subnetsOf is what a router is told: the subnets of all networks. It is pure.
 func subnetsOf(s *ipam.State) (out peerapi.Subnets) {
-	net, _ := s.Network(ipam.DefaultNetwork)
-	out.Network = net.Prefix
+	if ranges := s.Ranges(); len(ranges) > 0 {
+		out.Network, out.Others = ranges[0], ranges[1:]
+	}
 	for sub := range s.Subnets() {
-		if m, ok := s.Node(sub.Node); ok && sub.State == ipam.Held && net.Prefix.Contains(sub.Prefix.Addr()) {
+		if m, ok := s.Node(sub.Node); ok && sub.State == ipam.Held {
 			out.Subnets = append(out.Subnets, peerapi.SubnetAt{Subnet: sub.Prefix, Node: m.Name, Link: s.LinkOf(m)})
 		}
 	}

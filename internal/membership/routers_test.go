@@ -77,3 +77,25 @@ func TestLoadRouter(t *testing.T) {
 		t.Errorf("a damaged file: %v", err)
 	}
 }
+
+// TestRouterHearsOfAllNetworks: a network outside the cluster's range is routed, too.
+func TestRouterHearsOfAllNetworks(t *testing.T) {
+	t.Parallel()
+	s, id, big := ipam.New(), ipam.NodeID(strings.Repeat("a", 32)), netip.MustParsePrefix("10.99.0.0/16")
+	data, err := ipam.Envelope{Commands: []ipam.Command{
+		ipam.InitCluster{ClusterID: strings.Repeat("c", 32), Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.16.0.0/12"), SubnetBits: 22},
+		ipam.RegisterNode{Node: id, Name: "a", MachineID: "a", Address: "192.0.2.1:9640", Version: ipam.VersionOf("v1"), Mode: ipam.ModeBridge, Role: ipam.RoleServer},
+		ipam.ClaimSubnet{Node: id, Network: ipam.DefaultNetwork},
+		ipam.CreateNetwork{Name: "big", Prefix: big, SubnetBits: 26, Namespaces: "default"},
+	}}.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Apply(1, data); err != nil {
+		t.Fatal(err)
+	}
+	got := subnetsOf(s)
+	if len(got.Others) != 1 || got.Others[0] != big || len(got.Subnets) != 2 || !big.Overlaps(got.Subnets[0].Subnet) {
+		t.Errorf("got %+v, want %s and its subnet", got, big)
+	}
+}

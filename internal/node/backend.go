@@ -76,7 +76,7 @@ func (n *Node) newBackends() backends {
 			return out
 		})),
 		endpointBackend: &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *endpoints.Parts {
-			return &endpoints.Parts{Cluster: p.Member, Agent: p.agent, Leases: p.networks, Kernel: p.net, Subnet: p.subnet.Prefix, Gateway: p.gateway()}
+			return &endpoints.Parts{Cluster: p.Member, Agent: p.agent, Leases: p.networks, Kernel: p.net, Subnet: p.subnet.Prefix, Gateway: p.gateway(), Placement: p.placement}
 		})},
 		leaseBackend: &leases.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *leases.Parts {
 			return &leases.Parts{Cluster: p.Member, Subnet: p.subnet, Others: p.networks.Subnets(), Holder: p.networks, Agent: p.agent, Kernel: p.net}
@@ -109,7 +109,7 @@ func (n *Node) newBackends() backends {
 }
 
 func (n *Node) clientParts(p *parts) *clients.Parts {
-	out := &clients.Parts{Cluster: p.Member, Network: p.network, Subnet: p.subnet, Leases: p.Leases(p.Holder, p.net.Forget), Held: p.Holder.All, Look: p.ways.Look}
+	out := &clients.Parts{Cluster: p.Member, Subnet: p.subnet, Leases: p.Leases(p.Holder, p.net.Forget), Held: p.Holder.All, Look: p.ways.Look}
 	if n.opts.Config.DNS.Enabled {
 		out.DNS, out.Search = p.gateway(), names.Search(p.network.Name)
 	}

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"net/netip"
 	"path/filepath"
 
 	"stellar.io/stellar/internal/membership"
 	"stellar.io/stellar/internal/networks"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 )
 
 // networksFile is inside the data directory: what the cluster last said of its networks.
@@ -21,4 +23,10 @@ func (n *Node) newNetworks(p *parts) *networks.Manager {
 	return networks.New(networks.Config{
 		Node: n.id.ID, File: filepath.Join(n.opts.Config.DataDir, networksFile), Cluster: realm{p.Member}, Kernel: p.net, Logger: n.log,
 	})
+}
+
+// placement returns the subnet and gateway for an address of a named network.
+func (p *parts) placement(a netip.Addr) (subnet netip.Prefix, gateway netip.Addr, named bool) {
+	n, named := p.networks.Of(a)
+	return n.Subnet.Prefix, netsetup.RoutedGateway, named
 }

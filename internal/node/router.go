@@ -35,7 +35,7 @@ func (n *Node) startRouter(ctx context.Context, g *errgroup.Group) error {
 // routerWants is what the routes of an infrastructure router follow from. Before a server has
 // told the subnets, none of before is taken away.
 func routerWants(known peerapi.Subnets, told bool) routes.Wants {
-	w := routes.Wants{Network: known.Network, Forwards: true, Complete: told}
+	w := routes.Wants{Network: known.Network, Others: known.Others, Forwards: true, Complete: told}
 	for _, s := range known.Subnets {
 		w.Peers = append(w.Peers, routes.Peer{Node: s.Node, Subnet: s.Subnet, Address: s.Link})
 	}

@@ -16,25 +16,10 @@ func (p *parts) wants(id membership.Identity, bridge string) func() routes.Wants
 		if p.Port != nil {
 			w.Address = p.Port.Advertise().Addr()
 		}
-		p.Store.View(func(s *ipam.State) { w.Others, w.Own = otherNetworks(s, id.ID) })
+		p.Store.View(func(s *ipam.State) { w.Others, w.Own = routes.OtherNetworks(s, id.ID) })
 		p.ways.Fill(&w)
 		return w
 	}
-}
-
-// otherNetworks are the prefixes of the networks besides the first, and what a node has of them.
-func otherNetworks(s *ipam.State, id ipam.NodeID) (all, own []netip.Prefix) {
-	c, _ := s.Cluster()
-	for _, n := range c.Networks {
-		if n.First() {
-			continue
-		}
-		all = append(all, n.Prefix)
-		if sub, ok := s.SubnetIn(n.Name, id); ok {
-			own = append(own, sub.Prefix)
-		}
-	}
-	return all, own
 }
 
 // device is what the containers of a node in mode are behind, "" without a bridge.

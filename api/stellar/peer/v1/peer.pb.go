@@ -1187,6 +1187,7 @@ type WatchSubnetsResponse struct {
 	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"` // the whole cluster's
 	Subnets       []*SubnetAt            `protobuf:"bytes,2,rep,name=subnets,proto3" json:"subnets,omitempty"`
 	Servers       []*Member              `protobuf:"bytes,3,rep,name=servers,proto3" json:"servers,omitempty"` // that can be asked
+	Others        []string               `protobuf:"bytes,4,rep,name=others,proto3" json:"others,omitempty"`   // the prefixes of networks outside the cluster's range
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1238,6 +1239,13 @@ func (x *WatchSubnetsResponse) GetSubnets() []*SubnetAt {
 func (x *WatchSubnetsResponse) GetServers() []*Member {
 	if x != nil {
 		return x.Servers
+	}
+	return nil
+}
+
+func (x *WatchSubnetsResponse) GetOthers() []string {
+	if x != nil {
+		return x.Others
 	}
 	return nil
 }
@@ -1534,11 +1542,12 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"*\n" +
 	"\x0eFindMeResponse\x12\x18\n" +
 	"\areached\x18\x01 \x01(\tR\areached\"\x15\n" +
-	"\x13WatchSubnetsRequest\"\x98\x01\n" +
+	"\x13WatchSubnetsRequest\"\xb0\x01\n" +
 	"\x14WatchSubnetsResponse\x12\x18\n" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x123\n" +
 	"\asubnets\x18\x02 \x03(\v2\x19.stellar.peer.v1.SubnetAtR\asubnets\x121\n" +
-	"\aservers\x18\x03 \x03(\v2\x17.stellar.peer.v1.MemberR\aservers\"J\n" +
+	"\aservers\x18\x03 \x03(\v2\x17.stellar.peer.v1.MemberR\aservers\x12\x16\n" +
+	"\x06others\x18\x04 \x03(\tR\x06others\"J\n" +
 	"\bSubnetAt\x12\x16\n" +
 	"\x06subnet\x18\x01 \x01(\tR\x06subnet\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
