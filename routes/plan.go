@@ -82,7 +82,25 @@ func plan(w Wants, goals []goal, have table) (add, del []action) {
 	for _, list := range [][]action{add, del} {
 		slices.SortStableFunc(list, func(a, b action) int { return order(a.route, b.route) })
 	}
-	return add, del
+	// A last resort goes last: after a crash it still marks a removed network.
+	marks := func(a action) bool { return lastResort(a.fib) }
+	others := func(a action) bool { return !marks(a) }
+	return add, append(slices.DeleteFunc(slices.Clone(del), marks), slices.DeleteFunc(del, others)...)
+}
+
+// lastResort reports whether r is our route for the unassigned addresses of a whole network.
+func lastResort(r nlx.Route) bool {
+	return ours(r) && r.Type != unix.RTN_UNICAST && r.Metric == worstMetric
+}
+
+// removedNetworks returns the networks outside the cluster's range that only the kernel still knows.
+func removedNetworks(w Wants, list []nlx.Route) (out []netip.Prefix) {
+	for _, r := range list {
+		if lastResort(r) && !w.within(r.Dst) && !w.Network.Overlaps(r.Dst) {
+			out = append(out, r.Dst)
+		}
+	}
+	return out
 }
 
 // settleKey says what to do so that want is the only one of ours among has, the

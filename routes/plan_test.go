@@ -349,3 +349,19 @@ func TestConditions(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+// TestRemovedNetwork: the routes of a removed network outside the cluster's range are deleted,
+// the one that marks the network last.
+func TestRemovedNetwork(t *testing.T) {
+	t.Parallel()
+	w, mark, subnet := abc(), network, via("10.99.0.64/26", "192.0.2.2", eth0)
+	mark.Dst = netip.MustParsePrefix("10.99.0.0/16")
+	list := []nlx.Route{network, routeB, routeC, mark, subnet, static(via("10.99.7.0/24", "192.0.2.9", eth0))}
+	goals := desired(w)
+	locate(goals, onLink(goals), ethName)
+	w.Others = removedNetworks(w, list)
+	_, del := plan(w, goals, tableOf(relevant(w, list)))
+	if d := cmp.Diff([]nlx.Route{subnet, mark}, fibs(del), equate); d != "" {
+		t.Errorf("delete (-want +got):\n%s", d)
+	}
+}

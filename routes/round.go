@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/internal/nlx"
@@ -57,6 +58,7 @@ func (r *round) run(dryRun bool) ([]Change, error) {
 	if err != nil {
 		return nil, err
 	}
+	w.Others = slices.Concat(w.Others, removedNetworks(w, list)) // they have no goals: their routes are strays
 	have := tableOf(relevant(w, list))
 	add, del := plan(w, goals, have)
 	actions := append(add, del...)
