@@ -62,13 +62,13 @@ func overlaps(w Wants, goals []goal, have table, name func(index int) string) []
 	var out []Condition
 	for k, rs := range have {
 		r, foreign := firstForeign(rs)
-		if !foreign || k.destination.Bits() <= w.Network.Bits() || !w.within(k.destination) {
+		if !foreign || !w.within(k.destination) || k.destination.Bits() <= w.rangeOf(k.destination).Bits() {
 			continue
 		}
 		what := ""
-		if w.Subnet.IsValid() && w.Subnet.Overlaps(k.destination) {
+		if own := w.overlapping(k.destination); own.IsValid() {
 			if w.Device == "" || name(r.Index) != w.Device {
-				what = "this node's own subnet " + w.Subnet.String()
+				what = "this node's own subnet " + own.String()
 			}
 		} else if i := slices.IndexFunc(goals, func(g goal) bool {
 			return g.Kind == Via && g.Destination.Bits() > k.destination.Bits() && contains(k.destination, g.Destination)

@@ -133,8 +133,18 @@ type Wants struct {
 }
 
 // within reports whether p lies in one of the cluster's networks.
-func (w Wants) within(p netip.Prefix) bool {
-	return contains(w.Network, p) || slices.ContainsFunc(w.Others, func(o netip.Prefix) bool { return contains(o, p) })
+func (w Wants) within(p netip.Prefix) bool { return w.rangeOf(p).IsValid() }
+
+// rangeOf returns the cluster's range if p lies in it, else the network outside it that has p;
+// zero for none.
+func (w Wants) rangeOf(p netip.Prefix) netip.Prefix {
+	if contains(w.Network, p) {
+		return w.Network
+	}
+	if i := slices.IndexFunc(w.Others, func(o netip.Prefix) bool { return contains(o, p) }); i >= 0 {
+		return w.Others[i]
+	}
+	return netip.Prefix{}
 }
 
 // mine reports whether p lies in a subnet of this node.

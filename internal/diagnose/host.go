@@ -195,12 +195,16 @@ func sourcesOf(s *ipam.State, id ipam.NodeID) (out []check.NetworkSources) {
 	return out
 }
 
-// peerOf is a member with its subnet.
+// peerOf is a member with its subnets.
 func peerOf(name, address string, w routes.Wants) check.Peer {
 	q := check.Peer{Name: name}
 	q.Address, _ = netip.ParseAddrPort(address) // without one it is not asked
 	for _, r := range w.Peers {
-		if r.Node == name && !r.Quarantined {
+		switch {
+		case r.Node != name || r.Quarantined:
+		case slices.ContainsFunc(w.Others, r.Subnet.Overlaps):
+			q.Others = append(q.Others, r.Subnet)
+		default:
 			q.Subnet, q.Tunnel = r.Subnet, r.Path == routes.Tunnel || r.Path == routes.Relay
 		}
 	}

@@ -84,6 +84,7 @@ func remembered(ctx context.Context, cfg config.Config, self *membership.Self, g
 		return nil
 	}
 	g.Wants.Peers = routes.PeersOf(st, self.Identity().ID)
+	g.Wants.Others, g.Wants.Own = routes.OtherNetworks(st, self.Identity().ID)
 	g.Subnets, g.Sources = subnetsOf(st), sourcesOf(st, self.Identity().ID)
 	g.Wants.Complete = true
 	for m := range st.Nodes() {

@@ -43,10 +43,10 @@ type look struct {
 }
 
 // Look returns the addresses that the host speaks with, of private ranges and of the
-// network given, if any. It is about the network namespace of the calling thread and the
+// networks given. It is about the network namespace of the calling thread and the
 // name servers in the files below root ("" for /), and changes nothing. What could not be
 // learned is in the error; the uses are good nevertheless.
-func Look(root string, network netip.Prefix) ([]Use, error) {
+func Look(root string, networks ...netip.Prefix) ([]Use, error) {
 	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func Look(root string, network netip.Prefix) ([]Use, error) {
 	}
 	errs := []error{l.sockets(), l.forwarded(), l.recent(), l.neighbours()}
 	l.nameServers(root)
-	uses, err := l.reached(network)
+	uses, err := l.reached(networks)
 	return uses, errors.Join(append(errs, err)...)
 }
 
@@ -211,10 +211,11 @@ func (l *look) way(a netip.Addr) (nlx.Lookup, error) {
 
 // reached keeps what is reached by the main table, or by none, and says by which route.
 // Other tables are asked before it: they go on.
-func (l *look) reached(network netip.Prefix) ([]Use, error) {
+func (l *look) reached(networks []netip.Prefix) ([]Use, error) {
 	var out []Use
 	for _, u := range l.found {
-		if !u.Addr.IsPrivate() && !shared.Contains(u.Addr) && !(network.IsValid() && network.Contains(u.Addr)) || slices.Contains(l.own, u.Addr) {
+		inside := slices.ContainsFunc(networks, func(p netip.Prefix) bool { return p.Contains(u.Addr) })
+		if !u.Addr.IsPrivate() && !shared.Contains(u.Addr) && !inside || slices.Contains(l.own, u.Addr) {
 			continue
 		}
 		if len(l.ways) >= most {

@@ -62,6 +62,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	f := Facts{
 		Node: g.Node, Member: g.Member, AgentDown: g.AgentDown, Status: g.Status, Bridge: g.Bridge, Routed: g.Routed, MACs: g.MACs, Masquerade: g.Masquerade,
 		Tunnel: g.Wants.Tunnel.Device, Tunnels: g.Tunnels, Sources: g.Sources,
+		Others: g.Wants.Others, Own: g.Wants.Own,
 		Network: g.Wants.Network, Subnet: g.Wants.Subnet, Gateway: g.Gateway, Address: g.Address, Peers: g.Peers, Subnets: g.Subnets, Doubts: g.Doubts, Published: g.Published,
 	}
 	c := &collector{f: &f, g: g}
@@ -195,7 +196,7 @@ func (c *collector) uplinks() {
 
 func (c *collector) uses() (err error) {
 	if c.f.Network.IsValid() {
-		c.f.Uses, err = inuse.Look(Root(), c.f.Network)
+		c.f.Uses, err = inuse.Look(Root(), c.f.ranges()...)
 	}
 	return err
 }

@@ -28,7 +28,9 @@ type Facts struct {
 	Routed     bool // there is no bridge: each container has a route of its own
 	Masquerade bool
 	Network    netip.Prefix
+	Others     []netip.Prefix // the named networks
 	Subnet     netip.Prefix
+	Own        []netip.Prefix // this node's subnets of the named networks
 	Subnets    []netip.Prefix // that nodes have or had; nil: not known
 	Uses       []inuse.Use    // whom the host speaks with
 	Gateway    netip.Addr
@@ -91,11 +93,12 @@ type Inside struct {
 type Peer struct {
 	Name    string
 	Address netip.AddrPort
-	Subnet  netip.Prefix // zero: it holds none
-	Tunnel  bool         // it is reached by one, which finds out itself what it carries
-	Asked   bool         // its agent was asked
-	Silent  string       // why it did not answer; "": it did
-	Closed  bool         // not even the port answers, by refusing
+	Subnet  netip.Prefix   // zero: it holds none
+	Others  []netip.Prefix // its subnets of the named networks
+	Tunnel  bool           // it is reached by one, which finds out itself what it carries
+	Asked   bool           // its agent was asked
+	Silent  string         // why it did not answer; "": it did
+	Closed  bool           // not even the port answers, by refusing
 	// Ahead is by how much its clock is ahead of this node's, Within how sure that is.
 	Ahead, Within time.Duration
 	MACs          []string // of its interfaces, as it says

@@ -70,19 +70,16 @@ func (f Facts) foreignRanges() []nlx.TableRoute {
 	bridge, _ := f.Link(f.Bridge)
 	var out []nlx.TableRoute
 	for _, r := range f.Tables {
-		if r.Protocol == routes.Protocol || r.Routed || r.Type != unix.RTN_UNICAST || r.Index == bridge.Index || r.Dst.Bits() <= f.Network.Bits() ||
-			!f.Network.IsValid() || !f.Network.Overlaps(r.Dst) {
+		network := f.rangeOf(r.Dst.Addr())
+		if r.Protocol == routes.Protocol || r.Routed || r.Type != unix.RTN_UNICAST || r.Index == bridge.Index || r.Dst.Bits() <= network.Bits() ||
+			!network.Overlaps(r.Dst) {
 			continue
 		}
-		if f.overlapped1(r) && f.asked(r.Table, r.Dst.Bits()) {
+		if f.subnetOverlapping(r.Dst) != "" && f.asked(r.Table, r.Dst.Bits()) {
 			out = append(out, r)
 		}
 	}
 	return out
-}
-
-func (f Facts) overlapped1(r nlx.TableRoute) bool {
-	return f.Subnet.IsValid() && f.Subnet.Overlaps(r.Dst) || slices.ContainsFunc(f.Peers, func(p Peer) bool { return p.Subnet.IsValid() && p.Subnet.Overlaps(r.Dst) })
 }
 
 // overlapped reports whether a link of the host uses a part of the prefix.
@@ -100,14 +97,7 @@ func (f Facts) asked(table uint32, bits int) bool {
 
 func (j *judgement) overlaps() {
 	for _, r := range j.f.foreignRanges() {
-		whose := "this node's subnet " + j.f.Subnet.String()
-		if !j.f.Subnet.IsValid() || !j.f.Subnet.Overlaps(r.Dst) {
-			for _, p := range j.f.Peers {
-				if p.Subnet.IsValid() && p.Subnet.Overlaps(r.Dst) {
-					whose = fmt.Sprintf("the subnet %s of node %s", p.Subnet, p.Name)
-				}
-			}
-		}
+		whose := j.f.subnetOverlapping(r.Dst)
 		in := ""
 		if r.Table != unix.RT_TABLE_MAIN {
 			in = fmt.Sprintf(" in table %d", r.Table)
@@ -134,7 +124,7 @@ func (j *judgement) rules() {
 			what = fmt.Sprintf("sends them by table %d to %s", w.Answer.Table, f.LinkName(w.Answer.Index))
 		}
 		j.error(cause.RouteRule, w.Peer.Subnet.String(), fmt.Sprintf("the route to %s of node %s is right, but a policy rule (%s) %s", w.Peer.Subnet, w.Peer.Name, f.suspects(w.Answer.Table), what),
-			fmt.Sprintf("ip rule show; then before it: ip rule add to %s lookup main pref 10", f.Network))
+			fmt.Sprintf("ip rule show; then before it: ip rule add to %s lookup main pref 10", f.rangeOf(w.Peer.Subnet.Addr())))
 	}
 }
 

@@ -17,7 +17,8 @@ func (j *judgement) uses() {
 		return // which addresses are containers' is not known
 	}
 	for _, u := range f.Uses {
-		if u.Route.IsValid() || !f.Network.IsValid() || !f.Network.Contains(u.Addr) ||
+		network := f.rangeOf(u.Addr)
+		if u.Route.IsValid() || !network.Contains(u.Addr) ||
 			slices.ContainsFunc(f.Subnets, func(p netip.Prefix) bool { return p.Contains(u.Addr) }) {
 			continue
 		}
@@ -25,7 +26,7 @@ func (j *judgement) uses() {
 		if mend == "" {
 			mend = "ip route add " + u.Addr.String() + " via ROUTER"
 		}
-		j.error(cause.RangeOverlap, u.Addr.String(), fmt.Sprintf("%s is not reached any more (%s): it is inside the cluster's network %s, and no container's", u.Addr, u.How, f.Network),
+		j.error(cause.RangeOverlap, u.Addr.String(), fmt.Sprintf("%s is not reached any more (%s): it is inside the cluster's network %s, and no container's", u.Addr, u.How, network),
 			mend+"; and have your network manager keep that route")
 	}
 }
