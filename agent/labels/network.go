@@ -20,10 +20,15 @@ func (s settings) ask(source, network string) error {
 	return nil
 }
 
+// maxNamed is the most networks that a refusal lists.
+const maxNamed = 10
+
 // NoNetwork says that a network is not among those that there are.
 func NoNetwork(name string, networks []string) *RejectError {
 	there := fmt.Sprintf("there is one, %q", networks[0])
-	if len(networks) > 1 {
+	if len(networks) > maxNamed {
+		there = "`stellar network ls` shows them"
+	} else if len(networks) > 1 {
 		there = "there are " + strings.Join(networks, ", ")
 	}
 	return Reject("network", "network %q does not exist (%s)", name, there)

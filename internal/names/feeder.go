@@ -259,14 +259,12 @@ func (f *Feeder) everything(current bool) []Update {
 func others(s *ipam.State) (networks []Network, all []Machine, records []Record) {
 	networks, all = []Network{}, []Machine{} // none is an answer, too
 	if c, ok := s.Cluster(); ok {
+		sees := map[string][]string{}
+		for g := range s.Grants() { // sorted by From and To
+			sees[g.From] = append(sees[g.From], g.To)
+		}
 		for _, n := range c.Networks {
-			sees := Network{Name: n.Name, Prefix: n.Prefix}
-			for g := range s.Grants() {
-				if g.From == n.Name && !slices.Contains(sees.Sees, g.To) {
-					sees.Sees = append(sees.Sees, g.To)
-				}
-			}
-			networks = append(networks, sees)
+			networks = append(networks, Network{Name: n.Name, Prefix: n.Prefix, Sees: slices.Compact(sees[n.Name])})
 		}
 	}
 	for n := range s.Nodes() {
