@@ -19,6 +19,9 @@ const (
 	CheckReady = "ready"
 	// CheckLeader is OK while a Raft leader is known and answers.
 	CheckLeader = "leader"
+	// CheckNetworkFailed exists, as Err, while the node cannot program a network. The node is
+	// ready nevertheless.
+	CheckNetworkFailed = "network-failed"
 )
 
 // Check is one judged property of a node.

@@ -38,6 +38,16 @@ func (c ClaimSubnet) apply(t *tx) Result {
 	return Result{Subnet: sub.Prefix, Epoch: sub.Epoch}
 }
 
+// SubnetAvailable reports whether ClaimSubnet would find a subnet to hand out in a network.
+func (s *State) SubnetAvailable(network string) bool {
+	n, ok := s.networks.get(network)
+	if !ok {
+		return false
+	}
+	_, err := (&tx{State: s}).nextSubnet(n, nil)
+	return err == nil
+}
+
 // handOut makes the node the holder of a subnet at its next epoch.
 func (t *tx) handOut(key SubnetKey, node Node) Subnet {
 	old, there := t.subnets.get(key)

@@ -60,7 +60,7 @@ func (n *Network) syncGuard(ctx context.Context) error {
 
 // admissions decides who must be in the sets: every port of the table, and the
 // links of attaches at work; but nobody whose network is gone, for his address now belongs
-// to another one.
+// to another one, or whose network the kernel does not isolate.
 func (n *Network) admissions(c *nlx.Conn, admitted, recorded map[string]admission) map[string]admission {
 	want, networks := make(map[string]admission, len(admitted)), n.realms.Load()
 	for name, a := range admitted {
@@ -72,7 +72,7 @@ func (n *Network) admissions(c *nlx.Conn, admitted, recorded map[string]admissio
 		if _, ok := want[p.HostIfname]; ok {
 			continue
 		}
-		if _, known := networks.of(p.Addr); p.Apart && !known {
+		if _, known := networks.of(p.Addr); p.Apart && (!known || n.isolationFault(p.Addr) != nil) {
 			continue
 		}
 		a := admission{owner: p.Owner, index: p.HostIndex, addr: p.Addr, mac: p.MAC, routed: p.Routed}

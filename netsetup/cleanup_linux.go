@@ -85,7 +85,9 @@ func (n *Network) cleanForwarding(ctx context.Context) error {
 	if err := errors.Join(n.filter.Remove(), n.walls.Remove(), n.ingress.remove()); err != nil {
 		return err
 	}
-	n.built.Store(&realms{network: n.cfg.Network})
+	none := &realms{network: n.cfg.Network}
+	n.built.Store(none)
+	n.isolation.Store(&isolation{wanted: none})
 	n.fwd = forwarding{}
 	n.ensured.Store(false)
 	return nil

@@ -22,6 +22,9 @@ func (n *Network) home(a netip.Addr) (home, error) {
 	if n.cfg.Subnet.Contains(a) && a != n.cfg.Subnet.Addr() && a != n.cfg.Gateway {
 		return home{subnet: n.cfg.Subnet, network: n.cfg.Network, gateway: n.cfg.Gateway, routed: n.cfg.Mode == ipam.ModeRouted}, nil
 	}
+	if err := n.realmFault(a); err != nil {
+		return home{}, fmt.Errorf("the network of %s has failed on this node: %w", a, err)
+	}
 	if w, ok := n.built.Load().of(a); ok && w.Subnet.Contains(a) && a != w.Subnet.Addr() {
 		return home{subnet: w.Subnet, network: w.Prefix, gateway: RoutedGateway, apart: true, routed: true}, nil
 	}

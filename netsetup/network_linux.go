@@ -64,6 +64,11 @@ type Network struct {
 	told   atomic.Bool            // SetRealms was called
 	ownDNS atomic.Bool            // what SetOwnDNS was told last
 
+	// isolation says how built differs from realms; never nil.
+	isolation atomic.Pointer[isolation]
+	// unrouted are the subnets of named networks whose unreachable route the kernel has refused.
+	unrouted atomic.Pointer[map[netip.Prefix]error]
+
 	savedMu      sync.Mutex // guards savedChecked
 	savedChecked bool       // DiscardSavedTables is done
 
@@ -109,6 +114,7 @@ func New(cfg Config) (_ *Network, err error) {
 	one := &realms{network: cfg.Network}
 	n.realms.Store(one)
 	n.built.Store(one)
+	n.isolation.Store(&isolation{wanted: one})
 	n.layout = newLayout(n)
 	n.remove = newBatcher(n.deleteLinks)
 	n.flush = newBatcher(n.forgetAddrs)
@@ -253,7 +259,7 @@ func (n *Network) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	if n.built.Load() != n.realms.Load() {
+	if n.isolation.Load().wanted != n.realms.Load() {
 		if err := n.syncFilter(ctx); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package netsetup
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -33,31 +34,49 @@ var withPorts = []uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP}
 // changed: others take their place. A node with one network has those of newRealms without
 // arguments.
 type realms struct {
-	network netip.Prefix // Config.Network: what no realm has of it is the first network's
-	all     []Realm      // in the order of their prefixes
-	grants  []Grant      // sorted, each for one protocol or all; none names an unknown network
+	network netip.Prefix           // Config.Network: what no realm has of it is the first network's
+	all     []Realm                // in the order of their prefixes
+	grants  []Grant                // sorted, each for one protocol or all; none names an unknown network
+	joined  map[[2]netip.Addr]bool // see joins
 }
 
 // newRealms checks and sorts what it is given, and keeps none of it.
 func newRealms(c Config, all []Realm, grants []Grant) (*realms, error) {
-	r := &realms{network: c.Network, all: slices.Clone(all)}
-	slices.SortFunc(r.all, func(a, b Realm) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) })
-	for i, w := range r.all {
-		switch p := w.Prefix; {
+	valid, invalid := checkRealms(c, all)
+	if len(invalid) > 0 {
+		return nil, invalid[slices.Min(slices.Collect(maps.Keys(invalid)))]
+	}
+	return (&realms{network: c.Network}).with(valid, grants), nil
+}
+
+// checkRealms returns the networks that fit the node, sorted, and by name why the others do not.
+func checkRealms(c Config, all []Realm) (valid []Realm, invalid map[string]error) {
+	invalid = map[string]error{}
+	for _, w := range slices.SortedStableFunc(slices.Values(all), func(a, b Realm) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) }) {
+		switch p, last := w.Prefix, len(valid)-1; {
 		case !p.IsValid() || !p.Addr().Is4() || p != p.Masked():
-			return nil, fmt.Errorf("%w: prefix %s of network %s", ErrInvalid, p, w.Name)
+			invalid[w.Name] = fmt.Errorf("%w: prefix %s of network %s", ErrInvalid, p, w.Name)
 		case p.Overlaps(c.Network) && p.Bits() <= c.Network.Bits():
-			return nil, fmt.Errorf("%w: network %s has all of %s", ErrInvalid, w.Name, c.Network)
+			invalid[w.Name] = fmt.Errorf("%w: network %s has all of %s", ErrInvalid, w.Name, c.Network)
 		case p.Overlaps(c.Subnet):
-			return nil, fmt.Errorf("%w: network %s overlaps the first network's subnet %s", ErrInvalid, w.Name, c.Subnet)
+			invalid[w.Name] = fmt.Errorf("%w: network %s overlaps the first network's subnet %s", ErrInvalid, w.Name, c.Subnet)
 		case p.Contains(RoutedGateway) || c.Network.Contains(RoutedGateway):
-			return nil, fmt.Errorf("%w: network %s or %s contains %s, its containers' gateway", ErrInvalid, w.Name, c.Network, RoutedGateway)
-		case i > 0 && p.Overlaps(r.all[i-1].Prefix):
-			return nil, fmt.Errorf("%w: networks %s and %s overlap", ErrInvalid, r.all[i-1].Name, w.Name)
+			invalid[w.Name] = fmt.Errorf("%w: network %s or %s contains %s, its containers' gateway", ErrInvalid, w.Name, c.Network, RoutedGateway)
+		case last >= 0 && p.Overlaps(valid[last].Prefix):
+			invalid[w.Name] = fmt.Errorf("%w: networks %s and %s overlap", ErrInvalid, valid[last].Name, w.Name)
 		case w.Subnet.IsValid() && (w.Subnet != w.Subnet.Masked() || w.Subnet.Bits() > 30 || w.Subnet.Bits() < p.Bits() || !p.Contains(w.Subnet.Addr())):
-			return nil, fmt.Errorf("%w: subnet %s of network %s", ErrInvalid, w.Subnet, w.Name)
+			invalid[w.Name] = fmt.Errorf("%w: subnet %s of network %s", ErrInvalid, w.Subnet, w.Name)
+		default:
+			valid = append(valid, w)
 		}
 	}
+	return valid, invalid
+}
+
+// with returns the same first network with other networks, which are valid and sorted, and the
+// grants between them.
+func (r *realms) with(all []Realm, grants []Grant) *realms {
+	r = &realms{network: r.network, all: all, joined: map[[2]netip.Addr]bool{}}
 	for _, g := range grants {
 		switch {
 		case !r.names(g.From) || !r.names(g.To) || g.From == g.To:
@@ -71,7 +90,11 @@ func newRealms(c Config, all []Realm, grants []Grant) (*realms, error) {
 	}
 	slices.SortFunc(r.grants, compareGrants)
 	r.grants = widest(r.grants)
-	return r, nil
+	for _, g := range r.grants {
+		from, to := r.rangeOf(g.From), r.rangeOf(g.To)
+		r.joined[[2]netip.Addr{from, to}], r.joined[[2]netip.Addr{to, from}] = true, true
+	}
+	return r
 }
 
 // widest leaves out what another grant grants, too. The grants are sorted: of two networks
@@ -105,7 +128,8 @@ func (r *realms) equal(o *realms) bool {
 
 // names reports whether p is the prefix of a network.
 func (r *realms) names(p netip.Prefix) bool {
-	return p == r.network || slices.ContainsFunc(r.all, func(w Realm) bool { return w.Prefix == p })
+	w, ok := r.of(p.Addr())
+	return p == r.network || ok && w.Prefix == p
 }
 
 // of returns the network besides the first that has an address.
@@ -157,9 +181,15 @@ func (r *realms) elsewhere() (out []netip.Prefix) {
 	return out
 }
 
-// joins reports whether a grant leads from a network in a to one in b, or back.
-func (r *realms) joins(a, b netip.Prefix) bool {
-	return slices.ContainsFunc(r.grants, func(g Grant) bool {
-		return a.Overlaps(g.From) && b.Overlaps(g.To) || b.Overlaps(g.From) && a.Overlaps(g.To)
-	})
+// rangeOf returns the first address of the cluster's prefix for a network inside it, and the
+// network's own for one elsewhere.
+func (r *realms) rangeOf(p netip.Prefix) netip.Addr {
+	if r.network.Overlaps(p) {
+		return r.network.Addr()
+	}
+	return p.Addr()
 }
+
+// joins reports whether a grant leads from a network in a to one in b, or back. Each is the
+// cluster's prefix or that of a network elsewhere.
+func (r *realms) joins(a, b netip.Prefix) bool { return r.joined[[2]netip.Addr{a.Addr(), b.Addr()}] }

@@ -82,7 +82,9 @@ func (r *routed) subnets() []netip.Prefix {
 }
 
 // needed reports whether there are such subnets, or endpoints that are left of one.
-func (r *routed) needed() bool { return len(r.subnets()) > 0 || r.n.table.anyRouted() }
+func (r *routed) needed() bool {
+	return r.n.routed() || slices.ContainsFunc(r.n.realms.Load().all, func(w Realm) bool { return w.Subnet.IsValid() }) || r.n.table.anyRouted()
+}
 
 func (r *routed) sync(ctx context.Context) error { return r.n.shared(ctx, r.syncWith) }
 
@@ -109,16 +111,17 @@ func (r *routed) syncWith(c *nlx.Conn) error {
 	if err := failpoint.Err(failpoint.NetGateway); err != nil {
 		return err
 	}
-	var errs []error
+	unrouted := map[netip.Prefix]error{}
 	for _, s := range subnets {
 		switch err := c.RouteAdd(lastResort(s).Netlink()); {
 		case err == nil && slices.Contains(r.served, s):
 			n.repaired("unreachable route", s.String())
 		case ignoreErrno(err, unix.EEXIST) != nil:
-			errs = append(errs, fmt.Errorf("add unreachable route %s: %w", s, err))
+			unrouted[s] = fmt.Errorf("add unreachable route %s: %w", s, err)
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
+	n.unrouted.Store(&unrouted) // a named network fails alone
+	if err := unrouted[n.cfg.Subnet]; err != nil {
 		return err
 	}
 	r.served = subnets
@@ -267,7 +270,7 @@ func (r *routed) notice(w *watch, typ uint16, body []byte) (done bool) {
 }
 
 func (r *routed) route(w *watch, typ uint16, route nlx.Route) {
-	if route.Type == unix.RTN_UNREACHABLE && slices.Contains(r.subnets(), route.Dst) && typ == unix.RTM_DELROUTE && route.Protocol == protocol {
+	if route.Type == unix.RTN_UNREACHABLE && typ == unix.RTM_DELROUTE && route.Protocol == protocol && slices.Contains(r.subnets(), route.Dst) {
 		w.note(func(s *news) { s.shared = true })
 	}
 	if route.Dst.Bits() < 32 {

@@ -91,8 +91,8 @@ func readyNow(cl *client.Client, seen *api.StatusReport) condition {
 		if seen != nil {
 			*seen = r
 		}
-		if seen == nil { // a peer that is cut off makes the report unhealthy, but the node is ready
-			r.Checks = slices.DeleteFunc(r.Checks, func(c api.Check) bool { return c.Name == api.CheckEncryption })
+		if seen == nil { // a peer that is cut off, or a failed network, makes the report unhealthy, but the node is ready
+			r.Checks = slices.DeleteFunc(r.Checks, func(c api.Check) bool { return c.Name == api.CheckEncryption || c.Name == api.CheckNetworkFailed })
 		}
 		if bad := notOK(r, api.Err); bad != "" {
 			return notYet{bad}

@@ -123,7 +123,7 @@ var may = map[string][]string{
 	"internal/attachments": {"agent", "agent/labels", "api", "api/server", "events", "internal/diagnose", "internal/endpoints", "internal/networks", "ipam", "netsetup"},
 	"internal/leases":      {"api", "api/client", "api/server", "internal/membership", "ipam", "netsetup", "raftstore/holder"},
 	"internal/clients":     {"api", "api/client", "api/server", "internal/membership", "ipam", "raftstore/holder", "routes", "routes/tunnel"},
-	"internal/networks":    {"api", "api/client", "api/server", "internal/atomicfile", "internal/membership", "ipam", "netsetup", "raftstore", "raftstore/holder", "routes"},
+	"internal/networks":    {"api", "api/client", "api/server", "internal/atomicfile", "internal/diagnose/cause", "internal/membership", "ipam", "netsetup", "raftstore", "raftstore/holder", "routes"},
 	"internal/feed":        {"agent", "api", "api/client", "ipam"},
 	"internal/health":      {"agent", "api", "internal/diagnose/cause", "internal/hold", "internal/membership", "routes"},
 	"internal/metrics": {

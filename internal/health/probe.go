@@ -94,6 +94,8 @@ func writeReady(w http.ResponseWriter, report api.StatusReport, ignoreLeader, ve
 			return false // containers are attached in either mode
 		case api.CheckEncryption:
 			return false // and while a peer is cut off
+		case api.CheckNetworkFailed:
+			return false // the other networks attach
 		}
 		return c.State == api.Err
 	}

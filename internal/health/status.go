@@ -33,6 +33,8 @@ type Parts struct {
 	// Tunnels says what keeps packets from nodes on other links, and whether the cluster has
 	// encrypt=always.
 	Tunnels func() (found []cause.Finding, encrypt bool)
+	// Networks returns a check for each problem of the named networks.
+	Networks func() []api.Check
 	// DNS says whether names are answered.
 	DNS func(context.Context) api.Check
 }
@@ -80,6 +82,7 @@ func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 	add(p.Mode.Name, p.Mode.State, p.Mode.Reason)
 	p.checkEndpoints(add)
 	p.checkNetwork(add)
+	r.Checks = append(r.Checks, p.Networks()...)
 	dns := p.DNS(ctx)
 	add(dns.Name, dns.State, dns.Reason)
 	return r, nil

@@ -14,8 +14,10 @@ import (
 func (m *Manager) Names() []string {
 	p := m.plan.Load()
 	out := []string{m.name}
-	for _, n := range p.others() {
-		out = append(out, n.Name)
+	for _, n := range p.Networks {
+		if !n.First() {
+			out = append(out, n.Name)
+		}
 	}
 	return out
 }
@@ -49,12 +51,18 @@ func (m *Manager) Of(a netip.Addr) (Network, bool) {
 }
 
 // InForce waits until this node follows what the state said at an index, or ctx ends. It
-// returns the index that it follows, and why it does not follow a later one.
+// returns the index that it follows, and why it does not follow a later one. The index of the
+// last change of a failed network is not in force.
 func (m *Manager) InForce(ctx context.Context, index uint64) (uint64, error) {
 	for {
 		m.mu.Lock()
-		at, problem, moved := m.plan.Load().Index, m.problem, m.moved
+		at, problem, failed, moved := m.inForce, m.problem, m.failed, m.moved
 		m.mu.Unlock()
+		for _, n := range m.plan.Load().Networks {
+			if err := failed[n.Name]; err != nil && n.Access.Changed == index && index > 0 {
+				at, problem = min(at, index-1), networkFailure(n.Name, err)
+			}
+		}
 		if at >= index {
 			return at, nil
 		}
@@ -92,6 +100,11 @@ func (m *Manager) claim(ctx context.Context, n Network) {
 		if o.network.ID == n.ID && m.cfg.Cluster.Propose(ctx, ipam.ClaimHeld{Fence: o.network.Subnet.Fence()}) == nil {
 			return
 		}
+	}
+	available := false
+	m.cfg.Cluster.View(func(s *ipam.State) { available = s.SubnetAvailable(n.Name) })
+	if !available { // each refusal would be an entry in the log
+		return
 	}
 	if err := m.cfg.Cluster.Propose(ctx, ipam.ClaimSubnet{Node: m.cfg.Node, Network: n.Name}); err != nil {
 		m.cfg.Logger.Debug("no subnet in a network yet", "network", n.Name, "err", err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/netip"
 	"strings"
+	"sync"
 	"time"
 
 	"stellar.io/stellar/api"
@@ -34,6 +35,8 @@ type Backend struct {
 	ID ipam.NodeID // this node's
 	// Parts says what is missing before there are any.
 	Parts func() (*Parts, error)
+
+	creating sync.Mutex // held from the choice of a prefix until its network exists
 }
 
 var _ server.Networks = (*Backend)(nil)
@@ -44,6 +47,8 @@ const (
 	defaultSubnetBits = 26
 	// defaultNamespace is where ctr and nerdctl keep containers that are not asked for another.
 	defaultNamespace = "default"
+	// maxPlacements bounds how often a prefix is chosen for one new network.
+	maxPlacements = 32
 	// followWait is how long a change waits for the nodes that answer to follow it.
 	followWait = 2 * time.Second
 	// lookWait is how long one may take that is only asked whether it does.
@@ -60,16 +65,38 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 	if len(s.Namespaces) == 0 {
 		c.Namespaces = defaultNamespace
 	}
-	if err := p.place(ctx, &c); err != nil {
-		return api.NetworkDetail{}, err
-	}
-	notice, err := proposeCreate(ctx, p, c)
+	notice, err := b.create(ctx, p, c)
 	if err != nil {
 		return api.NetworkDetail{}, explain(err, c.Name)
 	}
 	d, err := b.detail(ctx, p, s.Name, followWait)
 	d.Notice = notice
 	return d, err
+}
+
+// create places a network and proposes it. If another node has taken the chosen prefix
+// meanwhile, it chooses again.
+func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (notice string, err error) {
+	p.View(func(s *ipam.State) {
+		if _, exists := s.Network(c.Name); !exists {
+			err = ipam.CheckNewNetworkName(c.Name)
+		}
+	})
+	if err != nil {
+		return "", err
+	}
+	b.creating.Lock()
+	defer b.creating.Unlock()
+	for attempt := 1; ; attempt++ {
+		placed := c
+		if err := p.place(ctx, &placed); err != nil {
+			return "", err
+		}
+		notice, err = proposeCreate(ctx, p, placed)
+		if c.Prefix.IsValid() || !errors.Is(err, ipam.ErrPrefixInUse) || attempt == maxPlacements {
+			return notice, err
+		}
+	}
 }
 
 // place gives a network that is to be made its addresses, or refuses those that hosts use. One
@@ -86,7 +113,7 @@ func (p *Parts) place(ctx context.Context, c *ipam.CreateNetwork) error {
 				WithHint("leave --subnet out, and a free one is taken")
 		}
 	}
-	var err error
+	var err, limit error
 	p.View(func(s *ipam.State) {
 		if n, exists := s.Network(c.Name); exists {
 			if !c.Prefix.IsValid() {
@@ -103,7 +130,11 @@ func (p *Parts) place(ctx context.Context, c *ipam.CreateNetwork) error {
 		if !c.Prefix.IsValid() {
 			c.Prefix, err = s.FreePrefix(c.SubnetBits, used)
 		}
+		limit = s.Admit(*c)
 	})
+	if err != nil && limit != nil { // another prefix would not help
+		return limit
+	}
 	if err != nil {
 		return api.Errorf(api.CodeExhausted, "%w", err).
 			WithHint("smaller subnets, such as --subnet-prefix 28, or a range of its own: --subnet 10.99.0.0/16")
@@ -135,8 +166,7 @@ func (b *Backend) Networks(context.Context) (out []api.Network, grants []api.Net
 	p.View(func(s *ipam.State) {
 		c, _ := s.Cluster()
 		for _, n := range c.Networks {
-			d := Describe(s, n)
-			out = append(out, d.Network)
+			out = append(out, describeNodes(s, n).Network)
 		}
 		for g := range s.Grants() {
 			grants = append(grants, api.GrantOf(g))
@@ -147,16 +177,22 @@ func (b *Backend) Networks(context.Context) (out []api.Network, grants []api.Net
 
 // Describe returns all that the state says of a network.
 func Describe(s *ipam.State, n ipam.Network) api.NetworkDetail {
-	a := s.Access(n.Name)
-	d := api.NetworkDetail{Network: api.Network{
-		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
-		AllowFrom: s.AllowFrom(n.Name),
-	}}
+	d := describeNodes(s, n)
 	for g := range s.Grants() {
 		if g.From == n.Name || g.To == n.Name {
 			d.Grants = append(d.Grants, api.GrantOf(g))
 		}
 	}
+	return d
+}
+
+// describeNodes is Describe without the grants.
+func describeNodes(s *ipam.State, n ipam.Network) api.NetworkDetail {
+	a := s.Access(n.Name)
+	d := api.NetworkDetail{Network: api.Network{
+		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
+		AllowFrom: s.AllowFrom(n.Name),
+	}}
 	for m := range s.Nodes() {
 		if m.Removed {
 			continue

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore/holder"
@@ -29,6 +31,8 @@ type Cluster interface {
 // Kernel keeps networks apart.
 type Kernel interface {
 	SetRealms(ctx context.Context, realms []netsetup.Realm, grants []netsetup.Grant) error
+	InvalidRealms(realms []netsetup.Realm) map[string]error
+	RealmFault(prefix netip.Prefix) error
 	SetIngress(ctx context.Context, in netsetup.Ingress) error
 	List(ctx context.Context) ([]netsetup.Endpoint, error)
 }
@@ -43,8 +47,8 @@ type Config struct {
 }
 
 const (
-	// retryPause is between two attempts to do what has failed.
-	retryPause = 200 * time.Millisecond
+	// minRetry and maxRetry bound the delay before what has failed is tried again.
+	minRetry, maxRetry = 200 * time.Millisecond, 10 * time.Second
 	// emptyPause is how often a network that was removed is looked at, until it is empty.
 	emptyPause = 500 * time.Millisecond
 	// catchUpInterval is how often the plan is compared until the state has caught up.
@@ -60,15 +64,18 @@ type Manager struct {
 	*Holders
 	wake    chan struct{}
 	told    string               // the error that was logged last
-	plan    atomic.Pointer[Plan] // that is in force
+	retries int                  // rounds that have failed in a row
+	plan    atomic.Pointer[Plan] // the latest that was followed
 	changed atomic.Pointer[func()]
 	leaving []Network // as the node remembered them at its start
 	kept    memory    // as it is on disk
 	settled bool      // the kernel has the plan in force, as a whole
 
-	mu      sync.Mutex    // guards what follows
-	problem error         // why a later plan is not in force
-	moved   chan struct{} // closed when plan or problem have changed
+	mu      sync.Mutex       // guards what follows
+	inForce uint64           // index of the latest plan that is in force, but for failed
+	problem error            // why a later plan is not in force
+	failed  map[string]error // by name, the networks that this node cannot program; never modified
+	moved   chan struct{}    // closed when any of them has changed
 }
 
 // New returns a manager that knows what the node remembers.
@@ -78,18 +85,22 @@ func New(cfg Config) *Manager {
 	return m
 }
 
-// Elsewhere reports whether an address is of another network than the first.
-func (m *Manager) Elsewhere(a netip.Addr) bool {
-	within := func(n Network) bool { return n.Subnet.Prefix.Contains(a) }
-	return slices.ContainsFunc(m.latest().others(), within) || slices.ContainsFunc(m.leaving, within)
+// Elsewhere returns a function that reports whether an address is of another network than the
+// first, by what is known now.
+func (m *Manager) Elsewhere() func(netip.Addr) bool {
+	others := append(m.latest().others(), m.leaving...)
+	return func(a netip.Addr) bool {
+		return slices.ContainsFunc(others, func(n Network) bool { return n.Subnet.Prefix.Contains(a) })
+	}
 }
 
 // Start has the addresses of all other networks than the first, whose holder is given, handed
 // out from now on. A part that fails is tried again by Run.
 func (m *Manager) Start(ctx context.Context, first *holder.Holder, network string) {
 	m.first, m.name = first, network
+	live := m.liveLister(ctx)
 	for _, n := range m.leaving { // before the others: an address is one holder's
-		if err := m.open(ctx, n, m.live(ctx, n)); err != nil {
+		if err := m.open(ctx, n, live(n)); err != nil {
 			m.cfg.Logger.Warn("addresses of a removed network are not known", "network", n.Name, "err", err)
 		}
 	}
@@ -143,16 +154,17 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 	err := m.follow(ctx, m.latest())
 	switch text := fmt.Sprint(err); {
 	case err == nil:
-		m.told = ""
+		m.told, m.retries = "", 0
 	case text != m.told && ctx.Err() == nil:
 		m.told = text
 		m.cfg.Logger.Warn("the networks are not as the cluster says, will retry", "err", err)
 	}
 	switch {
-	case err != nil:
-		return retryPause
 	case slices.ContainsFunc(m.all(), func(o *opened) bool { return o.retired }):
 		return emptyPause
+	case err != nil:
+		m.retries++
+		return backoff.Delay(m.retries-1, minRetry, maxRetry)
 	case !m.cfg.Cluster.CaughtUp(): // catching up may change nothing, and still ends Ingress.Partial
 		return catchUpInterval
 	}
@@ -170,49 +182,52 @@ func (m *Manager) latest() (p Plan) {
 }
 
 // follow puts a plan in force: who has lost a subnet binds nothing there any more, then the
-// walls stand, then new subnets are opened.
+// walls stand, then new subnets are opened. A network that fails at any step binds no address,
+// and the others go on.
 func (m *Manager) follow(ctx context.Context, p Plan) error {
 	m.part(p)
 	before := *m.plan.Load()
-	realms, grants := p.realms()
-	for i, r := range realms {
-		if !r.Subnet.IsValid() { // what runs there goes on
-			realms[i].Subnet = m.left(r.Name)
-		}
-	}
-	err := m.setIngress(ctx, p)
+	realms, _ := m.realms(p)
+	failed := m.cfg.Kernel.InvalidRealms(realms)
+	usable := p.without(failed)
+	err := m.setIngress(ctx, usable)
 	if !m.settled || !p.same(before) {
+		realms, grants := m.realms(usable)
 		err = errors.Join(err, m.cfg.Kernel.SetRealms(ctx, realms, grants))
 	}
-	if err == nil {
-		err = m.remember(p)
-	}
-	if err == nil {
-		err = m.openAll(ctx, p)
-	}
-	if err == nil {
-		m.plan.Store(&p)
-	}
+	saveErr := m.remember(p)
+	err = errors.Join(err, saveErr)
+	maps.Copy(failed, m.openAll(ctx, usable, saveErr))
+	m.plan.Store(&p)
+
 	m.mu.Lock()
-	m.problem = err
+	otherFailures := !maps.EqualFunc(m.failed, failed, func(_, _ error) bool { return true })
+	m.problem, m.failed = err, failed
+	if err == nil {
+		m.inForce = p.Index
+	}
 	close(m.moved)
 	m.moved = make(chan struct{})
 	m.mu.Unlock()
-	m.settled = err == nil
-	if fn := m.changed.Load(); err == nil && fn != nil && !before.sameForAgent(p) {
+	m.settled = err == nil && len(failed) == 0
+	if fn := m.changed.Load(); fn != nil && (otherFailures || !before.sameForAgent(p)) {
 		(*fn)()
 	}
-	return errors.Join(err, m.closeEmpty(ctx))
+	return errors.Join(m.Failure(), m.closeEmpty(ctx))
 }
 
 // part retires the holders whose subnets are not this node's by the plan.
 func (m *Manager) part(p Plan) {
+	byID := make(map[uint32]ipam.Subnet, len(p.Networks))
+	for _, n := range p.Networks {
+		byID[n.ID] = n.Subnet
+	}
 	for _, o := range m.all() {
-		n, there := p.byID(o.network.ID)
+		is, there := byID[o.network.ID]
 		was := o.network.Subnet
 		switch {
-		case there && n.Subnet.SubnetKey == was.SubnetKey && n.Subnet.Epoch == was.Epoch:
-		case there && n.Subnet.SubnetKey == was.SubnetKey: // handed out to this node anew
+		case there && is.SubnetKey == was.SubnetKey && is.Epoch == was.Epoch:
+		case there && is.SubnetKey == was.SubnetKey: // handed out to this node anew
 			m.close(o)
 		case !o.retired || o.gone == there:
 			m.retire(o, !there)
@@ -220,48 +235,70 @@ func (m *Manager) part(p Plan) {
 	}
 }
 
-// left returns the subnet that this node once had in a network, while something is there.
-func (m *Manager) left(network string) netip.Prefix {
-	for _, o := range m.all() {
-		if o.network.Name == network && !o.gone {
-			return o.network.Subnet.Prefix
+// realms is Plan.realms, with the subnet that this node once had in a network in which it has
+// none: what runs there goes on.
+func (m *Manager) realms(p Plan) ([]netsetup.Realm, []netsetup.Grant) {
+	left := map[string]netip.Prefix{}
+	for _, o := range slices.Backward(m.all()) {
+		if !o.gone {
+			left[o.network.Name] = o.network.Subnet.Prefix
 		}
 	}
-	return netip.Prefix{}
+	realms, grants := p.realms()
+	for i, r := range realms {
+		if !r.Subnet.IsValid() {
+			realms[i].Subnet = left[r.Name]
+		}
+	}
+	return realms, grants
 }
 
-// openAll opens the subnets that the plan has and nobody hands out yet.
-func (m *Manager) openAll(ctx context.Context, p Plan) error {
-	var errs []error
-	open := m.all()
+// openAll opens the subnets that the plan has and nobody hands out yet, unless saveErr says that
+// a restart would not know them. It returns, by name, the networks that cannot be used.
+func (m *Manager) openAll(ctx context.Context, p Plan, saveErr error) map[string]error {
+	failed := map[string]error{}
+	open, live := m.all(), m.liveLister(ctx)
+	ids := make(map[ipam.SubnetKey]uint32, len(open))
+	for _, o := range open {
+		ids[o.network.Subnet.SubnetKey] = o.network.ID
+	}
 	for _, n := range p.others() {
-		same := func(o *opened) bool { return o.network.ID == n.ID && o.network.Subnet.SubnetKey == n.Subnet.SubnetKey }
-		if !n.Subnet.Prefix.IsValid() || slices.ContainsFunc(open, same) {
-			continue
+		err := m.cfg.Kernel.RealmFault(n.Prefix)
+		if err == nil && n.Subnet.Prefix.IsValid() && ids[n.Subnet.SubnetKey] != n.ID {
+			switch i := slices.IndexFunc(open, func(o *opened) bool { return o.network.Subnet.Prefix.Overlaps(n.Subnet.Prefix) }); {
+			case i >= 0:
+				err = fmt.Errorf("containers of the former network %s still have addresses in %s", open[i].network.Name, n.Subnet.Prefix)
+			case saveErr != nil:
+				err = saveErr
+			default:
+				err = m.open(ctx, n, live(n))
+			}
 		}
-		if i := slices.IndexFunc(open, func(o *opened) bool { return o.network.Subnet.Prefix.Overlaps(n.Subnet.Prefix) }); i >= 0 {
-			errs = append(errs, fmt.Errorf("%s of network %s: containers of the former network %s still have addresses there", n.Subnet.Prefix, n.Name, open[i].network.Name))
-			continue
-		}
-		if err := m.open(ctx, n, m.live(ctx, n)); err != nil {
-			errs = append(errs, fmt.Errorf("network %s: %w", n.Name, err))
+		if err != nil {
+			failed[n.Name] = err
 		}
 	}
-	return errors.Join(errs...)
+	return failed
 }
 
-// live are the interfaces in the kernel with addresses of this node's subnet in a network.
-func (m *Manager) live(ctx context.Context, n Network) (out []holder.Live) {
-	all, err := m.cfg.Kernel.List(ctx)
-	if err != nil {
-		m.cfg.Logger.Warn("endpoints are not known", "network", n.Name, "err", err)
-	}
-	for _, e := range all {
-		if n.Subnet.Prefix.Contains(e.Addr) {
-			out = append(out, holder.Live{Addr: e.Addr, Owner: e.Owner})
+// liveLister returns a function that lists the interfaces in the kernel with addresses of this
+// node's subnet in a network. The kernel is asked once, at the first call.
+func (m *Manager) liveLister(ctx context.Context) func(Network) []holder.Live {
+	all := sync.OnceValue(func() []netsetup.Endpoint {
+		all, err := m.cfg.Kernel.List(ctx)
+		if err != nil {
+			m.cfg.Logger.Warn("endpoints are not known", "err", err)
 		}
+		return all
+	})
+	return func(n Network) (out []holder.Live) {
+		for _, e := range all() {
+			if n.Subnet.Prefix.Contains(e.Addr) {
+				out = append(out, holder.Live{Addr: e.Addr, Owner: e.Owner})
+			}
+		}
+		return out
 	}
-	return out
 }
 
 // closeEmpty ends the holders that have handed out their last address.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -26,7 +28,8 @@ type cluster struct {
 	alone   bool // no leader answers, and the state has not caught up
 	ingress netsetup.Ingress
 	realms  []netsetup.Realm
-	refuses error // of the kernel
+	refuses error            // of the kernel
+	invalid map[string]error // networks that do not fit the node
 }
 
 func (c *cluster) View(fn func(*ipam.State)) {
@@ -80,6 +83,21 @@ func (c *cluster) SetIngress(_ context.Context, in netsetup.Ingress) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.ingress = in
+	return nil
+}
+
+func (c *cluster) InvalidRealms([]netsetup.Realm) map[string]error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Collect(maps.All(c.invalid))
+}
+
+func (c *cluster) RealmFault(prefix netip.Prefix) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.ContainsFunc(c.realms, func(r netsetup.Realm) bool { return r.Prefix == prefix }) {
+		return c.refuses
+	}
 	return nil
 }
 
@@ -177,7 +195,7 @@ func TestManager(t *testing.T) {
 		t.Fatalf("in force is %d of %d: %v", at, index, err)
 	}
 	got, err := m.Bind(t.Context(), holder.BindRequest{Owner: web("x"), Network: "staging"})
-	if err != nil || got.Network != "staging" || !staging.Prefix.Contains(got.Addr) || !m.Elsewhere(got.Addr) {
+	if err != nil || got.Network != "staging" || !staging.Prefix.Contains(got.Addr) || !m.Elsewhere()(got.Addr) {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	if !slices.Equal(m.Names(), []string{"default", "staging"}) || m.Admits("staging", "team-a") || !m.Admits("staging", "default") || !m.Admits("default", "team-a") {

@@ -5,7 +5,6 @@ package networks
 
 import (
 	"net/netip"
-	"reflect"
 	"slices"
 
 	"stellar.io/stellar/ipam"
@@ -47,26 +46,13 @@ func (p Plan) newer(than Plan) bool {
 
 // same reports whether two plans say the same, though one is of a later state.
 func (p Plan) same(o Plan) bool {
-	o.Index = p.Index
-	return reflect.DeepEqual(p, o)
+	return p.Generation == o.Generation && slices.Equal(p.Networks, o.Networks) && slices.Equal(p.Grants, o.Grants)
 }
 
-// prefixOf returns the prefix of a network, zero for one that is not there.
-func (p Plan) prefixOf(name string) netip.Prefix {
-	i := slices.IndexFunc(p.Networks, func(n Network) bool { return n.Name == name })
-	if i < 0 {
-		return netip.Prefix{}
-	}
-	return p.Networks[i].Prefix
-}
-
-// byID returns a network by its number, which no other one ever has.
-func (p Plan) byID(id uint32) (Network, bool) {
-	i := slices.IndexFunc(p.Networks, func(n Network) bool { return n.ID == id })
-	if i < 0 {
-		return Network{}, false
-	}
-	return p.Networks[i], true
+// without returns the plan without some networks. Grants that name them open nothing.
+func (p Plan) without(failed map[string]error) Plan {
+	p.Networks = slices.DeleteFunc(slices.Clone(p.Networks), func(n Network) bool { return failed[n.Name] != nil })
+	return p
 }
 
 // others are the networks besides the first.
@@ -79,8 +65,12 @@ func (p Plan) realms() (realms []netsetup.Realm, grants []netsetup.Grant) {
 	for _, n := range p.others() {
 		realms = append(realms, netsetup.Realm{Name: n.Name, Prefix: n.Prefix, Subnet: n.Subnet.Prefix, Internal: n.Access.Internal})
 	}
+	prefixes := make(map[string]netip.Prefix, len(p.Networks))
+	for _, n := range p.Networks {
+		prefixes[n.Name] = n.Prefix
+	}
 	for _, g := range p.Grants {
-		grants = append(grants, netsetup.Grant{From: p.prefixOf(g.From), To: p.prefixOf(g.To), Protocol: g.Protocol, Port: g.Port})
+		grants = append(grants, netsetup.Grant{From: prefixes[g.From], To: prefixes[g.To], Protocol: g.Protocol, Port: g.Port})
 	}
 	return realms, grants
 }

@@ -278,11 +278,12 @@ func (n *Node) prepareKernel(ctx context.Context, p *parts) (err error) {
 	}
 	var live []holder.Live
 	p.networks = n.newNetworks(p)
+	elsewhere := p.networks.Elsewhere()
 	for _, e := range endpoints {
 		if e.Node != n.id.ID.Short() && !n.id.Was(e.Node) {
 			return fmt.Errorf("the kernel has an endpoint of another node identity (%s, of %s): stop its containers or run `stellar agent cleanup`, then start again", e.HostIfname, e.Node)
 		}
-		if !p.networks.Elsewhere(e.Addr) {
+		if !elsewhere(e.Addr) {
 			live = append(live, holder.Live{Addr: e.Addr, Owner: e.Owner})
 		}
 	}

@@ -72,6 +72,8 @@ const (
 	TunnelKey          = "tunnel-key"
 	NoRelay            = "no-relay"
 	Router             = "router"
+	NetworkFailed      = "network-failed"
+	NetworkName        = "network-name"
 	NetworkApart       = "network-apart"
 	AllowFrom          = "allow-from"
 )
@@ -89,7 +91,7 @@ func Sysctl(ifname, key string) string {
 var Order = []string{
 	Kernel, UplinkDown, NodeAddress, AddressDuplicate, BridgeMissing, BridgeDown, GatewayMissing, Forwarding, HostLinkDown, HostLinkBridge, ContainerLinkDown, ContainerAddress, ContainerMAC, ContainerRoute, ContainerNeighbour, HostRoute,
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
-	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
+	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 }
 

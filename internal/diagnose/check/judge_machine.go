@@ -113,6 +113,10 @@ func (j *judgement) agent() {
 		case c.Name == "addresses" && c.State == api.Err:
 			j.error(cause.SubnetFull, j.f.Subnet.String(), c.Reason, "stellar ipam check finds leases of nothing; or start containers on another node")
 		case c.Name == api.CheckEncryption: // Facts.Tunnels has each cause
+		case c.Name == api.CheckNetworkFailed:
+			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "remove the cause, and the agent retries by itself; or remove the network: stellar network rm NAME")
+		case c.Name == cause.NetworkName:
+			j.warn(c.Name, j.f.Node, c.Reason, "move its containers to a network of another name, then: stellar network rm NAME")
 		case c.State == api.Err:
 			j.error(c.Name, c.Name, c.Reason, "stellar status; journalctl -u stellar -n 50")
 		}

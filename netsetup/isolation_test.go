@@ -1,0 +1,111 @@
+package netsetup
+
+import (
+	"errors"
+	"io"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// TestFallback: whatever the kernel refuses, no more is allowed than wanted, or the networks
+// concerned have failed.
+func TestFallback(t *testing.T) {
+	t.Parallel()
+	grant := func(to Realm, port uint16) Grant { return Grant{oneNetwork.Network, to.Prefix, unix.IPPROTO_TCP, port} }
+	of := func(all []Realm, grants ...Grant) *realms {
+		r, err := newRealms(oneNetwork, all, grants)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r
+	}
+	one, both := []Realm{staging}, []Realm{staging, prod}
+	have := of(one, grant(staging, 1), grant(staging, 2))
+	wanted := of(both, grant(staging, 1), grant(staging, 3), grant(prod, 1))
+	for _, c := range []struct {
+		name   string
+		takes  func(*realms) bool
+		want   *realms
+		failed []Realm
+	}{
+		{"no new grant", func(r *realms) bool { return len(r.grants) < 2 }, of(both, grant(staging, 1)), nil},
+		{"no new network", func(r *realms) bool { return len(r.all) < 2 }, of(one, grant(staging, 1)), []Realm{prod}},
+		{"no grant", func(r *realms) bool { return len(r.grants) == 0 }, of(both), nil},
+		{"nothing, so a revoked grant stays", func(*realms) bool { return false }, have, both},
+	} {
+		got := fallback(wanted, have, oneNetwork.Subnet, func(r *realms) error {
+			if !c.takes(r) {
+				return unix.ENOMEM
+			}
+			return nil
+		})
+		if !got.equal(c.want) {
+			t.Errorf("%s: in force is %+v", c.name, got)
+		}
+		for _, w := range both {
+			if failed := unconfined(wanted, got)[w.Prefix]; failed != slices.Contains(c.failed, w) {
+				t.Errorf("%s: %s has failed: %t", c.name, w.Name, failed)
+			}
+		}
+	}
+}
+
+// lockWalls has another process own the isolation table, so that the kernel refuses to write it.
+func (b *bed) lockWalls(t *testing.T) (unlock func()) {
+	t.Helper()
+	nft, start := b.host.Command("nft", "-i")
+	in, err := nft.StdinPipe()
+	if err == nil {
+		err = start()
+	}
+	if err == nil {
+		_, err = io.WriteString(in, "add table ip "+wallsName+" { flags owner; }\n")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "nft owns the table", func() error { return b.hostSays("owner", "nft", "list", "ruleset") })
+	return func() {
+		if err := errors.Join(in.Close(), nft.Wait()); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+// TestIsolationRefused: while the kernel refuses the isolation table, the default network works,
+// and endpoints of a named one are refused or cut off.
+func TestIsolationRefused(t *testing.T) {
+	t.Parallel()
+	inModes(t, func(t *testing.T, mode func(*Config)) {
+		t.Parallel()
+		b := newBed(t, mode).ensure()
+		b.setRealms([]Realm{staging})
+		first, running := b.attach("172.16.0.2"), b.attach("172.31.240.1")
+		b.host.Run(t, "nft", "delete table ip "+wallsName)
+		unlock := b.lockWalls(t)
+		b.n = b.network()
+		b.ensure()
+		if err := b.n.SetRealms(t.Context(), []Realm{staging}, nil); !errors.Is(err, unix.EPERM) {
+			t.Fatalf("SetRealms: %v", err)
+		}
+		b.ensure()
+		mustPing(t, b.attach("172.16.0.3"), "172.16.0.2", "192.0.2.254")
+		if running.pingOnce("172.16.0.2") == nil || first.pingOnce("172.31.240.1") == nil {
+			t.Error("the failed network is not isolated")
+		}
+		_, err := b.n.home(netip.MustParseAddr("172.31.240.2"))
+		if !errors.Is(err, unix.EPERM) || !strings.Contains(err.Error(), wallsName) || !errors.Is(b.n.RealmFault(staging.Prefix), unix.EPERM) {
+			t.Errorf("an address of the failed network: %v", err)
+		}
+		unlock()
+		b.setRealms([]Realm{staging})
+		mustPing(t, running, "192.0.2.254")
+		mustPing(t, b.attach("172.31.240.2"), "172.31.240.1")
+	})
+}
