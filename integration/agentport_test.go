@@ -52,10 +52,13 @@ func TestContainersReachNoAgent(t *testing.T) {
 						if host != n && (strings.HasPrefix(a, "127.") || strings.HasPrefix(a, "169.254.")) {
 							continue // every host has it
 						}
-						agents = append(agents, a+" 9640", a+" 9642")
+						agents = append(agents, a+" 9640")
+						if !strings.Contains(a, ":") { // metrics at 0.0.0.0 are IPv4 only
+							agents = append(agents, a+" 9642")
+						}
 					}
 				}
-				if len(agents) < 2*(4+6) {
+				if len(agents) < 2*(4+6)-2 {
 					t.Fatalf("only %q", agents)
 				}
 				const try = `for at in "$@"; do { nc -w 3 $at -e true 2>/dev/null && echo $at; } & done; wait`

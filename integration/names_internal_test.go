@@ -92,7 +92,7 @@ func TestNamesOfInternalNetwork(t *testing.T) {
 	}
 	n.reaches("db", "192.0.2.1") // the query has arrived by now, if it does
 	stopSquatter()
-	expect("db", db.Address)
+	expect("db", "["+db.Address+"]")
 	expect("secret.example.test", "NXDOMAIN")
 	// glibc asks for a name with a dot as it is, and then in the search domains.
 	n.cli("dns", "set", "secret.printer", "192.0.2.99")
@@ -110,7 +110,7 @@ func TestNamesOfInternalNetwork(t *testing.T) {
 	_ = n.stopAgent(syscall.SIGKILL)
 	stopDNS()
 	n.startDNS(resolvConf)
-	expect("db", db.Address)
+	expect("db", "["+db.Address+"]")
 	expect("secret.example.test", "NXDOMAIN")
 	expect("secret.vault.stellar.internal", "REFUSED")
 }

@@ -38,6 +38,10 @@ func (n *node) asker(id string) *asker {
 	if err := json.Unmarshal([]byte(n.cli("endpoint", "inspect", id, "-o", "json")), &d); err != nil {
 		n.t.Fatal(err)
 	}
+	// On a node with a bridge, the server has the bridge's address for all networks.
+	if out, err := n.host.Output("ip", "-4", "-brief", "address", "show", "stellar0"); err == nil {
+		d.Gateway, _, _ = strings.Cut(strings.Fields(out)[2], "/")
+	}
 	return (&asker{n: n, pid: d.PID, gateway: d.Gateway}).another()
 }
 
