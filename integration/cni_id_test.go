@@ -47,7 +47,7 @@ func TestCNISameIDOnTwoNodes(t *testing.T) {
 		}
 	}
 	for _, n := range nodes {
-		n.stopAgent(syscall.SIGKILL)
+		_ = n.stopAgent(syscall.SIGKILL)
 		n.startAgent()
 		n.awaitReady()
 		call(n, "ADD")

@@ -136,10 +136,10 @@ func TestRouteExportTwice(t *testing.T) {
 	}
 	load(12, "10.99.0.0/16 blackhole", "172.16.0.0/12 blackhole")
 
-	d.stopAgent(syscall.SIGKILL)
+	_ = d.stopAgent(syscall.SIGKILL)
 	a.cli("node", "rm", "--force", "--yes", d.name)
 	a.cli("network", "rm", "big")
-	c.stopAgent(syscall.SIGTERM)
+	_ = c.stopAgent(syscall.SIGTERM)
 	gateways["c"] = "192.168.1.33"
 	c.host.Run(t, "sh", "-ec", "ip address flush dev eth0; ip address add 192.168.1.33/24 dev eth0; ip route add default via "+s.RouterOf(2))
 	c.startAgent("--listen", "192.168.1.33:9640")
