@@ -50,7 +50,6 @@ func Sockets(table string) iter.Seq2[Socket, error] {
 	}
 }
 
-//lint:ignore SA1019 the suggested sock_diag needs a kernel module that /proc does not
 func readTable(table string) (procfs.NetTCP, error) {
 	// /proc/net would show the namespace of the main thread.
 	thread, err := procfs.NewFS("/proc/thread-self")
@@ -66,11 +65,9 @@ func readTable(table string) (procfs.NetTCP, error) {
 		return thread.NetTCP6()
 	case "udp":
 		lines, err := thread.NetUDP()
-		//lint:ignore SA1019 the suggested sock_diag needs a kernel module that /proc does not
 		return procfs.NetTCP(lines), err
 	case "udp6":
 		lines, err := thread.NetUDP6()
-		//lint:ignore SA1019 the suggested sock_diag needs a kernel module that /proc does not
 		return procfs.NetTCP(lines), err
 	}
 	return nil, fmt.Errorf("unknown socket table %q", table)
