@@ -73,14 +73,25 @@ func ReadLive(pid int) (Stat, error) {
 	return s, err
 }
 
+// clockAttempts bounds how often StartedAfter reads its two clocks.
+const clockAttempts = 10
+
 // StartedAfter reports whether the process was started later than t. Both are
 // moved to the boot clock: the age of t is taken by its monotonic reading, if it
 // has one, and is then immune to steps of the wall clock.
 func (s Stat) StartedAfter(t time.Time) bool {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
-		return true
+	var age time.Duration
+	// If the thread is preempted between the two clocks, t would be off by the pause.
+	for range clockAttempts {
+		age = time.Since(t)
+		if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+			return true
+		}
+		if time.Since(t)-age < time.Millisecond {
+			break
+		}
 	}
 	seconds := time.Duration(s.Start/clockTicks) * time.Second
-	return seconds+time.Duration(s.Start%clockTicks)*Tick > time.Duration(ts.Nano())-time.Since(t)
+	return seconds+time.Duration(s.Start%clockTicks)*Tick > time.Duration(ts.Nano())-age
 }
