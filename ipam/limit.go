@@ -58,8 +58,7 @@ type grower interface {
 	growth(s *State) []growth
 }
 
-// Grows reports whether the envelope may add to a table with a limit. The leader admits and
-// applies such envelopes one at a time.
+// Grows reports whether the envelope may add to a table with a limit.
 func (e Envelope) Grows() bool {
 	for _, c := range e.Commands {
 		if _, ok := c.(grower); ok {
@@ -93,6 +92,7 @@ func (s *State) Admit(commands ...Command) error {
 			added[g.limit] += max(g.rows, 0)
 		}
 	}
+	added[subnetLimit] += added[networkLimit] * added[nodeLimit] // of new nodes in new networks
 	for _, l := range order {
 		if added[l] == 0 {
 			continue

@@ -3,6 +3,9 @@ package raftstore
 import (
 	"context"
 	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -12,42 +15,87 @@ import (
 // limitsLevel is the first level whose leaders enforce the limits of package ipam.
 const limitsLevel = 3
 
-// admission makes the limits exact under concurrent proposals: the leader checks and applies
-// envelopes that add to a table one at a time. Leases do not wait for it.
+// admission makes the limits exact under concurrent proposals: the leader counts the commands
+// in flight as if they were applied. Leases do not pass through it.
 type admission struct {
-	slot chan struct{} // full from an envelope's check until Raft has answered for it; guards term
-	term uint64        // in which the state is known to hold all entries of earlier leaders
+	term atomic.Uint64 // in which the state is known to hold all entries of earlier leaders
+
+	mu       sync.Mutex                  // guards what follows; taken before the state's lock
+	inFlight map[*ipam.Envelope]struct{} // admitted, and not yet answered by Raft
+	landed   chan struct{}               // closed when one of them is answered; nil: nobody waits
 }
 
-func newAdmission() admission { return admission{slot: make(chan struct{}, 1)} }
-
-// admit checks an envelope against the limits, on the leader. Unless it returns an error, the
+// admit checks an envelope against the limits, on the leader. If only commands in flight stand
+// in its way it waits for them, since they may be refused. Unless it returns an error, the
 // caller calls release once the entry is applied or has failed.
 func (s *Store) admit(ctx context.Context, r *raft.Raft, env ipam.Envelope) (release func(), err error) {
 	if !env.Grows() {
 		return func() {}, nil
 	}
+	for {
+		if err := s.catchUpInTerm(ctx, r); err != nil {
+			return nil, err
+		}
+		landed, err := s.tryAdmit(&env)
+		if err != nil {
+			return nil, err
+		}
+		if landed == nil {
+			return func() { s.admission.release(&env) }, nil
+		}
+		select {
+		case <-landed:
+		case <-ctx.Done():
+			return nil, fmt.Errorf("%w: %w", ErrBusy, context.Cause(ctx))
+		}
+	}
+}
+
+// tryAdmit refuses env, or puts it in flight, or returns a channel to wait for before another try.
+func (s *Store) tryAdmit(env *ipam.Envelope) (landed <-chan struct{}, err error) {
 	a := &s.admission
-	select {
-	case a.slot <- struct{}{}:
-	case <-ctx.Done():
-		return nil, fmt.Errorf("%w: %w", ErrBusy, context.Cause(ctx))
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	all := slices.Clone(env.Commands)
+	for other := range a.inFlight {
+		all = append(all, other.Commands...)
 	}
-	release = func() { <-a.slot }
-	if err = s.catchUpInTerm(ctx, r); err == nil {
-		s.View(func(st *ipam.State) { err = st.Admit(env.Commands...) })
-	}
-	if err != nil {
-		release()
+	fits := false
+	s.View(func(st *ipam.State) {
+		if fits = st.Admit(all...) == nil; !fits { // a command that is applied already adds nothing
+			err = st.Admit(env.Commands...)
+		}
+	})
+	switch {
+	case err != nil:
 		return nil, err
+	case !fits:
+		if a.landed == nil {
+			a.landed = make(chan struct{})
+		}
+		return a.landed, nil
 	}
-	return release, nil
+	if a.inFlight == nil {
+		a.inFlight = map[*ipam.Envelope]struct{}{}
+	}
+	a.inFlight[env] = struct{}{}
+	return nil, nil
+}
+
+func (a *admission) release(env *ipam.Envelope) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.inFlight, env)
+	if a.landed != nil {
+		close(a.landed)
+		a.landed = nil
+	}
 }
 
 // catchUpInTerm waits, once per term, until the entries of earlier terms are applied. It
-// writes no entry. The caller holds the admission slot.
+// writes no entry.
 func (s *Store) catchUpInTerm(ctx context.Context, r *raft.Raft) error {
-	if term := leadTerm(r); term != 0 && term == s.admission.term {
+	if term := leadTerm(r); term != 0 && term == s.admission.term.Load() {
 		return nil
 	}
 	term, commit, err := s.committedInTerm(ctx, r)
@@ -56,7 +104,7 @@ func (s *Store) catchUpInTerm(ctx context.Context, r *raft.Raft) error {
 	}
 	switch {
 	case err == nil:
-		s.admission.term = term
+		s.admission.term.Store(term)
 	case ctx.Err() != nil:
 		return fmt.Errorf("%w: %w", ErrBusy, err)
 	}

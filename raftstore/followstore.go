@@ -77,7 +77,7 @@ func openFollower(cfg Config, id identity) (*Store, error) {
 		return nil, fmt.Errorf("open store: %s: %w", cfg.Dir, err)
 	}
 	s := &Store{
-		cfg: cfg, fsm: newFSM(cfg.OnApply), levelOf: ipam.EntryLevel, admission: newAdmission(),
+		cfg: cfg, fsm: newFSM(cfg.OnApply), levelOf: ipam.EntryLevel,
 		started: make(chan struct{}), ended: make(chan struct{}),
 	}
 	s.following = &follower{s: s, unlock: unlock, told: id.Servers}

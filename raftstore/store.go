@@ -80,7 +80,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("open store: %w", errors.Join(err, f.bolt.Close()))
 	}
 	s := &Store{
-		cfg: cfg, fsm: newFSM(cfg.OnApply), files: f, levelOf: ipam.EntryLevel, admission: newAdmission(),
+		cfg: cfg, fsm: newFSM(cfg.OnApply), files: f, levelOf: ipam.EntryLevel,
 		started: make(chan struct{}), ended: make(chan struct{}),
 	}
 	if cfg.Followers != nil {

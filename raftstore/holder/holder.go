@@ -15,15 +15,16 @@ import (
 
 // Holder hands out the addresses of one subnet. All methods are safe for concurrent use.
 type Holder struct {
-	cfg     Config
-	log     *slog.Logger
-	fence   ipam.Fence
-	journal *journal.Journal
-	seq     *sequence
-	created bool          // the journal is new
-	shared  bool          // another holder closes the journal
-	start   time.Time     // zero of now()
-	kick    chan struct{} // wakes Run; holds at most one
+	cfg        Config
+	log        *slog.Logger
+	fence      ipam.Fence
+	journal    *journal.Journal
+	seq        *sequence
+	created    bool          // the journal is new
+	shared     bool          // another holder closes the journal
+	start      time.Time     // zero of now()
+	kick       chan struct{} // wakes Run; holds at most one
+	submitting chan struct{} // holds one for each Submit under way
 
 	mu         sync.Mutex // guards the block; never locked over I/O
 	adopted    bool       // Adopt has succeeded
@@ -89,7 +90,7 @@ func (h *Holder) OpenSubnet(s ipam.Subnet) (*Holder, error) {
 func newHolder(cfg Config, j *journal.Journal, seq *sequence) *Holder {
 	return &Holder{
 		cfg: cfg, log: cfg.Logger, fence: cfg.Subnet.Fence(), journal: j,
-		seq: seq, start: cfg.Clock.Now(), kick: make(chan struct{}, 1),
+		seq: seq, start: cfg.Clock.Now(), kick: make(chan struct{}, 1), submitting: make(chan struct{}, maxSubmitting),
 		picker: ipam.NewPicker(cfg.Subnet.Prefix, cfg.CoolDown),
 		leases: make(map[netip.Addr]*lease), owners: make(map[ipam.Owner]*lease), known: make(map[ipam.Owner][]*lease),
 		reserved: make(map[netip.Addr]string), reserving: make(map[netip.Addr]int),

@@ -3,10 +3,15 @@ package holder
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
+
+// maxSubmitting bounds concurrent calls of Submit. The state remembers 128 requests of a node, and
+// one that is retried behind more than that has no known outcome.
+const maxSubmitting = 32
 
 // Submit proposes commands of this node that are about no lease of its own, as one
 // request: it is executed once however often a change of leadership makes it being
@@ -21,6 +26,12 @@ func (h *Holder) Submit(ctx context.Context, commands ...ipam.Command) ([]ipam.R
 	h.ops.Add(1)
 	h.mu.Unlock()
 	defer h.ops.Done()
+	select {
+	case h.submitting <- struct{}{}:
+		defer func() { <-h.submitting }()
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%w: %w", raftstore.ErrBusy, context.Cause(ctx))
+	}
 	return h.once(ctx, ipam.Envelope{Commands: commands})
 }
 
