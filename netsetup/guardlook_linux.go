@@ -44,6 +44,7 @@ func LookGuard(namespace int, mode ipam.Mode) (Guard, error) {
 	_, err = os.Stat("/proc/sys/net/ipv6")
 	c := Config{Mode: mode, Network: netip.PrefixFrom(netip.IPv4Unspecified(), 0)}
 	k := rules.New(namespace)
+	defer k.Close()
 	g := newGuard(k, c, err == nil, nil)
 	missing, have, err := g.section.Missing(g.tables)
 	if err != nil {

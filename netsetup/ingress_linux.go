@@ -97,7 +97,9 @@ func (i *ingress) remove() error {
 // thread's) lacks, as nft(8) names them. It needs no Network and changes nothing.
 func LookIngress(namespace int) (missing []string, err error) {
 	tables := ingressTable(Config{Subnet: defaultRoute})
-	parts, _, err := rules.New(namespace).Section(ingressName, nil, rules.IPv4).Missing(tables)
+	k := rules.New(namespace)
+	defer k.Close()
+	parts, _, err := k.Section(ingressName, nil, rules.IPv4).Missing(tables)
 	for _, p := range parts {
 		missing = append(missing, p.String())
 	}

@@ -42,8 +42,26 @@ func (k *Keeper) HasChain(family Family, table, chain string) (bool, error) {
 	return slices.ContainsFunc(chains, func(ch *nftables.Chain) bool { return ch.Table.Name == table && ch.Name == chain }), nil
 }
 
-// read asks the kernel for the section.
+// read asks the kernel for the section. That takes several requests, and one fails if another
+// program deletes a table in between: then it starts again. The keeper's lock is held.
 func (s *Section) read() (*state, error) {
+	for range writeTries {
+		before, err := s.keeper.generation()
+		if err != nil {
+			return nil, err
+		}
+		st, readErr := s.readOnce()
+		if readErr == nil {
+			return st, nil
+		}
+		if after, err := s.keeper.generation(); err != nil || after == before {
+			return nil, readErr
+		}
+	}
+	return nil, ErrBusy
+}
+
+func (s *Section) readOnce() (*state, error) {
 	c, err := s.keeper.connect()
 	if err != nil {
 		return nil, err

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// writeTries bounds how often a section is written anew because somebody else changed
+// writeTries bounds how often a section is written or read again because somebody else changed
 // rules in the same moment.
 const writeTries = 5
 
@@ -111,6 +111,8 @@ func (k *Keeper) Section(name string, repaired func(), families ...Family) *Sect
 
 // Elements returns those that the kernel has: before the first Sync, an earlier process's.
 func (s *Section) Elements() (Elements, error) {
+	s.keeper.mu.Lock()
+	defer s.keeper.mu.Unlock()
 	have, err := s.read()
 	if err != nil {
 		return nil, err
@@ -232,6 +234,8 @@ func (s *Section) keepRemoved() error {
 // Missing returns what the kernel has not of the tables, and the elements that it has.
 // What is missing with its table, or its chain, is not listed. It changes nothing.
 func (s *Section) Missing(tables []Table) ([]Part, Elements, error) {
+	s.keeper.mu.Lock()
+	defer s.keeper.mu.Unlock()
 	have, err := s.read()
 	if err != nil {
 		return nil, nil, err

@@ -173,3 +173,26 @@ func TestTogether(t *testing.T) {
 		t.Errorf("others were at %d, now %d: %v", before, after, err)
 	}
 }
+
+// TestFlushDuringRead: another program deletes the tables between two requests of a read.
+func TestFlushDuringRead(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	other := New(b.host.FD)
+	t.Cleanup(other.Close)
+	theirs := other.Section("one", nil, IPv4, INet)
+	for range 30 {
+		if err := b.section.Sync(sample(false), elements()); err != nil {
+			t.Fatal(err)
+		}
+		flushed := make(chan error, 1)
+		go func() { flushed <- theirs.replace(nil, nil) }()
+		var readErr error
+		for len(flushed) == 0 && readErr == nil {
+			_, readErr = b.section.Elements()
+		}
+		if err := errors.Join(readErr, <-flushed); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
