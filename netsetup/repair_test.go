@@ -128,6 +128,30 @@ func testSteadyIn(t *testing.T, mode func(*Config)) {
 	b.quiet()
 }
 
+// TestStaleListing: links that were listed while an attach was at work cause no repair after it.
+func TestStaleListing(t *testing.T) {
+	t.Parallel()
+	inModes(t, func(t *testing.T, mode func(*Config)) {
+		t.Parallel()
+		b := newBed(t, mode).ensure()
+		index := b.attach("172.16.0.2").ep.HostIndex
+		c, err := b.n.conn()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer b.n.release(c)
+		links, err := existingLinks(c, []int{index})
+		if err != nil || len(links) != 1 {
+			t.Fatalf("%d links, %v", len(links), err)
+		}
+		links[0].Alias = ""
+		if err := b.n.restore(c, links); err != nil {
+			t.Fatal(err)
+		}
+		b.quiet()
+	})
+}
+
 // TestLost: a pair that disappears is reported, whoever deleted which end.
 func TestLost(t *testing.T) {
 	t.Parallel()

@@ -71,6 +71,14 @@ func (n *Network) restore(c *nlx.Conn, links []nlx.Link) error {
 		if want.loopback {
 			errs = append(errs, guardLoopback(c, l.Index))
 		}
+		if len(planPort(l, want)) > 0 {
+			// The listing may show an attach at work that has finished since.
+			now, err := existingLinks(c, []int{l.Index})
+			if errs = append(errs, err); len(now) == 0 {
+				continue
+			}
+			l = now[0]
+		}
 		what, err := applyPort(c, l, want)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("repair %s: %w", l.Name, err))
