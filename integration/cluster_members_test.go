@@ -153,7 +153,7 @@ func TestClusterLeaderLeaves(t *testing.T) {
 		return err
 	})
 	// After an election another would lead as well, only later.
-	if log := leader.tail(); !strings.Contains(log, "starting leadership transfer") {
+	if log, _ := os.ReadFile(leader.log); !strings.Contains(string(log), "starting leadership transfer") {
 		t.Errorf("%s led and has left without handing over", leader.name)
 	}
 	gone(rest, subnet)

@@ -11,8 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
 )
@@ -146,7 +150,16 @@ func (b *faultBed) upTo(limit time.Duration) time.Duration {
 // links counts the interfaces of a host.
 func (b *faultBed) links(n *node) int {
 	b.t.Helper()
-	return strings.Count(n.host.Run(b.t, "ip", "-o", "link"), "\n")
+	c, err := nlx.Dial(netns.NsHandle(n.host.FD), unix.NETLINK_ROUTE)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer c.Close()
+	links, err := c.LinkList()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return len(links)
 }
 
 // settled waits until all nodes are ready, know one leader and can read what it has.
