@@ -82,8 +82,7 @@ func (n *node) containerSource(network, id string, private bool) source {
 }
 
 // TestWhoReachesAContainer tries every cell of the table in docs/security.md with real
-// connections, in the default and in a named network. For container addresses the node's FORWARD
-// policy is DROP.
+// connections, in the default and in a named network. The node's FORWARD policy is DROP.
 func TestWhoReachesAContainer(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "iptables")
@@ -168,7 +167,6 @@ func TestWhoReachesAContainer(t *testing.T) {
 		allowFrom, isAddress := strings.CutPrefix(title, "address, ")
 		if _, isPort := ports[title]; isPort {
 			allowFrom = "none"
-			a.host.Run(t, "iptables", "-P", "FORWARD", "ACCEPT")
 		} else if !isAddress {
 			t.Fatalf("the test does not know the column %q", title)
 		}

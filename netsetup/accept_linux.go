@@ -8,9 +8,8 @@ import (
 
 // side is what iptables tells some of our endpoints by.
 type side struct {
-	link     string       // their host's ends, or the bridge
-	addrs    netip.Prefix // theirs; zero: the link is enough
-	networks netip.Prefix // has the prefixes of their networks
+	link  string       // their host's ends, or the bridge
+	addrs netip.Prefix // theirs; zero: the link is enough
 }
 
 // from and to are written as iptables lists them: addresses before interfaces.
@@ -24,36 +23,36 @@ func (s side) match(option string) string {
 	return option + " " + s.addrs.String() + " "
 }
 
-// accepting are the rules of our chain for iptables, as iptables lists them.
-func (n *Network) accepting() []string { return n.accept(n.layout.sides(), n.realms.Load()) }
+// accepting returns the rules of our chains for iptables.
+func (n *Network) accepting() exception { return n.accept(n.layout.sides()) }
 
 // accept returns rules for packets from our links to each uplink and back, and between our
 // links, and what the tunnel needs. Until the uplinks are known, all interfaces are meant.
-func (n *Network) accept(sides []side, networks *realms) (rules []string) {
+//
+// Packets between two networks are left to the isolation table: iptables cannot tell a published
+// port from a direct connection without a match that nft(8) would not load again.
+func (n *Network) accept(sides []side) (e exception) {
 	host := n.observed.Load()
 	for _, s := range sides {
 		src, in := s.from()
 		dst, out := s.to()
-		if host == nil {
-			rules = append(rules, src+in+" -j ACCEPT", dst+out+" -j ACCEPT")
+		switch {
+		case host == nil:
+			e.forward = append(e.forward, src+in+" -j ACCEPT", dst+out+" -j ACCEPT")
 			continue
-		}
-		for _, other := range sides {
-			if s == other || networks.joins(s.networks, other.networks) {
-				dst, out := other.to()
-				rules = append(rules, src+dst+in+" "+out+" -j ACCEPT")
-			}
+		case len(sides) == 1:
+			e.forward = append(e.forward, src+dst+in+" "+out+" -j ACCEPT")
+		default:
+			e.forward = append(e.forward, src+in+" -j "+localChain)
+			e.local = append(e.local, dst+out+" -j ACCEPT")
 		}
 		for _, w := range uplinks.Names(host.uplinks) {
-			rules = append(rules, src+in+" -o "+w+" -j ACCEPT", dst+"-i "+w+" "+out+" -j ACCEPT")
+			e.forward = append(e.forward, src+in+" -o "+w+" -j ACCEPT", dst+"-i "+w+" "+out+" -j ACCEPT")
 		}
 	}
-	if host == nil {
-		return rules
-	}
-	if t := n.cfg.Tunnel; t != "" { // the relay's part, and clients'
+	if t := n.cfg.Tunnel; host != nil && t != "" { // the relay's part, and clients'
 		subnet := n.cfg.Subnet.String()
-		rules = append(rules, "-i "+t+" -o "+t+" -j ACCEPT", "-s "+subnet+" -i "+t+" -j ACCEPT", "-d "+subnet+" -o "+t+" -j ACCEPT")
+		e.forward = append(e.forward, "-i "+t+" -o "+t+" -j ACCEPT", "-s "+subnet+" -i "+t+" -j ACCEPT", "-d "+subnet+" -o "+t+" -j ACCEPT")
 	}
-	return rules
+	return e
 }

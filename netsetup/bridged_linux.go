@@ -200,4 +200,4 @@ func (b *bridged) right(l nlx.Link) bool {
 		l.HardwareAddr.String() == b.hardware().String()
 }
 
-func (b *bridged) sides() []side { return []side{{link: b.n.cfg.Bridge, networks: b.n.cfg.Network}} }
+func (b *bridged) sides() []side { return []side{{link: b.n.cfg.Bridge}} }

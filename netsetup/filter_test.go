@@ -208,7 +208,7 @@ func testForward(t *testing.T, mode func(*Config), iptables string, docker bool,
 	})
 	connected()
 	b.host.Run(t, iptables, "-F", "STELLAR")
-	wait.Until(t, "chain restored", func() error { return b.hostSays(b.n.accepting()[0], iptables, "-S", "STELLAR") })
+	wait.Until(t, "chain restored", func() error { return b.hostSays(b.n.accepting().forward[0], iptables, "-S", "STELLAR") })
 	connected()
 }
 

@@ -11,6 +11,9 @@ const (
 	forwardComment = "stellar"
 	// forwardChain is our own chain, which that rule jumps to.
 	forwardChain = "STELLAR"
+	// localChain accepts packets to our links. forwardChain sends those from our links there, so
+	// that the number of rules is linear in the number of networks.
+	localChain   = "STELLAR-LOCAL"
 	chainForward = "FORWARD"
 	chainDocker  = "DOCKER-USER"
 )
@@ -20,10 +23,18 @@ const (
 // outweigh a drop in another one.
 //
 // One rule of iptables cannot say "to or from containers": its matches are all
-// and-ed. So the one rule, commented `stellar`, jumps to a chain STELLAR with two
+// and-ed. So the one rule, commented `stellar`, jumps to a chain STELLAR with the
 // accepting rules. The rule is in DOCKER-USER, where Docker leaves its user's
 // rules alone, if that chain is in use; there, before a closing RETURN. Otherwise
 // it is at the end of FORWARD. Either way the user's own rules come first.
+
+// exception has the rules of forwardChain and localChain, as iptables lists them. localChain exists
+// only while it has rules.
+type exception struct{ forward, local []string }
+
+func (e exception) equal(o exception) bool {
+	return slices.Equal(e.forward, o.forward) && slices.Equal(e.local, o.local)
+}
 
 // ruleset is what `iptables -S` lists.
 type ruleset struct {
@@ -69,10 +80,9 @@ func (r ruleset) wanted() string {
 }
 
 // planForward returns the input for `iptables-restore --noflush` that makes the
-// exception what it must be, "" when nothing is to be done; accepting is the content
-// of our chain, as iptables lists it. Pure. With none it removes the exception
-// whatever the policy is.
-func planForward(r ruleset, accepting []string, none bool) string {
+// exception what it must be, "" when nothing is to be done. Pure. With none it
+// removes the exception whatever the policy is.
+func planForward(r ruleset, e exception, none bool) string {
 	want := r.wanted()
 	if none {
 		want = ""
@@ -92,21 +102,28 @@ func planForward(r ruleset, accepting []string, none bool) string {
 			remove = append(remove, fmt.Sprintf("-D %s %s", chain, rule))
 		}
 	}
-	_, exists := r.chains[forwardChain]
-	if want != "" {
-		if !exists || !slices.Equal(r.chains[forwardChain], accepting) {
-			add = append(add, ":"+forwardChain+" - [0:0]")
-			for _, rule := range accepting {
-				add = append(add, "-A "+forwardChain+" "+rule)
+	if want == "" {
+		e = exception{}
+	} else if !placed {
+		remove = append(remove, place(r.chains[want], want))
+	}
+	var declare []string
+	for _, chain := range []struct {
+		name   string
+		rules  []string
+		needed bool
+	}{{forwardChain, e.forward, want != ""}, {localChain, e.local, len(e.local) > 0}} {
+		switch have, exists := r.chains[chain.name]; {
+		case !chain.needed && exists:
+			remove = append(remove, "-F "+chain.name, "-X "+chain.name)
+		case chain.needed && (!exists || !slices.Equal(have, chain.rules)):
+			declare = append(declare, ":"+chain.name+" - [0:0]")
+			for _, rule := range chain.rules {
+				add = append(add, "-A "+chain.name+" "+rule)
 			}
 		}
-		if !placed {
-			remove = append(remove, place(r.chains[want], want))
-		}
-	} else if exists {
-		remove = append(remove, "-F "+forwardChain, "-X "+forwardChain)
 	}
-	lines := append(add, remove...)
+	lines := slices.Concat(declare, add, remove)
 	if len(lines) == 0 {
 		return ""
 	}

@@ -47,7 +47,7 @@ func TestPlanPort(t *testing.T) {
 
 func TestPlanForward(t *testing.T) {
 	t.Parallel()
-	accepting := new(Network).accept([]side{{link: "stellar0"}}, new(realms))
+	accepting := new(Network).accept([]side{{link: "stellar0"}})
 	const chain = "-N STELLAR\n-A STELLAR -i stellar0 -j ACCEPT\n-A STELLAR -o stellar0 -j ACCEPT\n"
 	const makeChain = ":STELLAR - [0:0]|-A STELLAR -i stellar0 -j ACCEPT|-A STELLAR -o stellar0 -j ACCEPT|"
 	tests := []struct {
@@ -72,6 +72,9 @@ func TestPlanForward(t *testing.T) {
 		{"twice", "-P FORWARD DROP\n" + chain + "-A FORWARD " + jump + "\n-A FORWARD " + jump + "\n", false, "-D FORWARD " + jump},
 		{"our chain emptied", "-P FORWARD DROP\n-N STELLAR\n-A FORWARD " + jump + "\n", false, strings.TrimSuffix(makeChain, "|")},
 		{"cleanup", "-P FORWARD DROP\n" + chain + "-A FORWARD " + jump + "\n", true, "-D FORWARD " + jump + "|-F STELLAR|-X STELLAR"},
+		{"last named network removed", "-P FORWARD DROP\n-N STELLAR\n-N STELLAR-LOCAL\n-A STELLAR -i stellar0 -j STELLAR-LOCAL\n-A FORWARD " + jump + "\n",
+			false, makeChain + "-F STELLAR-LOCAL|-X STELLAR-LOCAL"},
+		{"cleanup of both chains", "-P FORWARD DROP\n-N STELLAR-LOCAL\n" + chain, true, "-F STELLAR|-X STELLAR|-F STELLAR-LOCAL|-X STELLAR-LOCAL"},
 		{"cleanup of nothing", "-P FORWARD DROP\n-A FORWARD -j X\n", true, ""},
 	}
 	for _, tt := range tests {

@@ -34,10 +34,9 @@ var withPorts = []uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP}
 // changed: others take their place. A node with one network has those of newRealms without
 // arguments.
 type realms struct {
-	network netip.Prefix           // Config.Network: what no realm has of it is the first network's
-	all     []Realm                // in the order of their prefixes
-	grants  []Grant                // sorted, each for one protocol or all; none names an unknown network
-	joined  map[[2]netip.Addr]bool // see joins
+	network netip.Prefix // Config.Network: what no realm has of it is the first network's
+	all     []Realm      // in the order of their prefixes
+	grants  []Grant      // sorted, each for one protocol or all; none names an unknown network
 }
 
 // newRealms checks and sorts what it is given, and keeps none of it.
@@ -76,7 +75,7 @@ func checkRealms(c Config, all []Realm) (valid []Realm, invalid map[string]error
 // with returns the same first network with other networks, which are valid and sorted, and the
 // grants between them.
 func (r *realms) with(all []Realm, grants []Grant) *realms {
-	r = &realms{network: r.network, all: all, joined: map[[2]netip.Addr]bool{}}
+	r = &realms{network: r.network, all: all}
 	for _, g := range grants {
 		switch {
 		case !r.names(g.From) || !r.names(g.To) || g.From == g.To:
@@ -90,10 +89,6 @@ func (r *realms) with(all []Realm, grants []Grant) *realms {
 	}
 	slices.SortFunc(r.grants, compareGrants)
 	r.grants = widest(r.grants)
-	for _, g := range r.grants {
-		from, to := r.rangeOf(g.From), r.rangeOf(g.To)
-		r.joined[[2]netip.Addr{from, to}], r.joined[[2]netip.Addr{to, from}] = true, true
-	}
 	return r
 }
 
@@ -180,16 +175,3 @@ func (r *realms) elsewhere() (out []netip.Prefix) {
 	}
 	return out
 }
-
-// rangeOf returns the first address of the cluster's prefix for a network inside it, and the
-// network's own for one elsewhere.
-func (r *realms) rangeOf(p netip.Prefix) netip.Addr {
-	if r.network.Overlaps(p) {
-		return r.network.Addr()
-	}
-	return p.Addr()
-}
-
-// joins reports whether a grant leads from a network in a to one in b, or back. Each is the
-// cluster's prefix or that of a network elsewhere.
-func (r *realms) joins(a, b netip.Prefix) bool { return r.joined[[2]netip.Addr{a.Addr(), b.Addr()}] }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 )
 
 // SetRealms makes these the networks besides the first, and these the grants between
@@ -37,7 +36,7 @@ func (n *Network) SetRealms(ctx context.Context, all []Realm, grants []Grant) er
 	}
 	err = errors.Join(n.syncFilter(ctx), n.layout.sync(ctx), n.syncGuard(ctx))
 	err = errors.Join(err, n.isolation.Load().err)
-	if !slices.Equal(before, n.accepting()) {
+	if !before.equal(n.accepting()) {
 		err = errors.Join(err, n.syncForward(ctx))
 	}
 	if err != nil {

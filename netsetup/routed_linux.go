@@ -305,12 +305,12 @@ func (r *routed) sides() (out []side) {
 	const link = hostPrefix + "+"
 	c, others := r.n.cfg, r.n.realms.Load()
 	if within := len(others.all) - len(others.elsewhere()); within > 0 {
-		out = append(out, side{link, c.Network, c.Network})
+		out = append(out, side{link, c.Network})
 	} else if r.n.routed() {
-		out = append(out, side{link, c.Subnet, c.Network})
+		out = append(out, side{link, c.Subnet})
 	}
 	for _, p := range others.elsewhere() {
-		out = append(out, side{link, p, p})
+		out = append(out, side{link, p})
 	}
 	return out
 }
