@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-
 	"sync"
 
 	"stellar.io/stellar/internal/firewall"

@@ -51,7 +51,7 @@ func newSavedHost(t *testing.T, mode func(*Config)) *savedHost {
 	h.web = h.publishes("172.16.0.2", ":80", tcp(8080, 80), udp(8080, 80), private, local)
 	h.peer, h.staged, h.db = h.attach("172.16.0.3"), h.attach("172.31.240.2"), h.attach("172.31.224.2")
 	agents := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.254:9640"), netip.MustParseAddrPort("0.0.0.0:9640")}
-	if err := h.n.GuardNodes(agents, savedTunnel); err != nil {
+	if err := errors.Join(h.n.GuardNodes(agents, savedTunnel), h.n.BlockPlainFrom(savedTunnel[:3])); err != nil {
 		t.Fatal(err)
 	}
 	return h
@@ -205,6 +205,9 @@ func TestSavedRulesetWhileRunning(t *testing.T) {
 		b := newSavedBed(t, mode)
 		b.host.Run(t, "iptables-nft", "-P", "FORWARD", "DROP")
 		b.ensure().setIngress(Ingress{Networks: []NetworkIngress{{Prefix: b.cfg.Network, AllowFrom: prefixes("0.0.0.0/0")}}})
+		if err := b.n.BlockPlainFrom(nil); err != nil {
+			t.Fatal(err)
+		}
 		c := b.attach("172.16.0.2") // the address of the saved ports
 		b.run()
 		want, iptables := b.tables(), b.host.Run(t, "iptables-nft", "-S")
