@@ -1,0 +1,170 @@
+package firewall
+
+import (
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+func (w *walk) compare(c *Chain, ms []match) outcome {
+	out := yes
+	for _, m := range ms {
+		if out = min(out, w.one(c, m)); out == no {
+			break
+		}
+	}
+	return out
+}
+
+func (w *walk) one(c *Chain, m match) outcome {
+	if own, _ := w.packet.field("protocol"); m.protocol != "" && m.protocol != own.word {
+		return no
+	}
+	got, known := w.packet.field(m.key)
+	if m.part && (!known || len(m.values) == 0) {
+		return part
+	}
+	if m.key == "" || !known {
+		return doubtful
+	}
+	hit := slices.ContainsFunc(m.values, func(v value) bool {
+		if name, ok := strings.CutPrefix(v.word, "@"); ok {
+			return slices.ContainsFunc(c.sets[name], func(v value) bool { return v.equals(got) })
+		}
+		return v.equals(got)
+	})
+	// iptables counts a translation among the states.
+	hit = hit || m.key == "ct state" && w.packet.Published && slices.ContainsFunc(m.values, func(v value) bool { return v.word == "dnat" })
+	if hit != m.negate {
+		return yes
+	}
+	return no
+}
+
+// field is the packet's own value of a key.
+func (p Packet) field(key string) (value, bool) {
+	word := func(s string) (value, bool) { return value{word: strings.ToLower(s)}, true }
+	switch key {
+	case "iifname":
+		return value{word: p.In}, true
+	case "oifname":
+		return value{word: p.Out}, true
+	case "iifgroup", "oifgroup":
+		dev := p.In
+		if key == "oifgroup" {
+			dev = p.Out
+		}
+		g, known := p.Groups[dev]
+		if g == 0 {
+			return value{word: "default"}, known
+		}
+		return value{word: strconv.FormatUint(uint64(g), 10)}, known
+	case "ip saddr", "ip daddr":
+		a := p.Src
+		if key == "ip daddr" {
+			a = p.Dst
+		}
+		return value{lo: a, hi: a}, a.IsValid()
+	case "ether saddr":
+		v, _ := word(p.SrcMAC)
+		return v, p.SrcMAC != ""
+	case "ether daddr":
+		v, _ := word(p.DstMAC)
+		return v, p.DstMAC != ""
+	case "protocol":
+		if p.ARP {
+			return word("arp")
+		}
+		return word("ip")
+	case "nfproto":
+		if p.ARP {
+			return word("arp")
+		}
+		return word("ipv4")
+	case "ct state":
+		if p.Established {
+			return word("established")
+		}
+		return word("new")
+	case "ct status":
+		if p.Published {
+			return word("dnat")
+		}
+		if p.Established {
+			return word("seen-reply")
+		}
+		return word("none")
+	case "dst type":
+		if p.Out == "" || p.Out == "lo" {
+			return word("local")
+		}
+		return word("unicast")
+	case "src type":
+		return word("unicast")
+	case "l4proto":
+		return value{word: p.Protocol}, p.Protocol != ""
+	case "th dport", "tcp dport", "udp dport":
+		if protocol, _, _ := strings.Cut(key, " "); protocol != "th" && protocol != p.Protocol {
+			return value{}, p.Protocol != "" // equals nothing
+		}
+		return value{word: strconv.Itoa(int(p.Port))}, p.Protocol != ""
+	case "ct original dport":
+		port := p.Port
+		if p.Published {
+			port = p.HostPorts.First
+		}
+		return value{word: strconv.Itoa(int(port))}, port != 0 && !p.Established
+	case "pkttype":
+		return word("unicast")
+	}
+	return value{}, false
+}
+
+// equals reports whether got, a packet's own value, is among what v stands for.
+func (v value) equals(got value) bool {
+	switch {
+	case v.block.IsValid():
+		return got.lo.IsValid() && v.block.Contains(got.lo)
+	case v.lo.IsValid():
+		return got.lo.IsValid() && v.lo.Compare(got.lo) <= 0 && got.lo.Compare(v.hi) <= 0
+	}
+	if head, ok := strings.CutSuffix(v.word, "*"); ok {
+		return strings.HasPrefix(got.word, head) && !got.lo.IsValid()
+	}
+	if from, to, ok := numbers(v.word); ok {
+		n, err := strconv.Atoi(got.word)
+		return err == nil && from <= n && n <= to
+	}
+	return v.word == got.word && !got.lo.IsValid() && got != (value{})
+}
+
+// numbers reads a range of ports.
+func numbers(s string) (from, to int, ok bool) {
+	a, b, found := strings.Cut(s, "-")
+	from, err1 := strconv.Atoi(a)
+	to, err2 := strconv.Atoi(b)
+	return from, to, found && err1 == nil && err2 == nil
+}
+
+// valueOf reads a word of a rule as an address, a block, a hardware address or itself.
+func valueOf(s string) value {
+	if a, err := netip.ParseAddr(s); err == nil {
+		return value{lo: a, hi: a}
+	}
+	if p, err := netip.ParsePrefix(s); err == nil {
+		return value{block: p}
+	}
+	if lo, hi, ok := strings.Cut(s, "-"); ok {
+		a, err1 := netip.ParseAddr(lo)
+		b, err2 := netip.ParseAddr(hi)
+		if err1 == nil && err2 == nil {
+			return value{lo: a, hi: b}
+		}
+	}
+	if m, err := net.ParseMAC(s); err == nil {
+		return value{word: m.String()}
+	}
+	return value{word: s}
+}
