@@ -21,7 +21,7 @@ func BenchmarkTargetManyRealms(b *testing.B) {
 	benchModes(b, func(t *testing.B, mode func(*Config)) {
 		b := newBed(t, mode).ensure()
 		b.run()
-		all, grants := manyRealms(b.cfg.Network)
+		all, grants := manyRealms(b.cfg.Network, 100)
 		other := newBed(t, mode).ensure()
 		other.run()
 		few, many := newCosts(other), newCosts(b)

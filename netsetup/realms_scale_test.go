@@ -3,16 +3,17 @@ package netsetup
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
 
-// manyRealms are a hundred networks with ten grants each.
-func manyRealms(first netip.Prefix) (all []Realm, grants []Grant) {
-	for i := range 100 {
-		base := netip.AddrFrom4([4]byte{172, 31, byte(i), 0})
+// manyRealms returns n networks with ten grants each.
+func manyRealms(first netip.Prefix, n int) (all []Realm, grants []Grant) {
+	for i := range n {
+		base := netip.AddrFrom4([4]byte{172, byte(31 - i/256), byte(i), 0})
 		all = append(all, Realm{Name: fmt.Sprint("n", i), Prefix: netip.PrefixFrom(base, 24), Subnet: netip.PrefixFrom(base, 26)})
 		for port := range 9 {
 			grants = append(grants, Grant{all[i].Prefix, all[max(0, i-1)].Prefix, unix.IPPROTO_TCP, uint16(port + 1)})
@@ -22,28 +23,31 @@ func manyRealms(first netip.Prefix) (all []Realm, grants []Grant) {
 	return all, grants
 }
 
-// TestManyRealms: among a hundred networks and a thousand grants, the granted port is open
-// and no other, and a single grant can be revoked.
+// TestManyRealms: among more networks and grants than one netlink message holds, the granted
+// ports are open and no other, and a single grant can be revoked.
 func TestManyRealms(t *testing.T) {
 	t.Parallel()
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
 		b := newBed(t, mode).ensure()
-		all, grants := manyRealms(b.cfg.Network)
+		all, grants := manyRealms(b.cfg.Network, 300)
 		b.setRealms(all, grants...)
-		ends := []*container{b.attach("172.16.0.2"), b.attach(all[len(all)-1].Subnet.Addr().Next().String())}
+		ends := []*container{b.attach("172.16.0.2")}
+		for _, w := range all[254:256] { // the highest addresses are the last elements of a set
+			ends = append(ends, b.attach(w.Subnet.Addr().Next().String()))
+		}
 		for _, c := range ends {
 			c.listen(80)
-			c.listen(81)
+			c.listen(9)
 		}
 		check := func(want string) {
 			t.Helper()
-			if got := strings.Join(openWays(t, ends, want, 80, 81), ", "); got != want {
+			if got := strings.Join(openWays(t, ends, want, 80, 9), ", "); got != want {
 				t.Errorf("open are %q, want %q", got, want)
 			}
 		}
-		check("1>2 tcp 80")
-		b.setRealms(all, grants[:len(grants)-1]...)
-		check("")
+		check("1>2 tcp 80, 1>3 tcp 80, 3>2 tcp 9")
+		b.setRealms(all, slices.DeleteFunc(grants, func(g Grant) bool { return g.To == all[254].Prefix && g.Port == 9 })...)
+		check("1>2 tcp 80, 1>3 tcp 80")
 	})
 }
