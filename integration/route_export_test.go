@@ -25,6 +25,7 @@ func TestRouteExport(t *testing.T) {
 		t.Fatalf("the router knows the way already: %s", out)
 	}
 	router.Run(t, "ip", "-batch", fileIn(t, t.TempDir(), "routes", nodes[0].cli("route", "export")))
+	nodes[1].cli("network", "set", "default", "--allow-from", "192.0.2.0/24") // the LAN is not private
 	router.Run(t, "ping", "-c1", "-W", pingWait, e.Address)
 }
 
