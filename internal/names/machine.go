@@ -42,7 +42,7 @@ func (s *Server) watchMachines(ctx context.Context) {
 			}
 			watching, stop := context.WithCancel(ctx)
 			watched[m.ID], at[m.ID] = stop, m.At
-			tasks.Go(func() { s.watch(watching, m) })
+			tasks.Go(func() { s.watch(watching, m, alive) })
 		}
 		for id, stop := range watched {
 			if !there[id] {
@@ -64,7 +64,7 @@ func (s *Server) watchMachines(ctx context.Context) {
 
 // watch takes a machine's endpoints out of the answers while it is dead. One that has never
 // answered is not judged: it may be where nobody can call it.
-func (s *Server) watch(ctx context.Context, m Machine) {
+func (s *Server) watch(ctx context.Context, m Machine, probe func(context.Context, netip.AddrPort, time.Duration) (answers, known bool)) {
 	var missed int
 	seen := s.zone.isSilent(m.ID) // the process before has judged it
 	if seen {
@@ -76,13 +76,14 @@ func (s *Server) watch(ctx context.Context, m Machine) {
 		if dead {
 			pause, limit = backPause, backTime
 		}
-		switch answers, known := alive(ctx, m.At, limit); {
+		start := time.Now()
+		switch answers, known := probe(ctx, m.At, limit); {
 		case !known:
 		case answers:
 			missed, seen = 0, true
 		case seen:
 			missed++
-			pause = 0 // to be sure soon; the attempt has taken its time
+			pause = limit - time.Since(start) // an unreachable route fails the probe at once
 		}
 		if now := missed >= deadAfter; now != dead {
 			s.judged(m, now)
