@@ -84,7 +84,7 @@ func (z *Zone) find(q dns.Question, full string, own Network) answer {
 		if len(out.rrs) > 0 {
 			return out // the alias itself lives
 		}
-		if out.code = dns.RcodeNameError; !z.current {
+		if out.code = dns.RcodeNameError; !z.current && !z.inNextDomain(full, own) {
 			out.code, out.unsure = dns.RcodeRefused, true
 		}
 		return out

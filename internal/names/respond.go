@@ -2,7 +2,6 @@ package names
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/miekg/dns"
@@ -49,7 +48,7 @@ func (s *Server) forward(ctx context.Context, q *query) []byte {
 		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
 	case policy != forwarded:
 		a = a.withoutUpstream()
-	case a.ours && a.unsure && s.elsewhere(ctx, q.msg.Question[0].Name):
+	case a.ours && a.unsure && s.foundBySearch(ctx, q.msg.Question[0].Name, q.client):
 		a.code = dns.RcodeNameError
 	case a.ours && a.follow != "":
 		s.follow(ctx, q, &a)
@@ -85,24 +84,6 @@ func (s *Server) relay(ctx context.Context, q *query, reply []byte) []byte {
 		return reply
 	}
 	return q.pack(&m)
-}
-
-// elsewhere reports whether a name of the zone that is not known here is one that the host
-// finds in the domains that it searches. The client finds it there, too, if it is told that
-// ours does not exist; while it is not, it goes no further.
-func (s *Server) elsewhere(ctx context.Context, full string) bool {
-	short, network, _ := strings.Cut(full, ".")
-	_, search := s.host.config()
-	if strings.Count(network, ".") != 1+strings.Count(Domain, ".") {
-		return false // nothing that a search leads to
-	}
-	for _, domain := range search {
-		m := new(dns.Msg).SetQuestion(short+"."+domain, dns.TypeA)
-		if r, err := s.exchange(ctx, m); err == nil && r.Rcode == dns.RcodeSuccess {
-			return true
-		}
-	}
-	return false
 }
 
 // exchange asks the host's resolver a question of our own, by TCP what does not fit.
