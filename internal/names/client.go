@@ -81,6 +81,16 @@ func (c *Client) Status(ctx context.Context) (out Status, err error) {
 	return out, c.get(ctx, pathStatus, &out)
 }
 
+// ProbeUpstreams has the server probe the host's resolvers, which takes up to 5 s. It returns
+// none before the server has forwarded a query.
+func (c *Client) ProbeUpstreams(ctx context.Context) (out []Upstream, err error) {
+	data, err := c.call(ctx, http.MethodPost, pathProbe, nil)
+	if err == nil {
+		err = json.Unmarshal(data, &out)
+	}
+	return out, err
+}
+
 // Entries lists all names.
 func (c *Client) Entries(ctx context.Context) (out []Entry, err error) {
 	return out, c.get(ctx, pathNames, &out)

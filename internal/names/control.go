@@ -26,6 +26,7 @@ const (
 	pathQuery  = "/query"  // POST: a question as DNS has it; the answer that containers get
 	pathStatus = "/status" // GET: Status
 	pathStop   = "/stop"   // POST
+	pathProbe  = "/probe"  // POST: probes the upstream servers; []Upstream
 )
 
 // Protocol is raised when a server must understand more of the feed. A server of protocol 0
@@ -43,6 +44,8 @@ type Status struct {
 	Questions uint64     `json:"questions"`
 	Refused   uint64     `json:"refused"`          // beyond a container's share
 	Silent    []string   `json:"silent,omitempty"` // machines that are left out
+	// Upstreams are the host's resolvers, as of their last queries and probes.
+	Upstreams []Upstream `json:"upstreams,omitempty"`
 }
 
 // Entry is one name and one of the things that it stands for.
@@ -69,6 +72,10 @@ func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successo
 	mux.HandleFunc("GET "+pathNames, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.zone.Entries()) })
 	mux.HandleFunc("GET "+pathStatus, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.Status()) })
 	mux.HandleFunc("POST "+pathQuery, s.query)
+	mux.HandleFunc("POST "+pathProbe, func(w http.ResponseWriter, r *http.Request) {
+		s.host.probeAll(r.Context(), false)
+		writeJSON(w, s.host.report())
+	})
 	mux.HandleFunc("POST "+pathFeed, trusted(s.takeFeed))
 	mux.HandleFunc("POST "+pathStop, trusted(func(http.ResponseWriter, *http.Request) { stop(0) }))
 	mux.HandleFunc("POST "+pathSucceed, trusted(s.takeSuccessor(stop)))
@@ -180,6 +187,7 @@ func (s *Server) takeFeed(w http.ResponseWriter, r *http.Request) {
 // Status tells about the server.
 func (s *Server) Status() Status {
 	out := Status{Version: s.cfg.Version, Listen: s.settings.Load().Listen, Questions: s.served.Load(), Refused: s.refused.Load()}
+	out.Upstreams = s.host.report()
 	s.mu.Lock()
 	out.Protocol, out.Bound = Protocol, s.sockets != nil
 	s.mu.Unlock()

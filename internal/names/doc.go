@@ -12,7 +12,8 @@
 //   - TTL 0: nobody keeps an address longer than its container has it;
 //   - the addresses of a machine are left out while its node-to-node port does not even
 //     refuse. An agent that is dead takes nothing away;
-//   - other names go to the host's own resolver, in its order, one server at a time;
+//   - other names go to the host's own resolver, in its order: a server is asked only when
+//     those before it have failed, are late or are known to be silent;
 //   - no query of an internal network goes there, nor one whose network is not known;
 //   - only containers and clients of this node are answered, and none can keep the others from it.
 package names

@@ -3,16 +3,12 @@ package names
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
-	"math/rand/v2"
 	"net"
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -22,15 +18,14 @@ import (
 )
 
 const (
-	// serverTime is how long one server may take. Resolvers in containers ask again after
-	// 5 s: two servers have had their turn by then.
-	serverTime = 2 * time.Second
+	// Steps of a forwarded query, in percent of its timeout, forwardTime.
+	retransmitAfter = 40 // a query by UDP is repeated
+	failoverAfter   = 60 // the second server is asked
+	thirdAfter      = 15 // from then on, until the third is asked
+	denialAfter     = 90 // a later server's negative answer no longer waits for earlier servers
+
 	// lookEvery is how often the host's resolv.conf is compared.
 	lookEvery = time.Second
-	// silentAfter unanswered questions in a row a server is left out for silentTime, if
-	// there is another. One slow name must not send private ones to a public server.
-	silentAfter = 5
-	silentTime  = 5 * time.Second
 
 	maxServers = 3 // as in every libc
 	maxMessage = 65535
@@ -44,27 +39,32 @@ type resolver struct {
 	path string
 	// own reports whether an address is where we listen ourselves.
 	own func(netip.Addr) bool
-	// The servers' port and the timeout for one server; tests change them.
+	// The servers' port, the timeout of a query and the dialer; tests change them.
 	port    uint16
 	timeout time.Duration
+	dial    func(ctx context.Context, network, address string) (net.Conn, error)
 
 	mu      sync.Mutex // guards what follows
 	looked  time.Time
 	file    os.FileInfo
 	servers []netip.AddrPort
 	search  []string
-	missed  map[netip.AddrPort]int // questions in a row without an answer
-	until   map[netip.AddrPort]time.Time
+	health  map[netip.AddrPort]upstreamHealth
+	latest  []byte // the last query that was forwarded by UDP
+	used    bool   // a query has been forwarded
 }
 
 func newResolver(path string, own func(netip.Addr) bool) *resolver {
 	return &resolver{
-		path: path, own: own, port: 53, timeout: serverTime,
-		missed: map[netip.AddrPort]int{}, until: map[netip.AddrPort]time.Time{},
+		path: path, own: own, port: 53, timeout: forwardTime, dial: new(net.Dialer).DialContext,
+		health: map[netip.AddrPort]upstreamHealth{},
 	}
 }
 
-// config returns the servers to ask, in order, and the domains that the host searches.
+// step returns a percentage of the timeout.
+func (r *resolver) step(percent time.Duration) time.Duration { return r.timeout * percent / 100 }
+
+// config returns the servers to ask, in order but silent ones last, and the domains that the host searches.
 func (r *resolver) config() (servers []netip.AddrPort, search []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -73,7 +73,7 @@ func (r *resolver) config() (servers []netip.AddrPort, search []string) {
 		r.reread()
 	}
 	for _, s := range r.servers {
-		if !r.own(s.Addr()) && time.Now().After(r.until[s]) {
+		if !r.own(s.Addr()) && !r.health[s].silent {
 			servers = append(servers, s)
 		}
 	}
@@ -98,8 +98,7 @@ func (r *resolver) reread() {
 	}
 	r.file = info
 	r.servers, r.search = upstreams(conf, r.port)
-	clear(r.missed)
-	clear(r.until)
+	clear(r.health)
 }
 
 // upstreams returns the servers that libc would ask, and the canonical search domains.
@@ -116,41 +115,25 @@ func upstreams(conf resolvconf.Settings, port uint16) (servers []netip.AddrPort,
 	return servers, search
 }
 
-// answered notes how a server has behaved.
-func (r *resolver) answered(s netip.AddrPort, err error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if err == nil {
-		delete(r.missed, s)
-		delete(r.until, s)
-		return
-	}
-	if r.missed[s]++; r.missed[s] >= silentAfter {
-		r.until[s] = time.Now().Add(silentTime)
-	}
-}
-
-// exchange passes a question on as it is, and returns the answer as it is. A server that
-// fails, or will not answer, is followed by the next; the last one's word counts.
+// exchange passes a query on as it is, and returns the reply as it is. If no server has a usable
+// reply, the last one that came counts.
 func (r *resolver) exchange(ctx context.Context, question []byte, network string) (reply []byte, err error) {
 	servers, _ := r.config()
-	if len(servers) == 0 {
+	r.noteQuery(question, network)
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	try := func(ctx context.Context, server netip.AddrPort) ([]byte, error) {
+		reply, err := r.ask(ctx, server, question, network)
+		r.noteReply(server, question, network, reply)
+		return reply, err
+	}
+	switch len(servers) {
+	case 0:
 		return nil, errNoServer
-	}
-	if len(servers) == 1 && network == "udp" {
-		servers = append(servers, servers[0]) // a packet may get lost
-	}
-	for _, s := range servers {
-		got, e := r.ask(ctx, s, question, network)
-		r.answered(s, e)
-		if e != nil {
-			err = cmp.Or(err, e)
-			continue
-		}
-		reply = got
-		if code := int(got[3] & 15); code != dns.RcodeServerFailure && code != dns.RcodeRefused && code != dns.RcodeNotImplemented {
-			break
-		}
+	case 1:
+		reply, err = try(ctx, servers[0])
+	default:
+		reply, err = r.failover(ctx, servers, try)
 	}
 	if reply == nil {
 		return nil, fmt.Errorf("the host's resolver: %w", err)
@@ -158,82 +141,57 @@ func (r *resolver) exchange(ctx context.Context, question []byte, network string
 	return reply, nil
 }
 
-// buffers are for what comes by UDP.
-var buffers = sync.Pool{New: func() any { b := make([]byte, maxMessage); return &b }}
-
-// ask asks one server, by a port and an id that nobody can guess.
-func (r *resolver) ask(ctx context.Context, server netip.AddrPort, question []byte, network string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+// failover tries the next server when one fails or is late, and keeps listening to the late one.
+// A negative answer waits for the earlier servers, which may know private names.
+func (r *resolver) failover(ctx context.Context, servers []netip.AddrPort, try func(context.Context, netip.AddrPort) ([]byte, error)) (reply []byte, err error) {
+	type result struct {
+		server int
+		reply  []byte
+		err    error
+	}
+	var attempts sync.WaitGroup
+	defer attempts.Wait()
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, network, server.String())
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	deadline, _ := ctx.Deadline()
-	if err := c.SetDeadline(deadline); err != nil {
-		return nil, err
-	}
-	sent := slices.Clone(question)
-	binary.BigEndian.PutUint16(sent, uint16(rand.Uint32()))
-	if network == "tcp" {
-		if _, err := c.Write(binary.BigEndian.AppendUint16(nil, uint16(len(sent)))); err != nil {
-			return nil, err
+	results := make(chan result, len(servers))
+	var pending []bool // of each server that was asked
+	var denial *result
+	startNext := func() {
+		if i := len(pending); i < len(servers) && denial == nil {
+			pending = append(pending, true)
+			attempts.Go(func() {
+				reply, err := try(ctx, servers[i])
+				results <- result{i, reply, err}
+			})
 		}
 	}
-	if _, err := c.Write(sent); err != nil {
-		return nil, err
-	}
-	buffer := buffers.Get().(*[]byte)
-	defer buffers.Put(buffer)
-	for {
-		n, err := receive(c, *buffer, network)
-		if err != nil {
-			return nil, err
-		}
-		if got := (*buffer)[:n]; answers(got, sent) {
-			got = slices.Clone(got)
-			copy(got, question[:2])
-			return got, nil
-		}
-	}
-}
-
-func receive(c net.Conn, b []byte, network string) (int, error) {
-	if network == "udp" {
-		return c.Read(b)
-	}
-	if _, err := io.ReadFull(c, b[:2]); err != nil {
-		return 0, err
-	}
-	return io.ReadFull(c, b[:binary.BigEndian.Uint16(b)])
-}
-
-// answers reports whether got has the id and, if any, the question of sent.
-func answers(got, sent []byte) bool {
-	const head = 12
-	if len(got) < head || got[0] != sent[0] || got[1] != sent[1] || got[2]&0x80 == 0 {
-		return false
-	}
-	if binary.BigEndian.Uint16(got[4:]) == 0 {
-		return true // some say nothing but that they will not
-	}
-	end := questionEnd(sent)
-	return end > 0 && len(got) >= end && strings.EqualFold(string(got[head:end]), string(sent[head:end]))
-}
-
-// questionEnd returns where the first question of a message ends, 0 if it has none.
-func questionEnd(m []byte) int {
-	for i := 12; i < len(m); i += 1 + int(m[i]) {
-		if m[i] >= 0xc0 {
-			return 0
-		}
-		if m[i] == 0 {
-			if i+5 > len(m) {
-				return 0
+	late, deadline := time.NewTimer(r.step(failoverAfter)), time.After(r.step(denialAfter))
+	for startNext(); slices.Contains(pending, true); {
+		select {
+		case <-late.C:
+			startNext()
+			late.Reset(r.step(thirdAfter))
+		case <-deadline:
+			deadline = nil
+		case got := <-results:
+			pending[got.server] = false
+			switch {
+			case !usable(got.reply):
+				if err = cmp.Or(err, got.err); got.reply != nil {
+					reply = got.reply
+				}
+				if got.server == len(pending)-1 {
+					startNext()
+				}
+			case !negative(got.reply):
+				return got.reply, nil
+			case denial == nil || got.server < denial.server:
+				denial = &got
 			}
-			return i + 5
+		}
+		if denial != nil && (deadline == nil || !slices.Contains(pending[:denial.server], true)) {
+			return denial.reply, nil
 		}
 	}
-	return 0
+	return reply, err
 }

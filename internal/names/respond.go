@@ -10,8 +10,9 @@ import (
 const (
 	// maxUDP is the EDNS buffer size of the server's own queries.
 	maxUDP = 4096
-	// forwardTime bounds a question to the host's resolver with all its servers.
-	forwardTime = 4500 * time.Millisecond
+	// forwardTime bounds a question to the host's resolver with all its servers. Clients
+	// time out after 5 s, the default of resolv.conf(5).
+	forwardTime = 4900 * time.Millisecond
 )
 
 // respond answers from the zone; nil: the host's resolver is to be asked, see forward.

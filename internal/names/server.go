@@ -100,6 +100,7 @@ func (s *Server) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.watchMachines(ctx) })
 	tasks.Go(func() { s.keep(ctx) })
+	tasks.Go(func() { s.host.watch(ctx) })
 	err := s.listen(ctx)
 	cancel()
 	tasks.Wait()

@@ -11,6 +11,7 @@ import (
 	"os"
 	"runtime"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -170,13 +171,19 @@ func (s *Server) serveTCP(ctx context.Context, l *net.TCPListener) {
 	}
 }
 
-// converse answers the questions of a connection, one after the other.
+// converse answers the queries of a connection. Those that wait for the upstream do not delay
+// later ones (RFC 7766, 6.2.1.1).
 func (s *Server) converse(ctx context.Context, c *net.TCPConn, client netip.Addr) {
-	head := make([]byte, 2)
-	for ctx.Err() == nil {
-		if c.SetDeadline(time.Now().Add(idleConn)) != nil {
-			return
+	var forwards sync.WaitGroup
+	defer forwards.Wait()
+	send := func(reply []byte) {
+		_ = c.SetWriteDeadline(time.Now().Add(idleConn)) // fails only if Write does
+		if _, err := c.Write(framed(reply)); err != nil {
+			_ = c.Close() // ends the reading
 		}
+	}
+	head := make([]byte, 2)
+	for c.SetReadDeadline(time.Now().Add(idleConn)) == nil && ctx.Err() == nil {
 		if _, err := io.ReadFull(c, head); err != nil {
 			return
 		}
@@ -185,15 +192,18 @@ func (s *Server) converse(ctx context.Context, c *net.TCPConn, client netip.Addr
 			return
 		}
 		q := &query{raw: raw, client: client, network: "tcp"}
-		reply, done := s.first(q)
-		if !done {
-			reply = s.forward(context.WithoutCancel(ctx), q)
-		}
-		if reply == nil {
+		switch reply, done := s.first(q); {
+		case reply != nil:
+			send(reply)
+		case done:
 			return
-		}
-		if _, err := c.Write(append(binary.BigEndian.AppendUint16(nil, uint16(len(reply))), reply...)); err != nil {
-			return
+		case s.limits.take(&s.limits.pending, client):
+			forwards.Go(func() {
+				defer s.limits.give(&s.limits.pending, client)
+				send(s.forward(context.WithoutCancel(ctx), q))
+			})
+		default:
+			send(q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure)))
 		}
 	}
 }
