@@ -225,6 +225,8 @@ func contents(v reflect.Value) any {
 		return collect(x)
 	case *tree[NodeID, Facts]:
 		return collect(x)
+	case *tree[leaseKey, LeaseNames]:
+		return collect(x)
 	case *tree[leaseKey, Service]:
 		return collect(x)
 	case *tree[string, string]:

@@ -32,7 +32,7 @@ type LeasePut struct{ Lease Lease }
 // LeaseRemoved tells that an address became free; Lease is what it was.
 type LeaseRemoved struct{ Lease Lease }
 
-// ServicePut tells that the owner of an address offers something else, or nothing.
+// ServicePut tells that the owner of an address has another Service or other LeaseNames.
 type ServicePut struct{ Addr netip.Addr }
 
 // ReservationPut tells that a reservation was added or changed.

@@ -169,6 +169,8 @@ func commandFromPB(p *ipampb.Command) Command {
 		return setFromPB(k.Set)
 	case *ipampb.Command_SetService:
 		return setServiceFromPB(k.SetService)
+	case *ipampb.Command_SetLeaseNames:
+		return setLeaseNamesFromPB(k.SetLeaseNames)
 	case *ipampb.Command_SetFacts:
 		return setFactsFromPB(k.SetFacts)
 	case *ipampb.Command_AddClient:

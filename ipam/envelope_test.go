@@ -42,6 +42,7 @@ func everyCommand() []Command {
 		DrainNode{nodeID(1), true},
 		RaiseGeneration{7}, EndReclaim{7}, ClaimHeld{f}, factsCmd(1), Set{SettingEncrypt, EncryptAlways},
 		SetService{f, addr, o, Service{"web", 8080, true}},
+		SetLeaseNames{f, addr, o, LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar"}},
 		AddClient{f, addr, Client{"laptop", hashOf(9)}}, RemoveClient{nodeID(1), "laptop"},
 		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", AllowNone}, SetNetwork{"staging", new(bool), "team-b", AllowPrivate},
 		RemoveNetwork{"staging", true}, AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}}, DenyNetwork{Grant{"staging", DefaultNetwork, 0, 0}},
@@ -72,7 +73,7 @@ func TestEnvelopeZeroValues(t *testing.T) {
 	want := Envelope{Commands: []Command{
 		InitCluster{}, RegisterNode{}, UpdateNode{}, RemoveNode{}, ClaimSubnet{}, ReleaseSubnet{}, BindLease{},
 		MarkLease{}, ReleaseLease{}, FreeLease{}, ReserveAddress{}, UnreserveAddress{}, Tick{},
-		CreateToken{}, RevokeToken{}, JoinNode{}, JoinRouter{}, DrainNode{}, RaiseGeneration{}, EndReclaim{}, ClaimHeld{}, SetFacts{}, Set{}, SetService{}, AddClient{}, RemoveClient{},
+		CreateToken{}, RevokeToken{}, JoinNode{}, JoinRouter{}, DrainNode{}, RaiseGeneration{}, EndReclaim{}, ClaimHeld{}, SetFacts{}, Set{}, SetService{}, SetLeaseNames{}, AddClient{}, RemoveClient{},
 		CreateNetwork{}, SetNetwork{}, RemoveNetwork{}, AllowNetwork{}, DenyNetwork{},
 	}}
 	data, err := want.Encode()

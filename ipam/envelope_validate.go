@@ -72,6 +72,8 @@ func checkSizes(c Command) error {
 		return errors.Join(c.Fence.checkSizes(), c.Owner.checkSizes())
 	case SetService:
 		return errors.Join(c.Fence.checkSizes(), c.Owner.checkSizes(), checkSize("service name", c.Name, maxHostname))
+	case SetLeaseNames:
+		return c.checkSizes()
 	case ClaimHeld:
 		return c.checkSizes()
 	case ClaimSubnet:

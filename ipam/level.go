@@ -37,6 +37,7 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.InitCluster.allow_from":   AllowFromLevel,
 	"stellar.ipam.v1.CreateNetwork.allow_from": AllowFromLevel,
 	"stellar.ipam.v1.SetNetwork.allow_from":    AllowFromLevel,
+	"stellar.ipam.v1.Command.set_lease_names":  leaseNamesLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

@@ -272,7 +272,8 @@ func TestLimitsAreDocumented(t *testing.T) {
 		"bytes in a network name": maxNetworkName, "bytes in a network's list of namespaces": maxNamespaces,
 		"bytes in a containerd namespace": maxNamespace, "bytes in a container id": maxOwnerID, "bytes in an interface name": maxInterface,
 		"bytes in a node or client name": maxName, "bytes in a host, service or record name": maxHostname,
-		"bytes in the value of a record": maxNameValue, "bytes in a reason, node address, machine id or version": maxText,
+		"bytes in the aliases of a container": MaxNameList,
+		"bytes in the value of a record":      maxNameValue, "bytes in a reason, node address, machine id or version": maxText,
 		"commands in a Raft entry": MaxCommands, "bytes in a Raft entry": maxEntry,
 	}
 	for _, l := range []*limit{networkLimit, grantLimit, sourceLimit, recordLimit, valueLimit, clientLimit, nodeLimit, incarnationLimit, subnetLimit, reservationLimit, tokenLimit} {

@@ -166,13 +166,22 @@ func (m *merger) settings() error {
 	return nil
 }
 
-// services: a lease that is kept keeps what its owner offers.
+// services: a lease that is kept keeps its owner's service and names.
 func (m *merger) services() error {
 	for _, s := range m.both() {
-		for k, v := range s.services.all() {
+		kept := func(k leaseKey) bool {
 			was, _ := s.leases.get(k)
-			if r, _ := m.out.leases.get(k); m.has(s, s.netNames[k.Net]) && r.State.active() && r.ownerKey() == was.ownerKey() {
+			r, _ := m.out.leases.get(k)
+			return m.has(s, s.netNames[k.Net]) && r.State.active() && r.ownerKey() == was.ownerKey()
+		}
+		for k, v := range s.services.all() {
+			if kept(k) {
 				m.out.services.set(k, v)
+			}
+		}
+		for k, v := range s.leaseNames.all() {
+			if kept(k) {
+				m.out.leaseNames.set(k, v)
 			}
 		}
 	}

@@ -93,6 +93,11 @@ func (m *model) step(t *rapid.T, c Command, r Result) {
 			t.Fatalf("%+v was accepted, the lease is %v", c, l)
 		}
 		m.leases[c.Addr] = modelLease{c.Owner.ID, m.leases[c.Addr].state, c.Name}
+	case SetLeaseNames:
+		held(c.Fence)
+		if l := m.leases[c.Addr]; l.owner != c.Owner.ID || !l.state.active() {
+			t.Fatalf("%+v was accepted, the lease is %v", c, l)
+		}
 	case ReleaseLease:
 		held(c.Fence)
 		if l := m.leases[c.Addr]; l.owner == c.Owner.ID && l.state.active() {

@@ -19,10 +19,11 @@ const (
 	tagFacts
 	tagSetting
 	tagService
-	tagClient    = 14
-	tagAccess    = 15
-	tagGrant     = 16
-	tagAllowFrom = 17
+	tagClient     = 14
+	tagAccess     = 15
+	tagGrant      = 16
+	tagAllowFrom  = 17
+	tagLeaseNames = 18
 )
 
 func (e *encoder) cluster(c clusterRecord) {

@@ -119,6 +119,8 @@ func (l *loader) record(tag byte, d *decoder) error {
 		return s.grants.add(d.grant(), struct{}{})
 	case tagAllowFrom:
 		return s.allowFrom.add(d.text(), AllowFrom(d.text()))
+	case tagLeaseNames:
+		return s.leaseNames.add(d.leaseNames())
 	}
 	return fmt.Errorf("record of unknown kind %d", tag)
 }

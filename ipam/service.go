@@ -87,13 +87,18 @@ func (s *State) Service(l Lease) Service {
 
 // Services returns what is offered in a subnet, by address.
 func (s *State) Services(k SubnetKey) iter.Seq2[Lease, Service] {
-	return func(yield func(Lease, Service) bool) {
+	return perLease(s, &s.services, k)
+}
+
+// perLease yields a subnet's rows of a table that is keyed by lease.
+func perLease[V any](s *State, table *tree[leaseKey, V], k SubnetKey) iter.Seq2[Lease, V] {
+	return func(yield func(Lease, V) bool) {
 		n, _, ok := s.find(k)
 		if !ok {
 			return
 		}
 		last := leaseKey{Net: n.ID, Addr: addrToUint(lastAddr(k.Prefix))}
-		for lk, v := range s.services.from(leaseKey{Net: n.ID, Addr: addrToUint(k.Prefix.Addr())}) {
+		for lk, v := range table.from(leaseKey{Net: n.ID, Addr: addrToUint(k.Prefix.Addr())}) {
 			if compareLeaseKeys(lk, last) > 0 {
 				return
 			}

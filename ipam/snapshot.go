@@ -30,6 +30,7 @@ func (s *State) Snapshot() *Snapshot {
 		access:       s.access.snapshot(),
 		grants:       s.grants.snapshot(),
 		allowFrom:    s.allowFrom.snapshot(),
+		leaseNames:   s.leaseNames.snapshot(),
 	}}
 }
 
@@ -100,6 +101,7 @@ func (t *tables) encode(piece func([]byte) error) error {
 	encodeTable(w, tagAccess, &t.access, func(_ string, a Access) { w.access(a) })
 	encodeTable(w, tagGrant, &t.grants, func(g Grant, _ struct{}) { w.grant(g) })
 	encodeTable(w, tagAllowFrom, &t.allowFrom, func(network string, a AllowFrom) { w.text(network); w.text(string(a)) })
+	encodeTable(w, tagLeaseNames, &t.leaseNames, w.leaseNames)
 	w.flush(1)
 	return w.err
 }

@@ -34,6 +34,7 @@ func fullState(t fatalizer) *State {
 		AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}},
 		RaiseGeneration{2}, factsCmd(1), Set{SettingRelay, string(nodeID(1))},
 		SetService{f, mustAddr("172.16.0.2"), owner("c0"), Service{"web", 80, true}},
+		SetLeaseNames{f, mustAddr("172.16.0.2"), owner("c0"), LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar"}},
 		AddClient{fence(t, s, 1), mustAddr("172.16.0.99"), Client{"laptop", hashOf(9)}})
 	return s
 }

@@ -31,6 +31,7 @@ type tables struct {
 	access       tree[string, Access]
 	grants       tree[Grant, struct{}]
 	allowFrom    tree[string, AllowFrom] // by network
+	leaseNames   tree[leaseKey, LeaseNames]
 }
 
 // clusterRecord is the part of Cluster that is not kept in a table of its own.
@@ -92,6 +93,7 @@ func newTables() tables {
 		access:       newTree[string, Access](compareString[string]),
 		grants:       newTree[Grant, struct{}](compareGrants),
 		allowFrom:    newTree[string, AllowFrom](compareString[string]),
+		leaseNames:   newTree[leaseKey, LeaseNames](compareLeaseKeys),
 	}
 }
 

@@ -115,6 +115,9 @@ func drawCommand(t *rapid.T, s *State) Command {
 	case 10, 11:
 		f := drawFence(t, s)
 		if rapid.Bool().Draw(t, "service") {
+			if rapid.Bool().Draw(t, "names") {
+				return SetLeaseNames{f, drawAddr(t, f.Subnet.Prefix), drawOwner(t), LeaseNames{Aliases: rapid.SampledFrom([]string{"", "a,b", "a b"}).Draw(t, "aliases")}}
+			}
 			return SetService{f, drawAddr(t, f.Subnet.Prefix), drawOwner(t), Service{Name: rapid.SampledFrom([]string{"", "web", "a b"}).Draw(t, "name")}}
 		}
 		return MarkLease{f, drawAddr(t, f.Subnet.Prefix), drawOwner(t), LeaseState(rapid.IntRange(0, 3).Draw(t, "state"))}

@@ -125,6 +125,9 @@ func (t *tx) putLease(k leaseKey, r leaseRecord, sub Subnet) {
 	if _, offers := t.services.get(k); offers && !r.State.active() {
 		t.services.delete(k)
 	}
+	if _, named := t.leaseNames.get(k); named && !r.State.active() {
+		t.leaseNames.delete(k)
+	}
 	t.countLease(sub.SubnetKey, r.State, 1)
 	if r.State.active() {
 		t.byOwner[r.ownerKey()] = k
@@ -141,6 +144,7 @@ func (t *tx) removeLease(k leaseKey, sub Subnet) {
 	t.forgetLease(k, r, sub.SubnetKey)
 	t.leases.delete(k)
 	t.services.delete(k)
+	t.leaseNames.delete(k)
 	t.emit(LeaseRemoved{r.lease(k, sub)})
 	t.endClient(r)
 }

@@ -106,6 +106,8 @@ func commandGrant(role string, cmd ipam.Command) (Grant, ipam.NodeID) {
 		return Own, cmd.Node
 	case ipam.SetService:
 		return Own, cmd.Node
+	case ipam.SetLeaseNames:
+		return Own, cmd.Node
 	case ipam.SetFacts:
 		return Own, cmd.Node
 	case ipam.AddClient:

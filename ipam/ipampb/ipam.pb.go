@@ -373,6 +373,7 @@ type Command struct {
 	//	*Command_RemoveNetwork
 	//	*Command_AllowNetwork
 	//	*Command_DenyNetwork
+	//	*Command_SetLeaseNames
 	//	*Command_JoinRouter
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -686,6 +687,15 @@ func (x *Command) GetDenyNetwork() *DenyNetwork {
 	return nil
 }
 
+func (x *Command) GetSetLeaseNames() *SetLeaseNames {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetLeaseNames); ok {
+			return x.SetLeaseNames
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetJoinRouter() *JoinRouter {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_JoinRouter); ok {
@@ -819,6 +829,10 @@ type Command_DenyNetwork struct {
 	DenyNetwork *DenyNetwork `protobuf:"bytes,31,opt,name=deny_network,json=denyNetwork,proto3,oneof"`
 }
 
+type Command_SetLeaseNames struct {
+	SetLeaseNames *SetLeaseNames `protobuf:"bytes,32,opt,name=set_lease_names,json=setLeaseNames,proto3,oneof"`
+}
+
 type Command_JoinRouter struct {
 	JoinRouter *JoinRouter `protobuf:"bytes,40,opt,name=join_router,json=joinRouter,proto3,oneof"`
 }
@@ -882,6 +896,8 @@ func (*Command_RemoveNetwork) isCommand_Kind() {}
 func (*Command_AllowNetwork) isCommand_Kind() {}
 
 func (*Command_DenyNetwork) isCommand_Kind() {}
+
+func (*Command_SetLeaseNames) isCommand_Kind() {}
 
 func (*Command_JoinRouter) isCommand_Kind() {}
 
@@ -2503,6 +2519,106 @@ func (x *SetService) GetReady() bool {
 	return false
 }
 
+type SetLeaseNames struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
+	Addr          []byte                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
+	Owner         *Owner                 `protobuf:"bytes,3,opt,name=owner,proto3" json:"owner,omitempty"`
+	Primary       string                 `protobuf:"bytes,4,opt,name=primary,proto3" json:"primary,omitempty"`
+	Secondary     string                 `protobuf:"bytes,5,opt,name=secondary,proto3" json:"secondary,omitempty"` // joined by commas
+	Aliases       string                 `protobuf:"bytes,6,opt,name=aliases,proto3" json:"aliases,omitempty"`     // joined by commas
+	Project       string                 `protobuf:"bytes,7,opt,name=project,proto3" json:"project,omitempty"`
+	CniNetwork    string                 `protobuf:"bytes,8,opt,name=cni_network,json=cniNetwork,proto3" json:"cni_network,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetLeaseNames) Reset() {
+	*x = SetLeaseNames{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetLeaseNames) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetLeaseNames) ProtoMessage() {}
+
+func (x *SetLeaseNames) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetLeaseNames.ProtoReflect.Descriptor instead.
+func (*SetLeaseNames) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *SetLeaseNames) GetFence() *Fence {
+	if x != nil {
+		return x.Fence
+	}
+	return nil
+}
+
+func (x *SetLeaseNames) GetAddr() []byte {
+	if x != nil {
+		return x.Addr
+	}
+	return nil
+}
+
+func (x *SetLeaseNames) GetOwner() *Owner {
+	if x != nil {
+		return x.Owner
+	}
+	return nil
+}
+
+func (x *SetLeaseNames) GetPrimary() string {
+	if x != nil {
+		return x.Primary
+	}
+	return ""
+}
+
+func (x *SetLeaseNames) GetSecondary() string {
+	if x != nil {
+		return x.Secondary
+	}
+	return ""
+}
+
+func (x *SetLeaseNames) GetAliases() string {
+	if x != nil {
+		return x.Aliases
+	}
+	return ""
+}
+
+func (x *SetLeaseNames) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *SetLeaseNames) GetCniNetwork() string {
+	if x != nil {
+		return x.CniNetwork
+	}
+	return ""
+}
+
 type AddClient struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Fence         *Fence                 `protobuf:"bytes,1,opt,name=fence,proto3" json:"fence,omitempty"`
@@ -2515,7 +2631,7 @@ type AddClient struct {
 
 func (x *AddClient) Reset() {
 	*x = AddClient{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2643,7 @@ func (x *AddClient) String() string {
 func (*AddClient) ProtoMessage() {}
 
 func (x *AddClient) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[27]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2656,7 @@ func (x *AddClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddClient.ProtoReflect.Descriptor instead.
 func (*AddClient) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{27}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AddClient) GetFence() *Fence {
@@ -2581,7 +2697,7 @@ type RemoveClient struct {
 
 func (x *RemoveClient) Reset() {
 	*x = RemoveClient{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2709,7 @@ func (x *RemoveClient) String() string {
 func (*RemoveClient) ProtoMessage() {}
 
 func (x *RemoveClient) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[28]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2722,7 @@ func (x *RemoveClient) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClient.ProtoReflect.Descriptor instead.
 func (*RemoveClient) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{28}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemoveClient) GetNode() string {
@@ -2637,7 +2753,7 @@ type CreateNetwork struct {
 
 func (x *CreateNetwork) Reset() {
 	*x = CreateNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2649,7 +2765,7 @@ func (x *CreateNetwork) String() string {
 func (*CreateNetwork) ProtoMessage() {}
 
 func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[29]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2662,7 +2778,7 @@ func (x *CreateNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateNetwork.ProtoReflect.Descriptor instead.
 func (*CreateNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{29}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateNetwork) GetName() string {
@@ -2719,7 +2835,7 @@ type SetNetwork struct {
 
 func (x *SetNetwork) Reset() {
 	*x = SetNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2731,7 +2847,7 @@ func (x *SetNetwork) String() string {
 func (*SetNetwork) ProtoMessage() {}
 
 func (x *SetNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[30]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2744,7 +2860,7 @@ func (x *SetNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetNetwork.ProtoReflect.Descriptor instead.
 func (*SetNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{30}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetNetwork) GetName() string {
@@ -2785,7 +2901,7 @@ type RemoveNetwork struct {
 
 func (x *RemoveNetwork) Reset() {
 	*x = RemoveNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2797,7 +2913,7 @@ func (x *RemoveNetwork) String() string {
 func (*RemoveNetwork) ProtoMessage() {}
 
 func (x *RemoveNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[31]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2810,7 +2926,7 @@ func (x *RemoveNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNetwork.ProtoReflect.Descriptor instead.
 func (*RemoveNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{31}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RemoveNetwork) GetName() string {
@@ -2840,7 +2956,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2852,7 +2968,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[32]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2865,7 +2981,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{32}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Grant) GetFrom() string {
@@ -2905,7 +3021,7 @@ type AllowNetwork struct {
 
 func (x *AllowNetwork) Reset() {
 	*x = AllowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2917,7 +3033,7 @@ func (x *AllowNetwork) String() string {
 func (*AllowNetwork) ProtoMessage() {}
 
 func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2930,7 +3046,7 @@ func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowNetwork.ProtoReflect.Descriptor instead.
 func (*AllowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AllowNetwork) GetGrant() *Grant {
@@ -2949,7 +3065,7 @@ type DenyNetwork struct {
 
 func (x *DenyNetwork) Reset() {
 	*x = DenyNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3077,7 @@ func (x *DenyNetwork) String() string {
 func (*DenyNetwork) ProtoMessage() {}
 
 func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3090,7 @@ func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyNetwork.ProtoReflect.Descriptor instead.
 func (*DenyNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DenyNetwork) GetGrant() *Grant {
@@ -2994,7 +3110,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3006,7 +3122,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3019,7 +3135,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -3045,7 +3161,7 @@ type RaiseGeneration struct {
 
 func (x *RaiseGeneration) Reset() {
 	*x = RaiseGeneration{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3057,7 +3173,7 @@ func (x *RaiseGeneration) String() string {
 func (*RaiseGeneration) ProtoMessage() {}
 
 func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3070,7 +3186,7 @@ func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseGeneration.ProtoReflect.Descriptor instead.
 func (*RaiseGeneration) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RaiseGeneration) GetGeneration() uint64 {
@@ -3089,7 +3205,7 @@ type EndReclaim struct {
 
 func (x *EndReclaim) Reset() {
 	*x = EndReclaim{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3101,7 +3217,7 @@ func (x *EndReclaim) String() string {
 func (*EndReclaim) ProtoMessage() {}
 
 func (x *EndReclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3114,7 +3230,7 @@ func (x *EndReclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReclaim.ProtoReflect.Descriptor instead.
 func (*EndReclaim) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *EndReclaim) GetGeneration() uint64 {
@@ -3133,7 +3249,7 @@ type ClaimHeld struct {
 
 func (x *ClaimHeld) Reset() {
 	*x = ClaimHeld{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3261,7 @@ func (x *ClaimHeld) String() string {
 func (*ClaimHeld) ProtoMessage() {}
 
 func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3274,7 @@ func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimHeld.ProtoReflect.Descriptor instead.
 func (*ClaimHeld) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ClaimHeld) GetFence() *Fence {
@@ -3178,7 +3294,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xf9\x0f\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xc3\x10\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -3221,7 +3337,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"setNetwork\x12G\n" +
 	"\x0eremove_network\x18\x1d \x01(\v2\x1e.stellar.ipam.v1.RemoveNetworkH\x00R\rremoveNetwork\x12D\n" +
 	"\rallow_network\x18\x1e \x01(\v2\x1d.stellar.ipam.v1.AllowNetworkH\x00R\fallowNetwork\x12A\n" +
-	"\fdeny_network\x18\x1f \x01(\v2\x1c.stellar.ipam.v1.DenyNetworkH\x00R\vdenyNetwork\x12>\n" +
+	"\fdeny_network\x18\x1f \x01(\v2\x1c.stellar.ipam.v1.DenyNetworkH\x00R\vdenyNetwork\x12H\n" +
+	"\x0fset_lease_names\x18  \x01(\v2\x1e.stellar.ipam.v1.SetLeaseNamesH\x00R\rsetLeaseNames\x12>\n" +
 	"\vjoin_router\x18( \x01(\v2\x1b.stellar.ipam.v1.JoinRouterH\x00R\n" +
 	"joinRouterB\x06\n" +
 	"\x04kind\"0\n" +
@@ -3356,7 +3473,17 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x05owner\x18\x03 \x01(\v2\x16.stellar.ipam.v1.OwnerR\x05owner\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x12\n" +
 	"\x04port\x18\x05 \x01(\rR\x04port\x12\x14\n" +
-	"\x05ready\x18\x06 \x01(\bR\x05ready\"s\n" +
+	"\x05ready\x18\x06 \x01(\bR\x05ready\"\x8c\x02\n" +
+	"\rSetLeaseNames\x12,\n" +
+	"\x05fence\x18\x01 \x01(\v2\x16.stellar.ipam.v1.FenceR\x05fence\x12\x12\n" +
+	"\x04addr\x18\x02 \x01(\fR\x04addr\x12,\n" +
+	"\x05owner\x18\x03 \x01(\v2\x16.stellar.ipam.v1.OwnerR\x05owner\x12\x18\n" +
+	"\aprimary\x18\x04 \x01(\tR\aprimary\x12\x1c\n" +
+	"\tsecondary\x18\x05 \x01(\tR\tsecondary\x12\x18\n" +
+	"\aaliases\x18\x06 \x01(\tR\aaliases\x12\x18\n" +
+	"\aproject\x18\a \x01(\tR\aproject\x12\x1f\n" +
+	"\vcni_network\x18\b \x01(\tR\n" +
+	"cniNetwork\"s\n" +
 	"\tAddClient\x12,\n" +
 	"\x05fence\x18\x01 \x01(\v2\x16.stellar.ipam.v1.FenceR\x05fence\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\fR\x04addr\x12\x12\n" +
@@ -3446,7 +3573,7 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(Mode)(0),                // 0: stellar.ipam.v1.Mode
 	(Role)(0),                // 1: stellar.ipam.v1.Role
@@ -3479,18 +3606,19 @@ var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(*SetFacts)(nil),         // 28: stellar.ipam.v1.SetFacts
 	(*Set)(nil),              // 29: stellar.ipam.v1.Set
 	(*SetService)(nil),       // 30: stellar.ipam.v1.SetService
-	(*AddClient)(nil),        // 31: stellar.ipam.v1.AddClient
-	(*RemoveClient)(nil),     // 32: stellar.ipam.v1.RemoveClient
-	(*CreateNetwork)(nil),    // 33: stellar.ipam.v1.CreateNetwork
-	(*SetNetwork)(nil),       // 34: stellar.ipam.v1.SetNetwork
-	(*RemoveNetwork)(nil),    // 35: stellar.ipam.v1.RemoveNetwork
-	(*Grant)(nil),            // 36: stellar.ipam.v1.Grant
-	(*AllowNetwork)(nil),     // 37: stellar.ipam.v1.AllowNetwork
-	(*DenyNetwork)(nil),      // 38: stellar.ipam.v1.DenyNetwork
-	(*DrainNode)(nil),        // 39: stellar.ipam.v1.DrainNode
-	(*RaiseGeneration)(nil),  // 40: stellar.ipam.v1.RaiseGeneration
-	(*EndReclaim)(nil),       // 41: stellar.ipam.v1.EndReclaim
-	(*ClaimHeld)(nil),        // 42: stellar.ipam.v1.ClaimHeld
+	(*SetLeaseNames)(nil),    // 31: stellar.ipam.v1.SetLeaseNames
+	(*AddClient)(nil),        // 32: stellar.ipam.v1.AddClient
+	(*RemoveClient)(nil),     // 33: stellar.ipam.v1.RemoveClient
+	(*CreateNetwork)(nil),    // 34: stellar.ipam.v1.CreateNetwork
+	(*SetNetwork)(nil),       // 35: stellar.ipam.v1.SetNetwork
+	(*RemoveNetwork)(nil),    // 36: stellar.ipam.v1.RemoveNetwork
+	(*Grant)(nil),            // 37: stellar.ipam.v1.Grant
+	(*AllowNetwork)(nil),     // 38: stellar.ipam.v1.AllowNetwork
+	(*DenyNetwork)(nil),      // 39: stellar.ipam.v1.DenyNetwork
+	(*DrainNode)(nil),        // 40: stellar.ipam.v1.DrainNode
+	(*RaiseGeneration)(nil),  // 41: stellar.ipam.v1.RaiseGeneration
+	(*EndReclaim)(nil),       // 42: stellar.ipam.v1.EndReclaim
+	(*ClaimHeld)(nil),        // 43: stellar.ipam.v1.ClaimHeld
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	5,  // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
@@ -3511,58 +3639,61 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	24, // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
 	25, // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
 	26, // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
-	39, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
-	40, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
-	41, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
-	42, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
+	40, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
+	41, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
+	42, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
+	43, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
 	28, // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
 	29, // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
 	30, // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
-	31, // 25: stellar.ipam.v1.Command.add_client:type_name -> stellar.ipam.v1.AddClient
-	32, // 26: stellar.ipam.v1.Command.remove_client:type_name -> stellar.ipam.v1.RemoveClient
-	33, // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
-	34, // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
-	35, // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
-	37, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
-	38, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
-	27, // 32: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
-	2,  // 33: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,  // 34: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 35: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 36: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,  // 37: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,  // 38: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,  // 39: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,  // 40: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 41: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 42: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 43: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 44: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,  // 45: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10, // 46: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 47: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 48: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 49: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,  // 50: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 51: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 52: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 53: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,  // 54: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12, // 55: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 56: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12, // 57: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	10, // 58: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 59: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 60: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 61: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	36, // 62: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	36, // 63: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10, // 64: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	65, // [65:65] is the sub-list for method output_type
-	65, // [65:65] is the sub-list for method input_type
-	65, // [65:65] is the sub-list for extension type_name
-	65, // [65:65] is the sub-list for extension extendee
-	0,  // [0:65] is the sub-list for field type_name
+	32, // 25: stellar.ipam.v1.Command.add_client:type_name -> stellar.ipam.v1.AddClient
+	33, // 26: stellar.ipam.v1.Command.remove_client:type_name -> stellar.ipam.v1.RemoveClient
+	34, // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
+	35, // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
+	36, // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
+	38, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
+	39, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
+	31, // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
+	27, // 33: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
+	2,  // 34: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,  // 35: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 36: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 37: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,  // 38: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,  // 39: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,  // 40: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,  // 41: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 42: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 43: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 44: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 45: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,  // 46: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10, // 47: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 48: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 49: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 50: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,  // 51: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 52: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 53: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 54: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,  // 55: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12, // 56: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 57: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12, // 58: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	10, // 59: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 60: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 61: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 62: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 63: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 64: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	37, // 65: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	37, // 66: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10, // 67: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	68, // [68:68] is the sub-list for method output_type
+	68, // [68:68] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -3601,16 +3732,17 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_RemoveNetwork)(nil),
 		(*Command_AllowNetwork)(nil),
 		(*Command_DenyNetwork)(nil),
+		(*Command_SetLeaseNames)(nil),
 		(*Command_JoinRouter)(nil),
 	}
-	file_ipam_ipampb_ipam_proto_msgTypes[30].OneofWrappers = []any{}
+	file_ipam_ipampb_ipam_proto_msgTypes[31].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

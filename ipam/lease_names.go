@@ -1,0 +1,136 @@
+package ipam
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"net/netip"
+	"strings"
+
+	"stellar.io/stellar/ipam/ipampb"
+)
+
+// leaseNamesLevel is the Level that introduced LeaseNames.
+const leaseNamesLevel = 3
+
+// MaxNameList is the maximum length of a list in LeaseNames, in bytes.
+const MaxNameList = 1024
+
+// LeaseNames are the DNS names of a lease's owner besides its id, its service and the Hostname
+// it was bound with. They end with the lease.
+type LeaseNames struct {
+	Primary    string // replaces Lease.Hostname, unless it is empty
+	Secondary  string // the owner's other names, joined by commas
+	Aliases    string // names that it may share with others, joined by commas
+	Project    string // its compose project
+	CNINetwork string // the name of its network in the CNI configuration
+}
+
+// SplitNames returns the names of a list in LeaseNames.
+func SplitNames(list string) []string {
+	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
+}
+
+func (n LeaseNames) validate() error {
+	if !plainText(n.Primary, maxHostname) || !plainText(n.Secondary, MaxNameList) || !plainText(n.Aliases, MaxNameList) ||
+		!plainText(n.Project, maxHostname) || !plainText(n.CNINetwork, maxHostname) {
+		return errors.New("names of a lease")
+	}
+	return nil
+}
+
+// SetLeaseNames replaces the names of a lease; the zero LeaseNames removes them. It is refused
+// with ErrLeaseNotFound when the owner does not have the address.
+type SetLeaseNames struct {
+	Fence
+	Addr  netip.Addr
+	Owner Owner
+	Names LeaseNames
+}
+
+func (c SetLeaseNames) apply(t *tx) Result {
+	if err := c.Names.validate(); err != nil {
+		return Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
+	}
+	k, r, _, err := c.checkLease(t, c.Addr, c.Owner)
+	if err != nil {
+		return Result{Err: err}
+	}
+	if !r.State.active() || r.ownerKey() != ownerKey(c.Owner) {
+		return Result{Err: fmt.Errorf("%s of %s: %w", c.Addr, c.Owner, ErrLeaseNotFound)}
+	}
+	switch old, _ := t.leaseNames.get(k); c.Names {
+	case old:
+		return Result{Addr: c.Addr}
+	case LeaseNames{}:
+		t.leaseNames.delete(k)
+	default:
+		t.leaseNames.set(k, c.Names)
+	}
+	t.emit(ServicePut{c.Addr})
+	return Result{Addr: c.Addr}
+}
+
+func (c SetLeaseNames) checkSizes() error {
+	n := c.Names
+	return errors.Join(c.Fence.checkSizes(), c.Owner.checkSizes(), checkSize("host name", n.Primary, maxHostname),
+		checkSize("list of names", n.Secondary, MaxNameList), checkSize("list of aliases", n.Aliases, MaxNameList),
+		checkSize("project name", n.Project, maxHostname), checkSize("CNI network name", n.CNINetwork, maxHostname))
+}
+
+func (c SetLeaseNames) pb() (*ipampb.Command, error) {
+	owner, err := ownerToPB(c.Owner)
+	n := c.Names
+	return &ipampb.Command{Kind: &ipampb.Command_SetLeaseNames{SetLeaseNames: &ipampb.SetLeaseNames{
+		Fence: fenceToPB(c.Fence), Addr: addrToPB(c.Addr), Owner: owner,
+		Primary: n.Primary, Secondary: n.Secondary, Aliases: n.Aliases, Project: n.Project, CniNetwork: n.CNINetwork,
+	}}}, err
+}
+
+func setLeaseNamesFromPB(m *ipampb.SetLeaseNames) Command {
+	return SetLeaseNames{
+		Fence: fenceFromPB(m.GetFence()), Addr: addrFromPB(m.GetAddr()), Owner: ownerFromPB(m.GetOwner()),
+		Names: LeaseNames{
+			Primary: m.GetPrimary(), Secondary: m.GetSecondary(), Aliases: m.GetAliases(),
+			Project: m.GetProject(), CNINetwork: m.GetCniNetwork(),
+		},
+	}
+}
+
+// LeaseNames returns the names of a lease; the zero LeaseNames if none were set.
+func (s *State) LeaseNames(l Lease) LeaseNames {
+	if !l.Addr.Is4() {
+		return LeaseNames{}
+	}
+	n, _ := s.networks.get(l.Subnet.Network)
+	v, _ := s.leaseNames.get(leaseKey{Net: n.ID, Addr: addrToUint(l.Addr)})
+	return v
+}
+
+// NamedLeases returns the leases of a subnet that have LeaseNames, by address.
+func (s *State) NamedLeases(k SubnetKey) iter.Seq2[Lease, LeaseNames] {
+	return perLease(s, &s.leaseNames, k)
+}
+
+func (e *encoder) leaseNames(k leaseKey, n LeaseNames) {
+	e.uint(uint64(k.Net))
+	e.uint(uint64(k.Addr))
+	for _, text := range [...]string{n.Primary, n.Secondary, n.Aliases, n.Project, n.CNINetwork} {
+		e.text(text)
+	}
+}
+
+func (d *decoder) leaseNames() (leaseKey, LeaseNames) {
+	k := leaseKey{Net: d.uint32(), Addr: d.uint32()}
+	return k, LeaseNames{Primary: d.text(), Secondary: d.text(), Aliases: d.text(), Project: d.text(), CNINetwork: d.text()}
+}
+
+// checkLeaseNames requires an active lease for each row.
+func (t *tables) checkLeaseNames() error {
+	for k, n := range t.leaseNames.all() {
+		if r, _ := t.leases.get(k); !r.State.active() || n == (LeaseNames{}) || n.validate() != nil || t.cluster.Level < leaseNamesLevel {
+			return fmt.Errorf("names of the lease of %s at level %d", uintToAddr(k.Addr), t.cluster.Level)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,38 @@
+package ipam
+
+import (
+	"maps"
+	"strings"
+	"testing"
+)
+
+func TestSetLeaseNames(t *testing.T) {
+	t.Parallel()
+	s := cluster(t, 2)
+	f, a := fence(t, s, 1), mustAddr("172.16.0.5")
+	lease := func() Lease { l, _ := s.Lease(a); return l }
+	names := LeaseNames{"shop-db-1", "db", "sql,postgres", "shop", "stellar"}
+	ok(t, s, SetNetwork{Name: DefaultNetwork, AllowFrom: AllowNone}) // raises the cluster's level
+	refused(t, s, ErrLeaseNotFound, SetLeaseNames{f, a, owner("c"), names})
+	bind(t, s, 1, a.String(), "c")
+	ok(t, s, SetLeaseNames{f, a, owner("c"), names}, MarkLease{f, a, owner("c"), Attached})
+	equal(t, "named leases", maps.Collect(s.NamedLeases(f.Subnet)), map[Lease]LeaseNames{lease(): names})
+
+	restored, err := s.ForRestore(nil, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	equal(t, "names after a restore", restored.LeaseNames(lease()), names)
+
+	refused(t, s, ErrLeaseNotFound, SetLeaseNames{f, a, owner("other"), names})
+	refused(t, s, ErrInvalid, SetLeaseNames{f, a, owner("c"), LeaseNames{Aliases: "a b"}})
+	if err := checkSizes(SetLeaseNames{f, a, owner("c"), LeaseNames{Aliases: strings.Repeat("a", MaxNameList+1)}}); err == nil {
+		t.Error("a list over the limit passed")
+	}
+
+	ok(t, s, ReleaseLease{f, a, owner("c")})
+	bind(t, s, 1, a.String(), "next")
+	equal(t, "names of the next owner", s.LeaseNames(lease()), LeaseNames{})
+	ok(t, s, SetLeaseNames{f, a, owner("next"), names}, SetLeaseNames{f, a, owner("next"), LeaseNames{}})
+	equal(t, "removed names", s.LeaseNames(lease()), LeaseNames{})
+}
