@@ -189,6 +189,10 @@ type Endpoint struct {
 	MTU          int            // asked for; 0: the node's
 	Phases       []Phase        // of the last attach
 	Ports        []publish.Port // that it publishes now
+	// Names are its DNS names besides its id, Hostname and Service. They are valid if NamesKnown:
+	// the agent has read the container's labels.
+	Names      ipam.LeaseNames
+	NamesKnown bool
 }
 
 // isUp reports whether the container has its interface.

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
 
@@ -67,19 +69,49 @@ var longID = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 const shortID = 12
 
-// ownNames returns the names of the container, the one that others call it by first.
-func (j *job) ownNames() (out []string) {
-	id := j.Key.ID
-	if longID.MatchString(id) {
-		id = id[:shortID]
+// idName returns the container's id as clients show it.
+func (j *job) idName() string {
+	if longID.MatchString(j.Key.ID) {
+		return j.Key.ID[:shortID]
 	}
-	for _, name := range []string{j.wish.Hostname, j.name, j.hostname, id} {
-		if labels.ValidHostname(strings.ReplaceAll(name, "_", "-")) && !slices.Contains(out, name) {
+	return j.Key.ID
+}
+
+// ownNames returns the names for the container's line of /etc/hosts, the primary one first.
+func (j *job) ownNames() (out []string) {
+	for _, name := range slices.Concat(j.wish.Names, []string{j.hostname, j.idName()}) {
+		if labels.ValidName(name) && !slices.Contains(out, name) {
 			out = append(out, name)
 		}
 	}
 	return out
 }
+
+// leaseNames returns the names that the lease and the container's id do not give. A lease keeps
+// the host name that it was bound with, which is all that members of level 2 know.
+func (j *job) leaseNames() ipam.LeaseNames {
+	id, w := j.idName(), j.wish
+	own := w.Names
+	if len(own) == 0 {
+		own = []string{cmp.Or(w.Hostname, id)}
+	}
+	out := ipam.LeaseNames{Aliases: strings.Join(w.Aliases, ","), Project: w.Project}
+	bound := w.Hostname
+	if lease, ok := j.cfg.Leases.Lookup(j.owner); ok {
+		bound = lease.Hostname
+	}
+	if own[0] != cmp.Or(bound, id) || own[0] != cmp.Or(w.Hostname, id) {
+		out.Primary = own[0]
+	}
+	out.Secondary = strings.Join(slices.DeleteFunc(slices.Clone(own[1:]), func(name string) bool { return name == id }), ",")
+	if j.byCNI() && !j.isAttachment() && labels.ValidName(j.asked.Network) {
+		out.CNINetwork = j.asked.Network
+	}
+	return out
+}
+
+// PrimaryName returns the name in the endpoint's PTR record; "": its id.
+func (e *Endpoint) PrimaryName() string { return cmp.Or(e.Names.Primary, e.Hostname) }
 
 // named is a process whose files are in place, or cannot be.
 type named struct {

@@ -51,16 +51,16 @@ func TestOwnNames(t *testing.T) {
 	t.Parallel()
 	id := strings.Repeat("0123456789abcdef", 4)
 	for _, tc := range []struct {
-		label, name, hostname string
-		want                  []string
+		names    []string
+		hostname string
+		want     []string
 	}{
 		{want: []string{"0123456789ab"}},
-		{label: "web", name: "web", hostname: "0123456789ab", want: []string{"web", "0123456789ab"}},
-		{label: "api", name: "web", hostname: "box", want: []string{"api", "web", "box", "0123456789ab"}},
-		{name: "my_db", want: []string{"my_db", "0123456789ab"}},
-		{name: "no name", want: []string{"0123456789ab"}},
+		{names: []string{"web"}, hostname: "0123456789ab", want: []string{"web", "0123456789ab"}},
+		{names: []string{"api", "my_db"}, hostname: "box", want: []string{"api", "my_db", "box", "0123456789ab"}},
+		{hostname: "no name", want: []string{"0123456789ab"}},
 	} {
-		r := &job{container: &container{subject: subject{Key: key(id)}, name: tc.name, hostname: tc.hostname}, record: &record{wish: &labels.Wish{Hostname: tc.label}}}
+		r := &job{container: &container{subject: subject{Key: key(id)}, hostname: tc.hostname}, record: &record{wish: &labels.Wish{Names: tc.names}}}
 		if d := cmp.Diff(tc.want, r.ownNames()); d != "" {
 			t.Errorf("%+v: %s", tc, d)
 		}

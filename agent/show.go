@@ -63,6 +63,11 @@ func (j *job) describe() Endpoint {
 	if lease, ok := j.cfg.Leases.Lookup(j.owner); ok {
 		e.Address, e.Network = lease.Addr, lease.Network
 	}
+	if j.wish != nil && j.refused == nil {
+		e.Names, e.NamesKnown = j.leaseNames(), true
+	} else if j.shown.Owner == j.owner { // an endpoint that outlives a bad label keeps its names
+		e.Names, e.NamesKnown = j.shown.Names, j.shown.NamesKnown
+	}
 	if j.endpoint != nil {
 		e.NetNS, e.DefaultRoute = j.nsid.Ino, j.routed
 		e.MAC, e.Ifname, e.HostIfname = j.endpoint.MAC.String(), j.endpoint.Ifname, j.endpoint.HostIfname
@@ -114,6 +119,9 @@ func (j *job) showOutcome(f facts, p plan) {
 	unsettled := e.State == StateProvisional || f.task == taskUnknown || j.published.refused != nil || unwatched
 	was := j.show(e, unsettled)
 	j.mayHeal(j.published.refused)
+	if was.NamesKnown && was.Owner == e.Owner && was.Address == e.Address && (was.Names != e.Names || was.Service != e.Service) {
+		j.Record("rename", j.Key.String(), "DNS names changed")
+	}
 	if was.State == e.State || e.State == "" || e.State == StateAttached {
 		return // an attach has its own line
 	}

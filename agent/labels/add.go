@@ -21,6 +21,7 @@ func (w *Wish) Add(asked *Wish) *RejectError {
 	}
 	w.Ifname = cmp.Or(asked.Ifname, w.Ifname)
 	w.Hostname = cmp.Or(w.Hostname, asked.Hostname)
+	w.addName(asked.Hostname)
 	w.MTU = cmp.Or(w.MTU, asked.MTU)
 	return nil
 }

@@ -32,16 +32,20 @@ const (
 	Strict      = labelPrefix + "strict"
 	DNS         = labelPrefix + "dns"
 	Service     = labelPrefix + "service"
+	Aliases     = labelPrefix + "aliases"
 	Ready       = labelPrefix + "ready"
 	Publish     = labelPrefix + "publish"
 )
 
-// composeService is compose's label for what a container is one of.
-const composeService = "com.docker.compose.service"
+// The labels with which compose names a container's service and project.
+const (
+	composeService = "com.docker.compose.service"
+	composeProject = "com.docker.compose.project"
+)
 
 // Matters reports whether a label, a container's or its image's, matters here.
 func Matters(key string) bool {
-	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlPrefix) || key == composeService
+	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlPrefix) || key == composeService || key == composeProject
 }
 
 const (
@@ -69,6 +73,12 @@ type Wish struct {
 	Ready    uint16         // it is ready while it takes connections at this port of TCP
 	Publish  []publish.Port // sorted, as publish.Parse returns them
 	Source   string         // "label" or "annotation": where stellar.io/network was found
+
+	Aliases []string // more names, which it may share with others
+	// Names are its own names, the primary one first: stellar.io/hostname, the client's name for
+	// it, and a host name that the user chose. Its id is not among them.
+	Names   []string
+	Project string // its compose project
 }
 
 // RejectError says why a container is not attached. Its Code is a short stable
@@ -124,13 +134,11 @@ func Parse(c *events.Container, t Trust, networks []string) (*Wish, error) {
 		err.Strict = settings[Strict].value == "true"
 		return nil, err
 	}
+	wish.addNames(c, t)
 	wish.addNerdctl(c, t)
 	if refused := wish.addPorts(c, t); refused != nil {
 		refused.Strict = wish.Strict
 		return nil, refused
-	}
-	if service := OfUser(c, t, composeService); wish.Service == "" && ValidHostname(strings.ReplaceAll(service, "_", "-")) {
-		wish.Service = service
 	}
 	return wish, nil
 }
@@ -194,7 +202,7 @@ func (w *Wish) addNerdctl(c *events.Container, t Trust) {
 		w.MAC = mac
 	}
 	for _, key := range []string{nerdctlName, nerdctlHostname} {
-		if name := users(key); w.Hostname == "" && ValidHostname(strings.ReplaceAll(name, "_", "-")) {
+		if name := users(key); w.Hostname == "" && ValidName(name) {
 			w.Hostname = name
 		}
 	}
@@ -275,8 +283,11 @@ var (
 // Set reads the value of one key.
 func (w *Wish) Set(key, value string) *RejectError {
 	most := maxValue
-	if key == Publish {
+	switch key {
+	case Publish:
 		most = maxPublish
+	case Aliases:
+		most = ipam.MaxNameList
 	}
 	if len(value) > most {
 		return Reject("label", "%s is longer than %d bytes", key, most)
@@ -308,6 +319,8 @@ func (w *Wish) Set(key, value string) *RejectError {
 	case Service:
 		w.Service = value
 		ok, want = ValidHostname(value), "a host name (RFC 1123)"
+	case Aliases:
+		return w.setAliases(value)
 	case Ready:
 		port, tcp := strings.CutPrefix(value, "tcp:")
 		var n uint64

@@ -216,6 +216,9 @@ func (z *Zone) Entries() []Entry {
 			out = append(out, Entry{Name: shown, Type: Record{Addr: a}.Type(), Value: a.String(), Source: "machine", State: answered})
 		}
 		for _, a := range n.hosts {
+			if z.hosts[a].hiddenID(full) {
+				continue
+			}
 			e := z.entry(shown, z.hosts[a], "host")
 			e.Shared = len(n.hosts) > 1
 			out = append(out, e)

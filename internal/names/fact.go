@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"stellar.io/stellar/ipam"
@@ -40,6 +41,12 @@ type Host struct {
 	Services []string `json:"services,omitempty"`
 	Port     uint16   `json:"port,omitempty"`
 	Unready  bool     `json:"unready,omitempty"`
+	// Secondary are its own names besides Name. Aliases are answered as Services are.
+	Secondary []string `json:"secondary,omitempty"`
+	Aliases   []string `json:"aliases,omitempty"`
+	// Project is its compose project, CNINetwork the name of its network in the CNI configuration.
+	Project    string `json:"project,omitempty"`
+	CNINetwork string `json:"cniNetwork,omitempty"`
 }
 
 // Record is a name that somebody has set: an address, or another name.
@@ -72,16 +79,63 @@ func HostOf(s *ipam.State, l ipam.Lease) (Host, bool) {
 	if n, ok := s.Node(l.Node); l.State != ipam.Attached || !ok || n.Removed {
 		return Host{}, false
 	}
-	svc := s.Service(l)
-	h := Host{Port: svc.Port, Unready: svc.Name != "" && !svc.Ready, Addr: l.Addr, Network: l.Subnet.Network, Node: l.Node, Name: nameOf(l.Hostname, l.Owner.ID), Owner: l.Owner.ID}
+	return NewHost(l, s.Service(l), s.LeaseNames(l))
+}
+
+// NewHost returns all names of a lease, which need not be in the state; false if it has none
+// that DNS permits. It reads the lease's Addr, Owner, Node, Hostname and Subnet.Network.
+func NewHost(l ipam.Lease, svc ipam.Service, names ipam.LeaseNames) (Host, bool) {
+	h := Host{
+		Addr: l.Addr, Network: l.Subnet.Network, Node: l.Node, Owner: l.Owner.ID,
+		Port: svc.Port, Unready: svc.Name != "" && !svc.Ready,
+		Project: names.Project, CNINetwork: strings.ToLower(names.CNINetwork),
+	}
+	own := addNames(nil, slices.Concat([]string{cmp.Or(names.Primary, l.Hostname)}, ipam.SplitNames(names.Secondary), []string{nameOf("", l.Owner.ID)}))
+	all := addNames(own, ipam.SplitNames(names.Aliases))
+	if len(all) == 0 {
+		return Host{}, false
+	}
+	h.Name = all[0]
+	for i, name := range all[1:] {
+		switch {
+		case strings.EqualFold(name, svc.Name): // compose uses the service as the host name
+		case i+1 < len(own):
+			h.Secondary = append(h.Secondary, name)
+		default:
+			h.Aliases = append(h.Aliases, name)
+		}
+	}
 	if name := strings.ToLower(svc.Name); valid(name) {
 		h.Services = []string{name}
 	}
 	if l.Owner.Namespace != "" {
 		h.Owner = l.Owner.Namespace + "/" + l.Owner.ID
 	}
-	return h, h.Name != ""
+	return h, true
 }
+
+// addNames appends the valid names of more that list lacks, in lower case.
+func addNames(list, more []string) []string {
+	for _, name := range more {
+		if name = strings.ToLower(name); valid(name) && !slices.Contains(list, name) {
+			list = append(list, name)
+		}
+	}
+	return list
+}
+
+// hiddenID reports whether full is the name that the host has by a generated id, beside another.
+func (h Host) hiddenID(full string) bool {
+	id := h.Owner[strings.IndexByte(h.Owner, '/')+1:]
+	short := nameOf("", id)
+	return len(short) < len(id) && short != h.Name && full == hostName(short, h.Network)
+}
+
+// ownNames returns Name and Secondary.
+func (h Host) ownNames() []string { return append([]string{h.Name}, h.Secondary...) }
+
+// sharedNames returns the names that are answered only while the host is ready.
+func (h Host) sharedNames() []string { return slices.Concat(h.Services, h.Aliases) }
 
 // FullName returns what a container is reached by, without the last dot; "" if by nothing.
 func FullName(hostname, id, network string) string {

@@ -121,11 +121,14 @@ func TestFeeder(t *testing.T) {
 	want("another server", "nobody.default", dns.RcodeNameError, "")
 	s.apply(ipam.BindLease{Fence: fence, Addr: at, Owner: owner, Hostname: "main"})
 	want("renamed", "main.default", 0, "172.16.0.2")
-	want("renamed", "db.default", dns.RcodeNameError, "")
+	want("its id", "db.default", 0, "172.16.0.2")
+	s.apply(ipam.SetLeaseNames{Fence: fence, Addr: at, Owner: owner, Names: ipam.LeaseNames{Primary: "next", Aliases: "sql"}})
+	want("an alias", "sql.default", 0, "172.16.0.2")
+	want("renamed again", "main.default", dns.RcodeNameError, "")
 
 	cancel()
 	tasks.Wait()
-	want("without an agent", "main.default", 0, "172.16.0.2")
+	want("without an agent", "next.default", 0, "172.16.0.2")
 	want("without an agent", "nobody.default", dns.RcodeRefused, "")
 }
 

@@ -38,19 +38,21 @@ func (z *Zone) ask(q dns.Question, client netip.Addr) answer {
 	if dots == 1 && len(full) > 1 {
 		if n := own.Name; n != "" {
 			if short := full + n + "." + Domain; z.exists(short) || z.records[full+Domain] != nil {
-				return z.find(q, short, own)
+				return z.find(q, short, own, client)
 			}
 		}
 	}
 	if full != Domain && !strings.HasSuffix(full, "."+Domain) {
-		return answer{}
+		if full = z.peerName(full, own, client); full == "" {
+			return answer{}
+		}
 	}
-	return z.find(q, full, own)
+	return z.find(q, full, own, client)
 }
 
 // find answers a question for a name of the zone by a container of a network. The caller has
 // locked z.
-func (z *Zone) find(q dns.Question, full string, own Network) answer {
+func (z *Zone) find(q dns.Question, full string, own Network, client netip.Addr) answer {
 	out := answer{ours: true}
 	if word, network, _ := strings.Cut(full, "."); !z.exists(full) && strings.Count(network, ".") == 1+strings.Count(Domain, ".") && z.records[word+"."+Domain] != nil {
 		full = word + "." + Domain // set for all networks
@@ -91,7 +93,7 @@ func (z *Zone) find(q dns.Question, full string, own Network) answer {
 	}
 	switch q.Qtype {
 	case dns.TypeA, dns.TypeANY:
-		for _, a := range z.rotated(z.addrs(full)) {
+		for _, a := range z.rotated(z.addrs(full, client)) {
 			out.rrs = append(out.rrs, &dns.A{Hdr: header(owner, dns.TypeA), A: a.AsSlice()})
 		}
 	case dns.TypeAAAA:
@@ -108,7 +110,7 @@ func (z *Zone) find(q dns.Question, full string, own Network) answer {
 			}
 		}
 	case dns.TypeSRV:
-		z.ports(&out, owner, full)
+		z.ports(&out, owner, full, client)
 	case dns.TypeSOA:
 		if full == Domain {
 			out.rrs = append(out.rrs, authority())
@@ -134,7 +136,7 @@ func (z *Zone) exists(full string) bool {
 }
 
 // addrs returns the addresses of a name that can be reached.
-func (z *Zone) addrs(full string) (list []netip.Addr) {
+func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
 	if h, ok := z.addrName(full); ok {
 		return []netip.Addr{h.Addr}
 	}
@@ -153,10 +155,10 @@ func (z *Zone) addrs(full string) (list []netip.Addr) {
 		}
 	}
 	var leaving []netip.Addr
-	for _, a := range slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(n.hosts, n.ready)), netip.Addr.Compare)) {
+	for _, a := range z.preferProject(full, client, slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(n.hosts, n.ready)), netip.Addr.Compare))) {
 		h := z.hosts[a]
 		switch {
-		case z.silent[h.Node], h.Unready && slices.Contains(n.ready, a):
+		case z.silent[h.Node], h.Unready && (slices.Contains(n.ready, a) || slices.Contains(h.Services, h.Name)):
 		case z.machines[h.Node].Leaving:
 			leaving = append(leaving, a)
 		default:
@@ -171,13 +173,13 @@ func (z *Zone) addrs(full string) (list []netip.Addr) {
 
 // ports answers for _PORT._tcp.NAME: where each address of NAME has that port. PORT is a
 // number, or any word for the port that the container itself has named.
-func (z *Zone) ports(out *answer, owner, full string) {
+func (z *Zone) ports(out *answer, owner, full string, client netip.Addr) {
 	name, word, ok := portName(full)
 	if !ok {
 		return
 	}
 	number, err := strconv.ParseUint(word, 10, 16)
-	for _, a := range z.rotated(z.addrs(name)) {
+	for _, a := range z.rotated(z.addrs(name, client)) {
 		h, port := z.hosts[a], uint16(number)
 		if err != nil {
 			port = h.Port

@@ -39,7 +39,10 @@ type Offer struct {
 // AnnouncerConfig is what an Announcer needs.
 type AnnouncerConfig struct {
 	// Offers returns those of this node, and a channel that closes when they may change.
-	Offers  func() ([]Offer, <-chan struct{})
+	Offers func() ([]Offer, <-chan struct{})
+	// Names returns the names of this node's leases: those that are not zero, and those of the
+	// owners in stored. It omits an owner whose names are not known yet. nil: none are announced.
+	Names   func(stored map[ipam.Owner]bool) map[ipam.Owner]ipam.LeaseNames
 	Node    ipam.NodeID
 	View    func(func(*ipam.State))
 	Propose func(ctx context.Context, first ipam.Command, more ...ipam.Command) error
@@ -104,7 +107,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 				a.mu.Unlock()
 			}
 		}
-		err := a.announce(ctx, offers)
+		err := errors.Join(a.announceNames(ctx), a.announce(ctx, offers))
 		if err != nil && told == nil && ctx.Err() == nil {
 			a.cfg.Logger.Info("what containers offer is not known to the cluster yet, will retry", "err", err)
 		}
@@ -130,6 +133,11 @@ func (a *Announcer) Run(ctx context.Context) error {
 func (a *Announcer) announce(ctx context.Context, offers []Offer) error {
 	var due []ipam.Command
 	a.cfg.View(func(s *ipam.State) { due = a.plan(s, offers) })
+	return a.propose(ctx, due)
+}
+
+// propose sends commands in batches.
+func (a *Announcer) propose(ctx context.Context, due []ipam.Command) error {
 	for len(due) > 0 {
 		n := min(len(due), ipam.MaxCommands/4)
 		if err := a.cfg.Propose(ctx, due[0], due[1:n]...); err != nil {

@@ -24,6 +24,7 @@ type Zone struct {
 	networks []Network
 	records  map[string][]Record
 	names    map[string]*name
+	projects map[string]*project
 	silent   map[ipam.NodeID]bool // machines that are dead
 	current  bool                 // what is new is heard of
 }
@@ -44,7 +45,7 @@ func (n *name) empty() bool {
 func NewZone() *Zone {
 	return &Zone{
 		hosts: map[netip.Addr]Host{}, machines: map[ipam.NodeID]Machine{}, records: map[string][]Record{},
-		names: map[string]*name{}, silent: map[ipam.NodeID]bool{},
+		names: map[string]*name{}, projects: map[string]*project{}, silent: map[ipam.NodeID]bool{},
 	}
 }
 
@@ -98,6 +99,7 @@ func (z *Zone) replace(other *Zone) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
+	z.replaceProjects(other.projects)
 	z.current = other.current
 	maps.DeleteFunc(z.silent, func(id ipam.NodeID, _ bool) bool { _, there := z.machines[id]; return !there })
 }
@@ -144,19 +146,25 @@ func hostName(n, network string) string { return n + "." + network + "." + Domai
 
 // setHost makes a host known by its names, or unknown if it has none.
 func (z *Zone) setHost(h Host) {
+	z.joinProject(h) // first, so that a change of its only host does not end a project
 	if old, ok := z.hosts[h.Addr]; ok {
-		z.put(hostName(old.Name, old.Network), func(n *name) { n.hosts = without(n.hosts, h.Addr) })
-		for _, s := range old.Services {
+		for _, s := range old.ownNames() {
+			z.put(hostName(s, old.Network), func(n *name) { n.hosts = without(n.hosts, h.Addr) })
+		}
+		for _, s := range old.sharedNames() {
 			z.put(hostName(s, old.Network), func(n *name) { n.ready = without(n.ready, h.Addr) })
 		}
 		delete(z.hosts, h.Addr)
+		z.leaveProject(old)
 	}
 	if h.Name == "" {
 		return
 	}
 	z.hosts[h.Addr] = h
-	z.put(hostName(h.Name, h.Network), func(n *name) { n.hosts = with(n.hosts, h.Addr) })
-	for _, s := range h.Services {
+	for _, s := range h.ownNames() {
+		z.put(hostName(s, h.Network), func(n *name) { n.hosts = with(n.hosts, h.Addr) })
+	}
+	for _, s := range h.sharedNames() {
 		// An unready one leaves the answers, and its service's name stays.
 		z.put(hostName(s, h.Network), func(n *name) { n.ready = with(n.ready, h.Addr) })
 	}

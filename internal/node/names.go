@@ -40,9 +40,18 @@ func (n *Node) newAnnouncer(p *parts) *names.Announcer {
 		Offers: func() (out []names.Offer, changed <-chan struct{}) {
 			_, _, changed = p.agent.Events(math.MaxUint64) // before the look: what comes later wakes
 			for _, e := range p.agent.EndpointsWith(func(e *agent.Endpoint) bool { return e.Service != "" || e.Ready != 0 }) {
-				out = append(out, names.Offer{Owner: e.Owner, Addr: e.Address, Hostname: e.Hostname, Service: e.Service, Port: e.Ready})
+				out = append(out, names.Offer{Owner: e.Owner, Addr: e.Address, Hostname: e.PrimaryName(), Service: e.Service, Port: e.Ready})
 			}
 			return out, changed
+		},
+		Names: func(stored map[ipam.Owner]bool) map[ipam.Owner]ipam.LeaseNames {
+			out := map[ipam.Owner]ipam.LeaseNames{}
+			for _, e := range p.agent.EndpointsWith(func(e *agent.Endpoint) bool {
+				return e.NamesKnown && (e.Names != ipam.LeaseNames{} || stored[e.Owner])
+			}) {
+				out[e.Owner] = e.Names
+			}
+			return out
 		},
 		Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Logger: n.log,
 	})

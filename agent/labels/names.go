@@ -1,0 +1,69 @@
+package labels
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/events"
+)
+
+const nerdctlDomainname = nerdctlPrefix + "domainname"
+
+// shortID is how many characters of an id nerdctl uses as the default host name.
+const shortID = 12
+
+var composeName = regexp.MustCompile(`^[a-zA-Z0-9_.-]{1,253}$`)
+
+// ValidName reports whether s can be a container's name in DNS: a host name, in which an
+// underscore counts as a hyphen.
+func ValidName(s string) bool { return ValidHostname(strings.ReplaceAll(s, "_", "-")) }
+
+// setAliases parses the value of stellar.io/aliases. It ignores spaces around a name, empty
+// items and duplicates.
+func (w *Wish) setAliases(value string) *RejectError {
+	w.Aliases = nil
+	for name := range strings.SplitSeq(value, ",") {
+		switch name = strings.TrimSpace(name); {
+		case name == "" || slices.Contains(w.Aliases, name):
+		case !ValidName(name):
+			return Reject("label", "%s: %q is not a host name (RFC 1123); separate names with commas", Aliases, Printable(name))
+		default:
+			w.Aliases = append(w.Aliases, name)
+		}
+	}
+	return nil
+}
+
+// addNames fills in the names that the container's client has given it. Labels from the image
+// and malformed values do not count.
+func (w *Wish) addNames(c *events.Container, t Trust) {
+	w.addName(w.Hostname)
+	w.addName(Name(c, t))
+	// nerdctl's default is the short id. A container in another's network has that one's host name.
+	hostname := OfUser(c, t, nerdctlHostname)
+	if _, nerdctl := c.Labels[nerdctlNetworks]; !nerdctl && c.NetNS == events.NetNSNew {
+		// ctr run --hostname, which no image can set. The id is the client's name and comes first.
+		if hostname = c.Hostname; hostname != "" {
+			w.addName(c.ID)
+		}
+	}
+	if hostname != "" && hostname != c.ID[:min(len(c.ID), shortID)] {
+		w.addName(hostname)
+		if domain := OfUser(c, t, nerdctlDomainname); domain != "" {
+			w.addName(hostname + "." + domain)
+		}
+	}
+	if service := OfUser(c, t, composeService); w.Service == "" && ValidName(service) {
+		w.Service = service
+	}
+	if project := OfUser(c, t, composeProject); composeName.MatchString(project) {
+		w.Project = project
+	}
+}
+
+func (w *Wish) addName(name string) {
+	if ValidName(name) && !slices.Contains(w.Names, name) {
+		w.Names = append(w.Names, name)
+	}
+}
