@@ -87,7 +87,8 @@ var rules = []Rule{
 	routers(itself(peerv1connect.PeerRenewCertificateProcedure)),
 	routers(members(peerv1connect.PeerWatchSubnetsProcedure)),
 	servers(peerv1connect.PeerHostRangesProcedure), // who leads hands out subnets
-	itself(peerv1connect.PeerProveLinkProcedure),   // packets go to the caller alone
+	members(peerv1connect.PeerHostsProcedure),
+	itself(peerv1connect.PeerProveLinkProcedure), // packets go to the caller alone
 	itself(peerv1connect.PeerFindMeProcedure),
 	{Procedure: peerv1connect.PeerCAKeyProcedure, ServerRaft: Allow},
 

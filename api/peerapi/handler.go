@@ -72,7 +72,9 @@ type Config struct {
 	Caller func(ctx context.Context) (Caller, bool)
 	// Relay serves the local API for requests that were passed on
 	// (server.Server.Relay); nil: they are refused.
-	Relay  http.Handler
+	Relay http.Handler
+	// Hosts returns this node's endpoints with their DNS names; nil: the call is refused.
+	Hosts  HostsFunc
 	Gate   Gate         // of joins that members pass on; nil: no limits
 	Logger *slog.Logger // nil discards
 }
@@ -82,6 +84,7 @@ type Config struct {
 // api.CodeDenied before its body is read.
 func Handler(cfg Config) http.Handler {
 	h := newHandler(cfg.Backend, cfg.Logger)
+	h.hosts = cfg.Hosts
 	if cfg.Gate != nil {
 		h.gate = cfg.Gate
 	}
@@ -119,6 +122,7 @@ type handler struct {
 	backend Backend
 	joins   Joins
 	gate    Gate
+	hosts   HostsFunc
 	log     *slog.Logger
 }
 

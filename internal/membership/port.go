@@ -207,7 +207,7 @@ func (n *Member) servePort(ctx context.Context, ended <-chan struct{}, g *errgro
 		return
 	}
 	log := logs.Collected(n.log)
-	n.Port.HandleAPI(n.opts.Meters.Serving(peerapi.Handler(peerapi.Config{Backend: n, Relay: relay, Gate: n.gate, Logger: log, Caller: n.caller})))
+	n.Port.HandleAPI(n.opts.Meters.Serving(peerapi.Handler(peerapi.Config{Backend: n, Relay: relay, Hosts: n.opts.Hosts, Gate: n.gate, Logger: log, Caller: n.caller})))
 	n.Port.HandleJoin(peerapi.JoinHandler(n, n.gate, log))
 	g.Go(func() error {
 		serving, stop := context.WithCancel(context.WithoutCancel(ctx))

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/atomicfile"
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/failpoint"
@@ -34,6 +35,8 @@ type Options struct {
 	Phase func(string)
 	// Fenced is told why the node binds no new address from now on.
 	Fenced func(reason error)
+	// Hosts answers other nodes that ask for this node's endpoints; nil: they are refused.
+	Hosts peerapi.HostsFunc
 	// ProveLink does this node's part of another's proof (peerapi.Linked); nil: it cannot.
 	ProveLink func(ctx context.Context, other ipam.NodeID, nonce [16]byte) (heard int, err error)
 }

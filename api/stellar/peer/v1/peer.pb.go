@@ -1390,6 +1390,96 @@ func (x *HostRangesResponse) GetRanges() []string {
 	return nil
 }
 
+type HostsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The caller has no leader: its own endpoints are not replicated either.
+	Leaderless    bool `protobuf:"varint,1,opt,name=leaderless,proto3" json:"leaderless,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostsRequest) Reset() {
+	*x = HostsRequest{}
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostsRequest) ProtoMessage() {}
+
+func (x *HostsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostsRequest.ProtoReflect.Descriptor instead.
+func (*HostsRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *HostsRequest) GetLeaderless() bool {
+	if x != nil {
+		return x.Leaderless
+	}
+	return false
+}
+
+type HostsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As package names writes it.
+	Report        []byte `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HostsResponse) Reset() {
+	*x = HostsResponse{}
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HostsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HostsResponse) ProtoMessage() {}
+
+func (x *HostsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HostsResponse.ProtoReflect.Descriptor instead.
+func (*HostsResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *HostsResponse) GetReport() []byte {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
 type CAKeyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1398,7 +1488,7 @@ type CAKeyRequest struct {
 
 func (x *CAKeyRequest) Reset() {
 	*x = CAKeyRequest{}
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1410,7 +1500,7 @@ func (x *CAKeyRequest) String() string {
 func (*CAKeyRequest) ProtoMessage() {}
 
 func (x *CAKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[25]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1423,7 +1513,7 @@ func (x *CAKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CAKeyRequest.ProtoReflect.Descriptor instead.
 func (*CAKeyRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{25}
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{27}
 }
 
 type CAKeyResponse struct {
@@ -1436,7 +1526,7 @@ type CAKeyResponse struct {
 
 func (x *CAKeyResponse) Reset() {
 	*x = CAKeyResponse{}
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1538,7 @@ func (x *CAKeyResponse) String() string {
 func (*CAKeyResponse) ProtoMessage() {}
 
 func (x *CAKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_peer_v1_peer_proto_msgTypes[26]
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1551,7 @@ func (x *CAKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CAKeyResponse.ProtoReflect.Descriptor instead.
 func (*CAKeyResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{26}
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CAKeyResponse) GetKey() []byte {
@@ -1554,7 +1644,13 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\x04link\x18\x03 \x01(\tR\x04link\"\x13\n" +
 	"\x11HostRangesRequest\",\n" +
 	"\x12HostRangesResponse\x12\x16\n" +
-	"\x06ranges\x18\x01 \x03(\tR\x06ranges\"\x0e\n" +
+	"\x06ranges\x18\x01 \x03(\tR\x06ranges\".\n" +
+	"\fHostsRequest\x12\x1e\n" +
+	"\n" +
+	"leaderless\x18\x01 \x01(\bR\n" +
+	"leaderless\"'\n" +
+	"\rHostsResponse\x12\x16\n" +
+	"\x06report\x18\x01 \x01(\fR\x06report\"\x0e\n" +
 	"\fCAKeyRequest\"!\n" +
 	"\rCAKeyResponse\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key*o\n" +
@@ -1563,7 +1659,7 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\x16MEMBERSHIP_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11MEMBERSHIP_MEMBER\x10\x01\x12\x16\n" +
 	"\x12MEMBERSHIP_REMOVED\x10\x02\x12\x16\n" +
-	"\x12MEMBERSHIP_UNKNOWN\x10\x032\xeb\a\n" +
+	"\x12MEMBERSHIP_UNKNOWN\x10\x032\xb3\b\n" +
 	"\x04Peer\x12L\n" +
 	"\aForward\x12\x1f.stellar.peer.v1.ForwardRequest\x1a .stellar.peer.v1.ForwardResponse\x12W\n" +
 	"\n" +
@@ -1574,7 +1670,8 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\x05Claim\x12\x1d.stellar.peer.v1.ClaimRequest\x1a\x1e.stellar.peer.v1.ClaimResponse\x12g\n" +
 	"\x10RenewCertificate\x12(.stellar.peer.v1.RenewCertificateRequest\x1a).stellar.peer.v1.RenewCertificateResponse\x12U\n" +
 	"\n" +
-	"HostRanges\x12\".stellar.peer.v1.HostRangesRequest\x1a#.stellar.peer.v1.HostRangesResponse\x12R\n" +
+	"HostRanges\x12\".stellar.peer.v1.HostRangesRequest\x1a#.stellar.peer.v1.HostRangesResponse\x12F\n" +
+	"\x05Hosts\x12\x1d.stellar.peer.v1.HostsRequest\x1a\x1e.stellar.peer.v1.HostsResponse\x12R\n" +
 	"\tProveLink\x12!.stellar.peer.v1.ProveLinkRequest\x1a\".stellar.peer.v1.ProveLinkResponse\x12I\n" +
 	"\x06FindMe\x12\x1e.stellar.peer.v1.FindMeRequest\x1a\x1f.stellar.peer.v1.FindMeResponse\x12]\n" +
 	"\fWatchSubnets\x12$.stellar.peer.v1.WatchSubnetsRequest\x1a%.stellar.peer.v1.WatchSubnetsResponse0\x01\x12F\n" +
@@ -1593,7 +1690,7 @@ func file_stellar_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_stellar_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_stellar_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_stellar_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_stellar_peer_v1_peer_proto_goTypes = []any{
 	(Membership)(0),                  // 0: stellar.peer.v1.Membership
 	(*ForwardRequest)(nil),           // 1: stellar.peer.v1.ForwardRequest
@@ -1621,16 +1718,18 @@ var file_stellar_peer_v1_peer_proto_goTypes = []any{
 	(*SubnetAt)(nil),                 // 23: stellar.peer.v1.SubnetAt
 	(*HostRangesRequest)(nil),        // 24: stellar.peer.v1.HostRangesRequest
 	(*HostRangesResponse)(nil),       // 25: stellar.peer.v1.HostRangesResponse
-	(*CAKeyRequest)(nil),             // 26: stellar.peer.v1.CAKeyRequest
-	(*CAKeyResponse)(nil),            // 27: stellar.peer.v1.CAKeyResponse
-	(*Member)(nil),                   // 28: stellar.peer.v1.Member
+	(*HostsRequest)(nil),             // 26: stellar.peer.v1.HostsRequest
+	(*HostsResponse)(nil),            // 27: stellar.peer.v1.HostsResponse
+	(*CAKeyRequest)(nil),             // 28: stellar.peer.v1.CAKeyRequest
+	(*CAKeyResponse)(nil),            // 29: stellar.peer.v1.CAKeyResponse
+	(*Member)(nil),                   // 30: stellar.peer.v1.Member
 }
 var file_stellar_peer_v1_peer_proto_depIdxs = []int32{
 	5,  // 0: stellar.peer.v1.FetchStateResponse.end:type_name -> stellar.peer.v1.StateEnd
 	8,  // 1: stellar.peer.v1.FollowersResponse.followers:type_name -> stellar.peer.v1.Follower
 	0,  // 2: stellar.peer.v1.WhoAmIResponse.membership:type_name -> stellar.peer.v1.Membership
 	23, // 3: stellar.peer.v1.WatchSubnetsResponse.subnets:type_name -> stellar.peer.v1.SubnetAt
-	28, // 4: stellar.peer.v1.WatchSubnetsResponse.servers:type_name -> stellar.peer.v1.Member
+	30, // 4: stellar.peer.v1.WatchSubnetsResponse.servers:type_name -> stellar.peer.v1.Member
 	1,  // 5: stellar.peer.v1.Peer.Forward:input_type -> stellar.peer.v1.ForwardRequest
 	3,  // 6: stellar.peer.v1.Peer.FetchState:input_type -> stellar.peer.v1.FetchStateRequest
 	6,  // 7: stellar.peer.v1.Peer.Followers:input_type -> stellar.peer.v1.FollowersRequest
@@ -1639,24 +1738,26 @@ var file_stellar_peer_v1_peer_proto_depIdxs = []int32{
 	13, // 10: stellar.peer.v1.Peer.Claim:input_type -> stellar.peer.v1.ClaimRequest
 	15, // 11: stellar.peer.v1.Peer.RenewCertificate:input_type -> stellar.peer.v1.RenewCertificateRequest
 	24, // 12: stellar.peer.v1.Peer.HostRanges:input_type -> stellar.peer.v1.HostRangesRequest
-	17, // 13: stellar.peer.v1.Peer.ProveLink:input_type -> stellar.peer.v1.ProveLinkRequest
-	19, // 14: stellar.peer.v1.Peer.FindMe:input_type -> stellar.peer.v1.FindMeRequest
-	21, // 15: stellar.peer.v1.Peer.WatchSubnets:input_type -> stellar.peer.v1.WatchSubnetsRequest
-	26, // 16: stellar.peer.v1.Peer.CAKey:input_type -> stellar.peer.v1.CAKeyRequest
-	2,  // 17: stellar.peer.v1.Peer.Forward:output_type -> stellar.peer.v1.ForwardResponse
-	4,  // 18: stellar.peer.v1.Peer.FetchState:output_type -> stellar.peer.v1.FetchStateResponse
-	7,  // 19: stellar.peer.v1.Peer.Followers:output_type -> stellar.peer.v1.FollowersResponse
-	10, // 20: stellar.peer.v1.Peer.Announce:output_type -> stellar.peer.v1.AnnounceResponse
-	12, // 21: stellar.peer.v1.Peer.WhoAmI:output_type -> stellar.peer.v1.WhoAmIResponse
-	14, // 22: stellar.peer.v1.Peer.Claim:output_type -> stellar.peer.v1.ClaimResponse
-	16, // 23: stellar.peer.v1.Peer.RenewCertificate:output_type -> stellar.peer.v1.RenewCertificateResponse
-	25, // 24: stellar.peer.v1.Peer.HostRanges:output_type -> stellar.peer.v1.HostRangesResponse
-	18, // 25: stellar.peer.v1.Peer.ProveLink:output_type -> stellar.peer.v1.ProveLinkResponse
-	20, // 26: stellar.peer.v1.Peer.FindMe:output_type -> stellar.peer.v1.FindMeResponse
-	22, // 27: stellar.peer.v1.Peer.WatchSubnets:output_type -> stellar.peer.v1.WatchSubnetsResponse
-	27, // 28: stellar.peer.v1.Peer.CAKey:output_type -> stellar.peer.v1.CAKeyResponse
-	17, // [17:29] is the sub-list for method output_type
-	5,  // [5:17] is the sub-list for method input_type
+	26, // 13: stellar.peer.v1.Peer.Hosts:input_type -> stellar.peer.v1.HostsRequest
+	17, // 14: stellar.peer.v1.Peer.ProveLink:input_type -> stellar.peer.v1.ProveLinkRequest
+	19, // 15: stellar.peer.v1.Peer.FindMe:input_type -> stellar.peer.v1.FindMeRequest
+	21, // 16: stellar.peer.v1.Peer.WatchSubnets:input_type -> stellar.peer.v1.WatchSubnetsRequest
+	28, // 17: stellar.peer.v1.Peer.CAKey:input_type -> stellar.peer.v1.CAKeyRequest
+	2,  // 18: stellar.peer.v1.Peer.Forward:output_type -> stellar.peer.v1.ForwardResponse
+	4,  // 19: stellar.peer.v1.Peer.FetchState:output_type -> stellar.peer.v1.FetchStateResponse
+	7,  // 20: stellar.peer.v1.Peer.Followers:output_type -> stellar.peer.v1.FollowersResponse
+	10, // 21: stellar.peer.v1.Peer.Announce:output_type -> stellar.peer.v1.AnnounceResponse
+	12, // 22: stellar.peer.v1.Peer.WhoAmI:output_type -> stellar.peer.v1.WhoAmIResponse
+	14, // 23: stellar.peer.v1.Peer.Claim:output_type -> stellar.peer.v1.ClaimResponse
+	16, // 24: stellar.peer.v1.Peer.RenewCertificate:output_type -> stellar.peer.v1.RenewCertificateResponse
+	25, // 25: stellar.peer.v1.Peer.HostRanges:output_type -> stellar.peer.v1.HostRangesResponse
+	27, // 26: stellar.peer.v1.Peer.Hosts:output_type -> stellar.peer.v1.HostsResponse
+	18, // 27: stellar.peer.v1.Peer.ProveLink:output_type -> stellar.peer.v1.ProveLinkResponse
+	20, // 28: stellar.peer.v1.Peer.FindMe:output_type -> stellar.peer.v1.FindMeResponse
+	22, // 29: stellar.peer.v1.Peer.WatchSubnets:output_type -> stellar.peer.v1.WatchSubnetsResponse
+	29, // 30: stellar.peer.v1.Peer.CAKey:output_type -> stellar.peer.v1.CAKeyResponse
+	18, // [18:31] is the sub-list for method output_type
+	5,  // [5:18] is the sub-list for method input_type
 	5,  // [5:5] is the sub-list for extension type_name
 	5,  // [5:5] is the sub-list for extension extendee
 	0,  // [0:5] is the sub-list for field type_name
@@ -1678,7 +1779,7 @@ func file_stellar_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_peer_v1_peer_proto_rawDesc), len(file_stellar_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   27,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -49,6 +49,8 @@ const (
 	PeerRenewCertificateProcedure = "/stellar.peer.v1.Peer/RenewCertificate"
 	// PeerHostRangesProcedure is the fully-qualified name of the Peer's HostRanges RPC.
 	PeerHostRangesProcedure = "/stellar.peer.v1.Peer/HostRanges"
+	// PeerHostsProcedure is the fully-qualified name of the Peer's Hosts RPC.
+	PeerHostsProcedure = "/stellar.peer.v1.Peer/Hosts"
 	// PeerProveLinkProcedure is the fully-qualified name of the Peer's ProveLink RPC.
 	PeerProveLinkProcedure = "/stellar.peer.v1.Peer/ProveLink"
 	// PeerFindMeProcedure is the fully-qualified name of the Peer's FindMe RPC.
@@ -81,6 +83,9 @@ type PeerClient interface {
 	// HostRanges lists the blocks that the answering node's host uses for something else
 	// at present, so that no subnet is handed out over them.
 	HostRanges(context.Context, *v1.HostRangesRequest) (*v1.HostRangesResponse, error)
+	// Hosts lists the attached endpoints of the answering node with their DNS names, so
+	// that nodes know each other's names without a leader.
+	Hosts(context.Context, *v1.HostsRequest) (*v1.HostsResponse, error)
 	// ProveLink has the answering node send packets of its subnet to the caller's by the
 	// link that both may be on, and count those that the caller sends meanwhile.
 	ProveLink(context.Context, *v1.ProveLinkRequest) (*v1.ProveLinkResponse, error)
@@ -152,6 +157,12 @@ func NewPeerClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(peerMethods.ByName("HostRanges")),
 			connect.WithClientOptions(opts...),
 		),
+		hosts: connect.NewClient[v1.HostsRequest, v1.HostsResponse](
+			httpClient,
+			baseURL+PeerHostsProcedure,
+			connect.WithSchema(peerMethods.ByName("Hosts")),
+			connect.WithClientOptions(opts...),
+		),
 		proveLink: connect.NewClient[v1.ProveLinkRequest, v1.ProveLinkResponse](
 			httpClient,
 			baseURL+PeerProveLinkProcedure,
@@ -189,6 +200,7 @@ type peerClient struct {
 	claim            *connect.Client[v1.ClaimRequest, v1.ClaimResponse]
 	renewCertificate *connect.Client[v1.RenewCertificateRequest, v1.RenewCertificateResponse]
 	hostRanges       *connect.Client[v1.HostRangesRequest, v1.HostRangesResponse]
+	hosts            *connect.Client[v1.HostsRequest, v1.HostsResponse]
 	proveLink        *connect.Client[v1.ProveLinkRequest, v1.ProveLinkResponse]
 	findMe           *connect.Client[v1.FindMeRequest, v1.FindMeResponse]
 	watchSubnets     *connect.Client[v1.WatchSubnetsRequest, v1.WatchSubnetsResponse]
@@ -263,6 +275,15 @@ func (c *peerClient) HostRanges(ctx context.Context, req *v1.HostRangesRequest) 
 	return nil, err
 }
 
+// Hosts calls stellar.peer.v1.Peer.Hosts.
+func (c *peerClient) Hosts(ctx context.Context, req *v1.HostsRequest) (*v1.HostsResponse, error) {
+	response, err := c.hosts.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // ProveLink calls stellar.peer.v1.Peer.ProveLink.
 func (c *peerClient) ProveLink(ctx context.Context, req *v1.ProveLinkRequest) (*v1.ProveLinkResponse, error) {
 	response, err := c.proveLink.CallUnary(ctx, connect.NewRequest(req))
@@ -317,6 +338,9 @@ type PeerHandler interface {
 	// HostRanges lists the blocks that the answering node's host uses for something else
 	// at present, so that no subnet is handed out over them.
 	HostRanges(context.Context, *v1.HostRangesRequest) (*v1.HostRangesResponse, error)
+	// Hosts lists the attached endpoints of the answering node with their DNS names, so
+	// that nodes know each other's names without a leader.
+	Hosts(context.Context, *v1.HostsRequest) (*v1.HostsResponse, error)
 	// ProveLink has the answering node send packets of its subnet to the caller's by the
 	// link that both may be on, and count those that the caller sends meanwhile.
 	ProveLink(context.Context, *v1.ProveLinkRequest) (*v1.ProveLinkResponse, error)
@@ -384,6 +408,12 @@ func NewPeerHandler(svc PeerHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(peerMethods.ByName("HostRanges")),
 		connect.WithHandlerOptions(opts...),
 	)
+	peerHostsHandler := connect.NewUnaryHandlerSimple(
+		PeerHostsProcedure,
+		svc.Hosts,
+		connect.WithSchema(peerMethods.ByName("Hosts")),
+		connect.WithHandlerOptions(opts...),
+	)
 	peerProveLinkHandler := connect.NewUnaryHandlerSimple(
 		PeerProveLinkProcedure,
 		svc.ProveLink,
@@ -426,6 +456,8 @@ func NewPeerHandler(svc PeerHandler, opts ...connect.HandlerOption) (string, htt
 			peerRenewCertificateHandler.ServeHTTP(w, r)
 		case PeerHostRangesProcedure:
 			peerHostRangesHandler.ServeHTTP(w, r)
+		case PeerHostsProcedure:
+			peerHostsHandler.ServeHTTP(w, r)
 		case PeerProveLinkProcedure:
 			peerProveLinkHandler.ServeHTTP(w, r)
 		case PeerFindMeProcedure:
@@ -473,6 +505,10 @@ func (UnimplementedPeerHandler) RenewCertificate(context.Context, *v1.RenewCerti
 
 func (UnimplementedPeerHandler) HostRanges(context.Context, *v1.HostRangesRequest) (*v1.HostRangesResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.peer.v1.Peer.HostRanges is not implemented"))
+}
+
+func (UnimplementedPeerHandler) Hosts(context.Context, *v1.HostsRequest) (*v1.HostsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.peer.v1.Peer.Hosts is not implemented"))
 }
 
 func (UnimplementedPeerHandler) ProveLink(context.Context, *v1.ProveLinkRequest) (*v1.ProveLinkResponse, error) {

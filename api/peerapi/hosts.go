@@ -1,0 +1,35 @@
+package peerapi
+
+import (
+	"context"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/rpc"
+	peerv1 "stellar.io/stellar/api/stellar/peer/v1"
+	"stellar.io/stellar/ipam"
+)
+
+// HostsFunc returns the encoded report of this node's endpoints and their DNS names.
+// leaderless says that the caller has no leader.
+type HostsFunc func(caller ipam.NodeID, leaderless bool) (report []byte, err error)
+
+func (h *handler) Hosts(ctx context.Context, m *peerv1.HostsRequest) (*peerv1.HostsResponse, error) {
+	if h.hosts == nil {
+		return nil, rpc.Error(api.Errorf(api.CodeConflict, "this node has no endpoints"))
+	}
+	report, err := h.hosts(caller(ctx).Node, m.GetLeaderless())
+	if err != nil {
+		return nil, rpc.Error(err)
+	}
+	return &peerv1.HostsResponse{Report: report}, nil
+}
+
+// Hosts returns the encoded report of the other node's endpoints. Nodes below level 3 do not
+// have the procedure.
+func (c *Client) Hosts(ctx context.Context, leaderless bool) (report []byte, err error) {
+	m, err := c.peer.Hosts(ctx, &peerv1.HostsRequest{Leaderless: leaderless})
+	if err != nil {
+		return nil, c.fail(ctx, err)
+	}
+	return m.GetReport(), nil
+}
