@@ -51,6 +51,9 @@ type Config struct {
 	// under the host's address.
 	Masquerade bool
 
+	// DNS says that Stellar's DNS server listens at the gateway, whose port 53 is then never published.
+	DNS bool
+
 	// AgentPorts are the TCP ports that the agent listens on, 0.0.0.0 for all
 	// addresses. No container reaches them. Nil: none.
 	AgentPorts []netip.AddrPort

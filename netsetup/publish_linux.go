@@ -90,6 +90,9 @@ func (n *Network) publisher() *ports.Publisher {
 			}
 		},
 	}
+	if n.cfg.DNS {
+		c.DNS = n.cfg.Gateway
+	}
 	if b, ok := n.layout.(*mixed); ok {
 		c.BridgeMAC = b.hardware()
 	}

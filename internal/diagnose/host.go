@@ -113,6 +113,9 @@ func askContainerd(ctx context.Context, g *check.Given) {
 func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 	g.Member, g.Wants, g.Gateway = true, p.Wants(), p.Subnet.Gateway()
 	g.Routed, g.MACs = p.Subnet.Mode == ipam.ModeRouted, map[netip.Addr]string{}
+	if b.cfg.DNS.Enabled {
+		g.DNS = p.Gateway
+	}
 	for _, e := range p.Agent.Endpoints() {
 		g.MACs[e.Address] = e.MAC
 		for _, r := range publish.Ranges(e.Ports) {

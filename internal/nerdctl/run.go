@@ -143,6 +143,9 @@ func (r Run) WithNetwork() ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	if ours != "" || slices.Contains(theirs, "stellar") {
+		r = r.withDNSPortLabel()
+	}
 	var out []string
 	if ours != "" {
 		if theirs == nil {

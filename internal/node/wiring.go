@@ -20,6 +20,7 @@ func (n *Node) netConfig(p *parts) netsetup.Config {
 		Uplinks: uplinks, Tunnel: p.ways.Device(),
 		Node: n.id.ID, Network: p.network.Prefix, Subnet: p.subnet.Prefix, Gateway: p.subnet.Gateway(),
 		Mode: p.subnet.Mode, MTU: n.opts.Config.MTU, Bridge: n.opts.Config.Bridge, Masquerade: n.opts.Config.Masquerade,
+		DNS:           n.opts.Config.DNS.Enabled,
 		AgentPorts:    n.agentPorts(),
 		Logger:        n.log,
 		ForbiddenPIDs: func() []int { return []int{p.containerd.ServerPID()} },

@@ -80,8 +80,9 @@ func (p *Publisher) forget(ports map[uint16]bool, sweep bool, now *table) error 
 		return err
 	}
 	defer c.Close()
+	resolvers := publish.LocalResolvers(p.cfg.DNS)
 	stale := func(f nlx.Flow) bool {
-		return (own[f.Dst.Addr()] || f.Dst.Addr().IsLoopback()) && f.ReplySrc != now.leads(unix.IPPROTO_UDP, f.Src.Addr(), f.Dst, own[f.Src.Addr()])
+		return (own[f.Dst.Addr()] || f.Dst.Addr().IsLoopback()) && f.ReplySrc != now.leads(unix.IPPROTO_UDP, f.Src.Addr(), f.Dst, own[f.Src.Addr()], resolvers)
 	}
 	if !sweep {
 		_, err = c.DeleteFlowsTo(unix.IPPROTO_UDP, slices.Collect(maps.Keys(ports)), stale)

@@ -2,6 +2,7 @@ package ports
 
 import (
 	"fmt"
+	"net/netip"
 
 	"golang.org/x/sys/unix"
 
@@ -34,8 +35,9 @@ func unused(p publish.Port) bool {
 	return err == nil && unix.Bind(fd, at) == nil
 }
 
-// listened says which program of the host listens at one of the ports.
-func listened(ports []publish.Port) error {
+// listened says which program of the host listens at one of the ports. resolvers are those
+// of publish.LocalResolvers.
+func listened(ports []publish.Port, resolvers []netip.AddrPort) error {
 	wanted := map[place][]publish.Port{}
 	for _, p := range ports {
 		at := place{p.Protocol, p.HostPort}
@@ -49,9 +51,8 @@ func listened(ports []publish.Port) error {
 			if protocol == unix.IPPROTO_TCP && s.State != procfs.Listening || s.State == procfs.Established {
 				continue
 			}
-			at := s.Local.Addr().Unmap()
 			for _, p := range wanted[place{protocol, s.Local.Port()}] {
-				if !at.IsUnspecified() && (!at.Is4() || p.Host.IsValid() && at != p.Host) {
+				if !p.Covers(s.Local, resolvers) {
 					continue
 				}
 				program := procfs.SocketOwner(s.Inode)

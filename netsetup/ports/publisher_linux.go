@@ -148,6 +148,9 @@ func (p *Publisher) free(to netip.Addr, before, ports []publish.Port) error {
 	}
 	var added []publish.Port
 	for _, port := range ports {
+		if port.Host.IsValid() && port.Host == p.cfg.DNS && port.HostPort == publish.DNSPort {
+			return &HeldError{Port: port, Program: "Stellar's DNS server"} // also while it restarts
+		}
 		if !slices.ContainsFunc(before, port.Overlaps) {
 			added = append(added, port)
 		}
@@ -159,7 +162,7 @@ func (p *Publisher) free(to netip.Addr, before, ports []publish.Port) error {
 		if added = slices.DeleteFunc(added, unused); len(added) == 0 {
 			return nil
 		}
-		return listened(added)
+		return listened(added, publish.LocalResolvers(p.cfg.DNS))
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/publish"
 	"stellar.io/stellar/internal/rules"
 )
 
@@ -47,10 +48,10 @@ func tables(c Config) []rules.Table {
 			{Name: "prerouting", Type: rules.NAT, Hook: rules.Prerouting, Priority: destinationNAT, Rules: append([]rules.Rule{
 				rules.NewRule("127.0.0.1 is for the host alone", rules.Destination.Within(loopback), rules.Accept()),
 				rules.NewRule("to other hosts", rules.NotToHost(), rules.Accept()),
-			}, append(published(), fromPrivate()...)...)},
+			}, append(published(c), fromPrivate()...)...)},
 			{Name: "output", Type: rules.NAT, Hook: rules.Output, Priority: destinationNAT, Rules: append([]rules.Rule{
 				rules.NewRule("to other hosts", rules.NotToHost(), rules.Accept()),
-			}, append(published(), rules.NewRule("private ports", rules.SendTo(privateMap, rules.Protocol, rules.DestPort)))...)},
+			}, append(published(c), rules.NewRule("private ports", rules.SendTo(privateMap, rules.Protocol, rules.DestPort)))...)},
 			{Name: "postrouting", Type: rules.NAT, Hook: rules.Postrouting, Priority: sourceNAT, Rules: []rules.Rule{
 				rules.NewRule("from 127.0.0.1 to containers", rules.OutGroup.Is(c.Group...), rules.Source.Within(loopback), rules.SendAs(c.Gateway)),
 				rules.NewRule("from a container to itself", rules.In(callersSet, rules.Source, rules.Destination), rules.SendAs(c.Gateway)),
@@ -66,12 +67,16 @@ func tables(c Config) []rules.Table {
 	return []rules.Table{ip, detour(c)}
 }
 
-// published are for all clients.
-func published() []rules.Rule {
-	return []rules.Rule{
-		rules.NewRule("ports of one address", rules.SendTo(oneMap, rules.Protocol, rules.Destination, rules.DestPort)),
-		rules.NewRule("ports of all addresses", rules.SendTo(anyoneMap, rules.Protocol, rules.DestPort)),
+// published are for all clients. Local resolvers are exempt from ports of all addresses.
+func published(c Config) []rules.Rule {
+	list := []rules.Rule{rules.NewRule("ports of one address", rules.SendTo(oneMap, rules.Protocol, rules.Destination, rules.DestPort))}
+	for _, at := range publish.LocalResolvers(c.DNS) {
+		for _, protocol := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
+			list = append(list, rules.NewRule("a local resolver", rules.Destination.Is(at.Addr().AsSlice()...),
+				rules.Protocol.Is(protocol), rules.DestPort.Is(number(at.Port())...), rules.Accept()))
+		}
 	}
+	return append(list, rules.NewRule("ports of all addresses", rules.SendTo(anyoneMap, rules.Protocol, rules.DestPort)))
 }
 
 func fromPrivate() (list []rules.Rule) {
@@ -100,6 +105,8 @@ type Config struct {
 	Keeper *rules.Keeper
 	// Gateway is an address of the host that all containers can answer to.
 	Gateway netip.Addr
+	// DNS is the address of Stellar's DNS server, whose port 53 is never published; zero: none.
+	DNS netip.Addr
 	// Group is that of the links that lead to containers, as nftables has it.
 	Group []byte
 	// BridgeMAC is that of the bridge that the containers are on; nil: there is none.

@@ -92,14 +92,14 @@ func (t *table) only(protocol uint8, ports map[uint16]bool) *table {
 
 // leads says where the rules send what comes from an address, or from a program of the host, for
 // a port of the host: to itself if nobody publishes it for that client.
-func (t *table) leads(protocol uint8, from netip.Addr, to netip.AddrPort, program bool) netip.AddrPort {
+func (t *table) leads(protocol uint8, from netip.Addr, to netip.AddrPort, program bool, resolvers []netip.AddrPort) netip.AddrPort {
 	private := program || slices.ContainsFunc(privateNets, func(p netip.Prefix) bool { return p.Contains(from) })
 	out := to
 	for _, h := range t.byPlace[place{protocol, to.Port()}] {
 		switch there := netip.AddrPortFrom(h.to, h.Container); {
 		case h.Host == to.Addr():
 			return there
-		case !h.Host.IsValid() && (!h.Private || private):
+		case !h.Host.IsValid() && (!h.Private || private) && h.Covers(to, resolvers):
 			out = there
 		}
 	}

@@ -30,6 +30,7 @@ type Given struct {
 	Masquerade bool
 	Wants      routes.Wants // zero Network: the node belongs to no cluster yet
 	Gateway    netip.Addr
+	DNS        netip.Addr // of Stellar's DNS server; zero: switched off
 	Address    netip.AddrPort
 	Peers      []Peer
 	Subnets    []netip.Prefix        // as Facts.Subnets

@@ -23,6 +23,7 @@ func (c *collector) shadowed() error {
 	if len(wanted) == 0 {
 		return nil
 	}
+	resolvers := publish.LocalResolvers(c.g.DNS)
 	for table, protocol := range map[string]uint8{"tcp": unix.IPPROTO_TCP, "tcp6": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP, "udp6": unix.IPPROTO_UDP} {
 		for s, err := range procfs.Sockets(table) {
 			if err != nil {
@@ -31,9 +32,8 @@ func (c *collector) shadowed() error {
 			if protocol == unix.IPPROTO_TCP && s.State != procfs.Listening || s.State == procfs.Established {
 				continue
 			}
-			at := s.Local.Addr()
 			for _, p := range wanted[place{protocol, s.Local.Port()}] {
-				if !at.IsUnspecified() && (!at.Is4() || p.Host.IsValid() && at != p.Host) {
+				if !p.Covers(s.Local, resolvers) {
 					continue
 				}
 				if program := procfs.SocketOwner(s.Inode); !publish.Reserves(program) {
