@@ -73,7 +73,7 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	} else {
 		g.Status = nil // it waits for something, and says so itself
 	}
-	f, err := check.Collect(ctx, g)
+	f, err := collect(ctx, b.cfg, g)
 	if err != nil {
 		return api.CheckReport{}, err
 	}

@@ -50,7 +50,7 @@ func CheckOffline(ctx context.Context, cfg config.Config, why error) (api.CheckR
 			}
 		}
 	}
-	f, err := check.Collect(ctx, g)
+	f, err := collect(ctx, cfg, g)
 	if err != nil {
 		return api.CheckReport{}, err
 	}

@@ -57,6 +57,17 @@ func (n *Node) newAnnouncer(p *parts) *names.Announcer {
 	})
 }
 
+// upstreamProblems describes the dead resolvers of the host; "" without any.
+func upstreamProblems(upstreams []names.Upstream) string {
+	var problems []string
+	for _, u := range upstreams {
+		if u.Problem != "" {
+			problems = append(problems, "the host's resolver "+u.Address.String()+" "+u.Problem)
+		}
+	}
+	return strings.Join(problems, "; ")
+}
+
 // checkNames says whether this node's containers get answers.
 func (n *Node) checkNames(ctx context.Context) api.Check {
 	c := n.opts.Config
@@ -79,6 +90,8 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.Reason = "the DNS server is of an earlier version and forwards the queries of internal networks: `systemctl restart stellar-dns`, or end its process"
 	case len(s.Silent) > 0:
 		out.Reason = "left out, for their machines do not answer: the containers of " + strings.Join(s.Silent, ", ")
+	case upstreamProblems(s.Upstreams) != "":
+		out.Reason = "answering at " + s.Listen.String() + ", but " + upstreamProblems(s.Upstreams)
 	default:
 		out.State, out.Reason = api.OK, "answering at "+s.Listen.String()
 	}

@@ -66,6 +66,7 @@ const (
 	HostFilter         = "host-filter"
 	ContainerFilter    = "container-filter"
 	Endpoint           = "endpoint"
+	DNSUpstream        = "dns-upstream"
 	PacketsLost        = "packets-lost"
 	WireGuard          = "wireguard"
 	UDPFiltered        = "udp-filtered"
@@ -92,7 +93,7 @@ var Order = []string{
 	Kernel, UplinkDown, NodeAddress, AddressDuplicate, BridgeMissing, BridgeDown, GatewayMissing, Forwarding, HostLinkDown, HostLinkBridge, ContainerLinkDown, ContainerAddress, ContainerMAC, ContainerRoute, ContainerNeighbour, HostRoute,
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
 	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
-	"store", "raft", "membership", "certificate", SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
+	"store", "raft", "membership", "certificate", DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 }
 
 // Place is that of a code in Order; one that is missing comes last.

@@ -41,6 +41,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.ingress()
 	j.peers()
 	j.tunnels()
+	j.upstreams()
 	j.machine()
 	j.daemons()
 	j.agent()
@@ -98,6 +99,8 @@ func explain(host string, found []api.CheckFinding) []api.CheckFinding {
 				f.Code == cause.ContainerLinkDown && has(cause.HostLinkDown, f.Subject)
 		case cause.UDPFiltered, cause.TunnelKey, cause.NoRelay, cause.WireGuard:
 			return has(cause.UplinkDown, "") || has(cause.NodeAddress, "") || f.Code == cause.UDPFiltered && has(cause.PeerUnreachable, f.Subject)
+		case cause.DNSUpstream:
+			return has(cause.UplinkDown, "")
 		case cause.HostRoute:
 			return has(cause.HostLinkDown, f.Subject) || has(cause.GatewayMissing, "")
 		}

@@ -55,6 +55,8 @@ type Facts struct {
 	Ways       []Way
 	Homeward   map[netip.Addr]nlx.Lookup // how this host sends to its containers that have a route each
 
+	Upstreams []Upstream // of the DNS server; Collect leaves them to its caller
+
 	SourceRouted []SourceRouted // published ports on uplinks with source rules
 
 	Filters        firewall.Ruleset

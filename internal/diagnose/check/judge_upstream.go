@@ -1,0 +1,29 @@
+package check
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/diagnose/cause"
+)
+
+// Upstream is a resolver of the host, to which the DNS server forwards outside names.
+type Upstream struct {
+	Address netip.AddrPort
+	Problem string // such as "does not answer"; "": it works
+}
+
+// upstreams reports dead resolvers: an error if no other one works.
+func (j *judgement) upstreams() {
+	report, effect := j.error, "containers resolve no names outside the cluster"
+	if slices.ContainsFunc(j.f.Upstreams, func(u Upstream) bool { return u.Problem == "" }) {
+		report, effect = j.warn, "containers use the other ones"
+	}
+	for _, u := range j.f.Upstreams {
+		if u.Problem != "" {
+			report(cause.DNSUpstream, u.Address.String(), fmt.Sprintf("the host's resolver %s %s; %s", u.Address, u.Problem, effect),
+				"start that resolver, or correct the nameserver lines of /etc/resolv.conf; with systemd-resolved, see resolvectl status")
+		}
+	}
+}

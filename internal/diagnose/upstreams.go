@@ -1,0 +1,37 @@
+package diagnose
+
+import (
+	"context"
+	"time"
+
+	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/diagnose/check"
+	"stellar.io/stellar/internal/names"
+)
+
+// upstreamTimeout is longer than the DNS server waits for an upstream.
+const upstreamTimeout = 7 * time.Second
+
+// collect is check.Collect, while the DNS server probes its upstreams.
+func collect(ctx context.Context, cfg config.Config, g check.Given) (check.Facts, error) {
+	upstreams := make(chan []check.Upstream, 1)
+	go func() { upstreams <- probeUpstreams(ctx, cfg) }()
+	f, err := check.Collect(ctx, g)
+	f.Upstreams = <-upstreams
+	return f, err
+}
+
+func probeUpstreams(ctx context.Context, cfg config.Config) (out []check.Upstream) {
+	if !cfg.DNS.Enabled {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, upstreamTimeout)
+	defer cancel()
+	cl := names.NewClient(names.SocketOf(cfg.SocketPath()))
+	defer cl.Close()
+	list, _ := cl.ProbeUpstreams(ctx) // the status reports a server that is down or too old
+	for _, u := range list {
+		out = append(out, check.Upstream(u))
+	}
+	return out
+}
