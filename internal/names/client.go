@@ -9,8 +9,12 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 )
+
+// ErrNoNetwork is returned by Query when the zone has no network of that name.
+var ErrNoNetwork = errors.New("no such network")
 
 // Client asks the server of this node over its local socket. The agent need not live.
 type Client struct {
@@ -61,6 +65,9 @@ func (c *Client) call(ctx context.Context, method, path string, body io.Reader) 
 		return nil, err
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusUnprocessableEntity {
+		return nil, ErrNoNetwork
+	}
 	data, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s", resp.Status, bytes.TrimSpace(data))
@@ -96,9 +103,9 @@ func (c *Client) Entries(ctx context.Context) (out []Entry, err error) {
 	return out, c.get(ctx, pathNames, &out)
 }
 
-// Query sends a question and returns the answer, both as DNS has them.
-func (c *Client) Query(ctx context.Context, question []byte) ([]byte, error) {
-	return c.call(ctx, http.MethodPost, pathQuery, bytes.NewReader(question))
+// Query asks as a container of a network does. Question and answer are as DNS has them.
+func (c *Client) Query(ctx context.Context, network string, question []byte) ([]byte, error) {
+	return c.call(ctx, http.MethodPost, pathQuery+"?network="+url.QueryEscape(network), bytes.NewReader(question))
 }
 
 // Stop ends the server; the agent starts another.

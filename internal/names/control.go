@@ -1,6 +1,7 @@
 package names
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,6 +17,8 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/ipam"
 )
 
 // The local socket speaks HTTP. Who may open it may read; only the server's own user, whose
@@ -23,7 +26,7 @@ import (
 const (
 	pathFeed   = "/feed"   // POST: updates as lines of JSON, for as long as the agent lives
 	pathNames  = "/names"  // GET: []Entry
-	pathQuery  = "/query"  // POST: a question as DNS has it; the answer that containers get
+	pathQuery  = "/query"  // POST: a question as DNS has it; the answer that containers of ?network= get
 	pathStatus = "/status" // GET: Status
 	pathStop   = "/stop"   // POST
 	pathProbe  = "/probe"  // POST: probes the upstream servers; []Upstream
@@ -126,23 +129,41 @@ func writeJSON(w http.ResponseWriter, v any) {
 	_ = json.NewEncoder(w).Encode(v) // who asked has gone
 }
 
-// query answers as a container of the default network on this node would be.
+// query answers as a container on this node would be: of the network in the URL, or of default.
 func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxQuestion))
 	if err != nil {
 		return
 	}
-	q := &query{raw: raw, network: "tcp"}
-	for _, subnet := range s.settings.Load().Clients {
-		if !q.client.IsValid() || s.zone.inDefault(subnet.Addr()) {
-			q.client = subnet.Addr()
-		}
+	network := cmp.Or(r.URL.Query().Get("network"), ipam.DefaultNetwork)
+	q := &query{raw: raw, network: "tcp", client: s.zone.clientIn(network, s.settings.Load().Clients)}
+	if !q.client.IsValid() && network != ipam.DefaultNetwork {
+		http.Error(w, ErrNoNetwork.Error(), http.StatusUnprocessableEntity)
+		return
 	}
 	reply, done := s.first(q)
 	if !done {
 		reply = s.forward(r.Context(), q)
 	}
 	_, _ = w.Write(reply)
+}
+
+// clientIn returns an address of a network that no container has, from one of the node's subnets
+// if possible; zero for an unknown network.
+func (z *Zone) clientIn(network string, subnets []netip.Prefix) netip.Addr {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	for _, subnet := range subnets {
+		if cmp.Or(z.network(subnet.Addr()).Name, ipam.DefaultNetwork) == network {
+			return subnet.Addr()
+		}
+	}
+	for _, n := range z.networks {
+		if n.Name == network {
+			return n.Prefix.Addr()
+		}
+	}
+	return netip.Addr{}
 }
 
 // takeFeed applies what an agent tells. The last that came counts; when it has gone, the

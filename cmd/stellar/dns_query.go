@@ -1,0 +1,145 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"strings"
+
+	"github.com/miekg/dns"
+	"github.com/spf13/cobra"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/ipam"
+)
+
+type dnsQuery struct {
+	app     *app
+	network string
+}
+
+func (a *app) dnsQueryCommand() *cobra.Command {
+	c := &dnsQuery{app: a}
+	cmd := &cobra.Command{
+		Use: "query NAME|ADDRESS [TYPE]", Short: "Ask as a container of this node does",
+		Long: "TYPE is A unless given: AAAA, SRV, CNAME, TXT, …; for an address it is PTR. Exit code 4\n" +
+			"when there is no such name, or it has nothing of that type.",
+		Args: cobra.RangeArgs(1, 2),
+	}
+	cmd.Flags().StringVar(&c.network, "network", ipam.DefaultNetwork, "ask as a container of this network")
+	return a.attach(cmd, c, callTimeout)
+}
+
+func (c *dnsQuery) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
+	question, err := questionOf(args)
+	if err != nil {
+		return err
+	}
+	cl, err := c.app.names()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	var reply *dns.Msg
+	typed := question.Question[0].Name
+	for _, domain := range append(names.Search(c.network), "") {
+		if question.Question[0].Name = dns.Fqdn(typed + domain); domain != "" && dns.IsSubDomain(names.Domain, typed) {
+			continue
+		}
+		if reply, err = c.ask(ctx, cl, question); err != nil {
+			return err
+		}
+		if reply.Rcode != dns.RcodeNameError || domain != "" && strings.Count(typed, ".") == 1 {
+			break // nobody else has a name of one word
+		}
+	}
+	if reply.Rcode == dns.RcodeNameError {
+		if other := c.otherNetwork(ctx, cl, args[0]); other != "" {
+			return api.Errorf(api.CodeNotFound, "no name %q for containers of network %s", args[0], c.network).
+				WithHint("network " + other + " has it: add --network " + other)
+		}
+	}
+	if err := refusal(args[0], reply); err != nil {
+		return err
+	}
+	var items []dnsAnswer
+	for _, rr := range reply.Answer {
+		h := rr.Header()
+		items = append(items, dnsAnswer{
+			Name: strings.TrimSuffix(h.Name, "."), Type: dns.TypeToString[h.Rrtype], Value: strings.TrimSuffix(strings.TrimPrefix(rr.String(), h.String()), "."),
+		})
+	}
+	return answerList.print(c.app, stdout, items)
+}
+
+func (c *dnsQuery) ask(ctx context.Context, cl *names.Client, question *dns.Msg) (*dns.Msg, error) {
+	raw, err := question.Pack()
+	if err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "%q is no name: %w", question.Question[0].Name, err)
+	}
+	raw, err = cl.Query(ctx, c.network, raw)
+	if errors.Is(err, names.ErrNoNetwork) {
+		return nil, api.Errorf(api.CodeNotFound, "no network %q", c.network).WithHint("`stellar network ls` lists them")
+	}
+	if err != nil {
+		return nil, noDNS(err)
+	}
+	reply := new(dns.Msg)
+	if err := reply.Unpack(raw); err != nil {
+		return nil, fmt.Errorf("the answer cannot be read: %w", err)
+	}
+	return reply, nil
+}
+
+// otherNetwork returns another network in which a container has the name or address; "" if none.
+func (c *dnsQuery) otherNetwork(ctx context.Context, cl *names.Client, typed string) string {
+	typed = strings.TrimSuffix(strings.ToLower(typed), ".")
+	entries, _ := cl.Entries(ctx) // only for a hint
+	for _, e := range entries {
+		short := strings.TrimSuffix(e.Name+".", "."+names.Domain)
+		network := short[strings.LastIndexByte(short, '.')+1:]
+		if e.Container != "" && network != c.network && (typed == e.Name || typed == e.Value || typed == short || typed+"."+network == short) {
+			return network
+		}
+	}
+	return ""
+}
+
+// questionOf makes the question that was typed.
+func questionOf(args []string) (*dns.Msg, error) {
+	name, kind := dns.Fqdn(args[0]), dns.TypeA
+	if a, err := netip.ParseAddr(args[0]); err == nil {
+		if name, err = dns.ReverseAddr(a.String()); err != nil {
+			return nil, api.Errorf(api.CodeInvalid, "%w", err)
+		}
+		kind = dns.TypePTR
+	}
+	if len(args) > 1 {
+		var ok bool
+		if kind, ok = dns.StringToType[strings.ToUpper(args[1])]; !ok {
+			return nil, api.Errorf(api.CodeInvalid, "%q is no type of DNS: A, AAAA, SRV, PTR, CNAME, TXT, …", args[1])
+		}
+	}
+	return new(dns.Msg).SetQuestion(name, kind), nil
+}
+
+// refusal says what an answer without records means.
+func refusal(name string, reply *dns.Msg) error {
+	switch {
+	case reply.Rcode == dns.RcodeNameError:
+		return api.Errorf(api.CodeNotFound, "no name %q", name).WithHint("`stellar dns ls` lists those of the cluster")
+	case reply.Rcode == dns.RcodeRefused:
+		return api.Errorf(api.CodeUnhealthy, "%q is not known, and whether it exists cannot be told while the agent is silent", name).
+			WithHint("`stellar status` says whether it runs")
+	case reply.Rcode != dns.RcodeSuccess:
+		return api.Errorf(api.CodeUnhealthy, "%q: %s", name, dns.RcodeToString[reply.Rcode]).
+			WithHint("names outside the cluster are asked of the servers in this machine's /etc/resolv.conf")
+	case len(reply.Answer) == 0:
+		return api.Errorf(api.CodeNotFound, "%q exists, but has no %s", name, dns.TypeToString[reply.Question[0].Qtype]).
+			WithHint("`stellar dns ls` says whether its containers are ready")
+	}
+	return nil
+}
