@@ -3,7 +3,6 @@ package ipam
 import (
 	"errors"
 	"fmt"
-	"iter"
 	"net/netip"
 	"strings"
 
@@ -105,11 +104,6 @@ func (s *State) LeaseNames(l Lease) LeaseNames {
 	n, _ := s.networks.get(l.Subnet.Network)
 	v, _ := s.leaseNames.get(leaseKey{Net: n.ID, Addr: addrToUint(l.Addr)})
 	return v
-}
-
-// NamedLeases returns the leases of a subnet that have LeaseNames, by address.
-func (s *State) NamedLeases(k SubnetKey) iter.Seq2[Lease, LeaseNames] {
-	return perLease(s, &s.leaseNames, k)
 }
 
 func (e *encoder) leaseNames(k leaseKey, n LeaseNames) {

@@ -1,7 +1,6 @@
 package ipam
 
 import (
-	"maps"
 	"strings"
 	"testing"
 )
@@ -16,7 +15,7 @@ func TestSetLeaseNames(t *testing.T) {
 	refused(t, s, ErrLeaseNotFound, SetLeaseNames{f, a, owner("c"), names})
 	bind(t, s, 1, a.String(), "c")
 	ok(t, s, SetLeaseNames{f, a, owner("c"), names}, MarkLease{f, a, owner("c"), Attached})
-	equal(t, "named leases", maps.Collect(s.NamedLeases(f.Subnet)), map[Lease]LeaseNames{lease(): names})
+	equal(t, "names", s.LeaseNames(lease()), names)
 
 	restored, err := s.ForRestore(nil, 1)
 	if err != nil {

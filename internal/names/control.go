@@ -79,6 +79,7 @@ func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successo
 		s.host.probeAll(r.Context(), false)
 		writeJSON(w, s.host.report())
 	})
+	mux.HandleFunc("GET "+pathZone, trusted(s.serveZone))
 	mux.HandleFunc("POST "+pathFeed, trusted(s.takeFeed))
 	mux.HandleFunc("POST "+pathStop, trusted(func(http.ResponseWriter, *http.Request) { stop(0) }))
 	mux.HandleFunc("POST "+pathSucceed, trusted(s.takeSuccessor(stop)))

@@ -1,7 +1,13 @@
 // Package names answers what containers are called: a zone that follows from the replicated
-// state, and a DNS server for the containers of one node.
+// state and the nodes' own reports, and a DNS server for the containers of one node.
 //
-//	state → Feeder (in the agent) → socket → Server: Zone, queries, the host's resolver
+//	own endpoints → Announcer → Report ↘
+//	          state, or the saved zone → Feeder (in the agent) → socket → Server: Zone, queries
+//	   without a leader, peers' Reports ↗
+//
+// A node is the authority for the addresses in its subnets, and for no others. Missing knowledge
+// removes nothing: the saved zone gives way only to a state that is at least as new, and an
+// endpoint keeps its names and readiness until its labels are read and its port is probed.
 //
 // The server is a process of its own. It keeps the last zone, on disk too, so that nobody who
 // asks notices that the agent has died, is stopped or is being upgraded.

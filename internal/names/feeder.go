@@ -23,6 +23,7 @@ const (
 // FeederConfig is what a Feeder needs.
 type FeederConfig struct {
 	Socket   string
+	Node     ipam.NodeID
 	Settings Settings
 	// Clients are the node's subnets by the state, in place of Settings.Clients; nil: those.
 	Clients func(*ipam.State) []netip.Prefix
@@ -32,6 +33,12 @@ type FeederConfig struct {
 	View func(func(*ipam.State))
 	// Current reports whether the state hears what is new. It is asked every second.
 	Current func() bool
+	// CaughtUp reports whether the state has caught up with the cluster since the start; nil: it has.
+	CaughtUp func() bool
+	// Own reports this node's endpoints; nil: the state alone does.
+	Own *Announcer
+	// Fetch returns a peer's answer from ServeReport; nil: no peer is asked.
+	Fetch   func(ctx context.Context, id ipam.NodeID, at netip.AddrPort, leaderless bool) ([]byte, error)
 	Version string
 	// Start starts a server; nil: somebody else does. Supervised: it is tried only after
 	// the machine's service manager had its time.
@@ -40,12 +47,22 @@ type FeederConfig struct {
 	Logger     *slog.Logger
 }
 
-// Feeder tells the server of this node what the state says. Make it with NewFeeder, run it
+// Feeder tells the server of this node the zone: the replicated state, or the saved zone while
+// that is newer, overlaid with what this node and its peers report. Make it with NewFeeder, run it
 // with Run.
 type Feeder struct {
 	cfg    FeederConfig
 	client *Client
 	wake   chan struct{}
+
+	zoneMu   sync.Mutex   // guards the block; taken before View and mu
+	loaded   bool         // the server's zone has been read; see load
+	saved    *savedZone   // nil once the state is at least as new
+	position Position     // of the base, as told last
+	fetched  []netip.Addr // as told last
+	observed *observation // from which overlay.own is
+	overlay  overlay
+	fetches  map[ipam.NodeID]*fetchState
 
 	mu      sync.Mutex // guards what follows
 	untold  changes
@@ -61,11 +78,13 @@ type changes struct {
 	addrs   map[netip.Addr]struct{}
 }
 
-func (c *changes) lease(a netip.Addr) {
-	if c.addrs == nil {
-		c.addrs = map[netip.Addr]struct{}{}
+func (c *changes) lease(addrs ...netip.Addr) {
+	for _, a := range addrs {
+		if c.addrs == nil {
+			c.addrs = map[netip.Addr]struct{}{}
+		}
+		c.addrs[a] = struct{}{}
 	}
-	c.addrs[a] = struct{}{}
 }
 
 func (c *changes) subnet(k ipam.SubnetKey) {
@@ -79,41 +98,55 @@ func (c *changes) none() bool { return !c.all && !c.rest && len(c.subnets)+len(c
 
 // NewFeeder returns a feeder that does nothing yet.
 func NewFeeder(cfg FeederConfig) *Feeder {
-	return &Feeder{cfg: cfg, client: NewClient(cfg.Socket), wake: make(chan struct{}, 1)}
+	if cfg.CaughtUp == nil {
+		cfg.CaughtUp = func() bool { return true }
+	}
+	return &Feeder{
+		cfg: cfg, client: NewClient(cfg.Socket), wake: make(chan struct{}, 1),
+		overlay: overlay{self: cfg.Node, overrides: map[netip.Addr]override{}}, fetches: map[ipam.NodeID]*fetchState{},
+	}
 }
 
 // Applied hears what has changed in the state; without deltas all may have. It never blocks.
 func (f *Feeder) Applied(deltas []ipam.Delta) {
-	f.mu.Lock()
-	c := &f.untold
-	c.all = c.all || len(deltas) == 0
-	for _, d := range deltas {
-		switch d := d.(type) {
-		case ipam.LeasePut:
-			c.lease(d.Lease.Addr)
-		case ipam.LeaseRemoved:
-			c.lease(d.Lease.Addr)
-		case ipam.ServicePut:
-			c.lease(d.Addr)
-		case ipam.SubnetPut: // it may have lost its node
-			c.subnet(d.Subnet.SubnetKey)
-		case ipam.NodePut, ipam.NetworkPut, ipam.NetworkRemoved, ipam.ClusterPut:
-			c.rest = true
+	f.note(func(c *changes) {
+		c.all = c.all || len(deltas) == 0
+		for _, d := range deltas {
+			switch d := d.(type) {
+			case ipam.LeasePut:
+				c.lease(d.Lease.Addr)
+			case ipam.LeaseRemoved:
+				c.lease(d.Lease.Addr)
+			case ipam.ServicePut:
+				c.lease(d.Addr)
+			case ipam.SubnetPut: // it may have lost its node
+				c.subnet(d.Subnet.SubnetKey)
+			case ipam.NodePut, ipam.NetworkPut, ipam.NetworkRemoved, ipam.ClusterPut:
+				c.rest = true
+			}
 		}
-	}
-	none := c.none()
+	})
+}
+
+// note records changes and wakes the feed.
+func (f *Feeder) note(change func(*changes)) {
+	f.mu.Lock()
+	change(&f.untold)
+	none := f.untold.none()
 	f.mu.Unlock()
 	if !none {
-		select {
-		case f.wake <- struct{}{}:
-		default:
-		}
+		signal(f.wake)
 	}
 }
 
 // Run feeds the server until ctx ends, and has one started when there is none.
 func (f *Feeder) Run(ctx context.Context) error {
 	defer f.client.Close()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	if f.cfg.Fetch != nil {
+		tasks.Go(func() { f.runFetches(ctx) })
+	}
 	start := f.mayStart()
 	var told error
 	for ctx.Err() == nil {
@@ -148,14 +181,22 @@ func (f *Feeder) mayStart() time.Time {
 
 // feed tells everything, and then what changes.
 func (f *Feeder) feed(ctx context.Context) error {
-	f.mu.Lock()
-	f.untold = changes{all: true}
-	f.mu.Unlock()
+	if err := f.load(ctx); err != nil {
+		return err
+	}
+	f.note(func(c *changes) { c.all = true })
+	var reported <-chan struct{}
+	if f.cfg.Own != nil {
+		reported = f.cfg.Own.reported
+	}
 	var queue []Update
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	return f.client.feed(ctx, func(ctx context.Context) (Update, error) {
 		for len(queue) == 0 {
+			if err := f.load(ctx); err != nil {
+				return Update{}, err
+			}
 			if queue = f.news(); len(queue) > 0 {
 				break
 			}
@@ -163,6 +204,7 @@ func (f *Feeder) feed(ctx context.Context) error {
 			case <-ctx.Done():
 				return Update{}, ctx.Err()
 			case <-f.wake:
+			case <-reported:
 			case <-tick.C:
 			}
 		}
@@ -170,89 +212,6 @@ func (f *Feeder) feed(ctx context.Context) error {
 		queue = queue[1:]
 		return u, nil
 	})
-}
-
-// news returns what the server has not been told, from the state as it is now.
-func (f *Feeder) news() []Update {
-	current := f.cfg.Current()
-	f.mu.Lock()
-	c, same := f.untold, f.current == current
-	f.untold, f.current = changes{}, current
-	f.mu.Unlock()
-	switch {
-	case c.all:
-		return f.everything(current)
-	case c.none() && same:
-		return nil
-	}
-	u := Update{Current: &current}
-	f.cfg.View(func(s *ipam.State) {
-		if c.rest {
-			u.Networks, u.Machines, u.Records = others(s)
-		}
-		if c.rest || len(c.subnets) > 0 || !same {
-			u.Settings = f.settings(s)
-		}
-		for k := range c.subnets {
-			for l := range s.Leases(k) {
-				c.lease(l.Addr)
-			}
-		}
-		for a := range c.addrs {
-			l, _ := s.Lease(a)
-			if h, ok := HostOf(s, l); ok {
-				u.Hosts = append(u.Hosts, h)
-			} else {
-				u.Gone = append(u.Gone, a)
-			}
-		}
-	})
-	f.setForwarded(u.Settings)
-	return []Update{u}
-}
-
-// settings are those of the present state.
-func (f *Feeder) settings(s *ipam.State) *Settings {
-	out := f.cfg.Settings
-	if f.cfg.Clients != nil {
-		if own := f.cfg.Clients(s); len(own) > 0 { // else the state has not caught up
-			out.Clients = own
-		}
-	}
-	return &out
-}
-
-// setForwarded completes settings, which may be nil.
-func (f *Feeder) setForwarded(s *Settings) {
-	if s != nil && f.cfg.Forwarded != nil {
-		s.Forwarded = append([]netip.Prefix{}, f.cfg.Forwarded()...) // empty is not nil
-	}
-}
-
-// everything is the whole zone, in several updates.
-func (f *Feeder) everything(current bool) []Update {
-	first := Update{Whole: true, Current: &current}
-	var hosts []Host
-	f.cfg.View(func(s *ipam.State) {
-		first.Settings = f.settings(s)
-		first.Networks, first.Machines, first.Records = others(s)
-		for sub := range s.Subnets() {
-			for l := range s.Leases(sub.SubnetKey) {
-				if h, ok := HostOf(s, l); ok {
-					hosts = append(hosts, h)
-				}
-			}
-		}
-	})
-	f.setForwarded(first.Settings)
-	out := []Update{first}
-	for len(hosts) > 0 {
-		n := min(chunk, len(hosts))
-		out = append(out, Update{Hosts: hosts[:n]})
-		hosts = hosts[n:]
-	}
-	out[len(out)-1].Done = true
-	return out
 }
 
 // others returns what the zone has besides containers.

@@ -3,80 +3,116 @@ package names
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
-	"net"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
-	"syscall"
+	"sync/atomic"
 	"time"
 
 	"stellar.io/stellar/ipam"
 )
 
-const (
-	// A container that is not ready is asked every probeSoon, one that is every probePause:
-	// from its end on, its service's name leads there for that long at most.
-	probeSoon, probePause = 100 * time.Millisecond, 250 * time.Millisecond
-	// probeTime is how long it may take to take a connection. probeMisses times in a row it
-	// may take longer; a refusal counts at once.
-	probeTime   = time.Second
-	probeMisses = 2
-	// offerPause collects changes; offerRetry is when what did not succeed is tried again.
-	offerPause, offerRetry = 5 * time.Millisecond, time.Second
-)
+// offerPause collects changes; offerRetry is when what did not succeed is tried again.
+const offerPause, offerRetry = 5 * time.Millisecond, time.Second
 
-// Offer is a container of this node that has a name in common with others, or says when it
-// is ready.
-type Offer struct {
+// Endpoint is a lease of this node, replicated or not, and what its container asks for.
+type Endpoint struct {
 	Owner    ipam.Owner
 	Addr     netip.Addr
+	Network  string
 	Hostname string
-	Service  string // "": its own name alone is answered while it is ready
-	Port     uint16 // ready while it takes connections there; 0: always
+	Attached bool
+	// Known says that the agent has read the container's labels. Until then the fields below
+	// are not set, and the endpoint keeps the names and the service that it had.
+	Known   bool
+	Names   ipam.LeaseNames
+	Service string // "": its own name alone is answered while it is ready
+	Port    uint16 // ready while it takes connections there; 0: always
 }
 
 // AnnouncerConfig is what an Announcer needs.
 type AnnouncerConfig struct {
-	// Offers returns those of this node, and a channel that closes when they may change.
-	Offers func() ([]Offer, <-chan struct{})
-	// Names returns the names of this node's leases: those that are not zero, and those of the
-	// owners in stored. It omits an owner whose names are not known yet. nil: none are announced.
-	Names   func(stored map[ipam.Owner]bool) map[ipam.Owner]ipam.LeaseNames
-	Node    ipam.NodeID
-	View    func(func(*ipam.State))
-	Propose func(ctx context.Context, first ipam.Command, more ...ipam.Command) error
-	Logger  *slog.Logger
+	// Endpoints returns the subnets of this node with all their leases, and a channel that
+	// closes when the labels may change. It is not called inside View.
+	Endpoints func() ([]netip.Prefix, []Endpoint, <-chan struct{})
+	Node      ipam.NodeID
+	View      func(func(*ipam.State))
+	Propose   func(ctx context.Context, first ipam.Command, more ...ipam.Command) error
+	Logger    *slog.Logger
 }
 
-// Announcer keeps what this node's containers offer in the replicated state, and looks after
-// those that say when they are ready. Make it with NewAnnouncer, run it with Run.
+// Announcer keeps the Report of this node's endpoints, probes their readiness, and keeps their
+// names and services in the replicated state. The report needs no leader. Make it with
+// NewAnnouncer, run it with Run.
 type Announcer struct {
-	cfg  AnnouncerConfig
-	wake chan struct{}
+	cfg      AnnouncerConfig
+	wake     chan struct{}
+	announce chan struct{} // filled when the state may lack something
+	reported chan struct{} // filled when the report may have changed
+	latest   atomic.Pointer[observation]
 
-	mu    sync.Mutex // guards what follows
-	ready map[Offer]bool
+	refreshing sync.Mutex          // serialises refresh, and guards saved; taken before mu
+	saved      map[netip.Addr]Host // this node's hosts in the saved zone
+
+	mu    sync.Mutex      // guards ready
+	ready map[target]bool // lacks what has not been probed yet
+}
+
+// observation is the node's endpoints at one moment. It is not changed.
+type observation struct {
+	report  Report
+	offers  []offer
+	targets map[target]bool // true: attached, and so to be probed
+	ready   map[target]bool // the probes' results
+}
+
+// follows reports whether the observation is the one that these facts lead to. Of an endpoint
+// whose labels are not known, that depends on the state.
+func (o *observation) follows(subnets []netip.Prefix, endpoints []Endpoint, ready map[target]bool) bool {
+	return slices.Equal(o.report.Subnets, subnets) && maps.Equal(o.ready, ready) &&
+		slices.EqualFunc(o.offers, endpoints, func(was offer, e Endpoint) bool { return was.Endpoint == e && (e.Known || !e.Attached) })
+}
+
+// offer is an endpoint with the service that the state should have for it.
+type offer struct {
+	Endpoint
+	service ipam.Service
 }
 
 // NewAnnouncer returns an announcer that does nothing yet.
 func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
-	return &Announcer{cfg: cfg, wake: make(chan struct{}, 1), ready: map[Offer]bool{}}
+	a := &Announcer{
+		cfg: cfg, wake: make(chan struct{}, 1), announce: make(chan struct{}, 1), reported: make(chan struct{}, 1),
+		ready: map[target]bool{},
+	}
+	a.latest.Store(&observation{})
+	return a
 }
+
+// Report returns this node's endpoints as last observed.
+func (a *Announcer) Report() Report { return a.latest.Load().report }
 
 // Applied hears what has changed in the state. It never blocks.
 func (a *Announcer) Applied(deltas []ipam.Delta) {
+	if len(deltas) == 0 {
+		a.Changed()
+	}
 	for _, d := range deltas {
 		if l, ok := d.(ipam.LeasePut); ok && l.Lease.Node == a.cfg.Node {
-			a.poke()
+			signal(a.announce)
 			return
 		}
 	}
 }
 
-func (a *Announcer) poke() {
+// Changed has the endpoints read again. It never blocks.
+func (a *Announcer) Changed() { signal(a.wake) }
+
+func signal(c chan struct{}) {
 	select {
-	case a.wake <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -85,138 +121,140 @@ func (a *Announcer) poke() {
 func (a *Announcer) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	probes := map[Offer]context.CancelFunc{}
-	var told error
+	tasks.Go(func() { a.replicate(ctx) })
+	probes := map[target]context.CancelFunc{}
 	for ctx.Err() == nil {
-		offers, changed := a.cfg.Offers()
-		there := map[Offer]bool{}
-		for _, o := range offers {
-			if there[o] = true; o.Port == 0 || probes[o] != nil {
-				continue
-			}
-			probing, stop := context.WithCancel(ctx)
-			probes[o] = stop
-			tasks.Go(func() { a.probe(probing, o) })
-		}
-		for o, stop := range probes {
-			if !there[o] {
-				stop()
-				delete(probes, o)
-				a.mu.Lock()
-				delete(a.ready, o)
-				a.mu.Unlock()
+		began := time.Now()
+		o, changed := a.refresh(false)
+		for t, attached := range o.targets {
+			if attached && probes[t] == nil {
+				probing, stop := context.WithCancel(ctx)
+				probes[t] = stop
+				tasks.Go(func() { a.probe(probing, t) })
 			}
 		}
-		err := errors.Join(a.announceNames(ctx), a.announce(ctx, offers))
-		if err != nil && told == nil && ctx.Err() == nil {
-			a.cfg.Logger.Info("what containers offer is not known to the cluster yet, will retry", "err", err)
-		}
-		told = err
+		a.endProbes(probes, o.targets)
+		// With many containers starting, a refresh takes at most a tenth of the time.
+		sleep(ctx, min(max(offerPause, 9*time.Since(began)), probeSoon))
 		select {
 		case <-ctx.Done():
 		case <-changed:
 		case <-a.wake:
 		case <-time.After(offerRetry):
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(offerPause):
-		}
-	}
-	for _, stop := range probes {
-		stop()
 	}
 	return nil
 }
 
-// announce proposes what the state lacks or has wrongly.
-func (a *Announcer) announce(ctx context.Context, offers []Offer) error {
-	var due []ipam.Command
-	a.cfg.View(func(s *ipam.State) { due = a.plan(s, offers) })
-	return a.propose(ctx, due)
-}
-
-// propose sends commands in batches.
-func (a *Announcer) propose(ctx context.Context, due []ipam.Command) error {
-	for len(due) > 0 {
-		n := min(len(due), ipam.MaxCommands/4)
-		if err := a.cfg.Propose(ctx, due[0], due[1:n]...); err != nil {
-			return err
-		}
-		due = due[n:]
-	}
-	return nil
-}
-
-// plan compares what is offered with the state. A lease that is not there yet will wake us.
-func (a *Announcer) plan(s *ipam.State, offers []Offer) (due []ipam.Command) {
-	want := map[ipam.Lease]ipam.Service{}
-	for sub := range s.SubnetsOf(a.cfg.Node) {
-		for l := range s.Services(sub.SubnetKey) {
-			want[l] = ipam.Service{} // unless it is offered still
-		}
-	}
-	a.mu.Lock()
-	for _, o := range offers {
-		if l, ok := s.Lease(o.Addr); ok && l.Owner == o.Owner && l.State != ipam.Cooling {
-			if name := cmp.Or(o.Service, nameOf(o.Hostname, o.Owner.ID)); name != "" {
-				want[l] = ipam.Service{Name: name, Port: o.Port, Ready: o.Port == 0 || a.ready[o]}
-			}
-		}
-	}
-	a.mu.Unlock()
-	for l, to := range want {
-		if sub, _ := s.Subnet(l.Subnet); l.Node == a.cfg.Node && s.Service(l) != to {
-			due = append(due, ipam.SetService{
-				Fence: ipam.Fence{Subnet: l.Subnet, Node: a.cfg.Node, Epoch: sub.Epoch}, Addr: l.Addr, Owner: l.Owner, Service: to,
-			})
-		}
-	}
-	return due
-}
-
-// probe looks whether a container takes connections, until ctx ends.
-func (a *Announcer) probe(ctx context.Context, o Offer) {
-	var misses int
-	var ready bool
-	for ctx.Err() == nil {
-		now, sure := takes(ctx, netip.AddrPortFrom(o.Addr, o.Port))
-		if misses++; now {
-			misses = 0
-		}
-		if now != ready && (now || sure || misses >= probeMisses) {
-			ready = now
-			a.judged(ctx, o, ready)
-		}
-		pause := probeSoon
-		if ready {
-			pause = probePause
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
 	}
 }
 
-// judged notes whether a container is ready, unless its probe has been ended.
-func (a *Announcer) judged(ctx context.Context, o Offer, ready bool) {
+// endProbes ends the probes of what is gone or detached. A detached container is not ready, and
+// stays so until a probe of its next task succeeds.
+func (a *Announcer) endProbes(probes map[target]context.CancelFunc, targets map[target]bool) {
+	for t, stop := range probes {
+		if !targets[t] {
+			stop()
+			delete(probes, t)
+		}
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if ctx.Err() == nil {
-		a.ready[o] = ready
-		a.poke()
+	maps.DeleteFunc(a.ready, func(t target, _ bool) bool { _, there := targets[t]; return !there })
+	for t, attached := range targets {
+		if !attached {
+			a.ready[t] = false
+		}
 	}
 }
 
-// takes reports whether somebody takes a connection, and whether a no is certain.
-func takes(ctx context.Context, at netip.AddrPort) (yes, sure bool) {
-	ctx, cancel := context.WithTimeout(ctx, probeTime)
-	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", at.String())
-	if err != nil {
-		return false, errors.Is(err, syscall.ECONNREFUSED)
+// resume takes this node's hosts from the saved zone, and makes the report from them.
+func (a *Announcer) resume(hosts map[netip.Addr]Host) {
+	a.refreshing.Lock()
+	a.saved = map[netip.Addr]Host{}
+	for addr, h := range hosts {
+		if h.Node == a.cfg.Node {
+			a.saved[addr] = h
+		}
 	}
-	c.Close()
-	return true, true
+	a.refreshing.Unlock()
+	a.refresh(true)
+	a.Changed()
+}
+
+// refresh observes the endpoints and publishes the result.
+func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
+	a.refreshing.Lock()
+	defer a.refreshing.Unlock()
+	subnets, endpoints, changed := a.cfg.Endpoints()
+	a.mu.Lock()
+	ready := maps.Clone(a.ready)
+	a.mu.Unlock()
+	defer signal(a.announce)
+	if o := a.latest.Load(); !force && o.follows(subnets, endpoints, ready) {
+		return o, changed
+	}
+	o := &observation{
+		report: Report{Subnets: subnets, Hosts: make(map[netip.Addr]Host, len(endpoints))},
+		offers: make([]offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready,
+	}
+	a.cfg.View(func(s *ipam.State) {
+		for _, e := range endpoints {
+			h, service := a.describe(s, e)
+			if h.Port != 0 {
+				t := target{e.Owner, netip.AddrPortFrom(e.Addr, h.Port)}
+				o.targets[t] = e.Attached
+				if is, probed := ready[t]; probed || !e.Attached {
+					h.Unready = !is || !e.Attached
+				}
+				if service.Port == h.Port {
+					service.Ready = !h.Unready
+				}
+			}
+			if e.Attached && h.Name != "" {
+				o.report.Hosts[e.Addr] = h
+			}
+			o.offers = append(o.offers, offer{e, service})
+		}
+	})
+	a.latest.Store(o)
+	signal(a.reported)
+	return o, changed
+}
+
+// describe returns an endpoint's host and service before any probe. What is not known yet, the
+// labels or the readiness, stays as the saved zone or else the state has it. The caller holds
+// refreshing.
+func (a *Announcer) describe(s *ipam.State, e Endpoint) (Host, ipam.Service) {
+	l := ipam.Lease{Addr: e.Addr, Owner: e.Owner, Node: a.cfg.Node, Hostname: e.Hostname, Subnet: ipam.SubnetKey{Network: e.Network}}
+	before := func() (h Host, service ipam.Service) {
+		var names ipam.LeaseNames
+		if stored, ok := s.Lease(e.Addr); ok && stored.Owner == e.Owner {
+			service, names = s.Service(stored), s.LeaseNames(stored)
+		}
+		h, _ = NewHost(l, service, names)
+		if saved, ok := a.saved[e.Addr]; ok && saved.Owner == h.Owner {
+			h = saved
+		}
+		return h, service
+	}
+	if !e.Known {
+		return before()
+	}
+	var service ipam.Service
+	if e.Service != "" || e.Port != 0 {
+		if name := cmp.Or(e.Service, nameOf(cmp.Or(e.Names.Primary, e.Hostname), e.Owner.ID)); name != "" {
+			service = ipam.Service{Name: name, Port: e.Port, Ready: true}
+		}
+	}
+	if service.Port != 0 {
+		was, _ := before()
+		service.Ready = was.Port == e.Port && !was.Unready
+	}
+	h, _ := NewHost(l, service, e.Names)
+	return h, service
 }

@@ -26,7 +26,8 @@ type Zone struct {
 	names    map[string]*name
 	projects map[string]*project
 	silent   map[ipam.NodeID]bool // machines that are dead
-	current  bool                 // what is new is heard of
+	origin   Origin
+	current  bool // what is new is heard of
 }
 
 // name is all that one name stands for. It exists, too, while there is one below it.
@@ -65,6 +66,7 @@ type Update struct {
 	Current *bool `json:"current,omitempty"`
 	// Silent are the machines that were dead when the zone was kept.
 	Silent []ipam.NodeID `json:"silent,omitempty"`
+	Origin Origin        `json:"origin,omitzero"`
 }
 
 // Apply changes the zone, at once for all who ask.
@@ -89,6 +91,7 @@ func (z *Zone) Apply(u Update) {
 	for _, id := range u.Silent {
 		z.silent[id] = true
 	}
+	z.origin.merge(u.Origin)
 	if u.Current != nil {
 		z.current = *u.Current
 	}
@@ -100,7 +103,7 @@ func (z *Zone) replace(other *Zone) {
 	defer z.mu.Unlock()
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
 	z.replaceProjects(other.projects)
-	z.current = other.current
+	z.current, z.origin = other.current, other.origin
 	maps.DeleteFunc(z.silent, func(id ipam.NodeID, _ bool) bool { _, there := z.machines[id]; return !there })
 }
 
@@ -260,7 +263,7 @@ func (z *Zone) all() Update {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
 	u := Update{
-		Whole: true, Done: true, Networks: slices.Clone(z.networks),
+		Whole: true, Done: true, Origin: z.origin, Networks: slices.Clone(z.networks),
 		Machines: slices.SortedFunc(maps.Values(z.machines), compareMachines),
 		Hosts:    slices.SortedFunc(maps.Values(z.hosts), compareHosts),
 	}

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"math"
 	"net/netip"
 	"os"
@@ -29,31 +30,16 @@ func (n *Node) newNames(p *parts) *names.Feeder {
 			return own
 		},
 		Forwarded: func() []netip.Prefix { return append(p.networks.OutboundSubnets(), p.subnet.Prefix) },
-		View:      p.Store.View, Current: func() bool { return p.Store.Stats().Leader != "" },
+		View:      p.Store.View, Current: func() bool { return p.CaughtUp() && p.Store.Stats().Leader != "" },
+		Node: n.id.ID, CaughtUp: p.CaughtUp, Own: p.offers.Load(), Fetch: p.FetchHosts,
 		Version: n.opts.DNSVersion, Start: n.opts.StartDNS, Supervised: os.Getenv("NOTIFY_SOCKET") != "", Logger: n.log,
 	})
 }
 
-// newAnnouncer returns what tells the cluster what this node's containers offer.
+// newAnnouncer returns what observes this node's endpoints and tells the cluster their names.
 func (n *Node) newAnnouncer(p *parts) *names.Announcer {
 	return names.NewAnnouncer(names.AnnouncerConfig{
-		Offers: func() (out []names.Offer, changed <-chan struct{}) {
-			_, _, changed = p.agent.Events(math.MaxUint64) // before the look: what comes later wakes
-			for _, e := range p.agent.EndpointsWith(func(e *agent.Endpoint) bool { return e.Service != "" || e.Ready != 0 }) {
-				out = append(out, names.Offer{Owner: e.Owner, Addr: e.Address, Hostname: e.PrimaryName(), Service: e.Service, Port: e.Ready})
-			}
-			return out, changed
-		},
-		Names: func(stored map[ipam.Owner]bool) map[ipam.Owner]ipam.LeaseNames {
-			out := map[ipam.Owner]ipam.LeaseNames{}
-			for _, e := range p.agent.EndpointsWith(func(e *agent.Endpoint) bool {
-				return e.NamesKnown && (e.Names != ipam.LeaseNames{} || stored[e.Owner])
-			}) {
-				out[e.Owner] = e.Names
-			}
-			return out
-		},
-		Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Logger: n.log,
+		Endpoints: p.namedEndpoints, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Logger: n.log,
 	})
 }
 
@@ -66,6 +52,61 @@ func upstreamProblems(upstreams []names.Upstream) string {
 		}
 	}
 	return strings.Join(problems, "; ")
+}
+
+// namedEndpoints implements names.AnnouncerConfig.Endpoints.
+func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []names.Endpoint, changed <-chan struct{}) {
+	_, _, changed = p.agent.Events(math.MaxUint64) // before the look: what comes later wakes
+	subnets = []netip.Prefix{p.subnet.Prefix}
+	for _, sub := range p.networks.Subnets() {
+		subnets = append(subnets, sub.Prefix)
+	}
+	// Leases first: the agent shows a container's labels before it marks the lease as attached.
+	index := map[ipam.Owner]int{}
+	for i, l := range p.networks.All() {
+		index[l.Owner] = i
+		out = append(out, names.Endpoint{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached})
+	}
+	p.agent.EndpointsWith(func(e *agent.Endpoint) bool {
+		if i, ok := index[e.Owner]; ok && e.NamesKnown {
+			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, e.Names, e.Service, e.Ready
+		}
+		return false
+	})
+	return subnets, out, changed
+}
+
+// announcedLeases tells the announcer when a lease is attached or detached.
+type announcedLeases struct {
+	agent.Leases
+	announcer *names.Announcer
+}
+
+func (l announcedLeases) Attached(o ipam.Owner, attached bool) {
+	l.Leases.Attached(o, attached)
+	l.announcer.Changed()
+}
+
+func (l announcedLeases) Release(ctx context.Context, o ipam.Owner) error {
+	defer l.announcer.Changed()
+	return l.Leases.Release(ctx, o)
+}
+
+// serveHosts implements peerapi.HostsFunc.
+func (n *Node) serveHosts(caller ipam.NodeID, leaderless bool) ([]byte, error) {
+	p, err := n.ready()
+	if err != nil {
+		return nil, err
+	}
+	f := p.names.Load()
+	if f == nil {
+		return p.offers.Load().Report().Encode()
+	}
+	report, err := f.ServeReport(caller, leaderless)
+	if errors.Is(err, names.ErrStarting) {
+		return nil, api.Errorf(api.CodeNoLeader, "%w", err)
+	}
+	return report, err
 }
 
 // checkNames says whether this node's containers get answers.

@@ -216,13 +216,11 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		return err
 	}
 	p.hold = n.newHold(func(k events.Key, pid int, at time.Time) { p.agent.Held(k, pid, at) })
-	if f := n.newNames(p); f != nil {
-		p.names.Store(f)
-		g.Go(func() error { return f.Run(ctx) })
-		g.Go(func() error { return n.watchOwnDNS(ctx, p) })
-	}
+	offers := n.newAnnouncer(p)
+	p.offers.Store(offers)
+	p.names.Store(n.newNames(p))
 	p.agent = agent.New(agent.Config{
-		NodeName: n.id.Name, Containers: p.containerd, Leases: p.Leases(p.networks, p.net.Forget), Networks: p.networks, Network: agent.Kernel(p.net),
+		NodeName: n.id.Name, Containers: p.containerd, Leases: announcedLeases{p.Leases(p.networks, p.net.Forget), offers}, Networks: p.networks, Network: agent.Kernel(p.net),
 		Logger: n.log, Metrics: agent.NewMetrics(n.reg), Dir: filepath.Join(n.opts.Config.DataDir, requestDir), Boot: membership.BootID(),
 		Hold:             holdOf(p.hold),
 		NameFiles:        n.nameFiles(ctx, g, p.resolver),
@@ -231,6 +229,10 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		Barred:           p.Removed,
 		IgnoreNamespaces: n.opts.Config.Containerd.IgnoreNamespaces,
 	})
+	if f := p.names.Load(); f != nil {
+		g.Go(func() error { return f.Run(ctx) })
+		g.Go(func() error { return n.watchOwnDNS(ctx, p) })
+	}
 	p.routes = routes.New(routes.Config{Namespace: -1, Wants: n.guardNodes(p, p.wants(n.id, n.opts.Config.Bridge)), Logger: n.log, OnRound: n.meters.Routed, OnRepair: func(r routes.Route) {
 		n.meters.Repaired("route")
 		p.agent.Record("repair", r.Destination.String(), "route restored")
@@ -254,8 +256,6 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return p.clients.Run(ctx) })
 	runHold(ctx, g, p.hold)
 	g.Go(func() error { return p.agent.Run(ctx) })
-	offers := n.newAnnouncer(p)
-	p.offers.Store(offers)
 	g.Go(func() error { return offers.Run(ctx) })
 	g.Go(func() error { return n.SweepLoans(ctx, p.agent) })
 	g.Go(func() error { return p.containerd.Run(ctx, containerdSink{p.agent, p.hold}) })
