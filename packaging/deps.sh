@@ -21,7 +21,7 @@ declare -A needs=(
 what=${1:-all}
 case "$what" in
   test | all) needs+=([gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
-    [setpriv]=util-linux [unshare]=util-linux [ps]=procps [/usr/lib/cni/host-local]=containernetworking-plugins) ;;&
+    [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins) ;;&
   all) needs+=([crun]=crun [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
     [lintian]=lintian [systemd-analyze]=systemd [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
