@@ -220,6 +220,10 @@ func (r *routed) guest(a *attachment, dst netip.Prefix) []nlx.Request {
 		// Another network of the container may have a route to all of the cluster.
 		requests = append(requests, addRoute(a.guest, viaGateway(a.home.network), unix.EEXIST))
 	}
+	if dns := a.n.cfg.Gateway; dns != RoutedGateway {
+		// The DNS server listens at the bridge's address, and another network may take the default route.
+		requests = append(requests, addRoute(a.guest, viaGateway(netip.PrefixFrom(dns, dns.BitLen())), unix.EEXIST))
+	}
 	if !a.spec.DefaultRoute {
 		// The host's address leads back to it. A route that another network of the
 		// container has to it is left alone.
