@@ -193,6 +193,7 @@ type Endpoint struct {
 	// the agent has read the container's labels.
 	Names      ipam.LeaseNames
 	NamesKnown bool
+	ResolvConf ResolvConf
 }
 
 // isUp reports whether the container has its interface.

@@ -44,6 +44,10 @@ func (j *job) releaseHold() (held bool) {
 // hold arms or disarms the container at the end of a pass. A container that cannot get its
 // network does not wait for it, unless it is strict.
 func (j *job) hold(ctx context.Context) {
+	if j.isSidecar() {
+		j.serveSidecar(ctx)
+		return
+	}
 	named := j.nameFiles(ctx)
 	if j.cfg.Hold == nil || j.isAttachment() {
 		return

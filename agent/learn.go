@@ -99,8 +99,8 @@ func (j *job) reset(c *events.Container) {
 // learn brings the container's records up to date with c.
 func (j *job) learn(c *events.Container, seen time.Time) {
 	j.notePID(livePID(c.Task), c, seen)
+	j.hostname, j.choice = c.Hostname, chosen(c)
 	j.remember(c)
-	j.hostname, j.choice = c.Hostname, chosen(c, labels.Trust{Prior: j.verdict.prior})
 	j.known = true
 	// A CNI network that is ours is not another network.
 	j.secondary = (c.CNI || j.ownNetwork) && !j.byCNI()

@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"net/netip"
 	"regexp"
@@ -11,7 +10,6 @@ import (
 	"strings"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/events"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -19,9 +17,9 @@ import (
 // NameFiles gives a process the files that say where names are, /etc/resolv.conf and its line
 // of /etc/hosts; see package resolvconf.
 type NameFiles interface {
-	// Mount is idempotent and blocks for a second at most. done is false while a parked
-	// process is not in its root yet.
-	Mount(ctx context.Context, n Named) (done bool, err error)
+	// Mount is idempotent and blocks for a second at most. It returns the zero ResolvConf and
+	// an error while the process is not in its root yet.
+	Mount(ctx context.Context, n Named) (ResolvConf, error)
 }
 
 // Named is a process that has its endpoint, and what decides about its files.
@@ -31,37 +29,29 @@ type Named struct {
 	Network string
 	Addr    netip.Addr
 	Names   []string // by which it is known; none has a domain
+	// ClientPeers: nerdctl keeps the peers of a CNI network in its hosts file. ForeignPeers: also
+	// those of a network that is not Stellar's.
+	ClientPeers, ForeignPeers bool
 	choice
 }
 
-// choice is what a container's record says about the two files.
-type choice struct {
-	// OwnResolver: the user chose name servers.
-	OwnResolver bool
-	// ClientResolvConf and ClientHosts: nerdctl mounts a file of its own there, which nobody
-	// asked for.
-	ClientResolvConf, ClientHosts bool
-	// UserRoot: the root is a user's folder.
-	UserRoot bool
+// ResolvConf says which /etc/resolv.conf a running container has. It is zero while that is not
+// known, and where names are switched off.
+type ResolvConf struct {
+	State  ResolvConfState
+	Reason string // why it is not Stellar's
+	Remedy string // what to do about ResolvConfFailed; "": try again
 }
 
-// nerdctlDNS is nerdctl's label with what --dns, --dns-search and --dns-option said.
-const nerdctlDNS = "nerdctl/dns"
+// ResolvConfState is the origin of a container's resolv.conf.
+type ResolvConfState string
 
-// chosen reads what a container's record says about its resolv.conf and hosts.
-func chosen(c *events.Container, t labels.Trust) choice {
-	in := func(source, dir, file string) bool {
-		return strings.HasSuffix(source, "/"+dir+"/"+c.Namespace+"/"+c.ID+"/"+file)
-	}
-	ch := choice{ClientHosts: in(c.Hosts, "etchosts", "hosts"), UserRoot: c.UserRoot}
-	var dns struct{ DNSServers, DNSResolvConfOptions, DNSSearchDomains []string }
-	said := labels.OfUser(c, t, nerdctlDNS)
-	known := json.Unmarshal([]byte(said), &dns) == nil
-	ch.OwnResolver = len(dns.DNSServers)+len(dns.DNSResolvConfOptions)+len(dns.DNSSearchDomains) > 0
-	// Versions without the label do not tell what the user chose.
-	ch.ClientResolvConf = known && !ch.OwnResolver && in(c.ResolvConf, "containers", "resolv.conf")
-	return ch
-}
+// The states of a ResolvConf.
+const (
+	ResolvConfStellar ResolvConfState = "stellar"
+	ResolvConfOwn     ResolvConfState = "own"    // by the user's choice
+	ResolvConfFailed  ResolvConfState = "failed" // not Stellar's, although nobody chose so
+)
 
 // longID is an id that a machine made. Clients show shortID characters of it, and use them as
 // a host name.
@@ -115,12 +105,13 @@ func (e *Endpoint) PrimaryName() string { return cmp.Or(e.Names.Primary, e.Hostn
 
 // named is a process whose files are in place, or cannot be.
 type named struct {
-	pid  int
-	ns   netsetup.NSID
-	addr netip.Addr
+	pid   int
+	ns    netsetup.NSID
+	addr  netip.Addr
+	names string
 }
 
-// nameFiles gives the record's present process its files, if it is attached.
+// nameFiles gives the record's present process its files, if it has an endpoint or shares one.
 func (j *job) nameFiles(ctx context.Context) (done bool) {
 	switch {
 	case j.shown.isUp() && j.proc != nil:
@@ -128,33 +119,82 @@ func (j *job) nameFiles(ctx context.Context) (done bool) {
 	case j.shown.State == StateShared && j.ns != nil && j.host != nil:
 		return j.mountNames(ctx, j.ns, j.host.Addr)
 	}
+	j.noteFiles(nil, ResolvConf{})
+	j.named = named{}
 	return true
 }
 
 // mountNames gives the process, whose endpoint is up, its files. It returns false where that
 // has to wait until the runtime has changed the process's root: then the hold must keep it.
 func (j *job) mountNames(ctx context.Context, proc Process, addr netip.Addr) (done bool) {
-	if j.cfg.NameFiles == nil || j.isAttachment() || j.wish == nil || j.wish.OwnDNS {
+	if j.cfg.NameFiles == nil || j.isAttachment() || j.wish == nil {
 		return true
 	}
-	n := named{proc.PID(), proc.ID(), addr}
-	if j.named == n {
+	if j.wish.OwnDNS {
+		if j.named.pid != proc.PID() { // else the label came after the files
+			j.noteFiles(nil, ResolvConf{State: ResolvConfOwn, Reason: "it has the label " + labels.DNS + "=false"})
+		}
 		return true
 	}
-	done, err := j.cfg.NameFiles.Mount(ctx, Named{
-		PID: n.pid, Exited: proc.Exited, Network: j.wish.Network, Addr: addr, Names: j.ownNames(), choice: j.choice,
-	})
-	// A client that waits does so in the middle of the task's creation. Without one, the event of
-	// that, or the hold, says that the runtime is done with the root.
-	client, _ := j.waiting(j.subject)
-	if !done && proc.Parked() && (client.pid == n.pid || j.hint.pid != n.pid) {
-		return false
+	n := Named{Network: j.wish.Network, Addr: addr, Names: j.ownNames(), choice: j.choice}
+	if j.choice.networkOf != "" {
+		if files := j.sharedFiles(); files != nil {
+			return j.mount(ctx, proc, files.Named)
+		}
+		n.ClientResolvConf, n.ClientHosts = false, false // they are the other container's choice
+	}
+	if lease, ok := j.cfg.Leases.Lookup(j.owner); ok && lease.Network != "" {
+		n.Network = lease.Network // a changed label counts from the next task on
+	}
+	for _, network := range j.choice.cniNetworks {
+		n.ClientPeers = true
+		n.ForeignPeers = n.ForeignPeers || !j.byCNI() || network != j.asked.Network
+	}
+	return j.mount(ctx, proc, n)
+}
+
+// mount is mountNames for files that are decided.
+func (j *job) mount(ctx context.Context, proc Process, n Named) (done bool) {
+	now := named{proc.PID(), proc.ID(), n.Addr, strings.Join(n.Names, " ")}
+	if j.named == now && !j.hint.repair {
+		return true
+	}
+	files := &mountedFiles{n, now.ns}
+	n.PID, n.Exited = now.pid, proc.Exited
+	conf, err := j.cfg.NameFiles.Mount(ctx, n)
+	if conf.State == "" && err != nil {
+		// A client that waits does so in the middle of the task's creation. Without one, the event of
+		// that, or the hold, says that the runtime is done with the root.
+		if client, _ := j.waiting(j.subject); proc.Parked() && (client.pid == now.pid || j.hint.pid != now.pid) {
+			return false
+		}
+		conf = ResolvConf{State: ResolvConfFailed, Reason: err.Error()}
 	}
 	if !errors.Is(err, context.DeadlineExceeded) {
-		j.named = n // a machine that was too busy is asked again with the next pass
+		j.named = now // a machine that was too busy is asked again with the next pass
 	}
-	if err != nil && !proc.Exited() {
-		j.log.Warn("container keeps its own resolv.conf and hosts", "container", j.Key, "err", err)
+	if proc.Exited() {
+		return true
+	}
+	j.noteFiles(files, conf)
+	switch {
+	case conf.State == ResolvConfFailed:
+		j.log.Warn("container keeps its own resolv.conf and hosts", "container", j.Key, "err", conf.Reason)
+	case err != nil:
+		j.log.Warn("container keeps its own hosts", "container", j.Key, "err", err)
 	}
 	return true
+}
+
+// noteFiles publishes the state of the record's files, and queues the containers that share them.
+func (j *job) noteFiles(files *mountedFiles, conf ResolvConf) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.files, j.resolvConf = files, conf
+	if j.shown.State != "" {
+		j.shown.ResolvConf = conf
+	}
+	if files != nil && (j.choice.ClientResolvConf || j.choice.ClientHosts) && j.choice.networkOf == "" {
+		j.addEach(func(c *container) bool { return c.networkOf == j.ID && c.Namespace == j.Namespace })
+	}
 }

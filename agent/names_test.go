@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
@@ -17,32 +19,34 @@ import (
 
 func TestChosen(t *testing.T) {
 	t.Parallel()
-	const own = "/var/lib/nerdctl/1935db59/"
+	type m = map[string]string
+	const conf, hosts = "/var/lib/nerdctl/1935db59/containers/default/web/resolv.conf", "/var/lib/nerdctl/1935db59/etchosts/default/web/hosts"
+	ofDB := func(path string) string { return strings.Replace(path, "/web/", "/db/", 1) }
 	for _, tc := range []struct {
-		name       string
-		dns        string // nerdctl's label
-		resolvConf string
-		hosts      string
-		userRoot   bool
-		want       choice
+		name string
+		in   events.Container
+		want choice
 	}{
 		{name: "ctr"},
-		{name: "--rootfs", userRoot: true, want: choice{UserRoot: true}},
-		{name: "nerdctl", dns: `{"DNSServers":null,"DNSResolvConfOptions":null,"DNSSearchDomains":null}`,
-			resolvConf: own + "containers/default/web/resolv.conf", hosts: own + "etchosts/default/web/hosts",
-			want: choice{ClientResolvConf: true, ClientHosts: true}},
-		{name: "nerdctl --dns", dns: `{"DNSServers":["1.1.1.1"]}`, resolvConf: own + "containers/default/web/resolv.conf", want: choice{OwnResolver: true}},
-		{name: "nerdctl --dns-search", dns: `{"DNSSearchDomains":["lan"]}`, want: choice{OwnResolver: true}},
-		{name: "nerdctl 1", resolvConf: own + "containers/default/web/resolv.conf"},
-		{name: "nerdctl -v", dns: `{}`, resolvConf: "/home/me/resolv.conf", hosts: "/home/me/hosts"},
-		{name: "another container's", dns: `{}`, resolvConf: own + "containers/default/db/resolv.conf"},
+		{"--rootfs", events.Container{UserRoot: true}, choice{UserRoot: true}},
+		{"nerdctl", events.Container{ResolvConf: conf, Hosts: hosts, Labels: m{nerdctlDNS: `{"DNSServers":null}`, nerdctlNetworks: `["none"]`}},
+			choice{ClientResolvConf: true, ClientHosts: true}},
+		{"--dns", events.Container{ResolvConf: conf, Labels: m{nerdctlDNS: `{"DNSServers":["192.0.2.9"]}`}}, choice{OwnResolver: true, ClientResolvConf: true}},
+		{"--dns-search, --dns-option", events.Container{ResolvConf: conf, Labels: m{nerdctlDNS: `{"DNSSearchDomains":["lan","."],"DNSResolvConfOptions":["ndots:2 rotate"]}`}},
+			choice{ClientResolvConf: true, Search: []string{"lan"}, NoHostSearch: true, Options: []string{"ndots:2", "rotate"}}},
+		{"--add-host", events.Container{Hosts: hosts, Labels: m{nerdctlExtraHosts: `["a:2001:db8::1","b:x"]`}},
+			choice{ClientHosts: true, ExtraHosts: []HostEntry{{netip.MustParseAddr("2001:db8::1"), "a"}}}},
+		{"nerdctl before 2.0.4", events.Container{ResolvConf: conf}, choice{ClientResolvConf: true, UnrecordedDNS: true}},
+		{"-v", events.Container{ResolvConf: "/home/me/resolv.conf", Hosts: "/home/me/hosts", Labels: m{nerdctlDNS: `{}`}}, choice{}},
+		{"-v of another container's file", events.Container{ResolvConf: ofDB(conf), Labels: m{nerdctlDNS: `{}`}}, choice{}},
+		{"--network container:db", events.Container{ResolvConf: ofDB(conf), Hosts: ofDB(hosts), NetNS: events.NetNSPath, Labels: m{nerdctlDNS: `{}`, nerdctlNetworks: `["container:db"]`}},
+			choice{ClientResolvConf: true, ClientHosts: true, networkOf: "db"}},
+		{"two networks", events.Container{Labels: m{nerdctlNetworks: `["stellar","bridge"]`}}, choice{cniNetworks: []string{"stellar", "bridge"}}},
+		{"the image's labels", events.Container{HasImage: true, Labels: m{nerdctlDNS: `{"DNSServers":["192.0.2.9"]}`, nerdctlExtraHosts: `["a:192.0.2.9"]`}}, choice{}},
 	} {
-		c := events.Container{Key: key("web"), UserRoot: tc.userRoot, ResolvConf: tc.resolvConf, Hosts: tc.hosts, Labels: map[string]string{}}
-		if tc.dns != "" {
-			c.Labels[nerdctlDNS] = tc.dns
-		}
-		if got := chosen(&c, labels.Trust{}); got != tc.want {
-			t.Errorf("%s: %+v, want %+v", tc.name, got, tc.want)
+		tc.in.Key = key("web")
+		if d := cmp.Diff(tc.want, chosen(&tc.in), cmp.AllowUnexported(choice{}), cmpopts.EquateComparable(netip.Addr{})); d != "" {
+			t.Errorf("%s (-want +got):\n%s", tc.name, d)
 		}
 	}
 }
@@ -76,14 +80,17 @@ type fakeFiles struct {
 	fail    error
 }
 
-func (f *fakeFiles) Mount(_ context.Context, n Named) (bool, error) {
+func (f *fakeFiles) Mount(_ context.Context, n Named) (ResolvConf, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.outside[n.PID] {
-		return false, errors.New("not yet")
+		return ResolvConf{}, errors.New("not yet")
 	}
 	f.mounted, f.names = append(f.mounted, n.PID), n.Names
-	return true, f.fail
+	if f.fail != nil {
+		return ResolvConf{State: ResolvConfFailed, Reason: f.fail.Error()}, f.fail
+	}
+	return ResolvConf{State: ResolvConfStellar}, nil
 }
 
 func (f *fakeFiles) has(pid int) bool {
@@ -132,6 +139,12 @@ func TestNameFiles(t *testing.T) {
 		b.wait(time.Minute)
 		if b.want(y, StateAttached); !h.released(y.Key) {
 			t.Error("a container without its files was not let go")
+		}
+		for _, e := range b.a.Endpoints() {
+			want := map[string]ResolvConfState{"plain": ResolvConfStellar, "waits": ResolvConfStellar, "own": ResolvConfOwn, "fails": ResolvConfFailed}[e.Key.ID]
+			if e.ResolvConf.State != want {
+				t.Errorf("%s: resolv.conf is %+v, want %s", e.Key, e.ResolvConf, want)
+			}
 		}
 	})
 }

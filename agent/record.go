@@ -80,6 +80,7 @@ type container struct {
 	changed   chan struct{} // closed when a pass ends; nil: nobody waits
 	created   time.Time
 	labels    map[string]string
+	networkOf string // choice.networkOf, for other containers' passes
 	name      string // what nerdctl calls the container
 	taskPID   int
 	judged    *judged       // nil: not looked at yet
@@ -109,6 +110,10 @@ type record struct {
 	warning   string  // shown as the reason of an endpoint that is up
 	named     named   // the process that has its resolv.conf and hosts
 	published published
+
+	// The agent's lock guards files, which other containers' passes read.
+	files      *mountedFiles // what named was given; nil: nothing
+	resolvConf ResolvConf
 
 	guestOf ipam.Owner // owner of the other endpoint in the task's namespace
 	heals   bool       // rejected for want of an address that may become free
@@ -200,7 +205,7 @@ func (c *container) endPass(pass uint64) {
 func (j *job) remember(c *events.Container) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.created = c.Created
+	j.created, j.networkOf = c.Created, j.choice.networkOf
 	j.labels = maps.Clone(c.Labels)
 	j.name = labels.Name(c, labels.Trust{Prior: j.verdict.prior})
 	j.taskPID = livePID(c.Task)

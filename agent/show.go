@@ -48,7 +48,7 @@ func (s *stopwatch) total() time.Duration { return s.now().Sub(s.zero) }
 func (j *job) describe() Endpoint {
 	e := Endpoint{
 		Key: j.Key, Owner: j.owner, Created: j.created, PID: j.taskPID, Grade: j.grade, Phases: j.phases, Reason: j.warning,
-		Name: j.name, Ports: j.published.ports,
+		Name: j.name, Ports: j.published.ports, ResolvConf: j.resolvConf,
 	}
 	if j.published.refused != nil {
 		e.Reason = cmp.Or(e.Reason, j.published.refused.Reason)

@@ -143,6 +143,10 @@ type EndpointDetail struct {
 	Warnings     []string     `json:"warnings,omitempty"`
 	// Phases says how long each phase of the last attach took, in order.
 	Phases []Phase `json:"phases,omitempty"`
+	// ResolvConf says whose /etc/resolv.conf it has: "stellar", "own" (by its user's choice) or
+	// "failed". ResolvConfReason says why that is not Stellar's.
+	ResolvConf       string `json:"resolvConf,omitempty"`
+	ResolvConfReason string `json:"resolvConfReason,omitempty"`
 }
 
 // Phase is one step of an attach.

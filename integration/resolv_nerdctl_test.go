@@ -30,7 +30,7 @@ func TestResolvNerdctl(t *testing.T) {
 		{"dns", append(label, "--dns", "192.0.2.9"), []string{theirs, " dns "}, gateway},
 		{"volume", append(label, "-v", own+":/etc/resolv.conf"), []string{"nameserver 192.0.2.77\n", " volume "}, gateway},
 		{"off", append(label, "-l", "stellar.io/dns=false"), nil, "tellar"},
-		{"cni", []string{"--net", "stellar"}, []string{gateway, " cni"}, "# stellar"},
+		{"cni", []string{"--net", "stellar"}, []string{gateway, " cni ", "# stellar"}, "<nerdctl>"},
 	} {
 		out, err := b.do(append(append([]string{"run", "--rm", "--pull=never", "--name", tc.name}, tc.flags...),
 			"docker.io/stellar/busybox:test", "cat", "/etc/resolv.conf", "/etc/hosts")...)

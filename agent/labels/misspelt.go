@@ -22,6 +22,9 @@ func Misspelt(c *events.Container, t Trust) *RejectError {
 		return nil
 	}
 	settings.dropImage()
+	if strings.HasPrefix(c.Labels[nerdctlNetworks], `["container:`) {
+		delete(settings, DNS) // it gets the files of the container whose network it joins
+	}
 	typed := slices.Sorted(maps.Keys(settings))
 	for _, key := range typed {
 		if !slices.Contains(keys, key) {

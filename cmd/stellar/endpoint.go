@@ -199,6 +199,11 @@ func endpointFields(d api.EndpointDetail) []field {
 		{"Hostname", d.Hostname}, {"Ports", portsCell(d.Ports)}, {"Node", d.Node}, {"Ready", d.Ready}, {"Strict", yesNo(d.Strict)}, {"Source", d.Source},
 		{"Created", timeCell(d.Created)}, {"PID", number(uint64(d.PID))}, {"Network namespace", number(d.NetNS)},
 	}
+	if d.ResolvConfReason != "" {
+		fields = append(fields, field{"resolv.conf", d.ResolvConf + ": " + d.ResolvConfReason})
+	} else if d.ResolvConf != "" {
+		fields = append(fields, field{"resolv.conf", d.ResolvConf})
+	}
 	for _, p := range d.Phases {
 		fields = append(fields, field{"Phase " + p.Name, p.Duration.String()})
 	}

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -69,7 +70,7 @@ func (b *Backend) names(p *Parts, onlyHere bool) directory {
 			for sub := range s.SubnetsOf(m.ID) {
 				for l := range s.Leases(sub.SubnetKey) {
 					if l.State != ipam.Cooling {
-						d.endpoints = append(d.endpoints, leasePlace(m, l))
+						d.endpoints = append(d.endpoints, leasePlace(m, l, s.LeaseNames(l)))
 					}
 				}
 			}
@@ -93,9 +94,9 @@ func (b *Backend) names(p *Parts, onlyHere bool) directory {
 
 // leasePlace is an endpoint of another node, as the replicated state knows it. Whether
 // it is up, that node says: the state hears of it later.
-func leasePlace(node ipam.Node, l ipam.Lease) place {
+func leasePlace(node ipam.Node, l ipam.Lease, named ipam.LeaseNames) place {
 	ref := api.EndpointRef{Namespace: l.Owner.Namespace, Container: l.Owner.ID, Ifname: l.Owner.Interface}
-	return place{node: node.ID, hostPort: node.Address, ref: ref, address: l.Addr, name: ref.String(), dnsName: names.FullName(l.Hostname, l.Owner.ID, l.Subnet.Network)}
+	return place{node: node.ID, hostPort: node.Address, ref: ref, address: l.Addr, name: ref.String(), dnsName: names.FullName(cmp.Or(named.Primary, l.Hostname), l.Owner.ID, l.Subnet.Network)}
 }
 
 const hintTarget = "name a container, NAMESPACE/ID, a name of `stellar dns ls`, a node or an address: `stellar ps` and `stellar node ls` show them, `stellar ipam show` has other nodes' addresses"

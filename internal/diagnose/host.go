@@ -121,6 +121,9 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 		for _, r := range publish.Ranges(e.Ports) {
 			g.Published = append(g.Published, check.Published{Who: e.Key.String(), Address: e.Address, HostIfname: e.HostIfname, Range: r})
 		}
+		if conf := e.ResolvConf; conf.State == agent.ResolvConfFailed {
+			g.ResolvConfs = append(g.ResolvConfs, check.ResolvConf{Who: e.Key.String(), Name: e.Name, Reason: conf.Reason, Remedy: conf.Remedy})
+		}
 		if e.State == agent.StateAttached && e.PID != 0 {
 			g.Insides = append(g.Insides, check.Inside{
 				Who: e.Key.String(), Ifname: e.Ifname, HostIfname: e.HostIfname, Address: e.Address, MAC: e.MAC, Out: e.DefaultRoute, PID: e.PID, NetNS: e.NetNS,

@@ -124,6 +124,7 @@ func (b *Backend) Endpoint(_ context.Context, ref api.EndpointRef) (api.Endpoint
 	d := api.EndpointDetail{
 		Endpoint: Describe(b.Name, e), Created: e.Created, PID: e.PID, NetNS: e.NetNS, Subnet: p.Subnet, Gateway: p.Gateway,
 		DefaultRoute: e.DefaultRoute, MTU: e.MTU, Hostname: e.Hostname, Strict: e.Strict,
+		ResolvConf: string(e.ResolvConf.State), ResolvConfReason: e.ResolvConf.Reason,
 	}
 	if subnet, gateway, named := p.Placement(e.Address); named {
 		d.Subnet, d.Gateway = subnet, gateway

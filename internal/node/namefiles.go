@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
+	"strings"
 
 	"golang.org/x/sync/errgroup"
 
@@ -58,18 +60,53 @@ func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, resolver resolv
 }
 
 // Mount implements agent.NameFiles.
-func (f nameFiles) Mount(ctx context.Context, n agent.Named) (done bool, err error) {
+func (f nameFiles) Mount(ctx context.Context, n agent.Named) (agent.ResolvConf, error) {
 	c := resolvconf.Container{
-		PID: n.PID, Exited: n.Exited, Addr: n.Addr, Create: !n.UserRoot,
+		PID: n.PID, Exited: n.Exited, Addr: n.Addr, Create: !n.UserRoot, Options: n.Options, ClientPeers: n.ClientPeers,
 		ResolvConf: resolvconf.File{Keep: n.OwnResolver, Cover: n.ClientResolvConf},
-		Hosts:      resolvconf.File{Cover: n.ClientHosts},
+		Hosts:      resolvconf.File{Keep: n.ForeignPeers, Cover: n.ClientHosts},
 	}
 	c.Servers, c.Search = f.resolver(n.Network)
 	if len(c.Search) > 0 && len(n.Names) > 0 {
 		c.Names = append(c.Names, n.Names[0]+"."+c.Search[0])
 	}
 	c.Names = append(c.Names, n.Names...)
-	c.Search = append(c.Search, hostSearch()...)
-	err = f.Mounter.Mount(ctx, c)
-	return !errors.Is(err, resolvconf.ErrNotYet), err
+	c.Search = append(slices.Clone(c.Search), n.Search...)
+	if !n.NoHostSearch {
+		c.HostSearch = hostSearch()
+	}
+	for _, e := range n.ExtraHosts {
+		c.ExtraHosts = append(c.ExtraHosts, resolvconf.HostEntry(e))
+	}
+	if n.UnrecordedDNS {
+		c.ClientDefaults = new(resolvconf.NerdctlDefaults("/"))
+	}
+	outcome, err := f.Mounter.Mount(ctx, c)
+	if errors.Is(err, resolvconf.ErrNotYet) {
+		return agent.ResolvConf{}, err
+	}
+	return describeOutcome(n, outcome, err), err
+}
+
+// describeOutcome says which resolv.conf a container has, and why.
+func describeOutcome(n agent.Named, outcome resolvconf.Outcome, err error) agent.ResolvConf {
+	failed := func(reason, remedy string) agent.ResolvConf {
+		return agent.ResolvConf{State: agent.ResolvConfFailed, Reason: reason, Remedy: remedy}
+	}
+	switch {
+	case outcome == resolvconf.Mounted:
+		return agent.ResolvConf{State: agent.ResolvConfStellar}
+	case outcome == resolvconf.UserChoice && n.OwnResolver:
+		return agent.ResolvConf{State: agent.ResolvConfOwn, Reason: "name servers were chosen with --dns, or with dns in nerdctl.toml"}
+	case outcome == resolvconf.UserChoice:
+		return agent.ResolvConf{State: agent.ResolvConfOwn, Reason: "another file is mounted there"}
+	case outcome == resolvconf.NotRegular:
+		return failed("/etc/resolv.conf is not a regular file, or is too large", "replace it in the image, and create the container again")
+	case outcome == resolvconf.OtherServers:
+		return failed("its name servers are not the host's, and nerdctl before 2.0.4 does not record whether --dns chose them",
+			"create the container again without --dns, or with nerdctl 2.0.4 or later")
+	case errors.Is(err, resolvconf.ErrMissing):
+		return failed("its root has no /etc/resolv.conf to mount over", "touch etc/resolv.conf and etc/hosts in its root directory, and restart it")
+	}
+	return failed(strings.ReplaceAll(err.Error(), "\n", "; "), "")
 }

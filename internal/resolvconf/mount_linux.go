@@ -5,70 +5,76 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
 
+const resolvConfName, hostsName = "resolv.conf", "hosts"
+
 // task is one file to be mounted.
 type task struct {
-	name  string // in /etc
-	text  []byte
-	sheet sheet
-	over  int // O_PATH of what it is to cover; -1: to be made first
+	name    string // in /etc
+	text    []byte // nil: there is nothing to mount
+	sheet   sheet
+	over    int // O_PATH of what it is to cover; -1: to be made first
+	mounted bool
+}
+
+func (t *task) close() {
+	if t.over > 0 {
+		_ = unix.Close(t.over)
+	}
 }
 
 // mount does the work of Mount, and may hang with the container's file system.
-func (m *Mounter) mount(ctx context.Context, c Container) error {
+func (m *Mounter) mount(ctx context.Context, c Container) (Outcome, error) {
 	r, err := openRoot(c.PID)
 	defer r.close()
 	if c.Exited != nil && c.Exited() {
-		return errors.New("the process has ended")
+		return Failed, errors.New("the process has ended")
 	}
 	if err != nil {
-		return err
+		return Failed, err
 	}
-	var tasks []task
-	defer func() {
-		for _, t := range tasks {
-			if t.over > 0 {
-				unix.Close(t.over)
-			}
-		}
-	}()
-	for _, f := range []struct {
-		name string
-		how  File
-		text func(old []byte) []byte
-	}{
-		{"resolv.conf", c.ResolvConf, func([]byte) []byte { return conf(c.Servers, c.Search) }},
-		{"hosts", c.Hosts, func(old []byte) []byte { return hosts(old, c.Addr, c.Names) }},
-	} {
-		if f.how.Keep {
-			continue
-		}
-		t, needed, err := r.plan(f.name, f.how.Cover, f.text)
-		if err != nil {
-			return err
-		}
-		if needed {
-			tasks = append(tasks, t)
-		}
+	conf, hosts := &task{name: resolvConfName}, &task{name: hostsName}
+	defer conf.close()
+	defer hosts.close()
+	outcome, err := r.planResolvConf(conf, c)
+	if err != nil {
+		return Failed, err
 	}
-	if len(tasks) == 0 {
-		return nil
+	c.Hosts.Keep = c.Hosts.Keep || c.ClientPeers && outcome != Mounted
+	err = r.planHosts(hosts, c)
+	if conf.text != nil || hosts.text != nil {
+		err = errors.Join(err, m.attach(ctx, r, conf, hosts, c.Create))
 	}
+	if conf.text != nil && !conf.mounted {
+		outcome = Failed
+	}
+	return outcome, err
+}
+
+// attach mounts the files. The kernel lets only a thread among the process's mounts do it.
+func (m *Mounter) attach(ctx context.Context, r root, conf, hosts *task, create bool) error {
 	b, err := m.blank(ctx)
 	if err != nil {
 		return err
 	}
 	defer b.close()
-	for i := range tasks {
-		tasks[i].sheet = b.resolvConf
-		if tasks[i].name == "hosts" {
-			tasks[i].sheet = b.hosts
+	conf.sheet, hosts.sheet = b.resolvConf, b.hosts
+	return among(r.mounts, func() (all error) {
+		for _, t := range []*task{conf, hosts} {
+			if t.text == nil {
+				continue
+			}
+			err := r.attachOne(t, create)
+			if t.mounted = err == nil; err != nil {
+				all = errors.Join(all, fmt.Errorf("/etc/%s: %w", t.name, err))
+			}
 		}
-	}
-	return among(r.mounts, func() error { return r.attach(tasks, c.Create) })
+		return all
+	})
 }
 
 func (m *Mounter) blank(ctx context.Context) (blank, error) {
@@ -83,35 +89,83 @@ func (m *Mounter) blank(ctx context.Context) (blank, error) {
 	}
 }
 
-// plan finds out whether a file is to be mounted. One of ours that is there already is
-// brought up to date.
-func (r root) plan(name string, cover bool, text func(old []byte) []byte) (t task, needed bool, err error) {
-	f, err := r.find("etc/" + name)
+// planResolvConf fills in t if resolv.conf is to be mounted, and returns the outcome if that
+// succeeds. A file of ours stays as it is: the container may have changed it.
+func (r root) planResolvConf(t *task, c Container) (Outcome, error) {
+	if c.ResolvConf.Keep {
+		return UserChoice, nil
+	}
+	f, err := r.find("etc/" + t.name)
 	defer f.close()
-	if err != nil {
-		return t, false, err
-	}
-	t = task{name: name, text: text(f.text)}
 	switch {
+	case err != nil:
+		return Failed, err
 	case !f.there:
-	case !f.regular || len(f.text) > maxHosts:
-		return t, false, nil
 	case f.mounted && ours(f):
-		if name != "hosts" { // the container may have changed it
-			return t, false, nil
+		return Mounted, nil
+	case f.mounted && !c.ResolvConf.Cover:
+		return UserChoice, nil
+	case !f.regular || len(f.text) > maxHosts:
+		return NotRegular, nil
+	case f.mounted && c.ClientDefaults != nil:
+		if !c.mergeChoices(f.text) {
+			return OtherServers, nil
 		}
-		return t, false, rewrite(f, t.text)
-	case f.mounted && !cover, bytes.Equal(f.text, t.text):
-		return t, false, nil
 	}
-	t.over, err = walk(r.dir, "etc/"+name, unix.O_NOFOLLOW)
-	if errors.Is(err, unix.ENOENT) {
-		return t, true, nil
+	return Mounted, r.cover(t, f, conf(c.Servers, slices.Concat(c.Search, c.HostSearch), c.Options))
+}
+
+// planHosts fills in t if hosts is to be mounted. A file of ours is brought up to date.
+func (r root) planHosts(t *task, c Container) error {
+	if c.Hosts.Keep && !c.Hosts.Cover {
+		return nil
 	}
+	f, err := r.find("etc/" + t.name)
+	defer f.close()
+	if err != nil || f.there && (!f.regular || len(f.text) > maxHosts) {
+		return err
+	}
+	switch own := f.mounted && ours(f); {
+	case c.Hosts.Keep && own:
+		return r.unmount(t.name)
+	case own:
+		return rewrite(f, hosts(f.text, c))
+	case c.Hosts.Keep, f.mounted && !c.Hosts.Cover:
+		return nil
+	}
+	return r.cover(t, f, hosts(f.text, c))
+}
+
+// cover plans to mount text over f, unless f has that text.
+func (r root) cover(t *task, f found, text []byte) (err error) {
+	if bytes.Equal(f.text, text) {
+		return nil
+	}
+	t.over, err = walk(r.dir, "etc/"+t.name, unix.O_NOFOLLOW)
+	if err != nil && !errors.Is(err, unix.ENOENT) {
+		return fmt.Errorf("open /etc/%s: %w", t.name, err)
+	}
+	t.text = text
+	return nil
+}
+
+// unmount removes the top mount from a file of /etc.
+func (r root) unmount(name string) error {
+	etc, err := walk(r.dir, "etc", unix.O_DIRECTORY)
 	if err != nil {
-		return t, false, fmt.Errorf("open /etc/%s: %w", name, err)
+		return fmt.Errorf("open /etc: %w", err)
 	}
-	return t, true, nil
+	defer func() { _ = unix.Close(etc) }()
+	return among(r.mounts, func() error {
+		err := unix.Fchdir(etc)
+		if err == nil {
+			err = unix.Unmount(name, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+		}
+		if err != nil {
+			return fmt.Errorf("unmount /etc/%s: %w", name, err)
+		}
+		return nil
+	})
 }
 
 // ours reports whether a mounted file is one that Mount has mounted.
@@ -137,17 +191,6 @@ func write(fd int, text []byte) error {
 		return fmt.Errorf("write: %w", err)
 	}
 	return unix.Ftruncate(fd, int64(len(text)))
-}
-
-// attach mounts the files. The kernel lets only a thread among the process's mounts do it.
-func (r root) attach(tasks []task, create bool) error {
-	var errs []error
-	for i := range tasks {
-		if err := r.attachOne(&tasks[i], create); err != nil {
-			errs = append(errs, fmt.Errorf("/etc/%s: %w", tasks[i].name, err))
-		}
-	}
-	return errors.Join(errs...)
 }
 
 func (r root) attachOne(t *task, create bool) (err error) {

@@ -1,6 +1,7 @@
 package resolvconf
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"os"
@@ -21,9 +22,10 @@ func wanted(pid int) Container {
 }
 
 const (
-	wantConf  = head + "nameserver 172.16.0.1\nsearch default.stellar.internal lan\noptions ndots:1\n"
-	wantLine  = "172.16.0.7 web.default.stellar.internal web # stellar\n"
-	wantHosts = localhost + wantLine
+	wantConf    = head + "nameserver 172.16.0.1\nsearch default.stellar.internal lan\noptions ndots:1\n"
+	wantLine    = "172.16.0.7 web.default.stellar.internal web # stellar\n"
+	wantHosts   = localhost + wantLine
+	clientHosts = "# <nerdctl>\n127.0.0.1 localhost\n172.16.0.7 web web.stellar\n172.16.0.8 db db.stellar\n# </nerdctl>\n"
 )
 
 // TestMount: whatever the root has at the two places, the process finds ours there, and the
@@ -31,16 +33,20 @@ const (
 func TestMount(t *testing.T) {
 	t.Parallel()
 	type m = map[string]string
+	oldClient := func(c *Container) {
+		c.ResolvConf.Cover, c.ClientDefaults = true, &Settings{Servers: []netip.Addr{netip.MustParseAddr("192.0.2.53")}, Search: []string{"lan"}}
+	}
 	for _, tc := range []struct {
-		name              string
-		root              m
-		env               []string
-		users             bool
-		how               func(*Container)
-		conf, hosts       string // "": ours
-		changes           bool   // the root may change
-		missing           bool   // ErrMissing
-		keptConf, noFiles bool
+		name        string
+		root        m
+		env         []string
+		users       bool
+		how         func(*Container)
+		conf, hosts string // "": ours
+		changes     bool   // the root may change
+		missing     bool   // ErrMissing
+		noFiles     bool
+		outcome     Outcome // zero: Mounted
 	}{
 		{name: "files of the image", root: m{"etc/resolv.conf": "nameserver 192.0.2.1\n", "etc/hosts": "127.0.0.1 localhost\n"}, hosts: "127.0.0.1 localhost\n" + wantLine},
 		{name: "read-only", root: m{"etc/resolv.conf": "", "etc/hosts": ""}, env: []string{"READONLY=1"}},
@@ -52,10 +58,19 @@ func TestMount(t *testing.T) {
 		{name: "missing in a user's folder", root: m{"etc/passwd": ""}, missing: true, noFiles: true},
 		{name: "missing", root: m{"etc/passwd": ""}, how: func(c *Container) { c.Create = true }, changes: true},
 		{name: "missing with /etc, read-only", root: m{"bin/x": ""}, env: []string{"READONLY=1"}, how: func(c *Container) { c.Create = true }, changes: true},
-		{name: "the user's mount", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "nameserver 192.0.2.9\n"}, env: []string{"MOUNTED=/etc/resolv.conf"}, conf: "nameserver 192.0.2.9\n"},
+		{name: "the user's mount", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "nameserver 192.0.2.9\n"}, env: []string{"MOUNTED=/etc/resolv.conf"}, conf: "nameserver 192.0.2.9\n", outcome: UserChoice},
 		{name: "the client's mount", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "192.0.2.9 extra\n"}, env: []string{"MOUNTED=/etc/hosts"}, how: func(c *Container) { c.Hosts.Cover = true }, hosts: "192.0.2.9 extra\n" + wantHosts},
-		{name: "kept", root: m{"etc/resolv.conf": "mine", "etc/hosts": ""}, how: func(c *Container) { c.ResolvConf.Keep = true }, conf: "mine"},
-		{name: "directories", root: m{"etc/resolv.conf/": "", "etc/hosts/": ""}, noFiles: true},
+		{name: "kept", root: m{"etc/resolv.conf": "mine", "etc/hosts": ""}, how: func(c *Container) { c.ResolvConf.Keep = true }, conf: "mine", outcome: UserChoice},
+		{name: "the client's peers", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": clientHosts}, env: []string{"MOUNTED=/etc/hosts"},
+			how: func(c *Container) { c.Hosts.Cover, c.ClientPeers = true, true }, hosts: "127.0.0.1 localhost\n" + wantLine},
+		{name: "the client's peers without our DNS", root: m{"etc/resolv.conf": "mine", "etc/hosts": "", "theirs": clientHosts}, env: []string{"MOUNTED=/etc/hosts"},
+			how: func(c *Container) { c.Hosts.Cover, c.ClientPeers, c.ResolvConf.Keep = true, true, true }, conf: "mine", hosts: clientHosts, outcome: UserChoice},
+		{name: "an old client's defaults", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "nameserver 192.0.2.53\nsearch lan\n"}, env: []string{"MOUNTED=/etc/resolv.conf"}, how: oldClient},
+		{name: "an old client's --dns", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "nameserver 192.0.2.9\n"}, env: []string{"MOUNTED=/etc/resolv.conf"}, how: oldClient,
+			conf: "nameserver 192.0.2.9\n", outcome: OtherServers},
+		{name: "an old client's --dns-search", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "nameserver 192.0.2.53\nsearch corp\noptions rotate\n"}, env: []string{"MOUNTED=/etc/resolv.conf"}, how: oldClient,
+			conf: head + "nameserver 172.16.0.1\nsearch default.stellar.internal lan corp\noptions ndots:1 rotate\n"},
+		{name: "directories", root: m{"etc/resolv.conf/": "", "etc/hosts/": ""}, noFiles: true, outcome: NotRegular},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -66,13 +81,17 @@ func TestMount(t *testing.T) {
 			if tc.how != nil {
 				tc.how(&c)
 			}
-			if err := mounter().Mount(t.Context(), c); !errors.Is(err, ErrNotYet) {
+			if _, err := mounter().Mount(t.Context(), c); !errors.Is(err, ErrNotYet) {
 				t.Fatalf("before its root is changed: %v", err)
 			}
 			p.enter()
 			for range 2 { // the second time nothing changes
-				if err := mounter().Mount(t.Context(), c); errors.Is(err, ErrMissing) != tc.missing || err != nil && !tc.missing {
+				outcome, err := mounter().Mount(t.Context(), c)
+				if errors.Is(err, ErrMissing) != tc.missing || err != nil && !tc.missing {
 					t.Fatal(err)
+				}
+				if want := cmp.Or(tc.outcome, Mounted); tc.missing && outcome != Failed || !tc.missing && outcome != want {
+					t.Errorf("outcome %d", outcome)
 				}
 				if tc.noFiles {
 					continue
@@ -103,11 +122,11 @@ func TestMountFollowsAddress(t *testing.T) {
 	p := start(t, folder(t, map[string]string{"etc/hosts": "192.0.2.1 other\n", "etc/resolv.conf": ""}), false)
 	p.enter()
 	c := wanted(p.pid)
-	if err := mounter().Mount(t.Context(), c); err != nil {
+	if _, err := mounter().Mount(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
 	c.Addr = netip.MustParseAddr("172.16.0.99")
-	if err := mounter().Mount(t.Context(), c); err != nil {
+	if _, err := mounter().Mount(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
 	if got := p.ask("/etc/hosts"); strings.Contains(got, "172.16.0.7 ") || !strings.Contains(got, "172.16.0.99 web") || !strings.HasPrefix(got, "192.0.2.1 other\n") {
@@ -115,10 +134,27 @@ func TestMountFollowsAddress(t *testing.T) {
 	}
 }
 
+// TestMountUncoversHosts: earlier versions mounted a copy over a file that has to stay live.
+func TestMountUncoversHosts(t *testing.T) {
+	t.Parallel()
+	p := start(t, folder(t, map[string]string{"etc/hosts": "", "etc/resolv.conf": "", "theirs": clientHosts}), false, "MOUNTED=/etc/hosts")
+	p.enter()
+	c := wanted(p.pid)
+	for _, keep := range []bool{false, true, true} {
+		c.Hosts = File{Cover: true, Keep: keep}
+		if _, err := mounter().Mount(t.Context(), c); err != nil {
+			t.Fatal(err)
+		}
+		if got := p.ask("/etc/hosts"); (got == clientHosts) != keep {
+			t.Errorf("keep %t: hosts is %q", keep, got)
+		}
+	}
+}
+
 // TestMountRefusesHost: a process with the host's mounts is no container.
 func TestMountRefusesHost(t *testing.T) {
 	t.Parallel()
-	if err := mounter().Mount(t.Context(), wanted(os.Getpid())); err == nil || errors.Is(err, ErrNotYet) {
+	if _, err := mounter().Mount(t.Context(), wanted(os.Getpid())); err == nil || errors.Is(err, ErrNotYet) {
 		t.Errorf("mounted for the host: %v", err)
 	}
 }
@@ -131,7 +167,7 @@ func BenchmarkMount(b *testing.B) {
 		p := start(b, dir, false)
 		p.enter()
 		b.StartTimer()
-		if err := mounter().Mount(b.Context(), wanted(p.pid)); err != nil {
+		if _, err := mounter().Mount(b.Context(), wanted(p.pid)); err != nil {
 			b.Fatal(err)
 		}
 		b.StopTimer()

@@ -18,6 +18,7 @@ type Settings struct {
 	Servers []netip.Addr // all valid nameserver addresses, in order
 	Search  []string     // the search list: the last search or domain line
 	Domains []string     // the domains of all search and domain lines
+	Options []string     // the words of all options lines
 }
 
 // Read parses the resolv.conf at path. It ignores a byte-order mark, comments and invalid lines.
@@ -31,6 +32,14 @@ func Read(path string) (Settings, error) {
 	if err != nil {
 		return Settings{}, err
 	}
+	f, err := parse(text)
+	if err != nil {
+		return Settings{}, fmt.Errorf("parse %s: %w", path, err)
+	}
+	return f, nil
+}
+
+func parse(text []byte) (Settings, error) {
 	var f Settings
 	// Given a whole file, the library stops silently at a line over 64 KiB, and lets a search
 	// line without domains clear the list. It also reads a trailing comment as domains.
@@ -40,7 +49,10 @@ func Read(path string) (Settings, error) {
 		}
 		config, err := dns.ClientConfigFromReader(strings.NewReader(line))
 		if err != nil {
-			return Settings{}, fmt.Errorf("parse %s: %w", path, err)
+			return Settings{}, err
+		}
+		if fields := strings.Fields(line); len(fields) > 1 && fields[0] == "options" {
+			f.Options = append(f.Options, fields[1:]...)
 		}
 		for _, server := range config.Servers {
 			if addr, err := netip.ParseAddr(server); err == nil {

@@ -41,7 +41,7 @@ func TestRead(t *testing.T) {
 		if err := os.WriteFile(path, []byte(tc.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if f, err := Read(path); err != nil || fmt.Sprint(f) != tc.want {
+		if f, err := Read(path); err != nil || fmt.Sprintf("{%v %v %v}", f.Servers, f.Search, f.Domains) != tc.want {
 			t.Errorf("%s: got %v, %v; want %s", tc.name, f, err, tc.want)
 		}
 	}

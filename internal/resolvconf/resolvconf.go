@@ -11,6 +11,7 @@
 //     part is not followed: the mount covers a link itself, dangling or not.
 //   - A file that somebody has mounted there is a user's choice and stays, except where the
 //     caller knows better (File.Cover).
+//   - A mounted hosts file never has other containers, whose addresses change.
 //   - A file that does not exist cannot be mounted over. Where the root is containerd's, an empty
 //     one is made in it, as runtimes do for every mount. In a user's folder nothing is made:
 //     ErrMissing.
@@ -37,12 +38,21 @@ type Container struct {
 	PID int
 	// Exited reports that the process has ended: then its pid may be another's. nil: it has not.
 	Exited func() bool
-	// Servers and Search make its resolv.conf.
-	Servers []netip.Addr
-	Search  []string
+	// Servers, Search, HostSearch and Options make its resolv.conf.
+	Servers            []netip.Addr
+	Search, HostSearch []string
+	Options            []string
+	// ClientDefaults is what its client writes to resolv.conf unless the user chooses otherwise.
+	// It is set for a client that does not record such choices: Mount then reads them from the file.
+	ClientDefaults *Settings
 	// Addr and Names make its line of hosts, the full name first.
 	Addr  netip.Addr
 	Names []string
+	// ExtraHosts are the entries of --add-host.
+	ExtraHosts []HostEntry
+	// ClientPeers: its client keeps the peers in hosts current. That file stays unless the
+	// container gets our resolv.conf.
+	ClientPeers bool
 	// ResolvConf and Hosts say how to treat what is there.
 	ResolvConf, Hosts File
 	// Create: a file that does not exist is made, for the root is no user's folder.
@@ -51,11 +61,29 @@ type Container struct {
 
 // File is one file's treatment.
 type File struct {
-	// Keep leaves it alone.
+	// Keep leaves it alone. With Cover, a hosts file of ours is unmounted from the client's.
 	Keep bool
 	// Cover: what is mounted there is not the user's choice.
 	Cover bool
 }
+
+// HostEntry is one name of a hosts file.
+type HostEntry struct {
+	Addr netip.Addr
+	Name string
+}
+
+// Outcome says which resolv.conf a container has.
+type Outcome int
+
+// The outcomes of Mount.
+const (
+	Failed       Outcome = iota // not ours; the error says why
+	Mounted                     // ours
+	UserChoice                  // File.Keep, or a mount that is not to be covered
+	NotRegular                  // the path is a directory, a device, or a file that is too large
+	OtherServers                // the client's, whose name servers differ from Container.ClientDefaults
+)
 
 // mountTime bounds one container's mounts: a root on a dead server hangs for ever.
 const mountTime = time.Second
@@ -76,24 +104,30 @@ func New() *Mounter {
 }
 
 // Mount gives the container its files. It is idempotent: what is mounted already stays, and
-// only our line of hosts follows the address. It blocks for a second at most.
-func (m *Mounter) Mount(ctx context.Context, c Container) error {
+// only our line of hosts follows the address and the names. It blocks for a second at most.
+// An error beside an Outcome other than Failed is about hosts.
+func (m *Mounter) Mount(ctx context.Context, c Container) (Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, mountTime)
 	defer cancel()
 	select {
 	case m.busy <- struct{}{}:
 	case <-ctx.Done():
-		return ctx.Err()
+		return Failed, ctx.Err()
 	}
-	done := make(chan error, 1) // nobody may be left to read it
+	type result struct {
+		outcome Outcome
+		err     error
+	}
+	done := make(chan result, 1) // nobody may be left to read it
 	go func() {
 		defer func() { <-m.busy }()
-		done <- m.mount(ctx, c)
+		outcome, err := m.mount(ctx, c)
+		done <- result{outcome, err}
 	}()
 	select {
-	case err := <-done:
-		return err
+	case r := <-done:
+		return r.outcome, r.err
 	case <-ctx.Done():
-		return ctx.Err()
+		return Failed, ctx.Err()
 	}
 }

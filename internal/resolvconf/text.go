@@ -18,15 +18,15 @@ const maxSearch = 255
 // head begins each resolv.conf of ours.
 const head = "# Made by Stellar. With the label stellar.io/dns=false the container keeps its own file.\n"
 
-// conf returns a resolv.conf.
-func conf(servers []netip.Addr, search []string) []byte {
+// conf returns a resolv.conf. It omits a domain or an option that is a duplicate or not one word.
+func conf(servers []netip.Addr, search, options []string) []byte {
 	var b bytes.Buffer
 	b.WriteString(head)
 	for _, s := range servers {
 		fmt.Fprintf(&b, "nameserver %s\n", s)
 	}
 	line := ""
-	for _, domain := range search {
+	for _, domain := range words(search) {
 		if len(line)+1+len(domain) > maxSearch {
 			break
 		}
@@ -35,8 +35,26 @@ func conf(servers []netip.Addr, search []string) []byte {
 	if line != "" {
 		fmt.Fprintf(&b, "search%s\n", line)
 	}
-	b.WriteString("options ndots:1\n")
+	options = words(options)
+	if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
+		options = append([]string{"ndots:1"}, options...)
+	}
+	fmt.Fprintf(&b, "options %s\n", strings.Join(options, " "))
 	return b.Bytes()
+}
+
+// words returns the distinct items of list that are one word of a configuration file.
+func words(list []string) (out []string) {
+	for _, s := range list {
+		if isWord(s) && !slices.Contains(out, s) {
+			out = append(out, s)
+		}
+	}
+	return out
+}
+
+func isWord(s string) bool {
+	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r == '#' || r == ';' })
 }
 
 // mark ends our line of a hosts file.
@@ -47,35 +65,46 @@ const localhost = `127.0.0.1 localhost
 ::1 localhost ip6-localhost ip6-loopback
 `
 
-// hosts returns the hosts file old with our line for the container in the place of an
-// earlier one. Where old says the same already, it is returned as it is: nerdctl writes the
-// names of its CNI networks, and keeps them current.
-func hosts(old []byte, addr netip.Addr, names []string) []byte {
-	if len(names) == 0 || !addr.IsValid() {
+// nerdctl keeps localhost, --add-host and the peers of a container between these lines.
+const clientBegin, clientEnd = "# <nerdctl>", "# </nerdctl>"
+
+// hosts returns the hosts file old with our line for the container in place of an earlier one,
+// and without nerdctl's section: a copy of its peers would go stale, and would hide the replicas
+// on other nodes. It is idempotent.
+func hosts(old []byte, c Container) []byte {
+	if len(c.Names) == 0 || !c.Addr.IsValid() {
 		return old
 	}
 	var b bytes.Buffer
-	var local, there bool
+	var local, clients bool
+	has := map[HostEntry]bool{}
 	for line := range strings.Lines(string(old)) {
-		text, comment, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "#")
-		if "#"+comment == mark {
+		line = strings.TrimSuffix(line, "\n")
+		if line == clientBegin || line == clientEnd {
+			clients = line == clientBegin
 			continue
 		}
+		text, comment, _ := strings.Cut(line, "#")
 		f := strings.Fields(text)
-		if len(f) > 1 {
-			local = local || slices.Contains(f[1:], "localhost")
-			there = there || f[0] == addr.String() && !slices.ContainsFunc(names, func(n string) bool {
-				return !strings.Contains(n, ".") && !slices.Contains(f[1:], n) // the full name is ours alone
-			})
+		isLocal := len(f) > 1 && slices.Contains(f[1:], "localhost")
+		if "#"+comment == mark || clients && !(isLocal && (f[0] == "127.0.0.1" || f[0] == "::1")) {
+			continue
 		}
-		b.WriteString(strings.TrimSuffix(line, "\n") + "\n")
-	}
-	if there {
-		return old
+		if len(f) == 2 {
+			addr, _ := netip.ParseAddr(f[0])
+			has[HostEntry{addr, f[1]}] = true
+		}
+		local = local || isLocal
+		b.WriteString(line + "\n")
 	}
 	if !local {
 		b.WriteString(localhost)
 	}
-	fmt.Fprintf(&b, "%s %s %s\n", addr, strings.Join(names, " "), mark)
+	for _, e := range c.ExtraHosts {
+		if !has[e] && isWord(e.Name) {
+			fmt.Fprintf(&b, "%s %s\n", e.Addr, e.Name)
+		}
+	}
+	fmt.Fprintf(&b, "%s %s %s\n", c.Addr, strings.Join(c.Names, " "), mark)
 	return b.Bytes()
 }

@@ -69,7 +69,7 @@ func FromDetail(d api.EndpointDetail) *stellarv1.EndpointDetail {
 		Endpoint: FromEndpoint(d.Endpoint), Created: stamp(d.Created), Pid: uint32(d.PID), Netns: d.NetNS,
 		Subnet: prefixText(d.Subnet), Gateway: addrText(d.Gateway), DefaultRoute: d.DefaultRoute, Mtu: int32(d.MTU),
 		Hostname: text(d.Hostname), Static: d.Static, Strict: d.Strict, Provisional: d.Provisional,
-		LeaseState: d.LeaseState, Warnings: Each(d.Warnings, text),
+		LeaseState: d.LeaseState, Warnings: Each(d.Warnings, text), ResolvConf: text(d.ResolvConf), ResolvConfReason: text(d.ResolvConfReason),
 		Phases: Each(d.Phases, func(p api.Phase) *stellarv1.Phase {
 			return &stellarv1.Phase{Name: p.Name, Duration: durationpb.New(p.Duration)}
 		}),
@@ -82,7 +82,7 @@ func ToDetail(m *stellarv1.EndpointDetail) api.EndpointDetail {
 		Endpoint: ToEndpoint(m.GetEndpoint()), Created: moment(m.GetCreated()), PID: int(m.GetPid()), NetNS: m.GetNetns(),
 		Subnet: prefix(m.GetSubnet()), Gateway: addr(m.GetGateway()), DefaultRoute: m.GetDefaultRoute(), MTU: int(m.GetMtu()),
 		Hostname: m.GetHostname(), Static: m.GetStatic(), Strict: m.GetStrict(), Provisional: m.GetProvisional(),
-		LeaseState: m.GetLeaseState(), Warnings: m.GetWarnings(),
+		LeaseState: m.GetLeaseState(), Warnings: m.GetWarnings(), ResolvConf: m.GetResolvConf(), ResolvConfReason: m.GetResolvConfReason(),
 		Phases: Each(m.GetPhases(), func(p *stellarv1.Phase) api.Phase {
 			return api.Phase{Name: p.GetName(), Duration: p.GetDuration().AsDuration()}
 		}),

@@ -940,9 +940,13 @@ type EndpointDetail struct {
 	LeaseState  string   `protobuf:"bytes,13,opt,name=lease_state,json=leaseState,proto3" json:"lease_state,omitempty"`
 	Warnings    []string `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// How long each phase of the last attach took, in order.
-	Phases        []*Phase `protobuf:"bytes,15,rep,name=phases,proto3" json:"phases,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Phases []*Phase `protobuf:"bytes,15,rep,name=phases,proto3" json:"phases,omitempty"`
+	// Whose /etc/resolv.conf it has: "stellar", "own" (by its user's choice) or "failed"; empty: not known.
+	ResolvConf string `protobuf:"bytes,16,opt,name=resolv_conf,json=resolvConf,proto3" json:"resolv_conf,omitempty"`
+	// Why that is not Stellar's.
+	ResolvConfReason string `protobuf:"bytes,17,opt,name=resolv_conf_reason,json=resolvConfReason,proto3" json:"resolv_conf_reason,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *EndpointDetail) Reset() {
@@ -1080,6 +1084,20 @@ func (x *EndpointDetail) GetPhases() []*Phase {
 	return nil
 }
 
+func (x *EndpointDetail) GetResolvConf() string {
+	if x != nil {
+		return x.ResolvConf
+	}
+	return ""
+}
+
+func (x *EndpointDetail) GetResolvConfReason() string {
+	if x != nil {
+		return x.ResolvConfReason
+	}
+	return ""
+}
+
 type Phase struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1200,7 +1218,7 @@ const file_stellar_v1_endpoints_proto_rawDesc = "" +
 	"\thost_port\x18\x03 \x01(\rR\bhostPort\x12%\n" +
 	"\x0econtainer_port\x18\x04 \x01(\rR\rcontainerPort\x12\x14\n" +
 	"\x05count\x18\x05 \x01(\rR\x05count\x12\x14\n" +
-	"\x05reach\x18\x06 \x01(\tR\x05reach\"\xdf\x03\n" +
+	"\x05reach\x18\x06 \x01(\tR\x05reach\"\xae\x04\n" +
 	"\x0eEndpointDetail\x120\n" +
 	"\bendpoint\x18\x01 \x01(\v2\x14.stellar.v1.EndpointR\bendpoint\x124\n" +
 	"\acreated\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12\x10\n" +
@@ -1218,7 +1236,10 @@ const file_stellar_v1_endpoints_proto_rawDesc = "" +
 	"\vlease_state\x18\r \x01(\tR\n" +
 	"leaseState\x12\x1a\n" +
 	"\bwarnings\x18\x0e \x03(\tR\bwarnings\x12)\n" +
-	"\x06phases\x18\x0f \x03(\v2\x11.stellar.v1.PhaseR\x06phases\"R\n" +
+	"\x06phases\x18\x0f \x03(\v2\x11.stellar.v1.PhaseR\x06phases\x12\x1f\n" +
+	"\vresolv_conf\x18\x10 \x01(\tR\n" +
+	"resolvConf\x12,\n" +
+	"\x12resolv_conf_reason\x18\x11 \x01(\tR\x10resolvConfReason\"R\n" +
 	"\x05Phase\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x125\n" +
 	"\bduration\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bduration2\xa7\x03\n" +

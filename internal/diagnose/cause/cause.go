@@ -58,6 +58,7 @@ const (
 	ContainerMAC       = "container-mac"
 	ContainerRoute     = "container-route"
 	ContainerNeighbour = "container-neighbour"
+	ContainerResolver  = "container-resolv-conf"
 	DefaultRoute       = "default-route"
 	NodeAddress        = "node-address"
 	SubnetFull         = "subnet-full"
@@ -92,7 +93,7 @@ func Sysctl(ifname, key string) string {
 var Order = []string{
 	Kernel, UplinkDown, NodeAddress, AddressDuplicate, BridgeMissing, BridgeDown, GatewayMissing, Forwarding, HostLinkDown, HostLinkBridge, ContainerLinkDown, ContainerAddress, ContainerMAC, ContainerRoute, ContainerNeighbour, HostRoute,
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
-	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
+	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, ContainerResolver, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 }
 

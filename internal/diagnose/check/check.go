@@ -28,6 +28,7 @@ func Judge(f Facts) []api.CheckFinding {
 		j.insides()
 	}
 	j.f = f
+	j.resolvConfs()
 	j.forwarding()
 	j.routes()
 	j.overlaps()

@@ -43,6 +43,8 @@ type Given struct {
 	Ptrace     string
 	HoldOff    bool
 	DataDir    string
+	// ResolvConfs are Facts.ResolvConfs.
+	ResolvConfs []ResolvConf
 	// Needs are the ports that the agent would listen on; nil while it runs.
 	Needs  []Port
 	Doubts []string
@@ -65,6 +67,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 		Tunnel: g.Wants.Tunnel.Device, Tunnels: g.Tunnels, Sources: g.Sources,
 		Others: g.Wants.Others, Own: g.Wants.Own,
 		Network: g.Wants.Network, Subnet: g.Wants.Subnet, Gateway: g.Gateway, Address: g.Address, Peers: g.Peers, Subnets: g.Subnets, Doubts: g.Doubts, Published: g.Published,
+		ResolvConfs: g.ResolvConfs,
 	}
 	c := &collector{f: &f, g: g}
 	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)

@@ -1,0 +1,94 @@
+package agent
+
+import (
+	"encoding/json"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/events"
+)
+
+// choice is what a container's record says about its resolv.conf and hosts.
+type choice struct {
+	// OwnResolver: the user chose name servers.
+	OwnResolver bool
+	// Search and Options are the user's additions to resolv.conf. NoHostSearch: --dns-search=.
+	Search, Options []string
+	NoHostSearch    bool
+	// UnrecordedDNS: only the client's resolv.conf shows what the user chose.
+	UnrecordedDNS bool
+	ExtraHosts    []HostEntry // --add-host
+	// ClientResolvConf and ClientHosts: nerdctl mounts a file of its own there, which nobody
+	// asked for.
+	ClientResolvConf, ClientHosts bool
+	// UserRoot: the root is a user's folder.
+	UserRoot bool
+
+	cniNetworks []string // nerdctl's CNI networks
+	networkOf   string   // the id of --network container:ID
+	declined    bool     // stellar.io/dns=false, which needs no stellar.io/network with networkOf
+}
+
+// HostEntry is one name of a hosts file.
+type HostEntry struct {
+	Addr netip.Addr
+	Name string
+}
+
+// The labels in which nerdctl records its flags, as JSON.
+const (
+	nerdctlDNS        = "nerdctl/dns" // --dns, --dns-search and --dns-option; since 2.0.4
+	nerdctlExtraHosts = "nerdctl/extraHosts"
+	nerdctlNetworks   = "nerdctl/networks"
+)
+
+// chosen reads what a container's record says about its resolv.conf and hosts.
+func chosen(c *events.Container) choice {
+	// nerdctl overwrites these labels of an image, so one that is not known to be the image's
+	// counts even when the image is gone. A malformed one leaves its value zero.
+	label := func(key string) string { return labels.OfUser(c, labels.Trust{Prior: true}, key) }
+	decode := func(key string, v any) bool { return json.Unmarshal([]byte(label(key)), v) == nil }
+
+	ch := choice{UserRoot: c.UserRoot, declined: label(labels.DNS) == "false"}
+	owner := c.ID
+	var networks []string
+	decode(nerdctlNetworks, &networks)
+	for _, n := range networks {
+		if id, ok := strings.CutPrefix(n, "container:"); ok && c.NetNS == events.NetNSPath {
+			ch.networkOf, owner = id, id
+		} else if n != "none" && n != "host" && !strings.Contains(n, ":") {
+			ch.cniNetworks = append(ch.cniNetworks, n)
+		}
+	}
+	in := func(source, dir, file string) bool {
+		return strings.HasSuffix(source, "/"+dir+"/"+c.Namespace+"/"+owner+"/"+file)
+	}
+	ch.ClientResolvConf, ch.ClientHosts = in(c.ResolvConf, "containers", "resolv.conf"), in(c.Hosts, "etchosts", "hosts")
+
+	var dns struct{ DNSServers, DNSResolvConfOptions, DNSSearchDomains []string }
+	if c.ResolvConf != "" {
+		ch.UnrecordedDNS = !decode(nerdctlDNS, &dns) && ch.ClientResolvConf
+	}
+	ch.OwnResolver = len(dns.DNSServers) > 0
+	ch.NoHostSearch = slices.Contains(dns.DNSSearchDomains, ".")
+	for _, domain := range dns.DNSSearchDomains {
+		if domain != "." {
+			ch.Search = append(ch.Search, strings.Fields(domain)...)
+		}
+	}
+	for _, option := range dns.DNSResolvConfOptions {
+		ch.Options = append(ch.Options, strings.Fields(option)...)
+	}
+
+	var extra []string
+	decode(nerdctlExtraHosts, &extra)
+	for _, entry := range extra {
+		name, text, _ := strings.Cut(entry, ":")
+		if addr, err := netip.ParseAddr(text); err == nil && ch.ClientHosts {
+			ch.ExtraHosts = append(ch.ExtraHosts, HostEntry{addr, name})
+		}
+	}
+	return ch
+}
