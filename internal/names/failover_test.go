@@ -139,20 +139,22 @@ func TestFailover(t *testing.T) {
 // TestOversizedUpstreamReply: an upstream that ignores the client's buffer size is truncated.
 func TestOversizedUpstreamReply(t *testing.T) {
 	t.Parallel()
-	f := withUpstreams(t, fakeUpstream{reply: func(m *dns.Msg) *dns.Msg {
-		r := says("A 192.0.2.7")(m)
-		for range 100 {
-			r.Answer = append(r.Answer, r.Answer[0])
+	synctest.Test(t, func(t *testing.T) {
+		f := withUpstreams(t, fakeUpstream{reply: func(m *dns.Msg) *dns.Msg {
+			r := says("A 192.0.2.7")(m)
+			for range 100 {
+				r.Answer = append(r.Answer, r.Answer[0])
+			}
+			return r
+		}})
+		q := &query{raw: packQuery(t, "www.example.com."), client: addr(inDefault), network: "udp"}
+		q.read()
+		var m dns.Msg
+		raw := f.forward(t.Context(), q)
+		if err := m.Unpack(raw); err != nil || len(raw) > dns.MinMsgSize || !m.Truncated {
+			t.Errorf("%d bytes, truncated %v, error %v", len(raw), m.Truncated, err)
 		}
-		return r
-	}})
-	q := &query{raw: packQuery(t, "www.example.com."), client: addr(inDefault), network: "udp"}
-	q.read()
-	var m dns.Msg
-	raw := f.forward(t.Context(), q)
-	if err := m.Unpack(raw); err != nil || len(raw) > dns.MinMsgSize || !m.Truncated {
-		t.Errorf("%d bytes, truncated %v, error %v", len(raw), m.Truncated, err)
-	}
+	})
 }
 
 // TestPipelinedQueries: a query that waits for the upstream does not delay the next one of its
