@@ -234,8 +234,10 @@ func (z *Zone) Entries() []Entry {
 	for _, full := range slices.Sorted(maps.Keys(z.names)) {
 		n := z.names[full]
 		shown := strings.TrimSuffix(full, ".")
-		for _, a := range n.machines {
-			out = append(out, Entry{Name: shown, Type: Record{Addr: a}.Type(), Value: a.String(), Source: "machine", State: answered})
+		if len(n.machines) > 0 {
+			for _, a := range z.machineAddrs(full, netip.Addr{}) {
+				out = append(out, Entry{Name: shown, Type: Record{Addr: a}.Type(), Value: a.String(), Source: "machine", State: answered})
+			}
 		}
 		for _, a := range n.hosts {
 			if z.hosts[a].hiddenID(full) {

@@ -47,6 +47,8 @@ type Host struct {
 	// Project is its compose project, CNINetwork the name of its network in the CNI configuration.
 	Project    string `json:"project,omitempty"`
 	CNINetwork string `json:"cniNetwork,omitempty"`
+	// External: it is a laptop or phone, which reaches only the cluster's range.
+	External bool `json:"external,omitempty"`
 }
 
 // Record is a name that somebody has set: an address, or another name.
@@ -63,6 +65,12 @@ type Machine struct {
 	At   netip.AddrPort `json:"at"` // where its agent listens for the other nodes
 	// Leaving: it is being drained. Others are answered before its containers.
 	Leaving bool `json:"leaving,omitempty"`
+	// LAN, Link and Hidden are those of ipam.Facts.
+	LAN    string     `json:"lan,omitempty"`
+	Link   netip.Addr `json:"link,omitzero"`
+	Hidden bool       `json:"hidden,omitempty"`
+	// Overlay is its address in its own subnet; zero if it has none.
+	Overlay netip.Addr `json:"overlay,omitzero"`
 }
 
 // Network is a network whose addresses the zone knows.
@@ -89,6 +97,7 @@ func NewHost(l ipam.Lease, svc ipam.Service, names ipam.LeaseNames) (Host, bool)
 		Addr: l.Addr, Network: l.Subnet.Network, Node: l.Node, Owner: l.Owner.ID,
 		Port: svc.Port, Unready: svc.Name != "" && !svc.Ready,
 		Project: names.Project, CNINetwork: strings.ToLower(names.CNINetwork),
+		External: l.Owner.Kind == ipam.OwnerClient,
 	}
 	own := addNames(nil, slices.Concat([]string{cmp.Or(names.Primary, l.Hostname)}, ipam.SplitNames(names.Secondary), []string{nameOf("", l.Owner.ID)}))
 	all := addNames(own, ipam.SplitNames(names.Aliases))

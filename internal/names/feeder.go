@@ -121,6 +121,7 @@ func (f *Feeder) Applied(deltas []ipam.Delta) {
 				c.lease(d.Addr)
 			case ipam.SubnetPut: // it may have lost its node
 				c.subnet(d.Subnet.SubnetKey)
+				c.rest = c.rest || d.Subnet.Network == ipam.DefaultNetwork // see Machine.Overlay
 			case ipam.NodePut, ipam.NetworkPut, ipam.NetworkRemoved, ipam.ClusterPut:
 				c.rest = true
 			}
@@ -228,7 +229,7 @@ func others(s *ipam.State) (networks []Network, all []Machine, records []Record)
 	}
 	for n := range s.Nodes() {
 		if m, ok := MachineOf(n); ok {
-			all = append(all, m)
+			all = append(all, withPaths(s, m))
 		}
 	}
 	return networks, all, recordsOf(s)

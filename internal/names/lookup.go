@@ -29,11 +29,22 @@ const maxAliases = 8
 func (z *Zone) ask(q dns.Question, client netip.Addr) answer {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
+	a := z.lookup(q, client)
+	if !a.ours || a.code != dns.RcodeSuccess { // a container may be called nearest.web
+		if near, ok := z.nearest(q, client); ok {
+			return near
+		}
+	}
+	return a
+}
+
+// lookup is ask without nearest.NAME. The caller has locked z.
+func (z *Zone) lookup(q dns.Question, client netip.Addr) answer {
 	full := strings.ToLower(q.Name)
 	if a, ok := reverseAddr(full); ok {
 		return z.pointer(q, a, client)
 	}
-	own := z.network(client)
+	own := z.clientNetwork(client)
 	dots := strings.Count(full, ".")
 	if dots == 1 && len(full) > 1 {
 		if n := own.Name; n != "" {
@@ -78,6 +89,10 @@ func (z *Zone) find(q dns.Question, full string, own Network, client netip.Addr)
 			return out
 		}
 	}
+	if addrs, ok := z.nodeAddrs(full, client, own); ok {
+		out.rrs = append(out.rrs, addressRecords(owner, q.Qtype, addrs)...)
+		return out
+	}
 	if z.hidden(full, own) {
 		out.code = dns.RcodeNameError
 		return out
@@ -100,13 +115,6 @@ func (z *Zone) find(q dns.Question, full string, own Network, client netip.Addr)
 		for _, r := range z.records[full] {
 			if r.Addr.Is6() {
 				out.rrs = append(out.rrs, &dns.AAAA{Hdr: header(owner, dns.TypeAAAA), AAAA: r.Addr.AsSlice()})
-			}
-		}
-		if n := z.names[full]; n != nil {
-			for _, a := range n.machines {
-				if a.Is6() {
-					out.rrs = append(out.rrs, &dns.AAAA{Hdr: header(owner, dns.TypeAAAA), AAAA: a.AsSlice()})
-				}
 			}
 		}
 	case dns.TypeSRV:
@@ -148,11 +156,6 @@ func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
 	n := z.names[full]
 	if n == nil {
 		return list
-	}
-	for _, a := range n.machines {
-		if a.Is4() {
-			list = append(list, a)
-		}
 	}
 	var leaving []netip.Addr
 	for _, a := range z.preferProject(full, client, slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(n.hosts, n.ready)), netip.Addr.Compare))) {
@@ -224,7 +227,7 @@ func (z *Zone) pointer(q dns.Question, a, client netip.Addr) answer {
 	if in.Name == "" {
 		return answer{}
 	}
-	if !z.network(client).sees(in.Name) {
+	if !z.clientNetwork(client).sees(in.Name) {
 		return answer{ours: true, code: dns.RcodeNameError}
 	}
 	h, ok := z.hosts[a]

@@ -31,7 +31,7 @@ const (
 func (s *Server) policyOf(client netip.Addr) policy {
 	subnets := s.settings.Load().Forwarded
 	switch {
-	case slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return p.Contains(client) }):
+	case s.own(client), slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return p.Contains(client) }):
 		return forwarded
 	case subnets != nil:
 		return clusterOnly

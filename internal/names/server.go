@@ -16,6 +16,8 @@ type Settings struct {
 	Listen  netip.Addr     `json:"listen"`  // the containers' gateway
 	Clients []netip.Prefix `json:"clients"` // the node's own subnets
 	Node    string         `json:"node"`    // the machine's name, for people
+	// NamedGateway is the gateway of containers in other networks than default.
+	NamedGateway netip.Addr `json:"namedGateway,omitzero"`
 	// Forwarded are the subnets whose queries may go to the host's resolver: those of networks
 	// that are not internal. It is nil if an agent of protocol 0 has written the settings.
 	Forwarded []netip.Prefix `json:"forwarded"`
@@ -204,7 +206,7 @@ func (s *Server) wake(c chan struct{}) {
 	}
 }
 
-// admits reports whether a client is a container of this node.
+// admits reports whether a client is this node, or one of its containers.
 func (s *Server) admits(a netip.Addr) bool {
-	return slices.ContainsFunc(s.settings.Load().Clients, func(p netip.Prefix) bool { return p.Contains(a) })
+	return s.own(a) || slices.ContainsFunc(s.settings.Load().Clients, func(p netip.Prefix) bool { return p.Contains(a) })
 }

@@ -118,7 +118,7 @@ func (s *Server) serveUDP(ctx context.Context, c *net.UDPConn) {
 
 // welcome reports whether a client's next question is read.
 func (s *Server) welcome(client netip.Addr) bool {
-	if !s.admits(client) && !s.own(client) {
+	if !s.admits(client) {
 		return false
 	}
 	if !s.limits.allow(client, time.Now()) {
@@ -136,8 +136,8 @@ func (s *Server) first(q *query) (reply []byte, done bool) {
 	case !ok:
 		return nil, true
 	case final == nil && s.own(q.client):
-		// The host's resolver asks us what we have asked it, and must not wait.
-		final = new(dns.Msg).SetRcode(&q.msg, dns.RcodeRefused)
+		reply = s.respondToHost(q)
+		return reply, reply != nil
 	}
 	if final != nil {
 		return q.pack(final), true

@@ -17,6 +17,8 @@ import (
 // whole or not at all.
 type Zone struct {
 	turn atomic.Uint32 // rotates the answers
+	// nearestTurn rotates what is left of an answer for nearest.NAME.
+	nearestTurn atomic.Uint32
 
 	mu       sync.RWMutex // guards what follows
 	hosts    map[netip.Addr]Host
@@ -25,6 +27,7 @@ type Zone struct {
 	records  map[string][]Record
 	names    map[string]*name
 	projects map[string]*project
+	local    locality
 	silent   map[ipam.NodeID]bool // machines that are dead
 	origin   Origin
 	current  bool // what is new is heard of
@@ -79,6 +82,12 @@ func (z *Zone) Apply(u Update) {
 	if u.Machines != nil {
 		z.setMachines(u.Machines)
 	}
+	if u.Settings != nil {
+		z.local.settings = *u.Settings
+	}
+	if u.Settings != nil || u.Networks != nil || u.Machines != nil {
+		z.locate()
+	}
 	for _, a := range u.Gone {
 		z.setHost(Host{Addr: a})
 	}
@@ -104,6 +113,10 @@ func (z *Zone) replace(other *Zone) {
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
 	z.replaceProjects(other.projects)
 	z.current, z.origin = other.current, other.origin
+	if other.local.settings.Listen.IsValid() {
+		z.local.settings = other.local.settings
+	}
+	z.locate()
 	maps.DeleteFunc(z.silent, func(id ipam.NodeID, _ bool) bool { _, there := z.machines[id]; return !there })
 }
 

@@ -29,8 +29,8 @@ func someZone(current bool) *Zone {
 	z.Apply(Update{
 		Networks: []Network{{Name: "default", Prefix: netip.MustParsePrefix("172.16.0.0/12")}},
 		Machines: []Machine{
-			{nodeA, "alpha", netip.MustParseAddrPort("192.0.2.1:9640"), false}, {nodeB, "beta", netip.MustParseAddrPort("192.0.2.2:9640"), false},
-			{nodeC, "drained", netip.MustParseAddrPort("192.0.2.3:9640"), true},
+			{ID: nodeA, Name: "alpha", At: netip.MustParseAddrPort("192.0.2.1:9640")}, {ID: nodeB, Name: "beta", At: netip.MustParseAddrPort("192.0.2.2:9640")},
+			{ID: nodeC, Name: "drained", At: netip.MustParseAddrPort("192.0.2.3:9640"), Leaving: true},
 		},
 		Hosts: []Host{
 			{Addr: addr("172.16.0.2"), Network: "default", Node: nodeA, Name: "db"},
@@ -213,7 +213,7 @@ func TestChangesMakeTheSameZone(t *testing.T) {
 		case 2:
 			u.Records = []Record{}
 		case 3:
-			u.Machines = []Machine{{nodeA, names[r.IntN(len(names))], netip.AddrPortFrom(a, 1), false}}
+			u.Machines = []Machine{{ID: nodeA, Name: names[r.IntN(len(names))], At: netip.AddrPortFrom(a, 1)}}
 		case 4:
 			u.Networks = []Network{{Name: "default", Prefix: netip.MustParsePrefix("172.16.0.0/16")}}[:r.IntN(2)]
 		default:

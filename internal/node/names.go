@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/names"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 )
 
 // newNames returns what tells this node's DNS server the names, nil where it is switched off.
@@ -22,7 +23,7 @@ func (n *Node) newNames(p *parts) *names.Feeder {
 	}
 	return names.NewFeeder(names.FeederConfig{
 		Socket:   names.SocketOf(c.SocketPath()),
-		Settings: names.Settings{Listen: p.gateway(), Clients: []netip.Prefix{p.subnet.Prefix}, Node: strings.ToLower(n.id.Name)},
+		Settings: names.Settings{Listen: p.gateway(), NamedGateway: netsetup.RoutedGateway, Clients: []netip.Prefix{p.subnet.Prefix}, Node: strings.ToLower(n.id.Name)},
 		Clients: func(s *ipam.State) (own []netip.Prefix) {
 			for sub := range s.SubnetsOf(n.id.ID) {
 				own = append(own, sub.Prefix)
