@@ -21,9 +21,10 @@ declare -A needs=(
 what=${1:-all}
 case "$what" in
   test | all) needs+=([gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
-    [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins) ;;&
+    [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins
+    [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base) ;;&
   all) needs+=([crun]=crun [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
-    [lintian]=lintian [systemd-analyze]=systemd [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl
+    [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
   bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [systemd-analyze]=systemd [chromium]=chromium [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
@@ -104,6 +105,7 @@ fi
 # The tests run on the distribution's containerd and on a 2.x, which Debian 12 lacks.
 ./internal/testx/build-containerd.sh .cache/containerd-2.4.2
 ./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
+./internal/testx/unpack-resolved.sh .cache/systemd-resolved
 [ "$what" = all ] || exit 0
 
 # promtool judges the alert rules.

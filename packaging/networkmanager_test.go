@@ -44,7 +44,7 @@ func TestNetworkManager(t *testing.T) {
 		"--system-config-dir="+filepath.Join(dir, "none"), "--intern-config="+filepath.Join(dir, "intern"))
 	cmd.Env = append(os.Environ(), "LD_LIBRARY_PATH="+libs[0])
 	out, err := cmd.CombinedOutput()
-	const want = "\nunmanaged-devices=mac:02:00:00:00:00:01,interface-name:stellar0,interface-name:veth???????????\n"
+	const want = "\nunmanaged-devices=mac:02:00:00:00:00:01,interface-name:stellar0,interface-name:veth???????????,interface-name:stellar-dns,interface-name:stellar-dns-p\n"
 	if err != nil || !strings.Contains(string(out), want) {
 		t.Errorf("%v\n%s\nwant%s", err, out, want)
 	}

@@ -7,6 +7,7 @@ import (
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/membership"
 	"stellar.io/stellar/internal/node"
+	"stellar.io/stellar/internal/resolved"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/tunnel"
@@ -38,5 +39,5 @@ func cleanupNode(ctx context.Context, cfg config.Config) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(n.Cleanup(ctx), routes.Cleanup(-1), tunnel.Remove(cfg.Tunnel.Interface), n.Close())
+	return errors.Join(n.Cleanup(ctx), routes.Cleanup(-1), tunnel.Remove(cfg.Tunnel.Interface), resolved.Remove(), n.Close())
 }

@@ -93,6 +93,7 @@ var may = map[string][]string{
 	"internal/peer":         {"internal/pki", "ipam"},
 	"internal/hold":         {"internal/nsx", "internal/procfs"},
 	"internal/resolvconf":   {"internal/input", "internal/nsx"},
+	"internal/resolved":     {"internal/nlx"},
 	"internal/names":        {"internal/atomicfile", "internal/resolvconf", "ipam"},
 	"internal/diagnose": {
 		"agent", "api", "api/client", "api/server", "events", "internal/config", "internal/diagnose/cause", "internal/diagnose/check", "internal/diagnose/trace", "internal/hold", "internal/membership", "internal/names", "internal/networks", "internal/nsx", "internal/ping", "internal/publish", "ipam", "netsetup",
@@ -133,11 +134,11 @@ var may = map[string][]string{
 	"internal/node": {
 		"agent", "agent/labels", "api", "api/client", "api/peerapi", "api/server", "events", "internal/atomicfile", "internal/attachments", "internal/bugreport", "internal/clients", "internal/config", "internal/diagnose", "internal/diagnose/cause", "internal/diagnose/check",
 		"internal/endpoints", "internal/feed", "internal/health", "internal/hold", "internal/httpd", "internal/inuse", "internal/leases", "internal/logs",
-		"internal/membership", "internal/metrics", "internal/names", "internal/networks", "internal/reach", "internal/resolvconf", "internal/web", "ipam", "netsetup", "raftstore/holder", "routes", "routes/tunnel",
+		"internal/membership", "internal/metrics", "internal/names", "internal/networks", "internal/reach", "internal/resolvconf", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore/holder", "routes", "routes/tunnel",
 	},
 	"cmd/stellar-runc": {"api", "internal/atomicfile", "internal/attachclient"},
 	"cmd/stellar": {
-		"api", "api/client", "api/server", "internal/atomicfile", "internal/cniinstall", "internal/config", "internal/diagnose", "internal/input", "internal/logs", "internal/membership", "internal/names", "internal/nerdctl", "internal/node", "internal/redact", "internal/web", "ipam", "netsetup", "raftstore", "routes", "routes/tunnel",
+		"api", "api/client", "api/server", "internal/atomicfile", "internal/cniinstall", "internal/config", "internal/diagnose", "internal/input", "internal/logs", "internal/membership", "internal/names", "internal/nerdctl", "internal/node", "internal/redact", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore", "routes", "routes/tunnel",
 	},
 }
 
@@ -152,7 +153,7 @@ var owners = map[string][]string{
 	"go.etcd.io/bbolt":           {"raftstore"},
 	"golang.zx2c4.com/wireguard": {"routes/tunnel", "internal/testx/wgdevice"},
 	"github.com/vishvananda/": {
-		"internal/diagnose/check", "internal/diagnose/host", "internal/diagnose/trace", "internal/inuse", "internal/nlx", "internal/nsx", "internal/reach", "internal/testx",
+		"internal/diagnose/check", "internal/diagnose/host", "internal/diagnose/trace", "internal/inuse", "internal/nlx", "internal/nsx", "internal/reach", "internal/resolved", "internal/testx",
 		"netsetup", "netsetup/ports", "routes", "routes/tunnel",
 	},
 	"github.com/chromedp/":            {}, // browser tests alone
@@ -167,6 +168,7 @@ var owners = map[string][]string{
 	"github.com/containernetworking/": {"internal/cniplugin"},
 	"golang.org/x/text":               {"internal/input"},
 	"github.com/miekg/dns":            {"internal/names", "internal/resolvconf", "cmd/stellar"},
+	"github.com/godbus/dbus":          {"internal/resolved"},
 	"github.com/boombuler/barcode":    {"cmd/stellar"},
 }
 

@@ -121,6 +121,8 @@ type Hold struct {
 // DNS says whether containers are reached by name.
 type DNS struct {
 	Enabled bool `toml:"enabled"`
+	// SystemdResolved registers the domain with systemd-resolved, where that runs.
+	SystemdResolved bool `toml:"systemd-resolved"`
 }
 
 // Web says where the web page is served.
@@ -173,7 +175,7 @@ func DefaultConfig() Config {
 		},
 		Cluster: Cluster{ContactLimit: Duration{12 * time.Hour}},
 		Hold:    Hold{Enabled: true, Deadline: Duration{2 * time.Second}},
-		DNS:     DNS{Enabled: true},
+		DNS:     DNS{Enabled: true, SystemdResolved: true},
 		Log:     Log{Level: "info", Format: FormatAuto},
 	}
 }

@@ -33,7 +33,7 @@ type Parts struct {
 	// Tunnels says what keeps packets from nodes on other links, and whether the cluster has
 	// encrypt=always.
 	Tunnels func() (found []cause.Finding, encrypt bool)
-	// Networks returns a check for each problem of the named networks.
+	// Networks returns a check for each problem of the named networks and of the host's names.
 	Networks func() []api.Check
 	// DNS says whether names are answered.
 	DNS func(context.Context) api.Check

@@ -87,7 +87,8 @@ func (n *Node) newBackends() backends {
 			if p == nil {
 				return nil, phase
 			}
-			return &health.Parts{Member: p.Member, Agent: p.agent, Hold: p.hold, Routes: p.routes, Subnet: p.subnet.Prefix, Mode: n.checkMode(p), DNS: n.checkNames, Networks: p.networks.Checks,
+			return &health.Parts{Member: p.Member, Agent: p.agent, Hold: p.hold, Routes: p.routes, Subnet: p.subnet.Prefix, Mode: n.checkMode(p), DNS: n.checkNames,
+				Networks: func() []api.Check { return append(p.networks.Checks(), p.checkHostNames()...) },
 				Tunnels: func() ([]cause.Finding, bool) {
 					w := p.wants(n.id, n.opts.Config.Bridge)()
 					return p.ways.Findings(w.Peers), w.Encrypt

@@ -34,6 +34,7 @@ import (
 	"stellar.io/stellar/internal/names"
 	"stellar.io/stellar/internal/networks"
 	"stellar.io/stellar/internal/reach"
+	"stellar.io/stellar/internal/resolved"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore/holder"
@@ -89,6 +90,7 @@ type parts struct {
 	hold       *hold.Holder // nil: switched off
 	routes     *routes.Manager
 	ways       *reach.Ways
+	resolved   *resolved.Registrar // nil: switched off
 
 	routesReady atomic.Pointer[routes.Manager] // for the store's own goroutine
 	names       atomic.Pointer[names.Feeder]   // likewise; nil: switched off
@@ -219,6 +221,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	offers := n.newAnnouncer(p)
 	p.offers.Store(offers)
 	p.names.Store(n.newNames(p))
+	n.startHostNames(ctx, g, p)
 	p.agent = agent.New(agent.Config{
 		NodeName: n.id.Name, Containers: p.containerd, Leases: announcedLeases{p.Leases(p.networks, p.net.Forget), offers}, Networks: p.networks, Network: agent.Kernel(p.net),
 		Logger: n.log, Metrics: agent.NewMetrics(n.reg), Dir: filepath.Join(n.opts.Config.DataDir, requestDir), Boot: membership.BootID(),

@@ -76,6 +76,7 @@ const (
 	Router             = "router"
 	NetworkFailed      = "network-failed"
 	NetworkName        = "network-name"
+	HostNames          = "host-names"
 	NetworkApart       = "network-apart"
 	AllowFrom          = "allow-from"
 )

@@ -73,7 +73,7 @@ func (j *judgement) ingress() {
 func (f Facts) publicAddress() netip.Addr {
 	for _, a := range f.Addrs {
 		name, addr := f.LinkName(a.Index), a.Prefix.Addr()
-		if addr.IsGlobalUnicast() && !ipam.AllowPrivate.Contains(addr) && name != f.Bridge && name != f.Tunnel {
+		if addr.IsGlobalUnicast() && !ipam.AllowPrivate.Contains(addr) && addr != f.Gateway && name != f.Bridge && name != f.Tunnel {
 			return addr
 		}
 	}

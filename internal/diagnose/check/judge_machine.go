@@ -117,6 +117,8 @@ func (j *judgement) agent() {
 			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "remove the cause, and the agent retries by itself; or remove the network: stellar network rm NAME")
 		case c.Name == cause.NetworkName:
 			j.warn(c.Name, j.f.Node, c.Reason, "move its containers to a network of another name, then: stellar network rm NAME")
+		case c.Name == cause.HostNames:
+			j.warn(c.Name, j.f.Node, c.Reason, "remove the cause, and the agent retries by itself; or set systemd-resolved = false under [dns]")
 		case c.State == api.Err:
 			j.error(c.Name, c.Name, c.Reason, "stellar status; journalctl -u stellar -n 50")
 		}

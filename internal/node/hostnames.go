@@ -1,0 +1,37 @@
+package node
+
+import (
+	"context"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/internal/resolved"
+)
+
+// startHostNames keeps the domain registered with systemd-resolved, or withdraws it if the
+// configuration says so.
+func (n *Node) startHostNames(ctx context.Context, g *errgroup.Group, p *parts) {
+	if c := n.opts.Config.DNS; !c.Enabled || !c.SystemdResolved {
+		if err := resolved.Remove(); err != nil {
+			n.log.Warn("the domain stays registered with systemd-resolved", "err", err)
+		}
+		return
+	}
+	p.resolved = resolved.New(resolved.Config{Domain: strings.TrimSuffix(names.Domain, "."), Server: p.gateway(), Logger: n.log})
+	g.Go(func() error { return p.resolved.Run(ctx) })
+}
+
+// checkHostNames returns a warning if systemd-resolved runs without the domain.
+func (p *parts) checkHostNames() []api.Check {
+	if p.resolved == nil {
+		return nil
+	}
+	if err := p.resolved.Err(); err != nil {
+		return []api.Check{{Name: cause.HostNames, State: api.Warn, Reason: "this host does not resolve container names: " + err.Error()}}
+	}
+	return nil
+}

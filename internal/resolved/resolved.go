@@ -1,0 +1,154 @@
+// Package resolved makes systemd-resolved send the queries for one domain to a local DNS server.
+//
+// resolved keeps such a setting per link, and uses only links that have a carrier and an address
+// and are not loopback. A bridge without containers has no carrier, and routed mode has no bridge,
+// so the package creates a link of its own. Deleting that link removes the setting. No file is
+// written, and queries for other domains never reach the server.
+package resolved
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"os"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// runtimeDir exists once resolved has run.
+	runtimeDir = "/run/systemd/resolve"
+
+	syncInterval = 2 * time.Second
+	syncTimeout  = 10 * time.Second
+	// resolved learns of a new link and its carrier asynchronously. A failed sync is therefore
+	// retried after retryInterval, and reported after maxRetries.
+	retryInterval = 200 * time.Millisecond
+	maxRetries    = 10
+)
+
+// errNotRunning means that no resolved serves this network namespace.
+var errNotRunning = errors.New("systemd-resolved does not run")
+
+// ErrFallbackOnly means that registering would cut the host off from DNS: resolved stops using
+// its fallback servers as soon as any link has a server.
+var ErrFallbackOnly = errors.New("systemd-resolved has only fallback servers, and would stop using them: set DNS= in /etc/systemd/resolved.conf and restart it")
+
+// Config says what to register.
+type Config struct {
+	Domain string     // without the last dot
+	Server netip.Addr // a local IPv4 address; the server listens on port 53
+	Logger *slog.Logger
+}
+
+// Registrar keeps the domain registered. Make it with New, run it with Run.
+type Registrar struct {
+	cfg Config
+	err atomic.Pointer[error]
+
+	// Only Run uses these.
+	bus *bus   // nil: not connected
+	pid uint32 // of the resolved that was configured last
+}
+
+// New returns a Registrar that does nothing yet.
+func New(cfg Config) *Registrar { return &Registrar{cfg: cfg} }
+
+// Err returns why the domain is not registered although resolved runs, or nil.
+func (r *Registrar) Err() error {
+	if err := r.err.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Run registers the domain whenever resolved runs without it, until ctx ends. The registration
+// outlives the process; see Remove.
+func (r *Registrar) Run(ctx context.Context) error {
+	defer r.disconnect()
+	for failures := 0; ; {
+		interval := syncInterval
+		switch err := r.sync(ctx); {
+		case ctx.Err() != nil:
+			return nil
+		case err == nil || errors.Is(err, errNotRunning):
+			failures = 0
+			r.err.Store(nil)
+		case failures < maxRetries:
+			failures++
+			interval = retryInterval
+		case r.err.Swap(&err) == nil:
+			r.cfg.Logger.Warn("this host does not resolve container names, will retry", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(interval):
+		}
+	}
+}
+
+func (r *Registrar) sync(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
+	defer cancel()
+	index, err := linkIndex()
+	if err != nil {
+		return err
+	}
+	if index != 0 { // also without resolved: an old address may be another node's by now
+		if index, err = ensureLink(r.cfg.Server); err != nil {
+			return err
+		}
+	}
+	pid, err := r.findResolved(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.bus.checkFallback(ctx, index); errors.Is(err, ErrFallbackOnly) {
+		return errors.Join(err, Remove())
+	} else if err != nil {
+		return err
+	}
+	if index == 0 {
+		if index, err = ensureLink(r.cfg.Server); err != nil {
+			return err
+		}
+	}
+	state, err := r.bus.linkState(ctx, index)
+	if err != nil {
+		return err
+	}
+	if pid == r.pid && state.routes(r.cfg.Domain, r.cfg.Server) {
+		return state.checkActive()
+	}
+	if err := r.bus.register(ctx, index, r.cfg.Domain, r.cfg.Server); err != nil {
+		return err
+	}
+	r.pid = pid
+	r.cfg.Logger.Info("registered with systemd-resolved", "domain", r.cfg.Domain, "server", r.cfg.Server)
+	return nil
+}
+
+// findResolved connects to the system bus if need be, and returns the process id of resolved.
+func (r *Registrar) findResolved(ctx context.Context) (uint32, error) {
+	if _, err := os.Stat(runtimeDir); err != nil {
+		return 0, errNotRunning
+	}
+	if r.bus == nil || !r.bus.conn.Connected() {
+		r.disconnect()
+		b, err := dialBus(ctx)
+		if err != nil {
+			return 0, err
+		}
+		r.bus = b
+	}
+	return r.bus.resolvedPID(ctx)
+}
+
+func (r *Registrar) disconnect() {
+	if r.bus != nil {
+		_ = r.bus.conn.Close() // nothing is buffered
+		r.bus = nil
+	}
+}
