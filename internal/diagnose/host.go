@@ -50,7 +50,7 @@ func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport
 		if a.Err != nil {
 			node.Error = a.Err.Error()
 		}
-		own.Nodes, own.Items = append(own.Nodes, node), append(own.Items, a.Value.Items...)
+		own.Nodes, own.Items = append(own.Nodes, node), appendFindings(own.Items, a.Value.Items)
 		for _, note := range a.Value.Notes {
 			own.Notes = append(own.Notes, a.Node.Name+": "+note)
 		}
@@ -77,6 +77,7 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	if err != nil {
 		return api.CheckReport{}, err
 	}
+	f.NameConflicts = b.nameConflicts()
 	return report(f), nil
 }
 

@@ -77,6 +77,8 @@ const (
 	NetworkFailed      = "network-failed"
 	NetworkName        = "network-name"
 	HostNames          = "host-names"
+	NameShared         = "name-shared"
+	NameShadowed       = "name-shadowed"
 	NetworkApart       = "network-apart"
 	AllowFrom          = "allow-from"
 )
@@ -96,6 +98,7 @@ var Order = []string{
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
 	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, ContainerResolver, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
+	HostNames, NameShadowed, NameShared,
 }
 
 // Place is that of a code in Order; one that is missing comes last.

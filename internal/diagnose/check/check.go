@@ -43,6 +43,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.peers()
 	j.tunnels()
 	j.upstreams()
+	j.nameConflicts()
 	j.machine()
 	j.daemons()
 	j.agent()

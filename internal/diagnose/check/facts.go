@@ -58,6 +58,8 @@ type Facts struct {
 
 	Upstreams []Upstream // of the DNS server; Collect leaves them to its caller
 
+	NameConflicts []NameConflict // of the whole cluster; Collect leaves them to its caller
+
 	SourceRouted []SourceRouted // published ports on uplinks with source rules
 
 	Filters        firewall.Ruleset

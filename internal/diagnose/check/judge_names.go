@@ -1,0 +1,40 @@
+package check
+
+import (
+	"fmt"
+	"strings"
+
+	"stellar.io/stellar/internal/diagnose/cause"
+)
+
+const (
+	maxNameConflicts   = 20 // findings
+	maxNamedPerFinding = 4  // containers
+)
+
+// NameConflict is a DNS name that unrelated containers share or, with Record, one that shadows
+// that record.
+type NameConflict struct {
+	Name       string
+	Record     string
+	Containers []string
+}
+
+func (j *judgement) nameConflicts() {
+	for i, c := range j.f.NameConflicts[:min(len(j.f.NameConflicts), maxNameConflicts)] {
+		who := strings.Join(c.Containers[:min(len(c.Containers), maxNamedPerFinding)], ", ")
+		if more := len(c.Containers) - maxNamedPerFinding; more > 0 {
+			who += fmt.Sprintf(" and %d more", more)
+		}
+		if more := len(j.f.NameConflicts) - maxNameConflicts; more > 0 && i == maxNameConflicts-1 {
+			who += fmt.Sprintf(" (%d more conflicts are not shown)", more)
+		}
+		if c.Record != "" {
+			j.warn(cause.NameShadowed, c.Name, fmt.Sprintf("the record %s of stellar dns set is shadowed in that network by a container's name: %s", c.Record, who),
+				"rename the container, or: stellar dns rm "+c.Record)
+			continue
+		}
+		j.warn(cause.NameShared, c.Name, fmt.Sprintf("unrelated containers share this name, so a client reaches any of them: %s", who),
+			"rename all but one, or give replicas the same label stellar.io/service")
+	}
+}
