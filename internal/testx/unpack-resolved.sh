@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Unpacks systemd-resolved and the system bus's configuration into DIR, unless DIR has a copy that runs.
+# Unpacks systemd-resolved and the system bus's units into DIR, unless DIR has a copy that runs.
 # Installing the packages would start services and replace /etc/resolv.conf.
 #   unpack-resolved.sh DIR
 set -euo pipefail
@@ -15,7 +15,7 @@ download() {
   local package=systemd-resolved
   apt-cache show "$package" >/dev/null 2>&1 || package=systemd
   # The archive may have dropped the installed version.
-  { apt-get download "$package=$(dpkg-query -W -f '${Version}' systemd)" || apt-get download "$package"; } && apt-get download dbus-system-bus-common
+  { apt-get download "$package=$(dpkg-query -W -f '${Version}' systemd)" || apt-get download "$package"; } && apt-get download dbus dbus-system-bus-common
 }
 { (cd "$at" && { download || { apt-get update && download; }; }) &&
   for deb in "$at"/*.deb; do dpkg-deb -x "$deb" "$at/root"; done; } >"$at/log" 2>&1 || { tail -n 20 "$at/log" >&2; exit 1; }
