@@ -207,8 +207,12 @@ func TestPeerNamesWithoutLeader(t *testing.T) {
 	b.led = false
 	b.poll()
 	b.want("the peer is unreachable", "db=172.16.4.2")
+	unfetched := b.feeder.Unfetched()
 	b.peer = new(reportOf("db=172.16.4.3", "new=172.16.4.4"))
 	b.poll()
+	if now := b.feeder.Unfetched(); !slices.Equal(unfetched, []string{"beta"}) || len(now) > 0 {
+		t.Errorf("Unfetched: %v while the peer is unreachable, then %v", unfetched, now)
+	}
 	fetched := []string{"db=172.16.4.3", "new=172.16.4.4"}
 	b.want("fetched", fetched...)
 

@@ -30,6 +30,7 @@ var ErrStarting = errors.New("the node is starting")
 // fetchState is the progress of fetching from one peer. Feeder.zoneMu guards it.
 type fetchState struct {
 	running    bool
+	answered   bool // the last fetch succeeded
 	started    time.Time
 	addr       int       // counts failures, to try the peer's addresses in turn
 	failing    time.Time // since when fetches fail although there is a leader; zero: they do not
@@ -49,6 +50,25 @@ func (f *Feeder) ServeReport(caller ipam.NodeID, leaderless bool) ([]byte, error
 		return nil, ErrStarting
 	}
 	return f.cfg.Own.Report().Encode()
+}
+
+// Unfetched returns the sorted names of the peers whose containers' names may be out of date: there
+// is no leader, and they do not answer or cannot be asked.
+func (f *Feeder) Unfetched() (nodes []string) {
+	if f.cfg.Current() {
+		return nil
+	}
+	f.zoneMu.Lock()
+	defer f.zoneMu.Unlock()
+	var all []Machine
+	f.view(func(b base) { _, all, _ = b.others() })
+	for _, m := range all {
+		if _, peer := f.overlay.peers[m.ID]; peer && (f.fetches[m.ID] == nil || !f.fetches[m.ID].answered) {
+			nodes = append(nodes, m.Name)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
 }
 
 // fetchOf returns the state of a peer's fetches. The caller holds zoneMu.
@@ -133,7 +153,7 @@ func (f *Feeder) fetch(ctx context.Context, id ipam.NodeID, at netip.AddrPort, l
 	if err == nil {
 		r, err = decodeReport(data, p)
 	}
-	if err == nil || !current {
+	if s.answered = err == nil; s.answered || !current {
 		s.failing = time.Time{}
 	} else {
 		s.failing = cmp.Or(s.failing, time.Now())

@@ -121,6 +121,10 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 	cl := n.dnsClient()
 	defer cl.Close()
 	s, err := cl.Status(ctx)
+	var unfetched []string
+	if p, _ := n.current(); p != nil {
+		unfetched = p.names.Load().Unfetched()
+	}
 	out.State = api.Warn
 	switch {
 	case err != nil:
@@ -134,6 +138,9 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.Reason = "left out, for their machines do not answer: the containers of " + strings.Join(s.Silent, ", ")
 	case upstreamProblems(s.Upstreams) != "":
 		out.Reason = "answering at " + s.Listen.String() + ", but " + upstreamProblems(s.Upstreams)
+	case len(unfetched) > 0: // the check "leader" warns
+		out.State = api.OK
+		out.Reason = "answering at " + s.Listen.String() + "; without a leader, names may be out of date for the containers of " + strings.Join(unfetched, ", ")
 	default:
 		out.State, out.Reason = api.OK, "answering at "+s.Listen.String()
 	}
