@@ -74,6 +74,7 @@ type Feeder struct {
 type changes struct {
 	all     bool // everything
 	rest    bool // machines, networks and records
+	stopped bool // Update.Stopped
 	subnets map[ipam.SubnetKey]struct{}
 	addrs   map[netip.Addr]struct{}
 }
@@ -94,7 +95,9 @@ func (c *changes) subnet(k ipam.SubnetKey) {
 	c.subnets[k] = struct{}{}
 }
 
-func (c *changes) none() bool { return !c.all && !c.rest && len(c.subnets)+len(c.addrs) == 0 }
+func (c *changes) none() bool {
+	return !c.all && !c.rest && !c.stopped && len(c.subnets)+len(c.addrs) == 0
+}
 
 // NewFeeder returns a feeder that does nothing yet.
 func NewFeeder(cfg FeederConfig) *Feeder {

@@ -17,6 +17,8 @@ type answer struct {
 	rrs    []dns.RR
 	extra  []dns.RR
 	follow string // the last name of rrs is an alias of this one, which is not ours
+	// dependsOnClient: the answer may change once the zone knows the client's compose project.
+	dependsOnClient bool
 }
 
 const reverse = ".in-addr.arpa."
@@ -124,6 +126,7 @@ func (z *Zone) find(q dns.Question, full string, own Network, client netip.Addr)
 			out.rrs = append(out.rrs, authority())
 		}
 	}
+	out.dependsOnClient = z.dependsOnClient(out, client)
 	return out
 }
 

@@ -56,6 +56,7 @@ func (f *Feeder) followOwn(b base, c *changes) {
 	if latest == f.observed {
 		return
 	}
+	c.stopped = f.observed == nil || !latest.stopped.equal(f.observed.stopped)
 	f.observed = latest
 	was, r := f.overlay.own, latest.report
 	if !slices.Equal(was.Subnets, r.Subnets) {
@@ -77,6 +78,9 @@ func (f *Feeder) update(b base, c *changes) Update {
 	if c.all || c.rest || len(c.subnets) > 0 {
 		u.Origin.Peers = b.peers(f.cfg.Node)
 		c.lease(f.overlay.setPeers(u.Origin.Peers)...)
+	}
+	if f.observed != nil && (c.all || c.stopped) {
+		u.Stopped = f.observed.stopped
 	}
 	f.overlay.dropReplicated(b)
 	fetched := slices.AppendSeq([]netip.Addr{}, maps.Keys(f.overlay.overrides))

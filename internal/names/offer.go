@@ -64,6 +64,7 @@ type Announcer struct {
 type observation struct {
 	report  Report
 	offers  []offer
+	stopped StoppedServices
 	targets map[target]bool // true: attached, and so to be probed
 	ready   map[target]bool // the probes' results
 }
@@ -200,7 +201,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	}
 	o := &observation{
 		report: Report{Subnets: subnets, Hosts: make(map[netip.Addr]Host, len(endpoints))},
-		offers: make([]offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready,
+		offers: make([]offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: StoppedServices{},
 	}
 	a.cfg.View(func(s *ipam.State) {
 		for _, e := range endpoints {
@@ -217,6 +218,8 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 			}
 			if e.Attached && h.Name != "" {
 				o.report.Hosts[e.Addr] = h
+			} else {
+				o.stopped.add(h)
 			}
 			o.offers = append(o.offers, offer{e, service})
 		}

@@ -1,9 +1,15 @@
 package names
 
 import (
+	"context"
+	"iter"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
+
+	"github.com/miekg/dns"
 
 	"stellar.io/stellar/ipam"
 )
@@ -13,6 +19,9 @@ const defaultCNINetwork = "stellar"
 
 // maxProjectServices bounds the service names that the zone remembers of one project.
 const maxProjectServices = 1024
+
+// clientTimeout bounds the wait for a client's own host, which is looked for every clientInterval.
+const clientTimeout, clientInterval = 500 * time.Millisecond, 5 * time.Millisecond
 
 // project is a compose project with at least one host in the zone.
 type project struct {
@@ -63,16 +72,89 @@ func (z *Zone) replaceProjects(projects map[string]*project) {
 	z.projects = projects
 }
 
+// StoppedServices are the full service names of this node's stopped containers, by compose project.
+type StoppedServices map[string][]string
+
+func (s StoppedServices) add(h Host) {
+	for _, name := range h.sharedNames() {
+		if full := hostName(name, h.Network); h.Project != "" && !slices.Contains(s[h.Project], full) {
+			s[h.Project] = append(s[h.Project], full)
+		}
+	}
+}
+
+func (s StoppedServices) equal(other StoppedServices) bool {
+	return maps.EqualFunc(s, other, slices.Equal)
+}
+
+// hasService reports whether a project has a service of that full name, running or not.
+func (z *Zone) hasService(project, full string) bool {
+	p := z.projects[project]
+	return p != nil && p.services[full] || slices.Contains(z.stopped[project], full)
+}
+
+// dependsOnClient reports whether an answer has a host whose service another project has too,
+// while the client, and so its project, is not in the zone. The caller has locked z.
+func (z *Zone) dependsOnClient(a answer, client netip.Addr) bool {
+	if len(z.projects) == 0 || z.hosts[client].Name != "" {
+		return false
+	}
+	return slices.ContainsFunc(slices.Concat(a.rrs, a.extra), func(rr dns.RR) bool {
+		record, ok := rr.(*dns.A)
+		if !ok {
+			return false
+		}
+		addr, _ := netip.AddrFromSlice(record.A)
+		return z.contested(z.hosts[addr.Unmap()])
+	})
+}
+
+// contested reports whether another project has one of the host's services.
+func (z *Zone) contested(h Host) bool {
+	if h.Project == "" {
+		return false
+	}
+	for _, name := range h.sharedNames() {
+		full := hostName(name, h.Network)
+		for _, projects := range []iter.Seq[string]{maps.Keys(z.projects), maps.Keys(z.stopped)} {
+			for other := range projects {
+				if other != h.Project && z.hasService(other, full) {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
+// mustAwaitClient reports whether the answer has to wait for the client's own host: a container's
+// first query can arrive before the agent's update.
+func (s *Server) mustAwaitClient(a answer, client netip.Addr) bool {
+	return a.dependsOnClient && !s.own(client)
+}
+
+// resolveKnowingClient is Zone.resolve, after waiting up to clientTimeout if mustAwaitClient.
+func (s *Server) resolveKnowingClient(ctx context.Context, q *query) answer {
+	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
+	defer cancel()
+	for {
+		a := s.zone.resolve(q.msg.Question[0], q.client)
+		if ctx.Err() != nil || !s.mustAwaitClient(a, q.client) {
+			return a
+		}
+		sleep(ctx, clientInterval)
+	}
+}
+
 // preferProject filters the hosts of a name in place: where the client's compose project has
 // that name, only the project's hosts remain.
 func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
 	name := z.hosts[client].Project
-	p := z.projects[name]
-	if p == nil {
+	if name == "" {
 		return hosts
 	}
 	member := func(a netip.Addr) bool { return z.hosts[a].Project == name }
-	if !p.services[full] && !slices.ContainsFunc(hosts, member) {
+	if !z.hasService(name, full) && !slices.ContainsFunc(hosts, member) {
 		return hosts
 	}
 	return slices.DeleteFunc(hosts, func(a netip.Addr) bool { return !member(a) })

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/miekg/dns"
 
@@ -69,6 +71,39 @@ func TestOwnProjectFirst(t *testing.T) {
 	z.Apply(Update{Gone: []netip.Addr{addr(blogApp)}})
 	z.Apply(Update{Hosts: []Host{member(blogApp, "blog", "app")}})
 	wantAddrs(t, z, blogApp, "db.", shopDB)
+
+	// Or with one that is stopped.
+	stopped := StoppedServices{}
+	stopped.add(member(blogDB, "blog", "db"))
+	z.Apply(Update{Stopped: stopped})
+	wantAddrs(t, z, blogApp, "db.", "")
+	z.Apply(Update{Stopped: StoppedServices{}})
+	wantAddrs(t, z, blogApp, "db.", shopDB)
+}
+
+// TestAwaitsClientsProject: a container's first query may arrive before its own host does.
+func TestAwaitsClientsProject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := ipam.Service{Name: "db", Ready: true}
+		s := &Server{zone: zoneOfHosts(
+			leaseHost("172.16.0.2", "shop-db", db, ipam.LeaseNames{Project: "shop"}),
+			leaseHost("172.16.0.3", "blog-db", db, ipam.LeaseNames{Project: "blog"}),
+		)}
+		s.settings.Store(&Settings{Listen: addr("172.16.0.1")})
+		ask := func(client string) string {
+			q := &query{client: addr(client), msg: *new(dns.Msg).SetQuestion("db.", dns.TypeA)}
+			return values(s.resolveKnowingClient(t.Context(), q).rrs)
+		}
+		time.AfterFunc(clientTimeout/2, func() {
+			s.zone.Apply(Update{Hosts: []Host{leaseHost("172.16.0.4", "app", ipam.Service{}, ipam.LeaseNames{Project: "blog"})}})
+		})
+		if got := ask("172.16.0.4"); got != "172.16.0.3" {
+			t.Errorf("a container that is starting gets %q", got)
+		}
+		if got := ask("172.16.0.5"); got != "172.16.0.2 172.16.0.3" {
+			t.Errorf("a client without a host gets %q", got)
+		}
+	})
 }
 
 func TestAllNamesOfAHost(t *testing.T) {

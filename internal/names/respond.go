@@ -15,9 +15,12 @@ const (
 	forwardTime = 4900 * time.Millisecond
 )
 
-// respond answers from the zone; nil: the host's resolver is to be asked, see forward.
+// respond answers from the zone; nil: the answer has to wait, see forward.
 func (s *Server) respond(q *query) []byte {
 	a := s.zone.resolve(q.msg.Question[0], q.client)
+	if s.mustAwaitClient(a, q.client) {
+		return nil
+	}
 	if a.needsUpstream() {
 		if s.policyOf(q.client) != clusterOnly {
 			return nil
@@ -43,7 +46,7 @@ func (s *Server) forward(ctx context.Context, q *query) []byte {
 	ctx, cancel := context.WithTimeout(ctx, s.forwardTimeout)
 	defer cancel()
 	policy := s.awaitPolicy(ctx, q.client)
-	a := s.zone.resolve(q.msg.Question[0], q.client)
+	a := s.resolveKnowingClient(ctx, q)
 	switch {
 	case policy == undecided && (!a.ours || a.follow != ""):
 		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))

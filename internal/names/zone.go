@@ -28,6 +28,7 @@ type Zone struct {
 	names    map[string]*name
 	projects map[string]*project
 	local    locality
+	stopped  StoppedServices
 	silent   map[ipam.NodeID]bool // machines that are dead
 	origin   Origin
 	current  bool // what is new is heard of
@@ -65,6 +66,8 @@ type Update struct {
 	Hosts    []Host       `json:"hosts,omitempty"` // new and changed ones
 	Gone     []netip.Addr `json:"gone,omitempty"`  // of hosts
 	Records  []Record     `json:"records"`         // all; null: as before
+	// Stopped is all of them; null: as before.
+	Stopped StoppedServices `json:"stopped,omitzero"`
 	// Current says whether what is new will be told. It is kept until the next word.
 	Current *bool `json:"current,omitempty"`
 	// Silent are the machines that were dead when the zone was kept.
@@ -101,6 +104,9 @@ func (z *Zone) Apply(u Update) {
 		z.silent[id] = true
 	}
 	z.origin.merge(u.Origin)
+	if u.Stopped != nil {
+		z.stopped = u.Stopped
+	}
 	if u.Current != nil {
 		z.current = *u.Current
 	}
@@ -112,6 +118,7 @@ func (z *Zone) replace(other *Zone) {
 	defer z.mu.Unlock()
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
 	z.replaceProjects(other.projects)
+	z.stopped = other.stopped
 	z.current, z.origin = other.current, other.origin
 	if other.local.settings.Listen.IsValid() {
 		z.local.settings = other.local.settings
@@ -281,6 +288,7 @@ func (z *Zone) all() Update {
 		Hosts:    slices.SortedFunc(maps.Values(z.hosts), compareHosts),
 	}
 	u.Silent = slices.Sorted(maps.Keys(z.silent))
+	u.Stopped = z.stopped
 	u.Records = []Record{}
 	for _, n := range slices.Sorted(maps.Keys(z.records)) {
 		u.Records = append(u.Records, z.records[n]...)
