@@ -100,8 +100,14 @@ func (j *job) leaseNames() ipam.LeaseNames {
 	return out
 }
 
-// PrimaryName returns the name in the endpoint's PTR record; "": its id.
-func (e *Endpoint) PrimaryName() string { return cmp.Or(e.Names.Primary, e.Hostname) }
+// DNSName returns the name that lists show and commands accept: the endpoint's host name, unless
+// that is only nerdctl's default. "": its id.
+func (e *Endpoint) DNSName() string {
+	if e.Hostname == "" || longID.MatchString(e.Key.ID) && e.Hostname == e.Key.ID[:shortID] {
+		return e.Names.Primary
+	}
+	return e.Hostname
+}
 
 // named is a process whose files are in place, or cannot be.
 type named struct {

@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -23,7 +22,7 @@ type place struct {
 	address  netip.Addr      // zero: it has none
 	name     string          // for people: NAMESPACE/ID, the node's name, or the address
 	called   string          // what nerdctl calls the container; "": not known
-	dnsName  string          // need not be unique
+	dnsNames []string        // in full; they need not be unique
 	down     string          // why the endpoint carries no packets; "": it does
 	// Of an endpoint of this node.
 	state, reason string
@@ -78,8 +77,9 @@ func (b *Backend) names(p *Parts, onlyHere bool) directory {
 	})
 	for _, e := range p.Agent.Endpoints() {
 		at := place{
-			node: b.id.ID, ref: api.EndpointRef{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname}, address: e.Address, name: e.Key.String(), called: e.Name, dnsName: names.FullName(e.Hostname, e.Key.ID, e.Network),
-			state: string(e.State), reason: e.Reason,
+			node: b.id.ID, ref: api.EndpointRef{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname}, address: e.Address, name: e.Key.String(), called: e.Name,
+			dnsNames: dnsNames(ipam.Lease{Owner: ipam.Owner{ID: e.Key.ID}, Hostname: e.Hostname, Subnet: ipam.SubnetKey{Network: e.Network}}, e.Names),
+			state:    string(e.State), reason: e.Reason,
 		}
 		if !(api.Endpoint{State: string(e.State)}).Up() {
 			at.down = string(e.State)
@@ -96,7 +96,29 @@ func (b *Backend) names(p *Parts, onlyHere bool) directory {
 // it is up, that node says: the state hears of it later.
 func leasePlace(node ipam.Node, l ipam.Lease, named ipam.LeaseNames) place {
 	ref := api.EndpointRef{Namespace: l.Owner.Namespace, Container: l.Owner.ID, Ifname: l.Owner.Interface}
-	return place{node: node.ID, hostPort: node.Address, ref: ref, address: l.Addr, name: ref.String(), dnsName: names.FullName(cmp.Or(named.Primary, l.Hostname), l.Owner.ID, l.Subnet.Network)}
+	return place{node: node.ID, hostPort: node.Address, ref: ref, address: l.Addr, name: ref.String(), dnsNames: dnsNames(l, named)}
+}
+
+// dnsNames returns a container's own names and aliases, in full.
+func dnsNames(l ipam.Lease, named ipam.LeaseNames) (out []string) {
+	h, ok := names.NewHost(l, ipam.Service{}, named)
+	if !ok || h.Network == "" {
+		return nil
+	}
+	for _, name := range slices.Concat([]string{h.Name}, h.Secondary, h.Aliases) {
+		out = append(out, names.FullName(name, "", h.Network))
+	}
+	return out
+}
+
+// fit is server.FitOf for the name of the place that fits best.
+func (p place) fit(typed string) server.Fit {
+	for _, name := range p.dnsNames {
+		if fit := server.FitOf(typed, p.ref.Container, p.called, name); fit == server.FitDNS {
+			return fit
+		}
+	}
+	return server.FitOf(typed, p.ref.Container, p.called, "")
 }
 
 const hintTarget = "name a container, NAMESPACE/ID, a name of `stellar dns ls`, a node or an address: `stellar ps` and `stellar node ls` show them, `stellar ipam show` has other nodes' addresses"
@@ -118,7 +140,7 @@ func (d directory) find(s string) (place, error) {
 		if want.Namespace != "" && want.Namespace != e.ref.Namespace {
 			continue
 		}
-		switch fit := server.FitOf(want.Container, e.ref.Container, e.called, e.dnsName); {
+		switch fit := e.fit(want.Container); {
 		case fit == server.FitID:
 			exact = append(exact, e)
 		case fit == server.FitName:

@@ -21,7 +21,7 @@ func TestDirectory(t *testing.T) {
 		return p
 	}
 	named := func(p place, hostname string) place {
-		p.dnsName = hostname + ".default.stellar.internal"
+		p.dnsNames = dnsNames(ipam.Lease{Owner: ipam.Owner{ID: p.ref.Container}, Hostname: hostname, Subnet: ipam.SubnetKey{Network: "default"}}, ipam.LeaseNames{Aliases: "alias-" + hostname})
 		return p
 	}
 	called := func(p place, name string) place {
@@ -67,6 +67,7 @@ func TestDirectory(t *testing.T) {
 		{in: "012345", name: "default/c5", address: "172.16.0.8", node: "1"}, // a hostname counts more than a beginning
 		{in: "shop", name: "default/c3", address: "172.16.4.8", node: "2"},
 		{in: "default/shop", name: "default/c3", address: "172.16.4.8", node: "2"},
+		{in: "alias-shop", name: "default/c3", address: "172.16.4.8", node: "2"},
 		{in: "prod/front", name: "prod/c2", address: "172.16.4.7", node: "2"},
 		{in: "app", name: "default/pod", address: "172.16.4.10", node: "2"},
 		{in: "queue", name: "default/c7", address: "172.16.4.12", node: "2"}, // what nerdctl calls it on its node

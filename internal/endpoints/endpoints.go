@@ -91,7 +91,7 @@ func (b *Backend) EndpointsElsewhere(ctx context.Context) (all []api.Endpoint, s
 func Describe(node string, e agent.Endpoint) api.Endpoint {
 	dnsName := ""
 	if e.Address.IsValid() {
-		dnsName = names.FullName(e.PrimaryName(), e.Key.ID, e.Network)
+		dnsName = names.FullName(e.DNSName(), e.Key.ID, e.Network)
 	}
 	return api.Endpoint{
 		DNSName: dnsName, Namespace: e.Key.Namespace, Container: e.Key.ID, Network: e.Network, Address: e.Address, MAC: e.MAC,
