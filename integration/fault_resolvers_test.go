@@ -38,7 +38,7 @@ func buildLookups(t *testing.T) string {
 	return dir
 }
 
-// officeResolver serves at an address of ns. It knows nas.office.test alone.
+// officeResolver serves at an address of ns. It knows nas.office.test and wiki.team.test.
 func officeResolver(t *testing.T, ns *testx.NetNS, at string, nas net.IP) {
 	t.Helper()
 	var c net.PacketConn
@@ -48,7 +48,7 @@ func officeResolver(t *testing.T, ns *testx.NetNS, at string, nas net.IP) {
 	s := &dns.Server{PacketConn: c, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, m *dns.Msg) {
 		r, q := new(dns.Msg).SetReply(m), m.Question[0]
 		r.RecursionAvailable = true
-		if q.Name != "nas.office.test." {
+		if q.Name != "nas.office.test." && q.Name != "wiki.team.test." {
 			r.Rcode = dns.RcodeNameError
 		} else if q.Qtype == dns.TypeA {
 			r.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: nas}}
@@ -78,14 +78,14 @@ func TestFaultResolvers(t *testing.T) {
 	web, db := b.await("web-1", "attached").Address, c.start("db-1", "service", "db").Address
 	ask := c.asker("db-1")
 	want := map[string]string{"web-1": web, "web": web, "www": web, "db": db}
-	args := []string{"nas=192.0.2.77", "db" + inDefault + "=" + db}
+	args := []string{"nas=192.0.2.77", "wiki=192.0.2.77", "db" + inDefault + "=" + db}
 	for name, address := range want {
 		ask.becomes(name+inDefault, address)
 		args = append(args, name+"="+address)
 	}
 
 	// The agent would add the search domains of the machine that runs the test.
-	conf := "nameserver " + ask.gateway + "\nsearch default.stellar.internal stellar.internal office.test\n"
+	conf := "nameserver " + ask.gateway + "\nsearch default.stellar.internal stellar.internal team.test office.test\n"
 	if err := os.WriteFile(filepath.Join(dir, "resolv.conf"), []byte(conf), 0o644); err != nil {
 		t.Fatal(err)
 	}

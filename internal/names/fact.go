@@ -47,6 +47,9 @@ type Host struct {
 	// Project is its compose project, CNINetwork the name of its network in the CNI configuration.
 	Project    string `json:"project,omitempty"`
 	CNINetwork string `json:"cniNetwork,omitempty"`
+	// Search are the domains outside the cluster that its resolv.conf searches. Only its own node
+	// knows them.
+	Search []string `json:"search,omitempty"`
 	// External: it is a laptop or phone, which reaches only the cluster's range.
 	External bool `json:"external,omitempty"`
 }

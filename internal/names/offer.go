@@ -56,8 +56,10 @@ type Announcer struct {
 	refreshing sync.Mutex          // serialises refresh, and guards saved; taken before mu
 	saved      map[netip.Addr]Host // this node's hosts in the saved zone
 
-	mu    sync.Mutex      // guards ready
-	ready map[target]bool // lacks what has not been probed yet
+	mu            sync.Mutex              // guards what follows
+	ready         map[target]bool         // lacks what has not been probed yet
+	search        map[netip.Addr][]string // lacks containers whose resolv.conf has not been read yet
+	searchChanged bool                    // since the last refresh
 }
 
 // observation is the node's endpoints at one moment. It is not changed.
@@ -86,7 +88,7 @@ type offer struct {
 func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
 	a := &Announcer{
 		cfg: cfg, wake: make(chan struct{}, 1), announce: make(chan struct{}, 1), reported: make(chan struct{}, 1),
-		ready: map[target]bool{},
+		ready: map[target]bool{}, search: map[netip.Addr][]string{},
 	}
 	a.latest.Store(&observation{})
 	return a
@@ -193,7 +195,8 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	defer a.refreshing.Unlock()
 	subnets, endpoints, changed := a.cfg.Endpoints()
 	a.mu.Lock()
-	ready := maps.Clone(a.ready)
+	ready, search := maps.Clone(a.ready), maps.Clone(a.search)
+	force, a.searchChanged = force || a.searchChanged, false
 	a.mu.Unlock()
 	defer signal(a.announce)
 	if o := a.latest.Load(); !force && o.follows(subnets, endpoints, ready) {
@@ -215,6 +218,11 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 				if service.Port == h.Port {
 					service.Ready = !h.Unready
 				}
+			}
+			if domains, read := search[e.Addr]; read {
+				h.Search = domains
+			} else if saved := a.saved[e.Addr]; saved.Owner == h.Owner {
+				h.Search = saved.Search
 			}
 			if e.Attached && h.Name != "" {
 				o.report.Hosts[e.Addr] = h

@@ -3,6 +3,7 @@ package names
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -20,7 +21,14 @@ type Report struct {
 }
 
 // Encode returns the report as a peer reads it.
-func (r Report) Encode() ([]byte, error) { return json.Marshal(r) }
+func (r Report) Encode() ([]byte, error) {
+	r.Hosts = maps.Clone(r.Hosts)
+	for addr, h := range r.Hosts {
+		h.Search = nil
+		r.Hosts[addr] = h
+	}
+	return json.Marshal(r)
+}
 
 func (r Report) covers(addr netip.Addr) bool {
 	return slices.ContainsFunc(r.Subnets, func(p netip.Prefix) bool { return p.Contains(addr) })
@@ -41,7 +49,7 @@ func decodeReport(data []byte, p Peer) (Report, error) {
 	}
 	for addr, h := range in.Hosts {
 		if k, ok := p.subnetOf(addr); ok && out.covers(addr) && h.wellFormed() {
-			h.Addr, h.Node, h.Network = addr, p.ID, k.Network
+			h.Addr, h.Node, h.Network, h.Search = addr, p.ID, k.Network, nil
 			out.Hosts[addr] = h
 		}
 	}

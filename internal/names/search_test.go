@@ -2,6 +2,7 @@ package names
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/miekg/dns"
@@ -17,7 +18,7 @@ func TestSearchWhileNotCurrent(t *testing.T) {
 	}})
 	b.upstream("127.0.0.2", func(m *dns.Msg) *dns.Msg {
 		switch m.Question[0].Name {
-		case "nas.corp.example.", "nas.lab.corp.example.", "router.", "www.example.org.":
+		case "nas.corp.example.", "nas.lab.corp.example.", "wiki.team.example.", "router.", "www.example.org.":
 			return says("A 192.0.2.77")(m)
 		case "app.": // a top-level domain
 			return new(dns.Msg).SetReply(m)
@@ -41,8 +42,29 @@ func TestSearchWhileNotCurrent(t *testing.T) {
 			}
 		}
 	}
+	for _, want := range []int{dns.RcodeRefused, dns.RcodeNameError} { // without and with the container's own domain
+		if m := b.must("wiki.default."+Domain, dns.TypeA, "udp"); m.Rcode != want {
+			t.Errorf("wiki: %s, want %s", dns.RcodeToString[m.Rcode], dns.RcodeToString[want])
+		}
+		b.Apply(Update{Hosts: []Host{{Addr: addr("127.0.0.9"), Network: "default", Name: "c", Search: []string{"team.example."}}}})
+	}
 	if m := b.must("nas.prod."+Domain, dns.TypeA, "udp"); m.Rcode != dns.RcodeRefused {
 		t.Errorf("a container of another network that may be new: %s", dns.RcodeToString[m.Rcode])
+	}
+}
+
+func TestSearchListSurvivesAgentRestart(t *testing.T) {
+	t.Parallel()
+	b := newAgentBed(t)
+	b.endpoints = []Endpoint{endpointAt("c", "172.16.0.2")}
+	b.sync()
+	b.announcer.SetSearch(addr("172.16.0.2"), append(Search("default"), "Team.example", "not..valid"))
+	for range 2 {
+		b.sync()
+		if got := b.server.zone.hosts[addr("172.16.0.2")].Search; !slices.Equal(got, []string{"team.example."}) {
+			t.Errorf("search list: %q", got)
+		}
+		b.restart()
 	}
 }
 

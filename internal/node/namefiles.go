@@ -42,10 +42,11 @@ func hostDomains() []string {
 type nameFiles struct {
 	*resolvconf.Mounter
 	resolver resolvconf.Resolver
+	offers   *names.Announcer
 }
 
 // nameFiles returns what mounts resolv.conf and hosts, nil where nobody answers names.
-func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, resolver resolvconf.Resolver) agent.NameFiles {
+func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, resolver resolvconf.Resolver, offers *names.Announcer) agent.NameFiles {
 	if servers, _ := resolver(ipam.DefaultNetwork); len(servers) == 0 {
 		return nil
 	}
@@ -56,7 +57,7 @@ func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, resolver resolv
 		}
 		return nil
 	})
-	return nameFiles{m, resolver}
+	return nameFiles{m, resolver, offers}
 }
 
 // Mount implements agent.NameFiles.
@@ -65,6 +66,7 @@ func (f nameFiles) Mount(ctx context.Context, n agent.Named) (agent.ResolvConf, 
 		PID: n.PID, Exited: n.Exited, Addr: n.Addr, Create: !n.UserRoot, Options: n.Options, ClientPeers: n.ClientPeers,
 		ResolvConf: resolvconf.File{Keep: n.OwnResolver, Cover: n.ClientResolvConf},
 		Hosts:      resolvconf.File{Keep: n.ForeignPeers, Cover: n.ClientHosts},
+		OnSearch:   func(domains []string) { f.offers.SetSearch(n.Addr, domains) },
 	}
 	c.Servers, c.Search = f.resolver(n.Network)
 	if len(c.Search) > 0 && len(n.Names) > 0 {

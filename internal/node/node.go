@@ -226,7 +226,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		NodeName: n.id.Name, Containers: p.containerd, Leases: announcedLeases{p.Leases(p.networks, p.net.Forget), offers}, Networks: p.networks, Network: agent.Kernel(p.net),
 		Logger: n.log, Metrics: agent.NewMetrics(n.reg), Dir: filepath.Join(n.opts.Config.DataDir, requestDir), Boot: membership.BootID(),
 		Hold:             holdOf(p.hold),
-		NameFiles:        n.nameFiles(ctx, g, p.resolver),
+		NameFiles:        n.nameFiles(ctx, g, p.resolver, offers),
 		Node:             n.id.ID,
 		ClientCNI:        events.CtrCNI,
 		Barred:           p.Removed,

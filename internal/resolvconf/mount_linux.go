@@ -97,6 +97,7 @@ func (r root) planResolvConf(t *task, c Container) (Outcome, error) {
 	}
 	f, err := r.find("etc/" + t.name)
 	defer f.close()
+	defer func() { c.reportSearch(t.text, f.text) }()
 	switch {
 	case err != nil:
 		return Failed, err
@@ -113,6 +114,16 @@ func (r root) planResolvConf(t *task, c Container) (Outcome, error) {
 		}
 	}
 	return Mounted, r.cover(t, f, conf(c.Servers, slices.Concat(c.Search, c.HostSearch), c.Options))
+}
+
+// reportSearch calls OnSearch for the text that is to be mounted, or else the present one.
+func (c Container) reportSearch(planned, present []byte) {
+	if planned == nil {
+		planned = present
+	}
+	if file, err := parse(planned); err == nil && c.OnSearch != nil {
+		c.OnSearch(file.Search)
+	}
 }
 
 // planHosts fills in t if hosts is to be mounted. A file of ours is brought up to date.

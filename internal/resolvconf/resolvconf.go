@@ -57,6 +57,8 @@ type Container struct {
 	ResolvConf, Hosts File
 	// Create: a file that does not exist is made, for the root is no user's folder.
 	Create bool
+	// OnSearch is called with the search list of the resolv.conf that it has or gets; nil: nobody asks.
+	OnSearch func(domains []string)
 }
 
 // File is one file's treatment.
