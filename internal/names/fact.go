@@ -50,8 +50,6 @@ type Host struct {
 	// Search are the domains outside the cluster that its resolv.conf searches. Only its own node
 	// knows them.
 	Search []string `json:"search,omitempty"`
-	// External: it is a laptop or phone, which reaches only the cluster's range.
-	External bool `json:"external,omitempty"`
 }
 
 // Record is a name that somebody has set: an address, or another name.
@@ -100,7 +98,6 @@ func NewHost(l ipam.Lease, svc ipam.Service, names ipam.LeaseNames) (Host, bool)
 		Addr: l.Addr, Network: l.Subnet.Network, Node: l.Node, Owner: l.Owner.ID,
 		Port: svc.Port, Unready: svc.Name != "" && !svc.Ready,
 		Project: names.Project, CNINetwork: strings.ToLower(names.CNINetwork),
-		External: l.Owner.Kind == ipam.OwnerClient,
 	}
 	own := addNames(nil, slices.Concat([]string{cmp.Or(names.Primary, l.Hostname)}, ipam.SplitNames(names.Secondary), []string{nameOf("", l.Owner.ID)}))
 	all := addNames(own, ipam.SplitNames(names.Aliases))

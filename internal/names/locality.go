@@ -2,6 +2,7 @@ package names
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/miekg/dns"
@@ -40,6 +41,20 @@ func (z *Zone) clientNetwork(client netip.Addr) Network {
 		return z.local.hostView
 	}
 	return z.network(client)
+}
+
+func (z *Zone) isLaptop(client netip.Addr) bool {
+	return slices.Contains(z.local.settings.Laptops, client)
+}
+
+// laptopsOf returns Settings.Laptops of a node.
+func laptopsOf(s *ipam.State, node ipam.NodeID) (addrs []netip.Addr) {
+	for _, l := range s.Clients() {
+		if l.Node == node {
+			addrs = append(addrs, l.Addr)
+		}
+	}
+	return addrs
 }
 
 // withPaths adds to m what the state knows about reaching it.
@@ -92,7 +107,7 @@ func (z *Zone) machineAddrs(full string, client netip.Addr) (addrs []netip.Addr)
 func (z *Zone) ownHostAddr(client netip.Addr, own Network) netip.Addr {
 	s := z.local.settings
 	switch {
-	case z.hosts[client].External && z.local.node.Overlay.IsValid():
+	case z.isLaptop(client) && z.local.node.Overlay.IsValid():
 		return z.local.node.Overlay
 	case own.Name != ipam.DefaultNetwork && s.NamedGateway.IsValid():
 		return s.NamedGateway
@@ -109,7 +124,7 @@ func (z *Zone) reachableAddrs(m Machine, client netip.Addr) []netip.Addr {
 	elsewhere := !sameLAN && (m.Hidden || self.Hidden && ipam.AllowPrivate.Contains(at))
 	v4 := at
 	switch {
-	case m.Overlay.IsValid() && (elsewhere || z.hosts[client].External): // a laptop routes only the cluster's range
+	case m.Overlay.IsValid() && (elsewhere || z.isLaptop(client)): // a laptop routes only the cluster's range
 		return []netip.Addr{m.Overlay}
 	case sameLAN && m.Link.Is4(): // At may be a NAT's, which does not lead back inside
 		v4 = m.Link

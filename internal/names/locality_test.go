@@ -19,7 +19,7 @@ func sitesZone(t *testing.T, node string) *Zone {
 		return Machine{ID: ipam.NodeID(name), Name: name, At: netip.AddrPortFrom(addr(at), 9640), LAN: lan, Link: addr(link), Overlay: addr(overlay), Hidden: hidden}
 	}
 	u := Update{
-		Settings: &Settings{Listen: addr("172.16.0.1"), NamedGateway: addr("169.254.1.1"), Node: node},
+		Settings: &Settings{Listen: addr("172.16.0.1"), NamedGateway: addr("169.254.1.1"), Node: node, Laptops: []netip.Addr{addr(fromLaptop)}},
 		Networks: []Network{
 			{Name: "default", Prefix: netip.MustParsePrefix("172.16.0.0/12")},
 			{Name: "staging", Prefix: netip.MustParsePrefix("172.20.0.0/16")},
@@ -32,7 +32,6 @@ func sitesZone(t *testing.T, node string) *Zone {
 			machine("six", "2001:db8::6", "six", "10.6.0.6", "172.16.16.1", false),
 		},
 		Hosts: []Host{
-			{Addr: addr("172.16.0.9"), Network: "default", Node: ipam.NodeID(node), Name: "laptop", External: true},
 			{Addr: addr("172.20.0.2"), Network: "staging", Node: "cloud", Name: "db"},
 		},
 		Records: []Record{{Name: "up." + Domain, Target: ownHostName}},

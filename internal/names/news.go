@@ -124,6 +124,7 @@ func chunks(u Update) []Update {
 // settings are those of the present state. The caller holds zoneMu.
 func (f *Feeder) settings(s *ipam.State, caughtUp bool) *Settings {
 	out := f.cfg.Settings
+	out.Laptops = laptopsOf(s, f.cfg.Node)
 	if f.cfg.Clients != nil {
 		if own := f.cfg.Clients(s); len(own) > 0 { // else the state has not caught up
 			out.Clients = own

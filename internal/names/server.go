@@ -16,6 +16,8 @@ type Settings struct {
 	Listen  netip.Addr     `json:"listen"`  // the containers' gateway
 	Clients []netip.Prefix `json:"clients"` // the node's own subnets
 	Node    string         `json:"node"`    // the machine's name, for people
+	// Laptops are the addresses of the laptops and phones that call this node.
+	Laptops []netip.Addr `json:"laptops,omitempty"`
 	// NamedGateway is the gateway of containers in other networks than default.
 	NamedGateway netip.Addr `json:"namedGateway,omitzero"`
 	// Forwarded are the subnets whose queries may go to the host's resolver: those of networks
