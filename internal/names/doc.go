@@ -21,5 +21,6 @@
 //   - other names go to the host's own resolver, in its order: a server is asked only when
 //     those before it have failed, are late or are known to be silent;
 //   - no query of an internal network goes there, nor one whose network is not known;
-//   - only containers and clients of this node are answered, and none can keep the others from it.
+//   - only this node, its containers and its clients are answered, and none can keep the others
+//     from it. The node gets the zone alone, so its resolver cannot loop with the server.
 package names
