@@ -133,7 +133,8 @@ func TestNearest(t *testing.T) {
 	})
 	firsts := map[string]int{}
 	for range 10 {
-		firsts[values(want(full, dns.TypeA, "172.16.8.2 172.16.8.3").rrs[:1])]++
+		rrs := want(full, dns.TypeA, "172.16.8.2 172.16.8.3").rrs
+		firsts[values(rrs[:min(1, len(rrs))])]++
 	}
 	if firsts["172.16.8.2"] != 5 {
 		t.Errorf("answers begin with %v", firsts)

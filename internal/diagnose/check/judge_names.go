@@ -30,11 +30,11 @@ func (j *judgement) nameConflicts() {
 			who += fmt.Sprintf(" (%d more conflicts are not shown)", more)
 		}
 		if c.Record != "" {
-			j.warn(cause.NameShadowed, c.Name, fmt.Sprintf("the record %s of stellar dns set is shadowed in that network by a container's name: %s", c.Record, who),
+			j.warn(cause.NameShadowed, c.Name, fmt.Sprintf("the record %s of stellar dns set is shadowed by %s, a name of %s", c.Record, c.Name, who),
 				"rename the container, or: stellar dns rm "+c.Record)
 			continue
 		}
-		j.warn(cause.NameShared, c.Name, fmt.Sprintf("unrelated containers share this name, so a client reaches any of them: %s", who),
+		j.warn(cause.NameShared, c.Name, fmt.Sprintf("unrelated containers share the name %s, so a client reaches any of them: %s", c.Name, who),
 			"rename all but one, or give replicas the same label stellar.io/service")
 	}
 }
