@@ -17,9 +17,30 @@ import (
 // NameFiles gives a process the files that say where names are, /etc/resolv.conf and its line
 // of /etc/hosts; see package resolvconf.
 type NameFiles interface {
-	// Mount is idempotent and blocks for a second at most. It returns the zero ResolvConf and
-	// an error while the process is not in its root yet.
-	Mount(ctx context.Context, n Named) (ResolvConf, error)
+	// Mount is idempotent and blocks for a second at most. done is false while a parked
+	// process is not in its root yet.
+	Mount(ctx context.Context, n Named) (done bool, err error)
+}
+
+// NameFilesReporter is an optional part of NameFiles. The agent prefers it to Mount.
+type NameFilesReporter interface {
+	// MountAndReport is Mount, and says which resolv.conf the process has. It returns the zero
+	// ResolvConf and an error while the process is not in its root yet.
+	MountAndReport(ctx context.Context, n Named) (ResolvConf, error)
+}
+
+// mountAndReport calls MountAndReport, or else derives its result from Mount.
+func mountAndReport(ctx context.Context, files NameFiles, n Named) (ResolvConf, error) {
+	if r, ok := files.(NameFilesReporter); ok {
+		return r.MountAndReport(ctx, n)
+	}
+	switch done, err := files.Mount(ctx, n); {
+	case !done:
+		return ResolvConf{}, cmp.Or(err, errors.New("the process is not in its root yet"))
+	case err != nil:
+		return ResolvConf{State: ResolvConfFailed, Reason: err.Error()}, err
+	}
+	return ResolvConf{State: ResolvConfStellar}, nil
 }
 
 // Named is a process that has its endpoint, and what decides about its files.
@@ -167,7 +188,7 @@ func (j *job) mount(ctx context.Context, proc Process, n Named) (done bool) {
 	}
 	files := &mountedFiles{n, now.ns}
 	n.PID, n.Exited = now.pid, proc.Exited
-	conf, err := j.cfg.NameFiles.Mount(ctx, n)
+	conf, err := mountAndReport(ctx, j.cfg.NameFiles, n)
 	if conf.State == "" && err != nil {
 		// A client that waits does so in the middle of the task's creation. Without one, the event of
 		// that, or the hold, says that the runtime is done with the root.

@@ -80,17 +80,14 @@ type fakeFiles struct {
 	fail    error
 }
 
-func (f *fakeFiles) Mount(_ context.Context, n Named) (ResolvConf, error) {
+func (f *fakeFiles) Mount(_ context.Context, n Named) (bool, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.outside[n.PID] {
-		return ResolvConf{}, errors.New("not yet")
+		return false, errors.New("not yet")
 	}
 	f.mounted, f.names = append(f.mounted, n.PID), n.Names
-	if f.fail != nil {
-		return ResolvConf{State: ResolvConfFailed, Reason: f.fail.Error()}, f.fail
-	}
-	return ResolvConf{State: ResolvConfStellar}, nil
+	return true, f.fail
 }
 
 func (f *fakeFiles) has(pid int) bool {

@@ -60,8 +60,16 @@ func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, resolver resolv
 	return nameFiles{m, resolver, offers}
 }
 
+var _ agent.NameFilesReporter = nameFiles{}
+
 // Mount implements agent.NameFiles.
-func (f nameFiles) Mount(ctx context.Context, n agent.Named) (agent.ResolvConf, error) {
+func (f nameFiles) Mount(ctx context.Context, n agent.Named) (done bool, err error) {
+	conf, err := f.MountAndReport(ctx, n)
+	return conf.State != "", err
+}
+
+// MountAndReport implements agent.NameFilesReporter.
+func (f nameFiles) MountAndReport(ctx context.Context, n agent.Named) (agent.ResolvConf, error) {
 	c := resolvconf.Container{
 		PID: n.PID, Exited: n.Exited, Addr: n.Addr, Create: !n.UserRoot, Options: n.Options, ClientPeers: n.ClientPeers,
 		ResolvConf: resolvconf.File{Keep: n.OwnResolver, Cover: n.ClientResolvConf},
