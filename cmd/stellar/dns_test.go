@@ -37,8 +37,13 @@ func TestDNSQueryNetworks(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- s.Control(ctx, l, nil) }()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if err := s.Control(ctx, l, nil); err != nil && ctx.Err() == nil {
+			t.Error(err)
+		}
+	}()
 	defer func() { cancel(); <-done }()
 
 	for args, want := range map[string]string{

@@ -423,6 +423,6 @@ func TestReadinessWithoutLeader(t *testing.T) {
 		})
 	}
 	becomes(true)
-	l.Close()
+	_ = l.Close()
 	becomes(false)
 }

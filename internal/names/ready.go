@@ -67,6 +67,6 @@ func takes(ctx context.Context, at netip.AddrPort) (yes, sure bool) {
 	if err != nil {
 		return false, errors.Is(err, syscall.ECONNREFUSED)
 	}
-	c.Close()
+	_ = c.Close()
 	return true, true
 }
