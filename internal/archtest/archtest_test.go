@@ -117,7 +117,7 @@ var may = map[string][]string{
 	"internal/testx/tiers":        {},
 	"internal/testx/tierrun":      {"internal/testx/faults", "internal/testx/tiers"},
 	"internal/membership": {
-		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/config", "internal/inuse", "internal/logs", "internal/names", "internal/peer", "internal/pki", "ipam",
+		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/config", "internal/inuse", "internal/logs", "internal/names", "internal/nlx", "internal/peer", "internal/pki", "ipam",
 		"raftstore", "raftstore/holder",
 	},
 	"internal/endpoints":   {"agent", "api", "api/client", "api/server", "events", "internal/membership", "internal/names", "internal/publish", "ipam", "raftstore/holder"},

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -11,8 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/internal/peer"
 )
 
@@ -203,16 +206,26 @@ func interfaceOf(addr netip.Addr) string {
 	return ""
 }
 
-// addresses yields the host's, each with its interface.
+// addresses yields the host's, each with its interface; none if they cannot be listed. It runs
+// every second, so it does not list the links, of which each container has one.
 func addresses() iter.Seq2[string, netip.Prefix] {
 	return func(yield func(string, netip.Prefix) bool) {
-		interfaces, _ := net.Interfaces()
-		for _, i := range interfaces {
-			addrs, _ := i.Addrs()
-			for _, a := range addrs {
-				if p, err := netip.ParsePrefix(a.String()); err == nil && !yield(i.Name, p) {
-					return
+		c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
+		if err != nil {
+			return
+		}
+		defer c.Close()
+		addrs, _ := c.FamilyAddrs(unix.AF_UNSPEC)
+		slices.SortStableFunc(addrs, func(a, b nlx.Addr) int { return cmp.Compare(a.Index, b.Index) })
+		var link nlx.Link
+		for _, a := range addrs {
+			if link.Index != a.Index {
+				if link, err = c.LinkByIndex(a.Index); err != nil {
+					continue // deleted meanwhile
 				}
+			}
+			if !yield(link.Name, a.Prefix) {
+				return
 			}
 		}
 	}

@@ -33,15 +33,18 @@ func IPNet(p netip.Prefix) *net.IPNet {
 	return &net.IPNet{IP: p.Addr().AsSlice(), Mask: net.CIDRMask(p.Bits(), p.Addr().BitLen())}
 }
 
-// Addr is an IPv4 address of an interface.
+// Addr is an address of an interface.
 type Addr struct {
 	Index  int
 	Prefix netip.Prefix // the address with the length of its subnet, or of its peer's
 }
 
 // Addrs returns the IPv4 addresses of all interfaces.
-func (c *Conn) Addrs() ([]Addr, error) {
-	list, err := Dump(func() ([]netlink.Addr, error) { return c.AddrList(nil, netlink.FAMILY_V4) })
+func (c *Conn) Addrs() ([]Addr, error) { return c.FamilyAddrs(unix.AF_INET) }
+
+// FamilyAddrs is Addrs for an address family; unix.AF_UNSPEC is all.
+func (c *Conn) FamilyAddrs(family int) ([]Addr, error) {
+	list, err := Dump(func() ([]netlink.Addr, error) { return c.AddrList(nil, family) })
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}

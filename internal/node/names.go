@@ -63,8 +63,9 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []names.Endpoint, 
 		subnets = append(subnets, sub.Prefix)
 	}
 	// Leases first: the agent shows a container's labels before it marks the lease as attached.
-	index := map[ipam.Owner]int{}
-	for i, l := range p.networks.All() {
+	leases := p.networks.All()
+	index, out := make(map[ipam.Owner]int, len(leases)), make([]names.Endpoint, 0, len(leases))
+	for i, l := range leases {
 		index[l.Owner] = i
 		out = append(out, names.Endpoint{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached})
 	}
