@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
+	"runtime/debug"
 
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/membership"
@@ -13,6 +15,10 @@ import (
 	"stellar.io/stellar/routes/tunnel"
 )
 
+// agentGCPercent replaces Go's default of 100 unless GOGC is set. The periodic audits fill the
+// heap up to its goal, so with the default an idle agent holds several MB more.
+const agentGCPercent = 60
+
 // runAgent runs the node in its data directory until ctx ends or a part fails.
 func runAgent(ctx context.Context, opts node.Options) (err error) {
 	dir, err := openDataDir(opts.Config.DataDir)
@@ -21,6 +27,9 @@ func runAgent(ctx context.Context, opts node.Options) (err error) {
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	raisePriority(opts.Logger)
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(agentGCPercent)
+	}
 	for {
 		n, err := node.New(opts)
 		if err != nil {
