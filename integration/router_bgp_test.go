@@ -114,7 +114,7 @@ func TestRouterBGP(t *testing.T) {
 			s.Router.Run(t, "ip", "route", "add", "172.30.0.0/16", "via", "192.168.1.200") // not the cluster's
 
 			a := newRoutedNode(t, s, 0, "[routes]\nrouter = \"192.168.1.2\"")
-			a.startAgent("--init")
+			a.startAgent("--init", "--allow-from", "192.0.2.0/24") // the neighbour's address is public
 			a.awaitReady()
 			gw := newRouter(t, s.Router)
 			gw.startAgent()
