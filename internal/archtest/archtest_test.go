@@ -153,7 +153,7 @@ var owners = map[string][]string{
 	"go.etcd.io/bbolt":           {"raftstore"},
 	"golang.zx2c4.com/wireguard": {"routes/tunnel", "internal/testx/wgdevice"},
 	"github.com/vishvananda/": {
-		"internal/diagnose/check", "internal/diagnose/host", "internal/diagnose/trace", "internal/inuse", "internal/nlx", "internal/nsx", "internal/reach", "internal/resolved", "internal/testx",
+		"internal/diagnose/check", "internal/diagnose/host", "internal/diagnose/trace", "internal/inuse", "internal/membership", "internal/nlx", "internal/nsx", "internal/reach", "internal/resolved", "internal/testx",
 		"netsetup", "netsetup/ports", "routes", "routes/tunnel",
 	},
 	"github.com/chromedp/":            {}, // browser tests alone
