@@ -127,7 +127,11 @@ func TestDropNode(t *testing.T) {
 	if err := exchange(other); err != nil {
 		t.Errorf("connection of another node: %v", err)
 	}
-	if _, err := get(b.HTTPClient(""), a.Addr().String()); !errors.Is(err, ipam.ErrNodeRemoved) {
+	// The pool may not have seen its connection end yet, so only another client is sure to dial.
+	if _, err := get(b.HTTPClient(""), a.Addr().String()); err == nil {
+		t.Error("HTTP connection of the removed node lives")
+	}
+	if _, err := get(b.HTTPClient(member(0).Node), a.Addr().String()); !errors.Is(err, ipam.ErrNodeRemoved) {
 		t.Errorf("the removed node calls again: %v", err)
 	}
 	if strings.Contains(log.String(), "level=WARN") {
