@@ -94,7 +94,8 @@ var may = map[string][]string{
 	"internal/hold":         {"internal/nsx", "internal/procfs"},
 	"internal/resolvconf":   {"internal/input", "internal/nsx"},
 	"internal/resolved":     {"internal/nlx"},
-	"internal/names":        {"internal/atomicfile", "internal/resolvconf", "ipam"},
+	"internal/monitor":      {"ipam"},
+	"internal/names":        {"internal/atomicfile", "internal/monitor", "internal/resolvconf", "ipam"},
 	"internal/diagnose": {
 		"agent", "api", "api/client", "api/server", "events", "internal/config", "internal/diagnose/cause", "internal/diagnose/check", "internal/diagnose/trace", "internal/hold", "internal/membership", "internal/names", "internal/networks", "internal/nsx", "internal/ping", "internal/publish", "ipam", "netsetup",
 		"raftstore", "raftstore/holder", "routes",
@@ -117,7 +118,7 @@ var may = map[string][]string{
 	"internal/testx/tiers":        {},
 	"internal/testx/tierrun":      {"internal/testx/faults", "internal/testx/tiers"},
 	"internal/membership": {
-		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/config", "internal/inuse", "internal/logs", "internal/names", "internal/nlx", "internal/peer", "internal/pki", "ipam",
+		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/config", "internal/inuse", "internal/logs", "internal/monitor", "internal/names", "internal/nlx", "internal/peer", "internal/pki", "ipam",
 		"raftstore", "raftstore/holder",
 	},
 	"internal/endpoints":   {"agent", "api", "api/client", "api/server", "events", "internal/membership", "internal/names", "internal/publish", "ipam", "raftstore/holder"},
@@ -134,7 +135,7 @@ var may = map[string][]string{
 	"internal/node": {
 		"agent", "agent/labels", "api", "api/client", "api/peerapi", "api/server", "events", "internal/atomicfile", "internal/attachments", "internal/bugreport", "internal/clients", "internal/config", "internal/diagnose", "internal/diagnose/cause", "internal/diagnose/check",
 		"internal/endpoints", "internal/feed", "internal/health", "internal/hold", "internal/httpd", "internal/inuse", "internal/leases", "internal/logs",
-		"internal/membership", "internal/metrics", "internal/names", "internal/networks", "internal/reach", "internal/resolvconf", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore/holder", "routes", "routes/tunnel",
+		"internal/membership", "internal/metrics", "internal/monitor", "internal/names", "internal/networks", "internal/reach", "internal/resolvconf", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore/holder", "routes", "routes/tunnel",
 	},
 	"cmd/stellar-runc": {"api", "internal/atomicfile", "internal/attachclient"},
 	"cmd/stellar": {

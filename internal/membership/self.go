@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/internal/inuse"
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/internal/pki"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -37,6 +38,8 @@ type Options struct {
 	Fenced func(reason error)
 	// Hosts answers other nodes that ask for this node's endpoints; nil: they are refused.
 	Hosts peerapi.HostsFunc
+	// Monitored returns the peer monitor's snapshot without blocking; nil: all peers are unknown.
+	Monitored func() monitor.Snapshot
 	// ProveLink does this node's part of another's proof (peerapi.Linked); nil: it cannot.
 	ProveLink func(ctx context.Context, other ipam.NodeID, nonce [16]byte) (heard int, err error)
 }

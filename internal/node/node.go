@@ -31,6 +31,7 @@ import (
 	"stellar.io/stellar/internal/logs"
 	"stellar.io/stellar/internal/membership"
 	"stellar.io/stellar/internal/metrics"
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/internal/names"
 	"stellar.io/stellar/internal/networks"
 	"stellar.io/stellar/internal/reach"
@@ -69,6 +70,8 @@ type Node struct {
 	server *server.Server
 	router atomic.Pointer[health.Router]
 	mode   atomic.Pointer[modeNote] // why the node is not in the mode that it is to have; nil: it is
+
+	monitored atomic.Pointer[monitor.Snapshot] // see peers
 
 	mu    sync.Mutex // guards what follows
 	parts *parts     // nil before the node holds its subnet
