@@ -17,8 +17,8 @@ import (
 	"stellar.io/stellar/internal/testx/bench"
 )
 
-// machine says what is measured on.
-func machine(b *testing.B) bench.Machine {
+// describeMachine says what is measured on.
+func describeMachine(b *testing.B) bench.Machine {
 	b.Helper()
 	var u unix.Utsname
 	_ = unix.Uname(&u)

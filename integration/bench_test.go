@@ -35,7 +35,7 @@ func BenchmarkTable(b *testing.B) {
 // newTable is an empty table that is published when the benchmark ends.
 func newTable(b *testing.B) *table {
 	buildAll(b)
-	t := &table{commit: commit(b), report: bench.Report{Machine: machine(b)}}
+	t := &table{commit: commit(b), report: bench.Report{Machine: describeMachine(b)}}
 	// Nothing that is begun before is ended after this: what fails below still shows what
 	// was measured, and a missed bar makes no node dump its log.
 	b.Cleanup(func() { t.publish(b) })

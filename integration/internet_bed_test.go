@@ -1,0 +1,217 @@
+package integration
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// internet is a router, 192.0.2.254, that knows only public addresses, with machines and NATs
+// around it. Unlike in testx.NewSites, machines can reboot, move and change their addresses.
+type internet struct {
+	t     testing.TB
+	lan   *testx.LAN // Outside is the router
+	ports int
+}
+
+// natSite is a LAN with the prefix 192.168.1.0/24 behind a masquerading router.
+type natSite struct {
+	internet *internet
+	router   *testx.NetNS
+}
+
+// machine is a node that can be rewired and switched off.
+type machine struct {
+	*node
+	internet *internet
+	port     string // the other end of eth0
+	wire     func() // creates eth0 as it was last connected
+
+	wgName     string
+	stopWG     func()
+	containers []string // started again at boot
+}
+
+func newInternet(t testing.TB) *internet {
+	t.Helper()
+	need.Programs(t, "ss")
+	router := testx.NewNetNS(t)
+	router.Run(t, "sysctl", "-qw", "net.ipv4.ip_forward=1")
+	router.Run(t, "ip", "address", "add", "192.0.2.254/32", "dev", "lo")
+	router.Run(t, "ip", "route", "add", "blackhole", "default")
+	return &internet{t: t, lan: &testx.LAN{Outside: router}}
+}
+
+func (in *internet) newPort() string {
+	in.ports++
+	return "port" + strconv.Itoa(in.ports)
+}
+
+// connect gives ns a new link with the address 192.0.2.host, and returns the router's end of it.
+func (in *internet) connect(ns *testx.NetNS, link string, host int) (port string) {
+	in.t.Helper()
+	port = in.newPort()
+	_, _ = ns.Output("ip", "link", "del", link) // there may be none
+	in.lan.Outside.Run(in.t, "sh", "-ec", fmt.Sprintf(
+		"ip link add %[1]s type veth peer name %[2]s netns %[3]s; ip link set %[1]s up; ip route replace 192.0.2.%[4]d dev %[1]s", port, link, ns.Name, host))
+	ns.Run(in.t, "sh", "-ec", fmt.Sprintf(
+		"ip address add 192.0.2.%[2]d/32 dev %[1]s; ip link set %[1]s up; ip route add 192.0.2.254 dev %[1]s; ip route add default via 192.0.2.254", link, host))
+	return port
+}
+
+// newSite creates a NAT with the public address 192.0.2.host. It drops inbound connections.
+func (in *internet) newSite(host int) *natSite {
+	in.t.Helper()
+	s := &natSite{internet: in, router: testx.NewNetNS(in.t)}
+	s.router.Run(in.t, "sh", "-ec", "sysctl -qw net.ipv4.ip_forward=1; ip link add lan address 02:00:00:00:00:01 type bridge; ip address add 192.168.1.1/24 dev lan; ip link set lan up")
+	s.router.Run(in.t, "nft", `table ip home {
+		chain out { type nat hook postrouting priority 100; oifname wan masquerade; }
+		chain forwarded { type nat hook prerouting priority -100; }
+		chain own { type filter hook input priority 0; iifname wan ct state new drop; }
+	}`)
+	s.setPublic(host)
+	return s
+}
+
+// setPublic gives the site the public address 192.0.2.host. The router forgets its connections.
+func (s *natSite) setPublic(host int) {
+	s.internet.t.Helper()
+	s.internet.connect(s.router, "wan", host)
+	s.router.Run(s.internet.t, "conntrack", "-F")
+}
+
+// forwardTo turns the site into a cloud's 1:1 NAT for 192.168.1.host.
+func (s *natSite) forwardTo(host int) {
+	s.internet.t.Helper()
+	s.router.Run(s.internet.t, "nft", fmt.Sprintf("add rule ip home forwarded iifname wan dnat to 192.168.1.%d", host))
+}
+
+// newMachine creates a host with containerd, without a link and without an agent. Machines are
+// named a, b, c, … in the order of their creation.
+func (in *internet) newMachine(o nodeOptions) *machine {
+	in.t.Helper()
+	host := testx.NewNetNS(in.t)
+	in.lan.Hosts = append(in.lan.Hosts, host)
+	m := &machine{internet: in, wgName: fmt.Sprintf("wg%d-%d", os.Getpid(), tunnels.Add(1))}
+	m.stopWG = host.WireGuard(in.t, m.wgName)
+	o.flags = append(o.flags, "--config", writeConfig(in.t, fmt.Sprintf("[tunnel]\ninterface = %q", m.wgName)))
+	m.node = newNode(in.t, in.lan, len(in.lan.Hosts)-1, o)
+	return m
+}
+
+// atPublic connects the machine, or moves it, to the public address 192.0.2.host.
+func (m *machine) atPublic(host int) *machine {
+	m.wire = func() { m.port = m.internet.connect(m.host, "eth0", host) }
+	m.wire()
+	return m
+}
+
+// atSite connects the machine, or moves it, to the address 192.168.1.host of a site.
+func (m *machine) atSite(s *natSite, host int) *machine {
+	m.wire = func() {
+		m.port = m.internet.newPort()
+		_, _ = m.host.Output("ip", "link", "del", "eth0") // there may be none
+		s.router.Run(m.t, "sh", "-ec", fmt.Sprintf(
+			"ip link add %[1]s type veth peer name eth0 address 02:00:00:00:01:%[3]x netns %[2]s; ip link set %[1]s master lan up", m.port, m.host.Name, m.name[0]))
+		m.host.Run(m.t, "sh", "-ec", fmt.Sprintf("ip address add 192.168.1.%d/24 dev eth0; ip link set eth0 up; ip route add default via 192.168.1.1", host))
+	}
+	m.wire()
+	return m
+}
+
+// joinAt joins the cluster of server by an address or name, with a new token.
+func (m *machine) joinAt(server *machine, address string) {
+	m.t.Helper()
+	m.cli("cluster", "join", address, "--token-file", writeConfig(m.t, server.token()))
+	m.awaitReady()
+}
+
+// serve starts a container that comes back at each boot.
+func (m *machine) serve(id string, labels ...string) endpoint {
+	m.t.Helper()
+	m.containers = append(m.containers, id)
+	return m.start(id, labels...)
+}
+
+// powerOff is a power failure: no peer is told, the kernel forgets everything and the disk stays.
+func (m *machine) powerOff() {
+	m.t.Helper()
+	m.host.Run(m.t, "ip", "link", "del", "eth0")
+	_ = m.stopAgent(syscall.SIGKILL) // the error is the signal
+	m.killDNS()
+	m.stopWG()
+	for _, id := range m.containers {
+		if err := m.containerd.KillTask("default", id); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+	// ss ends the orphaned sockets, which would send their FINs after the boot.
+	m.host.Run(m.t, "sh", "-c", `for l in $(ip -br link | sed 's/[@ ].*//' | grep -vx lo); do ip link del $l; done
+		ip route flush proto 147; nft flush ruleset; ss -tK; conntrack -F; true`)
+	if err := os.RemoveAll(filepath.Join(m.dir, "run")); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// killDNS kills the DNS server that this node's agent has started.
+func (n *node) killDNS() {
+	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
+	for _, file := range files {
+		cmdline, _ := os.ReadFile(file) // empty if the process has ended
+		if bytes.Contains(cmdline, []byte("\x00dns\x00serve\x00--socket\x00"+n.dir+"/")) {
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
+}
+
+// powerOn boots a machine that was switched off, at the place where it was last connected. It
+// does not wait for a leader.
+func (m *machine) powerOn() {
+	m.t.Helper()
+	m.wire()
+	m.stopWG = m.host.WireGuard(m.t, m.wgName)
+	m.startAgent()
+	for _, id := range m.containers {
+		if err := m.containerd.StartTask("default", id); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+}
+
+// awaitPacket waits until a TCP handshake from the container gets an answer from addr. It probes
+// ten times a second, so the time of its return is a measurement.
+func (n *node) awaitPacket(id, addr string) {
+	n.t.Helper()
+	pid, target := n.pidOf(id), netip.AddrPortFrom(netip.MustParseAddr(addr), 9).String()
+	const interval = 100 * time.Millisecond
+	for deadline := time.Now().Add(2 * wait.Timeout); ; {
+		next := time.Now().Add(interval)
+		var err error
+		inside(n.t, pid, func() error {
+			_, err = net.DialTimeout("tcp4", target, interval) // nothing listens there
+			return nil
+		})
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			return
+		}
+		if time.Now().After(deadline) {
+			routes, _ := n.run("route", "ls", "-o", "wide")
+			n.t.Fatalf("%s on %s does not reach %s: %v\n%s\n%s", id, n.name, addr, err, strings.TrimSpace(routes), n.tail())
+		}
+		time.Sleep(time.Until(next))
+	}
+}
