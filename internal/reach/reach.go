@@ -140,6 +140,14 @@ func (w *Ways) Look() ([]tunnel.Contact, error) {
 	return w.device.Look()
 }
 
+// Rehandshake reports that a probe of the named node by the tunnel went unanswered; see
+// tunnel.Device.Rehandshake.
+func (w *Ways) Rehandshake(node string) {
+	if w.device != nil {
+		w.device.Rehandshake(node)
+	}
+}
+
 // Run keeps the tunnel's peers and what the others know of this node until ctx ends. moved
 // is called when the routes may have to change.
 func (w *Ways) Run(ctx context.Context, moved func()) error {

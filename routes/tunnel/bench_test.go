@@ -29,9 +29,9 @@ func BenchmarkTargetManyPeers(b *testing.B) {
 		bare = append(bare, setPeers(b, d, len(peers), func() error {
 			var all []wgtypes.PeerConfig
 			for _, p := range peers {
-				all = append(all, change{key: p.Key, at: p.At[0], peer: p}.config()...)
+				all = append(all, change{key: p.Key, at: p.At[0], peer: p}.config())
 			}
-			return d.configure(all)
+			return d.configure(all...)
 		}))
 	}
 	slices.Sort(rounds)

@@ -1,6 +1,7 @@
 package tunnel
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,26 +13,27 @@ import (
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
 )
 
-const (
-	// steadyPause is between two looks when all answer, busyPause while one does not.
-	steadyPause = 10 * time.Second
-	busyPause   = 250 * time.Millisecond
-)
+// idleInterval is between two looks at the device when all peers answer.
+const idleInterval = 10 * time.Second
 
 // Device is this node's end of all tunnels. Make it with Open, run it with Run.
 type Device struct {
-	cfg   Config
-	log   *slog.Logger
-	wg    *wgctrl.Client
-	wants func() (peers []Peer, complete bool)
-	kick  chan struct{} // capacity 1
-	// idleInterval is steadyPause, except in tests.
+	cfg    Config
+	public Key
+	log    *slog.Logger
+	wg     *wgctrl.Client
+	wants  func() (peers []Peer, complete bool)
+	kick   chan struct{} // capacity 1
+	// idleInterval is the constant, except in tests.
 	idleInterval time.Duration
 
 	mu    sync.Mutex // guards what follows
 	index int
 	seen  []Contact // at the last look
+	last  reading   // of the last look; replaced, never changed
 	err   error     // of the last look
+	// suspects are the peers, by name, for which Rehandshake was called since the last look.
+	suspects map[string]bool
 }
 
 // Open makes the device, or takes the one over that an earlier process has made, and
@@ -45,7 +47,11 @@ func Open(cfg Config, wants func() (peers []Peer, complete bool)) (*Device, erro
 	if err != nil {
 		return nil, fmt.Errorf("wireguard: %w", err)
 	}
-	d := &Device{cfg: cfg, log: cfg.Logger, wg: wg, wants: wants, kick: make(chan struct{}, 1), idleInterval: steadyPause}
+	public, err := cfg.Private.Public()
+	if err != nil {
+		return nil, errors.Join(err, wg.Close())
+	}
+	d := &Device{public: public, cfg: cfg, log: cfg.Logger, wg: wg, wants: wants, kick: make(chan struct{}, 1), idleInterval: idleInterval}
 	if _, err := d.ensure(); err != nil {
 		return nil, errors.Join(err, wg.Close())
 	}
@@ -56,10 +62,7 @@ func Open(cfg Config, wants func() (peers []Peer, complete bool)) (*Device, erro
 func (d *Device) Close() error { return d.wg.Close() }
 
 // Public returns the key by which others know this node.
-func (d *Device) Public() Key {
-	k, _ := d.cfg.Private.Public() // Open has checked it
-	return k
-}
+func (d *Device) Public() Key { return d.public }
 
 // Index is the device's, which changes when somebody deletes it; 0: it is gone.
 func (d *Device) Index() int {
@@ -88,32 +91,52 @@ func (d *Device) Err() error {
 // Look returns how the peers stand now.
 func (d *Device) Look() ([]Contact, error) {
 	want, _ := d.wants()
-	_, contacts, err := d.peers(want, nil)
+	_, contacts, err := d.read(want, nil)
 	return contacts, err
 }
 
-// peers returns what the device has, and of that the peers that are wanted.
-func (d *Device) peers(want []Peer, attempts map[Key]attempt) (have map[Key]has, contacts []Contact, err error) {
+// read returns what the device has, and of that the peers that are wanted.
+func (d *Device) read(want []Peer, attempts map[Key]attempt) (r reading, contacts []Contact, err error) {
+	d.mu.Lock()
+	last := d.last
+	d.mu.Unlock()
 	dev, err := d.wg.Device(d.cfg.Name)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read device %s: %w", d.cfg.Name, err)
+		return r, nil, fmt.Errorf("read device %s: %w", d.cfg.Name, err)
 	}
-	names := make(map[Key]string, len(want))
+	names, dialable := make(map[Key]string, len(want)), make(map[Key]bool, len(want))
 	for _, p := range want {
-		names[p.Key] = p.Node
+		names[p.Key], dialable[p.Key] = p.Node, len(p.At) > 0
 	}
-	have = make(map[Key]has, len(dev.Peers))
+	r = reading{at: time.Now(), peers: make(map[Key]has, len(dev.Peers))}
 	contacts = make([]Contact, 0, len(dev.Peers))
 	for i := range dev.Peers {
-		h := hasOf(&dev.Peers[i], names)
 		k := Key(dev.Peers[i].PublicKey)
-		h.Tries = attempts[k].tries
-		have[k] = h
+		h := last.observe(k, hasOf(&dev.Peers[i], names), r.at)
+		h.lowerKey = bytes.Compare(k[:], d.public[:]) < 0
+		if dialable[k] {
+			h.Tries = attempts[k].tries
+		}
+		r.peers[k] = h
 		if h.Node != "" {
 			contacts = append(contacts, h.Contact)
 		}
 	}
-	return have, contacts, nil
+	return r, contacts, nil
+}
+
+// Rehandshake reports that a probe of the named peer went unanswered. Unless a packet arrives
+// from the peer within half a second, the device drops the session and dials until the peer
+// answers. Calls are rate-limited, and ignored for a peer that is not used or cannot be dialled.
+// It does not block.
+func (d *Device) Rehandshake(node string) {
+	d.mu.Lock()
+	if d.suspects == nil {
+		d.suspects = map[string]bool{}
+	}
+	d.suspects[node] = true
+	d.mu.Unlock()
+	d.Changed()
 }
 
 // Changed has the peers compared at once: what is wanted may have changed.
@@ -131,9 +154,9 @@ func (d *Device) Run(ctx context.Context, moved func()) error {
 	was := map[Key]bool{}
 	for {
 		made, err := d.ensure()
-		alive, busy := was, true
+		alive, interval := was, d.idleInterval
 		if err == nil {
-			alive, busy, err = d.round(attempts)
+			alive, interval, err = d.round(attempts)
 		}
 		d.mu.Lock()
 		d.err = err
@@ -145,15 +168,14 @@ func (d *Device) Run(ctx context.Context, moved func()) error {
 			moved()
 		}
 		was = alive
-		pause := d.idleInterval
-		if busy && err == nil {
-			pause = busyPause
+		if err != nil {
+			interval = d.idleInterval
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-d.kick:
-		case <-time.After(pause):
+		case <-time.After(interval):
 		}
 	}
 }
@@ -167,51 +189,36 @@ func sameKeys(a, b map[Key]bool) bool {
 	return len(a) == len(b)
 }
 
-// round compares once. alive are the peers that answer; busy: it is worth another look
-// soon, for something was changed, or a peer that is needed and can be called is silent.
-func (d *Device) round(attempts map[Key]attempt) (alive map[Key]bool, busy bool, err error) {
+// round compares once. It returns the peers that answer, and the time until the next round.
+func (d *Device) round(attempts map[Key]attempt) (alive map[Key]bool, interval time.Duration, err error) {
 	want, complete := d.wants()
-	have, contacts, err := d.peers(want, attempts)
+	r, contacts, err := d.read(want, attempts)
 	if err != nil {
-		return nil, false, err
+		return nil, 0, err
 	}
-	now := time.Now()
 	alive = map[Key]bool{}
-	for k, h := range have {
-		if h.Alive(now) {
+	for k, h := range r.peers {
+		if h.Alive(r.at) {
 			alive[k] = true
 		}
 	}
-	for _, p := range want {
-		busy = busy || p.Used && len(p.At) > 0 && !alive[p.Key]
-	}
 	d.mu.Lock()
-	d.seen = contacts
+	suspects := d.suspects
+	d.seen, d.last, d.suspects = contacts, r, nil
 	d.mu.Unlock()
-	changes := plan(want, have, attempts, now, complete)
-	busy = busy || len(changes) > 0
-	return alive, busy, d.apply(changes)
-}
-
-// apply changes all peers in one operation, for a thousand of them take their time one by one.
-// Only if that fails is each tried alone, so that one that cannot be set keeps no other back.
-func (d *Device) apply(changes []change) error {
-	var all []wgtypes.PeerConfig
-	for _, c := range changes {
-		all = append(all, c.config()...)
-	}
-	if len(all) == 0 || d.configure(all) == nil {
-		return nil
-	}
-	var errs []error
-	for _, c := range changes {
-		if err := d.configure(c.config()); err != nil {
-			errs = append(errs, fmt.Errorf("set peer %s: %w", c.node, err))
+	for _, p := range want {
+		if suspects[p.Node] {
+			attempts[p.Key] = attempts[p.Key].suspected(r.at)
 		}
 	}
-	return errors.Join(errs...)
+	changes := plan(want, r.peers, attempts, r.at, complete)
+	interval = fastInterval
+	if len(changes) == 0 {
+		interval = nextRound(want, r.peers, attempts, r.at, d.idleInterval)
+	}
+	return alive, interval, apply(changes, d.configure)
 }
 
-func (d *Device) configure(peers []wgtypes.PeerConfig) error {
+func (d *Device) configure(peers ...wgtypes.PeerConfig) error {
 	return d.wg.ConfigureDevice(d.cfg.Name, wgtypes.Config{Peers: peers})
 }

@@ -1,6 +1,8 @@
 package tunnel
 
 import (
+	"errors"
+	"fmt"
 	"net"
 	"net/netip"
 	"time"
@@ -10,11 +12,11 @@ import (
 
 // hasOf is a peer as the kernel tells of it.
 func hasOf(p *wgtypes.Peer, names map[Key]string) has {
-	h := has{keepalive: p.PersistentKeepaliveInterval, Contact: Contact{
-		Node: names[Key(p.PublicKey)], Handshake: p.LastHandshakeTime, Received: p.ReceiveBytes, Sent: p.TransmitBytes,
+	h := has{keepalive: p.PersistentKeepaliveInterval, stamp: p.LastHandshakeTime, Contact: Contact{
+		Node: names[Key(p.PublicKey)], Received: p.ReceiveBytes, Sent: p.TransmitBytes,
 	}}
 	if p.LastHandshakeTime.Unix() <= 0 {
-		h.Handshake = time.Time{}
+		h.stamp = time.Time{}
 	}
 	if p.Endpoint != nil {
 		at := p.Endpoint.AddrPort()
@@ -29,14 +31,11 @@ func hasOf(p *wgtypes.Peer, names map[Key]string) has {
 	return h
 }
 
-// config is the change as the kernel takes it.
-func (c change) config() (out []wgtypes.PeerConfig) {
+// config is the change as the kernel takes it. With anew, the peer has to be removed first.
+func (c change) config() wgtypes.PeerConfig {
 	key := wgtypes.Key(c.key)
-	if c.remove || c.anew {
-		out = append(out, wgtypes.PeerConfig{PublicKey: key, Remove: true})
-	}
 	if c.remove {
-		return out
+		return wgtypes.PeerConfig{PublicKey: key, Remove: true}
 	}
 	keep := c.peer.keepalive()
 	p := wgtypes.PeerConfig{PublicKey: key, ReplaceAllowedIPs: c.lessens, PersistentKeepaliveInterval: &keep}
@@ -46,5 +45,36 @@ func (c change) config() (out []wgtypes.PeerConfig) {
 	for _, s := range c.peer.Subnets {
 		p.AllowedIPs = append(p.AllowedIPs, net.IPNet{IP: s.Addr().AsSlice(), Mask: net.CIDRMask(s.Bits(), s.Addr().BitLen())})
 	}
-	return append(out, p)
+	return p
+}
+
+// apply makes the changes by calls of configure. No call names a key twice: wgctrl splits a call
+// above 32 entries or 256 allowed IPs, and then keeps endpoint and keepalive only for a key's
+// first entry.
+//
+// Changes share one call, for a thousand take their time one by one. Only if that fails is each
+// tried alone, so that one bad peer keeps no other back. A peer that is added anew always has
+// calls of its own, so that it is absent as briefly as possible.
+func apply(changes []change, configure func(...wgtypes.PeerConfig) error) error {
+	var batch []wgtypes.PeerConfig
+	for _, c := range changes {
+		if !c.anew {
+			batch = append(batch, c.config())
+		}
+	}
+	batched := len(batch) == 0 || configure(batch...) == nil
+	var errs []error
+	for _, c := range changes {
+		var err error
+		if c.anew {
+			err = configure(change{key: c.key, remove: true}.config())
+		}
+		if err == nil && (c.anew || !batched) {
+			err = configure(c.config())
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("set peer %s: %w", c.node, err))
+		}
+	}
+	return errors.Join(errs...)
 }

@@ -11,23 +11,20 @@ const (
 	// keepalive holds the way through a NAT or a firewall open, whose shortest usual
 	// memory of UDP is 30 s.
 	keepalive = 25 * time.Second
-	// keepaliveBehind is that of a node behind a NAT, which may forget a way or choose another
-	// port at any time: until the node sends something, the peer's packets are lost. It
-	// costs some 80 MB a month and peer.
-	keepaliveBehind = 3 * time.Second
-	// firstTry is how long a peer may take to answer at an address; the kernel itself
-	// repeats after five seconds.
-	firstTry = time.Second
-	// laterTry is that after each address has been tried once.
-	laterTry = 10 * time.Second
+	// keepaliveBehind is that of a node behind a NAT, which may get another address or port at
+	// any time: until the node sends something, the peer's packets are lost. Any other packet
+	// replaces a keepalive. Alone they cost 40 MB a month and peer.
+	keepaliveBehind = 5 * time.Second
 )
 
-// has is what the device has of a peer.
-type has struct {
-	Contact
-	subnets   []netip.Prefix
-	keepalive time.Duration
-}
+// The intervals between two rounds.
+const (
+	fastInterval  = 100 * time.Millisecond // a handshake is expected
+	slowInterval  = time.Second            // a peer has been silent for a while
+	watchInterval = 3 * time.Second        // keepalives are expected
+	// maxWatched is the number of peers above which watchInterval is too expensive.
+	maxWatched = 64
+)
 
 // change is one peer that the device is to have in another way.
 type change struct {
@@ -42,39 +39,36 @@ type change struct {
 	lessens bool
 }
 
-// attempt is what was done to reach a peer that has not answered yet.
-type attempt struct {
-	tries int
-	since time.Time
-}
-
 // plan says what to change so that the device has the wanted peers. It is pure but for
 // attempts, which it brings up to date. Before all that is wanted is known (complete), peers
-// are added, and those that are there stay as they are.
+// are added, and those that are there keep their subnets.
 func plan(want []Peer, have map[Key]has, attempts map[Key]attempt, now time.Time, complete bool) (out []change) {
 	wanted := make(map[Key]bool, len(want))
 	for _, p := range want {
 		wanted[p.Key] = true
 		h, known := have[p.Key]
+		if known && !complete {
+			p.Subnets, p.Used = h.subnets, p.Used && h.keepalive > 0
+		}
+		a := attempts[p.Key]
+		a.update(p, h, now)
 		c := change{key: p.Key, node: p.Node, peer: p}
 		switch {
 		case !known:
-			c.at = p.address(0)
-			attempts[p.Key] = attempt{1, now}
+			a = attempt{at: p.At}
+			if c.at = a.dial(p, h, now); !p.Used {
+				a = attempt{at: p.At}
+			}
+			out = append(out, c)
+		case a.due(p, h, now):
+			c.anew, c.at = true, a.dial(p, h, now)
 			out = append(out, c)
 		case !complete:
-		case p.silent(h, attempts[p.Key], now):
-			a := attempts[p.Key]
-			c.anew, c.at = true, p.address(a.tries)
-			attempts[p.Key] = attempt{a.tries + 1, now}
-			out = append(out, c)
 		case !slices.Equal(sorted(p.Subnets), sorted(h.subnets)) || p.keepalive() != h.keepalive:
 			c.lessens = slices.ContainsFunc(h.subnets, func(s netip.Prefix) bool { return !slices.Contains(p.Subnets, s) })
 			out = append(out, c)
 		}
-		if h.Alive(now) {
-			delete(attempts, p.Key)
-		}
+		attempts[p.Key] = a
 	}
 	for k, h := range have {
 		if complete && !wanted[k] {
@@ -86,12 +80,27 @@ func plan(want []Peer, have map[Key]has, attempts map[Key]attempt, now time.Time
 	return out
 }
 
-// address is where the peer is called at the given try.
-func (p Peer) address(try int) netip.AddrPort {
-	if len(p.At) == 0 {
-		return netip.AddrPort{}
+// nextRound returns the time until the device has to be read again, at most idle.
+func nextRound(want []Peer, have map[Key]has, attempts map[Key]attempt, now time.Time, idle time.Duration) time.Duration {
+	next := idle
+	for _, p := range want {
+		h, a := have[p.Key], attempts[p.Key]
+		switch {
+		case !p.Used:
+		case !a.suspect.IsZero():
+			return fastInterval
+		case h.Alive(now):
+			next = min(next, max(h.Handshake.Add(fresh).Sub(now), fastInterval))
+			if p.Redials && len(want) <= maxWatched {
+				next = min(next, watchInterval)
+			}
+		case a.tries <= quickTries && now.Sub(a.since) < keepaliveBehind, now.Sub(h.Heard) < slowInterval:
+			return fastInterval
+		default:
+			next = min(next, slowInterval)
+		}
 	}
-	return p.At[try%len(p.At)]
+	return next
 }
 
 func (p Peer) keepalive() time.Duration {
@@ -102,19 +111,6 @@ func (p Peer) keepalive() time.Duration {
 		return keepaliveBehind
 	}
 	return keepalive
-}
-
-// silent reports whether the peer, which is needed, has had its time to answer where it
-// was called last.
-func (p Peer) silent(h has, a attempt, now time.Time) bool {
-	if !p.Used || len(p.At) == 0 || h.Alive(now) {
-		return false
-	}
-	patience := firstTry
-	if a.tries > 2*len(p.At) {
-		patience = laterTry
-	}
-	return now.Sub(a.since) >= patience
 }
 
 func sorted(ps []netip.Prefix) []netip.Prefix {

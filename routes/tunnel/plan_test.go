@@ -21,6 +21,7 @@ func TestPlan(t *testing.T) {
 	}
 	alive := has{Contact: Contact{Handshake: now.Add(-time.Minute)}, subnets: subnet, keepalive: keepalive}
 	silent := has{subnets: subnet, keepalive: keepalive}
+	dialled := func(ago time.Duration) attempt { return attempt{tries: 1, turn: 1, since: now.Add(-ago), at: peer.At} }
 	for _, tt := range []struct {
 		name     string
 		want     []Peer
@@ -31,8 +32,8 @@ func TestPlan(t *testing.T) {
 	}{
 		{"a new one", []Peer{peer}, nil, attempt{}, true, func(c []change) bool { return len(c) == 1 && c[0].at == peer.At[0] && !c[0].anew }},
 		{"all is well", []Peer{peer}, map[Key]has{{1}: alive}, attempt{}, true, func(c []change) bool { return len(c) == 0 }},
-		{"it has its second to answer", []Peer{peer}, map[Key]has{{1}: silent}, attempt{1, now.Add(-firstTry / 2)}, true, func(c []change) bool { return len(c) == 0 }},
-		{"then its other address is tried", []Peer{peer}, map[Key]has{{1}: silent}, attempt{1, now.Add(-firstTry)}, true, func(c []change) bool { return len(c) == 1 && c[0].anew && c[0].at == peer.At[1] }},
+		{"it has its time to answer", []Peer{peer}, map[Key]has{{1}: silent}, dialled(firstTimeout / 2), true, func(c []change) bool { return len(c) == 0 }},
+		{"then its other address is tried", []Peer{peer}, map[Key]has{{1}: silent}, dialled(firstTimeout), true, func(c []change) bool { return len(c) == 1 && c[0].anew && c[0].at == peer.At[1] }},
 		{"nobody needs it", with(func(p *Peer) { p.Used = false }), map[Key]has{{1}: {subnets: subnet}}, attempt{}, true, func(c []change) bool { return len(c) == 0 }},
 		{"it calls", with(func(p *Peer) { p.At = nil }), map[Key]has{{1}: silent}, attempt{}, true, func(c []change) bool { return len(c) == 0 }},
 		{"one more subnet", with(func(p *Peer) { p.Subnets = more }), map[Key]has{{1}: alive}, attempt{}, true, func(c []change) bool { return len(c) == 1 && !c[0].lessens && !c[0].anew }},

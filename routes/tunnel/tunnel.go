@@ -3,11 +3,14 @@
 // when the process ends.
 //
 // Real problems that shape it:
-//   - The kernel repeats a first handshake only after five seconds, and the first may come
-//     before the other side knows our key. So a peer that has not answered within a second
-//     is added anew, at its next address.
-//   - A peer behind NAT moves. The kernel follows it by what arrives; an address is set
-//     again only for one that does not answer.
+//   - The kernel repeats a handshake only after five seconds, and none can be requested. So a
+//     peer that does not answer is removed and added again, at its next endpoint (dial.go).
+//   - Keepalives get no answer, so the kernel does not notice a peer that has rebooted. The
+//     caller probes, and calls Device.Rehandshake.
+//   - A peer behind a NAT moves. The kernel follows its packets; an endpoint is set again only
+//     for a peer that does not answer.
+//   - The kernel reports handshakes in wall time, and the clock may step (observe.go). It also
+//     rejects handshakes from a peer whose clock has stepped back, until the peer is added again.
 //   - Replacing all peers at once ends what runs. So only what differs is changed.
 package tunnel
 
@@ -124,16 +127,23 @@ type Peer struct {
 	Behind bool
 	// Used: packets go to it by the tunnel, so that the connection is kept up.
 	Used bool
+	// Redials: the peer is behind a NAT, and starts a new handshake when its probes go
+	// unanswered. Its session can be dropped once its keepalives have stopped.
+	Redials bool
 }
 
 // Contact is how the connection to a peer stands.
 type Contact struct {
-	Node      string
-	Endpoint  netip.AddrPort // zero: never heard and nowhere to call
-	Handshake time.Time      // the last; zero: none yet
-	Received  int64
-	Sent      int64
-	Tries     int // how often it was called since it answered last
+	Node     string
+	Endpoint netip.AddrPort // zero: never heard and nowhere to call
+	// Handshake is the time of the last one; zero: none yet. It has a monotonic reading, so a
+	// step of the clock does not change its age.
+	Handshake time.Time
+	// Heard is when the device was first seen with the present Received; zero: not since Open.
+	Heard    time.Time
+	Received int64
+	Sent     int64
+	Tries    int // how often it was called since it answered last
 }
 
 // fresh is how old a handshake may be while a connection is in use: the kernel makes a new
