@@ -46,10 +46,9 @@ func TestNodeNamesAcrossSites(t *testing.T) {
 
 	a.cli("network", "create", "staging")
 	a.in("staging", "staged")
-	calls(a, "staged", a)
-	_, port := target(nodes[1])
-	a.cli("network", "allow", "staging", "default", "--port", "tcp/"+port)
-	calls(a, "staged", nodes[1])
+	for _, to := range nodes {
+		calls(a, "staged", to)
+	}
 
 	l := newLaptop(t, lan.Hosts[3], a.cli("client", "add", "laptop", "--via", "a"))
 	l.search = "stellar.internal"

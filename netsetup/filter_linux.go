@@ -22,7 +22,7 @@ const (
 //
 //	set opened { type ifname; elements = { "eth0" } }
 //	chain postrouting { type nat hook postrouting priority srcnat;
-//	    ip saddr SUBNET ip daddr != NETWORK oifgroup != 147 masquerade }
+//	    ip saddr SUBNET ip daddr != NETWORK oifgroup != 147 oifname != TUNNEL masquerade }
 //	chain forward { type filter hook forward priority filter;
 //	    iifname TUNNEL ip saddr SUBNET ip daddr != NETWORK drop
 //	    iifname TUNNEL oifname TUNNEL accept
@@ -44,7 +44,7 @@ func wayOut(c Config, opened []nlx.Link) ([]rules.Table, rules.Elements) {
 		t.Chains = append(t.Chains, rules.Chain{
 			Name: chainWayOut, Type: rules.NAT, Hook: rules.Postrouting, Priority: wayOutPriority,
 			Rules: []rules.Rule{rules.NewRule("the way out", rules.IsIPv4(),
-				rules.Source.Within(c.Subnet), rules.Destination.Outside(c.Network), notToContainers(), rules.Masquerade())},
+				rules.Source.Within(c.Subnet), rules.Destination.Outside(c.Network), notToContainers(), notToTunnel(c), rules.Masquerade())},
 		})
 	}
 	forward := rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: throughTunnel(c)}
@@ -67,6 +67,10 @@ func wayOut(c Config, opened []nlx.Link) ([]rules.Table, rules.Elements) {
 }
 
 func notToContainers() rules.Expr { return rules.OutGroup.Not(group(linkGroup)...) }
+
+// notToTunnel keeps a container from being masqueraded as this node's subnet address, which other
+// nodes let into every network.
+func notToTunnel(c Config) rules.Expr { return notNamed(rules.OutName, c.Tunnel) }
 
 // throughTunnel is what this node passes on for others: for peers, as a relay, and for its
 // clients.

@@ -30,6 +30,8 @@ type guard struct {
 	config  Config
 	ipv6    bool // the kernel has it
 
+	nodeAddrs *nodeAddrs
+
 	listsMu sync.Mutex // serializes changes of only one of nodes and tunnel
 
 	mu       sync.Mutex // guards everything below
@@ -159,6 +161,7 @@ func (g *guard) sync(wanted func(admitted, recorded map[string]admission) map[st
 func (g *guard) write() error {
 	nodes, tunnelled := make(map[string]string, len(g.nodes)), make(map[string]string, len(g.tunnel))
 	elements := rules.Elements{endpointSet: make(map[string]string, len(g.admitted)), apartSet: {}, nodeSet: nodes, nodePortSet: {}, tunnelledSet: tunnelled}
+	elements[nodeAddrSet] = g.nodeAddrs.elements()
 	for name, a := range g.admitted {
 		elements[g.set(a)][a.key(name)] = ""
 	}
@@ -179,6 +182,16 @@ func (g *guard) write() error {
 		g.tables = guardTables(g.config, g.ipv6, g.lengths)
 	}
 	return g.section.Sync(g.tables, elements)
+}
+
+// rewrite hands in the section again, unless the first sync is still to come.
+func (g *guard) rewrite() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.written {
+		return nil
+	}
+	return g.write()
 }
 
 // lists returns what changeNodes was given last.

@@ -216,7 +216,7 @@ func ipTable(c Config, lengths []int) rules.Table {
 	}}
 	input := []rules.Rule{
 		rules.NewRule("from this node's containers", fromOurs(), rules.Goto(chainAgent)),
-		rules.NewRule("from other nodes' containers", notBy("lo"), rules.Source.Within(c.Network), rules.Goto(chainAgent)),
+		rules.NewRule("from other nodes' containers", notBy("lo"), rules.Source.Within(c.Network), rules.NotIn(nodeAddrSet, rules.Source), rules.Goto(chainAgent)),
 	}
 	if len(c.AgentPorts) > 0 {
 		input = append(input, rules.NewRule("from other nodes' containers, masqueraded",
@@ -225,7 +225,7 @@ func ipTable(c Config, lengths []int) rules.Table {
 	input = append(input, dnsRules(c.Gateway)...)
 	byTunnel := onlyByTunnel(c, lengths)
 	t.Sets = append(t.Sets, rules.Set{Name: nodeSet, Key: []rules.Type{rules.IPv4Addr, rules.Port}},
-		rules.Set{Name: nodePortSet, Key: []rules.Type{rules.Port}})
+		rules.Set{Name: nodePortSet, Key: []rules.Type{rules.Port}}, rules.Set{Name: nodeAddrSet, Key: []rules.Type{rules.IPv4Addr}})
 	t.Chains = append(t.Chains,
 		rules.Chain{Name: chainAgent, Rules: agentRules(c.AgentPorts)},
 		rules.Chain{Name: chainInput, Type: rules.Filter, Hook: rules.Input, Rules: input},

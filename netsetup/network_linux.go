@@ -64,6 +64,8 @@ type Network struct {
 	told   atomic.Bool            // SetRealms was called
 	ownDNS atomic.Bool            // what SetOwnDNS was told last
 
+	nodeAddrs nodeAddrs
+
 	// isolation says how built differs from realms; never nil.
 	isolation atomic.Pointer[isolation]
 	// unrouted are the subnets of named networks whose unreachable route the kernel has refused.
@@ -136,6 +138,7 @@ func New(cfg Config) (_ *Network, err error) {
 	n.walls = n.rules.Section(wallsName, func() { n.repaired("filter", "ip "+wallsName) }, rules.IPv4)
 	n.ingress.section = n.rules.Section(ingressName, func() { n.repaired("filter", "ip "+ingressName) }, rules.IPv4)
 	n.guard = newGuard(n.rules, cfg, n.ipv6, func() { n.repaired("filter", "tables stellar of the endpoints") })
+	n.guard.nodeAddrs = &n.nodeAddrs
 	n.sources.section = n.rules.Section(sourcesName, func() { n.repaired("filter", "ip "+sourcesName) }, rules.IPv4)
 	n.filter = n.rules.Section(tablesName, func() { n.repaired("filter", "inet stellar") }, rules.INet)
 	n.replies = n.rules.Section(uplinks.ReplyTable, func() { n.repaired("filter", "ip "+uplinks.ReplyTable) }, rules.IPv4)

@@ -135,7 +135,9 @@ func (n *Network) syncWalls(rest func(masquerade bool) error) error {
 // fallback has achieved.
 func (n *Network) writeWalls(wanted *realms) (*realms, error) {
 	write := func(r *realms) error {
-		return n.walls.Sync(walls(n.cfg, r.core(n.cfg.Subnet)), n.withOwnDNS(r.elements(n.cfg.Subnet)))
+		elements := n.withOwnDNS(r.elements(n.cfg.Subnet))
+		elements[nodeAddrSet] = n.nodeAddrs.elements()
+		return n.walls.Sync(walls(n.cfg, r.core(n.cfg.Subnet)), elements)
 	}
 	err := write(wanted)
 	if err == nil {

@@ -346,7 +346,7 @@ func (n *Network) settleMode(ctx context.Context) error {
 	if others > 0 {
 		return fmt.Errorf("%w: %d, and the mode is to be %s", ErrOtherMode, others, n.cfg.Mode)
 	}
-	if err := n.recall(); err != nil {
+	if err := errors.Join(n.recall(), n.recallNodeAddrs()); err != nil {
 		return err
 	}
 	if err := n.layout.leave(c, links); err != nil {

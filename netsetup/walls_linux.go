@@ -44,7 +44,7 @@ const (
 //	    iifname TUNNEL oifname TUNNEL accept
 //	    ct status dnat accept
 //	    ip saddr . ip daddr @within accept
-//	    ip saddr @cluster ip daddr @cluster goto between
+//	    ip saddr @cluster ip daddr @cluster ip saddr != @node-addresses ip daddr != @node-addresses goto between
 //	    ip saddr @internal ct direction reply accept
 //	    ip saddr @internal drop }
 //	chain between {
@@ -60,6 +60,9 @@ const (
 // the next packet for a new one, possibly of the other direction, which may be granted.
 // Hence the rule about TCP that does not begin.
 //
+// A node's subnet address is no container's: like the node's other addresses it reaches every
+// network, and every network but an internal one reaches it.
+//
 // Published ports are judged where they are published. What a relay passes on is judged by
 // the nodes at both ends; it may see one direction alone.
 //
@@ -70,6 +73,7 @@ const (
 // does not, but saves most packets of the first network the look into sets.
 func walls(c Config, core netip.Prefix) []rules.Table {
 	first := func(v rules.Value) rules.Expr { return rules.NotIn(otherSet, v) }
+	noNode := func(v rules.Value) rules.Expr { return rules.NotIn(nodeAddrSet, v) }
 	forward := []rules.Rule{
 		rules.NewRule("far from other networks", rules.Source.Within(core), rules.Destination.Within(core), rules.Accept()),
 		rules.NewRule("not of other networks", first(rules.Source), first(rules.Destination), rules.Accept()),
@@ -81,10 +85,11 @@ func walls(c Config, core netip.Prefix) []rules.Table {
 	forward = append(forward,
 		rules.NewRule("translated to a published port", rules.ConnStatus.Has(rules.StatusTranslated), rules.Accept()),
 		rules.NewRule("inside a network", rules.In(withinSet, rules.Source, rules.Destination), rules.Accept()),
-		rules.NewRule("between networks", rules.In(clusterSet, rules.Source), rules.In(clusterSet, rules.Destination), rules.Goto(chainBetween)),
+		rules.NewRule("between networks", rules.In(clusterSet, rules.Source), rules.In(clusterSet, rules.Destination),
+			noNode(rules.Source), noNode(rules.Destination), rules.Goto(chainBetween)),
 		rules.NewRule("answers of internal networks", rules.In(internalSet, rules.Source), rules.ConnDirection.Is(1), rules.Accept()),
 		rules.NewRule("no way out of internal networks", rules.In(internalSet, rules.Source), rules.Count(), rules.Drop()))
-	input := []rules.Rule{rules.NewRule("from other nodes' containers", notBy("lo"), rules.In(clusterSet, rules.Source), rules.Goto(chainAgent))}
+	input := []rules.Rule{rules.NewRule("from other nodes' containers", notBy("lo"), rules.In(clusterSet, rules.Source), noNode(rules.Source), rules.Goto(chainAgent))}
 	if c.Mode == ipam.ModeBridge {
 		input = append(dnsRules(RoutedGateway), input...) // in routed mode the guard has them
 	}
@@ -94,12 +99,13 @@ func walls(c Config, core netip.Prefix) []rules.Table {
 		{Name: chainInput, Type: rules.Filter, Hook: rules.Input, Rules: input},
 		{Name: chainAgent, Rules: agentRules(c.AgentPorts)},
 	}}
+	t.Sets = append(t.Sets, rules.Set{Name: nodeAddrSet, Key: []rules.Type{rules.IPv4Addr}})
 	t.Chains = append(t.Chains, internalDNSChains(c.Gateway, core)...)
 	if c.Masquerade {
 		t.Chains = append(t.Chains, rules.Chain{
 			Name: chainWayOut, Type: rules.NAT, Hook: rules.Postrouting, Priority: wayOutPriority,
 			Rules: []rules.Rule{rules.NewRule("the way out", rules.In(subnetSet, rules.Source), rules.NotIn(clusterSet, rules.Destination),
-				notToContainers(), rules.Masquerade())},
+				notToContainers(), notToTunnel(c), rules.Masquerade())},
 		})
 	}
 	return []rules.Table{t}

@@ -103,6 +103,19 @@ func (z *Zone) machineAddrs(full string, client netip.Addr) (addrs []netip.Addr)
 	return addrs
 }
 
+// nodeNameOf returns NODE.node for a node's subnet address, which belongs to no network.
+func (z *Zone) nodeNameOf(a netip.Addr) (string, bool) {
+	if _, container := z.hosts[a]; container {
+		return "", false
+	}
+	for _, m := range z.machines {
+		if m.Overlay == a {
+			return m.Name + "." + machines + "." + Domain, true
+		}
+	}
+	return "", false
+}
+
 // ownHostAddr returns a container's gateway: it has a route to that also beside another network.
 func (z *Zone) ownHostAddr(client netip.Addr, own Network) netip.Addr {
 	s := z.local.settings

@@ -87,6 +87,19 @@ func TestNodeAddressIsReachable(t *testing.T) {
 	}
 }
 
+// TestSubnetAddressHasNodeName: a service that logs who calls sees the node, in every network.
+func TestSubnetAddressHasNodeName(t *testing.T) {
+	t.Parallel()
+	z := sitesZone(t, "cloud")
+	for _, client := range []string{fromContainer, fromStaging, fromLaptop} {
+		for question, node := range map[string]string{"1.8.16.172": "home", "0.12.16.172": "attic"} {
+			if a := askFrom(z, client, question+reverse, dns.TypePTR); a.code != dns.RcodeSuccess || values(a.rrs) != machineName(node) {
+				t.Errorf("%s from %s: %s %q, want %s", question, client, dns.RcodeToString[a.code], values(a.rrs), node)
+			}
+		}
+	}
+}
+
 func TestOwnHostName(t *testing.T) {
 	t.Parallel()
 	z := sitesZone(t, "attic")

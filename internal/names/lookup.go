@@ -230,6 +230,13 @@ func (z *Zone) pointer(q dns.Question, a, client netip.Addr) answer {
 	if in.Name == "" {
 		return answer{}
 	}
+	if name, ok := z.nodeNameOf(a); ok {
+		out := answer{ours: true}
+		if q.Qtype == dns.TypePTR || q.Qtype == dns.TypeANY {
+			out.rrs = []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: name}}
+		}
+		return out
+	}
 	if !z.clientNetwork(client).sees(in.Name) {
 		return answer{ours: true, code: dns.RcodeNameError}
 	}

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"context"
 	"net/netip"
 
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -76,6 +78,11 @@ func (n *Node) guardNodes(p *parts, wants func() routes.Wants) func() routes.Wan
 		w := wants()
 		if err := p.blockPlain(); err != nil {
 			n.log.Warn("plain packets are not blocked, will retry", "err", err)
+		}
+		var addrs []netip.Addr
+		p.Store.View(func(s *ipam.State) { addrs = reach.PeerSubnetAddresses(s, n.id.ID) })
+		if err := p.net.SetNodeAddresses(context.Background(), addrs, w.Complete && !w.Reclaim); err != nil {
+			n.log.Warn("other nodes may not reach named networks through the tunnel, will retry", "err", err)
 		}
 		if !w.Complete {
 			return w

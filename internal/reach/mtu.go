@@ -118,12 +118,3 @@ func (w *Ways) unmeasured() map[string]probed {
 	})
 	return out
 }
-
-// HostAddress is a host's own address in its subnet: its bridge's or, without one, the first
-// of the subnet, which no container gets in either mode.
-func HostAddress(s ipam.Subnet) netip.Addr {
-	if s.Mode == ipam.ModeRouted {
-		return s.Prefix.Addr()
-	}
-	return s.Gateway()
-}

@@ -1,0 +1,34 @@
+package reach
+
+import (
+	"net/netip"
+
+	"stellar.io/stellar/ipam"
+)
+
+// HostAddress is a host's own address in its subnet: its bridge's or, without one, the first
+// of the subnet, which no container gets in either mode.
+func HostAddress(s ipam.Subnet) netip.Addr {
+	if s.Mode == ipam.ModeRouted {
+		return s.Prefix.Addr()
+	}
+	return s.Gateway()
+}
+
+// SubnetAddress returns the HostAddress of a node in the default network; zero: it holds no subnet.
+func SubnetAddress(s *ipam.State, id ipam.NodeID) netip.Addr {
+	if sub, ok := s.SubnetIn(ipam.DefaultNetwork, id); ok {
+		return HostAddress(sub)
+	}
+	return netip.Addr{}
+}
+
+// PeerSubnetAddresses returns the SubnetAddress of each node but self.
+func PeerSubnetAddresses(s *ipam.State, self ipam.NodeID) (addrs []netip.Addr) {
+	for m := range s.Nodes() {
+		if a := SubnetAddress(s, m.ID); a.IsValid() && m.ID != self && !m.Removed {
+			addrs = append(addrs, a)
+		}
+	}
+	return addrs
+}
