@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/hostaddr"
 	"stellar.io/stellar/internal/inuse"
 	"stellar.io/stellar/internal/peer"
 	"stellar.io/stellar/internal/pki"
@@ -49,7 +50,7 @@ func (n *Self) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	if !at.IsValid() {
 		return api.Joined{}, api.Errorf(api.CodeConflict, "this host has no address for other nodes").WithHint("start the agent with --listen IP:9640")
 	}
-	if at.Addr().Is6() && !outward().IsValid() {
+	if at.Addr().Is6() && !hostaddr.Outward().IsValid() {
 		return api.Joined{}, api.Errorf(api.CodeConflict, "this machine has no IPv4 address that leads anywhere: its containers would have no way out yet").
 			WithHint("the nodes themselves may reach each other by IPv6; give the machine an IPv4 address and a default route, a private one will do")
 	}

@@ -16,6 +16,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/hostaddr"
 	"stellar.io/stellar/internal/logs"
 	"stellar.io/stellar/internal/peer"
 	"stellar.io/stellar/internal/pki"
@@ -88,7 +89,7 @@ func (n *Member) openPort(ctx context.Context) (err error) {
 		n.log.Warn("no address for other nodes yet: no default route, and --listen is not given")
 		return nil
 	}
-	n.listens, n.uplinks = listen, strings.Join(Uplinks(listen.Addr()), " ")
+	n.listens, n.uplinks = listen, strings.Join(hostaddr.Uplinks(listen.Addr()), " ")
 	l, err := n.listener(ctx, listen)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/hostaddr"
 	"stellar.io/stellar/internal/membership"
 	"stellar.io/stellar/netsetup"
 )
@@ -12,7 +13,7 @@ import (
 // netConfig says what the kernel is to have. Repairs and losses go to the
 // agent, once there is one.
 func (n *Node) netConfig(p *parts) netsetup.Config {
-	uplinks := membership.Uplinks(n.ListenAddress().Addr())
+	uplinks := hostaddr.Uplinks(n.ListenAddress().Addr())
 	if device := p.ways.Device(); device != "" {
 		uplinks = append(uplinks, device)
 	}

@@ -1,4 +1,4 @@
-package membership
+package hostaddr
 
 import (
 	"net/netip"
