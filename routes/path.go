@@ -31,6 +31,8 @@ type Side struct {
 	// Routed: the node names an infrastructure router. Those that do reach each other by
 	// their routers.
 	Routed bool
+	// Legacy: the node's program is below level 3. It dials no hidden node, not even on its LAN.
+	Legacy bool
 }
 
 // Policy is what the cluster asks of all paths.
@@ -56,15 +58,19 @@ func Between(a, b Side, p Policy) (Path, string) {
 	case !tunnels:
 		// As before there were tunnels: it works if they are on one link after all.
 		return Direct, WhyNoTunnel
+	case a.LAN == b.LAN && !a.Legacy && !b.Legacy:
+		return Tunnel, whyEncrypted
 	case a.Hidden && b.Hidden && !p.Relay:
 		return NoPath, WhyNoRelay
 	case a.Hidden && b.Hidden:
 		return Relay, "neither can be called"
-	case p.Encrypt && a.LAN == b.LAN:
-		return Tunnel, "all is to be encrypted"
+	case a.LAN == b.LAN:
+		return Tunnel, whyEncrypted
 	}
 	return Tunnel, "not on one link"
 }
+
+const whyEncrypted = "all is to be encrypted"
 
 // Reasons that others decide by.
 const (

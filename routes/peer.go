@@ -75,11 +75,11 @@ func (policy Policy) TunnelPeers(s *ipam.State, self ipam.NodeID) (peers []tunne
 		if m.ID == self || m.Removed || !ok || f.Key == ([32]byte{}) {
 			continue
 		}
-		path, _ := Between(own, sideOf(s, m.ID), policy)
-		p := tunnel.Peer{Node: m.Name, Key: f.Key, Used: path == Tunnel, Behind: own.Hidden}
-		if !f.Hidden {
-			p.At = endpoints(m, f)
-		}
+		other := sideOf(s, m.ID)
+		path, _ := Between(own, other, policy)
+		sameLAN := own.LAN == other.LAN
+		p := tunnel.Peer{Node: m.Name, Key: f.Key, At: endpoints(m, f, sameLAN), Used: path == Tunnel, Behind: own.Hidden && !sameLAN}
+		p.Redials = other.Hidden && !other.Legacy && !sameLAN
 		for sub := range s.SubnetsOf(m.ID) {
 			p.Subnets = append(p.Subnets, sub.Prefix)
 		}
@@ -109,11 +109,18 @@ func PolicyOf(s *ipam.State) Policy {
 	return Policy{Encrypt: s.Setting(ipam.SettingEncrypt) == ipam.EncryptAlways, Relay: relay.Key != [32]byte{} && !relay.Hidden}
 }
 
-// endpoints are where a node's tunnel may answer: at the address that all use first, then at
-// the one on its link, by which those behind the same router may find it.
-func endpoints(m ipam.Node, f ipam.Facts) (at []netip.AddrPort) {
+// endpoints are where a node's tunnel may answer, the likeliest first. On the same LAN that is
+// its link address. From elsewhere it is the address that all use, and a hidden node has none.
+func endpoints(m ipam.Node, f ipam.Facts, sameLAN bool) (at []netip.AddrPort) {
 	public, _ := netip.ParseAddrPort(m.Address)
-	for _, a := range []netip.Addr{public.Addr(), f.Link} {
+	var addrs []netip.Addr
+	if sameLAN {
+		addrs = append(addrs, f.Link)
+	}
+	if !f.Hidden {
+		addrs = append(addrs, public.Addr(), f.Link)
+	}
+	for _, a := range addrs {
 		if p := netip.AddrPortFrom(a, f.Port); a.IsValid() && !slices.Contains(at, p) {
 			at = append(at, p)
 		}
@@ -121,10 +128,35 @@ func endpoints(m ipam.Node, f ipam.Facts) (at []netip.AddrPort) {
 	return at
 }
 
+// lanTunnelLevel is the first level whose nodes dial hidden nodes of their LAN, and redial.
+const lanTunnelLevel = 3
+
 func sideOf(s *ipam.State, id ipam.NodeID) Side {
+	m, _ := s.Node(id)
 	f, _ := s.Facts(id)
 	router, _ := s.RouterOf(id)
-	return Side{LAN: f.LAN, Tunnels: f.Key != [32]byte{}, Hidden: f.Hidden, Routed: router.IsValid()}
+	return Side{LAN: f.LAN, Tunnels: f.Key != [32]byte{}, Hidden: f.Hidden, Routed: router.IsValid(), Legacy: m.Version.Level() < lanTunnelLevel}
+}
+
+// NeedsRelay reports whether some pair of nodes has no path without a relay. It is a pure function.
+func NeedsRelay(s *ipam.State) bool {
+	policy := Policy{Encrypt: PolicyOf(s).Encrypt, Relay: true}
+	var hidden []Side // distinct
+	for m := range s.Nodes() {
+		side := sideOf(s, m.ID)
+		if m.Removed || !side.Hidden {
+			continue
+		}
+		for _, other := range hidden {
+			if path, _ := Between(side, other, policy); path == Relay {
+				return true
+			}
+		}
+		if !slices.Contains(hidden, side) {
+			hidden = append(hidden, side)
+		}
+	}
+	return false
 }
 
 // RouterOf returns the router to which self sends what it has no other route for; zero: none,

@@ -119,7 +119,7 @@ var may = map[string][]string{
 	"internal/testx/tierrun":      {"internal/testx/faults", "internal/testx/tiers"},
 	"internal/membership": {
 		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/config", "internal/inuse", "internal/logs", "internal/monitor", "internal/names", "internal/nlx", "internal/peer", "internal/pki", "ipam",
-		"raftstore", "raftstore/holder",
+		"raftstore", "raftstore/holder", "routes",
 	},
 	"internal/endpoints":   {"agent", "api", "api/client", "api/server", "events", "internal/membership", "internal/names", "internal/publish", "ipam", "raftstore/holder"},
 	"internal/attachments": {"agent", "agent/labels", "api", "api/server", "events", "internal/diagnose", "internal/endpoints", "internal/networks", "ipam", "netsetup"},

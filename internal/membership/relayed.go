@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
 )
 
 const (
@@ -60,21 +61,18 @@ func (n *Member) keepRelay(ctx context.Context) error {
 func (n *Member) relays() (relay ipam.Node, able []ipam.Node) {
 	n.Store.View(func(s *ipam.State) {
 		relay, _ = s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
-		hidden := map[string]int{}
+		if !routes.NeedsRelay(s) {
+			return
+		}
 		for m := range s.Nodes() {
 			f, ok := s.Facts(m.ID)
 			switch {
-			case !ok || m.Removed || f.Key == [32]byte{}:
-			case f.Hidden:
-				hidden[f.LAN]++
+			case !ok || m.Removed || f.Key == [32]byte{} || f.Hidden:
 			case m.ID == n.id.ID:
 				able = append([]ipam.Node{m}, able...)
 			default:
 				able = append(able, m)
 			}
-		}
-		if len(hidden) < 2 && (len(hidden) == 0 || s.Setting(ipam.SettingEncrypt) == "") {
-			able = nil
 		}
 	})
 	return relay, able

@@ -28,9 +28,9 @@ const (
 	suspectTimeout = 500 * time.Millisecond
 	// minRedialInterval is the least time between a dial and the next suspicion.
 	minRedialInterval = 5 * time.Second
-	// maxSilence is how long a peer that Redials may send nothing: two keepalives. Its handshakes
-	// may be rejected because its clock has stepped back, which only adding it again cures.
-	maxSilence = 2*keepaliveBehind + time.Second
+	// maxSilence is how long a peer that Redials may send nothing. Its handshakes may be rejected
+	// because its clock has stepped back, which only adding it again cures.
+	maxSilence = keepaliveBehind + 3*time.Second
 )
 
 // attempt is the state of dialling one peer.

@@ -13,8 +13,8 @@ const (
 	keepalive = 25 * time.Second
 	// keepaliveBehind is that of a node behind a NAT, which may get another address or port at
 	// any time: until the node sends something, the peer's packets are lost. Any other packet
-	// replaces a keepalive. Alone they cost 40 MB a month and peer.
-	keepaliveBehind = 5 * time.Second
+	// replaces a keepalive. Alone they cost 20 MB a month and peer.
+	keepaliveBehind = 10 * time.Second
 )
 
 // The intervals between two rounds.
@@ -94,7 +94,7 @@ func nextRound(want []Peer, have map[Key]has, attempts map[Key]attempt, now time
 			if p.Redials && len(want) <= maxWatched {
 				next = min(next, watchInterval)
 			}
-		case a.tries <= quickTries && now.Sub(a.since) < keepaliveBehind, now.Sub(h.Heard) < slowInterval:
+		case a.tries <= quickTries && now.Sub(a.since) < minRedialInterval, now.Sub(h.Heard) < slowInterval:
 			return fastInterval
 		default:
 			next = min(next, slowInterval)
