@@ -50,6 +50,7 @@ type Client struct {
 	trace        stellarv1connect.TraceClient
 	clients      stellarv1connect.ClientsClient
 	networks     stellarv1connect.NetworksClient
+	backups      stellarv1connect.BackupsClient
 }
 
 // New returns a client for the agent at address. It does not connect yet.
@@ -93,6 +94,7 @@ func newClient(hc connect.HTTPClient, base string) *Client {
 		trace:        stellarv1connect.NewTraceClient(hc, base, opts...),
 		clients:      stellarv1connect.NewClientsClient(hc, base, opts...),
 		networks:     stellarv1connect.NewNetworksClient(hc, base, opts...),
+		backups:      stellarv1connect.NewBackupsClient(hc, base, opts...),
 	}
 }
 

@@ -105,6 +105,11 @@ var rules = []Rule{
 	servers(v1.ClusterEndReclaimProcedure),
 	servers(v1.ClusterSettingsProcedure),
 
+	// Only root on this machine saves or replaces its keys.
+	nobody(v1.BackupsSaveProcedure),
+	nobody(v1.BackupsRestoreProcedure),
+	nobody(v1.BackupsResetProcedure),
+
 	members(v1.ClientsListProcedure),
 	servers(v1.ClientsAddProcedure),
 	servers(v1.ClientsRemoveProcedure),

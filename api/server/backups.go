@@ -1,0 +1,101 @@
+package server
+
+import (
+	"context"
+	"io"
+	"os"
+
+	"connectrpc.com/connect"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/rpc"
+	stellarv1 "stellar.io/stellar/api/stellar/v1"
+)
+
+// Backups is an optional part of a Backend. Only root reaches it, on the local socket.
+type Backups interface {
+	// SaveBackup writes a backup file of this server.
+	SaveBackup(ctx context.Context, w io.Writer) error
+	// RestoreBackup makes this node the server of the backup file in r, and restarts it. After
+	// an error nothing has changed.
+	RestoreBackup(ctx context.Context, r io.Reader, s api.RestoreSpec) (api.RestoredServer, error)
+	// ResetRemoved restarts a removed node without anything of its former cluster. It returns
+	// false for any other node.
+	ResetRemoved(ctx context.Context) (bool, error)
+}
+
+type backupsHandler struct{ *Server }
+
+// authorize returns the backend if the caller could read the data directory itself.
+func (h backupsHandler) authorize(ctx context.Context) (Backups, error) {
+	_, forwarded := Forwarded(ctx)
+	if p := peerOf(ctx); forwarded || p.uid != 0 && p.uid != os.Geteuid() {
+		return nil, rpc.Error(api.Errorf(api.CodeDenied, "only root may save or replace this node's keys").WithHint("run it with sudo"))
+	}
+	b, ok := h.backend.(Backups)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnimplemented, nil)
+	}
+	return b, nil
+}
+
+func (h backupsHandler) Save(ctx context.Context, _ *stellarv1.BackupsSaveRequest, out *connect.ServerStream[stellarv1.BackupsSaveResponse]) error {
+	b, err := h.authorize(ctx)
+	if err != nil {
+		return err
+	}
+	w := rpc.NewChunkWriter(func(p []byte) error { return out.Send(&stellarv1.BackupsSaveResponse{Chunk: p}) })
+	if err := b.SaveBackup(ctx, w); err != nil {
+		return rpc.Error(err)
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	h.audit(ctx, "backup with the CA's key saved on request", "bytes", w.Size())
+	return nil
+}
+
+func (h backupsHandler) Restore(ctx context.Context, in *connect.ClientStream[stellarv1.BackupsRestoreRequest]) (*stellarv1.BackupsRestoreResponse, error) {
+	b, err := h.authorize(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !in.Receive() {
+		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "no backup was sent"))
+	}
+	spec := api.RestoreSpec{DataDir: in.Msg().GetDataDir(), Force: in.Msg().GetForce()}
+	first := true
+	// The file's checksum reveals an upload that broke off.
+	r := rpc.NewChunkReader(func() ([]byte, error) {
+		if !first && !in.Receive() {
+			return nil, io.EOF
+		}
+		first = false
+		return in.Msg().GetChunk(), nil
+	})
+	out, err := b.RestoreBackup(ctx, r, spec)
+	if err != nil {
+		return nil, rpc.Error(err)
+	}
+	if out.Leader == "" {
+		h.audit(ctx, "server restored on request", "cluster", out.Cluster, "node", out.Node, "generation", out.Generation)
+	}
+	return &stellarv1.BackupsRestoreResponse{
+		Cluster: out.Cluster, Node: out.Node, Address: out.Address, Generation: out.Generation, Warnings: out.Warnings, Leader: out.Leader,
+	}, nil
+}
+
+func (h backupsHandler) Reset(ctx context.Context, _ *stellarv1.BackupsResetRequest) (*stellarv1.BackupsResetResponse, error) {
+	b, err := h.authorize(ctx)
+	if err != nil {
+		return nil, err
+	}
+	started, err := b.ResetRemoved(ctx)
+	if err != nil {
+		return nil, rpc.Error(err)
+	}
+	if started {
+		h.audit(ctx, "removed node reset on request")
+	}
+	return &stellarv1.BackupsResetResponse{Started: started}, nil
+}
