@@ -58,6 +58,7 @@ var may = map[string][]string{
 	"routes/linkproof":                  {"internal/ping"},
 	"internal/reach":                    {"api", "internal/atomicfile", "internal/diagnose/cause", "internal/firewall", "internal/nlx", "internal/ping", "ipam", "routes", "routes/linkproof", "routes/tunnel"},
 	"internal/nlx":                      {"internal/nsx"},
+	"internal/hostaddr":                 {"internal/nlx"},
 	"internal/rules":                    {},
 	"internal/tcfilter":                 {},
 	"internal/firewall":                 {},
@@ -118,7 +119,7 @@ var may = map[string][]string{
 	"internal/testx/tiers":        {},
 	"internal/testx/tierrun":      {"internal/testx/faults", "internal/testx/tiers"},
 	"internal/membership": {
-		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/config", "internal/inuse", "internal/logs", "internal/monitor", "internal/names", "internal/nlx", "internal/peer", "internal/pki", "ipam",
+		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/config", "internal/hostaddr", "internal/inuse", "internal/logs", "internal/monitor", "internal/names", "internal/peer", "internal/pki", "ipam",
 		"raftstore", "raftstore/holder", "routes",
 	},
 	"internal/endpoints":   {"agent", "api", "api/client", "api/server", "events", "internal/membership", "internal/names", "internal/publish", "ipam", "raftstore/holder"},
@@ -134,7 +135,7 @@ var may = map[string][]string{
 	"internal/bugreport": {"api", "api/server", "events", "internal/config", "internal/hold", "internal/logs", "internal/redact", "ipam", "raftstore/holder"},
 	"internal/node": {
 		"agent", "agent/labels", "api", "api/client", "api/peerapi", "api/server", "events", "internal/atomicfile", "internal/attachments", "internal/bugreport", "internal/clients", "internal/config", "internal/diagnose", "internal/diagnose/cause", "internal/diagnose/check",
-		"internal/endpoints", "internal/feed", "internal/health", "internal/hold", "internal/httpd", "internal/inuse", "internal/leases", "internal/logs",
+		"internal/endpoints", "internal/feed", "internal/health", "internal/hold", "internal/hostaddr", "internal/httpd", "internal/inuse", "internal/leases", "internal/logs",
 		"internal/membership", "internal/metrics", "internal/monitor", "internal/names", "internal/networks", "internal/reach", "internal/resolvconf", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore/holder", "routes", "routes/tunnel",
 	},
 	"cmd/stellar-runc": {"api", "internal/atomicfile", "internal/attachclient"},
@@ -154,7 +155,7 @@ var owners = map[string][]string{
 	"go.etcd.io/bbolt":           {"raftstore"},
 	"golang.zx2c4.com/wireguard": {"routes/tunnel", "internal/testx/wgdevice"},
 	"github.com/vishvananda/": {
-		"internal/diagnose/check", "internal/diagnose/host", "internal/diagnose/trace", "internal/inuse", "internal/membership", "internal/nlx", "internal/nsx", "internal/reach", "internal/resolved", "internal/testx",
+		"internal/diagnose/check", "internal/diagnose/host", "internal/diagnose/trace", "internal/hostaddr", "internal/inuse", "internal/nlx", "internal/nsx", "internal/reach", "internal/resolved", "internal/testx",
 		"netsetup", "netsetup/ports", "routes", "routes/tunnel",
 	},
 	"github.com/chromedp/":            {}, // browser tests alone
