@@ -56,7 +56,7 @@ var may = map[string][]string{
 	"routes":                            {"api", "ipam", "internal/nlx", "internal/nsx", "routes/tunnel"},
 	"routes/tunnel":                     {"internal/atomicfile", "internal/nlx"},
 	"routes/linkproof":                  {"internal/ping"},
-	"internal/reach":                    {"api", "internal/atomicfile", "internal/diagnose/cause", "internal/firewall", "internal/nlx", "internal/ping", "ipam", "routes", "routes/linkproof", "routes/tunnel"},
+	"internal/reach":                    {"api", "internal/atomicfile", "internal/diagnose/cause", "internal/firewall", "internal/monitor", "internal/nlx", "internal/ping", "ipam", "routes", "routes/linkproof", "routes/tunnel"},
 	"internal/nlx":                      {"internal/nsx"},
 	"internal/hostaddr":                 {"internal/nlx"},
 	"internal/rules":                    {},

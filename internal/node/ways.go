@@ -50,6 +50,8 @@ func (n *Node) openWays(p *parts) error {
 		Self: n.id.ID, Subnet: p.subnet.Prefix, Source: source, Link: n.LinkAddress(), Hidden: n.Hidden(), Router: n.opts.Config.Routes.Router, Logger: n.log,
 		File:   filepath.Join(n.opts.Config.DataDir, reach.PathsFile),
 		Tunnel: tunnel.Config{Name: n.opts.Config.Tunnel.Interface, Port: port, Private: key, Address: source, Logger: n.log},
+
+		Monitored: p.Monitored,
 	}, cluster{p.Member})
 	return err
 }

@@ -26,10 +26,12 @@ type Socket struct {
 // Open opens a socket in the network namespace of the calling thread. It needs
 // CAP_NET_RAW. With dontFragment, packets leave in one piece or not at all, whatever
 // the kernel believes of the path. The caller closes it.
-func Open(dontFragment bool) (*Socket, error) {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.IPPROTO_ICMP)
+func Open(dontFragment bool) (*Socket, error) { return open(unix.IPPROTO_ICMP, dontFragment) }
+
+func open(protocol int, dontFragment bool) (*Socket, error) {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, protocol)
 	if err != nil {
-		return nil, fmt.Errorf("open an ICMP socket: %w", err)
+		return nil, fmt.Errorf("open a raw socket: %w", err)
 	}
 	s := &Socket{file: os.NewFile(uintptr(fd), "icmp"), buf: make([]byte, 64<<10)}
 	discover := unix.IP_PMTUDISC_DONT
@@ -38,11 +40,11 @@ func Open(dontFragment bool) (*Socket, error) {
 	}
 	if err := unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_MTU_DISCOVER, discover); err != nil {
 		s.Close()
-		return nil, fmt.Errorf("set the ICMP socket's MTU discovery: %w", err)
+		return nil, fmt.Errorf("set the raw socket's MTU discovery: %w", err)
 	}
 	if s.raw, err = s.file.SyscallConn(); err != nil {
 		s.Close()
-		return nil, fmt.Errorf("open an ICMP socket: %w", err)
+		return nil, fmt.Errorf("open a raw socket: %w", err)
 	}
 	var random [10]byte
 	rand.Read(random[:])
@@ -73,7 +75,11 @@ func (s *Socket) send(to netip.Addr, seq uint16, size int) error {
 	if err != nil {
 		return err
 	}
-	if e := s.control(func(fd int) { err = unix.Sendto(fd, request, 0, &unix.SockaddrInet4{Addr: to.As4()}) }); e != nil {
+	return s.write(to, request)
+}
+
+func (s *Socket) write(to netip.Addr, payload []byte) (err error) {
+	if e := s.control(func(fd int) { err = unix.Sendto(fd, payload, 0, &unix.SockaddrInet4{Addr: to.As4()}) }); e != nil {
 		return e
 	}
 	return err
@@ -90,8 +96,21 @@ func (s *Socket) control(fn func(fd int)) error {
 // receive waits until the deadline for a packet about a request to target;
 // os.ErrDeadlineExceeded when there is none.
 func (s *Socket) receive(target netip.Addr, deadline time.Time) (answer, time.Time, error) {
+	for {
+		packet, err := s.read(deadline)
+		if err != nil {
+			return answer{}, time.Time{}, err
+		}
+		if a, ok := parse(packet, target, s.id, s.cookie); ok {
+			return a, time.Now(), nil
+		}
+	}
+}
+
+// read returns the next IP packet, which is valid until the next call.
+func (s *Socket) read(deadline time.Time) ([]byte, error) {
 	if err := s.file.SetReadDeadline(deadline); err != nil {
-		return answer{}, time.Time{}, err
+		return nil, err
 	}
 	for {
 		var n int
@@ -100,17 +119,13 @@ func (s *Socket) receive(target netip.Addr, deadline time.Time) (answer, time.Ti
 			n, _, err = unix.Recvfrom(int(fd), s.buf, 0)
 			return !errors.Is(err, unix.EAGAIN)
 		}); e != nil {
-			return answer{}, time.Time{}, e
+			return nil, e
 		}
-		now := time.Now()
 		switch {
-		case errors.Is(err, unix.EINTR):
-			continue
-		case err != nil:
-			return answer{}, now, fmt.Errorf("receive: %w", err)
-		}
-		if a, ok := parse(s.buf[:n], target, s.id, s.cookie); ok {
-			return a, now, nil
+		case err == nil:
+			return s.buf[:n], nil
+		case !errors.Is(err, unix.EINTR):
+			return nil, fmt.Errorf("receive: %w", err)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/tunnel"
@@ -56,6 +57,8 @@ type Config struct {
 	File   string     // see PathsFile
 	Tunnel tunnel.Config
 	Logger *slog.Logger
+	// Monitored returns the peer monitor's snapshot without blocking; nil: there is none.
+	Monitored func() monitor.Snapshot
 }
 
 // Ways are this node's. Make them with New, run them with Run.
@@ -78,7 +81,6 @@ type Ways struct {
 	saveErr    error // of the last save
 	enforceErr error // of the last Enforce
 	probing    int   // calls of Probe that run
-	sizes      map[string]size
 	// dropped: the switch between the two drops packets of containers.
 	dropped map[string]bool
 	// router is what is wrong with the infrastructure router.
@@ -91,7 +93,7 @@ type Ways struct {
 // the nodes on its own link.
 func New(cfg Config, c Cluster) (*Ways, error) {
 	w := &Ways{
-		cfg: cfg, log: cfg.Logger, cluster: c, sizes: map[string]size{}, dropped: map[string]bool{}, proofs: proofs{},
+		cfg: cfg, log: cfg.Logger, cluster: c, dropped: map[string]bool{}, proofs: proofs{},
 		deadline: time.NewTimer(0), saveWake: make(chan struct{}, 1), confirmWake: make(chan struct{}, 1),
 	}
 	var err error
@@ -226,7 +228,7 @@ func (w *Ways) Fill(to *routes.Wants) {
 		if p.Client {
 			continue
 		}
-		if p.MTU = w.sizes[p.Node].mtu; plain(p.Path) || p.Why == whyPeerPending {
+		if p.MTU = w.applied.Peers[p.Node].MTU; plain(p.Path) || p.Why == whyPeerPending {
 			continue
 		}
 		if p.Path == routes.Tunnel && w.dropped[p.Node] {

@@ -43,6 +43,8 @@ type peerPath struct {
 	BlockIn  bool `json:"blockIn,omitempty"`
 	// Plain is the plain path that the peer may still use; zero: none.
 	Plain plainPath `json:"plain,omitzero"`
+	// MTU is what the tunnel or the relay was last found to carry; zero: that of the device.
+	MTU int `json:"mtu,omitempty"`
 
 	wanted    routes.Path
 	since     time.Time // when wanted last changed between plain and not; zero: before this process
