@@ -39,7 +39,8 @@ func (a *app) clientAddCommand() *cobra.Command {
 			"the private key: nobody can print it again. The machine calls one member of the cluster,\n" +
 			"and reaches all containers of all nodes as a container of that member does.\n\n" +
 			"AllowedIPs lists the cluster's range and today's networks outside it. Add the prefix of a\n" +
-			"network that is created outside that range later.",
+			"network that is created outside that range later.\n\n" +
+			"On Linux, wg-quick needs the program resolvconf for the line DNS. Without it, delete that line.",
 		Example: "  stellar client add laptop >wg.conf   # there: wg-quick up ./wg.conf\n" +
 			"  stellar client add phone --qr",
 		Args: cobra.ExactArgs(1),
@@ -78,6 +79,10 @@ func (c *clientAdd) Run(ctx context.Context, args []string, stdout, stderr io.Wr
 		return api.Errorf(api.CodeInternal, "the configuration could not be written, so %s was not let in: %w", access.Name, cmp.Or(undone, err))
 	}
 	fmt.Fprintf(stderr, "%s has %s and calls %s at %s by UDP.\n", access.Name, access.Address, access.Via, at)
+	if access.DNS.IsValid() && !c.qr {
+		fmt.Fprintf(stderr, "On Linux, wg-quick needs the program resolvconf for the line DNS (package openresolv, or systemd-resolved).\n"+
+			"Without it, delete that line: addresses still work, and `dig @%s NAME.default.stellar.internal` looks names up.\n", access.DNS)
+	}
 	if c.endpoint == "" && access.Endpoint.Addr().IsPrivate() {
 		fmt.Fprintln(stderr, "That is a private address: for use elsewhere, forward a port to it and name that with --endpoint HOST:PORT.")
 	}
