@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [hashicorpmetrics, release]
+  build-tags: [hashicorpmetrics, release, kernels]
   tests: true
 
 linters:

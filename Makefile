@@ -125,11 +125,12 @@ test-race: test-deps ## The whole nodes of `make test`, with the race detector i
 RELEASE ?=
 
 .PHONY: test-kernels
-test-kernels: ## The main job, published ports and networks apart on Debian's kernels 5.10, 6.1 and 6.12, in virtual machines; RELEASE=bookworm: one of them
+test-kernels: ## The main job, published ports, networks apart and tunnels on Debian's kernels 5.10, 6.1 and 6.12, in virtual machines; RELEASE=bookworm: one of them
 	./packaging/deps.sh kernels
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/kernels/ ./cmd/stellar ./internal/testx/probe
 	CGO_ENABLED=0 $(GO) test $(ALL_TIERS) -c -o bin/kernels/job ./integration
 	CGO_ENABLED=0 $(GO) test $(ALL_TIERS) -c -o bin/kernels/netsetup.test ./netsetup
+	CGO_ENABLED=0 $(GO) test $(ALL_TIERS),kernels -c -o bin/kernels/tunnel.test ./routes/tunnel
 	./packaging/kernels.sh $(RELEASE)
 
 .PHONY: test-faults-long

@@ -111,7 +111,7 @@ machine() {
   initrd "$release" "$work/job"
   mkfifo "$work/console"
   timeout "$limit" qemu-system-x86_64 -M pc -accel "$accel" -cpu max -m "$memory" -smp 2 -nodefaults -display none -no-reboot -serial stdio \
-    -kernel "$cache/$release/vmlinuz" -initrd "$work/initrd.cpio" -append 'console=ttyS0 quiet panic=-1 mitigations=off' \
+    -kernel "$cache/$release/vmlinuz" -initrd "$work/initrd.cpio" -append 'console=ttyS0 quiet panic=-1 mitigations=off stellar.throwaway_clock=1' \
     -virtfs local,path=/,mount_tag=files,security_model=none,readonly=on,multidevs=remap </dev/null >"$work/console" 2>&1 &
   qemu=$!
   tr -d '\r' <"$work/console" | tee "$work/output" | grep --line-buffered -v '^kernels: status ' || true

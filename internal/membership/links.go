@@ -21,16 +21,29 @@ func (n *Member) ProveLink(ctx context.Context, c peerapi.Caller, nonce peerapi.
 	return heard, nil
 }
 
-// AskLink has another member do its part of a proof, at an address where it may be.
-func (n *Member) AskLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (heard int, err error) {
-	known, err := netip.ParseAddrPort(m.Address)
-	if err != nil || n.Port == nil {
-		return 0, api.Errorf(api.CodeUnreachable, "%s has no address", m.Name)
+// DialLink fails unless the certificate of m answers at exactly this address.
+func (n *Member) DialLink(ctx context.Context, m ipam.Node, at netip.Addr) error {
+	address, err := n.addressOnLink(m, at)
+	if err != nil {
+		return err
 	}
-	address := netip.AddrPortFrom(at, known.Port()).String()
-	// The question may go over a connection that the other has made, from anywhere.
-	if err := n.Port.Reaches(ctx, m.ID, address); err != nil {
+	return n.Port.Reaches(ctx, m.ID, address)
+}
+
+// AskLink has another member do its part of a proof. The call may take any route, so an answer
+// does not show that the member has the address.
+func (n *Member) AskLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (heard int, err error) {
+	address, err := n.addressOnLink(m, at)
+	if err != nil {
 		return 0, err
 	}
 	return n.client(m.ID, address).ProveLink(ctx, nonce)
+}
+
+func (n *Member) addressOnLink(m ipam.Node, at netip.Addr) (string, error) {
+	known, err := netip.ParseAddrPort(m.Address)
+	if err != nil || n.Port == nil {
+		return "", api.Errorf(api.CodeUnreachable, "%s has no address", m.Name)
+	}
+	return netip.AddrPortFrom(at, known.Port()).String(), nil
 }

@@ -5,103 +5,38 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"net"
+	"log/slog"
+	"math"
 	"net/netip"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
-	"github.com/vishvananda/netns"
-	"golang.org/x/sys/unix"
-
-	"stellar.io/stellar/internal/backoff"
-	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/routes/linkproof"
+	"stellar.io/stellar/routes"
 )
 
-// proofTime is how long each side sends and counts.
-const proofTime = 300 * time.Millisecond
+// A LAN is the nodes between which a switch passes packets of containers. Its id belongs to no
+// node. A node starts in a new LAN, enters another one by a link proof with one of its members
+// (lan_join.go), and leaves when the proofs with the other members fail (lan_watch.go).
 
-// After a switch has dropped the packets of containers it is asked again, ever more rarely:
-// somebody may have changed the provider's settings.
-const (
-	againMin = 10 * time.Second
-	againMax = 10 * time.Minute
-)
+// lanIDPrefix begins the ids of new LANs. A counter follows, so that a new id is greater than
+// all that exist. The lesser id wins: a newcomer joins a LAN, and never renames it.
+const lanIDPrefix = "ffffffff"
 
-// proofs says when links that have failed a proof are tried again.
-type proofs map[string]struct {
-	next     time.Time
-	failures int
-}
-
-func (p proofs) due(lan string, now time.Time) bool { return !now.Before(p[lan].next) }
-
-// failed notes a verdict, and reports whether it is the first.
-func (p proofs) failed(lan string, now time.Time) bool {
-	proof := p[lan]
-	proof.next = now.Add(backoff.Delay(proof.failures, againMin, againMax))
-	proof.failures++
-	p[lan] = proof
-	return proof.failures == 1
-}
-
-// neighbour is a member that may be on this node's link.
+// neighbour is another node, which may be on this node's link.
 type neighbour struct {
 	ipam.Node
-	lan  string
-	link netip.Addr
+	lan     string
+	link    netip.Addr
+	tunnels bool // it has a tunnel key, and publishes its LAN
 }
 
-// findLAN says on which link this node is. A link has the name that its first member gave
-// it, and that of the cluster's first node is empty. A node takes the name of another's
-// only by proof; until then it is on a link of its own, which costs a tunnel and nothing
-// else. Of two names for one link the lesser wins, so that all come to the same.
-func (w *Ways) findLAN(ctx context.Context, was ipam.Facts) string {
-	mine := was.LAN
-	if was.Link != w.cfg.Link {
-		mine = string(w.cfg.Self) // new here, or moved
-	}
-	var others []neighbour
-	first := true
-	w.cluster.View(func(s *ipam.State) { others, first = neighbours(s, w.cfg.Self) })
-	if first && !was.Link.IsValid() {
-		return ""
-	}
-	tried := map[string]int{}
-	for _, o := range others {
-		if o.lan >= mine || tried[o.lan] >= 3 || !w.proofs.due(o.lan, time.Now()) || ctx.Err() != nil {
-			continue
-		}
-		index, onLink := w.onLink(o.link)
-		if !onLink {
-			continue
-		}
-		tried[o.lan]++
-		passes, err := w.prove(ctx, o, index)
-		if err != nil {
-			w.log.Debug("no verdict about a link", "node", o.Name, "at", o.link, "err", err)
-			continue
-		}
-		if passes {
-			return o.lan
-		}
-		w.mu.Lock()
-		for _, same := range others {
-			if same.lan == o.lan {
-				w.dropped[same.Name] = true
-			}
-		}
-		w.mu.Unlock()
-		if w.proofs.failed(o.lan, time.Now()) {
-			w.log.Info("the switch drops packets of containers: they take the tunnel", "to", o.Name)
-		}
-	}
-	return mine
-}
+// legacy reports whether the node's program never checks its LAN.
+func (o neighbour) legacy() bool { return o.Version.Level() < 3 }
 
-// neighbours returns the other members with their links, by the links' names. first: none
-// of them was there before self.
+// neighbours returns the other nodes, sorted by LAN and id. first: none joined before self.
 func neighbours(s *ipam.State, self ipam.NodeID) (out []neighbour, first bool) {
 	own, _ := s.Node(self)
 	first = true
@@ -111,116 +46,103 @@ func neighbours(s *ipam.State, self ipam.NodeID) (out []neighbour, first bool) {
 		}
 		first = first && m.Joined > own.Joined
 		f, _ := s.Facts(m.ID)
-		at := f.Link
-		if !at.IsValid() {
-			a, _ := netip.ParseAddrPort(m.Address)
-			at = a.Addr()
-		}
-		if at.Is4() {
-			out = append(out, neighbour{m, f.LAN, at})
+		if at := s.LinkOf(m); at.Is4() {
+			out = append(out, neighbour{m, f.LAN, at, f.Key != [32]byte{}})
 		}
 	}
-	slices.SortStableFunc(out, func(a, b neighbour) int { return cmp.Compare(a.lan, b.lan) })
+	slices.SortFunc(out, func(a, b neighbour) int { return cmp.Or(cmp.Compare(a.lan, b.lan), cmp.Compare(a.ID, b.ID)) })
 	return out, first
 }
 
-// onLink asks the kernel whether it would send to an address without a router.
-func (w *Ways) onLink(a netip.Addr) (index int, ok bool) {
-	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
-	if err != nil {
-		return 0, false
-	}
-	defer c.Close()
-	l, err := c.LookupRoute(nlx.Query{Dst: a})
-	return l.Index, err == nil && l.Err == nil && l.Type == unix.RTN_UNICAST && l.Index != 0 && !l.Routed && (w.device == nil || l.Index != w.device.Index())
+// lanView is what lanKeeper reads of the replicated state.
+type lanView struct {
+	lan       string
+	published bool       // this node has published its LAN
+	link      netip.Addr // this node's address, as the others know it
+	first     bool
+	encrypt   bool
+	others    []neighbour
 }
 
-// prove has both sides send each other packets of their subnets. An error is no verdict:
-// whoever has the address here may be another machine than the member.
-func (w *Ways) prove(ctx context.Context, o neighbour, index int) (passes bool, err error) {
-	var nonce linkproof.Nonce
-	_, _ = rand.Read(nonce[:]) // never fails
-	ctx, cancel := context.WithTimeout(ctx, time.Second+proofTime)
-	defer cancel()
-	// The member's certificate answers at the address, by which the kernel also learns the
-	// hardware address.
-	ask, stop := context.WithCancel(ctx)
-	defer stop()
-	type answer struct {
-		heard int
-		err   error
+func lanViewOf(s *ipam.State, self ipam.NodeID) lanView {
+	m, _ := s.Node(self)
+	f, published := s.Facts(self)
+	v := lanView{lan: f.LAN, published: published, link: s.LinkOf(m), encrypt: routes.PolicyOf(s).Encrypt}
+	if published {
+		v.link = f.Link
 	}
-	asked := make(chan answer, 1)
-	go func() {
-		heard, err := w.cluster.ProveLink(ctx, o.Node, o.link, nonce)
-		asked <- answer{heard, err}
-		stop()
-	}()
-	heard, err := w.exchange(ask, o, index, nonce, false)
-	if got := <-asked; got.err != nil || err != nil {
-		return false, cmp.Or(got.err, err)
-	} else {
-		return got.heard > 0 && heard > 0, nil
-	}
+	v.others, v.first = neighbours(s, self)
+	return v
 }
 
-// Answer does this node's part of another's proof.
-func (w *Ways) Answer(ctx context.Context, other ipam.NodeID, nonce [16]byte) (heard int, err error) {
-	var others []neighbour
-	w.cluster.View(func(s *ipam.State) { others, _ = neighbours(s, w.cfg.Self) })
-	i := slices.IndexFunc(others, func(o neighbour) bool { return o.ID == other })
-	if i < 0 {
-		return 0, fmt.Errorf("%s has no address here", other.Short())
+// newLANID returns an id that no LAN has had. It has the form of a node id, as level 2 requires.
+func (v lanView) newLANID() string {
+	var next uint64
+	for _, o := range append([]neighbour{{lan: v.lan}}, v.others...) {
+		if rest, ok := strings.CutPrefix(o.lan, lanIDPrefix); ok {
+			n, _ := strconv.ParseUint(rest[:8], 16, 32) // the state has validated it
+			next = max(next, min(n+1, math.MaxUint32))
+		}
 	}
-	index, onLink := w.onLink(others[i].link)
-	if !onLink {
-		return 0, fmt.Errorf("%s is on no link of this node", others[i].link)
-	}
-	ctx, cancel := context.WithTimeout(ctx, proofTime)
-	defer cancel()
-	return w.exchange(ctx, others[i], index, nonce, true)
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // never fails
+	return fmt.Sprintf("%s%08x%x", lanIDPrefix, next, random)
 }
 
-func (w *Ways) exchange(ctx context.Context, o neighbour, index int, nonce linkproof.Nonce, enough bool) (int, error) {
-	var to netip.Addr
-	w.cluster.View(func(s *ipam.State) {
-		for sub := range s.SubnetsOf(o.ID) {
-			if sub.Network == ipam.DefaultNetwork {
-				to = sub.Prefix.Addr()
-			}
-		}
-	})
-	if !to.IsValid() {
-		return 0, fmt.Errorf("%s has no subnet", o.Name)
-	}
-	mac, err := hardware(ctx, index, o.link)
-	if err != nil {
-		return 0, err
-	}
-	return linkproof.Exchange{Interface: index, MAC: mac, From: w.cfg.Subnet.Addr(), To: to, Nonce: nonce}.Run(ctx, enough)
+// lanKeeper decides on which LAN this node is. One goroutine uses it.
+type lanKeeper struct {
+	self  ipam.NodeID
+	link  netip.Addr
+	probe linkProber
+	log   *slog.Logger
+
+	members   map[ipam.NodeID]*lanMember // of this node's LAN
+	nextWatch time.Time
+	joins     map[ipam.NodeID]*joinAttempt // with nodes of other LANs
+	nextJoin  time.Time
 }
 
-// hardware waits until the kernel knows who has an address on a link.
-func hardware(ctx context.Context, index int, a netip.Addr) (net.HardwareAddr, error) {
-	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
-	if err != nil {
-		return nil, err
+func newLANKeeper(self ipam.NodeID, link netip.Addr, probe linkProber, log *slog.Logger) *lanKeeper {
+	return &lanKeeper{self: self, link: link, probe: probe, log: log, members: map[ipam.NodeID]*lanMember{}, joins: map[ipam.NodeID]*joinAttempt{}}
+}
+
+// step runs the probes that are due, and returns the LAN to publish.
+func (k *lanKeeper) step(ctx context.Context, v lanView) string {
+	switch {
+	case !v.published && v.first:
+		return ""
+	case !v.published && v.link != k.link:
+		return v.newLANID()
+	case !v.published:
+		return k.join(ctx, v, v.newLANID())
+	case v.link != k.link:
+		// No proof works before the others know the new address. It is probably a new lease if
+		// the LAN's members are still in its prefix.
+		stays := func(o neighbour) bool { return o.lan == v.lan && k.probe.onLink(o.link) }
+		if len(v.others) == 0 || slices.ContainsFunc(v.others, stays) {
+			return v.lan
+		}
+		return v.newLANID()
+	case k.watch(ctx, v):
+		k.leave()
+		return v.newLANID()
 	}
-	defer c.Close()
-	for {
-		list, err := c.Neighbours(unix.AF_INET)
-		if err != nil {
-			return nil, err
-		}
-		for _, n := range list {
-			if n.LinkIndex == index && nlx.IP(n.IP) == a && len(n.HardwareAddr) > 0 {
-				return n.HardwareAddr, nil
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return nil, fmt.Errorf("nobody has %s on the link", a)
-		case <-time.After(5 * time.Millisecond):
-		}
+	return k.join(ctx, v, v.lan)
+}
+
+// next returns when step has to run again.
+func (k *lanKeeper) next() time.Time {
+	next := time.Now().Add(watchInterval)
+	times := []time.Time{k.nextJoin}
+	for _, m := range k.members {
+		times = append(times, m.next, k.nextWatch)
 	}
+	return slices.MinFunc(append(times, next), time.Time.Compare)
+}
+
+// changing is called before a result of step is published. The next step searches for a LAN at
+// once, and repeats the decision if publishing fails.
+func (k *lanKeeper) changing() {
+	k.nextJoin = time.Time{}
+	k.proveFailed()
 }

@@ -15,7 +15,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/backoff"
 	"stellar.io/stellar/internal/diagnose/cause"
 	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/ipam"
@@ -26,13 +25,8 @@ import (
 // KeyFile is inside the data directory.
 const KeyFile = "wireguard.key"
 
-const (
-	// linkPause is between two looks at what the others know.
-	linkPause = 10 * time.Second
-	// publishPause is between two attempts to tell the others.
-	publishPause = 500 * time.Millisecond
-	catchUpPause = 20 * time.Millisecond
-)
+// catchUpPause is between two checks whether the state has caught up.
+const catchUpPause = 20 * time.Millisecond
 
 // Cluster is what this package needs of the membership.
 type Cluster interface {
@@ -40,7 +34,10 @@ type Cluster interface {
 	// CaughtUp reports whether the state is the cluster's.
 	CaughtUp() bool
 	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
-	// ProveLink has another member do its part of a proof; see peerapi.Client.
+	// DialLink fails unless the certificate of m answers at exactly this address.
+	DialLink(ctx context.Context, m ipam.Node, at netip.Addr) error
+	// ProveLink has m do its part of a proof; see peerapi.Client. The call tries the address at,
+	// and any other route to m.
 	ProveLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (heard int, err error)
 	// RoutesTo asks the member id, at an address, for its routes to the node with the given name.
 	RoutesTo(ctx context.Context, id ipam.NodeID, at netip.AddrPort, name string) ([]api.Route, error)
@@ -69,7 +66,8 @@ type Ways struct {
 	device  *tunnel.Device // nil: the host has no WireGuard
 	lack    error          // why
 
-	proofs proofs // of introduce's goroutine
+	answered   chan answered // from Answer to keepPublished
+	tunnelWake chan struct{} // capacity 1: a tunnel begins or ceases to answer
 
 	deadline              *time.Timer   // fires when Fill may have another result
 	saveWake, confirmWake chan struct{} // capacity 1
@@ -93,7 +91,8 @@ type Ways struct {
 // the nodes on its own link.
 func New(cfg Config, c Cluster) (*Ways, error) {
 	w := &Ways{
-		cfg: cfg, log: cfg.Logger, cluster: c, dropped: map[string]bool{}, proofs: proofs{},
+		cfg: cfg, log: cfg.Logger, cluster: c, dropped: map[string]bool{},
+		answered: make(chan answered, maxMembers), tunnelWake: make(chan struct{}, 1),
 		deadline: time.NewTimer(0), saveWake: make(chan struct{}, 1), confirmWake: make(chan struct{}, 1),
 	}
 	var err error
@@ -168,8 +167,8 @@ func (w *Ways) Run(ctx context.Context, moved func()) error {
 		}
 	})
 	if w.device != nil {
-		g.Go(func() error { return w.device.Run(ctx, moved) })
-		g.Go(func() error { return w.introduce(ctx) })
+		g.Go(func() error { return w.device.Run(ctx, func() { moved(); wake(w.tunnelWake) }) })
+		g.Go(func() error { return w.keepPublished(ctx) })
 		g.Go(func() error { return w.measure(ctx, moved) })
 	}
 	return g.Wait()
@@ -245,49 +244,4 @@ func wake(c chan<- struct{}) {
 	case c <- struct{}{}:
 	default:
 	}
-}
-
-// introduce tells the others what this node is, and again whenever that has changed. As
-// long as some member is too old to know of tunnels, it is refused (ipam.Level).
-func (w *Ways) introduce(ctx context.Context) error {
-	for failures := 0; ; {
-		pause := linkPause
-		if !w.cluster.CaughtUp() {
-			pause = catchUpPause
-		} else if err := w.published(ctx); err != nil {
-			w.log.Debug("the others do not know this node's tunnel yet", "err", err)
-			pause = backoff.Delay(failures, publishPause, time.Minute)
-			failures++
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(pause):
-		}
-	}
-}
-
-// published is publish, and notes how it ended.
-func (w *Ways) published(ctx context.Context) error {
-	err := w.publish(ctx)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.unknown = err
-	return err
-}
-
-// publish finds out on which link this node is, and proposes what the state does not have.
-func (w *Ways) publish(ctx context.Context) error {
-	var was ipam.Facts
-	w.cluster.View(func(s *ipam.State) { was, _ = s.Facts(w.cfg.Self) })
-	now := ipam.Facts{Node: w.cfg.Self, Key: w.device.Public(), Port: w.cfg.Tunnel.Port, Link: w.cfg.Link, Hidden: w.cfg.Hidden}
-	now.LAN = w.findLAN(ctx, was)
-	if now == was {
-		return nil
-	}
-	if err := w.cluster.Propose(ctx, ipam.SetFacts{Facts: now}); err != nil {
-		return err
-	}
-	w.log.Info("the others know this node's tunnel", "lan", now.LAN, "port", now.Port)
-	return nil
 }

@@ -25,6 +25,7 @@ type end struct {
 	*Device
 	host *testx.NetNS
 	name string
+	stop func() // ends Run and closes the Device
 
 	mu    sync.Mutex // guards peers
 	peers []Peer
@@ -48,30 +49,33 @@ func openEnd(t testing.TB, host *testx.NetNS, address string) *end {
 	if err != nil {
 		t.Fatal(err)
 	}
+	e.start(t, Config{Name: e.name, Port: 9640, Private: private, Address: netip.MustParseAddr(address), Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	return e
+}
+
+func (e *end) start(t testing.TB, cfg Config) {
+	t.Helper()
 	wants := func() ([]Peer, bool) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		return e.peers, true
 	}
-	err = host.Do(func() (err error) {
-		e.Device, err = Open(Config{Name: e.name, Port: 9640, Private: private, Address: netip.MustParseAddr(address), Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}, wants)
-		return err
-	})
-	if err != nil {
+	var d *Device
+	if err := e.host.Do(func() (err error) { d, err = Open(cfg, wants); return err }); err != nil {
 		t.Fatal(err)
 	}
-	e.idleInterval = time.Hour // only Changed or a pending handshake leads to a round
-	ctx, stop := context.WithCancel(t.Context())
+	d.idleInterval = time.Hour // only Changed or a pending handshake leads to a round
+	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- host.Do(func() error { return e.Run(ctx, func() {}) }) }()
-	t.Cleanup(func() {
-		stop()
+	go func() { ended <- e.host.Do(func() error { return d.Run(ctx, func() {}) }) }()
+	e.Device, e.stop = d, sync.OnceFunc(func() {
+		cancel()
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
-		_ = e.Close()
+		_ = d.Close()
 	})
-	return e
+	t.Cleanup(e.stop)
 }
 
 func at(addrs ...string) (out []netip.AddrPort) {
