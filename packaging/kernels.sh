@@ -10,7 +10,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 releases=(bullseye bookworm trixie)
-cache=$PWD/.cache/kernels
+cache=$(realpath -m .cache/kernels)
 bin=$PWD/bin/kernels
 memory=4096  # MiB
 limit=900    # seconds for one machine
@@ -56,7 +56,7 @@ initrd() {
   local dir=$work/initrd tree=$cache/$1 version i=10 file module
   version=$(ls "$tree/lib/modules")
   rm -rf "$dir"
-  mkdir -p "$dir"/{bin,modules,proc,sys,dev,below,above,new}
+  mkdir -p "$dir"/{bin,modules,proc,sys,dev,below,above,new,checkout}
   cp "$(command -v busybox)" "$dir/bin/busybox"
   cp "$2" "$dir/job"
   for module in virtio_pci 9pnet_virtio 9p overlay; do
@@ -82,7 +82,10 @@ mkdir /above/files /above/work
 mount -t overlay -o lowerdir=/below,upperdir=/above/files,workdir=/above/work new /new
 mkdir -p /new/lib/modules /new/run /new/tmp
 mount --bind /below$tree/lib/modules /new/lib/modules
+mount --bind "/new$(pwd -P)" /checkout # it may be below /tmp
 for d in run tmp; do mount -t tmpfs \$d /new/\$d; done
+mkdir -p "/new$PWD"
+mount --move /checkout "/new$PWD"
 for d in proc sys dev; do mount --move /\$d /new/\$d; done
 mkdir -p /new/dev/pts /new/dev/shm
 mount -t devpts pts /new/dev/pts
