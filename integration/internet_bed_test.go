@@ -67,6 +67,9 @@ func (in *internet) connect(ns *testx.NetNS, link string, host int) (port string
 	_, _ = ns.Output("ip", "link", "del", link) // there may be none
 	in.lan.Outside.Run(in.t, "sh", "-ec", fmt.Sprintf(
 		"ip link add %[1]s type veth peer name %[2]s netns %[3]s; ip link set %[1]s up; ip route replace 192.0.2.%[4]d dev %[1]s", port, link, ns.Name, host))
+	if netem := os.Getenv("STELLAR_TEST_NETEM"); netem != "" { // such as "delay 150ms loss 3%", each way
+		in.lan.Outside.Run(in.t, "sh", "-ec", "tc qdisc add dev "+port+" root netem "+netem)
+	}
 	ns.Run(in.t, "sh", "-ec", fmt.Sprintf(
 		"ip address add 192.0.2.%[2]d/32 dev %[1]s; ip link set %[1]s up; ip route add 192.0.2.254 dev %[1]s; ip route add default via 192.0.2.254", link, host))
 	return port

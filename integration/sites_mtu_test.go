@@ -15,11 +15,6 @@ import (
 // router's ports port1 (the server), port2 and port3 (the homes).
 func TestPathMTU(t *testing.T) {
 	t.Parallel()
-	testPathMTU(t, func(*internet) {})
-}
-
-// testPathMTU calls impair once the machines are connected, to add delay and loss.
-func testPathMTU(t *testing.T, impair func(*internet)) {
 	in := newInternet(t)
 	server := in.newMachine(nodeOptions{}).atPublic(1)
 	first, second := in.newSite(10), in.newSite(20)
@@ -31,7 +26,6 @@ func testPathMTU(t *testing.T, impair func(*internet)) {
 			ip saddr 192.0.2.%[1]d meta l4proto udp meta length > %[2]d drop; ip daddr 192.0.2.%[1]d meta l4proto udp meta length > %[2]d drop; }; }`, host, size))
 	}
 	narrow(20, 1492)
-	impair(in)
 	for _, m := range machines {
 		m.host.Run(t, "ip", "link", "set", "eth0", "gso_max_segs", "1")
 		m.host.Run(t, "nft", `table inet firewall { chain in { type filter hook input priority 0; policy drop;

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs the main job, and the tests of published ports and of networks apart, on Debian's own
-# kernels, each in a virtual machine.
+# Runs the main job, and the tests of published ports, of networks apart and of tunnels, on
+# Debian's own kernels, in virtual machines. JOBS="tunnel sites" selects some of the jobs below.
 #   kernels.sh [RELEASE …]            bullseye (5.10), bookworm (6.1), trixie (6.12); none: all
 #   kernels.sh --in RELEASE COMMAND … runs a command in such a machine instead, as root
 # A machine sees the files of this one, changes none of them, and has no network card.
@@ -13,7 +13,7 @@ releases=(bullseye bookworm trixie)
 cache=$(realpath -m .cache/kernels)
 bin=$PWD/bin/kernels
 memory=4096  # MiB
-limit=900    # seconds for one machine
+limit=1800   # seconds for one machine
 
 work=$(mktemp -d)
 qemu=
@@ -134,8 +134,9 @@ if [ "${1:-}" = --in ]; then
   exit
 fi
 
+declare -A job
 # Each module takes as long to load as on a small board.
-job='set -e
+job[main]='set -e
 printf "#!/bin/sh\nsleep 1\nexec /sbin/modprobe \"\$@\"\n" >/run/modprobe
 chmod +x /run/modprobe
 echo /run/modprobe >/proc/sys/kernel/modprobe
@@ -144,18 +145,25 @@ cd integration
 modprobe br_netfilter
 cd ../netsetup
 exec "$STELLAR_TEST_PROGRAMS/netsetup.test" -test.run "^Test(FirstAnswer|Grants|NobodyElse|Outlives|Reach|Revoked)$" -test.parallel 2 -test.timeout 5m'
+# These step the machine's clock, which the kernel's command line allows them.
+job[tunnel]='exec "$STELLAR_TEST_PROGRAMS/tunnel.test" -test.v -test.run "^TestKernel" -test.timeout 10m'
+# Whole nodes on a bad line.
+job[sites]='cd integration
+export STELLAR_TEST_NETEM="delay 150ms loss 3%"
+exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^Test(SitesServerReboots|PathMTU)$" -test.parallel 1 -test.timeout 28m'
 
 [ $# -gt 0 ] || set -- "${releases[@]}"
 for release; do fetch "$release"; done
-failed=0
-for release; do
-  name="Linux $(ls "$cache/$release/lib/modules") (Debian $release)"
-  began=$SECONDS
+
+# usage: run RELEASE JOB
+run() {
+  local name began=$SECONDS status took parts
+  name="Linux $(ls "$cache/$1/lib/modules") (Debian $1), job $2"
   echo "kernels: $name …"
-  machine "$release" bash -c "$job" && status=0 || status=$?
+  machine "$1" bash -c "${job[$2]:?no such job}" && status=0 || status=$?
   took="$((SECONDS - began)) s"
   case $status in
-  0) echo "kernels: $name: all well after $took"; continue ;;
+  0) echo "kernels: $name: all well after $took"; return ;;
   124) echo "kernels: $name: not done after $took" ;;
   *)
     parts=$(sed -n 's/^ *--- FAIL: \([^ ]*\) .*/\1/p' "$work/output" | paste -sd ' ')
@@ -163,5 +171,10 @@ for release; do
     ;;
   esac
   failed=1
+}
+
+failed=0
+for release; do
+  for name in ${JOBS:-main tunnel sites}; do run "$release" "$name"; done
 done
 exit "$failed"

@@ -1,6 +1,7 @@
 // Package reach keeps the ways between this node and the others. It says what this node is
 // to them: on which link it is, by which key and port its tunnel answers. From what all say
-// it makes the peers of the tunnel; the routes follow from the same (routes.PeersOf).
+// it makes the peers of the tunnel; the routes follow from the same (routes.PeersOf). lan.go
+// describes how a node finds and leaves its LAN.
 package reach
 
 import (

@@ -95,7 +95,8 @@ func TestKernelClockSteps(t *testing.T) {
 		t.Run(by.String(), func(t *testing.T) {
 			a, b := natPair(t)
 			waitFor(t, "both ends see the handshake", func() bool {
-				return a.Contacts()[0].Alive(time.Now()) && b.Contacts()[0].Alive(time.Now())
+				c := slices.Concat(a.Contacts(), b.Contacts())
+				return len(c) == 2 && c[0].Alive(time.Now()) && c[1].Alive(time.Now())
 			})
 			before := a.peer(t).LastHandshakeTime
 			keepsSession := func(when string) {
@@ -142,4 +143,32 @@ func TestKernelClockSteps(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestKernelRehandshakeOnBadLine: each needless handshake completes at 150 ms and 3 % loss, each
+// way. The test logs how long the node had no session.
+func TestKernelRehandshakeOnBadLine(t *testing.T) {
+	a, b := natPair(t)
+	for _, e := range []*end{a, b} {
+		e.host.Run(t, "tc", "qdisc", "add", "dev", "eth0", "root", "netem", "delay", "150ms", "loss", "3%")
+	}
+	var gaps []time.Duration
+	for range 8 {
+		before, dropped := a.peer(t).LastHandshakeTime, time.Now()
+		waitFor(t, "a new session", func() bool {
+			dev, err := a.wg.Device(a.name)
+			if err != nil || len(dev.Peers) != 1 {
+				return false
+			}
+			stamp := dev.Peers[0].LastHandshakeTime
+			if stamp.Equal(before) {
+				dropped = time.Now()
+				a.Rehandshake("b")
+			}
+			return stamp.Unix() > 0 && !stamp.Equal(before)
+		})
+		gaps = append(gaps, a.peer(t).LastHandshakeTime.Sub(dropped).Round(10*time.Millisecond))
+		a.awaitReply(t)
+	}
+	t.Log(gaps)
 }
