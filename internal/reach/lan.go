@@ -100,6 +100,7 @@ type lanKeeper struct {
 	nextWatch time.Time
 	joins     map[ipam.NodeID]*joinAttempt // with nodes of other LANs
 	nextJoin  time.Time
+	searches  int // since the last change
 }
 
 func newLANKeeper(self ipam.NodeID, link netip.Addr, probe linkProber, log *slog.Logger) *lanKeeper {
@@ -143,6 +144,6 @@ func (k *lanKeeper) next() time.Time {
 // changing is called before a result of step is published. The next step searches for a LAN at
 // once, and repeats the decision if publishing fails.
 func (k *lanKeeper) changing() {
-	k.nextJoin = time.Time{}
+	k.nextJoin, k.searches = time.Time{}, 0
 	k.proveFailed()
 }

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// joinInterval is between two searches for nodes of other LANs on this node's link.
+	// joinInterval is between two searches for nodes of other LANs on this node's link. After
+	// a change they are more frequent, for other nodes may be changing too.
 	joinInterval = 12 * time.Second
 	// maxJoinAttempts bounds the nodes of one search, maxJoinsPerLAN those of one LAN.
 	maxJoinAttempts, maxJoinsPerLAN = 16, 3
@@ -26,6 +27,7 @@ const (
 
 // joinAttempt is the state of the proofs with a node of another LAN.
 type joinAttempt struct {
+	lan      string
 	link     netip.Addr
 	mac      net.HardwareAddr // that had the address at the last proof
 	last     time.Time
@@ -54,7 +56,8 @@ func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 	if now.Before(k.nextJoin) {
 		return lan
 	}
-	k.nextJoin = now.Add(joinInterval)
+	k.nextJoin = now.Add(backoff.Delay(k.searches, retryInterval, joinInterval))
+	k.searches++
 	candidates := k.joinCandidates(v, lan)
 	if len(candidates) > maxJoinAttempts {
 		if k.joins[candidates[maxJoinAttempts].ID].last.IsZero() {
@@ -98,8 +101,8 @@ func (k *lanKeeper) joinCandidates(v lanView, lan string) (out []neighbour) {
 		if o.lan >= lan || proven && !o.tunnels || !k.probe.onLink(o.link) {
 			continue
 		}
-		if a := k.attemptWith(o.ID); a.link != o.link {
-			*a = joinAttempt{link: o.link}
+		if a := k.attemptWith(o.ID); a.lan != o.lan || a.link != o.link {
+			*a = joinAttempt{lan: o.lan, link: o.link}
 		}
 		out = append(out, o)
 	}

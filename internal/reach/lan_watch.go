@@ -253,7 +253,7 @@ func (k *lanKeeper) leave() {
 		}
 		if m.mac != nil && (m.present() || m.verdict == dropped) {
 			a := k.attemptWith(id)
-			a.link, a.mac, a.dropped, a.failures = m.link, m.mac, m.verdict == dropped, max(a.failures, leftFailures)
+			a.lan, a.link, a.mac, a.dropped, a.failures = m.lan, m.link, m.mac, m.verdict == dropped, max(a.failures, leftFailures)
 			a.fail(time.Now())
 		}
 	}
