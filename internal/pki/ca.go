@@ -120,11 +120,15 @@ func (ca *CA) Sign(csrDER []byte, id Identity, now time.Time, life time.Duration
 	if err != nil {
 		return nil, err
 	}
+	begin := now.Add(-Backdate)
+	if ca.cert.NotBefore.Before(now) { // else the CA was made while the clock was ahead
+		begin = latest(begin, ca.cert.NotBefore)
+	}
 	template := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: id.Name},
 		URIs:                  id.uris(),
-		NotBefore:             latest(now.Add(-Backdate), ca.cert.NotBefore),
+		NotBefore:             begin,
 		NotAfter:              earliest(now.Add(life), ca.cert.NotAfter),
 		BasicConstraintsValid: true,
 		KeyUsage:              x509.KeyUsageDigitalSignature,

@@ -2,6 +2,7 @@ package pki
 
 import (
 	"context"
+	"crypto/x509"
 	"math/rand/v2"
 	"time"
 
@@ -13,25 +14,29 @@ import (
 // together do not renew together. After a failure it asks again after a second,
 // then ever more slowly: up to ten minutes, or 1/20 of a shorter life. renew
 // takes the request to a server and returns the certificate. An agent that has
-// not joined yet waits here for its certificate. It returns ctx's error.
+// not joined yet waits here for its certificate. A certificate that is not valid yet,
+// because a clock was ahead, is due at once. It returns ctx's error.
 func (s *Store) RunRenewal(ctx context.Context, renew func(ctx context.Context, csrDER []byte) (certDER []byte, err error)) error {
 	var (
 		m        *material
 		due      time.Time
 		failures int
+		pause    time.Duration // after the last failure
 	)
 	for {
 		if now := s.current.Load(); now != m {
 			m, due, failures = now, s.due(now), 0
 		}
-		if failures > 0 { // a clock that was ahead then must not put it off for years
-			due = earliest(due, s.now().Add(2*maxRetryPause))
+		if now := s.now(); failures > 0 { // a clock that was ahead then must not put it off for years
+			due = earliest(due, now.Add(pause))
+		} else if m != nil && now.Before(m.leaf.NotBefore) {
+			due = now
 		}
 		if err := s.sleepUntil(ctx, due); err != nil {
 			return err
 		}
 		if m == nil || s.current.Load() != m || s.now().Before(due) {
-			continue // another certificate, or the hour of sleepUntil
+			continue // another certificate, or only a look at the clock
 		}
 		err := s.renewOnce(ctx, m.id, renew)
 		switch {
@@ -42,9 +47,11 @@ func (s *Store) RunRenewal(ctx context.Context, renew func(ctx context.Context, 
 			s.log.Info("certificate renewed", "until", until)
 		default:
 			failures++
-			pause := retryPause(m.life(), failures)
+			pause = retryPause(m.life(), failures)
 			if m.leaf.NotAfter.Before(s.now()) {
 				pause = max(pause, expiredPause) // nobody but a person can help now
+			} else if s.now().Before(m.leaf.NotBefore) {
+				pause = min(pause, expiredPause) // the node is locked out meanwhile
 			}
 			due = s.now().Add(pause)
 			s.complain(m, err)
@@ -60,6 +67,10 @@ func (s *Store) renewOnce(ctx context.Context, id Identity, renew func(context.C
 	cert, err := renew(ctx, csr)
 	if err != nil {
 		return err
+	}
+	// If the signer's clock is ahead, the new certificate would lock this node out.
+	if leaf, err := x509.ParseCertificate(cert); err == nil && s.now().Before(leaf.NotBefore) {
+		return inTime(leaf, s.now())
 	}
 	return s.Install(cert, nil)
 }
@@ -86,11 +97,11 @@ func (m *material) life() time.Duration {
 	return max(m.leaf.NotAfter.Sub(m.leaf.NotBefore)-Backdate, time.Second)
 }
 
-// sleepUntil waits for the time, the next change of the certificate, or an hour:
-// timers stand still while a machine is suspended, so the wall clock is looked at
-// again and again. The zero time is never.
+// sleepUntil waits for the time, the next change of the certificate, or Options.ClockPoll:
+// timers stand still while a machine is suspended, and the clock may be set, so the wall
+// clock is looked at again and again. The zero time is never.
 func (s *Store) sleepUntil(ctx context.Context, at time.Time) error {
-	pause := time.Hour
+	pause := s.poll
 	if !at.IsZero() {
 		pause = min(pause, max(at.Sub(s.now()), 0))
 	}
@@ -108,6 +119,11 @@ func (s *Store) sleepUntil(ctx context.Context, at time.Time) error {
 // complain logs a failed renewal, as an error when the end is near: the last
 // seven days, or the last quarter of a shorter life.
 func (s *Store) complain(m *material, err error) {
+	if s.now().Before(m.leaf.NotBefore) {
+		s.log.Warn("certificate is not valid yet and was not renewed, will retry", "begins", m.leaf.NotBefore, "error", err,
+			"hint", "check the clocks of this node and the servers")
+		return
+	}
 	left := m.leaf.NotAfter.Sub(s.now())
 	if left <= 0 {
 		s.log.Error("certificate has expired: no other node speaks to this one", "since", m.leaf.NotAfter, "error", err,

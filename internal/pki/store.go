@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -16,6 +17,8 @@ import (
 type Options struct {
 	Now    func() time.Time
 	Logger *slog.Logger
+	// ClockPoll is how often RunRenewal looks whether the clock was set; zero: each hour.
+	ClockPoll time.Duration
 }
 
 // Store is a node's directory of certificates and what TLS needs of it. A new
@@ -31,6 +34,7 @@ type Store struct {
 	dir     dir
 	now     func() time.Time
 	log     *slog.Logger
+	poll    time.Duration
 	current atomic.Pointer[material]
 	changed chan struct{} // of capacity 1: Install tells RunRenewal
 
@@ -49,7 +53,7 @@ type material struct {
 // without certificates is not an error: the node has not joined yet. An Install
 // that a crash interrupted is completed.
 func Open(path string, o Options) (*Store, error) {
-	s := &Store{dir: dir{path}, now: o.Now, log: o.Logger, changed: make(chan struct{}, 1)}
+	s := &Store{dir: dir{path}, now: o.Now, log: o.Logger, poll: cmp.Or(o.ClockPoll, time.Hour), changed: make(chan struct{}, 1)}
 	if s.now == nil {
 		s.now = time.Now
 	}

@@ -18,7 +18,10 @@ func verify(chain, roots []*x509.Certificate, cluster string, use x509.ExtKeyUsa
 	id, idErr := IdentityOf(leaf)
 	pool := x509.NewCertPool()
 	for _, r := range roots {
-		pool.AddCert(r)
+		// The CA is trusted by its key. Its start only says what the clock showed at `cluster init`.
+		anchor := *r
+		anchor.NotBefore = time.Time{}
+		pool.AddCert(&anchor)
 	}
 	// Its own time is checked below, to tell too early from too late.
 	at := earliest(latest(now, leaf.NotBefore), leaf.NotAfter)
