@@ -39,7 +39,7 @@ var (
 	nodeLimit    = &limit{"nodes and routers", MaxNodes, "remove one with `stellar node rm`", func(s *State) int { return len(s.byName) }}
 	subnetLimit  = &limit{"subnets", MaxSubnets, "each node has one in each network, so remove a network or a node", func(s *State) int { return len(s.usage) }}
 
-	sourceLimit      = &limit{"allow-from prefixes", MaxSourcePrefixes, "shorten a list with `stellar network set --allow-from`", (*State).countSourcePrefixes}
+	sourceLimit      = &limit{"allow-from prefixes", MaxSourcePrefixes, "shorten a list with `stellar network set NAME --allow-from SOURCES`", (*State).countSourcePrefixes}
 	incarnationLimit = &limit{"nodes that ever joined", MaxNodeIncarnations, "removed nodes stay on record, so start a new cluster", func(s *State) int { return s.nodes.len() }}
 	reservationLimit = &limit{"reservations", MaxReservations, "remove one with `stellar ipam release`", (*State).countReservations}
 	tokenLimit       = &limit{"join tokens", MaxTokens, "a token counts until a day after it expires", func(s *State) int { return s.tokens.len() }}

@@ -191,7 +191,7 @@ func readReport(path string) (api.IpamReport, error) {
 			WithHint("`stellar ipam check --report FILE` writes one")
 	}
 	if r.APIVersion != api.Version || r.Kind != reportKind {
-		return api.IpamReport{}, api.Errorf(api.CodeInvalid, "%s is not a report of `stellar ipam check --report`", path)
+		return api.IpamReport{}, api.Errorf(api.CodeInvalid, "%s is not a report of `stellar ipam check --report FILE`", path)
 	}
 	return r.IpamReport, nil
 }

@@ -146,7 +146,7 @@ func (p *Parts) place(ctx context.Context, c *ipam.CreateNetwork) error {
 func explain(err error, name string) error {
 	switch {
 	case errors.Is(err, ipam.ErrNetworkInUse):
-		return api.Errorf(api.CodeConflict, "%w", err).WithHint("`stellar endpoint ls -a` shows its containers; --force takes the network from them")
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint("`stellar endpoint ls --all-nodes` shows its containers; --force takes the network from them")
 	case errors.Is(err, ipam.ErrNetworkExists):
 		return api.Errorf(api.CodeConflict, "%w", err).WithHint("stellar network inspect " + name)
 	case errors.Is(err, ipam.ErrPrefixInUse):

@@ -38,7 +38,7 @@ var sentinels = []struct {
 	{ipam.ErrLimit, api.CodeExhausted, ""},
 	{ipam.ErrNetworkNotFound, api.CodeNotFound, "`stellar network ls` shows them"},
 	{ipam.ErrNetworkExists, api.CodeConflict, "`stellar network ls` shows them"},
-	{ipam.ErrNetworkInUse, api.CodeConflict, "`stellar endpoint ls -a` shows its containers; --force takes the network from them"},
+	{ipam.ErrNetworkInUse, api.CodeConflict, "`stellar endpoint ls --all-nodes` shows its containers; --force takes the network from them"},
 	{ipam.ErrPrefixInUse, api.CodeConflict, "leave --subnet out, and a free one is taken"},
 	{ipam.ErrNodeNotFound, api.CodeNotFound, "`stellar node ls` shows the nodes"},
 	{ipam.ErrNodeExists, api.CodeConflict, "`stellar node ls` shows the names that are taken"},
