@@ -11,7 +11,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/names"
 	"stellar.io/stellar/internal/node"
 	"stellar.io/stellar/ipam"
 )
@@ -158,8 +157,9 @@ func (a *app) agentCleanupCommand() *cobra.Command {
 	c := &agentCleanup{app: a}
 	cmd := &cobra.Command{
 		Use: "cleanup", Short: "Remove every trace of Stellar from the network of this machine",
-		Long: "Removes endpoints, bridge, routes and rules, while no agent runs. Containers lose\n" +
-			"their networks. The data directory stays, and an agent that starts attaches again.",
+		Long: "Removes endpoints, bridge, routes, rules and saved names, and ends the DNS server, while no\n" +
+			"agent runs. Containers lose their networks. The node stays a member, and an agent that\n" +
+			"starts attaches again.",
 		Args: cobra.NoArgs,
 	}
 	c.add(cmd, "data-dir", "run-dir")
@@ -182,9 +182,6 @@ func (c *agentCleanup) Run(ctx context.Context, _ []string, stdout, _ io.Writer)
 	if err := c.app.confirm("take the network from all containers of this node"); err != nil {
 		return err
 	}
-	server := names.NewClient(names.SocketOf(cfg.SocketPath()))
-	defer server.Close()
-	_ = server.Stop(ctx) // fails where none runs
 	if err := cleanupNode(ctx, cfg); err != nil {
 		return err
 	}

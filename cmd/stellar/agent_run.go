@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"runtime/debug"
 
@@ -31,6 +32,13 @@ func runAgent(ctx context.Context, opts node.Options) (err error) {
 		debug.SetGCPercent(agentGCPercent)
 	}
 	for {
+		reset, err := finishReset(ctx, opts.Config)
+		if err != nil {
+			return fmt.Errorf("delete what is left of the former cluster: %w", err)
+		}
+		if reset { // the command that asked for it says what comes next
+			opts.Config.Init = false
+		}
 		n, err := node.New(opts)
 		if err != nil {
 			return err
@@ -42,11 +50,11 @@ func runAgent(ctx context.Context, opts node.Options) (err error) {
 }
 
 // cleanupNode takes everything of ours out of the network namespace that it runs
-// in. It goes on past failures and may be repeated.
+// in, and ends the DNS server. It goes on past failures and may be repeated.
 func cleanupNode(ctx context.Context, cfg config.Config) error {
 	n, err := netsetup.New(netsetup.Config{Bridge: cfg.Bridge})
 	if err != nil {
 		return err
 	}
-	return errors.Join(n.Cleanup(ctx), routes.Cleanup(-1), tunnel.Remove(cfg.Tunnel.Interface), resolved.Remove(), n.Close())
+	return errors.Join(stopDNS(ctx, cfg), n.Cleanup(ctx), routes.Cleanup(-1), tunnel.Remove(cfg.Tunnel.Interface), resolved.Remove(), n.Close())
 }

@@ -12,8 +12,9 @@ import (
 )
 
 func (a *app) clusterCommand() *cobra.Command {
-	return group("cluster", "Make, join and leave a cluster", "",
-		a.clusterInitCommand(), a.clusterJoinCommand(), a.clusterLeaveCommand(), a.clusterTokenCommand(), a.clusterSetCommand(), a.clusterEndReclaimCommand())
+	return group("cluster", "Make, join, leave, back up and restore a cluster", "",
+		a.clusterInitCommand(), a.clusterJoinCommand(), a.clusterLeaveCommand(), a.clusterTokenCommand(), a.clusterSetCommand(), a.clusterEndReclaimCommand(),
+		a.clusterBackupCommand(), a.clusterRestoreCommand())
 }
 
 type clusterInit struct {
@@ -29,7 +30,7 @@ func (a *app) clusterInitCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "init", Short: "Make a new cluster with this node as its first member", Args: cobra.NoArgs,
 		Long: "Makes a new cluster, once. --network and --subnet-prefix hold for the life of the cluster;\n" +
-			"`stellar network set default --allow-from` changes the allowed sources.",
+			"`stellar network set default --allow-from SOURCES` changes the allowed sources.",
 	}
 	f := cmd.Flags()
 	c.chosen = f.Changed
@@ -56,7 +57,11 @@ func (c *clusterInit) Run(ctx context.Context, _ []string, stdout, _ io.Writer) 
 	if c.chosen("network") {
 		spec.Network = network
 	}
-	got, err := cl.InitCluster(ctx, spec)
+	var got api.Cluster
+	err = c.app.resettingRemoved(ctx, cl, func() (err error) {
+		got, err = cl.InitCluster(ctx, spec)
+		return err
+	})
 	if err != nil {
 		return err
 	}

@@ -66,7 +66,11 @@ func (c *clusterJoin) Run(ctx context.Context, args []string, stdout, stderr io.
 		return err
 	}
 	defer cl.Close()
-	got, err := cl.JoinCluster(ctx, api.JoinSpec{Address: address, Token: token, Replace: c.replace, Follow: c.follow})
+	var got api.Joined
+	err = c.app.resettingRemoved(ctx, cl, func() (err error) {
+		got, err = cl.JoinCluster(ctx, api.JoinSpec{Address: address, Token: token, Replace: c.replace, Follow: c.follow})
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -146,7 +150,8 @@ func (a *app) clusterLeaveCommand() *cobra.Command {
 		Use: "leave", Short: "End the membership of this node, for good",
 		Long: "Refused while containers here have addresses, which stopped ones keep until they are\n" +
 			"deleted. With --force running containers keep their networks, and the subnet is\n" +
-			"quarantined. The node can join again, as a new member. The last voter cannot leave.",
+			"quarantined. The last voter cannot leave. A later `stellar cluster join` or\n" +
+			"`stellar cluster init` first deletes all that the host has of this cluster.",
 		Args: cobra.NoArgs,
 	}
 	cmd.Flags().BoolVar(&c.force, "force", false, "even while endpoints run; quarantines the subnet")

@@ -44,7 +44,8 @@ var (
 	promote = memberVerb{
 		name: "promote", short: "Let a server vote",
 		long: "It must answer and have caught up. Servers are promoted by themselves, in pairs, as\n" +
-			"voters are missing; this is for those who cannot wait.",
+			"voters are missing; this is for those who cannot wait. A follower is made a server first.\n" +
+			"A node that the servers cannot dial, such as one behind a NAT, is refused.",
 		action: "let %s vote although a quorum will just be met", call: (*client.Client).PromotePeer,
 	}
 	demote = memberVerb{

@@ -91,6 +91,7 @@ var may = map[string][]string{
 	"internal/redact":       {},
 	"internal/web":          {"api", "internal/atomicfile", "internal/httpd"},
 	"internal/pki":          {"internal/atomicfile", "ipam"},
+	"internal/backup":       {"ipam"},
 	"internal/peer":         {"internal/pki", "ipam"},
 	"internal/hold":         {"internal/nsx", "internal/procfs"},
 	"internal/resolvconf":   {"internal/input", "internal/nsx"},
@@ -119,7 +120,7 @@ var may = map[string][]string{
 	"internal/testx/tiers":        {},
 	"internal/testx/tierrun":      {"internal/testx/faults", "internal/testx/tiers"},
 	"internal/membership": {
-		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/config", "internal/hostaddr", "internal/inuse", "internal/logs", "internal/monitor", "internal/names", "internal/peer", "internal/pki", "ipam",
+		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/backup", "internal/config", "internal/hostaddr", "internal/inuse", "internal/logs", "internal/monitor", "internal/names", "internal/peer", "internal/pki", "ipam",
 		"raftstore", "raftstore/holder", "routes",
 	},
 	"internal/endpoints":   {"agent", "api", "api/client", "api/server", "events", "internal/membership", "internal/names", "internal/publish", "ipam", "raftstore/holder"},
@@ -140,7 +141,7 @@ var may = map[string][]string{
 	},
 	"cmd/stellar-runc": {"api", "internal/atomicfile", "internal/attachclient"},
 	"cmd/stellar": {
-		"api", "api/client", "api/server", "internal/atomicfile", "internal/cniinstall", "internal/config", "internal/diagnose", "internal/input", "internal/logs", "internal/membership", "internal/names", "internal/nerdctl", "internal/node", "internal/redact", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore", "routes", "routes/tunnel",
+		"api", "api/client", "api/server", "internal/atomicfile", "internal/cniinstall", "internal/config", "internal/diagnose", "internal/input", "internal/logs", "internal/membership", "internal/names", "internal/nerdctl", "internal/node", "internal/procfs", "internal/redact", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore", "routes", "routes/tunnel",
 	},
 }
 

@@ -154,6 +154,13 @@ func (a Admin) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPeer,
 	}
 	var m ipam.Node
 	n.Store.View(func(s *ipam.State) { m, _ = s.Node(ipam.NodeID(c.Node)) })
+	if n.follows() && !n.inRaft(m.ID) {
+		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "this node follows a server and cannot promote").
+			WithHint("run it on a server: stellar raft promote " + m.Name)
+	}
+	if err := n.refuseHidden(m); err != nil && !n.votes(m.ID) {
+		return api.RaftPeer{}, err
+	}
 	if m.Role == ipam.RoleNode { // its certificate lets it call nobody: it could not lead
 		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "%s has the role node and never votes", m.Name).
 			WithHint("type there: stellar cluster leave; then join again with a token of `stellar cluster token create --role server`")

@@ -28,6 +28,9 @@ func (n *Member) gate(ctx context.Context, from netip.Addr) (forgive func(), err
 
 // Join implements peerapi.Joins.
 func (n *Member) Join(ctx context.Context, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
+	if r.TokenID == "" && len(r.Proof) > 0 {
+		return n.signByProof(ctx, r)
+	}
 	if err := n.refuses(r, false); err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
@@ -73,6 +76,9 @@ func (n *Member) refuses(r peerapi.JoinRequest, leads bool) (err error) {
 			err = ipam.ErrTokenInvalid
 		case t.Revoked:
 			err = ipam.ErrTokenRevoked
+		case leads && time.Until(time.Unix(t.Expires, 0)) > maxTokenLife:
+			err = api.Errorf(api.CodeDenied, "token %s was made while a clock was ahead: it would live longer than any token may", t.ID).
+				WithHint("stellar cluster token revoke " + t.ID + "; then make another")
 		}
 	})
 	return err

@@ -94,7 +94,13 @@ func (n *Member) admit(other peer.Peer) error {
 	if n.Store == nil {
 		return nil
 	}
+	if err := n.admitGeneration(other); err != nil {
+		return err
+	}
 	m, standing := n.record(other.Node)
+	if standing != peerapi.Removed {
+		n.noteRival(eraOf(other.Generation))
+	}
 	doubt := m.ID == "" && standing == peerapi.Member
 	switch {
 	case standing == peerapi.Removed:

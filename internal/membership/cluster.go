@@ -27,6 +27,9 @@ var (
 func (n *Self) Init(ctx context.Context, s api.ClusterSpec) error {
 	n.initMu.Lock()
 	defer n.initMu.Unlock()
+	if n.staged {
+		return errRestarting
+	}
 	select {
 	case <-n.Initialized:
 		return fmt.Errorf("%w: this node has a cluster already", ipam.ErrAlreadyInitialized)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"stellar.io/stellar/api/peerapi"
@@ -141,6 +142,7 @@ func (n *Member) awaitReturn(ctx context.Context) error {
 	}
 	tick := time.NewTicker(joinPause)
 	defer tick.Stop()
+	failedDials := 0 // of the leader to this node, in a row
 	for n.era() == (era{}) {
 		for id, address := range r.Ask {
 			if id == n.id.ID || address == "" {
@@ -149,10 +151,25 @@ func (n *Member) awaitReturn(ctx context.Context) error {
 			asking, cancel := context.WithTimeout(ctx, askTimeout)
 			a, err := n.claimFrom(asking, n.client(id, address), true)
 			cancel()
-			if a.Accepted {
-				break
+			if !a.Accepted {
+				n.log.Debug("not in raft yet", "asked", id.Short(), "err", err)
+				continue
 			}
-			n.log.Debug("not in raft yet", "asked", id.Short(), "err", err)
+			if a.Leader != id { // its listed address is not needed where it was asked itself
+				address = a.LeaderAddress
+			}
+			leader := n.client(a.Leader, address)
+			if failedDials++; !strings.HasPrefix(r.Aside, promotedPrefix) || !n.undialable(ctx, leader) {
+				failedDials = 0
+			}
+			if failedDials == stepBackProbes && n.era() == (era{}) {
+				if err = n.stepBack(ctx, leader); err == nil {
+					return nil
+				}
+				n.log.Warn("the leader cannot dial this node, and its promotion is not undone, will retry", "err", err)
+				failedDials = 0
+			}
+			break
 		}
 		select {
 		case <-ctx.Done():
@@ -171,7 +188,7 @@ func (n *Member) awaitReturn(ctx context.Context) error {
 // wayBack says what becomes of a node that is no member.
 func (n *Self) wayBack(err error) string {
 	if !errors.Is(err, errOutdated) {
-		return "empty the data directory and join anew"
+		return "to use this machine again, stop its containers and join anew: stellar cluster join HOST:PORT --token-file FILE"
 	}
 	if why := n.fence.explained(); why != nil {
 		return fmt.Sprintf("%v: %v", errNotTakenBack, why)

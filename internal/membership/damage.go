@@ -45,7 +45,7 @@ func (n *Self) inspect() error {
 		return nil // what else is wrong shows when the store is opened for good
 	}
 	if alone, known := n.wasAlone(); alone && known {
-		n.broken = fmt.Errorf("%w; this was its cluster's only node and its store stays as it is: restore the data directory from a backup, or begin anew with an empty one", err)
+		n.broken = fmt.Errorf("%w; this was its cluster's only node and its store stays as it is: restore the data directory from a backup (`stellar cluster restore FILE`), or begin anew with an empty one", err)
 		n.log.Error("the store is damaged, nothing new is attached, running containers keep their networks", "err", n.broken)
 		return nil
 	}

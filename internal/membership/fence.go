@@ -132,6 +132,10 @@ func (n *Member) review(ctx context.Context) {
 	if errors.Is(n.fence.get(), errRemoved) {
 		return
 	}
+	if n.superseded.Load() {
+		n.standing(errSuperseded, era{})
+		return
+	}
 	n.outlive()
 	n.report(ctx)
 	led, leads := n.led()
@@ -192,10 +196,18 @@ func (n *Member) ask(ctx context.Context, others map[ipam.NodeID]string) (agains
 		tasks.Go(func() {
 			c := n.client(id, address)
 			s, err := c.WhoAmI(ctx)
+			if err == nil && n.supersededBy(s) {
+				n.superseded.Store(true)
+				return
+			}
 			if err == nil && s.Membership != peerapi.Removed { // without a leader it may know nobody yet
 				n.announce(ctx, c)
 			}
-			if since, verdict := judge(s, err, own); verdict != nil {
+			since, verdict := judge(s, err, own)
+			if errors.Is(verdict, errOutdated) && n.noteRival(since) {
+				return
+			}
+			if verdict != nil {
 				said.Store(true)
 				n.standing(verdict, since)
 				if err == nil && errors.Is(verdict, errOutdated) {

@@ -114,18 +114,7 @@ func (n *Member) promoteFollower(ctx context.Context, c api.RaftChange) error {
 	if m.Role == ipam.RoleRouter {
 		return api.Errorf(api.CodeDenied, "%s is an infrastructure router and has no part in Raft", m.Name).WithHint("`stellar node ls` shows the nodes")
 	}
-	if m.Role != ipam.RoleServer {
-		if err := n.Propose(ctx, ipam.RegisterNode{
-			Node: m.ID, Name: m.Name, MachineID: m.MachineID, Address: m.Address, Version: m.Version, Mode: m.Mode, Role: ipam.RoleServer,
-		}); err != nil {
-			return err
-		}
-	}
-	to, err := n.Relay(ctx, m.ID, m.Address)
-	if err != nil {
-		return err
-	}
-	if _, err := to.PromotePeer(ctx, c); err != nil {
+	if err := n.sendIntoRaft(ctx, m, c); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, enterPatience)
@@ -147,6 +136,44 @@ func (n *Member) promoteFollower(ctx context.Context, c api.RaftChange) error {
 		case <-time.After(enterPoll):
 		}
 	}
+}
+
+// sendIntoRaft makes a follower a server and tells it so. After an error its role is as before.
+func (n *Member) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange) error {
+	if err := n.refuseHidden(m); err != nil {
+		return err
+	}
+	to, err := n.Relay(ctx, m.ID, m.Address)
+	if err != nil {
+		return err
+	}
+	// The relay may have used a connection that the follower made. Raft cannot.
+	dialling, cancel := context.WithTimeout(ctx, RelayPatience)
+	defer cancel()
+	if err := n.Port.Reaches(dialling, m.ID, m.Address); err != nil {
+		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it cannot be dialled: %w", m.Name, err).WithHint(dialHint)
+	}
+	if err := n.setRole(ctx, m.ID, ipam.RoleServer); err != nil {
+		return err
+	}
+	if _, err = to.PromotePeer(ctx, c); err != nil && m.Role != ipam.RoleServer {
+		undoing, cancel := context.WithTimeout(context.WithoutCancel(ctx), RelayPatience)
+		defer cancel()
+		err = errors.Join(err, n.setRole(undoing, m.ID, m.Role))
+	}
+	return err
+}
+
+const dialHint = "choose another node, or forward the node-to-node port (TCP and UDP) to this one and set `advertise` in its configuration"
+
+// refuseHidden refuses a vote for a node behind a NAT.
+func (n *Member) refuseHidden(m ipam.Node) error {
+	var facts ipam.Facts
+	n.Store.View(func(s *ipam.State) { facts, _ = s.Facts(m.ID) })
+	if facts.Hidden {
+		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT and the other servers cannot dial it", m.Name).WithHint(dialHint)
+	}
+	return nil
 }
 
 // pairWaits reports whether Raft has a single voter and two servers or more without a
@@ -176,6 +203,9 @@ func (n *Member) enterRaft(ctx context.Context) error {
 	if s.Leader == "" {
 		return n.notLeading("")
 	}
+	if n.Hidden() { // a server of an earlier version has not checked
+		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT", n.id.Name).WithHint(dialHint)
+	}
 	id, _ := n.tls.Identity()
 	csr, err := n.tls.Request(id)
 	if err != nil {
@@ -192,7 +222,7 @@ func (n *Member) enterRaft(ctx context.Context) error {
 		return api.Errorf(api.CodeConflict, "the certificate of %s does not allow it to speak Raft", n.id.Name).
 			WithHint("run it on a server: stellar raft promote " + n.id.Name)
 	}
-	if _, err := n.beginReturn("raft.followed-", s.Leader, s.LeaderAddress); err != nil {
+	if _, err := n.beginReturn(promotedPrefix, s.Leader, s.LeaderAddress); err != nil {
 		return err
 	}
 	n.log.Info("this node was made a server: it enters Raft")

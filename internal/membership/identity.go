@@ -40,6 +40,19 @@ type Identity struct {
 	// directory, before its store was damaged: what they attached is its own.
 	Former  []ipam.NodeID `json:"former,omitempty"`
 	Damaged *Damage       `json:"damaged,omitempty"` // the last time; nil: never
+	// Registered is the Machine that the cluster has on record, where the node has moved to
+	// another machine since; a member's record never changes. nil: Machine.
+	Registered *string `json:"registered,omitempty"`
+	// Restored: the identity came from a backup, and its name holds against the configured one.
+	Restored bool `json:"restored,omitempty"`
+}
+
+// registeredMachine returns the machine id with which the node presents itself to the cluster.
+func (id Identity) registeredMachine() string {
+	if id.Registered != nil {
+		return *id.Registered
+	}
+	return id.Machine
 }
 
 // identityFile is inside the data directory.
@@ -76,7 +89,7 @@ func LoadIdentity(dir, name string) (Identity, error) {
 		return Identity{}, err
 	case !known:
 		return makeIdentity(dir, name)
-	case name != "" && name != id.Name:
+	case name != "" && name != id.Name && !id.Restored:
 		return Identity{}, fmt.Errorf("%w: %q is configured (node-name), the cluster knows this node as %q, and that cannot change; configure that name, or none",
 			ErrNameChanged, name, id.Name)
 	}
@@ -123,8 +136,12 @@ func BindToMachine(dir string) (Identity, error) {
 	if err != nil {
 		return id, err
 	}
+	registered := id.registeredMachine()
 	if id.Machine, err = machineHash(); err != nil {
 		return id, err
+	}
+	if id.Machine != registered {
+		id.Registered = &registered
 	}
 	return id, id.write(dir)
 }

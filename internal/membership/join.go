@@ -3,7 +3,6 @@ package membership
 import (
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -28,6 +27,9 @@ const joinClockSkew = 10 * time.Minute
 func (n *Self) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	n.initMu.Lock()
 	defer n.initMu.Unlock()
+	if n.staged {
+		return api.Joined{}, errRestarting
+	}
 	token, err := pki.ParseToken(s.Token.Reveal())
 	if err != nil {
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "%v", err)
@@ -116,7 +118,7 @@ func initStore(ctx context.Context, tls *pki.Store, cfg raftstore.Config, answer
 // subnet and all that runs. Any other member has nothing to join for.
 func (n *Self) joinAgain(ctx context.Context, token pki.Token, s api.JoinSpec) (api.Joined, error) {
 	tls := n.certs.Load()
-	if tls == nil || !errors.Is(tls.Check(), pki.ErrExpired) {
+	if tls == nil || !outOfDate(tls.Check()) {
 		return api.Joined{}, fmt.Errorf("%w: this node has a cluster already", ipam.ErrAlreadyInitialized)
 	}
 	if id, _ := tls.Identity(); id.Cluster != token.Cluster {
@@ -164,7 +166,7 @@ func (n *Self) askToJoin(ctx context.Context, tls *pki.Store, request func(pki.I
 	hc := peer.JoinClient(token, s.Address)
 	defer hc.CloseIdleConnections()
 	answer, err := n.askJoin(ctx, peerapi.NewClient(hc, "https://"+s.Address, s.Address), peerapi.JoinRequest{
-		TokenID: token.ID, Secret: [16]byte(token.Secret.Bytes()), CSR: csr, Node: n.id.ID, Name: n.id.Name, MachineID: n.id.Machine,
+		TokenID: token.ID, Secret: [16]byte(token.Secret.Bytes()), CSR: csr, Node: n.id.ID, Name: n.id.Name, MachineID: n.id.registeredMachine(),
 		Address: n.addressFor(s.Address), Version: string(n.member().Version), Mode: mode, ModeImplied: implied,
 		HostRanges: n.hostRanges(), Replace: s.Replace, Time: time.Now(), Follow: s.Follow, Router: n.router,
 		Certificate: proof.Certificate, Proof: proof.Signature, Callback: callback,

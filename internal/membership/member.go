@@ -74,6 +74,7 @@ func (n *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handle
 	})
 	n.servePort(ctx, ended, g, relay)
 	g.Go(func() error { return n.awaitReturn(ctx) })
+	g.Go(func() error { return n.fenceOriginal(ctx) })
 	g.Go(func() error { return n.followAddress(ctx) })
 	g.Go(func() error { return n.keepReached(ctx) })
 	g.Go(func() error { return n.offer(ctx) })

@@ -29,11 +29,13 @@ const (
 	defaultPort = 9640
 	// certLife is how long a node's certificate is valid; it is renewed at half of it.
 	certLife = 30 * 24 * time.Hour
+	// clockPoll is how soon a clock that was set makes the node renew its certificate.
+	clockPoll = 5 * time.Second
 )
 
 // openTLS opens the directory of certificates.
 func (n *Self) openTLS() (*pki.Store, error) {
-	return pki.Open(filepath.Join(n.opts.Config.DataDir, tlsDir), pki.Options{Logger: n.log})
+	return pki.Open(filepath.Join(n.opts.Config.DataDir, tlsDir), pki.Options{Logger: n.log, ClockPoll: clockPoll})
 }
 
 func (n *Self) identity(cluster string, role pki.Role) pki.Identity {
@@ -50,28 +52,11 @@ func (n *Self) makeCA(cluster string) error {
 	if err := tls.Clear(); err != nil {
 		return err
 	}
-	now := time.Now()
-	ca, err := pki.NewCA(cluster, now)
+	ca, err := pki.NewCA(cluster, time.Now())
 	if err != nil {
 		return err
 	}
-	if err := tls.SaveCA(ca); err != nil {
-		return err
-	}
-	id := n.identity(cluster, pki.RoleServer)
-	csr, err := tls.Request(id)
-	if err != nil {
-		return err
-	}
-	der, err := ca.Sign(csr, id, now, certLife)
-	if err != nil {
-		return err
-	}
-	roots, err := pki.ParseCerts(ca.CertPEM())
-	if err != nil {
-		return err
-	}
-	return tls.Install(der, roots)
+	return selfSign(tls, ca, n.identity(cluster, pki.RoleServer))
 }
 
 // openPort listens for the other nodes. Without an address there is no port, and
@@ -235,6 +220,9 @@ func (n *Member) renew(ctx context.Context, csr []byte) ([]byte, error) {
 	id, _ := n.tls.Identity()
 	if ca, err := n.tls.CA(); err == nil {
 		return ca.Sign(csr, id, time.Now(), certLife)
+	}
+	if errors.Is(n.tls.Check(), pki.ErrNotYetValid) {
+		return renewByProof(ctx, n.tls, n.serverAddresses(), csr)
 	}
 	c, err := n.leader()
 	if err != nil {

@@ -53,7 +53,7 @@ func (n *Self) canLead() error {
 	follows, err := raftstore.Follows(n.raftDir())
 	if follows && err == nil {
 		return api.Errorf(api.CodeConflict, "node %s follows a server and has no log of Raft to recover", n.id.Name).
-			WithHint("recover a server that voted: this node finds it and claims what it holds by itself; if no server is left, put one's data directory back from a backup and recover that")
+			WithHint("recover a server that voted: this node finds it and claims what it holds by itself; if no server is left, restore one on a fresh machine: stellar cluster restore FILE")
 	}
 	if err != nil {
 		return recoverError(err)
@@ -103,7 +103,7 @@ func recoverError(err error) error {
 	case errors.Is(err, raftstore.ErrForeign), errors.Is(err, raftstore.ErrVersion), errors.Is(err, raftstore.ErrRefused):
 		return api.Errorf(api.CodeConflict, "%w", err)
 	case errors.Is(err, raftstore.ErrCorrupt):
-		return api.Errorf(api.CodeUnhealthy, "%w", err).WithHint("recover another survivor, or this one from a backup of its data directory")
+		return api.Errorf(api.CodeUnhealthy, "%w", err).WithHint("recover another survivor, or restore a backup: stellar cluster restore FILE")
 	}
 	return fmt.Errorf("recover: %w", err)
 }

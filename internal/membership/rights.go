@@ -160,7 +160,7 @@ func (n *Member) answers(ctx context.Context, m ipam.Node) (bool, error) {
 func spoke(err error) bool {
 	switch api.CodeOf(err) {
 	case api.CodeUnreachable, api.CodeUnknownOutcome, api.CodeTimeout:
-		return errors.Is(err, peer.ErrRefused) || errors.Is(err, pki.ErrExpired)
+		return errors.Is(err, peer.ErrRefused) || outOfDate(err)
 	}
 	return true
 }
@@ -190,7 +190,7 @@ func (n *Member) toFollow(r peerapi.JoinRequest, role ipam.Role) (bool, error) {
 }
 
 // RenewCertificate implements peerapi.Members.
-func (n *Member) RenewCertificate(_ context.Context, c peerapi.Caller, csr []byte) ([][]byte, error) {
+func (n *Member) RenewCertificate(ctx context.Context, c peerapi.Caller, csr []byte) ([][]byte, error) {
 	ca, err := n.tls.CA()
 	if err != nil {
 		return nil, api.Errorf(api.CodeNoLeader, "this node cannot sign: %v", err)
@@ -206,6 +206,11 @@ func (n *Member) RenewCertificate(_ context.Context, c peerapi.Caller, csr []byt
 	}
 	// A follower that was made a server is to enter Raft.
 	id := pki.Identity{Cluster: ca.Cluster(), Node: c.Node, Name: c.Name, Role: role, Raft: c.Raft || role == ipam.RoleServer}
+	if released, err := n.releaseFromRaft(ctx, c, csr); err != nil {
+		return nil, err
+	} else if released {
+		id.Role, id.Raft = pki.RoleNode, false
+	}
 	der, err := ca.Sign(csr, id, time.Now(), certLife)
 	if err != nil {
 		return nil, err

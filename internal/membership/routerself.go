@@ -212,6 +212,13 @@ func (r *Router) client(s peerapi.MemberInfo) *peerapi.Client {
 }
 
 func (r *Router) renew(ctx context.Context, csr []byte) ([]byte, error) {
+	if errors.Is(r.tls.Check(), pki.ErrNotYetValid) {
+		var addresses []string
+		for _, s := range r.servers() {
+			addresses = append(addresses, s.Address)
+		}
+		return renewByProof(ctx, r.tls, addresses, csr)
+	}
 	err := errors.New("no server is known")
 	for _, s := range r.servers() {
 		var chain [][]byte

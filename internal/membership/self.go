@@ -92,15 +92,21 @@ type Self struct {
 	broken      error                     // why the store that is there cannot be used; nil: it can, or there is none
 	Restart     chan struct{}             // filled when the node is to be started anew
 	router      bool                      // this machine is an infrastructure router
+	staged      bool                      // a restored server awaits the restart; guarded by initMu
+	restored    restoreState
+	superseded  atomic.Bool // another machine runs as this server, in a later generation
 
 	tuneStore func(*raftstore.Config) // lets a test change the store's timeouts; may be nil
 }
 
 // Load reads or makes the identity in the data directory, which the caller has locked,
-// and finishes what an earlier process began: a return to the cluster, or the setting
-// aside of a damaged store.
+// and finishes what an earlier process began: a restore, a return to the cluster, or the
+// setting aside of a damaged store.
 func Load(o Options) (*Self, error) {
 	dir := o.Config.DataDir
+	if err := installRestored(dir); err != nil {
+		return nil, fmt.Errorf("install the restored server: %w", err)
+	}
 	for _, d := range []string{"", tlsDir} {
 		if err := atomicfile.Sweep(filepath.Join(dir, d)); err != nil {
 			return nil, err
@@ -114,6 +120,12 @@ func Load(o Options) (*Self, error) {
 	n.contact = openContact(filepath.Join(dir, contactFile), o.Config.Cluster.ContactLimit.Duration, clocks, n.log)
 	if err := n.fence.load(dir); err != nil {
 		return nil, err
+	}
+	if err := n.restored.load(dir); err != nil {
+		return nil, err
+	}
+	if err := n.finishStepBack(); err != nil {
+		return nil, fmt.Errorf("follow a server again: %w", err)
 	}
 	if err := n.emptyForReturn(); err != nil {
 		return nil, fmt.Errorf("return to the cluster: %w", err)
@@ -189,7 +201,7 @@ func (n *Self) member() ipam.RegisterNode {
 		address = a.String()
 	}
 	return ipam.RegisterNode{
-		Node: n.id.ID, Name: n.id.Name, MachineID: n.id.Machine, Address: address,
+		Node: n.id.ID, Name: n.id.Name, MachineID: n.id.registeredMachine(), Address: address,
 		Version: ipam.VersionOf(n.opts.Version),
 	}
 }

@@ -35,7 +35,7 @@ type fenced struct {
 }
 
 // The reasons in the file.
-var fenceReasons = map[string]error{"removed": errRemoved, "left behind": errOutdated}
+var fenceReasons = map[string]error{"removed": errRemoved, "left behind": errOutdated, "superseded": errSuperseded}
 
 // load reads what an earlier process was told.
 func (f *fence) load(dir string) error {
@@ -110,7 +110,7 @@ func (f *fence) write() error {
 	}
 	was := fenced{Generation: f.since.generation, Life: f.since.life}
 	for name, err := range fenceReasons {
-		if errors.Is(f.err, err) {
+		if errors.Is(f.err, err) && errors.Is(err, f.err) { // errSuperseded is also errRemoved
 			was.Reason = name
 		}
 	}

@@ -93,6 +93,11 @@ func stoppedHint(err error) string {
 	return "upgrade this node, or restore a backup"
 }
 
+// outOfDate reports whether a certificate has expired or is not valid yet.
+func outOfDate(err error) bool {
+	return errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid)
+}
+
 // checkCertificate says whether the other nodes still believe this one.
 func (n *Self) checkCertificate(add addCheck) {
 	tls := n.certs.Load()
@@ -101,7 +106,7 @@ func (n *Self) checkCertificate(add addCheck) {
 	}
 	const name = "certificate"
 	switch err := tls.Check(); {
-	case errors.Is(err, pki.ErrExpired):
+	case outOfDate(err):
 		add(name, api.Err, err.Error()+". If this one is right: no other node speaks to this node; join again with a fresh token: stellar cluster join HOST:PORT --token-file FILE")
 	case err != nil:
 		add(name, api.Err, err.Error())

@@ -10,6 +10,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
+// maxTokenLife is the longest --ttl, and a margin for the servers' clocks.
+const maxTokenLife = 30*24*time.Hour + pki.Backdate
+
 // CreateToken implements server.Tokens.
 func (a Admin) CreateToken(ctx context.Context, s api.TokenSpec) (api.NewToken, error) {
 	n, err := a.Ready()

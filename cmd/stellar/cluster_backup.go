@@ -1,0 +1,113 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/membership"
+)
+
+type clusterBackup struct{ app *app }
+
+func (a *app) clusterBackupCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "backup FILE", Short: "Write all that a new server needs to a file", Args: cobra.ExactArgs(1),
+		Long: "Run it as root on a server that votes, while the agent runs. The file holds the cluster's\n" +
+			"state, the CA's key and this server's WireGuard key: store it like a password. It has\n" +
+			"mode 0600, and replaces an older file only when it is complete. With - it goes to\n" +
+			"standard output. `stellar cluster restore FILE` makes this server again from it.",
+	}
+	return a.attach(cmd, &clusterBackup{a}, waitTimeout)
+}
+
+func (c *clusterBackup) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	path := args[0]
+	if err := checkBackupTarget(path, stdout); err != nil {
+		return err
+	}
+	cl, err := c.app.dial()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	file, err := cl.SaveBackup(ctx)
+	if err != nil {
+		return err
+	}
+	b, err := membership.ReadBackup(bytes.NewReader(file))
+	if err != nil {
+		return api.Errorf(api.CodeInternal, "the agent sent no usable backup: %v", err)
+	}
+	if path == "-" {
+		_, err = stdout.Write(file)
+	} else {
+		err = writeBackup(ctx, path, file)
+	}
+	if err != nil {
+		return fmt.Errorf("the backup was not saved: %w", err)
+	}
+	if b.Stale {
+		fmt.Fprintln(stderr, "warning: no leader answers, so the backup may lack the latest changes")
+	}
+	if path == "-" {
+		fmt.Fprintln(stderr, "the backup holds the CA's key: store it like a password")
+		return nil
+	}
+	fmt.Fprintf(stderr, "%s holds the CA's key (mode 0600): store it like a password, on another machine\n", printable(path))
+	return printBackup(c.app, stdout, path, len(file), b)
+}
+
+// checkBackupTarget refuses a terminal, and a path that the rename would destroy, such as a device.
+func checkBackupTarget(path string, stdout io.Writer) error {
+	if path == "-" {
+		if isTerminal(stdout) {
+			return api.Errorf(api.CodeInvalid, "standard output is a terminal").WithHint("name a file, or use a pipe")
+		}
+		return nil
+	}
+	if info, err := os.Lstat(path); err == nil && !info.Mode().IsRegular() {
+		return api.Errorf(api.CodeInvalid, "%s is not a regular file", path).WithHint("name a file, or - for standard output")
+	}
+	return nil
+}
+
+// writeBackup replaces path with file, or leaves it as it is.
+func writeBackup(ctx context.Context, path string, file []byte) error {
+	f, err := atomicfile.Create(path)
+	if err != nil {
+		return err
+	}
+	defer f.Discard()
+	if _, err := f.Write(file); err != nil {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return f.Commit()
+}
+
+func printBackup(a *app, stdout io.Writer, path string, size int, b *membership.Backup) error {
+	body := struct {
+		File       string    `json:"file"`
+		Cluster    string    `json:"cluster"`
+		Node       string    `json:"node"`
+		Generation uint64    `json:"generation"`
+		Index      uint64    `json:"index"`
+		Created    time.Time `json:"created"`
+		Size       int       `json:"size"`
+	}{path, b.Info.Cluster, b.Server.Name, b.Info.Generation, b.Info.Index, b.Created, size}
+	return printObject(a, stdout, "Backup", body, path, []field{
+		{"File", path}, {"Cluster", body.Cluster}, {"Node", body.Node}, {"Generation", strconv.FormatUint(body.Generation, 10)},
+		{"Index", indexCell(body.Index)}, {"Size", strconv.Itoa(size)},
+	})
+}

@@ -1,0 +1,199 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/input"
+	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/node"
+)
+
+// defaultMemberWait covers a follower's longest pause between two dials, and its claim.
+const defaultMemberWait = 20 * time.Second
+
+type clusterRestore struct {
+	app *app
+	agentFlags
+	wait time.Duration
+
+	file   []byte
+	backup *membership.Backup
+}
+
+func (a *app) clusterRestoreCommand() *cobra.Command {
+	c := &clusterRestore{app: a}
+	cmd := &cobra.Command{
+		Use: "restore FILE", Short: "Make this machine the server of a backup", Args: cobra.ExactArgs(1),
+		Long: "FILE is from `stellar cluster backup`; - reads standard input. Run it as root on a machine\n" +
+			"without a cluster, or on that server when its store is damaged. Host name and address may\n" +
+			"differ. The server becomes the only voter, in a new generation. The other nodes claim what\n" +
+			"they hold, and when all have done so the agent ends the re-claim by itself. If the cluster\n" +
+			"still has a leader, the command asks first.\n\n" +
+			"A running agent restores with its own configuration. Without one, the command writes the\n" +
+			"data directory that the configuration and the flags name; start the agent afterwards.",
+	}
+	c.add(cmd, "data-dir", "node-name", "listen", "advertise", "run-dir")
+	cmd.Flags().DurationVar(&c.wait, "wait", defaultMemberWait, "how long to wait for the other nodes; the agent goes on waiting afterwards")
+	return a.attach(cmd, c, noTimeout)
+}
+
+func (c *clusterRestore) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	if err := c.read(args[0]); err != nil {
+		return err
+	}
+	cfg, err := c.resolve(c.app)
+	if err != nil {
+		return err
+	}
+	cl, err := client.New(cfg.SocketAddress())
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	got, running, err := c.restore(ctx, cl, cfg, c.app.yes)
+	if err == nil && got.Leader != "" {
+		if err := c.app.confirm(fmt.Sprintf("restore although server %s still runs the cluster: it is fenced, and changes since %s may be lost",
+			got.Leader, c.backup.Created.Format(time.RFC3339))); err != nil {
+			return err
+		}
+		got, running, err = c.restore(ctx, cl, cfg, true)
+	}
+	if err != nil {
+		return err
+	}
+	for _, w := range got.Warnings {
+		fmt.Fprintf(stderr, "warning: %s\n", printable(w))
+	}
+	pending := "start the agent, `systemctl start stellar`; `stellar status` then names the nodes that have not answered"
+	if running {
+		fmt.Fprintf(stderr, "server %s is restored; waiting for the other nodes\n", got.Node)
+		if pending, err = c.awaitMembers(ctx, cl, &got); err != nil {
+			return err
+		}
+	}
+	return c.print(stdout, got, pending)
+}
+
+// read checks the whole file before anything is changed.
+func (c *clusterRestore) read(path string) error {
+	var file bytes.Buffer
+	b, err := input.Interruptible(func() (*membership.Backup, error) {
+		f := c.app.stdin
+		if path != "-" {
+			var err error
+			if f, err = os.Open(path); err != nil {
+				return nil, err
+			}
+			defer f.Close()
+		}
+		return membership.ReadBackup(io.TeeReader(f, &file))
+	})
+	if api.CodeOf(err) == api.CodeInvalid {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if err == nil {
+		c.file, c.backup = file.Bytes(), b
+	}
+	return err
+}
+
+// restore has the agent restore, or does it here if none runs.
+func (c *clusterRestore) restore(ctx context.Context, cl *client.Client, cfg config.Config, force bool) (got api.RestoredServer, running bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+	defer cancel()
+	_, unreachable := cl.Version(ctx)
+	spec := api.RestoreSpec{Force: force}
+	if *c.set["data-dir"] != "" {
+		spec.DataDir = cfg.DataDir
+	}
+	// Whoever names an agent and no directory does not mean the default directory.
+	named := c.app.address != "" || c.app.getenv("STELLAR_ADDRESS") != ""
+	if spec.DataDir != "" || api.CodeOf(unreachable) == api.CodeUnreachable && !named {
+		dir, err := openDataDir(cfg.DataDir)
+		if err == nil {
+			if _, err = finishReset(ctx, cfg); err == nil {
+				got, err = node.Restore(ctx, cfg, c.backup, force)
+			}
+			return got, false, errors.Join(err, dir.Close())
+		}
+		if unreachable != nil || api.CodeOf(err) != api.CodeConflict {
+			return got, false, err
+		}
+	}
+	if unreachable != nil {
+		return got, false, unreachable
+	}
+	err = c.app.resettingRemoved(ctx, cl, func() (err error) {
+		got, err = cl.RestoreBackup(ctx, c.file, spec)
+		return err
+	})
+	if errors.Is(err, context.Canceled) {
+		err = api.Errorf(api.CodeUnknownOutcome, "interrupted: the server is restored completely or not at all").WithHint("`stellar status` shows which")
+	}
+	return got, true, err
+}
+
+// awaitMembers waits until the restarted agent has ended the re-claim. If that takes longer than
+// --wait, it returns what the agent says is pending.
+func (c *clusterRestore) awaitMembers(ctx context.Context, cl *client.Client, got *api.RestoredServer) (pending string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout+c.wait)
+	defer cancel()
+	var deadline time.Time
+	err = c.app.poll(ctx, "the server is restored, but its agent is not up", func(ctx context.Context) error {
+		stats, err := cl.RaftStats(ctx)
+		if api.CodeOf(err) == api.CodeConflict { // the agent with the damaged store has not ended yet
+			return notYet{err.Error()}
+		}
+		if err != nil {
+			return err
+		}
+		report, err := cl.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if deadline.IsZero() {
+			deadline = time.Now().Add(c.wait)
+		}
+		check, waiting := report.Check(membership.RestoreCheck)
+		if got.Generation, pending = stats.Generation, check.Reason; waiting && time.Now().Before(deadline) {
+			return notYet{pending}
+		}
+		return nil
+	})
+	if errors.Is(err, context.Canceled) {
+		err = api.Errorf(api.CodeInternal, "interrupted: the server is restored, and its agent goes on").WithHint("`stellar status` shows how far it is")
+	}
+	return pending, err
+}
+
+func (c *clusterRestore) print(stdout io.Writer, got api.RestoredServer, pending string) error {
+	if got.Warnings == nil {
+		got.Warnings = []string{}
+	}
+	body := struct {
+		api.RestoredServer
+		Created  time.Time `json:"backupCreated"`
+		Finished bool      `json:"finished"`
+		Pending  string    `json:"pending,omitempty"`
+	}{got, c.backup.Created, pending == "", pending}
+	fields := []field{
+		{"Cluster", got.Cluster}, {"Node", got.Node}, {"Address", got.Address}, {"Backup of", body.Created.Format(time.RFC3339)},
+		{"Generation", strconv.FormatUint(got.Generation, 10)}, {"Finished", yesNo(body.Finished)},
+	}
+	if pending != "" {
+		fields = append(fields, field{"Next", pending})
+	}
+	return printObject(c.app, stdout, "RestoredServer", body, got.Node, fields)
+}

@@ -1,0 +1,62 @@
+package node
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"os"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/membership"
+)
+
+var _ server.Backups = (*Node)(nil)
+
+// RestoreBackup implements server.Backups.
+func (n *Node) RestoreBackup(ctx context.Context, r io.Reader, s api.RestoreSpec) (api.RestoredServer, error) {
+	if own := n.opts.Config.DataDir; s.DataDir != "" && !sameFile(s.DataDir, own) {
+		return api.RestoredServer{}, api.Errorf(api.CodeConflict, "data directory %s is in use, but the agent that answers has %s", s.DataDir, own).
+			WithHint("name the other agent with --address, or stop it")
+	}
+	b, err := membership.ReadBackup(r)
+	if err != nil {
+		return api.RestoredServer{}, err
+	}
+	out, err := n.RestoreServer(ctx, b, s.Force)
+	if err == nil && out.Leader == "" {
+		n.StartAnew()
+	}
+	return out, err
+}
+
+func sameFile(a, b string) bool {
+	x, errA := os.Stat(a)
+	y, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(x, y)
+}
+
+// Restore is RestoreBackup without an agent. The caller holds the data directory's lock.
+func Restore(ctx context.Context, cfg config.Config, b *membership.Backup, force bool) (api.RestoredServer, error) {
+	log := slog.New(slog.DiscardHandler)
+	opts := membership.Options{Config: cfg, Logger: log, Host: machine{cfg.Bridge, log}}
+	self, err := membership.Load(opts)
+	if err != nil {
+		return api.RestoredServer{}, err
+	}
+	out, err := self.RestoreServer(ctx, b, force)
+	if err == nil && out.Leader == "" {
+		_, err = membership.Load(opts) // moves the files into place
+	}
+	return out, err
+}
+
+// ResetRemoved implements server.Backups.
+func (n *Node) ResetRemoved(ctx context.Context) (bool, error) {
+	var m *membership.Member
+	if p, _ := n.current(); p != nil {
+		m = p.Member
+	}
+	return n.Reset(ctx, m)
+}

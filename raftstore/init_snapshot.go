@@ -1,0 +1,46 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"stellar.io/stellar/ipam"
+)
+
+// ReadSnapshot returns the state in a snapshot file. Its errors are those of SnapshotInspect.
+func ReadSnapshot(r io.Reader) (*ipam.State, SnapshotInfo, error) { return readBackup(r) }
+
+// RecoverFromSnapshot is Recover for a node that has no store: it makes one from the state and
+// term of a snapshot file, with this node as the only voter. Like Init it leaves a whole store or
+// none, and returns ErrExists where there is one.
+func RecoverFromSnapshot(ctx context.Context, cfg Config, st *ipam.State, term uint64, opts RecoverOptions) error {
+	cfg = cfg.withDefaults()
+	err := cfg.Validate()
+	if err == nil {
+		st, err = execute(st, nil, opts.Merge, opts.Adjust, st.Index()+1)
+	}
+	if err == nil {
+		err = initAt(ctx, cfg, func(dir string) error { return makeRecovered(cfg, dir, st, max(term, firstTerm)) })
+	}
+	if err != nil {
+		return fmt.Errorf("make a store from the snapshot: %w", err)
+	}
+	return nil
+}
+
+// makeRecovered writes a store that holds st as its snapshot into the empty directory dir.
+func makeRecovered(cfg Config, dir string, st *ipam.State, term uint64) error {
+	if err := writeIdentity(dir, identity{Format: format, Node: cfg.NodeID}); err != nil {
+		return err
+	}
+	f, err := openFiles(cfg, dir, true)
+	if err != nil {
+		return err
+	}
+	if err = f.bolt.SetUint64([]byte(keyCurrentTerm), term); err == nil {
+		err = recordRecovery(cfg, f, st, Survivor{LastTerm: term})
+	}
+	return errors.Join(err, f.bolt.Close(), syncDirs(dir))
+}
