@@ -46,6 +46,8 @@ type Config struct {
 	Bridge  string       // empty: DefaultBridge; not used in routed mode
 	Uplinks []string     // interfaces that lead to peers; others that carry container traffic are found
 	Tunnel  string       // one of them, by which this node passes packets on between peers; "": none
+	// ProbePort is the TCP port at which the host resets other nodes' probes from the tunnel; 0: none.
+	ProbePort uint16
 
 	// Masquerade lets packets from this subnet to outside the network leave
 	// under the host's address.

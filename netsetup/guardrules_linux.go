@@ -231,6 +231,7 @@ func ipTable(c Config, lengths []int) rules.Table {
 		rules.Chain{Name: chainInput, Type: rules.Filter, Hook: rules.Input, Rules: input},
 		rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: append(otherAgents(), byTunnel...)},
 		rules.Chain{Name: chainOutput, Type: rules.Filter, Hook: rules.Output, Rules: byTunnel})
+	t.Chains = append(t.Chains, probeChains(c)...)
 	t.Sets = append(t.Sets, rules.Set{Name: tunnelledSet, Key: []rules.Type{rules.IPv4Addr, rules.IPv4Addr}})
 	return t
 }

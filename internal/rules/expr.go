@@ -20,6 +20,9 @@ func Goto(chain string) Expr { return Expr{&expr.Verdict{Kind: expr.VerdictGoto,
 func Count() Expr            { return Expr{&expr.Counter{}} }
 func Masquerade() Expr       { return Expr{&expr.Masq{}} }
 
+// Reset answers a TCP segment with a reset, and drops it.
+func Reset() Expr { return Expr{&expr.Reject{Type: unix.NFT_REJECT_TCP_RST}} }
+
 // Value is something of a packet that conditions are about.
 type Value struct {
 	size uint32 // bytes

@@ -354,7 +354,7 @@ func TestLacks(t *testing.T) {
 	write("lib/modules/6.1.0/modules.builtin", "kernel/net/bridge/bridge.ko\nkernel/net/netfilter/nf_conntrack.ko\n")
 	write("lib/modules/6.1.0/modules.dep", "kernel/net/netfilter/nf_tables.ko.xz: kernel/lib/libcrc32c.ko.xz\nkernel/net/netfilter/nft_chain_nat.ko.xz:\n")
 	write("sys/module/veth/refcnt", "0")
-	if got := lacks(root, "6.1.0"); !slices.Equal(got, []string{"nft_masq"}) {
+	if got := lacks(root, "6.1.0"); !slices.Equal(got, []string{"nft_masq", "nft_reject_ipv4"}) {
 		t.Errorf("got %v", got)
 	}
 }

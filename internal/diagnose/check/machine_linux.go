@@ -41,7 +41,7 @@ func (c *collector) machine() {
 }
 
 // modules are the parts of the kernel without which nothing works.
-var modules = []string{"bridge", "veth", "nf_tables", "nft_chain_nat", "nft_masq", "nf_conntrack"}
+var modules = []string{"bridge", "veth", "nf_tables", "nft_chain_nat", "nft_masq", "nft_reject_ipv4", "nf_conntrack"}
 
 // lacks names the modules that the kernel neither has nor can load. Where the files
 // that list them are not there, as in many containers, nothing is named.
