@@ -63,6 +63,7 @@ type follower struct {
 	server     ipam.NodeID
 	serverAddr string
 	heard      time.Time     // the last frame of that server
+	slack      time.Duration // see beatSlack; zero while no server is followed
 	ago        time.Duration // since it had a word of the leader, then
 	serverAt   uint64        // its last index, then
 	standing   *standing     // the last one that any server sent; nil: none
@@ -84,7 +85,7 @@ func (s *Store) isFollowing() bool { return s.following != nil && s.following.ru
 func (f *follower) leader() (raft.ServerAddress, raft.ServerID) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.standing == nil || time.Since(f.heard) > followSilence {
+	if f.standing == nil || time.Since(f.heard) > followSilence+f.slack {
 		return "", ""
 	}
 	id := f.standing.leader
@@ -218,7 +219,7 @@ func (f *follower) jitter() time.Duration {
 func (f *follower) leave() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.server = ""
+	f.server, f.slack = "", 0
 }
 
 // candidate is a server that may be followed.

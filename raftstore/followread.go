@@ -20,6 +20,7 @@ type inbound struct {
 	since  time.Time // when there was no leader first; zero: there is one
 	settle time.Time // when to look for the server of choice
 	led    bool
+	slack  time.Duration // see beatSlack
 }
 
 func (in *inbound) lacksLeader(now time.Time) time.Duration {
@@ -63,6 +64,7 @@ func (in *inbound) frame() error {
 		f.heard, f.serverAt = time.Now(), binary.BigEndian.Uint64(b)
 		f.ago = time.Duration(binary.BigEndian.Uint32(b[8:])) * time.Millisecond
 		f.mu.Unlock()
+		return in.pace()
 	case frameEntries:
 		return in.entries(b)
 	case frameSnapshot:
@@ -78,9 +80,9 @@ func (in *inbound) frame() error {
 	return nil
 }
 
-// read reads one frame. A server that says nothing for followSilence has gone.
+// read reads one frame. A server that says nothing for followSilence, and the slack, has gone.
 func (in *inbound) read() (kind byte, body []byte, err error) {
-	if err := in.conn.SetReadDeadline(time.Now().Add(followSilence)); err != nil {
+	if err := in.conn.SetReadDeadline(time.Now().Add(followSilence + in.slack)); err != nil {
 		return 0, nil, err
 	}
 	kind, n, err := readFrameHead(in.conn, &in.head)

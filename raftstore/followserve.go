@@ -9,6 +9,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -34,8 +35,8 @@ const (
 	snapshotKept = 10 * time.Second
 )
 
-// followed serves the followers of this node, a member of Raft. One goroutine for each
-// of them writes and nothing reads: a connection that is gone shows at the next beat.
+// followed serves the followers of this node, a member of Raft. For each of them one goroutine
+// writes, and one reads its requests for another pace.
 type followed struct {
 	s    *Store
 	raft *raft.Raft
@@ -67,8 +68,9 @@ type stream struct {
 	f     *followed
 	conn  net.Conn
 	hello hello
-	woken chan struct{} // holds one
-	at    atomic.Uint64 // index of the last command that was sent
+	woken chan struct{}      // holds one
+	pace  chan time.Duration // holds the interval between beats that the follower has asked for
+	at    atomic.Uint64      // index of the last command that was sent
 
 	// What follows is the goroutine's.
 	place    place
@@ -173,19 +175,18 @@ func (s *Store) membersNow(r *raft.Raft) []raft.Server {
 
 // serve serves one follower until it, or ctx, ends.
 func (f *followed) serve(ctx context.Context, c net.Conn) {
-	s := &stream{f: f, conn: c, woken: make(chan struct{}, 1)}
+	s := &stream{f: f, conn: c, woken: make(chan struct{}, 1), pace: make(chan time.Duration, 1)}
 	log := f.s.cfg.Logger
 	err := s.welcome()
 	if err == nil {
 		f.ring.enter(s)
 		log.Info("a node follows this one", "follower", s.hello.node.Short(), "index", s.hello.index)
-		err = s.run(ctx)
-		f.ring.leave(s)
+		err = s.exchange(ctx)
 	}
 	var timeout net.Error
 	switch {
 	case ctx.Err() != nil:
-	case errors.As(err, &timeout) && timeout.Timeout():
+	case errors.As(err, &timeout) && timeout.Timeout() && !errors.Is(err, syscall.ETIMEDOUT): // that is a dead machine
 		f.cut.Add(1)
 		log.Warn("a follower reads too slowly and was cut off, it comes back", "follower", s.hello.node.Short(), "index", s.place.index)
 	default:
@@ -258,6 +259,18 @@ func (s *stream) write(b []byte) error {
 	return err
 }
 
+// exchange runs both directions of the stream until one fails, and closes the connection.
+func (s *stream) exchange(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var reader sync.WaitGroup
+	reader.Go(func() { cancel(s.readPace()) })
+	cancel(s.run(ctx))
+	s.f.ring.leave(s) // Close may wait for the follower
+	_ = s.conn.Close()
+	reader.Wait()
+	return context.Cause(ctx)
+}
+
 // run sends what is new until the connection breaks, or ctx ends.
 func (s *stream) run(ctx context.Context) error {
 	beat := time.NewTicker(beatEvery)
@@ -282,6 +295,9 @@ func (s *stream) run(ctx context.Context) error {
 		select {
 		case <-wake:
 		case <-s.woken:
+		case interval := <-s.pace:
+			beat.Reset(interval)
+			s.buf = s.beat(s.buf)
 		case <-beat.C:
 			s.buf = s.beat(s.buf)
 		case <-ctx.Done():

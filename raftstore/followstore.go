@@ -238,6 +238,7 @@ func (f *follower) stats() Stats {
 	st.AppliedIndex = s.fsm.index()
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	st.BeatSlack = f.slack
 	st.Following, st.Received, st.SnapshotIndex = f.server, f.snapshots, f.savedAt
 	if st.Heard = -1; !f.heard.IsZero() {
 		st.Heard = time.Since(f.heard)

@@ -13,11 +13,12 @@ import (
 )
 
 // The stream from a server to a follower. The follower says once where it is; from
-// then on only the server speaks, in frames of a type (1), a length (4) and a body,
+// then on it only asks for another pace, and the server speaks in frames of a type (1), a length (4) and a body,
 // with an entry of the log as it is stored (its data, and its checksum and tag). The
 // connection is TLS, which keeps the bytes as they are.
 //
 //	hello     magic (8) node (16) tags (8) cluster (32) generation (8) life (4) index (8)
+//	pace      seconds between beats (1), from the follower; see slowBeat
 //	standing  term (8), leader (16, zeros: none), and each member of Raft:
 //	          id (16) voter (1) length of the address (2) address; first and when it changes
 //	beat      the server's last index (8) milliseconds since it had a word of the leader (4)

@@ -39,7 +39,10 @@ type Stats struct {
 	Following ipam.NodeID   // the server; "": none at present
 	Behind    uint64        // by how far it is behind that server
 	Heard     time.Duration // since a server, this one or the last, said something; negative: none ever did
-	Received  uint64        // snapshots since the start
+	// BeatSlack is by how much Heard and LastContact may exceed their usual limits, because this
+	// follower has asked for fewer beats.
+	BeatSlack time.Duration
+	Received  uint64 // snapshots since the start
 
 	// Of a member of Raft that may be followed:
 	Followers     int

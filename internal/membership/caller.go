@@ -52,8 +52,8 @@ func (n *Member) current() bool {
 	if !n.confirmed.Load() {
 		return false
 	}
-	heard := n.Store.Stats().LastContact
-	return heard >= 0 && heard < silence
+	s := n.Store.Stats()
+	return s.LastContact >= 0 && s.LastContact < silence+s.BeatSlack
 }
 
 // caller returns who sent the request that ctx belongs to.

@@ -107,8 +107,8 @@ func (n *Member) checkMembership(add addCheck) {
 
 // Watch asks the other nodes what this one is to them: all of them when no
 // leader is heard, for a node that was removed while it was away hears of it only so;
-// and, on the leader, those that do not answer Raft. Nodes that were left behind by a
-// recovery may be many enough to elect a leader among themselves.
+// and, on the leader, those that neither answer Raft nor follow a server. Nodes that were
+// left behind by a recovery may be many enough to elect a leader among themselves.
 func (n *Member) Watch(ctx context.Context) error {
 	tick := time.NewTicker(askEvery)
 	defer tick.Stop()
@@ -154,6 +154,9 @@ func (n *Member) review(ctx context.Context) {
 				delete(others, other.ID)
 			}
 		}
+		for id := range n.whoFollows(ctx).heard {
+			delete(others, id)
+		}
 	}
 	n.ask(ctx, others) // that nobody speaks against it takes no fence away: they may be off
 }
@@ -162,7 +165,7 @@ func (n *Member) review(ctx context.Context) {
 func (n *Member) led() (led, leads bool) {
 	s := n.Store.Stats()
 	leads = s.State == "leader"
-	return leads || (s.State == "follower" || s.State == "following") && s.Leader != "" && s.LastContact >= 0 && s.LastContact < silence, leads
+	return leads || (s.State == "follower" || s.State == "following") && s.Leader != "" && s.LastContact >= 0 && s.LastContact < silence+s.BeatSlack, leads
 }
 
 // standing notes what the cluster thinks of this node.

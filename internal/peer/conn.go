@@ -33,6 +33,7 @@ type conn struct {
 }
 
 func newConn(t *tls.Conn, raw net.Conn, p Peer, r *registry) *conn {
+	setTimeouts(raw, p)
 	return &conn{Conn: t, raw: raw, peer: p, from: remoteIP(raw), since: time.Now(), registry: r}
 }
 

@@ -20,6 +20,8 @@ const (
 	idleTimeout  = 10 * time.Minute
 	pingAfter    = 5 * time.Second // of silence; a dead peer is known pingPatience later
 	pingPatience = 5 * time.Second
+	// clientIdleTimeout is short because the pings of an idle connection cost 55 bytes a second.
+	clientIdleTimeout = 15 * time.Second
 )
 
 // HandleAPI sets who serves the API to members. Until then it is refused.
@@ -139,7 +141,7 @@ func httpClient(dial func(ctx context.Context, network, address string) (net.Con
 			HTTP2:              &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingPatience},
 			DialContext:        dial,
 			DialTLSContext:     dial,
-			IdleConnTimeout:    idleTimeout / 2,
+			IdleConnTimeout:    clientIdleTimeout,
 			DisableCompression: true,
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
