@@ -8,6 +8,7 @@ const (
 	NodeJoining  = "joining"  // a member without a subnet, or not caught up yet
 	NodeDraining = "draining" // gets no new endpoints
 	NodeLost     = "lost"     // does not answer
+	NodeUnknown  = "unknown"  // neither a server nor a probe can tell, as when its relay is down
 	NodeFenced   = "fenced"   // finds itself removed or of an older generation
 	NodeRemoved  = "removed"  // a tombstone, listed while its subnet is quarantined
 )
@@ -28,4 +29,15 @@ type Node struct {
 	Version   string `json:"version"`
 	Mode      string `json:"mode"` // bridge or routed
 	Self      bool   `json:"-"`    // the node that answers
+
+	// What the node that answers has measured; empty for itself.
+
+	// Path is direct, router, tunnel, relay or none.
+	Path string `json:"path,omitempty"`
+	// Machine is alive, dead or unknown, by probes on that path. They need no agent.
+	Machine string `json:"machine,omitempty"`
+	// RoundTripMs is that of the last answered probe, LastAnswerMs the time since the machine last
+	// answered; zero: it never has.
+	RoundTripMs  float64 `json:"roundTripMs,omitempty"`
+	LastAnswerMs float64 `json:"lastAnswerMs,omitempty"`
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -34,7 +35,28 @@ var nodeList = listing[api.Node]{
 		{head: "ID", wide: true, cell: func(n api.Node) string { return n.ID }},
 		{head: "EPOCH", wide: true, cell: func(n api.Node) string { return n.Epoch }},
 		{head: "MODE", wide: true, cell: func(n api.Node) string { return n.Mode }},
+		{head: "PATH", wide: true, cell: func(n api.Node) string { return n.Path }},
+		{head: "MACHINE", wide: true, cell: func(n api.Node) string { return n.Machine }},
+		{head: "RTT", wide: true, cell: roundTripCell},
+		{head: "LAST-ANSWER", wide: true, cell: lastAnswerCell},
 	},
+}
+
+func roundTripCell(n api.Node) string {
+	if n.RoundTripMs == 0 {
+		return ""
+	}
+	return strconv.FormatFloat(n.RoundTripMs, 'f', 2, 64) + "ms"
+}
+
+func lastAnswerCell(n api.Node) string {
+	switch {
+	case n.Path == "":
+		return ""
+	case n.LastAnswerMs == 0:
+		return "never"
+	}
+	return (time.Duration(n.LastAnswerMs) * time.Millisecond).Round(time.Second).String()
 }
 
 type nodeLs struct {
@@ -46,11 +68,14 @@ func (a *app) nodeLsCommand() *cobra.Command {
 	c := &nodeLs{app: a}
 	cmd := &cobra.Command{
 		Use: "ls", Aliases: aliases("ls"), Short: "List nodes; * marks this one", Args: cobra.NoArgs,
-		Long: "STATUS is ready, joining, draining, lost (does not answer), fenced (was removed, or is\n" +
-			"of an older generation) or removed, listed while its subnet is quarantined. ROLE is\n" +
-			"leader, server (may vote; `stellar raft peers` shows who does), node (gets no vote by\n" +
-			"itself), follower (is sent the state by a server, and has no part in Raft) or router\n" +
-			"(leads packets between the nodes, and has no containers).",
+		Long: "STATUS is ready, joining, draining, lost (does not answer), unknown (no server and no\n" +
+			"probe can tell), fenced (was removed, or is of an older generation) or removed, listed\n" +
+			"while its subnet is quarantined. ROLE is leader, server (may vote; `stellar raft peers`\n" +
+			"shows who does), node (gets no vote by itself), follower (is sent the state by a server,\n" +
+			"and has no part in Raft) or router (leads packets between the nodes, and has no\n" +
+			"containers).\n\n" +
+			"-o wide adds this node's PATH to each other one, and what its probes find there: whether\n" +
+			"the MACHINE is alive, dead or unknown, the round trip, and the time since its last answer.",
 	}
 	c.add(cmd)
 	return a.attach(cmd, c, callTimeout)

@@ -131,7 +131,7 @@ var may = map[string][]string{
 	"internal/feed":        {"agent", "api", "api/client", "ipam"},
 	"internal/health":      {"agent", "api", "internal/diagnose/cause", "internal/hold", "internal/membership", "routes"},
 	"internal/metrics": {
-		"api", "api/peerapi", "events", "internal/hold", "internal/pki", "ipam", "raftstore", "raftstore/holder", "raftstore/telemetry", "routes",
+		"api", "api/peerapi", "events", "internal/hold", "internal/monitor", "internal/pki", "ipam", "raftstore", "raftstore/holder", "raftstore/telemetry", "routes",
 	},
 	"internal/bugreport": {"api", "api/server", "events", "internal/config", "internal/hold", "internal/logs", "internal/redact", "ipam", "raftstore/holder"},
 	"internal/node": {

@@ -28,9 +28,11 @@ func (n *Member) follows() bool { return n.Store.Follows() }
 
 // Following is what is known of the nodes that have no part in Raft.
 type Following struct {
-	raft     map[ipam.NodeID]bool // members of Raft; empty: not known
-	heard    map[ipam.NodeID]bool // followers that a server has a stream to
-	complete bool                 // all servers have been asked
+	raft  map[ipam.NodeID]bool // members of Raft; empty: not known
+	heard map[ipam.NodeID]bool // followers that a server has a stream to
+	// complete: a server has told its followers. Those of a dead server go to another one.
+	// unanswered: all were asked, and none has.
+	complete, unanswered bool
 }
 
 // is reports whether a node is a follower.
@@ -38,15 +40,16 @@ func (f Following) is(m ipam.Node) bool {
 	return len(f.raft) > 0 && !f.raft[m.ID] && m.Role == ipam.RoleNode && !m.Removed
 }
 
-// lost reports whether a follower follows nobody, or a router is told by nobody.
-func (f Following) lost(m ipam.Node) bool {
-	return (f.is(m) || m.Role == ipam.RoleRouter && !m.Removed) && f.complete && !f.heard[m.ID]
+// expects reports whether a member is up only if a server has a stream to it: a router, a follower,
+// and a server that Raft does not list, such as one that a recovery has left behind.
+func (f Following) expects(m ipam.Node) bool {
+	return !m.Removed && (m.Role == ipam.RoleRouter || len(f.raft) > 0 && !f.raft[m.ID])
 }
 
 // whoFollows asks the members of Raft who follows them, when there is somebody who
 // should: at once, and within leaderPatience.
 func (n *Member) whoFollows(ctx context.Context) Following {
-	f := Following{raft: map[ipam.NodeID]bool{}, heard: map[ipam.NodeID]bool{}, complete: true}
+	f := Following{raft: map[ipam.NodeID]bool{}, heard: map[ipam.NodeID]bool{}}
 	members := n.Store.Peers()
 	for _, m := range members {
 		f.raft[m.ID] = true
@@ -54,7 +57,7 @@ func (n *Member) whoFollows(ctx context.Context) Following {
 	any := false
 	n.Store.View(func(s *ipam.State) {
 		for m := range s.Nodes() {
-			any = any || f.is(m) || m.Role == ipam.RoleRouter && !m.Removed
+			any = any || f.expects(m)
 		}
 	})
 	if !any {
@@ -67,9 +70,9 @@ func (n *Member) whoFollows(ctx context.Context) Following {
 		f.heard[n.id.ID] = true
 	}
 	if _, forwarded := server.Forwarded(ctx); forwarded || n.Port == nil {
-		f.complete = false
 		return f
 	}
+	f.complete = f.raft[n.id.ID]
 	ctx, cancel := context.WithTimeout(ctx, leaderPatience)
 	defer cancel()
 	var tasks sync.WaitGroup
@@ -82,6 +85,7 @@ func (n *Member) whoFollows(ctx context.Context) Following {
 			list, err := n.client(m.ID, m.Address).Followers(ctx)
 			mu.Lock()
 			defer mu.Unlock()
+			f.complete = f.complete || err == nil
 			for _, s := range list {
 				f.heard[s.Node] = true
 			}
@@ -91,6 +95,7 @@ func (n *Member) whoFollows(ctx context.Context) Following {
 		})
 	}
 	tasks.Wait()
+	f.unanswered = !f.complete
 	return f
 }
 

@@ -16,13 +16,9 @@ func (a Admin) Nodes(ctx context.Context) ([]api.Node, error) {
 		return nil, err
 	}
 	stats := n.Store.Stats()
-	silent := map[ipam.NodeID]bool{}
-	for _, other := range n.raftPeers(ctx) {
-		silent[ipam.NodeID(other.ID)] = other.State == api.RaftSilent
-	}
-	follow := n.whoFollows(ctx)
+	presence := n.presence(ctx)
 	var out []api.Node
-	n.Store.View(func(s *ipam.State) { out = DescribeNodes(s, n.id.ID, stats.Leader, silent, follow) })
+	n.Store.View(func(s *ipam.State) { out = DescribeNodes(s, n.id.ID, stats.Leader, presence) })
 	fenced := n.cutOff() != nil
 	own := slices.IndexFunc(out, func(d api.Node) bool { return d.Self })
 	switch {
@@ -52,19 +48,23 @@ func (n *Member) describeSelf(fenced bool) api.Node {
 
 // DescribeNodes tells about all members, and of those that were removed about them on
 // whom something still depends.
-func DescribeNodes(s *ipam.State, self, leader ipam.NodeID, silent map[ipam.NodeID]bool, follow Following) (out []api.Node) {
+func DescribeNodes(s *ipam.State, self, leader ipam.NodeID, p Presence) (out []api.Node) {
 	held := subnetsByNode(s)
 	for m := range s.Nodes() {
 		d := describeNode(s, m, held[m.ID], m.ID == self, m.ID == leader)
 		if m.Removed && !d.Subnet.IsValid() {
 			continue // a tombstone that nothing depends on
 		}
-		if follow.is(m) {
+		if p.Following.is(m) {
 			d.Role = api.RoleFollower
 		}
-		if (silent[m.ID] || follow.lost(m)) && !m.Removed {
-			d.Status = api.NodeLost
+		if status := p.status(m); status != api.NodeReady && !m.Removed {
+			d.Status = status
 		}
+		if d.Status == api.NodeUnknown && d.Self {
+			d.Status = api.NodeLost // no server answers it
+		}
+		p.describePeer(&d)
 		out = append(out, d)
 	}
 	return out

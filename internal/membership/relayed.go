@@ -2,17 +2,20 @@ package membership
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"time"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
 
 const (
 	// relayPause is between two looks whether the relay answers.
-	relayPause = 2 * time.Second
+	relayPause = time.Second
 	// relayMisses is how often it may fail to in a row.
-	relayMisses = 2
+	relayMisses = 3
 )
 
 // keepRelay has the cluster name a member by which those reach each other that cannot be
@@ -32,8 +35,9 @@ func (n *Member) keepRelay(ctx context.Context) error {
 		if len(able) == 0 {
 			continue
 		}
+		usable := n.usableRelays(ctx)
 		if relay.ID != "" {
-			if n.alive(ctx, relay) {
+			if slices.ContainsFunc(able, func(m ipam.Node) bool { return m.ID == relay.ID }) && usable(relay) {
 				misses = 0
 				continue
 			}
@@ -43,7 +47,7 @@ func (n *Member) keepRelay(ctx context.Context) error {
 		}
 		misses = 0
 		for _, m := range able {
-			if m.ID == relay.ID || !n.alive(ctx, m) {
+			if m.ID == relay.ID || !usable(m) {
 				continue
 			}
 			if err := n.Propose(ctx, ipam.Set{Key: ipam.SettingRelay, Value: string(m.ID)}); err != nil {
@@ -78,11 +82,15 @@ func (n *Member) relays() (relay ipam.Node, able []ipam.Node) {
 	return relay, able
 }
 
-func (n *Member) alive(ctx context.Context, m ipam.Node) bool {
-	if m.ID == n.id.ID {
-		return true
+// usableRelays returns a test of whether a member can relay: its machine answers the peer monitor,
+// and its agent, which adds new nodes to the tunnel, is in touch with a server.
+func (n *Member) usableRelays(ctx context.Context) func(ipam.Node) bool {
+	p := Presence{Raft: n.raftStates(ctx), Peers: n.Monitored()}
+	following := sync.OnceValue(func() Following { return n.whoFollows(ctx) }) // asks the other servers
+	return func(m ipam.Node) bool {
+		if _, inRaft := p.Raft[m.ID]; !inRaft {
+			p.Following = following()
+		}
+		return p.status(m) == api.NodeReady && !p.Peers.Of(m.ID).Down()
 	}
-	ctx, cancel := context.WithTimeout(ctx, callPatience)
-	defer cancel()
-	return n.Port.Reaches(ctx, m.ID, m.Address) == nil
 }

@@ -1,4 +1,3 @@
-// Package monitor finds out which of the other nodes' machines are alive.
 package monitor
 
 import (
@@ -37,7 +36,15 @@ type Peer struct {
 	// answer either, so State says nothing about the peer's own machine.
 	Relay     string `json:"relay,omitempty"`
 	RelayDown bool   `json:"relayDown,omitempty"`
+	// Missing: the peer answered an earlier process, as before a reboot, and does not answer this
+	// one. It is Unknown, for this node's own network may not be up yet.
+	Missing bool `json:"missing,omitempty"`
+	// Stalled: an answer is overdue, so a tunnel to the peer needs a new handshake.
+	Stalled bool `json:"stalled,omitempty"`
 }
+
+// Down reports whether the peer is dead, and a dead relay does not explain that.
+func (p Peer) Down() bool { return p.State == Dead && !p.RelayDown }
 
 // Snapshot has all peers at one moment. It is not changed after it was made, and may be nil.
 type Snapshot map[ipam.NodeID]Peer

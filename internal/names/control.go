@@ -81,6 +81,7 @@ func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successo
 	})
 	mux.HandleFunc("GET "+pathZone, trusted(s.serveZone))
 	mux.HandleFunc("POST "+pathFeed, trusted(s.takeFeed))
+	mux.HandleFunc("POST "+pathPeers, trusted(s.servePeers))
 	mux.HandleFunc("POST "+pathStop, trusted(func(http.ResponseWriter, *http.Request) { stop(0) }))
 	mux.HandleFunc("POST "+pathSucceed, trusted(s.takeSuccessor(stop)))
 	h := &http.Server{
@@ -220,7 +221,9 @@ func (s *Server) Status() Status {
 	defer s.zone.mu.RUnlock()
 	out.Current = s.zone.current
 	for id := range s.zone.silent {
-		out.Silent = append(out.Silent, s.zone.machines[id].Name)
+		if m, ok := s.zone.machines[id]; ok {
+			out.Silent = append(out.Silent, m.Name)
+		}
 	}
 	slices.Sort(out.Silent)
 	return out

@@ -11,11 +11,22 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/monitor"
+	"stellar.io/stellar/ipam"
 )
 
 // keepPause is how long changes are collected before the zone is written: the agent tells a
 // process that has died what it has missed.
 const keepPause = 2 * time.Second
+
+// stateFile is the content of Config.StateFile.
+type stateFile struct {
+	Update
+	Monitor monitor.Saved `json:"monitor"`
+	// Silent is where earlier releases saved Monitor.Dead. It is not written: they would never see
+	// a machine behind a NAT return.
+	Silent []ipam.NodeID `json:"silent,omitempty"`
+}
 
 // keep writes the zone after changes until ctx ends.
 func (s *Server) keep(ctx context.Context) {
@@ -45,7 +56,7 @@ func (s *Server) save() error {
 	if s.cfg.StateFile == "" || !s.settings.Load().Listen.IsValid() {
 		return nil
 	}
-	u := s.zone.all()
+	u := stateFile{Update: s.zone.all(), Monitor: s.monitor.Save()}
 	u.Settings = s.settings.Load()
 	data, err := json.Marshal(u)
 	if err != nil {
@@ -57,23 +68,25 @@ func (s *Server) save() error {
 	return atomicfile.Write(s.cfg.StateFile, data, 0o600)
 }
 
-// load reads what save has written. A file that is damaged is as good as none.
-func (s *Server) load() error {
+// load reads what save has written, and returns the monitor's part. A file that is damaged is as
+// good as none.
+func (s *Server) load() (none monitor.Saved, _ error) {
 	if s.cfg.StateFile == "" {
-		return nil
+		return none, nil
 	}
 	data, err := os.ReadFile(s.cfg.StateFile)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return none, nil
 	}
 	if err != nil {
-		return err
+		return none, err
 	}
-	var u Update
+	var u stateFile
 	if err := json.Unmarshal(data, &u); err != nil {
-		return fmt.Errorf("%s: %w", s.cfg.StateFile, err)
+		return none, fmt.Errorf("%s: %w", s.cfg.StateFile, err)
 	}
 	s.set(u.Settings)
-	s.zone.Apply(u)
-	return nil
+	s.zone.Apply(u.Update)
+	u.Monitor.Dead = append(u.Monitor.Dead, u.Silent...)
+	return u.Monitor, nil
 }

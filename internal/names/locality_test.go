@@ -8,6 +8,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/ipam"
 )
 
@@ -161,7 +162,7 @@ func TestNearest(t *testing.T) {
 	if a := want("_http._tcp."+full, dns.TypeSRV, "172-16-12-4.default."+Domain+":80"); values(a.extra) != "172.16.12.4" {
 		t.Errorf("additional records: %v", a.extra)
 	}
-	z.setSilent("attic", true)
+	z.setPeers(monitor.Snapshot{"attic": {State: monitor.Dead}})
 	want(full, dns.TypeA, "172.16.0.6 172.16.4.7")
 	z.Apply(Update{Gone: []netip.Addr{addr("172.16.0.6"), addr("172.16.4.7")}})
 	want(full, dns.TypeA, "")

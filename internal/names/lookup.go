@@ -160,21 +160,27 @@ func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
 	if n == nil {
 		return list
 	}
-	var leaving []netip.Addr
+	var leaving, doubtful []netip.Addr
 	for _, a := range z.preferProject(full, client, slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(n.hosts, n.ready)), netip.Addr.Compare))) {
 		h := z.hosts[a]
+		z.noteAsked(h.Node)
 		switch {
 		case z.silent[h.Node], h.Unready && (slices.Contains(n.ready, a) || slices.Contains(h.Services, h.Name)):
+		case z.doubtful[h.Node]:
+			doubtful = append(doubtful, a)
 		case z.machines[h.Node].Leaving:
 			leaving = append(leaving, a)
 		default:
 			list = append(list, a)
 		}
 	}
-	if len(list) == 0 {
+	switch {
+	case len(list) > 0:
+		return list
+	case len(leaving) > 0:
 		return leaving
 	}
-	return list
+	return doubtful
 }
 
 // ports answers for _PORT._tcp.NAME: where each address of NAME has that port. PORT is a

@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"stellar.io/stellar/internal/monitor"
 )
 
 // Settings say where the server is asked, and by whom.
@@ -48,6 +51,8 @@ type Server struct {
 	cfg      Config
 	log      *slog.Logger
 	zone     *Zone
+	monitor  *monitor.Monitor
+	process  uint64 // see PeersReply
 	host     *resolver
 	limits   *limits
 	settings atomic.Pointer[Settings]
@@ -88,9 +93,12 @@ func New(cfg Config) *Server {
 	s.host = newResolver(cfg.ResolvConf, s.own)
 	s.forwardTimeout = forwardTime
 	s.settings.Store(&Settings{})
-	if err := s.load(); err != nil {
+	peers, err := s.load()
+	if err != nil {
 		s.log.Warn("the last names cannot be read: waiting for the agent", "err", err)
 	}
+	s.process = rand.Uint64()
+	s.newMonitor(peers)
 	return s
 }
 
@@ -102,7 +110,8 @@ func (s *Server) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.watchMachines(ctx) })
+	tasks.Go(func() { s.monitor.Run(ctx) })
+	tasks.Go(func() { s.reportDemand(ctx) })
 	tasks.Go(func() { s.keep(ctx) })
 	tasks.Go(func() { s.host.watch(ctx) })
 	err := s.listen(ctx)

@@ -29,9 +29,9 @@ type Zone struct {
 	projects map[string]*project
 	local    locality
 	stopped  StoppedServices
-	silent   map[ipam.NodeID]bool // machines that are dead
 	origin   Origin
 	current  bool // what is new is heard of
+	liveness
 }
 
 // name is all that one name stands for. It exists, too, while there is one below it.
@@ -50,7 +50,7 @@ func (n *name) empty() bool {
 func NewZone() *Zone {
 	return &Zone{
 		hosts: map[netip.Addr]Host{}, machines: map[ipam.NodeID]Machine{}, records: map[string][]Record{},
-		names: map[string]*name{}, projects: map[string]*project{}, silent: map[ipam.NodeID]bool{},
+		names: map[string]*name{}, projects: map[string]*project{},
 	}
 }
 
@@ -69,10 +69,8 @@ type Update struct {
 	// Stopped is all of them; null: as before.
 	Stopped StoppedServices `json:"stopped,omitzero"`
 	// Current says whether what is new will be told. It is kept until the next word.
-	Current *bool `json:"current,omitempty"`
-	// Silent are the machines that were dead when the zone was kept.
-	Silent []ipam.NodeID `json:"silent,omitempty"`
-	Origin Origin        `json:"origin,omitzero"`
+	Current *bool  `json:"current,omitempty"`
+	Origin  Origin `json:"origin,omitzero"`
 }
 
 // Apply changes the zone, at once for all who ask.
@@ -100,9 +98,6 @@ func (z *Zone) Apply(u Update) {
 	if u.Records != nil {
 		z.setRecords(u.Records)
 	}
-	for _, id := range u.Silent {
-		z.silent[id] = true
-	}
 	z.origin.merge(u.Origin)
 	if u.Stopped != nil {
 		z.stopped = u.Stopped
@@ -112,7 +107,7 @@ func (z *Zone) Apply(u Update) {
 	}
 }
 
-// replace makes z what other is, and keeps what z alone knows: which machines are silent.
+// replace makes z what other is, and keeps what z alone knows: the liveness of machines.
 func (z *Zone) replace(other *Zone) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
@@ -124,7 +119,8 @@ func (z *Zone) replace(other *Zone) {
 		z.local.settings = other.local.settings
 	}
 	z.locate()
-	maps.DeleteFunc(z.silent, func(id ipam.NodeID, _ bool) bool { _, there := z.machines[id]; return !there })
+	z.resetAsked()
+	z.revision++
 }
 
 func (z *Zone) setNetworks(all []Network) {
@@ -146,6 +142,7 @@ func (z *Zone) setMachines(all []Machine) {
 		z.machines[m.ID] = m
 		z.put(machineName(m.Name), func(n *name) { n.machines = with(n.machines, m.At.Addr()) })
 	}
+	z.resetAsked()
 }
 
 func (z *Zone) setRecords(all []Record) {
@@ -169,6 +166,7 @@ func hostName(n, network string) string { return n + "." + network + "." + Domai
 
 // setHost makes a host known by its names, or unknown if it has none.
 func (z *Zone) setHost(h Host) {
+	z.revision++
 	z.joinProject(h) // first, so that a change of its only host does not end a project
 	if old, ok := z.hosts[h.Addr]; ok {
 		for _, s := range old.ownNames() {
@@ -250,34 +248,6 @@ func without(list []netip.Addr, a netip.Addr) []netip.Addr {
 	return slices.Delete(list, i, i+1)
 }
 
-// setSilent notes whether a machine is dead, and reports whether that is news.
-func (z *Zone) setSilent(id ipam.NodeID, silent bool) bool {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	if z.silent[id] == silent {
-		return false
-	}
-	if silent {
-		z.silent[id] = true
-	} else {
-		delete(z.silent, id)
-	}
-	return true
-}
-
-func (z *Zone) isSilent(id ipam.NodeID) bool {
-	z.mu.RLock()
-	defer z.mu.RUnlock()
-	return z.silent[id]
-}
-
-// others returns the machines.
-func (z *Zone) others() []Machine {
-	z.mu.RLock()
-	defer z.mu.RUnlock()
-	return slices.SortedFunc(maps.Values(z.machines), compareMachines)
-}
-
 // all returns the zone as one update, to be kept.
 func (z *Zone) all() Update {
 	z.mu.RLock()
@@ -287,7 +257,6 @@ func (z *Zone) all() Update {
 		Machines: slices.SortedFunc(maps.Values(z.machines), compareMachines),
 		Hosts:    slices.SortedFunc(maps.Values(z.hosts), compareHosts),
 	}
-	u.Silent = slices.Sorted(maps.Keys(z.silent))
 	u.Stopped = z.stopped
 	u.Records = []Record{}
 	for _, n := range slices.Sorted(maps.Keys(z.records)) {

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/miekg/dns"
 
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/ipam"
 )
 
@@ -170,12 +171,12 @@ func TestSilentMachine(t *testing.T) {
 		}
 		return values(a.rrs)
 	}
-	z.setSilent(nodeB, true)
+	z.setPeers(monitor.Snapshot{nodeB: {State: monitor.Dead}})
 	got := []string{ask("web.default"), ask("twin.default"), ask("web-2.default"), ask("beta.node")}
 	if diff := cmp.Diff([]string{"172.16.0.3", "172.16.0.5", "", "192.0.2.2"}, got); diff != "" {
 		t.Error(diff)
 	}
-	z.setSilent(nodeB, false)
+	z.setPeers(nil)
 	if got := ask("web.default"); got != "172.16.0.3 172.16.4.3" {
 		t.Errorf("back: %s", got)
 	}

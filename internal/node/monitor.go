@@ -1,6 +1,24 @@
 package node
 
-import "stellar.io/stellar/internal/monitor"
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/internal/monitor"
+	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/internal/reach"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
+)
+
+const (
+	// monitorInterval is how often the agent exchanges news with the peer monitor.
+	monitorInterval = time.Second
+	// monitorFallback is for how long the DNS process may be away before the agent probes by itself.
+	monitorFallback = 5 * time.Second
+)
 
 // peers returns the peer monitor's latest snapshot. It never blocks.
 func (n *Node) peers() monitor.Snapshot {
@@ -8,4 +26,135 @@ func (n *Node) peers() monitor.Snapshot {
 		return *s
 	}
 	return nil
+}
+
+// monitorLink connects the agent to the peer monitor: that of the DNS process, or its own while
+// there is none.
+type monitorLink struct {
+	dns  *names.Client // nil: DNS is off
+	own  *monitor.Monitor
+	wake chan struct{} // capacity 1; filled when the targets have changed
+
+	mu   sync.Mutex      // guards want
+	want *monitor.Update // the targets; replaced, never changed
+
+	// What follows belongs to runMonitor.
+	told, toldOwn *monitor.Update // want, as each monitor has it
+	process       uint64          // of the DNS server that was told
+	replied       time.Time       // when it last did
+}
+
+func (n *Node) newMonitorLink() *monitorLink {
+	l := &monitorLink{own: monitor.New(monitor.Config{Logger: n.log}, monitor.Saved{}), wake: make(chan struct{}, 1)}
+	if n.opts.Config.DNS.Enabled {
+		l.dns, l.replied = n.dnsClient(), time.Now()
+	}
+	return l
+}
+
+// followPaths returns wants, extended to update the probes' targets at each round of routes.
+func (p *parts) followPaths(self ipam.NodeID, wants func() routes.Wants) func() routes.Wants {
+	return func() routes.Wants {
+		w := wants()
+		u := &monitor.Update{Partial: !w.Complete || w.Reclaim}
+		p.Store.View(func(s *ipam.State) { u.Targets = reach.ProbeTargets(s, self, w) })
+		p.monitor.setTargets(u)
+		return w
+	}
+}
+
+func (l *monitorLink) setTargets(u *monitor.Update) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.want != nil && l.want.Partial == u.Partial && slices.Equal(l.want.Targets, u.Targets) {
+		return
+	}
+	l.want = u
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (l *monitorLink) targets() *monitor.Update {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.want
+}
+
+// runMonitor keeps the snapshot of Node.peers current, and has stalled tunnels dialled again,
+// until ctx ends.
+func (n *Node) runMonitor(ctx context.Context, p *parts) error {
+	l := p.monitor
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { l.own.Run(ctx) })
+	if l.dns != nil {
+		defer l.dns.Close()
+	}
+	var traffic reach.Traffic
+	tick := time.NewTicker(monitorInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		case <-l.wake:
+		}
+		want := l.targets()
+		if want == nil || len(want.Targets) == 0 && l.told == want {
+			continue
+		}
+		snapshot, ok := l.exchange(ctx, want, traffic.Heard(want.Targets, p.ways.Look))
+		if !ok {
+			continue
+		}
+		for _, t := range want.Targets {
+			switch peer, probed := snapshot[t.ID]; {
+			case !probed:
+				snapshot[t.ID] = monitor.Peer{Name: t.Name, Path: t.Path, Addr: t.Addr, State: monitor.Unknown, Silence: -1}
+			case peer.Stalled && peer.Path == string(routes.Tunnel):
+				p.ways.Rehandshake(t.Name)
+			}
+		}
+		n.monitored.Store(&snapshot)
+	}
+}
+
+// exchange passes the targets and the received traffic to the monitor, and returns its snapshot,
+// which is not nil. ok is false while the DNS process is briefly away.
+func (l *monitorLink) exchange(ctx context.Context, want *monitor.Update, heard monitor.Update) (_ monitor.Snapshot, ok bool) {
+	update := func(told *monitor.Update) monitor.Update {
+		u := heard
+		if told != want {
+			u.Targets, u.Partial = want.Targets, want.Partial
+		}
+		return u
+	}
+	if l.dns != nil {
+		ctx, cancel := context.WithTimeout(ctx, dnsStatusTimeout)
+		defer cancel()
+		reply, err := l.dns.Peers(ctx, update(l.told))
+		if err == nil && reply.Peers != nil {
+			if l.told == want && l.process != reply.Process {
+				l.told = nil
+			} else {
+				l.told = want
+			}
+			l.process, l.replied = reply.Process, time.Now()
+			if l.toldOwn != nil {
+				l.own.Apply(monitor.Update{Targets: []monitor.Target{}})
+				l.toldOwn = nil
+			}
+			return reply.Peers, true
+		}
+		if time.Since(l.replied) < monitorFallback {
+			return nil, false
+		}
+	}
+	u := update(l.toldOwn)
+	l.toldOwn = want
+	l.own.Apply(u)
+	return l.own.Snapshot(), true
 }

@@ -93,6 +93,7 @@ type parts struct {
 	hold       *hold.Holder // nil: switched off
 	routes     *routes.Manager
 	ways       *reach.Ways
+	monitor    *monitorLink
 	resolved   *resolved.Registrar // nil: switched off
 
 	routesReady atomic.Pointer[routes.Manager] // for the store's own goroutine
@@ -239,12 +240,13 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		g.Go(func() error { return f.Run(ctx) })
 		g.Go(func() error { return n.watchOwnDNS(ctx, p) })
 	}
-	p.routes = routes.New(routes.Config{Namespace: -1, Wants: n.guardNodes(p, p.wants(n.id, n.opts.Config.Bridge)), Logger: n.log, OnRound: n.meters.Routed, OnRepair: func(r routes.Route) {
+	p.monitor = n.newMonitorLink()
+	p.routes = routes.New(routes.Config{Namespace: -1, Wants: p.followPaths(n.id.ID, n.guardNodes(p, p.wants(n.id, n.opts.Config.Bridge))), Logger: n.log, OnRound: n.meters.Routed, OnRepair: func(r routes.Route) {
 		n.meters.Repaired("route")
 		p.agent.Record("repair", r.Destination.String(), "route restored")
 	}})
 	p.routesReady.Store(p.routes)
-	n.reg.MustRegister(p.agent, metrics.Leases(p.Holder, p.agent, p.Member), metrics.Host(p.routes, p.containerd, p.hold))
+	n.reg.MustRegister(p.agent, metrics.Leases(p.Holder, p.agent, p.Member), metrics.Host(p.routes, p.containerd, p.hold), metrics.Peers(n.peers))
 	n.setParts(p)
 	n.setPhase("waiting for containerd")
 	n.log.Info("node is up", "node", n.id.Name, "id", n.id.ID.Short(), "subnet", p.subnet.Prefix)
@@ -259,6 +261,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return p.net.Run(ctx) })
 	g.Go(func() error { return p.routes.Run(ctx) })
 	g.Go(func() error { return p.runWays(ctx) })
+	g.Go(func() error { return n.runMonitor(ctx, p) })
 	g.Go(func() error { return p.clients.Run(ctx) })
 	runHold(ctx, g, p.hold)
 	g.Go(func() error { return p.agent.Run(ctx) })

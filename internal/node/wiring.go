@@ -7,6 +7,7 @@ import (
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/hostaddr"
 	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/netsetup"
 )
 
@@ -18,7 +19,7 @@ func (n *Node) netConfig(p *parts) netsetup.Config {
 		uplinks = append(uplinks, device)
 	}
 	return netsetup.Config{
-		Uplinks: uplinks, Tunnel: p.ways.Device(),
+		Uplinks: uplinks, Tunnel: p.ways.Device(), ProbePort: monitor.ProbePort,
 		Node: n.id.ID, Network: p.network.Prefix, Subnet: p.subnet.Prefix, Gateway: p.subnet.Gateway(),
 		Mode: p.subnet.Mode, MTU: n.opts.Config.MTU, Bridge: n.opts.Config.Bridge, Masquerade: n.opts.Config.Masquerade,
 		DNS:           n.opts.Config.DNS.Enabled,

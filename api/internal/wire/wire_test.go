@@ -54,6 +54,8 @@ func fill(t *testing.T, v reflect.Value) {
 		v.SetInt(7)
 	case reflect.Uint64:
 		v.SetUint(4026531840)
+	case reflect.Float64:
+		v.SetFloat(1.5)
 	default:
 		t.Fatalf("fill: no value for %s", v.Type())
 	}

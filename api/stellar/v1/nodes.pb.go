@@ -428,7 +428,15 @@ type Node struct {
 	// How its containers are attached: bridge or routed.
 	Mode string `protobuf:"bytes,11,opt,name=mode,proto3" json:"mode,omitempty"`
 	// Its address on its own link: behind a NAT another one than address has.
-	Link          string `protobuf:"bytes,12,opt,name=link,proto3" json:"link,omitempty"`
+	Link string `protobuf:"bytes,12,opt,name=link,proto3" json:"link,omitempty"`
+	// The path from the node that answers: direct, router, tunnel, relay or none.
+	Path string `protobuf:"bytes,13,opt,name=path,proto3" json:"path,omitempty"`
+	// alive, dead or unknown, by probes on that path.
+	Machine string `protobuf:"bytes,14,opt,name=machine,proto3" json:"machine,omitempty"`
+	// Of the last answered probe; 0: there was none.
+	RoundTripMs float64 `protobuf:"fixed64,15,opt,name=round_trip_ms,json=roundTripMs,proto3" json:"round_trip_ms,omitempty"`
+	// Time since the machine last answered; 0: it never has.
+	LastAnswerMs  float64 `protobuf:"fixed64,16,opt,name=last_answer_ms,json=lastAnswerMs,proto3" json:"last_answer_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -547,6 +555,34 @@ func (x *Node) GetLink() string {
 	return ""
 }
 
+func (x *Node) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Node) GetMachine() string {
+	if x != nil {
+		return x.Machine
+	}
+	return ""
+}
+
+func (x *Node) GetRoundTripMs() float64 {
+	if x != nil {
+		return x.RoundTripMs
+	}
+	return 0
+}
+
+func (x *Node) GetLastAnswerMs() float64 {
+	if x != nil {
+		return x.LastAnswerMs
+	}
+	return 0
+}
+
 var File_stellar_v1_nodes_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_nodes_proto_rawDesc = "" +
@@ -572,7 +608,7 @@ const file_stellar_v1_nodes_proto_rawDesc = "" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x12\n" +
 	"\x04dead\x18\x03 \x01(\bR\x04dead\"D\n" +
 	"\x13NodesRemoveResponse\x12-\n" +
-	"\aremoval\x18\x01 \x01(\v2\x13.stellar.v1.RemovalR\aremoval\"\x92\x02\n" +
+	"\aremoval\x18\x01 \x01(\v2\x13.stellar.v1.RemovalR\aremoval\"\x8a\x03\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x18\n" +
@@ -586,7 +622,11 @@ const file_stellar_v1_nodes_proto_rawDesc = "" +
 	"\x04self\x18\n" +
 	" \x01(\bR\x04self\x12\x12\n" +
 	"\x04mode\x18\v \x01(\tR\x04mode\x12\x12\n" +
-	"\x04link\x18\f \x01(\tR\x04link2\xad\x02\n" +
+	"\x04link\x18\f \x01(\tR\x04link\x12\x12\n" +
+	"\x04path\x18\r \x01(\tR\x04path\x12\x18\n" +
+	"\amachine\x18\x0e \x01(\tR\amachine\x12\"\n" +
+	"\rround_trip_ms\x18\x0f \x01(\x01R\vroundTripMs\x12$\n" +
+	"\x0elast_answer_ms\x18\x10 \x01(\x01R\flastAnswerMs2\xad\x02\n" +
 	"\x05Nodes\x12C\n" +
 	"\x04List\x12\x1c.stellar.v1.NodesListRequest\x1a\x1d.stellar.v1.NodesListResponse\x12L\n" +
 	"\aInspect\x12\x1f.stellar.v1.NodesInspectRequest\x1a .stellar.v1.NodesInspectResponse\x12F\n" +

@@ -92,7 +92,7 @@ export function clock(when) {
 // grades of the words that the API has for states. Not colour alone: each has a sign.
 const grades = {
   ok: ['OK', 'ok', 'attached', 'ready', 'held', 'leader', 'follower', 'attach', 'free', 'bound', 'shared', 'unreachable'],
-  warn: ['WARN', 'provisional', 'pending', 'retrying', 'joining', 'draining', 'candidate', 'missing', 'not-adjacent', 'stray', 'quarantined', 'removed', 'repair'],
+  warn: ['WARN', 'provisional', 'pending', 'retrying', 'joining', 'unknown', 'draining', 'candidate', 'missing', 'not-adjacent', 'stray', 'quarantined', 'removed', 'repair'],
   err: ['ERR', 'rejected', 'reject', 'lost', 'fenced', 'silent', 'regressed', 'conflict'],
 };
 const calm = new Set(['bound', 'free', 'shared', 'follower', 'unreachable', 'detach']);

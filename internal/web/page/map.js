@@ -13,7 +13,7 @@ function mood(r) {
   if (r.state === 'free') return 'free';
   if (!r.subnet) return 'without';
   if (r.status === 'lost' || r.status === 'fenced') return 'lost';
-  return r.status === 'draining' || r.status === 'joining' ? 'draining' : 'held';
+  return ['draining', 'joining', 'unknown'].includes(r.status) ? 'draining' : 'held';
 }
 
 function words(r) {
@@ -130,7 +130,7 @@ function details(r) {
 }
 
 const legend = () => h('ul', { class: 'legend', 'aria-label': 'Legend' },
-  [['held', 'normal', 'up to 75 %'], ['held', 'high', 'from 75 %'], ['held', 'full', 'from 90 %'], ['held', 'none', 'empty'], ['draining', 'none', 'draining, joining'], ['lost', 'none', 'lost'], ['quarantined', 'none', 'quarantined'], ['free', 'none', 'free again']]
+  [['held', 'normal', 'up to 75 %'], ['held', 'high', 'from 75 %'], ['held', 'full', 'from 90 %'], ['held', 'none', 'empty'], ['draining', 'none', 'draining, joining, unknown'], ['lost', 'none', 'lost'], ['quarantined', 'none', 'quarantined'], ['free', 'none', 'free again']]
     .map(([m, l, title]) => {
       const key = h('span', { class: `tile key ${l === 'none' ? '' : 'some'}`, 'data-mood': m, 'data-level': l, 'aria-hidden': 'true' });
       key.style.setProperty('--share', { normal: 0.5, high: 0.8, full: 0.95 }[l] ?? 0);

@@ -1,0 +1,61 @@
+//go:build release
+
+package integration
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/internal/testx/bench"
+)
+
+func BenchmarkTargetDeadMachine(b *testing.B) {
+	const target = 10 * time.Second
+	b.Run("tunnel and relay", func(b *testing.B) {
+		h := startTwoHomes(b, nodeOptions{}, "service", "web")
+		server, home := h.server.asker("app-a"), h.b.asker("app-b")
+		home.becomes("web"+inDefault, h.addresses(h.server, h.b, h.c)...)
+		time.Sleep(settleTime)
+		began := time.Now()
+		h.c.powerOff()
+		server.becomes("web"+inDefault, h.addresses(h.server, h.b)...)
+		bench.AtMost(b, "a machine behind a tunnel dies → it has left a service's answers", time.Since(began), target)
+		home.becomes("web"+inDefault, h.addresses(h.server, h.b)...)
+		bench.AtMost(b, "a machine behind the relay dies → it has left a service's answers", time.Since(began), target)
+	})
+	b.Run("direct", func(b *testing.B) {
+		h := startHomes(b, "")
+		first, second := h.b.serve("one", "service", "db").Address, h.c.serve("two", "service", "db").Address
+		asks := h.b.asker("one")
+		asks.becomes("db"+inDefault, min(first, second), max(first, second))
+		time.Sleep(settleTime)
+		began := time.Now()
+		h.c.powerOff()
+		asks.becomes("db"+inDefault, first)
+		bench.AtMost(b, "a machine on the same LAN dies → it has left a service's answers", time.Since(began), target)
+	})
+}
+
+// BenchmarkTargetIdleTraffic counts the Ethernet frames of an idle machine at home, in both directions.
+func BenchmarkTargetIdleTraffic(b *testing.B) {
+	const sample, month = 4 * time.Minute, 30 * 24 * time.Hour
+	h := startTwoHomes(b, nodeOptions{})
+	time.Sleep(settleTime)
+	before, began := h.b.uplinkBytes(), time.Now()
+	time.Sleep(sample)
+	perSecond := (h.b.uplinkBytes() - before) / time.Since(began).Seconds()
+	bench.AtMost(b, "MB a month of an idle machine at home, in a cluster of three", perSecond*month.Seconds()/1e6, 500)
+}
+
+// uplinkBytes returns how much eth0 has sent and received.
+func (m *machine) uplinkBytes() float64 {
+	m.t.Helper()
+	var links []struct {
+		Stats64 struct{ RX, TX struct{ Bytes float64 } }
+	}
+	if err := json.Unmarshal([]byte(m.host.Run(m.t, "ip", "-json", "-statistics", "link", "show", "eth0")), &links); err != nil || len(links) != 1 {
+		m.t.Fatalf("%d links: %v", len(links), err)
+	}
+	return links[0].Stats64.RX.Bytes + links[0].Stats64.TX.Bytes
+}

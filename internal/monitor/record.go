@@ -1,0 +1,152 @@
+package monitor
+
+import (
+	"cmp"
+	"time"
+)
+
+const (
+	// deadAfter is how many probes in a row a peer may leave unanswered.
+	deadAfter = 3
+	// returnWindow is for how long a dead peer is probed without a pause: most are rebooting.
+	returnWindow = time.Minute
+	// refreshInterval is the longest time for which received packets replace probes.
+	refreshInterval = time.Minute
+	// After a DNS query for one of its containers, a peer is probed often for fastUse, and at all
+	// for slowUse.
+	fastUse, slowUse = 30 * time.Second, 10 * time.Minute
+	// handshakeGrace is how long a tunnel may stay silent although both machines are up. WireGuard
+	// acknowledges a packet within 10 s, and a node behind a NAT notices a reboot within 12 s.
+	handshakeGrace = 15 * time.Second
+)
+
+// record is the state of one peer. Monitor.mu guards it.
+type record struct {
+	Target
+	replicated bool      // see Monitor.SetReplicated
+	used       time.Time // see Monitor.Use
+
+	running  bool      // a probe is under way
+	urgent   bool      // the next probe is due at once
+	started  time.Time // of the last probe
+	attempts int       // probes at Addr, until the first answer
+	answered bool      // a probe of this process was answered at Addr
+	restored bool      // a probe of an earlier process was
+
+	rtt        time.Duration
+	lastAnswer time.Time // to a probe, or any packet
+	misses     int       // since lastAnswer
+	firstMiss  time.Time // when the first of them was sent
+	dead       bool
+	deadSince  time.Time
+	// relayProof: an answer of the relay after this time shows that it is not the cause of the misses.
+	relayProof time.Time
+
+	reported verdict
+}
+
+// verdict is what OnChange is called for.
+type verdict struct{ dead, relayDown, missing, answered bool }
+
+// retarget changes how the peer is probed. A dead peer stays dead until it answers.
+func (r *record) retarget(t Target, now time.Time) {
+	if t.Addr != r.Addr {
+		r.answered, r.restored, r.rtt, r.misses = false, false, 0, 0
+		r.dead = r.dead && t.Addr.IsValid()
+	}
+	if t.Addr != r.Addr || t.Path != r.Path || t.Relay != r.Relay {
+		r.attempts, r.urgent, r.deadSince = 0, true, now
+	}
+	r.Target = t
+}
+
+// interval returns the time between the probes of a peer that answers; zero: it is not probed.
+// mesh: the cluster has at most MaxMesh nodes.
+func (r *record) interval(now time.Time, mesh bool) time.Duration {
+	switch {
+	case !r.Addr.IsValid():
+		return 0
+	case r.usedWithin(fastUse, now), r.replicated && mesh:
+		return FastInterval
+	case r.usedWithin(slowUse, now), r.replicated, r.dead:
+		return cmp.Or(r.Interval, SlowInterval)
+	}
+	return r.Interval
+}
+
+func (r *record) usedWithin(d time.Duration, now time.Time) bool {
+	return !r.used.IsZero() && now.Sub(r.used) < d
+}
+
+// due returns the time of the next probe. No probe follows another within probeTimeout, although
+// one may fail at once, as at an unreachable route.
+func (r *record) due(now time.Time, interval time.Duration) time.Time {
+	earliest := r.started.Add(probeTimeout)
+	switch {
+	case r.urgent:
+		return earliest
+	case r.dead:
+		if now.Sub(r.deadSince) < returnWindow || r.usedWithin(fastUse, now) || r.Interval == FastInterval {
+			return earliest
+		}
+		return r.started.Add(interval)
+	case !r.answered:
+		return r.started.Add(min(probeTimeout<<min(r.attempts/deadAfter, 8), interval))
+	case r.misses > 0:
+		return earliest
+	}
+	next := r.lastAnswer.Add(interval)
+	if refresh := r.started.Add(refreshInterval); refresh.Before(next) {
+		return refresh
+	}
+	if next.Before(earliest) {
+		return earliest
+	}
+	return next
+}
+
+// noteAnswer records that the peer was alive at the given time.
+func (r *record) noteAnswer(at time.Time) {
+	if !at.After(r.lastAnswer) {
+		return
+	}
+	if !r.answered && (r.lastAnswer.IsZero() || r.stalled(at)) {
+		r.attempts = 0 // its tunnel has come up
+	}
+	r.lastAnswer, r.misses, r.dead = at, 0, false
+}
+
+// noteResult records the outcome of the last probe.
+func (r *record) noteResult(res result, now time.Time) {
+	switch res {
+	case answered:
+		// A repeated SYN measures the kernel's timer, not the path.
+		if took := now.Sub(r.started); took < synRetry || r.rtt == 0 || r.rtt >= synRetry {
+			r.rtt = took
+		}
+		r.answered = true
+		r.noteAnswer(now)
+	case unanswered:
+		if r.lastAnswer.After(r.started) {
+			return
+		}
+		if r.misses++; r.misses == 1 {
+			r.firstMiss = r.started
+		}
+		if r.misses == 1 && !r.dead {
+			r.relayProof = now
+		}
+		if r.misses >= deadAfter && r.answered && !r.dead {
+			r.dead, r.deadSince = true, now
+		}
+	case inconclusive:
+	}
+}
+
+// stalled reports whether an answer is overdue. A peer whose firewall drops probes gets the time
+// that WireGuard takes to acknowledge them.
+func (r *record) stalled(now time.Time) bool {
+	return r.misses > 0 && (r.answered || r.restored || now.Sub(r.firstMiss) >= handshakeGrace)
+}
+
+func (r *record) missing() bool { return r.restored && !r.answered && !r.dead && r.misses >= deadAfter }
