@@ -203,6 +203,7 @@ func (t *tx) putAllowFrom(network string, a AllowFrom) bool {
 		return false
 	}
 	t.allowFrom.set(network, a)
+	t.changed(object{kindAllowFrom, network})
 	return true
 }
 

@@ -117,12 +117,14 @@ func (t *tx) clientsOf(id NodeID) map[string]bool {
 // putClient and removeClient tell who watches the cluster: there are few clients.
 func (t *tx) putClient(c Client) {
 	t.clients.set(c.Name, c)
+	t.changed(clientObject(c.Key))
 	t.emit(ClusterPut{t.cluster.outside()})
 }
 
 func (t *tx) removeClient(name string) {
-	if _, ok := t.clients.get(name); ok {
+	if c, ok := t.clients.get(name); ok {
 		t.clients.delete(name)
+		t.revisions.delete(clientObject(c.Key))
 		t.emit(ClusterPut{t.cluster.outside()})
 	}
 }

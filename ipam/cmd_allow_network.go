@@ -15,6 +15,9 @@ func (c AllowNetwork) apply(t *tx) Result {
 	}
 	if _, there := t.grants.get(c.Grant); !there {
 		t.grants.set(c.Grant, struct{}{})
+		t.changed(grantObject(c.Grant))
+		t.revisions.delete(object{kindReclaimed, c.From})
+		t.revisions.delete(object{kindReclaimed, c.To})
 		t.touch(t.Access(c.From))
 		t.touch(t.Access(c.To))
 	}
@@ -36,7 +39,7 @@ func (c DenyNetwork) apply(t *tx) Result {
 		}
 	}
 	for _, g := range ended {
-		t.removeGrant(g)
+		t.removeGrant(g, t.now())
 	}
 	return Result{}
 }
@@ -53,8 +56,9 @@ func (t *tx) judgeGrant(g Grant) error {
 	return nil
 }
 
-func (t *tx) removeGrant(g Grant) {
+func (t *tx) removeGrant(g Grant, at Revision) {
 	t.grants.delete(g)
+	t.setTombstone(grantObject(g), at)
 	t.touch(t.Access(g.From))
 	t.touch(t.Access(g.To))
 }

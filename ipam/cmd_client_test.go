@@ -90,8 +90,8 @@ func TestClientEnds(t *testing.T) {
 	}
 }
 
-// TestRestoredClients: a backup brings no client back that was removed since, and a client
-// without an address is none.
+// TestRestoredClients: a backup brings no client back that was removed since, and takes none
+// away that was added since.
 func TestRestoredClients(t *testing.T) {
 	t.Parallel()
 	backup := cluster(t, 2)
@@ -107,7 +107,7 @@ func TestRestoredClients(t *testing.T) {
 		live *State
 		want []string
 	}{
-		{"beside the living state", live, []string{"phone 172.16.4.9 nodec"}},
+		{"beside the living state", live, []string{"phone 172.16.4.9 nodec", "tablet 172.16.0.10 nodeb"}},
 		{"alone", nil, []string{"laptop 172.16.0.9 nodeb", "phone 172.16.4.9 nodec"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

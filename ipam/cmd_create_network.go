@@ -62,6 +62,9 @@ func (c CreateNetwork) apply(t *tx) Result {
 	}
 	t.putAllowFrom(c.Name, c.AllowFrom)
 	t.putNetwork(n)
+	t.changed(networkObject(n))
+	t.changed(object{kindInternal, c.Name})
+	t.changed(object{kindNamespaces, c.Name})
 	t.touch(Access{Network: c.Name, Internal: c.Internal, Namespaces: c.Namespaces})
 	for i, m := range members {
 		t.handOut(n.Subnet(uint32(i)), m)

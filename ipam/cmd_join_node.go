@@ -19,7 +19,9 @@ const MaxHostRanges = 256
 //
 // With Replace the node takes the place of the member of that name: that one
 // becomes a tombstone, its leases go, and its subnets are the new node's at their
-// next epochs. The operator confirms that it is dead.
+// next epochs. The operator confirms that it is dead. With Resume the node is that
+// member's machine, which has lost its store: unless its mode differs, the leases with
+// their names, the clients, the router and a drain stay.
 //
 // The same node with the same token and key again gets the same answer, and
 // nothing changes. A member that comes with a fresh token keeps its subnet and is
@@ -39,6 +41,7 @@ type JoinNode struct {
 	Now        int64    // the proposer's clock, seconds since the Unix epoch
 	Network    string
 	Replace    string // name of a member; empty: the node replaces none
+	Resume     bool
 	// HostRanges are the address blocks that the host uses, without those that
 	// Stellar itself put there. Those outside the network do not matter.
 	HostRanges []netip.Prefix
@@ -67,7 +70,12 @@ func (c JoinNode) apply(t *tx) Result {
 	if c.Role == 0 {
 		c.Role = p.token.Role
 	}
-	taken := t.unseat(p.gone)
+	var resumed inheritance
+	resume := c.Resume && p.gone.ID != "" && p.gone.Mode == c.Mode
+	if resume {
+		resumed = t.inheritanceOf(p.gone)
+	}
+	taken := t.unseat(p.gone, resume)
 	if err := c.register(t, p.old, p.known); err != nil {
 		return Result{Err: err} // never: plan has looked
 	}
@@ -84,6 +92,7 @@ func (c JoinNode) apply(t *tx) Result {
 		t.handOut(p.next, node)
 	}
 	t.handOutOthers(node)
+	resumed.passTo(t, node.ID)
 	if !p.token.Used() {
 		p.token.UsedBy, p.token.KeyHash = node.ID, c.KeyHash
 		t.putToken(p.token)
@@ -104,18 +113,48 @@ func (c JoinNode) Judge(s *State) (r Result, done bool) {
 }
 
 // unseat turns a member into a tombstone and returns what it held.
-func (t *tx) unseat(gone Node) []SubnetKey {
+func (t *tx) unseat(gone Node, keepLeases bool) []SubnetKey {
 	if gone.ID == "" {
 		return nil
 	}
 	var taken []SubnetKey
 	for _, sub := range slices.Collect(t.SubnetsOf(gone.ID)) {
-		n, _ := t.networks.get(sub.Network)
-		t.dropLeases(n, sub)
+		if n, _ := t.networks.get(sub.Network); !keepLeases {
+			t.dropLeases(n, sub)
+		}
 		taken = append(taken, sub.SubnetKey)
 	}
 	t.bury(gone)
 	return taken
+}
+
+// inheritance is what ends with a member's record and passes to its next incarnation.
+type inheritance struct {
+	clients  []Client
+	router   string
+	draining bool
+}
+
+func (t *tx) inheritanceOf(gone Node) inheritance {
+	h := inheritance{router: t.Setting(SettingRouter + string(gone.ID)), draining: gone.Draining}
+	for c, l := range t.Clients() {
+		if l.Node == gone.ID {
+			h.clients = append(h.clients, c)
+		}
+	}
+	return h
+}
+
+func (h inheritance) passTo(t *tx, id NodeID) {
+	for _, c := range h.clients {
+		t.putClient(c)
+	}
+	if h.router != "" {
+		Set{SettingRouter + string(id), h.router}.apply(t)
+	}
+	if h.draining {
+		DrainNode{id, true}.apply(t)
+	}
 }
 
 func (c JoinNode) plan(t *tx) (p joinPlan, err error) {
@@ -249,7 +288,7 @@ func (c JoinNode) pb() (*ipampb.Command, error) {
 	node, err := c.message()
 	m := &ipampb.JoinNode{
 		Node: node, TokenId: c.TokenID, SecretHash: hashToPB(c.SecretHash), KeyHash: hashToPB(c.KeyHash),
-		Now: c.Now, Network: c.Network, Replace: c.Replace,
+		Now: c.Now, Network: c.Network, Replace: c.Replace, Resume: c.Resume,
 	}
 	for _, p := range c.HostRanges {
 		m.HostRanges = append(m.HostRanges, prefixToPB(p))
@@ -261,7 +300,7 @@ func joinNodeFromPB(m *ipampb.JoinNode) Command {
 	c := JoinNode{
 		RegisterNode: registerNodeFromPB(m.GetNode()),
 		TokenID:      m.GetTokenId(), SecretHash: hashFromPB(m.GetSecretHash()), KeyHash: hashFromPB(m.GetKeyHash()),
-		Now: m.GetNow(), Network: m.GetNetwork(), Replace: m.GetReplace(),
+		Now: m.GetNow(), Network: m.GetNetwork(), Replace: m.GetReplace(), Resume: m.GetResume(),
 	}
 	for _, p := range m.GetHostRanges() {
 		c.HostRanges = append(c.HostRanges, prefixFromPB(p))

@@ -70,8 +70,12 @@ func (t *tx) closeNetwork(n Network) {
 		}
 	}
 	for _, g := range ended {
-		t.removeGrant(g)
+		t.removeGrant(g, t.now())
 	}
+	for _, o := range networkAttributes(n.Name) {
+		t.revisions.delete(o)
+	}
+	t.removed(networkObject(n))
 	t.access.delete(n.Name)
 	t.allowFrom.delete(n.Name)
 	t.networks.delete(n.Name)

@@ -62,6 +62,7 @@ func (t *tx) bury(n Node) {
 		t.settings.delete(SettingRelay)
 	}
 	t.settings.delete(SettingRouter + string(n.ID))
+	t.revisions.delete(object{kindSetting, SettingRouter + string(n.ID)})
 }
 
 // freeSubnet empties a subnet and puts it back among those to be handed out.

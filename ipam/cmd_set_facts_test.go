@@ -56,7 +56,6 @@ func TestRestoredTunnelKeys(t *testing.T) {
 	backup := cluster(t, 2)
 	old := factsCmd(1)
 	ok(t, backup, old)
-	letIn(t, backup, 2, "172.16.4.9", "laptop") // a client stays only if the backup has its address
 	copied, keyless, renewed := factsCmd(2), old, old
 	copied.Key = old.Key
 	keyless.Key, keyless.Port = [32]byte{}, 0

@@ -37,7 +37,14 @@ func (c SetNetwork) apply(t *tx) Result {
 	case a.Internal && n.First():
 		return Result{Err: fmt.Errorf("%w: %s cannot be internal, it is the cluster's own network: create another one", ErrInvalid, c.Name)}
 	}
-	if t.putAllowFrom(c.Name, c.AllowFrom) || a != was {
+	if a.Internal != was.Internal {
+		t.changed(object{kindInternal, c.Name})
+	}
+	if a.Namespaces != was.Namespaces {
+		t.changed(object{kindNamespaces, c.Name})
+	}
+	confirmed := t.revisions.delete(object{kindReclaimed, c.Name})
+	if t.putAllowFrom(c.Name, c.AllowFrom) || a != was || confirmed {
 		t.touch(a)
 	}
 	return Result{}

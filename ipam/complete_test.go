@@ -37,6 +37,9 @@ var codecs = map[reflect.Type]func(any) ([]byte, any, error){
 	reflect.TypeFor[Client](): codec((*encoder).client, (*decoder).client),
 	reflect.TypeFor[Access](): codec((*encoder).access, (*decoder).access),
 	reflect.TypeFor[Grant]():  codec((*encoder).grant, (*decoder).grant),
+	reflect.TypeFor[pair[object, Revision]](): codec(
+		func(e *encoder, r pair[object, Revision]) { e.revision(r.Key, r.Value) },
+		func(d *decoder) pair[object, Revision] { o, r := d.revision(); return pair[object, Revision]{o, r} }),
 	reflect.TypeFor[Result](): codec((*encoder).result, (*decoder).result),
 }
 
@@ -236,6 +239,8 @@ func contents(v reflect.Value) any {
 	case *tree[string, Access]:
 		return collect(x)
 	case *tree[string, AllowFrom]:
+		return collect(x)
+	case *tree[object, Revision]:
 		return collect(x)
 	case *tree[Grant, struct{}]:
 		return collect(x)

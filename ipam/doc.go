@@ -13,7 +13,8 @@
 // What was committed can be lost: to the restore of a backup (ForRestore) or to the
 // recovery of a cluster without its majority (RaiseGeneration). Both start a new
 // generation, in which no subnet is handed out before the nodes have claimed what
-// they hold (ClaimHeld) and the operator has ended the re-claim (EndReclaim).
+// they hold (Holdings) and the operator has ended the re-claim (EndReclaim). A restore
+// keeps the newer version of each object of an operator (Revision).
 //
 // Members with older programs stop at an entry that they cannot read. So each command,
 // field and enum value that came later has a level (level.go), and is not written before

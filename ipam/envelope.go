@@ -199,6 +199,10 @@ func commandFromPB(p *ipampb.Command) Command {
 		return raiseGenerationFromPB(k.RaiseGeneration)
 	case *ipampb.Command_EndReclaim:
 		return endReclaimFromPB(k.EndReclaim)
+	case *ipampb.Command_ReclaimNetwork:
+		return reclaimNetworkFromPB(k.ReclaimNetwork)
+	case *ipampb.Command_ReportRevoked:
+		return reportRevokedFromPB(k.ReportRevoked)
 	case *ipampb.Command_ClaimHeld:
 		return claimHeldFromPB(k.ClaimHeld)
 	}

@@ -36,7 +36,7 @@ func everyCommand() []Command {
 		JoinNode{
 			RegisterNode: func() RegisterNode { c := registerCmd(2); c.Role = RoleNode; return c }(),
 			TokenID:      tokenID(1), SecretHash: hashOf(1), KeyHash: hashOf(2), Now: tokenNow, Network: DefaultNetwork,
-			Replace: "nodeb", HostRanges: []netip.Prefix{mustPrefix("172.17.0.0/16"), mustPrefix("10.0.0.0/24")},
+			Replace: "nodeb", Resume: true, HostRanges: []netip.Prefix{mustPrefix("172.17.0.0/16"), mustPrefix("10.0.0.0/24")},
 		},
 		JoinRouter{RegisterNode: registerCmd(3), TokenID: tokenID(1), SecretHash: hashOf(1), KeyHash: hashOf(2), Now: tokenNow},
 		DrainNode{nodeID(1), true},
@@ -46,6 +46,8 @@ func everyCommand() []Command {
 		AddClient{f, addr, Client{"laptop", hashOf(9)}}, RemoveClient{nodeID(1), "laptop"},
 		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", AllowNone}, SetNetwork{"staging", new(bool), "team-b", AllowPrivate},
 		RemoveNetwork{"staging", true}, AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}}, DenyNetwork{Grant{"staging", DefaultNetwork, 0, 0}},
+		ReclaimNetwork{nodeID(1), HeldNetwork{"staging", 7, mustPrefix("172.31.0.0/20"), 26, true, "default", Revision{1, 7}, []Fence{f}}},
+		ReportRevoked{nodeID(1), Revocation{At: Revision{1, 9}, Member: nodeID(2), Name: "nodec"}},
 	}
 }
 
@@ -74,7 +76,7 @@ func TestEnvelopeZeroValues(t *testing.T) {
 		InitCluster{}, RegisterNode{}, UpdateNode{}, RemoveNode{}, ClaimSubnet{}, ReleaseSubnet{}, BindLease{},
 		MarkLease{}, ReleaseLease{}, FreeLease{}, ReserveAddress{}, UnreserveAddress{}, Tick{},
 		CreateToken{}, RevokeToken{}, JoinNode{}, JoinRouter{}, DrainNode{}, RaiseGeneration{}, EndReclaim{}, ClaimHeld{}, SetFacts{}, Set{}, SetService{}, SetLeaseNames{}, AddClient{}, RemoveClient{},
-		CreateNetwork{}, SetNetwork{}, RemoveNetwork{}, AllowNetwork{}, DenyNetwork{},
+		CreateNetwork{}, SetNetwork{}, RemoveNetwork{}, AllowNetwork{}, DenyNetwork{}, ReclaimNetwork{}, ReportRevoked{},
 	}}
 	data, err := want.Encode()
 	if err != nil {

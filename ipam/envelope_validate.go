@@ -76,6 +76,10 @@ func checkSizes(c Command) error {
 		return c.checkSizes()
 	case ClaimHeld:
 		return c.checkSizes()
+	case ReclaimNetwork:
+		return c.checkSizes()
+	case ReportRevoked:
+		return c.checkSizes()
 	case ClaimSubnet:
 		return errors.Join(checkNodeSize(c.Node), checkNetworkSize(c.Network))
 	case ReleaseSubnet:
@@ -144,6 +148,10 @@ func checkContent(c Command) error {
 		}
 	case AddClient:
 		return asInvalid(c.validate())
+	case ReclaimNetwork:
+		return c.validate()
+	case ReportRevoked:
+		return c.validate()
 	case ReserveAddress:
 		return c.validate()
 	case CreateToken:

@@ -38,6 +38,9 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.CreateNetwork.allow_from": AllowFromLevel,
 	"stellar.ipam.v1.SetNetwork.allow_from":    AllowFromLevel,
 	"stellar.ipam.v1.Command.set_lease_names":  leaseNamesLevel,
+	"stellar.ipam.v1.Command.reclaim_network":  revisionLevel,
+	"stellar.ipam.v1.Command.report_revoked":   revisionLevel,
+	"stellar.ipam.v1.JoinNode.resume":          revisionLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

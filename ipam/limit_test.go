@@ -274,6 +274,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 		"bytes in a node or client name": maxName, "bytes in a host, service or record name": maxHostname,
 		"bytes in the aliases of a container": MaxNameList,
 		"bytes in the value of a record":      maxNameValue, "bytes in a reason, node address, machine id or version": maxText,
+		"tombstones of clients": MaxTombstones, "tombstones of networks, grants, records and settings": MaxTombstones,
 		"commands in a Raft entry": MaxCommands, "bytes in a Raft entry": maxEntry,
 	}
 	for _, l := range []*limit{networkLimit, grantLimit, sourceLimit, recordLimit, valueLimit, clientLimit, nodeLimit, incarnationLimit, subnetLimit, reservationLimit, tokenLimit} {

@@ -14,8 +14,10 @@ import "fmt"
 //     when both have the same. A subnet whose holder was removed is quarantined;
 //   - the hand-out marks, the higher ones, and the networks, but for those that were removed
 //     and whose addresses are others' by now;
-//   - each network's allowed sources, the newer ones, unless they are wider than live's;
+//   - of each grant, record, setting and attribute of a network the version that was changed
+//     last (see Revision). Networks, records and settings that were deleted since come back;
 //   - tombstones; members of either side, as live describes them;
+//   - clients of either side, unless one side has removed them;
 //   - reservations, except on subnets that a node has by now;
 //   - tokens: used or revoked on one side is used or revoked.
 //
@@ -27,6 +29,16 @@ import "fmt"
 // ErrSnapshotCluster when the two have not one history, ErrNodeExists when a name
 // would have two members, ErrNotInitialized when the backup is empty.
 func (s *State) ForRestore(live *State, life uint32) (*State, error) {
+	return s.merge(live, life, false)
+}
+
+// ForExactRestore is ForRestore, but grants, records, settings and the attributes of networks
+// are the backup's, however old. Revoked nodes, tokens and clients stay revoked.
+func (s *State) ForExactRestore(live *State, life uint32) (*State, error) {
+	return s.merge(live, life, true)
+}
+
+func (s *State) merge(live *State, life uint32, exact bool) (*State, error) {
 	if s.cluster.ID == "" {
 		return nil, ErrNotInitialized
 	}
@@ -34,11 +46,14 @@ func (s *State) ForRestore(live *State, life uint32) (*State, error) {
 	if alone {
 		live = s
 	}
-	m := merger{backup: s, live: live, life: life, out: New()}
+	m := merger{backup: s, live: live, life: life, exact: exact, out: New()}
+	m.later, m.earlier = m.newer()
 	if err := m.cluster(); err != nil {
 		return nil, err
 	}
-	for _, step := range [...]func() error{m.networks, m.nodes, m.subnets, m.leases, m.reservations, m.tokens, m.services, m.clients, m.facts, m.settings} {
+	for _, step := range [...]func() error{
+		m.tombstones, m.nodes, m.networks, m.access, m.grants, m.subnets, m.leases, m.reservations, m.tokens, m.clients, m.services, m.facts, m.settings,
+	} {
 		if err := step(); err != nil {
 			return nil, err
 		}
@@ -62,10 +77,12 @@ func (s *State) ForRestore(live *State, life uint32) (*State, error) {
 
 // merger makes one state of a backup and the live one.
 type merger struct {
-	backup, live *State
-	life         uint32
-	out          *State
-	kept         map[SubnetKey]side // whose leases and inner reservations are kept
+	backup, live   *State
+	later, earlier *State // the same two, by their history
+	life           uint32
+	exact          bool
+	out            *State
+	kept           map[SubnetKey]side // whose leases and inner reservations are kept
 }
 
 // side is one of the two states.
@@ -154,18 +171,6 @@ func (m *merger) facts() error {
 	return nil
 }
 
-// settings: live's go before the backup's.
-func (m *merger) settings() error {
-	for _, s := range m.both() {
-		for k, v := range s.settings.all() {
-			if m.out.tables.checkSetting(k, v) == nil {
-				m.out.settings.set(k, v)
-			}
-		}
-	}
-	return nil
-}
-
 // services: a lease that is kept keeps its owner's service and names.
 func (m *merger) services() error {
 	for _, s := range m.both() {
@@ -183,25 +188,6 @@ func (m *merger) services() error {
 			if kept(k) {
 				m.out.leaseNames.set(k, v)
 			}
-		}
-	}
-	return nil
-}
-
-// clients: live's, whose address is kept. One that only the backup has was removed since,
-// and does not come back.
-func (m *merger) clients() error {
-	leased := map[string]bool{}
-	if m.live.clients.len() > 0 {
-		for k, r := range m.out.leases.all() {
-			if sub, _ := m.out.subnets.get(m.live.leaseSubnet(k)); r.State.active() && sub.State == Held {
-				leased[r.ownerKey()] = true
-			}
-		}
-	}
-	for name, c := range m.live.clients.all() {
-		if leased[ownerKey(ClientOwner(name))] {
-			m.out.clients.set(name, c)
 		}
 	}
 	return nil

@@ -19,6 +19,11 @@ func (s *State) Cluster() (Cluster, bool) {
 	return c, true
 }
 
+// Generation returns the cluster's generation, and whether its reclaim is under way.
+func (s *State) Generation() (generation uint64, reclaim bool) {
+	return s.cluster.Generation, s.cluster.Reclaim
+}
+
 // outside returns the record as callers see it, without the networks.
 func (c clusterRecord) outside() Cluster {
 	return Cluster{ID: c.ID, Generation: c.Generation, Life: c.Life, Level: max(1, int(c.Level)), Reclaim: c.Reclaim, Time: c.Time}

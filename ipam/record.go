@@ -24,6 +24,10 @@ const (
 	tagGrant      = 16
 	tagAllowFrom  = 17
 	tagLeaseNames = 18
+
+	tagRevision      = 19
+	tagTombstone     = 20
+	tagRemovedClient = 21
 )
 
 func (e *encoder) cluster(c clusterRecord) {

@@ -121,6 +121,12 @@ func (l *loader) record(tag byte, d *decoder) error {
 		return s.allowFrom.add(d.text(), AllowFrom(d.text()))
 	case tagLeaseNames:
 		return s.leaseNames.add(d.leaseNames())
+	case tagRevision:
+		return s.revisions.add(d.revision())
+	case tagTombstone:
+		return s.tombstones.add(d.revision())
+	case tagRemovedClient:
+		return s.removedClients.add(d.revision())
 	}
 	return fmt.Errorf("record of unknown kind %d", tag)
 }

@@ -46,10 +46,16 @@ func (c Set) apply(t *tx) Result {
 	if t.Setting(c.Key) == c.Value {
 		return Result{}
 	}
+	at := t.now()
+	if c.Key == SettingRelay { // no operator sets it
+		at = Revision{}
+	}
 	if c.Value == "" {
 		t.settings.delete(c.Key)
+		t.setTombstone(object{kindSetting, c.Key}, at)
 	} else {
 		t.settings.set(c.Key, c.Value)
+		t.setRevision(object{kindSetting, c.Key}, at)
 	}
 	t.emit(ClusterPut{t.cluster.outside()})
 	return Result{}

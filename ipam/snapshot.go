@@ -31,6 +31,10 @@ func (s *State) Snapshot() *Snapshot {
 		grants:       s.grants.snapshot(),
 		allowFrom:    s.allowFrom.snapshot(),
 		leaseNames:   s.leaseNames.snapshot(),
+
+		revisions:      s.revisions.snapshot(),
+		tombstones:     s.tombstones.snapshot(),
+		removedClients: s.removedClients.snapshot(),
 	}}
 }
 
@@ -102,6 +106,9 @@ func (t *tables) encode(piece func([]byte) error) error {
 	encodeTable(w, tagGrant, &t.grants, func(g Grant, _ struct{}) { w.grant(g) })
 	encodeTable(w, tagAllowFrom, &t.allowFrom, func(network string, a AllowFrom) { w.text(network); w.text(string(a)) })
 	encodeTable(w, tagLeaseNames, &t.leaseNames, w.leaseNames)
+	encodeTable(w, tagRevision, &t.revisions, w.revision)
+	encodeTable(w, tagTombstone, &t.tombstones, w.revision)
+	encodeTable(w, tagRemovedClient, &t.removedClients, w.revision)
 	w.flush(1)
 	return w.err
 }

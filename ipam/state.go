@@ -32,6 +32,10 @@ type tables struct {
 	grants       tree[Grant, struct{}]
 	allowFrom    tree[string, AllowFrom] // by network
 	leaseNames   tree[leaseKey, LeaseNames]
+	// See revision.go.
+	revisions      tree[object, Revision]
+	tombstones     tree[object, Revision]
+	removedClients tree[object, Revision]
 }
 
 // clusterRecord is the part of Cluster that is not kept in a table of its own.
@@ -94,6 +98,10 @@ func newTables() tables {
 		grants:       newTree[Grant, struct{}](compareGrants),
 		allowFrom:    newTree[string, AllowFrom](compareString[string]),
 		leaseNames:   newTree[leaseKey, LeaseNames](compareLeaseKeys),
+
+		revisions:      newTree[object, Revision](compareObjects),
+		tombstones:     newTree[object, Revision](compareObjects),
+		removedClients: newTree[object, Revision](compareObjects),
 	}
 }
 
@@ -128,7 +136,7 @@ func (s *State) Apply(index uint64, data []byte) (Outcome, error) {
 		out.Results, out.Duplicate = results, true
 		return out, nil
 	}
-	t := &tx{State: s}
+	t := &tx{State: s, level: need.level}
 	out.Results = make([]Result, 0, len(env.Commands))
 	for _, c := range env.Commands {
 		out.Results = append(out.Results, c.apply(t))

@@ -9,6 +9,7 @@ import (
 // methods: they keep the derived part right and write the deltas down.
 type tx struct {
 	*State
+	level  int // that the entry needs
 	deltas []Delta
 }
 

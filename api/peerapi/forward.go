@@ -100,6 +100,10 @@ func commandGrant(role string, cmd ipam.Command) (Grant, ipam.NodeID) {
 		return Own, cmd.Node
 	case ipam.ClaimHeld:
 		return Own, cmd.Node
+	case ipam.ReclaimNetwork:
+		return Own, cmd.Node
+	case ipam.ReportRevoked:
+		return Own, cmd.Node
 	case ipam.ClaimSubnet:
 		return Own, cmd.Node
 	case ipam.UpdateNode:

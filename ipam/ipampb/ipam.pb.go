@@ -374,6 +374,8 @@ type Command struct {
 	//	*Command_AllowNetwork
 	//	*Command_DenyNetwork
 	//	*Command_SetLeaseNames
+	//	*Command_ReclaimNetwork
+	//	*Command_ReportRevoked
 	//	*Command_JoinRouter
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -696,6 +698,24 @@ func (x *Command) GetSetLeaseNames() *SetLeaseNames {
 	return nil
 }
 
+func (x *Command) GetReclaimNetwork() *ReclaimNetwork {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ReclaimNetwork); ok {
+			return x.ReclaimNetwork
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetReportRevoked() *ReportRevoked {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_ReportRevoked); ok {
+			return x.ReportRevoked
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetJoinRouter() *JoinRouter {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_JoinRouter); ok {
@@ -833,6 +853,14 @@ type Command_SetLeaseNames struct {
 	SetLeaseNames *SetLeaseNames `protobuf:"bytes,32,opt,name=set_lease_names,json=setLeaseNames,proto3,oneof"`
 }
 
+type Command_ReclaimNetwork struct {
+	ReclaimNetwork *ReclaimNetwork `protobuf:"bytes,33,opt,name=reclaim_network,json=reclaimNetwork,proto3,oneof"`
+}
+
+type Command_ReportRevoked struct {
+	ReportRevoked *ReportRevoked `protobuf:"bytes,34,opt,name=report_revoked,json=reportRevoked,proto3,oneof"`
+}
+
 type Command_JoinRouter struct {
 	JoinRouter *JoinRouter `protobuf:"bytes,40,opt,name=join_router,json=joinRouter,proto3,oneof"`
 }
@@ -898,6 +926,10 @@ func (*Command_AllowNetwork) isCommand_Kind() {}
 func (*Command_DenyNetwork) isCommand_Kind() {}
 
 func (*Command_SetLeaseNames) isCommand_Kind() {}
+
+func (*Command_ReclaimNetwork) isCommand_Kind() {}
+
+func (*Command_ReportRevoked) isCommand_Kind() {}
 
 func (*Command_JoinRouter) isCommand_Kind() {}
 
@@ -2133,6 +2165,7 @@ type JoinNode struct {
 	Network       string                 `protobuf:"bytes,6,opt,name=network,proto3" json:"network,omitempty"`
 	Replace       string                 `protobuf:"bytes,7,opt,name=replace,proto3" json:"replace,omitempty"`
 	HostRanges    []*Prefix              `protobuf:"bytes,8,rep,name=host_ranges,json=hostRanges,proto3" json:"host_ranges,omitempty"`
+	Resume        bool                   `protobuf:"varint,9,opt,name=resume,proto3" json:"resume,omitempty"` // the replaced member is this machine: its leases and clients stay
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2221,6 +2254,13 @@ func (x *JoinNode) GetHostRanges() []*Prefix {
 		return x.HostRanges
 	}
 	return nil
+}
+
+func (x *JoinNode) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
 }
 
 type JoinRouter struct {
@@ -3284,6 +3324,260 @@ func (x *ClaimHeld) GetFence() *Fence {
 	return nil
 }
 
+// Revision is the log entry that last changed an object.
+type Revision struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Revision) Reset() {
+	*x = Revision{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Revision) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Revision) ProtoMessage() {}
+
+func (x *Revision) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Revision.ProtoReflect.Descriptor instead.
+func (*Revision) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Revision) GetGeneration() uint64 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Revision) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+type ReclaimNetwork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Id            uint32                 `protobuf:"varint,3,opt,name=id,proto3" json:"id,omitempty"`
+	Prefix        *Prefix                `protobuf:"bytes,4,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	SubnetBits    uint32                 `protobuf:"varint,5,opt,name=subnet_bits,json=subnetBits,proto3" json:"subnet_bits,omitempty"`
+	Internal      bool                   `protobuf:"varint,6,opt,name=internal,proto3" json:"internal,omitempty"`
+	Namespaces    string                 `protobuf:"bytes,7,opt,name=namespaces,proto3" json:"namespaces,omitempty"` // a space between two
+	Created       *Revision              `protobuf:"bytes,8,opt,name=created,proto3" json:"created,omitempty"`
+	Holders       []*Fence               `protobuf:"bytes,9,rep,name=holders,proto3" json:"holders,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReclaimNetwork) Reset() {
+	*x = ReclaimNetwork{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReclaimNetwork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReclaimNetwork) ProtoMessage() {}
+
+func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReclaimNetwork.ProtoReflect.Descriptor instead.
+func (*ReclaimNetwork) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *ReclaimNetwork) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReclaimNetwork) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ReclaimNetwork) GetId() uint32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ReclaimNetwork) GetPrefix() *Prefix {
+	if x != nil {
+		return x.Prefix
+	}
+	return nil
+}
+
+func (x *ReclaimNetwork) GetSubnetBits() uint32 {
+	if x != nil {
+		return x.SubnetBits
+	}
+	return 0
+}
+
+func (x *ReclaimNetwork) GetInternal() bool {
+	if x != nil {
+		return x.Internal
+	}
+	return false
+}
+
+func (x *ReclaimNetwork) GetNamespaces() string {
+	if x != nil {
+		return x.Namespaces
+	}
+	return ""
+}
+
+func (x *ReclaimNetwork) GetCreated() *Revision {
+	if x != nil {
+		return x.Created
+	}
+	return nil
+}
+
+func (x *ReclaimNetwork) GetHolders() []*Fence {
+	if x != nil {
+		return x.Holders
+	}
+	return nil
+}
+
+// ReportRevoked names one client, grant, token or member.
+type ReportRevoked struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	At            *Revision              `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
+	Client        []byte                 `protobuf:"bytes,3,opt,name=client,proto3" json:"client,omitempty"` // 32 bytes
+	Grant         *Grant                 `protobuf:"bytes,4,opt,name=grant,proto3" json:"grant,omitempty"`
+	Token         string                 `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`
+	Member        string                 `protobuf:"bytes,6,opt,name=member,proto3" json:"member,omitempty"`
+	Name          string                 `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"` // of the member
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportRevoked) Reset() {
+	*x = ReportRevoked{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportRevoked) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportRevoked) ProtoMessage() {}
+
+func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportRevoked.ProtoReflect.Descriptor instead.
+func (*ReportRevoked) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *ReportRevoked) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ReportRevoked) GetAt() *Revision {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *ReportRevoked) GetClient() []byte {
+	if x != nil {
+		return x.Client
+	}
+	return nil
+}
+
+func (x *ReportRevoked) GetGrant() *Grant {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
+}
+
+func (x *ReportRevoked) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+func (x *ReportRevoked) GetMember() string {
+	if x != nil {
+		return x.Member
+	}
+	return ""
+}
+
+func (x *ReportRevoked) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 var File_ipam_ipampb_ipam_proto protoreflect.FileDescriptor
 
 const file_ipam_ipampb_ipam_proto_rawDesc = "" +
@@ -3294,7 +3588,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xc3\x10\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xd8\x11\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -3338,7 +3632,9 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x0eremove_network\x18\x1d \x01(\v2\x1e.stellar.ipam.v1.RemoveNetworkH\x00R\rremoveNetwork\x12D\n" +
 	"\rallow_network\x18\x1e \x01(\v2\x1d.stellar.ipam.v1.AllowNetworkH\x00R\fallowNetwork\x12A\n" +
 	"\fdeny_network\x18\x1f \x01(\v2\x1c.stellar.ipam.v1.DenyNetworkH\x00R\vdenyNetwork\x12H\n" +
-	"\x0fset_lease_names\x18  \x01(\v2\x1e.stellar.ipam.v1.SetLeaseNamesH\x00R\rsetLeaseNames\x12>\n" +
+	"\x0fset_lease_names\x18  \x01(\v2\x1e.stellar.ipam.v1.SetLeaseNamesH\x00R\rsetLeaseNames\x12J\n" +
+	"\x0freclaim_network\x18! \x01(\v2\x1f.stellar.ipam.v1.ReclaimNetworkH\x00R\x0ereclaimNetwork\x12G\n" +
+	"\x0ereport_revoked\x18\" \x01(\v2\x1e.stellar.ipam.v1.ReportRevokedH\x00R\rreportRevoked\x12>\n" +
 	"\vjoin_router\x18( \x01(\v2\x1b.stellar.ipam.v1.JoinRouterH\x00R\n" +
 	"joinRouterB\x06\n" +
 	"\x04kind\"0\n" +
@@ -3436,7 +3732,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\aexpires\x18\x04 \x01(\x03R\aexpires\x12\x10\n" +
 	"\x03now\x18\x05 \x01(\x03R\x03now\"\x1d\n" +
 	"\vRevokeToken\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x94\x02\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"\xac\x02\n" +
 	"\bJoinNode\x121\n" +
 	"\x04node\x18\x01 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeR\x04node\x12\x19\n" +
 	"\btoken_id\x18\x02 \x01(\tR\atokenId\x12\x1f\n" +
@@ -3447,7 +3743,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\anetwork\x18\x06 \x01(\tR\anetwork\x12\x18\n" +
 	"\areplace\x18\a \x01(\tR\areplace\x128\n" +
 	"\vhost_ranges\x18\b \x03(\v2\x17.stellar.ipam.v1.PrefixR\n" +
-	"hostRanges\"\xa8\x01\n" +
+	"hostRanges\x12\x16\n" +
+	"\x06resume\x18\t \x01(\bR\x06resume\"\xa8\x01\n" +
 	"\n" +
 	"JoinRouter\x121\n" +
 	"\x04node\x18\x01 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeR\x04node\x12\x19\n" +
@@ -3538,7 +3835,33 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\"9\n" +
 	"\tClaimHeld\x12,\n" +
-	"\x05fence\x18\x01 \x01(\v2\x16.stellar.ipam.v1.FenceR\x05fence*>\n" +
+	"\x05fence\x18\x01 \x01(\v2\x16.stellar.ipam.v1.FenceR\x05fence\"@\n" +
+	"\bRevision\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x04R\n" +
+	"generation\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xbd\x02\n" +
+	"\x0eReclaimNetwork\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\rR\x02id\x12/\n" +
+	"\x06prefix\x18\x04 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\x12\x1f\n" +
+	"\vsubnet_bits\x18\x05 \x01(\rR\n" +
+	"subnetBits\x12\x1a\n" +
+	"\binternal\x18\x06 \x01(\bR\binternal\x12\x1e\n" +
+	"\n" +
+	"namespaces\x18\a \x01(\tR\n" +
+	"namespaces\x123\n" +
+	"\acreated\x18\b \x01(\v2\x19.stellar.ipam.v1.RevisionR\acreated\x120\n" +
+	"\aholders\x18\t \x03(\v2\x16.stellar.ipam.v1.FenceR\aholders\"\xd6\x01\n" +
+	"\rReportRevoked\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
+	"\x02at\x18\x02 \x01(\v2\x19.stellar.ipam.v1.RevisionR\x02at\x12\x16\n" +
+	"\x06client\x18\x03 \x01(\fR\x06client\x12,\n" +
+	"\x05grant\x18\x04 \x01(\v2\x16.stellar.ipam.v1.GrantR\x05grant\x12\x14\n" +
+	"\x05token\x18\x05 \x01(\tR\x05token\x12\x16\n" +
+	"\x06member\x18\x06 \x01(\tR\x06member\x12\x12\n" +
+	"\x04name\x18\a \x01(\tR\x04name*>\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMODE_BRIDGE\x10\x01\x12\x0f\n" +
@@ -3573,7 +3896,7 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(Mode)(0),                // 0: stellar.ipam.v1.Mode
 	(Role)(0),                // 1: stellar.ipam.v1.Role
@@ -3619,6 +3942,9 @@ var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(*RaiseGeneration)(nil),  // 41: stellar.ipam.v1.RaiseGeneration
 	(*EndReclaim)(nil),       // 42: stellar.ipam.v1.EndReclaim
 	(*ClaimHeld)(nil),        // 43: stellar.ipam.v1.ClaimHeld
+	(*Revision)(nil),         // 44: stellar.ipam.v1.Revision
+	(*ReclaimNetwork)(nil),   // 45: stellar.ipam.v1.ReclaimNetwork
+	(*ReportRevoked)(nil),    // 46: stellar.ipam.v1.ReportRevoked
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	5,  // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
@@ -3654,46 +3980,53 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	38, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
 	39, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
 	31, // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
-	27, // 33: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
-	2,  // 34: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,  // 35: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 36: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 37: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,  // 38: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,  // 39: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,  // 40: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,  // 41: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 42: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 43: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 44: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 45: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,  // 46: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10, // 47: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 48: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 49: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 50: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,  // 51: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 52: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 53: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 54: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,  // 55: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12, // 56: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 57: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12, // 58: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	10, // 59: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 60: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 61: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 62: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 63: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 64: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	37, // 65: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	37, // 66: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10, // 67: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	68, // [68:68] is the sub-list for method output_type
-	68, // [68:68] is the sub-list for method input_type
-	68, // [68:68] is the sub-list for extension type_name
-	68, // [68:68] is the sub-list for extension extendee
-	0,  // [0:68] is the sub-list for field type_name
+	45, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
+	46, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
+	27, // 35: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
+	2,  // 36: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,  // 37: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 38: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 39: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,  // 40: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,  // 41: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,  // 42: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,  // 43: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 44: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 45: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 46: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 47: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,  // 48: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10, // 49: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 50: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 51: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 52: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,  // 53: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 54: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 55: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 56: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,  // 57: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12, // 58: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 59: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12, // 60: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	10, // 61: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 62: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 63: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 64: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 65: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 66: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	37, // 67: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	37, // 68: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10, // 69: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 70: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	44, // 71: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
+	10, // 72: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
+	44, // 73: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
+	37, // 74: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
+	75, // [75:75] is the sub-list for method output_type
+	75, // [75:75] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -3733,6 +4066,8 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_AllowNetwork)(nil),
 		(*Command_DenyNetwork)(nil),
 		(*Command_SetLeaseNames)(nil),
+		(*Command_ReclaimNetwork)(nil),
+		(*Command_ReportRevoked)(nil),
 		(*Command_JoinRouter)(nil),
 	}
 	file_ipam_ipampb_ipam_proto_msgTypes[31].OneofWrappers = []any{}
@@ -3742,7 +4077,7 @@ func file_ipam_ipampb_ipam_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   40,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,118 @@
+package ipam
+
+import (
+	"errors"
+	"fmt"
+
+	"stellar.io/stellar/ipam/ipampb"
+)
+
+// Revocation is the end of one credential or grant, as a node saw it before a recovery. Exactly
+// one of Client, Grant, Token and Member is set.
+type Revocation struct {
+	At     Revision `json:"at"`
+	Client [32]byte `json:"client,omitzero"` // public key of a removed client
+	Grant  Grant    `json:"grant,omitzero"`  // an ended grant
+	Token  string   `json:"token,omitempty"` // ID of a revoked or used join token
+	Member NodeID   `json:"member,omitempty"`
+	Name   string   `json:"name,omitempty"` // of the removed Member
+}
+
+func (r Revocation) validate() error {
+	var one Revocation
+	switch {
+	case r.Client != [32]byte{}:
+		one.Client = r.Client
+	case r.Grant.validate() == nil:
+		one.Grant = r.Grant
+	case validTokenID(r.Token):
+		one.Token = r.Token
+	case r.Member.Valid() && validNodeName(r.Name):
+		one.Member, one.Name = r.Member, r.Name
+	}
+	if named := one != (Revocation{}); named && r.At.Generation != 0 {
+		if one.At = r.At; one == r {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: a revocation names one client, grant, token or member, and a revision", ErrInvalid)
+}
+
+// ReportRevoked repeats a revocation that a recovered state has lost. It only ever takes rights
+// away. It changes nothing if the client or grant is newer than the revocation, if the member is
+// Node itself, or if the member is a server and Node is none. A removed member's subnets are
+// quarantined. It is refused with ErrStaleGeneration outside a reclaim.
+type ReportRevoked struct {
+	Node NodeID
+	Revocation
+}
+
+// missing reports whether applying the report would change the state.
+func (c ReportRevoked) missing(s *State) bool {
+	switch {
+	case c.Token != "":
+		k, known := s.tokens.get(c.Token)
+		return known && !k.Revoked && !k.Used()
+	case c.Member != "":
+		reporter, _ := s.nodes.get(c.Node)
+		m, _ := s.nodes.get(c.Member)
+		return !m.Removed && c.Member != c.Node && (m.Role != RoleServer || reporter.Role == RoleServer)
+	case c.Client != [32]byte{}:
+		return c.At.after(s.age(clientObject(c.Client), s.clientWith(c.Client) != ""))
+	}
+	_, granted := s.grants.get(c.Grant)
+	return c.At.after(s.age(grantObject(c.Grant), granted))
+}
+
+func (c ReportRevoked) apply(t *tx) Result {
+	if err := c.validate(); err != nil {
+		return Result{Err: err}
+	}
+	if _, err := t.reporter(c.Node, c.At); err != nil || !c.missing(t.State) {
+		return Result{Err: err}
+	}
+	switch {
+	case c.Token != "":
+		return RevokeToken{c.Token}.apply(t)
+	case c.Member != "":
+		if _, known := t.nodes.get(c.Member); known {
+			return RemoveNode{Node: c.Member, Force: true}.apply(t)
+		}
+		t.putNode(Node{ID: c.Member, Name: c.Name, Removed: true, Joined: t.index})
+	case c.Client != [32]byte{}:
+		t.removeClient(t.clientWith(c.Client))
+		t.setTombstone(clientObject(c.Client), c.At)
+	default:
+		if _, granted := t.grants.get(c.Grant); granted {
+			t.removeGrant(c.Grant, c.At)
+		}
+		t.setTombstone(grantObject(c.Grant), c.At)
+	}
+	return Result{}
+}
+
+func (c ReportRevoked) checkSizes() error {
+	return errors.Join(checkNodeSize(c.Node), c.Grant.checkSizes(), checkSize("token id", c.Token, maxID), checkNodeSize(c.Member),
+		checkSize("node name", c.Name, maxName))
+}
+
+func (c ReportRevoked) growth(s *State) []growth {
+	if _, known := s.nodes.get(c.Member); known || c.Member == "" {
+		return nil
+	}
+	return []growth{{incarnationLimit, 1}}
+}
+
+func (c ReportRevoked) pb() (*ipampb.Command, error) {
+	return &ipampb.Command{Kind: &ipampb.Command_ReportRevoked{ReportRevoked: &ipampb.ReportRevoked{
+		Node: string(c.Node), At: revisionToPB(c.At), Client: keyToPB(c.Client), Grant: grantToPB(c.Grant),
+		Token: c.Token, Member: string(c.Member), Name: c.Name,
+	}}}, nil
+}
+
+func reportRevokedFromPB(m *ipampb.ReportRevoked) Command {
+	return ReportRevoked{NodeID(m.GetNode()), Revocation{
+		At: revisionFromPB(m.GetAt()), Client: hashFromPB(m.GetClient()), Grant: grantFromPB(m.GetGrant()),
+		Token: m.GetToken(), Member: NodeID(m.GetMember()), Name: m.GetName(),
+	}}
+}

@@ -1,0 +1,109 @@
+package ipam
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Difference is an object that is not the same in a snapshot, before its restore and after it.
+// The values are for people; an empty one means that the object does not exist.
+type Difference struct {
+	Kind                    string // client, grant, network, node, record, reservation, setting or token
+	Name                    string
+	Snapshot, Before, After string
+}
+
+// Differences compares what operators manage in the three states of a restore. The result is
+// sorted by kind and name. Of tokens it has only those that the snapshot would admit.
+func Differences(snapshot, before, after *State) (out []Difference) {
+	s, b, a := snapshot.describe(), before.describe(), after.describe()
+	all := maps.Clone(s)
+	maps.Copy(all, b)
+	for k := range maps.Keys(a) {
+		all[k] = ""
+	}
+	for k := range all {
+		if k.kind == "token" && s[k] != tokenUnused || s[k] == a[k] && b[k] == a[k] {
+			continue
+		}
+		// The attributes of a network that comes or goes say nothing more than its own line.
+		network, _, attribute := strings.Cut(k.name, " ")
+		if n := (label{k.kind, network}); k.kind == "network" && attribute && (s[k] == a[k] || s[n] == "" || a[n] == "") && (b[k] == a[k] || b[n] == "" || a[n] == "") {
+			continue
+		}
+		out = append(out, Difference{k.kind, k.name, s[k], b[k], a[k]})
+	}
+	slices.SortFunc(out, func(a, b Difference) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name)) })
+	return out
+}
+
+type label struct{ kind, name string }
+
+const tokenUnused = "unused"
+
+// describe returns the value of each object that operators manage.
+func (s *State) describe() map[label]string {
+	out := map[label]string{}
+	for name, n := range s.networks.all() {
+		a := s.Access(name)
+		out[label{"network", name}] = n.Prefix.String()
+		out[label{"network", name + " --internal"}] = strconv.FormatBool(a.Internal)
+		out[label{"network", name + " --allow-namespace"}] = a.Namespaces
+		out[label{"network", name + " --allow-from"}] = string(s.AllowFrom(name))
+	}
+	for g := range s.grants.all() {
+		out[label{"grant", g.describe()}] = "allowed"
+	}
+	for c, l := range s.Clients() {
+		out[label{"client", c.Name}] = fmt.Sprintf("%s (key %s)", l.Addr, hex.EncodeToString(c.Key[:4]))
+	}
+	for key, value := range s.settings.all() {
+		if name, ok := strings.CutPrefix(key, SettingName); ok {
+			out[label{"record", name}] = value
+		} else if id, ok := strings.CutPrefix(key, SettingRouter); ok {
+			n, _ := s.nodes.get(NodeID(id))
+			out[label{"setting", "router of " + n.Name}] = value
+		} else if key != SettingRelay {
+			out[label{"setting", key}] = value
+		}
+	}
+	for _, r := range s.reservations.all() {
+		if r.Kind == ReservedOperator {
+			out[label{"reservation", r.Prefix.String()}] = cmp.Or(r.Reason, "reserved")
+		}
+	}
+	for name, id := range s.byName {
+		out[label{"node", name}] = id.Short()
+		if n, _ := s.nodes.get(id); n.Draining {
+			out[label{"node", name}] += " (draining)"
+		}
+	}
+	for id, k := range s.tokens.all() {
+		switch {
+		case k.Revoked:
+			out[label{"token", id}] = "revoked"
+		case k.Used():
+			out[label{"token", id}] = "used"
+		default:
+			out[label{"token", id}] = tokenUnused
+		}
+	}
+	return out
+}
+
+func (g Grant) describe() string {
+	text := g.From + " -> " + g.To
+	protocol := cmp.Or(map[uint8]string{ProtocolTCP: "tcp", ProtocolUDP: "udp"}[g.Protocol], fmt.Sprint("protocol ", g.Protocol))
+	switch {
+	case g.Port != 0:
+		return fmt.Sprintf("%s %s/%d", text, protocol, g.Port)
+	case g.Protocol != 0:
+		return text + " " + protocol
+	}
+	return text
+}

@@ -1,0 +1,175 @@
+package ipam
+
+// newer returns the side with the later history, and the other one. It decides about objects
+// without revisions. A later generation is no proof of a later history: it may have been
+// recovered from an old copy, and then the backup has entries that it never saw.
+func (m *merger) newer() (newer, older *State) {
+	b, l := m.backup, m.live
+	if b.cluster.Generation > l.cluster.Generation || b.index > l.index {
+		return b, l
+	}
+	for name, a := range b.access.all() {
+		in, _ := b.networks.get(name)
+		if n, _ := l.networks.get(name); n.Same(in) && a.Changed > l.Access(name).Changed {
+			return b, l
+		}
+	}
+	return l, b
+}
+
+// versions says how the two sides have one object.
+type versions struct {
+	inBackup, inLive bool
+	differ           bool // both have it, with different values
+	undo             bool // the backup's version wins even if it is the older one
+}
+
+// pick returns the side whose version of an object is kept, and records its revision. A restore
+// that overrules a newer version is itself the last change of the object.
+func (m *merger) pick(o object, v versions) *State {
+	b, l := m.backup.age(o, v.inBackup), m.live.age(o, v.inLive)
+	from, at, exists := m.live, l, v.inLive
+	switch differ := v.differ || v.inBackup != v.inLive; {
+	case b.after(l):
+		from, at, exists = m.backup, b, v.inBackup
+	case differ && (m.exact || v.undo):
+		from, at, exists = m.backup, m.now(), v.inBackup
+	case differ && b == l && m.later == m.backup:
+		from, exists = m.backup, v.inBackup
+	}
+	if exists {
+		m.out.setRevision(o, at)
+	} else {
+		m.out.setTombstone(o, at)
+	}
+	return from
+}
+
+// now returns the revision of the restore; zero below revisionLevel.
+func (m *merger) now() Revision { return (&tx{State: m.out}).now() }
+
+// tombstones keeps those of both sides. The later steps drop those of objects that exist.
+func (m *merger) tombstones() error {
+	for _, s := range m.both() {
+		for _, tables := range [...][2]*tree[object, Revision]{{&m.out.tombstones, &s.tombstones}, {&m.out.removedClients, &s.removedClients}} {
+			for o, r := range tables[1].all() {
+				if had, _ := tables[0].get(o); r.after(had) {
+					tables[0].set(o, r)
+				}
+			}
+			pruneTombstones(tables[0])
+		}
+	}
+	return nil
+}
+
+// settings keeps the newer version of each record and setting. One that was deleted since the
+// backup comes back: it opens nothing. The relay is the leader's choice, not an operator's.
+func (m *merger) settings() error {
+	for i, s := range m.both() {
+		for key := range s.settings.all() {
+			b, l := m.backup.Setting(key), m.live.Setting(key)
+			if i > 0 && b != "" || m.out.checkSetting(key, "") != nil {
+				continue // done already, or about a removed node
+			}
+			o, value := object{kindSetting, key}, l
+			switch {
+			case key == SettingRelay:
+				if m.out.checkSetting(key, l) != nil || l == "" {
+					value = b
+				}
+			case b == "" && !m.exact && m.backup.tombstone(o) == (Revision{}):
+				m.out.setRevision(o, m.live.revision(o))
+			default:
+				value = m.pick(o, versions{inBackup: b != "", inLive: l != "", differ: b != l, undo: l == ""}).Setting(key)
+			}
+			if value != "" && m.out.checkSetting(key, value) == nil {
+				m.out.settings.set(key, value)
+			}
+		}
+	}
+	return nil
+}
+
+// clients keeps those of both sides, each with its lease, unless the other side has removed it
+// since. An exact restore does the same: it neither revives nor revokes a credential.
+func (m *merger) clients() error {
+	leases, lengths := map[string]leaseKey{}, m.out.reservationLengths()
+	for k, r := range m.out.leases.all() {
+		if r.State.active() && OwnerKind(r.Text[0]) == OwnerClient {
+			leases[r.ownerKey()] = k
+		}
+	}
+	keys := map[[32]byte]bool{}
+	for _, f := range m.live.facts.all() {
+		keys[f.Key] = true
+	}
+	for _, s := range [...]*State{m.live, m.backup} {
+		for c, l := range s.Clients() {
+			_, named := m.out.clients.get(c.Name)
+			if named || keys[c.Key] || m.revoked(s, c, l) || !m.freeClientAddress(s, l, lengths) {
+				continue
+			}
+			owner := ownerKey(l.Owner)
+			k := s.byOwner[owner]
+			if other, has := leases[owner]; has && other != k {
+				if r, _ := m.out.leases.get(other); r.ownerKey() == owner {
+					r.State = Cooling
+					m.out.leases.set(other, r)
+				}
+			}
+			r, _ := s.leases.get(k)
+			m.out.leases.set(k, r)
+			m.out.clients.set(c.Name, c)
+			m.out.setRevision(clientObject(c.Key), s.revision(clientObject(c.Key)))
+			keys[c.Key] = true
+		}
+	}
+	return nil
+}
+
+// revoked reports whether the other side has, or may have, removed a client of s.
+func (m *merger) revoked(s *State, c Client, l Lease) bool {
+	o := clientObject(c.Key)
+	added := s.revision(o)
+	if s == m.live {
+		return m.backup.tombstone(o).after(added)
+	}
+	if m.live.age(o, false).after(added) {
+		return true
+	}
+	// Below revisionLevel a removal leaves no trace: only a client that live never saw is safe.
+	return added == Revision{} && l.Since <= m.live.index
+}
+
+// freeClientAddress reports whether a client of s can keep its address. What only the backup has
+// there gives way to a live client.
+func (m *merger) freeClientAddress(s *State, l Lease, lengths map[string]blockCounts) bool {
+	was, _ := s.subnets.get(l.Subnet)
+	sub, _ := m.out.subnets.get(l.Subnet)
+	if !m.has(s, sub.Network) || sub.State != Held || sub.Epoch != was.Epoch || sub.Mode != was.Mode {
+		return false
+	}
+	if now, _ := m.live.Lease(l.Addr); now.State.active() && now.Owner != l.Owner && m.out.clientOrContainer(now) {
+		return false
+	}
+	var covering []reservationKey
+	for r := range m.out.reservationsIn(l.Subnet, lengths[l.Subnet.Network]) {
+		if r.Prefix.Contains(l.Addr) {
+			covering = append(covering, r.key())
+		}
+	}
+	if s != m.live {
+		return len(covering) == 0
+	}
+	for _, k := range covering {
+		m.out.reservations.delete(k)
+	}
+	return true
+}
+
+// clientOrContainer is false for the lease of a client that does not exist.
+func (t *tables) clientOrContainer(l Lease) bool {
+	_, exists := t.clients.get(l.Owner.ID)
+	return exists || l.Owner.Kind != OwnerClient
+}
