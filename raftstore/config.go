@@ -66,6 +66,9 @@ type Config struct {
 	// snapshot, or one fetched from the leader, calls it with the index alone: all
 	// may have changed. May be nil.
 	OnApply func(index uint64, deltas []ipam.Delta)
+	// OnNewGeneration is called with a follower's state before one of a later generation replaces
+	// it. It must not keep the state or use the store. May be nil.
+	OnNewGeneration func(former *ipam.State)
 	// OnPropose is called with the time that a proposal took. May be nil.
 	OnPropose func(took time.Duration, err error)
 

@@ -144,6 +144,8 @@ func (in *inbound) snapshot(size uint64) error {
 			err = fmt.Errorf("%w: generation %d, this is %d", ErrOtherCluster, now.Generation, c.Generation)
 		case now.Generation == c.Generation && st.Index() < old.Index():
 			err = fmt.Errorf("%w: the server is at %d, this is at %d", ErrPassed, st.Index(), old.Index())
+		case now.Generation > c.Generation && f.s.cfg.OnNewGeneration != nil:
+			f.s.cfg.OnNewGeneration(old)
 		}
 	})
 	if err != nil {

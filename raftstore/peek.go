@@ -34,13 +34,20 @@ func Peek(cfg Config) (*ipam.State, error) {
 		}
 		return st, err
 	}
+	return StoppedState(cfg)
+}
+
+// StoppedState returns the state of a store that no process uses, with all that its log has,
+// committed or not. It returns Open's errors or ErrFollower.
+func StoppedState(cfg Config) (*ipam.State, error) {
+	cfg = cfg.withDefaults()
 	f, err := openStopped(cfg)
 	if err != nil {
-		return nil, fmt.Errorf("read the store's copy: %w", err)
+		return nil, fmt.Errorf("read the store: %w", err)
 	}
 	st, _, err := replay(cfg, f)
 	if err = errors.Join(err, f.bolt.Close()); err != nil {
-		return nil, fmt.Errorf("read the store's copy: %w", err)
+		return nil, fmt.Errorf("read the store: %w", err)
 	}
 	return st, nil
 }

@@ -35,6 +35,8 @@ type Merge func(restored, live *ipam.State) (*ipam.State, error)
 type RestoreOptions struct {
 	Merge  Merge  // nil: the snapshot as it is
 	Adjust Adjust // nil: nothing is changed
+	// DryRun calls Merge and Adjust and checks their result, and changes nothing.
+	DryRun bool
 }
 
 // Restored tells what SnapshotRestore did.
@@ -79,6 +81,13 @@ func (s *Store) restore(ctx context.Context, file io.Reader, opts RestoreOptions
 		return res, err
 	}
 	if err := s.ofThisCluster(info); err != nil {
+		return res, err
+	}
+	if opts.DryRun {
+		if err := s.catchUpInTerm(ctx, r); err != nil {
+			return res, err
+		}
+		_, err := s.adjusted(st, opts, 0)
 		return res, err
 	}
 	// What is proposed from here on would be lost with the old state.
@@ -132,10 +141,13 @@ func (s *Store) setRestoring(on bool) bool {
 // adjusted executes the caller's envelope on the restored state, as the entry at
 // index, and returns the result as bytes that are known to be readable: the library
 // panics when it cannot read what it has been given. The index never goes back, so
-// that a state's index says which is newer also over a restore.
+// that a state's index says which is newer also over a restore; 0 stands for the next one.
 func (s *Store) adjusted(st *ipam.State, opts RestoreOptions, index uint64) ([]byte, error) {
 	s.fsm.mu.RLock()
 	defer s.fsm.mu.RUnlock()
+	if index == 0 {
+		index = max(st.Index(), s.fsm.state.Index()) + 1
+	}
 	st, err := execute(st, s.fsm.state, opts.Merge, opts.Adjust, index)
 	if err != nil {
 		return nil, err

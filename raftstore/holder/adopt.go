@@ -37,6 +37,7 @@ func (h *Holder) Adopt(ctx context.Context, live []Live) error {
 			return fmt.Errorf("adopt with a new journal: %w", err)
 		}
 	}
+	h.awaitsClaim() // notes the generation
 	have, reserved := h.replica()
 	records, err := h.journal.All(ctx)
 	if err != nil {

@@ -29,9 +29,11 @@ type Holder struct {
 	mu         sync.Mutex // guards the block; never locked over I/O
 	adopted    bool       // Adopt has succeeded
 	closed     bool
-	halted     error // why nothing is proposed or picked any more
-	alone      bool  // the last commit did not come: leases are provisional at once
-	caughtUp   bool  // a commit has come: the replica is as new as anybody's
+	halted     error  // why nothing is proposed or picked any more
+	retired    bool   // halted for good
+	generation uint64 // the latest in which the replica had the subnet as this node's
+	alone      bool   // the last commit did not come: leases are provisional at once
+	caughtUp   bool   // a commit has come: the replica is as new as anybody's
 	picker     *ipam.Picker
 	leases     map[netip.Addr]*lease
 	owners     map[ipam.Owner]*lease   // the active ones
@@ -327,7 +329,7 @@ func (h *Holder) leasesOf(o ipam.Owner) []*lease {
 	return all
 }
 
-// halt stops all picking and proposing for good. The caller holds h.mu.
+// halt stops all picking and proposing; only a reclaim undoes it (awaitsClaim). The caller holds h.mu.
 func (h *Holder) halt(err error) {
 	if h.halted == nil {
 		h.halted = err

@@ -27,18 +27,19 @@ type merged struct {
 // released: it was in a journal that was lost, or the agent's next look at the
 // containers releases it. It is pure but for the records' time.
 type merger struct {
-	subnet ipam.SubnetKey
-	now    time.Time
-	byAddr map[netip.Addr]*lease
-	owners map[ipam.Owner]*lease
-	dirty  map[netip.Addr]bool // differs from the journal
+	subnet   ipam.SubnetKey
+	now      time.Time
+	byAddr   map[netip.Addr]*lease
+	owners   map[ipam.Owner]*lease
+	dirty    map[netip.Addr]bool // differs from the journal
+	nameless map[*lease]bool     // made from an interface, which has no host name
 	merged
 }
 
 func merge(subnet ipam.Subnet, records []journal.Record, live []Live, have map[netip.Addr]ipam.Lease, now time.Time) merged {
 	m := &merger{
 		subnet: subnet.SubnetKey, now: now, byAddr: make(map[netip.Addr]*lease),
-		owners: make(map[ipam.Owner]*lease), dirty: make(map[netip.Addr]bool),
+		owners: make(map[ipam.Owner]*lease), dirty: make(map[netip.Addr]bool), nameless: make(map[*lease]bool),
 	}
 	m.fromJournal(records)
 	m.fromKernel(live)
@@ -145,7 +146,7 @@ func (m *merger) adopt(v Live) {
 			delete(m.owners, l.owner)
 		}
 		l = &lease{addr: v.Addr, owner: v.Owner, since: m.now}
-		m.byAddr[v.Addr] = l
+		m.byAddr[v.Addr], m.nameless[l] = l, true
 	}
 	if old := m.owners[v.Owner]; old != nil && old != l {
 		m.release(old)
@@ -167,11 +168,15 @@ func (m *merger) block(a netip.Addr) {
 	m.blocked = append(m.blocked, a)
 }
 
-// fromReplica takes over what only the replica knows.
+// fromReplica takes over what only the replica knows: leases, and the host names of those that
+// the journal has lost.
 func (m *merger) fromReplica(have map[netip.Addr]ipam.Lease) {
 	for _, a := range slices.SortedFunc(maps.Keys(have), netip.Addr.Compare) {
 		r := have[a]
-		if m.byAddr[a] != nil {
+		if l := m.byAddr[a]; l != nil {
+			if m.nameless[l] && l.owner == r.Owner {
+				l.static, l.hostname = r.Static, r.Hostname
+			}
 			continue
 		}
 		l := &lease{

@@ -87,6 +87,9 @@ func (h *Holder) Round(ctx context.Context) (next time.Duration, err error) {
 	if err := h.careForJournal(ctx); err != nil {
 		return next, err
 	}
+	if h.awaitsClaim() {
+		return min(next, claimInterval), nil
+	}
 	h.mu.Lock()
 	idle := !h.adopted || h.closed || h.halted != nil
 	h.mu.Unlock()
@@ -101,6 +104,9 @@ func (h *Holder) Round(ctx context.Context) (next time.Duration, err error) {
 	h.mu.Unlock()
 	begin := time.Now()
 	have, reserved := h.replica()
+	if bound, err := h.bindClients(ctx, have); bound || err != nil {
+		return min(next, h.cfg.BatchDelay), err
+	}
 	var stale []journal.Record
 	h.mu.Lock()
 	if !h.recheck { // else one was made or ended since: what was seen is old

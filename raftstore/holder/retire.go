@@ -13,6 +13,7 @@ import (
 func (h *Holder) Retire(why error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.retired = true
 	if h.halted == nil {
 		h.halted = fmt.Errorf("%w: %w", ErrFenced, why)
 	}
