@@ -93,21 +93,34 @@ func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) (api.SnapshotInf
 // RestoreSnapshot sends a snapshot and returns when it is the state of the
 // cluster. An error of r aborts it.
 func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored, error) {
+	out, err := c.RestoreSnapshotWith(ctx, r, api.RestoreOptions{})
+	return out.Restored, err
+}
+
+// RestoreSnapshotWith is RestoreSnapshot with options, and lists the objects that differ. An agent
+// that does not know options refuses any with api.CodeInvalid, and lists nothing.
+func (c *Client) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := c.raft.SnapshotRestore(ctx)
 	if err != nil {
-		return api.Restored{}, c.fail(ctx, err)
+		return api.RestoreReport{}, c.fail(ctx, err)
 	}
 	w := rpc.NewChunkWriter(func(b []byte) error {
 		return stream.Send(&stellarv1.RaftSnapshotRestoreRequest{Part: &stellarv1.RaftSnapshotRestoreRequest_Chunk{Chunk: b}})
 	})
 	src := &source{Reader: r}
-	_, err = io.Copy(w, src)
+	if o != (api.RestoreOptions{}) {
+		options := &stellarv1.RestoreOptions{DryRun: o.DryRun, Exact: o.Exact}
+		err = stream.Send(&stellarv1.RaftSnapshotRestoreRequest{Part: &stellarv1.RaftSnapshotRestoreRequest_Options{Options: options}})
+	}
+	if err == nil {
+		_, err = io.Copy(w, src)
+	}
 	if src.err != nil {
 		cancel() // without the end the other side does not take what it has for the whole
 		_, _ = stream.CloseAndReceive()
-		return api.Restored{}, fmt.Errorf("read the snapshot: %w", src.err)
+		return api.RestoreReport{}, fmt.Errorf("read the snapshot: %w", src.err)
 	}
 	if err == nil {
 		err = w.Flush()
@@ -117,7 +130,7 @@ func (c *Client) RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored
 	}
 	if err != nil && !errors.Is(err, io.EOF) { // io.EOF: the answer is there already
 		_, _ = stream.CloseAndReceive()
-		return api.Restored{}, c.fail(ctx, err)
+		return api.RestoreReport{}, c.fail(ctx, err)
 	}
 	m, err := stream.CloseAndReceive()
 	return wire.ToRestored(m), c.fail(ctx, err)

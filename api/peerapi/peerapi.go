@@ -67,6 +67,9 @@ type Announcement struct {
 	Version string
 }
 
+// MaxClaimText bounds Claim.Problem and Claim.UnknownMembers, in bytes.
+const MaxClaimText = 1024
+
 // Claim is what a node says of itself and of what it holds.
 type Claim struct {
 	Name      string
@@ -79,6 +82,13 @@ type Claim struct {
 	// Empty: the node's store has nothing in it, and Raft is to have the node. Else
 	// what the node has from an earlier life of the cluster may contradict Raft's log.
 	Empty bool
+	// Pending: the node has yet to bring back networks or revocations that the state lacks.
+	// Problem says why it cannot, if it has tried.
+	Pending bool
+	Problem string
+	// UnknownMembers are the names of members that the node knew and the state lacks, with a
+	// space between two.
+	UnknownMembers string
 }
 
 // ClaimAnswer is what became of a claim. When nothing has, for the node that was
@@ -106,6 +116,7 @@ type JoinRequest struct {
 	ModeImplied bool
 	HostRanges  []netip.Prefix // that its host already uses for something else
 	Replace     string         // name of a member whose place it takes; empty: none
+	Former      ipam.NodeID    // its id before its store was damaged; empty: none
 	Time        time.Time      // its clock
 	Follow      bool           // it wants no part in Raft
 	Router      bool           // it is an infrastructure router: no subnet, no state
@@ -138,6 +149,7 @@ type JoinAnswer struct {
 	Reserved      []netip.Prefix // host ranges that were reserved
 	Reached       string         // host:port at which the joiner was called; empty: nobody tried
 	Hidden        bool           // it cannot be called
+	CutOff        []string       // names of the clients that ended with the replaced member
 }
 
 // MemberInfo is a member as a joiner is told of it.

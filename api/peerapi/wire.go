@@ -42,6 +42,7 @@ func claimToPB(c Claim) *peerv1.ClaimRequest {
 	return &peerv1.ClaimRequest{
 		Name: c.Name, MachineId: c.MachineID, Address: c.Address, Version: c.Version, Mode: c.Mode.String(),
 		Subnet: prefixText(c.Subnet), EpochGeneration: c.Epoch.Generation, EpochCounter: c.Epoch.Counter, Empty: c.Empty,
+		Pending: c.Pending, Problem: c.Problem, UnknownMembers: c.UnknownMembers,
 	}
 }
 
@@ -49,6 +50,10 @@ func claimFromPB(m *peerv1.ClaimRequest) (c Claim, err error) {
 	c = Claim{
 		Name: m.GetName(), MachineID: m.GetMachineId(), Address: m.GetAddress(), Version: m.GetVersion(),
 		Epoch: ipam.Epoch{Generation: m.GetEpochGeneration(), Counter: m.GetEpochCounter()}, Empty: m.GetEmpty(),
+		Pending: m.GetPending(), Problem: m.GetProblem(), UnknownMembers: m.GetUnknownMembers(),
+	}
+	if size := max(len(c.Problem), len(c.UnknownMembers)); size > MaxClaimText {
+		return c, api.Errorf(api.CodeInvalid, "text in a claim is too long: %d bytes (maximum %d)", size, MaxClaimText)
 	}
 	if c.Mode, err = parseMode(m.GetMode()); err != nil || m.GetSubnet() == "" {
 		return c, err
@@ -87,7 +92,7 @@ func parseMode(text string) (ipam.Mode, error) {
 
 func joinToPB(r JoinRequest) *peerv1.JoinRequest {
 	m := &peerv1.JoinRequest{
-		TokenId: r.TokenID, Secret: r.Secret[:], Csr: r.CSR, Replace: r.Replace, Follow: r.Follow, Certificate: r.Certificate, Proof: r.Proof,
+		TokenId: r.TokenID, Secret: r.Secret[:], Csr: r.CSR, Replace: r.Replace, Former: string(r.Former), Follow: r.Follow, Certificate: r.Certificate, Proof: r.Proof,
 		Node: &peerv1.NodeFacts{
 			Id: string(r.Node), Name: r.Name, MachineId: r.MachineID, Address: r.Address, Version: r.Version, Mode: r.Mode.String(), ModeImplied: r.ModeImplied,
 		},
@@ -116,7 +121,7 @@ func joinFromPB(m *peerv1.JoinRequest) (JoinRequest, error) {
 	n := m.GetNode()
 	r := JoinRequest{
 		TokenID: m.GetTokenId(), CSR: m.GetCsr(), Node: ipam.NodeID(n.GetId()), Name: n.GetName(), MachineID: n.GetMachineId(),
-		Address: n.GetAddress(), Version: n.GetVersion(), ModeImplied: n.GetModeImplied(), Replace: m.GetReplace(), Follow: m.GetFollow(),
+		Address: n.GetAddress(), Version: n.GetVersion(), ModeImplied: n.GetModeImplied(), Replace: m.GetReplace(), Former: ipam.NodeID(m.GetFormer()), Follow: m.GetFollow(),
 		Certificate: m.GetCertificate(), Proof: m.GetProof(), Callback: m.GetCallback(),
 	}
 	if len(m.GetSecret()) != len(r.Secret) {
@@ -151,7 +156,7 @@ func joinAnswerToPB(a JoinAnswer) *peerv1.JoinResponse {
 	m := &peerv1.JoinResponse{
 		Chain: a.Chain, Ca: a.CA, Cluster: a.Cluster, Generation: a.Generation, Network: a.Network, NetworkPrefix: prefixText(a.NetworkPrefix),
 		Subnet: prefixText(a.Subnet), EpochGeneration: a.Epoch.Generation, EpochCounter: a.Epoch.Counter,
-		Role: a.Role, Leader: string(a.Leader), Index: a.Index, Reached: a.Reached, Hidden: a.Hidden,
+		Role: a.Role, Leader: string(a.Leader), Index: a.Index, Reached: a.Reached, Hidden: a.Hidden, CutOff: a.CutOff,
 	}
 	for _, n := range a.Members {
 		m.Members = append(m.Members, &peerv1.Member{Id: string(n.ID), Name: n.Name, Address: n.Address, Role: n.Role})
@@ -166,7 +171,7 @@ func joinAnswerFromPB(m *peerv1.JoinResponse) (JoinAnswer, error) {
 	a := JoinAnswer{
 		Chain: m.GetChain(), CA: m.GetCa(), Cluster: m.GetCluster(), Generation: m.GetGeneration(), Network: m.GetNetwork(),
 		Epoch: ipam.Epoch{Generation: m.GetEpochGeneration(), Counter: m.GetEpochCounter()},
-		Role:  m.GetRole(), Leader: ipam.NodeID(m.GetLeader()), Index: m.GetIndex(), Reached: m.GetReached(), Hidden: m.GetHidden(),
+		Role:  m.GetRole(), Leader: ipam.NodeID(m.GetLeader()), Index: m.GetIndex(), Reached: m.GetReached(), Hidden: m.GetHidden(), CutOff: m.GetCutOff(),
 	}
 	var err error
 	if a.NetworkPrefix, err = netip.ParsePrefix(m.GetNetworkPrefix()); err != nil {

@@ -81,6 +81,12 @@ type Snapshots interface {
 	RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored, error)
 }
 
+// SnapshotRestorer is an optional part of Snapshots, which the server prefers to RestoreSnapshot.
+type SnapshotRestorer interface {
+	// RestoreSnapshotWith is RestoreSnapshot with options, and lists the objects that differ.
+	RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error)
+}
+
 // RouteAdmin compares this node's routes with the kernel's.
 type RouteAdmin interface {
 	// RouteDrift asks the kernel now and returns what is not RouteOK, with a reason.

@@ -144,11 +144,15 @@ func (h raftHandler) SnapshotSave(ctx context.Context, _ *stellarv1.RaftSnapshot
 
 func (h raftHandler) SnapshotRestore(ctx context.Context, in *connect.ClientStream[stellarv1.RaftSnapshotRestoreRequest]) (*stellarv1.RaftSnapshotRestoreResponse, error) {
 	var size int64
+	ended := !in.Receive()
+	o := in.Msg().GetOptions()
+	unread := !ended && o == nil // the first message is a chunk or the end
 	r := rpc.NewChunkReader(func() ([]byte, error) {
 		// A sender that breaks off may look like one that is done, but for the end.
-		if !in.Receive() {
+		if ended || !unread && !in.Receive() {
 			return nil, api.Errorf(api.CodeInvalid, "the snapshot was not sent to its end: %w", cmp.Or(in.Err(), io.ErrUnexpectedEOF))
 		}
+		unread = false
 		switch part := in.Msg().GetPart().(type) {
 		case *stellarv1.RaftSnapshotRestoreRequest_Chunk:
 			size += int64(len(part.Chunk))
@@ -160,10 +164,23 @@ func (h raftHandler) SnapshotRestore(ctx context.Context, in *connect.ClientStre
 		}
 		return nil, api.Errorf(api.CodeInvalid, "the snapshot was not sent whole: %d bytes have come", size)
 	})
-	out, err := h.backend.RestoreSnapshot(ctx, r)
+	out, err := h.restore(ctx, r, api.RestoreOptions{DryRun: o.GetDryRun(), Exact: o.GetExact()})
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
-	h.audit(ctx, "snapshot restored on request", "index", out.Snapshot.Index, "generation", out.Generation)
+	if !o.GetDryRun() {
+		h.audit(ctx, "snapshot restored on request", "index", out.Snapshot.Index, "generation", out.Generation, "exact", o.GetExact())
+	}
 	return wire.FromRestored(out), nil
+}
+
+func (h raftHandler) restore(ctx context.Context, r io.Reader, o api.RestoreOptions) (out api.RestoreReport, err error) {
+	if b, ok := h.backend.(SnapshotRestorer); ok {
+		return b.RestoreSnapshotWith(ctx, r, o)
+	}
+	if o != (api.RestoreOptions{}) {
+		return out, api.Errorf(api.CodeInvalid, "this agent restores without options")
+	}
+	out.Restored, err = h.backend.RestoreSnapshot(ctx, r)
+	return out, err
 }

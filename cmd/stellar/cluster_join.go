@@ -158,7 +158,7 @@ func (a *app) clusterLeaveCommand() *cobra.Command {
 	return a.attach(cmd, c, waitTimeout)
 }
 
-func (c *clusterLeave) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+func (c *clusterLeave) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
 	cl, err := c.app.dial()
 	if err != nil {
 		return err
@@ -168,6 +168,7 @@ func (c *clusterLeave) Run(ctx context.Context, _ []string, stdout, _ io.Writer)
 	if err != nil {
 		return err
 	}
+	warnOfClients(ctx, cl, stderr, self.Name, "will be cut off")
 	fate := "becomes free"
 	if c.force {
 		fate = "is quarantined, and handed to nobody"
@@ -194,27 +195,4 @@ func thisNode(ctx context.Context, cl *client.Client) (api.Node, error) {
 		}
 	}
 	return api.Node{}, errors.New("the agent does not say which node it is")
-}
-
-func (a *app) clusterEndReclaimCommand() *cobra.Command {
-	cmd := &cobra.Command{
-		Use: "end-reclaim", Short: "Let subnets be handed out again after a restore or a recovery",
-		Long: "After a restore or a recovery the nodes re-claim the subnets that they hold, and no\n" +
-			"subnet is handed out meanwhile. End that when `stellar node ls` shows each node that\n" +
-			"is alive with its subnet: a node that comes later may find its subnet given away.",
-		Args: cobra.NoArgs,
-	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, _ []string, stdout io.Writer) error {
-		if err := a.confirm("end the re-claim: subnets that no node has claimed stay quarantined, others are handed out"); err != nil {
-			return err
-		}
-		g, err := cl.EndReclaim(ctx)
-		if err != nil {
-			return err
-		}
-		body := struct {
-			Generation uint64 `json:"generation"`
-		}{g}
-		return printObject(a, stdout, "Generation", body, strconv.FormatUint(g, 10), []field{{"Generation", strconv.FormatUint(g, 10)}})
-	}}, waitTimeout)
 }

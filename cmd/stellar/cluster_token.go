@@ -42,7 +42,7 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 	return a.attach(cmd, c, callTimeout)
 }
 
-func (c *tokenCreate) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+func (c *tokenCreate) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
 	if c.role != api.RoleServer && c.role != api.RoleNode {
 		return api.Errorf(api.CodeInvalid, "--role %q is neither server nor node", c.role)
 	}
@@ -61,6 +61,9 @@ func (c *tokenCreate) Run(ctx context.Context, _ []string, stdout, _ io.Writer) 
 	if c.replace != "" && t.Replaces == "" {
 		return api.Errorf(api.CodeInternal, "the agent does not know such tokens, and has made an ordinary one").
 			WithHint("update the agent; take the token back: stellar cluster token revoke " + t.ID)
+	}
+	if c.replace != "" {
+		warnOfClients(ctx, cl, stderr, c.replace, "will be cut off if a new or reset machine takes its place")
 	}
 	if c.app.output == formatJSON {
 		return printJSON(stdout, "Token", struct {

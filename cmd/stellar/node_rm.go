@@ -66,7 +66,7 @@ func (a *app) nodeRmCommand() *cobra.Command {
 	return a.attach(cmd, c, waitTimeout)
 }
 
-func (c *nodeRm) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
+func (c *nodeRm) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	cl, err := c.app.dial()
 	if err != nil {
 		return err
@@ -76,6 +76,7 @@ func (c *nodeRm) Run(ctx context.Context, args []string, stdout, _ io.Writer) er
 	if err != nil {
 		return err
 	}
+	warnOfClients(ctx, cl, stderr, n.Name, "will be cut off")
 	if err := c.app.confirm(c.action(n)); err != nil {
 		return err
 	}

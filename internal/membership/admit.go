@@ -160,7 +160,7 @@ func (n *Member) enrol(ctx context.Context, j *joining, r peerapi.JoinRequest, k
 			return nil, err
 		}
 	}
-	results, err := n.Store.Propose(ctx, ipam.Envelope{Commands: []ipam.Command{j.command}})
+	results, err := n.proposeJoin(ctx, j, r.Former)
 	if err != nil {
 		return nil, Outcome(err)
 	}
@@ -175,7 +175,7 @@ func (n *Member) enrol(ctx context.Context, j *joining, r peerapi.JoinRequest, k
 func (n *Member) answerTo(j joining) peerapi.JoinAnswer {
 	answer := peerapi.JoinAnswer{
 		Network: ipam.DefaultNetwork, Subnet: j.result.Subnet, Epoch: j.result.Epoch, Role: j.command.Role.String(), Leader: n.id.ID,
-		Reserved: n.reservedWith(j.result.Subnet),
+		Reserved: n.reservedWith(j.result.Subnet), CutOff: j.cutOff,
 	}
 	n.Store.View(func(s *ipam.State) {
 		answer.Index = s.Index()

@@ -140,6 +140,9 @@ func (n *Member) claimOnce(ctx context.Context, mode ipam.Mode) (h Assignment, e
 	n.contact.heard(0)
 	n.applied(0, nil)
 	for _, r := range results {
+		if errors.Is(r.Err, ipam.ErrNodeExists) && n.Reclaiming() {
+			return h, r.Err // its predecessor has the name until this node has claimed
+		}
 		if r.Err != nil {
 			return h, &refusal{r.Err}
 		}

@@ -117,6 +117,7 @@ func (n *Self) emptyForReturn() error {
 	dir := n.opts.Config.DataDir
 	aside := filepath.Join(dir, r.Aside)
 	if _, err := os.Lstat(aside); errors.Is(err, fs.ErrNotExist) {
+		n.saveHoldingsOfStore()
 		if err := os.Rename(n.raftDir(), aside); err != nil {
 			return err
 		}

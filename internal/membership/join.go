@@ -142,6 +142,7 @@ func (n *Self) joined(answer peerapi.JoinAnswer) api.Joined {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("the other nodes cannot call %s: this node follows a server, and its containers reach those of other sites by a tunnel. "+
 			"To have it reached, open that port (TCP, and UDP for the tunnel) and give its public address by --advertise", n.advertised()))
 	}
+	out.Warnings = append(out.Warnings, cutOffWarnings(answer.CutOff)...)
 	for _, r := range answer.Reserved {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%s is used by this host: its subnets will not be handed out", r))
 	}
@@ -168,7 +169,7 @@ func (n *Self) askToJoin(ctx context.Context, tls *pki.Store, request func(pki.I
 	answer, err := n.askJoin(ctx, peerapi.NewClient(hc, "https://"+s.Address, s.Address), peerapi.JoinRequest{
 		TokenID: token.ID, Secret: [16]byte(token.Secret.Bytes()), CSR: csr, Node: n.id.ID, Name: n.id.Name, MachineID: n.id.registeredMachine(),
 		Address: n.addressFor(s.Address), Version: string(n.member().Version), Mode: mode, ModeImplied: implied,
-		HostRanges: n.hostRanges(), Replace: s.Replace, Time: time.Now(), Follow: s.Follow, Router: n.router,
+		HostRanges: n.hostRanges(), Replace: s.Replace, Former: n.formerID(), Time: time.Now(), Follow: s.Follow, Router: n.router,
 		Certificate: proof.Certificate, Proof: proof.Signature, Callback: callback,
 	})
 	if err != nil {

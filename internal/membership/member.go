@@ -58,6 +58,7 @@ func (n *Self) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, e
 	cfg := n.StoreConfig()
 	m.connect(&cfg)
 	cfg.OnApply, cfg.Verified = m.applied, n.verified
+	cfg.OnNewGeneration = n.saveHoldings
 	var err error
 	if m.Store, err = raftstore.Open(cfg); err != nil {
 		return nil, fmt.Errorf("open store: %w", err)

@@ -3,23 +3,21 @@ package membership
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
-	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/peer"
 	"stellar.io/stellar/ipam"
 )
 
-// After a restore or a recovery each node tells the leader what it holds, once for
-// each era and leader; the leader enters what its state lacks, and keeps what it has
-// refused for the operator to see.
+// After a restore or a recovery each node tells the leader who it is, which makes it a member
+// with its subnet of the first network. It then proposes whatever else the state lacks of its
+// holdings, and tells the leader that it is done. The leader keeps what was refused for the
+// operator to see.
 
 // claimMemory is for how long a refused claim is shown that is not repeated.
 const claimMemory = 30 * time.Second
@@ -30,6 +28,10 @@ type claimNote struct {
 	subnet string
 	err    error // nil: it stands
 	at     time.Time
+	// As in peerapi.Claim.
+	pending bool
+	problem string
+	unknown []string
 }
 
 // claims are those that this node, while it leads, has heard in one era.
@@ -37,8 +39,14 @@ type claims struct {
 	mu   sync.Mutex // guards what follows
 	era  era
 	of   map[ipam.NodeID]claimNote
-	told era // the era in which this node's own claim was accepted,
-	by   ipam.NodeID
+	told toldClaim // this node's own, as last accepted
+}
+
+// toldClaim is a claim that a leader has accepted in an era.
+type toldClaim struct {
+	era    era
+	leader ipam.NodeID
+	claim  peerapi.Claim
 }
 
 func (c *claims) note(at era, id ipam.NodeID, n claimNote) {
@@ -46,6 +54,9 @@ func (c *claims) note(at era, id ipam.NodeID, n claimNote) {
 	defer c.mu.Unlock()
 	if c.of == nil || c.era != at {
 		c.era, c.of = at, map[ipam.NodeID]claimNote{}
+	}
+	if was, ok := c.of[id]; ok && was.err == nil && !was.pending && n.err == nil && n.pending && n.problem == "" {
+		return // an earlier claim that arrived late
 	}
 	n.at = time.Now()
 	c.of[id] = n
@@ -78,7 +89,10 @@ func (n *Member) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.Clai
 	if api.CodeOf(err) == api.CodeNoLeader || api.CodeOf(err) == api.CodeUnknownOutcome {
 		return out, err
 	}
-	n.claims.note(now, c.Node, claimNote{name: c.Name, subnet: subnetText(claim.Subnet), err: err})
+	n.claims.note(now, c.Node, claimNote{
+		name: c.Name, subnet: subnetText(claim.Subnet), err: err,
+		pending: claim.Pending, problem: claim.Problem, unknown: strings.Fields(claim.UnknownMembers),
+	})
 	if err != nil {
 		n.log.Warn("a node's claim is refused", "node", c.Name, "id", c.Node.Short(), "subnet", subnetText(claim.Subnet), "epoch", claim.Epoch, "err", err)
 		return out, err
@@ -110,6 +124,11 @@ func (n *Member) enter(ctx context.Context, c peerapi.Caller, claim peerapi.Clai
 		return api.Errorf(api.CodeConflict, "node %s is not known, and the re-claim has ended", c.Name).
 			WithHint("empty its data directory and join anew")
 	}
+	if !known {
+		if err := n.removePredecessor(ctx, c); err != nil {
+			return err
+		}
+	}
 	role := ipam.RoleNode
 	if c.Role == api.RoleServer {
 		role = ipam.RoleServer
@@ -125,6 +144,19 @@ func (n *Member) enter(ctx context.Context, c peerapi.Caller, claim peerapi.Clai
 	return n.ensure(ctx, ipam.ClaimHeld{Fence: ipam.Fence{Subnet: key, Node: c.Node, Epoch: claim.Epoch}})
 }
 
+// removePredecessor removes the member that has the name in an unknown node's certificate. The
+// state knows all that came before it, so that member was replaced or removed after the backup. One
+// that has claimed in this era is alive, and keeps its name.
+func (n *Member) removePredecessor(ctx context.Context, c peerapi.Caller) error {
+	var former ipam.Node
+	n.Store.View(func(s *ipam.State) { former, _ = s.NodeByName(c.Name) })
+	if _, alive := n.claims.heard(n.era())[former.ID]; alive || former.ID == "" || former.ID == c.Node || n.inRaft(former.ID) {
+		return nil
+	}
+	n.log.Warn("a node has taken the place of a member of the backup, which is removed", "node", c.Name, "id", c.Node.Short(), "former", former.ID.Short())
+	return n.ensure(ctx, ipam.RemoveNode{Node: former.ID, Force: true})
+}
+
 func subnetText(p netip.Prefix) string {
 	if !p.IsValid() {
 		return "no subnet"
@@ -135,7 +167,7 @@ func subnetText(p netip.Prefix) string {
 // ownClaim is what this node holds: what it serves, or last served.
 func (n *Member) ownClaim(empty bool) peerapi.Claim {
 	m := n.member()
-	c := peerapi.Claim{Name: m.Name, MachineID: m.MachineID, Address: m.Address, Version: string(m.Version), Empty: empty}
+	c := peerapi.Claim{Name: m.Name, MachineID: m.MachineID, Address: m.Address, Version: string(m.Version), Empty: empty, Pending: true}
 	c.Mode, _ = n.modeToJoin()
 	if h, ok := n.Remembered(); ok {
 		c.Subnet, c.Epoch = h.Subnet.Prefix, h.Subnet.Epoch
@@ -143,18 +175,60 @@ func (n *Member) ownClaim(empty bool) peerapi.Claim {
 	return c
 }
 
-// report tells the leader what this node holds, once for each era and leader while
-// the re-claim lasts.
+// report brings back what this node holds while the re-claim lasts, and keeps the leader told how
+// far that is.
 func (n *Member) report(ctx context.Context) {
-	now, stats := n.era(), n.Store.Stats()
-	if stats.Leader == "" || !n.Reclaiming() || n.fence.get() != nil {
+	var generation uint64
+	var reclaim bool
+	n.Store.View(func(s *ipam.State) { generation, reclaim = s.Generation() })
+	if !reclaim {
+		n.dropHoldings(generation)
 		return
 	}
-	n.claims.mu.Lock()
-	told := n.claims.told == now && n.claims.by == stats.Leader
-	n.claims.mu.Unlock()
-	if told {
+	if n.Store.Stats().Leader == "" || n.fence.get() != nil {
 		return
+	}
+	commands, unknown := n.lacking()
+	claim := n.ownClaim(false)
+	claim.UnknownMembers = truncate(strings.Join(unknown, " "), peerapi.MaxClaimText)
+	if len(commands) > 0 {
+		member := false
+		n.Store.View(func(s *ipam.State) { _, member = s.Node(n.id.ID) })
+		if !member && !n.tell(ctx, claim) {
+			return
+		}
+		if err := n.bringBack(ctx, commands); err != nil {
+			if refusal, ok := errors.AsType[*reclaimRefusal](err); ok {
+				claim.Problem = truncate(refusal.Error(), peerapi.MaxClaimText)
+			}
+			n.log.Debug("not all is reclaimed yet", "err", err)
+			n.tell(ctx, claim)
+			return
+		}
+	}
+	claim.Pending = false
+	n.holdingsAreBack()
+	n.tell(ctx, claim)
+}
+
+// truncate cuts a text after the last word that fits into size bytes.
+func truncate(text string, size int) string {
+	if len(text) <= size {
+		return text
+	}
+	return text[:max(0, strings.LastIndexByte(text[:size+1], ' '))]
+}
+
+// tell sends a claim to the leader, unless that has accepted the same one in this era. It reports
+// whether the claim stands.
+func (n *Member) tell(ctx context.Context, claim peerapi.Claim) bool {
+	now, stats := n.era(), n.Store.Stats()
+	told := toldClaim{now, stats.Leader, claim}
+	n.claims.mu.Lock()
+	same := n.claims.told == told
+	n.claims.mu.Unlock()
+	if same {
+		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -162,16 +236,16 @@ func (n *Member) report(ctx context.Context) {
 	var err error
 	if stats.State == "leader" {
 		own := peerapi.Caller{Node: n.id.ID, Name: n.id.Name, Role: api.RoleServer}
-		a, err = n.Claim(ctx, own, n.ownClaim(false)) // who leads is a server
+		a, err = n.Claim(ctx, own, claim) // who leads is a server
 	} else if n.Port != nil {
-		a, err = n.client(stats.Leader, stats.LeaderAddress).Claim(ctx, n.ownClaim(false))
+		a, err = n.client(stats.Leader, stats.LeaderAddress).Claim(ctx, claim)
 	}
 	if err != nil || !a.Accepted {
 		n.log.Debug("the claim was not taken yet", "err", err)
-		return
+		return false
 	}
 	n.claims.mu.Lock()
-	n.claims.told, n.claims.by = now, stats.Leader
+	n.claims.told = told
 	n.claims.mu.Unlock()
 	if h, ok := n.Remembered(); ok {
 		h.Generation, h.Life = now.generation, now.life
@@ -179,6 +253,7 @@ func (n *Member) report(ctx context.Context) {
 			n.log.Warn("the new generation is not remembered", "err", err)
 		}
 	}
+	return true
 }
 
 // lived is the latest era that this node was part of.
@@ -191,65 +266,8 @@ func (n *Member) lived() era {
 }
 
 func (n *Member) Reclaiming() (yes bool) {
-	n.Store.View(func(s *ipam.State) {
-		c, _ := s.Cluster()
-		yes = c.Reclaim
-	})
+	n.Store.View(func(s *ipam.State) { _, yes = s.Generation() })
 	return yes
-}
-
-// reclaimCheck is the name of status's check of it.
-const reclaimCheck = "reclaim"
-
-// checkReclaim says how far the re-claim is. The leader knows; another node asks it.
-func (n *Member) checkReclaim(ctx context.Context, add addCheck) {
-	s := n.Store.Stats()
-	if s.State != "leader" {
-		if _, forwarded := server.Forwarded(ctx); forwarded || n.Port == nil || s.Leader == "" || !n.Reclaiming() {
-			return
-		}
-		ctx, cancel := context.WithTimeout(ctx, leaderPatience)
-		defer cancel()
-		r, err := n.RelayTo(ctx, s.Leader, s.LeaderAddress).Status(ctx)
-		if c, ok := r.Check(reclaimCheck); err == nil && ok {
-			add(c.Name, c.State, c.Reason)
-		}
-		return
-	}
-	now := n.era()
-	heard := n.claims.heard(now)
-	var waiting, refused []string
-	members := 0
-	n.Store.View(func(s *ipam.State) {
-		for m := range s.Nodes() {
-			if m.Removed || m.Role == ipam.RoleRouter {
-				continue
-			}
-			members++
-			if c, ok := heard[m.ID]; !ok || c.err != nil {
-				waiting = append(waiting, m.Name)
-			}
-		}
-	})
-	for id, c := range heard {
-		if c.err != nil {
-			refused = append(refused, fmt.Sprintf("%s (%s) claims %s: %v", c.name, id.Short(), c.subnet, c.err))
-		}
-	}
-	slices.Sort(waiting)
-	slices.Sort(refused)
-	switch {
-	case len(refused) > 0:
-		add(reclaimCheck, api.Err, fmt.Sprintf("generation %d: %s (end one of the two: `stellar node rm --force NAME` or empty the claimant's data directory)",
-			now.generation, strings.Join(refused, "; ")))
-	case !n.Reclaiming():
-	case len(waiting) > 0:
-		add(reclaimCheck, api.Warn, fmt.Sprintf("generation %d: %d of %d nodes have claimed what they hold, missing: %s; no subnet is handed out until `stellar cluster end-reclaim`",
-			now.generation, members-len(waiting), members, strings.Join(waiting, ", ")))
-	default:
-		add(reclaimCheck, api.Warn, fmt.Sprintf("generation %d: all %d nodes have claimed what they hold; no subnet is handed out until `stellar cluster end-reclaim`",
-			now.generation, members))
-	}
 }
 
 // errNotTakenBack is why a node that was left behind still is.

@@ -8,41 +8,77 @@ import (
 	"io"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
 
-// RestoreSnapshot implements server.Snapshots. The cluster goes on in a new
+// maxDifferences bounds the objects that one restore lists.
+const maxDifferences = 10_000
+
+var _ server.SnapshotRestorer = Admin{}
+
+// RestoreSnapshot implements server.Snapshots.
+func (a Admin) RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored, error) {
+	out, err := a.RestoreSnapshotWith(ctx, r, api.RestoreOptions{})
+	return out.Restored, err
+}
+
+// RestoreSnapshotWith implements server.SnapshotRestorer. The cluster goes on in a new
 // generation with what a backup cannot undo kept (ipam.State.ForRestore), and hands
 // out no subnet until the operator has ended the re-claim. Only the leader restores,
 // any other node passes the snapshot on to it as it comes.
-func (a Admin) RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored, error) {
+func (a Admin) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
 	n, err := a.Ready()
 	if err != nil {
-		return api.Restored{}, err
+		return api.RestoreReport{}, err
 	}
 	if s := n.Store.Stats(); s.State != "leader" {
 		if s.Leader == "" {
-			return api.Restored{}, n.notLeading("")
+			return api.RestoreReport{}, n.notLeading("")
 		}
 		c, err := n.Relay(ctx, s.Leader, s.LeaderAddress)
 		if err != nil {
-			return api.Restored{}, err
+			return api.RestoreReport{}, err
 		}
-		out, err := c.RestoreSnapshot(ctx, r)
+		out, err := c.RestoreSnapshotWith(ctx, r, o)
 		if out.Backup != "" {
 			out.Backup = n.NameOf(s.Leader) + ":" + out.Backup
 		}
 		return out, err
 	}
-	var generation uint64
-	done, err := n.Store.SnapshotRestore(ctx, r, raftstore.RestoreOptions{Merge: nextLife(&generation)})
+	out := api.RestoreReport{RestoreOptions: o}
+	done, err := n.Store.SnapshotRestore(ctx, r, raftstore.RestoreOptions{Merge: mergeAndReport(&out), DryRun: o.DryRun})
 	if err != nil {
-		return api.Restored{}, n.restoreError(err)
+		return api.RestoreReport{}, n.restoreError(err)
 	}
-	n.log.Warn("the cluster was restored: nodes claim what they hold, and no subnet is handed out until `stellar cluster end-reclaim`",
-		"generation", generation, "index", done.Index, "backup", done.Backup)
-	return api.Restored{Snapshot: describeSnapshot(done.Snapshot), Generation: generation, Index: done.Index, Backup: done.Backup}, nil
+	out.Snapshot, out.Index, out.Backup = describeSnapshot(done.Snapshot), done.Index, done.Backup
+	if !o.DryRun {
+		n.log.Warn("the cluster was restored: nodes claim what they hold, and no subnet is handed out until `stellar cluster end-reclaim`",
+			"generation", out.Generation, "index", done.Index, "backup", done.Backup)
+	}
+	return out, nil
+}
+
+// mergeAndReport merges as out's options say, and fills in the generation and the differences.
+func mergeAndReport(out *api.RestoreReport) raftstore.Merge {
+	return func(restored, live *ipam.State) (*ipam.State, error) {
+		merge := restored.ForRestore
+		if out.Exact {
+			merge = restored.ForExactRestore
+		}
+		next, err := merge(live, newLife())
+		if err != nil {
+			return nil, err
+		}
+		out.Generation, _ = next.Generation()
+		all := ipam.Differences(restored, live, next)
+		out.Omitted = max(0, len(all)-maxDifferences)
+		for _, d := range all[:len(all)-out.Omitted] {
+			out.Differences = append(out.Differences, api.RestoreDifference(d))
+		}
+		return next, nil
+	}
 }
 
 // newLife draws what tells a generation from another of its number; never 0.

@@ -33,6 +33,7 @@ type joining struct {
 	result  ipam.Result
 	done    bool      // the result is what the node has already
 	gone    ipam.Node // whose place it takes; zero: nobody's
+	cutOff  []string  // the clients that ended with gone
 }
 
 // judgeJoin says what a join would do, or why it is refused. It changes nothing and does not

@@ -83,6 +83,7 @@ type Self struct {
 	id   Identity
 
 	fence       fence
+	holdings    holdings
 	contact     *contact
 	certs       atomic.Pointer[pki.Store] // nil before the node belongs to a cluster
 	initMu      sync.Mutex                // one makes the cluster

@@ -92,15 +92,10 @@ func (m *Manager) keepClaiming(ctx context.Context) {
 	}
 }
 
-// claim asks for the subnet that the node last had in a network, and then for any.
+// claim asks for a subnet of a network. None is handed out during a reclaim.
 func (m *Manager) claim(ctx context.Context, n Network) {
 	ctx, cancel := context.WithTimeout(ctx, claimWait)
 	defer cancel()
-	for _, o := range m.all() {
-		if o.network.ID == n.ID && m.cfg.Cluster.Propose(ctx, ipam.ClaimHeld{Fence: o.network.Subnet.Fence()}) == nil {
-			return
-		}
-	}
 	available := false
 	m.cfg.Cluster.View(func(s *ipam.State) { available = s.SubnetAvailable(n.Name) })
 	if !available { // each refusal would be an entry in the log

@@ -17,6 +17,9 @@ import (
 // maxListed is the most failed networks that one message names.
 const maxListed = 5
 
+// checkReclaimed is the check of `stellar status` that names reclaimed networks.
+const checkReclaimed = "network-reclaimed"
+
 func networkFailure(name string, err error) error {
 	return fmt.Errorf("network %s has failed on this node: %w", name, err)
 }
@@ -67,6 +70,17 @@ func (m *Manager) Checks() (checks []api.Check) {
 	}
 	if len(reserved) > 0 {
 		checks = append(checks, api.Check{Name: cause.NetworkName, State: api.Warn, Reason: strings.Join(reserved, "; ")})
+	}
+	var reclaimed []string
+	for _, n := range m.plan.Load().Networks {
+		if n.Reclaimed {
+			reclaimed = append(reclaimed, n.Name)
+		}
+	}
+	if len(reclaimed) > 0 {
+		checks = append(checks, api.Check{Name: checkReclaimed, State: api.Warn, Reason: fmt.Sprintf(
+			"networks that the backup lacked came back from a node, without grants and closed to connections from outside the cluster: %s; restore a newer snapshot, or set each one's access: %s",
+			strings.Join(reclaimed, ", "), setCommand(reclaimed[0], ipam.AllowPrivate))})
 	}
 	return checks
 }

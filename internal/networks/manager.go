@@ -174,8 +174,9 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 // latest is the plan by the newest that this node has heard: a state that has not caught up may
 // be older than what was in force when the node ended.
 func (m *Manager) latest() (p Plan) {
-	m.cfg.Cluster.View(func(s *ipam.State) { p = PlanOf(s, m.cfg.Node) })
-	if was := *m.plan.Load(); !m.cfg.Cluster.CaughtUp() && !p.newer(was) {
+	was := *m.plan.Load()
+	m.cfg.Cluster.View(func(s *ipam.State) { p = PlanOf(s, m.cfg.Node).keepHeld(s, was, m.cfg.Node) })
+	if !m.cfg.Cluster.CaughtUp() && !p.newer(was) {
 		return was
 	}
 	return p
@@ -226,7 +227,7 @@ func (m *Manager) part(p Plan) {
 		is, there := byID[o.network.ID]
 		was := o.network.Subnet
 		switch {
-		case there && is.SubnetKey == was.SubnetKey && is.Epoch == was.Epoch:
+		case there && is.SubnetKey == was.SubnetKey && is.Epoch == was.Epoch && !o.retired:
 		case there && is.SubnetKey == was.SubnetKey: // handed out to this node anew
 			m.close(o)
 		case !o.retired || o.gone == there:

@@ -25,6 +25,9 @@ type Network struct {
 	Access    ipam.Access    `json:"access"`
 	Subnet    ipam.Subnet    `json:"subnet"`              // zero: the node has none
 	AllowFrom ipam.AllowFrom `json:"allowFrom,omitempty"` // empty: any
+	Created   ipam.Revision  `json:"created,omitzero"`
+	Reclaimed bool           `json:"reclaimed,omitempty"` // see ipam.State.Reclaimed
+	Unclaimed bool           `json:"unclaimed,omitempty"` // Subnet is the node's, and a recovered state lacks it
 }
 
 // PlanOf reads the plan for a node out of the state. It is a pure function.
@@ -34,7 +37,9 @@ func PlanOf(s *ipam.State, node ipam.NodeID) Plan {
 	for _, n := range c.Networks {
 		sub, _ := s.SubnetIn(n.Name, node)
 		n.NextSubnet = 0 // moves, and means nothing here
-		p.Networks = append(p.Networks, Network{n, s.Access(n.Name), sub, s.AllowFrom(n.Name)})
+		p.Networks = append(p.Networks, Network{
+			Network: n, Access: s.Access(n.Name), Subnet: sub, AllowFrom: s.AllowFrom(n.Name), Created: s.Created(n), Reclaimed: s.Reclaimed(n.Name),
+		})
 	}
 	return p
 }

@@ -255,6 +255,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		g.Go(func() error { return p.ConfirmSubnet(ctx) })
 	}
 	g.Go(func() error { return n.awaitMode(ctx, p) })
+	p.ReclaimAlso(p.networks.Unclaimed)
 	g.Go(func() error { return p.Watch(ctx) })
 	p.networks.OnChange(p.agent.NetworksChanged)
 	g.Go(func() error { return p.networks.Run(ctx) })

@@ -48,6 +48,7 @@ func (p *parts) applied(deltas []ipam.Delta) {
 	if len(deltas) == 0 { // another state has taken its place
 		p.ways.Changed()
 		m.Changed()
+		p.clients.Changed()
 		p.networks.Audit()
 		p.networks.Changed()
 		return

@@ -95,11 +95,24 @@ func ToSnapshot(m *stellarv1.Snapshot) api.SnapshotInfo {
 }
 
 // FromRestored makes the message of a restored snapshot.
-func FromRestored(r api.Restored) *stellarv1.RaftSnapshotRestoreResponse {
-	return &stellarv1.RaftSnapshotRestoreResponse{Snapshot: FromSnapshot(r.Snapshot), Generation: r.Generation, Index: r.Index, Backup: text(r.Backup)}
+func FromRestored(r api.RestoreReport) *stellarv1.RaftSnapshotRestoreResponse {
+	return &stellarv1.RaftSnapshotRestoreResponse{
+		Snapshot: FromSnapshot(r.Snapshot), Generation: r.Generation, Index: r.Index, Backup: text(r.Backup), Omitted: int32(r.Omitted),
+		Options: &stellarv1.RestoreOptions{DryRun: r.DryRun, Exact: r.Exact},
+		Differences: Each(r.Differences, func(d api.RestoreDifference) *stellarv1.RestoreDifference {
+			return &stellarv1.RestoreDifference{Kind: d.Kind, Name: text(d.Name), Snapshot: text(d.Snapshot), Before: text(d.Before), After: text(d.After)}
+		}),
+	}
 }
 
 // ToRestored reads a restored snapshot.
-func ToRestored(m *stellarv1.RaftSnapshotRestoreResponse) api.Restored {
-	return api.Restored{Snapshot: ToSnapshot(m.GetSnapshot()), Generation: m.GetGeneration(), Index: m.GetIndex(), Backup: m.GetBackup()}
+func ToRestored(m *stellarv1.RaftSnapshotRestoreResponse) api.RestoreReport {
+	return api.RestoreReport{
+		Restored:       api.Restored{Snapshot: ToSnapshot(m.GetSnapshot()), Generation: m.GetGeneration(), Index: m.GetIndex(), Backup: m.GetBackup()},
+		Omitted:        int(m.GetOmitted()),
+		RestoreOptions: api.RestoreOptions{DryRun: m.GetOptions().GetDryRun(), Exact: m.GetOptions().GetExact()},
+		Differences: Each(m.GetDifferences(), func(d *stellarv1.RestoreDifference) api.RestoreDifference {
+			return api.RestoreDifference{Kind: d.GetKind(), Name: d.GetName(), Snapshot: d.GetSnapshot(), Before: d.GetBefore(), After: d.GetAfter()}
+		}),
+	}
 }

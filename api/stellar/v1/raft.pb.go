@@ -1322,6 +1322,7 @@ type RaftSnapshotRestoreRequest struct {
 	//
 	//	*RaftSnapshotRestoreRequest_Chunk
 	//	*RaftSnapshotRestoreRequest_End
+	//	*RaftSnapshotRestoreRequest_Options
 	Part          isRaftSnapshotRestoreRequest_Part `protobuf_oneof:"part"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1382,6 +1383,15 @@ func (x *RaftSnapshotRestoreRequest) GetEnd() int64 {
 	return 0
 }
 
+func (x *RaftSnapshotRestoreRequest) GetOptions() *RestoreOptions {
+	if x != nil {
+		if x, ok := x.Part.(*RaftSnapshotRestoreRequest_Options); ok {
+			return x.Options
+		}
+	}
+	return nil
+}
+
 type isRaftSnapshotRestoreRequest_Part interface {
 	isRaftSnapshotRestoreRequest_Part()
 }
@@ -1395,9 +1405,148 @@ type RaftSnapshotRestoreRequest_End struct {
 	End int64 `protobuf:"varint,2,opt,name=end,proto3,oneof"`
 }
 
+type RaftSnapshotRestoreRequest_Options struct {
+	// The first message, if any. An agent that does not know it refuses the request.
+	Options *RestoreOptions `protobuf:"bytes,3,opt,name=options,proto3,oneof"`
+}
+
 func (*RaftSnapshotRestoreRequest_Chunk) isRaftSnapshotRestoreRequest_Part() {}
 
 func (*RaftSnapshotRestoreRequest_End) isRaftSnapshotRestoreRequest_Part() {}
+
+func (*RaftSnapshotRestoreRequest_Options) isRaftSnapshotRestoreRequest_Part() {}
+
+type RestoreOptions struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only say what would change.
+	DryRun bool `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Take the snapshot's grants, records, settings and network attributes, however old.
+	Exact         bool `protobuf:"varint,2,opt,name=exact,proto3" json:"exact,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreOptions) Reset() {
+	*x = RestoreOptions{}
+	mi := &file_stellar_v1_raft_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreOptions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreOptions) ProtoMessage() {}
+
+func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_raft_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreOptions.ProtoReflect.Descriptor instead.
+func (*RestoreOptions) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *RestoreOptions) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *RestoreOptions) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
+}
+
+// RestoreDifference is an object that is not the same in the snapshot, before the restore and
+// after it. An empty value: it does not exist.
+type RestoreDifference struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          string                 `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Snapshot      string                 `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Before        string                 `protobuf:"bytes,4,opt,name=before,proto3" json:"before,omitempty"`
+	After         string                 `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreDifference) Reset() {
+	*x = RestoreDifference{}
+	mi := &file_stellar_v1_raft_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreDifference) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreDifference) ProtoMessage() {}
+
+func (x *RestoreDifference) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_raft_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreDifference.ProtoReflect.Descriptor instead.
+func (*RestoreDifference) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *RestoreDifference) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *RestoreDifference) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RestoreDifference) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
+}
+
+func (x *RestoreDifference) GetBefore() string {
+	if x != nil {
+		return x.Before
+	}
+	return ""
+}
+
+func (x *RestoreDifference) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
 
 type RaftSnapshotRestoreResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -1407,14 +1556,18 @@ type RaftSnapshotRestoreResponse struct {
 	// Of the state after the restore.
 	Index uint64 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	// File on the leader with the state before it.
-	Backup        string `protobuf:"bytes,4,opt,name=backup,proto3" json:"backup,omitempty"`
+	Backup      string               `protobuf:"bytes,4,opt,name=backup,proto3" json:"backup,omitempty"`
+	Differences []*RestoreDifference `protobuf:"bytes,5,rep,name=differences,proto3" json:"differences,omitempty"`
+	// How many more there are.
+	Omitted       int32           `protobuf:"varint,6,opt,name=omitted,proto3" json:"omitted,omitempty"`
+	Options       *RestoreOptions `protobuf:"bytes,7,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RaftSnapshotRestoreResponse) Reset() {
 	*x = RaftSnapshotRestoreResponse{}
-	mi := &file_stellar_v1_raft_proto_msgTypes[22]
+	mi := &file_stellar_v1_raft_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1426,7 +1579,7 @@ func (x *RaftSnapshotRestoreResponse) String() string {
 func (*RaftSnapshotRestoreResponse) ProtoMessage() {}
 
 func (x *RaftSnapshotRestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_raft_proto_msgTypes[22]
+	mi := &file_stellar_v1_raft_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1439,7 +1592,7 @@ func (x *RaftSnapshotRestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaftSnapshotRestoreResponse.ProtoReflect.Descriptor instead.
 func (*RaftSnapshotRestoreResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{22}
+	return file_stellar_v1_raft_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RaftSnapshotRestoreResponse) GetSnapshot() *Snapshot {
@@ -1468,6 +1621,27 @@ func (x *RaftSnapshotRestoreResponse) GetBackup() string {
 		return x.Backup
 	}
 	return ""
+}
+
+func (x *RaftSnapshotRestoreResponse) GetDifferences() []*RestoreDifference {
+	if x != nil {
+		return x.Differences
+	}
+	return nil
+}
+
+func (x *RaftSnapshotRestoreResponse) GetOmitted() int32 {
+	if x != nil {
+		return x.Omitted
+	}
+	return 0
+}
+
+func (x *RaftSnapshotRestoreResponse) GetOptions() *RestoreOptions {
+	if x != nil {
+		return x.Options
+	}
+	return nil
 }
 
 var File_stellar_v1_raft_proto protoreflect.FileDescriptor
@@ -1564,18 +1738,31 @@ const file_stellar_v1_raft_proto_rawDesc = "" +
 	"\x18RaftSnapshotSaveResponse\x12\x16\n" +
 	"\x05chunk\x18\x01 \x01(\fH\x00R\x05chunk\x12+\n" +
 	"\x03end\x18\x02 \x01(\v2\x17.stellar.v1.SnapshotEndH\x00R\x03endB\x06\n" +
-	"\x04part\"P\n" +
+	"\x04part\"\x88\x01\n" +
 	"\x1aRaftSnapshotRestoreRequest\x12\x16\n" +
 	"\x05chunk\x18\x01 \x01(\fH\x00R\x05chunk\x12\x12\n" +
-	"\x03end\x18\x02 \x01(\x03H\x00R\x03endB\x06\n" +
-	"\x04part\"\x9d\x01\n" +
+	"\x03end\x18\x02 \x01(\x03H\x00R\x03end\x126\n" +
+	"\aoptions\x18\x03 \x01(\v2\x1a.stellar.v1.RestoreOptionsH\x00R\aoptionsB\x06\n" +
+	"\x04part\"?\n" +
+	"\x0eRestoreOptions\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12\x14\n" +
+	"\x05exact\x18\x02 \x01(\bR\x05exact\"\x85\x01\n" +
+	"\x11RestoreDifference\x12\x12\n" +
+	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
+	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
+	"\x06before\x18\x04 \x01(\tR\x06before\x12\x14\n" +
+	"\x05after\x18\x05 \x01(\tR\x05after\"\xae\x02\n" +
 	"\x1bRaftSnapshotRestoreResponse\x120\n" +
 	"\bsnapshot\x18\x01 \x01(\v2\x14.stellar.v1.SnapshotR\bsnapshot\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06backup\x18\x04 \x01(\tR\x06backup2\xd7\x05\n" +
+	"\x06backup\x18\x04 \x01(\tR\x06backup\x12?\n" +
+	"\vdifferences\x18\x05 \x03(\v2\x1d.stellar.v1.RestoreDifferenceR\vdifferences\x12\x18\n" +
+	"\aomitted\x18\x06 \x01(\x05R\aomitted\x124\n" +
+	"\aoptions\x18\a \x01(\v2\x1a.stellar.v1.RestoreOptionsR\aoptions2\xd7\x05\n" +
 	"\x04Raft\x12D\n" +
 	"\x05Peers\x12\x1c.stellar.v1.RaftPeersRequest\x1a\x1d.stellar.v1.RaftPeersResponse\x12D\n" +
 	"\x05Stats\x12\x1c.stellar.v1.RaftStatsRequest\x1a\x1d.stellar.v1.RaftStatsResponse\x12_\n" +
@@ -1599,7 +1786,7 @@ func file_stellar_v1_raft_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_raft_proto_rawDescData
 }
 
-var file_stellar_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_stellar_v1_raft_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_stellar_v1_raft_proto_goTypes = []any{
 	(*RaftPeersRequest)(nil),            // 0: stellar.v1.RaftPeersRequest
 	(*RaftPeersResponse)(nil),           // 1: stellar.v1.RaftPeersResponse
@@ -1623,44 +1810,49 @@ var file_stellar_v1_raft_proto_goTypes = []any{
 	(*RaftSnapshotSaveRequest)(nil),     // 19: stellar.v1.RaftSnapshotSaveRequest
 	(*RaftSnapshotSaveResponse)(nil),    // 20: stellar.v1.RaftSnapshotSaveResponse
 	(*RaftSnapshotRestoreRequest)(nil),  // 21: stellar.v1.RaftSnapshotRestoreRequest
-	(*RaftSnapshotRestoreResponse)(nil), // 22: stellar.v1.RaftSnapshotRestoreResponse
-	(*durationpb.Duration)(nil),         // 23: google.protobuf.Duration
+	(*RestoreOptions)(nil),              // 22: stellar.v1.RestoreOptions
+	(*RestoreDifference)(nil),           // 23: stellar.v1.RestoreDifference
+	(*RaftSnapshotRestoreResponse)(nil), // 24: stellar.v1.RaftSnapshotRestoreResponse
+	(*durationpb.Duration)(nil),         // 25: google.protobuf.Duration
 }
 var file_stellar_v1_raft_proto_depIdxs = []int32{
 	2,  // 0: stellar.v1.RaftPeersResponse.peers:type_name -> stellar.v1.RaftPeer
-	23, // 1: stellar.v1.RaftStatsResponse.last_contact:type_name -> google.protobuf.Duration
+	25, // 1: stellar.v1.RaftStatsResponse.last_contact:type_name -> google.protobuf.Duration
 	5,  // 2: stellar.v1.RaftStatsResponse.followers:type_name -> stellar.v1.RaftFollowers
 	6,  // 3: stellar.v1.RaftStatsResponse.following:type_name -> stellar.v1.RaftFollowing
-	23, // 4: stellar.v1.RaftFollowing.last_beat:type_name -> google.protobuf.Duration
+	25, // 4: stellar.v1.RaftFollowing.last_beat:type_name -> google.protobuf.Duration
 	2,  // 5: stellar.v1.RaftPromoteResponse.peer:type_name -> stellar.v1.RaftPeer
 	2,  // 6: stellar.v1.RaftDemoteResponse.peer:type_name -> stellar.v1.RaftPeer
 	2,  // 7: stellar.v1.RaftRemoveResponse.peer:type_name -> stellar.v1.RaftPeer
 	17, // 8: stellar.v1.SnapshotEnd.snapshot:type_name -> stellar.v1.Snapshot
 	18, // 9: stellar.v1.RaftSnapshotSaveResponse.end:type_name -> stellar.v1.SnapshotEnd
-	17, // 10: stellar.v1.RaftSnapshotRestoreResponse.snapshot:type_name -> stellar.v1.Snapshot
-	0,  // 11: stellar.v1.Raft.Peers:input_type -> stellar.v1.RaftPeersRequest
-	3,  // 12: stellar.v1.Raft.Stats:input_type -> stellar.v1.RaftStatsRequest
-	7,  // 13: stellar.v1.Raft.TransferLeader:input_type -> stellar.v1.RaftTransferLeaderRequest
-	9,  // 14: stellar.v1.Raft.Promote:input_type -> stellar.v1.RaftPromoteRequest
-	11, // 15: stellar.v1.Raft.Demote:input_type -> stellar.v1.RaftDemoteRequest
-	13, // 16: stellar.v1.Raft.Remove:input_type -> stellar.v1.RaftRemoveRequest
-	15, // 17: stellar.v1.Raft.Hash:input_type -> stellar.v1.RaftHashRequest
-	19, // 18: stellar.v1.Raft.SnapshotSave:input_type -> stellar.v1.RaftSnapshotSaveRequest
-	21, // 19: stellar.v1.Raft.SnapshotRestore:input_type -> stellar.v1.RaftSnapshotRestoreRequest
-	1,  // 20: stellar.v1.Raft.Peers:output_type -> stellar.v1.RaftPeersResponse
-	4,  // 21: stellar.v1.Raft.Stats:output_type -> stellar.v1.RaftStatsResponse
-	8,  // 22: stellar.v1.Raft.TransferLeader:output_type -> stellar.v1.RaftTransferLeaderResponse
-	10, // 23: stellar.v1.Raft.Promote:output_type -> stellar.v1.RaftPromoteResponse
-	12, // 24: stellar.v1.Raft.Demote:output_type -> stellar.v1.RaftDemoteResponse
-	14, // 25: stellar.v1.Raft.Remove:output_type -> stellar.v1.RaftRemoveResponse
-	16, // 26: stellar.v1.Raft.Hash:output_type -> stellar.v1.RaftHashResponse
-	20, // 27: stellar.v1.Raft.SnapshotSave:output_type -> stellar.v1.RaftSnapshotSaveResponse
-	22, // 28: stellar.v1.Raft.SnapshotRestore:output_type -> stellar.v1.RaftSnapshotRestoreResponse
-	20, // [20:29] is the sub-list for method output_type
-	11, // [11:20] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	22, // 10: stellar.v1.RaftSnapshotRestoreRequest.options:type_name -> stellar.v1.RestoreOptions
+	17, // 11: stellar.v1.RaftSnapshotRestoreResponse.snapshot:type_name -> stellar.v1.Snapshot
+	23, // 12: stellar.v1.RaftSnapshotRestoreResponse.differences:type_name -> stellar.v1.RestoreDifference
+	22, // 13: stellar.v1.RaftSnapshotRestoreResponse.options:type_name -> stellar.v1.RestoreOptions
+	0,  // 14: stellar.v1.Raft.Peers:input_type -> stellar.v1.RaftPeersRequest
+	3,  // 15: stellar.v1.Raft.Stats:input_type -> stellar.v1.RaftStatsRequest
+	7,  // 16: stellar.v1.Raft.TransferLeader:input_type -> stellar.v1.RaftTransferLeaderRequest
+	9,  // 17: stellar.v1.Raft.Promote:input_type -> stellar.v1.RaftPromoteRequest
+	11, // 18: stellar.v1.Raft.Demote:input_type -> stellar.v1.RaftDemoteRequest
+	13, // 19: stellar.v1.Raft.Remove:input_type -> stellar.v1.RaftRemoveRequest
+	15, // 20: stellar.v1.Raft.Hash:input_type -> stellar.v1.RaftHashRequest
+	19, // 21: stellar.v1.Raft.SnapshotSave:input_type -> stellar.v1.RaftSnapshotSaveRequest
+	21, // 22: stellar.v1.Raft.SnapshotRestore:input_type -> stellar.v1.RaftSnapshotRestoreRequest
+	1,  // 23: stellar.v1.Raft.Peers:output_type -> stellar.v1.RaftPeersResponse
+	4,  // 24: stellar.v1.Raft.Stats:output_type -> stellar.v1.RaftStatsResponse
+	8,  // 25: stellar.v1.Raft.TransferLeader:output_type -> stellar.v1.RaftTransferLeaderResponse
+	10, // 26: stellar.v1.Raft.Promote:output_type -> stellar.v1.RaftPromoteResponse
+	12, // 27: stellar.v1.Raft.Demote:output_type -> stellar.v1.RaftDemoteResponse
+	14, // 28: stellar.v1.Raft.Remove:output_type -> stellar.v1.RaftRemoveResponse
+	16, // 29: stellar.v1.Raft.Hash:output_type -> stellar.v1.RaftHashResponse
+	20, // 30: stellar.v1.Raft.SnapshotSave:output_type -> stellar.v1.RaftSnapshotSaveResponse
+	24, // 31: stellar.v1.Raft.SnapshotRestore:output_type -> stellar.v1.RaftSnapshotRestoreResponse
+	23, // [23:32] is the sub-list for method output_type
+	14, // [14:23] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_raft_proto_init() }
@@ -1675,6 +1867,7 @@ func file_stellar_v1_raft_proto_init() {
 	file_stellar_v1_raft_proto_msgTypes[21].OneofWrappers = []any{
 		(*RaftSnapshotRestoreRequest_Chunk)(nil),
 		(*RaftSnapshotRestoreRequest_End)(nil),
+		(*RaftSnapshotRestoreRequest_Options)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1682,7 +1875,7 @@ func file_stellar_v1_raft_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_raft_proto_rawDesc), len(file_stellar_v1_raft_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

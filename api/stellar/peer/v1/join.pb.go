@@ -45,7 +45,9 @@ type JoinRequest struct {
 	// Address that the caller called from, when a member passes the request on.
 	From string `protobuf:"bytes,10,opt,name=from,proto3" json:"from,omitempty"`
 	// 16 bytes that the caller says to whoever connects to its port until it has an answer.
-	Callback      []byte `protobuf:"bytes,11,opt,name=callback,proto3" json:"callback,omitempty"`
+	Callback []byte `protobuf:"bytes,11,opt,name=callback,proto3" json:"callback,omitempty"`
+	// Id that the caller had before its store was damaged; empty: none.
+	Former        string `protobuf:"bytes,20,opt,name=former,proto3" json:"former,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -155,6 +157,13 @@ func (x *JoinRequest) GetCallback() []byte {
 		return x.Callback
 	}
 	return nil
+}
+
+func (x *JoinRequest) GetFormer() string {
+	if x != nil {
+		return x.Former
+	}
+	return ""
 }
 
 type NodeFacts struct {
@@ -358,7 +367,9 @@ type JoinResponse struct {
 	// host:port at which the caller was reached; empty: the answering node did not try.
 	Reached string `protobuf:"bytes,15,opt,name=reached,proto3" json:"reached,omitempty"`
 	// Nobody reaches the caller: it calls the others.
-	Hidden        bool `protobuf:"varint,16,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	Hidden bool `protobuf:"varint,16,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	// Names of the clients that ended with the replaced member.
+	CutOff        []string `protobuf:"bytes,20,rep,name=cut_off,json=cutOff,proto3" json:"cut_off,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -505,6 +516,13 @@ func (x *JoinResponse) GetHidden() bool {
 	return false
 }
 
+func (x *JoinResponse) GetCutOff() []string {
+	if x != nil {
+		return x.CutOff
+	}
+	return nil
+}
+
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -577,7 +595,7 @@ var File_stellar_peer_v1_join_proto protoreflect.FileDescriptor
 
 const file_stellar_peer_v1_join_proto_rawDesc = "" +
 	"\n" +
-	"\x1astellar/peer/v1/join.proto\x12\x0fstellar.peer.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcc\x02\n" +
+	"\x1astellar/peer/v1/join.proto\x12\x0fstellar.peer.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe4\x02\n" +
 	"\vJoinRequest\x12\x19\n" +
 	"\btoken_id\x18\x01 \x01(\tR\atokenId\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x10\n" +
@@ -590,7 +608,8 @@ const file_stellar_peer_v1_join_proto_rawDesc = "" +
 	"\x05proof\x18\t \x01(\fR\x05proof\x12\x12\n" +
 	"\x04from\x18\n" +
 	" \x01(\tR\x04from\x12\x1a\n" +
-	"\bcallback\x18\v \x01(\fR\bcallback\"\x89\x02\n" +
+	"\bcallback\x18\v \x01(\fR\bcallback\x12\x16\n" +
+	"\x06former\x18\x14 \x01(\tR\x06former\"\x89\x02\n" +
 	"\tNodeFacts\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
@@ -606,7 +625,7 @@ const file_stellar_peer_v1_join_proto_rawDesc = "" +
 	"\x05InUse\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x10\n" +
 	"\x03how\x18\x02 \x01(\tR\x03how\x12\x12\n" +
-	"\x04keep\x18\x03 \x01(\tR\x04keep\"\xda\x03\n" +
+	"\x04keep\x18\x03 \x01(\tR\x04keep\"\xf3\x03\n" +
 	"\fJoinResponse\x12\x14\n" +
 	"\x05chain\x18\x01 \x03(\fR\x05chain\x12\x0e\n" +
 	"\x02ca\x18\x02 \x01(\fR\x02ca\x12\x18\n" +
@@ -626,7 +645,8 @@ const file_stellar_peer_v1_join_proto_rawDesc = "" +
 	"\x05index\x18\r \x01(\x04R\x05index\x12\x1a\n" +
 	"\breserved\x18\x0e \x03(\tR\breserved\x12\x18\n" +
 	"\areached\x18\x0f \x01(\tR\areached\x12\x16\n" +
-	"\x06hidden\x18\x10 \x01(\bR\x06hidden\"Z\n" +
+	"\x06hidden\x18\x10 \x01(\bR\x06hidden\x12\x17\n" +
+	"\acut_off\x18\x14 \x03(\tR\x06cutOff\"Z\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +

@@ -704,9 +704,15 @@ type ClaimRequest struct {
 	EpochGeneration uint64 `protobuf:"varint,7,opt,name=epoch_generation,json=epochGeneration,proto3" json:"epoch_generation,omitempty"`
 	EpochCounter    uint64 `protobuf:"varint,8,opt,name=epoch_counter,json=epochCounter,proto3" json:"epoch_counter,omitempty"`
 	// The caller's store is empty and waits to be added to Raft.
-	Empty         bool `protobuf:"varint,9,opt,name=empty,proto3" json:"empty,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Empty bool `protobuf:"varint,9,opt,name=empty,proto3" json:"empty,omitempty"`
+	// The caller has yet to bring back networks or revocations that the state lacks.
+	Pending bool `protobuf:"varint,10,opt,name=pending,proto3" json:"pending,omitempty"`
+	// Why it cannot; empty: nothing has failed.
+	Problem string `protobuf:"bytes,11,opt,name=problem,proto3" json:"problem,omitempty"`
+	// Names of members that the caller knew and the state lacks, a space between two.
+	UnknownMembers string `protobuf:"bytes,12,opt,name=unknown_members,json=unknownMembers,proto3" json:"unknown_members,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ClaimRequest) Reset() {
@@ -800,6 +806,27 @@ func (x *ClaimRequest) GetEmpty() bool {
 		return x.Empty
 	}
 	return false
+}
+
+func (x *ClaimRequest) GetPending() bool {
+	if x != nil {
+		return x.Pending
+	}
+	return false
+}
+
+func (x *ClaimRequest) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *ClaimRequest) GetUnknownMembers() string {
+	if x != nil {
+		return x.UnknownMembers
+	}
+	return ""
 }
 
 type ClaimResponse struct {
@@ -1600,7 +1627,7 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\repoch_counter\x18\x05 \x01(\x04R\fepochCounter\x12\x1a\n" +
 	"\bdraining\x18\x06 \x01(\bR\bdraining\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12\x12\n" +
-	"\x04life\x18\b \x01(\rR\x04life\"\x87\x02\n" +
+	"\x04life\x18\b \x01(\rR\x04life\"\xe4\x02\n" +
 	"\fClaimRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -1611,7 +1638,11 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\x06subnet\x18\x06 \x01(\tR\x06subnet\x12)\n" +
 	"\x10epoch_generation\x18\a \x01(\x04R\x0fepochGeneration\x12#\n" +
 	"\repoch_counter\x18\b \x01(\x04R\fepochCounter\x12\x14\n" +
-	"\x05empty\x18\t \x01(\bR\x05empty\"\x9e\x01\n" +
+	"\x05empty\x18\t \x01(\bR\x05empty\x12\x18\n" +
+	"\apending\x18\n" +
+	" \x01(\bR\apending\x12\x18\n" +
+	"\aproblem\x18\v \x01(\tR\aproblem\x12'\n" +
+	"\x0funknown_members\x18\f \x01(\tR\x0eunknownMembers\"\x9e\x01\n" +
 	"\rClaimResponse\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+)
+
+type endReclaim struct{ app *app }
+
+func (a *app) clusterEndReclaimCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "end-reclaim", Short: "Let subnets be handed out again after a restore or a recovery",
+		Long: "After a restore or a recovery the nodes reclaim their subnets and networks and report\n" +
+			"what was revoked; no subnet is handed out meanwhile. End that when `stellar status` says\n" +
+			"that every node that is alive has claimed: a node that comes later may lose both.\n" +
+			"The command first lists the clients and grants in force. Remove those that you had\n" +
+			"revoked after the backup.",
+		Args: cobra.NoArgs,
+	}
+	return a.attach(cmd, &endReclaim{a}, waitTimeout)
+}
+
+func (c *endReclaim) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
+	cl, err := c.app.dial()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	access, err := c.app.reportAccess(ctx, cl, stderr)
+	if err != nil {
+		return err
+	}
+	if err := c.app.confirm("end the re-claim: subnets that no node has claimed stay quarantined, others are handed out"); err != nil {
+		return err
+	}
+	g, err := cl.EndReclaim(ctx)
+	if err != nil {
+		return err
+	}
+	body := struct {
+		Generation uint64 `json:"generation"`
+		accessInForce
+	}{g, access}
+	return printObject(c.app, stdout, "Generation", body, strconv.FormatUint(g, 10), []field{{"Generation", strconv.FormatUint(g, 10)}})
+}
+
+// accessInForce is who is let in, and what is let through between networks.
+type accessInForce struct {
+	Clients []api.Client       `json:"clients"`
+	Grants  []api.NetworkGrant `json:"grants"`
+}
+
+// reportAccess lists the clients and grants in force on stderr, unless the output is JSON. An old
+// backup may have brought back some that were revoked.
+func (a *app) reportAccess(ctx context.Context, cl *client.Client, stderr io.Writer) (accessInForce, error) {
+	clients, err := cl.Clients(ctx)
+	if err != nil {
+		return accessInForce{}, err
+	}
+	_, grants, err := cl.Networks(ctx)
+	if err != nil {
+		return accessInForce{}, err
+	}
+	access := accessInForce{append([]api.Client{}, clients...), append([]api.NetworkGrant{}, grants...)}
+	if a.output == formatJSON {
+		return access, nil
+	}
+	if len(clients) > 0 {
+		fmt.Fprintln(stderr, "Clients in force (remove one with `stellar client rm NAME`):")
+	}
+	for _, c := range clients {
+		fmt.Fprintf(stderr, "  %s  %s  via %s\n", printable(c.Name), c.Address, printable(c.Via))
+	}
+	if len(grants) > 0 {
+		fmt.Fprintln(stderr, "Grants in force (end one with `stellar network deny FROM TO`):")
+	}
+	for _, g := range grants {
+		fmt.Fprintf(stderr, "  %s -> %s  %s\n", printable(g.From), printable(g.To), printable(cmp.Or(g.Port, "all ports")))
+	}
+	if len(clients)+len(grants) == 0 {
+		fmt.Fprintln(stderr, "No clients and no grants are in force.")
+	}
+	return access, nil
+}
+
+// warnOfClients names the clients that call a node, before a command cuts them off. A failure to
+// list them is no reason to keep a node.
+func warnOfClients(ctx context.Context, cl *client.Client, stderr io.Writer, node, fate string) {
+	all, err := cl.Clients(ctx)
+	if err != nil {
+		fmt.Fprintf(stderr, "warning: the clients that call %s cannot be listed: %s\n", printable(node), printable(err.Error()))
+		return
+	}
+	var names []string
+	for _, c := range all {
+		if c.Via == node {
+			names = append(names, c.Name)
+		}
+	}
+	if len(names) > 0 {
+		fmt.Fprintf(stderr, "warning: these clients call %s and %s: %s\n", printable(node), fate, printable(strings.Join(names, ", ")))
+	}
+}

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"stellar.io/stellar/api"
+)
+
+type snapshotRestore struct {
+	app *app
+	api.RestoreOptions
+}
+
+func (a *app) snapshotRestoreCommand() *cobra.Command {
+	c := &snapshotRestore{app: a}
+	cmd := &cobra.Command{
+		Use: "restore FILE", Short: "Make a snapshot the state of the cluster", Args: cobra.ExactArgs(1),
+		Long: "Only a snapshot of this cluster is taken. Of each grant, record, setting and attribute\n" +
+			"of a network the version that was changed last is kept; deleted networks, records and\n" +
+			"settings come back. --exact takes the snapshot's versions, which undoes later changes.\n" +
+			"Removed nodes and clients and revoked tokens stay so. The command lists what changes\n" +
+			"and what stays different from the snapshot.\n\n" +
+			"The present state is saved on the leader first. The cluster starts a new generation, and\n" +
+			"no subnet is handed out until `stellar cluster end-reclaim`.",
+	}
+	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "list what would change and what would stay different; change nothing")
+	cmd.Flags().BoolVar(&c.Exact, "exact", false, "take the snapshot's grants, records, settings and network attributes, however old")
+	return a.attach(cmd, c, waitTimeout)
+}
+
+func (c *snapshotRestore) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	if st, err := os.Stat(args[0]); err == nil && !st.Mode().IsRegular() {
+		return api.Errorf(api.CodeInvalid, "%s is no regular file: it is read twice", args[0]).WithHint("save it to a file first")
+	}
+	f, err := os.Open(args[0])
+	if err != nil {
+		return fmt.Errorf("restore snapshot: %w", err)
+	}
+	defer f.Close()
+	info, err := inspectSnapshot(args[0], f)
+	if err != nil {
+		return err
+	}
+	cl, err := c.app.dial()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	restore := func(o api.RestoreOptions) (api.RestoreReport, error) {
+		if _, err := f.Seek(0, io.SeekStart); err != nil {
+			return api.RestoreReport{}, fmt.Errorf("restore snapshot: %w", err)
+		}
+		return cl.RestoreSnapshotWith(ctx, f, o)
+	}
+	// The file is sound, so an agent that calls the request invalid does not know the options.
+	preview, err := restore(api.RestoreOptions{DryRun: true, Exact: c.Exact})
+	switch old := api.CodeOf(err) == api.CodeInvalid; {
+	case old && (c.DryRun || c.Exact):
+		return api.Errorf(api.CodeInvalid, "%w", err).WithHint("--dry-run and --exact need this version on this node and on the leader: `stellar node ls` shows the versions")
+	case old:
+		fmt.Fprintln(stderr, "warning: this node or the leader is too old to list what changes; clients that were added after the snapshot are cut off")
+	case err != nil:
+		return err
+	case c.DryRun:
+		return c.print(stdout, stderr, preview)
+	}
+	warnOfCutOff(stderr, preview)
+	if !c.app.yes {
+		printDifferences(stderr, preview)
+	}
+	if err := c.app.confirm(fmt.Sprintf("restore %s, of generation %d and index %d, into cluster %s", args[0], info.Generation, info.Index, info.Cluster)); err != nil {
+		return err
+	}
+	got, err := restore(c.RestoreOptions)
+	if err != nil {
+		return err
+	}
+	return c.print(stdout, stderr, got)
+}
+
+// warnOfCutOff names the clients that a restore removes, or gives another key or address.
+func warnOfCutOff(stderr io.Writer, r api.RestoreReport) {
+	var names []string
+	for _, d := range r.Differences {
+		if d.Kind == "client" && d.Before != "" && d.After != d.Before {
+			names = append(names, d.Name)
+		}
+	}
+	if len(names) > 0 {
+		fmt.Fprintf(stderr, "warning: the restore cuts off these clients: %s\n", printable(strings.Join(names, ", ")))
+	}
+}
+
+func (c *snapshotRestore) print(stdout, stderr io.Writer, r api.RestoreReport) error {
+	r.Differences = append([]api.RestoreDifference{}, r.Differences...)
+	fields := []field{{"Cluster", r.Snapshot.Cluster}, {"Restored index", indexCell(r.Snapshot.Index)}}
+	note := "dry run: nothing was changed"
+	if !r.DryRun {
+		fields = append(fields, field{"Index", indexCell(r.Index)}, field{"Generation", strconv.FormatUint(r.Generation, 10)}, field{"Backup", r.Backup})
+		note = "no subnet is handed out until `stellar cluster end-reclaim`; `stellar status` shows which nodes have claimed theirs"
+	}
+	if err := printObject(c.app, stdout, "Restore", r, r.Snapshot.Hash, fields); err != nil || c.app.output == formatJSON {
+		return err
+	}
+	if c.app.output != formatName {
+		printDifferences(stdout, r)
+	}
+	fmt.Fprintln(stderr, note)
+	return nil
+}
+
+// printDifferences prints what a restore changes, and what stays different from the snapshot.
+func printDifferences(w io.Writer, r api.RestoreReport) {
+	table := func(title, heads string, values func(api.RestoreDifference) (from, to string)) {
+		tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+		for _, d := range r.Differences {
+			from, to := values(d)
+			if from == to {
+				continue
+			}
+			if title != "" {
+				fmt.Fprintf(tw, "\n%s\nKIND\tNAME\t%s\n", title, heads)
+				title = ""
+			}
+			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\n", printable(d.Kind), printable(d.Name), cmp.Or(printable(from), none), cmp.Or(printable(to), none))
+		}
+		_ = tw.Flush() // as Fprintf above: the restore is not undone by a closed pipe
+	}
+	table("Changes:", "BEFORE\tAFTER", func(d api.RestoreDifference) (string, string) { return d.Before, d.After })
+	stays := "Stays different from the snapshot:"
+	if !r.Exact {
+		stays = "Stays different from the snapshot (--exact takes its grants, records, settings and network attributes):"
+	}
+	table(stays, "SNAPSHOT\tKEPT", func(d api.RestoreDifference) (string, string) { return d.Snapshot, d.After })
+	if r.Omitted > 0 {
+		fmt.Fprintf(w, "\n%d more objects differ.\n", r.Omitted)
+	}
+}

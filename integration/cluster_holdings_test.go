@@ -1,0 +1,82 @@
+//go:build release
+
+package integration
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// TestRecoveryKeepsHoldings: the only voter is recovered from a copy that lacks a network, the
+// removal of a client and of a grant, a follower behind a NAT, and a member of Raft that restarts
+// meanwhile. Both bring all of it back, and their containers keep addresses and names.
+func TestRecoveryKeepsHoldings(t *testing.T) {
+	t.Parallel()
+	in := newInternet(t)
+	a, b, c := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	a.startAgent("--init")
+	a.awaitReady()
+	a.cli("network", "create", "staging")
+	a.cli("network", "allow", "staging", "default", "--port", "tcp/22")
+	a.eventually("a client is added", func() error { _, err := a.run("client", "add", "lost"); return err })
+	_ = a.stopAgent(syscall.SIGTERM)
+	data, kept := filepath.Join(a.dir, "data"), filepath.Join(a.dir, "copy")
+	if err := os.CopyFS(kept, os.DirFS(data)); err != nil {
+		t.Fatal(err)
+	}
+	a.startAgent()
+	a.awaitReady()
+	b.startAgent()
+	b.join(a.node, a.token("--role", "node"))
+	c.startAgent()
+	c.joinAt(a, "192.0.2.1")
+	a.cli("client", "rm", "lost", "--yes")
+	a.cli("network", "deny", "staging", "default")
+	a.cli("network", "create", "late")
+	running := map[*machine][]endpoint{}
+	for _, m := range []*machine{b, c} {
+		for _, network := range []string{"default", "staging", "late"} {
+			running[m] = append(running[m], m.start(m.name+"-"+network, "stellar.io/network="+network))
+		}
+	}
+	c.awaitPacket("c-late", running[b][2].Address)
+
+	_ = a.stopAgent(syscall.SIGKILL)
+	_ = b.stopAgent(syscall.SIGKILL)
+	b.startAgent()
+	if err := errors.Join(os.RemoveAll(data), os.CopyFS(data, os.DirFS(kept))); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := a.offline("raft", "recover", "-y"); err != nil {
+		t.Fatalf("recover: %v\n%s", err, out)
+	}
+	a.startAgent()
+	a.claimed(3)
+	a.cli("cluster", "end-reclaim", "-y")
+	if out := a.cli("client", "ls") + a.cli("network", "grants"); strings.Contains(out, "lost") || strings.Contains(out, "tcp/22") {
+		t.Errorf("revoked access is back:\n%s", out)
+	}
+	if out, _ := a.run("status"); !strings.Contains(out, "outside the cluster: late;") {
+		t.Errorf("status does not name the network:\n%s", out)
+	}
+	for m, endpoints := range running {
+		for _, was := range endpoints {
+			if now := m.await(was.Container, "attached"); now.Address != was.Address || now.HostIfname != was.HostIfname {
+				t.Errorf("%+v, was %+v", now, was)
+			}
+			a.eventually(was.Container+" has its name", func() error {
+				if out := a.cli("dns", "ls"); !strings.Contains(out, was.Container+".") {
+					return errors.New(out)
+				}
+				return nil
+			})
+		}
+		m.awaitPacket(m.start(m.name+"-new", "stellar.io/network=late").Container, a.start("a-for-"+m.name, "stellar.io/network=late").Address)
+	}
+	c.awaitPacket("c-late", running[b][2].Address)
+	c.awaitPacket("c-staging", running[b][1].Address)
+}

@@ -1,0 +1,58 @@
+package networks
+
+import (
+	"cmp"
+	"slices"
+
+	"stellar.io/stellar/ipam"
+)
+
+// keepHeld adds to the plan of a state in reclaim what the node served by an earlier plan and the
+// state has lost: its containers keep their networks until membership has reclaimed them. A lost
+// network has no grants, and takes the place of older ones with its name or addresses.
+func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
+	generation, reclaim := s.Generation()
+	if self, _ := s.Node(node); !reclaim || self.Removed {
+		return p
+	}
+	for _, n := range was.others() {
+		if n.Subnet.Node != node || was.Generation >= generation && !n.Unclaimed {
+			continue
+		}
+		n.Unclaimed = true
+		i := slices.IndexFunc(p.Networks, func(o Network) bool { return o.Same(n.Network) })
+		switch {
+		case s.Lost(n.Network, n.Created):
+			p = p.replacedBy(n)
+		case i >= 0 && !p.Networks[i].Subnet.Prefix.IsValid() && s.Claimable(n.Subnet.Fence()):
+			p.Networks[i].Subnet, p.Networks[i].Unclaimed = n.Subnet, true
+		}
+	}
+	return p
+}
+
+// replacedBy returns the plan with n in place of the networks that conflict with it.
+func (p Plan) replacedBy(n Network) Plan {
+	gone := map[string]bool{}
+	p.Networks = slices.DeleteFunc(p.Networks, func(o Network) bool {
+		gone[o.Name] = o.Conflicts(n.Network)
+		return gone[o.Name]
+	})
+	p.Grants = slices.DeleteFunc(p.Grants, func(g ipam.Grant) bool { return gone[g.From] || gone[g.To] })
+	p.Networks = append(p.Networks, n)
+	slices.SortFunc(p.Networks, func(a, b Network) int { return cmp.Compare(a.Name, b.Name) })
+	return p
+}
+
+// Unclaimed returns the networks in which this node serves a subnet that a recovered state lacks.
+func (m *Manager) Unclaimed() (out []ipam.HeldNetwork) {
+	for _, n := range m.latest().Networks {
+		if n.Unclaimed {
+			out = append(out, ipam.HeldNetwork{
+				Name: n.Name, ID: n.ID, Prefix: n.Prefix, SubnetBits: n.SubnetBits, Internal: n.Access.Internal, Namespaces: n.Access.Namespaces,
+				Created: n.Created, Holders: []ipam.Fence{n.Subnet.Fence()},
+			})
+		}
+	}
+	return out
+}
