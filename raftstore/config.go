@@ -45,6 +45,9 @@ type Config struct {
 	// configuration, which the leader brings up to date afterwards. Called for each
 	// message, by many goroutines; it may use View. May be nil.
 	AddressOf func(ipam.NodeID) (string, bool)
+	// MoreServers returns the addresses of servers that a follower tries although its state may
+	// not know them yet. nil: none.
+	MoreServers func() map[ipam.NodeID]string
 	// Eligible says whether a node may become a voter by itself: a server, not
 	// draining. It may use View. nil: every node may.
 	Eligible func(ipam.NodeID) bool

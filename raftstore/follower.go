@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -26,7 +27,7 @@ const (
 	maxLeaderless = 32 * time.Second
 	// followPause is the pause after all servers have failed, at first and at most.
 	followPause    = 200 * time.Millisecond
-	maxFollowPause = 5 * time.Second
+	maxFollowPause = 2 * time.Second
 	// followDial bounds the making of a connection. A process that has ended refuses at
 	// once; a server that many call at the same time needs a while, and who gave up too
 	// early would call it again.
@@ -235,9 +236,10 @@ type candidate struct {
 // meanwhile.
 func (f *follower) candidates(left ipam.NodeID) []candidate {
 	addresses := map[ipam.NodeID]string{}
-	for id, a := range f.told {
-		addresses[id] = a
+	if more := f.s.cfg.MoreServers; more != nil {
+		maps.Copy(addresses, more())
 	}
+	maps.Copy(addresses, f.told)
 	members := map[ipam.NodeID]bool{}
 	f.mu.Lock()
 	if f.standing != nil {

@@ -16,7 +16,8 @@ import (
 // Membership is this node's place in a cluster.
 type Membership interface {
 	// JoinCluster makes this node a member and returns when it holds its subnet.
-	// ipam.ErrAlreadyInitialized when it belongs to a cluster, api.CodeUnreachable
+	// A member needs no token, and adds s.Address to the candidates of the member there.
+	// ipam.ErrAlreadyInitialized when it belongs to another cluster, api.CodeUnreachable
 	// when nobody answers at s.Address, api.CodeInvalid for a token that is none,
 	// and the refusals of ipam.JoinNode. Nothing is changed by a refusal.
 	JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, error)

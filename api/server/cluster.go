@@ -45,8 +45,6 @@ func checkJoin(s api.JoinSpec) error {
 	switch {
 	case err != nil || host == "" || port == "" || len(s.Address) > maxName+8:
 		return api.Errorf(api.CodeInvalid, "%s is not HOST:PORT", quoted(s.Address))
-	case s.Token == "":
-		return api.Errorf(api.CodeInvalid, "no token given").WithHint("`stellar cluster token create` on a member makes one")
 	case len(s.Token) > maxToken:
 		return api.Errorf(api.CodeInvalid, "%d bytes are no token", len(s.Token))
 	case len(s.Replace) > maxName:

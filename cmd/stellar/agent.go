@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/candidates"
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/node"
 	"stellar.io/stellar/ipam"
@@ -34,7 +35,7 @@ func (g *agentFlags) add(cmd *cobra.Command, names ...string) {
 		"containerd-address": "containerd's socket (default /run/containerd/containerd.sock, env CONTAINERD_ADDRESS)",
 		"node-name":          "name of this node (default: the host name)",
 		"listen":             "IP:PORT between nodes (default: port 9640 of the default route's interface)",
-		"advertise":          "IP:PORT that other nodes are told (default: as --listen)",
+		"advertise":          "IP address or DNS name, with or without :PORT, that other nodes are told (default: as --listen)",
 		"metrics-listen":     "IP:PORT of metrics and health, or off (default 127.0.0.1:9642)",
 		"mode":               "how containers are attached: bridge or routed (default: bridge, routed where subnets are larger than /22)",
 	}
@@ -71,7 +72,12 @@ func (g *agentFlags) apply(cfg *config.Config, address string) error {
 	text("node-name", &cfg.NodeName)
 	text("mode", &cfg.Mode)
 	port("listen", &cfg.Listen)
-	port("advertise", &cfg.Advertise)
+	text("advertise", &cfg.Advertise)
+	if v := g.set["advertise"]; v != nil && *v != "" {
+		if _, err := candidates.Parse(*v, config.DefaultPort); err != nil {
+			errs = append(errs, api.Errorf(api.CodeInvalid, "--advertise %w", err))
+		}
+	}
 	if v := g.set["metrics-listen"]; v != nil && *v == "off" {
 		cfg.MetricsListen = netip.AddrPort{}
 	} else {

@@ -43,7 +43,9 @@ func (a *app) clusterJoinCommand() *cobra.Command {
 			"With --replace the node takes the place and the subnet of a member that is dead; of one\n" +
 			"that is alive only with a token that names it (`cluster token create --replace NAME`). A\n" +
 			"member whose certificate has expired while it was off joins again with a fresh token,\n" +
-			"without --replace: it keeps its subnet and what runs.",
+			"without --replace: it keeps its subnet and what runs.\n" +
+			"On a node that is a member already, it needs no token and adds HOST:PORT to the addresses\n" +
+			"of the member that answers there: for a server that has moved. A DNS name is kept as a name.",
 		Args: cobra.ExactArgs(1),
 	}
 	cmd.Flags().StringVar(&c.tokenFile, "token-file", "", "file with the join token; - reads standard input")
@@ -110,8 +112,7 @@ func (c *clusterJoin) readToken(stderr io.Writer) (api.Secret, error) {
 	read := func() ([]byte, error) { return input.File(c.tokenFile, maxTokenFile) }
 	switch {
 	case c.tokenFile == "":
-		return "", api.Errorf(api.CodeInvalid, "no token: say --token-file FILE, or --token-file - for standard input").
-			WithHint("`stellar cluster token create` on a member makes one")
+		return "", nil // a member needs none
 	case looksLikeToken(c.tokenFile):
 		return "", api.Errorf(api.CodeInvalid, "--token-file names a file, not the token itself").WithHint("revoke this token, others may have seen it")
 	case c.tokenFile == "-":

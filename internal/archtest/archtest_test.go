@@ -58,6 +58,7 @@ var may = map[string][]string{
 	"routes/linkproof":                  {"internal/ping"},
 	"internal/reach":                    {"api", "internal/atomicfile", "internal/diagnose/cause", "internal/firewall", "internal/monitor", "internal/nlx", "internal/ping", "ipam", "routes", "routes/linkproof", "routes/tunnel"},
 	"internal/nlx":                      {"internal/nsx"},
+	"internal/candidates":               {"internal/atomicfile", "ipam"},
 	"internal/hostaddr":                 {"internal/nlx"},
 	"internal/rules":                    {},
 	"internal/tcfilter":                 {},
@@ -85,14 +86,14 @@ var may = map[string][]string{
 	"cmd/stellar-cni":       {"internal/cniplugin"},
 	"cmd/stellar-cni-ipam":  {"internal/cniplugin"},
 	"internal/cniinstall":   {"internal/atomicfile", "internal/input"},
-	"internal/config":       {"internal/input", "ipam"},
+	"internal/config":       {"internal/candidates", "internal/input", "ipam"},
 	"internal/input":        {},
 	"internal/logs":         {},
 	"internal/redact":       {},
 	"internal/web":          {"api", "internal/atomicfile", "internal/httpd"},
 	"internal/pki":          {"internal/atomicfile", "ipam"},
 	"internal/backup":       {"ipam"},
-	"internal/peer":         {"internal/pki", "ipam"},
+	"internal/peer":         {"internal/candidates", "internal/pki", "ipam"},
 	"internal/hold":         {"internal/nsx", "internal/procfs"},
 	"internal/resolvconf":   {"internal/input", "internal/nsx"},
 	"internal/resolved":     {"internal/nlx"},
@@ -120,7 +121,7 @@ var may = map[string][]string{
 	"internal/testx/tiers":        {},
 	"internal/testx/tierrun":      {"internal/testx/faults", "internal/testx/tiers"},
 	"internal/membership": {
-		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/backup", "internal/config", "internal/hostaddr", "internal/inuse", "internal/logs", "internal/monitor", "internal/names", "internal/peer", "internal/pki", "ipam",
+		"api", "api/client", "api/peerapi", "api/server", "internal/atomicfile", "internal/backup", "internal/candidates", "internal/config", "internal/hostaddr", "internal/inuse", "internal/logs", "internal/monitor", "internal/names", "internal/peer", "internal/pki", "ipam",
 		"raftstore", "raftstore/holder", "routes",
 	},
 	"internal/endpoints":   {"agent", "api", "api/client", "api/server", "events", "internal/membership", "internal/names", "internal/publish", "ipam", "raftstore/holder"},
@@ -141,7 +142,7 @@ var may = map[string][]string{
 	},
 	"cmd/stellar-runc": {"api", "internal/atomicfile", "internal/attachclient"},
 	"cmd/stellar": {
-		"api", "api/client", "api/server", "internal/atomicfile", "internal/cniinstall", "internal/config", "internal/diagnose", "internal/input", "internal/logs", "internal/membership", "internal/names", "internal/nerdctl", "internal/node", "internal/procfs", "internal/redact", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore", "routes", "routes/tunnel",
+		"api", "api/client", "api/server", "internal/atomicfile", "internal/candidates", "internal/cniinstall", "internal/config", "internal/diagnose", "internal/input", "internal/logs", "internal/membership", "internal/names", "internal/nerdctl", "internal/node", "internal/procfs", "internal/redact", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore", "routes", "routes/tunnel",
 	},
 }
 

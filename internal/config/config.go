@@ -4,6 +4,7 @@
 package config
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"log/slog"
@@ -12,11 +13,15 @@ import (
 	"strings"
 	"time"
 
+	"stellar.io/stellar/internal/candidates"
 	"stellar.io/stellar/ipam"
 )
 
 // DefaultPath is where the file is looked for unless one is named.
 const DefaultPath = "/etc/stellar/config.toml"
+
+// DefaultPort is the node-to-node port.
+const DefaultPort = 9640
 
 // Modes.
 const (
@@ -46,10 +51,11 @@ type Config struct {
 	// NodeName in the cluster; empty: the host name.
 	NodeName string `toml:"node-name"`
 	// Listen is the node-to-node port; zero: port 9640 of the address of the
-	// default route's interface. Advertise is what other nodes are told; zero:
-	// the same. MetricsListen serves metrics and health; zero: off.
+	// default route's interface. Advertise is what other nodes are told, an IP
+	// address or a DNS name with or without a port; empty: the same, or the public
+	// address that they find. MetricsListen serves metrics and health; zero: off.
 	Listen        netip.AddrPort `toml:"listen"`
-	Advertise     netip.AddrPort `toml:"advertise"`
+	Advertise     string         `toml:"advertise"`
 	MetricsListen netip.AddrPort `toml:"metrics-listen"`
 	// Role is RoleRouter, or empty for a node that has containers.
 	Role string `toml:"role"`
@@ -190,6 +196,20 @@ func (c Config) SocketAddress() string {
 
 // SocketPath returns the path of the API's socket.
 func (c Config) SocketPath() string { return strings.TrimPrefix(c.SocketAddress(), "unix://") }
+
+// AdvertiseCandidate returns Advertise as HOST:PORT, by default with the port of Listen; "" if it
+// is not set.
+func (c Config) AdvertiseCandidate() string {
+	candidate, _ := c.parseAdvertise() // Validate reports the error
+	return candidate
+}
+
+func (c Config) parseAdvertise() (string, error) {
+	if c.Advertise == "" {
+		return "", nil
+	}
+	return candidates.Parse(c.Advertise, cmp.Or(c.Listen.Port(), DefaultPort))
+}
 
 // AttachMode returns Mode as the replicated state knows it; zero: it follows from the
 // size of the subnets.

@@ -238,7 +238,7 @@ func TestValidateReportsEverything(t *testing.T) {
 	t.Parallel()
 	cfg := Config{
 		Address: "tcp://1.2.3.4:5", DataDir: "data", RunDir: "/", NodeName: "-x",
-		Listen: netip.MustParseAddrPort("10.0.0.1:0"), Advertise: netip.MustParseAddrPort("0.0.0.0:9640"),
+		Listen: netip.MustParseAddrPort("10.0.0.1:0"), Advertise: "0.0.0.0:9640",
 		Mode: "magic", Bridge: "a/b", MTU: 12, CommitWait: Duration{time.Hour}, CoolDown: Duration{-1},
 		Containerd: Containerd{Address: "x", StateDir: "y", IgnoreNamespaces: []string{"a b"}},
 		Cluster:    Cluster{ContactLimit: Duration{13 * time.Hour}},

@@ -104,13 +104,13 @@ func (c Config) validatePorts(bad func(key, format string, args ...any)) {
 	for _, p := range []struct {
 		key  string
 		addr netip.AddrPort
-	}{{"listen", c.Listen}, {"advertise", c.Advertise}, {"metrics-listen", c.MetricsListen}} {
+	}{{"listen", c.Listen}, {"metrics-listen", c.MetricsListen}} {
 		if p.addr.IsValid() && p.addr.Port() == 0 {
 			bad(p.key, "%s has no port", p.addr)
 		}
 	}
-	if c.Advertise.IsValid() && (c.Advertise.Addr().IsUnspecified() || c.Advertise.Addr().IsMulticast()) {
-		bad("advertise", "%s is no address that other nodes can reach", c.Advertise)
+	if _, err := c.parseAdvertise(); err != nil {
+		bad("advertise", "%v", err)
 	}
 	if w := c.Web.Listen; w.IsValid() {
 		switch {

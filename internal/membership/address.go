@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -30,28 +31,43 @@ func (n *Self) ListenAddress() netip.AddrPort {
 			return netip.AddrPortFrom(at.Addr(), defaultPort)
 		}
 	}
+	if s := n.natStatus(); s.At.IsValid() && hostaddr.InterfaceOf(s.Own.Addr()) != "" { // it has published another
+		return netip.AddrPortFrom(s.Own.Addr(), defaultPort)
+	}
 	if a := hostaddr.Outward(); a.IsValid() {
 		return netip.AddrPortFrom(a, defaultPort)
 	}
 	return netip.AddrPort{}
 }
 
+// localAddress is ListenAddress, with an address of this host in place of "all".
+func (n *Self) localAddress() netip.AddrPort {
+	at := n.ListenAddress()
+	if !at.Addr().IsUnspecified() {
+		return at
+	}
+	addr := n.natStatus().Published(at, n.opts.Config.AdvertiseCandidate()).Addr()
+	if hostaddr.InterfaceOf(addr) == "" {
+		addr = cmp.Or(hostaddr.Outward(), addr)
+	}
+	return netip.AddrPortFrom(addr, at.Port())
+}
+
 // LinkAddress is the IPv4 address of this host on its link, by which others on the same one send
 // packets to its containers: also where all else goes by IPv6. The zero value: it has none.
 func (n *Self) LinkAddress() netip.Addr {
-	if a := n.ListenAddress().Addr(); a.Is4() {
+	if a := n.localAddress().Addr(); a.Is4() {
 		return a
 	}
 	return hostaddr.Outward()
 }
 
+// advertised is the address that this node publishes in the replicated state. It is never a name:
+// earlier versions read it as IP:PORT.
 func (n *Self) advertised() netip.AddrPort {
-	if a := n.opts.Config.Advertise; a.IsValid() {
-		return a
-	}
-	at := n.ListenAddress()
-	if r := n.reached(); r.Own == at && r.At.IsValid() {
-		return r.At
+	at := n.natStatus().Published(n.ListenAddress(), n.opts.Config.AdvertiseCandidate())
+	if at.Addr().IsUnspecified() {
+		return n.localAddress()
 	}
 	return at
 }

@@ -104,7 +104,9 @@ func (n *Member) admitJoin(ctx context.Context, r peerapi.JoinRequest, key [32]b
 			return peerapi.JoinAnswer{}, err
 		}
 	}
-	n.callBack(ctx, &r)
+	if err := n.dialBackJoiner(ctx, &r, j); err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
 	ca, err := n.caKey(ctx)
 	if err != nil {
 		return peerapi.JoinAnswer{}, api.Errorf(api.CodeNoLeader, "sign: %w", err).WithHint("try again")

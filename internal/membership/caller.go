@@ -109,6 +109,8 @@ func (n *Member) admit(other peer.Peer) error {
 		return fmt.Errorf("generation %s, the cluster is at %s: %w", eraOf(other.Generation), n.era(), peer.ErrGeneration)
 	case other.Protocol == peer.Follow && (other.Role == ipam.RoleRouter || m.Role == ipam.RoleRouter):
 		return fmt.Errorf("%s is a router: %w", other.Name, peer.ErrNoRaft)
+	case other.Protocol == peer.Relay && (other.Role == ipam.RoleRouter || m.Role == ipam.RoleRouter || standing == peerapi.Unknown):
+		return fmt.Errorf("%s may not use a relay: %w", other.Name, peer.ErrNotServed)
 	case !other.Inbound || doubt:
 		return nil
 	case other.Protocol == peer.Raft && !n.Store.MayCall(other.Node):

@@ -74,6 +74,7 @@ func (n *Self) Init(ctx context.Context, s api.ClusterSpec) error {
 	if err := failpoint.Err(failpoint.InitKeys); err != nil {
 		return err
 	}
+	n.resolveAdvertised(ctx)
 	cfg := n.StoreConfig()
 	if a := n.advertised(); a.IsValid() {
 		cfg.Address = peer.RaftAddress(n.id.ID, a.String())

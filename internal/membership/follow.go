@@ -155,7 +155,7 @@ func (n *Member) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange
 	// The relay may have used a connection that the follower made. Raft cannot.
 	dialling, cancel := context.WithTimeout(ctx, RelayPatience)
 	defer cancel()
-	if err := n.Port.Reaches(dialling, m.ID, m.Address); err != nil {
+	if err := n.Port.ReachesAny(dialling, m.ID); err != nil {
 		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it cannot be dialled: %w", m.Name, err).WithHint(dialHint)
 	}
 	if err := n.setRole(ctx, m.ID, ipam.RoleServer); err != nil {

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/candidates"
 	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/internal/hostaddr"
 	"stellar.io/stellar/internal/inuse"
@@ -23,13 +25,21 @@ import (
 const joinClockSkew = 10 * time.Minute
 
 // Join makes this node a member of the cluster that s names, or one again whose
-// certificate has expired. It returns when the data directory has the cluster.
+// certificate has expired. On any other member it adds a candidate. It returns when the data directory has the cluster.
 func (n *Self) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	n.initMu.Lock()
 	defer n.initMu.Unlock()
 	if n.staged {
 		return api.Joined{}, errRestarting
 	}
+	if s.Token == "" {
+		if n.whole() {
+			return n.addCandidate(ctx, "", s)
+		}
+		return api.Joined{}, api.Errorf(api.CodeInvalid, "no token: say --token-file FILE, or --token-file - for standard input").
+			WithHint("`stellar cluster token create` on a member makes one")
+	}
+	n.resolveAdvertised(ctx)
 	token, err := pki.ParseToken(s.Token.Reveal())
 	if err != nil {
 		return api.Joined{}, api.Errorf(api.CodeInvalid, "%v", err)
@@ -74,13 +84,16 @@ func (n *Self) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	if err != nil {
 		return api.Joined{}, err
 	}
-	callback, stop := answerCalls(l)
+	callback, stop := candidates.ServeNonce(l)
 	answer, err := n.askToJoin(ctx, tls, tls.Repeat, token, s, callback)
 	stop()
 	if err != nil {
 		return api.Joined{}, err
 	}
 	if err := failpoint.Err(failpoint.JoinInstalled); err != nil {
+		return api.Joined{}, err
+	}
+	if err := n.rememberDialBack(answer, at); err != nil {
 		return api.Joined{}, err
 	}
 	cfg := n.StoreConfig()
@@ -90,9 +103,6 @@ func (n *Self) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	}
 	failpoint.Hit(failpoint.JoinStored)
 	n.log.Info("joined", "cluster", answer.Cluster, "subnet", answer.Subnet)
-	if err := n.rememberReached(answer, at); err != nil {
-		return api.Joined{}, err
-	}
 	joined, n.listening = true, early{at, l}
 	close(n.Initialized)
 	return n.joined(answer), nil
@@ -115,11 +125,11 @@ func initStore(ctx context.Context, tls *pki.Store, cfg raftstore.Config, answer
 
 // joinAgain is the way back of a member whose certificate has expired while it was
 // off: with a fresh token it gets another one and is the member that it was, with its
-// subnet and all that runs. Any other member has nothing to join for.
+// subnet and all that runs. Any other member needs no token.
 func (n *Self) joinAgain(ctx context.Context, token pki.Token, s api.JoinSpec) (api.Joined, error) {
 	tls := n.certs.Load()
 	if tls == nil || !outOfDate(tls.Check()) {
-		return api.Joined{}, fmt.Errorf("%w: this node has a cluster already", ipam.ErrAlreadyInitialized)
+		return n.addCandidate(ctx, token.Cluster, s)
 	}
 	if id, _ := tls.Identity(); id.Cluster != token.Cluster {
 		return api.Joined{}, api.Errorf(api.CodeConflict, "the token is of cluster %s, this node belongs to %s", token.Cluster, id.Cluster).
@@ -164,7 +174,8 @@ func (n *Self) askToJoin(ctx context.Context, tls *pki.Store, request func(pki.I
 	if err := failpoint.Err(failpoint.JoinToken); err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
-	hc := peer.JoinClient(token, s.Address)
+	var server atomic.Pointer[pki.Identity]
+	hc := peer.ReportingJoinClient(token, s.Address, func(id pki.Identity) { server.Store(&id) })
 	defer hc.CloseIdleConnections()
 	answer, err := n.askJoin(ctx, peerapi.NewClient(hc, "https://"+s.Address, s.Address), peerapi.JoinRequest{
 		TokenID: token.ID, Secret: [16]byte(token.Secret.Bytes()), CSR: csr, Node: n.id.ID, Name: n.id.Name, MachineID: n.id.registeredMachine(),
@@ -176,6 +187,9 @@ func (n *Self) askToJoin(ctx context.Context, tls *pki.Store, request func(pki.I
 		return answer, err
 	}
 	if err := failpoint.Err(failpoint.JoinAnswered); err != nil {
+		return answer, err
+	}
+	if err := n.rememberTyped(*server.Load(), s.Address); err != nil {
 		return answer, err
 	}
 	ca, err := x509.ParseCertificate(answer.CA)

@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/candidates"
 	"stellar.io/stellar/internal/peer"
 	"stellar.io/stellar/internal/pki"
 	"stellar.io/stellar/ipam"
@@ -27,13 +28,14 @@ type Member struct {
 	tls  *pki.Store
 	Port *peer.Port // nil: the node is alone
 	// listens is where port does, as it was found or asked for.
-	listens netip.AddrPort
-	uplinks string // by which packets came in for that address then; "": by none
-	// whereabouts is what other nodes said of their addresses since the start.
-	whereabouts whereabouts
-	Store       *raftstore.Store
-	assigned    Assignment     // what the node serves; zero before it has claimed it
-	Holder      *holder.Holder // of that subnet; nil before it is open
+	listens       netip.AddrPort
+	uplinks       string                   // by which packets came in for that address then; "": by none
+	prober        *candidates.Prober       // nil without Port
+	ownCandidates atomic.Pointer[[]string] // for greetings
+	republish     chan struct{}            // filled when the address to publish may have changed
+	Store         *raftstore.Store
+	assigned      Assignment     // what the node serves; zero before it has claimed it
+	Holder        *holder.Holder // of that subnet; nil before it is open
 
 	ranges    knownRanges // what members' hosts use
 	enrolling sync.Mutex  // one joins through this node while it leads; see enrol
@@ -51,7 +53,7 @@ var _ peerapi.Backend = (*Member)(nil)
 // to a cluster. onApply is called for each entry by the store's own goroutine, without
 // deltas when another state has taken the place of all.
 func (n *Self) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, error) {
-	m := &Member{Self: n, onApply: onApply, replaced: make(chan struct{}, 1), judge: make(chan struct{}, 1)}
+	m := &Member{Self: n, onApply: onApply, replaced: make(chan struct{}, 1), judge: make(chan struct{}, 1), republish: make(chan struct{}, 1)}
 	if err := m.openPort(ctx); err != nil {
 		return nil, err
 	}
@@ -77,7 +79,11 @@ func (n *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handle
 	g.Go(func() error { return n.awaitReturn(ctx) })
 	g.Go(func() error { return n.fenceOriginal(ctx) })
 	g.Go(func() error { return n.followAddress(ctx) })
-	g.Go(func() error { return n.keepReached(ctx) })
+	if n.Port != nil {
+		g.Go(func() error { n.prober.Run(ctx); return nil })
+		g.Go(func() error { return n.keepPublished(ctx) })
+		g.Go(func() error { return n.keepCandidates(ctx) })
+	}
 	g.Go(func() error { return n.offer(ctx) })
 	g.Go(func() error { return n.keepRelay(ctx) })
 }

@@ -16,6 +16,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/hostaddr"
 	"stellar.io/stellar/internal/logs"
 	"stellar.io/stellar/internal/peer"
@@ -26,7 +27,7 @@ import (
 
 const (
 	// defaultPort is the node-to-node port.
-	defaultPort = 9640
+	defaultPort = config.DefaultPort
 	// certLife is how long a node's certificate is valid; it is renewed at half of it.
 	certLife = 30 * 24 * time.Hour
 	// clockPoll is how soon a clock that was set makes the node renew its certificate.
@@ -79,10 +80,14 @@ func (n *Member) openPort(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	n.resolveAdvertised(ctx)
+	n.prober = n.newProber()
 	n.Port, err = peer.New(peer.Config{
-		Listen: listen, Listener: l, Advertise: n.opts.Config.Advertise, TLS: n.tls, Logger: n.log,
+		Listen: listen, Listener: l, Advertise: n.localAddress(), TLS: n.tls, Logger: n.log,
 		Generation: func() uint64 { return n.greeting() }, Admit: func(other peer.Peer) error { return n.admit(other) },
-		OnRequest: n.requested,
+		OnRequest:  n.requested,
+		Candidates: n.book, Route: n.route, Own: func() []string { return *n.ownCandidates.Load() },
+		OnObserved: n.prober.Observed, OnDialled: n.prober.Dialled,
 	})
 	return err
 }
@@ -122,16 +127,18 @@ func (n *Member) connect(c *raftstore.Config) {
 	if n.Port == nil {
 		return
 	}
-	c.Address = peer.RaftAddress(n.id.ID, n.Port.Advertise().String())
+	c.Address = peer.RaftAddress(n.id.ID, n.advertised().String())
 	c.Streams, c.Followers = n.Port.Raft(), n.Port.Followers()
 	c.AddressOf = func(id ipam.NodeID) (string, bool) {
-		var listed string
-		n.Store.View(func(s *ipam.State) {
-			m, _ := s.Node(id)
-			listed = m.Address
-		})
-		address := n.whereabouts.of(id, listed)
+		address := n.addressOf(id) // the port tries the other candidates too
 		return peer.RaftAddress(id, address), address != ""
+	}
+	c.MoreServers = func() map[ipam.NodeID]string {
+		servers := n.book.TypedServers()
+		for id, address := range servers {
+			servers[id] = peer.RaftAddress(id, address)
+		}
+		return servers
 	}
 	c.Eligible = func(id ipam.NodeID) (ok bool) {
 		n.Store.View(func(s *ipam.State) {

@@ -130,7 +130,7 @@ func (n *Self) OpenRouter(changed func()) (*Router, error) {
 		return nil, errors.New("the cluster's certificates are missing from the data directory: delete router.json there, and join again")
 	}
 	n.certs.Store(r.tls)
-	r.port, err = peer.NewCaller(peer.Config{TLS: r.tls, Logger: n.log})
+	r.port, err = peer.NewCaller(peer.Config{TLS: r.tls, Logger: n.log, Candidates: n.book})
 	return r, err
 }
 
@@ -140,6 +140,7 @@ func (r *Router) Run(ctx context.Context) error {
 	var renewing sync.WaitGroup
 	defer renewing.Wait()
 	renewing.Go(func() { _ = r.tls.RunRenewal(ctx, r.renew) }) // it ends with ctx
+	renewing.Go(func() { r.book.Run(ctx, r.log, func() {}) })
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		for _, s := range r.servers() {
 			began := time.Now()

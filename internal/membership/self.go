@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/candidates"
 	"stellar.io/stellar/internal/config"
 	"stellar.io/stellar/internal/failpoint"
 	"stellar.io/stellar/internal/inuse"
@@ -40,6 +41,8 @@ type Options struct {
 	Hosts peerapi.HostsFunc
 	// Monitored returns the peer monitor's snapshot without blocking; nil: all peers are unknown.
 	Monitored func() monitor.Snapshot
+	// CandidatesChanged is called when Member.Endpoints may have another result; may be nil.
+	CandidatesChanged func()
 	// ProveLink does this node's part of another's proof (peerapi.Linked); nil: it cannot.
 	ProveLink func(ctx context.Context, other ipam.NodeID, nonce [16]byte) (heard int, err error)
 }
@@ -85,6 +88,7 @@ type Self struct {
 	fence       fence
 	holdings    holdings
 	contact     *contact
+	book        *candidates.Book          // the other nodes' addresses
 	certs       atomic.Pointer[pki.Store] // nil before the node belongs to a cluster
 	initMu      sync.Mutex                // one makes the cluster
 	Initialized chan struct{}             // closed when the data directory has a cluster
@@ -119,6 +123,9 @@ func Load(o Options) (*Self, error) {
 	}
 	n := &Self{opts: o, log: o.Logger, id: id, Initialized: make(chan struct{}), Restart: make(chan struct{}, 1)}
 	n.contact = openContact(filepath.Join(dir, contactFile), o.Config.Cluster.ContactLimit.Duration, clocks, n.log)
+	if n.book, err = candidates.OpenBook(filepath.Join(dir, candidatesFile)); err != nil {
+		n.log.Warn("going on with the addresses in the replicated state", "err", err)
+	}
 	if err := n.fence.load(dir); err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ var ErrTwin = errors.New("another machine runs with this node's identity")
 func (n *Member) refuseTwin(ctx context.Context) error {
 	before, known := n.Remembered()
 	now := n.advertised()
-	if !known || n.Port == nil || before.Address == "" || before.Address == now.String() {
+	if !known || n.Port == nil || before.Address == "" || before.Address == now.String() || before.Address == n.listens.String() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

@@ -175,7 +175,11 @@ func (n *Node) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster,
 func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	out, err := n.Join(ctx, s)
 	if err == nil {
-		return out, n.awaitParts(ctx)
+		err = n.awaitParts(ctx)
+		if p, _ := n.current(); p != nil { // a join that is repeated has no answer of a server
+			out.Network, out.Subnet = p.network.Prefix, p.subnet.Prefix
+		}
+		return out, err
 	}
 	server, bad := netip.ParseAddrPort(s.Address)
 	if code := api.CodeOf(err); code != api.CodeUnreachable && code != api.CodeTimeout || bad != nil || !check.Closed(ctx, server) {

@@ -51,7 +51,7 @@ func (n *Node) openWays(p *parts) error {
 		File:   filepath.Join(n.opts.Config.DataDir, reach.PathsFile),
 		Tunnel: tunnel.Config{Name: n.opts.Config.Tunnel.Interface, Port: port, Private: key, Address: source, Logger: n.log},
 
-		Monitored: p.Monitored,
+		Monitored: p.Monitored, Candidates: p.Endpoints,
 	}, cluster{p.Member})
 	return err
 }

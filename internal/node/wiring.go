@@ -67,6 +67,11 @@ func (n *Node) selfOptions() membership.Options {
 	return membership.Options{
 		Config: n.opts.Config, Version: n.opts.Version.Version, Logger: n.log, Host: machine{n.opts.Config.Bridge, n.log},
 		Meters: n.meters, Phase: n.setPhase, ProveLink: n.proveLink, Hosts: n.serveHosts, Monitored: n.peers,
+		CandidatesChanged: func() {
+			if p, _ := n.current(); p != nil {
+				p.ways.Changed()
+			}
+		},
 		Fenced: func(reason error) {
 			if p, _ := n.current(); p != nil {
 				p.agent.Record("fenced", n.id.Name, reason.Error())

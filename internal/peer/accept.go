@@ -19,7 +19,7 @@ import (
 func (p *Port) serverTLS() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		NextProtos:             []string{string(Raft), string(Follow), string(API), string(Join), string(Back)},
+		NextProtos:             []string{string(Raft), string(Follow), string(API), string(Join), string(Back), string(Relay)},
 		ClientAuth:             tls.RequestClientCert,
 		GetCertificate:         p.cfg.TLS.GetCertificate,
 		SessionTicketsDisabled: true,
@@ -67,6 +67,11 @@ func (p *Port) welcome(raw net.Conn) (*conn, error) {
 	answer := greeting{verdict: codeOf(err), generation: p.cfg.Generation()}
 	if err != nil {
 		answer.reason = err.Error()
+	} else if peer.Protocol != Join {
+		said := parseAddresses(hello.reason)
+		c.onward, answer.reason = said.target, p.ownAddresses(raw).encode()
+		p.learn(c, said)
+		p.probeStale(c)
 	}
 	_, writeErr := t.Write(answer.encode())
 	if err != nil {
@@ -83,6 +88,10 @@ func (p *Port) welcome(raw net.Conn) (*conn, error) {
 // judge says whether the connection may go on, enters it into the registry, and
 // fills in who the peer is as far as that is proven.
 func (p *Port) judge(t *tls.Conn, raw net.Conn, peer *Peer) (*conn, error) {
+	// A relayed connection is a member's, and is not relayed again.
+	if _, relayed := raw.(stream); relayed && peer.Protocol != API && peer.Protocol != Raft && peer.Protocol != Follow {
+		return nil, fmt.Errorf("%s through a relay: %w", peer.Protocol, ErrNotServed)
+	}
 	if err := p.identify(t.ConnectionState(), remoteIP(raw), peer); err != nil {
 		return nil, err
 	}
@@ -108,7 +117,7 @@ func (p *Port) judge(t *tls.Conn, raw net.Conn, peer *Peer) (*conn, error) {
 // serves the protocol.
 func (p *Port) identify(cs tls.ConnectionState, from netip.Addr, peer *Peer) (err error) {
 	switch peer.Protocol {
-	case Raft, Follow, API, Back:
+	case Raft, Follow, API, Back, Relay:
 		if peer.Identity, err = p.cfg.TLS.VerifyClient(cs); err != nil {
 			return err
 		}
@@ -132,7 +141,7 @@ func (p *Port) identify(cs tls.ConnectionState, from netip.Addr, peer *Peer) (er
 		served = p.follow.Load() != nil
 	case API:
 		served = p.api.Load() != nil
-	case Back:
+	case Back, Relay:
 		served = true
 	case Join:
 		served = p.join.Load() != nil
@@ -176,6 +185,9 @@ func (p *Port) deliver(c *conn) bool {
 		q = p.apiQueue
 	case Back:
 		p.back.put(c)
+		return true
+	case Relay:
+		p.relay(c)
 		return true
 	case Join:
 		q = p.joinQueue

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 	"time"
@@ -12,19 +13,26 @@ import (
 
 // A node behind a NAT cannot be called. So it calls the others and keeps some connections
 // open to each, over which they ask it as if they had called (Offer). A connection that is
-// in use carries any number of requests; the next one waits beside it.
+// in use carries any number of requests; the next one waits beside it. Raft and
+// relayed callers begin with a TLS handshake instead, as on a new TCP connection.
 
 const (
 	// spares is how many unused connections a node keeps to each other one.
 	spares = 2
 	// offerPause is between two attempts to connect, after the first ones.
 	offerPause = time.Second
+	// refillTimeout is how long a node may take to replace a connection that was put to use.
+	refillTimeout = 2 * time.Second
+	refillPoll    = 10 * time.Millisecond
+	// tlsHandshake is the first byte of a TLS connection; HTTP/2 begins with a letter.
+	tlsHandshake = 0x16
 )
 
 // back holds the unused connections of nodes that cannot be called.
 type back struct {
-	mu    sync.Mutex // guards conns
+	mu    sync.Mutex // guards what follows
 	conns map[ipam.NodeID][]*conn
+	taken map[ipam.NodeID]time.Time // when take last returned one
 }
 
 // put keeps c until somebody has a request for its node. The oldest go: a node that has come
@@ -33,7 +41,7 @@ func (b *back) put(c *conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.conns == nil {
-		b.conns = map[ipam.NodeID][]*conn{}
+		b.conns, b.taken = map[ipam.NodeID][]*conn{}, map[ipam.NodeID]time.Time{}
 	}
 	list := append(b.conns[c.peer.Node], c)
 	for len(list) > 2*spares {
@@ -55,10 +63,34 @@ func (b *back) take(id ipam.NodeID) *conn {
 		}
 		c := list[len(list)-1]
 		b.conns[id] = list[:len(list)-1]
-		if !c.killed.Load() {
+		if !c.killed.Load() && c.open() {
+			b.taken[id] = time.Now()
 			return c
 		}
+		go c.kill()
 	}
+}
+
+// offers reports whether a node has an unused connection here, or is about to replace one.
+func (b *back) offers(id ipam.NodeID) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.conns[id]) > 0 || time.Since(b.taken[id]) < refillTimeout
+}
+
+// await is take that waits for a replacement; nil: none has come.
+func (b *back) await(ctx context.Context, id ipam.NodeID) *conn {
+	for b.offers(id) {
+		if c := b.take(id); c != nil {
+			return c
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(refillPoll):
+		}
+	}
+	return nil
 }
 
 // Offer has another node ask this one by connections that this one makes, until ctx ends.
@@ -67,7 +99,7 @@ func (p *Port) Offer(ctx context.Context, id ipam.NodeID, address func() string)
 	for range spares {
 		turns.Go(func() {
 			for ctx.Err() == nil {
-				err := p.offer(ctx, id, address())
+				err := p.offer(ctx, id, address(), &turns)
 				if errors.Is(err, net.ErrClosed) {
 					return
 				}
@@ -86,7 +118,7 @@ func (p *Port) Offer(ctx context.Context, id ipam.NodeID, address func() string)
 
 // offer makes one connection and returns when somebody asks over it, or it has ended. Only
 // then the server of the API has it, which gives up those that say nothing.
-func (p *Port) offer(ctx context.Context, id ipam.NodeID, address string) error {
+func (p *Port) offer(ctx context.Context, id ipam.NodeID, address string, handshakes *sync.WaitGroup) error {
 	made, err := p.dial(ctx, address, Back, id)
 	if err != nil {
 		return err
@@ -99,18 +131,31 @@ func (p *Port) offer(ctx context.Context, id ipam.NodeID, address string) error 
 		c.kill()
 		return err
 	}
-	if c.head = first; !stop() || !p.apiQueue.put(c, p.cfg.HandshakeTimeout) {
+	if c.head = first; !stop() {
+		return net.ErrClosed
+	}
+	if first[0] == tlsHandshake {
+		handshakes.Go(func() { p.serve(stream{c}) })
+	} else if !p.apiQueue.put(c, p.cfg.HandshakeTimeout) {
 		c.kill()
 		return net.ErrClosed
 	}
 	return nil
 }
 
-// Reaches calls a node at an address and says whether it answers there.
-func (p *Port) Reaches(ctx context.Context, id ipam.NodeID, address string) error {
-	c, err := p.dial(ctx, address, API, id)
-	if err != nil {
-		return err
+// dialBack connects to a node over a connection that it has offered.
+func (p *Port) dialBack(ctx context.Context, t target, connected func()) (net.Conn, error) {
+	c := p.back.await(ctx, t.node)
+	if c == nil {
+		return nil, errNotConnected
 	}
-	return c.Close()
+	if t.proto == API {
+		return c, nil
+	}
+	connected()
+	inner, err := p.handshake(ctx, stream{c}, t)
+	if err != nil {
+		return nil, fmt.Errorf("dial %s over its own connection: %w", t.node.Short(), err)
+	}
+	return inner, nil
 }

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -8,6 +9,7 @@ import (
 	"net/netip"
 	"time"
 
+	"stellar.io/stellar/internal/candidates"
 	"stellar.io/stellar/internal/pki"
 	"stellar.io/stellar/ipam"
 )
@@ -22,6 +24,8 @@ const (
 	Join   Protocol = "stellar-join/1"
 	// Back is the API in the other direction: who was called asks.
 	Back Protocol = "stellar-back/1"
+	// Relay carries another connection, from a caller through a server to a third node.
+	Relay Protocol = "stellar-relay/1"
 )
 
 // Peer is the other side of a connection, as far as its certificate is in order.
@@ -57,6 +61,20 @@ type Config struct {
 	// status, 0 for no answer. It must not block. nil: nobody.
 	OnRequest func(to ipam.NodeID, path string, took time.Duration, status int)
 
+	// Candidates is tried by each dial to a node, and learns from each connection; nil: there is
+	// no such book. None of the following functions but Resolve may block, and each may be nil.
+	Candidates *candidates.Book
+	// Route returns what the replicated state says about the ways to a node.
+	Route func(ipam.NodeID) Route
+	// Own returns this node's candidates, the published one first. Each greeting has them.
+	Own func() []string
+	// OnObserved is told from which address a server sees this node connect.
+	OnObserved func(server ipam.NodeID, addr netip.Addr)
+	// OnDialled is told at which address a member has reached this node.
+	OnDialled func(netip.AddrPort)
+	// Resolve looks up a candidate that is a name.
+	Resolve func(ctx context.Context, candidate string) ([]netip.AddrPort, error)
+
 	HandshakeTimeout time.Duration // from the first byte to the verdict
 	// Connections that have not shown who they are, at most: beyond it the oldest
 	// of the same address (/64 for IPv6) or of all is closed in favour of a new one.
@@ -81,6 +99,11 @@ func DefaultConfig() Config {
 		Logger:           slog.New(slog.DiscardHandler),
 		Generation:       func() uint64 { return 0 },
 		Admit:            func(Peer) error { return nil },
+		Route:            func(ipam.NodeID) Route { return Route{} },
+		Own:              func() []string { return nil },
+		OnObserved:       func(ipam.NodeID, netip.Addr) {},
+		OnDialled:        func(netip.AddrPort) {},
+		Resolve:          candidates.Resolve,
 		HandshakeTimeout: 5 * time.Second,
 		MaxPending:       256,
 		MaxPendingPerIP:  64,
@@ -104,6 +127,21 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Admit == nil {
 		c.Admit = d.Admit
+	}
+	if c.Route == nil {
+		c.Route = d.Route
+	}
+	if c.Own == nil {
+		c.Own = d.Own
+	}
+	if c.OnObserved == nil {
+		c.OnObserved = d.OnObserved
+	}
+	if c.OnDialled == nil {
+		c.OnDialled = d.OnDialled
+	}
+	if c.Resolve == nil {
+		c.Resolve = d.Resolve
 	}
 	for _, f := range [...]struct{ v, def *time.Duration }{
 		{&c.HandshakeTimeout, &d.HandshakeTimeout}, {&c.JoinEvery, &d.JoinEvery}, {&c.JoinLife, &d.JoinLife}, {&c.MaxAge, &d.MaxAge},

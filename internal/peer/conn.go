@@ -24,12 +24,15 @@ type conn struct {
 	maxAge   time.Duration // inbound: from then on it is to end
 	life     *time.Timer   // kills it; nil: never
 
-	head []byte // read already, for the next Read
+	head   []byte      // read already, for the next Read
+	onward ipam.NodeID // inbound, for Relay: the node to which it is to lead
 
 	registry *registry
 	once     sync.Once
 	killed   atomic.Bool
 	judging  atomic.Bool // inbound: the caller waits for its verdict
+	probing  atomic.Bool // its keepalive is shortened; see probeStale
+	relaying atomic.Bool // it carries the connection of a third node, whose limit counts
 }
 
 func newConn(t *tls.Conn, raw net.Conn, p Peer, r *registry) *conn {
@@ -132,7 +135,7 @@ func (r *registry) excess(node ipam.NodeID) *conn {
 	var oldest *conn
 	n := 0
 	for c := range r.conns {
-		if c.peer.Inbound && c.peer.Protocol != Join && c.peer.Node == node {
+		if c.peer.Inbound && c.peer.Protocol != Join && c.peer.Node == node && !c.relaying.Load() {
 			n++
 			if oldest == nil || c.since.Before(oldest.since) {
 				oldest = c

@@ -5,6 +5,7 @@
 //	stellar-follow/1 the stream from a server to a node that follows it
 //	stellar-api/1    HTTP/2; a handler learns by Caller who is calling
 //	stellar-back/1   the same, asked by the node that was called: for those behind a NAT
+//	stellar-relay/1  another connection inside, through a server to a third node
 //	stellar-join/1   HTTP/2 for a machine that has a token and no certificate yet
 //
 // After the TLS handshake both sides exchange one greeting: the client's carries
@@ -13,6 +14,9 @@
 // carry, and a connection that Dial returns has been accepted. The client has
 // verified the server before it sends its greeting; the server does nothing
 // else for a client that it has not verified.
+//
+// An accepted greeting also carries its sender's addresses. A dial to a node tries all its
+// candidates (package candidates), and trusts only the certificate.
 //
 // The problems that this answers: a stranger who opens connections and says
 // nothing (bounded and evicted, oldest first, so that honest ones get through);

@@ -28,6 +28,9 @@ var (
 	ErrProtocol = errors.New("the other side does not speak the node-to-node protocol")
 	// ErrRefused is wrapped by every RefusedError.
 	ErrRefused = errors.New("connection refused by the peer")
+
+	errNoAddress   = errors.New("no further address of the node is known")
+	errNotAdmitted = errors.New("not admitted here")
 )
 
 // RefusedError tells that the server, whose certificate was in order, did not

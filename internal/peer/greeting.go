@@ -9,7 +9,8 @@ import (
 )
 
 // greeting is what each side says first. On the wire: length of the rest (2
-// bytes, big endian), verdict (1), generation (8), reason (UTF-8).
+// bytes, big endian), verdict (1), generation (8), reason (UTF-8). Unless it is a
+// refusal, the reason holds addresses.
 type greeting struct {
 	verdict    uint8 // a client's is 0
 	generation uint64

@@ -45,13 +45,14 @@ func Caller(ctx context.Context) (Peer, bool) {
 	return c.peer, true
 }
 
-// From returns the address that the request of ctx came from, over the API of the port.
+// From returns the address that the request of ctx came from, over the API of the port. It is
+// zero for a relayed request.
 func From(ctx context.Context) (netip.Addr, bool) {
 	c, ok := ctx.Value(callerKey{}).(*conn)
 	if !ok {
 		return netip.Addr{}, false
 	}
-	return c.from, true
+	return remoteAddr(c.raw).Addr(), true
 }
 
 // httpServer returns a server that takes connections which are past TLS. So it
@@ -111,7 +112,7 @@ func shutdown(servers ...*http.Server) {
 }
 
 // HTTPClient returns a client for the API of other nodes; the host of a request's
-// URL is the address to call, its scheme https or http: both mean the same, TLS.
+// URL is one of the addresses to call, its scheme https or http: both mean the same, TLS.
 // Only the node with the id may answer; empty: any server. Connections are kept
 // and shared by all callers for the same id. A refusal comes as a RefusedError
 // in the error of the request.
@@ -122,9 +123,6 @@ func (p *Port) HTTPClient(expect ipam.NodeID) *http.Client {
 		return c
 	}
 	c := httpClient(func(ctx context.Context, _, address string) (net.Conn, error) {
-		if c := p.back.take(expect); c != nil {
-			return c, nil
-		}
 		return p.dial(ctx, address, API, expect)
 	})
 	if p.cfg.OnRequest != nil {
@@ -153,6 +151,11 @@ func httpClient(dial func(ctx context.Context, network, address string) (net.Con
 // proven that it belongs to the cluster whose CA the token names: otherwise
 // requests fail with pki.ErrWrongCA. Close its idle connections after use.
 func JoinClient(token pki.Token, address string) *http.Client {
+	return ReportingJoinClient(token, address, func(pki.Identity) {})
+}
+
+// ReportingJoinClient is JoinClient, and tells connected which member has answered.
+func ReportingJoinClient(token pki.Token, address string, connected func(pki.Identity)) *http.Client {
 	return httpClient(func(ctx context.Context, _, _ string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, DefaultConfig().HandshakeTimeout)
 		defer cancel()
@@ -165,6 +168,7 @@ func JoinClient(token pki.Token, address string) *http.Client {
 		if err != nil {
 			return nil, fmt.Errorf("join at %s: %w", address, err)
 		}
+		connected(peer.Identity)
 		return plain{t}, nil
 	})
 }

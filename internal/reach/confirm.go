@@ -3,7 +3,6 @@ package reach
 import (
 	"context"
 	"net/netip"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -83,33 +82,25 @@ func (w *Ways) confirm(ctx context.Context, name string, asked peerPath) bool {
 	return true
 }
 
-// routesOf returns a peer's routes to this node; none if its agent does not answer. A peer behind
-// the same NAT answers only at its link address.
+// routesOf returns a peer's routes to this node; none if its agent does not answer.
 func (w *Ways) routesOf(ctx context.Context, name string) []api.Route {
 	var self, peer ipam.Node
-	var link netip.Addr
 	w.cluster.View(func(s *ipam.State) {
 		self, _ = s.Node(w.cfg.Self)
 		peer, _ = s.NodeByName(name)
-		link = s.LinkOf(peer)
 	})
-	known, err := netip.ParseAddrPort(peer.Address)
+	at, err := netip.ParseAddrPort(peer.Address)
 	if err != nil {
 		return nil
 	}
-	for _, at := range slices.Compact([]netip.AddrPort{netip.AddrPortFrom(link, known.Port()), known}) {
-		if !at.IsValid() {
-			continue
-		}
-		ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
-		list, err := w.cluster.RoutesTo(ctx, peer.ID, at, self.Name)
-		cancel()
-		if err == nil {
-			return list
-		}
-		w.log.Debug("cannot ask a peer for its routes", "node", name, "at", at, "err", err)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	list, err := w.cluster.RoutesTo(ctx, peer.ID, at, self.Name)
+	if err != nil {
+		w.log.Debug("cannot ask a peer for its routes", "node", name, "err", err)
+		return nil
 	}
-	return nil
+	return list
 }
 
 // confirms reports whether a peer with these routes to this node has applied the change to a plain

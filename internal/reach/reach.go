@@ -57,6 +57,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Monitored returns the peer monitor's snapshot without blocking; nil: there is none.
 	Monitored func() monitor.Snapshot
+	// Candidates returns more addresses at which a node's tunnel may answer, best first; nil: none.
+	Candidates func(ipam.NodeID) []netip.Addr
 }
 
 // Ways are this node's. Make them with New, run them with Run.
@@ -192,6 +194,7 @@ func (w *Ways) peers() (out []tunnel.Peer, complete bool) {
 		policy, _ := w.applied.policy(s, complete)
 		out = policy.TunnelPeers(s, w.cfg.Self)
 	})
+	w.addCandidates(out)
 	for i := range out {
 		p, isNode := w.applied.Peers[out[i].Node]
 		probed := w.probing > 0 && isNode && len(out[i].At) > 0

@@ -1,0 +1,113 @@
+package candidates
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"sync"
+	"time"
+)
+
+// A machine does not know at which address others reach it, or whether they do. So a server
+// dials it back: before it is admitted, and whenever it asks afterwards.
+
+const (
+	// NonceSize is how much a joining machine writes to whoever connects to its port.
+	NonceSize = 16
+	// ProbeTimeout is how long a dial-back waits for a TCP connection. Each join from behind a
+	// NAT takes that long.
+	ProbeTimeout = 1200 * time.Millisecond
+	// publicProbeTimeout replaces ProbeTimeout for a joining server that shows no sign of a NAT.
+	publicProbeTimeout = 4 * time.Second
+	// nonceTimeout is how long the nonce may take on an open connection.
+	nonceTimeout = 3 * time.Second
+)
+
+var errWrongNonce = errors.New("another machine answers")
+
+// ServeNonce writes a random nonce to each connection of l, until stop is called. It leaves l
+// open. The nonce is nil if l is not a TCP listener.
+func ServeNonce(l net.Listener) (nonce []byte, stop func()) {
+	t, ok := l.(*net.TCPListener)
+	if !ok {
+		return nil, func() {}
+	}
+	nonce = make([]byte, NonceSize)
+	_, _ = rand.Read(nonce) // never fails
+	var serving sync.WaitGroup
+	serving.Go(func() {
+		for {
+			c, err := t.Accept()
+			if err != nil {
+				return // the deadline
+			}
+			_ = c.SetDeadline(time.Now().Add(nonceTimeout))
+			_, _ = c.Write(nonce)
+			_ = c.Close()
+		}
+	})
+	return nonce, func() {
+		_ = t.SetDeadline(time.Unix(1, 0))
+		serving.Wait()
+		_ = t.SetDeadline(time.Time{})
+	}
+}
+
+// FindJoiner returns where a joining machine serves nonce, "" for nowhere. address is what the
+// machine claims, from where its request came from (for IPv6 the /64). server: a wrong "nowhere"
+// would cost the machine its place in Raft.
+func FindJoiner(ctx context.Context, address string, from netip.Addr, nonce []byte, server bool) string {
+	timeout := ProbeTimeout
+	if own, err := netip.ParseAddrPort(address); err == nil && server && sameHost(own.Addr(), from) {
+		timeout = publicProbeTimeout
+	}
+	return DialBack(ctx, address, from, func(ctx context.Context, at string) error {
+		c, err := Connect(ctx, at, timeout)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		_ = c.SetDeadline(time.Now().Add(nonceTimeout))
+		defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+		got := make([]byte, NonceSize)
+		if _, err := io.ReadFull(c, got); err != nil {
+			return err
+		}
+		if subtle.ConstantTimeCompare(got, nonce) != 1 {
+			return errWrongNonce
+		}
+		return nil
+	})
+}
+
+func sameHost(own, from netip.Addr) bool {
+	return own == from.Unmap() || own.Is6() && netip.PrefixFrom(from, 64).Contains(own)
+}
+
+// DialBack probes a node at the address that it claims and at the one that it connects from, at
+// once. It returns the first of the two at which probe succeeds, or "".
+func DialBack(ctx context.Context, address string, from netip.Addr, probe func(ctx context.Context, at string) error) string {
+	places := []string{address}
+	if own, err := netip.ParseAddrPort(address); err == nil && from.IsValid() && from.Unmap() != own.Addr() {
+		places = append(places, netip.AddrPortFrom(from.Unmap(), own.Port()).String())
+	}
+	var probing sync.WaitGroup
+	defer probing.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make([]chan error, len(places))
+	for i, at := range places {
+		results[i] = make(chan error, 1)
+		probing.Go(func() { results[i] <- probe(ctx, at) })
+	}
+	for i, at := range places {
+		if <-results[i] == nil {
+			return at
+		}
+	}
+	return ""
+}

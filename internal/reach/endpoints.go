@@ -1,0 +1,48 @@
+package reach
+
+import (
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes/tunnel"
+)
+
+// addCandidates adds Config.Candidates to the endpoints of the nodes that can be dialled.
+func (w *Ways) addCandidates(peers []tunnel.Peer) {
+	if w.cfg.Candidates == nil {
+		return
+	}
+	for i := range peers {
+		p := &peers[i]
+		var own, theirs ipam.Facts
+		w.cluster.View(func(s *ipam.State) {
+			m, _ := s.NodeByName(p.Node)
+			own, _ = s.Facts(w.cfg.Self)
+			theirs, _ = s.Facts(m.ID)
+		})
+		if len(p.At) > 0 && theirs.Node != "" && !theirs.Hidden {
+			p.At = mergeEndpoints(p.At, w.cfg.Candidates(theirs.Node), own.LAN == theirs.LAN)
+		}
+	}
+}
+
+// mergeEndpoints returns the candidates at the port of listed, then the rest of listed. On the same
+// LAN the first of listed, the link address, stays first.
+func mergeEndpoints(listed []netip.AddrPort, candidates []netip.Addr, sameLAN bool) (out []netip.AddrPort) {
+	add := func(at netip.AddrPort) {
+		if !slices.Contains(out, at) {
+			out = append(out, at)
+		}
+	}
+	if sameLAN {
+		add(listed[0])
+	}
+	for _, addr := range candidates {
+		add(netip.AddrPortFrom(addr, listed[0].Port()))
+	}
+	for _, at := range listed {
+		add(at)
+	}
+	return out
+}
