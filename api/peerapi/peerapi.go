@@ -67,7 +67,7 @@ type Announcement struct {
 	Version string
 }
 
-// MaxClaimText bounds Claim.Problem and Claim.UnknownMembers, in bytes.
+// MaxClaimText bounds Claim.Problem and each list of names in a Claim, in bytes.
 const MaxClaimText = 1024
 
 // Claim is what a node says of itself and of what it holds.
@@ -87,8 +87,8 @@ type Claim struct {
 	Pending bool
 	Problem string
 	// UnknownMembers are the names of members that the node knew and the state lacks, with a
-	// space between two.
-	UnknownMembers string
+	// space between two. MissingClients are those of such clients.
+	UnknownMembers, MissingClients string
 }
 
 // ClaimAnswer is what became of a claim. When nothing has, for the node that was

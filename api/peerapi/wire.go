@@ -42,7 +42,7 @@ func claimToPB(c Claim) *peerv1.ClaimRequest {
 	return &peerv1.ClaimRequest{
 		Name: c.Name, MachineId: c.MachineID, Address: c.Address, Version: c.Version, Mode: c.Mode.String(),
 		Subnet: prefixText(c.Subnet), EpochGeneration: c.Epoch.Generation, EpochCounter: c.Epoch.Counter, Empty: c.Empty,
-		Pending: c.Pending, Problem: c.Problem, UnknownMembers: c.UnknownMembers,
+		Pending: c.Pending, Problem: c.Problem, UnknownMembers: c.UnknownMembers, MissingClients: c.MissingClients,
 	}
 }
 
@@ -50,9 +50,9 @@ func claimFromPB(m *peerv1.ClaimRequest) (c Claim, err error) {
 	c = Claim{
 		Name: m.GetName(), MachineID: m.GetMachineId(), Address: m.GetAddress(), Version: m.GetVersion(),
 		Epoch: ipam.Epoch{Generation: m.GetEpochGeneration(), Counter: m.GetEpochCounter()}, Empty: m.GetEmpty(),
-		Pending: m.GetPending(), Problem: m.GetProblem(), UnknownMembers: m.GetUnknownMembers(),
+		Pending: m.GetPending(), Problem: m.GetProblem(), UnknownMembers: m.GetUnknownMembers(), MissingClients: m.GetMissingClients(),
 	}
-	if size := max(len(c.Problem), len(c.UnknownMembers)); size > MaxClaimText {
+	if size := max(len(c.Problem), len(c.UnknownMembers), len(c.MissingClients)); size > MaxClaimText {
 		return c, api.Errorf(api.CodeInvalid, "text in a claim is too long: %d bytes (maximum %d)", size, MaxClaimText)
 	}
 	if c.Mode, err = parseMode(m.GetMode()); err != nil || m.GetSubnet() == "" {

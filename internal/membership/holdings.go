@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 
 	"stellar.io/stellar/internal/atomicfile"
@@ -116,8 +115,8 @@ func addNetworks(to, more []ipam.HeldNetwork) []ipam.HeldNetwork {
 }
 
 // lacking returns the commands that bring back what the state lacks of this node's holdings, and
-// the names of the members that it has never heard of.
-func (n *Member) lacking() (commands []ipam.Command, unknown []string) {
+// the names of the members and clients that it has never heard of.
+func (n *Member) lacking() (commands []ipam.Command, members, clients []string) {
 	var saved savedHoldings
 	var local func() []ipam.HeldNetwork
 	n.withHoldings(func(h *savedHoldings) bool {
@@ -131,8 +130,10 @@ func (n *Member) lacking() (commands []ipam.Command, unknown []string) {
 	if local != nil {
 		due.Networks = addNetworks(due.Networks, local())
 	}
-	n.Store.View(func(s *ipam.State) { commands, unknown = due.Reclaim(s), saved.UnknownMembers(s) })
-	return commands, unknown
+	n.Store.View(func(s *ipam.State) {
+		commands, members, clients = due.Reclaim(s), saved.UnknownMembers(s), saved.MissingClients(s)
+	})
+	return commands, members, clients
 }
 
 // bringBack proposes the commands, and returns the first failure. Each kind has entries of its
@@ -184,20 +185,12 @@ func (r *reclaimRefusal) Error() string {
 
 // holdingsAreBack notes that the state has all of this node's holdings.
 func (n *Member) holdingsAreBack() {
-	var saved savedHoldings
 	generation := n.era().generation
 	n.withHoldings(func(h *savedHoldings) bool {
-		if h.Node == "" || h.Done || h.At.Generation >= generation {
-			return false
-		}
-		h.Done, saved = true, *h
-		return true
+		due := h.Node != "" && !h.Done && h.At.Generation < generation
+		h.Done = h.Done || due
+		return due
 	})
-	var missing []string
-	n.Store.View(func(s *ipam.State) { missing = saved.MissingClients(s) })
-	if len(missing) > 0 {
-		n.log.Warn("the recovered state lacks clients: restore a newer snapshot, or add them again", "clients", strings.Join(missing, ", "))
-	}
 }
 
 // dropHoldings forgets the holdings once their reclaim has ended.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
@@ -19,13 +20,19 @@ import (
 // withClient returns a running node of level 3 that lets a laptop in.
 func withClient(t *testing.T) *Member {
 	t.Helper()
+	p := withClientAtLevel2(t)
+	p.mustPropose(t, ipam.SetNetwork{Name: ipam.DefaultNetwork, AllowFrom: ipam.AllowPrivate})
+	return p
+}
+
+func withClientAtLevel2(t *testing.T) *Member {
+	t.Helper()
 	p, _ := lone(t).runStore(t)
 	h, _, err := p.AwaitSubnet(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.mustPropose(t, ipam.SetNetwork{Name: ipam.DefaultNetwork, AllowFrom: ipam.AllowPrivate},
-		ipam.AddClient{Fence: h.Subnet.Fence(), Addr: netip.MustParseAddr("172.16.0.9"), Client: ipam.Client{Name: "laptop", Key: [32]byte{1}}})
+	p.mustPropose(t, ipam.AddClient{Fence: h.Subnet.Fence(), Addr: netip.MustParseAddr("172.16.0.9"), Client: ipam.Client{Name: "laptop", Key: [32]byte{1}}})
 	return p
 }
 
@@ -60,7 +67,9 @@ func testReportsHoldings(t *testing.T) {
 	p := withClient(t)
 	later := ipam.NodeID(strings.Repeat("b", 32))
 	late := ipam.CreateNetwork{Name: "late", Prefix: netip.MustParsePrefix("172.30.0.0/24"), SubnetBits: 27, Namespaces: "default"}
-	p.saveHoldings(p.copyState(t, late, ipam.RemoveClient{Node: p.id.ID, Name: "laptop"}, ipam.RegisterNode{Node: later, Name: "beta", Mode: ipam.ModeBridge}))
+	own, _ := p.Remembered()
+	phone := ipam.AddClient{Fence: own.Subnet.Fence(), Addr: netip.MustParseAddr("172.16.0.10"), Client: ipam.Client{Name: "phone", Key: [32]byte{2}}}
+	p.saveHoldings(p.copyState(t, late, phone, ipam.RemoveClient{Node: p.id.ID, Name: "laptop"}, ipam.RegisterNode{Node: later, Name: "beta", Mode: ipam.ModeBridge}))
 	p.holdings = holdings{} // as after a restart
 	obstacle := netip.MustParsePrefix("172.30.0.0/16")
 	p.mustPropose(t, ipam.RaiseGeneration{Generation: 2}, ipam.ReserveAddress{Network: ipam.DefaultNetwork, Prefix: obstacle, Reason: "lab"})
@@ -93,6 +102,9 @@ func testReportsHoldings(t *testing.T) {
 		t.Errorf("at the end: %+v", got)
 	}
 	p.mustPropose(t, ipam.EndReclaim{})
+	if lost := p.lostClients(); !slices.Equal(lost, []string{"phone"}) {
+		t.Errorf("lost clients: %v", lost)
+	}
 	p.report(t.Context())
 	if _, err := os.Stat(filepath.Join(p.opts.Config.DataDir, holdingsFile)); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("after the reclaim: %v", err)
@@ -151,19 +163,30 @@ func testRestoreOptions(t *testing.T) {
 	}
 }
 
-// TestReplaceNamesClients: a machine that takes its own place keeps its clients; another is told
-// which ones it has cut off.
-func TestReplaceNamesClients(t *testing.T) { simulate(t, testReplaceNamesClients) }
+// TestReplaceNamesClients: a machine that takes its own place keeps its clients and host names,
+// also beside an older member; another is told which clients it has cut off.
+func TestReplaceNamesClients(t *testing.T) {
+	t.Parallel()
+	for _, version := range []ipam.Version{ipam.VersionOf("new"), "old (level 2)"} {
+		synctest.Test(t, func(t *testing.T) { testReplaceNamesClients(t, version) })
+	}
+}
 
-func testReplaceNamesClients(t *testing.T) {
-	p := withClient(t)
+func testReplaceNamesClients(t *testing.T, otherMember ipam.Version) {
+	p := withClientAtLevel2(t)
+	own, _ := p.Remembered()
+	web := ipam.BindLease{
+		Fence: own.Subnet.Fence(), Addr: netip.MustParseAddr("172.16.0.2"), Hostname: "web",
+		Owner: ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: "x", Interface: "eth0"},
+	}
+	p.mustPropose(t, web, ipam.RegisterNode{Node: ipam.NodeID(strings.Repeat("d", 32)), Name: "d", Mode: ipam.ModeBridge, Version: otherMember})
 	gone := ipam.Node{ID: p.id.ID}
 	for i, resume := range []bool{true, false} {
 		id := ipam.NodeID(strings.Repeat("bc"[i:i+1], 32))
 		token := ipam.CreateToken{ID: string(id[:16]), SecretHash: [32]byte{1}, Role: ipam.RoleServer, Expires: 2, Now: 1}
 		p.mustPropose(t, token)
 		j := joining{gone: gone, command: ipam.JoinNode{
-			RegisterNode: ipam.RegisterNode{Node: id, Name: "a", Mode: ipam.ModeBridge},
+			RegisterNode: ipam.RegisterNode{Node: id, Name: "a", Mode: ipam.ModeBridge, Version: ipam.VersionOf("new")},
 			TokenID:      token.ID, SecretHash: token.SecretHash, KeyHash: [32]byte{2}, Now: 1, Network: ipam.DefaultNetwork, Replace: "a",
 		}}
 		former, want := gone.ID, ""
@@ -174,6 +197,11 @@ func testReplaceNamesClients(t *testing.T) {
 		if err != nil || results[0].Err != nil || strings.Join(j.cutOff, " ") != want {
 			t.Errorf("resume %t: %v, %v; cut off: %v", resume, results, err, j.cutOff)
 		}
+		p.Store.View(func(s *ipam.State) {
+			if l, _ := s.Lease(web.Addr); (l.Hostname == "web") != resume {
+				t.Errorf("resume %t beside version %s: %+v", resume, otherMember, l)
+			}
+		})
 		gone.ID = id
 	}
 }

@@ -32,6 +32,7 @@ type claimNote struct {
 	pending bool
 	problem string
 	unknown []string
+	clients []string
 }
 
 // claims are those that this node, while it leads, has heard in one era.
@@ -46,6 +47,7 @@ type claims struct {
 type toldClaim struct {
 	era    era
 	leader ipam.NodeID
+	term   uint64 // a leader that has restarted has forgotten it
 	claim  peerapi.Claim
 }
 
@@ -91,7 +93,7 @@ func (n *Member) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.Clai
 	}
 	n.claims.note(now, c.Node, claimNote{
 		name: c.Name, subnet: subnetText(claim.Subnet), err: err,
-		pending: claim.Pending, problem: claim.Problem, unknown: strings.Fields(claim.UnknownMembers),
+		pending: claim.Pending, problem: claim.Problem, unknown: strings.Fields(claim.UnknownMembers), clients: strings.Fields(claim.MissingClients),
 	})
 	if err != nil {
 		n.log.Warn("a node's claim is refused", "node", c.Name, "id", c.Node.Short(), "subnet", subnetText(claim.Subnet), "epoch", claim.Epoch, "err", err)
@@ -188,9 +190,10 @@ func (n *Member) report(ctx context.Context) {
 	if n.Store.Stats().Leader == "" || n.fence.get() != nil {
 		return
 	}
-	commands, unknown := n.lacking()
+	commands, unknown, clients := n.lacking()
 	claim := n.ownClaim(false)
 	claim.UnknownMembers = truncate(strings.Join(unknown, " "), peerapi.MaxClaimText)
+	claim.MissingClients = truncate(strings.Join(clients, " "), peerapi.MaxClaimText)
 	if len(commands) > 0 {
 		member := false
 		n.Store.View(func(s *ipam.State) { _, member = s.Node(n.id.ID) })
@@ -223,7 +226,7 @@ func truncate(text string, size int) string {
 // whether the claim stands.
 func (n *Member) tell(ctx context.Context, claim peerapi.Claim) bool {
 	now, stats := n.era(), n.Store.Stats()
-	told := toldClaim{now, stats.Leader, claim}
+	told := toldClaim{now, stats.Leader, stats.Term, claim}
 	n.claims.mu.Lock()
 	same := n.claims.told == told
 	n.claims.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
@@ -59,6 +60,25 @@ func (n *Member) ReclaimProgress() (p ReclaimProgress) {
 	return p
 }
 
+// lostClientsShown is how long after a node's claim status names the clients that were lost.
+const lostClientsShown = time.Hour
+
+// lostClients returns the sorted names of the clients that a node knew and the state lacks: they
+// were added after the backup. Only the leader knows them.
+func (n *Member) lostClients() (names []string) {
+	heard := n.claims.heard(n.era())
+	n.Store.View(func(s *ipam.State) {
+		for _, c := range heard {
+			for _, name := range c.clients {
+				if _, _, back := s.Client(name); !back && time.Since(c.at) < lostClientsShown {
+					names = append(names, name)
+				}
+			}
+		}
+	})
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
 // reclaimCheck is the name of status's check of it.
 const reclaimCheck = "reclaim"
 
@@ -76,6 +96,10 @@ func (n *Member) checkReclaim(ctx context.Context, add addCheck) {
 			add(c.Name, c.State, c.Reason)
 		}
 		return
+	}
+	if lost := n.lostClients(); len(lost) > 0 {
+		add("clients-lost", api.Warn, "these clients are newer than the backup and cut off: "+strings.Join(lost, ", ")+
+			"; restore a newer snapshot, or add each again: stellar client add NAME")
 	}
 	const finish = "no subnet is handed out until `stellar cluster end-reclaim`"
 	generation := n.era().generation

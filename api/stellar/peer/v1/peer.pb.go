@@ -711,6 +711,8 @@ type ClaimRequest struct {
 	Problem string `protobuf:"bytes,11,opt,name=problem,proto3" json:"problem,omitempty"`
 	// Names of members that the caller knew and the state lacks, a space between two.
 	UnknownMembers string `protobuf:"bytes,12,opt,name=unknown_members,json=unknownMembers,proto3" json:"unknown_members,omitempty"`
+	// Likewise, of clients that were not removed.
+	MissingClients string `protobuf:"bytes,13,opt,name=missing_clients,json=missingClients,proto3" json:"missing_clients,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -825,6 +827,13 @@ func (x *ClaimRequest) GetProblem() string {
 func (x *ClaimRequest) GetUnknownMembers() string {
 	if x != nil {
 		return x.UnknownMembers
+	}
+	return ""
+}
+
+func (x *ClaimRequest) GetMissingClients() string {
+	if x != nil {
+		return x.MissingClients
 	}
 	return ""
 }
@@ -1627,7 +1636,7 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\repoch_counter\x18\x05 \x01(\x04R\fepochCounter\x12\x1a\n" +
 	"\bdraining\x18\x06 \x01(\bR\bdraining\x12\x14\n" +
 	"\x05index\x18\a \x01(\x04R\x05index\x12\x12\n" +
-	"\x04life\x18\b \x01(\rR\x04life\"\xe4\x02\n" +
+	"\x04life\x18\b \x01(\rR\x04life\"\x8d\x03\n" +
 	"\fClaimRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -1642,7 +1651,8 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\apending\x18\n" +
 	" \x01(\bR\apending\x12\x18\n" +
 	"\aproblem\x18\v \x01(\tR\aproblem\x12'\n" +
-	"\x0funknown_members\x18\f \x01(\tR\x0eunknownMembers\"\x9e\x01\n" +
+	"\x0funknown_members\x18\f \x01(\tR\x0eunknownMembers\x12'\n" +
+	"\x0fmissing_clients\x18\r \x01(\tR\x0emissingClients\"\x9e\x01\n" +
 	"\rClaimResponse\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
