@@ -50,6 +50,8 @@ type applied struct {
 	// a grace period, so no restart renews one.
 	current  bool
 	graceEnd time.Time
+	// settleEnd: until then direct paths stay, after a restore.
+	settleEnd time.Time
 }
 
 // loadApplied reads the file at path. After an error the result fails closed.
@@ -88,6 +90,7 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 		w.Router, _ = s.RouterOf(cfg.Self)
 	}
 	if !frozen {
+		a.keepDirect(w, s, cfg.Self, now)
 		if policy.Encrypt && !a.Encrypt && a.current {
 			a.graceEnd = now.Add(graceTime)
 		}
@@ -175,6 +178,7 @@ func (a *applied) nextDeadline(now time.Time) (next time.Time) {
 		}
 	}
 	consider(a.graceEnd)
+	consider(a.settleEnd)
 	for _, p := range a.Peers {
 		for _, t := range p.deadlines() {
 			consider(t)

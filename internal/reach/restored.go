@@ -1,0 +1,39 @@
+package reach
+
+import (
+	"time"
+
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
+)
+
+// lanSettleTime is how long nodes may take after a restore to prove their LANs again.
+const lanSettleTime = 20 * time.Second
+
+// keepDirect leaves the direct paths of w as they are for a while after a restore. A backup has
+// old LANs, and none for the nodes that joined after it, which says nothing against a link that
+// works.
+func (a *applied) keepDirect(w *routes.Wants, s *ipam.State, self ipam.NodeID, now time.Time) {
+	unpublished := func(id ipam.NodeID) bool {
+		_, published := s.Facts(id)
+		return !published
+	}
+	if a.Version.Generation != 0 && a.Version.Generation < versionOf(s).Generation {
+		a.settleEnd = now.Add(lanSettleTime)
+	}
+	if w.Encrypt || !w.Reclaim && !now.Before(a.settleEnd) {
+		return
+	}
+	for i := range w.Peers {
+		peer := &w.Peers[i]
+		if a.Peers[peer.Node].Path != routes.Direct || peer.Client {
+			continue
+		}
+		if m, _ := s.NodeByName(peer.Node); w.Reclaim && (unpublished(self) || unpublished(m.ID)) {
+			a.settleEnd = now.Add(lanSettleTime)
+		}
+		if now.Before(a.settleEnd) && peer.Path != routes.Direct && peer.Path != routes.Router {
+			peer.Path, peer.Why, peer.SameLAN = routes.Direct, "as before the restore", true
+		}
+	}
+}
