@@ -196,7 +196,7 @@ func procedures() []procedure {
 		name: "no command", do: applying(),
 		sections: []string{"Tokens", "Certificates", "Mixed versions", "What a recovery brings back", "If the CA's key was stolen"},
 	}, {
-		name: "save and load", sections: []string{"Save a snapshot", "Save the data directory"},
+		name: "save and load", sections: []string{"Back up the cluster", "Save a snapshot", "Save the data directory"},
 		do: func(t *testing.T, h history) *State { return restoredFrom(t, h.now) },
 	}, {
 		name: "restore", sections: []string{"Restore a snapshot"},
@@ -216,7 +216,7 @@ func procedures() []procedure {
 		name: "recover a survivor", sections: []string{"A majority of the voters is lost"},
 		do: func(t *testing.T, h history) *State { return reclaim(t, merged(t, h.now, New()), h.now, 2, 3, 4) },
 	}, {
-		name: "recover an old copy", sections: []string{"All servers' disks are lost"}, do: recovered,
+		name: "recover an old copy", sections: []string{"All servers' disks are lost", "Restore a copy of the data directory"}, do: recovered,
 		want: outcome{
 			"access": "-staging internal +staging", "allowFrom": "-late private -staging none +late none +staging private",
 			"grants": "-5432", "settings": "-name/db=192.0.2.8 +name/db=192.0.2.7", "reservations": "-vpn", "tokens": "-4 void",

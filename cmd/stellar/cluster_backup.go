@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/backup"
 	"stellar.io/stellar/internal/membership"
 )
 
@@ -110,4 +111,17 @@ func printBackup(a *app, stdout io.Writer, path string, size int, b *membership.
 		{"File", path}, {"Cluster", body.Cluster}, {"Node", body.Node}, {"Generation", strconv.FormatUint(body.Generation, 10)},
 		{"Index", indexCell(body.Index)}, {"Size", strconv.Itoa(size)},
 	})
+}
+
+// snapshotIn returns the snapshot in a file: that of a cluster backup, or the file itself.
+func snapshotIn(f *os.File) (io.ReadSeeker, error) {
+	magic := make([]byte, len(backup.Magic))
+	if _, err := f.ReadAt(magic, 0); err != nil || string(magic) != backup.Magic {
+		return f, nil
+	}
+	b, err := membership.ReadBackup(f)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.Name(), err)
+	}
+	return bytes.NewReader(b.Snapshot), nil
 }

@@ -20,8 +20,8 @@ import (
 	"stellar.io/stellar/internal/node"
 )
 
-// defaultMemberWait covers a follower's longest pause between two dials, and its claim.
-const defaultMemberWait = 20 * time.Second
+// defaultMemberWait is longer than the agent waits for nodes that joined after the backup.
+const defaultMemberWait = 25 * time.Second
 
 type clusterRestore struct {
 	app *app
@@ -81,6 +81,11 @@ func (c *clusterRestore) Run(ctx context.Context, args []string, stdout, stderr 
 		fmt.Fprintf(stderr, "server %s is restored; waiting for the other nodes\n", got.Node)
 		if pending, err = c.awaitMembers(ctx, cl, &got); err != nil {
 			return err
+		}
+		listing, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		if _, err := c.app.reportAccess(listing, cl, stderr); err != nil {
+			fmt.Fprintf(stderr, "warning: the clients and grants in force cannot be listed: %s\n", printable(err.Error()))
 		}
 	}
 	return c.print(stdout, got, pending)

@@ -46,7 +46,11 @@ func (c *snapshotRestore) Run(ctx context.Context, args []string, stdout, stderr
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
 	defer f.Close()
-	info, err := inspectSnapshot(args[0], f)
+	snapshot, err := snapshotIn(f)
+	if err != nil {
+		return err
+	}
+	info, err := inspectSnapshot(args[0], snapshot)
 	if err != nil {
 		return err
 	}
@@ -56,10 +60,10 @@ func (c *snapshotRestore) Run(ctx context.Context, args []string, stdout, stderr
 	}
 	defer cl.Close()
 	restore := func(o api.RestoreOptions) (api.RestoreReport, error) {
-		if _, err := f.Seek(0, io.SeekStart); err != nil {
+		if _, err := snapshot.Seek(0, io.SeekStart); err != nil {
 			return api.RestoreReport{}, fmt.Errorf("restore snapshot: %w", err)
 		}
-		return cl.RestoreSnapshotWith(ctx, f, o)
+		return cl.RestoreSnapshotWith(ctx, snapshot, o)
 	}
 	// The file is sound, so an agent that calls the request invalid does not know the options.
 	preview, err := restore(api.RestoreOptions{DryRun: true, Exact: c.Exact})

@@ -61,7 +61,7 @@ type snapshotInspect struct{ app *app }
 func (a *app) snapshotInspectCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "inspect FILE", Short: "Check a snapshot file and show what it is", Args: cobra.ExactArgs(1),
-		Long: "Reads the whole file as a restore would; it needs no agent.",
+		Long: "Reads the whole file, a snapshot or a cluster backup, as a restore would; it needs no agent.",
 	}
 	return a.attach(cmd, &snapshotInspect{app: a}, noTimeout)
 }
@@ -73,7 +73,11 @@ func (c *snapshotInspect) Run(_ context.Context, args []string, stdout, _ io.Wri
 			return api.SnapshotInfo{}, fmt.Errorf("inspect snapshot: %w", err)
 		}
 		defer f.Close()
-		return inspectSnapshot(args[0], f)
+		snapshot, err := snapshotIn(f)
+		if err != nil {
+			return api.SnapshotInfo{}, err
+		}
+		return inspectSnapshot(args[0], snapshot)
 	})
 	if err != nil {
 		return err

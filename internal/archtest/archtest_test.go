@@ -142,7 +142,7 @@ var may = map[string][]string{
 	},
 	"cmd/stellar-runc": {"api", "internal/atomicfile", "internal/attachclient"},
 	"cmd/stellar": {
-		"api", "api/client", "api/server", "internal/atomicfile", "internal/candidates", "internal/cniinstall", "internal/config", "internal/diagnose", "internal/input", "internal/logs", "internal/membership", "internal/names", "internal/nerdctl", "internal/node", "internal/procfs", "internal/redact", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore", "routes", "routes/tunnel",
+		"api", "api/client", "api/server", "internal/atomicfile", "internal/backup", "internal/candidates", "internal/cniinstall", "internal/config", "internal/diagnose", "internal/input", "internal/logs", "internal/membership", "internal/names", "internal/nerdctl", "internal/node", "internal/procfs", "internal/redact", "internal/resolved", "internal/web", "ipam", "netsetup", "raftstore", "routes", "routes/tunnel",
 	},
 }
 

@@ -77,6 +77,7 @@ func (n *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handle
 	})
 	n.servePort(ctx, ended, g, relay)
 	g.Go(func() error { return n.awaitReturn(ctx) })
+	g.Go(func() error { return n.finishRestore(ctx) })
 	g.Go(func() error { return n.fenceOriginal(ctx) })
 	g.Go(func() error { return n.followAddress(ctx) })
 	if n.Port != nil {

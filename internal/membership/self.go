@@ -101,7 +101,8 @@ type Self struct {
 	restored    restoreState
 	superseded  atomic.Bool // another machine runs as this server, in a later generation
 
-	tuneStore func(*raftstore.Config) // lets a test change the store's timeouts; may be nil
+	tuneStore     func(*raftstore.Config) // lets a test change the store's timeouts; may be nil
+	surveyTimeout time.Duration           // lets a test wait longer for survivors; zero: askTimeout
 }
 
 // Load reads or makes the identity in the data directory, which the caller has locked,

@@ -133,5 +133,6 @@ func (n *Member) Report(ctx context.Context, add addCheck) {
 	n.checkDisk(add)
 	n.checkMembership(add)
 	n.checkReclaim(ctx, add)
+	n.checkRestore(add)
 	n.checkCertificate(add)
 }

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -29,13 +30,17 @@ type survivors struct {
 // findSurvivors asks the members of a backup that can be dialled, with the certificate in tls.
 // It changes nothing on them. It also proves that the node-to-node port is free.
 func (n *Self) findSurvivors(ctx context.Context, b *Backup, tls *pki.Store) (survivors, error) {
-	port, err := peer.New(peer.Config{Listen: n.ListenAddress(), Advertise: n.advertised(), TLS: tls})
+	cfg := peer.Config{Listen: n.ListenAddress(), TLS: tls}
+	if cfg.Listen.Addr().IsUnspecified() {
+		cfg.Advertise = n.advertised()
+	}
+	port, err := peer.New(cfg)
 	if err != nil {
 		return survivors{}, api.Errorf(api.CodeConflict, "%w", err).WithHint("end what uses the port, or set another `listen` in the configuration")
 	}
 	defer port.Close()
 	s := &survey{port: port, backup: b, own: n.advertised().String()}
-	asking, cancel := context.WithTimeout(ctx, askTimeout)
+	asking, cancel := context.WithTimeout(ctx, cmp.Or(n.surveyTimeout, askTimeout))
 	defer cancel()
 	s.askOriginal(asking, b.Server.Address)
 	for m := range b.state.Nodes() {

@@ -1,0 +1,132 @@
+//go:build release
+
+package integration
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// TestRestoreAtAnotherAddress: the server dials the member that it can, and names the command for
+// the one behind a NAT. The original, switched on again, is fenced. A second restore of the same
+// backup, without an agent, wins over the first.
+func TestRestoreAtAnotherAddress(t *testing.T) {
+	t.Parallel()
+	in := newInternet(t)
+	server, public := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
+	hidden := in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
+	server.startAgent("--init")
+	server.awaitReady()
+	for _, m := range []*machine{public, hidden} {
+		m.startAgent()
+		m.joinAt(server, "192.0.2.1")
+	}
+	web := public.serve("web")
+	hidden.serve("app")
+	hidden.awaitPacket("app", web.Address)
+	public.refuses(7, "does not hold the CA's key", "cluster", "backup", filepath.Join(t.TempDir(), "none"))
+	file := server.backup()
+
+	first := in.newMachine(nodeOptions{}).atPublic(4)
+	first.startAgent()
+	first.refuses(2, "server a at 192.0.2.1:9640 still runs", "cluster", "restore", file)
+	server.powerOff()
+	if out := first.cli("cluster", "restore", file, "--wait", "1s"); !strings.Contains(out, "stellar cluster join 192.0.2.4:9640") {
+		t.Errorf("the command for the other nodes is not named:\n%s", out)
+	}
+	first.awaitStatus("no answer yet from c;")
+	hidden.cli("cluster", "join", "192.0.2.4:9640")
+	first.awaitRestored()
+
+	server.powerOn()
+	server.awaitStatus("restored from a backup on another machine")
+	first.cli("network", "create", "after")
+	sameState(t, []*node{first.node, public.node, hidden.node})
+	server.powerOff()
+
+	// Only the node behind the NAT tells of the first restore's generation.
+	first.powerOff()
+	public.powerOff()
+	second := in.newMachine(nodeOptions{}).atPublic(4)
+	if out, err := second.offline("cluster", "restore", file); err != nil || !strings.Contains(out, "start the agent") {
+		t.Fatalf("without an agent: %v\n%s", err, out)
+	}
+	second.startAgent()
+	second.awaitStatus("no answer yet from b;")
+	public.powerOn()
+	second.awaitRestored()
+	if g := second.generation(); g != 3 {
+		t.Errorf("generation %d, want 3", g)
+	}
+	sameState(t, []*node{second.node, public.node, hidden.node})
+	second.serve("new")
+	second.awaitPacket("new", web.Address)
+	hidden.awaitPacket("app", web.Address)
+}
+
+// TestBackupOnAFullDisk: both commands fail with one error, and what was there stays.
+func TestBackupOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	in := newInternet(t)
+	server, fresh := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atPublic(2)
+	server.startAgent("--init")
+	server.awaitReady()
+	smallDisk := func(dir string) {
+		if err := errors.Join(os.Mkdir(dir, 0o700), syscall.Mount("stellar-test", dir, "tmpfs", 0, "size=4m,mode=0700")); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+	}
+	// fill leaves about free bytes, and returns the names in dir.
+	fill := func(dir string, free int64) []string {
+		filler := filepath.Join(dir, "filler")
+		_ = os.WriteFile(filler, make([]byte, 4<<20), 0o600) // fails when the disk is full
+		if info, err := os.Stat(filler); err != nil || os.Truncate(filler, info.Size()-free) != nil {
+			t.Fatal("the disk was not filled:", err)
+		}
+		return namesIn(t, dir)
+	}
+	disk, data := filepath.Join(server.dir, "backups"), filepath.Join(fresh.dir, "data")
+	smallDisk(disk)
+	file := filepath.Join(disk, "backup")
+	server.cli("cluster", "backup", file)
+	before := fill(disk, 0)
+	server.refuses(1, "no space left", "cluster", "backup", file)
+	if after := namesIn(t, disk); !slices.Equal(after, before) {
+		t.Errorf("the failed backup left %v, there was %v", after, before)
+	}
+	server.powerOff()
+
+	smallDisk(data)
+	fresh.startAgent()
+	for _, free := range []int64{0, 12 << 10, 32 << 10} {
+		before = fill(data, free)
+		fresh.refuses(1, "no space left", "cluster", "restore", file)
+		if after := namesIn(t, data); !slices.Equal(after, before) {
+			t.Errorf("the failed restore left %v, there was %v", after, before)
+		}
+	}
+	if err := os.Remove(filepath.Join(data, "filler")); err != nil {
+		t.Fatal(err)
+	}
+	if out := fresh.cli("cluster", "restore", file); !strings.Contains(strings.Join(strings.Fields(out), " "), "Finished: yes") {
+		t.Error(out)
+	}
+}
+
+func namesIn(t *testing.T, dir string) (names []string) {
+	t.Helper()
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names
+}
