@@ -85,9 +85,10 @@ func (b *Backend) ownTester() tester {
 }
 
 func (p *Parts) otherTester(m ipam.Node) tester {
-	host, _ := netip.ParseAddrPort(m.Address)
+	var host netip.Addr
+	p.View(func(s *ipam.State) { host = hostTarget(s, m) })
 	return tester{
-		name: m.Name, address: host.Addr(),
+		name: m.Name, address: host,
 		lend: func(ctx context.Context, t api.ConnectivityTest, send func(api.ConnectivityLoan)) error {
 			c, err := p.Relay(ctx, m.ID, m.Address)
 			if err != nil {

@@ -18,6 +18,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/ipam"
 )
 
 const (
@@ -166,7 +167,12 @@ func (b *Backend) GiveBackEndpoints(ctx context.Context, id string) error {
 
 // connectivityNode is this node without endpoints.
 func (b *Backend) connectivityNode(p *Parts) api.ConnectivityNode {
-	return api.ConnectivityNode{Node: b.id.Name, Address: p.Address.Addr()}
+	node := api.ConnectivityNode{Node: b.id.Name}
+	p.View(func(s *ipam.State) {
+		m, _ := s.Node(b.id.ID)
+		node.Address = cmp.Or(hostTarget(s, m), p.Address.Addr())
+	})
+	return node
 }
 
 // lendable are up to two endpoints that run: those with the lowest addresses among

@@ -55,7 +55,9 @@ func (b *Backend) ProbePaths(ctx context.Context, probes []api.ConnectivityProbe
 	defer cancel()
 	tasks.Go(func() {
 		defer close(todo)
+		w := p.Wants()
 		for _, probe := range probes {
+			probe.MTU = pathMTU(w, probe.Target, probe.MTU)
 			select {
 			case todo <- probe:
 			case <-ctx.Done():

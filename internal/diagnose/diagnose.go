@@ -18,6 +18,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/cause"
 	"stellar.io/stellar/internal/hold"
 	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -38,6 +39,10 @@ type Cluster interface {
 	// returned.
 	EachPeer(fn func(ipam.Node))
 	NameOf(id ipam.NodeID) string
+	// Voters are the names of the nodes that elect the leader.
+	Voters() []string
+	// Monitored returns the peer monitor's snapshot.
+	Monitored() monitor.Snapshot
 	// Undecided says that there can be no leader while the nodes with these names are
 	// silent; "" when there can be one.
 	Undecided(silent []string) string
@@ -56,12 +61,16 @@ type Parts struct {
 	Subnet  ipam.Subnet    // its mode is that of the kernel
 	Gateway netip.Addr     // of the node's containers
 	Address netip.AddrPort // where other nodes reach this one; zero: nowhere, nor can it ask them
+	Listen  netip.AddrPort // where it listens for them
 	Wants   func() routes.Wants
 	// Tunnels says what keeps packets from nodes on other links.
-	Tunnels func([]routes.Peer) []cause.Finding
-	Net     *netsetup.Network
-	Agent   *agent.Agent
-	Hold    *hold.Holder // nil: switched off
+	Tunnels func([]routes.Peer, monitor.Snapshot) []cause.Finding
+	// TunnelEndpoints returns by name from where the peers' WireGuard packets come.
+	TunnelEndpoints func() map[string]netip.AddrPort
+
+	Net   *netsetup.Network
+	Agent *agent.Agent
+	Hold  *hold.Holder // nil: switched off
 }
 
 // Backend implements server.HostChecker, server.Tracer and server.Connectivity.

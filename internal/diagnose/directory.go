@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/internal/reach"
 	"stellar.io/stellar/ipam"
 )
 
@@ -61,8 +62,7 @@ func (b *Backend) names(p *Parts, onlyHere bool) directory {
 			if m.Removed || onlyHere && m.ID != b.id.ID {
 				continue
 			}
-			host, _ := netip.ParseAddrPort(m.Address)
-			d.nodes = append(d.nodes, place{node: m.ID, hostPort: m.Address, address: host.Addr(), name: m.Name})
+			d.nodes = append(d.nodes, place{node: m.ID, hostPort: m.Address, address: hostTarget(s, m), name: m.Name})
 			if m.ID == b.id.ID {
 				continue
 			}
@@ -90,6 +90,17 @@ func (b *Backend) names(p *Parts, onlyHere bool) directory {
 		d.endpoints = append(d.endpoints, at)
 	}
 	return d
+}
+
+// hostTarget returns an address at which all nodes and their containers reach the host of m. Behind
+// a NAT that is the one in its subnet.
+func hostTarget(s *ipam.State, m ipam.Node) netip.Addr {
+	f, _ := s.Facts(m.ID)
+	advertised := hostOf(m.Address)
+	if a := reach.SubnetAddress(s, m.ID); a.IsValid() && f.Key != [32]byte{} && (f.Hidden || advertised != f.Link) {
+		return a
+	}
+	return advertised
 }
 
 // leasePlace is an endpoint of another node, as the replicated state knows it. Whether

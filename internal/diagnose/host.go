@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"stellar.io/stellar/agent"
@@ -18,20 +17,13 @@ import (
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/hold"
 	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/internal/publish"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/routes"
 )
 
-const (
-	// checkTimeout is how long another node may take to check itself.
-	checkTimeout = 20 * time.Second
-	// nowTimeout is how long another agent may take to say that it is there: longer than
-	// a busy machine's pause, shorter than an operator's patience.
-	nowTimeout = 3 * time.Second
-	// nowMost bounds for how long all of them together are asked.
-	nowMost = 8 * time.Second
-)
+// checkTimeout is how long another node may take to check itself.
+const checkTimeout = 20 * time.Second
 
 // CheckHost implements server.HostChecker.
 func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport, error) {
@@ -47,7 +39,11 @@ func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport
 	}
 	for _, a := range membership.AskPeers(ctx, p, checkTimeout, func(ctx context.Context, c *client.Client) (api.CheckReport, error) { return c.CheckHost(ctx, false) }) {
 		node := api.CheckedNode{Node: a.Node.Name}
-		if a.Err != nil {
+		switch {
+		case a.Err == nil:
+		case isSilence(a.Err) && !b.dialAddressOf(p, a.Node.ID).IsValid():
+			node.Error = noConnection
+		default:
 			node.Error = a.Err.Error()
 		}
 		own.Nodes, own.Items = append(own.Nodes, node), appendFindings(own.Items, a.Value.Items)
@@ -131,7 +127,7 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 			})
 		}
 	}
-	g.Address, g.Tunnels = p.Address, p.Tunnels(g.Wants.Peers)
+	g.Address, g.Advertised, g.Voter = localAddress(p.Address, p.Listen), p.Address, slices.Contains(p.Voters(), b.id.Name)
 	if up, changed, err := p.Agent.Containerd(); !up && err != nil {
 		g.Containerd.Down = fmt.Sprintf("%v (for %s)", err, time.Since(changed).Round(time.Second))
 	}
@@ -143,7 +139,9 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 	if g.Wants.Complete { // an agent that has just started may not know all subnets yet
 		p.View(func(s *ipam.State) { g.Subnets, g.Sources = subnetsOf(s), sourcesOf(s, b.id.ID) })
 	}
-	g.Peers = p.askPeers(ctx, g.Wants)
+	var probed monitor.Snapshot
+	g.Peers, probed = b.askPeers(ctx, p, g.Wants)
+	g.Tunnels = p.Tunnels(g.Wants.Peers, probed)
 	var silent []string
 	for _, q := range g.Peers {
 		if q.Silent != "" {
@@ -154,36 +152,6 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 		g.Status = append(slices.DeleteFunc(g.Status, func(c api.Check) bool { return c.Name == api.CheckLeader }),
 			api.Check{Name: api.CheckLeader, State: api.Warn, Reason: reason})
 	}
-}
-
-// askPeers asks the agents of all other members what time it is.
-func (p *Parts) askPeers(ctx context.Context, w routes.Wants) []check.Peer {
-	ctx, cancel := context.WithTimeout(ctx, nowMost)
-	defer cancel()
-	var mu sync.Mutex // guards out
-	var out []check.Peer
-	p.EachPeer(func(m ipam.Node) {
-		q := peerOf(m.Name, m.Address, w)
-		if p.Address.IsValid() && q.Address.IsValid() && ctx.Err() == nil {
-			q.Asked = true
-			ctx, cancel := context.WithTimeout(ctx, nowTimeout)
-			defer cancel()
-			before := time.Now()
-			there, macs, err := p.RelayTo(ctx, m.ID, m.Address).Now(ctx)
-			took := time.Since(before)
-			switch code := api.CodeOf(err); {
-			case err == nil:
-				q.Ahead, q.Within, q.MACs = there.Sub(before.Add(took/2)), took/2, macs
-			case code == api.CodeUnreachable || code == api.CodeTimeout:
-				q.Silent, q.Closed = err.Error(), check.Closed(ctx, q.Address)
-			} // an older agent answers, and does not know the question
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		out = append(out, q)
-	})
-	slices.SortFunc(out, func(a, b check.Peer) int { return strings.Compare(a.Name, b.Name) })
-	return out
 }
 
 // subnetsOf are all subnets that nodes have or had.
@@ -200,20 +168,4 @@ func sourcesOf(s *ipam.State, id ipam.NodeID) (out []check.NetworkSources) {
 		out = append(out, check.NetworkSources{Name: sub.Network, AllowFrom: s.AllowFrom(sub.Network), Internal: s.Access(sub.Network).Internal})
 	}
 	return out
-}
-
-// peerOf is a member with its subnets.
-func peerOf(name, address string, w routes.Wants) check.Peer {
-	q := check.Peer{Name: name}
-	q.Address, _ = netip.ParseAddrPort(address) // without one it is not asked
-	for _, r := range w.Peers {
-		switch {
-		case r.Node != name || r.Quarantined:
-		case slices.ContainsFunc(w.Others, r.Subnet.Overlaps):
-			q.Others = append(q.Others, r.Subnet)
-		default:
-			q.Subnet, q.Tunnel = r.Subnet, r.Path == routes.Tunnel || r.Path == routes.Relay
-		}
-	}
-	return q
 }

@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -67,7 +69,8 @@ func remembered(ctx context.Context, cfg config.Config, self *membership.Self, g
 	if h, ok := self.Remembered(); ok {
 		g.Gateway = h.Subnet.Gateway()
 		g.Routed = h.Subnet.Mode == ipam.ModeRouted
-		g.Address, _ = netip.ParseAddrPort(h.Address)
+		g.Advertised, _ = netip.ParseAddrPort(h.Address)
+		g.Address = localAddress(g.Advertised, self.ListenAddress())
 		g.Wants = routes.Wants{Network: h.Network.Prefix, Subnet: h.Subnet.Prefix, Node: g.Node, Address: g.Address.Addr()}
 		if !g.Routed {
 			g.Wants.Device = cfg.Bridge
@@ -87,11 +90,9 @@ func remembered(ctx context.Context, cfg config.Config, self *membership.Self, g
 	g.Wants.Others, g.Wants.Own = routes.OtherNetworks(st, self.Identity().ID)
 	g.Subnets, g.Sources = subnetsOf(st), sourcesOf(st, self.Identity().ID)
 	g.Wants.Complete = true
-	for m := range st.Nodes() {
-		if m.ID == self.Identity().ID || m.Removed || m.Role == ipam.RoleRouter {
-			continue
-		}
-		q := peerOf(m.Name, m.Address, g.Wants)
+	peers := peersOf(st, self.Identity().ID, g.Wants)
+	for _, name := range slices.Sorted(maps.Keys(peers)) {
+		q := peers[name]
 		if q.Address.IsValid() {
 			q.Asked = true
 			if q.Closed, err = check.Knock(ctx, q.Address); err != nil {

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -11,6 +12,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/monitor"
+	"stellar.io/stellar/internal/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -53,6 +56,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 		}
 	}
 	w := tracing{b: b, p: p, from: from, to: to}
+	p.View(w.placeHosts)
 	if from.Kind == api.TraceOutside {
 		return w.inbound(ctx)
 	}
@@ -64,6 +68,20 @@ type tracing struct {
 	b        *Backend
 	p        *Parts
 	from, to traceEnd
+}
+
+// placeHosts gives hosts the addresses that they have towards the other end: through a tunnel, those
+// in their subnets.
+func (w *tracing) placeHosts(s *ipam.State) {
+	if w.from.id == "" || w.to.id == "" || !slices.ContainsFunc(routes.PeersOf(s, w.from.id), func(r routes.Peer) bool { return r.Node == w.to.Node && byTunnel(r.Path) }) {
+		return
+	}
+	if a := reach.SubnetAddress(s, w.to.id); w.to.Kind == api.TraceHost && w.to.byName && a.IsValid() {
+		w.to.Address = a
+	}
+	if _, inside := s.SubnetOf(w.to.Address); inside && w.from.Kind == api.TraceHost {
+		w.from.Address = cmp.Or(reach.SubnetAddress(s, w.from.id), w.from.Address)
+	}
 }
 
 // specs are the questions to the two nodes.
@@ -98,8 +116,10 @@ func (w *tracing) run(ctx context.Context, probe bool) (api.Trace, error) {
 		}
 	}
 	// Once more: to ask the other node the kernel had to look for it.
-	if here, err = w.ask(ctx, w.from, askHere); err != nil {
-		return api.Trace{}, err
+	if !trace.ByTunnel(here) {
+		if here, err = w.ask(ctx, w.from, askHere); err != nil {
+			return api.Trace{}, err
+		}
 	}
 	if probe {
 		if here, there, err = w.probe(ctx, here, there, askHere, askThere); err != nil {
@@ -161,21 +181,35 @@ func (w *tracing) ask(ctx context.Context, end traceEnd, s api.TraceSideSpec) (a
 // connection, or takes it and lets it wait, is there; its agent does not work.
 func (w *tracing) silence(ctx context.Context, cause error) *trace.Silence {
 	s := &trace.Silence{Text: cause.Error()}
-	if code := api.CodeOf(cause); code != api.CodeUnreachable && code != api.CodeTimeout {
+	if !isSilence(cause) {
+		return s
+	}
+	s.NoAnswer = true
+	at := w.b.dialAddressOf(w.p, w.to.id)
+	if !at.IsValid() {
+		// Without a leader, the server that passes calls on may be what is missing.
+		probed := w.p.Monitored().Refresh(ctx, func(q monitor.Peer) bool { return q.Name == w.to.Node })
+		s.Text, s.Dead = noConnection, probed.Of(w.to.id).State == monitor.Alive && w.b.hasLeader(ctx)
 		return s
 	}
 	ctx, cancel := context.WithTimeout(ctx, knockTimeout)
 	defer cancel()
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", w.to.hostPort)
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", at.String())
 	if err == nil {
 		conn.Close()
 		s.Dead, s.Text = true, "it takes the connection and does not answer"
 		return s
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
-		s.Dead, s.Text = true, "nobody listens on "+w.to.hostPort
+		s.Dead, s.Text = true, "nobody listens on "+at.String()
 	}
 	return s
+}
+
+func (b *Backend) hasLeader(ctx context.Context) bool {
+	status, err := b.node.Status(ctx)
+	c, ok := status.Check(api.CheckLeader)
+	return err == nil && ok && c.State == api.OK
 }
 
 // TraceSide implements server.Tracer.
@@ -195,11 +229,11 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 			f.PeerSubnet = key.Prefix
 		}
 		if m, ok := st.Node(b.id.ID); ok {
-			f.HostIP = hostOf(m.Address)
+			f.HostIP = st.LinkOf(m)
 		}
 	})
 	if f.PeerSubnet.IsValid() {
-		f.Tunnel, f.Router = p.wayTo(s.Remote.Node, b.id.Name)
+		f.Tunnel, f.Router = p.wayTo(ctx, s.Remote.Node, b.id.Name)
 		if f.Router.IsValid() {
 			f.NextHop = f.Router
 		}
@@ -217,7 +251,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	}
 	var probe *api.TraceProbe
 	if s.Probe {
-		if probe, err = sendProbe(ctx, f, place); err != nil {
+		if probe, err = sendProbe(ctx, f, place, p.Wants()); err != nil {
 			return api.TraceSide{}, err
 		}
 	}
@@ -228,10 +262,13 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 
 // wayTo returns the tunnel or the router by which a node is reached, and what is wrong with
 // that; zero: it is reached by a link.
-func (p *Parts) wayTo(node, self string) (t trace.Tunnel, router netip.Addr) {
+func (p *Parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, router netip.Addr) {
 	w := p.Wants()
-	for _, f := range p.Tunnels(w.Peers) {
-		if t.Wrong.Code == "" && (f.Subject == node || f.Subject == self || f.Subject == w.Router.String()) {
+	probed := p.Monitored().Refresh(ctx, func(q monitor.Peer) bool { return q.Name == node && byTunnel(routes.Path(q.Path)) })
+	peer := probed.ByName(node)
+	t.Relay, t.RTT = peer.Relay, peer.RTT
+	for _, f := range p.Tunnels(w.Peers, probed) {
+		if t.Wrong.Code == "" && (f.Subject == node || peer.RelayDown && f.Subject == peer.Relay || f.Subject == self || f.Subject == w.Router.String()) {
 			t.Wrong = f
 		}
 	}
@@ -247,7 +284,7 @@ func (p *Parts) wayTo(node, self string) (t trace.Tunnel, router netip.Addr) {
 	return t, router
 }
 
-func sendProbe(ctx context.Context, f *trace.Facts, place trace.Place) (*api.TraceProbe, error) {
+func sendProbe(ctx context.Context, f *trace.Facts, place trace.Place, w routes.Wants) (*api.TraceProbe, error) {
 	mtu, from := f.Host.Uplink.MTU, netip.Addr{}
 	if f.SameNode && f.Routed {
 		mtu = f.Host.RemoteEnd.MTU
@@ -260,7 +297,7 @@ func sendProbe(ctx context.Context, f *trace.Facts, place trace.Place) (*api.Tra
 		}
 		mtu, from = f.Guest.Link.MTU, f.Local.Address
 	}
-	r, err := trace.Probe(ctx, place.NS, from, f.Remote.Address, mtu)
+	r, err := trace.Probe(ctx, place.NS, from, f.Remote.Address, pathMTU(w, f.Remote.Address, mtu), f.Tunnel.RTT)
 	if err != nil && r.Received == 0 && ctx.Err() == nil && f.Guest != nil && !f.Guest.Has(f.Local.Address) {
 		return &r, nil // without its address nothing can be sent under it
 	}

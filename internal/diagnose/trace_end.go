@@ -1,11 +1,13 @@
 package diagnose
 
 import (
+	"cmp"
 	"net/netip"
 	"strings"
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/reach"
 	"stellar.io/stellar/ipam"
 )
 
@@ -14,7 +16,8 @@ type traceEnd struct {
 	api.TraceEnd
 	id       ipam.NodeID
 	hostPort string     // of the node's port
-	ip       netip.Addr // of the node
+	ip       netip.Addr // of the node, on its link
+	byName   bool       // it was named, not given by its address
 	// Of a container without an address: what the agent says of it.
 	state, reason string
 }
@@ -40,8 +43,8 @@ func (b *Backend) traceEnd(d directory, p *Parts, ref string) (out traceEnd, err
 	}
 	p.View(func(s *ipam.State) {
 		if m, ok := s.Node(at.node); ok {
-			out = endOn(m)
-			out.TraceEnd = api.TraceEnd{Kind: api.TraceHost, Node: m.Name, Address: out.ip}
+			out = endOn(s, m)
+			out.TraceEnd, out.byName = api.TraceEnd{Kind: api.TraceHost, Node: m.Name, Address: out.ip}, true
 		}
 	})
 	switch {
@@ -56,12 +59,18 @@ func (b *Backend) traceEnd(d directory, p *Parts, ref string) (out traceEnd, err
 	return out, nil
 }
 
-func endOn(m ipam.Node) traceEnd {
+func endOn(s *ipam.State, m ipam.Node) traceEnd {
 	address := m.Address
 	if _, hostPort, ok := strings.Cut(address, "@"); ok {
 		address = hostPort
 	}
-	return traceEnd{id: m.ID, hostPort: address, ip: hostOf(address)}
+	return traceEnd{id: m.ID, hostPort: address, ip: cmp.Or(s.LinkOf(m), hostOf(address))}
+}
+
+// isLinkReached reports whether self reaches m at the address that m has on its link.
+func isLinkReached(s *ipam.State, self ipam.NodeID, m ipam.Node) bool {
+	at := dialAddress(s, self, m).Addr()
+	return at == s.LinkOf(m) || at.Is6()
 }
 
 // endAt finds who has an address.
@@ -73,8 +82,9 @@ func (p *Parts) endAt(b *Backend, a netip.Addr) (out traceEnd, err error) {
 	p.View(func(s *ipam.State) {
 		key, inside := s.SubnetOf(a)
 		for m := range s.Nodes() {
-			if !m.Removed && hostOf(endOn(m).hostPort) == a {
-				out = endOn(m)
+			// The address of a NAT is outside, and a private one behind another NAT is not that node's here.
+			if !m.Removed && s.LinkOf(m) == a && isLinkReached(s, b.id.ID, m) {
+				out = endOn(s, m)
 				out.TraceEnd = api.TraceEnd{Kind: api.TraceHost, Node: m.Name, Address: a}
 				return
 			}
@@ -88,9 +98,9 @@ func (p *Parts) endAt(b *Backend, a netip.Addr) (out traceEnd, err error) {
 			err = api.Errorf(api.CodeNotFound, "no node has the subnet %s of %s", key.Prefix, a).WithHint("`stellar ipam ls` shows the subnets")
 			return
 		}
-		out = endOn(m)
+		out = endOn(s, m)
 		out.TraceEnd = api.TraceEnd{Kind: api.TraceContainer, Node: m.Name, Address: a}
-		if a == sub.Gateway() {
+		if a == reach.SubnetAddress(s, m.ID) {
 			out.Kind = api.TraceHost
 			return
 		}

@@ -55,10 +55,14 @@ func (b *Backend) attached(p *Parts, f *trace.Facts) {
 
 // wallOf judges what a container of this node opens. What answers passes with it.
 func wallOf(plan networks.Plan, f *trace.Facts) (w trace.Wall) {
-	if len(plan.Networks) < 2 || f.Answering || f.Local.Kind != api.TraceContainer || f.Remote.Kind == api.TraceHost {
+	if len(plan.Networks) < 2 || f.Answering || f.Local.Kind != api.TraceContainer || f.Remote.Kind == api.TraceHost && f.SameNode {
 		return w
 	}
-	v, err := plan.Wall(f.Local.Address, f.Remote.Address)
+	to := f.Remote.Address
+	if f.Remote.Kind == api.TraceHost {
+		to = netip.Addr{} // every address of a node is outside the networks
+	}
+	v, err := plan.Wall(f.Local.Address, to)
 	if err != nil || v.Reason == netsetup.SameNetwork || v.Reason == netsetup.WayOut {
 		return w
 	}

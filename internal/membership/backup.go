@@ -34,7 +34,7 @@ func (a Admin) SaveBackup(ctx context.Context, w io.Writer) error {
 	ca, err := n.tls.CA()
 	if errors.Is(err, pki.ErrNoCA) {
 		return api.Errorf(api.CodeConflict, "%w, which a backup needs", err).
-			WithHint("make the backup on a server that votes: " + strings.Join(n.voters(), ", "))
+			WithHint("make the backup on a server that votes: " + strings.Join(n.Voters(), ", "))
 	}
 	if err != nil {
 		return err

@@ -47,7 +47,7 @@ func (n *Member) checkRaft(add addCheck) {
 		add("raft", api.OK, fmt.Sprintf("%s, term %d, index %d", s.State, s.Term, s.AppliedIndex))
 	}
 	if s.Leader == "" {
-		add(api.CheckLeader, api.Warn, n.leaderless())
+		add(api.CheckLeader, api.Warn, n.leaderless()+n.leaderHint())
 	} else {
 		add(api.CheckLeader, api.OK, "")
 	}
@@ -55,15 +55,31 @@ func (n *Member) checkRaft(add addCheck) {
 
 // leaderless says what goes on without a leader, and who could become one.
 func (n *Member) leaderless() string {
-	voters := n.voters()
+	voters := n.Voters()
 	return fmt.Sprintf("no leader answers: containers get their networks, membership waits; it takes %d of the voters %s (stellar raft peers)",
 		len(voters)/2+1, strings.Join(voters, ", "))
+}
+
+// leaderHint says where this node dials the other voters, and what helps if they do not answer.
+func (n *Member) leaderHint() string {
+	var dialled []string
+	for _, other := range n.Store.Peers() {
+		if other.Voter && other.ID != n.id.ID && other.Address != "" {
+			dialled = append(dialled, cmp.Or(other.Node, other.ID.Short())+" at "+other.Address[strings.IndexByte(other.Address, '@')+1:])
+		}
+	}
+	if len(dialled) == 0 {
+		return ""
+	}
+	slices.Sort(dialled)
+	return fmt.Sprintf("; this node dials %s (tcp): `stellar check` tells a firewall from a stopped agent; if a server has a new address: `stellar cluster join ADDRESS`",
+		strings.Join(dialled, ", "))
 }
 
 // Undecided says that there can be no leader while the nodes with these names are silent;
 // "" when there can be one. A leader takes some time to see that itself.
 func (n *Member) Undecided(silent []string) string {
-	voters := n.voters()
+	voters := n.Voters()
 	answer := slices.DeleteFunc(slices.Clone(voters), func(name string) bool { return slices.Contains(silent, name) })
 	if len(answer) > len(voters)/2 || len(voters) == 0 {
 		return ""
@@ -71,8 +87,8 @@ func (n *Member) Undecided(silent []string) string {
 	return n.leaderless()
 }
 
-// voters are the names of those who elect a leader, sorted.
-func (n *Member) voters() (names []string) {
+// Voters are the names of those who elect a leader, sorted.
+func (n *Member) Voters() (names []string) {
 	for _, other := range n.Store.Peers() {
 		if other.Voter {
 			names = append(names, cmp.Or(other.Node, other.ID.Short()))

@@ -68,7 +68,7 @@ func (n *Node) newBackends() backends {
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, of(n, func(p *parts) *diagnose.Parts {
 			out := &diagnose.Parts{
 				Cluster: p.Member, Network: p.network, Subnet: p.subnet, Gateway: p.gateway(), Wants: p.wants(n.id, n.opts.Config.Bridge),
-				Net: p.net, Agent: p.agent, Hold: p.hold, Tunnels: p.ways.Findings,
+				Net: p.net, Agent: p.agent, Hold: p.hold, Tunnels: p.ways.Findings, TunnelEndpoints: p.ways.Endpoints, Listen: n.ListenAddress(),
 			}
 			if p.Port != nil {
 				out.Address = p.Port.Advertise()
@@ -91,7 +91,7 @@ func (n *Node) newBackends() backends {
 				Networks: func() []api.Check { return append(p.networks.Checks(), p.checkHostNames()...) },
 				Tunnels: func() ([]cause.Finding, bool) {
 					w := p.wants(n.id, n.opts.Config.Bridge)()
-					return p.ways.Findings(w.Peers), w.Encrypt
+					return p.ways.Findings(w.Peers, p.Monitored()), w.Encrypt
 				}}, ""
 		}},
 		networkBackend: &networks.Backend{ID: n.id.ID, Parts: of(n, func(p *parts) *networks.Parts { return &networks.Parts{Members: realm{p.Member}, Manager: p.networks} })},

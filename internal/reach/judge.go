@@ -12,6 +12,7 @@ import (
 
 	"stellar.io/stellar/internal/diagnose/cause"
 	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/tunnel"
@@ -22,14 +23,15 @@ const enoughTries = 4
 
 // known is what the ways to the others are judged by.
 type known struct {
-	self     string // this node's name, for people
-	port     uint16 // UDP, of the tunnel
-	peers    []routes.Peer
-	contacts []tunnel.Contact
-	lack     error // why there is no device
-	trouble  error // why it is not as it should be
-	unknown  error // why the others do not know this node's key
-	now      time.Time
+	self      string // this node's name, for people
+	port      uint16 // UDP, of the tunnel
+	peers     []routes.Peer
+	contacts  []tunnel.Contact
+	monitored map[string]monitor.Peer // by name
+	lack      error                   // why there is no device
+	trouble   error                   // why it is not as it should be
+	unknown   error                   // why the others do not know this node's key
+	now       time.Time
 
 	encrypt    bool
 	keyless    bool                // the state lacks this node's key
@@ -39,9 +41,13 @@ type known struct {
 }
 
 // Findings says what keeps packets from nodes on other links. Nobody is told of what only a
-// new tunnel's first second lacks.
-func (w *Ways) Findings(peers []routes.Peer) []cause.Finding {
-	k := known{port: w.cfg.Tunnel.Port, lack: w.lack, now: time.Now()}
+// new tunnel's first second lacks. A tunnel that is silent is reported as cause.UDPFiltered: the
+// caller may know that the peer's machine is off.
+func (w *Ways) Findings(peers []routes.Peer, monitored monitor.Snapshot) []cause.Finding {
+	k := known{port: w.cfg.Tunnel.Port, lack: w.lack, now: time.Now(), monitored: map[string]monitor.Peer{}}
+	for _, p := range monitored {
+		k.monitored[p.Name] = p
+	}
 	w.cluster.View(func(s *ipam.State) {
 		m, _ := s.Node(w.cfg.Self)
 		f, _ := s.Facts(w.cfg.Self)
@@ -64,6 +70,17 @@ func (w *Ways) Findings(peers []routes.Peer) []cause.Finding {
 	router := w.router
 	w.mu.Unlock()
 	return append(k.judge(), router...)
+}
+
+// Endpoints returns by name the address of each peer that has had a handshake.
+func (w *Ways) Endpoints() map[string]netip.AddrPort {
+	out := map[string]netip.AddrPort{}
+	for _, c := range w.Contacts() {
+		if !c.Handshake.IsZero() {
+			out[c.Node] = c.Endpoint
+		}
+	}
+	return out
 }
 
 // connected reports whether an address is of a network that this host is on. Then a route leads
@@ -124,6 +141,13 @@ func (k known) tunnels() (out []cause.Finding) {
 				})
 			}
 			beyond = append(beyond, p.Node)
+		case p.Path == routes.Relay:
+			if m := k.monitored[p.Node]; m.Path == string(p.Path) && m.State == monitor.Dead && !m.RelayDown && k.trouble == nil {
+				out = append(out, cause.Finding{
+					Code: cause.UDPFiltered, Subject: p.Node, Message: fmt.Sprintf("node %s does not answer by the relay %s, which itself answers", p.Node, m.Relay),
+					Mend: fmt.Sprintf("on node %s: stellar check; its network must let UDP out to the tunnel port of %s", p.Node, m.Relay),
+				})
+			}
 		case p.Path == routes.Tunnel:
 			beyond = append(beyond, p.Node)
 			if f, silent := k.silent(p); silent && k.trouble == nil {
@@ -158,21 +182,29 @@ func (k known) tunnels() (out []cause.Finding) {
 	return out
 }
 
+// silent evaluates a tunnel. The monitor decides. About a peer that has never answered a probe,
+// as one whose firewall drops them, only the lack of a handshake says something.
 func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
-	_, overdue := k.overdue[p.Node]
-	for _, c := range k.contacts {
-		if c.Node != p.Node || c.Alive(k.now) || c.Tries < enoughTries && !overdue {
-			continue
-		}
-		at := "it has to call, and does not"
-		if c.Endpoint.IsValid() {
-			at = "nothing comes back from " + c.Endpoint.String()
-		}
-		return cause.Finding{
-			Code: cause.UDPFiltered, Subject: p.Node, Message: fmt.Sprintf("node %s does not answer by the tunnel: %s", p.Node, at),
-			Mend: fmt.Sprintf("open %d/udp on both nodes and on what is between them, each for the other's address (for any if that is behind a NAT): %s; a provider's firewall has a page of its own",
-				k.port, firewall.OpenPort("ADDRESS", k.port, "udp")),
-		}, true
+	i := slices.IndexFunc(k.contacts, func(c tunnel.Contact) bool { return c.Node == p.Node })
+	if i < 0 {
+		return f, false
 	}
-	return f, false
+	c, m := k.contacts[i], k.monitored[p.Node]
+	if m.Path != string(p.Path) {
+		m = monitor.Peer{} // it is about the path of before
+	}
+	_, overdue := k.overdue[p.Node]
+	noHandshake := !c.Alive(k.now) && (c.Tries >= enoughTries || m.Unanswered >= enoughTries || overdue)
+	if m.State == monitor.Alive || m.State != monitor.Dead && !noHandshake {
+		return f, false
+	}
+	at := "it has to call, and does not"
+	if c.Endpoint.IsValid() {
+		at = "nothing comes back from " + c.Endpoint.String() + " (udp)"
+	}
+	return cause.Finding{
+		Code: cause.UDPFiltered, Subject: p.Node, Message: fmt.Sprintf("node %s does not answer by the tunnel: %s", p.Node, at),
+		Mend: fmt.Sprintf("open %d/udp on both nodes and on what is between them, each for the other's address (for any if that is behind a NAT): %s; a provider's firewall has a page of its own",
+			k.port, firewall.OpenPort("ADDRESS", k.port, "udp")),
+	}, true
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/tunnel"
@@ -27,6 +28,10 @@ func TestJudge(t *testing.T) {
 		}
 		return []tunnel.Contact{c}
 	}
+	relayed := routes.Peer{Node: "b", Path: routes.Relay}
+	seen := func(path routes.Path, state monitor.State, relayDown bool) map[string]monitor.Peer {
+		return map[string]monitor.Peer{"b": {Path: string(path), State: state, Unanswered: 9, Relay: "r", RelayDown: relayDown}}
+	}
 	for _, tt := range []struct {
 		name string
 		in   known
@@ -38,6 +43,12 @@ func TestJudge(t *testing.T) {
 		{name: "new", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 1)}},
 		{name: "silent", in: known{peers: []routes.Peer{tunnelled, near}, contacts: contact(0, 9)}, want: "udp-filtered b", says: "198.51.100.2:9640"},
 		{name: "silent since long", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(time.Hour, 9)}, want: "udp-filtered b"},
+		{name: "blocked after a handshake", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(time.Second, 0), monitored: seen(routes.Tunnel, monitor.Dead, false)}, want: "udp-filtered b"},
+		{name: "its firewall drops probes", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(time.Second, 0), monitored: seen(routes.Tunnel, monitor.Unknown, false)}},
+		{name: "it never calls", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 0), monitored: seen(routes.Tunnel, monitor.Unknown, false)}, want: "udp-filtered b"},
+		{name: "alive on its former path", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 9), monitored: seen(routes.Direct, monitor.Alive, false)}, want: "udp-filtered b"},
+		{name: "silent behind the relay", in: known{peers: []routes.Peer{relayed}, monitored: seen(routes.Relay, monitor.Dead, false)}, want: "udp-filtered b", says: "relay r"},
+		{name: "behind a dead relay", in: known{peers: []routes.Peer{relayed}, monitored: seen(routes.Relay, monitor.Dead, true)}},
 		{name: "nobody's", in: known{peers: []routes.Peer{{Node: "b", Path: routes.Tunnel, Quarantined: true}}, contacts: contact(0, 9)}},
 		{name: "no module here", in: known{peers: []routes.Peer{{Node: "b", Path: routes.Direct, Why: routes.WhyNoTunnel}}, lack: tunnel.ErrUnsupported}, want: "wireguard self", says: "no tunnel to b"},
 		{name: "no module there", in: known{peers: []routes.Peer{{Node: "b", Path: routes.Direct, Why: routes.WhyNoTunnel}}}, want: "wireguard b", says: "node b has no WireGuard"},

@@ -30,8 +30,6 @@ const (
 	// A path that has sent busyBytes within busyWindow is searched again. That is more than an idle
 	// node sends, and less than the first flight of one download.
 	busyBytes, busyWindow = 10_000, 20 * time.Second
-	// mtuProbePort is where nodes answer other nodes with a reset, ahead of the host's firewall.
-	mtuProbePort = 9
 	// ipv6Overhead is what an outer IPv6 header has more than one of IPv4.
 	ipv6Overhead = 20
 )
@@ -170,7 +168,7 @@ func (w *Ways) updateMTU(ctx context.Context, node string, path mtuPath) (found,
 // probeMTU searches with TCP, and without a result with ICMP: the firewall of a node of an earlier
 // release may pass only that.
 func probeMTU(ctx context.Context, source, target netip.Addr, limit, current int) (mtu int, err error) {
-	for _, port := range []uint16{mtuProbePort, 0} {
+	for _, port := range []uint16{monitor.ProbePort, 0} {
 		var probes *ping.Sizer
 		if probes, err = ping.OpenSizer(source, netip.AddrPortFrom(target, port)); err != nil {
 			break

@@ -90,7 +90,8 @@ func explain(host string, found []api.CheckFinding) []api.CheckFinding {
 		case cause.NoLeader: // and to recover would do harm
 			return has(cause.UplinkDown, "") || has(cause.PortFiltered, "") || has(cause.NodeAddress, "")
 		case cause.NodeAddress, cause.AddressDuplicate, cause.Neighbour, cause.NotAdjacent, cause.PeerUnreachable, cause.RouteMissing, cause.RouteForeign, cause.RouteRule, cause.RPFilter, cause.Clock:
-			return has(cause.UplinkDown, "") || f.Code == cause.NotAdjacent && (has(cause.WireGuard, f.Subject) || has(cause.WireGuard, host))
+			return has(cause.UplinkDown, "") || f.Code == cause.NotAdjacent && (has(cause.WireGuard, f.Subject) || has(cause.WireGuard, host) || has(cause.NoRelay, f.Subject)) ||
+				f.Code == cause.PeerUnreachable && (has(cause.NotAdjacent, f.Subject) && !has(cause.NoRelay, f.Subject) && !has(cause.WireGuard, "") || has(cause.NodeAddress, ""))
 		case cause.AgentDown:
 			return has(cause.UplinkDown, "") && f.Severity == api.SeverityWarning ||
 				has(cause.AddressDuplicate, f.Subject) || has(cause.Neighbour, f.Subject) || has(cause.NotAdjacent, f.Subject) || has(cause.PeerUnreachable, f.Subject)

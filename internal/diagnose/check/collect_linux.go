@@ -30,8 +30,10 @@ type Given struct {
 	Masquerade bool
 	Wants      routes.Wants // zero Network: the node belongs to no cluster yet
 	Gateway    netip.Addr
-	DNS        netip.Addr // of Stellar's DNS server; zero: switched off
-	Address    netip.AddrPort
+	DNS        netip.Addr     // of Stellar's DNS server; zero: switched off
+	Address    netip.AddrPort // as Facts.Address
+	Advertised netip.AddrPort
+	Voter      bool
 	Peers      []Peer
 	Subnets    []netip.Prefix        // as Facts.Subnets
 	MACs       map[netip.Addr]string // as Facts.MACs
@@ -67,7 +69,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 		Tunnel: g.Wants.Tunnel.Device, Tunnels: g.Tunnels, Sources: g.Sources,
 		Others: g.Wants.Others, Own: g.Wants.Own,
 		Network: g.Wants.Network, Subnet: g.Wants.Subnet, Gateway: g.Gateway, Address: g.Address, Peers: g.Peers, Subnets: g.Subnets, Doubts: g.Doubts, Published: g.Published,
-		ResolvConfs: g.ResolvConfs,
+		ResolvConfs: g.ResolvConfs, Advertised: g.Advertised, Voter: g.Voter,
 	}
 	c := &collector{f: &f, g: g}
 	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)

@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/firewall"
 	"stellar.io/stellar/internal/inuse"
+	"stellar.io/stellar/internal/monitor"
 	"stellar.io/stellar/internal/nlx"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -34,7 +35,9 @@ type Facts struct {
 	Subnets    []netip.Prefix // that nodes have or had; nil: not known
 	Uses       []inuse.Use    // whom the host speaks with
 	Gateway    netip.Addr
-	Address    netip.AddrPort // as other nodes know this one; zero: not known
+	Address    netip.AddrPort // of this host, at which other nodes' connections arrive; zero: not known
+	Advertised netip.AddrPort // that they dial; zero: not known
+	Voter      bool           // this node is one
 	Peers      []Peer
 
 	Uplinks  []string // that lead to other nodes, and out
@@ -97,13 +100,19 @@ type Inside struct {
 // Peer is another node.
 type Peer struct {
 	Name    string
-	Address netip.AddrPort
-	Subnet  netip.Prefix   // zero: it holds none
-	Others  []netip.Prefix // its subnets of the named networks
-	Tunnel  bool           // it is reached by one, which finds out itself what it carries
-	Asked   bool           // its agent was asked
-	Silent  string         // why it did not answer; "": it did
-	Closed  bool           // not even the port answers, by refusing
+	Address netip.AddrPort // where this node can dial it; zero: nowhere
+	// BehindNAT: this node cannot dial the peer. CannotDial: the peer cannot dial this node.
+	BehindNAT, CannotDial bool
+	Server, Voter         bool
+	From                  netip.Addr   // the source of its tunnel's packets; zero: not known
+	Monitor               monitor.Peer // zero unless Tunnel
+
+	Subnet netip.Prefix   // zero: it holds none
+	Others []netip.Prefix // its subnets of the named networks
+	Tunnel bool           // it is reached by one, which finds out itself what it carries
+	Asked  bool           // its agent was asked
+	Silent string         // why it did not answer; "": it did
+	Closed bool           // not even the port answers, by refusing
 	// Ahead is by how much its clock is ahead of this node's, Within how sure that is.
 	Ahead, Within time.Duration
 	MACs          []string // of its interfaces, as it says

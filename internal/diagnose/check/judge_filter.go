@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -153,8 +154,8 @@ func (j *judgement) ports() {
 	var first firewall.Finding
 	var dropped []netip.Addr // by the same rule
 	for _, p := range f.Peers {
-		from := p.Address.Addr()
-		if !from.Is4() || slices.Contains(dropped, from) {
+		from := cmp.Or(p.Address.Addr(), p.From)
+		if p.CannotDial || !from.Is4() || slices.Contains(dropped, from) {
 			continue
 		}
 		if d, closed := f.arrival(f.Uplinks[0], from, f.Address); closed && (dropped == nil || d.Where == first.Where && d.Rule == first.Rule) {

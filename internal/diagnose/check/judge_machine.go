@@ -109,7 +109,7 @@ func (j *judgement) agent() {
 	for _, c := range j.f.Status {
 		switch {
 		case c.Name == api.CheckLeader && c.State != api.OK:
-			j.error(cause.NoLeader, "raft", c.Reason+": the cluster cannot decide; attaches go on in the own subnet", "stellar raft peers shows who answers; start the agents of most servers, or, if they are lost for good: stellar raft recover")
+			j.error(cause.NoLeader, "raft", c.Reason+": the cluster cannot decide; attaches go on in the own subnet", j.f.leaderMend())
 		case c.Name == "addresses" && c.State == api.Err:
 			j.error(cause.SubnetFull, j.f.Subnet.String(), c.Reason, "stellar ipam check finds leases of nothing; or start containers on another node")
 		case c.Name == api.CheckEncryption: // Facts.Tunnels has each cause

@@ -39,35 +39,13 @@ func (j *judgement) peers() {
 			j.error(cause.Neighbour, p.Name, fmt.Sprintf("a permanent neighbour entry has %s for %s of node %s, which answers as %s", f.pinned(a), a, p.Name, macs[0]),
 				fmt.Sprintf("ip neigh del %s dev %s", a, f.pinnedAt(a)))
 		case asked && len(macs) == 0 && p.Asked && p.Silent != "":
-			j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("the host of node %s, %s, does not answer on the link: %s", p.Name, a, p.Silent),
-				fmt.Sprintf("on node %s: ip -br address; stellar check", p.Name))
-		case asked && p.Asked && p.Closed:
-			j.warn(cause.PortFiltered, p.Name, fmt.Sprintf("the host of node %s answers on the link, its port %s (tcp) does not: a firewall there seems to close it", p.Name, p.Address),
-				fmt.Sprintf("on node %s: stellar check names it; %s", p.Name, OpenPort(p.Address.Port())))
+			j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("the host of node %s, %s, does not answer on the link: %s", p.Name, p.Address, p.Silent),
+				fmt.Sprintf("on node %s: ip -br address; stellar check%s", p.Name, p.movedMend()))
 		case p.Asked && p.Silent != "":
-			j.warn(cause.AgentDown, p.Name, fmt.Sprintf("the agent of node %s does not answer: %s; its containers keep their networks", p.Name, p.Silent),
-				fmt.Sprintf("on node %s: systemctl restart stellar; stellar check", p.Name))
+			j.silentPeer(p, asked)
 		}
 	}
 	j.clocks()
-}
-
-// tunnels adds what is wrong with the ways to nodes on other links. Who does not answer by
-// the tunnel may have other reasons than a firewall.
-func (j *judgement) tunnels() {
-	for _, t := range j.f.Tunnels {
-		i := slices.IndexFunc(j.f.Peers, func(p Peer) bool { return p.Name == t.Subject && p.Asked && p.Silent != "" })
-		switch {
-		case t.Code != cause.UDPFiltered || i < 0:
-			j.error(t.Code, t.Subject, t.Message, t.Mend)
-		case j.f.Peers[i].Closed:
-			j.error(cause.PeerUnreachable, t.Subject, fmt.Sprintf("node %s answers neither at %s (tcp) nor by the tunnel: is the machine up, and its firewall open?", t.Subject, j.f.Peers[i].Address),
-				fmt.Sprintf("on node %s: stellar check", t.Subject))
-		default:
-			j.error(cause.TunnelKey, t.Subject, fmt.Sprintf("node %s does not know this node's tunnel key, for its agent does not answer: %s", t.Subject, j.f.Peers[i].Silent),
-				fmt.Sprintf("on node %s: systemctl restart stellar", t.Subject))
-		}
-	}
 }
 
 // OpenPort says what opens a TCP port for this node on a host that cannot be looked at from here.

@@ -2,6 +2,7 @@ package trace
 
 import (
 	"net/netip"
+	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/cause"
@@ -56,6 +57,8 @@ type Wall struct {
 // Tunnel leads to a node on another link.
 type Tunnel struct {
 	Device string
+	Relay  string        // the node that it passes; "": none
+	RTT    time.Duration // zero: not known
 	Wrong  cause.Finding // zero: it answers; without a device it is about the router or the lack of one
 }
 

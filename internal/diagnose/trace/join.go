@@ -13,7 +13,9 @@ import (
 type Silence struct {
 	// Dead: its host answers, its agent does not. If not, it may be either.
 	Dead bool
-	Text string
+	// NoAnswer: nothing came back, not even an error.
+	NoAnswer bool
+	Text     string
 }
 
 // Join puts the parts of two nodes together: there and back. there is nil when
@@ -60,10 +62,29 @@ func (s *Silence) hop(node string) api.TraceHop {
 	return h
 }
 
+// explain corrects the hop of a silent tunnel: while the far agent is silent too, more than UDP is missing.
+func (s *Silence) explain(h *api.TraceHop) {
+	h.Code, h.Detail, h.Mend = cause.PeerUnreachable, h.Detail+"; no agent answers either: is the machine up, and its line?", "stellar check"
+	if s.Dead {
+		h.Code, h.Detail = cause.AgentDown, "the tunnel to node "+h.Subject+" is down, and its agent does not answer: "+s.Text
+		h.Mend = "on node " + h.Subject + ": systemctl restart stellar"
+	}
+}
+
+// ByTunnel reports whether a side's packets leave by the tunnel.
+func ByTunnel(side api.TraceSide) bool {
+	return slices.ContainsFunc(side.Leave, func(h api.TraceHop) bool { return h.What == whatTunnel })
+}
+
 // confirm compares the hardware address that a node sends to with those that the
 // other one has, as it says itself.
 func confirm(side, other *api.TraceSide, peer api.TraceEnd, silent *Silence) []api.TraceHop {
 	hops := slices.Clone(side.Leave)
+	for i := range hops {
+		if h := &hops[i]; h.What == whatTunnel && h.Code == cause.UDPFiltered && silent != nil && silent.NoAnswer {
+			silent.explain(h)
+		}
+	}
 	i := slices.IndexFunc(hops, func(h api.TraceHop) bool { return h.What == whatNextHop && h.Subject == peer.Node && peer.Node != "" })
 	if i < 0 {
 		return hops

@@ -29,6 +29,8 @@ const (
 	// one is sent before it counts as lost.
 	sizeWait  = 300 * time.Millisecond
 	sizeTries = 2
+	// maxSlack bounds what a long round trip adds to each wait.
+	maxSlack = 600 * time.Millisecond
 	// headers of IPv4 and ICMP.
 	headers = 28
 	// leastMTU is what IPv4 asks of every link.
@@ -37,8 +39,9 @@ const (
 
 // Probe sends ICMP echo requests from the namespace ns (-1: the process's own) under
 // the address from, and finds out the largest packet that is answered without being
-// cut to pieces. mtu is that of the sender's interface. It takes up to about 8 s.
-func Probe(ctx context.Context, ns int, from, to netip.Addr, mtu int) (api.TraceProbe, error) {
+// cut to pieces. mtu is that of the sender's route, and rtt the expected round trip, 0 on a link.
+// There it takes up to about 8 s.
+func Probe(ctx context.Context, ns int, from, to netip.Addr, mtu int, rtt time.Duration) (api.TraceProbe, error) {
 	out := api.TraceProbe{MTU: mtu}
 	var p *pinger
 	open := func() (err error) {
@@ -55,6 +58,7 @@ func Probe(ctx context.Context, ns int, from, to netip.Addr, mtu int) (api.Trace
 		return out, fmt.Errorf("probe: %w", err)
 	}
 	defer unix.Close(p.fd)
+	p.slack = min(2*rtt, maxSlack)
 	var times []time.Duration
 	for range Probes {
 		if ctx.Err() != nil {
@@ -87,7 +91,7 @@ func Probe(ctx context.Context, ns int, from, to netip.Addr, mtu int) (api.Trace
 // pathMTU searches between what every link takes and mtu.
 func (p *pinger) pathMTU(ctx context.Context, mtu int) (int, error) {
 	passes := func(size int) (bool, error) {
-		for range sizeTries {
+		for range sizeTries + int(2*p.slack/sizeWait) { // long paths lose packets
 			if ctx.Err() != nil {
 				return false, ctx.Err()
 			}
@@ -118,10 +122,11 @@ func (p *pinger) pathMTU(ctx context.Context, mtu int) (int, error) {
 }
 
 type pinger struct {
-	fd  int
-	to  unix.SockaddrInet4
-	id  uint16
-	seq uint16
+	fd    int
+	to    unix.SockaddrInet4
+	id    uint16
+	seq   uint16
+	slack time.Duration // added to each wait
 }
 
 func newPinger(from, to netip.Addr) (*pinger, error) {
@@ -146,6 +151,7 @@ func newPinger(from, to netip.Addr) (*pinger, error) {
 // What the kernel does not send is not answered.
 func (p *pinger) ping(size int, wait time.Duration) (rtt time.Duration, ok bool, err error) {
 	p.seq++
+	wait += p.slack
 	request := icmp.Message{Type: ipv4.ICMPTypeEcho, Body: &icmp.Echo{ID: int(p.id), Seq: int(p.seq), Data: make([]byte, size-headers)}}
 	b, err := request.Marshal(nil)
 	if err != nil {

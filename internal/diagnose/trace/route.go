@@ -109,6 +109,9 @@ func (t Tunnel) verdict() verdict {
 	if t.Wrong.Code != "" {
 		return broken(t.Wrong.Code, t.Wrong.Mend, "%s", t.Wrong.Message)
 	}
+	if t.Relay != "" {
+		return fine("WireGuard by the relay %s, the other end answers", t.Relay)
+	}
 	return fine("WireGuard, the other end answers")
 }
 

@@ -1,0 +1,177 @@
+//go:build release
+
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// awaitFindings waits until `check` reports exactly these codes and subjects, and returns its text.
+func (n *node) awaitFindings(want string) (text string) {
+	n.t.Helper()
+	n.eventually(n.name+" finds "+want, func() error {
+		var r struct {
+			Items []struct{ Code, Subject, Message, Mend string }
+		}
+		out, _ := n.run("check", "-o", "json") // findings are an error
+		if err := json.NewDecoder(strings.NewReader(out)).Decode(&r); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		var got []string
+		text = ""
+		for _, f := range r.Items {
+			got, text = append(got, f.Code+" "+f.Subject), text+f.Message+"\n    "+f.Mend+"\n"
+		}
+		if strings.Join(got, ", ") != want {
+			return fmt.Errorf("it finds %q:\n%s", got, text)
+		}
+		return nil
+	})
+	n.t.Logf("%s: %s", n.name, text)
+	return text
+}
+
+// TestCheckHealthyHomes: with two homes nothing is found, whoever asks, and nodes reach named
+// and internal networks by every path.
+func TestCheckHealthyHomes(t *testing.T) {
+	t.Parallel()
+	h := startHomes(t, "")
+	h.server.cli("network", "create", "vault", "--internal")
+	vault := h.d.in("vault", "safe").Address
+	for _, m := range h.machines() {
+		m.awaitFindings("")
+		m.cli("check", "--all-nodes")
+		m.eventually(m.name+" reaches an internal network", func() error {
+			_, err := m.host.Output("ping", "-c", "1", "-W", "1", vault)
+			return err
+		})
+		for _, to := range h.machines() {
+			if to != m {
+				m.cli("trace", h.address[m], h.address[to])
+			}
+		}
+	}
+	for _, ends := range [][]string{{"a", vault}, {"b", vault}, {h.address[h.b], "d"}, {h.address[h.d], "a"}, {"b", "d"}, {"a", "b"}, {h.address[h.b], h.address[h.d], "--probe"}} {
+		h.c.cli(append([]string{"trace"}, ends...)...)
+	}
+	if out, err := h.b.run("trace", vault, "a"); err == nil || !strings.Contains(out, "network-apart") {
+		t.Errorf("from an internal network to another node: %v\n%s", err, out)
+	}
+	h.b.cli("ping", "-c", "1", "d")
+	h.b.cli("connectivity", "test")
+}
+
+// TestCheckEvents: check names each ordinary event as what it is.
+func TestCheckEvents(t *testing.T) {
+	t.Parallel()
+	h := startHomes(t, "")
+	wall := func(rules string) {
+		h.second.router.Run(t, "nft", "add table ip wall; delete table ip wall; table ip wall { chain f { type filter hook forward priority 0; "+rules+"; }; }")
+	}
+	says := func(text string, words ...string) {
+		t.Helper()
+		for _, word := range words {
+			if !strings.Contains(text, word) {
+				t.Errorf("no %q in:\n%s", word, text)
+			}
+		}
+		if strings.Contains(text, "raft recover") || strings.Contains(text, "192.168.1.") {
+			t.Errorf("advice that does harm, or an address of another home:\n%s", text)
+		}
+	}
+	traces := func(m *machine, from, to *machine, want string) {
+		t.Helper()
+		if out, _ := m.run("trace", h.address[from], h.address[to], "-o", "json"); !strings.Contains(out, `"`+want+`"`) || want != "udp-filtered" && strings.Contains(out, "udp-filtered") {
+			t.Errorf("the trace does not name %s alone:\n%s", want, out)
+		}
+	}
+	healthy := func() {
+		for _, m := range []*machine{h.d, h.b, h.server} {
+			m.awaitFindings("")
+		}
+	}
+	healthy()
+
+	wall("meta l4proto udp drop")
+	if out, _ := h.d.run("check"); !strings.Contains(out, "udp-filtered") {
+		t.Errorf("the first check after UDP was blocked:\n%s", out)
+	}
+	says(h.d.awaitFindings("udp-filtered a"), "192.0.2.1:9640", "the relay to b, c")
+	says(h.server.awaitFindings("udp-filtered d"))
+	says(h.b.awaitFindings("udp-filtered d"))
+	traces(h.b, h.b, h.d, "udp-filtered")
+
+	wall("meta l4proto tcp drop")
+	says(h.d.awaitFindings("port-filtered a"), "192.0.2.1:9640")
+	wall("drop")
+	says(h.d.awaitFindings("peer-unreachable a, no-leader raft"), "192.0.2.1:9640", "stellar cluster join ADDRESS")
+	h.d.eventually("status names the port", func() error {
+		out, _ := h.d.run("status")
+		if !strings.Contains(out, "a at 192.0.2.1:9640") || strings.Contains(out, "recover") {
+			return fmt.Errorf("%s", out)
+		}
+		return nil
+	})
+	wall("accept")
+	healthy()
+
+	_ = h.d.stopAgent(syscall.SIGKILL) // the error is the signal
+	says(h.server.awaitFindings("agent-down d"))
+	says(h.b.awaitFindings("agent-down d"))
+	traces(h.b, h.b, h.d, "agent-down")
+	h.d.startAgent()
+	healthy()
+
+	h.d.powerOff()
+	says(h.server.awaitFindings("peer-unreachable d"))
+	says(h.b.awaitFindings("peer-unreachable d"))
+	traces(h.b, h.b, h.d, "peer-unreachable")
+	if out, err := h.b.run("check", "--all-nodes"); err == nil || strings.Contains(out+err.Error(), "192.168.1.14") {
+		t.Errorf("all nodes: %v\n%s", err, out)
+	}
+	h.d.powerOn()
+	healthy()
+
+	h.server.powerOff()
+	says(h.d.awaitFindings("peer-unreachable a, no-leader raft"), "the relay to b, c")
+	h.server.powerOn()
+	healthy()
+}
+
+// TestCheckAfterAddressChanges: a 1:1 NAT, a new lease and a move leave no finding.
+func TestCheckAfterAddressChanges(t *testing.T) {
+	t.Parallel()
+	in := newInternet(t)
+	cloud, first, second := in.newSite(1), in.newSite(10), in.newSite(20)
+	cloud.forwardTo(5)
+	// Both homes have the same private address.
+	server, b, c := in.newMachine(nodeOptions{}).atSite(cloud, 5), in.newMachine(nodeOptions{mode: "routed"}).atSite(first, 12), in.newMachine(nodeOptions{}).atSite(second, 12)
+	server.startAgent("--init")
+	server.awaitReady()
+	address := map[*machine]string{server: server.serve("web").Address}
+	for _, m := range []*machine{b, c} {
+		m.startAgent()
+		m.joinAt(server, "192.0.2.1")
+		address[m] = m.serve("web").Address
+	}
+	for _, event := range []func(){func() {}, func() { b.atSite(first, 33) }, func() { b.atSite(second, 34) }} {
+		event()
+		for m, own := range address {
+			for _, args := range [][]string{{"check", "--all-nodes"}, {"trace", own, "a"}, {"trace", own, "b"}} {
+				m.eventually(m.name+": "+strings.Join(args, " "), func() error {
+					if out, err := m.run(args...); err != nil {
+						return fmt.Errorf("%w\n%s", err, out)
+					}
+					return nil
+				})
+			}
+		}
+	}
+	c.cli("connectivity", "test")
+	_ = server.stopAgent(syscall.SIGKILL) // the error is the signal
+	server.awaitFindings("agent-down a")
+}

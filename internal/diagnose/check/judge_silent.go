@@ -1,0 +1,158 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/monitor"
+	"stellar.io/stellar/routes"
+)
+
+// silentPeer finds out why the agent of a peer does not answer. onLink: its host answers ARP.
+//
+//	machine (ARP, monitor)  port     cause
+//	answers                 closed   a firewall
+//	answers                 refuses  the agent is stopped
+//	silent                  closed   the machine is off, cut off or elsewhere
+//	silent                  refuses  the agent is stopped and has not set up its tunnel
+//
+// The port of a peer behind a NAT cannot be tried, so there the machine decides.
+func (j *judgement) silentPeer(p Peer, onLink bool) {
+	alive, tunnelDown := onLink || p.Monitor.State == monitor.Alive, j.f.tunnelDown(p)
+	restart := fmt.Sprintf("on node %s: systemctl restart stellar; stellar check", p.Name)
+	switch d, blocked := j.f.blocksCall(p); {
+	case blocked:
+		j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s cuts this node off from node %s at %s (tcp): %s", d.Where, p.Name, p.Address, d.Rule), d.Mend)
+	case p.BehindNAT && !j.f.canAsk(p) && !tunnelDown, p.Monitor.RelayDown && !p.Address.IsValid():
+		// The finding about the server or the relay explains it.
+	case p.Closed && alive:
+		how, report := "by the tunnel", j.warn
+		if onLink {
+			how = "on the link"
+		}
+		message := fmt.Sprintf("the host of node %s answers %s, its port %s (tcp) does not: a firewall there, here or between seems to close it", p.Name, how, p.Address)
+		if p.Voter && j.f.leaderless() {
+			message, report = message+"; so this node has no leader", j.error
+		}
+		report(cause.PortFiltered, p.Name, message, fmt.Sprintf("on node %s: stellar check names a firewall of its own; %s; a provider's firewall has a page of its own", p.Name, OpenPort(p.Address.Port())))
+	case p.Closed:
+		what := fmt.Sprintf("does not answer at %s (tcp)", p.Address)
+		if tunnelDown {
+			what = fmt.Sprintf("answers neither at %s (tcp) nor by the tunnel", p.Address)
+		}
+		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s %s: the machine is off or has another address, a line is down, or a firewall closes the port%s", p.Name, what, j.f.relayed(p)),
+			fmt.Sprintf("on node %s: stellar check; open the port there, %s%s", p.Name, OpenPort(p.Address.Port()), p.movedMend()))
+	case p.BehindNAT && tunnelDown:
+		mend := fmt.Sprintf("start the machine, or on node %s: stellar check", p.Name)
+		if j.f.Advertised.IsValid() && !p.CannotDial {
+			mend += fmt.Sprintf("; if it does not know this node's address, there: stellar cluster join %s", j.f.Advertised)
+		}
+		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s, which is behind a NAT, answers neither by its agent nor by the tunnel: the machine is off, or its line is down", p.Name), mend)
+	case p.BehindNAT && alive:
+		j.warn(cause.AgentDown, p.Name, fmt.Sprintf("the machine of node %s answers by the tunnel, its agent does not: it is stopped, or a firewall keeps it from the servers' port; its containers keep their networks", p.Name), restart)
+	case tunnelDown:
+		j.error(cause.AgentDown, p.Name, fmt.Sprintf("the agent of node %s does not answer at %s, and its tunnel is down: %s%s", p.Name, p.Address, p.Silent, j.f.relayed(p)), restart+p.movedMend())
+	default:
+		j.warn(cause.AgentDown, p.Name, fmt.Sprintf("the agent of node %s does not answer: %s; its containers keep their networks", p.Name, p.Silent), restart)
+	}
+}
+
+// blocksCall returns the rule of this host that drops connections to a peer's port, or their replies.
+func (f Facts) blocksCall(p Peer) (firewall.Finding, bool) {
+	own, peer := f.Address.Addr(), p.Address.Addr()
+	if !own.Is4() || !peer.Is4() || len(f.Uplinks) == 0 {
+		return firewall.Finding{}, false
+	}
+	call := firewall.Packet{Out: f.Uplinks[0], Src: own, Dst: peer, Protocol: "tcp", Port: p.Address.Port()}
+	reply := firewall.Packet{In: f.Uplinks[0], Src: peer, Dst: own, Protocol: "tcp", Established: true}
+	found := slices.Concat(f.Filters.Judge(firewall.Hook{Family: "ip", Name: "output"}, call), f.Filters.Judge(firewall.Hook{Family: "ip", Name: "input"}, reply))
+	if i := slices.IndexFunc(found, func(d firewall.Finding) bool { return d.Certain }); i >= 0 {
+		return found[i], true
+	}
+	return firewall.Finding{}, false
+}
+
+// movedMend is the end of a mend for a server that may have another address.
+func (p Peer) movedMend() string {
+	if !p.Server {
+		return ""
+	}
+	return fmt.Sprintf("; if %s has a new address, here: stellar cluster join ADDRESS", p.Name)
+}
+
+// tunnelDown reports whether nothing comes back from a peer through WireGuard. An unknown peer
+// may only drop probes, so it counts together with the silence of its agent.
+func (f Facts) tunnelDown(p Peer) bool {
+	return p.Monitor.State == monitor.Dead || p.Monitor.State == monitor.Unknown && p.Monitor.Unanswered > 0 && p.Silent != "" ||
+		slices.ContainsFunc(f.Tunnels, func(t cause.Finding) bool { return t.Code == cause.UDPFiltered && t.Subject == p.Name })
+}
+
+// canAsk reports whether a call could have reached a peer behind a NAT: between two NATs it needs a server.
+func (f Facts) canAsk(p Peer) bool {
+	return !p.CannotDial || slices.ContainsFunc(f.Peers, func(q Peer) bool { return q.Server && q.Asked && q.Silent == "" })
+}
+
+// relayed is the end of a message about a peer, if others are cut off because it is their relay.
+func (f Facts) relayed(relay Peer) string {
+	var names []string
+	for _, p := range f.Peers {
+		if p.Monitor.Relay == relay.Name && p.Monitor.State != monitor.Alive {
+			names = append(names, p.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "; it is the relay to " + strings.Join(names, ", ")
+}
+
+// tunnels adds what is wrong with the paths to nodes on other links. A silent tunnel means blocked
+// UDP only if the peer's agent answers and this host has the route.
+func (j *judgement) tunnels() {
+	for _, t := range j.f.Tunnels {
+		if t.Code == cause.UDPFiltered {
+			i := slices.IndexFunc(j.f.Peers, func(p Peer) bool { return p.Name == t.Subject })
+			unrouted := func(r routes.Status) bool { return r.Node == t.Subject && r.State != routes.OK }
+			if i >= 0 && (j.f.Peers[i].Silent != "" || slices.ContainsFunc(j.f.Routes, unrouted)) {
+				continue
+			} else if i >= 0 {
+				t.Message += j.f.relayed(j.f.Peers[i])
+			}
+		}
+		j.error(t.Code, t.Subject, t.Message, t.Mend)
+	}
+}
+
+func (f Facts) leaderless() bool {
+	return slices.ContainsFunc(f.Status, func(c api.Check) bool { return c.Name == api.CheckLeader && c.State != api.OK })
+}
+
+// leaderMend says how to get a leader back. A recovery splits the cluster if the voters are only
+// cut off, so it is mentioned last, and only on a node that is a voter itself.
+func (f Facts) leaderMend() string {
+	var silent []string
+	voters, moved := 0, ""
+	for _, p := range f.Peers {
+		if !p.Voter {
+			continue
+		}
+		if voters++; p.Silent != "" && p.Address.IsValid() {
+			silent, moved = append(silent, fmt.Sprintf("%s (%s, tcp)", p.Name, p.Address)), "; if one has a new address: stellar cluster join ADDRESS"
+		}
+	}
+	mend := "stellar raft peers shows who answers"
+	switch {
+	case len(silent) == 1 && voters == 1:
+		mend = "start the machine and the agent of " + silent[0] + ", and open that port; if it has a new address: stellar cluster join ADDRESS"
+	case len(silent) > 0:
+		mend += "; start the machines and agents of " + strings.Join(silent, ", ") + ", and open those ports" + moved
+	}
+	if f.Voter && len(silent) > 0 {
+		mend += "; only if most voters are lost for good: stellar raft recover"
+	}
+	return mend
+}
