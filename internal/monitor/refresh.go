@@ -53,7 +53,7 @@ func (p Peer) after(res result) Peer {
 		p.State, p.Silence, p.Unanswered = Alive, 0, 0
 	case unanswered:
 		// Without a round trip no probe was ever answered, and a firewall may drop them all.
-		if p.Unanswered += refreshProbes; p.RTT > 0 {
+		if p.Unanswered += refreshProbes; p.RTT > 0 || p.Missing {
 			p.State = Dead
 		}
 	case inconclusive:
