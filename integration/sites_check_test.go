@@ -10,21 +10,30 @@ import (
 	"testing"
 )
 
-// awaitFindings waits until `check` reports exactly these codes and subjects, and returns its text.
-func (n *node) awaitFindings(want string) (text string) {
+// awaitFindings waits until `check` reports exactly these codes and subjects, and returns its text. It
+// ignores that the containers of startHomes share a name.
+func (n *node) awaitFindings(want string, flags ...string) (text string) {
 	n.t.Helper()
 	n.eventually(n.name+" finds "+want, func() error {
 		var r struct {
 			Items []struct{ Code, Subject, Message, Mend string }
+			Nodes []struct{ Error string }
 		}
-		out, _ := n.run("check", "-o", "json") // findings are an error
+		out, _ := n.run(append([]string{"check", "-o", "json"}, flags...)...) // findings are an error
 		if err := json.NewDecoder(strings.NewReader(out)).Decode(&r); err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
 		var got []string
 		text = ""
 		for _, f := range r.Items {
-			got, text = append(got, f.Code+" "+f.Subject), text+f.Message+"\n    "+f.Mend+"\n"
+			if f.Code != "name-shared" {
+				got, text = append(got, f.Code+" "+f.Subject), text+f.Message+"\n    "+f.Mend+"\n"
+			}
+		}
+		for _, node := range r.Nodes {
+			if node.Error != "" {
+				got = append(got, node.Error)
+			}
 		}
 		if strings.Join(got, ", ") != want {
 			return fmt.Errorf("it finds %q:\n%s", got, text)
@@ -43,8 +52,7 @@ func TestCheckHealthyHomes(t *testing.T) {
 	h.server.cli("network", "create", "vault", "--internal")
 	vault := h.d.in("vault", "safe").Address
 	for _, m := range h.machines() {
-		m.awaitFindings("")
-		m.cli("check", "--all-nodes")
+		m.awaitFindings("", "--all-nodes")
 		m.eventually(m.name+" reaches an internal network", func() error {
 			_, err := m.host.Output("ping", "-c", "1", "-W", "1", vault)
 			return err
@@ -152,11 +160,11 @@ func TestCheckAfterAddressChanges(t *testing.T) {
 	server, b, c := in.newMachine(nodeOptions{}).atSite(cloud, 5), in.newMachine(nodeOptions{mode: "routed"}).atSite(first, 12), in.newMachine(nodeOptions{}).atSite(second, 12)
 	server.startAgent("--init")
 	server.awaitReady()
-	address := map[*machine]string{server: server.serve("web").Address}
+	address := map[*machine]string{server: server.serve("web-a").Address}
 	for _, m := range []*machine{b, c} {
 		m.startAgent()
 		m.joinAt(server, "192.0.2.1")
-		address[m] = m.serve("web").Address
+		address[m] = m.serve("web-" + m.name).Address
 	}
 	for _, event := range []func(){func() {}, func() { b.atSite(first, 33) }, func() { b.atSite(second, 34) }} {
 		event()

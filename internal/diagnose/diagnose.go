@@ -60,8 +60,7 @@ type Parts struct {
 	Network ipam.Network
 	Subnet  ipam.Subnet    // its mode is that of the kernel
 	Gateway netip.Addr     // of the node's containers
-	Address netip.AddrPort // where other nodes reach this one; zero: nowhere, nor can it ask them
-	Listen  netip.AddrPort // where it listens for them
+	Address netip.AddrPort // of this host, where other nodes' connections arrive; zero: nowhere, nor can it ask them
 	Wants   func() routes.Wants
 	// Tunnels says what keeps packets from nodes on other links.
 	Tunnels func([]routes.Peer, monitor.Snapshot) []cause.Finding

@@ -127,7 +127,11 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 			})
 		}
 	}
-	g.Address, g.Advertised, g.Voter = localAddress(p.Address, p.Listen), p.Address, slices.Contains(p.Voters(), b.id.Name)
+	g.Address, g.Voter = p.Address, slices.Contains(p.Voters(), b.id.Name)
+	p.View(func(s *ipam.State) {
+		m, _ := s.Node(b.id.ID)
+		g.Advertised, _ = netip.ParseAddrPort(m.Address)
+	})
 	if up, changed, err := p.Agent.Containerd(); !up && err != nil {
 		g.Containerd.Down = fmt.Sprintf("%v (for %s)", err, time.Since(changed).Round(time.Second))
 	}

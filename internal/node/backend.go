@@ -68,7 +68,7 @@ func (n *Node) newBackends() backends {
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, of(n, func(p *parts) *diagnose.Parts {
 			out := &diagnose.Parts{
 				Cluster: p.Member, Network: p.network, Subnet: p.subnet, Gateway: p.gateway(), Wants: p.wants(n.id, n.opts.Config.Bridge),
-				Net: p.net, Agent: p.agent, Hold: p.hold, Tunnels: p.ways.Findings, TunnelEndpoints: p.ways.Endpoints, Listen: n.ListenAddress(),
+				Net: p.net, Agent: p.agent, Hold: p.hold, Tunnels: p.ways.Findings, TunnelEndpoints: p.ways.Endpoints,
 			}
 			if p.Port != nil {
 				out.Address = p.Port.Advertise()
