@@ -10,8 +10,8 @@ import (
 // and has no tunnel, as all had before there were tunnels.
 type Facts struct {
 	Node NodeID
-	// LAN names the link that the node is on: the id of the node that was there first, or
-	// empty for that of the cluster's first node. The switch passes packets of containers.
+	// LAN names the link that the node is on, whose switch passes packets of containers. It has
+	// the form of a node id but belongs to no node; the cluster's first LAN has the empty one.
 	LAN  string
 	Link netip.Addr // its address there
 	Key  [32]byte   // public, of its WireGuard tunnel; zero: it has none
