@@ -230,7 +230,7 @@ func ipTable(c Config, lengths []int) rules.Table {
 		rules.Chain{Name: chainAgent, Rules: agentRules(c.AgentPorts)},
 		rules.Chain{Name: chainInput, Type: rules.Filter, Hook: rules.Input, Rules: input},
 		rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: append(otherAgents(), byTunnel...)},
-		rules.Chain{Name: chainOutput, Type: rules.Filter, Hook: rules.Output, Rules: byTunnel})
+		rules.Chain{Name: chainOutput, Type: rules.Filter, Hook: rules.Output, Rules: append(noRedirects(c), byTunnel...)})
 	t.Chains = append(t.Chains, probeChains(c)...)
 	t.Sets = append(t.Sets, rules.Set{Name: tunnelledSet, Key: []rules.Type{rules.IPv4Addr, rules.IPv4Addr}})
 	return t
@@ -244,6 +244,15 @@ func onlyByTunnel(c Config, lengths []int) (list []rules.Rule) {
 			inTunnelled(rules.Destination, bits), rules.Count(), rules.Drop()))
 	}
 	return list
+}
+
+// noRedirects keeps a relay from answering what it passes on with ICMP redirects. The tunnel's own
+// sysctl is not enough: the kernel sends them if the one for all interfaces is on.
+func noRedirects(c Config) []rules.Rule {
+	if c.Tunnel == "" {
+		return nil
+	}
+	return []rules.Rule{rules.NewRule("a redirect into the tunnel", rules.OutName.Is(rules.Name(c.Tunnel)...), rules.IsRedirect(), rules.Drop())}
 }
 
 // dnsRules keep the DNS server at the gateway for this node's containers, whatever address

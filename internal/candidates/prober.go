@@ -256,7 +256,9 @@ func (p *Prober) probe(ctx context.Context) time.Duration {
 	}
 	p.set(now)
 	p.misses = 0
-	p.rounds++
+	if p.rounds++; now.Hidden && p.rounds > 1 { // confirmed, and each probe costs a home's line 8 KB
+		return probeMax
+	}
 	return backoff.Delay(p.rounds-1, probeMin, probeMax)
 }
 

@@ -110,11 +110,12 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 		if !ok {
 			continue
 		}
+		last := n.peers()
 		for _, t := range want.Targets {
 			switch peer, probed := snapshot[t.ID]; {
 			case !probed:
 				snapshot[t.ID] = monitor.Peer{Name: t.Name, Path: t.Path, Addr: t.Addr, State: monitor.Unknown, Silence: -1}
-			case peer.Stalled && peer.Path == string(routes.Tunnel):
+			case peer.Stalled && peer.Path == string(routes.Tunnel) && peer.Unanswered != last.Of(t.ID).Unanswered:
 				p.ways.Rehandshake(t.Name)
 			}
 		}

@@ -13,14 +13,14 @@ const followTimeout = 5 * time.Second
 
 // keepAliveFor returns the TCP keepalive of a connection. Back connections wait unused for days on
 // a home's line, so they get longer ones. The node behind the NAT probes more often, because it is
-// the one that can replace them.
+// the one that can replace them. See also probeStale.
 func keepAliveFor(p Peer) net.KeepAliveConfig {
 	k := keepAlive
 	switch {
 	case p.Protocol == Back && p.Inbound:
 		k.Idle = 2 * time.Minute
 	case p.Protocol == Back:
-		k.Idle = 25 * time.Second
+		k.Idle = 45 * time.Second
 	}
 	return k
 }

@@ -23,8 +23,8 @@ import (
 const (
 	mtuTick     = time.Second
 	mtuParallel = 8
-	// After a change the interval between searches grows from mtuMinInterval to mtuMaxInterval.
-	// After one without a result it grows from mtuTick to mtuMaxRetry.
+	// A search that finds a new size is confirmed after mtuMinInterval, any other repeated after
+	// mtuMaxInterval. After one without a result the interval grows from mtuTick to mtuMaxRetry.
 	mtuMinInterval, mtuMaxInterval = 15 * time.Second, 30 * time.Minute
 	mtuMaxRetry                    = 2 * time.Minute
 	// A path that has sent busyBytes within busyWindow is searched again. That is more than an idle
@@ -51,12 +51,12 @@ type mtuTarget struct {
 
 // mtuSchedule says when one path is searched next.
 type mtuSchedule struct {
-	path             mtuPath
-	running          bool
-	next             time.Time
-	stable, failures int // searches in a row with the same result, and with none
-	windowEnd        time.Time
-	windowSent       int64 // mtuTarget.sent at the window's start
+	path       mtuPath
+	running    bool
+	next       time.Time
+	failures   int // searches in a row without a result
+	windowEnd  time.Time
+	windowSent int64 // mtuTarget.sent at the window's start
 }
 
 // due reports whether a search is to start.
@@ -84,11 +84,10 @@ func (s *mtuSchedule) finish(found, changed bool, now time.Time) {
 		s.failures++
 		return
 	}
+	s.next, s.failures = now.Add(mtuMaxInterval), 0
 	if changed {
-		s.stable = 0
+		s.next = now.Add(mtuMinInterval)
 	}
-	s.next = now.Add(backoff.Delay(s.stable, mtuMinInterval, mtuMaxInterval))
-	s.stable, s.failures = s.stable+1, 0
 }
 
 // measure keeps the MTU of each path until ctx ends, and calls moved when a route has to change.
