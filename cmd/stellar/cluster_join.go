@@ -69,10 +69,15 @@ func (c *clusterJoin) Run(ctx context.Context, args []string, stdout, stderr io.
 	}
 	defer cl.Close()
 	var got api.Joined
-	err = c.app.resettingRemoved(ctx, cl, func() (err error) {
+	join := func() (err error) {
 		got, err = cl.JoinCluster(ctx, api.JoinSpec{Address: address, Token: token, Replace: c.replace, Follow: c.follow})
 		return err
-	})
+	}
+	if token == "" {
+		err = join()
+	} else {
+		err = c.app.resettingRemoved(ctx, cl, join)
+	}
 	if err != nil {
 		return err
 	}
