@@ -65,11 +65,10 @@ func (c *snapshotRestore) Run(ctx context.Context, args []string, stdout, stderr
 		}
 		return cl.RestoreSnapshotWith(ctx, snapshot, o)
 	}
-	// The file is sound, so an agent that calls the request invalid does not know the options.
 	preview, err := restore(api.RestoreOptions{DryRun: true, Exact: c.Exact})
-	switch old := api.CodeOf(err) == api.CodeInvalid; {
+	switch old := optionsUnknown(err); {
 	case old && (c.DryRun || c.Exact):
-		return api.Errorf(api.CodeInvalid, "%w", err).WithHint("--dry-run and --exact need this version on this node and on the leader: `stellar node ls` shows the versions")
+		return api.Errorf(api.CodeInvalid, "this node or the leader is too old for --dry-run and --exact").WithHint("upgrade both: `stellar node ls` shows the versions")
 	case old:
 		fmt.Fprintln(stderr, "warning: this node or the leader is too old to list what changes; clients that were added after the snapshot are cut off")
 	case err != nil:
@@ -89,6 +88,12 @@ func (c *snapshotRestore) Run(ctx context.Context, args []string, stdout, stderr
 		return err
 	}
 	return c.print(stdout, stderr, got)
+}
+
+// optionsUnknown recognises the answer of a released agent, which takes the message with the
+// options for a broken stream.
+func optionsUnknown(err error) bool {
+	return api.CodeOf(err) == api.CodeInvalid && strings.Contains(err.Error(), "the snapshot was not sent whole: 0 bytes")
 }
 
 // warnOfCutOff names the clients that a restore removes, or gives another key or address.
