@@ -15,7 +15,7 @@ import (
 // TestClusterAddressChangeOfAll: all three hosts get other addresses at once, so that no
 // node finds another. What runs goes on, and new containers are attached. Given their old
 // addresses beside the new ones for a while, the nodes meet there, agree on the new ones,
-// and do without the old ones (docs/operations/nodes.md).
+// and do without the old ones.
 func TestClusterAddressChangeOfAll(t *testing.T) {
 	t.Parallel()
 	nodes := startCluster(t, 3)
@@ -73,6 +73,37 @@ func TestClusterAddressChangeOfAll(t *testing.T) {
 		wantNoLoss(t, "within "+n.name, lost[n])
 	}
 	nodes[0].checked()
+	sameState(t, nodes)
+}
+
+// TestClusterToldNewAddresses: all three hosts get other addresses at once, and `cluster join`
+// names them, without a token and without a leader (docs/operations/nodes.md).
+func TestClusterToldNewAddresses(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 3)
+	awaitVoters(t, nodes)
+	moved := func(n *node) string { return fmt.Sprintf("192.0.2.%d", 100+int(n.name[0]-'a'+1)) }
+	for _, n := range nodes {
+		_ = n.stopAgent(syscall.SIGKILL) // says that it was killed
+	}
+	for _, n := range nodes {
+		n.getsAddress(moved(n))
+		n.startAgent()
+	}
+	for _, n := range nodes {
+		for _, o := range nodes {
+			if o != n {
+				n.eventually(n.name+" is told of "+o.name, func() error {
+					_, err := n.run("cluster", "join", moved(o))
+					return err
+				})
+			}
+		}
+	}
+	for _, n := range nodes {
+		n.awaitReady()
+		wantMoved(t, nodes, n, moved(n))
+	}
 	sameState(t, nodes)
 }
 

@@ -123,6 +123,15 @@ func (b *Book) Observed(id ipam.NodeID, at netip.AddrPort) {
 	b.update(id, func(e *entry) { e.Observed = at.String() })
 }
 
+// Refuted drops an observed address at which another node has answered: both are behind one NAT.
+func (b *Book) Refuted(id ipam.NodeID, address string) {
+	b.update(id, func(e *entry) {
+		if e.Observed == address {
+			e.Observed = ""
+		}
+	})
+}
+
 // Resolved records the addresses of one of a node's names.
 func (b *Book) Resolved(id ipam.NodeID, addresses []netip.AddrPort) {
 	b.update(id, func(e *entry) { e.resolved = addresses })

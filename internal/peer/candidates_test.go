@@ -51,8 +51,12 @@ func TestDialCandidates(t *testing.T) {
 		defer c.Close()
 		return exchange(c)
 	}
+	book.Observed(serverID, other.Advertise())
 	if err := dial(); !errors.Is(err, ErrWrongNode) {
 		t.Fatalf("without a candidate that works: %v", err)
+	}
+	if got := book.List(serverID, nil); len(got) > 0 {
+		t.Errorf("another node's address stays a candidate: %q", got)
 	}
 	book.Typed(serverID, server.Addr().String(), true)
 	if err := dial(); err != nil {

@@ -102,8 +102,12 @@ func (p *Port) attempt(t target, address string, all, listed []string) candidate
 			}
 			connected()
 			c, err := p.handshake(ctx, raw, t)
-			if record && (err == nil || errors.Is(err, ErrRefused)) {
+			switch {
+			case !record:
+			case err == nil, errors.Is(err, ErrRefused):
 				p.cfg.Candidates.Worked(t.node, remoteAddr(raw), listed)
+			case errors.Is(err, ErrWrongNode):
+				p.cfg.Candidates.Refuted(t.node, address)
 			}
 			if err != nil {
 				return nil, fmt.Errorf("dial %s: %w", address, err)
