@@ -220,7 +220,7 @@ func TestJoinRefusals(t *testing.T) {
 	taken.Close()
 	b.join(a, token)
 	sameState(t, []*node{a, b})
-	refused("joined already", "already", b, a, a.token())
+	b.join(a, a.token()) // adds an address, and no member
 	if out := a.cli("node", "ls"); strings.Count(out, "ready") != 2 {
 		t.Errorf("node ls:\n%s", out)
 	}
