@@ -106,7 +106,7 @@ func (n *node) pose(from, at *node, text string) (peerapi.JoinAnswer, error) {
 	defer hc.CloseIdleConnections()
 	return peerapi.NewClient(hc, "https://"+to, at.name).Join(ctx, peerapi.JoinRequest{
 		TokenID: token.ID, Secret: [16]byte(token.Secret.Bytes()), CSR: csr, Node: who.ID, Name: n.name, MachineID: who.Machine,
-		Address: n.address(), Mode: ipam.ModeBridge, Time: time.Now(),
+		Address: n.address(), Version: string(ipam.VersionOf("test")), Mode: ipam.ModeBridge, Time: time.Now(),
 	})
 }
 
