@@ -93,7 +93,7 @@ func TestRestoreServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	n = mustLoad(t, n.opts)
-	p, _ := n.runStore(t)
+	p, stop := n.runStore(t)
 	if c := p.cluster(); n.id.ID != a.id.ID || n.id.Name != "a" || c.ID != servedCluster || c.Generation != got.Generation || !c.Reclaim {
 		t.Errorf("node %+v in cluster %+v", n.id, c)
 	}
@@ -109,6 +109,21 @@ func TestRestoreServer(t *testing.T) {
 	other := mustLoad(t, lone(t).opts)
 	if _, err := other.RestoreServer(t.Context(), b, true); err == nil || !strings.Contains(err.Error(), "is in use by node") {
 		t.Errorf("on a node of another cluster: %v", err)
+	}
+
+	// With a damaged store the node takes another id, and the backup makes it the server again.
+	stop()
+	if err := os.WriteFile(filepath.Join(dir, "raft", "store.json"), []byte("damaged"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if n = mustLoad(t, n.opts); n.Lost() == nil {
+		t.Fatal("the damage was not noticed")
+	}
+	if _, err := n.RestoreServer(t.Context(), b, true); err != nil {
+		t.Fatal(err)
+	}
+	if n = mustLoad(t, n.opts); n.Lost() != nil || n.id.ID != a.id.ID || !n.whole() {
+		t.Errorf("restored in place: %+v, %v", n.id, n.Lost())
 	}
 }
 
