@@ -73,7 +73,7 @@ func TestLostDialBack(t *testing.T) {
 	server.startAgent("--init")
 	server.awaitReady()
 	in.lan.Outside.Run(t, "nft", `table ip loss { chain f { type filter hook forward priority 0;
-		ip daddr 192.0.2.2 tcp dport 9640 quota until 450 bytes drop; }; }`) // seven SYNs
+		ip daddr 192.0.2.2 tcp dport 9640 quota until 590 bytes drop; }; }`) // nine SYNs
 	second.startAgent()
 	second.joinAt(server, "192.0.2.1")
 	if out := server.cli("raft", "peers"); !strings.Contains(out, "192.0.2.2:9640") {
