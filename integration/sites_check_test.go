@@ -63,14 +63,15 @@ func TestCheckHealthyHomes(t *testing.T) {
 			}
 		}
 	}
-	for _, ends := range [][]string{{"a", vault}, {"b", vault}, {h.address[h.b], "d"}, {h.address[h.d], "a"}, {"b", "d"}, {"a", "b"}, {h.address[h.b], h.address[h.d], "--probe"}} {
+	for _, ends := range [][]string{{"a", vault}, {"b", vault}, {h.address[h.b], "d"}, {h.address[h.d], "a"}, {"b", "d"}, {"a", "b"}} {
 		h.c.cli(append([]string{"trace"}, ends...)...)
 	}
 	if out, err := h.b.run("trace", vault, "a"); err == nil || !strings.Contains(out, "network-apart") {
 		t.Errorf("from an internal network to another node: %v\n%s", err, out)
 	}
+	h.b.cli("trace", h.address[h.b], h.address[h.d], "--probe")
 	h.b.cli("ping", "-c", "1", "d")
-	h.b.cli("connectivity", "test")
+	h.server.cli("connectivity", "test")
 }
 
 // TestCheckEvents: check names each ordinary event as what it is.
@@ -179,7 +180,7 @@ func TestCheckAfterAddressChanges(t *testing.T) {
 			}
 		}
 	}
-	c.cli("connectivity", "test")
+	server.cli("connectivity", "test")
 	_ = server.stopAgent(syscall.SIGKILL) // the error is the signal
 	server.awaitFindings("agent-down a")
 }
