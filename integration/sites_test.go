@@ -71,7 +71,7 @@ func TestSites(t *testing.T) {
 	nodes[1].firstReply("c0", e.Address)
 	nodes[0].reaches("first", "192.0.2.254")
 	// A link on the way drops packets of more than 1400 bytes and tells nobody.
-	lan.Outside.Run(t, "nft", "add table ip narrow; add chain ip narrow f { type filter hook forward priority 0; }; add rule ip narrow f oifname port3 ip length > 1400 drop")
+	lan.Outside.Run(t, "nft", "add table ip narrow; add chain ip narrow f { type filter hook forward priority 0; }; add rule ip narrow f oifname port3 ip length > 1400 drop; add rule ip narrow f iifname port3 ip length > 1400 drop")
 	lost := nodes[0].pinging("first", e.Address)
 	_ = nodes[2].stopAgent(9)
 	nodes[2].startAgent()

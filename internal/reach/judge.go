@@ -195,7 +195,9 @@ func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
 	}
 	_, overdue := k.overdue[p.Node]
 	noHandshake := !c.Alive(k.now) && (c.Tries >= enoughTries || m.Unanswered >= enoughTries || overdue)
-	if m.State == monitor.Alive || m.State != monitor.Dead && !noHandshake {
+	// Without a round trip, Alive may rest on an answer from before the path changed.
+	answers := m.State == monitor.Alive && m.RTT > 0 && m.Unanswered == 0
+	if answers || m.State != monitor.Dead && !noHandshake {
 		return f, false
 	}
 	at := "it has to call, and does not"

@@ -47,6 +47,7 @@ func TestJudge(t *testing.T) {
 		{name: "its firewall drops probes", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(time.Second, 0), monitored: seen(routes.Tunnel, monitor.Unknown, false)}},
 		{name: "it never calls", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 0), monitored: seen(routes.Tunnel, monitor.Unknown, false)}, want: "udp-filtered b"},
 		{name: "alive on its former path", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 9), monitored: seen(routes.Direct, monitor.Alive, false)}, want: "udp-filtered b"},
+		{name: "alive before it took the tunnel", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 9), monitored: seen(routes.Tunnel, monitor.Alive, false)}, want: "udp-filtered b"},
 		{name: "silent behind the relay", in: known{peers: []routes.Peer{relayed}, monitored: seen(routes.Relay, monitor.Dead, false)}, want: "udp-filtered b", says: "relay r"},
 		{name: "behind a dead relay", in: known{peers: []routes.Peer{relayed}, monitored: seen(routes.Relay, monitor.Dead, true)}},
 		{name: "nobody's", in: known{peers: []routes.Peer{{Node: "b", Path: routes.Tunnel, Quarantined: true}}, contacts: contact(0, 9)}},

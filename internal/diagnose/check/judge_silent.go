@@ -22,7 +22,8 @@ import (
 //
 // The port of a peer behind a NAT cannot be tried, so there the machine decides.
 func (j *judgement) silentPeer(p Peer, onLink bool) {
-	alive, tunnelDown := onLink || p.Monitor.State == monitor.Alive, j.f.tunnelDown(p)
+	tunnelDown := j.f.tunnelDown(p)
+	alive := onLink || p.Monitor.State == monitor.Alive && !tunnelDown
 	restart := fmt.Sprintf("on node %s: systemctl restart stellar; stellar check", p.Name)
 	switch d, blocked := j.f.blocksCall(p); {
 	case blocked:
