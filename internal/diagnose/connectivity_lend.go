@@ -175,7 +175,7 @@ func (b *Backend) connectivityNode(p *Parts) api.ConnectivityNode {
 	return node
 }
 
-// lendable are up to two endpoints that run: those with the lowest addresses among
+// lendable are up to two endpoints of the default network that run: those with the lowest addresses among
 // those whose namespaces can be entered, which are asked for the path out.
 func (p *Parts) lendable(ctx context.Context) []api.ConnectivityEndpoint {
 	list := p.Agent.Endpoints()
@@ -188,7 +188,7 @@ func (p *Parts) lendable(ctx context.Context) []api.ConnectivityEndpoint {
 			break
 		}
 		up := e.State == agent.StateAttached || e.State == agent.StateProvisional
-		if !up || !e.DefaultRoute || e.Key.Namespace == LentNetwork {
+		if !up || !e.DefaultRoute || e.Key.Namespace == LentNetwork || !p.Subnet.Prefix.Contains(e.Address) {
 			continue
 		}
 		x := api.ConnectivityEndpoint{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname, Address: e.Address, MTU: cmp.Or(e.MTU, p.Net.MTU())}
