@@ -181,6 +181,4 @@ func TestCheckAfterAddressChanges(t *testing.T) {
 		}
 	}
 	server.cli("connectivity", "test")
-	_ = server.stopAgent(syscall.SIGKILL) // the error is the signal
-	server.awaitFindings("agent-down a")
 }

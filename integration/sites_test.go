@@ -70,7 +70,9 @@ func TestSites(t *testing.T) {
 	e := nodes[2].await("c1", "attached")
 	nodes[1].firstReply("c0", e.Address)
 	nodes[0].reaches("first", "192.0.2.254")
-	// A link on the way drops packets of more than 1400 bytes and tells nobody.
+	// A link on the way drops packets of more than 1400 bytes and tells nobody. It would take a
+	// batch that is not segmented yet for one packet.
+	nodes[2].host.Run(t, "ip", "link", "set", "eth0", "gso_max_segs", "1")
 	lan.Outside.Run(t, "nft", "add table ip narrow; add chain ip narrow f { type filter hook forward priority 0; }; add rule ip narrow f oifname port3 ip length > 1400 drop; add rule ip narrow f iifname port3 ip length > 1400 drop")
 	lost := nodes[0].pinging("first", e.Address)
 	_ = nodes[2].stopAgent(9)
