@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/atomicfile"
 	"stellar.io/stellar/internal/peer"
@@ -192,6 +193,9 @@ func (n *Self) wayBack(err error) string {
 		return "to use this machine again, stop its containers and join anew: stellar cluster join HOST:PORT --token-file FILE"
 	}
 	if why := n.fence.explained(); why != nil {
+		if refusal, ok := errors.AsType[*api.Error](why); ok && refusal.Hint != "" {
+			return fmt.Sprintf("%v: %v; %s", errNotTakenBack, why, refusal.Hint)
+		}
 		return fmt.Sprintf("%v: %v", errNotTakenBack, why)
 	}
 	return "it comes back by itself when it reaches the new leader; if two survivors were recovered, recover the one that is to go on once more, or empty this one's data directory and join anew"

@@ -22,6 +22,10 @@ import (
 // claimMemory is for how long a refused claim is shown that is not repeated.
 const claimMemory = 30 * time.Second
 
+// lateClaimHint is for a node that joined after a backup and returns after the reclaim.
+const lateClaimHint = "to take it back with all that it holds, start another reclaim on a server: `stellar raft snapshot save FILE`, " +
+	"then `stellar raft snapshot restore FILE`; otherwise empty its data directory and join again"
+
 // claimNote is what became of one node's claim.
 type claimNote struct {
 	name   string
@@ -124,7 +128,7 @@ func (n *Member) enter(ctx context.Context, c peerapi.Caller, claim peerapi.Clai
 	})
 	if !known && !reclaim {
 		return api.Errorf(api.CodeConflict, "node %s is not known, and the re-claim has ended", c.Name).
-			WithHint("empty its data directory and join anew")
+			WithHint(lateClaimHint)
 	}
 	if !known {
 		if err := n.removePredecessor(ctx, c); err != nil {
