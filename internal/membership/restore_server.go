@@ -40,7 +40,7 @@ func (n *Self) RestoreServer(ctx context.Context, b *Backup, force bool) (api.Re
 		return api.RestoredServer{}, err
 	}
 	dir := filepath.Join(n.opts.Config.DataDir, stagingDir)
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }() // the next start removes what is left
 	tls, err := b.stageKeys(dir)
 	if err != nil {
 		return api.RestoredServer{}, stagingError(err)

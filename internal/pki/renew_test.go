@@ -27,9 +27,10 @@ func renewing(t *testing.T, own, signer *atomic.Int64) *Store {
 		t.Fatal(err)
 	}
 	install(t, s, ca, identity(), now(signer), 0)
-	done := make(chan error)
+	done := make(chan struct{})
 	go func() {
-		done <- s.RunRenewal(t.Context(), func(_ context.Context, csr []byte) ([]byte, error) {
+		defer close(done)
+		_ = s.RunRenewal(t.Context(), func(_ context.Context, csr []byte) ([]byte, error) { // ends with the test
 			return ca.Sign(csr, identity(), now(signer), 0)
 		})
 	}()
