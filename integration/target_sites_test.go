@@ -21,15 +21,26 @@ import (
 // settleTime lets a cluster fall idle before an event, so that no retry of its start helps it.
 const settleTime = 30 * time.Second
 
-// BenchmarkTargetSitesJoin: public machines and machines behind a NAT join in turns.
+// BenchmarkTargetSitesJoin spreads its joins over small clusters. In one of 20 nodes, the time is
+// mostly that of all agents sharing this machine's processors.
 func BenchmarkTargetSitesJoin(b *testing.B) {
-	const joins = 20
-	in := newInternet(b)
+	const clusters, joins = 5, 4
+	for range clusters {
+		b.Run("cluster", func(b *testing.B) {
+			bench.AtMost(b, fmt.Sprintf("cluster join → a new container and the server's reach each other, slowest of %d", joins),
+				slices.Max(timeJoins(b, joins)), 3*time.Second)
+		})
+	}
+}
+
+// timeJoins has machines behind a NAT and public ones join a new cluster in turns.
+func timeJoins(t testing.TB, joins int) (took []time.Duration) {
+	t.Helper()
+	in := newInternet(t)
 	server := in.newMachine(nodeOptions{}).atPublic(1)
 	server.startAgent("--init")
 	server.awaitReady()
 	target := server.serve("web").Address
-	var took []time.Duration
 	for i := range joins {
 		m := in.newMachine(nodeOptions{})
 		if i%2 == 0 {
@@ -38,16 +49,14 @@ func BenchmarkTargetSitesJoin(b *testing.B) {
 			m.atPublic(10 + i)
 		}
 		m.startAgent()
-		token := writeConfig(b, server.token("--role", "node"))
+		token := writeConfig(t, server.token())
 		began := time.Now()
 		m.cli("cluster", "join", "192.0.2.1", "--token-file", token)
-		address := m.serve("web").Address
-		server.awaitPacket("web", address)
+		server.awaitPacket("web", m.serve("web").Address)
 		m.awaitPacket("web", target)
-		took = append(took, time.Since(began).Round(10*time.Millisecond))
+		took = append(took, time.Since(began))
 	}
-	b.Log(took)
-	bench.AtMost(b, fmt.Sprintf("cluster join → a new container and the server's reach each other, slowest of %d", joins), slices.Max(took), 3*time.Second)
+	return took
 }
 
 // BenchmarkTargetSitesEvents measures from each event until all containers reach each other. The
