@@ -19,6 +19,9 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
+// envNetem impairs each public link in each direction, such as "delay 150ms loss 3%".
+const envNetem = "STELLAR_TEST_NETEM"
+
 // internet is a router, 192.0.2.254, that knows only public addresses, with machines and NATs
 // around it. Unlike in testx.NewSites, machines can reboot, move and change their addresses.
 type internet struct {
@@ -67,7 +70,7 @@ func (in *internet) connect(ns *testx.NetNS, link string, host int) (port string
 	_, _ = ns.Output("ip", "link", "del", link) // there may be none
 	in.lan.Outside.Run(in.t, "sh", "-ec", fmt.Sprintf(
 		"ip link add %[1]s type veth peer name %[2]s netns %[3]s; ip link set %[1]s up; ip route replace 192.0.2.%[4]d dev %[1]s", port, link, ns.Name, host))
-	if netem := os.Getenv("STELLAR_TEST_NETEM"); netem != "" { // such as "delay 150ms loss 3%", each way
+	if netem := os.Getenv(envNetem); netem != "" {
 		in.lan.Outside.Run(in.t, "sh", "-ec", "tc qdisc add dev "+port+" root netem "+netem)
 	}
 	ns.Run(in.t, "sh", "-ec", fmt.Sprintf(
@@ -200,7 +203,10 @@ func (m *machine) powerOn() {
 func (n *node) awaitPacket(id, addr string) {
 	n.t.Helper()
 	pid, target := n.pidOf(id), netip.AddrPortFrom(netip.MustParseAddr(addr), 9).String()
-	const interval = 100 * time.Millisecond
+	interval := 100 * time.Millisecond
+	if os.Getenv(envNetem) != "" {
+		interval = time.Second // longer than the round trip
+	}
 	for deadline := time.Now().Add(2 * wait.Timeout); ; {
 		next := time.Now().Add(interval)
 		var err error

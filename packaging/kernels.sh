@@ -150,7 +150,7 @@ job[tunnel]='exec "$STELLAR_TEST_PROGRAMS/tunnel.test" -test.v -test.run "^TestK
 # Whole nodes on a bad line.
 job[sites]='cd integration
 export STELLAR_TEST_NETEM="delay 150ms loss 3%"
-exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^Test(FirstNodeBehindNAT|SitesServerReboots|PathMTU|LostDialBack)$" -test.parallel 1 -test.timeout 28m'
+exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^Test(FirstNodeBehindNAT|SitesServerReboots|PathMTU|LostDialBack)$" -test.parallel 2 -test.timeout 28m'
 
 [ $# -gt 0 ] || set -- "${releases[@]}"
 for release; do fetch "$release"; done
