@@ -21,6 +21,9 @@ import (
 // enoughTries is how often a peer is called before somebody is told that it does not answer.
 const enoughTries = 4
 
+// recentAnswer is less than the time that enoughTries take.
+const recentAnswer = 2 * time.Second
+
 // known is what the ways to the others are judged by.
 type known struct {
 	self      string // this node's name, for people
@@ -197,6 +200,8 @@ func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
 	noHandshake := !c.Alive(k.now) && (c.Tries >= enoughTries || m.Unanswered >= enoughTries || overdue)
 	// Without a round trip, Alive may rest on an answer from before the path changed.
 	answers := m.State == monitor.Alive && m.RTT > 0 && m.Unanswered == 0
+	// An idle peer is probed rarely, so failed handshakes may be newer than its last answer.
+	answers = answers && (c.Tries < enoughTries || m.Silence < recentAnswer)
 	if answers || m.State != monitor.Dead && !noHandshake {
 		return f, false
 	}

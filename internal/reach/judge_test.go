@@ -32,6 +32,9 @@ func TestJudge(t *testing.T) {
 	seen := func(path routes.Path, state monitor.State, relayDown bool) map[string]monitor.Peer {
 		return map[string]monitor.Peer{"b": {Path: string(path), State: state, Unanswered: 9, Relay: "r", RelayDown: relayDown}}
 	}
+	answered := func(ago time.Duration) map[string]monitor.Peer {
+		return map[string]monitor.Peer{"b": {Path: string(routes.Tunnel), State: monitor.Alive, RTT: time.Millisecond, Silence: ago}}
+	}
 	for _, tt := range []struct {
 		name string
 		in   known
@@ -48,6 +51,8 @@ func TestJudge(t *testing.T) {
 		{name: "it never calls", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 0), monitored: seen(routes.Tunnel, monitor.Unknown, false)}, want: "udp-filtered b"},
 		{name: "alive on its former path", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 9), monitored: seen(routes.Direct, monitor.Alive, false)}, want: "udp-filtered b"},
 		{name: "alive before it took the tunnel", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 9), monitored: seen(routes.Tunnel, monitor.Alive, false)}, want: "udp-filtered b"},
+		{name: "handshakes fail since the last probe", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 9), monitored: answered(20 * time.Second)}, want: "udp-filtered b"},
+		{name: "it has just returned", in: known{peers: []routes.Peer{tunnelled}, contacts: contact(0, 9), monitored: answered(time.Second)}},
 		{name: "silent behind the relay", in: known{peers: []routes.Peer{relayed}, monitored: seen(routes.Relay, monitor.Dead, false)}, want: "udp-filtered b", says: "relay r"},
 		{name: "behind a dead relay", in: known{peers: []routes.Peer{relayed}, monitored: seen(routes.Relay, monitor.Dead, true)}},
 		{name: "nobody's", in: known{peers: []routes.Peer{{Node: "b", Path: routes.Tunnel, Quarantined: true}}, contacts: contact(0, 9)}},
