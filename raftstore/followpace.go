@@ -1,7 +1,9 @@
 package raftstore
 
 import (
+	"context"
 	"io"
+	"sync"
 	"time"
 
 	"stellar.io/stellar/ipam"
@@ -54,6 +56,18 @@ func (in *inbound) pace() error {
 	}
 	_, err := in.conn.Write([]byte{byte(beat / time.Second)})
 	return err
+}
+
+// exchange runs both directions of the stream until one fails, and closes the connection.
+func (s *stream) exchange(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var reader sync.WaitGroup
+	reader.Go(func() { cancel(s.readPace()) })
+	cancel(s.run(ctx))
+	s.f.ring.leave(s) // Close may wait for the follower
+	_ = s.conn.Close()
+	reader.Wait()
+	return context.Cause(ctx)
 }
 
 // readPace passes the follower's requests to run until the connection ends.

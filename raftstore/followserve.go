@@ -259,18 +259,6 @@ func (s *stream) write(b []byte) error {
 	return err
 }
 
-// exchange runs both directions of the stream until one fails, and closes the connection.
-func (s *stream) exchange(ctx context.Context) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	var reader sync.WaitGroup
-	reader.Go(func() { cancel(s.readPace()) })
-	cancel(s.run(ctx))
-	s.f.ring.leave(s) // Close may wait for the follower
-	_ = s.conn.Close()
-	reader.Wait()
-	return context.Cause(ctx)
-}
-
 // run sends what is new until the connection breaks, or ctx ends.
 func (s *stream) run(ctx context.Context) error {
 	beat := time.NewTicker(beatEvery)

@@ -13,8 +13,8 @@ import (
 )
 
 // The stream from a server to a follower. The follower says once where it is; from
-// then on it only asks for another pace, and the server speaks in frames of a type (1), a length (4) and a body,
-// with an entry of the log as it is stored (its data, and its checksum and tag). The
+// then on it only asks for another pace. The server sends frames of a type (1), a length (4) and a
+// body, with an entry of the log as it is stored (its data, and its checksum and tag). The
 // connection is TLS, which keeps the bytes as they are.
 //
 //	hello     magic (8) node (16) tags (8) cluster (32) generation (8) life (4) index (8)
