@@ -9,7 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )

@@ -26,7 +26,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore/holder"

@@ -3,7 +3,7 @@ package agent
 import (
 	"slices"
 
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 )
 

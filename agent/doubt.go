@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/base/atomicfile"
 )
 
 // doubt says whether containerd may have lost all its records, so that a missing one proves

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"sync"
 
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )

@@ -6,7 +6,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 )
 
 // Attach attaches a container by hand and returns when its endpoint is up, or its address

@@ -8,7 +8,7 @@ import (
 	"net/netip"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/netsetup"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 )
 
 // wantPorts checks what the kernel publishes for a container, and that users see the same.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/internal/backoff"
+	"stellar.io/stellar/internal/base/backoff"
 )
 
 const (

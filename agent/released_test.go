@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 )
 
 // TestReleasedRequests: the ports that 2bc412c stored for `endpoint attach --publish` load.

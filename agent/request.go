@@ -14,9 +14,9 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 )
 

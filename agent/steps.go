@@ -7,7 +7,7 @@ import (
 	"net/netip"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore/holder"

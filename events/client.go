@@ -24,7 +24,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"stellar.io/stellar/internal/backoff"
+	"stellar.io/stellar/internal/base/backoff"
 )
 
 // Client watches one containerd. Its methods may be called from any goroutine;

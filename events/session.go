@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/emptypb"
 
-	"stellar.io/stellar/internal/backoff"
+	"stellar.io/stellar/internal/base/backoff"
 )
 
 // probeNamespace is the containerd namespace in which probes are published. An

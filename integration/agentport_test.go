@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
 )
 

@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/need"

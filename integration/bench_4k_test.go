@@ -19,7 +19,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/testx"
 )
 

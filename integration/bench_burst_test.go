@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )

@@ -23,7 +23,7 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/names"
+	names "stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/ipam"
 )
 

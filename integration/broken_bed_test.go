@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/broken"
 )

@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"testing"
 
-	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/internal/testx"
 )
 

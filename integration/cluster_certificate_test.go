@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/cluster/pki"
 )
 
 // reissue gives n, whose agent is stopped, a certificate that was made at another

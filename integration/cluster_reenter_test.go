@@ -13,7 +13,7 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl"
 
-	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/cluster/pki"
 )
 
 // TestPromotionIsUndone: a follower behind a NAT is refused. One that the leader can no longer

@@ -24,10 +24,10 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/failpoint/failctl"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/failpoint/failctl"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 )

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/failpoint/failctl"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/failpoint/failctl"
 	"stellar.io/stellar/internal/testx"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/failpoint/failctl"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/failpoint/failctl"
 	"stellar.io/stellar/internal/testx"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
 )

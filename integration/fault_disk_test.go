@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/internal/testx/faultfs"
 	"stellar.io/stellar/internal/testx/faults"
 )
@@ -63,7 +63,7 @@ func (n *node) onDisk() *faultfs.Disk {
 // in the agent's data directory.
 func (n *node) stopAll() {
 	n.stopAgent(syscall.SIGTERM)
-	server := names.NewClient(names.SocketOf(filepath.Join(n.dir, "run", "stellar.sock")))
+	server := dns.NewClient(dns.SocketOf(filepath.Join(n.dir, "run", "stellar.sock")))
 	defer server.Close()
 	_ = server.Stop(context.Background())
 }

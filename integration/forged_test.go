@@ -18,8 +18,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/testx/wait"
 )
 

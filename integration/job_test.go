@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
 )
 

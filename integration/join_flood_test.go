@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"stellar.io/stellar/api/peerapi"
-	"stellar.io/stellar/internal/peer"
-	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
 )
 

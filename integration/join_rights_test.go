@@ -17,8 +17,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
-	"stellar.io/stellar/internal/peer"
-	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )

@@ -16,8 +16,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/testx"
 )
 

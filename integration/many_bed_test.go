@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/peer"
-	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )

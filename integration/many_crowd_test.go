@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/internal/networks"
-	"stellar.io/stellar/internal/pki"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )

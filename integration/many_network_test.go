@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/networks"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"

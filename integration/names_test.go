@@ -17,7 +17,7 @@ import (
 	"github.com/miekg/dns"
 	"github.com/vishvananda/netns"
 
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/linux/nsx"
 )
 
 // asker asks the DNS server of a node from inside a container, by one socket.

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"testing"
 
-	"stellar.io/stellar/internal/nerdctl"
+	"stellar.io/stellar/internal/runtime/nerdctl"
 	"stellar.io/stellar/internal/testx"
 )
 

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
 )
 

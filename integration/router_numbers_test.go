@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/bench"
 )

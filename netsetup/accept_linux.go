@@ -3,7 +3,7 @@ package netsetup
 import (
 	"net/netip"
 
-	"stellar.io/stellar/internal/uplinks"
+	"stellar.io/stellar/internal/linux/uplinks"
 )
 
 // side is what iptables tells some of our endpoints by.

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // admit gives a link that is not up yet the right to speak for the endpoint.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/testx/wait"
 )
 

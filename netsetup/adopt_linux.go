@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // adopt takes over the owner's existing link with the given index, if it leads

@@ -12,8 +12,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 const (

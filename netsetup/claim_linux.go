@@ -6,7 +6,7 @@ import (
 	"net"
 	"slices"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // claimMAC judges the wanted hardware address, before anything is made: with that of

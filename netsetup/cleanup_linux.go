@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // Cleanup removes everything of ours from the host namespace: endpoints of

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/linux/rules"
 )
 
 // outsideSet lists the networks outside the cluster's range, in the table `inet stellar`.

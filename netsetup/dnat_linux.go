@@ -9,9 +9,9 @@ import (
 	"slices"
 	"sync"
 
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/publish"
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/ipam"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/testx/need"
 )
 

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/ipam"
 )
 

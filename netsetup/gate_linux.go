@@ -11,8 +11,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nsx"
-	"stellar.io/stellar/internal/procfs"
+	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/linux/procfs"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/ipam"
 )
 

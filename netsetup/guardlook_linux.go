@@ -5,7 +5,7 @@ import (
 	"os"
 	"slices"
 
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/ipam"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/linux/rules"
 )
 
 // TestGuardNodesAgain: what the kernel has refused is handed in again when it is named again.

@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/linux/rules"
 )
 
 const (

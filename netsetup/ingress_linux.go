@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/linux/rules"
 )
 
 // ingress keeps the table that limits who may connect to container addresses.

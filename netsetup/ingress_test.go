@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/testx/wait"
 )
 

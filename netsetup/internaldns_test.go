@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/testx/wait"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"net/netip"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/tcfilter"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/tcfilter"
 )
 
 // loopbackFilter returns the requests that run tcfilter.DropLoopback on a link, in both directions.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net/netip"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // mixed is the layout of a node in bridge mode. The first network's endpoints are ports of

@@ -25,11 +25,11 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/nsx"
-	"stellar.io/stellar/internal/rules"
-	"stellar.io/stellar/internal/uplinks"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/uplinks"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup/ports"
 )

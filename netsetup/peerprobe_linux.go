@@ -1,6 +1,6 @@
 package netsetup
 
-import "stellar.io/stellar/internal/rules"
+import "stellar.io/stellar/internal/linux/rules"
 
 const chainProbes = "probes"
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/linux/rules"
 )
 
 const (

@@ -8,9 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/rules"
-	"stellar.io/stellar/internal/uplinks"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/uplinks"
 )
 
 const (

@@ -1,8 +1,8 @@
 package netsetup
 
 import (
-	"stellar.io/stellar/internal/nsx"
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/linux/rules"
 )
 
 // ProbeBridgeFilter tries whether the kernel takes the rules without which no endpoint

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 )
 
 // TestPublishDNSPort: port 53 of the host leads to a container, while the gateway and the stub of

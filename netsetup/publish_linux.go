@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup/ports"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // repairPorts looks at some host ends and puts them right.

@@ -15,8 +15,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/testx/wait"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // lastResortMetric is the metric of the route that refuses the subnet's addresses

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strconv"
 
-	"stellar.io/stellar/internal/uplinks"
+	"stellar.io/stellar/internal/linux/uplinks"
 )
 
 // Paths of kernel parameters. A reader sees those of its thread's namespace, so

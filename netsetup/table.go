@@ -8,7 +8,7 @@ import (
 	"slices"
 	"sync"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
 )
 

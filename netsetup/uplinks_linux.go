@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/uplinks"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/uplinks"
 )
 
 // legacyRoutersSet is in the tables of releases that set forwarding to 1 and recorded that in

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/ipam"
 )
 

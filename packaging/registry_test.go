@@ -28,7 +28,7 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/testx"
 )
 

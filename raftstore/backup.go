@@ -9,7 +9,7 @@ import (
 	"hash/crc32"
 	"io"
 
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 )
 

@@ -19,7 +19,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"stellar.io/stellar/internal/backoff"
+	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 )
 

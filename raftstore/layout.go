@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/ipam"
 )
 

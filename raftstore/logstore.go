@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 )
 
 // logStore is the log as the library sees it. The problems that it answers:

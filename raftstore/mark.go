@@ -13,7 +13,7 @@ import (
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/base/atomicfile"
 )
 
 // marked is how far a store has come. What is found in it must not be less.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/ipam"
 )
 

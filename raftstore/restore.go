@@ -14,8 +14,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 )
 

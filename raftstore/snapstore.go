@@ -17,8 +17,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/failpoint"
 )
 
 // snapshotStore is the library's. It remembers what it was given last, and covers by a

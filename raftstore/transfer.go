@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 )
 
 // transfer makes another voter the leader: to, or the best when to is "". It returns

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
 )
 

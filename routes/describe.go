@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // describe writes a route as ip(8) does, so that it can be found there.

@@ -3,7 +3,7 @@ package routes
 import (
 	"testing"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // TestEncryptBeforeCaughtUp: under encrypt=always a plain route moves into the tunnel without

@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sync/errgroup"
 
-	"stellar.io/stellar/internal/backoff"
+	"stellar.io/stellar/internal/base/backoff"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // fib is the kernel's side of a round.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"strconv"
 
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/linux/nsx"
 )
 
 // A router that sends a packet out by the link that it came in by tells its sender of a

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // TestViewRoutes: our own changes do not lead to another round; everybody

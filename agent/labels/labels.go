@@ -16,7 +16,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 )
 

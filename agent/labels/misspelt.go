@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/input"
+	"stellar.io/stellar/internal/base/input"
 )
 
 // keys are those of the label contract.

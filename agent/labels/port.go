@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 )
 
 // nerdctl stores the ports of `-p` in a label before its version 2.1, and since then in a file

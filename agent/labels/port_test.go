@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 )
 

@@ -2,7 +2,7 @@
 // service for members, who have shown a certificate, and the Join service for
 // those who have only a token. It says what each certificate may ask (Rule,
 // CheckForward), serves both, and calls them. Connections are not made here:
-// package internal/peer has them, and says who is at their other end.
+// package internal/cluster/peer has them, and says who is at their other end.
 package peerapi
 
 import (

@@ -20,7 +20,7 @@ import (
 	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/api/stellar/v1/stellarv1connect"
-	"stellar.io/stellar/internal/httpd"
+	"stellar.io/stellar/internal/base/httpd"
 )
 
 // maxConnections is enough for the CNI plugins and runtimes of all containers that a

@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"stellar.io/stellar/internal/cniplugin"
+	"stellar.io/stellar/internal/runtime/cniplugin"
 )
 
 // version is set by the build.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/attachclient"
+	"stellar.io/stellar/internal/runtime/attachclient"
 )
 
 // hookVerb makes the program the createRuntime hook. No runtime has such a verb.

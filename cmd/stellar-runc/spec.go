@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/base/atomicfile"
 )
 
 // spec is the config.json of a bundle, as its author wrote it.

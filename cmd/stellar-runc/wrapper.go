@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/attachclient"
+	"stellar.io/stellar/internal/runtime/attachclient"
 )
 
 // agent is what is asked of the agent.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/candidates"
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/node"
 	"stellar.io/stellar/ipam"
 )

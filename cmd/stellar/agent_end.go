@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/config"
 )
 
 // agentEnd is what an agent that ends with an error leaves beside its socket, for those

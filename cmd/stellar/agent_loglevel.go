@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"stellar.io/stellar/internal/logs"
+	"stellar.io/stellar/internal/base/logs"
 )
 
 // agentLogLevel tells or changes the level of the running agent's log.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/cluster/membership"
 )
 
 type agentSameMachine struct {

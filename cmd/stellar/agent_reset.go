@@ -10,9 +10,9 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/cluster/membership"
 )
 
 // finishReset removes everything of the former cluster from the host, if the node has asked for

@@ -7,10 +7,10 @@ import (
 	"os"
 	"runtime/debug"
 
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/linux/resolved"
 	"stellar.io/stellar/internal/node"
-	"stellar.io/stellar/internal/resolved"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/tunnel"

@@ -15,8 +15,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/input"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/input"
 )
 
 // Timeouts of commands unless --timeout is given.

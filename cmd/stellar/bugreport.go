@@ -18,8 +18,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/redact"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/redact"
 )
 
 // bugreport collects what helps to find a fault into one file. It leaves out what is

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 )
 
 // maxPart bounds what one program or file gives to the report.

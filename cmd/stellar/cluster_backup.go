@@ -12,9 +12,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/backup"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/cluster/backup"
+	"stellar.io/stellar/internal/cluster/membership"
 )
 
 type clusterBackup struct{ app *app }

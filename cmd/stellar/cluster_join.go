@@ -14,7 +14,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/input"
+	"stellar.io/stellar/internal/base/input"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/input"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/node"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/cniinstall"
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/runtime/cniinstall"
 )
 
 // packagedPlugins is where a package has the plugins.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"stellar.io/stellar/internal/cniinstall"
+	"stellar.io/stellar/internal/runtime/cniinstall"
 )
 
 const opt, debian = "opt/cni/bin", "usr/lib/cni"

@@ -11,8 +11,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/cniinstall"
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/runtime/cniinstall"
 )
 
 // builtPlugins builds the CNI plugins once and returns their content by name.

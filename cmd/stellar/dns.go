@@ -9,23 +9,23 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/internal/network/dns"
 )
 
 func (a *app) dnsCommand() *cobra.Command {
 	return group("dns", "Names of containers and machines",
-		"Containers reach each other as NAME, or NAME.NETWORK."+strings.TrimSuffix(names.Domain, ".")+". These commands ask\n"+
+		"Containers reach each other as NAME, or NAME.NETWORK."+strings.TrimSuffix(dns.Domain, ".")+". These commands ask\n"+
 			"the DNS server of this node, which answers while the agent does not.",
 		a.dnsLsCommand(), a.dnsQueryCommand(), a.dnsSetCommand(), a.dnsRmCommand(), a.dnsServeCommand())
 }
 
 // names returns a client of this node's DNS server.
-func (a *app) names() (*names.Client, error) {
+func (a *app) names() (*dns.Client, error) {
 	address, err := a.agentAddress()
 	if err != nil {
 		return nil, err
 	}
-	return names.NewClient(names.SocketOf(strings.TrimPrefix(address, "unix://"))), nil
+	return dns.NewClient(dns.SocketOf(strings.TrimPrefix(address, "unix://"))), nil
 }
 
 // noDNS says what an error of the DNS server's socket means.
@@ -37,22 +37,22 @@ func noDNS(err error) error {
 		WithHint("`stellar status` says whether the agent runs, which starts it")
 }
 
-var nameList = listing[names.Entry]{
+var nameList = listing[dns.Entry]{
 	kind: "NameList",
-	name: func(e names.Entry) string { return e.Name },
-	columns: []column[names.Entry]{
-		{head: "NAME", cell: func(e names.Entry) string { return e.Name }},
-		{head: "TYPE", cell: func(e names.Entry) string { return e.Type }},
-		{head: "VALUE", cell: func(e names.Entry) string { return e.Value }},
-		{head: "NODE", cell: func(e names.Entry) string { return e.Node }},
-		{head: "STATE", cell: func(e names.Entry) string {
+	name: func(e dns.Entry) string { return e.Name },
+	columns: []column[dns.Entry]{
+		{head: "NAME", cell: func(e dns.Entry) string { return e.Name }},
+		{head: "TYPE", cell: func(e dns.Entry) string { return e.Type }},
+		{head: "VALUE", cell: func(e dns.Entry) string { return e.Value }},
+		{head: "NODE", cell: func(e dns.Entry) string { return e.Node }},
+		{head: "STATE", cell: func(e dns.Entry) string {
 			if e.Shared {
 				return e.State + ", shared"
 			}
 			return e.State
 		}},
-		{head: "SOURCE", wide: true, cell: func(e names.Entry) string { return e.Source }},
-		{head: "CONTAINER", wide: true, cell: func(e names.Entry) string { return e.Container }},
+		{head: "SOURCE", wide: true, cell: func(e dns.Entry) string { return e.Source }},
+		{head: "CONTAINER", wide: true, cell: func(e dns.Entry) string { return e.Container }},
 	},
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/names"
+	names "stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/ipam"
 )
 

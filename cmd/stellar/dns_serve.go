@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/network/dns"
 )
 
 const (
@@ -61,10 +61,10 @@ func (c *dnsServe) Run(ctx context.Context, _ []string, _, stderr io.Writer) err
 		if cfg, err = (&agentFlags{}).resolve(c.app); err != nil {
 			return err
 		}
-		c.socket, c.state = names.SocketOf(cfg.SocketPath()), filepath.Join(cfg.DataDir, dnsDir, dnsZone)
+		c.socket, c.state = dns.SocketOf(cfg.SocketPath()), filepath.Join(cfg.DataDir, dnsDir, dnsZone)
 	}
 	log, _ := newLogger(stderr, cfg, c.app.getenv)
-	passed, begun, err := names.Inherited(c.app.getenv)
+	passed, begun, err := dns.Inherited(c.app.getenv)
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (c *dnsServe) Run(ctx context.Context, _ []string, _, stderr io.Writer) err
 		c.displace(ctx)
 	}
 	debug.SetGCPercent(dnsGarbage)
-	s := names.New(names.Config{StateFile: c.state, Version: dnsVersion(), Logger: log, Passed: passed, Begun: begun, Kept: releaseMemory})
+	s := dns.New(dns.Config{StateFile: c.state, Version: dnsVersion(), Logger: log, Passed: passed, Begun: begun, Kept: releaseMemory})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
@@ -84,12 +84,12 @@ func (c *dnsServe) Run(ctx context.Context, _ []string, _, stderr io.Writer) err
 			return err
 		}
 		defer l.Close()
-		names.NotifyManager(c.app.getenv, "READY=1")
+		dns.NotifyManager(c.app.getenv, "READY=1")
 		releaseMemory()
 		g.Go(func() error { watchHome(ctx, l); cancel(); return nil })
 		return s.Control(ctx, l, func(successor int) {
 			if successor > 0 {
-				names.NotifyManager(c.app.getenv, "MAINPID="+strconv.Itoa(successor))
+				dns.NotifyManager(c.app.getenv, "MAINPID="+strconv.Itoa(successor))
 			}
 			cancel()
 		})
@@ -102,7 +102,7 @@ func (c *dnsServe) Run(ctx context.Context, _ []string, _, stderr io.Writer) err
 func (c *dnsServe) displace(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, displaceTimeout)
 	defer cancel()
-	cl := names.NewClient(c.socket)
+	cl := dns.NewClient(c.socket)
 	defer cl.Close()
 	_ = cl.Stop(ctx) // usually there is none; listen reports one that stays
 }
@@ -110,7 +110,7 @@ func (c *dnsServe) displace(ctx context.Context) {
 // releaseMemory gives the machine back what is not needed at present.
 func releaseMemory() {
 	debug.FreeOSMemory()
-	names.ReleaseProgram()
+	dns.ReleaseProgram()
 }
 
 // listen waits for the process before to let the socket go. It does not make the socket's directory:
@@ -164,7 +164,7 @@ func startDNS(cfg config.Config) error {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(program, "dns", "serve", "--socket", names.SocketOf(cfg.SocketPath()), "--state", filepath.Join(dir, dnsZone))
+	cmd := exec.Command(program, "dns", "serve", "--socket", dns.SocketOf(cfg.SocketPath()), "--state", filepath.Join(dir, dnsZone))
 	cmd.Stdout, cmd.Stderr, cmd.Dir = log, log, "/"
 	cmd.Env = append(os.Environ(), notifySocket+"=") // it is not the service that systemd waits for
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

@@ -10,20 +10,20 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/internal/network/dns"
 )
 
 func (a *app) dnsSetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set NAME ADDRESS...|NAME", Short: "Give a name to something else than a container", Args: cobra.MinimumNArgs(2),
-		Long: "Containers on all nodes then reach it as NAME, or NAME." + strings.TrimSuffix(names.Domain, ".") + ". A container of\n" +
+		Long: "Containers on all nodes then reach it as NAME, or NAME." + strings.TrimSuffix(dns.Domain, ".") + ". A container of\n" +
 			"that name in the same network goes first. The name stands for the addresses, IPv4 or\n" +
 			"IPv6, or for one other name:\n\n" +
 			"  stellar dns set printer 192.168.1.7\n" +
 			"  stellar dns set db.default orders-db.default.stellar.internal",
 	}
 	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
-		records, err := names.ParseRecord(args[0], args[1:])
+		records, err := dns.ParseRecord(args[0], args[1:])
 		if err != nil {
 			return api.Errorf(api.CodeInvalid, "%w", err)
 		}
@@ -41,7 +41,7 @@ func (a *app) dnsSetCommand() *cobra.Command {
 func (a *app) dnsRmCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "rm NAME", Short: "Take a name back that was set", Args: cobra.ExactArgs(1)}
 	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, _ io.Writer) error {
-		name, err := names.ParseName(args[0])
+		name, err := dns.ParseName(args[0])
 		if err != nil {
 			return api.Errorf(api.CodeInvalid, "%w", err)
 		}

@@ -16,9 +16,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/names"
-	"stellar.io/stellar/internal/procfs"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/linux/procfs"
+	"stellar.io/stellar/internal/network/dns"
 )
 
 const (
@@ -31,7 +31,7 @@ const (
 func stopDNS(ctx context.Context, cfg config.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, dnsExitTimeout)
 	defer cancel()
-	zone, socket := filepath.Join(cfg.DataDir, dnsDir, dnsZone), names.SocketOf(cfg.SocketPath())
+	zone, socket := filepath.Join(cfg.DataDir, dnsDir, dnsZone), dns.SocketOf(cfg.SocketPath())
 	// The agent may have been given another socket than this command, so its server is found by
 	// the data directory.
 	pids := dnsServersOf(zone)
@@ -39,7 +39,7 @@ func stopDNS(ctx context.Context, cfg config.Config) error {
 		_ = syscall.Kill(pid, syscall.SIGTERM) // it may have ended
 	}
 	if pid := listenerOf(socket); pid > 0 && !slices.Contains(pids, pid) {
-		server := names.NewClient(socket)
+		server := dns.NewClient(socket)
 		defer server.Close()
 		_ = server.Stop(ctx) // it may end before it answers
 		pids = append(pids, pid)

@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/procfs"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/testx/wait"
 )
 

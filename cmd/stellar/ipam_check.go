@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/input"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/input"
 )
 
 // reportKind is the kind of the file that `ipam check --report` writes and

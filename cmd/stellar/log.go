@@ -8,8 +8,8 @@ import (
 	"os"
 	"syscall"
 
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/logs"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/logs"
 )
 
 // newLogger returns the agent's logger, and what can be asked of it and changed

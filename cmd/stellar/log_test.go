@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 )
 
 func TestJournalLines(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/cluster/membership"
 )
 
 // recoverOptions are the options of recoverNode.

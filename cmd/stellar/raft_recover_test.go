@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 )
 
 // recoverApp runs one command line with a recovery that is only told about.

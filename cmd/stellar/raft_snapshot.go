@@ -13,8 +13,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/input"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )

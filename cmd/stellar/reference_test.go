@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 )
 
 // TestReferenceIsCurrent: the pages in docs are those that the code makes.

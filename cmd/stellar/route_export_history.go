@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/base/atomicfile"
 )
 
 // record adds an export to its history and returns the routes to withdraw. FRR removes a route

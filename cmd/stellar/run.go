@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/nerdctl"
+	"stellar.io/stellar/internal/runtime/nerdctl"
 	"stellar.io/stellar/ipam"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/web"
+	"stellar.io/stellar/internal/observe/web"
 )
 
 type webCmd struct {

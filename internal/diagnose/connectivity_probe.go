@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/ping"
+	"stellar.io/stellar/internal/linux/ping"
 	"stellar.io/stellar/netsetup"
 )
 

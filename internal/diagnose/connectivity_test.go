@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/cluster/membership"
 )
 
 // fakeNode is a node that lends, probes and takes back as its fields say.

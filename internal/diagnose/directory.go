@@ -10,8 +10,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/names"
-	"stellar.io/stellar/internal/reach"
+	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 )
 
@@ -112,12 +112,12 @@ func leasePlace(node ipam.Node, l ipam.Lease, named ipam.LeaseNames) place {
 
 // dnsNames returns a container's own names and aliases, in full.
 func dnsNames(l ipam.Lease, named ipam.LeaseNames) (out []string) {
-	h, ok := names.NewHost(l, ipam.Service{}, named)
+	h, ok := dns.NewHost(l, ipam.Service{}, named)
 	if !ok || h.Network == "" {
 		return nil
 	}
 	for _, name := range slices.Concat([]string{h.Name}, h.Secondary, h.Aliases) {
-		out = append(out, names.FullName(name, "", h.Network))
+		out = append(out, dns.FullName(name, "", h.Network))
 	}
 	return out
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/ipam"
 )
 

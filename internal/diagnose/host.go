@@ -13,12 +13,12 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/hold"
-	"stellar.io/stellar/internal/membership"
-	"stellar.io/stellar/internal/monitor"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/linux/hold"
 	"stellar.io/stellar/ipam"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/hostaddr"
-	"stellar.io/stellar/internal/monitor"
+	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )

@@ -7,7 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
-	"stellar.io/stellar/internal/networks"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
 )
 

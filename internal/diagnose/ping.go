@@ -9,7 +9,7 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/ping"
+	"stellar.io/stellar/internal/linux/ping"
 	"stellar.io/stellar/netsetup"
 )
 

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/trace"
-	"stellar.io/stellar/internal/monitor"
-	"stellar.io/stellar/internal/reach"
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )

@@ -7,7 +7,7 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/reach"
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 )
 

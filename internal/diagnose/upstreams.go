@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/internal/network/dns"
 )
 
 // upstreamTimeout is longer than the DNS server waits for an upstream.
@@ -27,7 +27,7 @@ func probeUpstreams(ctx context.Context, cfg config.Config) (out []check.Upstrea
 	}
 	ctx, cancel := context.WithTimeout(ctx, upstreamTimeout)
 	defer cancel()
-	cl := names.NewClient(names.SocketOf(cfg.SocketPath()))
+	cl := dns.NewClient(dns.SocketOf(cfg.SocketPath()))
 	defer cl.Close()
 	list, _ := cl.ProbeUpstreams(ctx) // the status reports a server that is down or too old
 	for _, u := range list {

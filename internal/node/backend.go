@@ -7,20 +7,20 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/attachments"
-	"stellar.io/stellar/internal/bugreport"
-	"stellar.io/stellar/internal/clients"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose"
-	"stellar.io/stellar/internal/diagnose/cause"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/endpoints"
-	"stellar.io/stellar/internal/feed"
-	"stellar.io/stellar/internal/health"
-	"stellar.io/stellar/internal/leases"
-	"stellar.io/stellar/internal/membership"
-	"stellar.io/stellar/internal/names"
-	"stellar.io/stellar/internal/networks"
-	"stellar.io/stellar/internal/web"
+	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/networks"
+	"stellar.io/stellar/internal/observe/bugreport"
+	"stellar.io/stellar/internal/observe/health"
+	"stellar.io/stellar/internal/observe/web"
+	"stellar.io/stellar/internal/service/attachments"
+	"stellar.io/stellar/internal/service/clients"
+	"stellar.io/stellar/internal/service/endpoints"
+	"stellar.io/stellar/internal/service/feed"
+	"stellar.io/stellar/internal/service/leases"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -112,7 +112,7 @@ func (n *Node) newBackends() backends {
 func (n *Node) clientParts(p *parts) *clients.Parts {
 	out := &clients.Parts{Cluster: p.Member, Subnet: p.subnet, Leases: p.Leases(p.Holder, p.net.Forget), Held: p.Holder.All, Look: p.ways.Look}
 	if n.opts.Config.DNS.Enabled {
-		out.DNS, out.Search = p.gateway(), names.Search(p.network.Name)
+		out.DNS, out.Search = p.gateway(), dns.Search(p.network.Name)
 	}
 	return out
 }

@@ -8,8 +8,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/cluster/membership"
 )
 
 var _ server.Backups = (*Node)(nil)

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/cluster/membership"
 )
 
 // spoil flips a bit of the last entry's data.

@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/membership"
-	"stellar.io/stellar/internal/reach"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 )
 

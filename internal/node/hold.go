@@ -10,8 +10,8 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/hold"
-	"stellar.io/stellar/internal/metrics"
+	"stellar.io/stellar/internal/linux/hold"
+	"stellar.io/stellar/internal/observe/metrics"
 )
 
 // holding is the hold as the agent uses it.

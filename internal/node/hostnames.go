@@ -7,9 +7,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/names"
-	"stellar.io/stellar/internal/resolved"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/resolved"
+	"stellar.io/stellar/internal/network/dns"
 )
 
 // startHostNames keeps the domain registered with systemd-resolved, or withdraws it if the
@@ -21,7 +21,7 @@ func (n *Node) startHostNames(ctx context.Context, g *errgroup.Group, p *parts) 
 		}
 		return
 	}
-	p.resolved = resolved.New(resolved.Config{Domain: strings.TrimSuffix(names.Domain, "."), Server: p.gateway(), Logger: n.log})
+	p.resolved = resolved.New(resolved.Config{Domain: strings.TrimSuffix(dns.Domain, "."), Server: p.gateway(), Logger: n.log})
 	g.Go(func() error { return p.resolved.Run(ctx) })
 }
 

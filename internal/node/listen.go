@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/httpd"
-	"stellar.io/stellar/internal/web"
+	"stellar.io/stellar/internal/base/httpd"
+	"stellar.io/stellar/internal/observe/web"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"stellar.io/stellar/internal/config"
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )

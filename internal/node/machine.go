@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"net/netip"
 
+	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/inuse"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/linux/inuse"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 )

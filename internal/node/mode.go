@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/health"
-	"stellar.io/stellar/internal/membership"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/internal/monitor"
-	"stellar.io/stellar/internal/names"
-	"stellar.io/stellar/internal/reach"
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -31,7 +31,7 @@ func (n *Node) peers() monitor.Snapshot {
 // monitorLink connects the agent to the peer monitor: that of the DNS process, or its own while
 // there is none.
 type monitorLink struct {
-	dns  *names.Client // nil: DNS is off
+	dns  *dns.Client // nil: DNS is off
 	own  *monitor.Monitor
 	wake chan struct{} // capacity 1; filled when the targets have changed
 

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/agent"
-	"stellar.io/stellar/internal/names"
-	"stellar.io/stellar/internal/resolvconf"
+	"stellar.io/stellar/internal/linux/resolvconf"
+	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/ipam"
 )
 
@@ -21,7 +21,7 @@ func (p *parts) resolver(network string) (servers []netip.Addr, search []string)
 	if p.names.Load() == nil {
 		return nil, nil
 	}
-	return []netip.Addr{p.gateway()}, names.Search(network)
+	return []netip.Addr{p.gateway()}, dns.Search(network)
 }
 
 const hostResolvConf = "/etc/resolv.conf"
@@ -42,11 +42,11 @@ func hostDomains() []string {
 type nameFiles struct {
 	*resolvconf.Mounter
 	resolver resolvconf.Resolver
-	offers   *names.Announcer
+	offers   *dns.Announcer
 }
 
 // nameFiles returns what mounts resolv.conf and hosts, nil where nobody answers names.
-func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, resolver resolvconf.Resolver, offers *names.Announcer) agent.NameFiles {
+func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, resolver resolvconf.Resolver, offers *dns.Announcer) agent.NameFiles {
 	if servers, _ := resolver(ipam.DefaultNetwork); len(servers) == 0 {
 		return nil
 	}

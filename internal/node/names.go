@@ -10,20 +10,20 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
 
 // newNames returns what tells this node's DNS server the names, nil where it is switched off.
-func (n *Node) newNames(p *parts) *names.Feeder {
+func (n *Node) newNames(p *parts) *dns.Feeder {
 	c := n.opts.Config
 	if !c.DNS.Enabled {
 		return nil
 	}
-	return names.NewFeeder(names.FeederConfig{
-		Socket:   names.SocketOf(c.SocketPath()),
-		Settings: names.Settings{Listen: p.gateway(), NamedGateway: netsetup.RoutedGateway, Clients: []netip.Prefix{p.subnet.Prefix}, Node: strings.ToLower(n.id.Name)},
+	return dns.NewFeeder(dns.FeederConfig{
+		Socket:   dns.SocketOf(c.SocketPath()),
+		Settings: dns.Settings{Listen: p.gateway(), NamedGateway: netsetup.RoutedGateway, Clients: []netip.Prefix{p.subnet.Prefix}, Node: strings.ToLower(n.id.Name)},
 		Clients: func(s *ipam.State) (own []netip.Prefix) {
 			for sub := range s.SubnetsOf(n.id.ID) {
 				own = append(own, sub.Prefix)
@@ -38,14 +38,14 @@ func (n *Node) newNames(p *parts) *names.Feeder {
 }
 
 // newAnnouncer returns what observes this node's endpoints and tells the cluster their names.
-func (n *Node) newAnnouncer(p *parts) *names.Announcer {
-	return names.NewAnnouncer(names.AnnouncerConfig{
+func (n *Node) newAnnouncer(p *parts) *dns.Announcer {
+	return dns.NewAnnouncer(dns.AnnouncerConfig{
 		Endpoints: p.namedEndpoints, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Logger: n.log,
 	})
 }
 
 // upstreamProblems describes the dead resolvers of the host; "" without any.
-func upstreamProblems(upstreams []names.Upstream) string {
+func upstreamProblems(upstreams []dns.Upstream) string {
 	var problems []string
 	for _, u := range upstreams {
 		if u.Problem != "" {
@@ -55,8 +55,8 @@ func upstreamProblems(upstreams []names.Upstream) string {
 	return strings.Join(problems, "; ")
 }
 
-// namedEndpoints implements names.AnnouncerConfig.Endpoints.
-func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []names.Endpoint, changed <-chan struct{}) {
+// namedEndpoints implements dns.AnnouncerConfig.Endpoints.
+func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []dns.Endpoint, changed <-chan struct{}) {
 	_, _, changed = p.agent.Events(math.MaxUint64) // before the look: what comes later wakes
 	subnets = []netip.Prefix{p.subnet.Prefix}
 	for _, sub := range p.networks.Subnets() {
@@ -64,10 +64,10 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []names.Endpoint, 
 	}
 	// Leases first: the agent shows a container's labels before it marks the lease as attached.
 	leases := p.networks.All()
-	index, out := make(map[ipam.Owner]int, len(leases)), make([]names.Endpoint, 0, len(leases))
+	index, out := make(map[ipam.Owner]int, len(leases)), make([]dns.Endpoint, 0, len(leases))
 	for i, l := range leases {
 		index[l.Owner] = i
-		out = append(out, names.Endpoint{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached})
+		out = append(out, dns.Endpoint{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached})
 	}
 	p.agent.EndpointsWith(func(e *agent.Endpoint) bool {
 		if i, ok := index[e.Owner]; ok && e.NamesKnown {
@@ -81,7 +81,7 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []names.Endpoint, 
 // announcedLeases tells the announcer when a lease is attached or detached.
 type announcedLeases struct {
 	agent.Leases
-	announcer *names.Announcer
+	announcer *dns.Announcer
 }
 
 func (l announcedLeases) Attached(o ipam.Owner, attached bool) {
@@ -105,7 +105,7 @@ func (n *Node) serveHosts(caller ipam.NodeID, leaderless bool) ([]byte, error) {
 		return p.offers.Load().Report().Encode()
 	}
 	report, err := f.ServeReport(caller, leaderless)
-	if errors.Is(err, names.ErrStarting) {
+	if errors.Is(err, dns.ErrStarting) {
 		return nil, api.Errorf(api.CodeNoLeader, "%w", err)
 	}
 	return report, err
@@ -132,7 +132,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.Reason = "the DNS server does not answer: " + err.Error()
 	case s.Problem != "":
 		out.Reason = "names are not answered: " + s.Problem
-	case s.Protocol < names.Protocol:
+	case s.Protocol < dns.Protocol:
 		out.State = api.Err
 		out.Reason = "the DNS server is of an earlier version and forwards the queries of internal networks: `systemctl restart stellar-dns`, or end its process"
 	case len(s.Silent) > 0:

@@ -4,8 +4,8 @@ import (
 	"net/netip"
 	"path/filepath"
 
-	"stellar.io/stellar/internal/membership"
-	"stellar.io/stellar/internal/networks"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )

@@ -22,20 +22,20 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/atomicfile"
-	"stellar.io/stellar/internal/clients"
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/failpoint"
-	"stellar.io/stellar/internal/health"
-	"stellar.io/stellar/internal/hold"
-	"stellar.io/stellar/internal/logs"
-	"stellar.io/stellar/internal/membership"
-	"stellar.io/stellar/internal/metrics"
-	"stellar.io/stellar/internal/monitor"
-	"stellar.io/stellar/internal/names"
-	"stellar.io/stellar/internal/networks"
-	"stellar.io/stellar/internal/reach"
-	"stellar.io/stellar/internal/resolved"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/base/logs"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/linux/hold"
+	"stellar.io/stellar/internal/linux/resolved"
+	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/networks"
+	"stellar.io/stellar/internal/network/reach"
+	"stellar.io/stellar/internal/observe/health"
+	"stellar.io/stellar/internal/observe/metrics"
+	"stellar.io/stellar/internal/service/clients"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore/holder"
@@ -97,8 +97,8 @@ type parts struct {
 	resolved   *resolved.Registrar // nil: switched off
 
 	routesReady atomic.Pointer[routes.Manager] // for the store's own goroutine
-	names       atomic.Pointer[names.Feeder]   // likewise; nil: switched off
-	offers      atomic.Pointer[names.Announcer]
+	names       atomic.Pointer[dns.Feeder]     // likewise; nil: switched off
+	offers      atomic.Pointer[dns.Announcer]
 	clients     *clients.Backend
 }
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"stellar.io/stellar/internal/names"
+	"stellar.io/stellar/internal/network/dns"
 )
 
 const (
@@ -15,13 +15,13 @@ const (
 )
 
 // dnsClient returns a client of this node's DNS server. The caller closes it.
-func (n *Node) dnsClient() *names.Client {
-	return names.NewClient(names.SocketOf(n.opts.Config.SocketPath()))
+func (n *Node) dnsClient() *dns.Client {
+	return dns.NewClient(dns.SocketOf(n.opts.Config.SocketPath()))
 }
 
 // ownsDNSPort reports whether the DNS server holds port 53 at the gateway. known is false while
 // the server starts or hands over to its successor.
-func (p *parts) ownsDNSPort(ctx context.Context, cl *names.Client) (own, known bool) {
+func (p *parts) ownsDNSPort(ctx context.Context, cl *dns.Client) (own, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, dnsStatusTimeout)
 	defer cancel()
 	s, err := cl.Status(ctx)

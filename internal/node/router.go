@@ -7,8 +7,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
-	"stellar.io/stellar/internal/health"
-	"stellar.io/stellar/internal/metrics"
+	"stellar.io/stellar/internal/observe/health"
+	"stellar.io/stellar/internal/observe/metrics"
 	"stellar.io/stellar/routes"
 )
 

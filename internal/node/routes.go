@@ -4,9 +4,9 @@ import (
 	"context"
 	"net/netip"
 
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/membership"
-	"stellar.io/stellar/internal/reach"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/membership"
-	"stellar.io/stellar/internal/reach"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes/tunnel"
 )

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/config"
-	"stellar.io/stellar/internal/logs"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/logs"
 )
 
 // reported is a report by the names of its files.

@@ -5,9 +5,9 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/hostaddr"
-	"stellar.io/stellar/internal/membership"
-	"stellar.io/stellar/internal/monitor"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/netsetup"
 )
 

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"stellar.io/stellar/internal/procfs"
+	"stellar.io/stellar/internal/linux/procfs"
 )
 
 // process names a process for ever: a pid and its start time in clock ticks.

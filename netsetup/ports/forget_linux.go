@@ -9,8 +9,8 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // noteMoved has Forget look at ports that may have led elsewhere before. p.mu is held.

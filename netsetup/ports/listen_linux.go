@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/procfs"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/procfs"
 )
 
 // unused reports whether no socket of the host has the port. It binds the port for a moment,

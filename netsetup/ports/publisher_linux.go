@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync"
 
-	"stellar.io/stellar/internal/publish"
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/rules"
 )
 
 // HeldError is returned when another address or a program of the host has a port.

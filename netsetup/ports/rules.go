@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/publish"
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/rules"
 )
 
 // TableName is that of the nftables tables.

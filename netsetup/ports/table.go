@@ -11,8 +11,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/publish"
-	"stellar.io/stellar/internal/rules"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/rules"
 )
 
 // Maps of the table, by who reaches what they have.

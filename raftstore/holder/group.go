@@ -7,7 +7,7 @@ import (
 	"net/netip"
 	"time"
 
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 	"stellar.io/stellar/raftstore/journal"

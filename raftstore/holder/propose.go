@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 	"stellar.io/stellar/raftstore/journal"

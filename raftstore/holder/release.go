@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/journal"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"stellar.io/stellar/internal/backoff"
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 	"stellar.io/stellar/raftstore/journal"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 )
 
 // A file is worth compacting when it is larger than compactSize and holds

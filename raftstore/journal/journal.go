@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/internal/failpoint"
+	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 )
 

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/ping"
+	"stellar.io/stellar/internal/linux/ping"
 )
 
 const (

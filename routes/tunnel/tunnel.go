@@ -27,7 +27,7 @@ import (
 	"strings"
 	"time"
 
-	"stellar.io/stellar/internal/atomicfile"
+	"stellar.io/stellar/internal/base/atomicfile"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/netsetup"
 )
 

@@ -15,7 +15,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // Judge returns the findings, the root causes first. Pure.

@@ -15,10 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/testx/broken"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"

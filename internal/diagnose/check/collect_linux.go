@@ -11,10 +11,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/inuse"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/inuse"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/routes"
 )

@@ -5,12 +5,12 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/inuse"
-	"stellar.io/stellar/internal/monitor"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/inuse"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
 )

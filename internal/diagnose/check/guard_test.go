@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"

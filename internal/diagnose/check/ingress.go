@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/nsx"
 )
 
 // insides looks into the containers. One that has ended meanwhile is left out.

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/tcfilter"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/tcfilter"
 	"stellar.io/stellar/routes"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // guard judges the tables that keep containers from speaking for others. What is

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 const (

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/firewall"
 )
 
 // Published is a container's published port, or several that follow each other.

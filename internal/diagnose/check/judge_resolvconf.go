@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // ResolvConf is a running container that lacks Stellar's resolv.conf, not by its user's choice.

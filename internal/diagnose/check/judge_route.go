@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/routes"
 )
 

@@ -9,9 +9,9 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/netsetup"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/monitor"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/routes"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/monitor"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/cluster/monitor"
 )
 
 // TestEventsAtHome: what a node behind a NAT says of the only server, which is also the relay, and

@@ -7,9 +7,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/uplinks"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/uplinks"
 )
 
 // SourceRouted is a published port at an address whose packets the host routes by a table of

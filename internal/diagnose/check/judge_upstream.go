@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // Upstream is a resolver of the host, to which the DNS server forwards outside names.

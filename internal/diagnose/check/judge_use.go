@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/inuse"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/inuse"
 )
 
 // uses names whom the host speaks with, or who calls it, at an address of the cluster's

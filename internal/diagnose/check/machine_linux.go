@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/procfs"
+	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/netsetup"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // Where package packaging puts the drop-ins, and where administrators do.

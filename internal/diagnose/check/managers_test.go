@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // TestManagers: who runs without our drop-in is named, and nobody else.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // TestJudgeNameConflicts: the table shows only the message, so that has the name.

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"stellar.io/stellar/internal/ping"
+	"stellar.io/stellar/internal/linux/ping"
 )
 
 // paths finds out whether packets as large as this node's containers send them get to the

@@ -8,9 +8,9 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/tcfilter"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/tcfilter"
 )
 
 // TrafficFilter is a tc filter on one direction of an interface.

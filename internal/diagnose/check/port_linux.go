@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // arrival judges what comes from another node to a port of this one. The command that opens the

@@ -3,8 +3,8 @@ package check
 import (
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/procfs"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/procfs"
 )
 
 // shadowed finds programs that listen at published ports.

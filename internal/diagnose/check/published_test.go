@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/publish"
 )
 
 func publishes(t *testing.T, f *Facts, text string) {

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/inuse"
+	"stellar.io/stellar/internal/linux/inuse"
 )
 
 // TestNamedNetworkOverlaps: a network outside the cluster's range is checked like that range.

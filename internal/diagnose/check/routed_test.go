@@ -10,8 +10,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"

@@ -4,10 +4,10 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/publish"
-	"stellar.io/stellar/internal/uplinks"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/uplinks"
 )
 
 // remoteClient stands for a client that only a default route leads to (RFC 2544).

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/publish"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/ipam"

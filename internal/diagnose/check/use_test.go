@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/inuse"
+	"stellar.io/stellar/internal/linux/inuse"
 )
 
 func codes(found []api.CheckFinding) (out []string) {

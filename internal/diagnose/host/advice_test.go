@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/nftsave"

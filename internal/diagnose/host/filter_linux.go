@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/linux/firewall"
 )
 
 // Filters reads all packet filters of the namespace ns, -1 is the calling thread's, as

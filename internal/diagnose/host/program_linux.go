@@ -12,7 +12,7 @@ import (
 
 	"github.com/vishvananda/netns"
 
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/linux/nsx"
 )
 
 // programTimeout bounds how long a program may take to list what there is.

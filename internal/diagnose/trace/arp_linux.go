@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // arpWait is how long answers to one ARP request are waited for; two machines with

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/firewall"
 )
 
 // faults are ways to break each kind of hop, and the one right cause.

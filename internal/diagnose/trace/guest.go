@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
-	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/firewall"
 )
 
 // repair is the command that puts an endpoint right.

@@ -3,7 +3,7 @@ package trace
 import (
 	"context"
 
-	"stellar.io/stellar/internal/nlx"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // guest looks into the container's namespace.

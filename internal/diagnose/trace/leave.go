@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // Leave judges the way of a packet from the local end to the wire, or to the bridge

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/nlx"
-	"stellar.io/stellar/internal/nsx"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/nsx"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/firewall"
-	"stellar.io/stellar/internal/tcfilter"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/tcfilter"
 )
 
 // filters reads all that filters packets in a namespace. What cannot be read is a

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/tcfilter"
+	"stellar.io/stellar/internal/linux/tcfilter"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 )

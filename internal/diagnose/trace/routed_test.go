@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/diagnose/cause"
+	"stellar.io/stellar/internal/base/cause"
 )
 
 // asRouted turns the facts of a way into those of a node without a bridge.

@@ -13,7 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/firewall"
+	"stellar.io/stellar/internal/linux/firewall"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")

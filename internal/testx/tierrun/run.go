@@ -157,7 +157,7 @@ func (s *suite) finish(o outcome, log string) {
 
 // withoutRace lists the packages whose tagged tests gain nothing from the race detector: they
 // drive other processes or, like the agent's simulation, run in one goroutine.
-var withoutRace = []string{"./integration", "./packaging", "./internal/web", "./agent"}
+var withoutRace = []string{"./integration", "./packaging", "./internal/observe/web", "./agent"}
 
 // build compiles the tests of a package, of all tiers.
 func build(dir, pkg string) (string, error) {
@@ -223,7 +223,7 @@ func table(out io.Writer, all []outcome) error {
 // bedOf is what tests that do not say it run on.
 func bedOf(pkg string) faults.Bed {
 	switch pkg {
-	case "./integration", "./events", "./packaging", "./internal/hold":
+	case "./integration", "./events", "./packaging", "./internal/linux/hold":
 		return faults.RealContainerd
 	case "./netsetup", "./routes":
 		return faults.Namespaces

@@ -4,7 +4,7 @@ package wait
 import (
 	"time"
 
-	"stellar.io/stellar/internal/backoff"
+	"stellar.io/stellar/internal/base/backoff"
 )
 
 // Timeout is how long a test waits for anything on the real clock. It detects a hang and

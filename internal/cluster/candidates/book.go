@@ -1,0 +1,231 @@
+package candidates
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// MaxOwn is how many of the addresses that a node announces are kept.
+	MaxOwn = 4
+	// MaxTyped is how many addresses of `cluster join` are kept for a node; the oldest goes.
+	MaxTyped = 4
+	// saveInterval is the least time between two writes of the file by Run.
+	saveInterval = time.Second
+)
+
+// entry is what this node has learned about another one. Its slices are never changed in place.
+type entry struct {
+	Worked string `json:"worked,omitempty"` // where the node last answered
+	// Listed is the node's address in the replicated state at that time.
+	Listed   string   `json:"listed,omitempty"`
+	Own      []string `json:"own,omitempty"`      // announced by the node
+	Observed string   `json:"observed,omitempty"` // where its last connection came from
+	Typed    []string `json:"typed,omitempty"`    // by an operator of this node, newest first
+	Server   bool     `json:"server,omitempty"`   // it was a server when an address was typed
+
+	resolved []netip.AddrPort // from its names, at the last lookup
+}
+
+// Book has the candidates that this node has learned of the other nodes. Those of the
+// replicated state are not stored here: callers pass them as listed, best first. All methods
+// are safe for concurrent use.
+type Book struct {
+	path    string
+	changed chan struct{} // capacity 1
+	saveMu  sync.Mutex    // serializes Save
+
+	mu      sync.Mutex // guards what follows
+	entries map[ipam.NodeID]entry
+	unsaved bool
+}
+
+// OpenBook reads the book at path. If the file is damaged, it returns an empty book and the error.
+func OpenBook(path string) (*Book, error) {
+	b := &Book{path: path, changed: make(chan struct{}, 1), entries: map[ipam.NodeID]entry{}}
+	var stored map[ipam.NodeID]entry
+	if err := atomicfile.ReadJSON(path, &stored); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return b, fmt.Errorf("read candidates: %w", err)
+	}
+	maps.Copy(b.entries, stored)
+	return b, nil
+}
+
+// List returns a node's candidates, best first. The address that worked last leads, unless the
+// replicated state has named another one since.
+func (b *Book) List(id ipam.NodeID, listed []string) []string {
+	e := b.entry(id)
+	var first []string
+	if e.Listed == "" || e.Listed == cmp.Or(listed...) || slices.Contains(listed, e.Worked) {
+		first = []string{e.Worked}
+	}
+	return unique(slices.Concat(first, listed, e.Own, e.Typed, []string{e.Observed, e.Worked}))
+}
+
+// IPs returns the IP addresses among a node's candidates and behind its names, best first. It
+// does not resolve names, and leaves out loopback and link-local addresses.
+func (b *Book) IPs(id ipam.NodeID, listed []string) (ips []netip.Addr) {
+	for _, c := range b.List(id, listed) {
+		if at, err := netip.ParseAddrPort(c); err == nil {
+			ips = append(ips, at.Addr())
+		}
+	}
+	for _, at := range b.entry(id).resolved {
+		ips = append(ips, at.Addr())
+	}
+	return slices.DeleteFunc(unique(ips), func(a netip.Addr) bool { return !a.IsGlobalUnicast() })
+}
+
+// TypedServers returns the newest typed address of each server that has one.
+func (b *Book) TypedServers() map[ipam.NodeID]string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	out := map[ipam.NodeID]string{}
+	for id, e := range b.entries {
+		if e.Server && len(e.Typed) > 0 {
+			out[id] = e.Typed[0]
+		}
+	}
+	return out
+}
+
+// Worked records that a node has shown its certificate at an address.
+func (b *Book) Worked(id ipam.NodeID, at netip.AddrPort, listed []string) {
+	b.update(id, func(e *entry) { e.Worked, e.Listed = at.String(), cmp.Or(listed...) })
+}
+
+// Announced replaces the addresses that a node names itself. It drops what is no candidate.
+func (b *Book) Announced(id ipam.NodeID, addresses []string) {
+	var own []string
+	for _, a := range addresses {
+		if c, err := Parse(a, 0); err == nil && len(own) < MaxOwn {
+			own = append(own, c)
+		}
+	}
+	b.update(id, func(e *entry) { e.Own = own })
+}
+
+// Observed records the address that a node connects from, with the port that it listens on.
+func (b *Book) Observed(id ipam.NodeID, at netip.AddrPort) {
+	b.update(id, func(e *entry) { e.Observed = at.String() })
+}
+
+// Refuted drops an observed address at which another node has answered: both are behind one NAT.
+func (b *Book) Refuted(id ipam.NodeID, address string) {
+	b.update(id, func(e *entry) {
+		if e.Observed == address {
+			e.Observed = ""
+		}
+	})
+}
+
+// Resolved records the addresses of one of a node's names.
+func (b *Book) Resolved(id ipam.NodeID, addresses []netip.AddrPort) {
+	b.update(id, func(e *entry) { e.resolved = addresses })
+}
+
+// Typed adds an address that an operator has given, at which a node has shown its certificate.
+// A name stays a name.
+func (b *Book) Typed(id ipam.NodeID, candidate string, server bool) {
+	b.update(id, func(e *entry) {
+		typed := unique(append([]string{candidate}, e.Typed...))
+		e.Typed, e.Server = typed[:min(len(typed), MaxTyped)], server
+	})
+}
+
+// Forget drops the nodes for which gone reports true. gone may use the book.
+func (b *Book) Forget(gone func(ipam.NodeID) bool) {
+	b.mu.Lock()
+	ids := slices.Collect(maps.Keys(b.entries))
+	b.mu.Unlock()
+	for _, id := range ids {
+		if gone(id) {
+			b.update(id, func(e *entry) { *e = entry{} })
+		}
+	}
+}
+
+// Save writes the file, if the book has changed.
+func (b *Book) Save() error {
+	b.saveMu.Lock()
+	defer b.saveMu.Unlock()
+	b.mu.Lock()
+	entries, unsaved := maps.Clone(b.entries), b.unsaved
+	b.unsaved = false
+	b.mu.Unlock()
+	if !unsaved {
+		return nil
+	}
+	if err := atomicfile.WriteJSON(b.path, entries); err != nil {
+		b.mu.Lock()
+		b.unsaved = true
+		b.mu.Unlock()
+		return fmt.Errorf("store candidates: %w", err)
+	}
+	return nil
+}
+
+// Run calls changed and saves the book after changes, until ctx ends.
+func (b *Book) Run(ctx context.Context, log *slog.Logger, changed func()) {
+	for last := false; !last; {
+		select {
+		case <-ctx.Done():
+			last = true
+		case <-b.changed:
+			changed()
+		}
+		if err := b.Save(); err != nil {
+			log.Warn("the other nodes' addresses are not stored", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(saveInterval):
+		}
+	}
+}
+
+func (b *Book) entry(id ipam.NodeID) entry {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.entries[id]
+}
+
+func (b *Book) update(id ipam.NodeID, change func(*entry)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	old := b.entries[id]
+	e := old
+	change(&e)
+	if reflect.DeepEqual(e, old) {
+		return
+	}
+	b.entries[id], b.unsaved = e, true
+	if reflect.ValueOf(e).IsZero() {
+		delete(b.entries, id)
+	}
+	notify(b.changed)
+}
+
+// unique drops zero values and repetitions, and keeps the order.
+func unique[T comparable](list []T) (out []T) {
+	var zero T
+	for _, v := range list {
+		if v != zero && !slices.Contains(out, v) {
+			out = append(out, v)
+		}
+	}
+	return out
+}

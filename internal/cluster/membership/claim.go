@@ -1,0 +1,218 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"time"
+
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// subnetFile is inside the data directory: what the cluster has last confirmed.
+	subnetFile = "subnet.json"
+	// claimPatience is how long a node that has held a subnet before waits for the
+	// cluster to confirm it, before it goes on with what it remembers; and how long the
+	// answer to one claim may take.
+	claimPatience = 3 * time.Second
+	// claimPause bounds the pause between two claims.
+	claimPause = time.Second
+	// leaderPoll is how often a node that has no leader looks for one between two claims.
+	leaderPoll = 2 * time.Millisecond
+)
+
+// Assignment is the subnet that the cluster has confirmed to this node, the network it lies
+// in, and the address for other nodes at which that was.
+type Assignment struct {
+	Network ipam.Network `json:"network"`
+	Subnet  ipam.Subnet  `json:"subnet"`
+	Address string       `json:"address,omitempty"`
+	// Generation and Life are the era in which that was.
+	Generation uint64 `json:"generation,omitempty"`
+	Life       uint32 `json:"life,omitempty"`
+}
+
+// AwaitSubnet waits until the node is a member and holds a subnet, which it asks for as
+// often as it takes. A node that held one before goes on with that one when no leader
+// answers, or when it has been removed: what runs here needs its gateway and routes.
+// later is then true, and ConfirmSubnet goes on asking.
+func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err error) {
+	defer func() { n.assigned = h }()
+	before, known := n.Remembered()
+	patience := time.Now().Add(claimPatience)
+	for attempt := 0; ; attempt++ {
+		h, err := n.claimOnce(ctx, 0)
+		switch {
+		case err == nil:
+			return h, false, n.rememberSubnet(h)
+		case errors.Is(err, ipam.ErrNodeRemoved):
+			n.standing(errRemoved, era{})
+		case refused(err):
+			return h, false, err
+		case time.Now().After(patience), n.moved():
+			n.ask(ctx, n.others())
+		}
+		fenced := n.fence.get()
+		switch {
+		case known && (fenced != nil || time.Now().After(patience)):
+			n.log.Warn("going on with the subnet of before, which the cluster has not confirmed", "subnet", before.Subnet.Prefix, "err", err)
+			return before, true, nil
+		case fenced != nil:
+			n.opts.Phase(fenced.Error())
+			<-ctx.Done()
+			return h, false, ctx.Err()
+		case errors.Is(err, ipam.ErrReclaiming), errors.Is(err, ipam.ErrNoAvailableSubnets):
+			n.opts.Phase("waiting for a subnet: " + err.Error())
+		}
+		if err := n.rest(ctx, backoff.Delay(attempt, 10*time.Millisecond, claimPause)); err != nil {
+			return h, false, err
+		}
+	}
+}
+
+// rest returns after the pause between two claims; earlier when there was no leader
+// and one appears, and with the context's error when it ends.
+func (n *Member) rest(ctx context.Context, pause time.Duration) error {
+	end := time.Now().Add(pause)
+	led := n.Store.Stats().Leader != ""
+	for {
+		left := time.Until(end)
+		if !led {
+			left = min(left, leaderPoll)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(left):
+		}
+		if !time.Now().Before(end) || !led && n.Store.Stats().Leader != "" {
+			return nil
+		}
+	}
+}
+
+// refusal is what the state answered to a claim.
+type refusal struct{ err error }
+
+func (r *refusal) Error() string { return "join the cluster's plan: " + r.err.Error() }
+func (r *refusal) Unwrap() error { return r.err }
+
+// refused reports whether asking again is in vain.
+func refused(err error) bool {
+	r, ok := errors.AsType[*refusal](err)
+	return ok && !errors.Is(r, ipam.ErrReclaiming) && !errors.Is(r, ipam.ErrNoAvailableSubnets)
+}
+
+// claimOnce announces the node, with its present address and version, in the mode that
+// is given, zero: the one that it is in, and asks for its subnet.
+func (n *Member) claimOnce(ctx context.Context, mode ipam.Mode) (h Assignment, err error) {
+	failpoint.Hit(failpoint.NodeClaim)
+	member := n.member()
+	if n.tls != nil {
+		if id, ok := n.tls.Identity(); ok && id.Role == ipam.RoleNode {
+			member.Role = id.Role // what its certificate may say of itself, and no more
+		}
+	}
+	// A leader that takes this node out of Raft meanwhile never answers, nor does a disk
+	// that hangs.
+	asking, cancel := context.WithTimeout(ctx, claimPatience)
+	defer cancel()
+	if member.Mode = mode; mode == 0 {
+		member.Mode, err = n.presentMode(asking)
+	}
+	var results []ipam.Result
+	if err == nil {
+		results, err = n.register(asking, member)
+	}
+	if err != nil {
+		n.log.Debug("subnet not confirmed yet", "err", err)
+		return h, err
+	}
+	failpoint.Hit(failpoint.NodeClaimed)
+	// Committed and applied here: the state holds all that was committed before.
+	n.confirmed.Store(true)
+	n.contact.heard(0)
+	n.applied(0, nil)
+	for _, r := range results {
+		if errors.Is(r.Err, ipam.ErrNodeExists) && n.Reclaiming() {
+			return h, r.Err // its predecessor has the name until this node has claimed
+		}
+		if r.Err != nil {
+			return h, &refusal{r.Err}
+		}
+	}
+	n.Store.View(func(s *ipam.State) {
+		h.Network, _ = s.Network(ipam.DefaultNetwork)
+		h.Subnet, _ = s.SubnetIn(ipam.DefaultNetwork, n.id.ID)
+	})
+	e := n.era()
+	h.Address, h.Generation, h.Life = member.Address, e.generation, e.life
+	if !h.Subnet.Prefix.IsValid() {
+		return h, fmt.Errorf("claim subnet: %w", ipam.ErrSubnetNotFound)
+	}
+	return h, nil
+}
+
+// ConfirmSubnet asks on until the cluster has confirmed what the node went on with. A
+// subnet that is another's by now fences the holder, which finds that out itself.
+func (n *Member) ConfirmSubnet(ctx context.Context) error {
+	tick := time.NewTicker(claimPause)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		h, err := n.claimOnce(ctx, 0)
+		switch {
+		case err == nil && h.Subnet.SubnetKey == n.assigned.Subnet.SubnetKey && h.Subnet.Epoch == n.assigned.Subnet.Epoch:
+			n.log.Info("the cluster has confirmed the subnet", "subnet", n.assigned.Subnet.Prefix)
+			return n.rememberSubnet(h)
+		case err == nil:
+			n.log.Warn("the cluster has another subnet for this node: restart the agent when its containers have gone",
+				"has", n.assigned.Subnet.Prefix, "epoch", n.assigned.Subnet.Epoch, "gets", h.Subnet.Prefix, "at", h.Subnet.Epoch)
+			return nil
+		case errors.Is(err, ipam.ErrNodeRemoved):
+			n.standing(errRemoved, era{})
+			return nil
+		case refused(err):
+			n.log.Warn("the subnet is not confirmed", "err", err)
+			return nil
+		}
+	}
+}
+
+func (n *Self) subnetPath() string { return filepath.Join(n.opts.Config.DataDir, subnetFile) }
+
+// rememberSubnet stores what the cluster has confirmed, if it is new.
+func (n *Self) rememberSubnet(h Assignment) error {
+	if was, ok := n.Remembered(); ok && was == h {
+		return nil
+	}
+	if err := atomicfile.WriteJSON(n.subnetPath(), h); err != nil {
+		return fmt.Errorf("remember subnet: %w", err)
+	}
+	failpoint.Hit(failpoint.NodeRemembered)
+	return nil
+}
+
+// Remembered returns what the cluster last confirmed. A file that cannot be
+// read says nothing: the cluster is asked.
+func (n *Self) Remembered() (h Assignment, ok bool) {
+	err := atomicfile.ReadJSON(n.subnetPath(), &h)
+	if errors.Is(err, fs.ErrNotExist) {
+		return h, false
+	}
+	if err != nil || h.Subnet.Node != n.id.ID || !h.Subnet.Prefix.IsValid() || !h.Network.Prefix.IsValid() {
+		n.log.Warn("the remembered subnet cannot be read", "file", n.subnetPath(), "err", err)
+		return Assignment{}, false
+	}
+	return h, true
+}

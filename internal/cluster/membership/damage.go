@@ -1,0 +1,190 @@
+package membership
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+	"stellar.io/stellar/raftstore/holder"
+)
+
+// storeCheck is the name of status's check of the disk and what is on it.
+const storeCheck = "store"
+
+// inspect looks whether the store is whole before anything works on it. A damaged one is
+// set aside, never removed, and the node becomes another incarnation, for this one may
+// have forgotten a vote or an entry that it had acknowledged. The node then belongs to
+// no cluster until it has joined again in place of what it was. The only node of a
+// cluster has nobody to join: its store stays where it is.
+func (n *Self) inspect() error {
+	if d := n.id.Damaged; d != nil {
+		if _, err := os.Lstat(n.raftDir()); err == nil && n.setAsideBefore() {
+			return n.setAside(d.Suffix) // a crash came between
+		}
+		return nil
+	}
+	has, err := raftstore.Initialized(n.raftDir())
+	if err == nil && has {
+		var store *raftstore.Store
+		if store, err = raftstore.Open(n.StoreConfig()); err == nil {
+			n.verified = true
+			return store.Close()
+		}
+	}
+	if !errors.Is(err, raftstore.ErrCorrupt) {
+		return nil // what else is wrong shows when the store is opened for good
+	}
+	if alone, known := n.wasAlone(); alone && known {
+		n.broken = fmt.Errorf("%w; this was its cluster's only node and its store stays as it is: restore the data directory from a backup (`stellar cluster restore FILE`), or begin anew with an empty one", err)
+		n.log.Error("the store is damaged, nothing new is attached, running containers keep their networks", "err", n.broken)
+		return nil
+	}
+	return n.quarantine(err)
+}
+
+// setAsideBefore reports whether the store that is there is one of an earlier incarnation.
+func (n *Self) setAsideBefore() bool {
+	var store struct {
+		Node ipam.NodeID `json:"node"`
+	}
+	err := atomicfile.ReadJSON(filepath.Join(n.raftDir(), "store.json"), &store)
+	return err != nil || store.Node != n.id.ID // a damaged one is that one
+}
+
+// quarantine makes the node another incarnation and sets aside what belonged to the last.
+//
+// Order: the new identity is durable first. A crash after it finds the old store and goes
+// on; the other way round, the node would look like one that never had a cluster.
+func (n *Self) quarantine(reason error) error {
+	now := time.Now().UTC()
+	next := n.id
+	next.Former = append(slices.Clone(n.id.Former), n.id.ID)
+	var raw [16]byte
+	rand.Read(raw[:])
+	next.ID = ipam.NodeID(hex.EncodeToString(raw[:]))
+	next.Damaged = &Damage{Time: now, Suffix: now.Format("20060102T150405"), Reason: reason.Error()}
+	if err := next.write(n.opts.Config.DataDir); err != nil {
+		return err
+	}
+	n.id = next
+	return n.setAside(next.Damaged.Suffix)
+}
+
+// setAside moves what belonged to the former incarnation. It may be called again.
+func (n *Self) setAside(suffix string) error {
+	dir := n.opts.Config.DataDir
+	for _, name := range aside {
+		from := filepath.Join(dir, name)
+		if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err := os.Rename(from, from+".damaged-"+suffix); err != nil {
+			return fmt.Errorf("set the damaged store aside: %w", err)
+		}
+	}
+	if err := atomicfile.SyncDir(dir); err != nil {
+		return err
+	}
+	n.log.Error("the store is damaged and was set aside; nothing new is attached, running containers keep their networks",
+		"store", n.raftDir()+".damaged-"+suffix, "err", n.id.Damaged.Reason, "hint", n.rejoinHint())
+	return nil
+}
+
+// Lost says why this node has no store although it had one, nil if that is not so.
+func (n *Self) Lost() error {
+	switch {
+	case n.broken != nil:
+		return api.Errorf(api.CodeConflict, "%v", n.broken)
+	case n.id.Damaged != nil && !n.whole():
+		return api.Errorf(api.CodeConflict, "the store was damaged and set aside as raft.damaged-%s (%s)", n.id.Damaged.Suffix, n.id.Damaged.Reason).
+			WithHint(n.rejoinHint())
+	}
+	return nil
+}
+
+// whole reports whether the node has a store.
+func (n *Self) whole() bool {
+	select {
+	case <-n.Initialized:
+		return true
+	default:
+		return false
+	}
+}
+
+func (n *Self) rejoinHint() string {
+	at := "HOST:PORT"
+	if list, err := n.readPeers(); err == nil && len(list) > 0 {
+		at = list[0]
+	}
+	return fmt.Sprintf("join again in its place: stellar cluster join %s --token-file FILE --replace %s", at, n.id.Name)
+}
+
+// peersFile is inside the data directory: where the other nodes were reached last. When
+// the store is gone it is all that is known of them.
+const peersFile = "peers.json"
+
+func (n *Self) readPeers() (list []string, err error) {
+	err = atomicfile.ReadJSON(filepath.Join(n.opts.Config.DataDir, peersFile), &list)
+	return list, err
+}
+
+// wasAlone reports whether there were other nodes, if that is known.
+func (n *Self) wasAlone() (alone, known bool) {
+	list, err := n.readPeers()
+	return len(list) == 0, err == nil
+}
+
+// rememberPeers notes where the other nodes are, if that is new.
+func (n *Member) rememberPeers() {
+	list := []string{}
+	for _, address := range n.memberAddresses() {
+		list = append(list, address)
+	}
+	slices.Sort(list)
+	if was, err := n.readPeers(); err == nil && slices.Equal(was, list) {
+		return
+	}
+	if err := atomicfile.WriteJSON(filepath.Join(n.opts.Config.DataDir, peersFile), list); err != nil {
+		n.log.Warn("the other nodes' addresses cannot be written down", "err", err)
+	}
+}
+
+// memberAddresses are the addresses of the other members in the replica.
+func (n *Member) memberAddresses() map[ipam.NodeID]string {
+	out := map[ipam.NodeID]string{}
+	n.Store.View(func(s *ipam.State) {
+		for m := range s.Nodes() {
+			if !m.Removed && m.ID != n.id.ID && m.Address != "" && m.Role != ipam.RoleRouter {
+				out[m.ID] = m.Address
+			}
+		}
+	})
+	return out
+}
+
+// checkDisk says whether the disk takes what is written.
+func (n *Member) checkDisk(add addCheck) {
+	s := n.Store.Stats()
+	_, journal := n.Holder.Status()
+	switch {
+	case s.DiskHung:
+		add(storeCheck, api.Err, fmt.Sprintf("the disk has not answered for %s: this node neither leads nor follows; running containers keep their networks", s.DiskBusy.Round(time.Second)))
+	case s.DiskError != nil:
+		add(storeCheck, api.Err, fmt.Sprintf("the raft log cannot be written: %v (it is tried again; make room or replace the disk)", s.DiskError))
+	case holder.Unwritable(journal):
+		add(storeCheck, api.Err, fmt.Sprintf("no new endpoints: %v (it is tried again)", journal))
+	default:
+		add(storeCheck, api.OK, "")
+	}
+}

@@ -1,0 +1,220 @@
+// Package membership decides whether this node may act for the cluster, and for which
+// subnets: how it joins and leaves, claims its subnet, binds nothing new when the others say
+// that it is no member, and comes back after a recovery. It knows no containers and no
+// kernel; Host tells what it must know of the machine.
+//
+// Self is the node as its own data directory knows it, Member the node in its cluster, and
+// Admin what an operator may ask of it.
+package membership
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/ipam"
+)
+
+// Identity is who this node is: made once for a data directory, and for good when
+// that belongs to a cluster or asked to.
+type Identity struct {
+	ID   ipam.NodeID `json:"id"`
+	Name string      `json:"name"`
+	// Machine binds the directory to the machine: a hash of its machine-id, or
+	// "" where the machine has none. A copy of the directory on another machine
+	// is another node's past and must not speak for it.
+	Machine string `json:"machine"`
+	// Former are the incarnations that this node was, on this machine and in this
+	// directory, before its store was damaged: what they attached is its own.
+	Former  []ipam.NodeID `json:"former,omitempty"`
+	Damaged *Damage       `json:"damaged,omitempty"` // the last time; nil: never
+	// Registered is the Machine that the cluster has on record, where the node has moved to
+	// another machine since; a member's record never changes. nil: Machine.
+	Registered *string `json:"registered,omitempty"`
+	// Restored: the identity came from a backup, and its name holds against the configured one.
+	Restored bool `json:"restored,omitempty"`
+}
+
+// registeredMachine returns the machine id with which the node presents itself to the cluster.
+func (id Identity) registeredMachine() string {
+	if id.Registered != nil {
+		return *id.Registered
+	}
+	return id.Machine
+}
+
+// identityFile is inside the data directory.
+const identityFile = "node.json"
+
+var (
+	// ErrForeignMachine is returned for a data directory that was made on another machine.
+	ErrForeignMachine = errors.New("data directory belongs to another machine")
+	// ErrNameChanged is returned when the directory's node has another name than is configured.
+	ErrNameChanged = errors.New("node name differs from the data directory's")
+)
+
+// Damage is why a node has no store any more. It is part of the identity, so that a
+// start, however often it is tried, never takes the node for a new one.
+type Damage struct {
+	Time   time.Time `json:"time"`
+	Suffix string    `json:"suffix"` // of what was set aside
+	Reason string    `json:"reason"`
+}
+
+// aside are the parts of the data directory that belong to an incarnation, in the order
+// in which they are set aside: the store last, for it shows that the rest is to do.
+var aside = []string{"journal", "tls", "subnet.json", "raft"}
+
+// LoadIdentity reads the identity in dir, or makes one: for a directory that has
+// none, and at each start for one that never had to do with a cluster, since a template
+// of virtual machines may have been copied with it. It is durable when LoadIdentity
+// returns. name "" keeps the name of before, whatever the host is called by now, or takes
+// the host's.
+func LoadIdentity(dir, name string) (Identity, error) {
+	id, known, err := readIdentity(dir)
+	switch {
+	case err != nil:
+		return Identity{}, err
+	case !known:
+		return makeIdentity(dir, name)
+	case name != "" && name != id.Name && !id.Restored:
+		return Identity{}, fmt.Errorf("%w: %q is configured (node-name), the cluster knows this node as %q, and that cannot change; configure that name, or none",
+			ErrNameChanged, name, id.Name)
+	}
+	return id, nil
+}
+
+// readIdentity returns the identity that is there, and whether it is known (see known).
+func readIdentity(dir string) (id Identity, known bool, err error) {
+	id, err = parseIdentity(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return id, false, nil
+	}
+	if err != nil {
+		return id, false, err
+	}
+	if known, err = id.known(dir); err != nil || !known {
+		return id, false, err
+	}
+	machine, err := machineHash()
+	if err == nil && id.Machine != "" && machine != "" && id.Machine != machine {
+		err = fmt.Errorf("%w: %s was made for node %s (%s) elsewhere; a copy must not run, start with an empty data directory. If this is that machine, and its /etc/machine-id alone has changed: stellar agent same-machine",
+			ErrForeignMachine, dir, id.Name, id.ID.Short())
+	}
+	return id, true, err
+}
+
+// parseIdentity reads the file, whoever it is about; fs.ErrNotExist without one.
+func parseIdentity(dir string) (id Identity, err error) {
+	path := filepath.Join(dir, identityFile)
+	err = atomicfile.ReadJSON(path, &id)
+	if _, unread := errors.AsType[*fs.PathError](err); unread {
+		return id, fmt.Errorf("read node identity: %w", err)
+	}
+	if err != nil || !id.ID.Valid() || id.Name == "" {
+		return id, fmt.Errorf("node identity in %s is damaged: restore the file, or start with an empty data directory as a new node", path)
+	}
+	return id, nil
+}
+
+// BindToMachine has the directory's identity go on under the machine-id that this
+// machine has now. The caller holds the directory's lock.
+func BindToMachine(dir string) (Identity, error) {
+	id, err := parseIdentity(dir)
+	if err != nil {
+		return id, err
+	}
+	registered := id.registeredMachine()
+	if id.Machine, err = machineHash(); err != nil {
+		return id, err
+	}
+	if id.Machine != registered {
+		id.Registered = &registered
+	}
+	return id, id.write(dir)
+}
+
+// known reports whether anybody but this directory can know the identity: it has a
+// store, asked for a certificate, or was a member before.
+func (id Identity) known(dir string) (bool, error) {
+	if id.Damaged != nil || len(id.Former) > 0 {
+		return true, nil
+	}
+	for _, name := range aside {
+		entries, err := os.ReadDir(filepath.Join(dir, name))
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+		case errors.Is(err, unix.ENOTDIR), err == nil && len(entries) > 0:
+			return true, nil
+		case err != nil:
+			return false, fmt.Errorf("whose directory this is: %w", err)
+		}
+	}
+	return false, nil
+}
+
+func makeIdentity(dir, name string) (Identity, error) {
+	machine, err := machineHash()
+	if err != nil {
+		return Identity{}, err
+	}
+	if name == "" {
+		host, err := os.Hostname()
+		if err != nil {
+			return Identity{}, fmt.Errorf("node name: %w", err)
+		}
+		if err := config.ValidateNodeName(host); err != nil {
+			return Identity{}, fmt.Errorf("the host name does not do, give --node-name: %w", err)
+		}
+		name = host
+	}
+	var raw [16]byte
+	rand.Read(raw[:])
+	id := Identity{ID: ipam.NodeID(hex.EncodeToString(raw[:])), Name: name, Machine: machine}
+	if err := id.write(dir); err != nil {
+		return Identity{}, err
+	}
+	return id, nil
+}
+
+// machineHash identifies the machine without giving its machine-id away
+// (machine-id(5) asks for that).
+func machineHash() (string, error) {
+	data, err := os.ReadFile("/etc/machine-id")
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("read machine id: %w", err)
+	}
+	id := strings.TrimSpace(string(data))
+	if id == "" || id == "uninitialized" {
+		return "", nil
+	}
+	sum := sha256.Sum256([]byte("stellar.io/machine\x00" + id))
+	return hex.EncodeToString(sum[:16]), nil
+}
+
+// Was reports whether an endpoint's mark is that of this node as it was before.
+func (id Identity) Was(short string) bool {
+	return slices.ContainsFunc(id.Former, func(f ipam.NodeID) bool { return f.Short() == short })
+}
+
+func (id Identity) write(dir string) error {
+	if err := atomicfile.WriteJSON(filepath.Join(dir, identityFile), id); err != nil {
+		return fmt.Errorf("write node identity: %w", err)
+	}
+	return nil
+}

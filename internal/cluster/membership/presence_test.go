@@ -1,0 +1,45 @@
+package membership
+
+import (
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/ipam"
+)
+
+func TestPresence(t *testing.T) {
+	t.Parallel()
+	const id, none = "m", "not in Raft"
+	alive, dead := monitor.Peer{State: monitor.Alive}, monitor.Peer{State: monitor.Dead}
+	told, heard, untold := Following{complete: true}, Following{complete: true, heard: map[ipam.NodeID]bool{id: true}}, Following{unanswered: true}
+	for name, tt := range map[string]struct {
+		role      ipam.Role
+		raft      string
+		following Following
+		peer      monitor.Peer
+		want      string
+	}{
+		"a server that a recovery left behind":   {ipam.RoleServer, none, told, monitor.Peer{}, api.NodeLost},
+		"a follower that is being promoted":      {ipam.RoleServer, none, heard, alive, api.NodeReady},
+		"a stopped agent in Raft":                {ipam.RoleServer, api.RaftSilent, told, alive, api.NodeLost},
+		"a stopped follower":                     {ipam.RoleNode, none, told, alive, api.NodeLost},
+		"a follower whose tunnel is blocked":     {ipam.RoleNode, none, heard, dead, api.NodeReady},
+		"no leader, a dead server":               {ipam.RoleServer, "", told, dead, api.NodeLost},
+		"no leader, a live server":               {ipam.RoleServer, "", told, alive, api.NodeReady},
+		"no leader, a server that never answers": {ipam.RoleServer, "", told, monitor.Peer{Unanswered: 3}, api.NodeUnknown},
+		"no server, a neighbour":                 {ipam.RoleNode, none, untold, alive, api.NodeReady},
+		"no server, a dead neighbour":            {ipam.RoleNode, none, untold, dead, api.NodeLost},
+		"no server, behind the dead relay":       {ipam.RoleNode, none, untold, monitor.Peer{State: monitor.Dead, RelayDown: true}, api.NodeUnknown},
+		"no server, not probed":                  {ipam.RoleNode, none, untold, monitor.Peer{}, api.NodeUnknown},
+	} {
+		p := Presence{Raft: map[ipam.NodeID]string{"other": "leader"}, Following: tt.following, Peers: monitor.Snapshot{id: tt.peer}}
+		p.Following.raft = map[ipam.NodeID]bool{"other": true}
+		if tt.raft != none {
+			p.Raft[id], p.Following.raft[id] = tt.raft, true
+		}
+		if got := p.status(ipam.Node{ID: id, Role: tt.role}); got != tt.want {
+			t.Errorf("%s: %s, want %s", name, got, tt.want)
+		}
+	}
+}

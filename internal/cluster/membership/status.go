@@ -1,0 +1,154 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// addCheck takes one line of `stellar status`.
+type addCheck = func(name string, state api.CheckState, reason string)
+
+// ClusterID is as the certificate says, for the replica of a node that nobody speaks
+// to any more may be empty.
+func (n *Member) ClusterID() (id string) {
+	if n.tls != nil {
+		if own, ok := n.tls.Identity(); ok {
+			return own.Cluster
+		}
+	}
+	n.Store.View(func(s *ipam.State) {
+		if c, ok := s.Cluster(); ok {
+			id = c.ID
+		}
+	})
+	return id
+}
+
+func (n *Member) checkRaft(add addCheck) {
+	s := n.Store.Stats()
+	switch {
+	case s.FSMError != nil:
+		add("raft", api.Err, fmt.Sprintf("stopped: %v (%s)", s.FSMError, stoppedHint(s.FSMError)))
+	case s.State == "following" && s.Following == "":
+		add("raft", api.Warn, "follows no server at present: none is reached, it goes on with what it knows")
+	case s.State == "following":
+		add("raft", api.OK, fmt.Sprintf("follows %s, %d behind, index %d", n.NameOf(s.Following), s.Behind, s.AppliedIndex))
+	default:
+		add("raft", api.OK, fmt.Sprintf("%s, term %d, index %d", s.State, s.Term, s.AppliedIndex))
+	}
+	if s.Leader == "" {
+		add(api.CheckLeader, api.Warn, n.leaderless()+n.leaderHint())
+	} else {
+		add(api.CheckLeader, api.OK, "")
+	}
+}
+
+// leaderless says what goes on without a leader, and who could become one.
+func (n *Member) leaderless() string {
+	voters := n.Voters()
+	return fmt.Sprintf("no leader answers: containers get their networks, membership waits; it takes %d of the voters %s (stellar raft peers)",
+		len(voters)/2+1, strings.Join(voters, ", "))
+}
+
+// leaderHint says where this node dials the other voters, and what helps if they do not answer.
+func (n *Member) leaderHint() string {
+	var dialled []string
+	for _, other := range n.Store.Peers() {
+		if other.Voter && other.ID != n.id.ID && other.Address != "" {
+			dialled = append(dialled, cmp.Or(other.Node, other.ID.Short())+" at "+other.Address[strings.IndexByte(other.Address, '@')+1:])
+		}
+	}
+	if len(dialled) == 0 {
+		return ""
+	}
+	slices.Sort(dialled)
+	return fmt.Sprintf("; this node dials %s (tcp): `stellar check` tells a firewall from a stopped agent; if a server has a new address: `stellar cluster join ADDRESS`",
+		strings.Join(dialled, ", "))
+}
+
+// Undecided says that there can be no leader while the nodes with these names are silent;
+// "" when there can be one. A leader takes some time to see that itself.
+func (n *Member) Undecided(silent []string) string {
+	voters := n.Voters()
+	answer := slices.DeleteFunc(slices.Clone(voters), func(name string) bool { return slices.Contains(silent, name) })
+	if len(answer) > len(voters)/2 || len(voters) == 0 {
+		return ""
+	}
+	return n.leaderless()
+}
+
+// Voters are the names of those who elect a leader, sorted.
+func (n *Member) Voters() (names []string) {
+	for _, other := range n.Store.Peers() {
+		if other.Voter {
+			names = append(names, cmp.Or(other.Node, other.ID.Short()))
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// stoppedHint says what to do about a state that has stopped.
+func stoppedHint(err error) string {
+	if errors.Is(err, raftstore.ErrCorrupt) {
+		return "restart the agent: it sets the damaged store aside and says how to join again"
+	}
+	if errors.Is(err, ipam.ErrUnknownCommand) || errors.Is(err, ipam.ErrSnapshotVersion) {
+		return "upgrade this node: the others use what its program does not know; its containers keep their networks"
+	}
+	return "upgrade this node, or restore a backup"
+}
+
+// outOfDate reports whether a certificate has expired or is not valid yet.
+func outOfDate(err error) bool {
+	return errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid)
+}
+
+// checkCertificate says whether the other nodes still believe this one.
+func (n *Self) checkCertificate(add addCheck) {
+	tls := n.certs.Load()
+	if tls == nil {
+		return
+	}
+	const name = "certificate"
+	switch err := tls.Check(); {
+	case outOfDate(err):
+		add(name, api.Err, err.Error()+". If this one is right: no other node speaks to this node; join again with a fresh token: stellar cluster join HOST:PORT --token-file FILE")
+	case err != nil:
+		add(name, api.Err, err.Error())
+	default:
+		until, _ := tls.Expires()
+		add(name, api.OK, "until "+until.UTC().Format(time.DateTime))
+	}
+}
+
+// Report says how far this node is a member of a cluster, for `stellar status`.
+func (n *Self) Report(add addCheck) {
+	n.checkCertificate(add)
+	if err := n.Lost(); err != nil {
+		add(storeCheck, api.Err, err.Error()+HintOf(err))
+	}
+	if err := n.fence.get(); err != nil {
+		add(CheckName, api.Err, err.Error())
+	}
+}
+
+// Report says how well this node's part in the cluster does, for `stellar status`.
+func (n *Member) Report(ctx context.Context, add addCheck) {
+	n.checkRaft(add)
+	n.checkDisk(add)
+	n.checkMembership(add)
+	n.checkReclaim(ctx, add)
+	n.checkRestore(add)
+	n.checkCertificate(add)
+}

@@ -1,0 +1,295 @@
+package peer
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/internal/cluster/candidates"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+)
+
+// target is whom a dial is for.
+type target struct {
+	proto Protocol
+	// node must answer; empty: any server, and for Raft any node that may speak it.
+	node      ipam.NodeID
+	anyMember bool        // with an empty node: it need not be a server
+	onward    ipam.NodeID // for Relay: the node to which the connection is to lead
+}
+
+// dial connects to a node for a protocol: over a connection that the node has offered, at address
+// and all its other candidates, or through a server. Without a node, and for this node's own id,
+// only address is tried.
+func (p *Port) dial(ctx context.Context, address string, proto Protocol, expect ipam.NodeID) (net.Conn, error) {
+	t := target{proto: proto, node: expect}
+	if expect == "" || p.isSelf(expect) {
+		return p.dialExactly(ctx, address, t)
+	}
+	route := p.cfg.Route(expect)
+	direct := p.direct(t, address, route.Listed)
+	var offered, relayed []candidates.Attempt
+	if proto != Back && p.back.offers(expect) {
+		offered = append(offered, func(ctx context.Context, connected func()) (net.Conn, error) { return p.dialBack(ctx, t, connected) })
+	}
+	if proto == API {
+		for _, server := range route.Relays {
+			relayed = append(relayed, func(ctx context.Context, connected func()) (net.Conn, error) {
+				return p.dialThrough(ctx, server, t, connected)
+			})
+		}
+	}
+	if route.Hidden {
+		return p.race(ctx, slices.Concat(offered, relayed, direct))
+	}
+	return p.race(ctx, slices.Concat(offered, direct, relayed))
+}
+
+// dialExactly tries no other way than address.
+func (p *Port) dialExactly(ctx context.Context, address string, t target) (net.Conn, error) {
+	return p.race(ctx, []candidates.Attempt{p.attempt(t, address, nil, nil)})
+}
+
+// race runs attempts within the handshake's timeout, and until the port closes.
+func (p *Port) race(ctx context.Context, attempts []candidates.Attempt) (net.Conn, error) {
+	select {
+	case <-p.done:
+		return nil, fmt.Errorf("dial: %w", net.ErrClosed)
+	default:
+	}
+	if len(attempts) == 0 {
+		return nil, errNoAddress
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.cfg.HandshakeTimeout)
+	defer cancel()
+	defer p.cancelWhenDone(cancel)()
+	return candidates.Race(ctx, attempts, answered)
+}
+
+// answered reports whether err comes from the node that was dialled: no other address would help.
+func answered(err error) bool { return errors.Is(err, ErrRefused) || errors.Is(err, errNotAdmitted) }
+
+// direct returns an attempt for each candidate of a node. hint is one more, or "".
+func (p *Port) direct(t target, hint string, listed []string) (attempts []candidates.Attempt) {
+	list := listed
+	if p.cfg.Candidates != nil {
+		list = p.cfg.Candidates.List(t.node, listed)
+	}
+	if hint != "" && !slices.Contains(list, hint) {
+		list = append(slices.Clip(list), hint)
+	}
+	for _, address := range list {
+		attempts = append(attempts, p.attempt(t, address, list, listed))
+	}
+	return attempts
+}
+
+// attempt dials address, which is one of all the node's candidates, and records where the node
+// answers; without all it records nothing. A name is resolved each time.
+func (p *Port) attempt(t target, address string, all, listed []string) candidates.Attempt {
+	record := p.cfg.Candidates != nil && all != nil
+	at := func(address string) candidates.Attempt {
+		return func(ctx context.Context, connected func()) (net.Conn, error) {
+			raw, err := dialTCP(ctx, address)
+			if err != nil {
+				return nil, fmt.Errorf("dial %s: %w", address, err)
+			}
+			connected()
+			c, err := p.handshake(ctx, raw, t)
+			switch {
+			case !record:
+			case err == nil, errors.Is(err, ErrRefused):
+				p.cfg.Candidates.Worked(t.node, remoteAddr(raw), listed)
+			case errors.Is(err, ErrWrongNode):
+				p.cfg.Candidates.Refuted(t.node, address)
+			}
+			if err != nil {
+				return nil, fmt.Errorf("dial %s: %w", address, err)
+			}
+			return c, nil
+		}
+	}
+	if !candidates.IsName(address) {
+		return at(address)
+	}
+	return func(ctx context.Context, connected func()) (net.Conn, error) {
+		found, err := p.cfg.Resolve(ctx, address)
+		if record && err == nil {
+			p.cfg.Candidates.Resolved(t.node, found)
+		}
+		var attempts []candidates.Attempt
+		for _, a := range found {
+			if !slices.Contains(all, a.String()) {
+				attempts = append(attempts, func(ctx context.Context, also func()) (net.Conn, error) {
+					return at(a.String())(ctx, func() { connected(); also() })
+				})
+			}
+		}
+		if len(attempts) == 0 {
+			return nil, fmt.Errorf("dial %s: %w", address, cmp.Or(err, errNoAddress))
+		}
+		return candidates.Race(ctx, attempts, answered)
+	}
+}
+
+// handshake does the client's side on raw, which it closes if that fails.
+func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, error) {
+	peer := Peer{Protocol: to.proto}
+	cfg := clientTLS(to.proto, func(cs tls.ConnectionState) (err error) {
+		if peer.Identity, err = p.cfg.TLS.VerifyServer(cs); err != nil || to.anyMember {
+			return err
+		}
+		return fits(peer.Identity, to.proto, to.node)
+	})
+	cfg.GetClientCertificate = p.cfg.TLS.GetClientCertificate
+	own := p.ownAddresses(raw)
+	own.target = to.onward
+	t, answer, err := connectOn(ctx, raw, cfg, greeting{generation: p.cfg.Generation(), reason: own.encode()}, &peer)
+	if err != nil {
+		return nil, err
+	}
+	c := newConn(t, raw, peer, p.registry)
+	if _, err := p.registry.add(c); err != nil {
+		raw.Close()
+		return nil, err
+	}
+	if err := p.cfg.Admit(peer); err != nil { // entered first, asked second: see DropNode
+		c.kill()
+		return nil, fmt.Errorf("node %s is %w: %w", peer.Identity, errNotAdmitted, err)
+	}
+	p.learn(c, parseAddresses(answer.reason))
+	p.probeStale(c)
+	return c, nil
+}
+
+// Reaches reports whether a node answers at exactly this address.
+func (p *Port) Reaches(ctx context.Context, id ipam.NodeID, address string) error {
+	c, err := p.dialExactly(ctx, address, target{proto: API, node: id})
+	if err != nil {
+		return err
+	}
+	return c.Close()
+}
+
+// ReachesAny reports whether a node answers at one of its candidates.
+func (p *Port) ReachesAny(ctx context.Context, id ipam.NodeID) error {
+	c, err := p.race(ctx, p.direct(target{proto: API, node: id}, "", p.cfg.Route(id).Listed))
+	if err != nil {
+		return err
+	}
+	return c.Close()
+}
+
+// Identify returns the member that answers at address. If the member refuses this node, Identify
+// returns the member together with the RefusedError.
+func (p *Port) Identify(ctx context.Context, address string) (pki.Identity, error) {
+	made, err := p.dialExactly(ctx, address, target{proto: API, anyMember: true})
+	if refused, ok := errors.AsType[*RefusedError](err); ok {
+		return refused.Server, err
+	}
+	if err != nil {
+		return pki.Identity{}, err
+	}
+	defer made.Close()
+	return made.(*conn).peer.Identity, nil
+}
+
+// cancelWhenDone calls cancel when the port closes, until stop is called.
+func (p *Port) cancelWhenDone(cancel func()) (stop func()) {
+	stopped := make(chan struct{})
+	go func() {
+		select {
+		case <-p.done:
+			cancel()
+		case <-stopped:
+		}
+	}()
+	return func() { close(stopped) }
+}
+
+// fits says whether the node that answers is one that we called.
+func fits(id pki.Identity, proto Protocol, expect ipam.NodeID) error {
+	switch {
+	case expect != "" && id.Node != expect:
+		return fmt.Errorf("%w: %s, not %s", ErrWrongNode, id, expect.Short())
+	case proto == Raft && !id.Raft:
+		return fmt.Errorf("%s: %w", id, ErrNoRaft)
+	case expect == "" && (proto == API || proto == Follow) && id.Role != pki.RoleServer:
+		return fmt.Errorf("%w: %s", ErrNotServer, id)
+	}
+	return nil
+}
+
+// clientTLS returns a configuration that leaves the judgement of the server to
+// verify, which crypto/tls calls before anything of ours is sent.
+func clientTLS(proto Protocol, verify func(tls.ConnectionState) error) *tls.Config {
+	return &tls.Config{
+		MinVersion:         tls.VersionTLS13,
+		NextProtos:         []string{string(proto)},
+		InsecureSkipVerify: true, // names and system roots mean nothing here: verify does it
+		VerifyConnection: func(cs tls.ConnectionState) error {
+			if cs.NegotiatedProtocol != string(proto) {
+				return ErrProtocol
+			}
+			return verify(cs)
+		},
+	}
+}
+
+func dialTCP(ctx context.Context, address string) (net.Conn, error) {
+	return (&net.Dialer{KeepAliveConfig: keepAlive, Control: smallSegments}).DialContext(ctx, "tcp", address)
+}
+
+// connect is connectOn on a new TCP connection, which it returns too.
+func connect(ctx context.Context, address string, cfg *tls.Config, hello greeting, peer *Peer) (*tls.Conn, net.Conn, error) {
+	raw, err := dialTCP(ctx, address)
+	if err != nil {
+		return nil, nil, err
+	}
+	t, _, err := connectOn(ctx, raw, cfg, hello, peer)
+	return t, raw, err
+}
+
+// connectOn does the client's side up to the server's verdict, and closes raw if that fails. ctx
+// bounds all of it. peer holds the server's identity when cfg's verification is over.
+func connectOn(ctx context.Context, raw net.Conn, cfg *tls.Config, hello greeting, peer *Peer) (_ *tls.Conn, answer greeting, err error) {
+	stop := context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })
+	defer stop()
+	t := tls.Client(raw, cfg)
+	if err = t.HandshakeContext(ctx); err == nil {
+		answer, err = greet(t, hello, peer.Identity)
+		peer.Generation = answer.generation
+	}
+	if err == nil && !stop() {
+		err = ctx.Err()
+	}
+	if err != nil {
+		raw.Close()
+		if ctx.Err() != nil {
+			err = fmt.Errorf("%w (%w)", ctx.Err(), err)
+		}
+		return nil, answer, err
+	}
+	return t, answer, nil
+}
+
+// greet sends our greeting and reads the server's verdict.
+func greet(t *tls.Conn, hello greeting, server pki.Identity) (greeting, error) {
+	if _, err := t.Write(hello.encode()); err != nil {
+		return greeting{}, err
+	}
+	answer, err := readGreeting(t)
+	if err != nil {
+		return greeting{}, fmt.Errorf("waiting for the verdict of %s: %w", server, err)
+	}
+	if answer.verdict != codeAccepted {
+		return greeting{}, &RefusedError{Server: server, Text: answer.reason, Generation: answer.generation, code: answer.verdict}
+	}
+	return answer, nil
+}

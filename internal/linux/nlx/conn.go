@@ -1,0 +1,183 @@
+// Package nlx supplements github.com/vishvananda/netlink. Callers use the library's typed
+// calls on a Conn; this package adds only:
+//
+//   - sockets in a namespace, without ever leaving a thread there (Dial);
+//   - complete dumps (Dump) and a subscription that survives an overrun (Subscribe);
+//   - routes and addresses as comparable netip values;
+//   - requests and attributes for which the library has no typed call, sent with its nl package.
+//
+// The library returns a bare errno: whoever calls it names the object and the operation.
+package nlx
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nsx"
+)
+
+const (
+	// timeout bounds the wait for a reply, which then fails with unix.EAGAIN. The kernel
+	// replies within the sending system call, so only a lost reply takes this long.
+	timeout = 30 * time.Second
+	// maxDumpAttempts bounds how often an interrupted dump is repeated.
+	maxDumpAttempts = 10
+)
+
+// Conn is a netlink.Handle for one protocol in one namespace. It is not safe for concurrent
+// use. Calls of another protocol would reach the calling thread's namespace instead.
+type Conn struct {
+	*netlink.Handle
+	protocol int
+	raw      *nl.SocketHandle // for nl requests: a Handle does not share its sockets
+}
+
+// Dial opens a connection of a protocol (unix.NETLINK_ROUTE, …) in ns. netns.None() is the
+// calling thread's namespace.
+func Dial(ns netns.NsHandle, protocol int) (*Conn, error) {
+	c := &Conn{protocol: protocol, raw: &nl.SocketHandle{}}
+	err := in(ns, func() (err error) {
+		if c.Handle, err = netlink.NewHandle(protocol); err != nil {
+			return err
+		}
+		if c.raw.Socket, err = nl.GetNetlinkSocketAt(netns.None(), netns.None(), protocol); err != nil {
+			return err
+		}
+		tv := unix.NsecToTimeval(timeout.Nanoseconds())
+		return errors.Join(c.SetSocketTimeout(timeout), c.raw.Socket.SetSendTimeout(&tv), c.raw.Socket.SetReceiveTimeout(&tv))
+	})
+	if err != nil {
+		c.Close()
+		return nil, fmt.Errorf("open netlink socket: %w", err)
+	}
+	return c, nil
+}
+
+// in runs open in ns. The library's …At functions ignore a failure to switch the thread back.
+func in(ns netns.NsHandle, open func() error) error {
+	if !ns.IsOpen() {
+		return open()
+	}
+	return nsx.Do(ns, open)
+}
+
+// Close releases the sockets. It may be called again.
+func (c *Conn) Close() {
+	if c.Handle != nil {
+		c.Handle.Close()
+		c.Handle = nil // a closed Handle would go on working, in the calling thread's namespace
+	}
+	c.raw.Close()
+}
+
+// Dump calls list, one of the library's listing calls, until concurrent changes do not
+// interrupt it. It never returns a partial result: callers delete what a listing lacks.
+// After maxDumpAttempts the error is netlink.ErrDumpInterrupted.
+func Dump[T any](list func() ([]T, error)) ([]T, error) {
+	for attempt := 1; ; attempt++ {
+		all, err := list()
+		if err == nil {
+			return all, nil
+		}
+		if !errors.Is(err, netlink.ErrDumpInterrupted) || attempt == maxDumpAttempts {
+			return nil, err
+		}
+	}
+}
+
+func (c *Conn) request(typ, flags int, data ...nl.NetlinkRequestData) *nl.NetlinkRequest {
+	req := nl.NewNetlinkRequest(typ, flags)
+	req.Sockets, req.Data = map[int]*nl.SocketHandle{c.protocol: c.raw}, data
+	return req
+}
+
+// change sends a request and waits for its acknowledgement.
+func (c *Conn) change(typ, flags int, data ...nl.NetlinkRequestData) error {
+	_, err := c.request(typ, flags|unix.NLM_F_ACK, data...).Execute(c.protocol, 0)
+	return err
+}
+
+// get requests one object and returns the reply's payload.
+func (c *Conn) get(typ int, data ...nl.NetlinkRequestData) ([]byte, error) {
+	replies, err := c.request(typ, 0, data...).Execute(c.protocol, 0)
+	if err != nil {
+		return nil, err
+	}
+	if len(replies) != 1 {
+		return nil, fmt.Errorf("%d replies, want one", len(replies))
+	}
+	return replies[0], nil
+}
+
+// dump requests all objects of a type and returns those that parse accepts.
+func dump[T any](c *Conn, parse func([]byte) (T, bool), typ int, data ...nl.NetlinkRequestData) ([]T, error) {
+	return Dump(func() (all []T, err error) {
+		err = c.request(typ, unix.NLM_F_DUMP, data...).ExecuteIter(c.protocol, 0, func(b []byte) bool {
+			if v, ok := parse(b); ok {
+				all = append(all, v)
+			}
+			return true
+		})
+		return all, err
+	})
+}
+
+// attrs iterates over the attributes that follow a header of the given size in b: type,
+// without the nested and byte order flags, and value. Malformed input has none.
+func attrs(b []byte, header int) iter.Seq2[uint16, []byte] {
+	return func(yield func(uint16, []byte) bool) {
+		// The library slices up to the padded end of the last attribute.
+		if len(b) <= header || len(b)%unix.RTA_ALIGNTO != 0 {
+			return
+		}
+		list, _ := nl.ParseRouteAttr(b[header:])
+		for _, a := range list {
+			if !yield(a.Attr.Type&nl.NLA_TYPE_MASK, a.Value) {
+				return
+			}
+		}
+	}
+}
+
+// attr returns the value of the attribute at a path of nested types; nil if there is none.
+func attr(b []byte, header int, path ...uint16) []byte {
+	for typ, v := range attrs(b, header) {
+		switch {
+		case typ != path[0]:
+		case len(path) == 1:
+			return v
+		default:
+			return attr(v, 0, path[1:]...)
+		}
+	}
+	return nil
+}
+
+// number decodes an attribute of one, two or four bytes in host order; 0 for any other.
+func number(v []byte) uint32 {
+	switch len(v) {
+	case 1:
+		return uint32(v[0])
+	case 2:
+		return uint32(nl.NativeEndian().Uint16(v))
+	case 4:
+		return nl.NativeEndian().Uint32(v)
+	}
+	return 0
+}
+
+// nested builds an attribute that holds others.
+func nested(typ int, children ...*nl.RtAttr) *nl.RtAttr {
+	a := nl.NewRtAttr(typ, nil)
+	for _, child := range children {
+		a.AddChild(child)
+	}
+	return a
+}

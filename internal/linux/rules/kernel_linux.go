@@ -1,0 +1,288 @@
+package rules
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/userdata"
+
+	"stellar.io/stellar/internal/base/failpoint"
+)
+
+// state is what the kernel has of a section.
+type state struct {
+	parts    []found // in the kernel's order
+	elements Elements
+}
+
+// found is a part with what tells it from others that look alike. The kernel never gives
+// a rule's handle to another rule of the table; but a table that somebody has restored
+// from a file counts from the beginning, so what the rule says belongs to it.
+type found struct {
+	Part
+	dormant bool // with its table: ours are made awake
+	handle  uint64
+	expr    Expr // without what its counters have counted
+}
+
+// HasChain reports whether anybody's table has a chain.
+func (k *Keeper) HasChain(family Family, table, chain string) (bool, error) {
+	c, err := k.connect()
+	if err != nil {
+		return false, err
+	}
+	chains, err := c.ListChainsOfTableFamily(family)
+	if err != nil {
+		return false, fmt.Errorf("list chains: %w", err)
+	}
+	return slices.ContainsFunc(chains, func(ch *nftables.Chain) bool { return ch.Table.Name == table && ch.Name == chain }), nil
+}
+
+// read asks the kernel for the section. That takes several requests, and one fails if another
+// program deletes a table in between: then it starts again. The keeper's lock is held.
+func (s *Section) read() (*state, error) {
+	for range writeTries {
+		before, err := s.keeper.generation()
+		if err != nil {
+			return nil, err
+		}
+		st, readErr := s.readOnce()
+		if readErr == nil {
+			return st, nil
+		}
+		if after, err := s.keeper.generation(); err != nil || after == before {
+			return nil, readErr
+		}
+	}
+	return nil, ErrBusy
+}
+
+func (s *Section) readOnce() (*state, error) {
+	c, err := s.keeper.connect()
+	if err != nil {
+		return nil, err
+	}
+	st := &state{elements: make(Elements)}
+	for _, family := range s.families {
+		tables, err := c.ListTablesOfFamily(family)
+		if err != nil {
+			return nil, fmt.Errorf("list tables: %w", err)
+		}
+		for _, t := range tables {
+			if t.Name != s.name {
+				continue
+			}
+			if err := st.readTable(c, t); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return st, nil
+}
+
+func (st *state) readTable(c *nftables.Conn, t *nftables.Table) error {
+	note := func(p Part, handle uint64, e Expr) {
+		p.Family, p.table = t.Family, t.Name
+		st.parts = append(st.parts, found{p, t.Flags != 0, handle, e})
+	}
+	note(Part{}, 0, nil)
+	chains, err := c.ListChainsOfTableFamily(t.Family)
+	if err != nil {
+		return fmt.Errorf("list chains: %w", err)
+	}
+	for _, ch := range chains {
+		if ch.Table.Name != t.Name {
+			continue
+		}
+		p := Part{chain: ch.Name}
+		if ch.Hooknum != nil && ch.Priority != nil {
+			p.hook = hookOf(ch.Type, *ch.Hooknum, *ch.Priority)
+		}
+		note(p, 0, nil)
+		list, err := c.GetRules(t, ch)
+		if err != nil {
+			return fmt.Errorf("list rules: %w", err)
+		}
+		for _, r := range list {
+			comment, _ := userdata.GetString(r.UserData, userdata.TypeComment)
+			for _, e := range r.Exprs {
+				if counter, ok := e.(*expr.Counter); ok {
+					*counter = expr.Counter{}
+				}
+			}
+			note(Part{chain: ch.Name, rule: comment}, r.Handle, r.Exprs)
+		}
+	}
+	sets, err := c.GetSets(t)
+	if err != nil {
+		return fmt.Errorf("list sets: %w", err)
+	}
+	for _, set := range sets {
+		list, err := c.GetSetElements(set)
+		if err != nil {
+			return fmt.Errorf("list set: %w", err)
+		}
+		if set.Interval {
+			st.elements[set.Name] = rangesOf(list)
+			continue
+		}
+		elements := make(map[string]string, len(list))
+		for _, e := range list {
+			elements[string(e.Key)] = string(e.Val)
+		}
+		st.elements[set.Name] = elements
+	}
+	return nil
+}
+
+// missing compares tables with what the kernel has.
+func (st *state) missing(name string, tables []Table) (out []Part) {
+	works, chains := make(map[Part]bool), make(map[Part]bool)
+	for _, f := range st.parts {
+		works[f.Part] = !f.dormant
+		chains[Part{Family: f.Family, chain: f.chain}] = true
+	}
+	lacks := func(p Part) bool {
+		if !works[p] {
+			out = append(out, p)
+		}
+		return !works[p]
+	}
+	for _, t := range tables {
+		if lacks(Part{Family: t.Family, table: name}) {
+			continue
+		}
+		for _, ch := range t.Chains {
+			p := Part{Family: t.Family, table: name, chain: ch.Name}
+			if ch.Type != "" {
+				p.hook = hookOf(ch.Type, ch.Hook, ch.Priority)
+			}
+			if lacks(p) && !chains[Part{Family: t.Family, chain: ch.Name}] {
+				continue
+			}
+			for _, r := range ch.Rules {
+				lacks(Part{Family: t.Family, table: name, chain: ch.Name, rule: r.Comment})
+			}
+		}
+	}
+	return out
+}
+
+// replace writes the tables in place of those that are there, in one transaction.
+func (s *Section) replace(tables []Table, elements Elements) error {
+	c, err := s.keeper.connect()
+	if err != nil {
+		return err
+	}
+	for _, family := range s.families {
+		t := &nftables.Table{Name: s.name, Family: family}
+		i := slices.IndexFunc(tables, func(t Table) bool { return t.Family == family })
+		if i < 0 {
+			// A kernel may lack the family, so it is named only when there is something.
+			there, err := c.ListTablesOfFamily(family)
+			if err != nil {
+				return fmt.Errorf("list tables: %w", err)
+			}
+			if !slices.ContainsFunc(there, func(t *nftables.Table) bool { return t.Name == s.name }) {
+				continue
+			}
+		}
+		c.AddTable(t) // for the delete needs a table to be there
+		c.DelTable(t)
+		if i >= 0 {
+			if err := add(c, c.AddTable(t), tables[i], elements); err != nil {
+				return err
+			}
+		}
+	}
+	if err := failpoint.Err(failpoint.NetFilter); err != nil {
+		return err
+	}
+	// The library reports an error for each message that waits for an answer.
+	if err := distinct(c.Flush()); err != nil {
+		return err
+	}
+	s.keeper.own++
+	return failpoint.Err(failpoint.NetFilterSet)
+}
+
+func add(c *nftables.Conn, t *nftables.Table, want Table, elements Elements) error {
+	for i, w := range want.Sets {
+		// The number is given by us, for the library counts them in a variable that
+		// transactions at the same time would share.
+		set := &nftables.Set{Table: t, Name: w.Name, ID: uint32(i + 1), KeyType: joined(w.Key)}
+		// As in nft(8), which otherwise cannot load a listing of the set while the set exists.
+		set.Concatenation = w.Ranges && len(w.Key) > 1
+		if set.KeyType == Ifname {
+			set.KeyByteOrder = binaryutil.NativeEndian
+		}
+		if w.Value != nil {
+			set.IsMap, set.DataType = true, joined(w.Value)
+		}
+		set.Interval = w.Ranges
+		if err := c.AddSet(set, nil); err != nil {
+			return fmt.Errorf("write set %s: %w", w.Name, err)
+		}
+		list := setElements(elements[w.Name])
+		if w.Ranges {
+			list = bounds(w, elements[w.Name])
+		}
+		for part := range slices.Chunk(list, elementsPerMessage) {
+			if err := c.SetAddElements(set, part); err != nil {
+				return fmt.Errorf("write set %s: %w", w.Name, err)
+			}
+		}
+	}
+	for _, w := range want.Chains {
+		ch := &nftables.Chain{Name: w.Name, Table: t, Type: w.Type}
+		if w.Type != "" {
+			ch.Hooknum, ch.Priority = &w.Hook, &w.Priority
+		}
+		c.AddChain(ch)
+	}
+	for _, w := range want.Chains { // a rule may lead to any chain
+		for _, r := range w.Rules {
+			c.AddRule(&nftables.Rule{
+				Table: t, Chain: &nftables.Chain{Name: w.Name, Table: t}, Exprs: r.Expr,
+				UserData: userdata.AppendString(nil, userdata.TypeComment, r.Comment),
+			})
+		}
+	}
+	return nil
+}
+
+func joined(types []Type) Type {
+	if len(types) == 1 {
+		return types[0]
+	}
+	return nftables.MustConcatSetType(types...)
+}
+
+// distinct returns what err joins, of equal texts only the first.
+func distinct(err error) error {
+	var out []error
+	for _, cause := range causes(err) {
+		if !slices.ContainsFunc(out, func(had error) bool { return had.Error() == cause.Error() }) {
+			out = append(out, cause)
+		}
+	}
+	return errors.Join(out...)
+}
+
+func causes(err error) (out []error) {
+	joined, ok := errors.AsType[interface {
+		error
+		Unwrap() []error
+	}](err)
+	if !ok {
+		return []error{err}
+	}
+	for _, e := range joined.Unwrap() {
+		out = append(out, causes(e)...)
+	}
+	return out
+}

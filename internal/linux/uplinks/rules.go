@@ -1,0 +1,79 @@
+package uplinks
+
+import (
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+)
+
+// dropPriority is the last priority before the kernel's rule for the main table, so the host's
+// own rules come first.
+const dropPriority = 32765
+
+// TransitRules returns routing rules that keep the opened interfaces from forwarding to
+// anything but containers, and WireGuard clients in subnet:
+//
+//	32764: iif eth1 lookup local
+//	32764: iif eth1 lookup main suppress_ifgroup default
+//	32764: iif eth1 to SUBNET lookup main
+//	32765: iif eth1 blackhole
+//
+// They back up the nftables rule of the same purpose, which `nft flush ruleset` deletes. The first
+// keeps the host reachable if its own rule for the local table is moved to the end, as for VRFs.
+func TransitRules(opened []string, subnet netip.Prefix) []nlx.PolicyRule {
+	var out []nlx.PolicyRule
+	for _, name := range opened {
+		out = append(out,
+			nlx.PolicyRule{Priority: dropPriority - 1, Protocol: Protocol, In: name, Lookup: true, Table: unix.RT_TABLE_LOCAL},
+			nlx.PolicyRule{Priority: dropPriority - 1, Protocol: Protocol, In: name, Lookup: true, Table: unix.RT_TABLE_MAIN, Grouped: true},
+			nlx.PolicyRule{Priority: dropPriority - 1, Protocol: Protocol, In: name, Lookup: true, Table: unix.RT_TABLE_MAIN, Dst: subnet},
+			nlx.PolicyRule{Priority: dropPriority, Protocol: Protocol, In: name})
+	}
+	return out
+}
+
+// SourceRules returns the copies of the host's source rules. Ahead of them, the main table is
+// chosen for this node's subnets, to which the other tables have no route:
+//
+//	 99: to SUBNET lookup main
+//	100: from 192.168.7.1 lookup 7      (the host's)
+//	100: fwmark 0x9a000000 lookup 7
+func SourceRules(routes []SourceRoute, subnets []netip.Prefix) []nlx.PolicyRule {
+	if len(routes) == 0 {
+		return nil
+	}
+	var out, marked []nlx.PolicyRule
+	first := routes[0].Rules[0].Priority
+	for _, s := range routes {
+		first = min(first, s.Rules[0].Priority)
+		marked = append(marked, copies(s.Rules, s.Mark)...)
+	}
+	for _, subnet := range subnets {
+		out = append(out, nlx.PolicyRule{Priority: max(first, 1) - 1, Protocol: Protocol, Dst: subnet, Lookup: true, Table: unix.RT_TABLE_MAIN})
+	}
+	return append(out, marked...)
+}
+
+// Diff returns the rules to add and then to delete, each in order, so that Stellar's rules are
+// exactly want. A rule is never in force without the ones that precede it.
+func (h Host) Diff(want []nlx.PolicyRule) (add, remove []nlx.PolicyRule) {
+	wanted, have := map[nlx.PolicyRule]bool{}, map[nlx.PolicyRule]bool{}
+	for _, r := range want {
+		wanted[r] = true
+	}
+	for _, r := range slices.Backward(h.Rules) {
+		if r.Protocol == Protocol && (!wanted[r] || have[r]) {
+			remove = append(remove, r)
+		}
+		have[r] = true
+	}
+	for _, r := range want {
+		if !have[r] {
+			add, have[r] = append(add, r), true
+		}
+	}
+	return add, remove
+}

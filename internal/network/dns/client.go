@@ -1,0 +1,147 @@
+package dns
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+)
+
+// ErrNoNetwork is returned by Query when the zone has no network of that name.
+var ErrNoNetwork = errors.New("no such network")
+
+// Client asks the server of this node over its local socket. The agent need not live.
+type Client struct {
+	path string
+	http *http.Client
+}
+
+// NewClient returns a client of the socket at path. Nothing is opened yet.
+func NewClient(path string) *Client { return newClient(path, func() {}) }
+
+// newClient's hung is called when the server has closed a connection.
+func newClient(path string, hung func()) *Client {
+	return &Client{path, &http.Client{Transport: &http.Transport{
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			c, err := new(net.Dialer).DialContext(ctx, "unix", path)
+			return watchedConn{c, hung}, err
+		},
+	}}}
+}
+
+// watchedConn tells of its end. A request whose body is being sent would not notice.
+type watchedConn struct {
+	net.Conn
+	hung func()
+}
+
+func (c watchedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil {
+		c.hung()
+	}
+	return n, err
+}
+
+// SocketOf returns where the server's socket is: beside the agent's, whose path is given.
+func SocketOf(agent string) string { return strings.TrimSuffix(agent, ".sock") + "-dns.sock" }
+
+// Close closes idle connections.
+func (c *Client) Close() { c.http.CloseIdleConnections() }
+
+func (c *Client) call(ctx context.Context, method, path string, body io.Reader) ([]byte, error) {
+	r, err := http.NewRequestWithContext(ctx, method, "http://dns"+path, body)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := c.http.Do(r)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusUnprocessableEntity {
+		return nil, ErrNoNetwork
+	}
+	data, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s", resp.Status, bytes.TrimSpace(data))
+	}
+	return data, err
+}
+
+func (c *Client) get(ctx context.Context, path string, to any) error {
+	data, err := c.call(ctx, http.MethodGet, path, nil)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(data, to)
+}
+
+// Status tells about the server.
+func (c *Client) Status(ctx context.Context) (out Status, err error) {
+	return out, c.get(ctx, pathStatus, &out)
+}
+
+// ProbeUpstreams has the server probe the host's resolvers, which takes up to 5 s. It returns
+// none before the server has forwarded a query.
+func (c *Client) ProbeUpstreams(ctx context.Context) (out []Upstream, err error) {
+	data, err := c.call(ctx, http.MethodPost, pathProbe, nil)
+	if err == nil {
+		err = json.Unmarshal(data, &out)
+	}
+	return out, err
+}
+
+// Entries lists all names.
+func (c *Client) Entries(ctx context.Context) (out []Entry, err error) {
+	return out, c.get(ctx, pathNames, &out)
+}
+
+// Query asks as a container of a network does. Question and answer are as DNS has them.
+func (c *Client) Query(ctx context.Context, network string, question []byte) ([]byte, error) {
+	return c.call(ctx, http.MethodPost, pathQuery+"?network="+url.QueryEscape(network), bytes.NewReader(question))
+}
+
+// Stop ends the server; the agent starts another.
+func (c *Client) Stop(ctx context.Context) error {
+	_, err := c.call(ctx, http.MethodPost, pathStop, nil)
+	return err
+}
+
+// feed sends what next returns until ctx ends, next fails or the server has gone. It always
+// returns an error.
+func (c *Client) feed(ctx context.Context, next func(context.Context) (Update, error)) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c = newClient(c.path, cancel)
+	defer c.Close()
+	r, w := io.Pipe()
+	ended := make(chan error, 1)
+	go func() {
+		_, err := c.call(ctx, http.MethodPost, pathFeed, r)
+		if err == nil {
+			err = errors.New("the server has ended the feed")
+		}
+		r.CloseWithError(err)
+		ended <- err
+		cancel() // the server has had enough
+	}()
+	out := json.NewEncoder(w)
+	for {
+		u, err := next(ctx)
+		if err == nil {
+			err = out.Encode(u)
+		}
+		if err != nil {
+			w.CloseWithError(err)
+			<-ended
+			return err
+		}
+	}
+}

@@ -1,0 +1,26 @@
+// Package dns answers what containers are called: a zone that follows from the replicated
+// state and the nodes' own reports, and a DNS server for the containers of one node.
+//
+//	own endpoints → Announcer → Report ↘
+//	          state, or the saved zone → Feeder (in the agent) → socket → Server: Zone, queries
+//	   without a leader, peers' Reports ↗
+//
+// A node is the authority for the addresses in its subnets, and for no others. Missing knowledge
+// removes nothing: the saved zone gives way only to a state that is at least as new, and an
+// endpoint keeps its names and readiness until its labels are read and its port is probed.
+//
+// The server is a process of its own. It keeps the last zone, on disk too, so that nobody who
+// asks notices that the agent has died, is stopped or is being upgraded.
+//
+// It promises:
+//   - a name that lives is never denied: NXDOMAIN is said only while the agent tells what is
+//     new. Until then what the zone lacks is REFUSED, and a type that a name lacks is NODATA;
+//   - TTL 0: nobody keeps an address longer than its container has it;
+//   - the addresses of a machine are left out while the peer monitor, which runs in the
+//     server, finds it dead. An agent that is dead takes nothing away;
+//   - other names go to the host's own resolver, in its order: a server is asked only when
+//     those before it have failed, are late or are known to be silent;
+//   - no query of an internal network goes there, nor one whose network is not known;
+//   - only this node, its containers and its clients are answered, and none can keep the others
+//     from it. The node gets the zone alone, so its resolver cannot loop with the server.
+package dns

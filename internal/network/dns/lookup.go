@@ -1,0 +1,317 @@
+package dns
+
+import (
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/miekg/dns"
+)
+
+// answer is what the zone says to a question.
+type answer struct {
+	ours   bool // else the question is for the host's resolver
+	unsure bool // the name is not known here, and that proves nothing
+	code   int
+	rrs    []dns.RR
+	extra  []dns.RR
+	follow string // the last name of rrs is an alias of this one, which is not ours
+	// dependsOnClient: the answer may change once the zone knows the client's compose project.
+	dependsOnClient bool
+}
+
+const reverse = ".in-addr.arpa."
+
+// maxAliases bounds how many records of the zone one question follows.
+const maxAliases = 8
+
+// ask answers a question of a container, whose address says which network's names it may
+// leave unfinished.
+func (z *Zone) ask(q dns.Question, client netip.Addr) answer {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	a := z.lookup(q, client)
+	if !a.ours || a.code != dns.RcodeSuccess { // a container may be called nearest.web
+		if near, ok := z.nearest(q, client); ok {
+			return near
+		}
+	}
+	return a
+}
+
+// lookup is ask without nearest.NAME. The caller has locked z.
+func (z *Zone) lookup(q dns.Question, client netip.Addr) answer {
+	full := strings.ToLower(q.Name)
+	if a, ok := reverseAddr(full); ok {
+		return z.pointer(q, a, client)
+	}
+	own := z.clientNetwork(client)
+	dots := strings.Count(full, ".")
+	if dots == 1 && len(full) > 1 {
+		if n := own.Name; n != "" {
+			if short := full + n + "." + Domain; z.exists(short) || z.records[full+Domain] != nil {
+				return z.find(q, short, own, client)
+			}
+		}
+	}
+	if full != Domain && !strings.HasSuffix(full, "."+Domain) {
+		if full = z.peerName(full, own, client); full == "" {
+			return answer{}
+		}
+	}
+	return z.find(q, full, own, client)
+}
+
+// find answers a question for a name of the zone by a container of a network. The caller has
+// locked z.
+func (z *Zone) find(q dns.Question, full string, own Network, client netip.Addr) answer {
+	out := answer{ours: true}
+	if word, network, _ := strings.Cut(full, "."); !z.exists(full) && strings.Count(network, ".") == 1+strings.Count(Domain, ".") && z.records[word+"."+Domain] != nil {
+		full = word + "." + Domain // set for all networks
+	}
+	owner := q.Name // as it was asked for: some compare
+	for range maxAliases {
+		var alias string
+		for _, r := range z.records[full] {
+			if r.Target != "" {
+				alias = r.Target
+			}
+		}
+		if alias == "" {
+			break
+		}
+		out.rrs = append(out.rrs, &dns.CNAME{Hdr: header(owner, dns.TypeCNAME), Target: alias})
+		if q.Qtype == dns.TypeCNAME {
+			return out
+		}
+		owner, full = alias, alias
+		if !strings.HasSuffix(full, "."+Domain) {
+			out.follow = full
+			return out
+		}
+	}
+	if addrs, ok := z.nodeAddrs(full, client, own); ok {
+		out.rrs = append(out.rrs, addressRecords(owner, q.Qtype, addrs)...)
+		return out
+	}
+	if z.hidden(full, own) {
+		out.code = dns.RcodeNameError
+		return out
+	}
+	if !z.exists(full) {
+		if len(out.rrs) > 0 {
+			return out // the alias itself lives
+		}
+		if out.code = dns.RcodeNameError; !z.current && !z.inNextDomain(full, own) {
+			out.code, out.unsure = dns.RcodeRefused, true
+		}
+		return out
+	}
+	switch q.Qtype {
+	case dns.TypeA, dns.TypeANY:
+		for _, a := range z.rotated(z.addrs(full, client)) {
+			out.rrs = append(out.rrs, &dns.A{Hdr: header(owner, dns.TypeA), A: a.AsSlice()})
+		}
+	case dns.TypeAAAA:
+		for _, r := range z.records[full] {
+			if r.Addr.Is6() {
+				out.rrs = append(out.rrs, &dns.AAAA{Hdr: header(owner, dns.TypeAAAA), AAAA: r.Addr.AsSlice()})
+			}
+		}
+	case dns.TypeSRV:
+		z.ports(&out, owner, full, client)
+	case dns.TypeSOA:
+		if full == Domain {
+			out.rrs = append(out.rrs, authority())
+		}
+	}
+	out.dependsOnClient = z.dependsOnClient(out, client)
+	return out
+}
+
+// exists reports whether a name is, or has others below it. So are the names of addresses
+// and those of ports.
+func (z *Zone) exists(full string) bool {
+	if z.names[full] != nil || full == Domain {
+		return true
+	}
+	if service, _, ok := portName(full); ok {
+		return z.names[service] != nil
+	}
+	if rest, ok := strings.CutPrefix(full, "_tcp."); ok {
+		return z.names[rest] != nil
+	}
+	_, ok := z.addrName(full)
+	return ok
+}
+
+// addrs returns the addresses of a name that can be reached.
+func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
+	if h, ok := z.addrName(full); ok {
+		return []netip.Addr{h.Addr}
+	}
+	for _, r := range z.records[full] {
+		if r.Addr.Is4() {
+			list = append(list, r.Addr)
+		}
+	}
+	n := z.names[full]
+	if n == nil {
+		return list
+	}
+	var leaving, doubtful []netip.Addr
+	for _, a := range z.preferProject(full, client, slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(n.hosts, n.ready)), netip.Addr.Compare))) {
+		h := z.hosts[a]
+		z.noteAsked(h.Node)
+		switch {
+		case z.silent[h.Node], h.Unready && (slices.Contains(n.ready, a) || slices.Contains(h.Services, h.Name)):
+		case z.doubtful[h.Node]:
+			doubtful = append(doubtful, a)
+		case z.machines[h.Node].Leaving:
+			leaving = append(leaving, a)
+		default:
+			list = append(list, a)
+		}
+	}
+	switch {
+	case len(list) > 0:
+		return list
+	case len(leaving) > 0:
+		return leaving
+	}
+	return doubtful
+}
+
+// ports answers for _PORT._tcp.NAME: where each address of NAME has that port. PORT is a
+// number, or any word for the port that the container itself has named.
+func (z *Zone) ports(out *answer, owner, full string, client netip.Addr) {
+	name, word, ok := portName(full)
+	if !ok {
+		return
+	}
+	number, err := strconv.ParseUint(word, 10, 16)
+	for _, a := range z.rotated(z.addrs(name, client)) {
+		h, port := z.hosts[a], uint16(number)
+		if err != nil {
+			port = h.Port
+		}
+		if h.Name == "" || port == 0 {
+			continue
+		}
+		target := hostName(strings.ReplaceAll(a.String(), ".", "-"), h.Network)
+		out.rrs = append(out.rrs, &dns.SRV{Hdr: header(owner, dns.TypeSRV), Weight: 1, Port: port, Target: target})
+		out.extra = append(out.extra, &dns.A{Hdr: header(target, dns.TypeA), A: a.AsSlice()})
+	}
+}
+
+// portName takes _PORT._tcp.NAME apart.
+func portName(full string) (name, port string, ok bool) {
+	if full == "" || full[0] != '_' {
+		return "", "", false
+	}
+	port, rest, _ := strings.Cut(full[1:], ".")
+	name, ok = strings.CutPrefix(rest, "_tcp.")
+	return name, port, ok
+}
+
+// addrName finds the host of a name like 172-16-0-2.default.stellar.internal, which is one
+// container's alone: the targets of SRV are called so.
+func (z *Zone) addrName(full string) (Host, bool) {
+	label, rest, _ := strings.Cut(full, ".")
+	if strings.Count(label, "-") != 3 {
+		return Host{}, false
+	}
+	a, err := netip.ParseAddr(strings.ReplaceAll(label, "-", "."))
+	if err != nil {
+		return Host{}, false
+	}
+	h, ok := z.hosts[a]
+	return h, ok && rest == h.Network+"."+Domain
+}
+
+// pointer answers who has an address, if it is one of our networks.
+func (z *Zone) pointer(q dns.Question, a, client netip.Addr) answer {
+	in := z.network(a)
+	if in.Name == "" {
+		return answer{}
+	}
+	if name, ok := z.nodeNameOf(a); ok {
+		out := answer{ours: true}
+		if q.Qtype == dns.TypePTR || q.Qtype == dns.TypeANY {
+			out.rrs = []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: name}}
+		}
+		return out
+	}
+	if !z.clientNetwork(client).sees(in.Name) {
+		return answer{ours: true, code: dns.RcodeNameError}
+	}
+	h, ok := z.hosts[a]
+	out := answer{ours: true}
+	switch {
+	case !ok && z.current:
+		out.code = dns.RcodeNameError
+	case !ok:
+		out.code = dns.RcodeRefused
+	case q.Qtype == dns.TypePTR || q.Qtype == dns.TypeANY:
+		out.rrs = []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: hostName(h.Name, h.Network)}}
+	}
+	return out
+}
+
+// reverseAddr reads 2.0.16.172.in-addr.arpa.
+func reverseAddr(full string) (netip.Addr, bool) {
+	digits, ok := strings.CutSuffix(full, reverse)
+	if !ok {
+		return netip.Addr{}, false
+	}
+	parts := strings.Split(digits, ".")
+	slices.Reverse(parts)
+	a, err := netip.ParseAddr(strings.Join(parts, "."))
+	return a, err == nil && a.Is4()
+}
+
+// hidden reports whether a name is of a network that the containers of own do not reach: for
+// them it does not exist.
+func (z *Zone) hidden(full string, own Network) bool {
+	name, ours := strings.CutSuffix(full, "."+Domain)
+	network := name[strings.LastIndexByte(name, '.')+1:]
+	return ours && slices.ContainsFunc(z.networks, func(n Network) bool { return n.Name == network }) && !own.sees(network)
+}
+
+// sees reports whether the names of another network exist for the containers of n. Who is in
+// no network, as the host itself, sees all.
+func (n Network) sees(other string) bool {
+	return n.Name == "" || n.Name == other || slices.Contains(n.Sees, other)
+}
+
+// network returns the network that has an address, the zero one without one. Others lie inside
+// the cluster's own.
+func (z *Zone) network(a netip.Addr) Network {
+	var in Network
+	for _, n := range z.networks {
+		if n.Prefix.Contains(a) && (in.Name == "" || n.Prefix.Bits() > in.Prefix.Bits()) {
+			in = n
+		}
+	}
+	return in
+}
+
+// rotated begins with another one each time.
+func (z *Zone) rotated(list []netip.Addr) []netip.Addr {
+	if len(list) < 2 {
+		return list
+	}
+	at := int(z.turn.Add(1) % uint32(len(list)))
+	return append(slices.Clip(list[at:]), list[:at]...)
+}
+
+// header is that of every answer: nobody shall keep it.
+func header(owner string, kind uint16) dns.RR_Header {
+	return dns.RR_Header{Name: owner, Rrtype: kind, Class: dns.ClassINET}
+}
+
+// authority goes with an answer that has nothing, so that resolvers believe it.
+func authority() dns.RR {
+	return &dns.SOA{Hdr: header(Domain, dns.TypeSOA), Ns: "ns." + Domain, Mbox: "hostmaster." + Domain, Serial: 1, Refresh: 60, Retry: 60, Expire: 60}
+}

@@ -1,0 +1,97 @@
+package dns
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/miekg/dns"
+)
+
+// nearestLabel before a name selects those of its containers that are nearest to the client.
+const nearestLabel = "nearest"
+
+// distance orders containers by where they run, as seen from this node.
+type distance int
+
+const (
+	onThisNode distance = iota
+	onThisLAN
+	remote
+)
+
+// nearest answers nearest.NAME and _PORT._tcp.nearest.NAME with a part of the answer for NAME,
+// so readiness, draining and projects apply first. The caller has locked z.
+func (z *Zone) nearest(q dns.Question, client netip.Addr) (answer, bool) {
+	asked := q.Name
+	var ok bool
+	if q.Name, ok = cutNearest(asked); !ok {
+		return answer{}, false
+	}
+	a := z.lookup(q, client)
+	for _, rr := range a.rrs {
+		if h := rr.Header(); h.Name == q.Name {
+			h.Name = asked
+		}
+	}
+	first := slices.IndexFunc(a.rrs, func(rr dns.RR) bool { return z.addrOf(rr).IsValid() }) // after the aliases
+	if first < 0 {
+		return a, a.ours
+	}
+	a.rrs = append(a.rrs[:first], z.keepNearest(a.rrs[first:])...)
+	least := z.distanceOf(z.addrOf(a.rrs[first]))
+	a.extra = slices.DeleteFunc(a.extra, func(rr dns.RR) bool { return z.distanceOf(z.addrOf(rr)) > least })
+	return a, true
+}
+
+// cutNearest removes nearestLabel from a name, where it precedes what can be a container's name.
+func cutNearest(name string) (string, bool) {
+	rest := name
+	for strings.HasPrefix(rest, "_") {
+		_, rest, _ = strings.Cut(rest, ".")
+	}
+	prefix := name[:len(name)-len(rest)]
+	label, rest, _ := strings.Cut(rest, ".")
+	if !strings.EqualFold(label, nearestLabel) || rest == "" || inZone(rest) && dns.CountLabel(rest) < dns.CountLabel(Domain)+2 {
+		return "", false
+	}
+	return prefix + rest, true
+}
+
+// keepNearest returns the nearest of some A or SRV records, beginning with another each time.
+func (z *Zone) keepNearest(rrs []dns.RR) []dns.RR {
+	least := remote
+	for _, rr := range rrs {
+		least = min(least, z.distanceOf(z.addrOf(rr)))
+	}
+	rrs = slices.DeleteFunc(rrs, func(rr dns.RR) bool { return z.distanceOf(z.addrOf(rr)) > least })
+	// The rotation of the whole answer would mostly begin with the same one of a part.
+	slices.SortFunc(rrs, func(a, b dns.RR) int { return z.addrOf(a).Compare(z.addrOf(b)) })
+	at := int(z.nearestTurn.Add(1) % uint32(len(rrs)))
+	return slices.Concat(rrs[at:], rrs[:at])
+}
+
+func (z *Zone) distanceOf(a netip.Addr) distance {
+	m, known := z.machines[z.hosts[a].Node]
+	switch self := z.local.node; {
+	case !known || self.ID == "":
+		return remote
+	case m.ID == self.ID:
+		return onThisNode
+	case m.LAN == self.LAN:
+		return onThisLAN
+	}
+	return remote
+}
+
+// addrOf returns the address that an A or SRV record leads to, and the zero one for other types.
+func (z *Zone) addrOf(rr dns.RR) (a netip.Addr) {
+	switch r := rr.(type) {
+	case *dns.A:
+		a, _ = netip.AddrFromSlice(r.A)
+	case *dns.SRV:
+		h, _ := z.addrName(r.Target)
+		a = h.Addr
+	}
+	return a
+}

@@ -1,0 +1,146 @@
+package dns
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/ipam"
+)
+
+// view calls fn with the base. The caller holds zoneMu.
+func (f *Feeder) view(fn func(base)) {
+	f.cfg.View(func(s *ipam.State) { fn(base{s, f.saved}) })
+}
+
+// news returns what the server has not been told, from the state as it is now.
+func (f *Feeder) news() (out []Update) {
+	current, caughtUp := f.cfg.Current(), f.cfg.CaughtUp()
+	f.zoneMu.Lock()
+	f.mu.Lock()
+	c, same := f.untold, f.current == current
+	f.untold, f.current = changes{}, current
+	f.mu.Unlock()
+	f.view(func(b base) {
+		if f.saved != nil && !f.saved.newerThan(b.state, caughtUp) {
+			f.saved, b.saved, c.all = nil, nil, true
+		}
+		if f.loaded && restoredSince(b.state, f.position) {
+			f.loaded = false // the server's zone has what the restored state lacks
+			f.note(func(c *changes) { c.all = true })
+			return
+		}
+		f.followOwn(b, &c)
+		if c.none() && same {
+			return
+		}
+		u := f.update(b, &c)
+		if u.Current = &current; c.all || c.rest || len(c.subnets) > 0 || !same {
+			u.Settings = f.settings(b.state, caughtUp)
+		}
+		out = chunks(u)
+	})
+	f.zoneMu.Unlock()
+	if len(out) > 0 {
+		f.setForwarded(out[0].Settings)
+	}
+	return out
+}
+
+// followOwn takes this node's latest report. The caller holds zoneMu.
+func (f *Feeder) followOwn(b base, c *changes) {
+	if f.cfg.Own == nil {
+		return
+	}
+	latest := f.cfg.Own.latest.Load()
+	if latest == f.observed {
+		return
+	}
+	c.stopped = f.observed == nil || !latest.stopped.equal(f.observed.stopped)
+	f.observed = latest
+	was, r := f.overlay.own, latest.report
+	if !slices.Equal(was.Subnets, r.Subnets) {
+		for _, p := range slices.Concat(was.Subnets, r.Subnets) {
+			k, _ := b.state.SubnetOf(p.Addr())
+			c.subnet(ipam.SubnetKey{Network: k.Network, Prefix: p})
+		}
+	}
+	c.lease(f.overlay.setOwn(r)...)
+}
+
+// update returns the changes as one update. The caller holds zoneMu.
+func (f *Feeder) update(b base, c *changes) Update {
+	f.position = b.position()
+	u := Update{Whole: c.all, Origin: Origin{Position: f.position}}
+	if c.all || c.rest {
+		u.Networks, u.Machines, u.Records = b.others()
+	}
+	if c.all || c.rest || len(c.subnets) > 0 {
+		u.Origin.Peers = b.peers(f.cfg.Node)
+		c.lease(f.overlay.setPeers(u.Origin.Peers)...)
+	}
+	if f.observed != nil && (c.all || c.stopped) {
+		u.Stopped = f.observed.stopped
+	}
+	f.overlay.dropReplicated(b)
+	fetched := slices.AppendSeq([]netip.Addr{}, maps.Keys(f.overlay.overrides))
+	if slices.SortFunc(fetched, netip.Addr.Compare); c.all || !slices.Equal(fetched, f.fetched) {
+		f.fetched, u.Origin.Fetched = fetched, fetched
+	}
+	if c.all {
+		u.Hosts = f.overlay.hosts(b)
+		return u
+	}
+	for k := range c.subnets {
+		for a := range b.addrsIn(k) {
+			c.lease(a)
+		}
+	}
+	for a := range c.addrs {
+		if h := f.overlay.host(b, a); h.Name != "" {
+			u.Hosts = append(u.Hosts, h)
+		} else {
+			u.Gone = append(u.Gone, a)
+		}
+	}
+	return u
+}
+
+// chunks splits the whole zone into several updates, and leaves other updates as they are.
+func chunks(u Update) []Update {
+	if !u.Whole {
+		return []Update{u}
+	}
+	hosts := u.Hosts
+	u.Hosts = nil
+	out := []Update{u}
+	for part := range slices.Chunk(hosts, chunk) {
+		out = append(out, Update{Hosts: part})
+	}
+	out[len(out)-1].Done = true
+	return out
+}
+
+// settings are those of the present state. The caller holds zoneMu.
+func (f *Feeder) settings(s *ipam.State, caughtUp bool) *Settings {
+	out := f.cfg.Settings
+	out.Laptops = laptopsOf(s, f.cfg.Node)
+	if f.cfg.Clients != nil {
+		if own := f.cfg.Clients(s); len(own) > 0 { // else the state has not caught up
+			out.Clients = own
+		}
+	}
+	for _, p := range f.overlay.own.Subnets {
+		if !caughtUp && !slices.Contains(out.Clients, p) {
+			out.Clients = append(slices.Clip(out.Clients), p)
+		}
+	}
+	return &out
+}
+
+// setForwarded completes settings, which may be nil.
+func (f *Feeder) setForwarded(s *Settings) {
+	if s != nil && f.cfg.Forwarded != nil {
+		s.Forwarded = append([]netip.Prefix{}, f.cfg.Forwarded()...) // empty is not nil
+	}
+}

@@ -1,0 +1,271 @@
+package dns
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"stellar.io/stellar/ipam"
+)
+
+// offerPause collects changes; offerRetry is when what did not succeed is tried again.
+const offerPause, offerRetry = 5 * time.Millisecond, time.Second
+
+// Endpoint is a lease of this node, replicated or not, and what its container asks for.
+type Endpoint struct {
+	Owner    ipam.Owner
+	Addr     netip.Addr
+	Network  string
+	Hostname string
+	Attached bool
+	// Known says that the agent has read the container's labels. Until then the fields below
+	// are not set, and the endpoint keeps the names and the service that it had.
+	Known   bool
+	Names   ipam.LeaseNames
+	Service string // "": its own name alone is answered while it is ready
+	Port    uint16 // ready while it takes connections there; 0: always
+}
+
+// AnnouncerConfig is what an Announcer needs.
+type AnnouncerConfig struct {
+	// Endpoints returns the subnets of this node with all their leases, and a channel that
+	// closes when the labels may change. It is not called inside View.
+	Endpoints func() ([]netip.Prefix, []Endpoint, <-chan struct{})
+	Node      ipam.NodeID
+	View      func(func(*ipam.State))
+	Propose   func(ctx context.Context, first ipam.Command, more ...ipam.Command) error
+	Logger    *slog.Logger
+}
+
+// Announcer keeps the Report of this node's endpoints, probes their readiness, and keeps their
+// names and services in the replicated state. The report needs no leader. Make it with
+// NewAnnouncer, run it with Run.
+type Announcer struct {
+	cfg      AnnouncerConfig
+	wake     chan struct{}
+	announce chan struct{} // filled when the state may lack something
+	reported chan struct{} // filled when the report may have changed
+	latest   atomic.Pointer[observation]
+
+	refreshing sync.Mutex          // serialises refresh, and guards saved; taken before mu
+	saved      map[netip.Addr]Host // this node's hosts in the saved zone
+
+	mu            sync.Mutex              // guards what follows
+	ready         map[target]bool         // lacks what has not been probed yet
+	search        map[netip.Addr][]string // lacks containers whose resolv.conf has not been read yet
+	searchChanged bool                    // since the last refresh
+}
+
+// observation is the node's endpoints at one moment. It is not changed.
+type observation struct {
+	report  Report
+	offers  []offer
+	stopped StoppedServices
+	targets map[target]bool // true: attached, and so to be probed
+	ready   map[target]bool // the probes' results
+}
+
+// follows reports whether the observation is the one that these facts lead to. Of an endpoint
+// whose labels are not known, that depends on the state.
+func (o *observation) follows(subnets []netip.Prefix, endpoints []Endpoint, ready map[target]bool) bool {
+	return slices.Equal(o.report.Subnets, subnets) && maps.Equal(o.ready, ready) &&
+		slices.EqualFunc(o.offers, endpoints, func(was offer, e Endpoint) bool { return was.Endpoint == e && (e.Known || !e.Attached) })
+}
+
+// offer is an endpoint with the service that the state should have for it.
+type offer struct {
+	Endpoint
+	service ipam.Service
+}
+
+// NewAnnouncer returns an announcer that does nothing yet.
+func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
+	a := &Announcer{
+		cfg: cfg, wake: make(chan struct{}, 1), announce: make(chan struct{}, 1), reported: make(chan struct{}, 1),
+		ready: map[target]bool{}, search: map[netip.Addr][]string{},
+	}
+	a.latest.Store(&observation{})
+	return a
+}
+
+// Report returns this node's endpoints as last observed.
+func (a *Announcer) Report() Report { return a.latest.Load().report }
+
+// Applied hears what has changed in the state. It never blocks.
+func (a *Announcer) Applied(deltas []ipam.Delta) {
+	if len(deltas) == 0 {
+		a.Changed()
+	}
+	for _, d := range deltas {
+		if l, ok := d.(ipam.LeasePut); ok && l.Lease.Node == a.cfg.Node {
+			signal(a.announce)
+			return
+		}
+	}
+}
+
+// Changed has the endpoints read again. It never blocks.
+func (a *Announcer) Changed() { signal(a.wake) }
+
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Run works until ctx ends.
+func (a *Announcer) Run(ctx context.Context) error {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { a.replicate(ctx) })
+	probes := map[target]context.CancelFunc{}
+	for ctx.Err() == nil {
+		began := time.Now()
+		o, changed := a.refresh(false)
+		for t, attached := range o.targets {
+			if attached && probes[t] == nil {
+				probing, stop := context.WithCancel(ctx)
+				probes[t] = stop
+				tasks.Go(func() { a.probe(probing, t) })
+			}
+		}
+		a.endProbes(probes, o.targets)
+		// With many containers starting, a refresh takes at most a tenth of the time.
+		sleep(ctx, min(max(offerPause, 9*time.Since(began)), probeSoon))
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-a.wake:
+		case <-time.After(offerRetry):
+		}
+	}
+	return nil
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+// endProbes ends the probes of what is gone or detached. A detached container is not ready, and
+// stays so until a probe of its next task succeeds.
+func (a *Announcer) endProbes(probes map[target]context.CancelFunc, targets map[target]bool) {
+	for t, stop := range probes {
+		if !targets[t] {
+			stop()
+			delete(probes, t)
+		}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.ready, func(t target, _ bool) bool { _, there := targets[t]; return !there })
+	for t, attached := range targets {
+		if !attached {
+			a.ready[t] = false
+		}
+	}
+}
+
+// resume takes this node's hosts from the saved zone, and makes the report from them.
+func (a *Announcer) resume(hosts map[netip.Addr]Host) {
+	a.refreshing.Lock()
+	a.saved = map[netip.Addr]Host{}
+	for addr, h := range hosts {
+		if h.Node == a.cfg.Node {
+			a.saved[addr] = h
+		}
+	}
+	a.refreshing.Unlock()
+	a.refresh(true)
+	a.Changed()
+}
+
+// refresh observes the endpoints and publishes the result.
+func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
+	a.refreshing.Lock()
+	defer a.refreshing.Unlock()
+	subnets, endpoints, changed := a.cfg.Endpoints()
+	a.mu.Lock()
+	ready, search := maps.Clone(a.ready), maps.Clone(a.search)
+	force, a.searchChanged = force || a.searchChanged, false
+	a.mu.Unlock()
+	defer signal(a.announce)
+	if o := a.latest.Load(); !force && o.follows(subnets, endpoints, ready) {
+		return o, changed
+	}
+	o := &observation{
+		report: Report{Subnets: subnets, Hosts: make(map[netip.Addr]Host, len(endpoints))},
+		offers: make([]offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: StoppedServices{},
+	}
+	a.cfg.View(func(s *ipam.State) {
+		for _, e := range endpoints {
+			h, service := a.describe(s, e)
+			if h.Port != 0 {
+				t := target{e.Owner, netip.AddrPortFrom(e.Addr, h.Port)}
+				o.targets[t] = e.Attached
+				if is, probed := ready[t]; probed || !e.Attached {
+					h.Unready = !is || !e.Attached
+				}
+				if service.Port == h.Port {
+					service.Ready = !h.Unready
+				}
+			}
+			if domains, read := search[e.Addr]; read {
+				h.Search = domains
+			} else if saved := a.saved[e.Addr]; saved.Owner == h.Owner {
+				h.Search = saved.Search
+			}
+			if e.Attached && h.Name != "" {
+				o.report.Hosts[e.Addr] = h
+			} else {
+				o.stopped.add(h)
+			}
+			o.offers = append(o.offers, offer{e, service})
+		}
+	})
+	a.latest.Store(o)
+	signal(a.reported)
+	return o, changed
+}
+
+// describe returns an endpoint's host and service before any probe. What is not known yet, the
+// labels or the readiness, stays as the saved zone or else the state has it. The caller holds
+// refreshing.
+func (a *Announcer) describe(s *ipam.State, e Endpoint) (Host, ipam.Service) {
+	l := ipam.Lease{Addr: e.Addr, Owner: e.Owner, Node: a.cfg.Node, Hostname: e.Hostname, Subnet: ipam.SubnetKey{Network: e.Network}}
+	before := func() (h Host, service ipam.Service) {
+		var names ipam.LeaseNames
+		if stored, ok := s.Lease(e.Addr); ok && stored.Owner == e.Owner {
+			service, names = s.Service(stored), s.LeaseNames(stored)
+		}
+		h, _ = NewHost(l, service, names)
+		if saved, ok := a.saved[e.Addr]; ok && saved.Owner == h.Owner {
+			h = saved
+		}
+		return h, service
+	}
+	if !e.Known {
+		return before()
+	}
+	var service ipam.Service
+	if e.Service != "" || e.Port != 0 {
+		if name := cmp.Or(e.Service, nameOf(cmp.Or(e.Names.Primary, e.Hostname), e.Owner.ID)); name != "" {
+			service = ipam.Service{Name: name, Port: e.Port, Ready: true}
+		}
+	}
+	if service.Port != 0 {
+		was, _ := before()
+		service.Ready = was.Port == e.Port && !was.Unready
+	}
+	h, _ := NewHost(l, service, e.Names)
+	return h, service
+}

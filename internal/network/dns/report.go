@@ -1,0 +1,68 @@
+package dns
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+	"unicode"
+
+	"stellar.io/stellar/ipam"
+)
+
+// Report is what a node says about its own endpoints.
+type Report struct {
+	// Subnets are those for which Hosts is complete.
+	Subnets []netip.Prefix      `json:"subnets"`
+	Hosts   map[netip.Addr]Host `json:"hosts"`
+}
+
+// Encode returns the report as a peer reads it.
+func (r Report) Encode() ([]byte, error) {
+	r.Hosts = maps.Clone(r.Hosts)
+	for addr, h := range r.Hosts {
+		h.Search = nil
+		r.Hosts[addr] = h
+	}
+	return json.Marshal(r)
+}
+
+func (r Report) covers(addr netip.Addr) bool {
+	return slices.ContainsFunc(r.Subnets, func(p netip.Prefix) bool { return p.Contains(addr) })
+}
+
+// decodeReport reads a peer's report. It keeps only subnets that the peer holds, and the valid
+// hosts inside them; their node and network are what this node knows of the subnet.
+func decodeReport(data []byte, p Peer) (Report, error) {
+	var in Report
+	if err := json.Unmarshal(data, &in); err != nil {
+		return Report{}, fmt.Errorf("decode the report: %w", err)
+	}
+	out := Report{Hosts: map[netip.Addr]Host{}}
+	for _, k := range p.Subnets {
+		if slices.Contains(in.Subnets, k.Prefix) {
+			out.Subnets = append(out.Subnets, k.Prefix)
+		}
+	}
+	for addr, h := range in.Hosts {
+		if k, ok := p.subnetOf(addr); ok && out.covers(addr) && h.wellFormed() {
+			h.Addr, h.Node, h.Network, h.Search = addr, p.ID, k.Network, nil
+			out.Hosts[addr] = h
+		}
+	}
+	return out, nil
+}
+
+// wellFormed reports whether the replicated state could hold the host's names and texts.
+func (h Host) wellFormed() bool {
+	names := slices.Concat(h.ownNames(), h.sharedNames())
+	texts := h.Owner + h.Project + h.CNINetwork
+	return !slices.ContainsFunc(names, func(name string) bool { return !valid(name) }) &&
+		len(strings.Join(names, ",")) <= 2*ipam.MaxNameList+4*maxName &&
+		len(texts) <= 4*maxName && !strings.ContainsFunc(texts, unicode.IsControl)
+}
+
+func (h Host) equal(other Host) bool { return reflect.DeepEqual(h, other) }

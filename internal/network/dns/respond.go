@@ -1,0 +1,113 @@
+package dns
+
+import (
+	"context"
+	"time"
+
+	"github.com/miekg/dns"
+)
+
+const (
+	// maxUDP is the EDNS buffer size of the server's own queries.
+	maxUDP = 4096
+	// forwardTime bounds a question to the host's resolver with all its servers. Clients
+	// time out after 5 s, the default of resolv.conf(5).
+	forwardTime = 4900 * time.Millisecond
+)
+
+// respond answers from the zone; nil: the answer has to wait, see forward.
+func (s *Server) respond(q *query) []byte {
+	a := s.zone.resolve(q.msg.Question[0], q.client)
+	if s.mustAwaitClient(a, q.client) {
+		return nil
+	}
+	if a.needsUpstream() {
+		if s.policyOf(q.client) != clusterOnly {
+			return nil
+		}
+		a = a.withoutUpstream()
+	}
+	return q.pack(q.reply(a))
+}
+
+// reply makes the message of an answer.
+func (q *query) reply(a answer) *dns.Msg {
+	m := new(dns.Msg).SetRcode(&q.msg, a.code)
+	m.Authoritative, m.RecursionAvailable = true, true
+	m.Answer, m.Extra = a.rrs, a.extra
+	if a.ours && len(a.rrs) == 0 && a.code != dns.RcodeRefused {
+		m.Ns = []dns.RR{authority()}
+	}
+	return m
+}
+
+// forward answers what the zone alone cannot. No other path leads to the host's resolver.
+func (s *Server) forward(ctx context.Context, q *query) []byte {
+	ctx, cancel := context.WithTimeout(ctx, s.forwardTimeout)
+	defer cancel()
+	policy := s.awaitPolicy(ctx, q.client)
+	a := s.resolveKnowingClient(ctx, q)
+	switch {
+	case policy == undecided && (!a.ours || a.follow != ""):
+		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
+	case policy != forwarded:
+		a = a.withoutUpstream()
+	case a.ours && a.unsure && s.foundBySearch(ctx, q.msg.Question[0].Name, q.client):
+		a.code = dns.RcodeNameError
+	case a.ours && a.follow != "":
+		s.follow(ctx, q, &a)
+	case !a.ours:
+		reply, err := s.host.exchange(ctx, q.raw, q.network)
+		if err != nil {
+			s.failed(err)
+			return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
+		}
+		return s.relay(ctx, q, reply)
+	}
+	return q.pack(q.reply(a))
+}
+
+// relay returns an upstream's reply unchanged, unless it is too large for the client or has an
+// alias of a name of the zone, which no upstream can resolve.
+func (s *Server) relay(ctx context.Context, q *query, reply []byte) []byte {
+	fits := len(reply) <= q.maxSize()
+	if fits && !mentionsZone(reply) {
+		return reply
+	}
+	var m dns.Msg
+	if m.Unpack(reply) != nil {
+		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
+	}
+	if a := (answer{}); s.reenter(q, &a, &m) {
+		s.follow(ctx, q, &a)
+		r := q.reply(a)
+		r.Authoritative = false
+		return q.pack(r)
+	}
+	if fits {
+		return reply
+	}
+	return q.pack(&m)
+}
+
+// exchange asks the host's resolver a question of our own, by TCP what does not fit.
+func (s *Server) exchange(ctx context.Context, m *dns.Msg) (*dns.Msg, error) {
+	raw, err := m.SetEdns0(maxUDP, false).Pack()
+	if err != nil {
+		return nil, err
+	}
+	out := new(dns.Msg)
+	for _, network := range []string{"udp", "tcp"} {
+		reply, err := s.host.exchange(ctx, raw, network)
+		if err != nil {
+			return nil, err
+		}
+		if err := out.Unpack(reply); err != nil {
+			return nil, err
+		}
+		if !out.Truncated {
+			break
+		}
+	}
+	return out, nil
+}

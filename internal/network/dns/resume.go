@@ -1,0 +1,114 @@
+package dns
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/ipam"
+)
+
+// pathZone returns the zone as an Update. With ?node=ID it has only that node's hosts and the
+// fetched ones.
+const pathZone = "/zone"
+
+func (s *Server) serveZone(w http.ResponseWriter, r *http.Request) {
+	u := s.zone.all()
+	if node := ipam.NodeID(r.FormValue("node")); node != "" {
+		u.Hosts = slices.DeleteFunc(u.Hosts, func(h Host) bool {
+			_, fetched := slices.BinarySearchFunc(u.Origin.Fetched, h.Addr, netip.Addr.Compare)
+			return h.Node != node && !fetched
+		})
+	}
+	writeJSON(w, u)
+}
+
+// zone reads the server's zone; see pathZone.
+func (c *Client) zone(ctx context.Context, node ipam.NodeID) (*savedZone, error) {
+	var u Update
+	if err := c.get(ctx, pathZone+"?node="+string(node), &u); err != nil {
+		return nil, err
+	}
+	return newSavedZone(u), nil
+}
+
+// load takes over what the server's zone has and the replicated state may lack. It does so once
+// after the start and after each restore, and before the server is told anything.
+func (f *Feeder) load(ctx context.Context) error {
+	f.zoneMu.Lock()
+	loaded := f.loaded
+	f.zoneMu.Unlock()
+	if loaded {
+		return nil
+	}
+	for {
+		z, err := f.client.zone(ctx, f.cfg.Node)
+		if err == nil && f.needsWhole(z) {
+			z, err = f.client.zone(ctx, "")
+		}
+		if _, gone := errors.AsType[*url.Error](err); gone {
+			return err
+		}
+		switch {
+		case err == nil:
+			f.resume(z)
+			return nil
+		case f.cfg.CaughtUp(): // a server of an earlier version, which was not replaced
+			f.resume(newSavedZone(Update{}))
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(retryPause):
+		}
+	}
+}
+
+// needsWhole reports whether resume needs the hosts of all nodes.
+func (f *Feeder) needsWhole(z *savedZone) (yes bool) {
+	caughtUp := f.cfg.CaughtUp()
+	f.cfg.View(func(s *ipam.State) { yes = z.newerThan(s, caughtUp) || restoredSince(s, z.Origin.Position) })
+	return yes
+}
+
+// newerThan reports whether the zone may know more than a state.
+func (z *savedZone) newerThan(s *ipam.State, caughtUp bool) bool {
+	return !caughtUp && len(z.Machines) > 0 && !positionOf(s).supersedes(z.Origin.Position)
+}
+
+// restoredSince reports whether the state was restored after p, and may lack leases that the nodes
+// have not reclaimed yet.
+func restoredSince(s *ipam.State, p Position) bool {
+	c, _ := s.Cluster()
+	return c.Reclaim && c.ID == p.Cluster && positionOf(s).compareEra(p) > 0
+}
+
+// resume continues from a saved zone.
+func (f *Feeder) resume(z *savedZone) {
+	if f.cfg.Own != nil {
+		f.cfg.Own.resume(z.hosts)
+	}
+	caughtUp := f.cfg.CaughtUp()
+	f.zoneMu.Lock()
+	defer f.zoneMu.Unlock()
+	f.cfg.View(func(s *ipam.State) {
+		f.saved = nil
+		if z.newerThan(s, caughtUp) {
+			f.saved = z
+		}
+		b := base{s, f.saved}
+		f.loaded, f.position = true, b.position()
+		f.overlay.setPeers(b.peers(f.cfg.Node))
+		for _, addr := range z.Origin.Fetched {
+			f.overlay.keep(z, addr)
+		}
+		if restoredSince(s, z.Origin.Position) {
+			f.overlay.keepAll(b, z)
+		}
+	})
+}

@@ -1,0 +1,223 @@
+package dns
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"stellar.io/stellar/internal/cluster/monitor"
+)
+
+// Settings say where the server is asked, and by whom.
+type Settings struct {
+	Listen  netip.Addr     `json:"listen"`  // the containers' gateway
+	Clients []netip.Prefix `json:"clients"` // the node's own subnets
+	Node    string         `json:"node"`    // the machine's name, for people
+	// Laptops are the addresses of the laptops and phones that call this node.
+	Laptops []netip.Addr `json:"laptops,omitempty"`
+	// NamedGateway is the gateway of containers in other networks than default.
+	NamedGateway netip.Addr `json:"namedGateway,omitzero"`
+	// Forwarded are the subnets whose queries may go to the host's resolver: those of networks
+	// that are not internal. It is nil if an agent of protocol 0 has written the settings.
+	Forwarded []netip.Prefix `json:"forwarded"`
+}
+
+// Config is what a Server is made of. It is not changed after New.
+type Config struct {
+	// StateFile keeps the last zone; "": in memory only.
+	StateFile string
+	// ResolvConf is the host's; "": /etc/resolv.conf.
+	ResolvConf string
+	Port       uint16 // 0: 53
+	Version    string // of the program: the agent's puts its own in the place of another
+	Logger     *slog.Logger
+	// Passed are the sockets of the process before; see Inherited. Begun is called when they
+	// are read.
+	Passed *Sockets
+	Begun  func()
+	// Kept is called when the names were written: that, and what led to it, has taken memory
+	// that is not needed any more.
+	Kept func()
+}
+
+// Server answers the containers of one node. Make it with New, run it with Run.
+type Server struct {
+	cfg      Config
+	log      *slog.Logger
+	zone     *Zone
+	monitor  *monitor.Monitor
+	process  uint64 // see PeersReply
+	host     *resolver
+	limits   *limits
+	settings atomic.Pointer[Settings]
+	changed  chan struct{} // filled when the settings are others
+	dirty    chan struct{} // filled when the zone is to be kept
+	urgent   chan struct{} // filled when the next save must not wait
+	served   atomic.Uint64 // questions
+	refused  atomic.Uint64 // questions beyond a client's share
+	lastFail atomic.Int64  // when the host's resolver was last complained about, unix seconds
+	problem  atomic.Pointer[string]
+
+	forwardTimeout time.Duration // forwardTime, except in tests
+	// handoverEnd is until when a query may wait for Settings.Forwarded; zero without a predecessor.
+	handoverEnd time.Time
+
+	mu      sync.Mutex // guards what follows
+	sockets *Sockets   // nil: nothing listens
+	feed    int        // number of the last feed
+	pending sync.WaitGroup
+}
+
+// New returns a server with the zone that was kept last.
+func New(cfg Config) *Server {
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.ResolvConf == "" {
+		cfg.ResolvConf = "/etc/resolv.conf"
+	}
+	if cfg.Port == 0 {
+		cfg.Port = 53
+	}
+	s := &Server{cfg: cfg, log: cfg.Logger, zone: NewZone(), limits: newLimits(), changed: make(chan struct{}, 1), dirty: make(chan struct{}, 1)}
+	s.urgent = make(chan struct{}, 1)
+	if cfg.Passed != nil {
+		s.handoverEnd = time.Now().Add(handoverTimeout)
+	}
+	s.host = newResolver(cfg.ResolvConf, s.own)
+	s.forwardTimeout = forwardTime
+	s.settings.Store(&Settings{})
+	peers, err := s.load()
+	if err != nil {
+		s.log.Warn("the last names cannot be read: waiting for the agent", "err", err)
+	}
+	s.process = rand.Uint64()
+	s.newMonitor(peers)
+	return s
+}
+
+// own reports whether an address is where this server listens.
+func (s *Server) own(a netip.Addr) bool { return a == s.settings.Load().Listen }
+
+// Run serves until ctx ends. What has been asked by then is answered.
+func (s *Server) Run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var tasks sync.WaitGroup
+	tasks.Go(func() { s.monitor.Run(ctx) })
+	tasks.Go(func() { s.reportDemand(ctx) })
+	tasks.Go(func() { s.keep(ctx) })
+	tasks.Go(func() { s.host.watch(ctx) })
+	err := s.listen(ctx)
+	cancel()
+	tasks.Wait()
+	return errors.Join(err, s.save())
+}
+
+// listen has sockets at the address of the settings, and others when that changes.
+func (s *Server) listen(ctx context.Context) error {
+	passed := s.cfg.Passed
+	var at netip.Addr
+	retry := time.NewTicker(time.Second)
+	defer retry.Stop()
+	defer s.retire()
+	for {
+		if want := s.settings.Load().Listen; want.IsValid() && want != at {
+			s.retire()
+			sockets, err := passed, error(nil)
+			if passed == nil || passed.Addr() != want {
+				passed.Close()
+				sockets, err = openSockets(ctx, netip.AddrPortFrom(want, s.cfg.Port))
+			}
+			passed = nil
+			s.setProblem(err)
+			if err == nil {
+				at = want
+				s.mu.Lock()
+				s.sockets = sockets
+				s.mu.Unlock()
+				s.serve(ctx, sockets)
+				if s.cfg.Begun != nil {
+					s.cfg.Begun()
+				}
+				s.log.Info("answering", "address", want)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-s.changed:
+		case <-retry.C:
+		}
+	}
+}
+
+func (s *Server) setProblem(err error) {
+	if err == nil {
+		s.problem.Store(nil)
+		return
+	}
+	text := err.Error()
+	if old := s.problem.Swap(&text); old == nil || *old != text {
+		s.log.Error("names are not answered, will retry", "err", err)
+	}
+}
+
+// retire stops to read questions, and closes the sockets when those are answered that were read.
+// What has arrived by then is for whoever has the same sockets, see succeed.
+func (s *Server) retire() {
+	s.mu.Lock()
+	sockets := s.sockets
+	s.sockets = nil
+	s.mu.Unlock()
+	if sockets == nil {
+		return
+	}
+	_ = sockets.udp.SetReadDeadline(time.Unix(1, 0))
+	_ = sockets.tcp.SetDeadline(time.Unix(1, 0))
+	s.pending.Wait()
+	sockets.Close()
+}
+
+// failed tells now and then that the host's resolver does not answer.
+func (s *Server) failed(err error) {
+	now := time.Now().Unix()
+	if last := s.lastFail.Load(); now-last >= 60 && s.lastFail.CompareAndSwap(last, now) {
+		s.log.Warn("names outside the cluster are not resolved", "err", err)
+	}
+}
+
+// Apply takes over a change that is whole by itself.
+func (s *Server) Apply(u Update) {
+	s.set(u.Settings)
+	s.zone.Apply(u)
+	s.wake(s.dirty)
+}
+
+func (s *Server) set(to *Settings) {
+	if to == nil {
+		return
+	}
+	if old := s.settings.Swap(to); !slices.Equal(old.Forwarded, to.Forwarded) {
+		s.wake(s.urgent) // a restarted server must not forward for a network that became internal
+	}
+	s.wake(s.changed)
+}
+
+func (s *Server) wake(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// admits reports whether a client is this node, or one of its containers.
+func (s *Server) admits(a netip.Addr) bool {
+	return s.own(a) || slices.ContainsFunc(s.settings.Load().Clients, func(p netip.Prefix) bool { return p.Contains(a) })
+}

@@ -1,0 +1,266 @@
+package dns
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"stellar.io/stellar/ipam"
+)
+
+// Zone is all names. It follows from the hosts, machines, networks and records that it was
+// told of, in whatever order that was: a change costs what the changed host has names, not
+// what the zone has. Its methods may be called from any goroutine; a question sees a change
+// whole or not at all.
+type Zone struct {
+	turn atomic.Uint32 // rotates the answers
+	// nearestTurn rotates what is left of an answer for nearest.NAME.
+	nearestTurn atomic.Uint32
+
+	mu       sync.RWMutex // guards what follows
+	hosts    map[netip.Addr]Host
+	machines map[ipam.NodeID]Machine
+	networks []Network
+	records  map[string][]Record
+	names    map[string]*name
+	projects map[string]*project
+	local    locality
+	stopped  StoppedServices
+	origin   Origin
+	current  bool // what is new is heard of
+	liveness
+}
+
+// name is all that one name stands for. It exists, too, while there is one below it.
+type name struct {
+	hosts    []netip.Addr // called so, sorted
+	ready    []netip.Addr // of the service of that name, sorted
+	machines []netip.Addr
+	below    int // names directly or further below
+}
+
+func (n *name) empty() bool {
+	return len(n.hosts) == 0 && len(n.ready) == 0 && len(n.machines) == 0 && n.below == 0
+}
+
+// NewZone returns a zone that knows nothing.
+func NewZone() *Zone {
+	return &Zone{
+		hosts: map[netip.Addr]Host{}, machines: map[ipam.NodeID]Machine{}, records: map[string][]Record{},
+		names: map[string]*name{}, projects: map[string]*project{},
+	}
+}
+
+// Update is a change of the zone, and a line of what is sent and kept.
+type Update struct {
+	// Whole: what is not in this update and those up to the one with Done has gone.
+	Whole bool `json:"whole,omitempty"`
+	Done  bool `json:"done,omitempty"`
+
+	Settings *Settings    `json:"settings,omitempty"`
+	Networks []Network    `json:"networks"`        // all; null: as before
+	Machines []Machine    `json:"machines"`        // likewise
+	Hosts    []Host       `json:"hosts,omitempty"` // new and changed ones
+	Gone     []netip.Addr `json:"gone,omitempty"`  // of hosts
+	Records  []Record     `json:"records"`         // all; null: as before
+	// Stopped is all of them; null: as before.
+	Stopped StoppedServices `json:"stopped,omitzero"`
+	// Current says whether what is new will be told. It is kept until the next word.
+	Current *bool  `json:"current,omitempty"`
+	Origin  Origin `json:"origin,omitzero"`
+}
+
+// Apply changes the zone, at once for all who ask.
+func (z *Zone) Apply(u Update) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	if u.Networks != nil {
+		z.setNetworks(u.Networks)
+	}
+	if u.Machines != nil {
+		z.setMachines(u.Machines)
+	}
+	if u.Settings != nil {
+		z.local.settings = *u.Settings
+	}
+	if u.Settings != nil || u.Networks != nil || u.Machines != nil {
+		z.locate()
+	}
+	for _, a := range u.Gone {
+		z.setHost(Host{Addr: a})
+	}
+	for _, h := range u.Hosts {
+		z.setHost(h)
+	}
+	if u.Records != nil {
+		z.setRecords(u.Records)
+	}
+	z.origin.merge(u.Origin)
+	if u.Stopped != nil {
+		z.stopped = u.Stopped
+	}
+	if u.Current != nil {
+		z.current = *u.Current
+	}
+}
+
+// replace makes z what other is, and keeps what z alone knows: the liveness of machines.
+func (z *Zone) replace(other *Zone) {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
+	z.replaceProjects(other.projects)
+	z.stopped = other.stopped
+	z.current, z.origin = other.current, other.origin
+	if other.local.settings.Listen.IsValid() {
+		z.local.settings = other.local.settings
+	}
+	z.locate()
+	z.resetAsked()
+	z.revision++
+}
+
+func (z *Zone) setNetworks(all []Network) {
+	for _, n := range z.networks {
+		z.count(n.Name+"."+Domain, -1)
+	}
+	for _, n := range all {
+		z.count(n.Name+"."+Domain, 1)
+	}
+	z.networks = all
+}
+
+func (z *Zone) setMachines(all []Machine) {
+	for _, m := range z.machines {
+		z.put(machineName(m.Name), func(n *name) { n.machines = without(n.machines, m.At.Addr()) })
+	}
+	clear(z.machines)
+	for _, m := range all {
+		z.machines[m.ID] = m
+		z.put(machineName(m.Name), func(n *name) { n.machines = with(n.machines, m.At.Addr()) })
+	}
+	z.resetAsked()
+}
+
+func (z *Zone) setRecords(all []Record) {
+	for n := range z.records {
+		z.count(n, -1)
+	}
+	clear(z.records)
+	for _, r := range all {
+		if len(z.records[r.Name]) == 0 {
+			z.count(r.Name, 1)
+		}
+		if !slices.Contains(z.records[r.Name], r) {
+			z.records[r.Name] = append(z.records[r.Name], r)
+		}
+	}
+}
+
+func machineName(n string) string { return n + "." + machines + "." + Domain }
+
+func hostName(n, network string) string { return n + "." + network + "." + Domain }
+
+// setHost makes a host known by its names, or unknown if it has none.
+func (z *Zone) setHost(h Host) {
+	z.revision++
+	z.joinProject(h) // first, so that a change of its only host does not end a project
+	if old, ok := z.hosts[h.Addr]; ok {
+		for _, s := range old.ownNames() {
+			z.put(hostName(s, old.Network), func(n *name) { n.hosts = without(n.hosts, h.Addr) })
+		}
+		for _, s := range old.sharedNames() {
+			z.put(hostName(s, old.Network), func(n *name) { n.ready = without(n.ready, h.Addr) })
+		}
+		delete(z.hosts, h.Addr)
+		z.leaveProject(old)
+	}
+	if h.Name == "" {
+		return
+	}
+	z.hosts[h.Addr] = h
+	for _, s := range h.ownNames() {
+		z.put(hostName(s, h.Network), func(n *name) { n.hosts = with(n.hosts, h.Addr) })
+	}
+	for _, s := range h.sharedNames() {
+		// An unready one leaves the answers, and its service's name stays.
+		z.put(hostName(s, h.Network), func(n *name) { n.ready = with(n.ready, h.Addr) })
+	}
+}
+
+// put changes what a name stands for, and makes or deletes it.
+func (z *Zone) put(full string, change func(*name)) {
+	n := z.names[full]
+	there := n != nil && (len(n.hosts) > 0 || len(n.ready) > 0 || len(n.machines) > 0)
+	if n == nil {
+		n = &name{}
+		z.names[full] = n
+	}
+	change(n)
+	switch is := len(n.hosts) > 0 || len(n.ready) > 0 || len(n.machines) > 0; {
+	case is && !there:
+		z.count(parent(full), 1)
+	case !is && there:
+		z.count(parent(full), -1)
+	}
+	if n.empty() {
+		delete(z.names, full)
+	}
+}
+
+// count notes that a name, and all above it, have something more or less below them.
+func (z *Zone) count(full string, by int) {
+	for ; full != "" && full != Domain; full = parent(full) {
+		n := z.names[full]
+		if n == nil {
+			n = &name{}
+			z.names[full] = n
+		}
+		if n.below += by; n.empty() {
+			delete(z.names, full)
+		}
+	}
+}
+
+// parent returns the name above; "" above the last.
+func parent(full string) string {
+	_, up, _ := strings.Cut(full, ".")
+	return up
+}
+
+// with and without change a sorted list in place. Answers have copies.
+func with(list []netip.Addr, a netip.Addr) []netip.Addr {
+	i, there := slices.BinarySearchFunc(list, a, netip.Addr.Compare)
+	if there {
+		return list
+	}
+	return slices.Insert(list, i, a)
+}
+
+func without(list []netip.Addr, a netip.Addr) []netip.Addr {
+	i, there := slices.BinarySearchFunc(list, a, netip.Addr.Compare)
+	if !there {
+		return list
+	}
+	return slices.Delete(list, i, i+1)
+}
+
+// all returns the zone as one update, to be kept.
+func (z *Zone) all() Update {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	u := Update{
+		Whole: true, Done: true, Origin: z.origin, Networks: slices.Clone(z.networks),
+		Machines: slices.SortedFunc(maps.Values(z.machines), compareMachines),
+		Hosts:    slices.SortedFunc(maps.Values(z.hosts), compareHosts),
+	}
+	u.Stopped = z.stopped
+	u.Records = []Record{}
+	for _, n := range slices.Sorted(maps.Keys(z.records)) {
+		u.Records = append(u.Records, z.records[n]...)
+	}
+	return u
+}

@@ -1,0 +1,119 @@
+package networks
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// levelMembers applies proposals to a state, and refuses those above the level of its oldest member.
+type levelMembers struct {
+	Members
+	state *ipam.State
+	level int
+}
+
+func newLevelMembers(t *testing.T, level int) *levelMembers {
+	t.Helper()
+	m := &levelMembers{state: ipam.New(), level: level}
+	c := ipam.InitCluster{ClusterID: strings.Repeat("a", 32), Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.16.0.0/12"), SubnetBits: 22}
+	if err := m.Propose(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+func (m *levelMembers) View(f func(*ipam.State)) { f(m.state) }
+
+func (m *levelMembers) Propose(_ context.Context, c ipam.Command, more ...ipam.Command) error {
+	data, err := ipam.Envelope{Commands: append([]ipam.Command{c}, more...)}.Encode()
+	if err != nil {
+		return err
+	}
+	if level, _, _ := ipam.EntryLevel(data); level > m.level {
+		return membership.Outcome(raftstore.ErrOldMember)
+	}
+	out, err := m.state.Apply(m.state.Index()+1, data)
+	if err != nil {
+		return err
+	}
+	return out.Results[0].Err
+}
+
+func createStaging(internal bool, a ipam.AllowFrom) ipam.CreateNetwork {
+	return ipam.CreateNetwork{Name: "staging", Prefix: netip.MustParsePrefix("10.99.0.0/16"), SubnetBits: 26, Namespaces: "default", Internal: internal, AllowFrom: a}
+}
+
+func wantNotice(t *testing.T, name, got, suffix string) {
+	t.Helper()
+	if !strings.HasSuffix(got, suffix) || (got == "") != (suffix == "") {
+		t.Errorf("%s: notice %q, want one that ends in %q", name, got, suffix)
+	}
+}
+
+func TestCreateAllowFrom(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name     string
+		level    int
+		internal bool
+		in, want ipam.AllowFrom
+		notice   string
+	}{
+		{"default", 3, false, "", ipam.AllowPrivate, ""},
+		{"internal", 3, true, "", ipam.AllowNone, ""},
+		{"named", 3, true, ipam.AllowAny, ipam.AllowAny, ""},
+		{"old member", 2, false, "", ipam.AllowAny, "stellar network set staging --allow-from private"},
+		{"old member, internal", 2, true, "", ipam.AllowAny, "stellar network set staging --allow-from none"},
+	} {
+		m := newLevelMembers(t, tt.level)
+		notice, err := proposeCreate(t.Context(), m, createStaging(tt.internal, tt.in))
+		if got := m.state.AllowFrom("staging"); err != nil || got != tt.want {
+			t.Errorf("%s: got %s (%v), want %s", tt.name, got, err, tt.want)
+		}
+		wantNotice(t, tt.name, notice, tt.notice)
+		m.level = ipam.Level
+		if _, err := proposeCreate(t.Context(), m, createStaging(tt.internal, "")); err != nil || m.state.AllowFrom("staging") != tt.want {
+			t.Errorf("%s, created again: got %s (%v)", tt.name, m.state.AllowFrom("staging"), err)
+		}
+	}
+	m := newLevelMembers(t, 2)
+	_, err := proposeCreate(t.Context(), m, createStaging(false, ipam.AllowPrivate))
+	if _, created := m.state.Network("staging"); created || !errors.Is(err, raftstore.ErrOldMember) {
+		t.Errorf("named sources with an old member: created %t, %v", created, err)
+	}
+}
+
+func TestSetInternalAllowFrom(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name                  string
+		level                 int
+		wasInternal, internal bool
+		was, in, want         ipam.AllowFrom
+		notice                string
+	}{
+		{"becomes internal", 3, false, true, ipam.AllowPrivate, "", ipam.AllowNone, "staging --allow-from private"},
+		{"becomes internal with sources", 3, false, true, ipam.AllowAny, ipam.AllowPrivate, ipam.AllowPrivate, ""},
+		{"becomes internal with an old member", 2, false, true, "", "", ipam.AllowAny, "staging --allow-from none"},
+		{"stays internal", 3, true, true, ipam.AllowPrivate, "", ipam.AllowPrivate, "staging --allow-from none"},
+		{"stops being internal", 3, true, false, ipam.AllowNone, "", ipam.AllowNone, "staging --allow-from private"},
+		{"was never internal", 3, false, false, ipam.AllowNone, "", ipam.AllowNone, ""},
+	} {
+		m := newLevelMembers(t, tt.level)
+		if err := m.Propose(t.Context(), createStaging(tt.wasInternal, tt.was)); err != nil {
+			t.Fatal(err)
+		}
+		notice, err := proposeSet(t.Context(), m, ipam.SetNetwork{Name: "staging", Internal: &tt.internal, AllowFrom: tt.in})
+		if got := m.state.AllowFrom("staging"); err != nil || got != tt.want || m.state.Access("staging").Internal != tt.internal {
+			t.Errorf("%s: got %s (%v), want %s", tt.name, got, err, tt.want)
+		}
+		wantNotice(t, tt.name, notice, tt.notice)
+	}
+}

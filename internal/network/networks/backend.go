@@ -1,0 +1,303 @@
+package networks
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/ipam"
+)
+
+// Members is the replicated state, and the way to the other nodes.
+type Members interface {
+	membership.Peers
+	View(func(*ipam.State))
+	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
+	// RangesInUse are the blocks that the members' hosts use, with the name of one of them.
+	RangesInUse(ctx context.Context) map[netip.Prefix]string
+}
+
+// Parts are what a node has that holds its subnet.
+type Parts struct {
+	Members
+	Manager *Manager
+}
+
+// Backend implements server.Networks.
+type Backend struct {
+	ID ipam.NodeID // this node's
+	// Parts says what is missing before there are any.
+	Parts func() (*Parts, error)
+
+	creating sync.Mutex // held from the choice of a prefix until its network exists
+}
+
+var _ server.Networks = (*Backend)(nil)
+
+const (
+	// defaultSubnetBits is the subnet of a node in a network that is not asked for another: 61
+	// containers.
+	defaultSubnetBits = 26
+	// defaultNamespace is where ctr and nerdctl keep containers that are not asked for another.
+	defaultNamespace = "default"
+	// maxPlacements bounds how often a prefix is chosen for one new network.
+	maxPlacements = 32
+	// followWait is how long a change waits for the nodes that answer to follow it.
+	followWait = 2 * time.Second
+	// lookWait is how long one may take that is only asked whether it does.
+	lookWait = 500 * time.Millisecond
+)
+
+// CreateNetwork implements server.Networks.
+func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.NetworkDetail, error) {
+	p, err := b.Parts()
+	if err != nil {
+		return api.NetworkDetail{}, err
+	}
+	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces), AllowFrom: s.AllowFrom}
+	if len(s.Namespaces) == 0 {
+		c.Namespaces = defaultNamespace
+	}
+	notice, err := b.create(ctx, p, c)
+	if err != nil {
+		return api.NetworkDetail{}, explain(err, c.Name)
+	}
+	d, err := b.detail(ctx, p, s.Name, followWait)
+	d.Notice = notice
+	return d, err
+}
+
+// create places a network and proposes it. If another node has taken the chosen prefix
+// meanwhile, it chooses again.
+func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (notice string, err error) {
+	p.View(func(s *ipam.State) {
+		if _, exists := s.Network(c.Name); !exists {
+			err = ipam.CheckNewNetworkName(c.Name)
+		}
+	})
+	if err != nil {
+		return "", err
+	}
+	b.creating.Lock()
+	defer b.creating.Unlock()
+	for attempt := 1; ; attempt++ {
+		placed := c
+		if err := p.place(ctx, &placed); err != nil {
+			return "", err
+		}
+		notice, err = proposeCreate(ctx, p, placed)
+		if c.Prefix.IsValid() || !errors.Is(err, ipam.ErrPrefixInUse) || attempt == maxPlacements {
+			return notice, err
+		}
+	}
+}
+
+// place gives a network that is to be made its addresses, or refuses those that hosts use. One
+// that exists keeps its own.
+func (p *Parts) place(ctx context.Context, c *ipam.CreateNetwork) error {
+	var used []netip.Prefix
+	hosts := p.RangesInUse(ctx)
+	for r, host := range hosts {
+		if r.Bits() == 0 {
+			continue
+		}
+		if used = append(used, r); c.Prefix.IsValid() && r.Overlaps(c.Prefix) {
+			return api.Errorf(api.CodeConflict, "%s: the host of node %s uses %s", c.Prefix, host, r).
+				WithHint("leave --subnet out, and a free one is taken")
+		}
+	}
+	var err, limit error
+	p.View(func(s *ipam.State) {
+		if n, exists := s.Network(c.Name); exists {
+			if !c.Prefix.IsValid() {
+				c.Prefix = n.Prefix
+			}
+			if c.SubnetBits == 0 {
+				c.SubnetBits = n.SubnetBits
+			}
+			return
+		}
+		if c.SubnetBits == 0 {
+			c.SubnetBits = max(defaultSubnetBits, c.Prefix.Bits())
+		}
+		if !c.Prefix.IsValid() {
+			c.Prefix, err = s.FreePrefix(c.SubnetBits, used)
+		}
+		limit = s.Admit(*c)
+	})
+	if err != nil && limit != nil { // another prefix would not help
+		return limit
+	}
+	if err != nil {
+		return api.Errorf(api.CodeExhausted, "%w", err).
+			WithHint("smaller subnets, such as --subnet-prefix 28, or a range of its own: --subnet 10.99.0.0/16")
+	}
+	return nil
+}
+
+// explain says what to type after a refusal.
+func explain(err error, name string) error {
+	switch {
+	case errors.Is(err, ipam.ErrNetworkInUse):
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint("`stellar endpoint ls --all-nodes` shows its containers; --force takes the network from them")
+	case errors.Is(err, ipam.ErrNetworkExists):
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint("stellar network inspect " + name)
+	case errors.Is(err, ipam.ErrPrefixInUse):
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint("leave --subnet out, and a free one is taken")
+	case errors.Is(err, ipam.ErrNetworkNotFound):
+		return api.Errorf(api.CodeNotFound, "%w", err).WithHint("`stellar network ls` shows them")
+	}
+	return err
+}
+
+// Networks implements server.Networks.
+func (b *Backend) Networks(context.Context) (out []api.Network, grants []api.NetworkGrant, err error) {
+	p, err := b.Parts()
+	if err != nil {
+		return nil, nil, err
+	}
+	p.View(func(s *ipam.State) {
+		c, _ := s.Cluster()
+		for _, n := range c.Networks {
+			out = append(out, describeNodes(s, n).Network)
+		}
+		for g := range s.Grants() {
+			grants = append(grants, api.GrantOf(g))
+		}
+	})
+	return out, grants, nil
+}
+
+// Describe returns all that the state says of a network.
+func Describe(s *ipam.State, n ipam.Network) api.NetworkDetail {
+	d := describeNodes(s, n)
+	for g := range s.Grants() {
+		if g.From == n.Name || g.To == n.Name {
+			d.Grants = append(d.Grants, api.GrantOf(g))
+		}
+	}
+	return d
+}
+
+// describeNodes is Describe without the grants.
+func describeNodes(s *ipam.State, n ipam.Network) api.NetworkDetail {
+	a := s.Access(n.Name)
+	d := api.NetworkDetail{Network: api.Network{
+		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
+		AllowFrom: s.AllowFrom(n.Name),
+	}}
+	for m := range s.Nodes() {
+		if m.Removed {
+			continue
+		}
+		at := api.NetworkNode{Node: m.Name}
+		if sub, ok := s.SubnetIn(n.Name, m.ID); ok {
+			at.Subnet, at.Used = sub.Prefix, s.Usage(sub.SubnetKey).Used
+			d.Nodes++
+			d.Used += at.Used
+		} else {
+			at.Reason = "it has no subnet in the network"
+		}
+		d.Members = append(d.Members, at)
+	}
+	return d
+}
+
+// Network implements server.Networks.
+func (b *Backend) Network(ctx context.Context, name string) (api.NetworkDetail, error) {
+	p, err := b.Parts()
+	if err != nil {
+		return api.NetworkDetail{}, err
+	}
+	return b.detail(ctx, p, name, lookWait)
+}
+
+// detail returns all about a network, and waits so long for the nodes to follow its last change.
+func (b *Backend) detail(ctx context.Context, p *Parts, name string, wait time.Duration) (d api.NetworkDetail, err error) {
+	var index uint64
+	p.View(func(s *ipam.State) {
+		n, ok := s.Network(name)
+		if !ok {
+			err = api.Errorf(api.CodeNotFound, "no network %q", name).WithHint("`stellar network ls` shows them")
+			return
+		}
+		d, index = Describe(s, n), s.Access(name).Changed
+	})
+	if err != nil {
+		return d, err
+	}
+	late := b.late(ctx, p, index, wait)
+	for i := range d.Members {
+		m := &d.Members[i]
+		if why, is := late[m.Node]; is {
+			m.Reason = why
+		} else {
+			m.Current = true
+		}
+	}
+	return d, nil
+}
+
+// late returns the nodes that do not follow the state of an index in time, and why.
+func (b *Backend) late(ctx context.Context, p *Parts, index uint64, wait time.Duration) map[string]string {
+	late := map[string]string{}
+	judge := func(node string, at uint64, problem string, err error) {
+		switch {
+		case err != nil:
+			late[node] = "it does not answer: " + err.Error()
+		case at < index && problem != "":
+			late[node] = problem
+		case at < index:
+			late[node] = "it has not heard of the last change yet"
+		}
+	}
+	type answer struct {
+		at      uint64
+		problem string
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	for _, a := range membership.AskPeers(ctx, p, wait, func(ctx context.Context, c *client.Client) (out answer, err error) {
+		out.at, out.problem, err = c.NetworksInForce(ctx, index)
+		return out, err
+	}) {
+		judge(a.Node.Name, a.Value.at, a.Value.problem, a.Err)
+	}
+	at, problem, err := b.NetworksInForce(ctx, index)
+	var name string
+	p.View(func(s *ipam.State) {
+		n, _ := s.Node(b.ID)
+		name = n.Name
+	})
+	judge(name, at, problem, err)
+	return late
+}
+
+// answerTime is left of a caller's patience to hear that the node is late.
+const answerTime = 100 * time.Millisecond
+
+// NetworksInForce implements server.Networks.
+func (b *Backend) NetworksInForce(ctx context.Context, index uint64) (uint64, string, error) {
+	p, err := b.Parts()
+	if err != nil {
+		return 0, "", err
+	}
+	wait := followWait
+	if end, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(end)-answerTime)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	at, problem := p.Manager.InForce(ctx, index)
+	if problem != nil {
+		return at, problem.Error(), nil
+	}
+	return at, "", nil
+}

@@ -1,0 +1,86 @@
+package networks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore/holder"
+)
+
+// maxListed is the most failed networks that one message names.
+const maxListed = 5
+
+// checkReclaimed is the check of `stellar status` that names reclaimed networks.
+const checkReclaimed = "network-reclaimed"
+
+func networkFailure(name string, err error) error {
+	return fmt.Errorf("network %s has failed on this node: %w", name, err)
+}
+
+// Bind is Holders.Bind, but refuses a network that this node cannot program, with the cause.
+func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease, error) {
+	m.mu.Lock()
+	err := m.failed[r.Network]
+	m.mu.Unlock()
+	if err != nil {
+		return holder.Lease{}, networkFailure(r.Network, err)
+	}
+	return m.Holders.Bind(ctx, r)
+}
+
+// Failure returns what keeps this node from following the latest plan; nil if nothing does.
+func (m *Manager) Failure() error {
+	m.mu.Lock()
+	problem, failed := m.problem, m.failed
+	m.mu.Unlock()
+	var errs []error
+	for i, name := range slices.Sorted(maps.Keys(failed)) {
+		if i == maxListed {
+			errs = append(errs, fmt.Errorf("%d more networks have failed", len(failed)-i))
+			break
+		}
+		errs = append(errs, networkFailure(name, failed[name]))
+		if errors.Is(problem, failed[name]) {
+			problem = nil // the same cause
+		}
+	}
+	if problem != nil {
+		errs = append(errs, fmt.Errorf("the last change of the networks is not in force on this node: %w", problem))
+	}
+	return errors.Join(errs...)
+}
+
+// Checks returns the lines of `stellar status` about networks; none if all is well.
+func (m *Manager) Checks() (checks []api.Check) {
+	if err := m.Failure(); err != nil {
+		checks = append(checks, api.Check{Name: api.CheckNetworkFailed, State: api.Err, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})
+	}
+	var reserved []string
+	for _, n := range m.plan.Load().Networks {
+		if reason := ipam.ReservedNetworkName(n.Name); reason != "" {
+			reserved = append(reserved, fmt.Sprintf("network %s has a reserved name: %s", n.Name, reason))
+		}
+	}
+	if len(reserved) > 0 {
+		checks = append(checks, api.Check{Name: cause.NetworkName, State: api.Warn, Reason: strings.Join(reserved, "; ")})
+	}
+	var reclaimed []string
+	for _, n := range m.plan.Load().Networks {
+		if n.Reclaimed {
+			reclaimed = append(reclaimed, n.Name)
+		}
+	}
+	if len(reclaimed) > 0 {
+		checks = append(checks, api.Check{Name: checkReclaimed, State: api.Warn, Reason: fmt.Sprintf(
+			"networks that the backup lacked came back from a node, without grants and closed to connections from outside the cluster: %s; restore a newer snapshot, or set each one's access: %s",
+			strings.Join(reclaimed, ", "), setCommand(reclaimed[0], ipam.AllowPrivate))})
+	}
+	return checks
+}

@@ -1,0 +1,117 @@
+package reach
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
+)
+
+const (
+	// The interval between questions to peers that have not confirmed a path change.
+	confirmMin, confirmMax = 50 * time.Millisecond, 2 * time.Second
+	confirmTimeout         = time.Second
+	confirmParallel        = 16
+)
+
+// keepConfirming asks peers whether they have applied a path change, until ctx ends. moved is
+// called for each answer that ends a wait.
+func (w *Ways) keepConfirming(ctx context.Context, moved func()) error {
+	var retry <-chan time.Time
+	for attempt := 0; ; attempt++ {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-w.confirmWake:
+			attempt = 0
+		case <-retry:
+		}
+		retry = nil
+		var g errgroup.Group
+		g.SetLimit(confirmParallel)
+		for name, p := range w.pendingPeers() {
+			retry = time.After(backoff.Delay(attempt, confirmMin, confirmMax))
+			g.Go(func() error {
+				if w.confirm(ctx, name, p) {
+					moved()
+				}
+				return nil
+			})
+		}
+		_ = g.Wait() // no task fails
+	}
+}
+
+func (w *Ways) pendingPeers() map[string]peerPath {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	out := map[string]peerPath{}
+	for name, p := range w.applied.Peers {
+		if p.pending() {
+			out[name] = p
+		}
+	}
+	return out
+}
+
+// confirm reports whether the wait for one peer has ended. A peer that is on no link of this host
+// cannot use a direct route, and is not asked.
+func (w *Ways) confirm(ctx context.Context, name string, asked peerPath) bool {
+	offLink := false
+	if !plain(asked.wanted) && asked.Plain.Path == routes.Direct {
+		_, onLink := w.onLink(asked.Plain.To)
+		offLink = !onLink && !connected(asked.Plain.To)
+	}
+	if !offLink && !confirms(w.routesOf(ctx, name), plain(asked.wanted)) {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p, known := w.applied.Peers[name]
+	if !known || !p.since.Equal(asked.since) {
+		return false // the answer is about an earlier change
+	}
+	p.confirmed, p.offLink = !offLink, offLink
+	w.applied.Peers[name] = p
+	return true
+}
+
+// routesOf returns a peer's routes to this node; none if its agent does not answer.
+func (w *Ways) routesOf(ctx context.Context, name string) []api.Route {
+	var self, peer ipam.Node
+	w.cluster.View(func(s *ipam.State) {
+		self, _ = s.Node(w.cfg.Self)
+		peer, _ = s.NodeByName(name)
+	})
+	at, err := netip.ParseAddrPort(peer.Address)
+	if err != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	list, err := w.cluster.RoutesTo(ctx, peer.ID, at, self.Name)
+	if err != nil {
+		w.log.Debug("cannot ask a peer for its routes", "node", name, "err", err)
+		return nil
+	}
+	return list
+}
+
+// confirms reports whether a peer with these routes to this node has applied the change to a plain
+// path (it accepts plain packets) or to the tunnel (it sends none).
+func confirms(list []api.Route, toPlain bool) bool {
+	for _, r := range list {
+		path := routes.Path(r.Path)
+		wantsPlain := plain(path) && r.PathReason != whyNoHandshake || r.PathReason == whyPeerPending
+		if wantsPlain != toPlain || !toPlain && (plain(path) || r.State == string(routes.Missing)) {
+			return false
+		}
+	}
+	return len(list) > 0
+}

@@ -1,0 +1,217 @@
+package reach
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
+	"stellar.io/stellar/routes/tunnel"
+)
+
+// enoughTries is how often a peer is called before somebody is told that it does not answer.
+const enoughTries = 4
+
+// recentAnswer is less than the time that enoughTries take.
+const recentAnswer = 2 * time.Second
+
+// known is what the ways to the others are judged by.
+type known struct {
+	self      string // this node's name, for people
+	port      uint16 // UDP, of the tunnel
+	peers     []routes.Peer
+	contacts  []tunnel.Contact
+	monitored map[string]monitor.Peer // by name
+	lack      error                   // why there is no device
+	trouble   error                   // why it is not as it should be
+	unknown   error                   // why the others do not know this node's key
+	now       time.Time
+
+	encrypt    bool
+	keyless    bool                // the state lacks this node's key
+	overdue    map[string]peerPath // peers for which the grace period of encrypt has ended
+	enforceErr error               // why plain packets are not blocked
+	saveErr    error               // why the applied paths are not on disk
+}
+
+// Findings says what keeps packets from nodes on other links. Nobody is told of what only a
+// new tunnel's first second lacks. A tunnel that is silent is reported as cause.UDPFiltered: the
+// caller may know that the peer's machine is off.
+func (w *Ways) Findings(peers []routes.Peer, monitored monitor.Snapshot) []cause.Finding {
+	k := known{port: w.cfg.Tunnel.Port, lack: w.lack, now: time.Now(), monitored: map[string]monitor.Peer{}}
+	for _, p := range monitored {
+		k.monitored[p.Name] = p
+	}
+	w.cluster.View(func(s *ipam.State) {
+		m, _ := s.Node(w.cfg.Self)
+		f, _ := s.Facts(w.cfg.Self)
+		k.self, k.keyless = m.Name, f.Key == [32]byte{}
+	})
+	k.peers = slices.Clone(peers)
+	for i := range k.peers {
+		if p := &k.peers[i]; p.Bare && p.Path == routes.Direct && p.Address.IsValid() {
+			if _, onLink := w.onLink(p.Address); !onLink && !connected(p.Address) {
+				p.SameLAN, p.Why = false, routes.WhyNoTunnel
+			}
+		}
+	}
+	if w.device != nil {
+		k.contacts, k.trouble = w.device.Contacts(), w.device.Err()
+	}
+	w.mu.Lock()
+	k.unknown = w.unknown
+	k.encrypt, k.overdue, k.enforceErr, k.saveErr = w.applied.Encrypt, w.applied.overdue(k.now), w.enforceErr, w.saveErr
+	router := w.router
+	w.mu.Unlock()
+	return append(k.judge(), router...)
+}
+
+// Endpoints returns by name the address of each peer that has had a handshake.
+func (w *Ways) Endpoints() map[string]netip.AddrPort {
+	out := map[string]netip.AddrPort{}
+	for _, c := range w.Contacts() {
+		if !c.Handshake.IsZero() {
+			out[c.Node] = c.Endpoint
+		}
+	}
+	return out
+}
+
+// connected reports whether an address is of a network that this host is on. Then a route leads
+// past the link, and it is not for want of a tunnel that the address is not reached.
+func connected(a netip.Addr) bool {
+	addrs, _ := net.InterfaceAddrs()
+	return slices.ContainsFunc(addrs, func(n net.Addr) bool {
+		p, err := netip.ParsePrefix(n.String())
+		return err == nil && p.Contains(a)
+	})
+}
+
+// judge is pure.
+func (k known) judge() (out []cause.Finding) {
+	if k.enforceErr != nil {
+		out = append(out, cause.Finding{Code: cause.Guard, Subject: k.self, Message: k.enforceErr.Error(), Mend: "journalctl -u stellar -n 50; the agent tries again"})
+	}
+	if k.encrypt && k.saveErr != nil {
+		out = append(out, cause.Finding{
+			Code: cause.DataDir, Subject: k.self, Message: "encrypt=always is not saved, and may not hold after a reboot without a leader: " + k.saveErr.Error(),
+			Mend: "make the data directory writable; the agent tries again",
+		})
+	}
+	return append(out, k.tunnels()...)
+}
+
+// tunnels evaluates the paths that need WireGuard.
+func (k known) tunnels() (out []cause.Finding) {
+	var beyond []string // whom only a tunnel reaches
+	seen := map[string]bool{}
+	for _, p := range k.peers {
+		if p.Quarantined || seen[p.Node] {
+			continue
+		}
+		seen[p.Node] = true
+		_, overdue := k.overdue[p.Node]
+		switch {
+		case k.encrypt && p.Path == routes.NoPath && k.lack == nil && k.keyless:
+			return []cause.Finding{{
+				Code: cause.TunnelKey, Subject: k.self, Message: "the other nodes do not have this node's tunnel key yet",
+				Mend: "stellar status; the key needs a leader, and must not be a copy of another node's",
+			}}
+		case k.encrypt && p.Path == routes.NoPath && k.lack == nil && !overdue: // it has just joined
+		case p.Path == routes.NoPath && p.Why == routes.WhyNoRelay:
+			out = append(out, cause.Finding{
+				Code: cause.NoRelay, Subject: p.Node, Message: fmt.Sprintf("neither this node nor %s can be called, and no node is there to relay", p.Node),
+				Mend: "join a machine with a public address, or have the router pass a UDP port on and start the agent with --advertise ADDRESS:PORT",
+			})
+		case p.Path == routes.NoPath, p.Why == routes.WhyNoTunnel && !p.SameLAN:
+			why := "is not on a link of this one"
+			if k.encrypt {
+				why = "encrypt=always forbids plain text"
+			}
+			if k.lack == nil {
+				out = append(out, cause.Finding{
+					Code: cause.WireGuard, Subject: p.Node, Message: fmt.Sprintf("node %s has no WireGuard, and %s", p.Node, why),
+					Mend: fmt.Sprintf("on node %s: modprobe wireguard (Linux 5.6 and newer), then systemctl restart stellar", p.Node),
+				})
+			}
+			beyond = append(beyond, p.Node)
+		case p.Path == routes.Relay:
+			if m := k.monitored[p.Node]; m.Path == string(p.Path) && m.State == monitor.Dead && !m.RelayDown && k.trouble == nil {
+				out = append(out, cause.Finding{
+					Code: cause.UDPFiltered, Subject: p.Node, Message: fmt.Sprintf("node %s does not answer by the relay %s, which itself answers", p.Node, m.Relay),
+					Mend: fmt.Sprintf("on node %s: stellar check; its network must let UDP out to the tunnel port of %s", p.Node, m.Relay),
+				})
+			}
+		case p.Path == routes.Tunnel:
+			beyond = append(beyond, p.Node)
+			if f, silent := k.silent(p); silent && k.trouble == nil {
+				out = append(out, f)
+			} else if !silent && k.overdue[p.Node].Plain.Path != "" {
+				out = append(out, cause.Finding{
+					Code: cause.AgentDown, Subject: p.Node, Message: fmt.Sprintf("node %s has not confirmed encrypt=always: this node drops its plain packets", p.Node),
+					Mend: fmt.Sprintf("on node %s: systemctl restart stellar; stellar check", p.Node),
+				})
+			}
+		}
+	}
+	if len(beyond) == 0 {
+		return out
+	}
+	if err := cmp.Or(k.lack, k.trouble); err != nil {
+		f := cause.Finding{Code: cause.WireGuard, Subject: k.self, Message: fmt.Sprintf("no tunnel to %s: %v", strings.Join(beyond, ", "), err), Mend: "modprobe wireguard, then systemctl restart stellar"}
+		if !errors.Is(err, tunnel.ErrUnsupported) {
+			f.Mend = "systemctl restart stellar, when that is mended"
+		}
+		if errors.Is(err, tunnel.ErrPortTaken) {
+			f.Code, f.Mend = cause.PortTaken, fmt.Sprintf("ss -lnup sport %d names the other program", k.port)
+		}
+		out = append(out, f)
+	}
+	if errors.Is(k.unknown, ipam.ErrInvalid) {
+		out = append(out, cause.Finding{
+			Code: cause.TunnelKey, Subject: k.self, Message: "the other nodes do not take this node's tunnel key: " + k.unknown.Error(),
+			Mend: "on the copy: rm /var/lib/stellar/" + KeyFile + ", then systemctl restart stellar",
+		})
+	}
+	return out
+}
+
+// silent evaluates a tunnel. The monitor decides. About a peer that has never answered a probe,
+// as one whose firewall drops them, only the lack of a handshake says something.
+func (k known) silent(p routes.Peer) (f cause.Finding, yes bool) {
+	i := slices.IndexFunc(k.contacts, func(c tunnel.Contact) bool { return c.Node == p.Node })
+	if i < 0 {
+		return f, false
+	}
+	c, m := k.contacts[i], k.monitored[p.Node]
+	if m.Path != string(p.Path) {
+		m = monitor.Peer{} // it is about the path of before
+	}
+	_, overdue := k.overdue[p.Node]
+	noHandshake := !c.Alive(k.now) && (c.Tries >= enoughTries || m.Unanswered >= enoughTries || overdue)
+	// Without a round trip, Alive may rest on an answer from before the path changed.
+	answers := m.State == monitor.Alive && m.RTT > 0 && m.Unanswered == 0
+	// An idle peer is probed rarely, so failed handshakes may be newer than its last answer.
+	answers = answers && (c.Tries < enoughTries || m.Silence < recentAnswer)
+	if answers || m.State != monitor.Dead && !noHandshake {
+		return f, false
+	}
+	at := "it has to call, and does not"
+	if c.Endpoint.IsValid() {
+		at = "nothing comes back from " + c.Endpoint.String() + " (udp)"
+	}
+	return cause.Finding{
+		Code: cause.UDPFiltered, Subject: p.Node, Message: fmt.Sprintf("node %s does not answer by the tunnel: %s", p.Node, at),
+		Mend: fmt.Sprintf("open %d/udp on both nodes and on what is between them, each for the other's address (for any if that is behind a NAT): %s; a provider's firewall has a page of its own",
+			k.port, firewall.OpenPort("ADDRESS", k.port, "udp")),
+	}, true
+}

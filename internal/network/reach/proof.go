@@ -1,0 +1,151 @@
+package reach
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes/linkproof"
+)
+
+const (
+	// proofTime is how long the side that answers sends and counts.
+	proofTime = 300 * time.Millisecond
+	// linkDialTimeout bounds a dial on the link, callTimeout a call that may pass a server.
+	linkDialTimeout = time.Second
+	callTimeout     = 3 * time.Second
+)
+
+var errOffLink = errors.New("on no link of this node")
+
+// linkProber is the I/O of lanKeeper.
+type linkProber interface {
+	// onLink reports whether the kernel would send to a without a router.
+	onLink(a netip.Addr) bool
+	// resolve returns the hardware address that answers for a, which must be want if that is set;
+	// nil: none.
+	resolve(ctx context.Context, a netip.Addr, want net.HardwareAddr) net.HardwareAddr
+	// dial reports whether o's certificate answers at its link address.
+	dial(ctx context.Context, o neighbour) bool
+	// call reports whether o's agent answers by any route.
+	call(ctx context.Context, o neighbour) bool
+	// prove asks o, by any route, to exchange packets of containers with this node on the link,
+	// and reports whether they passed both ways. Without mac this node sends none. An error is
+	// no verdict.
+	prove(ctx context.Context, o neighbour, mac net.HardwareAddr) (bool, error)
+}
+
+// hostProber is the linkProber of this host.
+type hostProber struct{ w *Ways }
+
+func (p hostProber) onLink(a netip.Addr) bool {
+	_, ok := p.w.onLink(a)
+	return ok
+}
+
+func (p hostProber) resolve(ctx context.Context, a netip.Addr, want net.HardwareAddr) net.HardwareAddr {
+	index, ok := p.w.onLink(a)
+	if !ok {
+		return nil
+	}
+	mac, _ := arp(ctx, index, a, want) // a link that is down is like a silent one
+	return mac
+}
+
+func (p hostProber) dial(ctx context.Context, o neighbour) bool {
+	ctx, cancel := context.WithTimeout(ctx, linkDialTimeout)
+	defer cancel()
+	return p.w.cluster.DialLink(ctx, o.Node, o.link) == nil
+}
+
+func (p hostProber) call(ctx context.Context, o neighbour) bool {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	at, err := netip.ParseAddrPort(o.Address)
+	if err == nil {
+		_, err = p.w.cluster.RoutesTo(ctx, o.ID, at, o.Name)
+	}
+	return err == nil
+}
+
+func (p hostProber) prove(ctx context.Context, o neighbour, mac net.HardwareAddr) (bool, error) {
+	var nonce linkproof.Nonce
+	_, _ = rand.Read(nonce[:]) // never fails
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	var exchange sync.WaitGroup
+	var heard int
+	var sendErr error
+	if index, ok := p.w.onLink(o.link); ok && mac != nil {
+		exchange.Go(func() { heard, sendErr = p.w.exchange(ctx, o, index, mac, nonce, false) })
+	}
+	heardThere, err := p.w.cluster.ProveLink(ctx, o.Node, o.link, nonce)
+	cancel()
+	exchange.Wait()
+	return heard > 0 && heardThere > 0, errors.Join(err, sendErr)
+}
+
+// Answer does this node's part of another's proof. It returns 0 if the other is not on its link.
+func (w *Ways) Answer(ctx context.Context, other ipam.NodeID, nonce [16]byte) (heard int, err error) {
+	var others []neighbour
+	w.cluster.View(func(s *ipam.State) { others, _ = neighbours(s, w.cfg.Self) })
+	i := slices.IndexFunc(others, func(o neighbour) bool { return o.ID == other })
+	if i < 0 {
+		return 0, fmt.Errorf("%s has no address here", other.Short())
+	}
+	heard, err = w.answer(ctx, others[i], nonce)
+	if err != nil && !errors.Is(err, errOffLink) && !errors.Is(err, errNoARPReply) {
+		return 0, err
+	}
+	select {
+	case w.answered <- answered{other, heard > 0}:
+	default:
+	}
+	return heard, nil
+}
+
+func (w *Ways) answer(ctx context.Context, o neighbour, nonce linkproof.Nonce) (heard int, err error) {
+	index, ok := w.onLink(o.link)
+	if !ok {
+		return 0, errOffLink
+	}
+	mac, err := arp(ctx, index, o.link, nil)
+	if err != nil {
+		return 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, proofTime)
+	defer cancel()
+	return w.exchange(ctx, o, index, mac, nonce, true)
+}
+
+func (w *Ways) exchange(ctx context.Context, o neighbour, index int, mac net.HardwareAddr, nonce linkproof.Nonce, enough bool) (int, error) {
+	var to ipam.Subnet
+	var ok bool
+	w.cluster.View(func(s *ipam.State) { to, ok = s.SubnetIn(ipam.DefaultNetwork, o.ID) })
+	if !ok {
+		return 0, fmt.Errorf("%s has no subnet", o.Name)
+	}
+	return linkproof.Exchange{Interface: index, MAC: mac, From: w.cfg.Subnet.Addr(), To: to.Prefix.Addr(), Nonce: nonce}.Run(ctx, enough)
+}
+
+// onLink asks the kernel whether it would send to an address without a router.
+func (w *Ways) onLink(a netip.Addr) (index int, ok bool) {
+	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
+	if err != nil {
+		return 0, false
+	}
+	defer c.Close()
+	l, err := c.LookupRoute(nlx.Query{Dst: a})
+	return l.Index, err == nil && l.Err == nil && l.Type == unix.RTN_UNICAST && l.Index != 0 && !l.Routed && (w.device == nil || l.Index != w.device.Index())
+}

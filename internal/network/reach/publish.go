@@ -1,0 +1,86 @@
+package reach
+
+import (
+	"context"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// publishInterval is the first interval between two attempts to publish. It grows to
+	// leaderInterval while there is no leader, and to a minute while the leader refuses.
+	publishInterval = 250 * time.Millisecond
+	leaderInterval  = 2 * time.Second
+	// applyDelay lets the other nodes apply what this one has published, before it asks them.
+	applyDelay = 100 * time.Millisecond
+)
+
+// keepPublished publishes this node's key, address and LAN, and again whenever they change. While
+// some member is too old to know of tunnels, that is refused (ipam.Level).
+func (w *Ways) keepPublished(ctx context.Context) error {
+	k := newLANKeeper(w.cfg.Self, w.cfg.Link, hostProber{w}, w.log)
+	for failures := 0; ; {
+		interval, answers := catchUpPause, w.answered
+		if w.cluster.CaughtUp() {
+			switch changed, err := w.publish(ctx, k); {
+			case err != nil:
+				w.log.Debug("the others do not know this node's tunnel yet", "err", err)
+				interval, answers = backoff.Delay(failures, publishInterval, maxPublishInterval(err)), nil
+				failures++
+			case changed:
+				interval, answers, failures = applyDelay, nil, 0
+			default:
+				interval = max(time.Until(k.next()), catchUpPause)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case a := <-answers:
+			k.note(a)
+		case <-w.tunnelWake:
+			k.reconnected()
+		case <-time.After(interval):
+		}
+	}
+}
+
+func maxPublishInterval(err error) time.Duration {
+	switch api.CodeOf(err) {
+	case api.CodeNoLeader, api.CodeUnreachable, api.CodeTimeout, api.CodeUnknownOutcome:
+		return leaderInterval
+	}
+	return time.Minute
+}
+
+// publish finds out on which LAN this node is, and proposes what the state does not have.
+func (w *Ways) publish(ctx context.Context, k *lanKeeper) (changed bool, err error) {
+	var was ipam.Facts
+	var v lanView
+	w.cluster.View(func(s *ipam.State) {
+		was, _ = s.Facts(w.cfg.Self)
+		v = lanViewOf(s, w.cfg.Self)
+	})
+	now := ipam.Facts{Node: w.cfg.Self, Key: w.device.Public(), Port: w.cfg.Tunnel.Port, Link: w.cfg.Link, Hidden: w.cfg.Hidden, LAN: was.LAN}
+	// Proofs can take seconds, so a changed key, port or NAT status goes first.
+	if !v.published || was.Link != now.Link || now == was {
+		now.LAN = k.step(ctx, v)
+	}
+	dropped := k.dropped(v)
+	w.mu.Lock()
+	w.dropped = dropped
+	w.mu.Unlock()
+	if changed = now != was; changed {
+		k.changing()
+		if err = w.cluster.Propose(ctx, ipam.SetFacts{Facts: now}); err == nil {
+			w.log.Info("the others know this node's tunnel", "lan", now.LAN, "port", now.Port)
+		}
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unknown = err
+	return changed, err
+}

@@ -1,0 +1,48 @@
+package reach
+
+import (
+	"slices"
+	"time"
+
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/routes"
+	"stellar.io/stellar/routes/tunnel"
+)
+
+// initiationSize is the size of WireGuard's first handshake message. A peer that hears nothing from
+// this node sends it too, so it does not count as an answer.
+const initiationSize = 148
+
+// Traffic finds the peers from which the tunnel receives packets. The zero value is ready for use
+// by one goroutine.
+type Traffic struct {
+	received map[string]int64
+	at       time.Time
+}
+
+// Heard returns the targets on the path "tunnel" whose packets have arrived since the last call.
+// In a cluster of more than monitor.MaxMesh nodes it returns none: reading all peers of the device
+// costs more than the few probes.
+func (t *Traffic) Heard(targets []monitor.Target, look func() ([]tunnel.Contact, error)) (u monitor.Update) {
+	last := *t
+	*t = Traffic{at: time.Now()}
+	tunnelled := func(t monitor.Target) bool { return t.Path == string(routes.Tunnel) }
+	if len(targets) >= monitor.MaxMesh || !slices.ContainsFunc(targets, tunnelled) {
+		return u
+	}
+	contacts, err := look()
+	if err != nil {
+		return u // the device reports its own errors
+	}
+	t.received = make(map[string]int64, len(contacts))
+	for _, c := range contacts {
+		t.received[c.Node] = c.Received
+	}
+	for _, target := range targets {
+		before, known := last.received[target.Name]
+		if grown := t.received[target.Name] - before; known && tunnelled(target) && grown > 0 && grown != initiationSize {
+			u.Heard, u.HeardWithin = append(u.Heard, target.ID), time.Since(last.at)
+		}
+	}
+	return u
+}

@@ -1,0 +1,69 @@
+package health
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/routes"
+)
+
+// Router are the parts of an infrastructure router that has joined.
+type Router struct {
+	*membership.Router
+	Routes *routes.Manager
+}
+
+func (r *Router) status(add addCheck) {
+	if r.Told() {
+		add(api.CheckReady, api.OK, "")
+	} else {
+		add(api.CheckReady, api.Warn, "no server has told the subnets since the start")
+	}
+	r.Report(add)
+	if off := notForwarding(r.Routes.Status(), os.DirFS("/proc/sys/net/ipv4/conf")); len(off) > 0 {
+		add("forwarding", api.Err, "this machine passes no packets on from the nodes: sysctl -w "+strings.Join(off, " ")+", and the same in /etc/sysctl.d")
+	} else {
+		add("forwarding", api.OK, "")
+	}
+	checkRoutes(r.Routes, add)
+}
+
+// notForwarding returns a sysctl setting for each interface that leads to nodes and does not
+// forward. conf is /proc/sys/net/ipv4/conf.
+func notForwarding(list []routes.Status, conf fs.FS) (settings []string) {
+	var devices []string
+	for _, s := range list {
+		if s.Kind == routes.Via && s.Device != "" {
+			devices = append(devices, s.Device)
+		}
+	}
+	slices.Sort(devices)
+	for _, device := range slices.Compact(devices) {
+		if on, err := fs.ReadFile(conf, device+"/forwarding"); err == nil && string(bytes.TrimSpace(on)) == "0" {
+			// sysctl(8) writes a dot in a name as a slash.
+			settings = append(settings, "net.ipv4.conf."+strings.ReplaceAll(device, ".", "/")+".forwarding=1")
+		}
+	}
+	return settings
+}
+
+// checkRoutes names the first thing that may lose packets.
+func checkRoutes(m *routes.Manager, add addCheck) {
+	for _, s := range m.Status() {
+		if s.State != routes.OK {
+			add("network", api.Warn, fmt.Sprintf("route %s is %s: %s", s.Destination, s.State, s.Reason))
+			return
+		}
+	}
+	for _, c := range m.Conditions() {
+		add("network", api.Warn, fmt.Sprintf("%s, %s: %s", c.Name, c.Subject, c.Reason))
+		return
+	}
+	add("network", api.OK, "")
+}

@@ -1,0 +1,183 @@
+// Package health knows how well a node does: it asks each part, and tells operators
+// (`stellar status`), probes (/livez, /readyz) and systemd.
+package health
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"stellar.io/stellar/agent"
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/linux/hold"
+	"stellar.io/stellar/routes"
+)
+
+// Mode is the check that says how containers are attached.
+const Mode = "mode"
+
+// fullAt is the share of a subnet in use at which a person should know.
+const fullAt = 0.9
+
+// Parts are what a node has that holds its subnet.
+type Parts struct {
+	*membership.Member
+	Agent  *agent.Agent
+	Hold   *hold.Holder // nil: switched off
+	Routes *routes.Manager
+	Subnet netip.Prefix
+	Mode   api.Check
+	// Tunnels says what keeps packets from nodes on other links, and whether the cluster has
+	// encrypt=always.
+	Tunnels func() (found []cause.Finding, encrypt bool)
+	// Networks returns a check for each problem of the named networks and of the host's names.
+	Networks func() []api.Check
+	// DNS says whether names are answered.
+	DNS func(context.Context) api.Check
+}
+
+// Backend answers Status of server.Agent.
+type Backend struct {
+	// Node is its name.
+	Node string
+	// Parts returns nil before the node holds its subnet, and what is waited for.
+	Parts func() (*Parts, string)
+	// Router returns the parts of an infrastructure router; nil: it is none, or has not joined.
+	Router func() *Router
+	// Early reports what can be said before there are parts.
+	Early func(add func(name string, state api.CheckState, reason string))
+}
+
+type addCheck = func(name string, state api.CheckState, reason string)
+
+// Status implements server.Agent.
+func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
+	p, phase := b.Parts()
+	r := api.StatusReport{Node: b.Node}
+	add := func(name string, state api.CheckState, reason string) {
+		if reason == "" && state != api.OK {
+			reason = "not told: the agent's log may say why" // nobody is left without a next step
+		}
+		r.Checks = append(r.Checks, api.Check{Name: name, State: state, Reason: reason})
+	}
+	if router := b.Router(); router != nil {
+		r.Cluster = router.ClusterID()
+		router.status(add)
+		return r, nil
+	}
+	if p == nil {
+		add(api.CheckReady, api.Warn, phase)
+		add(api.CheckLeader, api.Warn, "no leader yet: the node is not up")
+		b.Early(add)
+		return r, nil
+	}
+	r.Cluster = p.ClusterID()
+	p.checkContainerd(add)
+	p.checkHold(add)
+	p.Report(ctx, add)
+	p.checkAddresses(add)
+	add(p.Mode.Name, p.Mode.State, p.Mode.Reason)
+	p.checkEndpoints(add)
+	p.checkNetwork(add)
+	r.Checks = append(r.Checks, p.Networks()...)
+	dns := p.DNS(ctx)
+	add(dns.Name, dns.State, dns.Reason)
+	return r, nil
+}
+
+// settled reports whether the agent has looked at all containers once.
+func (p *Parts) settled() bool {
+	select {
+	case <-p.Agent.Settled():
+		return true
+	default:
+		return false
+	}
+}
+
+// checkContainerd: it is connected, and the first round over its containers is over.
+func (p *Parts) checkContainerd(add addCheck) {
+	up, changed, err := p.Agent.Containerd()
+	since := time.Since(changed).Round(time.Second)
+	switch {
+	case p.settled():
+		add(api.CheckReady, api.OK, "")
+	case up:
+		add(api.CheckReady, api.Warn, "the first round over the containers is not over yet")
+	default:
+		add(api.CheckReady, api.Warn, "waiting for containerd (is it running? systemctl status containerd)")
+	}
+	switch {
+	case up:
+		add("containerd", api.OK, fmt.Sprintf("connected for %s", since))
+	case err != nil:
+		add("containerd", api.Warn, fmt.Sprintf("away for %s: %v (running containers keep their networks)", since, err))
+	default:
+		add("containerd", api.Warn, "not reached yet: new containers get no network (is it running? systemctl status containerd)")
+	}
+}
+
+// checkHold: programs can be kept until their networks are up.
+func (p *Parts) checkHold(add addCheck) {
+	if p.Hold == nil {
+		add("hold", api.OK, "switched off: a program may start before its network is up")
+		return
+	}
+	s := p.Hold.Status()
+	if !s.Working {
+		add("hold", api.Warn, s.Reason+": a program may start before its network is up")
+		return
+	}
+	add("hold", api.OK, fmt.Sprintf("%d programs held so far, %d now", s.Holds, s.Holding))
+}
+
+func (p *Parts) checkAddresses(add addCheck) {
+	c := p.Holder.Counts()
+	total := c.Bound + c.Attached + c.Cooling + c.Free
+	text := fmt.Sprintf("%s: %d used, %d cooling, %d free", p.Subnet, c.Bound+c.Attached, c.Cooling, c.Free)
+	switch {
+	case c.Provisional > 0:
+		add("addresses", api.Warn, fmt.Sprintf("%s, %d not replicated yet", text, c.Provisional))
+	case c.Free == 0:
+		add("addresses", api.Err, text+": new containers are rejected")
+	case float64(total-c.Free) >= fullAt*float64(total):
+		add("addresses", api.Warn, text+": nearly full (stellar ipam check finds what is held in vain)")
+	default:
+		add("addresses", api.OK, text)
+	}
+}
+
+func (p *Parts) checkEndpoints(add addCheck) {
+	count := map[agent.State]int{}
+	for _, e := range p.Agent.Endpoints() {
+		count[e.State]++
+	}
+	text := fmt.Sprintf("%d attached, %d without a task", count[agent.StateAttached]+count[agent.StateProvisional]+count[agent.StateShared], count[agent.StateBound])
+	bad := count[agent.StateRejected] + count[agent.StateRetrying]
+	if bad == 0 {
+		add("endpoints", api.OK, text)
+		return
+	}
+	add("endpoints", api.Warn, fmt.Sprintf("%s, %d rejected, %d retrying (stellar endpoint ls -o wide)", text, count[agent.StateRejected], count[agent.StateRetrying]))
+}
+
+func (p *Parts) checkNetwork(add addCheck) {
+	found, encrypt := p.Tunnels()
+	problem := ""
+	if len(found) > 0 {
+		problem = found[0].Message + " (`stellar check` says what to do)"
+	}
+	switch {
+	case encrypt && problem != "":
+		add(api.CheckEncryption, api.Err, "encrypt=always: "+problem)
+	case encrypt:
+		add(api.CheckEncryption, api.OK, "always")
+	case problem != "":
+		add("network", api.Warn, problem)
+		return
+	}
+	checkRoutes(p.Routes, add)
+}

@@ -1,0 +1,237 @@
+// Package endpoints knows the containers that have a network, or asked for one: this
+// node's whole, as its agent has them, and those of other nodes as these or the replicated
+// state say.
+package endpoints
+
+import (
+	"context"
+	"net/netip"
+
+	"stellar.io/stellar/agent"
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore/holder"
+)
+
+// Cluster is the replicated state, and the way to the other nodes.
+type Cluster interface {
+	membership.Peers
+	View(func(*ipam.State))
+}
+
+// Kernel is what containers are attached to.
+type Kernel interface {
+	// Ensure puts it right.
+	Ensure(ctx context.Context) error
+}
+
+// Leases has the addresses of this node.
+type Leases interface {
+	Lookup(o ipam.Owner) (holder.Lease, bool)
+}
+
+// Parts are what a node has that holds its subnet.
+type Parts struct {
+	Cluster
+	Agent   *agent.Agent
+	Leases  Leases
+	Kernel  Kernel
+	Subnet  netip.Prefix
+	Gateway netip.Addr // of the containers
+	// Placement returns the subnet and gateway for an address of a named network.
+	Placement func(netip.Addr) (subnet netip.Prefix, gateway netip.Addr, named bool)
+}
+
+// Backend implements server.Endpoints, and ClusterEndpoints of web.Source.
+type Backend struct {
+	ID   ipam.NodeID // this node's
+	Name string
+	// Parts says what is missing before there are any.
+	Parts func() (*Parts, error)
+}
+
+var _ server.Endpoints = (*Backend)(nil)
+
+// Endpoints implements server.Endpoints.
+func (b *Backend) Endpoints(context.Context) ([]api.Endpoint, error) {
+	p, err := b.Parts()
+	if err != nil {
+		return nil, err
+	}
+	list := p.Agent.Endpoints()
+	out := make([]api.Endpoint, 0, len(list))
+	for _, e := range list {
+		out = append(out, Describe(b.Name, e))
+	}
+	return out, nil
+}
+
+// EndpointsElsewhere implements server.Endpoints.
+func (b *Backend) EndpointsElsewhere(ctx context.Context) (all []api.Endpoint, silent []api.SilentNode, err error) {
+	p, err := b.Parts()
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, a := range membership.AskPeers(ctx, p, membership.RelayPatience, func(ctx context.Context, c *client.Client) ([]api.Endpoint, error) { return c.Endpoints(ctx, "") }) {
+		all = append(all, a.Value...)
+		if a.Err != nil {
+			silent = append(silent, api.SilentNode{Node: a.Node.Name, Error: a.Err.Error()})
+		}
+	}
+	return all, silent, ctx.Err()
+}
+
+// Describe returns an endpoint of a node as the API has it.
+func Describe(node string, e agent.Endpoint) api.Endpoint {
+	dnsName := ""
+	if e.Address.IsValid() {
+		dnsName = dns.FullName(e.DNSName(), e.Key.ID, e.Network)
+	}
+	return api.Endpoint{
+		DNSName: dnsName, Namespace: e.Key.Namespace, Container: e.Key.ID, Network: e.Network, Address: e.Address, MAC: e.MAC,
+		Node: node, Ifname: e.Ifname, HostIfname: e.HostIfname, State: string(e.State), Ready: string(e.Grade),
+		Source: e.Source, Reason: e.Reason, Since: e.Since, Name: e.Name,
+		Ports: describePorts(e.Ports),
+	}
+}
+
+func describePorts(ports []publish.Port) []api.PublishedPort {
+	out := []api.PublishedPort{}
+	for _, r := range publish.Ranges(ports) {
+		out = append(out, api.PublishedPort{
+			Protocol: r.ProtocolName(), HostAddress: r.Host, HostPort: int(r.HostPort), ContainerPort: int(r.Container), Count: r.Count, Reach: r.Reach(),
+		})
+	}
+	return out
+}
+
+// Endpoint implements server.Endpoints.
+func (b *Backend) Endpoint(_ context.Context, ref api.EndpointRef) (api.EndpointDetail, error) {
+	p, err := b.Parts()
+	if err != nil {
+		return api.EndpointDetail{}, err
+	}
+	e, ok := Find(p.Agent, ref)
+	if !ok {
+		return api.EndpointDetail{}, api.Errorf(api.CodeNotFound, "no endpoint of container %s", ref)
+	}
+	d := api.EndpointDetail{
+		Endpoint: Describe(b.Name, e), Created: e.Created, PID: e.PID, NetNS: e.NetNS, Subnet: p.Subnet, Gateway: p.Gateway,
+		DefaultRoute: e.DefaultRoute, MTU: e.MTU, Hostname: e.Hostname, Strict: e.Strict,
+		ResolvConf: string(e.ResolvConf.State), ResolvConfReason: e.ResolvConf.Reason,
+	}
+	if subnet, gateway, named := p.Placement(e.Address); named {
+		d.Subnet, d.Gateway = subnet, gateway
+	}
+	if e.Reason != "" && d.Up() {
+		d.Warnings = []string{e.Reason}
+	}
+	for _, ph := range e.Phases {
+		d.Phases = append(d.Phases, api.Phase{Name: ph.Name, Duration: ph.Duration})
+	}
+	if held, ok := p.Leases.Lookup(e.Owner); ok {
+		d.Static, d.Provisional = held.Static, held.Provisional
+		d.LeaseState = api.AddressBound
+		if held.Attached {
+			d.LeaseState = api.AddressAttached
+		}
+	}
+	return d, nil
+}
+
+// Find returns the endpoint that a complete ref names.
+func Find(a *agent.Agent, ref api.EndpointRef) (agent.Endpoint, bool) {
+	for _, e := range a.Endpoints() {
+		if e.Key.Namespace == ref.Namespace && e.Key.ID == ref.Container {
+			return e, true
+		}
+	}
+	return agent.Endpoint{}, false
+}
+
+// RepairEndpoint implements server.Endpoints.
+func (b *Backend) RepairEndpoint(ctx context.Context, ref api.EndpointRef) (api.Repair, error) {
+	p, err := b.Parts()
+	if err != nil {
+		return api.Repair{}, err
+	}
+	if err := p.Kernel.Ensure(ctx); err != nil {
+		return api.Repair{}, err
+	}
+	key := events.Key{Namespace: ref.Namespace, ID: ref.Container}
+	_, seq, _ := p.Agent.Events(0)
+	before, ok := Find(p.Agent, ref)
+	if !ok || !p.Agent.Repair(key) {
+		return api.Repair{}, api.Errorf(api.CodeNotFound, "no endpoint of container %s", ref)
+	}
+	if err := p.Agent.Idle(ctx, key); err != nil {
+		return api.Repair{}, err
+	}
+	e, ok := Find(p.Agent, ref)
+	if !ok {
+		return api.Repair{}, api.Errorf(api.CodeNotFound, "container %s has gone", ref)
+	}
+	repaired := []string{}
+	if e.State != before.State {
+		repaired = append(repaired, string(before.State)+" → "+string(e.State))
+	}
+	news, _, _ := p.Agent.Events(seq)
+	for _, v := range news {
+		if v.Type == "repair" && v.Subject == e.HostIfname {
+			repaired = append(repaired, v.Message)
+		}
+	}
+	return api.Repair{Endpoint: Describe(b.Name, e), Repaired: repaired}, nil
+}
+
+// ClusterEndpoints implements web.Source.
+func (b *Backend) ClusterEndpoints(ctx context.Context) ([]api.Endpoint, error) {
+	out, err := b.Endpoints(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p, err := b.Parts()
+	if err == nil {
+		p.View(func(s *ipam.State) { out = append(out, replicated(s, b.ID)...) })
+	}
+	return out, err
+}
+
+// replicated are the addresses that owners on other nodes have. What only those nodes
+// know, such as a reason, is left empty.
+func replicated(s *ipam.State, self ipam.NodeID) []api.Endpoint {
+	used := 0
+	for sub := range s.Subnets() {
+		used += s.Usage(sub.SubnetKey).Used
+	}
+	out := make([]api.Endpoint, 0, used) // growing it would cost more than filling it
+	for sub := range s.Subnets() {
+		if sub.Node == self || sub.State == ipam.SubnetFree {
+			continue
+		}
+		name := string(sub.Node)
+		if m, ok := s.Node(sub.Node); ok {
+			name = m.Name
+		}
+		for l := range s.Leases(sub.SubnetKey) {
+			if l.State == ipam.Cooling {
+				continue
+			}
+			e := api.Endpoint{
+				Namespace: l.Owner.Namespace, Container: l.Owner.ID, Network: sub.Network, Address: l.Addr, Node: name,
+				Ifname: l.Owner.Interface, State: api.StateBound,
+			}
+			if l.State == ipam.Attached {
+				e.State = api.StateAttached
+			}
+			out = append(out, e)
+		}
+	}
+	return out
+}
