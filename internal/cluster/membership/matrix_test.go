@@ -65,7 +65,7 @@ func ask(l *caller.Line, procedure string) (in, ended bool, answer string) {
 // documented is the table of docs/authorization.md: by procedure, then by column.
 func documented(t *testing.T) map[string]map[string]string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "authorization.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "authorization.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
