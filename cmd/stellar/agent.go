@@ -11,7 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/cluster/candidates"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/internal/node"
 	"stellar.io/stellar/ipam"
 )
@@ -74,7 +74,7 @@ func (g *agentFlags) apply(cfg *config.Config, address string) error {
 	port("listen", &cfg.Listen)
 	text("advertise", &cfg.Advertise)
 	if v := g.set["advertise"]; v != nil && *v != "" {
-		if _, err := candidates.Parse(*v, config.DefaultPort); err != nil {
+		if _, err := hostport.Parse(*v, config.DefaultPort); err != nil {
 			errs = append(errs, api.Errorf(api.CodeInvalid, "--advertise %w", err))
 		}
 	}

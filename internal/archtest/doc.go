@@ -1,3 +1,3 @@
-// Package archtest holds the structure of the project against the import map
-// that its design promises. It has tests only.
+// Package archtest checks the layers of the module, the owners of libraries, and the
+// documentation against the code. It has tests only.
 package archtest

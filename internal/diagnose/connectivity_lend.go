@@ -18,12 +18,11 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/service/attachments"
 	"stellar.io/stellar/ipam"
 )
 
 const (
-	// LentNetwork is the CNI network that throw-away endpoints belong to; nobody else's.
-	LentNetwork = "stellar-connectivity-test"
 	// lentEach is how many endpoints a test wants of a node: two can speak to each other.
 	lentEach = 2
 	// maxLoans bounds the tests that a node takes part in at once.
@@ -85,7 +84,7 @@ func (l *loans) lives(containerID string) bool {
 // taken back at once. It returns at ctx's end.
 func (b *Backend) SweepLoans(ctx context.Context, a *agent.Agent) error {
 	for first := true; ; {
-		left, err := a.CollectUnknown(ctx, LentNetwork, false, func(id, _ string) bool { return b.loans.lives(id) })
+		left, err := a.CollectUnknown(ctx, attachments.ProbeNetwork, false, func(id, _ string) bool { return b.loans.lives(id) })
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -188,7 +187,7 @@ func (p *Parts) lendable(ctx context.Context) []api.ConnectivityEndpoint {
 			break
 		}
 		up := e.State == agent.StateAttached || e.State == agent.StateProvisional
-		if !up || !e.DefaultRoute || e.Key.Namespace == LentNetwork || !p.Subnet.Prefix.Contains(e.Address) {
+		if !up || !e.DefaultRoute || e.Key.Namespace == attachments.ProbeNetwork || !p.Subnet.Prefix.Contains(e.Address) {
 			continue
 		}
 		x := api.ConnectivityEndpoint{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname, Address: e.Address, MTU: cmp.Or(e.MTU, p.Net.MTU())}
@@ -218,7 +217,7 @@ func (b *Backend) makeEndpoints(ctx context.Context, p *Parts, loan string, coun
 			return made, err
 		}
 		t := throwAway{file: f, request: agent.Request{
-			Network: LentNetwork, ContainerID: fmt.Sprintf("%s-%d", loan, i+1), Ifname: "eth0", NetNS: fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()),
+			Network: attachments.ProbeNetwork, ContainerID: fmt.Sprintf("%s-%d", loan, i+1), Ifname: "eth0", NetNS: fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()),
 		}}
 		e, err := p.Agent.Add(ctx, t.request)
 		if err != nil {

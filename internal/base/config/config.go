@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"stellar.io/stellar/internal/cluster/candidates"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/ipam"
 )
 
@@ -208,7 +208,7 @@ func (c Config) parseAdvertise() (string, error) {
 	if c.Advertise == "" {
 		return "", nil
 	}
-	return candidates.Parse(c.Advertise, cmp.Or(c.Listen.Port(), DefaultPort))
+	return hostport.Parse(c.Advertise, cmp.Or(c.Listen.Port(), DefaultPort))
 }
 
 // AttachMode returns Mode as the replicated state knows it; zero: it follows from the

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/ipam"
 )
 
@@ -111,7 +112,7 @@ func (b *Book) Worked(id ipam.NodeID, at netip.AddrPort, listed []string) {
 func (b *Book) Announced(id ipam.NodeID, addresses []string) {
 	var own []string
 	for _, a := range addresses {
-		if c, err := Parse(a, 0); err == nil && len(own) < MaxOwn {
+		if c, err := hostport.Parse(a, 0); err == nil && len(own) < MaxOwn {
 			own = append(own, c)
 		}
 	}

@@ -13,12 +13,14 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/diagnose"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/service/endpoints"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
+
+// ProbeNetwork is the CNI network name reserved for the endpoints of `stellar connectivity test`.
+const ProbeNetwork = "stellar-connectivity-test"
 
 // Parts are what a node has that holds its subnet.
 type Parts struct {
@@ -133,8 +135,8 @@ func checkAttachment(a api.Attachment) error {
 			return api.Errorf(api.CodeInvalid, "the attachment has no %s", part.what)
 		}
 	}
-	if a.Network == diagnose.LentNetwork {
-		return api.Errorf(api.CodeInvalid, "the network name %s is the agent's own", diagnose.LentNetwork).WithHint("give the CNI network another name")
+	if a.Network == ProbeNetwork {
+		return api.Errorf(api.CodeInvalid, "the network name %s is the agent's own", ProbeNetwork).WithHint("give the CNI network another name")
 	}
 	return nil
 }
