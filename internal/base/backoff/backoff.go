@@ -1,8 +1,9 @@
-// Package backoff computes exponential retry delays and their jitter. It keeps no state
-// and does not sleep.
+// Package backoff computes exponential retry delays and their jitter, and waits for them.
+// It keeps no state.
 package backoff
 
 import (
+	"context"
 	"math"
 	"math/rand/v2"
 	"time"
@@ -30,6 +31,16 @@ func Jitter(d time.Duration, low, high float64) time.Duration {
 func JitterWith(randN func(n time.Duration) time.Duration, d time.Duration, low, high float64) time.Duration {
 	from, to := scale(d, low), scale(d, high)
 	return from + randN(to-from+1)
+}
+
+// Sleep waits for d. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
 }
 
 // scale returns factor×d. It saturates at about 146 years, so that sums do not overflow.
