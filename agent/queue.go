@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 )
 
 const (
@@ -93,10 +94,7 @@ func (q *queue) push(e *entry) {
 }
 
 func (q *queue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(q.wake)
 }
 
 // done ends the work on s. After a failure it is due again after a back-off with jitter, or

@@ -25,6 +25,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // Client watches one containerd. Its methods may be called from any goroutine;
@@ -180,10 +181,7 @@ func (c *Client) Run(ctx context.Context, sink Sink) error {
 		if proven {
 			c.stats.reconnects.Add(1)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryDelay(attempt, c.cfg.MaxBackoff)):
-		}
+		chans.Sleep(ctx, retryDelay(attempt, c.cfg.MaxBackoff))
 		attempt++
 		c.conn.ResetConnectBackoff()
 	}

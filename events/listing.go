@@ -12,6 +12,8 @@ import (
 	namespacesapi "github.com/containerd/containerd/api/services/namespaces/v1"
 	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // list hands a listing to the sink at once and every RelistEvery. The first
@@ -38,10 +40,8 @@ func (s *session) list(ctx context.Context) error {
 			s.sink.Synced(listing)
 			pause -= rand.N(pause/10 + 1) // agents of many nodes do not list in step
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, pause) {
 			return ctx.Err()
-		case <-time.After(pause):
 		}
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // probeNamespace is the containerd namespace in which probes are published. An
@@ -139,10 +140,7 @@ func (s *session) read(stream eventsapi.Events_SubscribeClient) error {
 		if env.GetTopic() == s.topic {
 			s.seen.Store(now.UnixNano())
 			s.c.stats.probe(now)
-			select {
-			case s.echo <- struct{}{}:
-			default:
-			}
+			chans.Notify(s.echo)
 			continue
 		}
 		h, err := decode(env, now)

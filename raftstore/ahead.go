@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -84,7 +85,7 @@ func (s *Store) keepCurrent(ctx context.Context, r *raft.Raft) {
 			away = true
 		case away:
 			away = !s.catchUp(ctx, r, nodeID(leader), string(addr))
-			if away && !sleep(ctx, aheadRetry) {
+			if away && !chans.Sleep(ctx, aheadRetry) {
 				return
 			}
 		}
@@ -107,7 +108,7 @@ func (s *Store) catchUp(ctx context.Context, r *raft.Raft, leader ipam.NodeID, a
 		if err == nil {
 			return true
 		}
-	} else if !sleep(ctx, aheadGrace) {
+	} else if !chans.Sleep(ctx, aheadGrace) {
 		return false
 	}
 	err := s.fetch(ctx, leader, addr)
@@ -149,16 +150,4 @@ func (s *Store) sameCluster(info SnapshotInfo) (err error) {
 		}
 	})
 	return err
-}
-
-// sleep waits; it returns false when ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

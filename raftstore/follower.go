@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -196,11 +197,11 @@ func (f *follower) run(ctx context.Context) {
 		}
 		if served {
 			failedRounds = 0
-			sleep(ctx, rand.N(f.jitter()))
+			chans.Sleep(ctx, rand.N(f.jitter()))
 			continue
 		}
 		left = ""
-		sleep(ctx, backoff.Jitter(backoff.Delay(failedRounds, followPause, maxFollowPause), 0.5, 1.5))
+		chans.Sleep(ctx, backoff.Jitter(backoff.Delay(failedRounds, followPause, maxFollowPause), 0.5, 1.5))
 		failedRounds++
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -80,10 +81,7 @@ type stream struct {
 
 // nudge lets the stream look for what is new. It does not block.
 func (s *stream) nudge() {
-	select {
-	case s.woken <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.woken)
 }
 
 // serveFollowers serves followers until ctx ends.

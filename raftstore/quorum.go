@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // maxTrail is how many entries a node may be behind and still count as up to date.
@@ -62,7 +64,7 @@ func (s *Store) hear(ctx context.Context, r *raft.Raft) {
 			c := s.trans.contacts.get(srv.ID)
 			all = all && (c.silent != nil || c.term == term && c.match > 0)
 		}
-		if all || term == 0 || !sleep(ctx, readPoll) {
+		if all || term == 0 || !chans.Sleep(ctx, readPoll) {
 			return
 		}
 	}

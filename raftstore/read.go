@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -149,7 +150,7 @@ func (s *Store) committedInTerm(ctx context.Context, r *raft.Raft) (term, commit
 		if err := s.log.GetLog(commit, &l); err == nil && l.Term == term && leadTerm(r) == term {
 			return term, commit, nil
 		}
-		if !sleep(ctx, readPoll) {
+		if !chans.Sleep(ctx, readPoll) {
 			return 0, 0, context.Cause(ctx)
 		}
 	}
@@ -177,7 +178,7 @@ func (s *Store) verify(ctx context.Context, r *raft.Raft) error {
 		if leadTerm(r) == 0 {
 			return ErrNoLeader
 		}
-		if !sleep(ctx, readPoll) {
+		if !chans.Sleep(ctx, readPoll) {
 			return context.Cause(ctx)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 )
@@ -52,9 +53,7 @@ func (s *Store) reconfigure(ctx context.Context, r *raft.Raft, c Change, pair bo
 		if err == nil || !errors.Is(err, errOther) || tries == changeTries {
 			return err
 		}
-		select {
-		case <-time.After(changeRetry):
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, changeRetry) {
 			return context.Cause(ctx)
 		}
 	}
@@ -71,7 +70,7 @@ func (s *Store) settle(ctx context.Context, r *raft.Raft, index uint64) {
 				have = false
 			}
 		}
-		if have || leadTerm(r) == 0 || !sleep(ctx, readPoll) {
+		if have || leadTerm(r) == 0 || !chans.Sleep(ctx, readPoll) {
 			return
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 const (
@@ -51,7 +53,7 @@ func Retry(ctx context.Context, try func(context.Context) error) error {
 		}
 		unknown := errors.Is(err, ErrUnknownOutcome)
 		doubt = doubt || unknown
-		if !passing(err) || !unknown && time.Now().After(patience) || !sleep(ctx, retryPause) {
+		if !passing(err) || !unknown && time.Now().After(patience) || !chans.Sleep(ctx, retryPause) {
 			if doubt && !errors.Is(last, ErrUnknownOutcome) {
 				return fmt.Errorf("%w: %w", ErrUnknownOutcome, last)
 			}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 )
 
 const (
@@ -71,14 +72,7 @@ func New(cfg Config) *Manager {
 
 // Changed has the routes compared at once: what is wanted may have changed. It
 // does not block, and may be called often.
-func (m *Manager) Changed() { signal(m.kick) }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (m *Manager) Changed() { chans.Notify(m.kick) }
 
 // Run compares and repairs until ctx ends. It is called once.
 func (m *Manager) Run(ctx context.Context) error {
@@ -94,7 +88,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	}
 	defer k.Close()
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return watch(ctx, sub, &m.view, func() { signal(m.moved) }) })
+	g.Go(func() error { return watch(ctx, sub, &m.view, func() { chans.Notify(m.moved) }) })
 	g.Go(func() error { return m.loop(ctx, k) })
 	return g.Wait()
 }

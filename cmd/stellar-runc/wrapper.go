@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/runtime/attachclient"
 )
 
@@ -179,10 +180,8 @@ func again(ctx context.Context, grace time.Duration, try func() error) (err erro
 		case api.CodeOf(err) != api.CodeUnreachable || time.Now().Add(retry).After(end):
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retry) {
 			return err
-		case <-time.After(retry):
 		}
 	}
 }

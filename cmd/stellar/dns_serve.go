@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/network/dns"
 )
@@ -124,10 +125,8 @@ func (c *dnsServe) listen(ctx context.Context) (*server.Listener, error) {
 		if err == nil || !errors.Is(err, server.ErrInUse) || time.Now().After(end) {
 			return l, err
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, socketRetry) {
 			return nil, ctx.Err()
-		case <-time.After(socketRetry):
 		}
 	}
 }

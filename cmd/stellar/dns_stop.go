@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/internal/network/dns"
@@ -46,10 +47,8 @@ func stopDNS(ctx context.Context, cfg config.Config) error {
 	}
 	for _, pid := range pids {
 		for _, err := procfs.ReadLive(pid); err == nil; _, err = procfs.ReadLive(pid) {
-			select {
-			case <-ctx.Done():
+			if !chans.Sleep(ctx, dnsExitInterval) {
 				return fmt.Errorf("the DNS server with pid %d does not end: %w", pid, ctx.Err())
-			case <-time.After(dnsExitInterval):
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // watchPause is between two looks.
@@ -50,10 +51,8 @@ func (w *statusWatch) run(ctx context.Context, look func(context.Context) (api.S
 		if err := w.show(r); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, w.pause) {
 			return nil
-		case <-time.After(w.pause):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // Pauses between two looks: short first, since most waits are.
@@ -66,8 +67,7 @@ func (a *app) poll(ctx context.Context, what string, cond condition) error {
 		case ctx.Err() == nil:
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, backoff.Delay(attempt, firstPause, lastPause)) {
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return ctx.Err()
 			}
@@ -75,7 +75,6 @@ func (a *app) poll(ctx context.Context, what string, cond condition) error {
 				last = "no answer"
 			}
 			return api.Errorf(api.CodeTimeout, "%s: %s", what, last).WithHint("`stellar status` shows what is missing")
-		case <-time.After(backoff.Delay(attempt, firstPause, lastPause)):
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/service/attachments"
 	"stellar.io/stellar/ipam"
@@ -248,10 +249,7 @@ func (b *Backend) takeBack(ctx context.Context, p *Parts, made []throwAway) {
 	tasks.Wait()
 	if err := errors.Join(errs...); err != nil {
 		b.log.Warn("throw-away endpoints of a connectivity test could not be taken back yet", "err", err)
-		select {
-		case b.loans.dirty <- struct{}{}:
-		default:
-		}
+		chans.Notify(b.loans.dirty)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose"
 	"stellar.io/stellar/internal/diagnose/check"
@@ -195,10 +196,8 @@ func (n *Node) awaitParts(ctx context.Context) error {
 		if p, _ := n.current(); p != nil || n.router.Load() != nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, 5*time.Millisecond) {
 			return ctx.Err()
-		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }

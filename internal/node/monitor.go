@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/internal/network/reach"
@@ -70,10 +71,7 @@ func (l *monitorLink) setTargets(u *monitor.Update) {
 		return
 	}
 	l.want = u
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(l.wake)
 }
 
 func (l *monitorLink) targets() *monitor.Update {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/network/dns"
 )
 
@@ -62,10 +63,8 @@ func (n *Node) watchOwnDNS(ctx context.Context, p *parts) error {
 			}
 			last, applied, logged = own, err == nil, err != nil
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, interval) {
 			return nil
-		case <-time.After(interval):
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/journal"
 )
@@ -139,10 +140,7 @@ func (h *Holder) Audit() { h.wake() }
 
 // wake lets Run look for work.
 func (h *Holder) wake() {
-	select {
-	case h.kick <- struct{}{}:
-	default:
-	}
+	chans.Notify(h.kick)
 }
 
 // Lookup returns the owner's lease. A lease that Bind is still working on does not count.

@@ -11,6 +11,8 @@ import (
 
 	"golang.zx2c4.com/wireguard/wgctrl"
 	"golang.zx2c4.com/wireguard/wgctrl/wgtypes"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // idleInterval is between two looks at the device when all peers answer.
@@ -141,10 +143,7 @@ func (d *Device) Rehandshake(node string) {
 
 // Changed has the peers compared at once: what is wanted may have changed.
 func (d *Device) Changed() {
-	select {
-	case d.kick <- struct{}{}:
-	default:
-	}
+	chans.Notify(d.kick)
 }
 
 // Run keeps the device and its peers as they are wanted until ctx ends. moved is called

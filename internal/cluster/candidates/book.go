@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/hostport"
 	"stellar.io/stellar/ipam"
 )
@@ -191,10 +192,7 @@ func (b *Book) Run(ctx context.Context, log *slog.Logger, changed func()) {
 		if err := b.Save(); err != nil {
 			log.Warn("the other nodes' addresses are not stored", "err", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(saveInterval):
-		}
+		chans.Sleep(ctx, saveInterval)
 	}
 }
 
@@ -217,7 +215,7 @@ func (b *Book) update(id ipam.NodeID, change func(*entry)) {
 	if reflect.ValueOf(e).IsZero() {
 		delete(b.entries, id)
 	}
-	notify(b.changed)
+	chans.Notify(b.changed)
 }
 
 // unique drops zero values and repetitions, and keeps the order.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -105,7 +106,7 @@ func (p *Prober) Observed(server ipam.NodeID, addr netip.Addr) {
 	p.observed[server] = addr
 	if addr != p.cfg.Own.Addr() && addr != p.at.Addr() {
 		p.observer = server
-		notify(p.wake)
+		chans.Notify(p.wake)
 	}
 }
 
@@ -121,7 +122,7 @@ func (p *Prober) Dialled(at netip.AddrPort) {
 		return
 	}
 	p.dialled = at
-	notify(p.wake)
+	chans.Notify(p.wake)
 }
 
 // Run keeps the status current until ctx ends.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -148,10 +149,7 @@ func (m *Monitor) Use(ids []ipam.NodeID) {
 }
 
 func (m *Monitor) notify() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(m.wake)
 }
 
 // Snapshot returns the peers that are probed or dead.
@@ -225,10 +223,8 @@ func (m *Monitor) Run(ctx context.Context) {
 			probes.Go(func() { m.finish(r, t, m.probe(ctx, t)) })
 		}
 		m.report()
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, stepInterval) {
 			return
-		case <-time.After(stepInterval):
 		}
 		select {
 		case <-ctx.Done():

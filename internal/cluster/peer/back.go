@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -84,10 +85,8 @@ func (b *back) await(ctx context.Context, id ipam.NodeID) *conn {
 		if c := b.take(id); c != nil {
 			return c
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, refillPoll) {
 			return nil
-		case <-time.After(refillPoll):
 		}
 	}
 	return nil
@@ -105,10 +104,7 @@ func (p *Port) Offer(ctx context.Context, id ipam.NodeID, address func() string)
 				}
 				if err != nil {
 					p.cfg.Logger.Debug("a node cannot ask this one", "node", id, "err", err)
-					select {
-					case <-ctx.Done():
-					case <-time.After(offerPause):
-					}
+					chans.Sleep(ctx, offerPause)
 				}
 			}
 		})

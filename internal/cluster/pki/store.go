@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // Options of a Store. Zero values: the wall clock, no logs.
@@ -83,10 +85,7 @@ func (s *Store) reload() error {
 		return fmt.Errorf("certificates in %s: %w", s.dir.path, err)
 	}
 	s.current.Store(m)
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.changed)
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/inuse"
 	"stellar.io/stellar/internal/linux/nlx"
@@ -119,10 +120,8 @@ func (c *collector) doubt(what string, err error) {
 func (c *collector) look(ctx context.Context) error {
 	for try := range 2 {
 		if try > 0 {
-			select {
-			case <-ctx.Done():
+			if !chans.Sleep(ctx, settle) {
 				return ctx.Err()
-			case <-time.After(settle):
 			}
 		}
 		var unread, noRoutes error

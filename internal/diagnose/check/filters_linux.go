@@ -2,8 +2,8 @@ package check
 
 import (
 	"context"
-	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -40,10 +40,8 @@ func (c *collector) guard(ctx context.Context) error {
 	}
 	lacks, err := netsetup.LookGuard(-1, mode)
 	for try := 1; err == nil && try < looks && !lacks.Complete(); try++ {
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, settle) {
 			return ctx.Err()
-		case <-time.After(settle):
 		}
 		var later netsetup.Guard
 		later, err = netsetup.LookGuard(-1, mode)

@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -35,10 +35,8 @@ func (c *collector) ingress(ctx context.Context) error {
 			c.f.IngressMissing = missing
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, settle) {
 			return ctx.Err()
-		case <-time.After(settle):
 		}
 	}
 }

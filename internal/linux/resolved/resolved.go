@@ -14,6 +14,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 const (
@@ -81,10 +83,8 @@ func (r *Registrar) Run(ctx context.Context) error {
 		case r.err.Swap(&err) == nil:
 			r.cfg.Logger.Warn("this host does not resolve container names, will retry", "err", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, interval) {
 			return nil
-		case <-time.After(interval):
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -24,7 +25,7 @@ func (a *Announcer) replicate(ctx context.Context) {
 			a.cfg.Logger.Info("what containers offer is not known to the cluster yet, will retry", "err", err)
 		}
 		told = err
-		sleep(ctx, offerPause)
+		chans.Sleep(ctx, offerPause)
 	}
 }
 

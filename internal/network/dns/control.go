@@ -18,6 +18,7 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -199,7 +200,7 @@ func (s *Server) takeFeed(w http.ResponseWriter, r *http.Request) {
 		if u.Done {
 			s.zone.replace(whole)
 			whole = nil
-			s.wake(s.dirty)
+			chans.Notify(s.dirty)
 		}
 	}
 	if latest() {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -139,7 +140,7 @@ func (f *Feeder) note(change func(*changes)) {
 	none := f.untold.none()
 	f.mu.Unlock()
 	if !none {
-		signal(f.wake)
+		chans.Notify(f.wake)
 	}
 }
 
@@ -167,10 +168,7 @@ func (f *Feeder) Run(ctx context.Context) error {
 				f.cfg.Logger.Warn("the DNS server does not start, will retry", "err", err)
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(retryPause):
-		}
+		chans.Sleep(ctx, retryPause)
 	}
 	return nil
 }

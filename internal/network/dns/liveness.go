@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/ipam"
 )
@@ -106,7 +107,7 @@ func (z *Zone) replicated(since uint64) (ids map[ipam.NodeID]bool, revision uint
 func (s *Server) newMonitor(saved monitor.Saved) {
 	s.monitor = monitor.New(monitor.Config{Logger: s.log, OnChange: func() {
 		s.zone.setPeers(s.monitor.Snapshot())
-		s.wake(s.dirty)
+		chans.Notify(s.dirty)
 	}}, saved)
 	s.zone.setPeers(s.monitor.Snapshot())
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -104,21 +105,14 @@ func (a *Announcer) Applied(deltas []ipam.Delta) {
 	}
 	for _, d := range deltas {
 		if l, ok := d.(ipam.LeasePut); ok && l.Lease.Node == a.cfg.Node {
-			signal(a.announce)
+			chans.Notify(a.announce)
 			return
 		}
 	}
 }
 
 // Changed has the endpoints read again. It never blocks.
-func (a *Announcer) Changed() { signal(a.wake) }
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (a *Announcer) Changed() { chans.Notify(a.wake) }
 
 // Run works until ctx ends.
 func (a *Announcer) Run(ctx context.Context) error {
@@ -138,7 +132,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 		}
 		a.endProbes(probes, o.targets)
 		// With many containers starting, a refresh takes at most a tenth of the time.
-		sleep(ctx, min(max(offerPause, 9*time.Since(began)), probeSoon))
+		chans.Sleep(ctx, min(max(offerPause, 9*time.Since(began)), probeSoon))
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -147,13 +141,6 @@ func (a *Announcer) Run(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // endProbes ends the probes of what is gone or detached. A detached container is not ready, and
@@ -198,7 +185,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	ready, search := maps.Clone(a.ready), maps.Clone(a.search)
 	force, a.searchChanged = force || a.searchChanged, false
 	a.mu.Unlock()
-	defer signal(a.announce)
+	defer chans.Notify(a.announce)
 	if o := a.latest.Load(); !force && o.follows(subnets, endpoints, ready) {
 		return o, changed
 	}
@@ -233,7 +220,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 		}
 	})
 	a.latest.Store(o)
-	signal(a.reported)
+	chans.Notify(a.reported)
 	return o, changed
 }
 

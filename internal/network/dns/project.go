@@ -11,6 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -142,7 +143,7 @@ func (s *Server) resolveKnowingClient(ctx context.Context, q *query) answer {
 		if ctx.Err() != nil || !s.mustAwaitClient(a, q.client) {
 			return a
 		}
-		sleep(ctx, clientInterval)
+		chans.Sleep(ctx, clientInterval)
 	}
 }
 

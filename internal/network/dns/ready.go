@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -42,10 +43,7 @@ func (a *Announcer) probe(ctx context.Context, t target) {
 				pause = probeSoon
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(pause):
-		}
+		chans.Sleep(ctx, pause)
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"net/url"
 	"slices"
-	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -61,10 +61,8 @@ func (f *Feeder) load(ctx context.Context) error {
 			f.resume(newSavedZone(Update{}))
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retryPause) {
 			return ctx.Err()
-		case <-time.After(retryPause):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/monitor"
 )
 
@@ -197,7 +198,7 @@ func (s *Server) failed(err error) {
 func (s *Server) Apply(u Update) {
 	s.set(u.Settings)
 	s.zone.Apply(u)
-	s.wake(s.dirty)
+	chans.Notify(s.dirty)
 }
 
 func (s *Server) set(to *Settings) {
@@ -205,16 +206,9 @@ func (s *Server) set(to *Settings) {
 		return
 	}
 	if old := s.settings.Swap(to); !slices.Equal(old.Forwarded, to.Forwarded) {
-		s.wake(s.urgent) // a restarted server must not forward for a network that became internal
+		chans.Notify(s.urgent) // a restarted server must not forward for a network that became internal
 	}
-	s.wake(s.changed)
-}
-
-func (s *Server) wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
+	chans.Notify(s.changed)
 }
 
 // admits reports whether a client is this node, or one of its containers.

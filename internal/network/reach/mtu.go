@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/ping"
 	"stellar.io/stellar/ipam"
@@ -159,7 +160,7 @@ func (w *Ways) updateMTU(ctx context.Context, node string, path mtuPath) (found,
 		p.MTU = mtu
 		w.applied.Peers[node] = p
 		w.unsaved = w.unsaved || !w.applied.damaged
-		wake(w.saveWake)
+		chans.Notify(w.saveWake)
 	}
 	return true, true
 }

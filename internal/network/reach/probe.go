@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/tunnel"
@@ -36,10 +37,8 @@ func (w *Ways) Probe(ctx context.Context) []api.TunnelProbe {
 		if !waiting || w.device == nil {
 			return results
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, probeInterval) {
 			return results
-		case <-time.After(probeInterval):
 		}
 	}
 }

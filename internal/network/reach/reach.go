@@ -17,6 +17,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -170,7 +171,7 @@ func (w *Ways) Run(ctx context.Context, moved func()) error {
 		}
 	})
 	if w.device != nil {
-		g.Go(func() error { return w.device.Run(ctx, func() { moved(); wake(w.tunnelWake) }) })
+		g.Go(func() error { return w.device.Run(ctx, func() { moved(); chans.Notify(w.tunnelWake) }) })
 		g.Go(func() error { return w.keepPublished(ctx) })
 		g.Go(func() error { return w.measure(ctx, moved) })
 	}
@@ -216,11 +217,11 @@ func (w *Ways) Fill(to *routes.Wants) {
 	}
 	if changed {
 		w.unsaved = true
-		wake(w.saveWake)
+		chans.Notify(w.saveWake)
 		w.Changed()
 	}
 	if w.applied.startsWaiting() {
-		wake(w.confirmWake)
+		chans.Notify(w.confirmWake)
 	}
 	if w.device == nil {
 		return
@@ -240,12 +241,5 @@ func (w *Ways) Fill(to *routes.Wants) {
 		if p.MTU != 0 && p.MTU < w.device.MTU() {
 			p.Why += fmt.Sprintf("; packets of more than %d bytes do not pass", p.MTU)
 		}
-	}
-}
-
-func wake(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/linux/ping"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -50,10 +51,8 @@ func (w *Ways) keepRouter(ctx context.Context) error {
 			w.router = found
 			w.mu.Unlock()
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, pause) {
 			return nil
-		case <-time.After(pause):
 		}
 	}
 }

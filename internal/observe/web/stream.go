@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
 )
 
 const (
@@ -41,10 +42,7 @@ func (m *mailbox) put(e api.Event) {
 		m.missed++
 	}
 	m.list = append(m.list, e)
-	select {
-	case m.filled <- struct{}{}:
-	default:
-	}
+	chans.Notify(m.filled)
 }
 
 func (m *mailbox) take() (list []api.Event, missed int) {

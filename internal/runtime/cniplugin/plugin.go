@@ -26,6 +26,7 @@ import (
 	"github.com/containernetworking/cni/pkg/version"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/input"
 	"stellar.io/stellar/internal/runtime/attachclient"
 )
@@ -137,9 +138,7 @@ func patiently(ctx context.Context, call func() error) error {
 			return err
 		}
 		reason = err
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, retryPause) {
 			return reason
 		}
 	}

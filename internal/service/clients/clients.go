@@ -19,6 +19,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
@@ -79,10 +80,7 @@ func New(id ipam.NodeID, parts func() (*Parts, error)) *Backend {
 
 // Changed is to be called when the clients may have changed. It does not block.
 func (b *Backend) Changed() {
-	select {
-	case b.kick <- struct{}{}:
-	default:
-	}
+	chans.Notify(b.kick)
 }
 
 // Run releases the addresses of clients that are no more, until ctx ends.

@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -249,10 +250,8 @@ func (m *merge) follow(ctx context.Context, node string, source source, in chan<
 			return
 		}
 		q.Tail = 0 // what happened meanwhile is wanted whole
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, eventsRetry) {
 			return
-		case <-time.After(eventsRetry):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -257,10 +258,8 @@ func (p *Parts) releaseForgotten(ctx context.Context, r api.Release) error {
 			return nil
 		}
 		p.Holder.Audit()
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, 50*time.Millisecond) {
 			return api.Errorf(api.CodeNoLeader, "%s is not released yet: %w", addr, ctx.Err()).WithHint("it will be when a leader answers")
-		case <-time.After(50 * time.Millisecond):
 		}
 	}
 }

@@ -1,0 +1,34 @@
+package chans
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestNotify(t *testing.T) {
+	t.Parallel()
+	c := make(chan struct{}, 1)
+	Notify(c)
+	Notify(c)
+	Notify(nil)
+	if len(c) != 1 {
+		t.Errorf("%d notifications are pending, want 1", len(c))
+	}
+}
+
+func TestSleep(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		start := time.Now()
+		if !Sleep(ctx, time.Second) || time.Since(start) != time.Second {
+			t.Errorf("a sleep of 1s failed or took %s", time.Since(start))
+		}
+		if Sleep(ctx, time.Hour) || time.Since(start) != time.Minute {
+			t.Errorf("a sleep past the deadline succeeded or ended after %s", time.Since(start))
+		}
+	})
+}
