@@ -18,6 +18,10 @@ allowed=(
 # The latest release has a field of the same name.
 allowed_earlier=(-e '^- \./agent\.\(\*RejectError\)\.Strict: removed$')
 
+# Internal packages whose types occur in the exported API and that have moved, as OLD:NEW below
+# internal/. Other modules cannot name them, so they are moved in the release's tree as well.
+moved=(nsx:linux/nsx publish:base/publish rules:linux/rules)
+
 module=stellar.io/stellar
 version=v0.0.0-20261121134650-e1094eeca1b5
 cache=$PWD/.cache/apidiff-$version
@@ -37,14 +41,26 @@ tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 [ -x "$apidiff" ] || GOBIN=$cache go install "golang.org/x/exp/cmd/apidiff@$version"
 
+# move_internal applies the list moved to the tree in the current directory.
+move_internal() {
+  local pair old new
+  for pair in "${moved[@]}"; do
+    old=internal/${pair%:*} new=internal/${pair#*:}
+    [ -d "$old" ] || continue
+    mkdir -p "$(dirname "$new")"
+    mv "$old" "$new"
+    find . -name '*.go' -exec sed -i "s|\"$module/$old\"|\"$module/$new\"|" {} +
+  done
+}
+
 # breaks COMMIT writes the incompatible changes since COMMIT to $tmp/breaks.
 breaks() {
   local api
-  api=$cache/$1-$(go env GOVERSION).api
+  api=$cache/$1-$(go env GOVERSION)-$(cksum <<<"${moved[*]}" | cut -d' ' -f1).api
   if [ ! -f "$api" ]; then
     mkdir "$tmp/$1"
     repo archive "$1" | tar -x -C "$tmp/$1"
-    (cd "$tmp/$1" && "$apidiff" -m -w "$api.new" "$module")
+    (cd "$tmp/$1" && move_internal && "$apidiff" -m -w "$api.new" "$module")
     mv "$api.new" "$api"
   fi
   # apidiff names each internal package on stderr.
