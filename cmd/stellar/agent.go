@@ -137,10 +137,10 @@ func (a *app) agentCommand() *cobra.Command {
 	addAllowFromFlag(cmd, &c.allowFrom, "for the cluster that --init makes: "+allowFromUsage+" (default private)")
 	cmd.Flags().BoolVar(&c.router, "router", false, "this machine routes between the nodes, and has no containers")
 	cmd.AddCommand(a.agentCleanupCommand(), a.agentConfigCommand(), a.agentLogLevelCommand(), a.agentSameMachineCommand())
-	return a.attach(cmd, leavingEnd{c}, noTimeout)
+	return a.attach(cmd, noTimeout, c.runRecordingEnd)
 }
 
-func (c *agentCmd) Run(ctx context.Context, _ []string, _, stderr io.Writer) error {
+func (c *agentCmd) run(ctx context.Context, _ []string, _, stderr io.Writer) error {
 	cfg, err := c.resolve(c.app)
 	if err != nil {
 		return err
@@ -153,14 +153,9 @@ func (c *agentCmd) Run(ctx context.Context, _ []string, _, stderr io.Writer) err
 	})
 }
 
-type agentCleanup struct {
-	app *app
-	agentFlags
-	force bool
-}
-
 func (a *app) agentCleanupCommand() *cobra.Command {
-	c := &agentCleanup{app: a}
+	var flags agentFlags
+	var force bool
 	cmd := &cobra.Command{
 		Use: "cleanup", Short: "Remove every trace of Stellar from the network of this machine",
 		Long: "Removes endpoints, bridge, routes, rules and saved names, and ends the DNS server, while no\n" +
@@ -168,31 +163,29 @@ func (a *app) agentCleanupCommand() *cobra.Command {
 			"starts attaches again.",
 		Args: cobra.NoArgs,
 	}
-	c.add(cmd, "data-dir", "run-dir")
-	cmd.Flags().BoolVar(&c.force, "force", false, "even while an agent holds the data directory")
-	return a.attach(cmd, c, waitTimeout)
-}
-
-func (c *agentCleanup) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
-	cfg, err := c.resolve(c.app)
-	if err != nil {
-		return err
-	}
-	if !c.force {
-		lock, err := lockExisting(cfg.DataDir)
+	flags.add(cmd, "data-dir", "run-dir")
+	cmd.Flags().BoolVar(&force, "force", false, "even while an agent holds the data directory")
+	return a.attach(cmd, waitTimeout, func(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+		cfg, err := flags.resolve(a)
 		if err != nil {
 			return err
 		}
-		defer lock.Close()
-	}
-	if err := c.app.confirm("take the network from all containers of this node"); err != nil {
+		if !force {
+			lock, err := lockExisting(cfg.DataDir)
+			if err != nil {
+				return err
+			}
+			defer lock.Close()
+		}
+		if err := a.confirm("take the network from all containers of this node"); err != nil {
+			return err
+		}
+		if err := cleanupNode(ctx, cfg); err != nil {
+			return err
+		}
+		if a.output == formatTable || a.output == formatWide {
+			_, err = fmt.Fprintln(stdout, "clean")
+		}
 		return err
-	}
-	if err := cleanupNode(ctx, cfg); err != nil {
-		return err
-	}
-	if c.app.output == formatTable || c.app.output == formatWide {
-		_, err = fmt.Fprintln(stdout, "clean")
-	}
-	return err
+	})
 }

@@ -18,63 +18,55 @@ func (a *app) agentConfigCommand() *cobra.Command {
 	return group("config", "The configuration file of the agent", "", a.configDefaultCommand(), a.configValidateCommand())
 }
 
-type configDefault struct{}
-
 func (a *app) configDefaultCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "default", Short: "Print a commented file with the default of every key", Args: cobra.NoArgs}
-	return a.attach(cmd, configDefault{}, noTimeout)
+	return a.attach(cmd, noTimeout, func(_ context.Context, _ []string, stdout, _ io.Writer) error {
+		_, err := io.WriteString(stdout, config.DefaultFile())
+		return err
+	})
 }
 
-func (configDefault) Run(_ context.Context, _ []string, stdout, _ io.Writer) error {
-	_, err := io.WriteString(stdout, config.DefaultFile())
-	return err
-}
-
-type configValidate struct{ app *app }
-
+// configValidateCommand judges the file alone, without flags and environment.
 func (a *app) configValidateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "validate [FILE]", Short: "Check a file (default " + config.DefaultPath + ")", Args: cobra.MaximumNArgs(1),
 		Long: "Prints each problem on a line of its own. Exit code 5 when there is one.",
 	}
-	return a.attach(cmd, &configValidate{app: a}, noTimeout)
-}
-
-// Run judges the file alone, without flags and environment.
-func (c *configValidate) Run(_ context.Context, args []string, stdout, _ io.Writer) error {
-	file := config.DefaultPath
-	if len(args) > 0 {
-		file = args[0]
-	}
-	err := config.Check(file)
-	var found []string
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return api.Errorf(api.CodeNotFound, "%w", err)
-	case errors.Is(err, config.ErrUnread):
-		return err
-	}
-	if err != nil {
-		found = strings.Split(err.Error(), "\n")
-	}
-	if c.app.output == formatJSON {
-		err = printJSON(stdout, "ConfigReport", struct {
-			File     string   `json:"file"`
-			Problems []string `json:"problems"`
-		}{file, append([]string{}, found...)})
-	} else if len(found) == 0 {
-		_, err = fmt.Fprintf(stdout, "%s: valid\n", file)
-	} else {
-		_, err = fmt.Fprintln(stdout, strings.Join(found, "\n"))
-	}
-	if err != nil {
-		return err
-	}
-	switch len(found) {
-	case 0:
-		return nil
-	case 1:
-		return api.Errorf(api.CodeUnhealthy, "%s has a problem", file)
-	}
-	return api.Errorf(api.CodeUnhealthy, "%s has %d problems", file, len(found))
+	return a.attach(cmd, noTimeout, func(_ context.Context, args []string, stdout, _ io.Writer) error {
+		file := config.DefaultPath
+		if len(args) > 0 {
+			file = args[0]
+		}
+		err := config.Check(file)
+		var found []string
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return api.Errorf(api.CodeNotFound, "%w", err)
+		case errors.Is(err, config.ErrUnread):
+			return err
+		}
+		if err != nil {
+			found = strings.Split(err.Error(), "\n")
+		}
+		if a.output == formatJSON {
+			err = printJSON(stdout, "ConfigReport", struct {
+				File     string   `json:"file"`
+				Problems []string `json:"problems"`
+			}{file, nonNil(found)})
+		} else if len(found) == 0 {
+			_, err = fmt.Fprintf(stdout, "%s: valid\n", file)
+		} else {
+			_, err = fmt.Fprintln(stdout, strings.Join(found, "\n"))
+		}
+		if err != nil {
+			return err
+		}
+		switch len(found) {
+		case 0:
+			return nil
+		case 1:
+			return api.Errorf(api.CodeUnhealthy, "%s has a problem", file)
+		}
+		return api.Errorf(api.CodeUnhealthy, "%s has %d problems", file, len(found))
+	})
 }

@@ -3,10 +3,8 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -27,21 +25,19 @@ type agentEnd struct {
 
 const endSuffix = ".ended"
 
-// leavingEnd runs an agent and leaves its end.
-type leavingEnd struct{ agent *agentCmd }
-
-func (c leavingEnd) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	path := c.agent.endPath()
+// runRecordingEnd runs the agent, and writes an agentEnd if it fails.
+func (c *agentCmd) runRecordingEnd(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+	path := c.endPath()
 	if conn, err := net.Dial("unix", path[:len(path)-len(endSuffix)]); err == nil {
 		conn.Close() // another agent serves there
-		return c.agent.Run(ctx, args, stdout, stderr)
+		return c.run(ctx, args, stdout, stderr)
 	}
 	_ = os.Remove(path) // it need not be there
-	err := c.agent.Run(ctx, args, stdout, stderr)
+	err := c.run(ctx, args, stdout, stderr)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	end := agentEnd{Error: err.Error(), Supervised: c.agent.app.getenv("INVOCATION_ID") != ""}
+	end := agentEnd{Error: err.Error(), Supervised: c.app.getenv("INVOCATION_ID") != ""}
 	text, e := json.Marshal(end)
 	if e == nil {
 		e = os.MkdirAll(filepath.Dir(path), 0o755)
@@ -50,7 +46,7 @@ func (c leavingEnd) Run(ctx context.Context, args []string, stdout, stderr io.Wr
 		e = atomicfile.Write(path, text, 0o644)
 	}
 	if e != nil {
-		c.agent.app.debugLog().Debug("the end is not left for those who wait", "err", e)
+		c.app.debugLog().Debug("the end is not left for those who wait", "err", e)
 	}
 	return err
 }
@@ -92,7 +88,7 @@ type endWatch struct {
 func (w *endWatch) look(now time.Time) error {
 	text, err := os.ReadFile(w.path)
 	var end agentEnd
-	if errors.Is(err, fs.ErrNotExist) || err == nil && json.Unmarshal(text, &end) != nil || err != nil {
+	if err != nil || json.Unmarshal(text, &end) != nil {
 		w.since = time.Time{}
 		return nil
 	}

@@ -11,11 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/logs"
 )
-
-// agentLogLevel tells or changes the level of the running agent's log.
-type agentLogLevel struct{ app *app }
 
 func (a *app) agentLogLevelCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -24,35 +22,28 @@ func (a *app) agentLogLevelCommand() *cobra.Command {
 			"or reads its configuration anew (SIGHUP).",
 		ValidArgs: logs.Names(),
 	}
-	return a.attach(cmd, &agentLogLevel{app: a}, callTimeout)
-}
-
-func (c *agentLogLevel) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+		var level string
+		if len(args) > 0 {
+			level = args[0]
+		}
+		now, before, err := cl.LogLevel(ctx, level)
+		if err != nil {
+			return err
+		}
+		switch {
+		case a.output == formatJSON:
+			return printJSON(stdout, "LogLevel", struct {
+				Level  string `json:"level"`
+				Before string `json:"before"`
+			}{now, before})
+		case level == "" || a.output == formatName:
+			_, err = fmt.Fprintln(stdout, now)
+		default:
+			_, err = fmt.Fprintf(stdout, "%s (was %s)\n", now, before)
+		}
 		return err
-	}
-	defer cl.Close()
-	var level string
-	if len(args) > 0 {
-		level = args[0]
-	}
-	now, before, err := cl.LogLevel(ctx, level)
-	if err != nil {
-		return err
-	}
-	switch {
-	case c.app.output == formatJSON:
-		return printJSON(stdout, "LogLevel", struct {
-			Level  string `json:"level"`
-			Before string `json:"before"`
-		}{now, before})
-	case level == "" || c.app.output == formatName:
-		_, err = fmt.Fprintln(stdout, now)
-	default:
-		_, err = fmt.Fprintf(stdout, "%s (was %s)\n", now, before)
-	}
-	return err
+	})
 }
 
 // rereadOnHangup has SIGHUP take the log level from flags, environment and file

@@ -39,18 +39,16 @@ type app struct {
 	noHeaders bool
 	debug     bool
 
-	// recover makes this node the start of the cluster's next life; nil: recoverNode.
-	recover func(context.Context, config.Config, recoverOptions) (api.Recovery, error)
+	// recover replaces membership.Recover in tests.
+	recover func(ctx context.Context, cfg config.Config, dryRun bool) (api.Recovery, error)
 
 	args    []string // as typed
-	started bool     // a command's Run was reached: what fails now is no wrong usage
+	started bool     // a command's runFunc was reached: what fails now is no wrong usage
 }
 
-// command is what every command implements. args are what is left of the
-// command line; results go to stdout, all else to stderr.
-type command interface {
-	Run(ctx context.Context, args []string, stdout, stderr io.Writer) error
-}
+// runFunc runs a command. args are what is left of the command line; results go to stdout, all
+// else to stderr.
+type runFunc func(ctx context.Context, args []string, stdout, stderr io.Writer) error
 
 // main runs one command line and returns the exit code.
 func (a *app) main(ctx context.Context, args []string) int {
@@ -116,9 +114,8 @@ func group(use, short, long string, subs ...*cobra.Command) *cobra.Command {
 	return c
 }
 
-// attach makes cmd run c within the timeout: the given one unless the user set
-// another.
-func (a *app) attach(cmd *cobra.Command, c command, timeout time.Duration) *cobra.Command {
+// attach makes cmd call run within the timeout, or within --timeout if that is given.
+func (a *app) attach(cmd *cobra.Command, timeout time.Duration, run runFunc) *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if !slices.Contains([]string{formatTable, formatWide, formatJSON, formatName}, a.output) {
 			return api.Errorf(api.CodeInvalid, "output format %q is not table, wide, json or name", a.output)
@@ -136,7 +133,7 @@ func (a *app) attach(cmd *cobra.Command, c command, timeout time.Duration) *cobr
 			defer cancel()
 		}
 		a.started = true
-		return c.Run(ctx, args, a.stdout, a.stderr)
+		return run(ctx, args, a.stdout, a.stderr)
 	}
 	return cmd
 }

@@ -42,7 +42,7 @@ func (a *app) bugreportCommand() *cobra.Command {
 	}
 	c.add(cmd, "data-dir", "containerd-address")
 	cmd.Flags().StringVarP(&c.file, "file", "O", "", "where it is written (default stellar-bugreport-HOST-TIME.tar.gz here)")
-	return a.attach(cmd, c, waitTimeout)
+	return a.attach(cmd, waitTimeout, c.run)
 }
 
 // reportFile is one file of the report.
@@ -53,7 +53,7 @@ type reportFile struct {
 	data []byte
 }
 
-func (c *bugreport) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+func (c *bugreport) run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
 	now := time.Now().UTC()
 	host, err := os.Hostname()
 	if err != nil {
@@ -100,7 +100,7 @@ func (c *bugreport) collect(ctx context.Context) []reportFile {
 		})
 	}
 	from(c.fromAgent)
-	for _, args := range c.commands() {
+	for _, args := range reportCommands {
 		from(func(ctx context.Context) []reportFile { return []reportFile{c.fromCommand(ctx, args)} })
 	}
 	for _, source := range c.hostSources() {
@@ -133,16 +133,10 @@ func (c *bugreport) fromAgent(ctx context.Context) []reportFile {
 	return files
 }
 
-// commands are those whose answers are in the report, as far as this program has them.
-func (c *bugreport) commands() [][]string {
-	root := (&app{getenv: c.app.getenv}).root() // to make a tree sets its app's flags anew
-	return slices.DeleteFunc([][]string{
-		{"version"}, {"status"}, {"check"}, {"events"}, {"endpoint", "ls"}, {"node", "ls"}, {"ipam", "ls"}, {"ipam", "check"},
-		{"route", "ls"}, {"route", "ls", "--drift"}, {"raft", "peers"}, {"raft", "stats"}, {"cni", "status"},
-	}, func(args []string) bool {
-		_, rest, err := root.Find(args)
-		return err != nil || len(rest) > 0 && !strings.HasPrefix(rest[0], "-")
-	})
+// reportCommands are the commands whose output is in the report.
+var reportCommands = [][]string{
+	{"version"}, {"status"}, {"check"}, {"events"}, {"endpoint", "ls"}, {"node", "ls"}, {"ipam", "ls"}, {"ipam", "check"},
+	{"route", "ls"}, {"route", "ls", "--drift"}, {"raft", "peers"}, {"raft", "stats"}, {"cni", "status"},
 }
 
 // fromCommand runs a command of this program and keeps what it prints.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,10 +93,7 @@ func cut(data []byte) []byte {
 // configFile is what the configuration file sets, without comments and without the
 // values of keys that do not exist.
 func (c *bugreport) configFile() reportFile {
-	path := c.agentFlags.file
-	if path == "" {
-		path = config.DefaultPath
-	}
+	path := cmp.Or(c.agentFlags.file, config.DefaultPath)
 	f := reportFile{Name: "host/config.toml"}
 	data, err := os.ReadFile(path)
 	if err == nil {

@@ -2,27 +2,29 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 )
 
-// calling is a command that asks the agent and prints the answer.
-type calling struct {
-	app *app
-	do  func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error
-}
+// callFunc is a runFunc with a client of the agent.
+type callFunc func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error
 
-func (c calling) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	return c.do(ctx, cl, args, stdout)
+// call is attach for a command that calls the agent. The client connects with its first call.
+func (a *app) call(cmd *cobra.Command, timeout time.Duration, do callFunc) *cobra.Command {
+	return a.attach(cmd, timeout, func(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+		cl, err := a.dial()
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		return do(ctx, cl, args, stdout, stderr)
+	})
 }
 
 // freshness is the flag of reads of the replicated state.
@@ -40,22 +42,43 @@ func (f *freshness) of(cl *client.Client) *client.Client {
 	return cl
 }
 
-// completeNodes offers the names of the nodes to the shell.
-func (a *app) completeNodes(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+// complete offers the shell the names of what list returns; none if the agent does not answer.
+func complete[T any](a *app, cmd *cobra.Command, list func(*client.Client, context.Context) ([]T, error), name func(T) string) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
 	defer cancel()
 	cl, err := a.dial()
-	if err != nil || len(args) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	defer cl.Close()
-	items, err := cl.Nodes(ctx)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	var out []string
-	for _, n := range items {
-		out = append(out, n.Name)
+	defer cl.Close()
+	items, _ := list(cl, ctx) // empty after an error
+	var names []string
+	for _, item := range items {
+		names = append(names, name(item))
 	}
-	return out, cobra.ShellCompDirectiveNoFileComp
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+// completeNodes offers the names of the nodes as the first argument.
+func (a *app) completeNodes(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return complete(a, cmd, (*client.Client).Nodes, nodeList.name)
+}
+
+// callEach calls do for each target and joins the errors. It goes on past a failure, unless the
+// agent does not answer.
+func callEach[T, R any](ctx context.Context, targets []T, do func(context.Context, T) (R, error)) (done []R, failed error) {
+	for _, target := range targets {
+		r, err := do(ctx, target)
+		if err == nil {
+			done = append(done, r)
+		}
+		failed = errors.Join(failed, err)
+		if code := api.CodeOf(err); code == api.CodeUnreachable || code == api.CodeTimeout {
+			break
+		}
+	}
+	return done, failed
 }

@@ -54,15 +54,10 @@ func (a *app) checkCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&c.allNodes, "all-nodes", false, "have every node of the cluster check itself")
 	c.add(cmd, "data-dir", "containerd-address", "run-dir", "listen", "metrics-listen")
-	return a.attach(cmd, c, waitTimeout)
+	return a.call(cmd, waitTimeout, c.run)
 }
 
-func (c *checkCmd) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *checkCmd) run(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
 	done := saying(stderr, checkSilence, "checking")
 	r, err := c.check(ctx, cl, stderr)
 	done()
@@ -125,12 +120,8 @@ func (c *checkCmd) check(ctx context.Context, cl *client.Client, stderr io.Write
 }
 
 func (c *checkCmd) print(w io.Writer, r api.CheckReport) error {
-	if r.Items == nil {
-		r.Items = []api.CheckFinding{}
-	}
-	if r.Notes == nil {
-		r.Notes = []string{}
-	}
+	r.Items = nonNil(r.Items)
+	r.Notes = nonNil(r.Notes)
 	switch {
 	case c.app.output == formatJSON:
 		return printJSON(w, checkReportKind, r)

@@ -48,10 +48,10 @@ func (a *app) clientAddCommand() *cobra.Command {
 	cmd.Flags().StringVar(&c.via, "via", "", "name of the member that it calls; by default one with a public address")
 	cmd.Flags().StringVar(&c.endpoint, "endpoint", "", "HOST:PORT at which it calls that member, where the cluster knows it by another address")
 	cmd.Flags().BoolVar(&c.qr, "qr", false, "as a QR code, for the WireGuard app of a phone")
-	return a.attach(cmd, c, callTimeout)
+	return a.call(cmd, callTimeout, c.run)
 }
 
-func (c *clientAdd) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+func (c *clientAdd) run(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 	if c.endpoint != "" && !hostPort(c.endpoint) {
 		return api.Errorf(api.CodeInvalid, "--endpoint %q is not HOST:PORT", c.endpoint)
 	}
@@ -63,11 +63,6 @@ func (c *clientAdd) Run(ctx context.Context, args []string, stdout, stderr io.Wr
 	if err != nil {
 		return err
 	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	access, err := cl.AddClient(ctx, api.ClientSpec{Name: args[0], Key: public, Via: c.via})
 	if err != nil {
 		return err
@@ -133,13 +128,13 @@ func (a *app) clientLsCommand() *cobra.Command {
 		Long: "HANDSHAKE is how long ago the machine last proved to be there: every two minutes while\n" +
 			"it is connected. A client goes with the member that it calls (VIA).",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, _ []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		items, err := cl.Clients(ctx)
 		if err != nil {
 			return err
 		}
 		return clientList(time.Now()).print(a, stdout, items)
-	}}, callTimeout)
+	})
 }
 
 func (a *app) clientRmCommand() *cobra.Command {
@@ -147,29 +142,21 @@ func (a *app) clientRmCommand() *cobra.Command {
 		Use: "rm NAME", Aliases: aliases("rm"), Short: "Cut a laptop or a phone off, its open connections too", Args: cobra.ExactArgs(1),
 		ValidArgsFunction: a.completeClients,
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		c, err := cl.RemoveClient(ctx, args[0])
 		if err != nil {
 			return err
 		}
 		return printObject(a, stdout, "Client", c, c.Name, []field{{"Name", c.Name}, {"Address", addrCell(c.Address)}, {"Via", c.Via}})
-	}}, callTimeout)
+	})
 }
 
-// completeClients offers the names of the clients to the shell.
-func (a *app) completeClients(cmd *cobra.Command, args []string, _ string) (out []string, _ cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
-	defer cancel()
-	cl, err := a.dial()
-	if err != nil || len(args) > 0 {
+// completeClients offers the names of the clients as the first argument.
+func (a *app) completeClients(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	defer cl.Close()
-	items, _ := cl.Clients(ctx) // none, when it cannot be told
-	for _, c := range items {
-		out = append(out, c.Name)
-	}
-	return out, cobra.ShellCompDirectiveNoFileComp
+	return complete(a, cmd, (*client.Client).Clients, func(c api.Client) string { return c.Name })
 }
 
 // noteOutsideRange says what knows only the cluster's range, if a new network lies outside it:

@@ -12,12 +12,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/cluster/backup"
 	"stellar.io/stellar/internal/cluster/membership"
 )
-
-type clusterBackup struct{ app *app }
 
 func (a *app) clusterBackupCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -27,44 +26,37 @@ func (a *app) clusterBackupCommand() *cobra.Command {
 			"mode 0600, and replaces an older file only when it is complete. With - it goes to\n" +
 			"standard output. `stellar cluster restore FILE` makes this server again from it.",
 	}
-	return a.attach(cmd, &clusterBackup{a}, waitTimeout)
-}
-
-func (c *clusterBackup) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	path := args[0]
-	if err := checkBackupTarget(path, stdout); err != nil {
-		return err
-	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	file, err := cl.SaveBackup(ctx)
-	if err != nil {
-		return err
-	}
-	b, err := membership.ReadBackup(bytes.NewReader(file))
-	if err != nil {
-		return api.Errorf(api.CodeInternal, "the agent sent no usable backup: %v", err)
-	}
-	if path == "-" {
-		_, err = stdout.Write(file)
-	} else {
-		err = writeBackup(ctx, path, file)
-	}
-	if err != nil {
-		return fmt.Errorf("the backup was not saved: %w", err)
-	}
-	if b.Stale {
-		fmt.Fprintln(stderr, "warning: no leader answers, so the backup may lack the latest changes")
-	}
-	if path == "-" {
-		fmt.Fprintln(stderr, "the backup holds the CA's key: store it like a password")
-		return nil
-	}
-	fmt.Fprintf(stderr, "%s holds the CA's key (mode 0600): store it like a password, on another machine\n", printable(path))
-	return printBackup(c.app, stdout, path, len(file), b)
+	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+		path := args[0]
+		if err := checkBackupTarget(path, stdout); err != nil {
+			return err
+		}
+		file, err := cl.SaveBackup(ctx)
+		if err != nil {
+			return err
+		}
+		b, err := membership.ReadBackup(bytes.NewReader(file))
+		if err != nil {
+			return api.Errorf(api.CodeInternal, "the agent sent no usable backup: %v", err)
+		}
+		if path == "-" {
+			_, err = stdout.Write(file)
+		} else {
+			err = writeBackup(ctx, path, file)
+		}
+		if err != nil {
+			return fmt.Errorf("the backup was not saved: %w", err)
+		}
+		if b.Stale {
+			fmt.Fprintln(stderr, "warning: no leader answers, so the backup may lack the latest changes")
+		}
+		if path == "-" {
+			fmt.Fprintln(stderr, "the backup holds the CA's key: store it like a password")
+			return nil
+		}
+		fmt.Fprintf(stderr, "%s holds the CA's key (mode 0600): store it like a password, on another machine\n", printable(path))
+		return printBackup(a, stdout, path, len(file), b)
+	})
 }
 
 // checkBackupTarget refuses a terminal, and a path that the rename would destroy, such as a device.
@@ -109,7 +101,7 @@ func printBackup(a *app, stdout io.Writer, path string, size int, b *membership.
 	}{path, b.Info.Cluster, b.Server.Name, b.Info.Generation, b.Info.Index, b.Created, size}
 	return printObject(a, stdout, "Backup", body, path, []field{
 		{"File", path}, {"Cluster", body.Cluster}, {"Node", body.Node}, {"Generation", strconv.FormatUint(body.Generation, 10)},
-		{"Index", indexCell(body.Index)}, {"Size", strconv.Itoa(size)},
+		{"Index", numberCell(body.Index)}, {"Size", strconv.Itoa(size)},
 	})
 }
 

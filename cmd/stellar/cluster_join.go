@@ -51,10 +51,10 @@ func (a *app) clusterJoinCommand() *cobra.Command {
 	cmd.Flags().StringVar(&c.tokenFile, "token-file", "", "file with the join token; - reads standard input")
 	cmd.Flags().StringVar(&c.replace, "replace", "", "name of the member whose place this node takes")
 	cmd.Flags().BoolVar(&c.follow, "follow", false, "follow a server instead of being a member of Raft; with a token of role node")
-	return a.attach(cmd, c, waitTimeout)
+	return a.call(cmd, waitTimeout, c.run)
 }
 
-func (c *clusterJoin) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+func (c *clusterJoin) run(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 	address, err := joinAddress(args[0])
 	if err != nil {
 		return err
@@ -63,11 +63,6 @@ func (c *clusterJoin) Run(ctx context.Context, args []string, stdout, stderr io.
 	if err != nil {
 		return err
 	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	var got api.Joined
 	join := func() (err error) {
 		got, err = cl.JoinCluster(ctx, api.JoinSpec{Address: address, Token: token, Replace: c.replace, Follow: c.follow})
@@ -81,9 +76,7 @@ func (c *clusterJoin) Run(ctx context.Context, args []string, stdout, stderr io.
 	if err != nil {
 		return err
 	}
-	if got.Warnings == nil {
-		got.Warnings = []string{}
-	}
+	got.Warnings = nonNil(got.Warnings)
 	for _, w := range got.Warnings {
 		fmt.Fprintf(stderr, "warning: %s\n", printable(w))
 	}
@@ -145,13 +138,8 @@ func (c *clusterJoin) readToken(stderr io.Writer) (api.Secret, error) {
 	return api.Secret(words[0]), nil
 }
 
-type clusterLeave struct {
-	app   *app
-	force bool
-}
-
 func (a *app) clusterLeaveCommand() *cobra.Command {
-	c := &clusterLeave{app: a}
+	var force bool
 	cmd := &cobra.Command{
 		Use: "leave", Short: "End the membership of this node, for good",
 		Long: "Refused while containers here have addresses, which stopped ones keep until they are\n" +
@@ -160,33 +148,26 @@ func (a *app) clusterLeaveCommand() *cobra.Command {
 			"`stellar cluster init` first deletes all that the host has of this cluster.",
 		Args: cobra.NoArgs,
 	}
-	cmd.Flags().BoolVar(&c.force, "force", false, "even while endpoints run; quarantines the subnet")
-	return a.attach(cmd, c, waitTimeout)
-}
-
-func (c *clusterLeave) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	self, err := thisNode(ctx, cl)
-	if err != nil {
-		return err
-	}
-	warnOfClients(ctx, cl, stderr, self.Name, "will be cut off")
-	fate := "becomes free"
-	if c.force {
-		fate = "is quarantined, and handed to nobody"
-	}
-	if err := c.app.confirm(fmt.Sprintf("leave the cluster for good as node %s: %s", self.Name, subnetFate(self, fate))); err != nil {
-		return err
-	}
-	got, err := cl.LeaveCluster(ctx, c.force)
-	if err != nil {
-		return err
-	}
-	return printRemoval(c.app, stdout, got)
+	cmd.Flags().BoolVar(&force, "force", false, "even while endpoints run; quarantines the subnet")
+	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
+		self, err := thisNode(ctx, cl)
+		if err != nil {
+			return err
+		}
+		warnOfClients(ctx, cl, stderr, self.Name, "will be cut off")
+		fate := "becomes free"
+		if force {
+			fate = "is quarantined, and handed to nobody"
+		}
+		if err := a.confirm(fmt.Sprintf("leave the cluster for good as node %s: %s", self.Name, subnetFate(self, fate))); err != nil {
+			return err
+		}
+		got, err := cl.LeaveCluster(ctx, force)
+		if err != nil {
+			return err
+		}
+		return printRemoval(a, stdout, got)
+	})
 }
 
 // thisNode returns the node that answers.

@@ -14,8 +14,6 @@ import (
 	"stellar.io/stellar/api/client"
 )
 
-type endReclaim struct{ app *app }
-
 func (a *app) clusterEndReclaimCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "end-reclaim", Short: "Let subnets be handed out again after a restore or a recovery",
@@ -26,31 +24,24 @@ func (a *app) clusterEndReclaimCommand() *cobra.Command {
 			"revoked after the backup.",
 		Args: cobra.NoArgs,
 	}
-	return a.attach(cmd, &endReclaim{a}, waitTimeout)
-}
-
-func (c *endReclaim) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	access, err := c.app.reportAccess(ctx, cl, stderr)
-	if err != nil {
-		return err
-	}
-	if err := c.app.confirm("end the re-claim: subnets that no node has claimed stay quarantined, others are handed out"); err != nil {
-		return err
-	}
-	g, err := cl.EndReclaim(ctx)
-	if err != nil {
-		return err
-	}
-	body := struct {
-		Generation uint64 `json:"generation"`
-		accessInForce
-	}{g, access}
-	return printObject(c.app, stdout, "Generation", body, strconv.FormatUint(g, 10), []field{{"Generation", strconv.FormatUint(g, 10)}})
+	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
+		access, err := a.reportAccess(ctx, cl, stderr)
+		if err != nil {
+			return err
+		}
+		if err := a.confirm("end the re-claim: subnets that no node has claimed stay quarantined, others are handed out"); err != nil {
+			return err
+		}
+		g, err := cl.EndReclaim(ctx)
+		if err != nil {
+			return err
+		}
+		body := struct {
+			Generation uint64 `json:"generation"`
+			accessInForce
+		}{g, access}
+		return printObject(a, stdout, "Generation", body, strconv.FormatUint(g, 10), []field{{"Generation", strconv.FormatUint(g, 10)}})
+	})
 }
 
 // accessInForce is who is let in, and what is let through between networks.
@@ -70,7 +61,7 @@ func (a *app) reportAccess(ctx context.Context, cl *client.Client, stderr io.Wri
 	if err != nil {
 		return accessInForce{}, err
 	}
-	access := accessInForce{append([]api.Client{}, clients...), append([]api.NetworkGrant{}, grants...)}
+	access := accessInForce{nonNil(clients), nonNil(grants)}
 	if a.output == formatJSON {
 		return access, nil
 	}

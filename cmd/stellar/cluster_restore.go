@@ -46,10 +46,10 @@ func (a *app) clusterRestoreCommand() *cobra.Command {
 	}
 	c.add(cmd, "data-dir", "node-name", "listen", "advertise", "run-dir")
 	cmd.Flags().DurationVar(&c.wait, "wait", defaultMemberWait, "how long to wait for the other nodes; the agent goes on waiting afterwards")
-	return a.attach(cmd, c, noTimeout)
+	return a.attach(cmd, noTimeout, c.run)
 }
 
-func (c *clusterRestore) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+func (c *clusterRestore) run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err := c.read(args[0]); err != nil {
 		return err
 	}
@@ -184,9 +184,7 @@ func (c *clusterRestore) awaitMembers(ctx context.Context, cl *client.Client, go
 }
 
 func (c *clusterRestore) print(stdout io.Writer, got api.RestoredServer, pending string) error {
-	if got.Warnings == nil {
-		got.Warnings = []string{}
-	}
+	got.Warnings = nonNil(got.Warnings)
 	body := struct {
 		api.RestoredServer
 		Created  time.Time `json:"backupCreated"`

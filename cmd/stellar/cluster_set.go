@@ -32,7 +32,7 @@ func (a *app) clusterSetCommand() *cobra.Command {
 			"relay names the node that passes packets on between two nodes behind NATs. The cluster\n" +
 			"chooses it.",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
+	return a.call(cmd, 3*callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		if len(args) == 0 {
 			list, err := cl.Settings(ctx)
 			if err != nil {
@@ -46,14 +46,14 @@ func (a *app) clusterSetCommand() *cobra.Command {
 		}
 		setting := api.Setting{Key: strings.TrimSpace(key), Value: strings.TrimSpace(value)}
 		if setting == (api.Setting{Key: "encrypt", Value: "always"}) {
-			warnOfCutPairs(ctx, cl, a.stderr)
+			warnOfCutPairs(ctx, cl, stderr)
 		}
 		list, err := cl.ChangeSetting(ctx, setting)
 		if err != nil {
 			return err
 		}
 		return settingList.print(a, stdout, withoutNames(list))
-	}}, 3*callTimeout)
+	})
 }
 
 // warnOfCutPairs prints the nodes and pairs that encrypt=always will cut off. It takes at most

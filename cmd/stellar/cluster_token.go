@@ -18,15 +18,10 @@ func (a *app) clusterTokenCommand() *cobra.Command {
 		a.tokenCreateCommand(), a.tokenLsCommand(), a.tokenRevokeCommand())
 }
 
-type tokenCreate struct {
-	app     *app
-	role    string
-	ttl     time.Duration
-	replace string
-}
-
 func (a *app) tokenCreateCommand() *cobra.Command {
-	c := &tokenCreate{app: a}
+	var role string
+	var ttl time.Duration
+	var replace string
 	cmd := &cobra.Command{
 		Use: "create", Short: "Make a token for one node, and print it alone",
 		Long: "Prints the token and nothing else; it is shown only this once. Who has it can make\n" +
@@ -36,43 +31,36 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 			"certificate has expired and it cannot show its key.",
 		Args: cobra.NoArgs,
 	}
-	cmd.Flags().StringVar(&c.role, "role", api.RoleServer, "server (may become a voter) or node (gets no vote by itself)")
-	cmd.Flags().DurationVar(&c.ttl, "ttl", time.Hour, "how long it can be used")
-	cmd.Flags().StringVar(&c.replace, "replace", "", "name of the member, living or not, whose place the token is for")
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *tokenCreate) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
-	if c.role != api.RoleServer && c.role != api.RoleNode {
-		return api.Errorf(api.CodeInvalid, "--role %q is neither server nor node", c.role)
-	}
-	if c.ttl <= 0 {
-		return api.Errorf(api.CodeInvalid, "--ttl %s is not a time to live", c.ttl)
-	}
-	cl, err := c.app.dial()
-	if err != nil {
+	cmd.Flags().StringVar(&role, "role", api.RoleServer, "server (may become a voter) or node (gets no vote by itself)")
+	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long it can be used")
+	cmd.Flags().StringVar(&replace, "replace", "", "name of the member, living or not, whose place the token is for")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
+		if role != api.RoleServer && role != api.RoleNode {
+			return api.Errorf(api.CodeInvalid, "--role %q is neither server nor node", role)
+		}
+		if ttl <= 0 {
+			return api.Errorf(api.CodeInvalid, "--ttl %s is not a time to live", ttl)
+		}
+		t, err := cl.CreateToken(ctx, api.TokenSpec{Role: role, TTL: ttl, Replace: replace})
+		if err != nil {
+			return err
+		}
+		if replace != "" && t.Replaces == "" {
+			return api.Errorf(api.CodeInternal, "the agent does not know such tokens, and has made an ordinary one").
+				WithHint("update the agent; take the token back: stellar cluster token revoke " + t.ID)
+		}
+		if replace != "" {
+			warnOfClients(ctx, cl, stderr, replace, "will be cut off if a new or reset machine takes its place")
+		}
+		if a.output == formatJSON {
+			return printJSON(stdout, "Token", struct {
+				api.Token
+				Secret string `json:"token"`
+			}{t.Token, t.Secret.Reveal()})
+		}
+		_, err = fmt.Fprintln(stdout, t.Secret.Reveal())
 		return err
-	}
-	defer cl.Close()
-	t, err := cl.CreateToken(ctx, api.TokenSpec{Role: c.role, TTL: c.ttl, Replace: c.replace})
-	if err != nil {
-		return err
-	}
-	if c.replace != "" && t.Replaces == "" {
-		return api.Errorf(api.CodeInternal, "the agent does not know such tokens, and has made an ordinary one").
-			WithHint("update the agent; take the token back: stellar cluster token revoke " + t.ID)
-	}
-	if c.replace != "" {
-		warnOfClients(ctx, cl, stderr, c.replace, "will be cut off if a new or reset machine takes its place")
-	}
-	if c.app.output == formatJSON {
-		return printJSON(stdout, "Token", struct {
-			api.Token
-			Secret string `json:"token"`
-		}{t.Token, t.Secret.Reveal()})
-	}
-	_, err = fmt.Fprintln(stdout, t.Secret.Reveal())
-	return err
+	})
 }
 
 var tokenList = listing[api.Token]{
@@ -91,13 +79,13 @@ var tokenList = listing[api.Token]{
 
 func (a *app) tokenLsCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Aliases: aliases("ls"), Short: "List tokens, without their secrets", Args: cobra.NoArgs}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, _ []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		items, err := cl.Tokens(ctx)
 		if err != nil {
 			return err
 		}
 		return tokenList.print(a, stdout, items)
-	}}, callTimeout)
+	})
 }
 
 func (a *app) tokenRevokeCommand() *cobra.Command {
@@ -105,7 +93,7 @@ func (a *app) tokenRevokeCommand() *cobra.Command {
 		Use: "revoke ID", Short: "End a token before its time", Args: cobra.ExactArgs(1),
 		Long: "ID is what `stellar cluster token ls` shows. A node that has joined stays a member.",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		if looksLikeToken(args[0]) {
 			return api.Errorf(api.CodeInvalid, "that is a token, not its id").WithHint("`stellar cluster token ls` shows the ids")
 		}
@@ -120,5 +108,5 @@ func (a *app) tokenRevokeCommand() *cobra.Command {
 			fields = append(fields, field{"Replaces", t.Replaces})
 		}
 		return printObject(a, stdout, "Token", t, t.ID, fields)
-	}}, callTimeout)
+	})
 }

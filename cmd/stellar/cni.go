@@ -57,13 +57,9 @@ func (f *cniFlags) config(mustHave bool) (cniinstall.Config, error) {
 	if f.network != "" && !f.cmd.Flags().Changed("name") {
 		c.Name = f.network
 	}
-	address, err := config.LoadAddress(config.Source{Getenv: f.app.getenv, Flags: func(c *config.Config) {
-		if f.app.address != "" {
-			c.Address = f.app.address
-		}
-	}})
+	address, err := f.app.agentAddress()
 	if err != nil {
-		return c, api.Errorf(api.CodeInvalid, "%w", err)
+		return c, err
 	}
 	if address != api.DefaultAddress {
 		c.Address = address
@@ -143,10 +139,10 @@ func (a *app) cniInstallCommand() *cobra.Command {
 	}
 	c.add(cmd)
 	cmd.Flags().BoolVar(&c.upgrade, "upgrade", false, "bring up to date what is installed, each network as it is; install nothing where nothing is")
-	return a.attach(cmd, c, noTimeout)
+	return a.attach(cmd, noTimeout, c.run)
 }
 
-func (c *cniInstall) Run(_ context.Context, _ []string, stdout, stderr io.Writer) error {
+func (c *cniInstall) run(_ context.Context, _ []string, stdout, stderr io.Writer) error {
 	conf, err := c.config(true)
 	if err != nil {
 		return err
@@ -194,10 +190,10 @@ func (a *app) cniUninstallCommand() *cobra.Command {
 	}
 	c.add(cmd)
 	cmd.Flags().BoolVar(&c.all, "all", false, "every network that was installed, and the plugins, whoever uses them")
-	return a.attach(cmd, c, noTimeout)
+	return a.attach(cmd, noTimeout, c.run)
 }
 
-func (c *cniUninstall) Run(_ context.Context, _ []string, stdout, _ io.Writer) error {
+func (c *cniUninstall) run(_ context.Context, _ []string, stdout, _ io.Writer) error {
 	conf, err := c.config(false)
 	if err != nil {
 		return err
@@ -226,10 +222,10 @@ func (a *app) cniStatusCommand() *cobra.Command {
 			"foreign, or hidden (nerdctl does not look where it is). Exit code 5 when the network is there and something it needs is not.",
 	}
 	c.add(cmd)
-	return a.attach(cmd, c, noTimeout)
+	return a.attach(cmd, noTimeout, c.run)
 }
 
-func (c *cniStatus) Run(_ context.Context, _ []string, stdout, stderr io.Writer) error {
+func (c *cniStatus) run(_ context.Context, _ []string, stdout, stderr io.Writer) error {
 	conf, err := c.config(false)
 	if err != nil {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 )
 
 func (a *app) connectivityCommand() *cobra.Command {
@@ -45,10 +46,10 @@ func (a *app) connectivityTestCommand() *cobra.Command {
 	f.BoolVar(&c.own, "own", false, "use throw-away endpoints only")
 	f.IntVar(&c.n, "sample", 0, "only so many pairs of nodes, taken at random (default all)")
 	f.StringVar(&c.out, "out", "", "try the way out with this address (default each node's default gateway)")
-	return a.attach(cmd, c, noTimeout) // the agent ends it in time, and cleans up
+	return a.call(cmd, noTimeout, c.run) // the agent ends it in time, and cleans up
 }
 
-func (c *connectivityTest) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
+func (c *connectivityTest) run(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
 	limit := cmp.Or(c.app.timeout, testTimeout)
 	// The agent, which can say what is missing, ends it before this side gives up.
 	t := api.ConnectivityTest{Own: c.own, Sample: c.n, Limit: max(limit/2, limit-time.Second)}
@@ -61,11 +62,6 @@ func (c *connectivityTest) Run(ctx context.Context, _ []string, stdout, stderr i
 	if err := t.Validate(); err != nil {
 		return err
 	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	p := progressLine{w: stderr, screen: isTerminal(stderr), now: time.Now}
 	p.begun = p.now()
 	r, err := cl.TestConnectivity(ctx, t, p.show)
@@ -191,9 +187,9 @@ var failedPaths = listing[api.ConnectivityResult]{
 
 func printConnectivity(a *app, w io.Writer, r api.ConnectivityReport) error {
 	if a.output == formatJSON {
-		r.Nodes, r.Results = append([]api.ConnectivityNode{}, r.Nodes...), append([]api.ConnectivityResult{}, r.Results...)
+		r.Nodes, r.Results = nonNil(r.Nodes), nonNil(r.Results)
 		for i := range r.Nodes {
-			r.Nodes[i].Endpoints = append([]api.ConnectivityEndpoint{}, r.Nodes[i].Endpoints...)
+			r.Nodes[i].Endpoints = nonNil(r.Nodes[i].Endpoints)
 		}
 		return printJSON(w, "ConnectivityReport", r)
 	}

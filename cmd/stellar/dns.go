@@ -57,26 +57,23 @@ var nameList = listing[dns.Entry]{
 }
 
 func (a *app) dnsLsCommand() *cobra.Command {
-	return a.attach(&cobra.Command{
+	cmd := &cobra.Command{
 		Use: "ls", Aliases: aliases("ls"), Short: "List all names", Args: cobra.NoArgs,
 		Long: "STATE is answered, or says why a name's address is not: not ready, machine does not\n" +
 			"answer. Shared: several containers have the name, and it answers with all of them.",
-	}, dnsLs{a}, callTimeout)
-}
-
-type dnsLs struct{ app *app }
-
-func (c dnsLs) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
-	cl, err := c.app.names()
-	if err != nil {
-		return err
 	}
-	defer cl.Close()
-	items, err := cl.Entries(ctx)
-	if err != nil {
-		return noDNS(err)
-	}
-	return nameList.print(c.app, stdout, items)
+	return a.attach(cmd, callTimeout, func(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+		cl, err := a.names()
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		items, err := cl.Entries(ctx)
+		if err != nil {
+			return noDNS(err)
+		}
+		return nameList.print(a, stdout, items)
+	})
 }
 
 // dnsAnswer is one record of an answer.

@@ -30,10 +30,10 @@ func (a *app) dnsQueryCommand() *cobra.Command {
 		Args: cobra.RangeArgs(1, 2),
 	}
 	cmd.Flags().StringVar(&c.network, "network", ipam.DefaultNetwork, "ask as a container of this network")
-	return a.attach(cmd, c, callTimeout)
+	return a.attach(cmd, callTimeout, c.run)
 }
 
-func (c *dnsQuery) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
+func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) error {
 	question, err := questionOf(args)
 	if err != nil {
 		return err

@@ -31,8 +31,8 @@ const (
 	displaceTimeout             = 2 * time.Second
 	// notifySocket is set in the environment of a service that systemd has started.
 	notifySocket = "NOTIFY_SOCKET"
-	// homeCheck is how often the server looks whether its socket still is there.
-	homeCheck = time.Second
+	// socketCheck is how often the server looks whether its socket still is there.
+	socketCheck = time.Second
 	// dnsGarbage is how much garbage the DNS server has at most, in percent of what it needs.
 	// Go's 100 would be several MB more of memory, and a question makes little garbage.
 	dnsGarbage = 50
@@ -52,10 +52,10 @@ func (a *app) dnsServeCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&c.socket, "socket", "", "local socket (default beside the agent's)")
 	cmd.Flags().StringVar(&c.state, "state", "", "file that keeps the names (default "+filepath.Join(dnsDir, dnsZone)+" in the agent's data directory)")
-	return a.attach(cmd, c, noTimeout)
+	return a.attach(cmd, noTimeout, c.run)
 }
 
-func (c *dnsServe) Run(ctx context.Context, _ []string, _, stderr io.Writer) error {
+func (c *dnsServe) run(ctx context.Context, _ []string, _, stderr io.Writer) error {
 	cfg := config.DefaultConfig()
 	if c.socket == "" || c.state == "" {
 		var err error
@@ -87,7 +87,13 @@ func (c *dnsServe) Run(ctx context.Context, _ []string, _, stderr io.Writer) err
 		defer l.Close()
 		dns.NotifyManager(c.app.getenv, "READY=1")
 		releaseMemory()
-		g.Go(func() error { watchHome(ctx, l); cancel(); return nil })
+		g.Go(func() error {
+			// The socket goes when Stellar leaves this machine, or another server replaces it.
+			for l.InPlace() && chans.Sleep(ctx, socketCheck) {
+			}
+			cancel()
+			return nil
+		})
 		return s.Control(ctx, l, func(successor int) {
 			if successor > 0 {
 				dns.NotifyManager(c.app.getenv, "MAINPID="+strconv.Itoa(successor))
@@ -127,20 +133,6 @@ func (c *dnsServe) listen(ctx context.Context) (*server.Listener, error) {
 		}
 		if !chans.Sleep(ctx, socketRetry) {
 			return nil, ctx.Err()
-		}
-	}
-}
-
-// watchHome waits until somebody has removed the socket, as its directory is when Stellar leaves
-// this machine, or another server has its place.
-func watchHome(ctx context.Context, l *server.Listener) {
-	tick := time.NewTicker(homeCheck)
-	defer tick.Stop()
-	for l.InPlace() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
 		}
 	}
 }

@@ -22,7 +22,7 @@ func (a *app) dnsSetCommand() *cobra.Command {
 			"  stellar dns set printer 192.168.1.7\n" +
 			"  stellar dns set db.default orders-db.default.stellar.internal",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		records, err := dns.ParseRecord(args[0], args[1:])
 		if err != nil {
 			return api.Errorf(api.CodeInvalid, "%w", err)
@@ -35,12 +35,12 @@ func (a *app) dnsSetCommand() *cobra.Command {
 			items = append(items, dnsAnswer{strings.TrimSuffix(r.Name, "."), r.Type(), r.Value()})
 		}
 		return answerList.print(a, stdout, items)
-	}}, callTimeout)
+	})
 }
 
 func (a *app) dnsRmCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "rm NAME", Short: "Take a name back that was set", Args: cobra.ExactArgs(1)}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, _ io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, _, _ io.Writer) error {
 		name, err := dns.ParseName(args[0])
 		if err != nil {
 			return api.Errorf(api.CodeInvalid, "%w", err)
@@ -55,5 +55,5 @@ func (a *app) dnsRmCommand() *cobra.Command {
 		}
 		_, err = cl.ChangeSetting(ctx, api.Setting{Key: key})
 		return err
-	}}, callTimeout)
+	})
 }

@@ -80,7 +80,7 @@ func (a *app) endpointLsCommand(name string) *cobra.Command {
 	cmd := &cobra.Command{Use: name, Aliases: aliases(name), Short: "List endpoints", Args: cobra.NoArgs}
 	cmd.Flags().StringVarP(&c.namespace, "namespace", "n", "", "only this namespace of containerd")
 	cmd.Flags().BoolVarP(&c.allNodes, "all-nodes", "A", false, "those of every node of the cluster")
-	return a.attach(cmd, c, callTimeout)
+	return a.call(cmd, callTimeout, c.run)
 }
 
 // aliases lets `list` stand for every `ls`.
@@ -91,12 +91,7 @@ func aliases(name string) []string {
 	return nil
 }
 
-func (c *endpointLs) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *endpointLs) run(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
 	items, silent, err := c.list(ctx, cl)
 	if err != nil {
 		return err
@@ -154,50 +149,32 @@ func (r *refFlags) ref(arg string) api.EndpointRef {
 const meaningOfContainer = "CONTAINER is a container's id, the name that nerdctl gave it, or the first digits of\n" +
 	"a long id; NAMESPACE/CONTAINER where several namespaces have it."
 
-type endpointInspect struct {
-	app *app
-	refFlags
-}
-
 func (a *app) endpointInspectCommand() *cobra.Command {
-	c := &endpointInspect{app: a}
+	var refs refFlags
 	cmd := &cobra.Command{
 		Use: "inspect CONTAINER", Short: "Show all about one endpoint",
 		Long: meaningOfContainer,
 		Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeEndpoints,
 	}
-	c.add(cmd)
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *endpointInspect) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	d, err := cl.Endpoint(ctx, c.ref(args[0]))
-	if err != nil {
-		return err
-	}
-	return printObject(c.app, stdout, "Endpoint", d, d.Ref().String(), endpointFields(d))
+	refs.add(cmd)
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+		d, err := cl.Endpoint(ctx, refs.ref(args[0]))
+		if err != nil {
+			return err
+		}
+		return printObject(a, stdout, "Endpoint", d, d.Ref().String(), endpointFields(d))
+	})
 }
 
 func endpointFields(d api.EndpointDetail) []field {
-	number := func(n uint64) string {
-		if n == 0 {
-			return ""
-		}
-		return fmt.Sprint(n)
-	}
 	fields := []field{
 		{"Container", d.Container}, {"Name", d.Name}, {"Namespace", d.Namespace}, {"State", d.State}, {"Reason", d.Reason},
 		{"Since", timeCell(d.Since)}, {"Network", d.Network}, {"Address", addrCell(d.Address)},
 		{"Subnet", prefixCell(d.Subnet)}, {"Gateway", addrCell(d.Gateway)}, {"Default route", yesNo(d.DefaultRoute)},
 		{"Static", yesNo(d.Static)}, {"Lease", d.LeaseState}, {"Provisional", yesNo(d.Provisional)},
-		{"MAC", d.MAC}, {"MTU", number(uint64(d.MTU))}, {"Ifname", d.Ifname}, {"Host interface", d.HostIfname},
+		{"MAC", d.MAC}, {"MTU", numberCell(uint64(d.MTU))}, {"Ifname", d.Ifname}, {"Host interface", d.HostIfname},
 		{"Hostname", d.Hostname}, {"Ports", portsCell(d.Ports)}, {"Node", d.Node}, {"Ready", d.Ready}, {"Strict", yesNo(d.Strict)}, {"Source", d.Source},
-		{"Created", timeCell(d.Created)}, {"PID", number(uint64(d.PID))}, {"Network namespace", number(d.NetNS)},
+		{"Created", timeCell(d.Created)}, {"PID", numberCell(uint64(d.PID))}, {"Network namespace", numberCell(d.NetNS)},
 	}
 	if d.ResolvConfReason != "" {
 		fields = append(fields, field{"resolv.conf", d.ResolvConf + ": " + d.ResolvConfReason})
@@ -234,7 +211,7 @@ func (a *app) endpointRepairCommand() *cobra.Command {
 	}
 	c.add(cmd)
 	cmd.Flags().BoolVar(&c.all, "all", false, "all endpoints of this node (of one namespace with -n)")
-	return a.attach(cmd, c, waitTimeout)
+	return a.call(cmd, waitTimeout, c.run)
 }
 
 var repairList = listing[api.Repair]{
@@ -247,35 +224,18 @@ var repairList = listing[api.Repair]{
 	},
 }
 
-// Run goes on past a container that fails, prints what was done for the others
+// run goes on past a container that fails, prints what was done for the others
 // and returns what failed.
-func (c *endpointRepair) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *endpointRepair) run(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 	refs, err := c.targets(ctx, cl, args)
 	if err != nil {
 		return err
 	}
-	var done []api.Repair
-	var errs []error
-	for _, ref := range refs {
-		r, err := cl.RepairEndpoint(ctx, ref)
-		if err != nil {
-			errs = append(errs, err)
-			if code := api.CodeOf(err); code == api.CodeUnreachable || code == api.CodeTimeout {
-				break // the others would meet the same
-			}
-			continue
-		}
-		if r.Repaired == nil {
-			r.Repaired = []string{}
-		}
-		done = append(done, r)
+	done, err := callEach(ctx, refs, cl.RepairEndpoint)
+	for i := range done {
+		done[i].Repaired = nonNil(done[i].Repaired)
 	}
-	return errors.Join(append(errs, repairList.print(c.app, stdout, done))...)
+	return errors.Join(err, repairList.print(c.app, stdout, done))
 }
 
 func (c *endpointRepair) targets(ctx context.Context, cl *client.Client, args []string) ([]api.EndpointRef, error) {
@@ -295,20 +255,6 @@ func (c *endpointRepair) targets(ctx context.Context, cl *client.Client, args []
 
 // completeEndpoints offers the containers of this node to the shell.
 func (a *app) completeEndpoints(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
-	defer cancel()
-	cl, err := a.dial()
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	defer cl.Close()
-	items, err := cl.Endpoints(ctx, "")
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	var out []string
-	for _, e := range items {
-		out = append(out, cmp.Or(e.Name, e.Container))
-	}
-	return out, cobra.ShellCompDirectiveNoFileComp
+	list := func(cl *client.Client, ctx context.Context) ([]api.Endpoint, error) { return cl.Endpoints(ctx, "") }
+	return complete(a, cmd, list, func(e api.Endpoint) string { return cmp.Or(e.Name, e.Container) })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 )
 
 type endpointAttach struct {
@@ -40,19 +41,14 @@ func (a *app) endpointAttachCommand() *cobra.Command {
 	f.StringVar(&c.hostname, "hostname", "", "host name to record and show")
 	f.IntVar(&c.mtu, "mtu", 0, "MTU in bytes (default: the node's)")
 	f.StringSliceVarP(&c.publish, "publish", "p", nil, "ports of this host that lead to it, such as 8080:80 or 127.0.0.1:5432:5432")
-	return a.attach(cmd, c, waitTimeout)
+	return a.call(cmd, waitTimeout, c.run)
 }
 
-func (c *endpointAttach) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
+func (c *endpointAttach) run(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 	r, err := c.request(args[0])
 	if err != nil {
 		return err
 	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	e, err := cl.Attach(ctx, r)
 	if err != nil {
 		return err
@@ -79,51 +75,29 @@ func (c *endpointAttach) request(container string) (r api.AttachRequest, err err
 	return r, nil
 }
 
-type endpointDetach struct {
-	app *app
-	refFlags
-	ifname string
-}
-
+// endpointDetachCommand goes on past a container that fails, prints what the others had and
+// returns what failed.
 func (a *app) endpointDetachCommand() *cobra.Command {
-	c := &endpointDetach{app: a}
+	var refs refFlags
+	var ifname string
 	cmd := &cobra.Command{
 		Use: "detach CONTAINER…", Short: "Take the network of containers away",
 		Long: "Removes the interface, and prints what it was. Connections through it end.\n" +
 			meaningOfContainer,
 		Args: cobra.MinimumNArgs(1), ValidArgsFunction: a.completeEndpoints,
 	}
-	c.add(cmd)
-	cmd.Flags().StringVar(&c.ifname, "ifname", "", "the interface, where a container has several endpoints")
-	return a.attach(cmd, c, waitTimeout)
-}
-
-// Run goes on past a container that fails, prints what the others had and
-// returns what failed.
-func (c *endpointDetach) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	if err := c.app.confirm(fmt.Sprintf("take the network away from %s", printable(strings.Join(args, ", ")))); err != nil {
-		return err
-	}
-	var done []api.Endpoint
-	var errs []error
-	for _, arg := range args {
-		ref := c.ref(arg)
-		ref.Ifname = c.ifname
-		e, err := cl.Detach(ctx, ref)
-		if err != nil {
-			errs = append(errs, err)
-			if code := api.CodeOf(err); code == api.CodeUnreachable || code == api.CodeTimeout {
-				break // the others would meet the same
-			}
-			continue
+	refs.add(cmd)
+	cmd.Flags().StringVar(&ifname, "ifname", "", "the interface, where a container has several endpoints")
+	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+		if err := a.confirm(fmt.Sprintf("take the network away from %s", printable(strings.Join(args, ", ")))); err != nil {
+			return err
 		}
-		done = append(done, e)
-	}
-	list := endpointList(time.Now(), c.app.output == formatWide)
-	return errors.Join(append(errs, list.print(c.app, stdout, done))...)
+		done, err := callEach(ctx, args, func(ctx context.Context, arg string) (api.Endpoint, error) {
+			ref := refs.ref(arg)
+			ref.Ifname = ifname
+			return cl.Detach(ctx, ref)
+		})
+		list := endpointList(time.Now(), a.output == formatWide)
+		return errors.Join(err, list.print(a, stdout, done))
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 )
 
 type eventsCmd struct {
@@ -45,7 +46,7 @@ func (a *app) eventsCommand() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("node", "all-nodes")
 	f.Lookup("tail").DefValue = ""
 	_ = cmd.RegisterFlagCompletionFunc("node", a.completeNodes) // fails only for a flag that is not there
-	return a.attach(cmd, c, noTimeout)
+	return a.call(cmd, noTimeout, c.run)
 }
 
 // query reads the flags.
@@ -66,16 +67,11 @@ func (c *eventsCmd) query(now time.Time) (api.EventQuery, error) {
 	return q, q.Validate()
 }
 
-func (c *eventsCmd) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+func (c *eventsCmd) run(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 	query, err := c.query(time.Now())
 	if err != nil {
 		return err
 	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	if !c.follow && c.app.timeout == 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, callTimeout)
@@ -108,12 +104,7 @@ func (c *eventsCmd) Run(ctx context.Context, _ []string, stdout, _ io.Writer) er
 func (c *eventsCmd) print(w io.Writer, e api.Event) error {
 	switch c.app.output {
 	case formatJSON:
-		line, err := envelope("Event", e)
-		if err != nil {
-			return err
-		}
-		_, err = w.Write(append(line, '\n'))
-		return err
+		return printJSONLine(w, "Event", e)
 	case formatName:
 		_, err := fmt.Fprintln(w, printable(e.Subject))
 		return err

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 )
 
 func (a *app) ipamCommand() *cobra.Command {
@@ -32,61 +33,37 @@ var subnetList = listing[api.Subnet]{
 	},
 }
 
-type ipamLs struct {
-	app *app
-	freshness
-}
-
 func (a *app) ipamLsCommand() *cobra.Command {
-	c := &ipamLs{app: a}
+	var fresh freshness
 	cmd := &cobra.Command{Use: "ls", Aliases: aliases("ls"), Short: "List subnets and their use", Args: cobra.NoArgs}
-	c.add(cmd)
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *ipamLs) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	items, err := c.of(cl).Subnets(ctx)
-	if err != nil {
-		return err
-	}
-	return subnetList.print(c.app, stdout, items)
-}
-
-type ipamShow struct {
-	app *app
-	freshness
+	fresh.add(cmd)
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
+		items, err := fresh.of(cl).Subnets(ctx)
+		if err != nil {
+			return err
+		}
+		return subnetList.print(a, stdout, items)
+	})
 }
 
 func (a *app) ipamShowCommand() *cobra.Command {
-	c := &ipamShow{app: a}
+	var fresh freshness
 	cmd := &cobra.Command{Use: "show IP", Short: "Show who has an address", Args: cobra.ExactArgs(1)}
-	c.add(cmd)
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *ipamShow) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
-	ip, err := api.ParseAddress(args[0])
-	if err != nil {
-		return err
-	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	got, err := c.of(cl).Address(ctx, ip)
-	if err != nil {
-		return err
-	}
-	return printObject(c.app, stdout, "Address", got, addrCell(got.Address), []field{
-		{"Address", addrCell(got.Address)}, {"State", got.State}, {"Owner", ownerCell(got.Owner)},
-		{"Subnet", prefixCell(got.Subnet)}, {"Node", got.Node}, {"Static", yesNo(got.Static)},
-		{"Provisional", yesNo(got.Provisional)}, {"Hostname", got.Hostname}, {"Reason", got.Reason}, {"Since", timeCell(got.Since)},
+	fresh.add(cmd)
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+		ip, err := api.ParseAddress(args[0])
+		if err != nil {
+			return err
+		}
+		got, err := fresh.of(cl).Address(ctx, ip)
+		if err != nil {
+			return err
+		}
+		return printObject(a, stdout, "Address", got, addrCell(got.Address), []field{
+			{"Address", addrCell(got.Address)}, {"State", got.State}, {"Owner", ownerCell(got.Owner)},
+			{"Subnet", prefixCell(got.Subnet)}, {"Node", got.Node}, {"Static", yesNo(got.Static)},
+			{"Provisional", yesNo(got.Provisional)}, {"Hostname", got.Hostname}, {"Reason", got.Reason}, {"Since", timeCell(got.Since)},
+		})
 	})
 }
 
@@ -98,34 +75,22 @@ func ownerCell(o *api.Owner) string {
 	return fmt.Sprintf("%s %s/%s %s", o.Kind, o.Namespace, o.Container, o.Ifname)
 }
 
-type ipamReserve struct {
-	app    *app
-	reason string
-}
-
 func (a *app) ipamReserveCommand() *cobra.Command {
-	c := &ipamReserve{app: a}
+	var reason string
 	cmd := &cobra.Command{Use: "reserve IP|BLOCK", Short: "Keep an address or a block from being handed out", Args: cobra.ExactArgs(1)}
-	cmd.Flags().StringVar(&c.reason, "reason", "", "why, for those who look later")
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *ipamReserve) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
-	target, err := api.ParseTarget(args[0])
-	if err != nil {
-		return err
-	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	if err := cl.Reserve(ctx, api.Reservation{Prefix: target, Reason: c.reason}); err != nil {
-		return err
-	}
-	body := struct {
-		Target string `json:"target"`
-		Reason string `json:"reason"`
-	}{api.TargetText(target), c.reason}
-	return printObject(c.app, stdout, "Reservation", body, body.Target, []field{{"Reserved", body.Target}, {"Reason", c.reason}})
+	cmd.Flags().StringVar(&reason, "reason", "", "why, for those who look later")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+		target, err := api.ParseTarget(args[0])
+		if err != nil {
+			return err
+		}
+		if err := cl.Reserve(ctx, api.Reservation{Prefix: target, Reason: reason}); err != nil {
+			return err
+		}
+		body := struct {
+			Target string `json:"target"`
+			Reason string `json:"reason"`
+		}{api.TargetText(target), reason}
+		return printObject(a, stdout, "Reservation", body, body.Target, []field{{"Reserved", body.Target}, {"Reason", reason}})
+	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/input"
 )
@@ -57,27 +58,18 @@ func (a *app) ipamCheckCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&c.self, "this-node", false, "check this node alone")
 	cmd.Flags().StringVar(&c.report, "report", "", "also write what was found to this `FILE`, for ipam release --from-report")
-	return a.attach(cmd, c, waitTimeout)
+	return a.call(cmd, waitTimeout, c.run)
 }
 
-func (c *ipamCheck) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *ipamCheck) run(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
 	done := saying(stderr, checkSilence, "the nodes check their leases")
 	r, err := cl.CheckIpam(ctx, c.self)
 	done()
 	if err != nil {
 		return err
 	}
-	if r.Nodes == nil {
-		r.Nodes = []api.IpamNodeCheck{}
-	}
-	if r.Problems == nil {
-		r.Problems = []api.IpamProblem{}
-	}
+	r.Nodes = nonNil(r.Nodes)
+	r.Problems = nonNil(r.Problems)
 	if c.report != "" {
 		if err := writeReport(c.report, r); err != nil {
 			return err

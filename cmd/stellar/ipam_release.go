@@ -35,7 +35,7 @@ func (a *app) ipamReleaseCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&c.fromReport, "from-report", "", "release what this report calls releasable")
-	return a.attach(cmd, c, waitTimeout)
+	return a.call(cmd, waitTimeout, c.run)
 }
 
 // release is one thing let go.
@@ -53,16 +53,11 @@ var releaseList = listing[release]{
 	},
 }
 
-func (c *ipamRelease) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
+func (c *ipamRelease) run(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 	wanted, action, err := c.wanted(args)
 	if err != nil {
 		return err
 	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	if len(wanted) == 0 {
 		return releaseList.print(c.app, stdout, nil)
 	}

@@ -1,7 +1,6 @@
 // Command stellar is the agent and the command line of Stellar. `stellar agent`
 // runs the agent; every other command calls it over its local socket. There is
-// one file per noun, one struct per command; the agent's parts are wired in
-// agent_run.go.
+// one file per noun; the agent's parts are wired in internal/node.
 package main
 
 import (

@@ -18,22 +18,23 @@ import (
 // configPage is the manual page of the configuration file.
 const configPage = "stellar.toml.5"
 
-// manCmd writes the manual pages for a package, one per command, and that of the
-// configuration file. It is for building packages, and hidden.
-type manCmd struct{ root *cobra.Command }
-
+// manCommand writes the manual pages, one per command and one for the configuration file. It is
+// for building packages, and hidden.
 func (a *app) manCommand(root *cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "man DIR", Short: "Write the manual pages into a directory", Args: cobra.ExactArgs(1), Hidden: true,
 	}
-	return a.attach(cmd, &manCmd{root}, noTimeout)
+	return a.attach(cmd, noTimeout, func(_ context.Context, args []string, _, _ io.Writer) error {
+		pages := map[string]string{configPage: configManual()}
+		addPages(pages, root)
+		return writePages(args[0], pages)
+	})
 }
 
-func (c *manCmd) Run(_ context.Context, args []string, _, _ io.Writer) error {
-	pages := map[string]string{configPage: configManual()}
-	addPages(pages, c.root)
+// writePages writes texts by their file names into dir.
+func writePages(dir string, pages map[string]string) error {
 	for name, text := range pages {
-		if err := os.WriteFile(filepath.Join(args[0], name), []byte(text), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return err
 		}
 	}

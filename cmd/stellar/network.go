@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,14 +23,9 @@ func (a *app) networkCommand() *cobra.Command {
 		a.networkAllowCommand(), a.networkDenyCommand(), a.networkGrantsCommand())
 }
 
-type networkCreate struct {
-	app    *app
-	subnet string
-	spec   api.NetworkSpec
-}
-
 func (a *app) networkCreateCommand() *cobra.Command {
-	c := &networkCreate{app: a}
+	var subnet string
+	var spec api.NetworkSpec
 	cmd := &cobra.Command{
 		Use: "create NAME", Short: "Make a network", Args: cobra.ExactArgs(1),
 		Long: "Every node has its part of the network when the command returns, and nodes that join later\n" +
@@ -41,42 +35,32 @@ func (a *app) networkCreateCommand() *cobra.Command {
 			"  nerdctl run -d --net none --label stellar.io/network=staging nginx",
 	}
 	f := cmd.Flags()
-	f.StringVar(&c.subnet, "subnet", "", "addresses of the whole network, such as 10.99.0.0/16")
-	f.IntVar(&c.spec.SubnetPrefix, "subnet-prefix", 0, "prefix length of the subnet of each node; 0: 26, which has room for 61 containers")
-	f.BoolVar(&c.spec.Internal, "internal", false, "without a way out of the cluster")
-	f.StringSliceVar(&c.spec.Namespaces, "allow-namespace", []string{"default"}, "containerd namespaces whose containers may use it; \"*\": all")
-	addAllowFromFlag(cmd, &c.spec.AllowFrom, allowFromUsage+" (default private; none with --internal)")
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *networkCreate) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	c.spec.Name = args[0]
-	if c.subnet != "" {
-		var err error
-		if c.spec.Subnet, err = netip.ParsePrefix(c.subnet); err != nil {
-			return api.Errorf(api.CodeInvalid, "--subnet %q is not like 10.99.0.0/16", c.subnet)
+	f.StringVar(&subnet, "subnet", "", "addresses of the whole network, such as 10.99.0.0/16")
+	f.IntVar(&spec.SubnetPrefix, "subnet-prefix", 0, "prefix length of the subnet of each node; 0: 26, which has room for 61 containers")
+	f.BoolVar(&spec.Internal, "internal", false, "without a way out of the cluster")
+	f.StringSliceVar(&spec.Namespaces, "allow-namespace", []string{"default"}, "containerd namespaces whose containers may use it; \"*\": all")
+	addAllowFromFlag(cmd, &spec.AllowFrom, allowFromUsage+" (default private; none with --internal)")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+		spec.Name = args[0]
+		if subnet != "" {
+			var err error
+			if spec.Subnet, err = netip.ParsePrefix(subnet); err != nil {
+				return api.Errorf(api.CodeInvalid, "--subnet %q is not like 10.99.0.0/16", subnet)
+			}
 		}
-	}
-	return c.app.changeNetwork(ctx, stdout, stderr, func(cl *client.Client) (api.NetworkDetail, error) {
-		d, err := cl.CreateNetwork(ctx, c.spec)
-		if err == nil && c.spec.Subnet.IsValid() {
+		d, err := cl.CreateNetwork(ctx, spec)
+		if err != nil {
+			return err
+		}
+		if spec.Subnet.IsValid() {
 			noteOutsideRange(ctx, cl, d.Subnet, stderr)
 		}
-		return d, err
+		return printNetworkChange(a, stdout, stderr, d)
 	})
 }
 
-// changeNetwork prints what a network has become, and who does not follow yet.
-func (a *app) changeNetwork(_ context.Context, stdout, stderr io.Writer, change func(*client.Client) (api.NetworkDetail, error)) error {
-	cl, err := a.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	d, err := change(cl)
-	if err != nil {
-		return err
-	}
+// printNetworkChange prints a changed network, and the nodes that have not applied the change yet.
+func printNetworkChange(a *app, stdout, stderr io.Writer, d api.NetworkDetail) error {
 	if d.Notice != "" {
 		fmt.Fprintln(stderr, printable(d.Notice))
 	}
@@ -136,13 +120,13 @@ func (a *app) networkLsCommand() *cobra.Command {
 			"NAMESPACES may use it. ALLOW FROM are the sources outside the cluster that may connect to\n" +
 			"its container addresses.",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, _ []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		all, _, err := cl.Networks(ctx)
 		if err != nil {
 			return err
 		}
 		return networkList().print(a, stdout, all)
-	}}, callTimeout)
+	})
 }
 
 func networkNodes() listing[api.NetworkNode] {
@@ -165,7 +149,7 @@ func (a *app) networkInspectCommand() *cobra.Command {
 		Long:              "A node that was away takes over all that has changed in one step when it is back.",
 		ValidArgsFunction: a.completeNetworks,
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		d, err := cl.Network(ctx, args[0])
 		if err != nil {
 			return err
@@ -175,19 +159,13 @@ func (a *app) networkInspectCommand() *cobra.Command {
 		}
 		fmt.Fprintln(stdout)
 		return networkNodes().print(a, stdout, d.Members)
-	}}, callTimeout)
-}
-
-type networkSet struct {
-	app        *app
-	internal   bool
-	namespaces []string
-	allowFrom  ipam.AllowFrom
-	cmd        *cobra.Command
+	})
 }
 
 func (a *app) networkSetCommand() *cobra.Command {
-	c := &networkSet{app: a}
+	var internal bool
+	var namespaces []string
+	var allowFrom ipam.AllowFrom
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Change who may use and reach a network, and its way out", Args: cobra.ExactArgs(1),
 		Long: "Containers that run stay in the network, also those of a namespace that may not use it any more.\n" +
@@ -196,22 +174,23 @@ func (a *app) networkSetCommand() *cobra.Command {
 			"  stellar network set default --allow-from private,203.0.113.0/24",
 		ValidArgsFunction: a.completeNetworks,
 	}
-	c.cmd = cmd
-	cmd.Flags().BoolVar(&c.internal, "internal", false, "without a way out of the cluster; --internal=false: with one")
-	cmd.Flags().StringSliceVar(&c.namespaces, "allow-namespace", nil, "containerd namespaces whose containers may use it, in place of the present ones; \"*\": all")
-	addAllowFromFlag(cmd, &c.allowFrom, allowFromUsage+"; replaces the present ones")
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *networkSet) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	change := api.NetworkChange{Name: args[0], Namespaces: c.namespaces, AllowFrom: c.allowFrom}
-	if c.cmd.Flags().Changed("internal") {
-		change.Internal = &c.internal
-	}
-	if change.Internal == nil && len(change.Namespaces) == 0 && change.AllowFrom == "" {
-		return api.Errorf(api.CodeInvalid, "nothing to change: name --internal, --allow-namespace or --allow-from")
-	}
-	return c.app.changeNetwork(ctx, stdout, stderr, func(cl *client.Client) (api.NetworkDetail, error) { return cl.SetNetwork(ctx, change) })
+	cmd.Flags().BoolVar(&internal, "internal", false, "without a way out of the cluster; --internal=false: with one")
+	cmd.Flags().StringSliceVar(&namespaces, "allow-namespace", nil, "containerd namespaces whose containers may use it, in place of the present ones; \"*\": all")
+	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+"; replaces the present ones")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+		change := api.NetworkChange{Name: args[0], Namespaces: namespaces, AllowFrom: allowFrom}
+		if cmd.Flags().Changed("internal") {
+			change.Internal = &internal
+		}
+		if change.Internal == nil && len(change.Namespaces) == 0 && change.AllowFrom == "" {
+			return api.Errorf(api.CodeInvalid, "nothing to change: name --internal, --allow-namespace or --allow-from")
+		}
+		d, err := cl.SetNetwork(ctx, change)
+		if err != nil {
+			return err
+		}
+		return printNetworkChange(a, stdout, stderr, d)
+	})
 }
 
 func (a *app) networkRmCommand() *cobra.Command {
@@ -222,7 +201,7 @@ func (a *app) networkRmCommand() *cobra.Command {
 		ValidArgsFunction: a.completeNetworks,
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "also while containers are in it: they lose their network")
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		if force {
 			if err := a.confirm("remove network " + printable(args[0]) + " from all its containers"); err != nil {
 				return err
@@ -234,21 +213,18 @@ func (a *app) networkRmCommand() *cobra.Command {
 		return printObject(a, stdout, "Network", struct {
 			Name string `json:"name"`
 		}{args[0]}, args[0], []field{{"Removed", args[0]}})
-	}}, callTimeout)
+	})
 }
 
 // completeNetworks offers the names of the networks to the shell.
-func (a *app) completeNetworks(cmd *cobra.Command, args []string, _ string) (out []string, _ cobra.ShellCompDirective) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
-	defer cancel()
-	cl, err := a.dial()
-	if err != nil || len(args) > 0 && cmd.Name() != "allow" && cmd.Name() != "deny" {
+func (a *app) completeNetworks(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 && cmd.Name() != "allow" && cmd.Name() != "deny" {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	defer cl.Close()
-	all, _, _ := cl.Networks(ctx) // none, when it cannot be told
-	for _, n := range all {
-		out = append(out, n.Name)
-	}
-	return out, cobra.ShellCompDirectiveNoFileComp
+	return complete(a, cmd, listNetworks, networkList().name)
+}
+
+func listNetworks(cl *client.Client, ctx context.Context) ([]api.Network, error) {
+	all, _, err := cl.Networks(ctx)
+	return all, err
 }

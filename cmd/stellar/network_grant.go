@@ -11,40 +11,35 @@ import (
 	"stellar.io/stellar/api/client"
 )
 
-type networkGrant struct {
-	app  *app
-	port string
-	do   func(*client.Client, context.Context, api.NetworkGrant) (api.NetworkDetail, error)
-}
-
 func (a *app) networkAllowCommand() *cobra.Command {
-	c := &networkGrant{app: a, do: (*client.Client).AllowNetwork}
-	cmd := &cobra.Command{
+	return a.grantCommand((*client.Client).AllowNetwork, &cobra.Command{
 		Use: "allow FROM TO", Short: "Let containers of one network open connections to another's", Args: cobra.ExactArgs(2),
-		Long:              "The containers of TO answer, and open none to FROM.",
-		Example:           "  stellar network allow staging prod --port tcp/5432",
-		ValidArgsFunction: a.completeNetworks,
-	}
-	cmd.Flags().StringVar(&c.port, "port", "", "this port alone, such as tcp/5432 or udp/53; by default all")
-	return a.attach(cmd, c, callTimeout)
+		Long:    "The containers of TO answer, and open none to FROM.",
+		Example: "  stellar network allow staging prod --port tcp/5432",
+	})
 }
 
 func (a *app) networkDenyCommand() *cobra.Command {
-	c := &networkGrant{app: a, do: (*client.Client).DenyNetwork}
-	cmd := &cobra.Command{
+	return a.grantCommand((*client.Client).DenyNetwork, &cobra.Command{
 		Use: "deny FROM TO", Short: "End what `allow` lets through, open connections too", Args: cobra.ExactArgs(2),
-		ValidArgsFunction: a.completeNetworks,
-	}
-	cmd.Flags().StringVar(&c.port, "port", "", "this port alone, such as tcp/5432 or udp/53; by default all")
-	return a.attach(cmd, c, callTimeout)
+	})
 }
 
-func (c *networkGrant) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	g := api.NetworkGrant{From: args[0], To: args[1], Port: c.port}
-	if _, err := g.Grant(); err != nil {
-		return err
-	}
-	return c.app.changeNetwork(ctx, stdout, stderr, func(cl *client.Client) (api.NetworkDetail, error) { return c.do(cl, ctx, g) })
+// grantCommand makes cmd a command that adds or removes the grant FROM TO.
+func (a *app) grantCommand(change func(*client.Client, context.Context, api.NetworkGrant) (api.NetworkDetail, error), cmd *cobra.Command) *cobra.Command {
+	cmd.ValidArgsFunction = a.completeNetworks
+	port := cmd.Flags().String("port", "", "this port alone, such as tcp/5432 or udp/53; by default all")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+		g := api.NetworkGrant{From: args[0], To: args[1], Port: *port}
+		if _, err := g.Grant(); err != nil {
+			return err
+		}
+		d, err := change(cl, ctx, g)
+		if err != nil {
+			return err
+		}
+		return printNetworkChange(a, stdout, stderr, d)
+	})
 }
 
 func (a *app) networkGrantsCommand() *cobra.Command {
@@ -61,11 +56,11 @@ func (a *app) networkGrantsCommand() *cobra.Command {
 			{head: "PORT", cell: func(g api.NetworkGrant) string { return cmp.Or(g.Port, "all") }},
 		},
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, _ []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		_, grants, err := cl.Networks(ctx)
 		if err != nil {
 			return err
 		}
 		return list.print(a, stdout, grants)
-	}}, callTimeout)
+	})
 }

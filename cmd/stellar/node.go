@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 )
 
 func (a *app) nodeCommand() *cobra.Command {
@@ -59,13 +60,8 @@ func lastAnswerCell(n api.Node) string {
 	return (time.Duration(n.LastAnswerMs) * time.Millisecond).Round(time.Second).String()
 }
 
-type nodeLs struct {
-	app *app
-	freshness
-}
-
 func (a *app) nodeLsCommand() *cobra.Command {
-	c := &nodeLs{app: a}
+	var fresh freshness
 	cmd := &cobra.Command{
 		Use: "ls", Aliases: aliases("ls"), Short: "List nodes; * marks this one", Args: cobra.NoArgs,
 		Long: "STATUS is ready, joining, draining, lost (does not answer), unknown (no server and no\n" +
@@ -77,49 +73,30 @@ func (a *app) nodeLsCommand() *cobra.Command {
 			"-o wide adds this node's PATH to each other one, and what its probes find there: whether\n" +
 			"the MACHINE is alive, dead or unknown, the round trip, and the time since its last answer.",
 	}
-	c.add(cmd)
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *nodeLs) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	items, err := c.of(cl).Nodes(ctx)
-	if err != nil {
-		return err
-	}
-	return nodeList.print(c.app, stdout, items)
-}
-
-type nodeInspect struct {
-	app *app
-	freshness
+	fresh.add(cmd)
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
+		items, err := fresh.of(cl).Nodes(ctx)
+		if err != nil {
+			return err
+		}
+		return nodeList.print(a, stdout, items)
+	})
 }
 
 func (a *app) nodeInspectCommand() *cobra.Command {
-	c := &nodeInspect{app: a}
+	var fresh freshness
 	cmd := &cobra.Command{
 		Use: "inspect NAME", Short: "Show one node", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNodes,
 		Long: "NAME is a node's name, its id, or the first digits of its id.",
 	}
-	c.add(cmd)
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *nodeInspect) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	n, err := c.of(cl).Node(ctx, args[0])
-	if err != nil {
-		return err
-	}
-	return printNode(c.app, stdout, n)
+	fresh.add(cmd)
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+		n, err := fresh.of(cl).Node(ctx, args[0])
+		if err != nil {
+			return err
+		}
+		return printNode(a, stdout, n)
+	})
 }
 
 func printNode(a *app, stdout io.Writer, n api.Node) error {

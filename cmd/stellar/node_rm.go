@@ -9,34 +9,23 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 )
 
-type nodeDrain struct {
-	app *app
-	off bool
-}
-
 func (a *app) nodeDrainCommand() *cobra.Command {
-	c := &nodeDrain{app: a}
+	var off bool
 	cmd := &cobra.Command{
 		Use: "drain NAME", Short: "Keep new endpoints off a node", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNodes,
 		Long: "Containers that run there keep their networks; new ones get none until --off.",
 	}
-	cmd.Flags().BoolVar(&c.off, "off", false, "let the node have new endpoints again")
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *nodeDrain) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	n, err := cl.DrainNode(ctx, args[0], !c.off)
-	if err != nil {
-		return err
-	}
-	return printNode(c.app, stdout, n)
+	cmd.Flags().BoolVar(&off, "off", false, "let the node have new endpoints again")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+		n, err := cl.DrainNode(ctx, args[0], !off)
+		if err != nil {
+			return err
+		}
+		return printNode(a, stdout, n)
+	})
 }
 
 type nodeRm struct {
@@ -63,15 +52,10 @@ func (a *app) nodeRmCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&c.force, "force", false, "even while endpoints run there or the node does not answer; quarantines its subnet")
 	cmd.Flags().BoolVar(&c.dead, "dead", false, "with --force: the node is dead for certain; frees its subnet")
-	return a.attach(cmd, c, waitTimeout)
+	return a.call(cmd, waitTimeout, c.run)
 }
 
-func (c *nodeRm) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *nodeRm) run(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 	n, err := cl.Node(ctx, args[0])
 	if err != nil {
 		return err

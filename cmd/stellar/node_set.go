@@ -20,7 +20,7 @@ func (a *app) nodeSetCommand() *cobra.Command {
 			"                    each other by it.\n" +
 			"router=             there is a route to each other node",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		n, err := cl.Node(ctx, args[0])
 		if err != nil {
 			return err
@@ -43,5 +43,5 @@ func (a *app) nodeSetCommand() *cobra.Command {
 			own.Value = list[i].Value
 		}
 		return settingList.print(a, stdout, []api.Setting{own})
-	}}, callTimeout)
+	})
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -44,12 +45,9 @@ type listing[T any] struct {
 func (l listing[T]) print(a *app, w io.Writer, items []T) error {
 	switch a.output {
 	case formatJSON:
-		if items == nil {
-			items = []T{}
-		}
 		return printJSON(w, l.kind, struct {
 			Items []T `json:"items"`
-		}{items})
+		}{nonNil(items)})
 	case formatName:
 		for _, it := range items {
 			if _, err := fmt.Fprintln(w, printable(l.name(it))); err != nil {
@@ -127,6 +125,16 @@ func printJSON(w io.Writer, kind string, v any) error {
 	return err
 }
 
+// printJSONLine writes one object of a stream as one line.
+func printJSONLine(w io.Writer, kind string, v any) error {
+	line, err := envelope(kind, v)
+	if err != nil {
+		return err
+	}
+	_, err = w.Write(append(line, '\n'))
+	return err
+}
+
 // printable keeps text that others wrote (labels, names) from moving the cursor
 // or breaking a line.
 func printable(s string) string {
@@ -145,11 +153,17 @@ func printable(s string) string {
 	return b.String()
 }
 
-func orNone(s string) string {
-	if s == "" {
-		return none
+func orNone(s string) string { return cmp.Or(s, none) }
+
+// nonNil makes JSON show an empty list as [], not null.
+func nonNil[T any](list []T) []T { return append([]T{}, list...) }
+
+// numberCell leaves the cell empty for 0, which is no valid index, id or size.
+func numberCell(n uint64) string {
+	if n == 0 {
+		return ""
 	}
-	return s
+	return strconv.FormatUint(n, 10)
 }
 
 func addrCell(a netip.Addr) string {

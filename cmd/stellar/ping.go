@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 )
 
 type pingCmd struct {
@@ -41,7 +42,7 @@ func (a *app) pingCommand() *cobra.Command {
 	_ = cmd.RegisterFlagCompletionFunc("from", func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return a.completePlaces(cmd, nil, prefix)
 	}) // fails only for a flag that is not there
-	return a.attach(cmd, c, noTimeout)
+	return a.call(cmd, noTimeout, c.run)
 }
 
 // completePlaces offers the endpoints of this node and the nodes.
@@ -51,18 +52,13 @@ func (a *app) completePlaces(cmd *cobra.Command, args []string, prefix string) (
 	return append(endpoints, nodes...), directive
 }
 
-func (c *pingCmd) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
+func (c *pingCmd) run(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 	c.request.Target = args[0]
 	if err := c.request.Validate(); err != nil {
 		return err
 	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	begun := time.Now()
-	err = cl.Ping(ctx, c.request, func(m api.PingMessage) error { return c.show(stdout, m) })
+	err := cl.Ping(ctx, c.request, func(m api.PingMessage) error { return c.show(stdout, m) })
 	// Being interrupted, and --timeout, are how an endless ping ends.
 	if err != nil && (c.stats.start == nil || ctx.Err() == nil && !errors.Is(err, context.Canceled)) {
 		return err
@@ -120,8 +116,10 @@ func (c *pingCmd) show(w io.Writer, m api.PingMessage) error {
 	}
 	var err error
 	switch r := m.Reply; {
-	case c.app.output == formatJSON:
-		return c.json(w, m)
+	case c.app.output == formatJSON && m.Start != nil:
+		return printJSONLine(w, "PingStart", m.Start)
+	case c.app.output == formatJSON && r != nil:
+		return printJSONLine(w, "PingReply", r)
 	case c.app.output == formatName:
 		if r != nil && r.Problem == "" {
 			_, err = fmt.Fprintln(w, r.From)
@@ -174,22 +172,6 @@ func milliseconds(d time.Duration) string {
 	return fmt.Sprintf("%.0f", ms)
 }
 
-func (c *pingCmd) json(w io.Writer, m api.PingMessage) error {
-	for kind, v := range map[string]any{"PingStart": m.Start, "PingReply": m.Reply} {
-		if kind == "PingStart" && m.Start == nil || kind == "PingReply" && m.Reply == nil {
-			continue
-		}
-		line, err := envelope(kind, v)
-		if err != nil {
-			return err
-		}
-		if _, err := w.Write(append(line, '\n')); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // pingSummary is the last line of -o json.
 type pingSummary struct {
 	Target      string     `json:"target"`
@@ -206,15 +188,10 @@ type pingSummary struct {
 func (c *pingCmd) summary(w io.Writer, took time.Duration) error {
 	s := &c.stats
 	if c.app.output == formatJSON {
-		line, err := envelope("PingStatistics", pingSummary{
+		return printJSONLine(w, "PingStatistics", pingSummary{
 			Target: s.start.Target, Transmitted: s.sent, Received: s.received, LossPercent: s.loss(),
 			Time: api.Millis(took), Min: api.Millis(s.min), Avg: api.Millis(s.avg()), Max: api.Millis(s.max),
 		})
-		if err != nil {
-			return err
-		}
-		_, err = w.Write(append(line, '\n'))
-		return err
 	}
 	if c.app.output == formatName {
 		return nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"strconv"
@@ -21,29 +22,16 @@ func (a *app) raftCommand() *cobra.Command {
 
 var peerList = listing[api.RaftPeer]{
 	kind: "RaftPeerList",
-	name: func(p api.RaftPeer) string {
-		if p.Node == "" {
-			return p.ID
-		}
-		return p.Node
-	},
+	name: func(p api.RaftPeer) string { return cmp.Or(p.Node, p.ID) },
 	columns: []column[api.RaftPeer]{
 		{head: "NODE", cell: func(p api.RaftPeer) string { return p.Node }},
 		{head: "ID", cell: func(p api.RaftPeer) string { return p.ID }},
 		{head: "ADDRESS", cell: func(p api.RaftPeer) string { return p.Address }},
 		{head: "STATE", cell: func(p api.RaftPeer) string { return p.State }},
 		{head: "VOTER", cell: func(p api.RaftPeer) string { return yesNo(p.Voter) }},
-		{head: "COMMIT-INDEX", cell: func(p api.RaftPeer) string { return indexCell(p.CommitIndex) }},
+		{head: "COMMIT-INDEX", cell: func(p api.RaftPeer) string { return numberCell(p.CommitIndex) }},
 		{head: "TRAILS-LEADER-BY", cell: trailCell},
 	},
-}
-
-// indexCell writes an index; there is no index 0.
-func indexCell(i uint64) string {
-	if i == 0 {
-		return ""
-	}
-	return strconv.FormatUint(i, 10)
 }
 
 func trailCell(p api.RaftPeer) string {
@@ -59,19 +47,19 @@ func (a *app) raftPeersCommand() *cobra.Command {
 		Long: "As this node knows them; the leader knows most. STATE is leader, follower, candidate,\n" +
 			"silent (does not answer the leader) or regressed (has lost what it had acknowledged).",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, _ []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		items, err := cl.RaftPeers(ctx)
 		if err != nil {
 			return err
 		}
 		return peerList.print(a, stdout, items)
-	}}, callTimeout)
+	})
 }
 
 func printPeer(a *app, stdout io.Writer, p api.RaftPeer) error {
 	return printObject(a, stdout, "RaftPeer", p, peerList.name(p), []field{
 		{"Node", p.Node}, {"ID", p.ID}, {"Address", p.Address}, {"State", p.State}, {"Voter", yesNo(p.Voter)},
-		{"Commit index", indexCell(p.CommitIndex)}, {"Trails leader by", trailCell(p)},
+		{"Commit index", numberCell(p.CommitIndex)}, {"Trails leader by", trailCell(p)},
 	})
 }
 
@@ -84,20 +72,20 @@ func (a *app) raftStatsCommand() *cobra.Command {
 			"Raft: it says which server that is, whether it is connected, how far it is behind and how\n" +
 			"long ago a server said something; what else it shows of Raft is that server's last word.",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, _ []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		s, err := cl.RaftStats(ctx)
 		if err != nil {
 			return err
 		}
 		return printObject(a, stdout, "RaftStats", s, s.Node, statsFields(s))
-	}}, callTimeout)
+	})
 }
 
 func statsFields(s api.RaftStats) []field {
 	fields := []field{
 		{"Node", s.Node}, {"State", s.State}, {"Error", s.Error}, {"Term", strconv.FormatUint(s.Term, 10)}, {"Leader", s.Leader},
-		{"Last contact", heardCell(s.LastContact)}, {"Last index", indexCell(s.LastIndex)}, {"Commit index", indexCell(s.CommitIndex)},
-		{"Applied index", indexCell(s.AppliedIndex)}, {"Ahead", indexCell(s.Ahead)}, {"Snapshot index", indexCell(s.SnapshotIndex)},
+		{"Last contact", heardCell(s.LastContact)}, {"Last index", numberCell(s.LastIndex)}, {"Commit index", numberCell(s.CommitIndex)},
+		{"Applied index", numberCell(s.AppliedIndex)}, {"Ahead", numberCell(s.Ahead)}, {"Snapshot index", numberCell(s.SnapshotIndex)},
 		{"Voters", strconv.Itoa(s.Voters)}, {"Servers", strconv.Itoa(s.Servers)}, {"Tolerates", strconv.Itoa(s.Tolerates)},
 		{"Generation", strconv.FormatUint(s.Generation, 10)}, {"Log bytes", strconv.FormatInt(s.LogBytes, 10)},
 	}
@@ -129,11 +117,11 @@ func (a *app) raftHashCommand() *cobra.Command {
 			"the cluster works.",
 	}
 	cmd.Flags().Uint64Var(&at, "at", 0, "wait until the state is at this index (default: the present one)")
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, _ []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		h, err := cl.RaftHash(ctx, at)
 		if err != nil {
 			return err
 		}
-		return printObject(a, stdout, "RaftHash", h, h.Hash, []field{{"Node", h.Node}, {"Index", indexCell(h.Index)}, {"Hash", h.Hash}})
-	}}, callTimeout)
+		return printObject(a, stdout, "RaftHash", h, h.Hash, []field{{"Node", h.Node}, {"Index", numberCell(h.Index)}, {"Hash", h.Hash}})
+	})
 }

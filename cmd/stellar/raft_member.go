@@ -16,7 +16,7 @@ func (a *app) raftTransferCommand() *cobra.Command {
 		Use: "transfer-leader [NAME]", Short: "Let another voter lead", Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.completeNodes,
 		Long: "Without a name it is the voter that is most up to date. Returns when it leads.",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
+	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		var to string
 		if len(args) > 0 {
 			to = args[0]
@@ -29,7 +29,7 @@ func (a *app) raftTransferCommand() *cobra.Command {
 			Leader string `json:"leader"`
 		}{leader}
 		return printObject(a, stdout, "Leader", body, leader, []field{{"Leader", leader}})
-	}}, waitTimeout)
+	})
 }
 
 // memberVerb is a change of one server of Raft.
@@ -63,35 +63,22 @@ var (
 	}
 )
 
-type raftMember struct {
-	app *app
-	memberVerb
-	force bool
-}
-
 func (a *app) raftMemberCommand(v memberVerb) *cobra.Command {
-	c := &raftMember{app: a, memberVerb: v}
+	var force bool
 	cmd := &cobra.Command{
 		Use: v.name + " NAME", Short: v.short, Long: v.long, Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNodes,
 	}
-	cmd.Flags().BoolVar(&c.force, "force", false, "although a quorum would be lost, or just be met, where that is possible at all")
-	return a.attach(cmd, c, waitTimeout)
-}
-
-func (c *raftMember) Run(ctx context.Context, args []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	if c.asks || c.force {
-		if err := c.app.confirm(fmt.Sprintf(c.action, args[0])); err != nil {
+	cmd.Flags().BoolVar(&force, "force", false, "although a quorum would be lost, or just be met, where that is possible at all")
+	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+		if v.asks || force {
+			if err := a.confirm(fmt.Sprintf(v.action, args[0])); err != nil {
+				return err
+			}
+		}
+		p, err := v.call(cl, ctx, api.RaftChange{Node: args[0], Force: force})
+		if err != nil {
 			return err
 		}
-	}
-	p, err := c.call(cl, ctx, api.RaftChange{Node: args[0], Force: c.force})
-	if err != nil {
-		return err
-	}
-	return printPeer(c.app, stdout, p)
+		return printPeer(a, stdout, p)
+	})
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // recoverApp runs one command line with a recovery that is only told about.
-func recoverApp(t *testing.T, err error, args ...string) (code int, stdout, stderr string, calls []recoverOptions) {
+func recoverApp(t *testing.T, err error, args ...string) (code int, stdout, stderr string, dryRuns []bool) {
 	t.Helper()
 	var out, errs bytes.Buffer
 	in, e := os.Open(os.DevNull)
@@ -25,16 +25,16 @@ func recoverApp(t *testing.T, err error, args ...string) (code int, stdout, stde
 	}
 	defer in.Close()
 	a := &app{stdin: in, stdout: &out, stderr: &errs, getenv: func(string) string { return "" }}
-	a.recover = func(_ context.Context, cfg config.Config, o recoverOptions) (api.Recovery, error) {
-		calls = append(calls, o)
+	a.recover = func(_ context.Context, cfg config.Config, dryRun bool) (api.Recovery, error) {
+		dryRuns = append(dryRuns, dryRun)
 		r := api.Recovery{Cluster: "c0ffee", Node: cfg.NodeName, Term: 3, Index: 120, Servers: 3, Voters: 3, Generation: 1}
-		if !o.DryRun {
+		if !dryRun {
 			r.Generation, r.Backup, r.Done = 2, "/var/lib/stellar/raft.before-recover", true
 		}
 		return r, err
 	}
 	code = a.main(t.Context(), append([]string{"raft", "recover", "--node-name", "alpha"}, args...))
-	return code, out.String(), errs.String(), calls
+	return code, out.String(), errs.String(), dryRuns
 }
 
 func TestRaftRecover(t *testing.T) {
@@ -60,7 +60,7 @@ func TestRaftRecover(t *testing.T) {
   "done": false
 }
 `
-	if diff := cmp.Diff(want, stdout); code != exitOK || diff != "" || !cmp.Equal(calls, []recoverOptions{{DryRun: true}}) {
+	if diff := cmp.Diff(want, stdout); code != exitOK || diff != "" || !cmp.Equal(calls, []bool{true}) {
 		t.Errorf("dry run: exit %d, calls %v\n%s", code, calls, diff)
 	}
 
@@ -70,7 +70,7 @@ func TestRaftRecover(t *testing.T) {
 	}
 
 	code, stdout, _, calls = recoverApp(t, nil, "--data-dir", dir, "--yes")
-	if code != exitOK || !cmp.Equal(calls, []recoverOptions{{DryRun: true}, {}}) || !strings.Contains(stdout, "Recovered:   yes") {
+	if code != exitOK || !cmp.Equal(calls, []bool{true, false}) || !strings.Contains(stdout, "Recovered:   yes") {
 		t.Errorf("recovery: exit %d, calls %v\n%s", code, calls, stdout)
 	}
 

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 )
 
 type snapshotRestore struct {
@@ -34,10 +35,10 @@ func (a *app) snapshotRestoreCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "list what would change and what would stay different; change nothing")
 	cmd.Flags().BoolVar(&c.Exact, "exact", false, "take the snapshot's grants, records, settings and network attributes, however old")
-	return a.attach(cmd, c, waitTimeout)
+	return a.call(cmd, waitTimeout, c.run)
 }
 
-func (c *snapshotRestore) Run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+func (c *snapshotRestore) run(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 	if st, err := os.Stat(args[0]); err == nil && !st.Mode().IsRegular() {
 		return api.Errorf(api.CodeInvalid, "%s is no regular file: it is read twice", args[0]).WithHint("save it to a file first")
 	}
@@ -54,11 +55,6 @@ func (c *snapshotRestore) Run(ctx context.Context, args []string, stdout, stderr
 	if err != nil {
 		return err
 	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	restore := func(o api.RestoreOptions) (api.RestoreReport, error) {
 		if _, err := snapshot.Seek(0, io.SeekStart); err != nil {
 			return api.RestoreReport{}, fmt.Errorf("restore snapshot: %w", err)
@@ -110,11 +106,11 @@ func warnOfCutOff(stderr io.Writer, r api.RestoreReport) {
 }
 
 func (c *snapshotRestore) print(stdout, stderr io.Writer, r api.RestoreReport) error {
-	r.Differences = append([]api.RestoreDifference{}, r.Differences...)
-	fields := []field{{"Cluster", r.Snapshot.Cluster}, {"Restored index", indexCell(r.Snapshot.Index)}}
+	r.Differences = nonNil(r.Differences)
+	fields := []field{{"Cluster", r.Snapshot.Cluster}, {"Restored index", numberCell(r.Snapshot.Index)}}
 	note := "dry run: nothing was changed"
 	if !r.DryRun {
-		fields = append(fields, field{"Index", indexCell(r.Index)}, field{"Generation", strconv.FormatUint(r.Generation, 10)}, field{"Backup", r.Backup})
+		fields = append(fields, field{"Index", numberCell(r.Index)}, field{"Generation", strconv.FormatUint(r.Generation, 10)}, field{"Backup", r.Backup})
 		note = "no subnet is handed out until `stellar cluster end-reclaim`; `stellar status` shows which nodes have claimed theirs"
 	}
 	if err := printObject(c.app, stdout, "Restore", r, r.Snapshot.Hash, fields); err != nil || c.app.output == formatJSON {

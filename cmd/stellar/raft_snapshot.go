@@ -30,13 +30,13 @@ func (a *app) snapshotSaveCommand() *cobra.Command {
 		Long: "The file, mode 0600, replaces an older one only when it is whole. It holds no secret\n" +
 			"that would let anybody join.",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
+	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		info, err := saveSnapshot(ctx, cl, args[0])
 		if err != nil {
 			return err
 		}
 		return printSnapshot(a, stdout, info)
-	}}, waitTimeout)
+	})
 }
 
 // saveSnapshot makes path hold a whole snapshot or leaves it as it is.
@@ -56,33 +56,29 @@ func saveSnapshot(ctx context.Context, cl *client.Client, path string) (api.Snap
 	return info, nil
 }
 
-type snapshotInspect struct{ app *app }
-
 func (a *app) snapshotInspectCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "inspect FILE", Short: "Check a snapshot file and show what it is", Args: cobra.ExactArgs(1),
 		Long: "Reads the whole file, a snapshot or a cluster backup, as a restore would; it needs no agent.",
 	}
-	return a.attach(cmd, &snapshotInspect{app: a}, noTimeout)
-}
-
-func (c *snapshotInspect) Run(_ context.Context, args []string, stdout, _ io.Writer) error {
-	info, err := input.Interruptible(func() (api.SnapshotInfo, error) {
-		f, err := os.Open(args[0])
+	return a.attach(cmd, noTimeout, func(_ context.Context, args []string, stdout, _ io.Writer) error {
+		info, err := input.Interruptible(func() (api.SnapshotInfo, error) {
+			f, err := os.Open(args[0])
+			if err != nil {
+				return api.SnapshotInfo{}, fmt.Errorf("inspect snapshot: %w", err)
+			}
+			defer f.Close()
+			snapshot, err := snapshotIn(f)
+			if err != nil {
+				return api.SnapshotInfo{}, err
+			}
+			return inspectSnapshot(args[0], snapshot)
+		})
 		if err != nil {
-			return api.SnapshotInfo{}, fmt.Errorf("inspect snapshot: %w", err)
+			return err
 		}
-		defer f.Close()
-		snapshot, err := snapshotIn(f)
-		if err != nil {
-			return api.SnapshotInfo{}, err
-		}
-		return inspectSnapshot(args[0], snapshot)
+		return printSnapshot(a, stdout, info)
 	})
-	if err != nil {
-		return err
-	}
-	return printSnapshot(c.app, stdout, info)
 }
 
 // inspectSnapshot checks a snapshot on a state of its own.
@@ -107,7 +103,7 @@ func printSnapshot(a *app, stdout io.Writer, i api.SnapshotInfo) error {
 
 func snapshotFields(i api.SnapshotInfo) []field {
 	return []field{
-		{"Cluster", i.Cluster}, {"Generation", strconv.FormatUint(i.Generation, 10)}, {"Index", indexCell(i.Index)}, {"Term", indexCell(i.Term)},
+		{"Cluster", i.Cluster}, {"Generation", strconv.FormatUint(i.Generation, 10)}, {"Index", numberCell(i.Index)}, {"Term", numberCell(i.Term)},
 		{"Format", strconv.Itoa(i.Format)}, {"Size", strconv.FormatInt(i.Size, 10)}, {"Hash", i.Hash},
 	}
 }

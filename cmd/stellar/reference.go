@@ -5,8 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,28 +20,19 @@ const (
 	generatedNote = "<!-- Made by `make generate-docs`; do not edit. -->\n\n"
 )
 
-// referenceCmd writes the pages of docs that follow from the code: the commands
+// referenceCommand writes the pages of docs that follow from the code: the commands
 // and the configuration. A test fails while they are not what it would write.
-type referenceCmd struct{ root *cobra.Command }
-
 func (a *app) referenceCommand(root *cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reference DIR", Short: "Write the pages of the documentation that are made from the code", Args: cobra.ExactArgs(1), Hidden: true,
 	}
-	return a.attach(cmd, &referenceCmd{root}, noTimeout)
-}
-
-func (c *referenceCmd) Run(_ context.Context, args []string, _, _ io.Writer) error {
-	pages, err := referencePages(c.root)
-	if err != nil {
-		return err
-	}
-	for name, text := range pages {
-		if err := os.WriteFile(filepath.Join(args[0], name), []byte(text), 0o644); err != nil {
+	return a.attach(cmd, noTimeout, func(_ context.Context, args []string, _, _ io.Writer) error {
+		pages, err := referencePages(root)
+		if err != nil {
 			return err
 		}
-	}
-	return nil
+		return writePages(args[0], pages)
+	})
 }
 
 // referencePages returns the pages by file name.

@@ -30,13 +30,8 @@ var routeList = listing[api.Route]{
 	},
 }
 
-type routeLs struct {
-	app   *app
-	drift bool
-}
-
 func (a *app) routeLsCommand() *cobra.Command {
-	c := &routeLs{app: a}
+	var drift bool
 	cmd := &cobra.Command{
 		Use: "ls", Aliases: aliases("ls"), Short: "List routes", Args: cobra.NoArgs,
 		Long: "STATE is ok, missing, conflict (somebody else's route has the place and is left\n" +
@@ -44,32 +39,25 @@ func (a *app) routeLsCommand() *cobra.Command {
 			"--drift only those that are not as they should be, asked of the kernel now; exit code 5\n" +
 			"when there are any.",
 	}
-	cmd.Flags().BoolVar(&c.drift, "drift", false, "only what is not as it should be; exit code 5 if there is any")
-	return a.attach(cmd, c, callTimeout)
-}
-
-func (c *routeLs) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	ask := cl.Routes
-	if c.drift {
-		ask = cl.RouteDrift
-	}
-	items, err := ask(ctx)
-	if err != nil {
-		return err
-	}
-	if err := routeList.print(c.app, stdout, items); err != nil {
-		return err
-	}
-	if c.drift && len(items) > 0 {
-		return api.Errorf(api.CodeUnhealthy, "routes that are not as they should be: %d", len(items)).
-			WithHint("`stellar route ls --drift -o wide` says why; `stellar route sync` repairs what is ours")
-	}
-	return nil
+	cmd.Flags().BoolVar(&drift, "drift", false, "only what is not as it should be; exit code 5 if there is any")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
+		ask := cl.Routes
+		if drift {
+			ask = cl.RouteDrift
+		}
+		items, err := ask(ctx)
+		if err != nil {
+			return err
+		}
+		if err := routeList.print(a, stdout, items); err != nil {
+			return err
+		}
+		if drift && len(items) > 0 {
+			return api.Errorf(api.CodeUnhealthy, "routes that are not as they should be: %d", len(items)).
+				WithHint("`stellar route ls --drift -o wide` says why; `stellar route sync` repairs what is ours")
+		}
+		return nil
+	})
 }
 
 var changeList = listing[api.RouteChange]{
@@ -93,7 +81,7 @@ func (a *app) routeSyncCommand() *cobra.Command {
 			"Stellar's mark are touched.",
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be changed, and change nothing")
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, _ []string, stdout io.Writer) error {
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		changes, err := cl.SyncRoutes(ctx, dryRun)
 		if err != nil {
 			return err
@@ -103,5 +91,5 @@ func (a *app) routeSyncCommand() *cobra.Command {
 			return err
 		}
 		return changeList.print(a, stdout, changes)
-	}}, callTimeout)
+	})
 }

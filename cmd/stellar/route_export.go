@@ -62,10 +62,10 @@ func (a *app) routeExportCommand() *cobra.Command {
 	f.StringVar(&c.format, "format", "iproute2", "iproute2, frr, bird or json")
 	f.StringSliceVar(&c.via, "via", nil, "ROUTER=NEXTHOP: reach the nodes that name another router through this next hop")
 	f.StringVar(&c.history, "history", "", "file that records the exported routes; use one for each router")
-	return a.attach(cmd, c, callTimeout)
+	return a.call(cmd, callTimeout, c.run)
 }
 
-func (c *routeExport) Run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
+func (c *routeExport) run(ctx context.Context, cl *client.Client, _ []string, stdout, stderr io.Writer) error {
 	name := strings.ToLower(strings.TrimSpace(c.format))
 	format, ok := exportFormats[name]
 	if !ok && name != formatJSON {
@@ -75,11 +75,6 @@ func (c *routeExport) Run(ctx context.Context, _ []string, stdout, stderr io.Wri
 	if err != nil {
 		return err
 	}
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	e, err := readExport(ctx, cl, nextHops)
 	if err != nil {
 		return err

@@ -19,14 +19,14 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// run becomes `nerdctl run`: the exit code, the terminal and the signals are nerdctl's.
-type run struct {
+// runCmd becomes `nerdctl run`: the exit code, the terminal and the signals are nerdctl's.
+type runCmd struct {
 	app  *app
 	help func() error
 }
 
 func (a *app) runCommand() *cobra.Command {
-	c := &run{app: a}
+	c := &runCmd{app: a}
 	cmd := &cobra.Command{
 		Use: "run [nerdctl's flags] IMAGE [COMMAND…]", Short: "Run a container in Stellar's network, with nerdctl",
 		Long: "The same as `nerdctl run`, with all of its flags, but the container gets Stellar's\n" +
@@ -36,10 +36,10 @@ func (a *app) runCommand() *cobra.Command {
 		DisableFlagParsing: true,
 	}
 	c.help = cmd.Help
-	return a.attach(cmd, c, noTimeout)
+	return a.attach(cmd, noTimeout, c.run)
 }
 
-func (c *run) Run(ctx context.Context, args []string, _, stderr io.Writer) error {
+func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) error {
 	if len(c.app.args) == 0 || c.app.args[0] != "run" {
 		return api.Errorf(api.CodeInvalid, "flags of `stellar run` are nerdctl's").WithHint("type them behind `run`, and none before it")
 	}
@@ -71,7 +71,7 @@ func (c *run) Run(ctx context.Context, args []string, _, stderr io.Writer) error
 
 // there refuses a network that does not exist: its container would start without one. An agent
 // that does not answer now may do so when the container has started.
-func (c *run) there(ctx context.Context, network string) error {
+func (c *runCmd) there(ctx context.Context, network string) error {
 	if network == "" || network == ipam.DefaultNetwork || network == "true" {
 		return nil
 	}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 )
 
 type statusCmd struct {
@@ -32,7 +34,7 @@ func (a *app) statusCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&c.wait, "wait", false, "wait until the node is ready (60s unless --timeout says otherwise)")
 	cmd.Flags().BoolVar(&c.watch, "watch", false, "go on until interrupted")
 	cmd.MarkFlagsMutuallyExclusive("wait", "watch")
-	return a.attach(cmd, c, noTimeout) // Run knows what it is to be
+	return a.call(cmd, noTimeout, c.run) // run knows what it is to be
 }
 
 var checkColumns = []column[api.Check]{
@@ -41,12 +43,7 @@ var checkColumns = []column[api.Check]{
 	{head: "REASON", cell: func(c api.Check) string { return c.Reason }},
 }
 
-func (c *statusCmd) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+func (c *statusCmd) run(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 	if c.watch {
 		w := statusWatch{cmd: c, out: stdout, screen: isTerminal(stdout), pause: watchPause, now: time.Now}
 		return w.run(ctx, cl.Status)
@@ -61,7 +58,7 @@ func (c *statusCmd) Run(ctx context.Context, _ []string, stdout, _ io.Writer) er
 		defer cancel()
 	}
 	var r api.StatusReport
-	var waited error
+	var waited, err error
 	if c.wait {
 		waited = c.app.poll(ctx, "the node is not ready", readyNow(cl, &r))
 		if r.Node == "" {
@@ -92,9 +89,7 @@ func (c *statusCmd) print(w io.Writer, r api.StatusReport) error {
 		return err
 	}
 	if c.app.output == formatJSON {
-		if r.Checks == nil {
-			r.Checks = []api.Check{}
-		}
+		r.Checks = nonNil(r.Checks)
 		return printJSON(w, "Status", r)
 	}
 	if c.app.output != formatName && !c.app.noHeaders {
@@ -112,10 +107,8 @@ func (c *statusCmd) print(w io.Writer, r api.StatusReport) error {
 func notOK(r api.StatusReport, states ...api.CheckState) string {
 	var out []string
 	for _, c := range r.Checks {
-		for _, s := range states {
-			if c.State == s {
-				out = append(out, strings.TrimSuffix(c.Name+": "+c.Reason, ": "))
-			}
+		if slices.Contains(states, c.State) {
+			out = append(out, strings.TrimSuffix(c.Name+": "+c.Reason, ": "))
 		}
 	}
 	return strings.Join(out, "; ")

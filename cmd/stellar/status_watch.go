@@ -67,19 +67,14 @@ func (w *statusWatch) look(ctx context.Context, look func(context.Context) (api.
 func (w *statusWatch) show(r api.StatusReport) error {
 	changed := w.changes(r.Checks)
 	first := w.before == nil
-	w.before, w.known = append([]api.Check{}, r.Checks...), r
+	w.before, w.known = nonNil(r.Checks), r
 	c := w.cmd
 	switch {
 	case c.app.output == formatJSON:
 		if !first && len(changed) == 0 {
 			return nil
 		}
-		line, err := envelope("Status", r)
-		if err != nil {
-			return err
-		}
-		_, err = w.out.Write(append(line, '\n'))
-		return err
+		return printJSONLine(w.out, "Status", r)
 	case w.screen:
 		return w.redraw(r)
 	case c.brief:

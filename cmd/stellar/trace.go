@@ -36,7 +36,7 @@ func (a *app) traceCommand() *cobra.Command {
 			"path takes. Where they vanish is told if the counters of the interfaces show it.",
 	}
 	cmd.Flags().BoolVar(&spec.Probe, "probe", false, "send packets, too, and find out the path's MTU")
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, stdout io.Writer) error {
+	return a.call(cmd, traceTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		spec.From, spec.To = args[0], args[1]
 		t, err := cl.Trace(ctx, spec)
 		if err != nil {
@@ -46,7 +46,7 @@ func (a *app) traceCommand() *cobra.Command {
 			return err
 		}
 		return traceOutcome(t)
-	}}, traceTimeout)
+	})
 }
 
 var hopList = listing[api.TraceHop]{

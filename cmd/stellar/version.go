@@ -31,33 +31,29 @@ func buildInfo() api.VersionInfo {
 	return v
 }
 
-type versionCmd struct{ app *app }
-
+// versionCommand does not fail when no agent answers: the version of this binary was told.
 func (a *app) versionCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "version", Short: "Show the version of this binary and of the running agent", Args: cobra.NoArgs}
-	return a.attach(cmd, &versionCmd{app: a}, callTimeout)
-}
-
-// Run does not fail when no agent answers: the version of this binary was told.
-func (c *versionCmd) Run(ctx context.Context, _ []string, stdout, _ io.Writer) error {
-	out := struct {
-		Client api.VersionInfo  `json:"client"`
-		Agent  *api.VersionInfo `json:"agent"` // null: no agent answers
-	}{Client: buildInfo()}
-	agent := "no answer"
-	if v, err := c.ask(ctx); err == nil {
-		out.Agent = &v
-		agent = versionText(v)
-	} else {
-		agent += ": " + err.Error()
-	}
-	return printObject(c.app, stdout, "Version", out, out.Client.Version, []field{
-		{"Client", versionText(out.Client)}, {"Agent", agent},
+	return a.attach(cmd, callTimeout, func(ctx context.Context, _ []string, stdout, _ io.Writer) error {
+		out := struct {
+			Client api.VersionInfo  `json:"client"`
+			Agent  *api.VersionInfo `json:"agent"` // null: no agent answers
+		}{Client: buildInfo()}
+		agent := "no answer"
+		if v, err := a.agentVersion(ctx); err == nil {
+			out.Agent = &v
+			agent = versionText(v)
+		} else {
+			agent += ": " + err.Error()
+		}
+		return printObject(a, stdout, "Version", out, out.Client.Version, []field{
+			{"Client", versionText(out.Client)}, {"Agent", agent},
+		})
 	})
 }
 
-func (c *versionCmd) ask(ctx context.Context) (api.VersionInfo, error) {
-	cl, err := c.app.dial()
+func (a *app) agentVersion(ctx context.Context) (api.VersionInfo, error) {
+	cl, err := a.dial()
 	if err != nil {
 		return api.VersionInfo{}, err
 	}

@@ -26,21 +26,19 @@ func (a *app) waitCommand() *cobra.Command {
 		"Waits, 60s unless --timeout says otherwise, and prints nothing. Exit code 0 when it\n"+
 			"is so, 124 when the time is over, 5 when it will not be so. An agent that does not\n"+
 			"answer is waited for, too, unless it has ended with an error and nobody starts it again.",
-		a.waitEndpointCommand(), a.waitRouteCommand(), a.waitStatusCommand("leader", "Wait until the cluster has a leader", leaderNow),
-		a.waitStatusCommand("ready", "Wait until this node can attach containers", readyNow))
+		a.waitEndpointCommand(), a.waitRouteCommand(),
+		a.waitStatusCommand("leader", "Wait until the cluster has a leader", "no leader", leaderNow),
+		a.waitStatusCommand("ready", "Wait until this node can attach containers", "the node is not ready", readyNow))
 }
 
-// condition looks once: nil when it is so, errNotYet (wrapped, with why) when to
+// condition looks once: nil when it is so, a notYet when to
 // look again, anything else when to give up.
 type condition func(ctx context.Context) error
-
-var errNotYet = errors.New("not yet")
 
 // notYet says why it is not so yet.
 type notYet struct{ reason string }
 
-func (e notYet) Error() string        { return e.reason }
-func (e notYet) Is(target error) bool { return target == errNotYet }
+func (e notYet) Error() string { return e.reason }
 
 // poll looks until the condition holds. An agent that cannot be reached is no
 // reason to give up, one that has ended with an error is. When ctx's time is over, the error is a timeout that says
@@ -51,13 +49,13 @@ func (a *app) poll(ctx context.Context, what string, cond condition) error {
 		return err
 	}
 	end := endWatch{path: pathOfEnd(address), out: a.stderr}
-	last := ""
+	last := "no answer"
 	for attempt := 0; ; attempt++ {
 		err := cond(ctx)
 		switch code := api.CodeOf(err); {
 		case err == nil:
 			return nil
-		case errors.Is(err, errNotYet), code == api.CodeUnreachable, code == api.CodeNotInitialized, code == api.CodeNoLeader:
+		case errors.As(err, new(notYet)), code == api.CodeUnreachable, code == api.CodeNotInitialized, code == api.CodeNoLeader:
 			last = err.Error()
 			if code == api.CodeUnreachable {
 				if err := end.look(time.Now()); err != nil {
@@ -67,15 +65,13 @@ func (a *app) poll(ctx context.Context, what string, cond condition) error {
 		case ctx.Err() == nil:
 			return err
 		}
-		if !chans.Sleep(ctx, backoff.Delay(attempt, firstPause, lastPause)) {
-			if errors.Is(ctx.Err(), context.Canceled) {
-				return ctx.Err()
-			}
-			if last == "" {
-				last = "no answer"
-			}
-			return api.Errorf(api.CodeTimeout, "%s: %s", what, last).WithHint("`stellar status` shows what is missing")
+		if chans.Sleep(ctx, backoff.Delay(attempt, firstPause, lastPause)) {
+			continue
 		}
+		if errors.Is(ctx.Err(), context.Canceled) {
+			return ctx.Err()
+		}
+		return api.Errorf(api.CodeTimeout, "%s: %s", what, last).WithHint("`stellar status` shows what is missing")
 	}
 }
 
@@ -122,65 +118,38 @@ func checkOK(r api.StatusReport, name string) error {
 	return nil
 }
 
-type waitStatus struct {
-	app  *app
-	what string
-	cond func(*client.Client, *api.StatusReport) condition
-}
-
-func (a *app) waitStatusCommand(name, short string, cond func(*client.Client, *api.StatusReport) condition) *cobra.Command {
-	c := &waitStatus{app: a, what: "no " + name, cond: cond}
-	if name == "ready" {
-		c.what = "the node is not ready"
-	}
-	return a.attach(&cobra.Command{Use: name, Short: short, Args: cobra.NoArgs}, c, waitTimeout)
-}
-
-func (c *waitStatus) Run(ctx context.Context, _ []string, _, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	return c.app.poll(ctx, c.what, c.cond(cl, nil))
-}
-
-type waitEndpoint struct {
-	app *app
-	refFlags
+// waitStatusCommand waits for cond; unmet begins the error after the timeout.
+func (a *app) waitStatusCommand(name, short, unmet string, cond func(*client.Client, *api.StatusReport) condition) *cobra.Command {
+	cmd := &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs}
+	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, _ []string, _, _ io.Writer) error {
+		return a.poll(ctx, unmet, cond(cl, nil))
+	})
 }
 
 func (a *app) waitEndpointCommand() *cobra.Command {
-	c := &waitEndpoint{app: a}
+	var refs refFlags
 	cmd := &cobra.Command{
 		Use: "endpoint CONTAINER", Short: "Wait until a container has its network", Args: cobra.ExactArgs(1),
 		Long:              "The container need not exist yet. A rejected one ends the wait with exit code 5.\n" + meaningOfContainer,
 		ValidArgsFunction: a.completeEndpoints,
 	}
-	c.add(cmd)
-	return a.attach(cmd, c, waitTimeout)
-}
-
-func (c *waitEndpoint) Run(ctx context.Context, args []string, _, _ io.Writer) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	ref := c.ref(args[0])
-	return c.app.poll(ctx, ref.String()+" has no network", func(ctx context.Context) error {
-		d, err := cl.Endpoint(ctx, ref)
-		switch {
-		case api.CodeOf(err) == api.CodeNotFound:
-			return notYet{err.Error()}
-		case err != nil:
-			return err
-		case d.Up():
-			return nil
-		case d.State == api.StateRejected:
-			return api.Errorf(api.CodeUnhealthy, "%s is rejected: %s", d.Ref(), orNone(d.Reason))
-		}
-		return notYet{d.State + ": " + orNone(d.Reason)}
+	refs.add(cmd)
+	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, _, _ io.Writer) error {
+		ref := refs.ref(args[0])
+		return a.poll(ctx, ref.String()+" has no network", func(ctx context.Context) error {
+			d, err := cl.Endpoint(ctx, ref)
+			switch {
+			case api.CodeOf(err) == api.CodeNotFound:
+				return notYet{err.Error()}
+			case err != nil:
+				return err
+			case d.Up():
+				return nil
+			case d.State == api.StateRejected:
+				return api.Errorf(api.CodeUnhealthy, "%s is rejected: %s", d.Ref(), orNone(d.Reason))
+			}
+			return notYet{d.State + ": " + orNone(d.Reason)}
+		})
 	})
 }
 
@@ -190,7 +159,7 @@ func (a *app) waitRouteCommand() *cobra.Command {
 		Long: "PREFIX is a subnet as `stellar ipam ls` shows it; nobody need hold it yet. What stands\n" +
 			"in the way (conflict, not-adjacent) may go away, and is waited for.",
 	}
-	return a.attach(cmd, calling{a, func(ctx context.Context, cl *client.Client, args []string, _ io.Writer) error {
+	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, _, _ io.Writer) error {
 		to, err := api.ParseTarget(args[0])
 		if err != nil {
 			return err
@@ -210,5 +179,5 @@ func (a *app) waitRouteCommand() *cobra.Command {
 			}
 			return notYet{"nobody has that subnet"}
 		})
-	}}, waitTimeout)
+	})
 }
