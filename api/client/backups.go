@@ -11,17 +11,12 @@ import (
 )
 
 // SaveBackup returns a backup file of the server. It holds the CA's key.
-func (c *Client) SaveBackup(ctx context.Context) ([]byte, error) {
-	stream, err := c.backups.Save(ctx, &stellarv1.BackupsSaveRequest{})
-	if err != nil {
-		return nil, c.fail(ctx, err)
-	}
-	defer stream.Close()
-	var file []byte
-	for stream.Receive() {
-		file = append(file, stream.Msg().GetChunk()...)
-	}
-	return file, c.fail(ctx, stream.Err())
+func (c *Client) SaveBackup(ctx context.Context) (file []byte, err error) {
+	err = receive(ctx, c, c.backups.Save, &stellarv1.BackupsSaveRequest{}, func(m *stellarv1.BackupsSaveResponse) error {
+		file = append(file, m.GetChunk()...)
+		return nil
+	})
+	return file, err
 }
 
 // RestoreBackup makes a node without a cluster the server of a backup file. The agent restarts

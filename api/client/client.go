@@ -133,6 +133,25 @@ func (r relayDoer) Do(req *http.Request) (*http.Response, error) {
 // Close drops idle connections.
 func (c *Client) Close() { c.close() }
 
+// receive makes a server-streaming call and passes each message to do, until the stream ends or
+// do fails. The error of do is returned as it is.
+func receive[Req, Resp any](ctx context.Context, c *Client, call func(context.Context, *Req) (*connect.ServerStreamForClient[Resp], error), req *Req, do func(*Resp) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := call(ctx, req)
+	if err != nil {
+		return c.fail(ctx, err)
+	}
+	defer func() { _ = stream.Close() }() // stream.Err has the call's error
+	for stream.Receive() {
+		if err := do(stream.Msg()); err != nil {
+			cancel() // else Close would wait for the stream's end
+			return err
+		}
+	}
+	return c.fail(ctx, stream.Err())
+}
+
 // Status judges the node.
 func (c *Client) Status(ctx context.Context) (api.StatusReport, error) {
 	m, err := c.agent.Status(ctx, &stellarv1.StatusRequest{})
@@ -149,22 +168,9 @@ func (c *Client) Version(ctx context.Context) (api.VersionInfo, error) {
 // when ctx ends (its error), when the agent stops (api.CodeUnreachable) or with
 // the error of each.
 func (c *Client) Events(ctx context.Context, q api.EventQuery, each func(api.Event) error) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stream, err := c.agent.Events(ctx, wire.FromEventQuery(q))
-	if err != nil {
-		return c.fail(ctx, err)
-	}
-	for stream.Receive() {
-		if err := each(wire.ToEvent(stream.Msg())); err != nil {
-			cancel() // else Close would wait for the stream's end
-			stream.Close()
-			return err
-		}
-	}
-	err = c.fail(ctx, stream.Err())
-	stream.Close()
-	return err
+	return receive(ctx, c, c.agent.Events, wire.FromEventQuery(q), func(m *stellarv1.EventsResponse) error {
+		return each(wire.ToEvent(m))
+	})
 }
 
 // InitCluster makes a new cluster.

@@ -59,28 +59,16 @@ func (c *Client) RemovePeer(ctx context.Context, r api.RaftChange) (api.RaftPeer
 // SaveSnapshot writes a snapshot of the committed state to w. Only without an
 // error is what was written whole.
 func (c *Client) SaveSnapshot(ctx context.Context, w io.Writer) (api.SnapshotInfo, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stream, err := c.raft.SnapshotSave(ctx, &stellarv1.RaftSnapshotSaveRequest{})
-	if err != nil {
-		return api.SnapshotInfo{}, c.fail(ctx, err)
-	}
 	var size int64
 	var end *stellarv1.SnapshotEnd
-	for stream.Receive() {
-		if end = stream.Msg().GetEnd(); end != nil {
-			break
+	err := receive(ctx, c, c.raft.SnapshotSave, &stellarv1.RaftSnapshotSaveRequest{}, func(m *stellarv1.RaftSnapshotSaveResponse) error {
+		if end = m.GetEnd(); end != nil {
+			return nil
 		}
-		n, err := w.Write(stream.Msg().GetChunk())
+		n, err := w.Write(m.GetChunk())
 		size += int64(n)
-		if err != nil {
-			cancel() // else Close would wait for the stream's end
-			stream.Close()
-			return api.SnapshotInfo{}, err
-		}
-	}
-	err = c.fail(ctx, stream.Err())
-	stream.Close()
+		return err
+	})
 	switch {
 	case err != nil:
 		return api.SnapshotInfo{}, err

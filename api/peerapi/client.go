@@ -1,6 +1,7 @@
 package peerapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -209,14 +210,6 @@ func (c *Client) fail(ctx context.Context, err error) error {
 	case connect.CodeInvalidArgument, connect.CodeResourceExhausted:
 		return api.Errorf(api.CodeInvalid, "%s: %s", c.name, ce.Message())
 	default: // no handler of ours has spoken: the way to it failed
-		return api.Errorf(api.CodeUnreachable, "%s cannot be reached: %w", c.name, unwrapped(ce))
+		return api.Errorf(api.CodeUnreachable, "%s cannot be reached: %w", c.name, cmp.Or(errors.Unwrap(ce), error(ce))) // without the RPC code
 	}
-}
-
-// unwrapped leaves the RPC code's word out of the message.
-func unwrapped(e *connect.Error) error {
-	if inner := errors.Unwrap(e); inner != nil {
-		return inner
-	}
-	return e
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"stellar.io/stellar/api/internal/rpc"
+	"stellar.io/stellar/api/internal/wire"
 	peerv1 "stellar.io/stellar/api/stellar/peer/v1"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -16,25 +17,15 @@ type Followed interface {
 
 func (h *handler) Followers(ctx context.Context, _ *peerv1.FollowersRequest) (*peerv1.FollowersResponse, error) {
 	list, err := h.backend.Followers(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	m := &peerv1.FollowersResponse{}
-	for _, f := range list {
-		m.Followers = append(m.Followers, &peerv1.Follower{Id: string(f.Node), Behind: f.Behind})
-	}
-	return m, nil
+	return &peerv1.FollowersResponse{Followers: wire.Each(list, func(f raftstore.FollowerStat) *peerv1.Follower {
+		return &peerv1.Follower{Id: string(f.Node), Behind: f.Behind}
+	})}, rpc.Error(err)
 }
 
 // Followers returns the nodes that follow the one that is asked, at present.
 func (c *Client) Followers(ctx context.Context) ([]raftstore.FollowerStat, error) {
 	m, err := c.peer.Followers(ctx, &peerv1.FollowersRequest{})
-	if err != nil {
-		return nil, c.fail(ctx, err)
-	}
-	out := make([]raftstore.FollowerStat, 0, len(m.GetFollowers()))
-	for _, f := range m.GetFollowers() {
-		out = append(out, raftstore.FollowerStat{Node: ipam.NodeID(f.GetId()), Behind: f.GetBehind()})
-	}
-	return out, nil
+	return wire.Each(m.GetFollowers(), func(f *peerv1.Follower) raftstore.FollowerStat {
+		return raftstore.FollowerStat{Node: ipam.NodeID(f.GetId()), Behind: f.GetBehind()}
+	}), c.fail(ctx, err)
 }

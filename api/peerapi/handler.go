@@ -95,7 +95,6 @@ func Handler(cfg Config) http.Handler {
 	if cfg.Relay != nil {
 		mux.Handle("/", cfg.Relay)
 	}
-	refusal := connect.NewErrorWriter(opts...)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		c, ok := cfg.Caller(r.Context())
 		if ok && c.grant(r.URL.Path) != Deny {
@@ -107,14 +106,7 @@ func Handler(cfg Config) http.Handler {
 			why, level = denied(c, "node %q may not call %.80q", c.Name, r.URL.Path), slog.LevelWarn
 		}
 		h.log.Log(r.Context(), level, "node refused", "node", c.Name, "id", c.Node, "procedure", r.URL.Path, "err", why)
-		err := rpc.Error(why)
-		if !refusal.IsSupported(r) {
-			http.Error(w, err.Error(), http.StatusForbidden)
-			return
-		}
-		if err := refusal.Write(w, r, err); err != nil {
-			h.log.Debug("refusal not delivered", "node", c.Name, "err", err)
-		}
+		rpc.Refuse(w, r, rpc.Error(why), http.StatusForbidden)
 	})
 }
 
@@ -150,10 +142,7 @@ func (h *handler) Forward(ctx context.Context, m *peerv1.ForwardRequest) (*peerv
 		return nil, rpc.Error(err)
 	}
 	answer, err := h.backend.Forward(ctx, m.GetRequest())
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &peerv1.ForwardResponse{Answer: answer}, nil
+	return &peerv1.ForwardResponse{Answer: answer}, rpc.Error(err)
 }
 
 func (h *handler) FetchState(ctx context.Context, _ *peerv1.FetchStateRequest, out *connect.ServerStream[peerv1.FetchStateResponse]) error {
@@ -170,18 +159,13 @@ func (h *handler) FetchState(ctx context.Context, _ *peerv1.FetchStateRequest, o
 }
 
 func (h *handler) Announce(ctx context.Context, m *peerv1.AnnounceRequest) (*peerv1.AnnounceResponse, error) {
-	if err := h.backend.Announce(ctx, caller(ctx), Announcement{Address: m.GetAddress(), Version: m.GetVersion()}); err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &peerv1.AnnounceResponse{}, nil
+	err := h.backend.Announce(ctx, caller(ctx), Announcement{Address: m.GetAddress(), Version: m.GetVersion()})
+	return &peerv1.AnnounceResponse{}, rpc.Error(err)
 }
 
 func (h *handler) WhoAmI(ctx context.Context, _ *peerv1.WhoAmIRequest) (*peerv1.WhoAmIResponse, error) {
 	s, err := h.backend.WhoAmI(ctx, caller(ctx))
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return standingToPB(s), nil
+	return standingToPB(s), rpc.Error(err)
 }
 
 func (h *handler) Claim(ctx context.Context, m *peerv1.ClaimRequest) (*peerv1.ClaimResponse, error) {
@@ -190,10 +174,7 @@ func (h *handler) Claim(ctx context.Context, m *peerv1.ClaimRequest) (*peerv1.Cl
 		return nil, rpc.Error(err)
 	}
 	a, err := h.backend.Claim(ctx, caller(ctx), claim)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return claimAnswerToPB(a), nil
+	return claimAnswerToPB(a), rpc.Error(err)
 }
 
 func (h *handler) RenewCertificate(ctx context.Context, m *peerv1.RenewCertificateRequest) (*peerv1.RenewCertificateResponse, error) {
@@ -201,10 +182,7 @@ func (h *handler) RenewCertificate(ctx context.Context, m *peerv1.RenewCertifica
 		return nil, rpc.Error(err)
 	}
 	chain, err := h.backend.RenewCertificate(ctx, caller(ctx), m.GetCsr())
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &peerv1.RenewCertificateResponse{Chain: chain}, nil
+	return &peerv1.RenewCertificateResponse{Chain: chain}, rpc.Error(err)
 }
 
 func (h *handler) CAKey(ctx context.Context, _ *peerv1.CAKeyRequest) (*peerv1.CAKeyResponse, error) {

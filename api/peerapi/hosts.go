@@ -18,18 +18,12 @@ func (h *handler) Hosts(ctx context.Context, m *peerv1.HostsRequest) (*peerv1.Ho
 		return nil, rpc.Error(api.Errorf(api.CodeConflict, "this node has no endpoints"))
 	}
 	report, err := h.hosts(caller(ctx).Node, m.GetLeaderless())
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &peerv1.HostsResponse{Report: report}, nil
+	return &peerv1.HostsResponse{Report: report}, rpc.Error(err)
 }
 
 // Hosts returns the encoded report of the other node's endpoints. Nodes below level 3 do not
 // have the procedure.
 func (c *Client) Hosts(ctx context.Context, leaderless bool) (report []byte, err error) {
 	m, err := c.peer.Hosts(ctx, &peerv1.HostsRequest{Leaderless: leaderless})
-	if err != nil {
-		return nil, c.fail(ctx, err)
-	}
-	return m.GetReport(), nil
+	return m.GetReport(), c.fail(ctx, err)
 }

@@ -8,12 +8,11 @@ import (
 	"net/netip"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
 	peerv1 "stellar.io/stellar/api/stellar/peer/v1"
 	"stellar.io/stellar/api/stellar/peer/v1/peerv1connect"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -43,7 +42,6 @@ func JoinHandler(b Joins, gate Gate, log *slog.Logger) http.Handler {
 	opts := rpc.HandlerOptions(h.log)
 	mux := http.NewServeMux()
 	mux.Handle(peerv1connect.NewJoinHandler(h, opts...))
-	refusal := connect.NewErrorWriter(opts...)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		forgive, err := gate(r.Context(), netip.Addr{})
 		if err == nil {
@@ -51,15 +49,8 @@ func JoinHandler(b Joins, gate Gate, log *slog.Logger) http.Handler {
 			return
 		}
 		h.log.Warn("join refused unread", "err", err)
-		select {
-		case <-r.Context().Done():
-			return
-		case <-time.After(refusalPause):
-		}
-		if !refusal.IsSupported(r) {
-			http.Error(w, err.Error(), http.StatusTooManyRequests)
-		} else if err := refusal.Write(w, r, rpc.Error(err)); err != nil {
-			h.log.Debug("refusal not delivered", "err", err)
+		if chans.Sleep(r.Context(), refusalPause) {
+			rpc.Refuse(w, r, rpc.Error(err), http.StatusTooManyRequests)
 		}
 	})
 }

@@ -26,35 +26,23 @@ func (h *handler) ProveLink(ctx context.Context, m *peerv1.ProveLinkRequest) (*p
 		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "the nonce has %d bytes", len(m.GetNonce())))
 	}
 	heard, err := h.backend.ProveLink(ctx, caller(ctx), Nonce(m.GetNonce()))
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &peerv1.ProveLinkResponse{Heard: uint32(heard)}, nil
+	return &peerv1.ProveLinkResponse{Heard: uint32(heard)}, rpc.Error(err)
 }
 
 func (h *handler) FindMe(ctx context.Context, m *peerv1.FindMeRequest) (*peerv1.FindMeResponse, error) {
 	reached, err := h.backend.FindMe(ctx, caller(ctx), m.GetAddress())
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &peerv1.FindMeResponse{Reached: reached}, nil
+	return &peerv1.FindMeResponse{Reached: reached}, rpc.Error(err)
 }
 
 // FindMe has the other node call this one, and returns where it is reached, "": nowhere.
 func (c *Client) FindMe(ctx context.Context, address string) (reached string, err error) {
 	m, err := c.peer.FindMe(ctx, &peerv1.FindMeRequest{Address: address})
-	if err != nil {
-		return "", c.fail(ctx, err)
-	}
-	return m.GetReached(), nil
+	return m.GetReached(), c.fail(ctx, err)
 }
 
 // ProveLink has the other node do its part of a proof. An older one does not know the
 // question.
 func (c *Client) ProveLink(ctx context.Context, nonce Nonce) (heard int, err error) {
 	m, err := c.peer.ProveLink(ctx, &peerv1.ProveLinkRequest{Nonce: nonce[:]})
-	if err != nil {
-		return 0, c.fail(ctx, err)
-	}
-	return int(m.GetHeard()), nil
+	return int(m.GetHeard()), c.fail(ctx, err)
 }

@@ -6,6 +6,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
+	"stellar.io/stellar/api/internal/wire"
 	peerv1 "stellar.io/stellar/api/stellar/peer/v1"
 )
 
@@ -24,14 +25,7 @@ type Hosted interface {
 
 func (h *handler) HostRanges(ctx context.Context, _ *peerv1.HostRangesRequest) (*peerv1.HostRangesResponse, error) {
 	list, err := h.backend.HostRanges(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	m := &peerv1.HostRangesResponse{}
-	for _, p := range list {
-		m.Ranges = append(m.Ranges, p.String())
-	}
-	return m, nil
+	return &peerv1.HostRangesResponse{Ranges: wire.Each(list, netip.Prefix.String)}, rpc.Error(err)
 }
 
 // HostRanges returns the blocks that the host of the node that is asked uses for
@@ -41,8 +35,11 @@ func (c *Client) HostRanges(ctx context.Context) ([]netip.Prefix, error) {
 	if err != nil {
 		return nil, c.fail(ctx, err)
 	}
-	var out []netip.Prefix
-	for _, s := range m.GetRanges() {
+	return hostRangesFromPB(m.GetRanges())
+}
+
+func hostRangesFromPB(list []string) (out []netip.Prefix, _ error) {
+	for _, s := range list {
 		p, err := netip.ParsePrefix(s)
 		if err != nil {
 			return nil, api.Errorf(api.CodeInvalid, "host range %q is not a block", s)

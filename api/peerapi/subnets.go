@@ -8,8 +8,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
+	"stellar.io/stellar/api/internal/wire"
 	peerv1 "stellar.io/stellar/api/stellar/peer/v1"
-	"stellar.io/stellar/ipam"
 )
 
 // Subnets is what an infrastructure router knows of the cluster.
@@ -36,10 +36,7 @@ type Routing interface {
 
 func (h *handler) WatchSubnets(ctx context.Context, _ *peerv1.WatchSubnetsRequest, out *connect.ServerStream[peerv1.WatchSubnetsResponse]) error {
 	err := h.backend.WatchSubnets(ctx, caller(ctx), func(s Subnets) error { return out.Send(subnetsToPB(s)) })
-	if err != nil {
-		return rpc.Error(err)
-	}
-	return nil
+	return rpc.Error(err)
 }
 
 // WatchSubnets calls each with what the other node tells, until ctx ends or the other node does
@@ -69,10 +66,7 @@ func (c *Client) WatchSubnets(ctx context.Context, each func(Subnets)) error {
 }
 
 func subnetsToPB(s Subnets) *peerv1.WatchSubnetsResponse {
-	m := &peerv1.WatchSubnetsResponse{Network: prefixText(s.Network)}
-	for _, p := range s.Others {
-		m.Others = append(m.Others, p.String())
-	}
+	m := &peerv1.WatchSubnetsResponse{Network: prefixText(s.Network), Others: wire.Each(s.Others, netip.Prefix.String)}
 	for _, at := range s.Subnets {
 		p := &peerv1.SubnetAt{Subnet: at.Subnet.String(), Node: at.Node}
 		if at.Link.IsValid() {
@@ -80,9 +74,7 @@ func subnetsToPB(s Subnets) *peerv1.WatchSubnetsResponse {
 		}
 		m.Subnets = append(m.Subnets, p)
 	}
-	for _, n := range s.Servers {
-		m.Servers = append(m.Servers, &peerv1.Member{Id: string(n.ID), Name: n.Name, Address: n.Address, Role: n.Role})
-	}
+	m.Servers = wire.Each(s.Servers, memberToPB)
 	return m
 }
 
@@ -105,8 +97,6 @@ func subnetsFromPB(m *peerv1.WatchSubnetsResponse) (s Subnets, err error) {
 		at.Link, _ = netip.ParseAddr(p.GetLink())
 		s.Subnets = append(s.Subnets, at)
 	}
-	for _, n := range m.GetServers() {
-		s.Servers = append(s.Servers, MemberInfo{ID: ipam.NodeID(n.GetId()), Name: n.GetName(), Address: n.GetAddress(), Role: n.GetRole()})
-	}
+	s.Servers = membersFromPB(m.GetServers())
 	return s, nil
 }

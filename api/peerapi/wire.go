@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/wire"
 	peerv1 "stellar.io/stellar/api/stellar/peer/v1"
 	"stellar.io/stellar/ipam"
 )
@@ -107,9 +108,7 @@ func joinToPB(r JoinRequest) *peerv1.JoinRequest {
 		m.From = r.From.String()
 	}
 	m.Node.InUse, m.Callback = inUseToPB(r.InUse), r.Callback
-	for _, p := range r.HostRanges {
-		m.Node.HostRanges = append(m.Node.HostRanges, p.String())
-	}
+	m.Node.HostRanges = wire.Each(r.HostRanges, netip.Prefix.String)
 	return m
 }
 
@@ -141,30 +140,20 @@ func joinFromPB(m *peerv1.JoinRequest) (JoinRequest, error) {
 	if m.GetTime() != nil {
 		r.Time = m.GetTime().AsTime()
 	}
-	for _, s := range n.GetHostRanges() {
-		p, err := netip.ParsePrefix(s)
-		if err != nil {
-			return JoinRequest{}, api.Errorf(api.CodeInvalid, "host range %q is not a block", s)
-		}
-		r.HostRanges = append(r.HostRanges, p)
+	if r.HostRanges, err = hostRangesFromPB(n.GetHostRanges()); err != nil {
+		return JoinRequest{}, err
 	}
 	r.InUse, err = inUseFromPB(n.GetInUse())
 	return r, err
 }
 
 func joinAnswerToPB(a JoinAnswer) *peerv1.JoinResponse {
-	m := &peerv1.JoinResponse{
+	return &peerv1.JoinResponse{
 		Chain: a.Chain, Ca: a.CA, Cluster: a.Cluster, Generation: a.Generation, Network: a.Network, NetworkPrefix: prefixText(a.NetworkPrefix),
 		Subnet: prefixText(a.Subnet), EpochGeneration: a.Epoch.Generation, EpochCounter: a.Epoch.Counter,
 		Role: a.Role, Leader: string(a.Leader), Index: a.Index, Reached: a.Reached, Hidden: a.Hidden, CutOff: a.CutOff,
+		Members: wire.Each(a.Members, memberToPB), Reserved: wire.Each(a.Reserved, netip.Prefix.String),
 	}
-	for _, n := range a.Members {
-		m.Members = append(m.Members, &peerv1.Member{Id: string(n.ID), Name: n.Name, Address: n.Address, Role: n.Role})
-	}
-	for _, p := range a.Reserved {
-		m.Reserved = append(m.Reserved, p.String())
-	}
-	return m
 }
 
 func joinAnswerFromPB(m *peerv1.JoinResponse) (JoinAnswer, error) {
@@ -180,15 +169,24 @@ func joinAnswerFromPB(m *peerv1.JoinResponse) (JoinAnswer, error) {
 	if a.Subnet, err = netip.ParsePrefix(m.GetSubnet()); err != nil && a.Role != api.RoleRouter {
 		return JoinAnswer{}, api.Errorf(api.CodeInternal, "the answer has no subnet: %w", err)
 	}
-	for _, n := range m.GetMembers() {
-		a.Members = append(a.Members, MemberInfo{ID: ipam.NodeID(n.GetId()), Name: n.GetName(), Address: n.GetAddress(), Role: n.GetRole()})
-	}
+	a.Members = membersFromPB(m.GetMembers())
 	for _, s := range m.GetReserved() {
 		if p, err := netip.ParsePrefix(s); err == nil {
 			a.Reserved = append(a.Reserved, p)
 		}
 	}
 	return a, nil
+}
+
+func memberToPB(n MemberInfo) *peerv1.Member {
+	return &peerv1.Member{Id: string(n.ID), Name: n.Name, Address: n.Address, Role: n.Role}
+}
+
+func membersFromPB(list []*peerv1.Member) (out []MemberInfo) {
+	for _, n := range list {
+		out = append(out, MemberInfo{ID: ipam.NodeID(n.GetId()), Name: n.GetName(), Address: n.GetAddress(), Role: n.GetRole()})
+	}
+	return out
 }
 
 func prefixText(p netip.Prefix) string {

@@ -98,35 +98,25 @@ func (h attachmentsHandler) Add(ctx context.Context, m *stellarv1.AttachmentsAdd
 		return nil, rpc.Error(err)
 	}
 	r, err := h.backend.AddAttachment(ctx, wire.ToAttachmentSpec(m))
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return wire.FromAttachmentResult(r), nil
+	return wire.FromAttachmentResult(r), rpc.Error(err)
 }
 
 func (h attachmentsHandler) Del(ctx context.Context, m *stellarv1.AttachmentsDelRequest) (*stellarv1.AttachmentsDelResponse, error) {
 	found, err := h.backend.DelAttachment(ctx, wire.ToAttachment(m.GetAttachment(), m.GetIpamOnly()))
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &stellarv1.AttachmentsDelResponse{Found: found}, nil
+	return &stellarv1.AttachmentsDelResponse{Found: found}, rpc.Error(err)
 }
 
 func (h attachmentsHandler) Check(ctx context.Context, m *stellarv1.AttachmentsCheckRequest) (*stellarv1.AttachmentsCheckResponse, error) {
 	if err := checkAddress(m.GetAddress()); err != nil {
 		return nil, rpc.Error(err)
 	}
-	if err := h.backend.CheckAttachment(ctx, wire.ToAttachmentCheck(m)); err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &stellarv1.AttachmentsCheckResponse{}, nil
+	err := h.backend.CheckAttachment(ctx, wire.ToAttachmentCheck(m))
+	return &stellarv1.AttachmentsCheckResponse{}, rpc.Error(err)
 }
 
 func (h attachmentsHandler) Ready(ctx context.Context, _ *stellarv1.AttachmentsReadyRequest) (*stellarv1.AttachmentsReadyResponse, error) {
-	if err := h.backend.AttachmentsReady(ctx); err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &stellarv1.AttachmentsReadyResponse{}, nil
+	err := h.backend.AttachmentsReady(ctx)
+	return &stellarv1.AttachmentsReadyResponse{}, rpc.Error(err)
 }
 
 func (h attachmentsHandler) Collect(ctx context.Context, m *stellarv1.AttachmentsCollectRequest) (*stellarv1.AttachmentsCollectResponse, error) {
@@ -143,16 +133,10 @@ func (h attachmentsHandler) Collect(ctx context.Context, m *stellarv1.Attachment
 
 func (h attachmentsHandler) Asked(ctx context.Context, m *stellarv1.AttachmentsAskedRequest) (*stellarv1.AttachmentsAskedResponse, error) {
 	a, err := h.backend.Asked(ctx, api.ContainerRef{Namespace: m.GetNamespace(), Container: m.GetContainer()})
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return wire.FromAsked(a), nil
+	return wire.FromAsked(a), rpc.Error(err)
 }
 
 func (h attachmentsHandler) Await(ctx context.Context, m *stellarv1.AttachmentsAwaitRequest) (*stellarv1.AttachmentsAwaitResponse, error) {
 	a, err := h.backend.AwaitEndpoint(ctx, api.ContainerRef{Namespace: m.GetNamespace(), Container: m.GetContainer()}, int(m.GetPid()))
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return wire.FromAwaited(a), nil
+	return wire.FromAwaited(a), rpc.Error(err)
 }

@@ -26,10 +26,7 @@ type checkHandler struct{ *Server }
 
 func (h checkHandler) Check(ctx context.Context, m *stellarv1.CheckRequest) (*stellarv1.CheckResponse, error) {
 	r, err := h.backend.CheckHost(ctx, m.GetAllNodes())
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return wire.FromCheck(r), nil
+	return wire.FromCheck(r), rpc.Error(err)
 }
 
 func (h checkHandler) Now(context.Context, *stellarv1.NowRequest) (*stellarv1.NowResponse, error) {

@@ -52,11 +52,8 @@ func (h clientsHandler) Add(ctx context.Context, m *stellarv1.ClientsAddRequest)
 
 func (h clientsHandler) List(ctx context.Context, _ *stellarv1.ClientsListRequest) (*stellarv1.ClientsListResponse, error) {
 	all, err := h.backend.Clients(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
 	all = slices.SortedFunc(slices.Values(all), func(a, b api.Client) int { return cmp.Compare(a.Name, b.Name) })
-	return &stellarv1.ClientsListResponse{Clients: wire.Each(all, wire.FromClient)}, nil
+	return &stellarv1.ClientsListResponse{Clients: wire.Each(all, wire.FromClient)}, rpc.Error(err)
 }
 
 func (h clientsHandler) Remove(ctx context.Context, m *stellarv1.ClientsRemoveRequest) (*stellarv1.ClientsRemoveResponse, error) {

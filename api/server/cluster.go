@@ -87,13 +87,10 @@ func (h clusterHandler) CreateToken(ctx context.Context, m *stellarv1.ClusterCre
 
 func (h clusterHandler) ListTokens(ctx context.Context, _ *stellarv1.ClusterListTokensRequest) (*stellarv1.ClusterListTokensResponse, error) {
 	all, err := h.backend.Tokens(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
 	all = slices.SortedFunc(slices.Values(all), func(a, b api.Token) int {
 		return cmp.Or(a.Expires.Compare(b.Expires), cmp.Compare(a.ID, b.ID))
 	})
-	return &stellarv1.ClusterListTokensResponse{Tokens: wire.Each(all, wire.FromToken)}, nil
+	return &stellarv1.ClusterListTokensResponse{Tokens: wire.Each(all, wire.FromToken)}, rpc.Error(err)
 }
 
 func (h clusterHandler) RevokeToken(ctx context.Context, m *stellarv1.ClusterRevokeTokenRequest) (*stellarv1.ClusterRevokeTokenResponse, error) {

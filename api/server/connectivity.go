@@ -87,10 +87,8 @@ func (h connectivityHandler) Lend(ctx context.Context, m *stellarv1.Connectivity
 }
 
 func (h connectivityHandler) GiveBack(ctx context.Context, m *stellarv1.ConnectivityGiveBackRequest) (*stellarv1.ConnectivityGiveBackResponse, error) {
-	if err := h.backend.GiveBackEndpoints(ctx, m.GetLoan()); err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &stellarv1.ConnectivityGiveBackResponse{}, nil
+	err := h.backend.GiveBackEndpoints(ctx, m.GetLoan())
+	return &stellarv1.ConnectivityGiveBackResponse{}, rpc.Error(err)
 }
 
 func (h connectivityHandler) Probe(ctx context.Context, m *stellarv1.ConnectivityProbeRequest, out *connect.ServerStream[stellarv1.ConnectivityProbeResponse]) error {

@@ -16,26 +16,20 @@ import (
 )
 
 // The handlers translate, resolve names, sort lists and log who changed what;
-// everything else is the backend's.
+// everything else is the backend's. Connect drops a response that is returned with an error.
 
 type agentHandler struct{ *Server }
 
 func (h agentHandler) Status(ctx context.Context, _ *stellarv1.StatusRequest) (*stellarv1.StatusResponse, error) {
 	r, err := h.backend.Status(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return wire.FromStatus(r), nil
+	return wire.FromStatus(r), rpc.Error(err)
 }
 
 func (h agentHandler) Version(ctx context.Context, _ *stellarv1.VersionRequest) (*stellarv1.VersionResponse, error) {
 	v, err := h.backend.Version(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
 	m := wire.FromVersion(v)
 	m.Level = ipam.Level
-	return m, nil
+	return m, rpc.Error(err)
 }
 
 func (h agentHandler) Events(ctx context.Context, m *stellarv1.EventsRequest, out *connect.ServerStream[stellarv1.EventsResponse]) error {
@@ -154,10 +148,7 @@ func (h endpointsHandler) Inspect(ctx context.Context, m *stellarv1.EndpointsIns
 		return nil, rpc.Error(err)
 	}
 	d, err := h.backend.Endpoint(ctx, ref)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &stellarv1.EndpointsInspectResponse{Endpoint: wire.FromDetail(d)}, nil
+	return &stellarv1.EndpointsInspectResponse{Endpoint: wire.FromDetail(d)}, rpc.Error(err)
 }
 
 func (h endpointsHandler) Repair(ctx context.Context, m *stellarv1.EndpointsRepairRequest) (*stellarv1.EndpointsRepairResponse, error) {

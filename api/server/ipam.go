@@ -21,13 +21,10 @@ func (h ipamHandler) ListSubnets(ctx context.Context, m *stellarv1.IpamListSubne
 		return nil, rpc.Error(err)
 	}
 	all, err := h.backend.Subnets(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
 	all = slices.SortedFunc(slices.Values(all), func(a, b api.Subnet) int {
-		return cmp.Or(cmp.Compare(a.Network, b.Network), comparePrefix(a.Subnet, b.Subnet))
+		return cmp.Or(cmp.Compare(a.Network, b.Network), a.Subnet.Compare(b.Subnet))
 	})
-	return &stellarv1.IpamListSubnetsResponse{Subnets: wire.Each(all, wire.FromSubnet)}, nil
+	return &stellarv1.IpamListSubnetsResponse{Subnets: wire.Each(all, wire.FromSubnet)}, rpc.Error(err)
 }
 
 func (h ipamHandler) Show(ctx context.Context, m *stellarv1.IpamShowRequest) (*stellarv1.IpamShowResponse, error) {
@@ -39,10 +36,7 @@ func (h ipamHandler) Show(ctx context.Context, m *stellarv1.IpamShowRequest) (*s
 		return nil, rpc.Error(err)
 	}
 	out, err := h.backend.Address(ctx, a)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &stellarv1.IpamShowResponse{Address: wire.FromAddress(out)}, nil
+	return &stellarv1.IpamShowResponse{Address: wire.FromAddress(out)}, rpc.Error(err)
 }
 
 func (h ipamHandler) Reserve(ctx context.Context, m *stellarv1.IpamReserveRequest) (*stellarv1.IpamReserveResponse, error) {
@@ -75,12 +69,9 @@ func (h ipamHandler) Release(ctx context.Context, m *stellarv1.IpamReleaseReques
 
 func (h ipamHandler) Check(ctx context.Context, m *stellarv1.IpamCheckRequest) (*stellarv1.IpamCheckResponse, error) {
 	r, err := h.backend.Check(ctx, m.GetThisNode())
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
 	r.Problems = slices.SortedFunc(slices.Values(r.Problems), func(a, b api.IpamProblem) int {
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Node, b.Node))
 	})
 	r.Nodes = slices.SortedFunc(slices.Values(r.Nodes), func(a, b api.IpamNodeCheck) int { return cmp.Compare(a.Node, b.Node) })
-	return wire.FromReport(r), nil
+	return wire.FromReport(r), rpc.Error(err)
 }

@@ -34,11 +34,8 @@ type networksHandler struct{ *Server }
 
 // detail answers with a network in order.
 func detail(d api.NetworkDetail, err error) (*stellarv1.NetworksInspectResponse, error) {
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
 	slices.SortFunc(d.Members, func(a, b api.NetworkNode) int { return cmp.Compare(a.Node, b.Node) })
-	return wire.FromNetworkDetail(d), nil
+	return wire.FromNetworkDetail(d), rpc.Error(err)
 }
 
 // parseAllowFrom returns the canonical form of a request's allow_from, which may be empty.
@@ -67,11 +64,8 @@ func (h networksHandler) Create(ctx context.Context, m *stellarv1.NetworksCreate
 
 func (h networksHandler) List(ctx context.Context, _ *stellarv1.NetworksListRequest) (*stellarv1.NetworksListResponse, error) {
 	all, grants, err := h.backend.Networks(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
 	slices.SortFunc(all, func(a, b api.Network) int { return cmp.Compare(a.Name, b.Name) })
-	return &stellarv1.NetworksListResponse{Networks: wire.Each(all, wire.FromNetwork), Grants: wire.Each(grants, wire.FromNetworkGrant)}, nil
+	return &stellarv1.NetworksListResponse{Networks: wire.Each(all, wire.FromNetwork), Grants: wire.Each(grants, wire.FromNetworkGrant)}, rpc.Error(err)
 }
 
 func (h networksHandler) Inspect(ctx context.Context, m *stellarv1.NetworksInspectRequest) (*stellarv1.NetworksInspectResponse, error) {
@@ -121,8 +115,5 @@ func (h networksHandler) grant(ctx context.Context, m *stellarv1.NetworkGrant, w
 
 func (h networksHandler) InForce(ctx context.Context, m *stellarv1.NetworksInForceRequest) (*stellarv1.NetworksInForceResponse, error) {
 	index, problem, err := h.backend.NetworksInForce(ctx, m.GetIndex())
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &stellarv1.NetworksInForceResponse{Index: index, Problem: problem}, nil
+	return &stellarv1.NetworksInForceResponse{Index: index, Problem: problem}, rpc.Error(err)
 }

@@ -20,13 +20,10 @@ func (h nodesHandler) List(ctx context.Context, m *stellarv1.NodesListRequest) (
 		return nil, rpc.Error(err)
 	}
 	all, err := h.backend.Nodes(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
 	all = slices.SortedFunc(slices.Values(all), func(a, b api.Node) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
-	return &stellarv1.NodesListResponse{Nodes: wire.Each(all, wire.FromNode)}, nil
+	return &stellarv1.NodesListResponse{Nodes: wire.Each(all, wire.FromNode)}, rpc.Error(err)
 }
 
 // resolve finds the node that the caller means.
@@ -43,10 +40,7 @@ func (h nodesHandler) Inspect(ctx context.Context, m *stellarv1.NodesInspectRequ
 		return nil, rpc.Error(err)
 	}
 	n, err := h.resolve(ctx, m.GetNode())
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &stellarv1.NodesInspectResponse{Node: wire.FromNode(n)}, nil
+	return &stellarv1.NodesInspectResponse{Node: wire.FromNode(n)}, rpc.Error(err)
 }
 
 func (h nodesHandler) Drain(ctx context.Context, m *stellarv1.NodesDrainRequest) (*stellarv1.NodesDrainResponse, error) {

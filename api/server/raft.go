@@ -18,29 +18,20 @@ type raftHandler struct{ *Server }
 
 func (h raftHandler) Peers(ctx context.Context, _ *stellarv1.RaftPeersRequest) (*stellarv1.RaftPeersResponse, error) {
 	all, err := h.backend.RaftPeers(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
 	all = slices.SortedFunc(slices.Values(all), func(a, b api.RaftPeer) int {
 		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.ID, b.ID))
 	})
-	return &stellarv1.RaftPeersResponse{Peers: wire.Each(all, wire.FromPeer)}, nil
+	return &stellarv1.RaftPeersResponse{Peers: wire.Each(all, wire.FromPeer)}, rpc.Error(err)
 }
 
 func (h raftHandler) Stats(ctx context.Context, _ *stellarv1.RaftStatsRequest) (*stellarv1.RaftStatsResponse, error) {
 	s, err := h.backend.RaftStats(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return wire.FromRaftStats(s), nil
+	return wire.FromRaftStats(s), rpc.Error(err)
 }
 
 func (h raftHandler) Hash(ctx context.Context, m *stellarv1.RaftHashRequest) (*stellarv1.RaftHashResponse, error) {
 	s, err := h.backend.RaftHash(ctx, m.GetAt())
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return wire.FromRaftHash(s), nil
+	return wire.FromRaftHash(s), rpc.Error(err)
 }
 
 // resolve finds the server that the caller means, also one that no member has the
@@ -52,17 +43,6 @@ func (h raftHandler) resolve(ctx context.Context, name string) (id string, err e
 	}
 	p, err := resolvePeer(all, name)
 	return p.ID, err
-}
-
-// resolveAny is resolve for what a node may be asked for that is no member of Raft: it
-// follows a server.
-func (h raftHandler) resolveAny(ctx context.Context, name string) (string, error) {
-	all, err := h.backend.Nodes(ctx)
-	if err != nil {
-		return "", err
-	}
-	n, err := resolveNode(all, name)
-	return n.ID, err
 }
 
 func (h raftHandler) TransferLeader(ctx context.Context, m *stellarv1.RaftTransferLeaderRequest) (*stellarv1.RaftTransferLeaderResponse, error) {
@@ -88,7 +68,9 @@ type changeFunc func(RaftAdmin, context.Context, api.RaftChange) (api.RaftPeer, 
 func (h raftHandler) change(ctx context.Context, c api.RaftChange, msg string, follows bool, do changeFunc) (*stellarv1.RaftPeer, error) {
 	id, err := h.resolve(ctx, c.Node)
 	if follows && api.CodeOf(err) == api.CodeNotFound {
-		id, err = h.resolveAny(ctx, c.Node)
+		var n api.Node // a follower is a node, but no member of Raft
+		n, err = nodesHandler(h).resolve(ctx, c.Node)
+		id = n.ID
 	}
 	if err != nil {
 		return nil, rpc.Error(err)
@@ -104,26 +86,17 @@ func (h raftHandler) change(ctx context.Context, c api.RaftChange, msg string, f
 
 func (h raftHandler) Promote(ctx context.Context, m *stellarv1.RaftPromoteRequest) (*stellarv1.RaftPromoteResponse, error) {
 	p, err := h.change(ctx, api.RaftChange{Node: m.GetNode(), Force: m.GetForce()}, "promoted to voter on request", true, RaftAdmin.PromotePeer)
-	if err != nil {
-		return nil, err
-	}
-	return &stellarv1.RaftPromoteResponse{Peer: p}, nil
+	return &stellarv1.RaftPromoteResponse{Peer: p}, err
 }
 
 func (h raftHandler) Demote(ctx context.Context, m *stellarv1.RaftDemoteRequest) (*stellarv1.RaftDemoteResponse, error) {
 	p, err := h.change(ctx, api.RaftChange{Node: m.GetNode(), Force: m.GetForce()}, "demoted on request", false, RaftAdmin.DemotePeer)
-	if err != nil {
-		return nil, err
-	}
-	return &stellarv1.RaftDemoteResponse{Peer: p}, nil
+	return &stellarv1.RaftDemoteResponse{Peer: p}, err
 }
 
 func (h raftHandler) Remove(ctx context.Context, m *stellarv1.RaftRemoveRequest) (*stellarv1.RaftRemoveResponse, error) {
 	p, err := h.change(ctx, api.RaftChange{Node: m.GetNode(), Force: m.GetForce()}, "taken out of raft on request", false, RaftAdmin.RemovePeer)
-	if err != nil {
-		return nil, err
-	}
-	return &stellarv1.RaftRemoveResponse{Peer: p}, nil
+	return &stellarv1.RaftRemoveResponse{Peer: p}, err
 }
 
 func (h raftHandler) SnapshotSave(ctx context.Context, _ *stellarv1.RaftSnapshotSaveRequest, out *connect.ServerStream[stellarv1.RaftSnapshotSaveResponse]) error {

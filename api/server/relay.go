@@ -12,7 +12,7 @@ import (
 // for their operators. It must stand behind peerapi.Handler, which decides what
 // each certificate may ask; the audit log names the node and its caller.
 func (s *Server) Relay() http.Handler {
-	mux := s.mux(rpc.HandlerOptions(s.log)...)
+	mux := s.mux()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if _, ok := peerapi.CallerOf(r.Context()); !ok {
 			http.Error(w, "no certificate", http.StatusForbidden)

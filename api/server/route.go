@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"net/netip"
 	"slices"
 
 	"stellar.io/stellar/api"
@@ -27,10 +26,7 @@ func (h routesHandler) List(ctx context.Context, m *stellarv1.RoutesListRequest)
 
 func (h routesHandler) Drift(ctx context.Context, _ *stellarv1.RoutesDriftRequest) (*stellarv1.RoutesDriftResponse, error) {
 	all, err := h.backend.RouteDrift(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &stellarv1.RoutesDriftResponse{Routes: wire.Each(sortedRoutes(all), wire.FromRoute)}, nil
+	return &stellarv1.RoutesDriftResponse{Routes: wire.Each(sortedRoutes(all), wire.FromRoute)}, rpc.Error(err)
 }
 
 func (h routesHandler) Sync(ctx context.Context, m *stellarv1.RoutesSyncRequest) (*stellarv1.RoutesSyncResponse, error) {
@@ -46,10 +42,6 @@ func (h routesHandler) Sync(ctx context.Context, m *stellarv1.RoutesSyncRequest)
 
 func sortedRoutes(all []api.Route) []api.Route {
 	return slices.SortedFunc(slices.Values(all), func(a, b api.Route) int {
-		return cmp.Or(comparePrefix(a.Destination, b.Destination), a.Via.Compare(b.Via), cmp.Compare(a.Dev, b.Dev))
+		return cmp.Or(a.Destination.Compare(b.Destination), a.Via.Compare(b.Via), cmp.Compare(a.Dev, b.Dev))
 	})
-}
-
-func comparePrefix(a, b netip.Prefix) int {
-	return cmp.Or(a.Addr().Compare(b.Addr()), cmp.Compare(a.Bits(), b.Bits()))
 }

@@ -14,8 +14,6 @@ import (
 	"net/http"
 	"strconv"
 
-	"connectrpc.com/connect"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/peerapi"
@@ -70,7 +68,8 @@ func serving(ctx context.Context) context.Context {
 }
 
 // mux mounts the services.
-func (s *Server) mux(opts ...connect.HandlerOption) *http.ServeMux {
+func (s *Server) mux() *http.ServeMux {
+	opts := rpc.HandlerOptions(s.log)
 	mux := http.NewServeMux()
 	mux.Handle(stellarv1connect.NewAgentHandler(agentHandler{s}, opts...))
 	mux.Handle(stellarv1connect.NewClusterHandler(clusterHandler{s}, opts...))
@@ -93,9 +92,7 @@ func (s *Server) mux(opts ...connect.HandlerOption) *http.ServeMux {
 // handler lets only those through that the kernel has named and Listen's group
 // admits.
 func (s *Server) handler() http.Handler {
-	opts := rpc.HandlerOptions(s.log)
-	mux := s.mux(opts...)
-	denied := connect.NewErrorWriter(opts...)
+	mux := s.mux()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := peerOf(r.Context())
 		if p.allowed {
@@ -106,13 +103,7 @@ func (s *Server) handler() http.Handler {
 		w.Header().Set("Connection", "close")
 		err := rpc.Error(api.Errorf(api.CodeDenied, "uid %d may not use the agent", p.uid).
 			WithHint("be root or a member of the group stellar"))
-		if !denied.IsSupported(r) {
-			http.Error(w, err.Error(), http.StatusForbidden)
-			return
-		}
-		if err := denied.Write(w, r, err); err != nil {
-			s.log.Debug("refusal not delivered", "uid", p.uid, "err", err)
-		}
+		rpc.Refuse(w, r, err, http.StatusForbidden)
 	})
 }
 

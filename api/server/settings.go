@@ -25,8 +25,5 @@ func (h clusterHandler) Settings(ctx context.Context, m *stellarv1.ClusterSettin
 		h.audit(ctx, "setting of the cluster changed on request", "key", s.Key, "value", s.Value)
 	}
 	list, err := h.backend.Settings(ctx)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return &stellarv1.ClusterSettingsResponse{Settings: wire.Each(list, wire.FromSetting)}, nil
+	return &stellarv1.ClusterSettingsResponse{Settings: wire.Each(list, wire.FromSetting)}, rpc.Error(err)
 }

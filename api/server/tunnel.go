@@ -23,8 +23,5 @@ func (h routesHandler) ProbeTunnels(ctx context.Context, m *stellarv1.RoutesProb
 	}
 	_, forwarded := Forwarded(ctx)
 	report, err := prober.ProbeTunnels(ctx, m.GetAllNodes() && !forwarded)
-	if err != nil {
-		return nil, rpc.Error(err)
-	}
-	return wire.FromTunnelReport(report), nil
+	return wire.FromTunnelReport(report), rpc.Error(err)
 }

@@ -17,6 +17,9 @@ const MaxRequest = 1 << 20
 // ChunkSize is how many bytes of a stream travel in one message.
 const ChunkSize = 64 << 10
 
+// RelayHeader names, on a request that a node passes on, who asked for it there.
+const RelayHeader = "Stellar-Relayed-For"
+
 // HandlerOptions are those of every handler: bounded messages, and a panic that
 // ends the one request only.
 func HandlerOptions(log *slog.Logger) []connect.HandlerOption {
@@ -26,5 +29,15 @@ func HandlerOptions(log *slog.Logger) []connect.HandlerOption {
 			log.Error("request handler panicked", "procedure", spec.Procedure, "panic", fmt.Sprint(v))
 			return Error(api.Errorf(api.CodeInternal, "%s failed inside the agent; its log says more", spec.Procedure))
 		}),
+	}
+}
+
+// Refuse answers a request with err, which is from Error, without calling a handler. A client
+// that speaks no RPC protocol gets the HTTP status.
+func Refuse(w http.ResponseWriter, r *http.Request, err error, status int) {
+	if writer := connect.NewErrorWriter(); writer.IsSupported(r) {
+		_ = writer.Write(w, r, err) // fails only if the caller has gone
+	} else {
+		http.Error(w, err.Error(), status)
 	}
 }

@@ -1,4 +1,0 @@
-package rpc
-
-// RelayHeader names, on a request that a node passes on, who asked for it there.
-const RelayHeader = "Stellar-Relayed-For"
