@@ -117,15 +117,13 @@ func (n *crowdNode) host(path string) error {
 	if err := kernel.Ensure(ctx); err != nil {
 		return err
 	}
-	first, err := holder.Open(holder.Config{Node: n.id, Subnet: subnet, JournalPath: filepath.Join(n.dir, "journal"), Store: n.store, Logger: processLog})
-	if err != nil {
+	n.networks = networks.New(networks.Config{
+		Node: n.id, File: filepath.Join(n.dir, "networks.json"), Cluster: crowdState{n}, Kernel: kernel, Logger: processLog,
+		Allocator: holder.Config{JournalPath: filepath.Join(n.dir, "journal"), Store: n.store}, Phase: func(string) {},
+	})
+	if err := n.networks.Start(ctx, networks.Network{Network: network, Subnet: subnet}, nil); err != nil {
 		return err
 	}
-	if err := first.Adopt(ctx, nil); err != nil {
-		return err
-	}
-	n.networks = networks.New(networks.Config{Node: n.id, File: filepath.Join(n.dir, "networks.json"), Cluster: crowdState{n}, Kernel: kernel, Logger: processLog})
-	n.networks.Start(ctx, first, ipam.DefaultNetwork)
 	changed := n.networks.Changed
 	n.seen.told.Store(&changed)
 	for _, run := range []func(context.Context) error{kernel.Run, n.networks.Run} {

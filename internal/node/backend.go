@@ -77,10 +77,10 @@ func (n *Node) newBackends() backends {
 			return out
 		})),
 		endpointBackend: &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *endpoints.Parts {
-			return &endpoints.Parts{Cluster: p.Member, Agent: p.agent, Leases: p.networks, Kernel: p.net, Subnet: p.subnet.Prefix, Gateway: p.gateway(), Placement: p.placement}
+			return &endpoints.Parts{Cluster: p.Member, Agent: p.agent, Leases: p.networks, Kernel: p.net, NetworkOf: p.networks.Of}
 		})},
 		leaseBackend: &leases.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *leases.Parts {
-			return &leases.Parts{Cluster: p.Member, Subnet: p.subnet, Others: p.networks.Subnets(), Holder: p.networks, Agent: p.agent, Kernel: p.net}
+			return &leases.Parts{Cluster: p.Member, Subnets: p.networks.Subnets(), Holder: p.networks, Agent: p.agent, Kernel: p.net}
 		})},
 		eventBackend: &feed.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *feed.Parts { return &feed.Parts{Cluster: p.Member, Agent: p.agent} })},
 		healthBackend: &health.Backend{Node: n.id.Name, Early: n.Self.Report, Router: n.router.Load, Parts: func() (*health.Parts, string) {
@@ -95,9 +95,11 @@ func (n *Node) newBackends() backends {
 					return p.ways.Findings(w.Peers, p.Monitored()), w.Encrypt
 				}}, ""
 		}},
-		networkBackend: &networks.Backend{ID: n.id.ID, Parts: of(n, func(p *parts) *networks.Parts { return &networks.Parts{Members: realm{p.Member}, Manager: p.networks} })},
+		networkBackend: &networks.Backend{ID: n.id.ID, Parts: of(n, func(p *parts) *networks.Parts {
+			return &networks.Parts{Members: replica{p.Member}, Manager: p.networks}
+		})},
 		attachBackend: &attachments.Backend{Name: n.id.Name, Parts: of(n, func(p *parts) *attachments.Parts {
-			return &attachments.Parts{Agent: p.agent, Network: p.network.Prefix, Subnet: p.subnet, Gateway: p.gateway(), NetworkOf: p.networks.Of, MTU: p.net.MTU, Barred: p.Barred}
+			return &attachments.Parts{Agent: p.agent, NetworkOf: p.networks.Of, MTU: p.net.MTU, Barred: p.Barred}
 		})},
 		clientBackend: clients.New(n.id.ID, of(n, n.clientParts)),
 		debugBackend: &bugreport.Backend{

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"time"
 
 	"stellar.io/stellar/api"
@@ -119,16 +118,14 @@ func (n *Node) inMode(ctx context.Context, p *parts) (used, cooling int, err err
 	if err != nil {
 		return 0, 0, err
 	}
-	c := p.Holder.Counts()
-	more, cool := p.networks.InUse()
-	return max(c.Bound+c.Attached+more, len(endpoints)), c.Cooling + cool, nil
+	used, cooling = p.networks.InUse()
+	return max(used, len(endpoints)), cooling, nil
 }
 
 // modeFree reports whether the node could change its mode now.
 func (p *parts) modeFree() bool {
-	c := p.Holder.Counts()
-	more, cool := p.networks.InUse()
-	return c.Bound+c.Attached+c.Cooling+more+cool == 0 && p.Store.Stats().Leader != ""
+	used, cooling := p.networks.InUse()
+	return used+cooling == 0 && p.Store.Stats().Leader != ""
 }
 
 // changeMode takes what the old mode has put into the kernel, has the cluster know the
@@ -144,8 +141,7 @@ func (n *Node) changeMode(ctx context.Context, p *parts, to ipam.Mode) (why, err
 			p.network, p.subnet = h.Network, h.Subnet
 		}
 	}
-	p.networks.Close()
-	if err := errors.Join(p.Holder.Close(), p.net.Close()); err != nil {
+	if err := errors.Join(p.networks.Close(), p.net.Close()); err != nil {
 		return why, err
 	}
 	if err := n.prepareKernel(ctx, p); err != nil {
@@ -186,12 +182,4 @@ func (n *Node) checkMode(p *parts) api.Check {
 		return api.Check{Name: health.Mode, State: note.state, Reason: note.reason}
 	}
 	return api.Check{Name: health.Mode, State: api.OK, Reason: p.subnet.Mode.String()}
-}
-
-// gateway is the next hop of this node's containers.
-func (p *parts) gateway() netip.Addr {
-	if p.subnet.Mode == ipam.ModeRouted {
-		return netsetup.RoutedGateway
-	}
-	return p.subnet.Gateway()
 }

@@ -30,7 +30,7 @@ func (n *Node) newNames(p *parts) *dns.Feeder {
 			}
 			return own
 		},
-		Forwarded: func() []netip.Prefix { return append(p.networks.OutboundSubnets(), p.subnet.Prefix) },
+		Forwarded: p.networks.OutboundSubnets,
 		View:      p.Store.View, Current: func() bool { return p.CaughtUp() && p.Store.Stats().Leader != "" },
 		Node: n.id.ID, CaughtUp: p.CaughtUp, Own: p.offers.Load(), Fetch: p.FetchHosts,
 		Version: n.opts.DNSVersion, Start: n.opts.StartDNS, Supervised: os.Getenv("NOTIFY_SOCKET") != "", Logger: n.log,
@@ -58,7 +58,6 @@ func upstreamProblems(upstreams []dns.Upstream) string {
 // namedEndpoints implements dns.AnnouncerConfig.Endpoints.
 func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []dns.Endpoint, changed <-chan struct{}) {
 	_, _, changed = p.agent.Events(math.MaxUint64) // before the look: what comes later wakes
-	subnets = []netip.Prefix{p.subnet.Prefix}
 	for _, sub := range p.networks.Subnets() {
 		subnets = append(subnets, sub.Prefix)
 	}

@@ -7,26 +7,33 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/netsetup"
+	"stellar.io/stellar/raftstore/holder"
 )
 
 // networksFile is inside the data directory: what the cluster last said of its networks.
 const networksFile = "networks.json"
 
-// realm is what networks need of this node's membership.
-type realm struct{ *membership.Member }
+// replica is what package networks needs of this node's membership.
+type replica struct{ *membership.Member }
 
-func (r realm) View(fn func(*ipam.State)) { r.Store.View(fn) }
+func (r replica) View(fn func(*ipam.State)) { r.Store.View(fn) }
 
-// newNetworks returns what follows the cluster's networks, with what this node remembers.
+// newNetworks returns the manager of this node's networks, with the plan that the node has saved.
 func (n *Node) newNetworks(p *parts) *networks.Manager {
+	c := n.opts.Config
 	return networks.New(networks.Config{
-		Node: n.id.ID, File: filepath.Join(n.opts.Config.DataDir, networksFile), Cluster: realm{p.Member}, Kernel: p.net, Logger: n.log,
+		Node: n.id.ID, File: filepath.Join(c.DataDir, networksFile), Cluster: replica{p.Member}, Kernel: p.net, Logger: n.log, Phase: n.setPhase,
+		Allocator: holder.Config{
+			Store: p.Store, Cluster: p.ClusterID(), JournalPath: filepath.Join(c.DataDir, "journal"),
+			CommitWait: c.CommitWait.Duration, CoolDown: c.CoolDown.Duration, OnSync: n.meters.Synced,
+		},
 	})
 }
 
-// placement returns the subnet and gateway for an address of a named network.
-func (p *parts) placement(a netip.Addr) (subnet netip.Prefix, gateway netip.Addr, named bool) {
-	n, named := p.networks.Of(a)
-	return n.Subnet.Prefix, netsetup.RoutedGateway, named
+// defaultNetwork returns the default network with the subnet and mode in which this node runs.
+func (p *parts) defaultNetwork() networks.Network {
+	return networks.Network{Network: p.network, Subnet: p.subnet}
 }
+
+// gateway is the next hop of the default network's containers, where the DNS server listens.
+func (p *parts) gateway() netip.Addr { return p.defaultNetwork().Gateway() }

@@ -38,7 +38,6 @@ import (
 	"stellar.io/stellar/internal/service/clients"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
-	"stellar.io/stellar/raftstore/holder"
 	"stellar.io/stellar/routes"
 )
 
@@ -272,7 +271,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	return nil
 }
 
-// prepareKernel makes what containers are attached to, and has the holder adopt
+// prepareKernel makes what containers are attached to, and has the allocators adopt
 // what is attached already. Endpoints of another identity are somebody's
 // running containers: they are not touched, and nothing is begun beside them.
 func (n *Node) prepareKernel(ctx context.Context, p *parts) (err error) {
@@ -286,31 +285,17 @@ func (n *Node) prepareKernel(ctx context.Context, p *parts) (err error) {
 	if err != nil {
 		return err
 	}
-	var live []holder.Live
-	p.networks = n.newNetworks(p)
-	elsewhere := p.networks.Elsewhere()
 	for _, e := range endpoints {
 		if e.Node != n.id.ID.Short() && !n.id.Was(e.Node) {
 			return fmt.Errorf("the kernel has an endpoint of another node identity (%s, of %s): stop its containers or run `stellar agent cleanup`, then start again", e.HostIfname, e.Node)
 		}
-		if !elsewhere(e.Addr) {
-			live = append(live, holder.Live{Addr: e.Addr, Owner: e.Owner})
-		}
 	}
 	failpoint.Hit(failpoint.NodePrepared)
-	if err := p.OpenJournal(p.subnet); err != nil {
-		return fmt.Errorf("open journal: %w", err)
+	p.networks = n.newNetworks(p)
+	if err := p.networks.Start(ctx, p.defaultNetwork(), endpoints); err != nil {
+		return err
 	}
-	err = p.Adopt(ctx, live)
-	p.networks.Start(ctx, p.Holder, p.network.Name)
-	if errors.Is(err, holder.ErrConflict) || errors.Is(err, ipam.ErrOutOfSubnet) {
-		// What is in doubt is kept from others; the rest goes on.
-		n.log.Error("addresses in use that do not fit the plan: see `stellar ipam check`", "err", err)
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("adopt endpoints: %w", err)
-	}
+	p.Holder = p.networks.Default()
 	return nil
 }
 

@@ -1,7 +1,6 @@
 package networks
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,7 +10,6 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore/holder"
 )
 
 // maxListed is the most failed networks that one message names.
@@ -22,17 +20,6 @@ const checkReclaimed = "network-reclaimed"
 
 func networkFailure(name string, err error) error {
 	return fmt.Errorf("network %s has failed on this node: %w", name, err)
-}
-
-// Bind is Holders.Bind, but refuses a network that this node cannot program, with the cause.
-func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease, error) {
-	m.mu.Lock()
-	err := m.failed[r.Network]
-	m.mu.Unlock()
-	if err != nil {
-		return holder.Lease{}, networkFailure(r.Network, err)
-	}
-	return m.Holders.Bind(ctx, r)
 }
 
 // Failure returns what keeps this node from following the latest plan; nil if nothing does.

@@ -75,9 +75,9 @@ func TestNoClaimInFullNetwork(t *testing.T) {
 	full.SubnetBits = 24
 	late := ipam.NodeID(strings.Repeat("b", 32))
 	c := &cluster{t: t, state: state(t, full, ipam.RegisterNode{Node: late, Name: "late", Mode: ipam.ModeBridge})}
-	m := &Manager{cfg: Config{Node: late, Cluster: c}, Holders: &Holders{}}
+	m := &Manager{cfg: Config{Node: late, Cluster: c}}
 	before := c.state.Index()
-	m.claim(t.Context(), PlanOf(c.state, late).others()[0])
+	m.claim(t.Context(), PlanOf(c.state, late).named()[0])
 	if c.state.Index() != before {
 		t.Error("a claim was proposed")
 	}

@@ -28,7 +28,7 @@ type Cluster interface {
 	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
 }
 
-// Kernel keeps networks apart.
+// Kernel isolates networks.
 type Kernel interface {
 	SetRealms(ctx context.Context, realms []netsetup.Realm, grants []netsetup.Grant) error
 	InvalidRealms(realms []netsetup.Realm) map[string]error
@@ -44,32 +44,34 @@ type Config struct {
 	Cluster Cluster
 	Kernel  Kernel
 	Logger  *slog.Logger
+	// Allocator configures all allocators; the manager sets Node, Subnet and Logger.
+	Allocator holder.Config
+	// Phase is told what Start waits for.
+	Phase func(string)
 }
 
 const (
 	// minRetry and maxRetry bound the delay before what has failed is tried again.
 	minRetry, maxRetry = 200 * time.Millisecond, 10 * time.Second
-	// emptyPause is how often a network that was removed is looked at, until it is empty.
-	emptyPause = 500 * time.Millisecond
+	// drainInterval is how often a removed network is inspected, until it is empty.
+	drainInterval = 500 * time.Millisecond
 	// catchUpInterval is how often the plan is compared until the state has caught up.
 	catchUpInterval = time.Second
-	// claimPause is between two attempts to get a subnet, and claimWait bounds one.
-	claimPause, claimWait = 5 * time.Second, 3 * time.Second
 )
 
 // Manager makes this node follow what the cluster says of its networks. Make it with New, call
 // Start before anything is attached, and run it with Run.
 type Manager struct {
-	cfg Config
-	*Holders
+	cfg     Config
+	list    atomic.Pointer[[]*allocator] // see allocators
+	running chan struct{}                // closed by Run
 	wake    chan struct{}
-	told    string               // the error that was logged last
+	logged  string               // the error that was logged last
 	retries int                  // rounds that have failed in a row
 	plan    atomic.Pointer[Plan] // the latest that was followed
 	changed atomic.Pointer[func()]
-	leaving []Network // as the node remembered them at its start
-	kept    memory    // as it is on disk
-	settled bool      // the kernel has the plan in force, as a whole
+	saved   saved // as it is on disk
+	settled bool  // the kernel has the plan in force, as a whole
 
 	mu      sync.Mutex       // guards what follows
 	inForce uint64           // index of the latest plan that is in force, but for failed
@@ -78,33 +80,32 @@ type Manager struct {
 	moved   chan struct{}    // closed when any of them has changed
 }
 
-// New returns a manager that knows what the node remembers.
+// New returns a manager that has the saved plan.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), moved: make(chan struct{}), Holders: &Holders{}}
-	m.recall()
+	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), moved: make(chan struct{}), running: make(chan struct{})}
+	m.load()
 	return m
 }
 
-// Elsewhere returns a function that reports whether an address is of another network than the
-// first, by what is known now.
-func (m *Manager) Elsewhere() func(netip.Addr) bool {
-	others := append(m.latest().others(), m.leaving...)
-	return func(a netip.Addr) bool {
-		return slices.ContainsFunc(others, func(n Network) bool { return n.Subnet.Prefix.Contains(a) })
+// Start opens the allocators of all networks and has them adopt the endpoints that are attached.
+// first is the default network, with the subnet and mode in which the node runs. An error concerns
+// that network; Run retries the others.
+func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup.Endpoint) error {
+	// The default network also gets the endpoints of no network, and reports them.
+	named := append(m.latest().named(), m.saved.Leaving...)
+	rest := slices.DeleteFunc(slices.Clone(endpoints), func(e netsetup.Endpoint) bool {
+		return slices.ContainsFunc(named, func(n Network) bool { return n.Subnet.Prefix.Contains(e.Addr) })
+	})
+	if err := m.open(ctx, first, rest); err != nil {
+		return err
 	}
-}
-
-// Start has the addresses of all other networks than the first, whose holder is given, handed
-// out from now on. A part that fails is tried again by Run.
-func (m *Manager) Start(ctx context.Context, first *holder.Holder, network string) {
-	m.first, m.name = first, network
-	live := m.liveLister(ctx)
-	for _, n := range m.leaving { // before the others: an address is one holder's
-		if err := m.open(ctx, n, live(n)); err != nil {
+	for _, n := range m.saved.Leaving { // before the plan's networks: an address has one allocator
+		if err := m.open(ctx, n, n.filter(endpoints)); err != nil {
 			m.cfg.Logger.Warn("addresses of a removed network are not known", "network", n.Name, "err", err)
 		}
 	}
 	m.round(ctx)
+	return nil
 }
 
 // OnChange has fn called when the networks that containers may ask for have changed.
@@ -118,12 +119,9 @@ func (m *Manager) Changed() {
 	}
 }
 
-// Run follows the cluster until ctx ends, and then closes all holders, the first one last: the
-// journal is its own.
+// Run follows the cluster until ctx ends, and then closes the allocators.
 func (m *Manager) Run(ctx context.Context) error {
-	working, stop := context.WithCancel(context.WithoutCancel(ctx))
-	first := make(chan error, 1)
-	go func() { first <- m.first.Run(working) }()
+	close(m.running)
 	claims := make(chan struct{})
 	go func() {
 		defer close(claims)
@@ -141,9 +139,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		}
 	}
 	<-claims
-	m.Close()
-	stop()
-	return <-first
+	return m.Close()
 }
 
 // round follows the latest plan, and returns when to look again; 0: when something changes.
@@ -154,14 +150,14 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 	err := m.follow(ctx, m.latest())
 	switch text := fmt.Sprint(err); {
 	case err == nil:
-		m.told, m.retries = "", 0
-	case text != m.told && ctx.Err() == nil:
-		m.told = text
+		m.logged, m.retries = "", 0
+	case text != m.logged && ctx.Err() == nil:
+		m.logged = text
 		m.cfg.Logger.Warn("the networks are not as the cluster says, will retry", "err", err)
 	}
 	switch {
-	case slices.ContainsFunc(m.all(), func(o *opened) bool { return o.retired }):
-		return emptyPause
+	case len(m.retired()) > 0:
+		return drainInterval
 	case err != nil:
 		m.retries++
 		return backoff.Delay(m.retries-1, minRetry, maxRetry)
@@ -183,10 +179,10 @@ func (m *Manager) latest() (p Plan) {
 }
 
 // follow puts a plan in force: who has lost a subnet binds nothing there any more, then the
-// walls stand, then new subnets are opened. A network that fails at any step binds no address,
+// networks are isolated, then new subnets are opened. A network that fails at any step binds no address,
 // and the others go on.
 func (m *Manager) follow(ctx context.Context, p Plan) error {
-	m.part(p)
+	m.retireLost(p)
 	before := *m.plan.Load()
 	realms, _ := m.realms(p)
 	failed := m.cfg.Kernel.InvalidRealms(realms)
@@ -196,7 +192,7 @@ func (m *Manager) follow(ctx context.Context, p Plan) error {
 		realms, grants := m.realms(usable)
 		err = errors.Join(err, m.cfg.Kernel.SetRealms(ctx, realms, grants))
 	}
-	saveErr := m.remember(p)
+	saveErr := m.save(p)
 	err = errors.Join(err, saveErr)
 	maps.Copy(failed, m.openAll(ctx, usable, saveErr))
 	m.plan.Store(&p)
@@ -217,62 +213,74 @@ func (m *Manager) follow(ctx context.Context, p Plan) error {
 	return errors.Join(m.Failure(), m.closeEmpty(ctx))
 }
 
-// part retires the holders whose subnets are not this node's by the plan.
-func (m *Manager) part(p Plan) {
+// retireLost retires the allocators of named networks whose subnets the plan does not give this node.
+func (m *Manager) retireLost(p Plan) {
 	byID := make(map[uint32]ipam.Subnet, len(p.Networks))
 	for _, n := range p.Networks {
 		byID[n.ID] = n.Subnet
 	}
-	for _, o := range m.all() {
-		is, there := byID[o.network.ID]
-		was := o.network.Subnet
-		switch {
-		case there && is.SubnetKey == was.SubnetKey && is.Epoch == was.Epoch && !o.retired:
-		case there && is.SubnetKey == was.SubnetKey: // handed out to this node anew
-			m.close(o)
-		case !o.retired || o.gone == there:
-			m.retire(o, !there)
+	for _, a := range m.allocators()[1:] {
+		now, exists := byID[a.network.ID]
+		switch was := a.network.Subnet; {
+		case !exists || now.SubnetKey != was.SubnetKey:
+			a.Retire(errNotOurs)
+			a.retired.Store(true)
+			a.gone.Store(!exists)
+		case now.Epoch != was.Epoch || a.retired.Load(): // handed out to this node anew
+			m.close(a)
 		}
 	}
 }
 
+// retired returns the allocators that bind no address any more.
+func (m *Manager) retired() []*allocator {
+	return slices.DeleteFunc(slices.Clone(m.allocators()), func(a *allocator) bool { return !a.retired.Load() })
+}
+
 // realms is Plan.realms, with the subnet that this node once had in a network in which it has
-// none: what runs there goes on.
+// none: the containers there keep running.
 func (m *Manager) realms(p Plan) ([]netsetup.Realm, []netsetup.Grant) {
-	left := map[string]netip.Prefix{}
-	for _, o := range slices.Backward(m.all()) {
-		if !o.gone {
-			left[o.network.Name] = o.network.Subnet.Prefix
+	former := map[string]netip.Prefix{}
+	for _, a := range slices.Backward(m.allocators()) {
+		if !a.gone.Load() {
+			former[a.network.Name] = a.network.Subnet.Prefix
 		}
 	}
 	realms, grants := p.realms()
 	for i, r := range realms {
 		if !r.Subnet.IsValid() {
-			realms[i].Subnet = left[r.Name]
+			realms[i].Subnet = former[r.Name]
 		}
 	}
 	return realms, grants
 }
 
-// openAll opens the subnets that the plan has and nobody hands out yet, unless saveErr says that
+// openAll opens the subnets of the plan that have no allocator yet, unless saveErr says that
 // a restart would not know them. It returns, by name, the networks that cannot be used.
 func (m *Manager) openAll(ctx context.Context, p Plan, saveErr error) map[string]error {
 	failed := map[string]error{}
-	open, live := m.all(), m.liveLister(ctx)
+	open := m.allocators()
 	ids := make(map[ipam.SubnetKey]uint32, len(open))
-	for _, o := range open {
-		ids[o.network.Subnet.SubnetKey] = o.network.ID
+	for _, a := range open {
+		ids[a.network.Subnet.SubnetKey] = a.network.ID
 	}
-	for _, n := range p.others() {
+	endpoints := sync.OnceValue(func() []netsetup.Endpoint {
+		all, err := m.cfg.Kernel.List(ctx)
+		if err != nil {
+			m.cfg.Logger.Warn("endpoints are not known", "err", err)
+		}
+		return all
+	})
+	for _, n := range p.named() {
 		err := m.cfg.Kernel.RealmFault(n.Prefix)
 		if err == nil && n.Subnet.Prefix.IsValid() && ids[n.Subnet.SubnetKey] != n.ID {
-			switch i := slices.IndexFunc(open, func(o *opened) bool { return o.network.Subnet.Prefix.Overlaps(n.Subnet.Prefix) }); {
+			switch i := slices.IndexFunc(open, func(a *allocator) bool { return a.network.Subnet.Prefix.Overlaps(n.Subnet.Prefix) }); {
 			case i >= 0:
 				err = fmt.Errorf("containers of the former network %s still have addresses in %s", open[i].network.Name, n.Subnet.Prefix)
 			case saveErr != nil:
 				err = saveErr
 			default:
-				err = m.open(ctx, n, live(n))
+				err = m.open(ctx, n, n.filter(endpoints()))
 			}
 		}
 		if err != nil {
@@ -282,44 +290,21 @@ func (m *Manager) openAll(ctx context.Context, p Plan, saveErr error) map[string
 	return failed
 }
 
-// liveLister returns a function that lists the interfaces in the kernel with addresses of this
-// node's subnet in a network. The kernel is asked once, at the first call.
-func (m *Manager) liveLister(ctx context.Context) func(Network) []holder.Live {
-	all := sync.OnceValue(func() []netsetup.Endpoint {
-		all, err := m.cfg.Kernel.List(ctx)
-		if err != nil {
-			m.cfg.Logger.Warn("endpoints are not known", "err", err)
-		}
-		return all
-	})
-	return func(n Network) (out []holder.Live) {
-		for _, e := range all() {
-			if n.Subnet.Prefix.Contains(e.Addr) {
-				out = append(out, holder.Live{Addr: e.Addr, Owner: e.Owner})
-			}
-		}
-		return out
-	}
-}
-
-// closeEmpty ends the holders that have handed out their last address.
+// closeEmpty closes the retired allocators whose last address was released.
 func (m *Manager) closeEmpty(ctx context.Context) error {
 	var errs []error
 	closed := false
-	for _, o := range m.all() {
-		if !o.retired {
-			continue
-		}
+	for _, a := range m.retired() {
 		m.settled = false // the kernel has to forget its subnet
-		if len(o.All()) > 0 {
+		if len(a.All()) > 0 {
 			continue
 		}
-		m.close(o)
+		m.close(a)
 		closed = true
-		errs = append(errs, m.first.Forget(ctx, o.network.Subnet.SubnetKey))
+		errs = append(errs, m.Default().Forget(ctx, a.network.Subnet.SubnetKey))
 	}
 	if closed {
-		errs = append(errs, m.remember(*m.plan.Load()))
+		errs = append(errs, m.save(*m.plan.Load()))
 		m.Changed() // its addresses may be another network's by now
 	}
 	return errors.Join(errs...)

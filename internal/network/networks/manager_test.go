@@ -21,7 +21,8 @@ import (
 
 // cluster is a state that answers at once, and a kernel that keeps what it is told.
 type cluster struct {
-	t *testing.T
+	t         *testing.T
+	endpoints []netsetup.Endpoint // attached before the start
 
 	mu      sync.Mutex // guards what follows
 	state   *ipam.State
@@ -101,21 +102,22 @@ func (c *cluster) RealmFault(prefix netip.Prefix) error {
 	return nil
 }
 
-func (c *cluster) List(context.Context) ([]netsetup.Endpoint, error) { return nil, nil }
+func (c *cluster) List(context.Context) ([]netsetup.Endpoint, error) { return c.endpoints, nil }
 
 // start runs a manager on a data directory until the returned function is called.
 func (c *cluster) start(dir string) (m *Manager, stop func()) {
 	c.t.Helper()
-	sub, _ := c.state.SubnetIn(ipam.DefaultNetwork, node)
-	first, err := holder.Open(holder.Config{Node: node, Subnet: sub, Cluster: "00112233445566778899aabbccddeeff", JournalPath: filepath.Join(dir, "journal"), Store: proposer{c}, CommitWait: 50 * time.Millisecond})
-	if err == nil {
-		err = first.Adopt(c.t.Context(), nil)
-	}
-	if err != nil {
+	var first Network
+	first.Network, _ = c.state.Network(ipam.DefaultNetwork)
+	first.Subnet, _ = c.state.SubnetIn(ipam.DefaultNetwork, node)
+	m = New(Config{
+		Node: node, File: filepath.Join(dir, "networks.json"), Cluster: c, Kernel: c, Logger: slog.New(slog.DiscardHandler),
+		Allocator: holder.Config{Cluster: "00112233445566778899aabbccddeeff", JournalPath: filepath.Join(dir, "journal"), Store: proposer{c}, CommitWait: 50 * time.Millisecond},
+		Phase:     func(phase string) { c.t.Fatal(phase) },
+	})
+	if err := m.Start(c.t.Context(), first, c.endpoints); err != nil {
 		c.t.Fatal(err)
 	}
-	m = New(Config{Node: node, File: filepath.Join(dir, "networks.json"), Cluster: c, Kernel: c, Logger: slog.New(slog.DiscardHandler)})
-	m.Start(c.t.Context(), first, ipam.DefaultNetwork)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- m.Run(ctx) }()
@@ -154,7 +156,7 @@ func TestOutboundSubnets(t *testing.T) {
 	}
 	c, dir := &cluster{t: t, state: open()}, t.TempDir()
 	m, stop := c.start(dir)
-	if got := m.OutboundSubnets(); len(got) != 1 || !staging.Prefix.Overlaps(got[0]) {
+	if got := m.OutboundSubnets(); len(got) != 2 || !staging.Prefix.Overlaps(got[0]) {
 		t.Errorf("with an open network: %v", got)
 	}
 	if err := c.Propose(t.Context(), ipam.SetNetwork{Name: "staging", Internal: new(true)}); err != nil {
@@ -171,7 +173,7 @@ func TestOutboundSubnets(t *testing.T) {
 	c.state, c.alone = open(), true
 	m, stop = c.start(dir)
 	defer stop()
-	if got := m.OutboundSubnets(); len(got) != 0 {
+	if got := m.OutboundSubnets(); len(got) != 1 || staging.Prefix.Overlaps(got[0]) {
 		t.Errorf("after a start with an old replica: %v", got)
 	}
 }
@@ -195,7 +197,7 @@ func TestManager(t *testing.T) {
 		t.Fatalf("in force is %d of %d: %v", at, index, err)
 	}
 	got, err := m.Bind(t.Context(), holder.BindRequest{Owner: web("x"), Network: "staging"})
-	if err != nil || got.Network != "staging" || !staging.Prefix.Contains(got.Addr) || !m.Elsewhere()(got.Addr) {
+	if err != nil || got.Network != "staging" || !staging.Prefix.Contains(got.Addr) || m.Of(got.Addr).Name != "staging" {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	if !slices.Equal(m.Names(), []string{"default", "staging"}) || m.Admits("staging", "team-a") || !m.Admits("staging", "default") || !m.Admits("default", "team-a") {
@@ -227,7 +229,7 @@ func TestManager(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	c.until("its holder is gone", func() bool { return len(m.Subnets()) == 0 && !m.Gone(got.Addr) })
+	c.until("its allocator is gone", func() bool { return len(m.Subnets()) == 1 && !m.Gone(got.Addr) })
 
 	// A kernel that refuses keeps a new network from being used.
 	c.mu.Lock()
@@ -241,7 +243,7 @@ func TestManager(t *testing.T) {
 	brief, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if at, err := m.InForce(brief, index); at >= index || err == nil {
-		t.Errorf("in force without walls: %d, %v", at, err)
+		t.Errorf("in force without isolation: %d, %v", at, err)
 	}
 	c.mu.Lock()
 	c.refuses = nil

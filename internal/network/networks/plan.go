@@ -1,5 +1,5 @@
 // Package networks keeps what this node has of each network: a subnet, whose addresses it
-// hands out, and the walls around it in the kernel. The cluster says which networks there
+// hands out, and its isolation in the kernel. The cluster says which networks there
 // are; a node that was away takes over all that has changed in one step.
 package networks
 
@@ -28,6 +28,33 @@ type Network struct {
 	Created   ipam.Revision  `json:"created,omitzero"`
 	Reclaimed bool           `json:"reclaimed,omitempty"` // see ipam.State.Reclaimed
 	Unclaimed bool           `json:"unclaimed,omitempty"` // Subnet is the node's, and a recovered state lacks it
+}
+
+// Mode returns how this node attaches the network's containers. Only the default network can
+// use the bridge.
+func (n Network) Mode() ipam.Mode {
+	if n.First() {
+		return n.Subnet.Mode
+	}
+	return ipam.ModeRouted
+}
+
+// Gateway returns the next hop of the network's containers on this node.
+func (n Network) Gateway() netip.Addr {
+	if n.Mode() == ipam.ModeRouted {
+		return netsetup.RoutedGateway
+	}
+	return n.Subnet.Gateway()
+}
+
+// filter returns the endpoints in this node's subnet of the network.
+func (n Network) filter(endpoints []netsetup.Endpoint) (out []netsetup.Endpoint) {
+	for _, e := range endpoints {
+		if n.Subnet.Prefix.Contains(e.Addr) {
+			out = append(out, e)
+		}
+	}
+	return out
 }
 
 // PlanOf reads the plan for a node out of the state. It is a pure function.
@@ -60,14 +87,14 @@ func (p Plan) without(failed map[string]error) Plan {
 	return p
 }
 
-// others are the networks besides the first.
-func (p Plan) others() (out []Network) {
+// named returns all networks but the default network.
+func (p Plan) named() []Network {
 	return slices.DeleteFunc(slices.Clone(p.Networks), func(n Network) bool { return n.First() })
 }
 
-// realms are the others as the kernel needs them, and the grants between all.
+// realms returns the named networks as the kernel needs them, and the grants between all.
 func (p Plan) realms() (realms []netsetup.Realm, grants []netsetup.Grant) {
-	for _, n := range p.others() {
+	for _, n := range p.named() {
 		realms = append(realms, netsetup.Realm{Name: n.Name, Prefix: n.Prefix, Subnet: n.Subnet.Prefix, Internal: n.Access.Internal})
 	}
 	prefixes := make(map[string]netip.Prefix, len(p.Networks))

@@ -15,7 +15,7 @@ func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
 	if self, _ := s.Node(node); !reclaim || self.Removed {
 		return p
 	}
-	for _, n := range was.others() {
+	for _, n := range was.named() {
 		if n.Subnet.Node != node || was.Generation >= generation && !n.Unclaimed {
 			continue
 		}

@@ -24,12 +24,9 @@ const ProbeNetwork = "stellar-connectivity-test"
 
 // Parts are what a node has that holds its subnet.
 type Parts struct {
-	Agent   *agent.Agent
-	Network netip.Prefix // the first one
-	Subnet  ipam.Subnet  // the node's part of it
-	Gateway netip.Addr   // of its containers
-	// NetworkOf returns another network that an address is of.
-	NetworkOf func(netip.Addr) (networks.Network, bool)
+	Agent *agent.Agent
+	// NetworkOf returns the network of one of this node's addresses.
+	NetworkOf func(netip.Addr) networks.Network
 	MTU       func() int   // that of the node's containers
 	Barred    func() error // why the node attaches nothing new; nil: it does
 }
@@ -102,22 +99,20 @@ func (b *Backend) AddAttachment(ctx context.Context, s api.AttachmentSpec) (api.
 	if err != nil {
 		return api.AttachmentResult{}, attachmentError(err)
 	}
+	n := p.NetworkOf(e.Address)
 	out := api.AttachmentResult{
-		Address: netip.PrefixFrom(e.Address, p.Subnet.Prefix.Bits()), Gateway: p.Gateway,
-		Network: p.Network, Subnet: p.Subnet.Prefix,
+		Address: netip.PrefixFrom(e.Address, n.Subnet.Prefix.Bits()), Gateway: n.Gateway(),
+		Network: n.Prefix, Subnet: n.Subnet.Prefix,
 	}
-	if n, other := p.NetworkOf(e.Address); other { // in every mode as in routed mode
-		out.Address, out.Gateway = netip.PrefixFrom(e.Address, e.Address.BitLen()), netsetup.RoutedGateway
-		out.Network, out.Subnet = n.Prefix, n.Subnet.Prefix
+	// A routed interface has a /32. A plugin that only takes an address of the default network gets its subnet.
+	if n.Mode() == ipam.ModeRouted && (!s.IPAMOnly || !n.First()) {
+		out.Address = netip.PrefixFrom(e.Address, e.Address.BitLen())
 	}
 	if e.Reason != "" && !s.IPAMOnly {
 		out.Warnings = []string{e.Reason}
 	}
 	if s.IPAMOnly {
 		return out, nil
-	}
-	if p.Subnet.Mode == ipam.ModeRouted {
-		out.Address = netip.PrefixFrom(e.Address, e.Address.BitLen()) // what the interface has
 	}
 	out.MAC, out.HostIfname, out.Ifname, out.DefaultRoute, out.MTU = e.MAC, e.HostIfname, e.Ifname, e.DefaultRoute, e.MTU
 	if out.MTU == 0 {

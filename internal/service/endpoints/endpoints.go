@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 )
@@ -39,13 +40,11 @@ type Leases interface {
 // Parts are what a node has that holds its subnet.
 type Parts struct {
 	Cluster
-	Agent   *agent.Agent
-	Leases  Leases
-	Kernel  Kernel
-	Subnet  netip.Prefix
-	Gateway netip.Addr // of the containers
-	// Placement returns the subnet and gateway for an address of a named network.
-	Placement func(netip.Addr) (subnet netip.Prefix, gateway netip.Addr, named bool)
+	Agent  *agent.Agent
+	Leases Leases
+	Kernel Kernel
+	// NetworkOf returns the network of one of this node's addresses.
+	NetworkOf func(netip.Addr) networks.Network
 }
 
 // Backend implements server.Endpoints, and ClusterEndpoints of web.Source.
@@ -121,13 +120,11 @@ func (b *Backend) Endpoint(_ context.Context, ref api.EndpointRef) (api.Endpoint
 	if !ok {
 		return api.EndpointDetail{}, api.Errorf(api.CodeNotFound, "no endpoint of container %s", ref)
 	}
+	n := p.NetworkOf(e.Address)
 	d := api.EndpointDetail{
-		Endpoint: Describe(b.Name, e), Created: e.Created, PID: e.PID, NetNS: e.NetNS, Subnet: p.Subnet, Gateway: p.Gateway,
+		Endpoint: Describe(b.Name, e), Created: e.Created, PID: e.PID, NetNS: e.NetNS, Subnet: n.Subnet.Prefix, Gateway: n.Gateway(),
 		DefaultRoute: e.DefaultRoute, MTU: e.MTU, Hostname: e.Hostname, Strict: e.Strict,
 		ResolvConf: string(e.ResolvConf.State), ResolvConfReason: e.ResolvConf.Reason,
-	}
-	if subnet, gateway, named := p.Placement(e.Address); named {
-		d.Subnet, d.Gateway = subnet, gateway
 	}
 	if e.Reason != "" && d.Up() {
 		d.Warnings = []string{e.Reason}

@@ -78,7 +78,7 @@ func (b *Backend) checkSelf(ctx context.Context, p *Parts) (api.IpamReport, erro
 	held := p.Holder.All() // before the rest: what is bound meanwhile is no problem
 	replica := map[netip.Addr]ipam.Lease{}
 	var invariant error
-	own := append([]ipam.Subnet{p.Subnet}, p.Others...)
+	own := p.Subnets
 	said := make([]ipam.Subnet, len(own))
 	p.View(func(s *ipam.State) {
 		invariant = s.Check()

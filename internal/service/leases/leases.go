@@ -55,16 +55,15 @@ type Holder interface {
 // Parts are what a node has that holds its subnet.
 type Parts struct {
 	Cluster
-	Subnet ipam.Subnet   // of the first network
-	Others []ipam.Subnet // of the other networks
-	Holder Holder
-	Agent  Agent
-	Kernel Kernel
+	Subnets []ipam.Subnet // this node's, in all networks
+	Holder  Holder
+	Agent   Agent
+	Kernel  Kernel
 }
 
 // subnetOf returns the subnet of this node that an address lies in.
 func (p *Parts) subnetOf(a netip.Addr) (ipam.Subnet, bool) {
-	for _, sub := range append([]ipam.Subnet{p.Subnet}, p.Others...) {
+	for _, sub := range p.Subnets {
 		if sub.Prefix.Contains(a) {
 			return sub, true
 		}

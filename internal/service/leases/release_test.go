@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"path/filepath"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -36,7 +37,7 @@ func testReleaseForgotten(t *testing.T) {
 	}
 	forgotten := func(a netip.Addr, id string) {
 		t.Helper()
-		if err := p.Propose(t.Context(), ipam.BindLease{Fence: p.Subnet.Fence(), Addr: a, Owner: containerOwner(id)}); err != nil {
+		if err := p.Propose(t.Context(), ipam.BindLease{Fence: p.Subnets[0].Fence(), Addr: a, Owner: containerOwner(id)}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -49,7 +50,7 @@ func testReleaseForgotten(t *testing.T) {
 		t.Fatal(err)
 	}
 	time.Sleep(2 * time.Second) // the rounds that the bind has caused are over
-	lost := p.Subnet.Prefix.Addr().Next().Next().Next().Next().Next()
+	lost := p.Subnets[0].Prefix.Addr().Next().Next().Next().Next().Next()
 	forgotten(lost, "lost")
 	if err := release(t.Context(), lost, "other"); api.CodeOf(err) != api.CodeConflict || at(lost).State != ipam.Bound {
 		t.Errorf("as another's: %v, %+v", err, at(lost))
@@ -119,11 +120,15 @@ func lone(t *testing.T) (p *Parts, stop func()) {
 	p = &Parts{Cluster: m}
 	m.View(func(s *ipam.State) {
 		for sub := range s.SubnetsOf(id.ID) {
-			p.Subnet = sub
+			p.Subnets = append(p.Subnets, sub)
 		}
 	})
-	check(m.OpenJournal(p.Subnet))
-	check(m.Adopt(t.Context(), nil))
+	m.Holder, err = holder.Open(holder.Config{
+		Node: id.ID, Subnet: p.Subnets[0], Store: store, Cluster: m.ClusterID(), JournalPath: filepath.Join(cfg.DataDir, "journal"),
+		CommitWait: cfg.CommitWait.Duration, CoolDown: cfg.CoolDown.Duration,
+	})
+	check(err)
+	check(m.Holder.Adopt(t.Context(), nil))
 	run(m.Holder.Run)
 	p.Holder = m.Holder
 	return p, stop

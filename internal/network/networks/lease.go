@@ -1,0 +1,128 @@
+package networks
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore/holder"
+)
+
+// The methods in this file pass a call on to the allocator that it concerns. They are safe for
+// concurrent use once Start has succeeded.
+
+// Default returns the default network's allocator, whose journal also numbers the node's requests.
+func (m *Manager) Default() *holder.Holder { return m.allocators()[0].Holder }
+
+// byOwner returns the allocator that has the owner's lease, the default network's if none has.
+func (m *Manager) byOwner(o ipam.Owner) *allocator {
+	list := m.allocators()
+	for _, a := range list {
+		if _, ok := a.Lookup(o); ok {
+			return a
+		}
+	}
+	return list[0]
+}
+
+// byAddr returns the allocator whose subnet has addr, the default network's if none has.
+func (m *Manager) byAddr(addr netip.Addr) *allocator {
+	list := m.allocators()
+	for _, a := range list[1:] {
+		if a.network.Subnet.Prefix.Contains(addr) {
+			return a
+		}
+	}
+	return list[0]
+}
+
+// byNetwork returns the allocator that binds new addresses in a network; nil if there is none.
+// The empty name is the default network.
+func (m *Manager) byNetwork(name string) *allocator {
+	for _, a := range m.allocators() {
+		if (name == "" || name == a.network.Name) && !a.retired.Load() {
+			return a
+		}
+	}
+	return nil
+}
+
+// Bind gives the owner an address of r.Network. It returns ipam.ErrNoAvailableSubnets if this
+// node has no subnet there, and the cause if it cannot program the network.
+func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease, error) {
+	m.mu.Lock()
+	err := m.failed[r.Network]
+	m.mu.Unlock()
+	if err != nil {
+		return holder.Lease{}, networkFailure(r.Network, err)
+	}
+	if a := m.byNetwork(r.Network); a != nil {
+		return a.Bind(ctx, r)
+	}
+	return holder.Lease{}, fmt.Errorf("this node has no subnet of network %s: %w", r.Network, ipam.ErrNoAvailableSubnets)
+}
+
+// Lookup is holder.Holder.Lookup.
+func (m *Manager) Lookup(o ipam.Owner) (holder.Lease, bool) { return m.byOwner(o).Lookup(o) }
+
+// Attached is holder.Holder.Attached.
+func (m *Manager) Attached(o ipam.Owner, attached bool) { m.byOwner(o).Attached(o, attached) }
+
+// Release is holder.Holder.Release.
+func (m *Manager) Release(ctx context.Context, o ipam.Owner) error {
+	return m.byOwner(o).Release(ctx, o)
+}
+
+// LookupAddr is holder.Holder.LookupAddr.
+func (m *Manager) LookupAddr(a netip.Addr) (holder.Lease, bool) { return m.byAddr(a).LookupAddr(a) }
+
+// Reserve is holder.Holder.Reserve.
+func (m *Manager) Reserve(ctx context.Context, a netip.Addr, reason string) error {
+	return m.byAddr(a).Reserve(ctx, a, reason)
+}
+
+// Unreserve is holder.Holder.Unreserve.
+func (m *Manager) Unreserve(ctx context.Context, a netip.Addr) error {
+	return m.byAddr(a).Unreserve(ctx, a)
+}
+
+// Of returns the network of one of this node's addresses, and the default network for any other.
+func (m *Manager) Of(a netip.Addr) Network { return m.byAddr(a).network }
+
+// Gone reports whether an address belongs to a network that was removed.
+func (m *Manager) Gone(a netip.Addr) bool { return m.byAddr(a).gone.Load() }
+
+// Subnets returns the subnets that this node serves, the default network's first.
+func (m *Manager) Subnets() (out []ipam.Subnet) {
+	for _, a := range m.allocators() {
+		out = append(out, a.network.Subnet)
+	}
+	return out
+}
+
+// All returns the leases of all networks.
+func (m *Manager) All() []holder.Lease {
+	list := m.allocators()
+	leases := list[0].All() // not copied: most nodes have one network
+	for _, a := range list[1:] {
+		leases = append(leases, a.All()...)
+	}
+	return leases
+}
+
+// InUse counts the addresses that keep the node in its mode.
+func (m *Manager) InUse() (used, cooling int) {
+	for _, a := range m.allocators() {
+		c := a.Counts()
+		used, cooling = used+c.Bound+c.Attached, cooling+c.Cooling
+	}
+	return used, cooling
+}
+
+// Audit has all allocators compare journal and replica now.
+func (m *Manager) Audit() {
+	for _, a := range m.allocators() {
+		a.Audit()
+	}
+}
