@@ -1,9 +1,8 @@
-// Package backoff computes exponential retry delays and their jitter, and waits for them.
-// It keeps no state.
+// Package backoff computes exponential retry delays and their jitter. It keeps no state
+// and does not sleep.
 package backoff
 
 import (
-	"context"
 	"math"
 	"math/rand/v2"
 	"time"
@@ -31,16 +30,6 @@ func Jitter(d time.Duration, low, high float64) time.Duration {
 func JitterWith(randN func(n time.Duration) time.Duration, d time.Duration, low, high float64) time.Duration {
 	from, to := scale(d, low), scale(d, high)
 	return from + randN(to-from+1)
-}
-
-// Sleep waits for d. It returns false if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 // scale returns factor×d. It saturates at about 146 years, so that sums do not overflow.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore"
@@ -111,7 +111,7 @@ func (m *Manager) adopt(ctx context.Context, a *allocator, endpoints []netsetup.
 			return err
 		}
 		m.cfg.Phase("waiting for a leader: the journal is new, and only the replicated state says what is bound: " + err.Error())
-		if !backoff.Sleep(ctx, adoptInterval) {
+		if !chans.Sleep(ctx, adoptInterval) {
 			return ctx.Err()
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -18,7 +18,7 @@ const (
 // when the node joined, or a restored state does not know of the node's subnet. The subnet that
 // Start is given was claimed in the entry that registered the node.
 func (m *Manager) keepClaiming(ctx context.Context) {
-	for ok := ctx.Err() == nil; ok; ok = backoff.Sleep(ctx, claimInterval) {
+	for ok := ctx.Err() == nil; ok; ok = chans.Sleep(ctx, claimInterval) {
 		if !m.cfg.Cluster.CaughtUp() || m.cfg.Cluster.Barred() != nil {
 			continue
 		}
