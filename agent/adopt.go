@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -94,12 +95,10 @@ func (a *Agent) enter(r *record) (present bool) {
 
 // waitAdopted waits until the agent has adopted what an earlier one left.
 func (a *Agent) waitAdopted(ctx context.Context) error {
-	select {
-	case <-a.adoption:
-		return nil
-	case <-ctx.Done():
+	if !chans.Wait(ctx, a.adoption) {
 		return context.Cause(ctx)
 	}
+	return nil
 }
 
 // waitExit calls then, once, if proc exits before ctx ends.

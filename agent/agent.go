@@ -26,6 +26,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -310,13 +311,10 @@ func (a *Agent) shownOf(s subject) Endpoint {
 
 // Idle returns when no worker handles the container and none is about to.
 func (a *Agent) Idle(ctx context.Context, key events.Key) error {
-	poll := time.NewTicker(5 * time.Millisecond)
-	defer poll.Stop()
+	poll := time.Tick(5 * time.Millisecond)
 	for a.queue.busy(subject{Key: key}) {
-		select {
-		case <-ctx.Done():
+		if !chans.Wait(ctx, poll) {
 			return ctx.Err()
-		case <-poll.C:
 		}
 	}
 	return nil

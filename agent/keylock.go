@@ -3,6 +3,8 @@ package agent
 import (
 	"context"
 	"sync"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // subjectLocks is a lock for each subject. The zero value is ready.
@@ -31,9 +33,7 @@ func (t *subjectLocks) lock(ctx context.Context, s subject) (release func(), err
 			}, nil
 		}
 		t.mu.Unlock()
-		select {
-		case <-wait:
-		case <-ctx.Done():
+		if !chans.Wait(ctx, wait) {
 			return nil, context.Cause(ctx)
 		}
 	}

@@ -84,17 +84,13 @@ func (q *queue) schedule(s subject, d time.Duration, urgent bool) {
 	default:
 		q.push(e)
 	}
-	q.signal()
+	chans.Notify(q.wake)
 }
 
 func (q *queue) push(e *entry) {
 	q.added++
 	e.turn = q.added
 	heap.Push(&q.next, e)
-}
-
-func (q *queue) signal() {
-	chans.Notify(q.wake)
 }
 
 // done ends the work on s. After a failure it is due again after a back-off with jitter, or
@@ -116,7 +112,7 @@ func (q *queue) done(s subject, failed bool) {
 		return
 	}
 	q.push(e)
-	q.signal()
+	chans.Notify(q.wake)
 }
 
 // run calls work for each subject that becomes due, n at a time, until ctx ends,

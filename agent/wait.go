@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // client is one that waits: with the parked init process pid, for its network (a CNI plugin or
@@ -98,9 +99,7 @@ func (a *Agent) workUntil(ctx context.Context, s subject, change func(*hint), do
 				return shown, err
 			}
 		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !chans.Wait(ctx, changed) {
 			err := context.Cause(ctx)
 			if seen && shown.Reason != "" {
 				err = fmt.Errorf("%w: %s", err, shown.Reason)

@@ -195,16 +195,10 @@ func (s *session) sameConnection() error {
 // stream owes us something: containerd has changed, and nothing was heard. While nothing
 // happens, an answer is enough.
 func (s *session) watch(ctx context.Context) error {
-	tick := time.NewTicker(s.c.cfg.ProbeEvery)
-	defer tick.Stop()
+	tick := time.Tick(s.c.cfg.ProbeEvery)
 	w := newWitness(s.c.ServerPID())
 	silent, probed := 0, false
-	for {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
-		}
+	for chans.Wait(ctx, tick) {
 		heard := s.heard.Swap(false)
 		switch {
 		case heard:
@@ -228,6 +222,7 @@ func (s *session) watch(ctx context.Context) error {
 			return err
 		}
 	}
+	return ctx.Err()
 }
 
 // answer has containerd answer, by the connection that the stream has.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -43,9 +44,7 @@ func (s *Store) admit(ctx context.Context, r *raft.Raft, env ipam.Envelope) (rel
 		if landed == nil {
 			return func() { s.admission.release(&env) }, nil
 		}
-		select {
-		case <-landed:
-		case <-ctx.Done():
+		if !chans.Wait(ctx, landed) {
 			return nil, fmt.Errorf("%w: %w", ErrBusy, context.Cause(ctx))
 		}
 	}

@@ -67,15 +67,9 @@ func (s *Store) keepCurrent(ctx context.Context, r *raft.Raft) {
 	if s.cfg.FetchState == nil || s.trans == nil {
 		return
 	}
-	t := time.NewTicker(aheadPoll)
-	defer t.Stop()
+	tick := time.Tick(aheadPoll)
 	away := true
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
+	for chans.Wait(ctx, tick) {
 		addr, leader := r.LeaderWithID()
 		contact := lastContact(r, time.Now())
 		switch {

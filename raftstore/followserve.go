@@ -127,16 +127,10 @@ func (s *Store) serveFollowers(ctx context.Context, r *raft.Raft) {
 
 // watch tells the followers when what this node knows of Raft changes.
 func (f *followed) watch(ctx context.Context) {
-	t := time.NewTicker(standingPoll)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-			if f.look() {
-				f.ring.wakeAll()
-			}
-		case <-ctx.Done():
-			return
+	tick := time.Tick(standingPoll)
+	for chans.Wait(ctx, tick) {
+		if f.look() {
+			f.ring.wakeAll()
 		}
 	}
 }

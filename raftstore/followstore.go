@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -136,16 +137,10 @@ const (
 // keepSaved writes the state to the disk now and then, so that a node that starts
 // without a server knows what it knew.
 func (f *follower) keepSaved(ctx context.Context) {
-	t := time.NewTicker(time.Second)
-	defer t.Stop()
+	tick := time.Tick(time.Second)
 	var took time.Duration
 	last, share := time.Time{}, 1.0
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
+	for chans.Wait(ctx, tick) {
 		pause := saveLate
 		if f.wide.Load() {
 			pause = saveSoon

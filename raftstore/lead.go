@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -62,8 +63,7 @@ const addressEvery = time.Second
 // keepAddresses brings the addresses in the configuration up to date with those that
 // the nodes have announced, and forgets contacts of nodes that have gone.
 func (s *Store) keepAddresses(ctx context.Context, r *raft.Raft) {
-	t := time.NewTicker(addressEvery)
-	defer t.Stop()
+	tick := time.Tick(addressEvery)
 	for {
 		list := servers(r)
 		s.trans.contacts.keep(list)
@@ -73,9 +73,7 @@ func (s *Store) keepAddresses(ctx context.Context, r *raft.Raft) {
 				s.cfg.Logger.Warn("cannot change a peer's address, will retry", "peer", nodeID(srv.ID).Short(), "error", err)
 			}
 		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
+		if !chans.Wait(ctx, tick) {
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -56,8 +57,7 @@ func (a *absences) note(silent []ipam.NodeID, now time.Time) {
 // watchOld asks the members whose program is too old whether they are there, until ctx
 // ends with this node's leadership. There are none, but for the time of an upgrade.
 func (s *Store) watchOld(ctx context.Context) {
-	t := time.NewTicker(awayPoll)
-	defer t.Stop()
+	tick := time.Tick(awayPoll)
 	defer s.absent.note(nil, time.Time{}) // another leader hears them from now on
 	for {
 		var silent []ipam.NodeID
@@ -67,9 +67,7 @@ func (s *Store) watchOld(ctx context.Context) {
 			}
 		}
 		s.absent.note(silent, time.Now())
-		select {
-		case <-t.C:
-		case <-ctx.Done():
+		if !chans.Wait(ctx, tick) {
 			return
 		}
 	}

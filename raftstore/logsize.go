@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // The library bounds its log by the number of entries, and looks at it every few
@@ -35,15 +37,9 @@ func (w *written) add(logs []*raft.Log) {
 // boundLog takes a snapshot when more has been appended since the last one than the log
 // may have, and lets fewer entries stay when they are large.
 func (s *Store) boundLog(ctx context.Context, r *raft.Raft) {
-	t := time.NewTicker(min(sizeLook, s.cfg.SnapshotInterval))
-	defer t.Stop()
+	tick := time.Tick(min(sizeLook, s.cfg.SnapshotInterval))
 	var last, bytes, entries uint64 // the last snapshot, and what had been written by then
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
+	for chans.Wait(ctx, tick) {
 		w := &s.files.bolt.written
 		if at, _ := lastSnapshot(r); at != last {
 			last, bytes, entries = at, w.bytes.Load(), w.entries.Load()

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // health says whether a member is ready to vote, and since when that has been so.
@@ -21,16 +23,10 @@ func (s *Store) keepVoters(ctx context.Context, r *raft.Raft) {
 	if s.cfg.Voters < 0 {
 		return
 	}
-	t := time.NewTicker(min(max(s.cfg.StabilizeTime/10, 20*time.Millisecond), time.Second))
-	defer t.Stop()
+	tick := time.Tick(min(max(s.cfg.StabilizeTime/10, 20*time.Millisecond), time.Second))
 	members := s.examine(r, nil)
 	failing := "" // the error that was logged
-	for {
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			return
-		}
+	for chans.Wait(ctx, tick) {
 		members = s.examine(r, members)
 		err := s.changeVoters(ctx, r, members)
 		switch {

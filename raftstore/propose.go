@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 )
@@ -142,20 +143,15 @@ const waitPoll = 5 * time.Millisecond
 // everything that was committed when WaitLeader was called. It returns ErrShutdown,
 // ErrStopped or ctx's error.
 func (s *Store) WaitLeader(ctx context.Context) error {
-	select {
-	case <-s.started:
-	case <-ctx.Done():
+	if !chans.Wait(ctx, s.started) {
 		return context.Cause(ctx)
 	}
-	t := time.NewTicker(waitPoll)
-	defer t.Stop()
+	tick := time.Tick(waitPoll)
 	for {
 		if ok, err := s.caughtUp(ctx); ok || err != nil {
 			return err
 		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
+		if !chans.Wait(ctx, tick) {
 			return fmt.Errorf("%w: %w", ErrNoLeader, context.Cause(ctx))
 		}
 	}

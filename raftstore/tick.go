@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -16,8 +17,7 @@ import (
 // everything in the state is right to within one tick: one entry of 30 bytes and
 // one fsync in ten seconds.
 func (s *Store) tick(ctx context.Context, r *raft.Raft) {
-	t := time.NewTicker(s.cfg.TickEvery)
-	defer t.Stop()
+	t := time.Tick(s.cfg.TickEvery)
 	var term uint64 // in which this node led at its last look
 	var last time.Time
 	for {
@@ -32,9 +32,7 @@ func (s *Store) tick(ctx context.Context, r *raft.Raft) {
 				last = now
 			}
 		}
-		select {
-		case <-t.C:
-		case <-ctx.Done():
+		if !chans.Wait(ctx, t) {
 			return
 		}
 	}

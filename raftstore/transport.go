@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // rpcTimeout bounds one message and its answer; that of a snapshot grows with its
@@ -54,27 +56,18 @@ func newTransport(cfg Config, hung func() bool) *transport {
 // abort ends all that waits for an answer of a peer. The library's Close follows.
 func (t *transport) abort() {
 	t.mu.Lock()
-	if !t.over() {
+	if !chans.Closed(t.ended) {
 		close(t.ended)
 	}
 	t.mu.Unlock()
 	t.streams.abort()
 }
 
-func (t *transport) over() bool {
-	select {
-	case <-t.ended:
-		return true
-	default:
-		return false
-	}
-}
-
 // start runs fn in the background; Close waits for it.
 func (t *transport) start(fn func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !t.over() {
+	if !chans.Closed(t.ended) {
 		t.tasks.Go(fn)
 	}
 }

@@ -1,4 +1,4 @@
-// Package chans has the two channel idioms that the standard library lacks.
+// Package chans has the channel idioms that the standard library lacks.
 package chans
 
 import (
@@ -15,12 +15,41 @@ func Notify(c chan<- struct{}) {
 	}
 }
 
-// Sleep waits for d. It returns false if ctx ends first.
-func Sleep(ctx context.Context, d time.Duration) bool {
+// Closed reports whether c is closed. Nothing may be sent on c.
+func Closed(c <-chan struct{}) bool {
 	select {
-	case <-time.After(d):
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// Wait receives from c and discards the value. It returns false if ctx ends first.
+func Wait[T any](ctx context.Context, c <-chan T) bool {
+	select {
+	case <-c:
 		return true
 	case <-ctx.Done():
 		return false
 	}
+}
+
+// Sleep waits for d. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool { return Wait(ctx, time.After(d)) }
+
+// Await returns the result of fn, or ctx.Err() if ctx ends first. fn then keeps running on its
+// own goroutine, so Await is for calls that cannot be cancelled.
+func Await[T any](ctx context.Context, fn func() (T, error)) (T, error) {
+	var value, zero T
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		value, err = fn()
+	}()
+	if !Wait(ctx, done) && !Closed(done) {
+		return zero, ctx.Err()
+	}
+	return value, err
 }

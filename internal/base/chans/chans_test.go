@@ -2,6 +2,8 @@ package chans
 
 import (
 	"context"
+	"errors"
+	"io"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,6 +31,34 @@ func TestSleep(t *testing.T) {
 		}
 		if Sleep(ctx, time.Hour) || time.Since(start) != time.Minute {
 			t.Errorf("a sleep past the deadline succeeded or ended after %s", time.Since(start))
+		}
+	})
+}
+
+func TestClosed(t *testing.T) {
+	t.Parallel()
+	c := make(chan struct{})
+	if Closed(c) || Closed(nil) {
+		t.Error("an open or nil channel counts as closed")
+	}
+	close(c)
+	if !Closed(c) {
+		t.Error("a closed channel counts as open")
+	}
+}
+
+func TestAwait(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if n, err := Await(ctx, func() (int, error) { return 1, io.EOF }); n != 1 || !errors.Is(err, io.EOF) {
+			t.Errorf("a call that returns: %d, %v", n, err)
+		}
+		hang := make(chan int)
+		defer close(hang)
+		if _, err := Await(ctx, func() (int, error) { return <-hang, nil }); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a call that hangs: %v", err)
 		}
 	})
 }

@@ -17,6 +17,8 @@ import (
 	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // ErrContent is returned when what was read cannot be what was asked for.
@@ -82,22 +84,7 @@ func all(r io.Reader, limit int) ([]byte, error) {
 func Interruptible[T any](read func() (T, error)) (T, error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	type result struct {
-		data T
-		err  error
-	}
-	done := make(chan result, 1) // buffered: after an interrupt nobody waits
-	go func() {
-		data, err := read()
-		done <- result{data, err}
-	}()
-	select {
-	case r := <-done:
-		return r.data, r.err
-	case <-ctx.Done():
-		var none T
-		return none, context.Canceled
-	}
+	return chans.Await(ctx, read)
 }
 
 // Reader returns what r has in UTF-8, without a byte-order mark; UTF-16 must have one.

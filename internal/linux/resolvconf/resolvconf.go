@@ -23,6 +23,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"time"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 var (
@@ -116,20 +118,8 @@ func (m *Mounter) Mount(ctx context.Context, c Container) (Outcome, error) {
 	case <-ctx.Done():
 		return Failed, ctx.Err()
 	}
-	type result struct {
-		outcome Outcome
-		err     error
-	}
-	done := make(chan result, 1) // nobody may be left to read it
-	go func() {
+	return chans.Await(ctx, func() (Outcome, error) {
 		defer func() { <-m.busy }()
-		outcome, err := m.mount(ctx, c)
-		done <- result{outcome, err}
-	}()
-	select {
-	case r := <-done:
-		return r.outcome, r.err
-	case <-ctx.Done():
-		return Failed, ctx.Err()
-	}
+		return m.mount(ctx, c)
+	})
 }

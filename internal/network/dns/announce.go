@@ -12,12 +12,7 @@ import (
 // no leader. Each refresh wakes it, so what failed is tried again.
 func (a *Announcer) replicate(ctx context.Context) {
 	var told error
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-a.announce:
-		}
+	for chans.Wait(ctx, a.announce) {
 		// Names have entries of their own, because the leader refuses them while a member is
 		// below their level.
 		err := errors.Join(a.propose(ctx, planNames), a.propose(ctx, planService))

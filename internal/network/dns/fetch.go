@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -84,13 +85,10 @@ func (f *Feeder) fetchOf(id ipam.NodeID) *fetchState {
 func (f *Feeder) runFetches(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	tick := time.NewTicker(fetchInterval)
-	defer tick.Stop()
+	tick := time.Tick(fetchInterval)
 	for wasCurrent := true; ; {
-		select {
-		case <-ctx.Done():
+		if !chans.Wait(ctx, tick) {
 			return
-		case <-tick.C:
 		}
 		current := f.cfg.Current()
 		leaderless := !current && !wasCurrent // an election is no reason

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/ipam"
 )
@@ -30,12 +31,7 @@ type stateFile struct {
 
 // keep writes the zone after changes until ctx ends.
 func (s *Server) keep(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.dirty:
-		}
+	for chans.Wait(ctx, s.dirty) {
 		if err := s.save(); err != nil {
 			s.log.Warn("the names are not kept: after a restart they wait for the agent", "err", err)
 		}

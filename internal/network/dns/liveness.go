@@ -114,18 +114,15 @@ func (s *Server) newMonitor(saved monitor.Saved) {
 
 // reportDemand tells the monitor whose containers matter, until ctx ends.
 func (s *Server) reportDemand(ctx context.Context) {
-	tick := time.NewTicker(demandInterval)
-	defer tick.Stop()
+	tick := time.Tick(demandInterval)
 	for revision := uint64(0); ; {
 		var ids map[ipam.NodeID]bool
 		if ids, revision = s.zone.replicated(revision); ids != nil {
 			s.monitor.SetReplicated(ids)
 		}
 		s.monitor.Use(s.zone.takeAsked())
-		select {
-		case <-ctx.Done():
+		if !chans.Wait(ctx, tick) {
 			return
-		case <-tick.C:
 		}
 	}
 }

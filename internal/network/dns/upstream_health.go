@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // upstreamProbeInterval is the pause between probes of an upstream whose last query failed.
@@ -58,13 +60,8 @@ func (r *resolver) noteReply(server netip.AddrPort, question []byte, network str
 
 // watch probes suspect servers until ctx ends.
 func (r *resolver) watch(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(upstreamProbeInterval):
-			r.probeAll(ctx, true)
-		}
+	for chans.Sleep(ctx, upstreamProbeInterval) {
+		r.probeAll(ctx, true)
 	}
 }
 

@@ -161,14 +161,10 @@ func (w *Ways) Run(ctx context.Context, moved func()) error {
 	g.Go(func() error { return w.keepSaved(ctx) })
 	g.Go(func() error { return w.keepConfirming(ctx, moved) })
 	g.Go(func() error {
-		for {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-w.deadline.C:
-				moved()
-			}
+		for chans.Wait(ctx, w.deadline.C) {
+			moved()
 		}
+		return nil
 	})
 	if w.device != nil {
 		g.Go(func() error { return w.device.Run(ctx, func() { moved(); chans.Notify(w.tunnelWake) }) })

@@ -20,6 +20,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/logs"
 	"stellar.io/stellar/internal/base/redact"
@@ -99,28 +100,13 @@ func (b *Backend) Bugreport(ctx context.Context, send func(api.ReportFile) error
 // within returns what text returns, or an error when that takes longer than patience;
 // text then goes on by itself.
 func within(ctx context.Context, patience time.Duration, text func(context.Context) ([]byte, error)) ([]byte, error) {
-	type result struct {
-		data []byte
-		err  error
-	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
-	done := make(chan result, 1)
-	go func() { // ends when the part does that it asks
-		defer cancel()
-		data, err := text(ctx)
-		done <- result{data, err}
-	}()
-	select {
-	case r := <-done:
-		return r.data, r.err
-	case <-ctx.Done():
-		select {
-		case r := <-done: // it was there in time
-			return r.data, r.err
-		default:
-			return nil, fmt.Errorf("no answer within %s: see where its goroutine hangs", patience)
-		}
+	defer cancel()
+	data, err := chans.Await(ctx, func() ([]byte, error) { return text(ctx) })
+	if err != nil && ctx.Err() != nil {
+		return nil, fmt.Errorf("no answer within %s: see where its goroutine hangs", patience)
 	}
+	return data, err
 }
 
 // processStart is about when the process was started.

@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/linux/hold"
 	"stellar.io/stellar/routes"
@@ -88,22 +89,12 @@ func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 	return r, nil
 }
 
-// settled reports whether the agent has looked at all containers once.
-func (p *Parts) settled() bool {
-	select {
-	case <-p.Agent.Settled():
-		return true
-	default:
-		return false
-	}
-}
-
 // checkContainerd: it is connected, and the first round over its containers is over.
 func (p *Parts) checkContainerd(add addCheck) {
 	up, changed, err := p.Agent.Containerd()
 	since := time.Since(changed).Round(time.Second)
 	switch {
-	case p.settled():
+	case chans.Closed(p.Agent.Settled()):
 		add(api.CheckReady, api.OK, "")
 	case up:
 		add(api.CheckReady, api.Warn, "the first round over the containers is not over yet")

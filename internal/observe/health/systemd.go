@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // readyPause bounds how long READY waits for the first round over the
@@ -29,50 +31,30 @@ func (b *Backend) Notify(ctx context.Context, member <-chan struct{}) error {
 		<-ctx.Done()
 		return err
 	}
-	tick := time.NewTicker(interval / 3)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			b.touch()
-			if _, err := daemon.SdNotify(false, daemon.SdNotifyWatchdog); err != nil {
-				return fmt.Errorf("notify systemd: %w", err)
-			}
+	tick := time.Tick(interval / 3)
+	for chans.Wait(ctx, tick) {
+		b.touch()
+		if _, err := daemon.SdNotify(false, daemon.SdNotifyWatchdog); err != nil {
+			return fmt.Errorf("notify systemd: %w", err)
 		}
 	}
+	return nil
 }
 
 // awaitReady returns when the API serves and either nothing is to be networked
 // yet or the containers have been looked at once.
 func (b *Backend) awaitReady(ctx context.Context, member <-chan struct{}) {
-	select {
-	case <-member:
-	default:
+	if !chans.Closed(member) {
 		return
 	}
-	deadline := time.NewTimer(readyPause)
-	defer deadline.Stop()
-	poll := time.NewTicker(10 * time.Millisecond)
-	defer poll.Stop()
-	for {
-		if b.Router() != nil {
-			return
-		}
+	ctx, cancel := context.WithTimeout(ctx, readyPause)
+	defer cancel()
+	for b.Router() == nil {
 		if p, _ := b.Parts(); p != nil {
-			select {
-			case <-p.Agent.Settled():
-			case <-deadline.C:
-			case <-ctx.Done():
-			}
+			chans.Wait(ctx, p.Agent.Settled())
 			return
 		}
-		select {
-		case <-poll.C:
-		case <-deadline.C:
-			return
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, 10*time.Millisecond) {
 			return
 		}
 	}

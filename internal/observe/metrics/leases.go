@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 )
@@ -86,9 +87,7 @@ func cluster(s scrape, c Cluster) {
 // leaks counts the leases whose owners the agent does not know, after it has looked
 // at all containers once.
 func leaks(h *holder.Holder, a Agent) (n int) {
-	select {
-	case <-a.Settled():
-	default:
+	if !chans.Closed(a.Settled()) {
 		return 0
 	}
 	for _, l := range h.All() {

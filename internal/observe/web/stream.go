@@ -133,12 +133,7 @@ func (o stream) relay(ctx context.Context, box *mailbox, ended chan error) error
 				return nil
 			}
 		case <-box.filled:
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-time.After(gather):
-			}
-			if o.deliver(box) != nil {
+			if !chans.Sleep(ctx, gather) || o.deliver(box) != nil {
 				return nil
 			}
 		}

@@ -123,10 +123,8 @@ func read(ctx context.Context, history func(seq uint64) ([]agent.Event, uint64, 
 		if !q.Follow {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Wait(ctx, more) {
 			return nil
-		case <-more:
 		}
 	}
 }
