@@ -12,13 +12,13 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/recovery"
 )
 
 // finishReset removes everything of the former cluster from the host, if the node has asked for
 // that, and reports whether it has. The marker goes last, so it may be killed and called again.
 func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
-	marker := filepath.Join(cfg.DataDir, membership.ResetFile)
+	marker := filepath.Join(cfg.DataDir, recovery.ResetFile)
 	if _, err := os.Lstat(marker); errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -27,7 +27,7 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 	}
 	entries, err := os.ReadDir(cfg.DataDir)
 	for _, e := range entries {
-		if name := e.Name(); name != lockName && name != formatFile && name != membership.ResetFile {
+		if name := e.Name(); name != lockName && name != formatFile && name != recovery.ResetFile {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(cfg.DataDir, name)))
 		}
 	}

@@ -39,7 +39,7 @@ type app struct {
 	noHeaders bool
 	debug     bool
 
-	// recover replaces membership.Recover in tests.
+	// recover replaces recovery.Recover in tests.
 	recover func(ctx context.Context, cfg config.Config, dryRun bool) (api.Recovery, error)
 
 	args    []string // as typed

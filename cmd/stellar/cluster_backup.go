@@ -15,7 +15,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/cluster/backup"
-	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/recovery"
 )
 
 func (a *app) clusterBackupCommand() *cobra.Command {
@@ -35,7 +35,7 @@ func (a *app) clusterBackupCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		b, err := membership.ReadBackup(bytes.NewReader(file))
+		b, err := recovery.ReadBackup(bytes.NewReader(file))
 		if err != nil {
 			return api.Errorf(api.CodeInternal, "the agent sent no usable backup: %v", err)
 		}
@@ -89,7 +89,7 @@ func writeBackup(ctx context.Context, path string, file []byte) error {
 	return f.Commit()
 }
 
-func printBackup(a *app, stdout io.Writer, path string, size int, b *membership.Backup) error {
+func printBackup(a *app, stdout io.Writer, path string, size int, b *recovery.Backup) error {
 	body := struct {
 		File       string    `json:"file"`
 		Cluster    string    `json:"cluster"`
@@ -111,7 +111,7 @@ func snapshotIn(f *os.File) (io.ReadSeeker, error) {
 	if _, err := f.ReadAt(magic, 0); err != nil || string(magic) != backup.Magic {
 		return f, nil
 	}
-	b, err := membership.ReadBackup(f)
+	b, err := recovery.ReadBackup(f)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.Name(), err)
 	}

@@ -16,7 +16,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/input"
-	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/node"
 )
 
@@ -29,7 +29,7 @@ type clusterRestore struct {
 	wait time.Duration
 
 	file   []byte
-	backup *membership.Backup
+	backup *recovery.Backup
 }
 
 func (a *app) clusterRestoreCommand() *cobra.Command {
@@ -94,7 +94,7 @@ func (c *clusterRestore) run(ctx context.Context, args []string, stdout, stderr 
 // read checks the whole file before anything is changed.
 func (c *clusterRestore) read(path string) error {
 	var file bytes.Buffer
-	b, err := input.Interruptible(func() (*membership.Backup, error) {
+	b, err := input.Interruptible(func() (*recovery.Backup, error) {
 		f := c.app.stdin
 		if path != "-" {
 			var err error
@@ -103,7 +103,7 @@ func (c *clusterRestore) read(path string) error {
 			}
 			defer f.Close()
 		}
-		return membership.ReadBackup(io.TeeReader(f, &file))
+		return recovery.ReadBackup(io.TeeReader(f, &file))
 	})
 	if api.CodeOf(err) == api.CodeInvalid {
 		return fmt.Errorf("%s: %w", path, err)
@@ -171,7 +171,7 @@ func (c *clusterRestore) awaitMembers(ctx context.Context, cl *client.Client, go
 		if deadline.IsZero() {
 			deadline = time.Now().Add(c.wait)
 		}
-		check, waiting := report.Check(membership.RestoreCheck)
+		check, waiting := report.Check(recovery.RestoreCheck)
 		if got.Generation, pending = stats.Generation, check.Reason; waiting && time.Now().Before(deadline) {
 			return notYet{pending}
 		}

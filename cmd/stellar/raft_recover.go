@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/recovery"
 )
 
 func (a *app) raftRecoverCommand() *cobra.Command {
@@ -46,7 +46,7 @@ func (a *app) raftRecoverCommand() *cobra.Command {
 		defer lock.Close()
 		do := a.recover
 		if do == nil {
-			do = membership.Recover
+			do = recovery.Recover
 		}
 		found, err := do(ctx, cfg, true)
 		if err != nil {

@@ -1,3 +1,7 @@
-// Package cluster groups membership: joining, recovery, certificates, peer connections and
-// failure detection. Its packages may know Raft, the API and routes, but no containers.
+// Package cluster assembles a node's part in its cluster. The packages below it may know Raft,
+// the API and routes, but no containers. From the top:
+//
+//	joining, recovery, routers, discovery, admin  one concern each; none imports another
+//	membership                                    the core: identity, store, port, fence
+//	peer, pki, candidates, monitor, backup        connections, certificates, addresses, files
 package cluster

@@ -9,7 +9,10 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/admin"
+	"stellar.io/stellar/internal/cluster/joining"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/diagnose"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/network/dns"
@@ -22,13 +25,17 @@ import (
 	"stellar.io/stellar/internal/service/endpoints"
 	"stellar.io/stellar/internal/service/feed"
 	"stellar.io/stellar/internal/service/leases"
+	"stellar.io/stellar/internal/service/settings"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
 
 // Each part answers the API for what it knows. These are names for fields.
 type (
-	memberAdmin     = membership.Admin
+	memberAdmin     = admin.Backend
+	tokenAdmin      = joining.Admin
+	recoveryAdmin   = recovery.Admin
+	settingBackend  = settings.Backend
 	routeAdmin      = routes.Admin
 	diagnoseBackend = diagnose.Backend
 	endpointBackend = endpoints.Backend
@@ -44,6 +51,9 @@ type (
 // backends are all of them.
 type backends struct {
 	memberAdmin
+	tokenAdmin
+	recoveryAdmin
+	settingBackend
 	routeAdmin
 	*diagnoseBackend
 	*endpointBackend
@@ -63,9 +73,13 @@ var (
 
 // backends hands each part's backend what it needs, at each request.
 func (n *Node) newBackends() backends {
+	member := of(n, func(p *parts) *membership.Member { return p.Member.Member })
 	return backends{
-		memberAdmin: membership.Admin{Ready: of(n, func(p *parts) *membership.Member { return p.Member })},
-		routeAdmin:  routes.Admin{Ready: n.routeManager},
+		memberAdmin:    admin.Backend{Ready: of(n, (*parts).AdminParts)},
+		tokenAdmin:     joining.Admin{Ready: member},
+		recoveryAdmin:  recovery.Admin{Ready: member},
+		settingBackend: settings.Backend{Ready: of(n, func(p *parts) settings.Cluster { return p.Member })},
+		routeAdmin:     routes.Admin{Ready: n.routeManager},
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, of(n, func(p *parts) *diagnose.Parts {
 			out := &diagnose.Parts{
 				Cluster: p.Member, Network: p.network, Subnet: p.subnet, Gateway: p.gateway(), Wants: p.wants(n.id, n.opts.Config.Bridge),
@@ -96,7 +110,7 @@ func (n *Node) newBackends() backends {
 				}}, ""
 		}},
 		networkBackend: &networks.Backend{ID: n.id.ID, Parts: of(n, func(p *parts) *networks.Parts {
-			return &networks.Parts{Members: replica{p.Member}, Manager: p.networks}
+			return &networks.Parts{Members: p.Member, Manager: p.networks}
 		})},
 		attachBackend: &attachments.Backend{Name: n.id.Name, Parts: of(n, func(p *parts) *attachments.Parts {
 			return &attachments.Parts{Agent: p.agent, NetworkOf: p.networks.Of, MTU: p.net.MTU, Barred: p.Barred}
@@ -161,7 +175,7 @@ func (n *Node) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster,
 	if n.IsRouter() {
 		return api.Cluster{}, api.Errorf(api.CodeConflict, "this machine is an infrastructure router, and those join a cluster").WithHint("stellar cluster join NODE --token-file FILE")
 	}
-	if err := n.Init(ctx, s); err != nil {
+	if err := n.local.Init(ctx, s); err != nil {
 		return api.Cluster{}, err
 	}
 	if err := n.awaitParts(ctx); err != nil {
@@ -176,7 +190,7 @@ func (n *Node) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster,
 // JoinCluster implements server.Membership. It returns when the node holds its subnet. A
 // silent port is named as what it is.
 func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
-	out, err := n.Join(ctx, s)
+	out, err := n.local.Join(ctx, s)
 	if err == nil {
 		err = n.awaitParts(ctx)
 		if p, _ := n.current(); p != nil { // a join that is repeated has no answer of a server

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/recovery"
 )
 
 var _ server.Backups = (*Node)(nil)
@@ -20,11 +21,11 @@ func (n *Node) RestoreBackup(ctx context.Context, r io.Reader, s api.RestoreSpec
 		return api.RestoredServer{}, api.Errorf(api.CodeConflict, "data directory %s is in use, but the agent that answers has %s", s.DataDir, own).
 			WithHint("name the other agent with --address, or stop it")
 	}
-	b, err := membership.ReadBackup(r)
+	b, err := recovery.ReadBackup(r)
 	if err != nil {
 		return api.RestoredServer{}, err
 	}
-	out, err := n.RestoreServer(ctx, b, s.Force)
+	out, err := n.local.RestoreServer(ctx, b, s.Force)
 	if err == nil && out.Leader == "" {
 		n.StartAnew()
 	}
@@ -38,16 +39,16 @@ func sameFile(a, b string) bool {
 }
 
 // Restore is RestoreBackup without an agent. The caller holds the data directory's lock.
-func Restore(ctx context.Context, cfg config.Config, b *membership.Backup, force bool) (api.RestoredServer, error) {
+func Restore(ctx context.Context, cfg config.Config, b *recovery.Backup, force bool) (api.RestoredServer, error) {
 	log := slog.New(slog.DiscardHandler)
-	opts := membership.Options{Config: cfg, Logger: log, Host: machine{cfg.Bridge, log}}
-	self, err := membership.Load(opts)
+	opts, host := membership.Options{Config: cfg, Logger: log}, machine{cfg.Bridge, log}
+	local, err := recovery.Load(opts, host)
 	if err != nil {
 		return api.RestoredServer{}, err
 	}
-	out, err := self.RestoreServer(ctx, b, force)
+	out, err := local.RestoreServer(ctx, b, force)
 	if err == nil && out.Leader == "" {
-		_, err = membership.Load(opts) // moves the files into place
+		_, err = recovery.Load(opts, host) // moves the files into place
 	}
 	return out, err
 }
@@ -56,7 +57,7 @@ func Restore(ctx context.Context, cfg config.Config, b *membership.Backup, force
 func (n *Node) ResetRemoved(ctx context.Context) (bool, error) {
 	var m *membership.Member
 	if p, _ := n.current(); p != nil {
-		m = p.Member
+		m = p.Member.Member
 	}
-	return n.Reset(ctx, m)
+	return n.local.Recovery.Reset(ctx, m)
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/netip"
 
+	"stellar.io/stellar/internal/cluster/joining"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/linux/inuse"
@@ -12,16 +13,16 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// machine is this machine, as a cluster judges it (membership.Host).
+// machine is this machine, as a cluster judges it (joining.Host).
 type machine struct {
 	bridge string // ours
 	log    *slog.Logger
 }
 
-func (h machine) Ranges(network netip.Prefix) (out []membership.Range, err error) {
+func (h machine) Ranges(network netip.Prefix) (out []joining.Range, err error) {
 	uses, err := routes.Overlaps(-1, network, h.bridge)
 	for _, u := range uses {
-		out = append(out, membership.Range(u))
+		out = append(out, joining.Range(u))
 	}
 	return out, err
 }

@@ -26,6 +26,7 @@ import (
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/base/logs"
+	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/hold"
@@ -60,9 +61,10 @@ type Options struct {
 type Node struct {
 	*membership.Self
 	backends
-	opts Options
-	log  *slog.Logger
-	id   membership.Identity
+	local *cluster.Local
+	opts  Options
+	log   *slog.Logger
+	id    membership.Identity
 
 	reg    *prometheus.Registry
 	meters *metrics.Meters
@@ -80,7 +82,7 @@ type Node struct {
 // parts is what exists once the node belongs to a cluster.
 type parts struct {
 	log *slog.Logger
-	*membership.Member
+	*cluster.Member
 	// containerd is asked by agent; what it has counted is read.
 	containerd *events.Client
 	subnet     ipam.Subnet // its mode is that of the kernel
@@ -118,10 +120,10 @@ func New(opts Options) (*Node, error) {
 	n.reg = metrics.Process(opts.Version, opts.Logs.Counts, n)
 	n.meters = metrics.New(n.reg)
 	var err error
-	if n.Self, err = membership.Load(n.selfOptions()); err != nil {
+	if n.local, err = cluster.Load(n.selfOptions(), machine{opts.Config.Bridge, n.log}); err != nil {
 		return nil, err
 	}
-	n.id = n.Identity()
+	n.Self, n.id = n.local.Self, n.local.Identity()
 	n.backends = n.newBackends()
 	n.server = server.New(n, n.log)
 	return n, nil
@@ -175,9 +177,9 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 		n.setPhase("waiting for `stellar cluster join`")
 		n.log.Info("no cluster yet: waiting for `stellar cluster join`")
 	} else if n.opts.Config.Init {
-		spec := n.Unattended()
+		spec := n.local.Joiner.Unattended()
 		spec.AllowFrom = n.opts.Config.InitAllowFrom
-		return n.Init(ctx, spec)
+		return n.local.Init(ctx, spec)
 	} else {
 		n.setPhase("waiting for `stellar cluster init`")
 		n.log.Info("no cluster yet: waiting for `stellar cluster init`")
@@ -199,10 +201,10 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	n.setPhase("opening the store")
 	p := &parts{log: n.log, clients: n.clientBackend}
 	var err error
-	if p.Member, err = n.Open(ctx, p.applied); err != nil {
+	if p.Member, err = n.local.Open(ctx, p.applied); err != nil {
 		return err
 	}
-	p.Serve(ctx, g, n.server.Relay())
+	p.Serve(ctx, g, n.server.Relay(), n.serveHosts)
 	n.reg.MustRegister(metrics.Raft(p.Store))
 	n.setPhase("waiting for the cluster to confirm this node's subnet")
 	h, later, err := p.AwaitSubnet(ctx)
@@ -254,8 +256,8 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		g.Go(func() error { return p.ConfirmSubnet(ctx) })
 	}
 	g.Go(func() error { return n.awaitMode(ctx, p) })
-	p.ReclaimAlso(p.networks.Unclaimed)
-	g.Go(func() error { return p.Watch(ctx) })
+	p.Watcher.ReclaimAlso(p.networks.Unclaimed)
+	g.Go(func() error { return p.Watcher.Watch(ctx) })
 	p.networks.OnChange(p.agent.NetworksChanged)
 	g.Go(func() error { return p.networks.Run(ctx) })
 	g.Go(func() error { return p.net.Run(ctx) })

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/cluster/routers"
 	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/internal/observe/metrics"
 	"stellar.io/stellar/routes"
@@ -21,7 +22,7 @@ func (n *Node) startRouter(ctx context.Context, g *errgroup.Group) error {
 		OnRepair: func(routes.Route) { n.meters.Repaired("route") },
 	})
 	var err error
-	if r.Router, err = n.OpenRouter(r.Routes.Changed); err != nil {
+	if r.Router, err = routers.Open(n.Self, r.Routes.Changed); err != nil {
 		return err
 	}
 	n.reg.MustRegister(metrics.Routes(r.Routes))

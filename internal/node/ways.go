@@ -7,22 +7,20 @@ import (
 	"path/filepath"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes/tunnel"
 )
 
-// cluster is what reach needs of this node's membership.
-type cluster struct{ *membership.Member }
+// reachCluster is what reach needs of this node's membership.
+type reachCluster struct{ *cluster.Member }
 
-func (c cluster) View(fn func(*ipam.State)) { c.Store.View(fn) }
-
-func (c cluster) ProveLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (int, error) {
+func (c reachCluster) ProveLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (int, error) {
 	return c.AskLink(ctx, m, at, nonce)
 }
 
-func (c cluster) RoutesTo(ctx context.Context, id ipam.NodeID, at netip.AddrPort, name string) ([]api.Route, error) {
+func (c reachCluster) RoutesTo(ctx context.Context, id ipam.NodeID, at netip.AddrPort, name string) ([]api.Route, error) {
 	if c.Port == nil {
 		return nil, errors.New("this node has no address for other nodes")
 	}
@@ -52,7 +50,7 @@ func (n *Node) openWays(p *parts) error {
 		Tunnel: tunnel.Config{Name: n.opts.Config.Tunnel.Interface, Port: port, Private: key, Address: source, Logger: n.log},
 
 		Monitored: p.Monitored, Candidates: p.Endpoints,
-	}, cluster{p.Member})
+	}, reachCluster{p.Member})
 	return err
 }
 

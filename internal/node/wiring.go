@@ -65,8 +65,8 @@ func (n *Node) containerd() (*events.Client, error) {
 // selfOptions says what membership needs of the other parts.
 func (n *Node) selfOptions() membership.Options {
 	return membership.Options{
-		Config: n.opts.Config, Version: n.opts.Version.Version, Logger: n.log, Host: machine{n.opts.Config.Bridge, n.log},
-		Meters: n.meters, Phase: n.setPhase, ProveLink: n.proveLink, Hosts: n.serveHosts, Monitored: n.peers,
+		Config: n.opts.Config, Version: n.opts.Version.Version, Logger: n.log,
+		Meters: n.meters, Phase: n.setPhase, ProveLink: n.proveLink, Monitored: n.peers,
 		CandidatesChanged: func() {
 			if p, _ := n.current(); p != nil {
 				p.ways.Changed()

@@ -5,24 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"time"
 
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 )
 
 const (
-	// subnetFile is inside the data directory: what the cluster has last confirmed.
-	subnetFile = "subnet.json"
-	// claimPatience is how long a node that has held a subnet before waits for the
+	// SubnetFile is inside the data directory: what the cluster has last confirmed.
+	SubnetFile = "subnet.json"
+	// claimTimeout is how long a node that has held a subnet before waits for the
 	// cluster to confirm it, before it goes on with what it remembers; and how long the
 	// answer to one claim may take.
-	claimPatience = 3 * time.Second
-	// claimPause bounds the pause between two claims.
-	claimPause = time.Second
+	claimTimeout = 3 * time.Second
+	// claimInterval bounds the pause between two claims.
+	claimInterval = time.Second
 	// leaderPoll is how often a node that has no leader looks for one between two claims.
 	leaderPoll = 2 * time.Millisecond
 )
@@ -45,20 +45,20 @@ type Assignment struct {
 func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err error) {
 	defer func() { n.assigned = h }()
 	before, known := n.Remembered()
-	patience := time.Now().Add(claimPatience)
+	patience := time.Now().Add(claimTimeout)
 	for attempt := 0; ; attempt++ {
 		h, err := n.claimOnce(ctx, 0)
 		switch {
 		case err == nil:
-			return h, false, n.rememberSubnet(h)
+			return h, false, n.RememberSubnet(h)
 		case errors.Is(err, ipam.ErrNodeRemoved):
-			n.standing(errRemoved, era{})
+			n.SetFence(ErrRemoved, Incarnation{})
 		case refused(err):
 			return h, false, err
-		case time.Now().After(patience), n.moved():
-			n.ask(ctx, n.others())
+		case time.Now().After(patience), n.Moved():
+			n.Hooks.Verify(ctx)
 		}
-		fenced := n.fence.get()
+		fenced := n.Fenced()
 		switch {
 		case known && (fenced != nil || time.Now().After(patience)):
 			n.log.Warn("going on with the subnet of before, which the cluster has not confirmed", "subnet", before.Subnet.Prefix, "err", err)
@@ -70,7 +70,7 @@ func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err
 		case errors.Is(err, ipam.ErrReclaiming), errors.Is(err, ipam.ErrNoAvailableSubnets):
 			n.opts.Phase("waiting for a subnet: " + err.Error())
 		}
-		if err := n.rest(ctx, backoff.Delay(attempt, 10*time.Millisecond, claimPause)); err != nil {
+		if err := n.rest(ctx, backoff.Delay(attempt, 10*time.Millisecond, claimInterval)); err != nil {
 			return h, false, err
 		}
 	}
@@ -86,10 +86,8 @@ func (n *Member) rest(ctx context.Context, pause time.Duration) error {
 		if !led {
 			left = min(left, leaderPoll)
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Sleep(ctx, left) {
 			return ctx.Err()
-		case <-time.After(left):
 		}
 		if !time.Now().Before(end) || !led && n.Store.Stats().Leader != "" {
 			return nil
@@ -113,15 +111,15 @@ func refused(err error) bool {
 // is given, zero: the one that it is in, and asks for its subnet.
 func (n *Member) claimOnce(ctx context.Context, mode ipam.Mode) (h Assignment, err error) {
 	failpoint.Hit(failpoint.NodeClaim)
-	member := n.member()
-	if n.tls != nil {
-		if id, ok := n.tls.Identity(); ok && id.Role == ipam.RoleNode {
+	member := n.Registration()
+	if n.TLS != nil {
+		if id, ok := n.TLS.Identity(); ok && id.Role == ipam.RoleNode {
 			member.Role = id.Role // what its certificate may say of itself, and no more
 		}
 	}
 	// A leader that takes this node out of Raft meanwhile never answers, nor does a disk
 	// that hangs.
-	asking, cancel := context.WithTimeout(ctx, claimPatience)
+	asking, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 	if member.Mode = mode; mode == 0 {
 		member.Mode, err = n.presentMode(asking)
@@ -151,8 +149,8 @@ func (n *Member) claimOnce(ctx context.Context, mode ipam.Mode) (h Assignment, e
 		h.Network, _ = s.Network(ipam.DefaultNetwork)
 		h.Subnet, _ = s.SubnetIn(ipam.DefaultNetwork, n.id.ID)
 	})
-	e := n.era()
-	h.Address, h.Generation, h.Life = member.Address, e.generation, e.life
+	e := n.Incarnation()
+	h.Address, h.Generation, h.Life = member.Address, e.Generation, e.Life
 	if !h.Subnet.Prefix.IsValid() {
 		return h, fmt.Errorf("claim subnet: %w", ipam.ErrSubnetNotFound)
 	}
@@ -162,7 +160,7 @@ func (n *Member) claimOnce(ctx context.Context, mode ipam.Mode) (h Assignment, e
 // ConfirmSubnet asks on until the cluster has confirmed what the node went on with. A
 // subnet that is another's by now fences the holder, which finds that out itself.
 func (n *Member) ConfirmSubnet(ctx context.Context) error {
-	tick := time.NewTicker(claimPause)
+	tick := time.NewTicker(claimInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -174,13 +172,13 @@ func (n *Member) ConfirmSubnet(ctx context.Context) error {
 		switch {
 		case err == nil && h.Subnet.SubnetKey == n.assigned.Subnet.SubnetKey && h.Subnet.Epoch == n.assigned.Subnet.Epoch:
 			n.log.Info("the cluster has confirmed the subnet", "subnet", n.assigned.Subnet.Prefix)
-			return n.rememberSubnet(h)
+			return n.RememberSubnet(h)
 		case err == nil:
 			n.log.Warn("the cluster has another subnet for this node: restart the agent when its containers have gone",
 				"has", n.assigned.Subnet.Prefix, "epoch", n.assigned.Subnet.Epoch, "gets", h.Subnet.Prefix, "at", h.Subnet.Epoch)
 			return nil
 		case errors.Is(err, ipam.ErrNodeRemoved):
-			n.standing(errRemoved, era{})
+			n.SetFence(ErrRemoved, Incarnation{})
 			return nil
 		case refused(err):
 			n.log.Warn("the subnet is not confirmed", "err", err)
@@ -189,10 +187,10 @@ func (n *Member) ConfirmSubnet(ctx context.Context) error {
 	}
 }
 
-func (n *Self) subnetPath() string { return filepath.Join(n.opts.Config.DataDir, subnetFile) }
+func (n *Self) subnetPath() string { return n.Path(SubnetFile) }
 
-// rememberSubnet stores what the cluster has confirmed, if it is new.
-func (n *Self) rememberSubnet(h Assignment) error {
+// RememberSubnet stores what the cluster has confirmed, if it is new.
+func (n *Self) RememberSubnet(h Assignment) error {
 	if was, ok := n.Remembered(); ok && was == h {
 		return nil
 	}
@@ -216,3 +214,6 @@ func (n *Self) Remembered() (h Assignment, ok bool) {
 	}
 	return h, true
 }
+
+// Assigned returns the subnet that the node serves; it is zero before AwaitSubnet has returned.
+func (n *Member) Assigned() ipam.Subnet { return n.assigned.Subnet }

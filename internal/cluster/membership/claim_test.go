@@ -7,17 +7,18 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/testx/lone"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
 
 // TestClaimWithoutAnAnswer: a claim that was sent and is never answered, as of a node
 // that is removed meanwhile, does not keep a node from going on with what it held.
-func TestClaimWithoutAnAnswer(t *testing.T) { simulate(t, testClaimWithoutAnAnswer) }
+func TestClaimWithoutAnAnswer(t *testing.T) { lone.Simulate(t, testClaimWithoutAnAnswer) }
 
 func testClaimWithoutAnAnswer(t *testing.T) {
-	n := lone(t)
-	p, stop := n.runStore(t)
+	n := loneNode(t)
+	p, stop := runStore(t, n)
 	if _, later, err := p.AwaitSubnet(t.Context()); later || err != nil {
 		t.Fatalf("claim: %v, %v", later, err)
 	}
@@ -29,7 +30,7 @@ func testClaimWithoutAnAnswer(t *testing.T) {
 	}
 	var silent atomic.Bool
 	answer := make(chan struct{})
-	p, _ = again.runStore(t, func(c *raftstore.Config) {
+	p, _ = runStore(t, again, func(c *raftstore.Config) {
 		c.OnApply = func(uint64, []ipam.Delta) {
 			if silent.Load() {
 				<-answer
@@ -39,7 +40,7 @@ func testClaimWithoutAnAnswer(t *testing.T) {
 	t.Cleanup(func() { close(answer) })
 	again.opts.Version = "another" // so that the claim changes something
 	silent.Store(true)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*claimPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*claimTimeout)
 	defer cancel()
 	_, later, err := p.AwaitSubnet(ctx)
 	if err != nil || !later || p.assigned.Subnet != subnet || ctx.Err() != nil {
@@ -48,11 +49,11 @@ func testClaimWithoutAnAnswer(t *testing.T) {
 }
 
 // TestPassedOnOnce: a request that another node has passed on goes no further.
-func TestPassedOnOnce(t *testing.T) { simulate(t, testPassedOnOnce) }
+func TestPassedOnOnce(t *testing.T) { lone.Simulate(t, testPassedOnOnce) }
 
 func testPassedOnOnce(t *testing.T) {
-	n := lone(t)
-	p, _ := n.runStore(t)
+	n := loneNode(t)
+	p, _ := runStore(t, n)
 	other := ipam.NodeID("00000000000000000000000000000001")
 	if _, err := p.Relay(t.Context(), other, "192.0.2.9:9640"); api.CodeOf(err) != api.CodeUnreachable {
 		t.Errorf("without a port: %v", err)

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// contactFile is inside the data directory: when a leader was last heard.
-	contactFile = "contact.json"
+	// ContactFile is inside the data directory: when a leader was last heard.
+	ContactFile = "contact.json"
 	// contactEvery is how often that is written at most. A start may so take the
 	// silence for longer than it was, never for shorter.
 	contactEvery = time.Minute

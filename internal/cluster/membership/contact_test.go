@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/lone"
 	"stellar.io/stellar/raftstore/holder"
 )
 
@@ -23,7 +24,7 @@ type machine struct {
 func newMachine(t *testing.T) *machine {
 	return &machine{
 		moment: moment{Boot: "one", Up: time.Hour, Wall: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)},
-		t:      t, path: filepath.Join(t.TempDir(), contactFile),
+		t:      t, path: filepath.Join(t.TempDir(), ContactFile),
 	}
 }
 
@@ -130,14 +131,14 @@ func TestClocks(t *testing.T) {
 
 // TestSilentNodePicksNothing: it binds nothing new, says why, and lets an owner keep
 // what it has.
-func TestSilentNodePicksNothing(t *testing.T) { simulate(t, testSilentNodePicksNothing) }
+func TestSilentNodePicksNothing(t *testing.T) { lone.Simulate(t, testSilentNodePicksNothing) }
 
 func testSilentNodePicksNothing(t *testing.T) {
-	n := lone(t)
+	n := loneNode(t)
 	m := newMachine(t)
 	n.contact = m.open()
-	p, _ := n.runStore(t)
-	n.withHolder(t, p)
+	p, _ := runStore(t, n)
+	withHolder(t, p)
 	g := p.Leases(p.Holder, nil)
 	bind := func(id string) error {
 		_, err := g.Bind(t.Context(), holder.BindRequest{Owner: containerOwner(id)})
@@ -156,7 +157,7 @@ func testSilentNodePicksNothing(t *testing.T) {
 	if s, reason := n.membership(p); s != api.Err || !strings.Contains(reason, "13h") {
 		t.Errorf("membership is %s: %s", s, reason)
 	}
-	p.review(t.Context()) // it leads itself
+	p.NoteLeaderContact() // it leads itself
 	if err := bind("new"); err != nil {
 		t.Errorf("after contact: %v", err)
 	}

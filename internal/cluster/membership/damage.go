@@ -1,8 +1,6 @@
 package membership
 
 import (
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,25 +13,24 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
-	"stellar.io/stellar/raftstore/holder"
 )
 
 // storeCheck is the name of status's check of the disk and what is on it.
 const storeCheck = "store"
 
-// inspect looks whether the store is whole before anything works on it. A damaged one is
+// checkStore checks that the store is intact before anything works on it. A damaged one is
 // set aside, never removed, and the node becomes another incarnation, for this one may
 // have forgotten a vote or an entry that it had acknowledged. The node then belongs to
 // no cluster until it has joined again in place of what it was. The only node of a
 // cluster has nobody to join: its store stays where it is.
-func (n *Self) inspect() error {
+func (n *Self) checkStore() error {
 	if d := n.id.Damaged; d != nil {
-		if _, err := os.Lstat(n.raftDir()); err == nil && n.setAsideBefore() {
+		if _, err := os.Lstat(n.RaftDir()); err == nil && n.setAsideBefore() {
 			return n.setAside(d.Suffix) // a crash came between
 		}
 		return nil
 	}
-	has, err := raftstore.Initialized(n.raftDir())
+	has, err := raftstore.Initialized(n.RaftDir())
 	if err == nil && has {
 		var store *raftstore.Store
 		if store, err = raftstore.Open(n.StoreConfig()); err == nil {
@@ -57,7 +54,7 @@ func (n *Self) setAsideBefore() bool {
 	var store struct {
 		Node ipam.NodeID `json:"node"`
 	}
-	err := atomicfile.ReadJSON(filepath.Join(n.raftDir(), "store.json"), &store)
+	err := atomicfile.ReadJSON(filepath.Join(n.RaftDir(), "store.json"), &store)
 	return err != nil || store.Node != n.id.ID // a damaged one is that one
 }
 
@@ -69,9 +66,7 @@ func (n *Self) quarantine(reason error) error {
 	now := time.Now().UTC()
 	next := n.id
 	next.Former = append(slices.Clone(n.id.Former), n.id.ID)
-	var raw [16]byte
-	rand.Read(raw[:])
-	next.ID = ipam.NodeID(hex.EncodeToString(raw[:]))
+	next.ID = ipam.NodeID(RandomID())
 	next.Damaged = &Damage{Time: now, Suffix: now.Format("20060102T150405"), Reason: reason.Error()}
 	if err := next.write(n.opts.Config.DataDir); err != nil {
 		return err
@@ -96,7 +91,7 @@ func (n *Self) setAside(suffix string) error {
 		return err
 	}
 	n.log.Error("the store is damaged and was set aside; nothing new is attached, running containers keep their networks",
-		"store", n.raftDir()+".damaged-"+suffix, "err", n.id.Damaged.Reason, "hint", n.rejoinHint())
+		"store", n.RaftDir()+".damaged-"+suffix, "err", n.id.Damaged.Reason, "hint", n.ReplaceHint())
 	return nil
 }
 
@@ -105,15 +100,15 @@ func (n *Self) Lost() error {
 	switch {
 	case n.broken != nil:
 		return api.Errorf(api.CodeConflict, "%v", n.broken)
-	case n.id.Damaged != nil && !n.whole():
+	case n.id.Damaged != nil && !n.HasCluster():
 		return api.Errorf(api.CodeConflict, "the store was damaged and set aside as raft.damaged-%s (%s)", n.id.Damaged.Suffix, n.id.Damaged.Reason).
-			WithHint(n.rejoinHint())
+			WithHint(n.ReplaceHint())
 	}
 	return nil
 }
 
-// whole reports whether the node has a store.
-func (n *Self) whole() bool {
+// HasCluster reports whether the node has a store.
+func (n *Self) HasCluster() bool {
 	select {
 	case <-n.Initialized:
 		return true
@@ -122,7 +117,8 @@ func (n *Self) whole() bool {
 	}
 }
 
-func (n *Self) rejoinHint() string {
+// ReplaceHint is the command by which a node with a damaged store takes its former place.
+func (n *Self) ReplaceHint() string {
 	at := "HOST:PORT"
 	if list, err := n.readPeers(); err == nil && len(list) > 0 {
 		at = list[0]
@@ -135,7 +131,7 @@ func (n *Self) rejoinHint() string {
 const peersFile = "peers.json"
 
 func (n *Self) readPeers() (list []string, err error) {
-	err = atomicfile.ReadJSON(filepath.Join(n.opts.Config.DataDir, peersFile), &list)
+	err = atomicfile.ReadJSON(n.Path(peersFile), &list)
 	return list, err
 }
 
@@ -148,43 +144,19 @@ func (n *Self) wasAlone() (alone, known bool) {
 // rememberPeers notes where the other nodes are, if that is new.
 func (n *Member) rememberPeers() {
 	list := []string{}
-	for _, address := range n.memberAddresses() {
-		list = append(list, address)
+	for _, m := range n.otherNodes() {
+		if m.Address != "" {
+			list = append(list, m.Address)
+		}
 	}
 	slices.Sort(list)
 	if was, err := n.readPeers(); err == nil && slices.Equal(was, list) {
 		return
 	}
-	if err := atomicfile.WriteJSON(filepath.Join(n.opts.Config.DataDir, peersFile), list); err != nil {
+	if err := atomicfile.WriteJSON(n.Path(peersFile), list); err != nil {
 		n.log.Warn("the other nodes' addresses cannot be written down", "err", err)
 	}
 }
 
-// memberAddresses are the addresses of the other members in the replica.
-func (n *Member) memberAddresses() map[ipam.NodeID]string {
-	out := map[ipam.NodeID]string{}
-	n.Store.View(func(s *ipam.State) {
-		for m := range s.Nodes() {
-			if !m.Removed && m.ID != n.id.ID && m.Address != "" && m.Role != ipam.RoleRouter {
-				out[m.ID] = m.Address
-			}
-		}
-	})
-	return out
-}
-
-// checkDisk says whether the disk takes what is written.
-func (n *Member) checkDisk(add addCheck) {
-	s := n.Store.Stats()
-	_, journal := n.Holder.Status()
-	switch {
-	case s.DiskHung:
-		add(storeCheck, api.Err, fmt.Sprintf("the disk has not answered for %s: this node neither leads nor follows; running containers keep their networks", s.DiskBusy.Round(time.Second)))
-	case s.DiskError != nil:
-		add(storeCheck, api.Err, fmt.Sprintf("the raft log cannot be written: %v (it is tried again; make room or replace the disk)", s.DiskError))
-	case holder.Unwritable(journal):
-		add(storeCheck, api.Err, fmt.Sprintf("no new endpoints: %v (it is tried again)", journal))
-	default:
-		add(storeCheck, api.OK, "")
-	}
-}
+// Broken reports whether the store is damaged and was left in place, so that no join can replace it.
+func (n *Self) Broken() bool { return n.broken != nil }

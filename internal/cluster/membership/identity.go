@@ -1,10 +1,3 @@
-// Package membership decides whether this node may act for the cluster, and for which
-// subnets: how it joins and leaves, claims its subnet, binds nothing new when the others say
-// that it is no member, and comes back after a recovery. It knows no containers and no
-// kernel; Host tells what it must know of the machine.
-//
-// Self is the node as its own data directory knows it, Member the node in its cluster, and
-// Admin what an operator may ask of it.
 package membership
 
 import (
@@ -47,8 +40,8 @@ type Identity struct {
 	Restored bool `json:"restored,omitempty"`
 }
 
-// registeredMachine returns the machine id with which the node presents itself to the cluster.
-func (id Identity) registeredMachine() string {
+// RegisteredMachine returns the machine id with which the node presents itself to the cluster.
+func (id Identity) RegisteredMachine() string {
 	if id.Registered != nil {
 		return *id.Registered
 	}
@@ -136,7 +129,7 @@ func BindToMachine(dir string) (Identity, error) {
 	if err != nil {
 		return id, err
 	}
-	registered := id.registeredMachine()
+	registered := id.RegisteredMachine()
 	if id.Machine, err = machineHash(); err != nil {
 		return id, err
 	}
@@ -166,10 +159,6 @@ func (id Identity) known(dir string) (bool, error) {
 }
 
 func makeIdentity(dir, name string) (Identity, error) {
-	machine, err := machineHash()
-	if err != nil {
-		return Identity{}, err
-	}
 	if name == "" {
 		host, err := os.Hostname()
 		if err != nil {
@@ -180,13 +169,23 @@ func makeIdentity(dir, name string) (Identity, error) {
 		}
 		name = host
 	}
+	id := Identity{ID: ipam.NodeID(RandomID()), Name: name}
+	return id.Install(dir)
+}
+
+// Install binds the identity to this machine and writes it into dir.
+func (id Identity) Install(dir string) (_ Identity, err error) {
+	if id.Machine, err = machineHash(); err != nil {
+		return id, err
+	}
+	return id, id.write(dir)
+}
+
+// RandomID returns a new id for a node or a cluster.
+func RandomID() string {
 	var raw [16]byte
 	rand.Read(raw[:])
-	id := Identity{ID: ipam.NodeID(hex.EncodeToString(raw[:])), Name: name, Machine: machine}
-	if err := id.write(dir); err != nil {
-		return Identity{}, err
-	}
-	return id, nil
+	return hex.EncodeToString(raw[:])
 }
 
 // machineHash identifies the machine without giving its machine-id away

@@ -1,19 +1,16 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"net/http"
-	"net/netip"
-	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
-	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
@@ -21,86 +18,78 @@ import (
 	"stellar.io/stellar/raftstore/holder"
 )
 
-// Member is this node in its cluster: the replicated state, and the way to the other
-// nodes. It answers what those ask (peerapi.Backend).
+// Member is this node in its cluster: the replicated state, and the port to the other nodes.
+// Set Self and Hooks, then call Open and Serve.
 type Member struct {
 	*Self
-	tls  *pki.Store
-	Port *peer.Port // nil: the node is alone
-	// listens is where port does, as it was found or asked for.
-	listens       netip.AddrPort
-	uplinks       string                   // by which packets came in for that address then; "": by none
-	prober        *candidates.Prober       // nil without Port
-	ownCandidates atomic.Pointer[[]string] // for greetings
-	republish     chan struct{}            // filled when the address to publish may have changed
-	Store         *raftstore.Store
-	assigned      Assignment     // what the node serves; zero before it has claimed it
-	Holder        *holder.Holder // of that subnet; nil before it is open
+	Hooks  Hooks
+	TLS    *pki.Store
+	Port   *peer.Port // nil: the node is alone
+	Store  *raftstore.Store
+	Holder *holder.Holder // of the assigned subnet; nil before it is open
 
-	ranges    knownRanges // what members' hosts use
-	enrolling sync.Mutex  // one joins through this node while it leads; see enrol
-	claims    claims
-	routers   routerWatch
-	onApply   func([]ipam.Delta) // nil: nobody else is told
-	confirmed atomic.Bool        // the state has caught up since the start
-	replaced  chan struct{}      // filled when another state has taken its place
-	judge     chan struct{}      // filled when the members have changed
+	assigned  Assignment    // what the node serves; zero before it has claimed it
+	confirmed atomic.Bool   // the state has caught up since the start
+	recheck   chan struct{} // filled when the members have changed
 }
 
-var _ peerapi.Backend = (*Member)(nil)
+// Hooks are the calls of a Member into the packages that build on it. All are required.
+type Hooks struct {
+	// ConfigurePort completes the configuration of the port before it opens.
+	ConfigurePort func(*peer.Config)
+	// Admit may refuse a connection before the member's own checks. The store is open.
+	Admit func(peer.Peer) error
+	// OnApply is called for each entry by the store's goroutine, and without deltas when the
+	// whole state was replaced.
+	OnApply func([]ipam.Delta)
+	// OnNewGeneration receives the state that one of a later generation is about to replace.
+	OnNewGeneration func(former *ipam.State)
+	// Verify asks the other nodes whether this one is still a member, and fences it if not.
+	Verify func(context.Context)
+	// Routers returns the routers that have a stream from this node.
+	Routers func() []raftstore.FollowerStat
+}
 
-// Open opens the port for the other nodes and the replicated state, of a node that belongs
-// to a cluster. onApply is called for each entry by the store's own goroutine, without
-// deltas when another state has taken the place of all.
-func (n *Self) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, error) {
-	m := &Member{Self: n, onApply: onApply, replaced: make(chan struct{}, 1), judge: make(chan struct{}, 1), republish: make(chan struct{}, 1)}
-	if err := m.openPort(ctx); err != nil {
-		return nil, err
+// Open opens the port and the store of a node that belongs to a cluster.
+func (n *Member) Open(ctx context.Context) (err error) {
+	n.recheck = make(chan struct{}, 1)
+	if err := n.openPort(ctx); err != nil {
+		return err
 	}
 	cfg := n.StoreConfig()
-	m.connect(&cfg)
-	cfg.OnApply, cfg.Verified = m.applied, n.verified
-	cfg.OnNewGeneration = n.saveHoldings
-	var err error
-	if m.Store, err = raftstore.Open(cfg); err != nil {
-		return nil, fmt.Errorf("open store: %w", err)
+	n.connect(&cfg)
+	cfg.OnApply, cfg.OnNewGeneration, cfg.Verified = n.applied, n.Hooks.OnNewGeneration, n.verified
+	if n.Store, err = raftstore.Open(cfg); err != nil {
+		return fmt.Errorf("open store: %w", err)
 	}
-	return m, m.refuseTwin(ctx)
+	return nil
 }
 
-// Serve has the replicated state and the port work until ctx ends.
-func (n *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handler) {
+// Serve runs the store, the port and the renewal of the certificate in g until ctx ends. The
+// port's handlers must be set.
+func (n *Member) Serve(ctx context.Context, g *errgroup.Group) {
 	ended := make(chan struct{})
 	g.Go(func() error {
 		defer close(ended)
 		return n.Store.Run(ctx)
 	})
-	n.servePort(ctx, ended, g, relay)
-	g.Go(func() error { return n.awaitReturn(ctx) })
-	g.Go(func() error { return n.finishRestore(ctx) })
-	g.Go(func() error { return n.fenceOriginal(ctx) })
-	g.Go(func() error { return n.followAddress(ctx) })
-	if n.Port != nil {
-		g.Go(func() error { n.prober.Run(ctx); return nil })
-		g.Go(func() error { return n.keepPublished(ctx) })
-		g.Go(func() error { return n.keepCandidates(ctx) })
+	if n.Port == nil {
+		return
 	}
-	g.Go(func() error { return n.offer(ctx) })
-	g.Go(func() error { return n.keepRelay(ctx) })
+	g.Go(func() error { return n.servePort(ctx, ended) })
+	g.Go(func() error { return n.enforceMembership(ctx) })
+	g.Go(func() error { return n.keepCandidates(ctx) })
+	g.Go(func() error {
+		if err := n.TLS.RunRenewal(ctx, n.renew); ctx.Err() == nil {
+			return err
+		}
+		return nil
+	})
 }
 
 func (n *Member) applied(_ uint64, deltas []ipam.Delta) {
 	n.membersChanged(deltas)
-	n.routers.applied(deltas)
-	if len(deltas) == 0 {
-		select {
-		case n.replaced <- struct{}{}:
-		default:
-		}
-	}
-	if n.onApply != nil {
-		n.onApply(deltas)
-	}
+	n.Hooks.OnApply(deltas)
 }
 
 // Propose has a command executed once, also when leaders change meanwhile. The node
@@ -127,21 +116,19 @@ func (n *Member) FetchState(ctx context.Context, w io.Writer) error {
 // Announce implements peerapi.Members.
 func (n *Member) Announce(ctx context.Context, c peerapi.Caller, a peerapi.Announcement) error {
 	n.heardFrom(c.Node, a.Address)
-	if n.Store.Stats().State != "leader" {
+	if !n.Leads() {
 		return api.Errorf(api.CodeNoLeader, "this node does not lead")
 	}
-	return n.ensure(ctx, ipam.UpdateNode{Node: c.Node, Address: a.Address, Version: ipam.Version(a.Version)})
+	return n.Ensure(ctx, ipam.UpdateNode{Node: c.Node, Address: a.Address, Version: ipam.Version(a.Version)})
 }
 
 // WhoAmI implements peerapi.Members. A node that the state has and Raft has not was
 // left behind by a recovery, or has not been entered yet: it is no member.
 func (n *Member) WhoAmI(_ context.Context, c peerapi.Caller) (out peerapi.Standing, _ error) {
-	listed := !c.Raft || n.inRaft(c.Node) // a follower is registered, that is all
+	listed := !c.Raft || n.InRaft(c.Node) // a follower is registered, that is all
 	n.Store.View(func(s *ipam.State) {
 		out.Index, out.Membership = s.Index(), peerapi.Unknown
-		if cl, ok := s.Cluster(); ok {
-			out.Generation = cl.Generation
-		}
+		out.Generation, _ = s.Generation()
 		m, ok := s.Node(c.Node)
 		switch {
 		case ok && m.Removed:
@@ -155,14 +142,40 @@ func (n *Member) WhoAmI(_ context.Context, c peerapi.Caller) (out peerapi.Standi
 	return out, nil
 }
 
-// CAKey implements peerapi.Members.
-func (n *Member) CAKey(_ context.Context, c peerapi.Caller) ([]byte, error) {
-	if !n.votes(c.Node) {
-		return nil, api.Errorf(api.CodeDenied, "%s does not vote", c.Name)
-	}
-	ca, err := n.tls.CA()
+// View reads the replicated state (raftstore.Store.View).
+func (n *Member) View(read func(*ipam.State)) { n.Store.View(read) }
+
+// Node returns a node's record in the replica, or the zero value.
+func (n *Member) Node(id ipam.NodeID) (m ipam.Node) {
+	n.Store.View(func(s *ipam.State) { m, _ = s.Node(id) })
+	return m
+}
+
+// Leads reports whether this node is the leader.
+func (n *Member) Leads() bool { return n.Store.Stats().State == "leader" }
+
+// NameOf returns a node's name, or its short id if the replica lacks the node.
+func (n *Member) NameOf(id ipam.NodeID) string { return cmp.Or(n.Node(id).Name, id.Short()) }
+
+// Ensure proposes an idempotent command, also when leaders change meanwhile. Unlike Propose it
+// needs no request id, and so works before the node is up.
+func (n *Member) Ensure(ctx context.Context, c ipam.Command) error {
+	var results []ipam.Result
+	err := raftstore.Retry(ctx, func(ctx context.Context) (err error) {
+		results, err = n.Store.Propose(ctx, ipam.Envelope{Commands: []ipam.Command{c}})
+		return err
+	})
 	if err != nil {
-		return nil, api.Errorf(api.CodeNoLeader, "this node has no CA key: %v", err)
+		return Outcome(err)
 	}
-	return ca.KeyPEM()
+	return results[0].Err
+}
+
+// ProposeOnce proposes a command without a retry. The error is the store's or the command's.
+func (n *Member) ProposeOnce(ctx context.Context, c ipam.Command) (ipam.Result, error) {
+	results, err := n.Store.Propose(ctx, ipam.Envelope{Commands: []ipam.Command{c}})
+	if err != nil {
+		return ipam.Result{}, Outcome(err)
+	}
+	return results[0], results[0].Err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/ipam"
 )
 
@@ -16,11 +15,11 @@ func (n *Self) WantedMode(bits int) (ipam.Mode, error) {
 	if configured == 0 {
 		return ipam.ImpliedMode(bits), nil
 	}
-	return configured, carries(configured, bits)
+	return configured, CheckMode(configured, bits)
 }
 
-// carries refuses a mode that cannot use what it would hold.
-func carries(m ipam.Mode, bits int) error {
+// CheckMode refuses a mode that cannot use what it would hold.
+func CheckMode(m ipam.Mode, bits int) error {
 	if m.Carries(bits) {
 		return nil
 	}
@@ -28,9 +27,9 @@ func carries(m ipam.Mode, bits int) error {
 		WithHint(`take mode = "` + m.String() + `" out of /etc/stellar/config.toml (and --mode ` + m.String() + ` from the command line) and restart the agent: it is then routed`)
 }
 
-// modeToJoin is the mode that a joining node asks for; implied: the cluster chooses. A
+// ModeToJoin is the mode that a joining node asks for; implied: the cluster chooses. A
 // node that has a subnet keeps its mode.
-func (n *Self) modeToJoin() (m ipam.Mode, implied bool) {
+func (n *Self) ModeToJoin() (m ipam.Mode, implied bool) {
 	if h, ok := n.Remembered(); ok {
 		return h.Subnet.Mode, false
 	}
@@ -38,22 +37,6 @@ func (n *Self) modeToJoin() (m ipam.Mode, implied bool) {
 		return ipam.ModeBridge, true // what a server of an older version takes it for
 	}
 	return m, false
-}
-
-// modeOf is the mode in which a joining node is admitted.
-func (n *Member) modeOf(r peerapi.JoinRequest) (m ipam.Mode, err error) {
-	n.Store.View(func(s *ipam.State) {
-		net, _ := s.Network(ipam.DefaultNetwork)
-		switch known, ok := s.Node(r.Node); {
-		case ok && !known.Removed:
-			m = known.Mode
-		case r.ModeImplied:
-			m = ipam.ImpliedMode(net.SubnetBits)
-		default:
-			m, err = r.Mode, carries(r.Mode, net.SubnetBits)
-		}
-	})
-	return m, err
 }
 
 // presentMode is the mode that the node is in: as the cluster last confirmed it, else as
@@ -118,5 +101,5 @@ func (n *Member) ConfirmMode(ctx context.Context, to ipam.Mode) (Assignment, err
 	case h.Subnet.Mode != to:
 		return h, ipam.ErrModeInUse
 	}
-	return h, n.rememberSubnet(h)
+	return h, n.RememberSubnet(h)
 }

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/testx/lone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -41,36 +41,14 @@ func TestWantedMode(t *testing.T) {
 	}
 }
 
-// TestAdmittedMode: as a joiner asks, or as the plan implies; who has a mode keeps it.
-func TestAdmittedMode(t *testing.T) { simulate(t, testAdmittedMode) }
-
-func testAdmittedMode(t *testing.T) {
-	n := lone(t)
-	p, _ := n.runStore(t)
-	other := ipam.NodeID(strings.Repeat("7", 32))
-	for _, tt := range []struct {
-		name string
-		r    peerapi.JoinRequest
-		want ipam.Mode
-	}{
-		{"asked", peerapi.JoinRequest{Node: other, Mode: ipam.ModeRouted}, ipam.ModeRouted},
-		{"implied", peerapi.JoinRequest{Node: other, Mode: ipam.ModeRouted, ModeImplied: true}, ipam.ModeBridge},
-		{"a member", peerapi.JoinRequest{Node: n.id.ID, Mode: ipam.ModeRouted}, ipam.ModeBridge},
-	} {
-		if m, err := p.modeOf(tt.r); m != tt.want || err != nil {
-			t.Errorf("%s: %s, %v", tt.name, m, err)
-		}
-	}
-}
-
 // TestModeGivesWay: a member whose leases keep it in its mode is registered in that one,
 // with all else that is new; without leases it changes.
-func TestModeGivesWay(t *testing.T) { simulate(t, testModeGivesWay) }
+func TestModeGivesWay(t *testing.T) { lone.Simulate(t, testModeGivesWay) }
 
 func testModeGivesWay(t *testing.T) {
-	n := lone(t)
-	p, _ := n.runStore(t)
-	member := n.member()
+	n := loneNode(t)
+	p, _ := runStore(t, n)
+	member := n.Registration()
 	member.Mode, member.Version = ipam.ModeRouted, "v2"
 	var sub ipam.Subnet
 	read := func() (m ipam.Node) {
@@ -84,15 +62,15 @@ func testModeGivesWay(t *testing.T) {
 	read()
 	o := ipam.Owner{Kind: ipam.OwnerManual, Namespace: "manual", ID: "x", Interface: "eth0"}
 	a := netip.MustParseAddr("172.16.0.2")
-	p.mustPropose(t, ipam.BindLease{Fence: sub.Fence(), Addr: a, Owner: o})
+	lone.Propose(t, p.Store, ipam.BindLease{Fence: sub.Fence(), Addr: a, Owner: o})
 	if _, err := p.register(t.Context(), member); err != nil {
 		t.Fatal(err)
 	}
 	if m := read(); m.Mode != ipam.ModeBridge || m.Version != "v2" || sub.Gateway() != netip.MustParseAddr("172.16.0.1") {
 		t.Errorf("with a lease: %s %s, gateway %s", m.Mode, m.Version, sub.Gateway())
 	}
-	p.mustPropose(t, ipam.ReleaseLease{Fence: sub.Fence(), Addr: a, Owner: o})
-	p.mustPropose(t, ipam.FreeLease{Fence: sub.Fence(), Addr: a, Owner: o})
+	lone.Propose(t, p.Store, ipam.ReleaseLease{Fence: sub.Fence(), Addr: a, Owner: o})
+	lone.Propose(t, p.Store, ipam.FreeLease{Fence: sub.Fence(), Addr: a, Owner: o})
 	if _, err := p.register(t.Context(), member); err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ func TestPresence(t *testing.T) {
 	t.Parallel()
 	const id, none = "m", "not in Raft"
 	alive, dead := monitor.Peer{State: monitor.Alive}, monitor.Peer{State: monitor.Dead}
-	told, heard, untold := Following{complete: true}, Following{complete: true, heard: map[ipam.NodeID]bool{id: true}}, Following{unanswered: true}
+	told, heard, untold := Following{complete: true}, Following{complete: true, Heard: map[ipam.NodeID]bool{id: true}}, Following{unanswered: true}
 	for name, tt := range map[string]struct {
 		role      ipam.Role
 		raft      string
@@ -38,7 +38,7 @@ func TestPresence(t *testing.T) {
 		if tt.raft != none {
 			p.Raft[id], p.Following.raft[id] = tt.raft, true
 		}
-		if got := p.status(ipam.Node{ID: id, Role: tt.role}); got != tt.want {
+		if got := p.Status(ipam.Node{ID: id, Role: tt.role}); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
 		}
 	}

@@ -3,18 +3,20 @@ package membership
 import (
 	"context"
 	"errors"
-	"strings"
+	"net/netip"
 	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/ipam"
 )
 
-// RelayPatience is how long another node may take to answer at all before an
+// RelayTimeout is how long another node may take to answer at all before an
 // operator's request is not passed on to it.
-const RelayPatience = 3 * time.Second
+const RelayTimeout = 3 * time.Second
 
 // Relay returns a client that passes the operator's request of ctx on to another
 // node, which has been seen to answer: who cannot be reached was asked for nothing.
@@ -32,7 +34,7 @@ func (n *Member) Relay(ctx context.Context, id ipam.NodeID, address string) (*cl
 		return nil, unreachable(name, errors.New("it has no address"))
 	}
 	c := n.RelayTo(ctx, id, address)
-	probe, cancel := context.WithTimeout(ctx, RelayPatience)
+	probe, cancel := context.WithTimeout(ctx, RelayTimeout)
 	defer cancel()
 	_, err := c.Version(probe)
 	switch {
@@ -44,17 +46,72 @@ func (n *Member) Relay(ctx context.Context, id ipam.NodeID, address string) (*cl
 	return nil, unreachable(name, err)
 }
 
-// View reads the replicated state (raftstore.Store.View).
-func (n *Member) View(read func(*ipam.State)) { n.Store.View(read) }
-
+// RelayTo is Relay without its checks. The node must have a port.
 func (n *Member) RelayTo(ctx context.Context, id ipam.NodeID, address string) *client.Client {
-	if _, hostPort, ok := strings.Cut(address, "@"); ok {
-		address = hostPort
-	}
-	return client.NewRelay(client.Relay{HTTP: n.Port.HTTPClient(id), Base: "https://" + address, Name: n.NameOf(id), For: server.Origin(ctx)})
+	return client.NewRelay(client.Relay{HTTP: n.Port.HTTPClient(id), Base: "https://" + peer.HostPort(address), Name: n.NameOf(id), For: server.Origin(ctx)})
 }
 
 func unreachable(name string, err error) error {
 	return api.Errorf(api.CodeUnreachable, "node %s, whose decision it is, cannot be reached: %w", name, err).
 		WithHint("`stellar node ls` shows which nodes answer; run the command when it is back")
+}
+
+// AskLeader passes the question of an operator on to the leader, once and briefly. ok is false
+// without an answer, on the leader itself, and for a request that was passed on already.
+func AskLeader[T any](ctx context.Context, n *Member, ask func(*client.Client, context.Context) (T, error)) (answer T, ok bool) {
+	s := n.Store.Stats()
+	if _, forwarded := server.Forwarded(ctx); forwarded || n.Port == nil || s.Leader == "" || s.State == "leader" {
+		return answer, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	answer, err := ask(n.RelayTo(ctx, s.Leader, s.LeaderAddress), ctx)
+	return answer, err == nil
+}
+
+// FetchHosts asks another member at an address for its endpoints; see peerapi.Client.Hosts.
+func (n *Member) FetchHosts(ctx context.Context, id ipam.NodeID, at netip.AddrPort, leaderless bool) ([]byte, error) {
+	if n.Port == nil {
+		return nil, api.Errorf(api.CodeUnreachable, "this node has no node-to-node port")
+	}
+	return n.Client(id, at.String()).Hosts(ctx, leaderless)
+}
+
+// ProveLink implements peerapi.Linked.
+func (n *Member) ProveLink(ctx context.Context, c peerapi.Caller, nonce peerapi.Nonce) (int, error) {
+	if n.opts.ProveLink == nil {
+		return 0, api.Errorf(api.CodeConflict, "this node has no tunnel to compare a link with")
+	}
+	heard, err := n.opts.ProveLink(ctx, c.Node, nonce)
+	if err != nil {
+		return 0, api.Errorf(api.CodeConflict, "%w", err)
+	}
+	return heard, nil
+}
+
+// DialLink fails unless the certificate of m answers at exactly this address.
+func (n *Member) DialLink(ctx context.Context, m ipam.Node, at netip.Addr) error {
+	address, err := n.addressOnLink(m, at)
+	if err != nil {
+		return err
+	}
+	return n.Port.Reaches(ctx, m.ID, address)
+}
+
+// AskLink has another member do its part of a proof. The call may take any route, so an answer
+// does not show that the member has the address.
+func (n *Member) AskLink(ctx context.Context, m ipam.Node, at netip.Addr, nonce [16]byte) (heard int, err error) {
+	address, err := n.addressOnLink(m, at)
+	if err != nil {
+		return 0, err
+	}
+	return n.Client(m.ID, address).ProveLink(ctx, nonce)
+}
+
+func (n *Member) addressOnLink(m ipam.Node, at netip.Addr) (string, error) {
+	known, err := netip.ParseAddrPort(m.Address)
+	if err != nil || n.Port == nil {
+		return "", api.Errorf(api.CodeUnreachable, "%s has no address", m.Name)
+	}
+	return netip.AddrPortFrom(at, known.Port()).String(), nil
 }

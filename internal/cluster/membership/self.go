@@ -1,119 +1,98 @@
+// Package membership is the core of a node's part in its cluster: identity, certificates,
+// addresses, the store and the port, the authorization of other nodes, and the fence that keeps a
+// former member from binding new addresses. It knows no containers.
+//
+// Self is the node as its data directory records it, and Member the node in its cluster. The
+// packages that build on them are called back only through Hooks.
 package membership
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net/http"
-	"net/netip"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"time"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/cluster/pki"
-	"stellar.io/stellar/internal/linux/inuse"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
 
-// tlsDir is below the data directory.
-const tlsDir = "tls"
+// TLSDir is below the data directory.
+const TLSDir = "tls"
 
-// Options is what a Self is made of. All of it is needed.
+// Options is what a Self is made of.
 type Options struct {
 	Config  config.Config
 	Version string
 	Logger  *slog.Logger
-	Host    Host
 	Meters  Meters
 	// Phase is told what the node waits for.
 	Phase func(string)
 	// Fenced is told why the node binds no new address from now on.
 	Fenced func(reason error)
-	// Hosts answers other nodes that ask for this node's endpoints; nil: they are refused.
-	Hosts peerapi.HostsFunc
 	// Monitored returns the peer monitor's snapshot without blocking; nil: all peers are unknown.
 	Monitored func() monitor.Snapshot
 	// CandidatesChanged is called when Member.Endpoints may have another result; may be nil.
 	CandidatesChanged func()
 	// ProveLink does this node's part of another's proof (peerapi.Linked); nil: it cannot.
 	ProveLink func(ctx context.Context, other ipam.NodeID, nonce [16]byte) (heard int, err error)
-}
-
-// Host is the machine, as far as it decides whether it can be a member.
-type Host interface {
-	// Ranges are the blocks of network that the machine itself uses.
-	Ranges(network netip.Prefix) ([]Range, error)
-	// InUse are the addresses of network that the machine speaks with; the zero prefix
-	// means all.
-	InUse(network netip.Prefix) []inuse.Use
-	// Leftovers are the interfaces that a node has made here.
-	Leftovers(ctx context.Context) ([]Leftover, error)
-	// Closed says which rule of the machine's firewall keeps a server from at, and what
-	// opens it; "": none is known.
-	Closed(ctx context.Context, server netip.Addr, at netip.AddrPort) (rule, mend string, err error)
-}
-
-// Range is a block of addresses behind an interface of the machine.
-type Range struct {
-	Prefix netip.Prefix
-	Device string
+	// TuneStore lets a test change the store's timeouts; may be nil.
+	TuneStore func(*raftstore.Config)
 }
 
 // Leftover is an interface that bears the mark of a node (ipam.NodeID.Short).
 type Leftover struct{ Interface, Node string }
+
+// Refusal is the error for a join or restore that the interface stands in the way of.
+func (l Leftover) Refusal() error {
+	return api.Errorf(api.CodeConflict, "the kernel has endpoints of node %s, such as %s", l.Node, l.Interface).
+		WithHint("stop their containers, or run `stellar agent cleanup`")
+}
 
 // Meters count and time what passes between the nodes.
 type Meters interface {
 	Proposed(took time.Duration, err error)
 	Requested(node, path string, took time.Duration, status int)
 	Serving(h http.Handler) http.Handler
-	Synced(took time.Duration, err error) // the journal of leases
 }
 
-// Self is this node as its own data directory knows it, whether it belongs to a cluster
-// or not.
+// Self is this node as its data directory records it, with or without a cluster.
 type Self struct {
+	Book        *candidates.Book // the other nodes' addresses
+	Initialized chan struct{}    // closed when the data directory has a cluster
+	Restart     chan struct{}    // filled when the node must be loaded again
+
 	opts Options
 	log  *slog.Logger
 	id   Identity
 
-	fence       fence
-	holdings    holdings
-	contact     *contact
-	book        *candidates.Book          // the other nodes' addresses
-	certs       atomic.Pointer[pki.Store] // nil before the node belongs to a cluster
-	initMu      sync.Mutex                // one makes the cluster
-	Initialized chan struct{}             // closed when the data directory has a cluster
-	listening   early                     // of a node that has just joined
-	verified    bool                      // the store was found whole when this process began
-	broken      error                     // why the store that is there cannot be used; nil: it can, or there is none
-	Restart     chan struct{}             // filled when the node is to be started anew
-	router      bool                      // this machine is an infrastructure router
-	staged      bool                      // a restored server awaits the restart; guarded by initMu
-	restored    restoreState
-	superseded  atomic.Bool // another machine runs as this server, in a later generation
-
-	tuneStore     func(*raftstore.Config) // lets a test change the store's timeouts; may be nil
-	surveyTimeout time.Duration           // lets a test wait longer for survivors; zero: askTimeout
+	fence     fence
+	contact   *contact
+	certs     atomic.Pointer[pki.Store] // nil before the node belongs to a cluster
+	listening early                     // of a node that has just joined
+	verified  bool                      // the store was found intact when this process began
+	broken    error                     // why the existing store cannot be used; nil: it can, or there is none
+	router    bool                      // this machine is an infrastructure router
 }
 
-// Load reads or makes the identity in the data directory, which the caller has locked,
-// and finishes what an earlier process began: a restore, a return to the cluster, or the
-// setting aside of a damaged store.
+// Load reads or creates the identity in the data directory, which the caller has locked. It
+// does not touch the store: call Inspect before using it.
 func Load(o Options) (*Self, error) {
 	dir := o.Config.DataDir
-	if err := installRestored(dir); err != nil {
-		return nil, fmt.Errorf("install the restored server: %w", err)
-	}
-	for _, d := range []string{"", tlsDir} {
+	for _, d := range []string{"", TLSDir} {
 		if err := atomicfile.Sweep(filepath.Join(dir, d)); err != nil {
 			return nil, err
 		}
@@ -123,34 +102,28 @@ func Load(o Options) (*Self, error) {
 		return nil, err
 	}
 	n := &Self{opts: o, log: o.Logger, id: id, Initialized: make(chan struct{}), Restart: make(chan struct{}, 1)}
-	n.contact = openContact(filepath.Join(dir, contactFile), o.Config.Cluster.ContactLimit.Duration, clocks, n.log)
-	if n.book, err = candidates.OpenBook(filepath.Join(dir, candidatesFile)); err != nil {
+	n.contact = openContact(n.Path(ContactFile), o.Config.Cluster.ContactLimit.Duration, clocks, n.log)
+	if n.Book, err = candidates.OpenBook(n.Path(candidatesFile)); err != nil {
 		n.log.Warn("going on with the addresses in the replicated state", "err", err)
 	}
-	if err := n.fence.load(dir); err != nil {
-		return nil, err
+	return n, n.fence.load(dir)
+}
+
+// Inspect sets a damaged store aside, which changes the identity, and closes Initialized if the
+// data directory has a cluster.
+func (n *Self) Inspect() error {
+	if err := n.checkStore(); err != nil || n.broken != nil {
+		return err
 	}
-	if err := n.restored.load(dir); err != nil {
-		return nil, err
-	}
-	if err := n.finishStepBack(); err != nil {
-		return nil, fmt.Errorf("follow a server again: %w", err)
-	}
-	if err := n.emptyForReturn(); err != nil {
-		return nil, fmt.Errorf("return to the cluster: %w", err)
-	}
-	if err := n.inspect(); err != nil || n.broken != nil {
-		return n, err
-	}
-	has, err := raftstore.Initialized(n.raftDir())
+	has, err := raftstore.Initialized(n.RaftDir())
 	if err != nil {
-		return n, err
+		return err
 	}
 	asRouter, err := n.loadRouter(has)
 	if has || asRouter {
 		close(n.Initialized)
 	}
-	return n, err
+	return err
 }
 
 // Look returns what the data directory says of its node, to a process beside the agent. It
@@ -165,9 +138,22 @@ func Look(c config.Config) (*Self, error) {
 // Identity is who this node is.
 func (n *Self) Identity() Identity { return n.id }
 
+// Config is the agent's configuration. It must not be changed.
+func (n *Self) Config() *config.Config { return &n.opts.Config }
+
+// Logger is the node's logger.
+func (n *Self) Logger() *slog.Logger { return n.log }
+
+// Path returns the path of a file in the data directory.
+func (n *Self) Path(name string) string { return filepath.Join(n.opts.Config.DataDir, name) }
+
 // Fenced says why this node is no member any more, as the others have told it; nil: they
 // have not.
-func (n *Self) Fenced() error { return n.fence.get() }
+func (n *Self) Fenced() error {
+	n.fence.mu.Lock()
+	defer n.fence.mu.Unlock()
+	return n.fence.err
+}
 
 // Silence is the time since this node last knew that it was led, through restarts and
 // reboots; false when that cannot be told.
@@ -179,38 +165,74 @@ func (n *Self) Certificates() *pki.Store { return n.certs.Load() }
 // StartAnew ends the process's work on this node; the next one begins with what the data
 // directory and the host say by then.
 func (n *Self) StartAnew() {
-	select {
-	case n.Restart <- struct{}{}:
-	default:
-	}
+	chans.Notify(n.Restart)
 }
 
-func (n *Self) raftDir() string { return filepath.Join(n.opts.Config.DataDir, "raft") }
+// RaftDir is the directory of the store.
+func (n *Self) RaftDir() string { return n.Path("raft") }
 
 // StoreConfig says where the replicated state is and who this node is in it.
 func (n *Self) StoreConfig() raftstore.Config {
 	c := raftstore.DefaultConfig()
-	c.Dir, c.NodeID, c.Logger = n.raftDir(), n.id.ID, n.log
+	c.Dir, c.NodeID, c.Logger = n.RaftDir(), n.id.ID, n.log
 	if failpoint.Enabled { // the suite is to see snapshots
 		c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 16, time.Second, 16
 	}
 	if n.opts.Meters != nil {
 		c.OnPropose = n.opts.Meters.Proposed
 	}
-	if n.tuneStore != nil {
-		n.tuneStore(&c)
+	if n.opts.TuneStore != nil {
+		n.opts.TuneStore(&c)
 	}
 	return c
 }
 
-// member is how this node presents itself to the cluster, but for its mode.
-func (n *Self) member() ipam.RegisterNode {
+// Registration is how this node presents itself to the cluster, but for its mode.
+func (n *Self) Registration() ipam.RegisterNode {
 	address := ""
-	if a := n.advertised(); a.IsValid() {
+	if a := n.Advertised(); a.IsValid() {
 		address = a.String()
 	}
 	return ipam.RegisterNode{
-		Node: n.id.ID, Name: n.id.Name, MachineID: n.id.registeredMachine(), Address: address,
+		Node: n.id.ID, Name: n.id.Name, MachineID: n.id.RegisteredMachine(), Address: address,
 		Version: ipam.VersionOf(n.opts.Version),
 	}
 }
+
+// ErrRestart is returned by Run when the node is to be started anew.
+var ErrRestart = errors.New("the node is to be started anew")
+
+// Monitored returns what the peer monitor knows about the other nodes. It never blocks.
+func (n *Self) Monitored() monitor.Snapshot {
+	if n.opts.Monitored == nil {
+		return nil
+	}
+	return n.opts.Monitored()
+}
+
+// routerFile is inside the data directory of an infrastructure router that has joined, and has
+// what it was last told.
+const routerFile = "router.json"
+
+// RouterPath is the file in which a router keeps the subnets.
+func (n *Self) RouterPath() string { return n.Path(routerFile) }
+
+// loadRouter finds out whether this machine is an infrastructure router, as configured or by
+// its data directory, and whether it has joined. member: the directory has a node's store.
+func (n *Self) loadRouter(member bool) (joined bool, err error) {
+	var known peerapi.Subnets
+	err = atomicfile.ReadJSON(n.RouterPath(), &known)
+	joined = !errors.Is(err, fs.ErrNotExist)
+	if err != nil && joined {
+		return true, fmt.Errorf("%s cannot be read: delete it, and join again: %w", n.RouterPath(), err)
+	}
+	configured := n.opts.Config.Role == config.RoleRouter
+	if configured && member {
+		return false, fmt.Errorf("%s is that of a node with containers, which cannot be a router (--router, role in the configuration): stellar cluster leave, then start with an empty data directory", n.opts.Config.DataDir)
+	}
+	n.router = configured || joined
+	return joined, nil
+}
+
+// IsRouter reports whether this machine is an infrastructure router.
+func (n *Self) IsRouter() bool { return n.router }

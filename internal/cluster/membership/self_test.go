@@ -1,39 +1,44 @@
 package membership
 
 import (
-	"context"
-	"log/slog"
-	"net/http"
 	"net/netip"
-	"time"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
 
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/linux/inuse"
 )
 
-// options are those of a node on a machine that nothing else uses.
-func options(c config.Config) Options {
-	return Options{
-		Config: c, Logger: slog.New(slog.DiscardHandler), Host: idle{}, Meters: unread{},
-		Phase: func(string) {}, Fenced: func(error) {},
+// TestLoadRouter: the data directory says what a machine is, and a node never becomes a router.
+func TestLoadRouter(t *testing.T) {
+	t.Parallel()
+	self := func(role string) *Self {
+		return &Self{opts: Options{Config: config.Config{DataDir: t.TempDir(), Role: role}}}
+	}
+	if joined, err := self("").loadRouter(true); joined || err != nil {
+		t.Errorf("a node: %t, %v", joined, err)
+	}
+	if _, err := self(config.RoleRouter).loadRouter(true); err == nil || !strings.Contains(err.Error(), "cluster leave") {
+		t.Errorf("a node that is to be a router: %v", err)
+	}
+	n := self(config.RoleRouter)
+	if joined, err := n.loadRouter(false); joined || err != nil || !n.IsRouter() {
+		t.Errorf("a router before it has joined: %t, %v", joined, err)
+	}
+	n = self("")
+	if err := atomicfile.WriteJSON(n.RouterPath(), peerapi.Subnets{Network: netip.MustParsePrefix("172.16.0.0/12")}); err != nil {
+		t.Fatal(err)
+	}
+	if joined, err := n.loadRouter(false); !joined || err != nil || !n.IsRouter() {
+		t.Errorf("a router that is started without --router: %t, %v", joined, err)
+	}
+	if err := os.WriteFile(filepath.Join(n.opts.Config.DataDir, routerFile), []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.loadRouter(false); err == nil || !strings.Contains(err.Error(), "join again") {
+		t.Errorf("a damaged file: %v", err)
 	}
 }
-
-type idle struct{}
-
-func (idle) Ranges(netip.Prefix) ([]Range, error)          { return nil, nil }
-func (idle) InUse(netip.Prefix) []inuse.Use                { return nil }
-func (idle) Leftovers(context.Context) ([]Leftover, error) { return nil, nil }
-func (idle) Closed(context.Context, netip.Addr, netip.AddrPort) (string, string, error) {
-	return "", "", nil
-}
-
-type unread struct{}
-
-func (unread) Proposed(time.Duration, error)                {}
-func (unread) Requested(string, string, time.Duration, int) {}
-func (unread) Serving(h http.Handler) http.Handler          { return h }
-func (unread) Synced(time.Duration, error)                  {}
-
-// admin is what an operator may ask of a node that is up.
-func admin(p *Member) Admin { return Admin{Ready: func() (*Member, error) { return p, nil }} }

@@ -2,7 +2,6 @@ package membership
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,19 +9,20 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/internal/cluster/peer"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
+	"stellar.io/stellar/raftstore/holder"
 )
 
-// addCheck takes one line of `stellar status`.
-type addCheck = func(name string, state api.CheckState, reason string)
+// AddCheck takes one line of `stellar status`.
+type AddCheck = func(name string, state api.CheckState, reason string)
 
 // ClusterID is as the certificate says, for the replica of a node that nobody speaks
 // to any more may be empty.
 func (n *Member) ClusterID() (id string) {
-	if n.tls != nil {
-		if own, ok := n.tls.Identity(); ok {
+	if n.TLS != nil {
+		if own, ok := n.TLS.Identity(); ok {
 			return own.Cluster
 		}
 	}
@@ -34,7 +34,7 @@ func (n *Member) ClusterID() (id string) {
 	return id
 }
 
-func (n *Member) checkRaft(add addCheck) {
+func (n *Member) checkRaft(add AddCheck) {
 	s := n.Store.Stats()
 	switch {
 	case s.FSMError != nil:
@@ -65,7 +65,7 @@ func (n *Member) leaderHint() string {
 	var dialled []string
 	for _, other := range n.Store.Peers() {
 		if other.Voter && other.ID != n.id.ID && other.Address != "" {
-			dialled = append(dialled, cmp.Or(other.Node, other.ID.Short())+" at "+other.Address[strings.IndexByte(other.Address, '@')+1:])
+			dialled = append(dialled, cmp.Or(other.Node, other.ID.Short())+" at "+peer.HostPort(other.Address))
 		}
 	}
 	if len(dialled) == 0 {
@@ -109,46 +109,36 @@ func stoppedHint(err error) string {
 	return "upgrade this node, or restore a backup"
 }
 
-// outOfDate reports whether a certificate has expired or is not valid yet.
-func outOfDate(err error) bool {
-	return errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid)
-}
-
-// checkCertificate says whether the other nodes still believe this one.
-func (n *Self) checkCertificate(add addCheck) {
-	tls := n.certs.Load()
-	if tls == nil {
-		return
-	}
-	const name = "certificate"
-	switch err := tls.Check(); {
-	case outOfDate(err):
-		add(name, api.Err, err.Error()+". If this one is right: no other node speaks to this node; join again with a fresh token: stellar cluster join HOST:PORT --token-file FILE")
-	case err != nil:
-		add(name, api.Err, err.Error())
-	default:
-		until, _ := tls.Expires()
-		add(name, api.OK, "until "+until.UTC().Format(time.DateTime))
-	}
-}
-
 // Report says how far this node is a member of a cluster, for `stellar status`.
-func (n *Self) Report(add addCheck) {
-	n.checkCertificate(add)
+func (n *Self) Report(add AddCheck) {
+	n.CheckCertificate(add)
 	if err := n.Lost(); err != nil {
 		add(storeCheck, api.Err, err.Error()+HintOf(err))
 	}
-	if err := n.fence.get(); err != nil {
+	if err := n.Fenced(); err != nil {
 		add(CheckName, api.Err, err.Error())
 	}
 }
 
-// Report says how well this node's part in the cluster does, for `stellar status`.
-func (n *Member) Report(ctx context.Context, add addCheck) {
+// Report adds the checks of Raft, the disk and the fence to `stellar status`.
+func (n *Member) Report(add AddCheck) {
 	n.checkRaft(add)
 	n.checkDisk(add)
 	n.checkMembership(add)
-	n.checkReclaim(ctx, add)
-	n.checkRestore(add)
-	n.checkCertificate(add)
+}
+
+// checkDisk says whether the disk takes what is written.
+func (n *Member) checkDisk(add AddCheck) {
+	s := n.Store.Stats()
+	_, journal := n.Holder.Status()
+	switch {
+	case s.DiskHung:
+		add(storeCheck, api.Err, fmt.Sprintf("the disk has not answered for %s: this node neither leads nor follows; running containers keep their networks", s.DiskBusy.Round(time.Second)))
+	case s.DiskError != nil:
+		add(storeCheck, api.Err, fmt.Sprintf("the raft log cannot be written: %v (it is tried again; make room or replace the disk)", s.DiskError))
+	case holder.Unwritable(journal):
+		add(storeCheck, api.Err, fmt.Sprintf("no new endpoints: %v (it is tried again)", journal))
+	default:
+		add(storeCheck, api.OK, "")
+	}
 }

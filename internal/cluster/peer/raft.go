@@ -26,6 +26,12 @@ type StreamLayer struct {
 // and to no other.
 func RaftAddress(node ipam.NodeID, hostPort string) string { return string(node) + "@" + hostPort }
 
+// HostPort returns an address without the node id that RaftAddress has added, if any.
+func HostPort(address string) string {
+	_, hostPort := splitRaftAddress(address)
+	return hostPort
+}
+
 // splitRaftAddress is the inverse of RaftAddress.
 func splitRaftAddress(address string) (node ipam.NodeID, hostPort string) {
 	if id, rest, ok := strings.Cut(address, "@"); ok {

@@ -9,13 +9,13 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/routers"
 	"stellar.io/stellar/routes"
 )
 
 // Router are the parts of an infrastructure router that has joined.
 type Router struct {
-	*membership.Router
+	*routers.Router
 	Routes *routes.Manager
 }
 

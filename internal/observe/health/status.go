@@ -12,7 +12,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/linux/hold"
 	"stellar.io/stellar/routes"
 )
@@ -25,7 +25,7 @@ const fullAt = 0.9
 
 // Parts are what a node has that holds its subnet.
 type Parts struct {
-	*membership.Member
+	*cluster.Member
 	Agent  *agent.Agent
 	Hold   *hold.Holder // nil: switched off
 	Routes *routes.Manager

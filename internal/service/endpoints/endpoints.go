@@ -77,7 +77,7 @@ func (b *Backend) EndpointsElsewhere(ctx context.Context) (all []api.Endpoint, s
 	if err != nil {
 		return nil, nil, err
 	}
-	for _, a := range membership.AskPeers(ctx, p, membership.RelayPatience, func(ctx context.Context, c *client.Client) ([]api.Endpoint, error) { return c.Endpoints(ctx, "") }) {
+	for _, a := range membership.AskPeers(ctx, p, membership.RelayTimeout, func(ctx context.Context, c *client.Client) ([]api.Endpoint, error) { return c.Endpoints(ctx, "") }) {
 		all = append(all, a.Value...)
 		if a.Err != nil {
 			silent = append(silent, api.SilentNode{Node: a.Node.Name, Error: a.Err.Error()})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/admin"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/service/leases"
 	"stellar.io/stellar/internal/testx/bench"
@@ -79,7 +80,7 @@ func describer(t testing.TB, nodes, owners int) func() {
 	s := largeState(t, nodes, owners)
 	subnetsOf := leases.Backend{Parts: func() (*leases.Parts, error) { return &leases.Parts{Cluster: replica{state: s}}, nil }}
 	return func() {
-		all, elsewhere := membership.DescribeNodes(s, nodeOf(0), nodeOf(1), membership.Presence{}), replicated(s, nodeOf(0))
+		all, elsewhere := admin.DescribeNodes(s, nodeOf(0), nodeOf(1), membership.Presence{}), replicated(s, nodeOf(0))
 		subnets, err := subnetsOf.Subnets(t.Context())
 		if err != nil || len(all) != nodes || len(subnets) != nodes || len(elsewhere) != owners {
 			t.Fatalf("%d nodes, %d subnets, %d endpoints: %v", len(all), len(subnets), len(elsewhere), err)
@@ -113,7 +114,7 @@ func TestReplicated(t *testing.T) {
 	if got := replicated(s, nodeOf(1)); len(got) != 2 {
 		t.Errorf("%d endpoints on other nodes, want 2: %+v", len(got), got)
 	}
-	if d := membership.DescribeNodes(s, nodeOf(1), nodeOf(0), membership.Presence{Raft: map[ipam.NodeID]string{nodeOf(2): api.RaftSilent}}); len(d) != 3 || !d[1].Self || d[1].Link != linkOf(1) || d[1].Endpoints != 2 || d[0].Role != "leader" || d[2].Status != api.NodeLost {
+	if d := admin.DescribeNodes(s, nodeOf(1), nodeOf(0), membership.Presence{Raft: map[ipam.NodeID]string{nodeOf(2): api.RaftSilent}}); len(d) != 3 || !d[1].Self || d[1].Link != linkOf(1) || d[1].Endpoints != 2 || d[0].Role != "leader" || d[2].Status != api.NodeLost {
 		t.Errorf("%+v", d)
 	}
 }

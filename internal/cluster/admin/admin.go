@@ -1,0 +1,128 @@
+// Package admin answers an operator's requests about the members of a cluster: listing, draining,
+// removing and promoting nodes, and the state of Raft.
+package admin
+
+import (
+	"context"
+	"encoding/hex"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// Backend answers an operator's requests about nodes and Raft. Ready is called at each request,
+// and says what is missing before the node is up.
+type Backend struct{ Ready func() (*Parts, error) }
+
+// Parts are what a Backend needs of a node that is up.
+type Parts struct {
+	*membership.Member
+	// SecureCAKey fails unless a voter other than the leaving one holds the CA's key.
+	SecureCAKey func(ctx context.Context, leaving ipam.NodeID) error
+	// EnterRaft restarts this follower as a member of Raft.
+	EnterRaft func(context.Context) error
+}
+
+var (
+	_ server.NodeAdmin  = Backend{}
+	_ server.RaftStatus = Backend{}
+	_ server.RaftAdmin  = Backend{}
+)
+
+// RaftPeers implements server.RaftStatus.
+func (a Backend) RaftPeers(ctx context.Context) ([]api.RaftPeer, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return nil, err
+	}
+	return n.RaftPeers(ctx), nil
+}
+
+// RaftStats implements server.RaftStatus.
+func (a Backend) RaftStats(context.Context) (api.RaftStats, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return api.RaftStats{}, err
+	}
+	s := n.Store.Stats()
+	out := api.RaftStats{
+		Node: n.Identity().Name, State: s.State, Term: s.Term, LastIndex: s.LastIndex, CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex,
+		SnapshotIndex: s.SnapshotIndex, LastContact: s.LastContact, Voters: s.Voters, Servers: s.Servers, LogBytes: s.LogBytes,
+		Generation: n.Generation(), Tolerates: max(0, (s.Voters-1)/2),
+		Ahead: s.Ahead,
+	}
+	if n.Follows() {
+		out.Following = &api.RaftFollowing{Connected: s.Following != "", Behind: s.Behind, LastBeat: s.Heard, SnapshotsReceived: s.Received}
+		if s.Following != "" {
+			out.Following.Server = n.NameOf(s.Following)
+		}
+	} else {
+		out.Followers = &api.RaftFollowers{Count: s.Followers, BehindMax: n.Store.SlowestBehind(), SnapshotsSent: s.SnapshotsSent}
+	}
+	if s.Leader != "" {
+		out.Leader = n.NameOf(s.Leader)
+	}
+	if s.FSMError != nil {
+		out.Error = s.FSMError.Error()
+	}
+	return out, nil
+}
+
+// RaftHash implements server.RaftStatus.
+func (a Backend) RaftHash(ctx context.Context, at uint64) (api.RaftHash, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return api.RaftHash{}, err
+	}
+	index, sum, err := n.Store.Hash(ctx, at)
+	return api.RaftHash{Node: n.Identity().Name, Index: index, Hash: hex.EncodeToString(sum[:])}, membership.Outcome(err)
+}
+
+// Linearize implements server.RaftStatus.
+func (a Backend) Linearize(ctx context.Context) error {
+	n, err := a.Ready()
+	if err != nil {
+		return err
+	}
+	return membership.Outcome(n.Store.LinearizableRead(ctx))
+}
+
+// TransferLeader implements server.RaftAdmin.
+func (a Backend) TransferLeader(ctx context.Context, id string) (string, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return "", err
+	}
+	if err := n.ChangeRaft(ctx, raftstore.Change{Op: raftstore.ChangeTransfer, Node: ipam.NodeID(id)}); err != nil {
+		return "", membership.Outcome(err)
+	}
+	return n.NameOf(n.Store.Stats().Leader), nil
+}
+
+// DemotePeer implements server.RaftAdmin.
+func (a Backend) DemotePeer(ctx context.Context, c api.RaftChange) (api.RaftPeer, error) {
+	return a.changePeer(ctx, raftstore.Change{Op: raftstore.ChangeDemote, Node: ipam.NodeID(c.Node), Force: c.Force})
+}
+
+// RemovePeer implements server.RaftAdmin.
+func (a Backend) RemovePeer(ctx context.Context, c api.RaftChange) (api.RaftPeer, error) {
+	return a.changePeer(ctx, raftstore.Change{Op: raftstore.ChangeRemove, Node: ipam.NodeID(c.Node), Force: c.Force})
+}
+
+func (a Backend) changePeer(ctx context.Context, c raftstore.Change) (api.RaftPeer, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return api.RaftPeer{}, err
+	}
+	before := n.RaftPeer(c.Node)
+	if err := n.ChangeRaft(ctx, c); err != nil {
+		return api.RaftPeer{}, membership.Outcome(err)
+	}
+	if after := n.RaftPeer(c.Node); after.ID != "" {
+		return membership.DescribePeer(after), nil
+	}
+	return membership.DescribePeer(before), nil
+}

@@ -1,0 +1,146 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// PromotePeer implements server.RaftAdmin.
+func (a Backend) PromotePeer(ctx context.Context, c api.RaftChange) (api.RaftPeer, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return api.RaftPeer{}, err
+	}
+	_, forwarded := server.Forwarded(ctx)
+	switch id := ipam.NodeID(c.Node); {
+	case id == n.Identity().ID && n.Follows() && forwarded:
+		if n.Hidden() { // a server of an earlier version has not checked
+			return api.RaftPeer{}, api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT", n.Identity().Name).WithHint(dialHint)
+		}
+		return api.RaftPeer{Node: n.Identity().Name, ID: c.Node}, n.EnterRaft(ctx)
+	case !n.Follows() && !n.InRaft(id):
+		if err := n.promoteFollower(ctx, c); err != nil {
+			return api.RaftPeer{}, err
+		}
+		return membership.DescribePeer(n.RaftPeer(id)), nil
+	}
+	m := n.Node(ipam.NodeID(c.Node))
+	if n.Follows() && !n.InRaft(m.ID) {
+		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "this node follows a server and cannot promote").
+			WithHint("run it on a server: stellar raft promote " + m.Name)
+	}
+	if err := n.refuseHidden(m); err != nil && !n.Votes(m.ID) {
+		return api.RaftPeer{}, err
+	}
+	if m.Role == ipam.RoleNode { // its certificate lets it call nobody: it could not lead
+		return api.RaftPeer{}, api.Errorf(api.CodeDenied, "%s has the role node and never votes", m.Name).
+			WithHint("type there: stellar cluster leave; then join again with a token of `stellar cluster token create --role server`")
+	}
+	return a.changePeer(ctx, raftstore.Change{Op: raftstore.ChangePromote, Node: ipam.NodeID(c.Node), Force: c.Force})
+}
+
+const (
+	// promoteTimeout is how long a promotion waits for a follower to be a member of Raft
+	// that has caught up.
+	promoteTimeout = 45 * time.Second
+	promotePoll    = 250 * time.Millisecond
+)
+
+// promoteFollower makes a follower a server: the state says that it is one, by which it
+// gets a certificate for Raft; it is told; and when Raft has it and it has caught up, it
+// may vote. Of two the leader makes voters together, where one more would be worse than
+// none: who comes second waits for that. Called again it goes on.
+func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
+	m := n.Node(ipam.NodeID(c.Node))
+	if m.ID == "" || m.Removed {
+		return membership.Outcome(raftstore.ErrNotMember)
+	}
+	if m.Role == ipam.RoleRouter {
+		return api.Errorf(api.CodeDenied, "%s is an infrastructure router and has no part in Raft", m.Name).WithHint("`stellar node ls` shows the nodes")
+	}
+	if err := n.sendIntoRaft(ctx, m, c); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, promoteTimeout)
+	defer cancel()
+	for {
+		err := n.ChangeRaft(ctx, raftstore.Change{Op: raftstore.ChangePromote, Node: m.ID, Force: c.Force})
+		switch {
+		case errors.Is(err, raftstore.ErrNotMember), errors.Is(err, raftstore.ErrNotReady):
+		case errors.Is(err, raftstore.ErrQuorum) && n.pairWaits():
+		case errors.Is(err, raftstore.ErrQuorum):
+			return api.Errorf(api.CodeConflict, "%s is a server now, but has no vote yet: %w", m.Name, err).
+				WithHint("beside a single voter make another node a server, too, and the leader gives both a vote: stellar raft promote NAME; otherwise `stellar raft peers` shows who does not answer")
+		default:
+			return membership.Outcome(err)
+		}
+		if !chans.Sleep(ctx, promotePoll) {
+			return membership.Outcome(err)
+		}
+	}
+}
+
+// sendIntoRaft makes a follower a server and tells it so. After an error its role is as before.
+func (n *Parts) sendIntoRaft(ctx context.Context, m ipam.Node, c api.RaftChange) error {
+	if err := n.refuseHidden(m); err != nil {
+		return err
+	}
+	to, err := n.Relay(ctx, m.ID, m.Address)
+	if err != nil {
+		return err
+	}
+	// The relay may have used a connection that the follower made. Raft cannot.
+	dialling, cancel := context.WithTimeout(ctx, membership.RelayTimeout)
+	defer cancel()
+	if err := n.Port.ReachesAny(dialling, m.ID); err != nil {
+		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it cannot be dialled: %w", m.Name, err).WithHint(dialHint)
+	}
+	if err := n.SetRole(ctx, m.ID, ipam.RoleServer); err != nil {
+		return err
+	}
+	if _, err = to.PromotePeer(ctx, c); err != nil && m.Role != ipam.RoleServer {
+		undoing, cancel := context.WithTimeout(context.WithoutCancel(ctx), membership.RelayTimeout)
+		defer cancel()
+		err = errors.Join(err, n.SetRole(undoing, m.ID, m.Role))
+	}
+	return err
+}
+
+const dialHint = "choose another node, or forward the node-to-node port (TCP and UDP) to this one and set `advertise` in its configuration"
+
+// refuseHidden refuses a vote for a node behind a NAT.
+func (n *Parts) refuseHidden(m ipam.Node) error {
+	var facts ipam.Facts
+	n.Store.View(func(s *ipam.State) { facts, _ = s.Facts(m.ID) })
+	if facts.Hidden {
+		return api.Errorf(api.CodeConflict, "%s cannot be a server, because it is behind a NAT and the other servers cannot dial it", m.Name).WithHint(dialHint)
+	}
+	return nil
+}
+
+// pairWaits reports whether Raft has a single voter and two servers or more without a
+// vote: the leader makes them voters when they have been well for a while.
+func (n *Parts) pairWaits() bool {
+	voters, waiting := 0, 0
+	peers := n.Store.Peers()
+	n.Store.View(func(s *ipam.State) {
+		for _, o := range peers {
+			m, _ := s.Node(o.ID)
+			switch {
+			case o.Voter:
+				voters++
+			case m.Role == ipam.RoleServer && !m.Removed:
+				waiting++
+			}
+		}
+	})
+	return voters == 1 && waiting >= 2
+}

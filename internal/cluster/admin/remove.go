@@ -1,0 +1,164 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// LeaveCluster implements server.Membership.
+func (a Backend) LeaveCluster(ctx context.Context, force bool) (api.Removal, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return api.Removal{}, err
+	}
+	return a.RemoveNode(ctx, api.NodeRemoval{Node: string(n.Identity().ID), Force: force})
+}
+
+// leaveTimeout is how long a node that leaves waits for its end in Raft; the leader
+// sees to that in any case.
+const leaveTimeout = 3 * time.Second
+
+// RemoveNode implements server.NodeAdmin. Order: a leader hands over first, for with
+// the tombstone nobody speaks with it any more; then the tombstone, so that nothing
+// is handed out to the node; then Raft.
+func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Removal, err error) {
+	n, err := a.Ready()
+	if err != nil {
+		return out, err
+	}
+	id := ipam.NodeID(r.Node)
+	var held ipam.SubnetKey
+	var m ipam.Node
+	n.Store.View(func(s *ipam.State) {
+		var ok bool
+		if m, ok = s.Node(id); ok {
+			out.Node, out.ID = m.Name, string(m.ID)
+		}
+		sub, _ := s.SubnetIn(ipam.DefaultNetwork, id)
+		held = sub.SubnetKey
+	})
+	if id == n.Identity().ID && errors.Is(n.CutOff(), membership.ErrRemoved) {
+		return out, nil // it has left before: what it knows of the cluster is old
+	}
+	if err := n.CheckQuorumWithout(ctx, id, r.Force); err != nil {
+		return out, err
+	}
+	if !r.Force {
+		if err := n.inUse(id); err != nil { // what will be refused need not begin
+			return out, err
+		}
+	}
+	// Who leaves by force is alive, and force is about its containers. Another that is
+	// removed by force may be dead: then its key is taken if it answers after all.
+	if err := n.SecureCAKey(ctx, id); err != nil && (!r.Force || id == n.Identity().ID) {
+		return out, err
+	}
+	failpoint.Hit(failpoint.LeaveHandOver)
+	if err := n.HandOver(ctx, id, r.Force); err != nil {
+		return out, err
+	}
+	if err := failpoint.Err(failpoint.LeaveBury); err != nil {
+		return out, err
+	}
+	var revoked []ipam.Command
+	if m.Role == ipam.RoleServer && !r.Dead {
+		revoked, out.Warnings = n.exposedSecrets(m, r.Force && id != n.Identity().ID)
+	}
+	if err := n.tombstone(ctx, ipam.RemoveNode{Node: id, Force: r.Force, Dead: r.Dead}, revoked...); err != nil {
+		return out, err
+	}
+	failpoint.Hit(failpoint.LeaveBuried)
+	if err := n.outOfRaft(ctx, id, r.Force); err != nil {
+		return out, err
+	}
+	failpoint.Hit(failpoint.LeaveOut)
+	n.Store.View(func(s *ipam.State) {
+		if sub, ok := s.Subnet(held); ok {
+			out.Subnet, out.SubnetState = sub.Prefix, sub.State.String()
+		}
+	})
+	return out, nil
+}
+
+// exposedSecrets is about what a server can go on knowing after its removal, unless it is
+// dead: the CA's key, and the secrets of unused join tokens, which it can have made or
+// been shown. Nobody knows what a machine does that is removed by force, so those tokens
+// go with it; a machine that was emptied in order is no reason to take the tokens from
+// those who wait to join, so they are named.
+func (n *Parts) exposedSecrets(m ipam.Node, distrusted bool) (revoke []ipam.Command, warnings []string) {
+	warnings = []string{m.Name + " was a server and can have the key of the cluster's CA: delete its data directory; if the machine was taken over, start a new cluster"}
+	var ids []string
+	now := time.Now().Unix()
+	n.Store.View(func(s *ipam.State) {
+		for t := range s.Tokens() {
+			if !t.Used() && !t.Revoked && t.Expires > now {
+				ids = append(ids, t.ID)
+			}
+		}
+	})
+	switch list := strings.Join(ids, " "); {
+	case len(ids) == 0:
+	case distrusted:
+		for _, id := range ids {
+			revoke = append(revoke, ipam.RevokeToken{ID: id})
+		}
+		warnings = append(warnings, "the unused join tokens are revoked, which it can know: "+list+" (make another one: stellar cluster token create)")
+	default:
+		warnings = append(warnings, "it can know the unused join tokens "+list+": if you do not trust the machine, stellar cluster token revoke ID")
+	}
+	return revoke, warnings
+}
+
+// tombstone makes the tombstone. A node that leaves may not hear the answer any more, but
+// what the others say of it then.
+func (n *Parts) tombstone(ctx context.Context, c ipam.RemoveNode, more ...ipam.Command) error {
+	err := n.Propose(ctx, c, more...)
+	if err == nil || c.Node != n.Identity().ID {
+		return err
+	}
+	if n.Hooks.Verify(ctx); errors.Is(n.CutOff(), membership.ErrRemoved) {
+		return nil
+	}
+	return err
+}
+
+// outOfRaft ends the node's part in Raft.
+func (n *Parts) outOfRaft(ctx context.Context, id ipam.NodeID, force bool) error {
+	change := raftstore.Change{Op: raftstore.ChangeRemove, Node: id, Force: force}
+	if id != n.Identity().ID {
+		if err := n.ChangeRaft(ctx, change); err != nil {
+			return membership.Outcome(err)
+		}
+		if n.Port != nil {
+			n.Port.DropNode(id)
+		}
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	if err := n.Store.Change(ctx, change); err != nil {
+		n.Logger().Debug("the leader takes this node out of raft", "err", err)
+	}
+	return nil
+}
+
+// inUse refuses the removal of a node whose addresses are held.
+func (n *Parts) inUse(id ipam.NodeID) (err error) {
+	n.Store.View(func(s *ipam.State) {
+		for sub := range s.SubnetsOf(id) {
+			if used := s.UsedByContainers(sub.SubnetKey); sub.State == ipam.Held && used > 0 {
+				err = fmt.Errorf("%d leases in %s: %w", used, sub.Prefix, ipam.ErrNodeInUse)
+			}
+		}
+	})
+	return err
+}

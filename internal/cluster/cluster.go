@@ -1,0 +1,149 @@
+package cluster
+
+import (
+	"context"
+	"net/http"
+	"net/netip"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/logs"
+	"stellar.io/stellar/internal/cluster/admin"
+	"stellar.io/stellar/internal/cluster/discovery"
+	"stellar.io/stellar/internal/cluster/joining"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/recovery"
+	"stellar.io/stellar/internal/cluster/routers"
+	"stellar.io/stellar/ipam"
+)
+
+// errRestarting is returned while the node waits for the restart that gives it another identity.
+var errRestarting = api.Errorf(api.CodeConflict, "the agent is restarting with a restored server").WithHint("stellar status --wait")
+
+// Local is a node before its store is open. It lets one of Init, Join and RestoreServer run at a
+// time.
+type Local struct {
+	*membership.Self
+	Joiner   *joining.Joiner
+	Recovery *recovery.Local
+	host     joining.Host
+
+	mu     sync.Mutex // guards staged; held while the data directory gets a cluster
+	staged bool       // a restored server awaits the restart
+}
+
+// Load loads the node of a data directory, which the caller has locked; see recovery.Load.
+func Load(o membership.Options, host joining.Host) (*Local, error) {
+	r, err := recovery.Load(o, host)
+	if err != nil {
+		return nil, err
+	}
+	return &Local{Self: r.Node(), Joiner: joining.NewJoiner(r.Node(), host), Recovery: r, host: host}, nil
+}
+
+// Init creates a cluster; see joining.Joiner.Init.
+func (l *Local) Init(ctx context.Context, s api.ClusterSpec) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.staged {
+		return errRestarting
+	}
+	return l.Joiner.Init(ctx, s)
+}
+
+// Join joins a cluster; see joining.Joiner.Join.
+func (l *Local) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.staged {
+		return api.Joined{}, errRestarting
+	}
+	return l.Joiner.Join(ctx, s)
+}
+
+// RestoreServer stages the server of a backup; see recovery.Local.RestoreServer.
+func (l *Local) RestoreServer(ctx context.Context, b *recovery.Backup, force bool) (api.RestoredServer, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.staged {
+		return api.RestoredServer{}, errRestarting
+	}
+	out, err := l.Recovery.RestoreServer(ctx, b, force)
+	l.staged = err == nil && out.Leader == ""
+	return out, err
+}
+
+// Member is the core of a member together with the parts that build on it.
+type Member struct {
+	*membership.Member
+	Watcher   *recovery.Watcher
+	admitter  *joining.Admitter
+	discovery *discovery.Discovery
+	feed      *routers.Feed
+}
+
+// Open opens the port and the store of a node that belongs to a cluster. onApply is called like
+// membership.Hooks.OnApply.
+func (l *Local) Open(ctx context.Context, onApply func([]ipam.Delta)) (*Member, error) {
+	core := &membership.Member{Self: l.Self}
+	m := &Member{
+		Member: core, Watcher: l.Recovery.NewWatcher(core), admitter: joining.NewAdmitter(core, l.host),
+		discovery: discovery.New(core), feed: &routers.Feed{Server: l.Identity().Name, Replica: core},
+	}
+	core.Hooks = membership.Hooks{
+		ConfigurePort: m.discovery.ConfigurePort, Routers: m.feed.Routers,
+		Admit: m.Watcher.Admit, Verify: m.Watcher.Verify, OnNewGeneration: l.Recovery.SaveHoldings,
+		OnApply: func(deltas []ipam.Delta) {
+			m.feed.Applied(deltas)
+			m.Watcher.Applied(deltas)
+			onApply(deltas)
+		},
+	}
+	if err := core.Open(ctx); err != nil {
+		return nil, err
+	}
+	return m, m.discovery.RefuseDuplicate(ctx)
+}
+
+// peerBackend implements peerapi.Backend: each part answers its own procedures.
+type peerBackend struct {
+	*membership.Member
+	*recovery.Reclaimer
+	*joining.Admitter
+	*discovery.Discovery
+	*routers.Feed
+}
+
+// Serve runs all parts in g until ctx ends. relay and hosts are those of peerapi.Config.
+func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handler, hosts peerapi.HostsFunc) {
+	if m.Port != nil {
+		log, gate := logs.Collected(m.Logger()), m.admitter.Gate
+		backend := peerBackend{m.Member, m.Watcher.Reclaimer, m.admitter, m.discovery, m.feed}
+		m.HandleAPI(peerapi.Config{Backend: backend, Relay: relay, Hosts: hosts, Gate: gate, Logger: log})
+		m.Port.HandleJoin(peerapi.JoinHandler(m.admitter, gate, log))
+		g.Go(func() error { return m.admitter.KeepCAKey(ctx) })
+	}
+	m.Member.Serve(ctx, g)
+	m.Watcher.Serve(ctx, g)
+	m.discovery.Serve(ctx, g)
+}
+
+// Report adds the checks of all parts to `stellar status`.
+func (m *Member) Report(ctx context.Context, add membership.AddCheck) {
+	m.Member.Report(add)
+	m.Watcher.Report(ctx, add)
+	m.CheckCertificate(add)
+}
+
+// RangesInUse returns the blocks that the members' hosts use, each with the name of one of them.
+func (m *Member) RangesInUse(ctx context.Context) map[netip.Prefix]string {
+	return m.admitter.RangesInUse(ctx)
+}
+
+// AdminParts returns what admin.Backend needs of this member.
+func (m *Member) AdminParts() *admin.Parts {
+	return &admin.Parts{Member: m.Member, SecureCAKey: m.admitter.SecureCAKey, EnterRaft: m.Watcher.EnterRaft}
+}

@@ -1,0 +1,117 @@
+// Package discovery finds the address at which other nodes reach this one, and publishes it. A node
+// behind a NAT dials the others and is asked over those connections; the leader chooses a relay for
+// such nodes.
+package discovery
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/candidates"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/linux/hostaddr"
+)
+
+// Discovery keeps this node's address and NAT status current, and the node reachable.
+type Discovery struct {
+	member    *membership.Member
+	id        membership.Identity
+	log       *slog.Logger
+	republish chan struct{} // filled when the address to publish may have changed
+
+	// Set by ConfigurePort; zero without a port.
+	listens       netip.AddrPort
+	uplinks       string // the interfaces that received packets for that address then
+	prober        *candidates.Prober
+	ownCandidates atomic.Pointer[[]string] // for greetings
+}
+
+// New returns the discovery of m, which need not be open yet.
+func New(m *membership.Member) *Discovery {
+	return &Discovery{member: m, id: m.Identity(), log: m.Logger(), republish: make(chan struct{}, 1)}
+}
+
+// Serve runs in g until ctx ends.
+func (d *Discovery) Serve(ctx context.Context, g *errgroup.Group) {
+	g.Go(func() error { return d.followAddress(ctx) })
+	if d.member.Port == nil {
+		return
+	}
+	g.Go(func() error { d.prober.Run(ctx); return nil })
+	g.Go(func() error { return d.keepPublished(ctx) })
+	g.Go(func() error { return d.offerConnections(ctx) })
+	g.Go(func() error { return d.keepRelay(ctx) })
+}
+
+// addressInterval is between two looks at the host's address.
+const addressInterval = time.Second
+
+// followAddress has the node made anew when its host has got another address, as a lease
+// of DHCP or a person gives it: nothing reaches the port at the old one any more. So it
+// does when the first address comes, and when the address is on another interface than
+// before, which is to forward then: a bridge or a bond took the uplink in, or it was
+// renamed. Two looks must agree, and the old address must be gone from every interface,
+// for a host's packets may leave it by another way for a while. With --listen the address
+// is what was asked for, and stays. What runs loses nothing: the kernel keeps it.
+func (d *Discovery) followAddress(ctx context.Context) error {
+	type place struct {
+		at      netip.AddrPort
+		uplinks string
+	}
+	is := place{d.listens, d.uplinks}
+	var seen place
+	for chans.Sleep(ctx, addressInterval) {
+		now := place{d.listens, strings.Join(hostaddr.Uplinks(d.listens.Addr()), " ")}
+		if now.uplinks == "" && !d.member.Config().Listen.IsValid() {
+			now.at = d.member.ListenAddress()
+			now.uplinks = strings.Join(hostaddr.Uplinks(now.at.Addr()), " ")
+		}
+		if now == is || now.uplinks == "" {
+			seen = place{}
+			continue
+		}
+		if now != seen {
+			seen = now
+			continue
+		}
+		d.log.Info("the host has another address for other nodes: listening there", "was", is.at, "on", is.uplinks, "is", now.at, "now_on", now.uplinks)
+		d.member.StartAnew()
+		break
+	}
+	return nil
+}
+
+// duplicateTimeout bounds the call of this node's former address.
+const duplicateTimeout = 2 * time.Second
+
+// RefuseDuplicate keeps a copy of a data directory from running beside its original: the
+// cluster would send the packets of one to the other. Where a machine has been copied
+// with all that identifies it, only its address tells: so when that has changed since
+// the cluster last confirmed this node, whoever has the old one is asked. A node that
+// has moved finds nobody there. It is called when the store is open, and before Raft
+// runs: a copy must not have a vote.
+func (d *Discovery) RefuseDuplicate(ctx context.Context) error {
+	before, known := d.member.Remembered()
+	now := d.member.Advertised()
+	if !known || d.member.Port == nil || before.Address == "" || before.Address == now.String() || before.Address == d.listens.String() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, duplicateTimeout)
+	defer cancel()
+	// The port takes nobody for us whose certificate is not ours.
+	c := d.member.Client(d.id.ID, before.Address)
+	if _, err := c.WhoAmI(ctx); err != nil {
+		d.log.Info("this node's address has changed", "was", before.Address, "is", now)
+		return nil
+	}
+	return fmt.Errorf("another machine runs with this node's identity: %s (%s) answers at %s, this is %s: a copy of a data directory must not run, start with an empty one",
+		d.id.Name, d.id.ID.Short(), before.Address, now)
+}

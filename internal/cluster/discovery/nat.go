@@ -1,0 +1,222 @@
+package discovery
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/candidates"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/linux/hostaddr"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// findMeTimeout covers a dial-back with its handshake.
+	findMeTimeout = 8 * time.Second
+	// publishInterval is between two attempts to write this node's address into the state.
+	publishInterval = 500 * time.Millisecond
+	// publishTimeout bounds one attempt.
+	publishTimeout = 3 * time.Second
+)
+
+// FindMe implements peerapi.Linked.
+func (d *Discovery) FindMe(ctx context.Context, c peerapi.Caller, address string) (string, error) {
+	from, _ := peer.From(ctx)
+	var slow atomic.Bool // a port is open, but its handshake has not ended
+	at := candidates.DialBack(ctx, address, from, func(ctx context.Context, at string) error {
+		conn, err := candidates.Connect(ctx, at, candidates.ProbeTimeout)
+		if err != nil {
+			return err
+		}
+		_ = conn.Close()
+		if err = d.member.Port.Reaches(ctx, c.Node, at); candidates.IsTimeout(err) {
+			slow.Store(true)
+		}
+		return err
+	})
+	if at == "" && (slow.Load() || ctx.Err() != nil) {
+		return "", api.Errorf(api.CodeTimeout, "the handshake with %s has timed out", c.Name)
+	}
+	return at, nil
+}
+
+// ConfigurePort creates the prober and connects it to the port that is about to open.
+func (d *Discovery) ConfigurePort(c *peer.Config) {
+	d.listens, d.uplinks = c.Listen, strings.Join(hostaddr.Uplinks(c.Listen.Addr()), " ")
+	d.setOwnCandidates()
+	d.prober = candidates.NewProber(candidates.ProberConfig{
+		Own: d.listens, Advertise: d.member.Config().AdvertiseCandidate(), Status: d.member.NATStatus(), Logger: d.log,
+		Servers: d.member.Servers, FindMe: d.findMe, Role: d.raftRole, MayPublish: d.mayPublish, Resolve: candidates.Resolve, Changed: d.statusChanged,
+	})
+	c.OnObserved, c.OnDialled = d.prober.Observed, d.prober.Dialled
+	c.Own = func() []string { return *d.ownCandidates.Load() }
+}
+
+// setOwnCandidates sets what this node announces in each greeting.
+func (d *Discovery) setOwnCandidates() {
+	own := []string{d.member.Advertised().String(), d.member.LocalAddress().String()}
+	if name := d.member.Config().AdvertiseCandidate(); candidates.IsName(name) {
+		own = append(own, name)
+	}
+	own = slices.Compact(own)
+	d.ownCandidates.Store(&own)
+}
+
+func (d *Discovery) findMe(ctx context.Context, server ipam.NodeID, address netip.AddrPort) (netip.AddrPort, error) {
+	ctx, cancel := context.WithTimeout(ctx, findMeTimeout)
+	defer cancel()
+	if address.Addr().IsUnspecified() {
+		address = d.member.LocalAddress()
+	}
+	reached, err := d.member.Client(server, d.member.RaftPeer(server).Address).FindMe(ctx, address.String())
+	at, _ := netip.ParseAddrPort(reached) // zero for nowhere
+	return at, err
+}
+
+func (d *Discovery) raftRole() candidates.Role {
+	switch {
+	case d.member.Follows():
+		return candidates.Follower
+	case d.member.Leads():
+		return candidates.Leader
+	}
+	return candidates.Member
+}
+
+// mayPublish reports whether addr may replace an address at which members reach this node.
+func (d *Discovery) mayPublish(addr netip.Addr) (ok bool) {
+	d.member.Store.View(func(s *ipam.State) {
+		// Without a link address, the published one is the others' next hop.
+		f, _ := s.Facts(d.id.ID)
+		ok = d.member.CaughtUp() && f.Link.IsValid() && !membership.InSubnet(s, addr)
+		if self, _ := s.Node(d.id.ID); membership.HasPublic(self) {
+			return
+		}
+		for m := range s.Nodes() { // earlier versions dial only the published address
+			ok = ok && (m.Removed || m.Version.Level() >= candidatesLevel)
+		}
+	})
+	return ok
+}
+
+// candidatesLevel is the first level whose nodes dial all candidates.
+const candidatesLevel = 3
+
+func (d *Discovery) statusChanged(old, now candidates.Status) {
+	if err := d.member.SaveNATStatus(now); err != nil {
+		d.log.Warn("the NAT status is not stored", "err", err)
+		return
+	}
+	d.setOwnCandidates()
+	if old.Hidden != now.Hidden {
+		d.log.Info("the NAT status has changed", "behind_nat", now.Hidden, "address", d.member.Advertised())
+		d.member.StartAnew()
+		return
+	}
+	chans.Notify(d.republish)
+}
+
+// keepPublished writes this node's address into the state whenever the prober has changed it.
+func (d *Discovery) keepPublished(ctx context.Context) error {
+	var retry <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-d.republish:
+		case <-retry:
+		}
+		if retry = nil; !d.publishAddress(ctx) {
+			retry = time.After(publishInterval)
+		}
+	}
+}
+
+func (d *Discovery) publishAddress(ctx context.Context) (done bool) {
+	if !d.member.CaughtUp() {
+		return false
+	}
+	address := d.member.Registration().Address
+	if address == "" || address == d.member.Node(d.id.ID).Address || d.member.CutOff() != nil {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	defer cancel()
+	if err := d.member.Ensure(ctx, ipam.UpdateNode{Node: d.id.ID, Address: address}); err != nil {
+		d.log.Debug("the new address is not published yet", "err", err)
+		return false
+	}
+	d.log.Info("published a new address", "address", address)
+	return true
+}
+
+// offerAll is up to how many members a hidden node is asked by all of them; beyond it by
+// servers alone.
+const offerAll = 64
+
+// offerConnections has the other members ask this node over connections that it makes to them, as long
+// as they cannot call it.
+func (d *Discovery) offerConnections(ctx context.Context) error {
+	if !d.member.Hidden() {
+		return nil
+	}
+	var offering sync.WaitGroup
+	defer offering.Wait()
+	stops := map[ipam.NodeID]context.CancelFunc{}
+	for {
+		want := d.askers()
+		for id := range want {
+			if stops[id] == nil {
+				one, stop := context.WithCancel(ctx)
+				stops[id] = stop
+				offering.Go(func() { d.member.Port.Offer(one, id, func() string { return d.member.RaftPeer(id).Address }) })
+			}
+		}
+		for id, stop := range stops {
+			if !want[id] {
+				stop()
+				delete(stops, id)
+			}
+		}
+		if !chans.Sleep(ctx, time.Second) {
+			return nil
+		}
+	}
+}
+
+// askers are the members that are to be able to ask this hidden node.
+func (d *Discovery) askers() map[ipam.NodeID]bool {
+	out := map[ipam.NodeID]bool{}
+	for _, id := range d.member.Servers() { // the state of a member of Raft is empty until a leader reaches it
+		out[id] = true
+	}
+	d.member.Store.View(func(s *ipam.State) {
+		servers := maps.Clone(out)
+		for m := range s.Nodes() {
+			f, _ := s.Facts(m.ID)
+			if m.Removed || m.ID == d.id.ID || f.Hidden || m.Role == ipam.RoleRouter {
+				continue
+			}
+			out[m.ID] = true
+			servers[m.ID] = m.Role == ipam.RoleServer
+		}
+		if len(out) > offerAll {
+			for id := range out {
+				if !servers[id] {
+					delete(out, id)
+				}
+			}
+		}
+	})
+	return out
+}

@@ -1,0 +1,170 @@
+package joining
+
+import (
+	"context"
+	"crypto/sha256"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+)
+
+// A token makes one machine a member. What it may do to a member beyond that:
+//
+//   - who was one joins again as itself when it shows the key that it had: its ids are no
+//     secret;
+//   - a machine takes the place of one that the cluster has lost;
+//   - a token that names a member (ipam.Token.Names) does both without a proof, and also
+//     to one that is alive.
+
+// admission is a join that the state allows.
+type admission struct {
+	command ipam.JoinNode
+	token   ipam.Token
+	follow  bool
+	result  ipam.Result
+	done    bool      // the result is what the node has already
+	gone    ipam.Node // whose place it takes; zero: nobody's
+	cutOff  []string  // the clients that ended with gone
+}
+
+// evaluate says what a join would do, or why it is refused. It changes nothing and does not
+// wait.
+func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) (j admission, err error) {
+	mode, err := a.modeOf(r)
+	if err != nil {
+		return j, err
+	}
+	j.command = ipam.JoinNode{
+		RegisterNode: ipam.RegisterNode{Node: r.Node, Name: r.Name, MachineID: r.MachineID, Address: r.Address, Version: ipam.Version(r.Version), Mode: mode},
+		TokenID:      r.TokenID, SecretHash: sha256.Sum256(r.Secret[:]), KeyHash: key, Now: now.Unix(),
+		Network: ipam.DefaultNetwork, Replace: r.Replace, HostRanges: r.HostRanges,
+	}
+	var known ipam.Node
+	joinedBy := false // the key is the one that the member once joined with
+	a.member.Store.View(func(s *ipam.State) {
+		if c, _ := s.Cluster(); j.command.Version.Level() < c.Level {
+			j.result.Err = api.Errorf(api.CodeConflict, "version %s of Stellar is too old for this cluster", j.command.Version).
+				WithHint("install on the joining machine what the members run: `stellar node ls` shows it")
+			return
+		}
+		j.token, _ = s.Token(r.TokenID)
+		j.command.Role = j.token.Role
+		if r.Hidden {
+			j.command.Role = ipam.RoleNode // Raft calls its members
+		}
+		if m, ok := s.Node(r.Node); ok && !m.Removed {
+			known, j.command.Role = m, m.Role // a token gives a member no other role
+		}
+		if j.result, j.done = j.command.Judge(s); j.result.Err != nil || j.done {
+			return
+		}
+		if m, ok := s.NodeByName(r.Replace); ok && m.ID != r.Node {
+			j.gone = m
+		}
+		for t := range s.Tokens() {
+			joinedBy = joinedBy || t.UsedBy == r.Node && t.KeyHash == key
+		}
+	})
+	if err := j.result.Err; err != nil {
+		return j, err
+	}
+	if known.ID != "" && !j.done && !joinedBy && !j.token.Names(known.ID) && !a.provesKey(r) {
+		return j, api.Errorf(api.CodeDenied, "%s is a member, and the machine that asks has not shown that member's key", known.Name).
+			WithHint("if it is that machine, join with a token for its place: stellar cluster token create --replace " + known.Name)
+	}
+	j.follow, err = a.toFollow(r, j.command.Role)
+	return j, err
+}
+
+// mayReplace refuses a join that would take the place of a member which is alive and which
+// the token does not name, or whose loss the cluster would not survive. A leader that is to
+// be replaced hands over first: the joiner asks again and is admitted by its successor.
+func (a *Admitter) mayReplace(ctx context.Context, j admission) error {
+	if j.done || j.gone.ID == "" {
+		return nil
+	}
+	if err := a.member.CheckQuorumWithout(ctx, j.gone.ID, false); err != nil {
+		return err
+	}
+	if !j.token.Names(j.gone.ID) {
+		alive, err := a.member.Alive(ctx, j.gone)
+		if err != nil {
+			return err
+		}
+		if alive {
+			return api.Errorf(api.CodeConflict, "%s is alive, and this token replaces only a machine that the cluster has lost", j.gone.Name).
+				WithHint("switch it off, or make a token for its place: stellar cluster token create --replace " + j.gone.Name)
+		}
+	}
+	if j.gone.ID != a.id.ID {
+		return nil
+	}
+	if _, passedOn := peerapi.CallerOf(ctx); !passedOn {
+		return a.askAnother()
+	}
+	if err := a.member.HandOver(ctx, j.gone.ID, false); err != nil {
+		return err
+	}
+	return api.Errorf(api.CodeNoLeader, "%s led and is to be replaced: it has handed over", j.gone.Name).WithHint("try again")
+}
+
+// askAnother refuses a join that would end this node: its answer would not arrive.
+func (a *Admitter) askAnother() error {
+	return api.Errorf(api.CodeConflict, "%s is the node that is to be replaced, and could not answer any more", a.id.Name).
+		WithHint("join at another server: `stellar node ls` shows them")
+}
+
+// toFollow decides whether a node that joins is to follow a server: when it asks for it,
+// when it was a follower before, and when Raft has enough members. What may become a
+// server is told so instead.
+func (a *Admitter) toFollow(r peerapi.JoinRequest, role ipam.Role) (bool, error) {
+	others, listed := 0, false
+	for _, m := range a.member.Store.Peers() {
+		listed = listed || m.ID == r.Node
+		if !m.Voter {
+			others++
+		}
+	}
+	switch {
+	case listed || !r.Follow && others < maxNonvoters:
+		return false, nil
+	case role == ipam.RoleServer && r.Follow:
+		return false, api.Errorf(api.CodeInvalid, "the token is for a server, and a server has its part in Raft").
+			WithHint("a token for a node that follows: stellar cluster token create --role node")
+	case role == ipam.RoleServer:
+		return false, api.Errorf(api.CodeConflict, "Raft has %d members that do not vote, which is as many as it takes", others).
+			WithHint("join as a node that follows a server: stellar cluster token create --role node")
+	}
+	return true, nil
+}
+
+// provesKey reports whether the request is signed with the key of the member that it names.
+func (a *Admitter) provesKey(r peerapi.JoinRequest) bool {
+	id, err := a.member.TLS.VerifyProof(pki.Proof{Certificate: r.Certificate, Signature: r.Proof}, r.CSR)
+	return err == nil && id.Node == r.Node
+}
+
+// modeOf is the mode in which a joining node is admitted.
+func (a *Admitter) modeOf(r peerapi.JoinRequest) (m ipam.Mode, err error) {
+	a.member.Store.View(func(s *ipam.State) {
+		net, _ := s.Network(ipam.DefaultNetwork)
+		switch known, ok := s.Node(r.Node); {
+		case ok && !known.Removed:
+			m = known.Mode
+		case r.ModeImplied:
+			m = ipam.ImpliedMode(net.SubnetBits)
+		default:
+			m, err = r.Mode, membership.CheckMode(r.Mode, net.SubnetBits)
+		}
+	})
+	return m, err
+}
+
+// maxNonvoters is how many members of Raft do not vote, at most: the leader sends each
+// of them some 20 messages a second also when nothing happens. Further nodes follow a
+// server instead.
+const maxNonvoters = 64

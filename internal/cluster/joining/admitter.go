@@ -1,0 +1,248 @@
+package joining
+
+import (
+	"context"
+	"crypto/sha256"
+	"log/slog"
+	"net/netip"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/cluster/candidates"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+)
+
+// Admitter is the server's side of joining: it admits machines and signs their certificates.
+type Admitter struct {
+	member *membership.Member
+	host   Host
+	id     membership.Identity
+	log    *slog.Logger
+
+	ranges    knownRanges
+	enrolling sync.Mutex // serializes joins while this node leads; see enrol
+}
+
+// NewAdmitter returns the admitter of a member.
+func NewAdmitter(m *membership.Member, host Host) *Admitter {
+	return &Admitter{member: m, host: host, id: m.Identity(), log: m.Logger()}
+}
+
+// A join is judged whole before anything is proposed: one that would be refused leaves no
+// entry in Raft. The leader judges, one join at a time, so that no two pass with the same
+// token or name; any other node passes on what its own state does not refuse for certain.
+
+// Gate implements peerapi.Gate.
+func (a *Admitter) Gate(ctx context.Context, from netip.Addr) (forgive func(), err error) {
+	if forgive, err = a.member.Port.EnterJoin(ctx, from); err != nil {
+		return nil, api.Errorf(api.CodeDenied, "%w", err)
+	}
+	return forgive, nil
+}
+
+// Join implements peerapi.Joins.
+func (a *Admitter) Join(ctx context.Context, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
+	if r.TokenID == "" && len(r.Proof) > 0 {
+		return a.signByProof(ctx, r)
+	}
+	if err := a.refuses(r, false); err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
+	if !a.member.Leads() {
+		if _, passedOn := peerapi.CallerOf(ctx); passedOn {
+			return peerapi.JoinAnswer{}, api.Errorf(api.CodeNoLeader, "this node does not lead")
+		}
+		if r.Replace == a.id.Name && r.Node != a.id.ID {
+			return peerapi.JoinAnswer{}, a.askAnother()
+		}
+		c, err := a.member.Leader()
+		if err != nil {
+			return peerapi.JoinAnswer{}, err
+		}
+		r.From = peer.JoinerOf(ctx)
+		return c.Join(ctx, r)
+	}
+	// A new leader's state may lack a token that was made a moment ago.
+	if err := a.member.Store.LinearizableRead(ctx); err != nil {
+		return peerapi.JoinAnswer{}, membership.Outcome(err)
+	}
+	if err := a.refuses(r, true); err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
+	now := time.Now()
+	if skew := now.Sub(r.Time).Abs(); skew > joinClockSkew {
+		return peerapi.JoinAnswer{}, api.Errorf(api.CodeInvalid, "the joining node's clock is off by %s", skew.Round(time.Second)).WithHint("set its clock; certificates are dated")
+	}
+	req, err := pki.ParseRequest(r.CSR)
+	if err != nil {
+		return peerapi.JoinAnswer{}, api.Errorf(api.CodeInvalid, "certificate request: %v", err)
+	}
+	return a.admitJoin(ctx, r, req.KeyHash, now)
+}
+
+// refuses says whether the token is refused by what the state has of it, which never
+// changes: its secret, and that it was revoked. Only the leader knows all tokens.
+func (a *Admitter) refuses(r peerapi.JoinRequest, leads bool) (err error) {
+	a.member.Store.View(func(s *ipam.State) {
+		switch t, known := s.Token(r.TokenID); {
+		case !known && !leads:
+		case !known, !t.Has(sha256.Sum256(r.Secret[:])):
+			err = ipam.ErrTokenInvalid
+		case t.Revoked:
+			err = ipam.ErrTokenRevoked
+		case leads && time.Until(time.Unix(t.Expires, 0)) > maxTokenLife:
+			err = api.Errorf(api.CodeDenied, "token %s was made while a clock was ahead: it would live longer than any token may", t.ID).
+				WithHint("stellar cluster token revoke " + t.ID + "; then make another")
+		}
+	})
+	return err
+}
+
+// admitJoin makes the member, signs its certificate and tells Raft of it.
+func (a *Admitter) admitJoin(ctx context.Context, r peerapi.JoinRequest, key [32]byte, now time.Time) (peerapi.JoinAnswer, error) {
+	if err := failpoint.Err(failpoint.AdmitRegister); err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
+	if r.Router {
+		return a.admitRouter(ctx, r, key, now)
+	}
+	j, err := a.evaluate(r, key, now)
+	if err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
+	if err := a.mayReplace(ctx, j); err != nil { // may take seconds: outside the lock
+		return peerapi.JoinAnswer{}, err
+	}
+	if !j.done {
+		if err := a.prepare(ctx, r); err != nil {
+			return peerapi.JoinAnswer{}, err
+		}
+	}
+	if err := a.dialBackJoiner(ctx, &r, j); err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
+	ca, err := a.caKey(ctx)
+	if err != nil {
+		return peerapi.JoinAnswer{}, api.Errorf(api.CodeNoLeader, "sign: %w", err).WithHint("try again")
+	}
+	der, err := a.enrol(ctx, &j, r, key, ca, now)
+	if err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
+	if err := failpoint.Err(failpoint.AdmitSigned); err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
+	if !j.follow {
+		if err := a.member.Store.AddServer(ctx, r.Node, peer.RaftAddress(r.Node, r.Address)); err != nil {
+			return peerapi.JoinAnswer{}, membership.Outcome(err)
+		}
+	}
+	failpoint.Hit(failpoint.AdmitAdded)
+	answer := a.answerTo(j, ca, der)
+	if len(r.Callback) > 0 && !r.Hidden {
+		answer.Reached = r.Address
+	}
+	answer.Hidden = r.Hidden
+	return answer, nil
+}
+
+// enrol judges the join once more, with no other in between, and proposes it with its
+// certificate signed already: what is wrong with the request is known before. One that
+// was done before is not proposed again. The next join waits until who was replaced has
+// left Raft, so that no two take the quorum together.
+func (a *Admitter) enrol(ctx context.Context, j *admission, r peerapi.JoinRequest, key [32]byte, ca *pki.CA, now time.Time) (der []byte, err error) {
+	a.enrolling.Lock()
+	defer a.enrolling.Unlock()
+	cleared := j.gone.ID
+	if *j, err = a.evaluate(r, key, now); err != nil {
+		return nil, err
+	}
+	if j.gone.ID != cleared {
+		return nil, api.Errorf(api.CodeNoLeader, "%s has changed meanwhile", r.Replace).WithHint("try again")
+	}
+	id := pki.Identity{Cluster: ca.Cluster(), Node: r.Node, Name: r.Name, Role: j.command.Role, Raft: !j.follow}
+	if der, err = ca.Sign(r.CSR, id, now, membership.CertLifetime); err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "sign: %w", err)
+	}
+	if r.Replace != "" {
+		defer a.member.DropRemoved(ctx)
+	}
+	if j.done {
+		return der, nil
+	}
+	if cleared != "" {
+		if err := a.member.CheckQuorumWithout(ctx, cleared, false); err != nil {
+			return nil, err
+		}
+	}
+	if err := a.proposeJoin(ctx, j, r.Former); err != nil {
+		return nil, err
+	}
+	return der, failpoint.Err(failpoint.AdmitRegistered)
+}
+
+// answerTo is what a joiner is told of its cluster.
+func (a *Admitter) answerTo(j admission, ca *pki.CA, der []byte) peerapi.JoinAnswer {
+	answer := peerapi.JoinAnswer{
+		Network: ipam.DefaultNetwork, Subnet: j.result.Subnet, Epoch: j.result.Epoch, Role: j.command.Role.String(), Leader: a.id.ID,
+		Reserved: a.reservedWith(j.result.Subnet), CutOff: j.cutOff,
+		Cluster: ca.Cluster(), Chain: [][]byte{der}, CA: a.member.TLS.Roots()[0].Raw,
+	}
+	a.member.Store.View(func(s *ipam.State) {
+		answer.Index = s.Index()
+		answer.Generation, _ = s.Generation()
+		network, _ := s.Network(ipam.DefaultNetwork)
+		answer.NetworkPrefix = network.Prefix
+		for m := range s.Nodes() {
+			if !m.Removed {
+				answer.Members = append(answer.Members, peerapi.MemberInfo{ID: m.ID, Name: m.Name, Address: m.Address, Role: m.Role.String()})
+			}
+		}
+	})
+	return answer
+}
+
+// reservedWith returns the host ranges that were reserved by the entry that handed
+// the subnet out.
+func (a *Admitter) reservedWith(subnet netip.Prefix) (out []netip.Prefix) {
+	a.member.Store.View(func(s *ipam.State) {
+		sub, ok := s.Subnet(ipam.SubnetKey{Network: ipam.DefaultNetwork, Prefix: subnet})
+		if !ok {
+			return
+		}
+		for r := range s.AllReservations() {
+			if r.Kind == ipam.ReservedOperator && r.Since == sub.Since {
+				out = append(out, r.Prefix)
+			}
+		}
+	})
+	return out
+}
+
+// dialBackJoiner dials a machine that wants to join, and has the request say what was found.
+func (a *Admitter) dialBackJoiner(ctx context.Context, r *peerapi.JoinRequest, j admission) error {
+	if len(r.Callback) != candidates.NonceSize {
+		return nil
+	}
+	from := r.From
+	if !from.IsValid() {
+		from = peer.JoinerOf(ctx)
+	}
+	at := candidates.FindJoiner(ctx, r.Address, from, r.Callback, j.command.Role == ipam.RoleServer)
+	switch {
+	case at != "":
+		r.Address = at
+	case ctx.Err() != nil: // the joiner has gone, which says nothing about its port
+		return ctx.Err()
+	default:
+		a.log.Info("a joining machine cannot be called: it will follow a server", "node", r.Name, "address", r.Address, "from", from)
+		r.Hidden, r.Follow = true, true
+	}
+	return nil
+}

@@ -1,0 +1,177 @@
+package joining
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+const (
+	// caKeyInterval is how often a server that votes looks whether it lacks the CA's key.
+	caKeyInterval = time.Second
+	// caKeyTimeout bounds one question for it.
+	caKeyTimeout = 2 * time.Second
+	// caKeyWait is how long a removal waits for another voter to have it.
+	caKeyWait = 5 * time.Second
+)
+
+// KeepCAKey fetches the CA's key once this node votes: it is handed over with
+// promotion, so that whoever leads can sign.
+func (a *Admitter) KeepCAKey(ctx context.Context) error {
+	for {
+		if _, err := a.member.TLS.CA(); err == nil {
+			return nil
+		}
+		if a.member.Votes(a.id.ID) {
+			if _, err := a.caKey(ctx); err != nil {
+				a.log.Debug("the CA's key was not handed over yet", "err", err)
+			}
+		}
+		if !chans.Sleep(ctx, caKeyInterval) {
+			return nil
+		}
+	}
+}
+
+// caKey returns the CA with its key; a voter that has none yet asks the other voters
+// for it: who leads now may lack it as well.
+func (a *Admitter) caKey(ctx context.Context) (*pki.CA, error) {
+	ca, err := a.member.TLS.CA()
+	if err == nil || a.member.Port == nil {
+		return ca, err
+	}
+	if ca, err = a.fetchCA(ctx); err != nil {
+		return nil, fmt.Errorf("this node does not hold the CA's key, and got it from no other: %w", err)
+	}
+	if err := failpoint.Err(failpoint.CAKeyReceived); err != nil {
+		return nil, err
+	}
+	return ca, a.member.TLS.SaveCA(ca)
+}
+
+// fetchCA returns the CA with the key of the first other voter that has it.
+func (a *Admitter) fetchCA(ctx context.Context) (ca *pki.CA, err error) {
+	err = errors.New("no other node votes")
+	for _, other := range a.member.Store.Peers() {
+		if other.ID == a.id.ID || !other.Voter {
+			continue
+		}
+		asking, cancel := context.WithTimeout(ctx, caKeyTimeout)
+		var key []byte
+		key, err = a.member.Client(other.ID, other.Address).CAKey(asking)
+		cancel()
+		if err != nil {
+			continue
+		}
+		if ca, err = pki.LoadCA(pki.EncodeCerts(a.member.TLS.Roots()[0]), key); err == nil {
+			break
+		}
+	}
+	return ca, err
+}
+
+// SecureCAKey waits until a voter other than the one that is to go holds the CA's key,
+// and refuses the removal when none does: nobody could ever join again. A node
+// that does not vote is not told.
+func (a *Admitter) SecureCAKey(ctx context.Context, going ipam.NodeID) error {
+	if a.member.Port == nil || !a.member.Votes(a.id.ID) || !a.member.Votes(going) {
+		return nil
+	}
+	if going != a.id.ID {
+		_, err := a.caKey(ctx) // takes it from the other, if need be
+		return lastKey(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, caKeyWait)
+	defer cancel()
+	for {
+		if _, err := a.fetchCA(ctx); err == nil || !chans.Sleep(ctx, 100*time.Millisecond) {
+			return lastKey(err)
+		}
+	}
+}
+
+func lastKey(err error) error {
+	if err == nil {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "no other voter holds the CA's key yet, and without it nobody could join any more: %w", err).WithHint("try again")
+}
+
+// CAKey implements peerapi.Members.
+func (a *Admitter) CAKey(_ context.Context, c peerapi.Caller) ([]byte, error) {
+	if !a.member.Votes(c.Node) {
+		return nil, api.Errorf(api.CodeDenied, "%s does not vote", c.Name)
+	}
+	ca, err := a.member.TLS.CA()
+	if err != nil {
+		return nil, api.Errorf(api.CodeNoLeader, "this node has no CA key: %v", err)
+	}
+	return ca.KeyPEM()
+}
+
+// RenewCertificate implements peerapi.Members.
+func (a *Admitter) RenewCertificate(ctx context.Context, c peerapi.Caller, csr []byte) ([][]byte, error) {
+	ca, err := a.member.TLS.CA()
+	if err != nil {
+		return nil, api.Errorf(api.CodeNoLeader, "this node cannot sign: %v", err)
+	}
+	m := a.member.Node(c.Node)
+	if m.Role == 0 || m.Removed {
+		return nil, api.Errorf(api.CodeDenied, "%s is no member", c.Name)
+	}
+	// A follower that was made a server is to enter Raft.
+	id := pki.Identity{Cluster: ca.Cluster(), Node: c.Node, Name: c.Name, Role: m.Role, Raft: c.Raft || m.Role == ipam.RoleServer}
+	if released, err := a.releaseFromRaft(ctx, c, csr); err != nil {
+		return nil, err
+	} else if released {
+		id.Role, id.Raft = pki.RoleNode, false
+	}
+	der, err := ca.Sign(csr, id, time.Now(), membership.CertLifetime)
+	if err != nil {
+		return nil, err
+	}
+	return [][]byte{der}, nil
+}
+
+// signByProof answers RenewByProof. An expired certificate still needs a token.
+func (a *Admitter) signByProof(ctx context.Context, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
+	id, err := a.member.TLS.VerifyProof(pki.Proof{Certificate: r.Certificate, Signature: r.Proof}, r.CSR)
+	if err != nil {
+		return peerapi.JoinAnswer{}, ipam.ErrTokenInvalid
+	}
+	if leaf, err := x509.ParseCertificate(r.Certificate); err != nil || !time.Now().Before(leaf.NotBefore) {
+		return peerapi.JoinAnswer{}, api.Errorf(api.CodeDenied, "the certificate of %s has begun by this server's clock", id.Name).WithHint("check both clocks")
+	}
+	chain, err := a.RenewCertificate(ctx, peerapi.Caller{Node: id.Node, Name: id.Name, Raft: id.Raft}, r.CSR)
+	answer := peerapi.JoinAnswer{Cluster: id.Cluster, Chain: chain, CA: a.member.TLS.Roots()[0].Raw, Role: id.Role.String()}
+	a.member.Store.View(func(s *ipam.State) { // the caller refuses an answer without them
+		network, _ := s.Network(ipam.DefaultNetwork)
+		subnet, _ := s.SubnetIn(ipam.DefaultNetwork, id.Node)
+		answer.NetworkPrefix, answer.Subnet = network.Prefix, subnet.Prefix
+	})
+	return answer, err
+}
+
+// releaseFromRaft makes a member without a vote a follower, if its certificate request asks for
+// that. It reports whether it has, and may be repeated.
+func (a *Admitter) releaseFromRaft(ctx context.Context, c peerapi.Caller, csr []byte) (bool, error) {
+	request, err := pki.ParseRequest(csr)
+	if err != nil || !c.Raft || request.Identity.Raft || request.Identity.Role != pki.RoleNode || a.member.Votes(c.Node) {
+		return false, nil // Sign refuses a bad request
+	}
+	if err := a.member.ChangeRaft(ctx, raftstore.Change{Op: raftstore.ChangeRemove, Node: c.Node}); err != nil {
+		return false, membership.Outcome(err)
+	}
+	return true, a.member.SetRole(ctx, c.Node, ipam.RoleNode)
+}

@@ -1,0 +1,66 @@
+package joining
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+)
+
+// rememberTyped stores an address of `cluster join` as a candidate of the member that has answered
+// there. It stays on this node.
+func (j *Joiner) rememberTyped(member pki.Identity, address string) error {
+	j.self.Book.Typed(member.Node, address, member.Role == pki.RoleServer)
+	return j.self.Book.Save()
+}
+
+// addCandidate is `cluster join` on a member: whichever member answers at the address is dialled
+// there from now on. tokenCluster is the cluster of the token, "" without one.
+func (j *Joiner) addCandidate(ctx context.Context, tokenCluster string, s api.JoinSpec) (api.Joined, error) {
+	tls, err := j.self.OpenTLS()
+	if err != nil {
+		return api.Joined{}, err
+	}
+	own, ok := tls.Identity()
+	if !ok || tokenCluster != "" && tokenCluster != own.Cluster || s.Replace != "" || errors.Is(j.self.Fenced(), membership.ErrRemoved) {
+		return api.Joined{}, errHasCluster
+	}
+	if err := tls.Check(); err != nil {
+		return api.Joined{}, api.Errorf(api.CodeConflict, "%w", err).WithHint("join with a fresh token: stellar cluster join " + s.Address + " --token-file FILE")
+	}
+	port, err := peer.NewCaller(peer.Config{TLS: tls, Logger: j.log})
+	if err != nil {
+		return api.Joined{}, err
+	}
+	defer port.Close()
+	out := api.Joined{Cluster: own.Cluster, Node: j.id.Name, Role: own.Role.String(), Warnings: []string{}}
+	other, err := port.Identify(ctx, s.Address)
+	switch {
+	case errors.Is(err, ipam.ErrNodeRemoved):
+		return api.Joined{}, errHasCluster
+	case other.Node == j.id.ID:
+		return api.Joined{}, fmt.Errorf("%w, and %s is its own address", errHasCluster, s.Address)
+	case other.Node != "":
+		if err != nil {
+			out.Warnings = append(out.Warnings, err.Error())
+		}
+	case errors.Is(err, pki.ErrUntrusted), errors.Is(err, pki.ErrOtherCluster):
+		return api.Joined{}, fmt.Errorf("%w, and the node at %s belongs to another one", errHasCluster, s.Address)
+	default:
+		return api.Joined{}, api.Errorf(api.CodeUnreachable, "no member of this node's cluster answers: %w", err)
+	}
+	if err := j.rememberTyped(other, s.Address); err != nil {
+		return api.Joined{}, err
+	}
+	j.log.Info("added an address of a member", "node", other.Name, "address", s.Address)
+	out.Warnings = append(out.Warnings, fmt.Sprintf("this node is a member already; it now dials %s at %s too", other.Name, s.Address))
+	if h, ok := j.self.Remembered(); ok {
+		out.Network, out.Subnet = h.Network.Prefix, h.Subnet.Prefix
+	}
+	return out, nil
+}

@@ -1,0 +1,130 @@
+package joining
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/linux/inuse"
+)
+
+// refuseCut refuses a network whose addresses this host speaks with: it would not reach
+// them any more. Whoever has chosen the network is not kept from it by what was used
+// only lately.
+func (j *Joiner) refuseCut(s api.ClusterSpec, chosen bool) error {
+	uses := j.host.InUse(s.Network)
+	cut := inuse.Present(inuse.Cut(uses, s.Network))
+	if chosen {
+		cut = slices.DeleteFunc(cut, func(u inuse.Use) bool {
+			if !u.Live {
+				j.log.Warn("an address of the network was used lately and is not reached any more", "address", u.Addr, "how", u.How)
+			}
+			return !u.Live
+		})
+	}
+	if len(cut) == 0 {
+		return nil
+	}
+	hint := j.freeRange(s, uses)
+	if keep := inuse.Keep(cut); chosen && keep != "" {
+		hint += "; or first give those addresses a route of their own: " + keep
+	}
+	return api.Errorf(api.CodeConflict, "this host speaks with addresses of the network %s, which it would not reach any more: %s", s.Network, inuse.Text(cut)).WithHint(hint)
+}
+
+// freeRange is the command that makes the cluster with a range that nobody is known to
+// use.
+func (j *Joiner) freeRange(s api.ClusterSpec, uses []inuse.Use) string {
+	free := inuse.Free(hostRanges(j.host, j.log), uses)
+	if !free.IsValid() {
+		return "choose another range with --network"
+	}
+	out := fmt.Sprintf("choose a free range: stellar cluster init --network %s", free)
+	if s.SubnetPrefix != defaultSubnetBits && s.SubnetPrefix > free.Bits() {
+		out += fmt.Sprintf(" --subnet-prefix %d", s.SubnetPrefix)
+	}
+	return out
+}
+
+// Unattended is what a cluster is made of that nobody is asked about (`stellar agent
+// --init`): the default network, or where this host speaks with addresses of it, one
+// that is free.
+func (j *Joiner) Unattended() api.ClusterSpec {
+	uses := j.host.InUse(defaultNetwork)
+	ranges := hostRanges(j.host, j.log)
+	cut := inuse.Present(inuse.Cut(uses, defaultNetwork))
+	covers := slices.ContainsFunc(ranges, func(p netip.Prefix) bool { return p.Bits() <= defaultNetwork.Bits() && p.Overlaps(defaultNetwork) })
+	free := inuse.Free(ranges, uses)
+	if len(cut) == 0 && !covers || !free.IsValid() {
+		return api.ClusterSpec{}
+	}
+	j.log.Warn("the default network is in use by others: the cluster gets another one", "default", defaultNetwork, "network", free, "used", inuse.Text(cut))
+	return api.ClusterSpec{Network: free}
+}
+
+// hostRanges are the ranges that this host itself uses.
+func hostRanges(host Host, log *slog.Logger) (out []netip.Prefix) {
+	uses, err := host.Ranges(netip.PrefixFrom(netip.IPv4Unspecified(), 0))
+	if err != nil {
+		log.Warn("ranges in use are not known", "err", err)
+	}
+	for _, u := range uses {
+		out = append(out, u.Prefix)
+	}
+	return out
+}
+
+// joinUses are the addresses that a join is judged by: the joining node does not know
+// the cluster's network yet.
+func (j *Joiner) joinUses() []inuse.Use {
+	return slices.DeleteFunc(j.host.InUse(netip.Prefix{}), func(u inuse.Use) bool { return !u.Live || !u.Route.IsValid() || u.Route.Bits() > 0 })
+}
+
+// inUseRequest is how the leader is told of them.
+func inUseRequest(uses []inuse.Use) (out []peerapi.InUse) {
+	for _, u := range uses {
+		out = append(out, peerapi.InUse{Addr: u.Addr, How: u.How, Keep: inuse.Keep([]inuse.Use{u})})
+	}
+	return out
+}
+
+// refuseLeftovers: interfaces of another identity are somebody's running containers. Those
+// of a former incarnation are this node's own when it takes the subnet over that their
+// addresses lie in.
+func (j *Joiner) refuseLeftovers(ctx context.Context, replace bool) error {
+	left, err := j.host.Leftovers(ctx)
+	if err != nil {
+		return err
+	}
+	left = slices.DeleteFunc(left, func(l membership.Leftover) bool { return replace && j.id.Was(l.Node) })
+	switch {
+	case len(left) == 0:
+		return nil
+	case j.id.Was(left[0].Node):
+		return api.Errorf(api.CodeConflict, "containers run here with addresses of the subnet that this node had, such as on %s", left[0].Interface).
+			WithHint(j.self.ReplaceHint())
+	}
+	return left[0].Refusal()
+}
+
+// refuseClosed refuses to join where this host's own firewall drops what the other nodes
+// will send: Raft would have a silent member. A follower calls, and is not called.
+func (j *Joiner) refuseClosed(ctx context.Context, s api.JoinSpec, at netip.AddrPort) error {
+	server, err := netip.ParseAddrPort(s.Address)
+	if s.Follow || err != nil {
+		return nil
+	}
+	rule, mend, err := j.host.Closed(ctx, server.Addr(), at)
+	if err != nil {
+		j.log.Debug("firewalls are not known", "err", err)
+	}
+	if rule == "" {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "this host's firewall closes %s (tcp) to the other nodes: %s", at, rule).WithHint("open it, then join again: " + mend)
+}

@@ -1,0 +1,270 @@
+package joining
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/cluster/candidates"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/internal/linux/hostaddr"
+	"stellar.io/stellar/internal/linux/inuse"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// joinClockSkew is how far a joiner's clock may be off: certificates are dated.
+const joinClockSkew = 10 * time.Minute
+
+// Join makes this node a member of the cluster that s names, or one again whose
+// certificate has expired. On any other member it adds a candidate. It returns when the data directory has the cluster.
+func (j *Joiner) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
+	if s.Token == "" {
+		if j.self.HasCluster() {
+			return j.addCandidate(ctx, "", s)
+		}
+		return api.Joined{}, api.Errorf(api.CodeInvalid, "no token: say --token-file FILE, or --token-file - for standard input").
+			WithHint("`stellar cluster token create` on a member makes one")
+	}
+	j.self.ResolveAdvertised(ctx)
+	token, err := pki.ParseToken(s.Token.Reveal())
+	if err != nil {
+		return api.Joined{}, api.Errorf(api.CodeInvalid, "%v", err)
+	}
+	if j.self.IsRouter() {
+		return j.joinAsRouter(ctx, token, s)
+	}
+	if j.self.HasCluster() {
+		return j.joinAgain(ctx, token, s)
+	}
+	return j.joinNew(ctx, token, s)
+}
+
+// joinNew is Join on a node without a cluster.
+func (j *Joiner) joinNew(ctx context.Context, token pki.Token, s api.JoinSpec) (api.Joined, error) {
+	if j.self.Broken() {
+		return api.Joined{}, j.self.Lost()
+	}
+	if err := j.refuseLeftovers(ctx, s.Replace != ""); err != nil {
+		return api.Joined{}, err
+	}
+	at := j.self.ListenAddress()
+	if !at.IsValid() {
+		return api.Joined{}, api.Errorf(api.CodeConflict, "this host has no address for other nodes").WithHint("start the agent with --listen IP:9640")
+	}
+	if at.Addr().Is6() && !hostaddr.Outward().IsValid() {
+		return api.Joined{}, api.Errorf(api.CodeConflict, "this machine has no IPv4 address that leads anywhere: its containers would have no way out yet").
+			WithHint("the nodes themselves may reach each other by IPv6; give the machine an IPv4 address and a default route, a private one will do")
+	}
+	// The leader calls the moment it has admitted us: it must not find nobody there.
+	l, err := peer.Listen(ctx, at)
+	if err != nil {
+		return api.Joined{}, api.Errorf(api.CodeConflict, "%v", err).WithHint("end what uses the port, or start the agent with another --listen")
+	}
+	joined := false
+	defer func() {
+		if !joined {
+			l.Close()
+		}
+	}()
+	if err := j.refuseClosed(ctx, s, at); err != nil {
+		return api.Joined{}, err
+	}
+	tls, err := j.self.OpenTLS()
+	if err != nil {
+		return api.Joined{}, err
+	}
+	callback, stop := candidates.ServeNonce(l)
+	answer, err := j.requestJoin(ctx, tls, tls.Repeat, token, s, callback)
+	stop()
+	if err != nil {
+		return api.Joined{}, err
+	}
+	if err := failpoint.Err(failpoint.JoinInstalled); err != nil {
+		return api.Joined{}, err
+	}
+	if err := j.rememberDialBack(answer, at); err != nil {
+		return api.Joined{}, err
+	}
+	cfg := j.self.StoreConfig()
+	cfg.Address = j.self.RaftAddress()
+	if err := initStore(ctx, tls, cfg, answer); err != nil {
+		return api.Joined{}, fmt.Errorf("join: %w", err)
+	}
+	failpoint.Hit(failpoint.JoinStored)
+	j.log.Info("joined", "cluster", answer.Cluster, "subnet", answer.Subnet)
+	joined = true
+	j.self.KeepListener(at, l)
+	close(j.self.Initialized)
+	return j.joined(answer), nil
+}
+
+// initStore makes the store that the certificate is for: of a member of Raft, or of a
+// follower.
+func initStore(ctx context.Context, tls *pki.Store, cfg raftstore.Config, answer peerapi.JoinAnswer) error {
+	if id, ok := tls.Identity(); !ok || id.Raft {
+		return raftstore.InitJoin(ctx, cfg)
+	}
+	servers := map[ipam.NodeID]string{}
+	for _, m := range answer.Members {
+		if m.Role == api.RoleServer && m.ID != cfg.NodeID {
+			servers[m.ID] = peer.RaftAddress(m.ID, m.Address)
+		}
+	}
+	return raftstore.InitFollow(ctx, cfg, servers)
+}
+
+// joinAgain is the way back of a member whose certificate has expired while it was
+// off: with a fresh token it gets another one and is the member that it was, with its
+// subnet and all that runs. Any other member needs no token.
+func (j *Joiner) joinAgain(ctx context.Context, token pki.Token, s api.JoinSpec) (api.Joined, error) {
+	tls := j.self.Certificates()
+	if tls == nil || !membership.OutOfDate(tls.Check()) {
+		return j.addCandidate(ctx, token.Cluster, s)
+	}
+	was, _ := tls.Identity()
+	if was.Cluster != token.Cluster {
+		return api.Joined{}, api.Errorf(api.CodeConflict, "the token is of cluster %s, this node belongs to %s", token.Cluster, was.Cluster).
+			WithHint("to change the cluster, start with an empty data directory")
+	}
+	s.Follow = !was.Raft
+	answer, err := j.requestJoin(ctx, tls, tls.Request, token, s, nil)
+	if err != nil {
+		return api.Joined{}, err
+	}
+	j.log.Info("joined again, with a new certificate", "cluster", answer.Cluster, "subnet", answer.Subnet)
+	return j.joined(answer), nil
+}
+
+// joined is what the operator is told of an answer.
+func (j *Joiner) joined(answer peerapi.JoinAnswer) api.Joined {
+	out := api.Joined{Cluster: answer.Cluster, Node: j.id.Name, Network: answer.NetworkPrefix, Subnet: answer.Subnet, Role: answer.Role, Warnings: []string{}}
+	if answer.Hidden {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("the other nodes cannot call %s: this node follows a server, and its containers reach those of other sites by a tunnel. "+
+			"To have it reached, open that port (TCP, and UDP for the tunnel) and give its public address by --advertise", j.self.Advertised()))
+	}
+	out.Warnings = append(out.Warnings, cutOffWarnings(answer.CutOff)...)
+	for _, r := range answer.Reserved {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("%s is used by this host: its subnets will not be handed out", r))
+	}
+	return out
+}
+
+// requestJoin shows the token to a server, which must prove first that it belongs
+// to the token's cluster, and puts the certificate in that it gets.
+func (j *Joiner) requestJoin(ctx context.Context, tls *pki.Store, request func(pki.Identity) ([]byte, error), token pki.Token, s api.JoinSpec, callback []byte) (peerapi.JoinAnswer, error) {
+	mode, implied := j.self.ModeToJoin()
+	csr, err := request(j.self.CertIdentity(token.Cluster, token.Role))
+	if err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
+	proof, err := tls.Prove(csr)
+	if err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
+	if err := failpoint.Err(failpoint.JoinToken); err != nil {
+		return peerapi.JoinAnswer{}, err
+	}
+	var server atomic.Pointer[pki.Identity]
+	hc := peer.ReportingJoinClient(token, s.Address, func(id pki.Identity) { server.Store(&id) })
+	defer hc.CloseIdleConnections()
+	answer, err := j.sendJoin(ctx, peerapi.NewClient(hc, "https://"+s.Address, s.Address), peerapi.JoinRequest{
+		TokenID: token.ID, Secret: [16]byte(token.Secret.Bytes()), CSR: csr, Node: j.id.ID, Name: j.id.Name, MachineID: j.id.RegisteredMachine(),
+		Address: j.addressFor(s.Address), Version: string(j.self.Registration().Version), Mode: mode, ModeImplied: implied,
+		HostRanges: hostRanges(j.host, j.log), Replace: s.Replace, Former: j.formerID(), Time: time.Now(), Follow: s.Follow, Router: j.self.IsRouter(),
+		Certificate: proof.Certificate, Proof: proof.Signature, Callback: callback,
+	})
+	if err != nil {
+		return answer, err
+	}
+	if err := failpoint.Err(failpoint.JoinAnswered); err != nil {
+		return answer, err
+	}
+	if err := j.rememberTyped(*server.Load(), s.Address); err != nil {
+		return answer, err
+	}
+	ca, err := x509.ParseCertificate(answer.CA)
+	if err != nil {
+		return answer, fmt.Errorf("join: %w", err)
+	}
+	if err := tls.Install(answer.Chain[0], []*x509.Certificate{ca}); err != nil {
+		return answer, fmt.Errorf("join: %w", err)
+	}
+	return answer, nil
+}
+
+const (
+	// joinTimeout is for how long a join meets changes of leadership.
+	joinTimeout = 10 * time.Second
+	// joinInterval lies between two requests.
+	joinInterval = time.Second
+)
+
+// retryJoin asks to join until a change of leadership no longer keeps the cluster from an
+// answer. The request may be repeated as it is: it is executed once.
+func retryJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
+	for patience := time.Now().Add(joinTimeout); ; {
+		answer, err := c.Join(ctx, r)
+		if code := api.CodeOf(err); code != api.CodeNoLeader && code != api.CodeUnknownOutcome || time.Now().After(patience) {
+			return answer, err
+		}
+		if !chans.Sleep(ctx, joinInterval) {
+			return answer, err
+		}
+	}
+}
+
+// sendJoin asks to join. A name server that the cluster's network would cut off counts only
+// if somebody answers there.
+func (j *Joiner) sendJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
+	uses := j.joinUses()
+	r.InUse = inUseRequest(uses)
+	answer, err := retryJoin(ctx, c, r)
+	if api.CodeOf(err) == api.CodeConflict {
+		if there := inuse.Present(uses); len(there) < len(uses) {
+			r.InUse = inUseRequest(there)
+			answer, err = retryJoin(ctx, c, r)
+		}
+	}
+	return answer, err
+}
+
+// rememberDialBack stores what the leader found before it admitted this node.
+func (j *Joiner) rememberDialBack(a peerapi.JoinAnswer, own netip.AddrPort) error {
+	if a.Reached == "" && !a.Hidden {
+		return nil // it did not try
+	}
+	s := j.self.NATStatus()
+	if j.self.Config().Advertise == "" {
+		s.At, _ = netip.ParseAddrPort(a.Reached)
+		s.Name = ""
+	}
+	s.Own, s.Hidden = own, a.Hidden
+	return j.self.SaveNATStatus(s)
+}
+
+// formerID returns the id that this node had before its store was damaged; empty if it was not.
+func (j *Joiner) formerID() ipam.NodeID {
+	if j.id.Damaged == nil || len(j.id.Former) == 0 {
+		return ""
+	}
+	return j.id.Former[len(j.id.Former)-1]
+}
+
+// cutOffWarnings names the clients that ended with a replaced member.
+func cutOffWarnings(clients []string) []string {
+	if len(clients) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("these clients called the replaced node and are cut off: %s; add each again: stellar client add NAME", strings.Join(clients, ", "))}
+}

@@ -1,0 +1,100 @@
+package joining
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"net/netip"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+)
+
+// addressFor is what this machine says of its address to a server that it joins at. A router may
+// have no way out, and is known by the address that it calls from.
+func (j *Joiner) addressFor(server string) string {
+	own := j.self.Registration().Address
+	if own != "" || !j.self.IsRouter() {
+		return own
+	}
+	c, err := net.Dial("udp", server) // sends nothing
+	if err != nil {
+		return ""
+	}
+	defer c.Close()
+	at, _ := netip.ParseAddrPort(c.LocalAddr().String())
+	return netip.AddrPortFrom(at.Addr(), config.DefaultPort).String()
+}
+
+// joinAsRouter makes this machine a router of the cluster, or one again: it has nothing to lose.
+func (j *Joiner) joinAsRouter(ctx context.Context, token pki.Token, s api.JoinSpec) (api.Joined, error) {
+	tls, err := j.self.OpenTLS()
+	if err != nil {
+		return api.Joined{}, err
+	}
+	request := tls.Repeat
+	if tls == j.self.Certificates() { // it is running
+		request = tls.Request
+	}
+	answer, err := j.requestJoin(ctx, tls, request, token, s, nil)
+	if err != nil {
+		return api.Joined{}, err
+	}
+	known := peerapi.Subnets{Network: answer.NetworkPrefix}
+	for _, m := range answer.Members {
+		if m.Role == api.RoleServer {
+			known.Servers = append(known.Servers, m)
+		}
+	}
+	if err := atomicfile.WriteJSON(j.self.RouterPath(), known); err != nil {
+		return api.Joined{}, fmt.Errorf("join: %w", err)
+	}
+	j.log.Info("joined as a router", "cluster", answer.Cluster)
+	if !j.self.HasCluster() {
+		close(j.self.Initialized)
+	}
+	return j.joined(answer), nil
+}
+
+// admitRouter makes a router a member and signs its certificate. This node leads.
+func (a *Admitter) admitRouter(ctx context.Context, r peerapi.JoinRequest, key [32]byte, now time.Time) (answer peerapi.JoinAnswer, err error) {
+	if r.Replace != "" {
+		return answer, api.Errorf(api.CodeInvalid, "a router takes no node's place").WithHint("leave --replace out")
+	}
+	ca, err := a.caKey(ctx)
+	if err != nil {
+		return answer, api.Errorf(api.CodeNoLeader, "sign: %w", err).WithHint("try again")
+	}
+	a.enrolling.Lock()
+	defer a.enrolling.Unlock()
+	command := ipam.JoinRouter{
+		RegisterNode: ipam.RegisterNode{Node: r.Node, Name: r.Name, MachineID: r.MachineID, Address: r.Address, Version: ipam.Version(r.Version), Mode: r.Mode},
+		TokenID:      r.TokenID, SecretHash: sha256.Sum256(r.Secret[:]), KeyHash: key, Now: now.Unix(),
+	}
+	var known, again bool
+	a.member.Store.View(func(s *ipam.State) { known, again, err = command.Judge(s) })
+	if err != nil {
+		return answer, err
+	}
+	if known && !again && !a.provesKey(r) {
+		return answer, api.Errorf(api.CodeDenied, "%s is a member, and the machine that asks has not shown that member's key", r.Name).
+			WithHint("stellar node rm " + r.Name + ", then join again")
+	}
+	der, err := ca.Sign(r.CSR, pki.Identity{Cluster: ca.Cluster(), Node: r.Node, Name: r.Name, Role: ipam.RoleRouter}, now, membership.CertLifetime)
+	if err != nil {
+		return answer, api.Errorf(api.CodeInvalid, "sign: %w", err)
+	}
+	if !again {
+		if _, err := a.member.ProposeOnce(ctx, command); err != nil {
+			return answer, err
+		}
+	}
+	return a.answerTo(admission{command: ipam.JoinNode{RegisterNode: ipam.RegisterNode{Role: ipam.RoleRouter}}}, ca, der), nil
+}

@@ -1,0 +1,170 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// CertLifetime is how long a node's certificate is valid; it is renewed at half of it.
+	CertLifetime = 30 * 24 * time.Hour
+	// clockPoll is how soon a clock that was set makes the node renew its certificate.
+	clockPoll = 5 * time.Second
+	// proofTimeout bounds one request of RenewByProof.
+	proofTimeout = 10 * time.Second
+)
+
+// OpenTLS returns the certificates that are in use, or else opens their directory.
+func (n *Self) OpenTLS() (*pki.Store, error) {
+	if tls := n.certs.Load(); tls != nil {
+		return tls, nil
+	}
+	return pki.Open(n.Path(TLSDir), pki.Options{Logger: n.log, ClockPoll: clockPoll})
+}
+
+// UseTLS opens the certificates of a member and makes them the result of Certificates. hint says
+// what to do if they are missing.
+func (n *Self) UseTLS(hint string) (*pki.Store, error) {
+	tls, err := n.OpenTLS()
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := tls.Identity(); !ok {
+		return nil, errors.New("the cluster's certificates are missing from the data directory: " + hint)
+	}
+	n.certs.Store(tls)
+	return tls, nil
+}
+
+// CertIdentity is the identity for which this node requests a certificate.
+func (n *Self) CertIdentity(cluster string, role pki.Role) pki.Identity {
+	return pki.Identity{Cluster: cluster, Node: n.id.ID, Name: n.id.Name, Role: role, Raft: true} // the leader may grant less
+}
+
+// CreateCA makes the certificates of a new cluster's first node. A cluster that a
+// crash left half made is made anew.
+func (n *Self) CreateCA(cluster string) error {
+	tls, err := n.OpenTLS()
+	if err != nil {
+		return err
+	}
+	if err := tls.Clear(); err != nil {
+		return err
+	}
+	ca, err := pki.NewCA(cluster, time.Now())
+	if err != nil {
+		return err
+	}
+	return SelfSign(tls, ca, n.CertIdentity(cluster, pki.RoleServer))
+}
+
+// SelfSign stores the CA's key in tls, and a certificate for id.
+func SelfSign(tls *pki.Store, ca *pki.CA, id pki.Identity) error {
+	if err := tls.SaveCA(ca); err != nil {
+		return err
+	}
+	csr, err := tls.Request(id)
+	if err != nil {
+		return err
+	}
+	der, err := ca.Sign(csr, id, time.Now(), CertLifetime)
+	if err != nil {
+		return err
+	}
+	roots, err := pki.ParseCerts(ca.CertPEM())
+	if err != nil {
+		return err
+	}
+	return tls.Install(der, roots)
+}
+
+// renew gets this node a new certificate: from its own CA key, or a server's.
+func (n *Member) renew(ctx context.Context, csr []byte) ([]byte, error) {
+	id, _ := n.TLS.Identity()
+	if ca, err := n.TLS.CA(); err == nil {
+		return ca.Sign(csr, id, time.Now(), CertLifetime)
+	}
+	if errors.Is(n.TLS.Check(), pki.ErrNotYetValid) {
+		var servers []string
+		for _, m := range n.otherNodes() {
+			if m.Role == ipam.RoleServer {
+				servers = append(servers, m.Address)
+			}
+		}
+		return RenewByProof(ctx, n.TLS, servers, csr)
+	}
+	c, err := n.Leader()
+	if err != nil {
+		return nil, err
+	}
+	chain, err := c.RenewCertificate(ctx, csr)
+	if err != nil {
+		return nil, err
+	}
+	return chain[0], nil
+}
+
+// A certificate that was signed while the clock was ahead opens no connection until its time
+// comes. Its owner asks for a new one as a joiner does, with a proof of the key instead of a
+// token. That grants nothing which the certificate would not grant later.
+
+// RenewByProof asks the servers, one after the other, to replace a certificate that is not valid
+// yet.
+func RenewByProof(ctx context.Context, tls *pki.Store, servers []string, csr []byte) ([]byte, error) {
+	hash, err := tls.CAHash()
+	if err != nil {
+		return nil, err
+	}
+	proof, err := tls.Prove(csr)
+	if err != nil {
+		return nil, err
+	}
+	id, _ := tls.Identity()
+	request := peerapi.JoinRequest{Node: id.Node, Name: id.Name, Mode: ipam.ModeBridge, CSR: csr, Certificate: proof.Certificate, Proof: proof.Signature}
+	err = errors.New("no server is known")
+	for _, address := range servers {
+		hc := peer.JoinClient(pki.Token{Cluster: id.Cluster, CAHash: hash}, address)
+		asking, cancel := context.WithTimeout(ctx, proofTimeout)
+		var answer peerapi.JoinAnswer
+		answer, err = peerapi.NewClient(hc, "https://"+address, address).Join(asking, request)
+		cancel()
+		hc.CloseIdleConnections()
+		if err == nil && len(answer.Chain) == 0 {
+			err = errors.New("the answer has no certificate")
+		}
+		if err == nil {
+			return answer.Chain[0], nil
+		}
+	}
+	return nil, err
+}
+
+// OutOfDate reports whether a certificate has expired or is not valid yet.
+func OutOfDate(err error) bool {
+	return errors.Is(err, pki.ErrExpired) || errors.Is(err, pki.ErrNotYetValid)
+}
+
+// CheckCertificate says whether the other nodes still believe this one.
+func (n *Self) CheckCertificate(add AddCheck) {
+	tls := n.certs.Load()
+	if tls == nil {
+		return
+	}
+	const name = "certificate"
+	switch err := tls.Check(); {
+	case OutOfDate(err):
+		add(name, api.Err, err.Error()+". If this one is right: no other node speaks to this node; join again with a fresh token: stellar cluster join HOST:PORT --token-file FILE")
+	case err != nil:
+		add(name, api.Err, err.Error())
+	default:
+		until, _ := tls.Expires()
+		add(name, api.OK, "until "+until.UTC().Format(time.DateTime))
+	}
+}

@@ -1,0 +1,126 @@
+package membership
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"stellar.io/stellar/internal/base/atomicfile"
+)
+
+// FenceFile is inside the data directory while the node is fenced.
+const FenceFile = "fence.json"
+
+// fence is what other nodes have told this one of its membership. It outlives the
+// process: nodes that were left behind by a recovery must not elect a leader among
+// themselves until they have been told again. The zero value is that of a member, and
+// kept in memory.
+type fence struct {
+	path string // "": memory alone
+
+	mu    sync.Mutex  // guards what follows
+	err   error       // ErrRemoved, ErrLeftBehind or nil
+	since Incarnation // with ErrLeftBehind: the era that began without this node
+	why   error       // with ErrLeftBehind: why it does not take this node back
+}
+
+// fenced is the file.
+type fenced struct {
+	Reason     string `json:"reason"`
+	Generation uint64 `json:"generation,omitempty"`
+	Life       uint32 `json:"life,omitempty"`
+}
+
+// The reasons in the file.
+var fenceReasons = map[string]error{"removed": ErrRemoved, "left behind": ErrLeftBehind, "superseded": ErrSuperseded}
+
+// load reads what an earlier process was told.
+func (f *fence) load(dir string) error {
+	f.path = filepath.Join(dir, FenceFile)
+	var was fenced
+	err := atomicfile.ReadJSON(f.path, &was)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if reason, known := fenceReasons[was.Reason]; err == nil && known {
+		f.err, f.since = reason, Incarnation{was.Generation, was.Life}
+		return nil
+	}
+	return fmt.Errorf("what this node was told of its membership cannot be read: remove %s if `stellar node ls` on another node lists this one as a member (%w)",
+		f.path, errors.Join(err, errFenceFile))
+}
+
+var errFenceFile = errors.New("damaged file")
+
+// SetRejoinRefusal records why the leader does not take back this node, which was left behind.
+func (n *Self) SetRejoinRefusal(why error) {
+	n.fence.mu.Lock()
+	defer n.fence.mu.Unlock()
+	n.fence.why = why
+}
+
+// LeftBehind reports whether the cluster was recovered without this node, and in which incarnation.
+func (n *Self) LeftBehind() (since Incarnation, left bool) {
+	n.fence.mu.Lock()
+	defer n.fence.mu.Unlock()
+	return n.fence.since, errors.Is(n.fence.err, ErrLeftBehind)
+}
+
+// set notes err, and for ErrLeftBehind the era that this node is no part of, and
+// reports whether that is new. It is durable then, unless the disk fails: what is told
+// is told again. A removal is for ever.
+func (f *fence) set(err error, since Incarnation) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	fresh := !errors.Is(f.err, ErrRemoved) && !errors.Is(f.err, err) && (f.err != nil || err != nil)
+	later := errors.Is(f.err, ErrLeftBehind) && errors.Is(err, ErrLeftBehind) && since.Compare(f.since) > 0
+	if !fresh && !later {
+		return false
+	}
+	f.err, f.since = err, since
+	if f.path != "" {
+		_ = f.write()
+	}
+	return fresh
+}
+
+// write makes the file say what is known. The caller holds f.mu: this happens only
+// when the membership changes.
+func (f *fence) write() error {
+	if f.err == nil {
+		if err := os.Remove(f.path); err != nil {
+			return err
+		}
+		return atomicfile.SyncDir(filepath.Dir(f.path))
+	}
+	was := fenced{Generation: f.since.Generation, Life: f.since.Life}
+	for name, err := range fenceReasons {
+		if errors.Is(f.err, err) && errors.Is(err, f.err) { // ErrSuperseded is also ErrRemoved
+			was.Reason = name
+		}
+	}
+	return atomicfile.WriteJSON(f.path, was)
+}
+
+// Unfence ends the fence of a node that has the cluster's new life by now: it was
+// taken back, or was itself recovered.
+func (n *Member) Unfence() {
+	if since, left := n.LeftBehind(); left && n.Incarnation().Compare(since) >= 0 {
+		n.log.Info("this node is part of the cluster's new life", "generation", n.Incarnation())
+		n.fence.set(nil, Incarnation{})
+	}
+}
+
+// supersededError fences an original for good, as a removal does.
+type supersededError struct{}
+
+func (supersededError) Error() string {
+	return "this server was restored from a backup on another machine"
+}
+func (supersededError) Is(target error) bool { return target == ErrRemoved }
+
+// ErrSuperseded is the fence of a server that was restored on another machine. It is an ErrRemoved.
+var ErrSuperseded error = supersededError{}

@@ -1,0 +1,148 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// InRaft reports whether a node belongs to Raft's configuration.
+func (n *Member) InRaft(id ipam.NodeID) bool {
+	listed, _ := n.Store.Member(id)
+	return listed
+}
+
+// Votes reports whether a node is a voter.
+func (n *Member) Votes(id ipam.NodeID) bool {
+	_, votes := n.Store.Member(id)
+	return votes
+}
+
+// Follows reports whether this node follows a server and has no part in Raft.
+func (n *Member) Follows() bool { return n.Store.Follows() }
+
+// RaftPeer returns a member of Raft, or the zero value.
+func (n *Member) RaftPeer(id ipam.NodeID) raftstore.Peer {
+	for _, other := range n.Store.Peers() {
+		if other.ID == id {
+			return other
+		}
+	}
+	return raftstore.Peer{}
+}
+
+// leaderTimeout is how long a list waits for the leader's view of its peers.
+const leaderTimeout = time.Second
+
+// RaftPeers returns the members of Raft as their leader sees them, who alone hears
+// from all. Without its answer, once and in time, it is what this node knows itself.
+func (n *Member) RaftPeers(ctx context.Context) []api.RaftPeer {
+	var own []api.RaftPeer
+	for _, other := range n.Store.Peers() {
+		own = append(own, DescribePeer(other))
+	}
+	all, ok := AskLeader(ctx, n, (*client.Client).RaftPeers)
+	if !ok || len(all) == 0 {
+		return own
+	}
+	for i := range all {
+		for _, o := range own {
+			if all[i].ID == o.ID && o.CommitIndex > 0 { // each knows its own best
+				all[i].State, all[i].CommitIndex = o.State, o.CommitIndex
+			}
+		}
+	}
+	return all
+}
+
+// DescribePeer converts a member of Raft for the API.
+func DescribePeer(o raftstore.Peer) api.RaftPeer {
+	return api.RaftPeer{
+		Node: o.Node, ID: string(o.ID), Address: o.Address, State: o.State, Voter: o.Voter,
+		CommitIndex: o.CommitIndex, TrailsLeaderBy: o.TrailsLeaderBy,
+	}
+}
+
+// handOverTimeout bounds a hand-over: who leads may have been cut off.
+const handOverTimeout = 5 * time.Second
+
+// ChangeRaft makes a membership change, also when leaders change meanwhile. A hand-over
+// to anybody is tried once: tried again it would be another one.
+func (n *Member) ChangeRaft(ctx context.Context, c raftstore.Change) error {
+	if c.Op == raftstore.ChangeTransfer && c.Node == "" {
+		ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
+		defer cancel()
+		return n.Store.Change(ctx, c)
+	}
+	return raftstore.Retry(ctx, func(ctx context.Context) error { return n.Store.Change(ctx, c) })
+}
+
+// SetRole changes a member's role in the replicated state.
+func (n *Member) SetRole(ctx context.Context, id ipam.NodeID, role ipam.Role) error {
+	m := n.Node(id)
+	return n.Ensure(ctx, ipam.RegisterNode{
+		Node: id, Name: m.Name, MachineID: m.MachineID, Address: m.Address, Version: m.Version, Mode: m.Mode, Role: role,
+	})
+}
+
+// HandOver takes the leadership from a node that is to be removed, if it has it.
+func (n *Member) HandOver(ctx context.Context, id ipam.NodeID, force bool) error {
+	if s := n.Store.Stats(); s.Leader != id || s.Voters < 2 {
+		return nil
+	}
+	if err := n.ChangeRaft(ctx, raftstore.Change{Op: raftstore.ChangeTransfer}); err != nil && !force {
+		return Outcome(err)
+	}
+	return nil
+}
+
+// CheckQuorumWithout refuses a removal after which the other voters that answer would be
+// no quorum.
+func (n *Member) CheckQuorumWithout(ctx context.Context, id ipam.NodeID, force bool) error {
+	voters, answering := 0, 0
+	for _, other := range n.RaftPeers(ctx) {
+		if !other.Voter || other.ID == string(id) {
+			continue
+		}
+		voters++
+		if other.State != api.RaftSilent {
+			answering++
+		}
+	}
+	if n.Votes(id) && voters == 0 {
+		return api.Errorf(api.CodeConflict, "it is the last voter: without it nobody can decide").WithHint("promote another node first: stellar raft promote NAME")
+	}
+	if !force && answering < voters/2+1 {
+		return api.Errorf(api.CodeConflict, "without that node %d voters are left, of which %d answer: %d are needed", voters, answering, voters/2+1)
+	}
+	return nil
+}
+
+// DropRemoved takes tombstoned nodes out of Raft. They do not count for a quorum that
+// they could be part of.
+func (n *Member) DropRemoved(ctx context.Context) {
+	for _, other := range n.Store.Peers() {
+		if _, standing := n.Record(other.ID); standing != peerapi.Removed {
+			continue
+		}
+		if err := n.Store.Remove(ctx, other.ID, true); err != nil && !errors.Is(err, raftstore.ErrNotMember) {
+			n.log.Warn("removed node stays in raft for now", "node", other.Node, "err", err)
+		}
+	}
+}
+
+// NotLeading is the answer to what only the leader does.
+func (n *Member) NotLeading(leader ipam.NodeID) error {
+	if leader == "" {
+		return api.Errorf(api.CodeNoLeader, "no leader answers").WithHint("`stellar raft peers` shows who is missing")
+	}
+	name := n.NameOf(leader)
+	return api.Errorf(api.CodeNoLeader, "this node does not lead, %s does", name).
+		WithHint("run it on " + name + ", or make this node the leader: stellar raft transfer-leader")
+}

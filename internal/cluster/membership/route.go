@@ -1,0 +1,131 @@
+package membership
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/cluster/candidates"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/ipam"
+)
+
+// candidatesFile is inside the data directory.
+const candidatesFile = "candidates.json"
+
+// maxRelays is how many servers a control call tries as its relay.
+const maxRelays = 3
+
+// route returns what the replicated state says about the ways to another node.
+func (n *Member) route(id ipam.NodeID) (r peer.Route) {
+	if n.Store == nil {
+		return r
+	}
+	relayed := false
+	n.Store.View(func(s *ipam.State) {
+		m, _ := s.Node(id)
+		self, _ := s.Node(n.id.ID)
+		theirs, _ := s.Facts(id)
+		own, _ := s.Facts(n.id.ID)
+		r.Listed = listedAddresses(m, theirs, own)
+		r.Hidden = theirs.Hidden && theirs.LAN != own.LAN
+		// A private address that its neighbours can dial is as good as hidden from outside.
+		outside := theirs.LAN != own.LAN && !HasPublic(m) && (own.Hidden || HasPublic(self))
+		relayed = theirs.Hidden || outside
+	})
+	if relayed {
+		r.Relays = slices.DeleteFunc(n.Servers(), func(server ipam.NodeID) bool { return server == id })
+		// The server that this node follows is known to be up.
+		if i := slices.Index(r.Relays, n.Store.Stats().Following); i > 0 {
+			r.Relays[0], r.Relays[i] = r.Relays[i], r.Relays[0]
+		}
+		r.Relays = r.Relays[:min(len(r.Relays), maxRelays)]
+	}
+	return r
+}
+
+// Servers returns the other servers in Raft that can be dialled, in the order of their joining.
+func (n *Member) Servers() (ids []ipam.NodeID) {
+	peers := n.Store.Peers()
+	n.Store.View(func(s *ipam.State) {
+		for _, other := range peers {
+			m, _ := s.Node(other.ID)
+			if f, _ := s.Facts(other.ID); other.ID != n.id.ID && !m.Removed && m.Role != ipam.RoleNode && !f.Hidden {
+				ids = append(ids, other.ID)
+			}
+		}
+	})
+	return ids
+}
+
+// listedAddresses returns a node's candidates in the replicated state: the address that it
+// publishes, and the one on its link. That one is first for a node that seems to be near.
+func listedAddresses(m ipam.Node, theirs, own ipam.Facts) []string {
+	published, err := netip.ParseAddrPort(m.Address)
+	if err != nil {
+		return nil
+	}
+	if !theirs.Link.IsGlobalUnicast() || theirs.Link == published.Addr() {
+		return []string{m.Address}
+	}
+	link := netip.AddrPortFrom(theirs.Link, published.Port()).String()
+	const nearBits = 16 // the usual size of a provider's private network
+	if !own.Hidden && netip.PrefixFrom(own.Link, nearBits).Contains(theirs.Link) {
+		return []string{link, m.Address}
+	}
+	return []string{m.Address, link}
+}
+
+// HasPublic reports whether a node publishes a public address.
+func HasPublic(m ipam.Node) bool {
+	at, _ := netip.ParseAddrPort(m.Address)
+	return candidates.Public(at.Addr())
+}
+
+// InSubnet reports whether addr is in a subnet that a node has. A network's whole range would be
+// too much: hosts may have addresses in its reserved parts.
+func InSubnet(s *ipam.State, addr netip.Addr) bool {
+	c, _ := s.Cluster()
+	return slices.ContainsFunc(c.Networks, func(net ipam.Network) bool {
+		if !net.Prefix.Contains(addr) {
+			return false
+		}
+		sub, ok := s.Subnet(ipam.SubnetKey{Network: net.Name, Prefix: netip.PrefixFrom(addr, net.SubnetBits).Masked()})
+		return ok && sub.State != ipam.SubnetFree
+	})
+}
+
+// Endpoints returns the IP addresses at which another node's tunnel may answer, best first. That
+// TCP has worked at one says nothing about UDP, so all are to be tried. It does not block, and
+// must not be called inside View.
+func (n *Member) Endpoints(id ipam.NodeID) (ips []netip.Addr) {
+	n.Store.View(func(s *ipam.State) {
+		m, _ := s.Node(id)
+		theirs, _ := s.Facts(id)
+		own, _ := s.Facts(n.id.ID)
+		ips = slices.DeleteFunc(n.Book.IPs(id, listedAddresses(m, theirs, own)), func(a netip.Addr) bool {
+			return a != theirs.Link && InSubnet(s, a)
+		})
+	})
+	return ips
+}
+
+// heardFrom records the address that a node has announced. The leader may be unable to write it
+// down: without that node there may be no quorum.
+func (n *Member) heardFrom(id ipam.NodeID, address string) {
+	at, err := netip.ParseAddrPort(address)
+	if err == nil && !slices.Contains(n.Book.List(id, n.route(id).Listed), address) {
+		n.Book.Observed(id, at)
+	}
+}
+
+// keepCandidates stores the candidates, without those of removed nodes, until ctx ends.
+func (n *Member) keepCandidates(ctx context.Context) error {
+	n.Book.Run(ctx, n.log, func() {
+		n.Book.Forget(func(id ipam.NodeID) bool { return n.Node(id).Removed })
+		if n.opts.CandidatesChanged != nil {
+			n.opts.CandidatesChanged()
+		}
+	})
+	return nil
+}

@@ -1,0 +1,34 @@
+package cluster
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/admin"
+	"stellar.io/stellar/internal/testx/lone"
+	"stellar.io/stellar/ipam"
+)
+
+func TestRefusedPromotionChangesNothing(t *testing.T) {
+	t.Parallel()
+	a := serveNode(t, "a", nil)
+	// At this address another node answers, so neither can be dialled.
+	_, hidden := a.addFollower(t, "b", a.address, time.Now())
+	_, silent := a.addFollower(t, "c", a.address, time.Now())
+	lone.Propose(t, a.p.Store, ipam.SetFacts{Facts: ipam.Facts{Node: hidden.Node, Hidden: true}})
+	nodes := admin.Backend{Ready: func() (*admin.Parts, error) { return a.p.AdminParts(), nil }}
+	for id, want := range map[ipam.NodeID]string{hidden.Node: "behind a NAT", silent.Node: "cannot be reached"} {
+		for _, force := range []bool{false, true} {
+			if _, err := nodes.PromotePeer(t.Context(), api.RaftChange{Node: string(id), Force: force}); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("force %t: %v, want %q", force, err, want)
+			}
+		}
+		a.p.Store.View(func(s *ipam.State) {
+			if m, _ := s.Node(id); m.Role != ipam.RoleNode {
+				t.Errorf("%s has become a %s", m.Name, m.Role)
+			}
+		})
+	}
+}

@@ -1,0 +1,115 @@
+package recovery
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/backup"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// backupSyncTimeout bounds the wait for a leader. Without one the backup has this node's copy.
+const backupSyncTimeout = 3 * time.Second
+
+// SaveBackup implements server.Backups.
+func (a Admin) SaveBackup(ctx context.Context, w io.Writer) error {
+	n, err := a.Ready()
+	if err != nil {
+		return err
+	}
+	if err := n.CutOff(); err != nil {
+		return api.Errorf(api.CodeConflict, "this node's state is out of date: %w", err).WithHint("make the backup on a server that votes")
+	}
+	ca, err := n.TLS.CA()
+	if errors.Is(err, pki.ErrNoCA) {
+		return api.Errorf(api.CodeConflict, "%w, which a backup needs", err).
+			WithHint("make the backup on a server that votes: " + strings.Join(n.Voters(), ", "))
+	}
+	if err != nil {
+		return err
+	}
+	f := &backup.File{Created: time.Now().UTC().Truncate(time.Second), Node: n.Identity().ID, Former: n.Identity().Former, CACert: ca.CertPEM()}
+	if f.CAKey, err = ca.KeyPEM(); err != nil {
+		return err
+	}
+	if f.TunnelKey, err = os.ReadFile(n.Path(TunnelKeyFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	syncing, cancel := context.WithTimeout(ctx, backupSyncTimeout)
+	defer cancel()
+	f.Stale = n.Store.LinearizableRead(syncing) != nil
+	var snapshot bytes.Buffer
+	if _, err := n.Store.SnapshotSave(ctx, &snapshot); err != nil {
+		return membership.Outcome(err)
+	}
+	f.Snapshot = snapshot.Bytes()
+	return f.Write(w)
+}
+
+// TunnelKeyFile is the node's private WireGuard key, inside the data directory.
+const TunnelKeyFile = "wireguard.key"
+
+// Backup is a backup file whose parts were checked and belong together.
+type Backup struct {
+	*backup.File
+	Info   raftstore.SnapshotInfo
+	Server ipam.Node // that made it
+
+	state *ipam.State
+	ca    *pki.CA
+}
+
+// ReadBackup reads and checks a backup file. Whatever is wrong with its content is api.CodeInvalid.
+func ReadBackup(r io.Reader) (*Backup, error) {
+	b, err := parseBackup(r)
+	if _, unreadable := errors.AsType[*fs.PathError](err); err == nil || unreadable {
+		return b, err
+	}
+	invalid := api.Errorf(api.CodeInvalid, "%w", err)
+	switch {
+	case errors.Is(err, backup.ErrVersion):
+		return nil, invalid.WithHint("install the version that the cluster runs")
+	case errors.Is(err, backup.ErrFormat):
+		return nil, invalid.WithHint("`stellar cluster backup FILE` makes one; for a snapshot: stellar raft snapshot restore FILE")
+	}
+	return nil, invalid.WithHint("copy the file again, or use an older backup")
+}
+
+func parseBackup(r io.Reader) (*Backup, error) {
+	f, err := backup.Read(r)
+	if err != nil {
+		return nil, err
+	}
+	b := &Backup{File: f}
+	b.state, b.Info, err = raftstore.ReadSnapshot(bytes.NewReader(f.Snapshot))
+	if errors.Is(err, ipam.ErrSnapshotVersion) {
+		return nil, fmt.Errorf("%w: %w", backup.ErrVersion, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if c, _ := b.state.Cluster(); c.Level > ipam.Level {
+		return nil, fmt.Errorf("%w: level %d, this version has %d", backup.ErrVersion, c.Level, ipam.Level)
+	}
+	if b.ca, err = pki.LoadCA(f.CACert, f.CAKey); err != nil {
+		return nil, err
+	}
+	if b.ca.Cluster() != b.Info.Cluster {
+		return nil, fmt.Errorf("the backup has the state of cluster %s and the CA of %s", b.Info.Cluster, b.ca.Cluster())
+	}
+	if b.Server, _ = b.state.Node(f.Node); b.Server.ID == "" || b.Server.Removed {
+		return nil, fmt.Errorf("the backup's server %s is not a member in its state", f.Node.Short())
+	}
+	return b, nil
+}

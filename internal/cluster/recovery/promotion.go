@@ -1,0 +1,128 @@
+package recovery
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"os"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// A promoted follower waits with an empty store for the leader to dial it. If the leader cannot,
+// the node steps back: it asks for a follower's certificate, for which the leader takes it out of
+// Raft, and restarts. That certificate beside the return marker makes Load finish the step.
+
+const (
+	// promotedPrefix begins the name under which a promoted follower sets its store aside.
+	promotedPrefix = "raft.followed-"
+	// stepBackProbes is how many of the leader's dials must fail in a row.
+	stepBackProbes = 5
+	// stepBackTimeout bounds the request for a follower's certificate.
+	stepBackTimeout = 10 * time.Second
+	// restartDelay lets the answer to a promotion leave before the node restarts.
+	restartDelay = 250 * time.Millisecond
+)
+
+// undialable reports whether the leader says that it cannot dial this node.
+func (w *Watcher) undialable(ctx context.Context, leader *peerapi.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, stepBackTimeout)
+	defer cancel()
+	at, err := leader.FindMe(ctx, w.member.Advertised().String())
+	return err == nil && at == ""
+}
+
+// stepBack undoes this node's promotion.
+func (w *Watcher) stepBack(ctx context.Context, leader *peerapi.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, stepBackTimeout)
+	defer cancel()
+	id, _ := w.member.TLS.Identity()
+	id.Role, id.Raft = pki.RoleNode, false
+	csr, err := w.member.TLS.Request(id)
+	if err != nil {
+		return err
+	}
+	chain, err := leader.RenewCertificate(ctx, csr)
+	if err != nil {
+		return err
+	}
+	leaf, err := x509.ParseCertificate(chain[0])
+	if err != nil {
+		return err
+	}
+	if granted, err := pki.IdentityOf(leaf); err != nil || granted.Raft {
+		return errors.New("the leader's version cannot undo a promotion: upgrade it")
+	}
+	if err := w.member.TLS.Install(chain[0], nil); err != nil {
+		return err
+	}
+	w.log.Warn("the leader cannot dial this node: the promotion is undone, and it follows a server again")
+	w.member.StartAnew()
+	return nil
+}
+
+// finishStepBack gives a node that has stepped back a follower's store. It may be killed and
+// called again.
+func (l *Local) finishStepBack() error {
+	r, err := readMarker(l.self.Path(rejoinFile))
+	if r == nil || err != nil || !strings.HasPrefix(r.Aside, promotedPrefix) {
+		return err
+	}
+	tls, err := l.self.OpenTLS()
+	if err != nil {
+		return err
+	}
+	if id, ok := tls.Identity(); !ok || id.Raft {
+		return nil
+	}
+	servers := map[ipam.NodeID]string{}
+	for id, address := range r.Ask {
+		servers[id] = peer.RaftAddress(id, peer.HostPort(address))
+	}
+	if err := errors.Join(os.RemoveAll(l.self.RaftDir()), os.RemoveAll(l.self.Path(r.Aside))); err != nil {
+		return err
+	}
+	if err := raftstore.InitFollow(context.Background(), l.self.StoreConfig(), servers); err != nil {
+		return err
+	}
+	return os.Remove(l.self.Path(rejoinFile))
+}
+
+// EnterRaft gives a follower that was made a server its part in Raft: a certificate for
+// it, and the way back of a node whose store is set aside (rejoin), for Raft sends it
+// all that it needs. It returns before that has happened.
+func (w *Watcher) EnterRaft(ctx context.Context) error {
+	s := w.member.Store.Stats()
+	if s.Leader == "" {
+		return w.member.NotLeading("")
+	}
+	id, _ := w.member.TLS.Identity()
+	csr, err := w.member.TLS.Request(id)
+	if err != nil {
+		return err
+	}
+	chain, err := w.member.Client(s.Leader, s.LeaderAddress).RenewCertificate(ctx, csr)
+	if err != nil {
+		return err
+	}
+	if err := w.member.TLS.Install(chain[0], nil); err != nil {
+		return err
+	}
+	if now, _ := w.member.TLS.Identity(); !now.Raft || now.Role != pki.RoleServer {
+		return api.Errorf(api.CodeConflict, "the certificate of %s does not allow it to speak Raft", w.id.Name).
+			WithHint("run it on a server: stellar raft promote " + w.id.Name)
+	}
+	if _, err := w.beginRejoin(promotedPrefix, s.Leader, s.LeaderAddress); err != nil {
+		return err
+	}
+	w.log.Info("this node was made a server: it enters Raft")
+	time.AfterFunc(restartDelay, w.member.StartAnew)
+	return nil
+}

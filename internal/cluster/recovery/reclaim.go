@@ -1,0 +1,276 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/ipam"
+)
+
+// After a restore or a recovery each node tells the leader who it is, which makes it a member
+// with its subnet of the first network. It then proposes whatever else the state lacks of its
+// holdings, and tells the leader that it is done. The leader keeps what was refused for the
+// operator to see.
+
+// Reclaimer reports this node's holdings during a reclaim, and on the leader takes the claims of
+// all nodes.
+type Reclaimer struct {
+	member   *membership.Member
+	id       membership.Identity
+	log      *slog.Logger
+	holdings *holdings
+	claims   claims
+}
+
+// claimMemory is for how long a refused claim is shown that is not repeated.
+const claimMemory = 30 * time.Second
+
+// lateClaimHint is for a node that joined after a backup and returns after the reclaim.
+const lateClaimHint = "to take it back with all that it holds, start another reclaim on a server: `stellar raft snapshot save FILE`, " +
+	"then `stellar raft snapshot restore FILE`; otherwise empty its data directory and join again"
+
+// claimNote is what became of one node's claim.
+type claimNote struct {
+	name   string
+	subnet string
+	err    error // nil: it stands
+	at     time.Time
+	// As in peerapi.Claim.
+	pending bool
+	problem string
+	unknown []string
+	clients []string
+}
+
+// claims are those that this node, while it leads, has heard in one era.
+type claims struct {
+	mu   sync.Mutex // guards what follows
+	at   membership.Incarnation
+	of   map[ipam.NodeID]claimNote
+	told acceptedClaim // this node's own, as last accepted
+}
+
+// acceptedClaim is a claim that a leader has accepted in an era.
+type acceptedClaim struct {
+	at     membership.Incarnation
+	leader ipam.NodeID
+	term   uint64 // a leader that has restarted has forgotten it
+	claim  peerapi.Claim
+}
+
+func (c *claims) note(at membership.Incarnation, id ipam.NodeID, n claimNote) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.of == nil || c.at != at {
+		c.at, c.of = at, map[ipam.NodeID]claimNote{}
+	}
+	if was, ok := c.of[id]; ok && was.err == nil && !was.pending && n.err == nil && n.pending && n.problem == "" {
+		return // an earlier claim that arrived late
+	}
+	n.at = time.Now()
+	c.of[id] = n
+}
+
+// heard returns the claims of the era, without refusals that were not repeated.
+func (c *claims) heard(at membership.Incarnation) map[ipam.NodeID]claimNote {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	out := map[ipam.NodeID]claimNote{}
+	for id, n := range c.of {
+		if c.at == at && (n.err == nil || time.Since(n.at) < claimMemory) {
+			out[id] = n
+		}
+	}
+	return out
+}
+
+// Claim implements peerapi.Members.
+func (rc *Reclaimer) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.Claim) (peerapi.ClaimAnswer, error) {
+	stats, now := rc.member.Store.Stats(), rc.member.Incarnation()
+	out := peerapi.ClaimAnswer{Generation: now.Generation, Life: now.Life, Leader: stats.Leader, LeaderAddress: stats.LeaderAddress}
+	if stats.State != "leader" {
+		return out, nil
+	}
+	if err := rc.member.Fenced(); err != nil {
+		return out, api.Errorf(api.CodeConflict, "the node that was asked is fenced itself: %w", err)
+	}
+	err := rc.enter(ctx, c, claim)
+	if api.CodeOf(err) == api.CodeNoLeader || api.CodeOf(err) == api.CodeUnknownOutcome {
+		return out, err
+	}
+	rc.claims.note(now, c.Node, claimNote{
+		name: c.Name, subnet: subnetText(claim.Subnet), err: err,
+		pending: claim.Pending, problem: claim.Problem, unknown: strings.Fields(claim.UnknownMembers), clients: strings.Fields(claim.MissingClients),
+	})
+	if err != nil {
+		rc.log.Warn("a node's claim is refused", "node", c.Name, "id", c.Node.Short(), "subnet", subnetText(claim.Subnet), "epoch", claim.Epoch, "err", err)
+		return out, err
+	}
+	if claim.Empty && c.Raft && !rc.member.InRaft(c.Node) {
+		if err := rc.member.Store.AddServer(ctx, c.Node, peer.RaftAddress(c.Node, claim.Address)); err != nil {
+			return out, membership.Outcome(err)
+		}
+		rc.log.Info("a node that was left behind is back", "node", c.Name, "id", c.Node.Short(), "subnet", subnetText(claim.Subnet))
+	}
+	out.Accepted = true
+	return out, nil
+}
+
+// enter has the state say what the node claims. A node that it does not know, for it
+// joined after what was restored, is taken in during the re-claim: its certificate is
+// as good as ever.
+func (rc *Reclaimer) enter(ctx context.Context, c peerapi.Caller, claim peerapi.Claim) error {
+	key := ipam.SubnetKey{Network: ipam.DefaultNetwork, Prefix: claim.Subnet}
+	known, held, reclaim := false, false, false
+	rc.member.Store.View(func(s *ipam.State) {
+		cl, _ := s.Cluster()
+		reclaim = cl.Reclaim
+		_, known = s.Node(c.Node)
+		sub, ok := s.Subnet(key)
+		held = ok && sub.State == ipam.Held && sub.Node == c.Node && sub.Epoch == claim.Epoch
+	})
+	if !known && !reclaim {
+		return api.Errorf(api.CodeConflict, "node %s is not known, and the re-claim has ended", c.Name).
+			WithHint(lateClaimHint)
+	}
+	if !known {
+		if err := rc.removePredecessor(ctx, c); err != nil {
+			return err
+		}
+	}
+	role := ipam.RoleNode
+	if c.Role == api.RoleServer {
+		role = ipam.RoleServer
+	}
+	if err := rc.member.Ensure(ctx, ipam.RegisterNode{
+		Node: c.Node, Name: claim.Name, MachineID: claim.MachineID, Address: claim.Address, Version: ipam.Version(claim.Version), Mode: claim.Mode, Role: role,
+	}); err != nil {
+		return err
+	}
+	if held || !claim.Subnet.IsValid() {
+		return nil
+	}
+	return rc.member.Ensure(ctx, ipam.ClaimHeld{Fence: ipam.Fence{Subnet: key, Node: c.Node, Epoch: claim.Epoch}})
+}
+
+// removePredecessor removes the member that has the name in an unknown node's certificate. The
+// state knows all that came before it, so that member was replaced or removed after the backup. One
+// that has claimed in this era is alive, and keeps its name.
+func (rc *Reclaimer) removePredecessor(ctx context.Context, c peerapi.Caller) error {
+	var former ipam.Node
+	rc.member.Store.View(func(s *ipam.State) { former, _ = s.NodeByName(c.Name) })
+	if _, alive := rc.claims.heard(rc.member.Incarnation())[former.ID]; alive || former.ID == "" || former.ID == c.Node || rc.member.InRaft(former.ID) {
+		return nil
+	}
+	rc.log.Warn("a node has taken the place of a member of the backup, which is removed", "node", c.Name, "id", c.Node.Short(), "former", former.ID.Short())
+	return rc.member.Ensure(ctx, ipam.RemoveNode{Node: former.ID, Force: true})
+}
+
+func subnetText(p netip.Prefix) string {
+	if !p.IsValid() {
+		return "no subnet"
+	}
+	return p.String()
+}
+
+// ownClaim is what this node holds: what it serves, or last served.
+func (rc *Reclaimer) ownClaim(empty bool) peerapi.Claim {
+	m := rc.member.Registration()
+	c := peerapi.Claim{Name: m.Name, MachineID: m.MachineID, Address: m.Address, Version: string(m.Version), Empty: empty, Pending: true}
+	c.Mode, _ = rc.member.ModeToJoin()
+	if h, ok := rc.member.Remembered(); ok {
+		c.Subnet, c.Epoch = h.Subnet.Prefix, h.Subnet.Epoch
+	}
+	return c
+}
+
+// report brings back what this node holds while the re-claim lasts, and keeps the leader told how
+// far that is.
+func (rc *Reclaimer) report(ctx context.Context) {
+	var generation uint64
+	var reclaim bool
+	rc.member.Store.View(func(s *ipam.State) { generation, reclaim = s.Generation() })
+	if !reclaim {
+		rc.dropHoldings(generation)
+		return
+	}
+	if rc.member.Store.Stats().Leader == "" || rc.member.Fenced() != nil {
+		return
+	}
+	commands, unknown, clients := rc.missing()
+	claim := rc.ownClaim(false)
+	claim.UnknownMembers = truncate(strings.Join(unknown, " "), peerapi.MaxClaimText)
+	claim.MissingClients = truncate(strings.Join(clients, " "), peerapi.MaxClaimText)
+	if len(commands) > 0 {
+		member := false
+		rc.member.Store.View(func(s *ipam.State) { _, member = s.Node(rc.id.ID) })
+		if !member && !rc.sendClaim(ctx, claim) {
+			return
+		}
+		if err := rc.proposeHoldings(ctx, commands); err != nil {
+			if refusal, ok := errors.AsType[*reclaimRefusal](err); ok {
+				claim.Problem = truncate(refusal.Error(), peerapi.MaxClaimText)
+			}
+			rc.log.Debug("not all is reclaimed yet", "err", err)
+			rc.sendClaim(ctx, claim)
+			return
+		}
+	}
+	claim.Pending = false
+	rc.holdingsAreBack()
+	rc.sendClaim(ctx, claim)
+}
+
+// truncate cuts a text after the last word that fits into size bytes.
+func truncate(text string, size int) string {
+	if len(text) <= size {
+		return text
+	}
+	return text[:max(0, strings.LastIndexByte(text[:size+1], ' '))]
+}
+
+// sendClaim sends a claim to the leader, unless that has accepted the same one in this era. It reports
+// whether the claim stands.
+func (rc *Reclaimer) sendClaim(ctx context.Context, claim peerapi.Claim) bool {
+	now, stats := rc.member.Incarnation(), rc.member.Store.Stats()
+	told := acceptedClaim{now, stats.Leader, stats.Term, claim}
+	rc.claims.mu.Lock()
+	same := rc.claims.told == told
+	rc.claims.mu.Unlock()
+	if same {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	var a peerapi.ClaimAnswer
+	var err error
+	if stats.State == "leader" {
+		own := peerapi.Caller{Node: rc.id.ID, Name: rc.id.Name, Role: api.RoleServer}
+		a, err = rc.Claim(ctx, own, claim) // who leads is a server
+	} else if rc.member.Port != nil {
+		a, err = rc.member.Client(stats.Leader, stats.LeaderAddress).Claim(ctx, claim)
+	}
+	if err != nil || !a.Accepted {
+		rc.log.Debug("the claim was not taken yet", "err", err)
+		return false
+	}
+	rc.claims.mu.Lock()
+	rc.claims.told = told
+	rc.claims.mu.Unlock()
+	if h, ok := rc.member.Remembered(); ok {
+		h.Generation, h.Life = now.Generation, now.Life
+		if err := rc.member.RememberSubnet(h); err != nil {
+			rc.log.Warn("the new generation is not remembered", "err", err)
+		}
+	}
+	return true
+}

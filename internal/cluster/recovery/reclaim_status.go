@@ -1,0 +1,118 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/ipam"
+)
+
+// ReclaimProgress says how far a reclaim is. All lists are sorted.
+type ReclaimProgress struct {
+	Active  bool
+	Members int      // without routers
+	Waiting []string // members that have not brought back all that they hold
+	Unknown []string // members that a node knew and the state still lacks
+	Refused []string // what cannot come back, and why
+}
+
+// Complete reports whether ending the reclaim loses nothing that any node has told of.
+func (p ReclaimProgress) Complete() bool { return len(p.Waiting)+len(p.Unknown)+len(p.Refused) == 0 }
+
+// ReclaimProgress is known to the leader only: on another node all members are waiting.
+func (rc *Reclaimer) ReclaimProgress() (p ReclaimProgress) {
+	heard := rc.claims.heard(rc.member.Incarnation())
+	rc.member.Store.View(func(s *ipam.State) {
+		_, p.Active = s.Generation()
+		for m := range s.Nodes() {
+			if m.Removed || m.Role == ipam.RoleRouter {
+				continue
+			}
+			p.Members++
+			if c, ok := heard[m.ID]; !ok || c.err != nil || c.pending {
+				p.Waiting = append(p.Waiting, m.Name)
+			}
+		}
+		for id, c := range heard {
+			m, _ := s.Node(id)
+			switch {
+			case c.err != nil:
+				p.Refused = append(p.Refused, fmt.Sprintf("%s (%s) claims %s: %v (end one of the two: `stellar node rm --force NAME` or empty the claimant's data directory)",
+					c.name, id.Short(), c.subnet, c.err))
+			case c.problem != "" && p.Active && !m.Removed:
+				p.Refused = append(p.Refused, c.name+" "+c.problem)
+			}
+			for _, name := range c.unknown {
+				if _, known := s.NodeByName(name); !known {
+					p.Unknown = append(p.Unknown, name)
+				}
+			}
+		}
+	})
+	slices.Sort(p.Waiting)
+	slices.Sort(p.Refused)
+	p.Unknown = slices.Compact(slices.Sorted(slices.Values(p.Unknown)))
+	return p
+}
+
+// lostClientsShown is how long after a node's claim status names the clients that were lost.
+const lostClientsShown = time.Hour
+
+// lostClients returns the sorted names of the clients that a node knew and the state lacks: they
+// were added after the backup. Only the leader knows them.
+func (rc *Reclaimer) lostClients() (names []string) {
+	heard := rc.claims.heard(rc.member.Incarnation())
+	rc.member.Store.View(func(s *ipam.State) {
+		for _, c := range heard {
+			for _, name := range c.clients {
+				if _, _, back := s.Client(name); !back && time.Since(c.at) < lostClientsShown {
+					names = append(names, name)
+				}
+			}
+		}
+	})
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+// reclaimCheck is the name of status's check of it.
+const reclaimCheck = "reclaim"
+
+// checkReclaim says how far the re-claim is. The leader knows; another node asks it.
+func (rc *Reclaimer) checkReclaim(ctx context.Context, add membership.AddCheck) {
+	if !rc.member.Leads() {
+		if !rc.member.Reclaiming() {
+			return
+		}
+		r, answered := membership.AskLeader(ctx, rc.member, (*client.Client).Status)
+		if c, ok := r.Check(reclaimCheck); answered && ok {
+			add(c.Name, c.State, c.Reason)
+		}
+		return
+	}
+	if lost := rc.lostClients(); len(lost) > 0 {
+		add("clients-lost", api.Warn, "these clients are newer than the backup and cut off: "+strings.Join(lost, ", ")+
+			"; restore a newer snapshot, or add each again: stellar client add NAME")
+	}
+	const finish = "no subnet is handed out until `stellar cluster end-reclaim`"
+	generation := rc.member.Incarnation().Generation
+	switch p := rc.ReclaimProgress(); {
+	case len(p.Refused) > 0:
+		add(reclaimCheck, api.Err, fmt.Sprintf("generation %d: %s", generation, strings.Join(p.Refused, "; ")))
+	case !p.Active:
+	case !p.Complete():
+		missing := p.Waiting
+		for _, name := range p.Unknown {
+			missing = append(missing, name+" (joined after the backup)")
+		}
+		add(reclaimCheck, api.Warn, fmt.Sprintf("generation %d: %d of %d nodes have claimed what they hold, missing: %s; %s",
+			generation, p.Members-len(p.Waiting), p.Members+len(p.Unknown), strings.Join(missing, ", "), finish))
+	default:
+		add(reclaimCheck, api.Warn, fmt.Sprintf("generation %d: all %d nodes have claimed what they hold; %s", generation, p.Members, finish))
+	}
+}

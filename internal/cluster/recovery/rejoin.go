@@ -1,0 +1,185 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// A node that a recovery has left behind comes back by itself, when the cluster's new
+// life takes its claim: what its replicated log says that the new one's does not is of
+// a life that has ended, so the store is set aside, not mixed with the new one. Journal,
+// identity, certificates and all that runs stay. Order, so that it may die anywhere:
+// the claim is accepted; the marker is written; the process ends; the next one sets
+// the store aside and makes an empty one; Raft has the node; the marker goes.
+
+// rejoinFile is inside the data directory while a node comes back.
+const rejoinFile = "return.json"
+
+// rejoinInterval is between two requests for a place in Raft.
+const rejoinInterval = time.Second
+
+// rejoinMarker is the marker.
+type rejoinMarker struct {
+	// Aside is the name of the directory that the store of before is moved to.
+	Aside string `json:"aside"`
+	// Ask are the nodes that may know who leads.
+	Ask map[ipam.NodeID]string `json:"ask"`
+}
+
+// rejoin asks a node of the era that began without this one to be taken back. An
+// era of the same generation is another survivor's: which of the two is to go on, the
+// operator says, by recovering it once more.
+func (w *Watcher) rejoin(ctx context.Context, c *peerapi.Client, since membership.Incarnation) {
+	if w.lastIncarnation().Generation >= since.Generation {
+		return
+	}
+	if _, err := os.Stat(w.member.Path(rejoinFile)); err == nil {
+		return // it is on its way
+	}
+	a, err := w.claimFrom(ctx, c, false)
+	switch {
+	case err != nil:
+		w.member.SetRejoinRefusal(err)
+		w.log.Warn("this node is not taken back", "generation", since, "err", err)
+		return
+	case !a.Accepted:
+		return // another one leads
+	}
+	w.member.SetRejoinRefusal(nil)
+	if w.member.Follows() {
+		return // a server of the new life sends its state
+	}
+	aside, err := w.beginRejoin("raft.left-behind-", a.Leader, a.LeaderAddress)
+	if err != nil {
+		w.log.Warn("the return to the cluster cannot begin", "err", err)
+		return
+	}
+	w.log.Warn("the cluster was recovered without this node, and takes it back: its replicated state is set aside, its leases are claimed from its journal",
+		"generation", since, "aside", aside)
+	w.member.StartAnew()
+}
+
+// beginRejoin has the next process set the store aside, under a name that begins with
+// prefix, and ask for this node's place in Raft.
+func (w *Watcher) beginRejoin(prefix string, leader ipam.NodeID, address string) (aside string, err error) {
+	aside = prefix + time.Now().UTC().Format("20060102T150405.000")
+	ask := w.member.Others()
+	ask[leader] = address
+	return aside, atomicfile.WriteJSON(w.member.Path(rejoinFile), rejoinMarker{Aside: aside, Ask: ask})
+}
+
+// claimFrom tells a node, or the leader that it names, what this one holds.
+func (w *Watcher) claimFrom(ctx context.Context, c *peerapi.Client, empty bool) (peerapi.ClaimAnswer, error) {
+	claim := w.ownClaim(empty)
+	a, err := c.Claim(ctx, claim)
+	if err != nil || a.Accepted || a.Leader == "" || a.LeaderAddress == "" {
+		return a, err
+	}
+	return w.member.Client(a.Leader, a.LeaderAddress).Claim(ctx, claim)
+}
+
+// readMarker returns nil if there is no marker.
+func readMarker(path string) (*rejoinMarker, error) {
+	var r rejoinMarker
+	err := atomicfile.ReadJSON(path, &r)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	case r.Aside == "" || r.Aside != filepath.Base(r.Aside):
+		return nil, fmt.Errorf("%s: it names %q", path, r.Aside)
+	}
+	return &r, nil
+}
+
+// emptyForRejoin gives a node that is on its way back an empty store. What it had
+// stays beside it.
+func (l *Local) emptyForRejoin() error {
+	r, err := readMarker(l.self.Path(rejoinFile))
+	if r == nil || err != nil {
+		return err
+	}
+	dir := l.self.Config().DataDir
+	aside := filepath.Join(dir, r.Aside)
+	if _, err := os.Lstat(aside); errors.Is(err, fs.ErrNotExist) {
+		l.saveHoldingsOfStore()
+		if err := os.Rename(l.self.RaftDir(), aside); err != nil {
+			return err
+		}
+		if err := atomicfile.SyncDir(dir); err != nil {
+			return err
+		}
+	} else if err != nil {
+		return err
+	}
+	if there, err := raftstore.Initialized(l.self.RaftDir()); there || err != nil {
+		return err
+	}
+	cfg := l.self.StoreConfig()
+	cfg.Address = l.self.RaftAddress()
+	return raftstore.InitJoin(context.Background(), cfg)
+}
+
+// awaitRejoin asks for this node's place in Raft until it has it.
+func (w *Watcher) awaitRejoin(ctx context.Context) error {
+	r, err := readMarker(w.member.Path(rejoinFile))
+	if r == nil || err != nil || w.member.Port == nil {
+		return err
+	}
+	tick := time.NewTicker(rejoinInterval)
+	defer tick.Stop()
+	failedDials := 0 // of the leader to this node, in a row
+	for w.member.Incarnation() == (membership.Incarnation{}) {
+		for id, address := range r.Ask {
+			if id == w.id.ID || address == "" {
+				continue
+			}
+			asking, cancel := context.WithTimeout(ctx, askTimeout)
+			a, err := w.claimFrom(asking, w.member.Client(id, address), true)
+			cancel()
+			if !a.Accepted {
+				w.log.Debug("not in raft yet", "asked", id.Short(), "err", err)
+				continue
+			}
+			if a.Leader != id { // its listed address is not needed where it was asked itself
+				address = a.LeaderAddress
+			}
+			leader := w.member.Client(a.Leader, address)
+			if failedDials++; !strings.HasPrefix(r.Aside, promotedPrefix) || !w.undialable(ctx, leader) {
+				failedDials = 0
+			}
+			if failedDials == stepBackProbes && w.member.Incarnation() == (membership.Incarnation{}) {
+				if err = w.stepBack(ctx, leader); err == nil {
+					return nil
+				}
+				w.log.Warn("the leader cannot dial this node, and its promotion is not undone, will retry", "err", err)
+				failedDials = 0
+			}
+			break
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+	w.member.Unfence()
+	if err := os.Remove(w.member.Path(rejoinFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("end the return: %w", err)
+	}
+	w.log.Info("back in the cluster", "generation", w.member.Incarnation())
+	return nil
+}

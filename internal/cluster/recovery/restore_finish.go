@@ -1,0 +1,192 @@
+package recovery
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+const (
+	// restoredFile is inside the data directory of a server that was restored from a backup.
+	restoredFile = "restored.json"
+	// RestoreCheck names the status check that is present until a restored server has ended reclaim.
+	RestoreCheck = "restore"
+	// restorePollInterval is how often a restored server looks whether all members have claimed.
+	restorePollInterval = 200 * time.Millisecond
+)
+
+// restoreRecord is the content of restoredFile.
+type restoreRecord struct {
+	Time time.Time `json:"time"`
+	// Reclaiming: the reclaim that the restore began has not ended yet.
+	Reclaiming bool `json:"reclaiming"`
+	// Former are the addresses that the server had on its earlier machines.
+	Former []string `json:"former,omitempty"`
+}
+
+// restoreState is a restoreRecord at run time. The zero value is that of a node that was never
+// restored.
+type restoreState struct {
+	mu     sync.Mutex // guards what follows
+	record restoreRecord
+	rival  uint64 // highest generation of another recovery that a survivor has shown
+}
+
+func (r *restoreState) load(dir string) error {
+	if err := atomicfile.ReadJSON(filepath.Join(dir, restoredFile), &r.record); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func (r *restoreState) get() (restoreRecord, uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.record, r.rival
+}
+
+// noteRival reports whether this server is finishing a restore. If so, and a survivor's era is of
+// a recovery that the backup did not know, finishRestore will move to a higher generation.
+func (w *Watcher) noteRival(theirs membership.Incarnation) (restoring bool) {
+	if record, _ := w.restored.get(); !record.Reclaiming {
+		return false
+	}
+	own := w.member.Incarnation()
+	if theirs != own && own.Generation > 0 && theirs.Generation >= own.Generation && theirs.Generation <= own.Generation+maxGenerationLead {
+		w.restored.mu.Lock()
+		defer w.restored.mu.Unlock()
+		w.restored.rival = max(w.restored.rival, theirs.Generation)
+	}
+	return true
+}
+
+// minReclaim lets nodes that joined after the backup dial in, of which no member of the backup may
+// know. It exceeds a follower's longest pause between two dials plus its dial timeout.
+const minReclaim = 15 * time.Second
+
+// finishRestore tells the members where the restored server is, and ends reclaim when all of them
+// have claimed what they hold. It returns when reclaim has ended, also by command.
+func (w *Watcher) finishRestore(ctx context.Context) error {
+	if record, _ := w.restored.get(); !record.Reclaiming {
+		return nil
+	}
+	var dialling sync.WaitGroup
+	defer dialling.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	dialling.Go(func() {
+		for chans.Sleep(ctx, restorePollInterval) {
+			if w.member.CaughtUp() {
+				w.ask(ctx, w.unclaimed())
+				chans.Sleep(ctx, askInterval)
+			}
+		}
+	})
+	for start := time.Now(); chans.Sleep(ctx, restorePollInterval); {
+		if !w.member.CaughtUp() {
+			continue
+		}
+		err := w.advanceRestore(ctx, time.Since(start) >= minReclaim)
+		if err == nil && !w.member.Reclaiming() {
+			if err = w.markRestoreFinished(); err == nil {
+				return nil
+			}
+		}
+		if err != nil && ctx.Err() == nil {
+			w.log.Warn("the restore is not finished, will retry", "err", err)
+			chans.Sleep(ctx, askInterval)
+		}
+	}
+	return nil
+}
+
+// advanceRestore overtakes a rival generation, or, if mayEnd, ends a complete reclaim.
+func (w *Watcher) advanceRestore(ctx context.Context, mayEnd bool) error {
+	if !w.member.Leads() {
+		return nil
+	}
+	generation := w.member.Generation()
+	if _, rival := w.restored.get(); rival >= generation {
+		var snapshot bytes.Buffer
+		if _, err := w.member.Store.SnapshotSave(ctx, &snapshot); err != nil {
+			return err
+		}
+		if _, err := w.member.Store.SnapshotRestore(ctx, &snapshot, raftstore.RestoreOptions{Merge: generationAbove(rival, &generation)}); err != nil {
+			return err
+		}
+		w.log.Info("a survivor is of a later recovery than the backup: raised the generation", "theirs", rival, "generation", generation)
+		return nil
+	}
+	if p := w.ReclaimProgress(); !mayEnd || !p.Active || !p.Complete() {
+		return nil
+	}
+	if err := w.member.Ensure(ctx, ipam.EndReclaim{Generation: generation}); err != nil {
+		return err
+	}
+	w.log.Info("all members have claimed what they hold: the restore is finished", "generation", generation)
+	return nil
+}
+
+func (w *Watcher) markRestoreFinished() error {
+	record, _ := w.restored.get()
+	record.Reclaiming = false
+	if err := atomicfile.WriteJSON(w.member.Path(restoredFile), record); err != nil {
+		return err
+	}
+	w.restored.mu.Lock()
+	defer w.restored.mu.Unlock()
+	w.restored.record = record
+	return nil
+}
+
+// unclaimed returns the addresses of the members that have not claimed yet and can be dialled.
+func (w *Watcher) unclaimed() map[ipam.NodeID]string {
+	waiting, out := w.ReclaimProgress().Waiting, map[ipam.NodeID]string{}
+	w.member.Store.View(func(s *ipam.State) {
+		for _, name := range waiting {
+			m, ok := s.NodeByName(name)
+			if f, _ := s.Facts(m.ID); ok && m.ID != w.id.ID && m.Address != "" && !f.Hidden {
+				out[m.ID] = m.Address
+			}
+		}
+	})
+	return out
+}
+
+// checkRestore says whom a restored server waits for, and what to type.
+func (w *Watcher) checkRestore(add membership.AddCheck) {
+	if record, _ := w.restored.get(); !record.Reclaiming {
+		return
+	}
+	p := w.ReclaimProgress()
+	var parts []string
+	if waiting := slices.DeleteFunc(p.Waiting, func(name string) bool { return name == w.id.Name }); len(waiting) > 0 {
+		parts = append(parts, "no answer yet from "+strings.Join(waiting, ", "))
+	}
+	if len(p.Unknown) > 0 {
+		parts = append(parts, "no answer yet from "+strings.Join(p.Unknown, ", ")+", which joined after the backup")
+	}
+	if len(parts) > 0 {
+		parts = append(parts, fmt.Sprintf("on each that runs, type `stellar cluster join %s`", w.member.Advertised()))
+	}
+	parts = append(parts, p.Refused...)
+	if len(parts) == 0 {
+		add(RestoreCheck, api.Warn, "all members have answered; waiting a few seconds for nodes that joined after the backup")
+		return
+	}
+	add(RestoreCheck, api.Warn, strings.Join(parts, "; ")+"; to finish without them: stellar cluster end-reclaim")
+}

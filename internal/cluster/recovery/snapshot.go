@@ -1,0 +1,137 @@
+package recovery
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"io"
+	"math/rand/v2"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
+)
+
+// Admin answers an operator's requests for backups, snapshots and restores. Ready is called at
+// each request, and says what is missing before the node is up.
+type Admin struct {
+	Ready func() (*membership.Member, error)
+}
+
+// maxDifferences bounds the objects that one restore lists.
+const maxDifferences = 10_000
+
+var (
+	_ server.Snapshots        = Admin{}
+	_ server.SnapshotRestorer = Admin{}
+)
+
+// RestoreSnapshot implements server.Snapshots.
+func (a Admin) RestoreSnapshot(ctx context.Context, r io.Reader) (api.Restored, error) {
+	out, err := a.RestoreSnapshotWith(ctx, r, api.RestoreOptions{})
+	return out.Restored, err
+}
+
+// RestoreSnapshotWith implements server.SnapshotRestorer. The cluster goes on in a new
+// generation with what a backup cannot undo kept (ipam.State.ForRestore), and hands
+// out no subnet until the operator has ended the re-claim. Only the leader restores,
+// any other node passes the snapshot on to it as it comes.
+func (a Admin) RestoreSnapshotWith(ctx context.Context, r io.Reader, o api.RestoreOptions) (api.RestoreReport, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return api.RestoreReport{}, err
+	}
+	if s := n.Store.Stats(); s.State != "leader" {
+		if s.Leader == "" {
+			return api.RestoreReport{}, n.NotLeading("")
+		}
+		c, err := n.Relay(ctx, s.Leader, s.LeaderAddress)
+		if err != nil {
+			return api.RestoreReport{}, err
+		}
+		out, err := c.RestoreSnapshotWith(ctx, r, o)
+		if out.Backup != "" {
+			out.Backup = n.NameOf(s.Leader) + ":" + out.Backup
+		}
+		return out, err
+	}
+	out := api.RestoreReport{RestoreOptions: o}
+	done, err := n.Store.SnapshotRestore(ctx, r, raftstore.RestoreOptions{Merge: mergeAndReport(&out), DryRun: o.DryRun})
+	if err != nil {
+		return api.RestoreReport{}, restoreError(n, err)
+	}
+	out.Snapshot, out.Index, out.Backup = describeSnapshot(done.Snapshot), done.Index, done.Backup
+	if !o.DryRun {
+		n.Logger().Warn("the cluster was restored: nodes claim what they hold, and no subnet is handed out until `stellar cluster end-reclaim`",
+			"generation", out.Generation, "index", done.Index, "backup", done.Backup)
+	}
+	return out, nil
+}
+
+// mergeAndReport merges as out's options say, and fills in the generation and the differences.
+func mergeAndReport(out *api.RestoreReport) raftstore.Merge {
+	return func(restored, live *ipam.State) (*ipam.State, error) {
+		merge := restored.ForRestore
+		if out.Exact {
+			merge = restored.ForExactRestore
+		}
+		next, err := merge(live, newLife())
+		if err != nil {
+			return nil, err
+		}
+		out.Generation, _ = next.Generation()
+		all := ipam.Differences(restored, live, next)
+		out.Omitted = max(0, len(all)-maxDifferences)
+		for _, d := range all[:len(all)-out.Omitted] {
+			out.Differences = append(out.Differences, api.RestoreDifference(d))
+		}
+		return next, nil
+	}
+}
+
+// newLife returns a random Life, which tells two incarnations of one generation apart; never 0.
+func newLife() uint32 { return max(1, rand.Uint32()) }
+
+// restoreError puts the store's words into the API's. Those of ipam and of the API
+// are understood as they are.
+func restoreError(n *membership.Member, err error) error {
+	switch {
+	case errors.Is(err, raftstore.ErrUnknownOutcome):
+		return api.Errorf(api.CodeUnknownOutcome, "%w", err).
+			WithHint("`stellar raft stats` shows the generation: it is higher if the snapshot was restored")
+	case errors.Is(err, raftstore.ErrNoLeader):
+		return n.NotLeading(n.Store.Stats().Leader)
+	case errors.Is(err, raftstore.ErrOtherCluster):
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint("`stellar raft snapshot inspect FILE` shows whose it is")
+	case errors.Is(err, raftstore.ErrBusy), errors.Is(err, raftstore.ErrRefused):
+		return api.Errorf(api.CodeConflict, "%w", err)
+	}
+	return err
+}
+
+// SaveSnapshot implements server.Snapshots.
+func (a Admin) SaveSnapshot(ctx context.Context, w io.Writer) (api.SnapshotInfo, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return api.SnapshotInfo{}, err
+	}
+	info, err := n.Store.SnapshotSave(ctx, w)
+	return describeSnapshot(info), membership.Outcome(err)
+}
+
+func describeSnapshot(i raftstore.SnapshotInfo) api.SnapshotInfo {
+	return api.SnapshotInfo{
+		Cluster: i.Cluster, Generation: i.Generation, Index: i.Index, Format: int(i.Format), Size: i.Size, Hash: hex.EncodeToString(i.SHA256[:]),
+	}
+}
+
+// EndReclaim implements server.Membership.
+func (a Admin) EndReclaim(ctx context.Context) (uint64, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return 0, err
+	}
+	return n.Generation(), n.Propose(ctx, ipam.EndReclaim{})
+}

@@ -1,0 +1,124 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/pki"
+	"stellar.io/stellar/ipam"
+)
+
+// maxGenerationLead bounds how far ahead of a backup a survivor's generation is believed to be.
+const maxGenerationLead = 1000
+
+// survivors is what the members of a backup say before it is restored.
+type survivors struct {
+	generation uint64   // the highest
+	leader     string   // a server that leads, or the backup's own server if it runs; "": none
+	removedBy  string   // a member that has the tombstone of the backup's server
+	addresses  []string // at which the backup's server is or was listed
+}
+
+// findSurvivors asks the members of a backup that can be dialled, with the certificate in tls.
+// It changes nothing on them. It also proves that the node-to-node port is free.
+func (l *Local) findSurvivors(ctx context.Context, b *Backup, tls *pki.Store) (survivors, error) {
+	cfg := peer.Config{Listen: l.self.ListenAddress(), TLS: tls}
+	if cfg.Listen.Addr().IsUnspecified() {
+		cfg.Advertise = l.self.Advertised()
+	}
+	port, err := peer.New(cfg)
+	if err != nil {
+		return survivors{}, api.Errorf(api.CodeConflict, "%w", err).WithHint("end what uses the port, or set another `listen` in the configuration")
+	}
+	defer port.Close()
+	s := &survey{port: port, backup: b, own: l.self.Advertised().String()}
+	asking, cancel := context.WithTimeout(ctx, cmp.Or(l.SurveyTimeout, askTimeout))
+	defer cancel()
+	s.askOriginal(asking, b.Server.Address)
+	for m := range b.state.Nodes() {
+		if f, _ := b.state.Facts(m.ID); !m.Removed && !f.Hidden && m.ID != b.Node && m.Role != ipam.RoleRouter {
+			s.tasks.Go(func() { s.askMember(asking, m) })
+		}
+	}
+	s.tasks.Wait()
+	if s.removedBy != "" {
+		return survivors{}, api.Errorf(api.CodeConflict, "%s says that server %s was removed from the cluster after this backup", s.removedBy, b.Server.Name).
+			WithHint("restore the backup of a server that is still a member, or join this machine as a new one")
+	}
+	return s.survivors, ctx.Err()
+}
+
+type survey struct {
+	port   *peer.Port
+	backup *Backup
+	own    string // this machine's address
+	tasks  sync.WaitGroup
+
+	mu sync.Mutex // guards survivors
+	survivors
+}
+
+func (s *survey) askMember(ctx context.Context, m ipam.Node) {
+	if m.Address == s.own {
+		return
+	}
+	standing, err := s.whoAmI(ctx, m.ID, m.Address)
+	if errors.Is(err, ipam.ErrNodeRemoved) || err == nil && standing.Membership == peerapi.Removed {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.removedBy = m.Name
+		return
+	}
+	if err != nil {
+		return
+	}
+	c := client.NewRelay(client.Relay{HTTP: s.port.HTTPClient(m.ID), Base: "https://" + m.Address, Name: m.Name})
+	if stats, err := c.RaftStats(ctx); err == nil && stats.State == "leader" {
+		s.setLeader(m.Name, m.Address)
+	}
+	peers, _ := c.RaftPeers(ctx) // a member that is starting does not tell
+	for _, p := range peers {
+		if p.ID == string(s.backup.Node) {
+			s.askOriginal(ctx, peer.HostPort(p.Address))
+		}
+	}
+}
+
+// askOriginal finds out in the background whether the backup's own server runs at address.
+func (s *survey) askOriginal(ctx context.Context, address string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if address == "" || address == s.own || slices.Contains(s.addresses, address) {
+		return
+	}
+	s.addresses = append(s.addresses, address)
+	s.tasks.Go(func() {
+		if _, err := s.whoAmI(ctx, s.backup.Node, address); err == nil {
+			s.setLeader(s.backup.Server.Name, address)
+		}
+	})
+}
+
+// whoAmI asks a node, and notes its generation.
+func (s *survey) whoAmI(ctx context.Context, id ipam.NodeID, address string) (peerapi.Standing, error) {
+	standing, err := peerapi.NewClient(s.port.HTTPClient(id), "https://"+address, id.Short()).WhoAmI(ctx)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err == nil && standing.Generation <= s.backup.Info.Generation+maxGenerationLead {
+		s.generation = max(s.generation, standing.Generation)
+	}
+	return standing, err
+}
+
+func (s *survey) setLeader(name, address string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.leader = name + " at " + address
+}

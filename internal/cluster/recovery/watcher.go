@@ -1,0 +1,201 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// askInterval is how often a node that hears no leader asks the others why.
+	askInterval = 2 * time.Second
+	// askTimeout bounds one round of asking.
+	askTimeout = 2 * time.Second
+)
+
+// Watcher finds out whether this node is still a member, fences it if not, and brings it back after
+// a recovery. On a restored server it also finishes the restore.
+type Watcher struct {
+	*Reclaimer
+	restored   *restoreState
+	superseded atomic.Bool   // another machine runs as this server, in a later generation
+	replaced   chan struct{} // filled when the whole state was replaced
+}
+
+// NewWatcher returns the watcher of m, which is the member of l's node and need not be open yet.
+func (l *Local) NewWatcher(m *membership.Member) *Watcher {
+	return &Watcher{
+		Reclaimer: &Reclaimer{member: m, id: m.Identity(), log: m.Logger(), holdings: &l.holdings},
+		restored:  &l.restored, replaced: make(chan struct{}, 1),
+	}
+}
+
+// Serve finishes a rejoin or a restore in g. Unlike Watch it must run before the node is up.
+func (w *Watcher) Serve(ctx context.Context, g *errgroup.Group) {
+	g.Go(func() error { return w.awaitRejoin(ctx) })
+	g.Go(func() error { return w.finishRestore(ctx) })
+	g.Go(func() error { return w.fenceOriginal(ctx) })
+}
+
+// Applied is called for each entry, and without deltas when the whole state was replaced.
+func (w *Watcher) Applied(deltas []ipam.Delta) {
+	if len(deltas) == 0 {
+		chans.Notify(w.replaced)
+	}
+}
+
+// Report adds the checks of a reclaim and a restore to `stellar status`.
+func (w *Watcher) Report(ctx context.Context, add membership.AddCheck) {
+	w.checkReclaim(ctx, add)
+	w.checkRestore(add)
+}
+
+// Verify asks all other nodes whether this one is still a member.
+func (w *Watcher) Verify(ctx context.Context) { w.ask(ctx, w.member.Others()) }
+
+// Watch asks the other nodes what this one is to them: all of them when no
+// leader is heard, for a node that was removed while it was away hears of it only so;
+// and, on the leader, those that neither answer Raft nor follow a server. Nodes that were
+// left behind by a recovery may be many enough to elect a leader among themselves.
+func (w *Watcher) Watch(ctx context.Context) error {
+	tick := time.NewTicker(askInterval)
+	defer tick.Stop()
+	select {
+	case <-w.replaced: // that is reviewed now
+	default:
+	}
+	for {
+		w.review(ctx)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		case <-w.replaced: // after a restore what this node holds is claimed at once
+		}
+	}
+}
+
+// review is one round of Watch.
+func (w *Watcher) review(ctx context.Context) {
+	if errors.Is(w.member.Fenced(), membership.ErrRemoved) {
+		return
+	}
+	if w.superseded.Load() {
+		w.member.SetFence(membership.ErrSuperseded, membership.Incarnation{})
+		return
+	}
+	w.member.Unfence()
+	w.report(ctx)
+	led, leads := w.member.NoteLeaderContact()
+	if led && !leads {
+		w.member.SetFence(nil, membership.Incarnation{})
+		return
+	}
+	others := w.member.Others()
+	if leads {
+		for _, other := range w.member.Store.Peers() {
+			if other.State != api.RaftSilent {
+				delete(others, other.ID)
+			}
+		}
+		for id := range w.member.AskFollowers(ctx).Heard {
+			delete(others, id)
+		}
+	}
+	w.ask(ctx, others) // that nobody speaks against it takes no fence away: they may be off
+}
+
+// ask asks other nodes at once whether this one is a member, and fences it if one denies
+// that. Silence proves nothing.
+func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
+	if w.member.Port == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	own := w.lastIncarnation()
+	var tasks sync.WaitGroup
+	for id, address := range others {
+		tasks.Go(func() {
+			c := w.member.Client(id, address)
+			s, err := c.WhoAmI(ctx)
+			if err == nil && w.supersededBy(s) {
+				w.superseded.Store(true)
+				return
+			}
+			if err == nil && s.Membership != peerapi.Removed { // without a leader it may know nobody yet
+				w.announce(ctx, c)
+			}
+			since, verdict := evaluateAnswer(s, err, own)
+			if errors.Is(verdict, membership.ErrLeftBehind) && w.noteRival(since) {
+				return
+			}
+			if verdict != nil {
+				w.member.SetFence(verdict, since)
+				if err == nil && errors.Is(verdict, membership.ErrLeftBehind) {
+					w.rejoin(ctx, c, since)
+				}
+			}
+		})
+	}
+	tasks.Wait()
+}
+
+// evaluateAnswer reads another node's answer to WhoAmI; nil: it says nothing against us. since
+// is the era that this node is no part of.
+func evaluateAnswer(s peerapi.Standing, err error, own membership.Incarnation) (since membership.Incarnation, verdict error) {
+	theirs := membership.Incarnation{Generation: s.Generation, Life: s.Life}
+	refused, _ := errors.AsType[*peer.RefusedError](err)
+	switch {
+	case errors.Is(err, ipam.ErrNodeRemoved):
+		return membership.Incarnation{}, membership.ErrRemoved
+	case errors.Is(err, peer.ErrGeneration) && refused != nil:
+		return membership.IncarnationOf(refused.Generation), membership.ErrLeftBehind
+	case err != nil:
+		return membership.Incarnation{}, nil
+	case s.Membership == peerapi.Removed:
+		return membership.Incarnation{}, membership.ErrRemoved
+	case s.Membership == peerapi.Unknown && theirs.Compare(own) > 0 && own != membership.Incarnation{}:
+		return theirs, membership.ErrLeftBehind
+	}
+	return membership.Incarnation{}, nil
+}
+
+// announce tells another node where this one is. Only the leader can write it down; any
+// other takes it for where Raft finds this node, which may be what an election waits for.
+// What the others have is not known here: an address that came and went again may have
+// reached them alone.
+func (w *Watcher) announce(ctx context.Context, to *peerapi.Client) {
+	m := w.member.Registration()
+	if m.Address == "" {
+		return
+	}
+	if err := to.Announce(ctx, peerapi.Announcement{Address: m.Address, Version: string(m.Version)}); err != nil {
+		w.log.Debug("the address was not written down", "err", err)
+		return
+	}
+	if w.member.Moved() {
+		w.log.Info("announced the new address", "address", m.Address)
+	}
+}
+
+// lastIncarnation is the latest incarnation that this node was part of.
+func (w *Watcher) lastIncarnation() membership.Incarnation {
+	h, _ := w.member.Remembered()
+	own, stored := w.member.Incarnation(), membership.Incarnation{Generation: h.Generation, Life: h.Life}
+	if own.Compare(stored) < 0 {
+		return stored
+	}
+	return own
+}

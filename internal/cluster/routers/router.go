@@ -1,0 +1,172 @@
+// Package routers tells infrastructure routers where the nodes' subnets are. A router is a member
+// without the replicated state: Router is its side of the stream, and Feed that of any server.
+package routers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/peerapi"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/pki"
+)
+
+// Pauses between two rounds over all servers while none of them tells the subnets.
+const watchMin, watchMax = 50 * time.Millisecond, 5 * time.Second
+
+// Router is this machine as an infrastructure router of its cluster. It calls servers and is
+// called by nobody.
+type Router struct {
+	self    *membership.Self
+	log     *slog.Logger
+	tls     *pki.Store
+	port    *peer.Port
+	changed func()
+
+	mu     sync.Mutex // guards what follows
+	known  peerapi.Subnets
+	server string // that tells the subnets; "": none does
+	told   bool   // since the start
+	err    error  // why none does
+}
+
+// Open returns the router of a machine that has joined as one. changed is called when the
+// subnets have changed; it must not block.
+func Open(self *membership.Self, changed func()) (r *Router, err error) {
+	r = &Router{self: self, log: self.Logger(), changed: changed}
+	if err := atomicfile.ReadJSON(self.RouterPath(), &r.known); err != nil {
+		return nil, err
+	}
+	if r.tls, err = self.UseTLS("delete router.json there, and join again"); err != nil {
+		return nil, err
+	}
+	r.port, err = peer.NewCaller(peer.Config{TLS: r.tls, Logger: r.log, Candidates: self.Book})
+	return r, err
+}
+
+// Run keeps the subnets and the certificate current until ctx ends.
+func (r *Router) Run(ctx context.Context) error {
+	defer r.port.Close()
+	var renewing sync.WaitGroup
+	defer renewing.Wait()
+	renewing.Go(func() { _ = r.tls.RunRenewal(ctx, r.renew) }) // it ends with ctx
+	renewing.Go(func() { r.self.Book.Run(ctx, r.log, func() {}) })
+	for attempt := 0; ctx.Err() == nil; attempt++ {
+		for _, s := range r.shuffledServers() {
+			began := time.Now()
+			r.watch(ctx, s)
+			if time.Since(began) > watchMax { // it has told for a while
+				attempt = 0
+			}
+		}
+		chans.Sleep(ctx, backoff.Jitter(backoff.Delay(attempt, watchMin, watchMax), 1, 2))
+	}
+	return nil
+}
+
+// watch has one server tell the subnets for as long as it does.
+func (r *Router) watch(ctx context.Context, s peerapi.MemberInfo) {
+	err := r.dial(s).WatchSubnets(ctx, func(now peerapi.Subnets) { r.heard(s.Name, now) })
+	if ctx.Err() != nil {
+		return
+	}
+	r.mu.Lock()
+	was := r.server
+	r.server, r.err = "", err
+	r.mu.Unlock()
+	if was != "" {
+		r.log.Warn("a server tells the subnets no more: the routes stay, others are asked", "server", was, "err", err)
+	}
+}
+
+// heard notes what a server has told. A file that cannot be written keeps nothing from working:
+// it is for the next start.
+func (r *Router) heard(server string, now peerapi.Subnets) {
+	r.mu.Lock()
+	news := r.server != server
+	r.known, r.server, r.told, r.err = now, server, true, nil
+	r.mu.Unlock()
+	r.changed()
+	if news {
+		r.log.Info("a server tells where the nodes' subnets are", "server", server, "subnets", len(now.Subnets))
+	}
+	if err := atomicfile.WriteJSON(r.self.RouterPath(), now); err != nil {
+		r.log.Warn("the subnets were not stored", "err", err)
+	}
+}
+
+// Subnets returns what is known. It is current unless no server has told it since the start.
+func (r *Router) Subnets() peerapi.Subnets {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.known
+}
+
+// Told reports whether a server has told the subnets since the start.
+func (r *Router) Told() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.told
+}
+
+func (r *Router) shuffledServers() []peerapi.MemberInfo {
+	list := slices.Clone(r.Subnets().Servers)
+	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+	return list
+}
+
+func (r *Router) dial(s peerapi.MemberInfo) *peerapi.Client {
+	return peerapi.NewClient(r.port.HTTPClient(s.ID), "https://"+s.Address, s.Name)
+}
+
+func (r *Router) renew(ctx context.Context, csr []byte) ([]byte, error) {
+	if errors.Is(r.tls.Check(), pki.ErrNotYetValid) {
+		var addresses []string
+		for _, s := range r.shuffledServers() {
+			addresses = append(addresses, s.Address)
+		}
+		return membership.RenewByProof(ctx, r.tls, addresses, csr)
+	}
+	err := errors.New("no server is known")
+	for _, s := range r.shuffledServers() {
+		var chain [][]byte
+		if chain, err = r.dial(s).RenewCertificate(ctx, csr); err == nil {
+			return chain[0], nil
+		}
+	}
+	return nil, err
+}
+
+// Report says how well this machine knows the cluster, for `stellar status`.
+func (r *Router) Report(add membership.AddCheck) {
+	r.mu.Lock()
+	server, known, err := r.server, len(r.known.Subnets), r.err
+	r.mu.Unlock()
+	switch {
+	case server != "":
+		add(api.CheckLeader, api.OK, "")
+		add("servers", api.OK, fmt.Sprintf("%s tells this router of %d subnets", server, known))
+	default:
+		why := cmp.Or(err, errors.New("they are being asked"))
+		add(api.CheckLeader, api.Warn, fmt.Sprintf("no server tells this router of changes, it goes on with the %d subnets that it knows: %v", known, why))
+	}
+	r.self.CheckCertificate(add)
+}
+
+// ClusterID is that of the certificate.
+func (r *Router) ClusterID() string {
+	id, _ := r.tls.Identity()
+	return id.Cluster
+}

@@ -1,0 +1,120 @@
+// Package settings reads and changes the cluster-wide settings: encryption, DNS records, and the
+// router of each node.
+package settings
+
+import (
+	"context"
+	"net/netip"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/ipam"
+)
+
+// Cluster is the replicated state.
+type Cluster interface {
+	View(func(*ipam.State))
+	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
+}
+
+// Backend implements server.Settings. Ready is called at each request, and says what is missing
+// before the node is up.
+type Backend struct{ Ready func() (Cluster, error) }
+
+var _ server.Settings = Backend{}
+
+// encryptAuto is how people write that nothing is set.
+const encryptAuto = "auto"
+
+// Settings implements server.Settings.
+func (a Backend) Settings(context.Context) ([]api.Setting, error) {
+	n, err := a.Ready()
+	if err != nil {
+		return nil, err
+	}
+	encrypt, relay := encryptAuto, ""
+	var named, routers []api.Setting
+	n.View(func(s *ipam.State) {
+		if v := s.Setting(ipam.SettingEncrypt); v != "" {
+			encrypt = v
+		}
+		m, _ := s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
+		relay = m.Name
+		routers = routerSettings(s)
+		for name, value := range s.Names() {
+			named = append(named, api.Setting{Key: api.SettingName + name, Value: value})
+		}
+	})
+	return append([]api.Setting{{Key: ipam.SettingEncrypt, Value: encrypt}, {Key: ipam.SettingRelay, Value: relay}}, append(routers, named...)...), nil
+}
+
+// ChangeSetting implements server.Settings.
+func (a Backend) ChangeSetting(ctx context.Context, s api.Setting) error {
+	n, err := a.Ready()
+	if err != nil {
+		return err
+	}
+	if name, ok := strings.CutPrefix(s.Key, api.SettingName); ok {
+		if name, err = dns.ParseName(name); err == nil {
+			_, err = dns.ParseRecord(name, strings.Fields(s.Value))
+		}
+		if err != nil {
+			return api.Errorf(api.CodeInvalid, "%w", err)
+		}
+		return n.Propose(ctx, ipam.Set{Key: ipam.SettingName + name, Value: s.Value})
+	}
+	if id, ok := strings.CutPrefix(s.Key, api.SettingRouter); ok {
+		return setRouter(ctx, n, ipam.NodeID(id), s.Value)
+	}
+	if s.Key != ipam.SettingEncrypt {
+		return api.Errorf(api.CodeInvalid, "%q cannot be set", s.Key).WithHint("stellar cluster set encrypt=always, or encrypt=auto")
+	}
+	if s.Value != encryptAuto && s.Value != ipam.EncryptAlways {
+		return api.Errorf(api.CodeInvalid, "encrypt is auto or always, not %q", s.Value)
+	}
+	if s.Value == encryptAuto {
+		s.Value = ""
+	}
+	return n.Propose(ctx, ipam.Set{Key: s.Key, Value: s.Value})
+}
+
+// routerSettings are the infrastructure routers that nodes send packets to.
+func routerSettings(s *ipam.State) (out []api.Setting) {
+	for m := range s.Nodes() {
+		if at, _ := s.RouterOf(m.ID); at.IsValid() {
+			out = append(out, api.Setting{Key: api.SettingRouter + string(m.ID), Value: at.String()})
+		}
+	}
+	return out
+}
+
+// setRouter names a node's router, or none. What the node's own configuration says stays.
+func setRouter(ctx context.Context, n Cluster, id ipam.NodeID, value string) error {
+	var at netip.Addr
+	if value = strings.TrimSpace(value); value != "" {
+		var err error
+		if at, err = netip.ParseAddr(value); err != nil || !ipam.ValidRouter(at) {
+			return api.Errorf(api.CodeInvalid, "%q is not the IPv4 address of a router", value).
+				WithHint("stellar node set NODE router=192.168.2.2, or router= for a route to each other node")
+		}
+	}
+	var m ipam.Node
+	var was netip.Addr
+	configured := false
+	n.View(func(s *ipam.State) {
+		m, _ = s.Node(id)
+		was, configured = s.RouterOf(id)
+	})
+	switch {
+	case m.ID == "" || m.Removed:
+		return api.Errorf(api.CodeNotFound, "no node %q", id).WithHint("`stellar node ls` shows them")
+	case configured && at != was:
+		return api.Errorf(api.CodeConflict, "the configuration of node %s says that its router is %s", m.Name, was).
+			WithHint("change [routes] router in /etc/stellar/config.toml there, then: systemctl restart stellar")
+	case at == was:
+		return nil
+	}
+	return n.Propose(ctx, ipam.Set{Key: ipam.SettingRouter + string(id), Value: ipam.RouterValue(at, false)})
+}
