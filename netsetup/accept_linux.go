@@ -24,7 +24,28 @@ func (s side) match(option string) string {
 }
 
 // accepting returns the rules of our chains for iptables.
-func (n *Network) accepting() exception { return n.accept(n.layout.sides()) }
+func (n *Network) accepting() exception { return n.accept(n.sides()) }
+
+// sides returns the bridge and the routed links. Those are matched by address, too: other
+// programs' links have such names, and iptables matches a link's group only with another kernel
+// module. All networks in the cluster's range are one side.
+func (n *Network) sides() (out []side) {
+	const link = hostPrefix + "+"
+	networks := n.networks.Load()
+	outside := networks.outside()
+	if !n.cfg.routed() {
+		out = append(out, side{link: n.cfg.Bridge})
+	}
+	if len(networks.named()) > len(outside) {
+		out = append(out, side{link, n.cfg.Network})
+	} else if n.cfg.routed() {
+		out = append(out, side{link, n.cfg.Subnet})
+	}
+	for _, p := range outside {
+		out = append(out, side{link, p})
+	}
+	return out
+}
 
 // accept returns rules for packets from our links to each uplink and back, and between our
 // links, and what the tunnel needs. Until the uplinks are known, all interfaces are meant.

@@ -5,38 +5,19 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
 // admit gives a link that is not up yet the right to speak for the endpoint.
 func (a *attachment) admit() error {
-	return a.n.guard.admit(a.name, admission{owner: a.spec.Owner, index: a.index, mac: a.spec.MAC, addr: a.spec.Addr, routed: a.home.routed})
+	return a.n.guard.admit(a.name, admission{owner: a.spec.Owner, index: a.index, mac: a.spec.MAC, addr: a.spec.Addr, routed: a.network.routed})
 }
 
-// GuardNodes names the ports of other nodes' agents, which no container of this
-// node may reach. 0.0.0.0 stands for addresses that only the other node knows: it
-// refuses there what comes from a container. To tunnelled subnets packets go by the
-// tunnel alone. It replaces what was named before.
-func (n *Network) GuardNodes(ports []netip.AddrPort, tunnelled []netip.Prefix) error {
-	ports = slices.Clone(ports)
-	slices.SortFunc(ports, netip.AddrPort.Compare)
-	ports = slices.Compact(ports)
-	tunnelled = slices.SortedFunc(slices.Values(tunnelled), netip.Prefix.Compare)
-	if err := n.guard.changeNodes(ports, tunnelled); err != nil {
-		return fmt.Errorf("guard %d nodes: %w", len(ports), err)
-	}
-	return nil
-}
-
-// GuardPorts is GuardNodes for the ports alone; see BlockPlainTo.
-func (n *Network) GuardPorts(ports []netip.AddrPort) error {
-	n.guard.listsMu.Lock()
-	defer n.guard.listsMu.Unlock()
-	_, tunnelled := n.guard.lists()
-	return n.GuardNodes(ports, tunnelled)
-}
+// GuardPorts names the ports of other nodes' agents, which no container of this node may reach.
+// 0.0.0.0 stands for addresses that only the other node knows: it refuses there what comes from a
+// container. It replaces the earlier list.
+func (n *Network) GuardPorts(ports []netip.AddrPort) error { return n.guard.changeNodes(&ports, nil) }
 
 // syncGuard makes the guard's tables what they must be for the endpoints that the
 // table of ports has. The first time, what an earlier process admitted stays.
@@ -62,7 +43,7 @@ func (n *Network) syncGuard(ctx context.Context) error {
 // links of attaches at work; but nobody whose network is gone, for his address now belongs
 // to another one, or whose network the kernel does not isolate.
 func (n *Network) admissions(c *nlx.Conn, admitted, recorded map[string]admission) map[string]admission {
-	want, networks := make(map[string]admission, len(admitted)), n.realms.Load()
+	want, networks := make(map[string]admission, len(admitted)), n.networks.Load()
 	for name, a := range admitted {
 		if n.table.held(a.owner) {
 			want[name] = a
@@ -72,7 +53,7 @@ func (n *Network) admissions(c *nlx.Conn, admitted, recorded map[string]admissio
 		if _, ok := want[p.HostIfname]; ok {
 			continue
 		}
-		if _, known := networks.of(p.Addr); p.Apart && (!known || n.isolationFault(p.Addr) != nil) {
+		if p.Apart && (!networks.of(p.Addr).named || n.isolationFault(p.Addr) != nil) {
 			continue
 		}
 		a := admission{owner: p.Owner, index: p.HostIndex, addr: p.Addr, mac: p.MAC, routed: p.Routed}
@@ -104,4 +85,9 @@ func (n *Network) guestMAC(c *nlx.Conn, p port) net.HardwareAddr {
 		return derived
 	}
 	return guest.HardwareAddr
+}
+
+// GuardNodes is GuardPorts and BlockPlainTo in one transaction.
+func (n *Network) GuardNodes(ports []netip.AddrPort, tunnelled []netip.Prefix) error {
+	return n.guard.changeNodes(&ports, &tunnelled)
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -30,7 +29,7 @@ func (a *attachment) adopt(index int) (done bool, err error) {
 		a.n.table.drop(index) // the index was given to another link
 		return false, nil
 	}
-	if !m.apart && m.routed != a.n.routed() {
+	if !m.apart && m.routed != a.n.cfg.routed() {
 		return false, fmt.Errorf("%w: %s", ErrOtherMode, l.Name)
 	}
 	fits, err := a.fits(l, m)
@@ -50,12 +49,12 @@ func (a *attachment) adopt(index int) (done bool, err error) {
 	if err := a.repairGuest(); err != nil {
 		return false, err
 	}
-	want := a.n.layout.want(a.port())
+	want := a.path.want(a.port())
 	a.master = want.master
 	if _, err := applyPort(a.host, l, want); err != nil {
 		return false, fmt.Errorf("repair %s: %w", l.Name, err)
 	}
-	if err := a.n.layout.entries(a.host, []port{a.port()}); err != nil {
+	if err := a.n.repairEntries(a.host, []port{a.port()}); err != nil {
 		return false, fmt.Errorf("repair %s: %w", l.Name, err)
 	}
 	if err := a.inside(); err != nil {
@@ -72,7 +71,7 @@ func (a *attachment) foreignRoute(dst netip.Prefix, conflict error) error {
 		return err
 	}
 	for _, r := range routes {
-		if r.Dst == dst && (r.Index != a.peer || r.Via != a.home.gateway) {
+		if r.Dst == dst && (r.Index != a.peer || r.Via != a.network.gateway) {
 			return conflict
 		}
 	}
@@ -90,7 +89,7 @@ func (a *attachment) stepBack() error {
 		return err
 	}
 	for _, r := range routes {
-		if r.Dst != defaultRoute || r.Index != a.peer || r.Via != a.home.gateway || r.Protocol != protocol {
+		if r.Dst != defaultRoute || r.Index != a.peer || r.Via != a.network.gateway || r.Protocol != protocol {
 			continue
 		}
 		route := r.Netlink()
@@ -143,78 +142,4 @@ func (a *attachment) repairGuest() error {
 	}
 	a.n.repaired("container interface", a.name)
 	return nil
-}
-
-// portWant is what a host end must look like.
-type portWant struct {
-	alias    string
-	mac      []byte
-	mtu      int
-	master   int
-	port     nlx.BridgePort // where it has a master
-	settings []nlx.Setting
-	loopback bool // its container publishes ports: see openLoopback
-}
-
-// portFix is one thing that is wrong with a host end.
-type portFix string
-
-const (
-	fixAlias  portFix = "alias"
-	fixGroup  portFix = "group"
-	fixMAC    portFix = "mac"
-	fixMTU    portFix = "mtu"
-	fixMaster portFix = "master"
-	fixPort   portFix = "bridge port"
-	fixConf   portFix = "settings"
-	fixUp     portFix = "up"
-)
-
-// planPort compares a host end with what it must look like. Pure. Up comes last:
-// what a port must not be without is put right while it is down.
-func planPort(have nlx.Link, want portWant) []portFix {
-	var fixes []portFix
-	add := func(wrong bool, f portFix) {
-		if wrong {
-			fixes = append(fixes, f)
-		}
-	}
-	add(have.Alias != want.alias, fixAlias)
-	add(have.Group != linkGroup, fixGroup)
-	add(string(have.HardwareAddr) != string(want.mac), fixMAC)
-	add(have.MTU != want.mtu, fixMTU)
-	add(have.MasterIndex != want.master, fixMaster)
-	add(want.master != 0 && (have.MasterIndex != want.master || have.Port != want.port), fixPort)
-	add(!have.IPv4.Has(want.settings), fixConf)
-	add(!have.Up(), fixUp)
-	return fixes
-}
-
-// applyPort repairs a host end and returns what was wrong with it, "" for nothing.
-func applyPort(c *nlx.Conn, have nlx.Link, want portWant) (string, error) {
-	var requests []nlx.Request
-	var names []string
-	for _, f := range planPort(have, want) {
-		var r nlx.Request
-		switch f {
-		case fixAlias:
-			r = setAlias(c, have.Index, want.alias)
-		case fixGroup:
-			r = setGroup(c, have.Index)
-		case fixMAC:
-			r = setMAC(c, have.Index, want.mac)
-		case fixMTU:
-			r = setMTU(c, have.Index, want.mtu)
-		case fixMaster:
-			r = setMaster(c, have.Index, want.master)
-		case fixPort:
-			r = setBridgePort(c, have.Index, want.port)
-		case fixConf:
-			r = setSysctls(c, have.Index, want.settings...)
-		case fixUp:
-			r = setUp(c, have.Index)
-		}
-		requests, names = append(requests, r), append(names, string(f))
-	}
-	return strings.Join(names, " "), nlx.Sequence(requests...)
 }

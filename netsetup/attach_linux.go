@@ -61,7 +61,7 @@ func (n *Network) attach(ctx context.Context, spec Spec, t *Timing) (Endpoint, e
 	if err := n.prepare(ctx); err != nil {
 		return Endpoint{}, err
 	}
-	home, err := n.home(spec.Addr)
+	network, err := n.placementOf(spec.Addr)
 	if err != nil {
 		return Endpoint{}, err
 	}
@@ -69,7 +69,7 @@ func (n *Network) attach(ctx context.Context, spec Spec, t *Timing) (Endpoint, e
 	if err != nil {
 		return Endpoint{}, err
 	}
-	alias, err := encodeAlias(mark{owner: spec.Owner, addr: spec.Addr, node: n.cfg.Node.Short(), routed: home.routed && !home.apart, apart: home.apart})
+	alias, err := encodeAlias(mark{owner: spec.Owner, addr: spec.Addr, node: n.cfg.Node.Short(), routed: network.routed && !network.named, apart: network.named})
 	if err != nil {
 		return Endpoint{}, err
 	}
@@ -83,13 +83,13 @@ func (n *Network) attach(ctx context.Context, spec Spec, t *Timing) (Endpoint, e
 		return Endpoint{}, err
 	}
 	defer n.release(host)
-	done, err := n.claimMAC(host, spec, home)
+	done, err := n.claimMAC(host, spec, network)
 	if err != nil {
 		return Endpoint{}, err
 	}
 	defer done()
 
-	a := attachment{n: n, spec: spec, home: home, alias: alias, host: host, t: t}
+	a := attachment{n: n, spec: spec, network: network, path: n.datapath(network.routed), alias: alias, host: host, t: t}
 	mark := time.Now()
 	if a.guest, err = nlx.Dial(netns.NsHandle(spec.NS.file.Fd()), unix.NETLINK_ROUTE); err != nil {
 		return Endpoint{}, err
@@ -101,8 +101,8 @@ func (n *Network) attach(ctx context.Context, spec Spec, t *Timing) (Endpoint, e
 		if done, err := a.adopt(old.HostIndex); done || err != nil {
 			return a.finish(err)
 		}
-	} else if limit := n.layout.capacity(home); n.table.len() >= limit && n.table.within(home) >= limit {
-		return Endpoint{}, fmt.Errorf("%w: %d endpoints, %s", ErrFull, limit, n.layout.full(home))
+	} else if limit, reason := network.capacity(); n.table.len() >= limit && n.table.within(network) >= limit {
+		return Endpoint{}, fmt.Errorf("%w: %d endpoints, %s", ErrFull, limit, reason)
 	}
 	return a.finish(a.create(ctx))
 }
@@ -111,7 +111,8 @@ func (n *Network) attach(ctx context.Context, spec Spec, t *Timing) (Endpoint, e
 type attachment struct {
 	n           *Network
 	spec        Spec
-	home        home
+	network     localNetwork
+	path        datapath
 	alias       string
 	host, guest *nlx.Conn
 	t           *Timing
@@ -134,8 +135,10 @@ func (a *attachment) finish(err error) (Endpoint, error) {
 		p.hardened = old.hardened
 	}
 	a.n.table.put(p)
-	if err := a.n.layout.entered(a); err != nil {
-		return Endpoint{}, err
+	if now := a.n.bridge.ifindex(); !p.Routed && now != a.master { // it was made anew before the table had the port
+		if err := nlx.Sequence(append([]nlx.Request{setMaster(a.host, a.index, now)}, a.n.bridge.portRequests(a)...)...); err != nil {
+			return Endpoint{}, fmt.Errorf("move %s to the new bridge: %w", a.name, err)
+		}
 	}
 	if err := a.n.expose(p); err != nil {
 		return Endpoint{}, err
@@ -149,7 +152,7 @@ func (a *attachment) port() port {
 		Endpoint: Endpoint{
 			Owner: a.spec.Owner, Node: a.n.cfg.Node.Short(), Addr: a.spec.Addr, MAC: a.spec.MAC,
 			Ifname: a.spec.Ifname, HostIfname: a.name, HostIndex: a.index, NSID: a.spec.NS.id, Up: true,
-			Apart: a.home.apart, Routed: a.home.routed,
+			Apart: a.network.named, Routed: a.network.routed,
 		},
 		alias: a.alias, mtu: a.spec.MTU, pid: a.spec.NS.pid, downs: a.downs,
 	}
@@ -193,14 +196,17 @@ func (a *attachment) link(ctx context.Context) (adopted bool, err error) {
 			if next {
 				generation++
 			}
+		case !a.network.routed && ignoreErrno(err, unix.ENODEV, unix.EINVAL) == nil:
+			// The bridge may have been deleted; a new one has another index.
+			if errSync := a.n.syncNode(ctx); errSync != nil {
+				return false, errors.Join(err, errSync)
+			}
+			if a.n.bridge.ifindex() != a.master {
+				continue
+			}
+			fallthrough
 		default:
-			again, errAgain := a.n.layout.again(ctx, a, err)
-			if errAgain != nil {
-				return false, errors.Join(err, errAgain)
-			}
-			if !again {
-				return false, fmt.Errorf("create veth pair: %w", err)
-			}
+			return false, fmt.Errorf("create veth pair: %w", err)
 		}
 	}
 	return false, fmt.Errorf("create veth pair: no free name after %s", a.name)
@@ -209,7 +215,7 @@ func (a *attachment) link(ctx context.Context) (adopted bool, err error) {
 // createVeth creates the pair, with the peer in the container's namespace, and adds the host's
 // end to the bridge, if there is one. If that fails, the pair is deleted.
 func (a *attachment) createVeth() error {
-	a.master = a.n.layout.want(a.port()).master
+	a.master = a.path.want(a.port()).master
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.HardwareAddr, attrs.MTU, attrs.Group = a.name, hostMACFor(a.spec.Addr), a.spec.MTU, linkGroup
 	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // the default is one per CPU; without XDP a veth uses one
@@ -287,8 +293,14 @@ func (a *attachment) configure() error {
 	if a.noIPv6() {
 		requests = append(requests, disableLinkLocal(a.host, a.index))
 	}
-	if err := nlx.Sequence(append(requests, a.n.layout.host(a)...)...); err != nil {
-		return fmt.Errorf("set up %s: %w", a.name, a.n.layout.refused(a, err))
+	if err := nlx.Sequence(append(requests, a.path.hostRequests(a)...)...); err != nil {
+		if a.network.routed {
+			a.n.gateway.refused(err)
+			if errors.Is(err, unix.EEXIST) { // only the route can exist
+				err = fmt.Errorf("%w: %s", ErrHostRoute, a.spec.Addr)
+			}
+		}
+		return fmt.Errorf("set up %s: %w", a.name, err)
 	}
 	a.t.Host = time.Since(mark)
 	if err := failpoint.Err(failpoint.NetAlias); err != nil {
@@ -306,7 +318,7 @@ func (a *attachment) noIPv6() bool { return a.n.ipv6 && a.spec.MTU >= ipv6MinMTU
 func (a *attachment) inside() error {
 	mark := time.Now()
 	defer func() { a.t.Guest = time.Since(mark) }()
-	dst, conflict := a.home.network, ErrRouteExists
+	dst, conflict := a.network.Prefix, ErrRouteExists
 	if a.spec.DefaultRoute {
 		dst, conflict = defaultRoute, ErrDefaultRouteExists
 	}
@@ -320,7 +332,7 @@ func (a *attachment) inside() error {
 	if a.noIPv6() {
 		requests = append(requests, disableLinkLocal(a.guest, a.peer))
 	}
-	switch err := nlx.Sequence(append(requests, a.n.layout.guest(a, dst)...)...); {
+	switch err := nlx.Sequence(append(requests, a.path.containerRequests(a, dst)...)...); {
 	case errors.Is(err, unix.EEXIST): // the route to dst
 		if err := a.foreignRoute(dst, conflict); err != nil {
 			return err
@@ -346,7 +358,7 @@ func (a *attachment) inside() error {
 func (a *attachment) running() error {
 	deadline := time.Now().Add(runningLimit)
 	bridge := a.master
-	if a.n.table.anyBridged() {
+	if bridge != 0 && a.n.table.any(func(p *port) bool { return !p.Routed }) {
 		bridge = 0 // another one has waited for it
 	}
 	for _, end := range []struct {

@@ -364,7 +364,7 @@ func testAttachMTUIn(t *testing.T, mode func(*Config)) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{DefaultBridge, c.ep.HostIfname} {
-		if want == DefaultBridge && b.n.routed() {
+		if want == DefaultBridge && b.n.cfg.routed() {
 			continue
 		}
 		if err := b.hostSays("mtu 1400", "ip", "link", "show", want); err != nil {

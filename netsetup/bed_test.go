@@ -110,7 +110,7 @@ func (b *bed) attached(c *container) error {
 	if err := b.hostSays("state UP", "ip", "link", "show", c.ep.HostIfname); err != nil {
 		return err
 	}
-	if !b.n.routed() {
+	if !b.n.cfg.routed() {
 		return b.hostSays("master stellar0", "ip", "link", "show", c.ep.HostIfname)
 	}
 	addr := c.spec.Addr.String()

@@ -2,12 +2,11 @@ package netsetup
 
 import (
 	"bytes"
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
-	"slices"
+	"sync/atomic"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -16,21 +15,99 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-func (b *bridged) sync(ctx context.Context) error {
-	return b.n.shared(ctx, func(c *nlx.Conn) error {
-		s := bridgeSync{b: b, n: b.n, c: c, known: b.ready()}
-		if err := s.run(); err != nil {
-			return fmt.Errorf("bridge %s: %w", b.n.cfg.Bridge, err)
-		}
+// bridge is the node's part of bridge mode. A node in routed mode never sets it up.
+type bridge struct {
+	n     *Network
+	index atomic.Int64 // of the bridge, 0 unknown
+	// mac is the bridge's, once one was found: that of an earlier identity of this node
+	// stays, for running containers know the gateway by it.
+	mac atomic.Pointer[net.HardwareAddr]
+	// guarded: ports of the bridge have the filter of guardLoopback; loopback: all have it, and
+	// the bridge takes answers to the host's 127.0.0.1 (openLoopback).
+	guarded, loopback atomic.Bool
+	// strict: the bridge drops what has the source of another network by itself, too, for
+	// the moment in which somebody takes the rules away.
+	strict atomic.Bool
+}
+
+// hardware is the hardware address that the bridge must have.
+func (b *bridge) hardware() net.HardwareAddr {
+	if mac := b.mac.Load(); mac != nil {
+		return *mac
+	}
+	return bridgeMACFor(b.n.cfg.Node)
+}
+
+// keep takes the address of the first bridge that was found for right, if it is one
+// that we give.
+func (b *bridge) keep(mac net.HardwareAddr) {
+	if b.mac.Load() == nil && isBridgeMAC(mac) {
+		b.mac.Store(&mac)
+	}
+}
+
+// sysctls are the parameters of the bridge: it forwards, and no container can talk
+// IPv6 to the host through it (rogue router advertisements, CVE-2020-10749). For addresses
+// of the subnet that are not behind it, those of clients, the host answers ARP at once.
+func (b *bridge) sysctls() [][2]string {
+	if b.n.cfg.routed() {
 		return nil
-	})
+	}
+	name := b.n.cfg.Bridge
+	var more [][2]string
+	if b.loopback.Load() {
+		more = [][2]string{{sysctlConf4(name, "route_localnet"), "1"}}
+	}
+	if b.strict.Load() {
+		more = append(more, [2]string{sysctlConf4(name, "rp_filter"), "1"})
+	}
+	return append(more, [][2]string{
+		{sysctlConf4(name, "forwarding"), "1"},
+		{sysctlConf4(name, "proxy_arp"), "1"},
+		{sysctlRoot + "ipv4/neigh/" + name + "/proxy_delay", "0"},
+		{sysctlConf6(name, "accept_ra"), "0"},
+		{sysctlConf6(name, "disable_ipv6"), "1"},
+	}...)
+}
+
+// beStrict switches the reverse path filter on, once.
+func (b *bridge) beStrict(c *nlx.Conn) error {
+	if b.strict.Swap(true) || b.ifindex() == 0 {
+		return nil // or else sync does it
+	}
+	if err := c.LinkSetIPv4Conf(b.ifindex(), nlx.Setting{Number: nlx.ConfRPFilter, Value: 1}); ignoreErrno(err, unix.ENODEV) != nil {
+		return fmt.Errorf("set rp_filter of %s: %w", b.n.cfg.Bridge, err)
+	}
+	return nil
+}
+
+// right compares the bridge's link with what it must be.
+func (b *bridge) right(l nlx.Link) bool {
+	return l.Up() && l.MTU == b.n.MTU() && l.Group == linkGroup && l.Alias == bridgeAlias &&
+		l.HardwareAddr.String() == b.hardware().String()
+}
+
+func (b *bridge) ifindex() int { return int(b.index.Load()) }
+
+// sync creates or repairs the bridge. strict: the node has routed endpoints, too. syncMu is held.
+func (b *bridge) sync(c *nlx.Conn, strict bool) error {
+	if strict {
+		if err := b.beStrict(c); err != nil {
+			return err
+		}
+	}
+	s := bridgeSync{b: b, n: b.n, c: c, known: b.ifindex() != 0}
+	if err := s.run(); err != nil {
+		return fmt.Errorf("bridge %s: %w", b.n.cfg.Bridge, err)
+	}
+	return nil
 }
 
 // bridgeSync is one pass over the bridge. The order matters: a bridge is only
 // found (known) once it has its index in the Network, its own MTU is fixed before
 // ports can lower it, and the address needs an interface that is up for its route.
 type bridgeSync struct {
-	b     *bridged
+	b     *bridge
 	n     *Network
 	c     *nlx.Conn
 	known bool // it was right before: what is wrong now is a repair
@@ -38,9 +115,6 @@ type bridgeSync struct {
 }
 
 func (s *bridgeSync) run() error {
-	if err := s.n.uplinkMTU(s.c); err != nil {
-		return err
-	}
 	if err := s.find(); err != nil {
 		return err
 	}
@@ -74,51 +148,6 @@ func (s *bridgeSync) repaired(what string) {
 	}
 	s.n.log.Info("bridge restored", "interface", s.n.cfg.Bridge, "what", what)
 	s.n.cfg.OnRepair("bridge", s.n.cfg.Bridge)
-}
-
-// uplinkMTU decides the MTU of a bridge and of new endpoints. While there is no
-// default route it stays what it was: an uplink that flaps moves nothing.
-func (n *Network) uplinkMTU(c *nlx.Conn) error {
-	mtu := n.cfg.MTU
-	if mtu == 0 {
-		uplinks, err := defaultRouteLinks(c)
-		if err != nil {
-			return err
-		}
-		if mtu = n.MTU(); mtu == 0 {
-			mtu = defaultMTU
-		}
-		if len(uplinks) > 0 {
-			if l, err := c.LinkByIndex(uplinks[0]); err == nil {
-				mtu = l.MTU
-			}
-		}
-	}
-	n.mtu.Store(int64(mtu))
-	return nil
-}
-
-// defaultRouteLinks returns the interfaces of the default routes, the preferred first.
-func defaultRouteLinks(c *nlx.Conn) ([]int, error) {
-	routes, err := c.RouteTable(unix.RT_TABLE_MAIN)
-	if err != nil {
-		return nil, err
-	}
-	routes = slices.DeleteFunc(routes, func(r netlink.Route) bool { return nlx.Prefix(r.Dst).Bits() != 0 || r.Type != unix.RTN_UNICAST })
-	slices.SortStableFunc(routes, func(a, b netlink.Route) int { return cmp.Compare(uint32(a.Priority), uint32(b.Priority)) })
-	var links []int
-	add := func(index int) {
-		if index != 0 && !slices.Contains(links, index) {
-			links = append(links, index)
-		}
-	}
-	for _, r := range routes {
-		add(r.LinkIndex)
-		for _, hop := range r.MultiPath {
-			add(hop.LinkIndex)
-		}
-	}
-	return links, nil
 }
 
 // find gets the bridge or makes it. Only a bridge with our mark is taken; one

@@ -12,7 +12,7 @@ import (
 // claimMAC judges the wanted hardware address, before anything is made: with that of
 // another on a bridge, packets for both go astray, and with the bridge's own the host
 // is lost to all. What an endpoint has already it keeps.
-func (n *Network) claimMAC(host *nlx.Conn, spec Spec, home home) (done func(), err error) {
+func (n *Network) claimMAC(host *nlx.Conn, spec Spec, network localNetwork) (done func(), err error) {
 	if old, ok := n.table.get(spec.Owner); ok && bytes.Equal(old.MAC, spec.MAC) {
 		return func() {}, nil
 	}
@@ -20,8 +20,8 @@ func (n *Network) claimMAC(host *nlx.Conn, spec Spec, home home) (done func(), e
 	if done == nil {
 		return nil, fmt.Errorf("%w: %s belongs to container %s", ErrMACTaken, spec.MAC, by)
 	}
-	whose := reservedFor(spec.MAC, spec.Addr, home.subnet)
-	if whose == "" && !home.routed && !bytes.Equal(spec.MAC, MACFor(spec.Addr)) { // somebody chose it
+	whose := reservedFor(spec.MAC, spec.Addr, network.Subnet)
+	if whose == "" && !network.routed && !bytes.Equal(spec.MAC, MACFor(spec.Addr)) { // somebody chose it
 		whose, err = n.foreignPort(host, spec.MAC)
 	}
 	if whose != "" {

@@ -13,7 +13,7 @@ import (
 // that we switched on, the nftables tables. It goes on past failures and may be
 // repeated. Containers lose their network. It needs no subnet; Run must not run.
 func (n *Network) Cleanup(ctx context.Context) error {
-	err := errors.Join(n.cleanLinks(ctx), n.guard.remove(), n.BlockPlainFrom(nil), n.publisher().Remove(), n.forgetMoved(ctx), n.cleanForwarding(ctx), n.forward(ctx, true))
+	err := errors.Join(n.cleanLinks(ctx), n.guard.remove(), n.BlockPlainFrom(nil), n.publisher().Remove(), n.forgetMoved(ctx), n.shared(ctx, n.cleanForwarding), n.forward(ctx, true))
 	if err != nil {
 		return fmt.Errorf("clean up host network: %w", err)
 	}
@@ -54,8 +54,8 @@ func (n *Network) cleanLinks(ctx context.Context) error {
 		}
 	}
 	errs = append(errs, removeRouted(c))
-	n.layout = newLayout(n)
-	n.alone.Store(false)
+	n.bridge, n.gateway = &bridge{n: n}, &gateway{n: n}
+	n.modeChecked.Store(false)
 	n.table.reset()
 	n.loaded.Store(false)
 	return errors.Join(errs...)
@@ -67,27 +67,16 @@ func halfMade(l nlx.Link) bool {
 }
 
 // cleanForwarding switches off what we switched on, and then deletes the tables,
-// so that nothing forwards unguarded in between.
-func (n *Network) cleanForwarding(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	n.syncMu.Lock()
-	defer n.syncMu.Unlock()
-	c, err := n.conn()
-	if err != nil {
-		return err
-	}
-	defer n.release(c)
+// so that nothing forwards unguarded in between. syncMu is held.
+func (n *Network) cleanForwarding(c *nlx.Conn) error {
 	if err := n.closeOpened(c); err != nil {
 		return err
 	}
-	if err := errors.Join(n.filter.Remove(), n.walls.Remove(), n.ingress.remove()); err != nil {
+	if err := errors.Join(n.filter.Remove(), n.isolationTable.Remove(), n.ingress.remove()); err != nil {
 		return err
 	}
-	none := &realms{network: n.cfg.Network}
-	n.built.Store(none)
-	n.isolation.Store(&isolation{wanted: none})
+	none := defaultOnly(n.cfg)
+	n.isolation.Store(&isolation{wanted: none, active: none})
 	n.fwd = forwarding{}
 	n.ensured.Store(false)
 	return nil

@@ -58,15 +58,15 @@ func TestClients(t *testing.T) {
 		}
 
 		// A network outside the cluster's range: open by a grant, closed without one and once removed.
-		big := Realm{Name: "big", Prefix: netip.MustParsePrefix("10.99.0.0/16"), Subnet: netip.MustParsePrefix("10.99.0.0/26")}
+		big := NetworkSpec{Name: "big", Prefix: netip.MustParsePrefix("10.99.0.0/16"), Subnet: netip.MustParsePrefix("10.99.0.0/26")}
 		b.lan.Outside.Run(t, "ip", "address", "add", "10.99.0.66/32", "dev", "lan")
 		b.host.Run(t, "ip", "route", "add", "10.99.0.64/26", "via", "192.0.2.254")
 		for _, step := range []struct {
-			networks []Realm
+			networks []NetworkSpec
 			grants   []Grant
 			timeout  string
-		}{{[]Realm{big}, nil, "1"}, {[]Realm{big}, []Grant{{From: b.n.cfg.Network, To: big.Prefix}}, pingTimeout}, {nil, nil, "1"}} {
-			if err := b.n.SetRealms(t.Context(), step.networks, step.grants); err != nil {
+		}{{[]NetworkSpec{big}, nil, "1"}, {[]NetworkSpec{big}, []Grant{{From: b.n.cfg.Network, To: big.Prefix}}, pingTimeout}, {nil, nil, "1"}} {
+			if err := b.n.SetNetworks(t.Context(), step.networks, step.grants); err != nil {
 				t.Fatal(err)
 			}
 			if got := ping(laptop, step.timeout, "10.99.0.66"); got != (step.grants != nil) {

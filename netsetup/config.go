@@ -30,9 +30,9 @@ const (
 )
 
 // RoutedGateway is the next hop of all containers in routed mode, and in both modes of
-// those in other networks than the node's first: an address of the host, on no link of it.
+// those in named networks: an address of the host, on no link of it.
 // As each container's gateway it is also where its resolver is to listen. The host has it
-// from the moment in which SetRealms gives this node a subnet of another network.
+// from the moment in which SetNetworks gives this node a subnet of another network.
 var RoutedGateway = netip.MustParseAddr(routedGateway)
 
 // Config is what a Network is made of. It is not changed after New.
@@ -132,6 +132,9 @@ func (c Config) Validate() error {
 	}
 	return errors.Join(errs...)
 }
+
+// routed reports whether the default network's endpoints are routed.
+func (c Config) routed() bool { return c.Mode == ipam.ModeRouted }
 
 // withDefaults fills in what the zero values stand for.
 func (c Config) withDefaults() Config {

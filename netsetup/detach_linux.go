@@ -249,7 +249,7 @@ func (n *Network) forgetNeighbours(addrs []netip.Addr) error {
 		return err
 	}
 	defer n.release(c)
-	return n.layout.forget(c, addrs)
+	return n.bridge.deleteNeighbours(c, addrs) // those of routed endpoints go with their links
 }
 
 func (n *Network) forgetFlows(addrs []netip.Addr) error {

@@ -23,7 +23,7 @@ type Endpoint struct {
 	HostIndex  int
 	NSID       NSID // zero when unknown
 	Up         bool // the host's end
-	// Apart: it is in another network than the node's first.
+	// Apart: it is in another network than the default network.
 	Apart bool
 	// Routed: it has a link of its own to the host, and a route, and is no port of the
 	// bridge. So have all in routed mode, and in bridge mode those that are apart.

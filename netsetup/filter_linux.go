@@ -1,6 +1,8 @@
 package netsetup
 
 import (
+	"slices"
+
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
@@ -11,19 +13,23 @@ const (
 	tablesName = "stellar"
 	// openedSet lists the interfaces whose forwarding we switched on.
 	openedSet = "opened"
+	// outsideSet lists the networks outside the cluster's range.
+	outsideSet = "outside"
 
-	chainWayOut = "postrouting"
-	chainGuard  = "forward"
+	chainMasquerade = "postrouting"
+	chainGuard      = "forward"
 
-	wayOutPriority = 100 // srcnat
+	masqueradePriority = 100 // srcnat
 )
 
-// wayOut says what the table `inet stellar` is:
+// filterTable says what the table `inet stellar` is:
 //
 //	set opened { type ifname; elements = { "eth0" } }
 //	chain postrouting { type nat hook postrouting priority srcnat;
 //	    ip saddr SUBNET ip daddr != NETWORK oifgroup != 147 oifname != TUNNEL masquerade }
 //	chain forward { type filter hook forward priority filter;
+//	    iifname TUNNEL ip saddr SUBNET ip daddr @outside accept
+//	    oifname TUNNEL ip saddr @outside ip daddr SUBNET accept
 //	    iifname TUNNEL ip saddr SUBNET ip daddr != NETWORK drop
 //	    iifname TUNNEL oifname TUNNEL accept
 //	    iifname TUNNEL ip saddr SUBNET accept
@@ -33,25 +39,21 @@ const (
 //
 // In group 147 is what containers are behind: the bridge, or their own links. An address of
 // the subnet that is behind the tunnel is a client's: the cluster is open to it, and not
-// what else the host can reach.
+// what else the host can reach. The isolation table still decides by the grants.
 //
 // The last rule keeps the interfaces that we made forward from forwarding anything but to us.
 // With br_netfilter, frames that cross an opened bridge pass this chain without being routed;
 // the rule before it lets them through.
-func wayOut(c Config, opened []nlx.Link) ([]rules.Table, rules.Elements) {
+func filterTable(c Config, i *isolation, opened []nlx.Link) ([]rules.Table, rules.Elements) {
 	t := rules.Table{Family: rules.INet}
-	if c.Masquerade {
-		t.Chains = append(t.Chains, rules.Chain{
-			Name: chainWayOut, Type: rules.NAT, Hook: rules.Postrouting, Priority: wayOutPriority,
-			Rules: []rules.Rule{rules.NewRule("the way out", rules.IsIPv4(),
-				rules.Source.Within(c.Subnet), rules.Destination.Outside(c.Network), notToContainers(), notToTunnel(c), rules.Masquerade())},
-		})
+	if !i.active.isolated() {
+		t.Chains = masqueradeChains(c, append(rules.IsIPv4(), rules.Source.Within(c.Subnet)...), rules.Destination.Outside(c.Network))
 	}
 	forward := rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: throughTunnel(c)}
-	var elements rules.Elements
+	elements := rules.Elements{}
 	if len(opened) > 0 {
 		t.Sets = []rules.Set{{Name: openedSet, Key: []rules.Type{rules.Ifname}}}
-		elements = rules.Elements{openedSet: nameKeys(uplinks.Names(opened))}
+		elements[openedSet] = nameKeys(uplinks.Names(opened))
 		for _, l := range opened {
 			if name := rules.Name(l.Name); isBridge(l) {
 				forward.Rules = append(forward.Rules, rules.NewRule("across a bridge", rules.InName.Is(name...), rules.OutName.Is(name...), rules.Accept()))
@@ -59,6 +61,16 @@ func wayOut(c Config, opened []nlx.Link) ([]rules.Table, rules.Elements) {
 		}
 		forward.Rules = append(forward.Rules, rules.NewRule("forward only to containers", rules.IsIPv4(),
 			rules.In(openedSet, rules.InName), notToContainers(), rules.Drop()))
+	}
+	if outside := i.wanted.outside(); c.Tunnel != "" && len(outside) > 0 {
+		t.Sets = append(t.Sets, rules.Set{Name: outsideSet, Key: []rules.Type{rules.IPv4Addr}, Ranges: true})
+		elements[outsideSet] = rangeKeys(spansOf(outside...))
+		tunnel := rules.Name(c.Tunnel)
+		forward.Rules = slices.Insert(forward.Rules, 0,
+			rules.NewRule("from clients to networks outside the range", rules.IsIPv4(), rules.InName.Is(tunnel...),
+				rules.Source.Within(c.Subnet), rules.In(outsideSet, rules.Destination), rules.Accept()),
+			rules.NewRule("from networks outside the range to clients", rules.IsIPv4(), rules.OutName.Is(tunnel...),
+				rules.In(outsideSet, rules.Source), rules.Destination.Within(c.Subnet), rules.Accept()))
 	}
 	if len(forward.Rules) > 0 {
 		t.Chains = append(t.Chains, forward)
@@ -68,9 +80,21 @@ func wayOut(c Config, opened []nlx.Link) ([]rules.Table, rules.Elements) {
 
 func notToContainers() rules.Expr { return rules.OutGroup.Not(group(linkGroup)...) }
 
-// notToTunnel keeps a container from being masqueraded as this node's subnet address, which other
-// nodes let into every network.
-func notToTunnel(c Config) rules.Expr { return notNamed(rules.OutName, c.Tunnel) }
+// masqueradeChains masquerades packets from this node's subnets that leave the cluster; fromNode
+// and toOutside match them. The chain is in the isolation table if there is one, so that deleting
+// that table gives internal networks no access to the outside.
+//
+// Packets into the tunnel are exempt: they would get this node's subnet address, which other nodes
+// let into every network.
+func masqueradeChains(c Config, fromNode, toOutside rules.Expr) []rules.Chain {
+	if !c.Masquerade {
+		return nil
+	}
+	return []rules.Chain{{
+		Name: chainMasquerade, Type: rules.NAT, Hook: rules.Postrouting, Priority: masqueradePriority,
+		Rules: []rules.Rule{rules.NewRule("the way out", fromNode, toOutside, notToContainers(), notNamed(rules.OutName, c.Tunnel), rules.Masquerade())},
+	}}
+}
 
 // throughTunnel is what this node passes on for others: for peers, as a relay, and for its
 // clients.

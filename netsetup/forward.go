@@ -2,6 +2,7 @@ package netsetup
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -89,7 +90,7 @@ func planForward(r ruleset, e exception, none bool) string {
 	}
 	var add, remove []string
 	placed := false
-	for _, chain := range sortedChains(r) {
+	for _, chain := range slices.Sorted(maps.Keys(r.chains)) {
 		rules := r.chains[chain]
 		for i, rule := range rules {
 			if !ours(rule) {
@@ -143,12 +144,3 @@ func place(rules []string, chain string) string {
 
 // afterReturn reports whether an unconditional RETURN makes rule i unreachable.
 func afterReturn(rules []string, i int) bool { return slices.Contains(rules[:i], "-j RETURN") }
-
-func sortedChains(r ruleset) []string {
-	var names []string
-	for name := range r.chains {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
-}

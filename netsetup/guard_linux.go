@@ -1,6 +1,7 @@
 package netsetup
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/netip"
@@ -32,13 +33,11 @@ type guard struct {
 
 	nodeAddrs *nodeAddrs
 
-	listsMu sync.Mutex // serializes changes of only one of nodes and tunnel
-
 	mu       sync.Mutex // guards everything below
 	tables   []rules.Table
 	admitted map[string]admission
 	names    map[int]string   // of admitted, by index
-	nodes    []netip.AddrPort // ports of other nodes' agents; nil: see GuardNodes
+	nodes    []netip.AddrPort // ports of other nodes' agents; nil: see GuardPorts
 	tunnel   []netip.Prefix   // what is reached by the tunnel alone, likewise
 	lengths  []int            // of prefixes that tables has rules for, to find them in tunnel
 	written  bool             // the section is, and has taken over what an earlier process left
@@ -194,27 +193,22 @@ func (g *guard) rewrite() error {
 	return g.write()
 }
 
-// lists returns what changeNodes was given last.
-func (g *guard) lists() (ports []netip.AddrPort, tunnelled []netip.Prefix) {
+// changeNodes replaces the ports of other nodes' agents and the subnets behind the tunnel. A nil
+// pointer keeps that list.
+func (g *guard) changeNodes(ports *[]netip.AddrPort, tunnelled *[]netip.Prefix) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.nodes, g.tunnel
-}
-
-// changeNodes names the ports of other nodes' agents, and the subnets behind the tunnel.
-func (g *guard) changeNodes(ports []netip.AddrPort, tunnelled []netip.Prefix) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.nodes != nil && slices.Equal(g.nodes, ports) && slices.Equal(g.tunnel, tunnelled) {
-		return nil
-	}
 	nodes, tunnel := g.nodes, g.tunnel
-	g.nodes, g.tunnel = append([]netip.AddrPort{}, ports...), tunnelled
-	if !g.written {
-		return nil // with everything else
+	g.nodes = append([]netip.AddrPort{}, *cmp.Or(ports, &nodes)...) // not nil: the lists are known now
+	slices.SortFunc(g.nodes, netip.AddrPort.Compare)
+	g.nodes = slices.Compact(g.nodes)
+	g.tunnel = slices.SortedFunc(slices.Values(*cmp.Or(tunnelled, &tunnel)), netip.Prefix.Compare)
+	if !g.written || slices.Equal(g.nodes, nodes) && slices.Equal(g.tunnel, tunnel) {
+		return nil // the first sync writes them
 	}
 	err := g.write()
 	if err != nil {
+		err = fmt.Errorf("guard %d nodes and %d tunnelled subnets: %w", len(g.nodes), len(g.tunnel), err)
 		g.nodes, g.tunnel = nodes, tunnel // so that the next call does not take it for done
 	}
 	return err

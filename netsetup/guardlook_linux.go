@@ -52,7 +52,7 @@ func LookGuard(namespace int, mode ipam.Mode) (Guard, error) {
 	}
 	var out Guard
 	if slices.ContainsFunc(endpoints, func(e Endpoint) bool { return e.Apart }) {
-		open, _, err := k.Section(wallsName, nil, rules.IPv4).Missing(walls(c, c.Network))
+		open, _, err := k.Section(isolationName, nil, rules.IPv4).Missing(isolationTable(c, c.Network))
 		if err != nil {
 			return Guard{}, err
 		}

@@ -17,7 +17,7 @@ func TestLookGuard(t *testing.T) {
 		b := newBed(t, mode, func(c *Config) { c.AgentPorts = agentPorts }).ensure()
 		c, other := b.attach("172.16.0.2"), b.attach("172.16.0.3")
 		set, first, others := "bridge", "table bridge stellar", []string{"table ip stellar", "table arp stellar", "table ip6 stellar"}
-		if b.n.routed() {
+		if b.n.cfg.routed() {
 			set, first, others = "ip", "table ip stellar", []string{"table arp stellar", "table ip6 stellar"}
 		}
 		element := "{ " + c.ep.HostIfname + " . " + c.ep.MAC.String() + " . " + c.ep.Addr.String() + " }"
@@ -112,19 +112,19 @@ func TestLookGuardAtAttach(t *testing.T) {
 	}
 }
 
-// TestLookWalls: where containers are in several networks, walls that are missing are found.
-func TestLookWalls(t *testing.T) {
+// TestLookIsolation: where containers are in several networks, missing isolation rules are found.
+func TestLookIsolation(t *testing.T) {
 	t.Parallel()
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
 		b := newBed(t, mode).ensure()
-		b.setRealms([]Realm{staging})
+		b.setNetworks([]NetworkSpec{staging})
 		b.attach("172.16.0.2")
 		c := b.attach("172.31.240.1")
 		if got := b.lookGuard(); !got.Complete() {
 			t.Errorf("nothing is wrong, but lacking are %+v", got)
 		}
-		set := map[bool]string{true: endpointSet, false: apartSet}[b.n.routed()]
+		set := map[bool]string{true: endpointSet, false: apartSet}[b.n.cfg.routed()]
 		b.host.Run(t, "nft", "flush chain ip stellar-networks between; delete element ip stellar "+set+" { "+c.ep.HostIfname+" . "+c.ep.MAC.String()+" . 172.31.240.1 }")
 		got := b.lookGuard()
 		if len(got.Missing) != len(between()) || !strings.Contains(got.Missing[0], "stellar-networks between") {

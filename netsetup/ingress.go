@@ -1,8 +1,6 @@
 package netsetup
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -123,17 +121,13 @@ func (in Ingress) elements(c Config, kept []span) rules.Elements {
 			continue
 		}
 		key := fmt.Sprint(n.AllowFrom)
-		groups[key] = group{spansOf(n.AllowFrom), append(groups[key].networks, spanOf(prefix.Masked()))}
+		groups[key] = group{spansOf(n.AllowFrom...), append(groups[key].networks, spanOf(prefix.Masked()))}
 	}
 	if len(groups) == 0 {
 		return nil
 	}
-	e := rules.Elements{memberSet: {}, openSet: {}, allowedSet: {}}
-	for set, spans := range map[string][]span{memberSet: append(spansOf(in.Members), kept...), openSet: open} {
-		for _, s := range mergeSpans(spans) {
-			e[set][joinSpans([]span{s})] = ""
-		}
-	}
+	members := append(spansOf(in.Members...), kept...)
+	e := rules.Elements{memberSet: rangeKeys(mergeSpans(members)), openSet: rangeKeys(mergeSpans(open)), allowedSet: {}}
 	for _, g := range groups {
 		sources := mergeSpans(g.sources)
 		for _, network := range mergeSpans(g.networks) {
@@ -143,26 +137,4 @@ func (in Ingress) elements(c Config, kept []span) rules.Elements {
 		}
 	}
 	return e
-}
-
-func spansOf(prefixes []netip.Prefix) (spans []span) {
-	for _, p := range prefixes {
-		spans = append(spans, spanOf(p.Masked()))
-	}
-	return spans
-}
-
-// mergeSpans sorts ranges of IPv4 addresses and joins those that overlap or touch.
-func mergeSpans(spans []span) (merged []span) {
-	number := func(addr []byte) uint64 { return uint64(binary.BigEndian.Uint32(addr)) }
-	slices.SortFunc(spans, func(a, b span) int { return bytes.Compare(a[0], b[0]) })
-	for _, s := range spans {
-		switch last := len(merged) - 1; {
-		case last < 0 || number(s[0]) > number(merged[last][1])+1:
-			merged = append(merged, s)
-		case number(s[1]) > number(merged[last][1]):
-			merged[last][1] = s[1]
-		}
-	}
-	return merged
 }

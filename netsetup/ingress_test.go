@@ -35,7 +35,7 @@ func prefixes(list ...string) (out []netip.Prefix) {
 func newIngressBed(t *testing.T, change ...func(*Config)) *bed {
 	t.Helper()
 	b := newBed(t, change...).ensure()
-	b.setRealms([]Realm{staging, prod})
+	b.setNetworks([]NetworkSpec{staging, prod})
 	for _, a := range []string{fromPublic, fromPrivate, fromMember} {
 		b.lan.Outside.Run(t, "ip", "address", "add", a+"/32", "dev", "lo")
 	}
@@ -195,7 +195,7 @@ func TestMergeSpans(t *testing.T) {
 		list := rapid.SliceOf(rapid.Custom(func(t *rapid.T) netip.Prefix {
 			return netip.PrefixFrom(addr([]byte{255, 255, 255, rapid.Byte().Draw(t, "address")}), rapid.IntRange(25, 32).Draw(t, "bits"))
 		})).Draw(t, "prefixes")
-		merged := mergeSpans(spansOf(list))
+		merged := mergeSpans(spansOf(list...))
 		for i := 1; i < len(merged); i++ {
 			if addr(merged[i][0]).Prev().Compare(addr(merged[i-1][1])) <= 0 {
 				t.Fatalf("%v touches %v", merged[i-1], merged[i])

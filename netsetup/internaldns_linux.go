@@ -27,21 +27,13 @@ const (
 // idempotent, and may come before Ensure. After an error, call it again.
 func (n *Network) SetOwnDNS(ctx context.Context, own bool) error {
 	n.ownDNS.Store(own)
-	if !n.alone.Load() || len(n.realms.Load().all) == 0 {
+	if !n.modeChecked.Load() || !n.networks.Load().isolated() {
 		return nil
 	}
 	if err := n.syncFilter(ctx); err != nil {
 		return fmt.Errorf("DNS rules of internal networks: %w", err)
 	}
 	return nil
-}
-
-// withOwnDNS fills ownDNSSet in the elements of the isolation table.
-func (n *Network) withOwnDNS(e rules.Elements) rules.Elements {
-	if n.ownDNS.Load() {
-		e[ownDNSSet][joinSpans([]span{spanOf(netip.PrefixFrom(n.cfg.Gateway, 32))})] = ""
-	}
-	return e
 }
 
 // internalDNSChains keep internal networks from every resolver but Stellar's: from those that

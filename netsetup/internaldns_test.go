@@ -16,7 +16,7 @@ func newInternalBed(t *testing.T, mode func(*Config)) (*bed, *container) {
 	b := newBed(t, mode).ensure()
 	internal := staging
 	internal.Internal = true
-	b.setRealms([]Realm{internal, prod})
+	b.setNetworks([]NetworkSpec{internal, prod})
 	return b, b.attach("172.31.240.1")
 }
 

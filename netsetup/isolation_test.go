@@ -17,29 +17,31 @@ import (
 // concerned have failed.
 func TestFallback(t *testing.T) {
 	t.Parallel()
-	grant := func(to Realm, port uint16) Grant { return Grant{oneNetwork.Network, to.Prefix, unix.IPPROTO_TCP, port} }
-	of := func(all []Realm, grants ...Grant) *realms {
-		r, err := newRealms(oneNetwork, all, grants)
+	grant := func(to NetworkSpec, port uint16) Grant {
+		return Grant{oneNetwork.Network, to.Prefix, unix.IPPROTO_TCP, port}
+	}
+	of := func(all []NetworkSpec, grants ...Grant) *networkList {
+		r, err := newNetworkList(oneNetwork, all, grants)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return r
 	}
-	one, both := []Realm{staging}, []Realm{staging, prod}
+	one, both := []NetworkSpec{staging}, []NetworkSpec{staging, prod}
 	have := of(one, grant(staging, 1), grant(staging, 2))
 	wanted := of(both, grant(staging, 1), grant(staging, 3), grant(prod, 1))
 	for _, c := range []struct {
 		name   string
-		takes  func(*realms) bool
-		want   *realms
-		failed []Realm
+		takes  func(*networkList) bool
+		want   *networkList
+		failed []NetworkSpec
 	}{
-		{"no new grant", func(r *realms) bool { return len(r.grants) < 2 }, of(both, grant(staging, 1)), nil},
-		{"no new network", func(r *realms) bool { return len(r.all) < 2 }, of(one, grant(staging, 1)), []Realm{prod}},
-		{"no grant", func(r *realms) bool { return len(r.grants) == 0 }, of(both), nil},
-		{"nothing, so a revoked grant stays", func(*realms) bool { return false }, have, both},
+		{"no new grant", func(r *networkList) bool { return len(r.grants) < 2 }, of(both, grant(staging, 1)), nil},
+		{"no new network", func(r *networkList) bool { return len(r.named()) < 2 }, of(one, grant(staging, 1)), []NetworkSpec{prod}},
+		{"no grant", func(r *networkList) bool { return len(r.grants) == 0 }, of(both), nil},
+		{"nothing, so a revoked grant stays", func(*networkList) bool { return false }, have, both},
 	} {
-		got := fallback(wanted, have, oneNetwork.Subnet, func(r *realms) error {
+		got := fallback(wanted, have, func(r *networkList) error {
 			if !c.takes(r) {
 				return unix.ENOMEM
 			}
@@ -56,8 +58,8 @@ func TestFallback(t *testing.T) {
 	}
 }
 
-// lockWalls has another process own the isolation table, so that the kernel refuses to write it.
-func (b *bed) lockWalls(t *testing.T) (unlock func()) {
+// lockIsolation has another process own the isolation table, so that the kernel refuses to write it.
+func (b *bed) lockIsolation(t *testing.T) (unlock func()) {
 	t.Helper()
 	nft, start := b.host.Command("nft", "-i")
 	in, err := nft.StdinPipe()
@@ -65,7 +67,7 @@ func (b *bed) lockWalls(t *testing.T) (unlock func()) {
 		err = start()
 	}
 	if err == nil {
-		_, err = io.WriteString(in, "add table ip "+wallsName+" { flags owner; }\n")
+		_, err = io.WriteString(in, "add table ip "+isolationName+" { flags owner; }\n")
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -85,26 +87,26 @@ func TestIsolationRefused(t *testing.T) {
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
 		b := newBed(t, mode).ensure()
-		b.setRealms([]Realm{staging})
+		b.setNetworks([]NetworkSpec{staging})
 		first, running := b.attach("172.16.0.2"), b.attach("172.31.240.1")
-		b.host.Run(t, "nft", "delete table ip "+wallsName)
-		unlock := b.lockWalls(t)
+		b.host.Run(t, "nft", "delete table ip "+isolationName)
+		unlock := b.lockIsolation(t)
 		b.n = b.network()
 		b.ensure()
-		if err := b.n.SetRealms(t.Context(), []Realm{staging}, nil); !errors.Is(err, unix.EPERM) {
-			t.Fatalf("SetRealms: %v", err)
+		if err := b.n.SetNetworks(t.Context(), []NetworkSpec{staging}, nil); !errors.Is(err, unix.EPERM) {
+			t.Fatalf("SetNetworks: %v", err)
 		}
 		b.ensure()
 		mustPing(t, b.attach("172.16.0.3"), "172.16.0.2", "192.0.2.254")
 		if running.pingOnce("172.16.0.2") == nil || first.pingOnce("172.31.240.1") == nil {
 			t.Error("the failed network is not isolated")
 		}
-		_, err := b.n.home(netip.MustParseAddr("172.31.240.2"))
-		if !errors.Is(err, unix.EPERM) || !strings.Contains(err.Error(), wallsName) || !errors.Is(b.n.RealmFault(staging.Prefix), unix.EPERM) {
+		_, err := b.n.placementOf(netip.MustParseAddr("172.31.240.2"))
+		if !errors.Is(err, unix.EPERM) || !strings.Contains(err.Error(), isolationName) || !errors.Is(b.n.NetworkFault(staging.Prefix), unix.EPERM) {
 			t.Errorf("an address of the failed network: %v", err)
 		}
 		unlock()
-		b.setRealms([]Realm{staging})
+		b.setNetworks([]NetworkSpec{staging})
 		mustPing(t, running, "192.0.2.254")
 		mustPing(t, b.attach("172.31.240.2"), "172.31.240.1")
 	})

@@ -15,12 +15,7 @@ import (
 // order of their addresses, whichever process attached them. What this process
 // attached comes with MAC and NSID. The list is complete or an error.
 func (n *Network) List(ctx context.Context) ([]Endpoint, error) {
-	c, err := n.conn()
-	if err != nil {
-		return nil, fmt.Errorf("list endpoints: %w", err)
-	}
-	defer n.release(c)
-	links, err := n.scan(ctx, c)
+	links, err := n.scan(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list endpoints: %w", err)
 	}
@@ -30,10 +25,15 @@ func (n *Network) List(ctx context.Context) ([]Endpoint, error) {
 // scan lists the host's links and enters the ports that the table does not know.
 // Ports of owners that are being changed at this moment are left to who changes
 // them, and what is only in the table stays: its end is announced or found out.
-func (n *Network) scan(ctx context.Context, c *nlx.Conn) ([]nlx.Link, error) {
+func (n *Network) scan(ctx context.Context) ([]nlx.Link, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	c, err := n.conn()
+	if err != nil {
+		return nil, err
+	}
+	defer n.release(c)
 	links, err := c.LinkList()
 	if err != nil {
 		return nil, err

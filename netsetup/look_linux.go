@@ -1,8 +1,6 @@
 package netsetup
 
 import (
-	"slices"
-
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
@@ -21,12 +19,5 @@ func Look(namespace int) ([]Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	var out []Endpoint
-	for _, l := range links {
-		if p, ok := portOf(l); ok {
-			out = append(out, p.Endpoint)
-		}
-	}
-	slices.SortFunc(out, func(a, b Endpoint) int { return a.Addr.Compare(b.Addr) })
-	return out, nil
+	return new(table).endpoints(links), nil
 }

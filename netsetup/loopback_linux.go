@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
@@ -42,7 +41,7 @@ func guardLoopback(c *nlx.Conn, index int) error {
 	return nil
 }
 
-func (r *routed) expose(c *nlx.Conn, p port) error {
+func (routedPath) expose(c *nlx.Conn, p port) error {
 	if err := guardLoopback(c, p.HostIndex); err != nil {
 		return err
 	}
@@ -51,7 +50,7 @@ func (r *routed) expose(c *nlx.Conn, p port) error {
 
 // expose needs the filter at all ports of the bridge: with br_netfilter an answer has the
 // address 127.0.0.1 already when it comes out of the bridge.
-func (b *bridged) expose(c *nlx.Conn, p port) error {
+func (b bridgePath) expose(c *nlx.Conn, p port) error {
 	if err := b.openLoopback(c); err != nil {
 		return err
 	}
@@ -63,9 +62,9 @@ func (b *bridged) expose(c *nlx.Conn, p port) error {
 	return nil
 }
 
-// openLoopback opens the way through the bridge, once. From then on host puts the filter on
+// openLoopback opens the way through the bridge, once. From then on hostRequests puts the filter on
 // new ports.
-func (b *bridged) openLoopback(c *nlx.Conn) error {
+func (b *bridge) openLoopback(c *nlx.Conn) error {
 	if b.loopback.Load() {
 		return nil
 	}
@@ -77,12 +76,5 @@ func (b *bridged) openLoopback(c *nlx.Conn) error {
 		}
 	}
 	b.loopback.Store(true) // from now on a repair opens it, too
-	return openLoopback(c, int(b.index.Load()))
-}
-
-// unfiltered reads that somebody has taken a filter away: ours may be gone, too.
-func (w *watch) unfiltered(body []byte) {
-	if p, ok := w.n.table.at(int(nl.DeserializeTcMsg(body).Ifindex)); ok {
-		w.suspect(p)
-	}
+	return openLoopback(c, b.ifindex())
 }

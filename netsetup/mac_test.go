@@ -31,7 +31,7 @@ func TestMACTaken(t *testing.T) {
 			"the host's end of the container at 172.16.0.2": hostMACFor(first.spec.Addr),
 			"the container at 172.16.0.77":                  MACFor(netip.MustParseAddr("172.16.0.77")), // who is still to come
 		}
-		if !b.n.routed() {
+		if !b.n.cfg.routed() {
 			b.foreignPort("172.16.0.5")
 			b.host.Run(t, "ip", "link", "set", "cni0", "address", "02:00:00:00:00:99")
 			wants["interface cni0 on stellar0"] = net.HardwareAddr{2, 0, 0, 0, 0, 0x99}

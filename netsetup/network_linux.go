@@ -1,7 +1,7 @@
 // Package netsetup attaches containers to the node and keeps what it made as it
-// made it, in one of two modes: ports of the node's bridge, or links of their own
-// with a route to each. What differs between the two is behind one interface
-// (layout.go).
+// made it. The node has one list of networks (networklist.go), each with an attach
+// mode: ports of the node's bridge, or links of their own with a route to each.
+// node_linux.go sets up what endpoints share, and a datapath sets up one endpoint.
 //
 // It promises: no namespace is reached into that has not passed one gate
 // (gate_linux.go); Attach and Detach are idempotent; what the kernel holds is
@@ -30,7 +30,6 @@ import (
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
-	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup/ports"
 )
 
@@ -54,32 +53,28 @@ type Network struct {
 	hostIsOwn bool     // it is the process's own: no switch needed
 	gate      *gate
 	table     *table
-	layout    layout
+	bridge    *bridge
+	gateway   *gateway
 	ipv6      bool // the kernel has it
 
 	conns chan *nlx.Conn // idle sockets in the host namespace
 
-	realms atomic.Pointer[realms] // what SetRealms was told last; never nil
-	built  atomic.Pointer[realms] // what the kernel keeps apart; never nil
-	told   atomic.Bool            // SetRealms was called
-	ownDNS atomic.Bool            // what SetOwnDNS was told last
+	networks    atomic.Pointer[networkList] // what SetNetworks was given last; never nil
+	isolation   atomic.Pointer[isolation]   // how much of that the kernel enforces; never nil
+	networksSet atomic.Bool                 // SetNetworks was called
+	ownDNS      atomic.Bool                 // what SetOwnDNS was told last
 
 	nodeAddrs nodeAddrs
-
-	// isolation says how built differs from realms; never nil.
-	isolation atomic.Pointer[isolation]
-	// unrouted are the subnets of named networks whose unreachable route the kernel has refused.
-	unrouted atomic.Pointer[map[netip.Prefix]error]
 
 	savedMu      sync.Mutex // guards savedChecked
 	savedChecked bool       // DiscardSavedTables is done
 
-	loadMu   sync.Mutex                // one load at a time
-	loaded   atomic.Bool               // load is done
-	alone    atomic.Bool               // no endpoint of the other mode was found
-	mtu      atomic.Int64              // of new endpoints
-	watching atomic.Bool               // Run receives link notifications
-	observed atomic.Pointer[hostState] // by the last syncFilter; nil: none yet
+	loadMu      sync.Mutex                // one load at a time
+	loaded      atomic.Bool               // load is done
+	modeChecked atomic.Bool               // no endpoint of the other mode was found
+	mtu         atomic.Int64              // of new endpoints
+	watching    atomic.Bool               // Run receives link notifications
+	observed    atomic.Pointer[hostState] // by the last syncFilter; nil: none yet
 
 	remove  *batcher[int]        // deletes host links by index
 	flush   *batcher[netip.Addr] // forgets what the kernel remembers of an address
@@ -91,15 +86,15 @@ type Network struct {
 	moved   chan struct{} // Run is to call forgetMoved
 	nat     natCache
 
-	syncMu     sync.Mutex // guards the repair of bridge, sysctls, filter and forward rule
-	filter     *rules.Section
-	walls      *rules.Section
-	replies    *rules.Section
-	fwd        forwarding
-	backends   []*backend
-	seed       maphash.Seed // of the fingerprints of legacy iptables
-	legacySeen uint64       // the last fingerprint; only Run uses it
-	ensured    atomic.Bool  // Ensure has succeeded: later changes are repairs
+	syncMu         sync.Mutex // guards the repair of bridge, sysctls, filter and forward rule
+	filter         *rules.Section
+	isolationTable *rules.Section
+	replies        *rules.Section
+	fwd            forwarding
+	backends       []*backend
+	seed           maphash.Seed // of the fingerprints of legacy iptables
+	legacySeen     uint64       // the last fingerprint; only Run uses it
+	ensured        atomic.Bool  // Ensure has succeeded: later changes are repairs
 }
 
 // New prepares a Network and changes nothing. It takes the namespace cfg.HostNS,
@@ -113,11 +108,10 @@ func New(cfg Config) (_ *Network, err error) {
 		cfg: cfg, log: cfg.Logger, table: newTable(), conns: make(chan *nlx.Conn, idleConns), moved: make(chan struct{}, 1),
 		backends: newBackends(), seed: maphash.MakeSeed(),
 	}
-	one := &realms{network: cfg.Network}
-	n.realms.Store(one)
-	n.built.Store(one)
-	n.isolation.Store(&isolation{wanted: one})
-	n.layout = newLayout(n)
+	one := defaultOnly(cfg)
+	n.networks.Store(one)
+	n.isolation.Store(&isolation{wanted: one, active: one})
+	n.bridge, n.gateway = &bridge{n: n}, &gateway{n: n}
 	n.remove = newBatcher(n.deleteLinks)
 	n.flush = newBatcher(n.forgetAddrs)
 	defer func() {
@@ -135,7 +129,7 @@ func New(cfg Config) (_ *Network, err error) {
 	n.ipv6 = err == nil
 	n.rules = rules.New(int(n.hostNS()))
 	// The first that is restored after all rules were flushed.
-	n.walls = n.rules.Section(wallsName, func() { n.repaired("filter", "ip "+wallsName) }, rules.IPv4)
+	n.isolationTable = n.rules.Section(isolationName, func() { n.repaired("filter", "ip "+isolationName) }, rules.IPv4)
 	n.ingress.section = n.rules.Section(ingressName, func() { n.repaired("filter", "ip "+ingressName) }, rules.IPv4)
 	n.guard = newGuard(n.rules, cfg, n.ipv6, func() { n.repaired("filter", "tables stellar of the endpoints") })
 	n.guard.nodeAddrs = &n.nodeAddrs
@@ -172,14 +166,8 @@ func openHost(given *os.File) (host *os.File, isOwn bool, err error) {
 // Close releases all descriptors and leaves the kernel as it is. No other method
 // may be running or be called after it.
 func (n *Network) Close() error {
-	for {
-		select {
-		case c := <-n.conns:
-			c.Close()
-			continue
-		default:
-		}
-		break
+	for len(n.conns) > 0 {
+		(<-n.conns).Close()
 	}
 	if n.rules != nil {
 		n.rules.Close()
@@ -231,8 +219,6 @@ func (n *Network) inHost(fn func() error) error {
 // MTU returns the MTU that new endpoints get, 0 before the first Ensure or Attach.
 func (n *Network) MTU() int { return int(n.mtu.Load()) }
 
-func (n *Network) routed() bool { return n.cfg.Mode == ipam.ModeRouted }
-
 // shared runs fn, which changes what endpoints share, with a socket in the host
 // namespace; one at a time.
 func (n *Network) shared(ctx context.Context, fn func(c *nlx.Conn) error) error {
@@ -257,12 +243,12 @@ func (n *Network) prepare(ctx context.Context) error {
 	if err := n.settleMode(ctx); err != nil {
 		return err
 	}
-	if !n.layout.ready() {
-		if err := n.layout.sync(ctx); err != nil {
+	if !n.nodeReady() {
+		if err := n.syncNode(ctx); err != nil {
 			return err
 		}
 	}
-	if n.isolation.Load().wanted != n.realms.Load() {
+	if n.isolation.Load().wanted != n.networks.Load() {
 		if err := n.syncFilter(ctx); err != nil {
 			return err
 		}
@@ -284,12 +270,7 @@ func (n *Network) load(ctx context.Context) error {
 	if n.loaded.Load() {
 		return nil
 	}
-	c, err := n.conn()
-	if err != nil {
-		return err
-	}
-	defer n.release(c)
-	links, err := n.scan(ctx, c)
+	links, err := n.scan(ctx)
 	if err != nil {
 		return err
 	}
@@ -332,7 +313,7 @@ func (n *Network) Ensure(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := errors.Join(n.layout.sync(ctx), n.syncFilter(ctx), n.syncForward(ctx)); err != nil {
+	if err := errors.Join(n.syncNode(ctx), n.syncFilter(ctx), n.syncForward(ctx)); err != nil {
 		return fmt.Errorf("set up host network: %w", err)
 	}
 	if err := n.load(ctx); err != nil {

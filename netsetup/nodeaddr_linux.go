@@ -57,7 +57,7 @@ func (n *Network) SetNodeAddresses(ctx context.Context, addrs []netip.Addr, comp
 	}
 	a.list.Store(&addrs)
 	err := n.guard.rewrite()
-	if len(n.realms.Load().all) > 0 {
+	if n.networks.Load().isolated() {
 		err = errors.Join(err, n.syncFilter(ctx))
 	}
 	if a.stale = err != nil; err != nil {

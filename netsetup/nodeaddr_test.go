@@ -33,7 +33,7 @@ func TestNodeAddresses(t *testing.T) {
 		peer.Run(t, "ip", "route", "add", "default", "dev", tunnel)
 		internal := prod
 		internal.Internal = true
-		b.ensure().setRealms([]Realm{staging, internal})
+		b.ensure().setNetworks([]NetworkSpec{staging, internal})
 		first, named, closed := b.attach("172.16.0.2"), b.attach("172.31.240.1"), b.attach("10.99.0.1")
 		set := func(complete bool, addrs ...netip.Addr) {
 			t.Helper()

@@ -31,15 +31,11 @@ type sourceFilter struct {
 //	chain prerouting { type filter hook prerouting priority -400;
 //	    iifname != "lo" iifname != TUNNEL ip saddr @tunnel-only drop }
 func sourcesTable(c Config) []rules.Table {
-	var outsideTunnel rules.Expr
-	if c.Tunnel != "" {
-		outsideTunnel = notBy(c.Tunnel)
-	}
 	return []rules.Table{{
 		Family: rules.IPv4,
 		Sets:   []rules.Set{{Name: tunnelOnlySet, Key: []rules.Type{rules.IPv4Addr}, Ranges: true}},
 		Chains: []rules.Chain{first(rules.NewRule("from this peer by the tunnel only",
-			notBy("lo"), outsideTunnel, rules.In(tunnelOnlySet, rules.Source), rules.Count(), rules.Drop()))},
+			notBy("lo"), notBy(c.Tunnel), rules.In(tunnelOnlySet, rules.Source), rules.Count(), rules.Drop()))},
 	}}
 }
 
@@ -57,11 +53,7 @@ func (n *Network) BlockPlainFrom(subnets []netip.Prefix) error {
 	if len(subnets) == 0 {
 		err = f.section.Remove()
 	} else {
-		ranges := make(map[string]string, len(subnets))
-		for _, p := range subnets {
-			ranges[joinSpans([]span{spanOf(p)})] = ""
-		}
-		err = f.section.Sync(sourcesTable(n.cfg), rules.Elements{tunnelOnlySet: ranges})
+		err = f.section.Sync(sourcesTable(n.cfg), rules.Elements{tunnelOnlySet: rangeKeys(spansOf(subnets...))})
 	}
 	f.subnets, f.written = subnets, err == nil
 	if err != nil {
@@ -71,15 +63,9 @@ func (n *Network) BlockPlainFrom(subnets []netip.Prefix) error {
 }
 
 // BlockPlainTo drops packets to the subnets unless they leave by the tunnel. It replaces the
-// subnets of GuardNodes and keeps its ports. Call it after Ensure.
+// earlier list. Call it after Ensure.
 func (n *Network) BlockPlainTo(subnets []netip.Prefix) error {
-	n.guard.listsMu.Lock()
-	defer n.guard.listsMu.Unlock()
-	ports, _ := n.guard.lists()
-	if err := n.guard.changeNodes(ports, slices.SortedFunc(slices.Values(subnets), netip.Prefix.Compare)); err != nil {
-		return fmt.Errorf("block plain packets to %d subnets: %w", len(subnets), err)
-	}
-	return nil
+	return n.guard.changeNodes(nil, &subnets)
 }
 
 // outermost returns the prefixes that lie in no other one, sorted. The kernel refuses ranges that

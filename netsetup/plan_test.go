@@ -24,21 +24,25 @@ func TestPlanPort(t *testing.T) {
 	tests := []struct {
 		name  string
 		wrong func(*nlx.Link)
-		want  []portFix
+		want  []string
 	}{
 		{"right", func(*nlx.Link) {}, nil},
-		{"down", func(l *nlx.Link) { l.Flags = 0 }, []portFix{fixUp}},
-		{"no master", func(l *nlx.Link) { l.MasterIndex = 0 }, []portFix{fixMaster, fixPort}},
-		{"other bridge", func(l *nlx.Link) { l.MasterIndex = 9 }, []portFix{fixMaster, fixPort}},
-		{"settings", func(l *nlx.Link) { l.IPv4[nlx.ConfForwarding] = 0 }, []portFix{fixConf}},
-		{"mac", func(l *nlx.Link) { l.HardwareAddr = nil }, []portFix{fixMAC}},
-		{"all", func(l *nlx.Link) { *l = nlx.Link{} }, []portFix{fixAlias, fixGroup, fixMAC, fixMTU, fixMaster, fixPort, fixConf, fixUp}},
+		{"down", func(l *nlx.Link) { l.Flags = 0 }, []string{"up"}},
+		{"no master", func(l *nlx.Link) { l.MasterIndex = 0 }, []string{"master", "bridge port"}},
+		{"other bridge", func(l *nlx.Link) { l.MasterIndex = 9 }, []string{"master", "bridge port"}},
+		{"settings", func(l *nlx.Link) { l.IPv4[nlx.ConfForwarding] = 0 }, []string{"settings"}},
+		{"mac", func(l *nlx.Link) { l.HardwareAddr = nil }, []string{"mac"}},
+		{"all", func(l *nlx.Link) { *l = nlx.Link{} }, []string{"alias", "group", "mac", "mtu", "master", "bridge port", "settings", "up"}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			have := right
 			tt.wrong(&have)
-			if diff := cmp.Diff(tt.want, planPort(have, want)); diff != "" {
+			var got []string
+			for _, f := range planPort(nil, have, want) {
+				got = append(got, f.what)
+			}
+			if diff := cmp.Diff(tt.want, got); diff != "" {
 				t.Error(diff)
 			}
 		})

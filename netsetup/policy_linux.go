@@ -49,14 +49,10 @@ func replyTable(routes []uplinks.SourceRoute, subnets []netip.Prefix) ([]rules.T
 		unmark.Rules = append(unmark.Rules,
 			rules.NewRule(fmt.Sprint("routed with label ", s.Label), rules.HasLabel(s.Label), rules.MarkIs(s.Mark), rules.SetMark(0)))
 	}
-	ranges := map[string]string{}
-	for _, p := range subnets {
-		ranges[rules.RangeKey(p.Addr().AsSlice(), lastOf(p).AsSlice())] = ""
-	}
 	return []rules.Table{{
 		Family: rules.IPv4, Chains: []rules.Chain{label, mark, unmark},
 		Sets: []rules.Set{{Name: subnetSet, Key: []rules.Type{rules.IPv4Addr}, Ranges: true}},
-	}}, rules.Elements{subnetSet: ranges}
+	}}, rules.Elements{subnetSet: rangeKeys(spansOf(subnets...))}
 }
 
 // syncPolicy makes our routing rules and the table for replies what they must be. A kernel
@@ -66,7 +62,7 @@ func (n *Network) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link) {
 	isTunnel := func(l nlx.Link) bool { return l.Name == n.cfg.Tunnel }
 	foreign := slices.DeleteFunc(slices.Clone(h.uplinks), isTunnel)
 	opened = slices.DeleteFunc(slices.Clone(opened), isTunnel)
-	subnets := append([]netip.Prefix{n.cfg.Subnet}, n.realms.Load().subnets()...)
+	subnets := n.networks.Load().subnets(false)
 	routes := h.SourceRoutes(foreign)
 
 	want := uplinks.SourceRules(routes, subnets)

@@ -78,11 +78,8 @@ func (n *Network) publisher() *ports.Publisher {
 	}
 	c := ports.Config{
 		Keeper: n.rules, Gateway: n.cfg.Gateway, Group: group(linkGroup), InHost: n.inHost, FD: int(n.hostNS()),
-		IsContainer: func(a netip.Addr) bool {
-			other, _ := n.realms.Load().of(a)
-			return n.cfg.Subnet.Contains(a) || other.Subnet.Contains(a)
-		},
-		Repaired: func() { n.repaired("filter", "tables "+ports.TableName) },
+		IsContainer: func(a netip.Addr) bool { return n.networks.Load().isLocal(a) },
+		Repaired:    func() { n.repaired("filter", "tables "+ports.TableName) },
 		Moved: func() {
 			select {
 			case n.moved <- struct{}{}:
@@ -93,8 +90,8 @@ func (n *Network) publisher() *ports.Publisher {
 	if n.cfg.DNS {
 		c.DNS = n.cfg.Gateway
 	}
-	if b, ok := n.layout.(*mixed); ok {
-		c.BridgeMAC = b.hardware()
+	if !n.cfg.routed() {
+		c.BridgeMAC = n.bridge.hardware()
 	}
 	n.ports.CompareAndSwap(nil, ports.New(c))
 	return n.ports.Load()
@@ -120,7 +117,7 @@ func (n *Network) expose(p port) error {
 		return err
 	}
 	defer n.release(c)
-	err = n.layout.expose(c, p)
+	err = n.datapath(p.Routed).expose(c, p)
 	if errors.Is(err, ErrLocalPort) && !slices.ContainsFunc(list, func(p publish.Port) bool { return p.Reach() == publish.Host }) {
 		n.log.Warn("published ports are not reached at 127.0.0.1", "interface", p.HostIfname, "err", err)
 		return nil

@@ -28,7 +28,7 @@ func TestFlood(t *testing.T) {
 	t.Run("bridge", func(t *testing.T) { testForged(t, floodSize) })
 	t.Run("routed", func(t *testing.T) { testForgedRouted(t, floodSize) })
 	t.Run("restarts", func(t *testing.T) { testForgedDuringRestarts(t, 200, 2000) })
-	t.Run("networks", func(t *testing.T) { testWalls(t, floodSize) })
+	t.Run("networks", func(t *testing.T) { testIsolation(t, floodSize) })
 }
 
 func TestNoLeaksLong(t *testing.T) {

@@ -251,7 +251,7 @@ func testUplinkMovesIn(t *testing.T, mode func(*Config)) {
 		return nil
 	})
 	shows := DefaultBridge
-	if b.n.routed() {
+	if b.n.cfg.routed() {
 		shows = b.attach("172.16.0.2").ep.HostIfname
 	}
 	if err := b.hostSays("mtu 1400", "ip", "link", "show", shows); err != nil {
@@ -283,7 +283,7 @@ func testRouterComesAndGoesIn(t *testing.T, mode func(*Config)) {
 		b.host.Run(t, "sysctl", "net.ipv4.ip_forward=0")
 		wait.Until(t, "forwarding and guard", func() error {
 			inner := DefaultBridge
-			if b.n.routed() {
+			if b.n.cfg.routed() {
 				inner = c.ep.HostIfname
 			}
 			if got := b.sysctl("net.ipv4.conf.eth0.forwarding") + b.sysctl("net.ipv4.conf."+inner+".forwarding"); got != "21" {

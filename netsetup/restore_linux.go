@@ -29,15 +29,15 @@ func (n *Network) repairPorts(ctx context.Context, indexes []int) error {
 // table does not know and reports those that the kernel does not have any more.
 func (n *Network) syncPorts(ctx context.Context) error {
 	known := n.table.all()
+	links, err := n.scan(ctx)
+	if err != nil {
+		return err
+	}
 	c, err := n.conn()
 	if err != nil {
 		return err
 	}
 	defer n.release(c)
-	links, err := n.scan(ctx, c)
-	if err != nil {
-		return err
-	}
 	present := make(map[int]bool, len(links))
 	for _, l := range links {
 		present[l.Index] = true
@@ -67,11 +67,11 @@ func (n *Network) restore(c *nlx.Conn, links []nlx.Link) error {
 		if m, marked := parseAlias(l.Alias); marked && m.owner != p.Owner {
 			continue // the index was given to another link
 		}
-		want := n.layout.want(p)
+		want := n.datapath(p.Routed).want(p)
 		if want.loopback {
 			errs = append(errs, guardLoopback(c, l.Index))
 		}
-		if len(planPort(l, want)) > 0 {
+		if len(planPort(c, l, want)) > 0 {
 			// The listing may show an attach at work that has finished since.
 			now, err := existingLinks(c, []int{l.Index})
 			if errs = append(errs, err); len(now) == 0 {
@@ -97,5 +97,5 @@ func (n *Network) restore(c *nlx.Conn, links []nlx.Link) error {
 			soft = append(soft, p)
 		}
 	}
-	return errors.Join(append(errs, n.layout.entries(c, right), n.harden(soft))...)
+	return errors.Join(append(errs, n.repairEntries(c, right), n.harden(soft))...)
 }

@@ -108,10 +108,10 @@ func TestRevoked(t *testing.T) {
 				b := newBed(t, mode).ensure()
 				there := Grant{From: staging.Prefix, To: b.cfg.Network, Port: 80}
 				back := Grant{From: b.cfg.Network, To: staging.Prefix}
-				b.setRealms([]Realm{staging}, there, back)
+				b.setNetworks([]NetworkSpec{staging}, there, back)
 				server, client := b.attach("172.16.0.2"), b.attach("172.31.240.1")
 				sent, received := stream(t, network, client, server)
-				b.setRealms([]Realm{staging}, back)
+				b.setNetworks([]NetworkSpec{staging}, back)
 				before := sent.Load()
 				const window = 500 * time.Millisecond // in which the server goes on sending
 				time.Sleep(window)
@@ -153,7 +153,7 @@ type crossing struct {
 func newCrossing(t testing.TB, mode func(*Config)) *crossing {
 	t.Helper()
 	b := newBed(t, mode).ensure()
-	b.setRealms([]Realm{staging})
+	b.setNetworks([]NetworkSpec{staging})
 	one, two := b.attach("172.16.0.2"), b.attach("172.31.240.1")
 	to := map[*container]*container{one: b.attach("172.31.240.2"), two: b.attach("172.16.0.3")}
 	return &crossing{b, to, watchContainers(t, to[one], to[two])}
@@ -167,8 +167,8 @@ func (c *crossing) send() {
 	}
 }
 
-// TestWallsFlushed: after `nft flush ruleset` the networks are apart again, and stay apart.
-func TestWallsFlushed(t *testing.T) {
+// TestIsolationFlushed: after `nft flush ruleset` the networks are apart again, and stay apart.
+func TestIsolationFlushed(t *testing.T) {
 	t.Parallel()
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
@@ -198,16 +198,16 @@ func TestWallsFlushed(t *testing.T) {
 	})
 }
 
-// TestRealmsRestart: what an earlier process was told holds, and what it has attached stays
-// attached; without its record nothing of another network passes until SetRealms says where
+// TestNetworksRestart: what an earlier process was told holds, and what it has attached stays
+// attached; without its record nothing of another network passes until SetNetworks says where
 // it belongs.
-func TestRealmsRestart(t *testing.T) {
+func TestNetworksRestart(t *testing.T) {
 	t.Parallel()
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
 		b := newBed(t, mode).ensure()
 		grant := Grant{From: b.cfg.Network, To: staging.Prefix, Protocol: unix.IPPROTO_TCP, Port: 80}
-		b.setRealms([]Realm{staging, prod}, grant)
+		b.setNetworks([]NetworkSpec{staging, prod}, grant)
 		all := []*container{b.attach("172.16.0.2"), b.attach("172.31.240.1"), b.attach("10.99.0.1")}
 		for _, c := range all {
 			c.listen(80)
@@ -219,11 +219,11 @@ func TestRealmsRestart(t *testing.T) {
 			}
 			return nil
 		}
-		told, before := b.n.realms.Load(), b.host.Run(t, "ip", "route")
+		told, before := b.n.networks.Load(), b.host.Run(t, "ip", "route")
 		b.n = b.network()
 		b.ensure()
-		unnamed, err := newRealms(b.cfg, []Realm{{Prefix: staging.Prefix, Subnet: staging.Subnet}, {Prefix: prod.Prefix, Subnet: prod.Subnet}}, told.grants)
-		if recalled := b.n.realms.Load(); err != nil || !recalled.equal(unnamed) {
+		unnamed, err := newNetworkList(b.n.cfg, []NetworkSpec{{Prefix: staging.Prefix, Subnet: staging.Subnet}, {Prefix: prod.Prefix, Subnet: prod.Subnet}}, told.grants)
+		if recalled := b.n.networks.Load(); err != nil || !recalled.equal(unnamed) {
 			t.Errorf("recalled %+v, want %+v, %v", recalled, unnamed, err)
 		}
 		if diff := cmp.Diff(before, b.host.Run(t, "ip", "route")); diff != "" {
@@ -241,7 +241,7 @@ func TestRealmsRestart(t *testing.T) {
 		if _, err := all[1].output("ping", "-n", "-c", "1", "-W", "0.3", "172.16.0.2"); err == nil {
 			t.Error("a container of an unknown network reaches the first one")
 		}
-		b.setRealms([]Realm{staging, prod}, grant)
+		b.setNetworks([]NetworkSpec{staging, prod}, grant)
 		mustPing(t, all[1], "172.31.240.2", "192.0.2.254")
 		if err := right(); err != nil {
 			t.Error(err)
@@ -249,18 +249,18 @@ func TestRealmsRestart(t *testing.T) {
 	})
 }
 
-// TestRealmsRemoved: nothing stays of a network that is gone, and its endpoints do not
+// TestNetworksRemoved: nothing stays of a network that is gone, and its endpoints do not
 // become the first network's.
-func TestRealmsRemoved(t *testing.T) {
+func TestNetworksRemoved(t *testing.T) {
 	t.Parallel()
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
 		b := newBed(t, mode).ensure()
 		one := b.attach("172.16.0.2")
 		before := state(t, b.host)
-		b.setRealms([]Realm{staging})
+		b.setNetworks([]NetworkSpec{staging})
 		left := b.attach("172.31.240.1")
-		b.setRealms(nil)
+		b.setNetworks(nil)
 		if _, err := left.output("ping", "-n", "-c", "1", "-W", "0.3", "172.16.0.2"); err == nil {
 			t.Error("a container of a removed network reaches the first one")
 		}
@@ -270,7 +270,7 @@ func TestRealmsRemoved(t *testing.T) {
 		if err := b.n.Detach(t.Context(), left.spec.Owner); err != nil {
 			t.Fatal(err)
 		}
-		b.setRealms(nil)
+		b.setNetworks(nil)
 		// Tables are listed in the order in which they were written.
 		if diff := cmp.Diff(sortedLines(before), sortedLines(state(t, b.host))); diff != "" {
 			t.Errorf("left is: %s", diff)
@@ -291,7 +291,7 @@ func TestInternal(t *testing.T) {
 		b := newBed(t, mode).ensure()
 		closed := prod
 		closed.Internal = true
-		b.setRealms([]Realm{staging, closed})
+		b.setNetworks([]NetworkSpec{staging, closed})
 		one, two, three := b.attach("172.16.0.2"), b.attach("172.31.240.1"), b.attach("10.99.0.1")
 		mustPing(t, three, "192.0.2.1")
 		if _, err := three.output("ping", "-n", "-c", "1", "-W", "0.5", "192.0.2.254"); err == nil {

@@ -136,7 +136,7 @@ func TestRoutesBeforeAddress(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, routedMode).ensure()
 	c := b.attach("172.16.0.2")
-	w := &watch{n: b.n, wake: make(chan struct{}, 1), portsOf: b.n.layout.version()}
+	w := &watch{n: b.n, wake: make(chan struct{}, 1), portsOf: b.n.nodeVersion()}
 	b.host.Run(t, "ip", "address", "del", "169.254.1.1/32", "dev", "lo")
 	w.note(func(s *news) { s.ports[c.ep.HostIndex] = true })
 	if err := w.act(t.Context()); err != nil {
@@ -230,7 +230,7 @@ func TestChangeMode(t *testing.T) {
 	for _, mode := range []ipam.Mode{ipam.ModeBridge, ipam.ModeRouted} {
 		other := ipam.ModeBridge + ipam.ModeRouted - mode
 		b.n = networks[mode]
-		b.n.alone.Store(false) // as of a new process
+		b.n.modeChecked.Store(false) // as of a new process
 		b.ensure()
 		c := b.attach("172.16.0.2")
 		mustPing(t, c, b.gateway(), "192.0.2.254")
@@ -241,7 +241,7 @@ func TestChangeMode(t *testing.T) {
 			}
 		}
 		n := networks[other]
-		n.alone.Store(false)
+		n.modeChecked.Store(false)
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		errAttach := func() error { _, _, err := n.Attach(t.Context(), b.container("172.16.0.3").spec); return err }()
 		for what, err := range map[string]error{"Ensure": n.Ensure(t.Context()), "Attach": errAttach} {

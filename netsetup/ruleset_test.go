@@ -30,7 +30,7 @@ func TestDeletedMeanwhile(t *testing.T) {
 			right     func() error
 		}{
 			{"guard", guard, func() { c.DelTable(guard) }, b.n.syncGuard, func() error { return b.onlyElement(one.ep) }},
-			{"filter", filter, func() { c.FlushChain(&nftables.Chain{Name: chainWayOut, Table: filter}) }, b.n.syncFilter,
+			{"filter", filter, func() { c.FlushChain(&nftables.Chain{Name: chainMasquerade, Table: filter}) }, b.n.syncFilter,
 				func() error { return b.hostSays("masquerade", "nft", "list", "table", "inet", tablesName) }},
 		} {
 			for round := range 15 {

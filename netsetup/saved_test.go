@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	savedInternal = Realm{Prefix: netip.MustParsePrefix("172.31.224.0/20"), Subnet: netip.MustParsePrefix("172.31.224.0/26"), Internal: true}
+	savedInternal = NetworkSpec{Prefix: netip.MustParsePrefix("172.31.224.0/20"), Subnet: netip.MustParsePrefix("172.31.224.0/26"), Internal: true}
 	savedTunnel   = prefixes("172.16.4.0/22", "172.16.8.0/22", "172.31.240.64/26", "10.1.1.0/24")
 )
 
@@ -39,7 +39,7 @@ func newSavedHost(t *testing.T, mode func(*Config)) *savedHost {
 	h := &savedHost{bed: newSavedBed(t, mode, func(c *Config) { c.Uplinks = []string{"eth1"} })}
 	h.host.Run(t, "iptables-nft", "-P", "FORWARD", "DROP")
 	h.ensure()
-	h.setRealms([]Realm{staging, savedInternal},
+	h.setNetworks([]NetworkSpec{staging, savedInternal},
 		Grant{From: staging.Prefix, To: savedInternal.Prefix, Protocol: unix.IPPROTO_TCP, Port: 5432},
 		Grant{From: h.cfg.Network, To: staging.Prefix},
 		Grant{From: savedInternal.Prefix, To: h.cfg.Network, Protocol: unix.IPPROTO_UDP})

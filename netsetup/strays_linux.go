@@ -1,8 +1,6 @@
 package netsetup
 
 import (
-	"net/netip"
-
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
@@ -14,10 +12,9 @@ import (
 // kernel translates the first packet of a connection or none: one that began while somebody
 // reloaded the firewall would stay like that for as long as it sends. TCP that was answered
 // works, by a way of somebody's own.
-func stray(f nlx.Flow, subnet netip.Prefix, networks *realms) bool {
+func stray(f nlx.Flow, networks *networkList) bool {
 	from := f.Src.Addr()
-	other, _ := networks.of(from)
-	return (subnet.Contains(from) || other.Subnet.Contains(from)) && !networks.has(f.Dst.Addr()) && f.ReplyDst == from && f.TCPState <= nl.TCP_CONNTRACK_SYN_SENT
+	return networks.isLocal(from) && !networks.of(f.Dst.Addr()).Prefix.IsValid() && f.ReplyDst == from && f.TCPState <= nl.TCP_CONNTRACK_SYN_SENT
 }
 
 // forgetStrays deletes them, so that their next packets are translated.
@@ -30,7 +27,7 @@ func (n *Network) forgetStrays() error {
 		return err
 	}
 	defer c.Close()
-	deleted, err := c.DeleteFlowsIf(func(f nlx.Flow) bool { return stray(f, n.cfg.Subnet, n.realms.Load()) })
+	deleted, err := c.DeleteFlowsIf(func(f nlx.Flow) bool { return stray(f, n.networks.Load()) })
 	if deleted > 0 {
 		n.log.Info("connections had begun without the way out: translated from now on", "count", deleted)
 	}

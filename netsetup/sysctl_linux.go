@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
@@ -60,23 +61,13 @@ func (s *bridgeSync) sysctls() error {
 // syncFilter makes the nftables table and the forwarding of our uplinks what they
 // must be. The guard is in place before an interface begins to forward.
 func (n *Network) syncFilter(ctx context.Context) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	n.syncMu.Lock()
-	defer n.syncMu.Unlock()
-	if err := n.syncFilterLocked(); err != nil {
+	if err := n.shared(ctx, n.syncFilterLocked); err != nil {
 		return fmt.Errorf("nftables table %s: %w", tablesName, err)
 	}
 	return nil
 }
 
-func (n *Network) syncFilterLocked() error {
-	c, err := n.conn()
-	if err != nil {
-		return err
-	}
-	defer n.release(c)
+func (n *Network) syncFilterLocked(c *nlx.Conn) error {
 	if err := n.adoptOpened(); err != nil {
 		return err
 	}
@@ -88,11 +79,7 @@ func (n *Network) syncFilterLocked() error {
 	if err != nil {
 		return err
 	}
-	if err := n.syncWalls(func(masquerade bool) error {
-		c := n.cfg
-		c.Masquerade = c.Masquerade && masquerade
-		return n.filter.Sync(n.withOutsideNetworks(wayOut(c, opened)))
-	}); err != nil {
+	if err := n.syncTables(opened); err != nil {
 		return err
 	}
 	n.syncPolicy(c, h, opened)
@@ -116,7 +103,7 @@ func (n *Network) sysctlsRight() (right bool, err error) {
 	opened := n.fwd.opened
 	n.syncMu.Unlock()
 	err = n.inHost(func() error {
-		for _, p := range n.layout.sysctls() {
+		for _, p := range n.bridge.sysctls() {
 			check(p[0], p[1])
 		}
 		for _, l := range opened {

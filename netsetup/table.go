@@ -128,32 +128,19 @@ func (t *table) held(o ipam.Owner) bool {
 }
 
 // get returns a copy of the owner's port.
-func (t *table) get(o ipam.Owner) (port, bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	p, ok := t.byOwner[o]
-	if !ok {
-		return port{}, false
-	}
-	return *p, true
-}
+func (t *table) get(o ipam.Owner) (port, bool) { return lookup(t, t.byOwner, o) }
 
 // at returns a copy of the port with the given host link.
-func (t *table) at(index int) (port, bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	p, ok := t.byIndex[index]
-	if !ok {
-		return port{}, false
-	}
-	return *p, true
-}
+func (t *table) at(index int) (port, bool) { return lookup(t, t.byIndex, index) }
 
 // holder returns a copy of the port that has the address.
-func (t *table) holder(a netip.Addr) (port, bool) {
+func (t *table) holder(a netip.Addr) (port, bool) { return lookup(t, t.byAddr, a) }
+
+// lookup returns a copy of the port that one of t's maps has for a key.
+func lookup[K comparable](t *table, ports map[K]*port, key K) (port, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p, ok := t.byAddr[a]
+	p, ok := ports[key]
 	if !ok {
 		return port{}, false
 	}
@@ -237,37 +224,24 @@ func (t *table) all() []port {
 	return ports
 }
 
-// within counts the endpoints that share the room that a new one at h needs: those of its
-// subnet, or of the bridge.
-func (t *table) within(h home) (n int) {
+// within counts the endpoints that use up a network's capacity: those of its subnet, or of the bridge.
+func (t *table) within(w localNetwork) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.byOwner {
-		if p.Routed == h.routed && (!h.routed || h.subnet.Contains(p.Addr)) {
+		if p.Routed == w.routed && (!w.routed || w.Subnet.Contains(p.Addr)) {
 			n++
 		}
 	}
 	return n
 }
 
-// anyBridged reports whether any endpoint is a port of the bridge.
-func (t *table) anyBridged() bool {
+// any reports whether match is true for a port. It is called with t.mu held.
+func (t *table) any(match func(*port) bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, p := range t.byOwner {
-		if !p.Routed {
-			return true
-		}
-	}
-	return false
-}
-
-// anyRouted reports whether any endpoint has a link of its own.
-func (t *table) anyRouted() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, p := range t.byOwner {
-		if p.Routed {
+		if match(p) {
 			return true
 		}
 	}

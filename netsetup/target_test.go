@@ -46,16 +46,16 @@ func BenchmarkTargetDetachPinned(b *testing.B) {
 	})
 }
 
-// BenchmarkTargetRevoke: nothing passes once SetRealms has returned (TestRevoked), so its
+// BenchmarkTargetRevoke: nothing passes once SetNetworks has returned (TestRevoked), so its
 // duration is how long a revoked connection goes on.
 func BenchmarkTargetRevoke(b *testing.B) {
 	benchModes(b, func(b *testing.B, mode func(*Config)) {
 		bed := newBed(b, mode).ensure()
-		bed.setRealms([]Realm{staging}, Grant{From: staging.Prefix, To: bed.cfg.Network, Port: 80})
+		bed.setNetworks([]NetworkSpec{staging}, Grant{From: staging.Prefix, To: bed.cfg.Network, Port: 80})
 		bed.attach("172.16.0.2")
 		bed.attach("172.31.240.1")
 		start := time.Now()
-		bed.setRealms([]Realm{staging})
+		bed.setNetworks([]NetworkSpec{staging})
 		bench.AtMost(b, "revoke a grant", time.Since(start), 500*time.Millisecond)
 	})
 }

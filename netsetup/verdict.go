@@ -21,7 +21,7 @@ const (
 	NoWayOut   // an internal network is left
 )
 
-// Verdict is what the walls between networks say of a connection.
+// Verdict is what the isolation rules say of a connection.
 type Verdict struct {
 	Reason   Reason
 	From, To string // names of the networks; "": none of the cluster
@@ -58,23 +58,17 @@ func (g Grant) what() string {
 	return protocol
 }
 
-// Judge says what the rules of SetRealms decide about a connection from one address to
-// another's port; port 0 is that of a protocol without ports. first is the node's first
+// Judge says what the rules of SetNetworks decide about a connection from one address to
+// another's port; port 0 is that of a protocol without ports. first is the default
 // network, with Config.Network as its prefix. Published ports are not judged here. It is
-// pure, and an error if SetRealms would refuse the networks.
-func Judge(first Realm, others []Realm, grants []Grant, from, to netip.Addr, protocol uint8, port uint16) (Verdict, error) {
-	r, err := newRealms(Config{Network: first.Prefix}, others, grants)
+// pure, and an error if SetNetworks would refuse the networks.
+func Judge(first NetworkSpec, others []NetworkSpec, grants []Grant, from, to netip.Addr, protocol uint8, port uint16) (Verdict, error) {
+	r, err := newNetworkList(Config{Network: first.Prefix}, others, grants)
 	if err != nil {
 		return Verdict{}, err
 	}
-	find := func(a netip.Addr) Realm {
-		w, ok := r.of(a)
-		if !ok && first.Prefix.Contains(a) {
-			return first
-		}
-		return w
-	}
-	a, b := find(from), find(to)
+	r.all[0].NetworkSpec = first
+	a, b := r.of(from), r.of(to)
 	v := Verdict{From: a.Name, To: b.Name}
 	switch {
 	case a.Prefix == b.Prefix:

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
@@ -24,9 +23,9 @@ const (
 	// nobody: sysctls, and rules (a subscription would bring all changes of all
 	// other tables; their generation is one number).
 	pollEvery = time.Second
-	// wallsEvery is the interval of the look whether the walls between networks stand: after
-	// `nft flush ruleset` they are open until then.
-	wallsEvery = 50 * time.Millisecond
+	// tableCheckInterval is how often the isolation and ingress tables are checked: after
+	// `nft flush ruleset` the networks are open until then.
+	tableCheckInterval = 50 * time.Millisecond
 	// straysEvery is the least time between two readings of the table of connections,
 	// which is large on a busy host, where others may change rules all the time.
 	straysEvery = time.Minute
@@ -67,8 +66,8 @@ type watch struct {
 	n           *Network
 	interrupted bool   // a list could not be had: all is to be compared
 	seen        uint32 // others' changes of rules, at the last check
-	stood       uint32 // the same, when the walls were last seen to stand
-	portsOf     int64  // the layout's version when the ports were last looked at
+	stood       uint32 // the same, when checkTables last found the tables
+	portsOf     int64  // nodeVersion when the ports were last looked at
 	strays      bool   // connections may have begun while the way out was not there
 	straysAt    time.Time
 	wake        chan struct{}
@@ -80,7 +79,7 @@ type watch struct {
 // news is what notifications said since the last look. Who acts on it asks the
 // kernel first: a notification tells what was, not what is.
 type news struct {
-	shared  bool         // what all endpoints share
+	shared  bool         // what syncNode sets up
 	uplinks bool         // routes, rules, addresses, and which interfaces forward
 	ports   map[int]bool // host ends that looked wrong
 	gone    []int        // host ends that were deleted
@@ -122,61 +121,13 @@ func (w *watch) take() news {
 	return taken
 }
 
-func (w *watch) classify(typ uint16, body []byte) {
-	if isLink := typ == unix.RTM_NEWLINK || typ == unix.RTM_DELLINK; isLink && nl.DeserializeIfInfomsg(body).Family == unix.AF_BRIDGE {
-		// About the port of a bridge, not the link: "deleted" means taken out of it.
-		l, err := nlx.ParseLink(body)
-		if p, ok := w.n.table.at(l.Index); err == nil && ok && (typ == unix.RTM_DELLINK || l.Port != w.n.layout.want(p).port) {
-			w.suspect(p)
-		}
-		return
-	}
-	if typ == unix.RTM_DELQDISC || typ == unix.RTM_DELTFILTER {
-		w.unfiltered(body)
-		return
-	}
-	if w.uplinksChanged(typ, body) {
-		w.note(func(s *news) { s.uplinks = true })
-	}
-	if !w.n.layout.notice(w, typ, body) && (typ == unix.RTM_NEWLINK || typ == unix.RTM_DELLINK) {
-		w.link(typ, body)
-	}
-}
-
-func (w *watch) link(typ uint16, body []byte) {
-	l, err := nlx.ParseLink(body)
-	if err != nil {
-		return
-	}
-	switch {
-	case typ == unix.RTM_DELLINK:
-		// Who waits for the end of this link is woken here, without delay.
-		w.forget(l.Index)
-		p, ok := w.n.table.drop(l.Index)
-		if ok {
-			w.note(func(s *news) { s.gone = append(s.gone, l.Index) })
-		}
-		if ok && !p.leaving && !w.n.table.held(p.Owner) {
-			w.n.log.Info("endpoint link disappeared", "owner", p.Owner, "interface", p.HostIfname)
-			w.n.cfg.OnLost(p.Endpoint)
-		}
-	case w.joinedBridge(l):
-		w.note(func(s *news) { s.uplinks = true })
-	default:
-		p, ok := w.n.table.at(l.Index)
-		if ok && !p.leaving && (!p.hardened || l.Running() && l.CarrierDowns != p.downs || len(planPort(l, w.n.layout.want(p))) > 0) {
-			w.suspect(p)
-		}
-	}
-}
-
 func (w *watch) loop(ctx context.Context, reader <-chan error) error {
 	poll := time.NewTicker(pollEvery)
 	defer poll.Stop()
 	audit := time.NewTicker(w.n.cfg.AuditEvery)
 	defer audit.Stop()
-	walls := time.NewTicker(wallsEvery)
-	defer walls.Stop()
+	tables := time.NewTicker(tableCheckInterval)
+	defer tables.Stop()
 	w.try(ctx, w.audit)
 	for {
 		select {
@@ -190,8 +141,8 @@ func (w *watch) loop(ctx context.Context, reader <-chan error) error {
 			w.try(ctx, w.act)
 		case <-w.n.moved:
 			w.try(ctx, w.n.forgetMoved)
-		case <-walls.C:
-			w.try(ctx, w.walls)
+		case <-tables.C:
+			w.try(ctx, w.checkTables)
 		case <-poll.C:
 			w.try(ctx, w.poll)
 		case <-audit.C:
@@ -232,7 +183,7 @@ func (w *watch) act(ctx context.Context) error {
 	}
 	errs := []error{w.n.guard.dismiss(s.gone...)}
 	if s.shared || s.uplinks {
-		errs = append(errs, w.n.layout.sync(ctx))
+		errs = append(errs, w.n.syncNode(ctx))
 	}
 	if s.uplinks {
 		errs = append(errs, w.n.syncFilter(ctx), w.n.syncForward(ctx))
@@ -244,7 +195,7 @@ func (w *watch) act(ctx context.Context) error {
 		err := w.n.repairPorts(ctx, suspects)
 		if err != nil && !s.shared {
 			// When an address goes, the kernel announces first that the routes that need it are gone.
-			err = errors.Join(w.n.layout.sync(ctx), w.n.repairPorts(ctx, suspects))
+			err = errors.Join(w.n.syncNode(ctx), w.n.repairPorts(ctx, suspects))
 		}
 		errs = append(errs, err)
 	}
@@ -261,7 +212,7 @@ func (w *watch) poll(ctx context.Context) error {
 	right, err := w.n.sysctlsRight()
 	errs = append(errs, err)
 	if !right {
-		errs = append(errs, w.n.layout.sync(ctx), w.n.syncFilter(ctx))
+		errs = append(errs, w.n.syncNode(ctx), w.n.syncFilter(ctx))
 	}
 	now, err := w.n.rules.Others()
 	errs = append(errs, err)
@@ -282,11 +233,11 @@ func (w *watch) poll(ctx context.Context) error {
 
 // outdated reports whether somebody, possibly an Attach, has made what the endpoints
 // share anew since the ports were last looked at.
-func (w *watch) outdated() bool { return w.n.layout.version() != w.portsOf }
+func (w *watch) outdated() bool { return w.n.nodeVersion() != w.portsOf }
 
 // ports looks at all ports.
 func (w *watch) ports(ctx context.Context) error {
-	version := w.n.layout.version()
+	version := w.n.nodeVersion()
 	if err := w.n.syncPorts(ctx); err != nil {
 		return err
 	}
@@ -328,7 +279,7 @@ func (w *watch) audit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(w.n.layout.sync(ctx), w.n.syncFilter(ctx), w.rules(ctx), w.n.load(ctx), w.ports(ctx), w.n.syncGuard(ctx))
+	err = errors.Join(w.n.syncNode(ctx), w.n.syncFilter(ctx), w.rules(ctx), w.n.load(ctx), w.ports(ctx), w.n.syncGuard(ctx))
 	if err == nil {
 		w.n.ensured.Store(true)
 	}

@@ -30,9 +30,9 @@ type Cluster interface {
 
 // Kernel isolates networks.
 type Kernel interface {
-	SetRealms(ctx context.Context, realms []netsetup.Realm, grants []netsetup.Grant) error
-	InvalidRealms(realms []netsetup.Realm) map[string]error
-	RealmFault(prefix netip.Prefix) error
+	SetNetworks(ctx context.Context, specs []netsetup.NetworkSpec, grants []netsetup.Grant) error
+	InvalidNetworks(specs []netsetup.NetworkSpec) map[string]error
+	NetworkFault(prefix netip.Prefix) error
 	SetIngress(ctx context.Context, in netsetup.Ingress) error
 	List(ctx context.Context) ([]netsetup.Endpoint, error)
 }
@@ -184,13 +184,13 @@ func (m *Manager) latest() (p Plan) {
 func (m *Manager) follow(ctx context.Context, p Plan) error {
 	m.retireLost(p)
 	before := *m.plan.Load()
-	realms, _ := m.realms(p)
-	failed := m.cfg.Kernel.InvalidRealms(realms)
+	specs, _ := m.specs(p)
+	failed := m.cfg.Kernel.InvalidNetworks(specs)
 	usable := p.without(failed)
 	err := m.setIngress(ctx, usable)
 	if !m.settled || !p.same(before) {
-		realms, grants := m.realms(usable)
-		err = errors.Join(err, m.cfg.Kernel.SetRealms(ctx, realms, grants))
+		specs, grants := m.specs(usable)
+		err = errors.Join(err, m.cfg.Kernel.SetNetworks(ctx, specs, grants))
 	}
 	saveErr := m.save(p)
 	err = errors.Join(err, saveErr)
@@ -237,22 +237,22 @@ func (m *Manager) retired() []*allocator {
 	return slices.DeleteFunc(slices.Clone(m.allocators()), func(a *allocator) bool { return !a.retired.Load() })
 }
 
-// realms is Plan.realms, with the subnet that this node once had in a network in which it has
+// specs is Plan.specs, with the subnet that this node once had in a network in which it has
 // none: the containers there keep running.
-func (m *Manager) realms(p Plan) ([]netsetup.Realm, []netsetup.Grant) {
+func (m *Manager) specs(p Plan) ([]netsetup.NetworkSpec, []netsetup.Grant) {
 	former := map[string]netip.Prefix{}
 	for _, a := range slices.Backward(m.allocators()) {
 		if !a.gone.Load() {
 			former[a.network.Name] = a.network.Subnet.Prefix
 		}
 	}
-	realms, grants := p.realms()
-	for i, r := range realms {
+	specs, grants := p.specs()
+	for i, r := range specs {
 		if !r.Subnet.IsValid() {
-			realms[i].Subnet = former[r.Name]
+			specs[i].Subnet = former[r.Name]
 		}
 	}
-	return realms, grants
+	return specs, grants
 }
 
 // openAll opens the subnets of the plan that have no allocator yet, unless saveErr says that
@@ -272,7 +272,7 @@ func (m *Manager) openAll(ctx context.Context, p Plan, saveErr error) map[string
 		return all
 	})
 	for _, n := range p.named() {
-		err := m.cfg.Kernel.RealmFault(n.Prefix)
+		err := m.cfg.Kernel.NetworkFault(n.Prefix)
 		if err == nil && n.Subnet.Prefix.IsValid() && ids[n.Subnet.SubnetKey] != n.ID {
 			switch i := slices.IndexFunc(open, func(a *allocator) bool { return a.network.Subnet.Prefix.Overlaps(n.Subnet.Prefix) }); {
 			case i >= 0:

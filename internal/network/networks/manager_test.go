@@ -28,7 +28,7 @@ type cluster struct {
 	state   *ipam.State
 	alone   bool // no leader answers, and the state has not caught up
 	ingress netsetup.Ingress
-	realms  []netsetup.Realm
+	specs   []netsetup.NetworkSpec
 	refuses error            // of the kernel
 	invalid map[string]error // networks that do not fit the node
 }
@@ -71,11 +71,11 @@ func (c *cluster) Propose(ctx context.Context, cmd ipam.Command, more ...ipam.Co
 	return results[0].Err
 }
 
-func (c *cluster) SetRealms(_ context.Context, realms []netsetup.Realm, _ []netsetup.Grant) error {
+func (c *cluster) SetNetworks(_ context.Context, specs []netsetup.NetworkSpec, _ []netsetup.Grant) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.refuses == nil {
-		c.realms = realms
+		c.specs = specs
 	}
 	return c.refuses
 }
@@ -87,16 +87,16 @@ func (c *cluster) SetIngress(_ context.Context, in netsetup.Ingress) error {
 	return nil
 }
 
-func (c *cluster) InvalidRealms([]netsetup.Realm) map[string]error {
+func (c *cluster) InvalidNetworks([]netsetup.NetworkSpec) map[string]error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Collect(maps.All(c.invalid))
 }
 
-func (c *cluster) RealmFault(prefix netip.Prefix) error {
+func (c *cluster) NetworkFault(prefix netip.Prefix) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !slices.ContainsFunc(c.realms, func(r netsetup.Realm) bool { return r.Prefix == prefix }) {
+	if !slices.ContainsFunc(c.specs, func(r netsetup.NetworkSpec) bool { return r.Prefix == prefix }) {
 		return c.refuses
 	}
 	return nil
@@ -209,8 +209,8 @@ func TestManager(t *testing.T) {
 	now := c.state
 	c.state, c.alone = state(t), true
 	m, stop = c.start(dir)
-	if l, ok := m.Lookup(web("x")); !ok || l.Addr != got.Addr || len(c.realms) != 1 {
-		t.Errorf("after a start without a leader: %+v, %+v", l, c.realms)
+	if l, ok := m.Lookup(web("x")); !ok || l.Addr != got.Addr || len(c.specs) != 1 {
+		t.Errorf("after a start without a leader: %+v, %+v", l, c.specs)
 	}
 	if _, err := m.Bind(t.Context(), holder.BindRequest{Owner: web("y"), Network: "staging"}); err != nil {
 		t.Errorf("without a leader: %v", err)

@@ -92,10 +92,10 @@ func (p Plan) named() []Network {
 	return slices.DeleteFunc(slices.Clone(p.Networks), func(n Network) bool { return n.First() })
 }
 
-// realms returns the named networks as the kernel needs them, and the grants between all.
-func (p Plan) realms() (realms []netsetup.Realm, grants []netsetup.Grant) {
+// specs returns the named networks as the kernel needs them, and the grants between all.
+func (p Plan) specs() (specs []netsetup.NetworkSpec, grants []netsetup.Grant) {
 	for _, n := range p.named() {
-		realms = append(realms, netsetup.Realm{Name: n.Name, Prefix: n.Prefix, Subnet: n.Subnet.Prefix, Internal: n.Access.Internal})
+		specs = append(specs, netsetup.NetworkSpec{Name: n.Name, Prefix: n.Prefix, Subnet: n.Subnet.Prefix, Internal: n.Access.Internal})
 	}
 	prefixes := make(map[string]netip.Prefix, len(p.Networks))
 	for _, n := range p.Networks {
@@ -104,20 +104,20 @@ func (p Plan) realms() (realms []netsetup.Realm, grants []netsetup.Grant) {
 	for _, g := range p.Grants {
 		grants = append(grants, netsetup.Grant{From: prefixes[g.From], To: prefixes[g.To], Protocol: g.Protocol, Port: g.Port})
 	}
-	return realms, grants
+	return specs, grants
 }
 
 // Wall says which rule decides about connections that one address opens to another. Which
 // port they are for is not asked: a grant of one port is reason enough, and named.
 func (p Plan) Wall(from, to netip.Addr) (netsetup.Verdict, error) {
-	realms, grants := p.realms()
-	var first netsetup.Realm
+	specs, grants := p.specs()
+	var first netsetup.NetworkSpec
 	for _, n := range p.Networks {
 		if n.First() {
-			first = netsetup.Realm{Name: n.Name, Prefix: n.Prefix}
+			first = netsetup.NetworkSpec{Name: n.Name, Prefix: n.Prefix}
 		}
 	}
-	v, err := netsetup.Judge(first, realms, grants, from, to, 0, 0)
+	v, err := netsetup.Judge(first, specs, grants, from, to, 0, 0)
 	if err != nil || v.Reason != netsetup.NotGranted {
 		return v, err
 	}

@@ -46,16 +46,16 @@ var staging = ipam.CreateNetwork{Name: "staging", Prefix: netip.MustParsePrefix(
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	s := state(t, staging, ipam.AllowNetwork{Grant: ipam.Grant{From: "staging", To: ipam.DefaultNetwork, Protocol: ipam.ProtocolTCP, Port: 5432}})
-	realms, grants := PlanOf(s, node).realms()
+	specs, grants := PlanOf(s, node).specs()
 	same := cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })
-	if diff := cmp.Diff([]netsetup.Realm{{Name: "staging", Prefix: staging.Prefix, Subnet: netip.MustParsePrefix("172.31.0.0/26"), Internal: true}}, realms, same); diff != "" {
+	if diff := cmp.Diff([]netsetup.NetworkSpec{{Name: "staging", Prefix: staging.Prefix, Subnet: netip.MustParsePrefix("172.31.0.0/26"), Internal: true}}, specs, same); diff != "" {
 		t.Error(diff)
 	}
 	want := []netsetup.Grant{{From: staging.Prefix, To: netip.MustParsePrefix("172.16.0.0/12"), Protocol: 6, Port: 5432}}
 	if diff := cmp.Diff(want, grants, same); diff != "" {
 		t.Error(diff)
 	}
-	if realms, _ := PlanOf(s, "ffffffffffffffffffffffffffffffff").realms(); len(realms) != 1 || realms[0].Subnet.IsValid() {
-		t.Errorf("a node without subnets: %+v", realms)
+	if specs, _ := PlanOf(s, "ffffffffffffffffffffffffffffffff").specs(); len(specs) != 1 || specs[0].Subnet.IsValid() {
+		t.Errorf("a node without subnets: %+v", specs)
 	}
 }

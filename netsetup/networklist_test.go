@@ -13,10 +13,10 @@ import (
 
 var oneNetwork = Config{Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: netip.MustParsePrefix("172.16.0.0/22")}
 
-func TestNewRealms(t *testing.T) {
+func TestNewNetworkList(t *testing.T) {
 	t.Parallel()
-	realm := func(prefix, subnet string) Realm {
-		w := Realm{Name: prefix, Prefix: netip.MustParsePrefix(prefix)}
+	spec := func(prefix, subnet string) NetworkSpec {
+		w := NetworkSpec{Name: prefix, Prefix: netip.MustParsePrefix(prefix)}
 		if subnet != "" {
 			w.Subnet = netip.MustParsePrefix(subnet)
 		}
@@ -24,24 +24,24 @@ func TestNewRealms(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		name string
-		in   []Realm
+		in   []NetworkSpec
 		good bool
 	}{
 		{"none", nil, true},
-		{"inside and elsewhere", []Realm{realm("172.31.0.0/24", "172.31.0.0/26"), realm("10.0.0.0/8", ""), realm("172.31.1.0/24", "")}, true},
-		{"no prefix", []Realm{{Name: "x"}}, false},
-		{"not masked", []Realm{realm("172.31.0.1/24", "")}, false},
-		{"IPv6", []Realm{realm("fd00::/64", "")}, false},
-		{"twice", []Realm{realm("172.31.0.0/24", ""), realm("172.31.0.0/24", "")}, false},
-		{"overlap", []Realm{realm("172.31.0.0/24", ""), realm("172.31.0.128/25", "")}, false},
-		{"all of the cluster's", []Realm{realm("172.16.0.0/12", "")}, false},
-		{"more than the cluster's", []Realm{realm("172.0.0.0/8", "")}, false},
-		{"the first network's subnet", []Realm{realm("172.16.3.0/24", "")}, false},
-		{"the gateway", []Realm{realm("169.254.0.0/16", "")}, false},
-		{"a subnet of another", []Realm{realm("172.31.0.0/24", "172.31.1.0/26")}, false},
-		{"a subnet that is too small", []Realm{realm("172.31.0.0/24", "172.31.0.0/31")}, false},
+		{"inside and elsewhere", []NetworkSpec{spec("172.31.0.0/24", "172.31.0.0/26"), spec("10.0.0.0/8", ""), spec("172.31.1.0/24", "")}, true},
+		{"no prefix", []NetworkSpec{{Name: "x"}}, false},
+		{"not masked", []NetworkSpec{spec("172.31.0.1/24", "")}, false},
+		{"IPv6", []NetworkSpec{spec("fd00::/64", "")}, false},
+		{"twice", []NetworkSpec{spec("172.31.0.0/24", ""), spec("172.31.0.0/24", "")}, false},
+		{"overlap", []NetworkSpec{spec("172.31.0.0/24", ""), spec("172.31.0.128/25", "")}, false},
+		{"all of the cluster's", []NetworkSpec{spec("172.16.0.0/12", "")}, false},
+		{"more than the cluster's", []NetworkSpec{spec("172.0.0.0/8", "")}, false},
+		{"the first network's subnet", []NetworkSpec{spec("172.16.3.0/24", "")}, false},
+		{"the gateway", []NetworkSpec{spec("169.254.0.0/16", "")}, false},
+		{"a subnet of another", []NetworkSpec{spec("172.31.0.0/24", "172.31.1.0/26")}, false},
+		{"a subnet that is too small", []NetworkSpec{spec("172.31.0.0/24", "172.31.0.0/31")}, false},
 	} {
-		_, err := newRealms(oneNetwork, tt.in, nil)
+		_, err := newNetworkList(oneNetwork, tt.in, nil)
 		if tt.good != (err == nil) || err != nil && !errors.Is(err, ErrInvalid) {
 			t.Errorf("%s: %v", tt.name, err)
 		}
@@ -54,26 +54,26 @@ func TestCore(t *testing.T) {
 	for other, want := range map[string]string{
 		"10.0.0.0/8": "172.16.0.0/12", "172.31.0.0/24": "172.16.0.0/13", "172.17.0.0/16": "172.16.0.0/16", "172.16.4.0/24": "172.16.0.0/22",
 	} {
-		r, err := newRealms(oneNetwork, []Realm{{Prefix: netip.MustParsePrefix(other)}}, nil)
+		r, err := newNetworkList(oneNetwork, []NetworkSpec{{Prefix: netip.MustParsePrefix(other)}}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := r.core(oneNetwork.Subnet); got.String() != want {
+		if got := r.core(); got.String() != want {
 			t.Errorf("beside %s: %s, not %s", other, got, want)
 		}
 	}
 }
 
-// TestRecallRealms: whatever is told, the elements say all of it but the names, and no two
+// TestParseNetworkList: whatever is told, the elements say all of it but the names, and no two
 // ranges of a set overlap.
-func TestRecallRealms(t *testing.T) {
+func TestParseNetworkList(t *testing.T) {
 	t.Parallel()
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 300 {
-		var all []Realm
+		var all []NetworkSpec
 		prefixes := []netip.Prefix{oneNetwork.Network, netip.MustParsePrefix("192.168.0.0/16")}
 		for i := range r.IntN(20) {
-			w := Realm{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{byte(172 - i%2*162), 31, byte(i), 0}), 24), Internal: r.IntN(2) == 0}
+			w := NetworkSpec{Prefix: netip.PrefixFrom(netip.AddrFrom4([4]byte{byte(172 - i%2*162), 31, byte(i), 0}), 24), Internal: r.IntN(2) == 0}
 			if r.IntN(3) > 0 {
 				w.Subnet = netip.PrefixFrom(w.Prefix.Addr(), 24+r.IntN(6))
 			}
@@ -86,11 +86,11 @@ func TestRecallRealms(t *testing.T) {
 				[]uint8{0, unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_ICMP}[r.IntN(4)], uint16(r.IntN(3)),
 			})
 		}
-		told, err := newRealms(oneNetwork, all, grants)
+		told, err := newNetworkList(oneNetwork, all, grants)
 		if err != nil {
 			t.Fatal(err)
 		}
-		elements := told.elements(oneNetwork.Subnet)
+		elements := told.elements()
 		for set, keys := range elements {
 			for a := range keys {
 				for b := range keys {
@@ -100,7 +100,7 @@ func TestRecallRealms(t *testing.T) {
 				}
 			}
 		}
-		recalled, err := recallRealms(oneNetwork, elements)
+		recalled, err := parseNetworkList(oneNetwork, elements)
 		if err != nil || !recalled.equal(told) {
 			t.Fatalf("recalled %v: %s", err, cmp.Diff(fmt.Sprint(told), fmt.Sprint(recalled)))
 		}
@@ -118,7 +118,7 @@ func overlap(a, b []span) bool {
 
 func TestJudge(t *testing.T) {
 	t.Parallel()
-	first, closed := Realm{Name: "default", Prefix: oneNetwork.Network}, prod
+	first, closed := NetworkSpec{Name: "default", Prefix: oneNetwork.Network}, prod
 	closed.Internal = true
 	grants := []Grant{{From: first.Prefix, To: staging.Prefix, Protocol: unix.IPPROTO_TCP, Port: 5432}}
 	for _, tt := range []struct {
@@ -136,7 +136,7 @@ func TestJudge(t *testing.T) {
 		{"10.99.0.1", "192.0.2.1", 80, false, "network prod is internal: it has no way out of the cluster"},
 		{"192.0.2.1", "10.99.0.1", 80, true, "networks have a way out, unless they are internal"},
 	} {
-		v, err := Judge(first, []Realm{staging, closed}, grants, netip.MustParseAddr(tt.from), netip.MustParseAddr(tt.to), unix.IPPROTO_TCP, tt.port)
+		v, err := Judge(first, []NetworkSpec{staging, closed}, grants, netip.MustParseAddr(tt.from), netip.MustParseAddr(tt.to), unix.IPPROTO_TCP, tt.port)
 		if err != nil || v.Open() != tt.open || v.String() != tt.want {
 			t.Errorf("%s to %s: %v, %q, %v", tt.from, tt.to, v.Open(), v, err)
 		}

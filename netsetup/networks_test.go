@@ -19,25 +19,25 @@ import (
 )
 
 var (
-	staging = Realm{Name: "staging", Prefix: netip.MustParsePrefix("172.31.240.0/20"), Subnet: netip.MustParsePrefix("172.31.240.0/26")}
-	prod    = Realm{Name: "prod", Prefix: netip.MustParsePrefix("10.99.0.0/16"), Subnet: netip.MustParsePrefix("10.99.0.0/24")}
+	staging = NetworkSpec{Name: "staging", Prefix: netip.MustParsePrefix("172.31.240.0/20"), Subnet: netip.MustParsePrefix("172.31.240.0/26")}
+	prod    = NetworkSpec{Name: "prod", Prefix: netip.MustParsePrefix("10.99.0.0/16"), Subnet: netip.MustParsePrefix("10.99.0.0/24")}
 )
 
-func (b *bed) setRealms(all []Realm, grants ...Grant) {
+func (b *bed) setNetworks(all []NetworkSpec, grants ...Grant) {
 	b.t.Helper()
-	if err := b.n.SetRealms(b.t.Context(), all, grants); err != nil {
+	if err := b.n.SetNetworks(b.t.Context(), all, grants); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-// TestRealms: containers of three networks on one node have what they need, reach their own
+// TestNetworks: containers of three networks on one node have what they need, reach their own
 // network, the host and the outside, and nobody else.
-func TestRealms(t *testing.T) {
+func TestNetworks(t *testing.T) {
 	t.Parallel()
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
 		b := newBed(t, mode).ensure()
-		b.setRealms([]Realm{staging, prod})
+		b.setNetworks([]NetworkSpec{staging, prod})
 		groups := [][]*container{
 			{b.attach("172.16.0.2"), b.attach("172.16.0.3")},
 			{b.attach("172.31.240.1"), b.attach("172.31.240.2")},
@@ -189,7 +189,7 @@ func TestGrants(t *testing.T) {
 		t.Parallel()
 		b := newBed(t, mode).ensure()
 		first := b.cfg.Network
-		b.setRealms([]Realm{staging, prod})
+		b.setNetworks([]NetworkSpec{staging, prod})
 		one, two, three := b.attach("172.16.0.2"), b.attach("172.31.240.1"), b.attach("10.99.0.1")
 		for _, c := range []*container{one, two, three} {
 			c.listen(80)
@@ -207,7 +207,7 @@ func TestGrants(t *testing.T) {
 			{"everything", []Grant{{From: first, To: prod.Prefix}}, "1>3 tcp 80, 1>3 tcp 81, 1>3 udp 80, 1>3 udp 81"},
 			{"networks that do not exist", []Grant{{From: netip.MustParsePrefix("0.0.0.0/0"), To: prod.Prefix}, {From: prod.Subnet, To: staging.Prefix}}, ""},
 		} {
-			b.setRealms([]Realm{prod, staging}, tt.grants...)
+			b.setNetworks([]NetworkSpec{prod, staging}, tt.grants...)
 			open := openWays(t, []*container{one, two, three}, tt.open, 80, 81)
 			if got := strings.Join(open, ", "); got != tt.open {
 				t.Errorf("%s: open are %q, want %q", tt.name, got, tt.open)

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// manyRealms returns n networks with ten grants each.
-func manyRealms(first netip.Prefix, n int) (all []Realm, grants []Grant) {
+// manyNetworks returns n networks with ten grants each.
+func manyNetworks(first netip.Prefix, n int) (all []NetworkSpec, grants []Grant) {
 	for i := range n {
 		base := netip.AddrFrom4([4]byte{172, byte(31 - i/256), byte(i), 0})
-		all = append(all, Realm{Name: fmt.Sprint("n", i), Prefix: netip.PrefixFrom(base, 24), Subnet: netip.PrefixFrom(base, 26)})
+		all = append(all, NetworkSpec{Name: fmt.Sprint("n", i), Prefix: netip.PrefixFrom(base, 24), Subnet: netip.PrefixFrom(base, 26)})
 		for port := range 9 {
 			grants = append(grants, Grant{all[i].Prefix, all[max(0, i-1)].Prefix, unix.IPPROTO_TCP, uint16(port + 1)})
 		}
@@ -23,15 +23,15 @@ func manyRealms(first netip.Prefix, n int) (all []Realm, grants []Grant) {
 	return all, grants
 }
 
-// TestManyRealms: among more networks and grants than one netlink message holds, the granted
+// TestManyNetworks: among more networks and grants than one netlink message holds, the granted
 // ports are open and no other, and a single grant can be revoked.
-func TestManyRealms(t *testing.T) {
+func TestManyNetworks(t *testing.T) {
 	t.Parallel()
 	inModes(t, func(t *testing.T, mode func(*Config)) {
 		t.Parallel()
 		b := newBed(t, mode).ensure()
-		all, grants := manyRealms(b.cfg.Network, 300)
-		b.setRealms(all, grants...)
+		all, grants := manyNetworks(b.cfg.Network, 300)
+		b.setNetworks(all, grants...)
 		ends := []*container{b.attach("172.16.0.2")}
 		for _, w := range all[254:256] { // the highest addresses are the last elements of a set
 			ends = append(ends, b.attach(w.Subnet.Addr().Next().String()))
@@ -47,7 +47,7 @@ func TestManyRealms(t *testing.T) {
 			}
 		}
 		check("1>2 tcp 80, 1>3 tcp 80, 3>2 tcp 9")
-		b.setRealms(all, slices.DeleteFunc(grants, func(g Grant) bool { return g.To == all[254].Prefix && g.Port == 9 })...)
+		b.setNetworks(all, slices.DeleteFunc(grants, func(g Grant) bool { return g.To == all[254].Prefix && g.Port == 9 })...)
 		check("1>2 tcp 80, 1>3 tcp 80")
 	})
 }

@@ -12,30 +12,30 @@ import (
 )
 
 const (
-	// wallsName is that of the nftables table that keeps networks apart.
-	wallsName = "stellar-networks"
+	// isolationName is the nftables table that isolates networks.
+	isolationName = "stellar-networks"
 
 	clusterSet  = "cluster"  // the addresses of all networks
-	otherSet    = "others"   // of those besides the node's first; what touches is one range
+	otherSet    = "others"   // of the named networks; what touches is one range
 	withinSet   = "within"   // each of those, with itself
 	internalSet = "internal" // those without a way out
 	subnetSet   = "subnets"  // this node's part of all
 
-	// grantSet lists what is granted between networks besides the first: from, to, protocol,
-	// port. What is left of the cluster's prefix, the first network, is no single range. So
+	// grantSet lists what is granted between named networks: from, to, protocol,
+	// port. What is left of the cluster's prefix, the default network, is no single range. So
 	// grants from it and to it have sets of their own, without its addresses.
 	grantSet     = "grants"
 	fromFirstSet = "from-first"
 	toFirstSet   = "to-first"
 	// joinedSet pairs networks between which anything is granted, in both directions;
-	// joinedFirstSet are those that are joined with the first.
+	// joinedFirstSet are those that are joined with the default network.
 	joinedSet      = "joined"
 	joinedFirstSet = "joined-first"
 
 	chainBetween = "between"
 )
 
-// walls says what the table `ip stellar-networks` is. It exists where there is more than
+// isolationTable says what the table `ip stellar-networks` is. It exists where there is more than
 // one network. Networks and grants are elements: a hundred of them cost what one costs.
 //
 //	chain forward { type filter hook forward priority filter;
@@ -51,7 +51,7 @@ const (
 //	    ct state new tcp flags & (fin|syn|rst|ack) != syn drop
 //	    ct direction original ip saddr . ip daddr . ip protocol . th dport @grants accept
 //	    ct direction reply ip daddr . ip saddr . ip protocol . th sport @grants accept
-//	    the same for the first network, and for ICMP errors
+//	    the same for the default network, and for ICMP errors
 //	    drop }
 //
 // Between networks each packet is judged by who has opened its connection, and what for,
@@ -69,9 +69,9 @@ const (
 // nft(8) ends with an error when it lists a rule that looks up two results of maps together.
 // So networks are ranges of addresses here, and have no numbers.
 //
-// core is a part of the first network (realms.core). The first rule says nothing that the second
-// does not, but saves most packets of the first network the look into sets.
-func walls(c Config, core netip.Prefix) []rules.Table {
+// core is a part of the default network (networkList.core). The first rule says nothing that the second
+// does not, but saves most packets of the default network the set lookups.
+func isolationTable(c Config, core netip.Prefix) []rules.Table {
 	first := func(v rules.Value) rules.Expr { return rules.NotIn(otherSet, v) }
 	noNode := func(v rules.Value) rules.Expr { return rules.NotIn(nodeAddrSet, v) }
 	forward := []rules.Rule{
@@ -93,7 +93,7 @@ func walls(c Config, core netip.Prefix) []rules.Table {
 	if c.Mode == ipam.ModeBridge {
 		input = append(dnsRules(RoutedGateway), input...) // in routed mode the guard has them
 	}
-	t := rules.Table{Family: rules.IPv4, Sets: wallSets(), Chains: []rules.Chain{
+	t := rules.Table{Family: rules.IPv4, Sets: isolationSets(), Chains: []rules.Chain{
 		{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: forward},
 		{Name: chainBetween, Rules: between()},
 		{Name: chainInput, Type: rules.Filter, Hook: rules.Input, Rules: input},
@@ -101,17 +101,11 @@ func walls(c Config, core netip.Prefix) []rules.Table {
 	}}
 	t.Sets = append(t.Sets, rules.Set{Name: nodeAddrSet, Key: []rules.Type{rules.IPv4Addr}})
 	t.Chains = append(t.Chains, internalDNSChains(c.Gateway, core)...)
-	if c.Masquerade {
-		t.Chains = append(t.Chains, rules.Chain{
-			Name: chainWayOut, Type: rules.NAT, Hook: rules.Postrouting, Priority: wayOutPriority,
-			Rules: []rules.Rule{rules.NewRule("the way out", rules.In(subnetSet, rules.Source), rules.NotIn(clusterSet, rules.Destination),
-				notToContainers(), notToTunnel(c), rules.Masquerade())},
-		})
-	}
+	t.Chains = append(t.Chains, masqueradeChains(c, rules.In(subnetSet, rules.Source), rules.NotIn(clusterSet, rules.Destination))...)
 	return []rules.Table{t}
 }
 
-func wallSets() (sets []rules.Set) {
+func isolationSets() (sets []rules.Set) {
 	network, what := rules.IPv4Addr, []rules.Type{rules.Protocols, rules.Port}
 	for _, s := range []struct {
 		name string
@@ -162,38 +156,24 @@ func between() []rules.Rule {
 }
 
 // elements are those of the table's sets. Together they say all that r says but the names.
-func (r *realms) elements(first netip.Prefix) rules.Elements {
+func (r *networkList) elements() rules.Elements {
 	e := make(rules.Elements)
-	for _, s := range wallSets() {
+	for _, s := range isolationSets() {
 		e[s.Name] = map[string]string{}
 	}
 	add := func(set string, parts ...span) { e[set][joinSpans(parts)] = "" }
-	add(clusterSet, spanOf(r.network))
-	add(subnetSet, spanOf(first))
-	for i, block := 0, (span{}); i < len(r.all); i++ {
-		if block[0] == nil {
-			block[0] = r.all[i].Prefix.Addr().AsSlice()
-		}
-		last := lastOf(r.all[i].Prefix)
-		if i+1 == len(r.all) || r.all[i+1].Prefix.Addr() != last.Next() {
-			block[1] = last.AsSlice()
-			add(otherSet, block)
-			block = span{}
-		}
-	}
-	for _, w := range r.all {
+	var named []span
+	for _, w := range r.named() {
 		network := spanOf(w.Prefix)
+		named = append(named, network)
 		add(withinSet, network, network)
-		if !r.network.Overlaps(w.Prefix) {
-			add(clusterSet, network)
-		}
 		if w.Internal {
 			add(internalSet, network)
 		}
-		if w.Subnet.IsValid() {
-			add(subnetSet, spanOf(w.Subnet))
-		}
 	}
+	e[otherSet] = rangeKeys(mergeSpans(named))
+	e[clusterSet] = rangeKeys(spansOf(append(r.outside(), r.clusterRange())...))
+	e[subnetSet] = rangeKeys(spansOf(r.subnets(false)...))
 	for _, g := range r.grants {
 		from, to := spanOf(g.From), spanOf(g.To)
 		protocol, port := span{{g.Protocol}, {g.Protocol}}, span{port16(g.Port), port16(g.Port)}
@@ -203,7 +183,7 @@ func (r *realms) elements(first netip.Prefix) rules.Elements {
 		if g.Port == 0 {
 			port[1] = port16(0xffff)
 		}
-		switch r.network {
+		switch r.clusterRange() {
 		case g.From:
 			add(fromFirstSet, to, protocol, port)
 			add(joinedFirstSet, to)
@@ -219,13 +199,13 @@ func (r *realms) elements(first netip.Prefix) rules.Elements {
 	return e
 }
 
-// recallRealms reads what an earlier process was told from the elements that it has left.
-func recallRealms(c Config, have rules.Elements) (*realms, error) {
-	var all []Realm
+// parseNetworkList is the inverse of elements, for the sets that an earlier process has left.
+func parseNetworkList(c Config, have rules.Elements) (*networkList, error) {
+	var all []NetworkSpec
 	for key := range have[withinSet] {
 		network := splitSpans(key)[0]
 		_, internal := have[internalSet][joinSpans([]span{network})]
-		w := Realm{Prefix: prefixOf(network), Internal: internal}
+		w := NetworkSpec{Prefix: prefixOf(network), Internal: internal}
 		for subnet := range have[subnetSet] {
 			if s := prefixOf(splitSpans(subnet)[0]); w.Prefix.Contains(s.Addr()) {
 				w.Subnet = s
@@ -252,49 +232,5 @@ func recallRealms(c Config, have rules.Elements) (*realms, error) {
 			grants = append(grants, g)
 		}
 	}
-	return newRealms(c, all, grants)
-}
-
-// span is a range: the first and the last that belongs to it.
-type span [2][]byte
-
-func spanOf(p netip.Prefix) span { return span{p.Addr().AsSlice(), lastOf(p).AsSlice()} }
-
-// joinSpans is the key of a range in several parts.
-func joinSpans(parts []span) string {
-	var first, last [][]byte
-	for _, s := range parts {
-		first, last = append(first, s[0]), append(last, s[1])
-	}
-	return rules.RangeKey(rules.Key(first...), rules.Key(last...))
-}
-
-// splitSpans is the inverse of joinSpans; each part fills four bytes.
-func splitSpans(key string) (parts []span) {
-	first, last := rules.SplitRange(key)
-	for i := 0; i+4 <= len(first); i += 4 {
-		parts = append(parts, span{[]byte(first[i : i+4]), []byte(last[i : i+4])})
-	}
-	return parts
-}
-
-// prefixOf is the inverse of spanOf.
-func prefixOf(s span) netip.Prefix {
-	first, _ := netip.AddrFromSlice(s[0])
-	last, _ := netip.AddrFromSlice(s[1])
-	for bits := range 33 {
-		if p := netip.PrefixFrom(first, bits); p == p.Masked() && lastOf(p) == last {
-			return p
-		}
-	}
-	return netip.Prefix{}
-}
-
-// lastOf is the last address of p.
-func lastOf(p netip.Prefix) netip.Addr {
-	a := p.Masked().Addr().As4()
-	for i := range a {
-		a[i] |= byte(0xff >> max(0, min(8, p.Bits()-8*i)))
-	}
-	return netip.AddrFrom4(a)
+	return newNetworkList(c, all, grants)
 }

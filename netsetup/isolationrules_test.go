@@ -55,10 +55,10 @@ func newPair(t *testing.T, here ipam.Mode, bridged string) *pair {
 // grant sets the networks and these grants on both nodes.
 func (p *pair) grant(grants ...Grant) {
 	p.t.Helper()
-	p.here.setRealms([]Realm{staging}, grants...)
+	p.here.setNetworks([]NetworkSpec{staging}, grants...)
 	far := staging
 	far.Subnet = netip.MustParsePrefix("172.31.240.64/26")
-	p.there.setRealms([]Realm{far}, grants...)
+	p.there.setNetworks([]NetworkSpec{far}, grants...)
 }
 
 // door is an interface of a container, from which it sends whole frames.
@@ -71,7 +71,7 @@ type door struct {
 // doorOf is the one by which a container has an address of this node.
 func (b *bed) doorOf(c *container, ifname string, addr netip.Addr) door {
 	b.t.Helper()
-	h, err := b.n.home(addr)
+	h, err := b.n.placementOf(addr)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -141,14 +141,14 @@ func (s seen) count() (total int64) {
 	return total
 }
 
-// TestWalls tries each way into another network, between nodes of both modes,
+// TestIsolation tries each way into another network, between nodes of both modes,
 // with and without br_netfilter. As a control, most of them succeed without rules.
-func TestWalls(t *testing.T) {
+func TestIsolation(t *testing.T) {
 	t.Parallel()
-	testWalls(t, forgedFrames)
+	testIsolation(t, forgedFrames)
 }
 
-func testWalls(t *testing.T, frames int) {
+func testIsolation(t *testing.T, frames int) {
 	for _, mode := range []ipam.Mode{ipam.ModeBridge, ipam.ModeRouted} {
 		for _, bridged := range []string{"0", "1"} {
 			t.Run(fmt.Sprintf("%s, bridge-nf %s", mode, bridged), func(t *testing.T) {

@@ -21,14 +21,14 @@ func BenchmarkTargetManyRealms(b *testing.B) {
 	benchModes(b, func(t *testing.B, mode func(*Config)) {
 		b := newBed(t, mode).ensure()
 		b.run()
-		all, grants := manyRealms(b.cfg.Network, 100)
+		all, grants := manyNetworks(b.cfg.Network, 100)
 		other := newBed(t, mode).ensure()
 		other.run()
 		few, many := newCosts(other), newCosts(b)
 		var attach, connect []float64
 		for range 4 {
-			few.setRealms(nil)
-			many.setRealms(all, grants...)
+			few.setNetworks(nil)
+			many.setNetworks(all, grants...)
 			// A machine changes its speed by more than the bar within a second. So the samples
 			// are short, and the two nodes take turns.
 			for range 200 {

@@ -1,0 +1,165 @@
+package netsetup
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+)
+
+// askEach is the number of routed ports up to which their entries are looked up one by one; for
+// more, the host's tables are listed.
+const askEach = 64
+
+// entries are what the host has for a port besides its link.
+type entries struct {
+	neighbour *netlink.Neigh // on the port's own link, or on the bridge
+	route     *nlx.Route     // of a routed port: the one in use for its address alone
+	fdb       bool           // of a bridge's port: the bridge has pinned its MAC address
+}
+
+// repairEntries reads the entries of ports, compares and repairs them. It goes on past a failure.
+func (n *Network) repairEntries(c *nlx.Conn, ports []port) error {
+	bridged := slices.ContainsFunc(ports, func(p port) bool { return !p.Routed })
+	// An FDB cannot be read without a dump, so the entries of a single port are just written.
+	unread := bridged && len(ports) == 1
+	var have []entries
+	var stale []netip.Addr
+	var err error
+	switch {
+	case unread:
+		have = make([]entries, 1)
+	case bridged || len(ports) > askEach:
+		have, stale, err = n.listEntries(c, ports, bridged)
+	default:
+		have, err = askEntries(c, ports)
+	}
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for i, p := range ports {
+		if !p.Routed && (p.MAC == nil || n.bridge.ifindex() == 0) {
+			continue // the guard learns its MAC address first, and syncNode makes the bridge
+		}
+		if p.MAC == nil {
+			p.MAC = n.learnMAC(c, p, have[i].neighbour)
+		}
+		fixes, err := n.datapath(p.Routed).planEntries(c, p, have[i])
+		errs = append(errs, err)
+		for _, f := range fixes {
+			err := nlx.Sequence(f.requests...)
+			if err == nil && !unread {
+				n.log.Info("endpoint restored", "interface", p.HostIfname, "owner", p.Owner, "what", f.what)
+				n.cfg.OnRepair(f.what, p.HostIfname)
+			}
+			if p.Routed {
+				n.gateway.refused(err)
+			}
+			// With these errors the link goes, or somebody was faster: another notification tells.
+			if ignoreErrno(err, unix.ENODEV, unix.ENETDOWN, unix.EEXIST) != nil {
+				errs = append(errs, fmt.Errorf("%s of %s: %w", f.what, p.HostIfname, err))
+			}
+		}
+	}
+	return errors.Join(append(errs, n.bridge.deleteNeighbours(c, stale))...)
+}
+
+// learnMAC finds the MAC address of a routed endpoint that an earlier process attached, in the
+// neighbour entry that it made or else at the container's end.
+func (n *Network) learnMAC(c *nlx.Conn, p port, e *netlink.Neigh) net.HardwareAddr {
+	var mac net.HardwareAddr
+	if neighbourRight(p, e) && validMAC(e.HardwareAddr) {
+		mac = slices.Clone(e.HardwareAddr)
+	} else {
+		mac = n.guestMAC(c, p)
+	}
+	n.table.change(p.HostIndex, func(p *port) {
+		if p.MAC == nil {
+			p.MAC = mac
+		}
+	})
+	return mac
+}
+
+// neighbourRight reports whether e, which may be nil, is the neighbour entry that a port needs.
+func neighbourRight(p port, e *netlink.Neigh) bool {
+	return e != nil && e.State == unix.NUD_PERMANENT && (p.MAC == nil || bytes.Equal(e.HardwareAddr, p.MAC))
+}
+
+// neighbourLink returns the index of the link that has a port's neighbour entry.
+func (n *Network) neighbourLink(p port) int {
+	if p.Routed {
+		return p.HostIndex
+	}
+	return n.bridge.ifindex()
+}
+
+// askEntries looks up the route and the neighbour entry of each port.
+func askEntries(c *nlx.Conn, ports []port) ([]entries, error) {
+	out := make([]entries, len(ports))
+	for i, p := range ports {
+		l, err := c.LookupRoute(nlx.Query{Dst: p.Addr})
+		if err != nil {
+			return nil, err
+		}
+		if l.Err == nil && l.Dst == netip.PrefixFrom(p.Addr, 32) {
+			out[i].route = &l.Route
+		}
+		if out[i].neighbour, err = c.NeighGet(p.HostIndex, p.Addr); ignoreErrno(err, unix.ENOENT, unix.ENODEV) != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+// listEntries dumps the tables in which ports have entries; bridged: one is a port of the bridge.
+// stale are the bridge's neighbours that we made for endpoints that are gone: an Attach is
+// admitted before it makes its own.
+func (n *Network) listEntries(c *nlx.Conn, ports []port, bridged bool) (have []entries, stale []netip.Addr, err error) {
+	var routes []nlx.Route
+	var fdb []netlink.Neigh
+	neighbours, err := c.MarkedNeighbours()
+	if err == nil && bridged {
+		fdb, err = c.Neighbours(unix.AF_BRIDGE)
+	}
+	if err == nil && slices.ContainsFunc(ports, func(p port) bool { return p.Routed }) {
+		routes, err = c.Routes()
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	byAddr, byIndex := make(map[netip.Addr]int, len(ports)), make(map[int]int, len(ports))
+	for i, p := range ports {
+		byAddr[p.Addr], byIndex[p.HostIndex] = i, i
+	}
+	have, bridge := make([]entries, len(ports)), n.bridge.ifindex()
+	for k, e := range neighbours {
+		addr := nlx.IP(e.IP)
+		switch i, ok := byAddr[addr]; {
+		case ok && e.LinkIndex == n.neighbourLink(ports[i]):
+			have[i].neighbour = &neighbours[k].Neigh
+		case !ok && bridged && e.LinkIndex == bridge && e.State == unix.NUD_PERMANENT && e.Protocol == protocol && !n.guard.admits(addr):
+			stale = append(stale, addr)
+		}
+	}
+	for _, e := range fdb {
+		pinned := e.MasterIndex == bridge && e.State == unix.NUD_NOARP && e.Flags&netlink.NTF_STICKY != 0
+		if i, ok := byIndex[e.LinkIndex]; ok && pinned && bytes.Equal(e.HardwareAddr, ports[i].MAC) {
+			have[i].fdb = true
+		}
+	}
+	for k, r := range routes {
+		if i, ok := byAddr[r.Dst.Addr()]; ok && r.Dst.Bits() == 32 && (have[i].route == nil || r.Metric < have[i].route.Metric) {
+			have[i].route = &routes[k]
+		}
+	}
+	return have, stale, nil
+}

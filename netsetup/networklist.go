@@ -1,0 +1,209 @@
+package netsetup
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+)
+
+// NetworkSpec describes a network to SetNetworks. Config describes the default network.
+type NetworkSpec struct {
+	Name     string
+	Prefix   netip.Prefix // of all nodes' subnets of it
+	Subnet   netip.Prefix // this node's; zero: it has none yet
+	Internal bool         // its containers cannot connect to anything outside the cluster
+}
+
+// Grant lets containers of one network open connections to another's. The networks are
+// named by their prefixes, the default network by Config.Network. A grant that names another
+// prefix opens nothing.
+type Grant struct {
+	From, To netip.Prefix
+	Protocol uint8  // as in the header of IPv4; 0: every
+	Port     uint16 // 0: every; with protocol 0, that of TCP, UDP and SCTP; other protocols have none
+}
+
+// withPorts are the protocols that have ports.
+var withPorts = []uint8{unix.IPPROTO_TCP, unix.IPPROTO_UDP, unix.IPPROTO_SCTP}
+
+// localNetwork is a network as this node attaches containers to it.
+type localNetwork struct {
+	NetworkSpec
+	named   bool // it is not the default network
+	routed  bool // the attach mode: each endpoint has a link of its own and is no port of the bridge
+	gateway netip.Addr
+}
+
+// capacity returns the most endpoints that the network can have on this node, and the reason.
+func (w localNetwork) capacity() (limit int, reason string) {
+	if w.routed {
+		return 1<<(32-w.Subnet.Bits()) - 2, "as many as the subnet " + w.Subnet.String() + " has"
+	}
+	return MaxEndpoints, "as many as a bridge takes; a node in mode routed takes more"
+}
+
+// networkList has the node's networks and the grants between them. It is never modified.
+type networkList struct {
+	// all begins with the default network, whose prefix is the cluster's range: it has the
+	// addresses that no other network has. The named networks follow, sorted by prefix.
+	all    []localNetwork
+	grants []Grant // sorted, each for one protocol or all; none names an unknown network
+}
+
+// defaultOnly returns the list of a node without named networks.
+func defaultOnly(c Config) *networkList {
+	return &networkList{all: []localNetwork{{NetworkSpec: NetworkSpec{Prefix: c.Network, Subnet: c.Subnet}, routed: c.routed(), gateway: c.Gateway}}}
+}
+
+// newNetworkList checks and sorts its arguments, and keeps none of them.
+func newNetworkList(c Config, named []NetworkSpec, grants []Grant) (*networkList, error) {
+	valid, invalid := checkNetworks(c, named)
+	if len(invalid) > 0 {
+		return nil, invalid[slices.Min(slices.Collect(maps.Keys(invalid)))]
+	}
+	return defaultOnly(c).with(valid, grants), nil
+}
+
+// checkNetworks returns the named networks that fit the node, sorted, and by name why the others
+// do not. They are routed in both modes. So no bridge joins two networks, and every packet between
+// them passes the host's IP layer, where one table isolates them.
+func checkNetworks(c Config, all []NetworkSpec) (valid []localNetwork, invalid map[string]error) {
+	invalid = map[string]error{}
+	for _, w := range slices.SortedStableFunc(slices.Values(all), func(a, b NetworkSpec) int { return a.Prefix.Addr().Compare(b.Prefix.Addr()) }) {
+		switch p, last := w.Prefix, len(valid)-1; {
+		case !p.IsValid() || !p.Addr().Is4() || p != p.Masked():
+			invalid[w.Name] = fmt.Errorf("%w: prefix %s of network %s", ErrInvalid, p, w.Name)
+		case p.Overlaps(c.Network) && p.Bits() <= c.Network.Bits():
+			invalid[w.Name] = fmt.Errorf("%w: network %s has all of %s", ErrInvalid, w.Name, c.Network)
+		case p.Overlaps(c.Subnet):
+			invalid[w.Name] = fmt.Errorf("%w: network %s overlaps the first network's subnet %s", ErrInvalid, w.Name, c.Subnet)
+		case p.Contains(RoutedGateway) || c.Network.Contains(RoutedGateway):
+			invalid[w.Name] = fmt.Errorf("%w: network %s or %s contains %s, its containers' gateway", ErrInvalid, w.Name, c.Network, RoutedGateway)
+		case last >= 0 && p.Overlaps(valid[last].Prefix):
+			invalid[w.Name] = fmt.Errorf("%w: networks %s and %s overlap", ErrInvalid, valid[last].Name, w.Name)
+		case w.Subnet.IsValid() && (w.Subnet != w.Subnet.Masked() || w.Subnet.Bits() > 30 || w.Subnet.Bits() < p.Bits() || !p.Contains(w.Subnet.Addr())):
+			invalid[w.Name] = fmt.Errorf("%w: subnet %s of network %s", ErrInvalid, w.Subnet, w.Name)
+		default:
+			valid = append(valid, localNetwork{NetworkSpec: w, named: true, routed: true, gateway: RoutedGateway})
+		}
+	}
+	return valid, invalid
+}
+
+// with returns the same default network with other named networks, which are valid and sorted, and the
+// grants between them.
+func (r *networkList) with(named []localNetwork, grants []Grant) *networkList {
+	r = &networkList{all: slices.Concat(r.all[:1], named)}
+	for _, g := range grants {
+		switch {
+		case !r.names(g.From) || !r.names(g.To) || g.From == g.To:
+		case g.Port == 0 || slices.Contains(withPorts, g.Protocol):
+			r.grants = append(r.grants, g)
+		case g.Protocol == 0:
+			for _, g.Protocol = range withPorts {
+				r.grants = append(r.grants, g)
+			}
+		}
+	}
+	slices.SortFunc(r.grants, compareGrants)
+	r.grants = widest(r.grants)
+	return r
+}
+
+// widest leaves out what another grant grants, too. The grants are sorted: of two networks
+// the widest comes first, and so it does of each protocol.
+func widest(sorted []Grant) (out []Grant) {
+	var pair, protocol Grant // the last ones without a protocol and without a port
+	for i, g := range sorted {
+		without := Grant{From: g.From, To: g.To}
+		every := without
+		every.Protocol = g.Protocol
+		if i > 0 && (g == sorted[i-1] || g != without && pair == without || g != every && protocol == every) {
+			continue
+		}
+		if out = append(out, g); g == without {
+			pair = g
+		} else if g == every {
+			protocol = g
+		}
+	}
+	return out
+}
+
+func compareGrants(a, b Grant) int {
+	return cmp.Or(a.From.Compare(b.From), a.To.Compare(b.To), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
+}
+
+// equal reports whether both say the same.
+func (r *networkList) equal(o *networkList) bool {
+	return slices.Equal(r.all, o.all) && slices.Equal(r.grants, o.grants)
+}
+
+// clusterRange is the default network's prefix.
+func (r *networkList) clusterRange() netip.Prefix { return r.all[0].Prefix }
+
+// named returns all networks but the default network.
+func (r *networkList) named() []localNetwork { return r.all[1:] }
+
+// isolated reports whether there are networks to isolate from each other.
+func (r *networkList) isolated() bool { return len(r.all) > 1 }
+
+// names reports whether p is the prefix of a network.
+func (r *networkList) names(p netip.Prefix) bool {
+	return p == r.clusterRange() || p.IsValid() && r.of(p.Addr()).Prefix == p
+}
+
+// of returns the network that has an address; the zero value if none has.
+func (r *networkList) of(a netip.Addr) localNetwork {
+	named := r.named()
+	i, found := slices.BinarySearchFunc(named, a, func(w localNetwork, a netip.Addr) int { return w.Prefix.Addr().Compare(a) })
+	if !found {
+		i--
+	}
+	switch {
+	case i >= 0 && named[i].Prefix.Contains(a):
+		return named[i]
+	case r.clusterRange().Contains(a):
+		return r.all[0]
+	}
+	return localNetwork{}
+}
+
+// isLocal reports whether an address is in one of this node's subnets.
+func (r *networkList) isLocal(a netip.Addr) bool { return r.of(a).Subnet.Contains(a) }
+
+// subnets returns this node's subnets; with routedOnly, not the bridge's.
+func (r *networkList) subnets(routedOnly bool) (out []netip.Prefix) {
+	for _, w := range r.all {
+		if w.Subnet.IsValid() && (w.routed || !routedOnly) {
+			out = append(out, w.Subnet)
+		}
+	}
+	return out
+}
+
+// core is the widest prefix around the default network's subnet that no named network touches.
+func (r *networkList) core() netip.Prefix {
+	subnet := r.all[0].Subnet
+	for bits := r.clusterRange().Bits(); bits < subnet.Bits(); bits++ {
+		p := netip.PrefixFrom(subnet.Addr(), bits).Masked()
+		if !slices.ContainsFunc(r.named(), func(w localNetwork) bool { return w.Prefix.Overlaps(p) }) {
+			return p
+		}
+	}
+	return subnet
+}
+
+// outside returns the prefixes of the networks outside the cluster's range.
+func (r *networkList) outside() (out []netip.Prefix) {
+	for _, w := range r.all {
+		if !r.clusterRange().Overlaps(w.Prefix) {
+			out = append(out, w.Prefix)
+		}
+	}
+	return out
+}
