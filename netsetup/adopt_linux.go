@@ -16,19 +16,15 @@ import (
 // to the wanted namespace with the wanted address, and puts right what is not.
 // Otherwise the link is deleted and done is false: the caller makes a new one.
 func (a *attachment) adopt(index int) (done bool, err error) {
-	l, err := a.host.LinkByIndex(index)
-	if errors.Is(err, unix.ENODEV) {
-		a.n.table.drop(index)
-		return false, nil
-	}
+	l, ok, err := ownLink(a.host, index, a.spec.Owner)
 	if err != nil {
 		return false, err
 	}
-	m, ours := parseAlias(l.Alias)
-	if !ours || m.owner != a.spec.Owner {
-		a.n.table.drop(index) // the index was given to another link
+	if !ok {
+		a.n.table.drop(index)
 		return false, nil
 	}
+	m, _ := parseAlias(l.Alias)
 	if !m.apart && m.routed != a.n.cfg.routed() {
 		return false, fmt.Errorf("%w: %s", ErrOtherMode, l.Name)
 	}

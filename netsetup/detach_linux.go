@@ -123,23 +123,15 @@ func (n *Network) find(owner ipam.Owner) (port, bool, error) {
 	return port{}, false, nil
 }
 
-// present asks the kernel whether the port's link is there: same index and same
-// alias, for indexes are given out again.
+// present asks the kernel whether the port's link is there.
 func (n *Network) present(p port) (bool, error) {
 	c, err := n.conn()
 	if err != nil {
 		return false, err
 	}
 	defer n.release(c)
-	l, err := c.LinkByIndex(p.HostIndex)
-	if errors.Is(err, unix.ENODEV) {
-		return false, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	m, ours := parseAlias(l.Alias)
-	return ours && m.owner == p.Owner, nil
+	_, ok, err := ownLink(c, p.HostIndex, p.Owner)
+	return ok, err
 }
 
 // waitGone waits until the port's link has gone, at most dyingWait.

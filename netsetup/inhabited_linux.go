@@ -2,13 +2,10 @@ package netsetup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strconv"
-
-	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
@@ -42,18 +39,12 @@ func (n *Network) Inhabited(ctx context.Context, owner ipam.Owner) (bool, error)
 		return false, err
 	}
 	defer n.release(c)
-	l, err := c.LinkByIndex(p.HostIndex)
-	if errors.Is(err, unix.ENODEV) {
-		return false, nil
-	}
+	l, ok, err := ownLink(c, p.HostIndex, owner)
 	if err != nil {
 		return false, fmt.Errorf("look for inhabitants of %s: %w", owner, err)
 	}
-	if m, ours := parseAlias(l.Alias); !ours || m.owner != owner {
+	if !ok || l.NetNsID == nlx.NoNSID { // without an id, the container's end is in the host's own namespace
 		return false, nil
-	}
-	if l.NetNsID == nlx.NoNSID {
-		return false, nil // the container's end was moved into the host's own namespace
 	}
 	return inhabited(c, l.NetNsID)
 }

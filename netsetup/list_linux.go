@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/ipam"
 )
 
 // List returns the endpoints that the kernel has in the host namespace, in the
@@ -52,6 +53,16 @@ func existingLinks(c *nlx.Conn, indexes []int) (links []nlx.Link, err error) {
 		}
 	}
 	return links, nil
+}
+
+// ownLink returns the link with an index if it is the owner's host end. The alias decides, for
+// indexes are given out again.
+func ownLink(c *nlx.Conn, index int, owner ipam.Owner) (l nlx.Link, ok bool, err error) {
+	if l, err = c.LinkByIndex(index); err != nil {
+		return l, false, ignoreErrno(err, unix.ENODEV)
+	}
+	m, ours := parseAlias(l.Alias)
+	return l, ours && m.owner == owner, nil
 }
 
 // portOf reads an endpoint from its host link; ok is false for other links.
