@@ -9,7 +9,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
-	"stellar.io/stellar/internal/diagnose/host"
+	"stellar.io/stellar/internal/linux/arp"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/netsetup"
 )
@@ -41,7 +41,7 @@ func (c *collector) answers(ctx context.Context) error {
 		if !ok || !l.Running() {
 			continue
 		}
-		found, err := host.ARP{Link: l, Targets: targets, From: own, Waits: arpWaits}.WhoHas(ctx)
+		found, err := arp.Query{Index: l.Index, Targets: targets, From: own, Waits: arpWaits}.WhoHas(ctx)
 		if errors.Is(err, errors.ErrUnsupported) {
 			continue
 		}
@@ -74,7 +74,7 @@ func (c *collector) gateways(ctx context.Context, l nlx.Link, own netip.Addr, ta
 	if len(more) == 0 {
 		return nil
 	}
-	found, err := host.ARP{Link: l, Targets: more, From: own, Waits: arpWaits}.WhoHas(ctx)
+	found, err := arp.Query{Index: l.Index, Targets: more, From: own, Waits: arpWaits}.WhoHas(ctx)
 	for _, a := range more {
 		c.f.Answers[a] = found[a]
 	}
@@ -102,7 +102,7 @@ func (c *collector) residents(ctx context.Context) error {
 			continue
 		}
 		asked++
-		found, err := host.ARP{Link: l, Targets: []netip.Addr{e.Addr}, From: c.f.Address.Addr(), Waits: arpWaits}.WhoHas(ctx)
+		found, err := arp.Query{Index: l.Index, Targets: []netip.Addr{e.Addr}, From: c.f.Address.Addr(), Waits: arpWaits}.WhoHas(ctx)
 		if err != nil {
 			return err
 		}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"stellar.io/stellar/internal/diagnose/host"
+	"stellar.io/stellar/internal/linux/arp"
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
@@ -22,7 +22,7 @@ func whoHas(ctx context.Context, l nlx.Link, a, own netip.Addr) (answers []strin
 		if !from.Is4() {
 			continue
 		}
-		found, err := host.ARP{Link: l, Targets: []netip.Addr{a}, From: from, Waits: []time.Duration{arpWait}}.WhoHas(ctx)
+		found, err := arp.Query{Index: l.Index, Targets: []netip.Addr{a}, From: from, Waits: []time.Duration{arpWait}}.WhoHas(ctx)
 		if err != nil {
 			return nil, false
 		}

@@ -59,7 +59,7 @@ func (p hostProber) resolve(ctx context.Context, a netip.Addr, want net.Hardware
 	if !ok {
 		return nil
 	}
-	mac, _ := arp(ctx, index, a, want) // a link that is down is like a silent one
+	mac, _ := resolveMAC(ctx, index, a, want) // a link that is down is like a silent one
 	return mac
 }
 
@@ -120,7 +120,7 @@ func (w *Ways) answer(ctx context.Context, o neighbour, nonce linkproof.Nonce) (
 	if !ok {
 		return 0, errOffLink
 	}
-	mac, err := arp(ctx, index, o.link, nil)
+	mac, err := resolveMAC(ctx, index, o.link, nil)
 	if err != nil {
 		return 0, err
 	}

@@ -1,4 +1,4 @@
-package host
+package arp
 
 import (
 	"net/netip"
@@ -32,7 +32,7 @@ func TestWhoHas(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		found, err = ARP{Link: l, Targets: targets, From: own, Waits: []time.Duration{2 * time.Second, 300 * time.Millisecond}}.WhoHas(t.Context())
+		found, err = Query{Index: l.Index, Targets: targets, From: own, Waits: []time.Duration{2 * time.Second, 300 * time.Millisecond}}.WhoHas(t.Context())
 		return err
 	}); err != nil {
 		t.Fatal(err)
