@@ -79,10 +79,13 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 
 // given is what a configuration says.
 func given(cfg config.Config) check.Given {
-	return check.Given{
-		Bridge: cfg.Bridge, Masquerade: cfg.Masquerade, DataDir: cfg.DataDir, Containerd: check.Containerd{Address: cfg.Containerd.Address},
-		HoldOff: !cfg.Hold.Enabled, Ptrace: hold.Permitted(), Routed: cfg.AttachMode() == ipam.ModeRouted,
-	}
+	return check.Given{Facts: check.Facts{
+		Bridge: cfg.Bridge, Masquerade: cfg.Masquerade, Routed: cfg.AttachMode() == ipam.ModeRouted,
+		Machine: check.Machine{
+			DataDir: cfg.DataDir, Containerd: check.Containerd{Address: cfg.Containerd.Address},
+			HoldOff: !cfg.Hold.Enabled, Ptrace: hold.Permitted(),
+		},
+	}}
 }
 
 func report(f check.Facts) api.CheckReport {
@@ -91,18 +94,18 @@ func report(f check.Facts) api.CheckReport {
 
 // askContainerd fills in whether containerd answers, and its version.
 func askContainerd(ctx context.Context, g *check.Given) {
-	c, err := events.New(events.Config{Address: g.Containerd.Address})
+	c, err := events.New(events.Config{Address: g.Machine.Containerd.Address})
 	if err != nil {
-		g.Containerd.Down = "containerd: " + err.Error()
+		g.Machine.Containerd.Down = "containerd: " + err.Error()
 		return
 	}
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, nowTimeout)
 	defer cancel()
-	g.Containerd.Version, err = c.Version(ctx)
-	g.Containerd.PID = c.ServerPID()
+	g.Machine.Containerd.Version, err = c.Version(ctx)
+	g.Machine.Containerd.PID = c.ServerPID()
 	if err != nil {
-		g.Containerd.Down = err.Error()
+		g.Machine.Containerd.Down = err.Error()
 	}
 }
 
@@ -122,7 +125,7 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 			g.ResolvConfs = append(g.ResolvConfs, check.ResolvConf{Who: e.Key.String(), Name: e.Name, Reason: conf.Reason, Remedy: conf.Remedy})
 		}
 		if e.State == agent.StateAttached && e.PID != 0 {
-			g.Insides = append(g.Insides, check.Inside{
+			g.Containers = append(g.Containers, check.Inside{
 				Who: e.Key.String(), Ifname: e.Ifname, HostIfname: e.HostIfname, Address: e.Address, MAC: e.MAC, Out: e.DefaultRoute, PID: e.PID, NetNS: e.NetNS,
 			})
 		}
@@ -133,11 +136,11 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 		g.Advertised, _ = netip.ParseAddrPort(m.Address)
 	})
 	if up, changed, err := p.Agent.Containerd(); !up && err != nil {
-		g.Containerd.Down = fmt.Sprintf("%v (for %s)", err, time.Since(changed).Round(time.Second))
+		g.Machine.Containerd.Down = fmt.Sprintf("%v (for %s)", err, time.Since(changed).Round(time.Second))
 	}
 	if p.Hold != nil {
-		if s := p.Hold.Status(); !s.Working && g.Ptrace == "" {
-			g.Ptrace = s.Reason
+		if s := p.Hold.Status(); !s.Working && g.Machine.Ptrace == "" {
+			g.Machine.Ptrace = s.Reason
 		}
 	}
 	if g.Wants.Complete { // an agent that has just started may not know all subnets yet

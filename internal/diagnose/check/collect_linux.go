@@ -10,8 +10,6 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/inuse"
@@ -20,37 +18,16 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// Given is what the caller of Collect knows of the node: the kernel does not say it.
+// Given is the input of Collect.
 type Given struct {
-	Node       string
-	Member     bool
-	AgentDown  string      // as Facts.AgentDown
-	Status     []api.Check // as Facts.Status
-	Bridge     string
-	Routed     bool // the node's mode
-	Masquerade bool
+	// Facts holds what the kernel cannot tell: the node's configuration, its peers and its
+	// containers. Collect adds the rest.
+	Facts
 	Wants      routes.Wants // zero Network: the node belongs to no cluster yet
-	Gateway    netip.Addr
-	DNS        netip.Addr     // of Stellar's DNS server; zero: switched off
-	Address    netip.AddrPort // as Facts.Address
-	Advertised netip.AddrPort
-	Voter      bool
-	Peers      []Peer
-	Subnets    []netip.Prefix        // as Facts.Subnets
-	MACs       map[netip.Addr]string // as Facts.MACs
-	Insides    []Inside              // without Defaults
-	Published  []Published           // as Facts.Published
-	Tunnels    []cause.Finding       // as Facts.Tunnels
-	Sources    []NetworkSources      // as Facts.Sources
-	Containerd Containerd
-	Ptrace     string
-	HoldOff    bool
-	DataDir    string
-	// ResolvConfs are Facts.ResolvConfs.
-	ResolvConfs []ResolvConf
+	DNS        netip.Addr   // of Stellar's DNS server; zero: switched off
+	Containers []Inside     // to look into, without Defaults
 	// Needs are the ports that the agent would listen on; nil while it runs.
-	Needs  []Port
-	Doubts []string
+	Needs []Port
 }
 
 const (
@@ -65,13 +42,9 @@ const (
 // what it cannot learn, names that in Doubts, and changes nothing; it sends a few ARP
 // requests.
 func Collect(ctx context.Context, g Given) (Facts, error) {
-	f := Facts{
-		Node: g.Node, Member: g.Member, AgentDown: g.AgentDown, Status: g.Status, Bridge: g.Bridge, Routed: g.Routed, MACs: g.MACs, Masquerade: g.Masquerade,
-		Tunnel: g.Wants.Tunnel.Device, Tunnels: g.Tunnels, Sources: g.Sources,
-		Others: g.Wants.Others, Own: g.Wants.Own,
-		Network: g.Wants.Network, Subnet: g.Wants.Subnet, Gateway: g.Gateway, Address: g.Address, Peers: g.Peers, Subnets: g.Subnets, Doubts: g.Doubts, Published: g.Published,
-		ResolvConfs: g.ResolvConfs, Advertised: g.Advertised, Voter: g.Voter,
-	}
+	f := g.Facts
+	f.Network, f.Subnet, f.Tunnel = g.Wants.Network, g.Wants.Subnet, g.Wants.Tunnel.Device
+	f.Others, f.Own = g.Wants.Others, g.Wants.Own
 	c := &collector{f: &f, g: g}
 	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {

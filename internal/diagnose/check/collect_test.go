@@ -29,7 +29,7 @@ func TestCollectOnAStrangeHost(t *testing.T) {
 	}
 	var f Facts
 	if err := host.Do(func() (err error) {
-		f, err = Collect(t.Context(), Given{Node: "a", AgentDown: "none", Bridge: "stellar0", Masquerade: true, DataDir: dir})
+		f, err = Collect(t.Context(), Given{Facts: Facts{Node: "a", AgentDown: "none", Bridge: "stellar0", Masquerade: true, Machine: Machine{DataDir: dir}}})
 		return err
 	}); err != nil {
 		t.Fatal(err)
@@ -47,10 +47,12 @@ func TestCollectAsAMember(t *testing.T) {
 	lan := testx.NewLAN(t, 2)
 	peer := routes.Peer{Node: "b", Subnet: netip.MustParsePrefix("172.16.4.0/22"), Address: netip.MustParseAddr("192.0.2.2")}
 	g := Given{
-		Node: "a", Member: true, Bridge: "stellar0", Gateway: netip.MustParseAddr("172.16.0.1"), Address: netip.MustParseAddrPort("192.0.2.1:9640"),
+		Facts: Facts{
+			Node: "a", Member: true, Bridge: "stellar0", Gateway: netip.MustParseAddr("172.16.0.1"), Address: netip.MustParseAddrPort("192.0.2.1:9640"),
+			Peers: []Peer{{Name: "b", Address: netip.MustParseAddrPort("192.0.2.2:9640"), Subnet: peer.Subnet}},
+		},
 		Wants: routes.Wants{Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: netip.MustParsePrefix("172.16.0.0/22"), Device: "stellar0", Node: "a",
 			Address: netip.MustParseAddr("192.0.2.1"), Peers: []routes.Peer{peer}, Complete: true},
-		Peers: []Peer{{Name: "b", Address: netip.MustParseAddrPort("192.0.2.2:9640"), Subnet: peer.Subnet}},
 	}
 	var codes []string
 	if err := lan.Hosts[0].Do(func() error {

@@ -61,7 +61,7 @@ func TestCollectGuard(t *testing.T) {
 
 func testCollectGuard(t *testing.T, mode ipam.Mode, host *testx.NetNS) {
 	g := Given{
-		Node: "a", Member: true, Bridge: "stellar0", Routed: mode == ipam.ModeRouted,
+		Facts: Facts{Node: "a", Member: true, Bridge: "stellar0", Routed: mode == ipam.ModeRouted},
 		Wants: routes.Wants{Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: netip.MustParsePrefix("172.16.0.0/22")},
 	}
 	collect := func() (lacks netsetup.Guard) {

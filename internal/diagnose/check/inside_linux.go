@@ -17,7 +17,7 @@ import (
 
 // insides looks into the containers. One that has ended meanwhile is left out.
 func (c *collector) insides() error {
-	for _, in := range c.g.Insides {
+	for _, in := range c.g.Containers {
 		way := c.f.elsewhere()
 		if !c.f.Subnet.Contains(in.Address) {
 			way = in.Address.Next() // of another network

@@ -17,7 +17,6 @@ import (
 // machine collects what is no part of the network.
 func (c *collector) machine() {
 	m := &c.f.Machine
-	m.Containerd, m.Ptrace, m.HoldOff, m.DataDir = c.g.Containerd, c.g.Ptrace, c.g.HoldOff, c.g.DataDir
 	var name unix.Utsname
 	if unix.Uname(&name) == nil {
 		m.Release = unix.ByteSliceToString(name.Release[:])

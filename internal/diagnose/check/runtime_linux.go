@@ -35,10 +35,10 @@ const (
 // for their version in containerd's own environment, which is how stellar-runc is
 // asked for what it becomes. Without a containerd nothing is known of either.
 func (c *collector) runtimes(ctx context.Context) error {
-	if c.g.Containerd.PID <= 0 {
+	if c.f.Machine.Containerd.PID <= 0 {
 		return nil
 	}
-	d, err := daemonOf(c.g.Containerd.PID)
+	d, err := daemonOf(c.f.Machine.Containerd.PID)
 	if err != nil {
 		return err
 	}

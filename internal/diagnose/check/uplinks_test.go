@@ -45,9 +45,9 @@ func TestSecondUplink(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	given := Given{Bridge: netsetup.DefaultBridge, Wants: routes.Wants{Subnet: cfg.Subnet}, Published: []Published{
+	given := Given{Wants: routes.Wants{Subnet: cfg.Subnet}, Facts: Facts{Bridge: netsetup.DefaultBridge, Published: []Published{
 		{Who: "default/web", Address: netip.MustParseAddr("172.16.0.2"), HostIfname: netsetup.DefaultBridge, Range: publish.Ranges(ports)[0]},
-	}}
+	}}}
 	findings := func() []api.CheckFinding {
 		var f Facts
 		if err := host.Do(func() (err error) { f, err = Collect(t.Context(), given); return err }); err != nil {
