@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -147,42 +148,25 @@ func DefaultConfig() Config {
 // withDefaults fills in the zero values.
 func (c Config) withDefaults() Config {
 	d := DefaultConfig()
-	if c.Address == "" {
-		c.Address = d.Address
-	}
-	if c.Logger == nil {
-		c.Logger = d.Logger
-	}
-	for _, f := range [...]struct{ v, def *time.Duration }{
-		{&c.HeartbeatTimeout, &d.HeartbeatTimeout}, {&c.ElectionTimeout, &d.ElectionTimeout},
-		{&c.LeaderLeaseTimeout, &d.LeaderLeaseTimeout}, {&c.CommitTimeout, &d.CommitTimeout},
-		{&c.EnqueueTimeout, &d.EnqueueTimeout}, {&c.ShutdownTimeout, &d.ShutdownTimeout},
-		{&c.LockTimeout, &d.LockTimeout}, {&c.TickEvery, &d.TickEvery},
-		{&c.SnapshotInterval, &d.SnapshotInterval},
-		{&c.StabilizeTime, &d.StabilizeTime}, {&c.DeadTime, &d.DeadTime},
-	} {
-		if *f.v == 0 {
-			*f.v = *f.def
-		}
-	}
-	if c.Voters == 0 {
-		c.Voters = d.Voters
-	}
-	if c.SnapshotThreshold == 0 {
-		c.SnapshotThreshold = d.SnapshotThreshold
-	}
-	if c.FollowLog == 0 {
-		c.FollowLog = d.FollowLog
-	}
-	if c.FollowLogBytes == 0 {
-		c.FollowLogBytes = d.FollowLogBytes
-	}
-	if c.TrailingLogs == 0 {
-		c.TrailingLogs = d.TrailingLogs
-	}
-	if c.LogBytes == 0 {
-		c.LogBytes = d.LogBytes
-	}
+	c.Address = cmp.Or(c.Address, d.Address)
+	c.Logger = cmp.Or(c.Logger, d.Logger)
+	c.HeartbeatTimeout = cmp.Or(c.HeartbeatTimeout, d.HeartbeatTimeout)
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, d.ElectionTimeout)
+	c.LeaderLeaseTimeout = cmp.Or(c.LeaderLeaseTimeout, d.LeaderLeaseTimeout)
+	c.CommitTimeout = cmp.Or(c.CommitTimeout, d.CommitTimeout)
+	c.EnqueueTimeout = cmp.Or(c.EnqueueTimeout, d.EnqueueTimeout)
+	c.ShutdownTimeout = cmp.Or(c.ShutdownTimeout, d.ShutdownTimeout)
+	c.LockTimeout = cmp.Or(c.LockTimeout, d.LockTimeout)
+	c.TickEvery = cmp.Or(c.TickEvery, d.TickEvery)
+	c.Voters = cmp.Or(c.Voters, d.Voters)
+	c.StabilizeTime = cmp.Or(c.StabilizeTime, d.StabilizeTime)
+	c.DeadTime = cmp.Or(c.DeadTime, d.DeadTime)
+	c.SnapshotThreshold = cmp.Or(c.SnapshotThreshold, d.SnapshotThreshold)
+	c.SnapshotInterval = cmp.Or(c.SnapshotInterval, d.SnapshotInterval)
+	c.TrailingLogs = cmp.Or(c.TrailingLogs, d.TrailingLogs)
+	c.LogBytes = cmp.Or(c.LogBytes, d.LogBytes)
+	c.FollowLog = cmp.Or(c.FollowLog, d.FollowLog)
+	c.FollowLogBytes = cmp.Or(c.FollowLogBytes, d.FollowLogBytes)
 	return c
 }
 

@@ -24,10 +24,9 @@ type contact struct {
 	last   time.Time     // of its last answer; zero: none yet
 	silent chan struct{} // closed when it answers again; nil while it does
 
-	term     uint64 // of the leadership that the rest belongs to
-	peerTerm uint64 // the peer's own
-	match    uint64 // its log equals ours up to here
-	lastLog  uint64 // its last entry, by its last answer
+	term    uint64 // of the leadership that the rest belongs to
+	match   uint64 // its log equals ours up to here
+	lastLog uint64 // its last entry, by its last answer
 	// confirmed is when the latest request was sent that it took from us as its leader.
 	confirmed time.Time
 	regressed bool // it has lost entries that it had acknowledged
@@ -37,11 +36,10 @@ type contact struct {
 
 // answer is what one answer of a peer tells.
 type answer struct {
-	term     uint64 // of our leadership
-	peerTerm uint64
-	lastLog  uint64
-	match    uint64 // 0: the answer does not tell
-	acked    uint64 // what it had acknowledged when it was asked; 0: not known
+	term    uint64 // of our leadership
+	lastLog uint64
+	match   uint64 // 0: the answer does not tell
+	acked   uint64 // what it had acknowledged when it was asked; 0: not known
 
 	confirmed time.Time // when a request was sent that it took; zero: it did not
 }
@@ -93,7 +91,7 @@ func (c *contacts) answered(id raft.ServerID, a answer) bool {
 	}
 	p.match = max(p.match, a.match)
 	if a.lastLog > 0 {
-		p.lastLog, p.peerTerm = a.lastLog, a.peerTerm
+		p.lastLog = a.lastLog
 	}
 	if a.confirmed.After(p.confirmed) {
 		p.confirmed = a.confirmed

@@ -91,7 +91,7 @@ func (f *follower) leader() (raft.ServerAddress, raft.ServerID) {
 		return "", ""
 	}
 	id := f.standing.leader
-	if a := f.s.addressOf(nodeID(id)); a != "" {
+	if a := f.s.cfg.addressOf(nodeID(id)); a != "" {
 		return raft.ServerAddress(a), id
 	}
 	return raft.ServerAddress(f.standing.address()), id
@@ -262,7 +262,7 @@ func (f *follower) candidates(left ipam.NodeID) []candidate {
 	delete(addresses, f.s.cfg.NodeID)
 	var list []candidate
 	for id, a := range addresses {
-		if now := f.s.addressOf(id); now != "" {
+		if now := f.s.cfg.addressOf(id); now != "" {
 			a = now
 		}
 		h := fnv.New64a()

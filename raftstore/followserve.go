@@ -90,36 +90,20 @@ func (s *Store) serveFollowers(ctx context.Context, r *raft.Raft) {
 	s.followed.Store(f)
 	f.look()
 	var tasks sync.WaitGroup
-	var mu sync.Mutex // guards conns
-	conns := map[net.Conn]struct{}{}
 	tasks.Go(func() { f.watch(ctx) })
-	stop := context.AfterFunc(ctx, func() {
-		s.cfg.Followers.Close()
-		mu.Lock()
-		defer mu.Unlock()
-		for c := range conns {
-			c.Close()
-		}
-	})
+	stop := context.AfterFunc(ctx, func() { s.cfg.Followers.Close() })
 	defer stop()
 	for {
 		c, err := s.cfg.Followers.Accept()
 		if err != nil {
 			break // closed
 		}
-		mu.Lock()
-		conns[c] = struct{}{}
-		mu.Unlock()
 		tasks.Go(func() {
+			defer c.Close()
+			stop := context.AfterFunc(ctx, func() { c.Close() })
+			defer stop()
 			f.serve(ctx, c)
-			mu.Lock()
-			delete(conns, c)
-			mu.Unlock()
-			c.Close()
 		})
-		if ctx.Err() != nil {
-			c.Close()
-		}
 	}
 	tasks.Wait()
 	s.followed.Store(nil)
@@ -157,7 +141,7 @@ func (s *Store) membersNow(r *raft.Raft) []raft.Server {
 	list := servers(r)
 	out := make([]raft.Server, len(list))
 	for i, m := range list {
-		if a := s.addressOf(nodeID(m.ID)); a != "" {
+		if a := s.cfg.addressOf(nodeID(m.ID)); a != "" {
 			m.Address = raft.ServerAddress(a)
 		}
 		out[i] = m

@@ -2,11 +2,10 @@ package raftstore
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
-	mathrand "math/rand/v2"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"time"
@@ -48,17 +47,9 @@ import (
 // InitFollow makes the store of a node that is to follow one of the servers, given with
 // their addresses. It is as safe as Init.
 func InitFollow(ctx context.Context, cfg Config, servers map[ipam.NodeID]string) error {
-	cfg = cfg.withDefaults()
-	if err := cfg.Validate(); err != nil {
-		return fmt.Errorf("init store: %w", err)
-	}
-	err := initAt(ctx, cfg, func(dir string) error {
+	return initStore(ctx, cfg, func(cfg Config, dir string) error {
 		return writeIdentity(dir, identity{Format: formatFollower, Node: cfg.NodeID, Follows: true, Servers: servers})
 	})
-	if err != nil {
-		return fmt.Errorf("init store %s: %w", cfg.Dir, err)
-	}
-	return nil
 }
 
 // Follows reports whether this is a follower's store.
@@ -77,14 +68,8 @@ func openFollower(cfg Config, id identity) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open store: %s: %w", cfg.Dir, err)
 	}
-	s := &Store{
-		cfg: cfg, fsm: newFSM(cfg.OnApply), levelOf: ipam.EntryLevel,
-		started: make(chan struct{}), ended: make(chan struct{}),
-	}
+	s := newStore(cfg)
 	s.following = &follower{s: s, unlock: unlock, told: id.Servers}
-	if _, err := rand.Read(s.tagBase[:]); err != nil {
-		return nil, fmt.Errorf("open store: %w", errors.Join(err, unlock()))
-	}
 	if err := sweep(cfg.Dir); err != nil {
 		cfg.Logger.Warn("cannot remove temporary files", "error", err)
 	}
@@ -155,7 +140,7 @@ func (f *follower) keepSaved(ctx context.Context) {
 			f.s.cfg.Logger.Warn("the state cannot be saved, will retry", "error", err)
 			f.wide.Store(true)
 		}
-		last, took, share = time.Now(), time.Since(begin), 1+mathrand.Float64()/2
+		last, took, share = time.Now(), time.Since(begin), 1+rand.Float64()/2
 	}
 }
 
@@ -258,7 +243,7 @@ func (f *follower) peers() []Peer {
 	peers := make([]Peer, 0, len(st.members))
 	for _, m := range st.members {
 		p := Peer{ID: nodeID(m.ID), Address: string(m.Address), Voter: m.Suffrage == raft.Voter, TrailsLeaderBy: -1, LastContact: -1}
-		if a := f.s.addressOf(p.ID); a != "" {
+		if a := f.s.cfg.addressOf(p.ID); a != "" {
 			p.Address = a
 		}
 		if m.ID == leader {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -168,13 +169,5 @@ func decodeStanding(b []byte) (*standing, error) {
 }
 
 func (s *standing) equal(o *standing) bool {
-	if o == nil || s.term != o.term || s.leader != o.leader || len(s.members) != len(o.members) {
-		return false
-	}
-	for i := range s.members {
-		if s.members[i] != o.members[i] {
-			return false
-		}
-	}
-	return true
+	return o != nil && s.term == o.term && s.leader == o.leader && slices.Equal(s.members, o.members)
 }

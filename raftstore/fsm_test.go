@@ -199,7 +199,6 @@ func TestHCLog(t *testing.T) {
 	h.Error("failed to get log", "index", uint64(8), "error", io.EOF)
 	h.Error("failed to take snapshot", "error", raft.ErrRaftShutdown)
 	h.Error("broken")
-	h.StandardLogger(nil).Print("from std")
 	for _, want := range []string{
 		`level=DEBUG msg=starting component=raft k=1 servers="1 of 2"`,
 		`level=WARN msg="failed to contact quorum of nodes, stepping down" component=raft error=EOF`,
@@ -207,7 +206,7 @@ func TestHCLog(t *testing.T) {
 		`level=DEBUG msg="failed to get log" component=raft index=7 error="log not found"`,
 		`level=DEBUG msg="failed to take snapshot" component=raft error="raft is already shutdown"`,
 		`level=ERROR msg="failed to get log" component=raft index=8 error=EOF`,
-		`level=ERROR msg=broken`, `level=DEBUG msg="from std"`,
+		`level=ERROR msg=broken`,
 	} {
 		if !strings.Contains(buf.String(), want) {
 			t.Errorf("no %q in\n%s", want, &buf)

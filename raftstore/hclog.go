@@ -3,8 +3,6 @@ package raftstore
 import (
 	"context"
 	"fmt"
-	"io"
-	"log"
 	"log/slog"
 	"slices"
 	"strings"
@@ -17,12 +15,13 @@ import (
 // daily business (states entered, snapshots taken) and becomes debug here, so that
 // a steady state is silent.
 type hcLogger struct {
-	log     *slog.Logger
-	name    string
-	implied []any
+	hclog.Logger // a null logger, for the methods that raft does not call
+	log          *slog.Logger
 }
 
-func newHCLog(l *slog.Logger) hclog.Logger { return &hcLogger{log: l.With("component", "raft")} }
+func newHCLog(l *slog.Logger) hclog.Logger {
+	return &hcLogger{hclog.NewNullLogger(), l.With("component", "raft")}
+}
 
 // routine are messages of every healthy start, and those that come again and again
 // while a peer is away: what an operator should hear of that, the store says once.
@@ -119,9 +118,6 @@ func plain(v any) any {
 	return v
 }
 
-// Trace implements hclog.Logger.
-func (h *hcLogger) Trace(msg string, args ...any) { h.Log(hclog.Trace, msg, args...) }
-
 // Debug implements hclog.Logger.
 func (h *hcLogger) Debug(msg string, args ...any) { h.Log(hclog.Debug, msg, args...) }
 
@@ -134,69 +130,8 @@ func (h *hcLogger) Warn(msg string, args ...any) { h.Log(hclog.Warn, msg, args..
 // Error implements hclog.Logger.
 func (h *hcLogger) Error(msg string, args ...any) { h.Log(hclog.Error, msg, args...) }
 
-func (h *hcLogger) enabled(l slog.Level) bool { return h.log.Enabled(context.Background(), l) }
-
-// IsTrace implements hclog.Logger.
-func (h *hcLogger) IsTrace() bool { return false }
-
-// IsDebug implements hclog.Logger.
-func (h *hcLogger) IsDebug() bool { return h.enabled(slog.LevelDebug) }
-
-// IsInfo implements hclog.Logger.
-func (h *hcLogger) IsInfo() bool { return h.enabled(slog.LevelDebug) }
-
-// IsWarn implements hclog.Logger.
-func (h *hcLogger) IsWarn() bool { return h.enabled(slog.LevelWarn) }
-
-// IsError implements hclog.Logger.
-func (h *hcLogger) IsError() bool { return h.enabled(slog.LevelError) }
-
-// ImpliedArgs implements hclog.Logger.
-func (h *hcLogger) ImpliedArgs() []any { return h.implied }
-
 // With implements hclog.Logger.
-func (h *hcLogger) With(args ...any) hclog.Logger {
-	c := *h
-	c.log = h.log.With(args...)
-	c.implied = append(append([]any(nil), h.implied...), args...)
-	return &c
-}
+func (h *hcLogger) With(args ...any) hclog.Logger { return &hcLogger{h.Logger, h.log.With(args...)} }
 
-// Name implements hclog.Logger.
-func (h *hcLogger) Name() string { return h.name }
-
-// Named implements hclog.Logger.
-func (h *hcLogger) Named(name string) hclog.Logger {
-	return h.ResetNamed(strings.TrimPrefix(h.name+"."+name, "."))
-}
-
-// ResetNamed implements hclog.Logger.
-func (h *hcLogger) ResetNamed(name string) hclog.Logger {
-	c := *h
-	c.name = name
-	return &c
-}
-
-// SetLevel implements hclog.Logger; the level is slog's.
-func (h *hcLogger) SetLevel(hclog.Level) {}
-
-// GetLevel implements hclog.Logger.
-func (h *hcLogger) GetLevel() hclog.Level {
-	switch {
-	case h.IsDebug():
-		return hclog.Debug
-	case h.IsWarn():
-		return hclog.Warn
-	}
-	return hclog.Error
-}
-
-// StandardLogger implements hclog.Logger.
-func (h *hcLogger) StandardLogger(*hclog.StandardLoggerOptions) *log.Logger {
-	return slog.NewLogLogger(h.log.Handler(), slog.LevelDebug)
-}
-
-// StandardWriter implements hclog.Logger.
-func (h *hcLogger) StandardWriter(o *hclog.StandardLoggerOptions) io.Writer {
-	return h.StandardLogger(o).Writer()
-}
+// Named implements hclog.Logger. The name is not logged.
+func (h *hcLogger) Named(string) hclog.Logger { return h }

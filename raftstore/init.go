@@ -22,28 +22,30 @@ import (
 // moved there, and what a killed Init left behind is removed by the next. It runs
 // nothing and returns when the store is durable.
 func Init(ctx context.Context, cfg Config, env ipam.Envelope) error {
-	cfg = cfg.withDefaults()
-	if err := cfg.Validate(); err != nil {
-		return fmt.Errorf("init store: %w", err)
-	}
 	data, err := firstEntry(env)
 	if err != nil {
 		return fmt.Errorf("init store: %w", err)
 	}
-	if err := initAt(ctx, cfg, func(dir string) error { return makeStore(cfg, dir, data) }); err != nil {
-		return fmt.Errorf("init store %s: %w", cfg.Dir, err)
-	}
-	return nil
+	return initStore(ctx, cfg, func(cfg Config, dir string) error {
+		return writeStore(cfg, dir, identity{Format: format, Node: cfg.NodeID}, func(f files) error { return bootstrap(cfg, f, data) })
+	})
 }
 
 // InitJoin makes the store of a node that joins a cluster: empty, it waits for the
 // leader, which has to add the node (AddServer). It is as safe as Init.
 func InitJoin(ctx context.Context, cfg Config) error {
+	return initStore(ctx, cfg, func(cfg Config, dir string) error {
+		return writeStore(cfg, dir, identity{Format: format, Node: cfg.NodeID, Joined: true}, func(files) error { return nil })
+	})
+}
+
+// initStore validates cfg and calls initAt. fill gets cfg with its defaults.
+func initStore(ctx context.Context, cfg Config, fill func(cfg Config, dir string) error) error {
 	cfg = cfg.withDefaults()
 	if err := cfg.Validate(); err != nil {
 		return fmt.Errorf("init store: %w", err)
 	}
-	if err := initAt(ctx, cfg, func(dir string) error { return makeEmpty(cfg, dir) }); err != nil {
+	if err := initAt(ctx, cfg, func(dir string) error { return fill(cfg, dir) }); err != nil {
 		return fmt.Errorf("init store %s: %w", cfg.Dir, err)
 	}
 	return nil
@@ -145,40 +147,35 @@ func removeLeftovers(dir, prefix string) error {
 	return nil
 }
 
-// makeStore writes a complete store into the empty directory dir. The first entry
-// goes into the log as the leader of term 1 would have put it there and died before
-// it was committed: the node commits it when it is elected at its first start.
-func makeStore(cfg Config, dir string, data []byte) error {
-	if err := writeIdentity(dir, identity{Format: format, Node: cfg.NodeID}); err != nil {
-		return err
-	}
-	f, err := openFiles(cfg, dir, true)
-	if err != nil {
-		return err
-	}
+// bootstrap writes the configuration and the first entry, as a leader of term 1 that died
+// before the commit would have. The node commits the entry when it is first elected.
+func bootstrap(cfg Config, f files, data []byte) error {
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(cfg.Address))
 	defer trans.Close()
-	err = raft.BootstrapCluster(cfg.raft(), f.bolt, f.bolt, f.snapshots, trans, raft.Configuration{
-		Servers: []raft.Server{{
-			Suffrage: raft.Voter, ID: raft.ServerID(cfg.NodeID), Address: raft.ServerAddress(cfg.Address),
-		}},
-	})
-	if err == nil {
-		e := newEntry(data)
-		e.Index, e.Term = firstIndex, firstTerm
-		err = f.bolt.StoreLog(&e)
+	if err := raft.BootstrapCluster(cfg.raft(), f.bolt, f.bolt, f.snapshots, trans, cfg.soleVoter()); err != nil {
+		return err
 	}
-	return errors.Join(err, f.bolt.Close(), atomicfile.SyncDir(filepath.Join(dir, snapshotDir)), atomicfile.SyncDir(dir))
+	e := newEntry(data)
+	e.Index, e.Term = firstIndex, firstTerm
+	return f.bolt.StoreLog(&e)
 }
 
-// makeEmpty writes a store without a single entry into the empty directory dir.
-func makeEmpty(cfg Config, dir string) error {
-	if err := writeIdentity(dir, identity{Format: format, Node: cfg.NodeID, Joined: true}); err != nil {
+// writeStore creates a store's files in the empty directory dir, lets fill write to them and
+// makes them durable.
+func writeStore(cfg Config, dir string, id identity, fill func(files) error) error {
+	if err := writeIdentity(dir, id); err != nil {
 		return err
 	}
 	f, err := openFiles(cfg, dir, true)
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.bolt.Close(), atomicfile.SyncDir(filepath.Join(dir, snapshotDir)), atomicfile.SyncDir(dir))
+	return errors.Join(fill(f), f.bolt.Close(), syncDirs(dir))
+}
+
+// soleVoter is the Raft configuration in which this node is alone.
+func (c Config) soleVoter() raft.Configuration {
+	return raft.Configuration{Servers: []raft.Server{{
+		Suffrage: raft.Voter, ID: raft.ServerID(c.NodeID), Address: raft.ServerAddress(c.Address),
+	}}}
 }

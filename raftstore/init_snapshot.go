@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 
@@ -32,15 +31,10 @@ func RecoverFromSnapshot(ctx context.Context, cfg Config, st *ipam.State, term u
 
 // makeRecovered writes a store that holds st as its snapshot into the empty directory dir.
 func makeRecovered(cfg Config, dir string, st *ipam.State, term uint64) error {
-	if err := writeIdentity(dir, identity{Format: format, Node: cfg.NodeID}); err != nil {
-		return err
-	}
-	f, err := openFiles(cfg, dir, true)
-	if err != nil {
-		return err
-	}
-	if err = f.bolt.SetUint64([]byte(keyCurrentTerm), term); err == nil {
-		err = recordRecovery(cfg, f, st, Survivor{LastTerm: term})
-	}
-	return errors.Join(err, f.bolt.Close(), syncDirs(dir))
+	return writeStore(cfg, dir, identity{Format: format, Node: cfg.NodeID}, func(f files) error {
+		if err := f.bolt.SetUint64([]byte(keyCurrentTerm), term); err != nil {
+			return err
+		}
+		return recordRecovery(cfg, f, st, Survivor{LastTerm: term})
+	})
 }

@@ -81,7 +81,7 @@ func (s *Store) keepAddresses(ctx context.Context, r *raft.Raft) {
 
 func (s *Store) keepAddress(ctx context.Context, r *raft.Raft, srv raft.Server) error {
 	id := nodeID(srv.ID)
-	addr := s.addressOf(id)
+	addr := s.cfg.addressOf(id)
 	if addr == "" || addr == string(srv.Address) {
 		return nil
 	}
@@ -90,11 +90,11 @@ func (s *Store) keepAddress(ctx context.Context, r *raft.Raft, srv raft.Server) 
 }
 
 // addressOf returns the address that a node has announced, "" when none is known.
-func (s *Store) addressOf(id ipam.NodeID) string {
-	if s.cfg.AddressOf == nil {
+func (c Config) addressOf(id ipam.NodeID) string {
+	if c.AddressOf == nil {
 		return ""
 	}
-	addr, ok := s.cfg.AddressOf(id)
+	addr, ok := c.AddressOf(id)
 	if !ok {
 		return ""
 	}

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -181,14 +182,8 @@ func successorOf(voters, unwanted []seat) raft.ServerID {
 	return best.id
 }
 
-// longest orders seats by how long they have been what they are, then by id.
-func longest(a, b seat) int {
-	switch {
-	case a.since > b.since, a.since == b.since && a.id < b.id:
-		return -1
-	}
-	return 1
-}
+// longest orders seats by how long they have been in their state, then by id.
+func longest(a, b seat) int { return cmp.Or(cmp.Compare(b.since, a.since), cmp.Compare(a.id, b.id)) }
 
 func ids(seats []seat) []raft.ServerID {
 	var list []raft.ServerID

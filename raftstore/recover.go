@@ -79,22 +79,9 @@ func Recover(ctx context.Context, cfg Config, opts RecoverOptions) (Recovered, e
 
 // openStopped opens a store that no process runs, and keeps others out.
 func openStopped(cfg Config) (files, error) {
-	if err := cfg.Validate(); err != nil {
-		return files{}, err
-	}
-	there, err := Initialized(cfg.Dir)
+	id, err := ownIdentity(cfg)
 	if err != nil {
 		return files{}, err
-	}
-	if !there {
-		return files{}, fmt.Errorf("%s: %w", cfg.Dir, ErrNotFound)
-	}
-	id, err := readIdentity(cfg.Dir)
-	if err != nil {
-		return files{}, err
-	}
-	if id.Node != cfg.NodeID {
-		return files{}, fmt.Errorf("%s: %w: it belongs to node %s, this is %s", cfg.Dir, ErrForeign, id.Node.Short(), cfg.NodeID.Short())
 	}
 	if id.Follows {
 		return files{}, fmt.Errorf("%s: %w", cfg.Dir, ErrFollower)
@@ -130,11 +117,7 @@ func recoverFiles(ctx context.Context, cfg Config, f files, opts RecoverOptions)
 func recordRecovery(cfg Config, f files, st *ipam.State, sv Survivor) error {
 	_, trans := raft.NewInmemTransport(raft.ServerAddress(cfg.Address))
 	defer trans.Close()
-	sink, err := f.snapshots.Create(raft.SnapshotVersionMax, st.Index(), sv.LastTerm, raft.Configuration{
-		Servers: []raft.Server{{
-			Suffrage: raft.Voter, ID: raft.ServerID(cfg.NodeID), Address: raft.ServerAddress(cfg.Address),
-		}},
-	}, st.Index(), trans)
+	sink, err := f.snapshots.Create(raft.SnapshotVersionMax, st.Index(), sv.LastTerm, cfg.soleVoter(), st.Index(), trans)
 	if err != nil {
 		return err
 	}

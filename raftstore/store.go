@@ -51,23 +51,9 @@ type Store struct {
 // Close afterwards.
 func Open(cfg Config) (*Store, error) {
 	cfg = cfg.withDefaults()
-	if err := cfg.Validate(); err != nil {
-		return nil, fmt.Errorf("open store: %w", err)
-	}
-	there, err := Initialized(cfg.Dir)
+	id, err := ownIdentity(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("open store: %w", err)
-	}
-	if !there {
-		return nil, fmt.Errorf("open store: %s: %w", cfg.Dir, ErrNotFound)
-	}
-	id, err := readIdentity(cfg.Dir)
-	if err != nil {
-		return nil, fmt.Errorf("open store: %w", err)
-	}
-	if id.Node != cfg.NodeID {
-		return nil, fmt.Errorf("open store: %s: %w: it belongs to node %s, this is %s",
-			cfg.Dir, ErrForeign, id.Node.Short(), cfg.NodeID.Short())
 	}
 	if id.Follows {
 		return openFollower(cfg, id)
@@ -79,17 +65,40 @@ func Open(cfg Config) (*Store, error) {
 	if err := errors.Join(finish(f, cfg.Dir, id), sweep(cfg.Dir)); err != nil {
 		return nil, fmt.Errorf("open store: %w", errors.Join(err, f.bolt.Close()))
 	}
-	s := &Store{
-		cfg: cfg, fsm: newFSM(cfg.OnApply), files: f, levelOf: ipam.EntryLevel,
-		started: make(chan struct{}), ended: make(chan struct{}),
-	}
+	s := newStore(cfg)
+	s.files = f
 	if cfg.Followers != nil {
 		s.fsm.ring = newRing(cfg.FollowLog, cfg.FollowLogBytes)
 	}
-	if _, err := rand.Read(s.tagBase[:]); err != nil {
-		return nil, fmt.Errorf("open store: %w", errors.Join(err, f.bolt.Close()))
-	}
 	return s, nil
+}
+
+func newStore(cfg Config) *Store {
+	s := &Store{
+		cfg: cfg, fsm: newFSM(cfg.OnApply), levelOf: ipam.EntryLevel,
+		started: make(chan struct{}), ended: make(chan struct{}),
+	}
+	_, _ = rand.Read(s.tagBase[:]) // never fails
+	return s
+}
+
+// ownIdentity validates cfg and returns the identity of its store, which must belong to this node.
+func ownIdentity(cfg Config) (identity, error) {
+	if err := cfg.Validate(); err != nil {
+		return identity{}, err
+	}
+	there, err := Initialized(cfg.Dir)
+	if err != nil {
+		return identity{}, err
+	}
+	if !there {
+		return identity{}, fmt.Errorf("%s: %w", cfg.Dir, ErrNotFound)
+	}
+	id, err := readIdentity(cfg.Dir)
+	if err == nil && id.Node != cfg.NodeID {
+		err = fmt.Errorf("%s: %w: it belongs to node %s, this is %s", cfg.Dir, ErrForeign, id.Node.Short(), cfg.NodeID.Short())
+	}
+	return id, err
 }
 
 // Close closes a store that was never run. After Run it does nothing.

@@ -154,7 +154,7 @@ func (t *transport) record(id raft.ServerID, req *raft.AppendEntriesRequest, res
 		t.contacts.failed(id, err)
 		return
 	}
-	a := answer{term: req.Term, peerTerm: resp.Term, lastLog: resp.LastLog, acked: acked}
+	a := answer{term: req.Term, lastLog: resp.LastLog, acked: acked}
 	if resp.Success {
 		a.confirmed = sent
 	}
@@ -227,10 +227,8 @@ func (a addresses) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	if id == raft.ServerID(a.cfg.NodeID) {
 		return a.t.local, nil
 	}
-	if a.cfg.AddressOf != nil {
-		if addr, ok := a.cfg.AddressOf(nodeID(id)); ok && addr != "" {
-			return raft.ServerAddress(addr), nil
-		}
+	if addr := a.cfg.addressOf(nodeID(id)); addr != "" {
+		return raft.ServerAddress(addr), nil
 	}
 	if r := a.t.raft.Load(); r != nil {
 		if s, ok := findServer(servers(r), id); ok {
