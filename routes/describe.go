@@ -1,6 +1,7 @@
 package routes
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -13,8 +14,8 @@ import (
 // describe writes a route as ip(8) does, so that it can be found there.
 func describe(r nlx.Route, name func(index int) string) string {
 	var b strings.Builder
-	if t := typeName(r.Type); t != "" {
-		b.WriteString(t + " ")
+	if r.Type != unix.RTN_UNICAST {
+		b.WriteString(cmp.Or(typeNames[r.Type], "type "+strconv.Itoa(int(r.Type))) + " ")
 	}
 	b.WriteString(r.Dst.String())
 	if r.TOS != 0 {
@@ -26,50 +27,20 @@ func describe(r nlx.Route, name func(index int) string) string {
 	if r.Index != 0 {
 		fmt.Fprintf(&b, " dev %s", name(r.Index))
 	}
-	fmt.Fprintf(&b, " proto %s", protocolName(r.Protocol))
+	fmt.Fprintf(&b, " proto %s", cmp.Or(protocolNames[r.Protocol], strconv.Itoa(int(r.Protocol))))
 	if r.Metric != 0 {
 		fmt.Fprintf(&b, " metric %d", r.Metric)
 	}
 	return b.String()
 }
 
-func typeName(t uint8) string {
-	switch t {
-	case unix.RTN_UNICAST:
-		return ""
-	case unix.RTN_UNREACHABLE:
-		return "unreachable"
-	case unix.RTN_BLACKHOLE:
-		return "blackhole"
-	case unix.RTN_PROHIBIT:
-		return "prohibit"
-	case unix.RTN_THROW:
-		return "throw"
-	}
-	return "type " + strconv.Itoa(int(t))
+// typeNames and protocolNames follow iproute2.
+var typeNames = map[uint8]string{
+	unix.RTN_UNREACHABLE: "unreachable", unix.RTN_BLACKHOLE: "blackhole", unix.RTN_PROHIBIT: "prohibit", unix.RTN_THROW: "throw",
 }
 
-// protocolName is as in iproute2's rt_protos, for those who make routes most.
-func protocolName(p uint8) string {
-	switch p {
-	case unix.RTPROT_KERNEL:
-		return "kernel"
-	case unix.RTPROT_BOOT:
-		return "boot"
-	case unix.RTPROT_STATIC:
-		return "static"
-	case unix.RTPROT_RA:
-		return "ra"
-	case unix.RTPROT_ZEBRA:
-		return "zebra"
-	case unix.RTPROT_BIRD:
-		return "bird"
-	case unix.RTPROT_DHCP:
-		return "dhcp"
-	case unix.RTPROT_BGP:
-		return "bgp"
-	case unix.RTPROT_OSPF:
-		return "ospf"
-	}
-	return strconv.Itoa(int(p))
+var protocolNames = map[uint8]string{
+	unix.RTPROT_KERNEL: "kernel", unix.RTPROT_BOOT: "boot", unix.RTPROT_STATIC: "static",
+	unix.RTPROT_RA: "ra", unix.RTPROT_ZEBRA: "zebra", unix.RTPROT_BIRD: "bird",
+	unix.RTPROT_DHCP: "dhcp", unix.RTPROT_BGP: "bgp", unix.RTPROT_OSPF: "ospf",
 }

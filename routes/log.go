@@ -3,6 +3,7 @@ package routes
 import (
 	"context"
 	"log/slog"
+	"slices"
 )
 
 // news is a kind of change: what was done, and whether it undoes somebody's act.
@@ -49,12 +50,8 @@ func logTrouble(log *slog.Logger, old, now []Status, oldConditions, conditions [
 			log.Warn("routes are not in use", "state", state, "count", count[state], "first", s.Destination, "node", s.Node, "reason", s.Reason)
 		}
 	}
-	known := make(map[Condition]bool, len(oldConditions))
-	for _, c := range oldConditions {
-		known[c] = true
-	}
 	for _, c := range conditions {
-		if !known[c] {
+		if !slices.Contains(oldConditions, c) {
 			log.Warn("packets of peers may be lost", "condition", c.Name, "subject", c.Subject, "reason", c.Reason)
 		}
 	}

@@ -98,10 +98,8 @@ func (m *Manager) loop(ctx context.Context, k fib) error {
 	r := newRound(m, k)
 	p := pacer{next: time.Now(), auditInterval: m.auditInterval}
 	for {
-		timer := time.NewTimer(time.Until(p.next))
 		select {
 		case <-ctx.Done():
-			timer.Stop()
 			return nil
 		case <-m.kick:
 			p.soon()
@@ -115,10 +113,9 @@ func (m *Manager) loop(ctx context.Context, k fib) error {
 			} else {
 				a.reply <- answerOf(m.round(r, &p))
 			}
-		case <-timer.C:
+		case <-time.After(time.Until(p.next)):
 			_, _ = m.round(r, &p) // logged there
 		}
-		timer.Stop()
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -163,7 +164,7 @@ func (d *Device) Run(ctx context.Context, moved func()) error {
 		if err != nil {
 			d.log.Warn("the tunnel will be tried again", "device", d.cfg.Name, "err", err)
 		}
-		if made || !sameKeys(was, alive) {
+		if made || !maps.Equal(was, alive) {
 			moved()
 		}
 		was = alive
@@ -177,15 +178,6 @@ func (d *Device) Run(ctx context.Context, moved func()) error {
 		case <-time.After(interval):
 		}
 	}
-}
-
-func sameKeys(a, b map[Key]bool) bool {
-	for k := range a {
-		if !b[k] {
-			return false
-		}
-	}
-	return len(a) == len(b)
 }
 
 // round compares once. It returns the peers that answer, and the time until the next round.

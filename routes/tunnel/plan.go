@@ -114,7 +114,5 @@ func (p Peer) keepalive() time.Duration {
 }
 
 func sorted(ps []netip.Prefix) []netip.Prefix {
-	ps = slices.Clone(ps)
-	slices.SortFunc(ps, netip.Prefix.Compare)
-	return ps
+	return slices.SortedFunc(slices.Values(ps), netip.Prefix.Compare)
 }
