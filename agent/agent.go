@@ -112,9 +112,9 @@ type Agent struct {
 	looking    map[subject]context.CancelFunc // ends a look under way when a client begins to wait
 	passes     uint64                         // passes begun, over all containers
 	attaching  map[netsetup.NSID]subject      // who has entered a namespace, to make an endpoint
-	claims     claims
-	settled    chan struct{}    // closed when the containers of the first listing have been handled
-	pending    map[subject]bool // those that have not; nil before the first listing
+	ports      publish.Table[ipam.Owner]      // published or about to be; see reservePorts
+	settled    chan struct{}                  // closed when the containers of the first listing have been handled
+	pending    map[subject]bool               // those that have not; nil before the first listing
 	doubt      doubt
 	link       linkState
 
@@ -145,7 +145,7 @@ func New(cfg Config) *Agent {
 		cfg: cfg, log: cfg.Logger, now: time.Now, queue: newQueue(), events: newEventLog(),
 		requests: newRequests(cfg.Dir, cfg.Boot), adoption: make(chan struct{}), settled: make(chan struct{}),
 		containers: map[subject]*container{}, hints: map[subject]*hint{}, clients: map[subject]*client{}, looking: map[subject]context.CancelFunc{},
-		attaching: map[netsetup.NSID]subject{}, claims: claims{},
+		attaching: map[netsetup.NSID]subject{},
 	}
 	a.onExit = a.waitExit
 	return a

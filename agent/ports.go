@@ -78,17 +78,29 @@ func (j *job) unpublish(ctx context.Context) error {
 
 func (j *job) setPorts(ctx context.Context, addr netip.Addr, ports []publish.Port) error {
 	was := j.published.ports
-	if err := j.claim(j.owner, was, ports); err != nil {
+	if err := j.reservePorts(ports); err != nil {
 		return err
 	}
 	if err := j.cfg.Network.Publish(ctx, j.owner, addr, ports); err != nil {
-		return errors.Join(fmt.Errorf("publish ports: %w", err), j.claim(j.owner, ports, was))
+		return errors.Join(fmt.Errorf("publish ports: %w", err), j.reservePorts(was))
 	}
 	freed := len(was) > 0 || j.published.unknown
 	j.published = published{ports: ports}
 	if freed {
 		j.AddressFreed()
 	}
+	return nil
+}
+
+// reservePorts replaces the owner's ports in the agent's table, or returns a
+// *publish.TakenError. Network.Publish knows a port's owner only once that has an endpoint.
+func (j *job) reservePorts(ports []publish.Port) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if taken, found := j.ports.Conflict(j.owner, ports); found {
+		return &publish.TakenError{Port: taken.Port, Owner: taken.Owner}
+	}
+	j.ports.Set(j.owner, ports)
 	return nil
 }
 

@@ -16,13 +16,18 @@ import (
 // noteMoved has Forget look at ports that may have led elsewhere before. p.mu is held.
 func (p *Publisher) noteMoved(ports []publish.Port) {
 	before := len(p.moved)
-	for _, port := range ports {
-		if port.Protocol == unix.IPPROTO_UDP {
-			p.moved[port.HostPort] = true
-		}
-	}
+	addUDP(p.moved, ports)
 	if len(p.moved) > before {
 		p.cfg.Moved()
+	}
+}
+
+// addUDP adds the host's port numbers of the UDP ports to set.
+func addUDP(set map[uint16]bool, ports []publish.Port) {
+	for _, port := range ports {
+		if port.Protocol == unix.IPPROTO_UDP {
+			set[port.HostPort] = true
+		}
 	}
 }
 
@@ -39,13 +44,14 @@ func (p *Publisher) Forget() error {
 	}
 	p.moved, p.sweep = map[uint16]bool{}, false
 	if sweep {
-		for at := range p.table.byPlace {
-			if at.protocol == unix.IPPROTO_UDP {
-				moved[at.port] = true
-			}
+		for _, ports := range p.table.ByOwner() {
+			addUDP(moved, ports)
 		}
 	}
-	now := p.table.only(unix.IPPROTO_UDP, moved)
+	now := map[uint16][]publish.Entry[netip.Addr]{}
+	for port := range moved {
+		now[port] = slices.Clone(p.table.At(unix.IPPROTO_UDP, port))
+	}
 	p.mu.Unlock()
 
 	err := p.forget(moved, sweep, now)
@@ -61,7 +67,7 @@ func (p *Publisher) Forget() error {
 // forget deletes connections to these ports of the host that go elsewhere than now says; with
 // sweep also those to any other port that still lead to a container. Others' stay: a question to
 // a DNS server elsewhere is for the same port as 53:53/udp.
-func (p *Publisher) forget(ports map[uint16]bool, sweep bool, now *table) error {
+func (p *Publisher) forget(ports map[uint16]bool, sweep bool, now map[uint16][]publish.Entry[netip.Addr]) error {
 	own := map[netip.Addr]bool{}
 	err := p.cfg.InHost(func() error {
 		addrs, err := net.InterfaceAddrs()
@@ -82,7 +88,7 @@ func (p *Publisher) forget(ports map[uint16]bool, sweep bool, now *table) error 
 	defer c.Close()
 	resolvers := publish.LocalResolvers(p.cfg.DNS)
 	stale := func(f nlx.Flow) bool {
-		return (own[f.Dst.Addr()] || f.Dst.Addr().IsLoopback()) && f.ReplySrc != now.leads(unix.IPPROTO_UDP, f.Src.Addr(), f.Dst, own[f.Src.Addr()], resolvers)
+		return (own[f.Dst.Addr()] || f.Dst.Addr().IsLoopback()) && f.ReplySrc != destination(now[f.Dst.Port()], f.Src.Addr(), f.Dst, own[f.Src.Addr()], resolvers)
 	}
 	if !sweep {
 		_, err = c.DeleteFlowsTo(unix.IPPROTO_UDP, slices.Collect(maps.Keys(ports)), stale)

@@ -1,6 +1,7 @@
 package ports
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 
@@ -12,7 +13,7 @@ import (
 
 // unused reports whether no socket of the host has the port. It binds the port for a moment,
 // without listening: to read all sockets takes tens of milliseconds. Where that is refused, a
-// client's socket may be the reason, and listened tells. The thread must be in the host's
+// client's socket may be the reason, and checkListeners tells. The thread must be in the host's
 // network namespace.
 func unused(p publish.Port) bool {
 	kind := unix.SOCK_STREAM
@@ -35,36 +36,15 @@ func unused(p publish.Port) bool {
 	return err == nil && unix.Bind(fd, at) == nil
 }
 
-// listened says which program of the host listens at one of the ports. resolvers are those
-// of publish.LocalResolvers.
-func listened(ports []publish.Port, resolvers []netip.AddrPort) error {
-	wanted := map[place][]publish.Port{}
-	for _, p := range ports {
-		at := place{p.Protocol, p.HostPort}
-		wanted[at] = append(wanted[at], p)
-	}
-	for table, protocol := range map[string]uint8{"tcp": unix.IPPROTO_TCP, "tcp6": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP, "udp6": unix.IPPROTO_UDP} {
-		for s, err := range procfs.Sockets(table) {
-			if err != nil {
-				return fmt.Errorf("who listens on the host: %w", err)
-			}
-			if protocol == unix.IPPROTO_TCP && s.State != procfs.Listening || s.State == procfs.Established {
-				continue
-			}
-			for _, p := range wanted[place{protocol, s.Local.Port()}] {
-				if !p.Covers(s.Local, resolvers) {
-					continue
-				}
-				program := procfs.SocketOwner(s.Inode)
-				if publish.Reserves(program) {
-					continue
-				}
-				if program == "" {
-					program = "a program"
-				}
-				return &HeldError{Port: p, Program: program}
-			}
+// checkListeners returns a *HeldError if a program of the host listens at one of the ports.
+func checkListeners(to netip.Addr, ports []publish.Port, resolvers []netip.AddrPort) error {
+	var wanted table
+	wanted.Set(to, ports)
+	for l, err := range procfs.Listeners(&wanted, resolvers) {
+		if err != nil {
+			return fmt.Errorf("who listens on the host: %w", err)
 		}
+		return &HeldError{Port: l.Port, Program: cmp.Or(l.Program, "a program")}
 	}
 	return nil
 }

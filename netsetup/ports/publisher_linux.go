@@ -57,7 +57,7 @@ func (p *Publisher) load() error {
 	p.table = tableOf(have)
 	p.sweep = true
 	p.cfg.Moved()
-	if len(p.table.byAddr) == 0 {
+	if len(p.table.ByOwner()) == 0 {
 		return p.section.Remove() // and keeps those of a saved ruleset away
 	}
 	return p.write()
@@ -66,7 +66,7 @@ func (p *Publisher) load() error {
 // write hands in the whole section. p.mu is held.
 func (p *Publisher) write() error {
 	all := rules.Elements{}
-	for to, ports := range p.table.byAddr {
+	for to, ports := range p.table.ByOwner() {
 		for set, list := range elements(to, ports) {
 			if all[set] == nil {
 				all[set] = map[string]string{}
@@ -91,16 +91,16 @@ func (p *Publisher) Publish(to netip.Addr, ports []publish.Port) error {
 	if err := p.load(); err != nil {
 		return err
 	}
-	before := p.table.byAddr[to]
+	before := p.table.ByOwner()[to]
 	if publish.Equal(before, ports) {
 		return nil
 	}
 	if err := p.free(to, before, ports); err != nil {
 		return err
 	}
-	p.table.set(to, ports)
+	p.table.Set(to, ports)
 	if err := p.change(elements(to, before), elements(to, ports)); err != nil {
-		p.table.set(to, before)
+		p.table.Set(to, before)
 		return err
 	}
 	p.noteMoved(before)
@@ -143,8 +143,8 @@ func has(m map[string]string, key string) bool { _, ok := m[key]; return ok }
 
 // free says who has one of the ports that are new. p.mu is held.
 func (p *Publisher) free(to netip.Addr, before, ports []publish.Port) error {
-	if wanted, has, found := p.table.conflict(to, ports); found {
-		return &HeldError{Port: wanted, By: has.to}
+	if taken, found := p.table.Conflict(to, ports); found {
+		return &HeldError{Port: taken.Port, By: taken.Owner}
 	}
 	var added []publish.Port
 	for _, port := range ports {
@@ -159,10 +159,7 @@ func (p *Publisher) free(to netip.Addr, before, ports []publish.Port) error {
 		return nil
 	}
 	return p.cfg.InHost(func() error {
-		if added = slices.DeleteFunc(added, unused); len(added) == 0 {
-			return nil
-		}
-		return listened(added, publish.LocalResolvers(p.cfg.DNS))
+		return checkListeners(to, slices.DeleteFunc(added, unused), publish.LocalResolvers(p.cfg.DNS))
 	})
 }
 
@@ -173,7 +170,7 @@ func (p *Publisher) Ports(to netip.Addr) []publish.Port {
 	if err := p.load(); err != nil {
 		return nil
 	}
-	return slices.Clone(p.table.byAddr[to])
+	return slices.Clone(p.table.ByOwner()[to])
 }
 
 // Publishers are the addresses that ports lead to.
@@ -183,7 +180,7 @@ func (p *Publisher) Publishers() []netip.Addr {
 	if err := p.load(); err != nil {
 		return nil
 	}
-	return slices.Collect(maps.Keys(p.table.byAddr))
+	return slices.Collect(maps.Keys(p.table.ByOwner()))
 }
 
 // Remove publishes nothing any more. Datagrams may go where their ports led until Forget is called.
@@ -191,9 +188,9 @@ func (p *Publisher) Remove() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	have, err := p.section.Elements()
-	for _, ports := range tableOf(have).byAddr {
+	for _, ports := range tableOf(have).ByOwner() {
 		p.noteMoved(ports)
 	}
-	p.table, p.written = newTable(), false
+	p.table, p.written = &table{}, false
 	return errors.Join(err, p.section.Remove())
 }

@@ -26,81 +26,20 @@ const (
 	publishersSet = "publishers"
 )
 
-// place is a port that one address can have.
-type place struct {
-	protocol uint8
-	port     uint16
-}
+// table maps the published ports to the addresses of their containers.
+type table = publish.Table[netip.Addr]
 
-// holding is a published port with the address that it leads to.
-type holding struct {
-	publish.Port
-	to netip.Addr
-}
-
-// table says what leads where. It is pure.
-type table struct {
-	byAddr  map[netip.Addr][]publish.Port
-	byPlace map[place][]holding
-}
-
-func newTable() *table {
-	return &table{byAddr: map[netip.Addr][]publish.Port{}, byPlace: map[place][]holding{}}
-}
-
-// set replaces what leads to an address.
-func (t *table) set(to netip.Addr, ports []publish.Port) {
-	for _, p := range t.byAddr[to] {
-		at := place{p.Protocol, p.HostPort}
-		t.byPlace[at] = slices.DeleteFunc(t.byPlace[at], func(h holding) bool { return h.to == to && h.Port == p })
-		if len(t.byPlace[at]) == 0 {
-			delete(t.byPlace, at)
-		}
-	}
-	delete(t.byAddr, to)
-	for _, p := range ports {
-		at := place{p.Protocol, p.HostPort}
-		t.byPlace[at] = append(t.byPlace[at], holding{p, to})
-	}
-	if len(ports) > 0 {
-		t.byAddr[to] = slices.Clone(ports)
-	}
-}
-
-// conflict returns what another address has of the wanted ports.
-func (t *table) conflict(to netip.Addr, ports []publish.Port) (wanted publish.Port, has holding, found bool) {
-	for _, p := range ports {
-		for _, h := range t.byPlace[place{p.Protocol, p.HostPort}] {
-			if h.to != to && h.Overlaps(p) {
-				return p, h, true
-			}
-		}
-	}
-	return publish.Port{}, holding{}, false
-}
-
-// only is the part of the table for some of the host's ports.
-func (t *table) only(protocol uint8, ports map[uint16]bool) *table {
-	out := newTable()
-	for port := range ports {
-		if list := t.byPlace[place{protocol, port}]; len(list) > 0 {
-			out.byPlace[place{protocol, port}] = slices.Clone(list)
-		}
-	}
-	return out
-}
-
-// leads says where the rules send what comes from an address, or from a program of the host, for
-// a port of the host: to itself if nobody publishes it for that client.
-func (t *table) leads(protocol uint8, from netip.Addr, to netip.AddrPort, program bool, resolvers []netip.AddrPort) netip.AddrPort {
-	private := program || slices.ContainsFunc(privateNets, func(p netip.Prefix) bool { return p.Contains(from) })
+// destination returns where the rules send a packet from a client to a port of the host: to
+// itself if nobody publishes the port for that client. local: the client runs on the host.
+func destination(entries []publish.Entry[netip.Addr], from netip.Addr, to netip.AddrPort, local bool, resolvers []netip.AddrPort) netip.AddrPort {
+	private := local || slices.ContainsFunc(privateNets, func(p netip.Prefix) bool { return p.Contains(from) })
 	out := to
-	for _, h := range t.byPlace[place{protocol, to.Port()}] {
-		switch there := netip.AddrPortFrom(h.to, h.Container); {
-		case h.Host == to.Addr():
-			return there
-		case !h.Host.IsValid() && (!h.Private || private) && h.Covers(to, resolvers):
-			out = there
+	for _, e := range entries {
+		switch container := netip.AddrPortFrom(e.Owner, e.Container); {
+		case e.Host == to.Addr():
+			return container
+		case !e.Host.IsValid() && (!e.Private || private) && e.Covers(to, resolvers):
+			out = container
 		}
 	}
 	return out
@@ -152,9 +91,9 @@ func tableOf(have rules.Elements) *table {
 			byAddr[to] = append(byAddr[to], p)
 		}
 	}
-	t := newTable()
+	t := &table{}
 	for to, ports := range byAddr {
-		t.set(to, ports)
+		t.Set(to, ports)
 	}
 	return t
 }

@@ -16,7 +16,7 @@ type Range struct {
 func Ranges(ports []Port) []Range {
 	var out []Range
 	for _, p := range slices.SortedFunc(slices.Values(ports), byPlace) {
-		if n := len(out) - 1; n >= 0 && out[n].follows(p) {
+		if n := len(out) - 1; n >= 0 && out[n].at(out[n].Count) == p {
 			out[n].Count++
 			continue
 		}
@@ -33,11 +33,19 @@ func byPlace(a, b Port) int {
 	return compare(a, b)
 }
 
-func (r Range) follows(p Port) bool {
-	next := r.Port
-	next.HostPort += uint16(r.Count)
-	next.Container += uint16(r.Count)
-	return next == p
+// at returns the port that is i places after the first.
+func (r Range) at(i int) Port {
+	r.HostPort += uint16(i)
+	r.Container += uint16(i)
+	return r.Port
+}
+
+// Ports returns the ports of the range.
+func (r Range) Ports() (ports []Port) {
+	for i := range r.Count {
+		ports = append(ports, r.at(i))
+	}
+	return ports
 }
 
 // String is the range as Parse reads it, always with the protocol.

@@ -1,0 +1,45 @@
+package procfs
+
+import (
+	"iter"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/base/publish"
+)
+
+// Listener is a program that listens at a published port.
+type Listener[Owner comparable] struct {
+	publish.Entry[Owner]
+	Program string // as SocketOwner names it
+}
+
+// Listeners yields the programs of the calling thread's network namespace whose clients a port
+// of the table would take. resolvers are those of publish.LocalResolvers. An error comes last.
+func Listeners[Owner comparable](ports *publish.Table[Owner], resolvers []netip.AddrPort) iter.Seq2[Listener[Owner], error] {
+	return func(yield func(Listener[Owner], error) bool) {
+		if len(ports.ByOwner()) == 0 {
+			return // reading all sockets takes tens of milliseconds
+		}
+		for table, protocol := range map[string]uint8{"tcp": unix.IPPROTO_TCP, "tcp6": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP, "udp6": unix.IPPROTO_UDP} {
+			for s, err := range Sockets(table) {
+				if err != nil {
+					yield(Listener[Owner]{}, err)
+					return
+				}
+				if protocol == unix.IPPROTO_TCP && s.State != Listening || s.State == Established {
+					continue
+				}
+				for _, e := range ports.At(protocol, s.Local.Port()) {
+					if !e.Covers(s.Local, resolvers) {
+						continue
+					}
+					if program := SocketOwner(s.Inode); !publish.Reserves(program) && !yield(Listener[Owner]{e, program}, nil) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
