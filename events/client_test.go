@@ -14,6 +14,8 @@ import (
 	containersapi "github.com/containerd/containerd/api/services/containers/v1"
 	tasktypes "github.com/containerd/containerd/api/types/task"
 	"google.golang.org/grpc/codes"
+
+	"stellar.io/stellar/internal/base/ident"
 )
 
 // The server registers a subscriber long after Subscribe has returned. What is
@@ -264,7 +266,7 @@ func TestProbes(t *testing.T) {
 		t.Errorf("published %v, want one topic for each client", topics)
 	}
 	for _, topic := range topics {
-		if part := strings.TrimPrefix(topic, probeTopic); !validIdentifier(part) {
+		if part := strings.TrimPrefix(topic, probeTopic); !ident.Containerd(part) {
 			t.Errorf("%q is no topic that containerd takes", topic)
 		}
 	}

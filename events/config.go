@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"stellar.io/stellar/internal/base/ident"
 )
 
 // Config says which containerd to watch and how often to look. It is not
@@ -68,7 +70,7 @@ func (c Config) Validate() error {
 		problems = append(problems, fmt.Errorf("containerd address %q: longer than %d bytes", c.Address, maxSocketPath))
 	}
 	for _, ns := range c.IgnoreNamespaces {
-		if !validIdentifier(ns) {
+		if !ident.Containerd(ns) {
 			problems = append(problems, fmt.Errorf("ignored namespace %q: not a containerd namespace name", ns))
 		}
 	}
@@ -114,27 +116,4 @@ func socketPath(address string) string {
 		return rest
 	}
 	return strings.TrimPrefix(address, "unix:")
-}
-
-// maxIdentifier is containerd's limit for ids and namespaces.
-const maxIdentifier = 76
-
-// validIdentifier follows containerd's pkg/identifiers: runs of letters and
-// digits with a single '.', '_' or '-' between them.
-func validIdentifier(s string) bool {
-	if s == "" || len(s) > maxIdentifier {
-		return false
-	}
-	afterSeparator := true // as if one came before: the first must be a letter or digit
-	for i := range len(s) {
-		switch c := s[i]; {
-		case 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z', '0' <= c && c <= '9':
-			afterSeparator = false
-		case (c == '.' || c == '_' || c == '-') && !afterSeparator:
-			afterSeparator = true
-		default:
-			return false
-		}
-	}
-	return !afterSeparator
 }

@@ -8,6 +8,8 @@ import (
 	eventtypes "github.com/containerd/containerd/api/events"
 	"github.com/containerd/containerd/api/types"
 	"github.com/containerd/typeurl/v2"
+
+	"stellar.io/stellar/internal/base/ident"
 )
 
 // Outcomes of decode that are no hint.
@@ -29,10 +31,10 @@ func decode(env *types.Envelope, received time.Time) (Hint, error) {
 	if err := h.fill(env.GetEvent()); err != nil {
 		return Hint{}, err
 	}
-	if !validIdentifier(h.Key.Namespace) {
+	if !ident.Containerd(h.Key.Namespace) {
 		return Hint{}, fmt.Errorf("%s: bad namespace %.80q", h.Topic, h.Key.Namespace)
 	}
-	if h.Topic != NamespaceDelete && !validIdentifier(h.Key.ID) {
+	if h.Topic != NamespaceDelete && !ident.Containerd(h.Key.ID) {
 		return Hint{}, fmt.Errorf("%s: bad container id %.80q", h.Topic, h.Key.ID)
 	}
 	return h, nil

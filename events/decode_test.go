@@ -12,6 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"stellar.io/stellar/internal/base/ident"
 )
 
 func envelope(t testing.TB, ns string, topic Topic, event proto.Message) *types.Envelope {
@@ -103,7 +105,7 @@ func FuzzDecode(f *testing.F) {
 			}
 			return
 		}
-		if !validIdentifier(h.Key.Namespace) || (h.Key.ID == "") != (h.Topic == NamespaceDelete) {
+		if !ident.Containerd(h.Key.Namespace) || (h.Key.ID == "") != (h.Topic == NamespaceDelete) {
 			t.Errorf("key %+v", h.Key)
 		}
 		new(counters).hint(h)

@@ -125,18 +125,6 @@ func TestConfigValidate(t *testing.T) {
 	}
 }
 
-func TestValidIdentifier(t *testing.T) {
-	t.Parallel()
-	for s, want := range map[string]bool{
-		"a": true, "A-b_c.1": true, "0": true, strings.Repeat("a", 76): true,
-		"": false, "-a": false, "a-": false, "a--b": false, "a/b": false, "a b": false, "ä": false, strings.Repeat("a", 77): false,
-	} {
-		if got := validIdentifier(s); got != want {
-			t.Errorf("%q: %v", s, got)
-		}
-	}
-}
-
 func TestRetryDelay(t *testing.T) {
 	t.Parallel()
 	limit := retryMin

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/ident"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/ipam"
 )
@@ -277,7 +278,6 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 var (
 	networkName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
 	ifaceName   = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9_.-]{0,14}$`)
-	hostLabel   = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?$`)
 )
 
 // Set reads the value of one key.
@@ -358,17 +358,7 @@ func parseMAC(s string) (net.HardwareAddr, error) {
 }
 
 // ValidHostname reports whether s is a host name (RFC 1123).
-func ValidHostname(s string) bool {
-	if len(s) > 253 {
-		return false
-	}
-	for part := range strings.SplitSeq(s, ".") {
-		if !hostLabel.MatchString(part) {
-			return false
-		}
-	}
-	return true
-}
+func ValidHostname(s string) bool { return ident.Hostname(s) }
 
 // Printable makes an untrusted value fit for a terminal: 64 bytes of it, no control characters.
 func Printable(s string) string {

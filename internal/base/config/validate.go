@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"stellar.io/stellar/internal/base/ident"
 	"stellar.io/stellar/ipam"
 )
 
@@ -19,15 +20,11 @@ const (
 	maxMTU = 65535 // what an IPv4 packet can have
 )
 
-var (
-	nodeName  = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
-	linkName  = regexp.MustCompile(`^[^\s/:%]{1,15}$`)
-	namespace = regexp.MustCompile(`^[A-Za-z0-9]+([._-][A-Za-z0-9]+)*$`) // containerd's identifiers
-)
+var linkName = regexp.MustCompile(`^[^\s/:%]{1,15}$`)
 
 // ValidateNodeName says why a node cannot be called name.
 func ValidateNodeName(name string) error {
-	if nodeName.MatchString(name) {
+	if ident.Name(name, 63) {
 		return nil
 	}
 	return fmt.Errorf("node-name: %q is not a host name (letters, digits, '.', '-', '_', at most 63)", name)
@@ -87,7 +84,7 @@ func (c Config) Validate() error {
 		bad("hold.deadline", "%s is not between 100ms and 1m", d)
 	}
 	for _, ns := range c.Containerd.IgnoreNamespaces {
-		if !namespace.MatchString(ns) || len(ns) > 76 {
+		if !ident.Containerd(ns) {
 			bad("containerd.ignore-namespaces", "%q is not the name of a containerd namespace", ns)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strings"
 
+	"stellar.io/stellar/internal/base/ident"
 	"stellar.io/stellar/ipam"
 )
 
@@ -48,7 +49,7 @@ func (id Identity) Validate() error {
 		return fmt.Errorf("%w: cluster id %q is not 32 hexadecimal digits", ErrNoIdentity, id.Cluster)
 	case !id.Node.Valid():
 		return fmt.Errorf("%w: node id %q is not 32 hexadecimal digits", ErrNoIdentity, id.Node)
-	case !validName(id.Name):
+	case !ident.Name(id.Name, 64): // ipam's limit, and X.509's for a common name
 		return fmt.Errorf("%w: node name %q", ErrNoIdentity, id.Name)
 	case id.Role != RoleServer && id.Role != RoleNode && id.Role != RoleRouter:
 		return fmt.Errorf("%w: role %s", ErrNoIdentity, id.Role)
@@ -134,19 +135,3 @@ func parseRole(s string) (Role, bool) {
 
 // validCluster: a cluster id has the form of a node id.
 func validCluster(s string) bool { return ipam.NodeID(s).Valid() }
-
-// validName reports whether s can be a node's name: 1 to 64 letters, digits, '.',
-// '-' and '_', the first one a letter or digit, as ipam has it. 64 is also what
-// X.509 allows in a common name.
-func validName(s string) bool {
-	if s == "" || len(s) > 64 {
-		return false
-	}
-	for i, c := range []byte(s) {
-		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
-		if !letter && (i == 0 || c != '.' && c != '-' && c != '_') {
-			return false
-		}
-	}
-	return true
-}

@@ -181,13 +181,3 @@ func judge(c Config, text []byte) (State, string) {
 	}
 	return Foreign, "it is not a network of Stellar's"
 }
-
-func validName(s string) bool {
-	for i, r := range s {
-		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9'
-		if !letter && (i == 0 || !strings.ContainsRune("_.-", r)) {
-			return false
-		}
-	}
-	return s != "" && len(s) <= 64
-}

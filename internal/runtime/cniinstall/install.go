@@ -16,6 +16,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/ident"
 )
 
 // Plugins are the programs that are installed; Needed is what nerdctl wants to
@@ -26,6 +27,8 @@ var (
 )
 
 const mainPackage = "stellar.io/stellar/cmd/"
+
+const maxName = 64 // of a CNI network
 
 var (
 	// ErrForeign is returned when a file that is not ours has the place.
@@ -114,7 +117,7 @@ func From(dirs ...string) (string, error) {
 // whether it may: ErrForeign leaves all as it was. The first of all folders is made
 // with links to the plugins of the others (folders).
 func Install(c Config) ([]File, error) {
-	if !validName(c.Name) {
+	if !ident.Name(c.Name, maxName) {
 		return nil, fmt.Errorf("%q: %w", c.Name, ErrName)
 	}
 	text, err := conflist(c)
@@ -214,7 +217,7 @@ func Upgrade(c Config) ([]File, error) {
 // the folders that hold nothing else. What is somebody else's is listed and stays, as do
 // the plugins while another network needs them.
 func Uninstall(c Config) ([]File, error) {
-	if !validName(c.Name) {
+	if !ident.Name(c.Name, maxName) {
 		return nil, fmt.Errorf("%q: %w", c.Name, ErrName)
 	}
 	files, err := Status(c)

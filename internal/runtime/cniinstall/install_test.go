@@ -44,11 +44,3 @@ func TestIntact(t *testing.T) {
 		t.Error("no sum is a sum")
 	}
 }
-
-func TestNames(t *testing.T) {
-	for name, want := range map[string]bool{"stellar": true, "a.b-c_9": true, "9": true, "": false, ".": false, "-a": false, "a/b": false, "ä": false, "a b": false} {
-		if validName(name) != want {
-			t.Errorf("%q: %t", name, !want)
-		}
-	}
-}

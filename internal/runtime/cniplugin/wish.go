@@ -8,6 +8,7 @@ import (
 
 	"github.com/containernetworking/cni/pkg/types"
 
+	"stellar.io/stellar/internal/base/ident"
 	"stellar.io/stellar/internal/base/publish"
 )
 
@@ -56,7 +57,8 @@ func (p *plugin) wish(c *conf, a args) (wish, *types.Error) {
 			return w, err
 		}
 	}
-	if validHostname(a.hostname) {
+	// The agent would refuse another name, and that must not fail the container.
+	if ident.Hostname(a.hostname) {
 		w.hostname = a.hostname
 	} else if a.hostname != "" {
 		w.warnings = append(w.warnings, "the host name "+quoted(a.hostname)+" is no DNS name and is not recorded")
@@ -94,23 +96,4 @@ func (w *wish) setMAC(where, s string, code uint) *types.Error {
 	}
 	w.mac = mac.String()
 	return nil
-}
-
-// validHostname accepts DNS names; the agent refuses others, and a host name is
-// nothing to fail a container for.
-func validHostname(s string) bool {
-	if len(s) > 253 {
-		return false
-	}
-	for part := range strings.SplitSeq(s, ".") {
-		if part == "" || len(part) > 63 || part[0] == '-' || part[len(part)-1] == '-' {
-			return false
-		}
-		for _, r := range part {
-			if r != '-' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') {
-				return false
-			}
-		}
-	}
-	return true
 }
