@@ -17,6 +17,7 @@ import (
 	namespacesapi "github.com/containerd/containerd/api/services/namespaces/v1"
 	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 	versionapi "github.com/containerd/containerd/api/services/version/v1"
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 	grpcbackoff "google.golang.org/grpc/backoff"
@@ -57,7 +58,7 @@ type Client struct {
 	configs imageCache
 	// A container's record and an image may have megabytes of labels, so that few are
 	// read at once.
-	records, readers turns
+	records, readers *semaphore.Weighted
 	stats            counters
 }
 
@@ -65,19 +66,6 @@ const (
 	maxRecords = 8
 	maxReaders = 2
 )
-
-// turns lets as many in at once as it has room for.
-type turns chan struct{}
-
-// enter waits for a turn, which ends with done.
-func (t turns) enter(ctx context.Context) (done func(), err error) {
-	select {
-	case t <- struct{}{}:
-		return func() { <-t }, nil
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
-}
 
 // maxMessage is containerd's own default for the largest message it sends.
 const maxMessage = 16 << 20
@@ -89,7 +77,8 @@ func New(cfg Config) (*Client, error) {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()
-	c := &Client{cfg: cfg, log: cfg.Logger, ignored: make(map[string]bool), records: make(turns, maxRecords), readers: make(turns, maxReaders)}
+	c := &Client{cfg: cfg, log: cfg.Logger, ignored: make(map[string]bool)}
+	c.records, c.readers = semaphore.NewWeighted(maxRecords), semaphore.NewWeighted(maxReaders)
 	c.dialSocket = dialUnix
 	for _, ns := range cfg.IgnoreNamespaces {
 		c.ignored[ns] = true
@@ -179,7 +168,7 @@ func (c *Client) Run(ctx context.Context, sink Sink) error {
 			sink.Connected(false, err)
 		}
 		if proven {
-			c.stats.reconnects.Add(1)
+			c.stats.reconnect()
 		}
 		chans.Sleep(ctx, retryDelay(attempt, c.cfg.MaxBackoff))
 		attempt++

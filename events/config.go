@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -94,16 +95,11 @@ func (c Config) withDefaults() Config {
 		c.IgnoreNamespaces = def.IgnoreNamespaces
 	}
 	c.IgnoreNamespaces = slices.Clone(c.IgnoreNamespaces)
-	orDefault := func(d *time.Duration, def time.Duration) {
-		if *d == 0 {
-			*d = def
-		}
-	}
-	orDefault(&c.RelistEvery, def.RelistEvery)
-	orDefault(&c.ProbeEvery, def.ProbeEvery)
-	orDefault(&c.ConnectTimeout, def.ConnectTimeout)
-	orDefault(&c.CallTimeout, def.CallTimeout)
-	orDefault(&c.MaxBackoff, def.MaxBackoff)
+	c.RelistEvery = cmp.Or(c.RelistEvery, def.RelistEvery)
+	c.ProbeEvery = cmp.Or(c.ProbeEvery, def.ProbeEvery)
+	c.ConnectTimeout = cmp.Or(c.ConnectTimeout, def.ConnectTimeout)
+	c.CallTimeout = cmp.Or(c.CallTimeout, def.CallTimeout)
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, def.MaxBackoff)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}

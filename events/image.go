@@ -110,11 +110,10 @@ func (c *Client) readImage(ctx context.Context, ns, name string) (labelSets, err
 	if e, ok := c.configs.get(key); ok {
 		return e.sets, e.err
 	}
-	done, err := c.readers.enter(ctx)
-	if err != nil {
+	if err := c.readers.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	defer done()
+	defer c.readers.Release(1)
 	if e, ok := c.configs.get(key); ok {
 		return e.sets, e.err
 	}

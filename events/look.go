@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -8,6 +9,7 @@ import (
 	containersapi "github.com/containerd/containerd/api/services/containers/v1"
 	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 	tasktypes "github.com/containerd/containerd/api/types/task"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -26,26 +28,20 @@ func (c *Client) Look(ctx context.Context, key Key) (Container, error) {
 	ctx, cancel := context.WithCancel(inNamespace(ctx, key.Namespace))
 	defer cancel()
 
-	type taskAnswer struct {
-		task *Task
-		err  error
-	}
-	tasks := make(chan taskAnswer, 1) // buffered: the answer may find nobody waiting
-	go func() {
-		task, err := c.task(ctx, key)
-		tasks <- taskAnswer{task, err}
-	}()
+	var task *Task
+	var g errgroup.Group
+	g.Go(func() (err error) {
+		task, err = c.task(ctx, key)
+		return err
+	})
 	ctr, err := c.recordAndImage(ctx, key)
 	if err != nil {
 		cancel()
-		<-tasks
+	}
+	if err := cmp.Or(err, g.Wait()); err != nil {
 		return Container{}, err
 	}
-	answer := <-tasks
-	if answer.err != nil {
-		return Container{}, answer.err
-	}
-	ctr.Task = answer.task
+	ctr.Task = task
 	return ctr, ctx.Err()
 }
 
@@ -69,11 +65,10 @@ func (c *Client) recordAndImage(ctx context.Context, key Key) (Container, error)
 
 // record reads the container's record and spec.
 func (c *Client) record(ctx context.Context, key Key) (Container, error) {
-	done, err := c.records.enter(ctx)
-	if err != nil {
+	if err := c.records.Acquire(ctx, 1); err != nil {
 		return Container{}, fmt.Errorf("look at %s: %w", key, err)
 	}
-	defer done()
+	defer c.records.Release(1)
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout)
 	defer cancel()
 	resp, err := c.containers.Get(ctx, &containersapi.GetContainerRequest{ID: key.ID})

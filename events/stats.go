@@ -3,8 +3,8 @@ package events
 import (
 	"errors"
 	"maps"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -45,66 +45,52 @@ type Stats struct {
 	LastProbe             time.Time
 }
 
+// counters guards a Client's Stats.
 type counters struct {
-	connected  atomic.Bool
-	reconnects atomic.Uint64
-
-	mu       sync.Mutex // guards what follows
-	received map[Topic]uint64
-	execs    uint64
-	unknown  uint64
-	bad      uint64
-	lag      Lag
-	relists  uint64
-	failed   uint64
-	listed   time.Time
-	probed   time.Time
+	mu sync.Mutex
+	Stats
 }
 
 // Stats returns a copy of the counters.
 func (c *Client) Stats() Stats {
-	s := &c.stats
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	lag := s.lag
-	lag.Buckets = make([]uint64, len(LagBounds())+1)
-	copy(lag.Buckets, s.lag.Buckets)
-	received := maps.Clone(s.received)
-	if received == nil {
-		received = make(map[Topic]uint64)
-	}
-	return Stats{
-		Connected: s.connected.Load(), Reconnects: s.reconnects.Load(),
-		Received: received, Execs: s.execs, Unknown: s.unknown, DecodeErrors: s.bad, Lag: lag,
-		Relists: s.relists, RelistErrors: s.failed, LastListing: s.listed, LastProbe: s.probed,
-	}
+	c.stats.mu.Lock()
+	defer c.stats.mu.Unlock()
+	s := c.stats.Stats
+	s.Received, s.Lag.Buckets = map[Topic]uint64{}, make([]uint64, len(LagBounds())+1)
+	maps.Copy(s.Received, c.stats.Received)
+	copy(s.Lag.Buckets, c.stats.Lag.Buckets)
+	return s
 }
 
-func (s *counters) setConnected(v bool) { s.connected.Store(v) }
+func (s *counters) setConnected(connected bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.Connected = connected
+}
+
+func (s *counters) reconnect() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.Reconnects++
+}
 
 func (s *counters) hint(h Hint) {
 	lag := max(0, h.Received.Sub(h.Time)) // a stepped clock must not count backwards
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.received == nil {
-		s.received = make(map[Topic]uint64)
-		s.lag.Buckets = make([]uint64, len(LagBounds())+1)
+	if s.Received == nil {
+		s.Received = make(map[Topic]uint64)
+		s.Lag.Buckets = make([]uint64, len(LagBounds())+1)
 	}
-	s.received[h.Topic]++
+	s.Received[h.Topic]++
 	if h.Time.IsZero() {
 		return
 	}
-	s.lag.Count++
-	s.lag.Sum += lag
-	s.lag.Last, s.lag.Max = lag, max(s.lag.Max, lag)
-	i := 0
-	for _, bound := range LagBounds() {
-		if lag <= bound {
-			break
-		}
-		i++
-	}
-	s.lag.Buckets[i]++
+	s.Lag.Count++
+	s.Lag.Sum += lag
+	s.Lag.Last, s.Lag.Max = lag, max(s.Lag.Max, lag)
+	i, _ := slices.BinarySearch(LagBounds(), lag)
+	s.Lag.Buckets[i]++
 }
 
 // noHint counts an event that decode refused and reports whether it was malformed.
@@ -113,11 +99,11 @@ func (s *counters) noHint(err error) bool {
 	defer s.mu.Unlock()
 	switch {
 	case errors.Is(err, errExecEvent):
-		s.execs++
+		s.Execs++
 	case errors.Is(err, errUnknownTopic):
-		s.unknown++
+		s.Unknown++
 	default:
-		s.bad++
+		s.DecodeErrors++
 		return true
 	}
 	return false
@@ -125,7 +111,7 @@ func (s *counters) noHint(err error) bool {
 
 func (s *counters) probe(at time.Time) {
 	s.mu.Lock()
-	s.probed = at
+	s.LastProbe = at
 	s.mu.Unlock()
 }
 
@@ -133,9 +119,9 @@ func (s *counters) relist(at time.Time, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
-		s.failed++
+		s.RelistErrors++
 		return
 	}
-	s.relists++
-	s.listed = at
+	s.Relists++
+	s.LastListing = at
 }
