@@ -1,7 +1,7 @@
 // Package attachclient calls the agent's attachment service for the programs that
 // a container waits for: the CNI plugins and the wrapper of the OCI runtime. It
-// does what api/client does for everything else, but without Connect, protobuf and
-// net/http: those programs run once per container, and it is their start that
+// does what api/client does for everything else, but without Connect, generated
+// messages and net/http: those programs run once per container, and it is their start that
 // counts. On the wire it is Connect's unary protocol, JSON in one POST.
 //
 // Every error is an *api.Error: the agent's own code and hint, or
@@ -58,7 +58,7 @@ func (c *Client) Del(ctx context.Context, a api.Attachment) (found bool, err err
 // Check is CNI's CHECK: nil when everything is as Add left it.
 func (c *Client) Check(ctx context.Context, k api.AttachmentCheck) error {
 	return c.call(ctx, "Check", checkRequest{
-		Attachment: fromAttachment(k.Attachment), IPAMOnly: k.IPAMOnly, Address: addrText(k.Address), MAC: k.MAC,
+		Attachment: fromAttachment(k.Attachment), IPAMOnly: k.IPAMOnly, Address: k.Address, MAC: k.MAC,
 	}, &struct{}{})
 }
 
@@ -93,11 +93,7 @@ func (c *Client) Await(ctx context.Context, r api.ContainerRef, pid int) (api.Aw
 	if err != nil {
 		return api.Awaited{}, err
 	}
-	a, err := addr(out.Address)
-	if err != nil {
-		return api.Awaited{}, strange(err, nil)
-	}
-	return api.Awaited{Wanted: out.Wanted, Address: a, Ifname: out.Ifname, Ready: out.Ready}, nil
+	return api.Awaited{Wanted: out.Wanted, Address: out.Address, Ifname: out.Ifname, Ready: out.Ready}, nil
 }
 
 // call does one request. The agent is told a deadline that is a little earlier

@@ -4,7 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -328,9 +331,20 @@ func TestNoAgent(t *testing.T) {
 }
 
 func TestAnswerWithoutAddress(t *testing.T) {
-	for _, m := range []addResponse{{}, {Address: "x"}, {Address: "10.0.0.1/24", Gateway: "x"}, {Address: "10.0.0.1/24", Subnet: "x"}} {
-		if r, err := m.result(); api.CodeOf(err) != api.CodeInternal || err == nil {
-			t.Errorf("%+v is %+v, %v", m, r, err)
+	for _, body := range []string{`{}`, `{"address":"x"}`, `{"address":"10.0.0.1/24","gateway":"x"}`, `{"address":"10.0.0.1/24","subnet":"x"}`} {
+		path := filepath.Join(t.TempDir(), "s")
+		l, err := net.Listen("unix", path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		srv := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, body) // the client reports a short answer
+		})}}
+		srv.Start()
+		r, err := New("unix://"+path).Add(t.Context(), api.AttachmentSpec{})
+		srv.Close()
+		if err == nil || api.CodeOf(err) != api.CodeInternal || !strings.Contains(err.Error(), "not an agent's answer") {
+			t.Errorf("%s is %+v, %v", body, r, err)
 		}
 	}
 }

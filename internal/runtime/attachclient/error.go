@@ -3,7 +3,6 @@ package attachclient
 import (
 	"context"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +10,8 @@ import (
 	"os"
 	"strings"
 	"syscall"
+
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"stellar.io/stellar/api"
 )
@@ -111,40 +112,17 @@ func strange(err error, data []byte) error {
 
 // stringFields returns the length-delimited fields of a protobuf message by their
 // number, and what was read of one that ends early. It skips all other fields.
-func stringFields(b []byte) map[uint64]string {
-	out := map[uint64]string{}
-	for len(b) > 0 {
-		tag, n := binary.Uvarint(b)
-		if n <= 0 {
-			break
-		}
-		b = b[n:]
-		skip := uint64(0)
-		switch tag & 7 {
-		case 0: // varint
-			_, n := binary.Uvarint(b)
-			if n <= 0 {
-				return out
-			}
-			skip = uint64(n)
-		case 1: // 64 bits
-			skip = 8
-		case 2: // a length and as many bytes
-			size, n := binary.Uvarint(b)
-			if n <= 0 || size > uint64(len(b)-n) {
-				return out
-			}
-			out[tag>>3] = string(b[n : uint64(n)+size])
-			skip = uint64(n) + size
-		case 5: // 32 bits
-			skip = 4
-		default:
+func stringFields(b []byte) map[protowire.Number]string {
+	out := map[protowire.Number]string{}
+	for {
+		number, kind, n := protowire.ConsumeField(b)
+		if n < 0 {
 			return out
 		}
-		if skip > uint64(len(b)) {
-			break
+		if kind == protowire.BytesType {
+			_, _, tag := protowire.ConsumeTag(b)
+			out[number], _ = protowire.ConsumeString(b[tag:])
 		}
-		b = b[skip:]
+		b = b[n:]
 	}
-	return out
 }

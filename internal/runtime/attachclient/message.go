@@ -19,7 +19,7 @@ type attachment struct {
 
 type addRequest struct {
 	Attachment attachment `json:"attachment"`
-	Address    string     `json:"address,omitempty"`
+	Address    netip.Addr `json:"address,omitzero"`
 	MAC        string     `json:"mac,omitempty"`
 	Hostname   string     `json:"hostname,omitempty"`
 	MTU        int32      `json:"mtu,omitempty"`
@@ -30,17 +30,17 @@ type addRequest struct {
 }
 
 type addResponse struct {
-	Address      string   `json:"address"`
-	Gateway      string   `json:"gateway"`
-	MAC          string   `json:"mac"`
-	HostIfname   string   `json:"hostIfname"`
-	HostMAC      string   `json:"hostMac"`
-	Ifname       string   `json:"ifname"`
-	MTU          int32    `json:"mtu"`
-	Network      string   `json:"network"`
-	Subnet       string   `json:"subnet"`
-	DefaultRoute bool     `json:"defaultRoute"`
-	Warnings     []string `json:"warnings"`
+	Address      netip.Prefix `json:"address"`
+	Gateway      netip.Addr   `json:"gateway"`
+	MAC          string       `json:"mac"`
+	HostIfname   string       `json:"hostIfname"`
+	HostMAC      string       `json:"hostMac"`
+	Ifname       string       `json:"ifname"`
+	MTU          int32        `json:"mtu"`
+	Network      netip.Prefix `json:"network"`
+	Subnet       netip.Prefix `json:"subnet"`
+	DefaultRoute bool         `json:"defaultRoute"`
+	Warnings     []string     `json:"warnings"`
 }
 
 type delRequest struct {
@@ -55,7 +55,7 @@ type delResponse struct {
 type checkRequest struct {
 	Attachment attachment `json:"attachment"`
 	IPAMOnly   bool       `json:"ipamOnly,omitempty"`
-	Address    string     `json:"address,omitempty"`
+	Address    netip.Addr `json:"address,omitzero"`
 	MAC        string     `json:"mac,omitempty"`
 }
 
@@ -87,10 +87,10 @@ type awaitRequest struct {
 }
 
 type awaitResponse struct {
-	Wanted  bool   `json:"wanted"`
-	Address string `json:"address"`
-	Ifname  string `json:"ifname"`
-	Ready   string `json:"ready"`
+	Wanted  bool       `json:"wanted"`
+	Address netip.Addr `json:"address"`
+	Ifname  string     `json:"ifname"`
+	Ready   string     `json:"ready"`
 }
 
 func fromAttachment(a api.Attachment) attachment {
@@ -100,47 +100,19 @@ func fromAttachment(a api.Attachment) attachment {
 func fromSpec(s api.AttachmentSpec) addRequest {
 	return addRequest{
 		Attachment: fromAttachment(s.Attachment), IPAMOnly: s.IPAMOnly,
-		Address: addrText(s.Address), MAC: s.MAC, Hostname: s.Hostname, MTU: int32(s.MTU), Publish: s.Publish,
+		Address: s.Address, MAC: s.MAC, Hostname: s.Hostname, MTU: int32(s.MTU), Publish: s.Publish,
 		StellarNetwork: s.StellarNetwork,
 	}
 }
 
 // result reads the answer to an Add. An address is always in it.
 func (m addResponse) result() (api.AttachmentResult, error) {
-	r := api.AttachmentResult{
+	if !m.Address.IsValid() {
+		return api.AttachmentResult{}, strange(errors.New("no address"), nil)
+	}
+	return api.AttachmentResult{
+		Address: m.Address, Gateway: m.Gateway, Network: m.Network, Subnet: m.Subnet,
 		MAC: m.MAC, HostIfname: m.HostIfname, HostMAC: m.HostMAC, Ifname: m.Ifname, MTU: int(m.MTU),
 		DefaultRoute: m.DefaultRoute, Warnings: m.Warnings,
-	}
-	var errs [4]error
-	r.Address, errs[0] = netip.ParsePrefix(m.Address)
-	r.Gateway, errs[1] = addr(m.Gateway)
-	r.Network, errs[2] = prefix(m.Network)
-	r.Subnet, errs[3] = prefix(m.Subnet)
-	if err := errors.Join(errs[:]...); err != nil {
-		return api.AttachmentResult{}, strange(err, nil)
-	}
-	return r, nil
-}
-
-// prefix reads a block; empty is the zero one.
-func prefix(s string) (netip.Prefix, error) {
-	if s == "" {
-		return netip.Prefix{}, nil
-	}
-	return netip.ParsePrefix(s)
-}
-
-// addr reads an address; empty is the zero one.
-func addr(s string) (netip.Addr, error) {
-	if s == "" {
-		return netip.Addr{}, nil
-	}
-	return netip.ParseAddr(s)
-}
-
-func addrText(a netip.Addr) string {
-	if !a.IsValid() {
-		return ""
-	}
-	return a.String()
+	}, nil
 }
