@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -57,12 +58,7 @@ func refuse(w http.ResponseWriter, status int, err error) {
 // is told so: it keeps what it shows.
 func answer(w http.ResponseWriter, r *http.Request, v any, err error) {
 	if err != nil {
-		p := problemOf(err)
-		status, ok := statusOf[p.Code]
-		if !ok {
-			status = http.StatusInternalServerError
-		}
-		refuse(w, status, err)
+		refuse(w, cmp.Or(statusOf[problemOf(err).Code], http.StatusInternalServerError), err)
 		return
 	}
 	var body bytes.Buffer
@@ -70,16 +66,21 @@ func answer(w http.ResponseWriter, r *http.Request, v any, err error) {
 		refuse(w, http.StatusInternalServerError, err)
 		return
 	}
-	sum := sha256.Sum256(body.Bytes())
+	w.Header().Set("Cache-Control", "no-store") // the page remembers tags itself
+	writeTagged(w, r, "application/json", body.Bytes())
+}
+
+// writeTagged writes body with its ETag, or status 304 if the request has that tag.
+func writeTagged(w http.ResponseWriter, r *http.Request, contentType string, body []byte) {
+	sum := sha256.Sum256(body)
 	tag := `"` + hex.EncodeToString(sum[:12]) + `"`
 	h := w.Header()
-	h.Set("Cache-Control", "no-store") // the page remembers tags itself
 	h.Set("ETag", tag)
 	if r.Header.Get("If-None-Match") == tag {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	h.Set("Content-Type", "application/json")
-	h.Set("Content-Length", strconv.Itoa(body.Len()))
-	_, _ = body.WriteTo(w) // as above
+	h.Set("Content-Type", contentType)
+	h.Set("Content-Length", strconv.Itoa(len(body)))
+	_, _ = w.Write(body) // a browser that has gone is no matter
 }

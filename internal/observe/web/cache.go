@@ -2,7 +2,6 @@ package web
 
 import (
 	"context"
-	"sync"
 	"time"
 )
 
@@ -13,43 +12,31 @@ type cached[T any] struct {
 	ttl time.Duration
 	ask func(context.Context) (T, error)
 
-	turn  chan struct{} // held while the source is asked
-	mu    sync.Mutex    // guards what follows
+	lock  chan struct{} // capacity 1; guards what follows, and is held while the source is asked
 	value T
 	until time.Time
 }
 
 func newCached[T any](ttl time.Duration, ask func(context.Context) (T, error)) *cached[T] {
-	return &cached[T]{ttl: ttl, ask: ask, turn: make(chan struct{}, 1)}
-}
-
-func (c *cached[T]) fresh() (T, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.value, time.Now().Before(c.until)
+	return &cached[T]{ttl: ttl, ask: ask, lock: make(chan struct{}, 1)}
 }
 
 // get returns what must not be changed.
 func (c *cached[T]) get(ctx context.Context) (T, error) {
-	if v, ok := c.fresh(); ok {
-		return v, nil
-	}
 	var none T
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case c.lock <- struct{}{}:
+		defer func() { <-c.lock }()
 	case <-ctx.Done():
 		return none, ctx.Err()
 	}
-	if v, ok := c.fresh(); ok { // somebody else has asked meanwhile
-		return v, nil
+	if time.Now().Before(c.until) {
+		return c.value, nil
 	}
 	v, err := c.ask(ctx)
 	if err != nil {
 		return none, err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.value, c.until = v, time.Now().Add(c.ttl)
 	return v, nil
 }

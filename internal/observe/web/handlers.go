@@ -1,17 +1,24 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
 )
 
-// asking bounds how long a page may keep the node busy.
-func asking(r *http.Request) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(r.Context(), askTimeout)
+// serveJSON answers with what get returns. askTimeout bounds how long a page keeps the node busy.
+func serveJSON[T any](get func(context.Context, url.Values) (T, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), askTimeout)
+		defer cancel()
+		v, err := get(ctx, r.URL.Query())
+		answer(w, r, v, err)
+	}
 }
 
 // summary is what every view shows on top.
@@ -31,14 +38,7 @@ type summary struct {
 	Problem *problem `json:"problem"`
 }
 
-func (s *Server) summary(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := asking(r)
-	defer cancel()
-	v, err := s.summarize(ctx)
-	answer(w, r, v, err)
-}
-
-func (s *Server) summarize(ctx context.Context) (summary, error) {
+func (s *Server) summary(ctx context.Context, _ url.Values) (summary, error) {
 	out := summary{Checks: []api.Check{}, Nodes: map[string]int{}, Endpoints: map[string]int{}}
 	report, err := s.views.status.get(ctx)
 	if err != nil {
@@ -76,101 +76,52 @@ func (s *Server) summarize(ctx context.Context) (summary, error) {
 }
 
 // blocks are all subnets by address, for the map.
-func (s *Server) blocks(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := asking(r)
-	defer cancel()
+func (s *Server) blocks(ctx context.Context, _ url.Values) (map[string]any, error) {
 	rows, err := s.views.rows.get(ctx)
-	rows = slices.SortedStableFunc(slices.Values(rows), func(a, b nodeRow) int { return comparePrefix(a.Subnet, b.Subnet) })
-	answer(w, r, map[string]any{"items": append([]nodeRow{}, rows...)}, err)
+	rows = slices.SortedStableFunc(slices.Values(rows), func(a, b nodeRow) int { return a.Subnet.Compare(b.Subnet) })
+	return map[string]any{"items": append([]nodeRow{}, rows...)}, err
 }
 
-// list answers with the page that the query asks for.
-func list[T any](w http.ResponseWriter, r *http.Request, l listing[T], rows []T, err error) {
-	if err != nil {
-		answer(w, r, nil, err)
-		return
-	}
-	q, err := parseQuery(r.URL.Query())
-	if err != nil {
-		answer(w, r, nil, err)
-		return
-	}
-	p, err := l.of(rows, q)
-	answer(w, r, p, err)
-}
-
-func (s *Server) nodes(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := asking(r)
-	defer cancel()
-	rows, err := s.views.rows.get(ctx)
-	list(w, r, nodeListing, rows, err)
-}
-
-func (s *Server) endpoints(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := asking(r)
-	defer cancel()
-	rows, err := s.views.endpoints.get(ctx)
-	list(w, r, endpointListing, rows, err)
+// serveTable answers with the page of a view that the query selects.
+func serveTable[T any](view *cached[[]T], l listing[T]) http.HandlerFunc {
+	return serveJSON(func(ctx context.Context, query url.Values) (page[T], error) {
+		rows, err := view.get(ctx)
+		if err != nil {
+			return page[T]{}, err
+		}
+		return l.of(rows, query)
+	})
 }
 
 // endpoint is all about one endpoint of this node.
-func (s *Server) endpoint(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := asking(r)
-	defer cancel()
-	v := r.URL.Query()
-	d, err := s.src.Endpoint(ctx, api.EndpointRef{Namespace: v.Get("namespace"), Container: v.Get("container"), Ifname: v.Get("ifname")})
-	answer(w, r, d, err)
+func (s *Server) endpoint(ctx context.Context, v url.Values) (api.EndpointDetail, error) {
+	return s.src.Endpoint(ctx, api.EndpointRef{Namespace: v.Get("namespace"), Container: v.Get("container"), Ifname: v.Get("ifname")})
 }
 
-func (s *Server) routes(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := asking(r)
-	defer cancel()
+type routePage struct {
+	page[routeRow]
+	Drift   int      `json:"drift"`
+	Problem *problem `json:"problem"`
+}
+
+func (s *Server) routes(ctx context.Context, query url.Values) (routePage, error) {
 	v, err := s.views.routes.get(ctx)
 	if err != nil {
-		answer(w, r, nil, err)
-		return
+		return routePage{}, err
 	}
-	q, err := parseQuery(r.URL.Query())
-	if err != nil {
-		answer(w, r, nil, err)
-		return
+	drifted := slices.DeleteFunc(slices.Clone(v.rows), func(row routeRow) bool { return !row.Drift })
+	if query.Get("drift") == "true" {
+		v.rows = drifted
 	}
-	rows := v.rows
-	drift := 0
-	for _, row := range rows {
-		if row.Drift {
-			drift++
-		}
-	}
-	if r.URL.Query().Get("drift") == "true" {
-		rows = slices.DeleteFunc(slices.Clone(rows), func(row routeRow) bool { return !row.Drift })
-	}
-	p, err := routeListing.of(rows, q)
-	answer(w, r, struct {
-		page[routeRow]
-		Drift   int      `json:"drift"`
-		Problem *problem `json:"problem"`
-	}{p, drift, v.problem}, err)
+	p, err := routeListing.of(v.rows, query)
+	return routePage{p, len(drifted), v.problem}, err
 }
 
-func (s *Server) raft(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := asking(r)
-	defer cancel()
+func (s *Server) raft(ctx context.Context, _ url.Values) (raftView, error) {
 	v, err := s.views.raft.get(ctx)
-	v.Peers = slices.SortedFunc(slices.Values(v.Peers), func(a, b api.RaftPeer) int {
-		if a.Voter != b.Voter {
-			if a.Voter {
-				return -1
-			}
-			return 1
-		}
-		if c := natural(a.Node, b.Node); c != 0 {
-			return c
-		}
-		return strings.Compare(a.ID, b.ID)
+	v.Peers = append([]api.RaftPeer{}, v.Peers...)
+	slices.SortFunc(v.Peers, func(a, b api.RaftPeer) int {
+		return cmp.Or(trueFirst(a.Voter, b.Voter), natural(a.Node, b.Node), strings.Compare(a.ID, b.ID))
 	})
-	if v.Peers == nil {
-		v.Peers = []api.RaftPeer{}
-	}
-	answer(w, r, v, err)
+	return v, err
 }

@@ -62,9 +62,13 @@ type page[T any] struct {
 	States  map[string]int `json:"states"` // rows that match but for their state
 }
 
-// of returns the page of rows that q asks for. An offset past the end becomes that
+// of returns the page of rows that the query asks for. An offset past the end becomes that
 // of the last page. rows are not changed.
-func (l listing[T]) of(rows []T, q query) (page[T], error) {
+func (l listing[T]) of(rows []T, values url.Values) (page[T], error) {
+	q, err := parseQuery(values)
+	if err != nil {
+		return page[T]{}, err
+	}
 	p := page[T]{Items: []T{}, Total: len(rows), States: map[string]int{}}
 	by, ok := l.less[cmp.Or(q.sort, l.first)]
 	if !ok {
@@ -127,12 +131,18 @@ func containsFold(s, lower string) bool {
 	return false
 }
 
-// byText compares by a text of the row.
-func byText[T any](f func(T) string) func(a, b T) int {
-	return func(a, b T) int { return strings.Compare(f(a), f(b)) }
+// byKey compares rows by a text or a number of theirs.
+func byKey[T any, K cmp.Ordered](key func(T) K) func(a, b T) int {
+	return func(a, b T) int { return cmp.Compare(key(a), key(b)) }
 }
 
-// byNumber compares by a number of the row.
-func byNumber[T any, N cmp.Ordered](f func(T) N) func(a, b T) int {
-	return func(a, b T) int { return cmp.Compare(f(a), f(b)) }
+// trueFirst orders true before false.
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
 }

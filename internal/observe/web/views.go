@@ -169,13 +169,13 @@ var nodeListing = listing[nodeRow]{
 	less: map[string]func(a, b nodeRow) int{
 		"name":      func(a, b nodeRow) int { return natural(a.Name, b.Name) },
 		"address":   func(a, b nodeRow) int { return natural(a.Address, b.Address) },
-		"subnet":    func(a, b nodeRow) int { return comparePrefix(a.Subnet, b.Subnet) },
-		"status":    byText(func(r nodeRow) string { return r.Status }),
-		"role":      byText(func(r nodeRow) string { return r.Role }),
-		"endpoints": byNumber(func(r nodeRow) int { return r.Endpoints }),
-		"full":      byNumber(nodeRow.share),
-		"free":      byNumber(func(r nodeRow) int { return r.Free }),
-		"version":   byText(func(r nodeRow) string { return r.Version }),
+		"subnet":    func(a, b nodeRow) int { return a.Subnet.Compare(b.Subnet) },
+		"status":    byKey(func(r nodeRow) string { return r.Status }),
+		"role":      byKey(func(r nodeRow) string { return r.Role }),
+		"endpoints": byKey(func(r nodeRow) int { return r.Endpoints }),
+		"full":      byKey(nodeRow.share),
+		"free":      byKey(func(r nodeRow) int { return r.Free }),
+		"version":   byKey(func(r nodeRow) string { return r.Version }),
 	},
 }
 
@@ -190,10 +190,10 @@ var endpointListing = listing[api.Endpoint]{
 		"container": func(a, b api.Endpoint) int {
 			return cmp.Or(natural(a.Container, b.Container), strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Ifname, b.Ifname))
 		},
-		"namespace": byText(func(e api.Endpoint) string { return e.Namespace }),
+		"namespace": byKey(func(e api.Endpoint) string { return e.Namespace }),
 		"address":   func(a, b api.Endpoint) int { return a.Address.Compare(b.Address) },
 		"node":      func(a, b api.Endpoint) int { return natural(a.Node, b.Node) },
-		"state":     byText(func(e api.Endpoint) string { return e.State }),
+		"state":     byKey(func(e api.Endpoint) string { return e.State }),
 		"since":     func(a, b api.Endpoint) int { return b.Since.Compare(a.Since) }, // the page shows ages
 	},
 }
@@ -206,18 +206,12 @@ var routeListing = listing[routeRow]{
 	node:  func(r routeRow) string { return r.Node },
 	first: "destination",
 	less: map[string]func(a, b routeRow) int{
-		"destination": func(a, b routeRow) int { return comparePrefix(a.Destination, b.Destination) },
+		"destination": func(a, b routeRow) int { return a.Destination.Compare(b.Destination) },
 		"via":         func(a, b routeRow) int { return a.Via.Compare(b.Via) },
-		"dev":         byText(func(r routeRow) string { return r.Dev }),
+		"dev":         byKey(func(r routeRow) string { return r.Dev }),
 		"node":        func(a, b routeRow) int { return natural(a.Node, b.Node) },
 		"state": func(a, b routeRow) int { // what drifted comes first
-			if a.Drift != b.Drift {
-				if a.Drift {
-					return -1
-				}
-				return 1
-			}
-			return strings.Compare(a.State, b.State)
+			return cmp.Or(trueFirst(a.Drift, b.Drift), strings.Compare(a.State, b.State))
 		},
 	},
 }
@@ -227,10 +221,6 @@ func addrText(a netip.Addr) string {
 		return ""
 	}
 	return a.String()
-}
-
-func comparePrefix(a, b netip.Prefix) int {
-	return cmp.Or(a.Addr().Compare(b.Addr()), cmp.Compare(a.Bits(), b.Bits()))
 }
 
 // natural compares names with numbers in them as people do: node-9 before node-10.
