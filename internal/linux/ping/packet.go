@@ -19,8 +19,6 @@ const (
 	icmpHeaderLen = 8
 	// Overhead is what IP and ICMP add to the payload of a request, in bytes.
 	Overhead = ipv4.HeaderLen + icmpHeaderLen
-	// MaxSize is the largest payload that an IP packet can carry.
-	MaxSize = 65535 - Overhead
 
 	// codeTooBig is the Destination Unreachable code "fragmentation needed and DF set".
 	codeTooBig = 4

@@ -44,9 +44,8 @@ func OpenSizer(source netip.Addr, target netip.AddrPort) (*Sizer, error) {
 		return nil, err
 	}
 	// A raw socket that is not connected gets a copy of every packet of its protocol.
-	var connectErr error
-	err = errors.Join(s.Bind(source), s.control(func(fd int) { connectErr = unix.Connect(fd, &unix.SockaddrInet4{Addr: target.Addr().As4()}) }))
-	if err = errors.Join(err, connectErr); err != nil {
+	connect := func(fd int) error { return unix.Connect(fd, &unix.SockaddrInet4{Addr: target.Addr().As4()}) }
+	if err := errors.Join(s.Bind(source), s.control(connect)); err != nil {
 		return nil, errors.Join(fmt.Errorf("probe %s from %s: %w", target.Addr(), source, err), s.Close())
 	}
 	return &Sizer{socket: s, source: source, target: target, next: uint16(rand.N(portCount)), sizes: map[uint16]int{}}, nil

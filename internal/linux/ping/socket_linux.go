@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -14,10 +15,8 @@ import (
 
 // Socket sends requests and hears what comes back. One goroutine at a time uses it.
 type Socket struct {
-	file *os.File
-	raw  interface {
-		Read(func(uintptr) bool) error
-	}
+	file   *os.File
+	raw    syscall.RawConn
 	id     uint16
 	cookie cookie
 	buf    []byte
@@ -54,11 +53,7 @@ func open(protocol int, dontFragment bool) (*Socket, error) {
 
 // Bind has requests leave under an address of this host.
 func (s *Socket) Bind(from netip.Addr) error {
-	var err error
-	if e := s.control(func(fd int) { err = unix.Bind(fd, &unix.SockaddrInet4{Addr: from.As4()}) }); e != nil {
-		return e
-	}
-	return err
+	return s.control(func(fd int) error { return unix.Bind(fd, &unix.SockaddrInet4{Addr: from.As4()}) })
 }
 
 // Close closes the socket. It may be called more than once.
@@ -78,19 +73,16 @@ func (s *Socket) send(to netip.Addr, seq uint16, size int) error {
 	return s.write(to, request)
 }
 
-func (s *Socket) write(to netip.Addr, payload []byte) (err error) {
-	if e := s.control(func(fd int) { err = unix.Sendto(fd, payload, 0, &unix.SockaddrInet4{Addr: to.As4()}) }); e != nil {
-		return e
-	}
-	return err
+func (s *Socket) write(to netip.Addr, payload []byte) error {
+	return s.control(func(fd int) error { return unix.Sendto(fd, payload, 0, &unix.SockaddrInet4{Addr: to.As4()}) })
 }
 
-func (s *Socket) control(fn func(fd int)) error {
-	c, err := s.file.SyscallConn()
-	if err != nil {
-		return err
+// control makes a system call on the socket.
+func (s *Socket) control(call func(fd int) error) (err error) {
+	if closed := s.raw.Control(func(fd uintptr) { err = call(int(fd)) }); closed != nil {
+		return closed
 	}
-	return c.Control(func(fd uintptr) { fn(int(fd)) })
+	return err
 }
 
 // receive waits until the deadline for a packet about a request to target;
@@ -112,22 +104,8 @@ func (s *Socket) read(deadline time.Time) ([]byte, error) {
 	if err := s.file.SetReadDeadline(deadline); err != nil {
 		return nil, err
 	}
-	for {
-		var n int
-		var err error
-		if e := s.raw.Read(func(fd uintptr) bool {
-			n, _, err = unix.Recvfrom(int(fd), s.buf, 0)
-			return !errors.Is(err, unix.EAGAIN)
-		}); e != nil {
-			return nil, e
-		}
-		switch {
-		case err == nil:
-			return s.buf[:n], nil
-		case !errors.Is(err, unix.EINTR):
-			return nil, fmt.Errorf("receive: %w", err)
-		}
-	}
+	n, err := s.file.Read(s.buf)
+	return s.buf[:n], err
 }
 
 // sendProblem says what it means that the kernel does not let a request go.
