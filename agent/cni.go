@@ -75,7 +75,7 @@ func (a *Agent) containerOf(ctx context.Context, id string) (events.Container, b
 // addAttachment attaches a namespace that belongs to no container of containerd, or hands
 // out an address for one.
 func (a *Agent) addAttachment(ctx context.Context, r Request) (Endpoint, error) {
-	s, done := r.subject(), upOrBound
+	s, done := r.subject(), upOrBound("")
 	if !r.IPAMOnly {
 		ns, err := a.cfg.Network.OpenPath(r.NetNS)
 		if err != nil {

@@ -21,12 +21,7 @@ func (a *Agent) Attach(ctx context.Context, r Request) (Endpoint, error) {
 		return Endpoint{}, err
 	}
 	r.Created = c.Created.UnixNano()
-	return a.request(ctx, r, recordChanged, func(e Endpoint) (bool, error) {
-		if e.State == StateBound {
-			return true, nil
-		}
-		return up(0, r.Ifname)(e)
-	})
+	return a.request(ctx, r, recordChanged, upOrBound(r.Ifname))
 }
 
 // Detach removes a container's endpoint and releases its address. The container stays

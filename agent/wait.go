@@ -109,12 +109,14 @@ func (a *Agent) workUntil(ctx context.Context, s subject, change func(*hint), do
 	}
 }
 
-// upOrBound is a condition for workUntil: an address suffices.
-func upOrBound(e Endpoint) (bool, error) {
-	if e.State == StateBound {
-		return true, nil
+// upOrBound is up for any namespace, and also accepts an address without an endpoint.
+func upOrBound(ifname string) func(Endpoint) (bool, error) {
+	return func(e Endpoint) (bool, error) {
+		if e.State == StateBound {
+			return true, nil
+		}
+		return up(0, ifname)(e)
 	}
-	return up(0, "")(e)
 }
 
 // up returns a condition for workUntil: an endpoint in the namespace ino (0: any), with

@@ -85,10 +85,8 @@ func (w *watcher) rescan() {
 	for _, root := range w.roots {
 		w.anchor(root)
 	}
-	for namespace, ids := range w.l.armed {
-		for id := range ids {
-			w.follow(Key{Namespace: namespace, ID: id})
-		}
+	for _, root := range w.roots {
+		w.followAll(root, "")
 	}
 	if w.retryAt.IsZero() {
 		w.l.h.setReason(&w.l.h.blind, "")
@@ -118,11 +116,7 @@ func (w *watcher) addRoot(root string) {
 	}
 	w.roots = append(w.roots, root)
 	w.anchor(root)
-	for namespace, ids := range w.l.armed {
-		for id := range ids {
-			w.followIn(root, Key{Namespace: namespace, ID: id})
-		}
-	}
+	w.followAll(root, "")
 }
 
 // anchor watches the directory of root's namespaces, or the nearest above it that
