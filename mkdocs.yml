@@ -48,6 +48,7 @@ nav:
       - Reliability: reliability.md
       - Performance: performance.md
       - Comparison: comparison.md
+  - Architecture: architecture.md
   - Decisions:
       - Overview: adr/index.md
       - Why not …: adr/why-not.md
