@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"stellar.io/stellar/internal/base/backoff"
@@ -66,21 +67,23 @@ func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 		candidates = candidates[:maxJoinAttempts]
 	}
 	// The first proof that passes ends the others. A lesser LAN is found by the next search.
-	ctx, cancel := context.WithCancel(ctx)
+	search, cancel := context.WithCancel(ctx)
 	defer cancel()
 	passes := make([]bool, len(candidates))
 	var proofs sync.WaitGroup
 	for i, o := range candidates {
 		a := k.joins[o.ID]
 		proofs.Go(func() {
-			if passes[i] = k.tryJoin(ctx, o, a); passes[i] {
+			if passes[i] = k.tryJoin(search, o, a); passes[i] {
 				cancel()
 			}
 		})
 	}
 	proofs.Wait()
 	for i, o := range candidates {
-		if passes[i] {
+		if passes[i] && v.published && k.splitting(ctx, v, o) {
+			k.joins[o.ID].fail(time.Now())
+		} else if passes[i] {
 			lan = min(lan, o.lan)
 		}
 		if next := k.joins[o.ID].next; next.After(now) && next.Before(k.nextJoin) {
@@ -88,6 +91,26 @@ func (k *lanKeeper) join(ctx context.Context, v lanView, lan string) string {
 		}
 	}
 	return lan
+}
+
+// splitting reports whether at least half of the members of o's LAN that answer are not on this
+// node's link. Then o has probably moved here and has yet to leave that LAN. Joining it would
+// replace working tunnels to the other members by direct routes.
+func (k *lanKeeper) splitting(ctx context.Context, v lanView, o neighbour) bool {
+	members := slices.DeleteFunc(slices.Clone(v.others), func(m neighbour) bool { return m.lan != o.lan || m.ID == o.ID || !m.tunnels })
+	var here, elsewhere atomic.Int32
+	var probes sync.WaitGroup
+	for _, m := range members[:min(len(members), maxMembers)] {
+		probes.Go(func() {
+			if k.probe.resolve(ctx, m.link, nil) != nil && k.probe.dial(ctx, m) {
+				here.Add(1)
+			} else if k.probe.call(ctx, m) {
+				elsewhere.Add(1)
+			}
+		})
+	}
+	probes.Wait()
+	return elsewhere.Load() > here.Load() // o is here too
 }
 
 // joinCandidates returns the nodes of lesser LANs whose addresses are in a prefix of this host,

@@ -294,6 +294,30 @@ func TestLANFounderMoves(t *testing.T) {
 	})
 }
 
+// A resident does not take the LAN of a newcomer that has yet to leave it, whenever it searches.
+func TestLANResidentKeepsItsLAN(t *testing.T) {
+	for delay := time.Duration(0); delay < joinInterval; delay += time.Second {
+		t.Run(delay.String(), func(t *testing.T) {
+			inWorld(t, "ab", func(w *world) {
+				w.add("c", 2)
+				w.startAgent("c")
+				w.expect(time.Minute+delay, "ab c")
+				clear(w.changes)
+				w.move("b", 2)
+				for range 10 * recovery / time.Second {
+					time.Sleep(100 * time.Millisecond)
+					w.do(func() {
+						if w.hosts["a"].lan == w.hosts["c"].lan {
+							t.Error("a and c, at different sites, share a LAN")
+						}
+					})
+				}
+				w.expect(joinInterval, "a bc")
+			})
+		})
+	}
+}
+
 func TestLANNewAddress(t *testing.T) {
 	inWorld(t, "ab", func(w *world) {
 		w.readdress("a", 1, 44)
