@@ -21,7 +21,7 @@ const MaxHostRanges = 256
 // becomes a tombstone, its leases go, and its subnets are the new node's at their
 // next epochs. The operator confirms that it is dead. With Resume the node is that
 // member's machine, which has lost its store: unless its mode differs, the leases with
-// their names, the clients, the router and a drain stay.
+// their names, the clients, the facts, the role of relay, the router and a drain stay.
 //
 // The same node with the same token and key again gets the same answer, and
 // nothing changes. A member that comes with a fresh token keeps its subnet and is
@@ -131,12 +131,16 @@ func (t *tx) unseat(gone Node, keepLeases bool) []SubnetKey {
 // inheritance is what ends with a member's record and passes to its next incarnation.
 type inheritance struct {
 	clients  []Client
+	facts    Facts // without them the others would drop their tunnels to the node
+	relay    bool
 	router   string
 	draining bool
 }
 
 func (t *tx) inheritanceOf(gone Node) inheritance {
 	h := inheritance{router: t.Setting(SettingRouter + string(gone.ID)), draining: gone.Draining}
+	h.facts, _ = t.Facts(gone.ID)
+	h.relay = t.Setting(SettingRelay) == string(gone.ID)
 	for c, l := range t.Clients() {
 		if l.Node == gone.ID {
 			h.clients = append(h.clients, c)
@@ -148,6 +152,13 @@ func (t *tx) inheritanceOf(gone Node) inheritance {
 func (h inheritance) passTo(t *tx, id NodeID) {
 	for _, c := range h.clients {
 		t.putClient(c)
+	}
+	if h.facts.Node != "" {
+		h.facts.Node = id
+		t.putFacts(h.facts)
+	}
+	if h.relay {
+		Set{SettingRelay, string(id)}.apply(t)
 	}
 	if h.router != "" {
 		Set{SettingRouter + string(id), h.router}.apply(t)

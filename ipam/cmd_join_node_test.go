@@ -174,3 +174,16 @@ func TestJoinNodeHostRanges(t *testing.T) {
 		})
 	}
 }
+
+// A node that takes its own place keeps its paths: the others use its tunnel, and it stays the relay.
+func TestResumeKeepsPaths(t *testing.T) {
+	t.Parallel()
+	s := cluster(t, 2)
+	want := factsCmd(2).Facts
+	ok(t, s, SetFacts{want}, Set{SettingRelay, string(nodeID(2))}, tokenCmd(9), rejoinCmd(true, true))
+	want.Node = nodeID(9)
+	got, _ := s.Facts(want.Node)
+	equal(t, "facts", got, want)
+	equal(t, "relay", s.Setting(SettingRelay), string(want.Node))
+	equal(t, "check", s.Check(), nil)
+}

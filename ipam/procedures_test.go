@@ -230,7 +230,7 @@ func procedures() []procedure {
 		want: outcome{"requests": "-c"},
 	}, {
 		name: "join again", sections: []string{"One node's store is damaged"}, do: applying(tokenCmd(9), rejoinCmd(true, true)),
-		want: outcome{"nodes": "+c removed", "tokens": "+9 void", "requests": "-c", "forgotten": "-c", "facts": "-c"}, // it sets its facts again
+		want: outcome{"nodes": "+c removed", "tokens": "+9 void", "requests": "-c", "forgotten": "-c"},
 	}, {
 		name: "replace", sections: []string{"Replacing a machine", "Going back"}, do: applying(tokenCmd(9), rejoinCmd(true, false)),
 		want: outcome{
