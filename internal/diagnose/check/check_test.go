@@ -411,3 +411,15 @@ func TestDocIsCurrent(t *testing.T) {
 		}
 	}
 }
+
+// A node without containers is checked with an address that none of its WireGuard clients has.
+func TestSampleAddressIsNoClient(t *testing.T) {
+	f := healthy()
+	f.Endpoints = nil
+	for _, client := range []string{"172.16.0.3/32", "172.16.0.2/32"} {
+		f.Routes = append(f.Routes, routes.Status{Route: routes.Route{Destination: netip.MustParsePrefix(client), Device: "stellar-wg"}, State: routes.OK})
+	}
+	if got, want := f.guests()[0].addr, netip.MustParseAddr("172.16.0.4"); got != want {
+		t.Errorf("the sample address is %s, want %s", got, want)
+	}
+}

@@ -80,7 +80,12 @@ func (f Facts) guests() []guest {
 		}
 	}
 	if len(out) == 0 {
-		out = append(out, guest{addr: f.Subnet.Addr().Next().Next()})
+		addr := f.Subnet.Addr().Next().Next()
+		// The kernel refuses a WireGuard client's address as a source on the bridge.
+		for slices.ContainsFunc(f.Routes, func(r routes.Status) bool { return r.Destination.IsSingleIP() && r.Destination.Addr() == addr }) {
+			addr = addr.Next()
+		}
+		out = append(out, guest{addr: addr})
 	}
 	return out
 }
