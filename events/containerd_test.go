@@ -347,6 +347,12 @@ func TestContainerdOrphan(t *testing.T) {
 // namespace, and can be decoded.
 func TestContainerdProbesDisturbNobody(t *testing.T) {
 	eachContainerd(t, func(t *testing.T, ctrd *testx.Containerd) {
+		// The image's import has scheduled a garbage collection, which on a busy machine is
+		// seconds away. It changes the database without an event, and so is a reason to probe.
+		for _, args := range [][]string{{"leases", "create", "--id", "gc"}, {"leases", "delete", "--sync", "gc"}} {
+			_, err := ctrd.Ctr(args...)
+			must(t, err)
+		}
 		// listen is what `ctr events` says meanwhile; it ends by its deadline.
 		listen := func(meanwhile func()) (string, error) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
