@@ -41,6 +41,8 @@ type Cluster interface {
 	NameOf(id ipam.NodeID) string
 	// Voters are the names of the nodes that elect the leader.
 	Voters() []string
+	// UnnamedVoters are the other voters that the state lacks, named as by Voters.
+	UnnamedVoters() []ipam.Node
 	// Monitored returns the peer monitor's snapshot.
 	Monitored() monitor.Snapshot
 	// Undecided says that there can be no leader while the nodes with these names are

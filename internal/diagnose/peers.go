@@ -95,9 +95,14 @@ func (b *Backend) askPeers(ctx context.Context, p *Parts, w routes.Wants) ([]che
 	}()
 	var peers map[string]check.Peer
 	p.View(func(s *ipam.State) { peers = peersOf(s, b.id.ID, w) })
+	unnamed := p.UnnamedVoters()
+	for _, m := range unnamed {
+		at, _ := netip.ParseAddrPort(m.Address) // zero for a DNS name
+		peers[m.Name] = check.Peer{Name: m.Name, Address: at, Server: true}
+	}
 	var mu sync.Mutex // guards out
 	var out []check.Peer
-	p.EachPeer(func(m ipam.Node) {
+	ask := func(m ipam.Node) {
 		q, known := peers[m.Name]
 		if !known {
 			return // it has just joined
@@ -108,7 +113,13 @@ func (b *Backend) askPeers(ctx context.Context, p *Parts, w routes.Wants) ([]che
 		mu.Lock()
 		defer mu.Unlock()
 		out = append(out, q)
-	})
+	}
+	var voterCalls sync.WaitGroup
+	for _, m := range unnamed {
+		voterCalls.Go(func() { ask(m) })
+	}
+	p.EachPeer(ask)
+	voterCalls.Wait()
 	snapshot, voters, endpoints := <-probed, p.Voters(), p.TunnelEndpoints()
 	for i := range out {
 		q := &out[i]

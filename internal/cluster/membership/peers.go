@@ -44,6 +44,17 @@ func (n *Member) EachPeer(fn func(ipam.Node)) {
 	tasks.Wait()
 }
 
+// UnnamedVoters returns the other voters that this node's state lacks, named by their short ids.
+// A server that starts without a leader has applied no log yet, and knows only Raft's configuration.
+func (n *Member) UnnamedVoters() (voters []ipam.Node) {
+	for _, other := range n.Store.Peers() {
+		if other.Voter && other.Node == "" && other.ID != n.id.ID {
+			voters = append(voters, ipam.Node{ID: other.ID, Name: other.ID.Short(), Address: peer.HostPort(other.Address), Role: ipam.RoleServer})
+		}
+	}
+	return voters
+}
+
 // Peers are the other members, as AskPeers needs them: see Member.
 type Peers interface {
 	EachPeer(fn func(ipam.Node))
