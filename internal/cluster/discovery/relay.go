@@ -25,11 +25,11 @@ func (d *Discovery) keepRelay(ctx context.Context) error {
 		if !d.member.Leads() {
 			continue
 		}
-		relay, able := d.relays()
+		relay, able, hidden := d.relays()
 		if len(able) == 0 {
 			continue
 		}
-		usable := d.member.UsableRelays(ctx)
+		usable := d.member.UsableRelays(ctx, hidden)
 		if relay.ID != "" {
 			if slices.ContainsFunc(able, func(m ipam.Node) bool { return m.ID == relay.ID }) && usable(relay) {
 				misses = 0
@@ -55,9 +55,9 @@ func (d *Discovery) keepRelay(ctx context.Context) error {
 	return nil
 }
 
-// relays returns the present relay and those that could be it, this node first; none are
-// able while fewer than two nodes need one.
-func (d *Discovery) relays() (relay ipam.Node, able []ipam.Node) {
+// relays returns the present relay, those that could be it, this node first, and those that need it.
+// None are able while fewer than two nodes need one.
+func (d *Discovery) relays() (relay ipam.Node, able, hidden []ipam.Node) {
 	d.member.Store.View(func(s *ipam.State) {
 		relay, _ = s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
 		if !routes.NeedsRelay(s) {
@@ -66,7 +66,9 @@ func (d *Discovery) relays() (relay ipam.Node, able []ipam.Node) {
 		for m := range s.Nodes() {
 			f, ok := s.Facts(m.ID)
 			switch {
-			case !ok || m.Removed || f.Key == [32]byte{} || f.Hidden:
+			case !ok || m.Removed || f.Key == [32]byte{}:
+			case f.Hidden:
+				hidden = append(hidden, m)
 			case m.ID == d.id.ID:
 				able = append([]ipam.Node{m}, able...)
 			default:
@@ -74,5 +76,5 @@ func (d *Discovery) relays() (relay ipam.Node, able []ipam.Node) {
 			}
 		}
 	})
-	return relay, able
+	return relay, able, hidden
 }

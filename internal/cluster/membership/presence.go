@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -66,17 +67,26 @@ func (p Presence) Status(m ipam.Node) string {
 	return api.NodeReady
 }
 
-// UsableRelays returns a test of whether a member can relay: its machine answers the peer monitor,
-// and its agent, which adds new nodes to the tunnel, is in touch with a server.
-func (n *Member) UsableRelays(ctx context.Context) func(ipam.Node) bool {
+// UsableRelays returns a test of whether a member can relay between the hidden members: it passes
+// packets, and its agent, which adds new nodes to the tunnel, is in touch with a server.
+func (n *Member) UsableRelays(ctx context.Context, hidden []ipam.Node) func(ipam.Node) bool {
 	p := Presence{Raft: n.raftStates(ctx), Peers: n.Monitored()}
 	following := sync.OnceValue(func() Following { return n.AskFollowers(ctx) }) // asks the other servers
-	return func(m ipam.Node) bool {
+	return usableRelays(p.Peers, hidden, func(m ipam.Node) bool {
 		if _, inRaft := p.Raft[m.ID]; !inRaft {
 			p.Following = following()
 		}
-		return p.Status(m) == api.NodeReady && !p.Peers.Of(m.ID).Down()
-	}
+		return p.Status(m) == api.NodeReady
+	})
+}
+
+// usableRelays believes the peer monitor, unless UDP is blocked on this node's own line: no hidden
+// member answers by the tunnel, although the agent of one is in touch. Then the members that the
+// monitor does not reach are those on another line.
+func usableRelays(peers monitor.Snapshot, hidden []ipam.Node, ready func(ipam.Node) bool) func(ipam.Node) bool {
+	blocked := !slices.ContainsFunc(hidden, func(m ipam.Node) bool { return peers.Of(m.ID).State == monitor.Alive }) &&
+		slices.ContainsFunc(hidden, func(m ipam.Node) bool { return peers.Of(m.ID).Down() && ready(m) })
+	return func(m ipam.Node) bool { return ready(m) && peers.Of(m.ID).Down() == blocked }
 }
 
 // Followers implements peerapi.Followed.

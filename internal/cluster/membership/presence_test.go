@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"slices"
 	"testing"
 
 	"stellar.io/stellar/api"
@@ -40,6 +41,30 @@ func TestPresence(t *testing.T) {
 		}
 		if got := p.Status(ipam.Node{ID: id, Role: tt.role}); got != tt.want {
 			t.Errorf("%s: %s, want %s", name, got, tt.want)
+		}
+	}
+}
+
+func TestUsableRelays(t *testing.T) {
+	t.Parallel()
+	alive, dead := monitor.Peer{State: monitor.Alive}, monitor.Peer{State: monitor.Dead}
+	hidden := []ipam.Node{{ID: "home1"}, {ID: "home2"}}
+	for name, tt := range map[string]struct {
+		peers monitor.Snapshot
+		lost  []ipam.NodeID // whose agents are out of touch
+		want  []ipam.NodeID
+	}{
+		"all is well":          {monitor.Snapshot{"home1": alive, "home2": alive, "near": alive, "far": alive}, nil, []ipam.NodeID{"self", "near", "far"}},
+		"another node's UDP":   {monitor.Snapshot{"home1": alive, "home2": alive, "near": alive, "far": dead}, nil, []ipam.NodeID{"self", "near"}},
+		"one home's UDP":       {monitor.Snapshot{"home1": dead, "home2": alive, "near": alive, "far": alive}, []ipam.NodeID{"near"}, []ipam.NodeID{"self", "far"}},
+		"this site's UDP":      {monitor.Snapshot{"home1": dead, "home2": dead, "near": alive, "far": dead}, nil, []ipam.NodeID{"far"}},
+		"both homes are off":   {monitor.Snapshot{"home1": dead, "home2": dead, "near": alive, "far": dead}, []ipam.NodeID{"home1", "home2"}, []ipam.NodeID{"self", "near"}},
+		"nobody is probed yet": {nil, nil, []ipam.NodeID{"self", "near", "far"}},
+	} {
+		usable := usableRelays(tt.peers, hidden, func(m ipam.Node) bool { return !slices.Contains(tt.lost, m.ID) })
+		got := slices.DeleteFunc([]ipam.NodeID{"self", "near", "far"}, func(id ipam.NodeID) bool { return !usable(ipam.Node{ID: id}) })
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: usable are %v, want %v", name, got, tt.want)
 		}
 	}
 }
