@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -92,17 +91,17 @@ func (b *back) await(ctx context.Context, id ipam.NodeID) *conn {
 	return nil
 }
 
-// Offer has another node ask this one by connections that this one makes, until ctx ends.
+// Offer has another node ask this one by connections that this one makes, until ctx ends or
+// the port closes.
 func (p *Port) Offer(ctx context.Context, id ipam.NodeID, address func() string) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer p.cancelWhenDone(cancel)()
 	var turns sync.WaitGroup
 	for range spares {
 		turns.Go(func() {
 			for ctx.Err() == nil {
-				err := p.offer(ctx, id, address(), &turns)
-				if errors.Is(err, net.ErrClosed) {
-					return
-				}
-				if err != nil {
+				if err := p.offer(ctx, id, address(), &turns); err != nil && ctx.Err() == nil {
 					p.cfg.Logger.Debug("a node cannot ask this one", "node", id, "err", err)
 					chans.Sleep(ctx, offerPause)
 				}

@@ -3,6 +3,7 @@ package peer
 import (
 	"context"
 	"net/netip"
+	"slices"
 	"sync"
 	"testing"
 
@@ -32,6 +33,17 @@ func TestBack(t *testing.T) {
 	waitFor(t, "it answers over the next connection", func() bool { _, err := ask(); return err == nil })
 	server.DropNode(member(2).Node)
 	waitFor(t, "it comes back by itself", func() bool { _, err := ask(); return err == nil })
+	// The hidden node closes its own connections, as after a restore.
+	waitFor(t, "it has replaced its connections", func() bool {
+		server.back.mu.Lock()
+		defer server.back.mu.Unlock()
+		open := slices.DeleteFunc(slices.Clone(server.back.conns[member(2).Node]), func(c *conn) bool { return c.killed.Load() })
+		return len(open) == spares
+	})
+	for range spares + 1 {
+		hidden.DropNode(member(1).Node)
+		waitFor(t, "it offers new connections", func() bool { _, err := ask(); return err == nil })
+	}
 	stop()
 	offering.Wait()
 	if err := server.Reaches(t.Context(), member(2).Node, "127.0.0.1:1"); err == nil {
