@@ -133,6 +133,7 @@ type node struct {
 	mode       string // that its agents are started in; "": none is given
 	build      string // the agent's binary; "": agentBinary
 	agentEnv   []string
+	resolvConf string // the file that its agents see as /etc/resolv.conf; "": this machine's
 	mayLog     string // an error that the test brings about; "": none
 
 	agent *exec.Cmd
@@ -145,6 +146,7 @@ type node struct {
 type nodeOptions struct {
 	version      testx.Version
 	flags        []string
+	config       string        // more tables for the configuration file of a machine
 	mode         string        // as node.mode; "": the suite's
 	build        string        // as node.build
 	images       []testx.Image // besides busybox and probe
@@ -240,6 +242,9 @@ func (n *node) launch(extra ...string) {
 		}
 	}
 	args := append(n.through(), program)
+	if n.resolvConf != "" {
+		args = append(withResolvConf(n.resolvConf), args...)
+	}
 	args = append(args, n.args(extra...)...)
 	cmd, start := n.host.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = out, out
@@ -257,6 +262,11 @@ func (n *node) launch(extra ...string) {
 // directory that it may write is called {}.
 func (n *node) through() []string {
 	return strings.Fields(strings.ReplaceAll(os.Getenv("STELLAR_AGENT_THROUGH"), "{}", n.dir))
+}
+
+// withResolvConf is a command that runs its arguments with another /etc/resolv.conf.
+func withResolvConf(file string) []string {
+	return []string{"unshare", "--mount", "sh", "-c", `mount --bind "$0" /etc/resolv.conf && exec "$@"`, file}
 }
 
 // startAgent starts the agent inside the host and waits until its socket answers.

@@ -7,7 +7,7 @@ import "testing"
 // homes is the typical cluster: a public server, b and c in one home, and d in another.
 type homes struct {
 	server, b, c, d *machine
-	first, second   *natSite
+	first, second   *lanSite
 	address         map[*machine]string // of each machine's container, "web"
 }
 

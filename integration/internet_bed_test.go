@@ -30,10 +30,12 @@ type internet struct {
 	ports int
 }
 
-// natSite is a LAN with the prefix 192.168.1.0/24 behind a masquerading router.
-type natSite struct {
+// lanSite is a switch behind a router, which has the first address of its /24.
+type lanSite struct {
 	internet *internet
 	router   *testx.NetNS
+	bridge   string
+	prefix   string // the first three bytes, such as "192.168.1"
 }
 
 // machine is a node that can be rewired and switched off.
@@ -78,11 +80,11 @@ func (in *internet) connect(ns *testx.NetNS, link string, host int) (port string
 	return port
 }
 
-// newSite creates a NAT with the public address 192.0.2.host. It drops inbound connections.
-func (in *internet) newSite(host int) *natSite {
+// newSite creates the LAN 192.168.1.0/24 behind a NAT with the public address 192.0.2.host. It drops
+// inbound connections.
+func (in *internet) newSite(host int) *lanSite {
 	in.t.Helper()
-	s := &natSite{internet: in, router: testx.NewNetNS(in.t)}
-	s.router.Run(in.t, "sh", "-ec", "sysctl -qw net.ipv4.ip_forward=1; ip link add lan address 02:00:00:00:00:01 type bridge; ip address add 192.168.1.1/24 dev lan; ip link set lan up")
+	s := in.newSwitch(testx.NewNetNS(in.t), "lan", "192.168.1")
 	s.router.Run(in.t, "nft", `table ip home {
 		chain out { type nat hook postrouting priority 100; oifname wan masquerade; }
 		chain forwarded { type nat hook prerouting priority -100; }
@@ -92,15 +94,23 @@ func (in *internet) newSite(host int) *natSite {
 	return s
 }
 
+// newSwitch adds a LAN to a router.
+func (in *internet) newSwitch(router *testx.NetNS, bridge, prefix string) *lanSite {
+	in.t.Helper()
+	router.Run(in.t, "sh", "-ec", fmt.Sprintf(
+		"sysctl -qw net.ipv4.ip_forward=1; ip link add %[1]s address 02:00:00:00:00:01 type bridge; ip address add %[2]s.1/24 dev %[1]s; ip link set %[1]s up", bridge, prefix))
+	return &lanSite{internet: in, router: router, bridge: bridge, prefix: prefix}
+}
+
 // setPublic gives the site the public address 192.0.2.host. The router forgets its connections.
-func (s *natSite) setPublic(host int) {
+func (s *lanSite) setPublic(host int) {
 	s.internet.t.Helper()
 	s.internet.connect(s.router, "wan", host)
 	s.router.Run(s.internet.t, "conntrack", "-F")
 }
 
 // forwardTo turns the site into a cloud's 1:1 NAT for 192.168.1.host.
-func (s *natSite) forwardTo(host int) {
+func (s *lanSite) forwardTo(host int) {
 	s.internet.t.Helper()
 	s.router.Run(s.internet.t, "nft", fmt.Sprintf("add rule ip home forwarded iifname wan dnat to 192.168.1.%d", host))
 }
@@ -113,7 +123,7 @@ func (in *internet) newMachine(o nodeOptions) *machine {
 	in.lan.Hosts = append(in.lan.Hosts, host)
 	m := &machine{internet: in, wgName: fmt.Sprintf("wg%d-%d", os.Getpid(), tunnels.Add(1))}
 	m.stopWG = host.WireGuard(in.t, m.wgName)
-	o.flags = append(o.flags, "--config", writeConfig(in.t, fmt.Sprintf("[tunnel]\ninterface = %q", m.wgName)))
+	o.flags = append(o.flags, "--config", writeConfig(in.t, fmt.Sprintf("%s\n[tunnel]\ninterface = %q", o.config, m.wgName)))
 	m.node = newNode(in.t, in.lan, len(in.lan.Hosts)-1, o)
 	return m
 }
@@ -125,14 +135,14 @@ func (m *machine) atPublic(host int) *machine {
 	return m
 }
 
-// atSite connects the machine, or moves it, to the address 192.168.1.host of a site.
-func (m *machine) atSite(s *natSite, host int) *machine {
+// atSite connects the machine, or moves it, to the address number host of a site.
+func (m *machine) atSite(s *lanSite, host int) *machine {
 	m.wire = func() {
 		m.port = m.internet.newPort()
 		_, _ = m.host.Output("ip", "link", "del", "eth0") // there may be none
 		s.router.Run(m.t, "sh", "-ec", fmt.Sprintf(
-			"ip link add %[1]s type veth peer name eth0 address 02:00:00:00:01:%[3]x netns %[2]s; ip link set %[1]s master lan up", m.port, m.host.Name, m.name[0]))
-		m.host.Run(m.t, "sh", "-ec", fmt.Sprintf("ip address add 192.168.1.%d/24 dev eth0; ip link set eth0 up; ip route add default via 192.168.1.1", host))
+			"ip link add %[1]s type veth peer name eth0 address 02:00:00:00:01:%[3]x netns %[2]s; ip link set %[1]s master %[4]s up", m.port, m.host.Name, m.name[0], s.bridge))
+		m.host.Run(m.t, "sh", "-ec", fmt.Sprintf("ip address add %[1]s.%[2]d/24 dev eth0; ip link set eth0 up; ip route add default via %[1]s.1", s.prefix, host))
 	}
 	m.wire()
 	return m
@@ -166,7 +176,8 @@ func (m *machine) powerOff() {
 	}
 	// ss ends the orphaned sockets, which would send their FINs after the boot.
 	m.host.Run(m.t, "sh", "-c", `for l in $(ip -br link | sed 's/[@ ].*//' | grep -vx lo); do ip link del $l; done
-		ip route flush proto 147; nft flush ruleset; ss -tK; conntrack -F; true`)
+		ip route flush proto 147; ip rule flush protocol 147; ip -4 address flush dev lo; ip address add 127.0.0.1/8 dev lo
+		nft flush ruleset; ss -tK; conntrack -F; true`)
 	if err := os.RemoveAll(filepath.Join(m.dir, "run")); err != nil {
 		m.t.Fatal(err)
 	}
@@ -189,6 +200,12 @@ func (n *node) killDNS() {
 func (m *machine) powerOn() {
 	m.t.Helper()
 	m.wire()
+	m.boot()
+}
+
+// boot is powerOn for a machine that has its links.
+func (m *machine) boot() {
+	m.t.Helper()
 	m.stopWG = m.host.WireGuard(m.t, m.wgName)
 	m.startAgent()
 	for _, id := range m.containers {

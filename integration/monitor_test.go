@@ -14,7 +14,7 @@ import (
 // twoHomes is a public server and two machines behind different NATs. Each has a container app-NAME.
 type twoHomes struct {
 	server, b, c *machine
-	site         *natSite // of b
+	site         *lanSite // of b
 	address      map[*machine]string
 }
 

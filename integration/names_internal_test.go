@@ -55,8 +55,8 @@ func (n *node) startDNS(resolvConf string) (stop func()) {
 	if err := os.MkdirAll(filepath.Join(n.dir, "run"), 0o755); err != nil {
 		n.t.Fatal(err)
 	}
-	stop = n.background(n.host, "unshare", "--mount", "sh", "-c", `mount --bind "$0" /etc/resolv.conf && exec "$@"`, conf,
-		program, "dns", "serve", "--socket", filepath.Join(n.dir, "run", "stellar-dns.sock"), "--state", filepath.Join(n.dir, "zone.json"))
+	args := append(withResolvConf(conf), program, "dns", "serve", "--socket", filepath.Join(n.dir, "run", "stellar-dns.sock"), "--state", filepath.Join(n.dir, "zone.json"))
+	stop = n.background(n.host, args[0], args[1:]...)
 	n.eventually("the DNS server answers", func() error { _, err := n.run("dns", "ls"); return err })
 	return stop
 }

@@ -150,35 +150,3 @@ func TestCheckEvents(t *testing.T) {
 	h.server.powerOn()
 	healthy()
 }
-
-// TestCheckAfterAddressChanges: a 1:1 NAT, a new lease and a move leave no finding.
-func TestCheckAfterAddressChanges(t *testing.T) {
-	t.Parallel()
-	in := newInternet(t)
-	cloud, first, second := in.newSite(1), in.newSite(10), in.newSite(20)
-	cloud.forwardTo(5)
-	// Both homes have the same private address.
-	server, b, c := in.newMachine(nodeOptions{}).atSite(cloud, 5), in.newMachine(nodeOptions{mode: "routed"}).atSite(first, 12), in.newMachine(nodeOptions{}).atSite(second, 12)
-	server.startAgent("--init")
-	server.awaitReady()
-	address := map[*machine]string{server: server.serve("web-a").Address}
-	for _, m := range []*machine{b, c} {
-		m.startAgent()
-		m.joinAt(server, "192.0.2.1")
-		address[m] = m.serve("web-" + m.name).Address
-	}
-	for _, event := range []func(){func() {}, func() { b.atSite(first, 33) }, func() { b.atSite(second, 34) }} {
-		event()
-		for m, own := range address {
-			for _, args := range [][]string{{"check", "--all-nodes"}, {"trace", own, "a"}, {"trace", own, "b"}} {
-				m.eventually(m.name+": "+strings.Join(args, " "), func() error {
-					if out, err := m.run(args...); err != nil {
-						return fmt.Errorf("%w\n%s", err, out)
-					}
-					return nil
-				})
-			}
-		}
-	}
-	server.cli("connectivity", "test")
-}

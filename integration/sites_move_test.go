@@ -3,34 +3,9 @@
 package integration
 
 import (
-	"fmt"
 	"syscall"
 	"testing"
-	"time"
 )
-
-// TestSitesMachineMoves: both homes have the same prefix, and b has named the LAN of the first.
-func TestSitesMachineMoves(t *testing.T) {
-	t.Parallel()
-	h := startHomes(t, "")
-	move := func(to *natSite, host int, with, apart *machine) {
-		t.Helper()
-		began := time.Now()
-		h.b.atSite(to, host)
-		h.server.lists(fmt.Sprintf("192.168.1.%d:", host))
-		h.awaitPackets(h.machines()...)
-		t.Logf("all containers reach each other after %s", time.Since(began).Round(time.Millisecond))
-		h.b.awaitReady()
-		h.b.takes("direct", with.node)
-		with.takes("direct", h.b.node)
-		h.b.takes("relay", apart.node)
-		apart.takes("relay", h.b.node)
-		h.awaitPackets(h.machines()...)
-	}
-	move(h.first, 44, h.c, h.d)  // a new lease
-	move(h.second, 44, h.d, h.c) // the same address at another site
-	move(h.first, 45, h.c, h.d)
-}
 
 // TestSitesEncryptOneHome: with encrypt=always, two machines on one switch do not need the server.
 func TestSitesEncryptOneHome(t *testing.T) {

@@ -4,6 +4,7 @@
 //	probe hold             the same, then wait for a signal
 //	probe serve ADDRESS    answer each TCP connection with the caller's address
 //	probe call ADDRESS     connect, and print the answer
+//	probe respond NAME PORT…  answer TCP and UDP on the ports, and look names up on request
 package main
 
 import (
@@ -61,8 +62,10 @@ func run(args []string) error {
 		return serve(args[1])
 	case args[0] == "call" && len(args) == 2:
 		return call(os.Stdout, args[1])
+	case args[0] == "respond" && len(args) > 2:
+		return respond(args[1], args[2:])
 	}
-	return fmt.Errorf("usage: probe now|hold|serve ADDRESS|call ADDRESS")
+	return fmt.Errorf("usage: probe now|hold|serve ADDRESS|call ADDRESS|respond NAME PORT…")
 }
 
 func look(w io.Writer) error {

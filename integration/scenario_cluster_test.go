@@ -1,0 +1,322 @@
+//go:build faults || release
+
+package integration
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"os/exec"
+	"reflect"
+	"slices"
+	"strconv"
+	"testing"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/scenario"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// scenarioCluster is a scenario.World on real parts. Its slices have the model's indices.
+type scenarioCluster struct {
+	t     *testing.T
+	world *scenario.World
+	build string // the agents' program; "": this version
+
+	internet   *internet
+	hosts      int // addresses given out
+	sites      []*scenarioSite
+	nodes      []*scenarioNode
+	containers []scenarioContainer
+	laptop     *laptop
+
+	exported   string // the routes that the infrastructure router has
+	backupFile string
+	inBackup   []int // the members that it knows
+}
+
+type scenarioNode struct {
+	*machine
+	hostNumber int          // on its switch
+	neighbor   *testx.NetNS // on its second link, if it has one
+	nerdctl    *nerdctlBed  // if it has that client
+}
+
+// scenarioContainer is read from the kernel, not from the product.
+type scenarioContainer struct {
+	pid     int
+	netns   netnsRef
+	address netip.Addr
+}
+
+// newScenarioCluster builds the sites and starts agents that belong to no cluster yet.
+func newScenarioCluster(t *testing.T, w *scenario.World, build string) *scenarioCluster {
+	c := &scenarioCluster{t: t, world: w, build: build, nodes: make([]*scenarioNode, len(w.Nodes)), containers: make([]scenarioContainer, len(w.Containers))}
+	c.startInternet()
+	for _, s := range w.Sites {
+		c.sites = append(c.sites, c.newSite(s))
+	}
+	for i := range w.Nodes {
+		c.install(i, c.newHost())
+		if w.Kind(i) == scenario.Cloud {
+			c.switchOf(w, i).forwardTo(c.nodes[i].hostNumber)
+		}
+	}
+	return c
+}
+
+// install puts a fresh machine in a node's place and starts its agent.
+func (c *scenarioCluster) install(node, hostNumber int) {
+	n := c.world.Nodes[node]
+	o, m := nodeOptions{mode: n.Mode, build: c.build}, &scenarioNode{hostNumber: hostNumber}
+	if c.world.Kind(node) == scenario.Routed {
+		o.config = fmt.Sprintf("[routes]\nrouter = %q", c.switchOf(c.world, node).prefix+".1")
+	}
+	if n.Nerdctl {
+		m.nerdctl = &nerdctlBed{nerdctl: testx.Nerdctl(c.t)}
+		o.version, o.through = testx.V2, holdOwnFolders(c.t)
+	}
+	if n.SecondLink {
+		m.neighbor = testx.NewNetNS(c.t)
+	}
+	m.machine = c.internet.newMachine(o)
+	m.name, m.resolvConf = n.Name, writeConfig(c.t, "nameserver "+routerAddress)
+	if n.Nerdctl {
+		m.nerdctl.node = m.node
+	}
+	c.nodes[node] = m
+	c.configureHost(c.world, node)
+	m.startAgent()
+}
+
+// holdOwnFolders keeps the mounts of ownFolders in a process of their own, so that they outlive a
+// containerd. It returns the command that enters them.
+func holdOwnFolders(t *testing.T) []string {
+	need.Programs(t, "unshare", debianPlugins+"/host-local")
+	if err := cniPlugins(); err != nil {
+		t.Fatal(err)
+	}
+	holder := exec.Command("unshare", "-m", "sh", "-c", ownFolders, t.TempDir(), "sleep", "infinity")
+	if err := holder.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = holder.Process.Kill() // it may have failed
+		_ = holder.Wait()         // the error is the signal
+	})
+	pid := strconv.Itoa(holder.Process.Pid)
+	wait.Until(t, "the private folders are mounted", func() error {
+		_, err := os.Stat("/proc/" + pid + "/root" + ownFoldersMarker)
+		return err
+	})
+	return []string{"nsenter", "--target", pid, "--mount", "--root", "--wd", "--"}
+}
+
+// form types the commands that make the first world.
+func (c *scenarioCluster) form() {
+	w, first := c.world, c.nodes[0]
+	allowFrom := func(n scenario.Network) []string {
+		if w.Old || n.Internal || n.AllowFrom == "private" { // the defaults
+			return nil
+		}
+		return []string{"--allow-from", n.AllowFrom}
+	}
+	first.cli(append([]string{"cluster", "init"}, allowFrom(w.Networks[0])...)...)
+	first.awaitReady()
+	early := w.Backup != nil && !reflect.DeepEqual(*w.Backup, w.Settings)
+	if early {
+		c.backupFile, c.inBackup = first.backup(), []int{0}
+	}
+	for _, node := range w.Members()[1:] {
+		c.join(w, node)
+	}
+	for _, n := range w.Networks[1:] {
+		first.cli(append([]string{"network", "create", n.Name, "--internal=" + strconv.FormatBool(n.Internal)}, allowFrom(n)...)...)
+	}
+	for _, g := range w.Grants {
+		c.changeGrant(first, "allow", g)
+	}
+	if w.Laptop.ID != 0 {
+		c.addLaptop(w)
+	}
+	if w.Encrypt {
+		first.cli("cluster", "set", "encrypt=always", "--timeout", wait.Timeout.String())
+	}
+	for _, node := range w.Members() {
+		c.startContainers(node)
+	}
+	c.awaitVoters(w)
+	if w.Backup != nil && !early {
+		c.backupFile, c.inBackup = first.backup(), w.Members()
+	}
+}
+
+// joinFlags returns the arguments with which a node joins a server, with a new token.
+func (c *scenarioCluster) joinFlags(w *scenario.World, node int, tokenFlags ...string) []string {
+	var flags []string
+	if w.Nodes[node].Follow && !w.Nodes[node].Server {
+		tokenFlags, flags = append(tokenFlags, "--role", "node"), []string{"--follow"}
+	}
+	server := w.Members(w.IsServer, func(n int) bool { return n != node })[0]
+	return append(flags, c.addressFor(w, server, node), "--yes", "--token-file", writeConfig(c.t, c.nodes[server].token(tokenFlags...)))
+}
+
+func (c *scenarioCluster) join(w *scenario.World, node int) {
+	c.nodes[node].cli(append([]string{"cluster", "join"}, c.joinFlags(w, node)...)...)
+	c.nodes[node].awaitReady()
+}
+
+// awaitVoters waits until three servers vote, where the model counts on that.
+func (c *scenarioCluster) awaitVoters(w *scenario.World) {
+	if len(w.Members(w.IsServer)) < 3 {
+		return
+	}
+	c.nodes[0].eventually("three servers vote", func() error {
+		out, err := c.nodes[0].run("raft", "peers", "-o", "json")
+		if voters := len(voterPattern.FindAllString(out, -1)); voters < 3 {
+			return errors.Join(err, errors.New(out))
+		}
+		return nil
+	})
+}
+
+func (c *scenarioCluster) changeGrant(server *scenarioNode, verb string, g scenario.Grant) {
+	args := []string{"network", verb, c.world.Networks[g.From].Name, c.world.Networks[g.To].Name, "--yes", "--timeout", wait.Timeout.String()}
+	if g.Port != "" {
+		args = append(args, "--port", g.Port)
+	}
+	server.cli(args...)
+}
+
+func laptopName(w *scenario.World) string { return fmt.Sprint("laptop", w.Laptop.ID) }
+
+func (c *scenarioCluster) addLaptop(w *scenario.World) {
+	host, via := testx.NewNetNS(c.t), w.Laptop.Via
+	c.internet.connect(host, "eth0", c.newHost())
+	host.Run(c.t, "ip", "link", "set", "eth0", "gso_max_segs", "1")
+	args := []string{"client", "add", laptopName(w), "--via", w.Nodes[via].Name}
+	if w.Kind(via) == scenario.Cloud {
+		args = append(args, "--endpoint", c.publicAddress(w, via)+":9640")
+	}
+	var config string
+	c.nodes[0].eventually("a client is added", func() (err error) { // once its node has published a key
+		config, err = c.nodes[0].run(args...)
+		return err
+	})
+	c.laptop = newLaptop(c.t, host, config)
+}
+
+// containersOn returns the indices of a node's containers.
+func (c *scenarioCluster) containersOn(node int) (out []int) {
+	for i, container := range c.world.Containers {
+		if container.Node == node {
+			out = append(out, i)
+		}
+	}
+	return out
+}
+
+func (c *scenarioCluster) startContainers(node int) {
+	var installed []int
+	for _, i := range c.containersOn(node) {
+		if container := c.world.Containers[i]; container.Client == scenario.NerdctlCNI && !slices.Contains(installed, container.Network) {
+			args := []string{"cni", "install"}
+			if container.Network != 0 {
+				args = append(args, "--network", c.world.Networks[container.Network].Name)
+			}
+			c.nodes[node].nerdctl.stellar(args...)
+			installed = append(installed, container.Network)
+		}
+		c.startContainer(i)
+	}
+}
+
+func respondArgs(name string) []string {
+	return []string{"respond", name, strconv.Itoa(scenario.FirstPort), strconv.Itoa(scenario.SecondPort)}
+}
+
+// publishValue returns a container's ports in the notation of docs/ports.md.
+func publishValue(c scenario.Container) string {
+	plain := fmt.Sprintf("%d:%d", c.HostPort, scenario.FirstPort)
+	return map[scenario.PortKind]string{
+		scenario.PortTCP:      plain,
+		scenario.PortUDP:      plain + "/udp",
+		scenario.PortRange:    fmt.Sprintf("%d-%d:%d-%d", c.HostPort, c.HostPort+1, scenario.FirstPort, scenario.SecondPort),
+		scenario.PortAddress:  secondAddress(c.Node) + ":" + plain,
+		scenario.PortPrivate:  "private:" + plain,
+		scenario.PortLoopback: "127.0.0.1:" + plain,
+	}[c.Publish]
+}
+
+// startContainer creates a container with its client, and waits until it has an address.
+func (c *scenarioCluster) startContainer(i int) {
+	container := c.world.Containers[i]
+	m, network := c.nodes[container.Node], c.world.Networks[container.Network].Name
+	labels, flags := map[string]string{}, []string{"--net", "none"}
+	if container.Replica {
+		labels["stellar.io/service"], labels["stellar.io/ready"] = scenario.ServiceName, fmt.Sprint("tcp:", scenario.FirstPort)
+	}
+	if container.Client != scenario.NerdctlCNI {
+		labels["stellar.io/network"] = network
+	} else if flags[1] = network; container.Network == 0 {
+		flags[1] = "stellar"
+	}
+	if ports := publishValue(container); ports != "" && container.Client == scenario.NerdctlCNI && container.Publish != scenario.PortPrivate {
+		flags = append(flags, "-p", ports)
+	} else if ports != "" {
+		labels["stellar.io/publish"] = ports
+	}
+	command := append([]string{"/bin/probe"}, respondArgs(container.Name)...)
+	if container.Client == scenario.Ctr {
+		m.containers = append(m.containers, container.Name)
+		m.runContainer(testx.Run{ID: container.Name, Image: testx.ProbeName, Labels: labels, Args: command})
+	} else {
+		for key, value := range labels {
+			flags = append(flags, "--label", key+"="+value)
+		}
+		m.nerdctl.must(slices.Concat([]string{"run", "-d", "--pull=never", "--log-driver", "none", "--name", container.Name}, flags, []string{testx.ProbeName}, command)...)
+	}
+	c.containers[i] = scenarioContainer{}
+	c.findContainer(i)
+}
+
+// findContainer waits until a container that was started has an address. It keeps its former one.
+func (c *scenarioCluster) findContainer(i int) {
+	container, found := c.world.Containers[i], &c.containers[i]
+	m := c.nodes[container.Node]
+	if container.Client == scenario.Ctr {
+		found.pid = m.pidOf(container.Name)
+	} else {
+		found.pid = m.nerdctl.pid(container.Name)
+	}
+	found.netns = c.netnsAt(fmt.Sprintf("/proc/%d/ns/net", found.pid))
+	m.eventually(container.Name+" has its address", func() error {
+		return found.netns.do(func() error {
+			addrs, err := net.InterfaceAddrs()
+			for _, a := range addrs {
+				if addr := netip.MustParsePrefix(a.String()).Addr(); addr.IsPrivate() && addr == cmp.Or(found.address, addr) {
+					found.address = addr
+					return nil
+				}
+			}
+			return errors.Join(err, fmt.Errorf("it has %v; before: %v", addrs, found.address))
+		})
+	})
+}
+
+func (c *scenarioCluster) removeContainer(i int) {
+	container := c.world.Containers[i]
+	m := c.nodes[container.Node]
+	if container.Client != scenario.Ctr {
+		m.nerdctl.must("rm", "-f", container.Name)
+		return
+	}
+	m.containers = slices.DeleteFunc(m.containers, func(name string) bool { return name == container.Name })
+	if err := m.containerd.Remove("default", container.Name); err != nil {
+		c.t.Fatal(err)
+	}
+}

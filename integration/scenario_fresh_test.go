@@ -1,0 +1,27 @@
+//go:build release
+
+package integration
+
+import (
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"testing"
+)
+
+// TestScenarioFresh is TestScenario with seeds that nobody has tried: 20, or STELLAR_SEEDS.
+func TestScenarioFresh(t *testing.T) {
+	count := 20
+	if text := os.Getenv("STELLAR_SEEDS"); text != "" {
+		var err error
+		if count, err = strconv.Atoi(text); err != nil || count < 1 {
+			t.Fatalf("STELLAR_SEEDS=%s is not a positive number", text)
+		}
+	}
+	first := 1000 + rand.Uint64N(1e9)
+	var seeds []uint64
+	for i := range uint64(count) {
+		seeds = append(seeds, first+i)
+	}
+	runScenarios(t, seeds)
+}

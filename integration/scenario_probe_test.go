@@ -1,0 +1,221 @@
+//go:build faults || release
+
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/miekg/dns"
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/testx/scenario"
+)
+
+// controlAddress and largeReply are those of `probe respond`.
+var controlAddress = netip.MustParseAddrPort("127.0.0.1:7099")
+
+const largeReply = 6000
+
+// netnsRef names a network namespace without keeping it alive.
+type netnsRef struct {
+	path  string
+	inode uint64 // tells a reused pid
+}
+
+func (c *scenarioCluster) netnsAt(path string) netnsRef {
+	var st unix.Stat_t
+	c.must(unix.Stat(path, &st))
+	return netnsRef{path, st.Ino}
+}
+
+func (r netnsRef) do(f func() error) error {
+	ns, err := netns.GetFromPath(r.path)
+	if err != nil {
+		return fmt.Errorf("open %s: %w", r.path, err)
+	}
+	defer ns.Close()
+	var st unix.Stat_t
+	if err := unix.Fstat(int(ns), &st); err != nil || st.Ino != r.inode {
+		return fmt.Errorf("%s is another namespace now", r.path)
+	}
+	return nsx.Do(ns, f)
+}
+
+// dial begins to connect a socket of the namespace. The first read or write waits for the result,
+// so a probe that gets no answer blocks no thread.
+func (r netnsRef) dial(proto string, to netip.AddrPort, timeout time.Duration) (*os.File, error) {
+	kind, fd := map[string]int{"tcp": unix.SOCK_STREAM, "udp": unix.SOCK_DGRAM}[proto], -1
+	if err := r.do(func() (err error) {
+		fd, err = unix.Socket(unix.AF_INET, kind|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	if err := unix.Connect(fd, &unix.SockaddrInet4{Addr: to.Addr().As4(), Port: int(to.Port())}); err != nil && !errors.Is(err, unix.EINPROGRESS) {
+		return nil, errors.Join(err, unix.Close(fd))
+	}
+	conn := os.NewFile(uintptr(fd), to.String())
+	return conn, conn.SetDeadline(time.Now().Add(timeout))
+}
+
+// exchange sends a request and returns the reply: by TCP all until the end, by UDP one datagram.
+// It sends a datagram up to three times, resendInterval apart.
+func (r netnsRef) exchange(proto string, to netip.AddrPort, request string, timeout time.Duration) (string, error) {
+	const resendInterval = 300 * time.Millisecond
+	conn, err := r.dial(proto, to, timeout)
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+	if proto == "tcp" {
+		if request != "" {
+			if _, err := conn.WriteString(request); err != nil {
+				return "", err
+			}
+		}
+		reply, err := io.ReadAll(conn)
+		return string(reply), err
+	}
+	buf := make([]byte, 1500)
+	for sent := 1; ; sent++ {
+		last, limit := sent == 3 || timeout <= resendInterval, resendInterval
+		if last {
+			limit = timeout
+		}
+		if _, err := conn.WriteString(request); err != nil {
+			return "", err
+		}
+		if err := conn.SetDeadline(time.Now().Add(limit)); err != nil {
+			return "", err
+		}
+		if n, err := conn.Read(buf); last || !errors.Is(err, os.ErrDeadlineExceeded) {
+			return string(buf[:n]), err
+		}
+		if err := conn.SetDeadline(time.Time{}); err != nil {
+			return "", err
+		}
+	}
+}
+
+// observation is where the parts of a world are at one moment. It does not change, so probes can
+// use it while an event happens.
+type observation struct {
+	world      *scenario.World
+	sources    map[scenario.Source]netnsRef
+	containers []netip.Addr
+	hosts      []map[scenario.Address]string
+	laptopDNS  netip.Addr
+}
+
+// observe also gives the stranger its routes, by the links that it has to nodes.
+func (c *scenarioCluster) observe() *observation {
+	w, router := c.world, c.internet.lan.Outside
+	o := &observation{world: w, sources: map[scenario.Source]netnsRef{{Kind: scenario.FromStranger}: c.netnsAt(router.Path)}}
+	var routes []string
+	for i, container := range w.Containers {
+		found, node := c.containers[i], container.Node
+		o.containers, o.sources[scenario.Source{Kind: scenario.FromContainer, Index: i}] = append(o.containers, found.address), found.netns
+		if w.On(node) && w.Kind(node) == scenario.Public {
+			routes = append(routes, fmt.Sprintf("route replace %s via %s dev %s onlink table 7", found.address, c.publicAddress(w, node), c.nodes[node].port))
+		}
+	}
+	router.Run(c.t, "ip", "-batch", writeConfig(c.t, strings.Join(routes, "\n")))
+	for i, m := range c.nodes {
+		o.sources[scenario.Source{Kind: scenario.FromHost, Index: i}] = c.netnsAt(m.host.Path)
+		if m.neighbor != nil {
+			o.sources[scenario.Source{Kind: scenario.FromNeighbor, Index: i}] = c.netnsAt(m.neighbor.Path)
+		}
+		o.hosts = append(o.hosts, map[scenario.Address]string{
+			scenario.AtLAN: c.lanAddress(w, i), scenario.AtPublic: c.publicAddress(w, i), scenario.AtSecondLink: secondAddress(i),
+			scenario.AtLoopback: "127.0.0.1", scenario.AtInternet: routerAddress,
+		})
+	}
+	if c.laptop != nil {
+		o.sources[scenario.Source{Kind: scenario.FromLaptop, Index: w.Laptop.ID}] = c.netnsAt(c.laptop.host.Path)
+		o.laptopDNS = netip.MustParseAddr(c.laptop.dns)
+	}
+	return o
+}
+
+func (o *observation) target(p scenario.Path) netip.AddrPort {
+	addr := o.containers[p.To]
+	if p.At != scenario.AtContainer {
+		addr = netip.MustParseAddr(o.hosts[o.world.Containers[p.To].Node][p.At])
+	}
+	return netip.AddrPortFrom(addr, uint16(p.Port))
+}
+
+// reaches returns an error unless the right port of the right container answers in full, and sees
+// another container under its own address.
+func (o *observation) reaches(p scenario.Path, timeout time.Duration) error {
+	request := map[string]string{"udp": "?"}[p.Proto]
+	reply, err := o.sources[p.From].exchange(p.Proto, o.target(p), request, timeout)
+	if err != nil {
+		return fmt.Errorf("after %d bytes: %w", len(reply), err)
+	}
+	container := o.world.Containers[p.To]
+	want := fmt.Sprintf("%s %d ", container.Name, scenario.FirstPort+p.Port-container.HostPort)
+	switch {
+	case p.At == scenario.AtInternet:
+		want = "internet "
+	case p.At == scenario.AtContainer:
+		if want = container.Name + " " + strconv.Itoa(p.Port) + " "; p.From.Kind == scenario.FromContainer {
+			want += o.containers[p.From.Index].String() + ":"
+		}
+	}
+	if !strings.HasPrefix(reply, want) || p.Proto == "tcp" && len(reply) != largeReply {
+		return fmt.Errorf("%s answers %q in %d bytes, want %q", o.target(p), strings.TrimSpace(reply), len(reply), want)
+	}
+	return nil
+}
+
+// isClosed returns an error if a path answers. A datagram carries tag, by which a responder also
+// reports one whose answer is lost.
+func (o *observation) isClosed(p scenario.Path, tag string) error {
+	request := map[string]string{"udp": tag}[p.Proto]
+	if reply, _ := o.sources[p.From].exchange(p.Proto, o.target(p), request, 300*time.Millisecond); reply != "" { // any error means closed
+		return fmt.Errorf("it is open: %s answers %q", o.target(p), strings.TrimSpace(reply))
+	}
+	return nil
+}
+
+// lookup returns the addresses of a name. A container asks with its own resolver files.
+func (o *observation) lookup(l scenario.Lookup) ([]string, error) {
+	if l.From.Kind == scenario.FromContainer {
+		reply, err := o.sources[l.From].exchange("tcp", controlAddress, "lookup "+l.Name+"\n", 15*time.Second)
+		if err == nil && strings.HasPrefix(reply, "error: ") {
+			return nil, errors.New(reply)
+		}
+		return strings.Fields(reply), err
+	}
+	name := l.Name
+	if !strings.Contains(name, ".") {
+		name += ".default.stellar.internal"
+	}
+	query, err := new(dns.Msg).SetQuestion(name+".", dns.TypeA).Pack()
+	if err != nil {
+		return nil, err
+	}
+	reply, err := o.sources[l.From].exchange("udp", netip.AddrPortFrom(o.laptopDNS, 53), string(query), 5*time.Second)
+	if err != nil {
+		return nil, err
+	}
+	var msg dns.Msg
+	err = msg.Unpack([]byte(reply))
+	var addrs []string
+	for _, rr := range msg.Answer {
+		if a, ok := rr.(*dns.A); ok {
+			addrs = append(addrs, a.A.String())
+		}
+	}
+	return addrs, err
+}

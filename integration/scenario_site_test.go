@@ -1,0 +1,197 @@
+//go:build faults || release
+
+package integration
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/scenario"
+)
+
+// The internet's router is also the stranger, the outside server and the hosts' resolver.
+const (
+	routerAddress  = "192.0.2.254"
+	outsideAddress = "192.0.2.80" // of scenario.OutsideName
+)
+
+// publicPrefixes are those of the switches that have no NAT.
+var publicPrefixes = map[scenario.SiteKind][]string{scenario.Switch: {"198.51.100"}, scenario.Routed: {"203.0.113", "198.18.0"}}
+
+// scenarioSite is a site of the model in namespaces.
+type scenarioSite struct {
+	switches []*lanSite // none for scenario.Public
+	public   int        // its line has the address 192.0.2.public
+}
+
+// plainTextTable records the probes that pass a router or a switch to a container's address,
+// except the stranger's.
+const plainTextTable = `table %s plain {
+	set seen { type ipv4_addr . ipv4_addr; flags dynamic; size 1024; }
+	chain in { type filter hook prerouting priority -300;
+		ip saddr 192.0.2.254 accept;
+		ip daddr 172.16.0.0/12 meta l4proto { tcp, udp } th dport 7000-7001 add @seen { ip saddr . ip daddr };
+		ip daddr 172.16.0.0/12 meta l4proto { tcp, udp } th sport 7000-7001 add @seen { ip saddr . ip daddr };
+	}
+}`
+
+// startInternet starts the servers on the internet's router. Table 7 has the stranger's routes.
+func (c *scenarioCluster) startInternet() {
+	c.internet = newInternet(c.t)
+	router := c.internet.lan.Outside
+	router.Run(c.t, "ip", "rule", "add", "iif", "lo", "lookup", "7")
+	router.Run(c.t, "nft", fmt.Sprintf(plainTextTable, "ip"))
+	(&node{t: c.t}).background(router, probe, respondArgs("internet")...)
+
+	var conn net.PacketConn
+	if err := router.Do(func() (err error) { conn, err = net.ListenPacket("udp4", routerAddress+":53"); return err }); err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { _ = conn.Close() })
+	server := &dns.Server{PacketConn: conn, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+		reply := new(dns.Msg).SetRcode(query, dns.RcodeNameError)
+		if name := query.Question[0].Name; name == scenario.OutsideName+"." {
+			reply.Rcode = dns.RcodeSuccess
+			reply.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.ParseIP(outsideAddress)}}
+		}
+		_ = w.WriteMsg(reply) // the asker reports a lost answer
+	})}
+	go func() { _ = server.ActivateAndServe() }() // ends with the socket
+}
+
+// newHost returns an unused last byte for an address.
+func (c *scenarioCluster) newHost() int {
+	c.hosts++
+	return 10 + c.hosts
+}
+
+func (c *scenarioCluster) newSite(s scenario.Site) *scenarioSite {
+	site := &scenarioSite{public: c.newHost()}
+	switch s.Kind {
+	case scenario.Public:
+		return site
+	case scenario.Home, scenario.Cloud:
+		site.switches = []*lanSite{c.internet.newSite(site.public)}
+	default:
+		router := testx.NewNetNS(c.t)
+		port := c.internet.connect(router, "wan", site.public)
+		for i, prefix := range publicPrefixes[s.Kind] {
+			site.switches = append(site.switches, c.internet.newSwitch(router, fmt.Sprint("lan", i), prefix))
+			c.internet.lan.Outside.Run(c.t, "ip", "route", "add", prefix+".0/24", "via", fmt.Sprint("192.0.2.", site.public), "dev", port, "onlink")
+		}
+	}
+	rules := fmt.Sprintf(plainTextTable, "bridge")
+	if s.MTU > 0 {
+		rules += fmt.Sprintf(`; table ip narrow { chain f { type filter hook forward priority 0;
+			iifname wan meta l4proto udp meta length > %[1]d drop; oifname wan meta l4proto udp meta length > %[1]d drop; }; }`, s.MTU)
+	}
+	site.switches[0].router.Run(c.t, "nft", rules)
+	return site
+}
+
+// switchOf returns the switch of a node that is not scenario.Public.
+func (c *scenarioCluster) switchOf(w *scenario.World, node int) *lanSite {
+	switches := c.sites[w.Nodes[node].Site].switches
+	return switches[node%len(switches)]
+}
+
+// connect wires a node to its site, with the address number m.hostNumber on a switch.
+func (c *scenarioCluster) connect(w *scenario.World, node int) {
+	m := c.nodes[node]
+	if w.Kind(node) == scenario.Public {
+		m.atPublic(c.sites[w.Nodes[node].Site].public)
+	} else {
+		m.atSite(c.switchOf(w, node), m.hostNumber)
+	}
+	// A small MTU is imitated by the length of packets, so they must be segmented.
+	m.host.Run(c.t, "ip", "link", "set", "eth0", "gso_max_segs", "1")
+}
+
+// configureHost is what a node's own start-up does before the agent: links and firewall.
+func (c *scenarioCluster) configureHost(w *scenario.World, node int) {
+	c.connect(w, node)
+	m := c.nodes[node]
+	if m.neighbor != nil {
+		m.host.Run(c.t, "sh", "-ec", fmt.Sprintf("ip link add eth1 type veth peer name eth0 netns %s; ip address add %s/24 dev eth1; ip link set eth1 up", m.neighbor.Name, secondAddress(node)))
+		m.neighbor.Run(c.t, "sh", "-ec", fmt.Sprintf("ip address add 10.7.%d.2/24 dev eth0; ip link set eth0 up; ip route add 172.16.0.0/12 via %s", node, secondAddress(node)))
+	}
+	c.loadFirewall(node)
+}
+
+func secondAddress(node int) string { return fmt.Sprintf("10.7.%d.1", node) }
+
+var documentedFirewall = regexp.MustCompile("(?s)```\n(table inet filter .*?)```")
+
+// loadFirewall replaces all rules of a host by its own: none, or those of the manual.
+func (c *scenarioCluster) loadFirewall(node int) {
+	m, rules := c.nodes[node], ""
+	if c.world.Nodes[node].Firewall {
+		page, err := os.ReadFile("../docs/firewalls.md")
+		match := documentedFirewall.FindSubmatch(page)
+		if match == nil {
+			c.t.Fatalf("docs/firewalls.md has no table inet filter: %v", err)
+		}
+		rules = strings.NewReplacer(
+			"ip saddr 192.0.2.0/24 ", "", // nodes behind a NAT call from changing addresses
+			"192.0.2.0/24", "192.168.1.0/24, 198.51.100.0/24, 203.0.113.0/24, 198.18.0.0/24",
+			"stellar-wg", m.wgName,
+		).Replace(string(match[1]))
+	}
+	m.host.Run(c.t, "nft", "flush ruleset\n"+rules)
+}
+
+// lanAddress returns the address on a node's first link.
+func (c *scenarioCluster) lanAddress(w *scenario.World, node int) string {
+	if w.Kind(node) == scenario.Public {
+		return c.publicAddress(w, node)
+	}
+	return fmt.Sprintf("%s.%d", c.switchOf(w, node).prefix, c.nodes[node].hostNumber)
+}
+
+// publicAddress returns the address under which the internet sees a node.
+func (c *scenarioCluster) publicAddress(w *scenario.World, node int) string {
+	if publicPrefixes[w.Kind(node)] != nil {
+		return c.lanAddress(w, node)
+	}
+	return fmt.Sprint("192.0.2.", c.sites[w.Nodes[node].Site].public)
+}
+
+// addressFor returns the address of node that a user types on the machine from.
+func (c *scenarioCluster) addressFor(w *scenario.World, node, from int) string {
+	if w.SameSite(node, from) {
+		return c.lanAddress(w, node)
+	}
+	return c.publicAddress(w, node)
+}
+
+// filterLine drops the packets of a node's site on the internet, if they match.
+func (c *scenarioCluster) filterLine(node int, match string) {
+	addresses := fmt.Sprint("192.0.2.", c.sites[c.world.Nodes[node].Site].public)
+	for _, prefix := range publicPrefixes[c.world.Kind(node)] {
+		addresses += ", " + prefix + ".0/24"
+	}
+	c.internet.lan.Outside.Run(c.t, "nft", fmt.Sprintf(`table ip line {
+		chain in { type filter hook prerouting priority 0; ip saddr { %[1]s } %[2]s drop; }
+		chain out { type filter hook postrouting priority 0; ip daddr { %[1]s } %[2]s drop; }
+	}`, addresses, match))
+}
+
+// exportRoutes gives the infrastructure router its routes, as docs/routers.md says for a router
+// without an agent. The probes show a failure.
+func (c *scenarioCluster) exportRoutes() {
+	w := c.world
+	nodes := w.Members(w.Connected, func(n int) bool { return w.Kind(n) == scenario.Routed })
+	if len(nodes) == 0 {
+		return
+	}
+	if routes, err := c.nodes[nodes[0]].run("route", "export"); err == nil && routes != c.exported {
+		c.exported = routes
+		_, _ = c.switchOf(w, nodes[0]).router.Output("ip", "-force", "-batch", writeConfig(c.t, routes))
+	}
+}

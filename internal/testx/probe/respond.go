@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"time"
+)
+
+// replySize fills several segments of any path.
+const replySize = 6000
+
+// controlAddress takes one request per connection: "lookup NAME" returns the addresses that the
+// container's resolver files lead to, and "received" the unexpected datagrams since the last time.
+const controlAddress = "127.0.0.1:7099"
+
+// responder answers TCP and UDP with its name, the port and the client's address.
+type responder struct {
+	name string
+
+	mu         sync.Mutex // guards unexpected
+	unexpected []string
+}
+
+func respond(name string, ports []string) error {
+	r := &responder{name: name}
+	failed := make(chan error)
+	for _, port := range ports {
+		listener, err := net.Listen("tcp4", ":"+port)
+		if err != nil {
+			return err
+		}
+		conn, err := net.ListenPacket("udp4", ":"+port)
+		if err != nil {
+			return err
+		}
+		go func() { failed <- accept(listener, func(c net.Conn) { r.answerTCP(c, port) }) }()
+		go func() { failed <- r.answerUDP(conn, port) }()
+	}
+	control, err := net.Listen("tcp4", controlAddress)
+	if err != nil {
+		return err
+	}
+	go func() { failed <- accept(control, r.control) }()
+	return <-failed
+}
+
+func accept(l net.Listener, handle func(net.Conn)) error {
+	for {
+		c, err := l.Accept()
+		if err != nil {
+			return err
+		}
+		go func() {
+			defer c.Close()
+			handle(c)
+		}()
+	}
+}
+
+func (r *responder) answerTCP(c net.Conn, port string) {
+	fmt.Fprintf(c, "%-*s", replySize, fmt.Sprint(r.name, " ", port, " ", c.RemoteAddr()))
+}
+
+// answerUDP records a datagram that starts with "!": its sender expects it not to arrive.
+func (r *responder) answerUDP(c net.PacketConn, port string) error {
+	buf := make([]byte, 512)
+	for {
+		n, from, err := c.ReadFrom(buf)
+		if err != nil {
+			return err
+		}
+		if text, ok := strings.CutPrefix(string(buf[:n]), "!"); ok {
+			r.mu.Lock()
+			r.unexpected = append(r.unexpected, text)
+			r.mu.Unlock()
+		}
+		_, _ = c.WriteTo(fmt.Append(nil, r.name, " ", port, " ", from), from) // the sender reports the loss
+	}
+}
+
+func (r *responder) control(c net.Conn) {
+	var verb, name string
+	_, _ = fmt.Fscanln(c, &verb, &name) // "received" has no name
+	if verb == "received" {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		_, _ = io.WriteString(c, strings.Join(r.unexpected, "\n")) // the client reports a short reply
+		r.unexpected = nil
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 12*time.Second)
+	defer cancel()
+	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip4", name)
+	if e, ok := errors.AsType[*net.DNSError](err); ok && !e.IsNotFound {
+		fmt.Fprint(c, "error: ", err)
+	}
+	for _, addr := range addrs {
+		fmt.Fprint(c, addr.Unmap(), " ")
+	}
+}

@@ -1,0 +1,240 @@
+package scenario
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Kind is a kind of event.
+type Kind string
+
+// These events cause a Fault.
+const (
+	PowerOff       Kind = "power off"
+	LineDown       Kind = "line down"
+	BlockUDP       Kind = "block UDP"
+	StopAgent      Kind = "stop agent"
+	StopContainerd Kind = "stop containerd"
+)
+
+var faults = []Kind{PowerOff, LineDown, BlockUDP, StopAgent, StopContainerd}
+
+// These events are over when their commands return.
+const (
+	Repair            Kind = "repair"
+	Recreate          Kind = "recreate container"
+	RestartAgent      Kind = "restart agent"
+	KillAgent         Kind = "kill agent"
+	RestartContainerd Kind = "restart containerd"
+	Reboot            Kind = "reboot"
+	RebootElsewhere   Kind = "reboot with a new address"
+	NewLease          Kind = "new LAN address"
+	NewPublicAddress  Kind = "new public address"
+	Move              Kind = "move to another home"
+	FlushFirewall     Kind = "reload firewall"
+	RestoreFirewall   Kind = "save and load all rules"
+	Join              Kind = "join"
+	Promote           Kind = "promote"
+	Leave             Kind = "leave"
+	Remove            Kind = "remove dead node"
+	ChangeGrant       Kind = "change grant"
+	SetAllowFrom      Kind = "set allow-from"
+	ToggleEncrypt     Kind = "toggle encryption"
+	AddLaptop         Kind = "add laptop"
+	RemoveLaptop      Kind = "remove laptop"
+	DamageStore       Kind = "damage store"
+	DamageJournal     Kind = "damage journal"
+	MakeBackup        Kind = "make backup"
+	Restore           Kind = "restore lost server"
+	RestoreElsewhere  Kind = "restore lost server at a new address"
+	Upgrade           Kind = "upgrade all nodes"
+)
+
+// Event is one step of a scenario.
+type Event struct {
+	Kind Kind
+	Node int // to which it happens, or on which its command is typed
+
+	Container int    // Recreate
+	Site      int    // Move
+	Grant     Grant  // ChangeGrant: ended if it is in force, else allowed
+	Network   int    // SetAllowFrom
+	AllowFrom string // SetAllowFrom
+}
+
+// DescribeEvent returns an event that is about to happen in words.
+func (w *World) DescribeEvent(e Event) string {
+	text := fmt.Sprintf("node %s: %s", w.Nodes[e.Node].Name, e.Kind)
+	switch e.Kind {
+	case Repair:
+		text += " of " + string(w.Fault.Kind)
+	case Recreate:
+		text += " " + w.Containers[e.Container].Name
+	case ChangeGrant:
+		text += fmt.Sprintf(" from %s to %s, port %q, allow %t", w.Networks[e.Grant.From].Name, w.Networks[e.Grant.To].Name, e.Grant.Port, !slices.Contains(w.Grants, e.Grant))
+	case SetAllowFrom:
+		text += fmt.Sprintf(" of %s to %s", w.Networks[e.Network].Name, e.AllowFrom)
+	}
+	return text
+}
+
+// After returns the world after an event.
+func (w *World) After(e Event) *World {
+	next := w.Clone()
+	next.apply(e)
+	return next
+}
+
+func (w *World) apply(e Event) {
+	n := &w.Nodes[e.Node]
+	switch e.Kind {
+	case PowerOff, LineDown, BlockUDP, StopAgent, StopContainerd:
+		w.Fault = Fault{e.Kind, e.Node, w.clone()}
+	case Repair:
+		w.repair()
+	case Recreate:
+		w.Containers[e.Container].Recreated = w.Fault.Kind != ""
+	case Reboot:
+		n.Rebooted, n.Unsynced = w.Fault.Kind != "", !w.Connected(e.Node)
+		fallthrough
+	case RestartAgent, KillAgent:
+		n.Nameless = n.Server && !w.Connected(e.Node)
+	case Move:
+		n.Site = e.Site
+	case Join:
+		n.Member, n.Server = true, !n.Follow && w.CanServe(e.Node)
+	case Promote:
+		n.Server = w.CanServe(e.Node)
+	case Leave, Remove:
+		n.Member, n.Server, n.Gone = false, false, e.Kind == Remove
+		w.Laptop.Removed = w.Laptop.Removed || w.Laptop.Via == e.Node
+	case ChangeGrant:
+		if i := slices.Index(w.Grants, e.Grant); i >= 0 {
+			w.Grants = slices.Delete(w.Grants, i, i+1)
+		} else {
+			w.Grants = append(w.Grants, e.Grant)
+		}
+	case SetAllowFrom:
+		w.Networks[e.Network].AllowFrom = e.AllowFrom
+	case ToggleEncrypt:
+		w.Encrypt = !w.Encrypt
+	case AddLaptop:
+		w.Laptop = Laptop{ID: w.Laptop.ID + 1, Via: e.Node}
+	case RemoveLaptop:
+		w.Laptop.Removed = true
+	case DamageStore:
+		if n.Server && len(w.Members(w.IsServer)) == 1 { // it makes a backup, and restores that
+			w.Backup = nil
+		}
+	case MakeBackup:
+		w.Backup = new(w.clone())
+	case Restore, RestoreElsewhere:
+		w.restore()
+	case Upgrade:
+		w.Old = false
+	}
+	w.Reelected = w.Reelected || len(w.Members(w.IsServer)) >= 3
+}
+
+// CanServe reports whether the servers can dial a node (operations/nodes.md).
+func (w *World) CanServe(node int) bool { return w.Dialable(node) || w.SameSite(node, 0) }
+
+func (w *World) repair() {
+	w.Fault = Fault{}
+	for i := range w.Nodes {
+		w.Nodes[i].Rebooted, w.Nodes[i].Unsynced, w.Nodes[i].Nameless = false, false, false
+	}
+	for i := range w.Containers {
+		w.Containers[i].Recreated = false
+	}
+}
+
+// restore is operations/recovery.md, "What a recovery brings back": new settings are lost, ended
+// grants and removed clients stay so, and a newer network comes back closed.
+func (w *World) restore() {
+	backup := w.Backup
+	for i := range w.Networks {
+		w.Networks[i].AllowFrom = "none"
+		if i < len(backup.Networks) {
+			w.Networks[i].AllowFrom = backup.Networks[i].AllowFrom
+		}
+	}
+	w.Grants = slices.DeleteFunc(w.Grants, func(g Grant) bool { return !slices.Contains(backup.Grants, g) })
+	w.Encrypt = backup.Encrypt
+	w.Laptop.Removed = w.Laptop.Removed || w.Laptop.ID != backup.Laptop.ID
+	w.Backup = nil
+}
+
+// MayOpen reports whether the manual lets a forbidden path open for a moment during an event.
+func (w *World) MayOpen(e Event, p Path) bool {
+	switch e.Kind {
+	case FlushFirewall: // firewalls.md, "Saving and reloading the firewall"
+		return slices.Contains(w.ends(p), e.Node)
+	case Restore, RestoreElsewhere: // recovery.md: until a survivor has reported what was revoked
+		backup := w.clone()
+		backup.Grants, backup.Laptop = w.Backup.Grants, w.Backup.Laptop
+		return w.permits(p, backup) != Forbidden
+	}
+	return false
+}
+
+// ends returns the nodes at the ends of a path.
+func (w *World) ends(p Path) []int {
+	if p.At == AtInternet {
+		return []int{w.NodeOf(p.From)}
+	}
+	return []int{w.NodeOf(p.From), w.Containers[p.To].Node}
+}
+
+// MayInterrupt reports whether an event may interrupt a path that works before and after it.
+func (w *World) MayInterrupt(e Event, p Path) bool {
+	if e.Kind == Recreate {
+		return p.From == Source{FromContainer, e.Container} || p.At != AtInternet && p.To == e.Container
+	}
+	ends := w.ends(p)
+	relayed := p.At == AtContainer && ends[0] >= 0 && w.relayed(ends[0], ends[1])
+	if e.Kind == Restore || e.Kind == RestoreElsewhere { // recovery.md: only direct paths are promised
+		direct := w.insideSite(p) && (ends[0] == ends[1] || !w.Encrypt && !w.Backup.Encrypt)
+		return p.At == AtContainer && ends[0] >= 0 && !direct || slices.Contains(ends, e.Node)
+	}
+	return slices.ContainsFunc(w.disturbed(e), func(n int) bool {
+		if relayed && w.Dialable(n) { // it may be the relay, or become it
+			return true
+		}
+		if e.Kind == NewPublicAddress && w.Kind(n) != Public && w.insideSite(p) {
+			return false
+		}
+		return slices.Contains(ends, n) && e.Kind != Repair && !slices.Contains(faults, e.Kind)
+	})
+}
+
+// insideSite reports whether a path does not use its site's line.
+func (w *World) insideSite(p Path) bool {
+	ends := w.ends(p)
+	return len(ends) == 2 && p.From.Kind != FromLaptop && p.From.Kind != FromStranger && w.SameSite(ends[0], ends[1])
+}
+
+// MayChange reports whether an event may change an answer that is the same before and after it.
+func (w *World) MayChange(e Event, l Lookup) bool {
+	if e.Kind == Restore || e.Kind == RestoreElsewhere {
+		return true
+	}
+	return w.MayInterrupt(e, Path{From: l.From, At: AtInternet}) ||
+		slices.ContainsFunc(w.candidates(l), func(c int) bool { return w.MayInterrupt(e, Path{From: l.From, To: c, At: AtContainer}) })
+}
+
+// disturbed returns the nodes whose traffic an event may interrupt. Restarts, damaged files,
+// upgrades and changed settings interrupt nothing (reliability.md).
+func (w *World) disturbed(e Event) []int {
+	kind := e.Kind
+	if kind == Repair {
+		kind = w.Fault.Kind
+	}
+	switch kind {
+	case LineDown, BlockUDP, NewPublicAddress:
+		return w.Members(func(n int) bool { return w.SameSite(n, e.Node) })
+	case PowerOff, Reboot, RebootElsewhere, NewLease, Move, FlushFirewall, Join, Leave, Remove:
+		return []int{e.Node}
+	}
+	return nil
+}

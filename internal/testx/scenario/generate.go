@@ -1,0 +1,280 @@
+package scenario
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+)
+
+// Events is the length of a scenario.
+const Events = 10
+
+// FixedSeeds are those that CI runs. Together they have every site, feature, client and event.
+var FixedSeeds = []uint64{859, 1265, 1945, 2783, 3498}
+
+// Scenario is a cluster and what happens to it.
+type Scenario struct {
+	Start  *World
+	Events []Event
+}
+
+// Generate returns the scenario of a seed. A longer one of the same seed begins with the same events.
+func Generate(seed uint64, events int) Scenario {
+	g := generator{rand.New(rand.NewPCG(seed, 0))}
+	s := Scenario{Start: g.world()}
+	for w := s.Start; len(s.Events) < events; {
+		e := g.event(w)
+		s.Events, w = append(s.Events, e), w.After(e)
+	}
+	return s
+}
+
+type generator struct{ *rand.Rand }
+
+func (g generator) chance(percent int) bool { return g.IntN(100) < percent }
+
+func pick[T any](g generator, options ...T) T { return options[g.IntN(len(options))] }
+
+// world draws a cluster. One that starts on the last release gets only what that release supports.
+func (g generator) world() *World {
+	w := &World{Old: g.chance(12)}
+	size := pick(g, 2, 3, 3, 3, 4, 4, 4, 5)
+	allFollow := g.chance(40)
+	for i := range size {
+		w.Nodes = append(w.Nodes, Node{
+			Name: string(rune('a' + i)), Site: g.site(w), Mode: pick(g, "bridge", "routed"),
+			Firewall: !w.Old && g.chance(25), SecondLink: g.chance(25), Nerdctl: g.chance(25), Follow: i > 0 && (allFollow || g.chance(15)),
+		})
+		if i < 2 || i < size-1 || g.chance(65) {
+			w.apply(Event{Kind: Join, Node: i})
+		}
+	}
+	g.settings(w)
+	for i := range w.Nodes {
+		for k := range pick(g, 1, 2, 2) {
+			w.Containers = append(w.Containers, g.container(w, i, k))
+		}
+	}
+	return w
+}
+
+// site returns the site of the next node, and adds it if it is new.
+func (g generator) site(w *World) int {
+	kind := pick(g, Public, Public, Cloud, Switch, Routed, Home, Home, Home, Home, Home)
+	switch {
+	case len(w.Sites) == 0:
+		kind = pick(g, Public, Public, Public, Public, Cloud, Cloud, Switch, Routed, Home)
+	case w.Sites[0].Kind == Home: // nobody else could join
+		return 0
+	case len(w.Nodes) == 1 && (w.Sites[0].Kind == Switch || w.Sites[0].Kind == Routed):
+		return 0
+	}
+	if w.Old && (kind == Cloud || kind == Routed) {
+		kind = Public
+	}
+	var same []int
+	for i, s := range w.Sites {
+		if s.Kind == kind {
+			same = append(same, i)
+		}
+	}
+	if len(same) > 0 && (kind == Switch || kind == Routed || kind == Home && (len(same) == 2 || g.chance(45))) {
+		return pick(g, same...)
+	}
+	site := Site{Kind: kind}
+	if !w.Old && kind != Public && g.chance(25) {
+		site.MTU = pick(g, 1492, 1400)
+	}
+	w.Sites = append(w.Sites, site)
+	return len(w.Sites) - 1
+}
+
+func (g generator) settings(w *World) {
+	w.Networks = []Network{{"default", false, pick(g, "private", "private", "none", "any")}}
+	early := w.clone()
+	if g.chance(80) {
+		w.Networks = append(w.Networks, Network{"staging", false, pick(g, "private", "private", "none", "any")})
+	}
+	if g.chance(50) {
+		w.Networks = append(w.Networks, Network{"vault", true, "none"})
+	}
+	for range g.IntN(3) {
+		if e, ok := g.grant(w); ok {
+			w.apply(e)
+		}
+	}
+	if via := w.Members(w.Dialable); len(via) > 0 && g.chance(50) {
+		w.apply(Event{Kind: AddLaptop, Node: pick(g, via...)})
+	}
+	if w.Old {
+		for i := range w.Networks {
+			w.Networks[i].AllowFrom = "any"
+		}
+		return
+	}
+	w.Encrypt = g.chance(25)
+	if w.onlyServer() {
+		w.Backup = pick(g, &early, new(w.clone()))
+	}
+}
+
+func (g generator) container(w *World, node, k int) Container {
+	n := w.Nodes[node]
+	c := Container{Name: fmt.Sprintf("%s%d", n.Name, k+1), Node: node, Client: Ctr, Replica: g.chance(50), HostPort: 8000 + 10*k}
+	if g.chance(55) {
+		c.Network = g.IntN(len(w.Networks))
+	}
+	if n.Nerdctl {
+		c.Client = pick(g, NerdctlLabel, NerdctlCNI)
+	}
+	if !w.Networks[c.Network].Internal && g.chance(60) {
+		c.Publish = pick(g, PortTCP, PortUDP, PortRange, PortPrivate, PortLoopback)
+		if n.SecondLink && g.chance(30) {
+			c.Publish = PortAddress
+		}
+	}
+	return c
+}
+
+// grant draws a change of a grant. Two networks have at most one in each direction.
+func (g generator) grant(w *World) (Event, bool) {
+	if len(w.Grants) > 0 && g.chance(50) {
+		return Event{Kind: ChangeGrant, Grant: pick(g, w.Grants...)}, true
+	}
+	grant := Grant{g.IntN(len(w.Networks)), g.IntN(len(w.Networks)), pick(g, "", "", fmt.Sprint("tcp/", FirstPort), fmt.Sprint("udp/", FirstPort))}
+	taken := slices.ContainsFunc(w.Grants, func(o Grant) bool { return o.From == grant.From && o.To == grant.To })
+	return Event{Kind: ChangeGrant, Grant: grant}, grant.From != grant.To && !taken
+}
+
+// weights says how often each kind is drawn, if it can happen to the node that is drawn with it.
+var weights = []struct {
+	kind   Kind
+	weight int
+}{
+	{PowerOff, 6}, {LineDown, 4}, {BlockUDP, 2}, {StopAgent, 3}, {StopContainerd, 1},
+	{Recreate, 8}, {RestartAgent, 2}, {KillAgent, 3}, {RestartContainerd, 2}, {Reboot, 5}, {RebootElsewhere, 3},
+	{NewLease, 6}, {NewPublicAddress, 4}, {Move, 12}, {FlushFirewall, 3}, {RestoreFirewall, 2},
+	{Join, 30}, {Promote, 5}, {Leave, 3}, {Remove, 2},
+	{ChangeGrant, 6}, {SetAllowFrom, 2}, {ToggleEncrypt, 3}, {AddLaptop, 2}, {RemoveLaptop, 3},
+	{DamageStore, 4}, {DamageJournal, 1}, {MakeBackup, 8}, {Restore, 20}, {RestoreElsewhere, 12},
+}
+
+// Kinds returns all kinds of events.
+func Kinds() []Kind {
+	kinds := []Kind{Repair, Upgrade}
+	for _, w := range weights {
+		kinds = append(kinds, w.kind)
+	}
+	return kinds
+}
+
+func (g generator) kind() Kind {
+	total := 0
+	for _, w := range weights {
+		total += w.weight
+	}
+	i := 0
+	for n := g.IntN(total); n >= weights[i].weight; i++ {
+		n -= weights[i].weight
+	}
+	return weights[i].kind
+}
+
+// event draws events until one can happen.
+func (g generator) event(w *World) Event {
+	if w.Old {
+		return Event{Kind: Upgrade, Node: pick(g, w.Members()...)}
+	}
+	if w.Fault.Kind != "" && g.chance(45) {
+		return Event{Kind: Repair, Node: w.Fault.Node}
+	}
+	for {
+		e, ok := Event{Kind: g.kind()}, true
+		if e.Kind == ChangeGrant {
+			e, ok = g.grant(w)
+		}
+		e.Node = g.IntN(len(w.Nodes))
+		switch e.Kind {
+		case Recreate:
+			e.Container = g.IntN(len(w.Containers))
+			e.Node = w.Containers[e.Container].Node
+		case Move:
+			e.Site = g.IntN(len(w.Sites))
+		case SetAllowFrom:
+			e.Network, e.AllowFrom = g.IntN(len(w.Networks)), pick(g, "none", "private", "any")
+		}
+		if ok && w.possible(e) {
+			return e
+		}
+	}
+}
+
+func (w *World) onlyServer() bool { return !w.Reelected && len(w.Members(w.IsServer)) == 1 }
+
+// possible reports whether an event can happen, and the manual says what follows.
+func (w *World) possible(e Event) bool {
+	n, servers := w.Nodes[e.Node], len(w.Members(w.IsServer))
+	switch {
+	case !n.Member:
+		return e.Kind == Join && !n.Gone && w.Fault.Kind == ""
+	case w.Fault.Kind != "":
+		return w.possibleDuringFault(e)
+	}
+	switch e.Kind {
+	case Join:
+		return false
+	case LineDown, BlockUDP:
+		return len(w.Members(func(other int) bool { return !w.SameSite(other, e.Node) })) > 0
+	case NewLease:
+		return w.Kind(e.Node) == Home || w.Kind(e.Node) == Switch
+	case RebootElsewhere:
+		return w.Kind(e.Node) != Routed
+	case NewPublicAddress:
+		return w.Kind(e.Node) != Switch && w.Kind(e.Node) != Routed
+	case Move:
+		return w.Kind(e.Node) == Home && w.Sites[e.Site].Kind == Home && e.Site != n.Site
+	case Promote:
+		return !n.Server && servers < 3
+	case Leave, Remove: // one of two voters cannot be lost
+		return e.Node != 0 && len(w.Members()) > 2 && (!n.Server || !w.Reelected || servers >= 3)
+	case DamageStore:
+		return !n.Server || servers >= 3 || !w.Reelected && (e.Node != 0 || servers == 1)
+	case SetAllowFrom:
+		return !w.Networks[e.Network].Internal && w.Networks[e.Network].AllowFrom != e.AllowFrom
+	case AddLaptop:
+		return w.Dialable(e.Node) && (w.Laptop.ID == 0 || w.Laptop.Removed)
+	case RemoveLaptop:
+		return w.Laptop.ID != 0 && !w.Laptop.Removed
+	case MakeBackup:
+		return e.Node == 0 && w.onlyServer()
+	case Restore, RestoreElsewhere:
+		return e.Node == 0 && w.onlyServer() && w.Backup != nil && w.survivorsKnowNetworks() && (e.Kind == Restore || w.Kind(0) != Routed)
+	}
+	return true
+}
+
+// possibleDuringFault: a second fault does not begin, and the members stay the same.
+func (w *World) possibleDuringFault(e Event) bool {
+	if w.suffers(e.Node, PowerOff, StopAgent, StopContainerd) {
+		return false
+	}
+	switch e.Kind {
+	case Recreate, RestartAgent, KillAgent, RestartContainerd, FlushFirewall:
+		return true
+	case Reboot: // of a second voter it would end the majority for a moment
+		return !w.Nodes[e.Node].Server || len(w.Members(w.IsServer, w.cutOff)) == 0
+	case ChangeGrant:
+		return w.Connected(e.Node)
+	}
+	return false
+}
+
+// survivorsKnowNetworks reports whether each network is in the backup or in use on another node.
+func (w *World) survivorsKnowNetworks() bool {
+	for i := len(w.Backup.Networks); i < len(w.Networks); i++ {
+		if !slices.ContainsFunc(w.Containers, func(c Container) bool { return c.Network == i && c.Node != 0 && w.Nodes[c.Node].Member }) {
+			return false
+		}
+	}
+	return true
+}

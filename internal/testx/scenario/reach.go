@@ -1,0 +1,253 @@
+package scenario
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Verdict is what the manual says of a path.
+type Verdict int
+
+const (
+	Unspecified Verdict = iota // it may work or not
+	Allowed                    // it must work
+	Forbidden                  // no packet may arrive
+)
+
+// SourceKind is who sends a probe.
+type SourceKind string
+
+const (
+	FromContainer SourceKind = "container"
+	FromHost      SourceKind = "host"
+	FromNeighbor  SourceKind = "neighbor" // a private machine on a node's second link
+	FromLaptop    SourceKind = "laptop"
+	FromStranger  SourceKind = "stranger" // a public machine, with routes to the containers of Public nodes
+)
+
+// Source is a container by its index, a host or neighbor by that of its node, or the laptop by its ID.
+type Source struct {
+	Kind  SourceKind
+	Index int
+}
+
+// Address is the kind of address that a probe is sent to.
+type Address string
+
+const (
+	AtContainer  Address = "address"
+	AtLAN        Address = "LAN address" // of the container's node, as are the next three
+	AtPublic     Address = "public address"
+	AtSecondLink Address = "second link"
+	AtLoopback   Address = "loopback"
+	AtInternet   Address = "internet" // a server outside the cluster
+)
+
+// Path is one connection that can be probed.
+type Path struct {
+	From  Source
+	To    int // the container, except with AtInternet
+	At    Address
+	Proto string // tcp or udp
+	Port  int
+}
+
+// NodeOf returns the node that a source runs on or is connected to, and -1 for the stranger.
+func (w *World) NodeOf(s Source) int {
+	switch s.Kind {
+	case FromContainer:
+		return w.Containers[s.Index].Node
+	case FromLaptop:
+		return w.Laptop.Via
+	case FromStranger:
+		return -1
+	}
+	return s.Index
+}
+
+// networkOf returns the network of a container. A laptop counts as one of `default` (sites.md).
+func (w *World) networkOf(s Source) int {
+	if s.Kind == FromContainer {
+		return w.Containers[s.Index].Network
+	}
+	return 0
+}
+
+func (w *World) internal(s Source) bool { return w.Networks[w.networkOf(s)].Internal }
+
+func (w *World) sources() []Source {
+	out := []Source{{Kind: FromStranger}}
+	if w.Laptop.ID != 0 {
+		out = append(out, Source{FromLaptop, w.Laptop.ID})
+	}
+	for i, c := range w.Containers {
+		if w.On(c.Node) {
+			out = append(out, Source{FromContainer, i})
+		}
+	}
+	for _, n := range w.Members(w.On) {
+		out = append(out, Source{FromHost, n})
+		if w.Nodes[n].SecondLink {
+			out = append(out, Source{FromNeighbor, n})
+		}
+	}
+	return out
+}
+
+// Paths returns every path whose source is up and has a route.
+func (w *World) Paths() (out []Path) {
+	for _, from := range w.sources() {
+		if from.Kind == FromContainer {
+			out = append(out, Path{From: from, At: AtInternet, Proto: "tcp", Port: FirstPort}, Path{From: from, At: AtInternet, Proto: "udp", Port: FirstPort})
+		}
+		for to, c := range w.Containers {
+			if !w.Nodes[c.Node].Member || from == (Source{FromContainer, to}) {
+				continue
+			}
+			if (from.Kind != FromStranger || w.Kind(c.Node) == Public) && (from.Kind != FromNeighbor || from.Index == c.Node) {
+				out = append(out, Path{from, to, AtContainer, "tcp", FirstPort}, Path{from, to, AtContainer, "udp", FirstPort}, Path{from, to, AtContainer, "udp", SecondPort})
+			}
+			for _, at := range w.hostAddresses(from, c) {
+				switch c.Publish {
+				case PortUDP:
+					out = append(out, Path{from, to, at, "udp", c.HostPort})
+				case PortRange:
+					out = append(out, Path{from, to, at, "tcp", c.HostPort}, Path{from, to, at, "tcp", c.HostPort + 1})
+				default:
+					out = append(out, Path{from, to, at, "tcp", c.HostPort})
+				}
+			}
+		}
+	}
+	return out
+}
+
+// hostAddresses returns where a source can call the port that c publishes.
+func (w *World) hostAddresses(from Source, c Container) []Address {
+	node := w.NodeOf(from)
+	switch {
+	case c.Publish == "" || from.Kind == FromLaptop:
+	case from.Kind == FromNeighbor:
+		if node == c.Node {
+			return []Address{AtSecondLink}
+		}
+	case from.Kind == FromHost && node == c.Node && c.Publish == PortLoopback:
+		return []Address{AtLoopback, AtLAN}
+	case node >= 0 && w.SameSite(node, c.Node):
+		return []Address{AtLAN}
+	case w.Dialable(c.Node):
+		return []Address{AtPublic}
+	}
+	return nil
+}
+
+// Reach returns the verdict on a path. A forbidden path stays so, whatever is down.
+func (w *World) Reach(p Path) Verdict {
+	if w.Old && (p.From.Kind != FromContainer || p.At != AtContainer) {
+		return Unspecified
+	}
+	v := w.permits(p, w.Settings)
+	if w.missedChanges(w.NodeOf(p.From), w.Containers[p.To].Node) && w.permits(p, w.Fault.Before) != v || v == Allowed && !w.up(p) {
+		return Unspecified
+	}
+	return v
+}
+
+// missedChanges reports whether one of the nodes may still have the settings from before the fault.
+func (w *World) missedChanges(nodes ...int) bool {
+	return slices.ContainsFunc(nodes, func(n int) bool { return n >= 0 && w.cutOff(n) })
+}
+
+func verdict(allowed bool) Verdict {
+	if allowed {
+		return Allowed
+	}
+	return Forbidden
+}
+
+// permits is the table of security.md, "Who can reach a container".
+func (w *World) permits(p Path, s Settings) Verdict {
+	if p.At == AtInternet {
+		return verdict(!w.internal(p.From))
+	}
+	if p.At != AtContainer {
+		return w.permitsPort(p)
+	}
+	c := w.Containers[p.To]
+	switch p.From.Kind {
+	case FromHost:
+		return Allowed
+	case FromStranger, FromNeighbor:
+		allow := s.Networks[c.Network].AllowFrom
+		v := verdict(allow == "any" || allow == "private" && p.From.Kind == FromNeighbor)
+		if v == Allowed && w.Nodes[c.Node].Firewall {
+			return Unspecified // the firewall needs a rule for this source
+		}
+		return v
+	case FromLaptop:
+		if s.Laptop.Removed {
+			return Forbidden
+		}
+	}
+	from, port := w.networkOf(p.From), fmt.Sprintf("%s/%d", p.Proto, p.Port)
+	return verdict(from == c.Network || slices.Contains(s.Grants, Grant{from, c.Network, ""}) || slices.Contains(s.Grants, Grant{from, c.Network, port}))
+}
+
+// permitsPort is ports.md, "Which port leads where".
+func (w *World) permitsPort(p Path) Verdict {
+	c := w.Containers[p.To]
+	local := w.NodeOf(p.From) == c.Node
+	switch {
+	case c.Publish == PortLoopback:
+		return verdict(p.At == AtLoopback)
+	case c.Publish == PortAddress:
+		return verdict(p.At == AtSecondLink)
+	case w.internal(p.From) && !local: // networks.md: it reaches its own node only
+		return Forbidden
+	case c.Publish == PortPrivate: // a container of another node calls under that node's address
+		return verdict(local || p.At == AtLAN && w.Kind(c.Node) == Home)
+	}
+	return Allowed
+}
+
+// up reports whether everything works that a path needs.
+func (w *World) up(p Path) bool {
+	from, to := w.NodeOf(p.From), w.Containers[p.To].Node
+	online := func(n int) bool {
+		return n < 0 || w.On(n) && !w.suffers(n, LineDown) && (p.Proto != "udp" || !w.suffers(n, BlockUDP))
+	}
+	switch {
+	case p.At == AtInternet:
+		return online(from)
+	case p.At == AtPublic || p.From.Kind == FromStranger:
+		return online(from) && online(to)
+	case p.At != AtContainer:
+		return w.On(to)
+	case p.From.Kind == FromLaptop && !w.laptopOnline():
+		return false
+	}
+	return w.linked(from, to)
+}
+
+func (w *World) laptopOnline() bool {
+	via := w.Laptop.Via
+	return !w.Laptop.Removed && w.On(via) && !w.Nodes[via].Unsynced && !w.suffers(via, LineDown, BlockUDP)
+}
+
+// DescribePath returns a path in words.
+func (w *World) DescribePath(p Path) string {
+	if p.At == AtInternet {
+		return fmt.Sprintf("%s to the internet, %s", w.describeSource(p.From), p.Proto)
+	}
+	return fmt.Sprintf("%s to %s at %s, %s/%d", w.describeSource(p.From), w.Containers[p.To].Name, p.At, p.Proto, p.Port)
+}
+
+func (w *World) describeSource(s Source) string {
+	switch s.Kind {
+	case FromContainer:
+		return w.Containers[s.Index].Name
+	case FromHost, FromNeighbor:
+		return string(s.Kind) + " " + w.Nodes[s.Index].Name
+	}
+	return string(s.Kind)
+}

@@ -1,0 +1,172 @@
+package scenario
+
+import (
+	"fmt"
+	"go/build"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// features names what a scenario contains.
+func features(s Scenario) map[string]bool {
+	has := map[string]bool{}
+	add := func(name string, present bool) { has[name] = has[name] || present }
+	w := s.Start
+	homes := map[int]bool{}
+	for _, i := range w.Members() {
+		n := w.Nodes[i]
+		add("site "+string(w.Kind(i)), true)
+		add("mode "+n.Mode, true)
+		add("small MTU", w.Sites[n.Site].MTU > 0)
+		add("firewall", n.Firewall)
+		add("second link", n.SecondLink)
+		if w.Kind(i) == Home {
+			homes[n.Site] = true
+		}
+	}
+	for _, c := range w.Containers {
+		if w.Nodes[c.Node].Member {
+			add("client "+string(c.Client), true)
+			add("port "+string(c.Publish), true)
+			add("replica", c.Replica)
+			add("named network", c.Network > 0)
+			add("internal network", w.Networks[c.Network].Internal)
+		}
+	}
+	add("two homes", len(homes) > 1)
+	add("grant", len(w.Grants) > 0)
+	add("laptop", w.Laptop.ID != 0)
+	add("encryption", w.Encrypt)
+	for _, e := range s.Events {
+		add(string(e.Kind), true)
+	}
+	maps.DeleteFunc(has, func(_ string, present bool) bool { return !present })
+	return has
+}
+
+// A change of the generator changes what each seed means. Then choose FixedSeeds anew.
+func TestFixedSeedsCoverEverything(t *testing.T) {
+	all, fixed := map[string]bool{}, map[string]bool{}
+	for seed := range uint64(500) {
+		maps.Copy(all, features(Generate(seed, Events)))
+	}
+	for _, kind := range Kinds() {
+		if !all[string(kind)] {
+			t.Errorf("no scenario has the event %q", kind)
+		}
+	}
+	for _, seed := range FixedSeeds {
+		maps.Copy(fixed, features(Generate(seed, Events)))
+	}
+	for feature := range all {
+		if !fixed[feature] {
+			t.Errorf("no fixed seed has: %s", feature)
+		}
+	}
+}
+
+func TestGenerate(t *testing.T) {
+	for seed := range uint64(500) {
+		s := Generate(seed, Events)
+		if longer := Generate(seed, 2*Events); !reflect.DeepEqual(s, Scenario{longer.Start, longer.Events[:Events]}) {
+			t.Fatalf("seed %d does not repeat", seed)
+		}
+		w := s.Start
+		for _, e := range s.Events {
+			w = w.After(e)
+			if n := len(w.Members()); n < 2 || n > 5 {
+				t.Fatalf("seed %d has %d members", seed, n)
+			}
+			// What the model leaves open is not tested, so without a fault that must be little.
+			for _, p := range w.Paths() {
+				outsider := p.From.Kind == FromStranger || p.From.Kind == FromNeighbor
+				if w.Fault.Kind == "" && w.Reach(p) == Unspecified && !(outsider && w.Nodes[w.Containers[p.To].Node].Firewall) {
+					t.Fatalf("seed %d says nothing of %s", seed, w.DescribePath(p))
+				}
+			}
+		}
+	}
+}
+
+func TestSharesNothingWithTheProduct(t *testing.T) {
+	pkg, err := build.ImportDir(".", 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if i := slices.IndexFunc(pkg.Imports, func(path string) bool { return strings.Contains(path, ".") }); i >= 0 {
+		t.Errorf("the model imports %s", pkg.Imports[i])
+	}
+}
+
+// typical is a public server with a proxy, and two homes with a replica each.
+func typical() *World {
+	return &World{
+		Sites: []Site{{Kind: Public}, {Kind: Home}, {Kind: Home}},
+		Nodes: []Node{{Name: "a", Member: true, Server: true}, {Name: "b", Site: 1, Member: true}, {Name: "c", Site: 2, Member: true}},
+		Containers: []Container{
+			{Name: "proxy", Publish: PortPrivate, HostPort: 8000},
+			{Name: "b1", Node: 1, Replica: true}, {Name: "c1", Node: 2, Replica: true}, {Name: "db", Node: 2, Network: 1},
+		},
+		Settings: Settings{Networks: []Network{{"default", false, "private"}, {"vault", true, "none"}}, Grants: []Grant{{0, 1, "tcp/7000"}}},
+	}
+}
+
+func TestReach(t *testing.T) {
+	container := func(i int) Source { return Source{FromContainer, i} }
+	serverOff, ended := []Event{{Kind: PowerOff}}, Event{Kind: ChangeGrant, Grant: Grant{0, 1, "tcp/7000"}}
+	for _, tt := range []struct {
+		events []Event
+		path   Path
+		want   Verdict
+	}{
+		{nil, Path{container(1), 2, AtContainer, "udp", 7001}, Allowed},
+		{serverOff, Path{container(1), 2, AtContainer, "udp", 7001}, Unspecified},
+		{nil, Path{container(0), 3, AtContainer, "tcp", 7000}, Allowed},
+		{nil, Path{container(0), 3, AtContainer, "udp", 7000}, Forbidden},
+		{serverOff, Path{container(3), 1, AtContainer, "tcp", 7000}, Forbidden},
+		{[]Event{ended}, Path{container(2), 3, AtContainer, "tcp", 7000}, Forbidden},
+		{[]Event{{Kind: StopAgent, Node: 2}, ended}, Path{container(2), 3, AtContainer, "tcp", 7000}, Unspecified},
+		{nil, Path{Source{FromHost, 0}, 3, AtContainer, "udp", 7001}, Allowed},
+		{nil, Path{container(3), 0, AtInternet, "tcp", 7000}, Forbidden},
+		{nil, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000}, Forbidden},
+		{nil, Path{container(1), 0, AtPublic, "tcp", 8000}, Forbidden},
+		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000}, Allowed},
+	} {
+		w := typical()
+		for _, e := range tt.events {
+			w = w.After(e)
+		}
+		if got := w.Reach(tt.path); got != tt.want {
+			t.Errorf("%s after %v: verdict %d, want %d", w.DescribePath(tt.path), tt.events, got, tt.want)
+		}
+	}
+}
+
+func TestResolve(t *testing.T) {
+	for _, tt := range []struct {
+		events []Event
+		asker  int
+		name   string
+		want   string // specified, must, may, dead
+	}{
+		{nil, 0, "web", "{true [1 2] [] []}"},
+		{[]Event{{Kind: PowerOff, Node: 2}}, 0, "web", "{true [1] [] [2]}"},
+		{[]Event{{Kind: PowerOff}}, 1, "web", "{true [1] [2] []}"},
+		{[]Event{{Kind: StopAgent}, {Kind: Recreate, Node: 2, Container: 2}}, 1, "c1", "{false [] [] []}"},
+		{nil, 0, "db.vault.stellar.internal", "{true [3] [] []}"},
+		{nil, 3, "proxy.default.stellar.internal", "{true [] [] []}"},
+		{nil, 3, OutsideName, "{true [] [] []}"},
+	} {
+		w := typical()
+		for _, e := range tt.events {
+			w = w.After(e)
+		}
+		l := Lookup{Source{FromContainer, tt.asker}, tt.name}
+		if got := fmt.Sprint(w.Resolve(l)); got != tt.want {
+			t.Errorf("%s after %v: %s, want %s", w.DescribeLookup(l), tt.events, got, tt.want)
+		}
+	}
+}

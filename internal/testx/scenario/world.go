@@ -1,0 +1,202 @@
+// Package scenario is a model of who reaches whom in a cluster, and a seeded generator of clusters
+// and events. Package integration builds each generated cluster and compares it with the model.
+//
+// The model is written from the manual and imports nothing of the product. Each rule names its
+// page. Where the manual promises nothing, the model says Unspecified.
+package scenario
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// SiteKind is how a site's machines are connected.
+type SiteKind string
+
+const (
+	Public SiteKind = "public" // one machine with a public address
+	Cloud  SiteKind = "cloud"  // one machine behind a 1:1 NAT
+	Switch SiteKind = "switch" // machines with public addresses on one switch
+	Routed SiteKind = "routed" // two switches joined by an infrastructure router
+	Home   SiteKind = "home"   // machines on one switch behind a NAT
+)
+
+// Site is a place with one line to the internet.
+type Site struct {
+	Kind SiteKind
+	MTU  int // the line silently drops larger UDP packets; 0: it does not
+}
+
+// Node is a machine. It is a member, has yet to join, or is gone for good.
+type Node struct {
+	Name       string
+	Site       int
+	Mode       string // bridge or routed
+	Firewall   bool   // drops by default, with the rules of firewalls.md
+	SecondLink bool   // to a private LAN with one neighbor
+	Nerdctl    bool   // has containerd 2.x, nerdctl and the CNI plugins
+	Follow     bool   // joins with --follow
+
+	Member, Server, Gone bool
+
+	Rebooted bool // during the current fault
+	Unsynced bool // rebooted, and possibly without a leader since
+	Nameless bool // a server whose agent has started, and possibly had no leader since
+}
+
+// Client is how a container is started.
+type Client string
+
+const (
+	Ctr          Client = "ctr"
+	NerdctlLabel Client = "nerdctl-label"
+	NerdctlCNI   Client = "nerdctl-cni"
+)
+
+// PortKind is a row of the table in ports.md.
+type PortKind string
+
+const (
+	PortTCP      PortKind = "tcp"
+	PortUDP      PortKind = "udp"
+	PortRange    PortKind = "range"
+	PortAddress  PortKind = "address" // at the address of the second link
+	PortPrivate  PortKind = "private"
+	PortLoopback PortKind = "loopback"
+)
+
+// Every container answers TCP and UDP on these two ports.
+const (
+	FirstPort  = 7000
+	SecondPort = 7001
+)
+
+// ServiceName is the name that replicas share.
+const ServiceName = "web"
+
+// Container runs whenever its node is a member and switched on.
+type Container struct {
+	Name     string
+	Node     int
+	Network  int
+	Client   Client
+	Replica  bool     // of ServiceName
+	Publish  PortKind // "": nothing
+	HostPort int      // leads to FirstPort, and in a range the next one to SecondPort
+
+	Recreated bool // during the current fault
+}
+
+// Network is a network of containers. The first one is `default`.
+type Network struct {
+	Name      string
+	Internal  bool
+	AllowFrom string // none, private or any
+}
+
+// Grant lets the containers of one network open connections to those of another.
+type Grant struct {
+	From, To int
+	Port     string // such as tcp/7000; "": all
+}
+
+// Laptop is a WireGuard client. ID 0 means that there is none.
+type Laptop struct {
+	ID      int
+	Via     int // its node
+	Removed bool
+}
+
+// Settings is what operators have set, and so what a backup knows.
+type Settings struct {
+	Networks []Network
+	Grants   []Grant
+	Encrypt  bool
+	Laptop   Laptop
+}
+
+func (s Settings) clone() Settings {
+	s.Networks, s.Grants = slices.Clone(s.Networks), slices.Clone(s.Grants)
+	return s
+}
+
+// Fault lasts until a Repair event. There is at most one at a time.
+type Fault struct {
+	Kind   Kind // of the event that caused it; "": none
+	Node   int  // LineDown and BlockUDP affect this node's site
+	Before Settings
+}
+
+// World is a cluster at one moment. Node 0 has made the cluster.
+type World struct {
+	Sites      []Site
+	Nodes      []Node
+	Containers []Container
+	Settings
+	Fault Fault
+
+	Old bool // the agents are those of the last release
+	// Reelected: there have been three servers, so node 0 may not be the only voter.
+	Reelected bool
+	Backup    *Settings // the last backup, if node 0 made it as the only server
+}
+
+// Clone returns a copy that events can change.
+func (w *World) Clone() *World {
+	c := *w
+	c.Sites, c.Nodes, c.Containers = slices.Clone(w.Sites), slices.Clone(w.Nodes), slices.Clone(w.Containers)
+	c.Settings = w.clone()
+	return &c
+}
+
+// Members returns the members that match all filters.
+func (w *World) Members(filters ...func(node int) bool) (nodes []int) {
+	for i, n := range w.Nodes {
+		if n.Member && !slices.ContainsFunc(filters, func(f func(int) bool) bool { return !f(i) }) {
+			nodes = append(nodes, i)
+		}
+	}
+	return nodes
+}
+
+// Kind returns the kind of a node's site.
+func (w *World) Kind(node int) SiteKind { return w.Sites[w.Nodes[node].Site].Kind }
+
+// Dialable reports whether the internet can open connections to a node.
+func (w *World) Dialable(node int) bool { return w.Kind(node) != Home }
+
+// IsServer reports whether a node has the role server.
+func (w *World) IsServer(node int) bool { return w.Nodes[node].Server }
+
+// SameSite reports whether two nodes reach each other without the internet.
+func (w *World) SameSite(a, b int) bool { return w.Nodes[a].Site == w.Nodes[b].Site }
+
+// String describes the cluster, one line for each node.
+func (w *World) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "networks %v, grants %v, encrypt %t, laptop %+v, old release %t", w.Networks, w.Grants, w.Encrypt, w.Laptop, w.Old)
+	for i, n := range w.Nodes {
+		fmt.Fprintf(&b, "\nnode %s: site %d %v, %s", n.Name, n.Site, w.Sites[n.Site], n.Mode)
+		for _, flag := range []struct {
+			set  bool
+			text string
+		}{{n.Server, "server"}, {!n.Member, "no member"}, {n.Firewall, "firewall"}, {n.SecondLink, "second link"}} {
+			if flag.set {
+				b.WriteString(", " + flag.text)
+			}
+		}
+		for _, c := range w.Containers {
+			if c.Node == i {
+				fmt.Fprintf(&b, "; %s in %s by %s", c.Name, w.Networks[c.Network].Name, c.Client)
+				if c.Replica {
+					b.WriteString(", replica")
+				}
+				if c.Publish != "" {
+					fmt.Fprintf(&b, ", port %d %s", c.HostPort, c.Publish)
+				}
+			}
+		}
+	}
+	return b.String()
+}
