@@ -27,8 +27,12 @@ func (m *Manager) setIngress(ctx context.Context, p Plan) error {
 		in.Networks = append(in.Networks, netsetup.NetworkIngress{Prefix: n.Prefix, AllowFrom: n.AllowFrom.Prefixes()})
 	}
 	if p.limited() {
-		in.Partial = !m.cfg.Cluster.CaughtUp()
-		m.cfg.Cluster.View(func(s *ipam.State) { in.Members = memberSources(s, m.cfg.Node) })
+		caughtUp := m.cfg.Cluster.CaughtUp()
+		m.cfg.Cluster.View(func(s *ipam.State) {
+			// A restored state lacks the nodes that joined after the backup, until they have reclaimed.
+			cluster, _ := s.Cluster()
+			in.Members, in.Partial = memberSources(s, m.cfg.Node), !caughtUp || cluster.Reclaim
+		})
 	}
 	return m.cfg.Kernel.SetIngress(ctx, in)
 }

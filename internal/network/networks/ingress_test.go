@@ -38,6 +38,32 @@ func TestIngressWithoutLeader(t *testing.T) {
 	c.until("the list of members is complete", func() bool { return closed(false) })
 }
 
+// TestIngressDuringReclaim: a restored state may lack members, so those in the kernel stay until the
+// reclaim ends.
+func TestIngressDuringReclaim(t *testing.T) {
+	t.Parallel()
+	restored, err := state(t, ipam.SetNetwork{Name: ipam.DefaultNetwork, AllowFrom: ipam.AllowNone}).ForRestore(nil, 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &cluster{t: t, state: restored}
+	m, stop := c.start(t.TempDir())
+	defer stop()
+	partial := func() bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		return c.ingress.Partial
+	}
+	if !partial() {
+		t.Error("members that the backup lacks are dropped during the reclaim")
+	}
+	if err := c.Propose(t.Context(), ipam.EndReclaim{}); err != nil {
+		t.Fatal(err)
+	}
+	m.Changed()
+	c.until("the list of members is complete", func() bool { return !partial() })
+}
+
 // TestMemberSources: subnets of all peers count, link addresses only where packets come without
 // the tunnel, and nothing of a removed node.
 func TestMemberSources(t *testing.T) {
