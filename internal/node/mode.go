@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/ipam"
@@ -159,14 +160,8 @@ func (n *Node) awaitMode(ctx context.Context, p *parts) error {
 	if note == nil || note.ready == nil {
 		return nil
 	}
-	tick := time.NewTicker(modePoll)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	tick := time.Tick(modePoll)
+	for chans.Wait(ctx, tick) {
 		if !note.ready(p) {
 			continue
 		}
@@ -174,6 +169,7 @@ func (n *Node) awaitMode(ctx context.Context, p *parts) error {
 		n.StartAnew()
 		return nil
 	}
+	return nil
 }
 
 // checkMode says how containers are attached, and whether that is as configured.

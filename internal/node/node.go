@@ -23,6 +23,7 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/base/logs"
@@ -140,12 +141,10 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	g.Go(func() error { return n.Notify(ctx, n.Initialized) })
 	g.Go(func() error {
-		select {
-		case <-n.Restart:
-			return membership.ErrRestart
-		case <-ctx.Done():
+		if !chans.Wait(ctx, n.Restart) {
 			return nil
 		}
+		return membership.ErrRestart
 	})
 	g.Go(func() error {
 		// The host is set up only once the node has a cluster and a subnet, which may be never.
@@ -166,10 +165,8 @@ func (n *Node) Run(ctx context.Context) error {
 
 // awaitCluster returns when the data directory has a cluster.
 func (n *Node) awaitCluster(ctx context.Context) error {
-	select {
-	case <-n.Initialized:
+	if chans.Closed(n.Initialized) {
 		return nil
-	default:
 	}
 	if lost := n.Lost(); lost != nil {
 		n.setPhase(lost.Error())
@@ -184,12 +181,10 @@ func (n *Node) awaitCluster(ctx context.Context) error {
 		n.setPhase("waiting for `stellar cluster init`")
 		n.log.Info("no cluster yet: waiting for `stellar cluster init`")
 	}
-	select {
-	case <-n.Initialized:
-		return nil
-	case <-ctx.Done():
+	if !chans.Wait(ctx, n.Initialized) {
 		return ctx.Err()
 	}
+	return nil
 }
 
 // start brings the parts up in their order: what the replicated state says of
