@@ -143,8 +143,7 @@ func (w *natWalk) evaluate(c *Chain, r *Rule) (v verdict, how outcome, port bool
 		entries = c.maps[r.lookup.name]
 	}
 	for _, e := range entries {
-		m := r.lookup.key
-		m.values = e.keys
+		m := r.lookup.match(e)
 		if hit := w.test(c, m); hit != no {
 			if v = e.verdict; r.verdict.kind != "" {
 				v.kind = r.verdict.kind // the map holds addresses or ports

@@ -92,14 +92,8 @@ type Rule struct {
 	Text    string
 	Handle  int // of nftables
 	matches []match
-	// vmap, if there is one, decides by the value of one key.
-	vmap    []branch
 	lookup  *lookup // of a vmap, also a named one, or of a translation
-	verdict verdict
-}
-
-type branch struct {
-	match   match
+	vmap    bool    // lookup is a verdict map
 	verdict verdict
 }
 

@@ -48,7 +48,7 @@ func (c *Chain) except(i int, list []exception) string {
 // leaves reports whether the rule may skip the rest of its chain without a final verdict.
 func (r Rule) leaves() bool {
 	leaves := func(v verdict) bool { return v.kind == "return" || v.kind == "goto" }
-	return leaves(r.verdict) || slices.ContainsFunc(r.vmap, func(b branch) bool { return leaves(b.verdict) })
+	return leaves(r.verdict) || r.vmap && slices.ContainsFunc(r.lookup.entries, func(e entry) bool { return leaves(e.verdict) })
 }
 
 func (c *Chain) option() string {

@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -142,7 +143,7 @@ func (r *Rule) statement(name string, body json.RawMessage) {
 		_ = json.Unmarshal(body, &t) // without a target there is no such chain
 		r.verdict = verdict{kind: name, target: t.Target}
 	case "vmap":
-		r.vmap, r.lookup = nftVmap(body), nftLookup(body)
+		r.vmap, r.lookup = true, cmp.Or(nftLookup(body), &lookup{})
 	case "dnat", "redirect":
 		r.nat(name, body)
 	case "limit", "quota", "connlimit", "ct count":
@@ -166,33 +167,6 @@ func (r *Rule) xt(body json.RawMessage) {
 	default:
 		r.matches = append(r.matches, match{})
 	}
-}
-
-func nftVmap(body json.RawMessage) []branch {
-	var m struct {
-		Key  json.RawMessage
-		Data struct{ Set [][]json.RawMessage }
-	}
-	out := []branch{}
-	if json.Unmarshal(body, &m) != nil {
-		return out
-	}
-	for _, pair := range m.Data.Set {
-		if len(pair) != 2 {
-			continue
-		}
-		r := Rule{}
-		var v map[string]json.RawMessage
-		if json.Unmarshal(pair[1], &v) == nil {
-			for name, body := range v {
-				r.statement(name, body)
-			}
-		}
-		b := branch{match: keyed(m.Key), verdict: r.verdict}
-		b.match.values = valuesOf(pair[0])
-		out = append(out, b)
-	}
-	return out
 }
 
 type ruleKey struct {

@@ -19,6 +19,13 @@ type entry struct {
 	verdict verdict
 }
 
+// match returns the condition that selects an entry.
+func (l *lookup) match(e entry) match {
+	m := l.key
+	m.values = e.keys
+	return m
+}
+
 // nftLookup reads a map expression or a vmap statement.
 func nftLookup(body json.RawMessage) *lookup {
 	var m struct{ Key, Data json.RawMessage }

@@ -50,13 +50,13 @@ func (w *walk) chain(c *Chain, in reach) reach {
 		if m == no {
 			continue
 		}
-		if r.vmap == nil {
+		if !r.vmap {
 			cur = w.act(c, i, r.verdict, m, cur, &back)
 			continue
 		}
-		for _, b := range r.vmap {
-			if mm := min(m, w.one(c, b.match)); mm != no && cur != nothing {
-				if cur = w.act(c, i, b.verdict, mm, cur, &back); mm == yes {
+		for _, e := range r.lookup.entries {
+			if mm := min(m, w.one(c, r.lookup.match(e))); mm != no && cur != nothing {
+				if cur = w.act(c, i, e.verdict, mm, cur, &back); mm == yes {
 					break
 				}
 			}
