@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -15,9 +14,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/service/attachments"
 	"stellar.io/stellar/ipam"
@@ -256,34 +259,22 @@ func (b *Backend) takeBack(ctx context.Context, p *Parts, made []throwAway) {
 // defaultGateway returns the next hop of the host's default route with the best
 // metric, the zero address where there is none.
 func defaultGateway() netip.Addr {
-	text, err := os.ReadFile("/proc/thread-self/net/route")
+	c, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
 		return netip.Addr{}
 	}
-	return parseGateway(string(text))
+	defer c.Close()
+	routes, _ := c.Routes() // unreadable: no gateway is probed
+	return bestGateway(routes)
 }
 
-// parseGateway reads the kernel's table: Iface Destination Gateway Flags RefCnt Use
-// Metric Mask …, addresses as numbers of the machine's own byte order.
-func parseGateway(table string) (gateway netip.Addr) {
-	const flagUp, flagGateway, flagReject = 0x1, 0x2, 0x200
-	best := uint64(0)
-	for line := range strings.Lines(table) {
-		var iface, dst, via, mask string
-		var flags, refs, use, metric uint64
-		if n, err := fmt.Sscanf(line, "%s %s %s %x %d %d %d %s", &iface, &dst, &via, &flags, &refs, &use, &metric, &mask); n < 8 || err != nil {
-			continue
+// bestGateway returns the next hop of the default route with the lowest metric that has one.
+func bestGateway(routes []nlx.Route) netip.Addr {
+	var best nlx.Route
+	for _, r := range routes {
+		if r.Dst.Bits() == 0 && r.Via.Is4() && (!best.Via.IsValid() || r.Metric < best.Metric) {
+			best = r
 		}
-		raw, err := hex.DecodeString(via)
-		if dst != "00000000" || mask != "00000000" || flags&(flagUp|flagGateway|flagReject) != flagUp|flagGateway || err != nil || len(raw) != 4 {
-			continue
-		}
-		if gateway.IsValid() && metric >= best {
-			continue
-		}
-		var b [4]byte
-		binary.NativeEndian.PutUint32(b[:], binary.BigEndian.Uint32(raw))
-		gateway, best = netip.AddrFrom4(b), metric
 	}
-	return gateway
+	return best.Via
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/linux/nlx"
 )
 
 func TestPairs(t *testing.T) {
@@ -188,18 +189,24 @@ func TestPlanWayOut(t *testing.T) {
 	}
 }
 
-func TestParseGateway(t *testing.T) {
+func TestBestGateway(t *testing.T) {
 	t.Parallel()
-	const head = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n"
-	for _, tt := range []struct{ name, table, want string }{
-		{"none", head, "invalid IP"},
-		{"one", head + "eth0\t00000000\tFE0200C0\t0003\t0\t0\t0\t00000000\t0\t0\t0\neth0\t000200C0\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0\t0\t0\n", "192.0.2.254"},
-		{"the best metric", head + "eth0\t00000000\tFE0200C0\t0003\t0\t0\t100\t00000000\t0\t0\t0\neth1\t00000000\t010200C0\t0003\t0\t0\t50\t00000000\t0\t0\t0\n", "192.0.2.1"},
-		{"on link", head + "ppp0\t00000000\t00000000\t0001\t0\t0\t0\t00000000\t0\t0\t0\n", "invalid IP"},
-		{"half of the world", head + "tun0\t00000000\t010200C0\t0003\t0\t0\t0\t00000080\t0\t0\t0\n", "invalid IP"},
-		{"unreachable", head + "*\t00000000\t00000000\t0200\t0\t0\t0\t00000000\t0\t0\t0\n", "invalid IP"},
+	route := func(dst, via string, metric uint32) nlx.Route {
+		gateway, _ := netip.ParseAddr(via)
+		return nlx.Route{Dst: netip.MustParsePrefix(dst), Via: gateway, Metric: metric}
+	}
+	for _, tt := range []struct {
+		name  string
+		table []nlx.Route
+		want  string
+	}{
+		{"none", nil, "invalid IP"},
+		{"one", []nlx.Route{route("0.0.0.0/0", "192.0.2.254", 0), route("192.0.2.0/24", "", 0)}, "192.0.2.254"},
+		{"the best metric", []nlx.Route{route("0.0.0.0/0", "192.0.2.254", 100), route("0.0.0.0/0", "192.0.2.1", 50)}, "192.0.2.1"},
+		{"on link or unreachable", []nlx.Route{route("0.0.0.0/0", "", 0)}, "invalid IP"},
+		{"half of the world", []nlx.Route{route("0.0.0.0/1", "192.0.2.1", 0)}, "invalid IP"},
 	} {
-		if got := parseGateway(tt.table); got.String() != tt.want {
+		if got := bestGateway(tt.table); got.String() != tt.want {
 			t.Errorf("%s: %s, want %s", tt.name, got, tt.want)
 		}
 	}

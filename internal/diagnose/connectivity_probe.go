@@ -39,32 +39,26 @@ func (b *Backend) ProbePaths(ctx context.Context, probes []api.ConnectivityProbe
 			t.opened[probe.From] = opened{ns, err}
 		}
 	}
-	todo, results := make(chan api.ConnectivityProbe), make(chan api.ConnectivityProbed)
+	// Both channels hold all probes, so that no worker blocks.
+	todo, results := make(chan api.ConnectivityProbe, len(probes)), make(chan api.ConnectivityProbed, len(probes))
+	w := p.Wants()
+	for _, probe := range probes {
+		probe.MTU = pathMTU(w, probe.Target, probe.MTU)
+		todo <- probe
+	}
+	close(todo)
 	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	defer cancel()
 	for range min(probesAtOnce, len(probes)) {
 		tasks.Go(func() {
 			for probe := range todo {
-				select {
-				case results <- t.probe(ctx, probe):
-				case <-ctx.Done():
+				if ctx.Err() == nil {
+					results <- t.probe(ctx, probe)
 				}
 			}
 		})
 	}
-	defer tasks.Wait()
-	defer cancel()
-	tasks.Go(func() {
-		defer close(todo)
-		w := p.Wants()
-		for _, probe := range probes {
-			probe.MTU = pathMTU(w, probe.Target, probe.MTU)
-			select {
-			case todo <- probe:
-			case <-ctx.Done():
-				return
-			}
-		}
-	})
 	for range probes {
 		select {
 		case r := <-results:

@@ -24,10 +24,7 @@ type traceEnd struct {
 
 // hostOf returns the IP address of a node's host:port.
 func hostOf(hostPort string) netip.Addr {
-	a, err := netip.ParseAddrPort(hostPort)
-	if err != nil {
-		return netip.Addr{}
-	}
+	a, _ := netip.ParseAddrPort(hostPort) // invalid: the zero address
 	return a.Addr()
 }
 

@@ -31,13 +31,14 @@ func (j *judgement) peers() {
 		a := p.Address.Addr()
 		macs, asked := f.Answers[a]
 		asked = asked && f.adjacent(p)
+		pinned, dev := f.pinned(a)
 		switch foreign := f.foreign(p, macs); {
 		case asked && len(foreign) > 0:
 			j.error(cause.AddressDuplicate, p.Name, fmt.Sprintf("%s of node %s is answered by several machines: %s", a, p.Name, strings.Join(macs, ", ")),
 				fmt.Sprintf("find the other machine by its hardware address and give it another IP address: arping -D -I %s %s", first(f.Uplinks), a))
-		case asked && len(macs) == 1 && f.pinned(a) != "" && f.pinned(a) != macs[0]:
-			j.error(cause.Neighbour, p.Name, fmt.Sprintf("a permanent neighbour entry has %s for %s of node %s, which answers as %s", f.pinned(a), a, p.Name, macs[0]),
-				fmt.Sprintf("ip neigh del %s dev %s", a, f.pinnedAt(a)))
+		case asked && len(macs) == 1 && pinned != "" && pinned != macs[0]:
+			j.error(cause.Neighbour, p.Name, fmt.Sprintf("a permanent neighbour entry has %s for %s of node %s, which answers as %s", pinned, a, p.Name, macs[0]),
+				fmt.Sprintf("ip neigh del %s dev %s", a, dev))
 		case asked && len(macs) == 0 && p.Asked && p.Silent != "":
 			j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("the host of node %s, %s, does not answer on the link: %s", p.Name, p.Address, p.Silent),
 				fmt.Sprintf("on node %s: ip -br address; stellar check%s", p.Name, p.movedMend()))
@@ -99,23 +100,14 @@ func (j *judgement) ownAddress() {
 	}
 }
 
-// pinned is the hardware address that somebody has set for a neighbour.
-func (f Facts) pinned(a netip.Addr) string {
+// pinned returns the hardware address and interface of a's permanent neighbour entry, if any.
+func (f Facts) pinned(a netip.Addr) (mac, dev string) {
 	for _, n := range f.Neighbours {
 		if nlx.IP(n.IP) == a && n.State&unix.NUD_PERMANENT != 0 {
-			return n.HardwareAddr.String()
+			return n.HardwareAddr.String(), f.LinkName(n.LinkIndex)
 		}
 	}
-	return ""
-}
-
-func (f Facts) pinnedAt(a netip.Addr) string {
-	for _, n := range f.Neighbours {
-		if nlx.IP(n.IP) == a && n.State&unix.NUD_PERMANENT != 0 {
-			return f.LinkName(n.LinkIndex)
-		}
-	}
-	return ""
+	return "", ""
 }
 
 // clocks compares this node's clock with those of the peers that answered. The one

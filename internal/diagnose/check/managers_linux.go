@@ -1,6 +1,7 @@
 package check
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -71,12 +72,7 @@ func removesRoutes(root string) bool {
 			}
 		}
 	}
-	names := make([]string, 0, len(dropIns))
-	for name := range dropIns {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(dropIns)) {
 		if text, err := os.ReadFile(dropIns[name]); err == nil {
 			removes = managesForeign(string(text), removes)
 		}

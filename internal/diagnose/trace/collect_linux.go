@@ -201,8 +201,8 @@ func (s space) routeOf(a nlx.Lookup) Route {
 		return Route{Err: a.Err.Error(), Invalid: errors.Is(a.Err, unix.EINVAL) || errors.Is(a.Err, unix.EXDEV)}
 	}
 	return Route{
-		Dst: a.Dst, Via: a.Via, Routed: a.Routed, Dev: s.LinkName(a.Index), Protocol: a.Protocol, Type: a.Type, Table: a.Table,
-		Ours: a.Protocol == ourProto, Connected: !a.Routed,
+		Dst: a.Dst, Via: a.Via, Routed: a.Routed, Dev: s.LinkName(a.Index), Type: a.Type, Table: a.Table,
+		Ours: a.Protocol == ourProto,
 	}
 }
 

@@ -86,17 +86,15 @@ type Link struct {
 
 // Route is the kernel's answer.
 type Route struct {
-	Err       string // it refuses, with this text; "": it does not
-	Invalid   bool   // it refuses because of the packet's source
-	Dst       netip.Prefix
-	Via       netip.Addr
-	Routed    bool
-	Dev       string
-	Protocol  uint8
-	Type      uint8
-	Table     uint32
-	Ours      bool
-	Connected bool
+	Err     string // it refuses, with this text; "": it does not
+	Invalid bool   // it refuses because of the packet's source
+	Dst     netip.Prefix
+	Via     netip.Addr
+	Routed  bool
+	Dev     string
+	Type    uint8
+	Table   uint32
+	Ours    bool
 }
 
 // Neigh is a neighbour entry.
@@ -139,7 +137,6 @@ type Host struct {
 	LocalPort  string // where the bridge sends frames for MAC; "": not known to it
 	RemotePort string
 
-	IPForward  string            // net.ipv4.ip_forward
 	Forwarding map[string]string // net.ipv4.conf.*.forwarding by interface
 	RPFilter   map[string]int    // in force
 

@@ -170,16 +170,18 @@ func (k *collector) sysctls() {
 		v, _ := host.Sysctl(path)
 		return v
 	}
-	h.IPForward = read("ipv4/ip_forward")
+	rpFilter := func(dev string) int {
+		n, _ := strconv.Atoi(strings.TrimSpace(read("ipv4/conf/" + dev + "/rp_filter"))) // unreadable: off
+		return n
+	}
 	h.BridgeCall = read("bridge/bridge-nf-call-iptables") == "1"
-	all := number(read("ipv4/conf/all/rp_filter"))
 	for _, dev := range []string{k.f.door(), h.Uplink.Name, h.Arrival.Name, h.Own.Name} {
 		if v := read("ipv4/conf/" + dev + "/forwarding"); v != "" && dev != "" {
 			if v != "0" {
 				v = "1" // the agent sets it to 2
 			}
 			h.Forwarding[dev] = v
-			h.RPFilter[dev] = max(all, number(read("ipv4/conf/"+dev+"/rp_filter")))
+			h.RPFilter[dev] = max(rpFilter("all"), rpFilter(dev))
 		}
 	}
 }

@@ -3,7 +3,7 @@ package trace
 import (
 	"fmt"
 	"net/netip"
-	"strconv"
+	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -291,13 +291,13 @@ func hop(a netip.Addr, dev string, n Neigh, answers []string, asked bool) verdic
 	clear := fmt.Sprintf("ip neigh del %s dev %s", a, dev)
 	list := strings.Join(answers, ", ")
 	switch {
-	case n.Permanent && len(answers) > 0 && !contains(answers, n.MAC):
+	case n.Permanent && len(answers) > 0 && !slices.Contains(answers, n.MAC):
 		return broken(cause.Neighbour, clear, "%s is set to %s by hand (%s), but %s answers for it", a, n.MAC, n.State, list)
 	case n.MAC == "" && asked && len(answers) == 0, !asked && n.Failed:
 		return broken(cause.PeerUnreachable, "ping "+a.String(), "%s does not answer on %s: is the machine up, is it on this link?", a, dev)
 	case len(answers) > 1:
 		return doubt(cause.AddressDuplicate, "arping -I "+dev+" "+a.String(), "%d answer for %s: %s", len(answers), a, list)
-	case n.MAC != "" && len(answers) > 0 && !contains(answers, n.MAC):
+	case n.MAC != "" && len(answers) > 0 && !slices.Contains(answers, n.MAC):
 		return doubt(cause.AddressDuplicate, clear, "%s is known at %s, but %s answers for it", a, n.MAC, list)
 	case n.MAC == "" && len(answers) > 0:
 		return fine("%s at %s", a, answers[0])
@@ -305,22 +305,4 @@ func hop(a netip.Addr, dev string, n Neigh, answers []string, asked bool) verdic
 		return fine("%s, not asked for yet", a)
 	}
 	return fine("%s at %s", a, n.MAC)
-}
-
-func contains(list []string, s string) bool {
-	for _, e := range list {
-		if e == s {
-			return true
-		}
-	}
-	return false
-}
-
-// number reads a sysctl that holds one.
-func number(s string) int {
-	n, err := strconv.Atoi(strings.TrimSpace(s))
-	if err != nil {
-		return 0
-	}
-	return n
 }

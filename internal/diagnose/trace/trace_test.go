@@ -28,7 +28,7 @@ func local(dst, dev string) Route {
 	return Route{Dst: block(dst), Dev: dev, Type: typeLocal, Table: tableLocal}
 }
 func onLink(dst, dev string) Route {
-	return Route{Dst: block(dst), Dev: dev, Type: typeAway, Table: tableMain, Connected: true}
+	return Route{Dst: block(dst), Dev: dev, Type: typeAway, Table: tableMain}
 }
 func refused(text string) Route { return Route{Err: text} }
 
@@ -37,7 +37,7 @@ func via(dst, gateway, dev string) Route {
 }
 
 func ours(r Route) Route {
-	r.Ours, r.Protocol = true, ourProto
+	r.Ours = true
 	return r
 }
 
