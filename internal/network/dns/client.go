@@ -75,8 +75,8 @@ func (c *Client) call(ctx context.Context, method, path string, body io.Reader) 
 	return data, err
 }
 
-func (c *Client) get(ctx context.Context, path string, to any) error {
-	data, err := c.call(ctx, http.MethodGet, path, nil)
+func (c *Client) callJSON(ctx context.Context, method, path string, body io.Reader, to any) error {
+	data, err := c.call(ctx, method, path, body)
 	if err != nil {
 		return err
 	}
@@ -85,22 +85,18 @@ func (c *Client) get(ctx context.Context, path string, to any) error {
 
 // Status tells about the server.
 func (c *Client) Status(ctx context.Context) (out Status, err error) {
-	return out, c.get(ctx, pathStatus, &out)
+	return out, c.callJSON(ctx, http.MethodGet, pathStatus, nil, &out)
 }
 
 // ProbeUpstreams has the server probe the host's resolvers, which takes up to 5 s. It returns
 // none before the server has forwarded a query.
 func (c *Client) ProbeUpstreams(ctx context.Context) (out []Upstream, err error) {
-	data, err := c.call(ctx, http.MethodPost, pathProbe, nil)
-	if err == nil {
-		err = json.Unmarshal(data, &out)
-	}
-	return out, err
+	return out, c.callJSON(ctx, http.MethodPost, pathProbe, nil, &out)
 }
 
 // Entries lists all names.
 func (c *Client) Entries(ctx context.Context) (out []Entry, err error) {
-	return out, c.get(ctx, pathNames, &out)
+	return out, c.callJSON(ctx, http.MethodGet, pathNames, nil, &out)
 }
 
 // Query asks as a container of a network does. Question and answer are as DNS has them.

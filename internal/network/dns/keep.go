@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -70,16 +69,13 @@ func (s *Server) load() (none monitor.Saved, _ error) {
 	if s.cfg.StateFile == "" {
 		return none, nil
 	}
-	data, err := os.ReadFile(s.cfg.StateFile)
+	var u stateFile
+	err := atomicfile.ReadJSON(s.cfg.StateFile, &u)
 	if errors.Is(err, fs.ErrNotExist) {
 		return none, nil
 	}
 	if err != nil {
 		return none, err
-	}
-	var u stateFile
-	if err := json.Unmarshal(data, &u); err != nil {
-		return none, fmt.Errorf("%s: %w", s.cfg.StateFile, err)
 	}
 	s.set(u.Settings)
 	s.zone.Apply(u.Update)

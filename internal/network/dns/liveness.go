@@ -150,9 +150,5 @@ func (c *Client) Peers(ctx context.Context, u monitor.Update) (out PeersReply, e
 	if err != nil {
 		return out, err
 	}
-	data, err := c.call(ctx, http.MethodPost, pathPeers, bytes.NewReader(body))
-	if err == nil {
-		err = json.Unmarshal(data, &out)
-	}
-	return out, err
+	return out, c.callJSON(ctx, http.MethodPost, pathPeers, bytes.NewReader(body), &out)
 }

@@ -30,7 +30,7 @@ func (s *Server) serveZone(w http.ResponseWriter, r *http.Request) {
 // zone reads the server's zone; see pathZone.
 func (c *Client) zone(ctx context.Context, node ipam.NodeID) (*savedZone, error) {
 	var u Update
-	if err := c.get(ctx, pathZone+"?node="+string(node), &u); err != nil {
+	if err := c.callJSON(ctx, http.MethodGet, pathZone+"?node="+string(node), nil, &u); err != nil {
 		return nil, err
 	}
 	return newSavedZone(u), nil
