@@ -44,7 +44,7 @@ func (d *Discovery) keepRelay(ctx context.Context) error {
 			if m.ID == relay.ID || !usable(m) {
 				continue
 			}
-			if err := d.member.Propose(ctx, ipam.Set{Key: ipam.SettingRelay, Value: string(m.ID)}); err != nil {
+			if err := d.member.Ensure(ctx, ipam.Set{Key: ipam.SettingRelay, Value: string(m.ID)}); err != nil {
 				d.log.Debug("no relay yet", "err", err)
 				break
 			}
