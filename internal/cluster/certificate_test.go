@@ -29,7 +29,7 @@ func (s *served) addFollower(t *testing.T, name, address string, signed time.Tim
 	if err != nil {
 		t.Fatal(err)
 	}
-	der, err := s.ca.Sign(mustRequest(t, tls, id), id, signed, membership.CertLifetime)
+	der, err := s.ca.Sign(mustRequest(t, tls, id), id, signed, pki.LeafLife)
 	if err == nil {
 		err = tls.Install(der, s.p.TLS.Roots())
 	}

@@ -138,7 +138,7 @@ func (n *Local) certify(ca *pki.CA) error {
 	if err != nil {
 		return err
 	}
-	der, err := ca.Sign(csr, id, time.Now(), membership.CertLifetime)
+	der, err := ca.Sign(csr, id, time.Now(), pki.LeafLife)
 	if err != nil {
 		return err
 	}

@@ -182,13 +182,13 @@ func (s *seat) changed(t *testing.T, table map[string]map[string]string) {
 	case table["stellar-raft/1"][s.who.after] == "no":
 		wantEnd(t, s.raft)
 	default:
-		s.raft.Close()
+		_ = s.raft.Close() // the node may have closed it
 	}
 	if line, raft := walkProtocols(t, s.at, s.who, s.who.after, table); line != nil {
 		walk(t, line, s.who.after, false, table)
 		line.Close()
 		if raft != nil {
-			raft.Close()
+			_ = raft.Close() // nothing was sent
 		}
 	}
 }
@@ -257,7 +257,7 @@ func walkProtocols(t *testing.T, at *served, who somebody, column string, table 
 			walkJoin(t, joins, table)
 			joins.Close()
 		default:
-			conn.Close()
+			_ = conn.Close() // nothing was sent
 		}
 	}
 	return requests, raft

@@ -130,17 +130,13 @@ func (n *Parts) refuseHidden(m ipam.Node) error {
 // vote: the leader makes them voters when they have been well for a while.
 func (n *Parts) pairWaits() bool {
 	voters, waiting := 0, 0
-	peers := n.Store.Peers()
-	n.Store.View(func(s *ipam.State) {
-		for _, o := range peers {
-			m, _ := s.Node(o.ID)
-			switch {
-			case o.Voter:
-				voters++
-			case m.Role == ipam.RoleServer && !m.Removed:
-				waiting++
-			}
+	for _, o := range n.Store.Peers() {
+		switch m := n.Node(o.ID); {
+		case o.Voter:
+			voters++
+		case m.Role == ipam.RoleServer && !m.Removed:
+			waiting++
 		}
-	})
+	}
 	return voters == 1 && waiting >= 2
 }

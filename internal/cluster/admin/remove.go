@@ -37,12 +37,9 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 	}
 	id := ipam.NodeID(r.Node)
 	var held ipam.SubnetKey
-	var m ipam.Node
+	m := n.Node(id)
+	out.Node, out.ID = m.Name, string(m.ID)
 	n.Store.View(func(s *ipam.State) {
-		var ok bool
-		if m, ok = s.Node(id); ok {
-			out.Node, out.ID = m.Name, string(m.ID)
-		}
 		sub, _ := s.SubnetIn(ipam.DefaultNetwork, id)
 		held = sub.SubnetKey
 	})

@@ -31,7 +31,7 @@ const (
 
 // FindMe implements peerapi.Linked.
 func (d *Discovery) FindMe(ctx context.Context, c peerapi.Caller, address string) (string, error) {
-	from, _ := peer.From(ctx)
+	from := peer.From(ctx)
 	var slow atomic.Bool // a port is open, but its handshake has not ended
 	at := candidates.DialBack(ctx, address, from, func(ctx context.Context, at string) error {
 		conn, err := candidates.Connect(ctx, at, candidates.ProbeTimeout)
@@ -128,18 +128,11 @@ func (d *Discovery) statusChanged(old, now candidates.Status) {
 
 // keepPublished writes this node's address into the state whenever the prober has changed it.
 func (d *Discovery) keepPublished(ctx context.Context) error {
-	var retry <-chan time.Time
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-d.republish:
-		case <-retry:
-		}
-		if retry = nil; !d.publishAddress(ctx) {
-			retry = time.After(publishInterval)
+	for chans.Wait(ctx, d.republish) {
+		for !d.publishAddress(ctx) && chans.Sleep(ctx, publishInterval) {
 		}
 	}
+	return nil
 }
 
 func (d *Discovery) publishAddress(ctx context.Context) (done bool) {
@@ -211,11 +204,7 @@ func (d *Discovery) askers() map[ipam.NodeID]bool {
 			servers[m.ID] = m.Role == ipam.RoleServer
 		}
 		if len(out) > offerAll {
-			for id := range out {
-				if !servers[id] {
-					delete(out, id)
-				}
-			}
+			maps.DeleteFunc(out, func(id ipam.NodeID, _ bool) bool { return !servers[id] })
 		}
 	})
 	return out

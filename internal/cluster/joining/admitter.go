@@ -167,7 +167,7 @@ func (a *Admitter) enrol(ctx context.Context, j *admission, r peerapi.JoinReques
 		return nil, api.Errorf(api.CodeNoLeader, "%s has changed meanwhile", r.Replace).WithHint("try again")
 	}
 	id := pki.Identity{Cluster: ca.Cluster(), Node: r.Node, Name: r.Name, Role: j.command.Role, Raft: !j.follow}
-	if der, err = ca.Sign(r.CSR, id, now, membership.CertLifetime); err != nil {
+	if der, err = ca.Sign(r.CSR, id, now, pki.LeafLife); err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "sign: %w", err)
 	}
 	if r.Replace != "" {

@@ -137,7 +137,7 @@ func (a *Admitter) RenewCertificate(ctx context.Context, c peerapi.Caller, csr [
 	} else if released {
 		id.Role, id.Raft = pki.RoleNode, false
 	}
-	der, err := ca.Sign(csr, id, time.Now(), membership.CertLifetime)
+	der, err := ca.Sign(csr, id, time.Now(), pki.LeafLife)
 	if err != nil {
 		return nil, err
 	}

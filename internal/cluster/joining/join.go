@@ -74,7 +74,7 @@ func (j *Joiner) joinNew(ctx context.Context, token pki.Token, s api.JoinSpec) (
 	joined := false
 	defer func() {
 		if !joined {
-			l.Close()
+			_ = l.Close() // the join's error is the one to report
 		}
 	}()
 	if err := j.refuseClosed(ctx, s, at); err != nil {
@@ -153,7 +153,10 @@ func (j *Joiner) joined(answer peerapi.JoinAnswer) api.Joined {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("the other nodes cannot call %s: this node follows a server, and its containers reach those of other sites by a tunnel. "+
 			"To have it reached, open that port (TCP, and UDP for the tunnel) and give its public address by --advertise", j.self.Advertised()))
 	}
-	out.Warnings = append(out.Warnings, cutOffWarnings(answer.CutOff)...)
+	if len(answer.CutOff) > 0 {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("these clients called the replaced node and are cut off: %s; add each again: stellar client add NAME",
+			strings.Join(answer.CutOff, ", ")))
+	}
 	for _, r := range answer.Reserved {
 		out.Warnings = append(out.Warnings, fmt.Sprintf("%s is used by this host: its subnets will not be handed out", r))
 	}
@@ -259,12 +262,4 @@ func (j *Joiner) formerID() ipam.NodeID {
 		return ""
 	}
 	return j.id.Former[len(j.id.Former)-1]
-}
-
-// cutOffWarnings names the clients that ended with a replaced member.
-func cutOffWarnings(clients []string) []string {
-	if len(clients) == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("these clients called the replaced node and are cut off: %s; add each again: stellar client add NAME", strings.Join(clients, ", "))}
 }

@@ -12,7 +12,6 @@ import (
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
 )
@@ -87,7 +86,7 @@ func (a *Admitter) admitRouter(ctx context.Context, r peerapi.JoinRequest, key [
 		return answer, api.Errorf(api.CodeDenied, "%s is a member, and the machine that asks has not shown that member's key", r.Name).
 			WithHint("stellar node rm " + r.Name + ", then join again")
 	}
-	der, err := ca.Sign(r.CSR, pki.Identity{Cluster: ca.Cluster(), Node: r.Node, Name: r.Name, Role: ipam.RoleRouter}, now, membership.CertLifetime)
+	der, err := ca.Sign(r.CSR, pki.Identity{Cluster: ca.Cluster(), Node: r.Node, Name: r.Name, Role: ipam.RoleRouter}, now, pki.LeafLife)
 	if err != nil {
 		return answer, api.Errorf(api.CodeInvalid, "sign: %w", err)
 	}

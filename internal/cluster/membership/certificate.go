@@ -13,8 +13,6 @@ import (
 )
 
 const (
-	// CertLifetime is how long a node's certificate is valid; it is renewed at half of it.
-	CertLifetime = 30 * 24 * time.Hour
 	// clockPoll is how soon a clock that was set makes the node renew its certificate.
 	clockPoll = 5 * time.Second
 	// proofTimeout bounds one request of RenewByProof.
@@ -74,7 +72,7 @@ func SelfSign(tls *pki.Store, ca *pki.CA, id pki.Identity) error {
 	if err != nil {
 		return err
 	}
-	der, err := ca.Sign(csr, id, time.Now(), CertLifetime)
+	der, err := ca.Sign(csr, id, time.Now(), pki.LeafLife)
 	if err != nil {
 		return err
 	}
@@ -89,7 +87,7 @@ func SelfSign(tls *pki.Store, ca *pki.CA, id pki.Identity) error {
 func (n *Member) renew(ctx context.Context, csr []byte) ([]byte, error) {
 	id, _ := n.TLS.Identity()
 	if ca, err := n.TLS.CA(); err == nil {
-		return ca.Sign(csr, id, time.Now(), CertLifetime)
+		return ca.Sign(csr, id, time.Now(), pki.LeafLife)
 	}
 	if errors.Is(n.TLS.Check(), pki.ErrNotYetValid) {
 		var servers []string
@@ -100,6 +98,11 @@ func (n *Member) renew(ctx context.Context, csr []byte) ([]byte, error) {
 		}
 		return RenewByProof(ctx, n.TLS, servers, csr)
 	}
+	return n.SignedByLeader(ctx, csr)
+}
+
+// SignedByLeader has the leader sign a certificate request of this node.
+func (n *Member) SignedByLeader(ctx context.Context, csr []byte) ([]byte, error) {
 	c, err := n.Leader()
 	if err != nil {
 		return nil, err

@@ -160,14 +160,7 @@ func (n *Member) claimOnce(ctx context.Context, mode ipam.Mode) (h Assignment, e
 // ConfirmSubnet asks on until the cluster has confirmed what the node went on with. A
 // subnet that is another's by now fences the holder, which finds that out itself.
 func (n *Member) ConfirmSubnet(ctx context.Context) error {
-	tick := time.NewTicker(claimInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for chans.Sleep(ctx, claimInterval) {
 		h, err := n.claimOnce(ctx, 0)
 		switch {
 		case err == nil && h.Subnet.SubnetKey == n.assigned.Subnet.SubnetKey && h.Subnet.Epoch == n.assigned.Subnet.Epoch:
@@ -185,16 +178,15 @@ func (n *Member) ConfirmSubnet(ctx context.Context) error {
 			return nil
 		}
 	}
+	return nil
 }
-
-func (n *Self) subnetPath() string { return n.Path(SubnetFile) }
 
 // RememberSubnet stores what the cluster has confirmed, if it is new.
 func (n *Self) RememberSubnet(h Assignment) error {
 	if was, ok := n.Remembered(); ok && was == h {
 		return nil
 	}
-	if err := atomicfile.WriteJSON(n.subnetPath(), h); err != nil {
+	if err := atomicfile.WriteJSON(n.Path(SubnetFile), h); err != nil {
 		return fmt.Errorf("remember subnet: %w", err)
 	}
 	failpoint.Hit(failpoint.NodeRemembered)
@@ -204,12 +196,12 @@ func (n *Self) RememberSubnet(h Assignment) error {
 // Remembered returns what the cluster last confirmed. A file that cannot be
 // read says nothing: the cluster is asked.
 func (n *Self) Remembered() (h Assignment, ok bool) {
-	err := atomicfile.ReadJSON(n.subnetPath(), &h)
+	err := atomicfile.ReadJSON(n.Path(SubnetFile), &h)
 	if errors.Is(err, fs.ErrNotExist) {
 		return h, false
 	}
 	if err != nil || h.Subnet.Node != n.id.ID || !h.Subnet.Prefix.IsValid() || !h.Network.Prefix.IsValid() {
-		n.log.Warn("the remembered subnet cannot be read", "file", n.subnetPath(), "err", err)
+		n.log.Warn("the remembered subnet cannot be read", "file", n.Path(SubnetFile), "err", err)
 		return Assignment{}, false
 	}
 	return h, true

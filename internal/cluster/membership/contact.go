@@ -121,10 +121,7 @@ func (c *contact) silence() (time.Duration, bool) {
 
 // expired wraps errSilence when no leader was heard for too long.
 func (c *contact) expired() error {
-	c.mu.Lock()
-	silent, known := c.now().since(c.last)
-	c.mu.Unlock()
-	switch {
+	switch silent, known := c.silence(); {
 	case !known:
 		return fmt.Errorf("%w since before the reboot, and the clock stands before it", errSilence)
 	case silent > c.limit:

@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -41,7 +42,7 @@ func (n *Self) checkStore() error {
 	if !errors.Is(err, raftstore.ErrCorrupt) {
 		return nil // what else is wrong shows when the store is opened for good
 	}
-	if alone, known := n.wasAlone(); alone && known {
+	if peers, unknown := n.readPeers(); unknown == nil && len(peers) == 0 {
 		n.broken = fmt.Errorf("%w; this was its cluster's only node and its store stays as it is: restore the data directory from a backup (`stellar cluster restore FILE`), or begin anew with an empty one", err)
 		n.log.Error("the store is damaged, nothing new is attached, running containers keep their networks", "err", n.broken)
 		return nil
@@ -107,15 +108,8 @@ func (n *Self) Lost() error {
 	return nil
 }
 
-// HasCluster reports whether the node has a store.
-func (n *Self) HasCluster() bool {
-	select {
-	case <-n.Initialized:
-		return true
-	default:
-		return false
-	}
-}
+// HasCluster reports whether the node belongs to a cluster.
+func (n *Self) HasCluster() bool { return chans.Closed(n.Initialized) }
 
 // ReplaceHint is the command by which a node with a damaged store takes its former place.
 func (n *Self) ReplaceHint() string {
@@ -133,12 +127,6 @@ const peersFile = "peers.json"
 func (n *Self) readPeers() (list []string, err error) {
 	err = atomicfile.ReadJSON(n.Path(peersFile), &list)
 	return list, err
-}
-
-// wasAlone reports whether there were other nodes, if that is known.
-func (n *Self) wasAlone() (alone, known bool) {
-	list, err := n.readPeers()
-	return len(list) == 0, err == nil
 }
 
 // rememberPeers notes where the other nodes are, if that is new.

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -45,30 +46,23 @@ func (n *Member) presentMode(ctx context.Context) (ipam.Mode, error) {
 	if h, ok := n.Remembered(); ok {
 		return h.Subnet.Mode, nil
 	}
-	if !n.knowsNetwork() {
+	if n.subnetBits() == 0 {
 		// The replica is empty still. What is committed brings it up to date, be it refused.
 		if _, err := n.Store.Propose(ctx, ipam.Envelope{Commands: []ipam.Command{ipam.ClaimSubnet{Node: n.id.ID, Network: ipam.DefaultNetwork}}}); err != nil {
 			return 0, err
 		}
 	}
-	var bits int
-	var m ipam.Mode
-	n.Store.View(func(s *ipam.State) {
-		net, _ := s.Network(ipam.DefaultNetwork)
-		bits = net.SubnetBits
-		if known, ok := s.Node(n.id.ID); ok && !known.Removed {
-			m = known.Mode
-		}
-	})
-	if m != 0 {
-		return m, nil
+	if known := n.Node(n.id.ID); known.Mode != 0 && !known.Removed {
+		return known.Mode, nil
 	}
-	return n.WantedMode(bits)
+	return n.WantedMode(n.subnetBits())
 }
 
-func (n *Member) knowsNetwork() (ok bool) {
-	n.Store.View(func(s *ipam.State) { _, ok = s.Network(ipam.DefaultNetwork) })
-	return ok
+// subnetBits is the prefix length of the default network's subnets; 0 while the replica is empty.
+func (n *Member) subnetBits() int {
+	var network ipam.Network
+	n.Store.View(func(s *ipam.State) { network, _ = s.Network(ipam.DefaultNetwork) })
+	return network.SubnetBits
 }
 
 // register proposes the member and the claim of its subnet. A mode that the node cannot
@@ -84,11 +78,7 @@ func (n *Member) register(ctx context.Context, member ipam.RegisterNode) ([]ipam
 	if err != nil || !errors.Is(results[0].Err, ipam.ErrModeInUse) {
 		return results, err
 	}
-	n.Store.View(func(s *ipam.State) {
-		if m, ok := s.Node(member.Node); ok {
-			member.Mode = m.Mode
-		}
-	})
+	member.Mode = cmp.Or(n.Node(member.Node).Mode, member.Mode)
 	return propose()
 }
 

@@ -15,18 +15,10 @@ import (
 // askedAtOnce bounds how many nodes are asked at the same time.
 const askedAtOnce = 32
 
-// Moved reports whether the others know this node by an address that it no longer has.
+// Moved reports whether Raft lists this node at an address that it no longer has.
 func (n *Member) Moved() bool {
-	now := n.Advertised()
-	if n.Port == nil || !now.IsValid() {
-		return false
-	}
-	for _, other := range n.Store.Peers() {
-		if other.ID == n.id.ID {
-			return other.Address != peer.RaftAddress(n.id.ID, now.String())
-		}
-	}
-	return false
+	listed := n.RaftPeer(n.id.ID)
+	return n.Port != nil && n.Advertised().IsValid() && listed.ID != "" && listed.Address != n.RaftAddress()
 }
 
 // EachPeer calls fn for all other nodes, several at once, and returns when all have

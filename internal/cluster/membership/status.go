@@ -18,20 +18,14 @@ import (
 // AddCheck takes one line of `stellar status`.
 type AddCheck = func(name string, state api.CheckState, reason string)
 
-// ClusterID is as the certificate says, for the replica of a node that nobody speaks
-// to any more may be empty.
-func (n *Member) ClusterID() (id string) {
-	if n.TLS != nil {
-		if own, ok := n.TLS.Identity(); ok {
-			return own.Cluster
-		}
+// ClusterID is that of the certificate, because the replica may be empty; "" without one.
+func (n *Self) ClusterID() string {
+	tls, err := n.OpenTLS()
+	if err != nil {
+		return ""
 	}
-	n.Store.View(func(s *ipam.State) {
-		if c, ok := s.Cluster(); ok {
-			id = c.ID
-		}
-	})
-	return id
+	id, _ := tls.Identity()
+	return id.Cluster
 }
 
 func (n *Member) checkRaft(add AddCheck) {

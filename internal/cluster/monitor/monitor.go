@@ -81,7 +81,7 @@ func (m *Monitor) Apply(u Update) {
 	if u.Targets == nil && len(u.Heard) == 0 {
 		return
 	}
-	defer m.notify()
+	defer chans.Notify(m.wake)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := time.Now()
@@ -124,7 +124,7 @@ func (m *Monitor) setTargets(targets []Target, partial bool, now time.Time) {
 // SetReplicated names the peers with a container whose name other nodes' containers share. The
 // monitor keeps the map.
 func (m *Monitor) SetReplicated(ids map[ipam.NodeID]bool) {
-	defer m.notify()
+	defer chans.Notify(m.wake)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.replicated = ids
@@ -138,7 +138,7 @@ func (m *Monitor) Use(ids []ipam.NodeID) {
 	if len(ids) == 0 {
 		return
 	}
-	defer m.notify()
+	defer chans.Notify(m.wake)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, id := range ids {
@@ -146,10 +146,6 @@ func (m *Monitor) Use(ids []ipam.NodeID) {
 			r.used = time.Now()
 		}
 	}
-}
-
-func (m *Monitor) notify() {
-	chans.Notify(m.wake)
 }
 
 // Snapshot returns the peers that are probed or dead.
@@ -259,7 +255,7 @@ func (m *Monitor) schedule() (due map[*record]Target, wait time.Duration) {
 
 // finish records the result of a probe that went to t.
 func (m *Monitor) finish(r *record, t Target, res result) {
-	defer m.notify()
+	defer chans.Notify(m.wake)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if r.running = false; r.Addr != t.Addr {

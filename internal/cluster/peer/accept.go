@@ -128,25 +128,17 @@ func (p *Port) identify(cs tls.ConnectionState, from netip.Addr, peer *Peer) (er
 	default:
 		return fmt.Errorf("%w: no ALPN", ErrProtocol)
 	}
-	served := false
 	switch peer.Protocol {
+	case Back, Relay:
+		return nil
 	case Raft:
 		// Who never votes never calls: it answers its leader. And Raft believes whoever
 		// calls, also a member that was taken over.
 		if !peer.Raft || peer.Role != pki.RoleServer {
 			return ErrNoRaft
 		}
-		served = p.raft.Load() != nil
-	case Follow:
-		served = p.follow.Load() != nil
-	case API:
-		served = p.api.Load() != nil
-	case Back, Relay:
-		served = true
-	case Join:
-		served = p.join.Load() != nil
 	}
-	if !served {
+	if p.queueOf(peer.Protocol) == nil {
 		return fmt.Errorf("%s: %w", peer.Protocol, ErrNotServed)
 	}
 	return nil
@@ -167,32 +159,31 @@ func (p *Port) limitLife(c *conn) {
 
 // deliver hands the connection to whoever serves its protocol.
 func (p *Port) deliver(c *conn) bool {
-	var q *queue
 	switch c.peer.Protocol {
-	case Raft:
-		l := p.raft.Load()
-		if l == nil {
-			return false
-		}
-		q = l.queue
-	case Follow:
-		l := p.follow.Load()
-		if l == nil {
-			return false
-		}
-		q = l.queue
-	case API:
-		q = p.apiQueue
 	case Back:
 		p.back.put(c)
 		return true
 	case Relay:
 		p.relay(c)
 		return true
-	case Join:
-		q = p.joinQueue
 	}
-	return q.put(c, p.cfg.HandshakeTimeout)
+	q := p.queueOf(c.peer.Protocol)
+	return q != nil && q.put(c, p.cfg.HandshakeTimeout)
+}
+
+// queueOf returns the queue of a protocol's connections, or nil if nobody serves it.
+func (p *Port) queueOf(proto Protocol) *queue {
+	switch raft, follow := p.raft.Load(), p.follow.Load(); {
+	case proto == Raft && raft != nil:
+		return raft.queue
+	case proto == Follow && follow != nil:
+		return follow.queue
+	case proto == API && p.api.Load() != nil:
+		return p.apiQueue
+	case proto == Join && p.join.Load() != nil:
+		return p.joinQueue
+	}
+	return nil
 }
 
 // refusal is an inbound connection that judge turned away.

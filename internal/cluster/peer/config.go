@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
+	"reflect"
 	"time"
 
 	"stellar.io/stellar/internal/cluster/candidates"
@@ -117,45 +118,12 @@ func DefaultConfig() Config {
 	}
 }
 
+// withDefaults replaces each zero field by that of DefaultConfig.
 func (c Config) withDefaults() Config {
-	d := DefaultConfig()
-	if c.Logger == nil {
-		c.Logger = d.Logger
-	}
-	if c.Generation == nil {
-		c.Generation = d.Generation
-	}
-	if c.Admit == nil {
-		c.Admit = d.Admit
-	}
-	if c.Route == nil {
-		c.Route = d.Route
-	}
-	if c.Own == nil {
-		c.Own = d.Own
-	}
-	if c.OnObserved == nil {
-		c.OnObserved = d.OnObserved
-	}
-	if c.OnDialled == nil {
-		c.OnDialled = d.OnDialled
-	}
-	if c.Resolve == nil {
-		c.Resolve = d.Resolve
-	}
-	for _, f := range [...]struct{ v, def *time.Duration }{
-		{&c.HandshakeTimeout, &d.HandshakeTimeout}, {&c.JoinEvery, &d.JoinEvery}, {&c.JoinLife, &d.JoinLife}, {&c.MaxAge, &d.MaxAge},
-	} {
-		if *f.v == 0 {
-			*f.v = *f.def
-		}
-	}
-	for _, f := range [...]struct{ v, def *int }{
-		{&c.MaxPending, &d.MaxPending}, {&c.MaxPendingPerIP, &d.MaxPendingPerIP}, {&c.MaxPerNode, &d.MaxPerNode},
-		{&c.MaxJoins, &d.MaxJoins}, {&c.MaxJoinsPerIP, &d.MaxJoinsPerIP}, {&c.JoinBurst, &d.JoinBurst},
-	} {
-		if *f.v == 0 {
-			*f.v = *f.def
+	defaults := reflect.ValueOf(DefaultConfig())
+	for field, value := range reflect.ValueOf(&c).Elem().Fields() {
+		if value.IsZero() {
+			value.Set(defaults.FieldByIndex(field.Index))
 		}
 	}
 	return c

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/pki"
 	"stellar.io/stellar/ipam"
@@ -58,10 +59,8 @@ func (p *Port) dialExactly(ctx context.Context, address string, t target) (net.C
 
 // race runs attempts within the handshake's timeout, and until the port closes.
 func (p *Port) race(ctx context.Context, attempts []candidates.Attempt) (net.Conn, error) {
-	select {
-	case <-p.done:
+	if chans.Closed(p.done) {
 		return nil, fmt.Errorf("dial: %w", net.ErrClosed)
-	default:
 	}
 	if len(attempts) == 0 {
 		return nil, errNoAddress

@@ -47,12 +47,12 @@ func Caller(ctx context.Context) (Peer, bool) {
 
 // From returns the address that the request of ctx came from, over the API of the port. It is
 // zero for a relayed request.
-func From(ctx context.Context) (netip.Addr, bool) {
+func From(ctx context.Context) netip.Addr {
 	c, ok := ctx.Value(callerKey{}).(*conn)
 	if !ok {
-		return netip.Addr{}, false
+		return netip.Addr{}
 	}
-	return remoteAddr(c.raw).Addr(), true
+	return remoteAddr(c.raw).Addr()
 }
 
 // httpServer returns a server that takes connections which are past TLS. So it
@@ -126,7 +126,7 @@ func (p *Port) HTTPClient(expect ipam.NodeID) *http.Client {
 		return p.dial(ctx, address, API, expect)
 	})
 	if p.cfg.OnRequest != nil {
-		c.Transport = told{c.Transport, expect, p.cfg.OnRequest}
+		c.Transport = told{c.Transport.(*http.Transport), expect, p.cfg.OnRequest}
 	}
 	p.clients[expect] = c
 	return c
@@ -178,7 +178,7 @@ type plain struct{ net.Conn }
 
 // told tells of each request.
 type told struct {
-	http.RoundTripper
+	*http.Transport
 	to   ipam.NodeID
 	tell func(to ipam.NodeID, path string, took time.Duration, status int)
 }
@@ -186,18 +186,11 @@ type told struct {
 // RoundTrip implements http.RoundTripper.
 func (t told) RoundTrip(r *http.Request) (*http.Response, error) {
 	begin := time.Now()
-	answer, err := t.RoundTripper.RoundTrip(r)
+	answer, err := t.Transport.RoundTrip(r)
 	status := 0
 	if err == nil {
 		status = answer.StatusCode
 	}
 	t.tell(t.to, r.URL.Path, time.Since(begin), status)
 	return answer, err
-}
-
-// CloseIdleConnections is what http.Client.CloseIdleConnections looks for.
-func (t told) CloseIdleConnections() {
-	if c, ok := t.RoundTripper.(interface{ CloseIdleConnections() }); ok {
-		c.CloseIdleConnections()
-	}
 }

@@ -38,8 +38,6 @@ func setTimeouts(raw net.Conn, p Peer) {
 		return
 	}
 	if c, err := tcp.SyscallConn(); err == nil {
-		_ = c.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.SOL_TCP, unix.TCP_USER_TIMEOUT, int(followTimeout.Milliseconds()))
-		})
+		_ = setOption(c, unix.SOL_TCP, unix.TCP_USER_TIMEOUT, int(followTimeout.Milliseconds())) // see above
 	}
 }

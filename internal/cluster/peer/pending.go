@@ -3,6 +3,7 @@ package peer
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 )
 
@@ -61,23 +62,13 @@ func (p *pending) victim(from netip.Addr) int {
 	case len(p.list) < p.max:
 		return -1
 	}
-	for i, w := range p.list {
-		if w.from == most {
-			return i
-		}
-	}
-	return -1
+	return slices.IndexFunc(p.list, func(w waiting) bool { return w.from == most })
 }
 
 func (p *pending) remove(c net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, w := range p.list {
-		if w.c == c {
-			p.list = append(p.list[:i:i], p.list[i+1:]...)
-			return
-		}
-	}
+	p.list = slices.DeleteFunc(p.list, func(w waiting) bool { return w.c == c })
 }
 
 // closeAll closes the pending connections, and those that are added later.

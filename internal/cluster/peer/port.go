@@ -67,19 +67,18 @@ func Listen(ctx context.Context, at netip.AddrPort) (net.Listener, error) {
 const segment = 1200
 
 func smallSegments(_, _ string, c syscall.RawConn) error {
-	var refused error
-	err := c.Control(func(fd uintptr) { refused = unix.SetsockoptInt(int(fd), unix.SOL_TCP, unix.TCP_MAXSEG, segment) })
+	return setOption(c, unix.SOL_TCP, unix.TCP_MAXSEG, segment)
+}
+
+func setOption(c syscall.RawConn, level, name, value int) (refused error) {
+	err := c.Control(func(fd uintptr) { refused = unix.SetsockoptInt(int(fd), level, name, value) })
 	return errors.Join(err, refused)
 }
 
 // ListenAhead is Listen at an address that the host need not have yet.
 func ListenAhead(ctx context.Context, at netip.AddrPort) (net.Listener, error) {
 	lc := net.ListenConfig{KeepAliveConfig: keepAlive, Control: func(network, address string, c syscall.RawConn) error {
-		refused := smallSegments(network, address, c)
-		err := c.Control(func(fd uintptr) {
-			refused = errors.Join(refused, unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1))
-		})
-		return errors.Join(err, refused)
+		return errors.Join(smallSegments(network, address, c), setOption(c, unix.SOL_IP, unix.IP_FREEBIND, 1))
 	}}
 	return lc.Listen(ctx, "tcp", at.String())
 }
@@ -125,27 +124,15 @@ func (p *Port) Addr() net.Addr { return net.TCPAddrFromAddrPort(p.advertise) }
 
 // Run serves until ctx ends, then closes all connections: HTTP requests get a
 // second to end. Raft must have been shut down before, or its transport complains
-// about a closed listener. Run returns nil when ctx ended, and the error when the
-// listener failed.
+// about a closed listener. Run always returns nil: it retries a failed accept.
 func (p *Port) Run(ctx context.Context) error {
 	api, join := p.httpServer(p.serveAPI), p.joinServer()
 	var servers sync.WaitGroup
 	servers.Go(func() { p.serveHTTP(api, p.apiQueue) })
 	servers.Go(func() { p.serveHTTP(join, p.joinQueue) })
-	accepted := make(chan error, 1)
-	go func() { accepted <- p.accept() }()
-
-	var err error
-	running := true
-	select {
-	case <-ctx.Done():
-	case err = <-accepted:
-		running = false
-	}
+	defer context.AfterFunc(ctx, p.stopListening)()
+	p.accept()
 	p.stopListening()
-	if running {
-		<-accepted
-	}
 	// First those that have not been heard yet, then the requests that run, then
 	// whatever is left.
 	p.pending.closeAll()
@@ -153,11 +140,11 @@ func (p *Port) Run(ctx context.Context) error {
 	shutdown(api, join)
 	servers.Wait()
 	p.Close()
-	return err
+	return nil
 }
 
 // accept takes connections in until the listener is closed.
-func (p *Port) accept() error {
+func (p *Port) accept() {
 	failures := 0
 	for {
 		c, err := p.listener.Accept()
@@ -166,7 +153,7 @@ func (p *Port) accept() error {
 			failures = 0
 			p.wg.Go(func() { p.serve(c) })
 		case errors.Is(err, net.ErrClosed):
-			return nil
+			return
 		default:
 			// Out of descriptors, most likely. They come back; the port must not go.
 			delay := backoff.Delay(failures, 5*time.Millisecond, time.Second)

@@ -19,14 +19,12 @@ func newQueue(addr net.Addr) *queue {
 }
 
 // put waits for somebody to accept c; false: nobody did.
-func (q *queue) put(c net.Conn, patience time.Duration) bool {
-	timer := time.NewTimer(patience)
-	defer timer.Stop()
+func (q *queue) put(c net.Conn, timeout time.Duration) bool {
 	select {
 	case q.conns <- c:
 		return true
 	case <-q.done:
-	case <-timer.C:
+	case <-time.After(timeout):
 	}
 	return false
 }

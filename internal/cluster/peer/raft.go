@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -55,10 +56,8 @@ func (p *Port) streams(proto Protocol, served *atomic.Pointer[StreamLayer]) *Str
 	if old := served.Swap(l); old != nil {
 		old.queue.Close()
 	}
-	select {
-	case <-p.done:
-		l.Close()
-	default:
+	if chans.Closed(p.done) {
+		_ = l.Close() // never fails
 	}
 	return l
 }

@@ -6,7 +6,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"fmt"
-	"math/big"
 	"net/url"
 	"time"
 )
@@ -37,12 +36,7 @@ func NewCA(cluster string, now time.Time) (*CA, error) {
 	if err != nil {
 		return nil, err
 	}
-	serial, err := newSerial()
-	if err != nil {
-		return nil, err
-	}
 	template := &x509.Certificate{
-		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: "stellar CA " + cluster[:8]},
 		URIs:                  []*url.URL{clusterURI(cluster, "")},
 		NotBefore:             now.Add(-Backdate),
@@ -116,16 +110,11 @@ func (ca *CA) Sign(csrDER []byte, id Identity, now time.Time, life time.Duration
 	if life == 0 {
 		life = LeafLife
 	}
-	serial, err := newSerial()
-	if err != nil {
-		return nil, err
-	}
 	begin := now.Add(-Backdate)
 	if ca.cert.NotBefore.Before(now) { // else the CA was made while the clock was ahead
 		begin = latest(begin, ca.cert.NotBefore)
 	}
 	template := &x509.Certificate{
-		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: id.Name},
 		URIs:                  id.uris(),
 		NotBefore:             begin,
@@ -149,11 +138,6 @@ func clusterOf(ca *x509.Certificate) (string, error) {
 }
 
 func spkiHash(cert *x509.Certificate) [32]byte { return sha256.Sum256(cert.RawSubjectPublicKeyInfo) }
-
-// newSerial returns 127 random bits: RFC 5280 wants a positive number of at most 20 bytes.
-func newSerial() (*big.Int, error) {
-	return rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127))
-}
 
 func latest(a, b time.Time) time.Time {
 	if a.After(b) {

@@ -38,7 +38,7 @@ func (s *Store) RunRenewal(ctx context.Context, renew func(ctx context.Context, 
 		if m == nil || s.current.Load() != m || s.now().Before(due) {
 			continue // another certificate, or only a look at the clock
 		}
-		err := s.renewOnce(ctx, m.id, renew)
+		err := s.Renew(ctx, m.id, renew)
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -59,7 +59,8 @@ func (s *Store) RunRenewal(ctx context.Context, renew func(ctx context.Context, 
 	}
 }
 
-func (s *Store) renewOnce(ctx context.Context, id Identity, renew func(context.Context, []byte) ([]byte, error)) error {
+// Renew requests a certificate for id through renew, and installs it.
+func (s *Store) Renew(ctx context.Context, id Identity, renew func(context.Context, []byte) ([]byte, error)) error {
 	csr, err := s.Request(id)
 	if err != nil {
 		return err
@@ -105,13 +106,11 @@ func (s *Store) sleepUntil(ctx context.Context, at time.Time) error {
 	if !at.IsZero() {
 		pause = min(pause, max(at.Sub(s.now()), 0))
 	}
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-s.changed:
-	case <-timer.C:
+	case <-time.After(pause):
 	}
 	return nil
 }

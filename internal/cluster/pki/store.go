@@ -62,14 +62,7 @@ func Open(path string, o Options) (*Store, error) {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
-	return s, s.Reload()
-}
-
-// Reload reads the directory again.
-func (s *Store) Reload() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.reload()
+	return s, s.reload()
 }
 
 func (s *Store) reload() error {

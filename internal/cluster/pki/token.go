@@ -121,12 +121,7 @@ func ParseToken(s string) (Token, error) {
 }
 
 // SecretHash returns the SHA-256 of the secret, which the cluster's state keeps.
-func (t Token) SecretHash() [32]byte { return t.Secret.Hash() }
-
-// Hash returns the secret's SHA-256.
-func (s Secret) Hash() [32]byte {
-	return sha256.Sum256(s.Bytes())
-}
+func (t Token) SecretHash() [32]byte { return sha256.Sum256(t.Secret.Bytes()) }
 
 // Bytes returns the secret itself: for the one message that proves it to a server.
 func (s Secret) Bytes() []byte {

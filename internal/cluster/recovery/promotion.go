@@ -45,22 +45,21 @@ func (w *Watcher) stepBack(ctx context.Context, leader *peerapi.Client) error {
 	defer cancel()
 	id, _ := w.member.TLS.Identity()
 	id.Role, id.Raft = pki.RoleNode, false
-	csr, err := w.member.TLS.Request(id)
+	err := w.member.TLS.Renew(ctx, id, func(ctx context.Context, csr []byte) ([]byte, error) {
+		chain, err := leader.RenewCertificate(ctx, csr)
+		if err != nil {
+			return nil, err
+		}
+		leaf, err := x509.ParseCertificate(chain[0])
+		if err != nil {
+			return nil, err
+		}
+		if granted, err := pki.IdentityOf(leaf); err != nil || granted.Raft {
+			return nil, errors.New("the leader's version cannot undo a promotion: upgrade it")
+		}
+		return chain[0], nil
+	})
 	if err != nil {
-		return err
-	}
-	chain, err := leader.RenewCertificate(ctx, csr)
-	if err != nil {
-		return err
-	}
-	leaf, err := x509.ParseCertificate(chain[0])
-	if err != nil {
-		return err
-	}
-	if granted, err := pki.IdentityOf(leaf); err != nil || granted.Raft {
-		return errors.New("the leader's version cannot undo a promotion: upgrade it")
-	}
-	if err := w.member.TLS.Install(chain[0], nil); err != nil {
 		return err
 	}
 	w.log.Warn("the leader cannot dial this node: the promotion is undone, and it follows a server again")
@@ -104,15 +103,7 @@ func (w *Watcher) EnterRaft(ctx context.Context) error {
 		return w.member.NotLeading("")
 	}
 	id, _ := w.member.TLS.Identity()
-	csr, err := w.member.TLS.Request(id)
-	if err != nil {
-		return err
-	}
-	chain, err := w.member.Client(s.Leader, s.LeaderAddress).RenewCertificate(ctx, csr)
-	if err != nil {
-		return err
-	}
-	if err := w.member.TLS.Install(chain[0], nil); err != nil {
+	if err := w.member.TLS.Renew(ctx, id, w.member.SignedByLeader); err != nil {
 		return err
 	}
 	if now, _ := w.member.TLS.Identity(); !now.Raft || now.Role != pki.RoleServer {

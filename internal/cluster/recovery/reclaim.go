@@ -29,6 +29,7 @@ type Reclaimer struct {
 	log      *slog.Logger
 	holdings *holdings
 	claims   claims
+	accepted acceptedClaim // this node's last one; used by Watch's goroutine only
 }
 
 // claimMemory is for how long a refused claim is shown that is not repeated.
@@ -38,25 +39,19 @@ const claimMemory = 30 * time.Second
 const lateClaimHint = "to take it back with all that it holds, start another reclaim on a server: `stellar raft snapshot save FILE`, " +
 	"then `stellar raft snapshot restore FILE`; otherwise empty its data directory and join again"
 
-// claimNote is what became of one node's claim.
+// claimNote is a node's claim and its result.
 type claimNote struct {
-	name   string
-	subnet string
-	err    error // nil: it stands
-	at     time.Time
-	// As in peerapi.Claim.
-	pending bool
-	problem string
-	unknown []string
-	clients []string
+	peerapi.Claim
+	name string // by the node's certificate
+	err  error  // nil: the claim was accepted
+	at   time.Time
 }
 
 // claims are those that this node, while it leads, has heard in one era.
 type claims struct {
-	mu   sync.Mutex // guards what follows
-	at   membership.Incarnation
-	of   map[ipam.NodeID]claimNote
-	told acceptedClaim // this node's own, as last accepted
+	mu sync.Mutex // guards what follows
+	at membership.Incarnation
+	of map[ipam.NodeID]claimNote
 }
 
 // acceptedClaim is a claim that a leader has accepted in an era.
@@ -73,7 +68,7 @@ func (c *claims) note(at membership.Incarnation, id ipam.NodeID, n claimNote) {
 	if c.of == nil || c.at != at {
 		c.at, c.of = at, map[ipam.NodeID]claimNote{}
 	}
-	if was, ok := c.of[id]; ok && was.err == nil && !was.pending && n.err == nil && n.pending && n.problem == "" {
+	if was, ok := c.of[id]; ok && was.err == nil && !was.Pending && n.err == nil && n.Pending && n.Problem == "" {
 		return // an earlier claim that arrived late
 	}
 	n.at = time.Now()
@@ -107,10 +102,7 @@ func (rc *Reclaimer) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.
 	if api.CodeOf(err) == api.CodeNoLeader || api.CodeOf(err) == api.CodeUnknownOutcome {
 		return out, err
 	}
-	rc.claims.note(now, c.Node, claimNote{
-		name: c.Name, subnet: subnetText(claim.Subnet), err: err,
-		pending: claim.Pending, problem: claim.Problem, unknown: strings.Fields(claim.UnknownMembers), clients: strings.Fields(claim.MissingClients),
-	})
+	rc.claims.note(now, c.Node, claimNote{Claim: claim, name: c.Name, err: err})
 	if err != nil {
 		rc.log.Warn("a node's claim is refused", "node", c.Name, "id", c.Node.Short(), "subnet", subnetText(claim.Subnet), "epoch", claim.Epoch, "err", err)
 		return out, err
@@ -211,9 +203,7 @@ func (rc *Reclaimer) report(ctx context.Context) {
 	claim.UnknownMembers = truncate(strings.Join(unknown, " "), peerapi.MaxClaimText)
 	claim.MissingClients = truncate(strings.Join(clients, " "), peerapi.MaxClaimText)
 	if len(commands) > 0 {
-		member := false
-		rc.member.Store.View(func(s *ipam.State) { _, member = s.Node(rc.id.ID) })
-		if !member && !rc.sendClaim(ctx, claim) {
+		if rc.member.Node(rc.id.ID).ID == "" && !rc.sendClaim(ctx, claim) {
 			return
 		}
 		if err := rc.proposeHoldings(ctx, commands); err != nil {
@@ -242,11 +232,8 @@ func truncate(text string, size int) string {
 // whether the claim stands.
 func (rc *Reclaimer) sendClaim(ctx context.Context, claim peerapi.Claim) bool {
 	now, stats := rc.member.Incarnation(), rc.member.Store.Stats()
-	told := acceptedClaim{now, stats.Leader, stats.Term, claim}
-	rc.claims.mu.Lock()
-	same := rc.claims.told == told
-	rc.claims.mu.Unlock()
-	if same {
+	sent := acceptedClaim{now, stats.Leader, stats.Term, claim}
+	if rc.accepted == sent {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
@@ -263,9 +250,7 @@ func (rc *Reclaimer) sendClaim(ctx context.Context, claim peerapi.Claim) bool {
 		rc.log.Debug("the claim was not taken yet", "err", err)
 		return false
 	}
-	rc.claims.mu.Lock()
-	rc.claims.told = told
-	rc.claims.mu.Unlock()
+	rc.accepted = sent
 	if h, ok := rc.member.Remembered(); ok {
 		h.Generation, h.Life = now.Generation, now.Life
 		if err := rc.member.RememberSubnet(h); err != nil {

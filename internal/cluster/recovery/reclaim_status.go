@@ -35,7 +35,7 @@ func (rc *Reclaimer) ReclaimProgress() (p ReclaimProgress) {
 				continue
 			}
 			p.Members++
-			if c, ok := heard[m.ID]; !ok || c.err != nil || c.pending {
+			if c, ok := heard[m.ID]; !ok || c.err != nil || c.Pending {
 				p.Waiting = append(p.Waiting, m.Name)
 			}
 		}
@@ -44,11 +44,11 @@ func (rc *Reclaimer) ReclaimProgress() (p ReclaimProgress) {
 			switch {
 			case c.err != nil:
 				p.Refused = append(p.Refused, fmt.Sprintf("%s (%s) claims %s: %v (end one of the two: `stellar node rm --force NAME` or empty the claimant's data directory)",
-					c.name, id.Short(), c.subnet, c.err))
-			case c.problem != "" && p.Active && !m.Removed:
-				p.Refused = append(p.Refused, c.name+" "+c.problem)
+					c.name, id.Short(), subnetText(c.Subnet), c.err))
+			case c.Problem != "" && p.Active && !m.Removed:
+				p.Refused = append(p.Refused, c.name+" "+c.Problem)
 			}
-			for _, name := range c.unknown {
+			for _, name := range strings.Fields(c.UnknownMembers) {
 				if _, known := s.NodeByName(name); !known {
 					p.Unknown = append(p.Unknown, name)
 				}
@@ -70,7 +70,7 @@ func (rc *Reclaimer) lostClients() (names []string) {
 	heard := rc.claims.heard(rc.member.Incarnation())
 	rc.member.Store.View(func(s *ipam.State) {
 		for _, c := range heard {
-			for _, name := range c.clients {
+			for _, name := range strings.Fields(c.MissingClients) {
 				if _, _, back := s.Client(name); !back && time.Since(c.at) < lostClientsShown {
 					names = append(names, name)
 				}

@@ -12,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -170,10 +171,8 @@ func (w *Watcher) awaitRejoin(ctx context.Context) error {
 			}
 			break
 		}
-		select {
-		case <-ctx.Done():
+		if !chans.Wait(ctx, tick.C) {
 			return nil
-		case <-tick.C:
 		}
 	}
 	w.member.Unfence()

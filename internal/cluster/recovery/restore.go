@@ -97,17 +97,12 @@ func (l *Local) checkRestorable(ctx context.Context, b *Backup) error {
 	return nil
 }
 
-// clusterSuffix returns " of cluster ID", or "" for a node without a certificate.
+// clusterSuffix returns " of cluster ID", or "" for a node without a cluster.
 func (l *Local) clusterSuffix() string {
-	if !l.self.HasCluster() {
+	if !l.self.HasCluster() || l.self.ClusterID() == "" {
 		return ""
 	}
-	if tls, err := l.self.OpenTLS(); err == nil {
-		if id, ok := tls.Identity(); ok {
-			return " of cluster " + id.Cluster
-		}
-	}
-	return ""
+	return " of cluster " + l.self.ClusterID()
 }
 
 // stageKeys writes the backup's keys into a new dir, with a new certificate: the backup may be

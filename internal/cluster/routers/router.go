@@ -166,7 +166,4 @@ func (r *Router) Report(add membership.AddCheck) {
 }
 
 // ClusterID is that of the certificate.
-func (r *Router) ClusterID() string {
-	id, _ := r.tls.Identity()
-	return id.Cluster
-}
+func (r *Router) ClusterID() string { return r.self.ClusterID() }

@@ -124,7 +124,7 @@ func lone(t *testing.T) (p *Parts, stop func()) {
 		}
 	})
 	m.Holder, err = holder.Open(holder.Config{
-		Node: id.ID, Subnet: p.Subnets[0], Store: store, Cluster: m.ClusterID(), JournalPath: filepath.Join(cfg.DataDir, "journal"),
+		Node: id.ID, Subnet: p.Subnets[0], Store: store, Cluster: "0123456789abcdef0123456789abcdef", JournalPath: filepath.Join(cfg.DataDir, "journal"),
 		CommitWait: cfg.CommitWait.Duration, CoolDown: cfg.CoolDown.Duration,
 	})
 	check(err)
