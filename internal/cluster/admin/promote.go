@@ -54,10 +54,9 @@ const (
 	promotePoll    = 250 * time.Millisecond
 )
 
-// promoteFollower makes a follower a server: the state says that it is one, by which it
-// gets a certificate for Raft; it is told; and when Raft has it and it has caught up, it
-// may vote. Of two the leader makes voters together, where one more would be worse than
-// none: who comes second waits for that. Called again it goes on.
+// promoteFollower gives a follower the role server, which entitles it to a certificate for Raft, tells
+// it to enter Raft, and gives it a vote once it has caught up. Beside a single voter the leader
+// promotes two servers together, and the second call waits for that. It may be repeated.
 func (n *Parts) promoteFollower(ctx context.Context, c api.RaftChange) error {
 	m := n.Node(ipam.NodeID(c.Node))
 	if m.ID == "" || m.Removed {

@@ -86,11 +86,9 @@ func (a Backend) RemoveNode(ctx context.Context, r api.NodeRemoval) (out api.Rem
 	return out, nil
 }
 
-// exposedSecrets is about what a server can go on knowing after its removal, unless it is
-// dead: the CA's key, and the secrets of unused join tokens, which it can have made or
-// been shown. Nobody knows what a machine does that is removed by force, so those tokens
-// go with it; a machine that was emptied in order is no reason to take the tokens from
-// those who wait to join, so they are named.
+// exposedSecrets warns of what a removed server may still know: the CA's key and the unused join
+// tokens. The tokens are revoked if the server is distrusted, and otherwise only named, so that
+// waiting machines can still join.
 func (n *Parts) exposedSecrets(m ipam.Node, distrusted bool) (revoke []ipam.Command, warnings []string) {
 	warnings = []string{m.Name + " was a server and can have the key of the cluster's CA: delete its data directory; if the machine was taken over, start a new cluster"}
 	var ids []string
@@ -115,8 +113,8 @@ func (n *Parts) exposedSecrets(m ipam.Node, distrusted bool) (revoke []ipam.Comm
 	return revoke, warnings
 }
 
-// tombstone makes the tombstone. A node that leaves may not hear the answer any more, but
-// what the others say of it then.
+// tombstone marks the node as removed. A node that removes itself may lose the answer, and then asks
+// the others.
 func (n *Parts) tombstone(ctx context.Context, c ipam.RemoveNode, more ...ipam.Command) error {
 	err := n.Propose(ctx, c, more...)
 	if err == nil || c.Node != n.Identity().ID {
@@ -128,7 +126,7 @@ func (n *Parts) tombstone(ctx context.Context, c ipam.RemoveNode, more ...ipam.C
 	return err
 }
 
-// outOfRaft ends the node's part in Raft.
+// outOfRaft removes the node from Raft's configuration.
 func (n *Parts) outOfRaft(ctx context.Context, id ipam.NodeID, force bool) error {
 	change := raftstore.Change{Op: raftstore.ChangeRemove, Node: id, Force: force}
 	if id != n.Identity().ID {

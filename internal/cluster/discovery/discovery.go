@@ -51,16 +51,13 @@ func (d *Discovery) Serve(ctx context.Context, g *errgroup.Group) {
 	g.Go(func() error { return d.keepRelay(ctx) })
 }
 
-// addressInterval is between two looks at the host's address.
+// addressInterval is between two checks of the host's address.
 const addressInterval = time.Second
 
-// followAddress has the node made anew when its host has got another address, as a lease
-// of DHCP or a person gives it: nothing reaches the port at the old one any more. So it
-// does when the first address comes, and when the address is on another interface than
-// before, which is to forward then: a bridge or a bond took the uplink in, or it was
-// renamed. Two looks must agree, and the old address must be gone from every interface,
-// for a host's packets may leave it by another way for a while. With --listen the address
-// is what was asked for, and stays. What runs loses nothing: the kernel keeps it.
+// followAddress restarts the node when the host gets its first or another address, or when the address
+// moves to another interface, which then has to forward. Two checks must agree, and the old address
+// must be gone from every interface, because the default route may change for a while. With --listen
+// the address stays. Running containers are not affected.
 func (d *Discovery) followAddress(ctx context.Context) error {
 	type place struct {
 		at      netip.AddrPort
@@ -92,12 +89,9 @@ func (d *Discovery) followAddress(ctx context.Context) error {
 // duplicateTimeout bounds the call of this node's former address.
 const duplicateTimeout = 2 * time.Second
 
-// RefuseDuplicate keeps a copy of a data directory from running beside its original: the
-// cluster would send the packets of one to the other. Where a machine has been copied
-// with all that identifies it, only its address tells: so when that has changed since
-// the cluster last confirmed this node, whoever has the old one is asked. A node that
-// has moved finds nobody there. It is called when the store is open, and before Raft
-// runs: a copy must not have a vote.
+// RefuseDuplicate keeps a copy of a data directory from running beside its original. A cloned machine
+// differs only in its address, so if that has changed since the cluster last confirmed this node, the
+// old address is dialled. Call it after the store opens and before Raft runs: a copy must not vote.
 func (d *Discovery) RefuseDuplicate(ctx context.Context) error {
 	before, known := d.member.Remembered()
 	now := d.member.Advertised()

@@ -153,12 +153,11 @@ func (d *Discovery) publishAddress(ctx context.Context) (done bool) {
 	return true
 }
 
-// offerAll is up to how many members a hidden node is asked by all of them; beyond it by
-// servers alone.
+// offerAll is up to how many members a hidden node offers connections to all; beyond it, only to
+// servers.
 const offerAll = 64
 
-// offerConnections has the other members ask this node over connections that it makes to them, as long
-// as they cannot call it.
+// offerConnections keeps connections open from a hidden node, over which the other members call it.
 func (d *Discovery) offerConnections(ctx context.Context) error {
 	if !d.member.Hidden() {
 		return nil
@@ -187,7 +186,7 @@ func (d *Discovery) offerConnections(ctx context.Context) error {
 	}
 }
 
-// askers are the members that are to be able to ask this hidden node.
+// askers returns the members to which this hidden node offers connections.
 func (d *Discovery) askers() map[ipam.NodeID]bool {
 	out := map[ipam.NodeID]bool{}
 	for _, id := range d.member.Servers() { // the state of a member of Raft is empty until a leader reaches it

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// relayInterval is between two looks whether the relay answers.
+	// relayInterval is between two checks of the relay.
 	relayInterval = time.Second
-	// relayMisses is how often it may fail to in a row.
+	// relayMisses is how many checks in a row must fail before the relay is replaced.
 	relayMisses = 3
 )
 
-// keepRelay has the cluster name a member by which those reach each other that cannot be
-// called, as long as this node leads. One that answers stays: each change costs a moment.
+// keepRelay chooses, while this node leads, the member that relays between nodes behind NATs. A relay
+// that answers is kept, because each change interrupts traffic.
 func (d *Discovery) keepRelay(ctx context.Context) error {
 	misses := 0
 	for chans.Sleep(ctx, relayInterval) {

@@ -31,8 +31,7 @@ type admission struct {
 	cutOff  []string  // the clients that ended with gone
 }
 
-// evaluate says what a join would do, or why it is refused. It changes nothing and does not
-// wait.
+// evaluate returns what a join would do, or why it is refused. It changes nothing and does not block.
 func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) (j admission, err error) {
 	mode, err := a.modeOf(r)
 	if err != nil {
@@ -118,9 +117,8 @@ func (a *Admitter) askAnother() error {
 		WithHint("join at another server: `stellar node ls` shows them")
 }
 
-// toFollow decides whether a node that joins is to follow a server: when it asks for it,
-// when it was a follower before, and when Raft has enough members. What may become a
-// server is told so instead.
+// toFollow decides whether a joining node follows a server: if it asks to, or if Raft has
+// maxNonvoters. A server's token is refused in those cases.
 func (a *Admitter) toFollow(r peerapi.JoinRequest, role ipam.Role) (bool, error) {
 	others, listed := 0, false
 	for _, m := range a.member.Store.Peers() {

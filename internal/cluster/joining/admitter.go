@@ -34,9 +34,9 @@ func NewAdmitter(m *membership.Member, host Host) *Admitter {
 	return &Admitter{member: m, host: host, id: m.Identity(), log: m.Logger()}
 }
 
-// A join is judged whole before anything is proposed: one that would be refused leaves no
-// entry in Raft. The leader judges, one join at a time, so that no two pass with the same
-// token or name; any other node passes on what its own state does not refuse for certain.
+// A join is evaluated completely before anything is proposed, so a refused one leaves no Raft entry.
+// The leader evaluates one join at a time, so that no two pass with the same token or name. Any other
+// node forwards the requests that its replica does not refuse for certain.
 
 // Gate implements peerapi.Gate.
 func (a *Admitter) Gate(ctx context.Context, from netip.Addr) (forgive func(), err error) {
@@ -51,7 +51,7 @@ func (a *Admitter) Join(ctx context.Context, r peerapi.JoinRequest) (peerapi.Joi
 	if r.TokenID == "" && len(r.Proof) > 0 {
 		return a.signByProof(ctx, r)
 	}
-	if err := a.refuses(r, false); err != nil {
+	if err := a.checkToken(r, false); err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
 	if !a.member.Leads() {
@@ -72,7 +72,7 @@ func (a *Admitter) Join(ctx context.Context, r peerapi.JoinRequest) (peerapi.Joi
 	if err := a.member.Store.LinearizableRead(ctx); err != nil {
 		return peerapi.JoinAnswer{}, membership.Outcome(err)
 	}
-	if err := a.refuses(r, true); err != nil {
+	if err := a.checkToken(r, true); err != nil {
 		return peerapi.JoinAnswer{}, err
 	}
 	now := time.Now()
@@ -86,9 +86,9 @@ func (a *Admitter) Join(ctx context.Context, r peerapi.JoinRequest) (peerapi.Joi
 	return a.admitJoin(ctx, r, req.KeyHash, now)
 }
 
-// refuses says whether the token is refused by what the state has of it, which never
-// changes: its secret, and that it was revoked. Only the leader knows all tokens.
-func (a *Admitter) refuses(r peerapi.JoinRequest, leads bool) (err error) {
+// checkToken refuses a token with a wrong secret, and a revoked one. Only the leader refuses an
+// unknown token, because another replica may lack it.
+func (a *Admitter) checkToken(r peerapi.JoinRequest, leads bool) (err error) {
 	a.member.Store.View(func(s *ipam.State) {
 		switch t, known := s.Token(r.TokenID); {
 		case !known && !leads:
@@ -104,7 +104,7 @@ func (a *Admitter) refuses(r peerapi.JoinRequest, leads bool) (err error) {
 	return err
 }
 
-// admitJoin makes the member, signs its certificate and tells Raft of it.
+// admitJoin registers the member, signs its certificate and adds it to Raft.
 func (a *Admitter) admitJoin(ctx context.Context, r peerapi.JoinRequest, key [32]byte, now time.Time) (peerapi.JoinAnswer, error) {
 	if err := failpoint.Err(failpoint.AdmitRegister); err != nil {
 		return peerapi.JoinAnswer{}, err
@@ -152,10 +152,9 @@ func (a *Admitter) admitJoin(ctx context.Context, r peerapi.JoinRequest, key [32
 	return answer, nil
 }
 
-// enrol judges the join once more, with no other in between, and proposes it with its
-// certificate signed already: what is wrong with the request is known before. One that
-// was done before is not proposed again. The next join waits until who was replaced has
-// left Raft, so that no two take the quorum together.
+// enrol evaluates the join again under the lock, signs the certificate, and then proposes the join,
+// unless it is a repetition. It holds the lock until a replaced node has left Raft, so that two
+// replacements cannot lose the quorum together.
 func (a *Admitter) enrol(ctx context.Context, j *admission, r peerapi.JoinRequest, key [32]byte, ca *pki.CA, now time.Time) (der []byte, err error) {
 	a.enrolling.Lock()
 	defer a.enrolling.Unlock()
@@ -187,7 +186,7 @@ func (a *Admitter) enrol(ctx context.Context, j *admission, r peerapi.JoinReques
 	return der, failpoint.Err(failpoint.AdmitRegistered)
 }
 
-// answerTo is what a joiner is told of its cluster.
+// answerTo returns the answer to an admitted join; der is the joiner's certificate.
 func (a *Admitter) answerTo(j admission, ca *pki.CA, der []byte) peerapi.JoinAnswer {
 	answer := peerapi.JoinAnswer{
 		Network: ipam.DefaultNetwork, Subnet: j.result.Subnet, Epoch: j.result.Epoch, Role: j.command.Role.String(), Leader: a.id.ID,

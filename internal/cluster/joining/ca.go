@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// caKeyInterval is how often a server that votes looks whether it lacks the CA's key.
+	// caKeyInterval is how often a voter without the CA's key asks for it.
 	caKeyInterval = time.Second
 	// caKeyTimeout bounds one question for it.
 	caKeyTimeout = 2 * time.Second
@@ -81,9 +81,8 @@ func (a *Admitter) fetchCA(ctx context.Context) (ca *pki.CA, err error) {
 	return ca, err
 }
 
-// SecureCAKey waits until a voter other than the one that is to go holds the CA's key,
-// and refuses the removal when none does: nobody could ever join again. A node
-// that does not vote is not told.
+// SecureCAKey waits until a voter other than going holds the CA's key, and fails if none does: no node
+// could join any more. It checks nothing on a node without a vote.
 func (a *Admitter) SecureCAKey(ctx context.Context, going ipam.NodeID) error {
 	if a.member.Port == nil || !a.member.Votes(a.id.ID) || !a.member.Votes(going) {
 		return nil

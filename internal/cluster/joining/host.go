@@ -13,9 +13,8 @@ import (
 	"stellar.io/stellar/internal/linux/inuse"
 )
 
-// refuseCut refuses a network whose addresses this host speaks with: it would not reach
-// them any more. Whoever has chosen the network is not kept from it by what was used
-// only lately.
+// refuseCut refuses a network that contains addresses which this host talks to: they would become
+// unreachable. For a network that the operator has chosen, only live connections count.
 func (j *Joiner) refuseCut(s api.ClusterSpec, chosen bool) error {
 	uses := j.host.InUse(s.Network)
 	cut := inuse.Present(inuse.Cut(uses, s.Network))
@@ -51,9 +50,8 @@ func (j *Joiner) freeRange(s api.ClusterSpec, uses []inuse.Use) string {
 	return out
 }
 
-// Unattended is what a cluster is made of that nobody is asked about (`stellar agent
-// --init`): the default network, or where this host speaks with addresses of it, one
-// that is free.
+// Unattended returns the plan for `stellar agent --init`: the default range, or a free one if this
+// host uses addresses of the default.
 func (j *Joiner) Unattended() api.ClusterSpec {
 	uses := j.host.InUse(defaultNetwork)
 	ranges := hostRanges(j.host, j.log)
@@ -79,13 +77,13 @@ func hostRanges(host Host, log *slog.Logger) (out []netip.Prefix) {
 	return out
 }
 
-// joinUses are the addresses that a join is judged by: the joining node does not know
-// the cluster's network yet.
+// joinUses returns the addresses that this host talks to by its default route. The leader checks them,
+// because a joining node does not know the cluster's networks.
 func (j *Joiner) joinUses() []inuse.Use {
 	return slices.DeleteFunc(j.host.InUse(netip.Prefix{}), func(u inuse.Use) bool { return !u.Live || !u.Route.IsValid() || u.Route.Bits() > 0 })
 }
 
-// inUseRequest is how the leader is told of them.
+// inUseRequest converts uses for a join request.
 func inUseRequest(uses []inuse.Use) (out []peerapi.InUse) {
 	for _, u := range uses {
 		out = append(out, peerapi.InUse{Addr: u.Addr, How: u.How, Keep: inuse.Keep([]inuse.Use{u})})
@@ -93,9 +91,8 @@ func inUseRequest(uses []inuse.Use) (out []peerapi.InUse) {
 	return out
 }
 
-// refuseLeftovers: interfaces of another identity are somebody's running containers. Those
-// of a former incarnation are this node's own when it takes the subnet over that their
-// addresses lie in.
+// refuseLeftovers refuses a host with interfaces of another identity: they are running containers.
+// Those of a former identity are accepted with replace, which takes their subnet over.
 func (j *Joiner) refuseLeftovers(ctx context.Context, replace bool) error {
 	left, err := j.host.Leftovers(ctx)
 	if err != nil {
@@ -119,12 +116,12 @@ func (j *Joiner) refuseClosed(ctx context.Context, s api.JoinSpec, at netip.Addr
 	if s.Follow || err != nil {
 		return nil
 	}
-	rule, mend, err := j.host.Closed(ctx, server.Addr(), at)
+	rule, fix, err := j.host.Closed(ctx, server.Addr(), at)
 	if err != nil {
 		j.log.Debug("firewalls are not known", "err", err)
 	}
 	if rule == "" {
 		return nil
 	}
-	return api.Errorf(api.CodeConflict, "this host's firewall closes %s (tcp) to the other nodes: %s", at, rule).WithHint("open it, then join again: " + mend)
+	return api.Errorf(api.CodeConflict, "this host's firewall closes %s (tcp) to the other nodes: %s", at, rule).WithHint("open it, then join again: " + fix)
 }

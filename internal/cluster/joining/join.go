@@ -26,8 +26,8 @@ import (
 // joinClockSkew is how far a joiner's clock may be off: certificates are dated.
 const joinClockSkew = 10 * time.Minute
 
-// Join makes this node a member of the cluster that s names, or one again whose
-// certificate has expired. On any other member it adds a candidate. It returns when the data directory has the cluster.
+// Join makes this node a member of the cluster that s names, and returns when the data directory has
+// that cluster. On a member it renews an expired certificate, or else adds s.Address as a candidate.
 func (j *Joiner) Join(ctx context.Context, s api.JoinSpec) (api.Joined, error) {
 	if s.Token == "" {
 		if j.self.HasCluster() {
@@ -124,9 +124,8 @@ func initStore(ctx context.Context, tls *pki.Store, cfg raftstore.Config, answer
 	return raftstore.InitFollow(ctx, cfg, servers)
 }
 
-// joinAgain is the way back of a member whose certificate has expired while it was
-// off: with a fresh token it gets another one and is the member that it was, with its
-// subnet and all that runs. Any other member needs no token.
+// joinAgain renews the expired certificate of a member with a fresh token. The member keeps its
+// identity, subnet and containers.
 func (j *Joiner) joinAgain(ctx context.Context, token pki.Token, s api.JoinSpec) (api.Joined, error) {
 	tls := j.self.Certificates()
 	if tls == nil || !membership.OutOfDate(tls.Check()) {
@@ -146,7 +145,7 @@ func (j *Joiner) joinAgain(ctx context.Context, token pki.Token, s api.JoinSpec)
 	return j.joined(answer), nil
 }
 
-// joined is what the operator is told of an answer.
+// joined converts the server's answer for the operator.
 func (j *Joiner) joined(answer peerapi.JoinAnswer) api.Joined {
 	out := api.Joined{Cluster: answer.Cluster, Node: j.id.Name, Network: answer.NetworkPrefix, Subnet: answer.Subnet, Role: answer.Role, Warnings: []string{}}
 	if answer.Hidden {
@@ -163,8 +162,8 @@ func (j *Joiner) joined(answer peerapi.JoinAnswer) api.Joined {
 	return out
 }
 
-// requestJoin shows the token to a server, which must prove first that it belongs
-// to the token's cluster, and puts the certificate in that it gets.
+// requestJoin sends the token to a server, once that has proven to belong to the token's cluster, and
+// installs the certificate of the answer.
 func (j *Joiner) requestJoin(ctx context.Context, tls *pki.Store, request func(pki.Identity) ([]byte, error), token pki.Token, s api.JoinSpec, callback []byte) (peerapi.JoinAnswer, error) {
 	mode, implied := j.self.ModeToJoin()
 	csr, err := request(j.self.CertIdentity(token.Cluster, token.Role))
@@ -207,18 +206,17 @@ func (j *Joiner) requestJoin(ctx context.Context, tls *pki.Store, request func(p
 }
 
 const (
-	// joinTimeout is for how long a join meets changes of leadership.
+	// joinTimeout is how long a join is retried during changes of leadership.
 	joinTimeout = 10 * time.Second
 	// joinInterval lies between two requests.
 	joinInterval = time.Second
 )
 
-// retryJoin asks to join until a change of leadership no longer keeps the cluster from an
-// answer. The request may be repeated as it is: it is executed once.
+// retryJoin repeats a request that fails for a change of leadership. The cluster executes it once.
 func retryJoin(ctx context.Context, c *peerapi.Client, r peerapi.JoinRequest) (peerapi.JoinAnswer, error) {
-	for patience := time.Now().Add(joinTimeout); ; {
+	for deadline := time.Now().Add(joinTimeout); ; {
 		answer, err := c.Join(ctx, r)
-		if code := api.CodeOf(err); code != api.CodeNoLeader && code != api.CodeUnknownOutcome || time.Now().After(patience) {
+		if code := api.CodeOf(err); code != api.CodeNoLeader && code != api.CodeUnknownOutcome || time.Now().After(deadline) {
 			return answer, err
 		}
 		if !chans.Sleep(ctx, joinInterval) {

@@ -28,7 +28,7 @@ type Host interface {
 	Leftovers(ctx context.Context) ([]membership.Leftover, error)
 	// Closed says which rule of the machine's firewall keeps a server from at, and what
 	// opens it; "": none is known.
-	Closed(ctx context.Context, server netip.Addr, at netip.AddrPort) (rule, mend string, err error)
+	Closed(ctx context.Context, server netip.Addr, at netip.AddrPort) (rule, fix string, err error)
 }
 
 // Range is a block of addresses behind an interface of the machine.

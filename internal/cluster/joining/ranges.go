@@ -17,7 +17,7 @@ import (
 // silent one does not hold it up.
 const rangesTimeout = time.Second
 
-// rangesCost is for how long the answers of one member are good: to ask costs the leader a
+// rangesCost is how long the answers are cached, per member: each question costs the leader a
 // handshake, and a thousand machines may join in a row.
 const rangesCost = 10 * time.Millisecond
 
@@ -33,9 +33,9 @@ func (a *Admitter) HostRanges(context.Context) ([]netip.Prefix, error) {
 	return hostRanges(a.host, a.log), nil
 }
 
-// prepare judges, before anything changes, whether the joining host would lose somebody,
-// and reserves what members' hosts have begun to use since they joined: Docker takes its
-// networks from the same range, and a subnet handed out over one cuts it off.
+// prepare refuses a host that talks to addresses of the cluster's networks, and reserves the ranges
+// that members' hosts have begun to use since they joined: Docker takes its networks from the same
+// range, and a subnet on top of one would cut it off.
 func (a *Admitter) prepare(ctx context.Context, r peerapi.JoinRequest) error {
 	var c ipam.Cluster
 	a.member.Store.View(func(s *ipam.State) { c, _ = s.Cluster() })

@@ -13,9 +13,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A certificate is valid for a month and a connection lives for a day, so neither says
-// what its owner may do now. The state of the node that is asked does: at each request
-// (caller), when a connection opens, and whenever the members change (admit, enforceMembership).
+// A certificate is valid for a month and a connection lasts a day, so neither proves present rights.
+// The replicated state is consulted at each request (caller), when a connection opens (Admit), and
+// when the members change (enforceMembership).
 
 const (
 	// dropDelay is how long the connections of a node outlive its removal: over them it
@@ -25,11 +25,10 @@ const (
 	recheckInterval = 2 * time.Second
 )
 
-// Record returns what the state says of another node. One that it does not know gets the
-// benefit of the doubt, and so the rights of its certificate, as long as this node may be
-// the one that is wrong: its state has not caught up, Raft has the other as a member, or
-// nodes claim what a restored state lacks. Then it is a member without a record.
-func (n *Member) Record(id ipam.NodeID) (m ipam.Node, standing peerapi.Membership) {
+// Record returns another node's record and membership. An unknown node counts as a member without a
+// record while this replica may be incomplete: before it has caught up, if Raft lists the node, and
+// during a reclaim.
+func (n *Member) Record(id ipam.NodeID) (m ipam.Node, status peerapi.Membership) {
 	known, reclaim := false, false
 	n.Store.View(func(s *ipam.State) {
 		if m, known = s.Node(id); !known {
@@ -68,13 +67,13 @@ func (n *Member) caller(ctx context.Context) (peerapi.Caller, bool) {
 	return n.rights(other), true
 }
 
-// rights returns another node with what both its certificate and the state allow it.
+// rights returns the rights that both the certificate and the state grant another node.
 func (n *Member) rights(other peer.Peer) peerapi.Caller {
 	c := peerapi.Caller{Node: other.Node, Name: other.Name, Role: other.Role.String(), Raft: other.Raft}
-	m, standing := n.Record(other.Node)
+	m, status := n.Record(other.Node)
 	switch {
-	case standing != peerapi.Member:
-		c.Membership = standing
+	case status != peerapi.Member:
+		c.Membership = status
 	case n.outdated(other):
 		c.Membership = peerapi.Unknown
 	case m.Role == ipam.RoleRouter:
@@ -85,11 +84,10 @@ func (n *Member) rights(other peer.Peer) peerapi.Caller {
 	return c
 }
 
-// Admit refuses nodes that were removed, for their certificates are valid still, those
-// of a life of the cluster that a restore or a recovery has ended, and for Raft those
-// that have no vote: it believes whoever calls. A node that was itself left behind by a
-// recovery speaks Raft with nobody but those who may take it back: with others that were
-// left behind, it would go on as a second cluster.
+// Admit refuses removed nodes, whose certificates are still valid, and nodes of an earlier
+// incarnation. For Raft, which trusts any caller, it also refuses nodes without a vote. A node that
+// was left behind speaks Raft only with the new incarnation: with other such nodes it would form a
+// second cluster.
 func (n *Member) Admit(other peer.Peer) error {
 	if since, left := n.LeftBehind(); left && other.Protocol == peer.Raft && IncarnationOf(other.Generation).Compare(since) < 0 {
 		return ErrLeftBehind
@@ -100,29 +98,29 @@ func (n *Member) Admit(other peer.Peer) error {
 	if err := n.Hooks.Admit(other); err != nil {
 		return err
 	}
-	m, standing := n.Record(other.Node)
-	doubt := m.ID == "" && standing == peerapi.Member
+	m, status := n.Record(other.Node)
+	unconfirmed := m.ID == "" && status == peerapi.Member
 	switch {
-	case standing == peerapi.Removed:
+	case status == peerapi.Removed:
 		return fmt.Errorf("%s: %w", m.Name, ipam.ErrNodeRemoved)
 	case n.outdated(other):
 		return fmt.Errorf("generation %s, the cluster is at %s: %w", IncarnationOf(other.Generation), n.Incarnation(), peer.ErrGeneration)
 	case other.Protocol == peer.Follow && (other.Role == ipam.RoleRouter || m.Role == ipam.RoleRouter):
 		return fmt.Errorf("%s is a router: %w", other.Name, peer.ErrNoRaft)
-	case other.Protocol == peer.Relay && (other.Role == ipam.RoleRouter || m.Role == ipam.RoleRouter || standing == peerapi.Unknown):
+	case other.Protocol == peer.Relay && (other.Role == ipam.RoleRouter || m.Role == ipam.RoleRouter || status == peerapi.Unknown):
 		return fmt.Errorf("%s may not use a relay: %w", other.Name, peer.ErrNotServed)
-	case !other.Inbound || doubt:
+	case !other.Inbound || unconfirmed:
 		return nil
 	case other.Protocol == peer.Raft && !n.Store.MayCall(other.Node):
 		return fmt.Errorf("%s has no vote: %w", other.Name, peer.ErrNoRaft)
-	case other.Protocol == peer.Follow && standing == peerapi.Unknown:
+	case other.Protocol == peer.Follow && status == peerapi.Unknown:
 		return fmt.Errorf("%s: %w", other.Name, ipam.ErrNodeNotFound)
 	}
 	return nil
 }
 
-// membersChanged has the open connections judged anew when an entry may have changed
-// what their nodes may do. It is called by the store's own goroutine.
+// membersChanged wakes enforceMembership if an entry may have changed a node's rights. It is called by
+// the store's goroutine.
 func (n *Member) membersChanged(deltas []ipam.Delta) {
 	if len(deltas) > 0 && !slices.ContainsFunc(deltas, func(d ipam.Delta) bool {
 		switch d.(type) {
@@ -136,10 +134,9 @@ func (n *Member) membersChanged(deltas []ipam.Delta) {
 	chans.Notify(n.recheck)
 }
 
-// enforceMembership ends the connections of those whom the state shuts out, on every node, as soon
-// as it has applied that. The leader takes them out of Raft first: nobody speaks with
-// them any more, so they must not count for a quorum. Votes change without an entry of
-// the state, so it also looks by itself.
+// enforceMembership closes the connections that Admit now refuses. The leader first takes removed
+// nodes out of Raft, so that they do not count for a quorum. It also runs periodically, because votes
+// change without an entry.
 func (n *Member) enforceMembership(ctx context.Context) error {
 	tick := time.NewTicker(recheckInterval)
 	defer tick.Stop()
@@ -160,10 +157,9 @@ func (n *Member) enforceMembership(ctx context.Context) error {
 	}
 }
 
-// outdated reports whether another node belongs to a life of the cluster that a
-// restore or a recovery has ended. One that lags behind in Raft does not. Generation
-// 0 is a node that has not read its state yet: it may ask as one that has just joined,
-// but who calls for Raft, to have a vote or to lead, is known to Raft or of the past.
+// outdated reports whether a caller belongs to an earlier incarnation; a member of Raft that only lags
+// does not. Generation 0 is a node without a state: it may use the API like one that has just joined,
+// but Raft only if Raft lists it.
 func (n *Member) outdated(other peer.Peer) bool {
 	if !other.Raft && other.Protocol != peer.Raft {
 		return false // a follower is where its server was, and is sent what is newer

@@ -17,11 +17,10 @@ import (
 const (
 	// SubnetFile is inside the data directory: what the cluster has last confirmed.
 	SubnetFile = "subnet.json"
-	// claimTimeout is how long a node that has held a subnet before waits for the
-	// cluster to confirm it, before it goes on with what it remembers; and how long the
-	// answer to one claim may take.
+	// claimTimeout bounds the answer to one claim, and the time for which a node with a stored subnet
+	// waits for the cluster to confirm it.
 	claimTimeout = 3 * time.Second
-	// claimInterval bounds the pause between two claims.
+	// claimInterval is the longest time between two claims.
 	claimInterval = time.Second
 	// leaderPoll is how often a node that has no leader looks for one between two claims.
 	leaderPoll = 2 * time.Millisecond
@@ -33,7 +32,7 @@ type Assignment struct {
 	Network ipam.Network `json:"network"`
 	Subnet  ipam.Subnet  `json:"subnet"`
 	Address string       `json:"address,omitempty"`
-	// Generation and Life are the era in which that was.
+	// Generation and Life are the Incarnation of that confirmation.
 	Generation uint64 `json:"generation,omitempty"`
 	Life       uint32 `json:"life,omitempty"`
 }
@@ -45,7 +44,7 @@ type Assignment struct {
 func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err error) {
 	defer func() { n.assigned = h }()
 	before, known := n.Remembered()
-	patience := time.Now().Add(claimTimeout)
+	deadline := time.Now().Add(claimTimeout)
 	for attempt := 0; ; attempt++ {
 		h, err := n.claimOnce(ctx, 0)
 		switch {
@@ -55,12 +54,12 @@ func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err
 			n.SetFence(ErrRemoved, Incarnation{})
 		case refused(err):
 			return h, false, err
-		case time.Now().After(patience), n.Moved():
+		case time.Now().After(deadline), n.Moved():
 			n.Hooks.Verify(ctx)
 		}
 		fenced := n.Fenced()
 		switch {
-		case known && (fenced != nil || time.Now().After(patience)):
+		case known && (fenced != nil || time.Now().After(deadline)):
 			n.log.Warn("going on with the subnet of before, which the cluster has not confirmed", "subnet", before.Subnet.Prefix, "err", err)
 			return before, true, nil
 		case fenced != nil:
@@ -70,16 +69,15 @@ func (n *Member) AwaitSubnet(ctx context.Context) (h Assignment, later bool, err
 		case errors.Is(err, ipam.ErrReclaiming), errors.Is(err, ipam.ErrNoAvailableSubnets):
 			n.opts.Phase("waiting for a subnet: " + err.Error())
 		}
-		if err := n.rest(ctx, backoff.Delay(attempt, 10*time.Millisecond, claimInterval)); err != nil {
+		if err := n.awaitNextClaim(ctx, backoff.Delay(attempt, 10*time.Millisecond, claimInterval)); err != nil {
 			return h, false, err
 		}
 	}
 }
 
-// rest returns after the pause between two claims; earlier when there was no leader
-// and one appears, and with the context's error when it ends.
-func (n *Member) rest(ctx context.Context, pause time.Duration) error {
-	end := time.Now().Add(pause)
+// awaitNextClaim waits for the delay, but returns early when a leader appears.
+func (n *Member) awaitNextClaim(ctx context.Context, delay time.Duration) error {
+	end := time.Now().Add(delay)
 	led := n.Store.Stats().Leader != ""
 	for {
 		left := time.Until(end)
@@ -95,20 +93,20 @@ func (n *Member) rest(ctx context.Context, pause time.Duration) error {
 	}
 }
 
-// refusal is what the state answered to a claim.
+// refusal is the state's rejection of a claim.
 type refusal struct{ err error }
 
 func (r *refusal) Error() string { return "join the cluster's plan: " + r.err.Error() }
 func (r *refusal) Unwrap() error { return r.err }
 
-// refused reports whether asking again is in vain.
+// refused reports whether a claim has failed for good.
 func refused(err error) bool {
 	r, ok := errors.AsType[*refusal](err)
 	return ok && !errors.Is(r, ipam.ErrReclaiming) && !errors.Is(r, ipam.ErrNoAvailableSubnets)
 }
 
-// claimOnce announces the node, with its present address and version, in the mode that
-// is given, zero: the one that it is in, and asks for its subnet.
+// claimOnce registers the node with its present address and version, and claims its subnet. A zero
+// mode keeps the present one.
 func (n *Member) claimOnce(ctx context.Context, mode ipam.Mode) (h Assignment, err error) {
 	failpoint.Hit(failpoint.NodeClaim)
 	member := n.Registration()
@@ -157,8 +155,8 @@ func (n *Member) claimOnce(ctx context.Context, mode ipam.Mode) (h Assignment, e
 	return h, nil
 }
 
-// ConfirmSubnet asks on until the cluster has confirmed what the node went on with. A
-// subnet that is another's by now fences the holder, which finds that out itself.
+// ConfirmSubnet repeats the claim until the cluster confirms the stored subnet. If another node has
+// that subnet by now, the allocator notices and fences itself.
 func (n *Member) ConfirmSubnet(ctx context.Context) error {
 	for chans.Sleep(ctx, claimInterval) {
 		h, err := n.claimOnce(ctx, 0)

@@ -16,7 +16,7 @@ var (
 	errDrained    = errors.New("node is draining (end it with `stellar node drain --off`)")
 )
 
-// CheckName is the name of status's check of it.
+// CheckName names the status check of the membership.
 const CheckName = "membership"
 
 // silence is how long a leader may be silent before this node counts as leaderless.
@@ -33,7 +33,7 @@ func (n *Member) Barred() error {
 	return n.contact.expired()
 }
 
-// CutOff says why this node is no member of the cluster any more, nil while it is.
+// CutOff returns why this node is no longer a member, or nil.
 func (n *Member) CutOff() error {
 	if err := n.Fenced(); err != nil {
 		return err
@@ -57,7 +57,7 @@ func (n *Member) Removed() error {
 	return nil
 }
 
-// ownRecord is what the node's own replica says against new addresses.
+// ownRecord returns an error if the replica has this node as removed or draining.
 func (n *Member) ownRecord() error {
 	switch m := n.Node(n.id.ID); {
 	case m.Removed:
@@ -68,7 +68,7 @@ func (n *Member) ownRecord() error {
 	return nil
 }
 
-// checkMembership says whether the node is a member in good standing.
+// checkMembership reports why the node binds no new address, if it does not.
 func (n *Member) checkMembership(add AddCheck) {
 	const name = CheckName
 	if err := n.CutOff(); err != nil {
@@ -105,7 +105,8 @@ func (n *Member) NoteLeaderContact() (led, leads bool) {
 	return led, leads
 }
 
-// SetFence notes what the cluster thinks of this node.
+// SetFence fences the node for err, or clears the fence for nil. A new fence closes the connections to
+// all nodes.
 func (n *Member) SetFence(err error, since Incarnation) {
 	if !n.fence.set(err, since) || err == nil {
 		return
@@ -120,7 +121,7 @@ func (n *Member) SetFence(err error, since Incarnation) {
 	}
 }
 
-// fenceHint says what becomes of a node that is no member.
+// fenceHint tells the operator how a fenced node becomes a member again.
 func (n *Self) fenceHint(err error) string {
 	if !errors.Is(err, ErrLeftBehind) {
 		return "to use this machine again, stop its containers and join anew: stellar cluster join HOST:PORT --token-file FILE"

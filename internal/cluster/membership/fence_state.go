@@ -14,20 +14,19 @@ import (
 // FenceFile is inside the data directory while the node is fenced.
 const FenceFile = "fence.json"
 
-// fence is what other nodes have told this one of its membership. It outlives the
-// process: nodes that were left behind by a recovery must not elect a leader among
-// themselves until they have been told again. The zero value is that of a member, and
-// kept in memory.
-type fence struct {
+// fenceState records that other nodes have denied this node's membership. It is persistent, so that
+// nodes which a recovery left behind elect no leader among themselves after a restart. The zero value
+// is that of a member, and is kept in memory.
+type fenceState struct {
 	path string // "": memory alone
 
 	mu    sync.Mutex  // guards what follows
 	err   error       // ErrRemoved, ErrLeftBehind or nil
-	since Incarnation // with ErrLeftBehind: the era that began without this node
+	since Incarnation // with ErrLeftBehind: the incarnation that began without this node
 	why   error       // with ErrLeftBehind: why it does not take this node back
 }
 
-// fenced is the file.
+// fenced is the content of FenceFile.
 type fenced struct {
 	Reason     string `json:"reason"`
 	Generation uint64 `json:"generation,omitempty"`
@@ -37,8 +36,8 @@ type fenced struct {
 // The reasons in the file.
 var fenceReasons = map[string]error{"removed": ErrRemoved, "left behind": ErrLeftBehind, "superseded": ErrSuperseded}
 
-// load reads what an earlier process was told.
-func (f *fence) load(dir string) error {
+// load reads FenceFile, if there is one.
+func (f *fenceState) load(dir string) error {
 	f.path = filepath.Join(dir, FenceFile)
 	var was fenced
 	err := atomicfile.ReadJSON(f.path, &was)
@@ -69,10 +68,9 @@ func (n *Self) LeftBehind() (since Incarnation, left bool) {
 	return n.fence.since, errors.Is(n.fence.err, ErrLeftBehind)
 }
 
-// set notes err, and for ErrLeftBehind the era that this node is no part of, and
-// reports whether that is new. It is durable then, unless the disk fails: what is told
-// is told again. A removal is for ever.
-func (f *fence) set(err error, since Incarnation) bool {
+// set records err and, for ErrLeftBehind, the incarnation that lacks this node. It reports whether the
+// reason is new. A failed write is ignored: the other nodes repeat their answer. ErrRemoved is final.
+func (f *fenceState) set(err error, since Incarnation) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	fresh := !errors.Is(f.err, ErrRemoved) && !errors.Is(f.err, err) && (f.err != nil || err != nil)
@@ -87,9 +85,8 @@ func (f *fence) set(err error, since Incarnation) bool {
 	return fresh
 }
 
-// write makes the file say what is known. The caller holds f.mu: this happens only
-// when the membership changes.
-func (f *fence) write() error {
+// write updates or removes FenceFile. The caller holds f.mu; membership changes rarely.
+func (f *fenceState) write() error {
 	if f.err == nil {
 		if err := os.Remove(f.path); err != nil {
 			return err
@@ -105,8 +102,8 @@ func (f *fence) write() error {
 	return atomicfile.WriteJSON(f.path, was)
 }
 
-// Unfence ends the fence of a node that has the cluster's new life by now: it was
-// taken back, or was itself recovered.
+// Unfence clears the fence once the node has the current incarnation: it has rejoined, or was itself
+// recovered.
 func (n *Member) Unfence() {
 	if since, left := n.LeftBehind(); left && n.Incarnation().Compare(since) >= 0 {
 		n.log.Info("this node is part of the cluster's new life", "generation", n.Incarnation())

@@ -139,7 +139,7 @@ func TestFenceIsForEver(t *testing.T) {
 	}
 }
 
-// TestAdmission: a node of an ended life that Raft does not know is refused; one that
+// TestAdmission: a node of an ended incarnation that Raft does not know is refused; one that
 // Raft knows only lags behind.
 func TestAdmission(t *testing.T) { lone.Simulate(t, testAdmission) }
 
@@ -162,12 +162,12 @@ func testAdmission(t *testing.T) {
 		{"joining, without a state", stranger, 0, peer.API, true, nil, nil},
 		{"without a state, unknown, and calls for raft", stranger, 0, peer.Raft, true, peer.ErrGeneration, ErrLeftBehind},
 		{"member without a state", n.id.ID, 0, peer.Raft, true, nil, ErrLeftBehind},
-		{"ended life", stranger, 2, peer.API, true, peer.ErrGeneration, peer.ErrGeneration},
+		{"ended incarnation", stranger, 2, peer.API, true, peer.ErrGeneration, peer.ErrGeneration},
 		{"called by us", stranger, 2, peer.API, false, nil, nil},
 		{"called by us for raft", stranger, 3, peer.Raft, false, nil, ErrLeftBehind},
 		{"member that lags", n.id.ID, 2, peer.Raft, true, nil, ErrLeftBehind},
-		{"a follower of an ended life", stranger, 2, peer.Follow, true, nil, nil},
-		{"a later life takes it back", stranger, 4, peer.Raft, true, nil, nil},
+		{"a follower of an ended incarnation", stranger, 2, peer.Follow, true, nil, nil},
+		{"a later incarnation takes it back", stranger, 4, peer.Raft, true, nil, nil},
 	}
 	for _, tt := range tests {
 		other := peer.Peer{Identity: pki.Identity{Node: tt.node, Raft: tt.protocol != peer.Follow}, Generation: tt.generation, Protocol: tt.protocol, Inbound: tt.inbound}
@@ -181,8 +181,8 @@ func testAdmission(t *testing.T) {
 }
 
 // TestFenceOutlivesTheProcess: a node that was left behind knows it when it starts
-// again, tells nobody that it has a state, and speaks Raft only with the era that it
-// was left behind by; one that has that era is a member again.
+// again, tells nobody that it has a state, and speaks Raft only with the incarnation that it
+// was left behind by; one that has that incarnation is a member again.
 func TestFenceOutlivesTheProcess(t *testing.T) { lone.Simulate(t, testFenceOutlivesTheProcess) }
 
 func testFenceOutlivesTheProcess(t *testing.T) {
@@ -205,17 +205,17 @@ func testFenceOutlivesTheProcess(t *testing.T) {
 	}{{Incarnation{Generation: 1, Life: 0}, ErrLeftBehind}, {Incarnation{}, ErrLeftBehind}, {Incarnation{Generation: 2, Life: 6}, ErrLeftBehind}, {since, nil}, {Incarnation{Generation: 3, Life: 1}, nil}} {
 		other := peer.Peer{Identity: pki.Identity{Node: n.id.ID}, Generation: tt.at.Wire(), Protocol: peer.Raft, Inbound: true}
 		if err := p.Admit(other); !errors.Is(err, tt.want) || (err == nil) != (tt.want == nil) {
-			t.Errorf("raft of era %s: %v", tt.at, err)
+			t.Errorf("raft of incarnation %s: %v", tt.at, err)
 		}
 	}
 	p.Unfence()
 	if !errors.Is(again.Fenced(), ErrLeftBehind) {
-		t.Error("the old era has taken the fence away")
+		t.Error("the old incarnation has taken the fence away")
 	}
 	lone.Propose(t, p.Store, ipam.RaiseGeneration{Generation: 3})
 	p.Unfence()
 	if err := again.Fenced(); err != nil || IncarnationOf(p.Greeting()) != (Incarnation{Generation: 3}) {
-		t.Errorf("in the new era: %v", err)
+		t.Errorf("in the new incarnation: %v", err)
 	}
 	if last, err := Load(n.opts); err != nil || last.Fenced() != nil {
 		t.Errorf("after another start: %v, %v", err, last)

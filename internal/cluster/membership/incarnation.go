@@ -7,10 +7,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Incarnation is one life of the cluster, from a restore or recovery to the next. Two
-// survivors that are recovered separately make two of the same generation: then the
-// higher life is the later era, so that both sides come to the same answer. The zero
-// era is that of a node without a state.
+// Incarnation identifies the cluster from one restore or recovery to the next. Two survivors that are
+// recovered separately have the same Generation; the higher Life then wins on both sides. The zero
+// value is that of a node without a state.
 type Incarnation struct {
 	Generation uint64
 	Life       uint32 // random; 0 before the first recovery
@@ -28,8 +27,8 @@ func (e Incarnation) String() string {
 	return fmt.Sprintf("%d-%08x", e.Generation, e.Life)
 }
 
-// Wire is the era in a greeting: the generation, with the life above it. Without a
-// life it is what versions say that know of none.
+// Wire encodes the incarnation for a greeting: Life in the upper half, Generation in the lower. With a
+// zero Life it equals the greeting of earlier versions.
 func (e Incarnation) Wire() uint64 { return uint64(e.Life)<<32 | e.Generation }
 
 // IncarnationOf is the inverse of Wire.
@@ -37,7 +36,7 @@ func IncarnationOf(wire uint64) Incarnation {
 	return Incarnation{Generation: wire & (1<<32 - 1), Life: uint32(wire >> 32)}
 }
 
-// Incarnation is the cluster's, as this node's replica knows it.
+// Incarnation returns the cluster's incarnation in this node's replica.
 func (n *Member) Incarnation() (e Incarnation) {
 	if n.Store == nil {
 		return e
@@ -50,8 +49,8 @@ func (n *Member) Incarnation() (e Incarnation) {
 	return e
 }
 
-// Greeting is the era that other nodes are told. A node that was left behind says
-// that it has none: it may ask what it is, and to be taken back.
+// Greeting returns the incarnation that this node tells others. A node that was left behind sends 0,
+// so that it may ask for its status and to rejoin.
 func (n *Member) Greeting() uint64 {
 	if since, left := n.LeftBehind(); left && n.Incarnation().Compare(since) < 0 {
 		return 0

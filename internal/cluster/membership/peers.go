@@ -60,12 +60,12 @@ type Answer[T any] struct {
 	Err   error
 }
 
-// AskPeers passes a question on to all other members, several at once, and returns their
-// answers by the names of the nodes. None is waited for longer than patience.
-func AskPeers[T any](ctx context.Context, p Peers, patience time.Duration, ask func(context.Context, *client.Client) (T, error)) (all []Answer[T]) {
+// AskPeers passes a question on to all other members, several at once, and returns the answers sorted
+// by node name. timeout applies to each node.
+func AskPeers[T any](ctx context.Context, p Peers, timeout time.Duration, ask func(context.Context, *client.Client) (T, error)) (all []Answer[T]) {
 	var mu sync.Mutex // guards all
 	p.EachPeer(func(m ipam.Node) {
-		ctx, cancel := context.WithTimeout(ctx, patience)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		a := Answer[T]{Node: m}
 		var c *client.Client
@@ -92,8 +92,8 @@ func (n *Member) otherNodes() (out []ipam.Node) {
 	return out
 }
 
-// Others are the other nodes' addresses: the members that the replica knows, and
-// those of the Raft configuration, which is known before anything is applied.
+// Others returns the other nodes' addresses, from the replica and from Raft's configuration, which is
+// known before any entry is applied.
 func (n *Member) Others() map[ipam.NodeID]string {
 	out := map[ipam.NodeID]string{}
 	for _, other := range n.Store.Peers() {

@@ -44,17 +44,17 @@ func (n *Member) openPort(ctx context.Context) (err error) {
 }
 
 // KeepListener hands over the socket that was opened for a join. Open uses it for the port.
-func (n *Self) KeepListener(at netip.AddrPort, l net.Listener) { n.listening = early{at, l} }
+func (n *Self) KeepListener(at netip.AddrPort, l net.Listener) { n.listening = pendingListener{at, l} }
 
-// early is the socket of a port that is to come. The goroutine that joins puts it
-// there before it closes Self.Initialized, the one that opens the port takes it after.
-type early struct {
+// pendingListener is the socket that a join has opened for the port. The join stores it before it
+// closes Self.Initialized; Open takes it afterwards.
+type pendingListener struct {
 	at       netip.AddrPort
 	listener net.Listener // nil: none
 }
 
 // take returns the listener, if it is at the address, and gives it up.
-func (e *early) take(at netip.AddrPort) net.Listener {
+func (e *pendingListener) take(at netip.AddrPort) net.Listener {
 	l := e.listener
 	e.listener = nil
 	if l != nil && e.at != at { // the host's address has changed since
@@ -105,12 +105,12 @@ func (n *Member) connect(c *raftstore.Config) {
 	}
 }
 
-// Client calls another node.
+// Client returns a client for another node. address may be in the form of peer.RaftAddress.
 func (n *Member) Client(id ipam.NodeID, address string) *peerapi.Client {
 	return peerapi.NewClient(n.Port.HTTPClient(id), "https://"+peer.HostPort(address), n.NameOf(id))
 }
 
-// Leader calls the leader, or says that there is none.
+// Leader returns a client for the leader, or api.CodeNoLeader.
 func (n *Member) Leader() (*peerapi.Client, error) {
 	s := n.Store.Stats()
 	if s.Leader == "" {

@@ -114,8 +114,8 @@ func (f Following) expects(m ipam.Node) bool {
 	return !m.Removed && (m.Role == ipam.RoleRouter || len(f.raft) > 0 && !f.raft[m.ID])
 }
 
-// AskFollowers asks the members of Raft who follows them, when there is somebody who
-// should: at once, and within leaderTimeout.
+// AskFollowers asks all members of Raft for their followers, within leaderTimeout. It asks nobody if
+// no member should be following.
 func (n *Member) AskFollowers(ctx context.Context) Following {
 	f := Following{raft: map[ipam.NodeID]bool{}, Heard: map[ipam.NodeID]bool{}}
 	members := n.Store.Peers()
@@ -184,7 +184,7 @@ func (n *Member) Alive(ctx context.Context, m ipam.Node) (bool, error) {
 	calling, cancel := context.WithTimeout(ctx, aliveTimeout)
 	defer cancel()
 	if n.Port != nil && m.Address != "" {
-		if _, err := n.Client(m.ID, m.Address).WhoAmI(calling); spoke(err) {
+		if _, err := n.Client(m.ID, m.Address).WhoAmI(calling); answered(err) {
 			return true, nil
 		}
 	}
@@ -203,9 +203,9 @@ func (n *Member) Alive(ctx context.Context, m ipam.Node) (bool, error) {
 	}
 }
 
-// spoke tells whether the node that was called is there, whatever it said: its certificate
-// was in order before it could refuse the call, or has expired.
-func spoke(err error) bool {
+// answered reports whether the called node exists, even if it refused the call or its certificate is
+// out of date.
+func answered(err error) bool {
 	switch api.CodeOf(err) {
 	case api.CodeUnreachable, api.CodeUnknownOutcome, api.CodeTimeout:
 		return errors.Is(err, peer.ErrRefused) || OutOfDate(err)

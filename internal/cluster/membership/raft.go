@@ -37,11 +37,11 @@ func (n *Member) RaftPeer(id ipam.NodeID) raftstore.Peer {
 	return raftstore.Peer{}
 }
 
-// leaderTimeout is how long a list waits for the leader's view of its peers.
+// leaderTimeout is how long a listing waits for the leader's view.
 const leaderTimeout = time.Second
 
-// RaftPeers returns the members of Raft as their leader sees them, who alone hears
-// from all. Without its answer, once and in time, it is what this node knows itself.
+// RaftPeers returns the members of Raft as the leader sees them, or as this node does if the leader
+// does not answer.
 func (n *Member) RaftPeers(ctx context.Context) []api.RaftPeer {
 	var own []api.RaftPeer
 	for _, other := range n.Store.Peers() {
@@ -69,11 +69,11 @@ func DescribePeer(o raftstore.Peer) api.RaftPeer {
 	}
 }
 
-// handOverTimeout bounds a hand-over: who leads may have been cut off.
+// handOverTimeout bounds a leadership transfer: the leader may be cut off.
 const handOverTimeout = 5 * time.Second
 
-// ChangeRaft makes a membership change, also when leaders change meanwhile. A hand-over
-// to anybody is tried once: tried again it would be another one.
+// ChangeRaft changes Raft's configuration, and retries when leaders change. A transfer without a
+// target is tried once, because a retry would be a second transfer.
 func (n *Member) ChangeRaft(ctx context.Context, c raftstore.Change) error {
 	if c.Op == raftstore.ChangeTransfer && c.Node == "" {
 		ctx, cancel := context.WithTimeout(ctx, handOverTimeout)
@@ -102,8 +102,8 @@ func (n *Member) HandOver(ctx context.Context, id ipam.NodeID, force bool) error
 	return nil
 }
 
-// CheckQuorumWithout refuses a removal after which the other voters that answer would be
-// no quorum.
+// CheckQuorumWithout refuses to remove the last voter and, without force, a node after which the
+// reachable voters would be no quorum.
 func (n *Member) CheckQuorumWithout(ctx context.Context, id ipam.NodeID, force bool) error {
 	voters, answering := 0, 0
 	for _, other := range n.RaftPeers(ctx) {
@@ -124,11 +124,10 @@ func (n *Member) CheckQuorumWithout(ctx context.Context, id ipam.NodeID, force b
 	return nil
 }
 
-// DropRemoved takes tombstoned nodes out of Raft. They do not count for a quorum that
-// they could be part of.
+// DropRemoved takes removed nodes out of Raft, so that they do not count for a quorum.
 func (n *Member) DropRemoved(ctx context.Context) {
 	for _, other := range n.Store.Peers() {
-		if _, standing := n.Record(other.ID); standing != peerapi.Removed {
+		if _, status := n.Record(other.ID); status != peerapi.Removed {
 			continue
 		}
 		if err := n.Store.Remove(ctx, other.ID, true); err != nil && !errors.Is(err, raftstore.ErrNotMember) {
@@ -137,7 +136,7 @@ func (n *Member) DropRemoved(ctx context.Context) {
 	}
 }
 
-// NotLeading is the answer to what only the leader does.
+// NotLeading is the error for a request that only the leader serves; leader is "" if there is none.
 func (n *Member) NotLeading(leader ipam.NodeID) error {
 	if leader == "" {
 		return api.Errorf(api.CodeNoLeader, "no leader answers").WithHint("`stellar raft peers` shows who is missing")

@@ -79,10 +79,10 @@ type Self struct {
 	log  *slog.Logger
 	id   Identity
 
-	fence     fence
+	fence     fenceState
 	contact   *contact
 	certs     atomic.Pointer[pki.Store] // nil before the node belongs to a cluster
-	listening early                     // of a node that has just joined
+	listening pendingListener           // of a node that has just joined
 	verified  bool                      // the store was found intact when this process began
 	broken    error                     // why the existing store cannot be used; nil: it can, or there is none
 	router    bool                      // this machine is an infrastructure router
@@ -126,8 +126,8 @@ func (n *Self) Inspect() error {
 	return err
 }
 
-// Look returns what the data directory says of its node, to a process beside the agent. It
-// changes nothing. Without an identity there, the id is empty.
+// Look reads the data directory for a process beside the agent, and changes nothing. Without an
+// identity there, the id is empty.
 func Look(c config.Config) (*Self, error) {
 	id, _, err := readIdentity(c.DataDir)
 	n := &Self{opts: Options{Config: c}, log: slog.New(slog.DiscardHandler), id: id}
@@ -162,8 +162,7 @@ func (n *Self) Silence() (time.Duration, bool) { return n.contact.silence() }
 // Certificates are this node's, nil before it belongs to a cluster.
 func (n *Self) Certificates() *pki.Store { return n.certs.Load() }
 
-// StartAnew ends the process's work on this node; the next one begins with what the data
-// directory and the host say by then.
+// StartAnew asks the process to stop this node and to load it again.
 func (n *Self) StartAnew() {
 	chans.Notify(n.Restart)
 }
@@ -187,7 +186,7 @@ func (n *Self) StoreConfig() raftstore.Config {
 	return c
 }
 
-// Registration is how this node presents itself to the cluster, but for its mode.
+// Registration returns this node's record for the cluster, without its mode.
 func (n *Self) Registration() ipam.RegisterNode {
 	address := ""
 	if a := n.Advertised(); a.IsValid() {

@@ -18,7 +18,7 @@ import (
 
 // A promoted follower waits with an empty store for the leader to dial it. If the leader cannot,
 // the node steps back: it asks for a follower's certificate, for which the leader takes it out of
-// Raft, and restarts. That certificate beside the return marker makes Load finish the step.
+// Raft, and restarts. That certificate beside the rejoin marker makes Load finish the step.
 
 const (
 	// promotedPrefix begins the name under which a promoted follower sets its store aside.
@@ -94,9 +94,8 @@ func (l *Local) finishStepBack() error {
 	return os.Remove(l.self.Path(rejoinFile))
 }
 
-// EnterRaft gives a follower that was made a server its part in Raft: a certificate for
-// it, and the way back of a node whose store is set aside (rejoin), for Raft sends it
-// all that it needs. It returns before that has happened.
+// EnterRaft gets a promoted follower a certificate for Raft, and restarts it like a rejoining node:
+// Raft sends it the whole state. It returns before the restart.
 func (w *Watcher) EnterRaft(ctx context.Context) error {
 	s := w.member.Store.Stats()
 	if s.Leader == "" {

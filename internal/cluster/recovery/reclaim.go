@@ -16,10 +16,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// After a restore or a recovery each node tells the leader who it is, which makes it a member
-// with its subnet of the first network. It then proposes whatever else the state lacks of its
-// holdings, and tells the leader that it is done. The leader keeps what was refused for the
-// operator to see.
+// After a restore or a recovery each node sends the leader a claim, which registers it with its subnet
+// of the default network. It then proposes the rest of its holdings that the state lacks, and reports
+// that it is done. The leader keeps refusals for `stellar status`.
 
 // Reclaimer reports this node's holdings during a reclaim, and on the leader takes the claims of
 // all nodes.
@@ -32,7 +31,7 @@ type Reclaimer struct {
 	accepted acceptedClaim // this node's last one; used by Watch's goroutine only
 }
 
-// claimMemory is for how long a refused claim is shown that is not repeated.
+// claimMemory is how long a refused claim is shown unless it is repeated.
 const claimMemory = 30 * time.Second
 
 // lateClaimHint is for a node that joined after a backup and returns after the reclaim.
@@ -47,14 +46,14 @@ type claimNote struct {
 	at   time.Time
 }
 
-// claims are those that this node, while it leads, has heard in one era.
+// claims are the claims that this node has received as the leader of one incarnation.
 type claims struct {
 	mu sync.Mutex // guards what follows
 	at membership.Incarnation
 	of map[ipam.NodeID]claimNote
 }
 
-// acceptedClaim is a claim that a leader has accepted in an era.
+// acceptedClaim is a claim together with the leader that accepted it.
 type acceptedClaim struct {
 	at     membership.Incarnation
 	leader ipam.NodeID
@@ -75,7 +74,7 @@ func (c *claims) note(at membership.Incarnation, id ipam.NodeID, n claimNote) {
 	c.of[id] = n
 }
 
-// heard returns the claims of the era, without refusals that were not repeated.
+// heard returns the claims of an incarnation, without refusals older than claimMemory.
 func (c *claims) heard(at membership.Incarnation) map[ipam.NodeID]claimNote {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -117,9 +116,8 @@ func (rc *Reclaimer) Claim(ctx context.Context, c peerapi.Caller, claim peerapi.
 	return out, nil
 }
 
-// enter has the state say what the node claims. A node that it does not know, for it
-// joined after what was restored, is taken in during the re-claim: its certificate is
-// as good as ever.
+// enter registers the node and its subnet. A node that joined after the restored state is unknown, and
+// is accepted by its certificate during the reclaim only.
 func (rc *Reclaimer) enter(ctx context.Context, c peerapi.Caller, claim peerapi.Claim) error {
 	key := ipam.SubnetKey{Network: ipam.DefaultNetwork, Prefix: claim.Subnet}
 	known, held, reclaim := false, false, false
@@ -154,9 +152,9 @@ func (rc *Reclaimer) enter(ctx context.Context, c peerapi.Caller, claim peerapi.
 	return rc.member.Ensure(ctx, ipam.ClaimHeld{Fence: ipam.Fence{Subnet: key, Node: c.Node, Epoch: claim.Epoch}})
 }
 
-// removePredecessor removes the member that has the name in an unknown node's certificate. The
-// state knows all that came before it, so that member was replaced or removed after the backup. One
-// that has claimed in this era is alive, and keeps its name.
+// removePredecessor removes the member that has the name in an unknown node's certificate: that member
+// was replaced or removed after the backup. A member that has claimed in this incarnation is alive,
+// and keeps its name.
 func (rc *Reclaimer) removePredecessor(ctx context.Context, c peerapi.Caller) error {
 	var former ipam.Node
 	rc.member.Store.View(func(s *ipam.State) { former, _ = s.NodeByName(c.Name) })
@@ -174,7 +172,7 @@ func subnetText(p netip.Prefix) string {
 	return p.String()
 }
 
-// ownClaim is what this node holds: what it serves, or last served.
+// ownClaim returns this node's record and the subnet that it last held.
 func (rc *Reclaimer) ownClaim(empty bool) peerapi.Claim {
 	m := rc.member.Registration()
 	c := peerapi.Claim{Name: m.Name, MachineID: m.MachineID, Address: m.Address, Version: string(m.Version), Empty: empty, Pending: true}
@@ -185,8 +183,7 @@ func (rc *Reclaimer) ownClaim(empty bool) peerapi.Claim {
 	return c
 }
 
-// report brings back what this node holds while the re-claim lasts, and keeps the leader told how
-// far that is.
+// report proposes this node's missing holdings during a reclaim, and sends the leader its progress.
 func (rc *Reclaimer) report(ctx context.Context) {
 	var generation uint64
 	var reclaim bool
@@ -228,8 +225,8 @@ func truncate(text string, size int) string {
 	return text[:max(0, strings.LastIndexByte(text[:size+1], ' '))]
 }
 
-// sendClaim sends a claim to the leader, unless that has accepted the same one in this era. It reports
-// whether the claim stands.
+// sendClaim sends a claim to the leader, unless that has accepted the same one already. It reports
+// whether the claim is accepted.
 func (rc *Reclaimer) sendClaim(ctx context.Context, claim peerapi.Claim) bool {
 	now, stats := rc.member.Incarnation(), rc.member.Store.Stats()
 	sent := acceptedClaim{now, stats.Leader, stats.Term, claim}

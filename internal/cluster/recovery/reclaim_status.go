@@ -80,7 +80,7 @@ func (rc *Reclaimer) lostClients() (names []string) {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-// reclaimCheck is the name of status's check of it.
+// reclaimCheck names the status check of the reclaim.
 const reclaimCheck = "reclaim"
 
 // checkReclaim says how far the re-claim is. The leader knows; another node asks it.

@@ -117,7 +117,7 @@ func testEmptyForRejoin(t *testing.T) {
 			t.Fatalf("start %d: %v", i, err)
 		}
 		if e := (&membership.Member{Self: n.Self, Store: store}).Incarnation(); e != (membership.Incarnation{}) {
-			t.Errorf("start %d: the store has era %s", i, e)
+			t.Errorf("start %d: the store has incarnation %s", i, e)
 		}
 		if err := store.Close(); err != nil {
 			t.Error(err)

@@ -14,10 +14,9 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// Recover makes the stopped node of the data directory, whose lock the caller holds,
-// the start of the cluster's next life: its one voter, in a new generation, in which
-// no subnet is handed out until the operator has ended the re-claim. It must have voted
-// before. dryRun only looks. It may be killed and called again.
+// Recover makes a stopped node the only voter of a new generation, which hands out no subnet until the
+// operator ends the reclaim. The node must have voted before, and the caller holds the data
+// directory's lock. dryRun changes nothing. Recover may be killed and called again.
 func Recover(ctx context.Context, c config.Config, dryRun bool) (api.Recovery, error) {
 	n, err := stopped(c)
 	if err == nil {
@@ -45,9 +44,8 @@ func Recover(ctx context.Context, c config.Config, dryRun bool) (api.Recovery, e
 	return out, nil
 }
 
-// canLead refuses a follower, which has no log of Raft, key or not, and a node that
-// never voted: without the CA's key it could lead, but
-// let nobody join and renew no certificate, not even its own.
+// canLead refuses a follower, which has no Raft log, and a node without the CA's key, which could
+// admit no node and renew no certificate.
 func (l *Local) canLead() error {
 	follows, err := raftstore.Follows(l.self.RaftDir())
 	if follows && err == nil {
@@ -70,7 +68,7 @@ func (l *Local) canLead() error {
 	}
 }
 
-// stopped returns the node of a data directory that has one. Nothing is made.
+// stopped loads a data directory, and refuses one without a store.
 func stopped(c config.Config) (*Local, error) {
 	dir := c.DataDir
 	there, err := raftstore.Initialized(filepath.Join(dir, "raft"))
@@ -90,7 +88,7 @@ func (l *Local) describeRecovery(s raftstore.Survivor) api.Recovery {
 	}
 }
 
-// recoverError puts the store's words into the API's.
+// recoverError translates an error of the store for the API.
 func recoverError(err error) error {
 	switch {
 	case err == nil:

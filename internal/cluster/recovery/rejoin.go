@@ -18,20 +18,19 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// A node that a recovery has left behind comes back by itself, when the cluster's new
-// life takes its claim: what its replicated log says that the new one's does not is of
-// a life that has ended, so the store is set aside, not mixed with the new one. Journal,
-// identity, certificates and all that runs stay. Order, so that it may die anywhere:
-// the claim is accepted; the marker is written; the process ends; the next one sets
-// the store aside and makes an empty one; Raft has the node; the marker goes.
+// A node that a recovery has left behind rejoins by itself once the new leader accepts its claim. Its
+// Raft log belongs to an ended incarnation, so the store is set aside; journal, identity, certificates
+// and containers stay. The order survives a crash at any point: the claim is accepted, the marker is
+// written, the node restarts, Load replaces the store by an empty one, Raft adds the node, the marker
+// is removed.
 
-// rejoinFile is inside the data directory while a node comes back.
+// rejoinFile is the marker, inside the data directory.
 const rejoinFile = "return.json"
 
 // rejoinInterval is between two requests for a place in Raft.
 const rejoinInterval = time.Second
 
-// rejoinMarker is the marker.
+// rejoinMarker is the content of rejoinFile.
 type rejoinMarker struct {
 	// Aside is the name of the directory that the store of before is moved to.
 	Aside string `json:"aside"`
@@ -39,9 +38,8 @@ type rejoinMarker struct {
 	Ask map[ipam.NodeID]string `json:"ask"`
 }
 
-// rejoin asks a node of the era that began without this one to be taken back. An
-// era of the same generation is another survivor's: which of the two is to go on, the
-// operator says, by recovering it once more.
+// rejoin sends this node's claim to a node of the new incarnation. If that has the same generation, it
+// is another survivor's: the operator chooses between the two by recovering one again.
 func (w *Watcher) rejoin(ctx context.Context, c *peerapi.Client, since membership.Incarnation) {
 	if w.lastIncarnation().Generation >= since.Generation {
 		return
@@ -72,8 +70,8 @@ func (w *Watcher) rejoin(ctx context.Context, c *peerapi.Client, since membershi
 	w.member.StartAnew()
 }
 
-// beginRejoin has the next process set the store aside, under a name that begins with
-// prefix, and ask for this node's place in Raft.
+// beginRejoin writes the marker. The next Load sets the store aside under a name that begins with
+// prefix.
 func (w *Watcher) beginRejoin(prefix string, leader ipam.NodeID, address string) (aside string, err error) {
 	aside = prefix + time.Now().UTC().Format("20060102T150405.000")
 	ask := w.member.Others()
@@ -81,7 +79,7 @@ func (w *Watcher) beginRejoin(prefix string, leader ipam.NodeID, address string)
 	return aside, atomicfile.WriteJSON(w.member.Path(rejoinFile), rejoinMarker{Aside: aside, Ask: ask})
 }
 
-// claimFrom tells a node, or the leader that it names, what this one holds.
+// claimFrom sends this node's claim to c, and then to the leader that c names.
 func (w *Watcher) claimFrom(ctx context.Context, c *peerapi.Client, empty bool) (peerapi.ClaimAnswer, error) {
 	claim := w.ownClaim(empty)
 	a, err := c.Claim(ctx, claim)
@@ -106,8 +104,8 @@ func readMarker(path string) (*rejoinMarker, error) {
 	return &r, nil
 }
 
-// emptyForRejoin gives a node that is on its way back an empty store. What it had
-// stays beside it.
+// emptyForRejoin sets the store of a rejoining node aside and creates an empty one. It may be killed
+// and called again.
 func (l *Local) emptyForRejoin() error {
 	r, err := readMarker(l.self.Path(rejoinFile))
 	if r == nil || err != nil {

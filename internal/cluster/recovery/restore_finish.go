@@ -25,7 +25,7 @@ const (
 	restoredFile = "restored.json"
 	// RestoreCheck names the status check that is present until a restored server has ended reclaim.
 	RestoreCheck = "restore"
-	// restorePollInterval is how often a restored server looks whether all members have claimed.
+	// restorePollInterval is how often a restored server checks whether all members have claimed.
 	restorePollInterval = 200 * time.Millisecond
 )
 
@@ -59,8 +59,8 @@ func (r *restoreState) get() (restoreRecord, uint64) {
 	return r.record, r.rival
 }
 
-// noteRival reports whether this server is finishing a restore. If so, and a survivor's era is of
-// a recovery that the backup did not know, finishRestore will move to a higher generation.
+// noteRival reports whether this server is finishing a restore. If so, and theirs is of a recovery
+// that the backup did not know, finishRestore will move to a higher generation.
 func (w *Watcher) noteRival(theirs membership.Incarnation) (restoring bool) {
 	if record, _ := w.restored.get(); !record.Reclaiming {
 		return false

@@ -94,8 +94,7 @@ func mergeAndReport(out *api.RestoreReport) raftstore.Merge {
 // newLife returns a random Life, which tells two incarnations of one generation apart; never 0.
 func newLife() uint32 { return max(1, rand.Uint32()) }
 
-// restoreError puts the store's words into the API's. Those of ipam and of the API
-// are understood as they are.
+// restoreError translates an error of the store for the API. Those of ipam and api pass unchanged.
 func restoreError(n *membership.Member, err error) error {
 	switch {
 	case errors.Is(err, raftstore.ErrUnknownOutcome):

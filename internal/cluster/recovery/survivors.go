@@ -69,8 +69,8 @@ func (s *survey) askMember(ctx context.Context, m ipam.Node) {
 	if m.Address == s.own {
 		return
 	}
-	standing, err := s.whoAmI(ctx, m.ID, m.Address)
-	if errors.Is(err, ipam.ErrNodeRemoved) || err == nil && standing.Membership == peerapi.Removed {
+	answer, err := s.whoAmI(ctx, m.ID, m.Address)
+	if errors.Is(err, ipam.ErrNodeRemoved) || err == nil && answer.Membership == peerapi.Removed {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.removedBy = m.Name
@@ -108,13 +108,13 @@ func (s *survey) askOriginal(ctx context.Context, address string) {
 
 // whoAmI asks a node, and notes its generation.
 func (s *survey) whoAmI(ctx context.Context, id ipam.NodeID, address string) (peerapi.Standing, error) {
-	standing, err := peerapi.NewClient(s.port.HTTPClient(id), "https://"+address, id.Short()).WhoAmI(ctx)
+	answer, err := peerapi.NewClient(s.port.HTTPClient(id), "https://"+address, id.Short()).WhoAmI(ctx)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err == nil && standing.Generation <= s.backup.Info.Generation+maxGenerationLead {
-		s.generation = max(s.generation, standing.Generation)
+	if err == nil && answer.Generation <= s.backup.Info.Generation+maxGenerationLead {
+		s.generation = max(s.generation, answer.Generation)
 	}
-	return standing, err
+	return answer, err
 }
 
 func (s *survey) setLeader(name, address string) {

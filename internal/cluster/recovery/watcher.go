@@ -64,10 +64,10 @@ func (w *Watcher) Report(ctx context.Context, add membership.AddCheck) {
 // Verify asks all other nodes whether this one is still a member.
 func (w *Watcher) Verify(ctx context.Context) { w.ask(ctx, w.member.Others()) }
 
-// Watch asks the other nodes what this one is to them: all of them when no
-// leader is heard, for a node that was removed while it was away hears of it only so;
-// and, on the leader, those that neither answer Raft nor follow a server. Nodes that were
-// left behind by a recovery may be many enough to elect a leader among themselves.
+// Watch checks this node's membership until ctx ends. Without a leader it asks all nodes: only so does
+// a node learn of a removal that happened while it was away. A leader asks the nodes that neither
+// answer Raft nor follow a server, because nodes that a recovery left behind may be enough to elect
+// it.
 func (w *Watcher) Watch(ctx context.Context) error {
 	tick := time.NewTicker(askInterval)
 	defer tick.Stop()
@@ -152,8 +152,8 @@ func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
 	tasks.Wait()
 }
 
-// evaluateAnswer reads another node's answer to WhoAmI; nil: it says nothing against us. since
-// is the era that this node is no part of.
+// evaluateAnswer returns the fence that an answer to WhoAmI implies, or nil. since is the incarnation
+// that lacks this node.
 func evaluateAnswer(s peerapi.Standing, err error, own membership.Incarnation) (since membership.Incarnation, verdict error) {
 	theirs := membership.Incarnation{Generation: s.Generation, Life: s.Life}
 	refused, _ := errors.AsType[*peer.RefusedError](err)
@@ -172,10 +172,9 @@ func evaluateAnswer(s peerapi.Standing, err error, own membership.Incarnation) (
 	return membership.Incarnation{}, nil
 }
 
-// announce tells another node where this one is. Only the leader can write it down; any
-// other takes it for where Raft finds this node, which may be what an election waits for.
-// What the others have is not known here: an address that came and went again may have
-// reached them alone.
+// announce sends this node's address to another node. Only the leader can store it; any other node
+// uses it to dial this one, which an election may need. It is sent even if unchanged here: the others
+// may have learned an address that this node had meanwhile.
 func (w *Watcher) announce(ctx context.Context, to *peerapi.Client) {
 	m := w.member.Registration()
 	if m.Address == "" {

@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/raftstore"
 )
 
-// batchDelay is how long changes are collected before a router is told of them, and
-// recheckInterval how often a server asks itself whether it still may tell.
+// batchDelay is how long changes are collected before they are sent, and recheckInterval how often a
+// server checks that its state is current.
 const batchDelay, recheckInterval = 10 * time.Millisecond, time.Second
 
 // Replica is the replicated state of the server that feeds routers.

@@ -76,7 +76,7 @@ func (r *Router) Run(ctx context.Context) error {
 	return nil
 }
 
-// watch has one server tell the subnets for as long as it does.
+// watch receives the subnets from one server until the stream ends.
 func (r *Router) watch(ctx context.Context, s peerapi.MemberInfo) {
 	err := r.dial(s).WatchSubnets(ctx, func(now peerapi.Subnets) { r.heard(s.Name, now) })
 	if ctx.Err() != nil {
@@ -91,8 +91,8 @@ func (r *Router) watch(ctx context.Context, s peerapi.MemberInfo) {
 	}
 }
 
-// heard notes what a server has told. A file that cannot be written keeps nothing from working:
-// it is for the next start.
+// heard stores the subnets that a server has sent. The file serves only the next start, so a failed
+// write is logged and ignored.
 func (r *Router) heard(server string, now peerapi.Subnets) {
 	r.mu.Lock()
 	news := r.server != server
