@@ -161,7 +161,10 @@ func (c *scenarioCluster) powerOn(node int) {
 	for _, i := range c.containersOn(node) {
 		if container := c.world.Containers[i]; container.Client != scenario.Ctr {
 			m.eventually(container.Name+" starts", func() error { // CNI fails until the agent is ready
-				_, err := m.nerdctl.do("start", container.Name)
+				out, err := m.nerdctl.do("start", container.Name)
+				if pid := m.nerdctl.pid(container.Name); err == nil && (pid == 0 || pid == c.containers[i].pid) {
+					err = fmt.Errorf("it has no new process: %s", out) // containerd had not seen the exit yet
+				}
 				return err
 			})
 		}
