@@ -120,7 +120,8 @@ func (g generator) settings(w *World) {
 
 func (g generator) container(w *World, node, k int) Container {
 	n := w.Nodes[node]
-	c := Container{Name: fmt.Sprintf("%s%d", n.Name, k+1), Node: node, Client: Ctr, Replica: g.chance(50), HostPort: 8000 + 10*k}
+	// nerdctl would take a name such as "a1" for the start of an id.
+	c := Container{Name: fmt.Sprintf("on-%s%d", n.Name, k+1), Node: node, Client: Ctr, Replica: g.chance(50), HostPort: 8000 + 10*k}
 	if g.chance(55) {
 		c.Network = g.IntN(len(w.Networks))
 	}
