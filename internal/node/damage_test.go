@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/cluster/membership"
 )
 
@@ -31,6 +32,29 @@ func spoil(t *testing.T, dir string) {
 	}
 	if err := os.WriteFile(path, data, 0o600); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// TestStoreDamagedAgain: a node that has rejoined sets its second damaged store aside too.
+func TestStoreDamagedAgain(t *testing.T) {
+	t.Parallel()
+	n := lone(t)
+	dir, rejoined := n.opts.Config.DataDir, n.id
+	rejoined.Damaged = &membership.Damage{Suffix: "first"}
+	if err := errors.Join(
+		atomicfile.WriteJSON(filepath.Join(dir, "node.json"), rejoined),
+		os.MkdirAll(filepath.Join(dir, "raft.damaged-first", "snapshots"), 0o700),
+		os.WriteFile(filepath.Join(dir, "peers.json"), []byte(`["192.0.2.7:9640"]`), 0o600),
+	); err != nil {
+		t.Fatal(err)
+	}
+	spoil(t, dir)
+	again, err := New(n.opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if aside, _ := filepath.Glob(filepath.Join(dir, "raft.damaged-*")); again.id.ID == rejoined.ID || len(aside) != 2 {
+		t.Errorf("identity %+v, set aside: %v", again.id, aside)
 	}
 }
 

@@ -26,10 +26,11 @@ const storeCheck = "store"
 // cluster has nobody to join: its store stays where it is.
 func (n *Self) checkStore() error {
 	if d := n.id.Damaged; d != nil {
-		if _, err := os.Lstat(n.RaftDir()); err == nil && n.setAsideBefore() {
+		_, inPlace := os.Lstat(n.RaftDir())
+		_, moved := os.Lstat(n.RaftDir() + ".damaged-" + d.Suffix)
+		if inPlace == nil && moved != nil && n.setAsideBefore() {
 			return n.setAside(d.Suffix) // a crash came between
 		}
-		return nil
 	}
 	has, err := raftstore.Initialized(n.RaftDir())
 	if err == nil && has {
