@@ -123,6 +123,9 @@ func (j *judgement) tunnels() {
 			} else if i >= 0 {
 				t.Message += j.f.relayed(j.f.Peers[i])
 			}
+			if j.f.leaderless() {
+				t.Message += "; if that node has rebooted, its tunnels return with the leader"
+			}
 		}
 		j.error(t.Code, t.Subject, t.Message, t.Mend)
 	}

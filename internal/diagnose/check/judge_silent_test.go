@@ -52,6 +52,10 @@ func TestEventsAtHome(t *testing.T) {
 		{"the server is off, cut off or elsewhere", func(f *Facts) { noLeader(f, true); noTunnel(f, server) }, "peer-unreachable a, no-leader raft",
 			[]string{"192.0.2.1:9640", "stellar cluster join ADDRESS", "the relay to c"}},
 		{"the server has booted without its agent", func(f *Facts) { noLeader(f, false); noTunnel(f, server) }, "no-leader raft, agent-down a", []string{"its tunnel is down"}},
+		{"the other home has rebooted without a leader", func(f *Facts) {
+			f.Status = []api.Check{{Name: api.CheckLeader, State: api.Warn, Reason: "no leader answers"}}
+			noTunnel(f, home)
+		}, "udp-filtered c, no-leader raft", []string{"if that node has rebooted"}},
 		{"the other home's agent is stopped", func(f *Facts) { f.Peers[home].Silent = "no connection" }, "agent-down c", nil},
 		{"the other home is off", func(f *Facts) { f.Peers[home].Silent = "no connection"; noTunnel(f, home) }, "peer-unreachable c", nil},
 		{"the other home was off before this node booted", func(f *Facts) {

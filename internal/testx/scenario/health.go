@@ -128,8 +128,8 @@ func (w *World) consequences(n int) (may []Finding) {
 		if code := faultCodes[f.Kind]; code != "" && w.suffers(other, f.Kind) != w.suffers(n, f.Kind) {
 			may = append(may, Finding{code, w.Nodes[other].Name})
 		}
-		if w.Nodes[other].Unsynced { // it has no routes yet
-			may = append(may, Finding{"peer-unreachable", w.Nodes[other].Name})
+		if w.Nodes[other].Unsynced { // it has no tunnels yet, whether or not its agent can be asked
+			may = append(may, Finding{"peer-unreachable", w.Nodes[other].Name}, Finding{"udp-filtered", w.Nodes[other].Name})
 		}
 	}
 	return may
