@@ -109,6 +109,9 @@ func (b *nerdctlBed) within(args ...string) (string, error) {
 	cmd.Env = append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin", raceOptions)
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
+	if errors.Is(err, exec.ErrWaitDelay) { // the program has succeeded, and a child still has its output
+		return string(out), nil
+	}
 	if err != nil {
 		err = fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, out)
 	}
