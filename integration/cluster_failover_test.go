@@ -181,7 +181,7 @@ func TestClusterAnyNodeAnswers(t *testing.T) {
 
 	for _, to := range others {
 		follower.cli("raft", "transfer-leader", to.name)
-		now, _ := leaderIn(t, nodes, leader)
+		now, _ := leaderIn(t, nodes, to) // a third node hears of it a moment later
 		if now != to {
 			t.Errorf("%s leads, want %s", now.name, to.name)
 		}
