@@ -91,7 +91,7 @@ func (s *Store) serveFollowers(ctx context.Context, r *raft.Raft) {
 	f.look()
 	var tasks sync.WaitGroup
 	tasks.Go(func() { f.watch(ctx) })
-	stop := context.AfterFunc(ctx, func() { s.cfg.Followers.Close() })
+	stop := context.AfterFunc(ctx, func() { _ = s.cfg.Followers.Close() })
 	defer stop()
 	for {
 		c, err := s.cfg.Followers.Accept()
@@ -100,7 +100,7 @@ func (s *Store) serveFollowers(ctx context.Context, r *raft.Raft) {
 		}
 		tasks.Go(func() {
 			defer c.Close()
-			stop := context.AfterFunc(ctx, func() { c.Close() })
+			stop := context.AfterFunc(ctx, func() { _ = c.Close() })
 			defer stop()
 			f.serve(ctx, c)
 		})

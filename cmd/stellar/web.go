@@ -47,7 +47,7 @@ func (a *app) webCommand() *cobra.Command {
 		if err != nil {
 			return api.Errorf(api.CodeUnreachable, "the web page does not answer: %w", err).WithHint("`systemctl status stellar` shows whether the agent runs")
 		}
-		conn.Close()
+		_ = conn.Close()
 		url := web.URL(listen, token)
 		if a.output == formatJSON {
 			return printJSON(stdout, "WebPage", struct {

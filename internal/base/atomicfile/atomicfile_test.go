@@ -118,7 +118,7 @@ func TestSweep(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.Close()
+	_ = f.Close()
 	for _, name := range []string{"f.json", ".hidden", "f.1"} {
 		if err := Write(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)

@@ -58,7 +58,7 @@ func (e *pendingListener) take(at netip.AddrPort) net.Listener {
 	l := e.listener
 	e.listener = nil
 	if l != nil && e.at != at { // the host's address has changed since
-		l.Close()
+		_ = l.Close()
 		l = nil
 	}
 	return l

@@ -155,7 +155,7 @@ func (p *Port) handshake(ctx context.Context, raw net.Conn, to target) (*conn, e
 	}
 	c := newConn(t, raw, peer, p.registry)
 	if _, err := p.registry.add(c); err != nil {
-		raw.Close()
+		_ = raw.Close()
 		return nil, err
 	}
 	if err := p.cfg.Admit(peer); err != nil { // entered first, asked second: see DropNode
@@ -258,7 +258,7 @@ func connect(ctx context.Context, address string, cfg *tls.Config, hello greetin
 // connectOn does the client's side up to the server's verdict, and closes raw if that fails. ctx
 // bounds all of it. peer holds the server's identity when cfg's verification is over.
 func connectOn(ctx context.Context, raw net.Conn, cfg *tls.Config, hello greeting, peer *Peer) (_ *tls.Conn, answer greeting, err error) {
-	stop := context.AfterFunc(ctx, func() { raw.SetDeadline(time.Unix(1, 0)) })
+	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	t := tls.Client(raw, cfg)
 	if err = t.HandshakeContext(ctx); err == nil {
@@ -269,7 +269,7 @@ func connectOn(ctx context.Context, raw net.Conn, cfg *tls.Config, hello greetin
 		err = ctx.Err()
 	}
 	if err != nil {
-		raw.Close()
+		_ = raw.Close()
 		if ctx.Err() != nil {
 			err = fmt.Errorf("%w (%w)", ctx.Err(), err)
 		}

@@ -36,7 +36,8 @@ func (p *pending) add(c net.Conn) (done func()) {
 	}
 	victim := p.victim(w.from)
 	if victim >= 0 {
-		defer p.list[victim].c.Close() // its handshake fails, and calls done for it
+		evicted := p.list[victim].c
+		defer evicted.Close() // its handshake fails, and calls done for it
 		p.list = append(p.list[:victim:victim], p.list[victim+1:]...)
 	}
 	p.list = append(p.list, w)
@@ -77,6 +78,6 @@ func (p *pending) closeAll() {
 	defer p.mu.Unlock()
 	p.closed = true
 	for _, w := range p.list {
-		w.c.Close()
+		_ = w.c.Close()
 	}
 }

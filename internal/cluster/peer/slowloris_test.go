@@ -19,15 +19,15 @@ import (
 // stall are the ways to hold a handshake up.
 var stall = []func(c net.Conn){
 	func(net.Conn) {}, // not a byte
-	func(c net.Conn) { c.Write([]byte{22, 3, 1, 2}) },                                  // a part of a record's header
-	func(c net.Conn) { c.Write(append([]byte{22, 3, 1, 2, 0}, make([]byte, 100)...)) }, // a part of a ClientHello
+	func(c net.Conn) { _, _ = c.Write([]byte{22, 3, 1, 2}) },                                  // a part of a record's header
+	func(c net.Conn) { _, _ = c.Write(append([]byte{22, 3, 1, 2, 0}, make([]byte, 100)...)) }, // a part of a ClientHello
 	func(c net.Conn) { // a ClientHello, and no answer to the server's part
 		t := tls.Client(writeOnly{c}, clientTLS(API, func(tls.ConnectionState) error { return nil }))
-		t.Handshake()
+		_ = t.Handshake()
 	},
 	func(c net.Conn) { // TLS is complete, and no greeting comes
 		t := tls.Client(c, clientTLS(API, func(tls.ConnectionState) error { return nil }))
-		t.Handshake()
+		_ = t.Handshake()
 	},
 }
 

@@ -193,7 +193,7 @@ func rewrite(f found, text []byte) error {
 	if err != nil {
 		return fmt.Errorf("open the mounted file: %w", err)
 	}
-	defer unix.Close(fd)
+	defer func() { _ = unix.Close(fd) }()
 	return write(fd, text)
 }
 

@@ -85,7 +85,9 @@ func Holder(t testing.TB, store *raftstore.Store, subnet ipam.Subnet) *holder.Ho
 	go func() { done <- h.Run(ctx) }()
 	t.Cleanup(func() {
 		cancel()
-		<-done
+		if err := <-done; err != nil {
+			t.Logf("the allocator has ended with: %v", err)
+		}
 	})
 	return h
 }
