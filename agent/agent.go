@@ -25,6 +25,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/publish"
@@ -195,6 +196,9 @@ type Endpoint struct {
 	Names      ipam.LeaseNames
 	NamesKnown bool
 	ResolvConf ResolvConf
+	Links      []labels.Link // valid if NamesKnown; the same on all endpoints of a container
+	// Position orders the endpoints of one container, which have the same Key: 0 for its first network.
+	Position int
 }
 
 // isUp reports whether the container has its interface.

@@ -64,9 +64,9 @@ func (j *job) describe() Endpoint {
 		e.Address, e.Network = lease.Addr, lease.Network
 	}
 	if j.wish != nil && j.refused == nil {
-		e.Names, e.NamesKnown = j.leaseNames(), true
+		e.Names, e.Links, e.NamesKnown = j.leaseNames(), j.wish.Links, true
 	} else if j.shown.Owner == j.owner { // an endpoint that outlives a bad label keeps its names
-		e.Names, e.NamesKnown = j.shown.Names, j.shown.NamesKnown
+		e.Names, e.Links, e.NamesKnown = j.shown.Names, j.shown.Links, j.shown.NamesKnown
 	}
 	if j.endpoint != nil {
 		e.NetNS, e.DefaultRoute = j.nsid.Ino, j.routed

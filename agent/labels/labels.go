@@ -36,6 +36,7 @@ const (
 	Aliases     = labelPrefix + "aliases"
 	Ready       = labelPrefix + "ready"
 	Publish     = labelPrefix + "publish"
+	Links       = labelPrefix + "links"
 )
 
 // The labels with which compose names a container's service and project.
@@ -62,7 +63,7 @@ const (
 // Wish is what a container asks for: its trusted labels and annotations, parsed.
 // Zero fields were not asked for.
 type Wish struct {
-	Network  string // ipam.DefaultNetwork for "true"
+	Network  string // the first listed one, which IP, MAC and Ifname are for; ipam.DefaultNetwork for "true"
 	IP       netip.Addr
 	MAC      net.HardwareAddr
 	Hostname string
@@ -80,6 +81,10 @@ type Wish struct {
 	// it, and a host name that the user chose. Its id is not among them.
 	Names   []string
 	Project string // its compose project
+	Links   []Link
+
+	MoreNetworks []string                  // listed after Network
+	Options      map[string]NetworkOptions // by network; see In
 }
 
 // RejectError says why a container is not attached. Its Code is a short stable
@@ -115,7 +120,8 @@ type Trust struct {
 
 // Parse reads c's labels and annotations by the rules of the label contract. It returns
 // (nil, nil) for a container that does not ask for a network, and a *RejectError for one that
-// asks for what it cannot get, such as a network that is not among networks. It is pure.
+// asks for what it cannot get, such as a network that is not among networks. Of several
+// networks, one has to be among them. It is pure.
 func Parse(c *events.Container, t Trust, networks []string) (*Wish, error) {
 	settings, err := trustedSettings(c, t)
 	if err != nil {
@@ -146,14 +152,12 @@ func Parse(c *events.Container, t Trust, networks []string) (*Wish, error) {
 
 // read parses our keys, stellar.io/network among them.
 func (w *Wish) read(settings settings, networks []string) *RejectError {
-	w.Network = settings[Network].value
-	if w.Network == "true" {
-		w.Network = ipam.DefaultNetwork
+	list, refused := splitNetworks(settings[Network].value)
+	if refused != nil {
+		return refused
 	}
-	if !networkName.MatchString(w.Network) {
-		return Reject("label", "%s=%q is neither true, false, none nor the name of a network", Network, Printable(w.Network))
-	}
-	if !slices.Contains(networks, w.Network) {
+	w.Network, w.MoreNetworks = list[0], append([]string(nil), list[1:]...)
+	if !slices.ContainsFunc(list, func(name string) bool { return slices.Contains(networks, name) }) {
 		return NoNetwork(w.Network, networks)
 	}
 	// In order, so that a container with several faults always shows the same one.
@@ -162,7 +166,7 @@ func (w *Wish) read(settings settings, networks []string) *RejectError {
 			return refused
 		}
 	}
-	return nil
+	return w.checkOptions(networks)
 }
 
 // What a user asked of nerdctl under --net none, which only keeps it.
@@ -282,9 +286,14 @@ var (
 
 // Set reads the value of one key.
 func (w *Wish) Set(key, value string) *RejectError {
+	if plain, network, ok := cutNetwork(key); ok {
+		return w.setOption(plain, network, value)
+	}
 	most := maxValue
 	switch key {
-	case Publish:
+	case Network:
+		most = maxNetworkList
+	case Publish, Links:
 		most = maxPublish
 	case Aliases:
 		most = ipam.MaxNameList
@@ -321,6 +330,8 @@ func (w *Wish) Set(key, value string) *RejectError {
 		ok, want = ValidHostname(value), "a host name (RFC 1123)"
 	case Aliases:
 		return w.setAliases(value)
+	case Links:
+		return w.setLinks(value)
 	case Ready:
 		port, tcp := strings.CutPrefix(value, "tcp:")
 		var n uint64

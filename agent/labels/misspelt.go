@@ -10,7 +10,7 @@ import (
 )
 
 // keys are those of the label contract.
-var keys = []string{Network, IP, MAC, Hostname, Ifname, MTU, Strict, DNS, Service, Aliases, Ready, Publish}
+var keys = []string{Network, IP, MAC, Hostname, Ifname, MTU, Strict, DNS, Service, Aliases, Ready, Publish, Links}
 
 // Misspelt says why a container that asks for no network was probably meant to have one: it
 // has a key of ours that does nothing as it is. nil: it has none, or its user has declined.
@@ -27,7 +27,7 @@ func Misspelt(c *events.Container, t Trust) *RejectError {
 	}
 	typed := slices.Sorted(maps.Keys(settings))
 	for _, key := range typed {
-		if !slices.Contains(keys, key) {
+		if _, _, perNetwork := cutNetwork(key); !perNetwork && !slices.Contains(keys, key) {
 			return unknownKey(key)
 		}
 	}

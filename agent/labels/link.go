@@ -1,0 +1,29 @@
+package labels
+
+import (
+	"slices"
+	"strings"
+)
+
+// Link is an item of stellar.io/links: for one container, Alias resolves as Name does.
+type Link struct{ Name, Alias string }
+
+// setLinks parses the value of stellar.io/links. It ignores spaces around a name, empty items,
+// duplicates, and items without an alias, whose name resolves anyway.
+func (w *Wish) setLinks(value string) *RejectError {
+	w.Links = nil
+	for item := range strings.SplitSeq(value, ",") {
+		if item = strings.TrimSpace(item); item == "" {
+			continue
+		}
+		name, alias, aliased := strings.Cut(item, ":")
+		link := Link{Name: strings.TrimSpace(name), Alias: strings.TrimSpace(alias)}
+		if !ValidName(link.Name) || aliased && !ValidName(link.Alias) {
+			return Reject("label", "%s: %q is neither NAME nor NAME:ALIAS", Links, Printable(item))
+		}
+		if aliased && link.Alias != link.Name && !slices.Contains(w.Links, link) {
+			w.Links = append(w.Links, link)
+		}
+	}
+	return nil
+}
