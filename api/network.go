@@ -25,12 +25,15 @@ type NetworkChange struct {
 	Internal   *bool
 	Namespaces []string
 	AllowFrom  ipam.AllowFrom // empty: unchanged, or none if the network becomes internal
+	AddSubnet  netip.Prefix   // one more prefix for the network
 }
 
 // Network is an address space whose containers others do not reach.
 type Network struct {
 	Name         string         `json:"name"`
-	Subnet       netip.Prefix   `json:"subnet"`
+	Subnet       netip.Prefix   `json:"subnet"`            // the first of Subnets
+	Subnets      []netip.Prefix `json:"subnets"`           // all prefixes of the network
+	Project      string         `json:"project,omitempty"` // the compose project that owns it
 	SubnetPrefix int            `json:"subnetPrefix"`
 	Internal     bool           `json:"internal"`
 	Namespaces   []string       `json:"namespaces"`

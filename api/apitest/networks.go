@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/netip"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -48,7 +49,7 @@ func (b *Backend) network(name string) (api.NetworkDetail, error) {
 	a := b.state.Access(name)
 	d := api.NetworkDetail{Network: api.Network{
 		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
-		AllowFrom: b.state.AllowFrom(name),
+		AllowFrom: b.state.AllowFrom(name), Subnets: []netip.Prefix{n.Prefix}, Project: b.projects[name],
 	}}
 	for g := range b.state.Grants() {
 		if g.From == name || g.To == name {

@@ -34,6 +34,9 @@ func toNetwork(m *stellarv1.Network) api.Network {
 	n := wire.ToNetwork(m)
 	if m != nil {
 		n.AllowFrom = reportedAllowFrom(n.AllowFrom)
+		if len(n.Subnets) == 0 { // an old agent
+			n.Subnets = append(n.Subnets, n.Subnet)
+		}
 	}
 	return n
 }

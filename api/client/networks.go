@@ -34,8 +34,12 @@ func (c *Client) SetNetwork(ctx context.Context, n api.NetworkChange) (api.Netwo
 	if err := c.requireAllowFrom(ctx, n.AllowFrom); err != nil {
 		return api.NetworkDetail{}, err
 	}
-	m, err := c.networks.Set(ctx, &stellarv1.NetworksSetRequest{Name: n.Name, Internal: n.Internal, Namespaces: n.Namespaces, AllowFrom: string(n.AllowFrom)})
-	return toNetworkDetail(m), c.fail(ctx, err)
+	m, err := c.networks.Set(ctx, wire.FromNetworkChange(n))
+	d := toNetworkDetail(m)
+	if err == nil && n.AddSubnet.IsValid() && len(m.GetNetwork().GetSubnets()) == 0 { // it has ignored the field
+		return d, tooOld("--add-subnet")
+	}
+	return d, c.fail(ctx, err)
 }
 
 // RemoveNetwork removes one; with force also from the containers in it.

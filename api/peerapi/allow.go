@@ -122,6 +122,9 @@ var rules = []Rule{
 	servers(v1.NetworksRemoveProcedure),
 	servers(v1.NetworksAllowProcedure),
 	servers(v1.NetworksDenyProcedure),
+	// A node acts for its own projects, with the commands that CheckForward lets through.
+	nobody(v1.NetworksUpProjectProcedure),
+	nobody(v1.NetworksDownProjectProcedure),
 
 	members(v1.EndpointsListProcedure),
 	members(v1.EndpointsInspectProcedure),

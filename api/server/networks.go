@@ -78,9 +78,12 @@ func (h networksHandler) Set(ctx context.Context, m *stellarv1.NetworksSetReques
 	if c.AllowFrom, err = parseAllowFrom(m.GetAllowFrom()); err != nil {
 		return nil, rpc.Error(err)
 	}
+	if c.AddSubnet, err = netip.ParsePrefix(m.GetAddSubnet()); err != nil && m.GetAddSubnet() != "" {
+		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "subnet %s is not like 172.31.0.0/20", quoted(m.GetAddSubnet())))
+	}
 	d, err := h.backend.SetNetwork(ctx, c)
 	if err == nil {
-		h.audit(ctx, "network changed on request", "network", d.Name, "internal", d.Internal, "namespaces", d.Namespaces, "allow_from", d.AllowFrom)
+		h.audit(ctx, "network changed on request", "network", d.Name, "internal", d.Internal, "namespaces", d.Namespaces, "allow_from", d.AllowFrom, "subnets", d.Subnets)
 	}
 	return detail(d, err)
 }

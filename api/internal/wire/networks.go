@@ -27,6 +27,7 @@ func FromNetwork(n api.Network) *stellarv1.Network {
 	return &stellarv1.Network{
 		Name: text(n.Name), Subnet: prefixText(n.Subnet), SubnetPrefix: int32(n.SubnetPrefix), Internal: n.Internal,
 		Namespaces: Each(n.Namespaces, text), Nodes: int32(n.Nodes), Used: int32(n.Used), AllowFrom: text(string(n.AllowFrom)),
+		Subnets: Each(n.Subnets, prefixText), Project: text(n.Project),
 	}
 }
 
@@ -35,6 +36,7 @@ func ToNetwork(m *stellarv1.Network) api.Network {
 	return api.Network{
 		Name: m.GetName(), Subnet: prefix(m.GetSubnet()), SubnetPrefix: int(m.GetSubnetPrefix()), Internal: m.GetInternal(),
 		Namespaces: Each(m.GetNamespaces(), text), Nodes: int(m.GetNodes()), Used: int(m.GetUsed()), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
+		Subnets: Each(m.GetSubnets(), prefix), Project: m.GetProject(),
 	}
 }
 
@@ -68,4 +70,29 @@ func fromNetworkNode(n api.NetworkNode) *stellarv1.NetworkNode {
 
 func toNetworkNode(m *stellarv1.NetworkNode) api.NetworkNode {
 	return api.NetworkNode{Node: m.GetNode(), Subnet: prefix(m.GetSubnet()), Used: int(m.GetUsed()), Current: m.GetCurrent(), Reason: m.GetReason()}
+}
+
+// FromNetworkChange makes the request for a change of a network.
+func FromNetworkChange(c api.NetworkChange) *stellarv1.NetworksSetRequest {
+	return &stellarv1.NetworksSetRequest{
+		Name: c.Name, Internal: c.Internal, Namespaces: c.Namespaces, AllowFrom: string(c.AllowFrom), AddSubnet: prefixText(c.AddSubnet),
+	}
+}
+
+// FromProjectSpec makes the request for the networks of a project.
+func FromProjectSpec(s api.ProjectSpec) *stellarv1.NetworksUpProjectRequest {
+	return &stellarv1.NetworksUpProjectRequest{Name: text(s.Name), Namespace: text(s.Namespace), Join: s.Join, Networks: Each(s.Networks, fromProjectNetwork)}
+}
+
+// ToProjectSpec reads one.
+func ToProjectSpec(m *stellarv1.NetworksUpProjectRequest) api.ProjectSpec {
+	return api.ProjectSpec{Name: m.GetName(), Namespace: m.GetNamespace(), Join: m.GetJoin(), Networks: Each(m.GetNetworks(), toProjectNetwork)}
+}
+
+func fromProjectNetwork(n api.ProjectNetwork) *stellarv1.ProjectNetwork {
+	return &stellarv1.ProjectNetwork{Name: text(n.Name), Internal: n.Internal, Subnet: prefixText(n.Subnet), Gateway: addrText(n.Gateway), IpRange: prefixText(n.IPRange)}
+}
+
+func toProjectNetwork(m *stellarv1.ProjectNetwork) api.ProjectNetwork {
+	return api.ProjectNetwork{Name: m.GetName(), Internal: m.GetInternal(), Subnet: prefix(m.GetSubnet()), Gateway: addr(m.GetGateway()), IPRange: prefix(m.GetIpRange())}
 }

@@ -90,6 +90,8 @@ func TestNothingIsLostOnTheWire(t *testing.T) {
 	roundTrip(t, FromAsked, ToAsked)
 	roundTrip(t, FromAwaited, ToAwaited)
 	roundTrip(t, FromNode, ToNode)
+	roundTrip(t, FromNetworkDetail, ToNetworkDetail)
+	roundTrip(t, FromProjectSpec, ToProjectSpec)
 	roundTrip(t, FromRoute, ToRoute)
 	roundTrip(t, FromSubnet, ToSubnet)
 	roundTrip(t, FromOwner, ToOwner)

@@ -320,7 +320,9 @@ type NetworksSetRequest struct {
 	// Empty: as they are.
 	Namespaces []string `protobuf:"bytes,3,rep,name=namespaces,proto3" json:"namespaces,omitempty"`
 	// As in NetworksCreateRequest. Empty: unchanged, or "none" if the network becomes internal.
-	AllowFrom     string `protobuf:"bytes,4,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	AllowFrom string `protobuf:"bytes,4,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	// One more prefix for the network, "10.99.0.0/16"; empty: none.
+	AddSubnet     string `protobuf:"bytes,5,opt,name=add_subnet,json=addSubnet,proto3" json:"add_subnet,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -379,6 +381,13 @@ func (x *NetworksSetRequest) GetNamespaces() []string {
 func (x *NetworksSetRequest) GetAllowFrom() string {
 	if x != nil {
 		return x.AllowFrom
+	}
+	return ""
+}
+
+func (x *NetworksSetRequest) GetAddSubnet() string {
+	if x != nil {
+		return x.AddSubnet
 	}
 	return ""
 }
@@ -658,6 +667,315 @@ func (x *NetworksInForceResponse) GetProblem() string {
 	return ""
 }
 
+type NetworksUpProjectRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The containerd namespace of its containers; empty: "default".
+	Namespace string `protobuf:"bytes,2,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	// Take part in a project that runs on another node.
+	Join          bool              `protobuf:"varint,3,opt,name=join,proto3" json:"join,omitempty"`
+	Networks      []*ProjectNetwork `protobuf:"bytes,4,rep,name=networks,proto3" json:"networks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksUpProjectRequest) Reset() {
+	*x = NetworksUpProjectRequest{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksUpProjectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksUpProjectRequest) ProtoMessage() {}
+
+func (x *NetworksUpProjectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksUpProjectRequest.ProtoReflect.Descriptor instead.
+func (*NetworksUpProjectRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *NetworksUpProjectRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *NetworksUpProjectRequest) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *NetworksUpProjectRequest) GetJoin() bool {
+	if x != nil {
+		return x.Join
+	}
+	return false
+}
+
+func (x *NetworksUpProjectRequest) GetNetworks() []*ProjectNetwork {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+type NetworksUpProjectResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Networks in which this node took no part before the call.
+	Added []string `protobuf:"bytes,1,rep,name=added,proto3" json:"added,omitempty"`
+	// For the user: consequences that the request did not name.
+	Notices       []string `protobuf:"bytes,2,rep,name=notices,proto3" json:"notices,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksUpProjectResponse) Reset() {
+	*x = NetworksUpProjectResponse{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksUpProjectResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksUpProjectResponse) ProtoMessage() {}
+
+func (x *NetworksUpProjectResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksUpProjectResponse.ProtoReflect.Descriptor instead.
+func (*NetworksUpProjectResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *NetworksUpProjectResponse) GetAdded() []string {
+	if x != nil {
+		return x.Added
+	}
+	return nil
+}
+
+func (x *NetworksUpProjectResponse) GetNotices() []string {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
+type NetworksDownProjectRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Empty: all.
+	Networks      []string `protobuf:"bytes,2,rep,name=networks,proto3" json:"networks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksDownProjectRequest) Reset() {
+	*x = NetworksDownProjectRequest{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksDownProjectRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksDownProjectRequest) ProtoMessage() {}
+
+func (x *NetworksDownProjectRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksDownProjectRequest.ProtoReflect.Descriptor instead.
+func (*NetworksDownProjectRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *NetworksDownProjectRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *NetworksDownProjectRequest) GetNetworks() []string {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+type NetworksDownProjectResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Left  []string               `protobuf:"bytes,1,rep,name=left,proto3" json:"left,omitempty"`
+	// Networks in which this node still has containers.
+	Kept          []string `protobuf:"bytes,2,rep,name=kept,proto3" json:"kept,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksDownProjectResponse) Reset() {
+	*x = NetworksDownProjectResponse{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksDownProjectResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksDownProjectResponse) ProtoMessage() {}
+
+func (x *NetworksDownProjectResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksDownProjectResponse.ProtoReflect.Descriptor instead.
+func (*NetworksDownProjectResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *NetworksDownProjectResponse) GetLeft() []string {
+	if x != nil {
+		return x.Left
+	}
+	return nil
+}
+
+func (x *NetworksDownProjectResponse) GetKept() []string {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
+type ProjectNetwork struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Internal bool                   `protobuf:"varint,2,opt,name=internal,proto3" json:"internal,omitempty"`
+	// Makes the network belong wholly to this node; empty: the cluster picks prefixes.
+	Subnet string `protobuf:"bytes,3,opt,name=subnet,proto3" json:"subnet,omitempty"`
+	// Optional, in subnet: no container gets this address.
+	Gateway string `protobuf:"bytes,4,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	// Optional, in subnet: containers without a fixed address get theirs from it.
+	IpRange       string `protobuf:"bytes,5,opt,name=ip_range,json=ipRange,proto3" json:"ip_range,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProjectNetwork) Reset() {
+	*x = ProjectNetwork{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProjectNetwork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProjectNetwork) ProtoMessage() {}
+
+func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProjectNetwork.ProtoReflect.Descriptor instead.
+func (*ProjectNetwork) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ProjectNetwork) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ProjectNetwork) GetInternal() bool {
+	if x != nil {
+		return x.Internal
+	}
+	return false
+}
+
+func (x *ProjectNetwork) GetSubnet() string {
+	if x != nil {
+		return x.Subnet
+	}
+	return ""
+}
+
+func (x *ProjectNetwork) GetGateway() string {
+	if x != nil {
+		return x.Gateway
+	}
+	return ""
+}
+
+func (x *ProjectNetwork) GetIpRange() string {
+	if x != nil {
+		return x.IpRange
+	}
+	return ""
+}
+
 type Network struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Name         string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -671,14 +989,18 @@ type Network struct {
 	// Addresses in use.
 	Used int32 `protobuf:"varint,7,opt,name=used,proto3" json:"used,omitempty"`
 	// Sources outside the cluster that may connect to container addresses.
-	AllowFrom     string `protobuf:"bytes,8,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	AllowFrom string `protobuf:"bytes,8,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	// All prefixes of the network; subnet is the first.
+	Subnets []string `protobuf:"bytes,9,rep,name=subnets,proto3" json:"subnets,omitempty"`
+	// The compose project that owns it; empty: an operator's network.
+	Project       string `protobuf:"bytes,10,opt,name=project,proto3" json:"project,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[12]
+	mi := &file_stellar_v1_networks_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -690,7 +1012,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[12]
+	mi := &file_stellar_v1_networks_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -703,7 +1025,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{12}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Network) GetName() string {
@@ -762,6 +1084,20 @@ func (x *Network) GetAllowFrom() string {
 	return ""
 }
 
+func (x *Network) GetSubnets() []string {
+	if x != nil {
+		return x.Subnets
+	}
+	return nil
+}
+
+func (x *Network) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
 type NetworkGrant struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	From  string                 `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
@@ -774,7 +1110,7 @@ type NetworkGrant struct {
 
 func (x *NetworkGrant) Reset() {
 	*x = NetworkGrant{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[13]
+	mi := &file_stellar_v1_networks_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -786,7 +1122,7 @@ func (x *NetworkGrant) String() string {
 func (*NetworkGrant) ProtoMessage() {}
 
 func (x *NetworkGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[13]
+	mi := &file_stellar_v1_networks_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -799,7 +1135,7 @@ func (x *NetworkGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkGrant.ProtoReflect.Descriptor instead.
 func (*NetworkGrant) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{13}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NetworkGrant) GetFrom() string {
@@ -837,7 +1173,7 @@ type NetworkNode struct {
 
 func (x *NetworkNode) Reset() {
 	*x = NetworkNode{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[14]
+	mi := &file_stellar_v1_networks_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -849,7 +1185,7 @@ func (x *NetworkNode) String() string {
 func (*NetworkNode) ProtoMessage() {}
 
 func (x *NetworkNode) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[14]
+	mi := &file_stellar_v1_networks_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -862,7 +1198,7 @@ func (x *NetworkNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkNode.ProtoReflect.Descriptor instead.
 func (*NetworkNode) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{14}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NetworkNode) GetNode() string {
@@ -926,7 +1262,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\anetwork\x18\x01 \x01(\v2\x13.stellar.v1.NetworkR\anetwork\x120\n" +
 	"\x06grants\x18\x02 \x03(\v2\x18.stellar.v1.NetworkGrantR\x06grants\x121\n" +
 	"\amembers\x18\x03 \x03(\v2\x17.stellar.v1.NetworkNodeR\amembers\x12\x16\n" +
-	"\x06notice\x18\x04 \x01(\tR\x06notice\"\x95\x01\n" +
+	"\x06notice\x18\x04 \x01(\tR\x06notice\"\xb4\x01\n" +
 	"\x12NetworksSetRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\binternal\x18\x02 \x01(\bH\x00R\binternal\x88\x01\x01\x12\x1e\n" +
@@ -934,7 +1270,9 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"namespaces\x18\x03 \x03(\tR\n" +
 	"namespaces\x12\x1d\n" +
 	"\n" +
-	"allow_from\x18\x04 \x01(\tR\tallowFromB\v\n" +
+	"allow_from\x18\x04 \x01(\tR\tallowFrom\x12\x1d\n" +
+	"\n" +
+	"add_subnet\x18\x05 \x01(\tR\taddSubnetB\v\n" +
 	"\t_internal\"A\n" +
 	"\x15NetworksRemoveRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
@@ -948,7 +1286,27 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\"I\n" +
 	"\x17NetworksInForceResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x18\n" +
-	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xdf\x01\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\"\x98\x01\n" +
+	"\x18NetworksUpProjectRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
+	"\tnamespace\x18\x02 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04join\x18\x03 \x01(\bR\x04join\x126\n" +
+	"\bnetworks\x18\x04 \x03(\v2\x1a.stellar.v1.ProjectNetworkR\bnetworks\"K\n" +
+	"\x19NetworksUpProjectResponse\x12\x14\n" +
+	"\x05added\x18\x01 \x03(\tR\x05added\x12\x18\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"L\n" +
+	"\x1aNetworksDownProjectRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bnetworks\x18\x02 \x03(\tR\bnetworks\"E\n" +
+	"\x1bNetworksDownProjectResponse\x12\x12\n" +
+	"\x04left\x18\x01 \x03(\tR\x04left\x12\x12\n" +
+	"\x04kept\x18\x02 \x03(\tR\x04kept\"\x8d\x01\n" +
+	"\x0eProjectNetwork\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\binternal\x18\x02 \x01(\bR\binternal\x12\x16\n" +
+	"\x06subnet\x18\x03 \x01(\tR\x06subnet\x12\x18\n" +
+	"\agateway\x18\x04 \x01(\tR\agateway\x12\x19\n" +
+	"\bip_range\x18\x05 \x01(\tR\aipRange\"\x93\x02\n" +
 	"\aNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -960,7 +1318,10 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x05nodes\x18\x06 \x01(\x05R\x05nodes\x12\x12\n" +
 	"\x04used\x18\a \x01(\x05R\x04used\x12\x1d\n" +
 	"\n" +
-	"allow_from\x18\b \x01(\tR\tallowFrom\"F\n" +
+	"allow_from\x18\b \x01(\tR\tallowFrom\x12\x18\n" +
+	"\asubnets\x18\t \x03(\tR\asubnets\x12\x18\n" +
+	"\aproject\x18\n" +
+	" \x01(\tR\aproject\"F\n" +
 	"\fNetworkGrant\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
@@ -970,7 +1331,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12\x12\n" +
 	"\x04used\x18\x03 \x01(\x05R\x04used\x12\x18\n" +
 	"\acurrent\x18\x04 \x01(\bR\acurrent\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason2\x8a\x05\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason2\xc4\x06\n" +
 	"\bNetworks\x12P\n" +
 	"\x06Create\x12!.stellar.v1.NetworksCreateRequest\x1a#.stellar.v1.NetworksInspectResponse\x12I\n" +
 	"\x04List\x12\x1f.stellar.v1.NetworksListRequest\x1a .stellar.v1.NetworksListResponse\x12R\n" +
@@ -979,7 +1340,9 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x06Remove\x12!.stellar.v1.NetworksRemoveRequest\x1a\".stellar.v1.NetworksRemoveResponse\x12N\n" +
 	"\x05Allow\x12 .stellar.v1.NetworksAllowRequest\x1a#.stellar.v1.NetworksInspectResponse\x12L\n" +
 	"\x04Deny\x12\x1f.stellar.v1.NetworksDenyRequest\x1a#.stellar.v1.NetworksInspectResponse\x12R\n" +
-	"\aInForce\x12\".stellar.v1.NetworksInForceRequest\x1a#.stellar.v1.NetworksInForceResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\aInForce\x12\".stellar.v1.NetworksInForceRequest\x1a#.stellar.v1.NetworksInForceResponse\x12X\n" +
+	"\tUpProject\x12$.stellar.v1.NetworksUpProjectRequest\x1a%.stellar.v1.NetworksUpProjectResponse\x12^\n" +
+	"\vDownProject\x12&.stellar.v1.NetworksDownProjectRequest\x1a'.stellar.v1.NetworksDownProjectResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_networks_proto_rawDescOnce sync.Once
@@ -993,53 +1356,63 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_stellar_v1_networks_proto_goTypes = []any{
-	(*NetworksCreateRequest)(nil),   // 0: stellar.v1.NetworksCreateRequest
-	(*NetworksListRequest)(nil),     // 1: stellar.v1.NetworksListRequest
-	(*NetworksListResponse)(nil),    // 2: stellar.v1.NetworksListResponse
-	(*NetworksInspectRequest)(nil),  // 3: stellar.v1.NetworksInspectRequest
-	(*NetworksInspectResponse)(nil), // 4: stellar.v1.NetworksInspectResponse
-	(*NetworksSetRequest)(nil),      // 5: stellar.v1.NetworksSetRequest
-	(*NetworksRemoveRequest)(nil),   // 6: stellar.v1.NetworksRemoveRequest
-	(*NetworksRemoveResponse)(nil),  // 7: stellar.v1.NetworksRemoveResponse
-	(*NetworksAllowRequest)(nil),    // 8: stellar.v1.NetworksAllowRequest
-	(*NetworksDenyRequest)(nil),     // 9: stellar.v1.NetworksDenyRequest
-	(*NetworksInForceRequest)(nil),  // 10: stellar.v1.NetworksInForceRequest
-	(*NetworksInForceResponse)(nil), // 11: stellar.v1.NetworksInForceResponse
-	(*Network)(nil),                 // 12: stellar.v1.Network
-	(*NetworkGrant)(nil),            // 13: stellar.v1.NetworkGrant
-	(*NetworkNode)(nil),             // 14: stellar.v1.NetworkNode
+	(*NetworksCreateRequest)(nil),       // 0: stellar.v1.NetworksCreateRequest
+	(*NetworksListRequest)(nil),         // 1: stellar.v1.NetworksListRequest
+	(*NetworksListResponse)(nil),        // 2: stellar.v1.NetworksListResponse
+	(*NetworksInspectRequest)(nil),      // 3: stellar.v1.NetworksInspectRequest
+	(*NetworksInspectResponse)(nil),     // 4: stellar.v1.NetworksInspectResponse
+	(*NetworksSetRequest)(nil),          // 5: stellar.v1.NetworksSetRequest
+	(*NetworksRemoveRequest)(nil),       // 6: stellar.v1.NetworksRemoveRequest
+	(*NetworksRemoveResponse)(nil),      // 7: stellar.v1.NetworksRemoveResponse
+	(*NetworksAllowRequest)(nil),        // 8: stellar.v1.NetworksAllowRequest
+	(*NetworksDenyRequest)(nil),         // 9: stellar.v1.NetworksDenyRequest
+	(*NetworksInForceRequest)(nil),      // 10: stellar.v1.NetworksInForceRequest
+	(*NetworksInForceResponse)(nil),     // 11: stellar.v1.NetworksInForceResponse
+	(*NetworksUpProjectRequest)(nil),    // 12: stellar.v1.NetworksUpProjectRequest
+	(*NetworksUpProjectResponse)(nil),   // 13: stellar.v1.NetworksUpProjectResponse
+	(*NetworksDownProjectRequest)(nil),  // 14: stellar.v1.NetworksDownProjectRequest
+	(*NetworksDownProjectResponse)(nil), // 15: stellar.v1.NetworksDownProjectResponse
+	(*ProjectNetwork)(nil),              // 16: stellar.v1.ProjectNetwork
+	(*Network)(nil),                     // 17: stellar.v1.Network
+	(*NetworkGrant)(nil),                // 18: stellar.v1.NetworkGrant
+	(*NetworkNode)(nil),                 // 19: stellar.v1.NetworkNode
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
-	12, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
-	13, // 1: stellar.v1.NetworksListResponse.grants:type_name -> stellar.v1.NetworkGrant
-	12, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
-	13, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
-	14, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
-	13, // 5: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
-	13, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
-	0,  // 7: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 8: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 9: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 10: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 11: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 12: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 13: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 14: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	4,  // 15: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 16: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 17: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 18: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 19: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 20: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 21: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 22: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	15, // [15:23] is the sub-list for method output_type
-	7,  // [7:15] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	17, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
+	18, // 1: stellar.v1.NetworksListResponse.grants:type_name -> stellar.v1.NetworkGrant
+	17, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
+	18, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
+	19, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
+	18, // 5: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
+	18, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
+	16, // 7: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
+	0,  // 8: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 9: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 10: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 11: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 12: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 13: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 14: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 15: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 16: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 17: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	4,  // 18: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 19: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 20: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 21: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 22: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 23: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 24: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 25: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 26: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 27: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	18, // [18:28] is the sub-list for method output_type
+	8,  // [8:18] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -1054,7 +1427,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -191,7 +191,7 @@ func describeNodes(s *ipam.State, n ipam.Network) api.NetworkDetail {
 	a := s.Access(n.Name)
 	d := api.NetworkDetail{Network: api.Network{
 		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
-		AllowFrom: s.AllowFrom(n.Name),
+		AllowFrom: s.AllowFrom(n.Name), Subnets: []netip.Prefix{n.Prefix},
 	}}
 	for m := range s.Nodes() {
 		if m.Removed {

@@ -49,6 +49,10 @@ const (
 	NetworksDenyProcedure = "/stellar.v1.Networks/Deny"
 	// NetworksInForceProcedure is the fully-qualified name of the Networks's InForce RPC.
 	NetworksInForceProcedure = "/stellar.v1.Networks/InForce"
+	// NetworksUpProjectProcedure is the fully-qualified name of the Networks's UpProject RPC.
+	NetworksUpProjectProcedure = "/stellar.v1.Networks/UpProject"
+	// NetworksDownProjectProcedure is the fully-qualified name of the Networks's DownProject RPC.
+	NetworksDownProjectProcedure = "/stellar.v1.Networks/DownProject"
 )
 
 // NetworksClient is a client for the stellar.v1.Networks service.
@@ -64,6 +68,10 @@ type NetworksClient interface {
 	Deny(context.Context, *v1.NetworksDenyRequest) (*v1.NetworksInspectResponse, error)
 	// InForce waits until the node that is asked follows the state of an index.
 	InForce(context.Context, *v1.NetworksInForceRequest) (*v1.NetworksInForceResponse, error)
+	// UpProject creates the networks of a compose project, or makes this node take part in them.
+	UpProject(context.Context, *v1.NetworksUpProjectRequest) (*v1.NetworksUpProjectResponse, error)
+	// DownProject makes this node leave those in which it has no container.
+	DownProject(context.Context, *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error)
 }
 
 // NewNetworksClient constructs a client for the stellar.v1.Networks service. By default, it uses
@@ -125,19 +133,33 @@ func NewNetworksClient(httpClient connect.HTTPClient, baseURL string, opts ...co
 			connect.WithSchema(networksMethods.ByName("InForce")),
 			connect.WithClientOptions(opts...),
 		),
+		upProject: connect.NewClient[v1.NetworksUpProjectRequest, v1.NetworksUpProjectResponse](
+			httpClient,
+			baseURL+NetworksUpProjectProcedure,
+			connect.WithSchema(networksMethods.ByName("UpProject")),
+			connect.WithClientOptions(opts...),
+		),
+		downProject: connect.NewClient[v1.NetworksDownProjectRequest, v1.NetworksDownProjectResponse](
+			httpClient,
+			baseURL+NetworksDownProjectProcedure,
+			connect.WithSchema(networksMethods.ByName("DownProject")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // networksClient implements NetworksClient.
 type networksClient struct {
-	create  *connect.Client[v1.NetworksCreateRequest, v1.NetworksInspectResponse]
-	list    *connect.Client[v1.NetworksListRequest, v1.NetworksListResponse]
-	inspect *connect.Client[v1.NetworksInspectRequest, v1.NetworksInspectResponse]
-	set     *connect.Client[v1.NetworksSetRequest, v1.NetworksInspectResponse]
-	remove  *connect.Client[v1.NetworksRemoveRequest, v1.NetworksRemoveResponse]
-	allow   *connect.Client[v1.NetworksAllowRequest, v1.NetworksInspectResponse]
-	deny    *connect.Client[v1.NetworksDenyRequest, v1.NetworksInspectResponse]
-	inForce *connect.Client[v1.NetworksInForceRequest, v1.NetworksInForceResponse]
+	create      *connect.Client[v1.NetworksCreateRequest, v1.NetworksInspectResponse]
+	list        *connect.Client[v1.NetworksListRequest, v1.NetworksListResponse]
+	inspect     *connect.Client[v1.NetworksInspectRequest, v1.NetworksInspectResponse]
+	set         *connect.Client[v1.NetworksSetRequest, v1.NetworksInspectResponse]
+	remove      *connect.Client[v1.NetworksRemoveRequest, v1.NetworksRemoveResponse]
+	allow       *connect.Client[v1.NetworksAllowRequest, v1.NetworksInspectResponse]
+	deny        *connect.Client[v1.NetworksDenyRequest, v1.NetworksInspectResponse]
+	inForce     *connect.Client[v1.NetworksInForceRequest, v1.NetworksInForceResponse]
+	upProject   *connect.Client[v1.NetworksUpProjectRequest, v1.NetworksUpProjectResponse]
+	downProject *connect.Client[v1.NetworksDownProjectRequest, v1.NetworksDownProjectResponse]
 }
 
 // Create calls stellar.v1.Networks.Create.
@@ -212,6 +234,24 @@ func (c *networksClient) InForce(ctx context.Context, req *v1.NetworksInForceReq
 	return nil, err
 }
 
+// UpProject calls stellar.v1.Networks.UpProject.
+func (c *networksClient) UpProject(ctx context.Context, req *v1.NetworksUpProjectRequest) (*v1.NetworksUpProjectResponse, error) {
+	response, err := c.upProject.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// DownProject calls stellar.v1.Networks.DownProject.
+func (c *networksClient) DownProject(ctx context.Context, req *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error) {
+	response, err := c.downProject.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // NetworksHandler is an implementation of the stellar.v1.Networks service.
 type NetworksHandler interface {
 	// Create makes one. Each change returns when the nodes that answer follow it.
@@ -225,6 +265,10 @@ type NetworksHandler interface {
 	Deny(context.Context, *v1.NetworksDenyRequest) (*v1.NetworksInspectResponse, error)
 	// InForce waits until the node that is asked follows the state of an index.
 	InForce(context.Context, *v1.NetworksInForceRequest) (*v1.NetworksInForceResponse, error)
+	// UpProject creates the networks of a compose project, or makes this node take part in them.
+	UpProject(context.Context, *v1.NetworksUpProjectRequest) (*v1.NetworksUpProjectResponse, error)
+	// DownProject makes this node leave those in which it has no container.
+	DownProject(context.Context, *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error)
 }
 
 // NewNetworksHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -282,6 +326,18 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 		connect.WithSchema(networksMethods.ByName("InForce")),
 		connect.WithHandlerOptions(opts...),
 	)
+	networksUpProjectHandler := connect.NewUnaryHandlerSimple(
+		NetworksUpProjectProcedure,
+		svc.UpProject,
+		connect.WithSchema(networksMethods.ByName("UpProject")),
+		connect.WithHandlerOptions(opts...),
+	)
+	networksDownProjectHandler := connect.NewUnaryHandlerSimple(
+		NetworksDownProjectProcedure,
+		svc.DownProject,
+		connect.WithSchema(networksMethods.ByName("DownProject")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/stellar.v1.Networks/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case NetworksCreateProcedure:
@@ -300,6 +356,10 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 			networksDenyHandler.ServeHTTP(w, r)
 		case NetworksInForceProcedure:
 			networksInForceHandler.ServeHTTP(w, r)
+		case NetworksUpProjectProcedure:
+			networksUpProjectHandler.ServeHTTP(w, r)
+		case NetworksDownProjectProcedure:
+			networksDownProjectHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -339,4 +399,12 @@ func (UnimplementedNetworksHandler) Deny(context.Context, *v1.NetworksDenyReques
 
 func (UnimplementedNetworksHandler) InForce(context.Context, *v1.NetworksInForceRequest) (*v1.NetworksInForceResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.InForce is not implemented"))
+}
+
+func (UnimplementedNetworksHandler) UpProject(context.Context, *v1.NetworksUpProjectRequest) (*v1.NetworksUpProjectResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.UpProject is not implemented"))
+}
+
+func (UnimplementedNetworksHandler) DownProject(context.Context, *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.DownProject is not implemented"))
 }

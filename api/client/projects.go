@@ -1,0 +1,36 @@
+package client
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/wire"
+	stellarv1 "stellar.io/stellar/api/stellar/v1"
+)
+
+// UpProject creates the networks of a compose project, or makes this node take part in them; see
+// server.Projects.
+func (c *Client) UpProject(ctx context.Context, s api.ProjectSpec) (api.ProjectUp, error) {
+	m, err := c.networks.UpProject(ctx, wire.FromProjectSpec(s))
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return api.ProjectUp{}, tooOld("compose projects")
+	}
+	return api.ProjectUp{Added: m.GetAdded(), Notices: m.GetNotices()}, c.fail(ctx, err)
+}
+
+// DownProject makes this node leave networks of a project, all if none is named; see server.Projects.
+func (c *Client) DownProject(ctx context.Context, name string, networks ...string) (api.ProjectDown, error) {
+	m, err := c.networks.DownProject(ctx, &stellarv1.NetworksDownProjectRequest{Name: name, Networks: networks})
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return api.ProjectDown{}, tooOld("compose projects")
+	}
+	return api.ProjectDown{Left: m.GetLeft(), Kept: m.GetKept()}, c.fail(ctx, err)
+}
+
+// tooOld is the error for a feature that the agent lacks.
+func tooOld(feature string) error {
+	return api.Errorf(api.CodeConflict, "the agent is too old for %s", feature).
+		WithHint("`stellar version` shows both versions: restart the agent after an upgrade")
+}

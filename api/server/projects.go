@@ -1,0 +1,62 @@
+package server
+
+import (
+	"context"
+	"errors"
+
+	"connectrpc.com/connect"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/rpc"
+	"stellar.io/stellar/api/internal/wire"
+	stellarv1 "stellar.io/stellar/api/stellar/v1"
+)
+
+// Projects is an optional part of Networks: the networks of compose projects, on this node.
+type Projects interface {
+	// UpProject creates the networks, or makes this node take part in them: all or none. It is
+	// idempotent, needs no leader if nothing is missing, and returns when this node can attach to
+	// them. Without s.Join, a project that runs only on other nodes is api.CodeConflict.
+	UpProject(ctx context.Context, s api.ProjectSpec) (api.ProjectUp, error)
+	// DownProject makes this node leave those of the networks, all if none is named, in which it
+	// has no container. A network is removed with its last node. An unknown project is no error.
+	DownProject(ctx context.Context, name string, networks ...string) (api.ProjectDown, error)
+}
+
+func (h networksHandler) projects() (Projects, error) {
+	if p, ok := h.backend.(Projects); ok {
+		return p, nil
+	}
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent has no project networks"))
+}
+
+func (h networksHandler) UpProject(ctx context.Context, m *stellarv1.NetworksUpProjectRequest) (*stellarv1.NetworksUpProjectResponse, error) {
+	p, err := h.projects()
+	if err != nil {
+		return nil, err
+	}
+	s := wire.ToProjectSpec(m)
+	for i, n := range s.Networks {
+		if given := m.GetNetworks()[i]; n.Subnet.IsValid() != (given.GetSubnet() != "") || n.Gateway.IsValid() != (given.GetGateway() != "") ||
+			n.IPRange.IsValid() != (given.GetIpRange() != "") {
+			return nil, rpc.Error(api.Errorf(api.CodeInvalid, "network %s: malformed subnet, gateway or ip_range", quoted(n.Name)))
+		}
+	}
+	up, err := p.UpProject(ctx, s)
+	if err == nil && len(up.Added) > 0 {
+		h.audit(ctx, "project networks added on request", "project", s.Name, "networks", up.Added)
+	}
+	return &stellarv1.NetworksUpProjectResponse{Added: up.Added, Notices: up.Notices}, rpc.Error(err)
+}
+
+func (h networksHandler) DownProject(ctx context.Context, m *stellarv1.NetworksDownProjectRequest) (*stellarv1.NetworksDownProjectResponse, error) {
+	p, err := h.projects()
+	if err != nil {
+		return nil, err
+	}
+	down, err := p.DownProject(ctx, m.GetName(), m.GetNetworks()...)
+	if err == nil && len(down.Left) > 0 {
+		h.audit(ctx, "project networks left on request", "project", m.GetName(), "networks", down.Left)
+	}
+	return &stellarv1.NetworksDownProjectResponse{Left: down.Left, Kept: down.Kept}, rpc.Error(err)
+}
