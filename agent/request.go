@@ -45,6 +45,9 @@ type Request struct {
 	Hostname string     `json:"hostname,omitempty"`
 	MTU      int        `json:"mtu,omitempty"`
 	Publish  string     `json:"publish,omitempty"` // as publish.Parse reads it
+	Aliases  string     `json:"aliases,omitempty"` // as the label stellar.io/aliases has them
+	// Name is the client's name for the container. It counts without a Hostname.
+	Name string `json:"name,omitempty"`
 	// Realm is the network of Stellar that is asked for; "": what the labels say, or the first.
 	Realm string `json:"realm,omitempty"`
 	// IPAMOnly: an address without an interface of ours.
@@ -218,13 +221,16 @@ func (s *requests) path(of subject) string {
 // wish parses what the request asks for. A *labels.RejectError says what no container can get.
 func (r *Request) wish() (*labels.Wish, error) {
 	w := &labels.Wish{Network: cmp.Or(r.Realm, ipam.DefaultNetwork), IP: r.Address, MTU: r.MTU, Source: r.Source}
-	for key, value := range map[string]string{labels.Ifname: r.Ifname, labels.MAC: r.MAC, labels.Hostname: r.Hostname} {
+	for key, value := range map[string]string{labels.Ifname: r.Ifname, labels.MAC: r.MAC, labels.Hostname: r.Hostname, labels.Aliases: r.Aliases} {
 		if value == "" {
 			continue
 		}
 		if refused := w.Set(key, value); refused != nil {
 			return nil, refused
 		}
+	}
+	if w.Hostname == "" && labels.ValidName(r.Name) {
+		w.Hostname = r.Name
 	}
 	if r.Publish != "" {
 		ports, err := publish.Parse(r.Publish)

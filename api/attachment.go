@@ -34,6 +34,10 @@ type AttachmentSpec struct {
 	// StellarNetwork is whose addresses are asked for; "": what the container's label says, or
 	// the first.
 	StellarNetwork string
+	Aliases        string // more DNS names, as the label stellar.io/aliases has them
+	// Name is the client's name for the container. It counts without a Hostname, and may have
+	// underscores.
+	Name string
 }
 
 // AttachmentResult is an attachment that is up. The fields after Gateway are
@@ -50,6 +54,9 @@ type AttachmentResult struct {
 	MTU          int
 	DefaultRoute bool
 	Warnings     []string
+	// DNSServers and DNSSearch are for the container's resolv.conf; empty where DNS is switched off.
+	DNSServers []netip.Addr
+	DNSSearch  []string
 }
 
 // AttachmentCheck is what CNI's CHECK compares with. Zero fields are not compared.

@@ -1,6 +1,10 @@
 package labels
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
 
 // Add merges what somebody has asked for by other means into what the labels ask for.
 func (w *Wish) Add(asked *Wish) *RejectError {
@@ -22,6 +26,11 @@ func (w *Wish) Add(asked *Wish) *RejectError {
 	w.Ifname = cmp.Or(asked.Ifname, w.Ifname)
 	w.Hostname = cmp.Or(w.Hostname, asked.Hostname)
 	w.addName(asked.Hostname)
+	if len(asked.Aliases) > 0 {
+		if refused := w.Set(Aliases, strings.Join(slices.Concat(w.Aliases, asked.Aliases), ",")); refused != nil {
+			return refused
+		}
+	}
 	w.MTU = cmp.Or(w.MTU, asked.MTU)
 	return nil
 }

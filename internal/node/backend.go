@@ -113,7 +113,7 @@ func (n *Node) newBackends() backends {
 			return &networks.Parts{Members: p.Member, Manager: p.networks}
 		})},
 		attachBackend: &attachments.Backend{Name: n.id.Name, Parts: of(n, func(p *parts) *attachments.Parts {
-			return &attachments.Parts{Agent: p.agent, NetworkOf: p.networks.Of, MTU: p.net.MTU, Barred: p.Barred}
+			return &attachments.Parts{Agent: p.agent, NetworkOf: p.networks.Of, MTU: p.net.MTU, Barred: p.Barred, Resolver: p.resolver}
 		})},
 		clientBackend: clients.New(n.id.ID, of(n, n.clientParts)),
 		debugBackend: &bugreport.Backend{

@@ -37,6 +37,7 @@ func FromAttachmentSpec(s api.AttachmentSpec) *stellarv1.AttachmentsAddRequest {
 	return &stellarv1.AttachmentsAddRequest{
 		Attachment: FromAttachment(s.Attachment), IpamOnly: s.IPAMOnly,
 		Address: addrText(s.Address), Mac: s.MAC, Hostname: s.Hostname, Mtu: int32(s.MTU), Publish: s.Publish, StellarNetwork: text(s.StellarNetwork),
+		Aliases: text(s.Aliases), Name: text(s.Name),
 	}
 }
 
@@ -45,6 +46,7 @@ func ToAttachmentSpec(m *stellarv1.AttachmentsAddRequest) api.AttachmentSpec {
 	return api.AttachmentSpec{
 		Attachment: ToAttachment(m.GetAttachment(), m.GetIpamOnly()),
 		Address:    addr(m.GetAddress()), MAC: m.GetMac(), Hostname: m.GetHostname(), MTU: int(m.GetMtu()), Publish: m.GetPublish(), StellarNetwork: m.GetStellarNetwork(),
+		Aliases: m.GetAliases(), Name: m.GetName(),
 	}
 }
 
@@ -54,6 +56,7 @@ func FromAttachmentResult(r api.AttachmentResult) *stellarv1.AttachmentsAddRespo
 		Address: prefixText(r.Address), Gateway: addrText(r.Gateway), Network: prefixText(r.Network), Subnet: prefixText(r.Subnet),
 		Mac: r.MAC, HostIfname: text(r.HostIfname), HostMac: r.HostMAC, Ifname: text(r.Ifname), Mtu: int32(r.MTU),
 		DefaultRoute: r.DefaultRoute, Warnings: Each(r.Warnings, text),
+		DnsServers: Each(r.DNSServers, addrText), DnsSearch: Each(r.DNSSearch, text),
 	}
 }
 
@@ -63,6 +66,7 @@ func ToAttachmentResult(m *stellarv1.AttachmentsAddResponse) api.AttachmentResul
 		Address: prefix(m.GetAddress()), Gateway: addr(m.GetGateway()), Network: prefix(m.GetNetwork()), Subnet: prefix(m.GetSubnet()),
 		MAC: m.GetMac(), HostIfname: m.GetHostIfname(), HostMAC: m.GetHostMac(), Ifname: m.GetIfname(), MTU: int(m.GetMtu()),
 		DefaultRoute: m.GetDefaultRoute(), Warnings: m.GetWarnings(),
+		DNSServers: Each(m.GetDnsServers(), addr), DNSSearch: m.GetDnsSearch(),
 	}
 }
 

@@ -108,8 +108,12 @@ type AttachmentsAddRequest struct {
 	Publish string `protobuf:"bytes,7,opt,name=publish,proto3" json:"publish,omitempty"`
 	// The network of Stellar; empty: what the container's label says, or the first.
 	StellarNetwork string `protobuf:"bytes,8,opt,name=stellar_network,json=stellarNetwork,proto3" json:"stellar_network,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// More DNS names, as the label stellar.io/aliases has them.
+	Aliases string `protobuf:"bytes,9,opt,name=aliases,proto3" json:"aliases,omitempty"`
+	// The client's name for the container. It counts without a hostname, and may have underscores.
+	Name          string `protobuf:"bytes,10,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AttachmentsAddRequest) Reset() {
@@ -198,6 +202,20 @@ func (x *AttachmentsAddRequest) GetStellarNetwork() string {
 	return ""
 }
 
+func (x *AttachmentsAddRequest) GetAliases() string {
+	if x != nil {
+		return x.Aliases
+	}
+	return ""
+}
+
+func (x *AttachmentsAddRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type AttachmentsAddResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// With the prefix length of the subnet, "172.16.0.5/22"; of 32 bits in routed mode,
@@ -217,7 +235,10 @@ type AttachmentsAddResponse struct {
 	// The container's default route leads through the gateway.
 	DefaultRoute bool `protobuf:"varint,10,opt,name=default_route,json=defaultRoute,proto3" json:"default_route,omitempty"`
 	// What a person should know; no error.
-	Warnings      []string `protobuf:"bytes,11,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	Warnings []string `protobuf:"bytes,11,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// For the container's resolv.conf. Empty with ipam_only, and where DNS is switched off.
+	DnsServers    []string `protobuf:"bytes,12,rep,name=dns_servers,json=dnsServers,proto3" json:"dns_servers,omitempty"`
+	DnsSearch     []string `protobuf:"bytes,13,rep,name=dns_search,json=dnsSearch,proto3" json:"dns_search,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -325,6 +346,20 @@ func (x *AttachmentsAddResponse) GetDefaultRoute() bool {
 func (x *AttachmentsAddResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *AttachmentsAddResponse) GetDnsServers() []string {
+	if x != nil {
+		return x.DnsServers
+	}
+	return nil
+}
+
+func (x *AttachmentsAddResponse) GetDnsSearch() []string {
+	if x != nil {
+		return x.DnsSearch
 	}
 	return nil
 }
@@ -967,7 +1002,7 @@ const file_stellar_v1_attachments_proto_rawDesc = "" +
 	"\anetwork\x18\x01 \x01(\tR\anetwork\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12\x16\n" +
 	"\x06ifname\x18\x03 \x01(\tR\x06ifname\x12\x14\n" +
-	"\x05netns\x18\x04 \x01(\tR\x05netns\"\x89\x02\n" +
+	"\x05netns\x18\x04 \x01(\tR\x05netns\"\xb7\x02\n" +
 	"\x15AttachmentsAddRequest\x126\n" +
 	"\n" +
 	"attachment\x18\x01 \x01(\v2\x16.stellar.v1.AttachmentR\n" +
@@ -978,7 +1013,10 @@ const file_stellar_v1_attachments_proto_rawDesc = "" +
 	"\x03mtu\x18\x05 \x01(\x05R\x03mtu\x12\x1b\n" +
 	"\tipam_only\x18\x06 \x01(\bR\bipamOnly\x12\x18\n" +
 	"\apublish\x18\a \x01(\tR\apublish\x12'\n" +
-	"\x0fstellar_network\x18\b \x01(\tR\x0estellarNetwork\"\xb7\x02\n" +
+	"\x0fstellar_network\x18\b \x01(\tR\x0estellarNetwork\x12\x18\n" +
+	"\aaliases\x18\t \x01(\tR\aaliases\x12\x12\n" +
+	"\x04name\x18\n" +
+	" \x01(\tR\x04name\"\xf7\x02\n" +
 	"\x16AttachmentsAddResponse\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x18\n" +
 	"\agateway\x18\x02 \x01(\tR\agateway\x12\x10\n" +
@@ -992,7 +1030,11 @@ const file_stellar_v1_attachments_proto_rawDesc = "" +
 	"\x06subnet\x18\t \x01(\tR\x06subnet\x12#\n" +
 	"\rdefault_route\x18\n" +
 	" \x01(\bR\fdefaultRoute\x12\x1a\n" +
-	"\bwarnings\x18\v \x03(\tR\bwarnings\"l\n" +
+	"\bwarnings\x18\v \x03(\tR\bwarnings\x12\x1f\n" +
+	"\vdns_servers\x18\f \x03(\tR\n" +
+	"dnsServers\x12\x1d\n" +
+	"\n" +
+	"dns_search\x18\r \x03(\tR\tdnsSearch\"l\n" +
 	"\x15AttachmentsDelRequest\x126\n" +
 	"\n" +
 	"attachment\x18\x01 \x01(\v2\x16.stellar.v1.AttachmentR\n" +

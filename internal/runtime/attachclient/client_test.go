@@ -133,12 +133,12 @@ func TestEveryCallCarriesEveryField(t *testing.T) {
 	c := New(serve(t, r))
 	ctx := t.Context()
 	a := api.Attachment{Network: "stellar", ContainerID: "default-web", Ifname: "eth0", NetNS: "/proc/9/ns/net", IPAMOnly: true}
-	spec := api.AttachmentSpec{Attachment: a, Address: netip.MustParseAddr("172.16.0.9"), MAC: "02:00:00:00:00:09", Hostname: "web", MTU: 1400, Publish: "8080:80", StellarNetwork: "staging"}
+	spec := api.AttachmentSpec{Attachment: a, Address: netip.MustParseAddr("172.16.0.9"), MAC: "02:00:00:00:00:09", Hostname: "web", MTU: 1400, Publish: "8080:80", StellarNetwork: "staging", Aliases: "www,site", Name: "shop_web_1"}
 	r.added = api.AttachmentResult{
 		Address: netip.MustParsePrefix("172.16.0.9/22"), Gateway: netip.MustParseAddr("172.16.0.1"),
 		Network: netip.MustParsePrefix("172.16.0.0/12"), Subnet: netip.MustParsePrefix("172.16.0.0/22"),
 		MAC: spec.MAC, HostIfname: "veth1", HostMAC: "02:00:00:00:00:0a", Ifname: "eth0", MTU: 1400, DefaultRoute: true,
-		Warnings: []string{"one", "two"},
+		Warnings: []string{"one", "two"}, DNSServers: []netip.Addr{netip.MustParseAddr("172.16.0.1")}, DNSSearch: []string{"staging.stellar.internal"},
 	}
 	r.awaited = api.Awaited{Wanted: true, Address: spec.Address, Ifname: "eth0", Ready: "sync"}
 	check := api.AttachmentCheck{Attachment: a, Address: spec.Address, MAC: spec.MAC}

@@ -27,6 +27,8 @@ type addRequest struct {
 	Publish    string     `json:"publish,omitempty"`
 
 	StellarNetwork string `json:"stellarNetwork,omitempty"`
+	Aliases        string `json:"aliases,omitempty"`
+	Name           string `json:"name,omitempty"`
 }
 
 type addResponse struct {
@@ -41,6 +43,8 @@ type addResponse struct {
 	Subnet       netip.Prefix `json:"subnet"`
 	DefaultRoute bool         `json:"defaultRoute"`
 	Warnings     []string     `json:"warnings"`
+	DNSServers   []netip.Addr `json:"dnsServers"`
+	DNSSearch    []string     `json:"dnsSearch"`
 }
 
 type delRequest struct {
@@ -101,7 +105,7 @@ func fromSpec(s api.AttachmentSpec) addRequest {
 	return addRequest{
 		Attachment: fromAttachment(s.Attachment), IPAMOnly: s.IPAMOnly,
 		Address: s.Address, MAC: s.MAC, Hostname: s.Hostname, MTU: int32(s.MTU), Publish: s.Publish,
-		StellarNetwork: s.StellarNetwork,
+		StellarNetwork: s.StellarNetwork, Aliases: s.Aliases, Name: s.Name,
 	}
 }
 
@@ -113,6 +117,6 @@ func (m addResponse) result() (api.AttachmentResult, error) {
 	return api.AttachmentResult{
 		Address: m.Address, Gateway: m.Gateway, Network: m.Network, Subnet: m.Subnet,
 		MAC: m.MAC, HostIfname: m.HostIfname, HostMAC: m.HostMAC, Ifname: m.Ifname, MTU: int(m.MTU),
-		DefaultRoute: m.DefaultRoute, Warnings: m.Warnings,
+		DefaultRoute: m.DefaultRoute, Warnings: m.Warnings, DNSServers: m.DNSServers, DNSSearch: m.DNSSearch,
 	}, nil
 }

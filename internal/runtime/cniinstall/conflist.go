@@ -42,7 +42,7 @@ type plugin struct {
 func conflist(c Config) ([]byte, error) {
 	l := list{
 		Version: "1.0.0", Versions: []string{"1.0.0", "1.1.0"}, Name: c.Name,
-		Plugins: []plugin{{Type: "stellar-cni", Address: c.Address, Network: c.Network, Capabilities: map[string]bool{"ips": true, "mac": true, "portMappings": true}}},
+		Plugins: []plugin{{Type: "stellar-cni", Address: c.Address, Network: c.Network, Capabilities: map[string]bool{"aliases": true, "ips": true, "mac": true, "portMappings": true}}},
 	}
 	text, err := json.MarshalIndent(l, "", "  ")
 	if err != nil {

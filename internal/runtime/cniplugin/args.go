@@ -12,6 +12,7 @@ type args struct {
 	ips      []string // IP=, which may list several and come several times
 	mac      string   // MAC=
 	hostname string   // NERDCTL_CNI_DHCP_HOSTNAME=, which nerdctl sends for --hostname
+	name     string   // K8S_POD_NAME=: the name of a pod, or of podman's container
 }
 
 // parseArgs reads CNI_ARGS, "KEY=VALUE;KEY=VALUE". Keys that others wrote are an
@@ -48,6 +49,8 @@ func parseArgs(s string) (args, *types.Error) {
 			a.mac = value
 		case "NERDCTL_CNI_DHCP_HOSTNAME":
 			a.hostname = value
+		case "K8S_POD_NAME":
+			a.name = value
 		default:
 			unknown = append(unknown, key)
 		}

@@ -34,7 +34,7 @@ type conf struct {
 	MTU int `json:"mtu"` // 0: the node's
 	// Network is the one of Stellar; empty: what the container's label says, or the first.
 	Network string    `json:"network"`
-	DNS     types.DNS `json:"dns"` // handed back as it is
+	DNS     types.DNS `json:"dns"` // returned instead of Stellar's
 	IPAM    struct {
 		Type string `json:"type"`
 		agentConf
@@ -52,6 +52,8 @@ type conf struct {
 		IPs          []string          `json:"ips"`
 		MAC          string            `json:"mac"`
 		PortMappings []publish.Mapping `json:"portMappings"`
+		// Aliases are keyed by the name of the CNI network.
+		Aliases map[string][]string `json:"aliases"`
 	} `json:"runtimeConfig"`
 
 	PrevResult map[string]any `json:"prevResult"`

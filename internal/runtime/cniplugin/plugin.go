@@ -193,6 +193,7 @@ func (p *plugin) add(a *skel.CmdArgs, override bool) *types.Error {
 	spec := api.AttachmentSpec{Attachment: p.attachment(c.Name, a), Address: w.address, MTU: c.MTU, StellarNetwork: c.Network}
 	if !p.ipamOnly {
 		spec.MAC, spec.Hostname, spec.Publish = w.mac, w.hostname, w.publish
+		spec.Name, spec.Aliases = w.names(given.name, c.RuntimeConfig.Aliases[c.Name], a.ContainerID)
 	}
 	var got api.AttachmentResult
 	e := patiently(ctx, func() (e error) { got, e = client.Add(ctx, spec); return e })

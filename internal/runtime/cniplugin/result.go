@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/containernetworking/cni/pkg/skel"
 	"github.com/containernetworking/cni/pkg/types"
@@ -62,9 +63,23 @@ func (c *conf) result(prev *current.Result, got api.AttachmentResult, a *skel.Cm
 		r.Routes = append(r.Routes, &types.Route{Dst: ipNet(got.Network), GW: got.Gateway.AsSlice()})
 	}
 	if r.DNS.IsEmpty() {
-		r.DNS = c.DNS
+		r.DNS = c.dns(got)
 	}
 	return r
+}
+
+// dns returns the configuration's DNS settings. Unless they name servers, it adds Stellar's
+// servers and puts Stellar's search domains first.
+func (c *conf) dns(got api.AttachmentResult) types.DNS {
+	dns := c.DNS
+	if len(dns.Nameservers) > 0 {
+		return dns
+	}
+	for _, server := range got.DNSServers {
+		dns.Nameservers = append(dns.Nameservers, server.String())
+	}
+	dns.Search = slices.Concat(got.DNSSearch, dns.Search)
+	return dns
 }
 
 // addressResult is what an IPAM plugin answers its caller: an address, and the

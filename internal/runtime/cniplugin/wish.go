@@ -66,6 +66,32 @@ func (p *plugin) wish(c *conf, a args) (wish, *types.Error) {
 	return w, nil
 }
 
+// shortID is how many characters of a container's id clients show.
+const shortID = 12
+
+// names returns the client's name for the container and its list of aliases. A name that DNS
+// does not permit must not fail the container: it is left out with a warning. So is, silently,
+// the short id, which podman lists among the aliases and the agent answers anyway.
+func (w *wish) names(name string, aliases []string, id string) (validName, aliasList string) {
+	valid := func(name string) bool {
+		ok := ident.Hostname(strings.ReplaceAll(name, "_", "-"))
+		if !ok {
+			w.warnings = append(w.warnings, "the name "+quoted(name)+" is no DNS name and is not recorded")
+		}
+		return ok
+	}
+	if name != "" && valid(name) {
+		validName = name
+	}
+	var kept []string
+	for _, alias := range aliases {
+		if alias != name && alias != id[:min(len(id), shortID)] && valid(alias) {
+			kept = append(kept, alias)
+		}
+	}
+	return validName, strings.Join(kept, ",")
+}
+
 // addAddress takes an address, with or without a prefix length, which is the
 // node's to say.
 func (w *wish) addAddress(where, s string, code uint) *types.Error {

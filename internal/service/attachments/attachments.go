@@ -29,6 +29,8 @@ type Parts struct {
 	NetworkOf func(netip.Addr) networks.Network
 	MTU       func() int   // that of the node's containers
 	Barred    func() error // why the node attaches nothing new; nil: it does
+	// Resolver returns the DNS servers and search domains of a network's containers.
+	Resolver func(network string) (servers []netip.Addr, search []string)
 }
 
 // Backend implements server.Attachments.
@@ -94,7 +96,7 @@ func (b *Backend) AddAttachment(ctx context.Context, s api.AttachmentSpec) (api.
 	}
 	r := request(s.Attachment)
 	r.Address, r.MAC, r.Hostname, r.MTU, r.Publish = s.Address, s.MAC, s.Hostname, s.MTU, s.Publish
-	r.Realm = s.StellarNetwork
+	r.Realm, r.Aliases, r.Name = s.StellarNetwork, s.Aliases, s.Name
 	e, err := p.Agent.Add(ctx, r)
 	if err != nil {
 		return api.AttachmentResult{}, attachmentError(err)
@@ -118,6 +120,7 @@ func (b *Backend) AddAttachment(ctx context.Context, s api.AttachmentSpec) (api.
 	if out.MTU == 0 {
 		out.MTU = p.MTU()
 	}
+	out.DNSServers, out.DNSSearch = p.Resolver(e.Network)
 	return out, nil
 }
 
