@@ -13,6 +13,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -37,6 +38,8 @@ type scenarioCluster struct {
 	exported   string // the routes that the infrastructure router has
 	backupFile string
 	inBackup   []int // the members that it knows
+
+	firstDifference atomic.Pointer[error]
 }
 
 type scenarioNode struct {
@@ -53,9 +56,10 @@ type scenarioContainer struct {
 	address netip.Addr
 }
 
-// newScenarioCluster builds the sites and starts agents that belong to no cluster yet.
-func newScenarioCluster(t *testing.T, w *scenario.World, build string) *scenarioCluster {
-	c := &scenarioCluster{t: t, world: w, build: build, nodes: make([]*scenarioNode, len(w.Nodes)), containers: make([]scenarioContainer, len(w.Containers))}
+// buildSites builds the sites and starts agents that belong to no cluster yet.
+func (c *scenarioCluster) buildSites() {
+	w := c.world
+	c.nodes, c.containers = make([]*scenarioNode, len(w.Nodes)), make([]scenarioContainer, len(w.Containers))
 	c.startInternet()
 	for _, s := range w.Sites {
 		c.sites = append(c.sites, c.newSite(s))
@@ -66,7 +70,6 @@ func newScenarioCluster(t *testing.T, w *scenario.World, build string) *scenario
 			c.switchOf(w, i).forwardTo(c.nodes[i].hostNumber)
 		}
 	}
-	return c
 }
 
 // install puts a fresh machine in a node's place and starts its agent.

@@ -63,12 +63,17 @@ func runScenarios(t *testing.T, seeds []uint64) {
 // runScenario stops at the first step after which the cluster differs from the model.
 func runScenario(t *testing.T, seed uint64, s scenario.Scenario, build string) {
 	began, steps := time.Now(), []string{"0. set-up"}
+	c := &scenarioCluster{t: t, world: s.Start, build: build}
 	t.Cleanup(func() { // runs last, so that it follows the agents' logs
-		if t.Failed() {
-			t.Logf("seed %d failed in the last of these steps:\n%s\n%s\n%s", seed, s.Start, strings.Join(steps, "\n"), faults.Replay("TestScenario", "./integration", seed, false))
+		if !t.Failed() {
+			return
 		}
+		if err := c.firstDifference.Load(); err != nil {
+			steps = append(steps, fmt.Sprint("first difference: ", *err))
+		}
+		t.Logf("seed %d failed in the last of these steps:\n%s\n%s\n%s", seed, s.Start, strings.Join(steps, "\n"), faults.Replay("TestScenario", "./integration", seed, false))
 	})
-	c := newScenarioCluster(t, s.Start, build)
+	c.buildSites()
 	defer c.saveLogs()
 	c.form()
 	c.verify(nil, c.observe(), scenario.Event{}, 0)

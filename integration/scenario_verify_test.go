@@ -131,7 +131,7 @@ func (c *scenarioCluster) watch(list []expectation) *watcher {
 				x, began := list[rand.IntN(len(list))], time.Now()
 				probes.Go(func() {
 					if err := x.run(); err != nil && failures.Add(1) <= 10 {
-						c.t.Errorf("at %s: %v", began.Format("15:04:05.000"), err)
+						c.differ(fmt.Errorf("at %s: %w", began.Format("15:04:05.000"), err))
 					}
 				})
 			}
@@ -171,12 +171,42 @@ func (c *scenarioCluster) verify(before, now *observation, e scenario.Event, ste
 			})
 		}})
 	}
-	c.converge(list)
+	c.converge(append(list, c.sitePaths()...))
 	if w.Encrypt && (before == nil || !before.world.Encrypt) {
 		c.awaitEncryption(now)
 	}
 	c.converge(c.diagnoses())
 	c.must(c.plainText())
+}
+
+// sitePaths compares the routes between the nodes of each site with the model.
+func (c *scenarioCluster) sitePaths() (out []expectation) {
+	for _, a := range c.world.Members() {
+		for _, b := range c.world.Members() {
+			from, to, want := c.nodes[a], c.nodes[b].name, c.world.SitePath(a, b)
+			if want == "" {
+				continue
+			}
+			out = append(out, expectation{text: fmt.Sprintf("the path from %s to %s is %s", from.name, to, want), probe: func() error {
+				return from.ask(func(ctx context.Context, cl *client.Client) error {
+					routes, err := cl.Routes(ctx)
+					routes = slices.DeleteFunc(routes, func(r api.Route) bool { return r.Node != to })
+					if len(routes) == 0 || slices.ContainsFunc(routes, func(r api.Route) bool { return r.Path != want }) {
+						return errors.Join(err, fmt.Errorf("the routes are %v", routes))
+					}
+					return nil
+				})
+			}})
+		}
+	}
+	return out
+}
+
+// differ reports a difference from the model. The summary of a failed run repeats the first one.
+func (c *scenarioCluster) differ(err error) {
+	c.t.Helper()
+	c.firstDifference.CompareAndSwap(nil, &err)
+	c.t.Error(err)
 }
 
 // converge repeats each probe until it has passed.
@@ -187,7 +217,8 @@ func (c *scenarioCluster) converge(pending []expectation) {
 		var failed []expectation
 		for i, err := range errs {
 			if err != nil && pending[i].always {
-				c.t.Fatal(err)
+				c.differ(err)
+				c.t.FailNow()
 			} else if err != nil {
 				failed = append(failed, pending[i])
 			}
@@ -197,6 +228,7 @@ func (c *scenarioCluster) converge(pending []expectation) {
 		}
 		if began.After(deadline) {
 			errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+			c.differ(errs[0])
 			c.t.Fatalf("after %s, %d probes still differ from the model:\n%v\n%s", wait.Timeout, len(errs), errors.Join(errs[:min(len(errs), 20)]...), c.routeTables())
 		}
 		pending = failed
@@ -312,7 +344,7 @@ func (c *scenarioCluster) wantNoLeaks(now *observation, step int) {
 		c.must(err)
 		for line := range strings.Lines(received) {
 			if strings.HasPrefix(line, leakTag(step)) {
-				c.t.Errorf("%s has received a forbidden datagram: %s", container.Name, line)
+				c.differ(fmt.Errorf("%s has received a forbidden datagram: %s", container.Name, line))
 			}
 		}
 	}

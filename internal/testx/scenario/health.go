@@ -59,6 +59,21 @@ func (w *World) linked(a, b int) bool {
 	return working == len(w.Members(w.Dialable)) || working > 0 && w.HasLeader()
 }
 
+// SitePath returns the path that `route ls` shows between two nodes of one site, once they
+// have found each other (sites.md); "": any. Until then they depend on the relay, so later events
+// may interrupt them.
+func (w *World) SitePath(a, b int) string {
+	switch {
+	case a == b || !w.SameSite(a, b) || w.Old || w.Fault.Kind != "":
+		return ""
+	case w.Encrypt:
+		return "tunnel"
+	case w.Kind(a) == Routed:
+		return "router"
+	}
+	return "direct"
+}
+
 // MayBePlain reports whether containers' packets may cross a site's switch unencrypted. They
 // never cross the internet so (sites.md, "Encryption").
 func (w *World) MayBePlain() bool { return !w.Encrypt }
