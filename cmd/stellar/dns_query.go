@@ -17,8 +17,10 @@ import (
 )
 
 type dnsQuery struct {
-	app     *app
-	network string
+	app       *app
+	network   string
+	container string
+	asker     names.Asker // of container
 }
 
 func (a *app) dnsQueryCommand() *cobra.Command {
@@ -30,6 +32,8 @@ func (a *app) dnsQueryCommand() *cobra.Command {
 		Args: cobra.RangeArgs(1, 2),
 	}
 	cmd.Flags().StringVar(&c.network, "network", ipam.DefaultNetwork, "ask as a container of this network")
+	cmd.Flags().StringVar(&c.container, "container", "", "ask as this container of this node, with its networks, links and project")
+	cmd.MarkFlagsMutuallyExclusive("network", "container")
 	return a.attach(cmd, callTimeout, c.run)
 }
 
@@ -43,6 +47,9 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 		return err
 	}
 	defer cl.Close()
+	if err := c.findAsker(ctx, cl); err != nil {
+		return err
+	}
 	var reply *dns.Msg
 	typed := question.Question[0].Name
 	for _, domain := range append(names.Search(c.network), "") {
@@ -52,14 +59,13 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 		if reply, err = c.ask(ctx, cl, question); err != nil {
 			return err
 		}
-		if reply.Rcode != dns.RcodeNameError || domain != "" && strings.Count(typed, ".") == 1 {
+		if reply.Rcode != dns.RcodeNameError || domain+"." == names.Domain && strings.Count(typed, ".") == 1 {
 			break // nobody else has a name of one word
 		}
 	}
 	if reply.Rcode == dns.RcodeNameError {
-		if other := c.otherNetwork(ctx, cl, args[0]); other != "" {
-			return api.Errorf(api.CodeNotFound, "no name %q for containers of network %s", args[0], c.network).
-				WithHint("network " + other + " has it: add --network " + other)
+		if err := c.elsewhere(ctx, cl, args[0]); err != nil {
+			return err
 		}
 	}
 	if err := refusal(args[0], reply); err != nil {
@@ -75,12 +81,53 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 	return answerList.print(c.app, stdout, items)
 }
 
+// findAsker resolves --container, and takes its first network for the search domain.
+func (c *dnsQuery) findAsker(ctx context.Context, cl *names.Client) error {
+	if c.container == "" {
+		return nil
+	}
+	found, err := cl.Askers(ctx, c.container)
+	if err != nil {
+		return noDNS(err)
+	}
+	switch len(found) {
+	case 0:
+		return api.Errorf(api.CodeNotFound, "no running container %q on this node", c.container).WithHint("`stellar endpoint ls` lists them")
+	case 1:
+		c.asker, c.network = found[0], found[0].Networks[0]
+		return nil
+	}
+	var all []string
+	for _, a := range found {
+		all = append(all, a.Container+" ("+a.Addr.String()+")")
+	}
+	return api.Errorf(api.CodeInvalid, "%q is several containers: %s", c.container, strings.Join(all, ", ")).WithHint("name one by its address")
+}
+
+// elsewhere returns an error if the name exists only in a network that the asker is not in.
+func (c *dnsQuery) elsewhere(ctx context.Context, cl *names.Client, typed string) error {
+	switch other := c.otherNetwork(ctx, cl, typed); {
+	case other == "":
+		return nil
+	case c.container != "":
+		return api.Errorf(api.CodeNotFound, "no name %q for container %s, which is in %s", typed, c.container, strings.Join(c.asker.Networks, ", ")).
+			WithHint("network " + other + " has it")
+	default:
+		return api.Errorf(api.CodeNotFound, "no name %q for containers of network %s", typed, c.network).
+			WithHint("network " + other + " has it: add --network " + other)
+	}
+}
+
 func (c *dnsQuery) ask(ctx context.Context, cl *names.Client, question *dns.Msg) (*dns.Msg, error) {
 	raw, err := question.Pack()
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "%q is no name: %w", question.Question[0].Name, err)
 	}
-	raw, err = cl.Query(ctx, c.network, raw)
+	if c.container != "" {
+		raw, err = cl.QueryAs(ctx, c.asker, raw)
+	} else {
+		raw, err = cl.Query(ctx, c.network, raw)
+	}
 	if errors.Is(err, names.ErrNoNetwork) {
 		return nil, api.Errorf(api.CodeNotFound, "no network %q", c.network).WithHint("`stellar network ls` lists them")
 	}

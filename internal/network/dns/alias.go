@@ -35,7 +35,6 @@ func (z *Zone) resolve(q dns.Question, client netip.Addr) answer {
 			break
 		}
 		a.rrs, a.extra, a.follow = append(a.rrs, next.rrs...), next.extra, next.follow
-		a.dependsOnClient = next.dependsOnClient
 		if len(next.rrs) == 0 {
 			break
 		}

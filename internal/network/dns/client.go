@@ -104,6 +104,16 @@ func (c *Client) Query(ctx context.Context, network string, question []byte) ([]
 	return c.call(ctx, http.MethodPost, pathQuery+"?network="+url.QueryEscape(network), bytes.NewReader(question))
 }
 
+// Askers returns this node's running containers that have a name, id, address or else service.
+func (c *Client) Askers(ctx context.Context, name string) (out []Asker, err error) {
+	return out, c.callJSON(ctx, http.MethodGet, pathAskers+"?name="+url.QueryEscape(name), nil, &out)
+}
+
+// QueryAs is Query for one container.
+func (c *Client) QueryAs(ctx context.Context, a Asker, question []byte) ([]byte, error) {
+	return c.call(ctx, http.MethodPost, pathQuery+"?client="+a.Addr.String(), bytes.NewReader(question))
+}
+
 // Stop ends the server; the agent starts another.
 func (c *Client) Stop(ctx context.Context) error {
 	_, err := c.call(ctx, http.MethodPost, pathStop, nil)

@@ -17,15 +17,16 @@ func TestConflicts(t *testing.T) {
 		records []Record
 		want    string
 	}{
-		"one name":              {hosts: []Host{{Name: "db"}, {Name: "db"}}, want: "db.default: c0 on a, c1 on a"},
-		"one id on two nodes":   {hosts: []Host{{Name: "db", Owner: "db"}, {Name: "db", Owner: "db", Node: nodeB}}, want: "db.default: db on a, db on b"},
-		"two addresses of one":  {hosts: []Host{{Name: "db", Owner: "db"}, {Name: "db", Owner: "db"}}},
-		"two networks":          {hosts: []Host{{Name: "db"}, {Name: "db", Network: "staging"}}},
-		"a name and an alias":   {hosts: []Host{{Name: "x", Secondary: db}, {Name: "y", Aliases: db}}, want: "db.default: c0 on a, c1 on a"},
-		"a name and a service":  {hosts: []Host{{Name: "db"}, {Name: "y", Services: db, Project: "shop"}}, want: "db.default: c0 on a, c1 on a"},
-		"replicas":              {hosts: []Host{{Name: "db", Services: db}, {Name: "y", Services: db}}},
-		"an alias of replicas":  {hosts: []Host{{Name: "x", Services: []string{"pg"}, Aliases: db}, {Name: "y", Services: []string{"pg"}, Aliases: db}}},
-		"a service of projects": {hosts: []Host{{Name: "x", Services: db, Project: "shop"}, {Name: "y", Services: db, Project: "blog"}}},
+		"one name":                    {hosts: []Host{{Name: "db"}, {Name: "db"}}, want: "db.default: c0 on a, c1 on a"},
+		"one id on two nodes":         {hosts: []Host{{Name: "db", Owner: "db"}, {Name: "db", Owner: "db", Node: nodeB}}, want: "db.default: db on a, db on b"},
+		"two addresses of one":        {hosts: []Host{{Name: "db", Owner: "db"}, {Name: "db", Owner: "db"}}},
+		"two networks":                {hosts: []Host{{Name: "db"}, {Name: "db", Network: "staging"}}},
+		"a container in two networks": {hosts: []Host{{Name: "db", Owner: "db"}, {Name: "db", Owner: "db", Network: "staging"}}},
+		"a name and an alias":         {hosts: []Host{{Name: "x", Secondary: db}, {Name: "y", Aliases: db}}, want: "db.default: c0 on a, c1 on a"},
+		"a name and a service":        {hosts: []Host{{Name: "db"}, {Name: "y", Services: db, Project: "shop"}}, want: "db.default: c0 on a, c1 on a"},
+		"replicas":                    {hosts: []Host{{Name: "db", Services: db}, {Name: "y", Services: db}}},
+		"an alias of replicas":        {hosts: []Host{{Name: "x", Services: []string{"pg"}, Aliases: db}, {Name: "y", Services: []string{"pg"}, Aliases: db}}},
+		"a service of projects":       {hosts: []Host{{Name: "x", Services: db, Project: "shop"}, {Name: "y", Services: db, Project: "blog"}}},
 		"an alias in each project": {hosts: []Host{
 			{Name: "x", Services: []string{"pg"}, Aliases: db, Project: "shop"}, {Name: "y", Services: db, Project: "blog"},
 		}},

@@ -1,11 +1,9 @@
 package dns
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -19,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/ipam"
 )
 
 // The local socket speaks HTTP. Who may open it may read; only the server's own user, whose
@@ -27,7 +24,8 @@ import (
 const (
 	pathFeed   = "/feed"   // POST: updates as lines of JSON, for as long as the agent lives
 	pathNames  = "/names"  // GET: []Entry
-	pathQuery  = "/query"  // POST: a question as DNS has it; the answer that containers of ?network= get
+	pathQuery  = "/query"  // POST: a question as DNS has it; the answer that containers of ?network= get, or ?client=ADDRESS
+	pathAskers = "/askers" // GET: the []Asker of ?name=
 	pathStatus = "/status" // GET: Status
 	pathStop   = "/stop"   // POST
 	pathProbe  = "/probe"  // POST: probes the upstream servers; []Upstream
@@ -76,6 +74,7 @@ func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successo
 	mux.HandleFunc("GET "+pathNames, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.zone.Entries()) })
 	mux.HandleFunc("GET "+pathStatus, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.Status()) })
 	mux.HandleFunc("POST "+pathQuery, s.query)
+	mux.HandleFunc("GET "+pathAskers, s.askers)
 	mux.HandleFunc("POST "+pathProbe, func(w http.ResponseWriter, r *http.Request) {
 		s.host.probeAll(r.Context(), false)
 		writeJSON(w, s.host.report())
@@ -132,46 +131,11 @@ func writeJSON(w http.ResponseWriter, v any) {
 	_ = json.NewEncoder(w).Encode(v) // who asked has gone
 }
 
-// query answers as a container on this node would be: of the network in the URL, or of default.
-func (s *Server) query(w http.ResponseWriter, r *http.Request) {
-	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxQuestion))
-	if err != nil {
-		return
-	}
-	network := cmp.Or(r.URL.Query().Get("network"), ipam.DefaultNetwork)
-	q := &query{raw: raw, network: "tcp", client: s.zone.clientIn(network, s.settings.Load().Clients)}
-	if !q.client.IsValid() && network != ipam.DefaultNetwork {
-		http.Error(w, ErrNoNetwork.Error(), http.StatusUnprocessableEntity)
-		return
-	}
-	reply, done := s.first(q)
-	if !done {
-		reply = s.forward(r.Context(), q)
-	}
-	_, _ = w.Write(reply)
-}
-
-// clientIn returns an address of a network that no container has, from one of the node's subnets
-// if possible; zero for an unknown network.
-func (z *Zone) clientIn(network string, subnets []netip.Prefix) netip.Addr {
-	z.mu.RLock()
-	defer z.mu.RUnlock()
-	for _, subnet := range subnets {
-		if cmp.Or(z.network(subnet.Addr()).Name, ipam.DefaultNetwork) == network {
-			return subnet.Addr()
-		}
-	}
-	for _, n := range z.networks {
-		if n.Name == network {
-			return n.Prefix.Addr()
-		}
-	}
-	return netip.Addr{}
-}
-
 // takeFeed applies what an agent tells. The last that came counts; when it has gone, the
 // zone stays as it is.
 func (s *Server) takeFeed(w http.ResponseWriter, r *http.Request) {
+	s.feeds.Add(1)
+	defer s.feeds.Add(-1)
 	s.mu.Lock()
 	s.feed++
 	own := s.feed

@@ -15,12 +15,13 @@
 // It promises:
 //   - a name that lives is never denied: NXDOMAIN is said only while the agent tells what is
 //     new. Until then what the zone lacks is REFUSED, and a type that a name lacks is NODATA;
+//   - a short name leads to an address in one of the asker's own networks; see view;
 //   - TTL 0: nobody keeps an address longer than its container has it;
 //   - the addresses of a machine are left out while the peer monitor, which runs in the
 //     server, finds it dead. An agent that is dead takes nothing away;
 //   - other names go to the host's own resolver, in its order: a server is asked only when
 //     those before it have failed, are late or are known to be silent;
-//   - no query of an internal network goes there, nor one whose network is not known;
+//   - no query goes there from a container whose networks are all internal, or are not known;
 //   - only this node, its containers and its clients are answered, and none can keep the others
 //     from it. The node gets the zone alone, so its resolver cannot loop with the server.
 package dns

@@ -47,9 +47,15 @@ type Host struct {
 	// Project is its compose project, CNINetwork the name of its network in the CNI configuration.
 	Project    string `json:"project,omitempty"`
 	CNINetwork string `json:"cniNetwork,omitempty"`
-	// Search are the domains outside the cluster that its resolv.conf searches. Only its own node
-	// knows them.
+
+	// Only its own node knows the following.
+
+	// Search are the domains outside the cluster that its resolv.conf searches.
 	Search []string `json:"search,omitempty"`
+	// Networks are all networks of a container with several addresses, in the order of the search.
+	Networks []string `json:"networks,omitempty"`
+	// Links maps an alias that only this container resolves to the name that it stands for.
+	Links map[string]string `json:"links,omitempty"`
 }
 
 // Record is a name that somebody has set: an address, or another name.
@@ -74,7 +80,8 @@ type Machine struct {
 	Overlay netip.Addr `json:"overlay,omitzero"`
 }
 
-// Network is a network whose addresses the zone knows.
+// Network is one prefix of a network whose addresses the zone knows. A network with several
+// prefixes occurs once for each, which servers of earlier releases understand too.
 type Network struct {
 	Name   string       `json:"name"`
 	Prefix netip.Prefix `json:"prefix"`

@@ -17,8 +17,6 @@ type answer struct {
 	rrs    []dns.RR
 	extra  []dns.RR
 	follow string // the last name of rrs is an alias of this one, which is not ours
-	// dependsOnClient: the answer may change once the zone knows the client's compose project.
-	dependsOnClient bool
 }
 
 const reverse = ".in-addr.arpa."
@@ -26,7 +24,7 @@ const reverse = ".in-addr.arpa."
 // maxAliases bounds how many records of the zone one question follows.
 const maxAliases = 8
 
-// ask answers a question of a container, whose address says which network's names it may
+// ask answers a question of a container, whose address says which networks' names it may
 // leave unfinished.
 func (z *Zone) ask(q dns.Question, client netip.Addr) answer {
 	z.mu.RLock()
@@ -46,26 +44,16 @@ func (z *Zone) lookup(q dns.Question, client netip.Addr) answer {
 	if a, ok := reverseAddr(full); ok {
 		return z.pointer(q, a, client)
 	}
-	own := z.clientNetwork(client)
-	dots := strings.Count(full, ".")
-	if dots == 1 && len(full) > 1 {
-		if n := own.Name; n != "" {
-			if short := full + n + "." + Domain; z.exists(short) || z.records[full+Domain] != nil {
-				return z.find(q, short, own, client)
-			}
-		}
+	v := z.viewOf(client)
+	if full = z.expand(full, v); full == "" {
+		return answer{}
 	}
-	if full != Domain && !strings.HasSuffix(full, "."+Domain) {
-		if full = z.peerName(full, own, client); full == "" {
-			return answer{}
-		}
-	}
-	return z.find(q, full, own, client)
+	return z.find(q, full, v, client)
 }
 
-// find answers a question for a name of the zone by a container of a network. The caller has
-// locked z.
-func (z *Zone) find(q dns.Question, full string, own Network, client netip.Addr) answer {
+// find answers a question for a name of the zone. The caller has locked z.
+func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) answer {
+	own := v.source
 	out := answer{ours: true}
 	if word, network, _ := strings.Cut(full, "."); !z.exists(full) && strings.Count(network, ".") == 1+strings.Count(Domain, ".") && z.records[word+"."+Domain] != nil {
 		full = word + "." + Domain // set for all networks
@@ -103,7 +91,7 @@ func (z *Zone) find(q dns.Question, full string, own Network, client netip.Addr)
 		if len(out.rrs) > 0 {
 			return out // the alias itself lives
 		}
-		if out.code = dns.RcodeNameError; !z.current && !z.inNextDomain(full, own) {
+		if out.code = dns.RcodeNameError; !z.current && !z.inNextDomain(full, v) {
 			out.code, out.unsure = dns.RcodeRefused, true
 		}
 		return out
@@ -126,7 +114,6 @@ func (z *Zone) find(q dns.Question, full string, own Network, client netip.Addr)
 			out.rrs = append(out.rrs, authority())
 		}
 	}
-	out.dependsOnClient = z.dependsOnClient(out, client)
 	return out
 }
 
@@ -199,7 +186,7 @@ func (z *Zone) ports(out *answer, owner, full string, client netip.Addr) {
 		if h.Name == "" || port == 0 {
 			continue
 		}
-		target := hostName(strings.ReplaceAll(a.String(), ".", "-"), h.Network)
+		target := hostName(addrLabel(a), h.Network)
 		out.rrs = append(out.rrs, &dns.SRV{Hdr: header(owner, dns.TypeSRV), Weight: 1, Port: port, Target: target})
 		out.extra = append(out.extra, &dns.A{Hdr: header(target, dns.TypeA), A: a.AsSlice()})
 	}
@@ -214,6 +201,9 @@ func portName(full string) (name, port string, ok bool) {
 	name, ok = strings.CutPrefix(rest, "_tcp.")
 	return name, port, ok
 }
+
+// addrLabel returns the first label of the name that addrName reads.
+func addrLabel(a netip.Addr) string { return strings.ReplaceAll(a.String(), ".", "-") }
 
 // addrName finds the host of a name like 172-16-0-2.default.stellar.internal, which is one
 // container's alone: the targets of SRV are called so.
@@ -243,7 +233,7 @@ func (z *Zone) pointer(q dns.Question, a, client netip.Addr) answer {
 		}
 		return out
 	}
-	if !z.clientNetwork(client).sees(in.Name) {
+	if !z.viewOf(client).source.sees(in.Name) {
 		return answer{ours: true, code: dns.RcodeNameError}
 	}
 	h, ok := z.hosts[a]

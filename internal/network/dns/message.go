@@ -19,6 +19,7 @@ type query struct {
 	msg     dns.Msg
 	client  netip.Addr
 	network string // "udp" or "tcp"
+	local   bool   // it came by the local socket, on behalf of client
 }
 
 // read takes a message apart; false for what deserves no answer. Another answer than nil is

@@ -28,6 +28,13 @@ func (z *Zone) nearest(q dns.Question, client netip.Addr) (answer, bool) {
 	if q.Name, ok = cutNearest(asked); !ok {
 		return answer{}, false
 	}
+	// In nearest.NETWORK.Domain, nearest is a container's name.
+	full := strings.ToLower(q.Name)
+	if _, name := cutPortPrefix(full); inZone(name) && dns.CountLabel(name) < dns.CountLabel(Domain)+2 {
+		if z.names[name] != nil || z.expand(full, z.viewOf(client)) == full {
+			return answer{}, false
+		}
+	}
 	a := z.lookup(q, client)
 	for _, rr := range a.rrs {
 		if h := rr.Header(); h.Name == q.Name {
@@ -44,7 +51,7 @@ func (z *Zone) nearest(q dns.Question, client netip.Addr) (answer, bool) {
 	return a, true
 }
 
-// cutNearest removes nearestLabel from a name, where it precedes what can be a container's name.
+// cutNearest removes nearestLabel from a name, where it follows at most a port's labels.
 func cutNearest(name string) (string, bool) {
 	rest := name
 	for strings.HasPrefix(rest, "_") {
@@ -52,7 +59,7 @@ func cutNearest(name string) (string, bool) {
 	}
 	prefix := name[:len(name)-len(rest)]
 	label, rest, _ := strings.Cut(rest, ".")
-	if !strings.EqualFold(label, nearestLabel) || rest == "" || inZone(rest) && dns.CountLabel(rest) < dns.CountLabel(Domain)+2 {
+	if !strings.EqualFold(label, nearestLabel) || rest == "" {
 		return "", false
 	}
 	return prefix + rest, true

@@ -31,6 +31,9 @@ type Endpoint struct {
 	Names   ipam.LeaseNames
 	Service string // "": its own name alone is answered while it is ready
 	Port    uint16 // ready while it takes connections there; 0: always
+	// Position orders the endpoints of one container: 0 for its first network.
+	Position int
+	Links    string // NAME:ALIAS, joined by commas
 }
 
 // AnnouncerConfig is what an Announcer needs.
@@ -193,6 +196,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 		report: Report{Subnets: subnets, Hosts: make(map[netip.Addr]Host, len(endpoints))},
 		offers: make([]offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: StoppedServices{},
 	}
+	several := siblings(endpoints, a.saved)
 	a.cfg.View(func(s *ipam.State) {
 		for _, e := range endpoints {
 			h, service := a.describe(s, e)
@@ -206,11 +210,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 					service.Ready = !h.Unready
 				}
 			}
-			if domains, read := search[e.Addr]; read {
-				h.Search = domains
-			} else if saved := a.saved[e.Addr]; saved.Owner == h.Owner {
-				h.Search = saved.Search
-			}
+			h = a.withView(h, e, several[containerOf(e.Owner)], search)
 			if e.Attached && h.Name != "" {
 				o.report.Hosts[e.Addr] = h
 			} else {

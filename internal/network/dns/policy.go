@@ -15,7 +15,7 @@ import (
 type policy int
 
 const (
-	clusterOnly policy = iota // its network is internal, or the agent has not named its subnet
+	clusterOnly policy = iota // all its networks are internal, or the agent has not named its subnet
 	forwarded
 	undecided // settings of protocol 0 do not say whether its network is internal
 )
@@ -30,6 +30,9 @@ const (
 // subnets, while the zone takes an address of a network that it lacks for one of default.
 func (s *Server) policyOf(client netip.Addr) policy {
 	subnets := s.settings.Load().Forwarded
+	if s.zone.hasOutboundNetwork(client, subnets) {
+		return forwarded
+	}
 	switch {
 	case s.own(client), slices.ContainsFunc(subnets, func(p netip.Prefix) bool { return p.Contains(client) }):
 		return forwarded
@@ -51,6 +54,17 @@ func (s *Server) awaitPolicy(ctx context.Context, client netip.Addr) policy {
 		}
 		time.Sleep(handoverInterval)
 	}
+}
+
+// hasOutboundNetwork reports whether a container in several networks is in one that has a
+// forwarded subnet.
+func (z *Zone) hasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) bool {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	own := z.hosts[client].Networks
+	return len(own) > 1 && slices.ContainsFunc(z.networks, func(n Network) bool {
+		return slices.Contains(own, n.Name) && slices.ContainsFunc(forwarded, func(p netip.Prefix) bool { return n.Prefix.Contains(p.Addr()) })
+	})
 }
 
 // inDefault reports whether an address belongs to the default network.

@@ -1,17 +1,11 @@
 package dns
 
 import (
-	"context"
-	"iter"
 	"maps"
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/miekg/dns"
-
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -20,9 +14,6 @@ const defaultCNINetwork = "stellar"
 
 // maxProjectServices bounds the service names that the zone remembers of one project.
 const maxProjectServices = 1024
-
-// clientTimeout bounds the wait for a client's own host, which is looked for every clientInterval.
-const clientTimeout, clientInterval = 500 * time.Millisecond, 5 * time.Millisecond
 
 // project is a compose project with at least one host in the zone.
 type project struct {
@@ -94,59 +85,6 @@ func (z *Zone) hasService(project, full string) bool {
 	return p != nil && p.services[full] || slices.Contains(z.stopped[project], full)
 }
 
-// dependsOnClient reports whether an answer has a host whose service another project has too,
-// while the client, and so its project, is not in the zone. The caller has locked z.
-func (z *Zone) dependsOnClient(a answer, client netip.Addr) bool {
-	if len(z.projects) == 0 || z.hosts[client].Name != "" {
-		return false
-	}
-	return slices.ContainsFunc(slices.Concat(a.rrs, a.extra), func(rr dns.RR) bool {
-		record, ok := rr.(*dns.A)
-		if !ok {
-			return false
-		}
-		addr, _ := netip.AddrFromSlice(record.A)
-		return z.contested(z.hosts[addr.Unmap()])
-	})
-}
-
-// contested reports whether another project has one of the host's services.
-func (z *Zone) contested(h Host) bool {
-	if h.Project == "" {
-		return false
-	}
-	for _, name := range h.sharedNames() {
-		full := hostName(name, h.Network)
-		for _, projects := range []iter.Seq[string]{maps.Keys(z.projects), maps.Keys(z.stopped)} {
-			for other := range projects {
-				if other != h.Project && z.hasService(other, full) {
-					return true
-				}
-			}
-		}
-	}
-	return false
-}
-
-// mustAwaitClient reports whether the answer has to wait for the client's own host: a container's
-// first query can arrive before the agent's update.
-func (s *Server) mustAwaitClient(a answer, client netip.Addr) bool {
-	return a.dependsOnClient && !s.own(client)
-}
-
-// resolveKnowingClient is Zone.resolve, after waiting up to clientTimeout if mustAwaitClient.
-func (s *Server) resolveKnowingClient(ctx context.Context, q *query) answer {
-	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
-	defer cancel()
-	for {
-		a := s.zone.resolve(q.msg.Question[0], q.client)
-		if ctx.Err() != nil || !s.mustAwaitClient(a, q.client) {
-			return a
-		}
-		chans.Sleep(ctx, clientInterval)
-	}
-}
-
 // preferProject filters the hosts of a name in place: where the client's compose project has
 // that name, only the project's hosts remain.
 func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
@@ -161,36 +99,30 @@ func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr)
 	return slices.DeleteFunc(hosts, func(a netip.Addr) bool { return !member(a) })
 }
 
-// peerName returns the name in the client's own network that a dotted name outside Domain
-// stands for, or "". Such a name hides a public one, so it needs a relation to the client:
+// peerName returns the name in the client's networks that a dotted name outside Domain stands for,
+// or "". Such a name hides a public one, so it needs a relation to the client:
 //   - NAME.stellar in the default network;
 //   - NAME.CNI-NETWORK, if the client or a host of that name was attached by that CNI network;
-//   - a name with dots of a host in the client's project, or in its CNI network on its node.
-func (z *Zone) peerName(full string, own Network, client netip.Addr) string {
-	if own.Name == "" {
-		return ""
+//   - a name with dots of a host in the client's project, or in its CNI network on its node, or of
+//     another project on its node in a network other than default.
+func (z *Zone) peerName(name string, v view) string {
+	asker := v.host
+	related := func(h Host) bool {
+		projects := asker.Project != "" && h.Project != ""
+		// The asker's CNINetwork is that of the interface that the query has left by.
+		cni := asker.CNINetwork != "" && h.CNINetwork != "" && (h.CNINetwork == asker.CNINetwork || h.Network != asker.Network)
+		return projects && h.Project == asker.Project || h.Node == asker.Node && (cni || projects && h.Network != ipam.DefaultNetwork)
 	}
-	asker := z.hosts[client]
-	lookup := func(name string, related func(Host) bool) string {
-		name = hostName(name, own.Name)
-		match := func(a netip.Addr) bool { return related(z.hosts[a]) }
-		if n := z.names[name]; n != nil && (slices.ContainsFunc(n.hosts, match) || slices.ContainsFunc(n.ready, match)) {
-			return name
-		}
-		return ""
-	}
-	name := strings.TrimSuffix(full, ".")
-	if found := lookup(name, func(h Host) bool {
-		return asker.Project != "" && h.Project == asker.Project ||
-			asker.CNINetwork != "" && h.CNINetwork == asker.CNINetwork && h.Node == asker.Node
-	}); found != "" {
+	if found := z.search(name, v); z.hasHost(found, related) || z.hasService(asker.Project, found) {
 		return found
 	}
 	dot := strings.LastIndexByte(name, '.')
-	if dot < 0 {
-		return ""
-	}
 	suffix := name[dot+1:]
-	clientUses := suffix == asker.CNINetwork || suffix == defaultCNINetwork && own.Name == ipam.DefaultNetwork
-	return lookup(name[:dot], func(h Host) bool { return clientUses || h.CNINetwork == suffix })
+	for _, network := range v.networks {
+		clientUses := suffix == asker.CNINetwork && network == asker.Network || suffix == defaultCNINetwork && network == ipam.DefaultNetwork
+		if full := hostName(name[:dot], network); z.hasHost(full, func(h Host) bool { return clientUses || h.CNINetwork == suffix }) {
+			return full
+		}
+	}
+	return ""
 }

@@ -90,19 +90,30 @@ func TestAwaitsClientsProject(t *testing.T) {
 			leaseHost("172.16.0.3", "blog-db", db, ipam.LeaseNames{Project: "blog"}),
 		)}
 		s.settings.Store(&Settings{Listen: addr("172.16.0.1")})
-		ask := func(client string) string {
-			q := &query{client: addr(client), msg: *new(dns.Msg).SetQuestion("db.", dns.TypeA)}
-			return values(s.resolveKnowingClient(t.Context(), q).rrs)
+		want := func(when, client, want string, wait time.Duration) {
+			t.Helper()
+			q, began := &query{client: addr(client), msg: *new(dns.Msg).SetQuestion("db.", dns.TypeA)}, time.Now()
+			s.awaitClient(t.Context(), q)
+			got, waited := values(s.zone.resolve(q.msg.Question[0], q.client).rrs), time.Since(began)
+			if got != want || waited < wait || waited > wait+clientInterval {
+				t.Errorf("%s: %q after %s, want %q after %s", when, got, waited, want, wait)
+			}
 		}
-		time.AfterFunc(clientTimeout/2, func() {
-			s.zone.Apply(Update{Hosts: []Host{leaseHost("172.16.0.4", "app", ipam.Service{}, ipam.LeaseNames{Project: "blog"})}})
-		})
-		if got := ask("172.16.0.4"); got != "172.16.0.3" {
-			t.Errorf("a container that is starting gets %q", got)
+		start := func(at string) {
+			time.AfterFunc(clientTimeout/2, func() {
+				s.zone.Apply(Update{Hosts: []Host{leaseHost(at, "app", ipam.Service{}, ipam.LeaseNames{Project: "blog"})}})
+			})
 		}
-		if got := ask("172.16.0.5"); got != "172.16.0.2 172.16.0.3" {
-			t.Errorf("a client without a host gets %q", got)
-		}
+		const both = "172.16.0.2 172.16.0.3"
+		want("without an agent", "172.16.0.4", both, 0)
+		s.feeds.Add(1)
+		start("172.16.0.4")
+		want("a container that is starting", "172.16.0.4", "172.16.0.3", clientTimeout/2)
+		want("a client without a host", "172.16.0.5", both, clientTimeout)
+		want("its next query", "172.16.0.5", both, 0)
+		s.zone.Apply(Update{Gone: []netip.Addr{addr("172.16.0.4")}})
+		start("172.16.0.4")
+		want("a container that restarts", "172.16.0.4", "172.16.0.3", clientTimeout/2)
 	})
 }
 

@@ -24,8 +24,9 @@ type Report struct {
 func (r Report) Encode() ([]byte, error) {
 	r.Hosts = maps.Clone(r.Hosts)
 	for addr, h := range r.Hosts {
-		h.Search = nil
-		r.Hosts[addr] = h
+		if r.Hosts[addr] = h.shareable(); h.Owner == "" && h.Name == addrLabel(addr) { // see withView
+			delete(r.Hosts, addr)
+		}
 	}
 	return json.Marshal(r)
 }
@@ -49,8 +50,8 @@ func decodeReport(data []byte, p Peer) (Report, error) {
 	}
 	for addr, h := range in.Hosts {
 		if k, ok := p.subnetOf(addr); ok && out.covers(addr) && h.wellFormed() {
-			h.Addr, h.Node, h.Network, h.Search = addr, p.ID, k.Network, nil
-			out.Hosts[addr] = h
+			h.Addr, h.Node, h.Network = addr, p.ID, k.Network
+			out.Hosts[addr] = h.shareable()
 		}
 	}
 	return out, nil

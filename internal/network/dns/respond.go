@@ -17,10 +17,10 @@ const (
 
 // respond answers from the zone; nil: the answer has to wait, see forward.
 func (s *Server) respond(q *query) []byte {
-	a := s.zone.resolve(q.msg.Question[0], q.client)
-	if s.mustAwaitClient(a, q.client) {
+	if s.mustAwaitClient(q) {
 		return nil
 	}
+	a := s.zone.resolve(q.msg.Question[0], q.client)
 	if a.needsUpstream() {
 		if s.policyOf(q.client) != clusterOnly {
 			return nil
@@ -45,8 +45,9 @@ func (q *query) reply(a answer) *dns.Msg {
 func (s *Server) forward(ctx context.Context, q *query) []byte {
 	ctx, cancel := context.WithTimeout(ctx, s.forwardTimeout)
 	defer cancel()
+	s.awaitClient(ctx, q)
 	policy := s.awaitPolicy(ctx, q.client)
-	a := s.resolveKnowingClient(ctx, q)
+	a := s.zone.resolve(q.msg.Question[0], q.client)
 	switch {
 	case policy == undecided && (!a.ours || a.follow != ""):
 		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))

@@ -1,7 +1,6 @@
 package dns
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -54,18 +53,29 @@ func (s *Server) foundBySearch(ctx context.Context, full string, client netip.Ad
 func (z *Zone) trimSearch(full string, client netip.Addr) (short string, outside []string, ok bool) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
-	for _, domain := range Search(cmp.Or(z.network(client).Name, ipam.DefaultNetwork)) {
+	v := z.viewOf(client)
+	if len(v.networks) == 0 {
+		v.networks = []string{ipam.DefaultNetwork}
+	}
+	for _, domain := range Search(v.networks[0]) {
 		if short, ok = strings.CutSuffix(full, "."+domain+"."); ok {
-			return short, z.hosts[client].Search, true
+			return short, v.host.Search, true
 		}
 	}
 	return "", nil, false
 }
 
-// inNextDomain reports whether full is a name such as db.prod in a client's first search domain,
-// and is answered in the second. The caller has locked z.
-func (z *Zone) inNextDomain(full string, own Network) bool {
-	short, ok := strings.CutSuffix(full, "."+own.Name+"."+Domain)
-	next := short + "." + Domain
-	return ok && strings.Contains(short, ".") && z.exists(next) && !z.hidden(next, own)
+// inNextDomain reports whether full is in a client's first search domain and is answered in the
+// second: db.prod, or a container of a later network. The caller has locked z.
+func (z *Zone) inNextDomain(full string, v view) bool {
+	if len(v.networks) == 0 {
+		return false
+	}
+	short, ok := strings.CutSuffix(full, "."+v.networks[0]+"."+Domain)
+	if !ok {
+		return false
+	}
+	typed := short + "." + Domain
+	next := z.expand(typed, v)
+	return (next != typed || strings.Contains(short, ".")) && z.exists(next) && !z.hidden(next, v.source)
 }

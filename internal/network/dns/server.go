@@ -63,6 +63,7 @@ type Server struct {
 	served   atomic.Uint64 // questions
 	refused  atomic.Uint64 // questions beyond a client's share
 	lastFail atomic.Int64  // when the host's resolver was last complained about, unix seconds
+	feeds    atomic.Int32  // agents that are connected
 	problem  atomic.Pointer[string]
 
 	forwardTimeout time.Duration // forwardTime, except in tests

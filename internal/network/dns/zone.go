@@ -32,6 +32,8 @@ type Zone struct {
 	origin   Origin
 	current  bool // what is new is heard of
 	liveness
+
+	newcomers newcomers
 }
 
 // name is all that one name stands for. It exists, too, while there is one below it.
@@ -113,6 +115,9 @@ func (z *Zone) replace(other *Zone) {
 	defer z.mu.Unlock()
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
 	z.replaceProjects(other.projects)
+	for a := range z.hosts {
+		z.newcomers.forget(a)
+	}
 	z.stopped = other.stopped
 	z.current, z.origin = other.current, other.origin
 	if other.local.settings.Listen.IsValid() {
@@ -167,6 +172,7 @@ func hostName(n, network string) string { return n + "." + network + "." + Domai
 // setHost makes a host known by its names, or unknown if it has none.
 func (z *Zone) setHost(h Host) {
 	z.revision++
+	z.newcomers.forget(h.Addr)
 	z.joinProject(h) // first, so that a change of its only host does not end a project
 	if old, ok := z.hosts[h.Addr]; ok {
 		for _, s := range old.ownNames() {

@@ -1,0 +1,102 @@
+package dns
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/ipam"
+)
+
+// containerOf returns what the owners of one container's leases have in common.
+func containerOf(o ipam.Owner) ipam.Owner {
+	switch o.Kind {
+	case ipam.OwnerCNI:
+		o.Namespace, o.Interface = "", "" // its namespace is the CNI network
+	case ipam.OwnerContainer:
+		o.Interface = ""
+	default:
+	}
+	return o
+}
+
+// siblings returns the endpoints of each container that has several, in the order of its networks.
+// A lease counts before it is attached, so that the container's first host already names all
+// networks. Until all labels are read, the order is that of the saved zone.
+func siblings(endpoints []Endpoint, saved map[netip.Addr]Host) map[ipam.Owner][]Endpoint {
+	count := make(map[ipam.Owner]int, len(endpoints))
+	for _, e := range endpoints {
+		count[containerOf(e.Owner)]++
+	}
+	all := map[ipam.Owner][]Endpoint{}
+	for _, e := range endpoints {
+		if c := containerOf(e.Owner); count[c] > 1 {
+			all[c] = append(all[c], e)
+		}
+	}
+	for _, list := range all {
+		known := !slices.ContainsFunc(list, func(e Endpoint) bool { return !e.Known })
+		rank := func(e Endpoint) int {
+			if known {
+				return e.Position
+			}
+			if i := slices.Index(saved[e.Addr].Networks, e.Network); i >= 0 {
+				return i
+			}
+			return len(list)
+		}
+		slices.SortFunc(list, func(a, b Endpoint) int {
+			x, y := a.Owner.Interface, b.Owner.Interface // eth2 before eth10
+			return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(len(x), len(y)), cmp.Compare(x, y))
+		})
+	}
+	return all
+}
+
+// withView adds to an endpoint's host what decides the answers to its own queries. all are the
+// container's endpoints from siblings, search the search lists by address. The caller holds refreshing.
+func (a *Announcer) withView(h Host, e Endpoint, all []Endpoint, search map[netip.Addr][]string) Host {
+	h.Networks = nil
+	for _, sibling := range all {
+		if !slices.Contains(h.Networks, sibling.Network) {
+			h.Networks = append(h.Networks, sibling.Network)
+		}
+	}
+	if e.Known {
+		h.Links = parseLinks(e.Links)
+	}
+	domains, read := search[e.Addr]
+	for _, sibling := range slices.Backward(all) { // its resolv.conf is recorded under its first address
+		if d, ok := search[sibling.Addr]; ok {
+			domains, read = d, true
+		}
+	}
+	if saved := a.saved[e.Addr]; !read && saved.Owner == h.Owner {
+		domains = saved.Search
+	}
+	h.Search = domains
+	if h.Name == "" && len(h.Networks)+len(h.Links) > 0 { // the zone holds no host without a name
+		h.Addr, h.Network, h.Node, h.Name = e.Addr, e.Network, a.cfg.Node, addrLabel(e.Addr)
+	}
+	return h
+}
+
+// parseLinks turns Endpoint.Links into Host.Links. The first link of an alias counts.
+func parseLinks(list string) (links map[string]string) {
+	for _, item := range slices.Backward(ipam.SplitNames(strings.ToLower(list))) {
+		if target, alias, _ := strings.Cut(item, ":"); valid(target) && valid(alias) {
+			if links == nil {
+				links = map[string]string{}
+			}
+			links[alias] = target
+		}
+	}
+	return links
+}
+
+// shareable returns h without what only its own node knows.
+func (h Host) shareable() Host {
+	h.Search, h.Networks, h.Links = nil, nil, nil
+	return h
+}
