@@ -197,6 +197,7 @@ type Endpoint struct {
 	NamesKnown bool
 	ResolvConf ResolvConf
 	Links      []labels.Link // valid if NamesKnown; the same on all endpoints of a container
+	Resolvers  []netip.Addr  // of stellar.io/dns; as Links
 	// Position orders the endpoints of one container, which have the same Key: 0 for its first network.
 	Position int
 }

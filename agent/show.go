@@ -65,8 +65,10 @@ func (j *job) describe() Endpoint {
 	}
 	if j.wish != nil && j.refused == nil {
 		e.Names, e.Links, e.NamesKnown = j.leaseNames(), j.wish.Links, true
+		e.Resolvers = j.wish.Resolvers
 	} else if j.shown.Owner == j.owner { // an endpoint that outlives a bad label keeps its names
 		e.Names, e.Links, e.NamesKnown = j.shown.Names, j.shown.Links, j.shown.NamesKnown
+		e.Resolvers = j.shown.Resolvers
 	}
 	if j.endpoint != nil {
 		e.NetNS, e.DefaultRoute = j.nsid.Ino, j.routed

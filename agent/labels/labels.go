@@ -82,6 +82,8 @@ type Wish struct {
 	Names   []string
 	Project string // its compose project
 	Links   []Link
+	// Resolvers answer its queries for outside names, in place of the host's.
+	Resolvers []netip.Addr
 
 	MoreNetworks []string                  // listed after Network
 	Options      map[string]NetworkOptions // by network; see In
@@ -343,8 +345,7 @@ func (w *Wish) Set(key, value string) *RejectError {
 			return Reject("label", "%s: %v", key, err)
 		}
 	case DNS:
-		w.OwnDNS = value == "false"
-		ok, want = w.OwnDNS || value == "true", "true or false"
+		return w.setDNS(value)
 	default:
 		return unknownKey(key)
 	}

@@ -72,6 +72,9 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []dns.Endpoint, ch
 		if i, ok := index[e.Owner]; ok && e.NamesKnown {
 			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, e.Names, e.Service, e.Ready
 			out[i].Position = e.Position
+			for _, a := range e.Resolvers {
+				out[i].Resolvers += a.String() + ","
+			}
 			for _, l := range e.Links {
 				out[i].Links += l.Name + ":" + l.Alias + ","
 			}

@@ -70,7 +70,7 @@ func (s *Server) follow(ctx context.Context, q *query, a *answer) {
 			*a = answer{ours: true, code: dns.RcodeServerFailure}
 			return
 		}
-		r, err := s.exchange(ctx, new(dns.Msg).SetQuestion(a.follow, q.msg.Question[0].Qtype))
+		r, err := s.exchange(ctx, q.client, new(dns.Msg).SetQuestion(a.follow, q.msg.Question[0].Qtype))
 		if err != nil {
 			s.failed(err)
 			a.code = dns.RcodeServerFailure

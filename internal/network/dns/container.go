@@ -64,7 +64,7 @@ func (a *Announcer) withView(h Host, e Endpoint, all []Endpoint, search map[neti
 		}
 	}
 	if e.Known {
-		h.Links = parseLinks(e.Links)
+		h.Links, h.Resolvers = parseLinks(e.Links), parseResolvers(e, all)
 	}
 	domains, read := search[e.Addr]
 	for _, sibling := range slices.Backward(all) { // its resolv.conf is recorded under its first address
@@ -76,7 +76,7 @@ func (a *Announcer) withView(h Host, e Endpoint, all []Endpoint, search map[neti
 		domains = saved.Search
 	}
 	h.Search = domains
-	if h.Name == "" && len(h.Networks)+len(h.Links) > 0 { // the zone holds no host without a name
+	if h.Name == "" && len(h.Networks)+len(h.Links)+len(h.Resolvers) > 0 { // the zone holds no host without a name
 		h.Addr, h.Network, h.Node, h.Name = e.Addr, e.Network, a.cfg.Node, addrLabel(e.Addr)
 	}
 	return h
@@ -95,8 +95,21 @@ func parseLinks(list string) (links map[string]string) {
 	return links
 }
 
+// parseResolvers turns Endpoint.Resolvers into Host.Resolvers. It omits loopback, which would be the
+// host's, and the container itself, whose resolver may forward to this server.
+func parseResolvers(e Endpoint, all []Endpoint) (servers []netip.Addr) {
+	for _, item := range ipam.SplitNames(e.Resolvers) {
+		a, err := netip.ParseAddr(item)
+		own := a == e.Addr || slices.ContainsFunc(all, func(sibling Endpoint) bool { return sibling.Addr == a })
+		if err == nil && !own && !a.IsLoopback() && !a.IsUnspecified() && len(servers) < maxServers {
+			servers = append(servers, a)
+		}
+	}
+	return servers
+}
+
 // shareable returns h without what only its own node knows.
 func (h Host) shareable() Host {
-	h.Search, h.Networks, h.Links = nil, nil, nil
+	h.Search, h.Networks, h.Links, h.Resolvers = nil, nil, nil, nil
 	return h
 }

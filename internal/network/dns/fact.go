@@ -56,6 +56,8 @@ type Host struct {
 	Networks []string `json:"networks,omitempty"`
 	// Links maps an alias that only this container resolves to the name that it stands for.
 	Links map[string]string `json:"links,omitempty"`
+	// Resolvers answer its queries for outside names; none: the host's do.
+	Resolvers []netip.Addr `json:"resolvers,omitempty"`
 }
 
 // Record is a name that somebody has set: an address, or another name.

@@ -225,7 +225,10 @@ func others(s *ipam.State) (networks []Network, all []Machine, records []Record)
 			sees[g.From] = append(sees[g.From], g.To)
 		}
 		for _, n := range c.Networks {
-			networks = append(networks, Network{Name: n.Name, Prefix: n.Prefix, Sees: slices.Compact(sees[n.Name])})
+			granted := slices.Compact(sees[n.Name])
+			for _, p := range []netip.Prefix{n.Prefix} {
+				networks = append(networks, Network{Name: n.Name, Prefix: p, Sees: granted})
+			}
 		}
 	}
 	for n := range s.Nodes() {

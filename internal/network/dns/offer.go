@@ -32,8 +32,9 @@ type Endpoint struct {
 	Service string // "": its own name alone is answered while it is ready
 	Port    uint16 // ready while it takes connections there; 0: always
 	// Position orders the endpoints of one container: 0 for its first network.
-	Position int
-	Links    string // NAME:ALIAS, joined by commas
+	Position  int
+	Links     string // NAME:ALIAS, joined by commas
+	Resolvers string // addresses, joined by commas
 }
 
 // AnnouncerConfig is what an Announcer needs.

@@ -67,6 +67,23 @@ func (z *Zone) hasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) b
 	})
 }
 
+// resolversOf returns the resolvers that a client has chosen, and whether it has. The host reaches
+// every network, so those in networks that the client does not see are left out.
+func (z *Zone) resolversOf(client netip.Addr) (servers []netip.Addr, chosen bool) {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	for _, a := range z.hosts[client].Resolvers {
+		if a == z.local.settings.Listen {
+			continue
+		}
+		chosen = true
+		if in := z.network(a).Name; in == "" || z.viewOf(client).source.sees(in) {
+			servers = append(servers, a)
+		}
+	}
+	return servers, chosen
+}
+
 // inDefault reports whether an address belongs to the default network.
 func (z *Zone) inDefault(a netip.Addr) bool {
 	z.mu.RLock()

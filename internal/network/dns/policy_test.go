@@ -165,3 +165,31 @@ func TestLocalQueryIsOfDefault(t *testing.T) {
 		t.Errorf("%v\n%s", err, &m)
 	}
 }
+
+// TestChosenResolvers: stellar.io/dns replaces the host's resolver for one container, and opens no network.
+func TestChosenResolvers(t *testing.T) {
+	b := startServer(t, "", "127.0.3.10")
+	b.upstream("127.0.3.10", says("A 192.0.2.7"))
+	b.upstream("127.1.3.11", says("A 192.0.2.8"))
+	askedInVault := b.upstream("127.0.1.53", says("A 192.0.2.9"))
+	u := vaultZone(defaultSubnet)
+	u.Hosts = append(u.Hosts,
+		Host{Addr: addr("127.0.0.2"), Network: "default", Name: "app", Resolvers: []netip.Addr{addr("127.1.3.12"), addr("127.1.3.11")}},
+		Host{Addr: addr("127.0.0.3"), Network: "default", Name: "outsider", Resolvers: []netip.Addr{addr("127.0.1.53")}},
+		Host{Addr: addr("127.0.0.4"), Network: "default", Name: "loop", Resolvers: []netip.Addr{u.Settings.Listen}},
+		Host{Addr: addr(inVault), Network: "vault", Name: "internal", Resolvers: []netip.Addr{addr("127.1.3.11")}})
+	b.Apply(u)
+	b.expect("127.0.0.2", "www.example.com.", dns.TypeA, dns.RcodeSuccess, "192.0.2.8")
+	b.expect("127.0.0.2", "away.", dns.TypeA, dns.RcodeSuccess, "192.0.2.8 www.example.com.")
+	b.expect("127.0.0.2", "loop.", dns.TypeA, dns.RcodeSuccess, "127.0.0.4")
+	b.expect("127.0.0.3", "www.example.com.", dns.TypeA, dns.RcodeServerFailure, "")
+	b.expect("127.0.0.4", "www.example.com.", dns.TypeA, dns.RcodeSuccess, "192.0.2.7")
+	b.expect(inVault, "www.example.com.", dns.TypeA, dns.RcodeNameError, "")
+	if n := askedInVault.Load(); n != 0 {
+		t.Errorf("a resolver in a network without a grant was asked %d times", n)
+	}
+	e := Endpoint{Addr: addr("172.16.0.2"), Resolvers: "127.0.0.1,0.0.0.0,172.16.0.2,172.20.0.2,192.0.2.1,192.0.2.2,2001:db8::3,192.0.2.4,"}
+	if got := fmt.Sprint(parseResolvers(e, []Endpoint{e, {Addr: addr("172.20.0.2")}})); got != "[192.0.2.1 192.0.2.2 2001:db8::3]" {
+		t.Errorf("resolvers of %s: %s", e.Resolvers, got)
+	}
+}

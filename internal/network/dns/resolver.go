@@ -120,13 +120,28 @@ func upstreams(conf resolvconf.Settings, port uint16) (servers []netip.AddrPort,
 func (r *resolver) exchange(ctx context.Context, question []byte, network string) (reply []byte, err error) {
 	servers, _ := r.config()
 	r.noteQuery(question, network)
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
-	defer cancel()
-	try := func(ctx context.Context, server netip.AddrPort) ([]byte, error) {
+	return r.askInTurn(ctx, servers, func(ctx context.Context, server netip.AddrPort) ([]byte, error) {
 		reply, err := r.ask(ctx, server, question, network)
 		r.noteReply(server, question, network, reply)
 		return reply, err
+	})
+}
+
+// exchangeWith is exchange with servers that a container has chosen. It records nothing, so the
+// probes of the host's servers never repeat such a query.
+func (r *resolver) exchangeWith(ctx context.Context, chosen []netip.Addr, question []byte, network string) ([]byte, error) {
+	var servers []netip.AddrPort
+	for _, a := range chosen {
+		servers = append(servers, netip.AddrPortFrom(a, r.port))
 	}
+	return r.askInTurn(ctx, servers, func(ctx context.Context, server netip.AddrPort) ([]byte, error) {
+		return r.ask(ctx, server, question, network)
+	})
+}
+
+func (r *resolver) askInTurn(ctx context.Context, servers []netip.AddrPort, try func(context.Context, netip.AddrPort) ([]byte, error)) (reply []byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
 	switch len(servers) {
 	case 0:
 		return nil, errNoServer
@@ -136,7 +151,7 @@ func (r *resolver) exchange(ctx context.Context, question []byte, network string
 		reply, err = r.failover(ctx, servers, try)
 	}
 	if reply == nil {
-		return nil, fmt.Errorf("the host's resolver: %w", err)
+		return nil, fmt.Errorf("upstream resolver: %w", err)
 	}
 	return reply, nil
 }

@@ -2,6 +2,7 @@ package dns
 
 import (
 	"context"
+	"net/netip"
 	"time"
 
 	"github.com/miekg/dns"
@@ -58,7 +59,7 @@ func (s *Server) forward(ctx context.Context, q *query) []byte {
 	case a.ours && a.follow != "":
 		s.follow(ctx, q, &a)
 	case !a.ours:
-		reply, err := s.host.exchange(ctx, q.raw, q.network)
+		reply, err := s.askUpstream(ctx, q.client, q.raw, q.network)
 		if err != nil {
 			s.failed(err)
 			return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
@@ -91,15 +92,23 @@ func (s *Server) relay(ctx context.Context, q *query, reply []byte) []byte {
 	return q.pack(&m)
 }
 
-// exchange asks the host's resolver a question of our own, by TCP what does not fit.
-func (s *Server) exchange(ctx context.Context, m *dns.Msg) (*dns.Msg, error) {
+// askUpstream passes a query to the client's own resolvers, or else to the host's.
+func (s *Server) askUpstream(ctx context.Context, client netip.Addr, question []byte, network string) ([]byte, error) {
+	if servers, chosen := s.zone.resolversOf(client); chosen {
+		return s.host.exchangeWith(ctx, servers, question, network)
+	}
+	return s.host.exchange(ctx, question, network)
+}
+
+// exchange asks a client's upstream a question of our own, by TCP what does not fit.
+func (s *Server) exchange(ctx context.Context, client netip.Addr, m *dns.Msg) (*dns.Msg, error) {
 	raw, err := m.SetEdns0(maxUDP, false).Pack()
 	if err != nil {
 		return nil, err
 	}
 	out := new(dns.Msg)
 	for _, network := range []string{"udp", "tcp"} {
-		reply, err := s.host.exchange(ctx, raw, network)
+		reply, err := s.askUpstream(ctx, client, raw, network)
 		if err != nil {
 			return nil, err
 		}

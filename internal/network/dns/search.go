@@ -39,12 +39,12 @@ func (s *Server) foundBySearch(ctx context.Context, full string, client netip.Ad
 	}
 	_, host := s.host.config()
 	for _, domain := range slices.Concat(own, slices.DeleteFunc(slices.Clone(host), func(d string) bool { return slices.Contains(own, d) })) {
-		if r, err := s.exchange(ctx, new(dns.Msg).SetQuestion(short+"."+domain, dns.TypeA)); err == nil && r.Rcode == dns.RcodeSuccess {
+		if r, err := s.exchange(ctx, client, new(dns.Msg).SetQuestion(short+"."+domain, dns.TypeA)); err == nil && r.Rcode == dns.RcodeSuccess {
 			return true
 		}
 	}
 	// Last comes the name as typed. A single label, such as app, may exist as a top-level domain.
-	r, err := s.exchange(ctx, new(dns.Msg).SetQuestion(short+".", dns.TypeA))
+	r, err := s.exchange(ctx, client, new(dns.Msg).SetQuestion(short+".", dns.TypeA))
 	return err == nil && r.Rcode == dns.RcodeSuccess && (len(r.Answer) > 0 || strings.Contains(short, "."))
 }
 

@@ -1,0 +1,22 @@
+package labels
+
+import (
+	"net/netip"
+	"strings"
+)
+
+// setDNS parses the value of stellar.io/dns: true, false, or the addresses of resolvers.
+func (w *Wish) setDNS(value string) *RejectError {
+	w.OwnDNS, w.Resolvers = value == "false", nil
+	if w.OwnDNS || value == "true" {
+		return nil
+	}
+	for item := range strings.SplitSeq(value, ",") {
+		a, err := netip.ParseAddr(strings.TrimSpace(item))
+		if err != nil || a.Zone() != "" || a.IsMulticast() {
+			return Reject("label", "%s=%q is not true or false, nor a list of name servers' addresses", DNS, Printable(value))
+		}
+		w.Resolvers = append(w.Resolvers, a.Unmap())
+	}
+	return nil
+}
