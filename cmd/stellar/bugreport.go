@@ -136,7 +136,7 @@ func (c *bugreport) fromAgent(ctx context.Context) []reportFile {
 // reportCommands are the commands whose output is in the report.
 var reportCommands = [][]string{
 	{"version"}, {"status"}, {"check"}, {"events"}, {"endpoint", "ls"}, {"node", "ls"}, {"ipam", "ls"}, {"ipam", "check"},
-	{"route", "ls"}, {"route", "ls", "--drift"}, {"raft", "peers"}, {"raft", "stats"}, {"cni", "status"},
+	{"route", "ls"}, {"route", "ls", "--drift"}, {"raft", "peers"}, {"raft", "stats"}, {"cni", "status"}, {"network", "ls"}, {"dns", "ls"},
 }
 
 // fromCommand runs a command of this program and keeps what it prints.

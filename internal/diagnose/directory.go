@@ -25,8 +25,13 @@ type place struct {
 	called   string          // what nerdctl calls the container; "": not known
 	dnsNames []string        // in full; they need not be unique
 	down     string          // why the endpoint carries no packets; "": it does
+	network  string          // of the address; "": none
+	project  string          // its compose project
+	// endpoints are those of its container that the typed name fits; see byContainer.
+	endpoints []place
 	// Of an endpoint of this node.
 	state, reason string
+	position      int
 }
 
 // directory is what names are looked up in.
@@ -37,6 +42,9 @@ type directory struct {
 	// elsewhere asks the other nodes what nerdctl calls their containers, which is not
 	// replicated; nil: nobody is asked.
 	elsewhere func() []api.Endpoint
+	topology
+	// asker is where packets come from. A name that several containers have means the one that it sees.
+	asker place
 }
 
 // directory returns what the names in a request of ctx may mean. Who passes a request
@@ -58,6 +66,7 @@ func (b *Backend) directory(ctx context.Context, p *Parts) directory {
 func (b *Backend) names(p *Parts, onlyHere bool) directory {
 	d := directory{nodeName: p.NameOf}
 	p.View(func(s *ipam.State) {
+		d.topology = topologyOf(s)
 		for m := range s.Nodes() {
 			if m.Removed || onlyHere && m.ID != b.id.ID {
 				continue
@@ -69,7 +78,7 @@ func (b *Backend) names(p *Parts, onlyHere bool) directory {
 			for sub := range s.SubnetsOf(m.ID) {
 				for l := range s.Leases(sub.SubnetKey) {
 					if l.State != ipam.Cooling {
-						d.endpoints = append(d.endpoints, leasePlace(m, l, s.LeaseNames(l)))
+						d.endpoints = append(d.endpoints, leasePlace(m, l, s.LeaseNames(l)).withService(s.Service(l).Name))
 					}
 				}
 			}
@@ -79,15 +88,15 @@ func (b *Backend) names(p *Parts, onlyHere bool) directory {
 		at := place{
 			node: b.id.ID, ref: api.EndpointRef{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname}, address: e.Address, name: e.Key.String(), called: e.Name,
 			dnsNames: dnsNames(ipam.Lease{Owner: ipam.Owner{ID: e.Key.ID}, Hostname: e.Hostname, Subnet: ipam.SubnetKey{Network: e.Network}}, e.Names),
-			state:    string(e.State), reason: e.Reason,
+			state:    string(e.State), reason: e.Reason, network: e.Network, project: e.Names.Project, position: e.Position,
 		}
-		if !(api.Endpoint{State: string(e.State)}).Up() {
+		if !isUp(e) {
 			at.down = string(e.State)
 			if e.Reason != "" {
 				at.down += ": " + e.Reason
 			}
 		}
-		d.endpoints = append(d.endpoints, at)
+		d.endpoints = append(d.endpoints, at.withService(e.Service))
 	}
 	return d
 }
@@ -107,7 +116,7 @@ func hostTarget(s *ipam.State, m ipam.Node) netip.Addr {
 // it is up, that node says: the state hears of it later.
 func leasePlace(node ipam.Node, l ipam.Lease, named ipam.LeaseNames) place {
 	ref := api.EndpointRef{Namespace: l.Owner.Namespace, Container: l.Owner.ID, Ifname: l.Owner.Interface}
-	return place{node: node.ID, hostPort: node.Address, ref: ref, address: l.Addr, name: ref.String(), dnsNames: dnsNames(l, named)}
+	return place{node: node.ID, hostPort: node.Address, ref: ref, address: l.Addr, name: ref.String(), dnsNames: dnsNames(l, named), network: l.Subnet.Network, project: named.Project}
 }
 
 // dnsNames returns a container's own names and aliases, in full.
@@ -120,6 +129,14 @@ func dnsNames(l ipam.Lease, named ipam.LeaseNames) (out []string) {
 		out = append(out, dns.FullName(name, "", h.Network))
 	}
 	return out
+}
+
+// withService adds the name of an endpoint's service, which may be "".
+func (p place) withService(name string) place {
+	if full := dns.FullName(name, "", p.network); full != "" {
+		p.dnsNames = append(p.dnsNames, full)
+	}
+	return p
 }
 
 // fit is server.FitOf for the name of the place that fits best.
@@ -175,8 +192,8 @@ func (d directory) find(s string) (place, error) {
 	if len(exact)+len(nodes) == 0 && (len(called) > 0 || len(hosts)+len(begins) == 0) {
 		called = append(called, d.calledElsewhere(want)...)
 	}
-	found := exact
-	for _, next := range [][]place{nodes, called, hosts, begins} {
+	found := byContainer(exact)
+	for _, next := range [][]place{nodes, d.seenByAsker(called), d.seenByAsker(hosts), byContainer(begins)} {
 		if len(found) == 0 {
 			found = next
 		}
@@ -188,6 +205,23 @@ func (d directory) find(s string) (place, error) {
 		return found[0], nil
 	}
 	return place{}, api.Errorf(api.CodeConflict, "%q means %d things: %s", s, len(found), d.list(found)).WithHint("give the address")
+}
+
+// seenByAsker is byContainer, but keeps only the containers that share a network with the asker, and
+// of those only its project's, as far as there are any.
+func (d directory) seenByAsker(all []place) []place {
+	shares := func(p place) bool {
+		src, dst := d.pair(d.asker, p)
+		return d.route(src.network, dst.network) == sameNetwork
+	}
+	related := func(p place) bool { return p.project != "" && p.project == d.asker.project }
+	found := byContainer(all)
+	for _, keep := range []func(place) bool{shares, related} {
+		if slices.ContainsFunc(found, keep) {
+			found = slices.DeleteFunc(found, func(p place) bool { return !keep(p) })
+		}
+	}
+	return found
 }
 
 // calledElsewhere returns the endpoints of other nodes that nerdctl knows by a name.

@@ -116,7 +116,8 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 	if b.cfg.DNS.Enabled {
 		g.DNS = p.Gateway
 	}
-	for _, e := range p.Agent.Endpoints() {
+	endpoints := p.Agent.Endpoints()
+	for _, e := range endpoints {
 		g.MACs[e.Address] = e.MAC
 		for _, r := range publish.Ranges(e.Ports) {
 			g.Published = append(g.Published, check.Published{Who: e.Key.String(), Address: e.Address, HostIfname: e.HostIfname, Range: r})
@@ -124,16 +125,12 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 		if conf := e.ResolvConf; conf.State == agent.ResolvConfFailed {
 			g.ResolvConfs = append(g.ResolvConfs, check.ResolvConf{Who: e.Key.String(), Name: e.Name, Reason: conf.Reason, Remedy: conf.Remedy})
 		}
-		if e.State == agent.StateAttached && e.PID != 0 {
-			g.Containers = append(g.Containers, check.Inside{
-				Who: e.Key.String(), Ifname: e.Ifname, HostIfname: e.HostIfname, Address: e.Address, MAC: e.MAC, Out: e.DefaultRoute, PID: e.PID, NetNS: e.NetNS,
-			})
-		}
 	}
 	g.Address, g.Voter = p.Address, slices.Contains(p.Voters(), b.id.Name)
 	p.View(func(s *ipam.State) {
 		m, _ := s.Node(b.id.ID)
 		g.Advertised, _ = netip.ParseAddrPort(m.Address)
+		g.Containers = insidesOf(s, endpoints, g.DNS)
 	})
 	if up, changed, err := p.Agent.Containerd(); !up && err != nil {
 		g.Machine.Containerd.Down = fmt.Sprintf("%v (for %s)", err, time.Since(changed).Round(time.Second))

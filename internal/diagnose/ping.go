@@ -26,10 +26,12 @@ func (b *Backend) Ping(ctx context.Context, r api.PingRequest, send func(api.Pin
 			return err
 		}
 	}
+	d.asker = from
 	to, err := d.target(r.Target)
 	if err != nil {
 		return err
 	}
+	from, to = d.pair(from, to)
 	if from.node != b.id.ID {
 		return p.pingFrom(ctx, from, to, r, send)
 	}

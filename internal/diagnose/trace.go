@@ -31,12 +31,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	if err != nil {
 		return api.Trace{}, err
 	}
-	names := b.directory(ctx, p)
-	from, err := b.traceEnd(names, p, s.From)
-	if err != nil {
-		return api.Trace{}, err
-	}
-	to, err := b.traceEnd(names, p, s.To)
+	from, to, err := b.traceEnds(b.directory(ctx, p), p, s)
 	if err != nil {
 		return api.Trace{}, err
 	}
@@ -47,7 +42,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	case from.Kind == api.TraceOutside && s.Probe:
 		return api.Trace{}, api.Errorf(api.CodeInvalid, "%s is outside of the cluster: no packets can be sent from there", from.Address).
 			WithHint("trace without --probe")
-	case from.TraceEnd == to.TraceEnd:
+	case from.TraceEnd == to.TraceEnd, from.Container != "" && from.id == to.id && from.Namespace == to.Namespace && from.Container == to.Container:
 		return api.Trace{}, api.Errorf(api.CodeInvalid, "both ends are %s", from)
 	}
 	for _, end := range []traceEnd{from, to} {
@@ -316,8 +311,15 @@ func (b *Backend) place(p *Parts, f *trace.Facts, place *trace.Place) (done func
 		return done
 	}
 	f.Local.Namespace, f.Local.Container = e.Key.Namespace, e.Key.ID
-	f.Endpoint = trace.Endpoint{Known: true, Up: (api.Endpoint{State: string(e.State)}).Up(), State: string(e.State), Reason: e.Reason}
+	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason}
 	place.Ifname, place.HostIfname, place.MAC = e.Ifname, e.HostIfname, e.MAC
+	f.Bound = f.Answering
+	if all := p.siblingsOf(e); len(all) > 1 {
+		for _, o := range all {
+			f.Endpoint.Interfaces = append(f.Endpoint.Interfaces, o.Ifname)
+		}
+		f.Endpoint.Network, f.Bound = e.Network, f.Bound || !p.sendsUnbound(e, all, f.Remote.Address)
+	}
 	if e.PID <= 0 {
 		f.GuestErr = "it has no process that is known"
 		return done

@@ -28,15 +28,34 @@ func hostOf(hostPort string) netip.Addr {
 	return a.Addr()
 }
 
-// traceEnd finds what an operator has typed: an address, or a name that `stellar ping`
-// takes, too.
-func (b *Backend) traceEnd(d directory, p *Parts, ref string) (out traceEnd, err error) {
+// traceEnds finds what an operator has typed: addresses, or names that `stellar ping` takes, too.
+// A container's name stands for its endpoint towards the other end.
+func (b *Backend) traceEnds(d directory, p *Parts, s api.TraceSpec) (from, to traceEnd, err error) {
+	find := func(ref string) (place, error) {
+		at, err := d.find(ref)
+		if _, notAddress := api.ParseAddress(ref); notAddress == nil {
+			return at, nil // endAt says what is wrong with it
+		}
+		return at, err
+	}
+	if d.asker, err = find(s.From); err != nil {
+		return from, to, err
+	}
+	dst, err := find(s.To)
+	if err != nil {
+		return from, to, err
+	}
+	src, dst := d.pair(d.asker, dst)
+	if from, err = b.traceEnd(p, s.From, src); err == nil {
+		to, err = b.traceEnd(p, s.To, dst)
+	}
+	return from, to, err
+}
+
+// traceEnd returns the end for ref, which the directory has found at a place.
+func (b *Backend) traceEnd(p *Parts, ref string, at place) (out traceEnd, err error) {
 	if a, err := api.ParseAddress(ref); err == nil {
 		return p.endAt(b, a)
-	}
-	at, err := d.find(ref)
-	if err != nil {
-		return out, err
 	}
 	p.View(func(s *ipam.State) {
 		if m, ok := s.Node(at.node); ok {

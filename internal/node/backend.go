@@ -102,7 +102,7 @@ func (n *Node) newBackends() backends {
 			if p == nil {
 				return nil, phase
 			}
-			return &health.Parts{Member: p.Member, Agent: p.agent, Hold: p.hold, Routes: p.routes, Subnet: p.subnet.Prefix, Mode: n.checkMode(p), DNS: n.checkNames,
+			return &health.Parts{Member: p.Member, Agent: p.agent, Hold: p.hold, Routes: p.routes, Usage: p.networks.Usage, Mode: n.checkMode(p), DNS: n.checkNames,
 				Networks: func() []api.Check { return append(p.networks.Checks(), p.checkHostNames()...) },
 				Tunnels: func() ([]cause.Finding, bool) {
 					w := p.wants(n.id, n.opts.Config.Bridge)()
@@ -120,7 +120,7 @@ func (n *Node) newBackends() backends {
 			Node: n.id.Name, ID: n.id.ID, Version: n.opts.Version, Config: n.opts.Config, Logs: n.opts.Logs, Metrics: n.reg, Fenced: n.Fenced,
 			Phase: func() string { _, phase := n.current(); return phase },
 			Parts: of(n, func(p *parts) *bugreport.Parts {
-				return &bugreport.Parts{Cluster: p.ClusterID(), Generation: p.Generation(), Subnet: p.subnet.Prefix, Holder: p.Holder, Containerd: p.containerd, Hold: p.hold}
+				return &bugreport.Parts{Cluster: p.ClusterID(), Generation: p.Generation(), Subnet: p.subnet.Prefix, Networks: p.networks, Containerd: p.containerd, Hold: p.hold}
 			}),
 		},
 	}

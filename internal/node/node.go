@@ -242,7 +242,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		p.agent.Record("repair", r.Destination.String(), "route restored")
 	}})
 	p.routesReady.Store(p.routes)
-	n.reg.MustRegister(p.agent, metrics.Leases(p.Holder, p.agent, p.Member), metrics.Host(p.routes, p.containerd, p.hold), metrics.Peers(n.peers))
+	n.reg.MustRegister(p.agent, metrics.Leases(p.networks, p.agent, p.Member), metrics.Host(p.routes, p.containerd, p.hold), metrics.Peers(n.peers))
 	n.setParts(p)
 	n.setPhase("waiting for containerd")
 	n.log.Info("node is up", "node", n.id.Name, "id", n.id.ID.Short(), "subnet", p.subnet.Prefix)

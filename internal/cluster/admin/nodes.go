@@ -102,13 +102,23 @@ func describeNode(s *ipam.State, m ipam.Node, sub ipam.Subnet, self, leader bool
 	}
 	if sub.Prefix.IsValid() {
 		d.Subnet, d.Epoch = sub.Prefix, sub.Epoch.String()
-		for l := range s.Leases(sub.SubnetKey) {
-			if l.State == ipam.Attached {
-				d.Endpoints++
-			}
+		d.Endpoints = countAttached(s, sub)
+	}
+	for other := range s.SubnetsOf(m.ID) {
+		if other.Network != ipam.DefaultNetwork {
+			d.Endpoints += countAttached(s, other)
 		}
 	}
 	return d
+}
+
+func countAttached(s *ipam.State, sub ipam.Subnet) (n int) {
+	for l := range s.Leases(sub.SubnetKey) {
+		if l.State == ipam.Attached {
+			n++
+		}
+	}
+	return n
 }
 
 // DrainNode implements server.NodeAdmin.

@@ -67,7 +67,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	c.doubt("ipsec", c.ipsec())
 	c.doubt("arp", c.answers(ctx))
 	c.doubt("containers' neighbours", c.residents(ctx))
-	c.doubt("inside containers", c.insides())
+	c.doubt("inside containers", c.insides(ctx))
 	c.doubt("large packets", c.paths(ctx))
 	c.doubt("addresses in use", c.uses())
 	c.doubt("published ports", c.shadowed())

@@ -90,11 +90,17 @@ type Inside struct {
 	Out        bool       // its default route should be ours
 	PID        int
 	NetNS      uint64 // its inode
+	Network    string
+	// SkipDefault: the default route is judged at another of its interfaces, or it needs none.
+	SkipDefault bool
+	Siblings    []string // its interfaces in Stellar's other networks
+	Targets     []Target // only beside Siblings
 
 	// What was found there.
 	host.Snapshot
-	Own nlx.Link    // of Ifname
-	Way *nlx.Lookup // to other containers by the gateway; nil: there are none to be
+	Own   nlx.Link    // of Ifname
+	Way   *nlx.Lookup // to other containers by the gateway; nil: there are none to be
+	Reply *nlx.Lookup // from Address to outside; nil: it is the only interface, with the default route
 }
 
 // Peer is another node.

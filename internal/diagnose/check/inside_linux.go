@@ -1,6 +1,7 @@
 package check
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,19 +11,26 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/nsx"
 )
 
 // insides looks into the containers. One that has ended meanwhile is left out.
-func (c *collector) insides() error {
+func (c *collector) insides(ctx context.Context) error {
+	settled := false
 	for _, in := range c.g.Containers {
 		way := c.f.elsewhere()
 		if !c.f.Subnet.Contains(in.Address) {
 			way = in.Address.Next() // of another network
 		}
 		there, err := in.look(way)
+		if there && !settled && in.missedTarget()+in.strayReplies() != "" { // the agent may be following a new grant
+			settled = chans.Sleep(ctx, settle)
+			there, err = in.look(way)
+		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, unix.ESRCH), errors.Is(err, unix.ENODEV):
 		case err != nil:
@@ -53,10 +61,27 @@ func (in *Inside) look(way netip.Addr) (there bool, err error) {
 	if in.Snapshot, err = host.Read(conn); err != nil {
 		return false, err
 	}
-	if in.Own, there = in.Link(in.Ifname); !there || !way.IsValid() {
-		return there, nil
+	if in.Own, there = in.Link(in.Ifname); !there {
+		return false, nil
 	}
-	answer, err := conn.LookupRoute(nlx.Query{Dst: way})
-	in.Way = &answer
-	return true, err
+	return true, in.lookupRoutes(conn, way)
+}
+
+func (in *Inside) lookupRoutes(conn *nlx.Conn, way netip.Addr) (err error) {
+	lookup := func(q nlx.Query) (answer nlx.Lookup) {
+		if err == nil {
+			answer, err = conn.LookupRoute(q)
+		}
+		return answer
+	}
+	if way.IsValid() {
+		in.Way = new(lookup(nlx.Query{Dst: way}))
+	}
+	if len(in.Siblings) > 0 || !in.Out {
+		in.Reply = new(lookup(nlx.Query{Dst: outsider[publish.Anyone], Src: in.Address}))
+	}
+	for i, t := range in.Targets {
+		in.Targets[i].Way = lookup(nlx.Query{Dst: t.Addr})
+	}
+	return err
 }

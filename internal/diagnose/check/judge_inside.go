@@ -27,6 +27,7 @@ func (j *judgement) insides() {
 			j.error(cause.ContainerMAC, in.Who, fmt.Sprintf("%s of %s has the hardware address %s, not %s by which the node knows it: nothing passes", in.Ifname, in.Who, mac, in.MAC), mend)
 		case j.wayOf(in, mend), j.gatewayOf(in, mend):
 		default:
+			j.multihomed(in, mend)
 			j.defaultsOf(in, mend)
 		}
 	}
@@ -35,7 +36,7 @@ func (j *judgement) insides() {
 // wayOf judges how the container sends to other nodes' containers.
 func (j *judgement) wayOf(in Inside, mend string) (wrong bool) {
 	switch w := in.Way; {
-	case w == nil:
+	case w == nil, w.Err != nil && len(in.Targets) > 0: // multihomed names the network
 		return false
 	case w.Err != nil:
 		j.error(cause.ContainerRoute, in.Who, fmt.Sprintf("%s has no route to the cluster's network: %v", in.Who, w.Err), mend)
@@ -84,6 +85,7 @@ func (j *judgement) defaultsOf(in Inside, mend string) {
 		}
 	}
 	switch {
+	case in.SkipDefault:
 	case len(by) == 0 && in.Out:
 		j.warn(cause.DefaultRoute, in.Who, fmt.Sprintf("%s has no default route: it reaches no address outside of its networks", in.Who), mend)
 	case len(by) == 0:

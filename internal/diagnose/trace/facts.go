@@ -21,6 +21,8 @@ type Facts struct {
 	SameNode bool
 	// Answering: Local answers to what Remote has sent.
 	Answering bool
+	// Bound: the packets have Local's address before they are routed, so source rules apply.
+	Bound bool
 	// NextHop is the address of Remote's node; zero: it has none, or is this one.
 	NextHop    netip.Addr
 	Router     netip.Addr   // an infrastructure router that leads to that node, and then NextHop; zero: none
@@ -68,6 +70,9 @@ type Endpoint struct {
 	Up     bool
 	State  string
 	Reason string
+	// Of a container in several networks: that of this endpoint, and the interfaces of all.
+	Network    string
+	Interfaces []string
 }
 
 // Link is an interface; the zero Link does not exist.

@@ -30,6 +30,8 @@ func (p *path) endpoint() {
 		p.add(whatEndpoint, name, broken(cause.Endpoint, "stellar endpoint ls", "nobody on this node has %s", p.f.Local.Address))
 	case !e.Up:
 		p.add(whatEndpoint, name, broken(cause.Endpoint, "stellar endpoint inspect "+name, "%s: %s", e.State, e.Reason))
+	case e.Network != "":
+		p.add(whatEndpoint, name, fine("%s, %s in network %s", e.State, p.f.Local.Address, e.Network))
 	default:
 		p.add(whatEndpoint, name, fine("%s, %s", e.State, p.f.Local.Address))
 	}
@@ -69,14 +71,19 @@ func (p *path) guestInterface() bool {
 // guestRoute is the container's own choice of a next hop.
 func (p *path) guestRoute() {
 	f, r := p.f, p.f.Guest.Route
+	bySibling := r.Dev != f.Guest.Link.Name && slices.Contains(f.Endpoint.Interfaces, r.Dev)
 	var v verdict
 	switch {
-	case r.Err != "" && (!f.Guest.Link.Up || !f.Guest.Link.Exists):
+	case (r.Err != "" || bySibling) && (!f.Guest.Link.Up || !f.Guest.Link.Exists):
 		v = unknown("no route to %s: %s is down", f.Remote.Address, f.Guest.Link.Name)
-	case r.Err != "" && !f.Guest.Has(f.Local.Address):
+	case (r.Err != "" || bySibling) && !f.Guest.Has(f.Local.Address):
 		v = unknown("no route to %s: %s lacks its address", f.Remote.Address, f.Guest.Link.Name)
 	case r.Err != "":
 		v = broken(cause.ContainerRoute, p.repair(), "the container has no route to %s: %s", f.Remote.Address, r.Err)
+	case bySibling && f.Bound:
+		v = broken(cause.ContainerRoute, p.repair(), "the source rule for %s or its route is missing: packets to %s leave by %s, not by %s", f.Local.Address, f.Remote.Address, r.Dev, f.Guest.Link.Name)
+	case bySibling:
+		v = broken(cause.ContainerRoute, p.repair(), "the route to %s by %s is missing: the container sends by %s, which is in another network", f.Remote.Address, f.Guest.Link.Name, r.Dev)
 	case r.Dev != f.Guest.Link.Name:
 		v = broken(cause.ContainerRoute, p.inside(fmt.Sprintf("ip route get %s", f.Remote.Address)), "the container sends to %s by %s, not by %s: %s", f.Remote.Address, r.Dev, f.Guest.Link.Name, r)
 	case f.Network.Contains(f.Remote.Address) && (f.Routed || !f.Subnet.Contains(f.Remote.Address)) && r.Via != f.Gateway:

@@ -20,7 +20,11 @@ func (k *collector) guest(ctx context.Context) (*Guest, error) {
 	if k.f.Host.MAC == "" {
 		k.f.Host.MAC = g.Link.MAC
 	}
-	if g.Route, err = there.lookup(nlx.Query{Dst: k.f.Remote.Address}); err != nil {
+	q := nlx.Query{Dst: k.f.Remote.Address}
+	if k.f.Bound && g.Has(k.f.Local.Address) {
+		q.Src = k.f.Local.Address
+	}
+	if g.Route, err = there.lookup(q); err != nil {
 		return nil, err
 	}
 	if !g.Route.bad() && g.Link.Exists {

@@ -25,8 +25,8 @@ import (
 	"stellar.io/stellar/internal/base/logs"
 	"stellar.io/stellar/internal/base/redact"
 	"stellar.io/stellar/internal/linux/hold"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore/holder"
 )
 
 // Backend implements server.Debug.
@@ -50,7 +50,7 @@ type Parts struct {
 	Cluster    string
 	Generation uint64
 	Subnet     netip.Prefix
-	Holder     *holder.Holder
+	Networks   *networks.Manager
 	Containerd *events.Client
 	Hold       *hold.Holder // nil: switched off
 }
@@ -156,8 +156,8 @@ func (b *Backend) leases(context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	alone, halted := p.Holder.Status()
-	report := map[string]any{"leases": p.Holder.All(), "counts": p.Holder.Counts(), "alone": alone}
+	alone, halted := p.Networks.Default().Status()
+	report := map[string]any{"leases": p.Networks.All(), "counts": p.Networks.Default().Counts(), "subnets": p.Networks.Usage(), "alone": alone}
 	if halted != nil {
 		report["halted"] = halted.Error()
 	}

@@ -5,7 +5,6 @@ package health
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"time"
 
 	"stellar.io/stellar/agent"
@@ -14,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/linux/hold"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/routes"
 )
 
@@ -29,8 +29,9 @@ type Parts struct {
 	Agent  *agent.Agent
 	Hold   *hold.Holder // nil: switched off
 	Routes *routes.Manager
-	Subnet netip.Prefix
-	Mode   api.Check
+	// Usage counts the addresses of the node's subnets, the default network's first.
+	Usage func() []networks.Usage
+	Mode  api.Check
 	// Tunnels says what keeps packets from nodes on other links, and whether the cluster has
 	// encrypt=always.
 	Tunnels func() (found []cause.Finding, encrypt bool)
@@ -79,7 +80,7 @@ func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 	p.checkContainerd(add)
 	p.checkHold(add)
 	p.Report(ctx, add)
-	p.checkAddresses(add)
+	checkAddresses(p.Usage(), add)
 	add(p.Mode.Name, p.Mode.State, p.Mode.Reason)
 	p.checkEndpoints(add)
 	p.checkNetwork(add)
@@ -125,20 +126,40 @@ func (p *Parts) checkHold(add addCheck) {
 	add("hold", api.OK, fmt.Sprintf("%d programs held so far, %d now", s.Holds, s.Holding))
 }
 
-func (p *Parts) checkAddresses(add addCheck) {
-	c := p.Holder.Counts()
-	total := c.Bound + c.Attached + c.Cooling + c.Free
-	text := fmt.Sprintf("%s: %d used, %d cooling, %d free", p.Subnet, c.Bound+c.Attached, c.Cooling, c.Free)
-	switch {
-	case c.Provisional > 0:
-		add("addresses", api.Warn, fmt.Sprintf("%s, %d not replicated yet", text, c.Provisional))
-	case c.Free == 0:
-		add("addresses", api.Err, text+": new containers are rejected")
-	case float64(total-c.Free) >= fullAt*float64(total):
-		add("addresses", api.Warn, text+": nearly full (stellar ipam check finds what is held in vain)")
-	default:
-		add("addresses", api.OK, text)
+// checkAddresses describes the default network's subnet, and those others that are nearly full.
+// Only the default network's is an error: the node is still ready for other containers.
+func checkAddresses(all []networks.Usage, add addCheck) {
+	describe := func(u networks.Usage) string {
+		return fmt.Sprintf("%s: %d used, %d cooling, %d free", u.Subnet, u.Bound+u.Attached, u.Cooling, u.Free)
 	}
+	nearlyFull := func(u networks.Usage) bool {
+		taken := u.Bound + u.Attached + u.Cooling
+		return float64(taken) >= fullAt*float64(taken+u.Free)
+	}
+	provisional := 0
+	for _, u := range all {
+		provisional += u.Provisional
+	}
+	state, text := api.Warn, describe(all[0])
+	switch {
+	case provisional > 0:
+		text += fmt.Sprintf(", %d not replicated yet", provisional)
+	case all[0].Free == 0:
+		state, text = api.Err, text+": new containers are rejected"
+	case nearlyFull(all[0]):
+		text += ": nearly full (stellar ipam check finds what is held in vain)"
+	default:
+		state = api.OK
+	}
+	for _, u := range all[1:] {
+		if !nearlyFull(u) {
+			continue
+		}
+		if text += fmt.Sprintf("; network %s is running out of addresses on this node, %s", u.Network, describe(u)); state == api.OK {
+			state = api.Warn
+		}
+	}
+	add("addresses", state, text)
 }
 
 func (p *Parts) checkEndpoints(add addCheck) {

@@ -5,8 +5,8 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore/holder"
 )
 
 // Agent knows the containers.
@@ -24,16 +24,20 @@ type Cluster interface {
 }
 
 // Leases is about addresses, subnets and members.
-func Leases(h *holder.Holder, a Agent, c Cluster) prometheus.Collector {
+func Leases(m *networks.Manager, a Agent, c Cluster) prometheus.Collector {
 	return collector(func(s scrape) {
+		h, provisional := m.Default(), 0
+		for _, u := range m.Usage() {
+			provisional += u.Provisional
+		}
 		n := h.Counts()
 		for state, count := range map[string]int{
 			"bound": n.Bound, "attached": n.Attached, "cooling": n.Cooling, "free": n.Free, "reserved": n.Reserved,
 		} {
 			s.gauge("stellar_ipam_addresses", "Addresses of this node's subnet by state; they add up to the subnet.", float64(count), "state", state)
 		}
-		s.gauge("stellar_ipam_provisional_leases", "Bound and attached addresses that no leader has confirmed.", float64(n.Provisional))
-		s.gauge("stellar_ipam_leaks", "Addresses held by containers that this node does not know; `stellar ipam check` looks closer.", float64(leaks(h, a)))
+		s.gauge("stellar_ipam_provisional_leases", "Bound and attached addresses that no leader has confirmed.", float64(provisional))
+		s.gauge("stellar_ipam_leaks", "Addresses held by containers that this node does not know; `stellar ipam check` looks closer.", float64(leaks(m, a)))
 		alone, halted := h.Status()
 		s.truth("stellar_ipam_alone", "1 while leases are provisional for want of a leader.", alone)
 		s.truth("stellar_ipam_halted", "1 when this node binds no new address: it is fenced, its state has stopped, or its journal cannot be written.", halted != nil)
@@ -86,11 +90,11 @@ func cluster(s scrape, c Cluster) {
 
 // leaks counts the leases whose owners the agent does not know, after it has looked
 // at all containers once.
-func leaks(h *holder.Holder, a Agent) (n int) {
+func leaks(m *networks.Manager, a Agent) (n int) {
 	if !chans.Closed(a.Settled()) {
 		return 0
 	}
-	for _, l := range h.All() {
+	for _, l := range m.All() {
 		if !a.Knows(l.Owner) {
 			n++
 		}

@@ -56,7 +56,7 @@ func (s *Server) summary(ctx context.Context, _ url.Values) (summary, error) {
 		return out, nil
 	}
 	for _, row := range rows {
-		if row.Name != "" {
+		if row.Name != "" && row.Network == "" {
 			out.Nodes[row.Status]++
 		}
 		if row.State == api.SubnetHeld {

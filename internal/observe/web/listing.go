@@ -49,6 +49,7 @@ type listing[T any] struct {
 	text  func(T) []string // what a search looks into
 	state func(T) string
 	node  func(T) string
+	omit  func(T) bool                // rows of the view that the table lacks; nil: none
 	less  map[string]func(a, b T) int // by name of a column
 	first string                      // the column that decides in the end; it has to be in less
 }
@@ -76,6 +77,10 @@ func (l listing[T]) of(rows []T, values url.Values) (page[T], error) {
 	}
 	var matched []int // indexes, for rows are too large to move about
 	for i, row := range rows {
+		if l.omit != nil && l.omit(row) {
+			p.Total--
+			continue
+		}
 		if q.node != "" && l.node(row) != q.node || !l.matches(row, q.terms) {
 			continue
 		}

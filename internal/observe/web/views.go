@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/ipam"
 )
 
 // viewTTL is for how long what the node said is shown again. The page asks at most
@@ -50,6 +51,8 @@ type nodeRow struct {
 	Free      int          `json:"free"`
 	Cooling   int          `json:"cooling"`
 	Reserved  int          `json:"reserved"`
+	// Network is set for a subnet of another network than default. Such a row repeats its node.
+	Network string `json:"network,omitempty"`
 }
 
 // share returns how much of what can be handed out is not free, from 0 to 1.
@@ -74,7 +77,7 @@ func nodeRows(ctx context.Context, src Source) ([]nodeRow, error) {
 	for _, s := range subnets {
 		bySubnet[s.Subnet] = s
 	}
-	out := make([]nodeRow, 0, len(subnets))
+	out, byName := make([]nodeRow, 0, len(subnets)), make(map[string]nodeRow, len(nodes))
 	for _, n := range nodes {
 		row := nodeRow{
 			Name: n.Name, ID: n.ID, Address: n.Address, Status: n.Status, Role: n.Role, Version: n.Version, Self: n.Self,
@@ -84,14 +87,22 @@ func nodeRows(ctx context.Context, src Source) ([]nodeRow, error) {
 			row.fill(s)
 			delete(bySubnet, n.Subnet)
 		}
-		out = append(out, row)
+		out, byName[n.Name] = append(out, row), row
 	}
-	for _, s := range subnets { // what no node holds
-		if _, left := bySubnet[s.Subnet]; left {
-			row := nodeRow{Subnet: s.Subnet, Status: s.State}
-			row.fill(s)
-			out = append(out, row)
+	for _, s := range subnets { // of other networks, or held by no node
+		if _, left := bySubnet[s.Subnet]; !left {
+			continue
 		}
+		row := nodeRow{Status: s.State}
+		if s.Network != ipam.DefaultNetwork {
+			if holder, ok := byName[s.Node]; ok && s.State == api.SubnetHeld {
+				row = holder
+			}
+			row.Network = s.Network
+		}
+		row.Subnet = s.Subnet
+		row.fill(s)
+		out = append(out, row)
 	}
 	return out, nil
 }
@@ -166,6 +177,7 @@ var nodeListing = listing[nodeRow]{
 	state: func(r nodeRow) string { return r.Status },
 	node:  func(r nodeRow) string { return r.Name },
 	first: "name",
+	omit:  func(r nodeRow) bool { return r.Network != "" },
 	less: map[string]func(a, b nodeRow) int{
 		"name":      func(a, b nodeRow) int { return natural(a.Name, b.Name) },
 		"address":   func(a, b nodeRow) int { return natural(a.Address, b.Address) },
@@ -191,6 +203,7 @@ var endpointListing = listing[api.Endpoint]{
 			return cmp.Or(natural(a.Container, b.Container), strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Ifname, b.Ifname))
 		},
 		"namespace": byKey(func(e api.Endpoint) string { return e.Namespace }),
+		"network":   byKey(func(e api.Endpoint) string { return e.Network }),
 		"address":   func(a, b api.Endpoint) int { return a.Address.Compare(b.Address) },
 		"node":      func(a, b api.Endpoint) int { return natural(a.Node, b.Node) },
 		"state":     byKey(func(e api.Endpoint) string { return e.State }),

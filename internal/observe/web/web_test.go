@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -324,4 +325,29 @@ func serve(t testing.TB, src web.Source, address string) (base string, stop func
 	}
 	t.Cleanup(stop)
 	return "http://" + l.Addr().String(), stop
+}
+
+// TestSubnetOfAnotherNetwork: it is on the map under its node's name, and is no second node.
+func TestSubnetOfAnotherNetwork(t *testing.T) {
+	t.Parallel()
+	type page struct {
+		Items []struct{ Name, Network, Subnet string }
+		Total int
+		Nodes map[string]int
+	}
+	ask := func(f *fake, url string) page {
+		return decode[page](t, do(t, web.New(f, token, nil).Handler(t.Context()), url, nil))
+	}
+	plain, f := cluster(3, 10), cluster(3, 10)
+	holder := f.subnets[0].Node
+	f.subnets = append(f.subnets, api.Subnet{Network: "shop", Subnet: netip.MustParsePrefix("172.31.0.0/24"), Node: holder, State: api.SubnetHeld})
+	tiles := ask(f, "/api/map").Items
+	if last := tiles[len(tiles)-1]; last.Name != holder || last.Network != "shop" || last.Subnet != "172.31.0.0/24" {
+		t.Errorf("the subnet of %s in network shop: %+v", holder, last)
+	}
+	for _, url := range []string{"/api/nodes", "/api/summary"} {
+		if got, want := ask(f, url), ask(plain, url); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: %+v, want %+v", url, got, want)
+		}
+	}
 }

@@ -42,7 +42,7 @@ export function endpointsView(app, params) {
   const showOnly = () => only.replaceChildren(...(node ? [h('span', { class: 'tag' }, `on ${printable(node)}`), h('button', { type: 'button', onclick: () => { location.hash = '#/endpoints'; } }, 'Show all nodes')] : []));
   showOnly();
   const table = new Table({
-    url: '/api/endpoints', what: ['endpoint', 'endpoints'], hint: 'container, address, node, reason',
+    url: '/api/endpoints', what: ['endpoint', 'endpoints'], hint: 'container, address, network, node, reason',
     params: () => ({ node }), cleared: () => { node = ''; showOnly(); },
     key: (e) => JSON.stringify([e.node, e.namespace, e.container, e.ifname]), details: (row) => details(row, app.node()),
     empty: () => note('empty', 'No endpoints yet', 'A container with this label gets a network:', h('pre', {}, h('code', {}, 'ctr run --label stellar.io/network=true docker.io/library/busybox:latest web sleep 1d'))),
@@ -50,6 +50,7 @@ export function endpointsView(app, params) {
       { name: 'container', title: 'Container', cell: (e) => h('span', { title: e.container.length > 12 ? printable(e.container) : null }, text(short(e.container))) },
       { name: 'state', title: 'State', cell: (e) => h('span', {}, chip(e.state), e.reason ? h('span', { class: 'reason' }, printable(e.reason)) : null) },
       { name: 'address', title: 'Address', cell: (e) => e.address },
+      { name: 'network', title: 'Network', cell: (e) => text(e.network) },
       { name: 'node', title: 'Node', cell: (e) => e.node },
       { name: 'namespace', title: 'Namespace', cell: (e) => e.namespace },
       { name: 'ifname', title: 'Interface', sortable: false, cell: (e) => e.ifname },

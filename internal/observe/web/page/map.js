@@ -21,6 +21,7 @@ function words(r) {
   if (r.self) parts.push('this node');
   if (r.name && r.status !== 'ready') parts.push(r.status);
   if (r.subnet) parts.push(`subnet ${r.subnet}`);
+  if (r.network) parts.push(`network ${r.network}`);
   if (r.state && r.state !== 'held') parts.push(r.state);
   if (r.subnet && capacity(r)) parts.push(`${number(r.used)} of ${number(capacity(r))} used, ${share(r)}`);
   return printable(parts.join(', '));
@@ -108,7 +109,7 @@ class Tiles {
       h('span', { class: 'tile-net' }, r.name ? text(r.subnet) : 'held by nobody'),
       h('span', { class: 'tile-share' }, r.subnet ? share(r) : '–'),
       r.subnet ? bar(r.used, r.cooling, capacity(r)) : null,
-      h('span', { class: 'tile-foot' }, chip(r.status), h('span', {}, plural(r.endpoints, 'endpoint'))));
+      h('span', { class: 'tile-foot' }, chip(r.status), h('span', {}, r.network ? text(r.network) : plural(r.endpoints, 'endpoint'))));
   }
 }
 
@@ -122,6 +123,7 @@ function details(r) {
     r.subnet ? h('p', { class: 'big' }, share(r), h('span', {}, ` of ${number(capacity(r))} addresses`)) : null,
     r.subnet ? bar(r.used, r.cooling, capacity(r)) : null,
     h('dl', { class: 'facts' },
+      r.network ? line('Network', text(r.network)) : [],
       line('Subnet', text(r.subnet)), line('Used', number(r.used)), line('Cooling', number(r.cooling)), line('Free', number(r.free)),
       line('Reserved', number(r.reserved)), line('Epoch', text(r.epoch)),
       r.name ? [line('Address', text(r.address)), line('Version', text(r.version)),

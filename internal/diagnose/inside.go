@@ -1,0 +1,98 @@
+package diagnose
+
+import (
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/agent"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/diagnose/check"
+	"stellar.io/stellar/ipam"
+)
+
+// insidesOf says what each running container should have in its namespace. dns is zero where names
+// are switched off.
+func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out []check.Inside) {
+	containers := map[events.Key][]agent.Endpoint{}
+	for _, e := range endpoints {
+		if isUp(e) {
+			containers[e.Key] = append(containers[e.Key], e)
+		}
+	}
+	t, samples := topologyOf(s), sampleAddresses(s)
+	for _, e := range endpoints {
+		if e.State != agent.StateAttached || e.PID == 0 {
+			continue
+		}
+		all := containers[e.Key]
+		in := check.Inside{
+			Who: e.Key.String(), Ifname: e.Ifname, HostIfname: e.HostIfname, Address: e.Address, MAC: e.MAC, Out: e.DefaultRoute, PID: e.PID, NetNS: e.NetNS,
+			Network: e.Network, SkipDefault: !t.judgesDefault(e, all),
+		}
+		if len(all) > 1 {
+			for _, o := range all {
+				if o.Ifname != e.Ifname {
+					in.Siblings = append(in.Siblings, o.Ifname)
+				}
+			}
+			in.Targets = t.targets(e, all, samples)
+			if dns.IsValid() && e.Ifname == all[0].Ifname {
+				in.Targets = append(in.Targets, check.Target{What: "the DNS server", Addr: dns, By: append([]string{e.Ifname}, in.Siblings...)})
+			}
+		}
+		out = append(out, in)
+	}
+	return out
+}
+
+// judgesDefault reports whether e is the endpoint that answers for its container's default route.
+// A container whose networks are all internal needs none.
+func (t topology) judgesDefault(e agent.Endpoint, all []agent.Endpoint) bool {
+	i := slices.IndexFunc(all, func(o agent.Endpoint) bool { return o.DefaultRoute })
+	if i < 0 {
+		i = slices.IndexFunc(all, func(o agent.Endpoint) bool { return !t.internal[o.Network] })
+	}
+	return i >= 0 && all[i].Ifname == e.Ifname
+}
+
+// targets returns the networks that an endpoint leads to: its own, and those of its grants that the
+// container is not in.
+func (t topology) targets(e agent.Endpoint, all []agent.Endpoint, samples map[string][]netip.Addr) (out []check.Target) {
+	for _, network := range append([]string{e.Network}, t.grants[e.Network]...) {
+		by := map[route][]string{}
+		for _, o := range all {
+			r := t.route(o.Network, network)
+			by[r] = append(by[r], o.Ifname)
+		}
+		allowed := by[sameNetwork]
+		if len(allowed) == 0 {
+			allowed = by[granted]
+		}
+		if len(allowed) == 0 || allowed[0] != e.Ifname {
+			continue // another endpoint has this target
+		}
+		for _, a := range samples[network] {
+			out = append(out, check.Target{What: "network " + network, Addr: a, By: allowed})
+		}
+	}
+	return out
+}
+
+// sampleAddresses returns by network an address of each prefix that no container has. Other networks
+// lie inside the default network's prefix, so its sample is from a subnet that a node holds.
+func sampleAddresses(s *ipam.State) map[string][]netip.Addr {
+	samples := map[string][]netip.Addr{}
+	c, _ := s.Cluster()
+	for _, n := range c.Networks {
+		for _, p := range []netip.Prefix{n.Prefix} {
+			samples[n.Name] = append(samples[n.Name], p.Addr())
+		}
+	}
+	delete(samples, ipam.DefaultNetwork)
+	for sub := range s.Subnets() {
+		if sub.Network == ipam.DefaultNetwork && sub.State == ipam.Held && len(samples[sub.Network]) < 2 { // one of two is remote
+			samples[sub.Network] = append(samples[sub.Network], sub.Prefix.Addr().Next().Next())
+		}
+	}
+	return samples
+}

@@ -1,0 +1,129 @@
+package diagnose
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/agent"
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/ipam"
+)
+
+// topology says which networks may connect to which. The zero value has no grants.
+type topology struct {
+	grants   map[string][]string // the networks that each may connect to
+	internal map[string]bool
+}
+
+func topologyOf(s *ipam.State) topology {
+	t := topology{grants: map[string][]string{}, internal: map[string]bool{}}
+	for g := range s.Grants() {
+		if !slices.Contains(t.grants[g.From], g.To) {
+			t.grants[g.From] = append(t.grants[g.From], g.To)
+		}
+	}
+	c, _ := s.Cluster()
+	for _, n := range c.Networks {
+		t.internal[n.Name] = s.Access(n.Name).Internal
+	}
+	return t
+}
+
+// A route is how one network reaches another, the best first.
+type route int
+
+const (
+	sameNetwork route = iota
+	granted
+	outbound // only by the default route
+	isolated
+)
+
+// route rates the way between two networks. to is "" for a host or an outside address.
+func (t topology) route(from, to string) route {
+	switch {
+	case from != "" && from == to:
+		return sameNetwork
+	case slices.Contains(t.grants[from], to):
+		return granted
+	case !t.internal[from]:
+		return outbound
+	}
+	return isolated
+}
+
+// pair returns the endpoints by which two containers talk: those in the first of from's networks
+// that they share, else those that a grant joins, else the one with from's default route.
+func (t topology) pair(from, to place) (src, dst place) {
+	best := isolated + 1
+	for _, f := range from.alternatives() {
+		for _, o := range to.alternatives() {
+			if r := t.route(f.network, o.network); r < best {
+				best, src, dst = r, f, o
+			}
+		}
+	}
+	return src, dst
+}
+
+// alternatives returns the endpoints that the place may stand for.
+func (p place) alternatives() []place {
+	if len(p.endpoints) == 0 {
+		return []place{p}
+	}
+	return p.endpoints
+}
+
+// byContainer merges the endpoints of each container into one place, which is its first that works.
+func byContainer(all []place) (out []place) {
+	type key struct {
+		node                 ipam.NodeID
+		namespace, container string
+	}
+	index := map[key]int{}
+	for _, p := range all {
+		k := key{p.node, p.ref.Namespace, p.ref.Container}
+		if _, ok := index[k]; !ok {
+			index[k], out = len(out), append(out, p)
+		}
+		out[index[k]].endpoints = append(out[index[k]].endpoints, p)
+	}
+	for i := range out {
+		list := out[i].endpoints
+		// Of another node's containers only the names of the interfaces tell the order.
+		slices.SortStableFunc(list, func(a, b place) int {
+			return cmp.Or(cmp.Compare(a.position, b.position), cmp.Compare(len(a.ref.Ifname), len(b.ref.Ifname)), cmp.Compare(a.ref.Ifname, b.ref.Ifname))
+		})
+		if broken := func(p place) bool { return p.down != "" || !p.address.IsValid() }; slices.ContainsFunc(list, func(p place) bool { return !broken(p) }) {
+			list = slices.DeleteFunc(list, broken)
+		}
+		out[i] = list[0]
+		out[i].endpoints = list
+	}
+	return out
+}
+
+// siblingsOf returns the endpoints of e's container that are up, in the order of its networks.
+func (p *Parts) siblingsOf(e agent.Endpoint) []agent.Endpoint {
+	all := p.Agent.EndpointsWith(func(o *agent.Endpoint) bool { return o.Key == e.Key && isUp(*o) })
+	slices.SortStableFunc(all, func(a, b agent.Endpoint) int { return cmp.Compare(a.Position, b.Position) })
+	return all
+}
+
+func isUp(e agent.Endpoint) bool { return api.Endpoint{State: string(e.State)}.Up() }
+
+// sendsUnbound reports whether e is the one of a container's endpoints that a socket without a
+// source address must use towards an address.
+func (p *Parts) sendsUnbound(e agent.Endpoint, siblings []agent.Endpoint, to netip.Addr) bool {
+	n, inside := p.networkOf(to)
+	if !inside {
+		return e.DefaultRoute
+	}
+	var t topology
+	p.View(func(s *ipam.State) { t = topologyOf(s) })
+	best := slices.MinFunc(siblings, func(a, b agent.Endpoint) int {
+		return cmp.Compare(t.route(a.Network, n.Name), t.route(b.Network, n.Name))
+	})
+	return best.Address == e.Address && t.route(e.Network, n.Name) <= granted
+}

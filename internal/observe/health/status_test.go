@@ -1,0 +1,36 @@
+package health
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/network/networks"
+	"stellar.io/stellar/raftstore/holder"
+)
+
+func TestAddressesOfAllNetworks(t *testing.T) {
+	t.Parallel()
+	roomy, full := holder.Counts{Attached: 1, Free: 200}, holder.Counts{Attached: 5}
+	for _, tt := range []struct {
+		first, second holder.Counts
+		state         api.CheckState
+		ends          string
+	}{
+		{roomy, roomy, api.OK, "172.16.0.0/22: 1 used, 0 cooling, 200 free"},
+		{roomy, full, api.Warn, "network shop is running out of addresses on this node, 172.20.0.0/29: 5 used, 0 cooling, 0 free"},
+		{roomy, holder.Counts{Attached: 2, Provisional: 2, Free: 200}, api.Warn, "2 not replicated yet"},
+		{full, roomy, api.Err, "new containers are rejected"},
+		{full, full, api.Err, "5 used, 0 cooling, 0 free"},
+	} {
+		var got api.Check
+		checkAddresses([]networks.Usage{
+			{Network: "default", Subnet: netip.MustParsePrefix("172.16.0.0/22"), Counts: tt.first},
+			{Network: "shop", Subnet: netip.MustParsePrefix("172.20.0.0/29"), Counts: tt.second},
+		}, func(_ string, state api.CheckState, reason string) { got.State, got.Reason = state, reason })
+		if got.State != tt.state || !strings.HasSuffix(got.Reason, tt.ends) {
+			t.Errorf("%+v, %+v: %+v, want %s … %s", tt.first, tt.second, got, tt.state, tt.ends)
+		}
+	}
+}
