@@ -103,6 +103,7 @@ type Agent struct {
 	// requests are networks asked for by other means than labels. locks lets one call at
 	// a time change each of them.
 	requests *requests
+	picker   portPicker
 	locks    subjectLocks
 	adoption chan struct{} // closed when the agent has adopted what an earlier one left
 

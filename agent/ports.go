@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/publish"
@@ -15,6 +16,7 @@ import (
 // published is what a record's owner publishes, as far as this process knows.
 type published struct {
 	ports   []publish.Port
+	asked   []publish.Port      // the mappings that ports satisfy, of which some may be dynamic
 	unknown bool                // an earlier agent may have published anything
 	refused *labels.RejectError // why the endpoint, which is up, does not publish what is asked for; nil: it does
 }
@@ -22,7 +24,7 @@ type published struct {
 // lookAtPorts fills in what the record's owner publishes and what it should.
 func (j *job) lookAtPorts(f *facts) {
 	f.published = j.published.unknown || len(j.published.ports) > 0
-	f.misses = j.wish != nil && (j.published.unknown || !publish.Equal(j.published.ports, j.wish.Publish))
+	f.misses = j.wish != nil && (j.published.unknown || !publish.Equal(j.published.asked, j.wish.Publish))
 	if !f.misses {
 		j.published.refused = nil
 	}
@@ -35,10 +37,16 @@ func (j *job) publish(ctx context.Context) error {
 	if !ok {
 		return errLookAgain
 	}
-	was, ports := j.published, j.wish.Publish
-	err := j.setPorts(ctx, lease.Addr, ports)
+	was, asked := j.published, j.wish.Publish
+	set := j.setPorts
+	if slices.ContainsFunc(asked, publish.Port.Dynamic) {
+		set = j.publishDynamic
+	}
+	err := set(ctx, lease.Addr, asked)
 	if taken, ok := errors.AsType[*publish.TakenError](err); ok {
-		refused := labels.Reject("port-taken", "%s", j.explainTaken(taken))
+		err = labels.Reject("port-taken", "%s", j.explainTaken(taken))
+	}
+	if refused, ok := asRejection(err); ok {
 		if j.endpoint == nil {
 			return refused
 		}
@@ -51,6 +59,8 @@ func (j *job) publish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	j.published.asked = asked
+	ports := j.published.ports
 	if len(ports) > 0 {
 		j.clock.lap("ports")
 	}

@@ -65,7 +65,7 @@ func TestPorts(t *testing.T) {
 				b.want(x, StateAttached)
 				b.wantPorts(x, tt[1])
 			}
-			b.c.update(x, with(labels.Publish, "80"))
+			b.c.update(x, with(labels.Publish, "80:"))
 			b.wait(time.Second)
 			b.wantPorts(x, "9000-9001:80-81/tcp")
 			if e := b.want(x, StateAttached); !strings.Contains(e.Reason, "type 80:80") {

@@ -36,6 +36,7 @@ const (
 	Aliases     = labelPrefix + "aliases"
 	Ready       = labelPrefix + "ready"
 	Publish     = labelPrefix + "publish"
+	PublishAll  = labelPrefix + "publish-all"
 	Links       = labelPrefix + "links"
 )
 
@@ -75,6 +76,8 @@ type Wish struct {
 	Ready    uint16         // it is ready while it takes connections at this port of TCP
 	Publish  []publish.Port // sorted, as publish.Parse returns them
 	Source   string         // "label" or "annotation": where stellar.io/network was found
+
+	PublishAll bool // it asks for its exposed ports, which Parse adds to Publish
 
 	Aliases []string // more names, which it may share with others
 	// Names are its own names, the primary one first: stellar.io/hostname, the client's name for
@@ -344,6 +347,9 @@ func (w *Wish) Set(key, value string) *RejectError {
 		if w.Publish, err = publish.Parse(value); err != nil {
 			return Reject("label", "%s: %v", key, err)
 		}
+	case PublishAll:
+		w.PublishAll = value == "true"
+		ok, want = w.PublishAll || value == "false", "true or false"
 	case DNS:
 		return w.setDNS(value)
 	default:

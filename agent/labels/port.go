@@ -1,12 +1,16 @@
 package labels
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -18,14 +22,52 @@ import (
 // beside the container's state.
 const (
 	nerdctlPorts    = "nerdctl/ports"
+	nerdctlExposed  = "nerdctl/exposed-ports"
 	nerdctlStateDir = "nerdctl/state-dir"
 	nerdctlNetFile  = "network-config.json"
 	maxNetFile      = 1 << 20
 )
 
-// addPorts adds the ports of `-p` of a container whose only network is ours: under --net none
-// nerdctl does not publish them.
+// addPorts adds the ports that nerdctl knows of.
 func (w *Wish) addPorts(c *events.Container, t Trust) *RejectError {
+	if refused := w.addMappings(c, t); refused != nil || !w.PublishAll {
+		return refused
+	}
+	return w.addExposed(c, t)
+}
+
+// addExposed adds a dynamic mapping for each exposed TCP or UDP port that has no mapping yet.
+// nerdctl lists those of the image and of --expose in a label.
+func (w *Wish) addExposed(c *events.Container, t Trust) *RejectError {
+	if OfUser(c, t, nerdctlNetworks) == "" {
+		return Reject("label", "%s needs nerdctl: list the ports in %s, such as 80,443", PublishAll, Publish)
+	}
+	var exposed map[string]struct{}
+	if err := json.Unmarshal([]byte(cmp.Or(OfUser(c, t, nerdctlExposed), "{}")), &exposed); err != nil {
+		return Reject("publish", "the container's exposed ports cannot be read")
+	}
+	for _, text := range slices.Sorted(maps.Keys(exposed)) {
+		if strings.HasSuffix(text, "/sctp") {
+			continue
+		}
+		ports, err := publish.Parse(text)
+		// The image chooses this text, and must not choose a host port.
+		if err != nil || strings.Contains(text, ":") {
+			return Reject("publish", "exposed port %q cannot be published", Printable(text))
+		}
+		ports = slices.DeleteFunc(ports, func(p publish.Port) bool {
+			return slices.ContainsFunc(w.Publish, func(q publish.Port) bool { return q.Protocol == p.Protocol && q.Container == p.Container })
+		})
+		if refused := w.publish(ports); refused != nil {
+			return refused
+		}
+	}
+	return nil
+}
+
+// addMappings adds the ports of `-p` of a container whose only network is ours: under --net none
+// nerdctl does not publish them.
+func (w *Wish) addMappings(c *events.Container, t Trust) *RejectError {
 	if OfUser(c, t, nerdctlNetworks) != `["none"]` {
 		return nil
 	}
@@ -76,5 +118,5 @@ func mappingsIn(path string) ([]publish.Mapping, error) {
 	}
 	var file struct{ PortMappings []publish.Mapping }
 	err = json.NewDecoder(io.LimitReader(f, maxNetFile)).Decode(&file)
-	return file.PortMappings, err
+	return slices.DeleteFunc(file.PortMappings, func(m publish.Mapping) bool { return m.Reported }), err
 }

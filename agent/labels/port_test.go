@@ -35,7 +35,13 @@ func TestPublished(t *testing.T) {
 		reason string // how it begins
 	}{
 		"the label":               {m{Publish: "8080:80, 53:53/udp"}, "8080:80/tcp,53:53/udp", ""},
-		"a bad label":             {m{Publish: "80"}, "", "stellar.io/publish: 80: the port of the host is missing: type 80:80"},
+		"a bad label":             {m{Publish: "80:"}, "", "stellar.io/publish: 80:: the port of the container is missing: type 80:80"},
+		"a reported port":         {m{nerdctlNetworks: none, Publish: "80", nerdctlStateDir: file(`{"portMappings":[{"hostPort":61000,"containerPort":80,"stellarReported":true}]}`)}, "80/tcp", ""},
+		"exposed ports":           {m{nerdctlNetworks: none, nerdctlStateDir: dir, PublishAll: "true", nerdctlExposed: `{"80/tcp":{},"80/udp":{},"90-91":{},"9/sctp":{}}`}, "8080:80/tcp,90/tcp,91/tcp,80/udp,127.0.0.1:53:53/udp", ""},
+		"exposed, not asked for":  {m{nerdctlNetworks: none, nerdctlExposed: `{"80/tcp":{}}`}, "", ""},
+		"none exposed":            {m{nerdctlNetworks: none, PublishAll: "true"}, "", ""},
+		"an exposed host port":    {m{nerdctlNetworks: none, PublishAll: "true", nerdctlExposed: `{"443:80/tcp":{}}`}, "", `exposed port "443:80/tcp" cannot`},
+		"exposed without nerdctl": {m{PublishAll: "true"}, "", "stellar.io/publish-all needs nerdctl"},
 		"as long as it may be":    {m{Publish: "8080:80" + strings.Repeat(",8080:80", 511)}, "8080:80/tcp", ""},
 		"too long":                {m{Publish: "8080:80" + strings.Repeat(",8080:80", 512)}, "", "stellar.io/publish is longer than 4096 bytes"},
 		"nerdctl's file":          {m{nerdctlNetworks: none, nerdctlStateDir: dir}, "8080:80/tcp,127.0.0.1:53:53/udp", ""},

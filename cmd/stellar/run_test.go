@@ -19,7 +19,7 @@ func TestRunWithoutNerdctl(t *testing.T) {
 			"\nsudo ctr run --label stellar.io/network=true --label stellar.io/publish=8080:80/tcp --detach docker.io/library/nginx:latest nginx\n",
 			"ctr has nothing like --memory.",
 		}},
-		"run -p 80 nginx": {exitUsage, []string{"type 80:80"}},
+		"run -p 80: nginx": {exitUsage, []string{"type 80:80"}},
 	} {
 		var out, errs bytes.Buffer
 		a := &app{stdin: os.Stdin, stdout: &out, stderr: &errs, getenv: os.Getenv}

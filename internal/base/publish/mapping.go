@@ -11,6 +11,9 @@ type Mapping struct {
 	ContainerPort int    `json:"containerPort"`
 	Protocol      string `json:"protocol"` // empty: tcp
 	HostIP        string `json:"hostIP"`   // empty: all addresses
+	// Reported marks an entry that Stellar has added to nerdctl's state for `nerdctl port` to show.
+	// It asks for nothing.
+	Reported bool `json:"stellarReported,omitempty"`
 }
 
 // FromMappings reads what CNI's clients and nerdctl ask for. A mapping without a port of the

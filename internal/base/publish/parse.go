@@ -21,7 +21,8 @@ var reserved = map[uint16]string{22: "SSH", 9640: "Stellar's agents"}
 
 // Parse reads ports as Docker writes them, separated by commas: HOST-PORT:CONTAINER-PORT,
 // with an IPv4 address of the host or the word private before it, and /udp behind it. Both
-// ports may be ranges of one length. The list is sorted and names each port once. An error
+// ports may be ranges of one length. Without a host port, or with a range of them for one port
+// of the container, the result is dynamic. The list is sorted and names each port once. An error
 // says what to type instead.
 func Parse(text string) ([]Port, error) {
 	var list []Port
@@ -65,7 +66,8 @@ func compare(a, b Port) int {
 		}
 		return 0
 	}
-	return cmp.Or(cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.HostPort, b.HostPort), a.Host.Compare(b.Host),
+	// Fixed ports come first, so that those that overlap are adjacent.
+	return cmp.Or(cmp.Compare(a.Last, b.Last), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.HostPort, b.HostPort), a.Host.Compare(b.Host),
 		cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Container, b.Container))
 }
 
@@ -90,10 +92,7 @@ func parseField(field string) ([]Port, error) {
 		return nil, fmt.Errorf("%s: a port is published at IPv4 addresses alone: type HOST-PORT:CONTAINER-PORT, such as 8080:80", short(field))
 	}
 	if len(parts) == 1 {
-		if _, _, err := parseRange(spec); err != nil {
-			return nil, err
-		}
-		return nil, fmt.Errorf("%s: the port of the host is missing: type %s:%s", short(field), spec, field)
+		return p.expandDynamic(spec)
 	}
 	if len(parts) == 3 {
 		if err := p.setHost(parts[0]); err != nil {
@@ -129,8 +128,8 @@ func (p Port) expand(host, container string) ([]Port, error) {
 	if container == "" {
 		return nil, fmt.Errorf("the port of the container is missing: type %s:80", cmp.Or(short(host), "8080"))
 	}
-	if host == "" {
-		return nil, fmt.Errorf("the port of the host is missing: type 8080:%s", short(container))
+	if host == "" || host == "0" {
+		return p.expandDynamic(container)
 	}
 	first, last, err := parseRange(host)
 	if err != nil {
@@ -139,6 +138,10 @@ func (p Port) expand(host, container string) ([]Port, error) {
 	to, end, err := parseRange(container)
 	if err != nil {
 		return nil, err
+	}
+	if first < last && to == end {
+		p.HostPort, p.Last, p.Container = uint16(first), uint16(last), uint16(to)
+		return []Port{p}, nil
 	}
 	if last-first != end-to {
 		return nil, fmt.Errorf("%d of the host's ports cannot lead to %d of the container's: type %s:%s", last-first+1, end-to+1, host, host)

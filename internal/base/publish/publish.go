@@ -1,5 +1,6 @@
 // Package publish is the notation of published ports: 8080:80, 53:53/udp,
-// 127.0.0.1:5432:5432, private:6379:6379, 8000-8010:8000-8010. It is pure.
+// 127.0.0.1:5432:5432, private:6379:6379, 8000-8010:8000-8010, and without a fixed host
+// port 80, 127.0.0.1::80, 8000-8010:80. It is pure.
 package publish
 
 import (
@@ -16,6 +17,7 @@ type Port struct {
 	Private   bool       // only clients with private addresses reach it; Host is zero then
 	HostPort  uint16
 	Container uint16
+	Last      uint16 // not zero: any host port from HostPort to Last will do; see Dynamic
 }
 
 // Who can reach a port.
@@ -36,9 +38,9 @@ func (p Port) Reach() string {
 	return Anyone
 }
 
-// Overlaps reports whether a packet could be for both.
+// Overlaps reports whether a packet could be for both. A dynamic port overlaps none.
 func (p Port) Overlaps(q Port) bool {
-	return p.Protocol == q.Protocol && p.HostPort == q.HostPort && (p.Host == q.Host || !p.Host.IsValid() || !q.Host.IsValid())
+	return !p.Dynamic() && !q.Dynamic() && p.Protocol == q.Protocol && p.HostPort == q.HostPort && (p.Host == q.Host || !p.Host.IsValid() || !q.Host.IsValid())
 }
 
 // String is the port as Parse reads it, always with the protocol.

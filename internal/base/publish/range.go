@@ -16,7 +16,7 @@ type Range struct {
 func Ranges(ports []Port) []Range {
 	var out []Range
 	for _, p := range slices.SortedFunc(slices.Values(ports), byPlace) {
-		if n := len(out) - 1; n >= 0 && out[n].at(out[n].Count) == p {
+		if n := len(out) - 1; n >= 0 && !p.Dynamic() && out[n].at(out[n].Count) == p {
 			out[n].Count++
 			continue
 		}
@@ -50,6 +50,9 @@ func (r Range) Ports() (ports []Port) {
 
 // String is the range as Parse reads it, always with the protocol.
 func (r Range) String() string {
+	if r.Dynamic() {
+		return r.dynamicString()
+	}
 	host, container := span(r.HostPort, r.Count), span(r.Container, r.Count)
 	return r.place() + host + ":" + container + "/" + r.ProtocolName()
 }

@@ -1,0 +1,243 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/publish"
+)
+
+// portPicker remembers the host ports that the agent has picked for dynamic mappings. A container
+// keeps them until it is removed, also while it is stopped. The zero value is ready.
+type portPicker struct {
+	// turn, for the zero subject, guards the fields. It is held from the choice of a port until that
+	// is published and saved. Only containers with dynamic mappings wait for it.
+	turn    subjectLocks
+	picks   map[subject]portPick // nil: the file is not read yet
+	unsaved bool
+}
+
+// portPick is the picked ports of one container.
+type portPick struct {
+	created int64 // as in ipam.Owner
+	ports   []publish.Port
+}
+
+// savedPick is a portPick in the file.
+type savedPick struct {
+	Key     events.Key `json:"key"`
+	Ifname  string     `json:"ifname,omitempty"`
+	Created int64      `json:"created"`
+	Ports   string     `json:"ports"` // as publish.Parse reads them
+}
+
+// hostPort is a port number of the host, at any of its addresses.
+type hostPort struct {
+	protocol uint8
+	number   uint16
+}
+
+// portSet is a set of host ports.
+type portSet map[hostPort]bool
+
+func (s portSet) has(p publish.Port) bool { return s[hostPort{p.Protocol, p.HostPort}] }
+
+// add adds the fixed ones of ports.
+func (s portSet) add(ports ...publish.Port) {
+	for _, p := range ports {
+		if !p.Dynamic() {
+			s[hostPort{p.Protocol, p.HostPort}] = true
+		}
+	}
+}
+
+// publishDynamic publishes the mappings that are asked for, and picks the host ports of the
+// dynamic ones. A container gets the ports that it had, except those that somebody else has taken
+// meanwhile. It returns a *publish.TakenError for a fixed port and a *labels.RejectError for a range
+// without a free port.
+func (j *job) publishDynamic(ctx context.Context, addr netip.Addr, asked []publish.Port) error {
+	release, err := j.picker.turn.lock(ctx, subject{})
+	if err != nil {
+		return err
+	}
+	defer release()
+	if err := j.loadPicks(); err != nil {
+		return fmt.Errorf("read the picked ports: %w", err)
+	}
+	taken, avoid := j.othersPorts()
+	taken.add(asked...)
+	var kept []publish.Port
+	if pick := j.picker.picks[j.subject]; pick.created == j.owner.Created {
+		kept = pick.ports
+	}
+	fixed := slices.DeleteFunc(slices.Clone(asked), publish.Port.Dynamic)
+	for ctx.Err() == nil {
+		picked, err := pickPorts(asked, kept, taken, avoid)
+		if err != nil {
+			return err
+		}
+		ports, err := publish.Merge(fixed, picked)
+		if err != nil {
+			return err
+		}
+		err = j.setPorts(ctx, addr, ports)
+		if e, ok := errors.AsType[*publish.TakenError](err); ok && slices.Contains(picked, e.Port) && !j.ownsToo(e) {
+			taken.add(e.Port)
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if err := j.savePicks(portPick{j.owner.Created, picked}); err != nil {
+			j.published.unknown = true // so that the next pass comes here again
+			return fmt.Errorf("save the picked ports: %w", err)
+		}
+		return nil
+	}
+	return ctx.Err()
+}
+
+// ownsToo reports whether the port's owner is another interface of the job's container. That is
+// about to give the port up, and no reason to pick another.
+func (j *job) ownsToo(e *publish.TakenError) bool {
+	return subjectOf(e.Owner) == j.subject && e.Owner.Created == j.owner.Created
+}
+
+// pickPorts returns a fixed port for each dynamic one of asked: one of kept if possible, else the
+// lowest that is not to be avoided, else the lowest. It returns none that is taken. In asked, as
+// publish.Merge sorts it, the range that ends first comes first, and has the first choice.
+func pickPorts(asked, kept []publish.Port, taken, avoid portSet) ([]publish.Port, error) {
+	taken = maps.Clone(taken)
+	var picked, open []publish.Port
+	for _, p := range asked {
+		if !p.Dynamic() {
+			continue
+		}
+		i := slices.IndexFunc(kept, func(k publish.Port) bool { return p.Allows(k) && !taken.has(k) })
+		if i < 0 {
+			open = append(open, p)
+			continue
+		}
+		picked = append(picked, kept[i])
+		taken.add(kept[i])
+	}
+	for _, p := range open {
+		q, ok := lowestPort(p, taken, avoid)
+		if !ok {
+			q, ok = lowestPort(p, taken, nil)
+		}
+		if !ok {
+			return nil, labels.Reject("port-taken", "ports %d-%d/%s of the host are all taken, or kept for stopped containers", p.HostPort, p.Last, p.ProtocolName())
+		}
+		picked = append(picked, q)
+		taken.add(q)
+	}
+	return picked, nil
+}
+
+// lowestPort returns the lowest port that satisfies p and is in neither set.
+func lowestPort(p publish.Port, taken, avoid portSet) (publish.Port, bool) {
+	for n := int(p.HostPort); n <= int(p.Last); n++ {
+		if q := p.At(uint16(n)); !taken.has(q) && !avoid.has(q) && p.Allows(q) {
+			return q, true
+		}
+	}
+	return publish.Port{}, false
+}
+
+// othersPorts returns the ports that are picked for other containers, and the fixed ones that
+// those ask for, running or not. It drops the picks of containers that are gone. The caller holds
+// the picker's lock.
+func (j *job) othersPorts() (picked, fixed portSet) {
+	listed := chans.Closed(j.settled) // before containerd's first listing, a container may only be unknown
+	picked, fixed = portSet{}, portSet{}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for s, pick := range j.picker.picks {
+		switch c := j.containers[s]; {
+		case s == j.subject:
+		case c == nil && listed, c != nil && !c.created.IsZero() && c.created.UnixNano() != pick.created:
+			delete(j.picker.picks, s)
+			j.picker.unsaved = true
+		default:
+			picked.add(pick.ports...)
+		}
+	}
+	for _, c := range j.containers {
+		if c.judged != nil && c.judged.wish != nil {
+			fixed.add(c.judged.wish.Publish...)
+		}
+	}
+	return picked, fixed
+}
+
+// picksPath is not directly in Config.Dir, where every JSON file is a Request.
+func (a *Agent) picksPath() string { return filepath.Join(a.cfg.Dir, "ports", "picked.json") }
+
+// loadPicks reads the file once. A malformed one counts as empty: containers then get other ports,
+// which is better than none. The caller holds the picker's lock.
+func (a *Agent) loadPicks() error {
+	if a.picker.picks != nil {
+		return nil
+	}
+	var saved []savedPick
+	var malformed error
+	if a.cfg.Dir != "" {
+		err := atomicfile.ReadJSON(a.picksPath(), &saved)
+		if _, unreadable := errors.AsType[*fs.PathError](err); !unreadable {
+			malformed = err
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	a.picker.picks = map[subject]portPick{}
+	for _, s := range saved {
+		ports, err := publish.Parse(s.Ports)
+		malformed = errors.Join(malformed, err)
+		a.picker.picks[subject{Key: s.Key, Ifname: s.Ifname}] = portPick{s.Created, ports}
+	}
+	if malformed != nil {
+		a.log.Warn("malformed file of picked ports; containers may get other host ports", "path", a.picksPath(), "err", malformed)
+	}
+	return nil
+}
+
+// savePicks stores the container's pick, and writes the file if anything has changed. The caller
+// holds the picker's lock.
+func (j *job) savePicks(pick portPick) error {
+	p := &j.picker
+	if was := p.picks[j.subject]; was.created != pick.created || !publish.Equal(was.ports, pick.ports) {
+		p.picks[j.subject], p.unsaved = pick, true
+	}
+	if !p.unsaved || j.cfg.Dir == "" {
+		return nil
+	}
+	var saved []savedPick
+	for _, s := range inOrder(maps.Keys(p.picks)) {
+		if pick := p.picks[s]; len(pick.ports) > 0 {
+			saved = append(saved, savedPick{s.Key, s.Ifname, pick.created, publish.Text(pick.ports)})
+		}
+	}
+	switch err := os.Mkdir(filepath.Dir(j.picksPath()), 0o700); {
+	case err == nil:
+		if err := atomicfile.SyncDir(j.cfg.Dir); err != nil {
+			return err
+		}
+	case !errors.Is(err, fs.ErrExist):
+		return err
+	}
+	err := atomicfile.WriteJSON(j.picksPath(), saved)
+	p.unsaved = err != nil
+	return err
+}
