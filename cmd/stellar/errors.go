@@ -48,6 +48,9 @@ func usage(err error) error {
 
 // fail reports err once, on stderr, and returns the exit code.
 func (a *app) fail(err error) int {
+	if child, ok := errors.AsType[exitStatus](err); ok {
+		return child.exit()
+	}
 	e, ok := errors.AsType[*api.Error](err)
 	switch {
 	case ok && error(e) != err: // what was wrapped around it is part of the message

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"slices"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// descendantTimeout bounds the wait for what a killed child leaves running.
+const descendantTimeout = 10 * time.Second
+
+// runChild runs a program on this process's terminal, and passes on the signals that ask it to
+// end. Closing abort, which may be nil, sends it SIGINT. If a signal kills the program, runChild
+// also waits for the commands that it has started, because they may still create containers.
+func (a *app) runChild(path string, args []string, abort <-chan struct{}) (*os.ProcessState, error) {
+	signals := make(chan os.Signal, 4)
+	for _, sig := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
+		if !signal.Ignored(sig) { // as under nohup
+			signal.Notify(signals, sig)
+		}
+	}
+	defer signal.Stop(signals)
+	var pipe [2]int // all descendants inherit the write end
+	if err := unix.Pipe(pipe[:]); err != nil {
+		return nil, fmt.Errorf("create a pipe: %w", err)
+	}
+	defer func() { _ = unix.Close(pipe[0]) }() // nothing is read
+	unix.CloseOnExec(pipe[0])
+	cmd := exec.Command(path, args...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
+	err := cmd.Start()
+	_ = unix.Close(pipe[1]) // nothing is written
+	if err != nil {
+		return nil, err
+	}
+	done := make(chan error, 1)
+	go func() { done <- cmd.Wait() }()
+	for {
+		select {
+		case sig := <-signals:
+			_ = cmd.Process.Signal(sig) // fails if it has ended
+		case <-abort:
+			abort = nil
+			_ = cmd.Process.Signal(syscall.SIGINT) // the same
+		case err := <-done:
+			if cmd.ProcessState == nil {
+				return nil, err
+			}
+			if !cmd.ProcessState.Exited() {
+				awaitHangup(pipe[0], signals)
+			}
+			return cmd.ProcessState, nil
+		}
+	}
+}
+
+// awaitHangup waits until a pipe has no writer, descendantTimeout has passed, or a signal comes.
+func awaitHangup(fd int, signals <-chan os.Signal) {
+	for deadline := time.Now().Add(descendantTimeout); len(signals) == 0 && time.Now().Before(deadline); {
+		if n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd)}}, 100); err == nil && n > 0 {
+			return
+		}
+	}
+}
+
+// exitStatus is the error of a command whose child has failed and has said why. This process
+// ends in the same way, without a message.
+type exitStatus struct{ status syscall.WaitStatus }
+
+// exitStatusOf returns nil for a child that has succeeded.
+func exitStatusOf(state *os.ProcessState) error {
+	if status, ok := state.Sys().(syscall.WaitStatus); ok && !state.Success() {
+		return exitStatus{status}
+	}
+	return nil
+}
+
+func (e exitStatus) Error() string { return fmt.Sprintf("exit status %d", e.code()) }
+
+func (e exitStatus) code() int {
+	if e.status.Signaled() {
+		return 128 + int(e.status.Signal())
+	}
+	return e.status.ExitStatus()
+}
+
+// exit returns the exit code. If a signal ended the child it raises that signal first, which is
+// what makes a shell stop its script after Ctrl-C.
+func (e exitStatus) exit() int {
+	if sig := e.status.Signal(); slices.Contains([]syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP}, sig) {
+		signal.Reset(sig)
+		if unix.Kill(os.Getpid(), sig) == nil {
+			time.Sleep(time.Second) // another thread may take the signal
+		}
+	}
+	return e.code()
+}
