@@ -67,6 +67,9 @@ func (a *attachment) foreignRoute(dst netip.Prefix, conflict error) error {
 		return err
 	}
 	for _, r := range routes {
+		if r.Protocol == protocol && r.Metric >= gatewayMetric {
+			continue // another endpoint's route by a grant
+		}
 		if r.Dst == dst && (r.Index != a.peer || r.Via != a.network.gateway) {
 			return conflict
 		}

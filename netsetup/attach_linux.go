@@ -154,8 +154,14 @@ func (a *attachment) port() port {
 			Ifname: a.spec.Ifname, HostIfname: a.name, HostIndex: a.index, NSID: a.spec.NS.id, Up: true,
 			Apart: a.network.named, Routed: a.network.routed,
 		},
-		alias: a.alias, mtu: a.spec.MTU, pid: a.spec.NS.pid, downs: a.downs,
+		alias: a.alias, mtu: a.spec.MTU, pid: a.spec.NS.pid, downs: a.downs, multihomed: a.spec.Multihomed, defaultRoute: a.spec.DefaultRoute,
 	}
+}
+
+// changesRole reports whether the default route moves between the container's endpoints.
+func (a *attachment) changesRole() bool {
+	old, ok := a.n.table.get(a.spec.Owner)
+	return ok && (old.multihomed || a.spec.Multihomed) && old.defaultRoute != a.spec.DefaultRoute
 }
 
 // create makes a new pair and configures it.
@@ -339,8 +345,11 @@ func (a *attachment) inside() error {
 		}
 	case err != nil:
 		return fmt.Errorf("set up %s: %w", a.spec.Ifname, err)
-	case a.t.Adopted:
+	case a.t.Adopted && !a.changesRole():
 		a.n.repaired("container route", a.name)
+	}
+	if err := a.syncRoutes(); err != nil {
+		return err
 	}
 	if err := failpoint.Err(failpoint.NetInside); err != nil {
 		return err

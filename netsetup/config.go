@@ -176,9 +176,13 @@ type Spec struct {
 	Addr         netip.Addr
 	MAC          net.HardwareAddr // nil: MACFor(Addr)
 	Ifname       string           // in the container; empty: the owner's interface
-	DefaultRoute bool             // false: only a route to its own network
+	DefaultRoute bool             // false: only routes to its own network and to those joined by grants
 	MTU          int              // 0: the node's
 	NS           *Namespace
+	// Multihomed: the namespace has endpoints in several networks. Where two of them lead to one
+	// destination, the lower Position wins.
+	Multihomed bool
+	Position   int
 }
 
 // complete fills in the defaults and checks all but the address.
@@ -203,6 +207,8 @@ func (s Spec) complete(mtu int) (Spec, error) {
 		return s, fmt.Errorf("%w: hardware address %s", ErrInvalid, s.MAC)
 	case s.MTU < minMTU || s.MTU > maxMTU:
 		return s, fmt.Errorf("%w: MTU %d", ErrInvalid, s.MTU)
+	case s.Position < 0 || s.Position > maxPosition:
+		return s, fmt.Errorf("%w: position %d", ErrInvalid, s.Position)
 	}
 	return s, nil
 }

@@ -82,32 +82,61 @@ func inhabited(c *nlx.Conn, nsid int) (bool, error) {
 	return false, nil
 }
 
-// EndpointIn returns the endpoint that leads to the namespace, whoever owns it.
-// It lists the host's links: it is for the rare cases, not for every attach.
+// EndpointIn returns the first of EndpointsIn.
 func (n *Network) EndpointIn(ctx context.Context, ns *Namespace) (Endpoint, bool, error) {
-	if err := ctx.Err(); err != nil {
+	all, err := n.EndpointsIn(ctx, ns)
+	if len(all) == 0 {
 		return Endpoint{}, false, err
+	}
+	return all[0], true, nil
+}
+
+// EndpointsIn returns the endpoints that lead to the namespace, whoever owns them.
+// It lists the host's links: it is for the rare cases, not for every attach.
+func (n *Network) EndpointsIn(ctx context.Context, ns *Namespace) (all []Endpoint, err error) {
+	err = n.withNetNsID(ctx, ns, func(c *nlx.Conn, id int) error {
+		links, err := c.LinkList()
+		for _, l := range links {
+			if p, ok := portOf(l); ok && l.NetNsID == id {
+				all = append(all, p.Endpoint)
+			}
+		}
+		return err
+	})
+	return all, err
+}
+
+// LeadsTo reports whether the owner's endpoint is in the namespace. It lists nothing.
+func (n *Network) LeadsTo(ctx context.Context, owner ipam.Owner, ns *Namespace) (leads bool, err error) {
+	p, ok := n.table.get(owner)
+	if !ok {
+		return false, nil
+	}
+	err = n.withNetNsID(ctx, ns, func(c *nlx.Conn, id int) error {
+		l, own, err := ownLink(c, p.HostIndex, owner)
+		leads = own && l.NetNsID == id
+		return err
+	})
+	return leads, err
+}
+
+// withNetNsID calls fn with the id by which the host knows a namespace, if it has one. Without
+// an id, no link of the host leads there.
+func (n *Network) withNetNsID(ctx context.Context, ns *Namespace, fn func(c *nlx.Conn, id int) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
 	c, err := n.conn()
 	if err != nil {
-		return Endpoint{}, false, err
+		return err
 	}
 	defer n.release(c)
 	id, err := c.GetNetNsIdByFd(int(ns.file.Fd()))
 	if err != nil {
-		return Endpoint{}, false, fmt.Errorf("get id of namespace %s: %w", ns.id, err)
+		return fmt.Errorf("get id of namespace %s: %w", ns.id, err)
 	}
 	if id == nlx.NoNSID {
-		return Endpoint{}, false, nil // without a number, no link of the host leads there
+		return nil
 	}
-	links, err := c.LinkList()
-	if err != nil {
-		return Endpoint{}, false, err
-	}
-	for _, l := range links {
-		if p, ok := portOf(l); ok && l.NetNsID == id {
-			return p.Endpoint, true, nil
-		}
-	}
-	return Endpoint{}, false, nil
+	return fn(c, id)
 }

@@ -75,11 +75,11 @@ func (routedPath) containerRequests(a *attachment, dst netip.Prefix) []nlx.Reque
 		// Another network of the container may have a route to all of the cluster.
 		requests = append(requests, addRoute(a.guest, viaGateway(a.network.Prefix), unix.EEXIST))
 	}
-	if dns := a.n.cfg.Gateway; dns != RoutedGateway {
+	if dns := a.n.cfg.Gateway; dns != RoutedGateway && !a.spec.Multihomed {
 		// The DNS server listens at the bridge's address, and another network may take the default route.
 		requests = append(requests, addRoute(a.guest, viaGateway(netip.PrefixFrom(dns, dns.BitLen())), unix.EEXIST))
 	}
-	if !a.spec.DefaultRoute {
+	if !a.spec.DefaultRoute && !a.spec.Multihomed {
 		// The host's address leads back to it. A route that another network of the
 		// container has to it is left alone.
 		requests = append(requests, addRoute(a.guest, hostRoute(a.peer, RoutedGateway, netip.Addr{}), unix.EEXIST))

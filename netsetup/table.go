@@ -24,6 +24,8 @@ type port struct {
 	// downs is how often the host end had lost its carrier when the container's end was
 	// last looked at: each time takes the container's routes away.
 	downs uint32
+	// As in the Spec of the last Attach; false for an endpoint of an earlier process.
+	multihomed, defaultRoute bool
 }
 
 // table holds the endpoints by owner and by host link. Its locks are never held
