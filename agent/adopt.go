@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -53,14 +54,20 @@ func (a *Agent) adopt(ctx context.Context) error {
 }
 
 func (a *Agent) adoptOwner(o ipam.Owner, e *netsetup.Endpoint) {
-	if !a.enter(&record{owner: o, endpoint: e, published: published{unknown: true}}) {
+	r := &record{owner: o, endpoint: e, published: published{unknown: true}}
+	r.network = a.networkOfRecord(r)
+	if !a.enter(r) {
 		return
 	}
 	j := a.job(subjectOf(o))
+	j.record = r
 	idle := ""
 	if j.isAttachment() {
 		j.ask(a.requests.adopt(j.subject))
 		idle = j.asked.idle()
+		if j.role.multihomed {
+			a.queue.add(j.subject) // grants may have changed meanwhile
+		}
 	}
 	shown := j.describe()
 	switch {
@@ -75,8 +82,8 @@ func (a *Agent) adoptOwner(o ipam.Owner, e *netsetup.Endpoint) {
 	j.show(shown, true)
 }
 
-// enter adds a record of an earlier agent, and reports whether it is its container's present
-// one.
+// enter adds a record of an earlier agent, and reports whether it is a current one of its
+// container.
 func (a *Agent) enter(r *record) (present bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -87,6 +94,12 @@ func (a *Agent) enter(r *record) (present bool) {
 	firstAttachment := r.owner.Kind == ipam.OwnerCNI && first.shown.State == ""
 	if first.owner == (ipam.Owner{}) || first.owner == r.owner || firstAttachment {
 		c.records[0] = r
+		return true
+	}
+	known := slices.ContainsFunc(c.current(), func(o *record) bool { return o.network == r.network || o.network == "" })
+	if r.owner.Kind == ipam.OwnerContainer && r.owner.Created == first.owner.Created && r.network != "" && !known {
+		c.more++
+		c.records = slices.Insert(c.records, c.more, r)
 		return true
 	}
 	c.records = append(c.records, r)
@@ -131,12 +144,17 @@ func (a *Agent) Lost(o ipam.Owner, what string) {
 	s := subjectOf(o)
 	a.mu.Lock()
 	c := a.containers[s]
-	if c == nil || c.records[0].owner != o {
+	if c == nil || !c.isCurrent(o) {
 		a.mu.Unlock()
 		return
 	}
 	h := a.hintLocked(s)
+	due := h.repair && c.more > 0 // one repair serves all its links
 	h.repair, h.lost = true, what
+	if due {
+		a.mu.Unlock()
+		return
+	}
 	wait := c.reserveRepair(a.now())
 	a.mu.Unlock()
 	a.queue.addAfter(s, wait)

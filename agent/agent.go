@@ -5,9 +5,9 @@
 //
 // A subject is whom a worker handles: a container of containerd, or an attachment that a
 // CNI client made for a namespace of no such container. For each of its owners, that is for
-// each interface, there is a record with the lease, the endpoint and what is asked for. The
-// facts of each record lead to its steps in the same way, whether its owner is the present
-// one or a former one of which something is left.
+// each interface, there is a record with the lease, the endpoint and what is asked for. A
+// container has one current record for each of its networks. The facts of each record lead to
+// its steps in the same way, whether it is current or a former one of which something is left.
 //
 // One worker at a time handles a subject, several are handled at once, and every step is
 // idempotent, so that a hint that is lost, doubled or late costs time and nothing else. The
@@ -21,6 +21,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -107,6 +108,8 @@ type Agent struct {
 	locks    subjectLocks
 	adoption chan struct{} // closed when the agent has adopted what an earlier one left
 
+	networksVersion atomic.Uint64 // counts the calls of NetworksChanged
+
 	mu         sync.Mutex // guards the block; never locked over I/O
 	containers map[subject]*container
 	hints      map[subject]*hint
@@ -166,7 +169,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	return nil
 }
 
-// Endpoint describes one container that asks for a network, or that still has one. Fields are zero where they do not apply.
+// Endpoint describes a container in one network that it asks for, or still has. Fields are zero where they do not apply.
 type Endpoint struct {
 	Key          events.Key
 	Name         string // what nerdctl calls the container; "": it has no other than its id
@@ -200,7 +203,8 @@ type Endpoint struct {
 	Links      []labels.Link // valid if NamesKnown; the same on all endpoints of a container
 	Resolvers  []netip.Addr  // of stellar.io/dns; as Links
 	// Position orders the endpoints of one container, which have the same Key: 0 for its first network.
-	Position int
+	Position   int
+	Multihomed bool // its container has other endpoints
 }
 
 // isUp reports whether the container has its interface.
@@ -230,7 +234,7 @@ const (
 	GradeAdopted Grade = "adopted"
 )
 
-// Endpoints returns what is known now, sorted by namespace and id.
+// Endpoints returns what is known now, sorted by namespace, id and position.
 func (a *Agent) Endpoints() []Endpoint {
 	return a.EndpointsWith(func(*Endpoint) bool { return true })
 }
@@ -240,8 +244,10 @@ func (a *Agent) EndpointsWith(wanted func(*Endpoint) bool) []Endpoint {
 	var out []Endpoint
 	a.mu.Lock()
 	for _, c := range a.containers {
-		if e := c.records[0].shown; e.State != "" && wanted(&e) {
-			out = append(out, e)
+		for _, r := range c.current() {
+			if e := r.shown; e.State != "" && wanted(&e) {
+				out = append(out, e)
+			}
 		}
 	}
 	a.mu.Unlock()
@@ -249,7 +255,8 @@ func (a *Agent) EndpointsWith(wanted func(*Endpoint) bool) []Endpoint {
 		a.judgeReplication(&out[i])
 	}
 	slices.SortFunc(out, func(x, y Endpoint) int {
-		return cmp.Or(cmp.Compare(x.Key.Namespace, y.Key.Namespace), cmp.Compare(x.Key.ID, y.Key.ID))
+		return cmp.Or(cmp.Compare(x.Key.Namespace, y.Key.Namespace), cmp.Compare(x.Key.ID, y.Key.ID),
+			cmp.Compare(x.Position, y.Position), cmp.Compare(x.Owner.Interface, y.Owner.Interface))
 	})
 	return out
 }
@@ -296,23 +303,13 @@ func (a *Agent) Containerd() (connected bool, since time.Time, err error) {
 	return a.link.connected, a.link.since, a.link.err
 }
 
-// Knows reports whether o is the present owner for its container, by containerd's last
+// Knows reports whether o is a present owner for its container, by containerd's last
 // answer, or an attachment without one.
 func (a *Agent) Knows(o ipam.Owner) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c := a.containers[subjectOf(o)]
-	return c != nil && c.records[0].owner == o && (c.isAttachment() || !c.created.IsZero())
-}
-
-// shownOf returns a container's endpoint as users see it, the zero Endpoint if they do not.
-func (a *Agent) shownOf(s subject) Endpoint {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if c := a.containers[s]; c != nil {
-		return c.records[0].shown
-	}
-	return Endpoint{}
+	return c != nil && c.isCurrent(o) && (c.isAttachment() || !c.created.IsZero())
 }
 
 // Idle returns when no worker handles the container and none is about to.

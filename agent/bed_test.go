@@ -24,7 +24,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // bed is an agent among fakes, in a bubble of fake time.
 type bed struct {
-	hold Hold // nil: none
+	hold     Hold     // nil: none
+	networks Networks // nil: default alone
 	*testing.T
 	k       *fakeKernel
 	c       *fakeContainerd
@@ -67,6 +68,10 @@ func newBed(t *testing.T, subnet string) *bed {
 		h, ok := b.l.Lookup(o)
 		return h.Addr, ok
 	}
+	b.k.network = func(o ipam.Owner) string {
+		h, _ := b.l.Lookup(o)
+		return h.Network
+	}
 	b.k.mayDetach = b.mayDetach
 	b.l.linked = func(o ipam.Owner) bool {
 		b.k.mu.Lock()
@@ -107,7 +112,7 @@ func (b *bed) start() {
 	b.metrics = NewMetrics(b.reg)
 	b.a = New(Config{
 		NodeName: "n1", Node: "0123456789abcdef0123456789abcdef", Containers: b.c, Leases: b.l, Network: b.k, Metrics: b.metrics,
-		Logger: log, Dir: b.dir, Hold: b.hold, Barred: func() error {
+		Logger: log, Dir: b.dir, Hold: b.hold, Networks: b.networks, Barred: func() error {
 			if why := b.barred.Load(); why != nil {
 				return *why
 			}

@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 )
 
 // processNS is a namespace named by its process, as clients of containerd do.
@@ -21,7 +22,7 @@ var processNS = regexp.MustCompile(`^/proc/([1-9][0-9]*)/ns/net$`)
 // Where r.ContainerID is NAMESPACE-ID of a container of containerd, and the
 // namespace that of its process, the endpoint is the container's: labels count,
 // and its address stays until the container is deleted. Any other attachment is
-// its client's own, and lasts until that deletes it.
+// its client's own, and lasts until that deletes it. Each network of a container takes one Add.
 //
 // Errors: *labels.RejectError, netsetup's of the gate, ctx's.
 func (a *Agent) Add(ctx context.Context, r Request) (Endpoint, error) {
@@ -84,7 +85,7 @@ func (a *Agent) addAttachment(ctx context.Context, r Request) (Endpoint, error) 
 		defer ns.Close()
 		done = up(ns.ID().Ino, r.Ifname)
 	}
-	had := a.shownOf(s)
+	had := a.shownOf(s, firstEndpoint)
 	if err := a.barred(); err != nil && !had.isUp() {
 		return Endpoint{}, err
 	}
@@ -125,11 +126,14 @@ func (a *Agent) takeDown(ctx context.Context, r Request) error {
 		return err
 	}
 	defer release()
-	if now, ok := a.requests.get(s); !ok || now != r {
+	if !slices.Contains(a.requests.of(s), r) {
 		return nil // another call took it down, or asked for it anew, meanwhile
 	}
+	if len(a.requests.of(s)) > 1 {
+		defer a.requeue(s) // for its other interfaces: no look asks about the task while a client waits
+	}
 	defer a.await(s, 0, a.now())()
-	return a.end(ctx, r, func(e Endpoint) (bool, error) {
+	return a.end(ctx, r, endpointNamed(r.Ifname), func(e Endpoint) (bool, error) {
 		return !s.isAttachment() && !e.isUp() && e.State != StateRetrying, nil
 	})
 }
@@ -143,7 +147,7 @@ func (a *Agent) Verify(ctx context.Context, r Request) error {
 	var e Endpoint
 	for _, had := range a.requests.list(r.same) {
 		if !had.Down {
-			e = a.shownOf(had.subject())
+			e = a.shownOf(had.subject(), endpointFor(had))
 		}
 	}
 	switch {
@@ -161,12 +165,16 @@ func (a *Agent) Verify(ctx context.Context, r Request) error {
 		return err
 	}
 	defer ns.Close()
-	there, ok, err := ns.Endpoint(ctx)
+	all, err := endpointsIn(ctx, ns)
 	if err != nil {
 		return err
 	}
+	var there netsetup.Endpoint
+	if i := slices.IndexFunc(all, func(o netsetup.Endpoint) bool { return o.Owner == e.Owner }); i >= 0 {
+		there = all[i]
+	}
 	switch mac := there.MAC.String(); {
-	case !ok || there.Owner != e.Owner:
+	case there.Owner != e.Owner:
 		return labels.Reject("interface", "the namespace %s does not have its interface", r.NetNS)
 	case r.MAC != "" && mac != "" && !strings.EqualFold(r.MAC, mac):
 		return labels.Reject("mac", "its MAC address is %s, not %s", mac, r.MAC)
@@ -228,8 +236,12 @@ func (r *Request) idle() string {
 
 // ask makes r what an attachment asks for.
 func (j *job) ask(r Request) {
+	j.role, r.Publish = j.attachmentRole(r)
 	wish, err := r.wish()
-	j.asked, j.wish = &r, wish
+	j.mu.Lock()
+	j.asked, j.network = &r, r.network()
+	j.mu.Unlock()
+	j.wish, j.requested = wish, requestList{r}
 	j.refused, _ = asRejection(err)
 	if names := j.cfg.Networks.Names(); wish != nil && !slices.Contains(names, wish.Network) {
 		j.refused = labels.NoNetwork(wish.Network, names)

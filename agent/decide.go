@@ -62,14 +62,15 @@ type facts struct {
 	path     bool   // the spec names the namespace by a path, so it may be another container's
 	foreign  bool   // the present task's namespace has another container's endpoint
 	moved    bool   // the container asks for another address or network than its lease has
+	switched bool   // moved, to another network: that does not wait for the next task
 	removed  bool   // the network that the container is in does not exist any more
 	down     bool   // the client that asked for the network took it down, and may ask again
 	idle     string // why an attachment without a container has an address and no interface
 	task     taskState
 	lease    bool
 	endpoint place
-	// joined: a CNI client gave the task its networks before containerd announced it. One may
-	// have come after ours, with a default route of its own.
+	// joined: the endpoint's routes may have to change. Its role or the networks have changed, or a
+	// CNI client may have added a network with a default route of its own after ours.
 	joined bool
 	// inhabited: a process lives in the namespace that holds the endpoint.
 	inhabited bool
@@ -205,8 +206,12 @@ func decideWanted(f facts) plan {
 		return decideIdle(f)
 	}
 	switch {
+	case !f.foreign && f.lease && f.moved && f.endpoint != placeNone && (f.switched || f.endpoint == placeOld):
+		steps := f.takeDown()
+		f.misses, f.published = f.misses || f.published, false
+		return plan{steps: f.attachAnew(steps), state: StateAttached}
 	case f.endpoint == placeHere && f.joined:
-		return plan{steps: append(f.publish(), stepAttach), state: StateAttached} // which gives up the default route, or changes nothing
+		return plan{steps: append(f.publish(), stepAttach), state: StateAttached} // which changes routes at most
 	case f.endpoint == placeHere:
 		return plan{steps: f.publish(), state: StateAttached}
 	case f.foreign:
@@ -216,10 +221,6 @@ func decideWanted(f facts) plan {
 		return plan{steps: f.giveBack(), state: StateShared}
 	case !f.lease, f.endpoint == placeNone:
 		return plan{steps: f.attachAnew(nil), state: StateAttached}
-	case f.endpoint == placeOld && f.moved:
-		steps := f.takeDown()
-		f.misses, f.published = f.misses || f.published, false
-		return plan{steps: f.attachAnew(steps), state: StateAttached}
 	}
 	// The attach replaces an endpoint in another namespace, or finds it in this one. Until then
 	// its address does not change.

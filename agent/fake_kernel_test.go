@@ -39,6 +39,8 @@ type fakeKernel struct {
 	mayDetach func(ipam.Owner, *fakeNS) bool
 	// held is the address that an owner holds.
 	held func(ipam.Owner) (netip.Addr, bool)
+	// network is that of an owner's lease.
+	network func(ipam.Owner) string
 	// lost is told of links that vanish without Detach; nil: nobody is.
 	lost func(ipam.Owner)
 	// fail is asked before each call; nil: nothing fails.
@@ -344,7 +346,8 @@ func (h *fakeHandle) Attach(_ context.Context, s netsetup.Spec) (e netsetup.Endp
 	}
 	if l == nil {
 		for o, other := range k.links {
-			if other.ns == h.p.ns && o.Kind == ipam.OwnerContainer && s.Owner.Kind == ipam.OwnerContainer {
+			sibling := keyOf(o) == keyOf(s.Owner) && o.Created == s.Owner.Created && k.network(o) != k.network(s.Owner)
+			if other.ns == h.p.ns && !sibling && o.Kind == ipam.OwnerContainer && s.Owner.Kind == ipam.OwnerContainer {
 				k.breaks("%s gets a link in the namespace that has the link of %s", s.Owner, o)
 			}
 		}

@@ -152,7 +152,7 @@ func (a *Agent) compare(l events.Listing, leases []holder.Lease) map[subject]boo
 	}
 	for _, h := range leases {
 		s := subjectOf(h.Owner)
-		if c := a.containers[s]; !s.isAttachment() && (c == nil || c.records[0].owner != h.Owner) {
+		if c := a.containers[s]; !s.isAttachment() && (c == nil || !c.isCurrent(h.Owner)) {
 			due[s] = true
 		}
 	}
@@ -199,7 +199,8 @@ func (a *Agent) settleLocked() {
 // matches reports whether c, from a listing, is as it was last seen and needs no work. The caller
 // holds the agent's lock.
 func (c *container) matches(now *events.Container) bool {
-	return !c.unsettled && c.created.Equal(now.Created) && maps.Equal(c.labels, now.Labels) && c.taskPID == livePID(now.Task)
+	unsettled := slices.ContainsFunc(c.current(), func(r *record) bool { return r.unsettled })
+	return !unsettled && c.created.Equal(now.Created) && maps.Equal(c.labels, now.Labels) && c.taskPID == livePID(now.Task)
 }
 
 // livePID is the init process of a task that has one, else 0.

@@ -1,7 +1,9 @@
 package agent
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/events"
@@ -44,6 +46,7 @@ func (j *job) releaseHold() (held bool) {
 // hold arms or disarms the container at the end of a pass. A container that cannot get its
 // network does not wait for it, unless it is strict.
 func (j *job) hold(ctx context.Context) {
+	j.record = j.representative()
 	if j.isSidecar() {
 		j.serveSidecar(ctx)
 		return
@@ -52,13 +55,14 @@ func (j *job) hold(ctx context.Context) {
 	if j.cfg.Hold == nil || j.isAttachment() {
 		return
 	}
-	if !j.holdable() {
+	if !slices.ContainsFunc(j.order, (*record).holdable) {
 		j.cfg.Hold.Disarm(j.Key)
 		return
 	}
 	j.arm()
 	switch {
 	case !named: // the hold is to catch it when the runtime is done with its root
+	case !j.allReady():
 	case j.shown.State == StateShared && j.pid != 0:
 		j.cfg.Hold.Release(j.Key, j.pid) // it shares an endpoint that is up
 	case j.shown.isUp() && j.proc != nil:
@@ -66,17 +70,69 @@ func (j *job) hold(ctx context.Context) {
 	}
 }
 
-// holdable reports whether the container's program should wait.
-func (j *job) holdable() bool {
-	if j.shown.State == StateRejected {
-		return j.strict()
+// holdable reports whether the container's program should wait for the record's endpoint.
+func (r *record) holdable() bool {
+	if r.shown.State == StateRejected {
+		return r.strict()
 	}
-	return j.wish != nil && j.refused == nil && (j.asked == nil || !j.asked.Down)
+	return r.attachable()
+}
+
+// connected reports whether the container's task is in the record's network.
+func (r *record) connected() bool { return r.shown.isUp() || r.shown.State == StateShared }
+
+// allReady reports whether the container's program has no endpoint left to wait for.
+func (j *job) allReady() bool {
+	return !slices.ContainsFunc(j.order, func(r *record) bool {
+		// An endpoint that is shown as up may be an earlier task's.
+		stale := j.more > 0 && r.shown.isUp() && j.pid != 0 && !r.watches(j.pid)
+		return r.holdable() && (!r.connected() || stale)
+	})
+}
+
+// representative returns the record for what a container has once, its name files and its hold:
+// the first that is connected, else the first.
+func (j *job) representative() *record {
+	return slices.MinFunc(j.order, func(x, y *record) int {
+		switch {
+		case x.connected() == y.connected():
+			return cmp.Compare(x.role.position, y.role.position)
+		case x.connected():
+			return -1
+		}
+		return 1
+	})
+}
+
+// arrival is an endpoint that has come up and is not reported yet.
+type arrival struct {
+	record  *record
+	adopted bool
+	phases  []Phase
+}
+
+// finishArrivals ends the hold of a container with several networks after the last endpoint, and
+// reports the endpoints: only then is their grade known.
+func (j *job) finishArrivals(ctx context.Context) {
+	if len(j.arrived) == 0 {
+		return
+	}
+	j.record = j.representative()
+	held := j.allReady() && j.nameFiles(ctx) && j.cfg.Hold != nil && j.cfg.Hold.Release(j.Key, j.pid)
+	for _, a := range j.arrived {
+		j.record = a.record
+		if held && j.grade != GradeSync {
+			j.mu.Lock()
+			j.grade, j.shown.Grade = GradeHeld, GradeHeld
+			j.mu.Unlock()
+		}
+		j.reportAttached(a.adopted, a.phases)
+	}
 }
 
 func (j *job) arm() {
 	deadline := time.Duration(0)
-	if j.strict() {
+	if slices.ContainsFunc(j.order, (*record).strict) {
 		deadline = strictHold
 	}
 	j.cfg.Hold.Arm(j.Key, deadline)

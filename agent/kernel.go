@@ -37,10 +37,34 @@ type Process interface {
 	Parked() bool
 	// Attach makes the endpoint in the namespace, or finds it there; s.NS is filled in.
 	Attach(ctx context.Context, s netsetup.Spec) (netsetup.Endpoint, netsetup.Timing, error)
-	// Endpoint is the one that leads to the namespace, whoever owns it.
+	// Endpoint is one that leads to the namespace, whoever owns it.
 	Endpoint(ctx context.Context) (netsetup.Endpoint, bool, error)
 	CloseNS() error
 	Close() error
+}
+
+// endpointLister is an optional part of a Process.
+type endpointLister interface {
+	// endpoints returns all that lead to the namespace, whoever owns them.
+	endpoints(ctx context.Context) ([]netsetup.Endpoint, error)
+}
+
+// linkChecker is an optional part of a Process.
+type linkChecker interface {
+	// hasEndpoint reports whether the owner's endpoint leads to the namespace. It is cheap.
+	hasEndpoint(ctx context.Context, o ipam.Owner) (bool, error)
+}
+
+// endpointsIn returns the endpoints that lead to the namespace of p.
+func endpointsIn(ctx context.Context, p Process) ([]netsetup.Endpoint, error) {
+	if l, ok := p.(endpointLister); ok {
+		return l.endpoints(ctx)
+	}
+	e, ok, err := p.Endpoint(ctx)
+	if !ok {
+		return nil, err
+	}
+	return []netsetup.Endpoint{e}, err
 }
 
 // Kernel makes the Network of an Agent from the real one.
@@ -76,4 +100,12 @@ func (p process) Attach(ctx context.Context, s netsetup.Spec) (netsetup.Endpoint
 
 func (p process) Endpoint(ctx context.Context) (netsetup.Endpoint, bool, error) {
 	return p.net.EndpointIn(ctx, p.Namespace)
+}
+
+func (p process) endpoints(ctx context.Context) ([]netsetup.Endpoint, error) {
+	return p.net.EndpointsIn(ctx, p.Namespace)
+}
+
+func (p process) hasEndpoint(ctx context.Context, o ipam.Owner) (bool, error) {
+	return p.net.LeadsTo(ctx, o, p.Namespace)
 }

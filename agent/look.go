@@ -10,7 +10,6 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
 
@@ -19,8 +18,10 @@ import (
 // right one, and a full look follows.
 func (j *job) look(ctx context.Context) (facts, error) {
 	if j.hint.repair {
-		j.closeProc()
-		j.nsid = netsetup.NSID{}
+		for _, r := range j.current() {
+			r.closeProc()
+			r.nsid = netsetup.NSID{}
+		}
 	}
 	if j.isAttachment() {
 		return j.lookAttachment(ctx)
@@ -43,6 +44,14 @@ func (j *job) look(ctx context.Context) (facts, error) {
 	}
 	j.absent, j.deleted, j.fresh = time.Time{}, false, true
 	return j.lookPresent(ctx, &c, j.now())
+}
+
+// lookNext gathers the facts of another record of the container that look has asked about.
+func (j *job) lookNext(ctx context.Context, first facts) (facts, error) {
+	if first.containerd == answerGone {
+		return j.lookGone(ctx)
+	}
+	return j.lookAtInterface(ctx)
 }
 
 // lookAtRecord asks containerd about the container. While a client waits for the agent in the
@@ -89,7 +98,10 @@ func (j *job) quickLook(ctx context.Context) (facts, bool) {
 	if _, leased := j.cfg.Leases.Lookup(j.owner); !leased || j.moved() || j.renamed() {
 		return facts{}, false
 	}
-	j.pid = h.pid
+	if slices.ContainsFunc(j.order[1:], func(r *record) bool { return r.alive() || r.refused != nil || r.wanted != r.owner }) {
+		return facts{}, false
+	}
+	j.pid, j.task, j.since = h.pid, taskLive, h.created
 	if j.open(h.created) != nil {
 		return facts{}, false
 	}
@@ -119,8 +131,8 @@ func (j *job) lookFormer(ctx context.Context, present facts) (facts, error) {
 	err := j.lookAtEndpoint(ctx, &f)
 	// A namespace that was never its own belongs to the present container, if there is one.
 	f.inhabited = f.inhabited && !(j.wrong && present.containerd == answerPresent)
-	// A container that asks for no network keeps no link, under any interface name.
-	if present.containerd == answerPresent && !present.wanted && !present.rejected && j.owner.Created == j.created.UnixNano() {
+	// A container keeps no link in a network that it has left, under any interface name.
+	if present.containerd == answerPresent && j.dropped {
 		f.inhabited = false
 	}
 	return f, err
@@ -130,7 +142,7 @@ func (j *job) lookFormer(ctx context.Context, present facts) (facts, error) {
 // whether it exists, and its request where.
 func (j *job) lookAttachment(ctx context.Context) (facts, error) {
 	r, asked := j.requests.get(j.subject)
-	f := facts{containerd: answerPresent, wanted: true, task: taskNone, removed: j.networkGone()}
+	f := facts{containerd: answerPresent, wanted: true, task: taskNone, removed: j.networkGone(j.record)}
 	_, f.lease = j.cfg.Leases.Lookup(j.owner)
 	if !asked || r.Down {
 		f.containerd = answerGone
@@ -171,28 +183,34 @@ func (j *job) lookAtEndpoint(ctx context.Context, f *facts) (err error) {
 
 // lookPresent: containerd has the record. seen is when it said so.
 func (j *job) lookPresent(ctx context.Context, c *events.Container, seen time.Time) (facts, error) {
-	j.judge(c)
 	j.learn(c, seen)
-	f := facts{containerd: answerPresent, path: j.path, task: stateOf(c.Task), wanted: j.wish != nil, rejected: j.refused != nil, removed: j.networkGone()}
-	_, f.lease = j.cfg.Leases.Lookup(j.owner)
-	f.moved = j.moved()
-	f.down = j.asked != nil && j.asked.Down
-	if j.cfg.Hold != nil && f.wanted && !f.rejected && !f.down {
+	if j.cfg.Hold != nil && slices.ContainsFunc(j.order, (*record).attachable) {
 		j.arm() // before the lease: the init may be parked any moment
 	}
-	j.pid = livePID(c.Task)
-	before := j.pidSeen
-	if w, _ := j.waiting(j.subject); w.pid != 0 && f.task == taskNone {
+	j.pid, j.task, j.since = livePID(c.Task), stateOf(c.Task), j.pidSeen
+	if w, _ := j.waiting(j.subject); w.pid != 0 && j.task == taskNone {
 		// A client waits in the middle of the task's creation.
-		f.task, j.pid, before = taskLive, w.pid, w.since
+		j.task, j.pid, j.since = taskLive, w.pid, w.since
 	}
+	return j.lookAtInterface(ctx)
+}
+
+// attachable reports whether the record should have an endpoint while a task runs.
+func (r *record) attachable() bool { return r.wish != nil && r.refused == nil && !r.down() }
+
+// lookAtInterface gathers the facts of a current record of a container that containerd has.
+func (j *job) lookAtInterface(ctx context.Context) (facts, error) {
+	f := facts{containerd: answerPresent, path: j.path, task: j.task, wanted: j.wish != nil, rejected: j.refused != nil, removed: j.networkGone(j.record)}
+	lease, leased := j.cfg.Leases.Lookup(j.owner)
+	f.lease, f.moved, f.down = leased, j.moved(), j.down()
+	f.switched = f.moved && lease.Network != "" && lease.Network != j.network
 	attachable := f.wanted && !f.rejected
 	// A rejected container keeps its endpoint only for the task that has it.
 	unplaced := f.rejected && j.endpoint != nil && !j.watches(j.pid)
 	if f.task != taskLive || !attachable && !unplaced {
 		return f, j.lookAtEndpoint(ctx, &f)
 	}
-	err := j.openTask(before)
+	err := j.openTask(j.since)
 	switch refused, isRefused := asRejection(err); {
 	case err == nil && f.rejected:
 		return f, j.placeRejected(ctx, &f)
@@ -233,12 +251,12 @@ func (j *job) openTask(before time.Time) error {
 // placeRejected fills in whether a rejected container's endpoint is in the opened namespace.
 func (j *job) placeRejected(ctx context.Context, f *facts) error {
 	defer j.closeNS()
-	e, ok, err := j.ns.Endpoint(ctx)
+	all, err := endpointsIn(ctx, j.ns)
 	if err != nil {
 		return fmt.Errorf("look for the endpoint: %w", err)
 	}
 	f.endpoint = placeOld
-	if ok && e.Owner == j.owner {
+	if slices.ContainsFunc(all, func(e netsetup.Endpoint) bool { return e.Owner == j.owner }) {
 		f.endpoint, f.inhabited = placeHere, true
 	}
 	return nil
@@ -254,7 +272,7 @@ func (j *job) moved() bool {
 }
 
 // renamed reports whether the labels ask for another interface than the owner has.
-func (j *job) renamed() bool { return j.wish != nil && j.wantedIfname() != j.owner.Interface }
+func (j *job) renamed() bool { return j.wish != nil && !j.isAttachment() && j.wanted != j.owner }
 
 // open opens the present task's namespace, through the gate. The process is known to have
 // existed at before.
@@ -270,73 +288,4 @@ func (j *job) open(before time.Time) error {
 	}
 	j.ns = ns
 	return nil
-}
-
-// place fills in where the endpoint is, seen from the opened namespace, and whether another
-// owner's endpoint is there.
-func (j *job) place(ctx context.Context, f *facts) error {
-	switch {
-	case j.endpoint == nil:
-		f.endpoint = placeNone
-	case j.alive() && j.nsid == j.ns.ID():
-		f.endpoint = placeHere
-		f.joined = j.byCNI() && j.hint.pid == j.pid
-		return nil
-	case j.proc != nil && (j.proc.PID() != j.pid || j.proc.Exited()):
-		f.endpoint = placeOld
-	default:
-		f.endpoint = placeOther
-	}
-	if !j.enterNS() {
-		return errUnknown
-	}
-	left := j.endpoint != nil && slices.ContainsFunc(j.former(), func(r *record) bool { return r.endpoint != nil })
-	if j.endpoint != nil && j.nsid == (netsetup.NSID{}) && !j.hint.repair && !j.path && !j.shared && !left && !j.ifnamesDiffer() {
-		// Most likely it is here: an earlier agent has made it. If another container's is here
-		// instead, the attach fails on the interface name. That saves a dump of all links for
-		// each adopted endpoint.
-		return nil
-	}
-	e, ok, err := j.ns.Endpoint(ctx)
-	if err != nil {
-		return fmt.Errorf("look for a shared endpoint: %w", err)
-	}
-	if ok && left && j.swapOwner(e.Owner) {
-		return errLookAgain
-	}
-	if i := slices.IndexFunc(j.former(), func(r *record) bool { return r.wrong && r.owner == e.Owner }); ok && i >= 0 {
-		j.occupant, ok = j.former()[i], false // it is removed before anything is made
-	}
-	j.host = nil
-	if f.foreign = ok && e.Owner != j.owner; f.foreign {
-		j.host = &e
-	}
-	j.shared = f.foreign
-	return nil
-}
-
-// ifnamesDiffer reports whether an owner of another subject has another interface name than the
-// present owner.
-func (j *job) ifnamesDiffer() bool {
-	differs := func(r *record) bool { return r.owner != (ipam.Owner{}) && r.owner.Interface != j.owner.Interface }
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for s, c := range j.containers {
-		if s != j.subject && slices.ContainsFunc(c.records, differs) {
-			return true
-		}
-	}
-	return false
-}
-
-// swapOwner exchanges the present owner with the former one o: of several endpoints that an
-// earlier agent left for one container, the one in the present task's namespace counts. It
-// returns false where o has no such record.
-func (j *job) swapOwner(o ipam.Owner) bool {
-	there := func(r *record) bool { return r.owner == o && r.endpoint != nil }
-	if o.Created != j.owner.Created || !slices.ContainsFunc(j.former(), there) {
-		return false
-	}
-	j.changeOwner(o, false)
-	return true
 }

@@ -115,7 +115,7 @@ func (j *job) leaseNames() ipam.LeaseNames {
 		out.Primary = own[0]
 	}
 	out.Secondary = strings.Join(slices.DeleteFunc(slices.Clone(own[1:]), func(name string) bool { return name == id }), ",")
-	if j.byCNI() && !j.isAttachment() && labels.ValidName(j.asked.Network) {
+	if j.asked != nil && j.asked.Source == SourceCNI && !j.isAttachment() && labels.ValidName(j.asked.Network) {
 		out.CNINetwork = j.asked.Network
 	}
 	return out
@@ -132,10 +132,11 @@ func (e *Endpoint) DNSName() string {
 
 // named is a process whose files are in place, or cannot be.
 type named struct {
-	pid   int
-	ns    netsetup.NSID
-	addr  netip.Addr
-	names string
+	pid          int
+	ns           netsetup.NSID
+	addr         netip.Addr
+	names        string
+	foreignPeers bool
 }
 
 // nameFiles gives the record's present process its files, if it has an endpoint or shares one.
@@ -171,18 +172,18 @@ func (j *job) mountNames(ctx context.Context, proc Process, addr netip.Addr) (do
 		n.ClientResolvConf, n.ClientHosts = false, false // they are the other container's choice
 	}
 	if lease, ok := j.cfg.Leases.Lookup(j.owner); ok && lease.Network != "" {
-		n.Network = lease.Network // a changed label counts from the next task on
+		n.Network = lease.Network
 	}
 	for _, network := range j.choice.cniNetworks {
 		n.ClientPeers = true
-		n.ForeignPeers = n.ForeignPeers || !j.byCNI() || network != j.asked.Network
+		n.ForeignPeers = n.ForeignPeers || !slices.ContainsFunc(j.requested, func(r Request) bool { return r.Network == network })
 	}
 	return j.mount(ctx, proc, n)
 }
 
 // mount is mountNames for files that are decided.
 func (j *job) mount(ctx context.Context, proc Process, n Named) (done bool) {
-	now := named{proc.PID(), proc.ID(), n.Addr, strings.Join(n.Names, " ")}
+	now := named{proc.PID(), proc.ID(), n.Addr, strings.Join(n.Names, " "), n.ForeignPeers}
 	if j.named == now && !j.hint.repair {
 		return true
 	}
@@ -213,13 +214,15 @@ func (j *job) mount(ctx context.Context, proc Process, n Named) (done bool) {
 	return true
 }
 
-// noteFiles publishes the state of the record's files, and queues the containers that share them.
+// noteFiles publishes the state of the container's files, and queues the containers that share them.
 func (j *job) noteFiles(files *mountedFiles, conf ResolvConf) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.files, j.resolvConf = files, conf
-	if j.shown.State != "" {
-		j.shown.ResolvConf = conf
+	for _, r := range j.order {
+		if r.shown.State != "" {
+			r.shown.ResolvConf = conf
+		}
 	}
 	if files != nil && (j.choice.ClientResolvConf || j.choice.ClientHosts) && j.choice.networkOf == "" {
 		j.addEach(func(c *container) bool { return c.networkOf == j.ID && c.Namespace == j.Namespace })

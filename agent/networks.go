@@ -2,14 +2,14 @@ package agent
 
 import (
 	"net/netip"
+	"slices"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/events"
 	"stellar.io/stellar/ipam"
 )
 
 // Networks says which networks there are. Its methods are quick, and called concurrently.
-// Whoever changes what they return calls Agent.NetworksChanged.
+// Whoever changes what they return, or a network's prefixes or grants, calls Agent.NetworksChanged.
 type Networks interface {
 	// Names are the networks that containers may ask for.
 	Names() []string
@@ -26,33 +26,44 @@ func (oneNetwork) Names() []string            { return []string{ipam.DefaultNetw
 func (oneNetwork) Admits(string, string) bool { return true }
 func (oneNetwork) Gone(netip.Addr) bool       { return false }
 
-// parse reads what a container asks for. A *labels.RejectError says what it cannot get, such as
-// a network that its containerd namespace may not use.
-func (a *Agent) parse(c *events.Container, t labels.Trust) (*labels.Wish, error) {
-	wish, err := labels.Parse(c, t, a.cfg.Networks.Names())
-	if wish == nil || err != nil || a.cfg.Networks.Admits(wish.Network, c.Namespace) {
-		return wish, err
-	}
-	refused := labels.Reject("network-denied", "containers of containerd namespace %s may not use network %s (`stellar network set %[2]s --allow-namespace …` says which may)", c.Namespace, wish.Network)
-	refused.Strict = wish.Strict
-	return nil, refused
+// InternalNetworks is an optional part of Networks. Without it, no network is internal.
+type InternalNetworks interface {
+	// Internal reports whether a network's containers cannot connect to anything outside the cluster.
+	Internal(network string) bool
 }
 
-// networkGone reports whether the network that the container is in was removed.
-func (j *job) networkGone() bool {
-	if lease, ok := j.cfg.Leases.Lookup(j.owner); ok {
-		return j.cfg.Networks.Gone(lease.Addr)
-	}
-	return j.endpoint != nil && j.cfg.Networks.Gone(j.endpoint.Addr)
+func (a *Agent) internal(network string) bool {
+	n, ok := a.cfg.Networks.(InternalNetworks)
+	return ok && n.Internal(network)
 }
 
-// NetworksChanged queues the containers that may ask for another network than the first, and
-// those that were rejected: one may exist now, or exist no more.
+// admit returns why containers of a containerd namespace cannot be in a network, nil if they can.
+func (a *Agent) admit(network, namespace string) *labels.RejectError {
+	switch names := a.cfg.Networks.Names(); {
+	case !slices.Contains(names, network):
+		return labels.NoNetwork(labels.Printable(network), names)
+	case !a.cfg.Networks.Admits(network, namespace):
+		return labels.Reject("network-denied", "containers of containerd namespace %s may not use network %s (`stellar network set %[2]s --allow-namespace …` says which may)", namespace, network)
+	}
+	return nil
+}
+
+// networkGone reports whether the network that a record is in was removed.
+func (a *Agent) networkGone(r *record) bool {
+	if lease, ok := a.cfg.Leases.Lookup(r.owner); ok {
+		return a.cfg.Networks.Gone(lease.Addr)
+	}
+	return r.endpoint != nil && a.cfg.Networks.Gone(r.endpoint.Addr)
+}
+
+// NetworksChanged queues the containers that may ask for another network than the first, those
+// that were rejected, and those whose routes follow the networks' prefixes and grants.
 func (a *Agent) NetworksChanged() {
+	a.networksVersion.Add(1)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.addEach(func(c *container) bool {
-		e := &c.records[0].shown
-		return e.State == StateRejected || e.State != "" && e.Network != ipam.DefaultNetwork
-	})
+	a.addEach(anyCurrent(func(r *record) bool {
+		e := &r.shown
+		return e.State == StateRejected || e.State != "" && e.Network != ipam.DefaultNetwork || e.isUp() && (e.Multihomed || !e.DefaultRoute)
+	}))
 }

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"hash/crc32"
 	"maps"
@@ -60,42 +59,51 @@ func nodeTag(node ipam.NodeID) int64 {
 type container struct {
 	subject
 
-	known        bool                // a look has succeeded since the agent started
-	misspelt     *labels.RejectError // why a container asks for nothing that seems to mean to; nil: it does not
-	asked        *Request            // by other means than labels; nil: not
-	noNetSince   time.Time           // since when a strict container's task has run without its network
-	verdict      verdict
-	path         bool      // the spec names the namespace by a path
-	secondary    bool      // the container has, or will have, another network than ours
-	ownNetwork   bool      // its namespace turned out to have another network
-	pidSeen      time.Time // when the task was first known to have its pid
-	absent       time.Time // when the container was first seen to be gone
-	deleted      bool      // its delete event was seen since it was last seen present
-	lookingAgain bool      // the last pass ended in errLookAgain
-	hostname     string    // the spec's
-	choice       choice    // about resolv.conf and hosts
+	known          bool                // a look has succeeded since the agent started
+	misspelt       *labels.RejectError // why a container asks for nothing that seems to mean to; nil: it does not
+	requested      requestList         // what is asked for by other means than labels
+	noNetSince     time.Time           // since when a strict container's task has run without its network
+	verdict        verdict
+	path           bool            // the spec names the namespace by a path
+	secondary      bool            // the container has, or will have, another network than ours
+	ownNetwork     bool            // its namespace turned out to have another network
+	pidSeen        time.Time       // when the task was first known to have its pid
+	absent         time.Time       // when the container was first seen to be gone
+	deleted        bool            // its delete event was seen since it was last seen present
+	lookingAgain   bool            // the last pass ended in errLookAgain
+	hostname       string          // the spec's
+	choice         choice          // about resolv.conf and hosts
+	named          named           // the process that has its resolv.conf and hosts
+	foreignIfnames map[string]bool // interface names that turned out to be in use in its namespace
 
-	records   []*record     // the present owner's, then those of former owners
-	ended     uint64        // the last pass that has ended
-	changed   chan struct{} // closed when a pass ends; nil: nobody waits
-	created   time.Time
-	labels    map[string]string
-	networkOf string // choice.networkOf, for other containers' passes
-	name      string // what nerdctl calls the container
-	taskPID   int
-	judged    *judged       // nil: not looked at yet
-	repairs   *rate.Limiter // of link repairs; nil before the first
-	unsettled bool          // the container is not as it should be: look again at each listing
+	records    []*record     // the current ones in the order of their networks, then the former ones
+	more       int           // how many current records follow the first
+	files      *mountedFiles // what named was given; nil: nothing
+	resolvConf ResolvConf
+	ended      uint64        // the last pass that has ended
+	changed    chan struct{} // closed when a pass ends; nil: nobody waits
+	created    time.Time
+	labels     map[string]string
+	networkOf  string // choice.networkOf, for other containers' passes
+	name       string // what nerdctl calls the container
+	taskPID    int
+	judged     *judged       // nil: not looked at yet
+	repairs    *rate.Limiter // of link repairs; nil before the first
 }
 
 // record is the lease and the endpoint of one owner, that is of one interface of a container.
 // A former owner is an earlier container with the same id, or the same one under another
-// interface name. Its record goes when neither lease nor endpoint is left. The agent's lock
-// guards the last three fields.
+// interface name or in a network that it has left. Its record goes when neither lease nor endpoint
+// is left. The first three fields and the last four are changed under the agent's lock.
 type record struct {
-	owner ipam.Owner // zero: containerd has not told yet
+	owner   ipam.Owner // zero: containerd has not told yet
+	network string     // that it is for; "": not known
+	asked   *Request   // for this network, by other means than labels; nil: not
 
-	wish      *labels.Wish        // nil: no network is asked for
+	wanted    ipam.Owner // by what the container asks for; the present one may have a task still
+	role      role
+	dropped   bool                // a former record: its container has left the network
+	wish      *labels.Wish        // for this network; nil: none is asked for
 	refused   *labels.RejectError // why what is asked for cannot be
 	endpoint  *netsetup.Endpoint  // what the kernel has for owner
 	wrong     bool                // a former owner's endpoint is in a namespace that was never its own
@@ -108,16 +116,15 @@ type record struct {
 	grade     Grade
 	phases    []Phase // of the last attach
 	warning   string  // shown as the reason of an endpoint that is up
-	named     named   // the process that has its resolv.conf and hosts
 	published published
+	// The endpoint has the routes for this role and this Agent.networksVersion.
+	routesFor     role
+	routesVersion uint64
 
-	// The agent's lock guards files, which other containers' passes read.
-	files      *mountedFiles // what named was given; nil: nothing
-	resolvConf ResolvConf
-
-	guestOf ipam.Owner // owner of the other endpoint in the task's namespace
-	heals   bool       // rejected for want of an address that may become free
-	shown   Endpoint
+	unsettled bool       // it is not as it should be: look again at each listing
+	guestOf   ipam.Owner // owner of the other endpoint in the task's namespace
+	heals     bool       // rejected for want of an address that may become free
+	shown     Endpoint
 }
 
 // container returns what is known of s, making an entry for one not known yet.
@@ -136,32 +143,24 @@ func (a *Agent) containerLocked(s subject) *container {
 	return c
 }
 
-// changeOwner makes o's record the present one. The one before stays until its lease and its
-// endpoint are gone; wrong: that endpoint is in a namespace that was never its owner's.
-func (j *job) changeOwner(o ipam.Owner, wrong bool) {
-	j.closeProc()
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	next := &record{owner: o, wish: j.wish, refused: j.refused, shown: j.shown, guestOf: j.guestOf, heals: j.heals}
-	records := []*record{next}
-	for _, r := range j.records {
-		switch {
-		case r.owner == o:
-			next.endpoint, next.published = r.endpoint, r.published
-		case r != j.record:
-			records = append(records, r)
-		case r.owner != (ipam.Owner{}):
-			records = append(records, &record{owner: r.owner, endpoint: r.endpoint, published: r.published, wrong: wrong})
-		}
-	}
-	j.records, j.record = records, next
-}
+// current returns the records of the container's networks, at least one until it is forgotten.
+func (c *container) current() []*record { return c.records[:min(1+c.more, len(c.records))] }
 
 // former returns the records of former owners.
-func (c *container) former() []*record { return c.records[1:] }
+func (c *container) former() []*record { return c.records[len(c.current()):] }
+
+// isCurrent reports whether o has a current record.
+func (c *container) isCurrent(o ipam.Owner) bool {
+	return slices.ContainsFunc(c.current(), func(r *record) bool { return r.owner == o })
+}
+
+// anyCurrent returns a condition on containers that holds if match does for a current record.
+func anyCurrent(match func(*record) bool) func(*container) bool {
+	return func(c *container) bool { return slices.ContainsFunc(c.current(), match) }
+}
 
 // forget drops the record, and with the last one the container and its request. Otherwise the
-// first of the former owners takes the place of the present one.
+// first of the former owners takes the place of the last current one.
 func (j *job) forget() error {
 	if len(j.records) == 1 {
 		if r, ok := j.requests.get(j.subject); ok && j.isAttachment() && !r.Down {
@@ -176,12 +175,16 @@ func (j *job) forget() error {
 	j.closeProc()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	present := j.record == j.records[0]
+	present := slices.Contains(j.current(), j.record)
 	j.records = slices.DeleteFunc(slices.Clone(j.records), func(r *record) bool { return r == j.record })
 	if !present {
 		return nil
 	}
 	j.wish, j.refused = nil, nil
+	if j.more > 0 {
+		j.more--
+		return nil
+	}
 	j.container.endPass(j.ended)
 	if len(j.records) == 0 {
 		delete(j.containers, j.subject)
@@ -202,20 +205,21 @@ func (c *container) endPass(pass uint64) {
 }
 
 // remember stores containerd's latest answer about the container.
-func (j *job) remember(c *events.Container) {
+func (j *job) remember(c *events.Container, found *judged) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.created, j.networkOf = c.Created, j.choice.networkOf
 	j.labels = maps.Clone(c.Labels)
 	j.name = labels.Name(c, labels.Trust{Prior: j.verdict.prior})
 	j.taskPID = livePID(c.Task)
-	j.judged = &judged{j.wish, cmp.Or(j.refused, j.misspelt)}
+	j.judged = found
 }
 
 // judged is what a container's labels and requests asked for at the last look.
 type judged struct {
-	wish    *labels.Wish
-	refused *labels.RejectError
+	wish    *labels.Wish        // for all its networks
+	refused *labels.RejectError // why it cannot start as it asks
+	invalid *labels.RejectError // why it is rejected as a whole
 }
 
 // show publishes the record's endpoint as users see it.
@@ -241,7 +245,7 @@ func (j *job) show(e Endpoint, unsettled bool) (was Endpoint) {
 func (a *Agent) endpointGone(o ipam.Owner) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.addEach(func(c *container) bool { return c.records[0].guestOf == o })
+	a.addEach(anyCurrent(func(r *record) bool { return r.guestOf == o }))
 }
 
 // AddressFreed queues the containers that were rejected for want of an address: one has
@@ -249,7 +253,7 @@ func (a *Agent) endpointGone(o ipam.Owner) {
 func (a *Agent) AddressFreed() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.addEach(func(c *container) bool { return c.records[0].heals })
+	a.addEach(anyCurrent(func(r *record) bool { return r.heals }))
 }
 
 // addEach queues the containers that are due. The caller holds the agent's lock.
@@ -315,6 +319,11 @@ func (r *record) closeGuest() {
 // watchGuest has the exit of a task that shares another container's endpoint queue its
 // container. It takes over the opened process.
 func (j *job) watchGuest(ctx context.Context) {
+	for _, r := range j.order {
+		if r != j.record {
+			r.closeGuest()
+		}
+	}
 	switch {
 	case j.shown.State != StateShared:
 		j.closeGuest()

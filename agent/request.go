@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -17,7 +19,6 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/ipam"
 )
 
 // The sources of requests; a wish can also come from a label or an annotation.
@@ -58,9 +59,11 @@ type Request struct {
 	// Boot is the id of the boot in which NetNS was given; what it names is another
 	// namespace, or none, after the next.
 	Boot string `json:"boot,omitempty"`
+	// Seq orders the requests of one container, or the attachments of one namespace. The agent sets it.
+	Seq int `json:"seq,omitempty"`
 }
 
-// subject returns whom the request is for. Each has at most one.
+// subject returns whom the request is for. An attachment has at most one.
 func (r *Request) subject() subject {
 	if r.Key != (events.Key{}) {
 		return subject{Key: r.Key}
@@ -68,7 +71,7 @@ func (r *Request) subject() subject {
 	return subject{Key: events.Key{Namespace: r.Network, ID: r.ContainerID}, Ifname: r.Ifname}
 }
 
-// off reports whether the request keeps the container from having a network.
+// off reports whether the request keeps the container out of its network, or out of all.
 func (r *Request) off() bool { return r != nil && r.Down && r.Source == SourceManual }
 
 // requests stores requests in memory and, where there is a directory, on disk.
@@ -77,11 +80,11 @@ type requests struct {
 	boot string // the present boot's id; "": not known
 
 	mu  sync.Mutex // guards all
-	all map[subject]Request
+	all map[subject]requestList
 }
 
 func newRequests(dir, boot string) *requests {
-	return &requests{dir: dir, boot: boot, all: map[subject]Request{}}
+	return &requests{dir: dir, boot: boot, all: map[subject]requestList{}}
 }
 
 const requestSuffix = ".json"
@@ -112,16 +115,44 @@ func (s *requests) load() error {
 		if r.Boot != "" && s.boot != "" && r.Boot != s.boot {
 			r.NetNS, r.Boot = "", "" // the namespace went with the earlier boot
 		}
-		s.all[r.subject()] = r
+		s.set(r)
 	}
 	return nil
 }
 
+// set adds r, or replaces the request that has its file. The caller holds the lock.
+func (s *requests) set(r Request) (changed bool) {
+	list := s.all[r.subject()]
+	i, found := slices.BinarySearchFunc(list, r, func(x, y Request) int { return cmp.Compare(x.fileNumber(), y.fileNumber()) })
+	if !found {
+		s.all[r.subject()] = slices.Insert(list, i, r)
+		return true
+	}
+	changed, list[i] = list[i] != r, r
+	return changed
+}
+
+// fileNumber tells apart the files of one subject.
+func (r *Request) fileNumber() int {
+	if r.subject().isAttachment() {
+		return 0
+	}
+	return r.Seq
+}
+
+// get returns the first request of a subject.
 func (s *requests) get(of subject) (Request, bool) {
+	if list := s.of(of); len(list) > 0 {
+		return list[0], true
+	}
+	return Request{}, false
+}
+
+// of returns a copy of a subject's requests.
+func (s *requests) of(of subject) requestList {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r, ok := s.all[of]
-	return r, ok
+	return slices.Clone(s.all[of])
 }
 
 // list returns those that match.
@@ -129,9 +160,11 @@ func (s *requests) list(match func(*Request) bool) []Request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []Request
-	for _, r := range s.all {
-		if match(&r) {
-			out = append(out, r)
+	for _, list := range s.all {
+		for i := range list {
+			if match(&list[i]) {
+				out = append(out, list[i])
+			}
 		}
 	}
 	return out
@@ -144,12 +177,11 @@ func (s *requests) put(r Request) (written <-chan error) {
 		r.Boot = s.boot
 	}
 	s.mu.Lock()
-	was, had := s.all[r.subject()]
-	s.all[r.subject()] = r
+	changed := s.set(r)
 	s.mu.Unlock()
 	done := make(chan error, 1)
 	// The end of an attachment needs no file: its client repeats a DEL that was not answered.
-	if s.dir == "" || had && was == r || r.Down && r.subject().isAttachment() {
+	if s.dir == "" || !changed || r.Down && r.subject().isAttachment() {
 		done <- nil
 		return done
 	}
@@ -163,42 +195,54 @@ func (s *requests) put(r Request) (written <-chan error) {
 func (s *requests) adopt(of subject) Request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r, ok := s.all[of]
-	if !ok {
-		r = Request{Source: SourceCNI, Network: of.Namespace, ContainerID: of.ID, Ifname: of.Ifname}
-		s.all[of] = r
+	if len(s.all[of]) == 0 {
+		s.set(Request{Source: SourceCNI, Network: of.Namespace, ContainerID: of.ID, Ifname: of.Ifname})
 	}
-	return r
+	return s.all[of][0]
 }
 
 func (s *requests) write(r Request) error {
 	if err := failpoint.Err(failpoint.RequestWrite); err != nil {
 		return err
 	}
-	err := atomicfile.WriteJSON(s.path(r.subject()), r)
+	err := atomicfile.WriteJSON(s.path(r), r)
 	failpoint.Hit(failpoint.RequestWritten)
 	return err
 }
 
-// drop deletes a request, durably. It is idempotent. After an error the request is still
-// there, for the next attempt.
+// drop deletes the requests of a subject, as dropOne does.
 func (s *requests) drop(of subject) error {
-	if _, had := s.get(of); had && s.dir != "" {
-		if err := s.unlink(of); err != nil {
+	for _, r := range s.of(of) {
+		if err := s.dropOne(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropOne deletes a request, durably, unless another has replaced it. It is idempotent. After an
+// error the request is still there, for the next attempt.
+func (s *requests) dropOne(r Request) error {
+	of := r.subject()
+	same := func(o Request) bool { return o.Created == r.Created && o.fileNumber() == r.fileNumber() }
+	if slices.ContainsFunc(s.of(of), same) && s.dir != "" {
+		if err := s.unlink(r); err != nil {
 			return err
 		}
 	}
 	s.mu.Lock()
-	delete(s.all, of)
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	if s.all[of] = slices.DeleteFunc(s.all[of], same); len(s.all[of]) == 0 {
+		delete(s.all, of)
+	}
 	return nil
 }
 
-func (s *requests) unlink(of subject) error {
+func (s *requests) unlink(r Request) error {
 	if err := failpoint.Err(failpoint.RequestDrop); err != nil {
 		return err
 	}
-	err := os.Remove(s.path(of))
+	err := os.Remove(s.path(r))
 	failpoint.Hit(failpoint.RequestDropped)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -209,10 +253,14 @@ func (s *requests) unlink(of subject) error {
 	return err
 }
 
-func (s *requests) path(of subject) string {
+func (s *requests) path(r Request) string {
+	of := r.subject()
 	name := "container " + of.String()
 	if of.isAttachment() {
 		name = of.owner("").String()
+	}
+	if n := r.fileNumber(); n > 0 {
+		name += " " + strconv.Itoa(n)
 	}
 	sum := sha256.Sum256([]byte(name))
 	return filepath.Join(s.dir, hex.EncodeToString(sum[:16])+requestSuffix)
@@ -220,7 +268,7 @@ func (s *requests) path(of subject) string {
 
 // wish parses what the request asks for. A *labels.RejectError says what no container can get.
 func (r *Request) wish() (*labels.Wish, error) {
-	w := &labels.Wish{Network: cmp.Or(r.Realm, ipam.DefaultNetwork), IP: r.Address, MTU: r.MTU, Source: r.Source}
+	w := &labels.Wish{Network: r.network(), IP: r.Address, MTU: r.MTU, Source: r.Source}
 	for key, value := range map[string]string{labels.Ifname: r.Ifname, labels.MAC: r.MAC, labels.Hostname: r.Hostname, labels.Aliases: r.Aliases} {
 		if value == "" {
 			continue

@@ -196,7 +196,7 @@ func TestDropFails(t *testing.T) {
 	if err := <-s.put(r); err != nil {
 		t.Fatal(err)
 	}
-	path := s.path(r.subject())
+	path := s.path(r)
 	if err := errors.Join(os.Remove(path), os.MkdirAll(filepath.Join(path, "x"), 0o700)); err != nil {
 		t.Fatal(err)
 	}

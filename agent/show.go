@@ -3,6 +3,8 @@ package agent
 import (
 	"cmp"
 	"errors"
+	"slices"
+	"strings"
 	"time"
 
 	"stellar.io/stellar/agent/labels"
@@ -48,17 +50,18 @@ func (s *stopwatch) total() time.Duration { return s.now().Sub(s.zero) }
 func (j *job) describe() Endpoint {
 	e := Endpoint{
 		Key: j.Key, Owner: j.owner, Created: j.created, PID: j.taskPID, Grade: j.grade, Phases: j.phases, Reason: j.warning,
-		Name: j.name, Ports: j.published.ports, ResolvConf: j.resolvConf,
+		Name: j.name, Ports: j.published.ports, ResolvConf: j.resolvConf, Position: j.role.position, Multihomed: j.role.multihomed,
+		Strict: j.strict(),
 	}
 	if j.published.refused != nil {
 		e.Reason = cmp.Or(e.Reason, j.published.refused.Reason)
 	}
-	if j.isAttachment() {
-		e.Ifname = j.Ifname
+	if j.isAttachment() || j.more > 0 {
+		e.Ifname = j.owner.Interface
 	}
 	if j.wish != nil {
 		e.Network, e.Source, e.Hostname = j.wish.Network, j.wish.Source, j.wish.Hostname
-		e.MTU, e.Strict, e.Service, e.Ready = j.wish.MTU, j.wish.Strict, j.wish.Service, j.wish.Ready
+		e.MTU, e.Service, e.Ready = j.wish.MTU, j.wish.Service, j.wish.Ready
 	}
 	if lease, ok := j.cfg.Leases.Lookup(j.owner); ok {
 		e.Address, e.Network = lease.Addr, lease.Network
@@ -121,7 +124,7 @@ func (j *job) showOutcome(f facts, p plan) {
 	unsettled := e.State == StateProvisional || f.task == taskUnknown || j.published.refused != nil || unwatched
 	was := j.show(e, unsettled)
 	j.mayHeal(j.published.refused)
-	if was.NamesKnown && was.Owner == e.Owner && was.Address == e.Address && (was.Names != e.Names || was.Service != e.Service) {
+	if was.NamesKnown && was.Owner == e.Owner && was.Address == e.Address && (was.Names != e.Names || was.Service != e.Service || !slices.Equal(was.Links, e.Links)) {
 		j.Record("rename", j.Key.String(), "DNS names changed")
 	}
 	if was.State == e.State || e.State == "" || e.State == StateAttached {
@@ -134,7 +137,7 @@ func (j *job) showOutcome(f facts, p plan) {
 	j.Record(string(e.State), j.Key.String(), text(e.Address.IsValid(), e.Address.String(), e.Reason))
 }
 
-// showAttached publishes, logs and counts an endpoint that is up.
+// showAttached publishes an endpoint that is up.
 func (j *job) showAttached(adopted bool) {
 	if !adopted {
 		j.phases = j.clock.phases
@@ -145,18 +148,22 @@ func (j *job) showAttached(adopted bool) {
 		e.State = StateProvisional
 	}
 	j.show(e, false)
-	result := "attached"
+}
+
+// reportAttached logs and counts an endpoint that has come up.
+func (j *job) reportAttached(adopted bool, phases []Phase) {
+	e, result := j.shown, "attached"
 	if adopted {
 		result = "adopted"
 	}
 	total := j.clock.total()
 	attrs := []any{"container", j.Key, "ip", e.Address, "host_if", e.HostIfname, "grade", e.Grade, "total", total}
-	for _, p := range j.clock.phases {
+	for _, p := range phases {
 		attrs = append(attrs, p.Name, p.Duration)
 	}
 	j.log.Info("endpoint "+result, attrs...)
 	j.cfg.Metrics.grades.WithLabelValues(string(e.Grade)).Inc()
-	j.cfg.Metrics.attached(e.Source, result, append(j.clock.phases, Phase{"total", total}))
+	j.cfg.Metrics.attached(e.Source, result, append(phases, Phase{"total", total}))
 	j.Record(result, j.Key.String(), text(true, e.Address.String()+" on "+e.HostIfname, e.Reason))
 }
 
@@ -164,14 +171,17 @@ func (j *job) showAttached(adopted bool) {
 func (j *job) showRejected(why *labels.RejectError) {
 	e := j.describe()
 	e.State, e.Reason = StateRejected, why.Reason
+	if j.more > 0 && !strings.Contains(why.Reason, "network "+j.network) && why.Code != "network" && j.wish != nil {
+		e.Reason = "network " + j.network + ": " + why.Reason
+	}
 	was := j.show(e, true)
 	j.mayHeal(why)
 	if was.State == StateRejected && was.Reason == e.Reason {
 		return
 	}
 	j.cfg.Metrics.rejections.WithLabelValues(why.Code).Inc()
-	j.log.Warn("container rejected", "container", j.Key, "reason", why.Reason)
-	j.Record("reject", j.Key.String(), why.Reason)
+	j.log.Warn("container rejected", "container", j.Key, "reason", e.Reason)
+	j.Record("reject", j.Key.String(), e.Reason)
 }
 
 // mayHeal has the container looked at when an address or a port becomes free, if that may

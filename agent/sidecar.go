@@ -27,10 +27,10 @@ func (j *job) sharedFiles() *mountedFiles {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	c := j.containers[subject{Key: events.Key{Namespace: j.Namespace, ID: j.choice.networkOf}}]
-	if c == nil || c.records[0].files == nil {
+	if c == nil || c.files == nil {
 		return nil
 	}
-	files := *c.records[0].files
+	files := *c.files
 	files.ClientResolvConf, files.ClientHosts, files.UserRoot = j.choice.ClientResolvConf, j.choice.ClientHosts, j.choice.UserRoot
 	return &files
 }

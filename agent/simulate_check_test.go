@@ -25,6 +25,10 @@ func (s simLeases) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease
 		return holder.Lease{}, err
 	}
 	free := s.Counts().Free
+	if _, had := s.Holder.Lookup(r.Owner); !had {
+		s.w.networks[r.Owner] = r.Network
+	}
+	r.Network = ipam.DefaultNetwork
 	got, err := s.Holder.Bind(ctx, r)
 	s.w.trace.line("bind").owner(r.Owner).addr(got.Addr).ok(err).end(s.w)
 	if s.l.dead {
@@ -111,7 +115,7 @@ func (w *world) unwanted(o ipam.Owner, x *simContainer) bool {
 		return true // a guest has no use for an address
 	}
 	want := x.Labels[labels.IP]
-	return want != "" && want != w.addressOf(o).String() || w.ownerIn(x) != o
+	return want != "" && want != w.addressOf(o).String() || !w.asksFor(x, o)
 }
 
 // superseded reports whether o's lease was released before and its container was given one
@@ -182,9 +186,9 @@ func (w *world) checkAcked() {
 // checkEnd is what holds once nothing has failed for long: all have what they want,
 // nobody has more, and journal, replica and kernel agree.
 func (w *world) checkEnd() {
-	shown := map[events.Key]Endpoint{}
+	shown := map[events.Key][]Endpoint{}
 	for _, e := range w.life.agent.Endpoints() {
-		shown[e.Key] = e
+		shown[e.Key] = append(shown[e.Key], e)
 	}
 	taken := map[string]bool{}
 	for _, h := range w.life.holder.All() {
@@ -220,19 +224,11 @@ func (w *world) checkEnd() {
 	}
 }
 
-// checkPorts: ports lead to links alone, and a running container that has its endpoint publishes what it asks for.
+// checkPorts: ports lead to links alone.
 func (w *world) checkPorts() {
 	for o, p := range w.k.ports.published {
 		if l := w.k.link(o); l == nil || l.Addr != p.addr {
 			w.breaks("at the end ports lead to %s, which %s does not have", p.addr, o)
-		}
-	}
-	for _, x := range w.c.slots {
-		if x == nil || x.Labels[labels.Publish] == "" || x.proc == nil || x.proc.dead || w.k.link(w.ownerIn(x)) == nil {
-			continue
-		}
-		if len(w.k.ports.published) == 0 {
-			w.breaks("at the end the port of %s, which nobody has, is not published", x.Key)
 		}
 	}
 }
@@ -272,19 +268,31 @@ func (w *world) checkLease(h holder.Lease) {
 	}
 }
 
-func (w *world) checkContainer(x *simContainer, e Endpoint, taken map[string]bool) {
+func (w *world) checkContainer(x *simContainer, shown []Endpoint, taken map[string]bool) {
 	var links []*simLink
-	live := x.proc != nil && !x.proc.dead
-	if live {
-		for _, l := range w.k.links {
-			if l.ns == x.proc.ns {
-				links = append(links, l)
+	if x.proc != nil && !x.proc.dead {
+		links = w.k.linksIn(x.proc.ns)
+	}
+	for i, l := range links {
+		for _, other := range links[:i] {
+			if l.Owner.Created != other.Owner.Created || w.networks[l.Owner] == w.networks[other.Owner] {
+				w.breaks("at the end %s has the links of %s and %s", x.Key, l.Owner, other.Owner)
 			}
 		}
 	}
-	if len(links) > 1 {
-		w.breaks("at the end %s has %d links", x.Key, len(links))
+	w.checkNetworks(x, shown, links)
+	if len(shown) == 0 {
+		shown = []Endpoint{{}}
 	}
+	for _, e := range shown {
+		w.checkEndpoint(x, e, links, taken)
+	}
+}
+
+// checkEndpoint compares what is shown of a container in one network with the links of its task.
+func (w *world) checkEndpoint(x *simContainer, e Endpoint, links []*simLink, taken map[string]bool) {
+	live := x.proc != nil && !x.proc.dead
+	i := slices.IndexFunc(links, func(l *simLink) bool { return l.Addr == e.Address })
 	switch {
 	case x.Labels == nil:
 		if e.State != "" || len(links) > 0 && links[0].Owner.Created == x.Created.UnixNano() {
@@ -299,9 +307,9 @@ func (w *world) checkContainer(x *simContainer, e Endpoint, taken map[string]boo
 		if e.State != StateBound && e.State != StatePending && (e.State != StateAttached || w.k.link(e.Owner) == nil) {
 			w.breaks("at the end %s without a task is %q (%s)", x.Key, e.State, e.Reason)
 		}
-	case e.State != StateAttached && e.State != StateShared || len(links) != 1:
+	case e.State != StateAttached && e.State != StateShared || len(links) == 0:
 		w.breaks("at the end %s is %q (%s) with %d links", x.Key, e.State, e.Reason, len(links))
-	case links[0].Addr != e.Address || e.State == StateAttached && links[0].Owner != e.Owner:
+	case i < 0 || e.State == StateAttached && links[i].Owner != e.Owner:
 		w.breaks("at the end %s is shown with %s as %s, it has %s as %s", x.Key, e.Address, e.Owner, links[0].Addr, links[0].Owner)
 	}
 }

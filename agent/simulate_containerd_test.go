@@ -8,7 +8,6 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/ipam"
 )
 
 // simContainerd has a few names, each with a record or none, and tells of changes.
@@ -52,6 +51,8 @@ var simLabels = []map[string]string{
 	nil, networked, networked, networked, networked, with(labels.MTU, "bad"),
 	with(labels.IP, "172.16.0.9"), with(labels.IP, "172.16.0.10"), with(labels.Ifname, "net1"), with(labels.Strict, "true"),
 	{labels.Network: "true", labels.Publish: "8080:80"},
+	in("front"), in("front,back"), in("back,true", labels.Publish, "8080:80"), in("front,true,back", labels.Publish, "8080:80"),
+	in("true,front", labels.Strict, "true"), in("back,front", labels.Ifname, "net1"),
 }
 
 func (c *simContainerd) init(w *world) {
@@ -281,15 +282,6 @@ func (c simLooks) Kill(_ context.Context, key events.Key, pid int) error {
 		c.exit(x)
 	}
 	return c.w.after(c.l, "kill")
-}
-
-// ownerIn is the owner that a container has by its labels.
-func (w *world) ownerIn(x *simContainer) ipam.Owner {
-	o := ipam.Owner{Kind: ipam.OwnerContainer, Namespace: x.Namespace, ID: x.ID, Created: x.Created.UnixNano(), Interface: "eth0"}
-	if name := x.Labels[labels.Ifname]; name != "" {
-		o.Interface = name
-	}
-	return o
 }
 
 func sortedPIDs(m map[int]*simProc) []int { return slices.Sorted(maps.Keys(m)) }

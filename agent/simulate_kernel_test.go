@@ -49,8 +49,10 @@ type simProc struct {
 
 type simLink struct {
 	netsetup.Endpoint
-	ns      *simNS
-	gateway bool
+	ns         *simNS
+	gateway    bool
+	multihomed bool
+	position   int
 }
 
 func (k *simKernel) init(w *world) {
@@ -271,14 +273,16 @@ func (h *simHandle) Attach(_ context.Context, s netsetup.Spec) (e netsetup.Endpo
 		return e, t, netsetup.ErrDefaultRouteExists
 	}
 	if l == nil {
-		if i := slices.IndexFunc(k.links, func(x *simLink) bool { return x.ns == h.p.ns }); i >= 0 {
+		if i := slices.IndexFunc(k.links, func(x *simLink) bool {
+			return x.ns == h.p.ns && (x.Owner.Created != s.Owner.Created || w.networks[x.Owner] == w.networks[s.Owner])
+		}); i >= 0 {
 			w.breaks("%s gets a link in the namespace that has the link of %s", s.Owner, k.links[i].Owner)
 		}
 		l = &simLink{ns: h.p.ns}
 		k.links = append(k.links, l)
 		w.trace.line("attach").owner(s.Owner).addr(s.Addr).num(int64(h.p.pid)).end(w)
 	}
-	l.gateway = s.DefaultRoute
+	l.gateway, l.multihomed, l.position = s.DefaultRoute, s.Multihomed, s.Position
 	l.Endpoint = netsetup.Endpoint{
 		Owner: s.Owner, Addr: s.Addr, MAC: k.mac(s.Addr), Ifname: s.Ifname,
 		HostIfname: "veth" + strconv.Itoa(int(s.Addr.As4()[3])), NSID: h.p.ns.id, Up: true,

@@ -47,6 +47,7 @@ type world struct {
 	lost []ipam.Owner
 	over []func() // exits that pidfds tell of, not yet delivered
 
+	networks map[ipam.Owner]string     // of the owner's last lease
 	acked    map[ipam.Owner]netip.Addr // reported by Bind, not yet released
 	tried    map[ipam.Owner]bool       // since its last successful Bind, one has failed while no address was free
 	released map[netip.Addr]rest
@@ -83,7 +84,7 @@ var (
 func newWorld(seed uint64) *world {
 	w := &world{
 		rng: rand.New(rand.NewPCG(seed, 1)), faults: true, trace: newTrace(),
-		acked: map[ipam.Owner]netip.Addr{}, tried: map[ipam.Owner]bool{}, released: map[netip.Addr]rest{},
+		networks: map[ipam.Owner]string{}, acked: map[ipam.Owner]netip.Addr{}, tried: map[ipam.Owner]bool{}, released: map[netip.Addr]rest{},
 	}
 	w.k.init(w)
 	w.c.init(w)
@@ -177,7 +178,7 @@ func (w *world) boot() {
 		return
 	}
 	l.holder = h
-	l.agent = New(Config{NodeName: "n1", Containers: simLooks{&w.c, l}, Leases: simLeases{h, w, l}, Network: simNet{&w.k, l}, Metrics: simMetrics})
+	l.agent = New(Config{NodeName: "n1", Containers: simLooks{&w.c, l}, Leases: simLeases{h, w, l}, Network: simNet{&w.k, l}, Networks: simNetworks{}, Metrics: simMetrics})
 	a := l.agent
 	a.now, a.queue.now = w.time, w.time
 	a.queue.jitter = func(d time.Duration) time.Duration { return time.Duration(w.rng.Int64N(int64(d))) }

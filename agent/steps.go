@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/failpoint"
@@ -98,10 +99,12 @@ func (j *job) attach(ctx context.Context) error {
 	}
 	spec := netsetup.Spec{
 		Owner: j.owner, Addr: lease.Addr, MAC: j.wish.MAC, MTU: j.wish.MTU,
-		Ifname: j.owner.Interface, DefaultRoute: !j.secondary,
+		Ifname: j.owner.Interface, DefaultRoute: j.role.primary && !j.secondary,
+		Multihomed: j.role.multihomed, Position: j.role.position,
 	}
+	version := j.networksVersion.Load()
 	j.warning = ""
-	if j.secondary {
+	if j.secondary && j.role.primary {
 		j.warning = "the container has a network of its own: no default route here"
 	}
 	j.holdParked()
@@ -119,11 +122,15 @@ func (j *job) attach(ctx context.Context) error {
 	}
 	parked := j.ns.Parked()
 	j.clock.attach(timing)
-	if j.cfg.NameFiles != nil {
+	if j.cfg.NameFiles != nil && j.more == 0 {
 		j.mountNames(ctx, j.ns, lease.Addr)
 		j.clock.lap("names")
 	}
 	j.routed = spec.DefaultRoute && j.warning == ""
+	j.routesFor, j.routesVersion = j.role, version
+	if j.failed && !j.routed {
+		j.routesFor.primary = false // another of its endpoints may have failed to give up the default route
+	}
 	j.settle(ctx, e, timing.Adopted, parked)
 	j.cfg.Leases.Attached(j.owner, true)
 	failpoint.Hit(failpoint.AgentSettled)
@@ -176,17 +183,26 @@ func attachError(err error, ifname string) error {
 	return fmt.Errorf("attach: %w", err)
 }
 
+// maxForeignIfnames bounds how many taken interface names of a container are passed over.
+const maxForeignIfnames = 16
+
 // explainConflict finds out why the interface's name is taken: the namespace has another
 // container's endpoint, or another network.
 func (j *job) explainConflict(ctx context.Context, spec netsetup.Spec) error {
-	e, ok, err := j.ns.Endpoint(ctx)
+	all, err := endpointsIn(ctx, j.ns)
+	chosen := j.wish.Ifname != ""
 	switch {
 	case err != nil:
 		return err
-	case ok && e.Owner != j.owner:
+	case slices.ContainsFunc(all, func(e netsetup.Endpoint) bool { return !j.isCurrent(e.Owner) && !j.isSibling(e.Owner) }):
 		j.shared = true
-	case spec.Ifname == defaultIfname && j.wish.Ifname == "":
+	case !chosen && spec.Ifname == defaultIfname && len(all) == 0:
 		j.ownNetwork = true
+	case !chosen && (j.more > 0 || spec.Ifname != secondaryIfname) && len(j.foreignIfnames) < maxForeignIfnames:
+		if j.foreignIfnames == nil {
+			j.foreignIfnames = map[string]bool{}
+		}
+		j.foreignIfnames[spec.Ifname] = true
 	default:
 		return attachError(netsetup.ErrInterfaceExists, spec.Ifname)
 	}
@@ -202,7 +218,7 @@ func (j *job) settle(ctx context.Context, e netsetup.Endpoint, adopted, parked b
 	case adopted && !first && !again: // its grade is known
 	case waits && client.pid == j.ns.PID() && (parked || j.isAttachment()):
 		j.grade = GradeSync
-	case j.releaseHold():
+	case j.more == 0 && j.releaseHold():
 		j.grade = GradeHeld
 	case parked:
 		j.grade = GradeEarly
@@ -226,6 +242,11 @@ func (j *job) settle(ctx context.Context, e netsetup.Endpoint, adopted, parked b
 		j.Record("lost", j.Key.String(), j.hint.lost)
 	}
 	j.showAttached(adopted)
+	if j.more == 0 {
+		j.reportAttached(adopted, j.clock.phases)
+	} else {
+		j.arrived = append(j.arrived, arrival{j.record, adopted, j.clock.phases})
+	}
 }
 
 // source says where the wish for a network was found; "": there is none.
@@ -255,9 +276,13 @@ func (j *job) detach(ctx context.Context) error {
 	j.closeProc()
 	j.nsid = netsetup.NSID{}
 	message := "interface removed"
-	if j.record != j.records[0] {
+	switch former := !j.isCurrent(j.owner); {
+	case former && !j.dropped:
 		message = "interface of a former container removed"
 		j.queue.add(j.subject) // it may have been in the container's own namespace
+	case former || j.more > 0:
+		message = "interface " + j.owner.Interface + " removed"
+		j.queue.add(j.subject) // another one may have to take over its role
 	}
 	j.log.Info("endpoint detached", "container", j.Key, "interface", j.owner.Interface, "duration", j.clock.total())
 	j.Record("detach", j.Key.String(), message)

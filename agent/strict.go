@@ -14,11 +14,11 @@ func (r *record) strict() bool {
 	return r.wish != nil && r.wish.Strict || r.refused != nil && r.refused.Strict
 }
 
-// enforce ends the task of a strict container without a network: at once where it cannot
+// enforce ends the task of a strict container that lacks one of its networks: at once where it cannot
 // get one, after strictPatience where it has none yet. It does not guarantee that the
 // first instruction had the network: an attach by events cannot.
 func (j *job) enforce(ctx context.Context) {
-	if !j.strict() || j.taskPID == 0 || j.shown.isUp() || j.shown.State == StateShared {
+	if j.taskPID == 0 || !j.findLacking() {
 		j.noNetSince = time.Time{}
 		return
 	}
@@ -42,4 +42,15 @@ func (j *job) enforce(ctx context.Context) {
 	j.noNetSince = time.Time{}
 	j.log.Warn("strict container killed", "container", j.Key, "reason", reason)
 	j.Record("kill", j.Key.String(), "strict, and without a network: "+reason)
+}
+
+// findLacking makes a strict record without its network the job's, a rejected one if possible.
+// It reports whether there is one.
+func (j *job) findLacking() (found bool) {
+	for _, r := range j.order {
+		if r.strict() && !r.connected() && (!found || j.shown.State != StateRejected) {
+			j.record, found = r, true
+		}
+	}
+	return found
 }

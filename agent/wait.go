@@ -72,8 +72,8 @@ var errGone = errors.New("the container is gone")
 func recordChanged(h *hint) { h.record = true }
 
 // workUntil queues the container with a changed hint and waits until done returns true or an
-// error. It calls done after each pass that began with the hint or later.
-func (a *Agent) workUntil(ctx context.Context, s subject, change func(*hint), done func(Endpoint) (bool, error)) (Endpoint, error) {
+// error. It calls done, with the selected endpoint, after each pass that began with the hint or later.
+func (a *Agent) workUntil(ctx context.Context, s subject, change func(*hint), pick selector, done func(Endpoint) (bool, error)) (Endpoint, error) {
 	a.mu.Lock()
 	a.containerLocked(s)
 	change(a.hintLocked(s))
@@ -87,7 +87,7 @@ func (a *Agent) workUntil(ctx context.Context, s subject, change func(*hint), do
 			a.mu.Unlock()
 			return Endpoint{}, errGone
 		}
-		shown, seen := c.records[0].shown, c.ended > after
+		shown, seen := pick(c), c.ended > after
 		if c.changed == nil {
 			c.changed = make(chan struct{})
 		}
@@ -108,6 +108,9 @@ func (a *Agent) workUntil(ctx context.Context, s subject, change func(*hint), do
 		}
 	}
 }
+
+// once is a condition for workUntil that accepts any outcome.
+func once(Endpoint) (bool, error) { return true, nil }
 
 // upOrBound is up for any namespace, and also accepts an address without an endpoint.
 func upOrBound(ifname string) func(Endpoint) (bool, error) {
@@ -157,10 +160,16 @@ func (a *Agent) Asked(ctx context.Context, key events.Key) (*labels.Wish, error)
 		_, trust.Prior = a.cfg.Leases.Lookup(known.records[0].owner)
 	}
 	a.mu.Unlock()
-	if req, ok := a.requests.get(subject{Key: key}); ok && req.off() && req.Created == c.Created.UnixNano() {
-		return nil, nil
+	requests := a.storedBeside(&Request{Key: key, Created: c.Created.UnixNano()})
+	wish, err := requests.parse(&c, trust, a.cfg.Networks.Names())
+	list := a.memberships(key.Namespace, wish, requests, false)
+	if refused := fatalRefusal(list); refused != nil {
+		return nil, refused
 	}
-	return a.parse(&c, trust)
+	if len(list) == 0 {
+		return nil, err
+	}
+	return wish, nil
 }
 
 // lastFound returns what the container asked for at the last look, nil if that may have
@@ -179,7 +188,7 @@ func (a *Agent) lastFound(s subject) *judged {
 	return nil
 }
 
-// Await waits for the container's endpoint in the namespace of its init process,
+// Await waits for all endpoints of the container in the namespace of its init process,
 // which is parked. wanted is false for a container that asks for no network.
 func (a *Agent) Await(ctx context.Context, key events.Key, pid int) (e Endpoint, wanted bool, err error) {
 	now := a.now()
@@ -191,7 +200,7 @@ func (a *Agent) Await(ctx context.Context, key events.Key, pid int) (e Endpoint,
 	s := subject{Key: key}
 	defer a.await(s, pid, now)()
 	ready := up(proc.ID().Ino, "")
-	e, err = a.workUntil(ctx, s, func(h *hint) { h.pid, h.created, h.received = pid, now, now }, func(e Endpoint) (bool, error) {
+	e, err = a.workUntil(ctx, s, func(h *hint) { h.pid, h.created, h.received = pid, now, now }, leastReady(proc.ID().Ino), func(e Endpoint) (bool, error) {
 		if e.State == "" {
 			return true, nil
 		}

@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
 
@@ -21,15 +21,19 @@ type job struct {
 	ns      Process       // the present task's, once opened
 	entered netsetup.NSID // by enterNS
 	pid     int           // the present task's init process, 0 for none
-	wanted  ipam.Owner    // by what the container asks for; the present one may have a task still
+	task    taskState     // of that task
+	since   time.Time     // when its process is known to have existed
 	fresh   bool          // containerd has returned the container's record in this pass
-	// occupant is the former record whose endpoint has to leave the present task's namespace.
+	failed  bool          // the steps for an earlier record have failed in this pass
+	order   []*record     // the current records, as this pass takes them
+	arrived []arrival     // endpoints of a container with several that came up in this pass
+	// occupant is a former record whose endpoint has to leave the present task's namespace.
 	occupant *record
 }
 
 func (a *Agent) job(s subject) *job {
 	c := a.container(s)
-	return &job{Agent: a, container: c, record: c.records[0], clock: stopwatch{now: a.now}}
+	return &job{Agent: a, container: c, record: c.records[0], order: c.passOrder(), clock: stopwatch{now: a.now}}
 }
 
 // work looks at a container and takes the steps that follow from the facts. It reports
@@ -43,13 +47,13 @@ func (a *Agent) work(ctx context.Context, s subject) (failed bool) {
 	defer j.closeNS()
 	start := a.now()
 	defer func() { a.cfg.Metrics.passTime.Observe(a.now().Sub(start).Seconds()) }()
+	before := j.shown
 	err := j.converge(ctx)
 	if ctx.Err() != nil {
 		return false
 	}
-	if err != nil && !errors.Is(err, errUnknown) {
-		j.showFailure(err)
-	}
+	j.handOver(before)
+	j.finishArrivals(ctx)
 	j.enforce(ctx)
 	j.hold(ctx)
 	j.watchGuest(ctx)
@@ -60,33 +64,83 @@ func (a *Agent) work(ctx context.Context, s subject) (failed bool) {
 // growing pauses.
 var errUnknown = errors.New("not known yet")
 
-// converge looks once at the container, then takes the steps for each of its records.
+// converge looks once at the container, then takes the steps for each of its records. It goes on
+// past a failure, and shows it.
 func (j *job) converge(ctx context.Context) error {
-	f, err := j.look(ctx)
+	j.record = j.order[0]
+	first, err := j.look(ctx)
 	if err != nil {
-		return j.retryLook(err)
+		return j.failAll(ctx, j.retryLook(err))
 	}
+	formerErr := j.convergeFormer(ctx, first)
+	if j.blocked() {
+		return j.failAll(ctx, cmp.Or(formerErr, errUnknown)) // an attach would meet the former link
+	}
+	var result error
+	for i := range j.order {
+		j.record = j.order[i]
+		f, err := first, error(nil)
+		if i > 0 {
+			j.clock.phases = nil
+			f, err = j.lookNext(ctx, first)
+		}
+		if err == nil {
+			err = j.convergeCurrent(ctx, f)
+		}
+		if errors.Is(err, errLookAgain) {
+			return j.failAll(ctx, errors.Join(j.retryLook(err), formerErr))
+		}
+		j.failed = j.failed || err != nil
+		if errors.Is(err, errUnknown) && formerErr != nil {
+			err = nil
+		}
+		result = errors.Join(result, j.fail(ctx, errors.Join(err, formerErr)))
+	}
+	j.lookingAgain = j.lookingAgain && j.failed
+	return result
+}
+
+// convergeCurrent takes the steps for the job's record, and shows the outcome unless it fails.
+func (j *job) convergeCurrent(ctx context.Context, f facts) error {
 	j.lookAtPorts(&f)
-	formerErr := j.convergeFormer(ctx, f)
-	if j.occupant != nil && j.occupant.endpoint != nil {
-		return cmp.Or(formerErr, errUnknown) // an attach would be the namespace's second link
-	}
 	p := decide(f)
-	err = j.take(ctx, p)
+	err := j.take(ctx, p)
 	if refused, ok := asRejection(err); ok {
-		j.lookingAgain = false
 		j.showRejected(refused)
-		return formerErr
+		return nil
 	}
 	if err != nil {
-		return errors.Join(j.retryLook(err), formerErr)
+		return err
 	}
-	j.lookingAgain = false
 	j.showOutcome(f, p)
-	if p.backoff && formerErr == nil {
+	if p.backoff {
 		return errUnknown
 	}
-	return formerErr
+	return nil
+}
+
+// blocked reports whether a former link is left that has to go before anything is attached.
+func (j *job) blocked() bool {
+	return slices.ContainsFunc(j.former(), func(r *record) bool {
+		occupies := j.occupant != nil && r.wrong && r.owner.Created == j.occupant.owner.Created
+		return r.endpoint != nil && (occupies || r.dropped)
+	})
+}
+
+// fail shows a failure on the job's record, and returns it.
+func (j *job) fail(ctx context.Context, err error) error {
+	if err != nil && !errors.Is(err, errUnknown) && ctx.Err() == nil {
+		j.showFailure(err)
+	}
+	return err
+}
+
+// failAll is fail for all current records.
+func (j *job) failAll(ctx context.Context, err error) error {
+	for _, j.record = range j.order {
+		err = j.fail(ctx, err)
+	}
+	return err
 }
 
 // convergeFormer takes the steps for the records of former owners. It goes on past a failure.
@@ -94,7 +148,7 @@ func (j *job) convergeFormer(ctx context.Context, present facts) error {
 	defer func(r *record) { j.record = r }(j.record)
 	var errs []error
 	for _, r := range slices.Clone(j.former()) {
-		if present.wanted && r.owner == j.wanted && r.endpoint == nil {
+		if present.wanted && r.endpoint == nil && j.isWanted(r) {
 			continue // the next task has this address
 		}
 		j.record = r
@@ -106,6 +160,12 @@ func (j *job) convergeFormer(ctx context.Context, present facts) error {
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+// isWanted reports whether a former record is the one that a current record takes over with the
+// next task.
+func (j *job) isWanted(former *record) bool {
+	return !former.dropped && slices.ContainsFunc(j.order, func(r *record) bool { return r.wanted == former.owner })
 }
 
 // take takes the steps of a plan.

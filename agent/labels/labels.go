@@ -121,6 +121,8 @@ type Trust struct {
 	Asked string
 	// AskedNetwork is the network that the request names, "" for none.
 	AskedNetwork string
+	// Added are networks that further requests add to those of the label and the request.
+	Added []string
 }
 
 // Parse reads c's labels and annotations by the rules of the label contract. It returns
@@ -137,6 +139,10 @@ func Parse(c *events.Container, t Trust, networks []string) (*Wish, error) {
 		if err := settings.ask(t.Asked, t.AskedNetwork); err != nil {
 			return nil, err
 		}
+	}
+	if len(t.Added) > 0 {
+		settings.dropImage()
+		settings.add(t.Added)
 	}
 	if !settings.wantNetwork() {
 		return nil, nil
@@ -319,7 +325,7 @@ func (w *Wish) Set(key, value string) *RejectError {
 		}
 	case Hostname:
 		w.Hostname = value
-		ok, want = ValidHostname(value), "a host name (RFC 1123)"
+		ok, want = ValidName(value), "a host name (RFC 1123)"
 	case Ifname:
 		w.Ifname = value
 		ok, want = ifaceName.MatchString(value) && value != "lo" && value != "all" && value != "default", "an interface name of at most 15 characters"
@@ -332,7 +338,7 @@ func (w *Wish) Set(key, value string) *RejectError {
 		ok, want = w.Strict || value == "false", "true or false"
 	case Service:
 		w.Service = value
-		ok, want = ValidHostname(value), "a host name (RFC 1123)"
+		ok, want = ValidName(value), "a host name (RFC 1123)"
 	case Aliases:
 		return w.setAliases(value)
 	case Links:

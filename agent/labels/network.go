@@ -3,21 +3,31 @@ package labels
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
-// ask makes a request the source of the network. The network is the one that the request names,
-// else the one that a label names.
+// ask makes a request the source of the network. The networks are those that a label names,
+// which must include the request's, else the one that the request names.
 func (s settings) ask(source, network string) error {
 	named := s[Network].value
 	if named == "true" || !s.wantNetwork() {
 		named = ""
 	}
-	if named != "" && network != "" && named != network {
+	listed, _ := splitNetworks(named) // a malformed list has none
+	if named != "" && network != "" && !slices.Contains(listed, network) {
 		return Reject("network", "two networks are asked for: %s by label, %s by %s", Printable(named), network, source)
 	}
-	s[Network] = setting{cmp.Or(network, named, "true"), source}
+	s[Network] = setting{cmp.Or(named, network, "true"), source}
 	return nil
+}
+
+// add appends networks to those that are asked for.
+func (s settings) add(networks []string) {
+	if s.wantNetwork() {
+		networks = append([]string{s[Network].value}, networks...)
+	}
+	s[Network] = setting{strings.Join(networks, ","), s[Network].source}
 }
 
 // maxNamed is the most networks that a refusal lists.

@@ -33,6 +33,11 @@ func (m *Manager) Admits(network, namespace string) bool {
 	return i < 0 || p.Networks[i].Access.Admits(namespace)
 }
 
+// Internal implements agent.InternalNetworks.
+func (m *Manager) Internal(network string) bool {
+	return slices.ContainsFunc(m.plan.Load().Networks, func(n Network) bool { return n.Name == network && n.Access.Internal })
+}
+
 // InForce waits until this node follows what the state said at an index, or ctx ends. It
 // returns the index that it follows, and why it does not follow a later one. The index of the
 // last change of a failed network is not in force.

@@ -1,0 +1,83 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"stellar.io/stellar/ipam"
+)
+
+// A CNI client puts a namespace without a container of containerd into several networks by
+// several attachments with one container id. Each is a subject of its own; they are siblings.
+
+// siblings returns the attachments in r's namespace, oldest first, at most one for each network.
+// r is among them if it is stored and up.
+func (a *Agent) siblings(r Request) (list []Request) {
+	if !r.subject().isAttachment() || r.idle() != "" {
+		return nil
+	}
+	all := a.requests.list(func(o *Request) bool {
+		return o.ContainerID == r.ContainerID && o.NetNS == r.NetNS && o.subject().isAttachment() && !o.Down && !o.IPAMOnly
+	})
+	slices.SortFunc(all, func(x, y Request) int { return cmp.Or(cmp.Compare(x.Seq, y.Seq), cmp.Compare(x.Ifname, y.Ifname)) })
+	for _, o := range all {
+		if !slices.ContainsFunc(list, func(have Request) bool { return have.network() == o.network() }) {
+			list = append(list, o)
+		}
+	}
+	return list
+}
+
+// otherSiblings returns the subjects of r's siblings, without its own.
+func (a *Agent) otherSiblings(r Request) (others []subject) {
+	for _, o := range a.siblings(r) {
+		if o.subject() != r.subject() {
+			others = append(others, o.subject())
+		}
+	}
+	return others
+}
+
+// attachmentRole returns the role of an attachment, and the ports that it publishes. Clients pass
+// a container's ports to each of its networks.
+func (a *Agent) attachmentRole(r Request) (_ role, ports string) {
+	list := a.siblings(r)
+	position := slices.IndexFunc(list, func(o Request) bool { return o.subject() == r.subject() })
+	if position < 0 || len(list) == 1 {
+		return role{primary: true}, r.Publish
+	}
+	var networks []string
+	ports = r.Publish
+	for _, o := range list {
+		networks, ports = append(networks, o.network()), cmp.Or(ports, o.Publish)
+	}
+	existing := a.cfg.Networks.Names()
+	primary := a.primaryOf(networks, func(i int) bool { return slices.Contains(existing, networks[i]) })
+	if position != primary {
+		ports = ""
+	}
+	return role{position: position, multihomed: true, primary: position == primary}, ports
+}
+
+// updateSiblings waits for one pass over each sibling of r, which has come or gone. A pass that
+// fails is repeated by the queue.
+func (a *Agent) updateSiblings(ctx context.Context, r Request) {
+	for _, s := range a.otherSiblings(r) {
+		_, _ = a.workUntil(ctx, s, recordChanged, firstEndpoint, once) // the sibling may be gone by now
+	}
+}
+
+// handOver queues the siblings of an attachment that has given up the default route in this pass.
+func (j *job) handOver(before Endpoint) {
+	if j.isAttachment() && j.asked != nil && before.DefaultRoute && !j.shown.DefaultRoute {
+		for _, s := range j.otherSiblings(*j.asked) {
+			j.queue.add(s)
+		}
+	}
+}
+
+// isSibling reports whether o is another attachment with the job's container id.
+func (j *job) isSibling(o ipam.Owner) bool {
+	return j.isAttachment() && o.Kind == ipam.OwnerCNI && o.ID == j.ID
+}
