@@ -37,7 +37,7 @@ func (t *tables) checkNetworks() error {
 	ids := map[uint32]string{0: "nobody"}
 	var seen []Network
 	for name, n := range t.networks.all() {
-		if err := ValidatePlan(n.Prefix, n.SubnetBits); err != nil {
+		if err := n.validate(); err != nil {
 			return err
 		}
 		switch other, taken := ids[n.ID]; {
@@ -45,11 +45,13 @@ func (t *tables) checkNetworks() error {
 			return fmt.Errorf("network name %q", name)
 		case taken:
 			return fmt.Errorf("network %s has the number of %s", name, other)
+		case n.extended() && t.cluster.Level < growthLevel:
+			return fmt.Errorf("network %s has several prefixes or a project at level %d", name, t.cluster.Level)
 		case n.NextSubnet > n.SubnetCount():
 			return fmt.Errorf("network %s has its mark at %d of %d", name, n.NextSubnet, n.SubnetCount())
 		}
 		for _, o := range seen {
-			if o.Prefix.Overlaps(n.Prefix) && !o.surrounds(n) && !n.surrounds(o) {
+			if o.overlaps(n) {
 				return fmt.Errorf("networks %s and %s overlap", o.Name, name)
 			}
 		}
@@ -111,7 +113,7 @@ func (t *tables) checkSubnets() error {
 			return fmt.Errorf("%s has epoch %s", k, s.Epoch)
 		}
 		if o, ok := t.ceded(n, k.Prefix); ok && s.State != SubnetFree {
-			return fmt.Errorf("%s is %s, yet belongs to network %s", k, s.State, o.Name)
+			return fmt.Errorf("%s is %s, yet belongs to network %s", k, s.State, o.network)
 		}
 		if err := t.checkSubnetReservations(s, lengths[k.Network]); err != nil {
 			return err
@@ -161,7 +163,7 @@ func (t *tables) checkReservations() error {
 		switch {
 		case !ok:
 			return fmt.Errorf("reservation in network %q", k.Network)
-		case k.Prefix != k.Prefix.Masked() || k.Prefix.Bits() < n.Prefix.Bits() || !n.Prefix.Contains(k.Prefix.Addr()):
+		case k.Prefix != k.Prefix.Masked() || !n.covers(k.Prefix):
 			return fmt.Errorf("reservation of %s in network %s", k.Prefix, k.Network)
 		case r.Kind < ReservedNetwork || r.Kind > ReservedOperator || !plainLine(r.Reason, maxText) || r.Since > t.index:
 			return fmt.Errorf("reservation of %s is malformed", k.Prefix)

@@ -34,42 +34,60 @@ type Network struct {
 	// NextSubnet is the hand-out mark: the subnets from this number on
 	// (Network.Subnet) were never held by anybody.
 	NextSubnet uint32
+	// Added are the prefixes by which the network has grown. Their subnets are numbered after
+	// those of Prefix.
+	Added   PrefixList `json:",omitempty"`
+	Project Project    `json:",omitzero"`
 }
 
 // firstNetwork is the ID of the network that the cluster was made with.
 const firstNetwork = 1
 
-// surrounds reports whether o lies inside n.
-func (n Network) surrounds(o Network) bool {
-	return n.ID == firstNetwork && o.Prefix.Bits() > n.Prefix.Bits() && n.Prefix.Contains(o.Prefix.Addr())
+// SubnetCount returns how many subnets the network has.
+func (n Network) SubnetCount() (count uint32) {
+	for p := range n.prefixes() {
+		count += n.subnetsPer(p)
+	}
+	return count
 }
 
-// SubnetCount returns how many subnets the network has.
-func (n Network) SubnetCount() uint32 { return 1 << (n.SubnetBits - n.Prefix.Bits()) }
+func (n Network) subnetsPer(p netip.Prefix) uint32 { return 1 << (n.SubnetBits - p.Bits()) }
 
-// Subnet returns the i-th subnet in the order of their addresses.
+// Subnet returns the i-th subnet, in the order of the prefixes and then of the addresses.
 func (n Network) Subnet(i uint32) SubnetKey {
-	base := addrToUint(n.Prefix.Addr()) + i<<(32-n.SubnetBits)
-	return SubnetKey{Network: n.Name, Prefix: netip.PrefixFrom(uintToAddr(base), n.SubnetBits)}
+	for p := range n.prefixes() {
+		if i < n.subnetsPer(p) {
+			base := addrToUint(p.Addr()) + i<<(32-n.SubnetBits)
+			return SubnetKey{Network: n.Name, Prefix: netip.PrefixFrom(uintToAddr(base), n.SubnetBits)}
+		}
+		i -= n.subnetsPer(p)
+	}
+	return SubnetKey{}
 }
 
 // SubnetOf returns the subnet that a lies in; false when a is outside the network.
 func (n Network) SubnetOf(a netip.Addr) (SubnetKey, bool) {
-	if !n.Prefix.Contains(a) {
+	if !n.Contains(a) {
 		return SubnetKey{}, false
 	}
 	p, err := a.Prefix(n.SubnetBits)
 	return SubnetKey{Network: n.Name, Prefix: p}, err == nil
 }
 
-// subnetIndex is the inverse of Subnet for a prefix at or inside a subnet.
-func (n Network) subnetIndex(a netip.Addr) uint32 {
-	return (addrToUint(a) - addrToUint(n.Prefix.Addr())) >> (32 - n.SubnetBits)
+// subnetIndex is the inverse of Subnet for an address of the network.
+func (n Network) subnetIndex(a netip.Addr) (i uint32) {
+	for p := range n.prefixes() {
+		if p.Contains(a) {
+			return i + (addrToUint(a)-addrToUint(p.Addr()))>>(32-n.SubnetBits)
+		}
+		i += n.subnetsPer(p)
+	}
+	return i
 }
 
 // hasSubnet reports whether p is one of the network's subnets.
 func (n Network) hasSubnet(p netip.Prefix) bool {
-	return p.Bits() == n.SubnetBits && p == p.Masked() && n.Prefix.Contains(p.Addr())
+	return p.Bits() == n.SubnetBits && p == p.Masked() && n.Contains(p.Addr())
 }
 
 func compareString[T ~string](a, b T) int { return cmp.Compare(a, b) }

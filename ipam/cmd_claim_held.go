@@ -57,6 +57,9 @@ func (c ClaimHeld) apply(t *tx) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+	if former, held := t.SubnetIn(n.Name, c.Node); held && former.SubnetKey != c.Subnet {
+		t.freeSubnet(former)
+	}
 	if old.Node != c.Node || old.Mode != node.Mode {
 		t.dropLeases(n, old)
 	}
@@ -78,7 +81,7 @@ func (c ClaimHeld) validate(t *tx, n Network) error {
 		return fmt.Errorf("epoch %s, cluster is at %d: %w", c.Epoch, t.cluster.Generation, ErrStaleGeneration)
 	}
 	if o, ok := t.ceded(n, c.Subnet.Prefix); ok {
-		return fmt.Errorf("%s belongs to network %s: %w", c.Subnet.Prefix, o.Name, ErrSubnetNotFound)
+		return fmt.Errorf("%s belongs to network %s: %w", c.Subnet.Prefix, o.network, ErrSubnetNotFound)
 	}
 	return nil
 }
@@ -100,6 +103,9 @@ func (c ClaimHeld) decide(t *tx, old Subnet) error {
 	}
 	if r, ok := t.reserved(c.Subnet.Network, c.Subnet.Prefix); ok {
 		return fmt.Errorf("%s (%s): %w", r.Prefix, r.Reason, ErrAddressReserved)
+	}
+	if n, _ := t.networks.get(c.Subnet.Network); t.cluster.Reclaim && n.Project.Name != "" {
+		return nil // if the node holds another subnet, it has left the project and joined it again
 	}
 	if sub, ok := t.SubnetIn(c.Subnet.Network, c.Node); ok && sub.SubnetKey != c.Subnet {
 		return fmt.Errorf("%s already holds %s: %w", c.Node.Short(), sub.Prefix, ErrSubnetInUse)

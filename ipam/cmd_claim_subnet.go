@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 
@@ -10,9 +11,10 @@ import (
 // ClaimSubnet gives a member a subnet of the network and answers Subnet and
 // Epoch. A member that holds one already gets that. Subnets are handed out in
 // the order of their addresses, never-held ones before any other, then those that
-// have been free for longest; reserved and quarantined ones are passed over. It is
-// refused with ErrNoAvailableSubnets when none is left, and with ErrReclaiming
-// while nodes claim theirs after a restore.
+// have been free for longest; reserved and quarantined ones are passed over. From level 3
+// on a full network grows. It is refused with ErrNoAvailableSubnets when none is left,
+// with ErrReclaiming while nodes claim theirs after a restore, and with
+// ErrSubnetNotFound in a project's network in which the node takes no part.
 type ClaimSubnet struct {
 	Node    NodeID
 	Network string
@@ -27,18 +29,64 @@ func (c ClaimSubnet) apply(t *tx) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	if sub, ok := t.SubnetIn(c.Network, c.Node); ok {
-		return Result{Subnet: sub.Prefix, Epoch: sub.Epoch}
+	if _, held := t.SubnetIn(c.Network, c.Node); !held && n.Project.Name != "" {
+		return Result{Err: fmt.Errorf("%s takes no part in project %s: %w", node.Name, n.Project.Name, ErrSubnetNotFound)}
 	}
-	key, err := t.nextSubnet(n, nil)
-	if err != nil {
-		return Result{Err: err}
-	}
-	sub := t.handOut(key, node)
-	return Result{Subnet: sub.Prefix, Epoch: sub.Epoch}
+	sub, err := t.claim(c.Network, node)
+	return Result{Subnet: sub.Prefix, Epoch: sub.Epoch, Err: err}
 }
 
-// SubnetAvailable reports whether ClaimSubnet would find a subnet to hand out in a network.
+// claim returns the node's subnet in a network. If it has none, claim picks one, grows the network
+// if it must, and hands the subnet out. All commands get new subnets this way.
+func (t *tx) claim(network string, node Node) (Subnet, error) {
+	if sub, held := t.SubnetIn(network, node.ID); held {
+		return sub, nil
+	}
+	n, _ := t.networks.get(network)
+	grown, key, err := t.pickSubnet(n, nil)
+	if err != nil {
+		return Subnet{}, err
+	}
+	if grown != n {
+		t.putPrefixes(grown)
+	}
+	return t.handOut(key, node), nil
+}
+
+// claimForAll gives each member a subnet of an operator's network, as far as it has room.
+func (t *tx) claimForAll(n Network) {
+	if n.Project.Name != "" {
+		return
+	}
+	for _, m := range t.members() {
+		if _, err := t.claim(n.Name, m); err != nil {
+			return
+		}
+	}
+}
+
+// pickSubnet returns the subnet that is to be handed out next, and the network with the prefix
+// that it needs for that, none of used. It changes nothing. Below growthLevel no network grows: older
+// members apply the same entries.
+func (t *tx) pickSubnet(n Network, used []netip.Prefix) (Network, SubnetKey, error) {
+	key, err := t.nextSubnet(n, nil)
+	if !errors.Is(err, ErrNoAvailableSubnets) || n.First() || !t.atLevel(growthLevel) {
+		return n, key, err
+	}
+	p, cause := t.nextPrefix(n, used)
+	if cause != nil {
+		return n, key, fmt.Errorf("%w; it cannot grow: %w", err, cause)
+	}
+	return n.with(p), SubnetKey{n.Name, netip.PrefixFrom(p.Addr(), n.SubnetBits)}, nil
+}
+
+// CheckGrowth returns why a network cannot take another prefix by itself; nil if it can.
+func (s *State) CheckGrowth(n Network) error {
+	_, err := s.nextPrefix(n, nil)
+	return err
+}
+
+// SubnetAvailable reports whether ClaimSubnet would find a subnet in the present prefixes of a network.
 func (s *State) SubnetAvailable(network string) bool {
 	n, ok := s.networks.get(network)
 	if !ok {
@@ -128,10 +176,10 @@ func (t *tx) blocked(n Network, k SubnetKey, blocks []SubnetKey) (netip.Prefix, 
 		return r.Prefix, true
 	}
 	if o, ok := t.ceded(n, k.Prefix); ok {
-		if o.Prefix.Bits() > k.Prefix.Bits() { // it has only a part of the subnet
+		if o.prefix.Bits() > k.Prefix.Bits() { // it has only a part of the subnet
 			return k.Prefix, true
 		}
-		return o.Prefix, true
+		return o.prefix, true
 	}
 	for _, b := range blocks {
 		if b.Network == k.Network && b.Prefix.Bits() <= k.Prefix.Bits() && b.Prefix.Contains(k.Prefix.Addr()) {

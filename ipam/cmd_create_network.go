@@ -3,6 +3,9 @@ package ipam
 import (
 	"fmt"
 	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
 
 	"stellar.io/stellar/ipam/ipampb"
 )
@@ -43,6 +46,9 @@ func (c CreateNetwork) apply(t *tx) Result {
 	}
 	if n, ok := t.networks.get(c.Name); ok {
 		a := t.Access(c.Name)
+		if n.Project.Name != "" {
+			return Result{Err: fmt.Errorf("%s belongs to project %s: %w", c.Name, n.Project.Name, ErrNetworkExists)}
+		}
 		if n.Prefix == c.Prefix && n.SubnetBits == c.SubnetBits && a.Internal == c.Internal && a.Namespaces == c.Namespaces &&
 			t.sameAllowFrom(c.Name, c.AllowFrom) {
 			return Result{}
@@ -55,28 +61,40 @@ func (c CreateNetwork) apply(t *tx) Result {
 	if err := t.unclaimed(c.Prefix); err != nil {
 		return Result{Err: err}
 	}
-	n := Network{Name: c.Name, ID: t.newNetworkID(), Prefix: c.Prefix, SubnetBits: c.SubnetBits}
+	n := Network{Name: c.Name, Prefix: c.Prefix, SubnetBits: c.SubnetBits}
 	members := t.members()
 	if count := n.SubnetCount(); uint64(len(members)) > uint64(count) {
 		return Result{Err: fmt.Errorf("%s has %d subnets of /%d for %d nodes: %w", c.Prefix, count, c.SubnetBits, len(members), ErrNoAvailableSubnets)}
 	}
-	t.putAllowFrom(c.Name, c.AllowFrom)
-	t.putNetwork(n)
-	t.changed(networkObject(n))
-	t.changed(object{kindInternal, c.Name})
-	t.changed(object{kindNamespaces, c.Name})
-	t.touch(Access{Network: c.Name, Internal: c.Internal, Namespaces: c.Namespaces})
-	for i, m := range members {
-		t.handOut(n.Subnet(uint32(i)), m)
-	}
+	t.addNetwork(n, Access{Internal: c.Internal, Namespaces: c.Namespaces}, c.AllowFrom)
+	t.claimForAll(n)
 	return Result{}
+}
+
+// addNetwork stores a new network under a new ID.
+func (t *tx) addNetwork(n Network, a Access, sources AllowFrom) {
+	n.ID, a.Network = t.newNetworkID(), n.Name
+	t.putAllowFrom(n.Name, sources)
+	t.putPrefixes(n)
+	t.changed(object{kindInternal, n.Name})
+	t.changed(object{kindNamespaces, n.Name})
+	t.touch(a)
 }
 
 // newNetworkID returns a number that no network of this cluster has had before, as the index
 // of an entry has not: what is still written of a removed network is never another's.
 func (t *tx) newNetworkID() uint32 {
+	// An entry that creates several networks also takes the indexes of the next entries.
+	removed := map[string]bool{}
+	for o := range t.tombstones.from(object{Kind: kindNetwork}) {
+		if o.Kind != kindNetwork {
+			break
+		}
+		_, id, _ := strings.Cut(o.ID, " ")
+		removed[id] = true
+	}
 	for id := uint32(t.index); ; id++ {
-		if _, taken := t.netNames[id]; !taken && id > firstNetwork {
+		if _, taken := t.netNames[id]; !taken && !removed[strconv.FormatUint(uint64(id), 10)] && id > firstNetwork {
 			return id
 		}
 	}
@@ -94,19 +112,6 @@ func (t *tx) members() []Node {
 	return out
 }
 
-// handOutOthers gives a member a subnet of each network besides the first in which it has
-// none. A network that is full is passed over: the node takes part in the others.
-func (t *tx) handOutOthers(node Node) {
-	for _, n := range t.others() {
-		if _, has := t.SubnetIn(n.Name, node.ID); has {
-			continue
-		}
-		if key, err := t.nextSubnet(n, nil); err == nil {
-			t.handOut(key, node)
-		}
-	}
-}
-
 // others collects the networks besides the first, so that they may change.
 func (t *tx) others() (out []Network) {
 	for _, n := range t.networks.all() {
@@ -118,10 +123,10 @@ func (t *tx) others() (out []Network) {
 }
 
 // unclaimed returns nil for a prefix that a new network may have, else ErrPrefixInUse and who
-// is in the way.
-func (s *State) unclaimed(p netip.Prefix) error {
+// is in the way. The networks named in except are not.
+func (s *State) unclaimed(p netip.Prefix, except ...string) error {
 	for _, o := range s.obstacles() {
-		if o.prefix.Overlaps(p) {
+		if o.prefix.Overlaps(p) && !slices.Contains(except, o.network) {
 			return fmt.Errorf("%s: %s %s: %w", p, o.prefix, o.why, ErrPrefixInUse)
 		}
 	}
@@ -133,8 +138,9 @@ func (s *State) unclaimed(p netip.Prefix) error {
 
 // obstacle is a block that a new network cannot have.
 type obstacle struct {
-	prefix netip.Prefix
-	why    string
+	prefix  netip.Prefix
+	why     string
+	network string // whose prefix it is, if any
 }
 
 // obstacles are all blocks in use: those of the other networks, those of the first one that
@@ -142,8 +148,10 @@ type obstacle struct {
 func (s *State) obstacles() (out []obstacle) {
 	first := s.Default()
 	for _, n := range s.networks.all() {
-		if !n.First() {
-			out = append(out, obstacle{n.Prefix, "is network " + n.Name})
+		for p := range n.prefixes() {
+			if !n.First() {
+				out = append(out, obstacle{p, "is network " + n.Name, n.Name})
+			}
 		}
 	}
 	for k, sub := range s.subnets.from(SubnetKey{Network: first.Name}) {
@@ -152,20 +160,20 @@ func (s *State) obstacles() (out []obstacle) {
 		}
 		if sub.State != SubnetFree {
 			n, _ := s.nodes.get(sub.Node)
-			out = append(out, obstacle{k.Prefix, fmt.Sprintf("of network %s is %s by node %s", first.Name, sub.State, n.Name)})
+			out = append(out, obstacle{prefix: k.Prefix, why: fmt.Sprintf("of network %s is %s by node %s", first.Name, sub.State, n.Name)})
 		}
 	}
 	for _, r := range s.reservations.all() {
 		if r.Network == first.Name && r.Kind == ReservedOperator {
-			out = append(out, obstacle{r.Prefix, "is reserved: " + r.Reason})
+			out = append(out, obstacle{prefix: r.Prefix, why: "is reserved: " + r.Reason})
 		}
 	}
 	for id, n := range s.nodes.all() {
 		if at, err := netip.ParseAddrPort(n.Address); err == nil {
-			out = append(out, obstacle{addrPrefix(at.Addr().Unmap()), "is node " + n.Name})
+			out = append(out, obstacle{prefix: addrPrefix(at.Addr().Unmap()), why: "is node " + n.Name})
 		}
 		if f, _ := s.facts.get(id); f.Link.IsValid() {
-			out = append(out, obstacle{addrPrefix(f.Link), "is node " + n.Name})
+			out = append(out, obstacle{prefix: addrPrefix(f.Link), why: "is node " + n.Name})
 		}
 	}
 	return out

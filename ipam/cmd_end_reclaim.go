@@ -25,6 +25,7 @@ func (c EndReclaim) apply(t *tx) Result {
 		cl := t.cluster
 		cl.Reclaim = false
 		t.putCluster(cl)
+		t.removeAbandoned()
 	}
 	return Result{}
 }

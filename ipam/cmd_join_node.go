@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"fmt"
+	"iter"
 	"net/netip"
 	"slices"
 
@@ -14,7 +15,7 @@ const MaxHostRanges = 256
 // JoinNode makes a node a member and gives it a subnet, all or nothing: it uses
 // the token up, registers the node (RegisterNode; the role is the token's unless
 // a lesser one is given), reserves the whole subnets that the node's host uses
-// for something else, and hands a subnet of each network out. It answers Subnet and Epoch
+// for something else, and hands out a subnet of each network that is no project's. It answers Subnet and Epoch
 // of the one in Network.
 //
 // With Replace the node takes the place of the member of that name: that one
@@ -55,7 +56,6 @@ type joinPlan struct {
 	known  bool        // old is what the member was before
 	gone   Node        // the replaced member; its ID is empty without one
 	held   Subnet      // that the node holds or takes over
-	next   SubnetKey   // to be handed out when held is zero
 	blocks []SubnetKey // to be reserved
 }
 
@@ -88,16 +88,20 @@ func (c JoinNode) apply(t *tx) Result {
 	for _, k := range taken {
 		t.handOut(k, node)
 	}
-	if p.held.State == 0 {
-		t.handOut(p.next, node)
+	sub, err := t.claim(c.Network, node)
+	if err != nil {
+		return Result{Err: err} // never: plan has looked
 	}
-	t.handOutOthers(node)
+	for _, n := range t.others() {
+		if n.Project.Name == "" {
+			_, _ = t.claim(n.Name, node) // a network that is full is passed over
+		}
+	}
 	resumed.passTo(t, node.ID)
 	if !p.token.Used() {
 		p.token.UsedBy, p.token.KeyHash = node.ID, c.KeyHash
 		t.putToken(p.token)
 	}
-	sub, _ := t.SubnetIn(c.Network, c.Node)
 	return Result{Subnet: sub.Prefix, Epoch: sub.Epoch}
 }
 
@@ -176,6 +180,9 @@ func (c JoinNode) plan(t *tx) (p joinPlan, err error) {
 	if err != nil {
 		return p, err
 	}
+	if n.Project.Name != "" {
+		return p, fmt.Errorf("%w: network %s belongs to a project", ErrInvalid, n.Name)
+	}
 	p.token, _ = t.tokens.get(c.TokenID) // the zero token admits no node
 	again, err := p.token.admit(c.SecretHash, c.KeyHash, c.Node, c.Now)
 	if err != nil {
@@ -195,7 +202,7 @@ func (c JoinNode) plan(t *tx) (p joinPlan, err error) {
 		return p, err
 	}
 	if p.held.State == 0 {
-		p.next, err = t.nextSubnet(n, p.blocks)
+		_, err = t.nextSubnet(n, p.blocks)
 	}
 	return p, err
 }
@@ -250,15 +257,7 @@ func (c JoinNode) validate() error {
 func (t *tx) hostBlocks(ranges []netip.Prefix) ([]SubnetKey, error) {
 	var blocks []SubnetKey
 	for _, n := range t.networks.all() {
-		for _, r := range ranges {
-			if !r.Overlaps(n.Prefix) {
-				continue
-			}
-			bits := min(max(r.Bits(), n.Prefix.Bits()), n.SubnetBits)
-			block := SubnetKey{n.Name, netip.PrefixFrom(r.Addr(), bits).Masked()}
-			if r.Bits() < n.Prefix.Bits() {
-				block.Prefix = n.Prefix
-			}
+		for r, block := range n.touchedBy(ranges) {
 			if t.foreign(n, block.Prefix) {
 				continue
 			}
@@ -272,6 +271,23 @@ func (t *tx) hostBlocks(ranges []netip.Prefix) ([]SubnetKey, error) {
 		}
 	}
 	return blocks, nil
+}
+
+// touchedBy yields each range with the whole subnets that it touches, once for each prefix.
+func (n Network) touchedBy(ranges []netip.Prefix) iter.Seq2[netip.Prefix, SubnetKey] {
+	return func(yield func(netip.Prefix, SubnetKey) bool) {
+		for p := range n.prefixes() {
+			for _, r := range ranges {
+				block := p
+				if r.Bits() > p.Bits() {
+					block = netip.PrefixFrom(r.Addr(), min(r.Bits(), n.SubnetBits)).Masked()
+				}
+				if r.Overlaps(p) && !yield(r, SubnetKey{n.Name, block}) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // usedIn returns the first subnet in a block of whole ones that a node has.

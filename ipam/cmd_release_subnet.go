@@ -27,6 +27,7 @@ func (c ReleaseSubnet) apply(t *tx) Result {
 		return Result{Err: fmt.Errorf("%s is held by %s: %w", c.Prefix, sub.Node.Short(), ErrSubnetInUse)}
 	case sub.State == Quarantined:
 		t.freeSubnet(sub)
+		t.removeAbandoned()
 	}
 	return Result{}
 }

@@ -47,6 +47,7 @@ func (c RemoveNode) apply(t *tx) Result {
 	if !n.Removed {
 		t.bury(n)
 	}
+	t.removeAbandoned()
 	return Result{}
 }
 

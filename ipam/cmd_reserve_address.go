@@ -69,7 +69,7 @@ func (t *tx) checkBlock(network string, p netip.Prefix, node NodeID, epoch Epoch
 		return n, Subnet{}, err
 	case !p.IsValid() || !p.Addr().Is4() || p != p.Masked():
 		return n, Subnet{}, fmt.Errorf("%w: block %s", ErrInvalid, p)
-	case p.Bits() < n.Prefix.Bits() || !n.Prefix.Contains(p.Addr()):
+	case !n.covers(p):
 		return n, Subnet{}, fmt.Errorf("%s is not in %s: %w", p, n.Prefix, ErrOutOfSubnet)
 	}
 	if p.Bits() <= n.SubnetBits {

@@ -49,6 +49,7 @@ var codes = [...]struct {
 	{38, ErrNetworkInUse},
 	{39, ErrPrefixInUse},
 	{40, ErrLimit},
+	{41, ErrProjectElsewhere},
 }
 
 // codedError is an error that came back from a code.

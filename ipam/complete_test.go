@@ -16,10 +16,16 @@ import (
 // codecs has, for each type that is stored, its way through the snapshot's form.
 var codecs = map[reflect.Type]func(any) ([]byte, any, error){
 	reflect.TypeFor[clusterRecord](): codec((*encoder).cluster, (*decoder).cluster),
-	reflect.TypeFor[Network]():       codec((*encoder).network, (*decoder).network),
-	reflect.TypeFor[Node]():          codec((*encoder).node, (*decoder).node),
-	reflect.TypeFor[Subnet]():        codec((*encoder).subnet, (*decoder).subnet),
-	reflect.TypeFor[Reservation]():   codec((*encoder).reservation, (*decoder).reservation),
+	reflect.TypeFor[Network](): codec(
+		func(e *encoder, n Network) { e.network(n); e.extension(n) },
+		func(d *decoder) Network {
+			n, more := d.network(), d.extension()
+			n.Added, n.Project = more.Added, more.Project
+			return n
+		}),
+	reflect.TypeFor[Node]():        codec((*encoder).node, (*decoder).node),
+	reflect.TypeFor[Subnet]():      codec((*encoder).subnet, (*decoder).subnet),
+	reflect.TypeFor[Reservation](): codec((*encoder).reservation, (*decoder).reservation),
 	reflect.TypeFor[storedLease](): codec(
 		func(e *encoder, l storedLease) { e.lease(l.Key, l.Record) },
 		func(d *decoder) storedLease { k, r := d.lease(); return storedLease{k, r} }),

@@ -51,7 +51,7 @@ func (s *State) describe() map[label]string {
 	out := map[label]string{}
 	for name, n := range s.networks.all() {
 		a := s.Access(name)
-		out[label{"network", name}] = n.Prefix.String()
+		out[label{"network", name}] = strings.TrimSpace(n.Prefix.String() + " " + string(n.Added))
 		out[label{"network", name + " --internal"}] = strconv.FormatBool(a.Internal)
 		out[label{"network", name + " --allow-namespace"}] = a.Namespaces
 		out[label{"network", name + " --allow-from"}] = string(s.AllowFrom(name))

@@ -183,6 +183,12 @@ func commandFromPB(p *ipampb.Command) Command {
 		return setNetworkFromPB(k.SetNetwork)
 	case *ipampb.Command_RemoveNetwork:
 		return removeNetworkFromPB(k.RemoveNetwork)
+	case *ipampb.Command_GrowNetwork:
+		return growNetworkFromPB(k.GrowNetwork)
+	case *ipampb.Command_UpProject:
+		return upProjectFromPB(k.UpProject)
+	case *ipampb.Command_DownProject:
+		return downProjectFromPB(k.DownProject)
 	case *ipampb.Command_AllowNetwork:
 		return AllowNetwork{grantFromPB(k.AllowNetwork.GetGrant())}
 	case *ipampb.Command_DenyNetwork:

@@ -46,7 +46,11 @@ func everyCommand() []Command {
 		AddClient{f, addr, Client{"laptop", hashOf(9)}}, RemoveClient{nodeID(1), "laptop"},
 		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", AllowNone}, SetNetwork{"staging", new(bool), "team-b", AllowPrivate},
 		RemoveNetwork{"staging", true}, AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}}, DenyNetwork{Grant{"staging", DefaultNetwork, 0, 0}},
-		ReclaimNetwork{nodeID(1), HeldNetwork{"staging", 7, mustPrefix("172.31.0.0/20"), 26, true, "default", Revision{1, 7}, []Fence{f}}},
+		ReclaimNetwork{nodeID(1), HeldNetwork{"staging", 7, mustPrefix("172.31.0.0/20"), 26, true, "default", Revision{1, 7}, []Fence{f}, "172.30.0.0/20", Project{Name: "shop"}}},
+		GrowNetwork{nodeID(1), "staging", mustPrefix("10.98.0.0/16")}, DownProject{nodeID(1), "shop", []string{"shop-back"}},
+		UpProject{nodeID(1), "shop", "default", true, true, []ProjectNetwork{
+			{"shop-back", true, mustPrefix("172.20.0.0/16"), mustAddr("172.20.0.254"), mustPrefix("172.20.5.0/24")},
+		}, []netip.Prefix{mustPrefix("172.17.0.0/16")}},
 		ReportRevoked{nodeID(1), Revocation{At: Revision{1, 9}, Member: nodeID(2), Name: "nodec"}},
 	}
 }
@@ -77,6 +81,7 @@ func TestEnvelopeZeroValues(t *testing.T) {
 		MarkLease{}, ReleaseLease{}, FreeLease{}, ReserveAddress{}, UnreserveAddress{}, Tick{},
 		CreateToken{}, RevokeToken{}, JoinNode{}, JoinRouter{}, DrainNode{}, RaiseGeneration{}, EndReclaim{}, ClaimHeld{}, SetFacts{}, Set{}, SetService{}, SetLeaseNames{}, AddClient{}, RemoveClient{},
 		CreateNetwork{}, SetNetwork{}, RemoveNetwork{}, AllowNetwork{}, DenyNetwork{}, ReclaimNetwork{}, ReportRevoked{},
+		GrowNetwork{}, UpProject{}, DownProject{},
 	}}
 	data, err := want.Encode()
 	if err != nil {
@@ -187,7 +192,7 @@ func unknownInside(t *testing.T, good []byte) map[string][]byte {
 		m.SetUnknown(nil)
 		m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 			switch {
-			case f.IsList():
+			case f.IsList() && f.Message() != nil:
 				for i := range v.List().Len() {
 					walk(v.List().Get(i).Message())
 				}

@@ -118,6 +118,12 @@ func checkSizes(c Command) error {
 		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces), c.AllowFrom.checkSize())
 	case SetNetwork:
 		return errors.Join(checkNetworkSize(c.Name), checkSize("list of namespaces", c.Namespaces, maxNamespaces), c.AllowFrom.checkSize())
+	case GrowNetwork:
+		return c.checkSizes()
+	case UpProject:
+		return c.checkSizes()
+	case DownProject:
+		return checkProjectSizes(c.Node, c.Project, c.Networks)
 	case RemoveNetwork:
 		return checkNetworkSize(c.Name)
 	case AllowNetwork:
@@ -133,6 +139,10 @@ func checkContent(c Command) error {
 	switch c := c.(type) {
 	case CreateNetwork:
 		return c.validate()
+	case UpProject:
+		return c.validate()
+	case DownProject:
+		return checkProjectName(c.Project)
 	case SetNetwork:
 		if c.Namespaces != "" {
 			return errors.Join(checkNamespaces(c.Namespaces), c.AllowFrom.validate())

@@ -17,6 +17,8 @@ var (
 	ErrNetworkInUse = errors.New("network still has leases")
 	// ErrPrefixInUse is returned when a network's prefix is, in part, somebody else's.
 	ErrPrefixInUse = errors.New("prefix is in use")
+	// ErrProjectElsewhere is returned when a node brings up a project in which only other nodes take part.
+	ErrProjectElsewhere = errors.New("the project runs on another machine")
 	// ErrNetworkNotFound is returned when no network has the given name.
 	ErrNetworkNotFound = errors.New("network not found")
 	// ErrNodeNotFound is returned when the node is not a member.

@@ -24,8 +24,7 @@ func (s *State) Holdings(node NodeID) Holdings {
 	}
 	for own := range s.SubnetsOf(node) {
 		n, _ := s.networks.get(own.Network)
-		a := s.Access(n.Name)
-		held := HeldNetwork{Name: n.Name, ID: n.ID, Prefix: n.Prefix, SubnetBits: n.SubnetBits, Internal: a.Internal, Namespaces: a.Namespaces, Created: s.Created(n)}
+		held := n.Held(s.Access(n.Name), s.Created(n))
 		for _, sub := range (&tx{State: s}).subnetsIn(n) {
 			if sub.Node == node && sub.State == Held || sub.State == Held && !n.First() && len(held.Holders) < MaxNodes-1 {
 				held.Holders = append(held.Holders, sub.Fence())
@@ -79,7 +78,7 @@ func (h Holdings) Reclaim(s *State) (commands []Command) {
 		switch is, _ := s.networks.get(n.Name); {
 		case s.Lost(n, held.Created):
 			commands = append(commands, ReclaimNetwork{h.Node, held}, ClaimHeld{own})
-		case is.Same(n) && s.Claimable(own):
+		case is.Same(n) && is.hasSubnet(own.Subnet.Prefix) && s.Claimable(own):
 			commands = append(commands, ClaimHeld{own})
 		}
 	}

@@ -41,6 +41,9 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.Command.reclaim_network":  revisionLevel,
 	"stellar.ipam.v1.Command.report_revoked":   revisionLevel,
 	"stellar.ipam.v1.JoinNode.resume":          revisionLevel,
+	"stellar.ipam.v1.Command.grow_network":     growthLevel,
+	"stellar.ipam.v1.Command.up_project":       growthLevel,
+	"stellar.ipam.v1.Command.down_project":     growthLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

@@ -10,6 +10,7 @@ import (
 // over a limit loads whole, and its tables can shrink.
 const (
 	MaxNetworks         = 1_000   // besides the first
+	MaxProjectNetworks  = 256     // in which one node takes part
 	MaxGrants           = 10_000  // between networks
 	MaxSourcePrefixes   = 10_000  // in the AllowFrom of all networks
 	MaxRecords          = 10_000  // names set with SettingName
@@ -92,6 +93,9 @@ func (s *State) Admit(commands ...Command) error {
 			added[g.limit] += max(g.rows, 0)
 		}
 	}
+	if err := s.admitProjects(commands); err != nil {
+		return err
+	}
 	added[subnetLimit] += added[networkLimit] * added[nodeLimit] // of new nodes in new networks
 	for _, l := range order {
 		if added[l] == 0 {
@@ -103,6 +107,23 @@ func (s *State) Admit(commands ...Command) error {
 		}
 		if have+added[l] > l.max {
 			return fmt.Errorf("%w: too many %s: %d (maximum %d); %s", ErrLimit, l.what, have+added[l], l.max, l.remedy)
+		}
+	}
+	return nil
+}
+
+// admitProjects checks MaxProjectNetworks, which keeps one node from using up MaxNetworks.
+func (s *State) admitProjects(commands []Command) error {
+	added := map[NodeID]int{}
+	for _, c := range commands {
+		up, ok := c.(UpProject)
+		if !ok {
+			continue
+		}
+		_, joined := up.joins(s)
+		added[up.Node] += joined
+		if total := len(s.projectNetworksOf(up.Node)) + added[up.Node]; joined > 0 && total > MaxProjectNetworks {
+			return fmt.Errorf("%w: too many project networks on one node: %d (maximum %d); remove a project with `stellar compose down`", ErrLimit, total, MaxProjectNetworks)
 		}
 	}
 	return nil
@@ -177,7 +198,7 @@ func (c JoinNode) growth(s *State) []growth {
 	case p.gone.ID != "":
 		return []growth{{incarnationLimit, 1}, {reservationLimit, len(p.blocks)}}
 	}
-	return append(c.RegisterNode.growth(s), growth{subnetLimit, s.networks.len()}, growth{reservationLimit, len(p.blocks)})
+	return append(c.RegisterNode.growth(s), growth{subnetLimit, s.countOperatorNetworks()}, growth{reservationLimit, len(p.blocks)})
 }
 
 // growth exempts the first network: a member cannot start without a subnet of it.
@@ -207,6 +228,15 @@ func (s *State) countSourcePrefixes() (n int) {
 		n += a.countPrefixes()
 	}
 	return n
+}
+
+func (s *State) countOperatorNetworks() (count int) {
+	for _, n := range s.networks.all() {
+		if n.Project.Name == "" {
+			count++
+		}
+	}
+	return count
 }
 
 func (s *State) countRecords() (n int) {

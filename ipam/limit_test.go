@@ -268,12 +268,13 @@ func TestLimitsAreDocumented(t *testing.T) {
 	t.Parallel()
 	want := map[string]int{
 		"allow-from prefixes of one network": MaxAllowFrom,
-		"host ranges of a joining node":      MaxHostRanges, "remembered requests per node": maxRequests,
+		"prefixes of one network":            MaxPrefixes, "project networks of one node": MaxProjectNetworks,
+		"host ranges of a joining node": MaxHostRanges, "remembered requests per node": maxRequests,
 		"bytes in a network name": maxNetworkName, "bytes in a network's list of namespaces": maxNamespaces,
 		"bytes in a containerd namespace": maxNamespace, "bytes in a container id": maxOwnerID, "bytes in an interface name": maxInterface,
 		"bytes in a node or client name": maxName, "bytes in a host, service or record name": maxHostname,
 		"bytes in the aliases of a container": MaxNameList,
-		"bytes in the value of a record":      maxNameValue, "bytes in a reason, node address, machine id or version": maxText,
+		"bytes in the value of a record":      maxNameValue, "bytes in a reason, project name, node address, machine id or version": maxText,
 		"tombstones of clients": MaxTombstones, "tombstones of networks, grants, records and settings": MaxTombstones,
 		"commands in a Raft entry": MaxCommands, "bytes in a Raft entry": maxEntry,
 	}

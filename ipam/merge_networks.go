@@ -5,38 +5,25 @@ import (
 	"slices"
 )
 
-// networks keeps those of both sides. Of two that share a name or addresses, the one that was
-// created later stays. A network that was removed since the backup comes back; one that a newer
-// backup has removed goes, unless containers use it.
+// networks keeps those of both sides, each with the prefixes of both. Of two that share a name or
+// addresses, the one that was created or grew later stays. An operator's network that was removed
+// since the backup comes back; one that a newer backup has removed goes, unless containers use it.
 func (m *merger) networks() error {
-	if was, is := m.backup.Default(), m.live.Default(); was.Name != is.Name {
-		return fmt.Errorf("%w: its first network is %s in one and %s in the other", ErrSnapshotCluster, was.Name, is.Name)
-	}
-	type candidate struct {
-		Network
-		side *State
-	}
-	var oneSided []candidate
-	for _, sides := range [...][2]*State{{m.later, m.earlier}, {m.earlier, m.later}} {
-		for name, n := range sides[0].networks.all() {
-			switch o, ok := sides[1].networks.get(name); {
-			case !ok || o.ID != n.ID && !o.First() && !n.First():
-				oneSided = append(oneSided, candidate{n, sides[0]})
-			case !o.Same(n):
-				return fmt.Errorf("%w: network %s is %s in one and %s in the other", ErrSnapshotCluster, name, o.Prefix, n.Prefix)
-			default:
-				n.NextSubnet = max(o.NextSubnet, n.NextSubnet)
-				m.out.networks.set(name, n)
-				m.pick(networkObject(n), versions{inBackup: true, inLive: true})
-			}
-		}
+	oneSided, err := m.commonNetworks()
+	if err != nil {
+		return err
 	}
 	slices.SortStableFunc(oneSided, func(a, b candidate) int { return b.side.Created(b.Network).Compare(a.side.Created(a.Network)) })
 	for _, c := range oneSided {
 		o, created := networkObject(c.Network), c.side.Created(c.Network)
-		switch {
+		switch kept, _ := m.out.networks.get(c.Name); {
+		case kept.Same(c.Network):
+			m.addPrefixes(kept, c)
+			continue
 		case !m.fits(c.side, c.Network):
 			continue
+		case c.side == m.backup && c.Project.Name != "" && m.live.age(o, false).after(created):
+			continue // its nodes have left it
 		case c.side == m.backup && m.live.age(o, false).after(created):
 			created = m.now()
 		case c.side == m.live && m.backup.tombstone(o).after(created) && !m.live.leased(c.Network):
@@ -48,10 +35,61 @@ func (m *merger) networks() error {
 	return nil
 }
 
+// candidate is a network that the other side lacks, or has with other prefixes.
+type candidate struct {
+	Network
+	side *State
+}
+
+// commonNetworks stores the networks that both sides have, with the prefixes that both have, and
+// returns the rest.
+func (m *merger) commonNetworks() (oneSided []candidate, err error) {
+	if was, is := m.backup.Default(), m.live.Default(); was.Name != is.Name {
+		return nil, fmt.Errorf("%w: its first network is %s in one and %s in the other", ErrSnapshotCluster, was.Name, is.Name)
+	}
+	for _, sides := range [...][2]*State{{m.earlier, m.later}, {m.later, m.earlier}} { // the later side's record stays
+		var rest []candidate
+		for name, n := range sides[0].networks.all() {
+			o, ok := sides[1].networks.get(name)
+			switch {
+			case !ok || o.ID != n.ID && !o.First() && !n.First():
+				rest = append(rest, candidate{n, sides[0]})
+				continue
+			case !o.Same(n):
+				return nil, fmt.Errorf("%w: network %s is %s in one and %s in the other", ErrSnapshotCluster, name, o.Prefix, n.Prefix)
+			case o.Added != n.Added:
+				rest = append(rest, candidate{n, sides[0]})
+			}
+			common := n
+			common.Added = ""
+			for _, p := range n.Prefixes()[1:] {
+				if slices.Contains(o.Prefixes(), p) {
+					common = common.with(p)
+				}
+			}
+			common.NextSubnet = min(max(o.NextSubnet, n.NextSubnet), common.SubnetCount()) // merger.subnets raises it
+			m.out.networks.set(name, common)
+			m.pick(networkObject(n), versions{inBackup: true, inLive: true})
+		}
+		oneSided = append(rest, oneSided...)
+	}
+	return oneSided, nil
+}
+
+// addPrefixes gives a network of the result those prefixes of one side that are free.
+func (m *merger) addPrefixes(n Network, from candidate) {
+	for _, p := range n.lacks(from.Network) {
+		if len(n.Prefixes()) < MaxPrefixes && m.fits(from.side, n.with(p)) {
+			n = n.with(p)
+		}
+	}
+	m.out.networks.set(n.Name, n)
+}
+
 // fits reports whether the name and the addresses of a network that only s has are free.
 func (m *merger) fits(s *State, n Network) bool {
 	for _, o := range m.out.networks.all() {
-		if o.Conflicts(n) {
+		if o.Conflicts(n) && !o.Same(n) {
 			return false
 		}
 	}
@@ -64,7 +102,7 @@ func (m *merger) fits(s *State, n Network) bool {
 			if k.Network != first {
 				break
 			}
-			if !k.Prefix.Overlaps(n.Prefix) {
+			if _, overlaps := n.overlap(k.Prefix); !overlaps {
 				continue
 			}
 			if sub, _, _ := m.choose(k); sub.State != SubnetFree {

@@ -11,8 +11,13 @@ func (m *merger) subnets() error {
 	m.kept = map[SubnetKey]side{}
 	for _, s := range m.both() {
 		for k := range s.subnets.all() {
-			if _, done := m.out.subnets.get(k); done || !m.has(s, k.Network) {
+			n, _ := m.out.networks.get(k.Network)
+			if _, done := m.out.subnets.get(k); done || !m.has(s, k.Network) || !n.hasSubnet(k.Prefix) {
 				continue
+			}
+			if i := n.subnetIndex(k.Prefix.Addr()); i >= n.NextSubnet {
+				n.NextSubnet = i + 1
+				m.out.networks.set(n.Name, n)
 			}
 			sub, from, err := m.choose(k)
 			if err != nil {
@@ -116,7 +121,7 @@ func (m *merger) reservations() error {
 			}
 			n, _ := m.out.networks.get(r.Network)
 			k, ok := n.SubnetOf(r.Prefix.Addr())
-			if !ok {
+			if !ok || !n.covers(r.Prefix) {
 				continue
 			}
 			if r.Prefix.Bits() <= n.SubnetBits {

@@ -158,10 +158,14 @@ func TestFreePrefix(t *testing.T) {
 		}
 		return p.String()
 	}
-	equal(t, "the top", find(26), "172.31.252.0/22") // 12 subnets, so 16 of /26
-	equal(t, "large subnets", find(22), "172.31.192.0/18")
-	equal(t, "below a host's", find(26, mustPrefix("172.31.255.0/24"), mustPrefix("172.31.192.0/20")), "172.31.248.0/22")
-	equal(t, "too large", find(16), ErrNoAvailableSubnets.Error())
+	equal(t, "the top", find(26), "172.31.240.0/20") // 64 subnets of /26
+	equal(t, "large subnets", find(22), "172.31.0.0/16")
+	equal(t, "below a host's", find(26, mustPrefix("172.31.255.0/24"), mustPrefix("172.31.192.0/20")), "172.31.224.0/20")
+	equal(t, "the upper half is taken", find(26, mustPrefix("172.24.0.0/13")), "172.23.255.0/24")
+	equal(t, "little is left of it", find(26, mustPrefix("172.24.0.0/14"), mustPrefix("172.28.0.0/15"), mustPrefix("172.30.0.0/16"),
+		mustPrefix("172.31.0.0/17"), mustPrefix("172.31.128.0/18"), mustPrefix("172.31.192.0/19"), mustPrefix("172.31.224.0/20"), mustPrefix("172.31.240.0/21")),
+		"172.31.252.0/22") // 12 subnets, so 16 of /26
+	equal(t, "too large", find(16, mustPrefix("172.24.0.0/13"), mustPrefix("172.20.0.0/24")), ErrNoAvailableSubnets.Error())
 	for i := range 200 {
 		p, err := s.FreePrefix(26, nil)
 		if err != nil {
@@ -181,7 +185,13 @@ func drawNetworks(t *rapid.T, s *State) Command {
 	name := func() string { return rapid.SampledFrom([]string{"a", "b", "c", DefaultNetwork}).Draw(t, "name") }
 	grant := Grant{name(), name(), rapid.SampledFrom([]uint8{0, 1, 6}).Draw(t, "protocol"), rapid.SampledFrom([]uint16{0, 0, 80}).Draw(t, "port")}
 	allow := rapid.SampledFrom([]AllowFrom{"", "", AllowAny, AllowNone, AllowPrivate, "10.0.0.0/8", "private,203.0.113.0/24", "Private"}).Draw(t, "allow from")
-	switch rapid.IntRange(0, 12).Draw(t, "networks") {
+	switch rapid.IntRange(0, 18).Draw(t, "networks") {
+	case 13, 14, 15, 16:
+		return drawProject(t)
+	case 17:
+		return GrowNetwork{Network: name(), Prefix: mustPrefix(rapid.SampledFrom([]string{"192.168.1.0/24", "192.168.3.0/24", "10.1.1.0/24"}).Draw(t, "prefix"))}
+	case 18:
+		return GrowNetwork{Node: nodeID(rapid.SampledFrom(propNodes).Draw(t, "node")), Network: name()}
 	case 0, 1, 2:
 		p := mustPrefix(rapid.SampledFrom([]string{"192.168.0.0/24", "192.168.3.0/24", "192.168.2.0/23", "10.1.0.0/24", "10.1.0.0/23", "192.0.2.0/24"}).Draw(t, "prefix"))
 		return CreateNetwork{name(), p, rapid.SampledFrom([]int{26, 27}).Draw(t, "bits"), rapid.Bool().Draw(t, "internal"), "default", allow}
@@ -221,7 +231,7 @@ func TestNetworksStaySound(t *testing.T) {
 			}
 			before := s.Hash()
 			switch c.(type) {
-			case CreateNetwork, SetNetwork, AllowNetwork, DenyNetwork, JoinNode, ClaimSubnet:
+			case CreateNetwork, SetNetwork, AllowNetwork, DenyNetwork, JoinNode, ClaimSubnet, GrowNetwork, UpProject, DownProject:
 				if out := do(t, s, c); out.Results[0].Err != nil || s.Hash() != before || len(out.Deltas) > 0 {
 					t.Fatalf("%+v the second time: %+v", c, out)
 				}

@@ -91,6 +91,19 @@ func (p *Picker) Pick(now int64) (netip.Addr, error) {
 	return uintToAddr(p.base + uint32(i)), nil
 }
 
+// PickIn is Pick among the addresses of a block, but for one. It takes O(n) time.
+func (p *Picker) PickIn(block netip.Prefix, except netip.Addr) (netip.Addr, error) {
+	for _, head := range [...]int32{p.head(pickFree), p.head(pickCooling)} {
+		for i := p.slots[head].next; i != head; i = p.slots[i].next {
+			if a := uintToAddr(p.base + uint32(i)); block.Contains(a) && a != except {
+				p.move(i, pickTaken)
+				return a, nil
+			}
+		}
+	}
+	return netip.Addr{}, fmt.Errorf("%w in %s", ErrNoAvailableIP, block)
+}
+
 func (p *Picker) exhausted() error {
 	return fmt.Errorf("%w in %s: %d in use, %d reserved", ErrNoAvailableIP, p.prefix, p.counts.Taken, p.counts.Reserved)
 }

@@ -156,7 +156,7 @@ func (s *State) ReservedBy(a netip.Addr) (Reservation, bool) {
 // NetworkOf returns the network that an address belongs to: the smallest that it lies in.
 func (s *State) NetworkOf(a netip.Addr) (of Network, ok bool) {
 	for _, n := range s.networks.all() {
-		if n.Prefix.Contains(a) && (!ok || n.Prefix.Bits() > of.Prefix.Bits()) {
+		if n.Contains(a) && (!ok || of.First()) {
 			of, ok = n, true
 		}
 	}

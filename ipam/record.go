@@ -28,6 +28,7 @@ const (
 	tagRevision      = 19
 	tagTombstone     = 20
 	tagRemovedClient = 21
+	tagExtension     = 22
 )
 
 func (e *encoder) cluster(c clusterRecord) {

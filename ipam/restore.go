@@ -47,9 +47,10 @@ func Restore(r io.Reader) (*State, error) {
 
 // loader puts records into a state; it demands the canonical order.
 type loader struct {
-	s       *State
-	version uint32 // of the snapshot
-	tag     byte   // of the last record
+	s        *State
+	version  uint32 // of the snapshot
+	tag      byte   // of the last record
+	extended string // the network of the last extension
 }
 
 func (l *loader) load(payload []byte) error {
@@ -127,8 +128,21 @@ func (l *loader) record(tag byte, d *decoder) error {
 		return s.tombstones.add(d.revision())
 	case tagRemovedClient:
 		return s.removedClients.add(d.revision())
+	case tagExtension:
+		return l.extend(d.extension())
 	}
 	return fmt.Errorf("record of unknown kind %d", tag)
+}
+
+// extend adds an extension to the record of its network.
+func (l *loader) extend(e Network) error {
+	n, ok := l.s.networks.get(e.Name)
+	if !ok || !e.extended() || e.Name <= l.extended {
+		return fmt.Errorf("stray extension of network %.40q", e.Name)
+	}
+	n.Added, n.Project, l.extended = e.Added, e.Project, e.Name
+	l.s.networks.set(n.Name, n)
+	return nil
 }
 
 // intern returns the node's own string for its id, so that it is stored once.

@@ -165,7 +165,7 @@ func pruneTombstones(table *tree[object, Revision]) {
 
 // now returns the revision of the entry being applied; zero below revisionLevel.
 func (t *tx) now() Revision {
-	if max(t.level, int(t.cluster.Level)) < revisionLevel {
+	if !t.atLevel(revisionLevel) {
 		return Revision{}
 	}
 	return Revision{t.cluster.Generation, t.index}
@@ -174,7 +174,7 @@ func (t *tx) now() Revision {
 func (t *tx) changed(o object) { t.setRevision(o, t.now()) }
 func (t *tx) removed(o object) { t.setTombstone(o, t.now()) }
 
-// Created returns the revision at which a network was created, or brought back by a restore.
+// Created returns the revision at which a network was created, last grew, or was brought back by a restore.
 func (s *State) Created(n Network) Revision { return s.revision(networkObject(n)) }
 
 // Reclaimed reports whether a node brought the network back after a recovery, and no operator

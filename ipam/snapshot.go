@@ -109,6 +109,13 @@ func (t *tables) encode(piece func([]byte) error) error {
 	encodeTable(w, tagRevision, &t.revisions, w.revision)
 	encodeTable(w, tagTombstone, &t.tombstones, w.revision)
 	encodeTable(w, tagRemovedClient, &t.removedClients, w.revision)
+	for _, n := range t.networks.all() {
+		if n.extended() {
+			w.byte(tagExtension)
+			w.extension(n)
+			w.flush(frameSize)
+		}
+	}
 	w.flush(1)
 	return w.err
 }

@@ -15,22 +15,22 @@ func (t *tables) find(k SubnetKey) (Network, Subnet, bool) {
 	return n, sub, ok
 }
 
-// ceded returns the network inside n that some of p belongs to.
-func (t *tables) ceded(n Network, p netip.Prefix) (Network, bool) {
-	if n.ID == firstNetwork {
-		for _, o := range t.networks.all() {
-			if n.surrounds(o) && o.Prefix.Overlaps(p) {
-				return o, true
+// ceded returns the prefix of another network that has some of p, which lies in n.
+func (t *tables) ceded(n Network, p netip.Prefix) (obstacle, bool) {
+	if n.First() {
+		for name, o := range t.networks.all() {
+			if prefix, overlaps := o.overlap(p); overlaps && !o.First() {
+				return obstacle{prefix: prefix, network: name}, true
 			}
 		}
 	}
-	return Network{}, false
+	return obstacle{}, false
 }
 
 // foreign reports whether all of p belongs to a network inside n.
 func (t *tables) foreign(n Network, p netip.Prefix) bool {
 	o, ok := t.ceded(n, p)
-	return ok && o.Prefix.Bits() <= p.Bits()
+	return ok && o.prefix.Bits() <= p.Bits()
 }
 
 // reservationsIn yields the reservations that touch a subnet. lengths has those of its

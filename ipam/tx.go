@@ -15,6 +15,9 @@ type tx struct {
 
 func (t *tx) emit(d Delta) { t.deltas = append(t.deltas, d) }
 
+// atLevel reports whether all members can read entries of a level.
+func (t *tx) atLevel(level int) bool { return max(t.level, int(t.cluster.Level)) >= level }
+
 func (t *tx) putCluster(c clusterRecord) {
 	t.cluster = c
 	t.emit(ClusterPut{c.outside()})

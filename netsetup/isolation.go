@@ -32,13 +32,15 @@ func fallback(wanted, have *networkList, write func(*networkList) error) *networ
 	return have
 }
 
-// unconfined returns the wanted networks that active lacks, has with other properties, or joins
-// to another network by a grant that was revoked.
+// unconfined returns the wanted networks that active lacks, has with other properties or foreign
+// prefixes, or joins to another network by a grant that was revoked.
 func unconfined(wanted, active *networkList) map[netip.Prefix]bool {
 	failed := map[netip.Prefix]bool{}
 	for _, w := range wanted.named() {
 		have := active.of(w.Prefix.Addr())
-		if have.Name = w.Name; have != w { // the kernel keeps no names
+		have.Name, have.PartOf = w.Name, w.PartOf // the kernel keeps neither
+		joined := slices.ContainsFunc(active.parts[w.Prefix], func(p netip.Prefix) bool { return !wanted.joins(w.Prefix, p) })
+		if have != w || joined {
 			failed[w.Prefix] = true
 		}
 	}

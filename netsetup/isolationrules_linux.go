@@ -2,6 +2,7 @@ package netsetup
 
 import (
 	"encoding/binary"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -17,7 +18,7 @@ const (
 
 	clusterSet  = "cluster"  // the addresses of all networks
 	otherSet    = "others"   // of the named networks; what touches is one range
-	withinSet   = "within"   // each of those, with itself
+	withinSet   = "within"   // each of those, with each prefix of its network
 	internalSet = "internal" // those without a way out
 	subnetSet   = "subnets"  // this node's part of all
 
@@ -166,7 +167,9 @@ func (r *networkList) elements() rules.Elements {
 	for _, w := range r.named() {
 		network := spanOf(w.Prefix)
 		named = append(named, network)
-		add(withinSet, network, network)
+		for _, part := range r.prefixesOf(w.Prefix) {
+			add(withinSet, network, spanOf(part))
+		}
 		if w.Internal {
 			add(internalSet, network)
 		}
@@ -201,11 +204,24 @@ func (r *networkList) elements() rules.Elements {
 
 // parseNetworkList is the inverse of elements, for the sets that an earlier process has left.
 func parseNetworkList(c Config, have rules.Elements) (*networkList, error) {
-	var all []NetworkSpec
+	lowest := map[netip.Prefix]netip.Prefix{} // the kernel does not say which prefix of a network is its first
 	for key := range have[withinSet] {
-		network := splitSpans(key)[0]
-		_, internal := have[internalSet][joinSpans([]span{network})]
-		w := NetworkSpec{Prefix: prefixOf(network), Internal: internal}
+		pair := splitSpans(key)
+		p, part := prefixOf(pair[0]), prefixOf(pair[1])
+		if low, seen := lowest[p]; !seen || part.Addr().Less(low.Addr()) {
+			lowest[p] = part
+		}
+	}
+	var all []NetworkSpec
+	for p, low := range lowest {
+		if !p.IsValid() {
+			return nil, fmt.Errorf("%w: a range of set %s is no prefix", ErrInvalid, withinSet)
+		}
+		_, internal := have[internalSet][joinSpans([]span{spanOf(p)})]
+		w := NetworkSpec{Prefix: p, Internal: internal}
+		if low != p {
+			w.PartOf = low
+		}
 		for subnet := range have[subnetSet] {
 			if s := prefixOf(splitSpans(subnet)[0]); w.Prefix.Contains(s.Addr()) {
 				w.Subnet = s
@@ -232,5 +248,9 @@ func parseNetworkList(c Config, have rules.Elements) (*networkList, error) {
 			grants = append(grants, g)
 		}
 	}
-	return newNetworkList(c, all, grants)
+	r, err := newNetworkList(c, all, nil)
+	if err != nil {
+		return nil, err
+	}
+	return r.with(r.named(), grants), nil // only the pairs of prefixes that the kernel has
 }

@@ -10,12 +10,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// NetworkSpec describes a network to SetNetworks. Config describes the default network.
+// NetworkSpec describes a network to SetNetworks. Config describes the default network. A network
+// with several prefixes has one spec for each, and Subnet is set in the one that contains it.
 type NetworkSpec struct {
 	Name     string
 	Prefix   netip.Prefix // of all nodes' subnets of it
 	Subnet   netip.Prefix // this node's; zero: it has none yet
 	Internal bool         // its containers cannot connect to anything outside the cluster
+	PartOf   netip.Prefix // in the spec of a further prefix: the network's first prefix
 }
 
 // Grant lets containers of one network open connections to another's. The networks are
@@ -51,7 +53,9 @@ type networkList struct {
 	// all begins with the default network, whose prefix is the cluster's range: it has the
 	// addresses that no other network has. The named networks follow, sorted by prefix.
 	all    []localNetwork
-	grants []Grant // sorted, each for one protocol or all; none names an unknown network
+	grants []Grant // sorted, each for one protocol or all and for one pair of prefixes; none names an unknown network
+	// parts has all prefixes of each network that has several, by each of them.
+	parts map[netip.Prefix][]netip.Prefix
 }
 
 // defaultOnly returns the list of a node without named networks.
@@ -65,8 +69,31 @@ func newNetworkList(c Config, named []NetworkSpec, grants []Grant) (*networkList
 	if len(invalid) > 0 {
 		return nil, invalid[slices.Min(slices.Collect(maps.Keys(invalid)))]
 	}
-	return defaultOnly(c).with(valid, grants), nil
+	r := defaultOnly(c).with(valid, nil)
+	var pairs []Grant
+	for _, g := range grants {
+		if !r.names(g.From) || !r.names(g.To) || r.joins(g.From, g.To) {
+			continue
+		}
+		for _, from := range r.prefixesOf(g.From) {
+			for _, to := range r.prefixesOf(g.To) {
+				pairs = append(pairs, Grant{from, to, g.Protocol, g.Port})
+			}
+		}
+	}
+	return r.with(valid, pairs), nil
 }
+
+// prefixesOf returns all prefixes of the network that has the prefix p, sorted.
+func (r *networkList) prefixesOf(p netip.Prefix) []netip.Prefix {
+	if all := r.parts[p]; all != nil {
+		return all
+	}
+	return []netip.Prefix{p}
+}
+
+// joins reports whether two prefixes belong to one network.
+func (r *networkList) joins(p, q netip.Prefix) bool { return p == q || slices.Contains(r.parts[p], q) }
 
 // checkNetworks returns the named networks that fit the node, sorted, and by name why the others
 // do not. They are routed in both modes. So no bridge joins two networks, and every packet between
@@ -97,7 +124,17 @@ func checkNetworks(c Config, all []NetworkSpec) (valid []localNetwork, invalid m
 // with returns the same default network with other named networks, which are valid and sorted, and the
 // grants between them.
 func (r *networkList) with(named []localNetwork, grants []Grant) *networkList {
-	r = &networkList{all: slices.Concat(r.all[:1], named)}
+	r = &networkList{all: slices.Concat(r.all[:1], named), parts: map[netip.Prefix][]netip.Prefix{}}
+	byFirst := map[netip.Prefix][]netip.Prefix{}
+	for _, w := range named {
+		first := cmp.Or(w.PartOf, w.Prefix)
+		byFirst[first] = append(byFirst[first], w.Prefix)
+	}
+	for _, w := range named {
+		if all := byFirst[cmp.Or(w.PartOf, w.Prefix)]; len(all) > 1 {
+			r.parts[w.Prefix] = all
+		}
+	}
 	for _, g := range grants {
 		switch {
 		case !r.names(g.From) || !r.names(g.To) || g.From == g.To:

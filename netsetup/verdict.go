@@ -71,7 +71,7 @@ func Judge(first NetworkSpec, others []NetworkSpec, grants []Grant, from, to net
 	a, b := r.of(from), r.of(to)
 	v := Verdict{From: a.Name, To: b.Name}
 	switch {
-	case a.Prefix == b.Prefix:
+	case r.joins(a.Prefix, b.Prefix):
 		return v, nil
 	case !b.Prefix.IsValid() && a.Internal:
 		v.Reason = NoWayOut

@@ -42,7 +42,7 @@ func OtherNetworks(s *ipam.State, id ipam.NodeID) (all, own []netip.Prefix) {
 		if n.First() {
 			continue
 		}
-		all = append(all, n.Prefix)
+		all = append(all, n.Prefixes()...)
 		if sub, ok := s.SubnetIn(n.Name, id); ok {
 			own = append(own, sub.Prefix)
 		}

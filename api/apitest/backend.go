@@ -23,8 +23,6 @@ const (
 
 // Backend is a server.Backend. Make it with New. It is safe for concurrent use.
 type Backend struct {
-	projects map[string]string // by network
-
 	now func() time.Time
 
 	mu        sync.Mutex // guards what follows

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/netip"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -49,7 +48,7 @@ func (b *Backend) network(name string) (api.NetworkDetail, error) {
 	a := b.state.Access(name)
 	d := api.NetworkDetail{Network: api.Network{
 		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
-		AllowFrom: b.state.AllowFrom(name), Subnets: []netip.Prefix{n.Prefix}, Project: b.projects[name],
+		AllowFrom: b.state.AllowFrom(name), Subnets: n.Prefixes(), Project: n.Project.Name,
 	}}
 	for g := range b.state.Grants() {
 		if g.From == name || g.To == name {
@@ -111,6 +110,11 @@ func (b *Backend) changeNetwork(method, name string, c ipam.Command) (api.Networ
 
 // SetNetwork implements server.Networks.
 func (b *Backend) SetNetwork(_ context.Context, c api.NetworkChange) (api.NetworkDetail, error) {
+	if c.AddSubnet.IsValid() {
+		if d, err := b.changeNetwork("SetNetwork", c.Name, ipam.GrowNetwork{Network: c.Name, Prefix: c.AddSubnet}); err != nil {
+			return d, err
+		}
+	}
 	return b.changeNetwork("SetNetwork", c.Name, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces), AllowFrom: c.AllowFrom})
 }
 

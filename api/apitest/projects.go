@@ -3,7 +3,6 @@ package apitest
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 
 	"stellar.io/stellar/api"
@@ -17,23 +16,15 @@ func (b *Backend) UpProject(_ context.Context, s api.ProjectSpec) (up api.Projec
 	if err != nil {
 		return up, err
 	}
+	c := ipam.UpProject{Node: NodeID, Project: s.Name, Namespace: cmp.Or(s.Namespace, "default"), Join: s.Join, Outside: true}
 	for _, n := range s.Networks {
-		if b.projects[n.Name] == s.Name {
-			continue
+		c.Networks = append(c.Networks, ipam.ProjectNetwork(n))
+		if _, takesPart := b.state.SubnetIn(n.Name, NodeID); !takesPart {
+			up.Added = append(up.Added, n.Name)
 		}
-		c := ipam.CreateNetwork{Name: n.Name, Prefix: n.Subnet, SubnetBits: 26, Internal: n.Internal, Namespaces: cmp.Or(s.Namespace, "default")}
-		if !c.Prefix.IsValid() {
-			if c.Prefix, err = b.state.FreePrefix(c.SubnetBits, nil); err != nil {
-				return up, err
-			}
-		}
-		if err := b.apply(c); err != nil {
-			return up, err
-		}
-		if b.projects == nil {
-			b.projects = map[string]string{}
-		}
-		b.projects[n.Name], up.Added = s.Name, append(up.Added, n.Name)
+	}
+	if err := b.apply(c); err != nil {
+		return api.ProjectUp{}, err
 	}
 	return up, nil
 }
@@ -45,15 +36,16 @@ func (b *Backend) DownProject(_ context.Context, name string, networks ...string
 	if err != nil {
 		return down, err
 	}
-	for _, n := range slices.Sorted(maps.Keys(b.projects)) {
-		if b.projects[n] != name || len(networks) > 0 && !slices.Contains(networks, n) {
-			continue
+	c := ipam.DownProject{Node: NodeID, Project: name}
+	for sub := range b.state.SubnetsOf(NodeID) {
+		switch n, _ := b.state.Network(sub.Network); {
+		case n.Project.Name != name || len(networks) > 0 && !slices.Contains(networks, n.Name):
+		case b.state.Usage(sub.SubnetKey).Used > 0:
+			down.Kept = append(down.Kept, n.Name)
+		default:
+			c.Networks = append(c.Networks, n.Name)
 		}
-		if err := b.apply(ipam.RemoveNetwork{Name: n}); err != nil {
-			return down, err
-		}
-		delete(b.projects, n)
-		down.Left = append(down.Left, n)
 	}
-	return down, nil
+	down.Left = c.Networks
+	return down, b.apply(c)
 }

@@ -106,6 +106,18 @@ func commandGrant(role string, cmd ipam.Command) (Grant, ipam.NodeID) {
 		return Own, cmd.Node
 	case ipam.ClaimSubnet:
 		return Own, cmd.Node
+	case ipam.DownProject:
+		return Own, cmd.Node
+	case ipam.UpProject:
+		if cmd.Outside {
+			return min(Own, admin), cmd.Node
+		}
+		return Own, cmd.Node
+	case ipam.GrowNetwork:
+		if cmd.Prefix.IsValid() {
+			return admin, ""
+		}
+		return Own, cmd.Node
 	case ipam.UpdateNode:
 		return Own, cmd.Node
 	case ipam.SetService:

@@ -30,7 +30,7 @@ func (a *app) networkCreateCommand() *cobra.Command {
 		Use: "create NAME", Short: "Make a network", Args: cobra.ExactArgs(1),
 		Long: "Every node has its part of the network when the command returns, and nodes that join later\n" +
 			"get one. Without --subnet the network is a free part of the cluster's own, with room for\n" +
-			"four times today's nodes.",
+			"64 nodes where the range allows it. A network inside that range grows when it is full.",
 		Example: "  stellar network create staging\n" +
 			"  nerdctl run -d --net none --label stellar.io/network=staging nginx",
 	}
@@ -71,11 +71,23 @@ func printNetworkChange(a *app, stdout, stderr io.Writer, d api.NetworkDetail) e
 }
 
 func printNetwork(a *app, stdout io.Writer, d api.NetworkDetail) error {
-	return printObject(a, stdout, "Network", d, d.Name, []field{
-		{"Name", d.Name}, {"Subnet", d.Subnet.String()}, {"Per node", "/" + strconv.Itoa(d.SubnetPrefix)}, {"Way out", yesNo(!d.Internal)},
+	fields := []field{
+		{"Name", d.Name}, {"Subnet", subnetsText(d.Network, ", ")}, {"Per node", "/" + strconv.Itoa(d.SubnetPrefix)}, {"Way out", yesNo(!d.Internal)},
 		{"Allow from", string(d.AllowFrom)}, {"Namespaces", strings.Join(d.Namespaces, ", ")}, {"Nodes", strconv.Itoa(d.Nodes)}, {"Used", strconv.Itoa(d.Used)},
 		{"Reaches", grantsText(d, true)}, {"Reached by", grantsText(d, false)},
-	})
+	}
+	if d.Project != "" {
+		fields = append(fields, field{"Project", d.Project})
+	}
+	return printObject(a, stdout, "Network", d, d.Name, fields)
+}
+
+func subnetsText(n api.Network, separator string) string {
+	var out []string
+	for _, p := range n.Subnets {
+		out = append(out, p.String())
+	}
+	return strings.Join(out, separator)
 }
 
 // grantsText lists the networks that d reaches, or those that reach it.
@@ -103,12 +115,13 @@ func networkList() listing[api.Network] {
 		name: func(n api.Network) string { return n.Name },
 		columns: []column[api.Network]{
 			{head: "NAME", cell: func(n api.Network) string { return n.Name }},
-			{head: "SUBNET", cell: func(n api.Network) string { return n.Subnet.String() }},
+			{head: "SUBNET", cell: func(n api.Network) string { return subnetsText(n, ",") }},
 			{head: "NODES", cell: func(n api.Network) string { return strconv.Itoa(n.Nodes) }},
 			{head: "USED", cell: func(n api.Network) string { return strconv.Itoa(n.Used) }},
 			{head: "WAY OUT", cell: func(n api.Network) string { return yesNo(!n.Internal) }},
 			{head: "NAMESPACES", cell: func(n api.Network) string { return strings.Join(n.Namespaces, ",") }},
 			{head: "ALLOW FROM", cell: func(n api.Network) string { return string(n.AllowFrom) }},
+			{head: "PROJECT", cell: func(n api.Network) string { return n.Project }},
 		},
 	}
 }
@@ -118,7 +131,7 @@ func (a *app) networkLsCommand() *cobra.Command {
 		Use: "ls", Aliases: aliases("ls"), Short: "List the networks", Args: cobra.NoArgs,
 		Long: "NODES have a subnet of the network, USED counts addresses, and containers of the containerd\n" +
 			"NAMESPACES may use it. ALLOW FROM are the sources outside the cluster that may connect to\n" +
-			"its container addresses.",
+			"its container addresses. The network of a compose PROJECT goes with the project.",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
 		all, _, err := cl.Networks(ctx)
@@ -166,28 +179,38 @@ func (a *app) networkSetCommand() *cobra.Command {
 	var internal bool
 	var namespaces []string
 	var allowFrom ipam.AllowFrom
+	var addSubnet string
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Change who may use and reach a network, and its way out", Args: cobra.ExactArgs(1),
+		Use: "set NAME", Short: "Change who may use and reach a network, its way out and its size", Args: cobra.ExactArgs(1),
 		Long: "Containers that run stay in the network, also those of a namespace that may not use it any more.\n" +
 			"A network that becomes internal gets --allow-from none, unless you name other sources.",
 		Example: "  stellar network set staging --allow-namespace default,team-a --internal=false\n" +
-			"  stellar network set default --allow-from private,203.0.113.0/24",
+			"  stellar network set default --allow-from private,203.0.113.0/24\n" +
+			"  stellar network set big --add-subnet 10.98.0.0/16",
 		ValidArgsFunction: a.completeNetworks,
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "without a way out of the cluster; --internal=false: with one")
 	cmd.Flags().StringSliceVar(&namespaces, "allow-namespace", nil, "containerd namespaces whose containers may use it, in place of the present ones; \"*\": all")
 	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+"; replaces the present ones")
+	cmd.Flags().StringVar(&addSubnet, "add-subnet", "", "more addresses for a network that is full and cannot grow by itself, such as 10.98.0.0/16")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		change := api.NetworkChange{Name: args[0], Namespaces: namespaces, AllowFrom: allowFrom}
 		if cmd.Flags().Changed("internal") {
 			change.Internal = &internal
 		}
-		if change.Internal == nil && len(change.Namespaces) == 0 && change.AllowFrom == "" {
-			return api.Errorf(api.CodeInvalid, "nothing to change: name --internal, --allow-namespace or --allow-from")
+		var err error
+		if change.AddSubnet, err = netip.ParsePrefix(addSubnet); err != nil && addSubnet != "" {
+			return api.Errorf(api.CodeInvalid, "--add-subnet %q is not like 10.98.0.0/16", addSubnet)
+		}
+		if change.Internal == nil && len(change.Namespaces) == 0 && change.AllowFrom == "" && addSubnet == "" {
+			return api.Errorf(api.CodeInvalid, "nothing to change: name --internal, --allow-namespace, --allow-from or --add-subnet")
 		}
 		d, err := cl.SetNetwork(ctx, change)
 		if err != nil {
 			return err
+		}
+		if addSubnet != "" {
+			noteOutsideRange(ctx, cl, change.AddSubnet, stderr)
 		}
 		return printNetworkChange(a, stdout, stderr, d)
 	})

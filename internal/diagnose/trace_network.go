@@ -3,6 +3,7 @@ package diagnose
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
@@ -49,7 +50,8 @@ func (b *Backend) attached(p *Parts, f *trace.Facts) {
 		f.Wall = wallOf(networks.PlanOf(s, b.id.ID), f)
 	})
 	if n, ok := p.networkOf(f.Remote.Address); ok && !f.Network.Contains(f.Remote.Address) {
-		f.Network = n.Prefix
+		prefixes := n.Prefixes()
+		f.Network = prefixes[slices.IndexFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(f.Remote.Address) })]
 	}
 }
 

@@ -376,6 +376,9 @@ type Command struct {
 	//	*Command_SetLeaseNames
 	//	*Command_ReclaimNetwork
 	//	*Command_ReportRevoked
+	//	*Command_GrowNetwork
+	//	*Command_UpProject
+	//	*Command_DownProject
 	//	*Command_JoinRouter
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -716,6 +719,33 @@ func (x *Command) GetReportRevoked() *ReportRevoked {
 	return nil
 }
 
+func (x *Command) GetGrowNetwork() *GrowNetwork {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_GrowNetwork); ok {
+			return x.GrowNetwork
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetUpProject() *UpProject {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_UpProject); ok {
+			return x.UpProject
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDownProject() *DownProject {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_DownProject); ok {
+			return x.DownProject
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetJoinRouter() *JoinRouter {
 	if x != nil {
 		if x, ok := x.Kind.(*Command_JoinRouter); ok {
@@ -861,6 +891,18 @@ type Command_ReportRevoked struct {
 	ReportRevoked *ReportRevoked `protobuf:"bytes,34,opt,name=report_revoked,json=reportRevoked,proto3,oneof"`
 }
 
+type Command_GrowNetwork struct {
+	GrowNetwork *GrowNetwork `protobuf:"bytes,35,opt,name=grow_network,json=growNetwork,proto3,oneof"`
+}
+
+type Command_UpProject struct {
+	UpProject *UpProject `protobuf:"bytes,36,opt,name=up_project,json=upProject,proto3,oneof"`
+}
+
+type Command_DownProject struct {
+	DownProject *DownProject `protobuf:"bytes,37,opt,name=down_project,json=downProject,proto3,oneof"`
+}
+
 type Command_JoinRouter struct {
 	JoinRouter *JoinRouter `protobuf:"bytes,40,opt,name=join_router,json=joinRouter,proto3,oneof"`
 }
@@ -930,6 +972,12 @@ func (*Command_SetLeaseNames) isCommand_Kind() {}
 func (*Command_ReclaimNetwork) isCommand_Kind() {}
 
 func (*Command_ReportRevoked) isCommand_Kind() {}
+
+func (*Command_GrowNetwork) isCommand_Kind() {}
+
+func (*Command_UpProject) isCommand_Kind() {}
+
+func (*Command_DownProject) isCommand_Kind() {}
 
 func (*Command_JoinRouter) isCommand_Kind() {}
 
@@ -2983,6 +3031,294 @@ func (x *RemoveNetwork) GetForce() bool {
 	return false
 }
 
+type GrowNetwork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
+	Prefix        *Prefix                `protobuf:"bytes,3,opt,name=prefix,proto3" json:"prefix,omitempty"` // absent: the node claims a subnet
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GrowNetwork) Reset() {
+	*x = GrowNetwork{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrowNetwork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrowNetwork) ProtoMessage() {}
+
+func (x *GrowNetwork) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrowNetwork.ProtoReflect.Descriptor instead.
+func (*GrowNetwork) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *GrowNetwork) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *GrowNetwork) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *GrowNetwork) GetPrefix() *Prefix {
+	if x != nil {
+		return x.Prefix
+	}
+	return nil
+}
+
+type ProjectNetwork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Internal      bool                   `protobuf:"varint,2,opt,name=internal,proto3" json:"internal,omitempty"`
+	Subnet        *Prefix                `protobuf:"bytes,3,opt,name=subnet,proto3" json:"subnet,omitempty"`
+	Gateway       []byte                 `protobuf:"bytes,4,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	IpRange       *Prefix                `protobuf:"bytes,5,opt,name=ip_range,json=ipRange,proto3" json:"ip_range,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProjectNetwork) Reset() {
+	*x = ProjectNetwork{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProjectNetwork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProjectNetwork) ProtoMessage() {}
+
+func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProjectNetwork.ProtoReflect.Descriptor instead.
+func (*ProjectNetwork) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *ProjectNetwork) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ProjectNetwork) GetInternal() bool {
+	if x != nil {
+		return x.Internal
+	}
+	return false
+}
+
+func (x *ProjectNetwork) GetSubnet() *Prefix {
+	if x != nil {
+		return x.Subnet
+	}
+	return nil
+}
+
+func (x *ProjectNetwork) GetGateway() []byte {
+	if x != nil {
+		return x.Gateway
+	}
+	return nil
+}
+
+func (x *ProjectNetwork) GetIpRange() *Prefix {
+	if x != nil {
+		return x.IpRange
+	}
+	return nil
+}
+
+type UpProject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Project       string                 `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	Namespace     string                 `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
+	Join          bool                   `protobuf:"varint,4,opt,name=join,proto3" json:"join,omitempty"`
+	Outside       bool                   `protobuf:"varint,5,opt,name=outside,proto3" json:"outside,omitempty"`
+	Networks      []*ProjectNetwork      `protobuf:"bytes,6,rep,name=networks,proto3" json:"networks,omitempty"`
+	HostRanges    []*Prefix              `protobuf:"bytes,7,rep,name=host_ranges,json=hostRanges,proto3" json:"host_ranges,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpProject) Reset() {
+	*x = UpProject{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpProject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpProject) ProtoMessage() {}
+
+func (x *UpProject) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpProject.ProtoReflect.Descriptor instead.
+func (*UpProject) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *UpProject) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *UpProject) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *UpProject) GetNamespace() string {
+	if x != nil {
+		return x.Namespace
+	}
+	return ""
+}
+
+func (x *UpProject) GetJoin() bool {
+	if x != nil {
+		return x.Join
+	}
+	return false
+}
+
+func (x *UpProject) GetOutside() bool {
+	if x != nil {
+		return x.Outside
+	}
+	return false
+}
+
+func (x *UpProject) GetNetworks() []*ProjectNetwork {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *UpProject) GetHostRanges() []*Prefix {
+	if x != nil {
+		return x.HostRanges
+	}
+	return nil
+}
+
+type DownProject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Project       string                 `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	Networks      []string               `protobuf:"bytes,3,rep,name=networks,proto3" json:"networks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DownProject) Reset() {
+	*x = DownProject{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DownProject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DownProject) ProtoMessage() {}
+
+func (x *DownProject) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DownProject.ProtoReflect.Descriptor instead.
+func (*DownProject) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *DownProject) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DownProject) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *DownProject) GetNetworks() []string {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
 // Grant lets containers of one network open connections to another's.
 type Grant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2996,7 +3332,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +3344,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[33]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +3357,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{33}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Grant) GetFrom() string {
@@ -3061,7 +3397,7 @@ type AllowNetwork struct {
 
 func (x *AllowNetwork) Reset() {
 	*x = AllowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3073,7 +3409,7 @@ func (x *AllowNetwork) String() string {
 func (*AllowNetwork) ProtoMessage() {}
 
 func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[34]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3086,7 +3422,7 @@ func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowNetwork.ProtoReflect.Descriptor instead.
 func (*AllowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{34}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *AllowNetwork) GetGrant() *Grant {
@@ -3105,7 +3441,7 @@ type DenyNetwork struct {
 
 func (x *DenyNetwork) Reset() {
 	*x = DenyNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3453,7 @@ func (x *DenyNetwork) String() string {
 func (*DenyNetwork) ProtoMessage() {}
 
 func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[35]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3466,7 @@ func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyNetwork.ProtoReflect.Descriptor instead.
 func (*DenyNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{35}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DenyNetwork) GetGrant() *Grant {
@@ -3150,7 +3486,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3498,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[36]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3511,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{36}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -3201,7 +3537,7 @@ type RaiseGeneration struct {
 
 func (x *RaiseGeneration) Reset() {
 	*x = RaiseGeneration{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3213,7 +3549,7 @@ func (x *RaiseGeneration) String() string {
 func (*RaiseGeneration) ProtoMessage() {}
 
 func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[37]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3226,7 +3562,7 @@ func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseGeneration.ProtoReflect.Descriptor instead.
 func (*RaiseGeneration) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{37}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RaiseGeneration) GetGeneration() uint64 {
@@ -3245,7 +3581,7 @@ type EndReclaim struct {
 
 func (x *EndReclaim) Reset() {
 	*x = EndReclaim{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3257,7 +3593,7 @@ func (x *EndReclaim) String() string {
 func (*EndReclaim) ProtoMessage() {}
 
 func (x *EndReclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3270,7 +3606,7 @@ func (x *EndReclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReclaim.ProtoReflect.Descriptor instead.
 func (*EndReclaim) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *EndReclaim) GetGeneration() uint64 {
@@ -3289,7 +3625,7 @@ type ClaimHeld struct {
 
 func (x *ClaimHeld) Reset() {
 	*x = ClaimHeld{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3637,7 @@ func (x *ClaimHeld) String() string {
 func (*ClaimHeld) ProtoMessage() {}
 
 func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3650,7 @@ func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimHeld.ProtoReflect.Descriptor instead.
 func (*ClaimHeld) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ClaimHeld) GetFence() *Fence {
@@ -3335,7 +3671,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3347,7 +3683,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3360,7 +3696,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Revision) GetGeneration() uint64 {
@@ -3388,13 +3724,18 @@ type ReclaimNetwork struct {
 	Namespaces    string                 `protobuf:"bytes,7,opt,name=namespaces,proto3" json:"namespaces,omitempty"` // a space between two
 	Created       *Revision              `protobuf:"bytes,8,opt,name=created,proto3" json:"created,omitempty"`
 	Holders       []*Fence               `protobuf:"bytes,9,rep,name=holders,proto3" json:"holders,omitempty"`
+	Added         string                 `protobuf:"bytes,10,opt,name=added,proto3" json:"added,omitempty"` // prefixes, a space between two
+	Project       string                 `protobuf:"bytes,11,opt,name=project,proto3" json:"project,omitempty"`
+	Fixed         bool                   `protobuf:"varint,12,opt,name=fixed,proto3" json:"fixed,omitempty"`
+	Gateway       []byte                 `protobuf:"bytes,13,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	IpRange       *Prefix                `protobuf:"bytes,14,opt,name=ip_range,json=ipRange,proto3" json:"ip_range,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReclaimNetwork) Reset() {
 	*x = ReclaimNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3406,7 +3747,7 @@ func (x *ReclaimNetwork) String() string {
 func (*ReclaimNetwork) ProtoMessage() {}
 
 func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3419,7 +3760,7 @@ func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReclaimNetwork.ProtoReflect.Descriptor instead.
 func (*ReclaimNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReclaimNetwork) GetNode() string {
@@ -3485,6 +3826,41 @@ func (x *ReclaimNetwork) GetHolders() []*Fence {
 	return nil
 }
 
+func (x *ReclaimNetwork) GetAdded() string {
+	if x != nil {
+		return x.Added
+	}
+	return ""
+}
+
+func (x *ReclaimNetwork) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *ReclaimNetwork) GetFixed() bool {
+	if x != nil {
+		return x.Fixed
+	}
+	return false
+}
+
+func (x *ReclaimNetwork) GetGateway() []byte {
+	if x != nil {
+		return x.Gateway
+	}
+	return nil
+}
+
+func (x *ReclaimNetwork) GetIpRange() *Prefix {
+	if x != nil {
+		return x.IpRange
+	}
+	return nil
+}
+
 // ReportRevoked names one client, grant, token or member.
 type ReportRevoked struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3501,7 +3877,7 @@ type ReportRevoked struct {
 
 func (x *ReportRevoked) Reset() {
 	*x = ReportRevoked{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3513,7 +3889,7 @@ func (x *ReportRevoked) String() string {
 func (*ReportRevoked) ProtoMessage() {}
 
 func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3526,7 +3902,7 @@ func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRevoked.ProtoReflect.Descriptor instead.
 func (*ReportRevoked) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReportRevoked) GetNode() string {
@@ -3588,7 +3964,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xd8\x11\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\x9b\x13\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -3634,7 +4010,11 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\fdeny_network\x18\x1f \x01(\v2\x1c.stellar.ipam.v1.DenyNetworkH\x00R\vdenyNetwork\x12H\n" +
 	"\x0fset_lease_names\x18  \x01(\v2\x1e.stellar.ipam.v1.SetLeaseNamesH\x00R\rsetLeaseNames\x12J\n" +
 	"\x0freclaim_network\x18! \x01(\v2\x1f.stellar.ipam.v1.ReclaimNetworkH\x00R\x0ereclaimNetwork\x12G\n" +
-	"\x0ereport_revoked\x18\" \x01(\v2\x1e.stellar.ipam.v1.ReportRevokedH\x00R\rreportRevoked\x12>\n" +
+	"\x0ereport_revoked\x18\" \x01(\v2\x1e.stellar.ipam.v1.ReportRevokedH\x00R\rreportRevoked\x12A\n" +
+	"\fgrow_network\x18# \x01(\v2\x1c.stellar.ipam.v1.GrowNetworkH\x00R\vgrowNetwork\x12;\n" +
+	"\n" +
+	"up_project\x18$ \x01(\v2\x1a.stellar.ipam.v1.UpProjectH\x00R\tupProject\x12A\n" +
+	"\fdown_project\x18% \x01(\v2\x1c.stellar.ipam.v1.DownProjectH\x00R\vdownProject\x12>\n" +
 	"\vjoin_router\x18( \x01(\v2\x1b.stellar.ipam.v1.JoinRouterH\x00R\n" +
 	"joinRouterB\x06\n" +
 	"\x04kind\"0\n" +
@@ -3812,7 +4192,30 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\t_internal\"9\n" +
 	"\rRemoveNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"[\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"l\n" +
+	"\vGrowNetwork\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x12/\n" +
+	"\x06prefix\x18\x03 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\"\xbf\x01\n" +
+	"\x0eProjectNetwork\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\binternal\x18\x02 \x01(\bR\binternal\x12/\n" +
+	"\x06subnet\x18\x03 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06subnet\x12\x18\n" +
+	"\agateway\x18\x04 \x01(\fR\agateway\x122\n" +
+	"\bip_range\x18\x05 \x01(\v2\x17.stellar.ipam.v1.PrefixR\aipRange\"\xfc\x01\n" +
+	"\tUpProject\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
+	"\tnamespace\x18\x03 \x01(\tR\tnamespace\x12\x12\n" +
+	"\x04join\x18\x04 \x01(\bR\x04join\x12\x18\n" +
+	"\aoutside\x18\x05 \x01(\bR\aoutside\x12;\n" +
+	"\bnetworks\x18\x06 \x03(\v2\x1f.stellar.ipam.v1.ProjectNetworkR\bnetworks\x128\n" +
+	"\vhost_ranges\x18\a \x03(\v2\x17.stellar.ipam.v1.PrefixR\n" +
+	"hostRanges\"W\n" +
+	"\vDownProject\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1a\n" +
+	"\bnetworks\x18\x03 \x03(\tR\bnetworks\"[\n" +
 	"\x05Grant\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1a\n" +
@@ -3840,7 +4243,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\xbd\x02\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xd1\x03\n" +
 	"\x0eReclaimNetwork\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -3853,7 +4256,13 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"namespaces\x18\a \x01(\tR\n" +
 	"namespaces\x123\n" +
 	"\acreated\x18\b \x01(\v2\x19.stellar.ipam.v1.RevisionR\acreated\x120\n" +
-	"\aholders\x18\t \x03(\v2\x16.stellar.ipam.v1.FenceR\aholders\"\xd6\x01\n" +
+	"\aholders\x18\t \x03(\v2\x16.stellar.ipam.v1.FenceR\aholders\x12\x14\n" +
+	"\x05added\x18\n" +
+	" \x01(\tR\x05added\x12\x18\n" +
+	"\aproject\x18\v \x01(\tR\aproject\x12\x14\n" +
+	"\x05fixed\x18\f \x01(\bR\x05fixed\x12\x18\n" +
+	"\agateway\x18\r \x01(\fR\agateway\x122\n" +
+	"\bip_range\x18\x0e \x01(\v2\x17.stellar.ipam.v1.PrefixR\aipRange\"\xd6\x01\n" +
 	"\rReportRevoked\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
 	"\x02at\x18\x02 \x01(\v2\x19.stellar.ipam.v1.RevisionR\x02at\x12\x16\n" +
@@ -3896,7 +4305,7 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(Mode)(0),                // 0: stellar.ipam.v1.Mode
 	(Role)(0),                // 1: stellar.ipam.v1.Role
@@ -3935,16 +4344,20 @@ var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(*CreateNetwork)(nil),    // 34: stellar.ipam.v1.CreateNetwork
 	(*SetNetwork)(nil),       // 35: stellar.ipam.v1.SetNetwork
 	(*RemoveNetwork)(nil),    // 36: stellar.ipam.v1.RemoveNetwork
-	(*Grant)(nil),            // 37: stellar.ipam.v1.Grant
-	(*AllowNetwork)(nil),     // 38: stellar.ipam.v1.AllowNetwork
-	(*DenyNetwork)(nil),      // 39: stellar.ipam.v1.DenyNetwork
-	(*DrainNode)(nil),        // 40: stellar.ipam.v1.DrainNode
-	(*RaiseGeneration)(nil),  // 41: stellar.ipam.v1.RaiseGeneration
-	(*EndReclaim)(nil),       // 42: stellar.ipam.v1.EndReclaim
-	(*ClaimHeld)(nil),        // 43: stellar.ipam.v1.ClaimHeld
-	(*Revision)(nil),         // 44: stellar.ipam.v1.Revision
-	(*ReclaimNetwork)(nil),   // 45: stellar.ipam.v1.ReclaimNetwork
-	(*ReportRevoked)(nil),    // 46: stellar.ipam.v1.ReportRevoked
+	(*GrowNetwork)(nil),      // 37: stellar.ipam.v1.GrowNetwork
+	(*ProjectNetwork)(nil),   // 38: stellar.ipam.v1.ProjectNetwork
+	(*UpProject)(nil),        // 39: stellar.ipam.v1.UpProject
+	(*DownProject)(nil),      // 40: stellar.ipam.v1.DownProject
+	(*Grant)(nil),            // 41: stellar.ipam.v1.Grant
+	(*AllowNetwork)(nil),     // 42: stellar.ipam.v1.AllowNetwork
+	(*DenyNetwork)(nil),      // 43: stellar.ipam.v1.DenyNetwork
+	(*DrainNode)(nil),        // 44: stellar.ipam.v1.DrainNode
+	(*RaiseGeneration)(nil),  // 45: stellar.ipam.v1.RaiseGeneration
+	(*EndReclaim)(nil),       // 46: stellar.ipam.v1.EndReclaim
+	(*ClaimHeld)(nil),        // 47: stellar.ipam.v1.ClaimHeld
+	(*Revision)(nil),         // 48: stellar.ipam.v1.Revision
+	(*ReclaimNetwork)(nil),   // 49: stellar.ipam.v1.ReclaimNetwork
+	(*ReportRevoked)(nil),    // 50: stellar.ipam.v1.ReportRevoked
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	5,  // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
@@ -3965,10 +4378,10 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	24, // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
 	25, // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
 	26, // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
-	40, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
-	41, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
-	42, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
-	43, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
+	44, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
+	45, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
+	46, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
+	47, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
 	28, // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
 	29, // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
 	30, // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
@@ -3977,56 +4390,65 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	34, // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
 	35, // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
 	36, // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
-	38, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
-	39, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
+	42, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
+	43, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
 	31, // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
-	45, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
-	46, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
-	27, // 35: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
-	2,  // 36: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,  // 37: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 38: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 39: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,  // 40: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,  // 41: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,  // 42: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,  // 43: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 44: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 45: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 46: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 47: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,  // 48: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10, // 49: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 50: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 51: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 52: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,  // 53: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 54: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 55: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 56: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,  // 57: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12, // 58: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 59: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12, // 60: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	10, // 61: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 62: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 63: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 64: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 65: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 66: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	37, // 67: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	37, // 68: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10, // 69: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 70: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	44, // 71: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
-	10, // 72: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
-	44, // 73: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
-	37, // 74: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
-	75, // [75:75] is the sub-list for method output_type
-	75, // [75:75] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	49, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
+	50, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
+	37, // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
+	39, // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
+	40, // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
+	27, // 38: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
+	2,  // 39: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,  // 40: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 41: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 42: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,  // 43: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,  // 44: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,  // 45: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,  // 46: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 47: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 48: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 49: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 50: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,  // 51: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10, // 52: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 53: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 54: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 55: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,  // 56: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 57: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 58: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 59: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,  // 60: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12, // 61: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 62: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12, // 63: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	10, // 64: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 65: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 66: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 67: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 68: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 69: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,  // 70: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,  // 71: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
+	7,  // 72: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	38, // 73: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
+	7,  // 74: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	41, // 75: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	41, // 76: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10, // 77: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 78: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	48, // 79: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
+	10, // 80: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
+	7,  // 81: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	48, // 82: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
+	41, // 83: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
+	84, // [84:84] is the sub-list for method output_type
+	84, // [84:84] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -4068,6 +4490,9 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_SetLeaseNames)(nil),
 		(*Command_ReclaimNetwork)(nil),
 		(*Command_ReportRevoked)(nil),
+		(*Command_GrowNetwork)(nil),
+		(*Command_UpProject)(nil),
+		(*Command_DownProject)(nil),
 		(*Command_JoinRouter)(nil),
 	}
 	file_ipam_ipampb_ipam_proto_msgTypes[31].OneofWrappers = []any{}
@@ -4077,7 +4502,7 @@ func file_ipam_ipampb_ipam_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   43,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

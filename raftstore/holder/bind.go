@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"time"
 
 	"stellar.io/stellar/ipam"
@@ -163,7 +164,7 @@ func (h *Holder) takeAddress(r BindRequest) (l *lease, wait <-chan struct{}, err
 		return old, nil, nil
 	}
 	if !r.Want.IsValid() {
-		a, err := h.picker.Pick(h.now())
+		a, err := h.pick(r)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -179,4 +180,12 @@ func (h *Holder) takeAddress(r BindRequest) (l *lease, wait <-chan struct{}, err
 		return nil, nil, err
 	}
 	return &lease{addr: r.Want}, nil, nil
+}
+
+// pick takes an address of the request's range out of the picker. The caller holds h.mu.
+func (h *Holder) pick(r BindRequest) (netip.Addr, error) {
+	if r.Range.IsValid() {
+		return h.picker.PickIn(r.Range, r.Except)
+	}
+	return h.picker.Pick(h.now())
 }

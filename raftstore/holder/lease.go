@@ -27,6 +27,8 @@ type BindRequest struct {
 	Network  string     // whoever has several holders chooses by it; a Holder itself does not look
 	Want     netip.Addr // this very address; zero: the holder picks one
 	Hostname string
+	Range    netip.Prefix // the holder picks from this part of its subnet; zero: from all of it
+	Except   netip.Addr   // with Range: an address that it does not pick
 }
 
 // Live is an address that an interface in the kernel carries.

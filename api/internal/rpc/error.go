@@ -40,6 +40,7 @@ var sentinels = []struct {
 	{ipam.ErrNetworkExists, api.CodeConflict, "`stellar network ls` shows them"},
 	{ipam.ErrNetworkInUse, api.CodeConflict, "`stellar endpoint ls --all-nodes` shows its containers; --force takes the network from them"},
 	{ipam.ErrPrefixInUse, api.CodeConflict, "leave --subnet out, and a free one is taken"},
+	{ipam.ErrProjectElsewhere, api.CodeConflict, "add --join to run it on this machine too, or give an unrelated project another name with -p"},
 	{ipam.ErrNodeNotFound, api.CodeNotFound, "`stellar node ls` shows the nodes"},
 	{ipam.ErrNodeExists, api.CodeConflict, "`stellar node ls` shows the names that are taken"},
 	{ipam.ErrNodeRemoved, api.CodeConflict, ""},

@@ -40,8 +40,10 @@ func (a *Admitter) prepare(ctx context.Context, r peerapi.JoinRequest) error {
 	var c ipam.Cluster
 	a.member.Store.View(func(s *ipam.State) { c, _ = s.Cluster() })
 	for _, network := range c.Networks {
-		if err := refuseInUse(r, network.Prefix); err != nil {
-			return err
+		for _, prefix := range network.Prefixes() {
+			if err := refuseInUse(r, prefix); err != nil {
+				return err
+			}
 		}
 	}
 	for p, host := range a.RangesInUse(ctx) {
@@ -111,7 +113,7 @@ func (a *Admitter) reserveRange(ctx context.Context, network ipam.Network, p net
 	if p.Bits() > network.SubnetBits {
 		p = netip.PrefixFrom(p.Addr(), network.SubnetBits).Masked()
 	}
-	if !p.Overlaps(network.Prefix) || p.Bits() <= network.Prefix.Bits() {
+	if !slices.ContainsFunc(network.Prefixes(), func(own netip.Prefix) bool { return own.Overlaps(p) && p.Bits() > own.Bits() }) {
 		return
 	}
 	var taken, reserved []netip.Prefix
@@ -123,8 +125,8 @@ func (a *Admitter) reserveRange(ctx context.Context, network ipam.Network, p net
 		}
 		c, _ := s.Cluster()
 		for _, other := range c.Networks {
-			if other.Prefix.Bits() > network.Prefix.Bits() && network.Prefix.Contains(other.Prefix.Addr()) {
-				taken = append(taken, other.Prefix)
+			if network.First() && !other.First() {
+				taken = append(taken, other.Prefixes()...)
 			}
 		}
 		for r := range s.AllReservations() {

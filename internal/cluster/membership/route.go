@@ -87,7 +87,7 @@ func HasPublic(m ipam.Node) bool {
 func InSubnet(s *ipam.State, addr netip.Addr) bool {
 	c, _ := s.Cluster()
 	return slices.ContainsFunc(c.Networks, func(net ipam.Network) bool {
-		if !net.Prefix.Contains(addr) {
+		if !net.Contains(addr) {
 			return false
 		}
 		sub, ok := s.Subnet(ipam.SubnetKey{Network: net.Name, Prefix: netip.PrefixFrom(addr, net.SubnetBits).Masked()})

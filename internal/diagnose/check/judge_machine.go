@@ -115,6 +115,8 @@ func (j *judgement) agent() {
 		case c.Name == api.CheckEncryption: // Facts.Tunnels has each cause
 		case c.Name == api.CheckNetworkFailed:
 			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "remove the cause, and the agent retries by itself; or remove the network: stellar network rm NAME")
+		case c.Name == cause.NetworkFull:
+			j.warn(c.Name, j.f.Node, c.Reason, "the node takes its subnet as soon as there is room; `stellar network inspect NAME` shows which nodes have none")
 		case c.Name == cause.NetworkName:
 			j.warn(c.Name, j.f.Node, c.Reason, "move its containers to a network of another name, then: stellar network rm NAME")
 		case c.Name == cause.HostNames:

@@ -226,7 +226,7 @@ func others(s *ipam.State) (networks []Network, all []Machine, records []Record)
 		}
 		for _, n := range c.Networks {
 			granted := slices.Compact(sees[n.Name])
-			for _, p := range []netip.Prefix{n.Prefix} {
+			for _, p := range n.Prefixes() {
 				networks = append(networks, Network{Name: n.Name, Prefix: p, Sees: granted})
 			}
 		}

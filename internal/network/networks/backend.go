@@ -3,6 +3,7 @@ package networks
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"strings"
 	"sync"
@@ -104,13 +105,12 @@ func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (n
 func (p *Parts) place(ctx context.Context, c *ipam.CreateNetwork) error {
 	var used []netip.Prefix
 	hosts := p.RangesInUse(ctx)
-	for r, host := range hosts {
-		if r.Bits() == 0 {
-			continue
-		}
-		if used = append(used, r); c.Prefix.IsValid() && r.Overlaps(c.Prefix) {
-			return api.Errorf(api.CodeConflict, "%s: the host of node %s uses %s", c.Prefix, host, r).
-				WithHint("leave --subnet out, and a free one is taken")
+	if err := refuseHostRange(hosts, c.Prefix); err != nil {
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint("leave --subnet out, and a free one is taken")
+	}
+	for r := range hosts {
+		if r.Bits() > 0 {
+			used = append(used, r)
 		}
 	}
 	var err, limit error
@@ -138,6 +138,16 @@ func (p *Parts) place(ctx context.Context, c *ipam.CreateNetwork) error {
 	if err != nil {
 		return api.Errorf(api.CodeExhausted, "%w", err).
 			WithHint("smaller subnets, such as --subnet-prefix 28, or a range of its own: --subnet 10.99.0.0/16")
+	}
+	return nil
+}
+
+// refuseHostRange returns an error if a member's host uses some of a prefix, which may be zero.
+func refuseHostRange(hosts map[netip.Prefix]string, prefix netip.Prefix) error {
+	for r, host := range hosts {
+		if r.Bits() > 0 && r.Overlaps(prefix) {
+			return fmt.Errorf("%s: the host of node %s uses %s", prefix, host, r)
+		}
 	}
 	return nil
 }
@@ -191,7 +201,7 @@ func describeNodes(s *ipam.State, n ipam.Network) api.NetworkDetail {
 	a := s.Access(n.Name)
 	d := api.NetworkDetail{Network: api.Network{
 		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
-		AllowFrom: s.AllowFrom(n.Name), Subnets: []netip.Prefix{n.Prefix},
+		AllowFrom: s.AllowFrom(n.Name), Subnets: n.Prefixes(), Project: n.Project.Name,
 	}}
 	for m := range s.Nodes() {
 		if m.Removed {
@@ -202,6 +212,8 @@ func describeNodes(s *ipam.State, n ipam.Network) api.NetworkDetail {
 			at.Subnet, at.Used = sub.Prefix, s.Usage(sub.SubnetKey).Used
 			d.Nodes++
 			d.Used += at.Used
+		} else if n.Project.Name != "" {
+			continue // it takes no part
 		} else {
 			at.Reason = "it has no subnet in the network"
 		}

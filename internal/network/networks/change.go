@@ -2,6 +2,8 @@ package networks
 
 import (
 	"context"
+	"errors"
+	"net/netip"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/ipam"
@@ -25,6 +27,11 @@ func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.Netw
 	if err != nil {
 		return api.NetworkDetail{}, err
 	}
+	if c.AddSubnet.IsValid() {
+		if err := p.addPrefix(ctx, c.Name, c.AddSubnet); err != nil {
+			return api.NetworkDetail{}, err
+		}
+	}
 	notice, err := proposeSet(ctx, p, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces), AllowFrom: c.AllowFrom})
 	if err != nil {
 		return api.NetworkDetail{}, explain(err, c.Name)
@@ -32,6 +39,19 @@ func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.Netw
 	d, err := b.detail(ctx, p, c.Name, followWait)
 	d.Notice = notice
 	return d, err
+}
+
+// addPrefix gives a network one more prefix.
+func (p *Parts) addPrefix(ctx context.Context, name string, prefix netip.Prefix) error {
+	const hint = "choose a prefix that no host or network uses; `stellar network ls` shows the networks"
+	if err := refuseHostRange(p.RangesInUse(ctx), prefix); err != nil {
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint(hint)
+	}
+	err := p.Propose(ctx, ipam.GrowNetwork{Network: name, Prefix: prefix})
+	if errors.Is(err, ipam.ErrPrefixInUse) {
+		return api.Errorf(api.CodeConflict, "%w", err).WithHint(hint)
+	}
+	return explain(err, name)
 }
 
 // AllowNetwork implements server.Networks.

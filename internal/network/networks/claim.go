@@ -2,10 +2,13 @@ package networks
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
 )
 
 const (
@@ -14,32 +17,61 @@ const (
 	claimTimeout  = 3 * time.Second
 )
 
-// keepClaiming gets this node a subnet in each network in which it has none: the network was full
-// when the node joined, or a restored state does not know of the node's subnet. The subnet that
-// Start is given was claimed in the entry that registered the node.
+// keepClaiming gets this node a subnet in each operator's network in which it has none: the
+// network was full and could not grow when the node joined, or a restored state does not know of
+// the node's subnet.
 func (m *Manager) keepClaiming(ctx context.Context) {
 	for ok := ctx.Err() == nil; ok; ok = chans.Sleep(ctx, claimInterval) {
 		if !m.cfg.Cluster.CaughtUp() || m.cfg.Cluster.Barred() != nil {
 			continue
 		}
+		full := map[string]error{}
 		for _, n := range m.latest().Networks {
-			if !n.Subnet.Prefix.IsValid() && m.byNetwork(n.Name) == nil {
-				m.claim(ctx, n)
+			if n.lacksSubnet() && m.byNetwork(n.Name) == nil {
+				full[n.Name] = m.claim(ctx, n)
 			}
 		}
+		m.full.Store(&full)
 	}
 }
 
-// claim asks for a subnet of a network. None is handed out during a reclaim.
-func (m *Manager) claim(ctx context.Context, n Network) {
+// claim asks for a subnet of a network. It returns an error only if an operator has to act, and
+// the error says how. It proposes nothing that the state would refuse: that would be an entry in
+// the log each time.
+func (m *Manager) claim(ctx context.Context, n Network) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
-	available := false
-	m.cfg.Cluster.View(func(s *ipam.State) { available = s.SubnetAvailable(n.Name) })
-	if !available { // each refusal would be an entry in the log
-		return
+	var c ipam.Command
+	m.cfg.Cluster.View(func(s *ipam.State) {
+		switch _, reclaim := s.Generation(); {
+		case reclaim:
+		case s.SubnetAvailable(n.Name):
+			c = ipam.ClaimSubnet{Node: m.cfg.Node, Network: n.Name}
+		case !n.First():
+			c, err = ipam.GrowNetwork{Node: m.cfg.Node, Network: n.Name}, s.CheckGrowth(n.Network)
+		}
+	})
+	if err != nil {
+		return fmt.Errorf("it is full and cannot grow, because %w; on a server, add a free prefix: stellar network set %s --add-subnet PREFIX", err, n.Name)
 	}
-	if err := m.cfg.Cluster.Propose(ctx, ipam.ClaimSubnet{Node: m.cfg.Node, Network: n.Name}); err != nil {
+	if c == nil {
+		return nil
+	}
+	switch err := m.cfg.Cluster.Propose(ctx, c); {
+	case errors.Is(err, raftstore.ErrOldMember):
+		return fmt.Errorf("it is full, and grows once all nodes are upgraded (`stellar node ls` shows the versions): %w", err)
+	case errors.Is(err, ipam.ErrLimit):
+		return err
+	case err != nil:
 		m.cfg.Logger.Debug("no subnet in a network yet", "network", n.Name, "err", err)
 	}
+	return nil
+}
+
+// whyFull returns why this node cannot get a subnet in a network; nil if nothing is known against it.
+func (m *Manager) whyFull(n Network) error {
+	if full := m.full.Load(); full != nil && n.lacksSubnet() {
+		return (*full)[n.Name]
+	}
+	return nil
 }

@@ -49,6 +49,7 @@ func (m *Manager) Checks() (checks []api.Check) {
 	if err := m.Failure(); err != nil {
 		checks = append(checks, api.Check{Name: api.CheckNetworkFailed, State: api.Err, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})
 	}
+	checks = append(checks, m.checkFull()...)
 	var reserved []string
 	for _, n := range m.plan.Load().Networks {
 		if reason := ipam.ReservedNetworkName(n.Name); reason != "" {
@@ -70,4 +71,23 @@ func (m *Manager) Checks() (checks []api.Check) {
 			strings.Join(reclaimed, ", "), setCommand(reclaimed[0], ipam.AllowPrivate))})
 	}
 	return checks
+}
+
+// checkFull names the networks in which this node cannot get a subnet.
+func (m *Manager) checkFull() []api.Check {
+	var self ipam.Node
+	m.cfg.Cluster.View(func(s *ipam.State) { self, _ = s.Node(m.cfg.Node) })
+	var reasons []string
+	for _, n := range m.plan.Load().Networks {
+		if err := m.whyFull(n); err != nil {
+			reasons = append(reasons, fmt.Sprintf("node %s has no subnet in network %s: %v", self.Name, n.Name, err))
+		}
+	}
+	if more := len(reasons) - maxListed; more > 0 {
+		reasons = append(reasons[:maxListed], fmt.Sprintf("%d more networks are full", more))
+	}
+	if len(reasons) == 0 {
+		return nil
+	}
+	return []api.Check{{Name: cause.NetworkFull, State: api.Warn, Reason: strings.Join(reasons, "; ")}}
 }

@@ -24,7 +24,9 @@ func (m *Manager) setIngress(ctx context.Context, p Plan) error {
 	}
 	var in netsetup.Ingress
 	for _, n := range p.Networks {
-		in.Networks = append(in.Networks, netsetup.NetworkIngress{Prefix: n.Prefix, AllowFrom: n.AllowFrom.Prefixes()})
+		for _, prefix := range n.Prefixes() {
+			in.Networks = append(in.Networks, netsetup.NetworkIngress{Prefix: prefix, AllowFrom: n.AllowFrom.Prefixes()})
+		}
 	}
 	if p.limited() {
 		caughtUp := m.cfg.Cluster.CaughtUp()

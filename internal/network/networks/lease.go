@@ -1,7 +1,9 @@
 package networks
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 
@@ -57,10 +59,40 @@ func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease,
 	if err != nil {
 		return holder.Lease{}, networkFailure(r.Network, err)
 	}
-	if a := m.byNetwork(r.Network); a != nil {
+	a, n := m.byNetwork(r.Network), m.plan.Load().network(r.Network)
+	switch {
+	case a != nil && n.Project.Fixed:
+		return bindFixed(ctx, a, n, r)
+	case a != nil:
 		return a.Bind(ctx, r)
+	case n.Project.Name != "":
+		return holder.Lease{}, fmt.Errorf("network %s belongs to compose project %s, in which this node takes no part (see `stellar compose up --join`): %w",
+			n.Name, n.Project.Name, ipam.ErrNoAvailableSubnets)
 	}
 	return holder.Lease{}, fmt.Errorf("this node has no subnet of network %s: %w", r.Network, ipam.ErrNoAvailableSubnets)
+}
+
+// bindFixed binds an address in a subnet that a project has named. Such a project has fixed
+// addresses, mostly low ones, and their containers may start last. So without an ip_range the
+// others get the upper half first.
+func bindFixed(ctx context.Context, a *allocator, n Network, r holder.BindRequest) (holder.Lease, error) {
+	if r.Want.IsValid() && r.Want == n.Project.Gateway {
+		return holder.Lease{}, fmt.Errorf("%s is the gateway of network %s: %w", r.Want, n.Name, ipam.ErrAddressReserved)
+	}
+	r.Except = cmp.Or(n.Project.Gateway, n.Prefix.Addr().Next())
+	r.Range = cmp.Or(n.Project.IPRange, upperHalf(n.Prefix))
+	l, err := a.Bind(ctx, r)
+	if errors.Is(err, ipam.ErrNoAvailableIP) && !n.Project.IPRange.IsValid() {
+		r.Range = n.Prefix
+		return a.Bind(ctx, r)
+	}
+	return l, err
+}
+
+func upperHalf(p netip.Prefix) netip.Prefix {
+	a := p.Addr().As4()
+	a[p.Bits()/8] |= 0x80 >> (p.Bits() % 8)
+	return netip.PrefixFrom(netip.AddrFrom4(a), p.Bits()+1)
 }
 
 // Lookup is holder.Holder.Lookup.

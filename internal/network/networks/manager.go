@@ -1,6 +1,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,8 +71,9 @@ type Manager struct {
 	retries int                  // rounds that have failed in a row
 	plan    atomic.Pointer[Plan] // the latest that was followed
 	changed atomic.Pointer[func()]
-	saved   saved // as it is on disk
-	settled bool  // the kernel has the plan in force, as a whole
+	full    atomic.Pointer[map[string]error] // by network, why this node gets no subnet; see claim
+	saved   saved                            // as it is on disk
+	settled bool                             // the kernel has the plan in force, as a whole
 
 	mu      sync.Mutex       // guards what follows
 	inForce uint64           // index of the latest plan that is in force, but for failed
@@ -248,8 +250,8 @@ func (m *Manager) specs(p Plan) ([]netsetup.NetworkSpec, []netsetup.Grant) {
 	}
 	specs, grants := p.specs()
 	for i, r := range specs {
-		if !r.Subnet.IsValid() {
-			specs[i].Subnet = former[r.Name]
+		if subnet := former[r.Name]; !p.network(r.Name).Subnet.Prefix.IsValid() && r.Prefix.Contains(subnet.Addr()) {
+			specs[i].Subnet = subnet
 		}
 	}
 	return specs, grants
@@ -272,7 +274,10 @@ func (m *Manager) openAll(ctx context.Context, p Plan, saveErr error) map[string
 		return all
 	})
 	for _, n := range p.named() {
-		err := m.cfg.Kernel.NetworkFault(n.Prefix)
+		var err error
+		for _, prefix := range n.Prefixes() {
+			err = cmp.Or(err, m.cfg.Kernel.NetworkFault(prefix))
+		}
 		if err == nil && n.Subnet.Prefix.IsValid() && ids[n.Subnet.SubnetKey] != n.ID {
 			switch i := slices.IndexFunc(open, func(a *allocator) bool { return a.network.Subnet.Prefix.Overlaps(n.Subnet.Prefix) }); {
 			case i >= 0:

@@ -4,6 +4,7 @@
 package networks
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -47,6 +48,14 @@ func (n Network) Gateway() netip.Addr {
 	return n.Subnet.Gateway()
 }
 
+// partOf reports whether the network is a project's, and this node takes part in it.
+func (n Network) partOf(project string) bool {
+	return project != "" && n.Project.Name == project && n.Subnet.Prefix.IsValid()
+}
+
+// lacksSubnet reports whether this node should have a subnet in the network and has none.
+func (n Network) lacksSubnet() bool { return n.Project.Name == "" && !n.Subnet.Prefix.IsValid() }
+
 // filter returns the endpoints in this node's subnet of the network.
 func (n Network) filter(endpoints []netsetup.Endpoint) (out []netsetup.Endpoint) {
 	for _, e := range endpoints {
@@ -87,15 +96,32 @@ func (p Plan) without(failed map[string]error) Plan {
 	return p
 }
 
+// network returns the network with a name; the zero value if there is none.
+func (p Plan) network(name string) Network {
+	if i, found := slices.BinarySearchFunc(p.Networks, name, func(n Network, name string) int { return cmp.Compare(n.Name, name) }); found {
+		return p.Networks[i]
+	}
+	return Network{}
+}
+
 // named returns all networks but the default network.
 func (p Plan) named() []Network {
 	return slices.DeleteFunc(slices.Clone(p.Networks), func(n Network) bool { return n.First() })
 }
 
-// specs returns the named networks as the kernel needs them, and the grants between all.
+// specs returns the named networks as the kernel needs them, one spec for each prefix, and the grants between all.
 func (p Plan) specs() (specs []netsetup.NetworkSpec, grants []netsetup.Grant) {
 	for _, n := range p.named() {
-		specs = append(specs, netsetup.NetworkSpec{Name: n.Name, Prefix: n.Prefix, Subnet: n.Subnet.Prefix, Internal: n.Access.Internal})
+		for i, prefix := range n.Prefixes() {
+			spec := netsetup.NetworkSpec{Name: n.Name, Prefix: prefix, Internal: n.Access.Internal}
+			if i > 0 {
+				spec.PartOf = n.Prefix
+			}
+			if prefix.Overlaps(n.Subnet.Prefix) {
+				spec.Subnet = n.Subnet.Prefix
+			}
+			specs = append(specs, spec)
+		}
 	}
 	prefixes := make(map[string]netip.Prefix, len(p.Networks))
 	for _, n := range p.Networks {
@@ -129,9 +155,9 @@ func (p Plan) Wall(from, to netip.Addr) (netsetup.Verdict, error) {
 	return v, nil
 }
 
-// sameForAgent reports whether containers may ask for the same networks by both.
+// sameForAgent reports whether containers may ask for the same networks by both, and get the same routes.
 func (p Plan) sameForAgent(o Plan) bool {
-	return slices.EqualFunc(p.Networks, o.Networks, func(a, b Network) bool {
-		return a.ID == b.ID && a.Access.Namespaces == b.Access.Namespaces && a.Subnet.Prefix == b.Subnet.Prefix
+	return slices.Equal(p.Grants, o.Grants) && slices.EqualFunc(p.Networks, o.Networks, func(a, b Network) bool {
+		return a.Network == b.Network && a.Access.Namespaces == b.Access.Namespaces && a.Access.Internal == b.Access.Internal && a.Subnet.Prefix == b.Subnet.Prefix
 	})
 }

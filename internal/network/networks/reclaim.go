@@ -21,10 +21,14 @@ func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
 		}
 		n.Unclaimed = true
 		i := slices.IndexFunc(p.Networks, func(o Network) bool { return o.Same(n.Network) })
-		switch {
-		case s.Lost(n.Network, n.Created):
+		switch lost := s.Lost(n.Network, n.Created); {
+		case lost && i >= 0: // only prefixes are lost: the state's access and grants hold
+			n.Access, n.AllowFrom, n.Reclaimed = p.Networks[i].Access, p.Networks[i].AllowFrom, p.Networks[i].Reclaimed
+			fallthrough
+		case lost:
 			p = p.replacedBy(n)
-		case i >= 0 && !p.Networks[i].Subnet.Prefix.IsValid() && s.Claimable(n.Subnet.Fence()):
+		case i >= 0 && (!p.Networks[i].Subnet.Prefix.IsValid() || n.Project.Name != "") &&
+			p.Networks[i].Contains(n.Subnet.Prefix.Addr()) && s.Claimable(n.Subnet.Fence()):
 			p.Networks[i].Subnet, p.Networks[i].Unclaimed = n.Subnet, true
 		}
 	}
@@ -35,8 +39,9 @@ func (p Plan) keepHeld(s *ipam.State, was Plan, node ipam.NodeID) Plan {
 func (p Plan) replacedBy(n Network) Plan {
 	gone := map[string]bool{}
 	p.Networks = slices.DeleteFunc(p.Networks, func(o Network) bool {
-		gone[o.Name] = o.Conflicts(n.Network)
-		return gone[o.Name]
+		conflicts := o.Conflicts(n.Network)
+		gone[o.Name] = conflicts && !o.Same(n.Network)
+		return conflicts
 	})
 	p.Grants = slices.DeleteFunc(p.Grants, func(g ipam.Grant) bool { return gone[g.From] || gone[g.To] })
 	p.Networks = append(p.Networks, n)
@@ -48,10 +53,7 @@ func (p Plan) replacedBy(n Network) Plan {
 func (m *Manager) Unclaimed() (out []ipam.HeldNetwork) {
 	for _, n := range m.latest().Networks {
 		if n.Unclaimed {
-			out = append(out, ipam.HeldNetwork{
-				Name: n.Name, ID: n.ID, Prefix: n.Prefix, SubnetBits: n.SubnetBits, Internal: n.Access.Internal, Namespaces: n.Access.Namespaces,
-				Created: n.Created, Holders: []ipam.Fence{n.Subnet.Fence()},
-			})
+			out = append(out, n.Held(n.Access, n.Created, n.Subnet.Fence()))
 		}
 	}
 	return out

@@ -1,0 +1,229 @@
+package networks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/ipam"
+)
+
+var _ server.Projects = (*Backend)(nil)
+
+const (
+	// usableTimeout bounds the wait until this node has programmed the networks of a project.
+	usableTimeout = 15 * time.Second
+	// releaseTimeout is how long the agent gets to release the address of a container that was just deleted.
+	releaseTimeout = time.Second
+	releasePoll    = 10 * time.Millisecond
+	// undoTimeout bounds leaving the networks after a failed UpProject.
+	undoTimeout = 3 * time.Second
+)
+
+// UpProject implements server.Projects. What the node has already, it reads from the manager's plan,
+// which outlasts a reboot without a leader.
+func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.ProjectUp, err error) {
+	p, err := b.Parts()
+	if err != nil {
+		return up, err
+	}
+	c := upCommand(b.ID, s)
+	if err := (ipam.Envelope{Commands: []ipam.Command{c}}).Validate(); err != nil {
+		return up, err
+	}
+	before := p.Manager.latest()
+	up, changed := compareProject(before, c)
+	if len(changed) > 0 {
+		if err = p.proposeUp(ctx, c, before, changed); err != nil && ctx.Err() == nil {
+			return api.ProjectUp{}, explainProject(err)
+		}
+	}
+	if err == nil {
+		err = p.Manager.awaitUsable(ctx, c.Networks)
+	}
+	if err == nil {
+		return up, nil
+	}
+	if len(up.Added) > 0 { // the caller does not learn of them, and may be gone
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+		defer cancel()
+		err = errors.Join(err, p.Propose(ctx, ipam.DownProject{Node: b.ID, Project: c.Project, Networks: up.Added}))
+	}
+	return api.ProjectUp{}, err
+}
+
+// upCommand returns the command by which a node brings up a project.
+func upCommand(node ipam.NodeID, s api.ProjectSpec) ipam.UpProject {
+	c := ipam.UpProject{Node: node, Project: s.Name, Namespace: cmp.Or(s.Namespace, defaultNamespace), Join: s.Join}
+	for _, n := range s.Networks {
+		n.IPRange = n.IPRange.Masked()
+		c.Networks = append(c.Networks, ipam.ProjectNetwork(n))
+	}
+	return c
+}
+
+// compareProject returns what a command would add to the node, and the networks that the plan
+// does not have as the command wants them.
+func compareProject(plan Plan, c ipam.UpProject) (up api.ProjectUp, changed []ipam.ProjectNetwork) {
+	for _, want := range c.Networks {
+		n := plan.network(want.Name)
+		switch have := n.Definition(n.Access); {
+		case !n.partOf(c.Project):
+			up.Added = append(up.Added, want.Name)
+		case have.Subnet != want.Subnet:
+			up.Notices = append(up.Notices, fmt.Sprintf("network %s was created anew, without grants, because its subnet has changed", n.Name))
+		case have.Internal != want.Internal:
+			up.Notices = append(up.Notices, fmt.Sprintf("network %s now has internal: %t, also for running containers", n.Name, want.Internal))
+		case have == want && n.Access.Admits(c.Namespace):
+			continue
+		}
+		changed = append(changed, want)
+	}
+	return up, changed
+}
+
+// proposeUp checks the new subnets against what only this node knows, and proposes the command.
+func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) error {
+	var clusterRange netip.Prefix
+	var self ipam.Node
+	p.View(func(s *ipam.State) {
+		clusterRange = s.Default().Prefix
+		self, _ = s.Node(c.Node)
+	})
+	hosts := p.RangesInUse(ctx)
+	for _, want := range changed {
+		n := plan.network(want.Name)
+		if want.Subnet == n.Definition(n.Access).Subnet {
+			continue
+		}
+		if n.partOf(c.Project) && len(p.awaitEmpty(ctx, c.Node, []string{n.Name})) > 0 {
+			return api.Errorf(api.CodeConflict, "the subnet of network %s cannot change while containers are in it", n.Name).WithHint(hintDown)
+		}
+		if err := refuseHostRange(hosts, want.Subnet); err != nil {
+			return api.Errorf(api.CodeConflict, "network %s: subnet %w", want.Name, err).WithHint(hintSubnet)
+		}
+		if !want.Subnet.IsValid() || !clusterRange.IsValid() || clusterRange.Overlaps(want.Subnet) {
+			continue
+		}
+		if c.Outside = true; self.Role == ipam.RoleNode {
+			return api.Errorf(api.CodeDenied, "network %s: subnet %s is outside the cluster's range %s, and only a server may take such a subnet", want.Name, want.Subnet, clusterRange).
+				WithHint("choose a subnet inside the range, or leave `ipam` out of the compose file")
+		}
+	}
+	for r := range hosts {
+		if r.Bits() > 0 && r.Overlaps(clusterRange) {
+			c.HostRanges = append(c.HostRanges, r)
+		}
+	}
+	return p.Propose(ctx, c)
+}
+
+const (
+	hintDown   = "run `stellar compose down` first, on each machine of the project"
+	hintSubnet = "choose another subnet, or leave `ipam` out of the compose file"
+)
+
+// explainProject adds what to do after the state has refused a project.
+func explainProject(err error) error {
+	for _, known := range []struct {
+		err  error
+		code api.Code
+		hint string
+	}{
+		{ipam.ErrNetworkExists, api.CodeConflict, "give the project another name with -p, or declare the network `external: true`"},
+		{ipam.ErrNetworkInUse, api.CodeConflict, hintDown},
+		{ipam.ErrSubnetInUse, api.CodeConflict, "a network that spans machines has no `ipam` subnet: leave it out of the compose file"},
+		{ipam.ErrPrefixInUse, api.CodeConflict, hintSubnet},
+		{ipam.ErrNoAvailableSubnets, api.CodeExhausted, "`stellar network ls` shows the networks: remove those that are not needed"},
+	} {
+		if errors.Is(err, known.err) {
+			return api.Errorf(known.code, "%w", err).WithHint(known.hint)
+		}
+	}
+	return err
+}
+
+// DownProject implements server.Projects.
+func (b *Backend) DownProject(ctx context.Context, name string, networks ...string) (down api.ProjectDown, err error) {
+	p, err := b.Parts()
+	if err != nil {
+		return down, err
+	}
+	var own []string
+	for _, n := range p.Manager.latest().Networks {
+		if n.partOf(name) && (len(networks) == 0 || slices.Contains(networks, n.Name)) {
+			own = append(own, n.Name)
+		}
+	}
+	occupied := p.awaitEmpty(ctx, b.ID, own)
+	empty := slices.DeleteFunc(slices.Clone(own), func(n string) bool { return slices.Contains(occupied, n) })
+	if len(empty) > 0 {
+		if err := p.Propose(ctx, ipam.DownProject{Node: b.ID, Project: name, Networks: empty}); err != nil {
+			return down, err
+		}
+	}
+	after := p.Manager.latest()
+	for _, n := range own {
+		if after.network(n).partOf(name) {
+			down.Kept = append(down.Kept, n)
+		} else {
+			down.Left = append(down.Left, n)
+		}
+	}
+	return down, nil
+}
+
+// awaitEmpty waits while the node's addresses in the networks are being released and replicated. It
+// returns the networks in which its allocators still have some.
+func (p *Parts) awaitEmpty(ctx context.Context, node ipam.NodeID, networks []string) (occupied []string) {
+	var deadline time.Time
+	for least := -1; ; {
+		count := 0
+		occupied = nil
+		for _, name := range networks {
+			if a := p.Manager.byNetwork(name); a != nil && len(a.All()) > 0 {
+				occupied, count = append(occupied, name), count+len(a.All())
+			}
+			p.View(func(s *ipam.State) {
+				sub, _ := s.SubnetIn(name, node)
+				count += s.Usage(sub.SubnetKey).Used
+			})
+		}
+		if least < 0 || count < least {
+			least, deadline = count, time.Now().Add(releaseTimeout)
+		}
+		if count == 0 || time.Now().After(deadline) || !chans.Sleep(ctx, releasePoll) {
+			return occupied
+		}
+	}
+}
+
+// awaitUsable waits until this node binds addresses in the networks, as they are defined.
+func (m *Manager) awaitUsable(ctx context.Context, networks []ipam.ProjectNetwork) error {
+	ctx, cancel := context.WithTimeout(ctx, usableTimeout)
+	defer cancel()
+	for {
+		m.mu.Lock()
+		problem, failed, moved := m.problem, m.failed, m.moved
+		m.mu.Unlock()
+		plan, latest := m.plan.Load(), m.latest()
+		i := slices.IndexFunc(networks, func(want ipam.ProjectNetwork) bool {
+			n, a := plan.network(want.Name), m.byNetwork(want.Name)
+			return failed[want.Name] != nil || a == nil || a.network.Subnet.Fence() != latest.network(want.Name).Subnet.Fence() ||
+				n.ID != a.network.ID || n.Definition(n.Access) != want
+		})
+		if i < 0 {
+			return nil
+		}
+		if !chans.Wait(ctx, moved) {
+			return networkFailure(networks[i].Name, cmp.Or(failed[networks[i].Name], problem, ctx.Err()))
+		}
+	}
+}

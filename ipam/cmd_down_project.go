@@ -1,0 +1,39 @@
+package ipam
+
+import "stellar.io/stellar/ipam/ipampb"
+
+// DownProject frees a node's subnets in networks of a compose project. It passes over a network
+// that is not the project's, in which the node takes no part, or in which it has bound addresses.
+// A network is removed with its last subnet.
+type DownProject struct {
+	Node     NodeID
+	Project  string
+	Networks []string
+}
+
+func (c DownProject) apply(t *tx) Result {
+	if err := checkProjectName(c.Project); err != nil {
+		return Result{Err: err}
+	}
+	if _, err := t.member(c.Node); err != nil {
+		return Result{Err: err}
+	}
+	for _, name := range c.Networks {
+		n, _ := t.networks.get(name)
+		if sub, held := t.SubnetIn(name, c.Node); held && n.Project.Name == c.Project && t.Usage(sub.SubnetKey).Used == 0 {
+			t.freeSubnet(sub)
+		}
+	}
+	t.removeAbandoned()
+	return Result{}
+}
+
+func (c DownProject) pb() (*ipampb.Command, error) {
+	return &ipampb.Command{Kind: &ipampb.Command_DownProject{DownProject: &ipampb.DownProject{
+		Node: string(c.Node), Project: c.Project, Networks: c.Networks,
+	}}}, nil
+}
+
+func downProjectFromPB(m *ipampb.DownProject) Command {
+	return DownProject{Node: NodeID(m.GetNode()), Project: m.GetProject(), Networks: m.GetNetworks()}
+}

@@ -1,0 +1,249 @@
+package ipam
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/ipam/ipampb"
+)
+
+// UpProject makes a node take part in networks of a compose project, all or nothing. It creates
+// those that do not exist, and brings changed ones up to date: one whose Subnet has changed is
+// created anew. The same command again changes nothing. It is refused with
+//   - ErrProjectElsewhere when only other nodes take part in the project, unless Join is set;
+//   - ErrNetworkExists when a name is an operator's, another project's or another namespace's;
+//   - ErrNetworkInUse when a change would disturb containers or other nodes;
+//   - ErrSubnetInUse when a fixed subnet is another node's, or quarantined;
+//   - ErrPrefixInUse, ErrNoAvailableSubnets and ErrReclaiming, as CreateNetwork is.
+type UpProject struct {
+	Node      NodeID
+	Project   string
+	Namespace string // of containerd
+	Join      bool
+	// Outside allows new subnets outside the cluster's range. Only a server may propose that.
+	Outside    bool
+	Networks   []ProjectNetwork
+	HostRanges []netip.Prefix // no prefix is picked from them
+}
+
+// projectStep is what an UpProject is going to do about one network.
+type projectStep struct {
+	Network  // as it will be
+	internal bool
+	create   bool // in place of the network of that name, if there is one
+}
+
+func (c UpProject) validate() error {
+	if !plainText(c.Namespace, maxNamespace) || !validNamespaces(c.Namespace) || c.Namespace == AllNamespaces {
+		return fmt.Errorf("%w: containerd namespace %q", ErrInvalid, c.Namespace)
+	}
+	if len(c.HostRanges) > MaxHostRanges {
+		return fmt.Errorf("%w: too many host ranges: %d (maximum %d)", ErrInvalid, len(c.HostRanges), MaxHostRanges)
+	}
+	for i, d := range c.Networks {
+		n := d.network(c.Project)
+		if err := CheckNewNetworkName(d.Name); err != nil {
+			return err
+		}
+		if err := n.Project.validate(n); err != nil {
+			return err
+		}
+		for _, o := range c.Networks[:i] {
+			if o.Name == d.Name {
+				return fmt.Errorf("%w: network %s is named twice", ErrInvalid, d.Name)
+			}
+			if o.Subnet.Overlaps(d.Subnet) {
+				return fmt.Errorf("%w: subnet %s of network %s overlaps %s of network %s", ErrInvalid, d.Subnet, d.Name, o.Subnet, o.Name)
+			}
+		}
+	}
+	return checkProjectName(c.Project)
+}
+
+func (c UpProject) apply(t *tx) Result {
+	steps, err := c.plan(t)
+	if err != nil {
+		return Result{Err: err}
+	}
+	for _, s := range steps {
+		if _, exists := t.networks.get(s.Name); exists && s.create {
+			RemoveNetwork{Name: s.Name}.apply(t)
+		}
+	}
+	node, _ := t.nodes.get(c.Node)
+	for _, s := range steps {
+		switch was, _ := t.networks.get(s.Name); {
+		case s.create:
+			t.addNetwork(s.Network, Access{Internal: s.internal, Namespaces: c.Namespace}, DefaultAllowFrom(s.internal))
+		case s.Added != was.Added:
+			t.putPrefixes(s.Network)
+		case s.Network != was:
+			t.putNetwork(s.Network)
+		}
+		if s.internal != t.Access(s.Name).Internal {
+			change := SetNetwork{Name: s.Name, Internal: &s.internal}
+			if s.internal {
+				change.AllowFrom = AllowNone
+			}
+			change.apply(t)
+		}
+		if _, err := t.claim(s.Name, node); err != nil {
+			return Result{Err: err} // never: plan has made room
+		}
+	}
+	return Result{}
+}
+
+// plan decides about all networks before anything changes.
+func (c UpProject) plan(t *tx) (steps []projectStep, err error) {
+	if err := c.validate(); err != nil {
+		return nil, err
+	}
+	if _, err := t.member(c.Node); err != nil {
+		return nil, err
+	}
+	ofProject := func(n Network) bool { return n.Project.Name == c.Project }
+	if !c.Join && !slices.ContainsFunc(t.projectNetworksOf(c.Node), ofProject) {
+		networks := slices.DeleteFunc(t.others(), func(n Network) bool { return !ofProject(n) })
+		if others := t.otherHolders(c.Node, networks...); others != "" {
+			return nil, fmt.Errorf("%w: %s is up on %s", ErrProjectElsewhere, c.Project, others)
+		}
+	}
+	var replaced []string
+	taken := slices.Clone(c.HostRanges)
+	for _, d := range c.Networks {
+		s, err := c.compare(t, d)
+		if err != nil {
+			return nil, err
+		}
+		if steps, taken = append(steps, s), append(taken, d.Subnet); s.create {
+			replaced = append(replaced, s.Name)
+		}
+	}
+	for i, s := range steps {
+		if steps[i].Network, err = c.place(t, s, taken, replaced); err != nil {
+			return nil, err
+		}
+		taken = append(taken, steps[i].Prefixes()...)
+	}
+	return steps, nil
+}
+
+// compare decides between creating, keeping and changing one network.
+func (c UpProject) compare(t *tx, d ProjectNetwork) (projectStep, error) {
+	step := projectStep{Network: d.network(c.Project), internal: d.Internal, create: true}
+	n, exists := t.networks.get(d.Name)
+	if !exists {
+		return step, nil
+	}
+	a := t.Access(d.Name)
+	_, takesPart := t.SubnetIn(d.Name, c.Node)
+	others, was := t.otherHolders(c.Node, n), n.Definition(a)
+	subnets := t.subnetsIn(n)
+	quarantined := slices.IndexFunc(subnets, func(sub Subnet) bool { return sub.State == Quarantined })
+	switch changed := was.Subnet != d.Subnet; {
+	case n.Project.Name == "":
+		return step, fmt.Errorf("%w: %s was created by an operator", ErrNetworkExists, d.Name)
+	case n.Project.Name != c.Project:
+		return step, fmt.Errorf("%w: %s belongs to project %s", ErrNetworkExists, d.Name, n.Project.Name)
+	case !a.Admits(c.Namespace):
+		return step, fmt.Errorf("%w: %s belongs to containerd namespace %s", ErrNetworkExists, d.Name, a.Namespaces)
+	case n.Project.Fixed && others != "":
+		return step, fmt.Errorf("%w: network %s has the fixed subnet %s, which belongs wholly to %s", ErrSubnetInUse, d.Name, n.Prefix, others)
+	case quarantined >= 0 && (n.Project.Fixed || changed):
+		return step, fmt.Errorf("%w: %s of network %s is quarantined until `stellar ipam release %[2]s`", ErrSubnetInUse, subnets[quarantined].Prefix, d.Name)
+	case changed && others != "":
+		return step, inUse("the subnet of network %s cannot change while it is up on %s", d.Name, others)
+	case changed && t.leased(n):
+		return step, inUse("the subnet of network %s cannot change while containers are in it", d.Name)
+	case changed:
+		return step, nil
+	case d.Internal != was.Internal && others != "" && (was.Internal || !takesPart): // an outdated file must not open it
+		return step, inUse("network %s has internal: %t on %s", d.Name, was.Internal, others)
+	}
+	n.Project = step.Project
+	return projectStep{Network: n, internal: d.Internal}, nil
+}
+
+// inUse returns ErrNetworkInUse without its text, which speaks of leases.
+func inUse(format string, args ...any) error {
+	return ErrorFromCode(ErrorCode(ErrNetworkInUse), fmt.Sprintf(format, args...))
+}
+
+// place returns the step's network with room for the node.
+func (c UpProject) place(t *tx, s projectStep, taken []netip.Prefix, replaced []string) (n Network, err error) {
+	n = s.Network
+	switch _, takesPart := t.SubnetIn(n.Name, c.Node); {
+	case !s.create && takesPart:
+	case !s.create:
+		n, _, err = t.pickSubnet(n, taken)
+	case t.cluster.Reclaim:
+		err = fmt.Errorf("generation %d: %w", t.cluster.Generation, ErrReclaiming)
+	case !n.Project.Fixed:
+		n.Prefix, n.SubnetBits, err = t.freeProjectPrefix(taken)
+	case !c.Outside && !t.Default().Prefix.Overlaps(n.Prefix):
+		err = fmt.Errorf("%w: subnet %s of network %s is outside the cluster's range %s", ErrInvalid, n.Prefix, n.Name, t.Default().Prefix)
+	default:
+		if err = t.unclaimed(n.Prefix, replaced...); err != nil {
+			err = fmt.Errorf("network %s: subnet %w", n.Name, err)
+		}
+	}
+	return n, err
+}
+
+func (c UpProject) names() (names []string) {
+	for _, d := range c.Networks {
+		names = append(names, d.Name)
+	}
+	return names
+}
+
+func (c UpProject) checkSizes() error {
+	return errors.Join(checkProjectSizes(c.Node, c.Project, c.names()), checkSize("containerd namespace", c.Namespace, maxNamespace))
+}
+
+// joins counts the networks that do not exist, and those in which the node takes no part.
+func (c UpProject) joins(s *State) (created, joined int) {
+	for _, d := range c.Networks {
+		if _, exists := s.networks.get(d.Name); !exists {
+			created++
+		}
+		if _, takesPart := s.SubnetIn(d.Name, c.Node); !takesPart {
+			joined++
+		}
+	}
+	return created, joined
+}
+
+func (c UpProject) growth(s *State) []growth {
+	created, joined := c.joins(s)
+	return []growth{{networkLimit, created}, {subnetLimit, joined}}
+}
+
+func (c UpProject) pb() (*ipampb.Command, error) {
+	m := &ipampb.UpProject{Node: string(c.Node), Project: c.Project, Namespace: c.Namespace, Join: c.Join, Outside: c.Outside}
+	for _, d := range c.Networks {
+		m.Networks = append(m.Networks, &ipampb.ProjectNetwork{
+			Name: d.Name, Internal: d.Internal, Subnet: prefixToPB(d.Subnet), Gateway: addrToPB(d.Gateway), IpRange: prefixToPB(d.IPRange),
+		})
+	}
+	for _, p := range c.HostRanges {
+		m.HostRanges = append(m.HostRanges, prefixToPB(p))
+	}
+	return &ipampb.Command{Kind: &ipampb.Command_UpProject{UpProject: m}}, nil
+}
+
+func upProjectFromPB(m *ipampb.UpProject) Command {
+	c := UpProject{Node: NodeID(m.GetNode()), Project: m.GetProject(), Namespace: m.GetNamespace(), Join: m.GetJoin(), Outside: m.GetOutside()}
+	for _, d := range m.GetNetworks() {
+		c.Networks = append(c.Networks, ProjectNetwork{
+			Name: d.GetName(), Internal: d.GetInternal(), Subnet: prefixFromPB(d.GetSubnet()), Gateway: addrFromPB(d.GetGateway()), IPRange: prefixFromPB(d.GetIpRange()),
+		})
+	}
+	for _, p := range m.GetHostRanges() {
+		c.HostRanges = append(c.HostRanges, prefixFromPB(p))
+	}
+	return c
+}

@@ -1,0 +1,142 @@
+package ipam
+
+import (
+	"fmt"
+	"iter"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// growthLevel is the Level from which networks grow and projects exist.
+const growthLevel = 3
+
+// MaxPrefixes bounds the prefixes of one network.
+const MaxPrefixes = 16
+
+// maxPrefixListText bounds a PrefixList, in bytes.
+const maxPrefixListText = MaxPrefixes * len("255.255.255.255/32 ")
+
+// PrefixList is IPv4 prefixes with a space between two. It is text so that Network is comparable.
+type PrefixList string
+
+// Prefixes returns all prefixes of the network: Prefix, then those that were added, in order.
+func (n Network) Prefixes() []netip.Prefix { return slices.Collect(n.prefixes()) }
+
+func (n Network) prefixes() iter.Seq[netip.Prefix] {
+	return func(yield func(netip.Prefix) bool) {
+		if !yield(n.Prefix) {
+			return
+		}
+		for rest := string(n.Added); rest != ""; {
+			var text string
+			text, rest, _ = strings.Cut(rest, " ")
+			p, _ := netip.ParsePrefix(text) // Network.validate refuses the zero prefix
+			if !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// with returns the network with one more prefix.
+func (n Network) with(p netip.Prefix) Network {
+	n.Added = PrefixList(strings.TrimSpace(string(n.Added) + " " + p.String()))
+	return n
+}
+
+// Contains reports whether a lies in a prefix of the network.
+func (n Network) Contains(a netip.Addr) bool { return n.covers(addrPrefix(a)) }
+
+// covers reports whether all of p lies in one prefix of the network.
+func (n Network) covers(p netip.Prefix) bool {
+	own, ok := n.overlap(p)
+	return ok && own.Bits() <= p.Bits()
+}
+
+// overlap returns the first prefix of the network that overlaps p.
+func (n Network) overlap(p netip.Prefix) (netip.Prefix, bool) {
+	for own := range n.prefixes() {
+		if own.Overlaps(p) {
+			return own, true
+		}
+	}
+	return netip.Prefix{}, false
+}
+
+// overlaps reports whether an address would belong to both networks. A prefix inside the first
+// network's is not the first network's.
+func (n Network) overlaps(o Network) bool {
+	for p := range n.prefixes() {
+		for q := range o.prefixes() {
+			ceded := n.First() && q.Bits() > p.Bits() || o.First() && p.Bits() > q.Bits()
+			if p.Overlaps(q) && !ceded {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// lacks returns the prefixes of o that touch none of the network's.
+func (n Network) lacks(o Network) []netip.Prefix {
+	return slices.DeleteFunc(o.Prefixes(), func(p netip.Prefix) bool {
+		_, overlaps := n.overlap(p)
+		return overlaps
+	})
+}
+
+// validate checks the prefixes and the project of a network. Its error wraps ErrInvalid.
+func (n Network) validate() error {
+	if n.First() && (n.Added != "" || n.Project != Project{}) {
+		return fmt.Errorf("%w: %s is the cluster's own network: it has one prefix and no project", ErrInvalid, n.Name)
+	}
+	if n.Project != (Project{}) {
+		if err := n.Project.validate(n); err != nil || n.Project.Fixed {
+			return err
+		}
+	}
+	if err := ValidatePlan(n.Prefix, n.SubnetBits); err != nil {
+		return err
+	}
+	all, valid := n.Prefixes(), Network{Prefix: n.Prefix}
+	if len(all) > MaxPrefixes {
+		return fmt.Errorf("%w: network %s has too many prefixes: %d (maximum %d)", ErrInvalid, n.Name, len(all), MaxPrefixes)
+	}
+	for _, p := range all[1:] {
+		if err := ValidatePlan(p, n.SubnetBits); err != nil {
+			return err
+		}
+		if own, overlaps := valid.overlap(p); overlaps {
+			return fmt.Errorf("%w: %s overlaps %s of network %s", ErrInvalid, p, own, n.Name)
+		}
+		valid = valid.with(p)
+	}
+	if valid.Added != n.Added {
+		return fmt.Errorf("%w: malformed prefixes of network %s", ErrInvalid, n.Name)
+	}
+	return nil
+}
+
+// putPrefixes stores a network that is new or has grown. That is its revision: of two networks
+// with the same addresses, the one that took addresses last is the one that exists.
+func (t *tx) putPrefixes(n Network) {
+	t.putNetwork(n)
+	t.changed(networkObject(n))
+}
+
+// extension is what a snapshot has of a network beyond the record of level 1.
+func (e *encoder) extension(n Network) {
+	e.text(n.Name)
+	e.text(string(n.Added))
+	e.text(n.Project.Name)
+	e.bool(n.Project.Fixed)
+	e.addr(n.Project.Gateway)
+	e.prefix(n.Project.IPRange)
+}
+
+func (d *decoder) extension() Network {
+	return Network{Name: d.text(), Added: PrefixList(d.text()), Project: Project{Name: d.text(), Fixed: d.bool(), Gateway: d.addr(), IPRange: d.prefix()}}
+}
+
+func (n Network) extended() bool { return n.Added != "" || n.Project != Project{} }
