@@ -24,7 +24,7 @@ func (a *app) cniCommand() *cobra.Command {
 	return group("cni", "Stellar as a network for CNI's clients: nerdctl, ctr, CRI",
 		"With the plugins installed, `nerdctl run --net stellar` and `ctr run --cni` start\n"+
 			"containers whose first instruction finds its network. This is the machine's own\n"+
-			"business: no agent is called.",
+			"business: only `install --network` calls the agent, to see that the network exists.",
 		a.cniInstallCommand(), a.cniUninstallCommand(), a.cniStatusCommand())
 }
 
@@ -142,10 +142,15 @@ func (a *app) cniInstallCommand() *cobra.Command {
 	return a.attach(cmd, noTimeout, c.run)
 }
 
-func (c *cniInstall) run(_ context.Context, _ []string, stdout, stderr io.Writer) error {
+func (c *cniInstall) run(ctx context.Context, _ []string, stdout, stderr io.Writer) error {
 	conf, err := c.config(true)
 	if err != nil {
 		return err
+	}
+	if err := c.app.findNetwork(ctx, c.network); api.CodeOf(err) == api.CodeNotFound {
+		return err
+	} else if err != nil { // a machine may be set up before its agent runs
+		_, _ = fmt.Fprintf(stderr, "stellar: warning: cannot tell whether network %q exists: %s\n", c.network, printable(err.Error())) // only a warning
 	}
 	install := cniinstall.Install
 	if c.upgrade {

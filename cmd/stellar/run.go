@@ -1,25 +1,28 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/runtime/nerdctl"
+	"stellar.io/stellar/internal/runtime/startwatch"
 	"stellar.io/stellar/ipam"
 )
 
-// runCmd becomes `nerdctl run`: the exit code, the terminal and the signals are nerdctl's.
+// runCmd runs `nerdctl run`. The exit code, the terminal and the signals are nerdctl's, unless the
+// container cannot get its networks.
 type runCmd struct {
 	app  *app
 	help func() error
@@ -30,8 +33,10 @@ func (a *app) runCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "run [nerdctl's flags] IMAGE [COMMAND…]", Short: "Run a container in Stellar's network, with nerdctl",
 		Long: "The same as `nerdctl run`, with all of its flags, but the container gets Stellar's\n" +
-			"network: the default one, or the one that --network names. Published ports (-p) work,\n" +
-			"too. --network host, none, bridge, stellar and container:NAME are nerdctl's own.",
+			"network: the default one, or those that --network names. Published ports (-p, -P) work,\n" +
+			"too. --network host, none, bridge, stellar and container:NAME are nerdctl's own.\n\n" +
+			"A container that cannot get its networks does not run: the command prints the reason,\n" +
+			"removes the container and fails. With -l stellar.io/strict=false it runs, and waits for them.",
 		Example:            "  stellar run -d --name web -p 80:80 nginx\n  stellar run -d --name db --network staging postgres",
 		DisableFlagParsing: true,
 	}
@@ -52,52 +57,114 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 	case r.Image() == "":
 		return api.Errorf(api.CodeInvalid, "no image is named").WithHint("type `stellar run IMAGE`, such as `stellar run -d --name web -p 80:80 nginx`")
 	}
-	argv, err := r.WithNetwork()
-	if err != nil {
-		return api.Errorf(api.CodeInvalid, "%w", err)
-	}
-	if err := c.there(ctx, r.Network()); err != nil {
-		return err
+	for _, network := range r.Networks() {
+		// An agent that cannot tell is reported below.
+		if err := c.app.findNetwork(ctx, network); api.CodeOf(err) == api.CodeNotFound {
+			return err
+		}
 	}
 	path, err := exec.LookPath("nerdctl")
 	if err != nil && !errors.Is(err, exec.ErrDot) {
-		return withoutNerdctl(r, stderr)
+		return withoutNerdctl(ctx, r, stderr)
 	}
 	if err != nil {
 		return err
 	}
-	return fmt.Errorf("start %s: %w", path, unix.Exec(path, append([]string{"nerdctl", "run"}, argv...), os.Environ()))
+	// nerdctl refuses a --cidfile that exists, and the ID in it is another container's.
+	if !r.Strict() || pathExists(r.CIDFile()) {
+		return execNerdctl(path, append([]string{"run"}, r.WithNetwork()...))
+	}
+	return c.runStrict(ctx, path, r)
 }
 
-// there refuses a network that does not exist: its container would start without one. An agent
-// that does not answer now may do so when the container has started.
-func (c *runCmd) there(ctx context.Context, network string) error {
+// runStrict runs a container that must have its networks.
+func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run) error {
+	cl, err := c.app.dial()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	cid, err := newCIDFile(r.CIDFile())
+	if err != nil {
+		return err
+	}
+	defer cid.remove()
+	args := []string{"run"}
+	if cid.temporary {
+		args = append(args, "--cidfile", cid.path)
+	}
+	args = append(args, r.WithNetwork()...)
+	runtime := append(startwatch.Nerdctl{path}, r.Global()...)
+	w, err := startwatch.Start(ctx, cl, runtime, cid.matches)
+	if api.CodeOf(err) == api.CodeUnreachable {
+		return api.Errorf(api.CodeUnreachable, "the container would have no network: %w", err).
+			WithHint("start the agent, or add -l " + labels.Strict + "=false to start the container now and attach it later")
+	}
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	if !r.Detached() {
+		if err := c.app.startRunWatch(runtime, cid); err != nil {
+			return fmt.Errorf("start the container's watcher: %w", err)
+		}
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		return execNerdctl(path, args)
+	}
+	state, err := c.app.runChild(path, args, nil)
+	if err != nil {
+		return err
+	}
+	// After Ctrl-C, too: nerdctl may have started the container.
+	return cmp.Or(c.app.finishWatch(context.WithoutCancel(ctx), w, cid), exitStatusOf(state))
+}
+
+// execNerdctl replaces this process, and returns only if it cannot.
+func execNerdctl(path string, args []string) error {
+	return fmt.Errorf("start %s: %w", path, unix.Exec(path, append([]string{"nerdctl"}, args...), os.Environ()))
+}
+
+func pathExists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// findNetwork returns an error with api.CodeNotFound for a network that does not exist, and another
+// one if the agent does not tell soon.
+func (a *app) findNetwork(ctx context.Context, network string) error {
 	if network == "" || network == ipam.DefaultNetwork || network == "true" {
 		return nil
 	}
-	cl, err := c.app.dial()
+	cl, err := a.dial()
 	if err != nil {
-		return nil
+		return err
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
-	if _, err := cl.Network(ctx, network); api.CodeOf(err) == api.CodeNotFound {
+	if _, err = cl.Network(ctx, network); api.CodeOf(err) == api.CodeNotFound {
 		return api.Errorf(api.CodeNotFound, "network %q does not exist", network).WithHint("`stellar network ls` shows those that do, `stellar network create " + network + "` makes it")
 	}
-	return nil
+	return err
 }
 
-// withoutNerdctl says how to get it, and what does the same without it.
-func withoutNerdctl(r nerdctl.Run, stderr io.Writer) error {
-	commands, missing, err := r.Ctr()
+// withoutNerdctl says how to get it, and what does the same without it, if anything does.
+func withoutNerdctl(ctx context.Context, r nerdctl.Run, stderr io.Writer) error {
+	help, ctrErr := exec.CommandContext(ctx, "ctr", "run", "--help").Output()
+	commands, obstacles, err := r.Ctr(nerdctl.Host{CtrHelp: string(help), Exists: pathExists})
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%w", err)
 	}
-	fmt.Fprintf(stderr, "`stellar run` needs nerdctl, which is not installed here. Get it from\nhttps://github.com/containerd/nerdctl/releases, or type with containerd's own ctr:\n\n%s\n\n", strings.Join(commands, "\n"))
-	if len(missing) > 0 {
-		slices.Sort(missing)
-		fmt.Fprintf(stderr, "ctr has nothing like %s.\n", strings.Join(slices.Compact(missing), ", "))
+	text := "`stellar run` needs nerdctl, which is not installed here. Get it from\nhttps://github.com/containerd/nerdctl/releases"
+	switch {
+	case ctrErr != nil:
+	case len(obstacles) > 0:
+		text += "\ncontainerd's own ctr has nothing like " + printable(strings.Join(obstacles, ", ")) + "."
+	default:
+		text += ", or type with containerd's own ctr:\n\n" + strings.Join(commands, "\n") + "\n"
 	}
+	_, _ = fmt.Fprintln(stderr, text) // the error follows
 	return api.Errorf(api.CodeNotFound, "nerdctl is not in $PATH")
 }

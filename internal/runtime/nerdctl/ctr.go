@@ -1,8 +1,10 @@
 package nerdctl
 
 import (
+	"cmp"
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -10,94 +12,170 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 )
 
-// ctrFlags are the flags of `ctr run` that mean the same under another name.
+// Host is what Ctr has to know of the machine.
+type Host struct {
+	CtrHelp string                 // the output of `ctr run --help`: its flags depend on the version
+	Exists  func(path string) bool // whether there is such a file or directory
+}
+
+// ctrFlags are the flags of `ctr run` that mean the same, for the values that ctrValues lets pass.
 var ctrFlags = map[string]string{
-	"env": "--env", "env-file": "--env-file", "label": "--label", "annotation": "--annotation", "user": "--user", "workdir": "--cwd",
+	"env": "--env", "label": "--label", "annotation": "--annotation", "user": "--user", "workdir": "--cwd", "volume": "--mount",
 	"privileged": "--privileged", "read-only": "--read-only", "runtime": "--runtime", "pidfile": "--pid-file", "tty": "--tty", "detach": "--detach", "rm": "--rm",
 	"cap-add": "--cap-add", "cap-drop": "--cap-drop", "device": "--device", "hostname": "--hostname",
 }
 
-// silent are flags that change nothing in what ctr does.
-var silent = []string{"name", "network", "net", "publish", "volume", "interactive", "quiet", "pull", "sig-proxy", "namespace", "help"}
+// elsewhere are flags that change nothing in what ctr does, or that Ctr translates by itself.
+var elsewhere = strings.Fields("name network net publish ip mac-address entrypoint interactive quiet pull namespace address host")
 
-// Ctr returns the commands that do the same without nerdctl, and the flags that they leave
-// out because ctr has nothing like them.
-func (r Run) Ctr() (commands, missing []string, err error) {
-	ours, theirs, err := r.networks()
+// ctrID is the form of a container's ID in containerd.
+var ctrID = regexp.MustCompile(`^[A-Za-z0-9]+([._-][A-Za-z0-9]+)*$`)
+
+// Ctr returns the commands that do the same without nerdctl. If there are none, obstacles names
+// what ctr cannot do.
+func (r Run) Ctr(h Host) (commands, obstacles []string, err error) {
+	network, obstacles, err := r.ctrNetwork()
 	if err != nil {
 		return nil, nil, err
 	}
-	image := fullName(r.Image())
-	ctr := "sudo ctr"
-	if ns := r.values("namespace"); len(ns) > 0 {
-		ctr += " --namespace " + quote(ns[len(ns)-1])
+	flags, missing := r.ctrArgs(h)
+	obstacles = append(obstacles, missing...)
+	entrypoint := slices.DeleteFunc(r.values("entrypoint"), func(s string) bool { return s == "" })
+	command := slices.Concat(entrypoint, r.command[1:])
+	// Arguments of ctr replace the image's entrypoint too, which is unknown here.
+	if overridden := len(r.values("entrypoint")) > 0; overridden != (len(command) > 0) {
+		obstacles = append(obstacles, "arguments for the image's entrypoint (name it with --entrypoint)")
 	}
-	args := []string{ctr, "run"}
-	if ours != "" {
-		args = append(args, "--label", quote(labels.Network+"="+ours))
-	} else if slices.Contains(theirs, "host") {
+	if name := r.name(); !ctrID.MatchString(name) || len(name) > 76 {
+		obstacles = append(obstacles, "the name "+quote(name))
+	}
+	if len(obstacles) > 0 {
+		slices.Sort(obstacles)
+		return nil, slices.Compact(obstacles), nil
+	}
+	ctr, image := []string{"sudo", "ctr"}, fullName(r.Image())
+	if address := r.last("address", "host"); address != "" {
+		ctr = append(ctr, "--address", strings.TrimPrefix(address, "unix://"))
+	}
+	if namespace := r.last("namespace"); namespace != "" {
+		ctr = append(ctr, "--namespace", namespace)
+	}
+	if r.last("pull") != "never" {
+		commands = append(commands, shellLine(ctr, []string{"image", "pull", image}))
+	}
+	return append(commands, shellLine(ctr, []string{"run"}, network, flags, []string{image, r.name()}, command)), nil, nil
+}
+
+// ctrNetwork translates --network, --publish, --ip and --mac-address.
+func (r Run) ctrNetwork() (args, obstacles []string, err error) {
+	ours, theirs := r.networks()
+	switch {
+	case len(ours) == 0 && slices.Equal(theirs, []string{"host"}):
 		args = append(args, "--net-host")
-	} else if !slices.Equal(theirs, []string{"none"}) {
-		missing = append(missing, "--network "+strings.Join(theirs, ","))
+	case len(theirs) > 0 && !slices.Equal(theirs, []string{"none"}):
+		obstacles = append(obstacles, "--network "+quote(strings.Join(theirs, ",")))
+	case len(ours) > 0:
+		args = append(args, newLabel(labels.Network, strings.Join(ours, ",")).args...)
+	}
+	if len(r.Networks()) == 0 {
+		return args, obstacles, nil // nerdctl ignores the other flags, too
+	}
+	for _, f := range r.addressLabels() {
+		args = append(args, f.args...)
 	}
 	if ports := r.values("publish"); len(ports) > 0 {
-		list, err := publish.Parse(strings.Join(ports, ","))
-		if err != nil {
+		if own := r.setting(labels.Publish); own != "" {
+			obstacles = append(obstacles, "--publish beside "+labels.Publish)
+		}
+		if _, err := publish.Parse(strings.Join(ports, ",")); err != nil {
 			return nil, nil, fmt.Errorf("--publish %w", err)
 		}
-		args = append(args, "--label", quote(labels.Publish+"="+publish.Text(list)))
+		args = append(args, newLabel(labels.Publish, strings.Join(ports, ",")).args...)
 	}
-	more, without := r.ctrArgs()
-	args = append(append(args, more...), quote(image), quote(r.name()))
-	for _, arg := range r.command[1:] {
-		args = append(args, quote(arg))
-	}
-	return []string{ctr + " image pull " + quote(image), strings.Join(args, " ")}, append(missing, without...), nil
+	return args, obstacles, nil
 }
 
-func (r Run) ctrArgs() (args, missing []string) {
-	detached := len(r.values("detach")) > 0
+// ctrArgs translates the flags of ctrFlags.
+func (r Run) ctrArgs(h Host) (args, obstacles []string) {
+	known := strings.FieldsFunc(h.CtrHelp, func(c rune) bool { return strings.ContainsRune(" ,\t\n", c) })
 	for _, f := range r.flags {
-		same := ctrFlags[f.name]
+		same, isSwitch := ctrFlags[f.name], slices.Contains(switches, f.name)
 		switch {
-		case f.name == "volume":
-			args = append(args, "--mount", quote(mount(f.value)))
-		case f.name == "rm" && detached: // ctr refuses the two together
-			missing = append(missing, "--rm")
-		case same != "" && slices.Contains(switches, f.name):
+		case slices.Contains(elsewhere, f.name):
+		case !slices.Contains(known, same), f.name == "rm" && r.enabled("rm") && r.Detached():
+			obstacles = append(obstacles, "--"+f.name)
+		case isSwitch && r.enabled(f.name):
 			args = append(args, same)
-		case same != "":
-			args = append(args, same, quote(f.value))
-		case !slices.Contains(silent, f.name):
-			missing = append(missing, "--"+f.name)
+		case !isSwitch:
+			values := ctrValues(f, h)
+			if values == nil {
+				obstacles = append(obstacles, "--"+f.name+" "+quote(f.value))
+			}
+			for _, value := range values {
+				args = append(args, same, value)
+			}
 		}
 	}
-	return args, missing
+	return args, obstacles
 }
 
-// mount is a volume, SOURCE:TARGET or SOURCE:TARGET:ro, as ctr writes it.
-func mount(volume string) string {
+// ctrValues returns a flag's value as ctr wants it, nil if ctr has nothing like it.
+func ctrValues(f flag, h Host) []string {
+	ok := true
+	switch f.name {
+	case "cap-add", "cap-drop":
+		var caps []string
+		for name := range strings.SplitSeq(strings.ToUpper(f.value), ",") {
+			if name == "ALL" {
+				return nil
+			}
+			caps = append(caps, "CAP_"+strings.TrimPrefix(name, "CAP_"))
+		}
+		return caps
+	case "volume":
+		return bindMount(f.value, h)
+	case "env", "label", "annotation":
+		ok = strings.Contains(f.value, "=")
+	case "device":
+		ok = path.IsAbs(f.value) && !strings.ContainsAny(f.value, ":,")
+	case "runtime":
+		ok = strings.HasPrefix(f.value, "io.containerd.")
+	}
+	if !ok {
+		return nil
+	}
+	return []string{f.value}
+}
+
+// bindMount translates SOURCE:TARGET[:ro|rw]. ctr has no named volumes, and creates no source.
+func bindMount(volume string, h Host) []string {
 	source, target, _ := strings.Cut(volume, ":")
 	target, mode, _ := strings.Cut(target, ":")
-	access := "rw"
-	if slices.Contains(strings.Split(mode, ","), "ro") {
-		access = "ro"
+	mode = cmp.Or(mode, "rw")
+	if !path.IsAbs(source) || !path.IsAbs(target) || mode != "ro" && mode != "rw" || strings.ContainsAny(volume, ",=\"\n") || !h.Exists(source) {
+		return nil
 	}
-	return fmt.Sprintf("type=bind,src=%s,dst=%s,options=rbind:%s", source, target, access)
+	return []string{fmt.Sprintf("type=bind,src=%s,dst=%s,options=rbind:%s", source, target, mode)}
+}
+
+func shellLine(parts ...[]string) string {
+	args := slices.Concat(parts...)
+	for i, arg := range args {
+		args[i] = quote(arg)
+	}
+	return strings.Join(args, " ")
 }
 
 // name is the container's id, which ctr does not choose itself.
 func (r Run) name() string {
-	if names := r.values("name"); len(names) > 0 {
-		return names[len(names)-1]
-	}
 	name, _, _ := strings.Cut(path.Base(r.Image()), "@")
 	name, _, _ = strings.Cut(name, ":")
-	return name
+	return cmp.Or(r.last("name"), name)
 }
 
 // fullName is an image's name with registry and tag, which ctr does not add itself.
 func fullName(image string) string {
+	image = strings.TrimPrefix(image, "docker.io/")
 	first, rest, many := strings.Cut(image, "/")
 	switch {
 	case !many:

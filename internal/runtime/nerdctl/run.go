@@ -5,19 +5,22 @@ package nerdctl
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
-
-	"stellar.io/stellar/agent/labels"
 )
 
 // switches are the flags of `nerdctl run`, and nerdctl's own, that take no value. All others
 // do, in the next argument unless it is in the same.
 var switches = strings.Fields("detach help init interactive no-healthcheck oom-kill-disable privileged publish-all quiet read-only " +
-	"rm rootfs sig-proxy tty debug debug-full experimental insecure-registry kube-hide-dupe")
+	"rm rootfs sig-proxy tty debug debug-full experimental insecure-registry kube-hide-dupe selinux-enabled version")
+
+// globals are nerdctl's own flags, which all its commands take.
+var globals = strings.Fields("address host bridge-ip cdi-spec-dirs cgroup-manager cni-netconfpath cni-path data-root debug debug-full experimental " +
+	"host-gateway-ip hosts-dir insecure-registry kube-hide-dupe log-file namespace selinux-enabled snapshotter storage-driver userns-remap")
 
 // short are the names of the flags that have a letter, too.
 var short = map[byte]string{
-	'a': "attach", 'd': "detach", 'e': "env", 'h': "hostname", 'i': "interactive", 'l': "label", 'm': "memory", 'n': "namespace",
+	'a': "attach", 'd': "detach", 'e': "env", 'h': "hostname", 'H': "address", 'i': "interactive", 'l': "label", 'm': "memory", 'n': "namespace",
 	'p': "publish", 'P': "publish-all", 'q': "quiet", 't': "tty", 'u': "user", 'v': "volume", 'w': "workdir",
 }
 
@@ -27,6 +30,10 @@ type flag struct {
 	value string // "" for a switch
 	args  []string
 }
+
+func newFlag(name, value string) flag { return flag{name, value, []string{"--" + name, value}} }
+
+func newLabel(key, value string) flag { return newFlag("label", key+"="+value) }
 
 // Run is a command line of `nerdctl run`.
 type Run struct {
@@ -93,6 +100,25 @@ func (r Run) values(names ...string) (out []string) {
 	return out
 }
 
+// last returns the value that counts of a flag that may be repeated, "" for none.
+func (r Run) last(names ...string) string {
+	if values := r.values(names...); len(values) > 0 {
+		return values[len(values)-1]
+	}
+	return ""
+}
+
+// enabled reports whether a switch is on. nerdctl refuses a value that is no boolean.
+func (r Run) enabled(name string) bool {
+	on, err := strconv.ParseBool(r.last(name))
+	return len(r.values(name)) > 0 && (on || err != nil)
+}
+
+// without returns the other flags.
+func (r Run) without(names ...string) []flag {
+	return slices.DeleteFunc(slices.Clone(r.flags), func(f flag) bool { return slices.Contains(names, f.name) })
+}
+
 // Image is the name of the image; "": none was given.
 func (r Run) Image() string {
 	if len(r.command) == 0 {
@@ -104,60 +130,23 @@ func (r Run) Image() string {
 // Help reports whether nothing but an explanation is asked for.
 func (r Run) Help() bool { return len(r.values("help")) > 0 }
 
-// others reports whether a network is nerdctl's: its own three, the one that `stellar cni
-// install` gives it, or another container's.
-func others(network string) bool {
-	return slices.Contains([]string{"host", "none", "bridge", "stellar"}, network) || strings.Contains(network, ":")
-}
+// Detached reports whether nerdctl ends when the container has started.
+func (r Run) Detached() bool { return r.enabled("detach") }
 
-// networks divides what was given for --network.
-func (r Run) networks() (ours string, theirs []string, err error) {
-	for _, value := range r.values("network", "net") {
-		for name := range strings.SplitSeq(value, ",") {
-			switch {
-			case others(name):
-				theirs = append(theirs, name)
-			case ours != "" && ours != name:
-				return "", nil, fmt.Errorf("a container has one of Stellar's networks: type --network %s or --network %s", ours, name)
-			default:
-				ours = name
-			}
-		}
-	}
-	if ours == "" && len(theirs) == 0 {
-		ours = "true" // the default network
-	}
-	return ours, theirs, nil
-}
+// CIDFile returns the file to which the user has nerdctl write the container's ID, "" for none.
+func (r Run) CIDFile() string { return r.last("cidfile") }
 
-// Network returns the network of Stellar that the container is to join, "" for none.
-func (r Run) Network() string {
-	ours, _, _ := r.networks()
-	return ours
-}
-
-// WithNetwork returns the arguments of `nerdctl run` by which the container gets Stellar's
-// network. One of nerdctl's own is the user's choice: then they are as they were.
-func (r Run) WithNetwork() ([]string, error) {
-	ours, theirs, err := r.networks()
-	if err != nil {
-		return nil, err
-	}
-	if ours != "" || slices.Contains(theirs, "stellar") {
-		r = r.withDNSPortLabel()
-	}
-	var out []string
-	if ours != "" {
-		if theirs == nil {
-			theirs = []string{"none"}
-		}
-		// First, so that a label of the user's counts more.
-		out = append(out, "--label", labels.Network+"="+ours, "--network", strings.Join(theirs, ","))
-	}
+// Global returns nerdctl's own flags among those of run, for further commands about the container.
+func (r Run) Global() (args []string) {
 	for _, f := range r.flags {
-		if ours == "" || f.name != "network" && f.name != "net" {
-			out = append(out, f.args...)
+		if !slices.Contains(globals, f.name) {
+			continue
+		}
+		if arg := "--" + f.name; f.value == "" && slices.Contains(switches, f.name) {
+			args = append(args, arg)
+		} else {
+			args = append(args, arg+"="+f.value)
 		}
 	}
-	return append(out, r.command...), nil
+	return args
 }

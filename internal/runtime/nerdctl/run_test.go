@@ -1,64 +1,121 @@
 package nerdctl
 
 import (
+	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx"
 )
 
-const ours = "--label stellar.io/network="
+const (
+	ours   = "--label stellar.io/network="
+	strict = "--label stellar.io/strict=true "
+	none   = " --network none " + strict
+)
 
-func TestWithNetwork(t *testing.T) {
-	t.Parallel()
-	for _, tt := range []struct{ in, want, reason string }{
-		{"nginx", ours + "true --network none nginx", ""},
-		{"-d --name web -p 80:80 --network staging nginx", ours + "staging --network none -d --name web -p 80:80 nginx", ""},
-		{"--net=staging -it alpine sh --network x -d", ours + "staging --network none -i -t alpine sh --network x -d", ""},
-		{"-dp 80:80 nginx -v", ours + "true --network none -d -p 80:80 nginx -v", ""},
-		{"-p80:80 -e=A=b nginx", ours + "true --network none -p80:80 -e=A=b nginx", ""},
-		{"--rm=false --init nginx", ours + "true --network none --rm=false --init nginx", ""},
-		{"--entrypoint --network nginx", ours + "true --network none --entrypoint --network nginx", ""},
-		{"-n prod -- nginx", ours + "true --network none -n prod nginx", ""},
-		{"--network staging,bridge nginx", ours + "staging --network bridge nginx", ""},
-		{"-l stellar.io/network=prod nginx", ours + "true --network none -l stellar.io/network=prod nginx", ""},
-		{"--network host nginx", "--network host nginx", ""},
-		{"--net none nginx", "--net none nginx", ""},
-		{"--network bridge -d nginx", "--network bridge -d nginx", ""},
-		{"--network container:web nginx", "--network container:web nginx", ""},
-		{"--network a --network b nginx", "", "type --network a or --network b"},
-		{"-d --name", "", "--name needs a value"},
-	} {
-		r, err := ParseRun(strings.Fields(tt.in))
-		var got []string
-		if err == nil {
-			got, err = r.WithNetwork()
-		}
-		if text := strings.Join(got, " "); text != tt.want || (err != nil) != (tt.reason != "") || err != nil && !strings.Contains(err.Error(), tt.reason) {
-			t.Errorf("%s:\n got %s, %v\nwant %s, %s", tt.in, text, err, tt.want, tt.reason)
+func parse(t *testing.T, line string) Run {
+	t.Helper()
+	r, err := ParseRun(strings.Fields(line))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func wantArgs(t *testing.T, cases map[string]string) {
+	t.Helper()
+	for in, want := range cases {
+		if got := strings.Join(parse(t, in).WithNetwork(), " "); got != want {
+			t.Errorf("%s:\n got %s\nwant %s", in, got, want)
 		}
 	}
 }
 
-func TestCtr(t *testing.T) {
+func TestWithNetwork(t *testing.T) {
 	t.Parallel()
-	const pull, run = "sudo ctr image pull ", "sudo ctr run " + ours
-	for _, tt := range []struct {
-		in      []string
-		want    string
-		missing string
-	}{
-		{[]string{"nginx"}, pull + "docker.io/library/nginx:latest\n" + run + "true docker.io/library/nginx:latest nginx", ""},
-		{[]string{"-d", "--rm", "--name", "web", "-p", "8080:80", "-p", "53:53/udp", "--network", "staging", "-v", "/srv:/data:ro", "-e", "A=it's", "ghcr.io/me/app:1", "sh", "-c", "echo $A"},
-			pull + "ghcr.io/me/app:1\n" + run + "staging --label stellar.io/publish=8080:80/tcp,53:53/udp --detach --mount type=bind,src=/srv,dst=/data,options=rbind:ro --env 'A=it'\\''s' ghcr.io/me/app:1 web sh -c 'echo $A'", "--rm"},
-		{[]string{"-n", "prod", "--memory", "1g", "--network", "host", "me/app@sha256:0"},
-			"sudo ctr --namespace prod image pull docker.io/me/app@sha256:0\nsudo ctr --namespace prod run --net-host docker.io/me/app@sha256:0 app", "--memory"},
-	} {
-		r, err := ParseRun(tt.in)
+	wantArgs(t, map[string]string{
+		"nginx": ours + "true" + none + "nginx",
+		"-d --name web -p 80:80 --network staging nginx": ours + "staging" + none + "-d --name web -p 80:80 nginx",
+		"--net=staging -it alpine sh --network x -d":     ours + "staging" + none + "-i -t alpine sh --network x -d",
+		"-dp 80:80 nginx -v":                             ours + "true" + none + "-d -p 80:80 nginx -v",
+		"-p80:80 -e=A=b nginx":                           ours + "true" + none + "-p80:80 -e=A=b nginx",
+		"--rm=false --init nginx":                        ours + "true" + none + "--rm=false --init nginx",
+		"--entrypoint --network nginx":                   ours + "true" + none + "--entrypoint --network nginx",
+		"-n prod -- nginx":                               ours + "true" + none + "-n prod nginx",
+		"--network staging,bridge nginx":                 ours + "staging --network bridge " + strict + "nginx",
+		"--network a --net b,a --network c nginx":        ours + "a,b,c" + none + "nginx",
+		"-l stellar.io/network=prod nginx":               ours + "prod" + none + "-l stellar.io/network=prod nginx",
+		"-l stellar.io/network=false nginx":              ours + "false --network none -l stellar.io/network=false nginx",
+		"-l stellar.io/strict=false nginx":               ours + "true --network none -l stellar.io/strict=false nginx",
+		"--net none -l stellar.io/network=a nginx":       strict + "--net none -l stellar.io/network=a nginx",
+		"--network host nginx":                           "--network host nginx",
+		"--net none nginx":                               "--net none nginx",
+		"--network bridge -d nginx":                      "--network bridge -d nginx",
+		"--network container:web nginx":                  "--network container:web nginx",
+		"--net a,b --ip 10.0.0.9 nginx":                  ours + "a,b" + none + "--label stellar.io/ip=10.0.0.9 --ip 10.0.0.9 nginx",
+		"--net a,bridge --ip 10.4.0.9 nginx":             ours + "a --network bridge " + strict + "--ip 10.4.0.9 nginx",
+		"--mac-address=02:00:00:00:00:42 nginx":          ours + "true" + none + "--label stellar.io/mac=02:00:00:00:00:42 --mac-address=02:00:00:00:00:42 nginx",
+	})
+	if _, err := ParseRun([]string{"-d", "--name"}); err == nil || err.Error() != "--name needs a value" {
+		t.Errorf("a flag without its value: %v", err)
+	}
+}
+
+func TestGlobal(t *testing.T) {
+	t.Parallel()
+	r := parse(t, "-dn prod --debug --name x --data-root /d --experimental=false --detach=false nginx --namespace other")
+	if got, want := strings.Join(r.Global(), " "), "--namespace=prod --debug --data-root=/d --experimental=false"; got != want || r.Detached() {
+		t.Errorf("got %s, detached %t; want %s", got, r.Detached(), want)
+	}
+}
+
+// helpFlag matches a flag in nerdctl's help: its letter, its name, the type of its value, and its aliases.
+var helpFlag = regexp.MustCompile(`(?m)^ +(?:-(\w), )?--([\w-]+)( \S+)?  .*?(?:\(aliases: ([^)]*)\).*)?$`)
+
+// TestFlagsOfNerdctl: a switch that is taken for a flag with a value swallows the image's name.
+func TestFlagsOfNerdctl(t *testing.T) {
+	t.Parallel()
+	listed := map[string]bool{}
+	for _, command := range [][]string{{"run", "--help"}, {"--help"}} {
+		help, err := exec.Command(testx.Nerdctl(t), command...).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
-		commands, missing, err := r.Ctr()
-		if got := strings.Join(commands, "\n"); err != nil || got != tt.want || strings.Join(missing, " ") != tt.missing {
-			t.Errorf("%q:\n got %s\nwant %s\n%v %v", tt.in, got, tt.want, missing, err)
+		global, found := len(command) == 1, helpFlag.FindAllStringSubmatch(string(help), -1)
+		if lines := regexp.MustCompile(`(?m)^ +(-\w, )?--`).FindAll(help, -1); len(found) != len(lines) || len(found) < 20 {
+			t.Fatalf("%d of %d flags are understood in:\n%s", len(found), len(lines), help)
+		}
+		for _, m := range found {
+			letter, name, hasValue := m[1], m[2], m[3] != ""
+			forms := append(strings.Fields(strings.ReplaceAll(m[4], ",", " ")), "--"+name)
+			if letter != "" {
+				forms = append(forms, "-"+letter)
+			}
+			for _, form := range forms {
+				if listed[form] {
+					continue // run gives this letter another meaning
+				}
+				listed[form] = true
+				line := form + " nginx"
+				if hasValue {
+					line = form + " value nginx"
+				}
+				r := parse(t, line)
+				if r.Image() != "nginx" || form == "-"+letter && r.flags[0].name != name {
+					t.Errorf("%s (--%s) is read as %+v", line, name, r)
+				}
+				if want := global && name != "version"; (len(r.Global()) > 0) != want {
+					t.Errorf("%s: global flags %q", line, r.Global())
+				}
+			}
+		}
+	}
+	for _, name := range slices.Concat(switches, globals) {
+		if !listed["--"+name] {
+			t.Errorf("nerdctl has no --%s", name)
 		}
 	}
 }

@@ -1,0 +1,68 @@
+package nerdctl
+
+import (
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/publish"
+)
+
+// NeedsLabel reports whether a mapping of --publish must go into stellar.io/publish for a
+// container under --net none. nerdctl refuses port 53, at which Stellar's DNS server listens, and
+// does not see Stellar's ports when it picks a free one. A mapping that Stellar cannot parse stays
+// with nerdctl.
+func NeedsLabel(mapping string) bool {
+	ports, err := publish.Parse(mapping)
+	return err == nil && slices.ContainsFunc(ports, publish.Port.Dynamic) || hasDNSPort(mapping)
+}
+
+func hasDNSPort(mapping string) bool {
+	ports, err := publish.Parse(mapping)
+	return err == nil && slices.ContainsFunc(ports, func(p publish.Port) bool { return !p.Dynamic() && p.HostPort == publish.DNSPort })
+}
+
+// withPublishLabel moves the mappings that move selects from --publish to Stellar's label.
+func (r Run) withPublishLabel(move func(mapping string) bool) Run {
+	var flags []flag
+	var moved []string
+	for _, f := range r.flags {
+		if f.name != "publish" {
+			flags = append(flags, f)
+			continue
+		}
+		var kept []string
+		before := len(moved)
+		for mapping := range strings.SplitSeq(f.value, ",") {
+			if move(mapping) {
+				moved = append(moved, mapping)
+			} else {
+				kept = append(kept, mapping)
+			}
+		}
+		switch {
+		case len(moved) == before:
+			flags = append(flags, f)
+		case len(kept) > 0:
+			flags = append(flags, newFlag(f.name, strings.Join(kept, ",")))
+		}
+	}
+	if moved == nil {
+		return r
+	}
+	if own := r.setting(labels.Publish); own != "" { // the last label counts, so it has to include the user's
+		moved = slices.Insert(moved, 0, own)
+	}
+	r.flags = append(flags, newLabel(labels.Publish, strings.Join(moved, ",")))
+	return r
+}
+
+// withPublishAllLabel replaces -P by Stellar's label. It leaves the flag in place, switched off,
+// so that a nerdctl that does not list exposed ports yet refuses the command.
+func (r Run) withPublishAllLabel() Run {
+	if r.enabled("publish-all") {
+		off := flag{"publish-all", "false", []string{"--publish-all=false"}}
+		r.flags = append(r.without("publish-all"), off, newLabel(labels.PublishAll, "true"))
+	}
+	return r
+}
