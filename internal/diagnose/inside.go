@@ -84,7 +84,7 @@ func sampleAddresses(s *ipam.State) map[string][]netip.Addr {
 	samples := map[string][]netip.Addr{}
 	c, _ := s.Cluster()
 	for _, n := range c.Networks {
-		for _, p := range []netip.Prefix{n.Prefix} {
+		for _, p := range n.Prefixes() {
 			samples[n.Name] = append(samples[n.Name], p.Addr())
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/agent"
@@ -113,8 +114,8 @@ func (p *Parts) namespace(ctx context.Context, ref api.EndpointRef) (*netsetup.N
 	if err != nil {
 		return nil, refusal(fmt.Errorf("%s: %w", ref, err))
 	}
-	there, ok, err := p.Net.EndpointIn(ctx, ns)
-	if err == nil && (!ok || there.Addr != e.Address) {
+	all, err := p.Net.EndpointsIn(ctx, ns)
+	if err == nil && !slices.ContainsFunc(all, func(there netsetup.Endpoint) bool { return there.Addr == e.Address }) {
 		err = api.Errorf(api.CodeConflict, "the interface of %s is not in its network namespace", ref).
 			WithHint("`stellar endpoint repair " + ref.String() + "` puts it right")
 	}
