@@ -86,7 +86,7 @@ func (a *app) root() *cobra.Command {
 	f.BoolVar(&a.debug, "debug", false, "say more on stderr")
 	root.AddCommand(
 		a.agentCommand(), a.clusterCommand(), a.statusCommand(), a.checkCommand(), a.waitCommand(),
-		a.endpointCommand(), a.psCommand(), a.runCommand(), a.runWatchCommand(), a.nodeCommand(), a.clientCommand(), a.networkCommand(), a.ipamCommand(), a.routeCommand(), a.dnsCommand(), a.raftCommand(), a.cniCommand(),
+		a.endpointCommand(), a.psCommand(), a.runCommand(), a.composeCommand(), a.runWatchCommand(), a.nodeCommand(), a.clientCommand(), a.networkCommand(), a.ipamCommand(), a.routeCommand(), a.dnsCommand(), a.raftCommand(), a.cniCommand(),
 		a.pingCommand(), a.connectivityCommand(),
 		a.eventsCommand(), a.bugreportCommand(), a.webCommand(), a.versionCommand(), a.manCommand(root), a.referenceCommand(root),
 		a.traceCommand(),

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/chans"
+)
+
+// down removes the containers, and then leaves the networks that no container of this node uses.
+// Without an agent or a leader the networks stay, with a warning.
+func (c *composeCmd) down(ctx context.Context) error {
+	if err := c.addOverride(nil); err != nil {
+		return err
+	}
+	state, err := c.app.runChild(c.path, c.line.Argv(), nil)
+	if err != nil {
+		return err
+	}
+	if !state.Success() {
+		return exitStatusOf(state)
+	}
+	cl, err := c.app.dial()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+	defer cancel()
+	switch kept, err := c.leave(ctx, cl, nil); {
+	case err != nil:
+		c.warn("the containers are removed, but the project's networks remain until the next `stellar compose down`: %v", err)
+	case len(kept) > 0 && len(c.line.Args) == 0:
+		c.warn("other containers of this machine still use %s; `stellar endpoint ls` shows them", strings.Join(kept, ", "))
+	}
+	return nil
+}
+
+// leave takes this node out of the project's networks, or all if none is named. It returns those
+// that containers still use, after the agent has caught up with containers that were removed.
+func (c *composeCmd) leave(ctx context.Context, cl *client.Client, networks []string) (kept []string, err error) {
+	var remaining []composeContainer
+	listed := false
+	namespace := c.line.Namespace(c.app.getenv)
+	for deadline := time.Now().Add(callTimeout); ; {
+		result, err := cl.DownProject(ctx, c.plan.Project, networks...)
+		if err != nil || len(result.Kept) == 0 || time.Now().After(deadline) {
+			return result.Kept, err
+		}
+		if !listed {
+			if remaining, err = c.containers(ctx); err != nil {
+				return nil, err
+			}
+			listed = true
+		}
+		endpoints, err := cl.Endpoints(ctx, "")
+		if err != nil {
+			return nil, err
+		}
+		inUse := map[string]bool{}
+		for _, e := range endpoints {
+			ours := e.Namespace == namespace && (e.Name == "" || strings.HasPrefix(e.Name, c.plan.Project+"-") || c.plan.ServiceOf(e.Name) != "")
+			if !ours || slices.ContainsFunc(remaining, func(k composeContainer) bool { return k.id == e.Container }) {
+				inUse[e.Network] = true
+			}
+		}
+		if !slices.ContainsFunc(result.Kept, func(name string) bool { return !inUse[name] }) {
+			return result.Kept, nil
+		}
+		if !chans.Sleep(ctx, 50*time.Millisecond) {
+			return nil, ctx.Err()
+		}
+	}
+}

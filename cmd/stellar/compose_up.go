@@ -1,0 +1,252 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/runtime/compose"
+	"stellar.io/stellar/internal/runtime/startwatch"
+)
+
+// up serves the verbs that create containers. Whatever can be checked is checked before nerdctl
+// replaces a running container.
+func (c *composeCmd) up(ctx context.Context) error {
+	before, err := c.containers(ctx)
+	if err != nil {
+		return err
+	}
+	services, err := c.selectServices(before)
+	if err != nil {
+		return err
+	}
+	need, err := c.plan.Select(services)
+	if err != nil {
+		return api.Errorf(api.CodeInvalid, "%w", err)
+	}
+	for _, warning := range need.Warnings {
+		c.warn("%s", warning)
+	}
+	if len(need.Networks) == 0 {
+		return c.exec()
+	}
+	cl, err := c.app.dial()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	watch, err := c.watch(ctx, cl)
+	if err != nil {
+		return err
+	}
+	defer watch.Close()
+	if err := c.checkPorts(ctx, cl, need.Ports, services, before); err != nil {
+		return err
+	}
+	added, err := c.createNetworks(ctx, cl, need.Networks)
+	if err != nil {
+		return err
+	}
+	state, err := c.supervise(ctx, watch)
+	if err != nil && len(added) > 0 {
+		c.rollBack(context.WithoutCancel(ctx), cl, added, before, c.failedToStart(state))
+	}
+	return err
+}
+
+// selectServices returns the services that the command line starts, and adds the override.
+func (c *composeCmd) selectServices(existing []composeContainer) ([]string, error) {
+	names, run := c.line.Args, c.line.Verb == "run"
+	if run {
+		names = names[:1]
+	}
+	noDeps, removeOrphans := c.line.Switch("no-deps") && len(names) > 0, c.line.Switch("remove-orphans")
+	services := c.plan.Services(names, !noDeps)
+	switch {
+	case noDeps && removeOrphans && !run:
+		return nil, api.Errorf(api.CodeInvalid, "with --no-deps, --remove-orphans would remove the containers of the dependencies").WithHint("leave one of them out")
+	case run && !removeOrphans:
+		// nerdctl would start a second container for each dependency, with its name and volumes.
+		services = slices.DeleteFunc(services, func(name string) bool {
+			return name != names[0] && slices.ContainsFunc(existing, func(k composeContainer) bool { return k.running && k.service == name })
+		})
+	case run || !noDeps:
+		return services, c.addOverride(nil)
+	}
+	return services, c.addOverride(services)
+}
+
+// createNetworks makes this node ready for the networks, and returns those that it added.
+func (c *composeCmd) createNetworks(ctx context.Context, cl *client.Client, networks []compose.Network) ([]string, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	// A signal must not hide which networks were added.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitTimeout)
+	defer cancel()
+	existing, _, err := cl.Networks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	spec := api.ProjectSpec{Name: c.plan.Project, Namespace: c.line.Namespace(c.app.getenv), Join: c.line.Switch("join")}
+	for _, n := range networks {
+		i := slices.IndexFunc(existing, func(e api.Network) bool { return e.Name == n.Name })
+		switch {
+		case n.External && i < 0:
+			return nil, api.Errorf(api.CodeNotFound, "the external network %s does not exist", n.Key).
+				WithHint("create it with `stellar network create " + n.Name + "`, or start the project that has it")
+		case n.External:
+		case i < 0 || !n.Named || existing[i].Project == spec.Name:
+			spec.Networks = append(spec.Networks, n.ProjectNetwork)
+		case n.Internal && !existing[i].Internal:
+			return nil, api.Errorf(api.CodeConflict, "network %s is internal in the file, but %s exists already and is not internal", n.Key, n.Name).
+				WithHint("give it another name in the file")
+		default:
+			c.warn("network %s: %s exists and does not belong to this project; using it as if it were external", n.Key, n.Name)
+		}
+	}
+	if len(spec.Networks) == 0 {
+		return nil, nil
+	}
+	result, err := cl.UpProject(ctx, spec)
+	for _, notice := range result.Notices {
+		c.warn("%s", notice)
+	}
+	return result.Added, err
+}
+
+// start serves `start` and `restart`.
+func (c *composeCmd) start(ctx context.Context) error {
+	existing, err := c.containers(ctx)
+	if err != nil {
+		return err
+	}
+	// nerdctl refuses a service without a container, but that may be on another machine.
+	here := slices.DeleteFunc(c.plan.Services(nil, false), func(name string) bool {
+		return !slices.Contains(c.line.Args, name) && !slices.ContainsFunc(existing, func(k composeContainer) bool { return k.service == name })
+	})
+	if len(here) == 0 {
+		here = nil
+	}
+	if err := c.addOverride(here); err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(here, c.plan.Strict) {
+		return c.exec()
+	}
+	cl, err := c.app.dial()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	watch, err := c.watch(ctx, cl)
+	if api.CodeOf(err) == api.CodeUnreachable {
+		c.warn("the containers have no network until the agent runs: %v", err)
+		return c.exec()
+	}
+	if err != nil {
+		return err
+	}
+	defer watch.Close()
+	_, err = c.supervise(ctx, watch)
+	return err
+}
+
+func (c *composeCmd) runtime() startwatch.Nerdctl {
+	return append(startwatch.Nerdctl{c.path}, c.line.Global()...)
+}
+
+// watch follows the project's containers for rejections.
+func (c *composeCmd) watch(ctx context.Context, cl *client.Client) (*startwatch.Watch, error) {
+	namespace := c.line.Namespace(c.app.getenv)
+	return startwatch.Start(ctx, cl, c.runtime(), func(e api.Endpoint) bool {
+		return e.Namespace == namespace && c.plan.Strict(c.plan.ServiceOf(e.Name))
+	})
+}
+
+// supervise runs nerdctl and waits until the containers that it started have their networks. A
+// rejection takes precedence over nerdctl's exit status. The state is nil if nerdctl did not run.
+func (c *composeCmd) supervise(ctx context.Context, watch *startwatch.Watch) (*os.ProcessState, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	var abort <-chan struct{}
+	if c.foreground() {
+		abort = watch.Failed()
+	}
+	state, err := c.app.runChild(c.path, c.line.Argv(), abort)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitTimeout)
+	defer cancel()
+	ids, err := c.runtime().Running(ctx, c.projectFilter())
+	rejected := watch.Finish(ctx, ids...)
+	for _, warning := range watch.Warnings() {
+		c.warn("%s", warning)
+	}
+	return state, cmp.Or(rejected, exitStatusOf(state), err)
+}
+
+func (c *composeCmd) foreground() bool {
+	return (c.line.Verb == "up" || c.line.Verb == "run") && !c.line.Switch("detach")
+}
+
+// failedToStart reports whether a failed nerdctl ended before the project ran. Otherwise its
+// containers may have worked for days, and must stay.
+func (c *composeCmd) failedToStart(state *os.ProcessState) bool {
+	if state == nil || c.line.Verb == "run" {
+		return false
+	}
+	if !c.foreground() {
+		return true
+	}
+	// Once nerdctl follows the logs, it handles SIGINT and exits with 0.
+	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		return status.Signal() == syscall.SIGINT
+	}
+	return !state.Success() && !c.line.Switch("abort-on-container-exit")
+}
+
+// rollBack leaves the networks that this call added. With containers it first removes those that
+// the call created; their named volumes stay.
+func (c *composeCmd) rollBack(ctx context.Context, cl *client.Client, added []string, before []composeContainer, containers bool) {
+	ctx, cancel := context.WithTimeout(ctx, 5*waitTimeout)
+	defer cancel()
+	var err error
+	if containers {
+		err = c.removeNew(ctx, before)
+	}
+	_, leaveErr := c.leave(ctx, cl, added)
+	if err = errors.Join(err, leaveErr); err != nil {
+		c.warn("the project's networks may remain until `stellar compose down`: %v", err)
+	}
+}
+
+func (c *composeCmd) removeNew(ctx context.Context, before []composeContainer) error {
+	now, err := c.containers(ctx)
+	if err != nil {
+		return err
+	}
+	var group errgroup.Group
+	for _, k := range now {
+		if slices.ContainsFunc(before, func(old composeContainer) bool { return old.name == k.name }) {
+			continue
+		}
+		group.Go(func() error {
+			if k.running { // a database may be initialising its volume
+				_, _ = c.nerdctl(ctx, "stop", k.id) // rm kills it if this fails
+			}
+			_, err := c.nerdctl(ctx, "rm", "--force", "--volumes", k.id)
+			return err
+		})
+	}
+	return group.Wait()
+}

@@ -1,0 +1,201 @@
+package integration
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// composeServer is the start of a compose file. A service with `<<: *server` answers at port 80
+// with its variable WHO, or else with its host name.
+const composeServer = `x-server: &server
+  image: ` + testx.BusyboxName + `
+  pull_policy: never
+  stop_signal: SIGKILL
+  command: [sh, -c, 'echo $${WHO:-$$(hostname)} >/tmp/index.html; exec httpd -f -h /tmp']
+`
+
+// withCompose returns options for a node that newComposeBed can use.
+func withCompose(t testing.TB, o nodeOptions) nodeOptions {
+	t.Helper()
+	need.Programs(t, "unshare", "nsenter")
+	o.version, o.through = testx.V2, []string{"unshare", "-m", "sh", "-c", ownFolders, t.TempDir()}
+	return o
+}
+
+// composeBed runs `stellar compose` and nerdctl on a node, as its user would.
+type composeBed struct {
+	*node
+	nerdctl string
+	env     []string
+}
+
+// newComposeBed takes a node that was made with withCompose. It removes the node's nerdctl
+// containers when the test ends.
+func newComposeBed(n *node) *composeBed {
+	n.t.Helper()
+	b := &composeBed{node: n, nerdctl: testx.Nerdctl(n.t)}
+	// The agent reads ports from the data root, and does not share containerd's private folders.
+	config := writeConfig(n.t, fmt.Sprintf("address = %q\ndata_root = %q\ncgroup_manager = \"cgroupfs\"", n.containerd.Address, n.t.TempDir()))
+	b.env = append(os.Environ(), raceOptions, "NERDCTL_TOML="+config, "STELLAR_ADDRESS=unix://"+filepath.Join(n.dir, "run", "stellar.sock"),
+		"PATH="+filepath.Dir(b.nerdctl)+":"+os.Getenv("PATH")+":/usr/sbin:/sbin")
+	n.t.Cleanup(func() {
+		if ids := strings.Fields(b.output(b.command("/", b.nerdctl, "ps", "-aq")).stdout); len(ids) > 0 {
+			if r := b.output(b.command("/", b.nerdctl, append([]string{"rm", "-f"}, ids...)...)); r.code != 0 {
+				n.t.Logf("clean up: %v", r)
+			}
+		}
+	})
+	return b
+}
+
+// command prepares a program that runs in dir, in containerd's namespaces. Its process is the program's.
+func (b *composeBed) command(dir, program string, args ...string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*wait.Timeout)
+	b.t.Cleanup(cancel)
+	argv := []string{"--target", strconv.Itoa(b.containerd.PID()), "--mount", "--net", "--root", "--wd", "--", "sh", "-c", inOwnFolders, "sh", "env", "-C", dir, program}
+	cmd := exec.CommandContext(ctx, "nsenter", append(argv, args...)...)
+	cmd.Env, cmd.WaitDelay = slices.Clone(b.env), time.Second
+	return cmd
+}
+
+// composeResult is how a program ended.
+type composeResult struct {
+	code           int // -1: by a signal
+	stdout, stderr string
+}
+
+func (r composeResult) String() string {
+	return fmt.Sprintf("exit code %d\n%s%s", r.code, r.stdout, r.stderr)
+}
+
+func (b *composeBed) output(cmd *exec.Cmd) composeResult {
+	var stdout, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		return composeResult{code: -1, stderr: err.Error()}
+	}
+	return composeResult{cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()}
+}
+
+// nerd runs nerdctl, which must succeed.
+func (b *composeBed) nerd(args ...string) string {
+	b.t.Helper()
+	r := b.output(b.command("/", b.nerdctl, args...))
+	if r.code != 0 {
+		b.t.Fatalf("nerdctl %s: %v", strings.Join(args, " "), r)
+	}
+	return r.stdout
+}
+
+// composeDir is the directory of a compose project on one node.
+type composeDir struct {
+	*composeBed
+	path string
+}
+
+// project writes compose.yaml into a new directory with the project's name.
+func (b *composeBed) project(name, file string) *composeDir {
+	b.t.Helper()
+	d := &composeDir{b, filepath.Join(b.t.TempDir(), name)}
+	d.write("compose.yaml", file)
+	return d
+}
+
+func (d *composeDir) write(name, text string) {
+	d.t.Helper()
+	path := filepath.Join(d.path, name)
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+func (d *composeDir) composeCommand(args ...string) *exec.Cmd {
+	return d.command(d.path, binary, append([]string{"compose"}, args...)...)
+}
+
+// try runs `stellar compose` in the directory.
+func (d *composeDir) try(args ...string) composeResult { return d.output(d.composeCommand(args...)) }
+
+// compose is try for what must succeed.
+func (d *composeDir) compose(args ...string) composeResult {
+	d.t.Helper()
+	r := d.try(args...)
+	if r.code != 0 {
+		d.t.Fatalf("stellar compose %s: %v\n%s", strings.Join(args, " "), r, d.tail())
+	}
+	return r
+}
+
+// endpointsOf returns the endpoints of the container that nerdctl calls name.
+func (b *composeBed) endpointsOf(name string) (found []api.Endpoint) {
+	b.t.Helper()
+	err := b.ask(func(ctx context.Context, c *client.Client) error {
+		all, err := c.Endpoints(ctx, "")
+		found = slices.DeleteFunc(all, func(e api.Endpoint) bool { return e.Name != name })
+		return err
+	})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return found
+}
+
+// shell runs a script in the container that nerdctl calls name.
+func (b *composeBed) shell(name, script string) (string, error) {
+	endpoints := b.endpointsOf(name)
+	if len(endpoints) == 0 {
+		return "", fmt.Errorf("%s has no endpoint", name)
+	}
+	return b.containerd.Exec(endpoints[0].Namespace, endpoints[0].Container, "sh", "-c", script)
+}
+
+// gets waits until the container gets the expected answer from each host's port 80.
+func (b *composeBed) gets(name string, answers map[string]string) {
+	b.t.Helper()
+	var script, want string
+	for host, answer := range answers {
+		script += fmt.Sprintf("echo %s $(timeout 5 wget -qO- http://%[1]s/);", host)
+		want += host + " " + answer + "\n"
+	}
+	b.eventually(name+" reaches its peers", func() error {
+		if got, err := b.shell(name, script); err != nil || strings.TrimSpace(got) != strings.TrimSpace(want) {
+			return fmt.Errorf("got\n%s\nwant\n%s%w", got, want, err)
+		}
+		return nil
+	})
+}
+
+// projectNetworks returns the names of the networks that belong to a project, sorted.
+func (b *composeBed) projectNetworks(project string) (names []string) {
+	b.t.Helper()
+	err := b.ask(func(ctx context.Context, c *client.Client) error {
+		networks, _, err := c.Networks(ctx)
+		for _, n := range networks {
+			if n.Project == project {
+				names = append(names, n.Name)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	slices.Sort(names)
+	return names
+}

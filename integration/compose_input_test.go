@@ -1,0 +1,99 @@
+package integration
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// TestComposeBadInput: each bad input gives one error, and leaves containers and networks as they were.
+func TestComposeBadInput(t *testing.T) {
+	t.Parallel()
+	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	file := func(ports, subnet string) string {
+		return composeServer + "services: {web: {<<: *server, ports: [" + ports + "]}}\nnetworks: {default: {ipam: {config: [{subnet: " + subnet + "}]}}}\n"
+	}
+	good := b.project("good", "\ufeff"+strings.ReplaceAll(file(`"8080:80"`, "10.5.0.0/24"), "\n", "\r\n"))
+	good.compose("up", "-d")
+	b.serves(b.outside, "192.0.2.1:8080", "web")
+	var listener net.Listener
+	if err := b.host.Do(func() (err error) { listener, err = net.Listen("tcp4", ":8081"); return err }); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = listener.Close() }) // nothing was written
+	state := func() string { return b.nerd("ps", "-aq") + b.cli("network", "ls", "-o", "name") }
+	before := state()
+
+	for _, tt := range []struct {
+		project, file string
+		code          int
+		want          string
+	}{
+		{"bad", "services: [\n", 1, "yaml"},
+		{"bad", file(`"8080:80"`, "10.6.0.0/24"), 7, "port 8080/tcp is taken by the container good-web-1"},
+		{"good", file(`"8081:80"`, "10.5.0.0/24"), 7, "port 8081/tcp is taken by a program of this host"},
+		{"good", file(`"22:22"`, "10.5.0.0/24"), 2, "port 22 of the host"},
+		{"bad", file("", "10.5.0.0/16"), 7, "good-default"},
+		{"bad", composeServer + "services: {a: {<<: *server}, b: {<<: *server, depends_on: [a], command: [/missing]}}\n", 1, "/missing"},
+		// Only the agent can tell that this address is not in the node's subnet.
+		{"bad", composeServer + "services: {a: {<<: *server}, b: {<<: *server, labels: {stellar.io/ip: 10.9.9.9}}}\n", 5, "10.9.9.9"},
+	} {
+		r := b.project(tt.project, tt.file).refuses(tt.code, tt.want, "up", "-d")
+		if n := strings.Count("\n"+r.stderr, "\nstellar: "); n > 1 {
+			t.Errorf("%d errors: %v", n, r)
+		}
+		if after := state(); after != before {
+			t.Errorf("%s: containers and networks were\n%s\nand are\n%s\n%v", tt.want, before, after, r)
+		}
+	}
+	b.serves(b.outside, "192.0.2.1:8080", "web")
+
+	withoutNerdctl := good.command(good.path, "env", "PATH="+t.TempDir(), binary, "compose", "up")
+	if r := b.output(withoutNerdctl); r.code != 4 || !strings.Contains(r.stderr, "needs nerdctl") {
+		t.Errorf("without nerdctl: %v", r)
+	}
+
+	// Ctrl-C goes to the terminal's process group, `kill` to one process.
+	for name, group := range map[string]bool{"terminal": true, "kill": false} {
+		b.project(name, "").interruptUp(group)
+		if after := state(); after != before {
+			t.Errorf("SIGINT by %s: containers and networks were\n%s\nand are\n%s", name, before, after)
+		}
+	}
+}
+
+// interruptUp sends SIGINT to an `up` that has started one service and is creating the second.
+func (d *composeDir) interruptUp(group bool) {
+	d.t.Helper()
+	fifo := filepath.Join(d.path, "profile") // nerdctl waits for it
+	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
+		d.t.Fatal(err)
+	}
+	d.write("compose.yaml", composeServer+"services: {a: {<<: *server}, b: {<<: *server, depends_on: [a], security_opt: ['seccomp="+fifo+"']}}\n")
+	cmd := d.composeCommand("up", "-d")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := cmd.Start(); err != nil {
+		d.t.Fatal(err)
+	}
+	var profile *os.File
+	d.eventually("nerdctl reads the profile", func() (err error) {
+		profile, err = os.OpenFile(fifo, os.O_WRONLY|syscall.O_NONBLOCK, 0)
+		return err
+	})
+	target := cmd.Process.Pid
+	if group {
+		target = -target
+	}
+	if err := syscall.Kill(target, syscall.SIGINT); err != nil {
+		d.t.Fatal(err)
+	}
+	// A `nerdctl run` that the signal has missed now creates its container.
+	_, _ = profile.WriteString(`{"defaultAction": "SCMP_ACT_ALLOW"}`) // fails if it has ended
+	_ = profile.Close()                                               // the same
+	if err := cmd.Wait(); err == nil {
+		d.t.Errorf("an interrupted up succeeds")
+	}
+}

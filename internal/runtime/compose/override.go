@@ -1,0 +1,90 @@
+package compose
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+)
+
+// skippedProfile is a profile that nobody enables.
+const skippedProfile = "stellar-skipped"
+
+// Override returns the file that is merged over the user's. nerdctl does not see the services in
+// skip, which is how `up` gets a --no-deps. The other services' part does not depend on skip,
+// so their containers are not recreated.
+func (p *Plan) Override(skip []string) []byte {
+	var b bytes.Buffer
+	b.WriteString("networks: !reset null\n")
+	if len(p.services) > 0 {
+		b.WriteString("services:\n")
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.services)) {
+		lines := p.services[name].override()
+		if slices.Contains(skip, name) {
+			lines = append(lines, "profiles: !override ["+skippedProfile+"]")
+		}
+		if len(lines) == 0 {
+			fmt.Fprintf(&b, "  %s: {}\n", key(name))
+			continue
+		}
+		fmt.Fprintf(&b, "  %s:\n    %s\n", key(name), strings.Join(lines, "\n    "))
+	}
+	return b.Bytes()
+}
+
+// override returns the lines below the service's name.
+func (s *service) override() (lines []string) {
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	if s.mode != "" {
+		add("network_mode: %s", value(s.mode))
+		add("networks: !reset null")
+	}
+	if s.hostname != "" {
+		add("hostname: %s", value(s.hostname))
+	}
+	if len(s.networks) > 0 { // nerdctl would say that it ignores these
+		if len(s.config.Links)+len(s.config.ExternalLinks) > 0 {
+			add("links: !reset null")
+			add("external_links: !reset null")
+		}
+		if s.config.MACAddress != "" {
+			add("mac_address: !reset null")
+		}
+	}
+	if s.labels[labels.DNS] != "" {
+		add("dns: !reset null")
+	}
+	if len(s.networks) > 0 && s.mode == "none" && len(s.config.Ports) > 0 {
+		var ports []string
+		for _, p := range s.ports {
+			ports = append(ports, value(p.String()))
+		}
+		add("ports: !override [%s]", strings.Join(ports, ", "))
+	}
+	// nerdctl has verified the required ones in the user's files. A skipped one must be optional.
+	if len(s.config.DependsOn) > 0 {
+		add("depends_on: !override")
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.config.DependsOn)) {
+		add("  %s: {condition: %s, required: false}", key(name), value(cmp.Or(s.config.DependsOn[name].Condition, "service_started")))
+	}
+	if len(s.labels) > 0 {
+		add("labels:")
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.labels)) {
+		add("  %s: %s", key(name), value(s.labels[name]))
+	}
+	return lines
+}
+
+// key quotes text. YAML's double-quoted style has all of Go's escapes.
+func key(text string) string { return strconv.QuoteToASCII(text) }
+
+// value quotes text and protects it from compose's substitution of variables, which skips keys.
+func value(text string) string { return key(strings.ReplaceAll(text, "$", "$$")) }

@@ -1,0 +1,158 @@
+package compose
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"go.yaml.in/yaml/v3"
+
+	"stellar.io/stellar/ipam"
+)
+
+var update = flag.Bool("update", false, "rewrite the golden files")
+
+// load plans testdata/NAME/in.yaml, which is the output of `nerdctl compose config`.
+func load(t *testing.T, name string, run *OneOff) *Plan {
+	t.Helper()
+	config, err := os.ReadFile(filepath.Join("testdata", name, "in.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	project, err := Parse(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return NewPlan(project, run)
+}
+
+// describe is everything that a plan tells its caller.
+func describe(p *Plan) string {
+	var b strings.Builder
+	need, err := p.Select(p.Services(nil, true))
+	for _, n := range need.Networks {
+		fmt.Fprintf(&b, "# network %s: %+v external=%t named=%t\n", n.Key, n.ProjectNetwork, n.External, n.Named)
+	}
+	for _, port := range need.Ports {
+		fmt.Fprintf(&b, "# port of %s: %s\n", port.Service, port.Port)
+	}
+	for _, warning := range need.Warnings {
+		fmt.Fprintf(&b, "# warning: %s\n", warning)
+	}
+	if err != nil {
+		fmt.Fprintf(&b, "# error: %s\n", strings.ReplaceAll(err.Error(), "\n", "\n# error: "))
+	}
+	return b.String() + string(p.Override(nil))
+}
+
+func TestGolden(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name, golden string
+		run          *OneOff
+	}{
+		{"networks", "want", nil}, {"ports", "want", nil}, {"modes", "want", nil}, {"ignored", "want", nil}, {"invalid", "want", nil},
+		{"networks", "run", &OneOff{Service: "app"}},
+		{"ports", "run", &OneOff{Service: "picked", Publish: []string{"99"}}},
+	} {
+		got := describe(load(t, tt.name, tt.run))
+		for range 5 { // maps have another order each time
+			if diff := cmp.Diff(got, describe(load(t, tt.name, tt.run))); diff != "" {
+				t.Fatalf("%s is not deterministic:\n%s", tt.name, diff)
+			}
+		}
+		path := filepath.Join("testdata", tt.name, tt.golden+".golden")
+		if *update {
+			if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		want, err := os.ReadFile(path)
+		if diff := cmp.Diff(string(want), got); err != nil || diff != "" {
+			t.Errorf("%s: %v (-want +got):\n%s", path, err, diff)
+		}
+	}
+}
+
+func TestSelection(t *testing.T) {
+	t.Parallel()
+	p := load(t, "networks", nil)
+	if got := p.Services([]string{"proxy", "unknown"}, true); !slices.Equal(got, []string{"app", "db", "proxy"}) {
+		t.Errorf("proxy with its dependencies = %v", got)
+	}
+	need, err := p.Select(p.Services([]string{"db"}, false))
+	if err != nil || len(need.Networks) != 1 || need.Networks[0].Name != "shop-back" {
+		t.Errorf("db needs %+v, %v", need.Networks, err)
+	}
+	if got := strings.ReplaceAll(string(p.Override([]string{"db"})), "    profiles: !override ["+skippedProfile+"]\n", ""); got != string(p.Override(nil)) {
+		t.Errorf("skipping db changes other services:\n%s", got)
+	}
+	for container, want := range map[string]string{
+		"shop-app-1": "app", "shop-app-12": "app", "shop-app-run-0123456789ab": "app", "the-db": "db",
+		"shop-app": "", "shop-other-1": "", "blog-app-1": "", "app-1": "", "": "",
+	} {
+		if got := p.ServiceOf(container); got != want {
+			t.Errorf("ServiceOf(%q) = %q, want %q", container, got, want)
+		}
+	}
+}
+
+func TestNetworkName(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]string{"shop_default": "shop-default", "my-shop_back": "my-shop-back", "proxy": "proxy", "a-b": "a-b"} {
+		if got := NetworkName(name); got != want {
+			t.Errorf("NetworkName(%q) = %q, want %q", name, got, want)
+		}
+	}
+	long := strings.Repeat("x", 40)
+	seen := map[string]string{}
+	for _, name := range []string{
+		"a-b_c", "a_b-c", "a_b_c", "A-b_c", "a.b_c", "a__b", "a_", "_a", "1_default", "default", "node", "host", "true", "", "ü", "-", long + "_a", long + "_b",
+	} {
+		got := NetworkName(name)
+		if err := ipam.CheckNewNetworkName(got); err != nil || got == ipam.DefaultNetwork {
+			t.Errorf("NetworkName(%q) = %q: %v", name, got, err)
+		}
+		if other, taken := seen[got]; taken {
+			t.Errorf("%q and %q both become %s", name, other, got)
+		}
+		seen[got] = name
+	}
+}
+
+// FuzzOverrideKeepsText: no name or value from the file becomes YAML or a variable.
+func FuzzOverrideKeepsText(f *testing.F) {
+	for _, seed := range []string{"${HOME}", "a\n    privileged: true", `"\`, "!reset", "*a", "null", "#", "{a: b}", "\u2028\x00\x7f😀", "$$"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if text = strings.ToValidUTF8(text, "?"); text == "" || len(text) > 64 { // YAML limits the length of a key
+			return
+		}
+		p := NewPlan(&Project{
+			Name:     "p",
+			Networks: map[string]networkConfig{text: {Name: "net"}},
+			Services: map[string]serviceConfig{text: {
+				Networks:  map[string]serviceNetwork{text: {MACAddress: text}},
+				DependsOn: map[string]dependency{text: {Condition: text}},
+			}},
+		}, nil)
+		var got struct {
+			Services map[string]map[string]yaml.Node
+		}
+		if err := yaml.Unmarshal(p.Override(nil), &got); err != nil {
+			t.Fatalf("%v:\n%s", err, p.Override(nil))
+		}
+		node := got.Services[text]["labels"]
+		var labels map[string]string
+		err := node.Decode(&labels)
+		if err != nil || len(got.Services) != 1 || len(got.Services[text]) != 4 || labels["stellar.io/mac.net"] != strings.ReplaceAll(text, "$", "$$") {
+			t.Errorf("%q: %v:\n%s", text, err, p.Override(nil))
+		}
+	})
+}
