@@ -114,7 +114,7 @@ test-release: root ## All tests that CI leaves out; takes hours
 	@$(MAKE) --no-print-directory --keep-going --jobs 1 test-long test-race test-fresh test-kernels test-mutations
 
 .PHONY: test-long
-test-long: root deps build ## The tests with the tag release: long simulations, all broken set-ups, other faults, packages, the browser
+test-long: root deps build ## The tests with the tag release: long simulations, all broken set-ups, other faults, packages, Docker, podman, the browser
 	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier release -at-once $$(nproc)
 
 .PHONY: test-race

@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/dockerstate"
 )
 
 // choice is what a container's record says about its resolv.conf and hosts.
@@ -20,11 +21,13 @@ type choice struct {
 	// UnrecordedDNS: only the client's resolv.conf shows what the user chose.
 	UnrecordedDNS bool
 	ExtraHosts    []HostEntry // --add-host
-	// ClientResolvConf and ClientHosts: nerdctl mounts a file of its own there, which nobody
+	// ClientResolvConf and ClientHosts: the client mounts a file of its own there, which nobody
 	// asked for.
 	ClientResolvConf, ClientHosts bool
 	// UserRoot: the root is a user's folder.
 	UserRoot bool
+	// Docker is nil for a container of another client.
+	Docker *dockerstate.Container
 
 	cniNetworks []string // nerdctl's CNI networks
 	networkOf   string   // the id of --network container:ID
@@ -46,6 +49,9 @@ const (
 
 // chosen reads what a container's record says about its resolv.conf and hosts.
 func chosen(c *events.Container) choice {
+	if c.Docker != nil {
+		return chosenInDocker(c)
+	}
 	// nerdctl overwrites these labels of an image, so one that is not known to be the image's
 	// counts even when the image is gone. A malformed one leaves its value zero.
 	label := func(key string) string { return labels.OfUser(c, labels.Trust{Prior: true}, key) }
@@ -72,23 +78,47 @@ func chosen(c *events.Container) choice {
 		ch.UnrecordedDNS = !decode(nerdctlDNS, &dns) && ch.ClientResolvConf
 	}
 	ch.OwnResolver = len(dns.DNSServers) > 0
-	ch.NoHostSearch = slices.Contains(dns.DNSSearchDomains, ".")
-	for _, domain := range dns.DNSSearchDomains {
+	var extra []string
+	decode(nerdctlExtraHosts, &extra)
+	ch.addFlags(dns.DNSSearchDomains, dns.DNSResolvConfOptions, extra)
+	return ch
+}
+
+// chosenInDocker is chosen for a container of Docker. Beside a network of Docker's the hosts file
+// stays Docker's, which adds lines to it after the task's creation.
+func chosenInDocker(c *events.Container) choice {
+	d := c.Docker
+	ch := choice{
+		Docker: d, UserRoot: c.UserRoot, OwnResolver: d.OwnServers, networkOf: d.NetworkOf, declined: c.Annotations[labels.DNS] == "false",
+		ClientResolvConf: d.ResolvConf, ClientHosts: d.Hosts && !d.Networked && d.NetworkOf == "",
+	}
+	ch.addFlags(d.Search, d.Options, d.ExtraHosts)
+	return ch
+}
+
+// addFlags takes the values of --dns-search, --dns-option and --add-host.
+func (ch *choice) addFlags(search, options, extraHosts []string) {
+	ch.NoHostSearch = slices.Contains(search, ".")
+	for _, domain := range search {
 		if domain != "." {
 			ch.Search = append(ch.Search, strings.Fields(domain)...)
 		}
 	}
-	for _, option := range dns.DNSResolvConfOptions {
+	for _, option := range options {
 		ch.Options = append(ch.Options, strings.Fields(option)...)
 	}
-
-	var extra []string
-	decode(nerdctlExtraHosts, &extra)
-	for _, entry := range extra {
+	for _, entry := range extraHosts {
 		name, text, _ := strings.Cut(entry, ":")
 		if addr, err := netip.ParseAddr(text); err == nil && ch.ClientHosts {
 			ch.ExtraHosts = append(ch.ExtraHosts, HostEntry{addr, name})
 		}
 	}
-	return ch
+}
+
+// dockerPeers returns the names that Docker's embedded resolver has for the container.
+func (ch *choice) dockerPeers() []string {
+	if ch.Docker == nil {
+		return nil
+	}
+	return ch.Docker.PeerNames
 }

@@ -200,7 +200,7 @@ func (a *Agent) settleLocked() {
 // holds the agent's lock.
 func (c *container) matches(now *events.Container) bool {
 	unsettled := slices.ContainsFunc(c.current(), func(r *record) bool { return r.unsettled })
-	return !unsettled && c.created.Equal(now.Created) && maps.Equal(c.labels, now.Labels) && c.taskPID == livePID(now.Task)
+	return !unsettled && !c.polled && c.created.Equal(now.Created) && maps.Equal(c.labels, now.Labels) && c.taskPID == livePID(now.Task)
 }
 
 // livePID is the init process of a task that has one, else 0.

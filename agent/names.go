@@ -137,6 +137,7 @@ type named struct {
 	addr         netip.Addr
 	names        string
 	foreignPeers bool
+	dockerPeers  string
 }
 
 // nameFiles gives the record's present process its files, if it has an endpoint or shares one.
@@ -183,7 +184,7 @@ func (j *job) mountNames(ctx context.Context, proc Process, addr netip.Addr) (do
 
 // mount is mountNames for files that are decided.
 func (j *job) mount(ctx context.Context, proc Process, n Named) (done bool) {
-	now := named{proc.PID(), proc.ID(), n.Addr, strings.Join(n.Names, " "), n.ForeignPeers}
+	now := named{proc.PID(), proc.ID(), n.Addr, strings.Join(n.Names, " "), n.ForeignPeers, strings.Join(n.dockerPeers(), " ")}
 	if j.named == now && !j.hint.repair {
 		return true
 	}

@@ -85,7 +85,8 @@ type container struct {
 	created    time.Time
 	labels     map[string]string
 	networkOf  string // choice.networkOf, for other containers' passes
-	name       string // what nerdctl calls the container
+	name       string // what nerdctl or Docker calls the container
+	polled     bool   // its names can change without an event: look again at each listing
 	taskPID    int
 	judged     *judged       // nil: not looked at yet
 	repairs    *rate.Limiter // of link repairs; nil before the first
@@ -212,7 +213,7 @@ func (j *job) remember(c *events.Container, found *judged) {
 	j.labels = maps.Clone(c.Labels)
 	j.name = labels.Name(c, labels.Trust{Prior: j.verdict.prior})
 	j.taskPID = livePID(c.Task)
-	j.judged = found
+	j.judged, j.polled = found, c.Docker != nil && found.wish != nil
 }
 
 // judged is what a container's labels and requests asked for at the last look.

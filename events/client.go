@@ -27,6 +27,7 @@ import (
 
 	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/dockerstate"
 )
 
 // Client watches one containerd. Its methods may be called from any goroutine;
@@ -55,6 +56,7 @@ type Client struct {
 	// proven is the number of the connection whose event stream is proven, 0 for none.
 	proven atomic.Uint64
 
+	docker  dockerstate.Reader
 	configs imageCache
 	// A container's record and an image may have megabytes of labels, so that few are
 	// read at once.

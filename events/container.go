@@ -3,6 +3,8 @@ package events
 import (
 	"fmt"
 	"time"
+
+	"stellar.io/stellar/internal/base/dockerstate"
 )
 
 // NetNSKind is what a container's spec says about its network namespace.
@@ -85,7 +87,8 @@ type Container struct {
 	// Runtime is the runtime's name, such as io.containerd.runc.v2.
 	Runtime string
 	// CNI is true where the container has or will have a CNI network: its label
-	// nerdctl/networks names one, or it bears ctr's CNI extension.
+	// nerdctl/networks names one, or it bears ctr's CNI extension. Look also sets it for a
+	// network of Docker's.
 	CNI bool
 	// Task is nil when there is no task.
 	Task *Task
@@ -111,6 +114,8 @@ type Container struct {
 	NetNS             NetNSKind
 	// NetNSPath is set with NetNSPath alone.
 	NetNSPath string
+	// Docker is what dockerd keeps to itself; nil for a container of another client.
+	Docker *dockerstate.Container
 }
 
 // Orphan is a task without a container record: containerd lets a record be

@@ -84,14 +84,20 @@ func (c *Client) record(ctx context.Context, key Key) (Container, error) {
 	if resp.GetContainer().GetID() != key.ID {
 		return Container{}, fmt.Errorf("look at %s: containerd answered for %q", key, resp.GetContainer().GetID())
 	}
-	ctr := c.fromRecord(key.Namespace, resp.GetContainer())
+	return c.withSpec(key.Namespace, resp.GetContainer()), nil
+}
+
+// withSpec is fromRecord with what the spec says.
+func (c *Client) withSpec(ns string, r *containersapi.Container) Container {
+	ctr := c.fromRecord(ns, r)
 	ctr.HasImage = ctr.Image != ""
-	ctr.UserRoot = resp.GetContainer().GetSnapshotKey() == ""
-	if err := ctr.readSpec(resp.GetContainer().GetSpec()); err != nil {
+	ctr.UserRoot = r.GetSnapshotKey() == ""
+	if err := ctr.readSpec(r.GetSpec()); err != nil {
 		ctr.UserRoot = true
-		c.log.Debug("spec could not be read", "container", key.String(), "error", err)
+		c.log.Debug("spec could not be read", "container", ctr.Key.String(), "error", err)
 	}
-	return ctr, nil
+	c.readDocker(&ctr, r)
+	return ctr
 }
 
 // task reads the task. The only error is the caller's context.

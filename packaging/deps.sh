@@ -25,6 +25,7 @@ case "$what" in
     [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base) ;;&
   all) needs+=([crun]=crun [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
     [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl
+    [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
   bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [systemd-analyze]=systemd [chromium]=chromium [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
@@ -107,6 +108,11 @@ fi
 ./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
 ./internal/testx/unpack-resolved.sh .cache/systemd-resolved
 [ "$what" = all ] || exit 0
+
+# Docker has annotations since version 24, and Debian 13's podman has no CNI.
+./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
+./internal/testx/unpack-debian.sh .cache/podman bookworm podman conmon golang-github-containers-common \
+  libassuan0 libdevmapper1.02.1 libgpgme11 libsubid4
 
 # promtool judges the alert rules.
 taken promtool prometheus

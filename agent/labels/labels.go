@@ -190,8 +190,13 @@ const (
 	nerdctlName     = nerdctlPrefix + "name"
 )
 
-// Name returns what nerdctl calls the container, "" if that is not known.
-func Name(c *events.Container, t Trust) string { return OfUser(c, t, nerdctlName) }
+// Name returns what nerdctl or Docker calls the container, "" if that is not known.
+func Name(c *events.Container, t Trust) string {
+	if c.Docker != nil {
+		return c.Docker.Name
+	}
+	return OfUser(c, t, nerdctlName)
+}
 
 // OfUser returns a label that a user, and not the image, has put on c; "" where there is
 // none, or where nothing shows who did.

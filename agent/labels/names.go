@@ -40,6 +40,10 @@ func (w *Wish) setAliases(value string) *RejectError {
 func (w *Wish) addNames(c *events.Container, t Trust) {
 	w.addName(w.Hostname)
 	w.addName(Name(c, t))
+	if c.Docker != nil {
+		w.addDockerNames(c)
+		return
+	}
 	// nerdctl's default is the short id. A container in another's network has that one's host name.
 	hostname := OfUser(c, t, nerdctlHostname)
 	if _, nerdctl := c.Labels[nerdctlNetworks]; !nerdctl && c.NetNS == events.NetNSNew {
@@ -48,16 +52,37 @@ func (w *Wish) addNames(c *events.Container, t Trust) {
 			w.addName(c.ID)
 		}
 	}
-	if hostname != "" && hostname != c.ID[:min(len(c.ID), shortID)] {
-		w.addName(hostname)
-		if domain := OfUser(c, t, nerdctlDomainname); domain != "" {
-			w.addName(hostname + "." + domain)
-		}
+	w.addHostname(c.ID, hostname, OfUser(c, t, nerdctlDomainname))
+	w.addCompose(OfUser(c, t, composeService), OfUser(c, t, composeProject))
+}
+
+// addDockerNames is the rest of addNames for a container of Docker.
+func (w *Wish) addDockerNames(c *events.Container) {
+	if w.Hostname == "" && ValidName(c.Docker.Name) {
+		w.Hostname = c.Docker.Name
 	}
-	if service := OfUser(c, t, composeService); w.Service == "" && ValidName(service) {
+	if c.NetNS == events.NetNSNew { // else the host name is another container's
+		w.addHostname(c.ID, c.Hostname, c.Docker.Domainname)
+	}
+	w.addCompose(c.Docker.Service, c.Docker.Project)
+}
+
+// addHostname adds a host name, also with its domain, unless it is the clients' default.
+func (w *Wish) addHostname(id, hostname, domain string) {
+	if hostname == "" || hostname == id[:min(len(id), shortID)] {
+		return
+	}
+	w.addName(hostname)
+	if domain != "" {
+		w.addName(hostname + "." + domain)
+	}
+}
+
+func (w *Wish) addCompose(service, project string) {
+	if w.Service == "" && ValidName(service) {
 		w.Service = service
 	}
-	if project := OfUser(c, t, composeProject); composeName.MatchString(project) {
+	if composeName.MatchString(project) {
 		w.Project = project
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/linux/resolvconf"
 	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/ipam"
@@ -91,11 +92,42 @@ func (f nameFiles) MountAndReport(ctx context.Context, n agent.Named) (agent.Res
 	if n.UnrecordedDNS {
 		c.ClientDefaults = new(resolvconf.NerdctlDefaults("/"))
 	}
+	if d := n.Docker; d != nil {
+		if d.Err != nil {
+			return unreadDocker(d), nil
+		}
+		f.keepDockerNames(&c, n)
+	}
 	outcome, err := f.Mounter.Mount(ctx, c)
 	if errors.Is(err, resolvconf.ErrNotYet) {
 		return agent.ResolvConf{}, err
 	}
 	return describeOutcome(n, outcome, err), err
+}
+
+// keepDockerNames makes Docker's embedded resolver the second name server of a container that has
+// it, and tells the DNS server to leave Docker's names and outside names to that one.
+func (f nameFiles) keepDockerNames(c *resolvconf.Container, n agent.Named) {
+	if len(n.Docker.PeerNames) == 0 || n.OwnResolver || !n.ClientResolvConf {
+		f.offers.SetFallback(n.Addr, n.Docker.ID, nil)
+		return
+	}
+	f.offers.SetFallback(n.Addr, n.Docker.ID, n.Docker.PeerNames)
+	c.Fallback = dockerstate.EmbeddedResolver
+	// Docker knows only bare names, so they come first. The server answers them for the container's
+	// networks without a domain; with it, a stopped db of Docker's would become Stellar's db.
+	c.Search = slices.DeleteFunc(c.Search, func(domain string) bool { return domain == dns.Search(n.Network)[0] })
+	if !slices.ContainsFunc(c.Options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
+		c.Options = append([]string{"ndots:0"}, c.Options...)
+	}
+}
+
+// unreadDocker describes a container whose user's choices are not known, so that its files stay.
+func unreadDocker(d *dockerstate.Container) agent.ResolvConf {
+	return agent.ResolvConf{
+		State: agent.ResolvConfFailed, Reason: "Docker's settings of the container cannot be read: " + d.Err.Error(),
+		Remedy: "if Docker's data-root is under /home or /root, set ProtectHome=read-only with `systemctl edit stellar`, and restart stellar",
+	}
 }
 
 // describeOutcome says which resolv.conf a container has, and why.
@@ -106,6 +138,8 @@ func describeOutcome(n agent.Named, outcome resolvconf.Outcome, err error) agent
 	switch {
 	case outcome == resolvconf.Mounted:
 		return agent.ResolvConf{State: agent.ResolvConfStellar}
+	case outcome == resolvconf.UserChoice && n.OwnResolver && n.Docker != nil:
+		return agent.ResolvConf{State: agent.ResolvConfOwn, Reason: "name servers were chosen with --dns"}
 	case outcome == resolvconf.UserChoice && n.OwnResolver:
 		return agent.ResolvConf{State: agent.ResolvConfOwn, Reason: "name servers were chosen with --dns, or with dns in nerdctl.toml"}
 	case outcome == resolvconf.UserChoice:

@@ -3,6 +3,7 @@ package testx
 import (
 	"os"
 	"path/filepath"
+	"strings"
 
 	"stellar.io/stellar/internal/testx/need"
 )
@@ -44,4 +45,13 @@ func cached(t TB, env, path string) string {
 		t.Fatalf("%v", err)
 	}
 	return filepath.Join(root, path)
+}
+
+// Unpacked returns the root of the Debian packages that `make deps` unpacks under a name, such as
+// docker, or skips the test.
+func Unpacked(t TB, name string) string {
+	t.Helper()
+	root := cached(t, "STELLAR_"+strings.ToUpper(name)+"_ROOT", filepath.Join(".cache", name, "root"))
+	need.Files(t, root)
+	return root
 }

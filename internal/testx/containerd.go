@@ -175,6 +175,9 @@ func (c *Containerd) locate() {
 	c.cgroup = "/" + strings.ReplaceAll(strings.Trim(c.Dir, "/"), "/", "-")
 }
 
+// Cgroup is the control group whose processes Close ends, and which it removes.
+func (c *Containerd) Cgroup() string { return c.cgroup }
+
 func (c *Containerd) path(elem ...string) string {
 	return filepath.Join(append([]string{c.Dir}, elem...)...)
 }

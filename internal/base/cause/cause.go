@@ -59,6 +59,7 @@ const (
 	ContainerRoute     = "container-route"
 	ContainerNeighbour = "container-neighbour"
 	ContainerResolver  = "container-resolv-conf"
+	DockerIgnored      = "docker-ignored"
 	DefaultRoute       = "default-route"
 	NodeAddress        = "node-address"
 	SubnetFull         = "subnet-full"
@@ -99,7 +100,7 @@ var Order = []string{
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
 	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, ContainerResolver, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
-	HostNames, NameShadowed, NameShared,
+	HostNames, NameShadowed, NameShared, DockerIgnored,
 }
 
 // Place is that of a code in Order; one that is missing comes last.

@@ -102,6 +102,8 @@ func (r root) planResolvConf(t *task, c Container) (Outcome, error) {
 	case err != nil:
 		return Failed, err
 	case !f.there:
+	case f.mounted && ours(f) && c.Fallback.IsValid() && !bytes.Contains(f.text, []byte("nameserver "+c.Fallback.String()+"\n")):
+		return Mounted, rewrite(f, c.resolvConf())
 	case f.mounted && ours(f):
 		return Mounted, nil
 	case f.mounted && !c.ResolvConf.Cover:
@@ -113,7 +115,15 @@ func (r root) planResolvConf(t *task, c Container) (Outcome, error) {
 			return OtherServers, nil
 		}
 	}
-	return Mounted, r.cover(t, f, conf(c.Servers, slices.Concat(c.Search, c.HostSearch), c.Options))
+	return Mounted, r.cover(t, f, c.resolvConf())
+}
+
+func (c Container) resolvConf() []byte {
+	servers := c.Servers
+	if c.Fallback.IsValid() {
+		servers = append(slices.Clone(servers), c.Fallback)
+	}
+	return conf(servers, slices.Concat(c.Search, c.HostSearch), c.Options)
 }
 
 // reportSearch calls OnSearch for the text that is to be mounted, or else the present one.

@@ -44,6 +44,9 @@ type Container struct {
 	Servers            []netip.Addr
 	Search, HostSearch []string
 	Options            []string
+	// Fallback is a name server to list after Servers; zero: none. A file of ours that lacks it is
+	// written again.
+	Fallback netip.Addr
 	// ClientDefaults is what its client writes to resolv.conf unless the user chooses otherwise.
 	// It is set for a client that does not record such choices: Mount then reads them from the file.
 	ClientDefaults *Settings

@@ -110,6 +110,6 @@ func parseResolvers(e Endpoint, all []Endpoint) (servers []netip.Addr) {
 
 // shareable returns h without what only its own node knows.
 func (h Host) shareable() Host {
-	h.Search, h.Networks, h.Links, h.Resolvers = nil, nil, nil, nil
+	h.Search, h.Networks, h.Links, h.Resolvers, h.FallbackNames = nil, nil, nil, nil, nil
 	return h
 }

@@ -58,6 +58,9 @@ type Host struct {
 	Links map[string]string `json:"links,omitempty"`
 	// Resolvers answer its queries for outside names; none: the host's do.
 	Resolvers []netip.Addr `json:"resolvers,omitempty"`
+	// FallbackNames are the names, in lower case, of the second name server in its resolv.conf, which
+	// also answers its outside names; none: it has no such server.
+	FallbackNames []string `json:"fallbackNames,omitempty"`
 }
 
 // Record is a name that somebody has set: an address, or another name.

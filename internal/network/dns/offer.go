@@ -64,7 +64,8 @@ type Announcer struct {
 	mu            sync.Mutex              // guards what follows
 	ready         map[target]bool         // lacks what has not been probed yet
 	search        map[netip.Addr][]string // lacks containers whose resolv.conf has not been read yet
-	searchChanged bool                    // since the last refresh
+	fallbacks     map[netip.Addr]fallback
+	searchChanged bool // search or fallbacks, since the last refresh
 }
 
 // observation is the node's endpoints at one moment. It is not changed.
@@ -93,7 +94,7 @@ type offer struct {
 func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
 	a := &Announcer{
 		cfg: cfg, wake: make(chan struct{}, 1), announce: make(chan struct{}, 1), reported: make(chan struct{}, 1),
-		ready: map[target]bool{}, search: map[netip.Addr][]string{},
+		ready: map[target]bool{}, search: map[netip.Addr][]string{}, fallbacks: map[netip.Addr]fallback{},
 	}
 	a.latest.Store(&observation{})
 	return a
@@ -186,7 +187,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	defer a.refreshing.Unlock()
 	subnets, endpoints, changed := a.cfg.Endpoints()
 	a.mu.Lock()
-	ready, search := maps.Clone(a.ready), maps.Clone(a.search)
+	ready, search, fallbacks := maps.Clone(a.ready), maps.Clone(a.search), maps.Clone(a.fallbacks)
 	force, a.searchChanged = force || a.searchChanged, false
 	a.mu.Unlock()
 	defer chans.Notify(a.announce)
@@ -212,6 +213,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 				}
 			}
 			h = a.withView(h, e, several[containerOf(e.Owner)], search)
+			h.FallbackNames = a.fallbackNames(h, e, several[containerOf(e.Owner)], fallbacks)
 			if e.Attached && h.Name != "" {
 				o.report.Hosts[e.Addr] = h
 			} else {

@@ -22,6 +22,9 @@ func (s *Server) respond(q *query) []byte {
 		return nil
 	}
 	a := s.zone.resolve(q.msg.Question[0], q.client)
+	if s.zone.leftToFallback(q, a) {
+		return q.refused()
+	}
 	if a.needsUpstream() {
 		if s.policyOf(q.client) != clusterOnly {
 			return nil
@@ -50,6 +53,8 @@ func (s *Server) forward(ctx context.Context, q *query) []byte {
 	policy := s.awaitPolicy(ctx, q.client)
 	a := s.zone.resolve(q.msg.Question[0], q.client)
 	switch {
+	case s.zone.leftToFallback(q, a):
+		return q.refused()
 	case policy == undecided && (!a.ours || a.follow != ""):
 		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
 	case policy != forwarded:

@@ -28,7 +28,7 @@ func TestResultHasDNS(t *testing.T) {
 			"configured domains and options", m{"dns": m{"search": ips("office.test"), "options": ips("ndots:2")}},
 			`{"nameservers":["172.16.0.1"],"search":["default.stellar.internal","office.test"],"options":["ndots:2"]}`,
 		},
-		{"an earlier plugin's", m{"prevResult": m{"dns": m{"nameservers": ips("192.0.2.53")}}}, `{"nameservers":["192.0.2.53"]}`},
+		{"an earlier plugin's", m{"prevResult": m{"cniVersion": "1.1.0", "dns": m{"nameservers": ips("192.0.2.53")}}}, `{"nameservers":["192.0.2.53"]}`},
 	} {
 		var got struct{ DNS any }
 		if err := json.Unmarshal([]byte(mustSucceed(t, a.run(t, call{command: "ADD", keys: tt.keys}))), &got); err != nil {

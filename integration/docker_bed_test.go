@@ -1,0 +1,178 @@
+//go:build release
+
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+)
+
+// engineImage has busybox and the probe.
+const engineImage = "localhost/base"
+
+// engineBed is a node with Docker or podman, which run only in the node's network namespace and
+// private system folders, and a second node whose containers ctr makes.
+type engineBed struct {
+	*nerdctlBed
+	peer   *node
+	client string // the engine's command
+}
+
+// newEngineBed installs the unpacked packages of an engine on the first of two nodes. The nodes'
+// upstream resolver knows nas.office.test.
+func newEngineBed(t *testing.T, engine string) *engineBed {
+	t.Helper()
+	testx.NeedContainerd(t, testx.V1)
+	need.Programs(t, "unshare", "iptables", "tar")
+	dir := t.TempDir()
+	packages := testx.Unpacked(t, engine)
+	if out, err := exec.Command("cp", "-rs", packages+"/usr", packages+"/etc", dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	const resolvConf = "nameserver 192.0.2.254\n"
+	writeEngineFile(t, filepath.Join(dir, "etc/resolv.conf"), resolvConf)
+
+	lan := testx.NewLAN(t, 2)
+	a := newNode(t, lan, 0, nodeOptions{through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}})
+	b := &engineBed{nerdctlBed: &nerdctlBed{node: a, dir: dir}, peer: newNode(t, lan, 1, nodeOptions{}), client: "/usr/bin/" + engine}
+	officeResolver(t, lan.Outside, "192.0.2.254:53", []byte{192, 0, 2, 254})
+	a.background(lan.Outside, probe, "respond", "nas", "80")
+	a.startDNS(resolvConf)
+	a.resolvConf = filepath.Join(a.dir, "resolv.conf")
+	return b
+}
+
+func writeEngineFile(t testing.TB, path, text string) {
+	t.Helper()
+	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// within runs a program on the node, without the settings of this machine's user: DOCKER_HOST or a
+// context would lead to another engine.
+func (b *engineBed) within(args ...string) (string, error) {
+	return b.nerdctlBed.within(append([]string{"env", "-i", "HOME=" + b.dir, "PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, args...)...)
+}
+
+// sh runs a program on the node and returns its trimmed output.
+func (b *engineBed) sh(args ...string) string {
+	b.t.Helper()
+	out, err := b.within(args...)
+	if err != nil {
+		b.t.Fatalf("%v\n%s", err, b.tail())
+	}
+	return strings.TrimSpace(out)
+}
+
+// engine runs docker or podman.
+func (b *engineBed) engine(args ...string) string {
+	b.t.Helper()
+	return b.sh(append([]string{b.client}, args...)...)
+}
+
+// importImage makes engineImage, with more programs in /bin.
+func (b *engineBed) importImage(programs ...string) {
+	b.t.Helper()
+	const script = `set -e; root=$0; mkdir -p "$root/bin"; cp "$(command -v busybox)" "$@" "$root/bin"
+for applet in sh cat head nc ip sleep; do ln -s busybox "$root/bin/$applet"; done; tar -C "$root" -cf "$root.tar" .`
+	root := filepath.Join(b.t.TempDir(), "root")
+	b.sh(append([]string{"sh", "-c", script, root, probe}, programs...)...)
+	b.engine("import", root+".tar", engineImage)
+}
+
+// serve starts a container that answers on port 80 with its name, and returns its id.
+func (b *engineBed) serve(name string, flags ...string) string {
+	b.t.Helper()
+	out := strings.Fields(b.engine(append(append([]string{"run", "-d", "--name", name}, flags...), engineImage, "/bin/probe", "respond", name, "80")...))
+	return out[len(out)-1] // after any warnings
+}
+
+// serveByCtr starts a container of a node's containerd that answers on port 80 with its id.
+func serveByCtr(n *node, id string, labels map[string]string) {
+	n.t.Helper()
+	n.runContainer(testx.Run{ID: id, Image: testx.ProbeName, Labels: labels, Args: []string{"probe", "respond", id, "80"}})
+	n.await(id, "attached")
+}
+
+// answeredBy waits until a call is answered by the server of that name.
+func (b *engineBed) answeredBy(want, what string, call func() (string, error)) {
+	b.t.Helper()
+	b.eventually(what+" is answered by "+want, func() error {
+		out, err := call()
+		if err == nil && !strings.HasPrefix(out, want+" ") {
+			err = fmt.Errorf("the answer is %q", strings.TrimSpace(out))
+		}
+		return err
+	})
+}
+
+// calls waits until the engine's container reaches the server want under a name, by Go's resolver
+// and by glibc's.
+func (b *engineBed) calls(container, name, want string) {
+	b.t.Helper()
+	for _, client := range [][]string{{"/bin/probe", "call", name + ":80"}, {"/bin/nc", "-w", "3", name, "80"}} {
+		b.answeredBy(want, container+": "+strings.Join(client, " "), func() (string, error) {
+			return b.within(append([]string{b.client, "exec", container}, client...)...)
+		})
+	}
+}
+
+// calledAs waits until the peer's container reaches the server want under each name.
+func (b *engineBed) calledAs(container, want string, names ...string) {
+	b.t.Helper()
+	for _, name := range names {
+		b.answeredBy(want, container+"'s call of "+name, func() (string, error) { return b.peer.exec(container, "probe", "call", name+":80") })
+	}
+}
+
+// published waits until a port of the node leads from the LAN to the server want.
+func (b *engineBed) published(port, want string) {
+	b.t.Helper()
+	b.answeredBy(want, "port "+port, func() (string, error) { return b.outside.Output(probe, "call", "192.0.2.1:"+port) })
+}
+
+// unknown waits until the peer's DNS server denies a name.
+func (b *engineBed) unknown(name string) {
+	b.t.Helper()
+	b.peer.asker("db").becomes(name + ".default.stellar.internal")
+}
+
+// startDockerd starts dockerd on the node's containerd, as Debian's unit does.
+func (b *engineBed) startDockerd() (stop func()) {
+	b.t.Helper()
+	log, err := os.OpenFile(filepath.Join(b.dir, "dockerd.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer func() { _ = log.Close() }() // dockerd has its own descriptor
+	cmd := exec.Command("nsenter", "--target", strconv.Itoa(b.containerd.PID()), "--mount", "--net", "--root", "--wd", "--", "sh", "-c", inOwnFolders, "sh",
+		"/usr/sbin/dockerd", "--config-file", filepath.Join(b.dir, "daemon.json"), "--containerd", b.containerd.Address, "--shutdown-timeout", "1",
+		"--data-root", filepath.Join(b.dir, "docker"), "--cgroup-parent", b.containerd.Cgroup(), "--exec-opt", "native.cgroupdriver=cgroupfs")
+	cmd.Env = append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		b.t.Fatal(err)
+	}
+	stop = sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended
+		_ = cmd.Wait()                          // the log says how
+		if text, err := os.ReadFile(log.Name()); err == nil && b.t.Failed() {
+			b.t.Logf("dockerd's log:\n%s", text[max(0, len(text)-4000):])
+		}
+	})
+	b.t.Cleanup(stop)
+	b.eventually("dockerd answers", func() error { _, err := b.within(b.client, "version"); return err })
+	return stop
+}

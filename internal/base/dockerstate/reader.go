@@ -1,0 +1,110 @@
+package dockerstate
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+)
+
+const configFile, hostConfigFile = "config.v2.json", "hostconfig.json"
+
+// Reader reads Docker's files. The zero value is ready, and safe for concurrent use.
+type Reader struct {
+	mu sync.Mutex // guards peers
+	// peers are the configs that the last search for peers has read, by path. The map is replaced,
+	// never changed.
+	peers map[string]cachedConfig
+}
+
+type cachedConfig struct {
+	file fs.FileInfo
+	*config
+}
+
+// Read returns the container with this id and these mounts, or nil if they are not Docker's.
+func (r *Reader) Read(id string, m Mounts) *Container {
+	root, owner := m.locate()
+	if root == "" {
+		return nil
+	}
+	c := &Container{
+		ID:         id,
+		ResolvConf: m.ResolvConf == filepath.Join(root, owner, "resolv.conf"),
+		Hosts:      m.Hosts == filepath.Join(root, owner, "hosts"),
+	}
+	if owner != id {
+		c.NetworkOf = owner
+	}
+	var conf config
+	var host hostConfig
+	if c.Err = readJSON(filepath.Join(root, id, configFile), &conf); c.Err != nil {
+		return c
+	}
+	if c.Err = readJSON(filepath.Join(root, id, hostConfigFile), &host); c.Err != nil {
+		return c
+	}
+	c.Name, c.Domainname = conf.name(), conf.Config.Domainname
+	c.Service, c.Project = conf.compose()
+	c.OwnServers, c.Search, c.Options, c.ExtraHosts = len(host.DNS) > 0, host.DNSSearch, host.DNSOptions, host.ExtraHosts
+	var networks []string
+	c.Networked, networks = conf.networks()
+	if len(networks) > 0 {
+		c.PeerNames = r.namesIn(root, networks)
+	}
+	return c
+}
+
+// namesIn returns the names of all containers in the networks. It skips a container that cannot be
+// read: Docker is creating or removing it.
+func (r *Reader) namesIn(root string, networks []string) (names []string) {
+	r.mu.Lock()
+	before := r.peers
+	r.mu.Unlock()
+	entries, _ := os.ReadDir(root) // returns what it could read
+	now := make(map[string]cachedConfig, len(entries))
+	for _, e := range entries {
+		path := filepath.Join(root, e.Name(), configFile)
+		peer, err := readConfig(path, before[path])
+		if err != nil {
+			continue
+		}
+		now[path] = peer
+		for _, name := range peer.namesIn(networks) {
+			names = append(names, strings.ToLower(name))
+		}
+	}
+	r.mu.Lock()
+	r.peers = now
+	r.mu.Unlock()
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// readConfig returns cached if the file has not changed. Docker replaces it at each change.
+func readConfig(path string, cached cachedConfig) (cachedConfig, error) {
+	file, err := os.Stat(path)
+	if err != nil {
+		return cachedConfig{}, err
+	}
+	if old := cached.file; old != nil && os.SameFile(old, file) && old.ModTime().Equal(file.ModTime()) && old.Size() == file.Size() {
+		return cached, nil
+	}
+	read := cachedConfig{file, new(config)}
+	return read, readJSON(path, read.config)
+}
+
+func readJSON(path string, v any) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(data, v); err != nil {
+		return fmt.Errorf("parse %s: %w", path, err)
+	}
+	return nil
+}
