@@ -100,7 +100,7 @@ func (j *job) attach(ctx context.Context) error {
 	spec := netsetup.Spec{
 		Owner: j.owner, Addr: lease.Addr, MAC: j.wish.MAC, MTU: j.wish.MTU,
 		Ifname: j.owner.Interface, DefaultRoute: j.role.primary && !j.secondary,
-		Multihomed: j.role.multihomed, Position: j.role.position,
+		Multihomed: j.role.multihomed, Position: j.role.position, OwnTable: j.secondary && j.choice.Docker != nil,
 	}
 	version := j.networksVersion.Load()
 	j.warning = ""

@@ -134,6 +134,8 @@ func (b *engineBed) dockerOnDefaultBridge() {
 	}
 	b.calledAs("db", "web", "web")
 	b.calls("web", "db", "db")
+	b.calls("web", "neighbour", "neighbour")
+	b.answeredBy("web", "neighbour's call", func() (string, error) { return b.exec("neighbour", "probe", "call", "web:80") })
 	b.calls("web", "nas.office.test", "nas")
 	b.calls("web", b.dockerAddress("plain"), "plain")
 	b.calls("plain", b.dockerAddress("web"), "web")
@@ -142,6 +144,7 @@ func (b *engineBed) dockerOnDefaultBridge() {
 		b.published(port, "web")
 		address := "192.0.2.1:" + port
 		b.answeredBy("web", "db's call of "+address, func() (string, error) { return b.peer.exec("db", "probe", "call", address) })
+		b.answeredBy("web", "neighbour's call of "+address, func() (string, error) { return b.exec("neighbour", "probe", "call", address) })
 		b.answeredBy("web", "plain's call of "+address, func() (string, error) { return b.within(b.client, "exec", "plain", "probe", "call", address) })
 	}
 	if seen := b.engine("exec", "plain", "sh", "-c", "ip link; cat /etc/resolv.conf /etc/hosts"); strings.Contains(strings.ToLower(seen), "stellar") {
@@ -177,6 +180,12 @@ func (b *engineBed) dockerOnUserDefinedNetwork() {
 		b.t.Errorf("the name of a stopped container of Docker leads to %q", strings.TrimSpace(out))
 	}
 	b.engine("start", "sibling")
+
+	b.engine("network", "connect", "inner", "web") // Docker refuses if a route of the main table covers its subnet
+	b.cli("endpoint", "repair", "web")             // or wait for the next listing
+	b.calls("web", "cache", "sibling")
+	b.calls("web", "db", "db")
+	b.engine("network", "disconnect", "inner", "web")
 }
 
 func (b *engineBed) appResolves() {
@@ -260,6 +269,21 @@ func (b *engineBed) dockerNamedNetwork() {
 	b.calls("guest", "staged", "staged")
 	b.calledAs("staged", "guest", "guest")
 	b.engine("rm", "-f", "guest")
+
+	b.serve("both", "--annotation", "stellar.io/network=staging,default", "--network", "inner", "--annotation", "stellar.io/publish=8006:80")
+	for name, want := range map[string]string{"staged": "staged", "db": "db", "neighbour": "neighbour", "cache": "sibling", "nas.office.test": "nas"} {
+		b.calls("both", name, want)
+	}
+	b.calledAs("staged", "both", "both")
+	b.calledAs("db", "both", "both")
+	b.published("8006", "both")
+	b.eventually("check finds no fault in the containers", func() error {
+		if out, _ := b.run("check", "-o", "json"); !strings.Contains(out, "items") || strings.Contains(out, "moby/") { // the machine may have others
+			return errors.New(out)
+		}
+		return nil
+	})
+	b.engine("rm", "-f", "both")
 }
 
 func (b *engineBed) dockerRestarts(stopDockerd func()) {

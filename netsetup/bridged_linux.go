@@ -30,14 +30,19 @@ func (b bridgePath) hostRequests(a *attachment) []nlx.Request {
 }
 
 func (b bridgePath) containerRequests(a *attachment, dst netip.Prefix) []nlx.Request {
+	route := &netlink.Route{LinkIndex: a.peer, Dst: nlx.IPNet(dst), Gw: a.network.gateway.AsSlice(), Protocol: protocol}
+	addrFlags := 0
+	if a.spec.OwnTable {
+		route.Table, route.Flags, addrFlags = ownTable, unix.RTNH_F_ONLINK, unix.IFA_F_NOPREFIXROUTE
+	}
 	return []nlx.Request{
-		addAddr(a.guest, a.peer, netip.PrefixFrom(a.spec.Addr, a.network.Subnet.Bits())),
+		addAddrWith(a.guest, a.peer, netip.PrefixFrom(a.spec.Addr, a.network.Subnet.Bits()), addrFlags),
 		setUp(a.guest, a.peer),
 		setUp(a.guest, loIndex),
 		// Permanent: entries that are not share one table of the machine, which by default
 		// has room for 1,024.
 		setNeighbour(a.guest, a.peer, a.network.gateway, b.hardware()),
-		addRoute(a.guest, &netlink.Route{LinkIndex: a.peer, Dst: nlx.IPNet(dst), Gw: a.network.gateway.AsSlice(), Protocol: protocol}, nil),
+		addRoute(a.guest, route, nil),
 	}
 }
 

@@ -183,6 +183,9 @@ type Spec struct {
 	// destination, the lower Position wins.
 	Multihomed bool
 	Position   int
+	// OwnTable keeps the routes to Stellar's networks out of the main table, for a namespace whose other
+	// network is Docker's. It excludes DefaultRoute.
+	OwnTable bool
 }
 
 // complete fills in the defaults and checks all but the address.
@@ -203,6 +206,8 @@ func (s Spec) complete(mtu int) (Spec, error) {
 		return s, fmt.Errorf("%w: interface name %q", ErrInvalid, s.Ifname)
 	case s.Ifname != s.Owner.Interface:
 		return s, fmt.Errorf("%w: interface %q of owner %s", ErrInvalid, s.Ifname, s.Owner)
+	case s.OwnTable && s.DefaultRoute:
+		return s, fmt.Errorf("%w: a default route outside the main table", ErrInvalid)
 	case !validMAC(s.MAC):
 		return s, fmt.Errorf("%w: hardware address %s", ErrInvalid, s.MAC)
 	case s.MTU < minMTU || s.MTU > maxMTU:

@@ -70,6 +70,9 @@ func (r *networkList) containerRoutes(s Spec, w localNetwork, dns netip.Addr) []
 			add(inboundMetric+s.Position, r.allPrefixes(g.From)...)
 		}
 	}
+	if !w.routed && s.OwnTable { // the address brings no route then
+		routes = append(routes, containerRoute{dst: w.Subnet})
+	}
 	if !w.routed {
 		routes = append(routes, containerRoute{dst: w.Subnet, source: true})
 	}

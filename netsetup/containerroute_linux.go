@@ -25,8 +25,8 @@ func (a *attachment) syncRoutes() error {
 	}
 	var have []containerRoute
 	for _, r := range all {
-		if r.Index == a.peer && r.Protocol == protocol && (r.Table == unix.RT_TABLE_MAIN || r.Table == a.sourceTable()) {
-			have = append(have, containerRoute{dst: r.Dst, via: r.Via, metric: r.Metric, source: r.Table != unix.RT_TABLE_MAIN})
+		if r.Index == a.peer && r.Protocol == protocol && (r.Table == a.routeTable() || r.Table == a.sourceTable()) {
+			have = append(have, containerRoute{dst: r.Dst, via: r.Via, metric: r.Metric, source: r.Table == a.sourceTable()})
 		}
 	}
 	var adds, deletes []nlx.Request
@@ -43,7 +43,7 @@ func (a *attachment) syncRoutes() error {
 	if err := nlx.Sequence(append(adds, deletes...)...); err != nil {
 		return fmt.Errorf("routes of %s: %w", a.spec.Ifname, err)
 	}
-	if err := a.syncSourceRule(); err != nil {
+	if err := errors.Join(a.syncSourceRule(), a.addOwnTableRules()); err != nil {
 		return fmt.Errorf("source rule of %s: %w", a.spec.Ifname, err)
 	}
 	return nil
@@ -66,7 +66,7 @@ func (a *attachment) addContainerRoute(r containerRoute) nlx.Request {
 }
 
 func (a *attachment) netlinkRoute(r containerRoute) *netlink.Route {
-	route := &netlink.Route{LinkIndex: a.peer, Dst: nlx.IPNet(r.dst), Priority: int(r.metric), Protocol: protocol, Scope: netlink.SCOPE_LINK}
+	route := &netlink.Route{LinkIndex: a.peer, Dst: nlx.IPNet(r.dst), Table: int(a.routeTable()), Priority: int(r.metric), Protocol: protocol, Scope: netlink.SCOPE_LINK}
 	if r.via.IsValid() {
 		route.Gw, route.Flags, route.Scope = r.via.AsSlice(), unix.RTNH_F_ONLINK, netlink.SCOPE_UNIVERSE
 	}

@@ -56,9 +56,12 @@ func disableLinkLocal(c *nlx.Conn, index int) nlx.Request {
 	}}
 }
 
-func addAddr(c *nlx.Conn, index int, p netip.Prefix) nlx.Request {
+func addAddr(c *nlx.Conn, index int, p netip.Prefix) nlx.Request { return addAddrWith(c, index, p, 0) }
+
+// addAddrWith is addAddr with IFA_F flags.
+func addAddrWith(c *nlx.Conn, index int, p netip.Prefix, flags int) nlx.Request {
 	return nlx.Request{Op: "add address " + p.String(), Ignore: unix.EEXIST, Send: func() error {
-		return c.AddrAdd(nlx.ByIndex(index), &netlink.Addr{IPNet: nlx.IPNet(p)})
+		return c.AddrAdd(nlx.ByIndex(index), &netlink.Addr{IPNet: nlx.IPNet(p), Flags: flags})
 	}}
 }
 

@@ -84,7 +84,9 @@ func (routedPath) containerRequests(a *attachment, dst netip.Prefix) []nlx.Reque
 		// container has to it is left alone.
 		requests = append(requests, addRoute(a.guest, hostRoute(a.peer, RoutedGateway, netip.Addr{}), unix.EEXIST))
 	}
-	return append(requests, addRoute(a.guest, viaGateway(dst), nil))
+	route := viaGateway(dst)
+	route.Table = int(a.routeTable())
+	return append(requests, addRoute(a.guest, route, nil))
 }
 
 func (r routedPath) want(p port) portWant {

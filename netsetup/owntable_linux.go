@@ -1,0 +1,58 @@
+package netsetup
+
+import (
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+)
+
+// With Spec.OwnTable the routes to Stellar's networks are not in the container's main table:
+//
+//	32001: lookup main suppress_prefixlength 1   the other networks' subnets, which may lie inside ours
+//	32002: from 0.0.0.0/32 lookup 999            packets without a source address yet
+//
+// Docker gives a container no address that a route of the main table covers, and its pools lie inside
+// the default network. Replies from Docker's address also keep to Docker's interface this way.
+const (
+	ownTable          = sourceTableBase - 1
+	otherRulePriority = sourceRulePriority + 1
+	ownRulePriority   = sourceRulePriority + 2
+)
+
+var ownTableRules = []nlx.PolicyRule{
+	// MinBits passes over the default route, and over the two halves of it that VPN programs add.
+	{Priority: otherRulePriority, Protocol: protocol, Lookup: true, Table: unix.RT_TABLE_MAIN, MinBits: 2},
+	{Priority: ownRulePriority, Protocol: protocol, Lookup: true, Table: ownTable, Src: netip.PrefixFrom(netip.IPv4Unspecified(), 32)},
+}
+
+// routeTable returns the table of the interface's routes to Stellar's networks.
+func (a *attachment) routeTable() uint32 {
+	if a.spec.OwnTable {
+		return ownTable
+	}
+	return unix.RT_TABLE_MAIN
+}
+
+// addOwnTableRules adds the missing rules. All interfaces of the container share them, and they stay:
+// with an empty table they change nothing.
+func (a *attachment) addOwnTableRules() error {
+	if !a.spec.OwnTable {
+		return nil
+	}
+	have, err := a.guest.PolicyRules()
+	if err != nil {
+		return err
+	}
+	for _, want := range ownTableRules {
+		if slices.ContainsFunc(have, func(r nlx.PolicyRule) bool { return r.Protocol == protocol && r.Priority == want.Priority }) {
+			continue
+		}
+		if err := a.guest.PolicyRuleAdd(want); err != nil {
+			return err
+		}
+	}
+	return nil
+}
