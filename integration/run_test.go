@@ -1,0 +1,175 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"stellar.io/stellar/internal/testx"
+)
+
+// runBed is a node on which a user types `stellar run`.
+type runBed struct{ *nerdctlBed }
+
+// runServer is a container's image and command. It answers at port 7000.
+var runServer = []string{testx.ProbeName, "/bin/probe", "serve", "0.0.0.0:7000"}
+
+func newRunBed(t *testing.T) runBed {
+	t.Helper()
+	b := runBed{newNerdctlBed(t, upstreamPlugins)}
+	if err := os.Mkdir(b.tmp(), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if ids := b.lines("ps", "-aq"); len(ids) > 0 {
+			b.lines(append([]string{"rm", "-f"}, ids...)...)
+		}
+	})
+	return b
+}
+
+func (b runBed) tmp() string { return filepath.Join(b.dir, "tmp") }
+
+// dataRoot is where the agent, which does not have containerd's folders, sees nerdctl's state.
+func (b runBed) dataRoot() string { return "--data-root=" + filepath.Join(b.dir, "data") }
+
+// lines runs nerdctl and returns its output without its warnings.
+func (b runBed) lines(args ...string) []string {
+	b.t.Helper()
+	lines := strings.Split(b.must(append([]string{b.dataRoot()}, args...)...), "\n")
+	return slices.DeleteFunc(lines, func(l string) bool { return l == "" || strings.Contains(l, "level=warning") })
+}
+
+// line returns the command line of `stellar run` with the given arguments.
+func (b runBed) line(args ...string) []string {
+	return append([]string{
+		"env", "STELLAR_ADDRESS=unix://" + filepath.Join(b.node.dir, "run", "stellar.sock"), "TMPDIR=" + b.tmp(),
+		"PATH=" + filepath.Dir(b.nerdctl) + ":/usr/sbin:/usr/bin:/sbin:/bin",
+		binary, "run", "--address", b.containerd.Address, "--cgroup-manager", "cgroupfs", b.dataRoot(), "--pull=never",
+	}, args...)
+}
+
+// stellarRun returns the output and the exit code of `stellar run`.
+func (b runBed) stellarRun(args ...string) (out string, code int) {
+	b.t.Helper()
+	out, err := b.within(b.line(args...)...)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		return out, exit.ExitCode()
+	}
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return out, 0
+}
+
+// serve starts runServer in the background.
+func (b runBed) serve(name string, flags ...string) {
+	b.t.Helper()
+	if out, code := b.stellarRun(slices.Concat([]string{"-d", "--name", name}, flags, runServer)...); code != 0 || strings.Contains(out, "stellar:") {
+		b.t.Fatalf("%s: exit code %d\n%s", name, code, out)
+	}
+}
+
+// wantOnly waits until exactly these containers exist, and `stellar run` has no temporary file.
+func (b runBed) wantOnly(names ...string) {
+	b.t.Helper()
+	b.eventually(fmt.Sprint("the containers are ", names), func() error {
+		if left, err := os.ReadDir(b.tmp()); err != nil || len(left) > 0 {
+			return errors.Join(fmt.Errorf("temporary files: %v", left), err)
+		}
+		if got := slices.Sorted(slices.Values(b.lines("ps", "-a", "--format", "{{.Names}}"))); !slices.Equal(got, names) {
+			return fmt.Errorf("they are %v", got)
+		}
+		return nil
+	})
+}
+
+func TestRunRejected(t *testing.T) {
+	t.Parallel()
+	b := newRunBed(t)
+	b.serve("first", "-p", "8080:7000")
+	const taken = "cannot get its network: port 8080/tcp of the host is taken: container default/first publishes it"
+	sleep := []string{testx.BusyboxName, "sleep", "infinity"}
+	for _, tt := range []struct {
+		flags, reason string
+	}{
+		{"-d --restart=always --name second -p 8080:80", "container second " + taken},
+		{"--name third -p 8080:80", "container third " + taken},
+		{"--rm --ip 192.0.2.77", "address 192.0.2.77 is not in this node's subnet"},
+	} {
+		out, code := b.stellarRun(append(strings.Fields(tt.flags), sleep...)...)
+		if code == 0 || strings.HasPrefix(tt.flags, "-d") && code != 5 || strings.Count(out, tt.reason) != 1 || strings.Contains(out, "stellar: warning") {
+			t.Errorf("%s: exit code %d, want %q once in:\n%s", tt.flags, code, tt.reason, out)
+		}
+		b.wantOnly("first")
+	}
+	b.lines("restart", "-t", "0", "first")
+	b.answers(b.outside, "192.0.2.1:8080")
+}
+
+// hostPorts returns what `nerdctl port` shows for a port of the container, and checks that
+// `endpoint ls` agrees.
+func (b runBed) hostPorts(name, port string) (addresses []string) {
+	b.t.Helper()
+	listed := b.cli("endpoint", "ls", "-o", "wide")
+	for _, line := range b.lines("port", name) {
+		if address, ok := strings.CutPrefix(line, port+"/tcp -> "); ok {
+			addresses = append(addresses, address)
+			if want := strings.TrimPrefix(address, "0.0.0.0:") + ":" + port + "/tcp"; !regexp.MustCompile(name + ".*" + want).MatchString(listed) {
+				b.t.Errorf("endpoint ls lacks %s of %s:\n%s", want, name, listed)
+			}
+		}
+	}
+	return addresses
+}
+
+func TestRunAnyPort(t *testing.T) {
+	t.Parallel()
+	b := newRunBed(t)
+	for _, chain := range []string{"PREROUTING", "OUTPUT"} {
+		b.host.Run(t, "iptables", "-t", "nat", "-A", chain, "-p", "tcp", "--dport", "61000", "-j", "DNAT", "--to", "192.0.2.254:80")
+	}
+	b.background(b.host, probe, "serve", "0.0.0.0:61001")
+	b.answers(b.outside, "192.0.2.1:61001")
+	b.serve("one", "-p", "7000", "-p", "8080:7000")
+	b.serve("all", "-P", "--expose", "7000")
+	b.lines("stop", "-t", "0", "one")
+	if err := b.stopAgent(syscall.SIGKILL); err != nil {
+		t.Log(err)
+	}
+	b.startAgent()
+	b.awaitReady()
+	b.serve("local", "-p", "127.0.0.1::7000", "-p", "8079-8090:7000")
+	b.lines("start", "one")
+	for _, port := range []string{"61002", "8080", "61003", "8079"} {
+		b.answers(b.outside, "192.0.2.1:"+port)
+	}
+	b.answers(b.host, "127.0.0.1:61004")
+	for name, want := range map[string][]string{
+		"one": {"0.0.0.0:8080", "0.0.0.0:61002"}, "all": {"0.0.0.0:61003"}, "local": {"0.0.0.0:8079", "127.0.0.1:61004"},
+	} {
+		if got := b.hostPorts(name, "7000"); !slices.Equal(got, want) {
+			t.Errorf("%s has the ports %v, want %v", name, got, want)
+		}
+	}
+}
+
+func TestRunNetworks(t *testing.T) {
+	t.Parallel()
+	b := newRunBed(t)
+	b.cli("network", "create", "front", "--subnet", "10.98.0.0/16", "--subnet-prefix", "24")
+	b.cli("network", "create", "back", "--subnet", "10.99.0.0/16", "--subnet-prefix", "24")
+	out, code := b.stellarRun("--rm", "--selinux-enabled=false", "--network", "front", "--network", "back", "--ip", "10.98.0.77", "--mac-address", "02:00:00:00:00:42",
+		testx.BusyboxName, "sh", "-c", "until ip addr show eth1 | grep -q 10.99; do sleep 0.1; done; ip addr show eth0; exit 42")
+	if code != 42 || !strings.Contains(out, "inet 10.98.0.77/") || !strings.Contains(out, "ether 02:00:00:00:00:42") || strings.Contains(out, "stellar:") {
+		t.Errorf("exit code %d\n%s", code, out)
+	}
+	b.wantOnly()
+}
