@@ -23,6 +23,7 @@ nav:
       - Published ports: ports.md
       - Networks: networks.md
       - Clients: clients.md
+      - stellar run: run.md
       - Compose: compose.md
       - CNI: cni.md
       - stellar-runc: runtime.md

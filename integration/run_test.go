@@ -94,7 +94,8 @@ func (b runBed) wantOnly(names ...string) {
 func TestRunRejected(t *testing.T) {
 	t.Parallel()
 	b := newRunBed(t)
-	b.serve("first", "-p", "8080:7000")
+	b.cli("network", "create", "back")
+	b.serve("first", "-n", "default", "-p", "8080:7000")
 	const taken = "cannot get its network: port 8080/tcp of the host is taken: container default/first publishes it"
 	sleep := []string{testx.BusyboxName, "sleep", "infinity"}
 	for _, tt := range []struct {
@@ -102,7 +103,7 @@ func TestRunRejected(t *testing.T) {
 	}{
 		{"-d --restart=always --name second -p 8080:80", "container second " + taken},
 		{"--name third -p 8080:80", "container third " + taken},
-		{"--rm --ip 192.0.2.77", "address 192.0.2.77 is not in this node's subnet"},
+		{"--rm --name fourth --net default,back -l stellar.io/ip.back=192.0.2.77", "container fourth cannot get its network: network back: address 192.0.2.77 is not in this node's subnet"},
 	} {
 		out, code := b.stellarRun(append(strings.Fields(tt.flags), sleep...)...)
 		if code == 0 || strings.HasPrefix(tt.flags, "-d") && code != 5 || strings.Count(out, tt.reason) != 1 || strings.Contains(out, "stellar: warning") {

@@ -84,6 +84,9 @@ func (r Run) WithNetwork() []string {
 	}
 	var out []string
 	for _, f := range slices.Concat(front, r.flags) {
+		if slices.Contains(globals, f.name) && !strings.HasPrefix(f.args[0], "--") {
+			f = newFlag(f.name, f.value) // nerdctl takes the letters of its own flags only before `run`
+		}
 		out = append(out, f.args...)
 	}
 	return append(out, r.command...)

@@ -44,7 +44,7 @@ func TestWithNetwork(t *testing.T) {
 		"-p80:80 -e=A=b nginx":                           ours + "true" + none + "-p80:80 -e=A=b nginx",
 		"--rm=false --init nginx":                        ours + "true" + none + "--rm=false --init nginx",
 		"--entrypoint --network nginx":                   ours + "true" + none + "--entrypoint --network nginx",
-		"-n prod -- nginx":                               ours + "true" + none + "-n prod nginx",
+		"-dn prod -H/s -- nginx":                         ours + "true" + none + "-d --namespace prod --address /s nginx",
 		"--network staging,bridge nginx":                 ours + "staging --network bridge " + strict + "nginx",
 		"--network a --net b,a --network c nginx":        ours + "a,b,c" + none + "nginx",
 		"-l stellar.io/network=prod nginx":               ours + "prod" + none + "-l stellar.io/network=prod nginx",

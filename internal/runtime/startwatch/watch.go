@@ -118,7 +118,7 @@ func (w *Watch) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var lines []string
-	for f := range maps.Values(w.failures) {
+	for _, f := range w.failures {
 		lines = append(lines, "container "+f.name+" cannot get its network: "+f.reason)
 	}
 	if lines == nil {
@@ -168,14 +168,18 @@ func (w *Watch) endpointOf(ctx context.Context, subject string) api.Endpoint {
 		return e
 	}
 	ref := api.ParseEndpointRef(subject)
-	detail, err := w.agent.Endpoint(ctx, ref)
-	if err != nil {
-		return api.Endpoint{Namespace: ref.Namespace, Container: ref.Container}
-	}
+	list, _ := w.agent.Endpoints(ctx, ref.Namespace) // after an error the name is missing, too
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.known[subject] = detail.Endpoint
-	return detail.Endpoint
+	for _, e := range list {
+		if e.Name != "" {
+			w.known[e.Namespace+"/"+e.Container] = e
+		}
+	}
+	if e, ok := w.known[subject]; ok {
+		return e
+	}
+	return api.Endpoint{Namespace: ref.Namespace, Container: ref.Container}
 }
 
 // fail records a container's first failure.
