@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -45,6 +47,7 @@ func (a *Agent) Add(ctx context.Context, r Request) (Endpoint, error) {
 		return a.addAttachment(ctx, r)
 	}
 	r.Key, r.Created = c.Key, c.Created.UnixNano()
+	a.awaitEarlierAdds(ctx, &r, chosen(&c).cniNetworks)
 	now := a.now()
 	pid, _ := strconv.Atoi(process[1]) // a number that is too large names no process
 	ns, err := a.cfg.Network.OpenPID(pid, now)
@@ -56,6 +59,31 @@ func (a *Agent) Add(ctx context.Context, r Request) (Endpoint, error) {
 	created := func(h *hint) { h.pid, h.created, h.received, h.record = pid, now, now, true }
 	return a.request(ctx, r, created, up(ns.ID().Ino, r.Ifname))
 }
+
+// earlierAddTimeout bounds the wait for the ADD of a network that may turn out to be foreign.
+const earlierAddTimeout = 2 * time.Second
+
+// awaitEarlierAdds waits until those of nerdctl's networks that precede r's, and are named like
+// ours, have been asked for. nerdctl sends its ADDs concurrently, and the labels' and its own
+// address and MAC address are for the first network.
+func (a *Agent) awaitEarlierAdds(ctx context.Context, r *Request, networks []string) {
+	ctx, cancel := context.WithTimeout(ctx, earlierAddTimeout)
+	defer cancel()
+	for _, name := range networks[:max(0, slices.Index(networks, r.Network))] {
+		if name != defaultCNINetwork && !slices.Contains(a.cfg.Networks.Names(), name) {
+			continue
+		}
+		added := func(o Request) bool { return o.Network == name && o.NetNS == r.NetNS && !o.Down }
+		for poll := time.Tick(time.Millisecond); !slices.ContainsFunc(a.storedBeside(r), added); {
+			if !chans.Wait(ctx, poll) {
+				return
+			}
+		}
+	}
+}
+
+// defaultCNINetwork is the name under which `stellar cni install` offers the default network.
+const defaultCNINetwork = "stellar"
 
 // containerOf finds the container that a client calls NAMESPACE-ID; both parts
 // may have dashes.

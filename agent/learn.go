@@ -68,7 +68,7 @@ func (j *job) requestsFor(c *events.Container) (list requestList) {
 			}
 		}
 	}
-	return list
+	return list.sorted()
 }
 
 // reset starts the verdict on a container that this agent has not seen before. A lease that

@@ -103,7 +103,7 @@ func (a *Agent) request(ctx context.Context, r Request, change func(*hint), done
 
 // storedBeside returns the stored requests of r's container or attachment.
 func (a *Agent) storedBeside(r *Request) requestList {
-	return slices.DeleteFunc(a.requests.of(r.subject()), func(o Request) bool { return o.Created != r.Created })
+	return slices.DeleteFunc(a.requests.of(r.subject()), func(o Request) bool { return o.Created != r.Created }).sorted()
 }
 
 // enlist gives r its Seq, and returns the stored requests that it replaces. It takes the place of
@@ -111,7 +111,7 @@ func (a *Agent) storedBeside(r *Request) requestList {
 func (a *Agent) enlist(r *Request) (replaced []Request) {
 	stored := a.storedBeside(r)
 	r.Seq = 0
-	for _, o := range slices.Concat(stored, a.siblings(*r)) {
+	for _, o := range stored {
 		r.Seq = max(r.Seq, o.Seq+1)
 	}
 	for _, o := range stored {
@@ -123,7 +123,7 @@ func (a *Agent) enlist(r *Request) (replaced []Request) {
 		r.Seq = replaced[0].Seq
 	}
 	// nerdctl passes --ip and --mac-address to each network. They are for the first.
-	if base := stored.base(); r.Source == SourceCNI && base != nil && base.Source == SourceCNI && base.Seq < r.Seq {
+	if base := stored.base(); r.Source == SourceCNI && base != nil && base.Source == SourceCNI && base.Seq != r.Seq {
 		if r.Address == base.Address {
 			r.Address = netip.Addr{}
 		}

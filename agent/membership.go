@@ -17,8 +17,20 @@ type membership struct {
 	asked   *Request            // nil: labels alone ask for it
 }
 
-// requestList is the requests of one container, oldest first.
+// requestList is the requests of one container.
 type requestList []Request
+
+// sorted puts the requests in the order of their networks, and returns them. CNI clients send their
+// ADDs concurrently, so those go by interface name. Requests by hand follow, oldest first.
+func (l requestList) sorted() requestList {
+	slices.SortStableFunc(l, func(x, y Request) int {
+		if x.Source != SourceCNI || y.Source != SourceCNI {
+			return cmp.Compare(x.Source, y.Source)
+		}
+		return cmp.Or(cmp.Compare(len(x.Ifname), len(y.Ifname)), cmp.Compare(x.Ifname, y.Ifname), cmp.Compare(x.Network, y.Network))
+	})
+	return l
+}
 
 // base returns the request that stands in for the label stellar.io/network, nil if there is none.
 // Each of the others adds or removes one network.

@@ -344,6 +344,31 @@ func TestNetworksByCNI(t *testing.T) {
 	})
 }
 
+// TestConcurrentAdds: the order of --net counts, whichever ADD arrives first.
+func TestConcurrentAdds(t *testing.T) {
+	withNetworks(t, nil, func(b *bed, _ *threeNetworks) {
+		asked := map[string]string{nerdctlNetworks: `["front","stellar"]`, labels.IP: "172.16.0.40"}
+		for id, labelled := range map[string]map[string]string{"nerdctl": asked, "other": nil} {
+			x := b.c.create(key(id), labelled, func(x *fakeContainer) { x.CNI = true })
+			b.wait(time.Second)
+			first := cniRequest(x, b.creating(x))
+			second := first
+			first.Network, first.Realm, second.Ifname = "front", "front", "eth1"
+			var adds sync.WaitGroup
+			adds.Go(func() {
+				if e, err := b.a.Add(b.within(5*time.Second), second); err != nil || e.Address.String() == asked[labels.IP] {
+					b.Errorf("%s: the ADD of eth1: %+v, %v", id, e, err)
+				}
+			})
+			b.wait(100 * time.Millisecond)
+			b.add(first)
+			adds.Wait()
+			b.created(x)
+			b.wantIn(id, "front eth0 attached*, default eth1 attached")
+		}
+	})
+}
+
 func TestNetworksByCNIWithoutContainer(t *testing.T) {
 	withNetworks(t, nil, func(b *bed, _ *threeNetworks) {
 		b.k.pin("/run/netns/pod", b.k.newNS())

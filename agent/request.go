@@ -59,7 +59,7 @@ type Request struct {
 	// Boot is the id of the boot in which NetNS was given; what it names is another
 	// namespace, or none, after the next.
 	Boot string `json:"boot,omitempty"`
-	// Seq orders the requests of one container, or the attachments of one namespace. The agent sets it.
+	// Seq numbers the requests of one container. The agent sets it.
 	Seq int `json:"seq,omitempty"`
 }
 
@@ -123,21 +123,13 @@ func (s *requests) load() error {
 // set adds r, or replaces the request that has its file. The caller holds the lock.
 func (s *requests) set(r Request) (changed bool) {
 	list := s.all[r.subject()]
-	i, found := slices.BinarySearchFunc(list, r, func(x, y Request) int { return cmp.Compare(x.fileNumber(), y.fileNumber()) })
+	i, found := slices.BinarySearchFunc(list, r, func(x, y Request) int { return cmp.Compare(x.Seq, y.Seq) })
 	if !found {
 		s.all[r.subject()] = slices.Insert(list, i, r)
 		return true
 	}
 	changed, list[i] = list[i] != r, r
 	return changed
-}
-
-// fileNumber tells apart the files of one subject.
-func (r *Request) fileNumber() int {
-	if r.subject().isAttachment() {
-		return 0
-	}
-	return r.Seq
 }
 
 // get returns the first request of a subject.
@@ -224,7 +216,7 @@ func (s *requests) drop(of subject) error {
 // error the request is still there, for the next attempt.
 func (s *requests) dropOne(r Request) error {
 	of := r.subject()
-	same := func(o Request) bool { return o.Created == r.Created && o.fileNumber() == r.fileNumber() }
+	same := func(o Request) bool { return o.Created == r.Created && o.Seq == r.Seq }
 	if slices.ContainsFunc(s.of(of), same) && s.dir != "" {
 		if err := s.unlink(r); err != nil {
 			return err
@@ -259,8 +251,8 @@ func (s *requests) path(r Request) string {
 	if of.isAttachment() {
 		name = of.owner("").String()
 	}
-	if n := r.fileNumber(); n > 0 {
-		name += " " + strconv.Itoa(n)
+	if r.Seq > 0 {
+		name += " " + strconv.Itoa(r.Seq)
 	}
 	sum := sha256.Sum256([]byte(name))
 	return filepath.Join(s.dir, hex.EncodeToString(sum[:16])+requestSuffix)

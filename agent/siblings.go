@@ -11,7 +11,7 @@ import (
 // A CNI client puts a namespace without a container of containerd into several networks by
 // several attachments with one container id. Each is a subject of its own; they are siblings.
 
-// siblings returns the attachments in r's namespace, oldest first, at most one for each network.
+// siblings returns the attachments in r's namespace, by interface name, at most one for each network.
 // r is among them if it is stored and up.
 func (a *Agent) siblings(r Request) (list []Request) {
 	if !r.subject().isAttachment() || r.idle() != "" {
@@ -20,8 +20,7 @@ func (a *Agent) siblings(r Request) (list []Request) {
 	all := a.requests.list(func(o *Request) bool {
 		return o.ContainerID == r.ContainerID && o.NetNS == r.NetNS && o.subject().isAttachment() && !o.Down && !o.IPAMOnly
 	})
-	slices.SortFunc(all, func(x, y Request) int { return cmp.Or(cmp.Compare(x.Seq, y.Seq), cmp.Compare(x.Ifname, y.Ifname)) })
-	for _, o := range all {
+	for _, o := range requestList(all).sorted() {
 		if !slices.ContainsFunc(list, func(have Request) bool { return have.network() == o.network() }) {
 			list = append(list, o)
 		}

@@ -5,7 +5,7 @@ import "net/netip"
 // AttachRequest asks for a container's network by hand. Zero fields are left to
 // the container's labels and the node.
 type AttachRequest struct {
-	Ref      EndpointRef // its Ifname, if set, is the interface asked for
+	Ref      EndpointRef // its Ifname and Network, if set, are those asked for
 	Address  netip.Addr
 	MAC      string
 	Hostname string

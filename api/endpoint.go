@@ -28,11 +28,13 @@ const (
 )
 
 // EndpointRef names an endpoint. Namespace may be empty when one namespace only
-// has the container, Ifname when the container has one endpoint only.
+// has the container. Ifname or Network selects one of a container's endpoints; without
+// them it is the first, or for a detach all.
 type EndpointRef struct {
 	Namespace string
 	Container string
 	Ifname    string
+	Network   string
 }
 
 // SilentNode is a node that did not answer when all were asked.
@@ -56,7 +58,7 @@ func (r EndpointRef) String() string {
 	return r.Namespace + "/" + r.Container
 }
 
-// Endpoint is a container of this node that asked for a network.
+// Endpoint is a container of this node in one network that it asked for.
 type Endpoint struct {
 	Namespace  string     `json:"namespace"`
 	Container  string     `json:"container"`

@@ -47,7 +47,7 @@ func (r *networkList) containerRoutes(s Spec, w localNetwork, dns netip.Addr) []
 		}
 	}
 	if s.needsSourceRule() || w.named {
-		add(0, r.allPrefixes(w.Prefix)...)
+		add(0, r.prefixesOf(w.Prefix)...)
 	}
 	if !s.needsSourceRule() {
 		return routes
@@ -60,14 +60,14 @@ func (r *networkList) containerRoutes(s Spec, w localNetwork, dns netip.Addr) []
 		routes = append(routes, containerRoute{dst: netip.PrefixFrom(w.gateway, 32), metric: uint32(metric)})
 		add(metric, netip.PrefixFrom(dns, 32))
 	}
-	for _, g := range r.grants {
+	for _, g := range r.grants { // there is one for each pair of prefixes
 		if g.From == w.Prefix {
-			add(outboundMetric+s.Position, r.allPrefixes(g.To)...)
+			add(outboundMetric+s.Position, g.To)
 		}
 	}
 	for _, g := range r.grants {
 		if g.To == w.Prefix {
-			add(inboundMetric+s.Position, r.allPrefixes(g.From)...)
+			add(inboundMetric+s.Position, g.From)
 		}
 	}
 	if !w.routed && s.OwnTable { // the address brings no route then
@@ -77,9 +77,4 @@ func (r *networkList) containerRoutes(s Spec, w localNetwork, dns netip.Addr) []
 		routes = append(routes, containerRoute{dst: w.Subnet, source: true})
 	}
 	return append(routes, containerRoute{dst: defaultRoute, via: w.gateway, source: true})
-}
-
-// allPrefixes returns the prefixes of the network whose first prefix is first.
-func (r *networkList) allPrefixes(first netip.Prefix) []netip.Prefix {
-	return []netip.Prefix{first}
 }

@@ -1,6 +1,7 @@
 package apitest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -53,12 +54,15 @@ func (b *Backend) Attach(_ context.Context, r api.AttachRequest) (api.Endpoint, 
 		return api.Endpoint{}, err
 	}
 	d := api.EndpointDetail{Endpoint: api.Endpoint{
-		Namespace: r.Ref.Namespace, Container: r.Ref.Container, Network: "default", Node: NodeName, MAC: r.MAC,
+		Namespace: r.Ref.Namespace, Container: r.Ref.Container, Network: cmp.Or(r.Ref.Network, "default"), Node: NodeName, MAC: r.MAC,
 		Ifname: r.Ref.Ifname, State: api.StateAttached, Ready: "late", Source: "manual", Since: b.now(),
 		Name: b.names[api.ContainerRef{Namespace: r.Ref.Namespace, Container: r.Ref.Container}],
 	}, MTU: r.MTU, Hostname: r.Hostname, Static: r.Address.IsValid()}
-	if d.Ifname == "" {
-		d.Ifname = "eth0"
+	for i := 0; d.Ifname == ""; i++ {
+		ref := api.EndpointRef{Namespace: d.Namespace, Container: d.Container, Ifname: fmt.Sprint("eth", i)}
+		if had, err := b.find(ref); err != nil || r.Ref.Network == "" || had.Network == d.Network {
+			d.Ifname = ref.Ifname
+		}
 	}
 	if d.Address, err = b.address(r.Address); err != nil {
 		return api.Endpoint{}, err
@@ -90,7 +94,7 @@ func (b *Backend) Detach(_ context.Context, ref api.EndpointRef) (api.Endpoint, 
 	}
 	d, err := b.find(ref)
 	if err == nil {
-		b.endpoints = slices.DeleteFunc(b.endpoints, func(o api.EndpointDetail) bool { return o.Ref() == ref })
+		b.endpoints = slices.DeleteFunc(b.endpoints, named(ref))
 	}
 	return d.Endpoint, err
 }

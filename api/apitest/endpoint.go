@@ -33,9 +33,17 @@ func (b *Backend) EndpointsElsewhere(context.Context) ([]api.Endpoint, []api.Sil
 	return slices.Clone(b.elsewhere), nil, err
 }
 
+// named returns a condition that holds for the endpoints that a resolved ref names.
+func named(ref api.EndpointRef) func(api.EndpointDetail) bool {
+	return func(d api.EndpointDetail) bool {
+		return d.Namespace == ref.Namespace && d.Container == ref.Container &&
+			(ref.Ifname == "" || d.Ifname == ref.Ifname) && (ref.Network == "" || d.Network == ref.Network)
+	}
+}
+
 func (b *Backend) find(ref api.EndpointRef) (api.EndpointDetail, error) {
 	for _, d := range b.endpoints {
-		if d.Ref() == ref {
+		if named(ref)(d) {
 			return d, nil
 		}
 	}

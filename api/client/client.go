@@ -212,7 +212,11 @@ func (c *Client) AllEndpoints(ctx context.Context, namespace string) ([]api.Endp
 // Endpoint returns all about one endpoint.
 func (c *Client) Endpoint(ctx context.Context, ref api.EndpointRef) (api.EndpointDetail, error) {
 	m, err := c.endpoints.Inspect(ctx, &stellarv1.EndpointsInspectRequest{Ref: wire.FromRef(ref)})
-	return wire.ToDetail(m.GetEndpoint()), c.fail(ctx, err)
+	d := wire.ToDetail(m.GetEndpoint())
+	if err == nil && ref.Network != "" && d.Network != ref.Network { // an older agent ignores the network
+		return api.EndpointDetail{}, api.Errorf(api.CodeNotFound, "no endpoint %q in network %q on this node", ref, ref.Network)
+	}
+	return d, c.fail(ctx, err)
 }
 
 // RepairEndpoint makes the agent look at one endpoint now.

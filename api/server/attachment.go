@@ -15,7 +15,8 @@ import (
 // idempotent and return at ctx's end at the latest.
 type Attachments interface {
 	// Attach gives a container a network by hand; Detach takes it away, and says
-	// what it was. The server has resolved r.Ref to one container.
+	// what it was. The server has resolved r.Ref to one container. Detach takes
+	// ref.Network away, or without one all networks.
 	Attach(ctx context.Context, r api.AttachRequest) (api.Endpoint, error)
 	Detach(ctx context.Context, ref api.EndpointRef) (api.Endpoint, error)
 	// Containers are those of this node that a person may name in an AttachRequest:
@@ -53,7 +54,7 @@ func (h endpointsHandler) Attach(ctx context.Context, m *stellarv1.EndpointsAtta
 }
 
 func (h endpointsHandler) Detach(ctx context.Context, m *stellarv1.EndpointsDetachRequest) (*stellarv1.EndpointsDetachResponse, error) {
-	ref, err := h.resolve(ctx, m.GetRef())
+	ref, err := h.resolveDetach(ctx, wire.ToRef(m.GetRef()))
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
@@ -63,6 +64,25 @@ func (h endpointsHandler) Detach(ctx context.Context, m *stellarv1.EndpointsDeta
 	}
 	h.audit(ctx, "endpoint detached on request", "endpoint", ref.String(), "ip", e.Address)
 	return &stellarv1.EndpointsDetachResponse{Endpoint: wire.FromEndpoint(e)}, nil
+}
+
+// resolveDetach completes the name of what is to be detached: one endpoint, or without an Ifname
+// all of a container's.
+func (h endpointsHandler) resolveDetach(ctx context.Context, asked api.EndpointRef) (api.EndpointRef, error) {
+	all, err := h.backend.Endpoints(ctx)
+	if err != nil {
+		return asked, err
+	}
+	e, err := resolveEndpoint(all, asked)
+	ref := e.Ref()
+	ref.Network = asked.Network
+	switch several := slices.ContainsFunc(all, func(o api.Endpoint) bool { return sameContainer(e)(o) && o.Ifname != e.Ifname }); {
+	case several && asked.Ifname == "" && asked.Network == "":
+		ref.Ifname = ""
+	case several:
+		ref.Network = e.Network
+	}
+	return ref, err
 }
 
 // resolveContainer finds the container that the caller means among all of the node's.
@@ -78,7 +98,7 @@ func (h endpointsHandler) resolveContainer(ctx context.Context, ref api.Endpoint
 		err = api.Errorf(api.CodeNotFound, "no container %s on this node", quoted(ref.String())).
 			WithHint("`ctr -n NAMESPACE containers ls` and `nerdctl ps -a` show the containers")
 	}
-	return api.EndpointRef{Namespace: e.Namespace, Container: e.Container, Ifname: ref.Ifname}, err
+	return api.EndpointRef{Namespace: e.Namespace, Container: e.Container, Ifname: ref.Ifname, Network: ref.Network}, err
 }
 
 // checkAddress refuses text that is neither empty nor an address: on the wire the

@@ -125,8 +125,9 @@ func (h endpointsHandler) List(ctx context.Context, m *stellarv1.EndpointsListRe
 	if ns := m.GetNamespace(); ns != "" {
 		all = slices.DeleteFunc(slices.Clone(all), func(e api.Endpoint) bool { return e.Namespace != ns })
 	}
-	all = slices.SortedFunc(slices.Values(all), func(a, b api.Endpoint) int {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Container, b.Container), cmp.Compare(a.Ifname, b.Ifname), cmp.Compare(a.Node, b.Node))
+	// Stable: a container's endpoints are in the order of its networks.
+	all = slices.SortedStableFunc(slices.Values(all), func(a, b api.Endpoint) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Container, b.Container), cmp.Compare(a.Node, b.Node))
 	})
 	answer.Endpoints = wire.Each(all, wire.FromEndpoint)
 	return answer, nil

@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -43,8 +44,8 @@ func fitsDNS(typed, full string) bool {
 	return ok && full != "" && (rest == "" || rest[0] == '.' && strings.Count(rest, ".") <= 3 && strings.Count(rest, ".") >= 2)
 }
 
-// resolveEndpoint finds the one endpoint that the caller means. More than one that
-// fit equally well are a conflict that names them.
+// resolveEndpoint finds the one endpoint that the caller means; of one container's, the
+// first. Several containers that fit equally well are a conflict that names them.
 func resolveEndpoint(all []api.Endpoint, ref api.EndpointRef) (api.Endpoint, error) {
 	if ref.Container == "" {
 		return api.Endpoint{}, api.Errorf(api.CodeInvalid, "no container named")
@@ -52,26 +53,33 @@ func resolveEndpoint(all []api.Endpoint, ref api.EndpointRef) (api.Endpoint, err
 	var found []api.Endpoint
 	best := NoFit
 	for _, e := range all {
-		if ref.Namespace != "" && e.Namespace != ref.Namespace || ref.Ifname != "" && e.Ifname != ref.Ifname {
+		if ref.Namespace != "" && e.Namespace != ref.Namespace || ref.Ifname != "" && e.Ifname != ref.Ifname || ref.Network != "" && e.Network != ref.Network {
 			continue
 		}
 		fit := FitOf(ref.Container, e.Container, e.Name, e.DNSName)
 		if fit > best {
 			best, found = fit, nil
 		}
-		if fit == best && fit != NoFit {
+		if fit == best && fit != NoFit && !slices.ContainsFunc(found, sameContainer(e)) {
 			found = append(found, e)
 		}
 	}
-	switch len(found) {
-	case 0:
+	switch {
+	case len(found) == 0 && ref.Network != "":
+		return api.Endpoint{}, api.Errorf(api.CodeNotFound, "no endpoint %s in network %s on this node", quoted(ref.String()), quoted(ref.Network)).WithHint(hintEndpoint)
+	case len(found) == 0:
 		return api.Endpoint{}, api.Errorf(api.CodeNotFound, "no endpoint %s on this node", quoted(ref.String())).
 			WithHint(hintEndpoint + "; a container without the label stellar.io/network has none")
-	case 1:
+	case len(found) == 1:
 		return found[0], nil
 	}
 	return api.Endpoint{}, api.Errorf(api.CodeConflict, "%s means %d endpoints: %s", quoted(ref.String()), len(found), names(found)).
 		WithHint("give NAMESPACE/CONTAINER in full")
+}
+
+// sameContainer returns a condition that holds for the endpoints of e's container.
+func sameContainer(e api.Endpoint) func(api.Endpoint) bool {
+	return func(o api.Endpoint) bool { return o.Namespace == e.Namespace && o.Container == e.Container }
 }
 
 // longID reports whether an id was made by a machine, as nerdctl's are.

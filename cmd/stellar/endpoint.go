@@ -149,21 +149,71 @@ func (r *refFlags) ref(arg string) api.EndpointRef {
 const meaningOfContainer = "CONTAINER is a container's id, the name that nerdctl gave it, or the first digits of\n" +
 	"a long id; NAMESPACE/CONTAINER where several namespaces have it."
 
+// endpointsOf returns the endpoints that ref names: without a network or an interface, all of the
+// container's.
+func endpointsOf(ctx context.Context, cl *client.Client, ref api.EndpointRef) ([]api.EndpointDetail, error) {
+	first, err := cl.Endpoint(ctx, ref)
+	if err != nil {
+		return nil, err
+	}
+	all := []api.EndpointDetail{first}
+	if ref.Network != "" || ref.Ifname != "" {
+		return all, nil
+	}
+	listed, err := cl.Endpoints(ctx, first.Namespace)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range listed {
+		if e.Container != first.Container || e.Ifname == first.Ifname || e.Network == first.Network {
+			continue
+		}
+		switch d, err := cl.Endpoint(ctx, e.Ref()); {
+		case err == nil:
+			all = append(all, d)
+		case api.CodeOf(err) != api.CodeNotFound: // else it was detached meanwhile
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
 func (a *app) endpointInspectCommand() *cobra.Command {
 	var refs refFlags
+	var network string
 	cmd := &cobra.Command{
-		Use: "inspect CONTAINER", Short: "Show all about one endpoint",
-		Long: meaningOfContainer,
+		Use: "inspect CONTAINER", Short: "Show all about a container's endpoints",
+		Long: meaningOfContainer + "\nIn JSON, the endpoints after the first are in its field otherEndpoints.",
 		Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeEndpoints,
 	}
 	refs.add(cmd)
+	cmd.Flags().StringVar(&network, "network", "", "only the endpoint in this network")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
-		d, err := cl.Endpoint(ctx, refs.ref(args[0]))
+		ref := refs.ref(args[0])
+		ref.Network = network
+		all, err := endpointsOf(ctx, cl, ref)
 		if err != nil {
 			return err
 		}
-		return printObject(a, stdout, "Endpoint", d, d.Ref().String(), endpointFields(d))
+		return a.printEndpoints(stdout, all)
 	})
+}
+
+// printEndpoints prints the endpoints of one container: in JSON as one object, else as blocks.
+func (a *app) printEndpoints(w io.Writer, all []api.EndpointDetail) error {
+	object := struct {
+		api.EndpointDetail
+		Others []api.EndpointDetail `json:"otherEndpoints,omitempty"`
+	}{all[0], all[1:]}
+	err := printObject(a, w, "Endpoint", object, all[0].Ref().String(), endpointFields(all[0]))
+	if a.output == formatJSON || a.output == formatName {
+		return err
+	}
+	for _, d := range all[1:] {
+		_, blankErr := fmt.Fprintln(w)
+		err = errors.Join(err, blankErr, printObject(a, w, "Endpoint", d, "", endpointFields(d)))
+	}
+	return err
 }
 
 func endpointFields(d api.EndpointDetail) []field {
@@ -247,8 +297,10 @@ func (c *endpointRepair) targets(ctx context.Context, cl *client.Client, args []
 		return refs, nil
 	}
 	items, err := cl.Endpoints(ctx, c.namespace)
-	for _, e := range items {
-		refs = append(refs, e.Ref())
+	for i, e := range items {
+		if i == 0 || e.Ref().String() != items[i-1].Ref().String() { // a repair covers all of a container's
+			refs = append(refs, e.Ref())
+		}
 	}
 	return refs, err
 }

@@ -1,11 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,9 +19,9 @@ import (
 type endpointAttach struct {
 	app *app
 	refFlags
-	ip, mac, ifname, hostname string
-	mtu                       int
-	publish                   []string
+	network, ip, mac, ifname, hostname string
+	mtu                                int
+	publish                            []string
 }
 
 func (a *app) endpointAttachCommand() *cobra.Command {
@@ -30,14 +31,15 @@ func (a *app) endpointAttachCommand() *cobra.Command {
 		Long: meaningOfContainer + "\n" +
 			"It needs no label; what is not said here is taken from its labels, if it has any,\n" +
 			"and from the node. The network stays until `stellar endpoint detach`, or until the\n" +
-			"container is deleted.",
+			"container is deleted. With --network, the container keeps its other networks.",
 		Args: cobra.ExactArgs(1),
 	}
 	c.add(cmd)
 	f := cmd.Flags()
+	f.StringVar(&c.network, "network", "", "add this network (default: those of its labels, or default)")
 	f.StringVar(&c.ip, "ip", "", "this address of the node's subnet (default: any)")
 	f.StringVar(&c.mac, "mac", "", "this MAC address (default: made from the address)")
-	f.StringVar(&c.ifname, "ifname", "", "name of the interface (default eth0, or stellar0 beside another network)")
+	f.StringVar(&c.ifname, "ifname", "", "name of the interface (default eth0, eth1, …, or stellar0, … beside a foreign network)")
 	f.StringVar(&c.hostname, "hostname", "", "host name to record and show")
 	f.IntVar(&c.mtu, "mtu", 0, "MTU in bytes (default: the node's)")
 	f.StringSliceVarP(&c.publish, "publish", "p", nil, "ports of this host that lead to it, such as 8080:80 or 127.0.0.1:5432:5432")
@@ -59,7 +61,7 @@ func (c *endpointAttach) run(ctx context.Context, cl *client.Client, args []stri
 // request reads the flags; the agent judges what they ask for.
 func (c *endpointAttach) request(container string) (r api.AttachRequest, err error) {
 	r = api.AttachRequest{Ref: c.ref(container), MAC: c.mac, Hostname: c.hostname, MTU: c.mtu, Publish: strings.Join(c.publish, ",")}
-	r.Ref.Ifname = c.ifname
+	r.Ref.Ifname, r.Ref.Network = c.ifname, c.network
 	if c.ip != "" {
 		if r.Address, err = api.ParseAddress(c.ip); err != nil {
 			return r, err
@@ -79,25 +81,41 @@ func (c *endpointAttach) request(container string) (r api.AttachRequest, err err
 // returns what failed.
 func (a *app) endpointDetachCommand() *cobra.Command {
 	var refs refFlags
-	var ifname string
+	var ifname, network string
 	cmd := &cobra.Command{
 		Use: "detach CONTAINER…", Short: "Take the network of containers away",
-		Long: "Removes the interface, and prints what it was. Connections through it end.\n" +
+		Long: "Removes a container's interfaces, or with --network one of them, and prints what\n" +
+			"they were. Connections through them end.\n" +
 			meaningOfContainer,
 		Args: cobra.MinimumNArgs(1), ValidArgsFunction: a.completeEndpoints,
 	}
 	refs.add(cmd)
-	cmd.Flags().StringVar(&ifname, "ifname", "", "the interface, where a container has several endpoints")
+	cmd.Flags().StringVar(&network, "network", "", "only this network (default: all)")
+	cmd.Flags().StringVar(&ifname, "ifname", "", "only the network of this interface")
 	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
-		if err := a.confirm(fmt.Sprintf("take the network away from %s", printable(strings.Join(args, ", ")))); err != nil {
+		question := strings.TrimSpace("take the network "+cmp.Or(network, ifname)) + " away from " + strings.Join(args, ", ")
+		if err := a.confirm(printable(question)); err != nil {
 			return err
 		}
-		done, err := callEach(ctx, args, func(ctx context.Context, arg string) (api.Endpoint, error) {
+		done, err := callEach(ctx, args, func(ctx context.Context, arg string) ([]api.Endpoint, error) {
 			ref := refs.ref(arg)
-			ref.Ifname = ifname
-			return cl.Detach(ctx, ref)
+			ref.Ifname, ref.Network = ifname, network
+			return detach(ctx, cl, ref)
 		})
 		list := endpointList(time.Now(), a.output == formatWide)
-		return errors.Join(err, list.print(a, stdout, done))
+		return errors.Join(err, list.print(a, stdout, slices.Concat(done...)))
 	})
+}
+
+// detach removes the endpoints that ref names, and returns what they were.
+func detach(ctx context.Context, cl *client.Client, ref api.EndpointRef) (were []api.Endpoint, err error) {
+	all, err := endpointsOf(ctx, cl, ref)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range all {
+		were = append(were, d.Endpoint)
+	}
+	_, err = cl.Detach(ctx, ref)
+	return were, err
 }

@@ -9,12 +9,12 @@ import (
 
 // FromRef makes the message of a name.
 func FromRef(r api.EndpointRef) *stellarv1.EndpointRef {
-	return &stellarv1.EndpointRef{Namespace: r.Namespace, Container: r.Container, Ifname: r.Ifname}
+	return &stellarv1.EndpointRef{Namespace: r.Namespace, Container: r.Container, Ifname: r.Ifname, Network: r.Network}
 }
 
 // ToRef reads a name.
 func ToRef(m *stellarv1.EndpointRef) api.EndpointRef {
-	return api.EndpointRef{Namespace: m.GetNamespace(), Container: m.GetContainer(), Ifname: m.GetIfname()}
+	return api.EndpointRef{Namespace: m.GetNamespace(), Container: m.GetContainer(), Ifname: m.GetIfname(), Network: m.GetNetwork()}
 }
 
 // FromEndpoint makes the message of an endpoint.

@@ -603,8 +603,11 @@ type EndpointRef struct {
 	// containerd namespace; empty: whichever has the container.
 	Namespace string `protobuf:"bytes,1,opt,name=namespace,proto3" json:"namespace,omitempty"`
 	Container string `protobuf:"bytes,2,opt,name=container,proto3" json:"container,omitempty"`
-	// Interface inside the container; empty: the only one.
-	Ifname        string `protobuf:"bytes,3,opt,name=ifname,proto3" json:"ifname,omitempty"`
+	// Interface inside the container.
+	Ifname string `protobuf:"bytes,3,opt,name=ifname,proto3" json:"ifname,omitempty"`
+	// Without it and ifname: the container's first endpoint; for Detach, all of them.
+	// Attach adds this network to those that the container has.
+	Network       string `protobuf:"bytes,4,opt,name=network,proto3" json:"network,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -656,6 +659,13 @@ func (x *EndpointRef) GetContainer() string {
 func (x *EndpointRef) GetIfname() string {
 	if x != nil {
 		return x.Ifname
+	}
+	return ""
+}
+
+func (x *EndpointRef) GetNetwork() string {
+	if x != nil {
+		return x.Network
 	}
 	return ""
 }
@@ -1188,11 +1198,12 @@ const file_stellar_v1_endpoints_proto_rawDesc = "" +
 	"\x16EndpointsDetachRequest\x12)\n" +
 	"\x03ref\x18\x01 \x01(\v2\x17.stellar.v1.EndpointRefR\x03ref\"K\n" +
 	"\x17EndpointsDetachResponse\x120\n" +
-	"\bendpoint\x18\x01 \x01(\v2\x14.stellar.v1.EndpointR\bendpoint\"a\n" +
+	"\bendpoint\x18\x01 \x01(\v2\x14.stellar.v1.EndpointR\bendpoint\"{\n" +
 	"\vEndpointRef\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1c\n" +
 	"\tcontainer\x18\x02 \x01(\tR\tcontainer\x12\x16\n" +
-	"\x06ifname\x18\x03 \x01(\tR\x06ifname\"\xc7\x03\n" +
+	"\x06ifname\x18\x03 \x01(\tR\x06ifname\x12\x18\n" +
+	"\anetwork\x18\x04 \x01(\tR\anetwork\"\xc7\x03\n" +
 	"\bEndpoint\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1c\n" +
 	"\tcontainer\x18\x02 \x01(\tR\tcontainer\x12\x18\n" +

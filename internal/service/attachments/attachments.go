@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/netip"
 	"os"
+	"slices"
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/agent/labels"
@@ -63,7 +64,7 @@ func (b *Backend) Attach(ctx context.Context, r api.AttachRequest) (api.Endpoint
 	}
 	e, err := p.Agent.Attach(ctx, agent.Request{
 		Key:    events.Key{Namespace: r.Ref.Namespace, ID: r.Ref.Container},
-		Ifname: r.Ref.Ifname, Address: r.Address, MAC: r.MAC, Hostname: r.Hostname, MTU: r.MTU, Publish: r.Publish,
+		Ifname: r.Ref.Ifname, Realm: r.Ref.Network, Address: r.Address, MAC: r.MAC, Hostname: r.Hostname, MTU: r.MTU, Publish: r.Publish,
 	})
 	return endpoints.Describe(b.Name, e), attachmentError(err)
 }
@@ -74,15 +75,15 @@ func (b *Backend) Detach(ctx context.Context, ref api.EndpointRef) (api.Endpoint
 	if err != nil {
 		return api.Endpoint{}, err
 	}
-	e, ok := endpoints.Find(p.Agent, ref)
-	if !ok {
+	all := endpoints.FindAll(p.Agent, ref)
+	if len(all) == 0 {
 		return api.Endpoint{}, api.Errorf(api.CodeNotFound, "no endpoint of container %s", ref)
 	}
-	if e.Source == agent.SourceCNI {
+	if slices.ContainsFunc(all, func(e agent.Endpoint) bool { return e.Source == agent.SourceCNI }) {
 		return api.Endpoint{}, api.Errorf(api.CodeConflict, "%s was attached by a CNI client, which ends it", ref).
 			WithHint("remove the container with the client that made it")
 	}
-	return endpoints.Describe(b.Name, e), attachmentError(p.Agent.Detach(ctx, e.Key))
+	return endpoints.Describe(b.Name, all[0]), attachmentError(p.Agent.DetachNetwork(ctx, all[0].Key, ref.Network))
 }
 
 // AddAttachment implements server.Attachments.

@@ -6,6 +6,7 @@ package endpoints
 import (
 	"context"
 	"net/netip"
+	"slices"
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
@@ -142,14 +143,21 @@ func (b *Backend) Endpoint(_ context.Context, ref api.EndpointRef) (api.Endpoint
 	return d, nil
 }
 
-// Find returns the endpoint that a complete ref names.
+// Find returns the endpoint that a resolved ref names; of several, the first.
 func Find(a *agent.Agent, ref api.EndpointRef) (agent.Endpoint, bool) {
-	for _, e := range a.Endpoints() {
-		if e.Key.Namespace == ref.Namespace && e.Key.ID == ref.Container {
-			return e, true
-		}
+	if all := FindAll(a, ref); len(all) > 0 {
+		return all[0], true
 	}
 	return agent.Endpoint{}, false
+}
+
+// FindAll returns the endpoints that a resolved ref names. A container's only endpoint has no
+// interface name while it has no link, and fits any.
+func FindAll(a *agent.Agent, ref api.EndpointRef) []agent.Endpoint {
+	return a.EndpointsWith(func(e *agent.Endpoint) bool {
+		return e.Key.Namespace == ref.Namespace && e.Key.ID == ref.Container &&
+			(ref.Ifname == "" || e.Ifname == "" || e.Ifname == ref.Ifname) && (ref.Network == "" || e.Network == ref.Network)
+	})
 }
 
 // RepairEndpoint implements server.Endpoints.
@@ -179,8 +187,9 @@ func (b *Backend) RepairEndpoint(ctx context.Context, ref api.EndpointRef) (api.
 		repaired = append(repaired, string(before.State)+" → "+string(e.State))
 	}
 	news, _, _ := p.Agent.Events(seq)
+	all := FindAll(p.Agent, api.EndpointRef{Namespace: ref.Namespace, Container: ref.Container}) // the pass repairs them all
 	for _, v := range news {
-		if v.Type == "repair" && v.Subject == e.HostIfname {
+		if v.Type == "repair" && slices.ContainsFunc(all, func(o agent.Endpoint) bool { return o.HostIfname == v.Subject }) {
 			repaired = append(repaired, v.Message)
 		}
 	}
