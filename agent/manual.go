@@ -55,6 +55,9 @@ func (a *Agent) DetachNetwork(ctx context.Context, key events.Key, network strin
 	}
 	off := Request{Source: SourceManual, Key: key, Created: c.Created.UnixNano(), Realm: network, Down: true}
 	replaced := a.enlist(&off)
+	if err := <-a.requests.put(off); err != nil { // first: no pass may find the labels alone
+		return err
+	}
 	if err := a.dropReplaced(off, replaced); err != nil {
 		return err
 	}
