@@ -170,6 +170,26 @@ func TestRunStoppedOwner(t *testing.T) {
 	b.wantOnly("first", "second")
 }
 
+// TestStartOfRejected: a rejected container that an earlier command has created is stopped, not removed.
+func TestStartOfRejected(t *testing.T) {
+	t.Parallel()
+	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	d := b.project("shop", composeServer+"services: {web: {<<: *server, restart: always}}\n")
+	d.compose("up", "-d")
+	id := b.endpointsOf("shop-web-1")[0].Container
+	d.compose("stop")
+	if _, err := b.containerd.Ctr("containers", "label", id, "stellar.io/mtu=1"); err != nil {
+		t.Fatal(err)
+	}
+	b.await(id, "rejected")
+	if r := d.try("start"); r.code != 5 || !strings.Contains(r.stderr, "shop-web-1 cannot get its network") || !strings.Contains(r.stderr, "stellar.io/mtu") {
+		t.Errorf("start: %v", r)
+	}
+	if info, err := b.containerd.Ctr("containers", "info", id); err != nil || !strings.Contains(info, `explicitly-stopped": "true"`) {
+		t.Errorf("the container is gone, or will restart: %v\n%s", err, info)
+	}
+}
+
 // TestRunUnseen: no agent, and an agent that ignores the namespace.
 func TestRunUnseen(t *testing.T) {
 	t.Parallel()

@@ -135,7 +135,7 @@ func TestRunAnyPort(t *testing.T) {
 	t.Parallel()
 	b := newRunBed(t)
 	for _, chain := range []string{"PREROUTING", "OUTPUT"} {
-		b.host.Run(t, "iptables", "-t", "nat", "-A", chain, "-p", "tcp", "--dport", "61000", "-j", "DNAT", "--to", "192.0.2.254:80")
+		b.host.Run(t, "iptables", "-t", "nat", "-A", chain, "-m", "addrtype", "--dst-type", "LOCAL", "-p", "tcp", "--dport", "61000", "-j", "DNAT", "--to", "192.0.2.254:80")
 	}
 	b.background(b.host, probe, "serve", "0.0.0.0:61001")
 	b.answers(b.outside, "192.0.2.1:61001")
