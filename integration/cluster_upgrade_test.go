@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 )
@@ -113,6 +114,8 @@ func wantAllowFromRefused(t *testing.T, from release, upgraded, old *node) {
 			}
 		}
 	}
+	upgraded.refusesProject(api.CodeConflict, old.name+" (version "+from.commit+")", projectOf("shop", false, api.ProjectNetwork{Name: "shop"}))
+	old.refusesProject(api.CodeConflict, "too old for compose projects", projectOf("shop", false, api.ProjectNetwork{Name: "shop"}))
 	name := "mixed-" + upgraded.name
 	out := upgraded.cli("network", "create", name, "-o", "json")
 	if !strings.Contains(out, `"allowFrom": "any"`) || !strings.Contains(out, "stellar network set "+name+" --allow-from private") {
