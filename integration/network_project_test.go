@@ -57,6 +57,7 @@ func TestProjectsAndGrowth(t *testing.T) {
 	a.cli("network", "create", "far", "--subnet", "10.99.0.0/24", "--subnet-prefix", "25")
 	a.cli("network", "allow", "small", "far")
 	first := a.in("small", "first")
+	a.in("default,small", "both")
 	for _, n := range []*node{b, c} {
 		n.startAgent()
 		n.join(a, a.token("--role", "node"))
@@ -71,7 +72,8 @@ func testGrowth(t *testing.T, a, b, c *node, first endpoint) {
 	if netip.MustParsePrefix("172.30.0.0/24").Contains(mustAddr(second.Address)) {
 		t.Fatalf("%s is in the first prefix", second.Address)
 	}
-	a.reaches("first", second.Address)
+	a.firstReply("first", second.Address)
+	a.firstReply("both", second.Address) // by a route that was added while it ran
 	b.reaches("second", first.Address)
 	b.asker("second").becomes("first", first.Address)
 	a.asker("first").becomes("second", second.Address)
@@ -86,7 +88,7 @@ func testGrowth(t *testing.T, a, b, c *node, first endpoint) {
 	a.cli("network", "set", "far", "--add-subnet", "10.98.0.0/24")
 	a.followed("far")
 	third := c.in("far", "third")
-	b.reaches("second", third.Address) // by the grant, from an added prefix to an added prefix
+	b.firstReply("second", third.Address) // by the grant, from an added prefix to an added prefix
 	c.cannot("third", second.Address)
 }
 
@@ -109,7 +111,7 @@ func testProjects(t *testing.T, a, b, c *node) {
 	a.upProject(outside)
 	c.upProject(projectOf("shop", true, back))
 	c.in(back.Name, "web")
-	c.reaches("web", db.Address)
+	c.firstReply("web", db.Address)
 	c.asker("web").becomes("db", db.Address)
 
 	// a takes no part in shop.
@@ -117,7 +119,7 @@ func testProjects(t *testing.T, a, b, c *node) {
 	a.host.Run(t, "ping", "-c", "1", "-w", "10", dynamic.Address)
 	a.cannot("first", dynamic.Address)
 	a.cli("network", "allow", "small", fixed.Name)
-	a.reaches("first", dynamic.Address)
+	a.firstReply("first", dynamic.Address)
 	a.finds()
 	c.finds()
 	if out := a.cli("network", "inspect", back.Name); !strings.Contains(out, "Project:     shop") || strings.Contains(out, "\na ") {
@@ -147,11 +149,12 @@ func testProjects(t *testing.T, a, b, c *node) {
 		}
 	}
 	b.startAgent()
-	b.await("db", "attached")
-	if added := b.upProject(projectOf("shop", false, back)); len(added) > 0 {
-		t.Errorf("added %q without a leader", added)
-	}
-	c.reaches("web", b.in(back.Name, "late").Address)
+	b.eventually("the project starts without a leader", func() error {
+		_, err := b.client().UpProject(t.Context(), projectOf("shop", false, back))
+		return err
+	})
+	b.runContainer(testx.Run{ID: "late", Labels: map[string]string{"stellar.io/network": back.Name}})
+	c.reaches("web", b.await("late", "provisional").Address)
 }
 
 func (n *node) removeContainers(ids ...string) {

@@ -76,7 +76,7 @@ func refuseInUse(r peerapi.JoinRequest, network netip.Prefix) error {
 }
 
 // RangesInUse are the ranges that the hosts of all members use. Members of an older
-// version do not know the question.
+// version do not know the question. Only servers may ask it: a node gets its own ranges.
 func (a *Admitter) RangesInUse(ctx context.Context) map[netip.Prefix]string {
 	a.ranges.mu.Lock()
 	defer a.ranges.mu.Unlock()
@@ -89,6 +89,9 @@ func (a *Admitter) RangesInUse(ctx context.Context) map[netip.Prefix]string {
 	out := map[netip.Prefix]string{}
 	for _, r := range hostRanges(a.host, a.log) {
 		out[r] = a.id.Name
+	}
+	if a.member.Node(a.id.ID).Role == ipam.RoleNode {
+		return out
 	}
 	var mu sync.Mutex // guards out
 	a.member.EachPeer(func(m ipam.Node) {

@@ -185,6 +185,7 @@ func (m *Manager) latest() (p Plan) {
 // and the others go on.
 func (m *Manager) follow(ctx context.Context, p Plan) error {
 	m.retireLost(p)
+	closeErr := m.closeEmpty(ctx) // first: a new network may have their addresses
 	before := *m.plan.Load()
 	specs, _ := m.specs(p)
 	failed := m.cfg.Kernel.InvalidNetworks(specs)
@@ -212,7 +213,7 @@ func (m *Manager) follow(ctx context.Context, p Plan) error {
 	if fn := m.changed.Load(); fn != nil && (otherFailures || !before.sameForAgent(p)) {
 		(*fn)()
 	}
-	return errors.Join(m.Failure(), m.closeEmpty(ctx))
+	return errors.Join(m.Failure(), closeErr)
 }
 
 // retireLost retires the allocators of named networks whose subnets the plan does not give this node.
@@ -310,7 +311,6 @@ func (m *Manager) closeEmpty(ctx context.Context) error {
 	}
 	if closed {
 		errs = append(errs, m.save(*m.plan.Load()))
-		m.Changed() // its addresses may be another network's by now
 	}
 	return errors.Join(errs...)
 }
