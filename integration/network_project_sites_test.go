@@ -44,7 +44,9 @@ func TestProjectAcrossHomes(t *testing.T) {
 	b.refusesProject(api.CodeConflict, "belongs to project shop", projectOf("blog", false, back))
 	server.powerOff()
 	b.upProject(projectOf("shop", false, back, fixed))
-	b.refusesProject(api.CodeNoLeader, "", projectOf("blog", false, api.ProjectNetwork{Name: "blog"}))
+	if _, err := b.client().UpProject(t.Context(), projectOf("blog", false, api.ProjectNetwork{Name: "blog"})); err == nil || !strings.Contains(err.Error(), "no leader") {
+		t.Errorf("a new project without a leader: %v", err)
+	}
 	fresh := in.newMachine(nodeOptions{}).atPublic(1)
 	fresh.startAgent()
 	fresh.cli("cluster", "restore", file, "--wait", "0s")
@@ -59,7 +61,7 @@ func TestProjectAcrossHomes(t *testing.T) {
 	b.removeContainers("db")
 	b.wantDown("shop")
 	fresh.cli("node", "rm", "--force", "--dead", "--yes", "c")
-	if out := fresh.cli("network", "ls", "-o", "name"); strings.Contains(out, "shop") {
+	if out := fresh.cli("network", "ls", "-o", "name"); strings.Contains(out, "shop") || strings.Contains(out, "blog") {
 		t.Errorf("networks after the project's last node has gone:\n%s", out)
 	}
 }

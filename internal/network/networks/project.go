@@ -54,7 +54,9 @@ func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.Proj
 	if len(up.Added) > 0 { // the caller does not learn of them, and may be gone
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
-		err = errors.Join(err, p.Propose(ctx, ipam.DownProject{Node: b.ID, Project: c.Project, Networks: up.Added}))
+		if err := p.Propose(ctx, ipam.DownProject{Node: b.ID, Project: c.Project, Networks: up.Added}); err != nil {
+			p.Manager.cfg.Logger.Warn("networks of a project that failed to start may be left", "project", c.Project, "networks", up.Added, "err", err)
+		}
 	}
 	return api.ProjectUp{}, err
 }
