@@ -3,15 +3,11 @@
 package integration
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
 	"os"
 	"os/exec"
 	"reflect"
-	"slices"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -47,13 +43,7 @@ type scenarioNode struct {
 	hostNumber int          // on its switch
 	neighbor   *testx.NetNS // on its second link, if it has one
 	nerdctl    *nerdctlBed  // if it has that client
-}
-
-// scenarioContainer is read from the kernel, not from the product.
-type scenarioContainer struct {
-	pid     int
-	netns   netnsRef
-	address netip.Addr
+	project    *composeDir  // once it has run compose
 }
 
 // buildSites builds the sites and starts agents that belong to no cluster yet.
@@ -138,6 +128,9 @@ func (c *scenarioCluster) form() {
 		c.join(w, node)
 	}
 	for _, n := range w.Networks[1:] {
+		if n.Project {
+			continue
+		}
 		first.cli(append([]string{"network", "create", n.Name, "--internal=" + strconv.FormatBool(n.Internal)}, allowFrom(n)...)...)
 	}
 	for _, g := range w.Grants {
@@ -211,115 +204,4 @@ func (c *scenarioCluster) addLaptop(w *scenario.World) {
 		return err
 	})
 	c.laptop = newLaptop(c.t, host, config)
-}
-
-// containersOn returns the indices of a node's containers.
-func (c *scenarioCluster) containersOn(node int) (out []int) {
-	for i, container := range c.world.Containers {
-		if container.Node == node {
-			out = append(out, i)
-		}
-	}
-	return out
-}
-
-func (c *scenarioCluster) startContainers(node int) {
-	var installed []int
-	for _, i := range c.containersOn(node) {
-		if container := c.world.Containers[i]; container.Client == scenario.NerdctlCNI && !slices.Contains(installed, container.Network) {
-			args := []string{"cni", "install"}
-			if container.Network != 0 {
-				args = append(args, "--network", c.world.Networks[container.Network].Name)
-			}
-			c.nodes[node].nerdctl.stellar(args...)
-			installed = append(installed, container.Network)
-		}
-		c.startContainer(i)
-	}
-}
-
-func respondArgs(name string) []string {
-	return []string{"respond", name, strconv.Itoa(scenario.FirstPort), strconv.Itoa(scenario.SecondPort)}
-}
-
-// publishValue returns a container's ports in the notation of docs/ports.md.
-func publishValue(c scenario.Container) string {
-	plain := fmt.Sprintf("%d:%d", c.HostPort, scenario.FirstPort)
-	return map[scenario.PortKind]string{
-		scenario.PortTCP:      plain,
-		scenario.PortUDP:      plain + "/udp",
-		scenario.PortRange:    fmt.Sprintf("%d-%d:%d-%d", c.HostPort, c.HostPort+1, scenario.FirstPort, scenario.SecondPort),
-		scenario.PortAddress:  secondAddress(c.Node) + ":" + plain,
-		scenario.PortPrivate:  "private:" + plain,
-		scenario.PortLoopback: "127.0.0.1:" + plain,
-	}[c.Publish]
-}
-
-// startContainer creates a container with its client, and waits until it has an address.
-func (c *scenarioCluster) startContainer(i int) {
-	container := c.world.Containers[i]
-	m, network := c.nodes[container.Node], c.world.Networks[container.Network].Name
-	labels, flags := map[string]string{}, []string{"--net", "none"}
-	if container.Replica {
-		labels["stellar.io/service"], labels["stellar.io/ready"] = scenario.ServiceName, fmt.Sprint("tcp:", scenario.FirstPort)
-	}
-	if container.Client != scenario.NerdctlCNI {
-		labels["stellar.io/network"] = network
-	} else if flags[1] = network; container.Network == 0 {
-		flags[1] = "stellar"
-	}
-	if ports := publishValue(container); ports != "" && container.Client == scenario.NerdctlCNI && container.Publish != scenario.PortPrivate {
-		flags = append(flags, "-p", ports)
-	} else if ports != "" {
-		labels["stellar.io/publish"] = ports
-	}
-	command := append([]string{"/bin/probe"}, respondArgs(container.Name)...)
-	if container.Client == scenario.Ctr {
-		m.containers = append(m.containers, container.Name)
-		m.runContainer(testx.Run{ID: container.Name, Image: testx.ProbeName, Labels: labels, Args: command})
-	} else {
-		for key, value := range labels {
-			flags = append(flags, "--label", key+"="+value)
-		}
-		m.nerdctl.must(slices.Concat([]string{"run", "-d", "--pull=never", "--log-driver", "none", "--name", container.Name}, flags, []string{testx.ProbeName}, command)...)
-	}
-	c.containers[i] = scenarioContainer{}
-	c.findContainer(i)
-}
-
-// findContainer waits until a container that was started has an address. It keeps its former one.
-func (c *scenarioCluster) findContainer(i int) {
-	container, found := c.world.Containers[i], &c.containers[i]
-	m := c.nodes[container.Node]
-	if container.Client == scenario.Ctr {
-		found.pid = m.pidOf(container.Name)
-	} else {
-		found.pid = m.nerdctl.pid(container.Name)
-	}
-	found.netns = c.netnsAt(fmt.Sprintf("/proc/%d/ns/net", found.pid))
-	m.eventually(container.Name+" has its address", func() error {
-		return found.netns.do(func() error {
-			addrs, err := net.InterfaceAddrs()
-			for _, a := range addrs {
-				if addr := netip.MustParsePrefix(a.String()).Addr(); addr.IsPrivate() && addr == cmp.Or(found.address, addr) {
-					found.address = addr
-					return nil
-				}
-			}
-			return errors.Join(err, fmt.Errorf("it has %v; before: %v", addrs, found.address))
-		})
-	})
-}
-
-func (c *scenarioCluster) removeContainer(i int) {
-	container := c.world.Containers[i]
-	m := c.nodes[container.Node]
-	if container.Client != scenario.Ctr {
-		m.nerdctl.must("rm", "-f", container.Name)
-		return
-	}
-	m.containers = slices.DeleteFunc(m.containers, func(name string) bool { return name == container.Name })
-	if err := m.containerd.Remove("default", container.Name); err != nil {
-		c.t.Fatal(err)
-	}
 }

@@ -43,6 +43,10 @@ func (c *scenarioCluster) cause(e scenario.Event, next *scenario.World) {
 	case scenario.Recreate:
 		c.removeContainer(e.Container)
 		c.startContainer(e.Container)
+	case scenario.Attach, scenario.Detach:
+		verb, _, _ := strings.Cut(string(e.Kind), " ")
+		m.cli("endpoint", verb, next.Containers[e.Container].Name, "--network", next.Networks[e.Network].Name, "--yes", "--timeout", wait.Timeout.String())
+		c.findContainer(next, e.Container)
 	case scenario.RestartAgent:
 		c.must(m.stopAgent(syscall.SIGTERM))
 		m.startAgent()
@@ -161,15 +165,27 @@ func (c *scenarioCluster) powerOn(node int) {
 	for _, i := range c.containersOn(node) {
 		if container := c.world.Containers[i]; container.Client != scenario.Ctr {
 			m.eventually(container.Name+" starts", func() error { // CNI fails until the agent is ready
-				out, err := m.nerdctl.do("start", container.Name)
+				out, err := c.restart(container)
 				if pid := m.nerdctl.pid(container.Name); err == nil && (pid == 0 || pid == c.containers[i].pid) {
 					err = fmt.Errorf("it has no new process: %s", out) // containerd had not seen the exit yet
 				}
 				return err
 			})
 		}
-		c.findContainer(i)
+		c.findContainer(c.world, i)
 	}
+}
+
+// restart starts a container of nerdctl whose process has ended.
+func (c *scenarioCluster) restart(container scenario.Container) (string, error) {
+	if container.Client != scenario.Compose {
+		return c.nodes[container.Node].nerdctl.do("start", container.Name)
+	}
+	result := c.project(container.Node).try("start", container.Name)
+	if result.code != 0 {
+		return "", errors.New(result.String())
+	}
+	return result.String(), nil
 }
 
 func (c *scenarioCluster) repair(f scenario.Fault) {

@@ -109,23 +109,27 @@ func (r netnsRef) exchange(proto string, to netip.AddrPort, request string, time
 // observation is where the parts of a world are at one moment. It does not change, so probes can
 // use it while an event happens.
 type observation struct {
-	world      *scenario.World
-	sources    map[scenario.Source]netnsRef
-	containers []netip.Addr
-	hosts      []map[scenario.Address]string
-	laptopDNS  netip.Addr
+	world     *scenario.World
+	sources   map[scenario.Source]netnsRef
+	addresses map[scenario.Endpoint]netip.Addr
+	hosts     []map[scenario.Address]string
+	laptopDNS netip.Addr
 }
 
 // observe also gives the stranger its routes, by the links that it has to nodes.
 func (c *scenarioCluster) observe() *observation {
 	w, router := c.world, c.internet.lan.Outside
-	o := &observation{world: w, sources: map[scenario.Source]netnsRef{{Kind: scenario.FromStranger}: c.netnsAt(router.Path)}}
+	o := &observation{world: w, addresses: map[scenario.Endpoint]netip.Addr{scenario.Outside: netip.MustParseAddr(outsideAddress)}}
+	o.sources = map[scenario.Source]netnsRef{{Kind: scenario.FromStranger}: c.netnsAt(router.Path)}
 	var routes []string
 	for i, container := range w.Containers {
 		found, node := c.containers[i], container.Node
-		o.containers, o.sources[scenario.Source{Kind: scenario.FromContainer, Index: i}] = append(o.containers, found.address), found.netns
-		if w.On(node) && w.Kind(node) == scenario.Public {
-			routes = append(routes, fmt.Sprintf("route replace %s via %s dev %s onlink table 7", found.address, c.publicAddress(w, node), c.nodes[node].port))
+		o.sources[scenario.Source{Kind: scenario.FromContainer, Index: i}] = found.netns
+		for network, address := range found.addresses {
+			o.addresses[scenario.Endpoint{Container: i, Network: network}] = address
+			if w.On(node) && w.Kind(node) == scenario.Public {
+				routes = append(routes, fmt.Sprintf("route replace %s via %s dev %s onlink table 7", address, c.publicAddress(w, node), c.nodes[node].port))
+			}
 		}
 	}
 	router.Run(c.t, "ip", "-batch", writeConfig(c.t, strings.Join(routes, "\n")))
@@ -147,7 +151,7 @@ func (c *scenarioCluster) observe() *observation {
 }
 
 func (o *observation) target(p scenario.Path) netip.AddrPort {
-	addr := o.containers[p.To]
+	addr := o.addresses[scenario.Endpoint{Container: p.To, Network: p.Network}]
 	if p.At != scenario.AtContainer {
 		addr = netip.MustParseAddr(o.hosts[o.world.Containers[p.To].Node][p.At])
 	}
@@ -169,7 +173,7 @@ func (o *observation) reaches(p scenario.Path, timeout time.Duration) error {
 		want = "internet "
 	case p.At == scenario.AtContainer:
 		if want = container.Name + " " + strconv.Itoa(p.Port) + " "; p.From.Kind == scenario.FromContainer {
-			want += o.containers[p.From.Index].String() + ":"
+			want += o.addresses[scenario.Endpoint{Container: p.From.Index, Network: o.world.SourceNetwork(p)}].String() + ":"
 		}
 	}
 	if !strings.HasPrefix(reply, want) || p.Proto == "tcp" && len(reply) != largeReply {

@@ -75,7 +75,7 @@ func invariants(before, now *observation, next *scenario.World, e scenario.Event
 			continue
 		}
 		either := scenario.Answer{May: slices.Concat(a.Must, a.May, a.Dead, b.Must, b.May, b.Dead)}
-		either.Must = slices.DeleteFunc(a.Must, func(i int) bool { return !slices.Contains(b.Must, i) })
+		either.Must = slices.DeleteFunc(a.Must, func(e scenario.Endpoint) bool { return !slices.Contains(b.Must, e) })
 		out = append(out, expectation{text: "uninterrupted: " + w.DescribeLookup(l), near: w.NodeOf(l.From) == e.Node, probe: func() error { return now.resolves(l, either) }})
 	}
 	return out
@@ -83,13 +83,9 @@ func invariants(before, now *observation, next *scenario.World, e scenario.Event
 
 // resolves compares the addresses of a name with the model's. A refusal counts as no address.
 func (o *observation) resolves(l scenario.Lookup, want scenario.Answer) error {
-	addresses := func(containers []int) (out []string) {
-		for _, i := range containers {
-			if i == scenario.Outside {
-				out = append(out, outsideAddress)
-			} else {
-				out = append(out, o.containers[i].String())
-			}
+	addresses := func(endpoints []scenario.Endpoint) (out []string) {
+		for _, e := range endpoints {
+			out = append(out, o.addresses[e].String())
 		}
 		return out
 	}

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 )
 
@@ -34,7 +35,7 @@ func respond(name string, ports []string) error {
 		if err != nil {
 			return err
 		}
-		conn, err := net.ListenPacket("udp4", ":"+port)
+		conn, err := listenUDP(port)
 		if err != nil {
 			return err
 		}
@@ -66,11 +67,25 @@ func (r *responder) answerTCP(c net.Conn, port string) {
 	fmt.Fprintf(c, "%-*s", replySize, fmt.Sprint(r.name, " ", port, " ", c.RemoteAddr()))
 }
 
-// answerUDP records a datagram that starts with "!": its sender expects it not to arrive.
-func (r *responder) answerUDP(c net.PacketConn, port string) error {
-	buf := make([]byte, 512)
+// listenUDP returns a socket that reports the local address of each datagram.
+func listenUDP(port string) (*net.UDPConn, error) {
+	config := net.ListenConfig{Control: func(_, _ string, raw syscall.RawConn) (err error) {
+		control := raw.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_IP, syscall.IP_PKTINFO, 1) })
+		return errors.Join(control, err)
+	}}
+	conn, err := config.ListenPacket(context.Background(), "udp4", ":"+port)
+	if err != nil {
+		return nil, err
+	}
+	return conn.(*net.UDPConn), nil
+}
+
+// answerUDP replies from the address that was asked, and leaves the choice of the interface to the
+// container's routes. It records a datagram that starts with "!": its sender expects it not to arrive.
+func (r *responder) answerUDP(c *net.UDPConn, port string) error {
+	buf, pktinfo := make([]byte, 512), make([]byte, syscall.CmsgSpace(syscall.SizeofInet4Pktinfo))
 	for {
-		n, from, err := c.ReadFrom(buf)
+		n, _, _, from, err := c.ReadMsgUDP(buf, pktinfo)
 		if err != nil {
 			return err
 		}
@@ -79,7 +94,9 @@ func (r *responder) answerUDP(c net.PacketConn, port string) error {
 			r.unexpected = append(r.unexpected, text)
 			r.mu.Unlock()
 		}
-		_, _ = c.WriteTo(fmt.Append(nil, r.name, " ", port, " ", from), from) // the sender reports the loss
+		// The interface's index is the first field.
+		clear(pktinfo[syscall.CmsgLen(0):][:4])
+		_, _, _ = c.WriteMsgUDP(fmt.Append(nil, r.name, " ", port, " ", from), pktinfo, from) // the sender reports the loss
 	}
 }
 

@@ -3,6 +3,7 @@ package scenario
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Kind is a kind of event.
@@ -23,6 +24,8 @@ var faults = []Kind{PowerOff, LineDown, BlockUDP, StopAgent, StopContainerd}
 const (
 	Repair            Kind = "repair"
 	Recreate          Kind = "recreate container"
+	Attach            Kind = "attach container"
+	Detach            Kind = "detach container"
 	RestartAgent      Kind = "restart agent"
 	KillAgent         Kind = "kill agent"
 	RestartContainerd Kind = "restart containerd"
@@ -55,10 +58,10 @@ type Event struct {
 	Kind Kind
 	Node int // to which it happens, or on which its command is typed
 
-	Container int    // Recreate
+	Container int    // Recreate, Attach, Detach
 	Site      int    // Move
 	Grant     Grant  // ChangeGrant: ended if it is in force, else allowed
-	Network   int    // SetAllowFrom
+	Network   int    // SetAllowFrom, Attach, Detach
 	AllowFrom string // SetAllowFrom
 }
 
@@ -70,6 +73,8 @@ func (w *World) DescribeEvent(e Event) string {
 		text += " of " + string(w.Fault.Kind)
 	case Recreate:
 		text += " " + w.Containers[e.Container].Name
+	case Attach, Detach:
+		text += fmt.Sprintf(" %s, network %s", w.Containers[e.Container].Name, w.Networks[e.Network].Name)
 	case ChangeGrant:
 		text += fmt.Sprintf(" from %s to %s, port %q, allow %t", w.Networks[e.Grant.From].Name, w.Networks[e.Grant.To].Name, e.Grant.Port, !slices.Contains(w.Grants, e.Grant))
 	case SetAllowFrom:
@@ -94,6 +99,12 @@ func (w *World) apply(e Event) {
 		w.repair()
 	case Recreate:
 		w.Containers[e.Container].Recreated = w.Fault.Kind != ""
+	case Attach:
+		c := &w.Containers[e.Container]
+		c.Networks = append(slices.Clone(c.Networks), e.Network)
+	case Detach:
+		c := &w.Containers[e.Container]
+		c.Networks = slices.DeleteFunc(slices.Clone(c.Networks), func(n int) bool { return n == e.Network })
 	case Reboot:
 		n.Rebooted, n.Unsynced = w.Fault.Kind != "", !w.Connected(e.Node)
 		fallthrough
@@ -173,9 +184,27 @@ func (w *World) MayOpen(e Event, p Path) bool {
 	case Restore, RestoreElsewhere: // recovery.md: until a survivor has reported what was revoked
 		backup := w.clone()
 		backup.Grants, backup.Laptop = w.Backup.Grants, w.Backup.Laptop
-		return w.permits(p, backup) != Forbidden
+		return w.permits(p, backup) != Forbidden || w.reroutes(e, p)
 	}
 	return false
+}
+
+// reroutes reports whether an event changes the interface by which a path leaves its container.
+func (w *World) reroutes(e Event, p Path) bool {
+	if p.From.Kind != FromContainer || len(w.networksOf(p.From)) == 1 && e.Kind != Attach {
+		return false
+	}
+	next := w.After(e)
+	if p.At == AtContainer {
+		return w.SourceNetwork(p) != next.SourceNetwork(p)
+	}
+	return w.primary(p.From.Index) != next.primary(p.From.Index)
+}
+
+// primary returns the network that has a container's default route and its published ports.
+func (w *World) primary(container int) int {
+	networks := w.Containers[container].Networks
+	return networks[max(0, slices.IndexFunc(networks, func(n int) bool { return !w.Networks[n].Internal }))]
 }
 
 // ends returns the nodes at the ends of a path.
@@ -190,6 +219,12 @@ func (w *World) ends(p Path) []int {
 func (w *World) MayInterrupt(e Event, p Path) bool {
 	if e.Kind == Recreate {
 		return p.From == Source{FromContainer, e.Container} || p.At != AtInternet && p.To == e.Container
+	}
+	if w.reroutes(e, p) {
+		return true
+	}
+	if e.Kind == Attach || e.Kind == Detach { // the ports move with the default route
+		return p.At != AtContainer && p.At != AtInternet && w.primary(p.To) != w.After(e).primary(p.To)
 	}
 	ends := w.ends(p)
 	relayed := p.At == AtContainer && ends[0] >= 0 && w.relayed(ends[0], ends[1])
@@ -219,8 +254,12 @@ func (w *World) MayChange(e Event, l Lookup) bool {
 	if e.Kind == Restore || e.Kind == RestoreElsewhere {
 		return true
 	}
-	return w.MayInterrupt(e, Path{From: l.From, At: AtInternet}) ||
-		slices.ContainsFunc(w.candidates(l), func(c int) bool { return w.MayInterrupt(e, Path{From: l.From, To: c, At: AtContainer}) })
+	if e.Kind == Attach || e.Kind == Detach {
+		return !slices.Equal(w.candidates(l), w.After(e).candidates(l)) || l.From == Source{FromContainer, e.Container} && strings.Contains(l.Name, ".")
+	}
+	return w.MayInterrupt(e, Path{From: l.From, At: AtInternet}) || slices.ContainsFunc(w.candidates(l), func(c Endpoint) bool {
+		return w.MayInterrupt(e, Path{From: l.From, To: c.Container, At: AtContainer, Network: c.Network})
+	})
 }
 
 // disturbed returns the nodes whose traffic an event may interrupt. Restarts, damaged files,

@@ -10,7 +10,7 @@ import (
 const Events = 10
 
 // FixedSeeds are those that CI runs. Together they have every site, feature, client and event.
-var FixedSeeds = []uint64{859, 1265, 1945, 2783, 3498}
+var FixedSeeds = []uint64{1236, 3247, 4265, 8283, 8636, 11111}
 
 // Scenario is a cluster and what happens to it.
 type Scenario struct {
@@ -39,11 +39,11 @@ func pick[T any](g generator, options ...T) T { return options[g.IntN(len(option
 func (g generator) world() *World {
 	w := &World{Old: g.chance(12)}
 	size := pick(g, 2, 3, 3, 3, 4, 4, 4, 5)
-	allFollow := g.chance(40)
+	allFollow, project := g.chance(40), !w.Old && g.chance(30)
 	for i := range size {
 		w.Nodes = append(w.Nodes, Node{
 			Name: string(rune('a' + i)), Site: g.site(w), Mode: pick(g, "bridge", "routed"),
-			Firewall: !w.Old && g.chance(25), SecondLink: g.chance(25), Nerdctl: g.chance(25), Follow: i > 0 && (allFollow || g.chance(15)),
+			Firewall: !w.Old && g.chance(25), SecondLink: g.chance(25), Nerdctl: g.chance(25) || project && g.chance(60), Follow: i > 0 && (allFollow || g.chance(15)),
 		})
 		if i < 2 || i < size-1 || g.chance(65) {
 			w.apply(Event{Kind: Join, Node: i})
@@ -52,8 +52,11 @@ func (g generator) world() *World {
 	g.settings(w)
 	for i := range w.Nodes {
 		for k := range pick(g, 1, 2, 2) {
-			w.Containers = append(w.Containers, g.container(w, i, k))
+			w.Containers = append(w.Containers, g.container(w, i, k, project))
 		}
+	}
+	if !w.Old && w.onlyServer() {
+		w.Backup = pick(g, &Settings{Networks: slices.Clone(w.Networks[:1])}, new(w.clone())) // of the new cluster, or of the whole
 	}
 	return w
 }
@@ -90,13 +93,12 @@ func (g generator) site(w *World) int {
 }
 
 func (g generator) settings(w *World) {
-	w.Networks = []Network{{"default", false, pick(g, "private", "private", "none", "any")}}
-	early := w.clone()
+	w.Networks = []Network{{Name: "default", AllowFrom: pick(g, "private", "private", "none", "any")}}
 	if g.chance(80) {
-		w.Networks = append(w.Networks, Network{"staging", false, pick(g, "private", "private", "none", "any")})
+		w.Networks = append(w.Networks, Network{Name: "staging", AllowFrom: pick(g, "private", "private", "none", "any")})
 	}
 	if g.chance(50) {
-		w.Networks = append(w.Networks, Network{"vault", true, "none"})
+		w.Networks = append(w.Networks, Network{Name: "vault", Internal: true, AllowFrom: "none"})
 	}
 	for range g.IntN(3) {
 		if e, ok := g.grant(w); ok {
@@ -113,22 +115,26 @@ func (g generator) settings(w *World) {
 		return
 	}
 	w.Encrypt = g.chance(25)
-	if w.onlyServer() {
-		w.Backup = pick(g, &early, new(w.clone()))
-	}
 }
 
-func (g generator) container(w *World, node, k int) Container {
+func (g generator) container(w *World, node, k int, project bool) Container {
 	n := w.Nodes[node]
 	// nerdctl would take a name such as "a1" for the start of an id.
 	c := Container{Name: fmt.Sprintf("on-%s%d", n.Name, k+1), Node: node, Client: Ctr, Replica: g.chance(50), HostPort: 8000 + 10*k}
+	c.Networks = []int{0}
 	if g.chance(55) {
-		c.Network = g.IntN(len(w.Networks))
+		c.Networks[0] = g.network(w)
+	}
+	if second := g.network(w); !w.Old && second != c.Networks[0] && g.chance(45) {
+		c.Networks = append(c.Networks, second)
 	}
 	if n.Nerdctl {
 		c.Client = pick(g, NerdctlLabel, NerdctlCNI)
 	}
-	if !w.Networks[c.Network].Internal && g.chance(60) {
+	if n.Nerdctl && n.Member && project && g.chance(80) {
+		g.service(w, &c)
+	}
+	if slices.ContainsFunc(c.Networks, func(n int) bool { return !w.Networks[n].Internal }) && g.chance(60) {
 		c.Publish = pick(g, PortTCP, PortUDP, PortRange, PortPrivate, PortLoopback)
 		if n.SecondLink && g.chance(30) {
 			c.Publish = PortAddress
@@ -137,12 +143,33 @@ func (g generator) container(w *World, node, k int) Container {
 	return c
 }
 
+// network draws one of the networks that an operator has created. They precede the project's.
+func (g generator) network(w *World) int {
+	return g.IntN(len(slices.DeleteFunc(slices.Clone(w.Networks), func(n Network) bool { return n.Project })))
+}
+
+// service makes c a service of the project, and adds the project's networks that it uses.
+func (g generator) service(w *World, c *Container) {
+	front, back := Network{ProjectName + "-front", false, "private", true}, Network{ProjectName + "-back", true, "none", true}
+	external := c.Networks[0]
+	c.Client, c.Networks = Compose, nil
+	for _, n := range pick(g, []Network{front}, []Network{back}, []Network{front, back}, []Network{back, front}) {
+		if !slices.Contains(w.Networks, n) {
+			w.Networks = append(w.Networks, n)
+		}
+		c.Networks = append(c.Networks, slices.Index(w.Networks, n))
+	}
+	if !c.Replica && g.chance(50) { // beside other replicas, its project's would come first
+		c.Networks = append(c.Networks, external)
+	}
+}
+
 // grant draws a change of a grant. Two networks have at most one in each direction.
 func (g generator) grant(w *World) (Event, bool) {
 	if len(w.Grants) > 0 && g.chance(50) {
 		return Event{Kind: ChangeGrant, Grant: pick(g, w.Grants...)}, true
 	}
-	grant := Grant{g.IntN(len(w.Networks)), g.IntN(len(w.Networks)), pick(g, "", "", fmt.Sprint("tcp/", FirstPort), fmt.Sprint("udp/", FirstPort))}
+	grant := Grant{g.network(w), g.network(w), pick(g, "", "", fmt.Sprint("tcp/", FirstPort), fmt.Sprint("udp/", FirstPort))}
 	taken := slices.ContainsFunc(w.Grants, func(o Grant) bool { return o.From == grant.From && o.To == grant.To })
 	return Event{Kind: ChangeGrant, Grant: grant}, grant.From != grant.To && !taken
 }
@@ -153,7 +180,7 @@ var weights = []struct {
 	weight int
 }{
 	{PowerOff, 6}, {LineDown, 4}, {BlockUDP, 2}, {StopAgent, 3}, {StopContainerd, 1},
-	{Recreate, 8}, {RestartAgent, 2}, {KillAgent, 3}, {RestartContainerd, 2}, {Reboot, 5}, {RebootElsewhere, 3},
+	{Recreate, 8}, {Attach, 8}, {Detach, 14}, {RestartAgent, 2}, {KillAgent, 3}, {RestartContainerd, 2}, {Reboot, 5}, {RebootElsewhere, 3},
 	{NewLease, 6}, {NewPublicAddress, 4}, {Move, 12}, {FlushFirewall, 3}, {RestoreFirewall, 2},
 	{Join, 30}, {Promote, 5}, {Leave, 3}, {Remove, 2},
 	{ChangeGrant, 6}, {SetAllowFrom, 2}, {ToggleEncrypt, 3}, {AddLaptop, 2}, {RemoveLaptop, 3},
@@ -196,13 +223,13 @@ func (g generator) event(w *World) Event {
 		}
 		e.Node = g.IntN(len(w.Nodes))
 		switch e.Kind {
-		case Recreate:
-			e.Container = g.IntN(len(w.Containers))
+		case Recreate, Attach, Detach:
+			e.Container, e.Network = g.IntN(len(w.Containers)), g.network(w)
 			e.Node = w.Containers[e.Container].Node
 		case Move:
 			e.Site = g.IntN(len(w.Sites))
 		case SetAllowFrom:
-			e.Network, e.AllowFrom = g.IntN(len(w.Networks)), pick(g, "none", "private", "any")
+			e.Network, e.AllowFrom = g.network(w), pick(g, "none", "private", "any")
 		}
 		if ok && w.possible(e) {
 			return e
@@ -224,6 +251,8 @@ func (w *World) possible(e Event) bool {
 	switch e.Kind {
 	case Join:
 		return false
+	case Attach, Detach:
+		return w.mayChangeNetworks(e)
 	case LineDown, BlockUDP:
 		return len(w.Members(func(other int) bool { return !w.SameSite(other, e.Node) })) > 0
 	case NewLease:
@@ -254,6 +283,17 @@ func (w *World) possible(e Event) bool {
 	return true
 }
 
+// mayChangeNetworks reports whether a container with labels can join or leave a network, and keeps
+// one for its published ports.
+func (w *World) mayChangeNetworks(e Event) bool {
+	c := w.Containers[e.Container]
+	if c.Client == NerdctlCNI || c.Client == Compose || slices.Contains(c.Networks, e.Network) != (e.Kind == Detach) {
+		return false
+	}
+	next := w.After(e)
+	return len(next.Containers[e.Container].Networks) > 0 && (c.Publish == "" || !next.internal(Source{FromContainer, e.Container}))
+}
+
 // possibleDuringFault: a second fault does not begin, and the members stay the same.
 func (w *World) possibleDuringFault(e Event) bool {
 	if w.suffers(e.Node, PowerOff, StopAgent, StopContainerd) {
@@ -273,7 +313,7 @@ func (w *World) possibleDuringFault(e Event) bool {
 // survivorsKnowNetworks reports whether each network is in the backup or in use on another node.
 func (w *World) survivorsKnowNetworks() bool {
 	for i := len(w.Backup.Networks); i < len(w.Networks); i++ {
-		if !slices.ContainsFunc(w.Containers, func(c Container) bool { return c.Network == i && c.Node != 0 && w.Nodes[c.Node].Member }) {
+		if !slices.ContainsFunc(w.Containers, func(c Container) bool { return slices.Contains(c.Networks, i) && c.Node != 0 && w.Nodes[c.Node].Member }) {
 			return false
 		}
 	}

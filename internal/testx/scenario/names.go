@@ -9,7 +9,7 @@ import (
 const OutsideName = "www.example.test"
 
 // Outside stands for the address of OutsideName in an Answer.
-const Outside = -1
+var Outside = Endpoint{Container: -1}
 
 // Lookup is a name that a container or the laptop asks for.
 type Lookup struct {
@@ -17,44 +17,63 @@ type Lookup struct {
 	Name string
 }
 
-// Answer lists containers by index. The addresses of Must are in the answer, and those of May
-// can be.
+// Endpoint is a container in one of its networks, by their indices.
+type Endpoint struct {
+	Container, Network int
+}
+
+// Answer lists the endpoints whose addresses must be in an answer, and those that may be.
 type Answer struct {
 	Specified bool
-	Must, May []int
+	Must, May []Endpoint
 	// Dead are those of dead machines. They may be answered for some seconds after the first query.
-	Dead []int
+	Dead []Endpoint
 }
 
 // Lookups returns the names that each source asks for: those of all containers and services,
-// short in its own network and in full in the others.
+// short, and in full in each network but the source's first.
 func (w *World) Lookups() (out []Lookup) {
 	for _, from := range w.sources() {
 		if from.Kind != FromContainer && from.Kind != FromLaptop {
 			continue
 		}
 		out = append(out, Lookup{from, OutsideName})
-		for _, c := range w.Containers {
-			suffix := ""
-			if c.Network != w.networkOf(from) {
-				suffix = "." + w.Networks[c.Network].Name + ".stellar.internal"
+		add := func(c Container, suffix string) {
+			if own := (Lookup{from, c.Name + suffix}); !slices.Contains(out, own) {
+				out = append(out, own)
 			}
-			out = append(out, Lookup{from, c.Name + suffix})
 			if service := (Lookup{from, ServiceName + suffix}); c.Replica && !slices.Contains(out, service) {
 				out = append(out, service)
+			}
+		}
+		own := w.networksOf(from)
+		for _, c := range w.Containers {
+			for _, n := range c.Networks {
+				if slices.Contains(own, n) {
+					add(c, "")
+				}
+				if n != own[0] {
+					add(c, "."+w.Networks[n].Name+".stellar.internal")
+				}
 			}
 		}
 	}
 	return out
 }
 
-// candidates returns the containers that have a name, whether they run or not.
-func (w *World) candidates(l Lookup) (out []int) {
+// candidates returns the endpoints that have a name, whether they run or not. Those of a short
+// name are in the order of the asker's networks.
+func (w *World) candidates(l Lookup) (out []Endpoint) {
 	name, domain, _ := strings.Cut(l.Name, ".")
-	for i, c := range w.Containers {
-		inDomain := domain == "" && c.Network == w.networkOf(l.From) || domain == w.Networks[c.Network].Name+".stellar.internal"
-		if inDomain && (c.Name == name || c.Replica && name == ServiceName) {
-			out = append(out, i)
+	networks := w.networksOf(l.From)
+	if domain != "" {
+		networks = []int{slices.IndexFunc(w.Networks, func(n Network) bool { return domain == n.Name+".stellar.internal" })}
+	}
+	for _, n := range networks {
+		for i, c := range w.Containers {
+			if slices.Contains(c.Networks, n) && (c.Name == name || c.Replica && name == ServiceName) {
+				out = append(out, Endpoint{i, n})
+			}
 		}
 	}
 	return out
@@ -69,28 +88,29 @@ func (w *World) Resolve(l Lookup) Answer {
 	case l.Name == OutsideName && w.internal(l.From):
 		return Answer{Specified: true}
 	case l.Name == OutsideName:
-		return Answer{Specified: !w.suffers(asker, LineDown, BlockUDP), Must: []int{Outside}}
+		return Answer{Specified: !w.suffers(asker, LineDown, BlockUDP), Must: []Endpoint{Outside}}
 	}
 	a := Answer{Specified: true}
-	for _, i := range w.candidates(l) {
-		c := w.Containers[i]
+	for _, e := range w.candidates(l) {
+		c := w.Containers[e.Container]
 		// networks.md: names of another network do not exist, unless a grant leads there.
-		visible := func(s Settings) bool {
-			from := w.networkOf(l.From)
-			return from == c.Network || slices.ContainsFunc(s.Grants, func(g Grant) bool { return g.From == from && g.To == c.Network })
-		}
+		visible := func(s Settings) bool { return w.via(l.From, e.Network, s) >= 0 }
 		switch {
+		case len(a.Must) > 0 && a.Must[0].Network != e.Network: // the first network with the name answers
+			return a
 		case w.missedChanges(asker) && visible(w.Settings) != visible(w.Fault.Before):
 			return Answer{}
 		case !visible(w.Settings) || !w.Nodes[c.Node].Member:
+		case slices.ContainsFunc(slices.Concat(a.May, a.Dead), func(o Endpoint) bool { return o.Network != e.Network }):
+			return Answer{} // an earlier network has the name on unreachable machines only
 		case c.Recreated && !w.learnsOf(asker, c.Node):
 			return Answer{}
 		case w.linked(asker, c.Node):
-			a.Must = append(a.Must, i)
+			a.Must = append(a.Must, e)
 		case !w.knowsDead(asker, c.Node):
-			a.May = append(a.May, i)
+			a.May = append(a.May, e)
 		default:
-			a.Dead = append(a.Dead, i)
+			a.Dead = append(a.Dead, e)
 		}
 	}
 	return a

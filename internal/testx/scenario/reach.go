@@ -50,6 +50,8 @@ type Path struct {
 	At    Address
 	Proto string // tcp or udp
 	Port  int
+	// Network is that of the container's address, with AtContainer.
+	Network int
 }
 
 // NodeOf returns the node that a source runs on or is connected to, and -1 for the stranger.
@@ -65,15 +67,36 @@ func (w *World) NodeOf(s Source) int {
 	return s.Index
 }
 
-// networkOf returns the network of a container. A laptop counts as one of `default` (sites.md).
-func (w *World) networkOf(s Source) int {
+// networksOf returns the networks of a container. A laptop counts as one of `default` (sites.md).
+func (w *World) networksOf(s Source) []int {
 	if s.Kind == FromContainer {
-		return w.Containers[s.Index].Network
+		return w.Containers[s.Index].Networks
 	}
-	return 0
+	return []int{0}
 }
 
-func (w *World) internal(s Source) bool { return w.Networks[w.networkOf(s)].Internal }
+// internal reports whether all networks of a source are internal.
+func (w *World) internal(s Source) bool {
+	return !slices.ContainsFunc(w.networksOf(s), func(n int) bool { return !w.Networks[n].Internal })
+}
+
+// via returns the network in which a source sends to a network: that one if it is in it, else its
+// first with a grant that leads there (labels.md, "Several networks"). It is -1 without either.
+func (w *World) via(from Source, to int, s Settings) int {
+	own := w.networksOf(from)
+	if slices.Contains(own, to) {
+		return to
+	}
+	for _, n := range own {
+		if slices.ContainsFunc(s.Grants, func(g Grant) bool { return g.From == n && g.To == to }) {
+			return n
+		}
+	}
+	return -1
+}
+
+// SourceNetwork returns the network of the source address of an allowed path between containers.
+func (w *World) SourceNetwork(p Path) int { return w.via(p.From, p.Network, w.Settings) }
 
 func (w *World) sources() []Source {
 	out := []Source{{Kind: FromStranger}}
@@ -105,16 +128,18 @@ func (w *World) Paths() (out []Path) {
 				continue
 			}
 			if (from.Kind != FromStranger || w.Kind(c.Node) == Public) && (from.Kind != FromNeighbor || from.Index == c.Node) {
-				out = append(out, Path{from, to, AtContainer, "tcp", FirstPort}, Path{from, to, AtContainer, "udp", FirstPort}, Path{from, to, AtContainer, "udp", SecondPort})
+				for _, n := range c.Networks {
+					out = append(out, Path{from, to, AtContainer, "tcp", FirstPort, n}, Path{from, to, AtContainer, "udp", FirstPort, n}, Path{from, to, AtContainer, "udp", SecondPort, n})
+				}
 			}
 			for _, at := range w.hostAddresses(from, c) {
 				switch c.Publish {
 				case PortUDP:
-					out = append(out, Path{from, to, at, "udp", c.HostPort})
+					out = append(out, Path{from, to, at, "udp", c.HostPort, 0})
 				case PortRange:
-					out = append(out, Path{from, to, at, "tcp", c.HostPort}, Path{from, to, at, "tcp", c.HostPort + 1})
+					out = append(out, Path{from, to, at, "tcp", c.HostPort, 0}, Path{from, to, at, "tcp", c.HostPort + 1, 0})
 				default:
-					out = append(out, Path{from, to, at, "tcp", c.HostPort})
+					out = append(out, Path{from, to, at, "tcp", c.HostPort, 0})
 				}
 			}
 		}
@@ -144,6 +169,12 @@ func (w *World) hostAddresses(from Source, c Container) []Address {
 // Reach returns the verdict on a path. A forbidden path stays so, whatever is down.
 func (w *World) Reach(p Path) Verdict {
 	if w.Old && (p.From.Kind != FromContainer || p.At != AtContainer) {
+		return Unspecified
+	}
+	if p.At == AtContainer && !slices.Contains(w.Containers[p.To].Networks, p.Network) { // no such address yet, or any more
+		return Unspecified
+	}
+	if p.At == AtContainer && w.missedChanges(w.NodeOf(p.From)) && w.via(p.From, p.Network, w.Fault.Before) != w.SourceNetwork(p) {
 		return Unspecified
 	}
 	v := w.permits(p, w.Settings)
@@ -178,7 +209,7 @@ func (w *World) permits(p Path, s Settings) Verdict {
 	case FromHost:
 		return Allowed
 	case FromStranger, FromNeighbor:
-		allow := s.Networks[c.Network].AllowFrom
+		allow := s.Networks[p.Network].AllowFrom
 		v := verdict(allow == "any" || allow == "private" && p.From.Kind == FromNeighbor)
 		if v == Allowed && w.Nodes[c.Node].Firewall {
 			return Unspecified // the firewall needs a rule for this source
@@ -189,8 +220,8 @@ func (w *World) permits(p Path, s Settings) Verdict {
 			return Forbidden
 		}
 	}
-	from, port := w.networkOf(p.From), fmt.Sprintf("%s/%d", p.Proto, p.Port)
-	return verdict(from == c.Network || slices.Contains(s.Grants, Grant{from, c.Network, ""}) || slices.Contains(s.Grants, Grant{from, c.Network, port}))
+	from, port := w.via(p.From, p.Network, s), fmt.Sprintf("%s/%d", p.Proto, p.Port)
+	return verdict(from == p.Network || slices.Contains(s.Grants, Grant{from, p.Network, ""}) || slices.Contains(s.Grants, Grant{from, p.Network, port}))
 }
 
 // permitsPort is ports.md, "Which port leads where".
@@ -239,7 +270,11 @@ func (w *World) DescribePath(p Path) string {
 	if p.At == AtInternet {
 		return fmt.Sprintf("%s to the internet, %s", w.describeSource(p.From), p.Proto)
 	}
-	return fmt.Sprintf("%s to %s at %s, %s/%d", w.describeSource(p.From), w.Containers[p.To].Name, p.At, p.Proto, p.Port)
+	at := string(p.At)
+	if p.At == AtContainer {
+		at += " in " + w.Networks[p.Network].Name
+	}
+	return fmt.Sprintf("%s to %s at %s, %s/%d", w.describeSource(p.From), w.Containers[p.To].Name, at, p.Proto, p.Port)
 }
 
 func (w *World) describeSource(s Source) string {

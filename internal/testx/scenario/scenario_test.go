@@ -27,13 +27,18 @@ func features(s Scenario) map[string]bool {
 			homes[n.Site] = true
 		}
 	}
-	for _, c := range w.Containers {
+	for i, c := range w.Containers {
 		if w.Nodes[c.Node].Member {
 			add("client "+string(c.Client), true)
 			add("port "+string(c.Publish), true)
 			add("replica", c.Replica)
-			add("named network", c.Network > 0)
-			add("internal network", w.Networks[c.Network].Internal)
+			add("named network", c.Networks[0] > 0)
+			add("internal network", w.internal(Source{FromContainer, i}))
+			add("several networks by "+string(c.Client), len(c.Networks) > 1)
+			add("several networks in mode "+w.Nodes[c.Node].Mode, len(c.Networks) > 1)
+			add("ports in a later network", c.Publish != "" && w.primary(i) != c.Networks[0])
+			add("project on several nodes", c.Client == Compose && slices.ContainsFunc(w.Containers, func(o Container) bool { return o.Client == Compose && o.Node != c.Node }))
+			add("project behind a NAT", c.Client == Compose && !w.CanServe(c.Node))
 		}
 	}
 	add("two homes", len(homes) > 1)
@@ -107,33 +112,38 @@ func typical() *World {
 		Sites: []Site{{Kind: Public}, {Kind: Home}, {Kind: Home}},
 		Nodes: []Node{{Name: "a", Member: true, Server: true}, {Name: "b", Site: 1, Member: true}, {Name: "c", Site: 2, Member: true}},
 		Containers: []Container{
-			{Name: "proxy", Publish: PortPrivate, HostPort: 8000},
-			{Name: "b1", Node: 1, Replica: true}, {Name: "c1", Node: 2, Replica: true}, {Name: "db", Node: 2, Network: 1},
+			{Name: "proxy", Networks: []int{0}, Publish: PortPrivate, HostPort: 8000},
+			{Name: "b1", Node: 1, Networks: []int{0}, Replica: true}, {Name: "c1", Node: 2, Networks: []int{0}, Replica: true},
+			{Name: "db", Node: 2, Networks: []int{1}},
 		},
-		Settings: Settings{Networks: []Network{{"default", false, "private"}, {"vault", true, "none"}}, Grants: []Grant{{0, 1, "tcp/7000"}}},
+		Settings: Settings{Networks: []Network{{"default", false, "private", false}, {"vault", true, "none", false}}, Grants: []Grant{{0, 1, "tcp/7000"}}},
 	}
 }
 
 func TestReach(t *testing.T) {
 	container := func(i int) Source { return Source{FromContainer, i} }
 	serverOff, ended := []Event{{Kind: PowerOff}}, Event{Kind: ChangeGrant, Grant: Grant{0, 1, "tcp/7000"}}
+	dbInBoth := []Event{{Kind: Attach, Node: 2, Container: 3}}
 	for _, tt := range []struct {
 		events []Event
 		path   Path
 		want   Verdict
 	}{
-		{nil, Path{container(1), 2, AtContainer, "udp", 7001}, Allowed},
-		{serverOff, Path{container(1), 2, AtContainer, "udp", 7001}, Unspecified},
-		{nil, Path{container(0), 3, AtContainer, "tcp", 7000}, Allowed},
-		{nil, Path{container(0), 3, AtContainer, "udp", 7000}, Forbidden},
-		{serverOff, Path{container(3), 1, AtContainer, "tcp", 7000}, Forbidden},
-		{[]Event{ended}, Path{container(2), 3, AtContainer, "tcp", 7000}, Forbidden},
-		{[]Event{{Kind: StopAgent, Node: 2}, ended}, Path{container(2), 3, AtContainer, "tcp", 7000}, Unspecified},
-		{nil, Path{Source{FromHost, 0}, 3, AtContainer, "udp", 7001}, Allowed},
-		{nil, Path{container(3), 0, AtInternet, "tcp", 7000}, Forbidden},
-		{nil, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000}, Forbidden},
-		{nil, Path{container(1), 0, AtPublic, "tcp", 8000}, Forbidden},
-		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000}, Allowed},
+		{nil, Path{container(1), 2, AtContainer, "udp", 7001, 0}, Allowed},
+		{serverOff, Path{container(1), 2, AtContainer, "udp", 7001, 0}, Unspecified},
+		{nil, Path{container(0), 3, AtContainer, "tcp", 7000, 1}, Allowed},
+		{nil, Path{container(0), 3, AtContainer, "udp", 7000, 1}, Forbidden},
+		{serverOff, Path{container(3), 1, AtContainer, "tcp", 7000, 0}, Forbidden},
+		{[]Event{ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1}, Forbidden},
+		{[]Event{{Kind: StopAgent, Node: 2}, ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1}, Unspecified},
+		{nil, Path{Source{FromHost, 0}, 3, AtContainer, "udp", 7001, 1}, Allowed},
+		{nil, Path{container(3), 0, AtInternet, "tcp", 7000, 0}, Forbidden},
+		{nil, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000, 0}, Forbidden},
+		{nil, Path{container(1), 0, AtPublic, "tcp", 8000, 0}, Forbidden},
+		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0}, Allowed},
+		{dbInBoth, Path{container(3), 0, AtInternet, "tcp", 7000, 0}, Allowed},
+		{dbInBoth, Path{container(3), 1, AtContainer, "tcp", 7000, 0}, Allowed},
+		{dbInBoth, Path{container(0), 3, AtContainer, "udp", 7000, 1}, Forbidden},
 	} {
 		w := typical()
 		for _, e := range tt.events {
@@ -152,11 +162,13 @@ func TestResolve(t *testing.T) {
 		name   string
 		want   string // specified, must, may, dead
 	}{
-		{nil, 0, "web", "{true [1 2] [] []}"},
-		{[]Event{{Kind: PowerOff, Node: 2}}, 0, "web", "{true [1] [] [2]}"},
-		{[]Event{{Kind: PowerOff}}, 1, "web", "{true [1] [2] []}"},
+		{nil, 0, "web", "{true [{1 0} {2 0}] [] []}"},
+		{[]Event{{Kind: PowerOff, Node: 2}}, 0, "web", "{true [{1 0}] [] [{2 0}]}"},
+		{[]Event{{Kind: PowerOff}}, 1, "web", "{true [{1 0}] [{2 0}] []}"},
 		{[]Event{{Kind: StopAgent}, {Kind: Recreate, Node: 2, Container: 2}}, 1, "c1", "{false [] [] []}"},
-		{nil, 0, "db.vault.stellar.internal", "{true [3] [] []}"},
+		{nil, 0, "db.vault.stellar.internal", "{true [{3 1}] [] []}"},
+		{[]Event{{Kind: Attach, Container: 3}}, 0, "db", "{true [{3 0}] [] []}"},
+		{[]Event{{Kind: Attach, Container: 3}, {Kind: Attach, Container: 1, Network: 1}}, 3, "web", "{true [{1 1}] [] []}"},
 		{nil, 3, "proxy.default.stellar.internal", "{true [] [] []}"},
 		{nil, 3, OutsideName, "{true [] [] []}"},
 	} {

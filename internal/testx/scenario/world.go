@@ -52,6 +52,7 @@ const (
 	Ctr          Client = "ctr"
 	NerdctlLabel Client = "nerdctl-label"
 	NerdctlCNI   Client = "nerdctl-cni"
+	Compose      Client = "compose" // a service of the project ProjectName
 )
 
 // PortKind is a row of the table in ports.md.
@@ -75,11 +76,14 @@ const (
 // ServiceName is the name that replicas share.
 const ServiceName = "web"
 
+// ProjectName is the compose project, which spans all nodes that run one of its services.
+const ProjectName = "shop"
+
 // Container runs whenever its node is a member and switched on.
 type Container struct {
 	Name     string
 	Node     int
-	Network  int
+	Networks []int // in the order in which it asks for them; events replace the slice
 	Client   Client
 	Replica  bool     // of ServiceName
 	Publish  PortKind // "": nothing
@@ -93,6 +97,7 @@ type Network struct {
 	Name      string
 	Internal  bool
 	AllowFrom string // none, private or any
+	Project   bool   // `stellar compose` creates it, and removes it with its last container
 }
 
 // Grant lets the containers of one network open connections to those of another.
@@ -172,6 +177,14 @@ func (w *World) IsServer(node int) bool { return w.Nodes[node].Server }
 // SameSite reports whether two nodes reach each other without the internet.
 func (w *World) SameSite(a, b int) bool { return w.Nodes[a].Site == w.Nodes[b].Site }
 
+// NetworkNames returns the names of a container's networks.
+func (w *World) NetworkNames(c Container) (names []string) {
+	for _, n := range c.Networks {
+		names = append(names, w.Networks[n].Name)
+	}
+	return names
+}
+
 // String describes the cluster, one line for each node.
 func (w *World) String() string {
 	var b strings.Builder
@@ -188,7 +201,7 @@ func (w *World) String() string {
 		}
 		for _, c := range w.Containers {
 			if c.Node == i {
-				fmt.Fprintf(&b, "; %s in %s by %s", c.Name, w.Networks[c.Network].Name, c.Client)
+				fmt.Fprintf(&b, "; %s in %s by %s", c.Name, strings.Join(w.NetworkNames(c), ","), c.Client)
 				if c.Replica {
 					b.WriteString(", replica")
 				}
