@@ -210,11 +210,9 @@ func TestRunUnseen(t *testing.T) {
 	if err := b.stopAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if out, code := b.stellarRun(append([]string{"-d"}, runServer...)...); code != 3 || !strings.Contains(out, "would have no network") {
+	if out, code := b.stellarRun(append([]string{"-d", "-p", "8080:7000"}, runServer...)...); code != 0 || !strings.Contains(out, "no network until the agent") {
 		t.Errorf("without an agent: exit code %d\n%s", code, out)
 	}
-	b.wantOnly()
-	b.serve("late", "-l", "stellar.io/strict=false", "-p", "8080:7000")
 	b.startAgent()
 	b.answers(b.outside, "192.0.2.1:8080")
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/runtime/nerdctl"
 	"stellar.io/stellar/internal/runtime/startwatch"
@@ -96,9 +95,11 @@ func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run) erro
 	args = append(args, r.WithNetwork()...)
 	runtime := append(startwatch.Nerdctl{path}, r.Global()...)
 	w, err := startwatch.Start(ctx, cl, runtime, cid.matches)
-	if api.CodeOf(err) == api.CodeUnreachable {
-		return api.Errorf(api.CodeUnreachable, "the container would have no network: %w", err).
-			WithHint("start the agent, or add -l " + labels.Strict + "=false to start the container now and attach it later")
+	if code := api.CodeOf(err); code == api.CodeUnreachable || code == api.CodeNotInitialized {
+		// Boot scripts may run before the agent, which attaches the container or kills it later.
+		_, _ = fmt.Fprintf(c.app.stderr, "warning: the container has no network until the agent attaches it: %s\n", printable(err.Error())) // nerdctl runs anyway
+		cid.remove()
+		return execNerdctl(path, append([]string{"run"}, r.WithNetwork()...))
 	}
 	if err != nil {
 		return err
