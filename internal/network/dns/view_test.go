@@ -95,10 +95,11 @@ func TestSeveralNetworks(t *testing.T) {
 		memberHosts(6, "shop", "cache", "back", ipam.LeaseNames{Aliases: "node,host,printer,other,front"}),
 		memberHosts(7, "shop", "replica", "back", ipam.LeaseNames{Aliases: "cache"}),
 		memberHosts(8, "lake", "store", "data", none), memberHosts(9, "lake", "secret", "other", none),
+		memberHosts(10, "lake", "gate", "back,front", none),
 	)
 	const proxy, web, db, cache = "172.20.1.2", "172.20.1.3", "172.20.2.4", "172.20.2.6"
 	known := map[string]string{
-		"web": web, "db": db, "app": "172.20.1.5", "proxy": proxy, "my_db": db, "MY_DB": db, "db.local": db, "db.local.": db,
+		"web": web, "db": db, "app": "172.20.1.5", "gate": "172.20.1.10", "proxy": proxy, "my_db": db, "MY_DB": db, "db.local": db, "db.local.": db,
 		"cache": cache + " 172.20.2.7", "node": cache, "host": cache, "printer": cache, "other": cache, "front": cache,
 		"app.back.": "172.20.2.5", "store.data.": "172.20.3.8", "nearest.db": db, "nearest.db.": db,
 		"app.back.stellar.internal": "172.20.2.5", "db.stellar.internal": db, "172-20-2-4.back.stellar.internal": db,
@@ -117,7 +118,7 @@ func TestSeveralNetworks(t *testing.T) {
 		})
 		wantAddrs(t, z, source, "db.", db)
 	}
-	wantResolved(t, z, "172.20.1.5", dns.TypeA, map[string]string{"proxy": "172.20.2.2", "web": web})
+	wantResolved(t, z, "172.20.1.5", dns.TypeA, map[string]string{"proxy": "172.20.2.2", "gate": "172.20.2.10", "web": web})
 	wantResolved(t, z, db, dns.TypeA, map[string]string{"proxy": "172.20.2.2", "web": "NXDOMAIN"})
 	wantResolved(t, z, web, dns.TypeA, map[string]string{
 		"proxy": proxy, "db": "NXDOMAIN", "db.back.": "NXDOMAIN", "db.local": "forwarded", "store.data.": "NXDOMAIN", "printer": "192.0.2.9",
