@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -18,7 +19,8 @@ import (
 
 // resolverIn answers every query at a UDP address with 192.0.2.80, and fails the test for a name
 // that contains "secret".
-func resolverIn(t *testing.T, ns *testx.NetNS, at string) (stop func()) {
+// If names are given, all others get NXDOMAIN.
+func resolverIn(t *testing.T, ns *testx.NetNS, at string, names ...string) (stop func()) {
 	t.Helper()
 	var c net.PacketConn
 	if err := ns.Do(func() (err error) { c, err = net.ListenPacket("udp4", at); return err }); err != nil {
@@ -31,6 +33,9 @@ func resolverIn(t *testing.T, ns *testx.NetNS, at string) (stop func()) {
 		}
 		r := new(dns.Msg).SetReply(m)
 		r.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.IPv4(192, 0, 2, 80)}}
+		if len(names) > 0 && !slices.Contains(names, name) {
+			r.Rcode, r.Answer = dns.RcodeNameError, nil
+		}
 		_ = w.WriteMsg(r)
 	})}
 	var serving sync.WaitGroup
