@@ -106,7 +106,7 @@ test-nodes: root ## The other half: whole nodes, in namespaces that they make
 	@./packaging/gotest.sh testname ./integration
 
 .PHONY: test-faults
-test-faults: test-deps ## What CI adds: one fault test per promise and five random clusters (testdata/README.md); MODE=routed or mixed: in that mode
+test-faults: test-deps ## What CI adds: one fault test per promise and six random clusters (testdata/README.md); MODE=routed or mixed: in that mode
 	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier faults
 
 .PHONY: test-release
