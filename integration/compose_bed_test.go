@@ -55,6 +55,9 @@ func newComposeBed(n *node) *composeBed {
 	b.env = append(os.Environ(), raceOptions, "NERDCTL_TOML="+config, "STELLAR_ADDRESS=unix://"+filepath.Join(n.dir, "run", "stellar.sock"),
 		"PATH="+filepath.Dir(b.nerdctl)+":"+os.Getenv("PATH")+":/usr/sbin:/sbin")
 	n.t.Cleanup(func() {
+		if log, err := os.ReadFile(filepath.Join(n.containerd.Dir, "containerd.log")); n.t.Failed() && err == nil {
+			n.t.Logf("%s's containers:\n%v\ncontainerd's log:\n%s", n.name, b.output(b.command("/", b.nerdctl, "ps", "-a")), log[max(0, len(log)-3000):])
+		}
 		if ids := strings.Fields(b.output(b.command("/", b.nerdctl, "ps", "-aq")).stdout); len(ids) > 0 {
 			if r := b.output(b.command("/", b.nerdctl, append([]string{"rm", "-f"}, ids...)...)); r.code != 0 {
 				n.t.Logf("clean up: %v", r)

@@ -163,7 +163,7 @@ networks: {default: {ipam: {config: [{subnet: 10.5.0.0/24}]}}}
 	d.compose("up", "-d", "--scale", "web=2")
 	b.gets("verbs-db-1", map[string]string{"verbs-web-2": "web"})
 	d.write("compose.yaml", file("second"))
-	d.compose("up", "-d", "--scale", "web=2")
+	d.compose("up", "-d", "db")
 	if r := d.compose("exec", "-T", "sidecar", "wget", "-qO-", "http://web/"); r.stdout != "web\n" {
 		t.Errorf("the sidecar did not follow its recreated service: %v", r)
 	}

@@ -185,21 +185,23 @@ func (c *composeCmd) warn(format string, args ...any) {
 // composeContainer is a container of the project on this machine.
 type composeContainer struct {
 	id, name, service string
+	ownerDigest       string // compose.OwnerLabel
 	running           bool
 	foreignPorts      bool // it publishes ports through a network of nerdctl
 }
 
 // containers lists the project's containers, also stopped ones and orphans.
 func (c *composeCmd) containers(ctx context.Context) ([]composeContainer, error) {
-	const format = `{{.ID}};{{.Names}};{{.Label "com.docker.compose.service"}};{{.Status}};{{.Label "nerdctl/networks"}};{{.Ports}}`
+	const format = `{{.ID}};{{.Names}};{{.Label "com.docker.compose.service"}};{{.Label "` + compose.OwnerLabel + `"}};` +
+		`{{.Status}};{{.Label "nerdctl/networks"}};{{.Ports}}`
 	out, err := c.nerdctl(ctx, "ps", "--all", "--no-trunc", "--filter", c.projectFilter(), "--format", format)
 	if err != nil {
 		return nil, err
 	}
 	var list []composeContainer
 	for line := range strings.Lines(out) {
-		if f := strings.Split(strings.TrimSpace(line), ";"); len(f) == 6 && f[0] != "" {
-			list = append(list, composeContainer{f[0], f[1], f[2], strings.HasPrefix(f[3], "Up"), f[4] != `["none"]` && f[5] != ""})
+		if f := strings.Split(strings.TrimSpace(line), ";"); len(f) == 7 && f[0] != "" {
+			list = append(list, composeContainer{f[0], f[1], f[2], f[3], strings.HasPrefix(f[4], "Up"), f[5] != `["none"]` && f[6] != ""})
 		}
 	}
 	return list, nil

@@ -23,6 +23,7 @@ func (c *composeCmd) up(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	sharers := c.staleSharers(before)
 	services, err := c.selectServices(before)
 	if err != nil {
 		return err
@@ -54,11 +55,37 @@ func (c *composeCmd) up(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	state, err := c.supervise(ctx, watch)
+	var state *os.ProcessState
+	if len(sharers) > 0 {
+		_, err = c.nerdctl(ctx, append([]string{"rm", "--force"}, sharers...)...)
+	}
+	if err == nil {
+		state, err = c.supervise(ctx, watch)
+	}
 	if err != nil && len(added) > 0 {
 		c.rollBack(context.WithoutCancel(ctx), cl, added, before, c.failedToStart(state))
 	}
 	return err
+}
+
+// staleSharers returns the containers in the network namespace of a service that `up` is about to
+// recreate, and adds their services to the command line. They must go first: while the namespace
+// exists it keeps the addresses and ports that the new container asks for.
+func (c *composeCmd) staleSharers(existing []composeContainer) (ids []string) {
+	if c.line.Verb != "up" || c.line.Switch("no-recreate") {
+		return nil
+	}
+	services := c.plan.Services(c.line.Args, !c.line.Switch("no-deps"))
+	for _, k := range existing {
+		owner, digest := c.plan.Owner(k.service)
+		if !slices.Contains(services, owner) || digest == k.ownerDigest && !c.line.Switch("force-recreate") {
+			continue
+		}
+		if ids = append(ids, k.id); len(c.line.Args) > 0 && !slices.Contains(c.line.Args, k.service) {
+			c.line.Args = append(c.line.Args, k.service)
+		}
+	}
+	return ids
 }
 
 // selectServices returns the services that the command line starts, and adds the override.

@@ -131,6 +131,16 @@ func (p *Plan) Strict(service string) bool {
 	return s != nil && len(s.networks) > 0 && s.setting(labels.Strict) != "false"
 }
 
+// Owner returns the service whose network namespace a service shares, and the value that its
+// containers get for OwnerLabel. Both are empty if it shares none.
+func (p *Plan) Owner(service string) (owner, digest string) {
+	s := p.services[service]
+	if s == nil || s.labels[OwnerLabel] == "" {
+		return "", ""
+	}
+	return strings.TrimPrefix(s.config.NetworkMode, "service:"), s.labels[OwnerLabel]
+}
+
 // Profiles returns profiles that enable the services, sorted.
 func (p *Plan) Profiles(services []string) []string {
 	var profiles []string

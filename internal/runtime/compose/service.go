@@ -12,9 +12,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// ownerLabel holds the digest of the service whose network namespace a service shares. It makes
+// OwnerLabel holds the digest of the service whose network namespace a service shares. It makes
 // nerdctl recreate both together; otherwise one would stay in a namespace without a network.
-const ownerLabel = "io.stellar.compose.network-owner"
+const OwnerLabel = "io.stellar.compose.network-owner"
 
 // service is what the override says about one service.
 type service struct {
@@ -36,7 +36,7 @@ func planService(p *Project, name string, networks map[string]*Network, run *One
 	if owner, ok := strings.CutPrefix(s.config.NetworkMode, "service:"); ok {
 		// nerdctl knows only the form with a container's name.
 		s.mode = "container:" + cmp.Or(p.Services[owner].ContainerName, p.Name+"-"+owner+"-1")
-		s.labels[ownerLabel] = p.Services[owner].digest
+		s.labels[OwnerLabel] = p.Services[owner].digest
 	}
 	if s.config.NetworkMode != "" || len(s.config.Networks) == 0 {
 		return s
