@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -201,4 +202,39 @@ func (b *composeBed) projectNetworks(project string) (names []string) {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// powerOff is machine.powerOff for containers that containerd restarts by their policy. It also
+// kills containerd, its shims and loggers, which all are in its private mount namespace.
+func (b *composeBed) powerOff(m *machine) {
+	b.t.Helper()
+	pids := strings.Fields(b.nerd(append([]string{"inspect", "-f", "{{.State.Pid}}"}, strings.Fields(b.nerd("ps", "-q"))...)...))
+	private, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", b.containerd.PID()))
+	if own, _ := os.Readlink("/proc/self/ns/mnt"); err != nil || private == own { // own is empty after an error
+		b.t.Fatalf("containerd has no private mount namespace: %v", err)
+	}
+	if err := b.containerd.Kill9(); err != nil {
+		b.t.Fatal(err)
+	}
+	m.powerOff()
+	links, _ := filepath.Glob("/proc/[0-9]*/ns/mnt") // the pattern is valid
+	for _, link := range links {
+		if ns, err := os.Readlink(link); err == nil && ns == private {
+			pids = append(pids, strings.Split(link, "/")[2])
+		}
+	}
+	for _, text := range pids {
+		if pid, err := strconv.Atoi(text); err == nil && pid > 1 {
+			_ = syscall.Kill(pid, syscall.SIGKILL) // fails if it has ended
+		}
+	}
+}
+
+// powerOn starts containerd before the agent, so the containers may start without a network.
+func (b *composeBed) powerOn(m *machine) {
+	b.t.Helper()
+	if err := b.containerd.Start(); err != nil {
+		b.t.Fatal(err)
+	}
+	m.powerOn()
 }

@@ -104,23 +104,3 @@ func sameNames(got []string, want ...string) error {
 	}
 	return nil
 }
-
-// powerOff is machine.powerOff for containers that containerd restarts by their policy.
-func (b *composeBed) powerOff(m *machine) {
-	b.t.Helper()
-	pids := strings.Fields(b.nerd(append([]string{"inspect", "-f", "{{.State.Pid}}"}, strings.Fields(b.nerd("ps", "-q"))...)...))
-	if err := b.containerd.Kill9(); err != nil {
-		b.t.Fatal(err)
-	}
-	m.powerOff()
-	m.host.Run(b.t, "sh", append([]string{"-c", `kill -9 "$@"`, "sh"}, pids...)...)
-}
-
-// powerOn starts containerd before the agent, so the containers may start without a network.
-func (b *composeBed) powerOn(m *machine) {
-	b.t.Helper()
-	if err := b.containerd.Start(); err != nil {
-		b.t.Fatal(err)
-	}
-	m.powerOn()
-}

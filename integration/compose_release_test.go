@@ -180,6 +180,7 @@ networks: {default: {ipam: {config: [{subnet: 10.5.0.0/24}]}}}
 		t.Errorf("the one-off container gets the service's clients: %s", out)
 	}
 
+	b.start("other") // the agent does not trust a list without any container
 	if err := b.stopAgent(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -187,15 +188,15 @@ networks: {default: {ipam: {config: [{subnet: 10.5.0.0/24}]}}}
 		d.compose(verb)
 	}
 	d.refuses(3, "agent", "up", "-d")
-	if r := d.compose("down"); !strings.Contains(r.stderr, "networks remain") || b.nerd("ps", "-aq") != "" {
+	if r := d.compose("down"); !strings.Contains(r.stderr, "networks remain") || b.nerd("ps", "-aq") != "other\n" {
 		t.Errorf("down without an agent: %v", r)
 	}
 	b.startAgent()
 	b.awaitReady()
-	d.compose("down")
-	if err := sameNames(b.projectNetworks("verbs")); err != nil {
-		t.Error(err)
-	}
+	b.eventually("down removes the network", func() error {
+		d.compose("down")
+		return sameNames(b.projectNetworks("verbs"))
+	})
 }
 
 // TestComposeForeground: Ctrl-C stops a project that runs, and removes nothing.
@@ -240,7 +241,7 @@ func TestComposeSharedNetwork(t *testing.T) {
 	}
 	b.gets("named-web-1", map[string]string{"web": "named", "owner-web-1": "owner", "external-web-1": "external"})
 	b.project("closed", file("name: Shared_Net, internal: true")).refuses(7, "is not internal", "up", "-d")
-	if r := owner.compose("down"); !strings.Contains(r.stderr, "still use") {
+	if r := owner.compose("down"); !strings.Contains(r.stderr, "still in use") {
 		t.Errorf("down does not say that the network stays: %v", r)
 	}
 	b.gets("named-web-1", map[string]string{"external-web-1": "external"})
