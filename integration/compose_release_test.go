@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"stellar.io/stellar/internal/runtime/compose"
 	"stellar.io/stellar/internal/testx/need"
 )
 
@@ -228,29 +229,36 @@ func TestComposeForeground(t *testing.T) {
 	d.refuses(5, "10.9.9.9", "up")
 }
 
-// TestComposeSharedNetwork: projects share a network by `name`, or as an external one.
+// TestComposeSharedNetwork: projects share a network by `name`, or as an external one, also from
+// another machine. It goes with its last container.
 func TestComposeSharedNetwork(t *testing.T) {
 	t.Parallel()
-	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
-	file := func(network string) string {
-		return composeServer + "services: {web: {<<: *server, environment: {WHO: $COMPOSE_PROJECT_NAME}}}\nnetworks: {default: {" + network + "}}\n"
+	in := newInternet(t)
+	server := in.newMachine(withCompose(t, nodeOptions{})).atPublic(1)
+	home := in.newMachine(withCompose(t, nodeOptions{})).atSite(in.newSite(10), 12)
+	server.startAgent("--init")
+	server.awaitReady()
+	home.startAgent()
+	home.joinAt(server, "192.0.2.1")
+	a, b := newComposeBed(server.node), newComposeBed(home.node)
+	file := func(options string) string {
+		return composeServer + "services: {web: {<<: *server, environment: {WHO: $COMPOSE_PROJECT_NAME}}}\nnetworks: {default: {name: Shared_Net, " + options + "}}\n"
 	}
-	owner, named, external := b.project("owner", file("name: Shared_Net")), b.project("named", file("name: Shared_Net")), b.project("external", file("name: Shared_Net, external: true"))
-	for _, d := range []*composeDir{owner, named, external} {
-		d.compose("up", "-d")
-	}
-	b.gets("named-web-1", map[string]string{"web": "named", "owner-web-1": "owner", "external-web-1": "external"})
-	b.project("closed", file("name: Shared_Net, internal: true")).refuses(7, "is not internal", "up", "-d")
+	owner, named, external := a.project("owner", file("")), a.project("named", file("")), b.project("external", file("external: true"))
+	owner.compose("up", "-d")
+	named.compose("up", "-d")
+	b.eventually("the network is replicated", func() error { return sameNames(b.projectNetworks("owner"), compose.NetworkName("Shared_Net")) })
+	b.project("unrelated", file("")).refuses(7, "--join", "up", "-d")
+	a.project("closed", file("internal: true")).refuses(7, "is not internal", "up", "-d")
+	external.compose("up", "-d")
+	a.gets("named-web-1", map[string]string{"web": "named", "owner-web-1": "owner", "external-web-1": "external"})
 	if r := owner.compose("down"); !strings.Contains(r.stderr, "still in use") {
 		t.Errorf("down does not say that the network stays: %v", r)
 	}
-	b.gets("named-web-1", map[string]string{"external-web-1": "external"})
+	b.gets("external-web-1", map[string]string{"named-web-1": "named"})
 	named.compose("down")
 	external.compose("down")
-	owner.compose("down")
-	if err := sameNames(b.projectNetworks("owner")); err != nil {
-		t.Error(err)
-	}
+	a.eventually("the network is gone", func() error { return sameNames(a.projectNetworks("owner")) })
 }
 
 // TestComposeTakesOver: a project that runs on nerdctl's bridge moves over with its ports.

@@ -30,7 +30,11 @@ func (c *composeCmd) down(ctx context.Context) error {
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	switch kept, err := c.leave(ctx, cl, nil); {
+	kept, err := c.leave(ctx, cl, c.plan.Project, nil)
+	if err == nil {
+		err = c.leaveShared(ctx, cl)
+	}
+	switch {
 	case err != nil:
 		c.warn("the containers are removed, but the project's networks remain until the next `stellar compose down`: %v", err)
 	case len(kept) > 0 && len(c.line.Args) == 0:
@@ -39,14 +43,26 @@ func (c *composeCmd) down(ctx context.Context) error {
 	return nil
 }
 
-// leave takes this node out of the project's networks, or all if none is named. It returns those
+// leaveShared leaves the networks of other projects that the file uses.
+func (c *composeCmd) leaveShared(ctx context.Context, cl *client.Client) error {
+	existing, _, err := cl.Networks(ctx)
+	need, _ := c.plan.Select(c.plan.Services(nil, false)) // a file with errors can be taken down
+	for _, n := range need.Networks {
+		if have, _ := networkNamed(existing, n.Name); err == nil && (n.External || n.Named) && have.Project != "" && have.Project != c.plan.Project {
+			_, err = c.leave(ctx, cl, have.Project, []string{n.Name})
+		}
+	}
+	return err
+}
+
+// leave takes this node out of a project's networks, or all if none is named. It returns those
 // that containers still use, after the agent has caught up with containers that were removed.
-func (c *composeCmd) leave(ctx context.Context, cl *client.Client, networks []string) (kept []string, err error) {
+func (c *composeCmd) leave(ctx context.Context, cl *client.Client, project string, networks []string) (kept []string, err error) {
 	var remaining []composeContainer
 	listed := false
 	namespace := c.line.Namespace(c.app.getenv)
 	for deadline := time.Now().Add(callTimeout); ; {
-		result, err := cl.DownProject(ctx, c.plan.Project, networks...)
+		result, err := cl.DownProject(ctx, project, networks...)
 		if err != nil || len(result.Kept) == 0 || time.Now().After(deadline) {
 			return result.Kept, err
 		}

@@ -12,7 +12,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/runtime/compose"
 	"stellar.io/stellar/internal/runtime/startwatch"
 )
 
@@ -52,11 +51,8 @@ func (c *composeCmd) up(ctx context.Context) error {
 		return err
 	}
 	added, err := c.createNetworks(ctx, cl, need.Networks)
-	if err != nil {
-		return err
-	}
 	var state *os.ProcessState
-	if len(sharers) > 0 {
+	if err == nil && len(sharers) > 0 {
 		_, err = c.nerdctl(ctx, append([]string{"rm", "--force"}, sharers...)...)
 	}
 	if err == nil {
@@ -108,45 +104,6 @@ func (c *composeCmd) selectServices(existing []composeContainer) ([]string, erro
 		return services, c.addOverride(nil)
 	}
 	return services, c.addOverride(services)
-}
-
-// createNetworks makes this node ready for the networks, and returns those that it added.
-func (c *composeCmd) createNetworks(ctx context.Context, cl *client.Client, networks []compose.Network) ([]string, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	// A signal must not hide which networks were added.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitTimeout)
-	defer cancel()
-	existing, _, err := cl.Networks(ctx)
-	if err != nil {
-		return nil, err
-	}
-	spec := api.ProjectSpec{Name: c.plan.Project, Namespace: c.line.Namespace(c.app.getenv), Join: c.line.Switch("join")}
-	for _, n := range networks {
-		i := slices.IndexFunc(existing, func(e api.Network) bool { return e.Name == n.Name })
-		switch {
-		case n.External && i < 0:
-			return nil, api.Errorf(api.CodeNotFound, "the external network %s does not exist", n.Key).
-				WithHint("create it with `stellar network create " + n.Name + "`, or start the project that has it")
-		case n.External:
-		case i < 0 || !n.Named || existing[i].Project == spec.Name:
-			spec.Networks = append(spec.Networks, n.ProjectNetwork)
-		case n.Internal && !existing[i].Internal:
-			return nil, api.Errorf(api.CodeConflict, "network %s is internal in the file, but %s exists already and is not internal", n.Key, n.Name).
-				WithHint("give it another name in the file")
-		default:
-			c.warn("network %s: %s exists and does not belong to this project; using it as if it were external", n.Key, n.Name)
-		}
-	}
-	if len(spec.Networks) == 0 {
-		return nil, nil
-	}
-	result, err := cl.UpProject(ctx, spec)
-	for _, notice := range result.Notices {
-		c.warn("%s", notice)
-	}
-	return result.Added, err
 }
 
 // start serves `start` and `restart`.
@@ -244,15 +201,18 @@ func (c *composeCmd) failedToStart(state *os.ProcessState) bool {
 
 // rollBack leaves the networks that this call added. With containers it first removes those that
 // the call created; their named volumes stay.
-func (c *composeCmd) rollBack(ctx context.Context, cl *client.Client, added []string, before []composeContainer, containers bool) {
+func (c *composeCmd) rollBack(ctx context.Context, cl *client.Client, added map[string][]string, before []composeContainer, containers bool) {
 	ctx, cancel := context.WithTimeout(ctx, 5*waitTimeout)
 	defer cancel()
 	var err error
 	if containers {
 		err = c.removeNew(ctx, before)
 	}
-	_, leaveErr := c.leave(ctx, cl, added)
-	if err = errors.Join(err, leaveErr); err != nil {
+	for project, networks := range added {
+		_, leaveErr := c.leave(ctx, cl, project, networks)
+		err = errors.Join(err, leaveErr)
+	}
+	if err != nil {
 		c.warn("the project's networks may remain until `stellar compose down`: %v", err)
 	}
 }

@@ -1,0 +1,90 @@
+package main
+
+import (
+	"context"
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/runtime/compose"
+)
+
+// createNetworks makes this node ready for the networks. It returns those that it has added to
+// this node, by the project that owns them, also with an error.
+func (c *composeCmd) createNetworks(ctx context.Context, cl *client.Client, networks []compose.Network) (map[string][]string, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	// A signal must not hide which networks were added.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitTimeout)
+	defer cancel()
+	existing, _, err := cl.Networks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	specs, err := c.projectSpecs(networks, existing)
+	if err != nil {
+		return nil, err
+	}
+	added := map[string][]string{}
+	for _, spec := range specs {
+		result, err := cl.UpProject(ctx, spec)
+		if err != nil {
+			return added, err
+		}
+		for _, notice := range result.Notices {
+			c.warn("%s", notice)
+		}
+		if len(result.Added) > 0 {
+			added[spec.Name] = append(added[spec.Name], result.Added...)
+		}
+	}
+	return added, nil
+}
+
+// projectSpecs returns the request for the project's own networks, then one for each network that
+// it shares with another project: only the nodes that take part in that have a subnet of it.
+func (c *composeCmd) projectSpecs(networks []compose.Network, existing []api.Network) ([]api.ProjectSpec, error) {
+	own := api.ProjectSpec{Name: c.plan.Project, Namespace: c.line.Namespace(c.app.getenv), Join: c.line.Switch("join")}
+	var shared []api.ProjectSpec
+	for _, n := range networks {
+		have, exists := networkNamed(existing, n.Name)
+		switch {
+		case n.External && !exists:
+			return nil, api.Errorf(api.CodeNotFound, "the external network %s does not exist", n.Key).
+				WithHint("create it with `stellar network create " + n.Name + "`, or start the project that has it")
+		case n.External:
+		case !exists || !n.Named || have.Project == own.Name:
+			own.Networks = append(own.Networks, n.ProjectNetwork)
+			continue
+		case n.Internal && !have.Internal:
+			return nil, api.Errorf(api.CodeConflict, "network %s is internal in the file, but %s exists already and is not internal", n.Key, n.Name).
+				WithHint("give it another name in the file")
+		default:
+			c.warn("network %s: %s exists and does not belong to this project; using it as if it were external", n.Key, n.Name)
+		}
+		if !slices.Contains(have.Namespaces, own.Namespace) && !slices.Contains(have.Namespaces, "*") {
+			return nil, api.Errorf(api.CodeDenied, "network %s is closed to the containerd namespace %s", n.Name, own.Namespace).
+				WithHint("add the namespace with `stellar network set " + n.Name + " --allow-namespace LIST`")
+		}
+		// A network with an ipam subnet is wholly on one node. One that the file names by chance
+		// must not connect two machines unasked.
+		if have.Project != "" && have.SubnetPrefix != have.Subnet.Bits() {
+			shared = append(shared, api.ProjectSpec{
+				Name: have.Project, Namespace: own.Namespace, Join: own.Join || n.External,
+				Networks: []api.ProjectNetwork{{Name: n.Name, Internal: have.Internal}},
+			})
+		}
+	}
+	if len(own.Networks) == 0 {
+		return shared, nil
+	}
+	return append([]api.ProjectSpec{own}, shared...), nil
+}
+
+func networkNamed(networks []api.Network, name string) (api.Network, bool) {
+	if i := slices.IndexFunc(networks, func(n api.Network) bool { return n.Name == name }); i >= 0 {
+		return networks[i], true
+	}
+	return api.Network{}, false
+}
