@@ -99,6 +99,12 @@ func TestCompose(t *testing.T) {
 	b.isolated(app, all, "worker")
 	b.isolated(db, all, "proxy", "www", "api", "database", "worker")
 	b.isolated(worker, all, "proxy", "app", "db")
+	if out, err := b.shell(app, "ping -c1 -W"+pingWait+" 192.0.2.254"); err != nil {
+		t.Errorf("app, whose first network is internal, has no way out: %s%v", out, err)
+	}
+	if out, err := b.shell(db, "ping -c1 -W1 192.0.2.254"); err == nil {
+		t.Errorf("db has a way out of its internal network: %s", out)
+	}
 
 	if e := b.endpointsOf(db); len(e) != 1 || e[0].MAC != "02:00:00:00:00:42" {
 		t.Errorf("db has %+v", e)
