@@ -1,6 +1,8 @@
 package integration
 
 import (
+	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -57,23 +59,27 @@ func TestComposeBadInput(t *testing.T) {
 	}
 
 	// Ctrl-C goes to the terminal's process group, `kill` to one process.
-	for name, group := range map[string]bool{"terminal": true, "kill": false} {
-		b.project(name, "").interruptUp(group)
+	for _, tt := range []struct {
+		group bool
+		args  []string
+	}{{true, []string{"up"}}, {false, []string{"up", "-d"}}} {
+		b.project("slow", "").interruptUp(tt.group, tt.args)
 		if after := state(); after != before {
-			t.Errorf("SIGINT by %s: containers and networks were\n%s\nand are\n%s", name, before, after)
+			t.Errorf("SIGINT to %+v: containers and networks were\n%s\nand are\n%s", tt, before, after)
 		}
 	}
+	b.project("slow", composeServer+"services: {b: {<<: *server}}\n").compose("create") // the container's name is free
 }
 
 // interruptUp sends SIGINT to an `up` that has started one service and is creating the second.
-func (d *composeDir) interruptUp(group bool) {
+func (d *composeDir) interruptUp(group bool, args []string) {
 	d.t.Helper()
 	fifo := filepath.Join(d.path, "profile") // nerdctl waits for it
 	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
 		d.t.Fatal(err)
 	}
 	d.write("compose.yaml", composeServer+"services: {a: {<<: *server}, b: {<<: *server, depends_on: [a], security_opt: ['seccomp="+fifo+"']}}\n")
-	cmd := d.composeCommand("up", "-d")
+	cmd := d.composeCommand(args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		d.t.Fatal(err)
@@ -90,10 +96,21 @@ func (d *composeDir) interruptUp(group bool) {
 	if err := syscall.Kill(target, syscall.SIGINT); err != nil {
 		d.t.Fatal(err)
 	}
-	// A `nerdctl run` that the signal has missed now creates its container.
-	_, _ = profile.WriteString(`{"defaultAction": "SCMP_ACT_ALLOW"}`) // fails if it has ended
-	_ = profile.Close()                                               // the same
-	if err := cmd.Wait(); err == nil {
-		d.t.Errorf("an interrupted up succeeds")
+	// `nerdctl run` outlives `nerdctl compose`, and creates its container afterwards.
+	d.eventually("nerdctl compose ends", func() error {
+		lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", cmd.Process.Pid)) // the pattern is valid
+		for _, list := range lists {
+			if children, err := os.ReadFile(list); err == nil && len(children) > 0 {
+				return fmt.Errorf("stellar has the children %s", children)
+			}
+		}
+		return nil
+	})
+	_, err := profile.WriteString(`{"defaultAction": "SCMP_ACT_ALLOW"}`)
+	if err := errors.Join(err, profile.Close()); err != nil {
+		d.t.Errorf("the signal has ended `nerdctl run`: %v", err)
+	}
+	if err := cmd.Wait(); fmt.Sprint(err) != "signal: interrupt" {
+		d.t.Errorf("an interrupted up ends with %v", err)
 	}
 }

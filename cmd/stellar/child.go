@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"regexp"
 	"slices"
 	"syscall"
 	"time"
@@ -44,10 +45,10 @@ func (a *app) runChild(path string, args []string, abort <-chan struct{}) (*os.P
 	for {
 		select {
 		case sig := <-signals:
-			_ = cmd.Process.Signal(sig) // fails if it has ended
+			signalChild(cmd.Process, sig)
 		case <-abort:
 			abort = nil
-			_ = cmd.Process.Signal(syscall.SIGINT) // the same
+			signalChild(cmd.Process, syscall.SIGINT)
 		case err := <-done:
 			if cmd.ProcessState == nil {
 				return nil, err
@@ -58,6 +59,17 @@ func (a *app) runChild(path string, args []string, abort <-chan struct{}) (*os.P
 			return cmd.ProcessState, nil
 		}
 	}
+}
+
+// sigintIgnored matches /proc/PID/status if SIGINT, the second bit of the mask, is ignored.
+var sigintIgnored = regexp.MustCompile(`(?m)^SigIgn:\s+[0-9a-f]*[2367abef]$`)
+
+// signalChild sends SIGTERM in place of a SIGINT that the child would ignore.
+func signalChild(child *os.Process, sig os.Signal) {
+	if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", child.Pid)); err == nil && sig == syscall.SIGINT && sigintIgnored.Match(status) {
+		sig = syscall.SIGTERM
+	}
+	_ = child.Signal(sig) // fails if it has ended
 }
 
 // awaitHangup waits until a pipe has no writer, descendantTimeout has passed, or a signal comes.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"os/signal"
 	"slices"
 	"syscall"
 
@@ -12,6 +13,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/runtime/startwatch"
 )
 
@@ -51,15 +53,15 @@ func (c *composeCmd) up(ctx context.Context) error {
 		return err
 	}
 	added, err := c.createNetworks(ctx, cl, need.Networks)
-	var state *os.ProcessState
+	early := false
 	if err == nil && len(sharers) > 0 {
 		_, err = c.nerdctl(ctx, append([]string{"rm", "--force"}, sharers...)...)
 	}
 	if err == nil {
-		state, err = c.supervise(ctx, watch)
+		early, err = c.supervise(ctx, watch)
 	}
 	if err != nil && len(added) > 0 {
-		c.rollBack(context.WithoutCancel(ctx), cl, added, before, c.failedToStart(state))
+		c.rollBack(context.WithoutCancel(ctx), cl, added, before, early)
 	}
 	return err
 }
@@ -156,47 +158,56 @@ func (c *composeCmd) watch(ctx context.Context, cl *client.Client) (*startwatch.
 }
 
 // supervise runs nerdctl and waits until the containers that it started have their networks. A
-// rejection takes precedence over nerdctl's exit status. The state is nil if nerdctl did not run.
-func (c *composeCmd) supervise(ctx context.Context, watch *startwatch.Watch) (*os.ProcessState, error) {
+// rejection takes precedence over nerdctl's exit status. early reports that the project has not
+// got as far as running; otherwise its containers may have worked for days.
+func (c *composeCmd) supervise(ctx context.Context, watch *startwatch.Watch) (early bool, err error) {
 	if err := ctx.Err(); err != nil {
-		return nil, err
+		return false, err
 	}
 	var abort <-chan struct{}
-	if c.foreground() {
+	foreground := (c.line.Verb == "up" || c.line.Verb == "run") && !c.line.Switch("detach")
+	if foreground {
 		abort = watch.Failed()
 	}
-	state, err := c.app.runChild(c.path, c.line.Argv(), abort)
+	status, err := c.runNerdctl(abort)
 	if err != nil {
-		return nil, err
+		return false, err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitTimeout)
 	defer cancel()
 	ids, err := c.runtime().Running(ctx, c.projectFilter())
+	if status != 0 {
+		err = exitStatus{status}
+	}
 	rejected := watch.Finish(ctx, ids...)
 	for _, warning := range watch.Warnings() {
 		c.warn("%s", warning)
 	}
-	return state, cmp.Or(rejected, exitStatusOf(state), err)
-}
-
-func (c *composeCmd) foreground() bool {
-	return (c.line.Verb == "up" || c.line.Verb == "run") && !c.line.Switch("detach")
-}
-
-// failedToStart reports whether a failed nerdctl ended before the project ran. Otherwise its
-// containers may have worked for days, and must stay.
-func (c *composeCmd) failedToStart(state *os.ProcessState) bool {
-	if state == nil || c.line.Verb == "run" {
-		return false
-	}
-	if !c.foreground() {
-		return true
-	}
 	// Once nerdctl follows the logs, it handles SIGINT and exits with 0.
-	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-		return status.Signal() == syscall.SIGINT
+	early = !foreground || status.Signal() == syscall.SIGINT || status.ExitStatus() > 0 && !c.line.Switch("abort-on-container-exit")
+	return early && c.line.Verb != "run", cmp.Or(rejected, err)
+}
+
+// runNerdctl runs the command line. For `up` and `create` it keeps Ctrl-C from the commands that
+// nerdctl starts: an interrupted `nerdctl run` can leave its container's name reserved for good.
+// They inherit an ignored SIGINT, and runChild ends nerdctl itself with SIGTERM.
+func (c *composeCmd) runNerdctl(abort <-chan struct{}) (syscall.WaitStatus, error) {
+	path, args := c.path, c.line.Argv()
+	if c.line.Verb == "up" || c.line.Verb == "create" {
+		path, args = "/bin/sh", append([]string{"-c", `trap '' INT; exec "$0" "$@"`, path}, args...)
 	}
-	return !state.Success() && !c.line.Switch("abort-on-container-exit")
+	interrupts := make(chan os.Signal, 1)
+	signal.Notify(interrupts, syscall.SIGINT)
+	state, err := c.app.runChild(path, args, abort)
+	signal.Stop(interrupts)
+	if err != nil {
+		return 0, err
+	}
+	status, _ := state.Sys().(syscall.WaitStatus) // always one on Linux
+	if status.Signal() == syscall.SIGTERM && (len(interrupts) > 0 || chans.Closed(abort)) {
+		status = syscall.WaitStatus(syscall.SIGINT)
+	}
+	return status, nil
 }
 
 // rollBack leaves the networks that this call added. With containers it first removes those that
