@@ -36,6 +36,8 @@ type simContainer struct {
 	proc    *simProc
 	join    *simNS // of the spec's path; nil: each task has a new one
 	changed time.Duration
+	// hadOwnNetwork: it had a foreign network before a reboot, which its lease may still say.
+	hadOwnNetwork bool
 }
 
 // simList is a listing under way: tasks are read before containers.

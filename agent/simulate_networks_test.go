@@ -98,7 +98,7 @@ func (w *world) checkNetworks(x *simContainer, shown []Endpoint, links []*simLin
 		switch {
 		case !slices.Contains(x.listed(), network):
 			w.breaks("at the end %s has a link in %s", x.Key, network)
-		case l.gateway != (primary && !l.ns.ownNetwork), published && !primary:
+		case (l.gateway || published) && !primary, primary && l.gateway == l.ns.ownNetwork && !x.hadOwnNetwork:
 			w.breaks("at the end %s has in %s: default route %t, ports %t; its primary network is %s", x.Key, network, l.gateway, published, x.primary())
 		case l.multihomed != (len(shown) > 1) || l.position != slices.Index(x.listed(), network):
 			w.breaks("at the end %s has in %s the routes of position %d, multihomed %t", x.Key, network, l.position, l.multihomed)

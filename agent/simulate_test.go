@@ -271,6 +271,7 @@ func (w *world) die() {
 		if x != nil {
 			x.proc, x.Task, x.changed = nil, nil, w.now
 			if x.join != nil { // its pin is gone too: it has its own from now on
+				x.hadOwnNetwork = x.join.ownNetwork
 				x.join, x.NetNS, x.NetNSPath = nil, events.NetNSNew, ""
 			}
 		}
