@@ -99,7 +99,7 @@ func TestContainerInSeveralNetworks(t *testing.T) {
 	b.reaches("web", "in-front")
 	b.reaches("web", "in-back")
 	b.reaches("in-back", "web-api")
-	b.cannot("in-front", "web-api")
+	b.cannot("in-front", "web-api.front.stellar.internal.") // in full: the node has no resolver to forward to
 	b.cannot("in-front", peers["back"].Address)
 	published("8080", "web")
 
@@ -136,7 +136,7 @@ func TestContainerInSeveralNetworks(t *testing.T) {
 		if e.Address != before[i].Address {
 			t.Errorf("after a restart: %+v, before: %+v", e, before[i])
 		}
-		b.reaches("in-"+e.Network, "proxy")
+		b.reaches("in-"+e.Network, "proxy."+e.Network+".stellar.internal.")
 		b.reaches(e.Container, "in-"+e.Network)
 	}
 	published("8081", "proxy")
