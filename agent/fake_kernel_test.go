@@ -37,9 +37,8 @@ type fakeKernel struct {
 
 	// mayDetach judges the removal of a link from a namespace with processes.
 	mayDetach func(ipam.Owner, *fakeNS) bool
-	// held is the address that an owner holds.
-	held func(ipam.Owner) (netip.Addr, bool)
-	// network is that of an owner's lease.
+	// held is the address that an owner holds, and network the network of that.
+	held    func(ipam.Owner) (netip.Addr, bool)
 	network func(ipam.Owner) string
 	// lost is told of links that vanish without Detach; nil: nobody is.
 	lost func(ipam.Owner)
@@ -346,8 +345,7 @@ func (h *fakeHandle) Attach(_ context.Context, s netsetup.Spec) (e netsetup.Endp
 	}
 	if l == nil {
 		for o, other := range k.links {
-			sibling := keyOf(o) == keyOf(s.Owner) && o.Created == s.Owner.Created && k.network(o) != k.network(s.Owner)
-			if other.ns == h.p.ns && !sibling && o.Kind == ipam.OwnerContainer && s.Owner.Kind == ipam.OwnerContainer {
+			if other.ns == h.p.ns && !k.siblings(o, s.Owner) && o.Kind == ipam.OwnerContainer && s.Owner.Kind == ipam.OwnerContainer {
 				k.breaks("%s gets a link in the namespace that has the link of %s", s.Owner, o)
 			}
 		}
