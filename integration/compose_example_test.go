@@ -80,6 +80,7 @@ func TestComposeExample(t *testing.T) {
 
 	// While the server is off there is no leader.
 	atServer.powerOff(server)
+	atHome.compose("stop") // nerdctl's removal races with containerd's restart monitor
 	atHome.compose("up", "-d", "--force-recreate", "app")
 	atHome.gets("blog-app-1", map[string]string{"db": "db secret"})
 	other := atHome.project("other", composeServer+"services: {web: {<<: *server}}\n")
@@ -94,10 +95,15 @@ func TestComposeExample(t *testing.T) {
 	atHome.powerOn(home)
 	atServer.serves(in.lan.Outside, "192.0.2.1", answer)
 
-	atHome.compose(steps[2]...)
-	atServer.eventually("only the proxy's network is left", func() error { return sameNames(atServer.projectNetworks("blog"), "blog-front") })
-	atServer.compose(steps[2]...)
-	atHome.eventually("no network is left", func() error { return sameNames(atHome.projectNetworks("blog")) })
+	// Soon after a reboot, down may find no leader yet.
+	atServer.eventually("only the proxy's network is left", func() error {
+		atHome.compose(steps[2]...)
+		return sameNames(atServer.projectNetworks("blog"), "blog-front")
+	})
+	atHome.eventually("no network is left", func() error {
+		atServer.compose(steps[2]...)
+		return sameNames(atHome.projectNetworks("blog"))
+	})
 }
 
 func sameNames(got []string, want ...string) error {

@@ -95,6 +95,7 @@ services:
   tool: {<<: *server, profiles: [tools]}
   broken: {<<: *server, profiles: [never], env_file: missing.env}
 `
+	b.env = append(b.env, "CNI_PATH="+t.TempDir()) // no plugins, so nerdctl must create no network
 	d := b.project("files", main)
 	d.write("parts/base.yaml", composeServer+"services: {base: {<<: *server, networks: {default: {aliases: [extended]}}}}\n")
 	d.write("parts/cache.yaml", composeServer+"services: {cache: {<<: *server}}\n")
@@ -137,6 +138,11 @@ services:
 	}
 	d.compose("--namespace", "team", "-p", "second", "up", "-d")
 	b.gets("second-web-1", map[string]string{"cache": "cache"})
+	d.compose("-n", "team", "-p", "second", "rm", "-fs")
+	d.compose("-p", "second", "down")
+	if err := sameNames(b.projectNetworks("second"), "second-default"); err != nil {
+		t.Errorf("after down in another namespace: %v", err)
+	}
 	d.compose("-n", "team", "-p", "second", "down")
 	if err := sameNames(b.projectNetworks("second")); err != nil {
 		t.Error(err)
@@ -153,7 +159,7 @@ func TestComposeVerbs(t *testing.T) {
 services:
   db: {<<: *server, environment: {WHO: ` + who + `}, networks: {default: {ipv4_address: 10.5.0.100}}}
   web: {<<: *server, depends_on: [db], ports: [80], dns: [192.0.2.254]}
-  sidecar: {<<: *server, network_mode: "service:db", command: [sleep, infinity]}
+  sidecar: {<<: *server, network_mode: "service:db", command: [sleep, infinity], restart: always, deploy: {restart_policy: {condition: any}}}
 networks: {default: {ipam: {config: [{subnet: 10.5.0.0/24}]}}}
 `
 	}
@@ -163,6 +169,12 @@ networks: {default: {ipam: {config: [{subnet: 10.5.0.0/24}]}}}
 	b.gets("verbs-web-1", map[string]string{"db": "first"})
 	d.compose("up", "-d", "--scale", "web=2")
 	b.gets("verbs-db-1", map[string]string{"verbs-web-2": "web"})
+	if labels := b.nerd("inspect", "-f", "{{.Config.Labels}}", "verbs-sidecar-1"); strings.Contains(labels, "restart.policy") {
+		t.Errorf("containerd would restart the sidecar in the namespace of an old PID: %s", labels)
+	}
+	d.write("compose.yaml", strings.Replace(file("second"), "db: {<<: *server,", "db: {<<: *server, image: missing,", 1))
+	d.refuses(1, "missing", "up", "-d")
+	d.compose("exec", "-T", "sidecar", "wget", "-qO-", "http://web/") // it runs again
 	d.write("compose.yaml", file("second"))
 	d.compose("up", "-d", "db")
 	if r := d.compose("exec", "-T", "sidecar", "wget", "-qO-", "http://web/"); r.stdout != "web\n" {
@@ -218,6 +230,9 @@ func TestComposeForeground(t *testing.T) {
 	for seen := 0; seen < 3 && lines.Scan(); {
 		seen += strings.Count(lines.Text(), "hello")
 	}
+	// A rejection after the start is not this command's: up must neither end nor remove anything.
+	other := b.project("front", composeServer+"services: {web: {<<: *server, labels: {stellar.io/ip: 10.9.9.9}, container_name: front-web-2}}\n")
+	other.refuses(5, "10.9.9.9", "up", "-d")
 	if err := errors.Join(syscall.Kill(-cmd.Process.Pid, syscall.SIGINT), cmd.Wait()); err != nil {
 		t.Errorf("up in the foreground: %v", err)
 	}
@@ -225,8 +240,11 @@ func TestComposeForeground(t *testing.T) {
 		t.Errorf("after Ctrl-C: %s", got)
 	}
 
-	d.write("compose.yaml", composeServer+"services: {web: {<<: *server, restart: always, labels: {stellar.io/ip: 10.9.9.9}}, db: {<<: *server}}\n")
-	d.refuses(5, "10.9.9.9", "up")
+	bad := b.project("bad", composeServer+"services: {web: {<<: *server, restart: always, depends_on: [db], labels: {stellar.io/ip: 10.9.9.9}}, db: {<<: *server}}\n")
+	bad.refuses(5, "10.9.9.9", "up")
+	if ids, networks := bad.compose("ps", "-aq").stdout, b.projectNetworks("bad"); ids != "" || len(networks) > 0 {
+		t.Errorf("a rejected up leaves %s %v", ids, networks)
+	}
 }
 
 // TestComposeSharedNetwork: projects share a network by `name`, or as an external one, also from

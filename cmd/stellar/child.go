@@ -7,19 +7,25 @@ import (
 	"os/signal"
 	"regexp"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// descendantTimeout bounds the wait for what a killed child leaves running.
-const descendantTimeout = 10 * time.Second
+// The wait for what a killed child leaves running. After SIGINT that is work in progress; after
+// other signals it may be commands that follow logs for ever.
+const (
+	interruptedTimeout = time.Minute
+	descendantTimeout  = 10 * time.Second
+)
 
 // runChild runs a program on this process's terminal, and passes on the signals that ask it to
-// end. Closing abort, which may be nil, sends it SIGINT. If a signal kills the program, runChild
-// also waits for the commands that it has started, because they may still create containers.
-func (a *app) runChild(path string, args []string, abort <-chan struct{}) (*os.ProcessState, error) {
+// end. If a signal kills the program, runChild also waits for the commands that it has started,
+// because they may still create containers. monitor, which may be nil, runs beside the program and
+// must return once ended is closed; if it returns true, the program gets SIGINT.
+func (a *app) runChild(path string, args []string, monitor func(pid int, ended <-chan struct{}) bool) (*os.ProcessState, error) {
 	signals := make(chan os.Signal, 4)
 	for _, sig := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
 		if !signal.Ignored(sig) { // as under nohup
@@ -40,21 +46,31 @@ func (a *app) runChild(path string, args []string, abort <-chan struct{}) (*os.P
 	if err != nil {
 		return nil, err
 	}
-	done := make(chan error, 1)
-	go func() { done <- cmd.Wait() }()
-	for {
+	done, ended := make(chan error, 1), make(chan struct{})
+	var group sync.WaitGroup
+	defer group.Wait()
+	group.Go(func() { done <- cmd.Wait(); close(ended) })
+	abort := make(chan struct{}, 1)
+	group.Go(func() {
+		if monitor != nil && monitor(cmd.Process.Pid, ended) {
+			abort <- struct{}{}
+		}
+	})
+	for timeout := descendantTimeout; ; {
 		select {
 		case sig := <-signals:
-			signalChild(cmd.Process, sig)
+			if signalChild(cmd.Process, sig); sig == syscall.SIGINT {
+				timeout = interruptedTimeout
+			}
 		case <-abort:
-			abort = nil
+			timeout = interruptedTimeout
 			signalChild(cmd.Process, syscall.SIGINT)
 		case err := <-done:
 			if cmd.ProcessState == nil {
 				return nil, err
 			}
 			if !cmd.ProcessState.Exited() {
-				awaitHangup(pipe[0], signals)
+				awaitHangup(pipe[0], timeout, signals)
 			}
 			return cmd.ProcessState, nil
 		}
@@ -64,17 +80,22 @@ func (a *app) runChild(path string, args []string, abort <-chan struct{}) (*os.P
 // sigintIgnored matches /proc/PID/status if SIGINT, the second bit of the mask, is ignored.
 var sigintIgnored = regexp.MustCompile(`(?m)^SigIgn:\s+[0-9a-f]*[2367abef]$`)
 
+func ignoresSIGINT(pid int) bool {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return err == nil && sigintIgnored.Match(status)
+}
+
 // signalChild sends SIGTERM in place of a SIGINT that the child would ignore.
 func signalChild(child *os.Process, sig os.Signal) {
-	if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", child.Pid)); err == nil && sig == syscall.SIGINT && sigintIgnored.Match(status) {
+	if sig == syscall.SIGINT && ignoresSIGINT(child.Pid) {
 		sig = syscall.SIGTERM
 	}
 	_ = child.Signal(sig) // fails if it has ended
 }
 
-// awaitHangup waits until a pipe has no writer, descendantTimeout has passed, or a signal comes.
-func awaitHangup(fd int, signals <-chan os.Signal) {
-	for deadline := time.Now().Add(descendantTimeout); len(signals) == 0 && time.Now().Before(deadline); {
+// awaitHangup waits until a pipe has no writer, the timeout has passed, or a signal comes.
+func awaitHangup(fd int, timeout time.Duration, signals <-chan os.Signal) {
+	for deadline := time.Now().Add(timeout); len(signals) == 0 && time.Now().Before(deadline); {
 		if n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd)}}, 100); err == nil && n > 0 {
 			return
 		}

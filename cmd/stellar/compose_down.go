@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/runtime/compose"
 )
 
 // down removes the containers, and then leaves the networks that no container of this node uses.
@@ -30,11 +31,7 @@ func (c *composeCmd) down(ctx context.Context) error {
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	kept, err := c.leave(ctx, cl, c.plan.Project, nil)
-	if err == nil {
-		err = c.leaveShared(ctx, cl)
-	}
-	switch {
+	switch kept, err := c.leaveAll(ctx, cl); {
 	case err != nil:
 		c.warn("the containers are removed, but the project's networks remain until the next `stellar compose down`: %v", err)
 	case len(kept) > 0 && len(c.line.Args) == 0:
@@ -43,19 +40,34 @@ func (c *composeCmd) down(ctx context.Context) error {
 	return nil
 }
 
-// leaveShared leaves the networks of other projects that the file uses.
-func (c *composeCmd) leaveShared(ctx context.Context, cl *client.Client) error {
+// leaveAll leaves the project's networks, and those of other projects that the file uses. It returns
+// the project's that stay. Those that are closed to the namespace are a namesake's.
+func (c *composeCmd) leaveAll(ctx context.Context, cl *client.Client) (kept []string, err error) {
 	existing, _, err := cl.Networks(ctx)
+	if err != nil {
+		return nil, err
+	}
 	need, _ := c.plan.Select(c.plan.Services(nil, false)) // a file with errors can be taken down
-	for _, n := range need.Networks {
-		if have, _ := networkNamed(existing, n.Name); err == nil && (n.External || n.Named) && have.Project != "" && have.Project != c.plan.Project {
-			_, err = c.leave(ctx, cl, have.Project, []string{n.Name})
+	byProject := map[string][]string{}
+	for _, have := range existing {
+		shared := slices.ContainsFunc(need.Networks, func(n compose.Network) bool { return n.Name == have.Name && (n.External || n.Named) })
+		if (have.Project == c.plan.Project || have.Project != "" && shared) && admits(have, c.line.Namespace(c.app.getenv)) {
+			byProject[have.Project] = append(byProject[have.Project], have.Name)
 		}
 	}
-	return err
+	for project, networks := range byProject {
+		stay, err := c.leave(ctx, cl, project, networks)
+		if err != nil {
+			return nil, err
+		}
+		if project == c.plan.Project {
+			kept = stay
+		}
+	}
+	return kept, nil
 }
 
-// leave takes this node out of a project's networks, or all if none is named. It returns those
+// leave takes this node out of networks of a project. It returns those
 // that containers still use, after the agent has caught up with containers that were removed.
 func (c *composeCmd) leave(ctx context.Context, cl *client.Client, project string, networks []string) (kept []string, err error) {
 	var remaining []composeContainer

@@ -63,7 +63,7 @@ func (c *composeCmd) projectSpecs(networks []compose.Network, existing []api.Net
 		default:
 			c.warn("network %s: %s exists and does not belong to this project; using it as if it were external", n.Key, n.Name)
 		}
-		if !slices.Contains(have.Namespaces, own.Namespace) && !slices.Contains(have.Namespaces, "*") {
+		if !admits(have, own.Namespace) {
 			return nil, api.Errorf(api.CodeDenied, "network %s is closed to the containerd namespace %s", n.Name, own.Namespace).
 				WithHint("add the namespace with `stellar network set " + n.Name + " --allow-namespace LIST`")
 		}
@@ -87,4 +87,9 @@ func networkNamed(networks []api.Network, name string) (api.Network, bool) {
 		return networks[i], true
 	}
 	return api.Network{}, false
+}
+
+// admits reports whether containers of a containerd namespace may use the network.
+func admits(n api.Network, namespace string) bool {
+	return slices.Contains(n.Namespaces, namespace) || slices.Contains(n.Namespaces, "*")
 }

@@ -7,7 +7,9 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -55,7 +57,8 @@ func (c *composeCmd) up(ctx context.Context) error {
 	added, err := c.createNetworks(ctx, cl, need.Networks)
 	early := false
 	if err == nil && len(sharers) > 0 {
-		_, err = c.nerdctl(ctx, append([]string{"rm", "--force"}, sharers...)...)
+		early = true
+		_, err = c.nerdctl(ctx, append([]string{"stop"}, sharers...)...)
 	}
 	if err == nil {
 		early, err = c.supervise(ctx, watch)
@@ -63,11 +66,23 @@ func (c *composeCmd) up(ctx context.Context) error {
 	if err != nil && len(added) > 0 {
 		c.rollBack(context.WithoutCancel(ctx), cl, added, before, early)
 	}
+	if err != nil && early {
+		c.startAgain(context.WithoutCancel(ctx), sharers)
+	}
 	return err
 }
 
-// staleSharers returns the containers in the network namespace of a service that `up` is about to
-// recreate, and adds their services to the command line. They must go first: while the namespace
+// startAgain starts the containers that were stopped for a recreation that has not happened.
+func (c *composeCmd) startAgain(ctx context.Context, ids []string) {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+	defer cancel()
+	for _, id := range ids {
+		_, _ = c.nerdctl(ctx, "start", id) // fails if it, or its owner, has been replaced
+	}
+}
+
+// staleSharers returns the running containers in the network namespace of a service that `up` is about to
+// recreate, and adds their services to the command line. They must stop first: while the namespace
 // exists it keeps the addresses and ports that the new container asks for.
 func (c *composeCmd) staleSharers(existing []composeContainer) (ids []string) {
 	if c.line.Verb != "up" || c.line.Switch("no-recreate") {
@@ -79,7 +94,10 @@ func (c *composeCmd) staleSharers(existing []composeContainer) (ids []string) {
 		if !slices.Contains(services, owner) || digest == k.ownerDigest && !c.line.Switch("force-recreate") {
 			continue
 		}
-		if ids = append(ids, k.id); len(c.line.Args) > 0 && !slices.Contains(c.line.Args, k.service) {
+		if k.running {
+			ids = append(ids, k.id)
+		}
+		if len(c.line.Args) > 0 && !slices.Contains(c.line.Args, k.service) {
 			c.line.Args = append(c.line.Args, k.service)
 		}
 	}
@@ -162,49 +180,85 @@ func (c *composeCmd) watch(ctx context.Context, cl *client.Client) (*startwatch.
 // got as far as running; otherwise its containers may have worked for days.
 func (c *composeCmd) supervise(ctx context.Context, watch *startwatch.Watch) (early bool, err error) {
 	if err := ctx.Err(); err != nil {
-		return false, err
+		return true, err
 	}
-	var abort <-chan struct{}
-	foreground := (c.line.Verb == "up" || c.line.Verb == "run") && !c.line.Switch("detach")
-	if foreground {
-		abort = watch.Failed()
+	finish := sync.OnceValue(func() error {
+		defer watch.Close() // what happens to the containers later is not this command's
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitTimeout)
+		defer cancel()
+		ids, err := c.runtime().Running(ctx, c.projectFilter())
+		rejected := watch.Finish(ctx, ids...)
+		for _, warning := range watch.Warnings() {
+			c.warn("%s", warning)
+		}
+		if err != nil {
+			c.warn("cannot tell whether all containers have their networks: %v", err)
+		}
+		return rejected
+	})
+	var monitor func(int, <-chan struct{}) bool
+	started := false
+	if c.line.Verb == "up" && !c.line.Switch("detach") {
+		monitor = func(pid int, ended <-chan struct{}) bool {
+			if !awaitLogs(pid, ended, watch.Failed()) {
+				return chans.Closed(watch.Failed())
+			}
+			started = finish() == nil
+			return !started
+		}
 	}
-	status, err := c.runNerdctl(abort)
+	status, err := c.runNerdctl(monitor)
 	if err != nil {
 		return false, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), waitTimeout)
-	defer cancel()
-	ids, err := c.runtime().Running(ctx, c.projectFilter())
 	if status != 0 {
 		err = exitStatus{status}
 	}
-	rejected := watch.Finish(ctx, ids...)
-	for _, warning := range watch.Warnings() {
-		c.warn("%s", warning)
+	rejected := finish()
+	// --abort-on-container-exit can end a started project before the monitor has seen it.
+	started = started || rejected == nil && status.Exited() && c.line.Switch("abort-on-container-exit")
+	return !started && c.line.Verb != "run", cmp.Or(rejected, err)
+}
+
+// awaitLogs waits until an `up` in the foreground has started all services. nerdctl then follows
+// their logs, and no longer ignores SIGINT. It returns false if one of the channels is closed first.
+func awaitLogs(pid int, ended, failed <-chan struct{}) bool {
+	ticker := time.NewTicker(10 * time.Millisecond)
+	defer ticker.Stop()
+	for ignored := false; ; {
+		select {
+		case <-ended:
+			return false
+		case <-failed:
+			return false
+		case <-ticker.C:
+		}
+		if ignoresSIGINT(pid) {
+			ignored = true
+			ticker.Reset(100 * time.Millisecond)
+		} else if ignored && syscall.Kill(pid, 0) == nil {
+			return true
+		}
 	}
-	// Once nerdctl follows the logs, it handles SIGINT and exits with 0.
-	early = !foreground || status.Signal() == syscall.SIGINT || status.ExitStatus() > 0 && !c.line.Switch("abort-on-container-exit")
-	return early && c.line.Verb != "run", cmp.Or(rejected, err)
 }
 
 // runNerdctl runs the command line. For `up` and `create` it keeps Ctrl-C from the commands that
 // nerdctl starts: an interrupted `nerdctl run` can leave its container's name reserved for good.
 // They inherit an ignored SIGINT, and runChild ends nerdctl itself with SIGTERM.
-func (c *composeCmd) runNerdctl(abort <-chan struct{}) (syscall.WaitStatus, error) {
+func (c *composeCmd) runNerdctl(monitor func(int, <-chan struct{}) bool) (syscall.WaitStatus, error) {
 	path, args := c.path, c.line.Argv()
 	if c.line.Verb == "up" || c.line.Verb == "create" {
 		path, args = "/bin/sh", append([]string{"-c", `trap '' INT; exec "$0" "$@"`, path}, args...)
 	}
 	interrupts := make(chan os.Signal, 1)
 	signal.Notify(interrupts, syscall.SIGINT)
-	state, err := c.app.runChild(path, args, abort)
+	state, err := c.app.runChild(path, args, monitor)
 	signal.Stop(interrupts)
 	if err != nil {
 		return 0, err
 	}
 	status, _ := state.Sys().(syscall.WaitStatus) // always one on Linux
-	if status.Signal() == syscall.SIGTERM && (len(interrupts) > 0 || chans.Closed(abort)) {
+	if status.Signal() == syscall.SIGTERM && len(interrupts) > 0 {
 		status = syscall.WaitStatus(syscall.SIGINT)
 	}
 	return status, nil

@@ -20,7 +20,8 @@ const skippedProfile = "stellar-skipped"
 // so their containers are not recreated.
 func (p *Plan) Override(skip []string) []byte {
 	var b bytes.Buffer
-	b.WriteString("networks: !reset null\n")
+	// A service of a disabled profile would bring `default` back, and nerdctl would create it.
+	b.WriteString("networks: !override {default: {name: none, external: true}}\n")
 	if len(p.services) > 0 {
 		b.WriteString("services:\n")
 	}
@@ -44,6 +45,12 @@ func (s *service) override() (lines []string) {
 	if s.mode != "" {
 		add("network_mode: %s", value(s.mode))
 		add("networks: !reset null")
+	}
+	if s.noRestart {
+		add(`restart: "no"`)
+	}
+	if s.noRestart && s.config.Deploy.RestartPolicy != nil {
+		add("deploy: {restart_policy: !reset null}")
 	}
 	if s.hostname != "" {
 		add("hostname: %s", value(s.hostname))

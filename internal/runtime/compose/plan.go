@@ -39,7 +39,8 @@ func NewPlan(p *Project, run *OneOff) *Plan {
 }
 
 // Services returns the named services that exist, or all if none is named, sorted. With deps it
-// adds those that they depend on, as nerdctl does.
+// adds those that they depend on, as nerdctl does. The owner of a shared network namespace is
+// always added.
 func (p *Plan) Services(names []string, deps bool) []string {
 	if len(names) == 0 {
 		return slices.Sorted(maps.Keys(p.services))
@@ -49,6 +50,9 @@ func (p *Plan) Services(names []string, deps bool) []string {
 		s := p.services[queue[0]]
 		if s == nil || found[s.name] {
 			continue
+		}
+		if owner, _ := p.Owner(s.name); owner != "" {
+			queue = append(queue, owner)
 		}
 		if found[s.name] = true; deps {
 			queue = slices.AppendSeq(queue, maps.Keys(s.config.DependsOn))

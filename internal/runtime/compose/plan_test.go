@@ -102,6 +102,30 @@ func TestSelection(t *testing.T) {
 	}
 }
 
+// TestSharerFollowsItsOwner: whatever recreates the owner of a network namespace recreates the sharer.
+func TestSharerFollowsItsOwner(t *testing.T) {
+	t.Parallel()
+	plan := func(image, network string) *Plan {
+		project, err := Parse([]byte("name: p\nnetworks: {default: {name: " + network + "}}\n" +
+			"services: {vpn: {image: " + image + ", networks: {default: null}}, app: {network_mode: 'service:vpn'}}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return NewPlan(project, nil)
+	}
+	digests := map[string]bool{}
+	for _, p := range []*Plan{plan("a", "net"), plan("a", "net"), plan("b", "net"), plan("a", "other")} {
+		_, digest := p.Owner("app")
+		digests[digest] = true
+	}
+	if len(digests) != 3 {
+		t.Errorf("want three digests, got %v", digests)
+	}
+	if got := plan("a", "net").Services([]string{"app"}, false); !slices.Equal(got, []string{"app", "vpn"}) {
+		t.Errorf("--no-deps app starts %v", got)
+	}
+}
+
 func TestNetworkName(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]string{"shop_default": "shop-default", "my-shop_back": "my-shop-back", "proxy": "proxy", "a-b": "a-b"} {

@@ -36,6 +36,10 @@ type serviceConfig struct {
 	ExternalLinks []string                  `yaml:"external_links"`
 	DNS           []string                  `yaml:"dns"`
 	Ports         []portConfig              `yaml:"ports"`
+	Restart       string                    `yaml:"restart"`
+	Deploy        struct {
+		RestartPolicy *struct{} `yaml:"restart_policy"`
+	} `yaml:"deploy"`
 
 	digest string // of all its attributes, also those that are not decoded
 }

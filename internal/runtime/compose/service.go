@@ -2,6 +2,8 @@ package compose
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -21,12 +23,13 @@ type service struct {
 	name   string
 	config serviceConfig
 
-	mode     string     // its new network_mode; empty: unchanged
-	networks []*Network // Stellar's, in the order of the label
-	labels   map[string]string
-	hostname string         // empty: unchanged
-	ports    []portConfig   // those that stay with nerdctl, if mode is none
-	fixed    []publish.Port // all host ports that it needs
+	mode      string     // its new network_mode; empty: unchanged
+	networks  []*Network // Stellar's, in the order of the label
+	labels    map[string]string
+	hostname  string         // empty: unchanged
+	ports     []portConfig   // those that stay with nerdctl, if mode is none
+	fixed     []publish.Port // all host ports that it needs
+	noRestart bool
 	findings
 }
 
@@ -36,7 +39,13 @@ func planService(p *Project, name string, networks map[string]*Network, run *One
 	if owner, ok := strings.CutPrefix(s.config.NetworkMode, "service:"); ok {
 		// nerdctl knows only the form with a container's name.
 		s.mode = "container:" + cmp.Or(p.Services[owner].ContainerName, p.Name+"-"+owner+"-1")
-		s.labels[OwnerLabel] = p.Services[owner].digest
+		sum := sha256.Sum256(fmt.Append(nil, p.Services[owner].digest, planService(p, owner, networks, nil).override()))
+		s.labels[OwnerLabel] = fmt.Sprintf("%.8x", sum)
+		// containerd would restart it in the namespace of the owner's old PID, which may by then
+		// be a process of the host.
+		if s.noRestart = cmp.Or(s.config.Restart, "no") != "no" || s.config.Deploy.RestartPolicy != nil; s.noRestart {
+			s.ignore("its restart policy, because it shares the network of %s: after a reboot or a crash, start it with `stellar compose up -d`", owner)
+		}
 	}
 	if s.config.NetworkMode != "" || len(s.config.Networks) == 0 {
 		return s

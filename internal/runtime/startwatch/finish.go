@@ -103,9 +103,8 @@ func (w *Watch) discard(ctx context.Context, id string) error {
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	if list[0].Created.Before(w.since) {
-		_, err = w.nerdctl.output(ctx, "stop", "--time", "0", id)
-	} else {
+	// First in any case: containerd's restart monitor would race with the removal.
+	if _, err = w.nerdctl.output(ctx, "stop", "--time", "0", id); !list[0].Created.Before(w.since) {
 		_, err = w.nerdctl.output(ctx, "rm", "--force", "--volumes", id)
 	}
 	return err

@@ -49,6 +49,7 @@ type Watch struct {
 	mu       sync.Mutex              // guards the fields below
 	known    map[string]api.Endpoint // by an event's subject
 	failures map[string]failure      // by container ID
+	firstUp  map[string]time.Time    // of the first attach, by container ID
 	warnings []string
 }
 
@@ -67,7 +68,7 @@ func Start(ctx context.Context, agent *client.Client, nerdctl Nerdctl, match fun
 	w := &Watch{
 		agent: agent, nerdctl: nerdctl, match: match, since: time.Now(),
 		failed: make(chan struct{}), attached: make(chan struct{}),
-		known: map[string]api.Endpoint{}, failures: map[string]failure{},
+		known: map[string]api.Endpoint{}, failures: map[string]failure{}, firstUp: map[string]time.Time{},
 	}
 	ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx)) // Finish follows an interrupt, too
 	w.follower.Go(func() {
@@ -151,9 +152,12 @@ func (w *Watch) readEvents(ctx context.Context, follow bool) error {
 		case event.Type == eventAttached:
 			w.mu.Lock()
 			closeOnce(w.attached)
+			if _, ok := w.firstUp[e.Container]; !ok {
+				w.firstUp[e.Container] = event.Time
+			}
 			w.mu.Unlock()
 		default:
-			w.fail(e.Container, e.Name, event.Message)
+			w.failAt(event.Time, e.Container, e.Name, event.Message)
 		}
 		return nil
 	})
@@ -183,9 +187,16 @@ func (w *Watch) endpointOf(ctx context.Context, subject string) api.Endpoint {
 }
 
 // fail records a container's first failure.
-func (w *Watch) fail(id, name, reason string) {
+func (w *Watch) fail(id, name, reason string) { w.failAt(time.Now(), id, name, reason) }
+
+// failAt ignores a container that has had its networks: had one been missing, the agent would have
+// killed it long before. It may have data by now.
+func (w *Watch) failAt(at time.Time, id, name, reason string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if up, ok := w.firstUp[id]; ok && at.Sub(up) > 2*attachTimeout {
+		return
+	}
 	if _, ok := w.failures[id]; !ok {
 		w.failures[id] = failure{cmp.Or(name, id), reason}
 	}

@@ -11,6 +11,7 @@ services:
     behind-vpn:
         image: x
         network_mode: service:vpn
+        restart: always
         depends_on:
             vpn:
                 condition: service_started
