@@ -45,7 +45,7 @@ func (n *Network) syncGuard(ctx context.Context) error {
 func (n *Network) admissions(c *nlx.Conn, admitted, recorded map[string]admission) map[string]admission {
 	want, networks := make(map[string]admission, len(admitted)), n.networks.Load()
 	for name, a := range admitted {
-		if n.table.held(a.owner) {
+		if n.table.held(a.owner) && !networks.lacksSubnetAt(a.addr) {
 			want[name] = a
 		}
 	}
@@ -53,7 +53,7 @@ func (n *Network) admissions(c *nlx.Conn, admitted, recorded map[string]admissio
 		if _, ok := want[p.HostIfname]; ok {
 			continue
 		}
-		if p.Apart && (!networks.of(p.Addr).named || n.isolationFault(p.Addr) != nil) {
+		if networks.isLeftover(p) || p.Apart && n.isolationFault(p.Addr) != nil {
 			continue
 		}
 		a := admission{owner: p.Owner, index: p.HostIndex, addr: p.Addr, mac: p.MAC, routed: p.Routed}
@@ -69,6 +69,28 @@ func (n *Network) admissions(c *nlx.Conn, admitted, recorded map[string]admissio
 		want[p.HostIfname] = a
 	}
 	return want
+}
+
+// lacksSubnetAt reports whether a named network has the address, in a prefix without a subnet of this node.
+func (r *networkList) lacksSubnetAt(a netip.Addr) bool {
+	w := r.of(a)
+	return w.named && !w.Subnet.IsValid()
+}
+
+// isLeftover reports whether a port's network is gone, also if another one has its prefix now.
+func (r *networkList) isLeftover(p port) bool {
+	return p.Apart && (!r.of(p.Addr).named || r.lacksSubnetAt(p.Addr))
+}
+
+// dismissLeftovers cuts off the ports whose network is gone.
+func (n *Network) dismissLeftovers(networks *networkList) error {
+	var indexes []int
+	for _, p := range n.table.all() {
+		if networks.isLeftover(p) {
+			indexes = append(indexes, p.HostIndex)
+		}
+	}
+	return n.guard.dismiss(indexes...)
 }
 
 // guestMAC is the hardware address of an endpoint that was made before there was

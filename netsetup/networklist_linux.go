@@ -17,8 +17,8 @@ import (
 // come before Ensure: then Ensure makes all of it. On an error that is not ErrInvalid what
 // is missing is made by Run, or by the next call; NetworkFault says which networks are out of use until then.
 //
-// A network is removed after its endpoints: those that are left pass nothing. Routes to
-// other nodes' subnets are not made here.
+// A network is removed after its endpoints: those that are left pass nothing, also in the prefix
+// of a later network, until that has a Subnet. Routes to other nodes' subnets are not made here.
 func (n *Network) SetNetworks(ctx context.Context, all []NetworkSpec, grants []Grant) error {
 	if !n.cfg.Subnet.IsValid() {
 		return ErrNoSubnet
@@ -35,6 +35,10 @@ func (n *Network) SetNetworks(ctx context.Context, all []NetworkSpec, grants []G
 	n.networksSet.Store(true)
 	if !n.modeChecked.Load() {
 		return nil
+	}
+	// Leftovers go first: the new rules would take them for members of the network that has their addresses.
+	if err := n.dismissLeftovers(r); err != nil {
+		n.log.Debug("leftover endpoints are not dismissed yet", "err", err) // syncGuard writes the whole set
 	}
 	err = errors.Join(n.syncFilter(ctx), n.syncNode(ctx), n.syncGuard(ctx))
 	err = errors.Join(err, n.isolation.Load().err)

@@ -29,7 +29,7 @@ type allocator struct {
 	network Network      // with that subnet
 	stop    func() error // ends Holder.Run and waits for it
 	retired atomic.Bool  // it binds no address any more, and is closed when none is left
-	gone    atomic.Bool  // its network was removed: the agent detaches its endpoints
+	gone    atomic.Bool  // its network was removed, or is a project's that this node has left: the agent detaches its endpoints
 }
 
 // allocators returns the open allocators, in a list that is never modified. The default

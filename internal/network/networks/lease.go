@@ -61,6 +61,8 @@ func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease,
 	}
 	a, n := m.byNetwork(r.Network), m.plan.Load().network(r.Network)
 	switch {
+	case a != nil && m.departing(a.network) != nil:
+		return holder.Lease{}, fmt.Errorf("network %s: %w", a.network.Name, errDeparting)
 	case a != nil && n.Project.Fixed:
 		return bindFixed(ctx, a, n, r)
 	case a != nil:
@@ -122,7 +124,7 @@ func (m *Manager) Unreserve(ctx context.Context, a netip.Addr) error {
 // Of returns the network of one of this node's addresses, and the default network for any other.
 func (m *Manager) Of(a netip.Addr) Network { return m.byAddr(a).network }
 
-// Gone reports whether an address belongs to a network that was removed.
+// Gone reports whether an address belongs to a network that was removed, or to a project that this node has left.
 func (m *Manager) Gone(a netip.Addr) bool { return m.byAddr(a).gone.Load() }
 
 // Subnets returns the subnets that this node serves, the default network's first.

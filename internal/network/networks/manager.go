@@ -72,14 +72,17 @@ type Manager struct {
 	plan    atomic.Pointer[Plan] // the latest that was followed
 	changed atomic.Pointer[func()]
 	full    atomic.Pointer[map[string]error] // by network, why this node gets no subnet; see claim
-	saved   saved                            // as it is on disk
 	settled bool                             // the kernel has the plan in force, as a whole
 
-	mu      sync.Mutex       // guards what follows
-	inForce uint64           // index of the latest plan that is in force, but for failed
-	problem error            // why a later plan is not in force
-	failed  map[string]error // by name, the networks that this node cannot program; never modified
-	moved   chan struct{}    // closed when any of them has changed
+	saving sync.Mutex // guards the file and, after Start, saved; taken before mu
+	saved  saved      // as it is on disk
+
+	mu         sync.Mutex // guards what follows
+	departures departures
+	inForce    uint64           // index of the latest plan that is in force, but for failed
+	problem    error            // why a later plan is not in force
+	failed     map[string]error // by name, the networks that this node cannot program; never modified
+	moved      chan struct{}    // closed when inForce, problem or failed has changed
 }
 
 // New returns a manager that has the saved plan.
@@ -94,14 +97,16 @@ func New(cfg Config) *Manager {
 // that network; Run retries the others.
 func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup.Endpoint) error {
 	// The default network also gets the endpoints of no network, and reports them.
-	named := append(m.latest().named(), m.saved.Leaving...)
+	latest := m.latest()
+	leaving := m.saved.leavingBy(latest, first)
+	named := append(latest.named(), leaving...)
 	rest := slices.DeleteFunc(slices.Clone(endpoints), func(e netsetup.Endpoint) bool {
 		return slices.ContainsFunc(named, func(n Network) bool { return n.Subnet.Prefix.Contains(e.Addr) })
 	})
 	if err := m.open(ctx, first, rest); err != nil {
 		return err
 	}
-	for _, n := range m.saved.Leaving { // before the plan's networks: an address has one allocator
+	for _, n := range leaving { // before the plan's networks: an address has one allocator
 		if err := m.open(ctx, n, n.filter(endpoints)); err != nil {
 			m.cfg.Logger.Warn("addresses of a removed network are not known", "network", n.Name, "err", err)
 		}
@@ -199,6 +204,9 @@ func (m *Manager) follow(ctx context.Context, p Plan) error {
 	err = errors.Join(err, saveErr)
 	maps.Copy(failed, m.openAll(ctx, usable, saveErr))
 	m.plan.Store(&p)
+	if saveErr == nil {
+		m.dropFinishedDepartures(p)
+	}
 
 	m.mu.Lock()
 	otherFailures := !maps.EqualFunc(m.failed, failed, func(_, _ error) bool { return true })
@@ -228,7 +236,7 @@ func (m *Manager) retireLost(p Plan) {
 		case !exists || now.SubnetKey != was.SubnetKey:
 			a.Retire(errNotOurs)
 			a.retired.Store(true)
-			a.gone.Store(!exists)
+			a.gone.Store(!exists || a.network.Project.Name != "") // the next node that joins gets a project's subnet
 		case now.Epoch != was.Epoch || a.retired.Load(): // handed out to this node anew
 			m.close(a)
 		}
@@ -241,7 +249,7 @@ func (m *Manager) retired() []*allocator {
 }
 
 // specs is Plan.specs, with the subnet that this node once had in a network in which it has
-// none: the containers there keep running.
+// none: the containers there keep running. A prefix with leftovers gets no subnet, which cuts them off.
 func (m *Manager) specs(p Plan) ([]netsetup.NetworkSpec, []netsetup.Grant) {
 	former := map[string]netip.Prefix{}
 	for _, a := range slices.Backward(m.allocators()) {
@@ -254,8 +262,26 @@ func (m *Manager) specs(p Plan) ([]netsetup.NetworkSpec, []netsetup.Grant) {
 		if subnet := former[r.Name]; !p.network(r.Name).Subnet.Prefix.IsValid() && r.Prefix.Contains(subnet.Addr()) {
 			specs[i].Subnet = subnet
 		}
+		if m.leftoversIn(r.Prefix) != nil {
+			specs[i].Subnet = netip.Prefix{}
+		}
 	}
 	return specs, grants
+}
+
+// leftoversIn returns an allocator in the prefix whose endpoints the agent has yet to detach, or nil.
+func (m *Manager) leftoversIn(prefix netip.Prefix) *allocator {
+	for _, a := range m.allocators() {
+		if a.gone.Load() && a.network.Subnet.Prefix.Overlaps(prefix) {
+			return a
+		}
+	}
+	return nil
+}
+
+// errOccupied says that a former allocator's addresses keep a network from being used.
+func (a *allocator) errOccupied() error {
+	return fmt.Errorf("containers of the former network %s still have addresses in %s", a.network.Name, a.network.Subnet.Prefix)
 }
 
 // openAll opens the subnets of the plan that have no allocator yet, unless saveErr says that
@@ -278,11 +304,14 @@ func (m *Manager) openAll(ctx context.Context, p Plan, saveErr error) map[string
 		var err error
 		for _, prefix := range n.Prefixes() {
 			err = cmp.Or(err, m.cfg.Kernel.NetworkFault(prefix))
+			if a := m.leftoversIn(prefix); a != nil && prefix.Overlaps(n.Subnet.Prefix) {
+				err = cmp.Or(err, a.errOccupied())
+			}
 		}
 		if err == nil && n.Subnet.Prefix.IsValid() && ids[n.Subnet.SubnetKey] != n.ID {
 			switch i := slices.IndexFunc(open, func(a *allocator) bool { return a.network.Subnet.Prefix.Overlaps(n.Subnet.Prefix) }); {
 			case i >= 0:
-				err = fmt.Errorf("containers of the former network %s still have addresses in %s", open[i].network.Name, n.Subnet.Prefix)
+				err = open[i].errOccupied()
 			case saveErr != nil:
 				err = saveErr
 			default:

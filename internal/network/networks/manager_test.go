@@ -102,7 +102,11 @@ func (c *cluster) NetworkFault(prefix netip.Prefix) error {
 	return nil
 }
 
-func (c *cluster) List(context.Context) ([]netsetup.Endpoint, error) { return c.endpoints, nil }
+func (c *cluster) List(context.Context) ([]netsetup.Endpoint, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.endpoints, nil
+}
 
 // start runs a manager on a data directory until the returned function is called.
 func (c *cluster) start(dir string) (m *Manager, stop func()) {

@@ -38,7 +38,7 @@ func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.Proj
 	if err := (ipam.Envelope{Commands: []ipam.Command{c}}).Validate(); err != nil {
 		return up, err
 	}
-	before := p.Manager.latest()
+	before := p.Manager.withoutDeparting(p.Manager.latest())
 	up, changed := compareProject(before, c)
 	if len(changed) > 0 {
 		if err = p.proposeUp(ctx, c, before, changed); err != nil && ctx.Err() == nil {
@@ -54,7 +54,7 @@ func (b *Backend) UpProject(ctx context.Context, s api.ProjectSpec) (up api.Proj
 	if len(up.Added) > 0 { // the caller does not learn of them, and may be gone
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
-		if err := p.Propose(ctx, ipam.DownProject{Node: b.ID, Project: c.Project, Networks: up.Added}); err != nil {
+		if err := p.proposeDown(ctx, ipam.DownProject{Node: b.ID, Project: c.Project, Networks: up.Added}); err != nil {
 			p.Manager.cfg.Logger.Warn("networks of a project that failed to start may be left", "project", c.Project, "networks", up.Added, "err", err)
 		}
 	}
@@ -124,7 +124,13 @@ func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, chan
 			c.HostRanges = append(c.HostRanges, r)
 		}
 	}
-	return p.Propose(ctx, c)
+	if err := p.Propose(ctx, c); err != nil {
+		return err
+	}
+	for _, n := range changed {
+		p.Manager.confirmHeld(n.Name)
+	}
+	return nil
 }
 
 const (
@@ -167,7 +173,7 @@ func (b *Backend) DownProject(ctx context.Context, name string, networks ...stri
 	occupied := p.awaitEmpty(ctx, b.ID, own)
 	empty := slices.DeleteFunc(slices.Clone(own), func(n string) bool { return slices.Contains(occupied, n) })
 	if len(empty) > 0 {
-		if err := p.Propose(ctx, ipam.DownProject{Node: b.ID, Project: name, Networks: empty}); err != nil {
+		if err := p.proposeDown(ctx, ipam.DownProject{Node: b.ID, Project: name, Networks: empty}); err != nil {
 			return down, err
 		}
 	}
@@ -218,7 +224,7 @@ func (m *Manager) awaitUsable(ctx context.Context, networks []ipam.ProjectNetwor
 		plan, latest := m.plan.Load(), m.latest()
 		i := slices.IndexFunc(networks, func(want ipam.ProjectNetwork) bool {
 			n, a := plan.network(want.Name), m.byNetwork(want.Name)
-			return failed[want.Name] != nil || a == nil || a.network.Subnet.Fence() != latest.network(want.Name).Subnet.Fence() ||
+			return failed[want.Name] != nil || a == nil || departureOf(a.network) != departureOf(latest.network(want.Name)) ||
 				n.ID != a.network.ID || n.Definition(n.Access) != want
 		})
 		if i < 0 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"reflect"
+	"slices"
 
 	"stellar.io/stellar/internal/base/atomicfile"
 )
@@ -13,6 +14,8 @@ import (
 type saved struct {
 	Plan    Plan      `json:"plan"`
 	Leaving []Network `json:"leaving,omitempty"` // in which it has had subnets, and containers have addresses
+	// Departing are subnets of Plan that the cluster may have freed.
+	Departing []departure `json:"departing,omitempty"`
 }
 
 // load reads the file. If it is damaged, the replicated state alone counts.
@@ -24,7 +27,7 @@ func (m *Manager) load() {
 		kept = saved{}
 	}
 	m.plan.Store(&kept.Plan)
-	m.saved = kept
+	m.saved, m.departures.doubtful = kept, slices.Clone(kept.Departing)
 }
 
 // save stores the plan that is about to be in force. A node that has only ever had the
@@ -34,10 +37,18 @@ func (m *Manager) save(p Plan) error {
 	for _, a := range m.retired() {
 		now.Leaving = append(now.Leaving, a.network)
 	}
+	m.saving.Lock()
+	defer m.saving.Unlock()
 	if len(p.named())+len(now.Leaving)+len(m.saved.Plan.named())+len(m.saved.Leaving) == 0 && !p.limited() && !m.saved.Plan.limited() {
 		return nil
 	}
-	if now.Plan.same(m.saved.Plan) && reflect.DeepEqual(now.Leaving, m.saved.Leaving) {
+	return m.write(now)
+}
+
+// write stores now with the present departures, unless the file has that. The caller holds saving.
+func (m *Manager) write(now saved) error {
+	now.Departing = m.departuresIn(now.Plan)
+	if now.Plan.same(m.saved.Plan) && reflect.DeepEqual(now.Leaving, m.saved.Leaving) && slices.Equal(now.Departing, m.saved.Departing) {
 		return nil
 	}
 	if err := atomicfile.WriteJSON(m.cfg.File, now); err != nil {
@@ -45,4 +56,19 @@ func (m *Manager) save(p Plan) error {
 	}
 	m.saved = now
 	return nil
+}
+
+// leavingBy returns Leaving and the saved networks whose subnets a later plan does not give this
+// node. Their endpoints must not be adopted by a network that has the addresses now.
+func (s saved) leavingBy(later Plan, first Network) []Network {
+	leaving := slices.Clone(s.Leaving)
+	for _, n := range s.Plan.named() {
+		now := later.network(n.Name)
+		kept := now.ID == n.ID && now.Subnet.SubnetKey == n.Subnet.SubnetKey
+		overlaps := func(o Network) bool { return o.Subnet.Prefix.Overlaps(n.Subnet.Prefix) }
+		if n.Subnet.Prefix.IsValid() && !kept && !overlaps(first) && !slices.ContainsFunc(leaving, overlaps) {
+			leaving = append(leaving, n)
+		}
+	}
+	return leaving
 }
