@@ -205,6 +205,7 @@ type Endpoint struct {
 	// Position orders the endpoints of one container, which have the same Key: 0 for its first network.
 	Position   int
 	Multihomed bool // its container has other endpoints
+	Down       bool // its CNI client has taken it down
 }
 
 // isUp reports whether the container has its interface.

@@ -51,7 +51,7 @@ func (j *job) describe() Endpoint {
 	e := Endpoint{
 		Key: j.Key, Owner: j.owner, Created: j.created, PID: j.taskPID, Grade: j.grade, Phases: j.phases, Reason: j.warning,
 		Name: j.name, Ports: j.published.ports, ResolvConf: j.resolvConf, Position: j.role.position, Multihomed: j.role.multihomed,
-		Strict: j.strict(),
+		Strict: j.strict(), Down: j.down(),
 	}
 	if j.published.refused != nil {
 		e.Reason = cmp.Or(e.Reason, j.published.refused.Reason)

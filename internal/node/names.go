@@ -69,7 +69,12 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []dns.Endpoint, ch
 		out = append(out, dns.Endpoint{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached})
 	}
 	p.agent.EndpointsWith(func(e *agent.Endpoint) bool {
-		if i, ok := index[e.Owner]; ok && e.NamesKnown {
+		i, ok := index[e.Owner]
+		if ok {
+			out[i].Unusable = e.Down || e.State == agent.StateRejected || e.State == agent.StateRetrying
+			out[i].Multihomed = e.Multihomed
+		}
+		if ok && e.NamesKnown {
 			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, e.Names, e.Service, e.Ready
 			out[i].Position = e.Position
 			for _, a := range e.Resolvers {

@@ -36,7 +36,7 @@ func siblings(endpoints []Endpoint, saved map[netip.Addr]Host) map[ipam.Owner][]
 		}
 	}
 	for _, list := range all {
-		known := !slices.ContainsFunc(list, func(e Endpoint) bool { return !e.Known })
+		known := !slices.ContainsFunc(list, func(e Endpoint) bool { return !e.Known && (e.Attached || !e.Unusable) })
 		rank := func(e Endpoint) int {
 			if known {
 				return e.Position
@@ -54,15 +54,26 @@ func siblings(endpoints []Endpoint, saved map[netip.Addr]Host) map[ipam.Owner][]
 	return all
 }
 
+// networksOf returns Host.Networks for the endpoints from siblings. A lease without an interface
+// counts only while it is about to get one: not if it is unusable, nor while a restarted agent has
+// not looked at the running container.
+func networksOf(all []Endpoint) (networks []string) {
+	unread := slices.ContainsFunc(all, func(e Endpoint) bool { return e.Attached && !e.Known })
+	for _, e := range all {
+		if (e.Attached || !e.Unusable && !unread) && !slices.Contains(networks, e.Network) {
+			networks = append(networks, e.Network)
+		}
+	}
+	if len(networks) < 2 {
+		return nil
+	}
+	return networks
+}
+
 // withView adds to an endpoint's host what decides the answers to its own queries. all are the
 // container's endpoints from siblings, search the search lists by address. The caller holds refreshing.
 func (a *Announcer) withView(h Host, e Endpoint, all []Endpoint, search map[netip.Addr][]string) Host {
-	h.Networks = nil
-	for _, sibling := range all {
-		if !slices.Contains(h.Networks, sibling.Network) {
-			h.Networks = append(h.Networks, sibling.Network)
-		}
-	}
+	h.Networks = networksOf(all)
 	if e.Known {
 		h.Links, h.Resolvers = parseLinks(e.Links), parseResolvers(e, all)
 	}
@@ -76,7 +87,7 @@ func (a *Announcer) withView(h Host, e Endpoint, all []Endpoint, search map[neti
 		domains = saved.Search
 	}
 	h.Search = domains
-	if h.Name == "" && len(h.Networks)+len(h.Links)+len(h.Resolvers) > 0 { // the zone holds no host without a name
+	if h.Name == "" { // the zone holds no host without a name, and a client's queries wait for its host
 		h.Addr, h.Network, h.Node, h.Name = e.Addr, e.Network, a.cfg.Node, addrLabel(e.Addr)
 	}
 	return h

@@ -73,9 +73,10 @@ type Feeder struct {
 // changes are what the server has not been told. Only their places are kept: the state says
 // what is there now, so their order does not matter, and several of one address are one.
 type changes struct {
-	all     bool // everything
-	rest    bool // machines, networks and records
-	stopped bool // Update.Stopped
+	all     bool                // everything
+	rest    bool                // machines, networks and records
+	stopped bool                // Update.Stopped
+	plain   map[netip.Addr]bool // Update.Plain
 	subnets map[ipam.SubnetKey]struct{}
 	addrs   map[netip.Addr]struct{}
 }
@@ -97,7 +98,7 @@ func (c *changes) subnet(k ipam.SubnetKey) {
 }
 
 func (c *changes) none() bool {
-	return !c.all && !c.rest && !c.stopped && len(c.subnets)+len(c.addrs) == 0
+	return !c.all && !c.rest && !c.stopped && len(c.subnets)+len(c.addrs)+len(c.plain) == 0
 }
 
 // NewFeeder returns a feeder that does nothing yet.

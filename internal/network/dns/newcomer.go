@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/dockerstate"
 )
 
 // clientTimeout bounds the wait for a client's own host, which is looked for every clientInterval.
@@ -14,8 +15,8 @@ const clientTimeout, clientInterval = time.Second, 2 * time.Millisecond
 
 // newcomers are the clients that have asked without having a host in the zone. A container's first
 // query can arrive before the agent's update, and the answer depends on the container's networks,
-// links and project. A client that never gets a host waits only once. The node's subnets bound
-// their number.
+// links and project. Every attached container gets a host. Any other client waits once, and again
+// after each change of the address's lease or host. The node's subnets bound their number.
 type newcomers struct {
 	mu       sync.Mutex // guards deadline
 	deadline map[netip.Addr]time.Time
@@ -43,6 +44,49 @@ func (n *newcomers) forget(client netip.Addr) {
 	delete(n.deadline, client)
 }
 
+// forgetAll is forget for all clients.
+func (n *newcomers) forgetAll() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	clear(n.deadline)
+}
+
+// isPlain reports whether a container that has not started will get the answers of any client in
+// its network. Docker's fallback names are known only at the attach.
+func isPlain(h Host, e Endpoint) bool {
+	return e.Known && !e.Unusable && !e.Multihomed && e.Owner.Namespace != dockerstate.Namespace &&
+		h.Project == "" && len(h.Networks)+len(h.Links)+len(h.Resolvers)+len(h.FallbackNames) == 0
+}
+
+// pendingSince returns Update.Plain for a server that knows an earlier observation, which may be nil.
+func (o *observation) pendingSince(earlier *observation) map[netip.Addr]bool {
+	if earlier == nil {
+		return o.pending
+	}
+	changed := map[netip.Addr]bool{}
+	for a := range earlier.pending {
+		if _, still := o.pending[a]; !still {
+			changed[a] = false
+		}
+	}
+	for a, plain := range o.pending {
+		if was, had := earlier.pending[a]; !had || was != plain {
+			changed[a] = plain
+		}
+	}
+	return changed
+}
+
+// setPlain applies Update.Plain. The caller has locked z.
+func (z *Zone) setPlain(changed map[netip.Addr]bool) {
+	for a, plain := range changed {
+		z.newcomers.forget(a)
+		if delete(z.plain, a); plain {
+			z.plain[a] = true
+		}
+	}
+}
+
 // mustAwaitClient reports whether a query has to wait for the client's own host. Without an agent
 // none will come.
 func (s *Server) mustAwaitClient(q *query) bool {
@@ -53,7 +97,7 @@ func (s *Server) mustAwaitClient(q *query) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
 	_, known := z.hosts[q.client]
-	return !known && !z.isLaptop(q.client) && z.newcomers.waits(q.client)
+	return !known && !z.plain[q.client] && !z.isLaptop(q.client) && z.newcomers.waits(q.client)
 }
 
 // awaitClient blocks while mustAwaitClient.

@@ -57,6 +57,7 @@ func (f *Feeder) followOwn(b base, c *changes) {
 		return
 	}
 	c.stopped = f.observed == nil || !latest.stopped.equal(f.observed.stopped)
+	c.plain = latest.pendingSince(f.observed)
 	f.observed = latest
 	was, r := f.overlay.own, latest.report
 	if !slices.Equal(was.Subnets, r.Subnets) {
@@ -81,6 +82,9 @@ func (f *Feeder) update(b base, c *changes) Update {
 	}
 	if f.observed != nil && (c.all || c.stopped) {
 		u.Stopped = f.observed.stopped
+	}
+	if u.Plain = c.plain; f.observed != nil && c.all {
+		u.Plain = f.observed.pending
 	}
 	f.overlay.dropReplicated(b)
 	fetched := slices.AppendSeq([]netip.Addr{}, maps.Keys(f.overlay.overrides))

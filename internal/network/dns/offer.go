@@ -25,6 +25,10 @@ type Endpoint struct {
 	Network  string
 	Hostname string
 	Attached bool
+	// Unusable: the endpoint is rejected, has failed, or was taken down by its CNI client. It
+	// keeps its lease, and an interface that it already has.
+	Unusable   bool
+	Multihomed bool // its container asks for other networks too
 	// Known says that the agent has read the container's labels. Until then the fields below
 	// are not set, and the endpoint keeps the names and the service that it had.
 	Known   bool
@@ -73,8 +77,9 @@ type observation struct {
 	report  Report
 	offers  []offer
 	stopped StoppedServices
-	targets map[target]bool // true: attached, and so to be probed
-	ready   map[target]bool // the probes' results
+	pending map[netip.Addr]bool // the leases without an interface; true: see isPlain
+	targets map[target]bool     // true: attached, and so to be probed
+	ready   map[target]bool     // the probes' results
 }
 
 // follows reports whether the observation is the one that these facts lead to. Of an endpoint
@@ -197,6 +202,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	o := &observation{
 		report: Report{Subnets: subnets, Hosts: make(map[netip.Addr]Host, len(endpoints))},
 		offers: make([]offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: StoppedServices{},
+		pending: map[netip.Addr]bool{},
 	}
 	several := siblings(endpoints, a.saved)
 	a.cfg.View(func(s *ipam.State) {
@@ -214,10 +220,11 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 			}
 			h = a.withView(h, e, several[containerOf(e.Owner)], search)
 			h.FallbackNames = a.fallbackNames(h, e, several[containerOf(e.Owner)], fallbacks)
-			if e.Attached && h.Name != "" {
+			if e.Attached {
 				o.report.Hosts[e.Addr] = h
 			} else {
 				o.stopped.add(h)
+				o.pending[e.Addr] = isPlain(h, e)
 			}
 			o.offers = append(o.offers, offer{e, service})
 		}

@@ -33,6 +33,7 @@ type Zone struct {
 	current  bool // what is new is heard of
 	liveness
 
+	plain     map[netip.Addr]bool // see Update.Plain; only true entries
 	newcomers newcomers
 }
 
@@ -52,7 +53,7 @@ func (n *name) empty() bool {
 func NewZone() *Zone {
 	return &Zone{
 		hosts: map[netip.Addr]Host{}, machines: map[ipam.NodeID]Machine{}, records: map[string][]Record{},
-		names: map[string]*name{}, projects: map[string]*project{},
+		names: map[string]*name{}, projects: map[string]*project{}, plain: map[netip.Addr]bool{},
 	}
 }
 
@@ -70,6 +71,9 @@ type Update struct {
 	Records  []Record     `json:"records"`         // all; null: as before
 	// Stopped is all of them; null: as before.
 	Stopped StoppedServices `json:"stopped,omitzero"`
+	// Plain has the node's leases without an interface that are new, changed or ended. True: the
+	// container's first query need not wait for its host. It is not saved.
+	Plain map[netip.Addr]bool `json:"plain,omitempty"`
 	// Current says whether what is new will be told. It is kept until the next word.
 	Current *bool  `json:"current,omitempty"`
 	Origin  Origin `json:"origin,omitzero"`
@@ -100,6 +104,7 @@ func (z *Zone) Apply(u Update) {
 	if u.Records != nil {
 		z.setRecords(u.Records)
 	}
+	z.setPlain(u.Plain)
 	z.origin.merge(u.Origin)
 	if u.Stopped != nil {
 		z.stopped = u.Stopped
@@ -115,10 +120,8 @@ func (z *Zone) replace(other *Zone) {
 	defer z.mu.Unlock()
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
 	z.replaceProjects(other.projects)
-	for a := range z.hosts {
-		z.newcomers.forget(a)
-	}
-	z.stopped = other.stopped
+	z.newcomers.forgetAll()
+	z.stopped, z.plain = other.stopped, other.plain
 	z.current, z.origin = other.current, other.origin
 	if other.local.settings.Listen.IsValid() {
 		z.local.settings = other.local.settings
