@@ -19,7 +19,7 @@ import (
 )
 
 // portPicker remembers the host ports that the agent has picked for dynamic mappings. A container
-// keeps them until it is removed, also while it is stopped. The zero value is ready.
+// keeps them while it asks for them, also while it is stopped. The zero value is ready.
 type portPicker struct {
 	// turn, for the zero subject, guards the fields. It is held from the choice of a port until that
 	// is published and saved. Only containers with dynamic mappings wait for it.
@@ -157,8 +157,8 @@ func lowestPort(p publish.Port, taken, avoid portSet) (publish.Port, bool) {
 }
 
 // othersPorts returns the ports that are picked for other containers, and the fixed ones that
-// those ask for, running or not. It drops the picks of containers that are gone. The caller holds
-// the picker's lock.
+// those ask for, running or not. It drops the picks of containers that are gone or ask for them no
+// more. The caller holds the picker's lock.
 func (j *job) othersPorts() (picked, fixed portSet) {
 	listed := chans.Closed(j.settled) // before containerd's first listing, a container may only be unknown
 	picked, fixed = portSet{}, portSet{}
@@ -171,6 +171,10 @@ func (j *job) othersPorts() (picked, fixed portSet) {
 			delete(j.picker.picks, s)
 			j.picker.unsaved = true
 		default:
+			if ports := c.stillAsked(pick.ports); len(ports) < len(pick.ports) {
+				pick.ports = ports
+				j.picker.picks[s], j.picker.unsaved = pick, true
+			}
 			picked.add(pick.ports...)
 		}
 	}
@@ -180,6 +184,20 @@ func (j *job) othersPorts() (picked, fixed portSet) {
 		}
 	}
 	return picked, fixed
+}
+
+// stillAsked returns the picked ports that a dynamic mapping of the container allows; all of them
+// if its mappings are not known. c may be nil. The caller holds the agent's lock.
+func (c *container) stillAsked(picked []publish.Port) []publish.Port {
+	if c == nil || c.judged == nil || c.judged.invalid != nil {
+		return picked
+	}
+	if c.judged.wish == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(picked), func(k publish.Port) bool {
+		return !slices.ContainsFunc(c.judged.wish.Publish, func(p publish.Port) bool { return p.Dynamic() && p.Allows(k) })
+	})
 }
 
 // picksPath is not directly in Config.Dir, where every JSON file is a Request.
