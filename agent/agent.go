@@ -21,7 +21,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -108,7 +107,7 @@ type Agent struct {
 	locks    subjectLocks
 	adoption chan struct{} // closed when the agent has adopted what an earlier one left
 
-	networksVersion atomic.Uint64 // counts the calls of NetworksChanged
+	networks networkVersions
 
 	mu         sync.Mutex // guards the block; never locked over I/O
 	containers map[subject]*container

@@ -38,10 +38,3 @@ func (t *subjectLocks) lock(ctx context.Context, s subject) (release func(), err
 		}
 	}
 }
-
-// held reports whether a call has locked s.
-func (t *subjectLocks) held(s subject) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.busy[s] != nil
-}

@@ -26,7 +26,7 @@ func (j *job) judge(c *events.Container) (*judged, []membership) {
 	j.requested = j.requestsFor(c)
 	trust := labels.Trust{Prior: j.verdict.prior, Copies: j.verdict.copies}
 	wish, err := j.requested.parse(c, trust, j.cfg.Networks.Names())
-	list := j.memberships(c.Namespace, wish, j.requested, len(j.requested) > 0 && j.locks.held(j.subject))
+	list := j.memberships(c.Namespace, wish, j.requested)
 	if len(list) == 0 {
 		wish = nil
 	}
@@ -100,8 +100,6 @@ func (j *job) learn(c *events.Container, seen time.Time) {
 	j.secondary = (c.CNI || j.ownNetwork) && !j.byCNI()
 	j.assign(c, list, found.invalid)
 	j.assignRoles()
-	j.order = j.passOrder()
-	j.record = j.order[0]
 }
 
 // notePID records since when the task is known to have its pid: since containerd first

@@ -15,7 +15,7 @@ import (
 // bound when no task runs. r.Key names it; r.Created is filled in. With r.Realm, the container
 // gets that network besides those that it has; without, those of its labels or the default one.
 func (a *Agent) Attach(ctx context.Context, r Request) (Endpoint, error) {
-	r.Source = SourceManual
+	r.Source, r.pending = SourceManual, r.Realm != ""
 	if _, err := r.wish(); err != nil {
 		return Endpoint{}, err
 	}
@@ -82,6 +82,11 @@ func (a *Agent) request(ctx context.Context, r Request, change func(*hint), done
 	if err = a.dropReplaced(r, replaced); err == nil {
 		a.updateSiblings(ctx, r)
 		e, err = a.workUntil(ctx, s, change, endpointFor(r), done)
+	}
+	if err == nil && r.pending {
+		r.pending = false
+		written = a.requests.put(r)
+		a.requeue(s) // the network is strict from now on
 	}
 	if err = errors.Join(err, <-written); err == nil {
 		return e, nil

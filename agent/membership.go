@@ -83,7 +83,7 @@ func (l requestList) parse(c *events.Container, t labels.Trust, networks []strin
 	for _, r := range l {
 		asked, _ := r.wish() // was valid when it was made
 		if refused := wish.Add(&labels.Wish{Hostname: asked.Hostname, Publish: asked.Publish, Source: r.Source}); refused != nil {
-			refused.Strict = wish.Strict
+			refused.Strict = wish.Strict && !r.pending
 			return nil, refused
 		}
 	}
@@ -91,8 +91,8 @@ func (l requestList) parse(c *events.Container, t labels.Trust, networks []strin
 }
 
 // memberships splits a container's wish by network, without the networks that were detached by
-// hand. pending: a caller waits for the outcome of a request, and withdraws it if it fails.
-func (a *Agent) memberships(namespace string, wish *labels.Wish, requests requestList, pending bool) (list []membership) {
+// hand.
+func (a *Agent) memberships(namespace string, wish *labels.Wish, requests requestList) (list []membership) {
 	if wish == nil {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (a *Agent) memberships(namespace string, wish *labels.Wish, requests reques
 			m.wish.Source, m.refused = m.asked.Source, m.wish.Add(asked)
 			m.wish.Ifname = cmp.Or(asked.Ifname, m.wish.Ifname) // also if refused: the client waits for that name
 			// A failed `endpoint attach --network` must not kill a strict container.
-			m.wish.Strict = m.wish.Strict && !(pending && m.asked.Source == SourceManual && m.asked.Realm != "")
+			m.wish.Strict = m.wish.Strict && !m.asked.pending
 		case wish.Source == SourceCNI || wish.Source == SourceManual:
 			m.wish.Source = "label"
 		}
@@ -156,21 +156,76 @@ func (a *Agent) primaryOf(networks []string, usable func(int) bool) int {
 	return max(fallback, 0)
 }
 
-// assignRoles gives each current record its role, and leaves the ports to the primary one.
-func (j *job) assignRoles() {
+// assignRoles gives each current record its role, and the ports to the primary one. It reports
+// whether a role has changed.
+func (j *job) assignRoles() (changed bool) {
 	records := j.current()
+	primary := j.choosePrimary(records)
+	for i, r := range records {
+		was := r.role
+		r.role = role{position: i, multihomed: len(records) > 1, primary: i == primary}
+		changed = changed || r.role != was
+		switch {
+		case r.wish == nil:
+		case i == primary:
+			r.wish.Publish = j.judged.wish.Publish
+		default:
+			r.wish.Publish = nil
+		}
+	}
+	j.order = j.passOrder()
+	j.record = j.order[0]
+	return changed
+}
+
+// choosePrimary returns the index of the record that gets the default route and the ports. While
+// the container has an endpoint, they move only to a record that has one: its attach may fail.
+func (j *job) choosePrimary(records []*record) int {
+	if len(records) == 1 {
+		return 0
+	}
+	allowed := func(r *record) bool { // an endpoint that outlives a refusal keeps its role
+		return !r.down() && (r.refused == nil || r.endpoint != nil && !j.networkGone(r)) && (!r.unavailable || r.alive())
+	}
+	linked := func(r *record) bool { return allowed(r) && r.endpoint != nil && (r.proc == nil || r.alive()) }
+	anyLinked := slices.ContainsFunc(records, linked)
 	var networks []string
 	for _, r := range records {
 		networks = append(networks, r.network)
 	}
-	primary := j.primaryOf(networks, func(i int) bool {
-		r := records[i] // an endpoint that outlives a refusal keeps its role
-		return !r.down() && (r.refused == nil || r.endpoint != nil && !j.networkGone(r))
+	return j.primaryOf(networks, func(i int) bool {
+		r := records[i]
+		return linked(r) || allowed(r) && (r.role.primary || !anyLinked)
 	})
-	for i, r := range records {
-		r.role = role{position: i, multihomed: len(records) > 1, primary: i == primary}
-		if i != primary && r.wish != nil {
-			r.wish.Publish = nil
+}
+
+// noteAvailability records whether the outcome of the record's steps rules out its network. A
+// port that cannot be published does not: it would fail in any network. A strict container needs
+// all its networks, so its roles stay.
+func (j *job) noteAvailability(err error) {
+	refused, rejected := asRejection(err)
+	switch {
+	case err == nil, j.strict():
+		j.unavailable = false
+	case rejected:
+		j.unavailable = refused.Code != "port-taken" && refused.Code != "publish"
+	default:
+		_, leased := j.cfg.Leases.Lookup(j.owner)
+		j.unavailable = j.unavailable || !leased
+	}
+}
+
+// explainMissingRoute shows on the other endpoints why the primary one is rejected.
+func (j *job) explainMissingRoute() {
+	i := slices.IndexFunc(j.order, func(r *record) bool { return r.role.primary && r.shown.State == StateRejected })
+	if i < 0 {
+		return
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, r := range j.order {
+		if r.shown.isUp() && r.shown.Reason == "" {
+			r.shown.Reason = "no default route and no published ports: " + j.order[i].shown.Reason
 		}
 	}
 }
@@ -181,7 +236,7 @@ func (r *record) down() bool { return r.asked != nil && r.asked.Down }
 // routesStale reports whether the endpoint's routes may not be those for its role and the node's
 // networks. A default route alone never needs a change.
 func (j *job) routesStale() bool {
-	return j.routesFor != j.role || (j.role.multihomed || !j.routed) && j.routesVersion != j.networksVersion.Load()
+	return j.routesFor != j.role || (j.role.multihomed || !j.routed) && j.routesVersion != j.networkVersion(j.network)
 }
 
 // passOrder returns the current records in the order of a pass. Those that may have to give up

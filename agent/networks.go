@@ -3,6 +3,7 @@ package agent
 import (
 	"net/netip"
 	"slices"
+	"sync"
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/ipam"
@@ -56,14 +57,63 @@ func (a *Agent) networkGone(r *record) bool {
 	return r.endpoint != nil && a.cfg.Networks.Gone(r.endpoint.Addr)
 }
 
-// NetworksChanged queues the containers that may ask for another network than the first, those
-// that were rejected, and those whose routes follow the networks' prefixes and grants.
+// fingerprinter is an optional part of Networks. Without it, each change concerns all networks.
+type fingerprinter interface {
+	// Fingerprints returns a text for each network that changes with anything that its containers
+	// depend on.
+	Fingerprints() map[string]string
+}
+
+// networkVersions tracks when each network has changed last.
+type networkVersions struct {
+	mu           sync.Mutex        // guards all below
+	latest       uint64            // counts the calls of update
+	fingerprints map[string]string // at the last call; nil: not known
+	versions     map[string]uint64 // latest at the network's last change
+}
+
+// update takes the present fingerprints, and returns a condition that holds for the networks that
+// have changed, come or gone.
+func (v *networkVersions) update(networks Networks) (changed func(network string) bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	before, now := v.fingerprints, map[string]string(nil)
+	if f, ok := networks.(fingerprinter); ok {
+		now = f.Fingerprints()
+	}
+	changed = func(network string) bool { return before == nil || before[network] != now[network] }
+	v.latest++
+	versions := map[string]uint64{}
+	for _, network := range networks.Names() {
+		versions[network] = v.versions[network]
+		if changed(network) {
+			versions[network] = v.latest
+		}
+	}
+	v.fingerprints, v.versions = now, versions
+	return changed
+}
+
+// networkVersion returns a number that changes whenever the routes of a network's containers may.
+func (a *Agent) networkVersion(network string) uint64 {
+	a.networks.mu.Lock()
+	defer a.networks.mu.Unlock()
+	return a.networks.versions[network]
+}
+
+// NetworksChanged queues the containers that lack a network, and those that depend on one that has
+// changed. An only interface in the default network depends on nothing.
 func (a *Agent) NetworksChanged() {
-	a.networksVersion.Add(1)
+	changed := a.networks.update(a.cfg.Networks)
+	affected := anyCurrent(func(r *record) bool {
+		e := &r.shown
+		if e.State == StateRejected || e.State == StateRetrying || e.Address.IsValid() && a.cfg.Networks.Gone(e.Address) {
+			return true
+		}
+		depends := e.State != "" && e.Network != ipam.DefaultNetwork || e.isUp() && (e.Multihomed || !e.DefaultRoute)
+		return depends && (changed(e.Network) || changed(r.network))
+	})
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.addEach(anyCurrent(func(r *record) bool {
-		e := &r.shown
-		return e.State == StateRejected || e.State != "" && e.Network != ipam.DefaultNetwork || e.isUp() && (e.Multihomed || !e.DefaultRoute)
-	}))
+	a.addEach(func(c *container) bool { return c.judged != nil && c.judged.refused != nil || affected(c) })
 }

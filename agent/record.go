@@ -118,7 +118,9 @@ type record struct {
 	phases    []Phase // of the last attach
 	warning   string  // shown as the reason of an endpoint that is up
 	published published
-	// The endpoint has the routes for this role and this Agent.networksVersion.
+	// unavailable: the last attempt got no lease in the network, or its attach was rejected.
+	unavailable bool
+	// The endpoint has the routes for this role and this Agent.networkVersion.
 	routesFor     role
 	routesVersion uint64
 

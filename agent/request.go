@@ -61,6 +61,10 @@ type Request struct {
 	Boot string `json:"boot,omitempty"`
 	// Seq numbers the requests of one container. The agent sets it.
 	Seq int `json:"seq,omitempty"`
+
+	// pending: `endpoint attach --network` waits for the outcome, and withdraws the request if that
+	// is a failure. Until then it is in memory only, so that a crash withdraws it too.
+	pending bool
 }
 
 // subject returns whom the request is for. An attachment has at most one.
@@ -173,7 +177,7 @@ func (s *requests) put(r Request) (written <-chan error) {
 	s.mu.Unlock()
 	done := make(chan error, 1)
 	// The end of an attachment needs no file: its client repeats a DEL that was not answered.
-	if s.dir == "" || !changed || r.Down && r.subject().isAttachment() {
+	if s.dir == "" || !changed || r.pending || r.Down && r.subject().isAttachment() {
 		done <- nil
 		return done
 	}

@@ -102,7 +102,7 @@ func (j *job) attach(ctx context.Context) error {
 		Ifname: j.owner.Interface, DefaultRoute: j.role.primary && !j.secondary,
 		Multihomed: j.role.multihomed, Position: j.role.position, OwnTable: j.secondary && j.choice.Docker != nil,
 	}
-	version := j.networksVersion.Load()
+	version := j.networkVersion(j.network)
 	j.warning = ""
 	if j.secondary && j.role.primary {
 		j.warning = "the container has a network of its own: no default route here"

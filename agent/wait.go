@@ -162,7 +162,7 @@ func (a *Agent) Asked(ctx context.Context, key events.Key) (*labels.Wish, error)
 	a.mu.Unlock()
 	requests := a.storedBeside(&Request{Key: key, Created: c.Created.UnixNano()})
 	wish, err := requests.parse(&c, trust, a.cfg.Networks.Names())
-	list := a.memberships(key.Namespace, wish, requests, false)
+	list := a.memberships(key.Namespace, wish, requests)
 	if refused := fatalRefusal(list); refused != nil {
 		return nil, refused
 	}

@@ -76,11 +76,32 @@ func (j *job) converge(ctx context.Context) error {
 	if j.blocked() {
 		return j.failAll(ctx, cmp.Or(formerErr, errUnknown)) // an attach would meet the former link
 	}
-	var result error
+	// The roles depend on which endpoints come up. They settle before a waiting client or the hold
+	// lets the program start.
+	for round := range maxRounds {
+		complete, err := j.convergeRound(ctx, first, round == 0, formerErr)
+		if !complete || j.more == 0 || first.containerd != answerPresent || ctx.Err() != nil {
+			return err
+		}
+		if !j.assignRoles() {
+			j.explainMissingRoute()
+			return err
+		}
+		j.failed = false
+	}
+	return errUnknown
+}
+
+// maxRounds bounds how often one pass takes the steps for a container's records.
+const maxRounds = 3
+
+// convergeRound takes the steps for each current record, and reports whether it got through them.
+// With current, first are still the facts of the first one.
+func (j *job) convergeRound(ctx context.Context, first facts, current bool, formerErr error) (complete bool, result error) {
 	for i := range j.order {
 		j.record = j.order[i]
 		f, err := first, error(nil)
-		if i > 0 {
+		if i > 0 || !current {
 			j.clock.phases = nil
 			f, err = j.lookNext(ctx, first)
 		}
@@ -88,7 +109,7 @@ func (j *job) converge(ctx context.Context) error {
 			err = j.convergeCurrent(ctx, f)
 		}
 		if errors.Is(err, errLookAgain) {
-			return j.failAll(ctx, errors.Join(j.retryLook(err), formerErr))
+			return false, j.failAll(ctx, errors.Join(j.retryLook(err), formerErr))
 		}
 		j.failed = j.failed || err != nil
 		if errors.Is(err, errUnknown) && formerErr != nil {
@@ -97,7 +118,7 @@ func (j *job) converge(ctx context.Context) error {
 		result = errors.Join(result, j.fail(ctx, errors.Join(err, formerErr)))
 	}
 	j.lookingAgain = j.lookingAgain && j.failed
-	return result
+	return true, result
 }
 
 // convergeCurrent takes the steps for the job's record, and shows the outcome unless it fails.
@@ -105,6 +126,9 @@ func (j *job) convergeCurrent(ctx context.Context, f facts) error {
 	j.lookAtPorts(&f)
 	p := decide(f)
 	err := j.take(ctx, p)
+	if !p.backoff {
+		j.noteAvailability(err)
+	}
 	if refused, ok := asRejection(err); ok {
 		j.showRejected(refused)
 		return nil

@@ -38,6 +38,14 @@ func (m *Manager) Internal(network string) bool {
 	return slices.ContainsFunc(m.plan.Load().Networks, func(n Network) bool { return n.Name == network && n.Access.Internal })
 }
 
+// Fingerprints tells the agent which networks a change concerns; see Plan.fingerprints. A network
+// that this node cannot program has none.
+func (m *Manager) Fingerprints() map[string]string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.plan.Load().without(m.failed).fingerprints()
+}
+
 // InForce waits until this node follows what the state said at an index, or ctx ends. It
 // returns the index that it follows, and why it does not follow a later one. The index of the
 // last change of a failed network is not in force.

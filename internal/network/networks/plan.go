@@ -5,6 +5,7 @@ package networks
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -153,6 +154,22 @@ func (p Plan) Wall(from, to netip.Addr) (netsetup.Verdict, error) {
 		}
 	}
 	return v, nil
+}
+
+// fingerprints returns for each network a text of what its containers on this node depend on: who
+// may use it, its addresses, and the prefixes that grants join to it.
+func (p Plan) fingerprints() map[string]string {
+	out := make(map[string]string, len(p.Networks))
+	for _, n := range p.Networks {
+		out[n.Name] = fmt.Sprintf("%d %v %v %t %q", n.ID, n.Prefixes(), n.Subnet.Prefix, n.Access.Internal, n.Access.Namespaces)
+	}
+	for _, g := range p.Grants {
+		if out[g.From] != "" && out[g.To] != "" {
+			out[g.From] += fmt.Sprint(" to ", p.network(g.To).Prefixes())
+			out[g.To] += fmt.Sprint(" from ", p.network(g.From).Prefixes())
+		}
+	}
+	return out
 }
 
 // sameForAgent reports whether containers may ask for the same networks by both, and get the same routes.

@@ -59,3 +59,29 @@ func TestPlan(t *testing.T) {
 		t.Errorf("a node without subnets: %+v", specs)
 	}
 }
+
+// TestFingerprints: a new network changes no other's fingerprint, and a grant those of its two ends.
+func TestFingerprints(t *testing.T) {
+	t.Parallel()
+	s := state(t, staging)
+	for _, step := range []struct {
+		command ipam.Command
+		changed []string
+	}{
+		{ipam.CreateNetwork{Name: "vault", Prefix: netip.MustParsePrefix("172.30.0.0/20"), SubnetBits: 26, Namespaces: "default"}, []string{"vault"}},
+		{ipam.AllowNetwork{Grant: ipam.Grant{From: "staging", To: "vault"}}, []string{"staging", "vault"}},
+	} {
+		before := PlanOf(s, node).fingerprints()
+		apply(t, s, step.command)
+		var changed []string
+		p := PlanOf(s, node)
+		for _, n := range p.Networks {
+			if p.fingerprints()[n.Name] != before[n.Name] {
+				changed = append(changed, n.Name)
+			}
+		}
+		if diff := cmp.Diff(step.changed, changed); diff != "" {
+			t.Errorf("%T: %s", step.command, diff)
+		}
+	}
+}
