@@ -77,7 +77,9 @@ func TestNoClaimInFullNetwork(t *testing.T) {
 	c := &cluster{t: t, state: state(t, full, ipam.RegisterNode{Node: late, Name: "late", Mode: ipam.ModeBridge})}
 	m := &Manager{cfg: Config{Node: late, Cluster: c}}
 	before := c.state.Index()
-	m.claim(t.Context(), PlanOf(c.state, late).named()[0])
+	if err := m.claim(t.Context(), PlanOf(c.state, late).named()[0]); err == nil || !strings.Contains(err.Error(), "--add-subnet") {
+		t.Errorf("claim: %v, want the command that adds a prefix", err)
+	}
 	if c.state.Index() != before {
 		t.Error("a claim was proposed")
 	}
