@@ -60,6 +60,7 @@ services:
   app:
     <<: *server
     hostname: application
+    tty: true
     links: ["db:database"]
     networks: {front: {aliases: [api]}, back: {aliases: [client]}}
   db:
@@ -69,6 +70,8 @@ services:
     networks: {back: {ipv4_address: 10.5.0.10}}
   worker:
     <<: *server
+    tty: true
+    stdin_open: true
 networks:
   front: {name: storefront, driver_opts: {com.docker.network.bridge.name: br0}}
   back: {internal: true, ipam: {config: [{subnet: 10.5.0.0/24}]}}

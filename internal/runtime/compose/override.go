@@ -52,6 +52,10 @@ func (s *service) override() (lines []string) {
 	if s.noRestart && s.config.Deploy.RestartPolicy != nil {
 		add("deploy: {restart_policy: !reset null}")
 	}
+	if s.noStdin {
+		add("tty: false")
+		add("stdin_open: false")
+	}
 	if s.hostname != "" {
 		add("hostname: %s", value(s.hostname))
 	}

@@ -126,6 +126,32 @@ func TestSharerFollowsItsOwner(t *testing.T) {
 	}
 }
 
+// TestStdinIsDropped: tty and stdin_open, with which nerdctl starts no service in the background,
+// are turned off with a warning, in any network mode. `compose run` keeps its terminal.
+func TestStdinIsDropped(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		options, warning string
+		run              *OneOff
+	}{
+		{"tty: true, networks: {default: null}", "ignoring tty,", nil},
+		{"stdin_open: true, network_mode: host", "ignoring stdin_open,", nil},
+		{"tty: true, stdin_open: true", "ignoring tty and stdin_open,", nil},
+		{"tty: true", "ignoring tty,", &OneOff{Service: "other"}},
+		{"tty: true, stdin_open: true", "", &OneOff{Service: "app"}},
+		{"tty: false", "", nil},
+	} {
+		project, err := Parse([]byte("name: p\nnetworks: {default: {}}\nservices: {app: {" + tt.options + "}}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, want := describe(NewPlan(project, tt.run)), tt.warning != ""
+		if strings.Contains(got, "# warning: service app: "+tt.warning) != want || strings.Contains(got, "    tty: false\n    stdin_open: false\n") != want {
+			t.Errorf("%s, run %v: want them dropped: %t, got\n%s", tt.options, tt.run, want, got)
+		}
+	}
+}
+
 func TestNetworkName(t *testing.T) {
 	t.Parallel()
 	for name, want := range map[string]string{"shop_default": "shop-default", "my-shop_back": "my-shop-back", "proxy": "proxy", "a-b": "a-b"} {

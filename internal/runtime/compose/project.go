@@ -37,6 +37,8 @@ type serviceConfig struct {
 	DNS           []string                  `yaml:"dns"`
 	Ports         []portConfig              `yaml:"ports"`
 	Restart       string                    `yaml:"restart"`
+	TTY           bool                      `yaml:"tty"`
+	StdinOpen     bool                      `yaml:"stdin_open"`
 	Deploy        struct {
 		RestartPolicy *struct{} `yaml:"restart_policy"`
 	} `yaml:"deploy"`

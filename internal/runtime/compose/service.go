@@ -30,6 +30,7 @@ type service struct {
 	ports     []portConfig   // those that stay with nerdctl, if mode is none
 	fixed     []publish.Port // all host ports that it needs
 	noRestart bool
+	noStdin   bool // tty and stdin_open are turned off
 	findings
 }
 
@@ -46,6 +47,9 @@ func planService(p *Project, name string, networks map[string]*Network, run *One
 		if s.noRestart = cmp.Or(s.config.Restart, "no") != "no" || s.config.Deploy.RestartPolicy != nil; s.noRestart {
 			s.ignore("its restart policy, because it shares the network of %s: after a reboot or a crash, start it with `stellar compose up -d`", owner)
 		}
+	}
+	if run == nil || run.Service != name { // the command line decides for a one-off container
+		s.dropStdin()
 	}
 	if s.config.NetworkMode != "" || len(s.config.Networks) == 0 {
 		return s
@@ -70,6 +74,21 @@ func planService(p *Project, name string, networks map[string]*Network, run *One
 	}
 	s.checkLabels()
 	return s
+}
+
+// dropStdin turns tty and stdin_open off. nerdctl refuses one without the other. With both, even
+// `up -d` needs a terminal, and stays attached to the container instead of starting the next.
+func (s *service) dropStdin() {
+	var options []string
+	if s.config.TTY {
+		options = append(options, "tty")
+	}
+	if s.config.StdinOpen {
+		options = append(options, "stdin_open")
+	}
+	if s.noStdin = len(options) > 0; s.noStdin {
+		s.ignore("%s, which nerdctl does not support in the background: a program that waits for input, such as a shell, exits", strings.Join(options, " and "))
+	}
 }
 
 // setting returns the value that the file gives one of Stellar's labels.
