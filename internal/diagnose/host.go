@@ -120,7 +120,7 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 	for _, e := range endpoints {
 		g.MACs[e.Address] = e.MAC
 		for _, r := range publish.Ranges(e.Ports) {
-			g.Published = append(g.Published, check.Published{Who: e.Key.String(), Address: e.Address, HostIfname: e.HostIfname, Range: r})
+			g.Published = append(g.Published, check.Published{Who: e.Key.String(), Name: e.Name, Address: e.Address, HostIfname: e.HostIfname, Range: r})
 		}
 		if conf := e.ResolvConf; conf.State == agent.ResolvConfFailed {
 			g.ResolvConfs = append(g.ResolvConfs, check.ResolvConf{Who: e.Key.String(), Name: e.Name, Reason: conf.Reason, Remedy: conf.Remedy})

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -15,10 +16,14 @@ import (
 // Published is a container's published port, or several that follow each other.
 type Published struct {
 	Who        string
+	Name       string // its client's name for it; may be empty
 	Address    netip.Addr // of the container
 	HostIfname string
 	publish.Range
 }
+
+// container returns the name that users know.
+func (p Published) container() string { return cmp.Or(p.Name, p.Who) }
 
 // Shadowed is a program that listens at a published port: who calls it gets the container.
 type Shadowed struct {
@@ -48,7 +53,7 @@ func (j *judgement) published() {
 		if program == "" {
 			program = "a program"
 		}
-		j.warn(cause.PortShadowed, s.Who, fmt.Sprintf("%s listens at port %d, which leads to container %s: nobody reaches the program there", program, s.Port, s.Who),
+		j.warn(cause.PortShadowed, s.Who, fmt.Sprintf("%s listens at port %d, which leads to container %s: nobody reaches the program there", program, s.Port, s.container()),
 			fmt.Sprintf("stop it, or publish another port of the host, such as %d:%d", s.Port+10000, s.Container))
 	}
 }
@@ -61,7 +66,7 @@ func (j *judgement) translated(p Published) {
 	port := p.Port
 	for range p.Count {
 		if d, found := h.ForeignDNAT(j.f.Filters, links, port, firewall.Container{Addr: p.Address, Namespace: namespace, ID: id}); found {
-			j.warn(cause.PortShadowed, p.Who, fmt.Sprintf("another program's NAT rule also forwards port %d/%s of container %s, and only one of them gets the clients: %s", port.HostPort, port.ProtocolName(), p.Who, d),
+			j.warn(cause.PortShadowed, p.Who, fmt.Sprintf("another program's NAT rule also forwards port %d/%s of container %s, and only one of them gets the clients: %s", port.HostPort, port.ProtocolName(), p.container(), d),
 				"remove that rule or its container, or publish another port of the host")
 			return
 		}
@@ -77,8 +82,8 @@ func (j *judgement) exposed(p Published) {
 	for i := range uint16(p.Count) {
 		host, port := p.HostPort+i, p.Container+i
 		if name := databases[port]; name != "" {
-			j.warn(cause.PortOpen, p.Who, fmt.Sprintf("anyone who reaches this host can speak to %s of container %s, at port %d", name, p.Who, host),
-				fmt.Sprintf("publish it as private:%d:%d, or as 127.0.0.1:%d:%d", host, port, host, port))
+			j.warn(cause.PortOpen, p.Who, fmt.Sprintf("anyone who reaches this host can speak to %s of container %s, at port %d", name, p.container(), host),
+				fmt.Sprintf("publish it as 127.0.0.1:%d:%d, or by the label stellar.io/publish=private:%[1]d:%[2]d; other containers need no published port", host, port))
 		}
 	}
 }
@@ -98,7 +103,7 @@ func (j *judgement) reaches(p Published) {
 			return f.Subject == d.Where && (f.Code != cause.PortDropped || f.Mend == d.Mend)
 		})
 		if d.Certain && !told {
-			j.warn(cause.PortDropped, d.Where, fmt.Sprintf("%s drops what comes to the published port %s of container %s: %s", d.Where, p.Range, p.Who, d.Rule), d.Mend)
+			j.warn(cause.PortDropped, d.Where, fmt.Sprintf("%s drops what comes to the published port %s of container %s: %s", d.Where, p.Range, p.container(), d.Rule), d.Mend)
 		}
 	}
 }

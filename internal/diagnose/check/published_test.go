@@ -17,7 +17,7 @@ func publishes(t *testing.T, f *Facts, text string) {
 		t.Fatal(err)
 	}
 	for _, r := range publish.Ranges(ports) {
-		f.Published = append(f.Published, Published{Who: "default/a1", Address: netip.MustParseAddr("172.16.0.2"), HostIfname: "vethx", Range: r})
+		f.Published = append(f.Published, Published{Who: "default/a1", Name: "shop-db-1", Address: netip.MustParseAddr("172.16.0.2"), HostIfname: "vethx", Range: r})
 	}
 }
 
@@ -45,7 +45,7 @@ func TestJudgePublished(t *testing.T) {
 		mend   string // is in the first one's
 	}{
 		"a web server":              {"8080:80,8443:443", nil, nil, ""},
-		"a database":                {"5432:5432", nil, []string{cause.PortOpen}, "private:5432:5432"},
+		"a database":                {"5432:5432", nil, []string{cause.PortOpen}, "label stellar.io/publish=private:5432:5432"},
 		"at another port":           {"15432:5432", nil, []string{cause.PortOpen}, "127.0.0.1:15432:5432"},
 		"in a range":                {"9199-9201:9199-9201", nil, []string{cause.PortOpen}, "private:9200:9200"},
 		"by datagrams":              {"11211:11211/udp", nil, []string{cause.PortOpen}, ""},
@@ -76,6 +76,9 @@ func TestJudgePublished(t *testing.T) {
 		}
 		if !slices.Equal(codes, tt.want) || len(found) > 0 && !strings.Contains(found[0].Mend, tt.mend) {
 			t.Errorf("%s: %+v, want %v and %q", name, found, tt.want, tt.mend)
+		}
+		if len(found) > 0 && !strings.Contains(found[0].Message, "container shop-db-1") {
+			t.Errorf("%s: %q does not name the container", name, found[0].Message)
 		}
 	}
 }
