@@ -58,6 +58,8 @@ var page = []struct {
 		{label: "the same with `stellar-runc`", source: runcRun, beside: []baseline{{"runc", runcRun + ": by runc"}}},
 		{label: "CNI ADD", source: "Node: CNI ADD, stellar-cni (exec)", chart: "CNI ADD",
 			beside: []baseline{{"bridge + host-local", "Node: CNI ADD, bridge + host-local v1.9.1 (exec)"}}},
+		{label: "`stellar compose up -d` of ten services", source: "Compose: stellar compose up, ten services",
+			beside: []baseline{{"on nerdctl's bridge", "Compose: nerdctl compose up on its bridge, ten services"}}},
 		{label: "attach rate while a node fills up to {n} endpoints", source: "Node4k: one attachment of a node, lease and all, 8 at a time: rate"},
 	}},
 	{"Traffic", []figure{
