@@ -168,3 +168,15 @@ func TestReusedPrefixWaitsForLeftovers(t *testing.T) {
 		})
 	}
 }
+
+// TestUpWithUnknownOutcome: just after the leader has died, up fails as it does some seconds later.
+func TestUpWithUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	c := &cluster{t: t, state: state(t)}
+	m, stop := c.start(t.TempDir())
+	defer stop()
+	b := &Backend{ID: node, Parts: func() (*Parts, error) { return &Parts{lostReply{projectMembers{cluster: c}}, m}, nil }}
+	if _, err := b.UpProject(t.Context(), shop(api.ProjectNetwork{Name: "front"})); api.CodeOf(err) != api.CodeNoLeader {
+		t.Errorf("up: %v with code %s, want %s", err, api.CodeOf(err), api.CodeNoLeader)
+	}
+}

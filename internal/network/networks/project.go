@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore"
 )
 
 var _ server.Projects = (*Backend)(nil)
@@ -138,13 +139,15 @@ const (
 	hintSubnet = "choose another subnet, or leave `ipam` out of the compose file"
 )
 
-// explainProject adds what to do after the state has refused a project.
+// explainProject adds what to do after the proposal of a project has failed.
 func explainProject(err error) error {
 	for _, known := range []struct {
 		err  error
 		code api.Code
 		hint string
 	}{
+		// UpProject is idempotent, so nobody has to find out first whether it was done.
+		{raftstore.ErrUnknownOutcome, api.CodeNoLeader, "repeat the command when `stellar status` shows a leader; `stellar compose down` removes any network that was created"},
 		{ipam.ErrNetworkExists, api.CodeConflict, "give the project another name with -p, or declare the network `external: true`"},
 		{ipam.ErrNetworkInUse, api.CodeConflict, hintDown},
 		{ipam.ErrSubnetInUse, api.CodeConflict, "a network that spans machines has no `ipam` subnet: leave it out of the compose file"},
