@@ -16,7 +16,7 @@ import (
 // Published is a container's published port, or several that follow each other.
 type Published struct {
 	Who        string
-	Name       string // its client's name for it; may be empty
+	Name       string     // its client's name for it; may be empty
 	Address    netip.Addr // of the container
 	HostIfname string
 	publish.Range
