@@ -118,14 +118,14 @@ func (t *tx) clientsOf(id NodeID) map[string]bool {
 func (t *tx) putClient(c Client) {
 	t.clients.set(c.Name, c)
 	t.changed(clientObject(c.Key))
-	t.emit(ClusterPut{t.cluster.outside()})
+	t.emit(ClusterPut{Cluster: t.cluster.outside()})
 }
 
 func (t *tx) removeClient(name string) {
 	if c, ok := t.clients.get(name); ok {
 		t.clients.delete(name)
 		t.revisions.delete(clientObject(c.Key))
-		t.emit(ClusterPut{t.cluster.outside()})
+		t.emit(ClusterPut{Cluster: t.cluster.outside()})
 	}
 }
 

@@ -11,7 +11,7 @@ func TestRaiseGeneration(t *testing.T) {
 	unchanged(t, s, RaiseGeneration{1})
 	unchanged(t, s, EndReclaim{1})
 	out := ok(t, s, RaiseGeneration{3})
-	equal(t, "deltas", out.Deltas, []Delta{ClusterPut{Cluster{ID: clusterID, Generation: 3, Level: 1, Reclaim: true}}})
+	equal(t, "deltas", out.Deltas, []Delta{ClusterPut{Cluster: Cluster{ID: clusterID, Generation: 3, Level: 1, Reclaim: true}}})
 	refused(t, s, ErrStaleGeneration, RaiseGeneration{2})
 	refused(t, s, ErrInvalid, RaiseGeneration{0})
 	refused(t, s, ErrInvalid, RaiseGeneration{maxGeneration + 1})
@@ -31,7 +31,7 @@ func TestRaiseGeneration(t *testing.T) {
 	equal(t, "a member's epoch", ok(t, s, back).Results[0].Epoch, Epoch{1, 1})
 
 	out = ok(t, s, EndReclaim{3})
-	equal(t, "deltas", out.Deltas, []Delta{ClusterPut{Cluster{ID: clusterID, Generation: 3, Level: 1}}})
+	equal(t, "deltas", out.Deltas, []Delta{ClusterPut{Cluster: Cluster{ID: clusterID, Generation: 3, Level: 1}}})
 	unchanged(t, s, EndReclaim{3})
 	unchanged(t, s, RaiseGeneration{3})
 	equal(t, "epoch", ok(t, s, joinCmd(2)).Results[0].Epoch, Epoch{3, 1})

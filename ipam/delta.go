@@ -7,8 +7,12 @@ import "net/netip"
 type Delta interface{ delta() }
 
 // ClusterPut tells that the cluster's identity or generation was set or its
-// re-claim ended. Cluster.Networks is nil.
-type ClusterPut struct{ Cluster Cluster }
+// re-claim ended, or that a setting or a client changed. Cluster.Networks is nil.
+type ClusterPut struct {
+	Cluster Cluster
+	// Setting is the key of the setting that changed, if nothing else did.
+	Setting string
+}
 
 // TimePut tells that cluster time advanced.
 type TimePut struct{ Time int64 }

@@ -63,7 +63,7 @@ func (t *tx) putSetting(key, value string) {
 		t.settings.set(key, value)
 		t.setRevision(object{kindSetting, key}, at)
 	}
-	t.emit(ClusterPut{t.cluster.outside()})
+	t.emit(ClusterPut{Cluster: t.cluster.outside(), Setting: key})
 }
 
 // Names returns the names that were set, with their values.

@@ -20,7 +20,7 @@ func (t *tx) atLevel(level int) bool { return max(t.level, int(t.cluster.Level))
 
 func (t *tx) putCluster(c clusterRecord) {
 	t.cluster = c
-	t.emit(ClusterPut{c.outside()})
+	t.emit(ClusterPut{Cluster: c.outside()})
 }
 
 // raise notes that the log has an entry of a level, for which all members were ready.
