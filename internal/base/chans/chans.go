@@ -38,6 +38,14 @@ func Wait[T any](ctx context.Context, c <-chan T) bool {
 // Sleep waits for d. It returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool { return Wait(ctx, time.After(d)) }
 
+// NextTick returns a channel that receives once, at the next multiple of d on the wall clock, so
+// after d at most. Periodic checks that wait for it share one wake-up of the process, which costs
+// more than most of them. It is not for requests to other nodes: all nodes would send at once.
+func NextTick(d time.Duration) <-chan time.Time {
+	now := time.Now()
+	return time.After(now.Truncate(d).Add(d).Sub(now))
+}
+
 // Await returns the result of fn, or ctx.Err() if ctx ends first. fn then keeps running on its
 // own goroutine, so Await is for calls that cannot be cancelled.
 func Await[T any](ctx context.Context, fn func() (T, error)) (T, error) {

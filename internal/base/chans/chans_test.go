@@ -62,3 +62,17 @@ func TestAwait(t *testing.T) {
 		}
 	})
 }
+
+func TestNextTick(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now() // midnight
+		time.Sleep(300 * time.Millisecond)
+		for _, want := range []time.Duration{time.Second, 2 * time.Second} {
+			<-NextTick(time.Second)
+			if got := time.Since(start); got != want {
+				t.Errorf("tick after %s, want %s", got, want)
+			}
+		}
+	})
+}
