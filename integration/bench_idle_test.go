@@ -18,7 +18,10 @@ import (
 const (
 	idleEndpoints = 200
 	idleTime      = 60 * time.Second
-	benchAtOnce   = 4 // containers that are made or removed at the same time
+	// idleSettle covers the work that follows the last container's start: the hold expects further
+	// ones for 3 s, and a full audit is due within 10 s.
+	idleSettle  = 12 * time.Second
+	benchAtOnce = 4 // containers that are made or removed at the same time
 	// ticksPerSecond is the unit of /proc/PID/stat: USER_HZ, the same on every
 	// architecture that Go knows.
 	ticksPerSecond = 100
@@ -48,15 +51,27 @@ func benchIdle(b *testing.B, t *table, baseline string) {
 		})
 	}
 	pid := current.agent.Process.Pid
-	rest, before := idleTime/time.Duration(idleEndpoints/count), cpuTime(b, pid)
-	took := pause("idle", rest)
-	used := cpuTime(b, pid) - before
+	used := idleCPU(b, current, idleTime/time.Duration(idleEndpoints/count))
 	memory, oldMemory := residentMB(b, pid), residentMB(b, old.agent.Process.Pid)
 	t.value("VmRSS of an idle agent with endpoints", "MB", count, memory, bar{})
 	t.value("  release "+baselineRelease.commit, "MB", count, oldMemory, bar{})
 	t.value("  memory / release "+baselineRelease.commit, "×", count, memory/oldMemory, bar{p50: 1.1})
-	t.value("  processor time meanwhile, of one core", "%", count, 100*used.Seconds()/took.Seconds(), bar{p50: 1})
+	t.value("  processor time meanwhile, of one core", "%", count, used, idleCPUBar)
 	each(b, "remove endpoints", len(nodes)*count, func(i int) error { return nodes[i%len(nodes)].remove(id(i)) })
+}
+
+// idleCPUBar is the target for idleCPU.
+var idleCPUBar = bar{p50: 0.5}
+
+// idleCPU returns the CPU time that a node's agent and DNS server together use during d, in percent
+// of one core. It waits idleSettle first.
+func idleCPU(b *testing.B, n *node, d time.Duration) float64 {
+	b.Helper()
+	agent, server := n.agent.Process.Pid, serverPID(b, n)
+	pause("settle", min(idleSettle, d))
+	before := cpuTime(b, agent) + cpuTime(b, server)
+	took := pause("idle", d)
+	return 100 * (cpuTime(b, agent) + cpuTime(b, server) - before).Seconds() / took.Seconds()
 }
 
 // each calls fn for 0 … n-1, some at once, and fails the benchmark if any fails.
