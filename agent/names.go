@@ -145,18 +145,18 @@ type named struct {
 func (j *job) nameFiles(ctx context.Context) (done bool) {
 	switch {
 	case j.shown.isUp() && j.proc != nil:
-		return j.mountNames(ctx, j.proc, j.shown.Address)
+		return j.mountNames(ctx, j.proc, j.owner, j.shown.Address)
 	case j.shown.State == StateShared && j.ns != nil && j.host != nil:
-		return j.mountNames(ctx, j.ns, j.host.Addr)
+		return j.mountNames(ctx, j.ns, j.host.Owner, j.host.Addr)
 	}
 	j.noteFiles(nil, ResolvConf{})
 	j.named = named{}
 	return true
 }
 
-// mountNames gives the process, whose endpoint is up, its files. It returns false where that
+// mountNames gives the process the files for the owner's endpoint. It returns false where that
 // has to wait until the runtime has changed the process's root: then the hold must keep it.
-func (j *job) mountNames(ctx context.Context, proc Process, addr netip.Addr) (done bool) {
+func (j *job) mountNames(ctx context.Context, proc Process, owner ipam.Owner, addr netip.Addr) (done bool) {
 	if j.cfg.NameFiles == nil || j.isAttachment() || j.wish == nil {
 		return true
 	}
@@ -173,7 +173,7 @@ func (j *job) mountNames(ctx context.Context, proc Process, addr netip.Addr) (do
 		}
 		n.ClientResolvConf, n.ClientHosts = false, false // they are the other container's choice
 	}
-	if lease, ok := j.cfg.Leases.Lookup(j.owner); ok && lease.Network != "" {
+	if lease, ok := j.cfg.Leases.Lookup(owner); ok && lease.Network != "" {
 		n.Network = lease.Network
 	}
 	for _, network := range j.choice.cniNetworks {
@@ -226,7 +226,8 @@ func (j *job) noteFiles(files *mountedFiles, conf ResolvConf) {
 			r.shown.ResolvConf = conf
 		}
 	}
-	if files != nil && (j.choice.ClientResolvConf || j.choice.ClientHosts) && j.choice.networkOf == "" {
-		j.addEach(func(c *container) bool { return c.networkOf == j.ID && c.Namespace == j.Namespace })
+	if files != nil {
+		j.withdrawn = withdrawNothing
+		j.queueSidecars()
 	}
 }

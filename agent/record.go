@@ -79,6 +79,7 @@ type container struct {
 	records    []*record     // the current ones in the order of their networks, then the former ones
 	more       int           // how many current records follow the first
 	files      *mountedFiles // what named was given; nil: nothing
+	withdrawn  withdrawal    // what was taken from its files with its last endpoint
 	resolvConf ResolvConf
 	ended      uint64        // the last pass that has ended
 	changed    chan struct{} // closed when a pass ends; nil: nobody waits

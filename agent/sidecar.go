@@ -21,12 +21,35 @@ func (j *job) isSidecar() bool {
 	return j.cfg.NameFiles != nil && j.choice.networkOf != "" && j.wish == nil && j.refused == nil && !j.choice.declined
 }
 
+// queueSidecars queues the container's sidecars. The caller holds the agent's lock.
+func (j *job) queueSidecars() {
+	if (j.choice.ClientResolvConf || j.choice.ClientHosts) && j.choice.networkOf == "" {
+		j.addEach(func(c *container) bool { return c.networkOf == j.ID && c.Namespace == j.Namespace })
+	}
+}
+
+// networkOwner returns the container whose network this one joins, nil if it is not known. The
+// caller holds the agent's lock.
+func (j *job) networkOwner() *container {
+	return j.containers[subject{Key: events.Key{Namespace: j.Namespace, ID: j.choice.networkOf}}]
+}
+
+// sharedWithdrawal returns what the container whose network this one joins has lost of its files.
+func (j *job) sharedWithdrawal() withdrawal {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if c := j.networkOwner(); c != nil {
+		return c.withdrawn
+	}
+	return withdrawNothing
+}
+
 // sharedFiles returns the files of the container whose network this one joins, adjusted to this
 // one's mounts; nil if that container has none of ours.
 func (j *job) sharedFiles() *mountedFiles {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	c := j.containers[subject{Key: events.Key{Namespace: j.Namespace, ID: j.choice.networkOf}}]
+	c := j.networkOwner()
 	if c == nil || c.files == nil {
 		return nil
 	}
@@ -44,6 +67,9 @@ func (j *job) serveSidecar(ctx context.Context) {
 		} else {
 			j.arm()
 		}
+	}
+	if files == nil {
+		j.withdraw(ctx, j.sharedWithdrawal())
 	}
 	if files == nil || j.pid == 0 {
 		return

@@ -123,7 +123,7 @@ func (j *job) attach(ctx context.Context) error {
 	parked := j.ns.Parked()
 	j.clock.attach(timing)
 	if j.cfg.NameFiles != nil && j.more == 0 {
-		j.mountNames(ctx, j.ns, lease.Addr)
+		j.mountNames(ctx, j.ns, j.owner, lease.Addr)
 		j.clock.lap("names")
 	}
 	j.routed = spec.DefaultRoute && j.warning == ""
@@ -262,6 +262,7 @@ func (j *job) detach(ctx context.Context) error {
 	if err := failpoint.Err(failpoint.AgentDetach); err != nil {
 		return err
 	}
+	j.withdrawFiles(ctx) // first: after a crash, only an endpoint that is left leads here again
 	begin := j.now()
 	err := j.cfg.Network.Detach(ctx, j.owner)
 	j.cfg.Metrics.detaches.WithLabelValues(okOrError(err)).Inc()

@@ -55,6 +55,12 @@ type nerdctlBed struct {
 // newNerdctlBed starts a node that has the reference plugins in the given folders alone.
 func newNerdctlBed(t *testing.T, pluginFolders ...string) *nerdctlBed {
 	t.Helper()
+	return newNerdctlBedInMode(t, "", pluginFolders...)
+}
+
+// newNerdctlBedInMode is newNerdctlBed with nodeOptions.mode.
+func newNerdctlBedInMode(t *testing.T, mode string, pluginFolders ...string) *nerdctlBed {
+	t.Helper()
 	testx.NeedContainerd(t, testx.V2)
 	need.Programs(t, "unshare", "iptables", debianPlugins+"/host-local")
 	nerdctl := testx.Nerdctl(t)
@@ -65,7 +71,7 @@ func newNerdctlBed(t *testing.T, pluginFolders ...string) *nerdctlBed {
 	if err := placePlugins(dir, pluginFolders); err != nil {
 		t.Fatal(err)
 	}
-	n := startNode(t, nodeOptions{version: testx.V2, through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}})
+	n := startNode(t, nodeOptions{mode: mode, version: testx.V2, through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}})
 	b := &nerdctlBed{node: n, dir: dir, nerdctl: nerdctl}
 	t.Cleanup(func() {
 		out, err := b.do("ps", "-aq")

@@ -78,8 +78,11 @@ func (f nameFiles) MountAndReport(ctx context.Context, n agent.Named) (agent.Res
 		OnSearch:   func(domains []string) { f.offers.SetSearch(n.Addr, domains) },
 	}
 	c.Servers, c.Search = f.resolver(n.Network)
-	if len(c.Search) > 0 && len(n.Names) > 0 {
-		c.Names = append(c.Names, n.Names[0]+"."+c.Search[0])
+	if len(c.Search) > 0 {
+		c.Domain, c.Search = c.Search[0], c.Search[1:]
+	}
+	if c.Domain != "" && len(n.Names) > 0 {
+		c.Names = append(c.Names, n.Names[0]+"."+c.Domain)
 	}
 	c.Names = append(c.Names, n.Names...)
 	c.Search = append(slices.Clone(c.Search), n.Search...)
@@ -105,6 +108,16 @@ func (f nameFiles) MountAndReport(ctx context.Context, n agent.Named) (agent.Res
 	return describeOutcome(n, outcome, err), err
 }
 
+// Withdraw implements the agent's optional interface for a container that loses its last endpoint.
+func (f nameFiles) Withdraw(ctx context.Context, n agent.Named, unmount bool) error {
+	c := resolvconf.Container{PID: n.PID, Exited: n.Exited, Fallback: dockerstate.EmbeddedResolver}
+	c.Servers, _ = f.resolver(ipam.DefaultNetwork)
+	if err := f.Mounter.Withdraw(ctx, c, unmount); !errors.Is(err, resolvconf.ErrNotYet) {
+		return err
+	}
+	return nil
+}
+
 // keepDockerNames makes Docker's embedded resolver the second name server of a container that has
 // it, and tells the DNS server to leave Docker's names and outside names to that one.
 func (f nameFiles) keepDockerNames(c *resolvconf.Container, n agent.Named) {
@@ -116,7 +129,7 @@ func (f nameFiles) keepDockerNames(c *resolvconf.Container, n agent.Named) {
 	c.Fallback = dockerstate.EmbeddedResolver
 	// Docker knows only bare names, so they come first. The server answers them for the container's
 	// networks without a domain; with it, a stopped db of Docker's would become Stellar's db.
-	c.Search = slices.DeleteFunc(c.Search, func(domain string) bool { return domain == dns.Search(n.Network)[0] })
+	c.Search, c.Domain = slices.DeleteFunc(c.Search, func(domain string) bool { return domain == c.Domain }), ""
 	if !slices.ContainsFunc(c.Options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
 		c.Options = append([]string{"ndots:0"}, c.Options...)
 	}
@@ -144,6 +157,8 @@ func describeOutcome(n agent.Named, outcome resolvconf.Outcome, err error) agent
 		return agent.ResolvConf{State: agent.ResolvConfOwn, Reason: "name servers were chosen with --dns, or with dns in nerdctl.toml"}
 	case outcome == resolvconf.UserChoice:
 		return agent.ResolvConf{State: agent.ResolvConfOwn, Reason: "another file is mounted at /etc/resolv.conf"}
+	case outcome == resolvconf.Replaced:
+		return agent.ResolvConf{State: agent.ResolvConfOwn, Reason: "the container has overwritten /etc/resolv.conf"}
 	case outcome == resolvconf.NotRegular:
 		return failed("/etc/resolv.conf is not a regular file, or is too large", "replace it in the image, and create the container again")
 	case outcome == resolvconf.OtherServers:

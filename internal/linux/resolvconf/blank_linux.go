@@ -12,6 +12,13 @@ import (
 // tmpfsOptions bound what a container can write into its two files.
 var tmpfsOptions = [][2]string{{"source", "stellar"}, {"size", "1m"}, {"nr_inodes", "8"}, {"mode", "0755"}}
 
+// inBlank reports whether fd is in a tmpfs with the size and the inodes of tmpfsOptions. Running
+// containers have the files of earlier versions, so those options must not change.
+func inBlank(fd int) bool {
+	var fs unix.Statfs_t
+	return unix.Fstatfs(fd, &fs) == nil && fs.Type == unix.TMPFS_MAGIC && fs.Files == 8 && fs.Blocks*uint64(fs.Bsize) == 1<<20
+}
+
 // blank is a pair of empty files that are ready to be mounted. They are in a tmpfs of their own,
 // which lives as long as one of them is open or mounted.
 type blank struct{ resolvConf, hosts sheet }

@@ -27,16 +27,8 @@ func (t *task) close() {
 	}
 }
 
-// mount does the work of Mount, and may hang with the container's file system.
-func (m *Mounter) mount(ctx context.Context, c Container) (Outcome, error) {
-	r, err := openRoot(c.PID)
-	defer r.close()
-	if c.Exited != nil && c.Exited() {
-		return Failed, errors.New("the process has ended")
-	}
-	if err != nil {
-		return Failed, err
-	}
+// mount does the work of Mount.
+func (m *Mounter) mount(ctx context.Context, r root, c Container) (Outcome, error) {
 	conf, hosts := &task{name: resolvConfName}, &task{name: hostsName}
 	defer conf.close()
 	defer hosts.close()
@@ -90,7 +82,7 @@ func (m *Mounter) blank(ctx context.Context) (blank, error) {
 }
 
 // planResolvConf fills in t if resolv.conf is to be mounted, and returns the outcome if that
-// succeeds. A file of ours stays as it is: the container may have changed it.
+// succeeds. A file of ours is brought up to date.
 func (r root) planResolvConf(t *task, c Container) (Outcome, error) {
 	if c.ResolvConf.Keep {
 		return UserChoice, nil
@@ -102,10 +94,12 @@ func (r root) planResolvConf(t *task, c Container) (Outcome, error) {
 	case err != nil:
 		return Failed, err
 	case !f.there:
-	case f.mounted && ours(f) && c.Fallback.IsValid() && !bytes.Contains(f.text, []byte("nameserver "+c.Fallback.String()+"\n")):
-		return Mounted, rewrite(f, c.resolvConf())
-	case f.mounted && ours(f):
-		return Mounted, nil
+	case ours(f) && c.Fallback.IsValid() && !bytes.Contains(f.text, []byte("nameserver "+c.Fallback.String()+"\n")):
+		return Mounted, r.rewrite(&f, c.resolvConf())
+	case ours(f):
+		return Mounted, r.rewrite(&f, c.updateConf(f.text))
+	case f.inBlank:
+		return Replaced, nil
 	case f.mounted && !c.ResolvConf.Cover:
 		return UserChoice, nil
 	case !f.regular || len(f.text) > maxHosts:
@@ -123,7 +117,7 @@ func (c Container) resolvConf() []byte {
 	if c.Fallback.IsValid() {
 		servers = append(slices.Clone(servers), c.Fallback)
 	}
-	return conf(servers, slices.Concat(c.Search, c.HostSearch), c.Options)
+	return c.managed().record(conf(servers, slices.Concat([]string{c.Domain}, c.Search, c.HostSearch), c.Options))
 }
 
 // reportSearch calls OnSearch for the text that is to be mounted, or else the present one.
@@ -146,11 +140,11 @@ func (r root) planHosts(t *task, c Container) error {
 	if err != nil || f.there && (!f.regular || len(f.text) > maxHosts) {
 		return err
 	}
-	switch own := f.mounted && ours(f); {
+	switch own := ours(f); {
 	case c.Hosts.Keep && own:
 		return r.unmount(t.name)
 	case own:
-		return rewrite(f, hosts(f.text, c))
+		return r.rewrite(&f, hosts(f.text, c))
 	case c.Hosts.Keep, f.mounted && !c.Hosts.Cover:
 		return nil
 	}
@@ -187,24 +181,6 @@ func (r root) unmount(name string) error {
 		}
 		return nil
 	})
-}
-
-// ours reports whether a mounted file is one that Mount has mounted.
-func ours(f found) bool {
-	return bytes.HasPrefix(f.text, []byte(head)) || bytes.Contains(f.text, []byte(mark+"\n"))
-}
-
-// rewrite gives a file of ours another text.
-func rewrite(f found, text []byte) error {
-	if bytes.Equal(f.text, text) {
-		return nil
-	}
-	fd, err := unix.Open(fmt.Sprintf("/proc/self/fd/%d", f.fd), unix.O_WRONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return fmt.Errorf("open the mounted file: %w", err)
-	}
-	defer func() { _ = unix.Close(fd) }()
-	return write(fd, text)
 }
 
 func write(fd int, text []byte) error {

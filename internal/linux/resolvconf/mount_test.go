@@ -16,13 +16,15 @@ var (
 
 func wanted(pid int) Container {
 	return Container{
-		PID: pid, Servers: []netip.Addr{gateway}, Search: []string{"default.stellar.internal", "lan"},
+		PID: pid, Servers: []netip.Addr{gateway}, Domain: "default.stellar.internal", Search: []string{"lan"},
 		Addr: own, Names: []string{"web.default.stellar.internal", "web"},
 	}
 }
 
 const (
-	wantConf    = head + "nameserver 172.16.0.1\nsearch default.stellar.internal lan\noptions ndots:1\n"
+	wantHead    = head + managedPrefix + " 172.16.0.1 default.stellar.internal\n"
+	wantBody    = "nameserver 172.16.0.1\nsearch default.stellar.internal lan\noptions ndots:1\n"
+	wantConf    = wantHead + wantBody
 	wantLine    = "172.16.0.7 web.default.stellar.internal web # stellar\n"
 	wantHosts   = localhost + wantLine
 	clientHosts = "# <nerdctl>\n127.0.0.1 localhost\n172.16.0.7 web web.stellar\n172.16.0.8 db db.stellar\n# </nerdctl>\n"
@@ -59,6 +61,8 @@ func TestMount(t *testing.T) {
 		{name: "missing", root: m{"etc/passwd": ""}, how: func(c *Container) { c.Create = true }, changes: true},
 		{name: "missing with /etc, read-only", root: m{"bin/x": ""}, env: []string{"READONLY=1"}, how: func(c *Container) { c.Create = true }, changes: true},
 		{name: "the user's mount", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "nameserver 192.0.2.9\n"}, env: []string{"MOUNTED=/etc/resolv.conf"}, conf: "nameserver 192.0.2.9\n", outcome: UserChoice},
+		{name: "the user's copy of our resolv.conf", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": head + wantBody}, env: []string{"MOUNTED=/etc/resolv.conf"}, conf: head + wantBody, outcome: UserChoice},
+		{name: "the user's copy of our hosts", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "192.0.2.9 old # stellar\n"}, env: []string{"MOUNTED=/etc/hosts"}, hosts: "192.0.2.9 old # stellar\n"},
 		{name: "the client's mount", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "192.0.2.9 extra\n"}, env: []string{"MOUNTED=/etc/hosts"}, how: func(c *Container) { c.Hosts.Cover = true }, hosts: "192.0.2.9 extra\n" + wantHosts},
 		{name: "kept", root: m{"etc/resolv.conf": "mine", "etc/hosts": ""}, how: func(c *Container) { c.ResolvConf.Keep = true }, conf: "mine", outcome: UserChoice},
 		{name: "the client's peers", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": clientHosts}, env: []string{"MOUNTED=/etc/hosts"},
@@ -69,7 +73,7 @@ func TestMount(t *testing.T) {
 		{name: "an old client's --dns", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "nameserver 192.0.2.9\n"}, env: []string{"MOUNTED=/etc/resolv.conf"}, how: oldClient,
 			conf: "nameserver 192.0.2.9\n", outcome: OtherServers},
 		{name: "an old client's --dns-search", root: m{"etc/resolv.conf": "", "etc/hosts": "", "theirs": "nameserver 192.0.2.53\nsearch corp\noptions rotate\n"}, env: []string{"MOUNTED=/etc/resolv.conf"}, how: oldClient,
-			conf: head + "nameserver 172.16.0.1\nsearch default.stellar.internal lan corp\noptions ndots:1 rotate\n"},
+			conf: wantHead + "nameserver 172.16.0.1\nsearch default.stellar.internal lan corp\noptions ndots:1 rotate\n"},
 		{name: "directories", root: m{"etc/resolv.conf/": "", "etc/hosts/": ""}, noFiles: true, outcome: NotRegular},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -11,6 +11,8 @@
 //     part is not followed: the mount covers a link itself, dangling or not.
 //   - A file that somebody has mounted there is a user's choice and stays, except where the
 //     caller knows better (File.Cover).
+//   - The container may edit the files. A later Mount changes only what Stellar has written: the name
+//     server, the network's search domain, and the container's line of hosts.
 //   - A mounted hosts file never has other containers, whose addresses change.
 //   - A file that does not exist cannot be mounted over. Where the root is containerd's, an empty
 //     one is made in it, as runtimes do for every mount. In a user's folder nothing is made:
@@ -40,8 +42,9 @@ type Container struct {
 	PID int
 	// Exited reports that the process has ended: then its pid may be another's. nil: it has not.
 	Exited func() bool
-	// Servers, Search, HostSearch and Options make its resolv.conf.
+	// Servers, Domain, Search, HostSearch and Options make its resolv.conf.
 	Servers            []netip.Addr
+	Domain             string // of its first network, searched first; "": none
 	Search, HostSearch []string
 	Options            []string
 	// Fallback is a name server to list after Servers; zero: none. A file of ours that lacks it is
@@ -90,6 +93,7 @@ const (
 	UserChoice                  // File.Keep, or a mount that is not to be covered
 	NotRegular                  // the path is a directory, a device, or a file that is too large
 	OtherServers                // the client's, whose name servers differ from Container.ClientDefaults
+	Replaced                    // ours, but the container has replaced its whole text
 )
 
 // mountTime bounds one container's mounts: a root on a dead server hangs for ever.
@@ -110,10 +114,28 @@ func New() *Mounter {
 	return &Mounter{blanks: make(chan blank, 8), busy: make(chan struct{}, maxBusy)}
 }
 
-// Mount gives the container its files. It is idempotent: what is mounted already stays, and
-// only our line of hosts follows the address and the names. It blocks for a second at most.
-// An error beside an Outcome other than Failed is about hosts.
+// Mount gives the container its files, or updates those that it has. It is idempotent, and blocks
+// for a second at most. An error beside an Outcome other than Failed is about hosts.
 func (m *Mounter) Mount(ctx context.Context, c Container) (Outcome, error) {
+	return m.inRoot(ctx, c, func(ctx context.Context, r root) (Outcome, error) { return m.mount(ctx, r, c) })
+}
+
+// Withdraw removes our line from the hosts file of a container that loses its last endpoint. With
+// unmount it also uncovers the container's own resolv.conf, unless ours lists a name server other
+// than Servers and Fallback. It is idempotent, and blocks for a second at most.
+func (m *Mounter) Withdraw(ctx context.Context, c Container, unmount bool) error {
+	_, err := m.inRoot(ctx, c, func(_ context.Context, r root) (Outcome, error) {
+		err := r.removeOwnLine()
+		if unmount {
+			err = errors.Join(err, r.unmountResolvConf(c))
+		}
+		return Failed, err
+	})
+	return err
+}
+
+// inRoot opens the container's root for work, which may hang with the container's file system.
+func (m *Mounter) inRoot(ctx context.Context, c Container, work func(context.Context, root) (Outcome, error)) (Outcome, error) {
 	ctx, cancel := context.WithTimeout(ctx, mountTime)
 	defer cancel()
 	select {
@@ -123,6 +145,14 @@ func (m *Mounter) Mount(ctx context.Context, c Container) (Outcome, error) {
 	}
 	return chans.Await(ctx, func() (Outcome, error) {
 		defer func() { <-m.busy }()
-		return m.mount(ctx, c)
+		r, err := openRoot(c.PID)
+		defer r.close()
+		if c.Exited != nil && c.Exited() {
+			return Failed, errors.New("the process has ended")
+		}
+		if err != nil {
+			return Failed, err
+		}
+		return work(ctx, r)
 	})
 }

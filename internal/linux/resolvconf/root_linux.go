@@ -80,6 +80,7 @@ type found struct {
 	there   bool // else it does not exist, or its link leads nowhere
 	regular bool
 	mounted bool   // it is not of the root's own file system
+	inBlank bool   // it is a file of a blank
 	text    []byte // at most maxHosts and one more
 	fd      int    // O_PATH; the caller closes it
 }
@@ -98,6 +99,7 @@ func (r root) find(path string) (f found, err error) {
 		return f, err
 	}
 	f.mounted = id != r.mount
+	f.inBlank = f.mounted && inBlank(f.fd)
 	var st unix.Stat_t
 	if err := unix.Fstat(f.fd, &st); err != nil {
 		return f, fmt.Errorf("stat /%s: %w", path, err)

@@ -25,22 +25,28 @@ func conf(servers []netip.Addr, search, options []string) []byte {
 	for _, s := range servers {
 		fmt.Fprintf(&b, "nameserver %s\n", s)
 	}
-	line := ""
-	for _, domain := range words(search) {
-		if len(line)+1+len(domain) > maxSearch {
-			break
-		}
-		line += " " + domain
-	}
-	if line != "" {
-		fmt.Fprintf(&b, "search%s\n", line)
-	}
+	b.WriteString(searchLine(words(search), maxSearch))
 	options = words(options)
 	if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
 		options = append([]string{"ndots:1"}, options...)
 	}
 	fmt.Fprintf(&b, "options %s\n", strings.Join(options, " "))
 	return b.Bytes()
+}
+
+// searchLine returns the line for the first domains that fit into limit characters, or "".
+func searchLine(domains []string, limit int) string {
+	line := ""
+	for _, domain := range domains {
+		if len(line)+1+len(domain) > limit {
+			break
+		}
+		line += " " + domain
+	}
+	if line == "" {
+		return ""
+	}
+	return "search" + line + "\n"
 }
 
 // words returns the distinct items of list that are one word of a configuration file.
@@ -107,4 +113,15 @@ func hosts(old []byte, c Container) []byte {
 	}
 	fmt.Fprintf(&b, "%s %s %s\n", c.Addr, strings.Join(c.Names, " "), mark)
 	return b.Bytes()
+}
+
+// withoutOwnLine returns a hosts file whose line for the container is reduced to the mark.
+func withoutOwnLine(old []byte) (out []byte) {
+	for line := range bytes.Lines(old) {
+		if bytes.HasSuffix(line, []byte(mark+"\n")) {
+			line = []byte(mark + "\n")
+		}
+		out = append(out, line...)
+	}
+	return out
 }

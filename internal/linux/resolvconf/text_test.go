@@ -9,7 +9,7 @@ import (
 func TestConf(t *testing.T) {
 	t.Parallel()
 	servers := []netip.Addr{gateway}
-	if got := string(conf(servers, []string{"default.stellar.internal", "lan", "lan", "a\nnameserver 192.0.2.9"}, nil)); got != wantConf {
+	if got := string(conf(servers, []string{"default.stellar.internal", "lan", "lan", "a\nnameserver 192.0.2.9"}, nil)); got != head+wantBody {
 		t.Errorf("%q", got)
 	}
 	if got := string(conf(servers, nil, nil)); strings.Contains(got, "search") {

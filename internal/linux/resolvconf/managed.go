@@ -1,0 +1,68 @@
+package resolvconf
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"strings"
+)
+
+// managed is the values of a resolv.conf that change with the container's endpoints. A comment in
+// the file records them as last written, so that any later agent can tell them from the user's.
+type managed struct{ server, domain string }
+
+const managedPrefix = "# Stellar keeps these values current:"
+
+func (c Container) managed() managed {
+	if len(c.Servers) == 0 {
+		return managed{}
+	}
+	return managed{c.Servers[0].String(), c.Domain}
+}
+
+func (m managed) comment() string {
+	return strings.TrimSpace(managedPrefix+" "+m.server+" "+m.domain) + "\n"
+}
+
+// record inserts the comment after the head of a resolv.conf.
+func (m managed) record(text []byte) []byte {
+	return bytes.Replace(text, []byte(head), []byte(head+m.comment()), 1)
+}
+
+// updateConf returns a resolv.conf of ours with the present managed values in place of the recorded
+// ones. A value that the user has removed is not added again. It is idempotent.
+func (c Container) updateConf(text []byte) []byte {
+	want := c.managed()
+	lines := slices.Collect(strings.Lines(string(text)))
+	at := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, managedPrefix) })
+	if at < 0 { // written by an earlier release
+		return want.record(text)
+	}
+	var was managed
+	was.server, was.domain, _ = strings.Cut(strings.TrimSpace(lines[at][len(managedPrefix):]), " ")
+	now := was
+	for i, line := range lines {
+		switch f := strings.Fields(line); {
+		case len(f) < 2:
+		case f[0] == "nameserver" && f[1] == was.server && want.server != was.server && want.server != "":
+			lines[i], now.server = strings.Replace(line, was.server, want.server, 1), want.server
+		case f[0] == "search" && slices.Contains(f[1:], was.domain) && want.domain != was.domain && want.domain != "":
+			lines[i], now.domain = c.replaceDomain(f[1:], was.domain), want.domain
+		}
+	}
+	lines[at] = now.comment()
+	return []byte(strings.Join(lines, ""))
+}
+
+// replaceDomain returns the search line for domains, with Domain in place of the first old.
+func (c Container) replaceDomain(domains []string, old string) string {
+	limit := maxSearch
+	if len(strings.Join(domains, " ")) >= maxSearch { // the user's line
+		limit = math.MaxInt
+	}
+	domains[slices.Index(domains, old)] = c.Domain
+	if slices.Contains(slices.Concat(c.Search, c.HostSearch), old) && !slices.Contains(domains, old) {
+		domains = append(domains, old) // conf has omitted it as a duplicate
+	}
+	return searchLine(domains, limit)
+}
