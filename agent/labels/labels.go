@@ -4,21 +4,16 @@
 package labels
 
 import (
-	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/base/ident"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/ipam"
 )
 
 // The label contract. The same keys are valid as OCI annotations.
@@ -51,16 +46,6 @@ const (
 func Matters(key string) bool {
 	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlPrefix) || key == composeService || key == composeProject
 }
-
-const (
-	// maxValue bounds a label's value, in bytes; containerd's own limit of 4,096
-	// covers key and value together and is far more than any of ours needs.
-	maxValue = 256
-	// maxPublish is for a list of ports, which an annotation can make longer than containerd's limit.
-	maxPublish = 4096
-	// MinMTU is the datagram every IPv4 host must take (RFC 791); MaxMTU is veth's own limit.
-	MinMTU, MaxMTU = 576, 65535
-)
 
 // Wish is what a container asks for: its trusted labels and annotations, parsed.
 // Zero fields were not asked for.
@@ -107,24 +92,6 @@ func (e *RejectError) Error() string { return e.Reason }
 // Reject returns a refusal with a reason in the manner of fmt.Sprintf.
 func Reject(code, format string, args ...any) *RejectError {
 	return &RejectError{Code: code, Reason: fmt.Sprintf(format, args...)}
-}
-
-// Trust is what an earlier look found out about a container's labels and annotations. It is
-// decided once for each container, so removing its image later changes nothing.
-type Trust struct {
-	// Prior: an earlier agent trusted the container's labels, for the container has a lease.
-	// Annotations come first then.
-	Prior bool
-	// Copies are the annotations that merely repeated a label when the container
-	// was first seen. They do not outlive the label.
-	Copies map[string]bool
-	// Asked is the source of the container's request, "" without one. With a request, labels
-	// that only the image brings do not count.
-	Asked string
-	// AskedNetwork is the network that the request names, "" for none.
-	AskedNetwork string
-	// Added are networks that further requests add to those of the label and the request.
-	Added []string
 }
 
 // Parse reads c's labels and annotations by the rules of the label contract. It returns
@@ -182,218 +149,6 @@ func (w *Wish) read(settings settings, networks []string) *RejectError {
 	return w.checkOptions(networks)
 }
 
-// What a user asked of nerdctl under --net none, which only keeps it.
-const (
-	nerdctlPrefix   = "nerdctl/"
-	nerdctlNetworks = nerdctlPrefix + "networks"
-	nerdctlIP       = nerdctlPrefix + "ip"
-	nerdctlHostname = nerdctlPrefix + "hostname"
-	nerdctlMAC      = nerdctlPrefix + "mac-address"
-	nerdctlName     = nerdctlPrefix + "name"
-)
-
-// Name returns what nerdctl or Docker calls the container, "" if that is not known.
-func Name(c *events.Container, t Trust) string {
-	if c.Docker != nil {
-		return c.Docker.Name
-	}
-	return OfUser(c, t, nerdctlName)
-}
-
-// OfUser returns a label that a user, and not the image, has put on c; "" where there is
-// none, or where nothing shows who did.
-func OfUser(c *events.Container, t Trust, key string) string {
-	value, ok := c.Labels[key]
-	image, inImage := c.ImageLabels[key]
-	if !ok || inImage && image == value || c.HasImage && !c.ImageKnown && !t.Prior {
-		return ""
-	}
-	return value
-}
-
-// addNerdctl fills in what our own keys leave open. Labels from the image and annotations,
-// which copy them, do not count, nor do malformed values.
-func (w *Wish) addNerdctl(c *events.Container, t Trust) {
-	users := func(key string) string { return OfUser(c, t, key) }
-	if users(nerdctlNetworks) != `["none"]` {
-		return
-	}
-	if a, err := netip.ParseAddr(users(nerdctlIP)); err == nil && a.Is4() && !w.IP.IsValid() {
-		w.IP = a
-	}
-	if mac, err := parseMAC(users(nerdctlMAC)); err == nil && w.MAC == nil {
-		w.MAC = mac
-	}
-	for _, key := range []string{nerdctlName, nerdctlHostname} {
-		if name := users(key); w.Hostname == "" && ValidName(name) {
-			w.Hostname = name
-		}
-	}
-}
-
-// settings are the values of our keys, with where each was found.
-type settings map[string]setting
-
-type setting struct{ value, source string }
-
-// sourceImage is the source of a label that only the image has brought.
-const sourceImage = "image"
-
-func (s settings) dropImage() {
-	maps.DeleteFunc(s, func(_ string, v setting) bool { return v.source == sourceImage })
-}
-
-func (s settings) wantNetwork() bool {
-	n, ok := s[Network]
-	return ok && n.value != "false" && n.value != "none"
-}
-
-// isOurs reports whether a key is of the label contract, or is meant to be.
-func isOurs(key string) bool {
-	return strings.HasPrefix(key, labelPrefix) && !strings.Contains(key, nerdctlPrefix)
-}
-
-// trustedSettings merges labels over annotations and leaves out what the image brought. It
-// rejects a container that asks for a network and has a key of ours from its image alone.
-func trustedSettings(c *events.Container, t Trust) (settings, error) {
-	out := settings{}
-	for key, value := range c.Annotations {
-		if _, labelled := c.Labels[key]; isOurs(key) && (labelled || !t.Copies[key]) {
-			out[key] = setting{value, "annotation"}
-		}
-	}
-	blind := c.HasImage && !c.ImageKnown
-	unread := blind && !t.Prior
-	for key, value := range c.Labels {
-		imageValue, inImage := c.ImageLabels[key]
-		_, annotated := out[key]
-		switch {
-		case !isOurs(key):
-		case blind && annotated:
-			// Whether the annotation overrides the image's label cannot be seen.
-		case !unread && (!inImage || imageValue != value):
-			out[key] = setting{value, "label"}
-		case !annotated:
-			out[key] = setting{value, sourceImage}
-		}
-	}
-	if !out.wantNetwork() {
-		return out, nil
-	}
-	if unread && out[Network].source != sourceImage {
-		out.dropImage() // labels that cannot be checked are ignored
-		return out, nil
-	}
-	for _, key := range slices.Sorted(maps.Keys(out)) {
-		switch {
-		case out[key].source != sourceImage:
-		case unread:
-			why := cmp.Or(c.ImageLimit, "the image's config cannot be read")
-			return nil, Reject("image-unreadable", "label %s cannot be trusted: %s, use an annotation", key, why)
-		default:
-			return nil, Reject("image-label", "label comes from the image, use an annotation: %s=%s", key, Printable(out[key].value))
-		}
-	}
-	return out, nil
-}
-
-var (
-	networkName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
-	ifaceName   = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9_.-]{0,14}$`)
-)
-
-// Set reads the value of one key.
-func (w *Wish) Set(key, value string) *RejectError {
-	if plain, network, ok := cutNetwork(key); ok {
-		return w.setOption(plain, network, value)
-	}
-	most := maxValue
-	switch key {
-	case Network:
-		most = maxNetworkList
-	case Publish, Links:
-		most = maxPublish
-	case Aliases:
-		most = ipam.MaxNameList
-	}
-	if len(value) > most {
-		return Reject("label", "%s is longer than %d bytes", key, most)
-	}
-	var err error
-	ok, want := true, ""
-	switch key {
-	case Network:
-	case IP:
-		w.IP, err = netip.ParseAddr(value)
-		ok, want = err == nil && w.IP.Is4(), "an IPv4 address"
-	case MAC:
-		if w.MAC, err = parseMAC(value); err != nil {
-			ok, want = false, err.Error()
-		}
-	case Hostname:
-		w.Hostname = value
-		ok, want = ValidName(value), "a host name (RFC 1123)"
-	case Ifname:
-		w.Ifname = value
-		ok, want = ifaceName.MatchString(value) && value != "lo" && value != "all" && value != "default", "an interface name of at most 15 characters"
-	case MTU:
-		w.MTU, err = strconv.Atoi(value)
-		ok = err == nil && w.MTU >= MinMTU && w.MTU <= MaxMTU && strconv.Itoa(w.MTU) == value
-		want = fmt.Sprintf("a number from %d to %d", MinMTU, MaxMTU)
-	case Strict:
-		w.Strict = value == "true"
-		ok, want = w.Strict || value == "false", "true or false"
-	case Service:
-		w.Service = value
-		ok, want = ValidName(value), "a host name (RFC 1123)"
-	case Aliases:
-		return w.setAliases(value)
-	case Links:
-		return w.setLinks(value)
-	case Ready:
-		port, tcp := strings.CutPrefix(value, "tcp:")
-		var n uint64
-		n, err = strconv.ParseUint(port, 10, 16)
-		w.Ready = uint16(n)
-		ok, want = tcp && err == nil && n > 0, "tcp:PORT"
-	case Publish:
-		if w.Publish, err = publish.Parse(value); err != nil {
-			return Reject("label", "%s: %v", key, err)
-		}
-	case PublishAll:
-		w.PublishAll = value == "true"
-		ok, want = w.PublishAll || value == "false", "true or false"
-	case AAAA:
-		w.AAAA = value == "true"
-		ok, want = w.AAAA || value == "false", "true or false"
-	case DNS:
-		return w.setDNS(value)
-	default:
-		return unknownKey(key)
-	}
-	if !ok {
-		return Reject("label", "%s=%q is not %s", key, Printable(value), want)
-	}
-	return nil
-}
-
-func parseMAC(s string) (net.HardwareAddr, error) {
-	mac, err := net.ParseMAC(s)
-	if err != nil || len(mac) != 6 {
-		return nil, errors.New("a MAC address of six bytes")
-	}
-	if mac[0]&1 != 0 {
-		return nil, errors.New("a unicast MAC address")
-	}
-	if slices.Max(mac) == 0 {
-		return nil, errors.New("a MAC address other than zero")
-	}
-	return mac, nil
-}
-
-// ValidHostname reports whether s is a host name (RFC 1123).
-func ValidHostname(s string) bool { return ident.Hostname(s) }
-
 // Printable makes an untrusted value fit for a terminal: 64 bytes of it, no control characters.
 func Printable(s string) string {
 	if len(s) > 64 {
@@ -405,18 +160,4 @@ func Printable(s string) string {
 		}
 		return r
 	}, s)
-}
-
-// Copies names the annotations of c that repeat a label.
-func Copies(c *events.Container) map[string]bool {
-	var copies map[string]bool
-	for key, value := range c.Annotations {
-		if label, ok := c.Labels[key]; ok && label == value && strings.HasPrefix(key, labelPrefix) {
-			if copies == nil {
-				copies = map[string]bool{}
-			}
-			copies[key] = true
-		}
-	}
-	return copies
 }

@@ -1,0 +1,123 @@
+package labels
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stellar.io/stellar/internal/base/ident"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// maxValue bounds a label's value, in bytes; containerd's own limit of 4,096
+	// covers key and value together and is far more than any of ours needs.
+	maxValue = 256
+	// maxPublish is for a list of ports, which an annotation can make longer than containerd's limit.
+	maxPublish = 4096
+	// MinMTU is the datagram every IPv4 host must take (RFC 791); MaxMTU is veth's own limit.
+	MinMTU, MaxMTU = 576, 65535
+)
+
+var (
+	networkName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
+	ifaceName   = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9_.-]{0,14}$`)
+)
+
+// Set reads the value of one key.
+func (w *Wish) Set(key, value string) *RejectError {
+	if plain, network, ok := cutNetwork(key); ok {
+		return w.setOption(plain, network, value)
+	}
+	most := maxValue
+	switch key {
+	case Network:
+		most = maxNetworkList
+	case Publish, Links:
+		most = maxPublish
+	case Aliases:
+		most = ipam.MaxNameList
+	}
+	if len(value) > most {
+		return Reject("label", "%s is longer than %d bytes", key, most)
+	}
+	var err error
+	ok, want := true, ""
+	switch key {
+	case Network:
+	case IP:
+		w.IP, err = netip.ParseAddr(value)
+		ok, want = err == nil && w.IP.Is4(), "an IPv4 address"
+	case MAC:
+		if w.MAC, err = parseMAC(value); err != nil {
+			ok, want = false, err.Error()
+		}
+	case Hostname:
+		w.Hostname = value
+		ok, want = ValidName(value), "a host name (RFC 1123)"
+	case Ifname:
+		w.Ifname = value
+		ok, want = ifaceName.MatchString(value) && value != "lo" && value != "all" && value != "default", "an interface name of at most 15 characters"
+	case MTU:
+		w.MTU, err = strconv.Atoi(value)
+		ok = err == nil && w.MTU >= MinMTU && w.MTU <= MaxMTU && strconv.Itoa(w.MTU) == value
+		want = fmt.Sprintf("a number from %d to %d", MinMTU, MaxMTU)
+	case Strict:
+		w.Strict = value == "true"
+		ok, want = w.Strict || value == "false", "true or false"
+	case Service:
+		w.Service = value
+		ok, want = ValidName(value), "a host name (RFC 1123)"
+	case Aliases:
+		return w.setAliases(value)
+	case Links:
+		return w.setLinks(value)
+	case Ready:
+		port, tcp := strings.CutPrefix(value, "tcp:")
+		var n uint64
+		n, err = strconv.ParseUint(port, 10, 16)
+		w.Ready = uint16(n)
+		ok, want = tcp && err == nil && n > 0, "tcp:PORT"
+	case Publish:
+		if w.Publish, err = publish.Parse(value); err != nil {
+			return Reject("label", "%s: %v", key, err)
+		}
+	case PublishAll:
+		w.PublishAll = value == "true"
+		ok, want = w.PublishAll || value == "false", "true or false"
+	case AAAA:
+		w.AAAA = value == "true"
+		ok, want = w.AAAA || value == "false", "true or false"
+	case DNS:
+		return w.setDNS(value)
+	default:
+		return unknownKey(key)
+	}
+	if !ok {
+		return Reject("label", "%s=%q is not %s", key, Printable(value), want)
+	}
+	return nil
+}
+
+func parseMAC(s string) (net.HardwareAddr, error) {
+	mac, err := net.ParseMAC(s)
+	if err != nil || len(mac) != 6 {
+		return nil, errors.New("a MAC address of six bytes")
+	}
+	if mac[0]&1 != 0 {
+		return nil, errors.New("a unicast MAC address")
+	}
+	if slices.Max(mac) == 0 {
+		return nil, errors.New("a MAC address other than zero")
+	}
+	return mac, nil
+}
+
+// ValidHostname reports whether s is a host name (RFC 1123).
+func ValidHostname(s string) bool { return ident.Hostname(s) }
