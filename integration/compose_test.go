@@ -73,7 +73,7 @@ services:
     tty: true
     stdin_open: true
 networks:
-  front: {name: storefront, driver_opts: {com.docker.network.bridge.name: br0}}
+  front: {name: storefront, enable_ipv6: true, driver_opts: {com.docker.network.bridge.name: br0}}
   back: {internal: true, ipam: {config: [{subnet: 10.5.0.0/24}]}}
   edge: {external: true}
 `
@@ -86,8 +86,13 @@ func TestCompose(t *testing.T) {
 	shop := b.project("shop", shopFile)
 	shop.refuses(4, "`stellar network create edge`", "up", "-d")
 	b.cli("network", "create", "edge")
-	if r := shop.compose("up", "-d"); !strings.Contains(r.stderr, "warning: network front: ignoring driver_opts") || strings.Contains(r.stderr, "Ignoring: service") {
+	r := shop.compose("up", "-d")
+	if !strings.Contains(r.stderr, "warning: network front: ignoring driver_opts") || strings.Contains(r.stderr, "Ignoring: service") {
 		t.Errorf("want our warning and none of nerdctl: %v", r)
+	}
+	const ipv6Off = "warning: network front: enable_ipv6 has no effect while IPv6 is off; turn it on with `stellar cluster set ipv6=on`"
+	if !strings.Contains(r.stderr, ipv6Off) || strings.Count(r.stderr, "enable_ipv6") != 1 {
+		t.Errorf("want a warning about enable_ipv6 for front alone: %v", r)
 	}
 	if got := b.projectNetworks("shop"); !slices.Equal(got, []string{"shop-back", "shop-default", "storefront"}) {
 		t.Errorf("the project's networks are %v", got)
@@ -123,7 +128,10 @@ func TestCompose(t *testing.T) {
 	ids := func() []string { return slices.Sorted(slices.Values(strings.Fields(shop.compose("ps", "-q").stdout))) }
 	before := ids()
 	shop.compose("up", "-d")
-	shop.compose("up", "-d", "--no-deps", "proxy")
+	b.cli("cluster", "set", "ipv6=on", "--yes")
+	if r := shop.compose("up", "-d", "--no-deps", "proxy"); strings.Contains(r.stderr, "enable_ipv6") {
+		t.Errorf("a warning with IPv6 on: %v", r)
+	}
 	if after := ids(); len(before) != 4 || !slices.Equal(before, after) {
 		t.Errorf("containers %v became %v", before, after)
 	}
