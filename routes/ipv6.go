@@ -106,6 +106,6 @@ func (r *round) ipv6Routes(w Wants) ([]nlx.Route, error) {
 	}
 	// A kernel without IPv6 answers with other families, or fails.
 	list = slices.DeleteFunc(list, func(f nlx.Route) bool { return !f.Dst.Addr().Is6() })
-	r.noIPv6Left = !w.IPv6.IsValid() && !slices.ContainsFunc(list, lastResort)
+	r.noIPv6Left = err == nil && !w.IPv6.IsValid() && !slices.ContainsFunc(list, lastResort)
 	return list, nil
 }

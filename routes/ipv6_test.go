@@ -10,7 +10,9 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
@@ -137,4 +139,27 @@ func TestIPv6Routes(t *testing.T) {
 		t.Fatal(err)
 	}
 	has("cleaned up", "")
+}
+
+// ipv6Listing is a kernel that answers listings of IPv6 routes as it is told.
+type ipv6Listing struct {
+	fib
+	routes []nlx.Route
+	err    error
+}
+
+func (k *ipv6Listing) FamilyRoutes(int) ([]nlx.Route, error) { return k.routes, k.err }
+
+// TestIPv6ListingFails: with IPv6 off that fails no round, and does not prove that no routes are left.
+func TestIPv6ListingFails(t *testing.T) {
+	t.Parallel()
+	k := &ipv6Listing{err: unix.ENOBUFS}
+	r := newRound(nil, k)
+	if _, err := r.ipv6Routes(Wants{}); err != nil {
+		t.Fatal(err)
+	}
+	k.routes, k.err = []nlx.Route{{Dst: ulaA}}, nil
+	if list, err := r.ipv6Routes(Wants{}); len(list) != 1 || err != nil {
+		t.Errorf("the next listing: %v, %v", list, err)
+	}
 }
