@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 	"time"
 
@@ -30,6 +31,9 @@ const (
 )
 
 var errIPv6Off = api.Errorf(api.CodeConflict, "IPv6 is off in this cluster").WithHint("turn it on with `stellar cluster set ipv6=on`")
+
+// enableKernelIPv6 is the fix for a kernel without IPv6, which has no sysctls for it either.
+const enableKernelIPv6 = "remove ipv6.disable=1 from the kernel command line, and reboot"
 
 func errNoSubnet(name string) error {
 	return api.Errorf(api.CodeInvalid, "%s has no IPv6 address in the cluster: only containers and nodes with a subnet have one", name).WithHint("leave out -6, or give an IPv6 address")
@@ -66,6 +70,9 @@ func hostProblem(s netsetup.IPv6Status, prefix ula.Prefix) cause.Finding {
 	case s.Disabled:
 		f.Message = s.Reason + ": its containers have IPv4 only"
 		f.Mend = "sysctl -w net.ipv6.conf.all.disable_ipv6=0; to keep it, remove that setting from /etc/sysctl.d and ipv6.disable from the kernel command line"
+		if _, err := os.Stat("/proc/sys/net/ipv6"); err != nil {
+			f.Mend = enableKernelIPv6
+		}
 	case s.Reason != "":
 		f.Message = "the agent cannot set up IPv6 (IPv4 is not affected): " + s.Reason
 	case s.Prefix != prefix.Prefix():

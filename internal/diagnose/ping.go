@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"stellar.io/stellar/agent"
@@ -51,6 +52,9 @@ func (b *Backend) Ping(ctx context.Context, r api.PingRequest, send func(api.Pin
 		return p.pingFrom(ctx, from, to, r, send)
 	}
 	s, err := b.socket(ctx, p, from.ref, to.address, false)
+	if errors.Is(err, syscall.EAFNOSUPPORT) {
+		return api.Errorf(api.CodeConflict, "cannot ping %s: the kernel of node %s has no IPv6", to.address, b.id.Name).WithHint(enableKernelIPv6)
+	}
 	if err != nil {
 		return err
 	}
