@@ -4,106 +4,91 @@ package integration
 
 import (
 	"fmt"
+	"net/netip"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
 )
 
-// hand is what the kernel gives without Stellar: hosts on a LAN of their own, and from one
-// host's containers to another's three ways.
-type hand struct {
-	hosts []*testx.NetNS
-	// bridged: behind a bridge, a route to the other host's. routed: without a bridge.
-	// Both without a firewall, so without connection tracking.
-	bridged, routed way
-	// overlay: behind a bridge, a route through a VXLAN, and masqueraded where it
-	// leaves the overlay, as flannel makes it.
-	overlay way
+// guest is the network namespace of a container.
+type guest struct {
+	ns   *testx.NetNS
+	addr netip.Addr
 }
 
-func byHand(b *testing.B) hand {
+func (p guest) to(server guest) flow { return flow{p.ns, server.ns, server.addr} }
+
+// byHand builds Stellar's two topologies on two hosts with ip(8) alone: without rules, and so
+// without connection tracking.
+func byHand(b *testing.B) (bridged, routed paths) {
 	b.Helper()
-	lan, tunnels := testx.NewLAN(b, 2), testx.NewLAN(b, 2)
-	h := hand{hosts: append(lan.Hosts, tunnels.Hosts...)}
-	for i, host := range lan.Hosts {
-		host.Run(b, "sysctl", "-qw", "net.ipv4.ip_forward=1")
-		host.Run(b, "ip", "route", "add", fmt.Sprintf("10.77.%d.0/24", 2-i), "via", fmt.Sprintf("192.0.2.%d", 2-i))
-		ends := []struct {
-			way *way
-			ns  *testx.NetNS
-			to  string
-		}{
-			{&h.bridged, handBridged(b, host, "bridged", fmt.Sprintf("10.77.%d", i+1), "/25", "1500"), fmt.Sprintf("10.77.%d.2", i+1)},
-			{&h.routed, handRouted(b, host, fmt.Sprintf("10.77.%d.200", i+1)), fmt.Sprintf("10.77.%d.200", i+1)},
-			{&h.overlay, handOverlay(b, tunnels.Hosts[i], i), fmt.Sprintf("10.78.%d.2", i+1)},
-		}
-		for _, e := range ends {
-			if i == 0 {
-				e.way.from = e.ns
-				continue
-			}
-			e.way.to = e.to
-			hears(b, e.ns)
+	var onBridge, onLink [2][2]guest
+	for i, host := range testx.NewLAN(b, 2).Hosts {
+		host.Run(b, "sh", "-ec", fmt.Sprintf(`sysctl -qw net.ipv4.ip_forward=1
+			ip route add 10.77.%[2]d.0/24 via 192.0.2.%[2]d
+			ip link add br0 up type bridge; ip address add 10.77.%[1]d.1/25 dev br0`, i+1, 2-i))
+		for k := range 2 {
+			onBridge[i][k] = handBridged(b, host, "br0", netip.MustParsePrefix(fmt.Sprintf("10.77.%d.%d/25", i+1, k+2)), 1500)
+			onLink[i][k] = handRouted(b, host, netip.MustParseAddr(fmt.Sprintf("10.77.%d.%d", i+1, k+200)))
 		}
 	}
-	return h
+	return pathsOf(onBridge), pathsOf(onLink)
 }
 
-// handBridged is a container behind a bridge of its own, in the prefix NET.0.
-func handBridged(b *testing.B, host *testx.NetNS, name, net, bits, mtu string) *testx.NetNS {
+// handOverlay returns two hosts, and the way between their containers through a VXLAN.
+func handOverlay(b *testing.B) (way, []*testx.NetNS) {
 	b.Helper()
-	ns, bridge := handPod(b, host, name), name+"0"
-	host.Run(b, "ip", "link", "add", bridge, "type", "bridge")
-	host.Run(b, "ip", "link", "set", bridge, "mtu", mtu)
-	host.Run(b, "ip", "address", "add", net+".1"+bits, "dev", bridge)
-	host.Run(b, "ip", "link", "set", bridge, "up")
-	host.Run(b, "ip", "link", "set", name, "mtu", mtu, "master", bridge, "up")
-	ns.Run(b, "ip", "link", "set", "eth0", "mtu", mtu)
-	ns.Run(b, "ip", "address", "add", net+".2"+bits, "dev", "eth0")
-	ns.Run(b, "ip", "route", "add", "default", "via", net+".1")
-	return ns
+	hosts := testx.NewLAN(b, 2).Hosts
+	var guests [2]guest
+	for i, host := range hosts {
+		addVXLAN(b, host, i, "10.78")
+		host.Run(b, "sh", "-ec", fmt.Sprintf("ip link add br0 up type bridge; ip address add 10.78.%d.1/24 dev br0", i+1))
+		guests[i] = handBridged(b, host, "br0", netip.MustParsePrefix(fmt.Sprintf("10.78.%d.2/24", i+1)), vxlanMTU)
+	}
+	hears(b, guests[1].ns)
+	return way{from: guests[0].ns, to: guests[1].addr.String()}, hosts
+}
+
+const vxlanMTU = 1450
+
+// addVXLAN routes the other host's subnet of a /16 through a VXLAN, as flannel does. The i-th host
+// has the subnet NETWORK.I+1.0/24.
+func addVXLAN(b *testing.B, host *testx.NetNS, i int, network string) {
+	b.Helper()
+	host.Run(b, "sh", "-ec", fmt.Sprintf(`sysctl -qw net.ipv4.ip_forward=1
+		ip link add vx0 address 02:00:00:00:00:0%[2]d up type vxlan id 7 remote 192.0.2.%[3]d dstport 4789 dev eth0
+		ip address add %[1]s.%[2]d.0/32 dev vx0
+		ip route add %[1]s.%[3]d.0/24 via %[1]s.%[3]d.0 dev vx0 onlink
+		ip neighbour add %[1]s.%[3]d.0 lladdr 02:00:00:00:00:0%[3]d dev vx0 nud permanent`, network, i+1, 2-i))
+}
+
+// handBridged is a container on a bridge that has the first address of its subnet.
+func handBridged(b *testing.B, host *testx.NetNS, bridge string, addr netip.Prefix, mtu int) guest {
+	b.Helper()
+	p, link := handGuest(b, host, addr.Addr())
+	host.Run(b, "ip", "link", "set", link, "mtu", fmt.Sprint(mtu), "master", bridge, "up")
+	p.ns.Run(b, "sh", "-ec", fmt.Sprintf("ip link set eth0 mtu %d; ip address add %s dev eth0; ip route add default via %s", mtu, addr, addr.Masked().Addr().Next()))
+	return p
 }
 
 // handRouted is a container that is routed without a bridge.
-func handRouted(b *testing.B, host *testx.NetNS, address string) *testx.NetNS {
+func handRouted(b *testing.B, host *testx.NetNS, addr netip.Addr) guest {
 	b.Helper()
 	const gateway = "02:00:0a:4d:00:fe"
-	ns := handPod(b, host, "routed")
-	host.Run(b, "ip", "link", "set", "routed", "address", gateway, "up")
-	host.Run(b, "ip", "route", "add", address+"/32", "dev", "routed")
-	ns.Run(b, "ip", "address", "add", address+"/32", "dev", "eth0")
-	ns.Run(b, "ip", "route", "add", "169.254.1.1", "dev", "eth0")
-	ns.Run(b, "ip", "route", "add", "default", "via", "169.254.1.1")
-	ns.Run(b, "ip", "neighbour", "add", "169.254.1.1", "lladdr", gateway, "dev", "eth0", "nud", "permanent")
-	return ns
+	p, link := handGuest(b, host, addr)
+	host.Run(b, "sh", "-ec", fmt.Sprintf("ip link set %[1]s address %[2]s up; ip route add %[3]s dev %[1]s", link, gateway, addr))
+	p.ns.Run(b, "sh", "-ec", fmt.Sprintf(`ip address add %s/32 dev eth0; ip route add default via 169.254.1.1 dev eth0 onlink
+		ip neighbour add 169.254.1.1 lladdr %s dev eth0 nud permanent`, addr, gateway))
+	return p
 }
 
-// handOverlay is a container behind a bridge whose packets take a VXLAN to the other
-// host, and the host's end of it. The i-th host has the prefix 10.78.I+1.0/24.
-func handOverlay(b *testing.B, host *testx.NetNS, i int) *testx.NetNS {
+// handGuest makes a namespace with eth0, and returns the name of the host's end too.
+func handGuest(b *testing.B, host *testx.NetNS, addr netip.Addr) (guest, string) {
 	b.Helper()
-	own, other := i+1, 2-i
-	mac := func(k int) string { return fmt.Sprintf("02:00:00:00:00:%02x", k) }
-	gateway := fmt.Sprintf("10.78.%d.0", other)
-	host.Run(b, "sysctl", "-qw", "net.ipv4.ip_forward=1")
-	host.Run(b, "nft", fmt.Sprintf("add table ip way; add chain ip way out { type nat hook postrouting priority srcnat; };"+
-		" add rule ip way out ip saddr 10.78.%d.0/24 ip daddr != 10.78.0.0/16 masquerade", own))
-	host.Run(b, "ip", "link", "add", "vx0", "address", mac(own), "type", "vxlan", "id", "7",
-		"remote", fmt.Sprintf("192.0.2.%d", other), "dstport", "4789", "dev", "eth0")
-	host.Run(b, "ip", "address", "add", fmt.Sprintf("10.78.%d.0/32", own), "dev", "vx0")
-	host.Run(b, "ip", "link", "set", "vx0", "up")
-	host.Run(b, "ip", "route", "add", gateway+"/24", "via", gateway, "dev", "vx0", "onlink")
-	host.Run(b, "ip", "neighbour", "add", gateway, "lladdr", mac(other), "dev", "vx0", "nud", "permanent")
-	return handBridged(b, host, "overlay", fmt.Sprintf("10.78.%d", own), "/24", "1450")
-}
-
-// handPod is a namespace with eth0, whose other end is the host's link of that name.
-func handPod(b *testing.B, host *testx.NetNS, link string) *testx.NetNS {
-	b.Helper()
-	ns := testx.NewNetNS(b)
+	ns, link := testx.NewNetNS(b), fmt.Sprint("veth", addr.As4()[3])
 	host.Run(b, "ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", ns.Name)
 	ns.Run(b, "ip", "link", "set", "eth0", "up")
-	return ns
+	return guest{ns, addr}, link
 }
 
 // hears starts a server in a namespace, for the length of the test.

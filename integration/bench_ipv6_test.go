@@ -16,6 +16,7 @@ import (
 const (
 	firstConnections = 1000
 	firstAtOnce      = 4
+	portPairs        = 61
 	// firstTimeout ends a connection before its SYN is sent again, so one that stalls counts as failed.
 	firstTimeout = "900ms"
 )
@@ -67,16 +68,17 @@ func benchPortIPv6(b *testing.B, t *table, mode ipam.Mode) {
 	if err := p.net.SetIPv6(b.Context(), netip.MustParsePrefix(scenarioPrefix)); err != nil {
 		b.Fatal(err)
 	}
-	p.publish(b, p.web, port(5201, 5201))
-	hears(b, p.web.ns)
+	p.publish(b, p.web, port(flowPort, flowPort))
 	at := func(address string) func() float64 {
-		return func() float64 { return way{from: p.lan.Outside, to: address}.gbits(b) }
+		return func() float64 {
+			return flow{p.lan.Outside, p.web.ns, netip.MustParseAddr(address)}.measure(b, tcpStream)
+		}
 	}
 	in := fmt.Sprintf(", mode %s", mode)
-	rows := alternate("TCP to a published port"+in, scaled(iperfPairs), at("2001:db8::1"), at("192.0.2.1"))
+	rows := alternate("TCP to a published port"+in, scaled(portPairs), at("2001:db8::1"), at("192.0.2.1"))
 	t.spread("TCP to a published port by IPv6, unlimited link"+in, "Gbit/s", rows[0], bar{})
 	t.spread("  by IPv4", "Gbit/s", rows[1], bar{})
-	t.ratio("published port, IPv6 / IPv4"+in, rows[0], rows[1], bar{p50: 0.95, atLeast: true})
+	t.pairs("published port, IPv6 / IPv4"+in, rows[0], rows[1], bar{p50: 0.95, atLeast: true})
 }
 
 // benchFirstConnections starts programs whose first act is to connect to an outside IPv6 server.

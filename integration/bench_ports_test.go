@@ -3,14 +3,12 @@
 package integration
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -65,10 +63,10 @@ func benchPortsCompared(b *testing.B, t *table) {
 		ways := []way{{from: p.lan.Outside, to: p.web.addr.String()}, {from: p.lan.Outside, to: "192.0.2.1"}}
 		names := []string{"  by a published port" + in}
 		p.lan.Outside.Run(b, "tc", "qdisc", "add", "dev", "port1", "root", "tbf", "rate", linkRate, "burst", "1mb", "limit", "10mb")
-		rows := throughput(b, t, "TCP", "at 10 Gbit/s, to a container"+in, names, ways...)
+		rows := throughput(b, t, "at 10 Gbit/s, to a container"+in, names, ways...)
 		t.ratio("published / by the address, throughput"+in, rows[1], rows[0], bar{p50: 0.97, atLeast: true})
 		p.lan.Outside.Run(b, "tc", "qdisc", "del", "dev", "port1", "root")
-		rows = throughput(b, t, "TCP", "at memory's speed, to a container"+in, names, ways...)
+		rows = throughput(b, t, "at memory's speed, to a container"+in, names, ways...)
 		t.ratio("  published / by the address, the processor is the limit"+in, rows[1], rows[0], bar{})
 
 		p.withdraw(b)
@@ -264,26 +262,14 @@ func (p *portBench) proxy(b *testing.B) {
 // portmap has CNI's plugin publish port 9002, and others after it, for the container.
 func (p *portBench) portmap(b *testing.B, n int) {
 	b.Helper()
-	tools := testx.CNITools(b)
 	var list []string
 	for i := range n {
 		list = append(list, fmt.Sprintf(`{"hostPort": %d, "containerPort": 80, "protocol": "tcp"}`, 9002+i))
 	}
 	for _, command := range []string{"DEL", "ADD"} { // in place of what it had
-		cmd, start := p.host.Command(filepath.Join(tools, "portmap"))
-		cmd.Env = append(os.Environ(), "CNI_COMMAND="+command, "CNI_CONTAINERID=portmap", "CNI_NETNS="+p.web.ns.Path, "CNI_IFNAME=eth0", "CNI_PATH="+tools)
-		cmd.Stdin = strings.NewReader(fmt.Sprintf(`{"cniVersion": "1.0.0", "name": "bench", "type": "portmap", "backend": "nftables",
+		runReferencePlugin(b, p.host, "portmap", command, "portmap", p.web.ns, fmt.Sprintf(`{"cniVersion": "1.0.0", "name": "bench", "type": "portmap", "backend": "nftables",
 			"runtimeConfig": {"portMappings": [%s]},
 			"prevResult": {"cniVersion": "1.0.0", "interfaces": [{"name": "eth0", "sandbox": %q}], "ips": [{"interface": 0, "address": "%s/22"}]}}`,
 			strings.Join(list, ","), p.web.ns.Path, p.web.addr))
-		var out bytes.Buffer
-		cmd.Stdout, cmd.Stderr = &out, &out
-		err := start()
-		if err == nil {
-			err = cmd.Wait()
-		}
-		if err != nil {
-			b.Fatalf("portmap %s: %v\n%s", command, err, &out)
-		}
 	}
 }

@@ -151,7 +151,7 @@ func betterOf(r row, b bar) string {
 		return bench.Less
 	case r.Unit == "/s", r.Unit == "Gbit/s", r.Unit == "k packets/s":
 		return bench.More
-	case r.Unit == "ms", r.Unit == "s", r.Unit == "ns", r.Unit == "MB", r.Unit == "B", r.Unit == "kB/s":
+	case r.Unit == "ms", r.Unit == "s", r.Unit == "µs", r.Unit == "ns", r.Unit == "MB", r.Unit == "B", r.Unit == "kB/s":
 		return bench.Less
 	}
 	return ""

@@ -31,58 +31,27 @@ type way struct {
 	to     string
 }
 
-// benchThroughput measures what passes from a container to one of another node, between
-// the same two hosts, and between containers through a VXLAN, in turns. TCP over a link of
-// some rate, as a wire has one; TCP over one that is as fast as the processor copies, where
-// each step of the way costs throughput and no bar can hold: what the kernel's bridge, and
-// a route without a bridge, cost by themselves, made by hand, is measured beside it; and
-// packets there, one by one: TCP hides what a tunnel costs each packet, for veth pairs
-// take 64 KiB as one.
+// benchThroughput measures TCP over a link of a fixed rate: between two hosts, between their
+// containers, and between containers through a VXLAN, in turns.
 func benchThroughput(b *testing.B, t *table) {
 	bridge, bridgeNodes := containersApart(b, config.ModeBridge)
 	routed, routedNodes := containersApart(b, config.ModeRouted)
-	hand := byHand(b)
-	direct := way{from: bridgeNodes[0].host, to: "192.0.2.2"}
+	overlay, hosts := handOverlay(b)
+	for _, n := range slices.Concat(bridgeNodes, routedNodes) {
+		hosts = append(hosts, n.host)
+	}
+	for _, host := range hosts {
+		host.Run(b, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", linkRate, "burst", "1mb", "limit", "10mb")
+	}
 	names := []string{
 		"  container to container of another node, bridge", "  container to container of another node, routed",
 		"  by hand: containers through VXLAN",
 	}
-	ways := []way{direct, bridge, routed, hand.overlay}
-
-	limited := slices.Clone(hand.hosts)
-	for _, n := range slices.Concat(bridgeNodes, routedNodes) {
-		limited = append(limited, n.host)
-	}
-	for _, host := range limited {
-		host.Run(b, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", linkRate, "burst", "1mb", "limit", "10mb")
-	}
-	wire := throughput(b, t, "TCP", "at 10 Gbit/s", names, ways...)
+	wire := throughput(b, t, "at 10 Gbit/s", names, way{from: bridgeNodes[0].host, to: "192.0.2.2"}, bridge, routed, overlay)
 	near := bar{p50: 0.97, atLeast: true}
 	t.ratio("container to container, bridge / host to host", wire[1], wire[0], near)
 	t.ratio("container to container, routed / host to host", wire[2], wire[0], near)
 	t.ratio("  VXLAN / host to host", wire[3], wire[0], bar{})
-	for _, host := range limited {
-		host.Run(b, "tc", "qdisc", "del", "dev", "eth0", "root")
-	}
-
-	names = append(names, "  by hand, without an agent: bridged", "  by hand, without an agent: routed, no bridge")
-	ways = append(ways, hand.bridged, hand.routed)
-	memory := throughput(b, t, "TCP", "at memory's speed", names, ways...)
-	near.explained = "no wire limits the sender, so connection tracking, masquerade and the filters of senders show; at 10 Gbit/s they do not"
-	t.ratio("  container to container, bridge / host to host", memory[1], memory[0], near)
-	t.ratio("  container to container, routed / host to host", memory[2], memory[0], near)
-	t.ratio("  the bridge by hand / host to host", memory[4], memory[0], bar{})
-	t.ratio("  routed by hand / host to host", memory[5], memory[0], bar{})
-	t.ratio("  container to container, bridge / VXLAN", memory[1], memory[3], bar{})
-	t.ratio("  container to container, routed / VXLAN", memory[2], memory[3], bar{})
-
-	packets := throughput(b, t, "UDP", "at memory's speed", names, ways...)
-	t.ratio("container to container, bridge / VXLAN", packets[1], packets[3], bar{p50: 1.3, atLeast: true,
-		explained: "two bridges, connection tracking and the filters of senders on the way of each packet; mode routed comes nearer"})
-	t.ratio("container to container, routed / VXLAN", packets[2], packets[3], bar{p50: 1.3, atLeast: true})
-	t.ratio("  container to container, bridge / host to host", packets[1], packets[0], bar{})
-	t.ratio("  container to container, routed / host to host", packets[2], packets[0], bar{})
-	t.ratio("  routed by hand / host to host", packets[5], packets[0], bar{})
 }
 
 // containersApart is the way between containers of two nodes in a mode; also the nodes.
@@ -108,19 +77,15 @@ func containersApart(b *testing.B, mode string) (way, []*node) {
 
 // throughput measures the ways in turns, and adds a row for each; the first of them is
 // host to host.
-func throughput(b *testing.B, t *table, protocol, link string, names []string, ways ...way) []samples {
+func throughput(b *testing.B, t *table, link string, names []string, ways ...way) []samples {
 	b.Helper()
-	unit, measure := "Gbit/s", way.gbits
-	if protocol == "UDP" {
-		unit, measure = "k packets/s", way.packets
-	}
 	var sides []func() float64
 	for _, w := range ways {
-		sides = append(sides, func() float64 { return measure(w, b) })
+		sides = append(sides, func() float64 { return w.gbits(b) })
 	}
-	out := alternate(protocol+" throughput "+link, scaled(iperfPairs), sides...)
-	for k, name := range append([]string{protocol + " host to host, link " + link}, names...) {
-		t.spread(name, unit, out[k], bar{})
+	out := alternate("TCP throughput "+link, scaled(iperfPairs), sides...)
+	for k, name := range append([]string{"TCP host to host, link " + link}, names...) {
+		t.spread(name, "Gbit/s", out[k], bar{})
 	}
 	return out
 }

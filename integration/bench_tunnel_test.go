@@ -31,12 +31,12 @@ func benchTunnel(b *testing.B, t *table) {
 		for _, n := range nodes {
 			n.host.Run(b, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "500mbit", "burst", "1mb", "limit", "10mb")
 		}
-		rows := throughput(b, t, "TCP", "of 500 Mbit/s by the tunnel, "+mode, names, ways...)
+		rows := throughput(b, t, "of 500 Mbit/s by the tunnel, "+mode, names, ways...)
 		t.ratio("container to container / host to host, by the tunnel, "+mode, rows[1], rows[0], bar{p50: 0.95, atLeast: true})
 		for _, n := range nodes {
 			n.host.Run(b, "tc", "qdisc", "del", "dev", "eth0", "root")
 		}
-		rows = throughput(b, t, "TCP", "without a limit by the tunnel, "+mode, names, ways...)
+		rows = throughput(b, t, "without a limit by the tunnel, "+mode, names, ways...)
 		t.ratio("  container to container / host to host, the processor is the limit, "+mode, rows[1], rows[0], bar{})
 	}
 }

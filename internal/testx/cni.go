@@ -23,12 +23,12 @@ func Nerdctl(t TB) string {
 	return path
 }
 
-// CNITools returns the directory of the reference CNI plugins bridge, ptp, host-local and
-// portmap, and of cnitool, as `make deps` builds them, or skips the test.
+// CNITools returns the directory of the reference CNI plugins bridge, ptp, host-local, portmap
+// and firewall, and of cnitool, as `make deps` builds them, or skips the test.
 func CNITools(t TB) string {
 	t.Helper()
 	dir := cached(t, envCNI, dirCNI)
-	for _, name := range []string{"bridge", "ptp", "host-local", "portmap", "cnitool"} {
+	for _, name := range []string{"bridge", "ptp", "host-local", "portmap", "firewall", "cnitool"} {
 		need.Programs(t, filepath.Join(dir, name))
 	}
 	return dir

@@ -1,0 +1,205 @@
+//go:build release
+
+package integration
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/testx"
+)
+
+const (
+	flowRounds    = 21
+	firstHostPort = 20_000
+	// grantFrom and grantTo are the networks that are measured. The first has a grant to the second.
+	grantFrom, grantTo = 1, 2
+)
+
+// nodeLoad is what each node of a benchmark has. Network 0 is `default`, and every fourth is internal.
+type nodeLoad struct{ networks, grants, ports, containers int }
+
+var (
+	realistic = nodeLoad{networks: 20, grants: 50, ports: 50, containers: 200}
+	tenfold   = nodeLoad{networks: 200, grants: 500, ports: 500, containers: 200}
+)
+
+func networkName(k int) string {
+	if k == 0 {
+		return "default"
+	}
+	return fmt.Sprint("net", k)
+}
+
+func isInternal(network int) bool { return network%4 == 3 }
+
+// populate calls add for each container, with the host ports that it publishes. It calls halfway
+// once in between: where rules are a list, what that adds has the average position.
+func (l nodeLoad) populate(what string, add func(network int, ports []int), halfway func()) {
+	total, next := scaled(l.containers), 0
+	p := newProgress(what, total)
+	for i := range total {
+		if i == total/2 {
+			halfway()
+		}
+		var ports []int
+		for ; !isInternal(i%l.networks) && next < l.ports && len(ports) < l.ports/realistic.ports; next++ {
+			ports = append(ports, firstHostPort+next)
+		}
+		add(i%l.networks, ports)
+		p.done(i + 1)
+	}
+}
+
+// publishLabel returns the value of stellar.io/publish for host ports.
+func publishLabel(ports []int) string {
+	var list []string
+	for _, p := range ports {
+		list = append(list, fmt.Sprintf("%d:80", p))
+	}
+	return strings.Join(list, ",")
+}
+
+// startCluster returns two nodes with the networks and grants, a tunnel and IPv6, and without containers.
+func (l nodeLoad) startCluster(b *testing.B) []*node {
+	b.Helper()
+	lan := testx.NewLAN(b, 2)
+	nodes := []*node{newSiteNode(b, lan, 0, nodeOptions{mode: config.ModeBridge}), newSiteNode(b, lan, 1, nodeOptions{mode: config.ModeBridge})}
+	form(nodes)
+	first := nodes[0]
+	first.cli("cluster", "set", "ipv6=on", "--yes")
+	p := newProgress("networks and grants", l.networks+l.grants)
+	for k := 1; k < l.networks; k++ {
+		first.cli("network", "create", networkName(k), fmt.Sprint("--internal=", isInternal(k)))
+		p.done(k)
+	}
+	measured := []string{fmt.Sprint("tcp/", flowPort), fmt.Sprint("udp/", flowPort)}
+	for _, port := range measured {
+		first.cli("network", "allow", networkName(grantFrom), networkName(grantTo), "--port", port)
+	}
+	for i := range l.grants - len(measured) {
+		from := i % l.networks
+		first.cli("network", "allow", networkName(from), networkName((from+1+i/l.networks)%l.networks), "--port", "tcp/5432")
+		p.done(l.networks + i)
+	}
+	first.followed(networkName(l.networks - 1))
+	first.takes("direct", nodes[1])
+	nodes[1].takes("direct", first)
+	return nodes
+}
+
+// paths has a flow on one node and one across two.
+type paths [2]flow
+
+var pathNames = [2]string{"on one node", "across two nodes"}
+
+// pathsOf takes two containers of each of two hosts.
+func pathsOf(guests [2][2]guest) paths {
+	return paths{guests[0][0].to(guests[0][1]), guests[0][0].to(guests[1][1])}
+}
+
+// stellarPaths are the flows in a named network, in `default`, and through a grant.
+type stellarPaths struct{ named, bridge, granted paths }
+
+// byStellar starts a cluster, and attaches namespaces as CNI's ADD does.
+func (l nodeLoad) byStellar(b *testing.B) stellarPaths {
+	b.Helper()
+	var named, bridge, granted [2][2]guest
+	for i, n := range l.startCluster(b) {
+		l.populate("containers on node "+n.name, func(network int, ports []int) { n.addGuest(network, ports) }, func() {
+			named[i] = [2]guest{n.addGuest(grantFrom, nil), n.addGuest(grantFrom, nil)}
+			bridge[i] = [2]guest{n.addGuest(0, nil), n.addGuest(0, nil)}
+			granted[i] = [2]guest{named[i][0], n.addGuest(grantTo, nil)}
+		})
+	}
+	return stellarPaths{pathsOf(named), pathsOf(bridge), pathsOf(granted)}
+}
+
+func (n *node) addGuest(network int, ports []int) guest {
+	n.t.Helper()
+	p := guest{ns: testx.NewNetNS(n.t)}
+	if err := n.ask(func(ctx context.Context, c *client.Client) error {
+		result, err := c.AddAttachment(ctx, api.AttachmentSpec{
+			Attachment:     api.Attachment{Network: "bench", ContainerID: p.ns.Name, Ifname: "eth0", NetNS: p.ns.Path},
+			StellarNetwork: networkName(network), Publish: publishLabel(ports),
+		})
+		p.addr = result.Address.Addr()
+		return err
+	}); err != nil {
+		n.t.Fatalf("%v\n%s", err, n.tail())
+	}
+	return p
+}
+
+// The sides of benchRealistic, as they are named in its rows.
+const (
+	sideNamed       = "in a named network"
+	sideBridge      = "in default, on the bridge"
+	sideGranted     = "through a grant"
+	sideHandRouted  = "by hand, routed"
+	sideHandBridged = "by hand, on a bridge"
+	sidePlugins     = "CNI's plugins"
+	sideVXLAN       = "CNI's plugins and VXLAN"
+	sideTenfold     = ", tenfold"
+)
+
+type side struct {
+	name string
+	paths
+}
+
+// benchRealistic measures the realistic node beside the same topology without rules, CNI's plugins,
+// and a node with ten times the networks, grants and ports.
+func benchRealistic(b *testing.B, t *table) {
+	own, large := realistic.byStellar(b), tenfold.byStellar(b)
+	bridged, routed := byHand(b)
+	plugins, vxlan := byPlugins(b)
+	sides := []side{
+		{sideHandRouted, routed}, {sideNamed, own.named}, {sideNamed + sideTenfold, large.named},
+		{sideGranted, own.granted}, {sideGranted + sideTenfold, large.granted},
+		{sideHandBridged, bridged}, {sideBridge, own.bridge}, {sideBridge + sideTenfold, large.bridge},
+		{sidePlugins, plugins}, {sideVXLAN, vxlan},
+	}
+	for _, m := range []flowMeasure{smallPackets, tcpStream, roundTrips, connections} {
+		compareSides(b, t, m, 0, sides[:len(sides)-1]) // one node needs no VXLAN
+		compareSides(b, t, m, 1, sides)
+	}
+}
+
+// compareSides adds the rows of one measure on one path. A ratio above 1 is in Stellar's favor.
+func compareSides(b *testing.B, t *table, m flowMeasure, path int, sides []side) {
+	var measures []func() float64
+	for _, s := range sides {
+		measures = append(measures, func() float64 { return s.paths[path].measure(b, m) })
+	}
+	what, results := m.name+", "+pathNames[path], map[string]samples{}
+	for i, result := range alternate(what, scaled(flowRounds), measures...) {
+		results[sides[i].name] = result
+		t.spread(what+": "+sides[i].name, m.unit, result, bar{})
+	}
+	ratio := func(own, other string, target float64) {
+		over, under := results[own], results[other]
+		if m.unit == roundTrips.unit {
+			over, under = under, over
+		}
+		t.pairs(fmt.Sprintf("%s: %s / %s", what, own, other), over, under, bar{p50: target, atLeast: true})
+	}
+	handTarget := map[string]float64{smallPackets.name: 0.90, tcpStream.name: 0.95}[m.name]
+	ratio(sideNamed, sideHandRouted, handTarget)
+	ratio(sideBridge, sideHandBridged, handTarget)
+	ratio(sideGranted, sideHandRouted, 0)
+	for _, own := range []string{sideNamed, sideBridge} {
+		ratio(own, sidePlugins, 1)
+		if results[sideVXLAN] != nil {
+			ratio(own, sideVXLAN, map[string]float64{smallPackets.name: 1.4}[m.name])
+		}
+	}
+	for _, own := range []string{sideNamed, sideBridge, sideGranted} {
+		ratio(own+sideTenfold, own, 0.95)
+	}
+}
