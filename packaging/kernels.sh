@@ -166,7 +166,12 @@ run() {
   local name began=$SECONDS status took parts
   name="Linux $(ls "$cache/$1/lib/modules") (Debian $1), job $2"
   echo "kernels: $name …"
-  machine "$1" bash -c "${job[$2]:?no such job}" && status=0 || status=$?
+  for _ in 1 2 3; do
+    machine "$1" bash -c "${job[$2]:?no such job}" && status=0 || status=$?
+    # Without KVM, QEMU before 8.1 may run stale code on one processor while the kernel patches itself on the other.
+    grep -q 'int3: 0000' "$work/output" || break
+    echo "kernels: the emulator has crashed the kernel, starting the machine again"
+  done
   took="$((SECONDS - began)) s"
   case $status in
   0) echo "kernels: $name: all well after $took"; return ;;
