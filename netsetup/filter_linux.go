@@ -28,6 +28,8 @@ const (
 //	chain postrouting { type nat hook postrouting priority srcnat;
 //	    ip saddr SUBNET ip daddr != NETWORK oifgroup != 147 oifname != TUNNEL masquerade }
 //	chain forward { type filter hook forward priority filter;
+//	    iifgroup 147 accept
+//	    oifgroup 147 iifname != TUNNEL accept
 //	    iifname TUNNEL ip saddr SUBNET ip daddr @outside accept
 //	    oifname TUNNEL ip saddr @outside ip daddr SUBNET accept
 //	    iifname TUNNEL ip saddr SUBNET ip daddr != NETWORK drop
@@ -41,6 +43,7 @@ const (
 // the subnet that is behind the tunnel is a client's: the cluster is open to it, and not
 // what else the host can reach. The isolation table still decides by the grants.
 //
+// The first two rules change no verdict: they save containers' packets the rest.
 // The last rule keeps the interfaces that we made forward from forwarding anything but to us.
 // With br_netfilter, frames that cross an opened bridge pass this chain without being routed;
 // the rule before it lets them through.
@@ -49,7 +52,7 @@ const (
 func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit) ([]rules.Table, rules.Elements) {
 	t := rules.Table{Family: rules.INet}
 	if !i.active.isolated() {
-		t.Chains = masqueradeChains(c, append(rules.IsIP(), rules.Source.Within(c.Subnet)...), rules.Destination.Outside(c.Network))
+		t.Chains = masqueradeChains(c, slices.Concat(rules.IsIP(), rules.Source.Within(c.Subnet), rules.Destination.Outside(c.Network)))
 	}
 	forward := rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: throughTunnel(c)}
 	elements := rules.Elements{}
@@ -82,27 +85,31 @@ func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit)
 				rules.In(outsideSet, rules.Source), rules.Destination.Within(c.Subnet), rules.Accept()))
 	}
 	if len(forward.Rules) > 0 {
+		forward.Rules = slices.Insert(forward.Rules, 0,
+			rules.NewRule("from containers", fromOurs(), rules.Accept()),
+			rules.NewRule("to containers", toOurs(), notBy(c.Tunnel), rules.Accept()))
 		t.Chains = append(t.Chains, forward)
 	}
 	return []rules.Table{t}, elements
 }
 
+func toOurs() rules.Expr            { return rules.OutGroup.Is(group(linkGroup)...) }
 func notFromContainers() rules.Expr { return rules.InGroup.Not(group(linkGroup)...) }
 func notToContainers() rules.Expr   { return rules.OutGroup.Not(group(linkGroup)...) }
 
-// masqueradeChains masquerades packets from this node's subnets that leave the cluster; fromNode
-// and toOutside match them. The chain is in the isolation table if there is one, so that deleting
+// masqueradeChains masquerades packets from this node's subnets that leave the cluster; outbound
+// matches them. The chain is in the isolation table if there is one, so that deleting
 // that table gives internal networks no access to the outside.
 //
 // Packets into the tunnel are exempt: they would get this node's subnet address, which other nodes
 // let into every network.
-func masqueradeChains(c Config, fromNode, toOutside rules.Expr) []rules.Chain {
+func masqueradeChains(c Config, outbound rules.Expr) []rules.Chain {
 	if !c.Masquerade {
 		return nil
 	}
 	return []rules.Chain{{
 		Name: chainMasquerade, Type: rules.NAT, Hook: rules.Postrouting, Priority: masqueradePriority,
-		Rules: []rules.Rule{rules.NewRule("the way out", fromNode, toOutside, notToContainers(), notNamed(rules.OutName, c.Tunnel), rules.Masquerade())},
+		Rules: []rules.Rule{rules.NewRule("the way out", outbound, notToContainers(), notNamed(rules.OutName, c.Tunnel), rules.Masquerade())},
 	}}
 }
 

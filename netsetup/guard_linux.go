@@ -65,8 +65,7 @@ func newGuard(k *rules.Keeper, c Config, ipv6 bool, repaired func()) *guard {
 	}
 	return &guard{
 		section: k.Section(tablesName, repaired, families...), config: c, ipv6: ipv6,
-		tables: guardTables(c, ipv6, []int{c.Subnet.Bits()}), lengths: []int{c.Subnet.Bits()},
-		admitted: make(map[string]admission), names: make(map[int]string),
+		tables: guardTables(c, ipv6, nil), admitted: make(map[string]admission), names: make(map[int]string),
 	}
 }
 
@@ -174,21 +173,27 @@ func (g *guard) write() error {
 			elements[nodePortSet][string(port16(p.Port()))] = ""
 		}
 	}
-	lengths := len(g.lengths)
 	for _, s := range g.tunnel {
-		tunnelled[tunnelledKey(s)] = ""
-		if !slices.Contains(g.lengths, s.Bits()) {
-			g.lengths = append(g.lengths, s.Bits())
-		}
+		tunnelled[prefixKey(s)] = ""
 	}
-	if len(g.lengths) > lengths {
-		g.tables = guardTables(g.config, g.ipv6, g.lengths)
+	if lengths := addLengths(g.lengths, g.tunnel); len(lengths) > len(g.lengths) {
+		g.lengths, g.tables = lengths, guardTables(g.config, g.ipv6, lengths)
 	}
 	tables := g.tables
 	if loadOrZero(g.clusterIPv6).IsValid() {
 		tables = withAgentChains(tables, g.config.AgentPorts)
 	}
 	return g.section.Sync(tables, elements)
+}
+
+// addLengths appends the prefixes' lengths that the list lacks.
+func addLengths(lengths []int, prefixes []netip.Prefix) []int {
+	for _, p := range prefixes {
+		if !slices.Contains(lengths, p.Bits()) {
+			lengths = append(lengths, p.Bits())
+		}
+	}
+	return lengths
 }
 
 // rewrite hands in the section again, unless the first sync is still to come.

@@ -57,13 +57,17 @@ func LookGuard(namespace int, mode ipam.Mode) (Guard, error) {
 			return Guard{}, err
 		}
 	}
-	missing, have, err := g.section.Missing(g.tables)
+	have, err := g.section.Elements()
+	if err != nil {
+		return Guard{}, err
+	}
+	missing, have, err := g.section.Missing(guardTables(guarded, g.ipv6, addLengths(nil, tunnelledOf(have, 32))))
 	if err != nil {
 		return Guard{}, err
 	}
 	var out Guard
 	if slices.ContainsFunc(endpoints, func(e Endpoint) bool { return e.Apart }) {
-		open, _, err := k.Section(isolationName, nil, rules.IPv4).Missing(isolationTable(c, c.Network))
+		open, err := missingIsolation(k, c)
 		if err != nil {
 			return Guard{}, err
 		}
@@ -83,6 +87,21 @@ func LookGuard(namespace int, mode ipam.Mode) (Guard, error) {
 		return damaged[setFamily(mode)]
 	}), have)
 	return out, nil
+}
+
+// missingIsolation compares the isolation table with what the networks in its own sets need.
+func missingIsolation(k *rules.Keeper, c Config) ([]rules.Part, error) {
+	section := k.Section(isolationName, nil, rules.IPv4)
+	elements, err := section.Elements()
+	if err != nil {
+		return nil, err
+	}
+	networks, err := parseNetworkList(Config{}, elements)
+	if err != nil {
+		networks = defaultOnly(c) // the rules that every node has are still compared
+	}
+	missing, _, err := section.Missing(isolationTable(c, c.Network, networks))
+	return missing, err
 }
 
 // expectIPv6Tables gives a new keeper the prefix that the host is set up for. It writes nothing.

@@ -45,7 +45,7 @@ func TestTunnelledOf(t *testing.T) {
 	t.Parallel()
 	for _, p := range []string{"172.16.4.0/22", "172.31.240.64/26"} {
 		want := netip.MustParsePrefix(p)
-		for _, key := range []string{tunnelledKey(want), string(want.Addr().AsSlice()), rules.Key(want.Addr().AsSlice(), net.CIDRMask(want.Bits(), 32))} {
+		for _, key := range []string{prefixKey(want), string(want.Addr().AsSlice()), rules.Key(want.Addr().AsSlice(), net.CIDRMask(want.Bits(), 32))} {
 			got := tunnelledOf(rules.Elements{tunnelledSet: {key: ""}}, want.Bits())
 			if !slices.Equal(got, []netip.Prefix{want}) {
 				t.Errorf("%x is %v, want %s", key, got, want)

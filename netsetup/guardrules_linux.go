@@ -101,21 +101,16 @@ func nodesOf(have rules.Elements) (ports []netip.AddrPort) {
 	return ports
 }
 
-// tunnelledKey is an element of tunnelledSet: the first and the last address.
-func tunnelledKey(p netip.Prefix) string {
+// prefixKey is an element of a hash set of prefixes: the first and the last address.
+func prefixKey(p netip.Prefix) string {
 	return rules.Key(p.Masked().Addr().AsSlice(), lastOf(p).AsSlice())
 }
 
 // inTunnelled matches where addr is in a subnet of tunnelledSet that has the given prefix length.
 // The set is no interval set, because those change only together with the whole section.
 func inTunnelled(addr rules.Value, bits int) rules.Expr {
-	mask := net.CIDRMask(bits, 32)
-	hostBits := make([]byte, len(mask))
-	for i, b := range mask {
-		hostBits[i] = ^b
-	}
 	// For IPv6, ipv6Chains allow no plain packet at all.
-	return append(rules.Only(rules.IPv4), rules.In(tunnelledSet, addr.And(mask, nil), addr.And(mask, hostBits))...)
+	return append(rules.Only(rules.IPv4), rules.In(tunnelledSet, addr.First(bits), addr.Last(bits))...)
 }
 
 // tunnelledOf returns the subnets that an earlier process was told of. Earlier releases stored
@@ -240,7 +235,7 @@ func ipTable(c Config, lengths []int) rules.Table {
 	t.Chains = append(t.Chains,
 		rules.Chain{Name: chainAgent, Rules: agentRules(c.AgentPorts)},
 		rules.Chain{Name: chainInput, Type: rules.Filter, Hook: rules.Input, Rules: input},
-		rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: append(otherAgents(), byTunnel...)},
+		rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: slices.Concat(byTunnel, otherAgents())},
 		rules.Chain{Name: chainOutput, Type: rules.Filter, Hook: rules.Output, Rules: append(noRedirects(c), byTunnel...)})
 	t.Chains = slices.Concat(t.Chains, probeChains(c), ipv6Chains(c))
 	t.Sets = append(t.Sets, rules.Set{Name: tunnelledSet, Key: []rules.Type{rules.IPv4Addr, rules.IPv4Addr}})
@@ -248,7 +243,7 @@ func ipTable(c Config, lengths []int) rules.Table {
 }
 
 // onlyByTunnel keeps what is to be encrypted from leaving in plain text when the tunnel or the
-// routes into it are gone.
+// routes into it are gone. A node that has never had such a peer has no rule, and saves the lookup.
 func onlyByTunnel(c Config, lengths []int) (list []rules.Rule) {
 	for _, bits := range lengths {
 		list = append(list, rules.NewRule("by the tunnel or not at all", notNamed(rules.OutName, c.Tunnel),
@@ -298,9 +293,10 @@ func agentRules(ports []netip.AddrPort) (list []rules.Rule) {
 // is dropped here; for the addresses that only the other node knows, see callMark.
 func otherAgents() []rules.Rule {
 	return []rules.Rule{
-		rules.NewRule("other agents' ports", fromOurs(), rules.IsTCP(),
+		rules.NewRule("to containers", toOurs(), rules.Accept()),
+		rules.NewRule("other agents' ports", rules.IsTCP(), fromOurs(),
 			rules.In(nodeSet, rules.Destination, rules.DestPort), rules.Count(), rules.Drop()),
-		rules.NewRule("ports that some agent has", fromOurs(), rules.IsTCP(),
+		rules.NewRule("ports that some agent has", rules.IsTCP(), fromOurs(),
 			rules.In(nodePortSet, rules.DestPort), rules.SetDSCP(callMark)),
 	}
 }

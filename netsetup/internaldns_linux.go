@@ -57,6 +57,7 @@ func internalDNSChains(gateway netip.Addr, core netip.Prefix) []rules.Chain {
 	return []rules.Chain{
 		{Name: chainDNS, Rules: filter},
 		{Name: "dns-prerouting", Type: rules.Filter, Hook: rules.Prerouting, Priority: dnsFilterPriority, Rules: []rules.Rule{
+			rules.NewRule("other ports", rules.DestPort.Not(port16(dnsPort)...), rules.DestPort.Not(port16(dnsOverTLSPort)...), rules.Accept()),
 			rules.NewRule("far from other networks", rules.Source.Within(core), rules.Accept()),
 			rules.NewRule("to containers", internal, rules.In(clusterSet, rules.Destination), rules.NotToHost(), rules.Accept()),
 			fromInternal,

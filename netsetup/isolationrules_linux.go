@@ -1,8 +1,10 @@
 package netsetup
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -17,6 +19,7 @@ const (
 	clusterSet  = "cluster"  // the addresses of all networks
 	otherSet    = "others"   // of the named networks; what touches is one range
 	withinSet   = "within"   // each of those, with each prefix of its network
+	prefixSet   = "prefixes" // each of those, by its first and last address
 	internalSet = "internal" // those without a way out
 	subnetSet   = "subnets"  // this node's part of all
 
@@ -39,10 +42,11 @@ const (
 //
 //	chain forward { type filter hook forward priority filter;
 //	    ip saddr & MASK == CORE ip daddr & MASK == CORE accept
+//	    ip saddr HULL ip daddr HULL ip saddr & MASK . ip daddr | ~MASK @prefixes accept, for each length
+//	    ip saddr . ip daddr @within accept, if a network has several prefixes
 //	    ip saddr != @others ip daddr != @others accept
 //	    iifname TUNNEL oifname TUNNEL accept
 //	    ct status dnat accept
-//	    ip saddr . ip daddr @within accept
 //	    ip saddr @cluster ip daddr @cluster ip saddr != @node-addresses ip daddr != @node-addresses goto between
 //	    ip saddr @internal ct direction reply accept
 //	    ip saddr @internal drop }
@@ -68,22 +72,21 @@ const (
 // nft(8) ends with an error when it lists a rule that looks up two results of maps together.
 // So networks are ranges of addresses here, and have no numbers.
 //
-// core is a part of the default network (networkList.core). The first rule says nothing that the second
-// does not, but saves most packets of the default network the set lookups.
-func isolationTable(c Config, core netip.Prefix) []rules.Table {
+// core is a part of the default network (networkList.core). Like HULL, which covers all prefixes of a
+// length, it changes no verdict: the kernel compares an address many times faster than it looks one up.
+func isolationTable(c Config, core netip.Prefix, r *networkList) []rules.Table {
 	first := func(v rules.Value) rules.Expr { return rules.NotIn(otherSet, v) }
 	noNode := func(v rules.Value) rules.Expr { return rules.NotIn(nodeAddrSet, v) }
-	forward := []rules.Rule{
-		rules.NewRule("far from other networks", rules.Source.Within(core), rules.Destination.Within(core), rules.Accept()),
-		rules.NewRule("not of other networks", first(rules.Source), first(rules.Destination), rules.Accept()),
-	}
+	forward := slices.Concat(
+		[]rules.Rule{rules.NewRule("far from other networks", rules.Source.Within(core), rules.Destination.Within(core), rules.Accept())},
+		insideNetworks(r),
+		[]rules.Rule{rules.NewRule("not of other networks", first(rules.Source), first(rules.Destination), rules.Accept())})
 	if c.Tunnel != "" {
 		peer := rules.Name(c.Tunnel)
 		forward = append(forward, rules.NewRule("from peer to peer", rules.InName.Is(peer...), rules.OutName.Is(peer...), rules.Accept()))
 	}
 	forward = append(forward,
 		rules.NewRule("translated to a published port", rules.ConnStatus.Has(rules.StatusTranslated), rules.Accept()),
-		rules.NewRule("inside a network", rules.In(withinSet, rules.Source, rules.Destination), rules.Accept()),
 		rules.NewRule("between networks", rules.In(clusterSet, rules.Source), rules.In(clusterSet, rules.Destination),
 			noNode(rules.Source), noNode(rules.Destination), rules.Goto(chainBetween)),
 		rules.NewRule("answers of internal networks", rules.In(internalSet, rules.Source), rules.ConnDirection.Is(1), rules.Accept()),
@@ -100,8 +103,34 @@ func isolationTable(c Config, core netip.Prefix) []rules.Table {
 	}}
 	t.Sets = append(t.Sets, rules.Set{Name: nodeAddrSet, Key: []rules.Type{rules.IPv4Addr}})
 	t.Chains = append(t.Chains, internalDNSChains(c.Gateway, core)...)
-	t.Chains = append(t.Chains, masqueradeChains(c, rules.In(subnetSet, rules.Source), rules.NotIn(clusterSet, rules.Destination))...)
+	t.Chains = append(t.Chains, masqueradeChains(c, slices.Concat(rules.Destination.Outside(c.Network), rules.In(subnetSet, rules.Source), rules.NotIn(clusterSet, rules.Destination)))...)
 	return []rules.Table{t}
+}
+
+// insideNetworks accepts packets between two addresses of one named network. A hash lookup for each
+// prefix length costs a third of one in concatenated ranges, which only a network with several
+// prefixes needs. The lengths of which this node has the most subnets come first.
+func insideNetworks(r *networkList) (list []rules.Rule) {
+	hulls, local := map[int]netip.Prefix{}, map[int]int{} // by length
+	for _, w := range r.named() {
+		bits := w.Prefix.Bits()
+		hull := cmp.Or(hulls[bits], w.Prefix)
+		for !hull.Contains(w.Prefix.Addr()) {
+			hull = netip.PrefixFrom(hull.Addr(), hull.Bits()-1).Masked()
+		}
+		hulls[bits] = hull
+		if w.Subnet.IsValid() {
+			local[bits]++
+		}
+	}
+	for _, bits := range slices.SortedFunc(maps.Keys(hulls), func(a, b int) int { return cmp.Or(local[b]-local[a], a-b) }) {
+		list = append(list, rules.NewRule(fmt.Sprintf("inside a /%d", bits), rules.Source.Within(hulls[bits]), rules.Destination.Within(hulls[bits]),
+			rules.In(prefixSet, rules.Source.First(bits), rules.Destination.Last(bits)), rules.Accept()))
+	}
+	if len(r.parts) > 0 {
+		list = append(list, rules.NewRule("inside a network", rules.In(withinSet, rules.Source, rules.Destination), rules.Accept()))
+	}
+	return list
 }
 
 func isolationSets() (sets []rules.Set) {
@@ -118,7 +147,7 @@ func isolationSets() (sets []rules.Set) {
 	} {
 		sets = append(sets, rules.Set{Name: s.name, Key: s.key, Ranges: true})
 	}
-	return sets
+	return append(sets, rules.Set{Name: prefixSet, Key: []rules.Type{network, network}})
 }
 
 // between judges packets from one network to another.
@@ -164,6 +193,7 @@ func (r *networkList) elements() rules.Elements {
 	for _, w := range r.named() {
 		network := spanOf(w.Prefix)
 		named = append(named, network)
+		e[prefixSet][prefixKey(w.Prefix)] = ""
 		for _, part := range r.prefixesOf(w.Prefix) {
 			add(withinSet, network, spanOf(part))
 		}

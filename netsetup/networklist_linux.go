@@ -155,7 +155,7 @@ func (n *Network) writeIsolation(wanted *networkList) (*networkList, error) {
 			elements[ownDNSSet] = rangeKeys(spansOf(netip.PrefixFrom(n.cfg.Gateway, 32)))
 		}
 		elements[nodeAddrSet] = n.nodeAddrs.elements()
-		return n.isolationTable.Sync(isolationTable(n.cfg, r.core()), elements)
+		return n.isolationTable.Sync(isolationTable(n.cfg, r.core(), r), elements)
 	}
 	err := write(wanted)
 	if err == nil {

@@ -107,7 +107,7 @@ func (n *Network) publisher() *ports.Publisher {
 		c.DNS = n.cfg.Gateway
 	}
 	if !n.cfg.routed() {
-		c.BridgeMAC = n.bridge.hardware()
+		c.BridgeMAC, c.BridgeSubnet = n.bridge.hardware(), n.cfg.Subnet
 	}
 	n.ports.CompareAndSwap(nil, ports.New(c))
 	return n.ports.Load()

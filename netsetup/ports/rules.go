@@ -1,6 +1,7 @@
 package ports
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 
@@ -27,8 +28,9 @@ var privateNets = []netip.Prefix{
 }
 
 var (
-	loopback  = netip.MustParsePrefix("127.0.0.0/8")
-	linkLocal = netip.MustParsePrefix("fe80::/10")
+	loopback   = netip.MustParsePrefix("127.0.0.0/8")
+	anyAddress = netip.MustParsePrefix("0.0.0.0/0")
+	linkLocal  = netip.MustParsePrefix("fe80::/10")
 )
 
 // literal matches addresses that do not stand for their images in the cluster's IPv6 prefix.
@@ -113,6 +115,7 @@ func detour(c Config) rules.Table {
 		Sets: []rules.Set{{Name: publishersSet, Key: []rules.Type{rules.IPv4Addr}}},
 		Chains: []rules.Chain{{Name: "prerouting", Type: rules.Filter, Hook: rules.Prerouting, Priority: beforeOthers, Rules: []rules.Rule{
 			rules.NewRule("127.0.0.1 is for the host alone", ipv4, rules.Destination.Within(loopback), rules.Drop()),
+			rules.NewRule("routed anyway", ipv4, rules.Destination.Outside(cmp.Or(c.BridgeSubnet, anyAddress)), rules.Accept()),
 			rules.NewRule("from publishers", from, ipv4, rules.In(publishersSet, rules.Source), rules.TakeIn(c.BridgeMAC)),
 			rules.NewRule("to publishers", from, ipv4, rules.In(publishersSet, rules.Destination), rules.TakeIn(c.BridgeMAC)),
 		}}},
@@ -130,6 +133,8 @@ type Config struct {
 	Group []byte
 	// BridgeMAC is that of the bridge that the containers are on; nil: there is none.
 	BridgeMAC net.HardwareAddr
+	// BridgeSubnet has the addresses that those containers reach without the gateway; zero: unknown.
+	BridgeSubnet netip.Prefix
 	// IsContainer reports whether an address is in one of this node's subnets. Nil: none is.
 	IsContainer func(netip.Addr) bool
 	// IPv6Rules returns a function that names another program's NAT rule which takes the IPv6 clients

@@ -176,6 +176,22 @@ func (v Value) And(mask, xor []byte) Value {
 	}}
 }
 
+// First and Last are the ends of the IPv4 prefix of a length that has the address v, and of its image.
+func (v Value) First(bits int) Value { return v.prefixEnd(bits, 0) }
+func (v Value) Last(bits int) Value  { return v.prefixEnd(bits, 0xff) }
+
+func (v Value) prefixEnd(bits int, fill byte) Value {
+	return Value{load: func(b *builder, r uint32) uint32 {
+		size := 8 * pick(b, net.IPv4len, net.IPv6len)
+		mask := net.CIDRMask(size-32+bits, size)
+		host := make([]byte, len(mask))
+		for i := range mask {
+			host[i] = fill &^ mask[i]
+		}
+		return Value{load: v.load}.And(mask, host).load(b, r)
+	}}
+}
+
 // Has matches where any of the bits is set in v, a number in the host's byte order.
 func (v Value) Has(bits uint32) Expr {
 	return v.And(binary.NativeEndian.AppendUint32(nil, bits), nil).Not(0, 0, 0, 0)
