@@ -73,20 +73,19 @@ func (l nodeLoad) startCluster(b *testing.B) []*node {
 	form(nodes)
 	first := nodes[0]
 	first.cli("cluster", "set", "ipv6=on", "--yes")
-	p := newProgress("networks and grants", l.networks+l.grants)
-	for k := 1; k < l.networks; k++ {
-		first.cli("network", "create", networkName(k), fmt.Sprint("--internal=", isInternal(k)))
-		p.done(k)
-	}
+	each(b, "networks", l.networks-1, func(i int) error {
+		_, err := first.run("network", "create", networkName(i+1), fmt.Sprint("--internal=", isInternal(i+1)))
+		return err
+	})
 	measured := []string{fmt.Sprint("tcp/", flowPort), fmt.Sprint("udp/", flowPort)}
-	for _, port := range measured {
-		first.cli("network", "allow", networkName(grantFrom), networkName(grantTo), "--port", port)
-	}
-	for i := range l.grants - len(measured) {
-		from := i % l.networks
-		first.cli("network", "allow", networkName(from), networkName((from+1+i/l.networks)%l.networks), "--port", "tcp/5432")
-		p.done(l.networks + i)
-	}
+	each(b, "grants", l.grants, func(i int) error {
+		from, to, port := i%l.networks, (i+1+i/l.networks)%l.networks, "tcp/5432"
+		if i < len(measured) {
+			from, to, port = grantFrom, grantTo, measured[i]
+		}
+		_, err := first.run("network", "allow", networkName(from), networkName(to), "--port", port)
+		return err
+	})
 	first.followed(networkName(l.networks - 1))
 	first.takes("direct", nodes[1])
 	nodes[1].takes("direct", first)
