@@ -35,7 +35,8 @@ func TestKernelWithoutIPv6(t *testing.T) {
 	const lacks, fix = "has no IPv6", "remove ipv6.disable=1"
 
 	ipv4Works()
-	if out := a.cli("status") + a.cli("check", "--all-nodes"); strings.Contains(out, lacks) || strings.Contains(out, "not supported") {
+	findings, _ := a.run("check", "--all-nodes") // the machine may have unrelated ones
+	if out := a.cli("status") + findings; findings == "" || strings.Contains(out, lacks) || strings.Contains(out, "not supported") {
 		t.Errorf("with IPv6 off:\n%s", out)
 	}
 	a.refuses(7, lacks, "ping", "-c", "1", "2001:db8::1")
