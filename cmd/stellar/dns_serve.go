@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"runtime/debug"
 	"strconv"
 	"strings"
@@ -35,7 +36,7 @@ const (
 	socketCheck = time.Second
 	// dnsGarbage is how much garbage the DNS server has at most, in percent of what it needs.
 	// Go's 100 would be several MB more of memory, and a question makes little garbage.
-	dnsGarbage = 50
+	dnsGarbage = 25
 )
 
 type dnsServe struct {
@@ -75,6 +76,7 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, stderr io.Writer) err
 		c.displace(ctx)
 	}
 	debug.SetGCPercent(dnsGarbage)
+	runtime.MemProfileRate = 0 // this process serves no profiles, and their table takes memory
 	s := dns.New(dns.Config{StateFile: c.state, Version: dnsVersion(), Logger: log, Passed: passed, Begun: begun, Kept: releaseMemory})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -91,7 +93,7 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, stderr io.Writer) err
 		releaseMemory()
 		g.Go(func() error {
 			// The socket goes when Stellar leaves this machine, or another server replaces it.
-			for l.InPlace() && chans.Sleep(ctx, socketCheck) {
+			for l.InPlace() && chans.Wait(ctx, chans.NextTick(socketCheck)) {
 			}
 			cancel()
 			return nil

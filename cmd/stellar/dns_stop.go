@@ -52,8 +52,10 @@ func stopDNS(ctx context.Context, cfg config.Config) error {
 			}
 		}
 	}
-	if err := os.Remove(zone); !errors.Is(err, fs.ErrNotExist) {
-		return err
+	for _, path := range []string{zone, dns.JournalOf(zone)} {
+		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
 	}
 	return nil
 }

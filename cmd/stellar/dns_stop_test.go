@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,7 +30,7 @@ func TestStopDNSFindsTheServerByItsDataDirectory(t *testing.T) {
 		_, err := os.Lstat(socket)
 		return err
 	})
-	if err := os.WriteFile(zone, nil, 0o600); err != nil {
+	if err := errors.Join(os.WriteFile(zone, nil, 0o600), os.WriteFile(zone+".journal", nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	if err := stopDNS(t.Context(), cfg); err != nil {
@@ -38,7 +39,7 @@ func TestStopDNSFindsTheServerByItsDataDirectory(t *testing.T) {
 	if _, err := procfs.ReadLive(server.Process.Pid); err == nil {
 		t.Error("the server still runs")
 	}
-	if _, err := os.Lstat(zone); err == nil {
-		t.Error("the saved zone is still there")
+	if left, err := filepath.Glob(zone + "*"); err != nil || len(left) > 0 {
+		t.Errorf("the saved zone is still there: %v, %v", left, err)
 	}
 }

@@ -147,7 +147,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 	case s.Protocol == 0:
 		out.State = api.Err
 		out.Reason = "the DNS server is of an earlier version and forwards the queries of internal networks: `systemctl restart stellar-dns`, or end its process"
-	case s.Protocol < dns.Protocol:
+	case s.Protocol < dns.ProtocolIPv6:
 		out.Reason = "the DNS server is of an earlier version and has no IPv6 records: `systemctl restart stellar-dns`, or end its process"
 	case len(s.Silent) > 0:
 		out.Reason = "containers on these unreachable nodes are left out of answers: " + strings.Join(s.Silent, ", ")

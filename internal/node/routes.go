@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"net/netip"
+	"strings"
 
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -59,7 +60,9 @@ func (p *parts) applied(deltas []ipam.Delta) {
 		case ipam.SubnetPut:
 			changed = true
 			p.log.Debug("subnet changed", "subnet", d.Subnet.Prefix, "state", d.Subnet.State, "node", d.Subnet.Node.Short())
-		case ipam.NetworkPut, ipam.NetworkRemoved, ipam.NodePut, ipam.ClusterPut:
+		case ipam.ClusterPut:
+			changed = changed || !strings.HasPrefix(d.Setting, ipam.SettingName)
+		case ipam.NetworkPut, ipam.NetworkRemoved, ipam.NodePut:
 			changed = true
 		}
 	}

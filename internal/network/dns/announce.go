@@ -3,15 +3,18 @@ package dns
 import (
 	"context"
 	"errors"
+	"time"
 
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
 // replicate proposes what the state lacks or has wrongly, until ctx ends. It blocks while there is
-// no leader. Each refresh wakes it, so what failed is tried again.
+// no leader.
 func (a *Announcer) replicate(ctx context.Context) {
 	var told error
+	retry := time.AfterFunc(offerRetry, func() { chans.Notify(a.announce) })
+	defer retry.Stop()
 	for chans.Wait(ctx, a.announce) {
 		// Names have entries of their own, because the leader refuses them while a member is
 		// below their level.
@@ -20,6 +23,9 @@ func (a *Announcer) replicate(ctx context.Context) {
 			a.cfg.Logger.Info("cannot publish container names and services to the cluster yet, will retry", "err", err)
 		}
 		told = err
+		if retry.Stop(); err != nil {
+			retry.Reset(offerRetry)
+		}
 		chans.Sleep(ctx, offerPause)
 	}
 }

@@ -2,6 +2,7 @@ package dns
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -55,10 +56,15 @@ type agentBed struct {
 	peer      *Report // nil: B is unreachable
 	led       bool
 	caughtUp  bool
+
+	protocol int // that the agent takes the server for
+	feed     *feed
+	seq      uint64 // of the last update
+	wholes   int    // how often the whole zone was sent
 }
 
 func newAgentBed(t *testing.T) *agentBed {
-	b := &agentBed{store: &store{t: t, state: ipam.New()}, socket: filepath.Join(t.TempDir(), "s"), led: true, caughtUp: true}
+	b := &agentBed{store: &store{t: t, state: ipam.New()}, socket: filepath.Join(t.TempDir(), "s"), led: true, caughtUp: true, protocol: Protocol}
 	var stop func()
 	b.server, stop = control(t, b.socket)
 	t.Cleanup(stop)
@@ -88,7 +94,7 @@ func (b *agentBed) restart() {
 		},
 	})
 	b.feeder = NewFeeder(FeederConfig{
-		Socket: b.socket, Node: nodeA, View: b.View, Own: b.announcer, Logger: log,
+		Socket: b.socket, Node: nodeA, View: b.View, Own: b.announcer, Logger: log, Settings: Settings{Listen: addr("172.16.0.1")},
 		Current: func() bool { return b.led }, CaughtUp: func() bool { return b.caughtUp },
 		Fetch: func(context.Context, ipam.NodeID, netip.AddrPort, bool) ([]byte, error) {
 			if b.peer == nil {
@@ -98,7 +104,29 @@ func (b *agentBed) restart() {
 		},
 	})
 	b.t.Cleanup(b.feeder.client.Close)
-	b.feeder.untold.all = true
+	b.connect()
+}
+
+// connect starts a new feed.
+func (b *agentBed) connect() {
+	b.feed, b.seq, b.feeder.untold.all = b.server.openFeed(), 0, true
+}
+
+// send passes the next update of the feed to the server.
+func (b *agentBed) send(u Update) error {
+	if b.protocol < protocolRecords {
+		u.ChangedRecords = nil // such a server ignores them
+	}
+	if u.Whole {
+		b.wholes++
+	}
+	b.seq++
+	u.Seq = b.seq
+	line, err := json.Marshal(u)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return b.server.receive(b.feed, line)
 }
 
 // sync observes the endpoints, proposes if there is a leader, and tells the server.
@@ -114,13 +142,9 @@ func (b *agentBed) sync() {
 				b.t.Fatal(err)
 			}
 		}
-		whole := NewZone()
-		updates := b.feeder.news()
-		for _, u := range updates {
-			if b.server.set(u.Settings); !updates[0].Whole {
-				b.server.Apply(u)
-			} else if whole.Apply(u); u.Done {
-				b.server.zone.replace(whole)
+		for _, u := range b.feeder.news(b.protocol) {
+			if err := b.send(u); err != nil {
+				b.t.Fatal(err)
 			}
 		}
 	}

@@ -77,12 +77,19 @@ func (b base) addrsIn(k ipam.SubnetKey) iter.Seq[netip.Addr] {
 	}
 }
 
-// others returns what the zone has besides containers.
-func (b base) others() ([]Network, []Machine, []Record) {
+// topology returns the networks and the machines.
+func (b base) topology() ([]Network, []Machine) {
 	if b.saved != nil {
-		return b.saved.Networks, b.saved.Machines, b.saved.Records
+		return b.saved.Networks, b.saved.Machines
 	}
-	return others(b.state)
+	return topologyOf(b.state)
+}
+
+func (b base) records() []Record {
+	if b.saved != nil {
+		return b.saved.Records
+	}
+	return recordsOf(b.state)
 }
 
 func (b base) ipv6() *IPv6 {

@@ -119,35 +119,3 @@ func (c *Client) Stop(ctx context.Context) error {
 	_, err := c.call(ctx, http.MethodPost, pathStop, nil)
 	return err
 }
-
-// feed sends what next returns until ctx ends, next fails or the server has gone. It always
-// returns an error.
-func (c *Client) feed(ctx context.Context, next func(context.Context) (Update, error)) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	c = newClient(c.path, cancel)
-	defer c.Close()
-	r, w := io.Pipe()
-	ended := make(chan error, 1)
-	go func() {
-		_, err := c.call(ctx, http.MethodPost, pathFeed, r)
-		if err == nil {
-			err = errors.New("the server has ended the feed")
-		}
-		r.CloseWithError(err)
-		ended <- err
-		cancel() // the server has had enough
-	}()
-	out := json.NewEncoder(w)
-	for {
-		u, err := next(ctx)
-		if err == nil {
-			err = out.Encode(u)
-		}
-		if err != nil {
-			w.CloseWithError(err)
-			<-ended
-			return err
-		}
-	}
-}

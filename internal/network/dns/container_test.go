@@ -17,7 +17,7 @@ func TestViewSkipsUnusableEndpoints(t *testing.T) {
 	want := func(when string, networks ...string) {
 		t.Helper()
 		b.sync()
-		if got := b.server.zone.hosts[back.Addr].Networks; !slices.Equal(got, networks) {
+		if got := b.server.zone.hosts.get(back.Addr).Networks; !slices.Equal(got, networks) {
 			t.Errorf("%s: networks %q, want %q", when, got, networks)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -15,8 +14,6 @@ import (
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
-
-	"stellar.io/stellar/internal/base/chans"
 )
 
 // The local socket speaks HTTP. Who may open it may read; only the server's own user, whose
@@ -32,8 +29,11 @@ const (
 )
 
 // Protocol is raised when a server must understand more of the feed. A server of protocol 0
-// ignores Settings.Forwarded, and one of protocol 1 ignores IPv6.
-const Protocol = 2
+// ignores Settings.Forwarded.
+const Protocol = protocolRecords
+
+// The first protocols whose servers understand Update.IPv6 and Update.ChangedRecords.
+const ProtocolIPv6, protocolRecords = 2, 3
 
 // Status is what the server tells about itself.
 type Status struct {
@@ -131,47 +131,6 @@ func writeJSON(w http.ResponseWriter, v any) {
 	_ = json.NewEncoder(w).Encode(v) // who asked has gone
 }
 
-// takeFeed applies what an agent tells. The last that came counts; when it has gone, the
-// zone stays as it is.
-func (s *Server) takeFeed(w http.ResponseWriter, r *http.Request) {
-	s.feeds.Add(1)
-	defer s.feeds.Add(-1)
-	s.mu.Lock()
-	s.feed++
-	own := s.feed
-	s.mu.Unlock()
-	latest := func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.feed == own
-	}
-	var whole *Zone // being told
-	lines := json.NewDecoder(r.Body)
-	for {
-		var u Update
-		if err := lines.Decode(&u); err != nil || !latest() {
-			break
-		}
-		if u.Whole {
-			whole = NewZone()
-		}
-		if whole == nil {
-			s.Apply(u)
-			continue
-		}
-		whole.Apply(u)
-		s.set(u.Settings)
-		if u.Done {
-			s.zone.replace(whole)
-			whole = nil
-			chans.Notify(s.dirty)
-		}
-	}
-	if latest() {
-		s.zone.Apply(Update{Current: new(bool)})
-	}
-}
-
 // Status tells about the server.
 func (s *Server) Status() Status {
 	out := Status{Version: s.cfg.Version, Listen: s.settings.Load().Listen, Questions: s.served.Load(), Refused: s.refused.Load()}
@@ -199,8 +158,8 @@ func (z *Zone) Entries() []Entry {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
 	out := []Entry{}
-	for _, full := range slices.Sorted(maps.Keys(z.names)) {
-		n := z.names[full]
+	for _, full := range z.names.sorted() {
+		n := z.names.get(full)
 		shown := strings.TrimSuffix(full, ".")
 		if len(n.machines) > 0 {
 			for _, a := range z.machineAddrs(full, netip.Addr{}) {
@@ -208,15 +167,15 @@ func (z *Zone) Entries() []Entry {
 			}
 		}
 		for _, a := range n.hosts {
-			if z.hosts[a].hiddenID(full) {
+			if z.hosts.get(a).hiddenID(full) {
 				continue
 			}
-			e := z.entry(shown, z.hosts[a], "host")
+			e := z.entry(shown, z.hosts.get(a), "host")
 			e.Shared = len(n.hosts) > 1
-			out = append(out, z.withAAAA(e, z.hosts[a])...)
+			out = append(out, z.withAAAA(e, z.hosts.get(a))...)
 		}
 		for _, a := range n.ready {
-			h := z.hosts[a]
+			h := z.hosts.get(a)
 			e := z.entry(shown, h, "service")
 			if h.Unready && e.State == answered {
 				e.State = "not ready"

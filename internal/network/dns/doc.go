@@ -10,7 +10,8 @@
 // endpoint keeps its names and readiness until its labels are read and its port is probed.
 //
 // The server is a process of its own. It keeps the last zone, on disk too, so that nobody who
-// asks notices that the agent has died, is stopped or is being upgraded.
+// asks notices that the agent has died, is stopped or is being upgraded. A changed host or record
+// is sent, applied and saved alone: see feed and journal.
 //
 // It promises:
 //   - a name that lives is never denied: NXDOMAIN is said only while the agent tells what is

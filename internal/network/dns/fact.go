@@ -255,6 +255,4 @@ func MachineOf(n ipam.Node) (Machine, bool) {
 	return m, !n.Removed && m.At.IsValid() && valid(m.Name)
 }
 
-func compareHosts(a, b Host) int { return a.Addr.Compare(b.Addr) }
-
 func compareMachines(a, b Machine) int { return cmp.Compare(a.Name, b.Name) }

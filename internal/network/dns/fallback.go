@@ -45,7 +45,7 @@ func (a *Announcer) fallbackNames(h Host, e Endpoint, siblings []Endpoint, set m
 func (z *Zone) leftToFallback(q *query, a answer) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
-	names := z.hosts[q.client].FallbackNames
+	names := z.hosts.get(q.client).FallbackNames
 	if len(names) == 0 || q.local {
 		return false
 	}

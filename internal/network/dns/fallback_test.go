@@ -50,7 +50,7 @@ func TestFallbackBelongsToItsContainer(t *testing.T) {
 	expect := func(when string, want ...string) {
 		t.Helper()
 		b.sync()
-		if got := b.server.zone.hosts[at].FallbackNames; !slices.Equal(got, want) {
+		if got := b.server.zone.hosts.get(at).FallbackNames; !slices.Equal(got, want) {
 			t.Errorf("%s: %q, want %q", when, got, want)
 		}
 	}

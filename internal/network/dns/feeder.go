@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,7 +19,7 @@ const (
 	// startAfter is how long a server may take to answer before another one is started.
 	startAfter = 5 * time.Second
 	// chunk is how many hosts one update has when all are told.
-	chunk = 1000
+	chunk = 200
 )
 
 // FeederConfig is what a Feeder needs.
@@ -56,14 +57,16 @@ type Feeder struct {
 	client *Client
 	wake   chan struct{}
 
-	zoneMu   sync.Mutex   // guards the block; taken before View and mu
-	loaded   bool         // the server's zone has been read; see load
-	saved    *savedZone   // nil once the state is at least as new
-	position Position     // of the base, as told last
-	fetched  []netip.Addr // as told last
-	observed *observation // from which overlay.own is
-	overlay  overlay
-	fetches  map[ipam.NodeID]*fetchState
+	zoneMu sync.Mutex // guards the block; taken before View and mu
+	loaded bool       // the server's zone has been read; see load
+	saved  *savedZone // nil once the state is at least as new
+	// irregular: a record's key in the state differs from its name, so a name may have several.
+	irregular bool
+	position  Position     // of the base, as told last
+	fetched   []netip.Addr // as told last
+	observed  *observation // from which overlay.own is
+	overlay   overlay
+	fetches   map[ipam.NodeID]*fetchState
 
 	mu      sync.Mutex // guards what follows
 	untold  changes
@@ -74,11 +77,12 @@ type Feeder struct {
 // what is there now, so their order does not matter, and several of one address are one.
 type changes struct {
 	all     bool                // everything
-	rest    bool                // machines, networks, records and IPv6
+	rest    bool                // machines, networks and IPv6
 	stopped bool                // Update.Stopped
 	plain   map[netip.Addr]bool // Update.Plain
 	subnets map[ipam.SubnetKey]struct{}
 	addrs   map[netip.Addr]struct{}
+	records map[string]struct{} // keys, as of ipam.State.Names
 }
 
 func (c *changes) lease(addrs ...netip.Addr) {
@@ -97,8 +101,15 @@ func (c *changes) subnet(k ipam.SubnetKey) {
 	c.subnets[k] = struct{}{}
 }
 
+func (c *changes) record(key string) {
+	if c.records == nil {
+		c.records = map[string]struct{}{}
+	}
+	c.records[key] = struct{}{}
+}
+
 func (c *changes) none() bool {
-	return !c.all && !c.rest && !c.stopped && len(c.subnets)+len(c.addrs)+len(c.plain) == 0
+	return !c.all && !c.rest && !c.stopped && len(c.subnets)+len(c.addrs)+len(c.plain)+len(c.records) == 0
 }
 
 // NewFeeder returns a feeder that does nothing yet.
@@ -127,7 +138,13 @@ func (f *Feeder) Applied(deltas []ipam.Delta) {
 			case ipam.SubnetPut: // it may have lost its node
 				c.subnet(d.Subnet.SubnetKey)
 				c.rest = c.rest || d.Subnet.Network == ipam.DefaultNetwork // see Machine.Overlay
-			case ipam.NodePut, ipam.NetworkPut, ipam.NetworkRemoved, ipam.ClusterPut:
+			case ipam.ClusterPut:
+				if key, ok := strings.CutPrefix(d.Setting, ipam.SettingName); ok {
+					c.record(key)
+				} else {
+					c.rest = true
+				}
+			case ipam.NodePut, ipam.NetworkPut, ipam.NetworkRemoved:
 				c.rest = true
 			}
 		}
@@ -193,14 +210,12 @@ func (f *Feeder) feed(ctx context.Context) error {
 		reported = f.cfg.Own.reported
 	}
 	var queue []Update
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	return f.client.feed(ctx, func(ctx context.Context) (Update, error) {
+	return f.client.feed(ctx, func(ctx context.Context, protocol int) (Update, error) {
 		for len(queue) == 0 {
 			if err := f.load(ctx); err != nil {
 				return Update{}, err
 			}
-			if queue = f.news(); len(queue) > 0 {
+			if queue = f.news(protocol); len(queue) > 0 {
 				break
 			}
 			select {
@@ -208,7 +223,7 @@ func (f *Feeder) feed(ctx context.Context) error {
 				return Update{}, ctx.Err()
 			case <-f.wake:
 			case <-reported:
-			case <-tick.C:
+			case <-chans.NextTick(time.Second):
 			}
 		}
 		u := queue[0]
@@ -217,8 +232,8 @@ func (f *Feeder) feed(ctx context.Context) error {
 	})
 }
 
-// others returns what the zone has besides containers.
-func others(s *ipam.State) (networks []Network, all []Machine, records []Record) {
+// topologyOf returns the networks and the machines.
+func topologyOf(s *ipam.State) (networks []Network, all []Machine) {
 	networks, all = []Network{}, []Machine{} // none is an answer, too
 	if c, ok := s.Cluster(); ok {
 		sees := map[string][]string{}
@@ -237,7 +252,7 @@ func others(s *ipam.State) (networks []Network, all []Machine, records []Record)
 			all = append(all, withPaths(s, m))
 		}
 	}
-	return networks, all, recordsOf(s)
+	return networks, all
 }
 
 // replaceOld has a server of another version make room for one of this.

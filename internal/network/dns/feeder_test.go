@@ -161,7 +161,7 @@ func TestRemovedNode(t *testing.T) {
 	s.apply(ipam.BindLease{Fence: fence, Addr: addr("172.16.0.2"), Owner: owner}, ipam.MarkLease{Fence: fence, Addr: addr("172.16.0.2"), Owner: owner, State: ipam.Attached})
 	z := NewZone()
 	tell := func() {
-		for _, u := range s.feeder.news() {
+		for _, u := range s.feeder.news(Protocol) {
 			z.Apply(u)
 		}
 	}

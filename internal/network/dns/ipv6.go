@@ -54,7 +54,7 @@ func (z *Zone) addrs6(full string, client netip.Addr) (list []netip.Addr) {
 	}
 	var mapped []netip.Addr
 	for _, a := range z.addrs(full, client) {
-		if v6 := z.aaaaOf(z.hosts[a], client); v6.IsValid() && !slices.Contains(records, Record{Name: full, Addr: a}) {
+		if v6 := z.aaaaOf(z.hosts.get(a), client); v6.IsValid() && !slices.Contains(records, Record{Name: full, Addr: a}) {
 			mapped = append(mapped, v6)
 		}
 	}

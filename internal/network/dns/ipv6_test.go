@@ -18,7 +18,7 @@ func dualStackZone(on bool) *Zone {
 	z := someZone(true)
 	u := Update{IPv6: &IPv6{Prefix: prefix6, On: on}, Settings: &Settings{Node: "alpha", Laptops: []netip.Addr{addr("172.16.0.200")}}}
 	for _, a := range []string{"172.16.0.3", "172.16.4.3", "172.16.4.4", "172.16.0.8"} {
-		h := z.hosts[addr(a)]
+		h := z.hosts.get(addr(a))
 		h.AAAA = true
 		u.Hosts = append(u.Hosts, h)
 	}

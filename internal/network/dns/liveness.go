@@ -17,7 +17,7 @@ import (
 
 const (
 	pathPeers = "/peers" // POST: a monitor.Update; the monitor.Snapshot
-	// demandInterval is how often the monitor learns whose containers matter.
+	// demandInterval is how often at most the monitor learns whose containers matter.
 	demandInterval = time.Second
 )
 
@@ -31,6 +31,13 @@ type liveness struct {
 	asked map[ipam.NodeID]*atomic.Bool
 	// revision counts the changes of hosts.
 	revision uint64
+	demand   chan struct{} // capacity 1; filled when revision changes or a flag of asked is set
+}
+
+// hostsChanged starts a new revision. The caller has locked z.
+func (z *Zone) hostsChanged() {
+	z.revision++
+	chans.Notify(z.demand)
 }
 
 // setPeers takes the monitor's verdicts.
@@ -47,6 +54,7 @@ func (z *Zone) setPeers(peers monitor.Snapshot) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	z.silent, z.doubtful = silent, doubtful
+	z.unsaved = nil // only a snapshot has the monitor's state
 }
 
 // resetAsked makes a flag for each machine. The caller has locked z.
@@ -64,6 +72,7 @@ func (z *Zone) resetAsked() {
 func (z *Zone) noteAsked(id ipam.NodeID) {
 	if flag := z.asked[id]; flag != nil && !flag.Load() {
 		flag.Store(true)
+		chans.Notify(z.demand)
 	}
 }
 
@@ -88,15 +97,15 @@ func (z *Zone) replicated(since uint64) (ids map[ipam.NodeID]bool, revision uint
 		return nil, since
 	}
 	ids = map[ipam.NodeID]bool{}
-	for _, n := range z.names {
+	for _, n := range z.names.other {
 		if len(n.hosts)+len(n.ready) < 2 {
 			continue
 		}
 		addrs := slices.Concat(n.hosts, n.ready)
-		first := z.hosts[addrs[0]].Node
-		if slices.ContainsFunc(addrs, func(a netip.Addr) bool { return z.hosts[a].Node != first }) {
+		first := z.hosts.get(addrs[0]).Node
+		if slices.ContainsFunc(addrs, func(a netip.Addr) bool { return z.hosts.get(a).Node != first }) {
 			for _, a := range addrs {
-				ids[z.hosts[a].Node] = true
+				ids[z.hosts.get(a).Node] = true
 			}
 		}
 	}
@@ -114,14 +123,13 @@ func (s *Server) newMonitor(saved monitor.Saved) {
 
 // reportDemand tells the monitor whose containers matter, until ctx ends.
 func (s *Server) reportDemand(ctx context.Context) {
-	tick := time.Tick(demandInterval)
 	for revision := uint64(0); ; {
 		var ids map[ipam.NodeID]bool
 		if ids, revision = s.zone.replicated(revision); ids != nil {
 			s.monitor.SetReplicated(ids)
 		}
 		s.monitor.Use(s.zone.takeAsked())
-		if !chans.Wait(ctx, tick) {
+		if !chans.Sleep(ctx, demandInterval) || !chans.Wait(ctx, s.zone.demand) {
 			return
 		}
 	}

@@ -105,7 +105,7 @@ func (z *Zone) machineAddrs(full string, client netip.Addr) (addrs []netip.Addr)
 
 // nodeNameOf returns NODE.node for a node's subnet address, which belongs to no network.
 func (z *Zone) nodeNameOf(a netip.Addr) (string, bool) {
-	if _, container := z.hosts[a]; container {
+	if z.hosts.has(a) {
 		return "", false
 	}
 	for _, m := range z.machines {

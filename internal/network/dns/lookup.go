@@ -120,14 +120,14 @@ func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) answ
 // exists reports whether a name is, or has others below it. So are the names of addresses
 // and those of ports.
 func (z *Zone) exists(full string) bool {
-	if z.names[full] != nil || full == Domain {
+	if z.names.has(full) || full == Domain {
 		return true
 	}
 	if service, _, ok := portName(full); ok {
-		return z.names[service] != nil
+		return z.names.has(service)
 	}
 	if rest, ok := strings.CutPrefix(full, "_tcp."); ok {
-		return z.names[rest] != nil
+		return z.names.has(rest)
 	}
 	_, ok := z.addrName(full)
 	return ok
@@ -143,13 +143,12 @@ func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
 			list = append(list, r.Addr)
 		}
 	}
-	n := z.names[full]
-	if n == nil {
-		return list
-	}
+	n := z.names.get(full)
+	all := slices.Concat(n.hosts, n.ready)
+	slices.SortFunc(all, netip.Addr.Compare)
 	var leaving, doubtful []netip.Addr
-	for _, a := range z.preferProject(full, client, slices.Compact(slices.SortedFunc(slices.Values(slices.Concat(n.hosts, n.ready)), netip.Addr.Compare))) {
-		h := z.hosts[a]
+	for _, a := range z.preferProject(full, client, slices.Compact(all)) {
+		h := z.hosts.get(a)
 		z.noteAsked(h.Node)
 		switch {
 		case z.silent[h.Node], h.Unready && (slices.Contains(n.ready, a) || slices.Contains(h.Services, h.Name)):
@@ -179,7 +178,7 @@ func (z *Zone) ports(out *answer, owner, full string, client netip.Addr) {
 	}
 	number, err := strconv.ParseUint(word, 10, 16)
 	for _, a := range z.rotated(z.addrs(name, client)) {
-		h, port := z.hosts[a], uint16(number)
+		h, port := z.hosts.get(a), uint16(number)
 		if err != nil {
 			port = h.Port
 		}
@@ -217,7 +216,7 @@ func (z *Zone) addrName(full string) (Host, bool) {
 	if err != nil {
 		return Host{}, false
 	}
-	h, ok := z.hosts[a]
+	h, ok := z.hosts.get(a), z.hosts.has(a)
 	return h, ok && rest == h.Network+"."+Domain
 }
 
@@ -237,7 +236,7 @@ func (z *Zone) pointer(q dns.Question, a, client netip.Addr) answer {
 	if !z.viewOf(client).source.sees(in.Name) {
 		return answer{ours: true, code: dns.RcodeNameError}
 	}
-	h, ok := z.hosts[a]
+	h, ok := z.hosts.get(a), z.hosts.has(a)
 	out := answer{ours: true}
 	switch {
 	case !ok && z.current:

@@ -18,8 +18,10 @@ type query struct {
 	raw     []byte
 	msg     dns.Msg
 	client  netip.Addr
-	network string // "udp" or "tcp"
-	local   bool   // it came by the local socket, on behalf of client
+	network string  // "udp" or "tcp"
+	local   bool    // it came by the local socket, on behalf of client
+	out     dns.Msg // see reply
+	buffer  []byte  // pack writes a reply there if it fits; may be nil
 }
 
 // read takes a message apart; false for what deserves no answer. Another answer than nil is
@@ -67,7 +69,7 @@ func (q *query) pack(m *dns.Msg) []byte {
 	if opt := q.msg.IsEdns0(); opt != nil && m.IsEdns0() == nil {
 		m.SetEdns0(maxQuestion, opt.Do())
 	}
-	out, err := m.Pack()
+	out, err := m.PackBuffer(q.buffer)
 	if err == nil && len(out) > q.maxSize() {
 		q.truncate(m)
 		out, err = m.Pack()

@@ -31,7 +31,7 @@ func (z *Zone) nearest(q dns.Question, client netip.Addr) (answer, bool) {
 	// In nearest.NETWORK.Domain, nearest is a container's name.
 	full := strings.ToLower(q.Name)
 	if _, name := cutPortPrefix(full); inZone(name) && dns.CountLabel(name) < dns.CountLabel(Domain)+2 {
-		if z.names[name] != nil || z.expand(full, z.viewOf(client)) == full {
+		if z.names.has(name) || z.expand(full, z.viewOf(client)) == full {
 			return answer{}, false
 		}
 	}
@@ -83,7 +83,7 @@ func (z *Zone) keepNearest(rrs []dns.RR) []dns.RR {
 }
 
 func (z *Zone) distanceOf(a netip.Addr) distance {
-	m, known := z.machines[z.hosts[a].Node]
+	m, known := z.machines[z.hosts.get(a).Node]
 	switch self := z.local.node; {
 	case !known || self.ID == "":
 		return remote

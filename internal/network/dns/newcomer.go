@@ -96,8 +96,7 @@ func (s *Server) mustAwaitClient(q *query) bool {
 	z := s.zone
 	z.mu.RLock()
 	defer z.mu.RUnlock()
-	_, known := z.hosts[q.client]
-	return !known && !z.plain[q.client] && !z.isLaptop(q.client) && z.newcomers.waits(q.client)
+	return !z.hosts.has(q.client) && !z.plain[q.client] && !z.isLaptop(q.client) && z.newcomers.waits(q.client)
 }
 
 // awaitClient blocks while mustAwaitClient.

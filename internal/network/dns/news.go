@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/ipam"
 )
@@ -13,8 +14,8 @@ func (f *Feeder) view(fn func(base)) {
 	f.cfg.View(func(s *ipam.State) { fn(base{s, f.saved}) })
 }
 
-// news returns what the server has not been told, from the state as it is now.
-func (f *Feeder) news() (out []Update) {
+// news returns what a server of a Protocol has not been told, from the state as it is now.
+func (f *Feeder) news(protocol int) (out []Update) {
 	current, caughtUp := f.cfg.Current(), f.cfg.CaughtUp()
 	f.zoneMu.Lock()
 	f.mu.Lock()
@@ -35,6 +36,7 @@ func (f *Feeder) news() (out []Update) {
 			return
 		}
 		u := f.update(b, &c)
+		u.Records, u.ChangedRecords = f.recordChanges(b, &c, protocol)
 		if u.Current = &current; c.all || c.rest || len(c.subnets) > 0 || !same {
 			u.Settings = f.settings(b.state, caughtUp)
 		}
@@ -69,12 +71,12 @@ func (f *Feeder) followOwn(b base, c *changes) {
 	c.lease(f.overlay.setOwn(r)...)
 }
 
-// update returns the changes as one update. The caller holds zoneMu.
+// update returns the changes as one update, without those of records. The caller holds zoneMu.
 func (f *Feeder) update(b base, c *changes) Update {
 	f.position = b.position()
 	u := Update{Whole: c.all, Origin: Origin{Position: f.position}}
 	if c.all || c.rest {
-		u.Networks, u.Machines, u.Records = b.others()
+		u.Networks, u.Machines = b.topology()
 		u.IPv6 = b.ipv6()
 	}
 	if c.all || c.rest || len(c.subnets) > 0 {
@@ -109,6 +111,35 @@ func (f *Feeder) update(b base, c *changes) Update {
 		}
 	}
 	return u
+}
+
+// recordChanges returns Update.Records and Update.ChangedRecords. The caller holds zoneMu.
+func (f *Feeder) recordChanges(b base, c *changes, protocol int) (all []Record, changed map[string][]Record) {
+	if !c.all && (len(c.records) == 0 || b.saved != nil) {
+		return nil, nil
+	}
+	for key := range c.records {
+		f.irregular = f.irregular || isIrregular(key)
+	}
+	if c.all || f.irregular || protocol < protocolRecords {
+		f.irregular = false
+		for key := range b.state.Names() {
+			f.irregular = f.irregular || isIrregular(key)
+		}
+		return b.records(), nil
+	}
+	changed = map[string][]Record{}
+	for key := range c.records {
+		// As in recordsOf, an invalid value gives no records.
+		changed[key+"."+Domain], _ = ParseRecord(key, strings.Fields(b.state.Setting(ipam.SettingName+key)))
+	}
+	return nil, changed
+}
+
+// isIrregular reports whether the key of a record is another spelling of its name.
+func isIrregular(key string) bool {
+	name, err := ParseName(key)
+	return err == nil && name != key
 }
 
 // chunks splits the whole zone into several updates, and leaves other updates as they are.

@@ -15,8 +15,14 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// offerPause collects changes; offerRetry is when what did not succeed is tried again.
-const offerPause, offerRetry = 5 * time.Millisecond, time.Second
+const (
+	// offerPause collects changes for one proposal; offerRetry is when what did not succeed is
+	// tried again.
+	offerPause, offerRetry = 5 * time.Millisecond, time.Second
+	// Refreshes take at most one part in refreshShare of the time. Unused time counts for
+	// refreshBurst, so that the few changes of one container do not wait.
+	refreshShare, refreshBurst = 10, 20 * time.Millisecond
+)
 
 // Endpoint is a lease of this node, replicated or not, and what its container asks for.
 type Endpoint struct {
@@ -62,8 +68,9 @@ type Announcer struct {
 	reported chan struct{} // filled when the report may have changed
 	latest   atomic.Pointer[observation]
 
-	refreshing sync.Mutex          // serialises refresh, and guards saved; taken before mu
+	refreshing sync.Mutex          // serialises refresh, and guards the block; taken before mu
 	saved      map[netip.Addr]Host // this node's hosts in the saved zone
+	described  map[netip.Addr]*description
 
 	mu            sync.Mutex              // guards what follows
 	ready         map[target]bool         // lacks what has not been probed yet
@@ -95,11 +102,19 @@ type offer struct {
 	service ipam.Service
 }
 
+// description is the result of describe for an endpoint whose labels are known.
+type description struct {
+	endpoint Endpoint
+	host     Host
+	service  ipam.Service
+}
+
 // NewAnnouncer returns an announcer that does nothing yet.
 func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
 	a := &Announcer{
 		cfg: cfg, wake: make(chan struct{}, 1), announce: make(chan struct{}, 1), reported: make(chan struct{}, 1),
 		ready: map[target]bool{}, search: map[netip.Addr][]string{}, fallbacks: map[netip.Addr]fallback{},
+		described: map[netip.Addr]*description{},
 	}
 	a.latest.Store(&observation{})
 	return a
@@ -112,11 +127,18 @@ func (a *Announcer) Report() Report { return a.latest.Load().report }
 func (a *Announcer) Applied(deltas []ipam.Delta) {
 	if len(deltas) == 0 {
 		a.Changed()
+		chans.Notify(a.announce)
 	}
 	for _, d := range deltas {
-		if l, ok := d.(ipam.LeasePut); ok && l.Lease.Node == a.cfg.Node {
-			chans.Notify(a.announce)
-			return
+		switch d := d.(type) {
+		case ipam.LeasePut:
+			if d.Lease.Node == a.cfg.Node {
+				chans.Notify(a.announce)
+			}
+		case ipam.ServicePut: // the endpoint may have changed again since the proposal
+			if a.Report().covers(d.Addr) {
+				chans.Notify(a.announce)
+			}
 		}
 	}
 }
@@ -130,6 +152,7 @@ func (a *Announcer) Run(ctx context.Context) error {
 	defer tasks.Wait()
 	tasks.Go(func() { a.replicate(ctx) })
 	probes := map[target]context.CancelFunc{}
+	var next time.Time // the earliest time of the next refresh
 	for ctx.Err() == nil {
 		began := time.Now()
 		o, changed := a.refresh(false)
@@ -141,13 +164,18 @@ func (a *Announcer) Run(ctx context.Context) error {
 			}
 		}
 		a.endProbes(probes, o.targets)
-		// With many containers starting, a refresh takes at most a tenth of the time.
-		chans.Sleep(ctx, min(max(offerPause, 9*time.Since(began)), probeSoon))
+		if oldest := began.Add(-refreshBurst); next.Before(oldest) {
+			next = oldest
+		}
+		next = next.Add(min(refreshShare*time.Since(began), probeSoon))
+		if pause := time.Until(next); pause > 0 {
+			chans.Sleep(ctx, pause)
+		}
 		select {
 		case <-ctx.Done():
 		case <-changed:
 		case <-a.wake:
-		case <-time.After(offerRetry):
+		case <-chans.NextTick(offerRetry):
 		}
 	}
 	return nil
@@ -195,7 +223,6 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	ready, search, fallbacks := maps.Clone(a.ready), maps.Clone(a.search), maps.Clone(a.fallbacks)
 	force, a.searchChanged = force || a.searchChanged, false
 	a.mu.Unlock()
-	defer chans.Notify(a.announce)
 	if o := a.latest.Load(); !force && o.follows(subnets, endpoints, ready) {
 		return o, changed
 	}
@@ -207,7 +234,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	several := siblings(endpoints, a.saved)
 	a.cfg.View(func(s *ipam.State) {
 		for _, e := range endpoints {
-			h, service := a.describe(s, e)
+			h, service := a.describeCached(s, e, ready)
 			if h.Port != 0 {
 				t := target{e.Owner, netip.AddrPortFrom(e.Addr, h.Port)}
 				o.targets[t] = e.Attached
@@ -218,8 +245,9 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 					service.Ready = !h.Unready
 				}
 			}
-			h = a.withView(h, e, several[containerOf(e.Owner)], search)
-			h.FallbackNames = a.fallbackNames(h, e, several[containerOf(e.Owner)], fallbacks)
+			all := several[containerOf(e.Owner)]
+			h = a.withView(h, e, all, search)
+			h.FallbackNames = a.fallbackNames(h, e, all, fallbacks)
 			if e.Attached {
 				o.report.Hosts[e.Addr] = h
 			} else {
@@ -231,7 +259,24 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	})
 	a.latest.Store(o)
 	chans.Notify(a.reported)
+	chans.Notify(a.announce)
+	maps.DeleteFunc(a.described, func(addr netip.Addr, _ *description) bool { _, attached := o.report.Hosts[addr]; return !attached })
 	return o, changed
+}
+
+// describeCached is describe, and reuses the last result for an unchanged endpoint. The readiness
+// is all that can be out of date in that, so it needs a probe's result. The caller holds refreshing.
+func (a *Announcer) describeCached(s *ipam.State, e Endpoint, ready map[target]bool) (Host, ipam.Service) {
+	if d := a.described[e.Addr]; d != nil && d.endpoint == e {
+		if _, probed := ready[target{e.Owner, netip.AddrPortFrom(e.Addr, d.host.Port)}]; probed || e.Port == 0 {
+			return d.host, d.service
+		}
+	}
+	h, service := a.describe(s, e)
+	if e.Known && e.Attached {
+		a.described[e.Addr] = &description{e, h, service}
+	}
+	return h, service
 }
 
 // describe returns an endpoint's host and service before any probe. What is not known yet, the

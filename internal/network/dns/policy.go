@@ -61,7 +61,7 @@ func (s *Server) awaitPolicy(ctx context.Context, client netip.Addr) policy {
 func (z *Zone) hasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
-	own := z.hosts[client].Networks
+	own := z.hosts.get(client).Networks
 	return len(own) > 1 && slices.ContainsFunc(z.networks, func(n Network) bool {
 		return slices.Contains(own, n.Name) && slices.ContainsFunc(forwarded, func(p netip.Prefix) bool { return n.Prefix.Contains(p.Addr()) })
 	})
@@ -72,7 +72,7 @@ func (z *Zone) hasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) b
 func (z *Zone) resolversOf(client netip.Addr) (servers []netip.Addr, chosen bool) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
-	for _, a := range z.hosts[client].Resolvers {
+	for _, a := range z.hosts.get(client).Resolvers {
 		if a == z.local.settings.Listen {
 			continue
 		}

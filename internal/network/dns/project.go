@@ -88,11 +88,11 @@ func (z *Zone) hasService(project, full string) bool {
 // preferProject filters the hosts of a name in place: where the client's compose project has
 // that name, only the project's hosts remain.
 func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
-	name := z.hosts[client].Project
+	name := z.hosts.get(client).Project
 	if name == "" {
 		return hosts
 	}
-	member := func(a netip.Addr) bool { return z.hosts[a].Project == name }
+	member := func(a netip.Addr) bool { return z.hosts.get(a).Project == name }
 	if !z.hasService(name, full) && !slices.ContainsFunc(hosts, member) {
 		return hosts
 	}

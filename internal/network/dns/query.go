@@ -72,7 +72,8 @@ func (s *Server) askers(w http.ResponseWriter, r *http.Request) {
 			typed = v4.String()
 		}
 	}
-	for _, h := range z.hosts {
+	for a := range z.hosts {
+		h := z.hosts.get(netip.AddrFrom4(a))
 		switch _, id, _ := strings.Cut(h.Owner, "/"); {
 		case !s.admits(h.Addr):
 		case typed == h.Owner, typed == id, typed == h.Addr.String(), slices.Contains(h.ownNames(), name):

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"reflect"
 	"slices"
 	"strings"
 	"unicode"
@@ -66,4 +65,10 @@ func (h Host) wellFormed() bool {
 		len(texts) <= 4*maxName && !strings.ContainsFunc(texts, unicode.IsControl)
 }
 
-func (h Host) equal(other Host) bool { return reflect.DeepEqual(h, other) }
+func (h Host) equal(o Host) bool {
+	return h.Addr == o.Addr && h.Network == o.Network && h.Node == o.Node && h.Name == o.Name && h.Owner == o.Owner &&
+		h.Port == o.Port && h.Unready == o.Unready && h.AAAA == o.AAAA && h.Project == o.Project && h.CNINetwork == o.CNINetwork &&
+		slices.Equal(h.Services, o.Services) && slices.Equal(h.Secondary, o.Secondary) && slices.Equal(h.Aliases, o.Aliases) &&
+		slices.Equal(h.Search, o.Search) && slices.Equal(h.Networks, o.Networks) && maps.Equal(h.Links, o.Links) &&
+		slices.Equal(h.Resolvers, o.Resolvers) && slices.Equal(h.FallbackNames, o.FallbackNames)
+}

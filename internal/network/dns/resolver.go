@@ -43,6 +43,8 @@ type resolver struct {
 	port    uint16
 	timeout time.Duration
 	dial    func(ctx context.Context, network, address string) (net.Conn, error)
+	// suspected has capacity 1, and is filled when a server is suspect.
+	suspected chan struct{}
 
 	mu      sync.Mutex // guards what follows
 	looked  time.Time
@@ -57,7 +59,7 @@ type resolver struct {
 func newResolver(path string, own func(netip.Addr) bool) *resolver {
 	return &resolver{
 		path: path, own: own, port: 53, timeout: forwardTime, dial: new(net.Dialer).DialContext,
-		health: map[netip.AddrPort]upstreamHealth{},
+		health: map[netip.AddrPort]upstreamHealth{}, suspected: make(chan struct{}, 1),
 	}
 }
 

@@ -34,9 +34,10 @@ func (s *Server) respond(q *query) []byte {
 	return q.pack(q.reply(a))
 }
 
-// reply makes the message of an answer.
+// reply makes the message of an answer. The next call overwrites it.
 func (q *query) reply(a answer) *dns.Msg {
-	m := new(dns.Msg).SetRcode(&q.msg, a.code)
+	q.out = dns.Msg{}
+	m := q.out.SetRcode(&q.msg, a.code)
 	m.Authoritative, m.RecursionAvailable = true, true
 	m.Answer, m.Extra = a.rrs, a.extra
 	if a.ours && len(a.rrs) == 0 && a.code != dns.RcodeRefused {

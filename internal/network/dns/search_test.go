@@ -61,7 +61,7 @@ func TestSearchListSurvivesAgentRestart(t *testing.T) {
 	b.announcer.SetSearch(addr("172.16.0.2"), append(Search("default"), "Team.example", "not..valid"))
 	for range 2 {
 		b.sync()
-		if got := b.server.zone.hosts[addr("172.16.0.2")].Search; !slices.Equal(got, []string{"team.example."}) {
+		if got := b.server.zone.hosts.get(addr("172.16.0.2")).Search; !slices.Equal(got, []string{"team.example."}) {
 			t.Errorf("search list: %q", got)
 		}
 		b.restart()

@@ -42,7 +42,7 @@ type Config struct {
 	// are read.
 	Passed *Sockets
 	Begun  func()
-	// Kept is called when the names were written: that, and what led to it, has taken memory
+	// Kept is called when the whole zone was written: that, and what led to it, has taken memory
 	// that is not needed any more.
 	Kept func()
 }
@@ -72,8 +72,13 @@ type Server struct {
 
 	mu      sync.Mutex // guards what follows
 	sockets *Sockets   // nil: nothing listens
-	feed    int        // number of the last feed
 	pending sync.WaitGroup
+
+	feedMu sync.Mutex // guards feed, and is held while its update is applied
+	feed   *feed      // the latest; nil when that has ended
+
+	saveMu  sync.Mutex // serialises saves, and guards journal
+	journal journal
 }
 
 // New returns a server with the zone that was kept last.
@@ -126,10 +131,9 @@ func (s *Server) Run(ctx context.Context) error {
 func (s *Server) listen(ctx context.Context) error {
 	passed := s.cfg.Passed
 	var at netip.Addr
-	retry := time.NewTicker(time.Second)
-	defer retry.Stop()
 	defer s.retire()
 	for {
+		var retry <-chan time.Time
 		if want := s.settings.Load().Listen; want.IsValid() && want != at {
 			s.retire()
 			sockets, err := passed, error(nil)
@@ -139,7 +143,9 @@ func (s *Server) listen(ctx context.Context) error {
 			}
 			passed = nil
 			s.setProblem(err)
-			if err == nil {
+			if err != nil {
+				retry = time.After(time.Second)
+			} else {
 				at = want
 				s.mu.Lock()
 				s.sockets = sockets
@@ -155,7 +161,7 @@ func (s *Server) listen(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-s.changed:
-		case <-retry.C:
+		case <-retry:
 		}
 	}
 }

@@ -83,7 +83,8 @@ func (s *Server) serve(ctx context.Context, k *Sockets) {
 
 // serveUDP answers from the zone at once. Who waits for the host's resolver does so apart.
 func (s *Server) serveUDP(ctx context.Context, c *net.UDPConn) {
-	buffer := make([]byte, maxQuestion)
+	// A query that is answered at once reuses all three.
+	buffer, replies, q := make([]byte, maxQuestion), make([]byte, maxQuestion), new(query)
 	for {
 		n, from, err := c.ReadFromUDPAddrPort(buffer)
 		if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) {
@@ -96,7 +97,7 @@ func (s *Server) serveUDP(ctx context.Context, c *net.UDPConn) {
 		if !s.welcome(client) {
 			continue
 		}
-		q := &query{raw: buffer[:n], client: client, network: "udp"}
+		*q = query{raw: buffer[:n], client: client, network: "udp", buffer: replies}
 		reply, done := s.first(q)
 		if done {
 			if reply != nil {
@@ -104,14 +105,15 @@ func (s *Server) serveUDP(ctx context.Context, c *net.UDPConn) {
 			}
 			continue
 		}
-		q.raw = slices.Clone(q.raw)
 		if !s.limits.take(&s.limits.pending, client) {
 			_, _ = c.WriteToUDPAddrPort(q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure)), from)
 			continue
 		}
+		waiting := *q
+		waiting.raw, waiting.buffer = slices.Clone(q.raw), nil
 		s.pending.Go(func() {
 			defer s.limits.give(&s.limits.pending, client)
-			_, _ = c.WriteToUDPAddrPort(s.forward(context.WithoutCancel(ctx), q), from)
+			_, _ = c.WriteToUDPAddrPort(s.forward(context.WithoutCancel(ctx), &waiting), from)
 		})
 	}
 }

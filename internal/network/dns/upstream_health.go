@@ -49,7 +49,9 @@ func (r *resolver) noteReply(server netip.AddrPort, question []byte, network str
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	h := r.health[server]
-	if h.suspect = !usable(reply); !h.suspect {
+	if h.suspect = !usable(reply); h.suspect {
+		chans.Notify(r.suspected)
+	} else {
 		h.problem, h.silent = "", false
 		if network == "udp" {
 			h.answered = question
@@ -60,7 +62,7 @@ func (r *resolver) noteReply(server netip.AddrPort, question []byte, network str
 
 // watch probes suspect servers until ctx ends.
 func (r *resolver) watch(ctx context.Context) {
-	for chans.Sleep(ctx, upstreamProbeInterval) {
+	for chans.Wait(ctx, r.suspected) && chans.Sleep(ctx, upstreamProbeInterval) {
 		r.probeAll(ctx, true)
 	}
 }
@@ -77,6 +79,7 @@ func (r *resolver) probeAll(ctx context.Context, onlySuspects bool) {
 		if h := r.health[server]; r.used && (h.suspect || !onlySuspects) {
 			h.suspect = true
 			r.health[server] = h
+			chans.Notify(r.suspected)
 			latest := r.latest
 			probes.Go(func() { r.probe(ctx, server, h.answered, latest) })
 		}

@@ -22,7 +22,7 @@ type view struct {
 
 // viewOf returns a client's view. The caller has locked z.
 func (z *Zone) viewOf(client netip.Addr) view {
-	v := view{host: z.hosts[client], source: z.clientNetwork(client)}
+	v := view{host: z.hosts.get(client), source: z.clientNetwork(client)}
 	if v.source.Name == "" {
 		return v
 	}
@@ -137,13 +137,13 @@ func (z *Zone) search(short string, v view) string {
 
 // hasHost reports whether a host of that name matches.
 func (z *Zone) hasHost(full string, match func(Host) bool) bool {
-	n, at := z.names[full], func(a netip.Addr) bool { return match(z.hosts[a]) }
-	return n != nil && (slices.ContainsFunc(n.hosts, at) || slices.ContainsFunc(n.ready, at))
+	n, at := z.names.get(full), func(a netip.Addr) bool { return match(z.hosts.get(a)) }
+	return slices.ContainsFunc(n.hosts, at) || slices.ContainsFunc(n.ready, at)
 }
 
 // hasData is exists without the names that only have others below them.
 func (z *Zone) hasData(full string) bool {
-	if n := z.names[full]; n != nil && len(n.hosts)+len(n.ready)+len(n.machines) > 0 {
+	if z.names.hasAddrs(full) {
 		return true
 	}
 	_, isAddr := z.addrName(full)

@@ -57,7 +57,7 @@ func zoneOfNetworks(hosts ...[]Host) *Zone {
 // resolveAs looks a name up as musl does, which is stricter than glibc and Go: a name with a dot is
 // not searched, and only NXDOMAIN leads to the next domain. With a last dot in name it is searched.
 func resolveAs(z *Zone, client, name string, kind uint16) string {
-	h := z.hosts[addr(client)]
+	h := z.hosts.get(addr(client))
 	tries := []string{name + "."}
 	if strings.HasSuffix(name, ".") || !strings.Contains(name, ".") {
 		search := Search(slices.Concat(h.Networks, []string{h.Network})[0])
@@ -212,7 +212,7 @@ func TestViewFollowsLeases(t *testing.T) {
 	want := func(when, at string, networks ...string) {
 		t.Helper()
 		b.sync()
-		h := b.server.zone.hosts[addr(at)]
+		h := b.server.zone.hosts.get(addr(at))
 		if !slices.Equal(h.Networks, networks) || h.Links["sql"] != "db" {
 			t.Errorf("%s: %s has networks %q and links %q, want %q", when, at, h.Networks, h.Links, networks)
 		}
@@ -222,7 +222,7 @@ func TestViewFollowsLeases(t *testing.T) {
 	b.endpoints[1].Attached = true
 	b.announcer.SetSearch(addr("172.20.0.2"), []string{"office.test"})
 	want("attached", "172.20.0.2", "back", "default")
-	if diff := cmp.Diff([]string{"office.test."}, b.server.zone.hosts[addr("172.16.0.2")].Search); diff != "" {
+	if diff := cmp.Diff([]string{"office.test."}, b.server.zone.hosts.get(addr("172.16.0.2")).Search); diff != "" {
 		t.Errorf("search domains at the second address:\n%s", diff)
 	}
 	report, err := b.announcer.Report().Encode()

@@ -1,7 +1,6 @@
 package dns
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -23,11 +22,11 @@ type Zone struct {
 	nearestTurn, nearestTurn6 atomic.Uint32
 
 	mu       sync.RWMutex // guards what follows
-	hosts    map[netip.Addr]Host
+	hosts    hostTable
 	machines map[ipam.NodeID]Machine
 	networks []Network
-	records  map[string][]Record
-	names    map[string]*name
+	records  map[string][]Record // a list is replaced, never changed
+	names    nameIndex
 	projects map[string]*project
 	local    locality
 	ipv6     IPv6
@@ -38,30 +37,23 @@ type Zone struct {
 
 	plain     map[netip.Addr]bool // see Update.Plain; only true entries
 	newcomers newcomers
-}
-
-// name is all that one name stands for. It exists, too, while there is one below it.
-type name struct {
-	hosts    []netip.Addr // called so, sorted
-	ready    []netip.Addr // of the service of that name, sorted
-	machines []netip.Addr
-	below    int // names directly or further below
-}
-
-func (n *name) empty() bool {
-	return len(n.hosts) == 0 && len(n.ready) == 0 && len(n.machines) == 0 && n.below == 0
+	unsaved   *unsaved // nil: the next save needs a snapshot
 }
 
 // NewZone returns a zone that knows nothing.
 func NewZone() *Zone {
+	hosts := hostTable{}
 	return &Zone{
-		hosts: map[netip.Addr]Host{}, machines: map[ipam.NodeID]Machine{}, records: map[string][]Record{},
-		names: map[string]*name{}, projects: map[string]*project{}, plain: map[netip.Addr]bool{},
+		hosts: hosts, machines: map[ipam.NodeID]Machine{}, records: map[string][]Record{},
+		names: newNameIndex(hosts), projects: map[string]*project{}, plain: map[netip.Addr]bool{},
+		liveness: liveness{demand: make(chan struct{}, 1)},
 	}
 }
 
 // Update is a change of the zone, and a line of what is sent and kept.
 type Update struct {
+	// Seq numbers the updates of a feed or a journal from 1. Earlier releases send none.
+	Seq uint64 `json:"seq,omitempty"`
 	// Whole: what is not in this update and those up to the one with Done has gone.
 	Whole bool `json:"whole,omitempty"`
 	Done  bool `json:"done,omitempty"`
@@ -72,6 +64,8 @@ type Update struct {
 	Hosts    []Host       `json:"hosts,omitempty"` // new and changed ones
 	Gone     []netip.Addr `json:"gone,omitempty"`  // of hosts
 	Records  []Record     `json:"records"`         // all; null: as before
+	// ChangedRecords replaces the records of some full names; none removes a name's.
+	ChangedRecords map[string][]Record `json:"changedRecords,omitempty"`
 	// IPv6 is absent from the zones of earlier releases; null: as before.
 	IPv6 *IPv6 `json:"ipv6,omitempty"`
 	// Stopped is all of them; null: as before.
@@ -88,6 +82,7 @@ type Update struct {
 func (z *Zone) Apply(u Update) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
+	z.noteUnsaved(u)
 	if u.Networks != nil {
 		z.setNetworks(u.Networks)
 	}
@@ -108,6 +103,10 @@ func (z *Zone) Apply(u Update) {
 	}
 	if u.Records != nil {
 		z.setRecords(u.Records)
+	}
+	for full, records := range u.ChangedRecords {
+		z.removeRecords(full)
+		z.addRecords(records)
 	}
 	if u.IPv6 != nil {
 		z.ipv6 = *u.IPv6
@@ -136,7 +135,8 @@ func (z *Zone) replace(other *Zone) {
 	}
 	z.locate()
 	z.resetAsked()
-	z.revision++
+	z.hostsChanged()
+	z.unsaved = nil
 }
 
 func (z *Zone) setNetworks(all []Network) {
@@ -162,12 +162,23 @@ func (z *Zone) setMachines(all []Machine) {
 }
 
 func (z *Zone) setRecords(all []Record) {
-	for n := range z.records {
-		z.count(n, -1)
+	for full := range z.records {
+		z.removeRecords(full)
 	}
-	clear(z.records)
-	for _, r := range all {
-		if len(z.records[r.Name]) == 0 {
+	z.addRecords(all)
+}
+
+func (z *Zone) removeRecords(full string) {
+	if z.records[full] != nil {
+		z.count(full, -1)
+		delete(z.records, full)
+	}
+}
+
+// addRecords adds the records of names that have none.
+func (z *Zone) addRecords(records []Record) {
+	for _, r := range records {
+		if z.records[r.Name] == nil {
 			z.count(r.Name, 1)
 		}
 		if !slices.Contains(z.records[r.Name], r) {
@@ -182,23 +193,26 @@ func hostName(n, network string) string { return n + "." + network + "." + Domai
 
 // setHost makes a host known by its names, or unknown if it has none.
 func (z *Zone) setHost(h Host) {
-	z.revision++
+	if !h.Addr.Is4() { // no lease has such an address
+		return
+	}
+	z.hostsChanged()
 	z.newcomers.forget(h.Addr)
 	z.joinProject(h) // first, so that a change of its only host does not end a project
-	if old, ok := z.hosts[h.Addr]; ok {
+	if old := z.hosts.get(h.Addr); old.Name != "" {
 		for _, s := range old.ownNames() {
 			z.put(hostName(s, old.Network), func(n *name) { n.hosts = without(n.hosts, h.Addr) })
 		}
 		for _, s := range old.sharedNames() {
 			z.put(hostName(s, old.Network), func(n *name) { n.ready = without(n.ready, h.Addr) })
 		}
-		delete(z.hosts, h.Addr)
+		delete(z.hosts, h.Addr.As4())
 		z.leaveProject(old)
 	}
 	if h.Name == "" {
 		return
 	}
-	z.hosts[h.Addr] = h
+	z.hosts.set(h)
 	for _, s := range h.ownNames() {
 		z.put(hostName(s, h.Network), func(n *name) { n.hosts = with(n.hosts, h.Addr) })
 	}
@@ -210,35 +224,24 @@ func (z *Zone) setHost(h Host) {
 
 // put changes what a name stands for, and makes or deletes it.
 func (z *Zone) put(full string, change func(*name)) {
-	n := z.names[full]
-	there := n != nil && (len(n.hosts) > 0 || len(n.ready) > 0 || len(n.machines) > 0)
-	if n == nil {
-		n = &name{}
-		z.names[full] = n
-	}
-	change(n)
-	switch is := len(n.hosts) > 0 || len(n.ready) > 0 || len(n.machines) > 0; {
-	case is && !there:
+	n := z.names.get(full)
+	had := n.hasAddrs()
+	change(&n)
+	z.names.set(full, n)
+	switch has := n.hasAddrs(); {
+	case has && !had:
 		z.count(parent(full), 1)
-	case !is && there:
+	case !has && had:
 		z.count(parent(full), -1)
-	}
-	if n.empty() {
-		delete(z.names, full)
 	}
 }
 
 // count notes that a name, and all above it, have something more or less below them.
 func (z *Zone) count(full string, by int) {
 	for ; full != "" && full != Domain; full = parent(full) {
-		n := z.names[full]
-		if n == nil {
-			n = &name{}
-			z.names[full] = n
-		}
-		if n.below += by; n.empty() {
-			delete(z.names, full)
-		}
+		n := z.names.get(full)
+		n.below += by
+		z.names.set(full, n)
 	}
 }
 
@@ -263,21 +266,4 @@ func without(list []netip.Addr, a netip.Addr) []netip.Addr {
 		return list
 	}
 	return slices.Delete(list, i, i+1)
-}
-
-// all returns the zone as one update, to be kept.
-func (z *Zone) all() Update {
-	z.mu.RLock()
-	defer z.mu.RUnlock()
-	u := Update{
-		Whole: true, Done: true, Origin: z.origin, Networks: slices.Clone(z.networks),
-		Machines: slices.SortedFunc(maps.Values(z.machines), compareMachines),
-		Hosts:    slices.SortedFunc(maps.Values(z.hosts), compareHosts),
-	}
-	u.Stopped, u.IPv6 = z.stopped, new(z.ipv6)
-	u.Records = []Record{}
-	for _, n := range slices.Sorted(maps.Keys(z.records)) {
-		u.Records = append(u.Records, z.records[n]...)
-	}
-	return u
 }

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
 	"github.com/miekg/dns"
 
 	"stellar.io/stellar/internal/cluster/monitor"
@@ -228,8 +227,50 @@ func TestChangesMakeTheSameZone(t *testing.T) {
 	}
 	fresh := NewZone()
 	fresh.Apply(z.all())
-	if diff := cmp.Diff(fresh.names, z.names, cmp.AllowUnexported(name{}), cmpopts.EquateEmpty(), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
+	if diff := cmp.Diff(indexOf(fresh), indexOf(z)); diff != "" {
 		t.Errorf("made anew, then changed:\n%s", diff)
+	}
+}
+
+// indexOf describes what each name of a zone stands for.
+func indexOf(z *Zone) map[string]string {
+	index := map[string]string{}
+	for _, full := range z.names.sorted() {
+		index[full] = fmt.Sprint(z.names.get(full))
+	}
+	return index
+}
+
+// TestHashCollision: two names with one hash stay apart, on two hosts and on one.
+func TestHashCollision(t *testing.T) {
+	t.Parallel()
+	z := NewZone()
+	var a, b string
+	for i, seen := 0, map[uint32]string{}; a == ""; i++ {
+		b = fmt.Sprint("c", i)
+		hash := z.names.hash(b + ".default")
+		a, seen[hash] = seen[hash], b
+	}
+	one, two := addr("172.16.0.2"), addr("172.16.0.3")
+	for _, step := range []struct {
+		host Host
+		a, b string
+	}{
+		{Host{Addr: one, Name: a}, "172.16.0.2", ""},
+		{Host{Addr: two, Name: b}, "172.16.0.2", "172.16.0.3"},
+		{Host{Addr: one}, "", "172.16.0.3"},
+		{Host{Addr: one, Name: a, Secondary: []string{b}}, "172.16.0.2", "172.16.0.2 172.16.0.3"},
+		{Host{Addr: two}, "172.16.0.2", "172.16.0.2"},
+		{Host{Addr: one}, "", ""},
+	} {
+		step.host.Network = "default"
+		z.Apply(Update{Hosts: []Host{step.host}})
+		if gotA, gotB := askDefault(z, a), askDefault(z, b); gotA != step.a || gotB != step.b {
+			t.Errorf("after %+v: %s is %q, %s is %q", step.host, a, gotA, b, gotB)
+		}
+	}
+	if left := z.names.sorted(); len(left) > 0 {
+		t.Errorf("names left: %v", left)
 	}
 }
 
@@ -269,5 +310,20 @@ func BenchmarkChange(b *testing.B) {
 	for b.Loop() {
 		i++
 		z.Apply(Update{Hosts: []Host{host(i%10_000, fmt.Sprint("other-", i))}})
+	}
+}
+
+func BenchmarkQuery(b *testing.B) {
+	s := New(Config{})
+	s.zone = someZone(true)
+	raw, err := new(dns.Msg).SetQuestion("db.default."+Domain, dns.TypeA).Pack()
+	if err != nil {
+		b.Fatal(err)
+	}
+	q, buffer := new(query), make([]byte, maxQuestion)
+	b.ReportAllocs()
+	for b.Loop() {
+		*q = query{raw: raw, client: addr("172.16.0.3"), network: "udp", buffer: buffer}
+		s.first(q)
 	}
 }

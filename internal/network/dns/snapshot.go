@@ -1,0 +1,50 @@
+package dns
+
+import (
+	"maps"
+	"slices"
+)
+
+// snapshot is a zone at one moment. Taking it only clones two maps, so that sorting and encoding
+// delay no change and no query.
+type snapshot struct {
+	rest    Update // without Hosts and Records
+	hosts   hostTable
+	records map[string][]Record
+}
+
+// snapshot copies the zone. The caller has locked z.
+func (z *Zone) snapshot() snapshot {
+	return snapshot{hosts: maps.Clone(z.hosts), records: maps.Clone(z.records), rest: Update{
+		Whole: true, Done: true, Origin: z.origin, Networks: slices.Clone(z.networks), Stopped: z.stopped, IPv6: new(z.ipv6),
+		Machines: slices.SortedFunc(maps.Values(z.machines), compareMachines),
+	}}
+}
+
+// snapshotToSave returns a snapshot, from which on takeUnsaved counts.
+func (z *Zone) snapshotToSave() snapshot {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	z.unsaved = newUnsaved()
+	return z.snapshot()
+}
+
+// withoutHosts returns all but the hosts as one update.
+func (s snapshot) withoutHosts() Update {
+	u := s.rest
+	u.Records = []Record{}
+	for _, full := range slices.Sorted(maps.Keys(s.records)) {
+		u.Records = append(u.Records, s.records[full]...)
+	}
+	return u
+}
+
+// all returns the zone as one update.
+func (z *Zone) all() Update {
+	z.mu.RLock()
+	s := z.snapshot()
+	z.mu.RUnlock()
+	u := s.withoutHosts()
+	u.Hosts = slices.AppendSeq(make([]Host, 0, len(s.hosts)), s.hosts.sorted())
+	return u
+}
