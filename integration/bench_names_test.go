@@ -4,6 +4,7 @@ package integration
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -35,12 +37,15 @@ const (
 	corednsPort  = "5353"
 	zoneChanges  = 500
 	zoneChangeMS = 1
+	zoneLocal    = 200 // containers of the node itself
+	// Changes come one by one. A node spends at most a tenth of its time on reading its endpoints.
+	changePause, localChangePause = time.Millisecond, 10 * time.Millisecond
 )
 
 // benchNames measures the DNS server of a node and CoreDNS with the same names, asked by
 // the same container at the same address, in turns, and how soon a change is answered.
 func benchNames(b *testing.B, t *table) {
-	n := startNode(b, nodeOptions{mode: "bridge"})
+	n := startNode(b, nodeOptions{mode: "bridge", build: installed(b, binary)})
 	e := n.start(unique("ask"))
 	asks := n.asker(e.Container)
 	gateway := asks.c.RemoteAddr().(*net.UDPAddr).AddrPort().Addr()
@@ -61,34 +66,69 @@ func benchNames(b *testing.B, t *table) {
 	rate := alternate("questions by dnsperf", scaled(askRounds), ask("53"), ask(corednsPort))
 	t.spread(fmt.Sprintf("questions of a container for %d names", zoneNames), "/s", rate[0], bar{})
 	t.spread("  CoreDNS "+corednsVersion(b), "/s", rate[1], bar{})
-	t.ratio("questions / CoreDNS's", rate[0], rate[1], bar{p50: 0.9, atLeast: true})
-	memory, other := memoryMB(b, ours, "VmRSS"), memoryMB(b, theirs, "VmRSS")
-	t.value("VmRSS of the DNS server after that", "MB", zoneNames, memory, bar{})
-	t.value("  without its program's pages (RssAnon)", "MB", zoneNames, memoryMB(b, ours, "RssAnon"), bar{})
-	t.value("  CoreDNS", "MB", zoneNames, other, bar{})
-	t.value("  CoreDNS without its program's pages", "MB", zoneNames, memoryMB(b, theirs, "RssAnon"), bar{})
-	t.value("VmRSS / CoreDNS's", "×", 1, memory/other, bar{p50: 0.25,
-		explained: "this CoreDNS has two of its plugins, and our server is the agent's program, whose pages both share"})
+	t.ratio("questions / CoreDNS's", rate[0], rate[1], bar{p50: 1.1, atLeast: true})
+	compareMemory(b, t, ours, theirs)
 	t.spread(fmt.Sprintf("one of %d containers changes its name in the state → answered", zoneNames), "ms",
-		zone.changes(asks, scaled(zoneChanges), zone.renamed), bar{p50: zoneChangeMS})
+		zone.changes(asks, scaled(zoneChanges), changePause, zone.renamed), bar{p50: zoneChangeMS})
+	zone.fillLocal()
+	t.spread(fmt.Sprintf("one of the node's own %d containers changes its name → answered", zoneLocal), "ms",
+		zone.changes(asks, scaled(zoneChanges), localChangePause, zone.renamedLocal), bar{p50: zoneChangeMS})
 	for i := range zoneNames {
 		zone.set(i)
 	}
 	t.spread(fmt.Sprintf("one of %d names set by hand changes → answered", zoneNames), "ms",
-		zone.changes(asks, scaled(zoneChanges/10), zone.set), bar{p50: zoneChangeMS, explained: "all names set by hand are told anew"})
+		zone.changes(asks, scaled(zoneChanges), changePause, zone.set), bar{p50: zoneChangeMS})
+}
+
+// installed copies a program in small writes, as a package manager does. How much of a program is
+// resident depends on how its file came into the page cache: one that the linker has just written
+// lies in large folios, which the kernel maps whole.
+func installed(b *testing.B, program string) string {
+	b.Helper()
+	data, err := os.ReadFile(program)
+	if err != nil {
+		b.Fatal(err)
+	}
+	f, err := os.OpenFile(filepath.Join(b.TempDir(), filepath.Base(program)), os.O_WRONLY|os.O_CREATE, 0o755)
+	if err != nil {
+		b.Fatal(err)
+	}
+	for part := range slices.Chunk(data, 64<<10) {
+		_, werr := f.Write(part)
+		err = errors.Join(err, werr)
+	}
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		b.Fatal(err)
+	}
+	return f.Name()
+}
+
+// compareMemory compares the resident sets of the two servers, and their private parts too: the
+// kernel maps and drops a program's pages as it likes, and ours are shared with the agent.
+func compareMemory(b *testing.B, t *table, ours, theirs int) {
+	memory, other := memoryMB(b, ours, "VmRSS"), memoryMB(b, theirs, "VmRSS")
+	private, otherPrivate := memoryMB(b, ours, "RssAnon"), memoryMB(b, theirs, "RssAnon")
+	t.value("VmRSS of the DNS server after that", "MB", zoneNames, memory, bar{})
+	t.value("  without its program's pages (RssAnon)", "MB", zoneNames, private, bar{})
+	t.value("  CoreDNS", "MB", zoneNames, other, bar{})
+	t.value("  CoreDNS without its program's pages", "MB", zoneNames, otherPrivate, bar{})
+	t.value("VmRSS / CoreDNS's", "×", 1, memory/other, bar{p50: 1})
+	t.value("RssAnon / CoreDNS's", "×", 1, private/otherPrivate, bar{p50: 1})
 }
 
 // namedZone is a state with names, and what tells them to a node's DNS server.
 type namedZone struct {
 	b      *testing.B
 	feeder *names.Feeder
+	own    *names.Announcer
 	names  []string // below the network
 	addrs  []netip.Addr
 	owners []ipam.Owner
 	fences []ipam.Fence
 
-	mu    sync.Mutex // guards state
+	mu    sync.Mutex // guards what follows
 	state *ipam.State
+	local []names.Endpoint
 }
 
 // fillZone stops the agent of a node, which its DNS server survives, and does what that did:
@@ -104,9 +144,19 @@ func fillZone(b *testing.B, n *node, gateway, client netip.Addr) *namedZone {
 	if err != nil {
 		b.Fatal(err)
 	}
+	subnet := netip.PrefixFrom(client, 22).Masked()
+	z.own = names.NewAnnouncer(names.AnnouncerConfig{
+		Node: manyID(0), View: z.view, // it proposes nothing: the state lacks the node's leases
+		Endpoints: func() ([]netip.Prefix, []names.Endpoint, <-chan struct{}) {
+			z.mu.Lock()
+			defer z.mu.Unlock()
+			return []netip.Prefix{subnet}, slices.Clone(z.local), nil
+		},
+	})
 	z.feeder = names.NewFeeder(names.FeederConfig{
+		Node: manyID(0), Own: z.own,
 		Socket: socket, Version: status.Version, View: z.view, Current: func() bool { return true }, Logger: slog.New(slog.DiscardHandler),
-		Settings: names.Settings{Listen: gateway, Clients: []netip.Prefix{netip.PrefixFrom(client, 22).Masked()}, Node: n.name},
+		Settings: names.Settings{Listen: gateway, Clients: []netip.Prefix{subnet}, Node: n.name},
 	})
 	z.apply(ipam.InitCluster{ClusterID: storeCluster, Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.16.0.0/12"), SubnetBits: 22})
 	for i := range zoneNames/zonePerNode + 1 { // the first is the node itself
@@ -118,11 +168,12 @@ func fillZone(b *testing.B, n *node, gateway, client netip.Addr) *namedZone {
 		}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- z.feeder.Run(ctx) }()
+	var tasks sync.WaitGroup
+	tasks.Go(func() { _ = z.feeder.Run(ctx) }) // both return nil
+	tasks.Go(func() { _ = z.own.Run(ctx) })
 	b.Cleanup(func() {
 		cancel()
-		<-done
+		tasks.Wait()
 	})
 	return z
 }
@@ -138,9 +189,35 @@ func (z *namedZone) fill(node ipam.NodeID) {
 		addr = addr.Next()
 		i := len(z.names)
 		z.names, z.addrs, z.fences = append(z.names, fmt.Sprintf("container-%d", i)), append(z.addrs, addr), append(z.fences, sub.Fence())
-		z.owners = append(z.owners, ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: fmt.Sprintf("%064x", i+1), Created: 1, Interface: "eth0"})
+		z.owners = append(z.owners, hashedOwner(z.names[i]))
 		z.apply(z.bind(i), ipam.MarkLease{Fence: sub.Fence(), Addr: addr, Owner: z.owners[i], State: ipam.Attached})
 	}
+}
+
+// hashedOwner returns a container with an id as nerdctl makes it, which gives it a second name.
+func hashedOwner(name string) ipam.Owner {
+	return ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: fmt.Sprintf("%x", sha256.Sum256([]byte(name))), Created: 1, Interface: "eth0"}
+}
+
+// fillLocal gives the node itself its containers.
+func (z *namedZone) fillLocal() {
+	defer z.own.Changed()
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	for i := range zoneLocal {
+		name, addr := fmt.Sprint("local-", i), netip.AddrFrom4([4]byte{172, 16, 1, byte(i)})
+		z.local = append(z.local, names.Endpoint{Owner: hashedOwner(name), Addr: addr, Network: ipam.DefaultNetwork, Hostname: name, Attached: true, Known: true})
+	}
+}
+
+// renamedLocal gives a container of the node itself another name.
+func (z *namedZone) renamedLocal(i int) (name string, addr netip.Addr) {
+	defer z.own.Changed()
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	e := &z.local[i%zoneLocal]
+	e.Names.Primary = fmt.Sprint("local-renamed-", i)
+	return e.Names.Primary + inDefault, e.Addr
 }
 
 func (z *namedZone) bind(i int) ipam.Command {
@@ -186,7 +263,7 @@ func (z *namedZone) set(i int) (name string, addr netip.Addr) {
 }
 
 // changes changes names, one after the other, and asks for each until it is answered.
-func (z *namedZone) changes(asks *asker, count int, change func(i int) (string, netip.Addr)) (took samples) {
+func (z *namedZone) changes(asks *asker, count int, pause time.Duration, change func(i int) (string, netip.Addr)) (took samples) {
 	z.b.Helper()
 	p := newProgress("names changed", count)
 	for k := range count {
@@ -202,7 +279,7 @@ func (z *namedZone) changes(asks *asker, count int, change func(i int) (string, 
 			}
 		}
 		took.add(time.Since(began))
-		time.Sleep(time.Millisecond) // changes come one by one
+		time.Sleep(pause)
 		p.done(k + 1)
 	}
 	return took
@@ -244,10 +321,7 @@ func corednsVersion(b *testing.B) string {
 func startCoreDNS(b *testing.B, n *node, gateway netip.Addr, z *namedZone) (pid int) {
 	b.Helper()
 	corednsVersion(b)
-	program, err := filepath.Abs(filepath.Join(corednsDir, "coredns"))
-	if err != nil {
-		b.Fatal(err)
-	}
+	program := installed(b, filepath.Join(corednsDir, "coredns"))
 	var hosts strings.Builder
 	for i, name := range z.names {
 		fmt.Fprintf(&hosts, "%s %s%s\n", z.addrs[i], name, inDefault)
