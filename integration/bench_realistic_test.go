@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
@@ -90,6 +91,23 @@ func (l nodeLoad) startCluster(b *testing.B) []*node {
 	first.takes("direct", nodes[1])
 	nodes[1].takes("direct", first)
 	return nodes
+}
+
+// benchRealisticIdle measures the CPU time of a realistic node on which nothing happens. Its containers are containerd's.
+func benchRealisticIdle(b *testing.B, t *table) {
+	n := realistic.startCluster(b)[0]
+	count := 0
+	realistic.populate("containers", func(network int, ports []int) {
+		count++
+		labels := networked("network", networkName(network))
+		if len(ports) > 0 {
+			labels["stellar.io/publish"] = publishLabel(ports)
+		}
+		id := fmt.Sprint("idle", count)
+		n.runContainer(testx.Run{ID: id, Labels: labels})
+		n.await(id, "attached")
+	}, func() {})
+	t.value("CPU of agent and DNS server, of one core", "%", count, idleCPU(b, n, time.Duration(scaled(int(idleTime)))), idleCPUBar)
 }
 
 // paths has a flow on one node and one across two.

@@ -25,7 +25,8 @@ func BenchmarkTable(b *testing.B) {
 		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"State", benchState}, {"Node", benchOneNode}, {"Leak", benchLeak},
 		{"Ready", benchReady}, {"Strict", benchStrict}, {"Runtime", benchRuntime}, {"Web", benchWeb}, {"Join", benchJoin},
 		{"Subnets", benchSubnets}, {"Routes", benchRoutes}, {"Node4k", benchFullNode}, {"Cluster", benchCluster}, {"Followers", benchFollowers},
-		{"Throughput", benchThroughput}, {"Realistic", benchRealistic}, {"Filters", benchFilters}, {"Tunnel", benchTunnel}, {"Names", benchNames},
+		{"Throughput", benchThroughput}, {"Realistic", benchRealistic}, {"Idle", benchRealisticIdle},
+		{"Filters", benchFilters}, {"Tunnel", benchTunnel}, {"Names", benchNames},
 		{"Ports", benchPorts}, {"PortsCompared", benchPortsCompared}, {"Compose", benchCompose}, {"IPv6", benchIPv6},
 	} {
 		t.section(b, s.name, s.bench)

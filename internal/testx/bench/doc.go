@@ -103,6 +103,9 @@ func headline(m Machine, rows map[string]Row) string {
 	fmt.Fprintf(&out, "| from containerd's event to a working network, DNS included | %s |\n", attach)
 	fmt.Fprintf(&out, "| network ready at the program's first instruction | %s containers, one by one |\n", share(rows[readyAlone]))
 	fmt.Fprintf(&out, "| TCP between containers of two nodes, 10 Gbit/s link | %s; the hosts reach %s |\n", median(rows[tcpWire+containers]), median(rows[tcpWire]))
+	fmt.Fprintf(&out, "| small packets between two nodes with 200 containers in 20 networks | %s; CNI's plugins reach %s |\n",
+		median(rows[smallPackets+twoNodes+named]), median(rows[smallPackets+twoNodes+plugins]))
+	fmt.Fprintf(&out, "| CPU of such a node's idle agent and DNS server | %s of a core |\n", median(rows[idleCPU]))
 	fmt.Fprintf(&out, "| memory of the agent with %s containers | %s |\n", thousands(memory.N), median(memory))
 	return out.String()
 }

@@ -14,32 +14,47 @@ type baseline struct{ label, source string }
 
 // The sources that README.md shows too.
 const (
-	attachTime = "Node: /tasks/create → endpoint up with its DNS files, without the hold, by the agent"
-	readyAlone = "Ready: network at the first instruction, one by one"
-	idleMemory = "Node: VmRSS of an idle agent with endpoints"
-	tcpWire    = "Throughput: TCP host to host, link at 10 Gbit/s"
+	attachTime   = "Node: /tasks/create → endpoint up with its DNS files, without the hold, by the agent"
+	readyAlone   = "Ready: network at the first instruction, one by one"
+	idleMemory   = "Node: VmRSS of an idle agent with endpoints"
+	idleCPU      = "Idle: CPU of agent and DNS server, of one core"
+	smallPackets = "Realistic: small packets"
+	tcpWire      = "Throughput: TCP host to host, link at 10 Gbit/s"
 )
 
 // Parts of the names of other sources.
 const (
-	tcpUnlimited = "Throughput: TCP host to host, link at memory's speed"
-	udpUnlimited = "Throughput: UDP host to host, link at memory's speed"
-	containers   = ": container to container of another node, bridge"
-	vxlan        = ": by hand: containers through VXLAN"
-	heldRun      = "Ready: ctr run of a program that ends at once, held"
-	runcRun      = "Runtime: ctr run by stellar-runc, with a network"
-	onePort      = "Ports: new connections by the container's address, 1 port published, mode bridge"
-	manyPorts    = "Ports: new connections by the container's address, 10,000 ports published, mode bridge"
-	byPort       = ": by a port of the host"
-	dnsRate      = "Names: questions of a container for 10000 names"
-	dnsMemory    = "Names: VmRSS of the DNS server after that"
-	failover     = "Cluster: leader killed → a lease of another node committed, median"
-	manyNodes    = "Followers: 1024 nodes: a follower started, 64 at a time → it has the state"
+	twoNodes   = ", across two nodes"
+	oneNode    = ", on one node"
+	named      = ": in a named network"
+	byHand     = ": by hand, routed"
+	plugins    = ": CNI's plugins"
+	ipv6Port   = "IPv6: TCP to a published port by IPv6, unlimited link, mode bridge"
+	ipv6Attach = "IPv6: netsetup.Attach with IPv6, mode bridge"
+	containers = ": container to container of another node, bridge"
+	vxlan      = ": by hand: containers through VXLAN"
+	heldRun    = "Ready: ctr run of a program that ends at once, held"
+	runcRun    = "Runtime: ctr run by stellar-runc, with a network"
+	onePort    = "Ports: new connections by the container's address, 1 port published, mode bridge"
+	manyPorts  = "Ports: new connections by the container's address, 10,000 ports published, mode bridge"
+	byPort     = ": by a port of the host"
+	dnsRate    = "Names: questions of a container for 10000 names"
+	dnsMemory  = "Names: VmRSS of the DNS server after that"
+	failover   = "Cluster: leader killed → a lease of another node committed, median"
+	manyNodes  = "Followers: 1024 nodes: a follower started, 64 at a time → it has the state"
 )
 
-// traffic compares the containers of two nodes with their hosts and with a VXLAN.
-func traffic(label, hosts, chart string) figure {
-	return figure{label: label, source: hosts + containers, chart: chart, beside: []baseline{{"host to host", hosts}, {"VXLAN", hosts + vxlan}}}
+// across compares containers of two realistic nodes with the same topology by hand, CNI's plugins and a VXLAN.
+func across(label, measure, chart string) figure {
+	source := measure + twoNodes
+	return figure{label: label + ", between two nodes", source: source + named, chart: chart,
+		beside: []baseline{{"by hand", source + byHand}, {"CNI", source + plugins}, {"VXLAN", source + plugins + " and VXLAN"}}}
+}
+
+// local is across for one node.
+func local(measure string) figure {
+	source := measure + oneNode
+	return figure{label: "the same on one node", source: source + named, beside: []baseline{{"by hand", source + byHand}, {"CNI", source + plugins}}}
 }
 
 // page lists the tables of docs/performance.md.
@@ -60,16 +75,29 @@ var page = []struct {
 			beside: []baseline{{"bridge + host-local", "Node: CNI ADD, bridge + host-local v1.9.1 (exec)"}}},
 		{label: "`stellar compose up -d` of ten services", source: "Compose: stellar compose up, ten services",
 			beside: []baseline{{"on nerdctl's bridge", "Compose: nerdctl compose up on its bridge, ten services"}}},
+		{label: "the kernel's part of an attach with IPv6", source: ipv6Attach, beside: []baseline{{"IPv4 alone", ipv6Attach + ": with IPv4 alone"}}},
+		{label: "first connection of a new container by IPv6 succeeds", source: "IPv6: first connections by IPv6 that succeed", share: true},
 		{label: "attach rate while a node fills up to {n} endpoints", source: "Node4k: one attachment of a node, lease and all, 8 at a time: rate"},
 	}},
 	{"Traffic", []figure{
-		traffic("TCP between containers of two nodes, 10 Gbit/s link", tcpWire, "TCP between two nodes, 10 Gbit/s link"),
-		traffic("the same on an unlimited link", tcpUnlimited, ""),
-		traffic("UDP packets of 1,200 bytes, unlimited link", udpUnlimited, "UDP between two nodes, unlimited link"),
+		{label: "TCP between containers of two nodes, 10 Gbit/s link", source: tcpWire + containers, chart: "TCP between two nodes, 10 Gbit/s link",
+			beside: []baseline{{"host to host", tcpWire}, {"VXLAN", tcpWire + vxlan}}},
 		{label: "new connections to a published port", source: onePort + byPort, beside: []baseline{{"to the container's address", onePort}}},
 		{label: "the same with 10,000 ports published", source: manyPorts + byPort, beside: []baseline{{"to the container's address", manyPorts}}},
+		{label: "TCP to a published port by IPv6, unlimited link", source: ipv6Port, beside: []baseline{{"by IPv4", ipv6Port + ": by IPv4"}}},
 		{label: "DNS queries, 10,000 names", source: dnsRate, chart: "DNS queries, 10,000 names",
 			beside: []baseline{{"CoreDNS", dnsRate + ": CoreDNS 1.15.0"}}},
+	}},
+	{"A realistic node", []figure{
+		across("small packets", smallPackets, "Small packets between realistic nodes"), local(smallPackets),
+		across("TCP throughput", "Realistic: TCP throughput", ""), local("Realistic: TCP throughput"),
+		across("time of a request and its reply", "Realistic: request and reply", ""), local("Realistic: request and reply"),
+		across("new connections", "Realistic: new connections", ""), local("Realistic: new connections"),
+		{label: "small packets between two nodes, in `default`", source: smallPackets + twoNodes + ": in default, on the bridge",
+			beside: []baseline{{"by hand, with bridges", smallPackets + twoNodes + ": by hand, on a bridge"}}},
+		{label: "the same through a grant", source: smallPackets + twoNodes + ": through a grant"},
+		{label: "the same in a named network, with ten times the networks, grants and ports", source: smallPackets + twoNodes + named + ", tenfold"},
+		{label: "CPU of the idle agent and DNS server, of one core", source: idleCPU},
 	}},
 	{"Cluster", []figure{
 		{label: "from `cluster join` until all other nodes, up to 20, route to the new one", source: "Join: cluster join typed → routed on all peers, 1 to 20"},
@@ -80,7 +108,6 @@ var page = []struct {
 	}},
 	{"Memory and CPU", []figure{
 		{label: "memory of the agent with {n} containers", source: idleMemory},
-		{label: "CPU of that agent when idle, of one core", source: idleMemory + ": processor time meanwhile, of one core"},
 		{label: "memory of the agent with {n} endpoints", source: "Node4k: VmRSS of the agent with all of them"},
 		{label: "memory of the DNS server with {n} names", source: dnsMemory, beside: []baseline{{"CoreDNS", dnsMemory + ": CoreDNS"}}},
 		{label: "1,024 nodes: memory of the leader", source: manyNodes + ": memory of the leader"},
