@@ -109,7 +109,7 @@ func prefixKey(p netip.Prefix) string {
 // inTunnelled matches where addr is in a subnet of tunnelledSet that has the given prefix length.
 // The set is no interval set, because those change only together with the whole section.
 func inTunnelled(addr rules.Value, bits int) rules.Expr {
-	// For IPv6, ipv6Chains allow no plain packet at all.
+	// For IPv6, plainIPv6 allows no plain packet at all.
 	return append(rules.Only(rules.IPv4), rules.In(tunnelledSet, addr.First(bits), addr.Last(bits))...)
 }
 
@@ -186,12 +186,13 @@ func bridgeTable() rules.Table {
 // The first rule drops frames with a VLAN tag. It is a rule of its own because nft(8) omits
 // `ether type ip` before an IP field, and loads such a rule as one that ignores the tag.
 func senders(family rules.Family, set string) []rules.Rule {
-	var ethernet rules.Expr
-	ip := rules.CarriesIP()
-	if family != rules.Bridge {
-		ethernet, ip = rules.FromEthernet(), rules.FromEthernet()
+	var ethernet, ip rules.Expr
+	if family == rules.Bridge {
+		ip = rules.CarriesIP()
+	} else {
+		ethernet = rules.FromEthernet()
 	}
-	sender := rules.In(set, rules.InName, etherSource, rules.Source)
+	sender := slices.Concat(ethernet, rules.In(set, rules.InName, etherSource, rules.Source))
 	v4, v6 := slices.Concat(rules.Only(rules.IPv4), ip), slices.Concat(rules.Only(rules.IPv6), ip)
 	otherType := slices.Concat(etherType.Not(port16(unix.ETH_P_IP)...), etherType.Not(port16(unix.ETH_P_ARP)...), rules.WithIPv6(etherType.Not(port16(unix.ETH_P_IPV6)...)))
 	return []rules.Rule{
@@ -203,7 +204,7 @@ func senders(family rules.Family, set string) []rules.Rule {
 		rules.NewRule("multicast", v6, rules.Destination.Within(ipv6Multicast), rules.Count(), rules.Drop()),
 		rules.NewRule("to link-local addresses", v6, rules.Destination.Within(ipv6LinkLocal), rules.Count(), rules.Drop()),
 		// With an address in it, nft(8) loads this rule as it was written.
-		rules.NewRule("ICMPv6 other than errors and echo", v6, rules.Source.Within(defaultRoute), rules.IsICMP(), rules.ICMPType.AtLeast(icmpv6FirstControl), rules.Count(), rules.Drop()),
+		rules.NewRule("ICMPv6 other than errors and echo", v6, rules.IsICMP(), rules.Source.Within(defaultRoute), rules.ICMPType.AtLeast(icmpv6FirstControl), rules.Count(), rules.Drop()),
 		rules.NewRule("the endpoint's own source", v6, sender, rules.Accept()),
 	}
 }
@@ -218,7 +219,7 @@ func ipTable(c Config, lengths []int) rules.Table {
 		set, from = apartSet, rules.NewRule("past the bridge", fromOurs(), notBy(c.Bridge), rules.Goto(chainEndpoint))
 	}
 	t := rules.Table{Family: rules.IPv4, Sets: []rules.Set{endpoints(set)}, Chains: []rules.Chain{
-		first(from, leaving()),
+		first(append([]rules.Rule{from, leaving()}, plainIPv6(slices.Concat(notFromContainers(), notBy("lo"), notBy(c.Tunnel)))...)...),
 		{Name: chainEndpoint, Rules: append(senders(rules.IPv4, set), everythingElse())},
 	}}
 	input := []rules.Rule{

@@ -75,7 +75,7 @@ func (in Ingress) validate() error {
 //
 // An address of the subnet that is not behind our links is a WireGuard client's. Every packet
 // of a connection is checked, not only the first, so narrowing the sources ends what is open.
-// Isolation between networks is another table's job. For IPv6, ipv6Chains admit no source outside.
+// Isolation between networks is another table's job. For IPv6, plainIPv6 admits no source outside.
 func ingressTable(c Config) []rules.Table {
 	list := []rules.Rule{
 		rules.NewRule("from this node's containers", fromOurs(), rules.Accept()),

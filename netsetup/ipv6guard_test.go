@@ -124,7 +124,7 @@ func TestIPv6Uplinks(t *testing.T) {
 	h.host.Run(t, "nft", "table inet witness { chain input { type filter hook input priority 0; udp dport 7 counter; }; }")
 	for _, guarded := range []bool{true, false} {
 		if !guarded {
-			h.host.Run(t, "nft", "flush chain ip6 stellar uplink-in; flush chain ip6 stellar uplink-out")
+			h.host.Run(t, "nft", "flush chain ip6 stellar prerouting; flush chain ip6 stellar uplink-out")
 		}
 		for _, f := range []flow{
 			{name: "to a container", in: out.Do, from: lanRouter6, to: h.web.addrIn(prefixA)},

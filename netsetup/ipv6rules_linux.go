@@ -43,33 +43,35 @@ func (n *Network) syncIPv6Rules(ctx context.Context) error {
 	return errors.Join(err, blocked)
 }
 
+// plainIPv6 drops packets from or to the cluster's prefix on an uplink; uplink matches those of one
+// direction. Nodes reach each other by the tunnel, and everybody else sees the host's own addresses.
+// So only replies and published ports come in, and nothing that is to be encrypted leaves in plain text.
+func plainIPv6(uplink rules.Expr) []rules.Rule {
+	v6, prefix := rules.Only(rules.IPv6), defaultRoute // its image is the whole prefix
+	return []rules.Rule{
+		rules.NewRule("from the cluster's prefix", v6, rules.Source.Within(prefix), uplink, rules.Count(), rules.Drop()),
+		rules.NewRule("to the cluster's prefix", v6, rules.Destination.Within(prefix), uplink, rules.Count(), rules.Drop()),
+	}
+}
+
 // ipv6Chains belong to the guard's table, and exist only in its IPv6 counterpart.
-//
-// The cluster's prefix never crosses an uplink, in either direction: nodes reach each other by the
-// tunnel, and everybody else sees the host's own addresses. So only replies and published ports
-// come in, and nothing that is to be encrypted leaves in plain text.
 //
 // Connection tracking reassembles fragments. What still has a fragment header afterwards was made
 // to hide its ports from the rules.
 func ipv6Chains(c Config) []rules.Chain {
 	v6 := rules.Only(rules.IPv6)
-	from, to := rules.Source.Within(defaultRoute), rules.Destination.Within(defaultRoute) // its image is the whole prefix
-	in := slices.Concat(v6, notFromContainers(), notBy("lo"), notBy(c.Tunnel))
 	out := slices.Concat(v6, notToContainers(), notNamed(rules.OutName, "lo"), notNamed(rules.OutName, c.Tunnel))
-	opening := slices.Concat(v6, fromOurs(), rules.ConnState.Has(rules.StateNew))
+	opening := slices.Concat(v6, rules.ConnState.Has(rules.StateNew), fromOurs())
 	filter := func(name string, hook rules.Hook, priority rules.Priority, list ...rules.Rule) rules.Chain {
 		return rules.Chain{Name: name, Type: rules.Filter, Hook: hook, Priority: priority, Rules: list}
 	}
 	chains := []rules.Chain{
-		filter("uplink-in", rules.Prerouting, guardPriority,
-			rules.NewRule("from the cluster's prefix", in, from, rules.Count(), rules.Drop()),
-			rules.NewRule("to the cluster's prefix", in, to, rules.Count(), rules.Drop())),
-		filter("uplink-out", rules.Postrouting, afterSNATPriority,
-			rules.NewRule("from the cluster's prefix", out, from, rules.Count(), rules.Drop()),
-			rules.NewRule("to the cluster's prefix", out, to, rules.Count(), rules.Drop())),
+		filter("uplink-out", rules.Postrouting, afterSNATPriority, plainIPv6(out)...),
 		filter("fragments", rules.Prerouting, afterDefragPriority,
 			rules.NewRule("fragments that were not reassembled", fromOurs(), rules.HasFragmentHeader(), rules.Count(), rules.Drop())),
-		filter("no-route", rules.Prerouting, noRoutePriority, refuse("without a route", opening, rules.NotToHost(), rules.NoRoute())...),
+		filter("no-route", rules.Prerouting, noRoutePriority, append([]rules.Rule{
+			rules.NewRule("not from containers", v6, notFromContainers(), rules.Accept()),
+		}, refuse("without a route", opening, rules.NotToHost(), rules.NoRoute())...)...),
 		filter("redirects", rules.Output, 0,
 			rules.NewRule("a redirect to containers", v6, rules.OutGroup.Is(group(linkGroup)...), rules.IsRedirect(), rules.Drop())),
 	}

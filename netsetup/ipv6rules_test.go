@@ -14,8 +14,8 @@ import (
 // withoutCounterpart says why a table, or a rule with this comment, exists for IPv4 alone.
 var withoutCounterpart = map[string]string{
 	"arp stellar":                        "containers' neighbour discovery is dropped",
-	"ip stellar-ingress":                 "chain uplink-in drops everything to the prefix",
-	"ip stellar-sources":                 "chain uplink-in drops everything from the prefix",
+	"ip stellar-ingress":                 "chain prerouting drops everything to the prefix",
+	"ip stellar-sources":                 "chain prerouting drops everything from the prefix",
 	"bridge stellar-ports":               "all IPv6 goes through the host",
 	"by the tunnel or not at all":        "chain uplink-out drops everything to the prefix",
 	"IPv4 that speaks for itself":        `"the endpoint's own source" covers all protocols`,

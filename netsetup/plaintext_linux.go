@@ -32,7 +32,7 @@ type sourceFilter struct {
 //	    iifname != "lo" iifname != TUNNEL ip saddr @tunnel-only drop }
 func sourcesTable(c Config) []rules.Table {
 	return []rules.Table{{
-		Family: rules.IPv4, IPv4Only: true, // ipv6Chains admit no plain packet from any peer
+		Family: rules.IPv4, IPv4Only: true, // plainIPv6 admits no plain packet from any peer
 		Sets: []rules.Set{{Name: tunnelOnlySet, Key: []rules.Type{rules.IPv4Addr}, Ranges: true}},
 		Chains: []rules.Chain{first(rules.NewRule("from this peer by the tunnel only",
 			notBy("lo"), notBy(c.Tunnel), rules.In(tunnelOnlySet, rules.Source), rules.Count(), rules.Drop()))},

@@ -67,6 +67,7 @@ func Refuse() Expr {
 type Value struct {
 	load      func(b *builder, register uint32) (size uint32)
 	isAddress bool
+	offset6   uint32 // of an address in the IPv6 header
 }
 
 // What the kernel knows of a packet besides its bytes. Groups are numbers of links in
@@ -153,7 +154,7 @@ func header(base expr.PayloadBase, offset, size uint32) Value {
 
 // address is an address at one offset of the IPv4 header, and at another of the IPv6 header.
 func address(offset4, offset6 uint32) Value {
-	return Value{isAddress: true, load: func(b *builder, r uint32) uint32 {
+	return Value{isAddress: true, offset6: offset6, load: func(b *builder, r uint32) uint32 {
 		return header(expr.PayloadBaseNetworkHeader, pick(b, offset4, offset6), pick[uint32](b, net.IPv4len, net.IPv6len)).load(b, r)
 	}}
 }
@@ -215,6 +216,10 @@ func (v Value) Outside(p netip.Prefix) Expr { return v.comparePrefix(expr.CmpOpN
 func (v Value) comparePrefix(op expr.CmpOp, p netip.Prefix) Expr {
 	return Expr{func(b *builder) {
 		p := b.subnet(p)
+		if size := p.Bits() / 8; p.Addr().Is6() && size > 0 && p.Bits()%8 == 0 { // the kernel inlines no mask of 16 bytes
+			b.run(header(expr.PayloadBaseNetworkHeader, v.offset6, uint32(size)).compare(op, p.Addr().AsSlice()[:size]))
+			return
+		}
 		masked := Value{load: v.load}.And(net.CIDRMask(p.Bits(), p.Addr().BitLen()), nil)
 		b.run(masked.compare(op, p.Masked().Addr().AsSlice()))
 	}}
