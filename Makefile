@@ -155,7 +155,7 @@ RELEASE ?=
 test-kernels: ## The main job, published ports, networks apart and tunnels on Debian's kernels 5.10, 6.1 and 6.12, in virtual machines; RELEASE=bookworm: one of them
 	./packaging/deps.sh kernels
 	CGO_ENABLED=0 $(GO) build -trimpath -o bin/kernels/ ./cmd/stellar ./internal/testx/probe
-	CGO_ENABLED=0 $(GO) test $(ALL_TIERS) -c -o bin/kernels/job ./integration
+	CGO_ENABLED=0 $(GO) test $(ALL_TIERS),kernels -c -o bin/kernels/job ./integration
 	CGO_ENABLED=0 $(GO) test $(ALL_TIERS) -c -o bin/kernels/netsetup.test ./netsetup
 	CGO_ENABLED=0 $(GO) test $(ALL_TIERS),kernels -c -o bin/kernels/tunnel.test ./routes/tunnel
 	./packaging/kernels.sh $(RELEASE)

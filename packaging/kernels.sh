@@ -2,7 +2,7 @@
 # Runs the main job, and the tests of published ports, isolation, IPv6 and tunnels, on
 # Debian's own kernels, in virtual machines. JOBS="tunnel sites" selects some of the jobs below.
 #   kernels.sh [RELEASE …]            bullseye (5.10), bookworm (6.1), trixie (6.12); none: all
-#   kernels.sh --in RELEASE COMMAND … runs a command in such a machine instead, as root
+#   kernels.sh --in RELEASE COMMAND … runs a command in such a machine instead, as root; BOOT has more kernel parameters
 # A machine sees the files of this one, changes none of them, and has no network card.
 # It needs no KVM; without it programs run some ten times slower. `make test-kernels`
 # builds what the job is made of.
@@ -114,7 +114,7 @@ machine() {
   initrd "$release" "$work/job"
   mkfifo "$work/console"
   timeout "$limit" qemu-system-x86_64 -M pc -accel "$accel" -cpu max -m "$memory" -smp 2 -nodefaults -display none -no-reboot -serial stdio \
-    -kernel "$cache/$release/vmlinuz" -initrd "$work/initrd.cpio" -append 'console=ttyS0 quiet panic=-1 mitigations=off stellar.throwaway_clock=1' \
+    -kernel "$cache/$release/vmlinuz" -initrd "$work/initrd.cpio" -append "console=ttyS0 quiet panic=-1 mitigations=off stellar.throwaway_clock=1 ${BOOT:-}" \
     -virtfs local,path=/,mount_tag=files,security_model=none,readonly=on,multidevs=remap </dev/null >"$work/console" 2>&1 &
   qemu=$!
   stdbuf -oL tr -d '\r' <"$work/console" | tee "$work/output" | grep --line-buffered -v '^kernels: status ' || true
@@ -134,7 +134,7 @@ if [ "${1:-}" = --in ]; then
   exit
 fi
 
-declare -A job
+declare -A job boot
 # Each module takes as long to load as on a small board.
 job[main]='set -e
 printf "#!/bin/sh\nsleep 1\nexec /sbin/modprobe \"\$@\"\n" >/run/modprobe
@@ -151,6 +151,9 @@ cd integration
 "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestIPv6Switch$" -test.timeout 10m
 cd ../netsetup
 exec "$STELLAR_TEST_PROGRAMS/netsetup.test" -test.v -test.run "^TestIPv6" -test.parallel 2 -test.timeout 18m'
+job[no-ipv6]='cd integration
+exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestKernelWithoutIPv6$" -test.timeout 10m'
+boot[no-ipv6]=ipv6.disable=1
 # These step the machine's clock, which the kernel's command line allows them.
 job[tunnel]='exec "$STELLAR_TEST_PROGRAMS/tunnel.test" -test.v -test.run "^TestKernel" -test.timeout 10m'
 # Whole nodes on a bad line.
@@ -167,7 +170,7 @@ run() {
   name="Linux $(ls "$cache/$1/lib/modules") (Debian $1), job $2"
   echo "kernels: $name …"
   for _ in 1 2 3; do
-    machine "$1" bash -c "${job[$2]:?no such job}" && status=0 || status=$?
+    BOOT=${boot[$2]:-} machine "$1" bash -c "${job[$2]:?no such job}" && status=0 || status=$?
     # Without KVM, QEMU before 8.1 may run stale code on one processor while the kernel patches itself on the other.
     grep -q 'int3: 0000' "$work/output" || break
     echo "kernels: the emulator has crashed the kernel, starting the machine again"
@@ -186,6 +189,6 @@ run() {
 
 failed=0
 for release; do
-  for name in ${JOBS:-main ipv6 tunnel sites}; do run "$release" "$name"; done
+  for name in ${JOBS:-main ipv6 no-ipv6 tunnel sites}; do run "$release" "$name"; done
 done
 exit "$failed"
