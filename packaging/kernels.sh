@@ -150,7 +150,7 @@ modprobe br_netfilter
 cd integration
 "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestIPv6Switch$" -test.timeout 10m
 cd ../netsetup
-exec "$STELLAR_TEST_PROGRAMS/netsetup.test" -test.v -test.run "^TestIPv6" -test.parallel 2 -test.timeout 18m'
+exec "$STELLAR_TEST_PROGRAMS/netsetup.test" -test.v -test.run "^Test(IPv6|PrefixLengths)" -test.parallel 2 -test.timeout 18m'
 job[no-ipv6]='cd integration
 exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestKernelWithoutIPv6$" -test.timeout 10m'
 boot[no-ipv6]=ipv6.disable=1
