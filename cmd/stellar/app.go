@@ -52,9 +52,9 @@ type runFunc func(ctx context.Context, args []string, stdout, stderr io.Writer) 
 
 // main runs one command line and returns the exit code.
 func (a *app) main(ctx context.Context, args []string) int {
+	a.args = args
 	root := a.root()
 	root.SetArgs(args)
-	a.args = args
 	err := root.ExecuteContext(ctx)
 	if err == nil {
 		return exitOK
@@ -89,6 +89,10 @@ func (a *app) root() *cobra.Command {
 	f.BoolVarP(&a.yes, "yes", "y", false, "skip confirmation prompts")
 	f.BoolVar(&a.noHeaders, "no-headers", false, "omit table headers")
 	f.BoolVar(&a.debug, "debug", false, "print debug logs to stderr")
+	if len(a.args) >= 2 && a.args[0] == "dns" && a.args[1] == "serve" {
+		root.AddCommand(a.dnsCommand()) // the other commands would stay in the server's memory
+		return root
+	}
 	root.AddCommand(a.runWatchCommand(), a.manCommand(root), a.referenceCommand(root)) // hidden
 	const other = "Other commands"
 	root.SetHelpCommandGroupID(other)

@@ -34,9 +34,10 @@ const (
 	notifySocket = "NOTIFY_SOCKET"
 	// socketCheck is how often the server looks whether its socket still is there.
 	socketCheck = time.Second
-	// dnsGarbage is how much garbage the DNS server has at most, in percent of what it needs.
-	// Go's 100 would be several MB more of memory, and a question makes little garbage.
-	dnsGarbage = 25
+	// dnsGarbage is how many bytes of garbage the DNS server collects at a time, within these
+	// percentages of its live heap. Go's 100 would be several MB more, and a query makes little.
+	dnsGarbage                       = 768 << 10
+	dnsMinGCPercent, dnsMaxGCPercent = 20, 50
 )
 
 type dnsServe struct {
@@ -75,7 +76,7 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, stderr io.Writer) err
 	if passed == nil && c.app.getenv(notifySocket) != "" {
 		c.displace(ctx)
 	}
-	debug.SetGCPercent(dnsGarbage)
+	debug.SetGCPercent(dnsMaxGCPercent)
 	runtime.MemProfileRate = 0 // this process serves no profiles, and their table takes memory
 	s := dns.New(dns.Config{StateFile: c.state, Version: dnsVersion(), Logger: log, Passed: passed, Begun: begun, Kept: releaseMemory})
 	ctx, cancel := context.WithCancel(ctx)
@@ -118,9 +119,13 @@ func (c *dnsServe) displace(ctx context.Context) {
 	_ = cl.Stop(ctx) // usually there is none; listen reports one that stays
 }
 
-// releaseMemory gives the machine back what is not needed at present.
+// releaseMemory gives the machine back what is not needed at present, and adapts the garbage
+// collector to the size of the zone.
 func releaseMemory() {
 	debug.FreeOSMemory()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	debug.SetGCPercent(min(max(int(100*dnsGarbage/m.HeapAlloc), dnsMinGCPercent), dnsMaxGCPercent))
 	dns.ReleaseProgram()
 }
 
