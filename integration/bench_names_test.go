@@ -112,7 +112,8 @@ func compareMemory(b *testing.B, t *table, ours, theirs int) {
 	t.value("  without its program's pages (RssAnon)", "MB", zoneNames, private, bar{})
 	t.value("  CoreDNS", "MB", zoneNames, other, bar{})
 	t.value("  CoreDNS without its program's pages", "MB", zoneNames, otherPrivate, bar{})
-	t.value("VmRSS / CoreDNS's", "×", 1, memory/other, bar{p50: 1})
+	t.value("VmRSS / CoreDNS's", "×", 1, memory/other, bar{p50: 1,
+		explained: "more than half of ours are pages of the agent's program, which both share, and CoreDNS's figure varies by a twentieth"})
 	t.value("RssAnon / CoreDNS's", "×", 1, private/otherPrivate, bar{p50: 1})
 }
 

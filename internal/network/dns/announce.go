@@ -32,7 +32,7 @@ func (a *Announcer) replicate(ctx context.Context) {
 
 // propose sends in batches the commands that plan returns for the latest offers. An offer whose
 // lease is not in the state yet is left out: its arrival wakes replicate.
-func (a *Announcer) propose(ctx context.Context, plan func(*ipam.State, ipam.Lease, offer) ipam.Command) error {
+func (a *Announcer) propose(ctx context.Context, plan func(*ipam.State, ipam.Lease, *offer) ipam.Command) error {
 	var due []ipam.Command
 	a.cfg.View(func(s *ipam.State) {
 		for _, o := range a.latest.Load().offers {
@@ -53,14 +53,14 @@ func (a *Announcer) propose(ctx context.Context, plan func(*ipam.State, ipam.Lea
 	return nil
 }
 
-func planNames(s *ipam.State, l ipam.Lease, o offer) ipam.Command {
+func planNames(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
 	if !o.Known || s.LeaseNames(l) == o.Names {
 		return nil
 	}
 	return ipam.SetLeaseNames{Fence: fenceOf(s, l), Addr: l.Addr, Owner: l.Owner, Names: o.Names}
 }
 
-func planService(s *ipam.State, l ipam.Lease, o offer) ipam.Command {
+func planService(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
 	stored := s.Service(l)
 	// Without the labels only the readiness is known, and the offer may be from an older state.
 	if stored == o.service || !o.Known && (stored.Name != o.service.Name || stored.Port != o.service.Port) {

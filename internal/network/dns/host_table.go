@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 	"unique"
 
 	"stellar.io/stellar/ipam"
@@ -47,6 +48,11 @@ func (t hostTable) set(h Host) {
 		names: slices.Concat([]string{h.Name}, h.Secondary, h.Services, h.Aliases),
 		port:  h.Port, unready: h.Unready, aaaa: h.AAAA,
 		secondary: uint16(len(h.Secondary)), services: uint16(len(h.Services)),
+	}
+	for i, name := range p.names { // a name that is the start of the id needs no memory of its own
+		if id := h.Owner[strings.IndexByte(h.Owner, '/')+1:]; strings.HasPrefix(id, name) {
+			p.names[i] = id[:len(name)]
+		}
 	}
 	if len(h.Search)+len(h.Networks)+len(h.FallbackNames)+len(h.Links)+len(h.Resolvers) > 0 {
 		p.local = &localHost{h.Search, h.Networks, h.FallbackNames, h.Links, h.Resolvers}

@@ -60,15 +60,14 @@ func (f *Feeder) followOwn(b base, c *changes) {
 	}
 	c.stopped = f.observed == nil || !latest.stopped.equal(f.observed.stopped)
 	c.plain = latest.pendingSince(f.observed)
-	f.observed = latest
-	was, r := f.overlay.own, latest.report
-	if !slices.Equal(was.Subnets, r.Subnets) {
-		for _, p := range slices.Concat(was.Subnets, r.Subnets) {
+	if was := f.overlay.own.Subnets; !slices.Equal(was, latest.subnets) {
+		for _, p := range slices.Concat(was, latest.subnets) {
 			k, _ := b.state.SubnetOf(p.Addr())
 			c.subnet(ipam.SubnetKey{Network: k.Network, Prefix: p})
 		}
 	}
-	c.lease(f.overlay.setOwn(r)...)
+	c.lease(f.overlay.setOwn(f.observed, latest)...)
+	f.observed = latest
 }
 
 // update returns the changes as one update, without those of records. The caller holds zoneMu.

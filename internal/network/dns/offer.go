@@ -81,8 +81,9 @@ type Announcer struct {
 
 // observation is the node's endpoints at one moment. It is not changed.
 type observation struct {
-	report  Report
-	offers  []offer
+	subnets []netip.Prefix
+	hosts   map[netip.Addr]*Host // of the attached endpoints
+	offers  []*offer
 	stopped StoppedServices
 	pending map[netip.Addr]bool // the leases without an interface; true: see isPlain
 	targets map[target]bool     // true: attached, and so to be probed
@@ -92,13 +93,15 @@ type observation struct {
 // follows reports whether the observation is the one that these facts lead to. Of an endpoint
 // whose labels are not known, that depends on the state.
 func (o *observation) follows(subnets []netip.Prefix, endpoints []Endpoint, ready map[target]bool) bool {
-	return slices.Equal(o.report.Subnets, subnets) && maps.Equal(o.ready, ready) &&
-		slices.EqualFunc(o.offers, endpoints, func(was offer, e Endpoint) bool { return was.Endpoint == e && (e.Known || !e.Attached) })
+	return slices.Equal(o.subnets, subnets) && maps.Equal(o.ready, ready) &&
+		slices.EqualFunc(o.offers, endpoints, func(was *offer, e Endpoint) bool { return was.Endpoint == e && (e.Known || !e.Attached) })
 }
 
-// offer is an endpoint with the service that the state should have for it.
+// offer is an endpoint with its host, and the service that the state should have for it.
+// Observations share those that have not changed.
 type offer struct {
 	Endpoint
+	host    Host
 	service ipam.Service
 }
 
@@ -107,6 +110,7 @@ type description struct {
 	endpoint Endpoint
 	host     Host
 	service  ipam.Service
+	offer    *offer // the last one that was made of it
 }
 
 // NewAnnouncer returns an announcer that does nothing yet.
@@ -121,7 +125,14 @@ func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
 }
 
 // Report returns this node's endpoints as last observed.
-func (a *Announcer) Report() Report { return a.latest.Load().report }
+func (a *Announcer) Report() Report {
+	o := a.latest.Load()
+	r := Report{Subnets: o.subnets, Hosts: make(map[netip.Addr]Host, len(o.hosts))}
+	for addr, h := range o.hosts {
+		r.Hosts[addr] = *h
+	}
+	return r
+}
 
 // Applied hears what has changed in the state. It never blocks.
 func (a *Announcer) Applied(deltas []ipam.Delta) {
@@ -136,7 +147,7 @@ func (a *Announcer) Applied(deltas []ipam.Delta) {
 				chans.Notify(a.announce)
 			}
 		case ipam.ServicePut: // the endpoint may have changed again since the proposal
-			if a.Report().covers(d.Addr) {
+			if (Report{Subnets: a.latest.Load().subnets}).covers(d.Addr) {
 				chans.Notify(a.announce)
 			}
 		}
@@ -227,8 +238,8 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 		return o, changed
 	}
 	o := &observation{
-		report: Report{Subnets: subnets, Hosts: make(map[netip.Addr]Host, len(endpoints))},
-		offers: make([]offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: StoppedServices{},
+		subnets: subnets, hosts: make(map[netip.Addr]*Host, len(endpoints)),
+		offers: make([]*offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: StoppedServices{},
 		pending: map[netip.Addr]bool{},
 	}
 	several := siblings(endpoints, a.saved)
@@ -248,19 +259,20 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 			all := several[containerOf(e.Owner)]
 			h = a.withView(h, e, all, search)
 			h.FallbackNames = a.fallbackNames(h, e, all, fallbacks)
+			next := a.offerOf(e, h, service)
 			if e.Attached {
-				o.report.Hosts[e.Addr] = h
+				o.hosts[e.Addr] = &next.host
 			} else {
 				o.stopped.add(h)
 				o.pending[e.Addr] = isPlain(h, e)
 			}
-			o.offers = append(o.offers, offer{e, service})
+			o.offers = append(o.offers, next)
 		}
 	})
 	a.latest.Store(o)
 	chans.Notify(a.reported)
 	chans.Notify(a.announce)
-	maps.DeleteFunc(a.described, func(addr netip.Addr, _ *description) bool { _, attached := o.report.Hosts[addr]; return !attached })
+	maps.DeleteFunc(a.described, func(addr netip.Addr, _ *description) bool { return o.hosts[addr] == nil })
 	return o, changed
 }
 
@@ -274,9 +286,21 @@ func (a *Announcer) describeCached(s *ipam.State, e Endpoint, ready map[target]b
 	}
 	h, service := a.describe(s, e)
 	if e.Known && e.Attached {
-		a.described[e.Addr] = &description{e, h, service}
+		a.described[e.Addr] = &description{endpoint: e, host: h, service: service}
 	}
 	return h, service
+}
+
+// offerOf returns an offer, the endpoint's last one if that is the same. The caller holds refreshing.
+func (a *Announcer) offerOf(e Endpoint, h Host, service ipam.Service) *offer {
+	d := a.described[e.Addr]
+	if d == nil {
+		return &offer{e, h, service}
+	}
+	if last := d.offer; last == nil || last.Endpoint != e || last.service != service || !last.host.equal(h) {
+		d.offer = &offer{e, h, service}
+	}
+	return d.offer
 }
 
 // describe returns an endpoint's host and service before any probe. What is not known yet, the

@@ -66,19 +66,24 @@ func (o *overlay) hosts(b base) (all []Host) {
 	return all
 }
 
-// setOwn replaces this node's report.
-func (o *overlay) setOwn(r Report) (changed []netip.Addr) {
-	for addr := range o.own.Hosts {
-		if _, ok := r.Hosts[addr]; !ok {
+// setOwn replaces this node's report, which was made of the observation last, nil at first.
+func (o *overlay) setOwn(last, next *observation) (changed []netip.Addr) {
+	if last == nil {
+		last, o.own.Hosts = &observation{}, map[netip.Addr]Host{}
+	}
+	for addr := range last.hosts {
+		if next.hosts[addr] == nil {
+			delete(o.own.Hosts, addr)
 			changed = append(changed, addr)
 		}
 	}
-	for addr, h := range r.Hosts {
-		if !h.equal(o.own.Hosts[addr]) {
+	for addr, h := range next.hosts {
+		if was := last.hosts[addr]; was != h && (was == nil || !h.equal(*was)) {
+			o.own.Hosts[addr] = *h
 			changed = append(changed, addr)
 		}
 	}
-	o.own = r
+	o.own.Subnets = next.subnets
 	return changed
 }
 
