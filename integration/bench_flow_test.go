@@ -4,7 +4,7 @@ package integration
 
 import (
 	"errors"
-	"fmt"
+	"io"
 	"net/netip"
 	"runtime"
 	"sync/atomic"
@@ -231,13 +231,43 @@ func (s *flowSample) flood(fd, size int) error {
 	return nil
 }
 
+// sendPackets waits for the answer to its first packet. Connection tracking then takes the flow
+// for established, as it does a real one.
 func sendPackets(s *flowSample) error {
-	return s.dial(unix.SOCK_DGRAM, func(fd int) error { return s.flood(fd, smallPacket) })
+	return s.dial(unix.SOCK_DGRAM, func(fd int) error {
+		if err := request(fd, make([]byte, 1)); err != nil {
+			return err
+		}
+		return s.flood(fd, smallPacket)
+	})
+}
+
+// request sends one byte and waits for one.
+func request(fd int, message []byte) error {
+	if _, err := send(fd, message); err != nil {
+		return err
+	}
+	n, err := receive(fd, message)
+	if n == 0 {
+		return io.ErrUnexpectedEOF
+	}
+	return err
 }
 
 func countPackets(s *flowSample, fd int) error {
-	buffer := make([]byte, smallPacket)
+	buffer, answered := make([]byte, smallPacket), false
 	return s.serve(func() error {
+		if !answered {
+			_, err := uninterrupted(func() (int, error) {
+				n, client, err := unix.Recvfrom(fd, buffer, 0)
+				if err != nil {
+					return 0, err
+				}
+				return n, unix.Sendto(fd, buffer[:n], 0, client)
+			})
+			answered = err == nil
+			return err
+		}
 		_, err := receive(fd, buffer)
 		if err == nil {
 			s.count++
@@ -259,11 +289,8 @@ func countStream(s *flowSample, listener int) error {
 func sendRequests(s *flowSample) error {
 	return s.dial(unix.SOCK_STREAM, func(fd int) error {
 		for message := make([]byte, 1); s.running(); {
-			if _, err := send(fd, message); err != nil {
+			if err := request(fd, message); err != nil {
 				return err
-			}
-			if n, err := receive(fd, message); n != 1 {
-				return fmt.Errorf("no reply: %w", err)
 			}
 		}
 		return finish(fd)

@@ -22,6 +22,9 @@ import (
 func byPlugins(b *testing.B) (static, vxlan paths) {
 	b.Helper()
 	const staticNetwork, vxlanNetwork = 0, 1
+	if _, err := os.Stat("/proc/sys/net/bridge"); err != nil {
+		b.Fatal("the plugins filter traffic on a bridge only with br_netfilter: run `modprobe br_netfilter`")
+	}
 	var guests [2][2][2]guest // by network and host
 	for i, host := range testx.NewLAN(b, 2).Hosts {
 		addVXLAN(b, host, i, fmt.Sprint("10.", 100+vxlanNetwork))

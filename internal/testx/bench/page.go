@@ -48,7 +48,7 @@ const (
 func across(label, measure, chart string) figure {
 	source := measure + twoNodes
 	return figure{label: label + ", between two nodes", source: source + named, chart: chart,
-		beside: []baseline{{"by hand", source + byHand}, {"CNI", source + plugins}, {"VXLAN", source + plugins + " and VXLAN"}}}
+		beside: []baseline{{"by hand", source + byHand}, {"CNI", source + plugins}, {"CNI + VXLAN", source + plugins + " and VXLAN"}}}
 }
 
 // local is across for one node.
