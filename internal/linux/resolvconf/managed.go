@@ -35,8 +35,11 @@ func (c Container) updateConf(text []byte) []byte {
 	want := c.managed()
 	lines := slices.Collect(strings.Lines(string(text)))
 	at := slices.IndexFunc(lines, func(line string) bool { return strings.HasPrefix(line, managedPrefix) })
-	if at < 0 { // written by an earlier release
-		return want.record(text)
+	if at < 0 {
+		if recorded := want.ofEarlierRelease(text).record(text); !bytes.Equal(recorded, text) {
+			return c.updateConf(recorded)
+		}
+		return text
 	}
 	var was managed
 	was.server, was.domain, _ = strings.Cut(strings.TrimSpace(lines[at][len(managedPrefix):]), " ")
@@ -51,6 +54,39 @@ func (c Container) updateConf(text []byte) []byte {
 		}
 	}
 	lines[at] = now.comment()
+	return []byte(strings.Join(lines, ""))
+}
+
+// ofEarlierRelease returns the values of a file without the comment. If it lacks m's domain, its first
+// one is that of a former network where the two differ in the first label alone.
+func (m managed) ofEarlierRelease(text []byte) managed {
+	if file, err := parse(text); err == nil && len(file.Search) > 0 && !slices.Contains(file.Search, m.domain) {
+		_, zone, _ := strings.Cut(m.domain, ".")
+		if _, parent, ok := strings.Cut(file.Search[0], "."); ok && parent == zone {
+			m.domain = file.Search[0]
+		}
+	}
+	return m
+}
+
+// addFallback returns a resolv.conf with Fallback after its last name server, unless it has that.
+func (c Container) addFallback(text []byte) []byte {
+	if !c.Fallback.IsValid() {
+		return text
+	}
+	lines, last := slices.Collect(strings.Lines(string(text))), -1
+	for i, line := range lines {
+		if f := strings.Fields(line); len(f) > 1 && f[0] == "nameserver" {
+			if f[1] == c.Fallback.String() {
+				return text
+			}
+			last = i
+		}
+	}
+	if last < 0 {
+		return text // the user wants no name server
+	}
+	lines[last] = strings.TrimSuffix(lines[last], "\n") + "\nnameserver " + c.Fallback.String() + "\n"
 	return []byte(strings.Join(lines, ""))
 }
 

@@ -36,7 +36,7 @@ func (m *Mounter) mount(ctx context.Context, r root, c Container) (Outcome, erro
 	if err != nil {
 		return Failed, err
 	}
-	c.Hosts.Keep = c.Hosts.Keep || c.ClientPeers && outcome != Mounted
+	c.Hosts.Keep = c.Hosts.Keep || c.ClientPeers && outcome != Mounted && outcome != Replaced
 	err = r.planHosts(hosts, c)
 	if conf.text != nil || hosts.text != nil {
 		err = errors.Join(err, m.attach(ctx, r, conf, hosts, c.Create))
@@ -94,10 +94,8 @@ func (r root) planResolvConf(t *task, c Container) (Outcome, error) {
 	case err != nil:
 		return Failed, err
 	case !f.there:
-	case ours(f) && c.Fallback.IsValid() && !bytes.Contains(f.text, []byte("nameserver "+c.Fallback.String()+"\n")):
-		return Mounted, r.rewrite(&f, c.resolvConf())
 	case ours(f):
-		return Mounted, r.rewrite(&f, c.updateConf(f.text))
+		return Mounted, r.rewrite(&f, c.addFallback(c.updateConf(f.text)))
 	case f.inBlank:
 		return Replaced, nil
 	case f.mounted && !c.ResolvConf.Cover:

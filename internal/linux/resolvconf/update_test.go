@@ -50,6 +50,8 @@ func TestUpdateConf(t *testing.T) {
 			old:  wantHead + "nameserver 172.16.0.1\nsearch default.stellar.internal" + long + "\n",
 			want: backHead + "nameserver 169.254.1.1\nsearch back.stellar.internal" + long + "\n"},
 		{name: "of an earlier release", old: head + strings.TrimPrefix(backConf, backHead), want: backConf},
+		{name: "of an earlier release and network", old: head + "nameserver 169.254.1.1\nsearch default.stellar.internal lan\noptions ndots:1\n", want: backConf},
+		{name: "of an earlier release, with the user's domain", old: head + "search corp.test\n", want: backHead + "search corp.test\n"},
 	} {
 		c := inBack(0)
 		if tc.domain != "" {
@@ -60,6 +62,22 @@ func TestUpdateConf(t *testing.T) {
 			if got := string(c.updateConf([]byte(old))); got != tc.want {
 				t.Errorf("%s: %q becomes %q, want %q", tc.name, old, got, tc.want)
 			}
+		}
+	}
+}
+
+func TestAddFallback(t *testing.T) {
+	t.Parallel()
+	c := Container{Fallback: netip.MustParseAddr("127.0.0.11")}
+	const edited = "nameserver 169.254.1.1\nnameserver 192.0.2.9\n"
+	for old, want := range map[string]string{
+		edited + "options rotate":           edited + "nameserver 127.0.0.11\noptions rotate",
+		strings.TrimSpace(edited):           edited + "nameserver 127.0.0.11\n",
+		"nameserver\t127.0.0.11\n" + edited: "nameserver\t127.0.0.11\n" + edited,
+		"options rotate\n":                  "options rotate\n",
+	} {
+		if got := string(c.addFallback([]byte(old))); got != want {
+			t.Errorf("%q becomes %q, want %q", old, got, want)
 		}
 	}
 }
@@ -131,7 +149,7 @@ func TestEditedResolvConfStays(t *testing.T) {
 	p := start(t, folder(t, map[string]string{"etc/hosts": "", "etc/resolv.conf": "", "theirs": ""}), false, "MOUNTED=/etc/resolv.conf")
 	p.enter()
 	c := inBack(p.pid)
-	c.ResolvConf.Cover = true
+	c.ResolvConf.Cover, c.ClientPeers = true, true
 	p.mount(c, Mounted)
 	for text, want := range map[string]Outcome{backConf + "nameserver 192.0.2.9\n": Mounted, "nameserver 169.254.1.1\n": Replaced} {
 		if err := p.writeResolvConf(text); err != nil {
