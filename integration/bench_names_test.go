@@ -67,11 +67,11 @@ func benchNames(b *testing.B, t *table) {
 	t.spread(fmt.Sprintf("questions of a container for %d names", zoneNames), "/s", rate[0], bar{})
 	t.spread("  CoreDNS "+corednsVersion(b), "/s", rate[1], bar{})
 	t.ratio("questions / CoreDNS's", rate[0], rate[1], bar{p50: 1.1, atLeast: true})
-	compareMemory(b, t, ours, theirs)
+	compareMemory(b, t, ours, theirs, ask)
 	t.spread(fmt.Sprintf("one of %d containers changes its name in the state → answered", zoneNames), "ms",
 		zone.changes(asks, scaled(zoneChanges), changePause, zone.renamed), bar{p50: zoneChangeMS})
 	zone.fillLocal()
-	t.spread(fmt.Sprintf("one of the node's own %d containers changes its name → answered", zoneLocal), "ms",
+	t.spread(fmt.Sprintf("one of the node's own %d containers changes its name → answered, without listing the agent's endpoints", zoneLocal), "ms",
 		zone.changes(asks, scaled(zoneChanges), localChangePause, zone.renamedLocal), bar{p50: zoneChangeMS})
 	for i := range zoneNames {
 		zone.set(i)
@@ -105,9 +105,11 @@ func installed(b *testing.B, program string) string {
 
 // compareMemory compares the resident sets of the two servers, and their private parts too: the
 // kernel maps and drops a program's pages as it likes, and ours are shared with the agent.
-func compareMemory(b *testing.B, t *table, ours, theirs int) {
-	memory, other := memoryMB(b, ours, "VmRSS"), memoryMB(b, theirs, "VmRSS")
-	private, otherPrivate := memoryMB(b, ours, "RssAnon"), memoryMB(b, theirs, "RssAnon")
+func compareMemory(b *testing.B, t *table, ours, theirs int, ask func(port string) func() float64) {
+	ask("53")() // each is read right after its own load
+	memory, private := memoryMB(b, ours, "VmRSS"), memoryMB(b, ours, "RssAnon")
+	ask(corednsPort)()
+	other, otherPrivate := memoryMB(b, theirs, "VmRSS"), memoryMB(b, theirs, "RssAnon")
 	t.value("VmRSS of the DNS server after that", "MB", zoneNames, memory, bar{})
 	t.value("  without its program's pages (RssAnon)", "MB", zoneNames, private, bar{})
 	t.value("  CoreDNS", "MB", zoneNames, other, bar{})

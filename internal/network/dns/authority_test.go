@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/miekg/dns"
@@ -449,4 +450,36 @@ func TestReadinessWithoutLeader(t *testing.T) {
 	becomes(true)
 	_ = l.Close()
 	becomes(false)
+}
+
+// TestAnnouncerRepairsState: with no change of an endpoint, a failed proposal is repeated, and a
+// wrong service in the state is corrected.
+func TestAnnouncerRepairsState(t *testing.T) {
+	t.Parallel()
+	const at = "172.16.0.2"
+	b := newAgentBed(t)
+	b.mark("web-1", at, ipam.Attached)
+	b.endpoints = []Endpoint{endpointAt("web-1", at)}
+	b.endpoints[0].Service = "web"
+	propose, failures := b.announcer.cfg.Propose, 2
+	b.announcer.cfg.Propose = func(ctx context.Context, first ipam.Command, more ...ipam.Command) error {
+		if failures--; failures >= 0 {
+			return errors.New("no leader")
+		}
+		return propose(ctx, first, more...)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		a := NewAnnouncer(b.announcer.cfg)
+		go func() { _ = a.Run(t.Context()) }() // always nil
+		check := func(when string) {
+			time.Sleep(5 * offerRetry)
+			if got := b.service(at).Name; got != "web" {
+				t.Errorf("%s: the state has the service %q", when, got)
+			}
+		}
+		check("after two failures")
+		b.apply(ipam.SetService{Fence: fenceAt(at), Addr: addr(at), Owner: ownerOf("web-1")})
+		a.Applied([]ipam.Delta{ipam.ServicePut{Addr: addr(at)}})
+		check("after another value")
+	})
 }

@@ -178,7 +178,8 @@ func (a *Announcer) Run(ctx context.Context) error {
 		if oldest := began.Add(-refreshBurst); next.Before(oldest) {
 			next = oldest
 		}
-		next = next.Add(min(refreshShare*time.Since(began), probeSoon))
+		took := time.Since(began)
+		next = next.Add(took + min((refreshShare-1)*took, probeSoon))
 		if pause := time.Until(next); pause > 0 {
 			chans.Sleep(ctx, pause)
 		}
