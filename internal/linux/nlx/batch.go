@@ -57,16 +57,16 @@ func (c *Conn) batch(messages []Message) (failed error) {
 		return fmt.Errorf("send netlink requests: %w", err)
 	}
 	for {
-		replies, from, err := c.raw.Socket.Receive()
+		replies, err := c.receive()
 		if err != nil {
 			return fmt.Errorf("receive netlink replies: %w", err)
 		}
 		for _, r := range replies {
 			i := r.Header.Seq - first
-			if from.Pid != nl.PidKernel || r.Header.Type != unix.NLMSG_ERROR || i >= uint32(len(messages)) {
+			if r.Header.Type != unix.NLMSG_ERROR || i >= uint32(len(messages)) {
 				continue
 			}
-			m, errno := messages[i], syscall.Errno(-int32(number(r.Data[:4])))
+			m, errno := messages[i], errnoOf(r)
 			if errno != 0 && failed == nil && !slices.Contains(m.ignore, errno) {
 				failed = fmt.Errorf("%s %s: %w", m.op, m.subject, errno)
 			}

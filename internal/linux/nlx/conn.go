@@ -102,14 +102,13 @@ func (c *Conn) request(typ, flags int, data ...nl.NetlinkRequestData) *nl.Netlin
 
 // change sends a request and waits for its acknowledgement.
 func (c *Conn) change(typ, flags int, data ...nl.NetlinkRequestData) error {
-	_, err := c.request(typ, flags|unix.NLM_F_ACK, data...).Execute(c.protocol, 0)
-	return err
+	return c.execute(c.request(typ, flags|unix.NLM_F_ACK, data...), func([]byte) {})
 }
 
 // get requests one object and returns the reply's payload.
 func (c *Conn) get(typ int, data ...nl.NetlinkRequestData) ([]byte, error) {
-	replies, err := c.request(typ, 0, data...).Execute(c.protocol, 0)
-	if err != nil {
+	var replies [][]byte
+	if err := c.execute(c.request(typ, 0, data...), func(b []byte) { replies = append(replies, b) }); err != nil {
 		return nil, err
 	}
 	if len(replies) != 1 {
@@ -121,11 +120,10 @@ func (c *Conn) get(typ int, data ...nl.NetlinkRequestData) ([]byte, error) {
 // dump requests all objects of a type and returns those that parse accepts.
 func dump[T any](c *Conn, parse func([]byte) (T, bool), typ int, data ...nl.NetlinkRequestData) ([]T, error) {
 	return Dump(func() (all []T, err error) {
-		err = c.request(typ, unix.NLM_F_DUMP, data...).ExecuteIter(c.protocol, 0, func(b []byte) bool {
+		err = c.execute(c.request(typ, unix.NLM_F_DUMP, data...), func(b []byte) {
 			if v, ok := parse(b); ok {
 				all = append(all, v)
 			}
-			return true
 		})
 		return all, err
 	})
