@@ -54,7 +54,7 @@ func (f *fsm) aheadAt() uint64 {
 }
 
 const (
-	aheadPoll  = 50 * time.Millisecond  // how often keepCurrent looks at the leader
+	aheadPoll  = 50 * time.Millisecond  // how often keepCurrent looks at a leader that is late
 	aheadGrace = 150 * time.Millisecond // how long Raft has to catch up before the fetch
 	aheadAsk   = 2 * time.Second        // how long the leader may take to say how far it is
 	aheadRetry = time.Second            // after a failure
@@ -67,23 +67,28 @@ func (s *Store) keepCurrent(ctx context.Context, r *raft.Raft) {
 	if s.cfg.FetchState == nil || s.trans == nil {
 		return
 	}
-	tick := time.Tick(aheadPoll)
 	away := true
-	for chans.Wait(ctx, tick) {
+	s.activity.watch(ctx, aheadPoll, func() <-chan time.Time {
 		addr, leader := r.LeaderWithID()
 		contact := lastContact(r, time.Now())
 		switch {
 		case r.State() == raft.Leader:
 			away = false
-		case leader == "" || contact < 0 || contact > s.cfg.HeartbeatTimeout:
+			return nil
+		case leader == "":
 			away = true
-		case away:
-			away = !s.catchUp(ctx, r, nodeID(leader), string(addr))
-			if away && !chans.Sleep(ctx, aheadRetry) {
-				return
-			}
+			return nil
+		case contact < 0 || contact > s.cfg.HeartbeatTimeout:
+			away = true
+		case !away: // the library forgets a silent leader, which is signalled
+			return chans.NextTick(time.Second)
+		case s.catchUp(ctx, r, nodeID(leader), string(addr)):
+			away = false
+		default:
+			chans.Sleep(ctx, aheadRetry)
 		}
-	}
+		return time.After(aheadPoll)
+	})
 }
 
 // catchUp reports whether View shows all that the leader had committed.

@@ -12,8 +12,9 @@ import (
 
 // contacts is what this node, while it leads, has heard from each peer.
 type contacts struct {
-	self raft.ServerID
-	log  *slog.Logger
+	self   raft.ServerID
+	log    *slog.Logger
+	maxGap time.Duration // between two answers of a healthy peer
 
 	mu    sync.Mutex // guards peers
 	peers map[raft.ServerID]*contact
@@ -21,8 +22,10 @@ type contacts struct {
 
 // contact is what is known of one peer.
 type contact struct {
-	last   time.Time     // of its last answer; zero: none yet
-	silent chan struct{} // closed when it answers again; nil while it does
+	last    time.Time     // of its last answer; zero: none yet
+	silent  chan struct{} // closed when it answers again; nil while it does
+	late    time.Time     // when a message to it was last late or failed
+	resumed time.Time     // when it last answered after more than maxGap
 
 	term    uint64 // of the leadership that the rest belongs to
 	match   uint64 // its log equals ours up to here
@@ -56,7 +59,7 @@ func (c *contacts) of(id raft.ServerID, term uint64) *contact {
 		c.peers[id] = p
 	}
 	if term > p.term {
-		*p = contact{last: p.last, silent: p.silent, term: term, hint: hint{busy: p.hint.busy}}
+		*p = contact{last: p.last, silent: p.silent, late: p.late, resumed: p.resumed, term: term, hint: hint{busy: p.hint.busy}}
 	}
 	return p
 }
@@ -79,7 +82,11 @@ func (c *contacts) failed(id raft.ServerID, err error) {
 func (c *contacts) answered(id raft.ServerID, a answer) bool {
 	c.mu.Lock()
 	p := c.of(id, a.term)
-	p.last = time.Now()
+	now := time.Now()
+	if now.Sub(p.last) > c.maxGap {
+		p.resumed = now
+	}
+	p.last = now
 	if p.silent != nil {
 		close(p.silent)
 		p.silent = nil

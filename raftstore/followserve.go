@@ -28,8 +28,10 @@ const (
 	writePatience = 5 * time.Second
 	// helloPatience is how long a follower may take to say where it is.
 	helloPatience = 5 * time.Second
-	// standingPoll is how often a server looks whether Raft has changed.
-	standingPoll = 50 * time.Millisecond
+	// standingDelay is how soon a server notices that Raft has changed. It looks every standingPoll
+	// for what is not signalled: a disk that hangs, or an address that the state does not have.
+	standingDelay = 50 * time.Millisecond
+	standingPoll  = time.Second
 	// snapshotsAtOnce is how many followers are sent a snapshot at the same time.
 	snapshotsAtOnce = 4
 	// snapshotKept is for how long an encoded snapshot is kept for the next follower.
@@ -111,12 +113,15 @@ func (s *Store) serveFollowers(ctx context.Context, r *raft.Raft) {
 
 // watch tells the followers when what this node knows of Raft changes.
 func (f *followed) watch(ctx context.Context) {
-	tick := time.Tick(standingPoll)
-	for chans.Wait(ctx, tick) {
+	f.s.activity.watch(ctx, standingDelay, func() <-chan time.Time {
 		if f.look() {
 			f.ring.wakeAll()
 		}
-	}
+		if f.standing.Load().leader != "" && lastContact(f.raft, time.Now()) > f.s.cfg.HeartbeatTimeout {
+			return time.After(standingDelay)
+		}
+		return chans.NextTick(standingPoll)
+	})
 }
 
 // look brings the standing up to date and reports whether it has changed. A node that

@@ -122,10 +122,9 @@ const (
 // keepSaved writes the state to the disk now and then, so that a node that starts
 // without a server knows what it knew.
 func (f *follower) keepSaved(ctx context.Context) {
-	tick := time.Tick(time.Second)
 	var took time.Duration
 	last, share := time.Time{}, 1.0
-	for chans.Wait(ctx, tick) {
+	for chans.Wait(ctx, chans.NextTick(time.Second)) {
 		pause := saveLate
 		if f.wide.Load() {
 			pause = saveSoon

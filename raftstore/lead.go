@@ -13,7 +13,7 @@ import (
 )
 
 // leadPoll is how often lead looks at the term; a change of leadership wakes it at once.
-const leadPoll = 100 * time.Millisecond
+const leadPoll = time.Second
 
 // lead does, while this node leads, what only a leader may do, and ends it with the
 // leadership: it looks at state and term itself, because the library's channel
@@ -22,8 +22,6 @@ func (s *Store) lead(ctx context.Context, r *raft.Raft) {
 	if s.trans == nil {
 		return // nobody to lead
 	}
-	t := time.NewTicker(leadPoll)
-	defer t.Stop()
 	var term uint64
 	end := func() {}
 	defer func() { end() }()
@@ -37,7 +35,7 @@ func (s *Store) lead(ctx context.Context, r *raft.Raft) {
 		}
 		select {
 		case <-r.LeaderCh():
-		case <-t.C:
+		case <-chans.NextTick(leadPoll):
 		case <-ctx.Done():
 			return
 		}
@@ -51,6 +49,7 @@ func (s *Store) asLeader(ctx context.Context, r *raft.Raft) func() {
 	tasks.Go(func() { s.keepVoters(ctx, r) })
 	tasks.Go(func() { s.keepAddresses(ctx, r) })
 	tasks.Go(func() { s.watchOld(ctx) })
+	tasks.Go(func() { s.paceHeartbeats(ctx, r) })
 	return func() {
 		cancel()
 		tasks.Wait()
@@ -63,7 +62,6 @@ const addressEvery = time.Second
 // keepAddresses brings the addresses in the configuration up to date with those that
 // the nodes have announced, and forgets contacts of nodes that have gone.
 func (s *Store) keepAddresses(ctx context.Context, r *raft.Raft) {
-	tick := time.Tick(addressEvery)
 	for {
 		list := servers(r)
 		s.trans.contacts.keep(list)
@@ -73,7 +71,7 @@ func (s *Store) keepAddresses(ctx context.Context, r *raft.Raft) {
 				s.cfg.Logger.Warn("cannot change a peer's address, will retry", "peer", nodeID(srv.ID).Short(), "error", err)
 			}
 		}
-		if !chans.Wait(ctx, tick) {
+		if !chans.Wait(ctx, chans.NextTick(addressEvery)) {
 			return
 		}
 	}

@@ -37,9 +37,9 @@ func (w *written) add(logs []*raft.Log) {
 // boundLog takes a snapshot when more has been appended since the last one than the log
 // may have, and lets fewer entries stay when they are large.
 func (s *Store) boundLog(ctx context.Context, r *raft.Raft) {
-	tick := time.Tick(min(sizeLook, s.cfg.SnapshotInterval))
+	interval := min(sizeLook, s.cfg.SnapshotInterval)
 	var last, bytes, entries uint64 // the last snapshot, and what had been written by then
-	for chans.Wait(ctx, tick) {
+	for chans.Wait(ctx, chans.NextTick(interval)) {
 		w := &s.files.bolt.written
 		if at, _ := lastSnapshot(r); at != last {
 			last, bytes, entries = at, w.bytes.Load(), w.entries.Load()
@@ -73,12 +73,7 @@ func snapshotNow(ctx context.Context, r *raft.Raft) error {
 
 // keepTrailing says how many entries the next snapshot leaves in the log.
 func (s *Store) keepTrailing(r *raft.Raft, entries uint64) {
-	rc := r.ReloadableConfig()
-	if rc.TrailingLogs == entries {
-		return
-	}
-	rc.TrailingLogs = entries
-	if err := r.ReloadConfig(rc); err != nil {
+	if err := s.reload(r, func(rc *raft.ReloadableConfig) { rc.TrailingLogs = entries }); err != nil {
 		s.cfg.Logger.Debug("the log keeps its length", "entries", entries, "error", err)
 	}
 }

@@ -25,6 +25,7 @@ type logStore struct {
 	raft.LogStore
 	raft    atomic.Pointer[raft.Raft] // nil until the library has been started
 	damaged func(error)               // stops the state; nil before the start
+	stored  func(last uint64)         // called after each append; may be nil
 }
 
 // StoreLog implements raft.LogStore.
@@ -35,6 +36,9 @@ func (s *logStore) StoreLogs(l []*raft.Log) error {
 	failpoint.Hit(failpoint.RaftLog)
 	err := s.LogStore.StoreLogs(l)
 	failpoint.Hit(failpoint.RaftLogged)
+	if s.stored != nil && len(l) > 0 {
+		s.stored(l[len(l)-1].Index)
+	}
 	return err
 }
 

@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -33,10 +34,13 @@ type pipeline struct {
 	broken chan raft.AppendFuture // one is enough to end the pipeline
 	stop   chan struct{}
 	once   sync.Once
+
+	committed atomic.Uint64 // the commit index that the peer has acknowledged on this connection
 }
 
 // AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	p.delayRedundant(req)
 	start := time.Now()
 	err := p.t.maySend(req)
 	if err == nil {
@@ -94,6 +98,9 @@ func (p *pipeline) relay() {
 			return
 		}
 		p.t.record(p.id, f.Request(), f.Response(), 0, f.Start(), f.Error())
+		if f.Error() == nil && f.Response().Success && commitsAll(f.Request()) {
+			p.committed.Store(f.Request().LeaderCommitIndex)
+		}
 		select {
 		case p.out <- f:
 		case <-p.stop:

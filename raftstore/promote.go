@@ -24,11 +24,15 @@ func (s *Store) keepVoters(ctx context.Context, r *raft.Raft) {
 	if s.cfg.Voters < 0 {
 		return
 	}
-	tick := time.Tick(min(max(s.cfg.StabilizeTime/10, 20*time.Millisecond), time.Second))
-	members := s.examine(r, nil)
+	interval := min(max(s.cfg.StabilizeTime/10, 20*time.Millisecond), time.Second)
+	var members map[raft.ServerID]health
 	failing := "" // the error that was logged
-	for chans.Wait(ctx, tick) {
-		members = s.examine(r, members)
+	s.activity.watch(ctx, interval, func() <-chan time.Time {
+		first := members == nil
+		if members = s.examine(r, members); first { // the members have had no time to answer
+			return time.After(interval)
+		}
+		stabilizing := s.stabilizing(members)
 		err := s.changeVoters(ctx, r, members)
 		switch {
 		case err == nil:
@@ -37,7 +41,21 @@ func (s *Store) keepVoters(ctx context.Context, r *raft.Raft) {
 			failing = err.Error()
 			s.cfg.Logger.Warn("cannot change the voters, will retry", "error", err)
 		}
+		if err != nil || stabilizing {
+			return time.After(interval)
+		}
+		return chans.NextTick(min(5*interval, time.Second))
+	})
+}
+
+// stabilizing reports whether a member's health has changed within StabilizeTime.
+func (s *Store) stabilizing(members map[raft.ServerID]health) bool {
+	for _, h := range members {
+		if time.Since(h.since) < s.cfg.StabilizeTime {
+			return true
+		}
 	}
+	return false
 }
 
 // examine returns the health of all members; before is what it returned last.
@@ -48,6 +66,10 @@ func (s *Store) examine(r *raft.Raft, before map[raft.ServerID]health) map[raft.
 		h, known := before[m.ID]
 		if good := s.ready(r, m.ID) == nil; !known || h.good != good {
 			h = health{good, now}
+		}
+		// A gap may lie between two calls.
+		if resumed := s.trans.contacts.get(m.ID).resumed; h.good && resumed.After(h.since) {
+			h.since = resumed
 		}
 		members[m.ID] = h
 	}

@@ -30,6 +30,8 @@ type Store struct {
 	tagBase  [8]byte // of this process's tags
 	tagCount atomic.Uint64
 
+	reloading sync.Mutex // serialises reload
+	activity  activity
 	admission admission
 	absent    absences
 	levelOf   func(entry []byte) (level int, what string, err error) // ipam.EntryLevel; tests have commands of their own
@@ -201,8 +203,12 @@ func (s *Store) start() (*raft.Raft, error) {
 	if s.cfg.Streams == nil {
 		_, trans = raft.NewInmemTransport(raft.ServerAddress(s.cfg.Address))
 	} else {
-		s.trans = newTransport(s.cfg, s.files.bolt.hung)
-		s.fsm.hint = s.trans.hintAll
+		s.trans = newTransport(s.cfg, s.files.bolt.hung, &s.activity)
+		s.fsm.hint = func(index, term uint64) {
+			s.trans.hintAll(index, term)
+			s.activity.signal() // a member's address or role may have changed
+		}
+		s.files.log.stored = s.trans.stored
 		trans = s.trans
 	}
 	cache, err := raft.NewLogCache(512, s.files.log)
@@ -219,6 +225,7 @@ func (s *Store) start() (*raft.Raft, error) {
 		}
 		return nil, err
 	}
+	s.activity.observe(r)
 	s.files.log.raft.Store(r)
 	if s.trans != nil {
 		s.trans.raft.Store(r)
@@ -245,20 +252,10 @@ func (s *Store) forgetLog() error {
 // the first attach after a start should not wait for it. The library looks at its
 // timer anew when the timeout shrinks.
 func (s *Store) hasten(r *raft.Raft) {
-	voters := 0
-	own := false
-	for _, srv := range r.GetConfiguration().Configuration().Servers {
-		if srv.Suffrage == raft.Voter {
-			voters++
-			own = own || srv.ID == raft.ServerID(s.cfg.NodeID)
-		}
-	}
-	if voters != 1 || !own {
+	if !s.loneVoter(r) {
 		return
 	}
-	rc := r.ReloadableConfig()
-	rc.HeartbeatTimeout -= time.Millisecond
-	if err := r.ReloadConfig(rc); err != nil {
+	if err := s.reload(r, func(rc *raft.ReloadableConfig) { rc.HeartbeatTimeout -= time.Millisecond }); err != nil {
 		s.cfg.Logger.Debug("the election waits for its timeout", "error", err)
 	}
 }

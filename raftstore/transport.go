@@ -24,6 +24,7 @@ const rpcTimeout = 3 * time.Second
 //     the end, although its heartbeats have long got through again: replication here
 //     waits for the heartbeats instead.
 //   - Followers hear of a commit with the next message only: see hint.go.
+//   - An idle leader repeats its commit index 13 times a second: see idle.go.
 //   - It does not end what waits for an answer when Raft is shut down.
 //   - A leader whose disk hangs goes on with its heartbeats, which never touch the disk,
 //     and nobody else is elected (hashicorp/raft#503): it sends nothing any more.
@@ -35,17 +36,26 @@ type transport struct {
 	raft     atomic.Pointer[raft.Raft] // nil until the library has been started
 	hung     func() bool               // the disk hangs
 
+	activity  *activity
+	lastIndex atomic.Uint64 // of the last append to the log
+	lateAfter time.Duration // a heartbeat that is unanswered for so long is late
+	// heartbeatsSuffice: heartbeats that are not late renew the leader's lease in time.
+	heartbeatsSuffice bool
+
 	mu    sync.Mutex    // guards the closing of ended and the growth of tasks
 	ended chan struct{} // closed by abort
 	tasks sync.WaitGroup
 }
 
 // newTransport makes a transport; hung says whether the disk hangs.
-func newTransport(cfg Config, hung func() bool) *transport {
+func newTransport(cfg Config, hung func() bool, a *activity) *transport {
 	t := &transport{
 		local: raft.ServerAddress(cfg.Address), streams: newStreams(cfg.Streams), ended: make(chan struct{}), hung: hung,
+		activity: a, lateAfter: cfg.HeartbeatTimeout / 10,
+		heartbeatsSuffice: cfg.HeartbeatTimeout/2 <= cfg.LeaderLeaseTimeout, // they are at most a fifth of it apart
 	}
 	t.contacts = newContacts(raft.ServerID(cfg.NodeID), cfg.Logger)
+	t.contacts.maxGap = cfg.HeartbeatTimeout
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: t.streams, Logger: newHCLog(cfg.Logger), ServerAddressProvider: addresses{cfg, t},
 		MaxPool: 3, Timeout: rpcTimeout, MsgpackUseNewTimeFormat: true,
@@ -101,10 +111,10 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 	if err := t.maySend(req); err != nil {
 		return err
 	}
-	if !isHeartbeat(req) {
-		if err := t.waitAnswering(id, req.Term); err != nil {
-			return err
-		}
+	if isHeartbeat(req) {
+		defer time.AfterFunc(t.lateAfter, func() { t.late(id) }).Stop()
+	} else if err := t.waitAnswering(id, req.Term); err != nil {
+		return err
 	}
 	acked, sent := t.contacts.matched(id, req.Term), time.Now()
 	err := t.NetworkTransport.AppendEntries(id, target, req, resp)
@@ -152,6 +162,7 @@ func matchIf(ok bool, index uint64) uint64 {
 func (t *transport) record(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, acked uint64, sent time.Time, err error) {
 	if err != nil {
 		t.contacts.failed(id, err)
+		t.late(id)
 		return
 	}
 	a := answer{term: req.Term, lastLog: resp.LastLog, acked: acked}

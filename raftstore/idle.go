@@ -1,0 +1,115 @@
+package raftstore
+
+import (
+	"context"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Besides its heartbeats, the library sends each peer an empty AppendEntries with the commit index
+// one to two CommitTimeouts after the last, for ever. The pipeline delays such a message while the
+// peer has acknowledged the same one. To Raft that is a slow network, so it is safe.
+//
+// On a slow or lossy line these messages also keep the leader's lease and the peer's election
+// timer fresh: they are pipelined, whereas each heartbeat waits for the answer to the last one. So
+// nothing is delayed while a peer's heartbeats are late.
+
+const (
+	// maxIdleDelay bounds the delay of a redundant message.
+	maxIdleDelay = 2 * time.Second
+	// lateMemory is for how long after a late or failed message to a peer none is delayed.
+	lateMemory = 10 * time.Second
+	// loneVoterFactor stretches the heartbeat interval of the only voter, to at most 0.6 of the
+	// others' HeartbeatTimeout.
+	loneVoterFactor = 3
+)
+
+// stored is called after each append to the log.
+func (t *transport) stored(last uint64) {
+	t.lastIndex.Store(last)
+	t.activity.signal()
+}
+
+// late records that a message to a peer is late or has failed.
+func (t *transport) late(id raft.ServerID) {
+	t.contacts.mu.Lock()
+	p := t.contacts.of(id, 0)
+	first := time.Since(p.late) >= lateMemory
+	p.late = time.Now()
+	t.contacts.mu.Unlock()
+	if first {
+		t.activity.signal()
+	}
+}
+
+// commitsAll reports whether a request has no entries, and commits all that precede it.
+func commitsAll(req *raft.AppendEntriesRequest) bool {
+	return len(req.Entries) == 0 && req.LeaderCommitIndex > 0 && req.LeaderCommitIndex == req.PrevLogEntry
+}
+
+// delayRedundant blocks while req tells the peer nothing new, and the library has nothing else to send.
+func (p *pipeline) delayRedundant(req *raft.AppendEntriesRequest) {
+	if !p.t.heartbeatsSuffice || !commitsAll(req) || p.committed.Load() != req.LeaderCommitIndex {
+		return
+	}
+	t := p.t
+	signalled := t.activity.next()
+	if t.lastIndex.Load() != req.PrevLogEntry || leadTerm(t.raft.Load()) != req.Term || time.Since(t.contacts.get(p.id).late) < lateMemory {
+		return
+	}
+	select {
+	case <-signalled:
+	case <-t.ended:
+	case <-time.After(maxIdleDelay):
+	}
+}
+
+// paceHeartbeats slows this leader's heartbeats down while it is the only voter, until ctx ends.
+// Nobody could be elected in its place, and a member that misses them only knows no leader until
+// the next one. The library derives the interval from its HeartbeatTimeout.
+func (s *Store) paceHeartbeats(ctx context.Context, r *raft.Raft) {
+	stretched := false
+	stretch := func(on bool) {
+		if on == stretched {
+			return
+		}
+		factor := time.Duration(1)
+		if stretched = on; on {
+			factor = loneVoterFactor
+		}
+		if err := s.reload(r, func(rc *raft.ReloadableConfig) {
+			rc.HeartbeatTimeout, rc.ElectionTimeout = factor*s.cfg.HeartbeatTimeout, factor*s.cfg.ElectionTimeout
+		}); err != nil {
+			s.cfg.Logger.Warn("cannot change the heartbeat interval", "error", err)
+		}
+	}
+	defer stretch(false)
+	s.activity.watch(ctx, s.cfg.CommitTimeout, func() <-chan time.Time {
+		stretch(s.loneVoter(r))
+		return nil
+	})
+}
+
+// loneVoter reports whether this node is the only voter.
+func (s *Store) loneVoter(r *raft.Raft) bool {
+	own := false
+	for _, srv := range servers(r) {
+		if srv.Suffrage != raft.Voter {
+			continue
+		}
+		if own = srv.ID == raft.ServerID(s.cfg.NodeID); !own {
+			return false
+		}
+	}
+	return own
+}
+
+// reload changes the configuration of the running library.
+func (s *Store) reload(r *raft.Raft, change func(*raft.ReloadableConfig)) error {
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
+	rc := r.ReloadableConfig()
+	change(&rc)
+	return r.ReloadConfig(rc)
+}
