@@ -9,6 +9,7 @@ import (
 	"hash/maphash"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 	"unsafe"
@@ -181,18 +182,12 @@ func (n *Network) active(b *backend) (bool, error) {
 }
 
 // legacyTable reports whether legacy iptables has the table here.
-func (n *Network) legacyTable(x xtables, table string) (found bool, err error) {
-	err = n.inHost(func() error {
-		b, err := os.ReadFile("/proc/thread-self/net/" + x.names)
-		for name := range strings.Lines(string(b)) {
-			found = found || strings.TrimSpace(name) == table
-		}
-		if errors.Is(err, os.ErrNotExist) {
-			return nil // a kernel without legacy iptables
-		}
-		return err
-	})
-	return found, err
+func (n *Network) legacyTable(x xtables, table string) (bool, error) {
+	names, err := n.readHostFile("/proc/thread-self/net/" + x.names)
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil // a kernel without legacy iptables
+	}
+	return slices.Contains(strings.Fields(names), table), err
 }
 
 // iptables runs a program in the host namespace and returns what it printed.

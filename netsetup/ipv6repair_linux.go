@@ -45,6 +45,9 @@ func (n *Network) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
 		if !ok || p.leaving || l.NetNsID == nlx.NoNSID {
 			continue
 		}
+		if guest := (guestLink{l.NetNsID, l.ParentIndex}); p.guest != guest {
+			n.table.change(l.Index, func(p *port) { p.guest = guest })
+		}
 		e := endpoint6{n: n, port: p, link: l, host: c}
 		guestRight, hostRight, err := e.compare()
 		if err == nil && !(guestRight && hostRight) {

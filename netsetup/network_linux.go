@@ -87,6 +87,7 @@ type Network struct {
 	moved   chan struct{} // Run is to call forgetMoved
 	nat     natCache
 	nat6    natCache
+	proc    procFiles
 
 	syncMu         sync.Mutex // guards the repair of bridge, sysctls, filter and forward rule
 	filter         *rules.Section
@@ -176,6 +177,7 @@ func (n *Network) Close() error {
 	for len(n.conns) > 0 {
 		(<-n.conns).Close()
 	}
+	n.proc.close()
 	if n.rules != nil {
 		n.rules.Close()
 	}

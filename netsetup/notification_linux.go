@@ -13,6 +13,9 @@ import (
 // classify notes what a netlink notification makes suspect. It runs on the reader's goroutine and
 // makes no system call.
 func (w *watch) classify(typ uint16, body []byte) {
+	if w.concernsAudit(typ, body) {
+		w.disturbed.Store(true)
+	}
 	if len(body) > 0 && body[0] == unix.AF_INET6 { // each header begins with the family
 		w.classifyIPv6(typ, body)
 		return

@@ -55,13 +55,7 @@ func writeSysctls(settings [][2]string) error {
 	return errors.Join(errs...)
 }
 
-func (n *Network) readHostSysctl(path string) (value string, err error) {
-	err = n.inHost(func() (err error) {
-		value, err = readSysctl(path)
-		return err
-	})
-	return value, err
-}
+func (n *Network) readHostSysctl(path string) (string, error) { return n.readHostFile(path) }
 
 func (s *bridgeSync) sysctls() error {
 	return s.n.inHost(func() error {
@@ -112,32 +106,29 @@ func (n *Network) repaired(what, subject string) {
 }
 
 // sysctlsRight is the cheap check between audits: a few small files.
-func (n *Network) sysctlsRight() (right bool, err error) {
-	right = true
+func (n *Network) sysctlsRight() bool {
+	right := true
 	check := func(path, value string) {
-		if now, err := readSysctl(path); err == nil && now != value {
+		if now, err := n.readHostSysctl(path); err == nil && now != value {
 			right = false
 		}
 	}
 	n.syncMu.Lock()
 	opened := n.fwd.opened
 	n.syncMu.Unlock()
-	err = n.inHost(func() error {
-		for _, p := range n.bridge.sysctls() {
-			check(p[0], p[1])
+	for _, p := range n.bridge.sysctls() {
+		check(p[0], p[1])
+	}
+	for _, l := range opened {
+		check(sysctlConf4(l.Name, "forwarding"), strconv.Itoa(uplinks.Opened))
+	}
+	if h := n.observed.Load(); h != nil {
+		for _, l := range h.uplinks {
+			now, _ := n.readHostSysctl(sysctlConf4(l.Name, "forwarding")) // an absent interface needs nothing
+			right = right && now != "0"
 		}
-		for _, l := range opened {
-			check(sysctlConf4(l.Name, "forwarding"), strconv.Itoa(uplinks.Opened))
-		}
-		if h := n.observed.Load(); h != nil {
-			for _, l := range h.uplinks {
-				now, _ := readSysctl(sysctlConf4(l.Name, "forwarding")) // an absent interface needs nothing
-				right = right && now != "0"
-			}
-		}
-		return nil
-	})
-	return right, err
+	}
+	return right
 }
 
 // harden turns IPv6 off on host ends. A port of a bridge hands no packet to the

@@ -22,7 +22,8 @@ type port struct {
 	leaving  bool // Detach is at work: its disappearance is no loss
 	hardened bool // see harden
 	ipv6     portIPv6
-	nsPath   string // by which the namespace was opened; "": unknown
+	guest    guestLink // zero: not known yet
+	nsPath   string    // by which the namespace was opened; "": unknown
 	// downs is how often the host end had lost its carrier when the container's end was
 	// last looked at: each time takes the container's routes away.
 	downs uint32
@@ -30,6 +31,9 @@ type port struct {
 	multihomed, defaultRoute bool
 	position                 int
 }
+
+// guestLink names the container's end of a pair from the host namespace.
+type guestLink struct{ nsid, index int }
 
 // table holds the endpoints by owner and by host link. Its locks are never held
 // over a system call.

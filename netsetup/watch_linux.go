@@ -8,11 +8,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
@@ -20,12 +22,11 @@ const (
 	// settle gathers a burst of notifications into one repair.
 	settle = 20 * time.Millisecond
 	// pollEvery is the interval of the cheap check for what announces itself to
-	// nobody: sysctls, and rules (a subscription would bring all changes of all
-	// other tables; their generation is one number).
+	// nobody, such as sysctls. It also compares the rules, if their generation has changed.
 	pollEvery = time.Second
-	// tableCheckInterval is how often the isolation and ingress tables are checked: after
-	// `nft flush ruleset` the networks are open until then.
-	tableCheckInterval = 50 * time.Millisecond
+	// tableCheckDelay is how soon after an nftables transaction the isolation and ingress tables
+	// are checked: after `nft flush ruleset` the networks are open until then.
+	tableCheckDelay = 25 * time.Millisecond
 	// straysEvery is the least time between two readings of the table of connections,
 	// which is large on a busy host, where others may change rules all the time.
 	straysEvery = time.Minute
@@ -33,8 +34,8 @@ const (
 
 // Run keeps what Ensure and Attach made as they made it, until ctx ends, and
 // returns ctx's error. Link, address and route changes are put right as they are
-// announced, sysctls and rules within a second or so, and everything is compared
-// once more at each audit. It first does what Ensure does and goes on trying if
+// announced, sysctls and rules within a second or so, and the rest
+// at the next audit (audit_linux.go). It first does what Ensure does and goes on trying if
 // that fails. One call at a time.
 func (n *Network) Run(ctx context.Context) error {
 	if !n.cfg.Subnet.IsValid() {
@@ -47,15 +48,18 @@ func (n *Network) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := &watch{n: n, wake: make(chan struct{}, 1)}
+	w := &watch{n: n, wake: make(chan struct{}, 1), transaction: make(chan struct{}, 1)}
 	ctx, cancel := context.WithCancel(ctx)
 	reader := make(chan error, 1)
 	n.watching.Store(true)
 	go func() {
 		reader <- sub.Run(ctx, w.classify, func() { w.note(func(s *news) { s.overrun = true }) })
 	}()
+	var monitor sync.WaitGroup
+	monitor.Go(func() { w.monitorRules(ctx, n.rules.Monitor) })
 	err = w.loop(ctx, reader)
 	cancel()
+	monitor.Wait()
 	n.watching.Store(false)
 	sub.Close()
 	return err
@@ -72,6 +76,10 @@ type watch struct {
 	strays      bool   // connections may have begun while the way out was not there
 	straysAt    time.Time
 	wake        chan struct{}
+	transaction chan struct{} // capacity 1: the nftables ruleset may have changed
+
+	disturbed   atomic.Bool // since the last full audit began, a change was announced or a step has failed
+	quickAudits int         // since the last full one
 
 	mu   sync.Mutex // guards news
 	news news
@@ -89,6 +97,7 @@ type news struct {
 }
 
 func (w *watch) note(fn func(*news)) {
+	w.disturbed.Store(true)
 	w.mu.Lock()
 	if w.news.ports == nil {
 		w.news.ports = make(map[int]bool)
@@ -124,12 +133,10 @@ func (w *watch) take() news {
 }
 
 func (w *watch) loop(ctx context.Context, reader <-chan error) error {
-	poll := time.NewTicker(pollEvery)
-	defer poll.Stop()
+	poll := chans.NextTick(pollEvery)
 	audit := time.NewTicker(w.n.cfg.AuditEvery)
 	defer audit.Stop()
-	tables := time.NewTicker(tableCheckInterval)
-	defer tables.Stop()
+	var tables <-chan time.Time // nil: no check is due
 	w.try(ctx, w.audit)
 	for {
 		select {
@@ -143,12 +150,18 @@ func (w *watch) loop(ctx context.Context, reader <-chan error) error {
 			w.try(ctx, w.act)
 		case <-w.n.moved:
 			w.try(ctx, w.n.forgetMoved)
-		case <-tables.C:
+		case <-w.transaction:
+			if tables == nil {
+				tables = time.After(tableCheckDelay)
+			}
+		case <-tables:
+			tables = nil
 			w.try(ctx, w.checkTables)
-		case <-poll.C:
+		case <-poll:
+			poll = chans.NextTick(pollEvery)
 			w.try(ctx, w.poll)
 		case <-audit.C:
-			w.try(ctx, w.audit)
+			w.try(ctx, w.periodicAudit)
 		}
 	}
 }
@@ -157,6 +170,9 @@ func (w *watch) loop(ctx context.Context, reader <-chan error) error {
 // can be listed is none: when hundreds of containers end at once the next poll looks.
 func (w *watch) try(ctx context.Context, step func(context.Context) error) {
 	err := step(ctx)
+	if err != nil {
+		w.disturbed.Store(true)
+	}
 	switch {
 	case err == nil || ctx.Err() != nil:
 	case errors.Is(err, netlink.ErrDumpInterrupted):
@@ -220,9 +236,7 @@ func (w *watch) poll(ctx context.Context) error {
 	if !w.n.ipv6Right() {
 		errs = append(errs, w.n.syncIPv6(ctx))
 	}
-	right, err := w.n.sysctlsRight()
-	errs = append(errs, err)
-	if !right {
+	if !w.n.sysctlsRight() {
 		errs = append(errs, w.n.syncNode(ctx), w.n.syncFilter(ctx))
 	}
 	now, err := w.n.rules.Others()
@@ -286,6 +300,10 @@ func (n *Network) legacyChanged() (bool, error) {
 
 // audit compares everything.
 func (w *watch) audit(ctx context.Context) error {
+	w.quickAudits = 0
+	if w.disturbed.Swap(false) {
+		w.n.proc.close() // some may be of interfaces that are gone
+	}
 	w.take() // all of it is looked at now
 	err := w.n.settleMode(ctx)
 	if err != nil {

@@ -78,7 +78,7 @@ func (k *Keeper) disconnect() {
 }
 
 // generation returns the number that the kernel increments with each nftables transaction in
-// the namespace. Polling it is cheaper than a subscription to the changes of all tables.
+// the namespace.
 func (k *Keeper) generation() (generation uint32, err error) {
 	err = k.exchange(func(c *lastingConn) error {
 		replies, err := c.socket.Execute(netlink.Message{

@@ -1,0 +1,90 @@
+package netsetup
+
+import (
+	"context"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+)
+
+// maxQuickAudits is how many quick audits may follow each other. The full one after them finds
+// what the kernel has changed without a notification, such as accept_redirects of a host end.
+const maxQuickAudits = 5
+
+// periodicAudit is a full audit, unless the kernel has announced nothing since the last one and
+// nothing is to be retried. Then links, addresses, routes, rules and neighbours are as they were,
+// and a quick audit does not list them.
+func (w *watch) periodicAudit(ctx context.Context) error {
+	if w.disturbed.Load() || w.quickAudits >= maxQuickAudits || w.n.needsFullAudit() || !w.n.portsRight() {
+		return w.audit(ctx)
+	}
+	w.quickAudits++
+	return nil
+}
+
+// concernsAudit reports whether a notification is about something that a full audit reads.
+func (w *watch) concernsAudit(typ uint16, body []byte) bool {
+	switch typ {
+	case unix.RTM_NEWQDISC, unix.RTM_NEWTFILTER: // each full audit writes loopbackFilter again
+		return false
+	case unix.RTM_NEWNEIGH, unix.RTM_DELNEIGH: // learned entries change with the traffic
+		e, err := netlink.NeighDeserialize(body)
+		if err != nil {
+			return true
+		}
+		if e.Family == unix.AF_BRIDGE {
+			_, ours := w.n.table.at(e.LinkIndex)
+			return ours
+		}
+		return e.State&unix.NUD_PERMANENT != 0
+	}
+	return true
+}
+
+// needsFullAudit reports whether a failure that was only logged waits for a retry, or the host has
+// source routing, whose sysctls only a full audit reads.
+func (n *Network) needsFullAudit() bool {
+	if s, isolation := n.IPv6(), n.isolation.Load(); s.Reason != "" && !s.Disabled || isolation.err != nil || isolation.wanted != n.networks.Load() {
+		return true
+	}
+	n.syncMu.Lock()
+	defer n.syncMu.Unlock()
+	return n.fwd.warned != "" || n.fwd.warned6 != "" || len(n.fwd.sourceRoutes) > 0 ||
+		slices.ContainsFunc(n.backends, func(b *backend) bool { return b.failure != "" })
+}
+
+// portsRight is the quick audit. It checks the containers' IPv6 addresses, whose changes are announced
+// only in their own namespaces. After an error it returns false, and the full audit reports the error.
+func (n *Network) portsRight() bool {
+	c, err := n.conn()
+	if err != nil {
+		return false
+	}
+	defer n.release(c)
+	prefix := n.endpointPrefix()
+	for _, p := range n.table.all() {
+		if p.leaving || n.table.held(p.Owner) || n.ipv6 && !p.hardened {
+			return false
+		}
+		if !prefix.IsValid() && p.ipv6 == (portIPv6{}) {
+			continue
+		}
+		e := endpoint6{n: n, port: p, host: c}
+		e.link.NetNsID, e.link.ParentIndex = p.guest.nsid, p.guest.index
+		if p.guest == (guestLink{}) || !e.guestRight() || e.awaitsAttach() {
+			return false
+		}
+	}
+	return true
+}
+
+// guestRight is compare for the container's end alone.
+func (e *endpoint6) guestRight() bool {
+	if want := e.n.endpointPrefix().Addr(e.Addr); want.IsValid() && e.ipv6.addr == want && !e.ipv6.portsStale {
+		has, err := e.host.HasAddrIn(e.link.NetNsID, e.link.ParentIndex, want)
+		return has && err == nil
+	}
+	right, _, err := e.compare() // it asks nothing about the host's end then
+	return right && err == nil
+}

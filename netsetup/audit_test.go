@@ -1,0 +1,140 @@
+package netsetup
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// TestQuickAudit: a watch without a subscription stands for a kernel that announces nothing. It
+// skips the routes until a notification, a failure or the limit.
+func TestQuickAudit(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, routedMode).ensure()
+	c := b.attach("172.16.0.2")
+	w := &watch{n: b.n, wake: make(chan struct{}, 1)}
+	audit := func() {
+		t.Helper()
+		if err := w.periodicAudit(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	wait.Until(t, "the link is up", func() error { return errors.Join(w.audit(t.Context()), b.attached(c)) })
+	for name, cause := range map[string]func(){
+		"a notification": func() { w.classify(unix.RTM_NEWROUTE, make([]byte, unix.SizeofRtMsg)) },
+		"a failure":      func() { w.try(t.Context(), func(context.Context) error { return errors.New("failed") }) },
+		"the limit": func() {
+			for range maxQuickAudits - 1 {
+				audit()
+			}
+		},
+	} {
+		b.host.Run(t, "ip", "route", "del", "172.16.0.2")
+		if audit(); b.attached(c) == nil {
+			t.Fatalf("%s: the audit before it has read the routes", name)
+		}
+		cause()
+		audit()
+		if err := b.attached(c); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+	}
+}
+
+// TestConcernsAudit: a host that learns neighbours is still idle.
+func TestConcernsAudit(t *testing.T) {
+	t.Parallel()
+	b := newBed(t).ensure()
+	c := b.attach("172.16.0.2")
+	w := &watch{n: b.n}
+	for _, tt := range []struct {
+		name string
+		msg  netlink.Ndmsg
+		want bool
+	}{
+		{"learned neighbour", netlink.Ndmsg{Family: unix.AF_INET, State: unix.NUD_REACHABLE}, false},
+		{"permanent neighbour", netlink.Ndmsg{Family: unix.AF_INET6, State: unix.NUD_PERMANENT}, true},
+		{"FDB of another bridge", netlink.Ndmsg{Family: unix.AF_BRIDGE, Index: loIndex}, false},
+		{"FDB of a host end", netlink.Ndmsg{Family: unix.AF_BRIDGE, Index: uint32(c.ep.HostIndex)}, true},
+	} {
+		if got := w.concernsAudit(unix.RTM_NEWNEIGH, tt.msg.Serialize()); got != tt.want {
+			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
+
+// TestMonitorRules: the tables are polled while there is no subscription, and only then.
+func TestMonitorRules(t *testing.T) {
+	t.Parallel()
+	b := newBed(t).ensure()
+	w := &watch{n: b.n, transaction: make(chan struct{}, 1)}
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
+	var monitor sync.WaitGroup
+	defer monitor.Wait()
+	defer cancel()
+	var available atomic.Bool
+	subscribed := make(chan struct{})
+	monitor.Go(func() {
+		w.monitorRules(ctx, func() (*rules.Monitor, error) {
+			if !available.Load() {
+				return nil, unix.EMFILE
+			}
+			defer close(subscribed)
+			select {
+			case <-w.transaction: // the last poll
+			default:
+			}
+			return b.n.rules.Monitor()
+		})
+	})
+	expect := func(what string) {
+		t.Helper()
+		if !chans.Wait(ctx, w.transaction) {
+			t.Fatalf("no check %s", what)
+		}
+	}
+	for range 3 {
+		expect("without a subscription")
+	}
+	available.Store(true)
+	chans.Wait(ctx, subscribed)
+	expect("for the time before the subscription")
+	select {
+	case <-w.transaction:
+		t.Error("a check without a transaction")
+	case <-time.After(4 * tableCheckDelay):
+	}
+	b.host.Run(t, "nft", "flush ruleset")
+	expect("after a transaction")
+}
+
+// TestReadHostFile: a kept descriptor follows the value, and the name to a new interface.
+func TestReadHostFile(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	const add = "ip link add one type veth peer name two; "
+	for _, step := range []struct{ script, want string }{
+		{add + "sysctl net.ipv4.conf.one.arp_ignore=1", "1"},
+		{"sysctl net.ipv4.conf.one.arp_ignore=2", "2"},
+		{"ip link set one name old; ip link set two name one; sysctl net.ipv4.conf.one.arp_ignore=3", "3"},
+		{"ip link del one; " + add + "sysctl net.ipv4.conf.one.arp_ignore=8", "8"},
+		{"ip link del one", ""},
+	} {
+		b.host.Run(t, "sh", "-ec", step.script)
+		got, err := b.n.readHostFile(sysctlConf4("one", "arp_ignore"))
+		if got != step.want || errors.Is(err, os.ErrNotExist) != (step.want == "") {
+			t.Errorf("after %q: %q, %v; want %q", step.script, got, err, step.want)
+		}
+	}
+}
