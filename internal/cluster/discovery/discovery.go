@@ -65,8 +65,14 @@ func (d *Discovery) followAddress(ctx context.Context) error {
 	}
 	is := place{d.listens, d.uplinks}
 	var seen place
-	for chans.Sleep(ctx, addressInterval) {
+	changed, stop := hostaddr.Monitor(ctx)
+	defer stop()
+	for settled := false; chans.Wait(ctx, chans.NextTick(addressInterval)); {
+		if !changed() && settled {
+			continue
+		}
 		now := place{d.listens, strings.Join(hostaddr.Uplinks(d.listens.Addr()), " ")}
+		settled = now == is && now.uplinks != ""
 		if now.uplinks == "" && !d.member.Config().Listen.IsValid() {
 			now.at = d.member.ListenAddress()
 			now.uplinks = strings.Join(hostaddr.Uplinks(now.at.Addr()), " ")

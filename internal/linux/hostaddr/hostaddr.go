@@ -107,7 +107,7 @@ func InterfaceOf(addr netip.Addr) string {
 	return ""
 }
 
-// addresses yields the host's, each with its interface; none if they cannot be listed. It runs
+// addresses yields the host's, each with its interface; none if they cannot be listed. It can run
 // every second, so it does not list the links, of which each container has one.
 func addresses() iter.Seq2[string, netip.Prefix] {
 	return func(yield func(string, netip.Prefix) bool) {
