@@ -91,13 +91,11 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 		defer l.dns.Close()
 	}
 	var traffic reach.Traffic
-	tick := time.NewTicker(monitorInterval)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-chans.NextTick(monitorInterval):
 		case <-l.wake:
 		}
 		want := l.targets()

@@ -63,7 +63,7 @@ func (n *Node) watchOwnDNS(ctx context.Context, p *parts) error {
 			}
 			last, applied, logged = own, err == nil, err != nil
 		}
-		if !chans.Sleep(ctx, interval) {
+		if !chans.Wait(ctx, chans.NextTick(interval)) {
 			return nil
 		}
 	}

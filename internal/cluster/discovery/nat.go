@@ -180,7 +180,7 @@ func (d *Discovery) offerConnections(ctx context.Context) error {
 				delete(stops, id)
 			}
 		}
-		if !chans.Sleep(ctx, time.Second) {
+		if !chans.Wait(ctx, chans.NextTick(time.Second)) {
 			return nil
 		}
 	}

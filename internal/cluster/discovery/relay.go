@@ -21,7 +21,7 @@ const (
 // that answers is kept, because each change interrupts traffic.
 func (d *Discovery) keepRelay(ctx context.Context) error {
 	misses := 0
-	for chans.Sleep(ctx, relayInterval) {
+	for chans.Wait(ctx, chans.NextTick(relayInterval)) {
 		if !d.member.Leads() {
 			continue
 		}

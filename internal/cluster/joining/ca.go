@@ -38,7 +38,7 @@ func (a *Admitter) KeepCAKey(ctx context.Context) error {
 				a.log.Debug("the CA's key was not handed over yet", "err", err)
 			}
 		}
-		if !chans.Sleep(ctx, caKeyInterval) {
+		if !chans.Wait(ctx, chans.NextTick(caKeyInterval)) {
 			return nil
 		}
 	}

@@ -138,14 +138,12 @@ func (n *Member) membersChanged(deltas []ipam.Delta) {
 // nodes out of Raft, so that they do not count for a quorum. It also runs periodically, because votes
 // change without an entry.
 func (n *Member) enforceMembership(ctx context.Context) error {
-	tick := time.NewTicker(recheckInterval)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-n.recheck:
-		case <-tick.C:
+		case <-chans.NextTick(recheckInterval):
 		}
 		if n.Leads() {
 			n.DropRemoved(ctx)

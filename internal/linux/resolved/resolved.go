@@ -70,7 +70,7 @@ func (r *Registrar) Err() error {
 func (r *Registrar) Run(ctx context.Context) error {
 	defer r.disconnect()
 	for failures := 0; ; {
-		interval := syncInterval
+		retry := false
 		switch err := r.sync(ctx); {
 		case ctx.Err() != nil:
 			return nil
@@ -79,11 +79,15 @@ func (r *Registrar) Run(ctx context.Context) error {
 			r.err.Store(nil)
 		case failures < maxRetries:
 			failures++
-			interval = retryInterval
+			retry = true
 		case r.err.Swap(&err) == nil:
 			r.cfg.Logger.Warn("this host does not resolve container names, will retry", "err", err)
 		}
-		if !chans.Sleep(ctx, interval) {
+		next := chans.NextTick(syncInterval)
+		if retry {
+			next = time.After(retryInterval)
+		}
+		if !chans.Wait(ctx, next) {
 			return nil
 		}
 	}

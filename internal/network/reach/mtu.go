@@ -102,8 +102,6 @@ func (w *Ways) measure(ctx context.Context, moved func()) error {
 	defer searches.Wait()
 	results, running := make(chan result, mtuParallel), 0
 	schedules := map[string]*mtuSchedule{}
-	tick := time.NewTicker(mtuTick)
-	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -111,7 +109,7 @@ func (w *Ways) measure(ctx context.Context, moved func()) error {
 		case r := <-results:
 			r.schedule.finish(r.found, r.changed, time.Now())
 			running--
-		case <-tick.C:
+		case <-chans.NextTick(mtuTick):
 		}
 		targets := w.mtuTargets()
 		for node, s := range schedules {
