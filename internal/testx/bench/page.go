@@ -85,6 +85,7 @@ var page = []struct {
 		{label: "new connections to a published port", source: onePort + byPort, beside: []baseline{{"to the container's address", onePort}}},
 		{label: "the same with 10,000 ports published", source: manyPorts + byPort, beside: []baseline{{"to the container's address", manyPorts}}},
 		{label: "TCP to a published port by IPv6, unlimited link", source: ipv6Port, beside: []baseline{{"by IPv4", ipv6Port + ": by IPv4"}}},
+		{label: "one of 10,000 DNS records changes", source: "Names: one of 10000 names set by hand changes → answered"},
 		{label: "DNS queries, 10,000 names", source: dnsRate, chart: "DNS queries, 10,000 names",
 			beside: []baseline{{"CoreDNS", dnsRate + ": CoreDNS 1.15.0"}}},
 	}},
