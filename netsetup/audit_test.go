@@ -4,16 +4,11 @@ import (
 	"context"
 	"errors"
 	"os"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -72,51 +67,6 @@ func TestConcernsAudit(t *testing.T) {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.want)
 		}
 	}
-}
-
-// TestMonitorRules: the tables are polled while there is no subscription, and only then.
-func TestMonitorRules(t *testing.T) {
-	t.Parallel()
-	b := newBed(t).ensure()
-	w := &watch{n: b.n, transaction: make(chan struct{}, 1)}
-	ctx, cancel := context.WithTimeout(t.Context(), wait.Timeout)
-	var monitor sync.WaitGroup
-	defer monitor.Wait()
-	defer cancel()
-	var available atomic.Bool
-	subscribed := make(chan struct{})
-	monitor.Go(func() {
-		w.monitorRules(ctx, func() (*rules.Monitor, error) {
-			if !available.Load() {
-				return nil, unix.EMFILE
-			}
-			defer close(subscribed)
-			select {
-			case <-w.transaction: // the last poll
-			default:
-			}
-			return b.n.rules.Monitor()
-		})
-	})
-	expect := func(what string) {
-		t.Helper()
-		if !chans.Wait(ctx, w.transaction) {
-			t.Fatalf("no check %s", what)
-		}
-	}
-	for range 3 {
-		expect("without a subscription")
-	}
-	available.Store(true)
-	chans.Wait(ctx, subscribed)
-	expect("for the time before the subscription")
-	select {
-	case <-w.transaction:
-		t.Error("a check without a transaction")
-	case <-time.After(4 * tableCheckDelay):
-	}
-	b.host.Run(t, "nft", "flush ruleset")
-	expect("after a transaction")
 }
 
 // TestReadHostFile: a kept descriptor follows the value, and the name to a new interface.

@@ -90,8 +90,8 @@ func TestSteady(t *testing.T) {
 
 func testSteadyIn(t *testing.T, mode func(*Config)) {
 	t.Parallel()
-	b := newBed(t, mode, func(c *Config) { c.AuditEvery = 500 * time.Millisecond }).ensure()
-	wait.Until(t, "address of eth0", func() error { // the kernel makes it in its own time
+	b := newBed(t, mode, func(c *Config) { c.AuditEvery = 300 * time.Millisecond }).ensure() // a full audit every 1.8 s
+	wait.Until(t, "address of eth0", func() error {                                          // the kernel makes it in its own time
 		out := b.host.Run(t, "ip", "-6", "address", "show", "dev", "eth0")
 		if !strings.Contains(out, "fe80") || strings.Contains(out, "tentative") {
 			return fmt.Errorf("%s", out)

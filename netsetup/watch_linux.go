@@ -24,9 +24,9 @@ const (
 	// pollEvery is the interval of the cheap check for what announces itself to
 	// nobody, such as sysctls. It also compares the rules, if their generation has changed.
 	pollEvery = time.Second
-	// tableCheckDelay is how soon after an nftables transaction the isolation and ingress tables
-	// are checked: after `nft flush ruleset` the networks are open until then.
-	tableCheckDelay = 25 * time.Millisecond
+	// tableCheckInterval is how often the isolation and ingress tables are checked: after
+	// `nft flush ruleset` the networks are open until then.
+	tableCheckInterval = 100 * time.Millisecond
 	// straysEvery is the least time between two readings of the table of connections,
 	// which is large on a busy host, where others may change rules all the time.
 	straysEvery = time.Minute
@@ -48,18 +48,15 @@ func (n *Network) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := &watch{n: n, wake: make(chan struct{}, 1), transaction: make(chan struct{}, 1)}
+	w := &watch{n: n, wake: make(chan struct{}, 1)}
 	ctx, cancel := context.WithCancel(ctx)
 	reader := make(chan error, 1)
 	n.watching.Store(true)
 	go func() {
 		reader <- sub.Run(ctx, w.classify, func() { w.note(func(s *news) { s.overrun = true }) })
 	}()
-	var monitor sync.WaitGroup
-	monitor.Go(func() { w.monitorRules(ctx, n.rules.Monitor) })
 	err = w.loop(ctx, reader)
 	cancel()
-	monitor.Wait()
 	n.watching.Store(false)
 	sub.Close()
 	return err
@@ -76,7 +73,6 @@ type watch struct {
 	strays      bool   // connections may have begun while the way out was not there
 	straysAt    time.Time
 	wake        chan struct{}
-	transaction chan struct{} // capacity 1: the nftables ruleset may have changed
 
 	disturbed   atomic.Bool // since the last full audit began, a change was announced or a step has failed
 	quickAudits int         // since the last full one
@@ -136,7 +132,7 @@ func (w *watch) loop(ctx context.Context, reader <-chan error) error {
 	poll := chans.NextTick(pollEvery)
 	audit := time.NewTicker(w.n.cfg.AuditEvery)
 	defer audit.Stop()
-	var tables <-chan time.Time // nil: no check is due
+	tables := chans.NextTick(tableCheckInterval)
 	w.try(ctx, w.audit)
 	for {
 		select {
@@ -150,12 +146,8 @@ func (w *watch) loop(ctx context.Context, reader <-chan error) error {
 			w.try(ctx, w.act)
 		case <-w.n.moved:
 			w.try(ctx, w.n.forgetMoved)
-		case <-w.transaction:
-			if tables == nil {
-				tables = time.After(tableCheckDelay)
-			}
 		case <-tables:
-			tables = nil
+			tables = chans.NextTick(tableCheckInterval)
 			w.try(ctx, w.checkTables)
 		case <-poll:
 			poll = chans.NextTick(pollEvery)

@@ -78,7 +78,8 @@ func (k *Keeper) disconnect() {
 }
 
 // generation returns the number that the kernel increments with each nftables transaction in
-// the namespace.
+// the namespace. It is polled, because with a subscriber in any namespace the kernel holds a buffer
+// for each changed element until the transaction ends: 700 MB for a blocklist of 100,000 addresses.
 func (k *Keeper) generation() (generation uint32, err error) {
 	err = k.exchange(func(c *lastingConn) error {
 		replies, err := c.socket.Execute(netlink.Message{

@@ -21,7 +21,7 @@ const (
 // network was full and could not grow when the node joined, or a restored state does not know of
 // the node's subnet.
 func (m *Manager) keepClaiming(ctx context.Context) {
-	for ok := ctx.Err() == nil; ok; ok = chans.Wait(ctx, chans.NextTick(claimInterval)) {
+	for ok := ctx.Err() == nil; ok; ok = chans.Sleep(ctx, claimInterval) {
 		if !m.cfg.Cluster.CaughtUp() || m.cfg.Cluster.Barred() != nil {
 			continue
 		}
