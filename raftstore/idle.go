@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -67,7 +68,8 @@ func (p *pipeline) delayRedundant(req *raft.AppendEntriesRequest) {
 
 // paceHeartbeats slows this leader's heartbeats down while it is the only voter, until ctx ends.
 // Nobody could be elected in its place, and a member that misses them only knows no leader until
-// the next one. The library derives the interval from its HeartbeatTimeout.
+// the next one. The library derives the interval from its HeartbeatTimeout, and also the back-off
+// by which it finds a member that returns: so they keep their pace while one is silent.
 func (s *Store) paceHeartbeats(ctx context.Context, r *raft.Raft) {
 	stretched := false
 	stretch := func(on bool) {
@@ -86,9 +88,14 @@ func (s *Store) paceHeartbeats(ctx context.Context, r *raft.Raft) {
 	}
 	defer stretch(false)
 	s.activity.watch(ctx, s.cfg.CommitTimeout, func() <-chan time.Time {
-		stretch(s.loneVoter(r))
+		stretch(s.loneVoter(r) && !s.anySilent(r))
 		return nil
 	})
+}
+
+// anySilent reports whether the last message to some member has failed.
+func (s *Store) anySilent(r *raft.Raft) bool {
+	return s.trans != nil && slices.ContainsFunc(servers(r), func(srv raft.Server) bool { return s.trans.contacts.silent(srv.ID) != nil })
 }
 
 // loneVoter reports whether this node is the only voter.

@@ -75,6 +75,15 @@ func testLoneVoterHeartbeats(t *testing.T) {
 	if count, gap := contactsIn(f, 10*time.Second); count > 65 || gap > 310*time.Millisecond {
 		t.Errorf("one voter: %d messages in 10 s, none for %s", count, gap)
 	}
+	away := b.follower()
+	away.stop()
+	time.Sleep(10 * time.Second)
+	if got, want := b.leader().running().ReloadableConfig().HeartbeatTimeout, b.leader().Store.cfg.HeartbeatTimeout; got != want {
+		t.Errorf("a member is away: heartbeat timeout %s, want %s", got, want)
+	}
+	away.start()
+	b.waitLeader(away)
+	f = away.running()
 	b.join(2)
 	waitIn(t, 5*time.Second, func() bool { return b.anyLeader().Stats().Voters == 3 })
 	time.Sleep(400 * time.Millisecond)
