@@ -120,8 +120,7 @@ type Config struct {
 // 500 ms, so it notices after 1.5 s at the latest; a new leader needs the votes of
 // followers that have all noticed (pre-vote), and then a few milliseconds. When two
 // ask at the same moment, one more round costs up to 1 s. A leader that is paused for
-// less than 400 ms, or loses four heartbeats, stays. An only voter sends them every 150 to
-// 300 ms (idle.go).
+// less than 400 ms, or loses four heartbeats, stays.
 func DefaultConfig() Config {
 	return Config{
 		Address:            "127.0.0.1:0",

@@ -1,8 +1,6 @@
 package raftstore
 
 import (
-	"context"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -21,9 +19,6 @@ const (
 	maxIdleDelay = 2 * time.Second
 	// lateMemory is for how long after a late or failed message to a peer none is delayed.
 	lateMemory = 10 * time.Second
-	// loneVoterFactor stretches the heartbeat interval of the only voter, to at most 0.6 of the
-	// others' HeartbeatTimeout.
-	loneVoterFactor = 3
 )
 
 // stored is called after each append to the log.
@@ -64,38 +59,6 @@ func (p *pipeline) delayRedundant(req *raft.AppendEntriesRequest) {
 	case <-t.ended:
 	case <-time.After(maxIdleDelay):
 	}
-}
-
-// paceHeartbeats slows this leader's heartbeats down while it is the only voter, until ctx ends.
-// Nobody could be elected in its place, and a member that misses them only knows no leader until
-// the next one. The library derives the interval from its HeartbeatTimeout, and also the back-off
-// by which it finds a member that returns: so they keep their pace while one is silent.
-func (s *Store) paceHeartbeats(ctx context.Context, r *raft.Raft) {
-	stretched := false
-	stretch := func(on bool) {
-		if on == stretched {
-			return
-		}
-		factor := time.Duration(1)
-		if stretched = on; on {
-			factor = loneVoterFactor
-		}
-		if err := s.reload(r, func(rc *raft.ReloadableConfig) {
-			rc.HeartbeatTimeout, rc.ElectionTimeout = factor*s.cfg.HeartbeatTimeout, factor*s.cfg.ElectionTimeout
-		}); err != nil {
-			s.cfg.Logger.Warn("cannot change the heartbeat interval", "error", err)
-		}
-	}
-	defer stretch(false)
-	s.activity.watch(ctx, s.cfg.CommitTimeout, func() <-chan time.Time {
-		stretch(s.loneVoter(r) && !s.anySilent(r))
-		return nil
-	})
-}
-
-// anySilent reports whether the last message to some member has failed.
-func (s *Store) anySilent(r *raft.Raft) bool {
-	return s.trans != nil && slices.ContainsFunc(servers(r), func(srv raft.Server) bool { return s.trans.contacts.silent(srv.ID) != nil })
 }
 
 // loneVoter reports whether this node is the only voter.

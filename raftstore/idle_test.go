@@ -62,32 +62,3 @@ func testIdleLeaderOnSlowLine(t *testing.T) {
 		t.Errorf("%d messages in 5 s, none for %s", count, gap)
 	}
 }
-
-// TestLoneVoterHeartbeats: the only voter sends fewer heartbeats, yet often enough for the others'
-// timers, and returns to the full rate when others vote.
-func TestLoneVoterHeartbeats(t *testing.T) { simulate(t, testLoneVoterHeartbeats) }
-
-func testLoneVoterHeartbeats(t *testing.T) {
-	b := newBed(t, nil)
-	b.form(2, 1)
-	f := b.follower().running()
-	time.Sleep(lateMemory + time.Second)
-	if count, gap := contactsIn(f, 10*time.Second); count > 65 || gap > 310*time.Millisecond {
-		t.Errorf("one voter: %d messages in 10 s, none for %s", count, gap)
-	}
-	away := b.follower()
-	away.stop()
-	time.Sleep(10 * time.Second)
-	if got, want := b.leader().running().ReloadableConfig().HeartbeatTimeout, b.leader().Store.cfg.HeartbeatTimeout; got != want {
-		t.Errorf("a member is away: heartbeat timeout %s, want %s", got, want)
-	}
-	away.start()
-	b.waitLeader(away)
-	f = away.running()
-	b.join(2)
-	waitIn(t, 5*time.Second, func() bool { return b.anyLeader().Stats().Voters == 3 })
-	time.Sleep(400 * time.Millisecond)
-	if _, gap := contactsIn(f, 5*time.Second); gap > 110*time.Millisecond {
-		t.Errorf("three voters: no message for %s", gap)
-	}
-}

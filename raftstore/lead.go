@@ -49,7 +49,6 @@ func (s *Store) asLeader(ctx context.Context, r *raft.Raft) func() {
 	tasks.Go(func() { s.keepVoters(ctx, r) })
 	tasks.Go(func() { s.keepAddresses(ctx, r) })
 	tasks.Go(func() { s.watchOld(ctx) })
-	tasks.Go(func() { s.paceHeartbeats(ctx, r) })
 	return func() {
 		cancel()
 		tasks.Wait()
