@@ -124,7 +124,7 @@ func (c *Client) feed(ctx context.Context, next func(ctx context.Context, protoc
 		}
 		if err != nil {
 			w.CloseWithError(err)
-			<-ended
+			_ = <-ended // only waits for the request: the caller dials again whatever the cause
 			return err
 		}
 	}
