@@ -106,14 +106,14 @@ func (c *Client) feed(ctx context.Context, next func(ctx context.Context, protoc
 		return err
 	}
 	r, w := io.Pipe()
-	ended := make(chan error, 1)
+	ended := make(chan struct{})
 	go func() {
 		_, err := c.call(ctx, http.MethodPost, pathFeed, r)
 		if err == nil {
 			err = errors.New("the server has ended the feed")
 		}
 		r.CloseWithError(err)
-		ended <- err
+		close(ended)
 		cancel()
 	}()
 	out := json.NewEncoder(w)
@@ -124,7 +124,7 @@ func (c *Client) feed(ctx context.Context, next func(ctx context.Context, protoc
 		}
 		if err != nil {
 			w.CloseWithError(err)
-			_ = <-ended // only waits for the request: the caller dials again whatever the cause
+			<-ended
 			return err
 		}
 	}
