@@ -171,7 +171,7 @@ run() {
   echo "kernels: $name …"
   for _ in 1 2 3; do
     BOOT=${boot[$2]:-} machine "$1" bash -c "${job[$2]:?no such job}" && status=0 || status=$?
-    # Without KVM, QEMU before 8.1 may run stale code on one processor while the kernel patches itself on the other.
+    # Without KVM, QEMU 7.2 may run stale code on one processor while the kernel patches itself on the other.
     grep -q 'int3: 0000' "$work/output" || break
     echo "kernels: the emulator has crashed the kernel, starting the machine again"
   done
