@@ -366,29 +366,35 @@ func TestOtherKindsOfOwnersAreLeftAlone(t *testing.T) {
 // containerd nor an agent that starts anew knows. Its address is the next task's, though the
 // endpoint that there is was made under the former name.
 func TestNextTaskKeepsItsAddress(t *testing.T) {
-	withAgent(t, func(b *bed) {
-		x := b.running("a", networked)
-		b.running("guest", nil, joining(x.proc.ns)) // so that the first endpoint stays
-		b.c.exit(x)
-		b.c.update(x, with(labels.Ifname, "net1"))
-		b.c.task(x)
-		b.wait(time.Second)
-		was := b.want(x, StateAttached)
-		b.wantLeases(2)
-		b.halt()
-		b.k.kill(x.proc)
-		b.start()
-		b.list()
-		b.wait(time.Second)
-		b.wantLeases(2)
-		b.c.exit(x)
-		b.wait(time.Second)
-		b.c.task(x)
-		b.wait(time.Second)
-		if e := b.want(x, StateAttached); e.Ifname != "net1" || e.Address != was.Address {
-			t.Errorf("%+v, was %s", e, was.Address)
-		}
-	})
+	for name, restart := range map[string]func(*bed, *fakeProc){
+		"ends before the start":   func(b *bed, p *fakeProc) { b.k.kill(p); b.start() },
+		"ends after the adoption": func(b *bed, p *fakeProc) { b.start(); b.wait(time.Millisecond); b.k.kill(p) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withAgent(t, func(b *bed) {
+				x := b.running("a", networked)
+				b.running("guest", nil, joining(x.proc.ns)) // so that the first endpoint stays
+				b.c.exit(x)
+				b.c.update(x, with(labels.Ifname, "net1"))
+				b.c.task(x)
+				b.wait(time.Second)
+				was := b.want(x, StateAttached)
+				b.wantLeases(2)
+				b.halt()
+				restart(b, x.proc)
+				b.list()
+				b.wait(time.Second)
+				b.wantLeases(2)
+				b.c.exit(x)
+				b.wait(time.Second)
+				b.c.task(x)
+				b.wait(time.Second)
+				if e := b.want(x, StateAttached); e.Ifname != "net1" || e.Address != was.Address {
+					b.Errorf("%+v, was %s", e, was.Address)
+				}
+			})
+		})
+	}
 }
 
 // TestLabelsRemovedBesideFormerContainer: after a restart, a container that asks for no network

@@ -172,14 +172,19 @@ func (j *job) convergeFormer(ctx context.Context, present facts) error {
 	defer func(r *record) { j.record = r }(j.record)
 	var errs []error
 	for _, r := range slices.Clone(j.former()) {
-		if present.wanted && r.endpoint == nil && j.isWanted(r) {
-			continue // the next task has this address
+		keepLease := present.wanted && j.isWanted(r) // the next task has this address
+		if keepLease && r.endpoint == nil {
+			continue
 		}
 		j.record = r
 		f, err := j.lookFormer(ctx, present)
 		if err == nil {
 			j.lookAtPorts(&f)
-			err = j.take(ctx, decide(f))
+			p := decide(f)
+			if keepLease && !f.inhabited {
+				p = plan{steps: f.takeDown()}
+			}
+			err = j.take(ctx, p)
 		}
 		errs = append(errs, err)
 	}
