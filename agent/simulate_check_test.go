@@ -118,15 +118,17 @@ func (w *world) unwanted(o ipam.Owner, x *simContainer) bool {
 	return want != "" && want != w.addressOf(o).String() || !w.asksFor(x, o)
 }
 
-// superseded reports whether o's lease was released before and its container was given one
-// under another interface name. A reboot brings such a lease back if neither the journal nor
-// the replica has the release yet.
+// superseded reports whether o's container was given a lease under another interface name in
+// place of o's. Either o's was released before, and a reboot has brought it back because neither
+// the journal nor the replica had the release. Or its release had failed: then the other lease
+// is in the same network, and has the name that the container needed beside a foreign network.
 func (w *world) superseded(o ipam.Owner) bool {
-	if _, held := w.acked[o]; held {
-		return false
-	}
+	_, held := w.acked[o]
 	for other := range w.acked {
-		if keyOf(other) == keyOf(o) && other.Created == o.Created {
+		if other == o || keyOf(other) != keyOf(o) || other.Created != o.Created {
+			continue
+		}
+		if !held || w.networks[other] == w.networks[o] && numbered(other.Interface, secondaryPrefix) && numbered(o.Interface, defaultPrefix) {
 			return true
 		}
 	}

@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -60,9 +59,17 @@ func (x *simContainer) listed() []string {
 	return strings.Split(strings.ReplaceAll(x.Labels[labels.Network], "true", ipam.DefaultNetwork), ",")
 }
 
-// primary returns the network that must have the container's default route and ports.
-func (x *simContainer) primary() string {
-	return cmp.Or(append(slices.DeleteFunc(x.listed(), simNetworks{}.Internal), x.listed()[0])...)
+// primary returns the network that must have the container's default route and ports. A network
+// in which it has no address is passed over, unless the container is strict; checkEndpoint verifies
+// that none was free.
+func (x *simContainer) primary(shown []Endpoint) string {
+	usable := slices.DeleteFunc(x.listed(), func(network string) bool {
+		return x.Labels[labels.Strict] == "" && slices.ContainsFunc(shown, func(e Endpoint) bool {
+			return e.Network == network && e.State == StateRejected && !e.Address.IsValid()
+		})
+	})
+	external := slices.DeleteFunc(slices.Clone(usable), simNetworks{}.Internal)
+	return slices.Concat(external, usable, x.listed())[0]
 }
 
 // asksFor reports whether a container's labels ask for the owner's network and interface name.
@@ -94,12 +101,12 @@ func (w *world) checkNetworks(x *simContainer, shown []Endpoint, links []*simLin
 		}
 		network := w.networks[l.Owner]
 		_, published := w.k.ports.published[l.Owner]
-		primary := network == x.primary()
+		primary := network == x.primary(shown)
 		switch {
 		case !slices.Contains(x.listed(), network):
 			w.breaks("at the end %s has a link in %s", x.Key, network)
 		case (l.gateway || published) && !primary, primary && l.gateway == l.ns.ownNetwork && !x.hadOwnNetwork:
-			w.breaks("at the end %s has in %s: default route %t, ports %t; its primary network is %s", x.Key, network, l.gateway, published, x.primary())
+			w.breaks("at the end %s has in %s: default route %t, ports %t; its primary network is %s", x.Key, network, l.gateway, published, x.primary(shown))
 		case l.multihomed != (len(shown) > 1) || l.position != slices.Index(x.listed(), network):
 			w.breaks("at the end %s has in %s the routes of position %d, multihomed %t", x.Key, network, l.position, l.multihomed)
 		case primary && x.Labels[labels.Publish] != "" && len(w.k.ports.published) == 0:
