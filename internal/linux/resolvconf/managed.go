@@ -44,6 +44,10 @@ func (c Container) updateConf(text []byte) []byte {
 	var was managed
 	was.server, was.domain, _ = strings.Cut(strings.TrimSpace(lines[at][len(managedPrefix):]), " ")
 	now := was
+	if c.Fallback.IsValid() && want.domain == "" && was.domain != "" {
+		c.preferBareNames(lines, was.domain)
+		now.domain = ""
+	}
 	for i, line := range lines {
 		switch f := strings.Fields(line); {
 		case len(f) < 2:
@@ -55,6 +59,21 @@ func (c Container) updateConf(text []byte) []byte {
 	}
 	lines[at] = now.comment()
 	return []byte(strings.Join(lines, ""))
+}
+
+// preferBareNames edits the lines of a file that was written without Fallback: the network's domain
+// leaves the search list, and the ndots of Options replaces the default.
+func (c Container) preferBareNames(lines []string, domain string) {
+	ndots := slices.IndexFunc(c.Options, isNdots)
+	for i, line := range lines {
+		switch f := strings.Fields(line); {
+		case len(f) < 2:
+		case f[0] == "search" && slices.Contains(f[1:], domain):
+			lines[i] = searchLine(slices.DeleteFunc(f[1:], func(d string) bool { return d == domain }), math.MaxInt)
+		case f[0] == "options" && f[1] == defaultNdots && ndots >= 0:
+			lines[i] = strings.Replace(line, defaultNdots, c.Options[ndots], 1)
+		}
+	}
 }
 
 // ofEarlierRelease returns the values of a file without the comment. If it lacks m's domain, its first

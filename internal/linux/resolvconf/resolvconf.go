@@ -47,8 +47,8 @@ type Container struct {
 	Domain             string // of its first network, searched first; "": none
 	Search, HostSearch []string
 	Options            []string
-	// Fallback is a name server to list after Servers; zero: none. A file of ours that lacks it is
-	// written again.
+	// Fallback is a name server to list after Servers; zero: none. A file of ours that lacks it gets
+	// it and, if Domain is empty, loses its network's domain.
 	Fallback netip.Addr
 	// ClientDefaults is what its client writes to resolv.conf unless the user chooses otherwise.
 	// It is set for a client that does not record such choices: Mount then reads them from the file.

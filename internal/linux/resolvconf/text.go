@@ -18,6 +18,10 @@ const maxSearch = 255
 // head begins each resolv.conf of ours.
 const head = "# Made by Stellar. With the label stellar.io/dns=false the container keeps its own file.\n"
 
+const defaultNdots = "ndots:1"
+
+func isNdots(option string) bool { return strings.HasPrefix(option, "ndots:") }
+
 // conf returns a resolv.conf. It omits a domain or an option that is a duplicate or not one word.
 func conf(servers []netip.Addr, search, options []string) []byte {
 	var b bytes.Buffer
@@ -27,8 +31,8 @@ func conf(servers []netip.Addr, search, options []string) []byte {
 	}
 	b.WriteString(searchLine(words(search), maxSearch))
 	options = words(options)
-	if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
-		options = append([]string{"ndots:1"}, options...)
+	if !slices.ContainsFunc(options, isNdots) {
+		options = append([]string{defaultNdots}, options...)
 	}
 	fmt.Fprintf(&b, "options %s\n", strings.Join(options, " "))
 	return b.Bytes()

@@ -82,6 +82,26 @@ func TestAddFallback(t *testing.T) {
 	}
 }
 
+// TestFallbackComesLater: after `docker network connect` the file is the one that the container would
+// have got at its start. With the network's domain, a name of Docker's would lead to a container of Stellar.
+func TestFallbackComesLater(t *testing.T) {
+	t.Parallel()
+	c := inBack(0)
+	c.Fallback, c.Domain, c.Options = netip.MustParseAddr("127.0.0.11"), "", []string{"ndots:0"}
+	want := string(c.resolvConf())
+	edited := strings.Replace(want, "ndots:0", "ndots:1", 1)
+	for _, tc := range [][2]string{
+		{backConf, want},
+		{want, want},
+		{edited, edited},
+		{backConf + "options ndots:3 rotate\n", want + "options ndots:3 rotate\n"},
+	} {
+		if got := string(c.addFallback(c.updateConf([]byte(tc[0])))); got != tc[1] {
+			t.Errorf("%q becomes %q, want %q", tc[0], got, tc[1])
+		}
+	}
+}
+
 func (p *process) mount(c Container, want Outcome) {
 	p.t.Helper()
 	if got, err := mounter().Mount(p.t.Context(), c); err != nil || got != want {
