@@ -41,6 +41,7 @@ func (v version) before(o version) bool {
 type applied struct {
 	Version version             `json:"version"` // at the last change; zero: nothing was applied
 	Encrypt bool                `json:"encrypt"`
+	Router  netip.Addr          `json:"router,omitzero"`
 	Peers   map[string]peerPath `json:"peers"` // by name
 
 	// damaged: the file was unreadable. Until the state has caught up, it is taken to have said
@@ -96,8 +97,9 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 			a.graceEnd = now.Add(graceTime)
 		}
 		peers := a.step(*w, conditions{now: now, link: cfg.Link, encrypt: policy.Encrypt, graceEnd: a.graceEnd}, alive)
-		changed = a.Version == version{} || a.Version.Generation != at.Generation || a.Encrypt != policy.Encrypt || !maps.EqualFunc(a.Peers, peers, peerPath.sameStored)
-		a.Encrypt, a.Peers, a.current, a.damaged = policy.Encrypt, peers, w.Complete, a.damaged && !w.Complete
+		changed = a.Version == version{} || a.Version.Generation != at.Generation || a.Encrypt != policy.Encrypt || a.Router != w.Router ||
+			!maps.EqualFunc(a.Peers, peers, peerPath.sameStored)
+		a.Encrypt, a.Router, a.Peers, a.current, a.damaged = policy.Encrypt, w.Router, peers, w.Complete, a.damaged && !w.Complete
 		if changed = changed && !a.damaged; changed {
 			a.Version = at
 		}
@@ -108,11 +110,28 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 		case !known || peer.Quarantined:
 		case !frozen:
 			p.apply(peer)
-		case plain(peer.Path) && (p.Path == routes.Tunnel || p.Path == routes.Relay):
-			peer.Path, peer.Why = p.Path, "as before the agent's start"
+		case at.before(a.Version) || plain(peer.Path) && !plain(p.Path):
+			a.restorePath(w, peer, p)
 		}
 	}
 	return changed
+}
+
+// restorePath gives peer the path that an earlier process has applied, in place of the one from a
+// replica that may lack keys, LANs and routers. It restores no plain path under encrypt=always.
+func (a *applied) restorePath(w *routes.Wants, peer *routes.Peer, p peerPath) {
+	switch {
+	case p.Path == routes.Tunnel, p.Path == routes.Relay:
+	case p.Path == routes.Direct && !w.Encrypt:
+		peer.Address = p.Plain.To
+	case p.Path == routes.Router && !w.Encrypt && a.Router.IsValid():
+		w.Router = a.Router
+	default:
+		return
+	}
+	if peer.Path != p.Path {
+		peer.Path, peer.Why = p.Path, "as before the agent's start"
+	}
 }
 
 // step returns the paths to the peers of w. Peers that a restore has lost keep theirs until the

@@ -28,6 +28,7 @@ type fixture struct {
 	alive    map[string]bool
 	complete bool
 	reclaim  bool
+	own      []netip.Prefix // a's subnets of named networks
 }
 
 func nodeID(name string) ipam.NodeID { return ipam.NodeID(strings.Repeat(name, 32)) }
@@ -108,7 +109,7 @@ func (f *fixture) confirm(name string) { f.answer(name, func(p *peerPath) { p.co
 
 func (f *fixture) update() routes.Wants {
 	f.t.Helper()
-	w := routes.Wants{Complete: f.complete, Reclaim: f.reclaim, Subnet: netip.MustParsePrefix("172.16.0.0/22")}
+	w := routes.Wants{Complete: f.complete, Reclaim: f.reclaim, Subnet: netip.MustParsePrefix("172.16.0.0/22"), Own: f.own}
 	if f.applied.update(&w, f.state, Config{Self: nodeID("a"), Link: linkOf("a")}, f.alive, f.now) {
 		if err := atomicfile.WriteJSON(f.file, f.applied); err != nil {
 			f.t.Fatal(err)
@@ -204,6 +205,69 @@ func TestOlderReplicaWithoutLeader(t *testing.T) {
 	f.complete = false
 	f.replay(older + 1) // says always, which is over
 	f.want("b", "router")
+}
+
+// A replica may lack keys, LANs and routers that the last process has applied. Paths derived from
+// it would make `check` report faults that do not exist.
+func TestOlderReplicaKeepsAppliedPaths(t *testing.T) {
+	for name, tt := range map[string]struct {
+		older, newer func(*fixture)
+		want, router string
+	}{
+		"router": {
+			older: func(f *fixture) { f.join("c"); f.router("c", "192.0.2.254") },
+			newer: func(f *fixture) { f.facts("c", nodeID("c"), false); f.router("a", "192.0.2.253") },
+			want:  "router", router: "192.0.2.253",
+		},
+		"key under encrypt": {
+			older: func(f *fixture) { f.encrypt("always"); f.join("c") },
+			newer: func(f *fixture) { f.facts("c", "", false) },
+			want:  "tunnel out in",
+		},
+		"no longer behind a NAT": {
+			older: func(f *fixture) { f.facts("a", "", true); f.join("c"); f.facts("c", nodeID("c"), true) },
+			newer: func(f *fixture) { f.facts("c", nodeID("c"), false) },
+			want:  "tunnel out in",
+		},
+		"same LAN": {
+			older: func(f *fixture) { f.join("c"); f.facts("c", nodeID("c"), false) },
+			newer: func(f *fixture) { f.facts("c", "", false) },
+			want:  "direct",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			tt.older(f)
+			older := len(f.log)
+			tt.newer(f)
+			f.restart()
+			f.want("c", tt.want)
+
+			f.restart()
+			f.complete = false
+			f.replay(older)
+			f.want("c", tt.want)
+			w := f.update()
+			if router, _ := netip.ParseAddr(tt.router); w.Router != router {
+				t.Errorf("router %s, want %s", w.Router, router)
+			}
+			peers := slices.DeleteFunc(w.Peers, func(p routes.Peer) bool { return p.Node != "c" })
+			if found := (known{peers: peers, encrypt: w.Encrypt, overdue: f.applied.overdue(f.now)}).judge(); len(found) > 0 {
+				t.Errorf("findings: %+v", found)
+			}
+		})
+	}
+}
+
+func TestOlderReplicaRestoresNoPlainPathUnderEncrypt(t *testing.T) {
+	f := newFixture(t)
+	older := len(f.log)
+	f.encrypt("always")
+	f.want("b", "direct") // the grace period
+	f.restart()
+	f.complete = false
+	f.replay(older)
+	f.want("b", "tunnel out in")
 }
 
 func TestDamagedFileFailsClosed(t *testing.T) {
