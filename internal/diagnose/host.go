@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ import (
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/linux/hold"
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 )
 
@@ -77,9 +79,15 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	return report(f), nil
 }
 
-// given is what a configuration says.
+// given is what a configuration and its data directory say.
 func given(cfg config.Config) check.Given {
+	removed, err := reach.RemovedSubnets(filepath.Join(cfg.DataDir, reach.PathsFile))
+	var doubts []string
+	if err != nil {
+		doubts = []string{"removed subnets: " + err.Error()}
+	}
 	return check.Given{Facts: check.Facts{
+		Removed: removed, Doubts: doubts,
 		Bridge: cfg.Bridge, Masquerade: cfg.Masquerade, Routed: cfg.AttachMode() == ipam.ModeRouted,
 		Machine: check.Machine{
 			DataDir: cfg.DataDir, Containerd: check.Containerd{Address: cfg.Containerd.Address},

@@ -18,8 +18,9 @@ func (j *judgement) uses() {
 	}
 	for _, u := range f.Uses {
 		network := f.rangeOf(u.Addr)
-		if u.Route.IsValid() || !network.Contains(u.Addr) ||
-			slices.ContainsFunc(f.Subnets, func(p netip.Prefix) bool { return p.Contains(u.Addr) }) {
+		contains := func(p netip.Prefix) bool { return p.Contains(u.Addr) }
+		container := slices.ContainsFunc(f.Subnets, contains) || u.Answered() && slices.ContainsFunc(f.Removed, contains)
+		if u.Route.IsValid() || !network.Contains(u.Addr) || container {
 			continue
 		}
 		mend := inuse.Keep([]inuse.Use{u})

@@ -35,6 +35,10 @@ type Use struct {
 	unanswered bool
 }
 
+// Answered reports whether the address is known to have answered. A name server in a file or a
+// caller that gets no reply is no evidence of that.
+func (u Use) Answered() bool { return !u.NameServer && !u.unanswered }
+
 // Cut returns the uses that would be cut off by a cluster with the network p: those
 // inside it without a route that is more exact.
 func Cut(uses []Use, p netip.Prefix) []Use {

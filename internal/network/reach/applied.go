@@ -43,6 +43,9 @@ type applied struct {
 	Encrypt bool                `json:"encrypt"`
 	Router  netip.Addr          `json:"router,omitzero"`
 	Peers   map[string]peerPath `json:"peers"` // by name
+	// Own are this node's subnets of named networks. For Removed see RemovedSubnets.
+	Own     []netip.Prefix `json:"own,omitempty"`
+	Removed []netip.Prefix `json:"removed,omitempty"`
 
 	// damaged: the file was unreadable. Until the state has caught up, it is taken to have said
 	// encrypt=always.
@@ -83,7 +86,7 @@ func (a *applied) policy(s *ipam.State, complete bool) (policy routes.Policy, fr
 func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[string]bool, now time.Time) (changed bool) {
 	at := versionOf(s)
 	if at.Cluster != "" && a.Version.Cluster != "" && at.Cluster != a.Version.Cluster {
-		*a = applied{}
+		*a = applied{Removed: a.removedAfter(nil, nil)}
 	}
 	policy, frozen := a.policy(s, w.Complete)
 	policy.IPv6 = w.IPv6
@@ -98,7 +101,10 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 		}
 		peers := a.step(*w, conditions{now: now, link: cfg.Link, encrypt: policy.Encrypt, graceEnd: a.graceEnd}, alive)
 		changed = a.Version == version{} || a.Version.Generation != at.Generation || a.Encrypt != policy.Encrypt || a.Router != w.Router ||
-			!maps.EqualFunc(a.Peers, peers, peerPath.sameStored)
+			!maps.EqualFunc(a.Peers, peers, peerPath.sameStored) || !slices.Equal(a.Own, w.Own)
+		if changed {
+			a.Own, a.Removed = slices.Clone(w.Own), a.removedAfter(w.Own, peers)
+		}
 		a.Encrypt, a.Router, a.Peers, a.current, a.damaged = policy.Encrypt, w.Router, peers, w.Complete, a.damaged && !w.Complete
 		if changed = changed && !a.damaged; changed {
 			a.Version = at
