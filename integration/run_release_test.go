@@ -198,9 +198,11 @@ func TestRunUnseen(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, mode := range []string{"-d", "--rm=false"} {
-		out, code := b.stellarRun(mode, "--namespace", "k8s.io", testx.BusyboxName, "sleep", "infinity")
-		if code == 0 || !strings.Contains(out, "the agent does not see the container") {
-			t.Errorf("%s: exit code %d\n%s", mode, code, out)
+		// Only what is written before the command exits counts.
+		untilExit := []string{"sh", "-c", `"$@" >"$0" 2>&1; code=$?; cat "$0"; exit $code`, filepath.Join(b.dir, "output")}
+		out, err := b.within(append(untilExit, b.line(mode, "--namespace", "k8s.io", testx.BusyboxName, "sleep", "infinity")...)...)
+		if err == nil || !strings.Contains(out, "the agent does not see the container") {
+			t.Errorf("%s: %v\n%s", mode, err, out)
 		}
 		b.wantOnly()
 		if left := b.lines("--namespace", "k8s.io", "ps", "-aq"); len(left) > 0 {

@@ -111,6 +111,12 @@ func TestRunRejected(t *testing.T) {
 		}
 		b.wantOnly("first")
 	}
+	// The reader of the output is gone when the watcher writes the reason.
+	closedPipe := []string{"sh", "-c", `"$@" 2>&1 | true`, "sh"}
+	if _, err := b.within(append(closedPipe, b.line(append([]string{"-p", "8080:80"}, sleep...)...)...)...); err != nil {
+		t.Fatal(err)
+	}
+	b.wantOnly("first")
 	b.lines("restart", "-t", "0", "first")
 	b.answers(b.outside, "192.0.2.1:8080")
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -98,6 +99,8 @@ func (a *app) runWatchCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&cid.temporary, "temporary", false, "remove CIDFILE and its directory at the end")
 	return a.attach(cmd, noTimeout, func(ctx context.Context, args []string, stdout, stderr io.Writer) error {
+		// A closed stderr must not end the cleanup. Children would inherit signal.Ignore.
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 		cid.path = args[0]
 		defer cid.remove()
 		cl, err := a.dial()
@@ -138,15 +141,18 @@ func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, nerdctl 
 		}
 	}()
 	awaitContainer(ctx, w, nerdctl, cid, exited)
-	early := w.Err()
-	if early != nil {
-		a.fail(early) // before nerdctl ends, and with it the user's command
+	// A failure is reported before nerdctl ends, and with it the user's command.
+	reported := w.Err()
+	if reported != nil {
+		a.fail(reported)
 		select {
 		case <-exited:
 		case <-time.After(runWatchExitTimeout):
 		}
+	} else if reported = w.Await(ctx, cid.ids()...); reported != nil {
+		a.fail(reported)
 	}
-	if err := a.finishWatch(ctx, w, cid); err != nil && early == nil {
+	if err := a.finishWatch(ctx, w, cid); err != nil && reported == nil {
 		a.fail(err)
 	}
 }

@@ -45,6 +45,13 @@ func (w *Watch) Finish(ctx context.Context, ids ...string) error {
 	return cmp.Or(w.Err(), err)
 }
 
+// Await waits as Finish does, and returns Err. It stops no container, so the caller can report a
+// failure before Finish ends a nerdctl in the foreground.
+func (w *Watch) Await(ctx context.Context, ids ...string) error {
+	_, _ = w.await(ctx, ids) // Finish returns the error of ctx
+	return w.Err()
+}
+
 // await returns the endpoints of those of ids that have all their networks. It records a failure
 // for a container that is rejected, or has no verdict after attachTimeout.
 func (w *Watch) await(ctx context.Context, ids []string) (map[string][]api.Endpoint, error) {
