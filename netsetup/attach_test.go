@@ -15,6 +15,7 @@ import (
 
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 func TestAttach(t *testing.T) {
@@ -120,6 +121,36 @@ func TestFirstAnswer(t *testing.T) {
 	}
 	if early > 0 {
 		t.Errorf("%d of %d bridges pass nothing yet", early, rounds)
+	}
+}
+
+// TestAttachWaitsForBridge: Attach returns only when a bridge without other ports
+// forwards. The kernel's own delay is so short that TestFirstAnswer can miss it;
+// STP stretches it to twice the forward delay.
+func TestAttachWaitsForBridge(t *testing.T) {
+	t.Parallel()
+	b := newBed(t).ensure()
+	bridge := b.n.cfg.Bridge
+
+	// A bridge that has never had a port may still report a carrier.
+	if err := b.n.Detach(t.Context(), b.attach("172.16.0.2").spec.Owner); err != nil {
+		t.Fatal(err)
+	}
+	wait.Until(t, "a bridge without carrier", func() error {
+		if out := b.host.Run(t, "ip", "link", "show", bridge); !strings.Contains(out, "NO-CARRIER") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	const forwardDelay = "200" // centiseconds, the minimum with STP
+	b.host.Run(t, "ip", "link", "set", bridge, "type", "bridge", "forward_delay", forwardDelay, "stp_state", "1")
+
+	c := b.attach("172.16.0.3")
+	if out := b.host.Run(t, "bridge", "link", "show", "dev", c.ep.HostIfname); !strings.Contains(out, "state forwarding") {
+		t.Fatalf("Attach returned before the bridge forwards: %s", out)
+	}
+	if err := c.pingOnce(b.gateway()); err != nil {
+		t.Error(err)
 	}
 }
 
