@@ -33,7 +33,7 @@ type Device struct {
 	mu    sync.Mutex // guards what follows
 	index int
 	seen  []Contact // at the last look
-	last  reading   // of the last look; replaced, never changed
+	last  reading   // of the last look, or of Open; replaced, never changed
 	err   error     // of the last look
 	// suspects are the peers, by name, for which Rehandshake was called since the last look.
 	suspects map[string]bool
@@ -55,7 +55,10 @@ func Open(cfg Config, wants func() (peers []Peer, complete bool)) (*Device, erro
 		return nil, errors.Join(err, wg.Close())
 	}
 	d := &Device{public: public, cfg: cfg, log: cfg.Logger, wg: wg, wants: wants, kick: make(chan struct{}, 1), idleInterval: idleInterval}
-	if _, err := d.ensure(); err != nil {
+	if _, err = d.ensure(); err == nil {
+		d.last, _, err = d.read(nil, nil)
+	}
+	if err != nil {
 		return nil, errors.Join(err, wg.Close())
 	}
 	return d, nil
@@ -82,6 +85,14 @@ func (d *Device) Contacts() []Contact {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.seen
+}
+
+// Alive reports whether the peer with that key had a session at the last look, or at Open. Unlike
+// Contacts, it also knows the peers that an earlier process has added and that are not wanted yet.
+func (d *Device) Alive(k Key, now time.Time) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.last.peers[k].Alive(now)
 }
 
 // Err says why the device is not as it should be; nil: it is.

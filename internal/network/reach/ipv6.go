@@ -34,7 +34,7 @@ func (v IPv6) noIPv6(s *ipam.State) bool { return v.Failed && s.IPv6().IsValid()
 type ipv6Paths struct {
 	relay   string              // by name, like the keys
 	applied map[string]peerPath // has the MTUs
-	alive   map[string]bool     // nil: the device has not been read yet
+	alive   map[string]bool     // have a WireGuard session
 }
 
 // measured returns the IPv6 path to a peer with its MTU, or NoPath where packets would be lost
@@ -53,7 +53,7 @@ func (k ipv6Paths) measured(p routes.Peer) routes.IPv6Path {
 		return path
 	}
 	switch {
-	case k.alive != nil && !k.alive[via]:
+	case !k.alive[via]:
 		return routes.IPv6Path{Path: routes.NoPath, Why: fmt.Sprintf("no WireGuard handshake with node %s: it is down, or the tunnel's UDP port is closed", via)}
 	case path.MTU != 0 && path.MTU < minIPv6MTU:
 		return routes.IPv6Path{Path: routes.NoPath, Why: fmt.Sprintf("the tunnel's path MTU is %d, and IPv6 needs %d", path.MTU, minIPv6MTU)}

@@ -22,7 +22,6 @@ func TestMeasuredIPv6Path(t *testing.T) {
 		{"probed", routes.Direct, routes.Tunnel, mtus{"b": {MTU: 1280}}, b, 1280, ""},
 		{"too small", routes.Tunnel, routes.Tunnel, mtus{"b": {MTU: 1232}}, b, 0, "path MTU is 1232"},
 		{"no handshake", routes.Direct, routes.Tunnel, nil, relay, 0, "handshake with node b"},
-		{"before the first look at the device", routes.Direct, routes.Tunnel, nil, nil, 0, ""},
 		{"relay", routes.Relay, routes.Relay, mtus{"b": {MTU: 1328}}, relay, 1328, ""},
 		{"relay is down", routes.Relay, routes.Relay, nil, b, 0, "handshake with node relay"},
 		{"relay for IPv6 alone", routes.Router, routes.Relay, nil, relay, 1280, ""},

@@ -207,17 +207,32 @@ func (w *Ways) peers() (out []tunnel.Peer, complete bool) {
 	return out, complete
 }
 
+// aliveNodes returns by name the members of s that have a WireGuard session. It goes by their keys:
+// Contacts has only the names of the tunnel's last round, when the replica may have been empty.
+func (w *Ways) aliveNodes(s *ipam.State, now time.Time) map[string]bool {
+	if w.device == nil {
+		return nil
+	}
+	alive := map[string]bool{}
+	for m := range s.Nodes() {
+		if f, _ := s.Facts(m.ID); !m.Removed && w.device.Alive(f.Key, now) {
+			alive[m.Name] = true
+		}
+	}
+	return alive
+}
+
 // Fill sets the peers, the router, the tunnel and the IPv6 prefix of to, whose other fields the caller has set.
 // While a path changes, a peer has the path in use rather than the wanted one; see peerPath.
 func (w *Ways) Fill(to *routes.Wants) {
-	contacts := w.Contacts()
-	alive := alivePeers(contacts, time.Now())
 	to.IPv6 = w.ipv6().Prefix
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now, changed := time.Now(), false
 	var relay ipam.Node
+	var alive map[string]bool
 	w.cluster.View(func(s *ipam.State) {
+		alive = w.aliveNodes(s, now)
 		changed = w.applied.update(to, s, w.cfg, alive, now)
 		relay, _ = s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))
 	})
@@ -236,10 +251,7 @@ func (w *Ways) Fill(to *routes.Wants) {
 		return
 	}
 	to.Tunnel = routes.TunnelEnd{Device: w.cfg.Tunnel.Name, Index: w.device.Index(), Source: w.cfg.Source, MTU: w.device.MTU()}
-	ipv6 := ipv6Paths{relay: relay.Name, applied: w.applied.Peers}
-	if contacts != nil {
-		ipv6.alive = alive
-	}
+	ipv6 := ipv6Paths{relay: relay.Name, applied: w.applied.Peers, alive: alive}
 	for i := range to.Peers {
 		p := &to.Peers[i]
 		if p.Client {
