@@ -13,8 +13,8 @@ func (m *Manager) IPv6() netip.Prefix { return m.plan.Load().IPv6 }
 
 // setIPv6 passes a changed prefix to the kernel. Only a state that has caught up switches IPv6
 // off: the saved plan may be lost. A failure holds back no network, and the Kernel retries it.
-func (m *Manager) setIPv6(ctx context.Context, prefix netip.Prefix) {
-	if m.ipv6 != nil && *m.ipv6 == prefix || !prefix.IsValid() && !m.cfg.Cluster.CaughtUp() {
+func (m *Manager) setIPv6(ctx context.Context, prefix netip.Prefix, caughtUp bool) {
+	if m.ipv6 != nil && *m.ipv6 == prefix || !prefix.IsValid() && !caughtUp {
 		return
 	}
 	m.ipv6 = &prefix

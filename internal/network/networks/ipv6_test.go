@@ -38,3 +38,33 @@ func TestIPv6WithoutLeader(t *testing.T) {
 	c.alone = false
 	starts("the cluster has it off", dir, netip.Prefix{})
 }
+
+// TestIPv6WhileCatchingUp: a state that was read just before it caught up does not switch IPv6 off.
+func TestIPv6WhileCatchingUp(t *testing.T) {
+	t.Parallel()
+	prefix := netip.MustParsePrefix("fd00:a::/96")
+	first, dir := &cluster{t: t, state: state(t)}, t.TempDir()
+	if err := first.Propose(t.Context(), ipam.SetIPv6{On: new(true), Prefix: prefix}); err != nil {
+		t.Fatal(err)
+	}
+	_, stop := first.start(dir)
+	stop()
+	for _, planLost := range []bool{false, true} {
+		for views := 1; views <= 8; views++ { // more than a start takes
+			if planLost {
+				if err := os.RemoveAll(filepath.Join(dir, "networks.json")); err != nil {
+					t.Fatal(err)
+				}
+			}
+			c := &cluster{t: t, state: state(t), alone: true, views: views, current: first.state}
+			m, stop := c.start(dir)
+			c.until("IPv6 is on", func() bool {
+				m.Changed()
+				return c.CaughtUp() && m.IPv6() == prefix
+			})
+			if stop(); slices.Contains(c.ipv6, netip.Prefix{}) {
+				t.Errorf("caught up after %d reads, saved plan lost: %t: the kernel was told %v", views, planLost, c.ipv6)
+			}
+		}
+	}
+}

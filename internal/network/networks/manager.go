@@ -156,7 +156,8 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 	if ctx.Err() != nil {
 		return 0
 	}
-	err := m.follow(ctx, m.latest())
+	caughtUp := m.cfg.Cluster.CaughtUp() // before the state is read
+	err := m.follow(ctx, m.latest(), caughtUp)
 	switch text := fmt.Sprint(err); {
 	case err == nil:
 		m.logged, m.retries = "", 0
@@ -170,7 +171,7 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 	case err != nil:
 		m.retries++
 		return backoff.Delay(m.retries-1, minRetry, maxRetry)
-	case !m.cfg.Cluster.CaughtUp(): // catching up may change nothing, and still ends Ingress.Partial
+	case !caughtUp: // catching up may change nothing, and still ends Ingress.Partial
 		return catchUpInterval
 	}
 	return 0
@@ -179,9 +180,9 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 // latest is the plan by the newest that this node has heard: a state that has not caught up may
 // be older than what was in force when the node ended.
 func (m *Manager) latest() (p Plan) {
-	was := *m.plan.Load()
+	was, caughtUp := *m.plan.Load(), m.cfg.Cluster.CaughtUp() // before the state is read
 	m.cfg.Cluster.View(func(s *ipam.State) { p = PlanOf(s, m.cfg.Node).keepHeld(s, was, m.cfg.Node) })
-	if !m.cfg.Cluster.CaughtUp() && !p.newer(was) {
+	if !caughtUp && !p.newer(was) {
 		return was
 	}
 	return p
@@ -189,8 +190,8 @@ func (m *Manager) latest() (p Plan) {
 
 // follow puts a plan in force: who has lost a subnet binds nothing there any more, then the
 // networks are isolated, then new subnets are opened. A network that fails at any step binds no address,
-// and the others go on.
-func (m *Manager) follow(ctx context.Context, p Plan) error {
+// and the others go on. caughtUp: the plan is of a state that had caught up.
+func (m *Manager) follow(ctx context.Context, p Plan, caughtUp bool) error {
 	m.retireLost(p)
 	closeErr := m.closeEmpty(ctx) // first: a new network may have their addresses
 	before := *m.plan.Load()
@@ -206,7 +207,7 @@ func (m *Manager) follow(ctx context.Context, p Plan) error {
 	err = errors.Join(err, saveErr)
 	maps.Copy(failed, m.openAll(ctx, usable, saveErr))
 	m.plan.Store(&p)
-	m.setIPv6(ctx, p.IPv6)
+	m.setIPv6(ctx, p.IPv6, caughtUp)
 	if saveErr == nil {
 		m.dropFinishedDepartures(p)
 	}

@@ -32,12 +32,19 @@ type cluster struct {
 	specs   []netsetup.NetworkSpec
 	refuses error            // of the kernel
 	invalid map[string]error // networks that do not fit the node
+
+	// The state catches up to current after that many calls of View; 0: it does not.
+	views   int
+	current *ipam.State
 }
 
 func (c *cluster) View(fn func(*ipam.State)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	fn(c.state)
+	if c.views--; c.views == 0 {
+		c.state, c.alone = c.current, false
+	}
 }
 
 func (c *cluster) CaughtUp() bool {
