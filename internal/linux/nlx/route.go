@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"reflect"
+	"slices"
 	"syscall"
 
 	"github.com/vishvananda/netlink"
@@ -132,10 +133,10 @@ func (c *Conn) Routes() ([]Route, error) { return c.FamilyRoutes(unix.AF_INET) }
 // FamilyRoutes is Routes for unix.AF_INET or unix.AF_INET6. An IPv6 route that was added with
 // metric 0 has 1024.
 func (c *Conn) FamilyRoutes(family int) ([]Route, error) {
-	list, err := c.routeTable(family, unix.RT_TABLE_MAIN)
+	list, err := c.tableRoutes(family, unix.RT_TABLE_MAIN)
 	var routes []Route
 	for _, r := range list {
-		routes = append(routes, routeOf(r))
+		routes = append(routes, r.Route)
 	}
 	return routes, err
 }
@@ -151,11 +152,22 @@ func (c *Conn) AllRoutes() ([]TableRoute, error) { return c.FamilyAllRoutes(unix
 
 // FamilyAllRoutes is AllRoutes for unix.AF_INET or unix.AF_INET6.
 func (c *Conn) FamilyAllRoutes(family int) ([]TableRoute, error) {
-	list, err := c.routeTable(family, unix.RT_TABLE_UNSPEC)
-	var routes []TableRoute
-	for _, r := range list {
-		if r.Table != unix.RT_TABLE_LOCAL {
-			routes = append(routes, TableRoute{routeOf(r), uint32(r.Table)})
+	list, err := c.tableRoutes(family, unix.RT_TABLE_UNSPEC)
+	return slices.DeleteFunc(list, func(r TableRoute) bool { return r.Table == unix.RT_TABLE_LOCAL }), err
+}
+
+// tableRoutes is routeTable with each route once. The kernel resumes a long IPv6 dump by counting
+// routes, and repeats some if others were added meanwhile. It does not mark that dump as interrupted.
+func (c *Conn) tableRoutes(family, table int) (routes []TableRoute, err error) {
+	list, err := c.routeTable(family, table)
+	seen := map[TableRoute]bool{}
+	for _, in := range list {
+		r := TableRoute{routeOf(in), uint32(in.Table)}
+		if seen[r] {
+			continue
+		}
+		if routes = append(routes, r); family == unix.AF_INET6 {
+			seen[r] = true
 		}
 	}
 	return routes, err

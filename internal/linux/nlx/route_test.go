@@ -235,3 +235,40 @@ func TestLookupRoute(t *testing.T) {
 		t.Errorf("without forwarding: %+v", a)
 	}
 }
+
+// TestIPv6RoutesListedOnce: the kernel resumes a long dump by counting routes, so one that is added
+// meanwhile makes it repeat another. Callers would take that for a duplicate, and delete the route.
+func TestIPv6RoutesListedOnce(t *testing.T) {
+	t.Parallel()
+	host := testx.NewLAN(t, 1).Hosts[0]
+	c, writer := dial(t, host, unix.NETLINK_ROUTE), dial(t, host, unix.NETLINK_ROUTE)
+	eth0, err := c.LinkByName("eth0")
+	must(t, err)
+	add := func(i int) error {
+		dst := netip.MustParsePrefix(fmt.Sprintf("fd00:a::%x/128", i))
+		return writer.Batch(TableRoute{Route{Dst: dst, Index: eth0.Index, Type: unix.RTN_UNICAST, Protocol: 147}, unix.RT_TABLE_MAIN}.Replace())
+	}
+	const before, meanwhile = 1000, 4000
+	for i := range before {
+		must(t, add(meanwhile+i))
+	}
+	added := make(chan error, 1)
+	go func() {
+		var errs []error
+		for i := range meanwhile {
+			errs = append(errs, add(i))
+		}
+		added <- errors.Join(errs...)
+	}()
+	for len(added) == 0 && !t.Failed() {
+		list, err := c.FamilyRoutes(unix.AF_INET6)
+		distinct := map[Route]bool{}
+		for _, r := range list {
+			distinct[r] = true
+		}
+		if err != nil || len(distinct) != len(list) || len(list) < before {
+			t.Errorf("%d routes, %d of them distinct: %v", len(list), len(distinct), err)
+		}
+	}
+	must(t, <-added)
+}
