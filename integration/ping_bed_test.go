@@ -23,6 +23,16 @@ type answers struct {
 	holes   map[int]bool // numbers below it that were not
 	doubled bool         // an answer came twice
 	sent    int          // as ping says at its end, 0 before
+	// notes are the first gaps and errors, with the time at which they were read.
+	notes []string
+}
+
+// note records an event in the time format of the agents' logs. The caller holds mu.
+func (a *answers) note(text string) {
+	const maxNotes = 10
+	if len(a.notes) < maxNotes {
+		a.notes = append(a.notes, time.Now().Format("15:04:05.000 ")+text)
+	}
 }
 
 var (
@@ -50,6 +60,9 @@ func (a *answers) Write(p []byte) (int, error) {
 			// icmp_seq has 16 bits: the number nearest to the highest so far is meant.
 			n := a.highest + int(int16(uint16(seq-a.highest)))
 			delete(a.holes, n)
+			if n > a.highest+1 {
+				a.note(fmt.Sprintf("no reply to %d to %d before: %s", a.highest+1, n-1, line))
+			}
 			for ; a.highest < n; a.highest++ {
 				if a.holes == nil {
 					a.holes = map[int]bool{}
@@ -60,6 +73,8 @@ func (a *answers) Write(p []byte) (int, error) {
 			}
 		} else if m := endLine.FindSubmatch(line); m != nil {
 			a.sent, _ = strconv.Atoi(string(m[1]))
+		} else if bytes.HasPrefix(line, []byte("From ")) || bytes.HasPrefix(line, []byte("ping: ")) {
+			a.note(string(line))
 		}
 	}
 }
@@ -124,7 +139,7 @@ func pinging(t testing.TB, host *testx.NetNS, name string, args ...string) (lost
 	const more, enough, patience = 5, 60, 5 * time.Second
 	var out answers
 	cmd, start := host.Command(name, args...)
-	cmd.Stdout = &out
+	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := start(); err != nil {
 		t.Fatal(err)
 	}
@@ -153,6 +168,9 @@ func pinging(t testing.TB, host *testx.NetNS, name string, args ...string) (lost
 		}
 		if silent {
 			lost = out.missing(true)
+		}
+		if lost > 0 {
+			t.Logf("%s:\n%s", strings.Join(args, " "), strings.Join(out.notes, "\n"))
 		}
 		return out.sent, lost
 	}
