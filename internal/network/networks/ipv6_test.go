@@ -47,8 +47,12 @@ func TestIPv6WhileCatchingUp(t *testing.T) {
 	if err := first.Propose(t.Context(), ipam.SetIPv6{On: new(true), Prefix: prefix}); err != nil {
 		t.Fatal(err)
 	}
-	_, stop := first.start(dir)
+	stopped, stop := first.start(dir)
 	stop()
+	first.current, first.state, first.alone, first.views = first.state, state(t), true, 1
+	if p := stopped.latest(); p.IPv6 != prefix {
+		t.Errorf("an older state replaced the saved plan: its IPv6 prefix is %v", p.IPv6)
+	}
 	for _, planLost := range []bool{false, true} {
 		for views := 1; views <= 8; views++ { // more than a start takes
 			if planLost {
