@@ -25,14 +25,16 @@ func containerOf(o ipam.Owner) ipam.Owner {
 // A lease counts before it is attached, so that the container's first host already names all
 // networks. Until all labels are read, the order is that of the saved zone.
 func siblings(endpoints []Endpoint, saved map[netip.Addr]Host) map[ipam.Owner][]Endpoint {
-	count := make(map[ipam.Owner]int, len(endpoints))
-	for _, e := range endpoints {
-		count[containerOf(e.Owner)]++
-	}
-	all := map[ipam.Owner][]Endpoint{}
-	for _, e := range endpoints {
-		if c := containerOf(e.Owner); count[c] > 1 {
-			all[c] = append(all[c], e)
+	first, all := make(map[ipam.Owner]int, len(endpoints)), map[ipam.Owner][]Endpoint{}
+	for i := range endpoints {
+		c := containerOf(endpoints[i].Owner)
+		switch j, seen := first[c]; {
+		case !seen:
+			first[c] = i
+		case all[c] == nil:
+			all[c] = []Endpoint{endpoints[j], endpoints[i]}
+		default:
+			all[c] = append(all[c], endpoints[i])
 		}
 	}
 	for _, list := range all {

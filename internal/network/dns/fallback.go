@@ -23,7 +23,7 @@ type fallback struct {
 func (a *Announcer) SetFallback(addr netip.Addr, id string, names []string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.fallbacks[addr], a.searchChanged = fallback{id, names}, true
+	a.fallbacks[addr], a.dirty[addr] = fallback{id, names}, true
 	a.Changed()
 }
 

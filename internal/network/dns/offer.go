@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -70,47 +69,12 @@ type Announcer struct {
 
 	refreshing sync.Mutex          // serialises refresh, and guards the block; taken before mu
 	saved      map[netip.Addr]Host // this node's hosts in the saved zone
-	described  map[netip.Addr]*description
 
-	mu            sync.Mutex              // guards what follows
-	ready         map[target]bool         // lacks what has not been probed yet
-	search        map[netip.Addr][]string // lacks containers whose resolv.conf has not been read yet
-	fallbacks     map[netip.Addr]fallback
-	searchChanged bool // search or fallbacks, since the last refresh
-}
-
-// observation is the node's endpoints at one moment. It is not changed.
-type observation struct {
-	subnets []netip.Prefix
-	hosts   map[netip.Addr]*Host // of the attached endpoints
-	offers  []*offer
-	stopped StoppedServices
-	pending map[netip.Addr]bool // the leases without an interface; true: see isPlain
-	targets map[target]bool     // true: attached, and so to be probed
-	ready   map[target]bool     // the probes' results
-}
-
-// follows reports whether the observation is the one that these facts lead to. Of an endpoint
-// whose labels are not known, that depends on the state.
-func (o *observation) follows(subnets []netip.Prefix, endpoints []Endpoint, ready map[target]bool) bool {
-	return slices.Equal(o.subnets, subnets) && maps.Equal(o.ready, ready) &&
-		slices.EqualFunc(o.offers, endpoints, func(was *offer, e Endpoint) bool { return was.Endpoint == e && (e.Known || !e.Attached) })
-}
-
-// offer is an endpoint with its host, and the service that the state should have for it.
-// Observations share those that have not changed.
-type offer struct {
-	Endpoint
-	host    Host
-	service ipam.Service
-}
-
-// description is the result of describe for an endpoint whose labels are known.
-type description struct {
-	endpoint Endpoint
-	host     Host
-	service  ipam.Service
-	offer    *offer // the last one that was made of it
+	mu        sync.Mutex              // guards what follows
+	ready     map[target]bool         // lacks what has not been probed yet
+	search    map[netip.Addr][]string // lacks containers whose resolv.conf has not been read yet
+	fallbacks map[netip.Addr]fallback
+	dirty     map[netip.Addr]bool // keys of search and fallbacks that were set since the last refresh
 }
 
 // NewAnnouncer returns an announcer that does nothing yet.
@@ -118,7 +82,7 @@ func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
 	a := &Announcer{
 		cfg: cfg, wake: make(chan struct{}, 1), announce: make(chan struct{}, 1), reported: make(chan struct{}, 1),
 		ready: map[target]bool{}, search: map[netip.Addr][]string{}, fallbacks: map[netip.Addr]fallback{},
-		described: map[netip.Addr]*description{},
+		dirty: map[netip.Addr]bool{},
 	}
 	a.latest.Store(&observation{})
 	return a
@@ -127,9 +91,9 @@ func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
 // Report returns this node's endpoints as last observed.
 func (a *Announcer) Report() Report {
 	o := a.latest.Load()
-	r := Report{Subnets: o.subnets, Hosts: make(map[netip.Addr]Host, len(o.hosts))}
-	for addr, h := range o.hosts {
-		r.Hosts[addr] = *h
+	r := Report{Subnets: o.subnets, Hosts: make(map[netip.Addr]Host, len(o.attached))}
+	for addr, e := range o.attached {
+		r.Hosts[addr] = e.host
 	}
 	return r
 }
@@ -226,82 +190,43 @@ func (a *Announcer) resume(hosts map[netip.Addr]Host) {
 	a.Changed()
 }
 
-// refresh observes the endpoints and publishes the result.
+// refresh observes the endpoints and publishes the result. With force it reuses nothing of the last one.
 func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	a.refreshing.Lock()
 	defer a.refreshing.Unlock()
 	subnets, endpoints, changed := a.cfg.Endpoints()
 	a.mu.Lock()
-	ready, search, fallbacks := maps.Clone(a.ready), maps.Clone(a.search), maps.Clone(a.fallbacks)
-	force, a.searchChanged = force || a.searchChanged, false
+	ready, search, fallbacks, dirty := maps.Clone(a.ready), maps.Clone(a.search), maps.Clone(a.fallbacks), a.dirty
+	a.dirty = map[netip.Addr]bool{}
 	a.mu.Unlock()
-	if o := a.latest.Load(); !force && o.follows(subnets, endpoints, ready) {
-		return o, changed
+	last := a.latest.Load()
+	if !force && len(dirty) == 0 && last.follows(subnets, endpoints, ready) {
+		return last, changed
 	}
 	o := &observation{
-		subnets: subnets, hosts: make(map[netip.Addr]*Host, len(endpoints)),
+		subnets: subnets, attached: make(map[netip.Addr]*offer, len(endpoints)),
 		offers: make([]*offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: StoppedServices{},
 		pending: map[netip.Addr]bool{},
 	}
 	several := siblings(endpoints, a.saved)
 	a.cfg.View(func(s *ipam.State) {
-		for _, e := range endpoints {
-			h, service := a.describeCached(s, e, ready)
-			if h.Port != 0 {
-				t := target{e.Owner, netip.AddrPortFrom(e.Addr, h.Port)}
-				o.targets[t] = e.Attached
-				if is, probed := ready[t]; probed || !e.Attached {
-					h.Unready = !is || !e.Attached
-				}
-				if service.Port == h.Port {
-					service.Ready = !h.Unready
-				}
+		for i := range endpoints {
+			e := &endpoints[i]
+			next, all := last.attached[e.Addr], several[containerOf(e.Owner)]
+			if force || next == nil || !next.validFor(e, all, ready, dirty) {
+				next = &offer{Endpoint: *e, siblings: all}
+				next.host, next.service = a.describe(s, *e)
+				next.applyProbe(ready)
+				next.host = a.withView(next.host, *e, all, search)
+				next.host.FallbackNames = a.fallbackNames(next.host, *e, all, fallbacks)
 			}
-			all := several[containerOf(e.Owner)]
-			h = a.withView(h, e, all, search)
-			h.FallbackNames = a.fallbackNames(h, e, all, fallbacks)
-			next := a.offerOf(e, h, service)
-			if e.Attached {
-				o.hosts[e.Addr] = &next.host
-			} else {
-				o.stopped.add(h)
-				o.pending[e.Addr] = isPlain(h, e)
-			}
-			o.offers = append(o.offers, next)
+			o.add(next)
 		}
 	})
 	a.latest.Store(o)
 	chans.Notify(a.reported)
 	chans.Notify(a.announce)
-	maps.DeleteFunc(a.described, func(addr netip.Addr, _ *description) bool { return o.hosts[addr] == nil })
 	return o, changed
-}
-
-// describeCached is describe, and reuses the last result for an unchanged endpoint. The readiness
-// is all that can be out of date in that, so it needs a probe's result. The caller holds refreshing.
-func (a *Announcer) describeCached(s *ipam.State, e Endpoint, ready map[target]bool) (Host, ipam.Service) {
-	if d := a.described[e.Addr]; d != nil && d.endpoint == e {
-		if _, probed := ready[target{e.Owner, netip.AddrPortFrom(e.Addr, d.host.Port)}]; probed || e.Port == 0 {
-			return d.host, d.service
-		}
-	}
-	h, service := a.describe(s, e)
-	if e.Known && e.Attached {
-		a.described[e.Addr] = &description{endpoint: e, host: h, service: service}
-	}
-	return h, service
-}
-
-// offerOf returns an offer, the endpoint's last one if that is the same. The caller holds refreshing.
-func (a *Announcer) offerOf(e Endpoint, h Host, service ipam.Service) *offer {
-	d := a.described[e.Addr]
-	if d == nil {
-		return &offer{e, h, service}
-	}
-	if last := d.offer; last == nil || last.Endpoint != e || last.service != service || !last.host.equal(h) {
-		d.offer = &offer{e, h, service}
-	}
-	return d.offer
 }
 
 // describe returns an endpoint's host and service before any probe. What is not known yet, the

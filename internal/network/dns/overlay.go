@@ -71,15 +71,15 @@ func (o *overlay) setOwn(last, next *observation) (changed []netip.Addr) {
 	if last == nil {
 		last, o.own.Hosts = &observation{}, map[netip.Addr]Host{}
 	}
-	for addr := range last.hosts {
-		if next.hosts[addr] == nil {
+	for addr := range last.attached {
+		if next.attached[addr] == nil {
 			delete(o.own.Hosts, addr)
 			changed = append(changed, addr)
 		}
 	}
-	for addr, h := range next.hosts {
-		if was := last.hosts[addr]; was != h && (was == nil || !h.equal(*was)) {
-			o.own.Hosts[addr] = *h
+	for addr, e := range next.attached {
+		if was := last.attached[addr]; was != e && (was == nil || !e.host.equal(was.host)) {
+			o.own.Hosts[addr] = e.host
 			changed = append(changed, addr)
 		}
 	}

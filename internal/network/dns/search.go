@@ -25,7 +25,7 @@ func (a *Announcer) SetSearch(addr netip.Addr, domains []string) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.search[addr], a.searchChanged = outside, true
+	a.search[addr], a.dirty[addr] = outside, true
 	a.Changed()
 }
 
