@@ -2,11 +2,13 @@ package integration
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 
+	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -31,6 +33,16 @@ func TestCheckAfterNetworkIsRemoved(t *testing.T) {
 		return err
 	})
 
+	paths := filepath.Join(a.dir, "data", reach.PathsFile)
+	var stale []byte
+	a.eventually("the subnet is saved", func() (err error) {
+		stale, err = os.ReadFile(paths)
+		if subnet := web[:strings.LastIndex(web, ".")+1]; err == nil && !strings.Contains(string(stale), subnet) {
+			return errorText(stale)
+		}
+		return err
+	})
+
 	b.removeContainers("web")
 	a.cli("network", "rm", "shop", "--force", "--yes")
 	a.eventually("the route is removed", func() error {
@@ -52,5 +64,11 @@ func TestCheckAfterNetworkIsRemoved(t *testing.T) {
 	}
 	a.startAgent()
 	a.awaitReady()
+	a.finds()
+
+	// The file is written in the background, so it can be older than the state.
+	if err := os.WriteFile(paths, stale, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	a.finds()
 }

@@ -81,13 +81,13 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 
 // given is what a configuration and its data directory say.
 func given(cfg config.Config) check.Given {
-	removed, err := reach.RemovedSubnets(filepath.Join(cfg.DataDir, reach.PathsFile))
+	saved, err := reach.SavedSubnets(filepath.Join(cfg.DataDir, reach.PathsFile))
 	var doubts []string
 	if err != nil {
-		doubts = []string{"removed subnets: " + err.Error()}
+		doubts = []string{"saved subnets: " + err.Error()}
 	}
 	return check.Given{Facts: check.Facts{
-		Removed: removed, Doubts: doubts,
+		Saved: saved, Doubts: doubts,
 		Bridge: cfg.Bridge, Masquerade: cfg.Masquerade, Routed: cfg.AttachMode() == ipam.ModeRouted,
 		Machine: check.Machine{
 			DataDir: cfg.DataDir, Containerd: check.Containerd{Address: cfg.Containerd.Address},

@@ -33,7 +33,7 @@ type Facts struct {
 	Subnet     netip.Prefix
 	Own        []netip.Prefix // this node's subnets of the named networks
 	Subnets    []netip.Prefix // that nodes have or had; nil: not known
-	Removed    []netip.Prefix // subnets that the cluster's state no longer has
+	Saved      []netip.Prefix // subnets in the data directory, including those that the cluster's state no longer has
 	Uses       []inuse.Use    // whom the host speaks with
 	Gateway    netip.Addr
 	Address    netip.AddrPort // of this host, at which other nodes' connections arrive; zero: not known

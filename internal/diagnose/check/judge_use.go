@@ -19,7 +19,7 @@ func (j *judgement) uses() {
 	for _, u := range f.Uses {
 		network := f.rangeOf(u.Addr)
 		contains := func(p netip.Prefix) bool { return p.Contains(u.Addr) }
-		container := slices.ContainsFunc(f.Subnets, contains) || u.Answered() && slices.ContainsFunc(f.Removed, contains)
+		container := slices.ContainsFunc(f.Subnets, contains) || u.Answered() && slices.ContainsFunc(f.Saved, contains)
 		if u.Route.IsValid() || !network.Contains(u.Addr) || container {
 			continue
 		}

@@ -38,7 +38,7 @@ func TestUsesInRemovedSubnet(t *testing.T) {
 	t.Parallel()
 	addr, prefix := netip.MustParseAddr, netip.MustParsePrefix
 	f := Facts{
-		Member: true, Network: prefix("172.16.0.0/12"), Subnets: []netip.Prefix{prefix("172.16.4.0/22")}, Removed: []netip.Prefix{prefix("172.31.240.0/26")},
+		Member: true, Network: prefix("172.16.0.0/12"), Subnets: []netip.Prefix{prefix("172.16.4.0/22")}, Saved: []netip.Prefix{prefix("172.31.240.0/26")},
 		Uses: []inuse.Use{{Addr: addr("172.31.240.2")}, {Addr: addr("172.31.240.3"), NameServer: true}, {Addr: addr("172.31.240.66")}},
 	}
 	if got := codes(Judge(f)); !slices.Equal(got, []string{"range-overlap 172.31.240.3", "range-overlap 172.31.240.66"}) {

@@ -43,7 +43,7 @@ type applied struct {
 	Encrypt bool                `json:"encrypt"`
 	Router  netip.Addr          `json:"router,omitzero"`
 	Peers   map[string]peerPath `json:"peers"` // by name
-	// Own are this node's subnets of named networks. For Removed see RemovedSubnets.
+	// Own are this node's subnets of named networks. For Removed see SavedSubnets.
 	Own     []netip.Prefix `json:"own,omitempty"`
 	Removed []netip.Prefix `json:"removed,omitempty"`
 

@@ -8,11 +8,12 @@ import (
 // maxRemoved limits the removed subnets in PathsFile. The oldest are dropped first.
 const maxRemoved = 4096
 
-// RemovedSubnets returns the subnets that this node once had a route to, from the PathsFile at path.
-// The replicated state forgets a subnet while the kernel still has connections to its containers.
-func RemovedSubnets(path string) ([]netip.Prefix, error) {
+// SavedSubnets returns the subnets that this node has or once had a route to, from the PathsFile at path.
+// The replicated state forgets a subnet while the kernel still has connections to its containers, and
+// before the file lists it as removed.
+func SavedSubnets(path string) ([]netip.Prefix, error) {
 	a, err := loadApplied(path)
-	return a.Removed, err
+	return append(a.Removed, allSubnets(a.Own, a.Peers)...), err
 }
 
 // removedAfter returns a.Removed for a change to the given own subnets and peers.

@@ -3,6 +3,7 @@ package reach
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"stellar.io/stellar/ipam"
@@ -13,8 +14,14 @@ func TestRemovedSubnets(t *testing.T) {
 	want := func(want string) {
 		t.Helper()
 		f.update()
-		if got, err := RemovedSubnets(f.file); err != nil || fmt.Sprint(got) != want {
-			t.Fatalf("%v, %v; want %s", got, err, want)
+		if got, err := loadApplied(f.file); err != nil || fmt.Sprint(got.Removed) != want {
+			t.Fatalf("%v, %v; want %s", got.Removed, err, want)
+		}
+		saved, err := SavedSubnets(f.file)
+		for _, p := range []string{"172.31.240.0/26", "172.16.4.0/22"} {
+			if !slices.Contains(saved, netip.MustParsePrefix(p)) {
+				t.Fatalf("the saved subnets lack %s: %v, %v", p, saved, err)
+			}
 		}
 	}
 	own := []netip.Prefix{netip.MustParsePrefix("172.31.240.0/26")}
