@@ -94,6 +94,12 @@ func neighbourRight(p port, e *netlink.Neigh) bool {
 	return e != nil && e.State == unix.NUD_PERMANENT && (p.MAC == nil || bytes.Equal(e.HardwareAddr, p.MAC))
 }
 
+// fdbRight reports whether e pins a port's MAC address to that port of the bridge.
+func fdbRight(p port, bridge int, e *netlink.Neigh) bool {
+	pinned := e.MasterIndex == bridge && e.State == unix.NUD_NOARP && e.Flags&netlink.NTF_STICKY != 0
+	return pinned && e.LinkIndex == p.HostIndex && bytes.Equal(e.HardwareAddr, p.MAC)
+}
+
 // neighbourLink returns the index of the link that has a port's neighbour entry.
 func (n *Network) neighbourLink(p port) int {
 	if p.Routed {
@@ -151,8 +157,7 @@ func (n *Network) listEntries(c *nlx.Conn, ports []port, bridged bool) (have []e
 		}
 	}
 	for _, e := range fdb {
-		pinned := e.MasterIndex == bridge && e.State == unix.NUD_NOARP && e.Flags&netlink.NTF_STICKY != 0
-		if i, ok := byIndex[e.LinkIndex]; ok && pinned && bytes.Equal(e.HardwareAddr, ports[i].MAC) {
+		if i, ok := byIndex[e.LinkIndex]; ok && fdbRight(ports[i], bridge, &e) {
 			have[i].fdb = true
 		}
 	}

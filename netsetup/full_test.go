@@ -102,6 +102,28 @@ func TestEntriesRestored(t *testing.T) {
 	mustPing(t, two, "172.16.0.2")
 }
 
+// TestReplacedFDBEntry: the kernel announces a replaced entry as a new one, without a deletion.
+// The repair does not wait for an audit.
+func TestReplacedFDBEntry(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, func(c *Config) { c.AuditEvery = time.Hour }).ensure()
+	one, two := b.attach("172.16.0.2"), b.attach("172.16.0.3")
+	b.foreignPort("172.16.0.5")
+	b.run()
+	port, mac := one.ep.HostIfname, one.ep.MAC.String()
+	for range 2 { // the audit at the start may undo the first change
+		for _, entry := range []string{
+			two.ep.HostIfname + " master static sticky", "cni0 master static sticky", port + " master static", port + " master dynamic",
+		} {
+			b.host.Run(t, "sh", "-c", "bridge fdb replace "+mac+" dev "+entry)
+			wait.Until(t, "the repair of "+entry, func() error {
+				return b.hostSays(mac+" dev "+port+" sticky master "+DefaultBridge+" static", "bridge", "fdb")
+			})
+		}
+	}
+	mustPing(t, two, "172.16.0.2")
+}
+
 // TestCloseTwice closes no descriptor that is another's by then.
 func TestCloseTwice(t *testing.T) {
 	b := newBed(t).ensure()

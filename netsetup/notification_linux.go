@@ -109,12 +109,25 @@ func (w *watch) neighbour(deleted bool, body []byte) {
 		return
 	}
 	if e.Family == unix.AF_BRIDGE {
-		if p, ok := w.n.table.at(e.LinkIndex); ok && deleted && bytes.Equal(e.HardwareAddr, p.MAC) {
-			w.suspect(p)
-		}
+		w.fdb(deleted, e)
 		return
 	}
 	if p, ok := w.n.table.holder(nlx.IP(e.IP)); ok && e.LinkIndex == w.n.neighbourLink(p) && (deleted || !neighbourRight(p, e)) {
 		w.suspect(p)
+	}
+}
+
+// fdb handles an FDB entry. One that moves is announced only as new, on its new port.
+func (w *watch) fdb(deleted bool, e *netlink.Neigh) {
+	p, ok := w.n.table.at(e.LinkIndex)
+	switch bridge := w.n.bridge.ifindex(); {
+	case ok && bytes.Equal(e.HardwareAddr, p.MAC):
+		if deleted || !fdbRight(p, bridge, e) {
+			w.suspect(p)
+		}
+	case !deleted && e.MasterIndex == bridge:
+		if from, ok := w.n.table.bridgePort(e.HardwareAddr); ok {
+			w.suspect(from)
+		}
 	}
 }

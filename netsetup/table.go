@@ -145,6 +145,18 @@ func (t *table) at(index int) (port, bool) { return lookup(t, t.byIndex, index) 
 // holder returns a copy of the port that has the address.
 func (t *table) holder(a netip.Addr) (port, bool) { return lookup(t, t.byAddr, a) }
 
+// bridgePort returns a copy of the bridge's port whose container has the MAC address.
+func (t *table) bridgePort(mac net.HardwareAddr) (port, bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, p := range t.byOwner {
+		if !p.Routed && bytes.Equal(p.MAC, mac) {
+			return *p, true
+		}
+	}
+	return port{}, false
+}
+
 // lookup returns a copy of the port that one of t's maps has for a key.
 func lookup[K comparable](t *table, ports map[K]*port, key K) (port, bool) {
 	t.mu.Lock()
