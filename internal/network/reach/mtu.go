@@ -70,7 +70,9 @@ func (s *mtuSchedule) due(t mtuTarget, now time.Time) bool {
 		*s = mtuSchedule{path: t.mtuPath}
 	}
 	if !now.Before(s.windowEnd) {
-		if t.sent-s.windowSent >= busyBytes {
+		// The counter falls when the peer's session is dropped or more paths share it. The window's
+		// traffic is then unknown.
+		if sent := t.sent - s.windowSent; sent < 0 || sent >= busyBytes {
 			s.next = now
 		}
 		s.windowEnd, s.windowSent = now.Add(busyWindow), t.sent

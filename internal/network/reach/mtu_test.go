@@ -127,3 +127,22 @@ func TestMTUSchedule(t *testing.T) {
 		t.Errorf("after a change of the relay, the path is searched at %v", starts)
 	}
 }
+
+func TestMTUScheduleCounterReset(t *testing.T) {
+	t.Parallel()
+	now, s, target := time.Now(), &mtuSchedule{}, mtuTarget{sent: 100 * busyBytes}
+	if !s.due(target, now) {
+		t.Fatal("a new path is not searched")
+	}
+	s.finish(true, false, now)
+
+	now, target.sent = now.Add(busyWindow), 2*busyBytes
+	if !s.due(target, now) {
+		t.Fatal("a busy path is not searched after its counter was reset")
+	}
+	s.finish(true, false, now)
+
+	if s.due(target, now.Add(busyWindow)) {
+		t.Error("the path is searched again without traffic")
+	}
+}
