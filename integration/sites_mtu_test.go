@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 )
 
 // TestPathMTU: downloads work by the tunnel and by the relay, in all directions, wherever a line
@@ -52,7 +53,7 @@ func TestPathMTU(t *testing.T) {
 		return nil
 	}
 	// adapts waits until the paths of one machine have mtu, and the others that of the tunnel.
-	adapts := func(small *machine, mtu int) {
+	adapts := func(small *machine, mtu int, timer time.Duration) {
 		t.Helper()
 		for _, from := range machines {
 			for _, to := range machines {
@@ -62,7 +63,7 @@ func TestPathMTU(t *testing.T) {
 				} else if from == small || to == small || small == server {
 					want = mtu
 				}
-				from.eventually("the route fits the path", func() error { return routeHas(from, to, want) })
+				from.eventuallyAfter(timer, "the route fits the path", func() error { return routeHas(from, to, want) })
 				to.eventually("a download from "+from.name, func() error {
 					out, _ := to.exec("web", "sh", "-c", "printf 'GET /big HTTP/1.0\r\n\r\n' | timeout 20 nc -w 20 "+address[from]+" 80 | wc -c")
 					if n, _ := strconv.Atoi(strings.TrimSpace(out)); n < 40_000 {
@@ -73,7 +74,7 @@ func TestPathMTU(t *testing.T) {
 			}
 		}
 	}
-	adapts(c, 1424)
+	adapts(c, 1424, 0)
 	b.takes("relay", c.node)
 
 	// While nothing can be probed, a new agent has the sizes of the last one.
@@ -92,7 +93,8 @@ func TestPathMTU(t *testing.T) {
 			}
 		}
 	}
-	adapts(server, 1328)
+	adapts(server, 1328, 0)
 	narrow(1, 1500)
-	adapts(server, 1440)
+	// A search sends one larger probe, so each loss postpones the rise by the 20 s between searches.
+	adapts(server, 1440, 3*20*time.Second)
 }
