@@ -70,6 +70,8 @@ func New() (*os.File, error) {
 // to the pool only if the switch back worked; otherwise it ends together with
 // the goroutine. Goroutines that fn starts are NOT inside the namespace; child
 // processes that fn itself starts are. Do returns when fn has returned.
+//
+// fn never runs on the main thread, whose namespace /proc/net and /proc/PID/ns/net show.
 func Do(ns netns.NsHandle, fn func() error) error {
 	done := make(chan error, 1)
 	go func() {
@@ -77,6 +79,11 @@ func Do(ns netns.NsHandle, fn func() error) error {
 		result := errors.New("function ended its goroutine")
 		defer func() { done <- result }()
 		runtime.LockOSThread()
+		if onMainThread() {
+			result = Do(ns, fn) // runs on another thread, because this one is locked
+			runtime.UnlockOSThread()
+			return
+		}
 		origin, err := netns.GetFromPath(selfPath)
 		if err != nil {
 			runtime.UnlockOSThread()
@@ -109,7 +116,7 @@ func OwnThread(fn func()) {
 	go func() {
 		defer close(done)
 		runtime.LockOSThread() // never unlocked
-		if unix.Gettid() != os.Getpid() {
+		if !onMainThread() {
 			fn()
 			return
 		}
@@ -118,3 +125,6 @@ func OwnThread(fn func()) {
 	}()
 	<-done
 }
+
+// onMainThread reports whether the caller, which has locked its thread, runs on the main thread.
+func onMainThread() bool { return unix.Gettid() == os.Getpid() }

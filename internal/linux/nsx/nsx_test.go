@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/vishvananda/netns"
 	"go.uber.org/goleak"
@@ -116,6 +117,33 @@ func TestDoMany(t *testing.T) {
 		f.Close()
 		if err != nil || id != want {
 			t.Errorf("thread %s is in %v, %v", task.Name(), id, err)
+		}
+	}
+}
+
+// /proc/self/ns/net and /proc/net show the main thread's namespace to the whole process.
+func TestDoKeepsProcessNamespace(t *testing.T) {
+	want := current(t).String()
+	ns := netns.NsHandle(newNS(t).Fd())
+	// Each nested call locks one more thread, so the scheduler soon has to offer the main one.
+	var nest func(depth int) error
+	nest = func(depth int) error {
+		if depth > 0 {
+			return Do(ns, func() error { return nest(depth - 1) })
+		}
+		got, err := os.Readlink("/proc/self/ns/net")
+		if got != want {
+			t.Errorf("the process is in %s, want %s", got, want)
+		}
+		return err
+	}
+	// An idle main thread may be blocked in the network poller, which a timer interrupts.
+	ticker := time.NewTicker(time.Millisecond)
+	defer ticker.Stop()
+	for range 10 {
+		<-ticker.C
+		if err := nest(100); err != nil {
+			t.Fatal(err)
 		}
 	}
 }
