@@ -46,7 +46,8 @@ func isWire(name string) bool {
 // defaultInterfaces are those of the main table's default routes, which VPNs leave there. The
 // kernel lists the preferred ones first.
 func defaultInterfaces() (names []string) {
-	text, _ := os.ReadFile("/proc/net/route") // without it there is no choice
+	// Not /proc/net: it follows the main thread, which a library may have moved to another namespace.
+	text, _ := os.ReadFile("/proc/thread-self/net/route") // without it there is no choice
 	for line := range strings.Lines(string(text)) {
 		if f := strings.Fields(line); len(f) > 7 && f[1] == "00000000" && f[7] == "00000000" {
 			names = append(names, f[0])

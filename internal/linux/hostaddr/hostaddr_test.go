@@ -37,3 +37,20 @@ func TestAddresses(t *testing.T) {
 		t.Errorf("uplinks %q, want %q", uplinks, want)
 	}
 }
+
+// Outward must take routes and addresses from the same namespace, wherever the main thread is.
+func TestOutwardSkipsVPN(t *testing.T) {
+	t.Parallel()
+	host := testx.NewNetNS(t)
+	host.Run(t, "sh", "-ec", `ip link add uplink type veth peer name router; ip tuntap add vpn mode tun
+		ip link set uplink up; ip link set router up; ip link set vpn up
+		ip address add 198.51.100.2/24 dev uplink; ip route add default via 198.51.100.1
+		ip address add 10.8.0.2/24 dev vpn; ip route add 128.0.0.0/1 dev vpn`)
+	var got netip.Addr
+	if err := host.Do(func() error { got = Outward(); return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if want := netip.MustParseAddr("198.51.100.2"); got != want {
+		t.Errorf("Outward() = %v, want %v", got, want)
+	}
+}
