@@ -21,21 +21,17 @@ import (
 func TestFaultCrashSequence(t *testing.T) {
 	b, began := newLoneBed(t), time.Now()
 	const p = failpoint.NetSequence
-	arrivals := func(during func()) int {
-		before := b.table.Reached(string(p))
-		during()
-		return int(b.table.Reached(string(p)) - before)
-	}
-
-	crashes := arrivals(func() { b.runs("reference") })
-	if crashes < 5 {
-		t.Fatalf("an attach passes %s only %d times", p, crashes)
-	}
+	b.runs("reference")
 	want := b.endpointState("reference")
-	for n := 1; n <= crashes; n++ {
+
+	// Crash one request later each time, until an attach gets to its end. Counting the requests of
+	// the reference would include those of the repair that a late link notification triggers.
+	crashes := 0
+	for n := 1; crashes == n-1; n++ {
 		b.each(t, fmt.Sprintf("attach-%d", n), p, func() {
 			id := unique("sequence")
 			b.diesAt(p, n, crashOp{
+				before: func() { b.arm(failpoint.NetRunning, failctl.Crash, 1, 0) },
 				during: func() { b.runContainer(testx.Run{ID: id, Labels: networked()}) },
 				after: func() {
 					b.settled(id)
@@ -47,6 +43,10 @@ func TestFaultCrashSequence(t *testing.T) {
 				},
 			})
 		})
+		crashes = int(b.table.Fired(string(p)))
+	}
+	if crashes < 5 {
+		t.Fatalf("an attach passes %s only %d times", p, crashes)
 	}
 	b.removes("reference")
 
@@ -54,11 +54,11 @@ func TestFaultCrashSequence(t *testing.T) {
 		// The requests before the bridge is complete: count them up to a crash there.
 		op := b.newNodeHere()
 		op.before()
-		steps := arrivals(func() {
-			b.arm(failpoint.NetBridgeSet, failctl.Crash, 1, 0)
-			op.during()
-			b.awaitCrash(failpoint.NetBridgeSet)
-		})
+		before := b.table.Reached(string(p))
+		b.arm(failpoint.NetBridgeSet, failctl.Crash, 1, 0)
+		op.during()
+		b.awaitCrash(failpoint.NetBridgeSet)
+		steps := int(b.table.Reached(string(p)) - before)
 		b.restart("--init")
 		if steps < 3 {
 			t.Fatalf("a new bridge passes %s only %d times", p, steps)
