@@ -20,6 +20,7 @@ import (
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/broken"
+	"stellar.io/stellar/internal/testx/wait"
 )
 
 // brokenBed is what testdata/broken/README.md describes.
@@ -298,6 +299,7 @@ func (b *brokenBed) mend(t *testing.T, s broken.Setup) {
 		b.nodes[name].startAgent()
 	}
 	b.healthy(t)
+	b.awaitNoForwardRules(t)
 	for _, name := range again { // the next set-up may break what is set up last
 		b.nodes[name].routed(b.nodes["a"], b.nodes["b"], b.nodes["c"])
 		for id := range b.eps {
@@ -305,6 +307,20 @@ func (b *brokenBed) mend(t *testing.T, s broken.Setup) {
 				b.nodes[name].await(id, "attached")
 			}
 		}
+	}
+}
+
+// awaitNoForwardRules waits until the agents have deleted the exceptions that they added to a
+// set-up's firewall. Those would let packets through the next set-up's.
+func (b *brokenBed) awaitNoForwardRules(t *testing.T) {
+	t.Helper()
+	for _, n := range b.nodes {
+		wait.Until(t, n.name+" deletes the chain STELLAR", func() error {
+			if rules := n.host.Run(t, "sh", "-ec", "iptables-save; ip6tables-save"); strings.Contains(rules, "-j STELLAR") {
+				return errors.New(rules)
+			}
+			return nil
+		})
 	}
 }
 
