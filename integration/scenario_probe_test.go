@@ -25,6 +25,8 @@ var controlAddress = netip.MustParseAddrPort("127.0.0.1:7099")
 
 const largeReply = 6000
 
+const resendInterval = 300 * time.Millisecond
+
 // netnsRef names a network namespace without keeping it alive.
 type netnsRef struct {
 	path  string
@@ -74,7 +76,6 @@ func (r netnsRef) dial(proto string, to netip.AddrPort, timeout time.Duration) (
 // exchange sends a request and returns the reply: by TCP all until the end, by UDP one datagram.
 // It sends a datagram up to three times, resendInterval apart.
 func (r netnsRef) exchange(proto string, to netip.AddrPort, request string, timeout time.Duration) (string, error) {
-	const resendInterval = 300 * time.Millisecond
 	conn, err := r.dial(proto, to, timeout)
 	if err != nil {
 		return "", err
@@ -214,6 +215,14 @@ func (o *observation) reaches(p scenario.Path, timeout time.Duration) error {
 		return fmt.Errorf("%s answers %q in %d bytes, want %q", o.target(p), strings.TrimSpace(reply), len(reply), want)
 	}
 	return nil
+}
+
+// reachesRedialing is reaches for a UDP path, but takes a new socket if the first datagram is lost.
+func (o *observation) reachesRedialing(p scenario.Path, timeout time.Duration) error {
+	if err := o.reaches(p, resendInterval); !errors.Is(err, os.ErrDeadlineExceeded) {
+		return err
+	}
+	return o.reaches(p, timeout)
 }
 
 // isClosed returns an error if a path answers. A datagram carries tag, by which a responder also

@@ -61,7 +61,11 @@ func invariants(before, now *observation, next *scenario.World, e scenario.Event
 		case staysForbidden(w, next, e, p):
 			x = now.mustStayClosed(p, step)
 		case p.Proto == "udp" && w.Reach(p) == scenario.Allowed && next.Reach(p) == scenario.Allowed && !w.MayInterrupt(e, p) && slices.Contains(kept, p):
-			x = expectation{text: "uninterrupted: " + w.DescribePath(p), probe: func() error { return now.reaches(p, 10*time.Second) }}
+			reaches := now.reaches
+			if w.MayChangeSource(e, p) {
+				reaches = now.reachesRedialing
+			}
+			x = expectation{text: "uninterrupted: " + w.DescribePath(p), probe: func() error { return reaches(p, 10*time.Second) }}
 		default:
 			continue
 		}

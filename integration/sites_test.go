@@ -257,6 +257,8 @@ func TestEncryptAlways(t *testing.T) {
 		}
 		return strings.Join(seen, "; ")
 	}
+	const hostAddress = "192.0.2.1"
+	a.host.Run(t, "ping", "-c", "1", "-w", "30", "-I", hostAddress, eb.Address)
 	capture()
 	lost := a.pinging("ca", eb.Address)
 	a.cli("cluster", "set", "encrypt=always")
@@ -268,6 +270,10 @@ func TestEncryptAlways(t *testing.T) {
 	}
 	time.Sleep(3 * time.Second) // the next round of routes
 	capture()
+	a.host.Run(t, "ping", "-c", "1", "-w", "30", eb.Address)
+	if out, err := a.host.Output("ping", "-c", "1", "-W", "1", "-I", hostAddress, eb.Address); err == nil {
+		t.Errorf("the tunnel accepts the host's own address, to which replies go in plain text:\n%s", out)
+	}
 	there, back := a.pinging("ca", eb.Address), b.pinging("cb", ea.Address)
 	restart := func(n *node) {
 		n.startAgent()

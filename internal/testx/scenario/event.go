@@ -246,6 +246,15 @@ func (w *World) MayInterrupt(e Event, p Path) bool {
 	})
 }
 
+// MayChangeSource reports whether an event may move a host's path to a container into the tunnel.
+// Only new sockets get the source address that the tunnel accepts (sites.md, "Encryption").
+func (w *World) MayChangeSource(e Event, p Path) bool {
+	if e.Kind != ToggleEncrypt || w.Encrypt || p.IPv6 {
+		return false
+	}
+	return p.From.Kind == FromHost && p.At == AtContainer && w.insideSite(p) && w.NodeOf(p.From) != w.Containers[p.To].Node
+}
+
 // insideSite reports whether a path does not use its site's line.
 func (w *World) insideSite(p Path) bool {
 	ends := w.ends(p)
