@@ -240,12 +240,6 @@ func (b *brokenBed) wreck(t *testing.T, s broken.Setup) {
 	for _, name := range slices.Concat(s.Stop, s.Restart) {
 		_ = b.nodes[name].stopAgent(syscall.SIGKILL)
 	}
-	for _, n := range b.nodes {
-		if len(s.Stop) > 0 && !slices.Contains(s.Stop, n.name) {
-			// The one that was stopped may have led; without a quorum there is none.
-			_, _ = n.run("wait", "leader", "--timeout", "10s")
-		}
-	}
 	for _, name := range s.Pause {
 		_ = b.nodes[name].agent.Process.Signal(syscall.SIGSTOP)
 	}
@@ -264,11 +258,30 @@ func (b *brokenBed) wreck(t *testing.T, s broken.Setup) {
 		n.startAgent()
 		n.awaitReady()
 	}
+	b.awaitLeaderWithout(t, slices.Concat(s.Stop, s.Restart, s.Pause))
 	if err := b.sh(s.On, s.Break); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range s.Restart {
 		b.nodes[name].launch()
+	}
+}
+
+// awaitLeaderWithout waits until the other nodes have a leader among themselves, if they are a
+// quorum. `stellar wait leader` would accept a dead leader until the heartbeat timeout.
+func (b *brokenBed) awaitLeaderWithout(t *testing.T, away []string) {
+	t.Helper()
+	var running []*node
+	for name, n := range b.nodes {
+		if !slices.Contains(away, name) {
+			running = append(running, n)
+		}
+	}
+	if 2*len(running) <= len(b.nodes) {
+		return
+	}
+	for _, n := range running {
+		leaderIn(t, running, n)
 	}
 }
 
