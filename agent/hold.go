@@ -118,15 +118,23 @@ func (j *job) finishArrivals(ctx context.Context) {
 		return
 	}
 	j.record = j.representative()
-	held := j.allReady() && j.nameFiles(ctx) && j.cfg.Hold != nil && j.cfg.Hold.Release(j.Key, j.pid)
+	if j.allReady() && j.nameFiles(ctx) && j.cfg.Hold != nil && j.cfg.Hold.Release(j.Key, j.pid) {
+		j.markHeld()
+	}
 	for _, a := range j.arrived {
 		j.record = a.record
-		if held && j.grade != GradeSync {
-			j.mu.Lock()
-			j.grade, j.shown.Grade = GradeHeld, GradeHeld
-			j.mu.Unlock()
-		}
 		j.reportAttached(a.adopted, a.phases)
+	}
+}
+
+// markHeld grades the container's endpoints, including those that an earlier pass attached.
+func (j *job) markHeld() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, r := range j.order {
+		if r.shown.isUp() && r.grade != GradeSync {
+			r.grade, r.shown.Grade = GradeHeld, GradeHeld
+		}
 	}
 }
 

@@ -214,18 +214,7 @@ func TestHoldEndsAfterLastInterface(t *testing.T) {
 		}
 		b.c.exit(x)
 		b.wait(time.Second)
-		attaches := 0
-		b.k.mu.Lock()
-		b.k.fail = func(op string) error {
-			if op != "attach" {
-				return nil
-			}
-			if attaches++; attaches == 2 {
-				return errors.New("injected failure")
-			}
-			return nil
-		}
-		b.k.mu.Unlock()
+		b.failSecondAttach()
 		p := b.creating(x)
 		if _, _, err := b.a.Await(b.within(time.Minute), x.Key, p.pid); err != nil {
 			b.Error(err)
@@ -235,6 +224,37 @@ func TestHoldEndsAfterLastInterface(t *testing.T) {
 		b.wait(time.Second)
 		if len(hold.links) < 2 || slices.Min(hold.links) != 3 {
 			b.Errorf("links at each release: %v", hold.links)
+		}
+	})
+}
+
+func (b *bed) failSecondAttach() {
+	attaches := 0
+	b.k.mu.Lock()
+	b.k.fail = func(op string) error {
+		if op != "attach" {
+			return nil
+		}
+		if attaches++; attaches == 2 {
+			return errors.New("injected failure")
+		}
+		return nil
+	}
+	b.k.mu.Unlock()
+}
+
+// TestHeldGradeAfterRetry: the endpoints that came up before the retry of another were held, too.
+func TestHeldGradeAfterRetry(t *testing.T) {
+	withNetworks(t, func(b *bed) Hold { return &countingHold{k: b.k} }, func(b *bed, _ *threeNetworks) {
+		x := b.c.create(key("web"), in("front,back"))
+		b.wait(time.Second)
+		b.failSecondAttach()
+		b.c.task(x)
+		b.wait(time.Second)
+		for _, e := range b.wantIn("web", "front eth0 attached*, back eth1 attached") {
+			if e.Grade != GradeHeld {
+				b.Errorf("%s has the grade %s", e.Network, e.Grade)
+			}
 		}
 	})
 }
