@@ -82,7 +82,14 @@ func TestContainerInSeveralNetworks(t *testing.T) {
 			labels["stellar.io/publish"] = "8080:80"
 		}
 		b.runContainer(testx.Run{ID: id, Labels: labels, Flags: flags, Args: serves(id)})
-		all := b.awaitNetworks(id, "back front*")
+		var all []endpoint
+		// inspect makes one call per endpoint, and the hold may end between them.
+		b.eventually(id+" has one grade in both networks", func() error {
+			if all = b.awaitNetworks(id, "back front*"); all[0].Ready != all[1].Ready {
+				return fmt.Errorf("%+v", all)
+			}
+			return nil
+		})
 		var saw string
 		b.eventually(id+" has listed its addresses", func() (err error) {
 			if saw, err = b.containerd.Logs("default", id); err == nil && saw == "" {
@@ -91,7 +98,7 @@ func TestContainerInSeveralNetworks(t *testing.T) {
 			return err
 		})
 		for _, e := range all {
-			if e.Ready != all[0].Ready || id == "wrapped" && e.Ready != "sync" || e.Ready != "late" && !strings.Contains(saw, " "+e.Address+"/") {
+			if id == "wrapped" && e.Ready != "sync" || e.Ready != "late" && !strings.Contains(saw, " "+e.Address+"/") {
 				t.Errorf("%s was ready %q in %s, and its first program saw:\n%s", id, e.Ready, e.Network, saw)
 			}
 		}
