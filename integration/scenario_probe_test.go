@@ -25,7 +25,11 @@ var controlAddress = netip.MustParseAddrPort("127.0.0.1:7099")
 
 const largeReply = 6000
 
-const resendInterval = 300 * time.Millisecond
+// A probe sends its datagram up to maxSends times, resendInterval apart.
+const (
+	maxSends       = 3
+	resendInterval = 300 * time.Millisecond
+)
 
 // netnsRef names a network namespace without keeping it alive.
 type netnsRef struct {
@@ -74,8 +78,11 @@ func (r netnsRef) dial(proto string, to netip.AddrPort, timeout time.Duration) (
 }
 
 // exchange sends a request and returns the reply: by TCP all until the end, by UDP one datagram.
-// It sends a datagram up to three times, resendInterval apart.
 func (r netnsRef) exchange(proto string, to netip.AddrPort, request string, timeout time.Duration) (string, error) {
+	return r.exchangeWithin(maxSends, proto, to, request, timeout)
+}
+
+func (r netnsRef) exchangeWithin(sends int, proto string, to netip.AddrPort, request string, timeout time.Duration) (string, error) {
 	conn, err := r.dial(proto, to, timeout)
 	if err != nil {
 		return "", err
@@ -92,7 +99,7 @@ func (r netnsRef) exchange(proto string, to netip.AddrPort, request string, time
 	}
 	buf := make([]byte, 1500)
 	for sent := 1; ; sent++ {
-		last, limit := sent == 3 || timeout <= resendInterval, resendInterval
+		last, limit := sent == sends || timeout <= resendInterval, resendInterval
 		if last {
 			limit = timeout
 		}
@@ -193,8 +200,12 @@ func hostOf(addr netip.Addr) string {
 // reaches returns an error unless the right port of the right container answers in full, and sees
 // another container and the stranger under their own addresses.
 func (o *observation) reaches(p scenario.Path, timeout time.Duration) error {
+	return o.reachesWithin(maxSends, p, timeout)
+}
+
+func (o *observation) reachesWithin(sends int, p scenario.Path, timeout time.Duration) error {
 	request := map[string]string{"udp": "?"}[p.Proto]
-	reply, err := o.sources[p.From].exchange(p.Proto, o.target(p), request, timeout)
+	reply, err := o.sources[p.From].exchangeWithin(sends, p.Proto, o.target(p), request, timeout)
 	if err != nil {
 		return fmt.Errorf("after %d bytes: %w", len(reply), err)
 	}
@@ -219,10 +230,10 @@ func (o *observation) reaches(p scenario.Path, timeout time.Duration) error {
 
 // reachesRedialing is reaches for a UDP path, but takes a new socket if the first datagram is lost.
 func (o *observation) reachesRedialing(p scenario.Path, timeout time.Duration) error {
-	if err := o.reaches(p, resendInterval); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if err := o.reachesWithin(1, p, resendInterval); !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
-	return o.reaches(p, timeout)
+	return o.reachesWithin(maxSends-1, p, timeout)
 }
 
 // isClosed returns an error if a path answers. A datagram carries tag, by which a responder also
