@@ -79,10 +79,10 @@ func (r netnsRef) dial(proto string, to netip.AddrPort, timeout time.Duration) (
 
 // exchange sends a request and returns the reply: by TCP all until the end, by UDP one datagram.
 func (r netnsRef) exchange(proto string, to netip.AddrPort, request string, timeout time.Duration) (string, error) {
-	return r.exchangeWithin(maxSends, proto, to, request, timeout)
+	return r.exchangeWithSends(maxSends, proto, to, request, timeout)
 }
 
-func (r netnsRef) exchangeWithin(sends int, proto string, to netip.AddrPort, request string, timeout time.Duration) (string, error) {
+func (r netnsRef) exchangeWithSends(sends int, proto string, to netip.AddrPort, request string, timeout time.Duration) (string, error) {
 	conn, err := r.dial(proto, to, timeout)
 	if err != nil {
 		return "", err
@@ -200,12 +200,12 @@ func hostOf(addr netip.Addr) string {
 // reaches returns an error unless the right port of the right container answers in full, and sees
 // another container and the stranger under their own addresses.
 func (o *observation) reaches(p scenario.Path, timeout time.Duration) error {
-	return o.reachesWithin(maxSends, p, timeout)
+	return o.reachesWithSends(maxSends, p, timeout)
 }
 
-func (o *observation) reachesWithin(sends int, p scenario.Path, timeout time.Duration) error {
+func (o *observation) reachesWithSends(sends int, p scenario.Path, timeout time.Duration) error {
 	request := map[string]string{"udp": "?"}[p.Proto]
-	reply, err := o.sources[p.From].exchangeWithin(sends, p.Proto, o.target(p), request, timeout)
+	reply, err := o.sources[p.From].exchangeWithSends(sends, p.Proto, o.target(p), request, timeout)
 	if err != nil {
 		return fmt.Errorf("after %d bytes: %w", len(reply), err)
 	}
@@ -230,10 +230,10 @@ func (o *observation) reachesWithin(sends int, p scenario.Path, timeout time.Dur
 
 // reachesRedialing is reaches for a UDP path, but takes a new socket if the first datagram is lost.
 func (o *observation) reachesRedialing(p scenario.Path, timeout time.Duration) error {
-	if err := o.reachesWithin(1, p, resendInterval); !errors.Is(err, os.ErrDeadlineExceeded) {
+	if err := o.reachesWithSends(1, p, resendInterval); !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
-	return o.reachesWithin(maxSends-1, p, timeout)
+	return o.reachesWithSends(maxSends-1, p, timeout)
 }
 
 // isClosed returns an error if a path answers. A datagram carries tag, by which a responder also
