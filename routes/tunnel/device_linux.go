@@ -1,7 +1,6 @@
 package tunnel
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -127,7 +126,6 @@ func (d *Device) read(want []Peer, attempts map[Key]attempt) (r reading, contact
 	for i := range dev.Peers {
 		k := Key(dev.Peers[i].PublicKey)
 		h := last.observe(k, hasOf(&dev.Peers[i], names), r.at)
-		h.lowerKey = bytes.Compare(k[:], d.public[:]) < 0
 		if dialable[k] {
 			h.Tries = attempts[k].tries
 		}
@@ -213,7 +211,7 @@ func (d *Device) round(attempts map[Key]attempt) (alive map[Key]bool, interval t
 			attempts[p.Key] = attempts[p.Key].suspected(r.at)
 		}
 	}
-	changes := plan(want, r.peers, attempts, r.at, complete)
+	changes := plan(d.public, want, r.peers, attempts, r.at, complete)
 	interval = fastInterval
 	if len(changes) == 0 {
 		interval = nextRound(want, r.peers, attempts, r.at, d.idleInterval)

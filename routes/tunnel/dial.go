@@ -21,6 +21,8 @@ const (
 	// yieldDelay is added at one end of a pair. Two handshakes that cross cancel each other, and
 	// would do so again if both ends waited equally long.
 	yieldDelay = 400 * time.Millisecond
+	// firstDialDelay puts that end's first dial between the other end's first two.
+	firstDialDelay = firstTimeout / 2
 )
 
 const (
@@ -37,7 +39,8 @@ const (
 type attempt struct {
 	tries   int       // dials since the peer last answered
 	turn    int       // of the rotation through the endpoints
-	since   time.Time // of the last dial
+	since   time.Time // of the last dial, or the start of firstDialDelay
+	delayed bool      // firstDialDelay has started
 	suspect time.Time // since when the session is in doubt; zero: it is not
 
 	at        []netip.AddrPort // Peer.At in the last round
@@ -77,8 +80,26 @@ func (a *attempt) update(p Peer, h has, now time.Time) {
 	}
 }
 
+// yields breaks the tie where both ends of a pair can dial: the one with the higher key dials later.
+func yields(self Key, p Peer) bool {
+	return len(p.At) > 0 && !p.Behind && slices.Compare(self[:], p.Key[:]) > 0
+}
+
+// delayFirstDial reports whether a peer that has just become used is left to dial first. Both ends
+// learn of that at once. Handshakes that cross can leave WireGuard with an unconfirmed keypair:
+// at the next handshake it then discards the keypair in use, and the packets in flight with it.
+func (a *attempt) delayFirstDial(self Key, p Peer, h has, now time.Time) bool {
+	if !p.Used || h.keepalive > 0 || h.Alive(now) || !yields(self, p) {
+		return false
+	}
+	if !a.delayed {
+		a.delayed, a.since = true, now
+	}
+	return now.Sub(a.since) < firstDialDelay
+}
+
 // due reports whether the peer has to be dialled now.
-func (a *attempt) due(p Peer, h has, now time.Time) bool {
+func (a *attempt) due(self Key, p Peer, h has, now time.Time) bool {
 	inbound := len(p.At) == 0
 	switch {
 	case !p.Used:
@@ -95,7 +116,7 @@ func (a *attempt) due(p Peer, h has, now time.Time) bool {
 		return false // the device has nothing to forget, and the peer will dial
 	}
 	var delay time.Duration
-	if inbound || !p.Behind && h.lowerKey {
+	if inbound || yields(self, p) {
 		delay = yieldDelay
 	}
 	timeout := a.timeout(p)

@@ -15,6 +15,7 @@ type script struct {
 	t        *testing.T
 	now      time.Time
 	step     time.Duration // of the wall clock
+	self     Key
 	peer     Peer
 	device   has
 	complete bool
@@ -55,7 +56,7 @@ func (s *script) run(d time.Duration) (dials []string) {
 	for end := s.now.Add(d); ; {
 		s.last = reading{s.now, map[Key]has{s.peer.Key: s.last.observe(s.peer.Key, s.device, s.now)}}
 		want := []Peer{s.peer}
-		changes := plan(want, s.last.peers, s.attempts, s.now, s.complete)
+		changes := plan(s.self, want, s.last.peers, s.attempts, s.now, s.complete)
 		interval := nextRound(want, s.last.peers, s.attempts, s.now, idleInterval)
 		for _, c := range changes {
 			interval = fastInterval
@@ -138,22 +139,75 @@ func TestPeerBecomesUsed(t *testing.T) {
 func TestFirstHandshakeOfHiddenPeer(t *testing.T) {
 	t.Parallel()
 	now, attempts, want := time.Now(), map[Key]attempt{}, []Peer{{Key: Key{1}, Used: true}}
-	plan(want, nil, attempts, now, true)
+	plan(Key{}, want, nil, attempts, now, true)
 	if got := nextRound(want, map[Key]has{{1}: {}}, attempts, now.Add(time.Second), idleInterval); got != fastInterval {
 		t.Errorf("the next round is in %s", got)
 	}
 }
 
 func TestCrossedHandshakes(t *testing.T) {
-	for lowerKey, want := range map[bool]string{false: "500ms:1", true: "900ms:1"} {
+	for self, want := range map[Key]string{{0}: "500ms:1", {2}: "900ms:1"} {
 		t.Run(want, func(t *testing.T) {
 			s := newScript(t)
 			s.peer.Behind = false
 			s.rehandshake()
 			s.expect(suspectTimeout, "500ms:1")
-			s.device.Received, s.device.lowerKey = initiationSize, lowerKey
+			s.device.Received, s.self = initiationSize, self
 			s.expect(time.Second, want)
 		})
+	}
+}
+
+// TestOneEndDialsFirst: both ends of a pair learn at once that it uses the tunnel. Setting a
+// keepalive starts a handshake.
+func TestOneEndDialsFirst(t *testing.T) {
+	t.Parallel()
+	now, low, high := time.Now(), Key{1}, Key{2}
+	unused := map[Key]has{low: {}, high: {}}
+	stale := has{Contact: Contact{Handshake: now.Add(-time.Hour)}, inherited: now}
+	for _, tt := range []struct {
+		name                 string
+		have                 map[Key]has
+		behindNAT, noLeader  bool
+		wantHigherKeyDialing bool
+	}{
+		{name: "new peer"},
+		{name: "unused peer", have: unused},
+		{name: "stale session of an earlier agent", have: map[Key]has{low: stale, high: stale}},
+		{name: "behind a NAT", have: unused, behindNAT: true, wantHigherKeyDialing: true},
+		{name: "reboot without a leader", noLeader: true, wantHigherKeyDialing: true},
+	} {
+		dials := func(self, peer Key) bool {
+			want := []Peer{{Key: peer, At: at("192.0.2.1"), Used: true, Behind: tt.behindNAT}}
+			changes := plan(self, want, tt.have, map[Key]attempt{}, now, !tt.noLeader)
+			return slices.ContainsFunc(changes, func(c change) bool { return c.peer.keepalive() > 0 })
+		}
+		if lower, higher := dials(low, high), dials(high, low); !lower || higher != tt.wantHigherKeyDialing {
+			t.Errorf("%s: the lower key dials: %t, the higher key: %t", tt.name, lower, higher)
+		}
+	}
+}
+
+// newYieldingScript has the node with the higher key, just as its peer becomes used.
+func newYieldingScript(t *testing.T) *script {
+	s := newScript(t)
+	s.self, s.peer.Behind, s.peer.Used, s.device = Key{2}, false, false, has{}
+	s.expect(time.Minute, "")
+	s.peer.Used = true
+	return s
+}
+
+func TestYieldingEndDialsSilentPeer(t *testing.T) {
+	newYieldingScript(t).expect(2*time.Second, "300ms:1 1.2s:2")
+}
+
+func TestYieldingEndKeepsPeersSession(t *testing.T) {
+	s := newYieldingScript(t)
+	s.expect(fastInterval, "")
+	s.handshake()
+	s.expect(time.Minute, "")
+	if s.device.keepalive != keepalive {
+		t.Errorf("the keepalive is %s, want %s", s.device.keepalive, keepalive)
 	}
 }
 

@@ -19,8 +19,6 @@ type has struct {
 	// inherited is the time of the first reading, while stamp is older than that. The clock may
 	// have stepped in between, so Handshake is a guess.
 	inherited time.Time
-	// lowerKey: the peer's key is less than this node's.
-	lowerKey bool
 }
 
 // reading is the device's peers at one time. The zero value precedes the first reading.

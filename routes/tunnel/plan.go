@@ -45,7 +45,7 @@ type change struct {
 // plan says what to change so that the device has the wanted peers. It is pure but for
 // attempts, which it brings up to date. Before all that is wanted is known (complete), peers
 // are added, and those that are there keep their subnets.
-func plan(want []Peer, have map[Key]has, attempts map[Key]attempt, now time.Time, complete bool) (out []change) {
+func plan(self Key, want []Peer, have map[Key]has, attempts map[Key]attempt, now time.Time, complete bool) (out []change) {
 	wanted := make(map[Key]bool, len(want))
 	for _, p := range want {
 		wanted[p.Key] = true
@@ -54,16 +54,23 @@ func plan(want []Peer, have map[Key]has, attempts map[Key]attempt, now time.Time
 			p.Subnets, p.Used = h.subnets, p.Used && h.keepalive > 0
 		}
 		a := attempts[p.Key]
+		if !known {
+			a = attempt{}
+		}
 		a.update(p, h, now)
+		// No delay while incomplete: the next round would take the peer for unused.
+		if complete && a.delayFirstDial(self, p, h, now) {
+			p.Used = false // setting the keepalive would start a handshake
+		}
 		c := change{key: p.Key, node: p.Node, peer: p}
 		switch {
 		case !known:
-			a = attempt{at: p.At}
-			if c.at = a.dial(p, h, now); !p.Used {
-				a = attempt{at: p.At}
+			dialled := a
+			if c.at = dialled.dial(p, h, now); p.Used {
+				a = dialled
 			}
 			out = append(out, c)
-		case a.due(p, h, now):
+		case a.due(self, p, h, now):
 			c.anew, c.at = true, a.dial(p, h, now)
 			out = append(out, c)
 		case !complete:

@@ -49,7 +49,7 @@ func TestPlan(t *testing.T) {
 		{"not wanted", nil, map[Key]has{{2}: alive}, attempt{}, true, func(c []change) bool { return len(c) == 1 && c[0].remove }},
 	} {
 		tried := map[Key]attempt{{1}: tt.tried}
-		if got := plan(tt.want, tt.have, tried, now, tt.complete); !tt.check(got) {
+		if got := plan(Key{}, tt.want, tt.have, tried, now, tt.complete); !tt.check(got) {
 			t.Errorf("%s: %+v", tt.name, got)
 		}
 	}

@@ -37,7 +37,11 @@ func TestKernelSilentPeers(t *testing.T) {
 						return err
 					}
 					for _, p := range peers {
-						if h := r.peers[p.Key]; h.Endpoint != p.At[0] || h.keepalive != keepalive || !slices.Equal(sorted(h.subnets), p.Subnets) {
+						wantKeepalive := keepalive
+						if attempts[p.Key].tries == 0 && yields(d.public, p) {
+							wantKeepalive = 0
+						}
+						if h := r.peers[p.Key]; h.Endpoint != p.At[0] || h.keepalive != wantKeepalive || !slices.Equal(sorted(h.subnets), p.Subnets) {
 							return fmt.Errorf("after %d tries %s has endpoint %s, keepalive %s and %d subnets", h.Tries, p.Node, h.Endpoint, h.keepalive, len(h.subnets))
 						}
 					}
