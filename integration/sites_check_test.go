@@ -104,6 +104,10 @@ func TestCheckEvents(t *testing.T) {
 		}
 	}
 	healthy()
+	// Silence proves nothing about a peer that has never answered a probe.
+	h.d.sees(h.server, "ready tunnel alive")
+	h.server.sees(h.d, "ready tunnel alive")
+	h.b.sees(h.d, "ready relay alive")
 
 	wall("meta l4proto udp drop")
 	if out, _ := h.d.run("check"); !strings.Contains(out, "udp-filtered") {
