@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"syscall"
 	"time"
 
@@ -52,7 +53,7 @@ func (c *Client) fail(ctx context.Context, err error) error {
 		return e
 	}
 	code := codes[ce.Code()]
-	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
+	if _, ioFailed := errors.AsType[*net.OpError](err); (ioFailed && code != api.CodeTimeout) || errors.Is(err, io.ErrUnexpectedEOF) {
 		code = api.CodeUnreachable // it died in the middle of the answer
 	}
 	switch code {

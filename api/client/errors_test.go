@@ -2,6 +2,11 @@ package client
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,5 +28,22 @@ func TestTimeoutEndsContext(t *testing.T) {
 				t.Errorf("%s before the deadline: error %v, context %v", left, err, ctx.Err())
 			}
 		})
+	}
+}
+
+// TestBrokenStreamIsUnreachable: connect calls every failed read in a stream a protocol error. The
+// read gets net.ErrClosed if net/http has closed the connection after a failed write.
+func TestBrokenStreamIsUnreachable(t *testing.T) {
+	for _, cause := range []error{
+		io.ErrUnexpectedEOF,
+		&net.OpError{Op: "read", Err: net.ErrClosed},
+		&net.OpError{Op: "read", Err: os.NewSyscallError("read", syscall.ECONNRESET)},
+		&net.OpError{Op: "read", Err: os.NewSyscallError("read", syscall.ETIMEDOUT)},
+		&net.OpError{Op: "write", Err: os.NewSyscallError("write", syscall.EPIPE)},
+	} {
+		err := (&Client{}).fail(t.Context(), connect.NewError(connect.CodeInvalidArgument, fmt.Errorf("incomplete envelope: %w", cause)))
+		if code := api.CodeOf(err); code != api.CodeUnreachable {
+			t.Errorf("%v: code %s, want %s", cause, code, api.CodeUnreachable)
+		}
 	}
 }
