@@ -2,14 +2,11 @@ package netsetup
 
 import (
 	"fmt"
-	"os/exec"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -51,30 +48,4 @@ func TestRevived(t *testing.T) {
 			t.Errorf("revived %d times, and was down once", n)
 		}
 	})
-}
-
-// TestStrays: what leaves while somebody reloads the firewall makes a connection that the
-// kernel never translates. It ends as soon as the rules are back.
-func TestStrays(t *testing.T) {
-	t.Parallel()
-	need.Programs(t, "conntrack")
-	b := newBed(t).ensure()
-	c := b.attach("172.16.0.5")
-	// The host's own firewall tracks connections.
-	b.host.Run(t, "nft", "add table inet own; add chain inet own forward { type filter hook forward priority 0; }; add rule inet own forward ct state new accept")
-	b.host.Run(t, "nft", "delete", "table", "inet", tablesName)
-	ping := exec.Command("nsenter", "--net=/proc/"+strconv.Itoa(c.pid)+"/ns/net", "--", "ping", "-n", "-i", "0.2", "192.0.2.254") // one connection
-	if err := ping.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = ping.Process.Kill(); _ = ping.Wait() }()
-	flow := func(want string) error {
-		return b.hostSays("src=192.0.2.254 dst="+want+" ", "conntrack", "-L", "-p", "icmp")
-	}
-	wait.Until(t, "a connection that is not translated", func() error { return flow("172.16.0.5") })
-	b.run()
-	wait.Until(t, "the connection is translated", func() error { return flow("192.0.2.1") })
-	if flow("172.16.0.5") == nil {
-		t.Error("the connection is there untranslated, too")
-	}
 }

@@ -1,6 +1,8 @@
 package netsetup
 
 import (
+	"slices"
+
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
@@ -13,15 +15,31 @@ import (
 // kernel translates the first packet of a connection or none: one that began while somebody
 // reloaded the firewall would stay like that for as long as it sends. TCP that was answered
 // works, by a way of somebody's own.
-func stray(f nlx.Flow, networks *networkList, prefix ula.Prefix) bool {
-	from := f.Src.Addr()
-	return networks.isLocal(unmapped(prefix, from)) && !networks.of(unmapped(prefix, f.Dst.Addr())).Prefix.IsValid() && f.ReplyDst == from && f.TCPState <= nl.TCP_CONNTRACK_SYN_SENT
+//
+// The destination counts as masquerading sees it, after DNAT. Connections to the host or its
+// published ports do not leave, and deleting one would lose the reply that is under way.
+func stray(f nlx.Flow, networks *networkList, prefix ula.Prefix, host []nlx.Addr) bool {
+	from, to := f.Src.Addr(), f.ReplySrc.Addr()
+	if !networks.isLocal(unmapped(prefix, from)) || f.ReplyDst != from || f.TCPState > nl.TCP_CONNTRACK_SYN_SENT {
+		return false
+	}
+	toHost := slices.ContainsFunc(host, func(a nlx.Addr) bool { return a.Prefix.Addr() == to })
+	return !toHost && !networks.of(unmapped(prefix, to)).Prefix.IsValid()
 }
 
 // forgetStrays deletes them, so that their next packets are translated.
 func (n *Network) forgetStrays() error {
 	if !n.cfg.Masquerade || n.table.len() == 0 {
 		return nil
+	}
+	route, err := n.conn()
+	if err != nil {
+		return err
+	}
+	host, err := route.FamilyAddrs(unix.AF_UNSPEC)
+	n.release(route)
+	if err != nil {
+		return err
 	}
 	c, err := nlx.Dial(n.hostNS(), unix.NETLINK_NETFILTER)
 	if err != nil {
@@ -32,7 +50,7 @@ func (n *Network) forgetStrays() error {
 	if prefix.IsValid() {
 		c.IncludeIPv6()
 	}
-	deleted, err := c.DeleteFlowsIf(func(f nlx.Flow) bool { return stray(f, n.networks.Load(), prefix) })
+	deleted, err := c.DeleteFlowsIf(func(f nlx.Flow) bool { return stray(f, n.networks.Load(), prefix, host) })
 	if deleted > 0 {
 		n.log.Info("flushed connections that started before masquerading was set up", "count", deleted)
 	}

@@ -242,8 +242,9 @@ func (w *watch) poll(ctx context.Context) error {
 		errs = append(errs, w.ports(ctx))
 	}
 	if w.strays && time.Since(w.straysAt) > straysEvery {
-		w.strays, w.straysAt = false, time.Now()
-		errs = append(errs, w.n.forgetStrays())
+		err := w.n.forgetStrays()
+		w.strays, w.straysAt = err != nil, time.Now()
+		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
 }
