@@ -64,3 +64,22 @@ func TestStraysSparesHostFlows(t *testing.T) {
 		}
 	})
 }
+
+// TestUDPPortsAfterReload: a client whose first datagram arrives while the rules are gone reaches
+// the published port once they are back, although it never stops sending.
+func TestUDPPortsAfterReload(t *testing.T) {
+	t.Parallel()
+	b := newBed(t).withUplink6().ensure().switchIPv6(prefixA)
+	c := b.publishesBoth("172.16.0.10", "53:80/udp")
+	if err := b.n.forgetMoved(t.Context()); err != nil { // the flush that follows a start
+		t.Fatal(err)
+	}
+	b.host.Run(t, "nft", "flush ruleset; table inet own { chain input { type filter hook input priority 0; ct state new accept; }; }")
+	client4, client6 := b.talker(), dialUDP6(t, b.lan.Outside.Do, "["+lanHost6+"]:53")
+	if c.led(client4) == nil || c.led(client6) == nil {
+		t.Fatal("an answer while the rules are gone")
+	}
+	b.run()
+	wait.Until(t, "the container answers by IPv4", func() error { return c.led(client4) })
+	wait.Until(t, "the container answers by IPv6", func() error { return c.led(client6) })
+}

@@ -23,6 +23,14 @@ func (p *Publisher) noteMoved(ports []publish.Port) {
 	}
 }
 
+// noteRepaired has Forget look at all published ports: the kernel never translates a connection
+// whose first datagram arrived while the rules were gone.
+func (p *Publisher) noteRepaired() {
+	p.repaired.Store(true)
+	p.cfg.Moved()
+	p.cfg.Repaired()
+}
+
 // addUDP adds the host's port numbers of the UDP ports to set.
 func addUDP(set map[uint16]bool, ports []publish.Port) {
 	for _, port := range ports {
@@ -41,6 +49,13 @@ func (p *Publisher) Forget() error { return errors.Join(p.retryIPv6(), p.forgetM
 func (p *Publisher) forgetMoved() error {
 	p.mu.Lock()
 	moved, sweep := p.moved, p.sweep
+	if repaired := p.repaired.Swap(false); sweep || repaired && p.table != nil {
+		for _, t := range []*table{p.table, p.v6.open} {
+			for _, ports := range t.ByOwner() {
+				addUDP(moved, ports)
+			}
+		}
+	}
 	if len(moved) == 0 && !sweep {
 		p.mu.Unlock()
 		return nil
@@ -48,13 +63,6 @@ func (p *Publisher) forgetMoved() error {
 	prefix := p.prefix()
 	ipv6 := p.movedIPv6 || prefix.IsValid()
 	p.moved, p.sweep, p.movedIPv6 = map[uint16]bool{}, false, false
-	if sweep {
-		for _, t := range []*table{p.table, p.v6.open} {
-			for _, ports := range t.ByOwner() {
-				addUDP(moved, ports)
-			}
-		}
-	}
 	now := map[uint16][]publish.Entry[netip.Addr]{}
 	for port := range moved {
 		now[port] = slices.Clone(p.table.At(unix.IPPROTO_UDP, port))

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/rules"
@@ -34,6 +35,9 @@ func (e *HeldError) Error() string {
 type Publisher struct {
 	cfg     Config
 	section *rules.Section
+	// repaired: the tables were restored since the last Forget, so any published port may have led
+	// elsewhere. The keeper sets it, possibly while mu is held.
+	repaired atomic.Bool
 
 	mu      sync.Mutex // guards table and the order of changes in the kernel
 	table   *table     // for IPv4 clients; nil: what an earlier process left is not read yet
@@ -49,7 +53,9 @@ type Publisher struct {
 
 // New changes nothing.
 func New(c Config) *Publisher {
-	return &Publisher{cfg: c, section: c.Keeper.Section(TableName, c.Repaired, rules.IPv4, rules.Bridge), moved: map[uint16]bool{}}
+	p := &Publisher{cfg: c, moved: map[uint16]bool{}}
+	p.section = c.Keeper.Section(TableName, p.noteRepaired, rules.IPv4, rules.Bridge)
+	return p
 }
 
 // load takes over what an earlier process has published. p.mu is held.
