@@ -71,7 +71,11 @@ func newNerdctlBedInMode(t *testing.T, mode string, pluginFolders ...string) *ne
 	if err := placePlugins(dir, pluginFolders); err != nil {
 		t.Fatal(err)
 	}
-	n := startNode(t, nodeOptions{mode: mode, version: testx.V2, through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}})
+	n := startNode(t, nodeOptions{mode: mode, version: testx.V2, through: []string{"unshare", "-m", "sh", "-c", ownFolders, dir}, noAgent: true})
+	// Without state-dir, the first container can start before the hold has found its bundle.
+	n.flags = []string{"--config", n.holdConfig(true)}
+	n.startAgent("--init")
+	n.awaitReady()
 	b := &nerdctlBed{node: n, dir: dir, nerdctl: nerdctl}
 	t.Cleanup(func() {
 		out, err := b.do("ps", "-aq")
