@@ -35,9 +35,16 @@ func (n *node) asker(id string) *asker {
 		PID     int
 		Gateway string
 	}
-	if err := json.Unmarshal([]byte(n.cli("endpoint", "inspect", id, "-o", "json")), &d); err != nil {
-		n.t.Fatal(err)
-	}
+	// An endpoint that CNI attached has no pid until the agent has seen the task.
+	n.eventually(id+" has a pid", func() error {
+		if err := json.Unmarshal([]byte(n.cli("endpoint", "inspect", id, "-o", "json")), &d); err != nil {
+			n.t.Fatal(err)
+		}
+		if d.PID == 0 {
+			return errorText("inspect shows none")
+		}
+		return nil
+	})
 	// On a node with a bridge, the server has the bridge's address for all networks.
 	if out, err := n.host.Output("ip", "-4", "-brief", "address", "show", "stellar0"); err == nil {
 		d.Gateway, _, _ = strings.Cut(strings.Fields(out)[2], "/")
