@@ -134,6 +134,7 @@ if [ "${1:-}" = --in ]; then
   exit
 fi
 
+# Jobs need -test.v: without it a skipped test prints nothing.
 declare -A job boot
 # Each module takes as long to load as on a small board.
 job[main]='set -e
@@ -141,10 +142,10 @@ printf "#!/bin/sh\nsleep 1\nexec /sbin/modprobe \"\$@\"\n" >/run/modprobe
 chmod +x /run/modprobe
 echo /run/modprobe >/proc/sys/kernel/modprobe
 cd integration
-"$STELLAR_TEST_PROGRAMS/job" -test.run "^TestJob$" -test.timeout 9m
+"$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestJob$" -test.timeout 9m
 modprobe br_netfilter
 cd ../netsetup
-exec "$STELLAR_TEST_PROGRAMS/netsetup.test" -test.run "^Test(FirstAnswer|Grants|NobodyElse|Outlives|Reach|Revoked)$" -test.parallel 2 -test.timeout 5m'
+exec "$STELLAR_TEST_PROGRAMS/netsetup.test" -test.v -test.run "^Test(FirstAnswer|Grants|NobodyElse|Outlives|Reach|Revoked)$" -test.parallel 2 -test.timeout 5m'
 job[ipv6]='set -e
 modprobe br_netfilter
 cd integration
@@ -164,6 +165,10 @@ exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^Test(FirstNodeBehindNAT|Si
 [ $# -gt 0 ] || set -- "${releases[@]}"
 for release; do fetch "$release"; done
 
+# Lists the tests of the last job that have a result.
+# usage: tests_with FAIL|SKIP
+tests_with() { sed -n "s/^ *--- $1: \([^ ]*\) .*/\1/p" "$work/output" | paste -sd ' '; }
+
 # usage: run RELEASE JOB
 run() {
   local name began=$SECONDS status took parts
@@ -177,10 +182,20 @@ run() {
   done
   took="$((SECONDS - began)) s"
   case $status in
-  0) echo "kernels: $name: all well after $took"; return ;;
+  0)
+    parts=$(tests_with SKIP)
+    if [ -n "$parts" ]; then
+      echo "kernels: $name failed after $took, skipped tests: $parts"
+    elif grep -q 'no tests to run' "$work/output"; then
+      echo "kernels: $name failed after $took: -test.run matches no test"
+    else
+      echo "kernels: $name: all well after $took"
+      return
+    fi
+    ;;
   124) echo "kernels: $name: not done after $took" ;;
   *)
-    parts=$(sed -n 's/^ *--- FAIL: \([^ ]*\) .*/\1/p' "$work/output" | paste -sd ' ')
+    parts=$(tests_with FAIL)
     echo "kernels: $name failed after $took, in: ${parts:-the start of the machine or of the tests}"
     ;;
   esac
