@@ -194,8 +194,10 @@ bench: ## Measure, and fail for a missed speed or memory target; SECTION=Attach:
 
 .PHONY: bench-targets
 bench-targets: root bench-deps ## One half of `make bench`: the BenchmarkTarget… of all packages
+	@log=$$(mktemp); trap 'rm -f "$$log"' EXIT; \
 	$(GO) test $(ALL_TIERS) -vet=off -v -p 1 -timeout 60m -run '^$$' -bench '^BenchmarkTarget' -benchtime 1x \
-		$$(grep -rl --include='*_test.go' --exclude-dir=.cache '^func BenchmarkTarget' . | xargs dirname | sort -u)
+		$$(grep -rl --include='*_test.go' --exclude-dir=.cache '^func BenchmarkTarget' . | xargs dirname | sort -u) | tee "$$log"; \
+	if grep -e '--- SKIP: ' "$$log" >&2; then echo "bench: these targets were skipped; the reasons are above" >&2; exit 1; fi
 
 .PHONY: bench-table
 bench-table: root bench-deps build ## The other half: a node, a cluster and its peers, in one table

@@ -95,6 +95,8 @@ go=$(./packaging/go.sh ready)
 [ "$go" = go ] || PATH=${go%/*}:$PATH
 # So that no distribution's older CNI plugins are what ours are compared with.
 ./internal/testx/build-cni.sh .cache/cni-1.9.1
+# Tests and benchmarks run on the distribution's containerd and on a 2.x, which Debian 12 lacks.
+./internal/testx/build-containerd.sh .cache/containerd-2.4.2
 if [ "$what" = bench ]; then
   # What leases are compared with.
   taken etcd etcd-server
@@ -103,8 +105,6 @@ if [ "$what" = bench ]; then
   exit 0
 fi
 
-# The tests run on the distribution's containerd and on a 2.x, which Debian 12 lacks.
-./internal/testx/build-containerd.sh .cache/containerd-2.4.2
 ./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
 ./internal/testx/unpack-resolved.sh .cache/systemd-resolved
 ./internal/testx/unpack-sshd.sh .cache/sshd
