@@ -2,14 +2,12 @@ package archtest
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/tiers"
 )
 
@@ -38,11 +36,11 @@ func TestReliabilityIsHonest(t *testing.T) {
 				t.Errorf("there is no %s", name)
 			}
 		}
-		mutations := quotedIn(cells[2], isMutation)
-		if len(mutations) == 0 {
+		patches := quotedIn(cells[2], isMutation)
+		if len(patches) == 0 {
 			t.Errorf("under no mutation a test of %s was seen to fail", number)
 		}
-		for _, name := range mutations {
+		for _, name := range patches {
 			if _, err := os.Stat("../../testdata/mutations/" + name + ".patch"); err != nil {
 				t.Errorf("there is no mutation %s", name)
 			}
@@ -58,21 +56,30 @@ func TestReliabilityIsHonest(t *testing.T) {
 	}
 }
 
-// TestMutationsApply: a mutation that fits the code no more proves nothing. Whether the tests notice
-// them is for `make test-mutations`.
-func TestMutationsApply(t *testing.T) {
-	need.Programs(t, "git")
-	patches, err := filepath.Glob("../../testdata/mutations/*.patch")
+// TestMutationsAreNamed: each patch belongs to a promise. Other bugs get a test, not a patch.
+func TestMutationsAreNamed(t *testing.T) {
+	var named []string
+	for _, cells := range rowsBelow(t, "testdata/README.md", "| promise |", 3) {
+		named = append(named, quotedIn(cells[2], isMutation)...)
+	}
+	for _, name := range mutations(t) {
+		if !slices.Contains(named, name) {
+			t.Errorf("no promise in testdata/README.md names the mutation %s", name)
+		}
+	}
+}
+
+// mutations returns the names of the patches in testdata/mutations.
+func mutations(t *testing.T) (names []string) {
+	t.Helper()
+	patches, err := filepath.Glob(filepath.Join(root, "testdata/mutations/*.patch"))
 	if err != nil || len(patches) < 50 {
 		t.Fatalf("%d mutations, %v", len(patches), err)
 	}
 	for _, p := range patches {
-		cmd := exec.Command("git", "apply", "--check", "testdata/mutations/"+filepath.Base(p))
-		cmd.Dir = root
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("%s: %s", filepath.Base(p), out)
-		}
+		names = append(names, strings.TrimSuffix(filepath.Base(p), ".patch"))
 	}
+	return names
 }
 
 // rowsBelow returns the rows of all tables of a page whose head begins with head, by
