@@ -178,6 +178,8 @@ func TestTrafficIsAnAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := start(t, Saved{}, nil, target("a", FastInterval))
 		n.set("a", silent)
+		// On synctest's clock a report would otherwise coincide with a probe's start or timeout, in either order.
+		time.Sleep(250 * time.Millisecond)
 		probes := n.count("a", func() {
 			for range 300 {
 				n.Apply(Update{Heard: []ipam.NodeID{"a"}, HeardWithin: time.Second})
