@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"testing"
@@ -34,5 +35,24 @@ func TestReleasedRequests(t *testing.T) {
 	slices.Sort(got)
 	if want := []string{"127.0.0.1:5353:53/udp", "8443:443/tcp"}; !slices.Equal(got, want) {
 		t.Errorf("ports = %q, want %q", got, want)
+	}
+}
+
+// TestReleasedPicks: the request with a network and the picked host port that 87043007 stored load.
+func TestReleasedPicks(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("../testdata/raft/87043007/requests")); err != nil {
+		t.Fatal(err)
+	}
+	a := New(Config{Dir: dir})
+	if err := errors.Join(a.requests.load(), a.loadPicks()); err != nil {
+		t.Fatal(err)
+	}
+	if list := a.requests.of(subject{Key: key("manual")}); len(list) != 1 || list[0].network() != "staging" || list[0].Publish != "8443:443" {
+		t.Errorf("requests = %+v", list)
+	}
+	if ports := a.picker.picks[subject{Key: key("dynamic")}].ports; len(ports) != 1 || ports[0].String() != "61000:80/tcp" {
+		t.Errorf("picked ports = %v", ports)
 	}
 }

@@ -59,7 +59,10 @@ type release struct {
 	level  int // its ipam.Level
 }
 
-var releases = []release{{"2b33d33", 1}, {"2bc412c", 2}}
+var (
+	level2Release = release{"2bc412c", 2}
+	releases      = []release{{"2b33d33", 1}, level2Release, {"87043007", 3}}
+)
 
 // build builds the release's program and returns its path. It skips the test in a checkout
 // that lacks the commit.
@@ -124,8 +127,8 @@ func wantAllowFromRefused(t *testing.T, from release, upgraded, old *node) {
 	old.followed(name)
 }
 
-// useLevel3 checks that an upgraded cluster keeps its sources open, and can restrict them.
-func useLevel3(t *testing.T, nodes []*node) {
+// restrictSources checks that an upgraded cluster keeps its sources open, and can restrict them.
+func restrictSources(t *testing.T, nodes []*node) {
 	t.Helper()
 	for _, n := range nodes {
 		n.wantListed(`"allowFrom": "any"`, "network", "inspect", "default", "-o", "json")
@@ -136,6 +139,38 @@ func useLevel3(t *testing.T, nodes []*node) {
 		n.wantListed(`"allowFrom": "private"`, "network", "inspect", "upgraded", "-o", "json")
 		n.wantListed(`"allowFrom": "none"`, "network", "inspect", "default", "-o", "json")
 	}
+}
+
+// useLevel3 sets up what came with level 3: a project's network on two nodes, an alias, allowed
+// sources and IPv6. The returned function checks that all four are listed and work.
+func useLevel3(t *testing.T, nodes []*node) (check func()) {
+	t.Helper()
+	a, b, c := nodes[0], nodes[1], nodes[2]
+	back := api.ProjectNetwork{Name: "shop-back", Internal: true}
+	a.upProject(projectOf("shop", false, back))
+	b.upProject(projectOf("shop", true, back))
+	a.cli("network", "create", "office", "--allow-from", "192.0.2.0/24")
+	a.cli("cluster", "set", "ipv6-prefix="+clusterPrefix.String())
+	a.cli("cluster", "set", "ipv6=on", "--yes")
+	db := a.start(unique("db"), "network", back.Name, "aliases", "postgres")
+	check = func() {
+		t.Helper()
+		for _, n := range nodes {
+			n.wantListed(`"allowFrom": "192.0.2.0/24"`, "network", "inspect", "office", "-o", "json")
+			n.wantListed(`"project": "shop"`, "network", "inspect", back.Name, "-o", "json")
+		}
+		c.refusesProject(api.CodeConflict, "shop is up on", projectOf("shop", false, back))
+		a.awaitIPv6(db.Container, mappedAddr(db.Address))
+		// A new container gets its addresses, names and rules from the stored state.
+		web := b.in(back.Name, unique("web"))
+		b.awaitIPv6(web.Container, mappedAddr(web.Address))
+		b.asker(web.Container).becomes("postgres", db.Address)
+		b.firstReply(web.Container, db.Address)
+		// These nodes have no tunnel, so IPv6 passes only within one.
+		a.firstReply(a.in(back.Name, unique("local")).Container, mappedAddr(db.Address))
+	}
+	check()
+	return check
 }
 
 // useLevel2 sets up what came with level 2: a network, a grant, a DNS record and a published
@@ -211,9 +246,12 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		n.routed(nodes...)
 		eps = append(eps, n.start(unique("run-"+n.name)))
 	}
-	checkLevel2 := func() {}
+	checkLevel2, checkLevel3 := func() {}, func() { restrictSources(t, nodes) }
 	if from.level >= 2 {
 		checkLevel2 = useLevel2(t, nodes, eps[0])
+	}
+	if from.level >= 3 {
+		checkLevel3 = useLevel3(t, nodes)
 	}
 	lost := []func() (int, int){
 		nodes[0].pinging(eps[0].Container, eps[1].Address),
@@ -241,7 +279,7 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		})
 		if from.level < 2 {
 			wantNewCommand(t, from, nodes[:i+1], nodes[i+1:])
-		} else if i+1 < len(nodes) {
+		} else if from.level == 2 && i+1 < len(nodes) {
 			wantAllowFromRefused(t, from, n, nodes[i+1])
 		}
 	}
@@ -264,7 +302,7 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	}
 	t.Logf("%d containers were started meanwhile, each has its lease", len(started))
 	checkLevel2()
-	useLevel3(t, nodes)
+	checkLevel3()
 	sameState(t, nodes)
 }
 
@@ -274,7 +312,7 @@ func TestOldNodeJoinsNewCluster(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "go")
-	from := releases[1]
+	from := level2Release
 	lan := testx.NewLAN(t, 3)
 	restricted, open := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
 	old := newNode(t, lan, 2, nodeOptions{build: from.build(t)})

@@ -39,12 +39,12 @@ func TestScenario(t *testing.T) {
 func runScenarios(t *testing.T, seeds []uint64) {
 	need.Root(t)
 	need.Programs(t, "go")
-	lastRelease := sync.OnceValue(func() string { return releases[len(releases)-1].build(t) })
+	oldRelease := sync.OnceValue(func() string { return level2Release.build(t) })
 	var failed atomic.Bool
 	for _, seed := range seeds {
 		s, build := scenario.Generate(seed, scenario.Events), ""
 		if s.Start.Old {
-			build = lastRelease()
+			build = oldRelease()
 		}
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			t.Parallel()

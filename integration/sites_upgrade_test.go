@@ -17,7 +17,7 @@ func TestSitesRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "go")
-	h := startHomes(t, releases[1].build(t))
+	h := startHomes(t, level2Release.build(t))
 	paths := map[*machine]map[string]string{}
 	lost := map[string]func() (int, int){}
 	for _, m := range h.machines() {

@@ -3,6 +3,7 @@ package ipam
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -13,32 +14,53 @@ import (
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// TestEveryFieldHasALevel: each command, field and enum value of the log is either of the
-// first programs or has a level at which it came. testdata/level1.txt lists the first
-// ones and is never changed.
+// releasedLevel is the level of the latest release.
+const releasedLevel = 3
+
+// releasedNames returns the commands, fields and enum values of the releases, with the level
+// whose file in testdata lists them. These files are never changed.
+func releasedNames(t *testing.T) map[protoreflect.FullName]int {
+	t.Helper()
+	levels := map[protoreflect.FullName]int{}
+	for level := 1; level <= releasedLevel; level++ {
+		data, err := os.ReadFile(fmt.Sprintf("testdata/level%d.txt", level))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name := range strings.FieldsSeq(string(data)) {
+			levels[protoreflect.FullName(name)] = level
+		}
+	}
+	return levels
+}
+
+// TestEveryFieldHasALevel: released levels are fixed. Each command, field and enum value that
+// no release has is declared with a later level, or belongs to a message that no release has.
 func TestEveryFieldHasALevel(t *testing.T) {
 	t.Parallel()
-	data, err := os.ReadFile("testdata/level1.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	first := strings.Fields(string(data))
+	released := releasedNames(t)
 	here := names((&ipampb.Envelope{}).ProtoReflect().Descriptor())
-	for _, name := range first {
-		if !slices.Contains(here, protoreflect.FullName(name)) {
+	parents := map[protoreflect.FullName]int{} // the level at which each message came
+	for name, level := range released {
+		if !slices.Contains(here, name) {
 			t.Errorf("%s is gone: old logs have it", name)
+		}
+		if first, ok := parents[name.Parent()]; !ok || level < first {
+			parents[name.Parent()] = level
 		}
 	}
 	for _, name := range here {
 		level, declared := since[name]
-		switch old := slices.Contains(first, string(name)); {
-		case old && declared:
-			t.Errorf("%s is of level 1, yet is declared as of level %d", name, level)
-		case !old && !declared && !slices.ContainsFunc(first, func(f string) bool { return protoreflect.FullName(f).Parent() == name.Parent() }):
-			// Of a new message: what has it is declared.
-		case !old && !declared:
-			t.Errorf("%s has no level: older members stop at it. Add it to since, in level.go", name)
-		case declared && (level < 2 || level > Level):
+		parent, parentReleased := parents[name.Parent()]
+		if !declared {
+			level = parent
+		}
+		switch was, old := released[name]; {
+		case old && level != was:
+			t.Errorf("%s was released at level %d, and now has level %d", name, was, level)
+		case !old && (declared || parentReleased) && level <= releasedLevel:
+			t.Errorf("no release can read %s: give it level %d in since, in level.go", name, releasedLevel+1)
+		case level > Level:
 			t.Errorf("%s is of level %d, this program of %d", name, level, Level)
 		}
 	}

@@ -5,8 +5,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The latest release's API must be intact. Of an earlier release the names must exist.
-latest=2bc412c10be86af6c80aa894226b3c161dae0641
-earlier=(2b33d33fc3b2a01fdbd065c44c481ceb8463e7a5)
+latest=87043007106b1777f8b0bf2208d846f7cd45ff2c
+earlier=(2bc412c10be86af6c80aa894226b3c161dae0641 2b33d33fc3b2a01fdbd065c44c481ceb8463e7a5)
 
 # Permitted changes, as patterns for apidiff's report.
 allowed=(
@@ -15,7 +15,7 @@ allowed=(
   # A new replicated command raises the level.
   -e '^- \./ipam\.Level: value changed from [0-9]+ to [0-9]+$'
 )
-# The latest release has a field of the same name.
+# Later releases have a field of the same name.
 allowed_earlier=(-e '^- \./agent\.\(\*RejectError\)\.Strict: removed$')
 
 # Internal packages whose types occur in the exported API and that have moved, as OLD:NEW below
@@ -32,7 +32,7 @@ repo() { git --git-dir=.git --work-tree=. "$@"; }
 
 for commit in "$latest" "${earlier[@]}"; do
   repo cat-file -e "$commit^{commit}" 2>/dev/null || {
-    echo "apidiff: release commit ${commit:0:7} is missing. Use a git clone; in a shallow one run: git fetch --unshallow" >&2
+    echo "apidiff: release commit ${commit:0:8} is missing. Use a git clone; in a shallow one run: git fetch --unshallow" >&2
     exit 1
   }
 done
@@ -75,14 +75,14 @@ status=0
 
 breaks "$latest"
 if grep -vE "${allowed[@]}" "$tmp/breaks"; then
-  echo "apidiff: these changes break programs written against ${latest:0:7}" >&2
+  echo "apidiff: these changes break programs written against ${latest:0:8}" >&2
   status=1
 fi
 
 for commit in "${earlier[@]}"; do
   breaks "$commit"
   if grep ': removed$' "$tmp/breaks" | grep -vE "${allowed_earlier[@]}"; then
-    echo "apidiff: these names of ${commit:0:7} are missing; keep them in the package's deprecated.go" >&2
+    echo "apidiff: these names of ${commit:0:8} are missing; keep them in the package's deprecated.go" >&2
     status=1
   fi
 done

@@ -106,6 +106,91 @@ func testReleasedContent(t *testing.T) {
 	})
 }
 
+// TestReleasedLevel3: the store of 87043007 holds what that program listed before it stopped.
+func TestReleasedLevel3(t *testing.T) { simulate(t, testReleasedLevel3) }
+
+func testReleasedLevel3(t *testing.T) {
+	r := runReleased(t, "87043007")
+	if got := r.Stats().SnapshotIndex; got != 31 {
+		t.Errorf("snapshot index %d, want 31", got)
+	}
+	want := []string{
+		// From the snapshot.
+		`node a at 192.0.2.1:9640, version 87043007, level 3`,
+		`network default 172.16.0.0/12 in /22, internal false, namespaces "*"`,
+		`network staging 10.99.0.0/24 in /25, internal false, namespaces "default"`,
+		`network staging allows 192.0.2.0/24`,
+		`network staging has grown by 10.98.0.0/24`,
+		`network shop-back 172.31.252.0/22 in /24, internal true, namespaces "default"`,
+		`network shop-back allows none`,
+		`network shop-back of project shop`,
+		`grant staging to default, protocol 6, port 5432`,
+		`record printer: 192.0.2.77`,
+		`client laptop at 172.16.0.2`,
+		`lease 172.16.0.2 in 172.16.0.0/22 of laptop`,
+		`lease 172.16.0.3 in 172.16.0.0/22 of web`,
+		`lease 10.99.0.2 in 10.99.0.0/25 of web`,
+		`lease 172.31.252.2 in 172.31.252.0/24 of ` + shopDB,
+		`names of 172.16.0.3: host name "", aliases "www,front", project "", AAAA true`,
+		`names of 10.99.0.2: host name "", aliases "www,front", project "", AAAA true`,
+		`names of 172.31.252.2: host name "shop-db-1", aliases "", project "shop", AAAA false`,
+		`service db at 172.31.252.2, port 0, ready true`,
+		// From the log entries after it.
+		`network default allows none`,
+		`IPv6 fd00:b::/96`,
+		`network blog-default 172.20.0.0/24 in /24, internal false, namespaces "default"`,
+		`network blog-default allows private`,
+		`network blog-default of project blog`,
+		`network blog-default has gateway 172.20.0.254, range 172.20.0.64/26`,
+		`lease 172.20.0.64 in 172.20.0.0/24 of ` + blogApp,
+		`names of 172.20.0.64: host name "blog-app-1", aliases "", project "blog", AAAA false`,
+		`service app at 172.20.0.64, port 0, ready true`,
+		`lease 10.99.0.3 in 10.99.0.0/25 of manual`,
+		`lease 172.16.0.4 in 172.16.0.0/22 of dynamic`,
+	}
+	slices.Sort(want)
+	r.View(func(st *ipam.State) {
+		got := append(listState(st), listLevel3(st)...)
+		slices.Sort(got)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("state (-want +got):\n%s", diff)
+		}
+	})
+}
+
+// The ids of the compose containers in the store of 87043007.
+const (
+	shopDB  = "726be9fa6d37ccac5ee3da867e4b6a9819486207e405ea6df338b3f51ab42d80"
+	blogApp = "16ba85ce2468e8503698aa89d54e7575be1cf86f11d80e7a7caf9de055630627"
+)
+
+// listLevel3 returns one line for each fact that came with level 3.
+func listLevel3(st *ipam.State) (lines []string) {
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	add("IPv6 %s", st.IPv6())
+	c, _ := st.Cluster()
+	for _, n := range c.Networks {
+		add("network %s allows %s", n.Name, st.AllowFrom(n.Name))
+		if n.Added != "" {
+			add("network %s has grown by %s", n.Name, n.Added)
+		}
+		if n.Project.Name != "" {
+			add("network %s of project %s", n.Name, n.Project.Name)
+		}
+		if n.Project.Fixed {
+			add("network %s has gateway %s, range %s", n.Name, n.Project.Gateway, n.Project.IPRange)
+		}
+	}
+	for sub := range st.Subnets() {
+		for l := range st.Leases(sub.Fence().Subnet) {
+			if n := st.LeaseNames(l); n != (ipam.LeaseNames{}) {
+				add("names of %s: host name %q, aliases %q, project %q, AAAA %t", l.Addr, l.Hostname, n.Aliases, n.Project, n.AAAA)
+			}
+		}
+	}
+	return lines
+}
+
 // listState returns one line for each record, sorted.
 func listState(st *ipam.State) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
@@ -141,37 +226,52 @@ func listState(st *ipam.State) (lines []string) {
 
 func TestReleasedJournal(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "journal")
-	if err := os.WriteFile(path, readReleased(t, "2bc412c", "journal"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	header := journal.Header{Node: "2b7f30b7e3992b777ff46a5646d32adf", Cluster: "580778fe2a826de4f67ea840fcb08a55"}
-	j, found, err := journal.Open(path, journal.Options{Header: header})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := j.Close(); err != nil {
-		t.Error(err)
-	}
-	got := map[string]string{}
-	for _, r := range found.Records {
-		if r.Op == journal.OpBind {
-			got[r.Owner.ID] = r.Addr.String()
+	for _, tc := range []struct {
+		version string
+		header  journal.Header
+		want    map[string]string // container by address
+	}{
+		{"2bc412c", journal.Header{Node: "2b7f30b7e3992b777ff46a5646d32adf", Cluster: "580778fe2a826de4f67ea840fcb08a55"}, map[string]string{
+			"172.16.0.2": "laptop", "172.16.0.3": "web", "172.16.0.4": "phone", "172.16.0.5": "manual", "10.99.0.2": "job", "10.98.0.2": "vault",
+		}},
+		{"87043007", journal.Header{Node: "7d120f6c8b88a79fb506ca4498c3c932", Cluster: "b1e1629811c7269bf8ecc9b916902829"}, map[string]string{
+			"172.16.0.2": "laptop", "172.16.0.3": "web", "172.16.0.4": "dynamic", "10.99.0.2": "web", "10.99.0.3": "manual",
+			"172.31.252.2": shopDB, "172.20.0.64": blogApp,
+		}},
+	} {
+		path := filepath.Join(t.TempDir(), "journal")
+		if err := os.WriteFile(path, readReleased(t, tc.version, "journal"), 0o600); err != nil {
+			t.Fatal(err)
 		}
-	}
-	want := map[string]string{
-		"laptop": "172.16.0.2", "web": "172.16.0.3", "phone": "172.16.0.4", "manual": "172.16.0.5", "job": "10.99.0.2", "vault": "10.98.0.2",
-	}
-	if diff := cmp.Diff(want, got); diff != "" || found.Torn != 0 {
-		t.Errorf("%d bytes cut off; leases (-want +got):\n%s", found.Torn, diff)
+		j, found, err := journal.Open(path, journal.Options{Header: tc.header})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := j.Close(); err != nil {
+			t.Error(err)
+		}
+		got := map[string]string{}
+		for _, r := range found.Records {
+			if r.Op == journal.OpBind {
+				got[r.Addr.String()] = r.Owner.ID
+			}
+		}
+		if diff := cmp.Diff(tc.want, got); diff != "" || found.Torn != 0 {
+			t.Errorf("%s: %d bytes cut off; leases (-want +got):\n%s", tc.version, found.Torn, diff)
+		}
 	}
 }
 
 func TestReleasedBackup(t *testing.T) {
 	t.Parallel()
-	data := readReleased(t, "2bc412c", "raft/backups/before-restore-00000000000000000020.snapshot")
-	info, err := SnapshotInspect(bytes.NewReader(data))
-	if err != nil || info.Cluster != "580778fe2a826de4f67ea840fcb08a55" || info.Index != 20 {
-		t.Errorf("SnapshotInspect = %+v, %v", info, err)
+	for _, tc := range []struct {
+		version, cluster string
+		index            uint64
+	}{{"2bc412c", "580778fe2a826de4f67ea840fcb08a55", 20}, {"87043007", "b1e1629811c7269bf8ecc9b916902829", 29}} {
+		data := readReleased(t, tc.version, fmt.Sprintf("raft/backups/before-restore-%020d.snapshot", tc.index))
+		info, err := SnapshotInspect(bytes.NewReader(data))
+		if err != nil || info.Cluster != tc.cluster || info.Index != tc.index {
+			t.Errorf("%s: SnapshotInspect = %+v, %v", tc.version, info, err)
+		}
 	}
 }

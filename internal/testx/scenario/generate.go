@@ -45,7 +45,7 @@ func (g generator) chance(percent int) bool { return g.IntN(100) < percent }
 
 func pick[T any](g generator, options ...T) T { return options[g.IntN(len(options))] }
 
-// world draws a cluster. One that starts on the last release gets only what that release supports.
+// world draws a cluster. One that starts on the old release gets only what that release supports.
 func (g generator) world() *World {
 	w := &World{Old: g.chance(12)}
 	size := pick(g, 2, 3, 3, 3, 4, 4, 4, 5)

@@ -144,7 +144,7 @@ type World struct {
 	Settings
 	Fault Fault
 
-	Old bool // the agents are those of the last release
+	Old bool // the agents are those of release 2bc412c, which has level 2
 	// Reelected: there have been three servers, so node 0 may not be the only voter.
 	Reelected bool
 	Backup    *Settings // the last backup, if node 0 made it as the only server
