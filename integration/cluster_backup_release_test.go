@@ -14,7 +14,7 @@ import (
 
 // TestRestoreAtAnotherAddress: the server dials the member that it can, and names the command for
 // the one behind a NAT. The original, switched on again, is fenced. A second restore of the same
-// backup, without an agent, wins over the first.
+// backup, without an agent, wins over the first. Running containers follow the backup's IPv6 prefix.
 func TestRestoreAtAnotherAddress(t *testing.T) {
 	t.Parallel()
 	in := newInternet(t)
@@ -27,10 +27,13 @@ func TestRestoreAtAnotherAddress(t *testing.T) {
 		m.joinAt(server, "192.0.2.1")
 	}
 	web := public.serve("web")
-	hidden.serve("app")
+	app := hidden.serve("app")
 	hidden.awaitPacket("app", web.Address)
 	public.refuses(7, "does not have the CA key", "cluster", "backup", filepath.Join(t.TempDir(), "none"))
+	server.enableIPv6()
 	file := server.backup()
+	server.cli("cluster", "set", "ipv6-prefix=fd00:b::/96")
+	hidden.awaitIPv6("app", strings.Replace(mappedAddr(app.Address), "fd00:a:", "fd00:b:", 1))
 
 	first := in.newMachine(nodeOptions{}).atPublic(4)
 	first.startAgent()
@@ -42,6 +45,7 @@ func TestRestoreAtAnotherAddress(t *testing.T) {
 	first.awaitStatus("no answer yet from c;")
 	hidden.cli("cluster", "join", "192.0.2.4:9640")
 	first.awaitRestored()
+	hidden.awaitIPv6("app", mappedAddr(app.Address))
 
 	server.powerOn()
 	server.awaitStatus("restored from a backup on another machine")
@@ -64,9 +68,22 @@ func TestRestoreAtAnotherAddress(t *testing.T) {
 		t.Errorf("generation %d, want 3", g)
 	}
 	sameState(t, []*node{second.node, public.node, hidden.node})
-	second.serve("new")
+	fresh := second.serve("new")
 	second.awaitPacket("new", web.Address)
 	hidden.awaitPacket("app", web.Address)
+	hidden.reachesIPv6("app", fresh.Address)
+
+	// An exact restore of a snapshot also brings back the IPv6 switch.
+	snapshot := filepath.Join(t.TempDir(), "snapshot")
+	second.cli("raft", "snapshot", "save", snapshot)
+	second.cli("cluster", "set", "ipv6=off")
+	hidden.awaitNoIPv6("app")
+	if out := second.cli("raft", "snapshot", "restore", "--dry-run", snapshot); !strings.Contains(out, "ipv6") {
+		t.Errorf("the switch is not listed as different:\n%s", out)
+	}
+	second.cli("raft", "snapshot", "restore", "-y", "--exact", snapshot)
+	hidden.awaitIPv6("app", mappedAddr(app.Address))
+	second.reachesIPv6("new", app.Address)
 }
 
 // TestBackupOnAFullDisk: both commands fail with one error, and what was there stays.

@@ -4,8 +4,6 @@ package integration
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -23,13 +21,7 @@ func TestRecoveryKeepsHoldings(t *testing.T) {
 	a.cli("network", "create", "staging")
 	a.cli("network", "allow", "staging", "default", "--port", "tcp/22")
 	a.eventually("a client is added", func() error { _, err := a.run("client", "add", "lost"); return err })
-	_ = a.stopAgent(syscall.SIGTERM)
-	data, kept := filepath.Join(a.dir, "data"), filepath.Join(a.dir, "copy")
-	if err := os.CopyFS(kept, os.DirFS(data)); err != nil {
-		t.Fatal(err)
-	}
-	a.startAgent()
-	a.awaitReady()
+	recoverFromCopy := a.copyData()
 	b.startAgent()
 	b.join(a.node, a.token("--role", "node"))
 	c.startAgent()
@@ -45,16 +37,10 @@ func TestRecoveryKeepsHoldings(t *testing.T) {
 	}
 	c.awaitPacket("c-late", running[b][2].Address)
 
-	_ = a.stopAgent(syscall.SIGKILL)
+	a.loseDisk()
 	_ = b.stopAgent(syscall.SIGKILL)
 	b.startAgent()
-	if err := errors.Join(a.removeData(), os.CopyFS(data, os.DirFS(kept))); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := a.offline("raft", "recover", "-y"); err != nil {
-		t.Fatalf("recover: %v\n%s", err, out)
-	}
-	a.startAgent()
+	recoverFromCopy()
 	a.claimed(3)
 	a.cli("cluster", "end-reclaim", "-y")
 	if out := a.cli("client", "ls") + a.cli("network", "grants"); strings.Contains(out, "lost") || strings.Contains(out, "tcp/22") {

@@ -3,12 +3,8 @@
 package integration
 
 import (
-	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
-
-	"stellar.io/stellar/internal/testx"
 )
 
 // TestClusterFromACopy: the disks of all servers are lost, and there is a copy of one
@@ -18,40 +14,20 @@ import (
 // had attached is cleaned up; its containers are attached anew (docs/operations/recovery.md).
 func TestClusterFromACopy(t *testing.T) {
 	t.Parallel()
-	lan := testx.NewLAN(t, 2)
-	a, b := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
-	a.startAgent("--init")
-	a.awaitReady()
-	b.startAgent()
-	b.join(a, a.token())
+	nodes := startCluster(t, 2)
+	a, b := nodes[0], nodes[1]
 	a.routed(a, b)
 	b.routed(a, b)
 	before := []endpoint{a.start(unique("before-a")), b.start(unique("before-b"))}
-	_ = a.stopAgent(syscall.SIGTERM)
-	data, kept := filepath.Join(a.dir, "data"), filepath.Join(a.dir, "copy")
-	if err := os.CopyFS(kept, os.DirFS(data)); err != nil {
-		t.Fatal(err)
-	}
-	a.startAgent()
-	a.awaitReady()
+	recoverFromCopy := a.copyData()
 	since := a.start(unique("since-a"))
 	a.leased(before[0], since)
 	watchKernels(t, a, b)
 	lost := a.pinging(before[0].Container, since.Address)
 
-	for _, n := range []*node{a, b} {
-		_ = n.stopAgent(syscall.SIGKILL)
-		if err := n.removeData(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := os.CopyFS(data, os.DirFS(kept)); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := a.offline("raft", "recover", "-y"); err != nil {
-		t.Fatalf("recover: %v\n%s", err, out)
-	}
-	a.startAgent()
+	a.loseDisk()
+	b.loseDisk()
+	recoverFromCopy()
 	a.awaitReady()
 	a.cli("cluster", "end-reclaim", "-y") // before it nobody joins
 	if out, err := b.host.Output(binary, "agent", "cleanup", "-y", "--data-dir", filepath.Join(b.dir, "data"), "--run-dir", filepath.Join(b.dir, "run")); err != nil {

@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -59,27 +57,13 @@ func (n *node) followedBy() (count int) {
 // Made servers, they are the quorum that was lost.
 func TestFollowersRecover(t *testing.T) {
 	t.Parallel()
-	lan := testx.NewLAN(t, 5)
-	var nodes []*node
-	for i := range 5 {
-		nodes = append(nodes, newNode(t, lan, i, nodeOptions{}))
-	}
+	nodes := newNodes(t, 5, nodeOptions{})
 	a, b, c, f, g := nodes[0], nodes[1], nodes[2], nodes[3], nodes[4]
 	servers, dead, alive := nodes[:3], nodes[:2], nodes[2:]
-	a.startAgent("--init")
-	a.awaitReady()
-	for _, n := range servers[1:] {
-		n.startAgent()
-		n.join(a, a.token())
-	}
+	running := formServers(servers)
 	f.startAgent()
 	f.joinToFollow(b)
-	awaitVoters(t, servers)
-	c.eventually("c has the cluster's key", func() error {
-		_, err := os.Stat(filepath.Join(c.dir, "data", "tls", "ca.key"))
-		return err
-	})
-	held := map[*node][]endpoint{c: {c.start(unique("run-c"))}, f: {f.start(unique("run-f"))}}
+	held := map[*node][]endpoint{c: {running[c]}, f: {f.start(unique("run-f"))}}
 	c.leased(held[f]...)
 
 	// What c does not know: a follower, its subnet, and leases.
@@ -99,12 +83,7 @@ func TestFollowersRecover(t *testing.T) {
 	}
 
 	for _, n := range dead {
-		_ = n.stopAgent(syscall.SIGKILL)
-	}
-	for _, n := range dead {
-		if err := n.removeData(); err != nil {
-			t.Fatal(err)
-		}
+		n.loseDisk()
 	}
 	for _, n := range []*node{f, g} {
 		n.eventually(n.name+" says that it follows nobody", func() error {
@@ -126,10 +105,7 @@ func TestFollowersRecover(t *testing.T) {
 		}
 	}
 
-	if out, err := c.offline("raft", "recover", "-y"); err != nil || !strings.Contains(out, "Recovered:   yes") {
-		t.Fatalf("recover: %v\n%s", err, out)
-	}
-	c.startAgent()
+	c.recoverAlone()
 	c.awaitReady()
 	g.startAgent()
 	for _, n := range []*node{f, g} {

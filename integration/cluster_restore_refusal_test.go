@@ -1,5 +1,3 @@
-//go:build release
-
 package integration
 
 import (
@@ -9,25 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"stellar.io/stellar/internal/testx"
 )
 
-// TestRestoreRefusals: a snapshot that is not whole, not of this cluster, or of a
-// later version is refused on every node, and changes nothing.
-func TestRestoreRefusals(t *testing.T) {
-	t.Parallel()
-	lan := testx.NewLAN(t, 3)
-	a, b, x := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{}), newNode(t, lan, 2, nodeOptions{})
-	for _, n := range []*node{a, x} {
-		n.startAgent("--init")
-		n.awaitReady()
-	}
-	b.startAgent()
-	b.join(a, a.token())
+// wantRestoresRefused: a snapshot that is truncated, damaged, of a later version or of x's cluster
+// is refused on the servers a and b, and changes nothing. good is a snapshot of their cluster.
+func wantRestoresRefused(t *testing.T, a, b, x *node, good string) {
 	dir := t.TempDir()
-	good, foreign := filepath.Join(dir, "good"), filepath.Join(dir, "foreign")
-	a.cli("raft", "snapshot", "save", good)
+	foreign := filepath.Join(dir, "foreign")
 	x.cli("raft", "snapshot", "save", foreign)
 	data, err := os.ReadFile(good)
 	if err != nil {
@@ -73,6 +59,7 @@ func TestRestoreRefusals(t *testing.T) {
 		}
 	}
 	sameState(t, []*node{a, b})
+	a.cli("ipam", "release", "172.30.0.0/22", "-y")
 }
 
 // newerFormat returns a snapshot file as a later version would write it: the version

@@ -4,13 +4,13 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/testx"
 )
 
 // subnets returns who has each subnet that somebody has, as n's replica says.
@@ -64,83 +64,88 @@ func (n *node) generation() (g int) {
 	return s.Generation
 }
 
-// TestClusterRestore: a backup is restored after more leases and another node have
-// come. No subnet has two holders, what runs keeps its lease, nothing is handed out
-// before the end of the re-claim, and then a join works.
+// TestClusterRestore: a snapshot is restored after more leases, a server and a follower have
+// come. No subnet has two holders, running containers keep their leases and lose no packet, and
+// a join works only after the end of reclaim. Bad snapshots are refused first.
 func TestClusterRestore(t *testing.T) {
 	t.Parallel()
-	lan := testx.NewLAN(t, 4)
-	var nodes []*node
-	for i := range 4 {
-		nodes = append(nodes, newNode(t, lan, i, nodeOptions{}))
-	}
-	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
-	a.startAgent("--init")
-	a.awaitReady()
-	b.startAgent()
-	b.join(a, a.token())
-	eps := []endpoint{a.start(unique("before-a")), b.start(unique("before-b"))}
+	nodes := newNodes(t, 7, nodeOptions{})
+	a, b, follower, server, lateFollower, joiner, foreign := nodes[0], nodes[1], nodes[2], nodes[3], nodes[4], nodes[5], nodes[6]
+	servers, members, all := []*node{a, b, server}, nodes[:5], nodes[:6]
+	form(nodes[:2])
+	form([]*node{foreign})
+	follower.startAgent()
+	follower.joinToFollow(b)
+	eps := []endpoint{a.start(unique("before")), b.start(unique("before")), follower.start(unique("before"))}
 	file := filepath.Join(t.TempDir(), "backup")
 	b.cli("raft", "snapshot", "save", file)
+	wantRestoresRefused(t, a, b, foreign, file)
 
-	c.startAgent()
-	c.join(b, b.token())
-	eps = append(eps, a.start(unique("after-a")), b.start(unique("after-b")), c.start(unique("after-c")))
-	trio := nodes[:3]
-	awaitVoters(t, trio)
-	for _, n := range trio {
-		n.routed(trio...)
+	server.startAgent()
+	server.join(b, b.token())
+	lateFollower.startAgent()
+	lateFollower.joinToFollow(server)
+	after := map[*node]endpoint{}
+	for _, n := range members {
+		after[n] = n.start(unique("after"))
+		eps = append(eps, after[n])
+	}
+	awaitVoters(t, servers)
+	for _, n := range members {
+		n.routed(members...)
 		n.leased(eps...)
 	}
 	had := a.subnets()
-	watchKernels(t, nodes...)
-	lost := a.pinging(eps[0].Container, eps[4].Address)
+	watchKernels(t, all...)
+	lostByServers, lostByFollowers := a.pinging(eps[0].Container, after[server].Address), follower.pinging(eps[2].Container, after[lateFollower].Address)
 
 	// Any node takes the file; the leader restores it.
-	_, others := leaderIn(t, trio, a)
+	_, others := leaderIn(t, servers, a)
 	if out := others[0].cli("raft", "snapshot", "restore", "-y", file, "-o", "json"); !strings.Contains(out, `"generation": 2`) {
 		t.Errorf("restore: %s", out)
 	}
-	for _, n := range trio {
+	for _, n := range members {
 		n.eventually(n.name+" is in the new generation", func() error {
 			if g := n.generation(); g != 2 {
 				return fmt.Errorf("generation %d", g)
 			}
 			return nil
 		})
-		if now := n.subnets(); fmt.Sprint(now) != fmt.Sprint(had) {
+		if now := n.subnets(); !maps.Equal(now, had) {
 			t.Errorf("%s: subnets %v, before the restore %v", n.name, now, had)
 		}
 		n.leased(eps...) // the holders' journals have what the backup has not
-		n.routed(trio...)
+		n.routed(members...)
 	}
-	wantNoLoss(t, "restore", lost)
-	sameState(t, trio)
+	wantNoLoss(t, "restore", lostByServers)
+	sameState(t, members)
 
-	// A token of before the restore that the backup does not know is not honoured, and
-	// nothing is handed out.
-	d.startAgent()
+	// No subnet is handed out during reclaim.
+	joiner.startAgent()
 	token := b.token()
-	if out, err := d.tryJoin(b, token); err == nil || !strings.Contains(err.Error(), "end-reclaim") {
+	if out, err := joiner.tryJoin(b, token); err == nil || !strings.Contains(err.Error(), "end-reclaim") {
 		t.Errorf("join during the re-claim: %v %s", err, out)
 	}
-	if now := a.subnets(); fmt.Sprint(now) != fmt.Sprint(had) {
+	if now := a.subnets(); !maps.Equal(now, had) {
 		t.Errorf("subnets %v, before %v", now, had)
 	}
-	fresh := c.start(unique("reclaim")) // in a subnet that is held already
+	fresh := server.start(unique("reclaim")) // in a subnet that is held already
 	others[0].cli("cluster", "end-reclaim", "-y")
-	d.join(b, token)
-	for _, n := range nodes {
-		n.routed(nodes...)
+	joiner.join(b, token)
+	for _, n := range all {
+		n.routed(all...)
 	}
-	now := a.subnets()
-	if now["172.16.12.0/22"] != "d held" || len(now) != 4 {
+	if now := a.subnets(); now["172.16.20.0/22"] != "f held" || len(now) != len(all) {
 		t.Errorf("subnets %v", now)
 	}
-	e := d.start(unique("new"))
-	for _, at := range nodes {
+	for _, n := range []*node{follower, lateFollower} {
+		n.replicated(n.start(unique("new")).Container)
+	}
+	e := joiner.start(unique("new"))
+	for _, at := range all {
 		at.leased(append(eps, fresh, e)...)
 	}
 	a.reaches(eps[0].Container, e.Address)
-	sameState(t, nodes)
+	wantNoLoss(t, "a restore with followers", lostByFollowers)
+	sameState(t, all)
 }

@@ -5,8 +5,6 @@ package integration
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,26 +13,6 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// offline calls the CLI on n's host without an agent to speak to.
-func (n *node) offline(args ...string) (string, error) {
-	n.t.Helper()
-	args = append(args, "--data-dir", filepath.Join(n.dir, "data"), "--run-dir", filepath.Join(n.dir, "run"), "--node-name", n.name)
-	return n.host.Output(binary, args...)
-}
-
-// claimed waits until n, in the generation, says that all members have claimed what
-// they hold.
-func (n *node) claimed(members int) {
-	n.t.Helper()
-	n.eventually("all have claimed", func() error {
-		out, _ := n.run("status")
-		if !strings.Contains(out, fmt.Sprintf("all %d nodes have claimed", members)) {
-			return errors.New(out)
-		}
-		return nil
-	})
-}
-
 // TestClusterRecover (real containerd): a voter is off while a node joins, then the
 // other two are gone. The third is recovered offline and leads alone. The node that it
 // has never heard of, and the two when they are back after all, are taken back by
@@ -42,30 +20,10 @@ func (n *node) claimed(members int) {
 // and only after the end of the re-claim a new node joins.
 func TestClusterRecover(t *testing.T) {
 	t.Parallel()
-	lan := testx.NewLAN(t, 5)
-	var nodes []*node
-	for i := range 5 {
-		nodes = append(nodes, newNode(t, lan, i, nodeOptions{}))
-	}
+	nodes := newNodes(t, 5, nodeOptions{})
 	trio := nodes[:3]
 	a, b, c, d, e := nodes[0], nodes[1], nodes[2], nodes[3], nodes[4]
-	a.startAgent("--init")
-	a.awaitReady()
-	for _, n := range trio[1:] {
-		n.startAgent()
-		n.join(a, a.token())
-	}
-	awaitVoters(t, trio)
-	c.eventually("c has the cluster's key", func() error {
-		_, err := os.Stat(filepath.Join(c.dir, "data", "tls", "ca.key"))
-		return err
-	})
-	eps := map[*node]endpoint{}
-	for _, n := range trio {
-		n.routed(trio...)
-		eps[n] = n.start(unique("run-" + n.name))
-	}
-	c.leased(eps[a], eps[b], eps[c])
+	eps := formServers(trio)
 	if out, err := c.offline("raft", "recover", "-y"); err == nil || !strings.Contains(err.Error(), "used by the agent") {
 		t.Errorf("beside the running agent: %v %s", err, out)
 	}
@@ -83,10 +41,7 @@ func TestClusterRecover(t *testing.T) {
 	if out, err := c.offline("raft", "recover", "--dry-run"); err != nil || !strings.Contains(out, "Voters:      3") {
 		t.Errorf("dry run: %v\n%s", err, out)
 	}
-	if out, err := c.offline("raft", "recover", "-y"); err != nil || !strings.Contains(out, "Recovered:   yes") {
-		t.Fatalf("recover: %v\n%s", err, out)
-	}
-	c.startAgent()
+	c.recoverAlone()
 	c.awaitReady()
 	if g := c.generation(); g != 2 {
 		t.Errorf("generation %d", g)
@@ -148,31 +103,16 @@ func TestClusterRecover(t *testing.T) {
 // restart of its process, and hands out nothing new. The one that the operator then
 // recovers once more goes on, the other is taken back by itself.
 func TestFaultSurvivorsApart(t *testing.T) {
-	nodes := startCluster(t, 3)
-	awaitVoters(t, nodes)
+	nodes := newNodes(t, 3, nodeOptions{})
 	a, b, c := nodes[0], nodes[1], nodes[2]
-	eps := map[*node]endpoint{}
-	for _, n := range nodes {
-		n.routed(nodes...)
-		n.eventually(n.name+" has the cluster's key", func() error {
-			_, err := os.Stat(filepath.Join(n.dir, "data", "tls", "ca.key"))
-			return err
-		})
-		eps[n] = n.start(unique("run-" + n.name))
-	}
-	c.leased(eps[a], eps[b], eps[c])
-	b.leased(eps[a], eps[b], eps[c])
+	eps := formServers(nodes)
 	watchKernels(t, nodes...)
 	lost := b.pinging(eps[b].Container, eps[c].Address)
 	for _, n := range nodes {
 		_ = n.stopAgent(syscall.SIGKILL)
 	}
-	for _, n := range []*node{b, c} {
-		if out, err := n.offline("raft", "recover", "-y"); err != nil {
-			t.Fatalf("recover: %v\n%s", err, out)
-		}
-		n.startAgent()
-	}
+	b.recoverAlone()
+	c.recoverAlone()
 	var out, in *node
 	b.eventually("one of the two is fenced", func() error {
 		for _, n := range []*node{b, c} {
@@ -202,10 +142,7 @@ func TestFaultSurvivorsApart(t *testing.T) {
 	in.start(unique("in"))
 
 	_ = out.stopAgent(syscall.SIGTERM)
-	if text, err := out.offline("raft", "recover", "-y"); err != nil {
-		t.Fatalf("recover: %v\n%s", err, text)
-	}
-	out.startAgent()
+	out.recoverAlone()
 	out.eventually("the other one is taken back", func() error {
 		for _, n := range []*node{b, c} {
 			if text, err := n.run("raft", "stats", "-o", "json"); err != nil || !strings.Contains(text, `"generation": 3`) || !strings.Contains(text, `"leader": "`+out.name) {

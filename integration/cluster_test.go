@@ -28,12 +28,19 @@ func startCluster(t testing.TB, size int) []*node {
 // startClusterOf is startCluster for nodes with options.
 func startClusterOf(t testing.TB, size int, o nodeOptions) []*node {
 	t.Helper()
-	lan := testx.NewLAN(t, size)
-	nodes := make([]*node, size)
+	nodes := newNodes(t, size, o)
+	form(nodes)
+	return nodes
+}
+
+// newNodes starts count hosts with containerd on one LAN, and no agent yet.
+func newNodes(t testing.TB, count int, o nodeOptions) []*node {
+	t.Helper()
+	lan := testx.NewLAN(t, count)
+	nodes := make([]*node, count)
 	for i := range nodes {
 		nodes[i] = newNode(t, lan, i, o)
 	}
-	form(nodes)
 	return nodes
 }
 

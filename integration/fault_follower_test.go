@@ -3,7 +3,6 @@
 package integration
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -59,45 +58,4 @@ func TestFaultFollowersApart(t *testing.T) {
 		faults.Report(t, faults.Both, "a follower apart: "+c.name, "%s: %d calls acknowledged on it meanwhile", length, acked)
 	}
 	faults.Report(t, faults.Both, "a follower apart, all classes", "%s", b.finish())
-}
-
-// TestFollowersRestored: a backup is restored; a follower that joined before it and one
-// that joined after it go on with what they hold, in the new generation.
-func TestFollowersRestored(t *testing.T) {
-	t.Parallel()
-	servers, followers, all := startFollowed(t)
-	f, g := followers[0], followers[1]
-	for _, n := range all {
-		n.routed(all...)
-	}
-	before := f.start(unique("before"))
-	file := t.TempDir() + "/backup"
-	servers[0].cli("raft", "snapshot", "save", file)
-	eps := []endpoint{before, f.start(unique("after")), g.start(unique("after")), servers[1].start(unique("server"))}
-	for _, e := range eps {
-		servers[0].leased(e)
-	}
-	had := servers[0].subnets()
-	lost := f.pinging(before.Container, eps[2].Address)
-	servers[0].cli("raft", "snapshot", "restore", "-y", file)
-	for _, n := range all {
-		n.eventually(n.name+" is in the new generation", func() error {
-			if g := n.generation(); g != 2 {
-				return fmt.Errorf("generation %d", g)
-			}
-			return nil
-		})
-		n.leased(eps...)
-	}
-	servers[0].eventually("all has been claimed", func() error {
-		if now := servers[0].subnets(); fmt.Sprint(now) != fmt.Sprint(had) {
-			return fmt.Errorf("%v, was %v", now, had)
-		}
-		return nil
-	})
-	servers[0].cli("cluster", "end-reclaim", "-y")
-	f.replicated(f.start(unique("new")).Container)
-	g.replicated(g.start(unique("new")).Container)
-	wantNoLoss(t, "a restore with followers", lost)
-	sameState(t, all)
 }

@@ -144,18 +144,9 @@ func TestFaultBackupRestore(t *testing.T) {
 // backupAndRestore returns the longest time from a restore until all leases were claimed again.
 func backupAndRestore(t testing.TB, rounds int) (slowest time.Duration) {
 	t.Helper()
-	lan := testx.NewLAN(t, 4)
-	var nodes []*node
-	for i := range 4 {
-		nodes = append(nodes, newNode(t, lan, i, nodeOptions{}))
-	}
+	nodes := newNodes(t, 4, nodeOptions{})
 	a, b, c, d := nodes[0], nodes[1], nodes[2], nodes[3]
-	a.startAgent("--init")
-	a.awaitReady()
-	for _, n := range []*node{b, c} {
-		n.startAgent()
-		n.join(a, a.token())
-	}
+	form(nodes[:3])
 	awaitVoters(t, nodes[:3])
 	watched := watchKernels(t, nodes...)
 	var pods []pod

@@ -166,7 +166,7 @@ func TestIPv6WithOldMember(t *testing.T) {
 	need.Root(t)
 	need.Programs(t, "go")
 	lan := testx.NewLAN(t, 2)
-	old := nodeOptions{build: releases[1].build(t)}
+	old := nodeOptions{build: level2Release.build(t)}
 	a, b := newSiteNode(t, lan, 0, old), newSiteNode(t, lan, 1, old)
 	a.startAgent("--init")
 	a.awaitReady()
@@ -194,41 +194,4 @@ func TestIPv6WithOldMember(t *testing.T) {
 	})
 	a.enableIPv6()
 	a.reachesIPv6("ca", eb.Address)
-}
-
-// TestIPv6Restore: running containers follow the prefix of a restored backup, and the switch of an
-// exact restore.
-func TestIPv6Restore(t *testing.T) {
-	t.Parallel()
-	in := newInternet(t)
-	server, b := in.newMachine(nodeOptions{}).atPublic(1), in.newMachine(nodeOptions{}).atSite(in.newSite(10), 12)
-	server.startAgent("--init")
-	server.awaitReady()
-	b.startAgent()
-	b.joinAt(server, "192.0.2.1")
-	eb := b.serve("web")
-	server.enableIPv6()
-	file := server.backup()
-	server.cli("cluster", "set", "ipv6-prefix=fd00:b::/96")
-	b.awaitIPv6("web", strings.Replace(mappedAddr(eb.Address), "fd00:a:", "fd00:b:", 1))
-	server.powerOff()
-
-	fresh := in.newMachine(nodeOptions{}).atPublic(1)
-	fresh.startAgent()
-	fresh.cli("cluster", "restore", file, "--wait", "0s")
-	fresh.awaitReady()
-	fresh.awaitRestored()
-	b.awaitIPv6("web", mappedAddr(eb.Address))
-	b.reachesIPv6("web", fresh.serve("db").Address)
-
-	snapshot := filepath.Join(t.TempDir(), "snapshot")
-	fresh.cli("raft", "snapshot", "save", snapshot)
-	fresh.cli("cluster", "set", "ipv6=off")
-	b.awaitNoIPv6("web")
-	if out := fresh.cli("raft", "snapshot", "restore", "--dry-run", snapshot); !strings.Contains(out, "ipv6") {
-		t.Errorf("the switch is not listed as different:\n%s", out)
-	}
-	fresh.cli("raft", "snapshot", "restore", "-y", "--exact", snapshot)
-	b.awaitIPv6("web", mappedAddr(eb.Address))
-	fresh.reachesIPv6("db", eb.Address)
 }
