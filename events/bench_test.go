@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/internal/testx/bench"
 )
 
-func BenchmarkTargetLook(b *testing.B) {
+func BenchmarkLook(b *testing.B) {
 	for _, v := range testx.Versions() {
 		ctrd := testx.StartContainerd(b, testx.Options{Version: v, Images: []testx.Image{testx.MustBusybox(b)}})
 		key := Key{"default", "runs"}
@@ -26,6 +26,6 @@ func BenchmarkTargetLook(b *testing.B) {
 			times = append(times, time.Since(start))
 		}
 		slices.Sort(times)
-		bench.AtMost(b, "Look at containerd "+string(v)+", median", times[len(times)/2], 20*time.Millisecond)
+		bench.Time(b, "Look at containerd "+string(v)+", median", times[len(times)/2])
 	}
 }

@@ -32,8 +32,8 @@ func BenchmarkTargetHeavyImage(b *testing.B) {
 	for _, v := range testx.Versions() {
 		b.Run("v"+string(v), func(b *testing.B) {
 			peak, retained := lookAtHeavyImage(b, v)
-			bench.AtMost(b, "MB of heap during the looks", peak, 128)
-			bench.AtMost(b, "MB of heap retained", retained, 1)
+			bench.Check(b, "heap during the looks", peak, "MB", bench.Limit{Goal: 128, Less: true})
+			bench.Check(b, "heap retained", retained, "MB", bench.Limit{Goal: 1, Less: true})
 		})
 	}
 }

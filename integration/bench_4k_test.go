@@ -82,14 +82,15 @@ func benchFullNode(b *testing.B, t *table) {
 		sample = append(sample, addrs[i])
 	}
 	sampled := echoes(b, int(from.Fd()), sample)
-	t.spread(fmt.Sprintf("one attachment of a node, lease and all, %d at a time", fullNodeWorkers), "ms", took, bar{})
-	t.spread(fmt.Sprintf("  one of the first %d", size/8), "ms", took[:size/8], bar{})
-	t.spread(fmt.Sprintf("  one of the last %d", size/8), "ms", took[size-size/8:], bar{})
-	t.value("  rate", "/s", size, rate, bar{})
-	t.value("  do not answer their host", "", size, float64(len(addrs)-reached), bar{none: true})
-	t.value("  do not answer a container of another node", "", len(sample), float64(len(sample)-sampled), bar{none: true})
-	t.value("VmRSS of the agent with all of them", "MB", size, residentMB(b, n.agent.Process.Pid), bar{p50: 150})
-	t.value("  before", "MB", 1, empty, bar{})
+	t.spread(fmt.Sprintf("one attachment of a node, lease and all, %d at a time", fullNodeWorkers), "ms", took)
+	t.spread(fmt.Sprintf("  one of the first %d", size/8), "ms", took[:size/8])
+	t.spread(fmt.Sprintf("  one of the last %d", size/8), "ms", took[size-size/8:])
+	t.value("  rate", "/s", size, rate)
+	if reached != len(addrs) || sampled != len(sample) {
+		b.Errorf("%d of %d endpoints answer their host, %d of %d a container of another node", reached, len(addrs), sampled, len(sample))
+	}
+	t.value("VmRSS of the agent with all of them", "MB", size, residentMB(b, n.agent.Process.Pid))
+	t.value("  before", "MB", 1, empty)
 }
 
 // attachAll attaches namespaces by the agent of a node, some at a time.

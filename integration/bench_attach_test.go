@@ -29,12 +29,11 @@ const (
 	attachRound = 25
 )
 
-// benchAttachSection measures attaches in both modes: one by one against CNI, and in bursts.
+// benchAttachSection measures attaches in both modes, in turns with CNI.
 func benchAttachSection(b *testing.B, t *table) {
 	lease := newLeaseBench(b)
 	for _, mode := range []ipam.Mode{ipam.ModeBridge, ipam.ModeRouted} {
 		benchAttach(t, newAttachBench(b, mode), lease)
-		benchBurst(b, t, mode)
 	}
 }
 
@@ -63,13 +62,13 @@ func benchAttach(t *table, bench *attachBench, lease *leaseBench) {
 		bench.clear(round)
 	}
 	in := fmt.Sprintf(", mode %s", bench.mode)
-	t.spread("netsetup.Attach, filters on (own part)"+in, "ms", own, bar{})
-	t.spread("append and fsync 256 bytes (floor)"+in, "ms", sync, bar{})
-	t.spread("Propose on one node, fsync"+in, "ms", propose, bar{})
-	t.spread("lease: Bind, journal and Raft, fsync"+in, "ms", bind, bar{})
-	t.spread("own part + lease"+in, "ms", both, bar{})
-	t.spread("CNI bridge + host-local v1.9.1, ADD (exec)"+in, "ms", cni, bar{})
-	t.ratio("CNI / (own part + lease)"+in, cni, both, bar{p50: 5, atLeast: true})
+	t.spread("netsetup.Attach, filters on (own part)"+in, "ms", own)
+	t.spread("append and fsync 256 bytes (floor)"+in, "ms", sync)
+	t.spread("Propose on one node, fsync"+in, "ms", propose)
+	t.spread("lease: Bind, journal and Raft, fsync"+in, "ms", bind)
+	t.spread("own part + lease"+in, "ms", both)
+	t.spread("CNI bridge + host-local v1.9.1, ADD (exec)"+in, "ms", cni)
+	t.ratio("CNI / (own part + lease)"+in, cni, both)
 }
 
 // attachBench is a host with Stellar's network and a CNI bridge.

@@ -5,6 +5,7 @@ package integration
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -14,7 +15,6 @@ import (
 const (
 	clusterRuns = 60 // ctr run on each node
 	clusterIdle = 30 * time.Second
-	nearAlone   = 1.5 // ms that an attach in a cluster may take longer than on one node
 )
 
 // benchCluster measures three nodes on real containerd, beside one that is alone. The hold
@@ -41,7 +41,7 @@ func benchCluster(b *testing.B, t *table) {
 		n.routed(trio...)
 	}
 	trio[0].voters(3)
-	t.value("third node joins → all three vote", "s", 1, time.Since(typed).Seconds(), bar{})
+	t.value("third node joins → all three vote", "s", 1, time.Since(typed).Seconds())
 	benchLeases(b, t, trio, alone)
 	benchAttaches(b, t, trio, alone)
 	benchIdleCluster(b, t, trio)
@@ -100,9 +100,9 @@ func benchLeases(b *testing.B, t *table, trio []*node, alone *node) {
 		}
 		return took
 	})
-	t.spread("lease, journal and commit, on the leader of three", "ms", bound[onLeader], bar{p50: 2})
-	t.spread("  on the followers", "ms", bound[onFollower], bar{p50: 2})
-	t.spread("  on one node alone", "ms", bound[onAlone], bar{})
+	t.spread("lease, journal and commit, on the leader of three", "ms", bound[onLeader])
+	t.spread("  on the followers", "ms", bound[onFollower])
+	t.spread("  on one node alone", "ms", bound[onAlone])
 }
 
 // benchAttaches measures attaches of containers that are run.
@@ -121,10 +121,10 @@ func benchAttaches(b *testing.B, t *table, trio []*node, alone *node) {
 		}
 		return told.duration("total")
 	})
-	t.spread("/tasks/create → endpoint up, on one node alone", "ms", attached[onAlone], bar{})
+	t.spread("/tasks/create → endpoint up, on one node alone", "ms", attached[onAlone])
 	for i, where := range []string{onLeader: "the leader of three", onFollower: "the followers"} {
-		t.spread("  on "+where, "ms", attached[i], bar{})
-		t.value("  more than alone, at the median", "ms", len(attached[i]), attached[i].quantile(0.5)-attached[onAlone].quantile(0.5), bar{p50: nearAlone})
+		t.spread("  on "+where, "ms", attached[i])
+		t.value("  more than alone, at the median", "ms", len(attached[i]), attached[i].quantile(0.5)-attached[onAlone].quantile(0.5))
 	}
 }
 
@@ -140,6 +140,21 @@ func benchIdleCluster(b *testing.B, t *table, trio []*node) {
 	share := func(n *node) float64 {
 		return 100 * (cpuTime(b, n.agent.Process.Pid) - before[n]).Seconds() / took.Seconds()
 	}
-	t.value(fmt.Sprintf("processor time of an idle leader of three, %s, of one core", rest), "%", 1, share(leader), bar{})
-	t.value("  of its followers", "%", len(others), (share(others[0])+share(others[1]))/2, bar{})
+	t.value(fmt.Sprintf("processor time of an idle leader of three, %s, of one core", rest), "%", 1, share(leader))
+	t.value("  of its followers", "%", len(others), (share(others[0])+share(others[1]))/2)
+}
+
+// voters waits until so many nodes vote, as n says.
+func (n *node) voters(count int) {
+	n.t.Helper()
+	n.eventually(fmt.Sprint(count, " nodes vote"), func() error {
+		out, err := n.run("raft", "peers", "-o", "json")
+		if err != nil {
+			return err
+		}
+		if strings.Count(out, `"voter": true`) != count {
+			return fmt.Errorf("%s", out)
+		}
+		return nil
+	})
 }

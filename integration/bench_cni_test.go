@@ -68,8 +68,8 @@ func benchCNI(b *testing.B, t *table, n *node) {
 			version.add(start)
 		}
 	}
-	t.spread("CNI ADD, stellar-cni (exec)", "ms", own, bar{p50: 6.5})
-	t.spread("  of that the process alone (VERSION)", "ms", version, bar{p50: 3})
-	t.spread("CNI ADD, bridge + host-local v1.9.1 (exec)", "ms", reference, bar{})
-	t.ratio("bridge + host-local v1.9.1 / stellar-cni", reference, own, bar{p50: 1.5, atLeast: true})
+	t.spread("CNI ADD, stellar-cni (exec)", "ms", own)
+	t.spread("  of that the process alone (VERSION)", "ms", version)
+	t.spread("CNI ADD, bridge + host-local v1.9.1 (exec)", "ms", reference)
+	t.ratio("bridge + host-local v1.9.1 / stellar-cni", reference, own)
 }

@@ -29,7 +29,7 @@ func benchCompose(b *testing.B, t *table) {
 		bridge.add(time.Since(start))
 		bed.nerd("compose", "--project-directory", d.path, "down")
 	}
-	t.spread("stellar compose up, ten services", "ms", ours, bar{})
-	t.spread("nerdctl compose up on its bridge, ten services", "ms", bridge, bar{})
-	t.pairs("compose up, Stellar / nerdctl's bridge", ours, bridge, bar{p50: 1})
+	t.spread("stellar compose up, ten services", "ms", ours)
+	t.spread("nerdctl compose up on its bridge, ten services", "ms", bridge)
+	t.pairs("compose up, Stellar / nerdctl's bridge", ours, bridge)
 }

@@ -8,10 +8,7 @@ import (
 	"time"
 )
 
-const (
-	benchKills = 20
-	killLimit  = 3 // s from a leader's death to a lease of another node
-)
+const benchKills = 20
 
 // benchFailover kills the leader's agent again and again, and then cuts the leader off
 // in each way, while containers of the other nodes ping each other every 10 ms.
@@ -37,8 +34,11 @@ func benchFailover(b *testing.B, t *table, trio []*node) {
 		awaitVoters(b, trio)
 		p.done(i + 1)
 	}
-	t.seconds("leader killed → a lease of another node committed", took, killLimit)
-	t.value("  pings lost between containers of the others, every 10 ms", "", sent, float64(missing), bar{none: true})
+	t.seconds("leader killed → a lease of another node committed", took)
+	t.value("  pings lost between containers of the others, every 10 ms", "", sent, float64(missing))
+	if missing > 0 {
+		b.Errorf("%d of %d pings were lost while leaders were killed", missing, sent)
+	}
 
 	for _, cut := range []struct {
 		name  string
@@ -51,18 +51,18 @@ func benchFailover(b *testing.B, t *table, trio []*node) {
 		leader, others := leaderIn(b, trio, trio[0])
 		began := time.Now()
 		heal := leader.cut(cut.hooks...)
-		t.value("leader cut off, "+cut.name+" → a lease of another node committed", "s", 1, others[0].committed(began, unique("cut")).Seconds(), bar{})
+		t.value("leader cut off, "+cut.name+" → a lease of another node committed", "s", 1, others[0].committed(began, unique("cut")).Seconds())
 		heal()
 		awaitVoters(b, trio)
 	}
 }
 
-// seconds adds rows of the median and the worst, which has the limit.
-func (t *table) seconds(what string, took []time.Duration, limit float64) {
+// seconds adds rows of the median and the worst.
+func (t *table) seconds(what string, took []time.Duration) {
 	var s samples
 	for _, d := range took {
 		s = append(s, d.Seconds())
 	}
-	t.value(what+", median", "s", len(s), s.quantile(0.5), bar{})
-	t.value("  worst", "s", len(s), s.quantile(1), bar{p50: limit})
+	t.value(what+", median", "s", len(s), s.quantile(0.5))
+	t.value("  worst", "s", len(s), s.quantile(1))
 }

@@ -17,15 +17,12 @@ import (
 const envNodes = "STELLAR_BENCH_NODES"
 
 const (
-	manyNodes    = 1024 // where the bars are
-	manyChanges  = 20
-	manyIdle     = 20 * time.Second
-	manyLeases   = 100 // a second, while leases are made
-	manyBurst    = 5 * time.Second
-	manyStopped  = 15 * time.Second
-	seenLimit    = 300 // ms
-	leaderLimit  = 20  // % of a core
-	followsLimit = 5   // s from a server's death to a change that its followers see
+	manyNodes   = 1024 // the size whose figures are published
+	manyChanges = 20
+	manyIdle    = 20 * time.Second
+	manyLeases  = 100 // a second, while leases are made
+	manyBurst   = 5 * time.Second
+	manyStopped = 15 * time.Second
 )
 
 // benchFollowers measures clusters of three servers and many followers, all on this
@@ -50,31 +47,25 @@ func benchFollowers(b *testing.B, t *table) {
 	}
 }
 
-// benchMany measures one size. The bars count up to manyNodes.
+// benchMany measures one size.
 func benchMany(b *testing.B, t *table, size int) {
 	processes := min(4, max(2, size/64))
 	m := newMany(b, size, processes)
-	limit := func(l bar) bar {
-		if size > manyNodes {
-			return bar{}
-		}
-		return l
-	}
 	tell("%d nodes …", size)
 	joined := m.profile("join", 2*time.Second)
 	used, began := m.usage(), time.Now()
 	up := m.follow()
 	took, cost := time.Since(began), used()
 	joined()
-	t.spread(fmt.Sprintf("%d nodes: a follower started, %d at a time → it has the state", size, manyAtOnce), "ms", up, bar{})
-	t.value("  all of them", "s", len(up), took.Seconds(), bar{})
-	t.value("  processor time of all servers for each of them", "ms", len(up), cost.servers/100*ms(took)/float64(len(up)), bar{})
+	t.spread(fmt.Sprintf("%d nodes: a follower started, %d at a time → it has the state", size, manyAtOnce), "ms", up)
+	t.value("  all of them", "s", len(up), took.Seconds())
+	t.value("  processor time of all servers for each of them", "ms", len(up), cost.servers/100*ms(took)/float64(len(up)))
 
 	m.changes(scaled(manyChanges)/4+1, m.crowds) // warm
 	s := m.changes(scaled(manyChanges), m.crowds)
-	t.spread("  a subnet's change proposed by a server → seen by each follower", "ms", s.proposed, limit(bar{p99: seenLimit}))
-	t.spread("    from the leader's own state on", "ms", s.committed, bar{})
-	t.spread("    until the last one has seen it", "ms", s.last, bar{})
+	t.spread("  a subnet's change proposed by a server → seen by each follower", "ms", s.proposed)
+	t.spread("    from the leader's own state on", "ms", s.committed)
+	t.spread("    until the last one has seen it", "ms", s.last)
 
 	wait := m.burst(m.crowds[0], manyLeases, manyBurst)
 	profiled := m.profile("burst", manyBurst)
@@ -83,14 +74,14 @@ func benchMany(b *testing.B, t *table, size int) {
 	burst := wait()
 	figures := used()
 	profiled()
-	// No bar: each lease is applied by all followers, so it is the machine's processors
+	// Each lease is applied by all followers, so it is the machine's processors
 	// that they share which is measured.
-	t.spread(fmt.Sprintf("    while %d leases a second are made", manyLeases), "ms", s.proposed, bar{})
-	t.spread("    such a lease, proposed by a follower", "ms", samples(burst.Took), bar{})
-	t.value("    processor time of the leader meanwhile, of one core", "%", 1, figures.leader, bar{})
-	t.value("    processor time of all followers together", "%", len(up), figures.followers, bar{})
+	t.spread(fmt.Sprintf("    while %d leases a second are made", manyLeases), "ms", s.proposed)
+	t.spread("    such a lease, proposed by a follower", "ms", samples(burst.Took))
+	t.value("    processor time of the leader meanwhile, of one core", "%", 1, figures.leader)
+	t.value("    processor time of all followers together", "%", len(up), figures.followers)
 
-	m.rest(b, t, len(up), limit)
+	m.rest(b, t, len(up))
 	if size == manyNodes {
 		m.trouble(b, t)
 	}
@@ -101,24 +92,24 @@ func benchMany(b *testing.B, t *table, size int) {
 }
 
 // rest measures the cluster with nothing to do.
-func (m *many) rest(b *testing.B, t *table, followers int, limit func(bar) bar) {
+func (m *many) rest(b *testing.B, t *table, followers int) {
 	b.Helper()
 	profiled := m.profile("idle", manyIdle)
 	used := m.usage()
 	pause("idle", time.Duration(scaled(int(manyIdle))))
 	f := used()
 	profiled()
-	t.value("  at rest: processor time of the leader, of one core", "%", 1, f.leader, limit(bar{p50: leaderLimit}))
-	t.value("    of another server, the busiest", "%", 1, f.server, bar{})
-	t.value("    of all followers together", "%", followers, f.followers, bar{})
-	t.value("    written by the leader", "kB/s", 1, f.written/1000, bar{})
+	t.value("  at rest: processor time of the leader, of one core", "%", 1, f.leader)
+	t.value("    of another server, the busiest", "%", 1, f.server)
+	t.value("    of all followers together", "%", followers, f.followers)
+	t.value("    written by the leader", "kB/s", 1, f.written/1000)
 	leader, _ := m.leader()
-	t.value("    memory of the leader", "MB", 1, residentMB(b, leader.pid()), bar{})
+	t.value("    memory of the leader", "MB", 1, residentMB(b, leader.pid()))
 	rss := 0.0
 	for _, c := range m.crowds {
 		rss += residentMB(b, c.pid())
 	}
-	t.value("    memory of a follower, its share of its process", "MB", followers, rss/float64(followers), bar{})
+	t.value("    memory of a follower, its share of its process", "MB", followers, rss/float64(followers))
 }
 
 // trouble measures what happens when some do not read, and when the leader dies.
@@ -127,22 +118,22 @@ func (m *many) trouble(b *testing.B, t *table) {
 	crowd, others := m.crowds[len(m.crowds)-1], m.crowds[:len(m.crowds)-1]
 	var during spread
 	caught := m.stopped(crowd, manyStopped, func() { during = m.changes(scaled(manyChanges), others) })
-	t.spread(fmt.Sprintf("  %d followers do not read for %.0f s: a change seen by the others", crowd.count, manyStopped.Seconds()), "ms", during.proposed, bar{p99: seenLimit})
-	t.value("    they read again → the last one has caught up", "ms", len(caught), caught.quantile(1), bar{})
+	t.spread(fmt.Sprintf("  %d followers do not read for %.0f s: a change seen by the others", crowd.count, manyStopped.Seconds()), "ms", during.proposed)
+	t.value("    they read again → the last one has caught up", "ms", len(caught), caught.quantile(1))
 	m.equal(m.crowds)
 
 	before := m.following()
 	killed, seen := m.killLeader()
 	i := slices.Index(m.servers, killed)
-	t.value("  the leader is killed → the last follower has seen the next change", "s", len(seen), seen.quantile(1)/1000, bar{p50: followsLimit})
-	t.value("    how many have followed it, and follow another", "", len(seen), float64(before[manyID(i)]), bar{})
+	t.value("  the leader is killed → the last follower has seen the next change", "s", len(seen), seen.quantile(1)/1000)
+	t.value("    how many have followed it, and follow another", "", len(seen), float64(before[manyID(i)]))
 	if left := m.following()[manyID(i)]; left != 0 {
 		b.Errorf("%d follow a dead server", left)
 	}
 	began := time.Now()
 	m.startServer(i)
 	m.caughtUp(i)
-	t.value("    it is started again → it has the others' state", "s", 1, time.Since(began).Seconds(), bar{})
+	t.value("    it is started again → it has the others' state", "s", 1, time.Since(began).Seconds())
 }
 
 // caughtUp waits until a server has what the leader had a moment ago.

@@ -53,15 +53,12 @@ func benchIdle(b *testing.B, t *table, baseline string) {
 	pid := current.agent.Process.Pid
 	used := idleCPU(b, current, idleTime/time.Duration(idleEndpoints/count))
 	memory, oldMemory := residentMB(b, pid), residentMB(b, old.agent.Process.Pid)
-	t.value("VmRSS of an idle agent with endpoints", "MB", count, memory, bar{})
-	t.value("  release "+baselineRelease.commit, "MB", count, oldMemory, bar{})
-	t.value("  memory / release "+baselineRelease.commit, "×", count, memory/oldMemory, bar{p50: 1.1})
-	t.value("  processor time meanwhile, of one core", "%", count, used, idleCPUBar)
+	t.value("VmRSS of an idle agent with endpoints", "MB", count, memory)
+	t.value("  release "+baselineRelease.commit, "MB", count, oldMemory)
+	t.value("  memory / release "+baselineRelease.commit, "×", count, memory/oldMemory)
+	t.value("  processor time meanwhile, of one core", "%", count, used)
 	each(b, "remove endpoints", len(nodes)*count, func(i int) error { return nodes[i%len(nodes)].remove(id(i)) })
 }
-
-// idleCPUBar is the target for idleCPU.
-var idleCPUBar = bar{p50: 0.5}
 
 // idleCPU returns the CPU time that a node's agent and DNS server together use during d, in percent
 // of one core. It waits idleSettle first.
@@ -75,7 +72,7 @@ func idleCPU(b *testing.B, n *node, d time.Duration) float64 {
 }
 
 // each calls fn for 0 … n-1, some at once, and fails the benchmark if any fails.
-func each(b *testing.B, what string, n int, fn func(i int) error) {
+func each(b testing.TB, what string, n int, fn func(i int) error) {
 	b.Helper()
 	p := newProgress(what, n)
 	slots := make(chan struct{}, benchAtOnce)

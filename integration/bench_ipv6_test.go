@@ -56,9 +56,9 @@ func benchAttachIPv6(b *testing.B, t *table, mode ipam.Mode) {
 		dual.clear(duals)
 	}
 	in := fmt.Sprintf(", mode %s", mode)
-	t.spread("netsetup.Attach with IPv6"+in, "ms", both, bar{})
-	t.spread("  with IPv4 alone", "ms", ipv4, bar{})
-	t.ratio("attach with IPv6 / with IPv4 alone"+in, both, ipv4, bar{p50: 1.4})
+	t.spread("netsetup.Attach with IPv6"+in, "ms", both)
+	t.spread("  with IPv4 alone", "ms", ipv4)
+	t.ratio("attach with IPv6 / with IPv4 alone"+in, both, ipv4)
 }
 
 // benchPortIPv6 measures the throughput of one published port in both families, in turns.
@@ -76,9 +76,9 @@ func benchPortIPv6(b *testing.B, t *table, mode ipam.Mode) {
 	}
 	in := fmt.Sprintf(", mode %s", mode)
 	rows := alternate("TCP to a published port"+in, scaled(portPairs), at("2001:db8::1"), at("192.0.2.1"))
-	t.spread("TCP to a published port by IPv6, unlimited link"+in, "Gbit/s", rows[0], bar{})
-	t.spread("  by IPv4", "Gbit/s", rows[1], bar{})
-	t.pairs("published port, IPv6 / IPv4"+in, rows[0], rows[1], bar{p50: 0.95, atLeast: true})
+	t.spread("TCP to a published port by IPv6, unlimited link"+in, "Gbit/s", rows[0])
+	t.spread("  by IPv4", "Gbit/s", rows[1])
+	t.pairs("published port, IPv6 / IPv4"+in, rows[0], rows[1])
 }
 
 // benchFirstConnections starts programs whose first act is to connect to an outside IPv6 server.
@@ -111,5 +111,5 @@ func benchFirstConnections(b *testing.B, t *table) {
 		programs.Wait()
 		p.done(min(done+firstAtOnce, total))
 	}
-	t.value("first connections by IPv6 that succeed", "%", total, percentOf(int(succeeded.Load()), total), bar{p50: 100, atLeast: true})
+	t.value("first connections by IPv6 that succeed", "%", total, percentOf(int(succeeded.Load()), total))
 }

@@ -30,14 +30,13 @@ import (
 )
 
 const (
-	zoneNames    = 10_000
-	zonePerNode  = 1000 // of them on each machine
-	askRounds    = 9
-	askSeconds   = 2
-	corednsPort  = "5353"
-	zoneChanges  = 500
-	zoneChangeMS = 1
-	zoneLocal    = 200 // containers of the node itself
+	zoneNames   = 10_000
+	zonePerNode = 1000 // of them on each machine
+	askRounds   = 9
+	askSeconds  = 2
+	corednsPort = "5353"
+	zoneChanges = 500
+	zoneLocal   = 200 // containers of the node itself
 	// Changes come one by one. A node spends at most a tenth of its time on reading its endpoints.
 	changePause, localChangePause = time.Millisecond, 10 * time.Millisecond
 )
@@ -64,20 +63,20 @@ func benchNames(b *testing.B, t *table) {
 	ask("53")() // warm
 	ask(corednsPort)()
 	rate := alternate("questions by dnsperf", scaled(askRounds), ask("53"), ask(corednsPort))
-	t.spread(fmt.Sprintf("questions of a container for %d names", zoneNames), "/s", rate[0], bar{})
-	t.spread("  CoreDNS "+corednsVersion(b), "/s", rate[1], bar{})
-	t.ratio("questions / CoreDNS's", rate[0], rate[1], bar{p50: 1.1, atLeast: true})
+	t.spread(fmt.Sprintf("questions of a container for %d names", zoneNames), "/s", rate[0])
+	t.spread("  CoreDNS "+corednsVersion(b), "/s", rate[1])
+	t.ratio("questions / CoreDNS's", rate[0], rate[1])
 	compareMemory(b, t, ours, theirs, ask)
 	t.spread(fmt.Sprintf("one of %d containers changes its name in the state → answered", zoneNames), "ms",
-		zone.changes(asks, scaled(zoneChanges), changePause, zone.renamed), bar{p50: zoneChangeMS})
+		zone.changes(asks, scaled(zoneChanges), changePause, zone.renamed))
 	zone.fillLocal()
 	t.spread(fmt.Sprintf("one of the node's own %d containers changes its name → answered, without listing the agent's endpoints", zoneLocal), "ms",
-		zone.changes(asks, scaled(zoneChanges), localChangePause, zone.renamedLocal), bar{p50: zoneChangeMS})
+		zone.changes(asks, scaled(zoneChanges), localChangePause, zone.renamedLocal))
 	for i := range zoneNames {
 		zone.set(i)
 	}
 	t.spread(fmt.Sprintf("one of %d names set by hand changes → answered", zoneNames), "ms",
-		zone.changes(asks, scaled(zoneChanges), changePause, zone.set), bar{p50: zoneChangeMS})
+		zone.changes(asks, scaled(zoneChanges), changePause, zone.set))
 }
 
 // installed copies a program in small writes, as a package manager does. How much of a program is
@@ -110,13 +109,12 @@ func compareMemory(b *testing.B, t *table, ours, theirs int, ask func(port strin
 	memory, private := memoryMB(b, ours, "VmRSS"), memoryMB(b, ours, "RssAnon")
 	ask(corednsPort)()
 	other, otherPrivate := memoryMB(b, theirs, "VmRSS"), memoryMB(b, theirs, "RssAnon")
-	t.value("VmRSS of the DNS server after that", "MB", zoneNames, memory, bar{})
-	t.value("  without its program's pages (RssAnon)", "MB", zoneNames, private, bar{})
-	t.value("  CoreDNS", "MB", zoneNames, other, bar{})
-	t.value("  CoreDNS without its program's pages", "MB", zoneNames, otherPrivate, bar{})
-	t.value("VmRSS / CoreDNS's", "×", 1, memory/other, bar{p50: 1,
-		explained: "more than half of ours are pages of the agent's program, which both share, and CoreDNS's figure varies by a twentieth"})
-	t.value("RssAnon / CoreDNS's", "×", 1, private/otherPrivate, bar{p50: 1})
+	t.value("VmRSS of the DNS server after that", "MB", zoneNames, memory)
+	t.value("  without its program's pages (RssAnon)", "MB", zoneNames, private)
+	t.value("  CoreDNS", "MB", zoneNames, other)
+	t.value("  CoreDNS without its program's pages", "MB", zoneNames, otherPrivate)
+	t.value("VmRSS / CoreDNS's", "×", 1, memory/other)
+	t.value("RssAnon / CoreDNS's", "×", 1, private/otherPrivate)
 }
 
 // namedZone is a state with names, and what tells them to a node's DNS server.

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,7 +27,6 @@ const (
 	manyPorts   = 10_000 // published beside the one that is measured
 	portCallers = 8
 	portRounds  = 21
-	portmapMany = 1000 // of CNI's portmap, which makes a rule for each
 )
 
 // benchPorts measures what clients of another host get from a container by its address and by
@@ -41,43 +39,12 @@ func benchPorts(b *testing.B, t *table) {
 		one := p.compare(b, t, "1 port published"+in, "192.0.2.1:8080")
 		p.publishMany(b)
 		full := p.compare(b, t, "10,000 ports published"+in, "192.0.2.1:8080")
-		at := bar{p50: 0.95, atLeast: true}
-		t.ratio("published / by the address, 1 port"+in, one[1], one[0], at)
-		t.ratio("published / by the address, 10,000 ports"+in, full[1], full[0], at)
+		t.ratio("published / by the address, 1 port"+in, one[1], one[0])
+		t.ratio("published / by the address, 10,000 ports"+in, full[1], full[0])
 
 		tcp, udp := p.one(b, unix.IPPROTO_TCP), p.one(b, unix.IPPROTO_UDP)
-		t.spread("publish one more than 10,000, TCP"+in, "ms", tcp, bar{p50: 1})
-		t.spread("publish one more than 10,000, UDP"+in, "ms", udp, bar{p50: 1})
-	}
-}
-
-// benchPortsCompared measures the throughput of a published port, and new connections by
-// CNI's portmap and by a proxy.
-func benchPortsCompared(b *testing.B, t *table) {
-	for _, mode := range []ipam.Mode{ipam.ModeBridge, ipam.ModeRouted} {
-		p := newPortBench(b, mode)
-		in := fmt.Sprintf(", mode %s", mode)
-		p.publish(b, p.web, port(5201, 5201))
-		p.publishMany(b)
-		hears(b, p.web.ns)
-		ways := []way{{from: p.lan.Outside, to: p.web.addr.String()}, {from: p.lan.Outside, to: "192.0.2.1"}}
-		names := []string{"  by a published port" + in}
-		p.lan.Outside.Run(b, "tc", "qdisc", "add", "dev", "port1", "root", "tbf", "rate", linkRate, "burst", "1mb", "limit", "10mb")
-		rows := throughput(b, t, "at 10 Gbit/s, to a container"+in, names, ways...)
-		t.ratio("published / by the address, throughput"+in, rows[1], rows[0], bar{p50: 0.97, atLeast: true})
-		p.lan.Outside.Run(b, "tc", "qdisc", "del", "dev", "port1", "root")
-		rows = throughput(b, t, "at memory's speed, to a container"+in, names, ways...)
-		t.ratio("  published / by the address, the processor is the limit"+in, rows[1], rows[0], bar{})
-
-		p.withdraw(b)
-		p.proxy(b)
-		p.portmap(b, 1)
-		peers := p.compare(b, t, "a proxy in user space"+in, "192.0.2.1:9001", "192.0.2.1:9002")
-		p.portmap(b, portmapMany)
-		rules := p.compare(b, t, fmt.Sprintf("CNI portmap v1.9.1, %d ports%s", portmapMany, in), "192.0.2.1:9002")
-		t.ratio("  a proxy / by the address"+in, peers[1], peers[0], bar{})
-		t.ratio("  CNI portmap / by the address, 1 port"+in, peers[2], peers[0], bar{})
-		t.ratio(fmt.Sprintf("  CNI portmap / by the address, %d ports%s", portmapMany, in), rules[1], rules[0], bar{})
+		t.spread("publish one more than 10,000, TCP"+in, "ms", tcp)
+		t.spread("publish one more than 10,000, UDP"+in, "ms", udp)
 	}
 }
 
@@ -147,12 +114,6 @@ func (p *portBench) publishMany(b *testing.B) {
 	p.publish(b, p.other, many...)
 }
 
-func (p *portBench) withdraw(b *testing.B) {
-	for _, h := range []*portHolder{p.web, p.other, p.third} {
-		p.publish(b, h)
-	}
-}
-
 // accept serves at an address of a namespace until the benchmark ends.
 func accept(b *testing.B, ns *testx.NetNS, at string, serve func(net.Conn)) {
 	b.Helper()
@@ -181,9 +142,9 @@ func (p *portBench) compare(b *testing.B, t *table, what string, others ...strin
 		sides = append(sides, func() float64 { return p.connections(b, to) })
 	}
 	rows := alternate("new connections, "+what, scaled(portRounds), sides...)
-	t.spread("new connections by the container's address, "+what, "/s", rows[0], bar{})
+	t.spread("new connections by the container's address, "+what, "/s", rows[0])
 	for _, r := range rows[1:] {
-		t.spread("  by a port of the host", "/s", r, bar{})
+		t.spread("  by a port of the host", "/s", r)
 	}
 	return rows
 }
@@ -241,35 +202,4 @@ func (p *portBench) one(b *testing.B, protocol uint8) (took samples) {
 		took.add(time.Since(begin))
 	}
 	return took
-}
-
-// proxy copies what comes to port 9001 to the container, as Docker's proxy does.
-func (p *portBench) proxy(b *testing.B) {
-	accept(b, p.host, ":9001", func(c net.Conn) {
-		defer c.Close()
-		_ = p.host.Do(func() error {
-			to, err := net.Dial("tcp4", p.web.addr.String()+":80")
-			if err != nil {
-				return err
-			}
-			defer to.Close()
-			_, err = io.Copy(c, to)
-			return err
-		})
-	})
-}
-
-// portmap has CNI's plugin publish port 9002, and others after it, for the container.
-func (p *portBench) portmap(b *testing.B, n int) {
-	b.Helper()
-	var list []string
-	for i := range n {
-		list = append(list, fmt.Sprintf(`{"hostPort": %d, "containerPort": 80, "protocol": "tcp"}`, 9002+i))
-	}
-	for _, command := range []string{"DEL", "ADD"} { // in place of what it had
-		runReferencePlugin(b, p.host, "portmap", command, "portmap", p.web.ns, fmt.Sprintf(`{"cniVersion": "1.0.0", "name": "bench", "type": "portmap", "backend": "nftables",
-			"runtimeConfig": {"portMappings": [%s]},
-			"prevResult": {"cniVersion": "1.0.0", "interfaces": [{"name": "eth0", "sandbox": %q}], "ips": [{"interface": 0, "address": "%s/22"}]}}`,
-			strings.Join(list, ","), p.web.ns.Path, p.web.addr))
-	}
 }

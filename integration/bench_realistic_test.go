@@ -107,7 +107,7 @@ func benchRealisticIdle(b *testing.B, t *table) {
 		n.runContainer(testx.Run{ID: id, Labels: labels})
 		n.await(id, "attached")
 	}, func() {})
-	t.value("CPU of agent and DNS server, of one core", "%", count, idleCPU(b, n, time.Duration(scaled(int(idleTime)))), idleCPUBar)
+	t.value("CPU of agent and DNS server, of one core", "%", count, idleCPU(b, n, time.Duration(scaled(int(idleTime)))))
 }
 
 // paths has a flow on one node and one across two.
@@ -197,26 +197,25 @@ func compareSides(b *testing.B, t *table, m flowMeasure, path int, sides []side)
 	what, results := m.name+", "+pathNames[path], map[string]samples{}
 	for i, result := range alternate(what, scaled(flowRounds), measures...) {
 		results[sides[i].name] = result
-		t.spread(what+": "+sides[i].name, m.unit, result, bar{})
+		t.spread(what+": "+sides[i].name, m.unit, result)
 	}
-	ratio := func(own, other string, target float64) {
+	ratio := func(own, other string) {
 		over, under := results[own], results[other]
 		if m.unit == roundTrips.unit {
 			over, under = under, over
 		}
-		t.pairs(fmt.Sprintf("%s: %s / %s", what, own, other), over, under, bar{p50: target, atLeast: true})
+		t.pairs(fmt.Sprintf("%s: %s / %s", what, own, other), over, under)
 	}
-	handTarget := map[string]float64{smallPackets.name: 0.90, tcpStream.name: 0.95}[m.name]
-	ratio(sideNamed, sideHandRouted, handTarget)
-	ratio(sideBridge, sideHandBridged, handTarget)
-	ratio(sideGranted, sideHandRouted, 0)
+	ratio(sideNamed, sideHandRouted)
+	ratio(sideBridge, sideHandBridged)
+	ratio(sideGranted, sideHandRouted)
 	for _, own := range []string{sideNamed, sideBridge} {
-		ratio(own, sidePlugins, 1)
+		ratio(own, sidePlugins)
 		if results[sideVXLAN] != nil {
-			ratio(own, sideVXLAN, map[string]float64{smallPackets.name: 1.4}[m.name])
+			ratio(own, sideVXLAN)
 		}
 	}
 	for _, own := range []string{sideNamed, sideBridge, sideGranted} {
-		ratio(own+sideTenfold, own, 0.95)
+		ratio(own+sideTenfold, own)
 	}
 }

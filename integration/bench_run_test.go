@@ -19,14 +19,11 @@ import (
 const (
 	benchRunCount = 200 // ctr run, one after the other
 	benchWarm     = 10  // before anything is measured or counted
-	// watchSlack is how far the agent's figure may be from a watcher's: each is told of the
-	// last thing, and has to get a processor first.
-	watchSlack = 0.5 // ms, at the median
 )
 
 // startBenchNode starts a node whose addresses cool for two seconds only, with or without
 // the hold. program is the agent's binary; "" is that of the working tree.
-func startBenchNode(b *testing.B, hold bool, program string) *node {
+func startBenchNode(b testing.TB, hold bool, program string) *node {
 	b.Helper()
 	file := writeConfig(b, fmt.Sprintf("cool-down = \"2s\"\n[hold]\nenabled = %t", hold))
 	return startNode(b, nodeOptions{flags: []string{"--config", file}, build: program})
@@ -57,13 +54,13 @@ func (r *runs) add(told attachLine) {
 }
 
 // rows adds what the agent tells to the table.
-func (r *runs) rows(t *table, what string, target bar) {
-	t.spread(what, "ms", r.total, target)
+func (r *runs) rows(t *table, what string) {
+	t.spread(what, "ms", r.total)
 	for _, name := range r.order {
-		t.spread("  phase "+name, "ms", *r.phases[name], bar{})
+		t.spread("  phase "+name, "ms", *r.phases[name])
 	}
-	t.spread("  in no phase", "ms", r.rest, bar{})
-	t.value("  ready before the program's first instruction", "%", len(r.total), 100*float64(r.ready)/float64(max(len(r.total), 1)), bar{})
+	t.spread("  in no phase", "ms", r.rest)
+	t.value("  ready before the program's first instruction", "%", len(r.total), 100*float64(r.ready)/float64(max(len(r.total), 1)))
 }
 
 // benchRuns runs containers one at a time and returns the attaches of each node. The nodes
@@ -120,16 +117,16 @@ func benchByEvents(b *testing.B, t *table, baseline string) {
 	}, current, old)
 	_ = current.stopAgent(syscall.SIGTERM)
 	_ = old.stopAgent(syscall.SIGTERM)
-	r[current].rows(t, "/tasks/create → endpoint up with its DNS files, without the hold, by the agent", bar{p99: 20})
-	t.spread("  release "+baselineRelease.commit, "ms", r[old].total, bar{})
-	t.ratio("  event to network / release "+baselineRelease.commit, r[current].total, r[old].total, bar{p50: 1.3})
-	t.spread("/tasks/create → endpoint up, without the hold, by a watcher of the kernel", "ms", seen, bar{p99: 20})
-	t.spread("  apart from the agent's figure, either way", "ms", apart, bar{p50: watchSlack})
+	r[current].rows(t, "/tasks/create → endpoint up with its DNS files, without the hold, by the agent")
+	t.spread("  release "+baselineRelease.commit, "ms", r[old].total)
+	t.ratio("  event to network / release "+baselineRelease.commit, r[current].total, r[old].total)
+	t.spread("/tasks/create → endpoint up, without the hold, by a watcher of the kernel", "ms", seen)
+	t.spread("  apart from the agent's figure, either way", "ms", apart)
 }
 
 // benchHeld measures from the moment in which the hold sees a container start.
 func benchHeld(b *testing.B, t *table, n *node) {
-	benchRuns(b, "with the hold", nil, n)[n].rows(t, "start seen by the hold → endpoint up, by the agent", bar{p50: 4, p99: 20})
+	benchRuns(b, "with the hold", nil, n)[n].rows(t, "start seen by the hold → endpoint up, by the agent")
 }
 
 // mustHaveDNSFiles fails the benchmark unless the attach had a DNS step and the container has

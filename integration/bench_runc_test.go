@@ -10,10 +10,7 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-const (
-	runtimePairs = 200 // ctr run behind stellar-runc and without it, in turns
-	runtimeMost  = 10  // ms that stellar-runc may add
-)
+const runtimePairs = 200 // ctr run behind stellar-runc and without it, in turns
 
 // benchRuntime measures what stellar-runc adds to a whole `ctr run` of a program that
 // ends at once: its start for each of runc's verbs, its question, its hook, and the
@@ -24,10 +21,9 @@ func benchRuntime(b *testing.B, t *table) {
 	for _, c := range []struct {
 		what   string
 		labels map[string]string
-		most   bar
 	}{
-		{"with a network", networked(), bar{p50: runtimeMost}},
-		{"that asks for nothing", nil, bar{p50: runtimeMost}},
+		{"with a network", networked()},
+		{"that asks for nothing", nil},
 	} {
 		var behind, plain samples
 		pairs := scaled(runtimePairs)
@@ -40,9 +36,9 @@ func benchRuntime(b *testing.B, t *table) {
 				plain.add(two)
 			}
 		}
-		t.spread("ctr run by stellar-runc, "+c.what, "ms", behind, bar{})
-		t.spread("  by runc", "ms", plain, bar{})
-		t.value("  stellar-runc adds", "ms", len(behind), max(0, behind.quantile(0.5)-plain.quantile(0.5)), c.most)
+		t.spread("ctr run by stellar-runc, "+c.what, "ms", behind)
+		t.spread("  by runc", "ms", plain)
+		t.value("  stellar-runc adds", "ms", len(behind), max(0, behind.quantile(0.5)-plain.quantile(0.5)))
 	}
 }
 

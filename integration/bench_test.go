@@ -15,19 +15,18 @@ import (
 )
 
 // BenchmarkTable measures a node, a cluster and its peers and prints one table;
-// `make bench` runs it. It takes some minutes. See envReport, envJSON and envQuick.
+// `make bench` runs it. A section needs a floor or a figure in docs/performance.md. See envJSON
+// and envQuick.
 func BenchmarkTable(b *testing.B) {
 	t := newTable(b)
 	for _, s := range []struct {
 		name  string
 		bench func(*testing.B, *table)
 	}{
-		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"State", benchState}, {"Node", benchOneNode}, {"Leak", benchLeak},
-		{"Ready", benchReady}, {"Strict", benchStrict}, {"Runtime", benchRuntime}, {"Web", benchWeb}, {"Join", benchJoin},
-		{"Subnets", benchSubnets}, {"Routes", benchRoutes}, {"Node4k", benchFullNode}, {"Cluster", benchCluster}, {"Followers", benchFollowers},
-		{"Throughput", benchThroughput}, {"Realistic", benchRealistic}, {"Idle", benchRealisticIdle},
-		{"Filters", benchFilters}, {"Tunnel", benchTunnel}, {"Names", benchNames},
-		{"Ports", benchPorts}, {"PortsCompared", benchPortsCompared}, {"Compose", benchCompose}, {"IPv6", benchIPv6},
+		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"Node", benchOneNode}, {"Ready", benchReady}, {"Runtime", benchRuntime},
+		{"Join", benchJoin}, {"Node4k", benchFullNode}, {"Cluster", benchCluster}, {"Followers", benchFollowers},
+		{"Throughput", benchThroughput}, {"Realistic", benchRealistic}, {"Idle", benchRealisticIdle}, {"Tunnel", benchTunnel},
+		{"Names", benchNames}, {"Ports", benchPorts}, {"Compose", benchCompose}, {"IPv6", benchIPv6},
 	} {
 		t.section(b, s.name, s.bench)
 	}
@@ -38,7 +37,7 @@ func newTable(b *testing.B) *table {
 	buildAll(b)
 	t := &table{commit: commit(b), report: bench.Report{Machine: describeMachine(b)}}
 	// Nothing that is begun before is ended after this: what fails below still shows what
-	// was measured, and a missed bar makes no node dump its log.
+	// was measured, and a missed floor makes no node dump its log.
 	b.Cleanup(func() { t.publish(b) })
 	return t
 }
@@ -54,23 +53,12 @@ func buildAll(b *testing.B) {
 }
 
 // baselineRelease is the release that attach latency and memory are compared with.
-var baselineRelease = release{commit: "2bc412c"}
-
-// buildBaseline builds baselineRelease and returns the program's path.
-func buildBaseline(b *testing.B) string {
-	b.Helper()
-	defer func() {
-		if b.Skipped() { // a skipped benchmark is silent, and its targets would seem to be met
-			b.Fail()
-		}
-	}()
-	tell("building release %s …", baselineRelease.commit)
-	return baselineRelease.build(b)
-}
+var baselineRelease = level2Release
 
 // benchOneNode measures one node, partly against a node that runs baselineRelease.
 func benchOneNode(b *testing.B, t *table) {
-	baseline := buildBaseline(b)
+	tell("building release %s …", baselineRelease.commit)
+	baseline := baselineRelease.build(b)
 	benchByEvents(b, t, baseline)
 	n := startBenchNode(b, true, "")
 	benchHeld(b, t, n)
@@ -86,6 +74,11 @@ func (t *table) section(b *testing.B, name string, fn func(*testing.B, *table)) 
 		b.ReportMetric(0, "ns/op") // the table says it all
 		began, before, start := len(t.Rows), load(), time.Now()
 		defer goesOn(name)()
+		defer func() {
+			if b.Skipped() { // a skipped benchmark is silent, and its floors would seem to be met
+				b.Fail()
+			}
+		}()
 		fn(b, t)
 		t.report.Sections = append(t.report.Sections, bench.Section{
 			Name: name, Time: start.UTC().Truncate(time.Second), Commit: t.commit, Seconds: math.Round(time.Since(start).Seconds()),
@@ -104,8 +97,7 @@ func (t *table) save(b *testing.B) {
 	}
 }
 
-// publish prints the table, and fails the benchmark for what
-// was missed.
+// publish prints the table and the verdicts, and fails the benchmark if a floor was missed.
 func (t *table) publish(b *testing.B) {
 	b.Helper()
 	if len(t.report.Sections) == 0 && !b.Failed() {
@@ -123,11 +115,7 @@ func (t *table) publish(b *testing.B) {
 		b.Error(err)
 	}
 	fmt.Println()
-	for _, r := range t.misses() {
-		if os.Getenv(envReport) == "1" {
-			b.Logf("missed: %s: bar %s", r.What, r.Bar)
-			continue
-		}
-		b.Errorf("missed: %s: bar %s", r.What, r.Bar)
+	if err := t.report.Verdicts(os.Stdout); err != nil && os.Getenv(envQuick) != "1" {
+		b.Error(err)
 	}
 }

@@ -20,7 +20,6 @@ const (
 	iperfSeconds = 1
 	linkRate     = "10gbit" // of a wire
 	iperfPort    = "5201"
-	udpBytes     = "1200" // of a packet's data
 )
 
 // way is where packets are measured: from a namespace, or from what a prefix enters out
@@ -48,10 +47,9 @@ func benchThroughput(b *testing.B, t *table) {
 		"  by hand: containers through VXLAN",
 	}
 	wire := throughput(b, t, "at 10 Gbit/s", names, way{from: bridgeNodes[0].host, to: "192.0.2.2"}, bridge, routed, overlay)
-	near := bar{p50: 0.97, atLeast: true}
-	t.ratio("container to container, bridge / host to host", wire[1], wire[0], near)
-	t.ratio("container to container, routed / host to host", wire[2], wire[0], near)
-	t.ratio("  VXLAN / host to host", wire[3], wire[0], bar{})
+	t.ratio("container to container, bridge / host to host", wire[1], wire[0])
+	t.ratio("container to container, routed / host to host", wire[2], wire[0])
+	t.ratio("  VXLAN / host to host", wire[3], wire[0])
 }
 
 // containersApart is the way between containers of two nodes in a mode; also the nodes.
@@ -85,7 +83,7 @@ func throughput(b *testing.B, t *table, link string, names []string, ways ...way
 	}
 	out := alternate("TCP throughput "+link, scaled(iperfPairs), sides...)
 	for k, name := range append([]string{"TCP host to host, link " + link}, names...) {
-		t.spread(name, "Gbit/s", out[k], bar{})
+		t.spread(name, "Gbit/s", out[k])
 	}
 	return out
 }
@@ -105,24 +103,9 @@ func alternate(what string, rounds int, sides ...func() float64) []samples {
 }
 
 // gbits sends by TCP for a while and returns what arrived.
-func (w way) gbits(b *testing.B) float64 {
-	b.Helper()
-	return w.iperf(b).Rate / 1e9
-}
-
-// packets sends small packets as fast as it can for a while and returns how many
-// thousands arrived in a second.
-func (w way) packets(b *testing.B) float64 {
-	b.Helper()
-	r := w.iperf(b, "-u", "-b", "0", "-l", udpBytes)
-	return (r.Packets - r.Lost) / r.Seconds / 1e3
-}
-
-// iperf runs iperf3's client and returns its sums of what was received.
-func (w way) iperf(b testing.TB, options ...string) iperfSum {
+func (w way) gbits(b testing.TB) float64 {
 	b.Helper()
 	args := append(append([]string{}, w.prefix...), "iperf3", "-c", w.to, "-p", iperfPort, "-t", strconv.Itoa(iperfSeconds), "-J")
-	args = append(args, options...)
 	var out string
 	var err error
 	for end := time.Now().Add(quiet); ; time.Sleep(20 * time.Millisecond) {
@@ -136,8 +119,9 @@ func (w way) iperf(b testing.TB, options ...string) iperfSum {
 	}
 	var r struct {
 		End struct {
-			Received iperfSum `json:"sum_received"` // TCP
-			Sum      iperfSum `json:"sum"`          // UDP
+			Received struct {
+				Rate float64 `json:"bits_per_second"`
+			} `json:"sum_received"`
 		} `json:"end"`
 	}
 	if _, object, ok := strings.Cut(out, "{"); !ok { // a warning may come first
@@ -145,15 +129,5 @@ func (w way) iperf(b testing.TB, options ...string) iperfSum {
 	} else if err := json.Unmarshal([]byte("{"+object), &r); err != nil {
 		b.Fatal(fmt.Errorf("%w: %s", err, out))
 	}
-	if len(options) == 0 {
-		return r.End.Received
-	}
-	return r.End.Sum
-}
-
-type iperfSum struct {
-	Rate    float64 `json:"bits_per_second"`
-	Seconds float64 `json:"seconds"`
-	Packets float64 `json:"packets"`
-	Lost    float64 `json:"lost_packets"`
+	return r.End.Received.Rate / 1e9
 }

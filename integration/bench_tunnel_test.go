@@ -32,11 +32,11 @@ func benchTunnel(b *testing.B, t *table) {
 			n.host.Run(b, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "500mbit", "burst", "1mb", "limit", "10mb")
 		}
 		rows := throughput(b, t, "of 500 Mbit/s by the tunnel, "+mode, names, ways...)
-		t.ratio("container to container / host to host, by the tunnel, "+mode, rows[1], rows[0], bar{p50: 0.95, atLeast: true})
+		t.ratio("container to container / host to host, by the tunnel, "+mode, rows[1], rows[0])
 		for _, n := range nodes {
 			n.host.Run(b, "tc", "qdisc", "del", "dev", "eth0", "root")
 		}
 		rows = throughput(b, t, "without a limit by the tunnel, "+mode, names, ways...)
-		t.ratio("  container to container / host to host, the processor is the limit, "+mode, rows[1], rows[0], bar{})
+		t.ratio("  container to container / host to host, the processor is the limit, "+mode, rows[1], rows[0])
 	}
 }

@@ -15,49 +15,19 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-func BenchmarkTargetLeaderKilled(b *testing.B) {
-	nodes := startCluster(b, 3)
-	awaitVoters(b, nodes)
-	leader, others := leaderIn(b, nodes, nodes[0])
-	began := time.Now()
-	_ = leader.stopAgent(syscall.SIGKILL)
-	bench.AtMost(b, "leader killed → another node's lease is committed", others[0].committed(began, unique("new")), 5*time.Second)
-}
-
-// BenchmarkTargetPartition: the majority does not wait out its timeout for a leader that never answers.
-func BenchmarkTargetPartition(b *testing.B) {
-	nodes := startCluster(b, 3)
-	for _, cut := range cutDirections {
-		sameState(b, nodes)
-		awaitVoters(b, nodes)
-		leader, others := leaderIn(b, nodes, nodes[0])
-		began := time.Now()
-		heal := leader.cut(cut.hooks...)
-		bench.AtMost(b, "leader cut off, "+cut.name+" → another node's lease is committed", others[0].committed(began, unique("majority")), 4*time.Second)
-		heal()
-	}
-}
-
 func BenchmarkTargetFollowedServerKilled(b *testing.B) {
 	servers, followers, _ := startFollowed(b)
 	server := followers[0].server(servers)
 	began := time.Now()
 	_ = server.stopAgent(syscall.SIGKILL)
-	bench.AtMost(b, "a follower's server is killed → its lease is committed", followers[0].committed(began, unique("after")), 5*time.Second)
+	bench.Time(b, "a follower's server is killed → its lease is committed", followers[0].committed(began, unique("after")))
 }
 
-func BenchmarkTargetManyNodesLeaderKilled(b *testing.B) {
-	m := newMany(b, manySmall, 2)
-	m.follow()
-	_, seen := m.killLeader()
-	bench.AtMost(b, "leader of 128 nodes killed → the last follower sees the next change, ms", seen.quantile(1), 5000)
+func BenchmarkServerRemoved(b *testing.B) {
+	bench.Time(b, "a server is removed → its connections are closed", removeServer(b))
 }
 
-func BenchmarkTargetServerRemoved(b *testing.B) {
-	bench.AtMost(b, "a server is removed → its connections are closed", removeServer(b), time.Second)
-}
-
-func BenchmarkTargetClientRemoved(b *testing.B) {
+func BenchmarkClientRemoved(b *testing.B) {
 	lan, gateway, other := startClientSites(b)
 	e := gateway.start("ca")
 	var text string
@@ -74,7 +44,7 @@ func BenchmarkTargetClientRemoved(b *testing.B) {
 	for took < wait.Timeout && answering(open, 300*time.Millisecond) == nil {
 		took = time.Since(removed)
 	}
-	bench.AtMost(b, "a client is removed → its last answer", took, time.Second)
+	bench.Time(b, "a client is removed → its last answer", took)
 }
 
 // BenchmarkTargetWrongJoins: 1,000 wrong joins a second neither delay a right one nor take much memory.
@@ -84,8 +54,8 @@ func BenchmarkTargetWrongJoins(b *testing.B) {
 		before := at.memory("VmRSS")
 		// On a machine of its own the flood would take none of this one's processors.
 		took := joinDuringFlood(b, nodes[:2+i], at, nodes[2+i], 1000, 3000, "nice", "-n", "19")
-		bench.AtMost(b, "a right join at "+at.name, took, 10*time.Second)
-		bench.AtMost(b, "growth of the memory of "+at.name+", MB", at.memory("VmHWM")-before, 20)
+		bench.Time(b, "a right join at "+at.name, took)
+		bench.Check(b, "growth of the memory of "+at.name, at.memory("VmHWM")-before, "MB", bench.Limit{Goal: 20, Less: true})
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 )
 
 func BenchmarkTargetDeadMachine(b *testing.B) {
-	const target = 10 * time.Second
 	b.Run("tunnel and relay", func(b *testing.B) {
 		h := startTwoHomes(b, nodeOptions{}, "service", "web")
 		server, home := h.server.asker("app-a"), h.b.asker("app-b")
@@ -20,9 +19,9 @@ func BenchmarkTargetDeadMachine(b *testing.B) {
 		began := time.Now()
 		h.c.powerOff()
 		server.becomes("web"+inDefault, h.addresses(h.server, h.b)...)
-		bench.AtMost(b, "a machine behind a tunnel dies → it has left a service's answers", time.Since(began), target)
+		bench.Time(b, "a machine behind a tunnel dies → it has left a service's answers", time.Since(began))
 		home.becomes("web"+inDefault, h.addresses(h.server, h.b)...)
-		bench.AtMost(b, "a machine behind the relay dies → it has left a service's answers", time.Since(began), target)
+		bench.Time(b, "a machine behind the relay dies → it has left a service's answers", time.Since(began))
 	})
 	b.Run("direct", func(b *testing.B) {
 		h := startHomes(b, "")
@@ -33,7 +32,7 @@ func BenchmarkTargetDeadMachine(b *testing.B) {
 		began := time.Now()
 		h.c.powerOff()
 		asks.becomes("db"+inDefault, first)
-		bench.AtMost(b, "a machine on the same LAN dies → it has left a service's answers", time.Since(began), target)
+		bench.Time(b, "a machine on the same LAN dies → it has left a service's answers", time.Since(began))
 	})
 }
 
@@ -45,7 +44,7 @@ func BenchmarkTargetIdleTraffic(b *testing.B) {
 	before, began := h.b.uplinkBytes(), time.Now()
 	time.Sleep(sample)
 	perSecond := (h.b.uplinkBytes() - before) / time.Since(began).Seconds()
-	bench.AtMost(b, "MB a month of an idle machine at home, in a cluster of three", perSecond*month.Seconds()/1e6, 500)
+	bench.Check(b, "a month's traffic of an idle machine at home, in a cluster of three", perSecond*month.Seconds()/1e6, "MB", bench.Limit{Goal: 500, Less: true})
 }
 
 // uplinkBytes returns how much eth0 has sent and received.

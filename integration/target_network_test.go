@@ -18,10 +18,9 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// BenchmarkTargetNetworkChanges: a new network is usable on all nodes
-// within 200 ms; what is granted is reached, and what is revoked is silent, within 500 ms, also
-// when a server goes on sending over a connection that stands.
-func BenchmarkTargetNetworkChanges(b *testing.B) {
+// BenchmarkNetworkChanges measures how soon a new network, a grant and its revocation are in
+// force, also when a server goes on sending over an open connection.
+func BenchmarkNetworkChanges(b *testing.B) {
 	const rounds = 50
 	nodes := startCluster(b, 3)
 	a := nodes[0]
@@ -42,7 +41,7 @@ func BenchmarkTargetNetworkChanges(b *testing.B) {
 			return c.CreateNetwork(ctx, api.NetworkSpec{Name: fmt.Sprint("n", i)})
 		}))
 	}
-	bench.AtMost(b, fmt.Sprintf("created → in force on all nodes, slowest of %d", len(created)), slices.Max(created), 200*time.Millisecond)
+	bench.Time(b, fmt.Sprintf("created → in force on all nodes, slowest of %d", len(created)), slices.Max(created))
 
 	nodes[1].in("n0", "opener")
 	server := nodes[2].in("n1", "server")
@@ -103,8 +102,8 @@ func BenchmarkTargetNetworkChanges(b *testing.B) {
 		_ = c.Close()
 		<-done
 	}
-	bench.AtMost(b, fmt.Sprintf("granted → reached, slowest of %d", len(reached)), slices.Max(reached), 500*time.Millisecond)
-	bench.AtMost(b, fmt.Sprintf("revoked → silent, slowest of %d", len(silent)), slices.Max(silent), 500*time.Millisecond)
+	bench.Time(b, fmt.Sprintf("granted → reached, slowest of %d", len(reached)), slices.Max(reached))
+	bench.Time(b, fmt.Sprintf("revoked → silent, slowest of %d", len(silent)), slices.Max(silent))
 }
 
 // stream sends to whoever calls, for as long as that takes it.
@@ -126,13 +125,13 @@ func stream(l net.Listener) {
 	}
 }
 
-// BenchmarkTargetManyNodesNetworks: eight changes on eight hosts each stand for one change on 64 hosts.
-func BenchmarkTargetManyNodesNetworks(b *testing.B) {
+// BenchmarkManyNodesNetworks: eight changes on eight hosts each stand for one change on 64 hosts.
+func BenchmarkManyNodesNetworks(b *testing.B) {
 	const rounds = 30
 	m := newManyWithHosts(b)
 	var slowest time.Duration
 	for range rounds * manyNetworkNodes / manyNetworkHosts {
 		slowest = max(slowest, m.createAndRemoveNetwork())
 	}
-	bench.AtMost(b, fmt.Sprintf("created → in force on 64 nodes, slowest of %d", rounds), slowest, 200*time.Millisecond)
+	bench.Time(b, fmt.Sprintf("created → in force on 64 nodes, slowest of %d", rounds), slowest)
 }

@@ -27,8 +27,8 @@ func BenchmarkTargetSitesJoin(b *testing.B) {
 	const clusters, joins = 5, 4
 	for range clusters {
 		b.Run("cluster", func(b *testing.B) {
-			bench.AtMost(b, fmt.Sprintf("cluster join → a new container and the server's reach each other, slowest of %d", joins),
-				slices.Max(timeJoins(b, joins)), 3*time.Second)
+			bench.Time(b, fmt.Sprintf("cluster join → a new container and the server's reach each other, slowest of %d", joins),
+				slices.Max(timeJoins(b, joins)))
 		})
 	}
 }
@@ -78,7 +78,7 @@ func BenchmarkTargetSitesEvents(b *testing.B) {
 		began := time.Now()
 		event.begin()
 		h.awaitPackets(h.machines()...)
-		bench.AtMost(b, event.name+" → all containers reach each other", time.Since(began), 15*time.Second)
+		bench.Time(b, event.name+" → all containers reach each other", time.Since(began))
 	}
 }
 
@@ -116,7 +116,7 @@ func BenchmarkTargetSitesServerName(b *testing.B) {
 	serverHost.Store(5)
 	server.awaitPacket("web", target)
 	home.awaitReady()
-	bench.AtMost(b, "the server's name points to its new address → containers reach each other", time.Since(began), 30*time.Second)
+	bench.Time(b, "the server's name points to its new address → containers reach each other", time.Since(began))
 }
 
 // serveName runs a resolver at 192.0.2.254 for which name is 192.0.2.host.

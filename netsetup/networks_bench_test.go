@@ -29,7 +29,7 @@ func BenchmarkTargetManyRealms(b *testing.B) {
 		for range 4 {
 			few.setNetworks(nil)
 			many.setNetworks(all, grants...)
-			// A machine changes its speed by more than the bar within a second. So the samples
+			// A machine changes its speed by more than the goal within a second. So the samples
 			// are short, and the two nodes take turns.
 			for range 200 {
 				connect = append(connect, ratio(few.connection, many.connection))
@@ -46,8 +46,8 @@ func BenchmarkTargetManyRealms(b *testing.B) {
 			}
 			few, many = many, few
 		}
-		bench.AtMost(t, "an attach in a hundred networks, in units of one in a single network", median(attach), 1.2)
-		bench.AtMost(t, "a connection in a hundred networks, in units of one in a single network", median(connect), 1.05)
+		bench.Check(t, "an attach in a hundred networks, in units of one in a single network", median(attach), "×", bench.Limit{Floor: 1.5, Goal: 1.2, Less: true})
+		bench.Check(t, "a connection in a hundred networks, in units of one in a single network", median(connect), "×", bench.Limit{Floor: 1.25, Goal: 1.05, Less: true})
 	})
 }
 

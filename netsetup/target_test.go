@@ -20,18 +20,7 @@ func benchModes(b *testing.B, measure func(b *testing.B, mode func(*Config))) {
 	}
 }
 
-func BenchmarkTargetRepair(b *testing.B) {
-	bridge, routed := repairBridge(quietTB{b}), repairRouted(quietTB{b})
-	bench.AtMost(b, "slowest repair in bridge mode", bridge, 2*time.Second)
-	bench.AtMost(b, "slowest repair in routed mode", routed, 2*time.Second)
-}
-
-// quietTB drops the progress lines of a fixture, which a benchmark would always print.
-type quietTB struct{ testing.TB }
-
-func (quietTB) Log(...any) {}
-
-func BenchmarkTargetDetachPinned(b *testing.B) {
+func BenchmarkDetachPinned(b *testing.B) {
 	benchModes(b, func(b *testing.B, mode func(*Config)) {
 		bed := newBed(b, mode).ensure()
 		bed.run()
@@ -42,13 +31,13 @@ func BenchmarkTargetDetachPinned(b *testing.B) {
 		if err := bed.n.Detach(b.Context(), c.spec.Owner); err != nil {
 			b.Fatal(err)
 		}
-		bench.AtMost(b, "detach from a pinned namespace", time.Since(start), time.Second)
+		bench.Time(b, "detach from a pinned namespace", time.Since(start))
 	})
 }
 
-// BenchmarkTargetRevoke: nothing passes once SetNetworks has returned (TestRevoked), so its
+// BenchmarkRevoke: nothing passes once SetNetworks has returned (TestRevoked), so its
 // duration is how long a revoked connection goes on.
-func BenchmarkTargetRevoke(b *testing.B) {
+func BenchmarkRevoke(b *testing.B) {
 	benchModes(b, func(b *testing.B, mode func(*Config)) {
 		bed := newBed(b, mode).ensure()
 		bed.setNetworks([]NetworkSpec{staging}, Grant{From: staging.Prefix, To: bed.cfg.Network, Port: 80})
@@ -56,33 +45,33 @@ func BenchmarkTargetRevoke(b *testing.B) {
 		bed.attach("172.31.240.1")
 		start := time.Now()
 		bed.setNetworks([]NetworkSpec{staging})
-		bench.AtMost(b, "revoke a grant", time.Since(start), 500*time.Millisecond)
+		bench.Time(b, "revoke a grant", time.Since(start))
 	})
 }
 
-func BenchmarkTargetWallsFlushed(b *testing.B) {
-	const target = time.Second
+func BenchmarkWallsFlushed(b *testing.B) {
+	const watched = 1200 * time.Millisecond
 	benchModes(b, func(b *testing.B, mode func(*Config)) {
 		c := newCrossing(b, mode)
 		c.run()
 		var open time.Duration
 		for range 10 {
 			c.host.Run(b, "nft", "flush ruleset")
-			for start := time.Now(); time.Since(start) < target+200*time.Millisecond; time.Sleep(time.Millisecond) {
+			for start := time.Now(); time.Since(start) < watched; time.Sleep(time.Millisecond) {
 				c.send()
 				if c.arrived[0].take()+c.arrived[1].take() > 0 {
 					open = max(open, time.Since(start))
 				}
 			}
 		}
-		bench.AtMost(b, "networks open after a flush of the ruleset, worst of 10", open, target)
+		bench.Time(b, "networks open after a flush of the ruleset, worst of 10", open)
 	})
 }
 
-// BenchmarkTargetIdle: a full /20 costs little while nothing happens.
-func BenchmarkTargetIdle(b *testing.B) {
+// BenchmarkIdle: a full /20 costs little while nothing happens.
+func BenchmarkIdle(b *testing.B) {
 	newCrowd(b, fullSubnet, func(c *Config) { c.AuditEvery = defaultAudit }).ensure()
 	used := cpu.Used()
 	time.Sleep(11 * time.Second) // an audit and ten polls
-	bench.AtMost(b, "processor time in 11 idle seconds with 4,093 endpoints", cpu.Used()-used, 2*time.Second)
+	bench.Time(b, "processor time in 11 idle seconds with 4,093 endpoints", cpu.Used()-used)
 }

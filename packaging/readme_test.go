@@ -60,13 +60,13 @@ func (b *bed) follow(commands []string) (container, addr, ready string, took tim
 	return container, addr, ready, took
 }
 
-// BenchmarkTargetInstall measures the README's commands, from the checkout to a container
+// BenchmarkInstall measures the README's commands, from the checkout to a container
 // with an address.
-func BenchmarkTargetInstall(b *testing.B) {
+func BenchmarkInstall(b *testing.B) {
 	machine := boot(b)
 	machine.registry()
 	_, _, _, took := machine.follow(readmeCommands(b))
-	bench.AtMost(b, "from the checkout to an address", took, time.Minute)
+	bench.Time(b, "from the checkout to an address", took)
 }
 
 // checkout copies this one's files into the bed, where git knows nothing of them.

@@ -21,8 +21,8 @@ func TestLeaderKill(t *testing.T) {
 	simulate(t, func(t *testing.T) { killLeaders(newBed(t, nil), 10) })
 }
 
-func BenchmarkTargetLeaderKill(b *testing.B) {
-	bench.AtMost(b, "leader killed to next commit, worst of 20", killLeaders(newTCPBed(b, nil), 20), 3*time.Second)
+func BenchmarkLeaderKill(b *testing.B) {
+	bench.Time(b, "leader killed to next commit, worst of 20", killLeaders(newTCPBed(b, nil), 20))
 }
 
 // killLeaders kills one leader after another, and returns the longest time to the next commit.
@@ -80,9 +80,9 @@ func testHungLeader(t *testing.T) {
 // TestHandOver: a leader that stops orderly has given its leadership away.
 func TestHandOver(t *testing.T) { simulate(t, testHandOver) }
 
-func BenchmarkTargetHandOver(b *testing.B) {
+func BenchmarkHandOver(b *testing.B) {
 	_, took := stopLeader(newTCPBed(b, nil))
-	bench.AtMost(b, "leader stopped to next commit", took, 700*time.Millisecond)
+	bench.Time(b, "leader stopped to next commit", took)
 }
 
 // stopLeader forms a cluster and stops its leader. It returns that node and the time to the

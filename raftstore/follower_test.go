@@ -168,8 +168,8 @@ func TestFollowerHearsAtOnce(t *testing.T) {
 	})
 }
 
-func BenchmarkTargetFollowerLag(b *testing.B) {
-	bench.AtMost(b, "proposal to a follower's view, worst of 10", followerLag(newTCPBed(b, nil)), 2*time.Second)
+func BenchmarkFollowerLag(b *testing.B) {
+	bench.Time(b, "proposal to a follower's view, worst of 10", followerLag(newTCPBed(b, nil)))
 }
 
 // followerLag returns the longest time from a proposal until a follower has applied it.
@@ -215,10 +215,10 @@ func TestFollowerGoesToAnotherServer(t *testing.T) {
 	}
 }
 
-func BenchmarkTargetFollowerFailover(b *testing.B) {
+func BenchmarkFollowerFailover(b *testing.B) {
 	for _, c := range serverLosses {
 		b.Run(c.name, func(b *testing.B) {
-			bench.AtMost(b, "server "+c.name+" to a follower's next commit", loseServer(newTCPBed(b, nil), c.lose), 10*time.Second)
+			bench.Time(b, "server "+c.name+" to a follower's next commit", loseServer(newTCPBed(b, nil), c.lose))
 		})
 	}
 }
@@ -258,8 +258,8 @@ func TestFollowerTooSlow(t *testing.T) {
 	})
 }
 
-func BenchmarkTargetStalledFollower(b *testing.B) {
-	bench.AtMost(b, "proposal beside a stalled follower, worst of 50", stallFollower(b, newTCPBed), 3*time.Second)
+func BenchmarkStalledFollower(b *testing.B) {
+	bench.Time(b, "proposal beside a stalled follower, worst of 50", stallFollower(b, newTCPBed))
 }
 
 // stallFollower keeps a follower from reading, and returns the slowest proposal meanwhile.

@@ -24,10 +24,10 @@ func testHint(t *testing.T) {
 	}
 }
 
-func BenchmarkTargetHint(b *testing.B) {
+func BenchmarkHint(b *testing.B) {
 	lags, forwarded := hintLags(b, newTCPBed, 100)
-	bench.AtMost(b, "first to last of four nodes applying an entry, p50", lags[len(lags)/2], 30*time.Millisecond)
-	bench.AtMost(b, "forwarded lease", forwarded, time.Second)
+	bench.Time(b, "first to last of four nodes applying an entry, p50", lags[len(lags)/2])
+	bench.Time(b, "forwarded lease", forwarded)
 }
 
 // hintCommitTimeout delays the library's own message by 2 to 4 s.

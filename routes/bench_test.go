@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// BenchmarkTargetLatency: from Changed to the route in the kernel, beside 1,022 others.
-func BenchmarkTargetLatency(b *testing.B) {
+// BenchmarkLatency: from Changed to the route in the kernel, beside 1,022 others.
+func BenchmarkLatency(b *testing.B) {
 	host, w := crowd(b, 1023)
 	d := &desk{w: w}
 	m := start(b, host, d.wants)
@@ -40,11 +40,11 @@ func BenchmarkTargetLatency(b *testing.B) {
 		time.Sleep(10 * time.Millisecond)
 	}
 	slices.Sort(took)
-	bench.AtMost(b, "a changed route beside 1,022 others, p99", took[197], 30*time.Millisecond)
+	bench.Time(b, "a changed route beside 1,022 others, p99", took[197])
 }
 
-// BenchmarkTargetRepair: a thousand routes come back after a flush, and after their link.
-func BenchmarkTargetRepair(b *testing.B) {
+// BenchmarkRepair: a thousand routes come back after a flush, and after their link.
+func BenchmarkRepair(b *testing.B) {
 	host, w := crowd(b, 1000)
 	start(b, host, fixed(w))
 	c := conn(b, host)
@@ -53,7 +53,7 @@ func BenchmarkTargetRepair(b *testing.B) {
 	restored := func(what string) {
 		began := time.Now()
 		eventually(b, what, all)
-		bench.AtMost(b, what, time.Since(began), 2*time.Second)
+		bench.Time(b, what, time.Since(began))
 	}
 	host.Run(b, "ip", "route", "flush", "proto", "147")
 	restored("1,001 routes restored after a flush")

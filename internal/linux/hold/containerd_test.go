@@ -40,7 +40,7 @@ func onEach(t *testing.T, test func(t *testing.T, c *testx.Containerd, state str
 
 // startGate wraps an OCI runtime so that `start` waits until the test opens the gate for
 // the container. Without it the holder races the runtime, and may lose on a busy machine;
-// BenchmarkTargetShare measures how often.
+// section Ready of `make bench` measures how often.
 type startGate struct {
 	t     testing.TB
 	dir   string

@@ -1,5 +1,6 @@
 // Package bench holds what `make bench` has measured: the machine, the rows of each
-// section, their samples and their bars, as a file and as documentation.
+// section and their samples, as a file and as documentation. It also has the floors and
+// goals that the rows are compared with.
 package bench
 
 import (
@@ -13,7 +14,7 @@ import (
 )
 
 // Schema is the version of the file's form. A reader refuses another one.
-const Schema = 1
+const Schema = 2
 
 // KeptSamples is how many samples of a row are kept, evenly spread over the run.
 const KeptSamples = 40
@@ -55,19 +56,9 @@ type Row struct {
 	Unit    string    `json:"unit"`
 	P50     float64   `json:"p50"`
 	P99     *float64  `json:"p99,omitempty"`
-	Better  string    `json:"better,omitempty"` // less, more, or empty: neither
-	Bar     string    `json:"bar,omitempty"`
-	Verdict string    `json:"verdict,omitempty"` // OK, Miss, Explained, or empty without a bar
-	Why     string    `json:"why,omitempty"`     // of a miss that is explained
+	Better  string    `json:"better,omitempty"`  // less, more, or empty: neither
 	Samples []float64 `json:"samples,omitempty"` // in the order of their measurement
 }
-
-// The verdicts.
-const (
-	OK        = "ok"
-	Miss      = "MISS"      // fails the run
-	Explained = "explained" // a bar that is missed for a reason that is known
-)
 
 // Which direction is better.
 const (
@@ -105,6 +96,17 @@ func (s Section) Names() []string {
 		names[i] = s.Name + ": " + what
 	}
 	return names
+}
+
+// rowsByName returns all rows by their full names.
+func (r Report) rowsByName() map[string]Row {
+	rows := map[string]Row{}
+	for _, s := range r.Sections {
+		for i, name := range s.Names() {
+			rows[name] = s.Rows[i]
+		}
+	}
+	return rows
 }
 
 // Figure writes a value with the digits that mean something.

@@ -14,8 +14,8 @@ func sample() Report {
 	p99 := 2.5
 	return Report{Schema: Schema, Machine: Machine{CPU: "c", Cores: 2, Filesystem: "ext4", FsyncMS: 0.05, Go: "go1"}, Sections: []Section{
 		{Name: "A", Time: time.Unix(1700000000, 0).UTC(), Commit: "abc", Rows: []Row{
-			{What: "one", N: 4, Unit: "ms", P50: 1.5, P99: &p99, Better: Less, Bar: "≤ 2 ms", Verdict: OK, Samples: []float64{1, 1.5, 2, 2.5}},
-			{What: "  of that", N: 1, Unit: "×", P50: 2, Bar: "≤ 1×", Verdict: Explained, Why: "it is | so"},
+			{What: "one", N: 4, Unit: "ms", P50: 1.5, P99: &p99, Better: Less, Samples: []float64{1, 1.5, 2, 2.5}},
+			{What: "  of that", N: 1, Unit: "×", P50: 2},
 			{What: "two", N: 4, Unit: "/s", P50: 200, Better: More, Samples: []float64{200, 201}},
 			{What: "  of that", N: 1, Unit: "×", P50: 2},
 		}},
@@ -44,7 +44,7 @@ func TestFile(t *testing.T) {
 	if _, err := Read(path); err == nil || !strings.Contains(err.Error(), "schema 99") {
 		t.Errorf("of another schema: %v", err)
 	}
-	if err := os.WriteFile(path, []byte(`{"schema": 1, "sections": [{"name": "A", "machine": {"cpu": "another"}}]}`), 0o644); err != nil {
+	if err := os.WriteFile(path, []byte(`{"schema": 2, "sections": [{"name": "A", "machine": {"cpu": "another"}}]}`), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := Read(path); err == nil || !strings.Contains(err.Error(), `"machine"`) {

@@ -22,16 +22,15 @@ type Documentation struct {
 
 // Documentation renders the report. A missing or negative figure is an error.
 func (r Report) Documentation() (Documentation, error) {
-	rows := map[string]Row{}
-	for _, s := range r.Sections {
-		for i, name := range s.Names() {
-			rows[name] = s.Rows[i]
-		}
-	}
+	rows := r.rowsByName()
 	if err := checkSources(rows); err != nil {
 		return Documentation{}, err
 	}
-	return Documentation{Page: tables(r.Machine, rows), Headline: headline(r.Machine, rows), Chart: chart(rows)}, nil
+	results, err := r.results()
+	if err != nil {
+		return Documentation{}, err
+	}
+	return Documentation{Page: tables(r.Machine, rows) + verdictTable(results), Headline: headline(r.Machine, rows), Chart: chart(rows)}, nil
 }
 
 // sources returns the names of all rows that the page shows.
@@ -43,6 +42,9 @@ func sources() (names []string) {
 				names = append(names, b.source)
 			}
 		}
+	}
+	for _, t := range targets {
+		names = append(names, t.sources...)
 	}
 	return names
 }

@@ -51,9 +51,9 @@ func TestDocumentation(t *testing.T) {
 func complete() Report {
 	r := Report{Machine: Machine{CPU: "c", Cores: 2, Kernel: "6.1.0-x"}}
 	p99 := 2.5
-	for _, name := range sources() {
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(sources()))) {
 		section, what, _ := strings.Cut(name, ": ")
-		r.Sections = append(r.Sections, Section{Name: section, Rows: []Row{{What: what, N: 2000, Unit: "ms", P50: 99.95, P99: &p99, Bar: "≤ 1 ms", Verdict: Miss}}})
+		r.Sections = append(r.Sections, Section{Name: section, Rows: []Row{{What: what, N: 2000, Unit: "ms", P50: 99.95, P99: &p99}}})
 	}
 	return r
 }
@@ -67,6 +67,8 @@ func TestRender(t *testing.T) {
 	for _, tc := range []struct{ text, want string }{
 		{doc.Page, "| CNI ADD | 100 ms | 2.50 ms | bridge + host-local: 100 ms |"},
 		{doc.Page, "with 2,000 containers"},
+		{doc.Page, "| `Names` | DNS queries a second, to CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
+		{doc.Page, "| **≤ 0.500 ms: missed** |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
 		{doc.Headline, "1,999 of 2,000 containers"},
 		{doc.Chart, ">CoreDNS<"},
@@ -74,9 +76,6 @@ func TestRender(t *testing.T) {
 		if !strings.Contains(tc.text, tc.want) {
 			t.Errorf("no %q in:\n%s", tc.want, tc.text)
 		}
-	}
-	if strings.Contains(doc.Page, "≤") || strings.Contains(doc.Page, Miss) {
-		t.Errorf("the page shows targets:\n%s", doc.Page)
 	}
 	if err := xml.Unmarshal([]byte(doc.Chart), new(struct{})); err != nil {
 		t.Errorf("chart: %v", err)

@@ -31,6 +31,8 @@ const (
 	plugins    = ": CNI's plugins"
 	ipv6Port   = "IPv6: TCP to a published port by IPv6, unlimited link, mode bridge"
 	ipv6Attach = "IPv6: netsetup.Attach with IPv6, mode bridge"
+	firstIPv6  = "IPv6: first connections by IPv6 that succeed"
+	fullMemory = "Node4k: VmRSS of the agent with all of them"
 	containers = ": container to container of another node, bridge"
 	vxlan      = ": by hand: containers through VXLAN"
 	heldRun    = "Ready: ctr run of a program that ends at once, held"
@@ -76,7 +78,7 @@ var page = []struct {
 		{label: "`stellar compose up -d` of ten services", source: "Compose: stellar compose up, ten services",
 			beside: []baseline{{"on nerdctl's bridge", "Compose: nerdctl compose up on its bridge, ten services"}}},
 		{label: "the kernel's part of an attach with IPv6", source: ipv6Attach, beside: []baseline{{"IPv4 alone", ipv6Attach + ": with IPv4 alone"}}},
-		{label: "first connection of a new container by IPv6 succeeds", source: "IPv6: first connections by IPv6 that succeed", share: true},
+		{label: "first connection of a new container by IPv6 succeeds", source: firstIPv6, share: true},
 		{label: "attach rate while a node fills up to {n} endpoints", source: "Node4k: one attachment of a node, lease and all, 8 at a time: rate"},
 	}},
 	{"Traffic", []figure{
@@ -91,12 +93,12 @@ var page = []struct {
 	}},
 	{"A realistic node", []figure{
 		across("small packets", smallPackets, "Small packets between realistic nodes"), local(smallPackets),
-		across("TCP throughput", "Realistic: TCP throughput", ""), local("Realistic: TCP throughput"),
-		across("time of a request and its reply", "Realistic: request and reply", ""), local("Realistic: request and reply"),
-		across("new connections", "Realistic: new connections", ""), local("Realistic: new connections"),
-		{label: "small packets between two nodes, in `default`", source: smallPackets + twoNodes + ": in default, on the bridge",
+		across("TCP throughput", tcpStream, ""), local(tcpStream),
+		across("time of a request and its reply", roundTrips, ""), local(roundTrips),
+		across("new connections", connections, ""), local(connections),
+		{label: "small packets between two nodes, in `default`", source: smallPackets + twoNodes + bridged,
 			beside: []baseline{{"by hand, with bridges", smallPackets + twoNodes + ": by hand, on a bridge"}}},
-		{label: "the same through a grant", source: smallPackets + twoNodes + ": through a grant"},
+		{label: "the same through a grant", source: smallPackets + twoNodes + granted},
 		{label: "the same in a named network, with ten times the networks, grants and ports", source: smallPackets + twoNodes + named + ", tenfold"},
 		{label: "CPU of the idle agent and DNS server, of one core", source: idleCPU},
 	}},
@@ -109,7 +111,7 @@ var page = []struct {
 	}},
 	{"Memory and CPU", []figure{
 		{label: "memory of the agent with {n} containers", source: idleMemory},
-		{label: "memory of the agent with {n} endpoints", source: "Node4k: VmRSS of the agent with all of them"},
+		{label: "memory of the agent with {n} endpoints", source: fullMemory},
 		{label: "memory of the DNS server with {n} names", source: dnsMemory, beside: []baseline{{"CoreDNS", dnsMemory + ": CoreDNS"}}},
 		{label: "1,024 nodes: memory of the leader", source: manyNodes + ": memory of the leader"},
 		{label: "1,024 nodes: CPU of the idle leader, of one core", source: manyNodes + ": at rest: processor time of the leader, of one core"},

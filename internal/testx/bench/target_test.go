@@ -16,15 +16,21 @@ func (l *transcript) Logf(format string, args ...any) { *l = append(*l, fmt.Spri
 
 func (l *transcript) Errorf(format string, args ...any) { l.Logf("FAIL "+format, args...) }
 
-func TestTargets(t *testing.T) {
+func TestCheck(t *testing.T) {
 	var got transcript
-	AtMost(&got, "attach", time.Second, time.Second)
-	AtMost(&got, "attach", 1500*time.Millisecond, time.Second)
-	AtLeast(&got, "ratio", 0.97, 0.95)
-	AtLeast(&got, "ratio", 0.5, 0.95)
+	Time(&got, "attach", time.Hour)
+	Check(&got, "rate", 0.97, "×", Limit{Floor: 0.8, Goal: 0.95})
+	Check(&got, "rate", 0.8, "×", Limit{Floor: 0.8, Goal: 0.95})
+	Check(&got, "rate", 0.5, "×", Limit{Floor: 0.8, Goal: 0.95})
+	Check(&got, "time", 1.6, "×", Limit{Floor: 1.5, Less: true})
+	Check(&got, "heap", 200, "MB", Limit{Goal: 128, Less: true})
 	want := transcript{
-		"ok: attach: 1s, target ≤ 1s", "FAIL missed: attach: 1.5s, target ≤ 1s",
-		"ok: ratio: 0.97, target ≥ 0.95", "FAIL missed: ratio: 0.50, target ≥ 0.95",
+		"attach: 1h0m0s",
+		"rate: 0.97×; floor ≥ 0.80×: met; goal ≥ 0.95×: met",
+		"rate: 0.80×; floor ≥ 0.80×: met; goal ≥ 0.95×: missed",
+		"FAIL rate: 0.50×; floor ≥ 0.80×: missed; goal ≥ 0.95×: missed",
+		"FAIL time: 1.60×; floor ≤ 1.50×: missed",
+		"heap: 200 MB; goal ≤ 128 MB: missed",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

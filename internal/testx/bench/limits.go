@@ -1,0 +1,85 @@
+package bench
+
+// target is a limit for rows of the table. The worst of the rows counts.
+type target struct {
+	label   string
+	sources []string // names from Section.Names, all of one section
+	Limit
+}
+
+// inBothModes returns the names of a row that is measured in mode bridge and in mode routed.
+func inBothModes(prefix string) []string { return []string{prefix + "bridge", prefix + "routed"} }
+
+// Measures and sides of section Realistic.
+const (
+	tcpStream   = "Realistic: TCP throughput"
+	roundTrips  = "Realistic: request and reply"
+	connections = "Realistic: new connections"
+	bridged     = ": in default, on the bridge"
+	granted     = ": through a grant"
+)
+
+var (
+	toByHand  = []string{named + " / by hand, routed", bridged + " / by hand, on a bridge"}
+	toPlugins = []string{named + " / CNI's plugins", bridged + " / CNI's plugins"}
+	tenfold   = []string{
+		named + ", tenfold / in a named network", bridged + ", tenfold / in default, on the bridge", granted + ", tenfold / through a grant",
+	}
+)
+
+// onBothPaths returns the names of the ratios of each measure, on one node and across two.
+func onBothPaths(ratios []string, measures ...string) (names []string) {
+	for _, measure := range measures {
+		for _, ratio := range ratios {
+			names = append(names, measure+oneNode+ratio, measure+twoNodes+ratio)
+		}
+	}
+	return names
+}
+
+// targets has the floors and goals of the table. Never lower a floor to let a slower change pass.
+var targets = []target{
+	{"speed of an attach with its lease, in process, to an ADD of CNI's bridge + host-local",
+		inBothModes("Attach: CNI / (own part + lease), mode "), Limit{Floor: 3.5, Goal: 5}},
+	{"leases a second, 256 callers on a follower of three, to etcd's",
+		[]string{"Leases: leases / etcd's"}, Limit{Floor: 3.5, Goal: 5}},
+	{"time from containerd's event to a working network, to release 2bc412c",
+		[]string{attachTime + ": event to network / release 2bc412c"}, Limit{Floor: 1.6, Goal: 1.3, Less: true}},
+	{"speed of CNI ADD, to bridge + host-local",
+		[]string{"Node: bridge + host-local v1.9.1 / stellar-cni"}, Limit{Floor: 1.1, Goal: 1.5}},
+	{"memory of the agent with 200 containers, to release 2bc412c",
+		[]string{idleMemory + ": memory / release 2bc412c"}, Limit{Floor: 1.25, Goal: 1.1, Less: true}},
+	{"network ready at the first instruction, one by one", []string{readyAlone}, Limit{Goal: 100}},
+	{"the same, 50 at a time", []string{readyAlone + ": in bursts of 50"}, Limit{Goal: 99.9}},
+	{"memory of the agent with 4,093 endpoints", []string{fullMemory}, Limit{Goal: 150, Less: true}},
+	{"TCP on a 10 Gbit/s link, to the hosts",
+		[]string{"Throughput: container to container, bridge / host to host", "Throughput: container to container, routed / host to host"},
+		Limit{Floor: 0.65, Goal: 0.97}},
+	{"small packets, to the topology by hand", onBothPaths(toByHand, smallPackets), Limit{Floor: 0.6, Goal: 0.9}},
+	{"TCP throughput, to the topology by hand", onBothPaths(toByHand, tcpStream), Limit{Floor: 0.65, Goal: 0.95}},
+	{"requests and new connections, to the topology by hand", onBothPaths(toByHand, roundTrips, connections), Limit{Floor: 0.55}},
+	{"all four measures in a named network, to CNI's plugins",
+		onBothPaths(toPlugins[:1], smallPackets, tcpStream, roundTrips, connections), Limit{Floor: 0.9, Goal: 1}},
+	{"the same in `default`",
+		onBothPaths(toPlugins[1:], smallPackets, tcpStream, roundTrips, connections), Limit{Floor: 0.8, Goal: 1}},
+	{"small packets, to CNI with VXLAN",
+		[]string{smallPackets + twoNodes + toPlugins[0] + " and VXLAN", smallPackets + twoNodes + toPlugins[1] + " and VXLAN"},
+		Limit{Floor: 1.15, Goal: 1.4}},
+	{"all four measures with ten times the networks, grants and ports, to the realistic node",
+		onBothPaths(tenfold, smallPackets, tcpStream, roundTrips, connections), Limit{Floor: 0.8, Goal: 0.95}},
+	{"CPU of the idle agent and DNS server, of one core", []string{idleCPU}, Limit{Goal: 0.5, Less: true}},
+	{"TCP through a tunnel of 500 Mbit/s, to the hosts",
+		inBothModes("Tunnel: container to container / host to host, by the tunnel, "), Limit{Floor: 0.85, Goal: 0.95}},
+	{"DNS queries a second, to CoreDNS", []string{"Names: questions / CoreDNS's"}, Limit{Floor: 0.95, Goal: 1.1}},
+	{"memory of the DNS server, to CoreDNS", []string{"Names: VmRSS / CoreDNS's"}, Limit{Floor: 1.3, Goal: 1, Less: true}},
+	{"the same without the program's pages", []string{"Names: RssAnon / CoreDNS's"}, Limit{Floor: 1.3, Goal: 1, Less: true}},
+	{"new connections to one of 1 or 10,000 published ports, to the container's address",
+		append(inBothModes("Ports: published / by the address, 1 port, mode "), inBothModes("Ports: published / by the address, 10,000 ports, mode ")...),
+		Limit{Floor: 0.8, Goal: 0.95}},
+	{"time of `compose up`, to nerdctl's bridge",
+		[]string{"Compose: compose up, Stellar / nerdctl's bridge"}, Limit{Floor: 1.1, Goal: 1, Less: true}},
+	{"time of an attach with IPv6, to IPv4 alone",
+		inBothModes("IPv6: attach with IPv6 / with IPv4 alone, mode "), Limit{Floor: 1.6, Goal: 1.4, Less: true}},
+	{"TCP to a published port by IPv6, to IPv4", inBothModes("IPv6: published port, IPv6 / IPv4, mode "), Limit{Floor: 0.7, Goal: 0.95}},
+	{"first connections by IPv6 that succeed", []string{firstIPv6}, Limit{Goal: 100}},
+}
