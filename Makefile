@@ -22,7 +22,7 @@ export GOFLAGS := $(if $(FOUND),$(strip $(filter-out $(FLAGS),$(shell cd / && $(
 ALL_TIERS := -tags=hashicorpmetrics,release
 # Only the race detector needs a C compiler.
 export CGO_ENABLED := 0
-test-packages test-mutations test-mutations-whole: export CGO_ENABLED := 1
+test-mutations test-mutations-whole: export CGO_ENABLED := 1
 
 # Property tests draw the same cases in each run.
 export RAPID_SEED ?= 1
@@ -114,26 +114,48 @@ test-fresh: root ## The demo as newcomers run it, on a bare Debian that is gone 
 root:
 	@[ "$$(id -u)" = 0 ] || { echo "this makes network namespaces and starts containerd: run it as root (sudo make $(MAKECMDGOALS))" >&2; exit 1; }
 
+# In CI, `make test` adds the race detector and containerd 2, and caches no result.
+ifdef CI
+test-packages: export CGO_ENABLED := 1
+PACKAGE_FLAGS := -race -count 1
+else
+test-packages test-nodes: export STELLAR_TEST_PACKAGED_ONLY := 1
+endif
+
+# The whole-node tests of `make test`, as a pattern.
+FEATURES = ^($(shell awk '/^Test/ {print $$1}' integration/testdata/features.txt | paste -sd'|'))$$
+
 .PHONY: test-deps
 test-deps: root
-	@./packaging/deps.sh test
+	@./packaging/deps.sh $(if $(CI),ci,test)
+
+.PHONY: ci-deps
+ci-deps: root
+	@./packaging/deps.sh ci
 
 # Whole nodes mostly wait, and the packages' tests use the processors meanwhile.
 .PHONY: test
-test: test-deps ## What every change must pass: all tests without a build tag, on real containerd (needs root)
+test: test-deps ## What every change must pass: each package, and one whole-node test per feature (needs root)
+	@echo "make test: about six minutes; the first run also compiles for some minutes"
 	@status=0; $(MAKE) --no-print-directory --keep-going --jobs 2 test-packages test-nodes || status=$$?; \
 	echo "make test: $$([ $$status = 0 ] && echo passed || echo FAILED) in $$((SECONDS / 60)) min $$((SECONDS % 60)) s"; exit $$status
 
+# netsetup takes longest, so it starts first.
 .PHONY: test-packages
-test-packages: root ## One half of `make test`: each package's own tests, with the race detector
-	@./packaging/gotest.sh pkgname -race -p 3 -parallel $$((4 * $$(nproc))) $$($(GO) list ./... | grep -v '/integration$$')
+test-packages: root ## One half of `make test`: each package's own tests
+	@./packaging/gotest.sh pkgname $(PACKAGE_FLAGS) -p 3 -parallel $$((4 * $$(nproc))) ./netsetup \
+		$$($(GO) list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v '/integration$$')
 
 .PHONY: test-nodes
-test-nodes: root ## The other half: whole nodes, in namespaces that they make
-	@./packaging/gotest.sh testname ./integration
+test-nodes: root ## The other half: whole nodes on the distribution's containerd, in namespaces that they make
+	@./packaging/gotest.sh testname -count 1 -run '$(FEATURES)' ./integration
+
+.PHONY: test-rest
+test-rest: ci-deps ## What CI adds first: all other whole-node tests without a build tag, with nerdctl and containerd 2
+	@./packaging/gotest.sh testname -count 1 -parallel $$((3 * $$(nproc))) -skip '$(FEATURES)' ./integration
 
 .PHONY: test-faults
-test-faults: test-deps ## What CI adds: one fault test per promise and six random clusters (testdata/README.md); MODE=routed or mixed: in that mode
+test-faults: ci-deps ## What CI adds then: one fault test per promise and six random clusters (testdata/README.md); MODE=routed or mixed: in that mode
 	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier faults
 
 .PHONY: test-release
@@ -145,8 +167,8 @@ test-long: root deps build ## The tests with the tag release: long simulations, 
 	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier release -at-once $$(nproc)
 
 .PHONY: test-race
-test-race: test-deps ## The whole nodes of `make test`, with the race detector in their agents
-	@STELLAR_TEST_RACE=1 ./packaging/gotest.sh testname -parallel $$(nproc) ./integration
+test-race: ci-deps ## The whole nodes of `make test` and `make test-rest`, with the race detector in their agents
+	@STELLAR_TEST_RACE=1 ./packaging/gotest.sh testname -count 1 -parallel $$(nproc) ./integration
 
 # Which of Debian's releases the kernels are from: bullseye, bookworm, trixie; none is all.
 RELEASE ?=
@@ -161,7 +183,7 @@ test-kernels: ## The main job, published ports, networks apart and tunnels on De
 	./packaging/kernels.sh $(RELEASE)
 
 .PHONY: test-faults-long
-test-faults-long: test-deps ## A part of the suite's long figures, SHARD=1/24: within an hour; the same command goes on
+test-faults-long: ci-deps ## A part of the suite's long figures, SHARD=1/24: within an hour; the same command goes on
 	@[ -n "$(SHARD)" ] || { echo "which part? SHARD=1/24 is the first of twenty-four" >&2; exit 2; }
 	STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -shard $(SHARD)
 
@@ -189,7 +211,7 @@ SECTION ?= .*
 FIGURES := testdata/bench/last.json
 
 .PHONY: bench
-bench: ## Measure, and fail for a missed speed or memory target; SECTION=Attach: that part of the table alone
+bench: ## Measure, report the goals, and fail for a missed floor; SECTION=Attach: that part of the table alone
 	@$(MAKE) --no-print-directory --keep-going --jobs 1 bench-table $(if $(filter file,$(origin SECTION)),bench-targets)
 
 .PHONY: bench-targets

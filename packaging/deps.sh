@@ -2,7 +2,8 @@
 # Installs what a fresh Debian or Ubuntu lacks for building, demo and tests, and
 # says so. What is there already is left alone; a second run does nothing.
 #   deps.sh          what any test needs
-#   deps.sh test     what `make test` and `make test-faults` need
+#   deps.sh test     what `make test` needs: the distribution's packages alone
+#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins
 #   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
 #   deps.sh bench    what the benchmark needs
@@ -20,7 +21,7 @@ declare -A needs=(
 )
 what=${1:-all}
 case "$what" in
-  test | kernels | all) needs+=([gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
+  test | ci | kernels | all) needs+=([gotestsum]=gotestsum [gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
     [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins
     [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client) ;;&
   all) needs+=([crun]=crun [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
@@ -28,11 +29,11 @@ case "$what" in
     [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
-  bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [systemd-analyze]=systemd [chromium]=chromium [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
+  bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
   docs) needs=([mkdocs]=mkdocs) ;;
   kernels) needs+=([qemu-system-x86_64]=qemu-system-x86 [cpio]=cpio [depmod]=kmod [xz]=xz-utils) ;;
-  test | demo) ;;
-  *) echo "deps: unknown set $what; use all, test, lint, demo, bench, docs or kernels" >&2; exit 2 ;;
+  test | ci | demo) ;;
+  *) echo "deps: unknown set $what; use all, test, ci, lint, demo, bench, docs or kernels" >&2; exit 2 ;;
 esac
 
 missing=()
@@ -87,16 +88,23 @@ taken() {
   rm -rf "$at"
 }
 
-[[ $what = all || $what = test || $what = bench ]] || exit 0
+[[ $what = all || $what = test || $what = ci || $what = bench ]] || exit 0
 # What root makes in another user's checkout belongs to that user.
 mkdir -p .cache
 trap '[ -z "${policy:-}" ] || rm -f /usr/sbin/policy-rc.d; chown -hR --reference=Makefile .cache' EXIT
 go=$(./packaging/go.sh ready)
 [ "$go" = go ] || PATH=${go%/*}:$PATH
+if [ "$what" != bench ]; then
+  ./internal/testx/unpack-resolved.sh .cache/systemd-resolved
+  ./internal/testx/unpack-sshd.sh .cache/sshd
+fi
+[ "$what" != test ] || exit 0
+
 # So that no distribution's older CNI plugins are what ours are compared with.
 ./internal/testx/build-cni.sh .cache/cni-1.9.1
 # Tests and benchmarks run on the distribution's containerd and on a 2.x, which Debian 12 lacks.
 ./internal/testx/build-containerd.sh .cache/containerd-2.4.2
+./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
 if [ "$what" = bench ]; then
   # What leases are compared with.
   taken etcd etcd-server
@@ -105,9 +113,6 @@ if [ "$what" = bench ]; then
   exit 0
 fi
 
-./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
-./internal/testx/unpack-resolved.sh .cache/systemd-resolved
-./internal/testx/unpack-sshd.sh .cache/sshd
 [ "$what" = all ] || exit 0
 
 # Docker has annotations since version 24, and Debian 13's podman has no CNI.

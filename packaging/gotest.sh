@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs `go test` once, uncached, and prints a line as each package or test ends.
+# Runs `go test` once. It prints a line as each package or test ends, and every 20 s how many have.
 # With CI set, a skipped test fails the run: there, nothing may be missing.
 #   gotest.sh pkgname|testname [FLAGS OF GO TEST] PACKAGES
 set -euo pipefail
@@ -7,13 +7,26 @@ cd "$(dirname "$0")/.."
 format=$1
 shift
 events=$(mktemp)
+
+progress() {
+  local what=packages ended='"Package":"[^"]*","Elapsed"'
+  [ "$format" = pkgname ] || what="whole-node tests" ended='"Test":"[^"/]*","Elapsed"'
+  # read waits without a child process that would outlive this script.
+  while read -rt 20 || [ $? -gt 128 ]; do
+    echo "… $(grep -c "$ended" "$events") $what done after $SECONDS s"
+  done
+}
+exec {ticker}> >(progress)
 trap 'rm -f "$events"' EXIT
 
 # The race detector otherwise sleeps for a second whenever a process exits.
 export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
+# Debian's gotestsum predates build errors in JSON, and would hide them.
+export GODEBUG="gotestjsonbuildtext=1${GODEBUG:+,$GODEBUG}"
+# Keeps tests that need root or a program out of Go's test cache: see internal/testx/need.
+export STELLAR_TEST_RUN=$events
 PATH=$PATH:/usr/sbin:/sbin
-go run gotest.tools/gotestsum@v1.13.0 --format "$format" --format-hide-empty-pkg --jsonfile "$events" -- \
-  -count 1 -vet=off -timeout 45m "$@"
+gotestsum --format "$format" --jsonfile "$events" -- -vet=off -timeout 45m "$@" {ticker}>&-
 
 if [ -n "${CI:-}" ] && grep -q '"Action":"skip".*"Test":' "$events"; then
   echo "gotest: in CI no test may skip; the reasons are listed above" >&2

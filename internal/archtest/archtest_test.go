@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/need"
 )
 
 const module = "stellar.io/stellar"
@@ -21,6 +23,7 @@ type pkg struct {
 
 func packages(t *testing.T) []pkg {
 	t.Helper()
+	need.Programs(t, "go")
 	cmd := exec.Command("go", "list", "-tags", "hashicorpmetrics", "-json=ImportPath,Name,Doc,Imports,Deps,GoFiles", module+"/...")
 	out, err := cmd.Output()
 	if err != nil {
@@ -56,6 +59,7 @@ func TestRequiredLibraries(t *testing.T) {
 	for _, p := range packages(t) {
 		imports[strings.TrimPrefix(p.ImportPath, module+"/")] = p.Imports
 	}
+	need.Programs(t, "go")
 	out, err := exec.Command("go", "list", "-tags", "hashicorpmetrics", "-deps", module+"/cmd/stellar").Output()
 	if err != nil {
 		t.Fatal(err)
@@ -76,6 +80,7 @@ func TestRequiredLibraries(t *testing.T) {
 // TestDependenciesAreExplained: every direct requirement has its line in
 // docs/dependencies.md.
 func TestDependenciesAreExplained(t *testing.T) {
+	need.Programs(t, "go")
 	out, err := exec.Command("go", "list", "-m", "-f", "{{if not (or .Indirect .Main)}}{{.Path}}{{end}}", "all").Output()
 	if err != nil {
 		t.Fatal(err)

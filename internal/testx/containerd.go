@@ -33,8 +33,13 @@ const (
 	V2 Version = "2"
 )
 
-// Versions lists both, for tests that run on each.
-func Versions() []Version { return []Version{V1, V2} }
+// Versions lists the containerds for tests that run on each: both, or V1 alone under envPackagedOnly.
+func Versions() []Version {
+	if os.Getenv(envPackagedOnly) != "" {
+		return []Version{V1}
+	}
+	return []Version{V1, V2}
+}
 
 const (
 	envV2 = "STELLAR_CONTAINERD_V2"
@@ -85,11 +90,12 @@ type Containerd struct {
 }
 
 // NeedContainerd skips the test unless it can run containers on a containerd of version v.
-func NeedContainerd(t need.TB, v Version) {
+func NeedContainerd(t TB, v Version) {
 	t.Helper()
 	need.Root(t)
 	need.Programs(t, "containerd", "ctr", "runc", "busybox")
 	if v == V2 {
+		needSourceBuild(t, "containerd 2")
 		if _, err := findV2(); err != nil {
 			t.Skipf("%v", err)
 		}

@@ -1,5 +1,8 @@
 // Package need skips a test whose environment lacks something, and says what. With it
 // `go test ./...` passes for any user; in CI the Makefile turns every skip into a failure.
+//
+// Go's test cache sees neither the kernel nor other processes. So under `make test`, a package
+// whose tests call this one is never cached.
 package need
 
 import (
@@ -18,10 +21,15 @@ type TB interface {
 	Skipf(format string, args ...any)
 }
 
+// bypassCache reads a variable that packaging/gotest.sh sets anew for each run. The variables
+// that a test reads are part of its key in Go's test cache.
+func bypassCache() { _ = os.Getenv("STELLAR_TEST_RUN") }
+
 // Root skips the test unless it runs as root and may create network and mount namespaces.
 // Root in an unprivileged container may not.
 func Root(t TB) {
 	t.Helper()
+	bypassCache()
 	if err := privileged(); err != nil {
 		t.Skipf("needs root (run `sudo make test`): %v", err)
 	}
@@ -44,6 +52,7 @@ var privileged = sync.OnceValue(func() error {
 // Programs skips the test unless each program is on PATH. A name with a slash is a path.
 func Programs(t TB, names ...string) {
 	t.Helper()
+	bypassCache()
 	for _, name := range names {
 		if _, err := exec.LookPath(name); err != nil {
 			t.Skipf("needs the program %s (run `sudo make deps`)", name)
@@ -54,6 +63,7 @@ func Programs(t TB, names ...string) {
 // Files skips the test unless each path exists.
 func Files(t TB, paths ...string) {
 	t.Helper()
+	bypassCache()
 	for _, path := range paths {
 		if _, err := os.Stat(path); err != nil {
 			t.Skipf("needs %s: %v", path, errors.Unwrap(err))

@@ -16,7 +16,7 @@ type Tier string
 
 // The tiers. Faults and Release are also the names of their build tags.
 const (
-	// Default tests have no tag and run in `go test ./...` and `make test`.
+	// Default tests have no tag and run in `go test ./...`, and in `make test` or `make test-rest`.
 	Default Tier = "default"
 	// Faults tests have `//go:build faults || release` and run in `make test-faults`.
 	Faults Tier = "faults"
