@@ -55,23 +55,22 @@ func (a *Agent) adopt(ctx context.Context) error {
 
 func (a *Agent) adoptOwner(o ipam.Owner, e *netsetup.Endpoint) {
 	r := &record{owner: o, endpoint: e, published: published{unknown: true}}
-	r.network = a.networkOfRecord(r)
+	r.shared.network = a.networkOfRecord(r)
 	if !a.enter(r) {
 		return
 	}
-	j := a.job(subjectOf(o))
-	j.record = r
+	p, s := a.newPass(subjectOf(o), hint{}), subjectOf(o)
 	idle := ""
-	if j.isAttachment() {
-		j.ask(a.requests.adopt(j.subject))
-		idle = j.asked.idle()
-		if j.role.multihomed {
-			a.queue.add(j.subject) // grants may have changed meanwhile
+	if s.isAttachment() {
+		p.inspector.assigner.applyRequest(r, a.requests.adopt(s))
+		idle = r.shared.request.idle()
+		if r.role.multihomed {
+			a.queue.add(s) // grants may have changed meanwhile
 		}
 	}
-	shown := j.describe()
-	if j.isAttachment() && shown.IPv6Reason != "" {
-		a.queue.add(j.subject) // no listing leads to a pass over it
+	shown := p.reporter.describe(r)
+	if s.isAttachment() && shown.IPv6Reason != "" {
+		a.queue.add(s) // no listing leads to a pass over it
 	}
 	switch {
 	case e != nil:
@@ -79,10 +78,10 @@ func (a *Agent) adoptOwner(o ipam.Owner, e *netsetup.Endpoint) {
 	default:
 		shown.State, shown.Reason = StateBound, idle
 	}
-	if !j.isAttachment() {
+	if !s.isAttachment() {
 		shown.Created = time.Unix(0, o.Created)
 	}
-	j.show(shown, true)
+	p.reporter.show(r, shown, true)
 }
 
 // enter adds a record of an earlier agent, and reports whether it is a current one of its
@@ -91,21 +90,21 @@ func (a *Agent) enter(r *record) (present bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c := a.containerLocked(subjectOf(r.owner))
-	first := c.records[0]
+	first := c.shared.records[0]
 	// An attachment keeps the owner that it was made with, whatever its node tag: releases wrote
 	// none, and a node that replaces another takes over its leases.
-	firstAttachment := r.owner.Kind == ipam.OwnerCNI && first.shown.State == ""
+	firstAttachment := r.owner.Kind == ipam.OwnerCNI && first.shared.shown.State == ""
 	if first.owner == (ipam.Owner{}) || first.owner == r.owner || firstAttachment {
-		c.records[0] = r
+		c.shared.records[0] = r
 		return true
 	}
-	known := slices.ContainsFunc(c.current(), func(o *record) bool { return o.network == r.network || o.network == "" })
-	if r.owner.Kind == ipam.OwnerContainer && r.owner.Created == first.owner.Created && r.network != "" && !known {
-		c.more++
-		c.records = slices.Insert(c.records, c.more, r)
+	known := slices.ContainsFunc(c.current(), func(o *record) bool { return o.shared.network == r.shared.network || o.shared.network == "" })
+	if r.owner.Kind == ipam.OwnerContainer && r.owner.Created == first.owner.Created && r.shared.network != "" && !known {
+		c.shared.more++
+		c.shared.records = slices.Insert(c.shared.records, c.shared.more, r)
 		return true
 	}
-	c.records = append(c.records, r)
+	c.shared.records = append(c.shared.records, r)
 	return false
 }
 
@@ -135,10 +134,10 @@ const (
 
 // reserveRepair counts a link repair and returns its delay. The caller holds the agent's lock.
 func (c *container) reserveRepair(now time.Time) time.Duration {
-	if c.repairs == nil {
-		c.repairs = rate.NewLimiter(rate.Every(repairInterval), repairBurst)
+	if c.shared.repairs == nil {
+		c.shared.repairs = rate.NewLimiter(rate.Every(repairInterval), repairBurst)
 	}
-	return c.repairs.ReserveN(now, 1).DelayFrom(now)
+	return c.shared.repairs.ReserveN(now, 1).DelayFrom(now)
 }
 
 // Lost queues the container whose endpoint vanished from the kernel. That happens with every
@@ -152,7 +151,7 @@ func (a *Agent) Lost(o ipam.Owner, what string) {
 		return
 	}
 	h := a.hintLocked(s)
-	due := h.repair && c.more > 0 // one repair serves all its links
+	due := h.repair && c.shared.more > 0 // one repair serves all its links
 	h.repair, h.lost = true, what
 	if due {
 		a.mu.Unlock()

@@ -1,7 +1,7 @@
 // Package agent attaches containers to their networks: a hint says that a container may
-// have changed, the agent looks at it, and leases and endpoints follow from what it finds.
+// have changed, the agent inspects it, and leases and endpoints follow from what it finds.
 //
-//	hint → worker: look (containerd, leases, kernel) → facts → decide (pure) → steps
+//	hint → pass: inspector (containerd, leases, kernel) → facts → decide (pure) → steps → reporter
 //
 // A subject is whom a worker handles: a container of containerd, or an attachment that a
 // CNI client made for a namespace of no such container. For each of its owners, that is for
@@ -249,7 +249,7 @@ func (a *Agent) EndpointsWith(wanted func(*Endpoint) bool) []Endpoint {
 	a.mu.Lock()
 	for _, c := range a.containers {
 		for _, r := range c.current() {
-			if e := r.shown; e.State != "" && wanted(&e) {
+			if e := r.shared.shown; e.State != "" && wanted(&e) {
 				out = append(out, e)
 			}
 		}
@@ -313,7 +313,7 @@ func (a *Agent) Knows(o ipam.Owner) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c := a.containers[subjectOf(o)]
-	return c != nil && c.isCurrent(o) && (c.isAttachment() || !c.created.IsZero())
+	return c != nil && c.isCurrent(o) && (c.isAttachment() || !c.shared.created.IsZero())
 }
 
 // Idle returns when no worker handles the container and none is about to.

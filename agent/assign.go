@@ -26,6 +26,13 @@ const (
 	secondaryPrefix = "stellar"
 )
 
+// assigner keeps a container's records in step with its memberships: one current record for each,
+// with an interface name and a role.
+type assigner struct {
+	agent *Agent
+	c     *container
+}
+
 // assignment pairs a membership with its interface.
 type assignment struct {
 	membership
@@ -36,63 +43,60 @@ type assignment struct {
 
 // assign makes the current records those of the memberships, in their order. The others become
 // former records. refused is why the container as a whole is rejected.
-func (j *job) assign(c *events.Container, list []membership, refused *labels.RejectError) {
+func (s *assigner) assign(c *events.Container, list []membership, refused *labels.RejectError) {
 	unwanted := len(list) == 0 && refused == nil
 	if refused != nil {
-		list = j.keptMemberships(refused)
+		list = s.keptMemberships(refused)
 	}
 	if len(list) == 0 {
-		list = []membership{{refused: refused, asked: j.requested.base()}}
+		list = []membership{{refused: refused, request: s.c.requested.base()}}
 	}
 	all := make([]assignment, len(list))
 	for i, m := range list {
-		all[i] = assignment{membership: m, had: j.recordIn(m.network)}
+		all[i] = assignment{membership: m, had: s.recordIn(m.network)}
 	}
-	if len(all) == 1 && all[0].had == nil && j.isOwn(j.records[0]) {
-		all[0].had = slices.MinFunc(j.current(), func(x, y *record) int { return cmp.Compare(x.owner.Interface, y.owner.Interface) })
+	if len(all) == 1 && all[0].had == nil && s.c.isOwn(s.c.shared.records[0]) {
+		all[0].had = slices.MinFunc(s.c.current(), func(x, y *record) int { return cmp.Compare(x.owner.Interface, y.owner.Interface) })
 	}
-	j.nameInterfaces(c, all)
-	j.replaceRecords(c, all)
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for _, r := range j.former() {
-		if refused == nil || !j.isOwn(r) {
-			listed := slices.ContainsFunc(list, func(m membership) bool { return m.network == r.network })
-			r.dropped = j.isOwn(r) && (unwanted || r.network != "" && !listed)
+	s.nameInterfaces(c, all)
+	s.replaceRecords(c, all)
+	s.agent.mu.Lock()
+	defer s.agent.mu.Unlock()
+	for _, r := range s.c.former() {
+		if refused == nil || !s.c.isOwn(r) {
+			listed := slices.ContainsFunc(list, func(m membership) bool { return m.network == r.shared.network })
+			r.dropped = s.c.isOwn(r) && (unwanted || r.shared.network != "" && !listed)
 		}
 		if !r.dropped {
-			r.shown = Endpoint{}
+			r.shared.shown = Endpoint{}
 		}
 	}
 }
 
 // keptMemberships returns the networks that a rejected container has a lease in. It keeps them.
-func (j *job) keptMemberships(refused *labels.RejectError) (list []membership) {
-	for _, r := range j.records {
-		lease, leased := j.cfg.Leases.Lookup(r.owner)
-		if leased && j.isOwn(r) && !r.dropped && !slices.ContainsFunc(list, func(m membership) bool { return m.network == lease.Network }) {
-			list = append(list, membership{network: lease.Network, refused: refused, asked: j.requested.about(lease.Network, lease.Network)})
+func (s *assigner) keptMemberships(refused *labels.RejectError) (list []membership) {
+	for _, r := range s.c.shared.records {
+		lease, leased := s.agent.cfg.Leases.Lookup(r.owner)
+		if leased && s.c.isOwn(r) && !r.dropped && !slices.ContainsFunc(list, func(m membership) bool { return m.network == lease.Network }) {
+			list = append(list, membership{network: lease.Network, refused: refused, request: s.c.requested.about(lease.Network, lease.Network)})
 		}
 	}
 	return list
 }
 
-// isOwn reports whether a record is of the container that has the id now.
-func (j *job) isOwn(r *record) bool { return r.owner.Created == j.created.UnixNano() }
-
 // networkOfRecord returns the network that a record is in, or is for; "" if that is not known.
 func (a *Agent) networkOfRecord(r *record) string {
 	lease, _ := a.cfg.Leases.Lookup(r.owner) // the zero lease has no network
-	return cmp.Or(lease.Network, r.network)
+	return cmp.Or(lease.Network, r.shared.network)
 }
 
 // recordIn returns the container's record in a network, nil if it has none. A current record
 // comes first, then one with an endpoint.
-func (j *job) recordIn(network string) (found *record) {
-	for i, r := range j.records {
+func (s *assigner) recordIn(network string) (found *record) {
+	for i, r := range s.c.shared.records {
 		switch {
-		case network == "" || r.wrong || !j.isOwn(r) || j.networkOfRecord(r) != network:
-		case i <= j.more:
+		case network == "" || r.misplaced || !s.c.isOwn(r) || s.agent.networkOfRecord(r) != network:
+		case i <= s.c.shared.more:
 			return r
 		case found == nil || found.endpoint == nil && r.endpoint != nil:
 			found = r
@@ -102,9 +106,9 @@ func (j *job) recordIn(network string) (found *record) {
 }
 
 // nameInterfaces fills in the interface names, which all differ.
-func (j *job) nameInterfaces(c *events.Container, all []assignment) {
+func (s *assigner) nameInterfaces(c *events.Container, all []assignment) {
 	prefix := defaultPrefix
-	if j.secondary || j.byCNI() { // eth1 may be the CNI client's next network
+	if s.c.secondary || s.c.byCNI() { // eth1 may be the CNI client's next network
 		prefix = secondaryPrefix
 	}
 	isWanted := func(name string) bool {
@@ -120,23 +124,23 @@ func (j *job) nameInterfaces(c *events.Container, all []assignment) {
 				name = prefix + strconv.Itoa(position)
 			}
 			// A rejected network must not take over the interface of one that is being removed.
-			if !isWanted(name) && (!inUse(name) || name == a.ifname) && !j.foreignIfnames[name] && (a.refused == nil || len(all) == 1 || !j.holds(name)) {
+			if !isWanted(name) && (!inUse(name) || name == a.ifname) && !s.c.foreignIfnames[name] && (a.refused == nil || len(all) == 1 || !s.hasLease(name)) {
 				return name
 			}
 		}
 	}
 	for i := range all {
 		a := &all[i]
-		if j.keepsIfname(c, a) && !inUse(a.had.owner.Interface) {
+		if s.c.keepsIfname(c, a) && !inUse(a.had.owner.Interface) {
 			a.ifname = a.had.owner.Interface
 		}
-		if a.wish != nil && !isWanted(a.wish.Ifname) {
-			a.wanted = a.wish.Ifname
+		if a.config != nil && !isWanted(a.config.Ifname) {
+			a.wanted = a.config.Ifname
 		}
 	}
 	for i := range all {
 		if a := &all[i]; a.wanted == "" && a.had != nil {
-			if name := a.had.owner.Interface; numbered(name, prefix) && !isWanted(name) && !j.foreignIfnames[name] {
+			if name := a.had.owner.Interface; numbered(name, prefix) && !isWanted(name) && !s.c.foreignIfnames[name] {
 				a.wanted = name
 			}
 		}
@@ -160,31 +164,27 @@ func numbered(name, prefix string) bool {
 	return ok && err == nil
 }
 
-// holds reports whether the container has a lease under an interface name.
-func (j *job) holds(ifname string) bool {
-	_, leased := j.cfg.Leases.Lookup(j.ownerFor(ifname))
+// hasLease reports whether the container has a lease under an interface name.
+func (s *assigner) hasLease(ifname string) bool {
+	_, leased := s.agent.cfg.Leases.Lookup(s.c.ownerFor(ifname))
 	return leased
-}
-
-func (j *job) ownerFor(ifname string) ipam.Owner {
-	return ipam.Owner{Kind: ipam.OwnerContainer, Namespace: j.Namespace, ID: j.ID, Created: j.created.UnixNano(), Interface: ifname}
 }
 
 // keepsIfname reports whether an interface keeps its name whatever is asked for: while the
 // container asks for nothing, and as long as a task may be using the endpoint.
-func (j *job) keepsIfname(c *events.Container, a *assignment) bool {
+func (c *container) keepsIfname(now *events.Container, a *assignment) bool {
 	if a.had == nil {
 		return false
 	}
 	name := a.had.owner.Interface
-	misplaced := j.ownNetwork && name == defaultIfname || j.foreignIfnames[name] || a.wantsOtherIfname()
-	return a.wish == nil || a.had.endpoint != nil && !misplaced && (j.path || !a.had.taskOver(c))
+	misplaced := c.ownNetwork && name == defaultIfname || c.foreignIfnames[name] || a.wantsOtherIfname()
+	return a.config == nil || a.had.endpoint != nil && !misplaced && (c.nsByPath || !a.had.taskOver(now))
 }
 
 // wantsOtherIfname reports whether a waiting client has asked for another interface name
 // than the owner has. It gets that one now, not with the next task.
 func (a *assignment) wantsOtherIfname() bool {
-	return a.had != nil && a.refused == nil && a.asked != nil && !a.asked.Down && a.asked.Ifname != "" && a.asked.Ifname != a.had.owner.Interface
+	return a.had != nil && a.refused == nil && a.request != nil && !a.request.Down && a.request.Ifname != "" && a.request.Ifname != a.had.owner.Interface
 }
 
 // taskOver reports whether the task that the endpoint was made for has ended for certain.
@@ -197,73 +197,85 @@ func (r *record) taskOver(c *events.Container) bool {
 }
 
 // replaceRecords makes the assigned owners' records the current ones.
-func (j *job) replaceRecords(c *events.Container, all []assignment) {
+func (s *assigner) replaceRecords(c *events.Container, all []assignment) {
 	var next []*record
 	for _, a := range all {
-		r := &record{owner: j.ownerFor(a.ifname)}
-		if i := slices.IndexFunc(j.records, func(have *record) bool { return have.owner == r.owner }); i >= 0 {
-			r = j.records[i]
+		r := &record{owner: s.c.ownerFor(a.ifname)}
+		if i := slices.IndexFunc(s.c.shared.records, func(have *record) bool { return have.owner == r.owner }); i >= 0 {
+			r = s.c.shared.records[i]
 		}
 		next = append(next, r)
 	}
 	retired := map[*record]*record{}
-	for _, r := range j.current() {
+	for _, r := range s.c.current() {
 		if !slices.Contains(next, r) {
 			// The process that has the endpoint can be another container's than the
 			// owner's only if an event was taken for the owner's.
-			wrong := r.alive() && r.proc.PID() == livePID(c.Task) && !j.isOwn(r)
+			misplaced := r.alive() && r.proc.PID() == livePID(c.Task) && !s.c.isOwn(r)
 			renamed := slices.ContainsFunc(all, func(a assignment) bool { return a.had == r && a.wantsOtherIfname() })
-			retired[r] = j.retire(r, wrong || renamed)
+			retired[r] = s.retire(r, misplaced || renamed)
 		}
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
+	s.agent.mu.Lock()
+	defer s.agent.mu.Unlock()
 	for i, a := range all {
 		r, before := next[i], a.had
-		if i == 0 && !j.isOwn(j.records[0]) {
-			before = j.records[0]
+		if i == 0 && !s.c.isOwn(s.c.shared.records[0]) {
+			before = s.c.shared.records[0]
 		}
-		if before != nil && !slices.Contains(j.current(), r) {
-			r.shown, r.guestOf, r.heals = before.shown, before.guestOf, before.heals
+		if before != nil && !slices.Contains(s.c.current(), r) {
+			r.shared.shown, r.shared.guestOf, r.shared.waitsForAddress = before.shared.shown, before.shared.guestOf, before.shared.waitsForAddress
 		}
-		r.network, r.wish, r.refused, r.asked = a.network, a.wish, a.refused, a.asked
-		r.wanted, r.wrong, r.dropped = j.ownerFor(a.wanted), false, false
+		r.shared.network, r.config, r.refused, r.shared.request = a.network, a.config, a.refused, a.request
+		r.wanted, r.misplaced, r.dropped = s.c.ownerFor(a.wanted), false, false
 	}
-	for _, r := range j.records {
+	for _, r := range s.c.shared.records {
 		if !slices.Contains(next[:len(all)], r) && r.owner != (ipam.Owner{}) {
 			next = append(next, cmp.Or(retired[r], r))
 		}
 	}
-	j.records, j.more, j.record = next, len(all)-1, next[0]
+	s.c.shared.records, s.c.shared.more = next, len(all)-1
 }
 
 // retire returns what a current record leaves as a former one, until its lease and its endpoint
-// are gone; wrong: that endpoint has to leave the present task's namespace.
-func (j *job) retire(r *record, wrong bool) *record {
+// are gone; misplaced: that endpoint has to leave the present task's namespace.
+func (s *assigner) retire(r *record, misplaced bool) *record {
 	r.closeProc()
-	return &record{owner: r.owner, network: j.networkOfRecord(r), endpoint: r.endpoint, published: r.published, shown: r.shown, wrong: wrong}
+	return &record{
+		owner: r.owner, endpoint: r.endpoint, published: r.published, misplaced: misplaced,
+		shared: recordShared{network: s.agent.networkOfRecord(r), shown: r.shared.shown},
+	}
 }
 
-// swapOwner exchanges the job's record with the former one of e: of several endpoints that an
-// earlier agent left for one container in one network, the one in the present task's namespace
-// counts. It returns false where e has no such record.
-func (j *job) swapOwner(e netsetup.Endpoint) bool {
-	i := slices.IndexFunc(j.former(), func(r *record) bool { return r.owner == e.Owner && r.endpoint != nil && j.replaceable(r) })
+// swapOwner exchanges rec with the former record of e. If an earlier agent left several endpoints
+// for one container in one network, the one in the present task's namespace counts. It returns
+// false if e has no such record.
+func (s *assigner) swapOwner(rec *record, e netsetup.Endpoint) bool {
+	i := slices.IndexFunc(s.c.former(), func(r *record) bool { return r.owner == e.Owner && r.endpoint != nil && rec.replaceable(r) })
 	if i < 0 {
 		return false
 	}
-	old, next := j.record, j.former()[i]
-	retired := j.retire(old, false)
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	next.network, next.wish, next.refused, next.asked, next.wanted, next.role = old.network, old.wish, old.refused, old.asked, old.wanted, old.role
-	next.shown, next.guestOf, next.heals, next.wrong, retired.shown = old.shown, old.guestOf, old.heals, false, Endpoint{}
-	j.former()[i], j.records[slices.Index(j.records, old)], j.record = retired, next, next
-	j.order[slices.Index(j.order, old)] = next
+	old, next := rec, s.c.former()[i]
+	retired := s.retire(old, false)
+	s.agent.mu.Lock()
+	defer s.agent.mu.Unlock()
+	next.shared.network, next.config, next.refused, next.shared.request, next.wanted, next.role = old.shared.network, old.config, old.refused, old.shared.request, old.wanted, old.role
+	next.shared.shown, next.shared.guestOf, next.shared.waitsForAddress, next.misplaced, retired.shared.shown = old.shared.shown, old.shared.guestOf, old.shared.waitsForAddress, false, Endpoint{}
+	s.c.former()[i], s.c.shared.records[slices.Index(s.c.shared.records, old)] = retired, next
+	s.c.order[slices.Index(s.c.order, old)] = next
 	return true
 }
 
-// replaceable reports whether a former record is the job's interface under another name.
-func (j *job) replaceable(r *record) bool {
-	return r.owner.Created == j.owner.Created && !r.dropped && (r.network == j.network || r.network == "")
+// applyRequest makes r what an attachment asks for.
+func (s *assigner) applyRequest(rec *record, r Request) {
+	rec.role, r.Publish = s.agent.attachmentRole(r)
+	wish, err := r.wish()
+	s.agent.mu.Lock()
+	rec.shared.request, rec.shared.network = &r, r.network()
+	s.agent.mu.Unlock()
+	rec.config, s.c.requested = wish, requestList{r}
+	rec.refused, _ = asRejection(err)
+	if names := s.agent.cfg.Networks.Names(); wish != nil && !slices.Contains(names, wish.Network) {
+		rec.refused = labels.NoNetwork(wish.Network, names)
+	}
 }

@@ -266,17 +266,3 @@ func (r *Request) idle() string {
 	}
 	return ""
 }
-
-// ask makes r what an attachment asks for.
-func (j *job) ask(r Request) {
-	j.role, r.Publish = j.attachmentRole(r)
-	wish, err := r.wish()
-	j.mu.Lock()
-	j.asked, j.network = &r, r.network()
-	j.mu.Unlock()
-	j.wish, j.requested = wish, requestList{r}
-	j.refused, _ = asRejection(err)
-	if names := j.cfg.Networks.Names(); wish != nil && !slices.Contains(names, wish.Network) {
-		j.refused = labels.NoNetwork(wish.Network, names)
-	}
-}

@@ -16,7 +16,7 @@ func TestExists(t *testing.T) {
 		x, y := b.running("a", networked), b.running("b", networked)
 		owner := func(c *fakeContainer) (o struct{ err, there bool }) {
 			b.a.mu.Lock()
-			own := b.a.containers[subject{Key: c.Key}].records[0].owner
+			own := b.a.containers[subject{Key: c.Key}].shared.records[0].owner
 			b.a.mu.Unlock()
 			there, err := b.a.Exists(t.Context(), own)
 			if err != nil && !errors.Is(err, ErrUnproven) {

@@ -199,8 +199,8 @@ func (a *Agent) settleLocked() {
 // matches reports whether c, from a listing, is as it was last seen and needs no work. The caller
 // holds the agent's lock.
 func (c *container) matches(now *events.Container) bool {
-	unsettled := slices.ContainsFunc(c.current(), func(r *record) bool { return r.unsettled })
-	return !unsettled && !c.polled && c.created.Equal(now.Created) && maps.Equal(c.labels, now.Labels) && c.taskPID == livePID(now.Task)
+	unsettled := slices.ContainsFunc(c.current(), func(r *record) bool { return r.shared.unsettled })
+	return !unsettled && !c.shared.polled && c.shared.created.Equal(now.Created) && maps.Equal(c.shared.labels, now.Labels) && c.shared.taskPID == livePID(now.Task)
 }
 
 // livePID is the init process of a task that has one, else 0.

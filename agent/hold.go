@@ -21,7 +21,7 @@ type Hold interface {
 	Release(key events.Key, pid int) (held bool)
 }
 
-// strictHold is the hold's deadline for a strict container. It is long enough for enforce to
+// strictHold is the hold's deadline for a strict container. It is long enough for enforceStrict to
 // end the task first, after a pass that may have to wait for the kernel or containerd.
 const strictHold = time.Minute
 
@@ -37,63 +37,72 @@ func (a *Agent) Held(key events.Key, pid int, at time.Time) {
 	a.queue.addUrgent(s)
 }
 
-// releaseHold lets the opened process run, since its endpoint is up, and reports whether the
-// hold had stopped it.
-func (j *job) releaseHold() (held bool) {
-	return j.cfg.Hold != nil && !j.isAttachment() && j.cfg.Hold.Release(j.Key, j.ns.PID())
+// startHold decides when the Hold keeps the container's program from starting.
+type startHold struct {
+	agent *Agent
+	c     *container
+	task  *task
+	files *mounter
 }
 
-// hold arms or disarms the container at the end of a pass. A container that cannot get its
+// releaseOpened lets the opened process run, since its endpoint is up, and reports whether the
+// hold had stopped it.
+func (h *startHold) releaseOpened() (held bool) {
+	return h.agent.cfg.Hold != nil && !h.c.isAttachment() && h.agent.cfg.Hold.Release(h.c.Key, h.task.ns.PID())
+}
+
+// update arms or disarms the container at the end of a pass. A container that cannot get its
 // network does not wait for it, unless it is strict.
-func (j *job) hold(ctx context.Context) {
-	j.record = j.representative()
-	if j.isSidecar() {
-		j.serveSidecar(ctx)
+func (h *startHold) update(ctx context.Context, rec *record) {
+	if h.files.isSidecar(rec) {
+		h.serveSidecar(ctx)
 		return
 	}
-	named := j.nameFiles(ctx)
-	if j.cfg.Hold == nil || j.isAttachment() {
+	named := h.files.mountCurrent(ctx, rec)
+	if h.agent.cfg.Hold == nil || h.c.isAttachment() {
 		return
 	}
-	if !slices.ContainsFunc(j.order, (*record).holdable) {
-		j.cfg.Hold.Disarm(j.Key)
+	if !slices.ContainsFunc(h.c.order, (*record).holdable) {
+		h.agent.cfg.Hold.Disarm(h.c.Key)
 		return
 	}
-	j.arm()
+	h.arm()
 	switch {
 	case !named: // the hold is to catch it when the runtime is done with its root
-	case !j.allReady():
-	case j.shown.State == StateShared && j.pid != 0:
-		j.cfg.Hold.Release(j.Key, j.pid) // it shares an endpoint that is up
-	case j.shown.isUp() && j.proc != nil:
-		j.cfg.Hold.Release(j.Key, j.proc.PID()) // a client waited, or the hold came late
+	case !h.allReady():
+	case rec.shared.shown.State == StateShared && h.task.pid != 0:
+		h.agent.cfg.Hold.Release(h.c.Key, h.task.pid) // it shares an endpoint that is up
+	case rec.shared.shown.isUp() && rec.proc != nil:
+		h.agent.cfg.Hold.Release(h.c.Key, rec.proc.PID()) // a client waited, or the hold came late
 	}
 }
 
 // holdable reports whether the container's program should wait for the record's endpoint.
 func (r *record) holdable() bool {
-	if r.shown.State == StateRejected {
+	if r.shared.shown.State == StateRejected {
 		return r.strict()
 	}
 	return r.attachable()
 }
 
 // connected reports whether the container's task is in the record's network.
-func (r *record) connected() bool { return r.shown.isUp() || r.shown.State == StateShared }
+func (r *record) connected() bool {
+	return r.shared.shown.isUp() || r.shared.shown.State == StateShared
+}
 
 // allReady reports whether the container's program has no endpoint left to wait for.
-func (j *job) allReady() bool {
-	return !slices.ContainsFunc(j.order, func(r *record) bool {
+func (h *startHold) allReady() bool {
+	return !slices.ContainsFunc(h.c.order, func(r *record) bool {
 		// An endpoint that is shown as up may be an earlier task's.
-		stale := j.more > 0 && r.shown.isUp() && j.pid != 0 && !r.watches(j.pid)
+		stale := h.c.shared.more > 0 && r.shared.shown.isUp() && h.task.pid != 0 && !r.watches(h.task.pid)
 		return r.holdable() && (!r.connected() || stale)
 	})
 }
 
 // representative returns the record for what a container has once, its name files and its hold:
 // the first that is connected, else the first.
-func (j *job) representative() *record {
-	return slices.MinFunc(j.order, func(x, y *record) int {
+func (c *container) representative() *record {
+	return slices.MinFunc(c.order, func(x, y *record) int {
 		switch {
 		case x.connected() == y.connected():
 			return cmp.Compare(x.role.position, y.role.position)
@@ -104,52 +113,43 @@ func (j *job) representative() *record {
 	})
 }
 
-// arrival is an endpoint that has come up and is not reported yet.
-type arrival struct {
-	record  *record
-	adopted bool
-	phases  []Phase
-}
-
-// finishArrivals ends the hold of a container with several networks after the last endpoint, and
-// reports the endpoints: only then is their grade known.
-func (j *job) finishArrivals(ctx context.Context) {
-	if len(j.arrived) == 0 {
-		return
-	}
-	j.record = j.representative()
-	if j.allReady() && j.nameFiles(ctx) && j.cfg.Hold != nil && j.cfg.Hold.Release(j.Key, j.pid) {
-		j.markHeld()
-	}
-	for _, a := range j.arrived {
-		j.record = a.record
-		j.reportAttached(a.adopted, a.phases)
-	}
-}
-
-// markHeld grades the container's endpoints, including those that an earlier pass attached.
-func (j *job) markHeld() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for _, r := range j.order {
-		if r.shown.isUp() && r.grade != GradeSync {
-			r.grade, r.shown.Grade = GradeHeld, GradeHeld
-		}
-	}
-}
-
-func (j *job) arm() {
+func (h *startHold) arm() {
 	deadline := time.Duration(0)
-	if slices.ContainsFunc(j.order, (*record).strict) {
+	if slices.ContainsFunc(h.c.order, (*record).strict) {
 		deadline = strictHold
 	}
-	j.cfg.Hold.Arm(j.Key, deadline)
+	h.agent.cfg.Hold.Arm(h.c.Key, deadline)
 }
 
-// holdParked has the hold stop the opened process if it is parked and Arm came too late.
-func (j *job) holdParked() {
-	if j.cfg.Hold != nil && j.ns.Parked() {
-		j.arm()
-		j.cfg.Hold.Second(j.Key, j.ns.PID(), j.now())
+// catchParked has the hold stop the opened process if it is parked and Arm came too late.
+func (h *startHold) catchParked() {
+	if h.agent.cfg.Hold != nil && h.task.ns.Parked() {
+		h.arm()
+		h.agent.cfg.Hold.Second(h.c.Key, h.task.ns.PID(), h.agent.now())
+	}
+}
+
+// serveSidecar mounts the sidecar's files, and holds its program until then.
+func (h *startHold) serveSidecar(ctx context.Context) {
+	files := h.files.sharedFiles()
+	if h.agent.cfg.Hold != nil {
+		if files == nil || !h.c.absent.IsZero() {
+			h.agent.cfg.Hold.Disarm(h.c.Key)
+		} else {
+			h.arm()
+		}
+	}
+	if files == nil {
+		h.files.withdraw(ctx, h.files.sharedWithdrawal())
+	}
+	if files == nil || h.task.pid == 0 {
+		return
+	}
+	// After a restart of the other container, the sidecar is in a namespace without an endpoint.
+	if h.task.open(h.c.pidSeen) == nil && h.task.ns.ID() == files.ns && !h.files.mount(ctx, h.task.ns, files.Named) {
+		return
+	}
+	if h.agent.cfg.Hold != nil {
+		h.agent.cfg.Hold.Release(h.c.Key, h.task.pid)
 	}
 }

@@ -26,7 +26,7 @@ func (a *Agent) describeIPv6(e *Endpoint, o ipam.Owner) {
 func (a *Agent) IPv6Changed(o ipam.Owner) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.addEach(anyCurrent(func(r *record) bool { return r.owner == o || r.guestOf == o }))
+	a.addEach(anyCurrent(func(r *record) bool { return r.owner == o || r.shared.guestOf == o }))
 }
 
 // VerifyIPv6 is the part of CNI's CHECK for a client that ADD gave an IPv6 address. It returns a

@@ -410,7 +410,7 @@ func TestLabelsRemovedBesideFormerContainer(t *testing.T) {
 		b.start()
 		b.wait(time.Second)
 		b.a.mu.Lock()
-		if r := b.a.containers[subject{Key: x.Key}].records; r[0].owner.Interface == "net1" {
+		if r := b.a.containers[subject{Key: x.Key}].shared.records; r[0].owner.Interface == "net1" {
 			r[0], r[1] = r[1], r[0] // the kernel lists links in any order
 		}
 		b.a.mu.Unlock()

@@ -64,8 +64,8 @@ func TestOwnNames(t *testing.T) {
 		{names: []string{"api", "my_db"}, hostname: "box", want: []string{"api", "my_db", "box", "0123456789ab"}},
 		{hostname: "no name", want: []string{"0123456789ab"}},
 	} {
-		r := &job{container: &container{subject: subject{Key: key(id)}, hostname: tc.hostname}, record: &record{wish: &labels.Wish{Names: tc.names}}}
-		if d := cmp.Diff(tc.want, r.ownNames()); d != "" {
+		c := &container{subject: subject{Key: key(id)}, hostname: tc.hostname}
+		if d := cmp.Diff(tc.want, c.ownNames(&record{config: &labels.Wish{Names: tc.names}})); d != "" {
 			t.Errorf("%+v: %s", tc, d)
 		}
 	}

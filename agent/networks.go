@@ -106,14 +106,16 @@ func (a *Agent) networkVersion(network string) uint64 {
 func (a *Agent) NetworksChanged() {
 	changed := a.networks.update(a.cfg.Networks)
 	affected := anyCurrent(func(r *record) bool {
-		e := &r.shown
+		e := &r.shared.shown
 		if e.State == StateRejected || e.State == StateRetrying || e.Address.IsValid() && a.cfg.Networks.Gone(e.Address) {
 			return true
 		}
 		depends := e.State != "" && e.Network != ipam.DefaultNetwork || e.isUp() && (e.Multihomed || !e.DefaultRoute)
-		return depends && (changed(e.Network) || changed(r.network))
+		return depends && (changed(e.Network) || changed(r.shared.network))
 	})
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.addEach(func(c *container) bool { return c.judged != nil && c.judged.refused != nil || affected(c) })
+	a.addEach(func(c *container) bool {
+		return c.shared.evaluated != nil && c.shared.evaluated.refused != nil || affected(c)
+	})
 }

@@ -66,19 +66,19 @@ func (s portSet) add(ports ...publish.Port) {
 // dynamic ones. A container gets the ports that it had, except those that somebody else has taken
 // meanwhile. It returns a *publish.TakenError for a fixed port and a *labels.RejectError for a range
 // without a free port.
-func (j *job) publishDynamic(ctx context.Context, addr netip.Addr, asked []publish.Port) error {
-	release, err := j.picker.turn.lock(ctx, subject{})
+func (pub *publisher) publishDynamic(ctx context.Context, rec *record, addr netip.Addr, asked []publish.Port) error {
+	release, err := pub.agent.picker.turn.lock(ctx, subject{})
 	if err != nil {
 		return err
 	}
 	defer release()
-	if err := j.loadPicks(); err != nil {
+	if err := pub.agent.loadPicks(); err != nil {
 		return fmt.Errorf("read saved host ports: %w", err)
 	}
-	taken, avoid := j.othersPorts()
+	taken, avoid := pub.othersPorts()
 	taken.add(asked...)
 	var kept []publish.Port
-	if pick := j.picker.picks[j.subject]; pick.created == j.owner.Created {
+	if pick := pub.agent.picker.picks[pub.c.subject]; pick.created == rec.owner.Created {
 		kept = pick.ports
 	}
 	fixed := slices.DeleteFunc(slices.Clone(asked), publish.Port.Dynamic)
@@ -91,16 +91,16 @@ func (j *job) publishDynamic(ctx context.Context, addr netip.Addr, asked []publi
 		if err != nil {
 			return err
 		}
-		err = j.setPorts(ctx, addr, ports)
-		if e, ok := errors.AsType[*publish.TakenError](err); ok && slices.Contains(picked, e.Port) && !j.ownsToo(e) {
+		err = pub.setPorts(ctx, rec, addr, ports)
+		if e, ok := errors.AsType[*publish.TakenError](err); ok && slices.Contains(picked, e.Port) && !pub.ownsToo(rec, e) {
 			taken.add(e.Port)
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		if err := j.savePicks(portPick{j.owner.Created, picked}); err != nil {
-			j.published.unknown = true // so that the next pass comes here again
+		if err := pub.savePicks(portPick{rec.owner.Created, picked}); err != nil {
+			rec.published.unknown = true // so that the next pass comes here again
 			return fmt.Errorf("save host ports: %w", err)
 		}
 		return nil
@@ -108,10 +108,10 @@ func (j *job) publishDynamic(ctx context.Context, addr netip.Addr, asked []publi
 	return ctx.Err()
 }
 
-// ownsToo reports whether the port's owner is another interface of the job's container. That is
+// ownsToo reports whether the port's owner is another interface of the same container. That is
 // about to give the port up, and no reason to pick another.
-func (j *job) ownsToo(e *publish.TakenError) bool {
-	return subjectOf(e.Owner) == j.subject && e.Owner.Created == j.owner.Created
+func (pub *publisher) ownsToo(rec *record, e *publish.TakenError) bool {
+	return subjectOf(e.Owner) == pub.c.subject && e.Owner.Created == rec.owner.Created
 }
 
 // pickPorts returns a fixed port for each dynamic one of asked: one of kept if possible, else the
@@ -159,28 +159,28 @@ func lowestPort(p publish.Port, taken, avoid portSet) (publish.Port, bool) {
 // othersPorts returns the ports that are picked for other containers, and the fixed ones that
 // those ask for, running or not. It drops the picks of containers that are gone or ask for them no
 // more. The caller holds the picker's lock.
-func (j *job) othersPorts() (picked, fixed portSet) {
-	listed := chans.Closed(j.settled) // before containerd's first listing, a container may only be unknown
+func (pub *publisher) othersPorts() (picked, fixed portSet) {
+	listed := chans.Closed(pub.agent.settled) // before containerd's first listing, a container may only be unknown
 	picked, fixed = portSet{}, portSet{}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for s, pick := range j.picker.picks {
-		switch c := j.containers[s]; {
-		case s == j.subject:
-		case c == nil && listed, c != nil && !c.created.IsZero() && c.created.UnixNano() != pick.created:
-			delete(j.picker.picks, s)
-			j.picker.unsaved = true
+	pub.agent.mu.Lock()
+	defer pub.agent.mu.Unlock()
+	for s, pick := range pub.agent.picker.picks {
+		switch c := pub.agent.containers[s]; {
+		case s == pub.c.subject:
+		case c == nil && listed, c != nil && !c.shared.created.IsZero() && c.shared.created.UnixNano() != pick.created:
+			delete(pub.agent.picker.picks, s)
+			pub.agent.picker.unsaved = true
 		default:
 			if ports := c.stillAsked(pick.ports); len(ports) < len(pick.ports) {
 				pick.ports = ports
-				j.picker.picks[s], j.picker.unsaved = pick, true
+				pub.agent.picker.picks[s], pub.agent.picker.unsaved = pick, true
 			}
 			picked.add(pick.ports...)
 		}
 	}
-	for _, c := range j.containers {
-		if c.judged != nil && c.judged.wish != nil {
-			fixed.add(c.judged.wish.Publish...)
+	for _, c := range pub.agent.containers {
+		if c.shared.evaluated != nil && c.shared.evaluated.config != nil {
+			fixed.add(c.shared.evaluated.config.Publish...)
 		}
 	}
 	return picked, fixed
@@ -189,14 +189,14 @@ func (j *job) othersPorts() (picked, fixed portSet) {
 // stillAsked returns the picked ports that a dynamic mapping of the container allows; all of them
 // if its mappings are not known. c may be nil. The caller holds the agent's lock.
 func (c *container) stillAsked(picked []publish.Port) []publish.Port {
-	if c == nil || c.judged == nil || c.judged.invalid != nil {
+	if c == nil || c.shared.evaluated == nil || c.shared.evaluated.invalid != nil {
 		return picked
 	}
-	if c.judged.wish == nil {
+	if c.shared.evaluated.config == nil {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(picked), func(k publish.Port) bool {
-		return !slices.ContainsFunc(c.judged.wish.Publish, func(p publish.Port) bool { return p.Dynamic() && p.Allows(k) })
+		return !slices.ContainsFunc(c.shared.evaluated.config.Publish, func(p publish.Port) bool { return p.Dynamic() && p.Allows(k) })
 	})
 }
 
@@ -233,12 +233,12 @@ func (a *Agent) loadPicks() error {
 
 // savePicks stores the container's pick, and writes the file if anything has changed. The caller
 // holds the picker's lock.
-func (j *job) savePicks(pick portPick) error {
-	p := &j.picker
-	if was := p.picks[j.subject]; was.created != pick.created || !publish.Equal(was.ports, pick.ports) {
-		p.picks[j.subject], p.unsaved = pick, true
+func (pub *publisher) savePicks(pick portPick) error {
+	p := &pub.agent.picker
+	if was := p.picks[pub.c.subject]; was.created != pick.created || !publish.Equal(was.ports, pick.ports) {
+		p.picks[pub.c.subject], p.unsaved = pick, true
 	}
-	if !p.unsaved || j.cfg.Dir == "" {
+	if !p.unsaved || pub.agent.cfg.Dir == "" {
 		return nil
 	}
 	var saved []savedPick
@@ -247,15 +247,15 @@ func (j *job) savePicks(pick portPick) error {
 			saved = append(saved, savedPick{s.Key, s.Ifname, pick.created, publish.Text(pick.ports)})
 		}
 	}
-	switch err := os.Mkdir(filepath.Dir(j.picksPath()), 0o700); {
+	switch err := os.Mkdir(filepath.Dir(pub.agent.picksPath()), 0o700); {
 	case err == nil:
-		if err := atomicfile.SyncDir(j.cfg.Dir); err != nil {
+		if err := atomicfile.SyncDir(pub.agent.cfg.Dir); err != nil {
 			return err
 		}
 	case !errors.Is(err, fs.ErrExist):
 		return err
 	}
-	err := atomicfile.WriteJSON(j.picksPath(), saved)
+	err := atomicfile.WriteJSON(pub.agent.picksPath(), saved)
 	p.unsaved = err != nil
 	return err
 }

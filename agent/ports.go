@@ -21,96 +21,103 @@ type published struct {
 	refused *labels.RejectError // why the endpoint, which is up, does not publish what is asked for; nil: it does
 }
 
-// lookAtPorts fills in what the record's owner publishes and what it should.
-func (j *job) lookAtPorts(f *facts) {
-	f.published = j.published.unknown || len(j.published.ports) > 0
-	f.misses = j.wish != nil && (j.published.unknown || !publish.Equal(j.published.asked, j.wish.Publish))
+// addPortFacts fills in what the record's owner publishes and what it should.
+func (r *record) addPortFacts(f *facts) {
+	f.published = r.published.unknown || len(r.published.ports) > 0
+	f.misses = r.config != nil && (r.published.unknown || !publish.Equal(r.published.asked, r.config.Publish))
 	if !f.misses {
-		j.published.refused = nil
+		r.published.refused = nil
 	}
+}
+
+// publisher publishes the container's ports, and keeps record.published.
+type publisher struct {
+	agent *Agent
+	c     *container
+	clock *stopwatch
 }
 
 // publish makes the ports that are asked for lead to the container. Another one may have
 // them: then this one is rejected, or stays as it is where it has its endpoint already.
-func (j *job) publish(ctx context.Context) error {
-	lease, ok := j.cfg.Leases.Lookup(j.owner)
+func (pub *publisher) publish(ctx context.Context, rec *record) error {
+	lease, ok := pub.agent.cfg.Leases.Lookup(rec.owner)
 	if !ok {
-		return errLookAgain
+		return errInspectAgain
 	}
-	was, asked := j.published, j.wish.Publish
-	set := j.setPorts
+	was, asked := rec.published, rec.config.Publish
+	set := pub.setPorts
 	if slices.ContainsFunc(asked, publish.Port.Dynamic) {
-		set = j.publishDynamic
+		set = pub.publishDynamic
 	}
-	err := set(ctx, lease.Addr, asked)
+	err := set(ctx, rec, lease.Addr, asked)
 	if taken, ok := errors.AsType[*publish.TakenError](err); ok {
-		err = labels.Reject("port-taken", "%s", j.explainTaken(taken))
+		err = labels.Reject("port-taken", "%s", pub.explainTaken(taken))
 	}
 	if refused, ok := asRejection(err); ok {
-		if j.endpoint == nil {
+		if rec.endpoint == nil {
 			return refused
 		}
-		j.published.refused = refused
+		rec.published.refused = refused
 		return nil
 	}
 	if errors.Is(err, netsetup.ErrLocalPort) {
-		return attachError(err, j.owner.Interface)
+		return attachError(err, rec.owner.Interface)
 	}
 	if err != nil {
 		return err
 	}
-	j.published.asked = asked
-	ports := j.published.ports
+	rec.published.asked = asked
+	ports := rec.published.ports
 	if len(ports) > 0 {
-		j.clock.lap("ports")
+		pub.clock.lap("ports")
 	}
 	switch {
-	case was.unknown && j.endpoint != nil:
+	case was.unknown && rec.endpoint != nil:
 		// Most likely an earlier agent has published them, and said so.
 	case len(ports) > 0:
-		j.Record("publish", j.Key.String(), publish.Describe(ports))
+		pub.agent.Record("publish", pub.c.Key.String(), publish.Describe(ports))
 	case len(was.ports) > 0:
-		j.Record("publish", j.Key.String(), "all ports unpublished")
+		pub.agent.Record("publish", pub.c.Key.String(), "all ports unpublished")
 	}
 	return nil
 }
 
 // unpublish closes the owner's ports, and gives those who wait for them their turn.
-func (j *job) unpublish(ctx context.Context) error {
+func (pub *publisher) unpublish(ctx context.Context, rec *record) error {
 	addr := netip.Addr{}
-	if lease, ok := j.cfg.Leases.Lookup(j.owner); ok {
+	if lease, ok := pub.agent.cfg.Leases.Lookup(rec.owner); ok {
 		addr = lease.Addr
-	} else if j.endpoint != nil {
-		addr = j.endpoint.Addr
+	} else if rec.endpoint != nil {
+		addr = rec.endpoint.Addr
 	}
-	return j.setPorts(ctx, addr, nil)
+	return pub.setPorts(ctx, rec, addr, nil)
 }
 
-func (j *job) setPorts(ctx context.Context, addr netip.Addr, ports []publish.Port) error {
-	was := j.published.ports
-	if err := j.reservePorts(ports); err != nil {
+func (pub *publisher) setPorts(ctx context.Context, rec *record, addr netip.Addr, ports []publish.Port) error {
+	was := rec.published.ports
+	if err := pub.reservePorts(rec, ports); err != nil {
 		return err
 	}
-	if err := j.cfg.Network.Publish(ctx, j.owner, addr, ports); err != nil {
-		return errors.Join(fmt.Errorf("publish ports: %w", err), j.reservePorts(was))
+	if err := pub.agent.cfg.Network.Publish(ctx, rec.owner, addr, ports); err != nil {
+		return errors.Join(fmt.Errorf("publish ports: %w", err), pub.reservePorts(rec, was))
 	}
-	freed := len(was) > 0 || j.published.unknown
-	j.published = published{ports: ports}
+	freed := len(was) > 0 || rec.published.unknown
+	rec.published = published{ports: ports}
 	if freed {
-		j.AddressFreed()
+		pub.agent.AddressFreed()
 	}
 	return nil
 }
 
 // reservePorts replaces the owner's ports in the agent's table, or returns a
 // *publish.TakenError. Network.Publish knows a port's owner only once that has an endpoint.
-func (j *job) reservePorts(ports []publish.Port) error {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if taken, found := j.ports.Conflict(j.owner, ports); found {
+func (pub *publisher) reservePorts(rec *record, ports []publish.Port) error {
+	pub.agent.mu.Lock()
+	defer pub.agent.mu.Unlock()
+	if taken, found := pub.agent.ports.Conflict(rec.owner, ports); found {
 		return &publish.TakenError{Port: taken.Port, Owner: taken.Owner}
 	}
-	j.ports.Set(j.owner, ports)
+	pub.agent.ports.Set(rec.owner, ports)
 	return nil
 }
 
@@ -122,9 +129,9 @@ type ipv6Publisher interface {
 
 // describeIPv6Ports fills in which ports IPv6 clients reach, and warns of the first one that they
 // should and do not.
-func (j *job) describeIPv6Ports(e *Endpoint) {
-	if n, ok := j.cfg.Network.(ipv6Publisher); ok && len(e.Ports) > 0 {
-		e.IPv6Ports = n.IPv6Ports(j.endpoint.Addr)
+func (rep *reporter) describeIPv6Ports(rec *record, e *Endpoint) {
+	if n, ok := rep.agent.cfg.Network.(ipv6Publisher); ok && len(e.Ports) > 0 {
+		e.IPv6Ports = n.IPv6Ports(rec.endpoint.Addr)
 	}
 	open := map[publish.Port]bool{}
 	for _, p := range e.IPv6Ports {
@@ -140,7 +147,7 @@ func (j *job) describeIPv6Ports(e *Endpoint) {
 }
 
 // explainTaken says who has the port, by the name that people know.
-func (j *job) explainTaken(e *publish.TakenError) string {
+func (pub *publisher) explainTaken(e *publish.TakenError) string {
 	port := fmt.Sprintf("%d/%s", e.Port.HostPort, e.Port.ProtocolName())
 	if e.Rule != "" {
 		return fmt.Sprintf("host port %s is taken: a NAT rule in %s forwards it", port, e.Rule)
@@ -149,11 +156,11 @@ func (j *job) explainTaken(e *publish.TakenError) string {
 		return fmt.Sprintf("host port %s is taken: %s listens there", port, e.Program)
 	}
 	s := subjectOf(e.Owner)
-	j.mu.Lock()
-	defer j.mu.Unlock()
+	pub.agent.mu.Lock()
+	defer pub.agent.mu.Unlock()
 	name := ""
-	if c := j.containers[s]; c != nil {
-		name = c.name
+	if c := pub.agent.containers[s]; c != nil {
+		name = c.shared.name
 	}
 	return fmt.Sprintf("host port %s is taken: container %s/%s publishes it", port, s.Namespace, cmp.Or(name, s.ID))
 }

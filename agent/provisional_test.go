@@ -23,8 +23,8 @@ func TestProvisionalFollowsTheLease(t *testing.T) {
 	owner := ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "default", ID: "a", Created: 1, Interface: "eth0"}
 	leases := &oneLease{held: holder.Lease{Addr: netip.MustParseAddr("172.16.0.2"), Owner: owner}}
 	a := New(Config{Leases: leases})
-	j := a.job(subject{Key: key("a")})
-	j.show(Endpoint{Key: key("a"), Owner: owner, State: StateAttached}, false)
+	p := a.newPass(subject{Key: key("a")}, hint{})
+	p.reporter.show(p.c.order[0], Endpoint{Key: key("a"), Owner: owner, State: StateAttached}, false)
 	for _, provisional := range []bool{false, true, false} {
 		leases.held.Provisional = provisional
 		want, reason := StateAttached, ""
@@ -36,7 +36,7 @@ func TestProvisionalFollowsTheLease(t *testing.T) {
 		}
 	}
 	// A pass while it was provisional leaves nothing behind.
-	j.show(Endpoint{Key: key("a"), Owner: owner, State: StateProvisional, Reason: reasonProvisional}, true)
+	p.reporter.show(p.c.order[0], Endpoint{Key: key("a"), Owner: owner, State: StateProvisional, Reason: reasonProvisional}, true)
 	if e := a.Endpoints()[0]; e.State != StateAttached || e.Reason != "" {
 		t.Errorf("after replication: state %q, reason %q", e.State, e.Reason)
 	}

@@ -20,18 +20,18 @@ func (a *Agent) shownOf(s subject, pick selector) Endpoint {
 func (a *Agent) refusalOf(s subject) *labels.RejectError {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if c := a.containers[s]; c != nil && c.judged != nil {
-		return c.judged.invalid
+	if c := a.containers[s]; c != nil && c.shared.evaluated != nil {
+		return c.shared.evaluated.invalid
 	}
 	return nil
 }
 
-func firstEndpoint(c *container) Endpoint { return c.records[0].shown }
+func firstEndpoint(c *container) Endpoint { return c.shared.records[0].shared.shown }
 
 func firstMatch(records []*record, match func(*record) bool) Endpoint {
 	for _, r := range records {
 		if match(r) {
-			return r.shown
+			return r.shared.shown
 		}
 	}
 	return Endpoint{}
@@ -50,10 +50,10 @@ func endpointFor(req Request) selector {
 			return firstEndpoint(c)
 		}
 		e := firstMatch(c.current(), func(r *record) bool {
-			return req.Source == SourceCNI && r.owner.Interface == req.Ifname || req.Source == SourceManual && r.network == req.Realm
+			return req.Source == SourceCNI && r.owner.Interface == req.Ifname || req.Source == SourceManual && r.shared.network == req.Realm
 		})
-		if e.State == "" && c.judged != nil && c.judged.invalid != nil {
-			return Endpoint{Key: c.Key, State: StateRejected, Reason: c.judged.invalid.Reason}
+		if e.State == "" && c.shared.evaluated != nil && c.shared.evaluated.invalid != nil {
+			return Endpoint{Key: c.Key, State: StateRejected, Reason: c.shared.evaluated.invalid.Reason}
 		}
 		return e
 	}
@@ -62,7 +62,9 @@ func endpointFor(req Request) selector {
 // endpointLeftIn selects an endpoint that is still in a network; "": in any.
 func endpointLeftIn(network string) selector {
 	return func(c *container) Endpoint {
-		return firstMatch(c.records, func(r *record) bool { return r.shown.State != "" && (network == "" || r.shown.Network == network) })
+		return firstMatch(c.shared.records, func(r *record) bool {
+			return r.shared.shown.State != "" && (network == "" || r.shared.shown.Network == network)
+		})
 	}
 }
 
@@ -72,11 +74,11 @@ func leastReady(ino uint64) selector {
 	ready := up(ino, "")
 	return func(c *container) Endpoint {
 		e := firstMatch(c.current(), func(r *record) bool {
-			ok, err := ready(r.shown)
+			ok, err := ready(r.shared.shown)
 			return !ok && err == nil && !r.down()
 		})
 		if e.State == "" {
-			e = firstMatch(c.current(), func(r *record) bool { return r.shown.State == StateRejected })
+			e = firstMatch(c.current(), func(r *record) bool { return r.shared.shown.State == StateRejected })
 		}
 		if e.State == "" {
 			e = firstEndpoint(c)

@@ -5,96 +5,67 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/netsetup"
+	"stellar.io/stellar/ipam"
 )
 
-// stopwatch measures one pass over a container, phase by phase. Its zero is the
-// event that led to the pass, or the pass's own start.
-type stopwatch struct {
-	now        func() time.Time
-	zero, last time.Time
-	phases     []Phase
+// reporter shows the outcome of a pass to users: in Agent.Endpoints, the log, events and metrics.
+type reporter struct {
+	agent *Agent
+	c     *container
+	clock *stopwatch
 }
-
-func (s *stopwatch) start(h hint) {
-	now := s.now()
-	s.zero, s.last = now, now
-	if h.pid == 0 || h.created.IsZero() {
-		return
-	}
-	// The event's timestamp is another process's wall clock on the same machine.
-	s.zero = h.created
-	s.phases = append(s.phases, Phase{"event", h.received.Sub(h.created)}, Phase{"queue", now.Sub(h.received)})
-}
-
-func (s *stopwatch) lap(name string) {
-	now := s.now()
-	s.phases = append(s.phases, Phase{name, now.Sub(s.last)})
-	s.last = now
-}
-
-// attach takes over what the attach measured itself.
-func (s *stopwatch) attach(t netsetup.Timing) {
-	if !t.Adopted {
-		s.phases = append(s.phases, Phase{"netns", t.Open}, Phase{"link", t.Link}, Phase{"host", t.Host}, Phase{"guest", t.Guest})
-	}
-	s.last = s.now()
-}
-
-func (s *stopwatch) total() time.Duration { return s.now().Sub(s.zero) }
 
 // describe returns the endpoint as it is now, without State and Reason.
-func (j *job) describe() Endpoint {
+func (rep *reporter) describe(rec *record) Endpoint {
 	e := Endpoint{
-		Key: j.Key, Owner: j.owner, Created: j.created, PID: j.taskPID, Grade: j.grade, Phases: j.phases, Reason: j.warning,
-		Name: j.name, Ports: j.published.ports, ResolvConf: j.resolvConf, Position: j.role.position, Multihomed: j.role.multihomed,
-		Strict: j.strict(), Down: j.down(),
+		Key: rep.c.Key, Owner: rec.owner, Created: rep.c.shared.created, PID: rep.c.shared.taskPID, Grade: rec.grade, Phases: rec.phases, Reason: rec.warning,
+		Name: rep.c.shared.name, Ports: rec.published.ports, ResolvConf: rep.c.shared.resolvConf, Position: rec.role.position, Multihomed: rec.role.multihomed,
+		Strict: rec.strict(), Down: rec.down(),
 	}
-	if j.published.refused != nil {
-		e.Reason = cmp.Or(e.Reason, j.published.refused.Reason)
+	if rec.published.refused != nil {
+		e.Reason = cmp.Or(e.Reason, rec.published.refused.Reason)
 	}
-	if j.isAttachment() || j.more > 0 {
-		e.Ifname = j.owner.Interface
+	if rep.c.isAttachment() || rep.c.shared.more > 0 {
+		e.Ifname = rec.owner.Interface
 	}
-	if j.wish != nil {
-		e.Network, e.Source, e.Hostname = j.wish.Network, j.wish.Source, j.wish.Hostname
-		e.MTU, e.Service, e.Ready = j.wish.MTU, j.wish.Service, j.wish.Ready
+	if rec.config != nil {
+		e.Network, e.Source, e.Hostname = rec.config.Network, rec.config.Source, rec.config.Hostname
+		e.MTU, e.Service, e.Ready = rec.config.MTU, rec.config.Service, rec.config.Ready
 	}
-	if lease, ok := j.cfg.Leases.Lookup(j.owner); ok {
+	if lease, ok := rep.agent.cfg.Leases.Lookup(rec.owner); ok {
 		e.Address, e.Network = lease.Addr, lease.Network
 	}
-	if j.wish != nil && j.refused == nil {
-		e.Names, e.Links, e.NamesKnown = j.leaseNames(), j.wish.Links, true
-		e.Resolvers = j.wish.Resolvers
-	} else if j.shown.Owner == j.owner { // an endpoint that outlives a bad label keeps its names
-		e.Names, e.Links, e.NamesKnown = j.shown.Names, j.shown.Links, j.shown.NamesKnown
-		e.Resolvers = j.shown.Resolvers
+	if rec.config != nil && rec.refused == nil {
+		e.Names, e.Links, e.NamesKnown = rep.leaseNames(rec), rec.config.Links, true
+		e.Resolvers = rec.config.Resolvers
+	} else if rec.shared.shown.Owner == rec.owner { // an endpoint that outlives a bad label keeps its names
+		e.Names, e.Links, e.NamesKnown = rec.shared.shown.Names, rec.shared.shown.Links, rec.shared.shown.NamesKnown
+		e.Resolvers = rec.shared.shown.Resolvers
 	}
-	if j.endpoint != nil {
-		e.NetNS, e.DefaultRoute = j.nsid.Ino, j.routed
-		e.MAC, e.Ifname, e.HostIfname = j.endpoint.MAC.String(), j.endpoint.Ifname, j.endpoint.HostIfname
-		j.describeIPv6(&e, j.owner)
-		j.describeIPv6Ports(&e)
+	if rec.endpoint != nil {
+		e.NetNS, e.DefaultRoute = rec.nsid.Ino, rec.routed
+		e.MAC, e.Ifname, e.HostIfname = rec.endpoint.MAC.String(), rec.endpoint.Ifname, rec.endpoint.HostIfname
+		rep.agent.describeIPv6(&e, rec.owner)
+		rep.describeIPv6Ports(rec, &e)
 	}
 	return e
 }
 
 // showOutcome publishes what a pass without errors has led to.
-func (j *job) showOutcome(f facts, p plan) {
-	if p.hide && f.containerd == answerPresent && j.misspelt != nil {
-		j.showRejected(j.misspelt)
+func (rep *reporter) showOutcome(rec *record, f facts, p plan) {
+	if p.hide && f.containerd == answerPresent && rep.c.misspelt != nil {
+		rep.showRejected(rec, rep.c.misspelt)
 		return
 	}
 	if p.hide {
-		j.show(Endpoint{}, false)
+		rep.show(rec, Endpoint{}, false)
 		return
 	}
-	e := j.shown
+	e := rec.shared.shown
 	if p.state != "" {
-		e = j.describe()
+		e = rep.describe(rec)
 		e.State = p.state
 	}
 	if p.reason != "" {
@@ -102,33 +73,33 @@ func (j *job) showOutcome(f facts, p plan) {
 	}
 	switch p.state {
 	case StateAttached:
-		lease, ok := j.cfg.Leases.Lookup(j.owner)
+		lease, ok := rep.agent.cfg.Leases.Lookup(rec.owner)
 		if ok && lease.Provisional {
 			e.State, e.Reason = StateProvisional, reasonProvisional
 		}
 		switch {
-		case j.refused != nil:
-			e.Reason = j.refused.Reason + " (the endpoint stays until the task ends)"
-		case j.moved():
+		case rec.refused != nil:
+			e.Reason = rec.refused.Reason + " (the endpoint stays until the task ends)"
+		case rep.agent.moved(rec):
 			e.Reason = "the new address applies when the task restarts"
-		case j.renamed():
+		case rep.c.renamed(rec):
 			e.Reason = "the new interface name applies when the task restarts"
 		}
 	case StateRejected:
-		j.showRejected(j.refused)
+		rep.showRejected(rec, rec.refused)
 		return
 	case StateShared:
-		e.Address, e.Ifname, e.HostIfname = j.host.Addr, j.host.Ifname, j.host.HostIfname
-		j.describeIPv6(&e, j.host.Owner)
-		e.Reason = "shares the network namespace and endpoint of " + j.host.Owner.Namespace + "/" + j.host.Owner.ID
+		e.Address, e.Ifname, e.HostIfname = rec.host.Addr, rec.host.Ifname, rec.host.HostIfname
+		rep.agent.describeIPv6(&e, rec.host.Owner)
+		e.Reason = "shares the network namespace and endpoint of " + rec.host.Owner.Namespace + "/" + rec.host.Owner.ID
 	}
 	// A listing shows neither an exit that containerd has missed nor a new task with the same pid.
-	unwatched := j.taskPID != 0 && !j.watches(j.taskPID) && e.State != StateShared // see watchGuest
-	unsettled := e.State == StateProvisional || f.task == taskUnknown || j.published.refused != nil || unwatched
-	was := j.show(e, unsettled)
-	j.mayHeal(j.published.refused)
+	unwatched := rep.c.shared.taskPID != 0 && !rec.watches(rep.c.shared.taskPID) && e.State != StateShared // see watchGuest
+	unsettled := e.State == StateProvisional || f.task == taskUnknown || rec.published.refused != nil || unwatched
+	was := rep.show(rec, e, unsettled)
+	rep.retryWhenFreed(rec, rec.published.refused)
 	if was.NamesKnown && was.Owner == e.Owner && was.Address == e.Address && (was.Names != e.Names || was.Service != e.Service || !slices.Equal(was.Links, e.Links)) {
-		j.Record("rename", j.Key.String(), "DNS names changed")
+		rep.agent.Record("rename", rep.c.Key.String(), "DNS names changed")
 	}
 	if was.State == e.State || e.State == "" || e.State == StateAttached {
 		return // an attach has its own line
@@ -136,95 +107,95 @@ func (j *job) showOutcome(f facts, p plan) {
 	if e.State == StateBound && was.Address == e.Address && (was.State == StateAttached || was.State == StateProvisional) {
 		return // and so has a detach
 	}
-	j.log.Info("endpoint "+string(e.State), "container", j.Key, "ip", e.Address, "reason", e.Reason)
-	j.Record(string(e.State), j.Key.String(), text(e.Address.IsValid(), e.Address.String(), e.Reason))
+	rep.agent.log.Info("endpoint "+string(e.State), "container", rep.c.Key, "ip", e.Address, "reason", e.Reason)
+	rep.agent.Record(string(e.State), rep.c.Key.String(), text(e.Address.IsValid(), e.Address.String(), e.Reason))
 }
 
 // showAttached publishes an endpoint that is up.
-func (j *job) showAttached(adopted bool) {
+func (rep *reporter) showAttached(rec *record, adopted bool) {
 	if !adopted {
-		j.phases = j.clock.phases
+		rec.phases = rep.clock.phases
 	}
-	e := j.describe()
+	e := rep.describe(rec)
 	e.State = StateAttached
-	if lease, ok := j.cfg.Leases.Lookup(j.owner); ok && lease.Provisional {
+	if lease, ok := rep.agent.cfg.Leases.Lookup(rec.owner); ok && lease.Provisional {
 		e.State = StateProvisional
 	}
-	j.show(e, false)
+	rep.show(rec, e, false)
 }
 
 // reportAttached logs and counts an endpoint that has come up.
-func (j *job) reportAttached(adopted bool, phases []Phase) {
-	e, result := j.shown, "attached"
+func (rep *reporter) reportAttached(rec *record, adopted bool, phases []Phase) {
+	e, result := rec.shared.shown, "attached"
 	if adopted {
 		result = "adopted"
 	}
-	total := j.clock.total()
-	attrs := []any{"container", j.Key, "ip", e.Address, "host_if", e.HostIfname, "grade", e.Grade, "total", total}
+	total := rep.clock.total()
+	attrs := []any{"container", rep.c.Key, "ip", e.Address, "host_if", e.HostIfname, "grade", e.Grade, "total", total}
 	for _, p := range phases {
 		attrs = append(attrs, p.Name, p.Duration)
 	}
-	j.log.Info("endpoint "+result, attrs...)
-	j.cfg.Metrics.grades.WithLabelValues(string(e.Grade)).Inc()
-	j.cfg.Metrics.attached(e.Source, result, append(phases, Phase{"total", total}))
-	j.Record(result, j.Key.String(), text(true, e.Address.String()+" on "+e.HostIfname, e.Reason))
+	rep.agent.log.Info("endpoint "+result, attrs...)
+	rep.agent.cfg.Metrics.grades.WithLabelValues(string(e.Grade)).Inc()
+	rep.agent.cfg.Metrics.attached(e.Source, result, append(phases, Phase{"total", total}))
+	rep.agent.Record(result, rep.c.Key.String(), text(true, e.Address.String()+" on "+e.HostIfname, e.Reason))
 }
 
 // showRejected publishes a refusal: one log line and one event for each reason.
-func (j *job) showRejected(why *labels.RejectError) {
-	e := j.describe()
+func (rep *reporter) showRejected(rec *record, why *labels.RejectError) {
+	e := rep.describe(rec)
 	e.State, e.Reason = StateRejected, why.Reason
-	if j.more > 0 && !strings.Contains(why.Reason, "network "+j.network) && why.Code != "network" && j.wish != nil {
-		e.Reason = "network " + j.network + ": " + why.Reason
+	if rep.c.shared.more > 0 && !strings.Contains(why.Reason, "network "+rec.shared.network) && why.Code != "network" && rec.config != nil {
+		e.Reason = "network " + rec.shared.network + ": " + why.Reason
 	}
-	was := j.show(e, true)
-	j.mayHeal(why)
+	was := rep.show(rec, e, true)
+	rep.retryWhenFreed(rec, why)
 	if was.State == StateRejected && was.Reason == e.Reason {
 		return
 	}
-	j.cfg.Metrics.rejections.WithLabelValues(why.Code).Inc()
-	j.log.Warn("container rejected", "container", j.Key, "reason", e.Reason)
-	j.Record("reject", j.Key.String(), e.Reason)
+	rep.agent.cfg.Metrics.rejections.WithLabelValues(why.Code).Inc()
+	rep.agent.log.Warn("container rejected", "container", rep.c.Key, "reason", e.Reason)
+	rep.agent.Record("reject", rep.c.Key.String(), e.Reason)
 }
 
-// mayHeal has the container looked at when an address or a port becomes free, if that may
-// remove the cause of a refusal. nil: there is none.
-func (j *job) mayHeal(why *labels.RejectError) {
+// retryWhenFreed has the container queued when an address or a port becomes free, if that may
+// remove the cause of the refusal why, which may be nil.
+func (rep *reporter) retryWhenFreed(rec *record, why *labels.RejectError) {
 	if why == nil {
 		return
 	}
 	switch why.Code {
 	case "address-taken", "address-reserved", "mac-taken", "subnet-full", "node-full", "port-taken":
-		j.mu.Lock()
-		j.heals = true
-		j.mu.Unlock()
+		rep.agent.mu.Lock()
+		rec.shared.waitsForAddress = true
+		rep.agent.mu.Unlock()
 	}
 }
 
 // showFailure publishes a failed attempt, which the queue repeats.
-func (j *job) showFailure(err error) {
-	e := j.describe()
+func (rep *reporter) showFailure(rec *record, err error) {
+	e := rep.describe(rec)
 	e.State, e.Reason = StateRetrying, err.Error()
-	var unseen *lookError
+	var unseen *inspectError
 	switch {
 	case errors.As(err, &unseen):
-		e = j.shown
+		e = rec.shared.shown
 		e.Reason = err.Error()
 		if e.isUp() {
-			j.describeIPv6(&e, j.owner)
+			rep.agent.describeIPv6(&e, rec.owner)
 		}
-	case j.endpoint != nil && j.alive():
+	case rec.endpoint != nil && rec.alive():
 		e.State = StateAttached
 	}
 	if e.State == "" {
 		e = Endpoint{}
 	}
-	was := j.show(e, true)
+	was := rep.show(rec, e, true)
 	if was.State == e.State && was.Reason == e.Reason {
 		return
 	}
-	j.log.Warn("container setup failed, will retry", "container", j.Key, "err", err)
-	j.Record("retry", j.Key.String(), err.Error())
+	rep.agent.log.Warn("container setup failed, will retry", "container", rep.c.Key, "err", err)
+	rep.agent.Record("retry", rep.c.Key.String(), err.Error())
 }
 
 // text joins s, if it counts, and the reason.
@@ -236,4 +207,73 @@ func text(first bool, s, reason string) string {
 		return s
 	}
 	return s + ": " + reason
+}
+
+// show publishes the record's endpoint as users see it.
+func (rep *reporter) show(rec *record, e Endpoint, unsettled bool) (was Endpoint) {
+	rep.agent.mu.Lock()
+	defer rep.agent.mu.Unlock()
+	was = rec.shared.shown
+	e.Since = was.Since
+	if e.State != was.State || e.Since.IsZero() {
+		e.Since = rep.agent.now()
+	}
+	rec.shared.shown, rec.shared.unsettled, rec.shared.waitsForAddress = e, unsettled, false
+	switch {
+	case e.State != StateShared:
+		rec.shared.guestOf = ipam.Owner{}
+	case rec.host != nil:
+		rec.shared.guestOf = rec.host.Owner
+	}
+	return was
+}
+
+// explainMissingRoute shows on the other endpoints why the primary one is rejected.
+func (rep *reporter) explainMissingRoute() {
+	i := slices.IndexFunc(rep.c.order, func(r *record) bool { return r.role.primary && r.shared.shown.State == StateRejected })
+	if i < 0 {
+		return
+	}
+	rep.agent.mu.Lock()
+	defer rep.agent.mu.Unlock()
+	for _, r := range rep.c.order {
+		if r.shared.shown.isUp() && r.shared.shown.Reason == "" {
+			r.shared.shown.Reason = "no default route and no published ports: " + rep.c.order[i].shared.shown.Reason
+		}
+	}
+}
+
+// markHeld grades the container's endpoints, including those that an earlier pass attached.
+func (rep *reporter) markHeld() {
+	rep.agent.mu.Lock()
+	defer rep.agent.mu.Unlock()
+	for _, r := range rep.c.order {
+		if r.shared.shown.isUp() && r.grade != GradeSync {
+			r.grade, r.shared.shown.Grade = GradeHeld, GradeHeld
+		}
+	}
+}
+
+// leaseNames returns the names that the lease and the container's id do not give. A lease keeps
+// the host name that it was bound with, which is all that members of level 2 know. AAAA is the
+// label alone; whoever announces it checks the address.
+func (rep *reporter) leaseNames(rec *record) ipam.LeaseNames {
+	id, w := rep.c.idName(), rec.config
+	own := w.Names
+	if len(own) == 0 {
+		own = []string{cmp.Or(w.Hostname, id)}
+	}
+	out := ipam.LeaseNames{Aliases: strings.Join(w.Aliases, ","), Project: w.Project, AAAA: w.AAAA}
+	bound := w.Hostname
+	if lease, ok := rep.agent.cfg.Leases.Lookup(rec.owner); ok {
+		bound = lease.Hostname
+	}
+	if own[0] != cmp.Or(bound, id) || own[0] != cmp.Or(w.Hostname, id) {
+		out.Primary = own[0]
+	}
+	out.Secondary = strings.Join(slices.DeleteFunc(slices.Clone(own[1:]), func(name string) bool { return name == id }), ",")
+	if rec.shared.request != nil && rec.shared.request.Source == SourceCNI && !rep.c.isAttachment() && labels.ValidName(rec.shared.request.Network) {
+		out.CNINetwork = rec.shared.request.Network
+	}
+	return out
 }

@@ -68,15 +68,15 @@ func (a *Agent) updateSiblings(ctx context.Context, r Request) {
 }
 
 // handOver queues the siblings of an attachment that has given up the default route in this pass.
-func (j *job) handOver(before Endpoint) {
-	if j.isAttachment() && j.asked != nil && before.DefaultRoute && !j.shown.DefaultRoute {
-		for _, s := range j.otherSiblings(*j.asked) {
-			j.queue.add(s)
+func (p *pass) handOver(rec *record, before Endpoint) {
+	if p.c.isAttachment() && rec.shared.request != nil && before.DefaultRoute && !rec.shared.shown.DefaultRoute {
+		for _, s := range p.agent.otherSiblings(*rec.shared.request) {
+			p.agent.queue.add(s)
 		}
 	}
 }
 
-// isSibling reports whether o is another attachment with the job's container id.
-func (j *job) isSibling(o ipam.Owner) bool {
-	return j.isAttachment() && o.Kind == ipam.OwnerCNI && o.ID == j.ID
+// isSibling reports whether o is another attachment with the same container id.
+func (c *container) isSibling(o ipam.Owner) bool {
+	return c.isAttachment() && o.Kind == ipam.OwnerCNI && o.ID == c.ID
 }

@@ -239,7 +239,7 @@ func (w *world) checkPorts() {
 func (w *world) checkHandles() {
 	kept := 0
 	for _, c := range w.life.agent.containers {
-		for _, r := range c.records {
+		for _, r := range c.shared.records {
 			for _, p := range []Process{r.proc, r.guest} {
 				if p != nil {
 					kept++

@@ -159,7 +159,7 @@ func (w *world) mistaken(pid int) bool {
 				return true
 			}
 			r := w.life.agent.containers[subject{Key: x.Key}]
-			return r == nil || r.taskPID != pid
+			return r == nil || r.shared.taskPID != pid
 		}
 	}
 	return false

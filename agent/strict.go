@@ -5,51 +5,52 @@ import (
 	"time"
 )
 
-// strictPatience is how long the task of a strict container may run without its network
+// strictTimeout is how long the task of a strict container may run without its network
 // before the agent ends it.
-const strictPatience = 2 * time.Second
+const strictTimeout = 2 * time.Second
 
 // strict reports whether the container must not run without its network.
 func (r *record) strict() bool {
-	return r.wish != nil && r.wish.Strict || r.refused != nil && r.refused.Strict
+	return r.config != nil && r.config.Strict || r.refused != nil && r.refused.Strict
 }
 
-// enforce ends the task of a strict container that lacks one of its networks: at once where it cannot
-// get one, after strictPatience where it has none yet. It does not guarantee that the
+// enforceStrict ends the task of a strict container that lacks one of its networks: at once where it cannot
+// get one, after strictTimeout where it has none yet. It does not guarantee that the
 // first instruction had the network: an attach by events cannot.
-func (j *job) enforce(ctx context.Context) {
-	if j.taskPID == 0 || !j.findLacking() {
-		j.noNetSince = time.Time{}
+func (p *pass) enforceStrict(ctx context.Context) {
+	rec := p.c.findLacking()
+	if p.c.shared.taskPID == 0 || rec == nil {
+		p.c.noNetSince = time.Time{}
 		return
 	}
-	if j.noNetSince.IsZero() {
-		j.noNetSince = j.now()
+	if p.c.noNetSince.IsZero() {
+		p.c.noNetSince = p.agent.now()
 	}
-	if wait := strictPatience - j.now().Sub(j.noNetSince); wait > 0 && j.shown.State != StateRejected {
-		j.queue.addAfter(j.subject, wait)
+	if wait := strictTimeout - p.agent.now().Sub(p.c.noNetSince); wait > 0 && rec.shared.shown.State != StateRejected {
+		p.agent.queue.addAfter(p.c.subject, wait)
 		return
 	}
-	if !j.fresh {
-		j.queue.addAfter(j.subject, strictPatience) // the container may not be strict any more
+	if !p.inspector.fresh {
+		p.agent.queue.addAfter(p.c.subject, strictTimeout) // the container may not be strict any more
 		return
 	}
-	reason := j.shown.Reason
-	if err := j.cfg.Containers.Kill(ctx, j.Key, j.taskPID); err != nil {
-		j.log.Warn("cannot kill strict container", "container", j.Key, "err", err)
-		j.queue.addAfter(j.subject, strictPatience)
+	reason := rec.shared.shown.Reason
+	if err := p.agent.cfg.Containers.Kill(ctx, p.c.Key, p.c.shared.taskPID); err != nil {
+		p.agent.log.Warn("cannot kill strict container", "container", p.c.Key, "err", err)
+		p.agent.queue.addAfter(p.c.subject, strictTimeout)
 		return
 	}
-	j.noNetSince = time.Time{}
-	j.log.Warn("strict container killed", "container", j.Key, "reason", reason)
-	j.Record("kill", j.Key.String(), "strict container has no network: "+reason)
+	p.c.noNetSince = time.Time{}
+	p.agent.log.Warn("strict container killed", "container", p.c.Key, "reason", reason)
+	p.agent.Record("kill", p.c.Key.String(), "strict container has no network: "+reason)
 }
 
-// findLacking makes a strict record without its network the job's, a rejected one if possible.
-// It reports whether there is one.
-func (j *job) findLacking() (found bool) {
-	for _, r := range j.order {
-		if r.strict() && !r.connected() && (!found || j.shown.State != StateRejected) {
-			j.record, found = r, true
+// findLacking returns a strict record without its network, a rejected one if possible; nil if
+// there is none.
+func (c *container) findLacking() (found *record) {
+	for _, r := range c.order {
+		if r.strict() && !r.connected() && (found == nil || found.shared.shown.State != StateRejected) {
+			found = r
 		}
 	}
 	return found

@@ -83,12 +83,12 @@ func TestStrictKillNeedsALook(t *testing.T) {
 		strict, relaxed := b.c.create(key("strict"), with(labels.Strict, "true")), b.c.create(key("relaxed"), with(labels.Strict, "true"))
 		b.c.task(strict)
 		b.c.task(relaxed)
-		b.wait(strictPatience / 2)
+		b.wait(strictTimeout / 2)
 		failLooks(func(events.Key) error { return events.ErrNotConnected })
 		b.c.update(relaxed, networked)
 		b.wait(time.Minute)
 		failLooks(nil)
-		b.wait(strictPatience)
+		b.wait(strictTimeout)
 		if strict.proc != nil || relaxed.proc == nil {
 			b.Errorf("killed: the strict container %t, the other %t", strict.proc == nil, relaxed.proc == nil)
 		}

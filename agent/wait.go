@@ -87,11 +87,11 @@ func (a *Agent) workUntil(ctx context.Context, s subject, change func(*hint), pi
 			a.mu.Unlock()
 			return Endpoint{}, errGone
 		}
-		shown, seen := pick(c), c.ended > after
-		if c.changed == nil {
-			c.changed = make(chan struct{})
+		shown, seen := pick(c), c.shared.ended > after
+		if c.shared.changed == nil {
+			c.shared.changed = make(chan struct{})
 		}
-		changed := c.changed
+		changed := c.shared.changed
 		a.mu.Unlock()
 		if seen {
 			a.judgeReplication(&shown)
@@ -148,7 +148,7 @@ func (a *Agent) Asked(ctx context.Context, key events.Key) (*labels.Wish, error)
 		if v.refused != nil {
 			return nil, v.refused
 		}
-		return v.wish, nil
+		return v.config, nil
 	}
 	c, err := a.cfg.Containers.LookRecord(ctx, key)
 	if err != nil {
@@ -156,8 +156,8 @@ func (a *Agent) Asked(ctx context.Context, key events.Key) (*labels.Wish, error)
 	}
 	var trust labels.Trust
 	a.mu.Lock()
-	if known := a.containers[subject{Key: key}]; known != nil && known.records[0].owner.Created == c.Created.UnixNano() {
-		_, trust.Prior = a.cfg.Leases.Lookup(known.records[0].owner)
+	if known := a.containers[subject{Key: key}]; known != nil && known.shared.records[0].owner.Created == c.Created.UnixNano() {
+		_, trust.Prior = a.cfg.Leases.Lookup(known.shared.records[0].owner)
 	}
 	a.mu.Unlock()
 	requests := a.storedBeside(&Request{Key: key, Created: c.Created.UnixNano()})
@@ -175,15 +175,15 @@ func (a *Agent) Asked(ctx context.Context, key events.Key) (*labels.Wish, error)
 // lastFound returns what the container asked for at the last look, nil if that may have
 // changed since. The event of its creation comes long before its task's, so that look is
 // usually over.
-func (a *Agent) lastFound(s subject) *judged {
+func (a *Agent) lastFound(s subject) *evaluation {
 	if a.queue.busy(s) {
 		return nil
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c, h := a.containers[s], a.hints[s]
-	if c != nil && (h == nil || !h.record) && c.ended > 0 && a.link.connected {
-		return c.judged
+	if c != nil && (h == nil || !h.record) && c.shared.ended > 0 && a.link.connected {
+		return c.shared.evaluated
 	}
 	return nil
 }
@@ -224,8 +224,8 @@ func (a *Agent) Containers() map[events.Key]string {
 	defer a.mu.Unlock()
 	out := make(map[events.Key]string, len(a.containers))
 	for s, c := range a.containers {
-		if !c.created.IsZero() {
-			out[s.Key] = c.name
+		if !c.shared.created.IsZero() {
+			out[s.Key] = c.shared.name
 		}
 	}
 	return out

@@ -25,41 +25,41 @@ const (
 	withdrawResolvConf
 )
 
-// withdrawFiles prepares the files of the container and its sidecars for the removal of the record's
+// beforeDetach prepares the files of the container and its sidecars for the removal of the record's
 // endpoint, if that is the last one of a running task.
-func (j *job) withdrawFiles(ctx context.Context) {
-	others := slices.ContainsFunc(j.records, func(r *record) bool { return r != j.record && r.endpoint != nil && j.isOwn(r) })
-	if others || j.pid == 0 || !j.isOwn(j.record) {
+func (m *mounter) beforeDetach(ctx context.Context, rec *record) {
+	others := slices.ContainsFunc(m.c.shared.records, func(r *record) bool { return r != rec && r.endpoint != nil && m.c.isOwn(r) })
+	if others || m.task.pid == 0 || !m.c.isOwn(rec) {
 		return
 	}
 	what := withdrawOwnLine
-	if j.secondary && !slices.ContainsFunc(j.order, (*record).attachable) {
+	if m.c.secondary && !slices.ContainsFunc(m.c.order, (*record).attachable) {
 		what = withdrawResolvConf
 	}
-	if !j.withdraw(ctx, what) {
+	if !m.withdraw(ctx, what) {
 		return
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.files, j.withdrawn = nil, what
-	j.queueSidecars()
+	m.agent.mu.Lock()
+	defer m.agent.mu.Unlock()
+	m.c.shared.files, m.c.shared.withdrawn = nil, what
+	m.queueSidecars()
 }
 
 // withdraw changes the files of the present task, and reports whether there is one. A failure is
 // only logged: it must not keep the container in a network.
-func (j *job) withdraw(ctx context.Context, what withdrawal) bool {
-	files, ok := j.cfg.NameFiles.(nameFilesWithdrawer)
-	if !ok || what == withdrawNothing || j.pid == 0 {
+func (m *mounter) withdraw(ctx context.Context, what withdrawal) bool {
+	files, ok := m.agent.cfg.NameFiles.(nameFilesWithdrawer)
+	if !ok || what == withdrawNothing || m.task.pid == 0 {
 		return false
 	}
-	proc, err := j.cfg.Network.OpenPID(j.pid, j.since)
+	proc, err := m.agent.cfg.Network.OpenPID(m.task.pid, m.task.since)
 	if err != nil {
 		return false // the task has ended
 	}
 	defer func() { _ = proc.Close() }()
-	j.named = named{}
-	if err := files.Withdraw(ctx, Named{PID: j.pid, Exited: proc.Exited}, what == withdrawResolvConf); err != nil && !proc.Exited() {
-		j.log.Warn("cannot remove the endpoint from the container's resolv.conf and hosts", "container", j.Key, "err", err)
+	m.c.mounted = mountKey{}
+	if err := files.Withdraw(ctx, Named{PID: m.task.pid, Exited: proc.Exited}, what == withdrawResolvConf); err != nil && !proc.Exited() {
+		m.agent.log.Warn("cannot remove the endpoint from the container's resolv.conf and hosts", "container", m.c.Key, "err", err)
 	}
 	return true
 }

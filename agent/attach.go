@@ -1,0 +1,228 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
+)
+
+// barred returns why the agent may make no new endpoint now, nil when it may.
+func (a *Agent) barred() error {
+	if a.cfg.Barred == nil {
+		return nil
+	}
+	if err := a.cfg.Barred(); err != nil {
+		return fmt.Errorf("no new endpoint: %w", err)
+	}
+	return nil
+}
+
+// attach makes the endpoint in the present task's namespace, or finds it there.
+func (p *pass) attach(ctx context.Context, rec *record) error {
+	lease, ok := p.agent.cfg.Leases.Lookup(rec.owner)
+	if !ok {
+		return fmt.Errorf("attach: %w", ipam.ErrLeaseNotFound)
+	}
+	if anew := rec.endpoint == nil || rec.nsid != (netsetup.NSID{}) && rec.nsid != p.task.ns.ID(); anew {
+		if err := p.agent.barred(); err != nil {
+			return err
+		}
+	}
+	spec := netsetup.Spec{
+		Owner: rec.owner, Addr: lease.Addr, MAC: rec.config.MAC, MTU: rec.config.MTU,
+		Ifname: rec.owner.Interface, DefaultRoute: rec.role.primary && !p.c.secondary,
+		Multihomed: rec.role.multihomed, Position: rec.role.position, OwnTable: p.c.secondary && p.c.choice.Docker != nil,
+	}
+	version := p.agent.networkVersion(rec.shared.network)
+	rec.warning = ""
+	if p.c.secondary && rec.role.primary {
+		rec.warning = "no default route through Stellar: the container has another network"
+	}
+	p.hold.catchParked()
+	p.clock.lap("prepare")
+	moving := rec.endpoint != nil && rec.nsid != p.task.ns.ID()
+	e, timing, err := p.attachSpec(ctx, rec, spec)
+	if err != nil {
+		if !errors.Is(err, errInspectAgain) {
+			p.agent.cfg.Metrics.attached(rec.source(), "error", nil)
+		}
+		return err
+	}
+	if err := failpoint.Err(failpoint.AgentAttached); err != nil {
+		return err
+	}
+	parked := p.task.ns.Parked()
+	p.clock.attach(timing)
+	if p.agent.cfg.NameFiles != nil && p.c.shared.more == 0 {
+		p.files.mountFor(ctx, rec, p.task.ns, rec.owner, lease.Addr)
+		p.clock.lap("names")
+	}
+	rec.routed = spec.DefaultRoute && rec.warning == ""
+	rec.routesFor, rec.routesVersion = rec.role, version
+	if p.failed && !rec.routed {
+		rec.routesFor.primary = false // another of its endpoints may have failed to give up the default route
+	}
+	p.settle(ctx, rec, e, timing.Adopted, parked)
+	p.agent.cfg.Leases.Attached(rec.owner, true)
+	failpoint.Hit(failpoint.AgentSettled)
+	if moving && !timing.Adopted {
+		p.agent.endpointGone(rec.owner)
+	}
+	return nil
+}
+
+// errInspectAgain ends a pass whose facts have turned out to be wrong. Another pass follows.
+var errInspectAgain = errors.New("the network namespace changed during the attach")
+
+// attachSpec attaches by spec. Where the namespace turns out to have another network, it
+// returns errInspectAgain: the next pass gives the container the secondary interface, and with
+// it another owner.
+func (p *pass) attachSpec(ctx context.Context, rec *record, spec netsetup.Spec) (netsetup.Endpoint, netsetup.Timing, error) {
+	e, timing, err := p.task.ns.Attach(ctx, spec)
+	switch {
+	case err == nil:
+		return e, timing, nil
+	case errors.Is(err, netsetup.ErrInterfaceExists):
+		return e, timing, p.explainConflict(ctx, rec, spec)
+	case errors.Is(err, netsetup.ErrDefaultRouteExists) && spec.DefaultRoute:
+		rec.warning = reasonOwnDefault
+		spec.DefaultRoute = false
+		return p.attachSpec(ctx, rec, spec)
+	}
+	return e, timing, attachError(err, spec.Ifname)
+}
+
+// reasonOwnDefault is the warning of an endpoint without the default route.
+const reasonOwnDefault = "the container already has a default route"
+
+// attachError says what a failed attach means for its container.
+func attachError(err error, ifname string) error {
+	switch {
+	case errors.Is(err, netsetup.ErrInterfaceExists):
+		return labels.Reject("interface", "interface %s already exists in the container", ifname)
+	case errors.Is(err, netsetup.ErrFull):
+		return labels.Reject("node-full", "node full: %v", err)
+	case errors.Is(err, netsetup.ErrMACTaken):
+		return labels.Reject("mac-taken", "%v", err)
+	case errors.Is(err, netsetup.ErrInvalid):
+		return labels.Reject("address", "%v", err)
+	case errors.Is(err, netsetup.ErrLocalPort):
+		return labels.Reject("publish", "%v", err)
+	case errors.Is(err, netsetup.ErrRouteExists):
+		return labels.Reject("route", "the container already has a route to the network")
+	}
+	return fmt.Errorf("attach: %w", err)
+}
+
+// maxForeignIfnames bounds how many taken interface names of a container are passed over.
+const maxForeignIfnames = 16
+
+// explainConflict finds out why the interface's name is taken: the namespace has another
+// container's endpoint, or another network.
+func (p *pass) explainConflict(ctx context.Context, rec *record, spec netsetup.Spec) error {
+	all, err := endpointsIn(ctx, p.task.ns)
+	chosen := rec.config.Ifname != ""
+	switch {
+	case err != nil:
+		return err
+	case slices.ContainsFunc(all, func(e netsetup.Endpoint) bool { return !p.c.isCurrent(e.Owner) && !p.c.isSibling(e.Owner) }):
+		rec.sharesNS = true
+	case !chosen && spec.Ifname == defaultIfname && len(all) == 0:
+		p.c.ownNetwork = true
+	case !chosen && (p.c.shared.more > 0 || spec.Ifname != secondaryIfname) && len(p.c.foreignIfnames) < maxForeignIfnames:
+		if p.c.foreignIfnames == nil {
+			p.c.foreignIfnames = map[string]bool{}
+		}
+		p.c.foreignIfnames[spec.Ifname] = true
+	default:
+		return attachError(netsetup.ErrInterfaceExists, spec.Ifname)
+	}
+	return errInspectAgain
+}
+
+// settle records that the endpoint is up, and watches its process.
+func (p *pass) settle(ctx context.Context, rec *record, e netsetup.Endpoint, adopted, parked bool) {
+	first := rec.grade == ""                                      // since the agent started, or the last detach
+	again := rec.proc != nil && rec.proc.PID() != p.task.ns.PID() // for a new task
+	client, waits := p.agent.waiting(p.c.subject)
+	switch {
+	case adopted && !first && !again: // its grade is known
+	case waits && client.pid == p.task.ns.PID() && (parked || p.c.isAttachment()):
+		rec.grade = GradeSync
+	case p.c.shared.more == 0 && p.hold.releaseOpened():
+		rec.grade = GradeHeld
+	case parked:
+		rec.grade = GradeEarly
+	case adopted && first:
+		rec.grade = GradeAdopted
+	case !adopted:
+		rec.grade = GradeLate
+	}
+	rec.endpoint = &e
+	rec.nsid = p.task.ns.ID()
+	rec.closeProc()
+	if !p.c.isAttachment() { // whose namespace was opened without a process
+		rec.proc, p.task.ns = p.task.ns, nil
+		_ = rec.proc.CloseNS() // an open descriptor would keep the namespace alive
+		p.agent.onExit(ctx, rec.proc, func() { p.agent.queue.add(p.c.subject) })
+	}
+	if adopted && !first && !again {
+		return // nothing has changed
+	}
+	if p.hint.lost != "" && !adopted {
+		p.agent.Record("lost", p.c.Key.String(), p.hint.lost)
+	}
+	p.reporter.showAttached(rec, adopted)
+	if p.c.shared.more == 0 {
+		p.reporter.reportAttached(rec, adopted, p.clock.phases)
+	} else {
+		p.arrived = append(p.arrived, arrival{rec, adopted, p.clock.phases})
+	}
+}
+
+// arrival is an endpoint that has come up and is not reported yet.
+type arrival struct {
+	record  *record
+	adopted bool
+	phases  []Phase
+}
+
+// finishArrivals ends the hold of a container with several networks after the last endpoint, and
+// reports the endpoints: only then is their grade known.
+func (p *pass) finishArrivals(ctx context.Context) {
+	if len(p.arrived) == 0 {
+		return
+	}
+	rec := p.c.representative()
+	if p.hold.allReady() && p.files.mountCurrent(ctx, rec) && p.agent.cfg.Hold != nil && p.agent.cfg.Hold.Release(p.c.Key, p.task.pid) {
+		p.reporter.markHeld()
+	}
+	for _, a := range p.arrived {
+		p.reporter.reportAttached(a.record, a.adopted, a.phases)
+	}
+}
+
+// watchGuest has the exit of a task that shares another container's endpoint queue its
+// container. It takes over the opened process.
+func (p *pass) watchGuest(ctx context.Context, rec *record) {
+	for _, r := range p.c.order {
+		if r != rec {
+			r.closeGuest()
+		}
+	}
+	switch {
+	case rec.shared.shown.State != StateShared:
+		rec.closeGuest()
+	case p.task.ns != nil && (rec.guest == nil || rec.guest.Exited() || rec.guest.PID() != p.task.ns.PID()):
+		rec.closeGuest()
+		rec.guest, p.task.ns = p.task.ns, nil
+		_ = rec.guest.CloseNS() // an open descriptor would keep the namespace alive
+		p.agent.onExit(ctx, rec.guest, func() { p.agent.queue.add(p.c.subject) })
+	}
+}

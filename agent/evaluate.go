@@ -1,0 +1,153 @@
+package agent
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/events"
+)
+
+// evaluate finds out what the container asks for, as a whole and in each network.
+func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
+	first := !in.c.known || !in.c.shared.created.Equal(c.Created)
+	if first {
+		in.reset(c)
+	}
+	if c.ImageKnown && !in.c.initial.imageKnown {
+		in.c.initial.imageKnown, in.c.initial.imageLabels = true, maps.Clone(c.ImageLabels)
+	}
+	if in.c.initial.imageKnown {
+		c.ImageKnown, c.ImageLabels = true, in.c.initial.imageLabels
+	}
+	in.c.requested = in.requestsFor(c)
+	trust := labels.Trust{Prior: in.c.initial.prior, Copies: in.c.initial.copies}
+	wish, err := in.c.requested.parse(c, trust, in.agent.cfg.Networks.Names())
+	list := in.agent.memberships(c.Namespace, wish, in.c.requested)
+	if len(list) == 0 {
+		wish = nil
+	}
+	if first && wish != nil && !c.CNI && in.agent.cfg.ClientCNI != nil {
+		in.c.initial.cni = in.agent.cfg.ClientCNI(in.c.Key)
+	}
+	c.CNI = c.CNI || in.c.initial.cni
+	in.c.misspelt = nil
+	if wish == nil && err == nil && len(in.c.requested) == 0 {
+		in.c.misspelt = labels.Misspelt(c, trust)
+	}
+	in.c.nsByPath = c.NetNS == events.NetNSPath
+	for i := range list {
+		list[i].refused = cmp.Or(list[i].refused, unattachable(c))
+	}
+	invalid, _ := asRejection(err)
+	return &evaluation{config: wish, refused: cmp.Or(invalid, fatalRefusal(list), in.c.misspelt), invalid: invalid}, list
+}
+
+// unattachable returns why a container can be in no network, nil if it can.
+func unattachable(c *events.Container) *labels.RejectError {
+	switch {
+	case c.NetNS == events.NetNSHost:
+		return labels.Reject("host-network", "host network: the container shares the host's namespace")
+	case strings.HasPrefix(c.Runtime, "io.containerd.runsc"), strings.HasPrefix(c.Runtime, "io.containerd.kata"):
+		return labels.Reject("runtime", "runtime: %s does not use the kernel's network namespaces", labels.Printable(c.Runtime))
+	}
+	return nil
+}
+
+// requestsFor returns the container's requests. Those of a former container with this id are void.
+func (in *inspector) requestsFor(c *events.Container) (list requestList) {
+	for _, r := range in.agent.requests.of(in.c.subject) {
+		if r.Created == c.Created.UnixNano() {
+			list = append(list, r)
+		} else if r.Created < c.Created.UnixNano() {
+			if err := in.agent.requests.dropOne(r); err != nil {
+				in.agent.log.Warn("cannot delete the attach request of a removed container", "container", in.c.Key, "err", err)
+			}
+		}
+	}
+	return list.sorted()
+}
+
+// reset sets the initialState of a container that this agent has not seen before. A lease that
+// an earlier agent gave it proves two things: its labels were trusted when its image could
+// be read, and the lease's interface shows whether it has another network.
+func (in *inspector) reset(c *events.Container) {
+	in.c.initial = initialState{copies: labels.Copies(c)}
+	in.c.ownNetwork, in.c.foreignIfnames, in.c.mounted = false, nil, mountKey{}
+	for _, r := range in.c.shared.records {
+		o := r.owner
+		if o.Created != c.Created.UnixNano() {
+			continue
+		}
+		if _, leased := in.agent.cfg.Leases.Lookup(o); leased {
+			in.c.initial.prior = true
+		}
+		in.c.ownNetwork = in.c.ownNetwork || numbered(o.Interface, secondaryPrefix) && c.Labels[labels.Ifname] != o.Interface && c.Annotations[labels.Ifname] != o.Interface
+	}
+}
+
+// update brings the container's records up to date with c.
+func (in *inspector) update(c *events.Container, seen time.Time) {
+	found, list := in.evaluate(c)
+	in.notePID(livePID(c.Task), c, seen)
+	in.c.hostname, in.c.choice = c.Hostname, chosen(c)
+	in.remember(c, found)
+	in.c.known = true
+	// A CNI network that is ours is not another network.
+	in.c.secondary = (c.CNI || in.c.ownNetwork) && !in.c.byCNI()
+	in.assigner.assign(c, list, found.invalid)
+	in.assigner.assignRoles()
+}
+
+// notePID records since when the task is known to have its pid: since containerd first
+// reported it, or since the event of its creation, if there was one. An inspection later than the
+// event does not count: the task may have ended unnoticed by containerd, and another process
+// may have its pid. A new task can have the pid of the one before, whose exit was reported.
+func (in *inspector) notePID(pid int, c *events.Container, seen time.Time) {
+	first := pid != in.c.shared.taskPID || !in.c.shared.created.Equal(c.Created) || pid == in.hint.exited && in.hint.exit.After(in.c.pidSeen)
+	if first {
+		in.c.pidSeen = seen
+	}
+	if pid == 0 || pid != in.hint.pid || in.hint.created.Before(c.Created) {
+		return
+	}
+	if first || in.hint.created.After(in.c.pidSeen) {
+		in.c.pidSeen = in.hint.created
+	}
+}
+
+// byCNI reports whether a CNI client has asked for a network of the container.
+func (c *container) byCNI() bool {
+	return slices.ContainsFunc(c.requested, func(r Request) bool { return r.Source == SourceCNI })
+}
+
+// initialState is what the agent decides once for each container, so that removing or replacing
+// its image later changes nothing.
+type initialState struct {
+	prior       bool            // an earlier agent trusted the labels
+	cni         bool            // its client gives it another network
+	copies      map[string]bool // annotations that repeated a label at the first inspection
+	imageKnown  bool
+	imageLabels map[string]string // at the first inspection; valid if imageKnown
+}
+
+// remember stores containerd's latest answer about the container.
+func (in *inspector) remember(c *events.Container, found *evaluation) {
+	in.agent.mu.Lock()
+	defer in.agent.mu.Unlock()
+	in.c.shared.created, in.c.shared.networkOf = c.Created, in.c.choice.networkOf
+	in.c.shared.labels = maps.Clone(c.Labels)
+	in.c.shared.name = labels.Name(c, labels.Trust{Prior: in.c.initial.prior})
+	in.c.shared.taskPID = livePID(c.Task)
+	in.c.shared.evaluated, in.c.shared.polled = found, c.Docker != nil && found.config != nil
+}
+
+// evaluation is a container's requested configuration at the last inspection.
+type evaluation struct {
+	config  *labels.Wish        // for all its networks
+	refused *labels.RejectError // why it cannot start as it asks
+	invalid *labels.RejectError // why it is rejected as a whole
+}

@@ -1,0 +1,123 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
+)
+
+// mounter gives the container's task its resolv.conf and hosts, and takes them back. It keeps
+// container.mounted and the files in containerShared.
+type mounter struct {
+	agent *Agent
+	c     *container
+	task  *task
+	hint  hint
+}
+
+// mountKey identifies a mount of the files, so that it is not repeated.
+type mountKey struct {
+	pid          int
+	ns           netsetup.NSID
+	addr         netip.Addr
+	names        string
+	foreignPeers bool
+	dockerPeers  string
+}
+
+// mountCurrent gives the record's present process its files, if it has an endpoint or shares one.
+func (m *mounter) mountCurrent(ctx context.Context, rec *record) (done bool) {
+	switch {
+	case rec.shared.shown.isUp() && rec.proc != nil:
+		return m.mountFor(ctx, rec, rec.proc, rec.owner, rec.shared.shown.Address)
+	case rec.shared.shown.State == StateShared && m.task.ns != nil && rec.host != nil:
+		return m.mountFor(ctx, rec, m.task.ns, rec.host.Owner, rec.host.Addr)
+	}
+	m.noteFiles(nil, ResolvConf{})
+	m.c.mounted = mountKey{}
+	return true
+}
+
+// mountFor gives the process the files for the owner's endpoint. It returns false where that
+// has to wait until the runtime has changed the process's root: then the hold must keep it.
+func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner ipam.Owner, addr netip.Addr) (done bool) {
+	if m.agent.cfg.NameFiles == nil || m.c.isAttachment() || rec.config == nil {
+		return true
+	}
+	if rec.config.OwnDNS {
+		if m.c.mounted.pid != proc.PID() { // else the label came after the files
+			m.noteFiles(nil, ResolvConf{State: ResolvConfOwn, Reason: "the container has the label " + labels.DNS + "=false"})
+		}
+		return true
+	}
+	n := Named{Network: rec.config.Network, Addr: addr, Names: m.c.ownNames(rec), choice: m.c.choice}
+	if m.c.choice.networkOf != "" {
+		if files := m.sharedFiles(); files != nil {
+			return m.mount(ctx, proc, files.Named)
+		}
+		n.ClientResolvConf, n.ClientHosts = false, false // they are the other container's choice
+	}
+	if lease, ok := m.agent.cfg.Leases.Lookup(owner); ok && lease.Network != "" {
+		n.Network = lease.Network
+	}
+	for _, network := range m.c.choice.cniNetworks {
+		n.ClientPeers = true
+		n.ForeignPeers = n.ForeignPeers || !slices.ContainsFunc(m.c.requested, func(r Request) bool { return r.Network == network })
+	}
+	return m.mount(ctx, proc, n)
+}
+
+// mount is mountFor for files that are decided.
+func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) {
+	now := mountKey{proc.PID(), proc.ID(), n.Addr, strings.Join(n.Names, " "), n.ForeignPeers, strings.Join(n.dockerPeers(), " ")}
+	if m.c.mounted == now && !m.hint.repair {
+		return true
+	}
+	files := &mountedFiles{n, now.ns}
+	n.PID, n.Exited = now.pid, proc.Exited
+	conf, err := mountAndReport(ctx, m.agent.cfg.NameFiles, n)
+	if conf.State == "" && err != nil {
+		// A client that waits does so in the middle of the task's creation. Without one, the event of
+		// that, or the hold, says that the runtime is done with the root.
+		if client, _ := m.agent.waiting(m.c.subject); proc.Parked() && (client.pid == now.pid || m.hint.pid != now.pid) {
+			return false
+		}
+		conf = ResolvConf{State: ResolvConfFailed, Reason: err.Error()}
+	}
+	if !errors.Is(err, context.DeadlineExceeded) {
+		m.c.mounted = now // a machine that was too busy is asked again with the next pass
+	}
+	if proc.Exited() {
+		return true
+	}
+	m.noteFiles(files, conf)
+	switch {
+	case conf.State == ResolvConfFailed:
+		m.agent.log.Warn("container keeps its own resolv.conf and hosts", "container", m.c.Key, "err", conf.Reason)
+	case err != nil:
+		m.agent.log.Warn("container keeps its own hosts", "container", m.c.Key, "err", err)
+	}
+	return true
+}
+
+// noteFiles publishes the state of the container's files, and queues the containers that share them.
+func (m *mounter) noteFiles(files *mountedFiles, conf ResolvConf) {
+	m.agent.mu.Lock()
+	defer m.agent.mu.Unlock()
+	m.c.shared.files, m.c.shared.resolvConf = files, conf
+	for _, r := range m.c.order {
+		if r.shared.shown.State != "" {
+			r.shared.shown.ResolvConf = conf
+		}
+	}
+	if files != nil {
+		m.c.shared.withdrawn = withdrawNothing
+		m.queueSidecars()
+	}
+}
