@@ -36,5 +36,5 @@ func BenchmarkTargetManyPeers(b *testing.B) {
 	}
 	slices.Sort(rounds)
 	slices.Sort(bare)
-	bench.Check(b, "time for 1,023 peers / one bare call", float64(rounds[2])/float64(bare[2]), "×", bench.Limit{Floor: 2.5, Goal: 1.5, Less: true})
+	bench.Check(b, "time for 1,023 peers / one bare call", float64(rounds[2])/float64(bare[2]), "×", bench.Limit{Floor: 2, Goal: 1.5, Less: true})
 }

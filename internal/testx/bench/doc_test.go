@@ -67,7 +67,7 @@ func TestRender(t *testing.T) {
 	for _, tc := range []struct{ text, want string }{
 		{doc.Page, "| CNI ADD | 100 ms | 2.50 ms | bridge + host-local: 100 ms |"},
 		{doc.Page, "with 2,000 containers"},
-		{doc.Page, "| `Names` | DNS queries a second, to CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
+		{doc.Page, "| `Names` | DNS queries a second / CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
 		{doc.Page, "| **≤ 0.500 ms: missed** |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
 		{doc.Headline, "1,999 of 2,000 containers"},
