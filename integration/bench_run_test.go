@@ -244,7 +244,7 @@ func (l *logTail) line(line string) {
 	l.told[a.attrs["container"]] = a
 }
 
-// duration is an attribute; one that is missing is so long that it misses every bar.
+// duration returns an attribute. A missing one is so long that it stands out in the table.
 func (a attachLine) duration(name string) time.Duration {
 	d, err := time.ParseDuration(a.attrs[name])
 	if err != nil {
