@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -260,6 +261,28 @@ func TestChangeMode(t *testing.T) {
 		if err := n.Detach(t.Context(), c.spec.Owner); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// TestRunInOtherMode: while endpoints of the other mode are attached, neither a notification nor a poll
+// makes Run set anything up.
+func TestRunInOtherMode(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, routedMode).ensure()
+	b.attach("172.16.0.2")
+	before := state(t, b.host)
+	b.cfg.Mode = ipam.ModeBridge
+	n := b.network()
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() { _ = n.Run(ctx) })
+	for end := time.Now().Add(2 * pollEvery); time.Now().Before(end); {
+		b.host.Run(t, "sh", "-ec", "ip rule add from 198.51.100.1 lookup 7; ip rule del from 198.51.100.1; sleep 0.2")
+	}
+	cancel()
+	running.Wait()
+	if diff := cmp.Diff(before, state(t, b.host)); diff != "" {
+		t.Errorf("host changed: %s", diff)
 	}
 }
 

@@ -143,18 +143,31 @@ func (w *watch) loop(ctx context.Context, reader <-chan error) error {
 			case <-time.After(settle):
 			case <-ctx.Done():
 			}
-			w.try(ctx, w.act)
+			w.tryOnceChecked(ctx, w.act)
 		case <-w.n.moved:
-			w.try(ctx, w.n.forgetMoved)
+			w.tryOnceChecked(ctx, w.n.forgetMoved)
 		case <-tables:
 			tables = chans.NextTick(tableCheckInterval)
-			w.try(ctx, w.checkTables)
+			w.tryOnceChecked(ctx, w.checkTables)
 		case <-poll:
 			poll = chans.NextTick(pollEvery)
-			w.try(ctx, w.poll)
+			if w.interrupted {
+				w.interrupted = false
+				w.try(ctx, w.audit)
+			} else {
+				w.tryOnceChecked(ctx, w.poll)
+			}
 		case <-audit.C:
 			w.try(ctx, w.periodicAudit)
 		}
+	}
+}
+
+// tryOnceChecked skips a partial repair until an audit has checked the mode and has read what an earlier
+// process left. Before that, the repair could overwrite the rules of the other mode's endpoints.
+func (w *watch) tryOnceChecked(ctx context.Context, step func(context.Context) error) {
+	if w.n.modeChecked.Load() {
+		w.try(ctx, step)
 	}
 }
 
@@ -220,10 +233,6 @@ func (w *watch) act(ctx context.Context) error {
 
 // poll is the cheap check: no lists, no programs unless something has changed.
 func (w *watch) poll(ctx context.Context) error {
-	if w.interrupted {
-		w.interrupted = false
-		return w.audit(ctx)
-	}
 	errs := []error{w.n.forgetMoved(ctx)} // should it have failed before
 	if !w.n.ipv6Right() {
 		errs = append(errs, w.n.syncIPv6(ctx))
