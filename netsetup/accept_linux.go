@@ -27,31 +27,31 @@ func (s side) match(option string) string {
 }
 
 // accepting returns the rules of our chains for iptables.
-func (n *Network) accepting() exception { return n.accept(n.sides(), n.cfg.Subnet, nil) }
+func (ipt *iptables) accepting() exception { return ipt.accept(ipt.sides(), ipt.cfg.Subnet, nil) }
 
 // acceptingIPv6 returns the same for ip6tables.
-func (n *Network) acceptingIPv6(p ula.Prefix) exception {
-	sides := n.sides()
+func (ipt *iptables) acceptingIPv6(p ula.Prefix) exception {
+	sides := ipt.sides()
 	for i, s := range sides {
 		sides[i].addrs = p.Subnet(s.addrs)
 	}
-	return n.accept(sides, p.Subnet(n.cfg.Subnet), loadOrZero(&n.v6.host).uplinks)
+	return ipt.accept(sides, p.Subnet(ipt.cfg.Subnet), loadOrZero(&ipt.v6.host).uplinks)
 }
 
 // sides returns the bridge and the routed links. Those are matched by address, too: other
 // programs' links have such names, and iptables matches a link's group only with another kernel
 // module. All networks in the cluster's range are one side.
-func (n *Network) sides() (out []side) {
+func (ipt *iptables) sides() (out []side) {
 	const link = hostPrefix + "+"
-	networks := n.networks.Load()
+	networks := ipt.filters.networks.Load()
 	outside := networks.outside()
-	if !n.cfg.routed() {
-		out = append(out, side{link: n.cfg.Bridge})
+	if !ipt.cfg.routed() {
+		out = append(out, side{link: ipt.cfg.Bridge})
 	}
 	if len(networks.named()) > len(outside) {
-		out = append(out, side{link, n.cfg.Network})
-	} else if n.cfg.routed() {
-		out = append(out, side{link, n.cfg.Subnet})
+		out = append(out, side{link, ipt.cfg.Network})
+	} else if ipt.cfg.routed() {
+		out = append(out, side{link, ipt.cfg.Subnet})
 	}
 	for _, p := range outside {
 		out = append(out, side{link, p})
@@ -65,8 +65,8 @@ func (n *Network) sides() (out []side) {
 //
 // Packets between two networks are left to the isolation table: iptables cannot tell a published
 // port from a direct connection without a match that nft(8) would not load again.
-func (n *Network) accept(sides []side, own netip.Prefix, more []nlx.Link) (e exception) {
-	host := n.observed.Load()
+func (ipt *iptables) accept(sides []side, own netip.Prefix, more []nlx.Link) (e exception) {
+	host := ipt.forwarding.observed.Load()
 	for _, s := range sides {
 		src, in := s.from()
 		dst, out := s.to()
@@ -84,7 +84,7 @@ func (n *Network) accept(sides []side, own netip.Prefix, more []nlx.Link) (e exc
 			e.forward = append(e.forward, src+in+" -o "+w+" -j ACCEPT", dst+"-i "+w+" "+out+" -j ACCEPT")
 		}
 	}
-	if t := n.cfg.Tunnel; host != nil && t != "" { // the relay's part, and clients'
+	if t := ipt.cfg.Tunnel; host != nil && t != "" { // the relay's part, and clients'
 		subnet := own.String()
 		e.forward = append(e.forward, "-i "+t+" -o "+t+" -j ACCEPT", "-s "+subnet+" -i "+t+" -j ACCEPT", "-d "+subnet+" -o "+t+" -j ACCEPT")
 	}

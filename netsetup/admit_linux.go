@@ -11,27 +11,29 @@ import (
 
 // admit gives a link that is not up yet the right to speak for the endpoint.
 func (a *attachment) admit() error {
-	return a.n.guard.admit(a.name, admission{owner: a.spec.Owner, index: a.index, mac: a.spec.MAC, addr: a.spec.Addr, routed: a.network.routed})
+	return a.links.filters.guard.admit(a.name, admission{owner: a.spec.Owner, index: a.index, mac: a.spec.MAC, addr: a.spec.Addr, routed: a.network.routed})
 }
 
 // GuardPorts names the ports of other nodes' agents, which no container of this node may reach.
 // 0.0.0.0 stands for addresses that only the other node knows: it refuses there what comes from a
 // container. It replaces the earlier list.
-func (n *Network) GuardPorts(ports []netip.AddrPort) error { return n.guard.changeNodes(&ports, nil) }
+func (n *Network) GuardPorts(ports []netip.AddrPort) error {
+	return n.filters.guard.changeNodes(&ports, nil)
+}
 
 // syncGuard makes the guard's tables what they must be for the endpoints that the
 // table of ports has. The first time, what an earlier process admitted stays.
-func (n *Network) syncGuard(ctx context.Context) error {
+func (fs *filters) syncGuard(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	c, err := n.conn()
+	c, err := fs.conn()
 	if err != nil {
 		return err
 	}
-	defer n.release(c)
-	err = n.guard.sync(func(admitted, recorded map[string]admission) map[string]admission {
-		return n.admissions(c, admitted, recorded)
+	defer fs.release(c)
+	err = fs.guard.sync(func(admitted, recorded map[string]admission) map[string]admission {
+		return fs.admissions(c, admitted, recorded)
 	})
 	if err != nil {
 		return fmt.Errorf("nftables tables %s: %w", tablesName, err)
@@ -42,31 +44,31 @@ func (n *Network) syncGuard(ctx context.Context) error {
 // admissions decides who must be in the sets: every port of the table, and the
 // links of attaches at work; but nobody whose network is gone, for his address now belongs
 // to another one, or whose network the kernel does not isolate.
-func (n *Network) admissions(c *nlx.Conn, admitted, recorded map[string]admission) map[string]admission {
-	want, networks := make(map[string]admission, len(admitted)), n.networks.Load()
+func (fs *filters) admissions(c *nlx.Conn, admitted, recorded map[string]admission) map[string]admission {
+	want, networks := make(map[string]admission, len(admitted)), fs.networks.Load()
 	for name, a := range admitted {
-		if n.table.held(a.owner) && !networks.lacksSubnetAt(a.addr) {
+		if fs.table.locked(a.owner) && !networks.lacksSubnetAt(a.addr) {
 			want[name] = a
 		}
 	}
-	for _, p := range n.table.all() {
-		if _, ok := want[p.HostIfname]; ok {
+	for _, ep := range fs.table.all() {
+		if _, ok := want[ep.HostIfname]; ok {
 			continue
 		}
-		if networks.isLeftover(p) || p.Apart && n.isolationFault(p.Addr) != nil {
+		if networks.isLeftover(ep) || ep.Apart && fs.isolationFault(ep.Addr) != nil {
 			continue
 		}
-		a := admission{owner: p.Owner, index: p.HostIndex, addr: p.Addr, mac: p.MAC, routed: p.Routed}
-		for _, known := range []admission{admitted[p.HostIfname], recorded[p.HostIfname]} {
-			if a.mac == nil && known.addr == p.Addr {
+		a := admission{owner: ep.Owner, index: ep.HostIndex, addr: ep.Addr, mac: ep.MAC, routed: ep.Routed}
+		for _, known := range []admission{admitted[ep.HostIfname], recorded[ep.HostIfname]} {
+			if a.mac == nil && known.addr == ep.Addr {
 				a.mac = known.mac
 			}
 		}
 		if a.mac == nil {
-			a.mac = n.guestMAC(c, p)
+			a.mac = guestMAC(c, ep)
 		}
-		n.table.change(p.HostIndex, func(p *port) { p.MAC = a.mac })
-		want[p.HostIfname] = a
+		fs.table.change(ep.HostIndex, func(ep *endpoint) { ep.MAC = a.mac })
+		want[ep.HostIfname] = a
 	}
 	return want
 }
@@ -78,27 +80,27 @@ func (r *networkList) lacksSubnetAt(a netip.Addr) bool {
 }
 
 // isLeftover reports whether a port's network is gone, also if another one has its prefix now.
-func (r *networkList) isLeftover(p port) bool {
-	return p.Apart && (!r.of(p.Addr).named || r.lacksSubnetAt(p.Addr))
+func (r *networkList) isLeftover(ep endpoint) bool {
+	return ep.Apart && (!r.of(ep.Addr).named || r.lacksSubnetAt(ep.Addr))
 }
 
 // dismissLeftovers cuts off the ports whose network is gone.
-func (n *Network) dismissLeftovers(networks *networkList) error {
+func (fs *filters) dismissLeftovers(networks *networkList) error {
 	var indexes []int
-	for _, p := range n.table.all() {
-		if networks.isLeftover(p) {
-			indexes = append(indexes, p.HostIndex)
+	for _, ep := range fs.table.all() {
+		if networks.isLeftover(ep) {
+			indexes = append(indexes, ep.HostIndex)
 		}
 	}
-	return n.guard.dismiss(indexes...)
+	return fs.guard.revoke(indexes...)
 }
 
 // guestMAC is the hardware address of an endpoint that was made before there was
 // a guard. What the container's end has is believed only as far as it takes
 // nothing from others: not the bridge's, and nothing derived from an address.
-func (n *Network) guestMAC(c *nlx.Conn, p port) net.HardwareAddr {
-	derived := MACFor(p.Addr)
-	l, err := c.LinkByIndex(p.HostIndex)
+func guestMAC(c *nlx.Conn, ep endpoint) net.HardwareAddr {
+	derived := MACFor(ep.Addr)
+	l, err := c.LinkByIndex(ep.HostIndex)
 	if err != nil || l.NetNsID == nlx.NoNSID {
 		return derived
 	}
@@ -111,5 +113,5 @@ func (n *Network) guestMAC(c *nlx.Conn, p port) net.HardwareAddr {
 
 // GuardNodes is GuardPorts and BlockPlainTo in one transaction.
 func (n *Network) GuardNodes(ports []netip.AddrPort, tunnelled []netip.Prefix) error {
-	return n.guard.changeNodes(&ports, &tunnelled)
+	return n.filters.guard.changeNodes(&ports, &tunnelled)
 }

@@ -116,7 +116,7 @@ func TestAdmitUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustPing(t, static, "172.16.0.2")
-	if err := b.n.guard.remove(); err != nil {
+	if err := b.n.filters.guard.remove(); err != nil {
 		t.Fatal(err)
 	}
 	// While there was no guard this one has taken the gateway's MAC.
@@ -162,7 +162,7 @@ func TestDamageDuringSync(t *testing.T) {
 	b := newBed(t).ensure()
 	b.attach("172.16.0.2")
 	b.quiet()
-	if err := b.n.guard.sync(func(admitted, _ map[string]admission) map[string]admission {
+	if err := b.n.filters.guard.sync(func(admitted, _ map[string]admission) map[string]admission {
 		b.host.Run(t, "nft", "delete table bridge stellar")
 		return admitted
 	}); err != nil {

@@ -21,11 +21,11 @@ func (a *attachment) adopt(index int) (done bool, err error) {
 		return false, err
 	}
 	if !ok {
-		a.n.table.drop(index)
+		a.links.table.drop(index)
 		return false, nil
 	}
 	m, _ := parseAlias(l.Alias)
-	if !m.apart && m.routed != a.n.cfg.routed() {
+	if !m.named && m.routed != a.links.cfg.routed() {
 		return false, fmt.Errorf("%w: %s", ErrOtherMode, l.Name)
 	}
 	fits, err := a.fits(l, m)
@@ -33,7 +33,7 @@ func (a *attachment) adopt(index int) (done bool, err error) {
 		return false, err
 	}
 	if !fits {
-		return false, a.n.removeLink(index)
+		return false, a.links.removeLink(index)
 	}
 	if err := failpoint.Err(failpoint.NetAdopt); err != nil {
 		return false, err
@@ -48,10 +48,10 @@ func (a *attachment) adopt(index int) (done bool, err error) {
 	}
 	want := a.path.want(a.port())
 	a.master = want.master
-	if _, err := applyPort(a.host, l, want); err != nil {
+	if _, err := applyLink(a.host, l, want); err != nil {
 		return false, fmt.Errorf("repair %s: %w", l.Name, err)
 	}
-	if err := a.n.repairEntries(a.host, []port{a.port()}); err != nil {
+	if err := a.links.repairEntries(a.host, []endpoint{a.port()}); err != nil {
 		return false, fmt.Errorf("repair %s: %w", l.Name, err)
 	}
 	if err := a.inside(); err != nil {
@@ -140,6 +140,6 @@ func (a *attachment) repairGuest() error {
 	if err := nlx.Sequence(requests...); err != nil {
 		return fmt.Errorf("repair %s: %w", a.spec.Ifname, err)
 	}
-	a.n.repaired("container interface", a.name)
+	a.links.repaired("container interface", a.name)
 	return nil
 }

@@ -22,7 +22,7 @@ const (
 	// routedWord ends the alias of an endpoint of routed mode, and apartWord that of one
 	// that is in another network than the node's first.
 	routedWord = "routed"
-	apartWord  = "apart"
+	namedWord  = "apart"
 	// bridgeAlias is the alias of the bridge.
 	bridgeAlias = "stellar1 bridge"
 	// hostPrefix begins the names of host ends: NetworkManager leaves veth* alone.
@@ -44,7 +44,7 @@ type mark struct {
 	// routed: it was attached in routed mode.
 	routed bool
 	// apart: it is in another network than the node's first, whatever the mode.
-	apart bool
+	named bool
 }
 
 // encodeAlias returns the alias text:
@@ -58,8 +58,8 @@ func encodeAlias(m mark) (string, error) {
 	s := fmt.Sprintf("%s %s %s/%s@%d %s %s %s", aliasMark, m.owner.Kind,
 		m.owner.Namespace, m.owner.ID, m.owner.Created, m.owner.Interface, m.addr, m.node)
 	switch {
-	case m.apart:
-		s += " " + apartWord
+	case m.named:
+		s += " " + namedWord
 	case m.routed:
 		s += " " + routedWord
 	}
@@ -75,7 +75,7 @@ func encodeAlias(m mark) (string, error) {
 // parseAlias reads an alias. It accepts exactly the texts that encodeAlias makes.
 func parseAlias(s string) (mark, bool) {
 	f := strings.Split(s, " ")
-	routed, apart := len(f) == 7 && f[6] == routedWord, len(f) == 7 && f[6] == apartWord
+	routed, apart := len(f) == 7 && f[6] == routedWord, len(f) == 7 && f[6] == namedWord
 	if routed || apart {
 		f = f[:6]
 	}
@@ -102,7 +102,7 @@ func parseAlias(s string) (mark, bool) {
 	}
 	m := mark{
 		owner: ipam.Owner{Kind: kind, Namespace: ns, ID: id, Created: created, Interface: f[3]},
-		addr:  addr, node: f[5], routed: routed, apart: apart,
+		addr:  addr, node: f[5], routed: routed, named: apart,
 	}
 	return m, validMark(m)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -33,6 +34,21 @@ const (
 // defaultRoute is the destination of the default route.
 var defaultRoute = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 
+// endpointLinks attaches, detaches and repairs endpoints.
+type endpointLinks struct {
+	*env
+	gate    *gate
+	table   *table
+	v6      *ipv6State
+	filters *filters
+	ports   *publishing
+	node    *nodeLinks
+
+	remove   *batcher[int]        // deletes host ends by index
+	flush    *batcher[netip.Addr] // deletes the conntrack and neighbour entries of addresses
+	watching atomic.Bool          // Run receives link notifications
+}
+
 // Attach gives a container its interface. When it returns nil the interface is
 // up with its address and route, the host's end is an active port of the bridge or,
 // in routed mode, has the host's route to the address, and the first packet passes.
@@ -51,49 +67,49 @@ var defaultRoute = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 func (n *Network) Attach(ctx context.Context, spec Spec) (Endpoint, Timing, error) {
 	start := time.Now()
 	var t Timing
-	ep, err := n.attach(ctx, spec, &t)
-	t.Total = time.Since(start)
-	if err != nil {
+	var ep Endpoint
+	err := n.prepare(ctx)
+	if err == nil {
+		ep, err = n.links.attach(ctx, spec, &t)
+	}
+	if t.Total = time.Since(start); err != nil {
 		return Endpoint{}, t, fmt.Errorf("attach %s: %w", spec.Owner, err)
 	}
 	return ep, t, nil
 }
 
-func (n *Network) attach(ctx context.Context, spec Spec, t *Timing) (Endpoint, error) {
-	if err := n.prepare(ctx); err != nil {
-		return Endpoint{}, err
-	}
-	network, err := n.placementOf(spec.Addr)
+func (ls *endpointLinks) attach(ctx context.Context, spec Spec, t *Timing) (Endpoint, error) {
+	network, err := ls.placementOf(spec.Addr)
 	if err != nil {
 		return Endpoint{}, err
 	}
-	spec, err = spec.complete(n.MTU())
+	spec, err = spec.complete(ls.node.currentMTU())
 	if err != nil {
 		return Endpoint{}, err
 	}
-	alias, err := encodeAlias(mark{owner: spec.Owner, addr: spec.Addr, node: n.cfg.Node.Short(), routed: network.routed && !network.named, apart: network.named})
+	alias, err := encodeAlias(mark{owner: spec.Owner, addr: spec.Addr, node: ls.cfg.Node.Short(), routed: network.routed && !network.named, named: network.named})
 	if err != nil {
 		return Endpoint{}, err
 	}
-	release, err := n.table.hold(ctx, spec.Owner)
+	release, err := ls.table.lock(ctx, spec.Owner)
 	if err != nil {
 		return Endpoint{}, err
 	}
 	defer release()
-	n.v6.endpoints.RLock()
-	defer n.v6.endpoints.RUnlock()
-	host, err := n.conn()
+	ls.v6.endpoints.RLock()
+	defer ls.v6.endpoints.RUnlock()
+	host, err := ls.conn()
 	if err != nil {
 		return Endpoint{}, err
 	}
-	defer n.release(host)
-	done, err := n.claimMAC(host, spec, network)
+	defer ls.release(host)
+	done, err := ls.claimMAC(host, spec, network)
 	if err != nil {
 		return Endpoint{}, err
 	}
 	defer done()
 
-	a := attachment{n: n, spec: spec, network: network, path: n.datapath(network.routed), alias: alias, host: host, t: t}
+	a := attachment{links: ls, spec: spec, network: network, path: ls.datapath(network.routed), alias: alias, host: host, t: t}
 	mark := time.Now()
 	if a.guest, err = nlx.Dial(netns.NsHandle(spec.NS.file.Fd()), unix.NETLINK_ROUTE); err != nil {
 		return Endpoint{}, err
@@ -101,11 +117,11 @@ func (n *Network) attach(ctx context.Context, spec Spec, t *Timing) (Endpoint, e
 	defer a.guest.Close()
 	t.Open = time.Since(mark)
 
-	if old, ok := n.table.get(spec.Owner); ok {
+	if old, ok := ls.table.get(spec.Owner); ok {
 		if done, err := a.adopt(old.HostIndex); done || err != nil {
 			return a.finish(err)
 		}
-	} else if limit, reason := network.capacity(); n.table.len() >= limit && n.table.within(network) >= limit {
+	} else if limit, reason := network.capacity(); ls.table.len() >= limit && ls.table.within(network) >= limit {
 		return Endpoint{}, fmt.Errorf("%w: %d endpoints, %s", ErrFull, limit, reason)
 	}
 	return a.finish(a.create(ctx))
@@ -113,7 +129,7 @@ func (n *Network) attach(ctx context.Context, spec Spec, t *Timing) (Endpoint, e
 
 // attachment is one Attach at work.
 type attachment struct {
-	n           *Network
+	links       *endpointLinks
 	spec        Spec
 	network     localNetwork
 	path        datapath
@@ -135,28 +151,28 @@ func (a *attachment) finish(err error) (Endpoint, error) {
 	if err != nil {
 		return Endpoint{}, err
 	}
-	p := a.port()
-	if old, ok := a.n.table.at(a.index); ok {
-		p.hardened, p.ipv6 = old.hardened, old.ipv6
+	ep := a.port()
+	if old, ok := a.links.table.at(a.index); ok {
+		ep.hardened, ep.ipv6 = old.hardened, old.ipv6
 	}
-	p.ipv6 = a.attachIPv6(p)
-	a.n.table.put(p)
-	if now := a.n.bridge.ifindex(); !p.Routed && now != a.master { // it was made anew before the table had the port
-		if err := nlx.Sequence(append([]nlx.Request{setMaster(a.host, a.index, now)}, a.n.bridge.portRequests(a)...)...); err != nil {
+	ep.ipv6 = a.attachIPv6(ep)
+	a.links.table.put(ep)
+	if now := a.links.node.bridge.ifindex(); !ep.Routed && now != a.master { // it was made anew before the table had the port
+		if err := nlx.Sequence(append([]nlx.Request{setMaster(a.host, a.index, now)}, a.links.node.bridge.portRequests(a)...)...); err != nil {
 			return Endpoint{}, fmt.Errorf("move %s to the new bridge: %w", a.name, err)
 		}
 	}
-	if err := a.n.expose(p); err != nil {
+	if err := a.links.expose(ep); err != nil {
 		return Endpoint{}, err
 	}
-	return p.Endpoint, nil
+	return ep.Endpoint, nil
 }
 
 // port is the endpoint as the table has it.
-func (a *attachment) port() port {
-	return port{
+func (a *attachment) port() endpoint {
+	return endpoint{
 		Endpoint: Endpoint{
-			Owner: a.spec.Owner, Node: a.n.cfg.Node.Short(), Addr: a.spec.Addr, MAC: a.spec.MAC,
+			Owner: a.spec.Owner, Node: a.links.cfg.Node.Short(), Addr: a.spec.Addr, MAC: a.spec.MAC,
 			Ifname: a.spec.Ifname, HostIfname: a.name, HostIndex: a.index, NSID: a.spec.NS.id, Up: true,
 			Apart: a.network.named, Routed: a.network.routed,
 		},
@@ -167,7 +183,7 @@ func (a *attachment) port() port {
 
 // changesRole reports whether the default route moves between the container's endpoints.
 func (a *attachment) changesRole() bool {
-	old, ok := a.n.table.get(a.spec.Owner)
+	old, ok := a.links.table.get(a.spec.Owner)
 	return ok && (old.multihomed || a.spec.Multihomed) && old.defaultRoute != a.spec.DefaultRoute
 }
 
@@ -179,7 +195,7 @@ func (a *attachment) create(ctx context.Context) error {
 	}
 	if err := a.configure(); err != nil {
 		// A half-configured endpoint must not look like one to the next Attach.
-		return errors.Join(err, a.n.removeLink(a.index))
+		return errors.Join(err, a.links.removeLink(a.index))
 	}
 	return nil
 }
@@ -211,10 +227,10 @@ func (a *attachment) link(ctx context.Context) (adopted bool, err error) {
 			}
 		case !a.network.routed && ignoreErrno(err, unix.ENODEV, unix.EINVAL) == nil:
 			// The bridge may have been deleted; a new one has another index.
-			if errSync := a.n.syncNode(ctx); errSync != nil {
+			if errSync := a.links.node.sync(ctx); errSync != nil {
 				return false, errors.Join(err, errSync)
 			}
-			if a.n.bridge.ifindex() != a.master {
+			if a.links.node.bridge.ifindex() != a.master {
 				continue
 			}
 			fallthrough
@@ -250,7 +266,7 @@ func (a *attachment) createVeth() error {
 		err = nlx.Sequence(setMaster(a.host, a.index, a.master))
 	}
 	if err != nil {
-		return errors.Join(err, a.n.removeLink(a.index))
+		return errors.Join(err, a.links.removeLink(a.index))
 	}
 	return nil
 }
@@ -283,9 +299,9 @@ func (a *attachment) taken() (next, adopted bool, err error) {
 	case l.Kind == "veth" && ours && m.owner == a.spec.Owner:
 		adopted, err := a.adopt(l.Index)
 		return false, adopted, err
-	case halfMade(l):
+	case incomplete(l):
 		// Ours, from a process that died before it wrote the alias.
-		return false, false, a.n.removeLink(l.Index)
+		return false, false, a.links.removeLink(l.Index)
 	}
 	return true, false, nil
 }
@@ -308,7 +324,7 @@ func (a *attachment) configure() error {
 	}
 	if err := nlx.Sequence(append(requests, a.path.hostRequests(a)...)...); err != nil {
 		if a.network.routed {
-			a.n.gateway.refused(err)
+			a.links.node.gateway.refused(err)
 			if errors.Is(err, unix.EEXIST) { // only the route can exist
 				err = fmt.Errorf("%w: %s", ErrHostRoute, a.spec.Addr)
 			}
@@ -324,7 +340,7 @@ func (a *attachment) configure() error {
 
 // noIPv6 reports whether the kernel is to make no link-local addresses for the pair: it would
 // flood each new port's first packets to all others, and 1,000 ports take four times as long.
-func (a *attachment) noIPv6() bool { return a.n.ipv6 && a.spec.MTU >= ipv6MinMTU }
+func (a *attachment) noIPv6() bool { return a.links.hasIPv6 && a.spec.MTU >= ipv6MinMTU }
 
 // inside configures the container's end. It only adds, so it completes an end that an
 // earlier process has configured in part.
@@ -353,7 +369,7 @@ func (a *attachment) inside() error {
 	case err != nil:
 		return fmt.Errorf("set up %s: %w", a.spec.Ifname, err)
 	case a.t.Adopted && !a.changesRole():
-		a.n.repaired("container route", a.name)
+		a.links.repaired("container route", a.name)
 	}
 	if err := a.syncRoutes(); err != nil {
 		return err
@@ -374,7 +390,7 @@ func (a *attachment) inside() error {
 func (a *attachment) running() error {
 	deadline := time.Now().Add(runningLimit)
 	bridge := a.master
-	if bridge != 0 && a.n.table.any(func(p *port) bool { return !p.Routed }) {
+	if bridge != 0 && a.links.table.any(func(ep *endpoint) bool { return !ep.Routed }) {
 		bridge = 0 // another one has waited for it
 	}
 	for _, end := range []struct {

@@ -15,8 +15,8 @@ const maxQuickAudits = 5
 // periodicAudit is a full audit, unless the kernel has announced nothing since the last one and
 // nothing is to be retried. Then links, addresses, routes, rules and neighbours are as they were,
 // and a quick audit does not list them.
-func (w *watch) periodicAudit(ctx context.Context) error {
-	if w.disturbed.Load() || w.quickAudits >= maxQuickAudits || w.n.needsFullAudit() || !w.n.portsRight() {
+func (w *watcher) periodicAudit(ctx context.Context) error {
+	if w.needsAudit.Load() || w.quickAudits >= maxQuickAudits || w.n.needsFullAudit() || !w.n.links.quickAudit() {
 		return w.audit(ctx)
 	}
 	w.quickAudits++
@@ -24,7 +24,7 @@ func (w *watch) periodicAudit(ctx context.Context) error {
 }
 
 // concernsAudit reports whether a notification is about something that a full audit reads.
-func (w *watch) concernsAudit(typ uint16, body []byte) bool {
+func (w *watcher) concernsAudit(typ uint16, body []byte) bool {
 	switch typ {
 	case unix.RTM_NEWQDISC, unix.RTM_NEWTFILTER: // each full audit writes loopbackFilter again
 		return false
@@ -45,34 +45,34 @@ func (w *watch) concernsAudit(typ uint16, body []byte) bool {
 // needsFullAudit reports whether a failure that was only logged waits for a retry, or the host has
 // source routing, whose sysctls only a full audit reads.
 func (n *Network) needsFullAudit() bool {
-	if s, isolation := n.IPv6(), n.isolation.Load(); s.Reason != "" && !s.Disabled || isolation.err != nil || isolation.wanted != n.networks.Load() {
+	if s, isolation := n.v6.current(), n.filters.isolation.Load(); s.Reason != "" && !s.Disabled || isolation.err != nil || isolation.wanted != n.filters.networks.Load() {
 		return true
 	}
 	n.syncMu.Lock()
 	defer n.syncMu.Unlock()
-	return n.fwd.warned != "" || n.fwd.warned6 != "" || len(n.fwd.sourceRoutes) > 0 ||
-		slices.ContainsFunc(n.backends, func(b *backend) bool { return b.failure != "" })
+	return n.forwarding.state.warned != "" || n.forwarding.state.warned6 != "" || len(n.forwarding.state.sourceRoutes) > 0 ||
+		slices.ContainsFunc(n.iptables.backends, func(b *backend) bool { return b.failure != "" })
 }
 
-// portsRight is the quick audit. It checks the containers' IPv6 addresses, whose changes are announced
+// quickAudit is the quick audit. It checks the containers' IPv6 addresses, whose changes are announced
 // only in their own namespaces. After an error it returns false, and the full audit reports the error.
-func (n *Network) portsRight() bool {
-	c, err := n.conn()
+func (ls *endpointLinks) quickAudit() bool {
+	c, err := ls.conn()
 	if err != nil {
 		return false
 	}
-	defer n.release(c)
-	prefix := n.endpointPrefix()
-	for _, p := range n.table.all() {
-		if p.leaving || n.table.held(p.Owner) || n.ipv6 && !p.hardened {
+	defer ls.release(c)
+	prefix := ls.v6.endpointPrefix()
+	for _, ep := range ls.table.all() {
+		if ep.leaving || ls.table.locked(ep.Owner) || ls.hasIPv6 && !ep.hardened {
 			return false
 		}
-		if !prefix.IsValid() && p.ipv6 == (portIPv6{}) {
+		if !prefix.IsValid() && ep.ipv6 == (endpointIPv6{}) {
 			continue
 		}
-		e := endpoint6{n: n, port: p, host: c}
-		e.link.NetNsID, e.link.ParentIndex = p.guest.nsid, p.guest.index
-		if p.guest == (guestLink{}) || !e.guestRight() || e.awaitsAttach() {
+		e := endpoint6{links: ls, endpoint: ep, host: c}
+		e.link.NetNsID, e.link.ParentIndex = ep.guest.nsid, ep.guest.index
+		if ep.guest == (guestLink{}) || !e.guestRight() || e.awaitsAttach() {
 			return false
 		}
 	}
@@ -81,7 +81,7 @@ func (n *Network) portsRight() bool {
 
 // guestRight is compare for the container's end alone.
 func (e *endpoint6) guestRight() bool {
-	if want := e.n.endpointPrefix().Addr(e.Addr); want.IsValid() && e.ipv6.addr == want && !e.ipv6.portsStale {
+	if want := e.links.v6.endpointPrefix().Addr(e.Addr); want.IsValid() && e.ipv6.addr == want && !e.ipv6.portsStale {
 		has, err := e.host.HasAddrIn(e.link.NetNsID, e.link.ParentIndex, want)
 		return has && err == nil
 	}

@@ -18,7 +18,7 @@ func TestQuickAudit(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, routedMode).ensure()
 	c := b.attach("172.16.0.2")
-	w := &watch{n: b.n, wake: make(chan struct{}, 1)}
+	w := &watcher{n: b.n, wake: make(chan struct{}, 1)}
 	audit := func() {
 		t.Helper()
 		if err := w.periodicAudit(t.Context()); err != nil {
@@ -52,7 +52,7 @@ func TestConcernsAudit(t *testing.T) {
 	t.Parallel()
 	b := newBed(t).ensure()
 	c := b.attach("172.16.0.2")
-	w := &watch{n: b.n}
+	w := &watcher{n: b.n}
 	for _, tt := range []struct {
 		name string
 		msg  netlink.Ndmsg

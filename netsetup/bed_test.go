@@ -159,7 +159,7 @@ func (b *bed) run() {
 	}()
 	b.t.Cleanup(func() { cancel(); <-done })
 	wait.Until(b.t, "watching", func() error {
-		if !b.n.ensured.Load() || !b.n.watching.Load() {
+		if !b.n.ensured.Load() || !b.n.links.watching.Load() {
 			return fmt.Errorf("not yet")
 		}
 		return nil

@@ -100,7 +100,7 @@ func BenchmarkBurst(b *testing.B) {
 					attachMany(b, bed, specs)
 					b.StopTimer()
 					if watched {
-						time.Sleep(2 * settle)
+						time.Sleep(2 * debounce)
 					}
 					spent += cpu.Used() - used
 					for i, f := range files {

@@ -18,8 +18,12 @@ import (
 
 // bridge is the node's part of bridge mode. A node in routed mode never sets it up.
 type bridge struct {
-	n     *Network
-	index atomic.Int64 // of the bridge, 0 unknown
+	*env
+	table *table
+	v6    *ipv6State
+
+	repairs atomic.Int64 // of its sysctls
+	index   atomic.Int64 // of the bridge, 0 unknown
 	// mac is the bridge's, once one was found: that of an earlier identity of this node
 	// stays, for running containers know the gateway by it.
 	mac atomic.Pointer[net.HardwareAddr]
@@ -36,7 +40,7 @@ func (b *bridge) hardware() net.HardwareAddr {
 	if mac := b.mac.Load(); mac != nil {
 		return *mac
 	}
-	return bridgeMACFor(b.n.cfg.Node)
+	return bridgeMACFor(b.cfg.Node)
 }
 
 // keep takes the address of the first bridge that was found for right, if it is one
@@ -51,10 +55,10 @@ func (b *bridge) keep(mac net.HardwareAddr) {
 // advertisements from containers (CVE-2020-10749). For addresses
 // of the subnet that are not behind it, those of clients, the host answers ARP at once.
 func (b *bridge) sysctls() [][2]string {
-	if b.n.cfg.routed() {
+	if b.cfg.routed() {
 		return nil
 	}
-	name := b.n.cfg.Bridge
+	name := b.cfg.Bridge
 	var more [][2]string
 	if b.loopback.Load() {
 		more = [][2]string{{sysctlConf4(name, "route_localnet"), "1"}}
@@ -75,31 +79,28 @@ func (b *bridge) beStrict(c *nlx.Conn) error {
 		return nil // or else sync does it
 	}
 	if err := c.LinkSetIPv4Conf(b.ifindex(), nlx.Setting{Number: nlx.ConfRPFilter, Value: 1}); ignoreErrno(err, unix.ENODEV) != nil {
-		return fmt.Errorf("set rp_filter of %s: %w", b.n.cfg.Bridge, err)
+		return fmt.Errorf("set rp_filter of %s: %w", b.cfg.Bridge, err)
 	}
 	return nil
 }
 
 // right compares the bridge's link with what it must be.
-func (b *bridge) right(l nlx.Link) bool {
-	return l.Up() && l.MTU == b.n.MTU() && l.Group == linkGroup && l.Alias == bridgeAlias &&
+func (b *bridge) right(l nlx.Link, mtu int) bool {
+	return l.Up() && l.MTU == mtu && l.Group == linkGroup && l.Alias == bridgeAlias &&
 		l.HardwareAddr.String() == b.hardware().String()
 }
 
 func (b *bridge) ifindex() int { return int(b.index.Load()) }
 
 // sync creates or repairs the bridge. strict: the node has routed endpoints, too. syncMu is held.
-func (b *bridge) sync(c *nlx.Conn, strict bool) error {
+func (b *bridge) sync(c *nlx.Conn, mtu int, strict bool) error {
 	if strict {
 		if err := b.beStrict(c); err != nil {
 			return err
 		}
 	}
-	s := bridgeSync{b: b, n: b.n, c: c, known: b.ifindex() != 0}
-	if err := s.run(); err != nil {
-		return fmt.Errorf("bridge %s: %w", b.n.cfg.Bridge, err)
-	}
-	return nil
+	s := bridgeSync{b: b, c: c, mtu: mtu, known: b.ifindex() != 0}
+	return s.run()
 }
 
 // bridgeSync is one pass over the bridge. The order matters: a bridge is only
@@ -107,8 +108,8 @@ func (b *bridge) sync(c *nlx.Conn, strict bool) error {
 // ports can lower it, and the address needs an interface that is up for its route.
 type bridgeSync struct {
 	b     *bridge
-	n     *Network
 	c     *nlx.Conn
+	mtu   int
 	known bool // it was right before: what is wrong now is a repair
 	link  nlx.Link
 }
@@ -133,11 +134,6 @@ func (s *bridgeSync) run() error {
 		return err
 	}
 	s.b.index.Store(int64(s.link.Index))
-	if len(s.n.publisher().Publishers()) > 0 {
-		if err := s.b.openLoopback(s.c); err != nil && !errors.Is(err, ErrLocalPort) {
-			return err
-		}
-	}
 	return s.sysctls()
 }
 
@@ -145,14 +141,14 @@ func (s *bridgeSync) repaired(what string) {
 	if !s.known {
 		return
 	}
-	s.n.log.Info("bridge restored", "interface", s.n.cfg.Bridge, "what", what)
-	s.n.cfg.OnRepair("bridge", s.n.cfg.Bridge)
+	s.b.log.Info("bridge restored", "interface", s.b.cfg.Bridge, "what", what)
+	s.b.cfg.OnRepair("bridge", s.b.cfg.Bridge)
 }
 
 // find gets the bridge or makes it. Only a bridge with our mark is taken; one
 // without an alias but in our group is from a process that died early.
 func (s *bridgeSync) find() error {
-	name := s.n.cfg.Bridge
+	name := s.b.cfg.Bridge
 	l, err := s.c.LinkByName(name)
 	if errors.Is(err, unix.ENODEV) {
 		attrs := netlink.NewLinkAttrs()
@@ -183,7 +179,7 @@ func (s *bridgeSync) find() error {
 
 // attributes completes a new bridge or repairs an existing one.
 func (s *bridgeSync) attributes() error {
-	index, mac, mtu := s.link.Index, s.b.hardware(), s.n.MTU()
+	index, mac, mtu := s.link.Index, s.b.hardware(), s.mtu
 	var requests []nlx.Request
 	repair := func(what string, r nlx.Request) {
 		requests = append(requests, r)
@@ -194,7 +190,7 @@ func (s *bridgeSync) attributes() error {
 		// Without an MTU of its own a bridge takes the least of its ports. The
 		// kernel notes an own one only on a change, hence the step aside.
 		requests = append(requests, setMTU(s.c, index, max(mtu-1, minMTU)), setMTU(s.c, index, mtu))
-		if s.n.ipv6 && mtu >= ipv6MinMTU {
+		if s.b.hasIPv6 && mtu >= ipv6MinMTU {
 			requests = append(requests, disableLinkLocal(s.c, index))
 		}
 		// The alias comes last: after a crash before it, all of this is repeated.
@@ -226,14 +222,14 @@ func (s *bridgeSync) address() error {
 		return err
 	}
 	for _, a := range addrs {
-		if a.Index == s.link.Index && a.Prefix == s.n.cfg.gateway() {
+		if a.Index == s.link.Index && a.Prefix == s.b.cfg.gateway() {
 			return nil
 		}
 	}
 	if s.link.Alias != "" {
 		s.repaired("address")
 	}
-	return nlx.Sequence(addAddr(s.c, s.link.Index, s.n.cfg.gateway()))
+	return nlx.Sequence(addAddr(s.c, s.link.Index, s.b.cfg.gateway()))
 }
 
 // route restores the connected route: flushing routes takes it, and no address
@@ -244,7 +240,7 @@ func (s *bridgeSync) route() error {
 		return err
 	}
 	for _, r := range routes {
-		if r.Index == s.link.Index && r.Dst == s.n.cfg.Subnet && !r.Via.IsValid() {
+		if r.Index == s.link.Index && r.Dst == s.b.cfg.Subnet && !r.Via.IsValid() {
 			return nil
 		}
 	}
@@ -252,6 +248,35 @@ func (s *bridgeSync) route() error {
 		s.repaired("route")
 	}
 	return nlx.Sequence(addRoute(s.c, &netlink.Route{
-		LinkIndex: s.link.Index, Dst: nlx.IPNet(s.n.cfg.gateway().Masked()), Src: s.n.cfg.Gateway.AsSlice(), Scope: netlink.SCOPE_LINK, Protocol: unix.RTPROT_KERNEL,
+		LinkIndex: s.link.Index, Dst: nlx.IPNet(s.b.cfg.gateway().Masked()), Src: s.b.cfg.Gateway.AsSlice(), Scope: netlink.SCOPE_LINK, Protocol: unix.RTPROT_KERNEL,
 	}, unix.EEXIST))
+}
+
+func (s *bridgeSync) sysctls() error {
+	return s.b.inHost(func() error {
+		var errs []error
+		for _, p := range s.b.sysctls() {
+			changed, err := setSysctl(p[0], p[1])
+			errs = append(errs, err)
+			if changed && s.known && s.link.Alias != "" {
+				s.repaired("sysctl")
+				s.b.repairs.Add(1) // disable_ipv6 takes the endpoints' routes along
+			}
+		}
+		return errors.Join(errs...)
+	})
+}
+
+// ipv6Sysctls are the bridge's. Disabling IPv6 also deletes its IPv6 routes and neighbours.
+func (b *bridge) ipv6Sysctls() [][2]string {
+	name, host := b.cfg.Bridge, loadOrZero(&b.v6.host)
+	switch {
+	case b.cfg.routed():
+		return nil
+	case !host.prefix.IsValid():
+		return [][2]string{{sysctlConf6(name, "accept_ra"), "0"}, {sysctlConf6(name, "disable_ipv6"), "1"}}
+	case host.forwarding == forceForwarding:
+		return append(enableIPv6(name), [2]string{sysctlConf6(name, forceForwarding), "1"})
+	}
+	return enableIPv6(name)
 }

@@ -13,7 +13,10 @@ import (
 )
 
 // bridgePath is the datapath of an endpoint whose host end is a port of the bridge.
-type bridgePath struct{ *bridge }
+type bridgePath struct {
+	*bridge
+	ports *publishing
+}
 
 // quietPort are the settings of our ports. Nothing is learnt from them and nothing
 // flooded to them: the bridge is told where each address is, and answers ARP itself,
@@ -46,19 +49,19 @@ func (b bridgePath) containerRequests(a *attachment, dst netip.Prefix) []nlx.Req
 	}
 }
 
-func (b bridgePath) want(p port) portWant {
-	want := portWant{alias: p.alias, mac: hostMACFor(p.Addr), mtu: p.mtu, master: b.ifindex(), port: quietPort, loopback: b.guarded.Load()}
-	want.port.Hairpin = len(b.n.publisher().Ports(p.Addr)) > 0
+func (b bridgePath) want(ep endpoint) linkState {
+	want := linkState{alias: ep.alias, mac: hostMACFor(ep.Addr), mtu: ep.mtu, master: b.ifindex(), port: quietPort, loopback: b.guarded.Load()}
+	want.port.Hairpin = len(b.ports.publisher().Ports(ep.Addr)) > 0
 	return want
 }
 
-func (b bridgePath) planEntries(c *nlx.Conn, p port, have entries) ([]fix, error) {
+func (b bridgePath) planEntries(c *nlx.Conn, ep endpoint, have entries) ([]fix, error) {
 	var requests []nlx.Request
 	if !have.fdb {
-		requests = append(requests, setFDB(c, p.HostIndex, p.MAC))
+		requests = append(requests, setFDB(c, ep.HostIndex, ep.MAC))
 	}
-	if !neighbourRight(p, have.neighbour) {
-		requests = append(requests, b.setNeighbour(c, p.Addr, p.MAC))
+	if !neighbourRight(ep, have.neighbour) {
+		requests = append(requests, b.setNeighbour(c, ep.Addr, ep.MAC))
 	}
 	if len(requests) == 0 {
 		return nil, nil

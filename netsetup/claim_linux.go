@@ -12,17 +12,17 @@ import (
 // claimMAC judges the wanted hardware address, before anything is made: with that of
 // another on a bridge, packets for both go astray, and with the bridge's own the host
 // is lost to all. What an endpoint has already it keeps.
-func (n *Network) claimMAC(host *nlx.Conn, spec Spec, network localNetwork) (done func(), err error) {
-	if old, ok := n.table.get(spec.Owner); ok && bytes.Equal(old.MAC, spec.MAC) {
+func (ls *endpointLinks) claimMAC(host *nlx.Conn, spec Spec, network localNetwork) (done func(), err error) {
+	if old, ok := ls.table.get(spec.Owner); ok && bytes.Equal(old.MAC, spec.MAC) {
 		return func() {}, nil
 	}
-	done, by := n.table.claim(spec.Owner, spec.MAC)
+	done, by := ls.table.claim(spec.Owner, spec.MAC)
 	if done == nil {
 		return nil, fmt.Errorf("%w: %s belongs to container %s", ErrMACTaken, spec.MAC, by)
 	}
 	whose := reservedFor(spec.MAC, spec.Addr, network.Subnet)
 	if whose == "" && !network.routed && !bytes.Equal(spec.MAC, MACFor(spec.Addr)) { // somebody chose it
-		whose, err = n.foreignPort(host, spec.MAC)
+		whose, err = ls.foreignPort(host, spec.MAC)
 	}
 	if whose != "" {
 		err = fmt.Errorf("%w: %s belongs to %s", ErrMACTaken, spec.MAC, whose)
@@ -36,15 +36,15 @@ func (n *Network) claimMAC(host *nlx.Conn, spec Spec, network localNetwork) (don
 
 // foreignPort names the port with the hardware address that somebody else has put on
 // the bridge, "" if there is none.
-func (n *Network) foreignPort(host *nlx.Conn, mac net.HardwareAddr) (string, error) {
+func (ls *endpointLinks) foreignPort(host *nlx.Conn, mac net.HardwareAddr) (string, error) {
 	links, err := host.LinkList()
 	if err != nil {
 		return "", err
 	}
-	bridge := slices.IndexFunc(links, func(l nlx.Link) bool { return l.Name == n.cfg.Bridge })
+	bridge := slices.IndexFunc(links, func(l nlx.Link) bool { return l.Name == ls.cfg.Bridge })
 	for _, l := range links {
 		if bridge >= 0 && l.MasterIndex == links[bridge].Index && bytes.Equal(l.HardwareAddr, mac) {
-			return "interface " + l.Name + " on " + n.cfg.Bridge, nil
+			return "interface " + l.Name + " on " + ls.cfg.Bridge, nil
 		}
 	}
 	return "", nil

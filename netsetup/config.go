@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/ipam"
 )
 
@@ -233,4 +234,12 @@ func (s Spec) complete(mtu int) (Spec, error) {
 // validMAC reports whether m is an address of one Ethernet interface.
 func validMAC(m net.HardwareAddr) bool {
 	return len(m) == 6 && m[0]&1 == 0 && string(m) != string(make([]byte, 6))
+}
+
+// hostAddr6 returns the host's own address in a prefix: the image of its address in its subnet.
+func (c Config) hostAddr6(p ula.Prefix) netip.Addr {
+	if c.routed() {
+		return p.Addr(c.Subnet.Addr())
+	}
+	return p.Addr(c.Gateway)
 }

@@ -15,7 +15,7 @@ import (
 // syncRoutes gives the container's interface the routes and the source rule of containerRoutes,
 // and removes those that it no longer needs. It adds before it deletes, so no packet is lost.
 func (a *attachment) syncRoutes() error {
-	want := a.n.networks.Load().containerRoutes(a.spec, a.network, a.n.cfg.Gateway)
+	want := a.links.filters.networks.Load().containerRoutes(a.spec, a.network, a.links.cfg.Gateway)
 	if !a.t.Adopted && !a.spec.needsSourceRule() && len(want) <= 1 {
 		return nil // containerRequests has made it
 	}

@@ -19,23 +19,23 @@ type datapath interface {
 	// only request that can fail with unix.EEXIST.
 	containerRequests(a *attachment, dst netip.Prefix) []nlx.Request
 	// want is what the host's end must look like.
-	want(p port) portWant
+	want(ep endpoint) linkState
 	// planEntries compares the host's entries for a port with what it must have. It sends nothing.
-	planEntries(c *nlx.Conn, p port, have entries) ([]fix, error)
+	planEntries(c *nlx.Conn, ep endpoint, have entries) ([]fix, error)
 	// expose connects the host's 127.0.0.1 to a container that publishes ports: see openLoopback.
-	expose(c *nlx.Conn, p port) error
+	expose(c *nlx.Conn, ep endpoint) error
 }
 
 // datapath returns the datapath for Endpoint.Routed.
-func (n *Network) datapath(routed bool) datapath {
+func (ls *endpointLinks) datapath(routed bool) datapath {
 	if routed {
-		return routedPath{n}
+		return routedPath{ls}
 	}
-	return bridgePath{n.bridge}
+	return bridgePath{ls.node.bridge, ls.ports}
 }
 
-// portWant is what a host end must look like.
-type portWant struct {
+// linkState is what a host end must look like.
+type linkState struct {
 	alias    string
 	mac      []byte
 	mtu      int
@@ -51,9 +51,9 @@ type fix struct {
 	requests []nlx.Request
 }
 
-// planPort compares a host end with what it must look like. It sends nothing. Up comes last:
+// planLink compares a host end with what it must look like. It sends nothing. Up comes last:
 // what a port must not be without is repaired while it is down.
-func planPort(c *nlx.Conn, have nlx.Link, want portWant) (fixes []fix) {
+func planLink(c *nlx.Conn, have nlx.Link, want linkState) (fixes []fix) {
 	add := func(wrong bool, what string, r nlx.Request) {
 		if wrong {
 			fixes = append(fixes, fix{what, []nlx.Request{r}})
@@ -71,11 +71,11 @@ func planPort(c *nlx.Conn, have nlx.Link, want portWant) (fixes []fix) {
 	return fixes
 }
 
-// applyPort repairs a host end and returns what was wrong with it, "" for nothing.
-func applyPort(c *nlx.Conn, have nlx.Link, want portWant) (string, error) {
+// applyLink repairs a host end and returns what was wrong with it, "" for nothing.
+func applyLink(c *nlx.Conn, have nlx.Link, want linkState) (string, error) {
 	var requests []nlx.Request
 	var names []string
-	for _, f := range planPort(c, have, want) {
+	for _, f := range planLink(c, have, want) {
 		requests, names = append(requests, f.requests...), append(names, f.what)
 	}
 	return strings.Join(names, " "), nlx.Sequence(requests...)

@@ -35,51 +35,52 @@ const (
 // namespace up to 200 ms to take the link along; concurrent calls share the
 // cost of the deletes. Errors: ErrNotGone, or the kernel's.
 func (n *Network) Detach(ctx context.Context, owner ipam.Owner) error {
-	if err := n.detach(ctx, owner); err != nil {
+	err := n.load(ctx)
+	if err == nil {
+		err = n.links.detach(ctx, owner)
+	}
+	if err != nil {
 		return fmt.Errorf("detach %s: %w", owner, err)
 	}
 	return nil
 }
 
-func (n *Network) detach(ctx context.Context, owner ipam.Owner) error {
-	if err := n.load(ctx); err != nil {
-		return err
-	}
-	release, err := n.table.hold(ctx, owner)
+func (ls *endpointLinks) detach(ctx context.Context, owner ipam.Owner) error {
+	release, err := ls.table.lock(ctx, owner)
 	if err != nil {
 		return err
 	}
 	defer release()
-	p, ok, err := n.find(owner)
+	ep, ok, err := ls.find(owner)
 	if err != nil || !ok {
 		return err
 	}
-	n.table.change(p.HostIndex, func(p *port) { p.leaving = true })
-	if p.pid != 0 && !inNamespace(p.pid, p.NSID) {
-		if err := n.waitGone(ctx, p); err != nil {
+	ls.table.change(ep.HostIndex, func(ep *endpoint) { ep.leaving = true })
+	if ep.pid != 0 && !inNamespace(ep.pid, ep.NSID) {
+		if err := ls.waitGone(ctx, ep); err != nil {
 			return err
 		}
 	}
-	present, err := n.present(p)
+	present, err := ls.present(ep)
 	if err != nil {
 		return err
 	}
 	if present {
-		if err := n.removeLink(p.HostIndex); err != nil {
+		if err := ls.removeLink(ep.HostIndex); err != nil {
 			return err
 		}
-		if present, err = n.present(p); err != nil {
+		if present, err = ls.present(ep); err != nil {
 			return err
 		}
 		if present {
-			return fmt.Errorf("%w: %s", ErrNotGone, p.HostIfname)
+			return fmt.Errorf("%w: %s", ErrNotGone, ep.HostIfname)
 		}
 	}
-	n.table.drop(p.HostIndex)
-	if err := n.guard.dismiss(p.HostIndex); err != nil {
+	ls.table.drop(ep.HostIndex)
+	if err := ls.filters.guard.revoke(ep.HostIndex); err != nil {
 		return err
 	}
-	n.Forget(p.Addr)
+	ls.forget(ep.Addr)
 	return nil
 }
 
@@ -87,60 +88,62 @@ func (n *Network) detach(ctx context.Context, owner ipam.Owner) error {
 // endpoint has any more. Call it before somebody else may get the address: a namespace
 // that dies takes its link along, and then there is nothing to detach. It costs nothing
 // where Detach has done it.
-func (n *Network) Forget(a netip.Addr) {
-	if n.table.isClean(a) {
+func (n *Network) Forget(a netip.Addr) { n.links.forget(a) }
+
+func (ls *endpointLinks) forget(a netip.Addr) {
+	if ls.table.isClean(a) {
 		return
 	}
-	if err := n.flush.do(a); err != nil {
+	if err := ls.flush.do(a); err != nil {
 		// The address is free all the same: flows time out by themselves.
-		n.log.Warn("cannot flush the conntrack entries of a released address", "address", a, "err", err)
+		ls.log.Warn("cannot flush the conntrack entries of a released address", "address", a, "err", err)
 	}
 }
 
 // find returns the owner's port from the table or, should the table not know it,
 // from the kernel under the names that Attach would have used.
-func (n *Network) find(owner ipam.Owner) (port, bool, error) {
-	if p, ok := n.table.get(owner); ok {
-		return p, true, nil
+func (ls *endpointLinks) find(owner ipam.Owner) (endpoint, bool, error) {
+	if ep, ok := ls.table.get(owner); ok {
+		return ep, true, nil
 	}
-	c, err := n.conn()
+	c, err := ls.conn()
 	if err != nil {
-		return port{}, false, err
+		return endpoint{}, false, err
 	}
-	defer n.release(c)
+	defer ls.release(c)
 	for g := range generations {
 		l, err := c.LinkByName(hostName(owner, g))
 		if errors.Is(err, unix.ENODEV) {
-			return port{}, false, nil
+			return endpoint{}, false, nil
 		}
 		if err != nil {
-			return port{}, false, err
+			return endpoint{}, false, err
 		}
-		if p, ok := portOf(l); ok && p.Owner == owner {
-			return p, true, nil
+		if ep, ok := endpointOf(l); ok && ep.Owner == owner {
+			return ep, true, nil
 		}
 	}
-	return port{}, false, nil
+	return endpoint{}, false, nil
 }
 
 // present asks the kernel whether the port's link is there.
-func (n *Network) present(p port) (bool, error) {
-	c, err := n.conn()
+func (ls *endpointLinks) present(ep endpoint) (bool, error) {
+	c, err := ls.conn()
 	if err != nil {
 		return false, err
 	}
-	defer n.release(c)
-	_, ok, err := ownLink(c, p.HostIndex, p.Owner)
+	defer ls.release(c)
+	_, ok, err := ownLink(c, ep.HostIndex, ep.Owner)
 	return ok, err
 }
 
 // waitGone waits until the port's link has gone, at most dyingWait.
-func (n *Network) waitGone(ctx context.Context, p port) error {
+func (ls *endpointLinks) waitGone(ctx context.Context, ep endpoint) error {
 	ctx, cancel := context.WithTimeout(ctx, dyingWait)
 	defer cancel()
-	announced := n.table.watch(p.HostIndex)
+	announced := ls.table.watch(ep.HostIndex)
 	interval := pollGone
-	if n.watching.Load() {
+	if ls.watching.Load() {
 		interval = pollGoneWatched
 	}
 	tick := time.NewTicker(interval)
@@ -152,7 +155,7 @@ func (n *Network) waitGone(ctx context.Context, p port) error {
 		case <-ctx.Done():
 			return nil // the caller looks, and deletes
 		case <-tick.C:
-			if present, err := n.present(p); err != nil || !present {
+			if present, err := ls.present(ep); err != nil || !present {
 				return err
 			}
 		}
@@ -171,29 +174,29 @@ func inNamespace(pid int, id NSID) bool {
 
 // removeLink deletes one host link, together with what others delete meanwhile,
 // and returns when it is gone. One that is not there is no error.
-func (n *Network) removeLink(index int) error {
+func (ls *endpointLinks) removeLink(index int) error {
 	if err := failpoint.Err(failpoint.NetRemove); err != nil {
 		return err
 	}
-	if err := n.remove.do(index); err != nil {
+	if err := ls.remove.do(index); err != nil {
 		return fmt.Errorf("delete link %d: %w", index, err)
 	}
 	failpoint.Hit(failpoint.NetRemoved)
-	n.table.drop(index)
+	ls.table.drop(index)
 	return nil
 }
 
 // deleteLinks deletes links. Each delete waits for a grace period of the kernel;
 // a group of links waits once. So several links are first moved to a group that
 // nobody else uses.
-func (n *Network) deleteLinks(indexes []int) []error {
+func (ls *endpointLinks) deleteLinks(indexes []int) []error {
 	errs := make([]error, len(indexes))
-	defer func() { errs[0] = errors.Join(errs[0], n.dismissGone(indexes, errs)) }()
-	c, err := n.conn()
+	defer func() { errs[0] = errors.Join(errs[0], ls.dismissGone(indexes, errs)) }()
+	c, err := ls.conn()
 	if err != nil {
 		return fill(errs, err)
 	}
-	defer n.release(c)
+	defer ls.release(c)
 	if len(indexes) == 1 {
 		errs[0] = deleteLink(c, indexes[0])
 		return errs
@@ -208,14 +211,14 @@ func (n *Network) deleteLinks(indexes []int) []error {
 }
 
 // dismissGone takes the rights of the links that could be deleted.
-func (n *Network) dismissGone(indexes []int, errs []error) error {
+func (ls *endpointLinks) dismissGone(indexes []int, errs []error) error {
 	var gone []int
 	for i, index := range indexes {
 		if errs[i] == nil {
 			gone = append(gone, index)
 		}
 	}
-	return n.guard.dismiss(gone...)
+	return ls.filters.guard.revoke(gone...)
 }
 
 func fill(errs []error, err error) []error {
@@ -227,34 +230,34 @@ func fill(errs []error, err error) []error {
 
 // forgetAddrs deletes the connection tracking and neighbour entries of addresses,
 // so that the next owner of one does not inherit its predecessor's flows.
-func (n *Network) forgetAddrs(addrs []netip.Addr) []error {
-	n.v6.endpoints.RLock() // a repair that still knew the endpoint is over
-	defer n.v6.endpoints.RUnlock()
+func (ls *endpointLinks) forgetAddrs(addrs []netip.Addr) []error {
+	ls.v6.endpoints.RLock() // a repair that still knew the endpoint is over
+	defer ls.v6.endpoints.RUnlock()
 	var addrs6 []netip.Addr
-	if prefix := n.rulesPrefix(); prefix.IsValid() {
+	if prefix := ls.v6.rulesPrefix(); prefix.IsValid() {
 		for _, a := range addrs {
 			addrs6 = append(addrs6, prefix.Addr(a))
 		}
 	}
-	err := errors.Join(n.forgetNeighbours(addrs, addrs6), n.forgetFlows(append(addrs6, addrs...)))
+	err := errors.Join(ls.forgetNeighbours(addrs, addrs6), ls.forgetFlows(append(addrs6, addrs...)))
 	if err == nil {
-		n.table.forgotten(addrs)
+		ls.table.forgotten(addrs)
 	}
 	return fill(make([]error, len(addrs)), err)
 }
 
-func (n *Network) forgetNeighbours(addrs, addrs6 []netip.Addr) error {
-	c, err := n.conn()
+func (ls *endpointLinks) forgetNeighbours(addrs, addrs6 []netip.Addr) error {
+	c, err := ls.conn()
 	if err != nil {
 		return err
 	}
-	defer n.release(c)
+	defer ls.release(c)
 	// Those of routed endpoints go with their links.
-	return errors.Join(n.bridge.deleteNeighbours(c, addrs), deleteHostEntries(c, n.bridge.ifindex(), addrs6))
+	return errors.Join(ls.node.bridge.deleteNeighbours(c, addrs), deleteHostEntries(c, ls.node.bridge.ifindex(), addrs6))
 }
 
-func (n *Network) forgetFlows(addrs []netip.Addr) error {
-	c, err := nlx.Dial(n.hostNS(), unix.NETLINK_NETFILTER)
+func (ls *endpointLinks) forgetFlows(addrs []netip.Addr) error {
+	c, err := nlx.Dial(ls.hostNS(), unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
 	}

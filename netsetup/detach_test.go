@@ -290,7 +290,7 @@ func testDeleteLinksOfGoneIn(t *testing.T, mode func(*Config)) {
 	t.Parallel()
 	b := newBed(t, mode).ensure()
 	c := b.attach("172.16.0.2")
-	for i, err := range b.n.deleteLinks([]int{1 << 20, c.ep.HostIndex, 1<<20 + 1}) {
+	for i, err := range b.n.links.deleteLinks([]int{1 << 20, c.ep.HostIndex, 1<<20 + 1}) {
 		if err != nil {
 			t.Errorf("link %d: %v", i, err)
 		}
@@ -298,7 +298,7 @@ func testDeleteLinksOfGoneIn(t *testing.T, mode func(*Config)) {
 	if err := b.gone(c.ep.HostIfname); err != nil {
 		t.Error(err)
 	}
-	for _, err := range b.n.deleteLinks([]int{1 << 20}) {
+	for _, err := range b.n.links.deleteLinks([]int{1 << 20}) {
 		if err != nil && !errors.Is(err, unix.ENODEV) {
 			t.Error(err)
 		}

@@ -36,11 +36,11 @@ type natVersion struct {
 
 // takenByRule returns a *publish.TakenError if another program translates one of the ports. Those
 // that addr publishes already are not tested: a rule that came later takes nothing away.
-func (n *Network) takenByRule(ctx context.Context, o ipam.Owner, addr netip.Addr, list []publish.Port) error {
+func (pub *publishing) takenByRule(ctx context.Context, o ipam.Owner, addr netip.Addr, list []publish.Port) error {
 	if len(list) == 0 {
 		return nil
 	}
-	have := n.publisher().Ports(addr)
+	have := pub.publisher().Ports(addr)
 	added := slices.DeleteFunc(slices.Clone(list), func(p publish.Port) bool {
 		return !p.ServesIPv4() || slices.ContainsFunc(have, func(q publish.Port) bool {
 			return q.ServesIPv4() && q.Overlaps(p) && (!q.Host.IsValid() || q.Host == p.Host)
@@ -49,16 +49,16 @@ func (n *Network) takenByRule(ctx context.Context, o ipam.Owner, addr netip.Addr
 	if len(added) == 0 {
 		return nil
 	}
-	foreign, err := n.foreignNAT(ctx, iptables4)
+	foreign, err := pub.foreignNAT(ctx, iptables4)
 	if err != nil || len(foreign.Chains) == 0 {
 		return err
 	}
-	if n.observed.Load() == nil {
-		if err := n.syncFilter(ctx); err != nil {
+	if pub.forwarding.observed.Load() == nil {
+		if err := pub.forwarding.sync(ctx); err != nil {
 			return err
 		}
 	}
-	h := n.observed.Load()
+	h := pub.forwarding.observed.Load()
 	for _, p := range added {
 		if d, found := h.ForeignDNAT(foreign, h.uplinks, p, firewall.Container{Addr: addr, Namespace: o.Namespace, ID: o.ID}); found {
 			return &publish.TakenError{Port: p, Rule: d.String()}
@@ -69,24 +69,24 @@ func (n *Network) takenByRule(ctx context.Context, o ipam.Owner, addr netip.Addr
 
 // takenByIPv6Rules returns a function that names another program's rule which translates a port
 // for IPv6 clients; "" if there is none. The function is nil if there are no such rules at all.
-func (n *Network) takenByIPv6Rules(addr netip.Addr) (func(publish.Port) string, error) {
-	foreign, err := n.foreignNAT(context.Background(), iptables6) // it has its own timeout
-	h := n.observed.Load()
+func (pub *publishing) takenByIPv6Rules(addr netip.Addr) (func(publish.Port) string, error) {
+	foreign, err := pub.foreignNAT(context.Background(), iptables6) // it has its own timeout
+	h := pub.forwarding.observed.Load()
 	if err != nil || len(foreign.Chains) == 0 || h == nil {
 		return nil, err
 	}
-	c, err := n.conn()
+	c, err := pub.conn()
 	if err != nil {
 		return nil, err
 	}
-	defer n.release(c)
+	defer pub.release(c)
 	host := h.Host
 	if host.Addrs, err = c.FamilyAddrs(unix.AF_INET6); err != nil {
 		return nil, err
 	}
 	host.Addrs = slices.DeleteFunc(host.Addrs, func(a nlx.Addr) bool { return !a.Prefix.Addr().IsGlobalUnicast() })
-	holder, _ := n.table.holder(addr) // unknown before its Attach
-	own := firewall.Container{Addr: n.rulesPrefix().Addr(addr), Namespace: holder.Owner.Namespace, ID: holder.Owner.ID}
+	holder, _ := pub.table.byAddress(addr) // unknown before its Attach
+	own := firewall.Container{Addr: pub.v6.rulesPrefix().Addr(addr), Namespace: holder.Owner.Namespace, ID: holder.Owner.ID}
 	return func(p publish.Port) string {
 		if d, found := host.ForeignDNAT(foreign, h.uplinks, p, own); found {
 			return d.String()
@@ -98,18 +98,18 @@ func (n *Network) takenByIPv6Rules(addr netip.Addr) (func(publish.Port) string, 
 // foreignNAT returns other programs' NAT rules. It runs a program only if there are such rules
 // and any rule has changed. Rules that cannot be listed are logged and left out, or a missing
 // nft(8) would close all ports.
-func (n *Network) foreignNAT(ctx context.Context, x xtables) (firewall.Ruleset, error) {
-	c := &n.nat
+func (pub *publishing) foreignNAT(ctx context.Context, x xtables) (firewall.Ruleset, error) {
+	c := &pub.nat
 	if x == iptables6 {
-		c = &n.nat6
+		c = &pub.nat6
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	version, err := n.natVersion(x)
+	version, err := pub.natVersion(x)
 	if err != nil || c.valid && version == c.version {
 		return c.rules, err
 	}
-	tables, err := n.rules.DNATTables(x.family)
+	tables, err := pub.filters.keeper.DNATTables(x.family)
 	if err != nil {
 		return firewall.Ruleset{}, err
 	}
@@ -124,37 +124,37 @@ func (n *Network) foreignNAT(ctx context.Context, x xtables) (firewall.Ruleset, 
 	}
 	for _, t := range tables {
 		if !firewall.OwnTable(t.Name) {
-			add(n.listNFT(listCtx, x, t))
+			add(pub.listNFT(listCtx, x, t))
 		}
 	}
 	if version.hasLegacy {
-		add(n.listIptablesNAT(listCtx, x, "legacy"))
+		add(pub.listIptablesNAT(listCtx, x, "legacy"))
 	}
 	if err := errors.Join(errs...); err != nil && ctx.Err() == nil && err.Error() != c.warned {
 		c.warned = err.Error()
-		n.log.Warn("cannot list other programs' NAT rules; conflicts with their ports go undetected", "err", err)
+		pub.log.Warn("cannot list other programs' NAT rules; conflicts with their ports go undetected", "err", err)
 	}
 	return c.rules, ctx.Err()
 }
 
-func (n *Network) natVersion(x xtables) (v natVersion, err error) {
-	if v.nft, err = n.rules.Others(); err != nil {
+func (pub *publishing) natVersion(x xtables) (v natVersion, err error) {
+	if v.nft, err = pub.filters.keeper.Others(); err != nil {
 		return v, err
 	}
-	if v.hasLegacy, err = n.legacyTable(x, "nat"); err != nil || !v.hasLegacy {
+	if v.hasLegacy, err = pub.legacyTable(x, "nat"); err != nil || !v.hasLegacy {
 		return v, err
 	}
-	v.legacy, err = n.legacyFingerprint(x, "nat")
+	v.legacy, err = pub.legacyFingerprint(x, "nat")
 	return v, err
 }
 
 // listNFT reads one nftables table. Only iptables can list the extensions in its own table, and
 // only nft the chains that somebody added to that table by hand.
-func (n *Network) listNFT(ctx context.Context, x xtables, t rules.TableName) (firewall.Ruleset, error) {
+func (pub *publishing) listNFT(ctx context.Context, x xtables, t rules.TableName) (firewall.Ruleset, error) {
 	var saved firewall.Ruleset
 	if t.Name == "nat" && t.Family != "inet" {
 		var err error
-		if saved, err = n.listIptablesNAT(ctx, x, "nft"); err == nil && len(saved.Chains) > 0 && len(saved.Doubts)+len(saved.Partial) == 0 {
+		if saved, err = pub.listIptablesNAT(ctx, x, "nft"); err == nil && len(saved.Chains) > 0 && len(saved.Doubts)+len(saved.Partial) == 0 {
 			return saved, nil
 		}
 	}
@@ -162,22 +162,22 @@ func (n *Network) listNFT(ctx context.Context, x xtables, t rules.TableName) (fi
 	if err != nil {
 		return saved, err
 	}
-	data, err := n.iptables(ctx, "", nft, "-j", "list", "table", t.Family, t.Name)
+	data, err := pub.run(ctx, "", nft, "-j", "list", "table", t.Family, t.Name)
 	if err != nil {
 		return saved, err
 	}
-	text, _ := n.iptables(ctx, "", nft, "-a", "list", "table", t.Family, t.Name) // without it, rules are shown as JSON
+	text, _ := pub.run(ctx, "", nft, "-a", "list", "table", t.Family, t.Name) // without it, rules are shown as JSON
 	listed, err := firewall.ParseNFT([]byte(data), text, nil)
 	listed.AppendSaved(saved)
 	return listed, err
 }
 
-func (n *Network) listIptablesNAT(ctx context.Context, x xtables, backendName string) (firewall.Ruleset, error) {
+func (pub *publishing) listIptablesNAT(ctx context.Context, x xtables, backendName string) (firewall.Ruleset, error) {
 	program := x.program + "-" + backendName
 	save, err := lookPath(program + "-save")
 	if err != nil {
 		return firewall.Ruleset{}, err
 	}
-	text, err := n.iptables(ctx, "", save, "-t", "nat")
+	text, err := pub.run(ctx, "", save, "-t", "nat")
 	return firewall.ParseIptables(program, text), err
 }

@@ -208,7 +208,7 @@ func testForward(t *testing.T, mode func(*Config), iptables string, docker bool,
 	})
 	connected()
 	b.host.Run(t, iptables, "-F", "STELLAR")
-	wait.Until(t, "chain restored", func() error { return b.hostSays(b.n.accepting().forward[0], iptables, "-S", "STELLAR") })
+	wait.Until(t, "chain restored", func() error { return b.hostSays(b.n.iptables.accepting().forward[0], iptables, "-S", "STELLAR") })
 	connected()
 }
 
@@ -288,7 +288,7 @@ func testForwardCleanupIn(t *testing.T, mode func(*Config)) {
 func TestForwardWithoutPrograms(t *testing.T) {
 	t.Parallel()
 	b := newBed(t)
-	b.n.backends = []*backend{{name: "absent", version: "(absent)"}}
+	b.n.iptables.backends = []*backend{{name: "absent", version: "(absent)"}}
 	b.ensure()
 }
 

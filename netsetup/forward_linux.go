@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/maphash"
+	"hash/fnv"
 	"os"
 	"os/exec"
 	"slices"
@@ -91,23 +91,34 @@ func lookPath(name string) (string, error) {
 	return path, err
 }
 
-// syncForward makes the exception in the iptables FORWARD chains what it must be.
-func (n *Network) syncForward(ctx context.Context) error {
-	return n.forward(ctx, false)
+// iptables keeps the exception in the FORWARD chains of other programs: see planForward.
+type iptables struct {
+	*env
+	v6         *ipv6State
+	filters    *filters
+	forwarding *forwarding
+
+	backends   []*backend // guarded by syncMu
+	legacySeen uint64     // the last fingerprint; only Run uses it
 }
 
-// forward goes through both backends. No program is run where the kernel has no
+// sync makes the exception in the iptables FORWARD chains what it must be.
+func (ipt *iptables) sync(ctx context.Context) error {
+	return ipt.apply(ctx, false)
+}
+
+// apply goes through both backends. No program is run where the kernel has no
 // such table or where there is nothing to except and nothing of ours.
-func (n *Network) forward(ctx context.Context, remove bool) error {
-	n.syncMu.Lock()
-	defer n.syncMu.Unlock()
+func (ipt *iptables) apply(ctx context.Context, remove bool) error {
+	ipt.syncMu.Lock()
+	defer ipt.syncMu.Unlock()
 	var errs []error
-	for _, b := range n.backends {
+	for _, b := range ipt.backends {
 		var err error
 		if b.family == rules.IPv4 {
-			err = n.forwardBackend(ctx, b, n.accepting(), remove)
+			err = ipt.applyBackend(ctx, b, ipt.accepting(), remove)
 		} else {
-			err = n.forwardIPv6(ctx, b, remove)
+			err = ipt.applyIPv6(ctx, b, remove)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("forward rule of %s: %w", b, err))
@@ -116,16 +127,16 @@ func (n *Network) forward(ctx context.Context, remove bool) error {
 	return errors.Join(errs...)
 }
 
-// forwardIPv6 is forwardBackend for ip6tables, which has the exception while IPv6 is on. A failure
+// applyIPv6 is forwardBackend for ip6tables, which has the exception while IPv6 is on. A failure
 // must not keep IPv4 from being set up, and opens nothing. So it is logged, once, and the next
 // audit tries again; only Cleanup gets the error.
-func (n *Network) forwardIPv6(ctx context.Context, b *backend, cleanup bool) error {
-	prefix := n.rulesPrefix()
+func (ipt *iptables) applyIPv6(ctx context.Context, b *backend, cleanup bool) error {
+	prefix := ipt.v6.rulesPrefix()
 	remove := cleanup || !prefix.IsValid()
 	if remove && b.clean && !cleanup {
 		return nil
 	}
-	err := n.forwardBackend(ctx, b, n.acceptingIPv6(prefix), remove)
+	err := ipt.applyBackend(ctx, b, ipt.acceptingIPv6(prefix), remove)
 	b.clean = remove && err == nil
 	switch {
 	case err == nil:
@@ -134,27 +145,27 @@ func (n *Network) forwardIPv6(ctx context.Context, b *backend, cleanup bool) err
 		return err
 	case ctx.Err() == nil && err.Error() != b.failure:
 		b.failure = err.Error()
-		n.log.Warn("forward rule for IPv6 failed, will retry", "backend", b.String(), "err", err)
+		ipt.log.Warn("forward rule for IPv6 failed, will retry", "backend", b.String(), "err", err)
 	}
 	return nil
 }
 
-func (n *Network) forwardBackend(ctx context.Context, b *backend, want exception, remove bool) error {
+func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exception, remove bool) error {
 	ctx, cancel := context.WithTimeout(ctx, iptablesTimeout)
 	defer cancel()
-	active, err := n.active(b)
+	active, err := ipt.active(b)
 	if err != nil || !active {
 		return err
 	}
 	list, restore, ok := b.programs(ctx)
 	if !ok {
 		if !b.warned {
-			n.log.Warn("an iptables table exists, but the iptables command is missing; a FORWARD policy of DROP would block containers", "backend", b.name, "program", b.program)
+			ipt.log.Warn("an iptables table exists, but the iptables command is missing; a FORWARD policy of DROP would block containers", "backend", b.name, "program", b.program)
 		}
 		b.warned = true
 		return nil
 	}
-	out, err := n.iptables(ctx, "", list, "-w", lockWait, "-S")
+	out, err := ipt.run(ctx, "", list, "-w", lockWait, "-S")
 	if err != nil {
 		return err
 	}
@@ -162,42 +173,55 @@ func (n *Network) forwardBackend(ctx context.Context, b *backend, want exception
 	if input == "" {
 		return nil
 	}
-	if _, err := n.iptables(ctx, input, restore, "-w", lockWait, "--noflush"); err != nil {
+	if _, err := ipt.run(ctx, input, restore, "-w", lockWait, "--noflush"); err != nil {
 		return err
 	}
-	n.log.Info("forward rule changed", "backend", b.name, "program", b.program, "rules", input)
-	if !remove && !b.clean && n.ensured.Load() {
-		n.cfg.OnRepair("forward rule", b.String())
+	ipt.log.Info("forward rule changed", "backend", b.name, "program", b.program, "rules", input)
+	if !remove && !b.clean && ipt.ensured.Load() {
+		ipt.cfg.OnRepair("forward rule", b.String())
 	}
 	return nil
 }
 
 // active reports whether the backend's filter table exists in the host namespace.
 // Asking the legacy program would create it.
-func (n *Network) active(b *backend) (bool, error) {
+func (ipt *iptables) active(b *backend) (bool, error) {
 	if b.name == "nft" {
-		return n.rules.HasChain(b.family, "filter", chainForward)
+		return ipt.filters.keeper.HasChain(b.family, "filter", chainForward)
 	}
-	return n.legacyTable(b.xtables, "filter")
+	return ipt.legacyTable(b.xtables, "filter")
+}
+
+// legacyChanged reports whether legacy iptables' filter table has changed, or with IPv6 that of ip6tables.
+func (ipt *iptables) legacyChanged() (bool, error) {
+	sum, err := ipt.legacySum(iptables4, "filter")
+	if err == nil && ipt.v6.rulesPrefix().IsValid() {
+		var sum6 uint64
+		sum6, err = ipt.legacySum(iptables6, "filter")
+		sum ^= sum6
+	}
+	changed := err == nil && sum != ipt.legacySeen
+	ipt.legacySeen = sum
+	return changed, err
 }
 
 // legacyTable reports whether legacy iptables has the table here.
-func (n *Network) legacyTable(x xtables, table string) (bool, error) {
-	names, err := n.readHostFile("/proc/thread-self/net/" + x.names)
+func (env *env) legacyTable(x xtables, table string) (bool, error) {
+	names, err := env.readHostFile("/proc/thread-self/net/" + x.names)
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil // a kernel without legacy iptables
 	}
 	return slices.Contains(strings.Fields(names), table), err
 }
 
-// iptables runs a program in the host namespace and returns what it printed.
-func (n *Network) iptables(ctx context.Context, input, program string, args ...string) (string, error) {
+// run runs a program in the host namespace and returns what it printed.
+func (env *env) run(ctx context.Context, input, program string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, program, args...)
 	var out, errOut bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &out, &errOut
 	cmd.Env = append(os.Environ(), "LC_ALL=C")
 	// The child inherits the namespace of the thread that starts it.
-	if err := n.inHost(cmd.Run); err != nil {
+	if err := env.inHost(cmd.Run); err != nil {
 		return "", fmt.Errorf("%s: %w: %s", program, err, strings.TrimSpace(errOut.String()))
 	}
 	return out.String(), nil
@@ -219,18 +243,18 @@ const (
 )
 
 // legacySum is the fingerprint of a legacy table, or 0 if there is none.
-func (n *Network) legacySum(x xtables, table string) (uint64, error) {
-	if exists, err := n.legacyTable(x, table); err != nil || !exists {
+func (env *env) legacySum(x xtables, table string) (uint64, error) {
+	if exists, err := env.legacyTable(x, table); err != nil || !exists {
 		return 0, err
 	}
-	return n.legacyFingerprint(x, table)
+	return env.legacyFingerprint(x, table)
 }
 
 // legacyFingerprint condenses a legacy table without its counters. It
 // lets the watch notice a change without starting a program each second. Only
 // called where the table exists: asking for it would create it.
-func (n *Network) legacyFingerprint(x xtables, table string) (sum uint64, err error) {
-	err = n.inHost(func() error {
+func (env *env) legacyFingerprint(x xtables, table string) (sum uint64, err error) {
+	err = env.inHost(func() error {
 		fd, err := unix.Socket(x.domain, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.IPPROTO_RAW)
 		if err != nil {
 			return fmt.Errorf("legacy iptables: %w", err)
@@ -248,15 +272,14 @@ func (n *Network) legacyFingerprint(x xtables, table string) (sum uint64, err er
 		if err := getsockopt(fd, x.level, iptGetEntries, entries); err != nil {
 			return err
 		}
-		sum = x.hashEntries(n.seed, entries[iptEntriesHeader:])
+		sum = x.hashEntries(entries[iptEntriesHeader:])
 		return nil
 	})
 	return sum, err
 }
 
-func (x xtables) hashEntries(seed maphash.Seed, b []byte) uint64 {
-	var h maphash.Hash
-	h.SetSeed(seed)
+func (x xtables) hashEntries(b []byte) uint64 {
+	h := fnv.New64a()
 	entryLen := (x.header+iptEntryCounters+7)&^7 + iptCountersLen
 	for len(b) >= entryLen {
 		next := int(binary.NativeEndian.Uint16(b[x.header+iptEntryNext:]))

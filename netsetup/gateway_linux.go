@@ -22,7 +22,10 @@ const lastResortMetric = 1<<32 - 2
 // gateway is the node's part of routed mode: the address RoutedGateway, and a last resort for each
 // routed subnet. See routedPath.
 type gateway struct {
-	n     *Network
+	*env
+	table   *table
+	filters *filters
+
 	known atomic.Bool  // sync has succeeded: what is wrong now is a repair
 	turns atomic.Int64 // counts what may have taken routes along
 	// unrouted are the subnets of named networks whose last resort the kernel has refused.
@@ -33,14 +36,13 @@ type gateway struct {
 
 // needed reports whether the node has a routed subnet, or endpoints that are left of one.
 func (g *gateway) needed() bool {
-	return slices.ContainsFunc(g.n.networks.Load().all, func(w localNetwork) bool { return w.routed && w.Subnet.IsValid() }) ||
-		g.n.table.any(func(p *port) bool { return p.Routed })
+	return slices.ContainsFunc(g.filters.networks.Load().all, func(w localNetwork) bool { return w.routed && w.Subnet.IsValid() }) ||
+		g.table.any(func(ep *endpoint) bool { return ep.Routed })
 }
 
 // sync adds the gateway address and the last resorts. syncMu is held.
 func (g *gateway) sync(c *nlx.Conn) error {
-	n := g.n
-	known, subnets := g.known.Load(), n.networks.Load().subnets(true)
+	known, subnets := g.known.Load(), g.filters.networks.Load().subnets(true)
 	if !slices.Equal(subnets, g.served) {
 		if err := delLastResorts(c, subnets); err != nil {
 			return fmt.Errorf("remove the routes of earlier subnets: %w", err)
@@ -50,7 +52,7 @@ func (g *gateway) sync(c *nlx.Conn) error {
 	case err == nil:
 		g.turns.Add(1) // the routes that name it have gone with it
 		if known {
-			n.repaired("gateway", RoutedGateway.String())
+			g.repaired("gateway", RoutedGateway.String())
 		}
 	case !errors.Is(err, unix.EEXIST):
 		return fmt.Errorf("add gateway address %s: %w", RoutedGateway, err)
@@ -62,13 +64,13 @@ func (g *gateway) sync(c *nlx.Conn) error {
 	for _, s := range subnets {
 		switch err := c.RouteAdd(lastResort(s).Netlink()); {
 		case err == nil && slices.Contains(g.served, s):
-			n.repaired("unreachable route", s.String())
+			g.repaired("unreachable route", s.String())
 		case ignoreErrno(err, unix.EEXIST) != nil:
 			unrouted[s] = fmt.Errorf("add unreachable route %s: %w", s, err)
 		}
 	}
-	err := unrouted[n.cfg.Subnet]
-	delete(unrouted, n.cfg.Subnet)
+	err := unrouted[g.cfg.Subnet]
+	delete(unrouted, g.cfg.Subnet)
 	g.unrouted.Store(&unrouted) // a named network fails alone
 	if err != nil {
 		return err

@@ -110,8 +110,8 @@ func (g *guard) admits(addr netip.Addr) bool {
 	return false
 }
 
-// dismiss takes the rights of links that are gone, in one transaction.
-func (g *guard) dismiss(indexes ...int) error {
+// revoke takes the rights of links that are gone, in one transaction.
+func (g *guard) revoke(indexes ...int) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	keys := make(map[string][]string) // by set

@@ -64,7 +64,7 @@ func TestLookGuard(t *testing.T) {
 			if after := b.host.Run(t, "nft", "-a", "list", "ruleset"); after != before {
 				t.Errorf("%s: the look changed\n%s\nto\n%s", tt.name, before, after)
 			}
-			if err := b.n.syncGuard(t.Context()); err != nil {
+			if err := b.n.filters.syncGuard(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			if got := b.lookGuard(); !got.Complete() {

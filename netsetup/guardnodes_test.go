@@ -15,10 +15,10 @@ func TestGuardNodesAgain(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, func(c *Config) { c.AgentPorts = agentPorts }).ensure()
 	ports := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.2:9640")}
-	if err := b.n.syncGuard(t.Context()); err != nil {
+	if err := b.n.filters.syncGuard(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	g := b.n.guard
+	g := b.n.filters.guard
 	good := g.tables
 	g.tables = slices.Clone(good)
 	sets := g.tables[0].Sets

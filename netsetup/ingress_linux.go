@@ -33,31 +33,35 @@ func (n *Network) SetIngress(ctx context.Context, in Ingress) error {
 	if err := in.validate(); err != nil {
 		return err
 	}
-	n.ingress.mu.Lock()
-	defer n.ingress.mu.Unlock()
-	if !n.ingress.pending.Load() && reflect.DeepEqual(in, n.ingress.want) && len(in.Networks) > 0 {
+	return n.filters.setIngress(ctx, in)
+}
+
+func (fs *filters) setIngress(ctx context.Context, in Ingress) error {
+	fs.ingress.mu.Lock()
+	defer fs.ingress.mu.Unlock()
+	if !fs.ingress.pending.Load() && reflect.DeepEqual(in, fs.ingress.want) && len(in.Networks) > 0 {
 		return nil
 	}
-	n.ingress.want = in.clone()
-	return n.syncIngressLocked(ctx)
+	fs.ingress.want = in.clone()
+	return fs.syncIngressLocked(ctx)
 }
 
 // retryIngress applies what SetIngress could not.
-func (n *Network) retryIngress(ctx context.Context) error {
-	if !n.ingress.pending.Load() {
+func (fs *filters) retryIngress(ctx context.Context) error {
+	if !fs.ingress.pending.Load() {
 		return nil
 	}
-	n.ingress.mu.Lock()
-	defer n.ingress.mu.Unlock()
-	return n.syncIngressLocked(ctx)
+	fs.ingress.mu.Lock()
+	defer fs.ingress.mu.Unlock()
+	return fs.syncIngressLocked(ctx)
 }
 
-func (n *Network) syncIngressLocked(ctx context.Context) error {
-	err := errors.Join(ctx.Err(), n.discardSavedOnce())
+func (fs *filters) syncIngressLocked(ctx context.Context) error {
+	err := errors.Join(ctx.Err(), fs.discardSavedOnce())
 	if err == nil {
-		err = n.ingress.write(n.cfg)
+		err = fs.ingress.write(fs.cfg)
 	}
-	n.ingress.pending.Store(err != nil)
+	fs.ingress.pending.Store(err != nil)
 	if err != nil {
 		return fmt.Errorf("limit connections from outside the cluster: nftables table %s: %w", ingressName, err)
 	}

@@ -31,7 +31,7 @@ func (n *Network) Inhabited(ctx context.Context, owner ipam.Owner) (bool, error)
 	if err := n.load(ctx); err != nil {
 		return false, err
 	}
-	p, ok := n.table.get(owner)
+	ep, ok := n.table.get(owner)
 	if !ok {
 		return false, nil
 	}
@@ -40,7 +40,7 @@ func (n *Network) Inhabited(ctx context.Context, owner ipam.Owner) (bool, error)
 		return false, err
 	}
 	defer n.release(c)
-	l, ok, err := ownLink(c, p.HostIndex, owner)
+	l, ok, err := ownLink(c, ep.HostIndex, owner)
 	if err != nil {
 		return false, fmt.Errorf("find processes in the namespace of %s: %w", owner, err)
 	}
@@ -105,11 +105,11 @@ func (n *Network) EndpointIn(ctx context.Context, ns *Namespace) (Endpoint, bool
 // EndpointsIn returns the endpoints that lead to the namespace, whoever owns them.
 // It lists the host's links: it is for the rare cases, not for every attach.
 func (n *Network) EndpointsIn(ctx context.Context, ns *Namespace) (all []Endpoint, err error) {
-	err = n.withNetNsID(ctx, ns, func(c *nlx.Conn, id int) error {
+	err = n.links.withNetNsID(ctx, ns, func(c *nlx.Conn, id int) error {
 		links, err := c.LinkList()
 		for _, l := range links {
-			if p, ok := portOf(l); ok && l.NetNsID == id {
-				all = append(all, p.Endpoint)
+			if ep, ok := endpointOf(l); ok && l.NetNsID == id {
+				all = append(all, ep.Endpoint)
 			}
 		}
 		return err
@@ -119,12 +119,12 @@ func (n *Network) EndpointsIn(ctx context.Context, ns *Namespace) (all []Endpoin
 
 // LeadsTo reports whether the owner's endpoint is in the namespace. It lists nothing.
 func (n *Network) LeadsTo(ctx context.Context, owner ipam.Owner, ns *Namespace) (leads bool, err error) {
-	p, ok := n.table.get(owner)
+	ep, ok := n.table.get(owner)
 	if !ok {
 		return false, nil
 	}
-	err = n.withNetNsID(ctx, ns, func(c *nlx.Conn, id int) error {
-		l, own, err := ownLink(c, p.HostIndex, owner)
+	err = n.links.withNetNsID(ctx, ns, func(c *nlx.Conn, id int) error {
+		l, own, err := ownLink(c, ep.HostIndex, owner)
 		leads = own && l.NetNsID == id
 		return err
 	})
@@ -133,15 +133,15 @@ func (n *Network) LeadsTo(ctx context.Context, owner ipam.Owner, ns *Namespace) 
 
 // withNetNsID calls fn with the id by which the host knows a namespace, if it has one. Without
 // an id, no link of the host leads there.
-func (n *Network) withNetNsID(ctx context.Context, ns *Namespace, fn func(c *nlx.Conn, id int) error) error {
+func (ls *endpointLinks) withNetNsID(ctx context.Context, ns *Namespace, fn func(c *nlx.Conn, id int) error) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	c, err := n.conn()
+	c, err := ls.conn()
 	if err != nil {
 		return err
 	}
-	defer n.release(c)
+	defer ls.release(c)
 	id, err := c.GetNetNsIdByFd(int(ns.file.Fd()))
 	if err != nil {
 		return fmt.Errorf("get id of namespace %s: %w", ns.id, err)

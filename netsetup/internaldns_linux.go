@@ -26,11 +26,11 @@ const (
 // internal networks reach that port: another server would forward their queries. It is
 // idempotent, and may come before Ensure. After an error, call it again.
 func (n *Network) SetOwnDNS(ctx context.Context, own bool) error {
-	n.ownDNS.Store(own)
-	if !n.modeChecked.Load() || !n.networks.Load().isolated() {
+	n.filters.ownDNS.Store(own)
+	if !n.modeChecked.Load() || !n.filters.networks.Load().isolated() {
 		return nil
 	}
-	if err := n.syncFilter(ctx); err != nil {
+	if err := n.forwarding.sync(ctx); err != nil {
 		return fmt.Errorf("DNS rules of internal networks: %w", err)
 	}
 	return nil

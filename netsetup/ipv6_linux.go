@@ -36,14 +36,30 @@ type ipv6State struct {
 	host   atomic.Pointer[ipv6Host]   // nil: the host is not set up; changed under syncMu
 	status atomic.Pointer[IPv6Status]
 
-	bridgeTurns atomic.Int64 // counts repairs of the bridge's sysctls
-	canForce    bool         // the kernel has force_forwarding
+	canForce bool // the kernel has force_forwarding
 
 	// endpoints orders changes of endpoints' IPv6. Attach and Forget hold it for reading; a change of
 	// the status and a repair hold it for writing. It is not taken under syncMu.
 	endpoints sync.RWMutex
+}
 
-	mu         sync.Mutex // one syncIPv6 at a time; guards the rest
+func newIPv6State() *ipv6State {
+	return &ipv6State{canForce: exists(sysctlConf6("all", forceForwarding))}
+}
+
+// ipv6Switch switches IPv6 on and off. The other parts only read ipv6State.
+type ipv6Switch struct {
+	*env
+	table      *table
+	v6         *ipv6State
+	filters    *filters
+	forwarding *forwarding
+	iptables   *iptables
+	ports      *publishing
+	bridge     *bridge
+	links      *endpointLinks
+
+	mu         sync.Mutex // one sync at a time; guards the rest
 	recalled   bool       // recallIPv6 is done
 	rulesStale bool       // the tables may not be those for rulesPrefix
 }
@@ -56,13 +72,15 @@ func loadOrZero[T any](p *atomic.Pointer[T]) (v T) {
 }
 
 // rulesPrefix returns the prefix for which the tables are generated; zero: they drop containers' IPv6.
-func (n *Network) rulesPrefix() ula.Prefix { return loadOrZero(&n.v6.rules) }
+func (v *ipv6State) rulesPrefix() ula.Prefix { return loadOrZero(&v.rules) }
 
 // endpointPrefix returns the prefix in which endpoints get addresses.
-func (n *Network) endpointPrefix() ula.Prefix { return ula.From(n.IPv6().Prefix) }
+func (v *ipv6State) endpointPrefix() ula.Prefix { return ula.From(v.current().Prefix) }
+
+func (v *ipv6State) current() IPv6Status { return loadOrZero(&v.status) }
 
 // IPv6 returns the node's IPv6 status.
-func (n *Network) IPv6() IPv6Status { return loadOrZero(&n.v6.status) }
+func (n *Network) IPv6() IPv6Status { return n.v6.current() }
 
 // SetIPv6 gives the node and its endpoints addresses in a unique local /96, or with the zero
 // Prefix takes them away. IPv4 is not affected, also not by an error.
@@ -78,39 +96,39 @@ func (n *Network) SetIPv6(ctx context.Context, prefix netip.Prefix) error {
 	if p.Prefix() != prefix {
 		return fmt.Errorf("%w: IPv6 prefix %s is no unique local /%d", ErrInvalid, prefix, ula.Bits)
 	}
-	if old := n.v6.wanted.Swap(&p); old != nil && *old == p && n.IPv6().Prefix == prefix && n.IPv6().Reason == "" {
+	if old := n.v6.wanted.Swap(&p); old != nil && *old == p && n.v6.current().Prefix == prefix && n.v6.current().Reason == "" {
 		return nil
 	}
-	return errors.Join(n.guard.rewrite(), n.syncIPv6(ctx))
+	return errors.Join(n.filters.guard.rewrite(), n.ipv6.sync(ctx))
 }
 
-// syncIPv6 brings the kernel to what SetIPv6 was told, or repairs it. With IPv6 off it sends no request.
-func (n *Network) syncIPv6(ctx context.Context) error {
-	n.v6.mu.Lock()
-	defer n.v6.mu.Unlock()
-	if !n.ensured.Load() {
+// sync brings the kernel to what SetIPv6 was told, or repairs it. With IPv6 off it sends no request.
+func (sw *ipv6Switch) sync(ctx context.Context) error {
+	sw.mu.Lock()
+	defer sw.mu.Unlock()
+	if !sw.ensured.Load() {
 		return nil
 	}
 	var status IPv6Status
-	want := loadOrZero(&n.v6.wanted)
+	want := loadOrZero(&sw.v6.wanted)
 	if want.IsValid() {
-		if status.Reason = n.ipv6Disabled(); status.Reason != "" {
+		if status.Reason = sw.disabledReason(); status.Reason != "" {
 			want, status.Disabled = ula.Prefix{}, true
 		}
 	}
 	var err error
-	_, blocked := n.rules.IPv6() // the kernel has refused a change of the tables because of IPv6
-	if have := n.rulesPrefix(); have.IsValid() && (have != want || blocked != nil) {
-		err = n.stopIPv6(ctx, have)
+	_, blocked := sw.filters.keeper.IPv6() // the kernel has refused a change of the tables because of IPv6
+	if have := sw.v6.rulesPrefix(); have.IsValid() && (have != want || blocked != nil) {
+		err = sw.stop(ctx, have)
 	}
-	if err == nil && (n.v6.rulesStale || want != n.rulesPrefix()) {
-		err = n.setRulesPrefix(ctx, want)
+	if err == nil && (sw.rulesStale || want != sw.v6.rulesPrefix()) {
+		err = sw.setRulesPrefix(ctx, want)
 	}
 	if err == nil && want.IsValid() {
-		err = n.startIPv6(ctx, want)
+		err = sw.start(ctx, want)
 	}
-	if status.Prefix = n.IPv6().Prefix; status.Prefix.IsValid() {
-		status.Forwarding = loadOrZero(&n.v6.host).forwarding
+	if status.Prefix = sw.v6.current().Prefix; status.Prefix.IsValid() {
+		status.Forwarding = loadOrZero(&sw.v6.host).forwarding
 	}
 	if err != nil && want.IsValid() {
 		// An interrupted listing or a shutdown says nothing about a prefix that is in force.
@@ -118,79 +136,79 @@ func (n *Network) syncIPv6(ctx context.Context) error {
 			status.Reason = "IPv6 setup failed: " + brief(err)
 		}
 	}
-	n.setIPv6Status(status)
+	sw.setStatus(status)
 	return err
 }
 
 // setRulesPrefix makes the tables hold for a prefix. If the kernel refuses that, they are written
-// without IPv6 again. v6.mu is held.
-func (n *Network) setRulesPrefix(ctx context.Context, p ula.Prefix) error {
-	n.v6.rules.Store(&p)
-	err := n.syncIPv6Rules(ctx)
-	n.v6.rulesStale = err != nil
+// without IPv6 again. sw.mu is held.
+func (sw *ipv6Switch) setRulesPrefix(ctx context.Context, p ula.Prefix) error {
+	sw.v6.rules.Store(&p)
+	err := sw.syncRules(ctx)
+	sw.rulesStale = err != nil
 	if err != nil && p.IsValid() {
-		return errors.Join(err, n.setRulesPrefix(ctx, ula.Prefix{}))
+		return errors.Join(err, sw.setRulesPrefix(ctx, ula.Prefix{}))
 	}
 	return err
 }
 
-// startIPv6 sets up the host and then the endpoints, or repairs the host. The tables hold for the
-// prefix. v6.mu is held.
-func (n *Network) startIPv6(ctx context.Context, p ula.Prefix) error {
+// start sets up the host and then the endpoints, or repairs the host. The tables hold for the
+// prefix. sw.mu is held.
+func (sw *ipv6Switch) start(ctx context.Context, p ula.Prefix) error {
 	var changed bool
-	err := n.shared(ctx, func(c *nlx.Conn) (err error) {
-		changed, err = n.syncIPv6Host(c, p)
+	err := sw.shared(ctx, func(c *nlx.Conn) (err error) {
+		changed, err = sw.syncHost(c, p)
 		return err
 	})
-	if err != nil || !changed && n.endpointPrefix() == p {
+	if err != nil || !changed && sw.v6.endpointPrefix() == p {
 		return err
 	}
-	n.setIPv6Status(IPv6Status{Prefix: p.Prefix(), Forwarding: loadOrZero(&n.v6.host).forwarding})
-	return n.syncIPv6Endpoints(ctx)
+	sw.setStatus(IPv6Status{Prefix: p.Prefix(), Forwarding: loadOrZero(&sw.v6.host).forwarding})
+	return sw.links.repairAllIPv6(ctx)
 }
 
-// stopIPv6 undoes startIPv6 in reverse order, and then the tables. v6.mu is held.
-func (n *Network) stopIPv6(ctx context.Context, p ula.Prefix) error {
-	n.setIPv6Status(IPv6Status{})
-	if err := n.syncIPv6Endpoints(ctx); err != nil { // no reason to keep the host open; the audit tries again
-		n.log.Warn("endpoints keep their IPv6 addresses, will retry", "err", brief(err))
+// stop undoes startIPv6 in reverse order, and then the tables. sw.mu is held.
+func (sw *ipv6Switch) stop(ctx context.Context, p ula.Prefix) error {
+	sw.setStatus(IPv6Status{})
+	if err := sw.links.repairAllIPv6(ctx); err != nil { // no reason to keep the host open; the audit tries again
+		sw.log.Warn("endpoints keep their IPv6 addresses, will retry", "err", brief(err))
 	}
-	if err := n.shared(ctx, n.removeIPv6Host); err != nil {
+	if err := sw.shared(ctx, sw.removeHost); err != nil {
 		return err
 	}
 	// Forget does not cover IPv6 while it is off, and the addresses may come back with other owners.
-	if err := n.forgetFlowsIn(p.Prefix()); err != nil {
-		n.log.Warn("IPv6 connections may linger", "err", err)
+	if err := sw.forgetFlowsIn(p.Prefix()); err != nil {
+		sw.log.Warn("IPv6 connections may linger", "err", err)
 	}
-	return n.setRulesPrefix(ctx, ula.Prefix{})
+	return sw.setRulesPrefix(ctx, ula.Prefix{})
 }
 
-// setIPv6Status publishes a status. When it returns, no Attach uses an earlier prefix any more, and
-// the table has the ports of those that did. v6.mu is held.
-func (n *Network) setIPv6Status(s IPv6Status) {
-	before := n.IPv6()
+// setStatus publishes a status. When it returns, no Attach uses an earlier prefix any more, and
+// the table has the ports of those that did. sw.mu is held.
+func (sw *ipv6Switch) setStatus(s IPv6Status) {
+	before := sw.v6.current()
 	if s == before {
 		return
 	}
-	n.v6.endpoints.Lock()
-	n.v6.status.Store(&s)
-	n.v6.endpoints.Unlock()
+	sw.v6.endpoints.Lock()
+	sw.v6.status.Store(&s)
+	sw.v6.endpoints.Unlock()
 	switch {
 	case s.Disabled:
-		n.log.Warn("containers on this node get no IPv6 addresses", "reason", s.Reason)
+		sw.log.Warn("containers on this node get no IPv6 addresses", "reason", s.Reason)
 	case s.Prefix != before.Prefix:
-		n.log.Info("IPv6 switched", "prefix", ula.From(s.Prefix).String())
+		sw.log.Info("IPv6 switched", "prefix", ula.From(s.Prefix).String())
 	}
-	n.cfg.OnIPv6Status()
+	sw.cfg.OnIPv6Status()
 	if !s.Prefix.IsValid() && s.Reason != before.Reason || !before.Prefix.IsValid() && before.Reason != "" {
-		for _, p := range n.table.all() { // each shows the node's reason
-			n.cfg.OnIPv6Endpoint(p.Owner)
+		for _, ep := range sw.table.all() { // each shows the node's reason
+			sw.cfg.OnIPv6Endpoint(ep.Owner)
 		}
 	}
 }
 
-func (n *Network) forgetFlowsIn(prefix netip.Prefix) error {
-	c, err := nlx.Dial(n.hostNS(), unix.NETLINK_NETFILTER)
+func (sw *ipv6Switch) forgetFlowsIn(prefix netip.Prefix) error {
+	c, err := nlx.Dial(sw.hostNS(), unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
 	}

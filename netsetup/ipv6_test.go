@@ -33,7 +33,7 @@ func TestIPv6Switch(t *testing.T) {
 		before, stop := b.hostIPv6(), traffic(t, one, two)
 		for _, p := range []ula.Prefix{prefixA, prefixB} {
 			b.switchIPv6(p).expectIPv6(p, one, two, named)
-			one.reaches6(two.addrIn(p), lanRouter6, b.n.hostAddr(p).String())
+			one.reaches6(two.addrIn(p), lanRouter6, b.n.cfg.hostAddr6(p).String())
 			named.reaches6(lanRouter6)
 			b.host.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, named.addrIn(p))
 		}
@@ -249,7 +249,7 @@ func TestIPv6Repair(t *testing.T) {
 		for _, damage := range []string{
 			"ip -6 route del " + c.addrIn(prefixA),
 			"ip -6 neigh del " + c.addrIn(prefixA) + " dev " + link,
-			"ip -6 address del " + b.n.hostAddr(prefixA).String() + "/128 dev lo",
+			"ip -6 address del " + b.n.cfg.hostAddr6(prefixA).String() + "/128 dev lo",
 			"sysctl net.ipv6.conf." + link + ".disable_ipv6=1",
 			"sysctl net.ipv6.conf.all.forwarding=0",
 			"ip link set " + link + " down",
@@ -333,13 +333,13 @@ func TestIPv6NotOnHost(t *testing.T) {
 		b.expectHostIPv6(before, "while it is disabled")
 
 		b.host.Run(t, "sysctl", "net.ipv6.conf.all.disable_ipv6=0")
-		wait.Until(t, "IPv6 comes", func() error { return errors.Join(b.hasIPv6(c, prefixA), c.ping(b.n.hostAddr(prefixA).String())) })
+		wait.Until(t, "IPv6 comes", func() error { return errors.Join(b.hasIPv6(c, prefixA), c.ping(b.n.cfg.hostAddr6(prefixA).String())) })
 		b.host.Run(t, "sysctl", "net.ipv6.conf.all.disable_ipv6=1")
 		wait.Until(t, "IPv6 goes", func() error { return without("disabled on the host") })
 		b.expectHostIPv6(before, "after it was disabled again")
 
 		b = newBed(t, mode)
-		b.n.ipv6 = false
+		b.n.hasIPv6 = false
 		c = b.switchIPv6(prefixA).ensure().attach("172.16.0.2")
 		if err := without("kernel has no IPv6"); err != nil {
 			t.Error(err)

@@ -31,8 +31,8 @@ const (
 	reasonNotAttached = "the endpoint gets its IPv6 address when it is attached again"
 )
 
-// portIPv6 is what an endpoint has of IPv6.
-type portIPv6 struct {
+// endpointIPv6 is what an endpoint has of IPv6.
+type endpointIPv6 struct {
 	addr       netip.Addr // on the container's end; it may be left over from an earlier prefix
 	reason     string     // why that is not the one that it should have
 	portsStale bool       // its published ports have failed to follow addr
@@ -41,24 +41,28 @@ type portIPv6 struct {
 // EndpointIPv6 returns the IPv6 address of an owner's interface, or why it has none although
 // IPv6 is on. It makes no system call.
 func (n *Network) EndpointIPv6(o ipam.Owner) (addr netip.Addr, reason string) {
-	p, ok := n.table.get(o)
-	switch status := n.IPv6(); {
+	return n.links.ipv6Of(o)
+}
+
+func (ls *endpointLinks) ipv6Of(o ipam.Owner) (addr netip.Addr, reason string) {
+	ep, ok := ls.table.get(o)
+	switch status := ls.v6.current(); {
 	case !ok:
 		return netip.Addr{}, ""
 	case !status.Prefix.IsValid():
 		return netip.Addr{}, status.Reason
-	case status.Prefix.Contains(p.ipv6.addr):
-		return p.ipv6.addr, ""
-	case p.ipv6.reason == "":
+	case status.Prefix.Contains(ep.ipv6.addr):
+		return ep.ipv6.addr, ""
+	case ep.ipv6.reason == "":
 		return netip.Addr{}, reasonNotAttached
 	}
-	return netip.Addr{}, p.ipv6.reason
+	return netip.Addr{}, ep.ipv6.reason
 }
 
 // endpoint6 changes the IPv6 of one endpoint. Its user holds ipv6State.endpoints.
 type endpoint6 struct {
-	n *Network
-	port
+	links *endpointLinks
+	endpoint
 	link        nlx.Link // the host's end
 	host, guest *nlx.Conn
 	fresh       bool // the pair was just made, so there is nothing to remove
@@ -66,8 +70,8 @@ type endpoint6 struct {
 
 // sync gives the endpoint its address in the prefix in force, or none. An endpoint that cannot have
 // all of IPv6 gets nothing of it, so that no connection hangs.
-func (e *endpoint6) sync() portIPv6 {
-	prefix := e.n.endpointPrefix()
+func (e *endpoint6) sync() endpointIPv6 {
+	prefix := e.links.v6.endpointPrefix()
 	want, reason := prefix.Addr(e.Addr), ""
 	if want.IsValid() {
 		reason = e.obstacle()
@@ -75,7 +79,7 @@ func (e *endpoint6) sync() portIPv6 {
 	if want.IsValid() && reason == "" {
 		err := e.add(prefix)
 		if err == nil {
-			return portIPv6{addr: want}
+			return endpointIPv6{addr: want}
 		}
 		if reason = err.Error(); errors.Is(err, unix.EACCES) || !e.fresh {
 			reason = e.explain(err)
@@ -83,15 +87,15 @@ func (e *endpoint6) sync() portIPv6 {
 		e.fresh = false
 	}
 	if e.fresh {
-		return portIPv6{reason: reason}
+		return endpointIPv6{reason: reason}
 	}
 	if err := errors.Join(e.removeHostEntries(e.ipv6.addr, want), e.prune(netip.Addr{}, nil)); err != nil {
-		e.n.log.Warn("IPv6 address not removed, will retry", "owner", e.Owner, "err", brief(err))
+		e.links.log.Warn("IPv6 address not removed, will retry", "owner", e.Owner, "err", brief(err))
 		if !want.IsValid() {
 			return e.ipv6
 		}
 	}
-	return portIPv6{reason: reason}
+	return endpointIPv6{reason: reason}
 }
 
 // obstacle returns why the host cannot give the endpoint an address; "" if it can.
@@ -100,7 +104,7 @@ func (e *endpoint6) obstacle() string {
 	case e.NSID == NSID{}: // attached by an earlier process: its routes are not known
 		return reasonNotAttached
 	case !e.Routed:
-		return mtuObstacle(min(e.mtu, e.n.MTU()))
+		return mtuObstacle(min(e.mtu, e.links.node.currentMTU()))
 	}
 	return mtuObstacle(e.mtu)
 }
@@ -139,9 +143,9 @@ func (e *endpoint6) add(prefix ula.Prefix) error {
 	}
 	gatewayMAC := hostMACFor(e.Addr)
 	if !e.Routed {
-		gatewayMAC = e.n.bridge.hardware()
+		gatewayMAC = e.links.node.bridge.hardware()
 	}
-	networks, spec := e.n.networks.Load(), Spec{DefaultRoute: e.defaultRoute, Multihomed: e.multihomed, Position: e.position}
+	networks, spec := e.links.filters.networks.Load(), Spec{DefaultRoute: e.defaultRoute, Multihomed: e.multihomed, Position: e.position}
 	routes := networks.containerRoutes6(spec, networks.of(e.Addr), prefix, peer)
 	batch := []nlx.Message{nlx.MarkedAddr{Index: peer, Addr: addr, Mark: protocol}.Add(), nlx.SetNeighbour(peer, IPv6Gateway, gatewayMAC, protocol)}
 	for _, r := range routes {
@@ -217,19 +221,19 @@ func hostRoute6(index int, addr, src netip.Addr) nlx.TableRoute {
 }
 
 // hostRouteRight reports whether r is the host's route to a port's address in a prefix.
-func (n *Network) hostRouteRight(p port, prefix ula.Prefix, r nlx.Route) bool {
+func (ls *endpointLinks) hostRouteRight(ep endpoint, prefix ula.Prefix, r nlx.Route) bool {
 	r.LinkDown = false
-	return r == hostRoute6(n.neighbourLink(p), prefix.Addr(p.Addr), n.hostAddr(prefix)).Route
+	return r == hostRoute6(ls.neighbourLink(ep), prefix.Addr(ep.Addr), ls.cfg.hostAddr6(prefix)).Route
 }
 
 func (e *endpoint6) addHostEntries(prefix ula.Prefix) error {
-	addr, index := prefix.Addr(e.Addr), e.n.neighbourLink(e.port)
+	addr, index := prefix.Addr(e.Addr), e.links.neighbourLink(e.endpoint)
 	var err error
 	if settings := e.hostSysctls(); len(settings) > 0 {
-		err = e.n.inHost(func() error { return writeSysctls(settings) })
+		err = e.links.inHost(func() error { return writeSysctls(settings) })
 	}
 	if err == nil {
-		err = e.host.Batch(nlx.SetNeighbour(index, addr, e.MAC, protocol), hostRoute6(index, addr, e.n.hostAddr(prefix)).Replace())
+		err = e.host.Batch(nlx.SetNeighbour(index, addr, e.MAC, protocol), hostRoute6(index, addr, e.links.cfg.hostAddr6(prefix)).Replace())
 	}
 	if err != nil {
 		return fmt.Errorf("set up %s: %w", e.link.Name, err)
@@ -245,7 +249,7 @@ func (e *endpoint6) hostSysctls() (settings [][2]string) {
 	if e.link.IPv6.Disabled {
 		settings = enableIPv6(e.link.Name)
 	}
-	if !e.link.IPv6.ForceForwarding && loadOrZero(&e.n.v6.host).forwarding == forceForwarding {
+	if !e.link.IPv6.ForceForwarding && loadOrZero(&e.links.v6.host).forwarding == forceForwarding {
 		settings = append(settings, [2]string{sysctlConf6(e.link.Name, forceForwarding), "1"})
 	}
 	return settings
@@ -258,7 +262,7 @@ func enableIPv6(ifname string) [][2]string {
 }
 
 func (e *endpoint6) removeHostEntries(addrs ...netip.Addr) error {
-	return deleteHostEntries(e.host, e.n.neighbourLink(e.port), addrs)
+	return deleteHostEntries(e.host, e.links.neighbourLink(e.endpoint), addrs)
 }
 
 // deleteHostEntries deletes the host's routes and neighbour entries of IPv6 addresses on a link. It
@@ -274,26 +278,26 @@ func deleteHostEntries(c *nlx.Conn, index int, addrs []netip.Addr) error {
 }
 
 // attachIPv6 returns what the attached port has of IPv6. With IPv6 off it sends no request.
-func (a *attachment) attachIPv6(p port) portIPv6 {
-	if !a.n.ipv6 || !p.ipv6.addr.IsValid() && !a.n.endpointPrefix().IsValid() && !(a.t.Adopted && loadOrZero(&a.n.v6.wanted).IsValid()) {
-		return portIPv6{}
+func (a *attachment) attachIPv6(ep endpoint) endpointIPv6 {
+	if !a.links.hasIPv6 || !ep.ipv6.addr.IsValid() && !a.links.v6.endpointPrefix().IsValid() && !(a.t.Adopted && loadOrZero(&a.links.v6.wanted).IsValid()) {
+		return endpointIPv6{}
 	}
 	start := time.Now()
-	e := endpoint6{n: a.n, port: p, link: a.hostLink, host: a.host, guest: a.guest, fresh: !a.t.Adopted}
+	e := endpoint6{links: a.links, endpoint: ep, link: a.hostLink, host: a.host, guest: a.guest, fresh: !a.t.Adopted}
 	result := e.sync()
 	a.t.Guest += time.Since(start)
-	return a.n.applyIPv6(p, result)
+	return a.links.applyIPv6(ep, result)
 }
 
 // applyIPv6 opens or closes a port's published ports for IPv6 clients, and logs a new reason why it has
 // no address. It returns what the table is to have.
-func (n *Network) applyIPv6(p port, now portIPv6) portIPv6 {
-	err := n.publishIPv6(p.Addr, n.IPv6().Prefix.Contains(now.addr))
+func (ls *endpointLinks) applyIPv6(ep endpoint, now endpointIPv6) endpointIPv6 {
+	err := ls.ports.publisher().SetIPv6(ep.Addr, ls.v6.current().Prefix.Contains(now.addr))
 	if now.portsStale = err != nil; now.portsStale {
-		n.log.Warn("published ports do not follow the IPv6 address, will retry", "owner", p.Owner, "err", brief(err))
+		ls.log.Warn("published ports do not follow the IPv6 address, will retry", "owner", ep.Owner, "err", brief(err))
 	}
-	if now.reason != "" && now.reason != p.ipv6.reason && now.reason != reasonNotAttached {
-		n.log.Info("endpoint has no IPv6 address", "owner", p.Owner, "reason", now.reason)
+	if now.reason != "" && now.reason != ep.ipv6.reason && now.reason != reasonNotAttached {
+		ls.log.Info("endpoint has no IPv6 address", "owner", ep.Owner, "reason", now.reason)
 	}
 	return now
 }

@@ -205,7 +205,7 @@ func TestIPv6OtherAgents(t *testing.T) {
 		flow{"the agent from the node", here.host.Do, "tcp6", "", "[2001:db8:1::2]:9642", "there " + lanHost6})
 
 	there.host.Run(t, "sysctl", "net.ipv6.conf.lo.disable_ipv6=1")
-	if err := there.n.syncIPv6(t.Context()); err != nil || !there.n.IPv6().Disabled {
+	if err := there.n.ipv6.sync(t.Context()); err != nil || !there.n.IPv6().Disabled {
 		t.Fatalf("%+v, %v", there.n.IPv6(), err)
 	}
 	checkFlows(t, "the other node has declined IPv6",

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/rules"
 )
@@ -41,12 +43,12 @@ func sameLinks(a, b []nlx.Link) bool {
 
 // forwardingSysctl returns the sysctl that we have to use; "" if another program has made the
 // host forward.
-func (n *Network) forwardingSysctl() (name string, err error) {
-	all, err := n.readHostSysctl(sysctlConf6("all", "forwarding"))
+func (fw *forwarding) forwardingSysctl() (name string, err error) {
+	all, err := fw.readHostFile(sysctlConf6("all", "forwarding"))
 	switch {
 	case err != nil:
 		return "", err
-	case all == "0" && n.v6.canForce:
+	case all == "0" && fw.v6.canForce:
 		return forceForwarding, nil
 	case all == "0", all == strconv.Itoa(allOpened):
 		return allForwarding, nil
@@ -69,9 +71,9 @@ func planTransit(sysctl string, h *hostState, before ipv6Transit) (t ipv6Transit
 
 // recallTransit reads what an earlier process has opened. on: it had IPv6 on. If the nftables set is
 // gone then, each interface with force_forwarding counts as ours: it stays restricted. syncMu is held.
-func (n *Network) recallTransit(links []nlx.Link, on bool) error {
-	have, errSet := n.filter.Elements()
-	all, errAll := n.readHostSysctl(sysctlConf6("all", "forwarding"))
+func (fw *forwarding) recallTransit(links []nlx.Link, on bool) error {
+	have, errSet := fw.filters.inet.Elements()
+	all, errAll := fw.readHostFile(sysctlConf6("all", "forwarding"))
 	if err := errors.Join(errSet, errAll); err != nil {
 		return err
 	}
@@ -83,34 +85,34 @@ func (n *Network) recallTransit(links []nlx.Link, on bool) error {
 			t.opened = append(t.opened, l)
 		}
 	}
-	n.fwd.ipv6 = t
+	fw.state.ipv6 = t
 	return nil
 }
 
 // syncTransit makes the uplinks forward by a sysctl, or with "" undoes that. The rule that restricts
 // an interface is in place for as long as it forwards. It reports whether it has switched anything on.
 // syncMu is held.
-func (n *Network) syncTransit(sysctl string, h *hostState) (changed bool, err error) {
-	before := n.fwd.ipv6
+func (fw *forwarding) syncTransit(sysctl string, h *hostState) (changed bool, err error) {
+	before := fw.state.ipv6
 	now := planTransit(sysctl, h, before)
-	if err := n.closeTransit(h.Links, now); err != nil {
+	if err := fw.closeTransit(h.Links, now); err != nil {
 		return false, err
 	}
 	if now.all != before.all || !sameLinks(now.opened, before.opened) {
-		n.fwd.ipv6 = now
-		if err := n.syncTables(n.fwd.opened); err != nil {
-			n.fwd.ipv6 = before
+		fw.state.ipv6 = now
+		if err := fw.filters.syncTables(fw.state.opened, now); err != nil {
+			fw.state.ipv6 = before
 			return false, fmt.Errorf("nftables table %s: %w", tablesName, err)
 		}
 	}
 	opened := func(subject string, repair bool) {
 		if changed = true; repair {
-			n.repaired("forwarding", subject)
+			fw.repaired("forwarding", subject)
 		} else {
-			n.log.Info("IPv6 forwarding switched on", "interface", subject)
+			fw.log.Info("IPv6 forwarding switched on", "interface", subject)
 		}
 	}
-	err = n.inHost(func() error {
+	err = fw.inHost(func() error {
 		if now.all {
 			all, err := readSysctl(sysctlConf6("all", "forwarding"))
 			unfinished := slices.ContainsFunc(h.Links, func(l nlx.Link) bool { return l.IPv6.Forwarding == allOpened })
@@ -133,16 +135,16 @@ func (n *Network) syncTransit(sysctl string, h *hostState) (changed bool, err er
 }
 
 // closeTransit switches off the forwarding that we have switched on, except what keep has. syncMu is held.
-func (n *Network) closeTransit(links []nlx.Link, keep ipv6Transit) error {
-	err := n.inHost(func() error {
+func (fw *forwarding) closeTransit(links []nlx.Link, keep ipv6Transit) error {
+	err := fw.inHost(func() error {
 		var errs []error
 		for _, l := range links {
-			if n.fwd.ipv6.forced(l.Index) && !keep.forced(l.Index) {
+			if fw.state.ipv6.forced(l.Index) && !keep.forced(l.Index) {
 				_, err := setSysctl(sysctlConf6(l.Name, forceForwarding), "0")
 				errs = append(errs, ignoreAbsent(err))
 			}
 		}
-		if n.fwd.ipv6.all && !keep.all {
+		if fw.state.ipv6.all && !keep.all {
 			all, err := readSysctl(sysctlConf6("all", "forwarding"))
 			if all == strconv.Itoa(allOpened) { // or else another program has taken it over
 				err = setAllForwarding("0")
@@ -208,4 +210,30 @@ func ipv6Interfaces() (names []string, err error) {
 		}
 	}
 	return names, err
+}
+
+// observeHost6 is observeHost for IPv6. It also returns the main table.
+func (fw *forwarding) observeHost6(c *nlx.Conn) (*hostState, []nlx.Route, error) {
+	h := &hostState{}
+	var errs [4]error
+	h.Links, errs[0] = c.LinkList()
+	h.Addrs, errs[1] = c.FamilyAddrs(unix.AF_INET6)
+	h.Routes, errs[2] = c.FamilyRoutes(unix.AF_INET6)
+	h.Rules, errs[3] = policyRules6(c)
+	if err := errors.Join(errs[:]...); err != nil {
+		return nil, nil, err
+	}
+	routes, prefix := slices.Clone(h.Routes), fw.v6.rulesPrefix().Prefix()
+	h.Links = slices.DeleteFunc(h.Links, fw.table.isOurLink)
+	// Every interface has a link-local address and its route.
+	h.Addrs = slices.DeleteFunc(h.Addrs, func(a nlx.Addr) bool { return a.Prefix.Addr().IsLinkLocalUnicast() || prefix.Contains(a.Prefix.Addr()) })
+	h.Routes = slices.DeleteFunc(h.Routes, func(r nlx.Route) bool { return r.Dst.Addr().IsLinkLocalUnicast() || r.Dst.Addr().IsMulticast() })
+	h.uplinks = h.Select(fw.cfg.Uplinks)
+	return h, routes, nil
+}
+
+// policyRules6 returns the IPv6 routing rules; none on a kernel without policy routing.
+func policyRules6(c *nlx.Conn) ([]nlx.PolicyRule, error) {
+	list, err := c.FamilyPolicyRules(unix.AF_INET6)
+	return list, ignoreErrno(err, unix.EOPNOTSUPP, unix.EAFNOSUPPORT)
 }

@@ -179,7 +179,7 @@ func TestIPv6ForwardingIsRestored(t *testing.T) {
 		}
 		b.switchIPv6(ula.Prefix{}).expectHostIPv6(off, "after a restart and off")
 
-		b.switchIPv6(prefixA).host.Run(t, "ip", "address", "del", b.n.hostAddr(prefixA).String()+"/128", "dev", "lo")
+		b.switchIPv6(prefixA).host.Run(t, "ip", "address", "del", b.n.cfg.hostAddr6(prefixA).String()+"/128", "dev", "lo")
 		b.nextProcess().ensure().expectHostIPv6(off, "after a restart without the host's address")
 
 		b.switchIPv6(prefixA)

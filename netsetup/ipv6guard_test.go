@@ -85,7 +85,7 @@ func TestIPv6Forged(t *testing.T) {
 		victim := prefixA.Addr(h.web.spec.Addr)
 		for _, guarded := range []bool{true, false} {
 			if !guarded {
-				if err := h.n.guard.remove(); err != nil {
+				if err := h.n.filters.guard.remove(); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -116,7 +116,7 @@ func TestIPv6Uplinks(t *testing.T) {
 	t.Parallel()
 	h := newDualHost(t)
 	h.setIngress(Ingress{Networks: []NetworkIngress{{Prefix: h.cfg.Network, AllowFrom: prefixes("0.0.0.0/0")}}})
-	out, remote, hostAddr := h.lan.Outside, image("172.16.8.2"), h.n.hostAddr(prefixA).String()
+	out, remote, hostAddr := h.lan.Outside, image("172.16.8.2"), h.n.cfg.hostAddr6(prefixA).String()
 	out.Run(t, "sh", "-ec", "ip address add "+remote+" dev lan nodad; ip route add "+prefixA.String()+" via "+lanHost6)
 	h.host.Run(t, "ip", "route", "add", remote, "via", lanRouter6)
 	h.web.reaches6(lanRouter6)
@@ -227,7 +227,7 @@ func TestIPv6Iptables(t *testing.T) {
 			h.web.reaches6(h.other.addrIn(prefixA), lanRouter6, image(peerWeb))
 			h.staged.reaches6(lanRouter6)
 			listed := parseRuleset(h.host.Run(t, program, "-w", "-S"))
-			if again := planForward(listed, h.n.acceptingIPv6(prefixA), false); again != "" {
+			if again := planForward(listed, h.n.iptables.acceptingIPv6(prefixA), false); again != "" {
 				t.Errorf("%s lists the rules otherwise than they were written:\n%s", program, again)
 			}
 			h.switchIPv6(ula.Prefix{})
@@ -249,7 +249,7 @@ func TestIPv6Cleanup(t *testing.T) {
 	h := newDualHost(t)
 	h.publishes("172.16.0.9", ":80", tcp(8080, 80))
 	h.host.Run(t, "ip6tables-nft", "-P", "FORWARD", "DROP")
-	if err := errors.Join(h.n.syncForward(t.Context()), h.nextProcess().n.Cleanup(t.Context())); err != nil {
+	if err := errors.Join(h.n.iptables.sync(t.Context()), h.nextProcess().n.Cleanup(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	if left := nftsave.Save(t, h.host); strings.Contains(strings.ToLower(left), "stellar") {
@@ -263,7 +263,7 @@ func TestIPv6FailsClosed(t *testing.T) {
 	t.Parallel()
 	h := newDualHost(t)
 	serveBoth(t, h.web.in, "web", ":80")
-	section := h.n.rules.Section("stellar-test", func() {}, rules.IPv4)
+	section := h.n.filters.keeper.Section("stellar-test", func() {}, rules.IPv4)
 	refused := rules.Table{Family: rules.IPv4, Chains: []rules.Chain{{Name: "c", Rules: []rules.Rule{
 		rules.NewRule("to no chain", rules.Only(rules.IPv6), rules.Goto("absent")),
 	}}}}

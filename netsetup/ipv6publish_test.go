@@ -174,7 +174,7 @@ func TestIPv6Taken(t *testing.T) {
 			t.Errorf("%s: %v; want taken by %s", mapping, err, holder)
 		}
 	}
-	if left := b.n.publisher().Ports(next.spec.Addr); len(left) > 0 {
+	if left := b.n.ports.publisher().Ports(next.spec.Addr); len(left) > 0 {
 		t.Errorf("refused requests have left %v", left)
 	}
 }

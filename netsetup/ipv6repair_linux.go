@@ -8,8 +8,6 @@ import (
 	"net/netip"
 	"sync"
 
-	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netlink/nl"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
@@ -17,23 +15,23 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// syncIPv6Endpoints brings all endpoints to the prefix in force.
-func (n *Network) syncIPv6Endpoints(ctx context.Context) error {
-	links, err := n.scan(ctx)
+// repairAllIPv6 brings all endpoints to the prefix in force.
+func (ls *endpointLinks) repairAllIPv6(ctx context.Context) error {
+	links, err := ls.scan(ctx)
 	if err != nil {
 		return err
 	}
-	c, err := n.conn()
+	c, err := ls.conn()
 	if err != nil {
 		return err
 	}
-	defer n.release(c)
-	return n.repairIPv6(c, links)
+	defer ls.release(c)
+	return ls.repairIPv6(c, links)
 }
 
 // repairIPv6 compares the IPv6 of the ports among links with the prefix in force, and changes what
 // differs. With IPv6 off it sends no request. It goes on past a failure.
-func (n *Network) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
+func (ls *endpointLinks) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
 	paths := sync.OnceValues(func() (map[int]string, error) {
 		var err error
 		paths := maps.Collect(inhabitedNamespaces(c, &err))
@@ -41,20 +39,20 @@ func (n *Network) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
 	})
 	var errs []error
 	for _, l := range links {
-		p, ok := n.table.at(l.Index)
-		if !ok || p.leaving || l.NetNsID == nlx.NoNSID {
+		ep, ok := ls.table.at(l.Index)
+		if !ok || ep.leaving || l.NetNsID == nlx.NoNSID {
 			continue
 		}
-		if guest := (guestLink{l.NetNsID, l.ParentIndex}); p.guest != guest {
-			n.table.change(l.Index, func(p *port) { p.guest = guest })
+		if guest := (guestLink{l.NetNsID, l.ParentIndex}); ep.guest != guest {
+			ls.table.change(l.Index, func(ep *endpoint) { ep.guest = guest })
 		}
-		e := endpoint6{n: n, port: p, link: l, host: c}
+		e := endpoint6{links: ls, endpoint: ep, link: l, host: c}
 		guestRight, hostRight, err := e.compare()
 		if err == nil && !(guestRight && hostRight) {
 			err = e.repair(paths)
 		}
 		if err == nil && e.awaitsAttach() {
-			n.cfg.OnIPv6Endpoint(p.Owner)
+			ls.cfg.OnIPv6Endpoint(ep.Owner)
 		}
 		// With these errors the link or its namespace goes.
 		if ignoreErrno(err, unix.ENODEV, unix.EINVAL, unix.ENETDOWN) != nil {
@@ -66,20 +64,20 @@ func (n *Network) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
 
 // awaitsAttach reports whether only an Attach can bring the endpoint to the prefix in force.
 func (e *endpoint6) awaitsAttach() bool {
-	_, reason := e.n.EndpointIPv6(e.Owner)
-	p, _ := e.n.table.at(e.HostIndex)
-	return reason == reasonNotAttached || p.ipv6.reason == reasonNotAttached
+	_, reason := e.links.ipv6Of(e.Owner)
+	ep, _ := e.links.table.at(e.HostIndex)
+	return reason == reasonNotAttached || ep.ipv6.reason == reasonNotAttached
 }
 
 // compare reports whether each side is as the table says and as it should be. It needs no socket
 // in the container.
 func (e *endpoint6) compare() (guestRight, hostRight bool, err error) {
-	prefix := e.n.endpointPrefix()
+	prefix := e.links.v6.endpointPrefix()
 	switch want := prefix.Addr(e.Addr); {
 	case e.ipv6.portsStale:
 		return false, true, nil
 	case !want.IsValid():
-		return e.ipv6 == portIPv6{}, true, nil
+		return e.ipv6 == endpointIPv6{}, true, nil
 	case e.ipv6.addr == want:
 		if guestRight, err = e.host.HasAddrIn(e.link.NetNsID, e.link.ParentIndex, want); err != nil {
 			return false, false, err
@@ -101,26 +99,25 @@ func (e *endpoint6) compare() (guestRight, hostRight bool, err error) {
 }
 
 func (e *endpoint6) hostEntriesRight(prefix ula.Prefix) (bool, error) {
-	if e.MAC == nil || e.n.neighbourLink(e.port) == 0 {
+	if e.MAC == nil || e.links.neighbourLink(e.endpoint) == 0 {
 		return true, nil // the guard learns its MAC address first, and syncNode makes the bridge
 	}
 	route, err := e.host.LookupRoute(nlx.Query{Dst: e.ipv6.addr})
 	if err != nil {
 		return false, err
 	}
-	neighbour, err := e.host.NeighGet(e.n.neighbourLink(e.port), e.ipv6.addr)
-	right := e.n.hostRouteRight(e.port, prefix, route.Route) && neighbourRight(e.port, neighbour) && len(e.hostSysctls()) == 0
+	neighbour, err := e.host.NeighGet(e.links.neighbourLink(e.endpoint), e.ipv6.addr)
+	right := e.links.hostRouteRight(e.endpoint, prefix, route.Route) && neighbourRight(e.endpoint, neighbour) && len(e.hostSysctls()) == 0
 	return right, ignoreErrno(err, unix.ENOENT)
 }
 
 // repair compares once more, now that no Attach is at work, and changes what differs.
 func (e *endpoint6) repair(paths func() (map[int]string, error)) error {
-	n := e.n
-	n.v6.endpoints.Lock()
-	defer n.v6.endpoints.Unlock()
+	e.links.v6.endpoints.Lock()
+	defer e.links.v6.endpoints.Unlock()
 	var known, own bool
 	var err error
-	if e.port, known = n.table.at(e.link.Index); !known || e.leaving {
+	if e.endpoint, known = e.links.table.at(e.link.Index); !known || e.leaving {
 		return nil
 	}
 	if e.link, own, err = ownLink(e.host, e.HostIndex, e.Owner); !own {
@@ -131,8 +128,8 @@ func (e *endpoint6) repair(paths func() (map[int]string, error)) error {
 		return err
 	}
 	if guestRight {
-		if err = e.addHostEntries(n.endpointPrefix()); err == nil {
-			n.repaired("endpoint route", e.HostIfname)
+		if err = e.addHostEntries(e.links.v6.endpointPrefix()); err == nil {
+			e.links.repaired("endpoint route", e.HostIfname)
 		}
 		return err
 	}
@@ -140,32 +137,32 @@ func (e *endpoint6) repair(paths func() (map[int]string, error)) error {
 	if err != nil {
 		return err
 	}
-	if now.addr.IsValid() && now == e.ipv6 && n.endpointPrefix().Prefix().Contains(now.addr) {
-		n.repaired("container interface", e.HostIfname)
+	if now.addr.IsValid() && now == e.ipv6 && e.links.v6.endpointPrefix().Prefix().Contains(now.addr) {
+		e.links.repaired("container interface", e.HostIfname)
 	}
-	if now = n.applyIPv6(e.port, now); now != e.ipv6 {
-		n.table.change(e.HostIndex, func(p *port) { p.ipv6 = now })
-		n.cfg.OnIPv6Endpoint(e.Owner)
+	if now = e.links.applyIPv6(e.endpoint, now); now != e.ipv6 {
+		e.links.table.change(e.HostIndex, func(ep *endpoint) { ep.ipv6 = now })
+		e.links.cfg.OnIPv6Endpoint(e.Owner)
 	}
 	return nil
 }
 
 // syncFromHost is sync outside an Attach: it has to find the container's namespace first.
-func (e *endpoint6) syncFromHost(paths func() (map[int]string, error)) (portIPv6, error) {
-	if !e.ipv6.addr.IsValid() && !e.n.endpointPrefix().IsValid() {
-		return portIPv6{}, nil
+func (e *endpoint6) syncFromHost(paths func() (map[int]string, error)) (endpointIPv6, error) {
+	if !e.ipv6.addr.IsValid() && !e.links.v6.endpointPrefix().IsValid() {
+		return endpointIPv6{}, nil
 	}
 	ns := e.openNamespace(e.nsPath)
 	if ns == nil {
 		byID, err := paths()
 		if err != nil {
-			return portIPv6{}, err
+			return endpointIPv6{}, err
 		}
 		ns = e.openNamespace(byID[e.link.NetNsID])
 	}
 	if ns == nil { // it is dying, or only a mount keeps it and the caller's next Attach names that
-		left := portIPv6{addr: e.ipv6.addr, reason: reasonNotAttached}
-		if e.n.endpointPrefix().Prefix().Contains(left.addr) {
+		left := endpointIPv6{addr: e.ipv6.addr, reason: reasonNotAttached}
+		if e.links.v6.endpointPrefix().Prefix().Contains(left.addr) {
 			left.addr = netip.Addr{} // compare has not found it
 		}
 		return left, nil
@@ -173,7 +170,7 @@ func (e *endpoint6) syncFromHost(paths func() (map[int]string, error)) (portIPv6
 	defer func() { _ = ns.Close() }() // it was only read
 	var err error
 	if e.guest, err = nlx.Dial(netns.NsHandle(ns.FD()), unix.NETLINK_ROUTE); err != nil {
-		return portIPv6{}, err
+		return endpointIPv6{}, err
 	}
 	defer e.guest.Close()
 	return e.sync(), nil
@@ -181,7 +178,7 @@ func (e *endpoint6) syncFromHost(paths func() (map[int]string, error)) (portIPv6
 
 // openNamespace opens a path through the gate. It returns nil unless the endpoint leads there.
 func (e *endpoint6) openNamespace(path string) *Namespace {
-	ns, err := e.n.gate.openPath(path)
+	ns, err := e.links.gate.openPath(path)
 	if err != nil {
 		return nil
 	}
@@ -190,44 +187,4 @@ func (e *endpoint6) openNamespace(path string) *Namespace {
 		return nil
 	}
 	return ns
-}
-
-// classifyIPv6 is classify for a notification about IPv6.
-func (w *watch) classifyIPv6(typ uint16, body []byte) {
-	prefix := loadOrZero(&w.n.v6.host).prefix
-	if !prefix.IsValid() {
-		return
-	}
-	holder := func(a netip.Addr) (port, bool) {
-		v4, _ := prefix.IPv4(a)
-		p, ok := w.n.table.holder(v4)
-		return p, ok && p.ipv6.addr == a
-	}
-	var host bool
-	switch typ {
-	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
-		host = nl.DeserializeIfAddrmsg(body).Scope != unix.RT_SCOPE_LINK
-	case unix.RTM_NEWRULE, unix.RTM_DELRULE:
-		host = true
-	case unix.RTM_NEWNETCONF:
-		index, forwarding := nlx.ParseNetconf(body)
-		host = forwarding && index == nlx.NetconfAll
-	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
-		r, ok := nlx.ParseRoute(body)
-		host = ok && r.Default()
-		if p, ok := holder(r.Dst.Addr()); ok && r.Dst.IsSingleIP() && (typ == unix.RTM_DELROUTE || !w.n.hostRouteRight(p, prefix, r)) {
-			w.suspect(p)
-		}
-	case unix.RTM_NEWNEIGH, unix.RTM_DELNEIGH:
-		e, err := netlink.NeighDeserialize(body)
-		if err != nil {
-			return
-		}
-		if p, ok := holder(nlx.IP(e.IP)); ok && (typ == unix.RTM_DELNEIGH || !neighbourRight(p, e)) {
-			w.suspect(p)
-		}
-	}
-	if host {
-		w.note(func(s *news) { s.ipv6 = true })
-	}
 }

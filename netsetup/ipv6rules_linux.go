@@ -33,13 +33,13 @@ var (
 	ipv6LinkLocal = netip.MustParsePrefix("fe80::/10")
 )
 
-// syncIPv6Rules makes all tables hold for rulesPrefix. No lock is held.
-func (n *Network) syncIPv6Rules(ctx context.Context) error {
-	if err := n.rules.SetIPv6(n.rulesPrefix()); err != nil {
+// syncRules makes all tables hold for rulesPrefix. No lock is held.
+func (sw *ipv6Switch) syncRules(ctx context.Context) error {
+	if err := sw.filters.keeper.SetIPv6(sw.v6.rulesPrefix()); err != nil {
 		return err
 	}
-	err := errors.Join(n.publisher().RewriteIPv6(), n.syncFilter(ctx), n.syncForward(ctx))
-	_, blocked := n.rules.IPv6()
+	err := errors.Join(sw.ports.publisher().RewriteIPv6(), sw.forwarding.sync(ctx), sw.iptables.sync(ctx))
+	_, blocked := sw.filters.keeper.IPv6()
 	return errors.Join(err, blocked)
 }
 

@@ -56,7 +56,7 @@ func TestIPv6Counterparts(t *testing.T) {
 		h.ensure()
 		before := h.tables()
 		h.switchIPv6(prefixA)
-		if unused := h.n.rules.Unwritten(); !slices.Equal(unused, []string{blockedName}) {
+		if unused := h.n.filters.keeper.Unwritten(); !slices.Equal(unused, []string{blockedName}) {
 			t.Errorf("this test's host must use every table, and lacks %v", unused)
 		}
 		tables := map[string]string{}

@@ -101,7 +101,7 @@ func TestIsolationRefused(t *testing.T) {
 		if running.pingOnce("172.16.0.2") == nil || first.pingOnce("172.31.240.1") == nil {
 			t.Error("the failed network is not isolated")
 		}
-		_, err := b.n.placementOf(netip.MustParseAddr("172.31.240.2"))
+		_, err := b.n.links.placementOf(netip.MustParseAddr("172.31.240.2"))
 		if !errors.Is(err, unix.EPERM) || !strings.Contains(err.Error(), isolationName) || !errors.Is(b.n.NetworkFault(staging.Prefix), unix.EPERM) {
 			t.Errorf("an address of the failed network: %v", err)
 		}

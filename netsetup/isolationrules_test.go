@@ -71,7 +71,7 @@ type door struct {
 // doorOf is the one by which a container has an address of this node.
 func (b *bed) doorOf(c *container, ifname string, addr netip.Addr) door {
 	b.t.Helper()
-	h, err := b.n.placementOf(addr)
+	h, err := b.n.links.placementOf(addr)
 	if err != nil {
 		b.t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ import (
 // order of their addresses, whichever process attached them. What this process
 // attached comes with MAC and NSID. The list is complete or an error.
 func (n *Network) List(ctx context.Context) ([]Endpoint, error) {
-	links, err := n.scan(ctx)
+	links, err := n.links.scan(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list endpoints: %w", err)
 	}
@@ -26,20 +26,20 @@ func (n *Network) List(ctx context.Context) ([]Endpoint, error) {
 // scan lists the host's links and enters the ports that the table does not know.
 // Ports of owners that are being changed at this moment are left to who changes
 // them, and what is only in the table stays: its end is announced or found out.
-func (n *Network) scan(ctx context.Context) ([]nlx.Link, error) {
+func (ls *endpointLinks) scan(ctx context.Context) ([]nlx.Link, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	c, err := n.conn()
+	c, err := ls.conn()
 	if err != nil {
 		return nil, err
 	}
-	defer n.release(c)
+	defer ls.release(c)
 	links, err := c.LinkList()
 	if err != nil {
 		return nil, err
 	}
-	n.table.merge(links)
+	ls.table.merge(links)
 	return links, nil
 }
 
@@ -65,16 +65,16 @@ func ownLink(c *nlx.Conn, index int, owner ipam.Owner) (l nlx.Link, ok bool, err
 	return l, ours && m.owner == owner, nil
 }
 
-// portOf reads an endpoint from its host link; ok is false for other links.
-func portOf(l nlx.Link) (port, bool) {
+// endpointOf reads an endpoint from its host link; ok is false for other links.
+func endpointOf(l nlx.Link) (endpoint, bool) {
 	m, ours := parseAlias(l.Alias)
 	if !ours || l.Kind != "veth" {
-		return port{}, false
+		return endpoint{}, false
 	}
-	return port{
+	return endpoint{
 		Endpoint: Endpoint{
 			Owner: m.owner, Node: m.node, Addr: m.addr, Ifname: m.owner.Interface,
-			HostIfname: l.Name, HostIndex: l.Index, Up: l.Up(), Apart: m.apart, Routed: m.routed || m.apart,
+			HostIfname: l.Name, HostIndex: l.Index, Up: l.Up(), Apart: m.named, Routed: m.routed || m.named,
 		},
 		alias: l.Alias, mtu: l.MTU, downs: l.CarrierDowns,
 	}, true
@@ -82,14 +82,14 @@ func portOf(l nlx.Link) (port, bool) {
 
 // Inspect reports what a container's namespace holds. The caller closes ns.
 func (n *Network) Inspect(ctx context.Context, ns *Namespace) (NSInfo, error) {
-	info, err := n.inspect(ctx, ns)
+	info, err := inspect(ctx, ns)
 	if err != nil {
 		return NSInfo{}, fmt.Errorf("inspect namespace %s: %w", ns.id, err)
 	}
 	return info, nil
 }
 
-func (n *Network) inspect(ctx context.Context, ns *Namespace) (info NSInfo, err error) {
+func inspect(ctx context.Context, ns *Namespace) (info NSInfo, err error) {
 	if err := ctx.Err(); err != nil {
 		return NSInfo{}, err
 	}

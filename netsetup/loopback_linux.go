@@ -41,23 +41,23 @@ func guardLoopback(c *nlx.Conn, index int) error {
 	return nil
 }
 
-func (routedPath) expose(c *nlx.Conn, p port) error {
-	if err := guardLoopback(c, p.HostIndex); err != nil {
+func (routedPath) expose(c *nlx.Conn, ep endpoint) error {
+	if err := guardLoopback(c, ep.HostIndex); err != nil {
 		return err
 	}
-	return openLoopback(c, p.HostIndex)
+	return openLoopback(c, ep.HostIndex)
 }
 
 // expose needs the filter at all ports of the bridge: with br_netfilter an answer has the
 // address 127.0.0.1 already when it comes out of the bridge.
-func (b bridgePath) expose(c *nlx.Conn, p port) error {
+func (b bridgePath) expose(c *nlx.Conn, ep endpoint) error {
 	if err := b.openLoopback(c); err != nil {
 		return err
 	}
 	// With br_netfilter, what a container sends to its own published port goes back by the
 	// bridge.
-	if err := c.LinkSetBridgePort(p.HostIndex, b.want(p).port); err != nil {
-		return fmt.Errorf("set hairpin mode of %s: %w", p.HostIfname, err)
+	if err := c.LinkSetBridgePort(ep.HostIndex, b.want(ep).port); err != nil {
+		return fmt.Errorf("set hairpin mode of %s: %w", ep.HostIfname, err)
 	}
 	return nil
 }
@@ -69,8 +69,8 @@ func (b *bridge) openLoopback(c *nlx.Conn) error {
 		return nil
 	}
 	b.guarded.Store(true)
-	for _, p := range b.n.table.all() {
-		if err := guardLoopback(c, p.HostIndex); err != nil && !errors.Is(err, unix.ENODEV) {
+	for _, ep := range b.table.all() {
+		if err := guardLoopback(c, ep.HostIndex); err != nil && !errors.Is(err, unix.ENODEV) {
 			b.guarded.Store(false)
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -13,82 +14,60 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// syncNode creates or repairs what the node's endpoints share: the bridge, if the default network
+// nodeLinks keeps what the node's endpoints share: the bridge, the gateway and the MTU.
+type nodeLinks struct {
+	*env
+	ports   *publishing
+	bridge  *bridge
+	gateway *gateway
+	mtu     atomic.Int64 // of new endpoints
+}
+
+// sync creates or repairs what the node's endpoints share: the bridge, if the default network
 // uses it, and the gateway, while any endpoint is routed. It reports repairs.
-func (n *Network) syncNode(ctx context.Context) error {
-	return n.shared(ctx, func(c *nlx.Conn) error {
-		if err := n.uplinkMTU(c); err != nil {
+func (nd *nodeLinks) sync(ctx context.Context) error {
+	return nd.shared(ctx, func(c *nlx.Conn) error {
+		if err := nd.updateMTU(c); err != nil {
 			return err
 		}
-		routed := n.gateway.needed()
-		if !n.cfg.routed() {
-			if err := n.bridge.sync(c, routed); err != nil {
-				return err
+		routed := nd.gateway.needed()
+		if !nd.cfg.routed() {
+			err := nd.bridge.sync(c, nd.currentMTU(), routed)
+			if err == nil && len(nd.ports.publisher().Publishers()) > 0 {
+				err = nd.bridge.openLoopback(c)
+			}
+			if err != nil && !errors.Is(err, ErrLocalPort) {
+				return fmt.Errorf("bridge %s: %w", nd.cfg.Bridge, err)
 			}
 		}
 		if routed {
-			return n.gateway.sync(c)
+			return nd.gateway.sync(c)
 		}
-		if n.gateway.known.Swap(false) { // the last named network is gone
+		if nd.gateway.known.Swap(false) { // the last named network is gone
 			return removeRouted(c)
 		}
 		return nil
 	})
 }
 
-// nodeReady reports, without a system call, whether syncNode has set up all that endpoints need.
-func (n *Network) nodeReady() bool {
-	return (n.cfg.routed() || n.bridge.ifindex() != 0) && (n.gateway.known.Load() || !n.gateway.needed())
+// ready reports, without a system call, whether syncNode has set up all that endpoints need.
+func (nd *nodeLinks) ready() bool {
+	return (nd.cfg.routed() || nd.bridge.ifindex() != 0) && (nd.gateway.known.Load() || !nd.gateway.needed())
 }
 
-// nodeVersion changes when the bridge or the gateway is made anew: all host ends need a repair then.
-func (n *Network) nodeVersion() int64 {
-	return n.bridge.index.Load() + (n.gateway.turns.Load()+n.v6.bridgeTurns.Load())<<32
+// version changes when the bridge or the gateway is made anew: all host ends need a repair then.
+func (nd *nodeLinks) version() int64 {
+	return nd.bridge.index.Load() + (nd.gateway.turns.Load()+nd.bridge.repairs.Load())<<32
 }
 
-// settleMode looks, once, whether the kernel has endpoints of the other mode, and
-// removes what that mode has left if it has none.
-func (n *Network) settleMode(ctx context.Context) error {
-	if n.modeChecked.Load() {
-		return nil
-	}
-	if err := n.discardSavedOnce(); err != nil {
-		return err
-	}
-	links, err := n.scan(ctx)
-	if err != nil {
-		return err
-	}
-	others := 0
-	for _, l := range links {
-		if p, ok := portOf(l); ok && !p.Apart && p.Routed != n.cfg.routed() {
-			others++
+// removeOtherMode removes the bridge in routed mode, and in bridge mode a gateway that nothing needs.
+func (nd *nodeLinks) removeOtherMode(c *nlx.Conn, links []nlx.Link) error {
+	if !nd.cfg.routed() {
+		if nd.gateway.needed() {
+			return nil
 		}
+		return removeRouted(c)
 	}
-	if others > 0 {
-		return fmt.Errorf("%w: %d endpoints block the change to mode %s", ErrOtherMode, others, n.cfg.Mode)
-	}
-	if err := errors.Join(n.adoptNetworks(), n.recallNodeAddrs(), n.recallIPv6(ctx, links)); err != nil {
-		return err
-	}
-	c, err := n.conn()
-	if err != nil {
-		return err
-	}
-	defer n.release(c)
-	if n.cfg.routed() {
-		err = n.removeBridge(c, links)
-	} else if !n.gateway.needed() {
-		err = removeRouted(c)
-	}
-	if err == nil {
-		n.modeChecked.Store(true)
-	}
-	return err
-}
-
-// removeBridge removes the bridge of bridge mode, which has none of our endpoints.
-func (n *Network) removeBridge(c *nlx.Conn, links []nlx.Link) error {
 	for _, l := range links {
 		if l.Kind != "bridge" || l.Alias != bridgeAlias || l.Group != linkGroup {
 			continue
@@ -96,21 +75,21 @@ func (n *Network) removeBridge(c *nlx.Conn, links []nlx.Link) error {
 		if err := deleteLink(c, l.Index); err != nil {
 			return fmt.Errorf("remove bridge %s: %w", l.Name, err)
 		}
-		n.log.Info("bridge removed, the mode is now routed", "interface", l.Name)
+		nd.log.Info("bridge removed, the mode is now routed", "interface", l.Name)
 	}
 	return nil
 }
 
-// uplinkMTU decides the MTU of a bridge and of new endpoints. While there is no
+// updateMTU decides the MTU of a bridge and of new endpoints. While there is no
 // default route it stays what it was: an uplink that flaps moves nothing.
-func (n *Network) uplinkMTU(c *nlx.Conn) error {
-	mtu := n.cfg.MTU
+func (nd *nodeLinks) updateMTU(c *nlx.Conn) error {
+	mtu := nd.cfg.MTU
 	if mtu == 0 {
 		uplinks, err := defaultRouteLinks(c)
 		if err != nil {
 			return err
 		}
-		if mtu = n.MTU(); mtu == 0 {
+		if mtu = nd.currentMTU(); mtu == 0 {
 			mtu = defaultMTU
 		}
 		if len(uplinks) > 0 {
@@ -119,7 +98,7 @@ func (n *Network) uplinkMTU(c *nlx.Conn) error {
 			}
 		}
 	}
-	n.mtu.Store(int64(mtu))
+	nd.mtu.Store(int64(mtu))
 	return nil
 }
 
@@ -144,4 +123,12 @@ func defaultRouteLinks(c *nlx.Conn) ([]int, error) {
 		}
 	}
 	return links, nil
+}
+
+func (nd *nodeLinks) currentMTU() int { return int(nd.mtu.Load()) }
+
+// reset forgets the bridge and the gateway, which are deleted. Nothing else may run meanwhile.
+func (nd *nodeLinks) reset() {
+	*nd.bridge = bridge{env: nd.env, table: nd.bridge.table, v6: nd.bridge.v6}
+	*nd.gateway = gateway{env: nd.env, table: nd.gateway.table, filters: nd.gateway.filters}
 }

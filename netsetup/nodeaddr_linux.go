@@ -43,11 +43,16 @@ func (a *nodeAddrs) elements() map[string]string {
 //
 // Call it after Ensure. It is cheap when nothing changes. After an error, call it again.
 func (n *Network) SetNodeAddresses(ctx context.Context, addrs []netip.Addr, complete bool) error {
-	a := &n.nodeAddrs
+	return n.filters.setNodeAddrs(addrs, complete, func() error { return n.forwarding.sync(ctx) })
+}
+
+// setNodeAddrs calls syncTables if the isolation table has to follow.
+func (fs *filters) setNodeAddrs(addrs []netip.Addr, complete bool, syncTables func() error) error {
+	a := &fs.nodeAddrs
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	// This node's own subnet has containers and clients, whatever an outdated state says.
-	addrs = slices.DeleteFunc(slices.Clone(addrs), func(addr netip.Addr) bool { return !addr.Is4() || n.cfg.Subnet.Contains(addr) })
+	addrs = slices.DeleteFunc(slices.Clone(addrs), func(addr netip.Addr) bool { return !addr.Is4() || fs.cfg.Subnet.Contains(addr) })
 	if !complete {
 		addrs = append(addrs, a.load()...)
 	}
@@ -56,9 +61,9 @@ func (n *Network) SetNodeAddresses(ctx context.Context, addrs []netip.Addr, comp
 		return nil
 	}
 	a.list.Store(&addrs)
-	err := n.guard.rewrite()
-	if n.networks.Load().isolated() {
-		err = errors.Join(err, n.syncFilter(ctx))
+	err := fs.guard.rewrite()
+	if fs.networks.Load().isolated() {
+		err = errors.Join(err, syncTables())
 	}
 	if a.stale = err != nil; err != nil {
 		return fmt.Errorf("set the addresses of %d nodes: %w", len(addrs), err)
@@ -68,18 +73,18 @@ func (n *Network) SetNodeAddresses(ctx context.Context, addrs []netip.Addr, comp
 
 // recallNodeAddrs takes over the addresses of an earlier process, so that a restart cuts no
 // connection of a node.
-func (n *Network) recallNodeAddrs() error {
-	have, err := n.guard.section.Elements()
+func (fs *filters) recallNodeAddrs() error {
+	have, err := fs.guard.section.Elements()
 	if err != nil {
 		return err
 	}
 	var addrs []netip.Addr
 	for key := range have[nodeAddrSet] {
-		if addr, ok := netip.AddrFromSlice([]byte(key)); ok && !n.cfg.Subnet.Contains(addr) {
+		if addr, ok := netip.AddrFromSlice([]byte(key)); ok && !fs.cfg.Subnet.Contains(addr) {
 			addrs = append(addrs, addr)
 		}
 	}
 	slices.SortFunc(addrs, netip.Addr.Compare)
-	n.nodeAddrs.list.CompareAndSwap(nil, &addrs)
+	fs.nodeAddrs.list.CompareAndSwap(nil, &addrs)
 	return nil
 }

@@ -2,26 +2,28 @@ package netsetup
 
 import (
 	"bytes"
+	"net/netip"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/uplinks"
 )
 
 // classify notes what a netlink notification makes suspect. It runs on the reader's goroutine and
 // makes no system call.
-func (w *watch) classify(typ uint16, body []byte) {
+func (w *watcher) classify(typ uint16, body []byte) {
 	if w.concernsAudit(typ, body) {
-		w.disturbed.Store(true)
+		w.needsAudit.Store(true)
 	}
 	if len(body) > 0 && body[0] == unix.AF_INET6 { // each header begins with the family
 		w.classifyIPv6(typ, body)
 		return
 	}
 	if w.uplinksChanged(typ, body) {
-		w.note(func(s *news) { s.uplinks = true })
+		w.record(func(s *changes) { s.uplinks = true })
 	}
 	switch typ {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
@@ -31,7 +33,7 @@ func (w *watch) classify(typ uint16, body []byte) {
 	case unix.RTM_NEWNEIGH, unix.RTM_DELNEIGH:
 		w.neighbour(typ == unix.RTM_DELNEIGH, body)
 	case unix.RTM_DELADDR: // lo has the gateway address
-		if index := int(nl.DeserializeIfAddrmsg(body).Index); index == loIndex || index == w.n.bridge.ifindex() {
+		if index := int(nl.DeserializeIfAddrmsg(body).Index); index == loIndex || index == w.n.node.bridge.ifindex() {
 			w.suspectNode()
 		}
 	case unix.RTM_NEWNETCONF:
@@ -43,67 +45,67 @@ func (w *watch) classify(typ uint16, body []byte) {
 }
 
 // suspectNode has syncNode called.
-func (w *watch) suspectNode() { w.note(func(s *news) { s.shared = true }) }
+func (w *watcher) suspectNode() { w.record(func(s *changes) { s.node = true }) }
 
 // suspectLink has a link inspected if it is a host end.
-func (w *watch) suspectLink(index int) {
-	if p, ok := w.n.table.at(index); ok {
-		w.suspect(p)
+func (w *watcher) suspectLink(index int) {
+	if ep, ok := w.n.table.at(index); ok {
+		w.suspect(ep)
 	}
 }
 
-func (w *watch) link(typ uint16, body []byte) {
+func (w *watcher) link(typ uint16, body []byte) {
 	l, err := nlx.ParseLink(body)
 	if err != nil {
 		return
 	}
-	p, ok := w.n.table.at(l.Index)
+	ep, ok := w.n.table.at(l.Index)
 	switch {
 	case nl.DeserializeIfInfomsg(body).Family == unix.AF_BRIDGE:
 		// About the port of a bridge, not the link: "deleted" means taken out of it.
-		if ok && (typ == unix.RTM_DELLINK || l.Port != w.n.datapath(p.Routed).want(p).port) {
-			w.suspect(p)
+		if ok && (typ == unix.RTM_DELLINK || l.Port != w.n.links.datapath(ep.Routed).want(ep).port) {
+			w.suspect(ep)
 		}
-	case l.Index == w.n.bridge.ifindex():
-		if typ == unix.RTM_DELLINK || !w.n.bridge.right(l) {
+	case l.Index == w.n.node.bridge.ifindex():
+		if typ == unix.RTM_DELLINK || !w.n.node.bridge.right(l, w.n.MTU()) {
 			w.suspectNode()
 		}
 	case typ == unix.RTM_DELLINK:
 		// Who waits for the end of this link is woken here, without delay.
 		w.forget(l.Index)
-		p, ok = w.n.table.drop(l.Index)
+		ep, ok = w.n.table.drop(l.Index)
 		if ok {
-			w.note(func(s *news) { s.gone = append(s.gone, l.Index) })
+			w.record(func(s *changes) { s.gone = append(s.gone, l.Index) })
 		}
-		if ok && !p.leaving && !w.n.table.held(p.Owner) {
-			w.n.log.Info("endpoint link disappeared", "owner", p.Owner, "interface", p.HostIfname)
-			w.n.cfg.OnLost(p.Endpoint)
+		if ok && !ep.leaving && !w.n.table.locked(ep.Owner) {
+			w.n.log.Info("endpoint link disappeared", "owner", ep.Owner, "interface", ep.HostIfname)
+			w.n.cfg.OnLost(ep.Endpoint)
 		}
 	case w.joinedBridge(l):
-		w.note(func(s *news) { s.uplinks = true })
+		w.record(func(s *changes) { s.uplinks = true })
 	case ok:
-		if !p.hardened || l.Running() && l.CarrierDowns != p.downs || len(planPort(nil, l, w.n.datapath(p.Routed).want(p))) > 0 {
-			w.suspect(p)
+		if !ep.hardened || l.Running() && l.CarrierDowns != ep.downs || len(planLink(nil, l, w.n.links.datapath(ep.Routed).want(ep))) > 0 {
+			w.suspect(ep)
 		}
 	}
 }
 
-func (w *watch) route(deleted bool, body []byte) {
+func (w *watcher) route(deleted bool, body []byte) {
 	r, ok := nlx.ParseRoute(body)
 	if !ok {
 		return
 	}
-	if deleted && r.Dst == w.n.networks.Load().of(r.Dst.Addr()).Subnet { // the bridge's route, or a last resort
+	if deleted && r.Dst == w.n.filters.networks.Load().of(r.Dst.Addr()).Subnet { // the bridge's route, or a last resort
 		w.suspectNode()
 	}
-	if p, ok := w.n.table.holder(r.Dst.Addr()); ok && r.Dst.Bits() == 32 && (deleted || !routeRight(p, r)) {
-		w.suspect(p)
+	if ep, ok := w.n.table.byAddress(r.Dst.Addr()); ok && r.Dst.Bits() == 32 && (deleted || !routeRight(ep, r)) {
+		w.suspect(ep)
 	}
 }
 
 // neighbour handles FDB and neighbour entries. All of the bridge's go when it loses its address or
 // goes down.
-func (w *watch) neighbour(deleted bool, body []byte) {
+func (w *watcher) neighbour(deleted bool, body []byte) {
 	e, err := netlink.NeighDeserialize(body)
 	if err != nil {
 		return
@@ -112,22 +114,88 @@ func (w *watch) neighbour(deleted bool, body []byte) {
 		w.fdb(deleted, e)
 		return
 	}
-	if p, ok := w.n.table.holder(nlx.IP(e.IP)); ok && e.LinkIndex == w.n.neighbourLink(p) && (deleted || !neighbourRight(p, e)) {
-		w.suspect(p)
+	if ep, ok := w.n.table.byAddress(nlx.IP(e.IP)); ok && e.LinkIndex == w.n.links.neighbourLink(ep) && (deleted || !neighbourRight(ep, e)) {
+		w.suspect(ep)
 	}
 }
 
 // fdb handles an FDB entry. One that moves is announced only as new, on its new port.
-func (w *watch) fdb(deleted bool, e *netlink.Neigh) {
-	p, ok := w.n.table.at(e.LinkIndex)
-	switch bridge := w.n.bridge.ifindex(); {
-	case ok && bytes.Equal(e.HardwareAddr, p.MAC):
-		if deleted || !fdbRight(p, bridge, e) {
-			w.suspect(p)
+func (w *watcher) fdb(deleted bool, e *netlink.Neigh) {
+	ep, ok := w.n.table.at(e.LinkIndex)
+	switch bridge := w.n.node.bridge.ifindex(); {
+	case ok && bytes.Equal(e.HardwareAddr, ep.MAC):
+		if deleted || !fdbRight(ep, bridge, e) {
+			w.suspect(ep)
 		}
 	case !deleted && e.MasterIndex == bridge:
 		if from, ok := w.n.table.bridgePort(e.HardwareAddr); ok {
 			w.suspect(from)
 		}
+	}
+}
+
+// uplinksChanged reports whether a notification may change the uplinks or their routing.
+func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
+	isUplink := func(index int) bool {
+		h := w.n.forwarding.observed.Load()
+		return h != nil && hasLink(h.uplinks, index)
+	}
+	switch typ {
+	case unix.RTM_NEWADDR, unix.RTM_DELADDR, unix.RTM_NEWRULE, unix.RTM_DELRULE:
+		return true
+	case unix.RTM_NEWNETCONF: // also sent when an interface is created or renamed
+		index, forwarding := nlx.ParseNetconf(body)
+		_, ours := w.n.table.at(index)
+		return forwarding && !ours
+	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
+		r, ok := nlx.ParseRoute(body)
+		return ok && (r.Default() || typ == unix.RTM_NEWROUTE && r.Protocol != protocol && r.Scope == unix.RT_SCOPE_LINK && !isUplink(r.Index))
+	}
+	return false
+}
+
+// joinedBridge reports whether a link makes an uplink of a bridge that is none yet.
+func (w *watcher) joinedBridge(l nlx.Link) bool {
+	h := w.n.forwarding.observed.Load()
+	return l.MasterIndex != 0 && !uplinks.GuestKind(l) && h != nil && !hasLink(h.uplinks, l.MasterIndex)
+}
+
+// classifyIPv6 is classify for a notification about IPv6.
+func (w *watcher) classifyIPv6(typ uint16, body []byte) {
+	prefix := loadOrZero(&w.n.v6.host).prefix
+	if !prefix.IsValid() {
+		return
+	}
+	holder := func(a netip.Addr) (endpoint, bool) {
+		v4, _ := prefix.IPv4(a)
+		ep, ok := w.n.table.byAddress(v4)
+		return ep, ok && ep.ipv6.addr == a
+	}
+	var host bool
+	switch typ {
+	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
+		host = nl.DeserializeIfAddrmsg(body).Scope != unix.RT_SCOPE_LINK
+	case unix.RTM_NEWRULE, unix.RTM_DELRULE:
+		host = true
+	case unix.RTM_NEWNETCONF:
+		index, forwarding := nlx.ParseNetconf(body)
+		host = forwarding && index == nlx.NetconfAll
+	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
+		r, ok := nlx.ParseRoute(body)
+		host = ok && r.Default()
+		if ep, ok := holder(r.Dst.Addr()); ok && r.Dst.IsSingleIP() && (typ == unix.RTM_DELROUTE || !w.n.links.hostRouteRight(ep, prefix, r)) {
+			w.suspect(ep)
+		}
+	case unix.RTM_NEWNEIGH, unix.RTM_DELNEIGH:
+		e, err := netlink.NeighDeserialize(body)
+		if err != nil {
+			return
+		}
+		if ep, ok := holder(nlx.IP(e.IP)); ok && (typ == unix.RTM_DELNEIGH || !neighbourRight(ep, e)) {
+			w.suspect(ep)
+		}
+	}
+	if host {
+		w.record(func(s *changes) { s.ipv6 = true })
 	}
 }

@@ -42,8 +42,10 @@ func sourcesTable(c Config) []rules.Table {
 // BlockPlainFrom drops packets from the subnets unless they arrive by the tunnel. It replaces the
 // earlier list, also that of an earlier process, and is cheap when nothing changes.
 func (n *Network) BlockPlainFrom(subnets []netip.Prefix) error {
-	subnets = outermost(subnets)
-	f := &n.sources
+	return n.filters.sources.set(n.cfg, outermost(subnets))
+}
+
+func (f *sourceFilter) set(c Config, subnets []netip.Prefix) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.written && slices.Equal(f.subnets, subnets) {
@@ -53,7 +55,7 @@ func (n *Network) BlockPlainFrom(subnets []netip.Prefix) error {
 	if len(subnets) == 0 {
 		err = f.section.Remove()
 	} else {
-		err = f.section.Sync(sourcesTable(n.cfg), rules.Elements{tunnelOnlySet: rangeKeys(spansOf(subnets...))})
+		err = f.section.Sync(sourcesTable(c), rules.Elements{tunnelOnlySet: rangeKeys(spansOf(subnets...))})
 	}
 	f.subnets, f.written = subnets, err == nil
 	if err != nil {
@@ -65,7 +67,7 @@ func (n *Network) BlockPlainFrom(subnets []netip.Prefix) error {
 // BlockPlainTo drops packets to the subnets unless they leave by the tunnel. It replaces the
 // earlier list. Call it after Ensure.
 func (n *Network) BlockPlainTo(subnets []netip.Prefix) error {
-	return n.guard.changeNodes(nil, &subnets)
+	return n.filters.guard.changeNodes(nil, &subnets)
 }
 
 // outermost returns the prefixes that lie in no other one, sorted. The kernel refuses ranges that

@@ -18,7 +18,7 @@ import (
 
 func TestPlanPort(t *testing.T) {
 	t.Parallel()
-	want := portWant{alias: "a", mac: hostMACFor(netip.MustParseAddr("172.16.0.2")), mtu: 1500, master: 3, settings: []nlx.Setting{{Number: nlx.ConfForwarding, Value: 1}}}
+	want := linkState{alias: "a", mac: hostMACFor(netip.MustParseAddr("172.16.0.2")), mtu: 1500, master: 3, settings: []nlx.Setting{{Number: nlx.ConfForwarding, Value: 1}}}
 	right := nlx.Link{LinkAttrs: netlink.LinkAttrs{Alias: "a", Group: linkGroup, HardwareAddr: want.mac, MTU: 1500, MasterIndex: 3, Flags: net.FlagUp}}
 	right.IPv4[nlx.ConfForwarding] = 1
 	tests := []struct {
@@ -39,7 +39,7 @@ func TestPlanPort(t *testing.T) {
 			have := right
 			tt.wrong(&have)
 			var got []string
-			for _, f := range planPort(nil, have, want) {
+			for _, f := range planLink(nil, have, want) {
 				got = append(got, f.what)
 			}
 			if diff := cmp.Diff(tt.want, got); diff != "" {
@@ -51,7 +51,7 @@ func TestPlanPort(t *testing.T) {
 
 func TestPlanForward(t *testing.T) {
 	t.Parallel()
-	accepting := new(Network).accept([]side{{link: "stellar0"}}, netip.Prefix{}, nil)
+	accepting := (&iptables{env: &env{}, forwarding: &forwarding{}}).accept([]side{{link: "stellar0"}}, netip.Prefix{}, nil)
 	const chain = "-N STELLAR\n-A STELLAR -i stellar0 -j ACCEPT\n-A STELLAR -o stellar0 -j ACCEPT\n"
 	const makeChain = ":STELLAR - [0:0]|-A STELLAR -i stellar0 -j ACCEPT|-A STELLAR -o stellar0 -j ACCEPT|"
 	tests := []struct {

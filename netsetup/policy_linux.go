@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
@@ -59,16 +60,16 @@ func replyTable(routes []uplinks.SourceRoute, subnets []netip.Prefix) ([]rules.T
 // syncPolicy makes our routing rules and the table for replies what they must be. A kernel
 // without policy routing or conntrack labels still runs containers, so a failure is logged, once,
 // and the next audit tries again. n.syncMu is held.
-func (n *Network) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link) {
+func (fw *forwarding) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link) {
 	var want []nlx.PolicyRule
-	n.fwd.sourceRoutes, want = n.planPolicy(h, opened, n.networks.Load().subnets(false))
-	n.warnPolicy(&n.fwd.warned, errors.Join(syncPolicyRules(c, h, want), n.syncValidMark(h, n.fwd.sourceRoutes), n.syncReplies()))
+	fw.state.sourceRoutes, want = fw.planPolicy(h, opened, fw.filters.networks.Load().subnets(false))
+	fw.warnPolicy(&fw.state.warned, errors.Join(syncPolicyRules(c, h, want), fw.syncValidMark(h, fw.state.sourceRoutes), fw.syncReplies()))
 }
 
 // planPolicy returns the source routes and our routing rules for one address family. subnets are this
 // node's, that of the default network first.
-func (n *Network) planPolicy(h *hostState, opened []nlx.Link, subnets []netip.Prefix) ([]uplinks.SourceRoute, []nlx.PolicyRule) {
-	isTunnel := func(l nlx.Link) bool { return l.Name == n.cfg.Tunnel }
+func (fw *forwarding) planPolicy(h *hostState, opened []nlx.Link, subnets []netip.Prefix) ([]uplinks.SourceRoute, []nlx.PolicyRule) {
+	isTunnel := func(l nlx.Link) bool { return l.Name == fw.cfg.Tunnel }
 	foreign := slices.DeleteFunc(slices.Clone(h.uplinks), isTunnel)
 	opened = slices.DeleteFunc(slices.Clone(opened), isTunnel)
 	routes := h.SourceRoutes(foreign)
@@ -81,27 +82,27 @@ func (n *Network) planPolicy(h *hostState, opened []nlx.Link, subnets []netip.Pr
 }
 
 // warnPolicy logs a failure of policy routing, unless it is the last one that was logged.
-func (n *Network) warnPolicy(last *string, err error) {
+func (fw *forwarding) warnPolicy(last *string, err error) {
 	if err == nil {
 		*last = ""
 	} else if err.Error() != *last {
 		*last = err.Error()
-		n.log.Warn("policy routing for the uplinks failed, will retry", "err", brief(err))
+		fw.log.Warn("policy routing for the uplinks failed, will retry", "err", brief(err))
 	}
 }
 
 func isBridge(l nlx.Link) bool { return l.Kind == "bridge" }
 
-func (n *Network) syncReplies() error {
-	if routes := slices.Concat(n.fwd.sourceRoutes, n.fwd.sourceRoutes6); len(routes) > 0 {
-		n.fwd.noReplies = false
-		return n.replies.Sync(replyTable(routes, n.networks.Load().subnets(false)))
+func (fw *forwarding) syncReplies() error {
+	if routes := slices.Concat(fw.state.sourceRoutes, fw.state.sourceRoutes6); len(routes) > 0 {
+		fw.state.noReplies = false
+		return fw.replies.Sync(replyTable(routes, fw.filters.networks.Load().subnets(false)))
 	}
-	if n.fwd.noReplies {
+	if fw.state.noReplies {
 		return nil
 	}
-	err := n.replies.Remove()
-	n.fwd.noReplies = err == nil
+	err := fw.replies.Remove()
+	fw.state.noReplies = err == nil
 	return err
 }
 
@@ -124,7 +125,7 @@ func syncPolicyRules(c *nlx.Conn, h *hostState, want []nlx.PolicyRule) error {
 
 // syncValidMark has the reverse path filter use our marks on the interfaces of routes, and
 // restores the setting elsewhere. A host that routes by marks of its own is left alone.
-func (n *Network) syncValidMark(h *hostState, routes []uplinks.SourceRoute) error {
+func (fw *forwarding) syncValidMark(h *hostState, routes []uplinks.SourceRoute) error {
 	needed := map[int]bool{}
 	for _, s := range routes {
 		for _, a := range s.Arrivals {
@@ -138,11 +139,27 @@ func (n *Network) syncValidMark(h *hostState, routes []uplinks.SourceRoute) erro
 			from, to = to, from
 		}
 		if int(l.IPv4[nlx.ConfSrcValidMark]) == from {
-			errs = append(errs, n.inHost(func() error {
+			errs = append(errs, fw.inHost(func() error {
 				_, err := swapConf(l.Name, "src_valid_mark", from, to)
 				return err
 			}))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// syncPolicy6 is syncPolicy for IPv6. syncMu is held.
+func (fw *forwarding) syncPolicy6(c *nlx.Conn, h *hostState, opened []nlx.Link, prefix ula.Prefix) {
+	var subnets []netip.Prefix
+	for _, s := range fw.filters.networks.Load().subnets(false) {
+		subnets = append(subnets, prefix.Subnet(s))
+	}
+	// With all.forwarding, opened also has the interfaces of other programs' guests.
+	opened = slices.DeleteFunc(slices.Clone(opened), func(l nlx.Link) bool { return !hasLink(h.uplinks, l.Index) })
+	var want []nlx.PolicyRule
+	fw.state.sourceRoutes6, want = fw.planPolicy(h, opened, subnets)
+	for i := range want {
+		want[i].IPv6 = true
+	}
+	fw.warnPolicy(&fw.state.warned6, errors.Join(syncPolicyRules(c, h, want), fw.syncReplies()))
 }

@@ -18,8 +18,8 @@ type procFiles struct {
 
 // readHostFile returns the content of a short file in /proc as the host namespace sees it, without
 // surrounding white space. A file that does not exist is os.ErrNotExist.
-func (n *Network) readHostFile(path string) (string, error) {
-	f := &n.proc
+func (env *env) readHostFile(path string) (string, error) {
+	f := &env.proc
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if fd, ok := f.fds[path]; ok {
@@ -31,7 +31,7 @@ func (n *Network) readHostFile(path string) (string, error) {
 		delete(f.fds, path)
 	}
 	var fd int
-	if err := n.inHost(func() (err error) {
+	if err := env.inHost(func() (err error) {
 		fd, err = unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		return err
 	}); err != nil {

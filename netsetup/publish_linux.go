@@ -5,12 +5,27 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup/ports"
 )
+
+// publishing keeps the published ports, and refuses those that other programs have.
+type publishing struct {
+	*env
+	table      *table
+	v6         *ipv6State
+	filters    *filters
+	forwarding *forwarding
+	bridge     *bridge
+
+	current   atomic.Pointer[ports.Publisher] // nil until the first call of publisher
+	moved     chan struct{}                   // Run is to call forgetMoved
+	nat, nat6 natCache
+}
 
 // Publish makes what the owner publishes at its address exactly these ports; none: nothing.
 // It costs nothing when nothing changes. A port that somebody else has is a
@@ -24,45 +39,43 @@ func (n *Network) Publish(ctx context.Context, o ipam.Owner, addr netip.Addr, li
 	if err := n.prepare(ctx); err != nil {
 		return err
 	}
-	if err := n.takenByRule(ctx, o, addr, list); err != nil {
+	if err := n.ports.publish(ctx, o, addr, list); err != nil || len(list) == 0 {
 		return err
 	}
-	err := n.publisher().Publish(addr, list)
+	if ep, ok := n.table.get(o); ok {
+		return n.links.expose(ep)
+	}
+	return nil // Attach does it
+}
+
+func (pub *publishing) publish(ctx context.Context, o ipam.Owner, addr netip.Addr, list []publish.Port) error {
+	if err := pub.takenByRule(ctx, o, addr, list); err != nil {
+		return err
+	}
+	err := pub.publisher().Publish(addr, list)
 	var held *ports.HeldError
 	if errors.As(err, &held) {
 		taken := &publish.TakenError{Port: held.Port, Program: held.Program, Rule: held.Rule}
 		if !held.By.IsValid() {
 			return taken
 		}
-		if holder, ok := n.table.holder(held.By); ok {
+		if holder, ok := pub.table.byAddress(held.By); ok {
 			taken.Owner = holder.Owner
 			return taken
 		}
-		// Whom an earlier process has published, and who ended while nobody looked.
-		if err := n.publisher().Publish(held.By, nil); err != nil {
+		// An earlier process published the port for a container that has ended since.
+		if err := pub.publisher().Publish(held.By, nil); err != nil {
 			return err
 		}
-		return n.Publish(ctx, o, addr, list)
+		return pub.publish(ctx, o, addr, list)
 	}
-	if err != nil || len(list) == 0 {
-		return err
-	}
-	if p, ok := n.table.get(o); ok {
-		return n.expose(p)
-	}
-	return nil // Attach does it
-}
-
-// publishIPv6 says whether the endpoint with an IPv4 address has its IPv6 address, and so opens or
-// closes its ports for IPv6 clients.
-func (n *Network) publishIPv6(addr netip.Addr, has bool) error {
-	return n.publisher().SetIPv6(addr, has)
+	return err
 }
 
 // IPv6Ports returns those of the ports published at an endpoint's IPv4 address that are open to
 // IPv6 clients now.
 func (n *Network) IPv6Ports(addr netip.Addr) []publish.Port {
-	if p := n.ports.Load(); p != nil {
+	if p := n.ports.current.Load(); p != nil {
 		return p.IPv6Ports(addr)
 	}
 	return nil
@@ -70,52 +83,52 @@ func (n *Network) IPv6Ports(addr netip.Addr) []publish.Port {
 
 // withdraw takes the ports of containers back that have ended while nobody looked, links being
 // all of the host's.
-func (n *Network) withdraw(links []nlx.Link) error {
+func (pub *publishing) withdraw(links []nlx.Link) error {
 	there := map[netip.Addr]bool{}
 	for _, l := range links {
-		if p, ok := portOf(l); ok {
-			there[p.Addr] = true
+		if ep, ok := endpointOf(l); ok {
+			there[ep.Addr] = true
 		}
 	}
 	var errs []error
-	for _, a := range n.publisher().Publishers() {
+	for _, a := range pub.publisher().Publishers() {
 		if !there[a] {
-			errs = append(errs, n.publisher().Publish(a, nil))
+			errs = append(errs, pub.publisher().Publish(a, nil))
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // publisher makes the Publisher at its first use: by then the bridge is known.
-func (n *Network) publisher() *ports.Publisher {
-	if p := n.ports.Load(); p != nil {
+func (pub *publishing) publisher() *ports.Publisher {
+	if p := pub.current.Load(); p != nil {
 		return p
 	}
 	c := ports.Config{
-		Keeper: n.rules, Gateway: n.cfg.Gateway, Group: group(linkGroup), InHost: n.inHost, FD: int(n.hostNS()),
-		IsContainer: func(a netip.Addr) bool { return n.networks.Load().isLocal(unmapped(n.rulesPrefix(), a)) },
-		IPv6Rules:   n.takenByIPv6Rules,
-		Repaired:    func() { n.repaired("filter", "tables "+ports.TableName) },
+		Keeper: pub.filters.keeper, Gateway: pub.cfg.Gateway, Group: group(linkGroup), InHost: pub.inHost, FD: int(pub.hostNS()),
+		IsContainer: func(a netip.Addr) bool { return pub.filters.networks.Load().isLocal(unmapped(pub.v6.rulesPrefix(), a)) },
+		IPv6Rules:   pub.takenByIPv6Rules,
+		Repaired:    func() { pub.repaired("filter", "tables "+ports.TableName) },
 		Moved: func() {
 			select {
-			case n.moved <- struct{}{}:
+			case pub.moved <- struct{}{}:
 			default:
 			}
 		},
 	}
-	if n.cfg.DNS {
-		c.DNS = n.cfg.Gateway
+	if pub.cfg.DNS {
+		c.DNS = pub.cfg.Gateway
 	}
-	if !n.cfg.routed() {
-		c.BridgeMAC, c.BridgeSubnet = n.bridge.hardware(), n.cfg.Subnet
+	if !pub.cfg.routed() {
+		c.BridgeMAC, c.BridgeSubnet = pub.bridge.hardware(), pub.cfg.Subnet
 	}
-	n.ports.CompareAndSwap(nil, ports.New(c))
-	return n.ports.Load()
+	pub.current.CompareAndSwap(nil, ports.New(c))
+	return pub.current.Load()
 }
 
 // forgetMoved has datagrams go where their ports lead now.
-func (n *Network) forgetMoved(context.Context) error {
-	if p := n.ports.Load(); p != nil {
+func (pub *publishing) forgetMoved(context.Context) error {
+	if p := pub.current.Load(); p != nil {
 		return p.Forget()
 	}
 	return nil
@@ -123,19 +136,19 @@ func (n *Network) forgetMoved(context.Context) error {
 
 // expose opens the way from the host's 127.0.0.1 to a container that publishes ports. It is
 // an error only if they are for nobody else.
-func (n *Network) expose(p port) error {
-	list := n.publisher().Ports(p.Addr)
+func (ls *endpointLinks) expose(ep endpoint) error {
+	list := ls.ports.publisher().Ports(ep.Addr)
 	if len(list) == 0 {
 		return nil
 	}
-	c, err := n.conn()
+	c, err := ls.conn()
 	if err != nil {
 		return err
 	}
-	defer n.release(c)
-	err = n.datapath(p.Routed).expose(c, p)
+	defer ls.release(c)
+	err = ls.datapath(ep.Routed).expose(c, ep)
 	if errors.Is(err, ErrLocalPort) && !slices.ContainsFunc(list, func(p publish.Port) bool { return p.Reach() == publish.Host }) {
-		n.log.Warn("published ports are not reachable at 127.0.0.1", "interface", p.HostIfname, "err", err)
+		ls.log.Warn("published ports are not reachable at 127.0.0.1", "interface", ep.HostIfname, "err", err)
 		return nil
 	}
 	return err

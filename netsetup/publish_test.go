@@ -394,7 +394,7 @@ func TestRepublishedByTheDead(t *testing.T) {
 	wait.Until(t, "the second container answers", func() error { return now.led(client) })
 
 	again := b.network()
-	if err := errors.Join(again.Ensure(t.Context()), again.Publish(t.Context(), before.spec.Owner, before.spec.Addr, nil), again.forgetMoved(t.Context())); err != nil {
+	if err := errors.Join(again.Ensure(t.Context()), again.Publish(t.Context(), before.spec.Owner, before.spec.Addr, nil), again.ports.forgetMoved(t.Context())); err != nil {
 		t.Fatal(err)
 	}
 	if err := b.hostSays("src=172.16.0.11 ", "conntrack", "-L", "-p", "udp", "--orig-port-dst", "53"); err != nil {
@@ -413,7 +413,7 @@ func TestWithdrawnByTheDead(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.n = b.network()
-	if err := b.ensure().n.forgetMoved(t.Context()); err != nil {
+	if err := b.ensure().n.ports.forgetMoved(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := b.host.Do(func() error {
@@ -469,7 +469,7 @@ func TestOthersAnswers(t *testing.T) {
 	if err := b.n.Publish(t.Context(), c.spec.Owner, c.spec.Addr, []publish.Port{udp(53, 80)}); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.n.forgetMoved(t.Context()); err != nil {
+	if err := b.n.ports.forgetMoved(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if after := remembered(); before == 0 || after != before {

@@ -145,7 +145,7 @@ func TestStaleListing(t *testing.T) {
 			t.Fatalf("%d links, %v", len(links), err)
 		}
 		links[0].Alias = ""
-		if err := b.n.restore(c, links); err != nil {
+		if err := b.n.links.repair(c, links); err != nil {
 			t.Fatal(err)
 		}
 		b.quiet()

@@ -8,71 +8,71 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// repairPorts looks at some host ends and puts them right.
-func (n *Network) repairPorts(ctx context.Context, indexes []int) error {
+// repairSome looks at some host ends and puts them right.
+func (ls *endpointLinks) repairSome(ctx context.Context, indexes []int) error {
 	if len(indexes) == 0 {
 		return ctx.Err()
 	}
-	c, err := n.conn()
+	c, err := ls.conn()
 	if err != nil {
 		return err
 	}
-	defer n.release(c)
+	defer ls.release(c)
 	links, err := existingLinks(c, indexes) // the deletion of others is announced, too
 	if err != nil {
 		return err
 	}
-	return n.restore(c, links)
+	return ls.repair(c, links)
 }
 
-// syncPorts looks at all host ends, puts them right, takes in endpoints that the
+// repairAll looks at all host ends, puts them right, takes in endpoints that the
 // table does not know and reports those that the kernel does not have any more.
-func (n *Network) syncPorts(ctx context.Context) error {
-	known := n.table.all()
-	links, err := n.scan(ctx)
+func (ls *endpointLinks) repairAll(ctx context.Context) error {
+	known := ls.table.all()
+	links, err := ls.scan(ctx)
 	if err != nil {
 		return err
 	}
-	c, err := n.conn()
+	c, err := ls.conn()
 	if err != nil {
 		return err
 	}
-	defer n.release(c)
+	defer ls.release(c)
 	present := make(map[int]bool, len(links))
 	for _, l := range links {
 		present[l.Index] = true
 	}
-	for _, p := range known {
-		if present[p.HostIndex] || n.table.held(p.Owner) {
+	for _, ep := range known {
+		if present[ep.HostIndex] || ls.table.locked(ep.Owner) {
 			continue
 		}
-		if p, ok := n.table.drop(p.HostIndex); ok && !p.leaving {
-			n.log.Info("endpoint link is gone", "owner", p.Owner, "interface", p.HostIfname)
-			n.cfg.OnLost(p.Endpoint)
+		if ep, ok := ls.table.drop(ep.HostIndex); ok && !ep.leaving {
+			ls.log.Info("endpoint link is gone", "owner", ep.Owner, "interface", ep.HostIfname)
+			ls.cfg.OnLost(ep.Endpoint)
 		}
 	}
-	return n.restore(c, links)
+	return ls.repair(c, links)
 }
 
-// restore puts those of the links right that are ports of the table. One that
+// repair puts those of the links right that are ports of the table. One that
 // Attach or Detach works on is left to it. It goes on past a failure.
-func (n *Network) restore(c *nlx.Conn, links []nlx.Link) error {
+func (ls *endpointLinks) repair(c *nlx.Conn, links []nlx.Link) error {
 	var errs []error
-	var soft, right []port
+	var soft, right []endpoint
 	var rightLinks []nlx.Link
 	for _, l := range links {
-		p, ok := n.table.at(l.Index)
-		if !ok || p.leaving || n.table.held(p.Owner) {
+		ep, ok := ls.table.at(l.Index)
+		if !ok || ep.leaving || ls.table.locked(ep.Owner) {
 			continue
 		}
-		if m, marked := parseAlias(l.Alias); marked && m.owner != p.Owner {
+		if m, marked := parseAlias(l.Alias); marked && m.owner != ep.Owner {
 			continue // the index was given to another link
 		}
-		want := n.datapath(p.Routed).want(p)
+		want := ls.datapath(ep.Routed).want(ep)
 		if want.loopback {
 			errs = append(errs, guardLoopback(c, l.Index))
 		}
-		if len(planPort(c, l, want)) > 0 {
+		if len(planLink(c, l, want)) > 0 {
 			// The listing may show an attach at work that has finished since.
 			now, err := existingLinks(c, []int{l.Index})
 			if errs = append(errs, err); len(now) == 0 {
@@ -80,27 +80,54 @@ func (n *Network) restore(c *nlx.Conn, links []nlx.Link) error {
 			}
 			l = now[0]
 		}
-		what, err := applyPort(c, l, want)
+		what, err := applyLink(c, l, want)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("repair %s: %w", l.Name, err))
 			continue
 		}
 		if what != "" {
-			n.log.Info("port restored", "interface", l.Name, "owner", p.Owner, "what", what)
-			n.cfg.OnRepair("port", l.Name)
+			ls.log.Info("port restored", "interface", l.Name, "owner", ep.Owner, "what", what)
+			ls.cfg.OnRepair("port", l.Name)
 		}
-		if l.Running() && l.CarrierDowns != p.downs {
-			n.table.change(l.Index, func(p *port) { p.downs = l.CarrierDowns })
-			n.cfg.OnRevived(p.Endpoint)
+		if l.Running() && l.CarrierDowns != ep.downs {
+			ls.table.change(l.Index, func(ep *endpoint) { ep.downs = l.CarrierDowns })
+			ls.cfg.OnRevived(ep.Endpoint)
 		}
-		p.HostIfname, rightLinks = l.Name, append(rightLinks, l)
-		if right = append(right, p); !p.hardened {
-			soft = append(soft, p)
+		ep.HostIfname, rightLinks = l.Name, append(rightLinks, l)
+		if right = append(right, ep); !ep.hardened {
+			soft = append(soft, ep)
 		}
 	}
-	errs = append(errs, n.repairEntries(c, right), n.harden(soft))
-	if err := n.repairIPv6(c, rightLinks); n.ensured.Load() { // it must not keep a node from starting; the audit reports it
+	errs = append(errs, ls.repairEntries(c, right), ls.harden(soft))
+	if err := ls.repairIPv6(c, rightLinks); ls.ensured.Load() { // it must not keep a node from starting; the audit reports it
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+// harden turns IPv6 off on host ends. A port of a bridge hands no packet to the
+// host's IPv6, and the guard's tables drop what a container sends; this is for the
+// moment in which someone takes the port out of the bridge, or the tables away.
+// While IPv6 is on, a routed end needs it, and only refuses router advertisements.
+func (ls *endpointLinks) harden(eps []endpoint) error {
+	if !ls.hasIPv6 || len(eps) == 0 {
+		return nil
+	}
+	ls.v6.endpoints.RLock()
+	defer ls.v6.endpoints.RUnlock()
+	return ls.inHost(func() error {
+		var errs []error
+		for _, ep := range eps {
+			key, value := "disable_ipv6", "1"
+			if ep.Routed && ls.v6.host.Load() != nil {
+				key, value = "accept_ra", "0"
+			}
+			_, err := setSysctl(sysctlConf6(ep.HostIfname, key), value)
+			if err == nil {
+				ls.table.change(ep.HostIndex, func(ep *endpoint) { ep.hardened = true })
+			}
+			errs = append(errs, err)
+		}
+		return errors.Join(errs...)
+	})
 }

@@ -219,11 +219,11 @@ func TestNetworksRestart(t *testing.T) {
 			}
 			return nil
 		}
-		told, before := b.n.networks.Load(), b.host.Run(t, "ip", "route")
+		told, before := b.n.filters.networks.Load(), b.host.Run(t, "ip", "route")
 		b.n = b.network()
 		b.ensure()
 		unnamed, err := newNetworkList(b.n.cfg, []NetworkSpec{{Prefix: staging.Prefix, Subnet: staging.Subnet}, {Prefix: prod.Prefix, Subnet: prod.Subnet}}, told.grants)
-		if recalled := b.n.networks.Load(); err != nil || !recalled.equal(unnamed) {
+		if recalled := b.n.filters.networks.Load(); err != nil || !recalled.equal(unnamed) {
 			t.Errorf("recalled %+v, want %+v, %v", recalled, unnamed, err)
 		}
 		if diff := cmp.Diff(before, b.host.Run(t, "ip", "route")); diff != "" {

@@ -31,7 +31,7 @@ import (
 //
 // Nothing is asked for by ARP: both ends know each other from the start, and only
 // a container's own address is believed (rp_filter).
-type routedPath struct{ n *Network }
+type routedPath struct{ links *endpointLinks }
 
 // routedSettings are those of a host's end. They are set before it comes up, and before
 // its alias. A setting of all interfaces may be stricter, or, for rp_filter,
@@ -75,7 +75,7 @@ func (routedPath) containerRequests(a *attachment, dst netip.Prefix) []nlx.Reque
 		// Another network of the container may have a route to all of the cluster.
 		requests = append(requests, addRoute(a.guest, viaGateway(a.network.Prefix), unix.EEXIST))
 	}
-	if dns := a.n.cfg.Gateway; dns != RoutedGateway && !a.spec.Multihomed {
+	if dns := a.links.cfg.Gateway; dns != RoutedGateway && !a.spec.Multihomed {
 		// The DNS server listens at the bridge's address, and another network may take the default route.
 		requests = append(requests, addRoute(a.guest, viaGateway(netip.PrefixFrom(dns, dns.BitLen())), unix.EEXIST))
 	}
@@ -89,9 +89,9 @@ func (routedPath) containerRequests(a *attachment, dst netip.Prefix) []nlx.Reque
 	return append(requests, addRoute(a.guest, route, nil))
 }
 
-func (r routedPath) want(p port) portWant {
-	want := portWant{alias: p.alias, mac: hostMACFor(p.Addr), mtu: p.mtu, settings: routedSettings}
-	if want.loopback = len(r.n.publisher().Ports(p.Addr)) > 0; want.loopback {
+func (r routedPath) want(ep endpoint) linkState {
+	want := linkState{alias: ep.alias, mac: hostMACFor(ep.Addr), mtu: ep.mtu, settings: routedSettings}
+	if want.loopback = len(r.links.ports.publisher().Ports(ep.Addr)) > 0; want.loopback {
 		want.settings = slices.Clone(want.settings)
 		want.settings[len(want.settings)-1].Value = 1 // ConfRouteLocalnet
 	}
@@ -99,17 +99,17 @@ func (r routedPath) want(p port) portWant {
 }
 
 // planEntries leaves a route of somebody else alone.
-func (routedPath) planEntries(c *nlx.Conn, p port, have entries) (fixes []fix, err error) {
-	if !neighbourRight(p, have.neighbour) {
-		fixes = append(fixes, fix{"neighbour", []nlx.Request{setNeighbour(c, p.HostIndex, p.Addr, p.MAC)}})
+func (routedPath) planEntries(c *nlx.Conn, ep endpoint, have entries) (fixes []fix, err error) {
+	if !neighbourRight(ep, have.neighbour) {
+		fixes = append(fixes, fix{"neighbour", []nlx.Request{setNeighbour(c, ep.HostIndex, ep.Addr, ep.MAC)}})
 	}
-	route := []nlx.Request{addRoute(c, hostRoute(p.HostIndex, p.Addr, RoutedGateway), nil)}
+	route := []nlx.Request{addRoute(c, hostRoute(ep.HostIndex, ep.Addr, RoutedGateway), nil)}
 	switch has := have.route; {
 	case has == nil:
-	case routeRight(p, *has):
+	case routeRight(ep, *has):
 		return fixes, nil
 	case has.Protocol != protocol:
-		return fixes, fmt.Errorf("route of %s: %w: %s", p.HostIfname, ErrHostRoute, p.Addr)
+		return fixes, fmt.Errorf("route of %s: %w: %s", ep.HostIfname, ErrHostRoute, ep.Addr)
 	default:
 		route = append([]nlx.Request{deleteRoute(c, has.Netlink())}, route...)
 	}
@@ -117,6 +117,6 @@ func (routedPath) planEntries(c *nlx.Conn, p port, have entries) (fixes []fix, e
 }
 
 // routeRight reports whether a route to a port's address is the one that it needs.
-func routeRight(p port, r nlx.Route) bool {
-	return r.Type == unix.RTN_UNICAST && r.Protocol == protocol && r.Index == p.HostIndex && !r.Via.IsValid() && r.Src == RoutedGateway
+func routeRight(ep endpoint, r nlx.Route) bool {
+	return r.Type == unix.RTN_UNICAST && r.Protocol == protocol && r.Index == ep.HostIndex && !r.Via.IsValid() && r.Src == RoutedGateway
 }

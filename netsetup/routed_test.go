@@ -137,10 +137,10 @@ func TestRoutesBeforeAddress(t *testing.T) {
 	t.Parallel()
 	b := newBed(t, routedMode).ensure()
 	c := b.attach("172.16.0.2")
-	w := &watch{n: b.n, wake: make(chan struct{}, 1), portsOf: b.n.nodeVersion()}
+	w := &watcher{n: b.n, wake: make(chan struct{}, 1), nodeVersion: b.n.node.version()}
 	b.host.Run(t, "ip", "address", "del", "169.254.1.1/32", "dev", "lo")
-	w.note(func(s *news) { s.ports[c.ep.HostIndex] = true })
-	if err := w.act(t.Context()); err != nil {
+	w.record(func(s *changes) { s.endpoints[c.ep.HostIndex] = true })
+	if err := w.handleChanges(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if err := b.attached(c); err != nil {
@@ -183,7 +183,7 @@ func TestRoutedForeignRoute(t *testing.T) {
 	// One that takes the place of ours is not touched, and ours comes back after it.
 	c = b.attach("172.16.0.10")
 	b.host.Run(t, "ip", "route", "replace", "172.16.0.10", "via", "192.0.2.254")
-	time.Sleep(5 * settle)
+	time.Sleep(5 * debounce)
 	if err := b.hostSays("172.16.0.10 via 192.0.2.254", "ip", "route"); err != nil {
 		t.Error(err)
 	}

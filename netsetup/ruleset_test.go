@@ -29,8 +29,8 @@ func TestDeletedMeanwhile(t *testing.T) {
 			sync      func(context.Context) error
 			right     func() error
 		}{
-			{"guard", guard, func() { c.DelTable(guard) }, b.n.syncGuard, func() error { return b.onlyElement(one.ep) }},
-			{"filter", filter, func() { c.FlushChain(&nftables.Chain{Name: chainMasquerade, Table: filter}) }, b.n.syncFilter,
+			{"guard", guard, func() { c.DelTable(guard) }, b.n.filters.syncGuard, func() error { return b.onlyElement(one.ep) }},
+			{"filter", filter, func() { c.FlushChain(&nftables.Chain{Name: chainMasquerade, Table: filter}) }, b.n.forwarding.sync,
 				func() error { return b.hostSays("masquerade", "nft", "list", "table", "inet", tablesName) }},
 		} {
 			for round := range 15 {

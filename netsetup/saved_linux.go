@@ -52,14 +52,14 @@ func discardSavedTables(namespace int) error {
 }
 
 // discardSavedOnce calls DiscardSavedTables until it has succeeded.
-func (n *Network) discardSavedOnce() error {
-	n.savedMu.Lock()
-	defer n.savedMu.Unlock()
-	if n.savedChecked {
+func (fs *filters) discardSavedOnce() error {
+	fs.savedMu.Lock()
+	defer fs.savedMu.Unlock()
+	if fs.savedChecked {
 		return nil
 	}
-	err := DiscardSavedTables(int(n.hostNS()))
-	n.savedChecked = err == nil
+	err := DiscardSavedTables(int(fs.hostNS()))
+	fs.savedChecked = err == nil
 	return err
 }
 

@@ -28,31 +28,31 @@ func stray(f nlx.Flow, networks *networkList, prefix ula.Prefix, host []nlx.Addr
 }
 
 // forgetStrays deletes them, so that their next packets are translated.
-func (n *Network) forgetStrays() error {
-	if !n.cfg.Masquerade || n.table.len() == 0 {
+func (fs *filters) forgetStrays() error {
+	if !fs.cfg.Masquerade || fs.table.len() == 0 {
 		return nil
 	}
-	route, err := n.conn()
+	route, err := fs.conn()
 	if err != nil {
 		return err
 	}
 	host, err := route.FamilyAddrs(unix.AF_UNSPEC)
-	n.release(route)
+	fs.release(route)
 	if err != nil {
 		return err
 	}
-	c, err := nlx.Dial(n.hostNS(), unix.NETLINK_NETFILTER)
+	c, err := nlx.Dial(fs.hostNS(), unix.NETLINK_NETFILTER)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	prefix := n.rulesPrefix()
+	prefix := fs.v6.rulesPrefix()
 	if prefix.IsValid() {
 		c.IncludeIPv6()
 	}
-	deleted, err := c.DeleteFlowsIf(func(f nlx.Flow) bool { return stray(f, n.networks.Load(), prefix, host) })
+	deleted, err := c.DeleteFlowsIf(func(f nlx.Flow) bool { return stray(f, fs.networks.Load(), prefix, host) })
 	if deleted > 0 {
-		n.log.Info("flushed connections that started before masquerading was set up", "count", deleted)
+		fs.log.Info("flushed connections that started before masquerading was set up", "count", deleted)
 	}
 	return err
 }

@@ -52,7 +52,7 @@ func TestStraysSparesHostFlows(t *testing.T) {
 			flow{"a published port", c.in, "udp", "", "192.0.2.1:8080", "172.16.0.10 172.16.0.11"},
 			flow{"the host", c.in, "udp", "", "192.0.2.1:7000", "host 172.16.0.11"})...)
 		checkFlows(t, "before the flush", flow{"the gateway", c.in, "udp4", "", b.gateway() + ":7000", "host 172.16.0.11"})
-		if err := b.n.forgetStrays(); err != nil {
+		if err := b.n.filters.forgetStrays(); err != nil {
 			t.Fatal(err)
 		}
 		for _, to := range []struct{ addr, port string }{
@@ -71,7 +71,7 @@ func TestUDPPortsAfterReload(t *testing.T) {
 	t.Parallel()
 	b := newBed(t).withUplink6().ensure().switchIPv6(prefixA)
 	c := b.publishesBoth("172.16.0.10", "53:80/udp")
-	if err := b.n.forgetMoved(t.Context()); err != nil { // the flush that follows a start
+	if err := b.n.ports.forgetMoved(t.Context()); err != nil { // the flush that follows a start
 		t.Fatal(err)
 	}
 	b.host.Run(t, "nft", "flush ruleset; table inet own { chain input { type filter hook input priority 0; ct state new accept; }; }")

@@ -12,16 +12,16 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// port is an endpoint with what its host end must look like. The table is what
+// endpoint is an endpoint with what its host end must look like. The table is what
 // this process believes; before anything is changed the kernel is asked.
-type port struct {
+type endpoint struct {
 	Endpoint
 	alias    string
 	mtu      int
 	pid      int  // process of the namespace, 0 unknown
 	leaving  bool // Detach is at work: its disappearance is no loss
 	hardened bool // see harden
-	ipv6     portIPv6
+	ipv6     endpointIPv6
 	guest    guestLink // zero: not known yet
 	nsPath   string    // by which the namespace was opened; "": unknown
 	// downs is how often the host end had lost its carrier when the container's end was
@@ -39,9 +39,9 @@ type guestLink struct{ nsid, index int }
 // over a system call.
 type table struct {
 	mu      sync.Mutex // guards everything below
-	byOwner map[ipam.Owner]*port
-	byIndex map[int]*port
-	byAddr  map[netip.Addr]*port
+	byOwner map[ipam.Owner]*endpoint
+	byIndex map[int]*endpoint
+	byAddr  map[netip.Addr]*endpoint
 	busy    map[ipam.Owner]chan struct{}
 	gone    map[int]chan struct{} // closed when the link's deletion is announced
 	claims  map[ipam.Owner]string // hardware addresses of attaches at work
@@ -50,9 +50,9 @@ type table struct {
 
 func newTable() *table {
 	return &table{
-		byOwner: make(map[ipam.Owner]*port),
-		byIndex: make(map[int]*port),
-		byAddr:  make(map[netip.Addr]*port),
+		byOwner: make(map[ipam.Owner]*endpoint),
+		byIndex: make(map[int]*endpoint),
+		byAddr:  make(map[netip.Addr]*endpoint),
 		busy:    make(map[ipam.Owner]chan struct{}),
 		gone:    make(map[int]chan struct{}),
 		claims:  make(map[ipam.Owner]string),
@@ -84,9 +84,9 @@ func (t *table) forgotten(addrs []netip.Addr) {
 func (t *table) claim(o ipam.Owner, mac net.HardwareAddr) (done func(), by ipam.Owner) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, p := range t.byOwner {
-		if p.Owner != o && bytes.Equal(p.MAC, mac) {
-			return nil, p.Owner
+	for _, ep := range t.byOwner {
+		if ep.Owner != o && bytes.Equal(ep.MAC, mac) {
+			return nil, ep.Owner
 		}
 	}
 	for other, claimed := range t.claims {
@@ -102,9 +102,9 @@ func (t *table) claim(o ipam.Owner, mac net.HardwareAddr) (done func(), by ipam.
 	}, o
 }
 
-// hold makes the caller the only one who changes an owner's endpoint and returns
+// lock makes the caller the only one who changes an owner's endpoint and returns
 // the function that ends that. It waits for others until ctx ends.
-func (t *table) hold(ctx context.Context, o ipam.Owner) (func(), error) {
+func (t *table) lock(ctx context.Context, o ipam.Owner) (func(), error) {
 	for {
 		t.mu.Lock()
 		other, busy := t.busy[o]
@@ -128,8 +128,8 @@ func (t *table) hold(ctx context.Context, o ipam.Owner) (func(), error) {
 	}
 }
 
-// held reports whether somebody changes the owner's endpoint now.
-func (t *table) held(o ipam.Owner) bool {
+// locked reports whether somebody changes the owner's endpoint now.
+func (t *table) locked(o ipam.Owner) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, ok := t.busy[o]
@@ -137,88 +137,88 @@ func (t *table) held(o ipam.Owner) bool {
 }
 
 // get returns a copy of the owner's port.
-func (t *table) get(o ipam.Owner) (port, bool) { return lookup(t, t.byOwner, o) }
+func (t *table) get(o ipam.Owner) (endpoint, bool) { return lookup(t, t.byOwner, o) }
 
 // at returns a copy of the port with the given host link.
-func (t *table) at(index int) (port, bool) { return lookup(t, t.byIndex, index) }
+func (t *table) at(index int) (endpoint, bool) { return lookup(t, t.byIndex, index) }
 
-// holder returns a copy of the port that has the address.
-func (t *table) holder(a netip.Addr) (port, bool) { return lookup(t, t.byAddr, a) }
+// byAddress returns a copy of the port that has the address.
+func (t *table) byAddress(a netip.Addr) (endpoint, bool) { return lookup(t, t.byAddr, a) }
 
 // bridgePort returns a copy of the bridge's port whose container has the MAC address.
-func (t *table) bridgePort(mac net.HardwareAddr) (port, bool) {
+func (t *table) bridgePort(mac net.HardwareAddr) (endpoint, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, p := range t.byOwner {
-		if !p.Routed && bytes.Equal(p.MAC, mac) {
-			return *p, true
+	for _, ep := range t.byOwner {
+		if !ep.Routed && bytes.Equal(ep.MAC, mac) {
+			return *ep, true
 		}
 	}
-	return port{}, false
+	return endpoint{}, false
 }
 
 // lookup returns a copy of the port that one of t's maps has for a key.
-func lookup[K comparable](t *table, ports map[K]*port, key K) (port, bool) {
+func lookup[K comparable](t *table, eps map[K]*endpoint, key K) (endpoint, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	p, ok := ports[key]
+	ep, ok := eps[key]
 	if !ok {
-		return port{}, false
+		return endpoint{}, false
 	}
-	return *p, true
+	return *ep, true
 }
 
 // put adds or replaces an owner's port.
-func (t *table) put(p port) {
+func (t *table) put(ep endpoint) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if old, ok := t.byOwner[p.Owner]; ok {
+	if old, ok := t.byOwner[ep.Owner]; ok {
 		t.remove(old)
 	}
-	t.enter(&p)
+	t.enter(&ep)
 }
 
 // enter and remove change the maps; t.mu is held.
-func (t *table) enter(p *port) {
-	t.byOwner[p.Owner], t.byIndex[p.HostIndex], t.byAddr[p.Addr] = p, p, p
-	delete(t.clean, p.Addr)
+func (t *table) enter(ep *endpoint) {
+	t.byOwner[ep.Owner], t.byIndex[ep.HostIndex], t.byAddr[ep.Addr] = ep, ep, ep
+	delete(t.clean, ep.Addr)
 }
 
-func (t *table) remove(p *port) {
-	if t.byIndex[p.HostIndex] == p {
-		delete(t.byIndex, p.HostIndex)
+func (t *table) remove(ep *endpoint) {
+	if t.byIndex[ep.HostIndex] == ep {
+		delete(t.byIndex, ep.HostIndex)
 	}
-	if t.byOwner[p.Owner] == p {
-		delete(t.byOwner, p.Owner)
+	if t.byOwner[ep.Owner] == ep {
+		delete(t.byOwner, ep.Owner)
 	}
-	if t.byAddr[p.Addr] == p {
-		delete(t.byAddr, p.Addr)
+	if t.byAddr[ep.Addr] == ep {
+		delete(t.byAddr, ep.Addr)
 	}
 }
 
 // change calls fn on the port with the given host link, if there is one.
-func (t *table) change(index int, fn func(*port)) {
+func (t *table) change(index int, fn func(*endpoint)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if p, ok := t.byIndex[index]; ok {
-		fn(p)
+	if ep, ok := t.byIndex[index]; ok {
+		fn(ep)
 	}
 }
 
 // drop forgets the port with the given host link and wakes who waits for its end.
-func (t *table) drop(index int) (port, bool) {
+func (t *table) drop(index int) (endpoint, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if c, ok := t.gone[index]; ok {
 		close(c)
 		delete(t.gone, index)
 	}
-	p, ok := t.byIndex[index]
+	ep, ok := t.byIndex[index]
 	if !ok {
-		return port{}, false
+		return endpoint{}, false
 	}
-	t.remove(p)
-	return *p, true
+	t.remove(ep)
+	return *ep, true
 }
 
 // watch returns a channel that drop(index) closes.
@@ -234,23 +234,23 @@ func (t *table) watch(index int) <-chan struct{} {
 }
 
 // all returns copies of all ports in the order of their addresses.
-func (t *table) all() []port {
+func (t *table) all() []endpoint {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	ports := make([]port, 0, len(t.byOwner))
-	for _, p := range t.byOwner {
-		ports = append(ports, *p)
+	eps := make([]endpoint, 0, len(t.byOwner))
+	for _, ep := range t.byOwner {
+		eps = append(eps, *ep)
 	}
-	slices.SortFunc(ports, func(a, b port) int { return a.Addr.Compare(b.Addr) })
-	return ports
+	slices.SortFunc(eps, func(a, b endpoint) int { return a.Addr.Compare(b.Addr) })
+	return eps
 }
 
 // within counts the endpoints that use up a network's capacity: those of its subnet, or of the bridge.
 func (t *table) within(w localNetwork) (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, p := range t.byOwner {
-		if p.Routed == w.routed && (!w.routed || w.Subnet.Contains(p.Addr)) {
+	for _, ep := range t.byOwner {
+		if ep.Routed == w.routed && (!w.routed || w.Subnet.Contains(ep.Addr)) {
 			n++
 		}
 	}
@@ -258,11 +258,11 @@ func (t *table) within(w localNetwork) (n int) {
 }
 
 // any reports whether match is true for a port. It is called with t.mu held.
-func (t *table) any(match func(*port) bool) bool {
+func (t *table) any(match func(*endpoint) bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, p := range t.byOwner {
-		if match(p) {
+	for _, ep := range t.byOwner {
+		if match(ep) {
 			return true
 		}
 	}
@@ -280,16 +280,16 @@ func (t *table) merge(links []nlx.Link) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, l := range links {
-		p, ok := portOf(l)
+		ep, ok := endpointOf(l)
 		if !ok {
 			continue
 		}
-		known, ok := t.byOwner[p.Owner]
-		switch _, busy := t.busy[p.Owner]; {
-		case ok && known.HostIndex == p.HostIndex:
-			known.HostIfname, known.Up = p.HostIfname, p.Up
+		known, ok := t.byOwner[ep.Owner]
+		switch _, busy := t.busy[ep.Owner]; {
+		case ok && known.HostIndex == ep.HostIndex:
+			known.HostIfname, known.Up = ep.HostIfname, ep.Up
 		case !ok && !busy:
-			t.enter(&p)
+			t.enter(&ep)
 		}
 	}
 }
@@ -301,14 +301,14 @@ func (t *table) endpoints(links []nlx.Link) []Endpoint {
 	defer t.mu.Unlock()
 	var eps []Endpoint
 	for _, l := range links {
-		p, ok := portOf(l)
+		ep, ok := endpointOf(l)
 		if !ok {
 			continue
 		}
-		if known, ok := t.byIndex[l.Index]; ok && known.Owner == p.Owner {
-			p = *known
+		if known, ok := t.byIndex[l.Index]; ok && known.Owner == ep.Owner {
+			ep = *known
 		}
-		eps = append(eps, p.Endpoint)
+		eps = append(eps, ep.Endpoint)
 	}
 	slices.SortFunc(eps, func(a, b Endpoint) int { return a.Addr.Compare(b.Addr) })
 	return eps
@@ -322,4 +322,10 @@ func (t *table) reset() {
 	clear(t.byIndex)
 	clear(t.byAddr)
 	clear(t.clean)
+}
+
+// isOurLink reports whether a link is a host end or the bridge.
+func (t *table) isOurLink(l nlx.Link) bool {
+	_, ours := t.at(l.Index)
+	return ours || l.Group == linkGroup
 }

@@ -1,14 +1,17 @@
 package netsetup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
@@ -23,7 +26,7 @@ type hostState struct {
 }
 
 // observeHost reads the host's interfaces and routing, and stores the result in n.observed.
-func (n *Network) observeHost(c *nlx.Conn) (*hostState, error) {
+func (fw *forwarding) observeHost(c *nlx.Conn) (*hostState, error) {
 	h := &hostState{}
 	var errs [4]error
 	h.Links, errs[0] = c.LinkList()
@@ -35,19 +38,30 @@ func (n *Network) observeHost(c *nlx.Conn) (*hostState, error) {
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}
-	h.Links = slices.DeleteFunc(h.Links, n.isOurLink)
-	h.uplinks, h.Routes = h.Select(n.cfg.Uplinks), nil
-	n.observed.Store(h)
+	h.Links = slices.DeleteFunc(h.Links, fw.table.isOurLink)
+	h.uplinks, h.Routes = h.Select(fw.cfg.Uplinks), nil
+	fw.observed.Store(h)
 	return h, nil
 }
 
-func (n *Network) isOurLink(l nlx.Link) bool {
-	_, ours := n.table.at(l.Index)
-	return ours || l.Group == linkGroup
+// forwarding makes the uplinks forward to containers, and keeps the policy routing for them.
+type forwarding struct {
+	*env
+	table   *table
+	v6      *ipv6State
+	filters *filters
+
+	replies  *rules.Section            // see replyTable
+	observed atomic.Pointer[hostState] // by the last sync; nil: none yet
+	state    forwardingState           // guarded by syncMu
 }
 
-// forwarding is what syncFilter has done about the uplinks.
-type forwarding struct {
+func newForwarding(fs *filters) *forwarding {
+	return &forwarding{env: fs.env, table: fs.table, v6: fs.v6, filters: fs, replies: fs.section("ip", uplinks.ReplyTable, rules.IPv4)}
+}
+
+// forwardingState is what forwarding has changed on the uplinks.
+type forwardingState struct {
 	opened    []nlx.Link // the interfaces that we made forward
 	adopted   bool       // the record of an earlier release was taken over
 	router    bool       // ip_forward was on
@@ -57,6 +71,48 @@ type forwarding struct {
 	ipv6      ipv6Transit
 
 	sourceRoutes, sourceRoutes6 []uplinks.SourceRoute // of the table for replies
+}
+
+// sync makes the nftables table and the forwarding of our uplinks what they
+// must be. The guard is in place before an interface begins to forward.
+func (fw *forwarding) sync(ctx context.Context) error {
+	if err := fw.shared(ctx, fw.syncLocked); err != nil {
+		return fmt.Errorf("nftables table %s: %w", tablesName, err)
+	}
+	return nil
+}
+
+func (fw *forwarding) syncLocked(c *nlx.Conn) error {
+	if err := fw.adoptOpened(); err != nil {
+		return err
+	}
+	h, err := fw.observeHost(c)
+	if err != nil {
+		return err
+	}
+	opened, err := fw.toOpen(h)
+	if err != nil {
+		return err
+	}
+	if err := fw.filters.syncTables(opened, fw.state.ipv6); err != nil {
+		return err
+	}
+	fw.syncPolicy(c, h, opened)
+	return fw.open(opened)
+}
+
+// inSync is the cheap check between audits: whether the uplinks still forward.
+func (fw *forwarding) inSync() bool {
+	fw.syncMu.Lock()
+	var want [][2]string
+	for _, l := range fw.state.opened {
+		want = append(want, [2]string{sysctlConf4(l.Name, "forwarding"), strconv.Itoa(uplinks.Opened)})
+	}
+	fw.syncMu.Unlock()
+	return fw.sysctlsRight(want) && !slices.ContainsFunc(loadOrZero(&fw.observed).uplinks, func(l nlx.Link) bool {
+		now, _ := fw.readHostFile(sysctlConf4(l.Name, "forwarding")) // an absent interface needs nothing
+		return now == "0"
+	})
 }
 
 // planOpened returns the interfaces that forward by our doing, or must: uplinks that do not
@@ -76,24 +132,24 @@ func planOpened(h *hostState) []nlx.Link {
 // toOpen is planOpened, except in the round after ip_forward was switched on. The program that
 // did so wants all interfaces to forward, and one of our writes may have overtaken its own: then
 // that interface is handed over. n.syncMu is held.
-func (n *Network) toOpen(h *hostState) (opened []nlx.Link, err error) {
-	err = n.inHost(func() error {
+func (fw *forwarding) toOpen(h *hostState) (opened []nlx.Link, err error) {
+	err = fw.inHost(func() error {
 		global, err := readSysctl(sysctlForward)
 		if err != nil {
 			return err
 		}
 		opened = planOpened(h)
-		if global != "0" && !n.fwd.router {
-			for _, l := range n.fwd.opened {
+		if global != "0" && !fw.state.router {
+			for _, l := range fw.state.opened {
 				if _, err := swapConf(l.Name, "forwarding", uplinks.Opened, 1); err != nil {
 					return err
 				}
 			}
 			opened = slices.DeleteFunc(opened, func(l nlx.Link) bool {
-				return l.IPv4[nlx.ConfForwarding] == 0 || hasLink(n.fwd.opened, l.Index)
+				return l.IPv4[nlx.ConfForwarding] == 0 || hasLink(fw.state.opened, l.Index)
 			})
 		}
-		n.fwd.router = global != "0"
+		fw.state.router = global != "0"
 		return nil
 	})
 	return opened, err
@@ -105,16 +161,16 @@ func hasLink(links []nlx.Link, index int) bool {
 
 // adoptOpened marks the interfaces that an earlier release has made forward. Where other
 // programs' guests depend on them, they stay as they are. n.syncMu is held.
-func (n *Network) adoptOpened() error {
-	if n.fwd.adopted {
+func (fw *forwarding) adoptOpened() error {
+	if fw.state.adopted {
 		return nil
 	}
-	have, err := n.filter.Elements()
+	have, err := fw.filters.inet.Elements()
 	if err != nil {
 		return err
 	}
 	if routers, legacy := have[legacyRoutersSet]; legacy && len(routers) == 0 {
-		err = n.inHost(func() error {
+		err = fw.inHost(func() error {
 			if global, err := readSysctl(sysctlForward); err != nil || global != "0" {
 				return err
 			}
@@ -126,23 +182,23 @@ func (n *Network) adoptOpened() error {
 			return errors.Join(errs...)
 		})
 	}
-	n.fwd.adopted = err == nil
+	fw.state.adopted = err == nil
 	return err
 }
 
 // open switches forwarding on for the interfaces that lack it. n.syncMu is held.
-func (n *Network) open(opened []nlx.Link) error {
-	before := n.fwd.opened
-	n.fwd.opened = opened
-	return n.inHost(func() error {
+func (fw *forwarding) open(opened []nlx.Link) error {
+	before := fw.state.opened
+	fw.state.opened = opened
+	return fw.inHost(func() error {
 		var errs []error
 		for _, l := range opened {
 			changed, err := swapConf(l.Name, "forwarding", 0, uplinks.Opened)
 			errs = append(errs, err)
 			if changed && hasLink(before, l.Index) {
-				n.repaired("forwarding", l.Name)
+				fw.repaired("forwarding", l.Name)
 			} else if changed {
-				n.log.Info("forwarding switched on", "interface", l.Name)
+				fw.log.Info("forwarding switched on", "interface", l.Name)
 			}
 		}
 		return errors.Join(errs...)
@@ -170,15 +226,15 @@ func ignoreAbsent(err error) error {
 
 // closeOpened switches off the forwarding that we switched on, and then removes the routing
 // rules. n.syncMu is held.
-func (n *Network) closeOpened(c *nlx.Conn) error {
-	if err := n.adoptOpened(); err != nil {
+func (fw *forwarding) closeOpened(c *nlx.Conn) error {
+	if err := fw.adoptOpened(); err != nil {
 		return err
 	}
-	h, err := n.observeHost(c)
+	h, err := fw.observeHost(c)
 	if err != nil {
 		return err
 	}
-	err = n.inHost(func() error {
+	err = fw.inHost(func() error {
 		var errs []error
 		for _, l := range h.Links {
 			_, err := swapConf(l.Name, "forwarding", uplinks.Opened, 0)
@@ -189,31 +245,5 @@ func (n *Network) closeOpened(c *nlx.Conn) error {
 	if err != nil {
 		return fmt.Errorf("switch off forwarding: %w", err)
 	}
-	return errors.Join(n.replies.Remove(), n.syncValidMark(h, nil), syncPolicyRules(c, h, nil))
-}
-
-// uplinksChanged reports whether a notification may change the uplinks or their routing.
-func (w *watch) uplinksChanged(typ uint16, body []byte) bool {
-	isUplink := func(index int) bool {
-		h := w.n.observed.Load()
-		return h != nil && hasLink(h.uplinks, index)
-	}
-	switch typ {
-	case unix.RTM_NEWADDR, unix.RTM_DELADDR, unix.RTM_NEWRULE, unix.RTM_DELRULE:
-		return true
-	case unix.RTM_NEWNETCONF: // also sent when an interface is created or renamed
-		index, forwarding := nlx.ParseNetconf(body)
-		_, ours := w.n.table.at(index)
-		return forwarding && !ours
-	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
-		r, ok := nlx.ParseRoute(body)
-		return ok && (r.Default() || typ == unix.RTM_NEWROUTE && r.Protocol != protocol && r.Scope == unix.RT_SCOPE_LINK && !isUplink(r.Index))
-	}
-	return false
-}
-
-// joinedBridge reports whether a link makes an uplink of a bridge that is none yet.
-func (w *watch) joinedBridge(l nlx.Link) bool {
-	h := w.n.observed.Load()
-	return l.MasterIndex != 0 && !uplinks.GuestKind(l) && h != nil && !hasLink(h.uplinks, l.MasterIndex)
+	return errors.Join(fw.replies.Remove(), fw.syncValidMark(h, nil), syncPolicyRules(c, h, nil))
 }

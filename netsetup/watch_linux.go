@@ -20,7 +20,7 @@ import (
 
 const (
 	// settle gathers a burst of notifications into one repair.
-	settle = 20 * time.Millisecond
+	debounce = 20 * time.Millisecond
 	// pollEvery is the interval of the cheap check for what announces itself to
 	// nobody, such as sysctls. It also compares the rules, if their generation has changed.
 	pollEvery = time.Second
@@ -48,57 +48,57 @@ func (n *Network) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := &watch{n: n, wake: make(chan struct{}, 1)}
+	w := &watcher{n: n, wake: make(chan struct{}, 1)}
 	ctx, cancel := context.WithCancel(ctx)
 	reader := make(chan error, 1)
-	n.watching.Store(true)
+	n.links.watching.Store(true)
 	go func() {
-		reader <- sub.Run(ctx, w.classify, func() { w.note(func(s *news) { s.overrun = true }) })
+		reader <- sub.Run(ctx, w.classify, func() { w.record(func(s *changes) { s.overrun = true }) })
 	}()
 	err = w.loop(ctx, reader)
 	cancel()
-	n.watching.Store(false)
+	n.links.watching.Store(false)
 	sub.Close()
 	return err
 }
 
-// watch is Run at work: one goroutine reads notifications into news, the other
+// watcher is Run at work: one goroutine reads notifications into news, the other
 // acts on them.
-type watch struct {
+type watcher struct {
 	n           *Network
 	interrupted bool   // a list could not be had: all is to be compared
 	seen        uint32 // others' changes of rules, at the last check
-	stood       uint32 // the same, when checkTables last found the tables
-	portsOf     int64  // nodeVersion when the ports were last looked at
+	tablesSeen  uint32 // the same, when checkTables last found the tables
+	nodeVersion int64  // nodeVersion when the ports were last looked at
 	strays      bool   // connections may have begun while the way out was not there
 	straysAt    time.Time
 	wake        chan struct{}
 
-	disturbed   atomic.Bool // since the last full audit began, a change was announced or a step has failed
+	needsAudit  atomic.Bool // since the last full audit began, a change was announced or a step has failed
 	quickAudits int         // since the last full one
 
-	mu   sync.Mutex // guards news
-	news news
+	mu      sync.Mutex // guards news
+	pending changes
 }
 
-// news is what notifications said since the last look. Who acts on it asks the
+// changes is what notifications said since the last look. Who acts on it asks the
 // kernel first: a notification tells what was, not what is.
-type news struct {
-	shared  bool         // what syncNode sets up
-	uplinks bool         // routes, rules, addresses, and which interfaces forward
-	ipv6    bool         // what syncIPv6Host sets up
-	ports   map[int]bool // host ends that looked wrong
-	gone    []int        // host ends that were deleted
-	overrun bool         // some notifications were lost: anything may have happened
+type changes struct {
+	node      bool         // what syncNode sets up
+	uplinks   bool         // routes, rules, addresses, and which interfaces forward
+	ipv6      bool         // what syncIPv6Host sets up
+	endpoints map[int]bool // host ends that looked wrong
+	gone      []int        // host ends that were deleted
+	overrun   bool         // some notifications were lost: anything may have happened
 }
 
-func (w *watch) note(fn func(*news)) {
-	w.disturbed.Store(true)
+func (w *watcher) record(fn func(*changes)) {
+	w.needsAudit.Store(true)
 	w.mu.Lock()
-	if w.news.ports == nil {
-		w.news.ports = make(map[int]bool)
+	if w.pending.endpoints == nil {
+		w.pending.endpoints = make(map[int]bool)
 	}
-	fn(&w.news)
+	fn(&w.pending)
 	w.mu.Unlock()
 	select {
 	case w.wake <- struct{}{}:
@@ -107,28 +107,28 @@ func (w *watch) note(fn func(*news)) {
 }
 
 // suspect has a port looked at, unless somebody changes it now.
-func (w *watch) suspect(p port) {
-	if !p.leaving {
-		w.note(func(s *news) { s.ports[p.HostIndex] = true })
+func (w *watcher) suspect(ep endpoint) {
+	if !ep.leaving {
+		w.record(func(s *changes) { s.endpoints[ep.HostIndex] = true })
 	}
 }
 
 // forget has a port that is gone not looked at.
-func (w *watch) forget(index int) {
+func (w *watcher) forget(index int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.news.ports, index)
+	delete(w.pending.endpoints, index)
 }
 
-func (w *watch) take() news {
+func (w *watcher) take() changes {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	taken := w.news
-	w.news = news{}
+	taken := w.pending
+	w.pending = changes{}
 	return taken
 }
 
-func (w *watch) loop(ctx context.Context, reader <-chan error) error {
+func (w *watcher) loop(ctx context.Context, reader <-chan error) error {
 	poll := chans.NextTick(pollEvery)
 	audit := time.NewTicker(w.n.cfg.AuditEvery)
 	defer audit.Stop()
@@ -140,12 +140,12 @@ func (w *watch) loop(ctx context.Context, reader <-chan error) error {
 			return err
 		case <-w.wake:
 			select {
-			case <-time.After(settle):
+			case <-time.After(debounce):
 			case <-ctx.Done():
 			}
-			w.tryOnceChecked(ctx, w.act)
-		case <-w.n.moved:
-			w.tryOnceChecked(ctx, w.n.forgetMoved)
+			w.tryOnceChecked(ctx, w.handleChanges)
+		case <-w.n.ports.moved:
+			w.tryOnceChecked(ctx, w.n.ports.forgetMoved)
 		case <-tables:
 			tables = chans.NextTick(tableCheckInterval)
 			w.tryOnceChecked(ctx, w.checkTables)
@@ -165,7 +165,7 @@ func (w *watch) loop(ctx context.Context, reader <-chan error) error {
 
 // tryOnceChecked skips a partial repair until an audit has checked the mode and has read what an earlier
 // process left. Before that, the repair could overwrite the rules of the other mode's endpoints.
-func (w *watch) tryOnceChecked(ctx context.Context, step func(context.Context) error) {
+func (w *watcher) tryOnceChecked(ctx context.Context, step func(context.Context) error) {
 	if w.n.modeChecked.Load() {
 		w.try(ctx, step)
 	}
@@ -173,10 +173,10 @@ func (w *watch) tryOnceChecked(ctx context.Context, step func(context.Context) e
 
 // try logs a failure: the next audit tries again. That so much changes that nothing
 // can be listed is none: when hundreds of containers end at once the next poll looks.
-func (w *watch) try(ctx context.Context, step func(context.Context) error) {
+func (w *watcher) try(ctx context.Context, step func(context.Context) error) {
 	err := step(ctx)
 	if err != nil {
-		w.disturbed.Store(true)
+		w.needsAudit.Store(true)
 	}
 	switch {
 	case err == nil || ctx.Err() != nil:
@@ -197,34 +197,34 @@ func brief(err error) string {
 	return strings.Join(lines, "\n")
 }
 
-// act puts right what notifications hinted at.
-func (w *watch) act(ctx context.Context) error {
+// handleChanges puts right what notifications hinted at.
+func (w *watcher) handleChanges(ctx context.Context) error {
 	s := w.take()
 	if s.overrun {
 		w.n.log.Warn("netlink notifications lost, running a full resync")
 		return w.audit(ctx)
 	}
-	errs := []error{w.n.guard.dismiss(s.gone...)}
+	errs := []error{w.n.filters.guard.revoke(s.gone...)}
 	if s.ipv6 { // first, for the host may have had IPv6 disabled
-		errs = append(errs, w.n.syncIPv6(ctx))
+		errs = append(errs, w.n.ipv6.sync(ctx))
 	}
-	if s.shared || s.uplinks {
-		errs = append(errs, w.n.syncNode(ctx))
+	if s.node || s.uplinks {
+		errs = append(errs, w.n.node.sync(ctx))
 	}
 	if s.uplinks {
-		errs = append(errs, w.n.syncFilter(ctx), w.n.syncForward(ctx))
+		errs = append(errs, w.n.forwarding.sync(ctx), w.n.iptables.sync(ctx))
 	}
-	if s.uplinks && w.n.ipv6LinksChanged() {
-		errs = append(errs, w.n.syncIPv6(ctx))
+	if s.uplinks && w.n.ipv6.linksChanged() {
+		errs = append(errs, w.n.ipv6.sync(ctx))
 	}
 	if w.outdated() {
-		errs = append(errs, w.ports(ctx))
+		errs = append(errs, w.repairEndpoints(ctx))
 	} else {
-		suspects := slices.Sorted(maps.Keys(s.ports))
-		err := w.n.repairPorts(ctx, suspects)
-		if err != nil && !s.shared {
+		suspects := slices.Sorted(maps.Keys(s.endpoints))
+		err := w.n.links.repairSome(ctx, suspects)
+		if err != nil && !s.node {
 			// When an address goes, the kernel announces first that the routes that need it are gone.
-			err = errors.Join(w.n.syncNode(ctx), w.n.repairPorts(ctx, suspects))
+			err = errors.Join(w.n.node.sync(ctx), w.n.links.repairSome(ctx, suspects))
 		}
 		errs = append(errs, err)
 	}
@@ -232,26 +232,26 @@ func (w *watch) act(ctx context.Context) error {
 }
 
 // poll is the cheap check: no lists, no programs unless something has changed.
-func (w *watch) poll(ctx context.Context) error {
-	errs := []error{w.n.forgetMoved(ctx)} // should it have failed before
-	if !w.n.ipv6Right() {
-		errs = append(errs, w.n.syncIPv6(ctx))
+func (w *watcher) poll(ctx context.Context) error {
+	errs := []error{w.n.ports.forgetMoved(ctx)} // should it have failed before
+	if !w.n.ipv6.inSync() {
+		errs = append(errs, w.n.ipv6.sync(ctx))
 	}
-	if !w.n.sysctlsRight() {
-		errs = append(errs, w.n.syncNode(ctx), w.n.syncFilter(ctx))
+	if !w.n.sysctlsRight(w.n.node.bridge.sysctls()) || !w.n.forwarding.inSync() {
+		errs = append(errs, w.n.node.sync(ctx), w.n.forwarding.sync(ctx))
 	}
-	now, err := w.n.rules.Others()
+	now, err := w.n.filters.keeper.Others()
 	errs = append(errs, err)
 	if err == nil && now != w.seen {
-		errs = append(errs, w.rules(ctx))
-	} else if changed, err := w.n.legacyChanged(); changed || err != nil {
-		errs = append(errs, err, w.n.syncForward(ctx))
+		errs = append(errs, w.repairRules(ctx))
+	} else if changed, err := w.n.iptables.legacyChanged(); changed || err != nil {
+		errs = append(errs, err, w.n.iptables.sync(ctx))
 	}
 	if w.outdated() {
-		errs = append(errs, w.ports(ctx))
+		errs = append(errs, w.repairEndpoints(ctx))
 	}
 	if w.strays && time.Since(w.straysAt) > straysEvery {
-		err := w.n.forgetStrays()
+		err := w.n.filters.forgetStrays()
 		w.strays, w.straysAt = err != nil, time.Now()
 		errs = append(errs, err)
 	}
@@ -260,26 +260,26 @@ func (w *watch) poll(ctx context.Context) error {
 
 // outdated reports whether somebody, possibly an Attach, has made what the endpoints
 // share anew since the ports were last looked at.
-func (w *watch) outdated() bool { return w.n.nodeVersion() != w.portsOf }
+func (w *watcher) outdated() bool { return w.n.node.version() != w.nodeVersion }
 
-// ports looks at all ports.
-func (w *watch) ports(ctx context.Context) error {
-	version := w.n.nodeVersion()
-	if err := w.n.syncPorts(ctx); err != nil {
+// repairEndpoints looks at all ports.
+func (w *watcher) repairEndpoints(ctx context.Context) error {
+	version := w.n.node.version()
+	if err := w.n.links.repairAll(ctx); err != nil {
 		return err
 	}
-	w.portsOf = version
+	w.nodeVersion = version
 	return nil
 }
 
-// rules puts right what others have changed, and remembers up to where. What iptables is
+// repairRules puts right what others have changed, and remembers up to where. What iptables is
 // made to write counts as others', too: one more comparison follows and finds nothing.
-func (w *watch) rules(ctx context.Context) error {
-	now, err := w.n.rules.Others()
+func (w *watcher) repairRules(ctx context.Context) error {
+	now, err := w.n.filters.keeper.Others()
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(w.n.rules.Restore(), w.n.syncForward(ctx)); err != nil {
+	if err := errors.Join(w.n.filters.keeper.Restore(), w.n.iptables.sync(ctx)); err != nil {
 		return err
 	}
 	w.strays = w.strays || now != w.seen
@@ -287,33 +287,39 @@ func (w *watch) rules(ctx context.Context) error {
 	return nil
 }
 
-// legacyChanged reports whether legacy iptables' filter table has changed, or with IPv6 that of ip6tables.
-func (n *Network) legacyChanged() (bool, error) {
-	sum, err := n.legacySum(iptables4, "filter")
-	if err == nil && n.rulesPrefix().IsValid() {
-		var sum6 uint64
-		sum6, err = n.legacySum(iptables6, "filter")
-		sum ^= sum6
-	}
-	changed := err == nil && sum != n.legacySeen
-	n.legacySeen = sum
-	return changed, err
-}
-
 // audit compares everything.
-func (w *watch) audit(ctx context.Context) error {
+func (w *watcher) audit(ctx context.Context) error {
 	w.quickAudits = 0
-	if w.disturbed.Swap(false) {
+	if w.needsAudit.Swap(false) {
 		w.n.proc.close() // some may be of interfaces that are gone
 	}
 	w.take() // all of it is looked at now
-	err := w.n.settleMode(ctx)
+	err := w.n.checkMode(ctx)
 	if err != nil {
 		return err
 	}
-	err = errors.Join(w.n.syncNode(ctx), w.n.syncFilter(ctx), w.rules(ctx), w.n.load(ctx), w.ports(ctx), w.n.syncGuard(ctx))
+	err = errors.Join(w.n.node.sync(ctx), w.n.forwarding.sync(ctx), w.repairRules(ctx), w.n.load(ctx), w.repairEndpoints(ctx), w.n.filters.syncGuard(ctx))
 	if err == nil {
 		w.n.ensured.Store(true)
 	}
-	return errors.Join(err, w.n.syncIPv6(ctx))
+	return errors.Join(err, w.n.ipv6.sync(ctx))
+}
+
+// checkTables restores all rules at once if a table that isolates networks is gone.
+func (w *watcher) checkTables(ctx context.Context) error {
+	if !w.n.filters.hasUrgentTables() {
+		return nil
+	}
+	now, err := w.n.filters.keeper.Others()
+	if err != nil || now == w.tablesSeen {
+		return err
+	}
+	gone, err := w.n.filters.urgentTableGone()
+	if err != nil {
+		return err
+	}
+	if w.tablesSeen = now; gone {
+		return w.repairRules(ctx)
+	}
+	return nil
 }
