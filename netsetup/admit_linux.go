@@ -11,7 +11,7 @@ import (
 
 // admit gives a link that is not up yet the right to speak for the endpoint.
 func (a *attachment) admit() error {
-	return a.links.filters.guard.admit(a.name, admission{owner: a.spec.Owner, index: a.index, mac: a.spec.MAC, addr: a.spec.Addr, routed: a.network.routed})
+	return a.links.filters.guard.admit(a.name, admission{owner: a.spec.Owner, index: a.index, mac: a.spec.MAC, addr: a.spec.Addr, routed: a.routing.network.routed})
 }
 
 // GuardPorts names the ports of other nodes' agents, which no container of this node may reach.
@@ -21,19 +21,16 @@ func (n *Network) GuardPorts(ports []netip.AddrPort) error {
 	return n.filters.guard.changeNodes(&ports, nil)
 }
 
-// syncGuard makes the guard's tables what they must be for the endpoints that the
-// table of ports has. The first time, what an earlier process admitted stays.
+// syncGuard writes the guard's tables for the known endpoints. The first call keeps the MAC
+// addresses that an earlier process admitted.
 func (fs *filters) syncGuard(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	c, err := fs.conn()
-	if err != nil {
-		return err
-	}
-	defer fs.release(c)
-	err = fs.guard.sync(func(admitted, recorded map[string]admission) map[string]admission {
-		return fs.admissions(c, admitted, recorded)
+	err := fs.withConn(func(c *nlx.Conn) error {
+		return fs.guard.sync(func(admitted, recorded map[string]admission) map[string]admission {
+			return fs.admissions(c, admitted, recorded)
+		})
 	})
 	if err != nil {
 		return fmt.Errorf("nftables tables %s: %w", tablesName, err)
@@ -41,9 +38,8 @@ func (fs *filters) syncGuard(ctx context.Context) error {
 	return nil
 }
 
-// admissions decides who must be in the sets: every port of the table, and the
-// links of attaches at work; but nobody whose network is gone, for his address now belongs
-// to another one, or whose network the kernel does not isolate.
+// admissions returns the elements of the guard's sets: all endpoints, and the links of attaches in
+// progress. It omits those whose network is gone or is not isolated by the kernel.
 func (fs *filters) admissions(c *nlx.Conn, admitted, recorded map[string]admission) map[string]admission {
 	want, networks := make(map[string]admission, len(admitted)), fs.networks.Load()
 	for name, a := range admitted {
@@ -79,12 +75,12 @@ func (r *networkList) lacksSubnetAt(a netip.Addr) bool {
 	return w.named && !w.Subnet.IsValid()
 }
 
-// isLeftover reports whether a port's network is gone, also if another one has its prefix now.
+// isLeftover reports whether an endpoint's network is gone, also if another one has its prefix now.
 func (r *networkList) isLeftover(ep endpoint) bool {
 	return ep.Apart && (!r.of(ep.Addr).named || r.lacksSubnetAt(ep.Addr))
 }
 
-// dismissLeftovers cuts off the ports whose network is gone.
+// dismissLeftovers cuts off the endpoints whose network is gone.
 func (fs *filters) dismissLeftovers(networks *networkList) error {
 	var indexes []int
 	for _, ep := range fs.table.all() {

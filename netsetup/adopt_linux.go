@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"net/netip"
 
 	"golang.org/x/sys/unix"
 
@@ -46,23 +45,23 @@ func (a *attachment) adopt(index int) (done bool, err error) {
 	if err := a.repairGuest(); err != nil {
 		return false, err
 	}
-	want := a.path.want(a.port())
-	a.master = want.master
-	if _, err := applyLink(a.host, l, want); err != nil {
+	want := a.links.want(a.endpoint())
+	a.master = want.link.master
+	if err = applyFixes(planLink(a.host, l, want.link)); err == nil {
+		err = a.links.repairEntries(a.host, []endpoint{a.endpoint()})
+	}
+	if err != nil {
 		return false, fmt.Errorf("repair %s: %w", l.Name, err)
 	}
-	if err := a.links.repairEntries(a.host, []endpoint{a.port()}); err != nil {
-		return false, fmt.Errorf("repair %s: %w", l.Name, err)
-	}
-	if err := a.inside(); err != nil {
-		return true, err
-	}
-	return true, a.stepBack()
+	return true, a.inside(want.ipv4.guest)
 }
 
-// foreignRoute returns conflict if the container has a route to dst, of whatever
-// metric, that is not the one we make.
-func (a *attachment) foreignRoute(dst netip.Prefix, conflict error) error {
+// foreignRoute returns an error if the container has another route to want's destination, of whatever metric.
+func (a *attachment) foreignRoute(want containerRoute) error {
+	conflict := ErrRouteExists
+	if want.dst == defaultRoute {
+		conflict = ErrDefaultRouteExists
+	}
 	routes, err := a.guest.Routes()
 	if err != nil {
 		return err
@@ -71,31 +70,8 @@ func (a *attachment) foreignRoute(dst netip.Prefix, conflict error) error {
 		if r.Protocol == protocol && r.Metric >= gatewayMetric {
 			continue // another endpoint's route by a grant
 		}
-		if r.Dst == dst && (r.Index != a.peer || r.Via != a.network.gateway) {
+		if r.Dst == want.dst && (r.Index != a.peer || r.Via != want.via) {
 			return conflict
-		}
-	}
-	return nil
-}
-
-// stepBack takes our default route away where another network of the container has one.
-// The route to our network is there by then.
-func (a *attachment) stepBack() error {
-	if a.spec.DefaultRoute {
-		return nil
-	}
-	routes, err := a.guest.Routes()
-	if err != nil {
-		return err
-	}
-	for _, r := range routes {
-		if r.Dst != defaultRoute || r.Index != a.peer || r.Via != a.network.gateway || r.Protocol != protocol {
-			continue
-		}
-		route := r.Netlink()
-		route.LinkIndex = a.peer // also of an onlink route: the other network's may have our protocol, too
-		if err := a.guest.RouteDel(route); ignoreErrno(err, unix.ESRCH) != nil {
-			return fmt.Errorf("delete the default route of %s: %w", a.spec.Ifname, err)
 		}
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -31,9 +32,6 @@ const (
 	firstIndex = 2
 )
 
-// defaultRoute is the destination of the default route.
-var defaultRoute = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
-
 // endpointLinks attaches, detaches and repairs endpoints.
 type endpointLinks struct {
 	*env
@@ -47,6 +45,27 @@ type endpointLinks struct {
 	remove   *batcher[int]        // deletes host ends by index
 	flush    *batcher[netip.Addr] // deletes the conntrack and neighbour entries of addresses
 	watching atomic.Bool          // Run receives link notifications
+}
+
+// want returns the kernel state that an endpoint must have now.
+func (ls *endpointLinks) want(ep endpoint) endpointState {
+	return wantedState(ls.nodeState(), ep, len(ls.ports.publisher().Ports(ep.Addr)) > 0)
+}
+
+// wantIPv4 and wantIPv6 are parts of want that do not depend on published ports, which are costly to look up.
+func (ls *endpointLinks) wantIPv4(ep endpoint) familyState {
+	return wantedState(ls.nodeState(), ep, false).ipv4
+}
+func (ls *endpointLinks) wantIPv6(ep endpoint) familyState {
+	return wantedState(ls.nodeState(), ep, false).ipv6
+}
+
+func (ls *endpointLinks) nodeState() nodeState {
+	bridge, prefix := ls.node.bridge, ls.v6.endpointPrefix()
+	return nodeState{
+		networks: ls.filters.networks.Load(), dns: ls.cfg.Gateway, prefix: prefix, hostAddr6: ls.cfg.hostAddr6(prefix),
+		bridge: bridge.ifindex(), bridgeMAC: bridge.hardware(), bridgeFiltered: bridge.guarded.Load(),
+	}
 }
 
 // Attach gives a container its interface. When it returns nil the interface is
@@ -109,7 +128,8 @@ func (ls *endpointLinks) attach(ctx context.Context, spec Spec, t *Timing) (Endp
 	}
 	defer done()
 
-	a := attachment{links: ls, spec: spec, network: network, path: ls.datapath(network.routed), alias: alias, host: host, t: t}
+	a := attachment{links: ls, spec: spec, alias: alias, host: host, t: t}
+	a.routing = routing{network, spec.DefaultRoute, spec.Multihomed, spec.OwnTable, spec.Position}
 	mark := time.Now()
 	if a.guest, err = nlx.Dial(netns.NsHandle(spec.NS.file.Fd()), unix.NETLINK_ROUTE); err != nil {
 		return Endpoint{}, err
@@ -127,12 +147,11 @@ func (ls *endpointLinks) attach(ctx context.Context, spec Spec, t *Timing) (Endp
 	return a.finish(a.create(ctx))
 }
 
-// attachment is one Attach at work.
+// attachment is one Attach in progress.
 type attachment struct {
 	links       *endpointLinks
 	spec        Spec
-	network     localNetwork
-	path        datapath
+	routing     routing
 	alias       string
 	host, guest *nlx.Conn
 	t           *Timing
@@ -143,22 +162,23 @@ type attachment struct {
 	master     int    // the bridge that the pair was made for
 	foundGuest nlx.Link
 	hostLink   nlx.Link // as it was made or found
-	downs      uint32   // of the host's end (port)
+	downs      uint32   // see endpoint.downs
 }
 
-// finish enters the endpoint into the table.
+// finish adds IPv6 and enters the endpoint into the table.
 func (a *attachment) finish(err error) (Endpoint, error) {
 	if err != nil {
 		return Endpoint{}, err
 	}
-	ep := a.port()
+	ep := a.endpoint()
 	if old, ok := a.links.table.at(a.index); ok {
 		ep.hardened, ep.ipv6 = old.hardened, old.ipv6
 	}
 	ep.ipv6 = a.attachIPv6(ep)
 	a.links.table.put(ep)
-	if now := a.links.node.bridge.ifindex(); !ep.Routed && now != a.master { // it was made anew before the table had the port
-		if err := nlx.Sequence(append([]nlx.Request{setMaster(a.host, a.index, now)}, a.links.node.bridge.portRequests(a)...)...); err != nil {
+	if !ep.Routed && a.links.node.bridge.ifindex() != a.master { // the bridge was recreated before the table had the endpoint
+		want := a.links.want(ep)
+		if err := errors.Join(applyFixes(planLink(a.host, a.hostLink, want.link)), addEntries(a.host, want.ipv4.host)); err != nil {
 			return Endpoint{}, fmt.Errorf("move %s to the new bridge: %w", a.name, err)
 		}
 	}
@@ -168,23 +188,23 @@ func (a *attachment) finish(err error) (Endpoint, error) {
 	return ep.Endpoint, nil
 }
 
-// port is the endpoint as the table has it.
-func (a *attachment) port() endpoint {
+// endpoint is the endpoint as the table has it.
+func (a *attachment) endpoint() endpoint {
 	return endpoint{
 		Endpoint: Endpoint{
 			Owner: a.spec.Owner, Node: a.links.cfg.Node.Short(), Addr: a.spec.Addr, MAC: a.spec.MAC,
 			Ifname: a.spec.Ifname, HostIfname: a.name, HostIndex: a.index, NSID: a.spec.NS.id, Up: true,
-			Apart: a.network.named, Routed: a.network.routed,
+			Apart: a.routing.network.named, Routed: a.routing.network.routed,
 		},
-		alias: a.alias, mtu: a.spec.MTU, pid: a.spec.NS.pid, downs: a.downs, multihomed: a.spec.Multihomed, defaultRoute: a.spec.DefaultRoute,
-		position: a.spec.Position, nsPath: a.spec.NS.file.Name(),
+		alias: a.alias, mtu: a.spec.MTU, pid: a.spec.NS.pid, downs: a.downs, routing: a.routing,
+		guest: guestLink{a.hostLink.NetNsID, a.peer}, nsPath: a.spec.NS.file.Name(),
 	}
 }
 
 // changesRole reports whether the default route moves between the container's endpoints.
 func (a *attachment) changesRole() bool {
 	old, ok := a.links.table.get(a.spec.Owner)
-	return ok && (old.multihomed || a.spec.Multihomed) && old.defaultRoute != a.spec.DefaultRoute
+	return ok && (old.routing.multihomed || a.spec.Multihomed) && old.routing.defaultRoute != a.spec.DefaultRoute
 }
 
 // create makes a new pair and configures it.
@@ -225,7 +245,7 @@ func (a *attachment) link(ctx context.Context) (adopted bool, err error) {
 			if next {
 				generation++
 			}
-		case !a.network.routed && ignoreErrno(err, unix.ENODEV, unix.EINVAL) == nil:
+		case !a.routing.network.routed && ignoreErrno(err, unix.ENODEV, unix.EINVAL) == nil:
 			// The bridge may have been deleted; a new one has another index.
 			if errSync := a.links.node.sync(ctx); errSync != nil {
 				return false, errors.Join(err, errSync)
@@ -244,9 +264,10 @@ func (a *attachment) link(ctx context.Context) (adopted bool, err error) {
 // createVeth creates the pair, with the peer in the container's namespace, and adds the host's
 // end to the bridge, if there is one. If that fails, the pair is deleted.
 func (a *attachment) createVeth() error {
-	a.master = a.path.want(a.port()).master
+	want := a.links.want(a.endpoint()).link
+	a.master = want.master
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.HardwareAddr, attrs.MTU, attrs.Group = a.name, hostMACFor(a.spec.Addr), a.spec.MTU, linkGroup
+	attrs.Name, attrs.HardwareAddr, attrs.MTU, attrs.Group = a.name, want.mac, want.mtu, linkGroup
 	attrs.NumTxQueues, attrs.NumRxQueues = 1, 1 // the default is one per CPU; without XDP a veth uses one
 	veth := netlink.NewVeth(attrs)
 	veth.PeerName, veth.PeerHardwareAddr, veth.PeerNamespace = a.spec.Ifname, a.spec.MAC, netlink.NsFd(a.spec.NS.file.Fd())
@@ -268,6 +289,7 @@ func (a *attachment) createVeth() error {
 	if err != nil {
 		return errors.Join(err, a.links.removeLink(a.index))
 	}
+	a.hostLink.MasterIndex = a.master
 	return nil
 }
 
@@ -306,8 +328,8 @@ func (a *attachment) taken() (next, adopted bool, err error) {
 	return true, false, nil
 }
 
-// configure does what the veth request could not: alias and up on the host's
-// side, everything inside the container.
+// configure repairs the new pair, which has nothing yet. A later process deletes a link without an alias
+// and repairs one with it, so the steps that adopt does not repeat come before planLink.
 func (a *attachment) configure() error {
 	if err := failpoint.Err(failpoint.NetLink); err != nil {
 		return err
@@ -318,12 +340,19 @@ func (a *attachment) configure() error {
 	}
 	a.t.Guard = time.Since(mark)
 	mark = time.Now()
-	var requests []nlx.Request
+	state := a.links.nodeState()
+	state.bridge = a.master                         // finish follows a newer one
+	want := wantedState(state, a.endpoint(), false) // finish exposes published ports
+	var first fix
 	if a.noIPv6() {
-		requests = append(requests, disableLinkLocal(a.host, a.index))
+		first.requests = append(first.requests, disableLinkLocal(a.host, a.index))
 	}
-	if err := nlx.Sequence(append(requests, a.path.hostRequests(a)...)...); err != nil {
-		if a.network.routed {
+	if want.link.loopback {
+		first.requests = append(first.requests, loopbackFilter(a.host, a.index)...)
+	}
+	entries, _ := planEntries(a.host, foundEntries{}, want.ipv4.host) // only a route that was found is an error
+	if err := applyFixes(slices.Concat([]fix{first}, planLink(a.host, a.hostLink, want.link), entries)); err != nil {
+		if a.routing.network.routed {
 			a.links.node.gateway.refused(err)
 			if errors.Is(err, unix.EEXIST) { // only the route can exist
 				err = fmt.Errorf("%w: %s", ErrHostRoute, a.spec.Addr)
@@ -335,7 +364,7 @@ func (a *attachment) configure() error {
 	if err := failpoint.Err(failpoint.NetAlias); err != nil {
 		return err
 	}
-	return a.inside()
+	return a.inside(want.ipv4.guest)
 }
 
 // noIPv6 reports whether the kernel is to make no link-local addresses for the pair: it would
@@ -344,16 +373,12 @@ func (a *attachment) noIPv6() bool { return a.links.hasIPv6 && a.spec.MTU >= ipv
 
 // inside configures the container's end. It only adds, so it completes an end that an
 // earlier process has configured in part.
-func (a *attachment) inside() error {
+func (a *attachment) inside(want guestState) error {
 	mark := time.Now()
 	defer func() { a.t.Guest = time.Since(mark) }()
-	dst, conflict := a.network.Prefix, ErrRouteExists
-	if a.spec.DefaultRoute {
-		dst, conflict = defaultRoute, ErrDefaultRouteExists
-	}
 	// The first interface ever made in a namespace cannot meet a route.
 	if a.peer != firstIndex {
-		if err := a.foreignRoute(dst, conflict); err != nil {
+		if err := a.foreignRoute(want.routes[0]); err != nil {
 			return err
 		}
 	}
@@ -361,9 +386,15 @@ func (a *attachment) inside() error {
 	if a.noIPv6() {
 		requests = append(requests, disableLinkLocal(a.guest, a.peer))
 	}
-	switch err := nlx.Sequence(append(requests, a.path.containerRequests(a, dst)...)...); {
-	case errors.Is(err, unix.EEXIST): // the route to dst
-		if err := a.foreignRoute(dst, conflict); err != nil {
+	first := want.routes[0].ipv4(a.peer)
+	if want.addr.Contains(want.gateway) && want.addrFlags == 0 {
+		first.Flags = 0 // not onlink: the address brings a route to the gateway
+	}
+	requests = append(requests, addAddr(a.guest, a.peer, want.addr, want.addrFlags), setUp(a.guest, a.peer), setUp(a.guest, loIndex),
+		setNeighbour(a.guest, a.peer, want.gateway, want.gatewayMAC, false), addRoute(a.guest, first, nil))
+	switch err := nlx.Sequence(requests...); {
+	case errors.Is(err, unix.EEXIST): // only the route fails so
+		if err := a.foreignRoute(want.routes[0]); err != nil {
 			return err
 		}
 	case err != nil:
@@ -371,7 +402,7 @@ func (a *attachment) inside() error {
 	case a.t.Adopted && !a.changesRole():
 		a.links.repaired("container route", a.name)
 	}
-	if err := a.syncRoutes(); err != nil {
+	if err := a.syncRoutes(want); err != nil {
 		return err
 	}
 	if err := failpoint.Err(failpoint.NetInside); err != nil {

@@ -45,16 +45,17 @@ func (w *watcher) concernsAudit(typ uint16, body []byte) bool {
 // needsFullAudit reports whether a failure that was only logged waits for a retry, or the host has
 // source routing, whose sysctls only a full audit reads.
 func (n *Network) needsFullAudit() bool {
-	if s, isolation := n.v6.current(), n.filters.isolation.Load(); s.Reason != "" && !s.Disabled || isolation.err != nil || isolation.wanted != n.filters.networks.Load() {
+	if s := n.v6.current(); s.Reason != "" && !s.Disabled || n.filters.isolation.Load().err != nil || n.filters.outdated() {
 		return true
 	}
 	n.syncMu.Lock()
 	defer n.syncMu.Unlock()
-	return n.forwarding.state.warned != "" || n.forwarding.state.warned6 != "" || len(n.forwarding.state.sourceRoutes) > 0 ||
+	f := &n.forwarding.state
+	return f.warned != "" || f.warned6 != "" || len(f.sourceRoutes) > 0 ||
 		slices.ContainsFunc(n.iptables.backends, func(b *backend) bool { return b.failure != "" })
 }
 
-// quickAudit is the quick audit. It checks the containers' IPv6 addresses, whose changes are announced
+// quickAudit checks the containers' IPv6 addresses, whose changes are announced
 // only in their own namespaces. After an error it returns false, and the full audit reports the error.
 func (ls *endpointLinks) quickAudit() bool {
 	c, err := ls.conn()

@@ -229,7 +229,7 @@ func (s *bridgeSync) address() error {
 	if s.link.Alias != "" {
 		s.repaired("address")
 	}
-	return nlx.Sequence(addAddr(s.c, s.link.Index, s.b.cfg.gateway()))
+	return nlx.Sequence(addAddr(s.c, s.link.Index, s.b.cfg.gateway(), 0))
 }
 
 // route restores the connected route: flushing routes takes it, and no address
@@ -279,4 +279,19 @@ func (b *bridge) ipv6Sysctls() [][2]string {
 		return append(enableIPv6(name), [2]string{sysctlConf6(name, forceForwarding), "1"})
 	}
 	return enableIPv6(name)
+}
+
+// deleteNeighbours deletes the bridge's neighbour entries of addresses.
+func (b *bridge) deleteNeighbours(c *nlx.Conn, addrs []netip.Addr) error {
+	index := b.ifindex()
+	if index == 0 {
+		return nil
+	}
+	var errs []error
+	for _, a := range addrs {
+		if err := c.NeighDel(&netlink.Neigh{LinkIndex: index, IP: a.AsSlice()}); ignoreErrno(err, unix.ENOENT, unix.ENODEV) != nil {
+			errs = append(errs, fmt.Errorf("delete neighbour %s: %w", a, err))
+		}
+	}
+	return errors.Join(errs...)
 }

@@ -9,9 +9,8 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// claimMAC judges the wanted hardware address, before anything is made: with that of
-// another on a bridge, packets for both go astray, and with the bridge's own the host
-// is lost to all. What an endpoint has already it keeps.
+// claimMAC checks the wanted MAC address before anything is created. A duplicate on the bridge
+// misdirects packets for both, and the bridge's own cuts off the host. An endpoint keeps its current one.
 func (ls *endpointLinks) claimMAC(host *nlx.Conn, spec Spec, network localNetwork) (done func(), err error) {
 	if old, ok := ls.table.get(spec.Owner); ok && bytes.Equal(old.MAC, spec.MAC) {
 		return func() {}, nil

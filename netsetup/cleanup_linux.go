@@ -62,7 +62,7 @@ func (ls *endpointLinks) cleanup(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// incomplete recognises a host end whose maker died before it wrote the alias.
+// incomplete reports whether l is a host end whose process died before it wrote the alias.
 func incomplete(l nlx.Link) bool {
 	return l.Kind == "veth" && l.Group == linkGroup && l.Alias == ""
 }

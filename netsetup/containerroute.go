@@ -3,6 +3,10 @@ package netsetup
 import (
 	"net/netip"
 	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/base/ula"
 )
 
 // A container with several interfaces routes by this scheme, whether they are all ours or not:
@@ -24,57 +28,120 @@ const (
 	maxPosition        = outboundMetric - gatewayMetric - 2
 )
 
+var (
+	defaultRoute  = netip.PrefixFrom(netip.IPv4Unspecified(), 0)
+	defaultRoute6 = netip.PrefixFrom(netip.IPv6Unspecified(), 0)
+)
+
+// routing is the part of a Spec from which the container's routes follow.
+type routing struct {
+	network                            localNetwork
+	defaultRoute, multihomed, ownTable bool
+	position                           int
+}
+
+// needsSourceRule reports whether the container has other interfaces that replies could leave by.
+func (r routing) needsSourceRule() bool { return r.multihomed || !r.defaultRoute }
+
+// table returns the table of the routes to Stellar's networks.
+func (r routing) table() uint32 {
+	if r.ownTable {
+		return ownTable
+	}
+	return unix.RT_TABLE_MAIN
+}
+
+// sourceTable returns the table for packets from the address of the interface with an index.
+func sourceTable(index int) uint32 { return uint32(sourceTableBase + index) }
+
 // containerRoute is a route of one interface in a container.
 type containerRoute struct {
 	dst    netip.Prefix
 	via    netip.Addr // zero: on link
 	metric uint32
-	source bool // it is in the interface's own table, not in main
+	table  uint32
 }
 
-// needsSourceRule reports whether the container has other interfaces that replies could leave by.
-func (s Spec) needsSourceRule() bool { return s.Multihomed || !s.DefaultRoute }
-
-// containerRoutes returns the routes of an interface in network w, except the default route of
-// the main table. dns is the address of the DNS server.
-func (r *networkList) containerRoutes(s Spec, w localNetwork, dns netip.Addr) []containerRoute {
-	var routes []containerRoute
+// containerRoutes returns the IPv4 routes of the interface with an index. The first is the one that no
+// other program's route may compete with: the default route, or else that to the network.
+func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute) {
+	w, table := r.network, r.table()
 	add := func(metric int, prefixes ...netip.Prefix) {
 		for _, dst := range prefixes {
 			if !slices.ContainsFunc(routes, func(have containerRoute) bool { return have.dst == dst }) {
-				routes = append(routes, containerRoute{dst: dst, via: w.gateway, metric: uint32(metric)})
+				routes = append(routes, containerRoute{dst, w.gateway, uint32(metric), table})
 			}
 		}
 	}
-	if s.needsSourceRule() || w.named {
-		add(0, r.prefixesOf(w.Prefix)...)
+	if r.defaultRoute {
+		add(0, defaultRoute)
 	}
-	if !s.needsSourceRule() {
+	if r.needsSourceRule() || w.named { // another network of the container may have a route to all of the cluster
+		add(0, w.Prefix)
+		add(0, n.networks.prefixesOf(w.Prefix)...)
+	}
+	switch {
+	case r.multihomed:
+		metric := gatewayMetric
+		if !r.defaultRoute {
+			metric += 1 + r.position
+		}
+		routes = append(routes, containerRoute{dst: single(w.gateway), metric: uint32(metric), table: table})
+		add(metric, single(n.dns))
+	case w.routed:
+		if n.dns != w.gateway { // the bridge's address; another network may take the default route
+			routes = append(routes, containerRoute{dst: single(n.dns), via: w.gateway, table: unix.RT_TABLE_MAIN})
+		}
+		if !r.defaultRoute { // for replies to the host
+			routes = append(routes, containerRoute{dst: single(w.gateway), table: unix.RT_TABLE_MAIN})
+		}
+	}
+	if !r.needsSourceRule() {
 		return routes
 	}
-	if s.Multihomed {
-		metric := gatewayMetric
-		if !s.DefaultRoute {
-			metric += 1 + s.Position
-		}
-		routes = append(routes, containerRoute{dst: netip.PrefixFrom(w.gateway, 32), metric: uint32(metric)})
-		add(metric, netip.PrefixFrom(dns, 32))
-	}
-	for _, g := range r.grants { // there is one for each pair of prefixes
+	for _, g := range n.networks.grants { // there is one for each pair of prefixes
 		if g.From == w.Prefix {
-			add(outboundMetric+s.Position, g.To)
+			add(outboundMetric+r.position, g.To)
 		}
 	}
-	for _, g := range r.grants {
+	for _, g := range n.networks.grants {
 		if g.To == w.Prefix {
-			add(inboundMetric+s.Position, g.From)
+			add(inboundMetric+r.position, g.From)
 		}
 	}
-	if !w.routed && s.OwnTable { // the address brings no route then
-		routes = append(routes, containerRoute{dst: w.Subnet})
+	if !w.routed && r.ownTable { // the address brings no route then
+		routes = append(routes, containerRoute{dst: w.Subnet, table: table})
 	}
 	if !w.routed {
-		routes = append(routes, containerRoute{dst: w.Subnet, source: true})
+		routes = append(routes, containerRoute{dst: w.Subnet, table: sourceTable(index)})
 	}
-	return append(routes, containerRoute{dst: defaultRoute, via: w.gateway, source: true})
+	return append(routes, containerRoute{dst: defaultRoute, via: w.gateway, table: sourceTable(index)})
 }
+
+// containerRoutes6 returns the route to the cluster's prefix, and the images of the IPv4 routes to
+// networks. They are in the main table also with Spec.OwnTable: Docker's IPv6 pools do not overlap the
+// prefix, and no IPv6 rule selects packets without a source.
+func containerRoutes6(ipv4 []containerRoute, r routing, p ula.Prefix, index int) (routes []containerRoute) {
+	add := func(dst netip.Prefix, metric, table uint32) {
+		routes = append(routes, containerRoute{dst, IPv6Gateway, metric6(metric, index), table})
+	}
+	if r.defaultRoute {
+		add(p.Prefix(), 0, unix.RT_TABLE_MAIN)
+	} else {
+		add(p.Prefix(), uint32(1+r.position), unix.RT_TABLE_MAIN)
+	}
+	for _, route := range ipv4 {
+		switch {
+		case route.dst == defaultRoute:
+			add(defaultRoute6, 0, route.table)
+		case route.via.IsValid() && !route.dst.IsSingleIP(): // the gateway and the DNS server have no IPv6 address
+			add(p.Subnet(route.dst), route.metric, unix.RT_TABLE_MAIN)
+		}
+	}
+	return routes
+}
+
+// metric6 keeps the order of IPv4 metrics. The result is above 1024, so the default route of another
+// network of the container wins, and it differs between interfaces, because the kernel balances
+// over IPv6 routes with equal metrics.
+func metric6(metric uint32, index int) uint32 { return (metric+2)*1000 + uint32(index%1000) }

@@ -12,71 +12,74 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// syncRoutes gives the container's interface the routes and the source rule of containerRoutes,
-// and removes those that it no longer needs. It adds before it deletes, so no packet is lost.
-func (a *attachment) syncRoutes() error {
-	want := a.links.filters.networks.Load().containerRoutes(a.spec, a.network, a.links.cfg.Gateway)
-	if !a.t.Adopted && !a.spec.needsSourceRule() && len(want) <= 1 {
-		return nil // containerRequests has made it
-	}
-	all, err := a.guest.AllRoutes()
-	if err != nil {
-		return err
-	}
-	var have []containerRoute
-	for _, r := range all {
-		if r.Index == a.peer && r.Protocol == protocol && (r.Table == a.routeTable() || r.Table == a.sourceTable()) {
-			have = append(have, containerRoute{dst: r.Dst, via: r.Via, metric: r.Metric, source: r.Table == a.sourceTable()})
+// syncRoutes gives the container's end its other IPv4 routes and its source rule, and removes those
+// that it no longer needs. It adds before it deletes, so no packet is lost.
+func (a *attachment) syncRoutes(want guestState) (err error) {
+	have := want.routes[:1]
+	if a.t.Adopted {
+		if have, err = routesOf(a.guest, unix.AF_INET, want.index); err != nil {
+			return err
 		}
 	}
-	var adds, deletes []nlx.Request
-	for _, r := range want {
-		if !slices.Contains(have, r) {
-			adds = append(adds, a.addContainerRoute(r))
+	var requests []nlx.Request
+	for _, r := range want.routes {
+		if slices.Contains(have, r) {
+			continue
 		}
+		// A foreign route with metric 0 is left alone. Other metrics may be in use by another of our
+		// interfaces, until that gets its new position.
+		request := addRoute(a.guest, r.ipv4(want.index), unix.EEXIST)
+		if r.metric > 0 {
+			request.Send = func() error { return a.guest.RouteAppend(r.ipv4(want.index)) }
+		}
+		requests = append(requests, request)
 	}
 	for _, r := range have {
-		if !slices.Contains(want, r) && a.synced(r) {
-			deletes = append(deletes, deleteRoute(a.guest, a.netlinkRoute(r)))
+		if !slices.Contains(want.routes, r) && a.routing.deletes(r, want.index) {
+			requests = append(requests, deleteRoute(a.guest, r.ipv4(want.index)))
 		}
 	}
-	if err := nlx.Sequence(append(adds, deletes...)...); err != nil {
+	if err := nlx.Sequence(requests...); err != nil {
 		return fmt.Errorf("routes of %s: %w", a.spec.Ifname, err)
 	}
-	if err := errors.Join(syncSourceRule(a.guest, a.spec.Addr, a.peer, a.spec.needsSourceRule()), a.addOwnTableRules()); err != nil {
+	if !a.t.Adopted && !want.sourceRule {
+		return nil
+	}
+	if err := errors.Join(syncSourceRule(a.guest, a.spec.Addr, want.index, want.sourceRule), a.addOwnTableRules()); err != nil {
 		return fmt.Errorf("source rule of %s: %w", a.spec.Ifname, err)
 	}
 	return nil
 }
 
-// synced reports whether syncRoutes may delete a route. Those with metric 0 in the main table
-// belong to containerRequests, except the host routes from the time with a single network.
-func (a *attachment) synced(r containerRoute) bool {
-	return r.source || r.metric >= gatewayMetric || a.spec.Multihomed && r.dst.IsSingleIP()
+// deletes reports whether an IPv4 route that is no longer wanted must go. One to a network with metric 0
+// stays: without it, another interface's route for a grant would win over the default route.
+func (r routing) deletes(have containerRoute, index int) bool {
+	return have.table == sourceTable(index) || have.dst == defaultRoute ||
+		have.table == r.table() && (have.metric >= gatewayMetric || r.multihomed && have.dst.IsSingleIP())
 }
 
-// addContainerRoute leaves a foreign route with metric 0 alone. Other metrics may be in use by
-// another of our interfaces, until that gets its new position.
-func (a *attachment) addContainerRoute(r containerRoute) nlx.Request {
-	request := addRoute(a.guest, a.netlinkRoute(r), unix.EEXIST)
-	if r.metric > 0 {
-		request.Send = func() error { return a.guest.RouteAppend(a.netlinkRoute(r)) }
+// routesOf returns our routes of a container's interface.
+func routesOf(guest *nlx.Conn, family, index int) (routes []containerRoute, err error) {
+	all, err := guest.FamilyAllRoutes(family)
+	for _, r := range all {
+		if r.Index == index && r.Protocol == protocol {
+			routes = append(routes, containerRoute{r.Dst, r.Via, r.Metric, r.Table})
+		}
 	}
-	return request
+	return routes, err
 }
 
-func (a *attachment) netlinkRoute(r containerRoute) *netlink.Route {
-	route := &netlink.Route{LinkIndex: a.peer, Dst: nlx.IPNet(r.dst), Table: int(a.routeTable()), Priority: int(r.metric), Protocol: protocol, Scope: netlink.SCOPE_LINK}
+func (r containerRoute) ipv4(index int) *netlink.Route {
+	route := &netlink.Route{LinkIndex: index, Dst: nlx.IPNet(r.dst), Table: int(r.table), Priority: int(r.metric), Protocol: protocol, Scope: netlink.SCOPE_LINK}
 	if r.via.IsValid() {
 		route.Gw, route.Flags, route.Scope = r.via.AsSlice(), unix.RTNH_F_ONLINK, netlink.SCOPE_UNIVERSE
-	}
-	if r.source {
-		route.Table = int(a.sourceTable())
 	}
 	return route
 }
 
-func (a *attachment) sourceTable() uint32 { return uint32(sourceTableBase + a.peer) }
+func (r containerRoute) ipv6(index int) nlx.TableRoute {
+	return nlx.TableRoute{Table: r.table, Route: nlx.Route{Dst: r.dst, Via: r.via, Index: index, Metric: r.metric, Protocol: protocol}}
+}
 
 // syncSourceRule adds or deletes the rule for an address of a container's interface. In that
 // address's family it also deletes the rules of removed addresses, which the kernel keeps.
@@ -86,17 +89,14 @@ func syncSourceRule(guest *nlx.Conn, addr netip.Addr, index int, needed bool) er
 		family = unix.AF_INET6
 	}
 	// Rules first: a concurrent attach adds its address before its rule.
-	rules, err := guest.FamilyPolicyRules(family)
-	if !needed && addr.Is6() {
-		err = ignoreErrno(err, unix.EOPNOTSUPP, unix.EAFNOSUPPORT) // a kernel without IPv6 policy routing
-	}
+	rules, err := policyRules(guest, family)
 	if err != nil {
 		return err
 	}
 	rules = slices.DeleteFunc(rules, func(r nlx.PolicyRule) bool { return r.Protocol != protocol || r.Priority != sourceRulePriority })
 	want := nlx.PolicyRule{
 		IPv6: addr.Is6(), Priority: sourceRulePriority, Protocol: protocol, Lookup: true,
-		Table: uint32(sourceTableBase + index), Src: netip.PrefixFrom(addr, addr.BitLen()),
+		Table: sourceTable(index), Src: single(addr),
 	}
 	if needed && !slices.Contains(rules, want) {
 		if err := guest.PolicyRuleAdd(want); err != nil {
@@ -113,7 +113,7 @@ func syncSourceRule(guest *nlx.Conn, addr netip.Addr, index int, needed bool) er
 	var errs []error
 	for _, r := range rules {
 		inUse := slices.ContainsFunc(addrs, func(have nlx.Addr) bool {
-			return have.Prefix.Addr() == r.Src.Addr() && uint32(sourceTableBase+have.Index) == r.Table
+			return have.Prefix.Addr() == r.Src.Addr() && sourceTable(have.Index) == r.Table
 		})
 		if !inUse || r == want && !needed {
 			errs = append(errs, ignoreErrno(guest.PolicyRuleDel(r), unix.ENOENT))

@@ -100,7 +100,7 @@ func (ls *endpointLinks) forget(a netip.Addr) {
 	}
 }
 
-// find returns the owner's port from the table or, should the table not know it,
+// find returns the owner's endpoint from the table or, should the table not know it,
 // from the kernel under the names that Attach would have used.
 func (ls *endpointLinks) find(owner ipam.Owner) (endpoint, bool, error) {
 	if ep, ok := ls.table.get(owner); ok {
@@ -126,18 +126,16 @@ func (ls *endpointLinks) find(owner ipam.Owner) (endpoint, bool, error) {
 	return endpoint{}, false, nil
 }
 
-// present asks the kernel whether the port's link is there.
-func (ls *endpointLinks) present(ep endpoint) (bool, error) {
-	c, err := ls.conn()
-	if err != nil {
-		return false, err
-	}
-	defer ls.release(c)
-	_, ok, err := ownLink(c, ep.HostIndex, ep.Owner)
+// present asks the kernel whether the endpoint's link is there.
+func (ls *endpointLinks) present(ep endpoint) (ok bool, err error) {
+	err = ls.withConn(func(c *nlx.Conn) (err error) {
+		_, ok, err = ownLink(c, ep.HostIndex, ep.Owner)
+		return err
+	})
 	return ok, err
 }
 
-// waitGone waits until the port's link has gone, at most dyingWait.
+// waitGone waits until the endpoint's link has gone, at most dyingWait.
 func (ls *endpointLinks) waitGone(ctx context.Context, ep endpoint) error {
 	ctx, cancel := context.WithTimeout(ctx, dyingWait)
 	defer cancel()
@@ -191,7 +189,7 @@ func (ls *endpointLinks) removeLink(index int) error {
 // nobody else uses.
 func (ls *endpointLinks) deleteLinks(indexes []int) []error {
 	errs := make([]error, len(indexes))
-	defer func() { errs[0] = errors.Join(errs[0], ls.dismissGone(indexes, errs)) }()
+	defer func() { errs[0] = errors.Join(errs[0], ls.revokeDeleted(indexes, errs)) }()
 	c, err := ls.conn()
 	if err != nil {
 		return fill(errs, err)
@@ -210,8 +208,8 @@ func (ls *endpointLinks) deleteLinks(indexes []int) []error {
 	return fill(errs, ignoreErrno(c.LinkDelGroup(group), unix.ENODEV))
 }
 
-// dismissGone takes the rights of the links that could be deleted.
-func (ls *endpointLinks) dismissGone(indexes []int, errs []error) error {
+// revokeDeleted removes the deleted links from the guard's sets.
+func (ls *endpointLinks) revokeDeleted(indexes []int, errs []error) error {
 	var gone []int
 	for i, index := range indexes {
 		if errs[i] == nil {
@@ -239,21 +237,13 @@ func (ls *endpointLinks) forgetAddrs(addrs []netip.Addr) []error {
 			addrs6 = append(addrs6, prefix.Addr(a))
 		}
 	}
-	err := errors.Join(ls.forgetNeighbours(addrs, addrs6), ls.forgetFlows(append(addrs6, addrs...)))
-	if err == nil {
+	err := ls.withConn(func(c *nlx.Conn) error { // the entries of routed endpoints go with their links
+		return errors.Join(ls.node.bridge.deleteNeighbours(c, addrs), deleteHostEntries(c, ls.node.bridge.ifindex(), addrs6...))
+	})
+	if err = errors.Join(err, ls.forgetFlows(append(addrs6, addrs...))); err == nil {
 		ls.table.forgotten(addrs)
 	}
 	return fill(make([]error, len(addrs)), err)
-}
-
-func (ls *endpointLinks) forgetNeighbours(addrs, addrs6 []netip.Addr) error {
-	c, err := ls.conn()
-	if err != nil {
-		return err
-	}
-	defer ls.release(c)
-	// Those of routed endpoints go with their links.
-	return errors.Join(ls.node.bridge.deleteNeighbours(c, addrs), deleteHostEntries(c, ls.node.bridge.ifindex(), addrs6))
 }
 
 func (ls *endpointLinks) forgetFlows(addrs []netip.Addr) error {

@@ -1,7 +1,6 @@
 package netsetup
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"net"
@@ -14,46 +13,44 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// askEach is the number of routed ports up to which their entries are looked up one by one; for
+// maxLookups is the number of routed endpoints up to which their entries are looked up one by one; for
 // more, the host's tables are listed.
-const askEach = 64
+const maxLookups = 64
 
-// entries are what the host has for a port besides its link.
-type entries struct {
-	neighbour *netlink.Neigh // on the port's own link, or on the bridge
-	route     *nlx.Route     // of a routed port: the one in use for its address alone
-	fdb       bool           // of a bridge's port: the bridge has pinned its MAC address
-}
-
-// repairEntries reads the entries of ports, compares and repairs them. It goes on past a failure.
-func (ls *endpointLinks) repairEntries(c *nlx.Conn, eps []endpoint) error {
+// repairEntries reads the IPv4 entries of endpoints and repairs them. It goes on past a failure.
+func (ls *endpointLinks) repairEntries(c *nlx.Conn, eps []endpoint) (err error) {
+	want, have := make([]hostEntries, len(eps)), make([]foundEntries, len(eps))
+	for i, ep := range eps {
+		want[i] = ls.wantIPv4(ep).host
+	}
 	bridged := slices.ContainsFunc(eps, func(ep endpoint) bool { return !ep.Routed })
 	// An FDB cannot be read without a dump, so the entries of a single port are just written.
 	unread := bridged && len(eps) == 1
-	var have []entries
 	var stale []netip.Addr
-	var err error
 	switch {
 	case unread:
-		have = make([]entries, 1)
-	case bridged || len(eps) > askEach:
-		have, stale, err = ls.listEntries(c, eps, bridged)
+	case bridged || len(eps) > maxLookups:
+		have, stale, err = ls.listEntries(c, want, bridged)
 	default:
-		have, err = askEntries(c, eps)
+		for i := 0; i < len(eps) && err == nil; i++ {
+			have[i], err = lookupEntries(c, want[i])
+		}
 	}
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for i, ep := range eps {
-		if !ep.Routed && (ep.MAC == nil || ls.node.bridge.ifindex() == 0) {
-			continue // the guard learns its MAC address first, and syncNode makes the bridge
+		if !ep.Routed && (ep.MAC == nil || want[i].link == 0) {
+			continue // the guard learns its MAC address first, and nodeLinks creates the bridge
 		}
 		if ep.MAC == nil {
-			ep.MAC = ls.learnMAC(c, ep, have[i].neighbour)
+			want[i].mac = ls.learnMAC(c, ep, have[i].neighbour)
 		}
-		fixes, err := ls.datapath(ep.Routed).planEntries(c, ep, have[i])
-		errs = append(errs, err)
+		fixes, err := planEntries(c, have[i], want[i])
+		if err != nil {
+			errs = append(errs, fmt.Errorf("route of %s: %w", ep.HostIfname, err))
+		}
 		for _, f := range fixes {
 			err := nlx.Sequence(f.requests...)
 			if err == nil && !unread {
@@ -63,7 +60,7 @@ func (ls *endpointLinks) repairEntries(c *nlx.Conn, eps []endpoint) error {
 			if ep.Routed {
 				ls.node.gateway.refused(err)
 			}
-			// With these errors the link goes, or somebody was faster: another notification tells.
+			// With these errors the link goes, or somebody was faster: another notification follows.
 			if ignoreErrno(err, unix.ENODEV, unix.ENETDOWN, unix.EEXIST) != nil {
 				errs = append(errs, fmt.Errorf("%s of %s: %w", f.what, ep.HostIfname, err))
 			}
@@ -76,7 +73,7 @@ func (ls *endpointLinks) repairEntries(c *nlx.Conn, eps []endpoint) error {
 // neighbour entry that it made or else at the container's end.
 func (ls *endpointLinks) learnMAC(c *nlx.Conn, ep endpoint, e *netlink.Neigh) net.HardwareAddr {
 	var mac net.HardwareAddr
-	if neighbourRight(ep, e) && validMAC(e.HardwareAddr) {
+	if e != nil && e.State == unix.NUD_PERMANENT && validMAC(e.HardwareAddr) {
 		mac = slices.Clone(e.HardwareAddr)
 	} else {
 		mac = guestMAC(c, ep)
@@ -89,76 +86,52 @@ func (ls *endpointLinks) learnMAC(c *nlx.Conn, ep endpoint, e *netlink.Neigh) ne
 	return mac
 }
 
-// neighbourRight reports whether e, which may be nil, is the neighbour entry that a port needs.
-func neighbourRight(ep endpoint, e *netlink.Neigh) bool {
-	return e != nil && e.State == unix.NUD_PERMANENT && (ep.MAC == nil || bytes.Equal(e.HardwareAddr, ep.MAC))
-}
-
-// fdbRight reports whether e pins a port's MAC address to that port of the bridge.
-func fdbRight(ep endpoint, bridge int, e *netlink.Neigh) bool {
-	pinned := e.MasterIndex == bridge && e.State == unix.NUD_NOARP && e.Flags&netlink.NTF_STICKY != 0
-	return pinned && e.LinkIndex == ep.HostIndex && bytes.Equal(e.HardwareAddr, ep.MAC)
-}
-
-// neighbourLink returns the index of the link that has a port's neighbour entry.
-func (ls *endpointLinks) neighbourLink(ep endpoint) int {
-	if ep.Routed {
-		return ep.HostIndex
+// lookupEntries looks up the route and the neighbour entry of one address.
+func lookupEntries(c *nlx.Conn, want hostEntries) (have foundEntries, err error) {
+	l, err := c.LookupRoute(nlx.Query{Dst: want.addr})
+	if err != nil {
+		return have, err
 	}
-	return ls.node.bridge.ifindex()
-}
-
-// askEntries looks up the route and the neighbour entry of each port.
-func askEntries(c *nlx.Conn, eps []endpoint) ([]entries, error) {
-	out := make([]entries, len(eps))
-	for i, ep := range eps {
-		l, err := c.LookupRoute(nlx.Query{Dst: ep.Addr})
-		if err != nil {
-			return nil, err
-		}
-		if l.Err == nil && l.Dst == netip.PrefixFrom(ep.Addr, 32) {
-			out[i].route = &l.Route
-		}
-		if out[i].neighbour, err = c.NeighGet(ep.HostIndex, ep.Addr); ignoreErrno(err, unix.ENOENT, unix.ENODEV) != nil {
-			return nil, err
-		}
+	if l.Err == nil && l.Dst == single(want.addr) {
+		have.route = &l.Route
 	}
-	return out, nil
+	have.neighbour, err = c.NeighGet(want.link, want.addr)
+	return have, ignoreErrno(err, unix.ENOENT, unix.ENODEV)
 }
 
-// listEntries dumps the tables in which ports have entries; bridged: one is a port of the bridge.
+// listEntries dumps the tables that have the wanted entries; bridged: some are on the bridge.
 // stale are the bridge's neighbours that we made for endpoints that are gone: an Attach is
 // admitted before it makes its own.
-func (ls *endpointLinks) listEntries(c *nlx.Conn, eps []endpoint, bridged bool) (have []entries, stale []netip.Addr, err error) {
+func (ls *endpointLinks) listEntries(c *nlx.Conn, want []hostEntries, bridged bool) (have []foundEntries, stale []netip.Addr, err error) {
 	var routes []nlx.Route
 	var fdb []netlink.Neigh
 	neighbours, err := c.MarkedNeighbours()
 	if err == nil && bridged {
 		fdb, err = c.Neighbours(unix.AF_BRIDGE)
 	}
-	if err == nil && slices.ContainsFunc(eps, func(ep endpoint) bool { return ep.Routed }) {
+	if err == nil && slices.ContainsFunc(want, func(w hostEntries) bool { return w.route.Dst.IsValid() }) {
 		routes, err = c.Routes()
 	}
 	if err != nil {
 		return nil, nil, err
 	}
-	byAddr, byIndex := make(map[netip.Addr]int, len(eps)), make(map[int]int, len(eps))
-	for i, ep := range eps {
-		byAddr[ep.Addr], byIndex[ep.HostIndex] = i, i
+	byAddr, byIndex := make(map[netip.Addr]int, len(want)), make(map[int]int, len(want))
+	for i, w := range want {
+		byAddr[w.addr], byIndex[w.fdbPort] = i, i
 	}
-	have, bridge := make([]entries, len(eps)), ls.node.bridge.ifindex()
+	have, bridge := make([]foundEntries, len(want)), ls.node.bridge.ifindex()
 	for k, e := range neighbours {
 		addr := nlx.IP(e.IP)
 		switch i, ok := byAddr[addr]; {
-		case ok && e.LinkIndex == ls.neighbourLink(eps[i]):
+		case ok && e.LinkIndex == want[i].link:
 			have[i].neighbour = &neighbours[k].Neigh
 		case !ok && bridged && e.LinkIndex == bridge && e.State == unix.NUD_PERMANENT && e.Protocol == protocol && !ls.filters.guard.admits(addr):
 			stale = append(stale, addr)
 		}
 	}
 	for _, e := range fdb {
-		if i, ok := byIndex[e.LinkIndex]; ok && fdbRight(eps[i], bridge, &e) {
-			have[i].fdb = true
+		if i, ok := byIndex[e.LinkIndex]; ok && want[i].isFDB(&e) {
+			have[i].pinned = true
 		}
 	}
 	for k, r := range routes {

@@ -39,7 +39,7 @@ func newEnv(cfg Config) (*env, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &env{cfg: cfg, log: cfg.Logger, ns: ns, nsIsOwn: isOwn, hasIPv6: exists("/proc/sys/net/ipv6"), conns: make(chan *nlx.Conn, idleConns)}, nil
+	return &env{cfg: cfg, log: cfg.Logger, ns: ns, nsIsOwn: isOwn, hasIPv6: exists(sysctlRoot + "ipv6"), conns: make(chan *nlx.Conn, idleConns)}, nil
 }
 
 func exists(path string) bool {

@@ -103,7 +103,7 @@ func (fs *filters) adoptNetworks() error {
 // `inet stellar`. One of the two masquerades at all times. syncMu is held.
 //
 // An isolation table that the kernel refuses is no error here, since the default network needs
-// none. It is recorded in n.isolation, and the audit tries again.
+// none. It is recorded in fs.isolation, and the audit tries again.
 func (fs *filters) syncTables(opened []nlx.Link, opened6 ipv6Transit) error {
 	wanted := fs.networks.Load()
 	result := &isolation{wanted: wanted, active: wanted}

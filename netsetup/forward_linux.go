@@ -127,7 +127,7 @@ func (ipt *iptables) apply(ctx context.Context, remove bool) error {
 	return errors.Join(errs...)
 }
 
-// applyIPv6 is forwardBackend for ip6tables, which has the exception while IPv6 is on. A failure
+// applyIPv6 is applyBackend for ip6tables, which has the exception while IPv6 is on. A failure
 // must not keep IPv4 from being set up, and opens nothing. So it is logged, once, and the next
 // audit tries again; only Cleanup gets the error.
 func (ipt *iptables) applyIPv6(ctx context.Context, b *backend, cleanup bool) error {

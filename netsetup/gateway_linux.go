@@ -20,7 +20,12 @@ import (
 const lastResortMetric = 1<<32 - 2
 
 // gateway is the node's part of routed mode: the address RoutedGateway, and a last resort for each
-// routed subnet. See routedPath.
+// routed subnet.
+//
+// Neighbour entries alone would carry the packets. But without the address, packets to the gateway
+// would leave by the host's default route, and the host would send to containers from a changing
+// address, which a container with a second network would answer by that one. On lo the address depends
+// on no link, and link scope keeps it from being the source of other connections.
 type gateway struct {
 	*env
 	table   *table

@@ -110,7 +110,7 @@ func (g *guard) admits(addr netip.Addr) bool {
 	return false
 }
 
-// revoke takes the rights of links that are gone, in one transaction.
+// revoke removes links that are gone from the sets, in one transaction.
 func (g *guard) revoke(indexes ...int) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()

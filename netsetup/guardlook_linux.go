@@ -2,7 +2,6 @@ package netsetup
 
 import (
 	"net/netip"
-	"os"
 	"slices"
 
 	"github.com/vishvananda/netns"
@@ -45,13 +44,12 @@ func LookGuard(namespace int, mode ipam.Mode) (Guard, error) {
 	if err != nil {
 		return Guard{}, err
 	}
-	_, err = os.Stat("/proc/sys/net/ipv6")
 	c := Config{Mode: mode, Network: netip.PrefixFrom(netip.IPv4Unspecified(), 0)}
 	guarded := c
 	guarded.Masquerade = true // the guard then has fewer rules, and the isolation table more
 	k := rules.New(namespace)
 	defer k.Close()
-	g := newGuard(k, guarded, err == nil, nil)
+	g := newGuard(k, guarded, exists(sysctlRoot+"ipv6"), nil)
 	if g.ipv6 {
 		if err := expectIPv6Tables(k, namespace); err != nil {
 			return Guard{}, err

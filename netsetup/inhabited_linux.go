@@ -47,13 +47,8 @@ func (n *Network) Inhabited(ctx context.Context, owner ipam.Owner) (bool, error)
 	if !ok || l.NetNsID == nlx.NoNSID { // without an id, the container's end is in the host's own namespace
 		return false, nil
 	}
-	return inhabited(c, l.NetNsID)
-}
-
-// inhabited looks for a process whose namespace c's namespace knows as nsid.
-func inhabited(c *nlx.Conn, nsid int) (found bool, err error) {
 	for id := range inhabitedNamespaces(c, &err) {
-		if id == nsid {
+		if id == l.NetNsID {
 			return true, nil
 		}
 	}

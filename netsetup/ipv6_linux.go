@@ -60,7 +60,7 @@ type ipv6Switch struct {
 	links      *endpointLinks
 
 	mu         sync.Mutex // one sync at a time; guards the rest
-	recalled   bool       // recallIPv6 is done
+	recalled   bool       // recall is done
 	rulesStale bool       // the tables may not be those for rulesPrefix
 }
 
@@ -167,7 +167,7 @@ func (sw *ipv6Switch) start(ctx context.Context, p ula.Prefix) error {
 	return sw.links.repairAllIPv6(ctx)
 }
 
-// stop undoes startIPv6 in reverse order, and then the tables. sw.mu is held.
+// stop undoes start in reverse order, and then the tables. sw.mu is held.
 func (sw *ipv6Switch) stop(ctx context.Context, p ula.Prefix) error {
 	sw.setStatus(IPv6Status{})
 	if err := sw.links.repairAllIPv6(ctx); err != nil { // no reason to keep the host open; the audit tries again
@@ -184,7 +184,7 @@ func (sw *ipv6Switch) stop(ctx context.Context, p ula.Prefix) error {
 }
 
 // setStatus publishes a status. When it returns, no Attach uses an earlier prefix any more, and
-// the table has the ports of those that did. sw.mu is held.
+// the table has the endpoints of those that did. sw.mu is held.
 func (sw *ipv6Switch) setStatus(s IPv6Status) {
 	before := sw.v6.current()
 	if s == before {

@@ -9,22 +9,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
 )
 
-// An endpoint's IPv6 is the same in both modes. LINK is the bridge or the host's end.
-//
-//	host      ADDR6 dev LINK proto 147 src HOST6
-//	          ADDR6 dev LINK lladdr MAC PERMANENT
-//	container ADDR6/128 on eth0, nodad; no link-local address
-//	          fe80::1 dev eth0 lladdr LINK-MAC PERMANENT
-//	          default via fe80::1 dev eth0 proto 147, and the other routes of containerRoutes6
-
 const (
-	// hostMetric6 is the kernel's default.
-	hostMetric6 = 1024
 	// localPoll is the first pause of waitLocal, and what each later one adds. The usual wait is 20 µs.
 	localPoll = 10 * time.Microsecond
 
@@ -71,13 +60,13 @@ type endpoint6 struct {
 // sync gives the endpoint its address in the prefix in force, or none. An endpoint that cannot have
 // all of IPv6 gets nothing of it, so that no connection hangs.
 func (e *endpoint6) sync() endpointIPv6 {
-	prefix := e.links.v6.endpointPrefix()
-	want, reason := prefix.Addr(e.Addr), ""
+	state := e.links.wantIPv6(e.endpoint)
+	want, reason := state.host.addr, ""
 	if want.IsValid() {
 		reason = e.obstacle()
 	}
 	if want.IsValid() && reason == "" {
-		err := e.add(prefix)
+		err := e.add(state)
 		if err == nil {
 			return endpointIPv6{addr: want}
 		}
@@ -89,7 +78,8 @@ func (e *endpoint6) sync() endpointIPv6 {
 	if e.fresh {
 		return endpointIPv6{reason: reason}
 	}
-	if err := errors.Join(e.removeHostEntries(e.ipv6.addr, want), e.prune(netip.Addr{}, nil)); err != nil {
+	link := e.links.wantIPv4(e.endpoint).host.link
+	if err := errors.Join(deleteHostEntries(e.host, link, e.ipv6.addr, want), e.prune(guestState{})); err != nil {
 		e.links.log.Warn("IPv6 address not removed, will retry", "owner", e.Owner, "err", brief(err))
 		if !want.IsValid() {
 			return e.ipv6
@@ -135,59 +125,53 @@ func (e *endpoint6) explain(err error) string {
 	return err.Error()
 }
 
-// add takes one batch of requests on each side. When it returns nil, the first packet passes.
-func (e *endpoint6) add(prefix ula.Prefix) error {
-	addr, peer := prefix.Addr(e.Addr), e.link.ParentIndex
-	if err := e.addHostEntries(prefix); err != nil {
+// add sets up both sides. When it returns nil, the first packet passes.
+func (e *endpoint6) add(want familyState) error {
+	if err := e.addHostEntries(want.host); err != nil {
 		return err
 	}
-	gatewayMAC := hostMACFor(e.Addr)
-	if !e.Routed {
-		gatewayMAC = e.links.node.bridge.hardware()
-	}
-	networks, spec := e.links.filters.networks.Load(), Spec{DefaultRoute: e.defaultRoute, Multihomed: e.multihomed, Position: e.position}
-	routes := networks.containerRoutes6(spec, networks.of(e.Addr), prefix, peer)
-	batch := []nlx.Message{nlx.MarkedAddr{Index: peer, Addr: addr, Mark: protocol}.Add(), nlx.SetNeighbour(peer, IPv6Gateway, gatewayMAC, protocol)}
-	for _, r := range routes {
-		batch = append(batch, r.Replace())
+	g, addr := want.guest, want.host.addr
+	batch := []nlx.Message{nlx.MarkedAddr{Index: g.index, Addr: addr, Mark: protocol}.Add(), nlx.SetNeighbour(g.index, g.gateway, g.gatewayMAC, protocol)}
+	for _, r := range g.routes {
+		batch = append(batch, r.ipv6(g.index).Replace())
 	}
 	if err := e.guest.Batch(batch...); err != nil {
 		return fmt.Errorf("set up %s: %w", e.Ifname, err)
 	}
 	if !e.fresh {
-		if err := e.prune(addr, routes); err != nil {
+		if err := e.prune(g); err != nil {
 			return err
 		}
 	}
-	if !e.fresh || spec.needsSourceRule() {
-		if err := syncSourceRule(e.guest, addr, peer, spec.needsSourceRule()); err != nil {
+	if !e.fresh || g.sourceRule {
+		if err := syncSourceRule(e.guest, addr, g.index, g.sourceRule); err != nil {
 			return fmt.Errorf("IPv6 source rule of %s: %w", e.Ifname, err)
 		}
 	}
 	return waitLocal(e.guest, addr)
 }
 
-// prune deletes our addresses and routes of the container's end, except those to keep. Without an
-// address to keep, the gateway and the source rule go too.
-func (e *endpoint6) prune(keep netip.Addr, keepRoutes []nlx.TableRoute) error {
+// prune deletes our addresses and routes of the container's end, except the wanted ones. Without a
+// wanted address, the gateway and the source rule go too.
+func (e *endpoint6) prune(want guestState) error {
 	peer := e.link.ParentIndex
 	addrs, errAddrs := e.guest.MarkedAddrs(peer, protocol)
-	routes, errRoutes := e.guest.FamilyAllRoutes(unix.AF_INET6)
+	routes, errRoutes := routesOf(e.guest, unix.AF_INET6, peer)
 	if err := errors.Join(errAddrs, errRoutes); err != nil {
 		return err
 	}
 	var batch []nlx.Message
 	for _, r := range routes {
-		if r.LinkDown = false; r.Index == peer && r.Protocol == protocol && !slices.Contains(keepRoutes, r) {
-			batch = append(batch, r.Delete())
+		if !slices.Contains(want.routes, r) {
+			batch = append(batch, r.ipv6(peer).Delete())
 		}
 	}
 	for _, a := range addrs {
-		if a.Addr != keep {
+		if a.Addr != want.addr.Addr() {
 			batch = append(batch, a.Delete())
 		}
 	}
-	if keep.IsValid() {
+	if want.addr.IsValid() {
 		return e.guest.Batch(batch...)
 	}
 	if err := e.guest.Batch(append(batch, nlx.DeleteNeighbour(peer, IPv6Gateway))...); err != nil {
@@ -213,27 +197,13 @@ func waitLocal(c *nlx.Conn, addr netip.Addr) error {
 	}
 }
 
-// hostRoute6 is the host's route to an endpoint's address.
-func hostRoute6(index int, addr, src netip.Addr) nlx.TableRoute {
-	return nlx.TableRoute{Table: unix.RT_TABLE_MAIN, Route: nlx.Route{
-		Dst: netip.PrefixFrom(addr, addr.BitLen()), Index: index, Src: src, Metric: hostMetric6, Protocol: protocol, Type: unix.RTN_UNICAST,
-	}}
-}
-
-// hostRouteRight reports whether r is the host's route to a port's address in a prefix.
-func (ls *endpointLinks) hostRouteRight(ep endpoint, prefix ula.Prefix, r nlx.Route) bool {
-	r.LinkDown = false
-	return r == hostRoute6(ls.neighbourLink(ep), prefix.Addr(ep.Addr), ls.cfg.hostAddr6(prefix)).Route
-}
-
-func (e *endpoint6) addHostEntries(prefix ula.Prefix) error {
-	addr, index := prefix.Addr(e.Addr), e.links.neighbourLink(e.endpoint)
+func (e *endpoint6) addHostEntries(want hostEntries) error {
 	var err error
 	if settings := e.hostSysctls(); len(settings) > 0 {
 		err = e.links.inHost(func() error { return writeSysctls(settings) })
 	}
 	if err == nil {
-		err = e.host.Batch(nlx.SetNeighbour(index, addr, e.MAC, protocol), hostRoute6(index, addr, e.links.cfg.hostAddr6(prefix)).Replace())
+		err = addEntries(e.host, want)
 	}
 	if err != nil {
 		return fmt.Errorf("set up %s: %w", e.link.Name, err)
@@ -261,23 +231,19 @@ func enableIPv6(ifname string) [][2]string {
 	return [][2]string{{sysctlConf6(ifname, "accept_ra"), "0"}, {sysctlConf6(ifname, "addr_gen_mode"), "1"}, {sysctlConf6(ifname, "disable_ipv6"), "0"}}
 }
 
-func (e *endpoint6) removeHostEntries(addrs ...netip.Addr) error {
-	return deleteHostEntries(e.host, e.links.neighbourLink(e.endpoint), addrs)
-}
-
 // deleteHostEntries deletes the host's routes and neighbour entries of IPv6 addresses on a link. It
 // skips zero addresses.
-func deleteHostEntries(c *nlx.Conn, index int, addrs []netip.Addr) error {
+func deleteHostEntries(c *nlx.Conn, index int, addrs ...netip.Addr) error {
 	var batch []nlx.Message
 	for _, a := range addrs {
 		if a.IsValid() && index != 0 {
-			batch = append(batch, hostRoute6(index, a, netip.Addr{}).Delete(), nlx.DeleteNeighbour(index, a))
+			batch = append(batch, inMain(hostRoute(index, a, netip.Addr{})).Delete(), nlx.DeleteNeighbour(index, a))
 		}
 	}
 	return c.Batch(batch...)
 }
 
-// attachIPv6 returns what the attached port has of IPv6. With IPv6 off it sends no request.
+// attachIPv6 returns what the attached endpoint has of IPv6. With IPv6 off it sends no request.
 func (a *attachment) attachIPv6(ep endpoint) endpointIPv6 {
 	if !a.links.hasIPv6 || !ep.ipv6.addr.IsValid() && !a.links.v6.endpointPrefix().IsValid() && !(a.t.Adopted && loadOrZero(&a.links.v6.wanted).IsValid()) {
 		return endpointIPv6{}
@@ -289,7 +255,7 @@ func (a *attachment) attachIPv6(ep endpoint) endpointIPv6 {
 	return a.links.applyIPv6(ep, result)
 }
 
-// applyIPv6 opens or closes a port's published ports for IPv6 clients, and logs a new reason why it has
+// applyIPv6 opens or closes an endpoint's published ports for IPv6 clients, and logs a new reason why it has
 // no address. It returns what the table is to have.
 func (ls *endpointLinks) applyIPv6(ep endpoint, now endpointIPv6) endpointIPv6 {
 	err := ls.ports.publisher().SetIPv6(ep.Addr, ls.v6.current().Prefix.Contains(now.addr))

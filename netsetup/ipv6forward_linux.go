@@ -214,26 +214,14 @@ func ipv6Interfaces() (names []string, err error) {
 
 // observeHost6 is observeHost for IPv6. It also returns the main table.
 func (fw *forwarding) observeHost6(c *nlx.Conn) (*hostState, []nlx.Route, error) {
-	h := &hostState{}
-	var errs [4]error
-	h.Links, errs[0] = c.LinkList()
-	h.Addrs, errs[1] = c.FamilyAddrs(unix.AF_INET6)
-	h.Routes, errs[2] = c.FamilyRoutes(unix.AF_INET6)
-	h.Rules, errs[3] = policyRules6(c)
-	if err := errors.Join(errs[:]...); err != nil {
+	h, err := fw.readHost(c, unix.AF_INET6)
+	if err != nil {
 		return nil, nil, err
 	}
 	routes, prefix := slices.Clone(h.Routes), fw.v6.rulesPrefix().Prefix()
-	h.Links = slices.DeleteFunc(h.Links, fw.table.isOurLink)
 	// Every interface has a link-local address and its route.
 	h.Addrs = slices.DeleteFunc(h.Addrs, func(a nlx.Addr) bool { return a.Prefix.Addr().IsLinkLocalUnicast() || prefix.Contains(a.Prefix.Addr()) })
 	h.Routes = slices.DeleteFunc(h.Routes, func(r nlx.Route) bool { return r.Dst.Addr().IsLinkLocalUnicast() || r.Dst.Addr().IsMulticast() })
 	h.uplinks = h.Select(fw.cfg.Uplinks)
 	return h, routes, nil
-}
-
-// policyRules6 returns the IPv6 routing rules; none on a kernel without policy routing.
-func policyRules6(c *nlx.Conn) ([]nlx.PolicyRule, error) {
-	list, err := c.FamilyPolicyRules(unix.AF_INET6)
-	return list, ignoreErrno(err, unix.EOPNOTSUPP, unix.EAFNOSUPPORT)
 }

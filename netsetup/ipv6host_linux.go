@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/uplinks"
@@ -57,7 +59,7 @@ func (sw *ipv6Switch) syncHost(c *nlx.Conn, prefix ula.Prefix) (changed bool, er
 	}
 	sw.v6.host.Store(&ipv6Host{prefix: prefix, forwarding: sysctl, links: h.Links, uplinks: h.uplinks})
 	switched := prefix != before.prefix || sysctl != before.forwarding
-	if switched || opened { // otherwise syncNode repairs them
+	if switched || opened { // otherwise nodeLinks.sync repairs them
 		err = sw.inHost(func() error { return writeSysctls(sw.bridge.ipv6Sysctls()) })
 	}
 	return added || opened || switched, errors.Join(err, sw.deleteStaleEntries(c, routes, prefix))
@@ -104,13 +106,13 @@ func (sw *ipv6Switch) deleteStaleEntries(c *nlx.Conn, routes []nlx.Route, prefix
 			stale = append(stale, r.Dst.Addr())
 		}
 	}
-	return deleteHostEntries(c, sw.bridge.ifindex(), stale)
+	return deleteHostEntries(c, sw.bridge.ifindex(), stale...)
 }
 
-// removeHost undoes syncIPv6Host, but for the nftables rule that restricts forwarding. syncMu is held.
+// removeHost undoes syncHost, but for the nftables rule that restricts forwarding. syncMu is held.
 func (sw *ipv6Switch) removeHost(c *nlx.Conn) error {
 	links, errLinks := c.LinkList()
-	policy, errPolicy := policyRules6(c)
+	policy, errPolicy := policyRules(c, unix.AF_INET6)
 	if err := errors.Join(errLinks, errPolicy); err != nil {
 		return err
 	}
@@ -227,7 +229,7 @@ func (sw *ipv6Switch) inSync() bool {
 	})
 }
 
-// linksChanged reports whether the host has other interfaces than at the last syncIPv6Host.
+// linksChanged reports whether the host has other interfaces than at the last syncHost.
 func (sw *ipv6Switch) linksChanged() bool {
 	host, h := sw.v6.host.Load(), sw.forwarding.observed.Load()
 	return host != nil && h != nil && !sameLinks(host.links, h.Links)

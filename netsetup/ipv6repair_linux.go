@@ -11,7 +11,6 @@ import (
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
-	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
@@ -21,15 +20,10 @@ func (ls *endpointLinks) repairAllIPv6(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c, err := ls.conn()
-	if err != nil {
-		return err
-	}
-	defer ls.release(c)
-	return ls.repairIPv6(c, links)
+	return ls.withConn(func(c *nlx.Conn) error { return ls.repairIPv6(c, links) })
 }
 
-// repairIPv6 compares the IPv6 of the ports among links with the prefix in force, and changes what
+// repairIPv6 compares the IPv6 of the endpoints among links with the prefix in force, and changes what
 // differs. With IPv6 off it sends no request. It goes on past a failure.
 func (ls *endpointLinks) repairIPv6(c *nlx.Conn, links []nlx.Link) error {
 	paths := sync.OnceValues(func() (map[int]string, error) {
@@ -72,8 +66,7 @@ func (e *endpoint6) awaitsAttach() bool {
 // compare reports whether each side is as the table says and as it should be. It needs no socket
 // in the container.
 func (e *endpoint6) compare() (guestRight, hostRight bool, err error) {
-	prefix := e.links.v6.endpointPrefix()
-	switch want := prefix.Addr(e.Addr); {
+	switch want := e.links.v6.endpointPrefix().Addr(e.Addr); {
 	case e.ipv6.portsStale:
 		return false, true, nil
 	case !want.IsValid():
@@ -82,7 +75,7 @@ func (e *endpoint6) compare() (guestRight, hostRight bool, err error) {
 		if guestRight, err = e.host.HasAddrIn(e.link.NetNsID, e.link.ParentIndex, want); err != nil {
 			return false, false, err
 		}
-		hostRight, err = e.hostEntriesRight(prefix)
+		hostRight, err = e.hostEntriesRight()
 		return guestRight && (e.NSID == NSID{} || e.obstacle() == ""), hostRight, err
 	case e.ipv6.addr.IsValid():
 		return false, true, nil
@@ -98,17 +91,13 @@ func (e *endpoint6) compare() (guestRight, hostRight bool, err error) {
 	return reason == reasonNotAttached || reason != "" && reason == e.ipv6.reason, true, nil
 }
 
-func (e *endpoint6) hostEntriesRight(prefix ula.Prefix) (bool, error) {
-	if e.MAC == nil || e.links.neighbourLink(e.endpoint) == 0 {
-		return true, nil // the guard learns its MAC address first, and syncNode makes the bridge
+func (e *endpoint6) hostEntriesRight() (bool, error) {
+	want := e.links.wantIPv6(e.endpoint).host
+	if want.mac == nil || want.link == 0 {
+		return true, nil // the guard learns its MAC address first, and nodeLinks creates the bridge
 	}
-	route, err := e.host.LookupRoute(nlx.Query{Dst: e.ipv6.addr})
-	if err != nil {
-		return false, err
-	}
-	neighbour, err := e.host.NeighGet(e.links.neighbourLink(e.endpoint), e.ipv6.addr)
-	right := e.links.hostRouteRight(e.endpoint, prefix, route.Route) && neighbourRight(e.endpoint, neighbour) && len(e.hostSysctls()) == 0
-	return right, ignoreErrno(err, unix.ENOENT)
+	have, err := lookupEntries(e.host, want)
+	return have.route != nil && want.isRoute(*have.route) && want.isNeighbour(have.neighbour) && len(e.hostSysctls()) == 0, err
 }
 
 // repair compares once more, now that no Attach is at work, and changes what differs.
@@ -123,12 +112,13 @@ func (e *endpoint6) repair(paths func() (map[int]string, error)) error {
 	if e.link, own, err = ownLink(e.host, e.HostIndex, e.Owner); !own {
 		return err
 	}
+	e.endpoint.guest = guestLink{e.link.NetNsID, e.link.ParentIndex}
 	guestRight, hostRight, err := e.compare()
 	if err != nil || guestRight && hostRight {
 		return err
 	}
 	if guestRight {
-		if err = e.addHostEntries(e.links.v6.endpointPrefix()); err == nil {
+		if err = e.addHostEntries(e.links.wantIPv6(e.endpoint).host); err == nil {
 			e.links.repaired("endpoint route", e.HostIfname)
 		}
 		return err

@@ -23,24 +23,19 @@ func (n *Network) List(ctx context.Context) ([]Endpoint, error) {
 	return n.table.endpoints(links), nil
 }
 
-// scan lists the host's links and enters the ports that the table does not know.
-// Ports of owners that are being changed at this moment are left to who changes
-// them, and what is only in the table stays: its end is announced or found out.
-func (ls *endpointLinks) scan(ctx context.Context) ([]nlx.Link, error) {
+// scan lists the host's links and adds unknown endpoints to the table, except locked ones. It removes
+// nothing: a notification or repairAll does.
+func (ls *endpointLinks) scan(ctx context.Context) (links []nlx.Link, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	c, err := ls.conn()
-	if err != nil {
-		return nil, err
-	}
-	defer ls.release(c)
-	links, err := c.LinkList()
-	if err != nil {
-		return nil, err
-	}
-	ls.table.merge(links)
-	return links, nil
+	err = ls.withConn(func(c *nlx.Conn) (err error) {
+		if links, err = c.LinkList(); err == nil {
+			ls.table.merge(links)
+		}
+		return err
+	})
+	return links, err
 }
 
 // existingLinks returns the links with the given indexes, without those that are gone.

@@ -3,10 +3,12 @@ package netsetup
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/tcfilter"
 )
@@ -41,29 +43,34 @@ func guardLoopback(c *nlx.Conn, index int) error {
 	return nil
 }
 
-func (routedPath) expose(c *nlx.Conn, ep endpoint) error {
-	if err := guardLoopback(c, ep.HostIndex); err != nil {
-		return err
+// expose connects the host's 127.0.0.1 to a container that publishes ports. A kernel without the filter
+// is an error only if a port is for the host alone.
+func (ls *endpointLinks) expose(ep endpoint) error {
+	list := ls.ports.publisher().Ports(ep.Addr)
+	if len(list) == 0 {
+		return nil
 	}
-	return openLoopback(c, ep.HostIndex)
+	err := ls.withConn(func(c *nlx.Conn) error {
+		if ep.Routed {
+			if err := guardLoopback(c, ep.HostIndex); err != nil {
+				return err
+			}
+			return openLoopback(c, ep.HostIndex)
+		}
+		if err := ls.node.bridge.openLoopback(c); err != nil {
+			return err
+		}
+		return nlx.Sequence(setBridgePort(c, ep.HostIndex, ls.want(ep).link.port))
+	})
+	if errors.Is(err, ErrLocalPort) && !slices.ContainsFunc(list, func(p publish.Port) bool { return p.Reach() == publish.Host }) {
+		ls.log.Warn("published ports are not reachable at 127.0.0.1", "interface", ep.HostIfname, "err", err)
+		return nil
+	}
+	return err
 }
 
-// expose needs the filter at all ports of the bridge: with br_netfilter an answer has the
-// address 127.0.0.1 already when it comes out of the bridge.
-func (b bridgePath) expose(c *nlx.Conn, ep endpoint) error {
-	if err := b.openLoopback(c); err != nil {
-		return err
-	}
-	// With br_netfilter, what a container sends to its own published port goes back by the
-	// bridge.
-	if err := c.LinkSetBridgePort(ep.HostIndex, b.want(ep).port); err != nil {
-		return fmt.Errorf("set hairpin mode of %s: %w", ep.HostIfname, err)
-	}
-	return nil
-}
-
-// openLoopback opens the way through the bridge, once. From then on hostRequests puts the filter on
-// new ports.
+// openLoopback opens the way through the bridge, once. All its ports need the filter, also later ones:
+// with br_netfilter a reply has the address 127.0.0.1 already when it leaves the bridge.
 func (b *bridge) openLoopback(c *nlx.Conn) error {
 	if b.loopback.Load() {
 		return nil

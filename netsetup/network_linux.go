@@ -100,7 +100,7 @@ func (n *Network) Close() error {
 // MTU returns the MTU that new endpoints get, 0 before the first Ensure or Attach.
 func (n *Network) MTU() int { return n.node.currentMTU() }
 
-// prepare makes sure that the table and what endpoints share are known: once, then free.
+// prepare sets up what an attach needs. Once that is done it makes no system call.
 func (n *Network) prepare(ctx context.Context) error {
 	if !n.cfg.Subnet.IsValid() {
 		return ErrNoSubnet
@@ -124,8 +124,8 @@ func (n *Network) prepare(ctx context.Context) error {
 	return n.load(ctx)
 }
 
-// load fills the table from the kernel, once, and before that deletes what an
-// earlier process left half-made: no Attach of this process has begun yet.
+// load fills the table from the kernel and deletes an earlier process's incomplete links, once. No
+// Attach of this process has begun by then.
 func (n *Network) load(ctx context.Context) error {
 	if n.loaded.Load() {
 		return nil

@@ -50,7 +50,7 @@ func (nd *nodeLinks) sync(ctx context.Context) error {
 	})
 }
 
-// ready reports, without a system call, whether syncNode has set up all that endpoints need.
+// ready reports, without a system call, whether nodeLinks.sync has set up all that endpoints need.
 func (nd *nodeLinks) ready() bool {
 	return (nd.cfg.routed() || nd.bridge.ifindex() != 0) && (nd.gateway.known.Load() || !nd.gateway.needed())
 }

@@ -22,12 +22,7 @@ type nodeAddrs struct {
 	stale bool       // the kernel may lack list
 }
 
-func (a *nodeAddrs) load() []netip.Addr {
-	if list := a.list.Load(); list != nil {
-		return *list
-	}
-	return nil
-}
+func (a *nodeAddrs) load() []netip.Addr { return loadOrZero(&a.list) }
 
 func (a *nodeAddrs) elements() map[string]string {
 	keys := map[string]string{}

@@ -44,7 +44,7 @@ func (w *watcher) classify(typ uint16, body []byte) {
 	}
 }
 
-// suspectNode has syncNode called.
+// suspectNode has nodeLinks.sync called.
 func (w *watcher) suspectNode() { w.record(func(s *changes) { s.node = true }) }
 
 // suspectLink has a link inspected if it is a host end.
@@ -63,7 +63,7 @@ func (w *watcher) link(typ uint16, body []byte) {
 	switch {
 	case nl.DeserializeIfInfomsg(body).Family == unix.AF_BRIDGE:
 		// About the port of a bridge, not the link: "deleted" means taken out of it.
-		if ok && (typ == unix.RTM_DELLINK || l.Port != w.n.links.datapath(ep.Routed).want(ep).port) {
+		if ok && (typ == unix.RTM_DELLINK || l.Port != w.n.links.want(ep).link.port) {
 			w.suspect(ep)
 		}
 	case l.Index == w.n.node.bridge.ifindex():
@@ -84,7 +84,7 @@ func (w *watcher) link(typ uint16, body []byte) {
 	case w.joinedBridge(l):
 		w.record(func(s *changes) { s.uplinks = true })
 	case ok:
-		if !ep.hardened || l.Running() && l.CarrierDowns != ep.downs || len(planLink(nil, l, w.n.links.datapath(ep.Routed).want(ep))) > 0 {
+		if !ep.hardened || l.Running() && l.CarrierDowns != ep.downs || len(planLink(nil, l, w.n.links.want(ep).link)) > 0 {
 			w.suspect(ep)
 		}
 	}
@@ -98,9 +98,21 @@ func (w *watcher) route(deleted bool, body []byte) {
 	if deleted && r.Dst == w.n.filters.networks.Load().of(r.Dst.Addr()).Subnet { // the bridge's route, or a last resort
 		w.suspectNode()
 	}
-	if ep, ok := w.n.table.byAddress(r.Dst.Addr()); ok && r.Dst.Bits() == 32 && (deleted || !routeRight(ep, r)) {
+	if ep, want, ok := w.entriesFor(r.Dst.Addr()); ok && r.Dst.IsSingleIP() && (deleted || !want.isRoute(r)) {
 		w.suspect(ep)
 	}
+}
+
+// entriesFor returns the endpoint with an address of either family, and its wanted entries.
+func (w *watcher) entriesFor(a netip.Addr) (ep endpoint, want hostEntries, ok bool) {
+	ep, ok = w.n.table.byAddress(unmapped(w.n.v6.rulesPrefix(), a))
+	if ok && a.Is4() {
+		return ep, w.n.links.wantIPv4(ep).host, true
+	}
+	if ok && a == ep.ipv6.addr {
+		return ep, w.n.links.wantIPv6(ep).host, true
+	}
+	return ep, want, false
 }
 
 // neighbour handles FDB and neighbour entries. All of the bridge's go when it loses its address or
@@ -114,7 +126,7 @@ func (w *watcher) neighbour(deleted bool, body []byte) {
 		w.fdb(deleted, e)
 		return
 	}
-	if ep, ok := w.n.table.byAddress(nlx.IP(e.IP)); ok && e.LinkIndex == w.n.links.neighbourLink(ep) && (deleted || !neighbourRight(ep, e)) {
+	if ep, want, ok := w.entriesFor(nlx.IP(e.IP)); ok && e.LinkIndex == want.link && (deleted || !want.isNeighbour(e)) {
 		w.suspect(ep)
 	}
 }
@@ -122,12 +134,12 @@ func (w *watcher) neighbour(deleted bool, body []byte) {
 // fdb handles an FDB entry. One that moves is announced only as new, on its new port.
 func (w *watcher) fdb(deleted bool, e *netlink.Neigh) {
 	ep, ok := w.n.table.at(e.LinkIndex)
-	switch bridge := w.n.node.bridge.ifindex(); {
+	switch {
 	case ok && bytes.Equal(e.HardwareAddr, ep.MAC):
-		if deleted || !fdbRight(ep, bridge, e) {
+		if deleted || !w.n.links.wantIPv4(ep).host.isFDB(e) {
 			w.suspect(ep)
 		}
-	case !deleted && e.MasterIndex == bridge:
+	case !deleted && e.MasterIndex == w.n.node.bridge.ifindex():
 		if from, ok := w.n.table.bridgePort(e.HardwareAddr); ok {
 			w.suspect(from)
 		}
@@ -162,14 +174,8 @@ func (w *watcher) joinedBridge(l nlx.Link) bool {
 
 // classifyIPv6 is classify for a notification about IPv6.
 func (w *watcher) classifyIPv6(typ uint16, body []byte) {
-	prefix := loadOrZero(&w.n.v6.host).prefix
-	if !prefix.IsValid() {
+	if w.n.v6.host.Load() == nil {
 		return
-	}
-	holder := func(a netip.Addr) (endpoint, bool) {
-		v4, _ := prefix.IPv4(a)
-		ep, ok := w.n.table.byAddress(v4)
-		return ep, ok && ep.ipv6.addr == a
 	}
 	var host bool
 	switch typ {
@@ -183,17 +189,9 @@ func (w *watcher) classifyIPv6(typ uint16, body []byte) {
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
 		r, ok := nlx.ParseRoute(body)
 		host = ok && r.Default()
-		if ep, ok := holder(r.Dst.Addr()); ok && r.Dst.IsSingleIP() && (typ == unix.RTM_DELROUTE || !w.n.links.hostRouteRight(ep, prefix, r)) {
-			w.suspect(ep)
-		}
+		w.route(typ == unix.RTM_DELROUTE, body)
 	case unix.RTM_NEWNEIGH, unix.RTM_DELNEIGH:
-		e, err := netlink.NeighDeserialize(body)
-		if err != nil {
-			return
-		}
-		if ep, ok := holder(nlx.IP(e.IP)); ok && (typ == unix.RTM_DELNEIGH || !neighbourRight(ep, e)) {
-			w.suspect(ep)
-		}
+		w.neighbour(typ == unix.RTM_DELNEIGH, body)
 	}
 	if host {
 		w.record(func(s *changes) { s.ipv6 = true })

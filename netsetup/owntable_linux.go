@@ -28,14 +28,6 @@ var ownTableRules = []nlx.PolicyRule{
 	{Priority: ownRulePriority, Protocol: protocol, Lookup: true, Table: ownTable, Src: netip.PrefixFrom(netip.IPv4Unspecified(), 32)},
 }
 
-// routeTable returns the table of the interface's routes to Stellar's networks.
-func (a *attachment) routeTable() uint32 {
-	if a.spec.OwnTable {
-		return ownTable
-	}
-	return unix.RT_TABLE_MAIN
-}
-
 // addOwnTableRules adds the missing rules. All interfaces of the container share them, and they stay:
 // with an empty table they change nothing.
 func (a *attachment) addOwnTableRules() error {

@@ -59,7 +59,7 @@ func replyTable(routes []uplinks.SourceRoute, subnets []netip.Prefix) ([]rules.T
 
 // syncPolicy makes our routing rules and the table for replies what they must be. A kernel
 // without policy routing or conntrack labels still runs containers, so a failure is logged, once,
-// and the next audit tries again. n.syncMu is held.
+// and the next audit tries again. syncMu is held.
 func (fw *forwarding) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link) {
 	var want []nlx.PolicyRule
 	fw.state.sourceRoutes, want = fw.planPolicy(h, opened, fw.filters.networks.Load().subnets(false))

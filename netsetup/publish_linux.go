@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"net/netip"
-	"slices"
 	"sync/atomic"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
@@ -81,8 +81,7 @@ func (n *Network) IPv6Ports(addr netip.Addr) []publish.Port {
 	return nil
 }
 
-// withdraw takes the ports of containers back that have ended while nobody looked, links being
-// all of the host's.
+// withdraw removes the ports of containers that ended while no agent ran. links are all of the host's.
 func (pub *publishing) withdraw(links []nlx.Link) error {
 	there := map[netip.Addr]bool{}
 	for _, l := range links {
@@ -109,12 +108,7 @@ func (pub *publishing) publisher() *ports.Publisher {
 		IsContainer: func(a netip.Addr) bool { return pub.filters.networks.Load().isLocal(unmapped(pub.v6.rulesPrefix(), a)) },
 		IPv6Rules:   pub.takenByIPv6Rules,
 		Repaired:    func() { pub.repaired("filter", "tables "+ports.TableName) },
-		Moved: func() {
-			select {
-			case pub.moved <- struct{}{}:
-			default:
-			}
-		},
+		Moved:       func() { chans.Notify(pub.moved) },
 	}
 	if pub.cfg.DNS {
 		c.DNS = pub.cfg.Gateway
@@ -132,24 +126,4 @@ func (pub *publishing) forgetMoved(context.Context) error {
 		return p.Forget()
 	}
 	return nil
-}
-
-// expose opens the way from the host's 127.0.0.1 to a container that publishes ports. It is
-// an error only if they are for nobody else.
-func (ls *endpointLinks) expose(ep endpoint) error {
-	list := ls.ports.publisher().Ports(ep.Addr)
-	if len(list) == 0 {
-		return nil
-	}
-	c, err := ls.conn()
-	if err != nil {
-		return err
-	}
-	defer ls.release(c)
-	err = ls.datapath(ep.Routed).expose(c, ep)
-	if errors.Is(err, ErrLocalPort) && !slices.ContainsFunc(list, func(p publish.Port) bool { return p.Reach() == publish.Host }) {
-		ls.log.Warn("published ports are not reachable at 127.0.0.1", "interface", ep.HostIfname, "err", err)
-		return nil
-	}
-	return err
 }

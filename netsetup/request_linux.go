@@ -56,18 +56,19 @@ func disableLinkLocal(c *nlx.Conn, index int) nlx.Request {
 	}}
 }
 
-func addAddr(c *nlx.Conn, index int, p netip.Prefix) nlx.Request { return addAddrWith(c, index, p, 0) }
-
-// addAddrWith is addAddr with IFA_F flags.
-func addAddrWith(c *nlx.Conn, index int, p netip.Prefix, flags int) nlx.Request {
+// addAddr adds an address with IFA_F flags.
+func addAddr(c *nlx.Conn, index int, p netip.Prefix, flags int) nlx.Request {
 	return nlx.Request{Op: "add address " + p.String(), Ignore: unix.EEXIST, Send: func() error {
 		return c.AddrAdd(nlx.ByIndex(index), &netlink.Addr{IPNet: nlx.IPNet(p), Flags: flags})
 	}}
 }
 
-// setNeighbour makes a permanent entry, in place of any other for the address.
-func setNeighbour(c *nlx.Conn, index int, a netip.Addr, mac net.HardwareAddr) nlx.Request {
+// setNeighbour makes a permanent entry, in place of any other for the address. marked gives it our protocol.
+func setNeighbour(c *nlx.Conn, index int, a netip.Addr, mac net.HardwareAddr, marked bool) nlx.Request {
 	return nlx.Request{Op: "set neighbour " + a.String(), Send: func() error {
+		if marked {
+			return c.NeighSetMarked(index, a, mac, protocol)
+		}
 		return c.NeighSet(&netlink.Neigh{LinkIndex: index, State: unix.NUD_PERMANENT, IP: a.AsSlice(), HardwareAddr: mac})
 	}}
 }

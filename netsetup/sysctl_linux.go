@@ -9,7 +9,7 @@ import (
 )
 
 // Paths of kernel parameters. A reader sees those of its thread's namespace, so
-// they are only used inside Network.inHost.
+// they are only used inside inHost.
 const (
 	sysctlRoot    = "/proc/sys/net/"
 	sysctlForward = sysctlRoot + "ipv4/ip_forward"

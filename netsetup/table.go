@@ -12,8 +12,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// endpoint is an endpoint with what its host end must look like. The table is what
-// this process believes; before anything is changed the kernel is asked.
+// endpoint is what this process knows of an Endpoint. Before anything is changed, the kernel is asked.
 type endpoint struct {
 	Endpoint
 	alias    string
@@ -24,12 +23,10 @@ type endpoint struct {
 	ipv6     endpointIPv6
 	guest    guestLink // zero: not known yet
 	nsPath   string    // by which the namespace was opened; "": unknown
-	// downs is how often the host end had lost its carrier when the container's end was
-	// last looked at: each time takes the container's routes away.
-	downs uint32
-	// As in the Spec of the last Attach; false for an endpoint of an earlier process.
-	multihomed, defaultRoute bool
-	position                 int
+	// downs is the host end's count of carrier losses when the container's end was last
+	// inspected. Each loss deletes the container's routes.
+	downs   uint32
+	routing routing // of the last Attach; zero for an endpoint of an earlier process
 }
 
 // guestLink names the container's end of a pair from the host namespace.
@@ -67,7 +64,7 @@ func (t *table) isClean(a netip.Addr) bool {
 	return t.clean[a]
 }
 
-// forgotten notes that the kernel has forgotten addresses. One that a port has will
+// forgotten notes that the kernel has forgotten addresses. One that an endpoint has will
 // be dirty again.
 func (t *table) forgotten(addrs []netip.Addr) {
 	t.mu.Lock()
@@ -79,8 +76,8 @@ func (t *table) forgotten(addrs []netip.Addr) {
 	}
 }
 
-// claim keeps a hardware address for an owner's attach, which ends with done: by then
-// the port has it or nobody. Without done another owner has it already.
+// claim reserves a MAC address for an owner's attach, until done is called. If another owner
+// has the address, done is nil and by names that owner.
 func (t *table) claim(o ipam.Owner, mac net.HardwareAddr) (done func(), by ipam.Owner) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -102,8 +99,7 @@ func (t *table) claim(o ipam.Owner, mac net.HardwareAddr) (done func(), by ipam.
 	}, o
 }
 
-// lock makes the caller the only one who changes an owner's endpoint and returns
-// the function that ends that. It waits for others until ctx ends.
+// lock locks an owner's endpoint and returns the function that unlocks it. It waits until ctx ends.
 func (t *table) lock(ctx context.Context, o ipam.Owner) (func(), error) {
 	for {
 		t.mu.Lock()
@@ -128,7 +124,7 @@ func (t *table) lock(ctx context.Context, o ipam.Owner) (func(), error) {
 	}
 }
 
-// locked reports whether somebody changes the owner's endpoint now.
+// locked reports whether an Attach or Detach is changing the owner's endpoint.
 func (t *table) locked(o ipam.Owner) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -136,13 +132,13 @@ func (t *table) locked(o ipam.Owner) bool {
 	return ok
 }
 
-// get returns a copy of the owner's port.
+// get returns a copy of the owner's endpoint.
 func (t *table) get(o ipam.Owner) (endpoint, bool) { return lookup(t, t.byOwner, o) }
 
-// at returns a copy of the port with the given host link.
+// at returns a copy of the endpoint with the given host link.
 func (t *table) at(index int) (endpoint, bool) { return lookup(t, t.byIndex, index) }
 
-// byAddress returns a copy of the port that has the address.
+// byAddress returns a copy of the endpoint that has the address.
 func (t *table) byAddress(a netip.Addr) (endpoint, bool) { return lookup(t, t.byAddr, a) }
 
 // bridgePort returns a copy of the bridge's port whose container has the MAC address.
@@ -157,7 +153,7 @@ func (t *table) bridgePort(mac net.HardwareAddr) (endpoint, bool) {
 	return endpoint{}, false
 }
 
-// lookup returns a copy of the port that one of t's maps has for a key.
+// lookup returns a copy of the endpoint that one of t's maps has for a key.
 func lookup[K comparable](t *table, eps map[K]*endpoint, key K) (endpoint, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -168,7 +164,7 @@ func lookup[K comparable](t *table, eps map[K]*endpoint, key K) (endpoint, bool)
 	return *ep, true
 }
 
-// put adds or replaces an owner's port.
+// put adds or replaces an owner's endpoint.
 func (t *table) put(ep endpoint) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -196,7 +192,7 @@ func (t *table) remove(ep *endpoint) {
 	}
 }
 
-// change calls fn on the port with the given host link, if there is one.
+// change calls fn on the endpoint with the given host link, if there is one.
 func (t *table) change(index int, fn func(*endpoint)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -205,7 +201,7 @@ func (t *table) change(index int, fn func(*endpoint)) {
 	}
 }
 
-// drop forgets the port with the given host link and wakes who waits for its end.
+// drop forgets the endpoint with the given host link and wakes who waits for its end.
 func (t *table) drop(index int) (endpoint, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -233,7 +229,7 @@ func (t *table) watch(index int) <-chan struct{} {
 	return c
 }
 
-// all returns copies of all ports in the order of their addresses.
+// all returns copies of all endpoints in the order of their addresses.
 func (t *table) all() []endpoint {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -257,7 +253,7 @@ func (t *table) within(w localNetwork) (n int) {
 	return n
 }
 
-// any reports whether match is true for a port. It is called with t.mu held.
+// any reports whether match is true for an endpoint. It is called with t.mu held.
 func (t *table) any(match func(*endpoint) bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -275,7 +271,7 @@ func (t *table) len() int {
 	return len(t.byOwner)
 }
 
-// merge enters the ports among all of the host's links.
+// merge enters the endpoints among all of the host's links.
 func (t *table) merge(links []nlx.Link) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -25,20 +25,30 @@ type hostState struct {
 	uplinks []nlx.Link
 }
 
-// observeHost reads the host's interfaces and routing, and stores the result in n.observed.
-func (fw *forwarding) observeHost(c *nlx.Conn) (*hostState, error) {
+// readHost reads the host's routing in one family, and its interfaces except ours.
+func (fw *forwarding) readHost(c *nlx.Conn, family int) (*hostState, error) {
 	h := &hostState{}
 	var errs [4]error
 	h.Links, errs[0] = c.LinkList()
-	h.Addrs, errs[1] = c.Addrs()
-	h.Routes, errs[2] = c.Routes()
-	if h.Rules, errs[3] = c.PolicyRules(); errors.Is(errs[3], unix.EOPNOTSUPP) || errors.Is(errs[3], unix.EAFNOSUPPORT) {
-		errs[3] = nil // a kernel without policy routing
-	}
-	if err := errors.Join(errs[:]...); err != nil {
+	h.Addrs, errs[1] = c.FamilyAddrs(family)
+	h.Routes, errs[2] = c.FamilyRoutes(family)
+	h.Rules, errs[3] = policyRules(c, family)
+	h.Links = slices.DeleteFunc(h.Links, fw.table.isOurLink)
+	return h, errors.Join(errs[:]...)
+}
+
+// policyRules returns the routing rules; none on a kernel without policy routing.
+func policyRules(c *nlx.Conn, family int) ([]nlx.PolicyRule, error) {
+	list, err := c.FamilyPolicyRules(family)
+	return list, ignoreErrno(err, unix.EOPNOTSUPP, unix.EAFNOSUPPORT)
+}
+
+// observeHost selects the IPv4 uplinks, and stores the result in observed.
+func (fw *forwarding) observeHost(c *nlx.Conn) (*hostState, error) {
+	h, err := fw.readHost(c, unix.AF_INET)
+	if err != nil {
 		return nil, err
 	}
-	h.Links = slices.DeleteFunc(h.Links, fw.table.isOurLink)
 	h.uplinks, h.Routes = h.Select(fw.cfg.Uplinks), nil
 	fw.observed.Store(h)
 	return h, nil
@@ -131,7 +141,7 @@ func planOpened(h *hostState) []nlx.Link {
 
 // toOpen is planOpened, except in the round after ip_forward was switched on. The program that
 // did so wants all interfaces to forward, and one of our writes may have overtaken its own: then
-// that interface is handed over. n.syncMu is held.
+// that interface is handed over. syncMu is held.
 func (fw *forwarding) toOpen(h *hostState) (opened []nlx.Link, err error) {
 	err = fw.inHost(func() error {
 		global, err := readSysctl(sysctlForward)
@@ -160,7 +170,7 @@ func hasLink(links []nlx.Link, index int) bool {
 }
 
 // adoptOpened marks the interfaces that an earlier release has made forward. Where other
-// programs' guests depend on them, they stay as they are. n.syncMu is held.
+// programs' guests depend on them, they stay as they are. syncMu is held.
 func (fw *forwarding) adoptOpened() error {
 	if fw.state.adopted {
 		return nil
@@ -186,7 +196,7 @@ func (fw *forwarding) adoptOpened() error {
 	return err
 }
 
-// open switches forwarding on for the interfaces that lack it. n.syncMu is held.
+// open switches forwarding on for the interfaces that lack it. syncMu is held.
 func (fw *forwarding) open(opened []nlx.Link) error {
 	before := fw.state.opened
 	fw.state.opened = opened
@@ -225,7 +235,7 @@ func ignoreAbsent(err error) error {
 }
 
 // closeOpened switches off the forwarding that we switched on, and then removes the routing
-// rules. n.syncMu is held.
+// rules. syncMu is held.
 func (fw *forwarding) closeOpened(c *nlx.Conn) error {
 	if err := fw.adoptOpened(); err != nil {
 		return err

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// settle gathers a burst of notifications into one repair.
+	// debounce gathers a burst of notifications into one repair.
 	debounce = 20 * time.Millisecond
 	// pollEvery is the interval of the cheap check for what announces itself to
 	// nobody, such as sysctls. It also compares the rules, if their generation has changed.
@@ -62,31 +62,29 @@ func (n *Network) Run(ctx context.Context) error {
 	return err
 }
 
-// watcher is Run at work: one goroutine reads notifications into news, the other
-// acts on them.
+// watcher is the state of Run. One goroutine records notifications as pending changes, another handles them.
 type watcher struct {
 	n           *Network
-	interrupted bool   // a list could not be had: all is to be compared
+	interrupted bool   // a dump was interrupted: the next poll is an audit
 	seen        uint32 // others' changes of rules, at the last check
 	tablesSeen  uint32 // the same, when checkTables last found the tables
-	nodeVersion int64  // nodeVersion when the ports were last looked at
-	strays      bool   // connections may have begun while the way out was not there
+	nodeVersion int64  // nodeLinks.version at the last repair of all endpoints
+	strays      bool   // connections may have begun while masquerading was missing
 	straysAt    time.Time
 	wake        chan struct{}
 
 	needsAudit  atomic.Bool // since the last full audit began, a change was announced or a step has failed
 	quickAudits int         // since the last full one
 
-	mu      sync.Mutex // guards news
+	mu      sync.Mutex // guards pending
 	pending changes
 }
 
-// changes is what notifications said since the last look. Who acts on it asks the
-// kernel first: a notification tells what was, not what is.
+// changes are what notifications have reported. They may be outdated, so a repair reads the kernel first.
 type changes struct {
-	node      bool         // what syncNode sets up
+	node      bool         // what nodeLinks.sync sets up
 	uplinks   bool         // routes, rules, addresses, and which interfaces forward
-	ipv6      bool         // what syncIPv6Host sets up
+	ipv6      bool         // what syncHost sets up
 	endpoints map[int]bool // host ends that looked wrong
 	gone      []int        // host ends that were deleted
 	overrun   bool         // some notifications were lost: anything may have happened
@@ -100,20 +98,17 @@ func (w *watcher) record(fn func(*changes)) {
 	}
 	fn(&w.pending)
 	w.mu.Unlock()
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	chans.Notify(w.wake)
 }
 
-// suspect has a port looked at, unless somebody changes it now.
+// suspect schedules the repair of an endpoint, unless it is being detached.
 func (w *watcher) suspect(ep endpoint) {
 	if !ep.leaving {
 		w.record(func(s *changes) { s.endpoints[ep.HostIndex] = true })
 	}
 }
 
-// forget has a port that is gone not looked at.
+// forget cancels the repair of an endpoint that is gone.
 func (w *watcher) forget(index int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -171,8 +166,8 @@ func (w *watcher) tryOnceChecked(ctx context.Context, step func(context.Context)
 	}
 }
 
-// try logs a failure: the next audit tries again. That so much changes that nothing
-// can be listed is none: when hundreds of containers end at once the next poll looks.
+// try logs a failure, and the next audit retries. An interrupted dump is normal when hundreds of
+// containers end at once; the next poll retries that.
 func (w *watcher) try(ctx context.Context, step func(context.Context) error) {
 	err := step(ctx)
 	if err != nil {
@@ -197,7 +192,7 @@ func brief(err error) string {
 	return strings.Join(lines, "\n")
 }
 
-// handleChanges puts right what notifications hinted at.
+// handleChanges repairs what the pending changes concern.
 func (w *watcher) handleChanges(ctx context.Context) error {
 	s := w.take()
 	if s.overrun {
@@ -258,11 +253,9 @@ func (w *watcher) poll(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// outdated reports whether somebody, possibly an Attach, has made what the endpoints
-// share anew since the ports were last looked at.
+// outdated reports whether the bridge or the gateway was recreated since the last repair of all endpoints.
 func (w *watcher) outdated() bool { return w.n.node.version() != w.nodeVersion }
 
-// repairEndpoints looks at all ports.
 func (w *watcher) repairEndpoints(ctx context.Context) error {
 	version := w.n.node.version()
 	if err := w.n.links.repairAll(ctx); err != nil {
@@ -272,8 +265,8 @@ func (w *watcher) repairEndpoints(ctx context.Context) error {
 	return nil
 }
 
-// repairRules puts right what others have changed, and remembers up to where. What iptables is
-// made to write counts as others', too: one more comparison follows and finds nothing.
+// repairRules restores the rules, and remembers their generation. Our own iptables commands advance
+// that, too, so one more comparison follows and finds nothing.
 func (w *watcher) repairRules(ctx context.Context) error {
 	now, err := w.n.filters.keeper.Others()
 	if err != nil {
@@ -293,7 +286,7 @@ func (w *watcher) audit(ctx context.Context) error {
 	if w.needsAudit.Swap(false) {
 		w.n.proc.close() // some may be of interfaces that are gone
 	}
-	w.take() // all of it is looked at now
+	w.take() // the audit covers all of it
 	err := w.n.checkMode(ctx)
 	if err != nil {
 		return err

@@ -4,40 +4,32 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// repairSome looks at some host ends and puts them right.
+// repairSome repairs the host ends with these indexes.
 func (ls *endpointLinks) repairSome(ctx context.Context, indexes []int) error {
 	if len(indexes) == 0 {
 		return ctx.Err()
 	}
-	c, err := ls.conn()
-	if err != nil {
-		return err
-	}
-	defer ls.release(c)
-	links, err := existingLinks(c, indexes) // the deletion of others is announced, too
-	if err != nil {
-		return err
-	}
-	return ls.repair(c, links)
+	return ls.withConn(func(c *nlx.Conn) error {
+		links, err := existingLinks(c, indexes) // the deletion of others is announced, too
+		if err != nil {
+			return err
+		}
+		return ls.repair(c, links)
+	})
 }
 
-// repairAll looks at all host ends, puts them right, takes in endpoints that the
-// table does not know and reports those that the kernel does not have any more.
+// repairAll repairs all host ends, and reports the endpoints that the kernel has lost.
 func (ls *endpointLinks) repairAll(ctx context.Context) error {
 	known := ls.table.all()
 	links, err := ls.scan(ctx)
 	if err != nil {
 		return err
 	}
-	c, err := ls.conn()
-	if err != nil {
-		return err
-	}
-	defer ls.release(c)
 	present := make(map[int]bool, len(links))
 	for _, l := range links {
 		present[l.Index] = true
@@ -51,11 +43,10 @@ func (ls *endpointLinks) repairAll(ctx context.Context) error {
 			ls.cfg.OnLost(ep.Endpoint)
 		}
 	}
-	return ls.repair(c, links)
+	return ls.withConn(func(c *nlx.Conn) error { return ls.repair(c, links) })
 }
 
-// repair puts those of the links right that are ports of the table. One that
-// Attach or Detach works on is left to it. It goes on past a failure.
+// repair applies the wanted state to the endpoints among links, except locked ones. It goes on past a failure.
 func (ls *endpointLinks) repair(c *nlx.Conn, links []nlx.Link) error {
 	var errs []error
 	var soft, right []endpoint
@@ -68,25 +59,29 @@ func (ls *endpointLinks) repair(c *nlx.Conn, links []nlx.Link) error {
 		if m, marked := parseAlias(l.Alias); marked && m.owner != ep.Owner {
 			continue // the index was given to another link
 		}
-		want := ls.datapath(ep.Routed).want(ep)
+		want := ls.want(ep).link
 		if want.loopback {
 			errs = append(errs, guardLoopback(c, l.Index))
 		}
 		if len(planLink(c, l, want)) > 0 {
-			// The listing may show an attach at work that has finished since.
+			// The listing may show an attach in progress that has finished since.
 			now, err := existingLinks(c, []int{l.Index})
 			if errs = append(errs, err); len(now) == 0 {
 				continue
 			}
 			l = now[0]
 		}
-		what, err := applyLink(c, l, want)
-		if err != nil {
+		fixes := planLink(c, l, want)
+		if err := applyFixes(fixes); err != nil {
 			errs = append(errs, fmt.Errorf("repair %s: %w", l.Name, err))
 			continue
 		}
-		if what != "" {
-			ls.log.Info("port restored", "interface", l.Name, "owner", ep.Owner, "what", what)
+		if len(fixes) > 0 {
+			var what []string
+			for _, f := range fixes {
+				what = append(what, f.what)
+			}
+			ls.log.Info("port restored", "interface", l.Name, "owner", ep.Owner, "what", strings.Join(what, " "))
 			ls.cfg.OnRepair("port", l.Name)
 		}
 		if l.Running() && l.CarrierDowns != ep.downs {

@@ -1,0 +1,109 @@
+package netsetup
+
+import (
+	"bytes"
+	"fmt"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+)
+
+// fix is one difference between the kernel and the wanted state, and the requests that remove it.
+// The functions that plan fixes send nothing.
+type fix struct {
+	what     string
+	requests []nlx.Request
+}
+
+// applyFixes sends the requests in order, and stops at the first failure.
+func applyFixes(fixes []fix) error {
+	var requests []nlx.Request
+	for _, f := range fixes {
+		requests = append(requests, f.requests...)
+	}
+	return nlx.Sequence(requests...)
+}
+
+// planLink compares a host end with its wanted state. It comes up last, when all else is right.
+func planLink(c *nlx.Conn, have nlx.Link, want linkState) (fixes []fix) {
+	add := func(wrong bool, what string, r nlx.Request) {
+		if wrong {
+			fixes = append(fixes, fix{what, []nlx.Request{r}})
+		}
+	}
+	i, moved := have.Index, have.MasterIndex != want.master
+	add(have.Alias != want.alias, "alias", setAlias(c, i, want.alias))
+	add(have.Group != linkGroup, "group", setGroup(c, i))
+	add(!bytes.Equal(have.HardwareAddr, want.mac), "mac", setMAC(c, i, want.mac))
+	add(have.MTU != want.mtu, "mtu", setMTU(c, i, want.mtu))
+	add(moved, "master", setMaster(c, i, want.master))
+	add(want.master != 0 && (moved || have.Port != want.port), "bridge port", setBridgePort(c, i, want.port))
+	add(!have.IPv4.Has(want.settings), "settings", setSysctls(c, i, want.settings...))
+	add(!have.Up(), "up", setUp(c, i))
+	return fixes
+}
+
+// foundEntries are the entries that the host has for an address.
+type foundEntries struct {
+	neighbour *netlink.Neigh
+	route     *nlx.Route // the one in use for the address alone
+	pinned    bool       // the FDB entry is right
+}
+
+// planEntries compares the host's entries with the wanted ones; the host's end is up. Another
+// program's IPv4 route is left alone, and is ErrHostRoute.
+func planEntries(c *nlx.Conn, have foundEntries, want hostEntries) (fixes []fix, err error) {
+	var neighbour []nlx.Request
+	if want.fdbPort != 0 && !have.pinned {
+		neighbour = append(neighbour, setFDB(c, want.fdbPort, want.mac))
+	}
+	if !want.isNeighbour(have.neighbour) {
+		neighbour = append(neighbour, setNeighbour(c, want.link, want.addr, want.mac, want.marked))
+	}
+	if len(neighbour) > 0 {
+		fixes = append(fixes, fix{"neighbour", neighbour})
+	}
+	var route []nlx.Request
+	switch {
+	case !want.route.Dst.IsValid(), have.route != nil && want.isRoute(*have.route):
+		return fixes, nil
+	case want.addr.Is6():
+		route = append(route, nlx.Request{Op: "set route", Send: func() error { return c.Batch(inMain(want.route).Replace()) }})
+	case have.route == nil:
+		route = append(route, addRoute(c, want.route.Netlink(), nil))
+	case have.route.Protocol == protocol:
+		route = append(route, deleteRoute(c, have.route.Netlink()), addRoute(c, want.route.Netlink(), nil))
+	default:
+		return fixes, fmt.Errorf("%w: %s", ErrHostRoute, want.addr)
+	}
+	return append(fixes, fix{"endpoint route", route}), nil
+}
+
+// addEntries writes all entries without reading them first.
+func addEntries(c *nlx.Conn, want hostEntries) error {
+	fixes, _ := planEntries(c, foundEntries{}, want) // only a route that was found is an error
+	return applyFixes(fixes)
+}
+
+func inMain(r nlx.Route) nlx.TableRoute { return nlx.TableRoute{Route: r, Table: unix.RT_TABLE_MAIN} }
+
+// isNeighbour reports whether e, which may be nil, is the wanted neighbour entry.
+func (w hostEntries) isNeighbour(e *netlink.Neigh) bool {
+	return e != nil && e.State == unix.NUD_PERMANENT && (w.mac == nil || bytes.Equal(e.HardwareAddr, w.mac))
+}
+
+// isFDB reports whether e is the wanted FDB entry.
+func (w hostEntries) isFDB(e *netlink.Neigh) bool {
+	pinned := e.MasterIndex == w.link && e.State == unix.NUD_NOARP && e.Flags&netlink.NTF_STICKY != 0
+	return pinned && e.LinkIndex == w.fdbPort && bytes.Equal(e.HardwareAddr, w.mac)
+}
+
+// isRoute reports whether a route to the address is the wanted one.
+func (w hostEntries) isRoute(r nlx.Route) bool {
+	if r.LinkDown = false; w.addr.Is6() {
+		return r == w.route
+	}
+	return r.Type == w.route.Type && r.Protocol == protocol && r.Index == w.route.Index && !r.Via.IsValid() && r.Src == w.route.Src
+}
