@@ -25,6 +25,7 @@ import (
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/cluster/replica"
 	names "stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/ipam"
 )
@@ -156,7 +157,10 @@ func fillZone(b *testing.B, n *node, gateway, client netip.Addr) *namedZone {
 	})
 	z.feeder = names.NewFeeder(names.FeederConfig{
 		Node: manyID(0), Own: z.own,
-		Socket: socket, Version: status.Version, View: z.view, Current: func() bool { return true }, Logger: slog.New(slog.DiscardHandler),
+		Socket: socket, Version: status.Version, Current: func() bool { return true }, Logger: slog.New(slog.DiscardHandler),
+		Read: func(fn func(replica.View)) {
+			z.view(func(s *ipam.State) { fn(replica.View{State: s, CaughtUp: true}) })
+		},
 		Settings: names.Settings{Listen: gateway, Clients: []netip.Prefix{subnet}, Node: n.name},
 	})
 	z.apply(ipam.InitCluster{ClusterID: storeCluster, Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.16.0.0/12"), SubnetBits: 22})

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/ipam"
@@ -151,8 +152,11 @@ func (m *manyCrowd) InForce(index uint64, at *[]int64) error {
 type crowdState struct{ n *crowdNode }
 
 func (f crowdState) View(fn func(*ipam.State)) { f.n.store.View(fn) }
-func (f crowdState) CaughtUp() bool            { return true }
 func (f crowdState) Barred() error             { return nil }
+
+func (f crowdState) Read(fn func(replica.View)) {
+	f.View(func(s *ipam.State) { fn(replica.View{State: s, CaughtUp: true}) })
+}
 
 func (f crowdState) Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error {
 	_, err := f.n.propose(ctx, append([]ipam.Command{c}, more...))

@@ -31,8 +31,10 @@ type Config struct {
 	// Namespace is an open descriptor of the host's network namespace; -1 is
 	// the calling thread's.
 	Namespace int
-	// Wants returns what the routes follow from, now. It must not block.
+	// Wants returns what the routes follow from, now. It must not block, and change nothing.
 	Wants func() Wants
+	// BeforeRound is called before each comparison that may change routes. nil: nothing is.
+	BeforeRound func()
 	// OnRepair is told of each route that somebody else had removed or changed.
 	// nil: nobody. It must not block.
 	OnRepair func(Route)
@@ -125,6 +127,9 @@ func (m *Manager) round(r *round, p *pacer) ([]Change, error) {
 	if start.Sub(p.audited) >= p.auditInterval {
 		r.forget()
 		p.audited = start
+	}
+	if m.cfg.BeforeRound != nil {
+		m.cfg.BeforeRound()
 	}
 	changes, err := r.run(false)
 	if m.cfg.OnRound != nil {
@@ -224,3 +229,6 @@ func (m *Manager) publish(status []Status, conditions []Condition) (old []Status
 	m.last, m.conditions = status, conditions
 	return old, oldConditions
 }
+
+// Wants returns what the routes follow from. The caller must not change its slices.
+func (m *Manager) Wants() Wants { return m.cfg.Wants() }

@@ -58,7 +58,7 @@ func (b *Backend) TestConnectivity(ctx context.Context, t api.ConnectivityTest, 
 }
 
 // testers are the members of the cluster in the order of their names.
-func (b *Backend) testers(p *Parts) []tester {
+func (b *Backend) testers(p *parts) []tester {
 	out := []tester{b.ownTester()}
 	p.View(func(s *ipam.State) {
 		for m := range s.Nodes() {
@@ -84,7 +84,7 @@ func (b *Backend) ownTester() tester {
 	}
 }
 
-func (p *Parts) otherTester(m ipam.Node) tester {
+func (p *parts) otherTester(m ipam.Node) tester {
 	var host netip.Addr
 	p.View(func(s *ipam.State) { host = hostTarget(s, m) })
 	return tester{

@@ -169,18 +169,18 @@ func (b *Backend) GiveBackEndpoints(ctx context.Context, id string) error {
 }
 
 // connectivityNode is this node without endpoints.
-func (b *Backend) connectivityNode(p *Parts) api.ConnectivityNode {
+func (b *Backend) connectivityNode(p *parts) api.ConnectivityNode {
 	node := api.ConnectivityNode{Node: b.id.Name}
 	p.View(func(s *ipam.State) {
 		m, _ := s.Node(b.id.ID)
-		node.Address = cmp.Or(hostTarget(s, m), p.Address.Addr())
+		node.Address = cmp.Or(hostTarget(s, m), p.Address().Addr())
 	})
 	return node
 }
 
 // lendable are up to two endpoints of the default network that run: those with the lowest addresses among
 // those whose namespaces can be entered, which are asked for the path out.
-func (p *Parts) lendable(ctx context.Context) []api.ConnectivityEndpoint {
+func (p *parts) lendable(ctx context.Context) []api.ConnectivityEndpoint {
 	list := p.Agent.Endpoints()
 	slices.SortFunc(list, func(a, b agent.Endpoint) int {
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Key.String(), b.Key.String()))
@@ -214,7 +214,7 @@ type throwAway struct {
 
 // makeEndpoints makes throw-away endpoints. With an error it returns those that there
 // are; they are the caller's to take back.
-func (b *Backend) makeEndpoints(ctx context.Context, p *Parts, loan string, count int) (made []throwAway, err error) {
+func (b *Backend) makeEndpoints(ctx context.Context, p *parts, loan string, count int) (made []throwAway, err error) {
 	for i := range count {
 		f, err := nsx.New()
 		if err != nil {
@@ -238,7 +238,7 @@ func (b *Backend) makeEndpoints(ctx context.Context, p *Parts, loan string, coun
 
 // takeBack removes throw-away endpoints and gives their addresses back. What cannot
 // be taken back now is left to the sweep.
-func (b *Backend) takeBack(ctx context.Context, p *Parts, made []throwAway) {
+func (b *Backend) takeBack(ctx context.Context, p *parts, made []throwAway) {
 	ctx, cancel := context.WithTimeout(ctx, takeBackTime)
 	defer cancel()
 	var tasks sync.WaitGroup

@@ -41,7 +41,7 @@ func (b *Backend) ProbePaths(ctx context.Context, probes []api.ConnectivityProbe
 	}
 	// Both channels hold all probes, so that no worker blocks.
 	todo, results := make(chan api.ConnectivityProbe, len(probes)), make(chan api.ConnectivityProbed, len(probes))
-	w := p.Wants()
+	w := p.Routes.Wants()
 	for _, probe := range probes {
 		probe.MTU = pathMTU(w, probe.Target, probe.MTU)
 		todo <- probe

@@ -54,7 +54,7 @@ type directory struct {
 
 // directory returns what the names in a request of ctx may mean. Who passes a request
 // on has looked everywhere already: then it is about this node.
-func (b *Backend) directory(ctx context.Context, p *Parts) directory {
+func (b *Backend) directory(ctx context.Context, p *parts) directory {
 	_, forwarded := server.Forwarded(ctx)
 	d := b.names(p, forwarded)
 	if !forwarded {
@@ -68,7 +68,7 @@ func (b *Backend) directory(ctx context.Context, p *Parts) directory {
 
 // names returns what names may mean: on this node what the agent knows, elsewhere,
 // unless only this node counts, what is replicated.
-func (b *Backend) names(p *Parts, onlyHere bool) directory {
+func (b *Backend) names(p *parts, onlyHere bool) directory {
 	d := directory{nodeName: p.NameOf, prefix: p.prefix()}
 	p.View(func(s *ipam.State) {
 		d.topology = topologyOf(s)

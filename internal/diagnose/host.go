@@ -118,11 +118,11 @@ func askContainerd(ctx context.Context, g *check.Given) {
 }
 
 // known fills in what a member knows.
-func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
-	g.Member, g.Wants, g.Gateway = true, p.Wants(), p.Subnet.Gateway()
+func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
+	g.Member, g.Wants, g.Gateway = true, p.Routes.Wants(), p.Subnet.Gateway()
 	g.Routed, g.MACs = p.Subnet.Mode == ipam.ModeRouted, map[netip.Addr]string{}
 	if b.cfg.DNS.Enabled {
-		g.DNS = p.Gateway
+		g.DNS = p.Gateway()
 	}
 	endpoints := p.Agent.Endpoints()
 	for _, e := range endpoints {
@@ -138,7 +138,7 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 		}
 	}
 	g.Ignored = ignoredDocker(ctx, b.cfg.Containerd)
-	g.Address, g.Voter = p.Address, slices.Contains(p.Voters(), b.id.Name)
+	g.Address, g.Voter = p.Address(), slices.Contains(p.Voters(), b.id.Name)
 	p.View(func(s *ipam.State) {
 		m, _ := s.Node(b.id.ID)
 		g.Advertised, _ = netip.ParseAddrPort(m.Address)
@@ -157,7 +157,7 @@ func (b *Backend) known(ctx context.Context, p *Parts, g *check.Given) {
 	}
 	var probed monitor.Snapshot
 	g.Peers, probed = b.askPeers(ctx, p, g.Wants)
-	g.Tunnels = p.Tunnels(g.Wants.Peers, probed)
+	g.Tunnels = p.Ways.Findings(g.Wants.Peers, probed)
 	g.IPv6 = b.knownIPv6(ctx, p, g.Peers)
 	var silent []string
 	for _, q := range g.Peers {

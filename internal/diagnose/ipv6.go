@@ -41,7 +41,7 @@ func errNoSubnet(name string) error {
 
 // prefix returns the cluster's IPv6 prefix, zero while IPv6 is off. Before the node has the state,
 // that is the prefix in force.
-func (p *Parts) prefix() (prefix ula.Prefix) {
+func (p *parts) prefix() (prefix ula.Prefix) {
 	p.View(func(s *ipam.State) { prefix = ula.From(cmp.Or(s.IPv6(), p.Net.IPv6().Prefix)) })
 	return prefix
 }
@@ -115,13 +115,13 @@ func ipv6Peer(prefix ula.Prefix, r routes.Peer, planned []routes.Peer, port uint
 const wireGuardOverhead = 80
 
 // ipv6Peers returns the IPv6 paths to the other nodes.
-func (b *Backend) ipv6Peers(p *Parts, prefix ula.Prefix) (out []check.IPv6Peer) {
-	w := p.Wants()
+func (b *Backend) ipv6Peers(p *parts, prefix ula.Prefix) (out []check.IPv6Peer) {
+	w := p.Routes.Wants()
 	p.View(func(s *ipam.State) {
 		planned, seen := routes.PeersOf(s, b.id.ID), map[string]bool{}
 		for _, r := range w.Peers {
 			if !r.Client && !r.Quarantined && !seen[r.Node] {
-				seen[r.Node], out = true, append(out, ipv6Peer(prefix, r, planned, cmp.Or(b.cfg.Tunnel.Port, p.Address.Port())))
+				seen[r.Node], out = true, append(out, ipv6Peer(prefix, r, planned, cmp.Or(b.cfg.Tunnel.Port, p.Address().Port())))
 			}
 		}
 	})
@@ -130,7 +130,7 @@ func (b *Backend) ipv6Peers(p *Parts, prefix ula.Prefix) (out []check.IPv6Peer) 
 
 // knownIPv6 returns what the agent knows of IPv6. It waits for a switch that is in progress, but not
 // for the handshakes of silent peers.
-func (b *Backend) knownIPv6(ctx context.Context, p *Parts, peers []check.Peer) check.IPv6 {
+func (b *Backend) knownIPv6(ctx context.Context, p *parts, peers []check.Peer) check.IPv6 {
 	awaited := func(q check.IPv6Peer) bool {
 		return q.ClosedPort != 0 && slices.ContainsFunc(peers, func(o check.Peer) bool { return o.Name == q.Name && o.Silent == "" })
 	}
@@ -186,7 +186,7 @@ func pingTarget(prefix ula.Prefix, typed string, to place) (netip.Addr, error) {
 
 // requireIPv6 returns an error that says why a container has no IPv6 address. If its node does not
 // answer, the packets will tell.
-func (b *Backend) requireIPv6(ctx context.Context, p *Parts, at place) error {
+func (b *Backend) requireIPv6(ctx context.Context, p *parts, at place) error {
 	var problem cause.Finding
 	switch {
 	case at.ref == (api.EndpointRef{}):

@@ -88,7 +88,7 @@ func peersOf(s *ipam.State, self ipam.NodeID, w routes.Wants) map[string]check.P
 
 // askPeers asks the agents of all other members what time it is, and meanwhile has the monitor
 // probe the tunnels. It returns the peers by their names, and the monitor's results.
-func (b *Backend) askPeers(ctx context.Context, p *Parts, w routes.Wants) ([]check.Peer, monitor.Snapshot) {
+func (b *Backend) askPeers(ctx context.Context, p *parts, w routes.Wants) ([]check.Peer, monitor.Snapshot) {
 	ctx, cancel := context.WithTimeout(ctx, nowMost)
 	defer cancel()
 	probed := make(chan monitor.Snapshot, 1)
@@ -109,7 +109,7 @@ func (b *Backend) askPeers(ctx context.Context, p *Parts, w routes.Wants) ([]che
 		if !known {
 			return // it has just joined
 		}
-		if p.Address.IsValid() && m.Address != "" && ctx.Err() == nil {
+		if p.Address().IsValid() && m.Address != "" && ctx.Err() == nil {
 			p.ask(ctx, m, &q)
 		}
 		mu.Lock()
@@ -122,7 +122,7 @@ func (b *Backend) askPeers(ctx context.Context, p *Parts, w routes.Wants) ([]che
 	}
 	p.EachPeer(ask)
 	voterCalls.Wait()
-	snapshot, voters, endpoints := <-probed, p.Voters(), p.TunnelEndpoints()
+	snapshot, voters, endpoints := <-probed, p.Voters(), p.Ways.Endpoints()
 	for i := range out {
 		q := &out[i]
 		q.Voter, q.From = slices.Contains(voters, q.Name), endpoints[q.Name].Addr()
@@ -135,7 +135,7 @@ func (b *Backend) askPeers(ctx context.Context, p *Parts, w routes.Wants) ([]che
 }
 
 // ask fills in what the agent of m says, or why it is silent.
-func (p *Parts) ask(ctx context.Context, m ipam.Node, q *check.Peer) {
+func (p *parts) ask(ctx context.Context, m ipam.Node, q *check.Peer) {
 	timeout := nowTimeout
 	if q.BehindNAT && q.CannotDial {
 		timeout *= 2 // the call passes a server
@@ -167,7 +167,7 @@ func isSilence(err error) bool {
 }
 
 // dialAddressOf is dialAddress for this node.
-func (b *Backend) dialAddressOf(p *Parts, id ipam.NodeID) (at netip.AddrPort) {
+func (b *Backend) dialAddressOf(p *parts, id ipam.NodeID) (at netip.AddrPort) {
 	p.View(func(s *ipam.State) {
 		m, _ := s.Node(id)
 		at = dialAddress(s, b.id.ID, m)

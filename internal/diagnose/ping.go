@@ -75,7 +75,7 @@ func (b *Backend) Ping(ctx context.Context, r api.PingRequest, send func(api.Pin
 }
 
 // pingFrom has another node send the requests.
-func (p *Parts) pingFrom(ctx context.Context, from, to place, r api.PingRequest, send func(api.PingMessage) error) error {
+func (p *parts) pingFrom(ctx context.Context, from, to place, r api.PingRequest, send func(api.PingMessage) error) error {
 	c, err := p.Relay(ctx, from.node, from.hostPort)
 	if err != nil {
 		return err
@@ -91,7 +91,7 @@ func (p *Parts) pingFrom(ctx context.Context, from, to place, r api.PingRequest,
 
 // socket opens a socket in the namespace of an endpoint of this node, or for the zero
 // ref in the host's. The caller closes it.
-func (b *Backend) socket(ctx context.Context, p *Parts, ref api.EndpointRef, target netip.Addr, dontFragment bool) (*ping.Socket, error) {
+func (b *Backend) socket(ctx context.Context, p *parts, ref api.EndpointRef, target netip.Addr, dontFragment bool) (*ping.Socket, error) {
 	if ref == (api.EndpointRef{}) {
 		return ping.OpenFor(target, dontFragment)
 	}
@@ -113,7 +113,7 @@ func socketIn(ns *netsetup.Namespace, target netip.Addr, dontFragment bool) (s *
 
 // namespace opens an endpoint's network namespace: through the gate, and only if the
 // endpoint's own interface leads there. The caller closes it.
-func (p *Parts) namespace(ctx context.Context, ref api.EndpointRef) (*netsetup.Namespace, error) {
+func (p *parts) namespace(ctx context.Context, ref api.EndpointRef) (*netsetup.Namespace, error) {
 	e, ok := p.findEndpoint(ref)
 	if !ok {
 		return nil, api.Errorf(api.CodeNotFound, "no endpoint of container %s on this node", ref)
@@ -156,7 +156,7 @@ func refusal(err error) error {
 }
 
 // findEndpoint finds an endpoint of this node, by the interface, too, if the ref has one.
-func (p *Parts) findEndpoint(ref api.EndpointRef) (agent.Endpoint, bool) {
+func (p *parts) findEndpoint(ref api.EndpointRef) (agent.Endpoint, bool) {
 	for _, e := range p.Agent.Endpoints() {
 		if e.Key.Namespace == ref.Namespace && e.Key.ID == ref.Container && (ref.Ifname == "" || e.Ifname == ref.Ifname) {
 			return e, true

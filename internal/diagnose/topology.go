@@ -105,7 +105,7 @@ func byContainer(all []place) (out []place) {
 }
 
 // siblingsOf returns the endpoints of e's container that are up, in the order of its networks.
-func (p *Parts) siblingsOf(e agent.Endpoint) []agent.Endpoint {
+func (p *parts) siblingsOf(e agent.Endpoint) []agent.Endpoint {
 	all := p.Agent.EndpointsWith(func(o *agent.Endpoint) bool { return o.Key == e.Key && isUp(*o) })
 	slices.SortStableFunc(all, func(a, b agent.Endpoint) int { return cmp.Compare(a.Position, b.Position) })
 	return all
@@ -115,7 +115,7 @@ func isUp(e agent.Endpoint) bool { return api.Endpoint{State: string(e.State)}.U
 
 // sendsUnbound reports whether e is the one of a container's endpoints that a socket without a
 // source address must use towards an address.
-func (p *Parts) sendsUnbound(e agent.Endpoint, siblings []agent.Endpoint, to netip.Addr) bool {
+func (p *parts) sendsUnbound(e agent.Endpoint, siblings []agent.Endpoint, to netip.Addr) bool {
 	n, inside := p.networkOf(to)
 	if !inside {
 		return e.DefaultRoute

@@ -74,7 +74,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 // tracing is one trace.
 type tracing struct {
 	b        *Backend
-	p        *Parts
+	p        *parts
 	from, to traceEnd
 }
 
@@ -256,7 +256,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	}
 	var probe *api.TraceProbe
 	if s.Probe {
-		if probe, err = sendProbe(ctx, f, place, p.Wants()); err != nil {
+		if probe, err = sendProbe(ctx, f, place, p.Routes.Wants()); err != nil {
 			return api.TraceSide{}, err
 		}
 	}
@@ -266,10 +266,10 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 }
 
 // sideFacts returns what the cluster's state says about a side.
-func (b *Backend) sideFacts(p *Parts, s api.TraceSideSpec) *trace.Facts {
+func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 	f := &trace.Facts{
 		Node: b.id.Name, Local: s.Local, Remote: s.Remote, Answering: s.Answering, NextHop: s.NextHop,
-		Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Gateway: p.Gateway, Masquerade: b.cfg.Masquerade, BridgeName: b.cfg.Bridge,
+		Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Gateway: p.Gateway(), Masquerade: b.cfg.Masquerade, BridgeName: b.cfg.Bridge,
 		SameNode: s.Remote.Kind != api.TraceOutside && s.Remote.Node == b.id.Name,
 	}
 	b.attached(p, f)
@@ -286,12 +286,12 @@ func (b *Backend) sideFacts(p *Parts, s api.TraceSideSpec) *trace.Facts {
 
 // wayTo returns the tunnel or the router by which a node is reached, and what is wrong with
 // that; zero: it is reached by a link.
-func (p *Parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, router netip.Addr) {
-	w := p.Wants()
+func (p *parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, router netip.Addr) {
+	w := p.Routes.Wants()
 	probed := p.Monitored().Refresh(ctx, func(q monitor.Peer) bool { return q.Name == node && byTunnel(routes.Path(q.Path)) })
 	peer := probed.ByName(node)
 	t.Relay, t.RTT = peer.Relay, peer.RTT
-	for _, f := range p.Tunnels(w.Peers, probed) {
+	for _, f := range p.Ways.Findings(w.Peers, probed) {
 		if t.Wrong.Code == "" && (f.Subject == node || peer.RelayDown && f.Subject == peer.Relay || f.Subject == self || f.Subject == w.Router.String()) {
 			t.Wrong = f
 		}
@@ -329,7 +329,7 @@ func sendProbe(ctx context.Context, f *trace.Facts, place trace.Place, w routes.
 }
 
 // place finds the local container and enters it. The caller calls the result.
-func (b *Backend) place(p *Parts, f *trace.Facts, place *trace.Place) (done func()) {
+func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func()) {
 	done = func() {}
 	if f.Local.Kind != api.TraceContainer {
 		return done

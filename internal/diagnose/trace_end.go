@@ -31,7 +31,7 @@ func hostOf(hostPort string) netip.Addr {
 
 // traceEnds finds what an operator has typed: addresses, or names that `stellar ping` takes, too.
 // A container's name stands for its endpoint towards the other end.
-func (b *Backend) traceEnds(d directory, p *Parts, s api.TraceSpec) (from, to traceEnd, err error) {
+func (b *Backend) traceEnds(d directory, p *parts, s api.TraceSpec) (from, to traceEnd, err error) {
 	find := func(ref string) (place, error) {
 		at, err := d.find(ref)
 		if _, notAddress := api.ParseAddress(ref); notAddress == nil {
@@ -54,7 +54,7 @@ func (b *Backend) traceEnds(d directory, p *Parts, s api.TraceSpec) (from, to tr
 }
 
 // traceEnd returns the end for ref, which the directory has found at a place.
-func (b *Backend) traceEnd(p *Parts, ref string, at place) (out traceEnd, err error) {
+func (b *Backend) traceEnd(p *parts, ref string, at place) (out traceEnd, err error) {
 	if a, err := api.ParseAddress(ref); err == nil {
 		return p.endAt(b, a)
 	}
@@ -91,7 +91,7 @@ func isLinkReached(s *ipam.State, self ipam.NodeID, m ipam.Node) bool {
 }
 
 // endAt finds who has an address. For one in the cluster's IPv6 prefix, the end has the IPv4 address.
-func (p *Parts) endAt(b *Backend, a netip.Addr) (out traceEnd, err error) {
+func (p *parts) endAt(b *Backend, a netip.Addr) (out traceEnd, err error) {
 	if v4, mapped := p.prefix().IPv4(a); mapped {
 		if out, err = p.endAt(b, v4); err == nil && (out.Kind == api.TraceOutside || !p.isClusterAddress(v4)) {
 			err = api.Errorf(api.CodeNotFound, "no container or node has the address %s", a).WithHint("`stellar endpoint ls` lists the containers")
@@ -144,13 +144,13 @@ func (p *Parts) endAt(b *Backend, a netip.Addr) (out traceEnd, err error) {
 	return out, err
 }
 
-func (p *Parts) isClusterAddress(a netip.Addr) bool {
+func (p *parts) isClusterAddress(a netip.Addr) bool {
 	_, inside := p.networkOf(a)
 	return inside
 }
 
 // endpointAt returns this node's endpoint with an address.
-func (p *Parts) endpointAt(a netip.Addr) (agent.Endpoint, bool) {
+func (p *parts) endpointAt(a netip.Addr) (agent.Endpoint, bool) {
 	var other agent.Endpoint
 	found := false
 	for _, e := range p.Agent.Endpoints() {

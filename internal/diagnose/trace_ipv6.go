@@ -38,7 +38,7 @@ func unmapped(prefix ula.Prefix, end api.TraceEnd) api.TraceEnd {
 }
 
 // lacksIPv6 returns why an unmapped end on this node has no IPv6 address; zero if it has one.
-func (p *Parts) lacksIPv6(prefix ula.Prefix, end api.TraceEnd) cause.Finding {
+func (p *parts) lacksIPv6(prefix ula.Prefix, end api.TraceEnd) cause.Finding {
 	if !prefix.IsValid() {
 		return cause.Finding{Code: cause.IPv6Host, Message: "this node has not learned that IPv6 is on", Mend: "stellar status shows whether it has a leader"}
 	}
@@ -52,11 +52,11 @@ func (p *Parts) lacksIPv6(prefix ula.Prefix, end api.TraceEnd) cause.Finding {
 }
 
 // traceIPv6 turns the facts for unmapped ends into those of an IPv6 trace.
-func (b *Backend) traceIPv6(ctx context.Context, p *Parts, prefix ula.Prefix, f *trace.Facts) {
+func (b *Backend) traceIPv6(ctx context.Context, p *parts, prefix ula.Prefix, f *trace.Facts) {
 	if f.PeerSubnet.IsValid() {
 		f.Tunnel, _ = p.wayTo(ctx, f.Remote.Node, b.id.Name)
 		if f.Tunnel.Device == "" { // what is wrong with a plain IPv4 path does not matter
-			f.Tunnel = trace.Tunnel{Device: p.Wants().Tunnel.Device}
+			f.Tunnel = trace.Tunnel{Device: p.Routes.Wants().Tunnel.Device}
 		}
 		for _, peer := range b.ipv6Peers(p, prefix) {
 			if peer.Name == f.Remote.Node && peer.Problem.Code != "" {

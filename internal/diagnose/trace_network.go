@@ -13,7 +13,7 @@ import (
 )
 
 // networkOf returns the network that an address belongs to.
-func (p *Parts) networkOf(a netip.Addr) (n ipam.Network, ok bool) {
+func (p *parts) networkOf(a netip.Addr) (n ipam.Network, ok bool) {
 	p.View(func(s *ipam.State) {
 		key, inside := s.SubnetOf(a)
 		if inside {
@@ -26,7 +26,7 @@ func (p *Parts) networkOf(a netip.Addr) (n ipam.Network, ok bool) {
 // attached fills in how the container on this node is attached, and what its network has to do
 // with the way: containers of the first network are on the bridge, if there is one, those of
 // others have routes of their own.
-func (b *Backend) attached(p *Parts, f *trace.Facts) {
+func (b *Backend) attached(p *parts, f *trace.Facts) {
 	bridged := func(e api.TraceEnd) bool {
 		return p.Subnet.Mode == ipam.ModeBridge && (e.Kind != api.TraceContainer || p.Subnet.Prefix.Contains(e.Address))
 	}

@@ -7,7 +7,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/admin"
 	"stellar.io/stellar/internal/cluster/joining"
@@ -20,6 +19,7 @@ import (
 	"stellar.io/stellar/internal/observe/bugreport"
 	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/internal/observe/web"
+	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/attachments"
 	"stellar.io/stellar/internal/service/clients"
 	"stellar.io/stellar/internal/service/endpoints"
@@ -71,9 +71,10 @@ var (
 	_ web.Source     = (*Node)(nil)
 )
 
-// backends hands each part's backend what it needs, at each request.
+// newBackends gives each backend a function that returns the parts once the node has them.
 func (n *Node) newBackends() backends {
 	member := of(n, func(p *parts) *membership.Member { return p.Member.Member })
+	ready := of(n, func(p *parts) *service.Parts { return &p.Parts })
 	return backends{
 		memberAdmin:   admin.Backend{Ready: of(n, (*parts).AdminParts)},
 		tokenAdmin:    joining.Admin{Ready: member},
@@ -82,58 +83,29 @@ func (n *Node) newBackends() backends {
 			Ready: of(n, func(p *parts) settings.Cluster { return p.Member }), RefuseUsed: refuseUsedIPv6,
 			Await: func(ctx context.Context, index uint64) { n.networkBackend.Await(ctx, index) },
 		},
-		routeAdmin: routes.Admin{Ready: n.routeManager},
-		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, of(n, func(p *parts) *diagnose.Parts {
-			out := &diagnose.Parts{
-				Cluster: p.Member, Network: p.network, Subnet: p.subnet, Gateway: p.gateway(), Wants: p.wants(n.id, n.opts.Config.Bridge),
-				Net: p.net, Agent: p.agent, Hold: p.hold, Tunnels: p.ways.Findings, TunnelEndpoints: p.ways.Endpoints,
-			}
-			if p.Port != nil {
-				out.Address = p.Port.Advertise()
-			}
-			return out
-		})),
-		endpointBackend: &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *endpoints.Parts {
-			return &endpoints.Parts{Cluster: p.Member, Agent: p.agent, Leases: p.networks, Kernel: p.net, NetworkOf: p.networks.Of}
-		})},
-		leaseBackend: &leases.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *leases.Parts {
-			return &leases.Parts{Cluster: p.Member, Subnets: p.networks.Subnets(), Holder: p.networks, Agent: p.agent, Kernel: p.net}
-		})},
-		eventBackend: &feed.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *feed.Parts { return &feed.Parts{Cluster: p.Member, Agent: p.agent} })},
-		healthBackend: &health.Backend{Node: n.id.Name, Early: n.Self.Report, Router: n.router.Load, Parts: func() (*health.Parts, string) {
-			p, phase := n.current()
-			if p == nil {
-				return nil, phase
-			}
-			return &health.Parts{Member: p.Member, Agent: p.agent, Hold: p.hold, Routes: p.routes, Usage: p.networks.Usage, Mode: n.checkMode(p), DNS: n.checkNames,
-				Networks: func() []api.Check { return append(p.networks.Checks(), p.checkHostNames()...) },
-				IPv6:     p.networks.IPv6(), HostIPv6: p.net.IPv6(),
-				Tunnels: func() ([]cause.Finding, bool) {
-					w := p.wants(n.id, n.opts.Config.Bridge)()
-					return p.ways.Findings(w.Peers, p.Monitored()), w.Encrypt
-				}}, ""
-		}},
-		networkBackend: &networks.Backend{ID: n.id.ID, Parts: of(n, func(p *parts) *networks.Parts {
-			return &networks.Parts{Members: p.Member, Manager: p.networks}
-		})},
-		attachBackend: &attachments.Backend{Name: n.id.Name, Parts: of(n, func(p *parts) *attachments.Parts {
-			return &attachments.Parts{Agent: p.agent, NetworkOf: p.networks.Of, MTU: p.net.MTU, Barred: p.Barred, Resolver: p.resolver}
-		})},
-		clientBackend: clients.New(n.id.ID, of(n, n.clientParts)),
-		debugBackend: &bugreport.Backend{
-			Node: n.id.Name, ID: n.id.ID, Version: n.opts.Version, Config: n.opts.Config, Logs: n.opts.Logs, Metrics: n.reg, Fenced: n.Fenced,
-			Phase: func() string { _, phase := n.current(); return phase },
-			Parts: of(n, func(p *parts) *bugreport.Parts {
-				return &bugreport.Parts{Cluster: p.ClusterID(), Generation: p.Generation(), Subnet: p.subnet.Prefix, Networks: p.networks, Containerd: p.containerd, Hold: p.hold}
-			}),
+		routeAdmin:      routes.Admin{Ready: n.routeManager},
+		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, ready),
+		endpointBackend: &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
+		eventBackend:    &feed.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
+		attachBackend:   &attachments.Backend{Name: n.id.Name, Parts: ready},
+		healthBackend: &health.Backend{
+			Node: n.id.Name, Parts: ready, Phase: n.currentPhase, Early: n.Self.Report, Router: n.router.Load, Mode: n.checkMode, HostNames: n.checkHostNames, DNS: n.checkNames,
 		},
+		debugBackend: &bugreport.Backend{
+			Node: n.id.Name, ID: n.id.ID, Version: n.opts.Version, Config: n.opts.Config, Logs: n.opts.Logs, Metrics: n.reg, Fenced: n.Fenced, Phase: n.currentPhase, Parts: ready,
+		},
+		leaseBackend: &leases.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *leases.Parts {
+			return &leases.Parts{Cluster: p.Member, Subnets: p.Networks.Subnets(), Holder: p.Networks, Agent: p.Agent, Kernel: p.Net}
+		})},
+		networkBackend: &networks.Backend{ID: n.id.ID, Parts: of(n, func(p *parts) *networks.Parts { return &networks.Parts{Members: p.Member, Manager: p.Networks} })},
+		clientBackend:  clients.New(n.id.ID, of(n, clientParts)),
 	}
 }
 
-func (n *Node) clientParts(p *parts) *clients.Parts {
-	out := &clients.Parts{Cluster: p.Member, Subnet: p.subnet, Leases: p.Leases(p.Holder, p.net.Forget), Held: p.Holder.All, Look: p.ways.Look}
-	if n.opts.Config.DNS.Enabled {
-		out.DNS, out.Search = p.gateway(), dns.Search(p.network.Name)
+func clientParts(p *parts) *clients.Parts {
+	out := &clients.Parts{Cluster: p.Member, Subnet: p.Subnet, Leases: p.Leases(p.Holder, p.Net.Forget), Held: p.Holder.All, Look: p.Ways.Look}
+	if p.DNS {
+		out.DNS, out.Search = p.Gateway(), dns.Search(p.Network.Name)
 	}
 	return out
 }
@@ -152,8 +124,7 @@ func of[T any](n *Node, pick func(*parts) T) func() (T, error) {
 
 // ready returns the parts, or an error that says what the node still waits for.
 func (n *Node) ready() (*parts, error) {
-	p, phase := n.current()
-	if p != nil {
+	if p := n.current(); p != nil {
 		return p, nil
 	}
 	if n.IsRouter() {
@@ -161,7 +132,7 @@ func (n *Node) ready() (*parts, error) {
 	}
 	select {
 	case <-n.Initialized:
-		return nil, api.Errorf(api.CodeNoLeader, "the node is not ready: %s", phase)
+		return nil, api.Errorf(api.CodeNoLeader, "the node is not ready: %s", n.currentPhase())
 	default:
 		if err := n.Lost(); err != nil {
 			return nil, err
@@ -188,9 +159,9 @@ func (n *Node) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluster,
 	if err := n.awaitParts(ctx); err != nil {
 		return api.Cluster{}, err
 	}
-	p, _ := n.current()
-	c := api.Cluster{Cluster: p.ClusterID(), Node: n.id.Name, Network: p.network.Prefix, Subnet: p.subnet.Prefix}
-	p.View(func(s *ipam.State) { c.AllowFrom, c.IPv6Prefix = s.AllowFrom(p.network.Name), s.IPv6() })
+	p := n.current()
+	c := api.Cluster{Cluster: p.ClusterID(), Node: n.id.Name, Network: p.Network.Prefix, Subnet: p.Subnet.Prefix}
+	p.View(func(s *ipam.State) { c.AllowFrom, c.IPv6Prefix = s.AllowFrom(p.Network.Name), s.IPv6() })
 	return c, nil
 }
 
@@ -200,8 +171,8 @@ func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, err
 	out, err := n.local.Join(ctx, s)
 	if err == nil {
 		err = n.awaitParts(ctx)
-		if p, _ := n.current(); p != nil { // a join that is repeated has no answer of a server
-			out.Network, out.Subnet = p.network.Prefix, p.subnet.Prefix
+		if p := n.current(); p != nil { // a join that is repeated has no answer of a server
+			out.Network, out.Subnet = p.Network.Prefix, p.Subnet.Prefix
 		}
 		return out, err
 	}
@@ -216,7 +187,7 @@ func (n *Node) JoinCluster(ctx context.Context, s api.JoinSpec) (api.Joined, err
 // awaitParts returns when the node holds its subnet.
 func (n *Node) awaitParts(ctx context.Context) error {
 	for {
-		if p, _ := n.current(); p != nil || n.router.Load() != nil {
+		if p := n.current(); p != nil || n.router.Load() != nil {
 			return nil
 		}
 		if !chans.Sleep(ctx, 5*time.Millisecond) {

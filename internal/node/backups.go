@@ -56,7 +56,7 @@ func Restore(ctx context.Context, cfg config.Config, b *recovery.Backup, force b
 // ResetRemoved implements server.Backups.
 func (n *Node) ResetRemoved(ctx context.Context) (bool, error) {
 	var m *membership.Member
-	if p, _ := n.current(); p != nil {
+	if p := n.current(); p != nil {
 		m = p.Member.Member
 	}
 	return n.local.Recovery.Reset(ctx, m)

@@ -21,19 +21,19 @@ var _ server.TunnelProber = (*Node)(nil)
 
 // blockPlain has the kernel drop the plain packets that the applied paths forbid.
 func (p *parts) blockPlain() error {
-	return p.ways.Enforce(func(only reach.TunnelOnly) error {
+	return p.Ways.Enforce(func(only reach.TunnelOnly) error {
 		var err error
 		if only.Known { // otherwise the list of an earlier process stays
-			err = p.net.BlockPlainTo(only.To)
+			err = p.Net.BlockPlainTo(only.To)
 		}
-		return errors.Join(err, p.net.BlockPlainFrom(only.From))
+		return errors.Join(err, p.Net.BlockPlainFrom(only.From))
 	})
 }
 
 // runWays keeps the paths until ctx ends. It leaves no grace period of encrypt=always running.
 func (p *parts) runWays(ctx context.Context) error {
-	err := p.ways.Run(ctx, p.routes.Changed)
-	if p.ways.EndGrace() {
+	err := p.Ways.Run(ctx, p.Routes.Changed)
+	if p.Ways.EndGrace() {
 		err = errors.Join(err, p.blockPlain())
 	}
 	return err
@@ -47,10 +47,10 @@ func (n *Node) ProbeTunnels(ctx context.Context, allNodes bool) (report api.Tunn
 		return report, err
 	}
 	if !allNodes {
-		return api.TunnelReport{Pairs: p.ways.Probe(ctx)}, nil
+		return api.TunnelReport{Pairs: p.Ways.Probe(ctx)}, nil
 	}
 	own := make(chan []api.TunnelProbe, 1)
-	go func() { own <- p.ways.Probe(ctx) }()
+	go func() { own <- p.Ways.Probe(ctx) }()
 	answers := membership.AskPeers(ctx, p.Member, tunnelProbeTimeout, func(ctx context.Context, c *client.Client) (api.TunnelReport, error) {
 		return c.ProbeTunnels(ctx, false)
 	})

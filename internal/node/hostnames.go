@@ -21,12 +21,13 @@ func (n *Node) startHostNames(ctx context.Context, g *errgroup.Group, p *parts) 
 		}
 		return
 	}
-	p.resolved = resolved.New(resolved.Config{Domain: strings.TrimSuffix(dns.Domain, "."), Server: p.gateway(), Logger: n.log})
+	p.resolved = resolved.New(resolved.Config{Domain: strings.TrimSuffix(dns.Domain, "."), Server: p.Gateway(), Logger: n.log})
 	g.Go(func() error { return p.resolved.Run(ctx) })
 }
 
 // checkHostNames returns a warning if systemd-resolved runs without the domain.
-func (p *parts) checkHostNames() []api.Check {
+func (n *Node) checkHostNames() []api.Check {
+	p := n.current()
 	if p.resolved == nil {
 		return nil
 	}

@@ -10,15 +10,15 @@ import (
 
 // ipv6InForce returns how far the host follows the cluster's IPv6 setting.
 func (p *parts) ipv6InForce() reach.IPv6 {
-	s := p.net.IPv6()
+	s := p.Net.IPv6()
 	return reach.IPv6{Prefix: s.Prefix, Failed: !s.Prefix.IsValid() && (s.Disabled || s.Reason != "")}
 }
 
 // ipv6Changed is called when netsetup's IPv6 status has changed. It does not block.
 func (p *parts) ipv6Changed() {
 	if m := p.routesReady.Load(); m != nil {
-		p.ways.Changed()
-		p.ways.Republish()
+		p.Ways.Changed()
+		p.Ways.Republish()
 		m.Changed()
 	}
 }

@@ -43,19 +43,19 @@ func (n *Node) setUpHost(ctx context.Context, p *parts) (err error) {
 		if err := n.openWays(p); err != nil { // its address follows from the mode
 			return err
 		}
-		if p.net, err = netsetup.New(n.netConfig(p)); err != nil {
+		if p.Net, err = netsetup.New(n.netConfig(p)); err != nil {
 			return err
 		}
 		if err := n.presetOwnDNS(ctx, p); err != nil {
 			return err
 		}
-		if err = p.net.Ensure(ctx); !errors.Is(err, netsetup.ErrOtherMode) || p.stated != 0 {
+		if err = p.Net.Ensure(ctx); !errors.Is(err, netsetup.ErrOtherMode) || p.stated != 0 {
 			return err
 		}
-		p.stated = p.subnet.Mode
-		p.subnet.Mode = map[ipam.Mode]ipam.Mode{ipam.ModeBridge: ipam.ModeRouted, ipam.ModeRouted: ipam.ModeBridge}[p.stated]
-		n.log.Error("running endpoints use the other mode: keeping their mode", "runs", p.subnet.Mode, "stated", p.stated)
-		if err := p.net.Close(); err != nil {
+		p.stated = p.Subnet.Mode
+		p.Subnet.Mode = map[ipam.Mode]ipam.Mode{ipam.ModeBridge: ipam.ModeRouted, ipam.ModeRouted: ipam.ModeBridge}[p.stated]
+		n.log.Error("running endpoints use the other mode: keeping their mode", "runs", p.Subnet.Mode, "stated", p.stated)
+		if err := p.Net.Close(); err != nil {
 			return err
 		}
 	}
@@ -66,17 +66,17 @@ func (n *Node) setUpHost(ctx context.Context, p *parts) (err error) {
 // cluster has not confirmed the subnet.
 func (n *Node) settleMode(ctx context.Context, p *parts, later bool) error {
 	n.mode.Store(nil)
-	want, err := n.WantedMode(p.network.SubnetBits)
+	want, err := n.WantedMode(p.Network.SubnetBits)
 	if err != nil {
-		n.notInMode(&modeNote{state: api.Err, reason: fmt.Sprintf("%s, but the configured mode cannot be used: %v%s", p.subnet.Mode, err, membership.HintOf(err))})
+		n.notInMode(&modeNote{state: api.Err, reason: fmt.Sprintf("%s, but the configured mode cannot be used: %v%s", p.Subnet.Mode, err, membership.HintOf(err))})
 		return nil
 	}
 	if p.stated != 0 {
 		n.notInMode(&modeNote{api.Err, fmt.Sprintf("%s, because running containers use that mode, but the cluster lists this node as %s. "+
-			"The mode changes automatically when no container is left: stellar node drain %s, remove its containers, then stellar node drain %s --off", p.subnet.Mode, p.stated, n.id.Name, n.id.Name), (*parts).modeFree})
+			"The mode changes automatically when no container is left: stellar node drain %s, remove its containers, then stellar node drain %s --off", p.Subnet.Mode, p.stated, n.id.Name, n.id.Name), (*parts).modeFree})
 		return nil
 	}
-	if want == p.subnet.Mode {
+	if want == p.Subnet.Mode {
 		return nil
 	}
 	used, cooling, err := n.inMode(ctx, p)
@@ -84,7 +84,7 @@ func (n *Node) settleMode(ctx context.Context, p *parts, later bool) error {
 	case err != nil:
 		return err
 	case later:
-		n.notInMode(&modeNote{api.Warn, fmt.Sprintf("%s; changes to %s when a leader answers", p.subnet.Mode, want), (*parts).modeFree})
+		n.notInMode(&modeNote{api.Warn, fmt.Sprintf("%s; changes to %s when a leader answers", p.Subnet.Mode, want), (*parts).modeFree})
 		return nil
 	case used+cooling > 0:
 		state := api.Err
@@ -92,7 +92,7 @@ func (n *Node) settleMode(ctx context.Context, p *parts, later bool) error {
 			state = api.Warn
 		}
 		n.notInMode(&modeNote{state, fmt.Sprintf("%s, but configured as %s: %d addresses in use, %d cooling. The mode changes automatically when none is left: "+
-			"stellar node drain %s, remove its containers, then stellar node drain %s --off", p.subnet.Mode, want, used, cooling, n.id.Name, n.id.Name), (*parts).modeFree})
+			"stellar node drain %s, remove its containers, then stellar node drain %s --off", p.Subnet.Mode, want, used, cooling, n.id.Name, n.id.Name), (*parts).modeFree})
 		return nil
 	}
 	why, err := n.changeMode(ctx, p, want)
@@ -101,7 +101,7 @@ func (n *Node) settleMode(ctx context.Context, p *parts, later bool) error {
 	}
 	if why != nil {
 		again := time.Now().Add(modePause)
-		n.notInMode(&modeNote{api.Warn, fmt.Sprintf("%s; cannot change to %s yet: %v", p.subnet.Mode, want, why),
+		n.notInMode(&modeNote{api.Warn, fmt.Sprintf("%s; cannot change to %s yet: %v", p.Subnet.Mode, want, why),
 			func(p *parts) bool { return time.Now().After(again) && p.modeFree() }})
 	}
 	return nil
@@ -115,17 +115,17 @@ func (n *Node) notInMode(note *modeNote) {
 // inMode counts what keeps the node in its mode: addresses in use, by what the journal,
 // the replica or the kernel says, and those that cool.
 func (n *Node) inMode(ctx context.Context, p *parts) (used, cooling int, err error) {
-	endpoints, err := p.net.List(ctx)
+	endpoints, err := p.Net.List(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
-	used, cooling = p.networks.InUse()
+	used, cooling = p.Networks.InUse()
 	return max(used, len(endpoints)), cooling, nil
 }
 
 // modeFree reports whether the node could change its mode now.
 func (p *parts) modeFree() bool {
-	used, cooling := p.networks.InUse()
+	used, cooling := p.Networks.InUse()
 	return used+cooling == 0 && p.Store.Stats().Leader != ""
 }
 
@@ -134,15 +134,15 @@ func (p *parts) modeFree() bool {
 // mode that was confirmed, and comes here again if that is still the old one. It returns
 // why the mode is still the old one, and what keeps the node from working at all.
 func (n *Node) changeMode(ctx context.Context, p *parts, to ipam.Mode) (why, err error) {
-	from := p.subnet.Mode
-	why = p.net.Cleanup(ctx)
+	from := p.Subnet.Mode
+	why = p.Net.Cleanup(ctx)
 	if why == nil {
 		var h membership.Assignment
 		if h, why = p.ConfirmMode(ctx, to); h.Subnet.Mode == to {
-			p.network, p.subnet = h.Network, h.Subnet
+			p.Network, p.Subnet = h.Network, h.Subnet
 		}
 	}
-	if err := errors.Join(p.networks.Close(), p.net.Close()); err != nil {
+	if err := errors.Join(p.Networks.Close(), p.Net.Close()); err != nil {
 		return why, err
 	}
 	if err := n.prepareKernel(ctx, p); err != nil {
@@ -173,9 +173,9 @@ func (n *Node) awaitMode(ctx context.Context, p *parts) error {
 }
 
 // checkMode says how containers are attached, and whether that is as configured.
-func (n *Node) checkMode(p *parts) api.Check {
+func (n *Node) checkMode() api.Check {
 	if note := n.mode.Load(); note != nil {
 		return api.Check{Name: health.Mode, State: note.state, Reason: note.reason}
 	}
-	return api.Check{Name: health.Mode, State: api.OK, Reason: p.subnet.Mode.String()}
+	return api.Check{Name: health.Mode, State: api.OK, Reason: n.current().Subnet.Mode.String()}
 }

@@ -10,7 +10,6 @@ import (
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/internal/network/reach"
-	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
 
@@ -53,17 +52,6 @@ func (n *Node) newMonitorLink() *monitorLink {
 	return l
 }
 
-// followPaths returns wants, extended to update the probes' targets at each round of routes.
-func (p *parts) followPaths(self ipam.NodeID, wants func() routes.Wants) func() routes.Wants {
-	return func() routes.Wants {
-		w := wants()
-		u := &monitor.Update{Partial: !w.Complete || w.Reclaim}
-		p.Store.View(func(s *ipam.State) { u.Targets = reach.ProbeTargets(s, self, w) })
-		p.monitor.setTargets(u)
-		return w
-	}
-}
-
 func (l *monitorLink) setTargets(u *monitor.Update) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,7 +90,7 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 		if want == nil || len(want.Targets) == 0 && l.told == want {
 			continue
 		}
-		snapshot, ok := l.exchange(ctx, want, traffic.Heard(want.Targets, p.ways.Look))
+		snapshot, ok := l.exchange(ctx, want, traffic.Heard(want.Targets, p.Ways.Look))
 		if !ok {
 			continue
 		}
@@ -112,7 +100,7 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 			case !probed:
 				snapshot[t.ID] = monitor.Peer{Name: t.Name, Path: t.Path, Addr: t.Addr, State: monitor.Unknown, Silence: -1}
 			case peer.Stalled && peer.Path == string(routes.Tunnel) && peer.Unanswered != last.Of(t.ID).Unanswered:
-				p.ways.Rehandshake(t.Name)
+				p.Ways.Rehandshake(t.Name)
 			}
 		}
 		n.monitored.Store(&snapshot)

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -15,15 +14,6 @@ import (
 	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/ipam"
 )
-
-// resolver says who answers the names of a network's containers, and which domains they search.
-// Where names are switched off there are no servers, and containers keep their resolv.conf and hosts.
-func (p *parts) resolver(network string) (servers []netip.Addr, search []string) {
-	if p.names.Load() == nil {
-		return nil, nil
-	}
-	return []netip.Addr{p.gateway()}, dns.Search(network)
-}
 
 const hostResolvConf = "/etc/resolv.conf"
 

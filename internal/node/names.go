@@ -23,16 +23,16 @@ func (n *Node) newNames(p *parts) *dns.Feeder {
 	}
 	return dns.NewFeeder(dns.FeederConfig{
 		Socket:   dns.SocketOf(c.SocketPath()),
-		Settings: dns.Settings{Listen: p.gateway(), NamedGateway: netsetup.RoutedGateway, Clients: []netip.Prefix{p.subnet.Prefix}, Node: strings.ToLower(n.id.Name)},
+		Settings: dns.Settings{Listen: p.Gateway(), NamedGateway: netsetup.RoutedGateway, Clients: []netip.Prefix{p.Subnet.Prefix}, Node: strings.ToLower(n.id.Name)},
 		Clients: func(s *ipam.State) (own []netip.Prefix) {
 			for sub := range s.SubnetsOf(n.id.ID) {
 				own = append(own, sub.Prefix)
 			}
 			return own
 		},
-		Forwarded: p.networks.OutboundSubnets,
-		View:      p.Store.View, Current: func() bool { return p.CaughtUp() && p.Store.Stats().Leader != "" },
-		Node: n.id.ID, CaughtUp: p.CaughtUp, Own: p.offers.Load(), Fetch: p.FetchHosts,
+		Forwarded: p.Networks.OutboundSubnets,
+		Read:      p.Read, Current: func() bool { return p.Store.Stats().Leader != "" },
+		Node: n.id.ID, Own: p.offers.Load(), Fetch: p.FetchHosts,
 		Version: n.opts.DNSVersion, Start: n.opts.StartDNS, Supervised: os.Getenv("NOTIFY_SOCKET") != "", Logger: n.log,
 	})
 }
@@ -57,18 +57,18 @@ func upstreamProblems(upstreams []dns.Upstream) string {
 
 // namedEndpoints implements dns.AnnouncerConfig.Endpoints.
 func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []dns.Endpoint, changed <-chan struct{}) {
-	_, _, changed = p.agent.Events(math.MaxUint64) // before the look: what comes later wakes
-	for _, sub := range p.networks.Subnets() {
+	_, _, changed = p.Agent.Events(math.MaxUint64) // before the look: what comes later wakes
+	for _, sub := range p.Networks.Subnets() {
 		subnets = append(subnets, sub.Prefix)
 	}
 	// Leases first: the agent shows a container's labels before it marks the lease as attached.
-	leases := p.networks.All()
+	leases := p.Networks.All()
 	index, out := make(map[ipam.Owner]int, len(leases)), make([]dns.Endpoint, 0, len(leases))
 	for i, l := range leases {
 		index[l.Owner] = i
 		out = append(out, dns.Endpoint{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached})
 	}
-	p.agent.EndpointsWith(func(e *agent.Endpoint) bool {
+	p.Agent.EndpointsWith(func(e *agent.Endpoint) bool {
 		i, ok := index[e.Owner]
 		if ok {
 			out[i].Unusable = e.Down || e.State == agent.StateRejected || e.State == agent.StateRetrying
@@ -135,7 +135,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 	defer cl.Close()
 	s, err := cl.Status(ctx)
 	var unfetched []string
-	if p, _ := n.current(); p != nil {
+	if p := n.current(); p != nil {
 		unfetched = p.names.Load().Unfetched()
 	}
 	out.State = api.Warn

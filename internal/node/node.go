@@ -30,13 +30,11 @@ import (
 	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/monitor"
-	"stellar.io/stellar/internal/linux/hold"
 	"stellar.io/stellar/internal/linux/resolved"
 	"stellar.io/stellar/internal/network/dns"
-	"stellar.io/stellar/internal/network/networks"
-	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/internal/observe/metrics"
+	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/clients"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -80,28 +78,19 @@ type Node struct {
 	phase string     // what is waited for, for status
 }
 
-// parts is what exists once the node belongs to a cluster.
+// parts is what exists once the node belongs to a cluster: what the services share, and the node's own.
 type parts struct {
-	log *slog.Logger
-	*cluster.Member
-	// containerd is asked by agent; what it has counted is read.
-	containerd *events.Client
-	subnet     ipam.Subnet // its mode is that of the kernel
-	stated     ipam.Mode   // as the cluster says, if that differs; else zero
-	network    ipam.Network
-	net        *netsetup.Network
-	networks   *networks.Manager
-	agent      *agent.Agent
-	hold       *hold.Holder // nil: switched off
-	routes     *routes.Manager
-	ways       *reach.Ways
-	monitor    *monitorLink
-	resolved   *resolved.Registrar // nil: switched off
+	service.Parts
+	log      *slog.Logger
+	stated   ipam.Mode // as the cluster says, if that differs from Subnet.Mode; else zero
+	monitor  *monitorLink
+	resolved *resolved.Registrar // nil: switched off
+	clients  *clients.Backend
 
+	wants       atomic.Pointer[routes.Wants]   // by the last advancePaths
 	routesReady atomic.Pointer[routes.Manager] // for the store's own goroutine
 	names       atomic.Pointer[dns.Feeder]     // likewise; nil: switched off
 	offers      atomic.Pointer[dns.Announcer]
-	clients     *clients.Backend
 }
 
 // New reads or makes the identity in the data directory, which the caller has
@@ -194,7 +183,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		return n.startRouter(ctx, g)
 	}
 	n.setPhase("opening the store")
-	p := &parts{log: n.log, clients: n.clientBackend}
+	p := &parts{Parts: service.Parts{DNS: n.opts.Config.DNS.Enabled}, log: n.log, clients: n.clientBackend}
 	var err error
 	if p.Member, err = n.local.Open(ctx, p.applied); err != nil {
 		return err
@@ -206,8 +195,8 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
-	p.network, p.subnet = h.Network, h.Subnet
-	if p.containerd, err = n.containerd(); err != nil {
+	p.Network, p.Subnet = h.Network, h.Subnet
+	if p.Containerd, err = n.containerd(); err != nil {
 		return err
 	}
 	n.setPhase("setting up the host's network")
@@ -217,16 +206,16 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	if err := n.settleMode(ctx, p, later); err != nil {
 		return err
 	}
-	p.hold = n.newHold(func(k events.Key, pid int, at time.Time) { p.agent.Held(k, pid, at) })
+	p.Hold = n.newHold(func(k events.Key, pid int, at time.Time) { p.Agent.Held(k, pid, at) })
 	offers := n.newAnnouncer(p)
 	p.offers.Store(offers)
 	p.names.Store(n.newNames(p))
 	n.startHostNames(ctx, g, p)
-	p.agent = agent.New(agent.Config{
-		NodeName: n.id.Name, Containers: p.containerd, Leases: announcedLeases{p.Leases(p.networks, p.net.Forget), offers}, Networks: p.networks, Network: agent.Kernel(p.net),
+	p.Agent = agent.New(agent.Config{
+		NodeName: n.id.Name, Containers: p.Containerd, Leases: announcedLeases{p.Leases(p.Networks, p.Net.Forget), offers}, Networks: p.Networks, Network: agent.Kernel(p.Net),
 		Logger: n.log, Metrics: agent.NewMetrics(n.reg), Dir: filepath.Join(n.opts.Config.DataDir, requestDir), Boot: membership.BootID(),
-		Hold:             holdOf(p.hold),
-		NameFiles:        n.nameFiles(ctx, g, p.resolver, offers),
+		Hold:             holdOf(p.Hold),
+		NameFiles:        n.nameFiles(ctx, g, p.Resolver, offers),
 		Node:             n.id.ID,
 		ClientCNI:        events.CtrCNI,
 		Barred:           p.Removed,
@@ -237,34 +226,41 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 		g.Go(func() error { return n.watchOwnDNS(ctx, p) })
 	}
 	p.monitor = n.newMonitorLink()
-	p.routes = routes.New(routes.Config{Namespace: -1, Wants: p.followPaths(n.id.ID, n.guardNodes(p, p.wants(n.id, n.opts.Config.Bridge))), Logger: n.log, OnRound: n.meters.Routed, OnRepair: func(r routes.Route) {
-		n.meters.Repaired("route")
-		p.agent.Record("repair", r.Destination.String(), "route restored")
-	}})
-	p.routesReady.Store(p.routes)
-	n.reg.MustRegister(p.agent, metrics.Leases(p.networks, p.agent, p.Member), metrics.Host(p.routes, p.containerd, p.hold), metrics.Peers(n.peers))
-	n.setParts(p)
+	n.advancePaths(p)
+	p.Routes = routes.New(routes.Config{
+		Namespace: -1, Logger: n.log, OnRound: n.meters.Routed,
+		BeforeRound: func() { n.advancePaths(p) }, Wants: func() routes.Wants { return *p.wants.Load() },
+		OnRepair: func(r routes.Route) {
+			n.meters.Repaired("route")
+			p.Agent.Record("repair", r.Destination.String(), "route restored")
+		},
+	})
+	p.routesReady.Store(p.Routes)
+	n.reg.MustRegister(p.Agent, metrics.Leases(p.Networks, p.Agent, p.Member), metrics.Host(p.Routes, p.Containerd, p.Hold), metrics.Peers(n.peers))
+	n.mu.Lock()
+	n.parts = p
+	n.mu.Unlock()
 	n.setPhase("waiting for containerd")
-	n.log.Info("node is up", "node", n.id.Name, "id", n.id.ID.Short(), "subnet", p.subnet.Prefix)
+	n.log.Info("node is up", "node", n.id.Name, "id", n.id.ID.Short(), "subnet", p.Subnet.Prefix)
 	failpoint.Hit(failpoint.NodeUp)
 	if later {
 		g.Go(func() error { return p.ConfirmSubnet(ctx) })
 	}
 	g.Go(func() error { return n.awaitMode(ctx, p) })
-	p.Watcher.ReclaimAlso(p.networks.Unclaimed)
+	p.Watcher.ReclaimAlso(p.Networks.Unclaimed)
 	g.Go(func() error { return p.Watcher.Watch(ctx) })
-	p.networks.OnChange(p.agent.NetworksChanged)
-	g.Go(func() error { return p.networks.Run(ctx) })
-	g.Go(func() error { return p.net.Run(ctx) })
-	g.Go(func() error { return p.routes.Run(ctx) })
+	p.Networks.OnChange(p.Agent.NetworksChanged)
+	g.Go(func() error { return p.Networks.Run(ctx) })
+	g.Go(func() error { return p.Net.Run(ctx) })
+	g.Go(func() error { return p.Routes.Run(ctx) })
 	g.Go(func() error { return p.runWays(ctx) })
 	g.Go(func() error { return n.runMonitor(ctx, p) })
 	g.Go(func() error { return p.clients.Run(ctx) })
-	runHold(ctx, g, p.hold)
-	g.Go(func() error { return p.agent.Run(ctx) })
+	runHold(ctx, g, p.Hold)
+	g.Go(func() error { return p.Agent.Run(ctx) })
 	g.Go(func() error { return offers.Run(ctx) })
-	g.Go(func() error { return n.SweepLoans(ctx, p.agent) })
-	g.Go(func() error { return p.containerd.Run(ctx, containerdSink{p.agent, p.hold}) })
+	g.Go(func() error { return n.SweepLoans(ctx, p.Agent) })
+	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold}) })
 	return nil
 }
 
@@ -278,7 +274,7 @@ func (n *Node) prepareKernel(ctx context.Context, p *parts) (err error) {
 	if err := p.blockPlain(); err != nil { // as an earlier process has decided
 		n.log.Warn("cannot block unencrypted packets, will retry", "err", err)
 	}
-	endpoints, err := p.net.List(ctx)
+	endpoints, err := p.Net.List(ctx)
 	if err != nil {
 		return err
 	}
@@ -288,26 +284,25 @@ func (n *Node) prepareKernel(ctx context.Context, p *parts) (err error) {
 		}
 	}
 	failpoint.Hit(failpoint.NodePrepared)
-	p.networks = n.newNetworks(p)
-	if err := p.networks.Start(ctx, p.defaultNetwork(), endpoints); err != nil {
+	p.Networks = n.newNetworks(p)
+	if err := p.Networks.Start(ctx, p.DefaultNetwork(), endpoints); err != nil {
 		return err
 	}
-	p.Holder = p.networks.Default()
+	p.Holder = p.Networks.Default()
 	return nil
 }
 
-func (n *Node) setParts(p *parts) {
+// current returns the parts; nil before the node holds its subnet.
+func (n *Node) current() *parts {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.parts = p
+	return n.parts
 }
 
-// current returns the parts, nil before the node holds its subnet, and what is
-// being waited for.
-func (n *Node) current() (*parts, string) {
+func (n *Node) currentPhase() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.parts, n.phase
+	return n.phase
 }
 
 func (n *Node) setPhase(s string) {

@@ -29,7 +29,7 @@ func (p *parts) ownsDNSPort(ctx context.Context, cl *dns.Client) (own, known boo
 	if err != nil || s.Problem != "" {
 		return false, err == nil
 	}
-	own = s.Listen == p.gateway() && (s.Bound || s.Protocol == 0) // protocol 0 lacks Bound
+	own = s.Listen == p.Gateway() && (s.Bound || s.Protocol == 0) // protocol 0 lacks Bound
 	return own, own
 }
 
@@ -42,7 +42,7 @@ func (n *Node) presetOwnDNS(ctx context.Context, p *parts) error {
 	cl := n.dnsClient()
 	defer cl.Close()
 	own, _ := p.ownsDNSPort(ctx, cl)
-	return p.net.SetOwnDNS(ctx, own)
+	return p.Net.SetOwnDNS(ctx, own)
 }
 
 // watchOwnDNS opens port 53 of the gateway to internal networks while the DNS server holds it,
@@ -57,7 +57,7 @@ func (n *Node) watchOwnDNS(ctx context.Context, p *parts) error {
 		case !known:
 			interval = dnsStartInterval
 		case !applied || own != last:
-			err := p.net.SetOwnDNS(ctx, own)
+			err := p.Net.SetOwnDNS(ctx, own)
 			if err != nil && !logged && ctx.Err() == nil {
 				n.log.Warn("cannot update the DNS rules of internal networks, will retry", "err", err)
 			}

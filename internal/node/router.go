@@ -52,7 +52,7 @@ func (n *Node) routeManager() (*routes.Manager, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.routes, nil
+	return p.Routes, nil
 }
 
 // noNode is what a router answers that is asked for what only nodes know.

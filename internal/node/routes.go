@@ -6,23 +6,37 @@ import (
 	"strings"
 
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
 
-// wants returns what this node's routes follow from.
-func (p *parts) wants(id membership.Identity, bridge string) func() routes.Wants {
-	return func() routes.Wants {
-		w := routes.Wants{Network: p.network.Prefix, Subnet: p.subnet.Prefix, Device: device(p.subnet.Mode, bridge), Node: id.Name, Complete: p.CaughtUp(), Reclaim: p.Reclaiming()}
-		if p.Port != nil {
-			w.Address = p.Port.Advertise().Addr()
-		}
-		p.Store.View(func(s *ipam.State) { w.Others, w.Own = routes.OtherNetworks(s, id.ID) })
-		p.ways.Fill(&w)
-		return w
+// advancePaths is the first step of each round of routes, and the only one that moves the paths to
+// peers. It has the filters and the probes follow them, and then publishes the routes' input: so a plain
+// path is open before a route uses it. While the state is incomplete, an earlier process's lists stay.
+func (n *Node) advancePaths(p *parts) {
+	w := routes.Wants{Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Device: device(p.Subnet.Mode, n.opts.Config.Bridge), Node: n.id.Name, Address: p.Address().Addr()}
+	p.Ways.Advance(&w)
+	if err := p.blockPlain(); err != nil {
+		n.log.Warn("cannot block unencrypted packets, will retry", "err", err)
 	}
+	var addrs []netip.Addr
+	var ports []netip.AddrPort
+	probes := &monitor.Update{Partial: !w.Complete || w.Reclaim}
+	p.View(func(s *ipam.State) {
+		addrs, ports, probes.Targets = reach.PeerSubnetAddresses(s, n.id.ID), othersPorts(s, n.id.ID, n.opts.Config), reach.ProbeTargets(s, n.id.ID, w)
+	})
+	if err := p.Net.SetNodeAddresses(context.Background(), addrs, !probes.Partial); err != nil {
+		n.log.Warn("other nodes may not reach named networks through the tunnel, will retry", "err", err)
+	}
+	if w.Complete {
+		if err := p.Net.GuardPorts(ports); err != nil {
+			n.log.Warn("containers may reach other nodes' agents, will retry", "err", err)
+		}
+	}
+	p.monitor.setTargets(probes)
+	p.wants.Store(&w)
 }
 
 // device is what the containers of a node in mode are behind, "" without a bridge.
@@ -47,11 +61,11 @@ func (p *parts) applied(deltas []ipam.Delta) {
 		return
 	}
 	if len(deltas) == 0 { // another state has taken its place
-		p.ways.Changed()
+		p.Ways.Changed()
 		m.Changed()
 		p.clients.Changed()
-		p.networks.Audit()
-		p.networks.Changed()
+		p.Networks.Audit()
+		p.Networks.Changed()
 		return
 	}
 	changed := false
@@ -67,36 +81,10 @@ func (p *parts) applied(deltas []ipam.Delta) {
 		}
 	}
 	if changed {
-		p.networks.Changed()
-		p.ways.Changed()
+		p.Networks.Changed()
+		p.Ways.Changed()
 		m.Changed()
 		p.clients.Changed()
-	}
-}
-
-// guardNodes has the kernel keep containers from the other nodes' agents, too, each
-// time that the routes are compared. Before the state is known to be whole, what an
-// earlier process named stays. Plain packets are blocked in any case.
-func (n *Node) guardNodes(p *parts, wants func() routes.Wants) func() routes.Wants {
-	return func() routes.Wants {
-		w := wants()
-		if err := p.blockPlain(); err != nil {
-			n.log.Warn("cannot block unencrypted packets, will retry", "err", err)
-		}
-		var addrs []netip.Addr
-		p.Store.View(func(s *ipam.State) { addrs = reach.PeerSubnetAddresses(s, n.id.ID) })
-		if err := p.net.SetNodeAddresses(context.Background(), addrs, w.Complete && !w.Reclaim); err != nil {
-			n.log.Warn("other nodes may not reach named networks through the tunnel, will retry", "err", err)
-		}
-		if !w.Complete {
-			return w
-		}
-		var ports []netip.AddrPort
-		p.Store.View(func(s *ipam.State) { ports = othersPorts(s, n.id.ID, n.opts.Config) })
-		if err := p.net.GuardPorts(ports); err != nil {
-			n.log.Warn("containers may reach other nodes' agents, will retry", "err", err)
-		}
-		return w
 	}
 }
 

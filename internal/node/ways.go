@@ -38,14 +38,14 @@ func (n *Node) openWays(p *parts) error {
 	if port == 0 {
 		port = at.Port()
 	}
-	if p.ways != nil {
-		if err := p.ways.Close(); err != nil {
+	if p.Ways != nil {
+		if err := p.Ways.Close(); err != nil {
 			return err
 		}
 	}
-	source := reach.HostAddress(p.subnet)
-	p.ways, err = reach.New(reach.Config{
-		Self: n.id.ID, Subnet: p.subnet.Prefix, Source: source, Link: n.LinkAddress(), Hidden: n.Hidden(), Router: n.opts.Config.Routes.Router, Logger: n.log,
+	source := reach.HostAddress(p.Subnet)
+	p.Ways, err = reach.New(reach.Config{
+		Self: n.id.ID, Subnet: p.Subnet.Prefix, Source: source, Link: n.LinkAddress(), Hidden: n.Hidden(), Router: n.opts.Config.Routes.Router, Logger: n.log,
 		File:   filepath.Join(n.opts.Config.DataDir, reach.PathsFile),
 		Tunnel: tunnel.Config{Name: n.opts.Config.Tunnel.Interface, Port: port, Private: key, Address: source, Logger: n.log},
 
@@ -56,9 +56,9 @@ func (n *Node) openWays(p *parts) error {
 
 // proveLink does this node's part of another's proof.
 func (n *Node) proveLink(ctx context.Context, other ipam.NodeID, nonce [16]byte) (int, error) {
-	p, _ := n.current()
+	p := n.current()
 	if p == nil {
 		return 0, errors.New("this node is starting")
 	}
-	return p.ways.Answer(ctx, other, nonce)
+	return p.Ways.Answer(ctx, other, nonce)
 }

@@ -16,37 +16,37 @@ import (
 // agent, once there is one.
 func (n *Node) netConfig(p *parts) netsetup.Config {
 	uplinks := hostaddr.Uplinks(n.ListenAddress().Addr())
-	if device := p.ways.Device(); device != "" {
+	if device := p.Ways.Device(); device != "" {
 		uplinks = append(uplinks, device)
 	}
 	return netsetup.Config{
-		Uplinks: uplinks, Tunnel: p.ways.Device(), ProbePort: monitor.ProbePort,
-		Node: n.id.ID, Network: p.network.Prefix, Subnet: p.subnet.Prefix, Gateway: p.subnet.Gateway(),
-		Mode: p.subnet.Mode, MTU: n.opts.Config.MTU, Bridge: n.opts.Config.Bridge, Masquerade: n.opts.Config.Masquerade,
+		Uplinks: uplinks, Tunnel: p.Ways.Device(), ProbePort: monitor.ProbePort,
+		Node: n.id.ID, Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Gateway: p.Subnet.Gateway(),
+		Mode: p.Subnet.Mode, MTU: n.opts.Config.MTU, Bridge: n.opts.Config.Bridge, Masquerade: n.opts.Config.Masquerade,
 		DNS:           n.opts.Config.DNS.Enabled,
 		AgentPorts:    n.agentPorts(),
 		Logger:        n.log,
-		ForbiddenPIDs: func() []int { return []int{p.containerd.ServerPID()} },
+		ForbiddenPIDs: func() []int { return []int{p.Containerd.ServerPID()} },
 		OnIPv6Status:  p.ipv6Changed,
 		OnRepair: func(what, subject string) {
 			n.meters.Repaired(what)
-			if p, _ := n.current(); p != nil {
-				p.agent.Record("repair", subject, what+" restored")
+			if p := n.current(); p != nil {
+				p.Agent.Record("repair", subject, what+" restored")
 			}
 		},
 		OnRevived: func(e netsetup.Endpoint) {
-			if p, _ := n.current(); p != nil {
-				p.agent.Lost(e.Owner, e.Ifname+" was down")
+			if p := n.current(); p != nil {
+				p.Agent.Lost(e.Owner, e.Ifname+" was down")
 			}
 		},
 		OnIPv6Endpoint: func(o ipam.Owner) {
-			if p, _ := n.current(); p != nil {
-				p.agent.IPv6Changed(o)
+			if p := n.current(); p != nil {
+				p.Agent.IPv6Changed(o)
 			}
 		},
 		OnLost: func(e netsetup.Endpoint) {
-			if p, _ := n.current(); p != nil {
-				p.agent.Lost(e.Owner, e.HostIfname+" has disappeared")
+			if p := n.current(); p != nil {
+				p.Agent.Lost(e.Owner, e.HostIfname+" has disappeared")
 			}
 		},
 	}
@@ -75,13 +75,13 @@ func (n *Node) selfOptions() membership.Options {
 		Config: n.opts.Config, Version: n.opts.Version.Version, Logger: n.log,
 		Meters: n.meters, Phase: n.setPhase, ProveLink: n.proveLink, Monitored: n.peers,
 		CandidatesChanged: func() {
-			if p, _ := n.current(); p != nil {
-				p.ways.Changed()
+			if p := n.current(); p != nil {
+				p.Ways.Changed()
 			}
 		},
 		Fenced: func(reason error) {
-			if p, _ := n.current(); p != nil {
-				p.agent.Record("fenced", n.id.Name, reason.Error())
+			if p := n.current(); p != nil {
+				p.Agent.Record("fenced", n.id.Name, reason.Error())
 			}
 		},
 	}

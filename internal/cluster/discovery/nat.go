@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/cluster/candidates"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/ipam"
 )
@@ -95,10 +96,10 @@ func (d *Discovery) raftRole() candidates.Role {
 
 // mayPublish reports whether addr may replace an address at which members reach this node.
 func (d *Discovery) mayPublish(addr netip.Addr) (ok bool) {
-	d.member.Store.View(func(s *ipam.State) {
+	d.member.Read(func(s replica.View) {
 		// Without a link address, the published one is the others' next hop.
 		f, _ := s.Facts(d.id.ID)
-		ok = d.member.CaughtUp() && f.Link.IsValid() && !membership.InSubnet(s, addr)
+		ok = s.CaughtUp && f.Link.IsValid() && !membership.InSubnet(s.State, addr)
 		if self, _ := s.Node(d.id.ID); membership.HasPublic(self) {
 			return
 		}
@@ -128,7 +129,7 @@ func (d *Discovery) statusChanged(old, now candidates.Status) {
 
 // keepPublished writes this node's address into the state whenever the prober has changed it.
 func (d *Discovery) keepPublished(ctx context.Context) error {
-	for chans.Wait(ctx, d.republish) {
+	for chans.Wait(ctx, d.republish) && replica.AwaitCatchUp(ctx, d.member) {
 		for !d.publishAddress(ctx) && chans.Sleep(ctx, publishInterval) {
 		}
 	}
@@ -136,9 +137,6 @@ func (d *Discovery) keepPublished(ctx context.Context) error {
 }
 
 func (d *Discovery) publishAddress(ctx context.Context) (done bool) {
-	if !d.member.CaughtUp() {
-		return false
-	}
 	address := d.member.Registration().Address
 	if address == "" || address == d.member.Node(d.id.ID).Address || d.member.CutOff() != nil {
 		return true

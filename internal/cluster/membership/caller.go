@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/api/peerapi"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/peer"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 )
 
@@ -45,8 +46,11 @@ func (n *Member) Record(id ipam.NodeID) (m ipam.Node, status peerapi.Membership)
 	return m, peerapi.Unknown
 }
 
-// CaughtUp reports whether the state has caught up with the cluster since the start.
-func (n *Member) CaughtUp() bool { return n.confirmed.Load() }
+// Read implements replica.Reader. View is for callers to which the state's age does not matter.
+func (n *Member) Read(fn func(replica.View)) {
+	caughtUp := n.confirmed.Load() // first: the state may catch up between the two
+	n.Store.View(func(s *ipam.State) { fn(replica.View{State: s, CaughtUp: caughtUp}) })
+}
 
 // Current reports whether this node's state is the cluster's: it has caught up since the
 // start, and has heard a leader lately.

@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
 )
@@ -81,7 +82,8 @@ const minReclaim = 15 * time.Second
 // finishRestore tells the members where the restored server is, and ends reclaim when all of them
 // have claimed what they hold. It returns when reclaim has ended, also by command.
 func (w *Watcher) finishRestore(ctx context.Context) error {
-	if record, _ := w.restored.get(); !record.Reclaiming {
+	start := time.Now()
+	if record, _ := w.restored.get(); !record.Reclaiming || !replica.AwaitCatchUp(ctx, w.member) {
 		return nil
 	}
 	var dialling sync.WaitGroup
@@ -90,16 +92,11 @@ func (w *Watcher) finishRestore(ctx context.Context) error {
 	defer cancel()
 	dialling.Go(func() {
 		for chans.Sleep(ctx, restorePollInterval) {
-			if w.member.CaughtUp() {
-				w.ask(ctx, w.unclaimed())
-				chans.Sleep(ctx, askInterval)
-			}
+			w.ask(ctx, w.unclaimed())
+			chans.Sleep(ctx, askInterval)
 		}
 	})
-	for start := time.Now(); chans.Sleep(ctx, restorePollInterval); {
-		if !w.member.CaughtUp() {
-			continue
-		}
+	for chans.Sleep(ctx, restorePollInterval) {
 		err := w.advanceRestore(ctx, time.Since(start) >= minReclaim)
 		if err == nil && !w.member.Reclaiming() {
 			if err = w.markRestoreFinished(); err == nil {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
@@ -95,8 +96,11 @@ func (b *agentBed) restart() {
 		},
 	})
 	b.feeder = NewFeeder(FeederConfig{
-		Socket: b.socket, Node: nodeA, View: b.View, Own: b.announcer, Logger: log, Settings: Settings{Listen: addr("172.16.0.1")},
-		Current: func() bool { return b.led }, CaughtUp: func() bool { return b.caughtUp },
+		Socket: b.socket, Node: nodeA, Own: b.announcer, Logger: log, Settings: Settings{Listen: addr("172.16.0.1")},
+		Current: func() bool { return b.led },
+		Read: func(fn func(replica.View)) {
+			b.View(func(s *ipam.State) { fn(replica.View{State: s, CaughtUp: b.caughtUp}) })
+		},
 		Fetch: func(context.Context, ipam.NodeID, netip.AddrPort, bool) ([]byte, error) {
 			if b.peer == nil {
 				return nil, errors.New("unreachable")

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 )
 
@@ -106,9 +107,9 @@ func (b base) peers(self ipam.NodeID) []Peer {
 	return peersOf(b.state, self)
 }
 
-func (b base) position() Position {
+func (b base) position() replica.Position {
 	if b.saved != nil {
 		return b.saved.Origin.Position
 	}
-	return positionOf(b.state)
+	return replica.PositionOf(b.state)
 }

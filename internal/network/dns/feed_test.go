@@ -26,7 +26,7 @@ import (
 // runFeeder feeds the server at socket from a new cluster's state until the test ends.
 func runFeeder(t *testing.T, socket string) *store {
 	s := &store{t: t, state: ipam.New()}
-	s.feeder = NewFeeder(FeederConfig{Socket: socket, View: s.View, Current: func() bool { return true }, Logger: slog.New(slog.DiscardHandler)})
+	s.feeder = NewFeeder(FeederConfig{Socket: socket, Read: s.Read, Current: func() bool { return true }, Logger: slog.New(slog.DiscardHandler)})
 	(&agentBed{store: s}).form()
 	s.setRecord("first", "192.0.2.1")
 	var tasks sync.WaitGroup

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 )
 
@@ -29,14 +30,12 @@ type FeederConfig struct {
 	Settings Settings
 	// Clients are the node's subnets by the state, in place of Settings.Clients; nil: those.
 	Clients func(*ipam.State) []netip.Prefix
-	// Forwarded returns Settings.Forwarded; nil: the configured ones. It is not called inside View.
+	// Forwarded returns Settings.Forwarded; nil: the configured ones. It is not called inside Read.
 	Forwarded func() []netip.Prefix
-	// View shows the replicated state, as raftstore.Store.View.
-	View func(func(*ipam.State))
-	// Current reports whether the state hears what is new. It is asked every second.
+	// Read shows the replicated state, as replica.Reader.
+	Read func(func(replica.View))
+	// Current reports whether the node knows a leader. It is asked every second.
 	Current func() bool
-	// CaughtUp reports whether the state has caught up with the cluster since the start; nil: it has.
-	CaughtUp func() bool
 	// Own reports this node's endpoints; nil: the state alone does.
 	Own *Announcer
 	// Fetch returns a peer's answer from ServeReport; nil: no peer is asked.
@@ -57,20 +56,20 @@ type Feeder struct {
 	client *Client
 	wake   chan struct{}
 
-	zoneMu sync.Mutex // guards the block; taken before View and mu
+	zoneMu sync.Mutex // guards the block; taken before Read and mu
 	loaded bool       // the server's zone has been read; see load
 	saved  *savedZone // nil once the state is at least as new
 	// irregular: a record's key in the state differs from its name, so a name may have several.
 	irregular bool
-	position  Position     // of the base, as told last
-	fetched   []netip.Addr // as told last
-	observed  *observation // from which overlay.own is
+	position  replica.Position // of the base, as told last
+	fetched   []netip.Addr     // as told last
+	current   bool             // as told last
+	observed  *observation     // from which overlay.own is
 	overlay   overlay
 	fetches   map[ipam.NodeID]*fetchState
 
-	mu      sync.Mutex // guards what follows
-	untold  changes
-	current bool // as told last
+	mu     sync.Mutex // guards what follows
+	untold changes
 }
 
 // changes are what the server has not been told. Only their places are kept: the state says
@@ -114,9 +113,6 @@ func (c *changes) none() bool {
 
 // NewFeeder returns a feeder that does nothing yet.
 func NewFeeder(cfg FeederConfig) *Feeder {
-	if cfg.CaughtUp == nil {
-		cfg.CaughtUp = func() bool { return true }
-	}
 	return &Feeder{
 		cfg: cfg, client: NewClient(cfg.Socket), wake: make(chan struct{}, 1),
 		overlay: overlay{self: cfg.Node, overrides: map[netip.Addr]override{}}, fetches: map[ipam.NodeID]*fetchState{},

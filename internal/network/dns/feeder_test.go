@@ -14,6 +14,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 )
@@ -76,7 +77,7 @@ func control(t *testing.T, socket string) (*Server, func()) {
 func TestFeeder(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "dns.sock")
 	s := &store{t: t, state: ipam.New()}
-	s.feeder = NewFeeder(FeederConfig{Socket: socket, View: s.View, Current: func() bool { return true }, Logger: slog.New(slog.DiscardHandler)})
+	s.feeder = NewFeeder(FeederConfig{Socket: socket, Read: s.Read, Current: func() bool { return true }, Logger: slog.New(slog.DiscardHandler)})
 	ctx, cancel := context.WithCancel(context.Background())
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
@@ -152,7 +153,7 @@ func TestStartsOneServer(t *testing.T) {
 func TestRemovedNode(t *testing.T) {
 	t.Parallel()
 	s := &store{t: t, state: ipam.New(), feeder: NewFeeder(FeederConfig{Current: func() bool { return true }})}
-	s.feeder.cfg.View = s.View
+	s.feeder.cfg.Read = s.Read
 	s.apply(ipam.InitCluster{ClusterID: string(nodeB), Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.16.0.0/12"), SubnetBits: 22},
 		ipam.RegisterNode{Node: nodeA, Name: "alpha", MachineID: "m", Address: "192.0.2.1:9640", Version: "1", Mode: ipam.ModeBridge},
 		ipam.ClaimSubnet{Node: nodeA, Network: ipam.DefaultNetwork})
@@ -209,4 +210,8 @@ func TestNamesOfOtherNetworks(t *testing.T) {
 			}
 		}
 	}
+}
+
+func (s *store) Read(fn func(replica.View)) {
+	s.View(func(state *ipam.State) { fn(replica.View{State: state, CaughtUp: true}) })
 }

@@ -6,26 +6,30 @@ import (
 	"slices"
 	"strings"
 
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 )
 
 // view calls fn with the base. The caller holds zoneMu.
 func (f *Feeder) view(fn func(base)) {
-	f.cfg.View(func(s *ipam.State) { fn(base{s, f.saved}) })
+	f.cfg.Read(func(v replica.View) { fn(base{v.State, f.saved}) })
 }
 
 // news returns what a server of a Protocol has not been told, from the state as it is now.
 func (f *Feeder) news(protocol int) (out []Update) {
-	current, caughtUp := f.cfg.Current(), f.cfg.CaughtUp()
+	led := f.cfg.Current()
 	f.zoneMu.Lock()
 	f.mu.Lock()
-	c, same := f.untold, f.current == current
-	f.untold, f.current = changes{}, current
+	c := f.untold
+	f.untold = changes{}
 	f.mu.Unlock()
-	f.view(func(b base) {
-		if f.saved != nil && !f.saved.newerThan(b.state, caughtUp) {
-			f.saved, b.saved, c.all = nil, nil, true
+	f.cfg.Read(func(v replica.View) {
+		current := led && v.CaughtUp
+		same := f.current == current
+		if f.current = current; f.saved != nil && !f.saved.newerThan(v) {
+			f.saved, c.all = nil, true
 		}
+		b := base{v.State, f.saved}
 		if f.loaded && restoredSince(b.state, f.position) {
 			f.loaded = false // the server's zone has what the restored state lacks
 			f.note(func(c *changes) { c.all = true })
@@ -38,7 +42,7 @@ func (f *Feeder) news(protocol int) (out []Update) {
 		u := f.update(b, &c)
 		u.Records, u.ChangedRecords = f.recordChanges(b, &c, protocol)
 		if u.Current = &current; c.all || c.rest || len(c.subnets) > 0 || !same {
-			u.Settings = f.settings(b.state, caughtUp)
+			u.Settings = f.settings(v)
 		}
 		out = chunks(u)
 	})
@@ -157,16 +161,16 @@ func chunks(u Update) []Update {
 }
 
 // settings are those of the present state. The caller holds zoneMu.
-func (f *Feeder) settings(s *ipam.State, caughtUp bool) *Settings {
+func (f *Feeder) settings(v replica.View) *Settings {
 	out := f.cfg.Settings
-	out.Laptops = laptopsOf(s, f.cfg.Node)
+	out.Laptops = laptopsOf(v.State, f.cfg.Node)
 	if f.cfg.Clients != nil {
-		if own := f.cfg.Clients(s); len(own) > 0 { // else the state has not caught up
+		if own := f.cfg.Clients(v.State); len(own) > 0 { // else the state has not caught up
 			out.Clients = own
 		}
 	}
 	for _, p := range f.overlay.own.Subnets {
-		if !caughtUp && !slices.Contains(out.Clients, p) {
+		if !v.CaughtUp && !slices.Contains(out.Clients, p) {
 			out.Clients = append(slices.Clip(out.Clients), p)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 )
 
@@ -14,8 +15,9 @@ const fetchLevel = 3
 // Origin says where a zone's content comes from. The server only stores it, for the next agent.
 // In an update, a zero Position and nil lists mean "as before".
 type Origin struct {
-	Position Position `json:"position,omitzero"`
-	Peers    []Peer   `json:"peers"`
+	// Position is zero in a zone that an earlier release saved.
+	Position replica.Position `json:"position,omitzero"`
+	Peers    []Peer           `json:"peers"`
 	// Fetched are the addresses for which a peer's report overrides the replicated state.
 	Fetched []netip.Addr `json:"fetched"`
 }
@@ -28,36 +30,6 @@ func (o *Origin) merge(u Origin) {
 	if u.Fetched != nil {
 		o.Fetched = u.Fetched
 	}
-}
-
-// Position identifies a replicated state. It is zero for an empty state, and in a zone that an
-// earlier release saved.
-type Position struct {
-	Cluster    string `json:"cluster"`
-	Generation uint64 `json:"generation"`
-	Life       uint32 `json:"life"`
-	Index      uint64 `json:"index"`
-}
-
-func positionOf(s *ipam.State) Position {
-	c, ok := s.Cluster()
-	if !ok {
-		return Position{}
-	}
-	return Position{Cluster: c.ID, Generation: c.Generation, Life: c.Life, Index: s.Index()}
-}
-
-// compareEra orders two positions by the cluster's restores and recoveries.
-func (p Position) compareEra(q Position) int {
-	return cmp.Or(cmp.Compare(p.Generation, q.Generation), cmp.Compare(p.Life, q.Life))
-}
-
-// supersedes reports whether a state at p is known to be at least as new as a zone saved at q.
-func (p Position) supersedes(q Position) bool {
-	if p.Cluster == "" || q.Cluster == "" {
-		return false
-	}
-	return p.Cluster != q.Cluster || cmp.Or(p.compareEra(q), cmp.Compare(p.Index, q.Index)) >= 0
 }
 
 // Peer is another node that holds subnets.

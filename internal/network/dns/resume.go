@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 )
 
@@ -53,12 +54,13 @@ func (f *Feeder) load(ctx context.Context) error {
 		if _, gone := errors.AsType[*url.Error](err); gone {
 			return err
 		}
-		switch {
-		case err == nil:
+		f.cfg.Read(func(v replica.View) {
+			if err != nil && v.CaughtUp { // a server of an earlier version, which was not replaced
+				z, err = newSavedZone(Update{}), nil
+			}
+		})
+		if err == nil {
 			f.resume(z)
-			return nil
-		case f.cfg.CaughtUp(): // a server of an earlier version, which was not replaced
-			f.resume(newSavedZone(Update{}))
 			return nil
 		}
 		if !chans.Sleep(ctx, retryPause) {
@@ -69,21 +71,21 @@ func (f *Feeder) load(ctx context.Context) error {
 
 // needsWhole reports whether resume needs the hosts of all nodes.
 func (f *Feeder) needsWhole(z *savedZone) (yes bool) {
-	caughtUp := f.cfg.CaughtUp()
-	f.cfg.View(func(s *ipam.State) { yes = z.newerThan(s, caughtUp) || restoredSince(s, z.Origin.Position) })
+	f.cfg.Read(func(v replica.View) { yes = z.newerThan(v) || restoredSince(v.State, z.Origin.Position) })
 	return yes
 }
 
-// newerThan reports whether the zone may know more than a state.
-func (z *savedZone) newerThan(s *ipam.State, caughtUp bool) bool {
-	return !caughtUp && len(z.Machines) > 0 && !positionOf(s).supersedes(z.Origin.Position)
+// newerThan reports whether the zone may know more than a state. An earlier release's has no position.
+func (z *savedZone) newerThan(v replica.View) bool {
+	at := z.Origin.Position
+	return len(z.Machines) > 0 && (!v.Overrules(at) || at.Cluster == "" && !v.CaughtUp)
 }
 
 // restoredSince reports whether the state was restored after p, and may lack leases that the nodes
 // have not reclaimed yet.
-func restoredSince(s *ipam.State, p Position) bool {
+func restoredSince(s *ipam.State, p replica.Position) bool {
 	c, _ := s.Cluster()
-	return c.Reclaim && c.ID == p.Cluster && positionOf(s).compareEra(p) > 0
+	return c.Reclaim && c.ID == p.Cluster && replica.PositionOf(s).CompareIncarnation(p) > 0
 }
 
 // resume continues from a saved zone.
@@ -91,21 +93,20 @@ func (f *Feeder) resume(z *savedZone) {
 	if f.cfg.Own != nil {
 		f.cfg.Own.resume(z.hosts)
 	}
-	caughtUp := f.cfg.CaughtUp()
 	f.zoneMu.Lock()
 	defer f.zoneMu.Unlock()
-	f.cfg.View(func(s *ipam.State) {
+	f.cfg.Read(func(v replica.View) {
 		f.saved = nil
-		if z.newerThan(s, caughtUp) {
+		if z.newerThan(v) {
 			f.saved = z
 		}
-		b := base{s, f.saved}
+		b := base{v.State, f.saved}
 		f.loaded, f.position = true, b.position()
 		f.overlay.setPeers(b.peers(f.cfg.Node))
 		for _, addr := range z.Origin.Fetched {
 			f.overlay.keep(z, addr)
 		}
-		if restoredSince(s, z.Origin.Position) {
+		if restoredSince(v.State, z.Origin.Position) {
 			f.overlay.keepAll(b, z)
 		}
 	})

@@ -22,11 +22,12 @@ const (
 // the node's subnet.
 func (m *Manager) keepClaiming(ctx context.Context) {
 	for ok := ctx.Err() == nil; ok; ok = chans.Sleep(ctx, claimInterval) {
-		if !m.cfg.Cluster.CaughtUp() || m.cfg.Cluster.Barred() != nil {
+		plan, caughtUp := m.read()
+		if !caughtUp || m.cfg.Cluster.Barred() != nil {
 			continue
 		}
 		full := map[string]error{}
-		for _, n := range m.latest().Networks {
+		for _, n := range plan.Networks {
 			if n.lacksSubnet() && m.byNetwork(n.Name) == nil {
 				full[n.Name] = m.claim(ctx, n)
 			}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -29,12 +30,7 @@ func (m *Manager) setIngress(ctx context.Context, p Plan) error {
 		}
 	}
 	if p.limited() {
-		caughtUp := m.cfg.Cluster.CaughtUp()
-		m.cfg.Cluster.View(func(s *ipam.State) {
-			// A restored state lacks the nodes that joined after the backup, until they have reclaimed.
-			cluster, _ := s.Cluster()
-			in.Members, in.Partial = memberSources(s, m.cfg.Node), !caughtUp || cluster.Reclaim
-		})
+		m.cfg.Cluster.Read(func(v replica.View) { in.Members, in.Partial = memberSources(v.State, m.cfg.Node), !v.Complete() })
 	}
 	return m.cfg.Kernel.SetIngress(ctx, in)
 }

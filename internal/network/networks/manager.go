@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore/holder"
@@ -22,8 +24,7 @@ import (
 // Cluster is the replicated state, as far as this node has heard it.
 type Cluster interface {
 	View(func(*ipam.State))
-	// CaughtUp reports whether the state has caught up with the cluster since the start.
-	CaughtUp() bool
+	replica.Reader
 	// Barred returns why this node takes nothing new, nil when it does.
 	Barred() error
 	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
@@ -121,12 +122,7 @@ func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup
 func (m *Manager) OnChange(fn func()) { m.changed.Store(&fn) }
 
 // Changed has the plan compared with the state. It never blocks.
-func (m *Manager) Changed() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
-}
+func (m *Manager) Changed() { chans.Notify(m.wake) }
 
 // Run follows the cluster until ctx ends, and then closes the allocators.
 func (m *Manager) Run(ctx context.Context) error {
@@ -156,8 +152,8 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 	if ctx.Err() != nil {
 		return 0
 	}
-	caughtUp := m.cfg.Cluster.CaughtUp() // before the state is read
-	err := m.follow(ctx, m.latest(), caughtUp)
+	plan, caughtUp := m.read()
+	err := m.follow(ctx, plan, caughtUp)
 	switch text := fmt.Sprint(err); {
 	case err == nil:
 		m.logged, m.retries = "", 0
@@ -177,15 +173,21 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 	return 0
 }
 
-// latest is the plan by the newest that this node has heard: a state that has not caught up may
-// be older than what was in force when the node ended.
-func (m *Manager) latest() (p Plan) {
-	was, caughtUp := *m.plan.Load(), m.cfg.Cluster.CaughtUp() // before the state is read
-	m.cfg.Cluster.View(func(s *ipam.State) { p = PlanOf(s, m.cfg.Node).keepHeld(s, was, m.cfg.Node) })
-	if !caughtUp && !p.newer(was) {
-		return was
-	}
+// latest returns the plan of the state, unless the plan in force is newer.
+func (m *Manager) latest() Plan {
+	p, _ := m.read()
 	return p
+}
+
+// read is latest, with the freshness of the state that was read.
+func (m *Manager) read() (p Plan, caughtUp bool) {
+	p = *m.plan.Load()
+	m.cfg.Cluster.Read(func(v replica.View) {
+		if caughtUp = v.CaughtUp; v.Overrules(replica.Position{Generation: p.Generation, Index: p.Index}) {
+			p = PlanOf(v.State, m.cfg.Node).keepHeld(v.State, p, m.cfg.Node)
+		}
+	})
+	return p, caughtUp
 }
 
 // follow puts a plan in force: who has lost a subnet binds nothing there any more, then the

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -51,6 +52,10 @@ func (c *cluster) CaughtUp() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return !c.alone
+}
+
+func (c *cluster) Read(fn func(replica.View)) {
+	c.View(func(s *ipam.State) { fn(replica.View{State: s, CaughtUp: !c.alone}) })
 }
 
 func (c *cluster) Barred() error { return nil }

@@ -82,11 +82,6 @@ func PlanOf(s *ipam.State, node ipam.NodeID) Plan {
 	return p
 }
 
-// newer reports whether p says more than what the node knew when it ended.
-func (p Plan) newer(than Plan) bool {
-	return p.Generation > than.Generation || p.Generation == than.Generation && p.Index >= than.Index
-}
-
 // same reports whether two plans say the same, though one is of a later state.
 func (p Plan) same(o Plan) bool {
 	return p.Generation == o.Generation && p.IPv6 == o.IPv6 && slices.Equal(p.Networks, o.Networks) && slices.Equal(p.Grants, o.Grants)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -33,8 +34,8 @@ func versionOf(s *ipam.State) version {
 	return version{c.ID, c.Generation, s.Index()}
 }
 
-func (v version) before(o version) bool {
-	return v.Generation < o.Generation || v.Generation == o.Generation && v.Index < o.Index
+func (v version) position() replica.Position {
+	return replica.Position{Cluster: v.Cluster, Generation: v.Generation, Index: v.Index}
 }
 
 // applied is what this node has applied of the cluster's paths.
@@ -69,14 +70,14 @@ func loadApplied(path string) (a applied, err error) {
 	return a, nil
 }
 
-// policy returns the policy to follow. A state that has not caught up (complete) can switch
+// policy returns the policy to follow. A state that has not caught up can switch
 // encryption on, and nothing else. frozen: what was applied stays as it is.
-func (a *applied) policy(s *ipam.State, complete bool) (policy routes.Policy, frozen bool) {
-	policy = routes.PolicyOf(s)
-	if complete {
+func (a *applied) policy(v replica.View) (policy routes.Policy, frozen bool) {
+	policy = routes.PolicyOf(v.State)
+	if v.CaughtUp {
 		return policy, false
 	}
-	older := versionOf(s).before(a.Version)
+	older := !v.Overrules(a.Version.position())
 	policy.Encrypt = a.Encrypt || policy.Encrypt && !older
 	return policy, older || !policy.Encrypt
 }
@@ -84,11 +85,11 @@ func (a *applied) policy(s *ipam.State, complete bool) (policy routes.Policy, fr
 // update sets the peers and the router of w, and advances each peer's path. alive are the peers
 // with a recent handshake. It reports whether a has to be saved.
 func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[string]bool, now time.Time) (changed bool) {
-	at := versionOf(s)
+	at, v := versionOf(s), replica.View{State: s, CaughtUp: w.Complete}
 	if at.Cluster != "" && a.Version.Cluster != "" && at.Cluster != a.Version.Cluster {
 		*a = applied{Removed: a.removedAfter(nil, nil)}
 	}
-	policy, frozen := a.policy(s, w.Complete)
+	policy, frozen := a.policy(v)
 	policy.IPv6 = w.IPv6
 	w.Peers, w.Encrypt, w.Router = policy.Peers(s, cfg.Self), policy.Encrypt, netip.Addr{}
 	if !policy.Encrypt {
@@ -116,7 +117,7 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 		case !known || peer.Quarantined:
 		case !frozen:
 			p.apply(peer)
-		case at.before(a.Version) || plain(peer.Path) && !plain(p.Path):
+		case !v.Overrules(a.Version.position()) || plain(peer.Path) && !plain(p.Path):
 			a.restorePath(w, peer, p)
 		}
 	}
@@ -234,7 +235,7 @@ func (a *applied) tunnelOnly(now time.Time) TunnelOnly {
 	return out
 }
 
-// Enforce passes what the last Fill has decided, or an earlier process, to apply. Calls are
+// Enforce passes what the last Advance has decided, or an earlier process, to apply. Calls are
 // serialized, so the newest decision is applied last. A failure is a finding until a later call
 // succeeds.
 func (w *Ways) Enforce(apply func(TunnelOnly) error) error {

@@ -124,7 +124,7 @@ func (h *host) run(ctx context.Context) {
 	for {
 		v := h.view()
 		lan := k.step(ctx, v)
-		interval := max(time.Until(k.next()), catchUpPause)
+		interval := max(time.Until(k.next()), minInterval)
 		if !v.published || lan != v.lan || v.link != k.link {
 			k.changing()
 			interval = applyDelay

@@ -6,6 +6,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 )
 
@@ -16,25 +17,28 @@ const (
 	leaderInterval  = 2 * time.Second
 	// applyDelay lets the other nodes apply what this one has published, before it asks them.
 	applyDelay = 100 * time.Millisecond
+	// minInterval is the least time between two checks of the LAN.
+	minInterval = 20 * time.Millisecond
 )
 
 // keepPublished publishes this node's key, address and LAN, and again whenever they change. While
 // some member is too old to know of tunnels, that is refused (ipam.Level).
 func (w *Ways) keepPublished(ctx context.Context) error {
+	if !replica.AwaitCatchUp(ctx, w.cluster) {
+		return nil
+	}
 	k := newLANKeeper(w.cfg.Self, w.cfg.Link, hostProber{w}, w.log)
 	for failures := 0; ; {
-		interval, answers := catchUpPause, w.answered
-		if w.cluster.CaughtUp() {
-			switch changed, err := w.publish(ctx, k); {
-			case err != nil:
-				w.log.Debug("the others do not know this node's tunnel yet", "err", err)
-				interval, answers = backoff.Delay(failures, publishInterval, maxPublishInterval(err)), nil
-				failures++
-			case changed:
-				interval, answers, failures = applyDelay, nil, 0
-			default:
-				interval = max(time.Until(k.next()), catchUpPause)
-			}
+		interval, answers := minInterval, w.answered
+		switch changed, err := w.publish(ctx, k); {
+		case err != nil:
+			w.log.Debug("the others do not know this node's tunnel yet", "err", err)
+			interval, answers = backoff.Delay(failures, publishInterval, maxPublishInterval(err)), nil
+			failures++
+		case changed:
+			interval, answers, failures = applyDelay, nil, 0
+		default:
+			interval = max(time.Until(k.next()), minInterval)
 		}
 		select {
 		case <-ctx.Done():

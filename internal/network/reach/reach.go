@@ -19,6 +19,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 	"stellar.io/stellar/routes/tunnel"
@@ -27,14 +28,10 @@ import (
 // KeyFile is inside the data directory.
 const KeyFile = "wireguard.key"
 
-// catchUpPause is between two checks whether the state has caught up.
-const catchUpPause = 20 * time.Millisecond
-
 // Cluster is what this package needs of the membership.
 type Cluster interface {
 	View(func(*ipam.State))
-	// CaughtUp reports whether the state is the cluster's.
-	CaughtUp() bool
+	replica.Reader
 	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
 	// DialLink fails unless the certificate of m answers at exactly this address.
 	DialLink(ctx context.Context, m ipam.Node, at netip.Addr) error
@@ -76,7 +73,7 @@ type Ways struct {
 	tunnelWake chan struct{} // capacity 1: a tunnel begins or ceases to answer
 	republish  chan struct{} // capacity 1: see Republish
 
-	deadline              *time.Timer   // fires when Fill may have another result
+	deadline              *time.Timer   // fires when Advance may have another result
 	saveWake, confirmWake chan struct{} // capacity 1
 	enforceMu             sync.Mutex    // serializes Enforce
 
@@ -190,13 +187,12 @@ func (w *Ways) Republish() { chans.Notify(w.republish) }
 // peers says whom the tunnel is to know: every member that has a key, so that a way can
 // change without a gap.
 func (w *Ways) peers() (out []tunnel.Peer, complete bool) {
-	complete = w.cluster.CaughtUp()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.cluster.View(func(s *ipam.State) {
-		policy, _ := w.applied.policy(s, complete)
+	w.cluster.Read(func(v replica.View) {
+		policy, _ := w.applied.policy(v)
 		policy.IPv6 = w.ipv6().Prefix
-		out = policy.TunnelPeers(s, w.cfg.Self)
+		out, complete = policy.TunnelPeers(v.State, w.cfg.Self), v.CaughtUp
 	})
 	w.addCandidates(out)
 	for i := range out {
@@ -222,16 +218,20 @@ func (w *Ways) aliveNodes(s *ipam.State, now time.Time) map[string]bool {
 	return alive
 }
 
-// Fill sets the peers, the router, the tunnel and the IPv6 prefix of to, whose other fields the caller has set.
+// Advance steps each peer's path, and sets all fields of to that follow from the state or the tunnel.
 // While a path changes, a peer has the path in use rather than the wanted one; see peerPath.
-func (w *Ways) Fill(to *routes.Wants) {
+func (w *Ways) Advance(to *routes.Wants) {
 	to.IPv6 = w.ipv6().Prefix
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now, changed := time.Now(), false
 	var relay ipam.Node
 	var alive map[string]bool
-	w.cluster.View(func(s *ipam.State) {
+	w.cluster.Read(func(v replica.View) {
+		s := v.State
+		_, to.Reclaim = s.Generation()
+		to.Complete = v.CaughtUp
+		to.Others, to.Own = routes.OtherNetworks(s, w.cfg.Self)
 		alive = w.aliveNodes(s, now)
 		changed = w.applied.update(to, s, w.cfg, alive, now)
 		relay, _ = s.Node(ipam.NodeID(s.Setting(ipam.SettingRelay)))

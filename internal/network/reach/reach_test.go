@@ -9,6 +9,7 @@ import (
 	"os"
 	"testing"
 
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 	"stellar.io/stellar/ipam"
@@ -16,16 +17,18 @@ import (
 	"stellar.io/stellar/routes/tunnel"
 )
 
-// replica is a Cluster that is only read. It does not change while a device runs.
-type replica struct {
+// fixedCluster is a Cluster that is only read. It does not change while a device runs.
+type fixedCluster struct {
 	Cluster
 	state    *ipam.State
 	caughtUp bool
 }
 
-func (r *replica) View(fn func(*ipam.State)) { fn(r.state) }
+func (r *fixedCluster) View(fn func(*ipam.State)) { fn(r.state) }
 
-func (r *replica) CaughtUp() bool { return r.caughtUp }
+func (r *fixedCluster) Read(fn func(replica.View)) {
+	fn(replica.View{State: r.state, CaughtUp: r.caughtUp})
+}
 
 func noError(t *testing.T, err error) {
 	t.Helper()
@@ -58,10 +61,10 @@ func runDevice(t *testing.T, host *testx.NetNS, d *tunnel.Device) (stop func()) 
 	}
 }
 
-// TestFillAfterRestart: a session that an earlier process has set up counts, whether the routes or
+// TestAdvanceAfterRestart: a session that an earlier process has set up counts, whether the routes or
 // the tunnel's peers are compared first. Otherwise the IPv6 route is deleted, and the IPv4 route
 // leaves the tunnel before the peer accepts plain packets.
-func TestFillAfterRestart(t *testing.T) {
+func TestAdvanceAfterRestart(t *testing.T) {
 	f := newFixture(t)
 	hosts := testx.NewLAN(t, 2).Hosts
 	a, b := f.tunnelEnd("a", hosts[0], "192.0.2.1", "172.16.0.1"), f.tunnelEnd("b", hosts[1], "192.0.2.2", "172.16.4.1")
@@ -80,7 +83,7 @@ func TestFillAfterRestart(t *testing.T) {
 		Self: nodeID("a"), Source: a.Address, Link: netip.MustParseAddr("192.0.2.1"), File: f.file, Tunnel: a, Logger: slog.New(slog.DiscardHandler),
 		IPv6: func() IPv6 { return IPv6{Prefix: netip.MustParsePrefix("fd00:a::/96")} },
 	}
-	start := func(r *replica) (w *Ways) {
+	start := func(r *fixedCluster) (w *Ways) {
 		noError(t, hosts[0].Do(func() (err error) {
 			w, err = New(cfg, r)
 			return errors.Join(err, w.lack)
@@ -89,15 +92,15 @@ func TestFillAfterRestart(t *testing.T) {
 		return w
 	}
 	tunnelled := func(w *Ways) error {
-		wants := routes.Wants{Complete: true, Subnet: netip.MustParsePrefix("172.16.0.0/22")}
-		w.Fill(&wants)
+		wants := routes.Wants{Subnet: netip.MustParsePrefix("172.16.0.0/22")}
+		w.Advance(&wants)
 		if p := wants.Peers[0]; p.Path != routes.Tunnel || p.IPv6.Path != routes.Tunnel {
 			return fmt.Errorf("IPv4: %s (%s), IPv6: %s (%s)", p.Path, p.Why, p.IPv6.Path, p.IPv6.Why)
 		}
 		return nil
 	}
 
-	r := &replica{state: f.state, caughtUp: true}
+	r := &fixedCluster{state: f.state, caughtUp: true}
 	w := start(r)
 	stop := runDevice(t, hosts[0], w.device)
 	wait.Until(t, "a handshake", func() error {
@@ -118,7 +121,7 @@ func TestFillAfterRestart(t *testing.T) {
 		t.Errorf("before the tunnel's first round: %v", err)
 	}
 
-	r = &replica{state: ipam.New()}
+	r = &fixedCluster{state: ipam.New()}
 	w = start(r)
 	stop = runDevice(t, hosts[0], w.device)
 	wait.Until(t, "the tunnel's first round", func() error {

@@ -13,6 +13,7 @@ import (
 
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/ping"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -31,30 +32,26 @@ const (
 // that passes packets on, until ctx ends.
 func (w *Ways) keepRouter(ctx context.Context) error {
 	told, fails := "", 0
-	for {
-		pause := catchUpPause
-		if w.cluster.CaughtUp() {
-			if err := w.nameRouter(ctx); err != nil {
-				if told != err.Error() {
-					told = err.Error()
-					w.log.Warn("cannot publish this node's router, will retry", "err", err)
-				}
+	for ok := replica.AwaitCatchUp(ctx, w.cluster); ok; {
+		if err := w.nameRouter(ctx); err != nil {
+			if told != err.Error() {
+				told = err.Error()
+				w.log.Warn("cannot publish this node's router, will retry", "err", err)
 			}
-			pause = routerPause
-			found := w.tryRouter(ctx)
-			if fails++; len(found) == 0 {
-				fails = 0
-			} else if fails < 3 {
-				found, pause = nil, routerAgain
-			}
-			w.mu.Lock()
-			w.router = found
-			w.mu.Unlock()
 		}
-		if !chans.Sleep(ctx, pause) {
-			return nil
+		pause := routerPause
+		found := w.tryRouter(ctx)
+		if fails++; len(found) == 0 {
+			fails = 0
+		} else if fails < 3 {
+			found, pause = nil, routerAgain
 		}
+		w.mu.Lock()
+		w.router = found
+		w.mu.Unlock()
+		ok = chans.Sleep(ctx, pause)
 	}
+	return nil
 }
 
 // nameRouter has the cluster's state say what the configuration says. What an operator has

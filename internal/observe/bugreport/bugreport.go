@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/netip"
 	"os"
 	"runtime"
 	"runtime/pprof"
@@ -19,13 +18,11 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/logs"
 	"stellar.io/stellar/internal/base/redact"
-	"stellar.io/stellar/internal/linux/hold"
-	"stellar.io/stellar/internal/network/networks"
+	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
 )
 
@@ -41,18 +38,7 @@ type Backend struct {
 	Fenced func() error
 	// Phase is what the node waits for.
 	Phase func() string
-	// Parts says what is missing before there are any.
-	Parts func() (*Parts, error)
-}
-
-// Parts are what a node has that holds its subnet.
-type Parts struct {
-	Cluster    string
-	Generation uint64
-	Subnet     netip.Prefix
-	Networks   *networks.Manager
-	Containerd *events.Client
-	Hold       *hold.Holder // nil: switched off
+	Parts service.Ready
 }
 
 var _ server.Debug = (*Backend)(nil)
@@ -132,7 +118,7 @@ func (b *Backend) facts(ctx context.Context) ([]byte, error) {
 	if notYet != nil {
 		return json.MarshalIndent(facts, "", "  ")
 	}
-	facts["cluster"], facts["generation"], facts["subnet"] = p.Cluster, p.Generation, p.Subnet
+	facts["cluster"], facts["generation"], facts["subnet"] = p.ClusterID(), p.Generation(), p.Subnet.Prefix
 	if pid := p.Containerd.ServerPID(); pid != 0 {
 		facts["containerdPID"] = []int{pid}
 	}

@@ -5,18 +5,14 @@ package health
 import (
 	"context"
 	"fmt"
-	"net/netip"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/cluster"
-	"stellar.io/stellar/internal/linux/hold"
 	"stellar.io/stellar/internal/network/networks"
-	"stellar.io/stellar/netsetup"
-	"stellar.io/stellar/routes"
+	"stellar.io/stellar/internal/service"
 )
 
 // Mode is the check that says how containers are attached.
@@ -25,44 +21,27 @@ const Mode = "mode"
 // fullAt is the share of a subnet in use at which a person should know.
 const fullAt = 0.9
 
-// Parts are what a node has that holds its subnet.
-type Parts struct {
-	*cluster.Member
-	Agent  *agent.Agent
-	Hold   *hold.Holder // nil: switched off
-	Routes *routes.Manager
-	// Usage counts the addresses of the node's subnets, the default network's first.
-	Usage func() []networks.Usage
-	Mode  api.Check
-	// Tunnels says what keeps packets from nodes on other links, and whether the cluster has
-	// encrypt=always.
-	Tunnels func() (found []cause.Finding, encrypt bool)
-	// Networks returns a check for each problem of the named networks and of the host's names.
-	Networks func() []api.Check
-	// DNS says whether names are answered.
-	DNS func(context.Context) api.Check
-	// IPv6 is the prefix that the node is to have, zero for none; HostIPv6 is how far it has it.
-	IPv6     netip.Prefix
-	HostIPv6 netsetup.IPv6Status
-}
-
 // Backend answers Status of server.Agent.
 type Backend struct {
 	// Node is its name.
-	Node string
-	// Parts returns nil before the node holds its subnet, and what is waited for.
-	Parts func() (*Parts, string)
+	Node  string
+	Parts service.Ready
+	// Phase is what the node waits for.
+	Phase func() string
 	// Router returns the parts of an infrastructure router; nil: it is none, or has not joined.
 	Router func() *Router
 	// Early reports what can be said before there are parts.
 	Early func(add func(name string, state api.CheckState, reason string))
+	// Mode, HostNames and DNS are the node's own checks. They are called once there are parts.
+	Mode      func() api.Check
+	HostNames func() []api.Check
+	DNS       func(context.Context) api.Check
 }
 
 type addCheck = func(name string, state api.CheckState, reason string)
 
 // Status implements server.Agent.
 func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
-	p, phase := b.Parts()
 	r := api.StatusReport{Node: b.Node}
 	add := func(name string, state api.CheckState, reason string) {
 		if reason == "" && state != api.OK {
@@ -75,31 +54,32 @@ func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 		router.status(add)
 		return r, nil
 	}
-	if p == nil {
-		add(api.CheckReady, api.Warn, phase)
+	p, notReady := b.Parts()
+	if notReady != nil {
+		add(api.CheckReady, api.Warn, b.Phase())
 		add(api.CheckLeader, api.Warn, "no leader yet: the node is not up")
 		b.Early(add)
 		return r, nil
 	}
 	r.Cluster = p.ClusterID()
-	p.checkContainerd(add)
-	p.checkHold(add)
+	checkContainerd(p, add)
+	checkHold(p, add)
 	p.Report(ctx, add)
-	checkAddresses(p.Usage(), add)
-	add(p.Mode.Name, p.Mode.State, p.Mode.Reason)
-	p.checkEndpoints(add)
-	p.checkNetwork(add)
-	if r.IPv6Prefix = p.IPv6; p.IPv6.IsValid() {
-		checkIPv6(p.IPv6, p.HostIPv6, p.Routes.Status(), add)
+	checkAddresses(p.Networks.Usage(), add)
+	r.Checks = append(r.Checks, b.Mode())
+	checkEndpoints(p, add)
+	checkNetwork(p, add)
+	if r.IPv6Prefix = p.Networks.IPv6(); r.IPv6Prefix.IsValid() {
+		checkIPv6(r.IPv6Prefix, p.Net.IPv6(), p.Routes.Status(), add)
 	}
-	r.Checks = append(r.Checks, p.Networks()...)
-	dns := p.DNS(ctx)
+	r.Checks = slices.Concat(r.Checks, p.Networks.Checks(), b.HostNames())
+	dns := b.DNS(ctx)
 	add(dns.Name, dns.State, dns.Reason)
 	return r, nil
 }
 
 // checkContainerd: it is connected, and the first round over its containers is over.
-func (p *Parts) checkContainerd(add addCheck) {
+func checkContainerd(p *service.Parts, add addCheck) {
 	up, changed, err := p.Agent.Containerd()
 	since := time.Since(changed).Round(time.Second)
 	switch {
@@ -121,7 +101,7 @@ func (p *Parts) checkContainerd(add addCheck) {
 }
 
 // checkHold: programs can be kept until their networks are up.
-func (p *Parts) checkHold(add addCheck) {
+func checkHold(p *service.Parts, add addCheck) {
 	if p.Hold == nil {
 		add("hold", api.OK, "switched off: a program may start before its network is up")
 		return
@@ -170,7 +150,7 @@ func checkAddresses(all []networks.Usage, add addCheck) {
 	add("addresses", state, text)
 }
 
-func (p *Parts) checkEndpoints(add addCheck) {
+func checkEndpoints(p *service.Parts, add addCheck) {
 	count := map[agent.State]int{}
 	for _, e := range p.Agent.Endpoints() {
 		count[e.State]++
@@ -184,8 +164,9 @@ func (p *Parts) checkEndpoints(add addCheck) {
 	add("endpoints", api.Warn, fmt.Sprintf("%s, %d rejected, %d retrying (stellar endpoint ls -o wide)", text, count[agent.StateRejected], count[agent.StateRetrying]))
 }
 
-func (p *Parts) checkNetwork(add addCheck) {
-	found, encrypt := p.Tunnels()
+func checkNetwork(p *service.Parts, add addCheck) {
+	w := p.Routes.Wants()
+	found, encrypt := p.Ways.Findings(w.Peers, p.Monitored()), w.Encrypt
 	problem := ""
 	if len(found) > 0 {
 		problem = found[0].Message + " (`stellar check` says what to do)"

@@ -15,7 +15,7 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/ula"
-	"stellar.io/stellar/internal/network/networks"
+	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/internal/service/endpoints"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -24,22 +24,10 @@ import (
 // ProbeNetwork is the CNI network name reserved for the endpoints of `stellar connectivity test`.
 const ProbeNetwork = "stellar-connectivity-test"
 
-// Parts are what a node has that holds its subnet.
-type Parts struct {
-	Agent *agent.Agent
-	// NetworkOf returns the network of one of this node's addresses.
-	NetworkOf func(netip.Addr) networks.Network
-	MTU       func() int   // that of the node's containers
-	Barred    func() error // why the node attaches nothing new; nil: it does
-	// Resolver returns the DNS servers and search domains of a network's containers.
-	Resolver func(network string) (servers []netip.Addr, search []string)
-}
-
 // Backend implements server.Attachments.
 type Backend struct {
-	Name string // the node's
-	// Parts says what is missing before there are any.
-	Parts func() (*Parts, error)
+	Name  string // the node's
+	Parts service.Ready
 }
 
 var _ server.Attachments = (*Backend)(nil)
@@ -103,7 +91,7 @@ func (b *Backend) AddAttachment(ctx context.Context, s api.AttachmentSpec) (api.
 	if err != nil {
 		return api.AttachmentResult{}, attachmentError(err)
 	}
-	n := p.NetworkOf(e.Address)
+	n := p.Networks.Of(e.Address)
 	out := api.AttachmentResult{
 		Address: netip.PrefixFrom(e.Address, n.Subnet.Prefix.Bits()), Gateway: n.Gateway(),
 		Network: n.Prefix, Subnet: n.Subnet.Prefix,
@@ -120,7 +108,7 @@ func (b *Backend) AddAttachment(ctx context.Context, s api.AttachmentSpec) (api.
 	}
 	out.MAC, out.HostIfname, out.Ifname, out.DefaultRoute, out.MTU = e.MAC, e.HostIfname, e.Ifname, e.DefaultRoute, e.MTU
 	if out.MTU == 0 {
-		out.MTU = p.MTU()
+		out.MTU = p.Net.MTU()
 	}
 	if a := e.IPv6Address; a.IsValid() {
 		out.IPv6Address, out.IPv6Network = netip.PrefixFrom(a, a.BitLen()), netip.PrefixFrom(a, ula.Bits).Masked()

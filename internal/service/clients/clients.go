@@ -21,6 +21,7 @@ import (
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 	"stellar.io/stellar/routes"
@@ -38,7 +39,7 @@ const (
 type Cluster interface {
 	membership.Peers
 	View(func(*ipam.State))
-	CaughtUp() bool
+	replica.Reader
 	Propose(ctx context.Context, c ipam.Command, more ...ipam.Command) error
 }
 
@@ -92,7 +93,7 @@ func (b *Backend) Run(ctx context.Context) error {
 		case <-b.kick:
 		case <-time.After(settleEvery):
 		}
-		if p, err := b.parts(); err == nil && p.Cluster.CaughtUp() {
+		if p, err := b.parts(); err == nil {
 			b.settle(ctx, p)
 		}
 	}
@@ -107,9 +108,12 @@ func (b *Backend) settle(ctx context.Context, p *Parts) {
 		if l.Owner.Kind != ipam.OwnerClient {
 			continue
 		}
-		exists := false
-		p.Cluster.View(func(s *ipam.State) { _, _, exists = s.Client(l.Owner.ID) })
-		if !exists {
+		gone := false
+		p.Cluster.Read(func(v replica.View) {
+			_, _, exists := v.Client(l.Owner.ID)
+			gone = v.CaughtUp && !exists
+		})
+		if gone {
 			_ = p.Leases.Release(ctx, l.Owner)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 	"stellar.io/stellar/routes"
@@ -53,8 +54,8 @@ func newBed(t *testing.T) *bed {
 	return b
 }
 
-func (b *bed) View(read func(*ipam.State)) { read(b.state) }
-func (b *bed) CaughtUp() bool              { return true }
+func (b *bed) View(read func(*ipam.State))  { read(b.state) }
+func (b *bed) Read(read func(replica.View)) { read(replica.View{State: b.state, CaughtUp: true}) }
 func (b *bed) EachPeer(fn func(ipam.Node)) {
 	for n := range b.state.Nodes() {
 		if n.ID != id("a") {

@@ -6,7 +6,6 @@ package endpoints
 import (
 	"cmp"
 	"context"
-	"net/netip"
 	"slices"
 
 	"stellar.io/stellar/agent"
@@ -17,44 +16,15 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/network/dns"
-	"stellar.io/stellar/internal/network/networks"
+	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
-	"stellar.io/stellar/raftstore/holder"
 )
-
-// Cluster is the replicated state, and the way to the other nodes.
-type Cluster interface {
-	membership.Peers
-	View(func(*ipam.State))
-}
-
-// Kernel is what containers are attached to.
-type Kernel interface {
-	// Ensure puts it right.
-	Ensure(ctx context.Context) error
-}
-
-// Leases has the addresses of this node.
-type Leases interface {
-	Lookup(o ipam.Owner) (holder.Lease, bool)
-}
-
-// Parts are what a node has that holds its subnet.
-type Parts struct {
-	Cluster
-	Agent  *agent.Agent
-	Leases Leases
-	Kernel Kernel
-	// NetworkOf returns the network of one of this node's addresses.
-	NetworkOf func(netip.Addr) networks.Network
-}
 
 // Backend implements server.Endpoints, and ClusterEndpoints of web.Source.
 type Backend struct {
-	ID   ipam.NodeID // this node's
-	Name string
-	// Parts says what is missing before there are any.
-	Parts func() (*Parts, error)
+	ID    ipam.NodeID // this node's
+	Name  string
+	Parts service.Ready
 }
 
 var _ server.Endpoints = (*Backend)(nil)
@@ -134,7 +104,7 @@ func (b *Backend) Endpoint(_ context.Context, ref api.EndpointRef) (api.Endpoint
 	if !ok {
 		return api.EndpointDetail{}, api.Errorf(api.CodeNotFound, "no endpoint of container %s", ref)
 	}
-	n := p.NetworkOf(e.Address)
+	n := p.Networks.Of(e.Address)
 	d := api.EndpointDetail{
 		Endpoint: Describe(b.Name, e), Created: e.Created, PID: e.PID, NetNS: e.NetNS, Subnet: n.Subnet.Prefix, Gateway: n.Gateway(),
 		DefaultRoute: e.DefaultRoute, MTU: e.MTU, Hostname: e.Hostname, Strict: e.Strict,
@@ -146,7 +116,7 @@ func (b *Backend) Endpoint(_ context.Context, ref api.EndpointRef) (api.Endpoint
 	for _, ph := range e.Phases {
 		d.Phases = append(d.Phases, api.Phase{Name: ph.Name, Duration: ph.Duration})
 	}
-	if held, ok := p.Leases.Lookup(e.Owner); ok {
+	if held, ok := p.Networks.Lookup(e.Owner); ok {
 		d.Static, d.Provisional = held.Static, held.Provisional
 		d.LeaseState = api.AddressBound
 		if held.Attached {
@@ -179,7 +149,7 @@ func (b *Backend) RepairEndpoint(ctx context.Context, ref api.EndpointRef) (api.
 	if err != nil {
 		return api.Repair{}, err
 	}
-	if err := p.Kernel.Ensure(ctx); err != nil {
+	if err := p.Net.Ensure(ctx); err != nil {
 		return api.Repair{}, err
 	}
 	key := events.Key{Namespace: ref.Namespace, ID: ref.Container}

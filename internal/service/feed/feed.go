@@ -12,8 +12,8 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
 )
 
@@ -28,26 +28,11 @@ const (
 // source sends the events of one node, as server.Agent's Events.
 type source func(ctx context.Context, q api.EventQuery, send func(api.Event) error) error
 
-// Cluster are the nodes.
-type Cluster interface {
-	NameOf(id ipam.NodeID) string
-	// Relay returns a client that asks another node, which was seen to answer.
-	Relay(ctx context.Context, id ipam.NodeID, address string) (*client.Client, error)
-	View(func(*ipam.State))
-}
-
-// Parts are what a node has that holds its subnet.
-type Parts struct {
-	Cluster
-	Agent *agent.Agent
-}
-
 // Backend answers Events of server.Agent.
 type Backend struct {
-	ID   ipam.NodeID // this node's
-	Name string
-	// Parts says what is missing before there are any.
-	Parts func() (*Parts, error)
+	ID    ipam.NodeID // this node's
+	Name  string
+	Parts service.Ready
 }
 
 // Events implements server.Agent.
@@ -65,7 +50,7 @@ func (b *Backend) Events(ctx context.Context, q api.EventQuery, send func(api.Ev
 	for _, node := range nodes {
 		id, name, from := ipam.NodeID(node), b.Name, b.own(p.Agent)
 		if id != b.ID {
-			name, from = p.NameOf(id), p.other(id)
+			name, from = p.NameOf(id), other(p, id)
 		}
 		if len(nodes) == 1 {
 			return from(ctx, q, send)
@@ -84,7 +69,7 @@ func (b *Backend) own(a *agent.Agent) source {
 }
 
 // other reads another node's events through the cluster.
-func (p *Parts) other(id ipam.NodeID) source {
+func other(p *service.Parts, id ipam.NodeID) source {
 	return func(ctx context.Context, q api.EventQuery, send func(api.Event) error) error {
 		var node ipam.Node
 		p.View(func(s *ipam.State) { node, _ = s.Node(id) })
