@@ -184,6 +184,7 @@ type Endpoint struct {
 	Hostname     string
 	Service      string // the name that it shares with others, by label
 	Ready        uint16 // it is ready while this port of TCP takes connections; 0: always
+	HealthCheck  bool   // Docker runs a health check in it
 	Reason       string
 	Since        time.Time // when State was reached
 	Created      time.Time // the container's creation time

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/netip"
 	"slices"
@@ -89,7 +90,8 @@ func chosen(c *events.Container) choice {
 func chosenInDocker(c *events.Container) choice {
 	d := c.Docker
 	ch := choice{
-		Docker: d, UserRoot: c.UserRoot, OwnResolver: d.OwnServers, networkOf: d.NetworkOf, declined: c.Annotations[labels.DNS] == "false",
+		Docker: d, UserRoot: c.UserRoot, OwnResolver: d.OwnServers, networkOf: d.NetworkOf,
+		declined:         cmp.Or(labels.OfUser(c, labels.Trust{Prior: true}, labels.DNS), c.Annotations[labels.DNS]) == "false",
 		ClientResolvConf: d.ResolvConf, ClientHosts: d.Hosts && !d.Networked && d.NetworkOf == "",
 	}
 	ch.addFlags(d.Search, d.Options, d.ExtraHosts)

@@ -60,7 +60,7 @@ func unattachable(c *events.Container) *labels.RejectError {
 // requestsFor returns the container's requests. Those of a former container with this id are void.
 func (in *inspector) requestsFor(c *events.Container) (list requestList) {
 	for _, r := range in.agent.requests.of(in.c.subject) {
-		if r.Created == c.Created.UnixNano() {
+		if r.isFor(c.Created.UnixNano()) {
 			list = append(list, r)
 		} else if r.Created < c.Created.UnixNano() {
 			if err := in.agent.requests.dropOne(r); err != nil {

@@ -28,7 +28,7 @@ func (a *Agent) Attach(ctx context.Context, r Request) (Endpoint, error) {
 	if err != nil {
 		return Endpoint{}, err
 	}
-	r.Created = c.Created.UnixNano()
+	r.setContainer(&c)
 	return a.request(ctx, r, recordChanged, upOrBound(r.Ifname))
 }
 
@@ -53,7 +53,8 @@ func (a *Agent) DetachNetwork(ctx context.Context, key events.Key, network strin
 	if refused := a.refusalOf(s); refused != nil && network != "" {
 		return labels.Reject(refused.Code, "%s; correct that first, or detach all of its networks", refused.Reason)
 	}
-	off := Request{Source: SourceManual, Key: key, Created: c.Created.UnixNano(), Realm: network, Down: true}
+	off := Request{Source: SourceManual, Key: key, Realm: network, Down: true}
+	off.setContainer(&c)
 	replaced := a.enlist(&off)
 	if err := <-a.requests.put(off); err != nil { // first: no pass may find the labels alone
 		return err
@@ -111,7 +112,7 @@ func (a *Agent) request(ctx context.Context, r Request, change func(*hint), done
 
 // storedBeside returns the stored requests of r's container or attachment.
 func (a *Agent) storedBeside(r *Request) requestList {
-	return slices.DeleteFunc(a.requests.of(r.subject()), func(o Request) bool { return o.Created != r.Created }).sorted()
+	return slices.DeleteFunc(a.requests.of(r.subject()), func(o Request) bool { return !o.isFor(r.Created) }).sorted()
 }
 
 // enlist gives r its Seq, and returns the stored requests that it replaces. It takes the place of

@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/base/publish"
 )
@@ -35,6 +36,9 @@ type Request struct {
 	// attachment is the client's own, named by Network, ContainerID and Ifname.
 	Key     events.Key `json:"key"`
 	Created int64      `json:"created,omitempty"` // as in ipam.Owner
+	// DockerDir is the directory of a Docker container. The request lasts as long as that does, whatever
+	// Created says: Docker creates containerd's record anew for each start.
+	DockerDir string `json:"dockerDir,omitempty"`
 
 	Network     string `json:"network,omitempty"` // name of the CNI network
 	ContainerID string `json:"containerID,omitempty"`
@@ -73,6 +77,21 @@ func (r *Request) subject() subject {
 		return subject{Key: r.Key}
 	}
 	return subject{Key: events.Key{Namespace: r.Network, ID: r.ContainerID}, Ifname: r.Ifname}
+}
+
+// isFor reports whether the request is for the container with its Key that was created then.
+func (r *Request) isFor(created int64) bool { return r.Created == created || r.DockerDir != "" }
+
+// setContainer ties the request to c.
+func (r *Request) setContainer(c *events.Container) {
+	if r.Created = c.Created.UnixNano(); c.Docker != nil {
+		r.DockerDir = c.Docker.Dir
+	}
+}
+
+// outlivesRecord reports whether the request's container still exists in Docker.
+func (r *Request) outlivesRecord() bool {
+	return r.DockerDir != "" && !dockerstate.Removed(r.DockerDir)
 }
 
 // off reports whether the request keeps the container out of its network, or out of all.
@@ -115,6 +134,10 @@ func (s *requests) load() error {
 		var r Request
 		if err := atomicfile.ReadJSON(filepath.Join(s.dir, e.Name()), &r); err != nil {
 			return err
+		}
+		if r.DockerDir != "" && !r.outlivesRecord() { // `docker rm` of a stopped container causes no event
+			_ = s.unlink(r) // the next agent tries again
+			continue
 		}
 		if r.Boot != "" && s.boot != "" && r.Boot != s.boot {
 			r.NetNS, r.Boot = "", "" // the namespace went with the earlier boot
@@ -206,9 +229,12 @@ func (s *requests) write(r Request) error {
 	return err
 }
 
-// drop deletes the requests of a subject, as dropOne does.
+// drop deletes the requests of a subject that containerd no longer has, as dropOne does.
 func (s *requests) drop(of subject) error {
 	for _, r := range s.of(of) {
+		if r.outlivesRecord() {
+			continue
+		}
 		if err := s.dropOne(r); err != nil {
 			return err
 		}

@@ -22,7 +22,7 @@ func (rep *reporter) describe(rec *record) Endpoint {
 	e := Endpoint{
 		Key: rep.c.Key, Owner: rec.owner, Created: rep.c.shared.created, PID: rep.c.shared.taskPID, Grade: rec.grade, Phases: rec.phases, Reason: rec.warning,
 		Name: rep.c.shared.name, Ports: rec.published.ports, ResolvConf: rep.c.shared.resolvConf, Position: rec.role.position, Multihomed: rec.role.multihomed,
-		Strict: rec.strict(), Down: rec.down(),
+		Strict: rec.strict(), Down: rec.down(), HealthCheck: rep.c.choice.Docker != nil && rep.c.choice.Docker.HealthCheck,
 	}
 	if rec.published.refused != nil {
 		e.Reason = cmp.Or(e.Reason, rec.published.refused.Reason)

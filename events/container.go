@@ -83,6 +83,7 @@ type Container struct {
 	// Image is the image's name in containerd; empty with --rootfs.
 	Image string
 	// Labels are the record's, the image's merged in by the client; see Config.KeepLabel.
+	// Look adds Stellar's labels of a Docker container, which dockerd keeps to itself.
 	Labels map[string]string
 	// Runtime is the runtime's name, such as io.containerd.runc.v2.
 	Runtime string

@@ -6,8 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"strconv"
 
 	containersapi "github.com/containerd/containerd/api/services/containers/v1"
+	imagesapi "github.com/containerd/containerd/api/services/images/v1"
 
 	"stellar.io/stellar/internal/base/dockerstate"
 )
@@ -17,7 +20,7 @@ const dockerBundle = "com.docker/engine.bundle.path"
 
 // readDocker fills in Docker for a record of dockerd. The label alone proves nothing, since ctr
 // copies an image's: the spec must mount Docker's files too.
-func (c *Client) readDocker(ctr *Container, r *containersapi.Container) {
+func (c *Client) readDocker(ctx context.Context, ctr *Container, r *containersapi.Container) {
 	var s spec
 	if _, ok := r.GetLabels()[dockerBundle]; !ok || json.Unmarshal(r.GetSpec().GetValue(), &s) != nil {
 		return
@@ -28,11 +31,37 @@ func (c *Client) readDocker(ctr *Container, r *containersapi.Container) {
 			mounts.Hostname = m.Source
 		}
 	}
-	ctr.Docker = c.docker.Read(ctr.ID, mounts)
-	ctr.CNI = ctr.CNI || ctr.Docker != nil && ctr.Docker.Networked
+	d := c.docker.Read(ctr.ID, mounts, func(digest string, container map[string]string) (map[string]string, error) {
+		return c.dockerImageLabels(ctx, digest, container)
+	})
+	if d == nil {
+		return
+	}
+	ctr.Docker, ctr.CNI = d, ctr.CNI || d.Networked
+	ctr.HasImage, ctr.ImageLabels, ctr.ImageKnown = true, d.ImageLabels, d.ImageKnown
+	labels := make(map[string]string, len(ctr.Labels)+len(d.Labels))
+	maps.Copy(labels, ctr.Labels)
+	maps.Copy(labels, d.Labels)
+	ctr.Labels = labels
 }
 
-// DockerContainers returns the records in Docker's namespace with their specs, without images and
+// dockerImageLabels implements dockerstate.ImageStore. The image's name may have moved on to a newer one.
+func (c *Client) dockerImageLabels(ctx context.Context, digest string, container map[string]string) (map[string]string, error) {
+	resp, err := c.images.List(ctx, &imagesapi.ListImagesRequest{Filters: []string{"target.digest==" + strconv.Quote(digest)}})
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.GetImages()) == 0 {
+		return nil, dockerstate.ErrNoImage
+	}
+	sets, err := c.readImage(ctx, dockerstate.Namespace, resp.GetImages()[0].GetName())
+	if err != nil {
+		return nil, err
+	}
+	return sets.merge(container), nil
+}
+
+// DockerContainers returns the records in Docker's namespace with their specs, without
 // tasks, even if that namespace is ignored. dockerd has records of its running containers only.
 func (c *Client) DockerContainers(ctx context.Context) ([]Container, error) {
 	ctx, cancel := context.WithTimeout(inNamespace(ctx, dockerstate.Namespace), c.cfg.CallTimeout)
@@ -42,7 +71,7 @@ func (c *Client) DockerContainers(ctx context.Context) ([]Container, error) {
 	for err == nil {
 		var msg *containersapi.ListContainerMessage
 		if msg, err = stream.Recv(); err == nil {
-			all = append(all, c.withSpec(dockerstate.Namespace, msg.GetContainer()))
+			all = append(all, c.withSpec(ctx, dockerstate.Namespace, msg.GetContainer()))
 		}
 	}
 	if !errors.Is(err, io.EOF) {

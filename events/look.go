@@ -57,7 +57,7 @@ func (c *Client) LookRecord(ctx context.Context, key Key) (Container, error) {
 
 func (c *Client) recordAndImage(ctx context.Context, key Key) (Container, error) {
 	ctr, err := c.record(ctx, key)
-	if err == nil && ctr.HasImage {
+	if err == nil && ctr.HasImage && ctr.Docker == nil {
 		ctr.ImageLabels, ctr.ImageKnown, ctr.ImageLimit = c.imageLabels(ctx, &ctr)
 	}
 	return ctr, err
@@ -84,11 +84,11 @@ func (c *Client) record(ctx context.Context, key Key) (Container, error) {
 	if resp.GetContainer().GetID() != key.ID {
 		return Container{}, fmt.Errorf("inspect %s: containerd returned container %q", key, resp.GetContainer().GetID())
 	}
-	return c.withSpec(key.Namespace, resp.GetContainer()), nil
+	return c.withSpec(ctx, key.Namespace, resp.GetContainer()), nil
 }
 
 // withSpec is fromRecord with what the spec says.
-func (c *Client) withSpec(ns string, r *containersapi.Container) Container {
+func (c *Client) withSpec(ctx context.Context, ns string, r *containersapi.Container) Container {
 	ctr := c.fromRecord(ns, r)
 	ctr.HasImage = ctr.Image != ""
 	ctr.UserRoot = r.GetSnapshotKey() == ""
@@ -96,7 +96,7 @@ func (c *Client) withSpec(ns string, r *containersapi.Container) Container {
 		ctr.UserRoot = true
 		c.log.Debug("spec could not be read", "container", ctr.Key.String(), "error", err)
 	}
-	c.readDocker(&ctr, r)
+	c.readDocker(ctx, &ctr, r)
 	return ctr
 }
 

@@ -1,6 +1,7 @@
 package labels
 
 import (
+	"errors"
 	"maps"
 	"strings"
 	"testing"
@@ -49,6 +50,37 @@ func TestDockerNames(t *testing.T) {
 		}
 		if d := cmp.Diff(tt.want, names{w.Hostname, w.Service, w.Project, w.Names}); d != "" {
 			t.Errorf("%s (-want +got):\n%s", tt.name, d)
+		}
+	}
+}
+
+func TestDockerLabels(t *testing.T) {
+	t.Parallel()
+	type m = map[string]string
+	for _, tt := range []struct {
+		name                       string
+		labels, image, annotations m
+		want                       string // network and host name, or the code of the rejection
+	}{
+		{"the user's", m{Network: "true", Hostname: "web"}, m{}, nil, "default web"},
+		{"the image's name", m{Network: "true", Hostname: "db"}, m{Hostname: "db"}, nil, "default own"},
+		{"the image's name, beside an annotation", m{Hostname: "db"}, m{Hostname: "db"}, m{Network: "true"}, "default own"},
+		{"the image's network", m{Network: "true"}, m{Network: "true"}, nil, "image-label"},
+		{"an unreadable image", m{Network: "true"}, nil, nil, "image-unreadable"},
+	} {
+		c := events.Container{
+			Key: events.Key{Namespace: "moby", ID: "id"}, Docker: &dockerstate.Container{Name: "own"},
+			Labels: tt.labels, HasImage: true, ImageKnown: tt.image != nil, ImageLabels: tt.image, Annotations: tt.annotations,
+		}
+		got := ""
+		w, err := Parse(&c, Trust{}, []string{"default"})
+		if rejected, ok := errors.AsType[*RejectError](err); ok {
+			got = rejected.Code
+		} else if w != nil {
+			got = w.Network + " " + w.Hostname
+		}
+		if got != tt.want {
+			t.Errorf("%s: got %q (%v), want %q", tt.name, got, err, tt.want)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/base/publish"
 )
 
@@ -44,7 +45,8 @@ const (
 
 // Matters reports whether a label, a container's or its image's, matters here.
 func Matters(key string) bool {
-	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlPrefix) || key == composeService || key == composeProject
+	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlPrefix) || key == composeService || key == composeProject ||
+		dockerstate.Matters(key)
 }
 
 // Wish is what a container asks for: its trusted labels and annotations, parsed.

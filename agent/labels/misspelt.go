@@ -22,7 +22,7 @@ func Misspelt(c *events.Container, t Trust) *RejectError {
 		return nil
 	}
 	settings.dropImage()
-	if strings.HasPrefix(c.Labels[nerdctlNetworks], `["container:`) {
+	if strings.HasPrefix(c.Labels[nerdctlNetworks], `["container:`) || c.Docker != nil && c.Docker.NetworkOf != "" {
 		delete(settings, DNS) // it gets the files of the container whose network it joins
 	}
 	typed := slices.Sorted(maps.Keys(settings))
@@ -31,7 +31,7 @@ func Misspelt(c *events.Container, t Trust) *RejectError {
 			return unknownKey(key)
 		}
 	}
-	if len(typed) == 0 || c.CNI {
+	if len(typed) == 0 || c.CNI && c.Docker == nil {
 		return nil // with CNI the request may be on its way
 	}
 	return Reject("label", "%s does nothing without %s=true (containerd drops a label without a value)", typed[0], Network)

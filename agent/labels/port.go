@@ -37,16 +37,12 @@ func (w *Wish) addPorts(c *events.Container, t Trust) *RejectError {
 }
 
 // addExposed adds a dynamic mapping for each exposed TCP or UDP port that has no mapping yet.
-// nerdctl lists those of the image and of --expose in a label.
 func (w *Wish) addExposed(c *events.Container, t Trust) *RejectError {
-	if OfUser(c, t, nerdctlNetworks) == "" {
-		return Reject("label", "%s needs nerdctl: list the ports in %s, such as 80,443", PublishAll, Publish)
+	exposed, refused := exposedPorts(c, t)
+	if refused != nil {
+		return refused
 	}
-	var exposed map[string]struct{}
-	if err := json.Unmarshal([]byte(cmp.Or(OfUser(c, t, nerdctlExposed), "{}")), &exposed); err != nil {
-		return Reject("publish", "the container's exposed ports cannot be read")
-	}
-	for _, text := range slices.Sorted(maps.Keys(exposed)) {
+	for _, text := range exposed {
 		if strings.HasSuffix(text, "/sctp") {
 			continue
 		}
@@ -63,6 +59,21 @@ func (w *Wish) addExposed(c *events.Container, t Trust) *RejectError {
 		}
 	}
 	return nil
+}
+
+// exposedPorts returns the ports of the image's EXPOSE and of --expose, sorted.
+func exposedPorts(c *events.Container, t Trust) ([]string, *RejectError) {
+	if c.Docker != nil {
+		return c.Docker.ExposedPorts, nil
+	}
+	if OfUser(c, t, nerdctlNetworks) == "" {
+		return nil, Reject("label", "%s needs nerdctl or Docker: list the ports in %s, such as 80,443", PublishAll, Publish)
+	}
+	var exposed map[string]struct{}
+	if err := json.Unmarshal([]byte(cmp.Or(OfUser(c, t, nerdctlExposed), "{}")), &exposed); err != nil {
+		return nil, Reject("publish", "the container's exposed ports cannot be read")
+	}
+	return slices.Sorted(maps.Keys(exposed)), nil
 }
 
 // addMappings adds the ports of `-p` of a container whose only network is ours: under --net none

@@ -87,8 +87,10 @@ func trustedSettings(c *events.Container, t Trust) (settings, error) {
 	if !out.wantNetwork() {
 		return out, nil
 	}
-	if unread && out[Network].source != sourceImage {
-		out.dropImage() // labels that cannot be checked are ignored
+	// Labels that cannot be checked are ignored. So are those of a Docker image: earlier releases
+	// did not read them, and attached such containers.
+	if (unread || c.Docker != nil) && out[Network].source != sourceImage {
+		out.dropImage()
 		return out, nil
 	}
 	for _, key := range slices.Sorted(maps.Keys(out)) {

@@ -1,10 +1,11 @@
 // Package dockerstate reads what a user told Docker about a container. dockerd passes containerd
 // only the OCI spec: the name, the labels and the DNS settings stay in two JSON files in the
 // container's directory. Docker's API is no alternative, because it answers for a container only
-// after the start that the agent is holding up.
+// after the start that the agent is holding up. Only the health status comes from the API.
 package dockerstate
 
 import (
+	"errors"
 	"net/netip"
 	"path/filepath"
 	"regexp"
@@ -21,6 +22,8 @@ var EmbeddedResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 // Container is what Docker knows about a container. It is immutable.
 type Container struct {
 	ID string
+	// Dir is its directory, which exists until `docker rm`. containerd's record ends with each stop.
+	Dir string
 	// NetworkOf is the id of --network container:ID.
 	NetworkOf string
 	// ResolvConf and Hosts: Docker mounts a file of its own there, not one of the user's.
@@ -29,8 +32,16 @@ type Container struct {
 	Err error
 
 	Name, Domainname string
+	// Labels are those below stellar.io/ that have a value. Docker has merged the image's into them.
+	Labels map[string]string
+	// ImageLabels are valid if ImageKnown. The image is read only where a label depends on it.
+	ImageLabels map[string]string
+	ImageKnown  bool
 	// Service and Project are compose's, and never the image's.
 	Service, Project string
+	HealthCheck      bool
+	ExposedPorts     []string // such as 80/tcp, sorted
+	Networks         []string // the user-defined ones, sorted
 	// Networked: Docker gives it an interface, which has the default route.
 	Networked bool
 	// PeerNames are the names and aliases of all containers on its user-defined networks, stopped
@@ -43,20 +54,37 @@ type Container struct {
 	ExtraHosts      []string // --add-host, as NAME:ADDRESS
 }
 
+// The labels of compose.
+const (
+	composeProject = "com.docker.compose.project"
+	composeService = "com.docker.compose.service"
+	composeNumber  = "com.docker.compose.container-number"
+	composeImage   = "com.docker.compose.image"
+	composeOneOff  = "com.docker.compose.oneoff"
+	composeHash    = "com.docker.compose.config-hash"
+)
+
+const labelPrefix = "stellar.io/"
+
+// Matters reports whether this package needs a label of an image.
+func Matters(key string) bool { return key == composeHash || strings.HasPrefix(key, labelPrefix) }
+
 // config is the used part of config.v2.json.
 type config struct {
-	Name   string // with a leading slash
-	Image  string // the image's digest
-	Config struct {
-		Domainname string
-		Labels     struct {
-			Project string `json:"com.docker.compose.project"`
-			Service string `json:"com.docker.compose.service"`
-			Number  string `json:"com.docker.compose.container-number"`
-			Image   string `json:"com.docker.compose.image"`
-			OneOff  string `json:"com.docker.compose.oneoff"`
-		}
+	membership
+	Image         string // the digest of the image's config, or with the containerd image store of its index
+	ImageManifest struct{ Digest string }
+	Config        struct {
+		Domainname   string
+		Labels       map[string]string
+		Healthcheck  struct{ Test []string }
+		ExposedPorts map[string]struct{}
 	}
+}
+
+// membership is the part of config.v2.json that the other containers of a network depend on.
+type membership struct {
+	Name            string // with a leading slash
 	NetworkSettings struct {
 		Networks map[string]struct{ Aliases []string }
 	}
@@ -70,26 +98,57 @@ type hostConfig struct {
 	ExtraHosts []string
 }
 
-func (c *config) name() string { return strings.TrimPrefix(c.Name, "/") }
+func (c *membership) name() string { return strings.TrimPrefix(c.Name, "/") }
 
-// compose returns the service and project of a container that compose has created. Docker merges
-// the image's labels into the container's, and `docker compose build` puts these two on the image.
-// So they count only beside something that no image can supply: its own digest, or the container's
-// name. A container of `compose run` is no replica of its service.
+// ownLabels returns Container.Labels. containerd drops a label without a value, too.
+func (c *config) ownLabels() (own map[string]string) {
+	for key, value := range c.Config.Labels {
+		if strings.HasPrefix(key, labelPrefix) && value != "" {
+			if own == nil {
+				own = map[string]string{}
+			}
+			own[key] = value
+		}
+	}
+	return own
+}
+
+// createdByCompose reports whether compose, and not the image, has set compose's labels: `docker
+// compose build` and `docker commit` put them on images. No image can supply its own digest or the
+// container's name. Failing both, the label with the service's hash must not be the image's.
+func (c *config) createdByCompose(image func() (map[string]string, error)) bool {
+	l := c.Config.Labels
+	if digest := l[composeImage]; digest != "" && (digest == c.Image || digest == c.ImageManifest.Digest) {
+		return true
+	}
+	if c.name() == l[composeProject]+"-"+l[composeService]+"-"+l[composeNumber] {
+		return true
+	}
+	if l[composeHash] == "" {
+		return false
+	}
+	labels, err := image()
+	return (err == nil || errors.Is(err, ErrNoImage)) && labels[composeHash] != l[composeHash]
+}
+
+// compose returns the service and project in the labels. A container of `compose run` is no replica
+// of its service.
 func (c *config) compose() (service, project string) {
 	l := c.Config.Labels
-	if (l.Image == "" || l.Image != c.Image) && c.name() != l.Project+"-"+l.Service+"-"+l.Number {
-		return "", ""
+	if strings.EqualFold(l[composeOneOff], "true") {
+		return "", l[composeProject]
 	}
-	if strings.EqualFold(l.OneOff, "true") {
-		return "", l.Project
-	}
-	return l.Service, l.Project
+	return l[composeService], l[composeProject]
+}
+
+func (c *config) hasHealthCheck() bool {
+	test := c.Config.Healthcheck.Test
+	return len(test) > 0 && test[0] != "NONE"
 }
 
 // networks reports whether the container has an interface of Docker's, and lists its
 // user-defined networks.
-func (c *config) networks() (networked bool, userDefined []string) {
+func (c *membership) networks() (networked bool, userDefined []string) {
 	for name := range c.NetworkSettings.Networks {
 		switch name {
 		case "none", "host":
@@ -99,11 +158,12 @@ func (c *config) networks() (networked bool, userDefined []string) {
 			networked, userDefined = true, append(userDefined, name)
 		}
 	}
+	slices.Sort(userDefined)
 	return networked, userDefined
 }
 
 // namesIn returns the names under which Docker resolves the container in any of the networks.
-func (c *config) namesIn(networks []string) (names []string) {
+func (c *membership) namesIn(networks []string) (names []string) {
 	for name, endpoint := range c.NetworkSettings.Networks {
 		if slices.Contains(networks, name) {
 			names = append(append(names, c.name()), endpoint.Aliases...)

@@ -2,8 +2,10 @@ package dockerstate
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,17 +25,18 @@ type Reader struct {
 
 type cachedConfig struct {
 	file fs.FileInfo
-	*config
+	*membership
 }
 
 // Read returns the container with this id and these mounts, or nil if they are not Docker's.
-func (r *Reader) Read(id string, m Mounts) *Container {
+func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	root, owner := m.locate()
 	if root == "" {
 		return nil
 	}
 	c := &Container{
 		ID:         id,
+		Dir:        filepath.Join(root, id),
 		ResolvConf: m.ResolvConf == filepath.Join(root, owner, "resolv.conf"),
 		Hosts:      m.Hosts == filepath.Join(root, owner, "hosts"),
 	}
@@ -42,19 +45,25 @@ func (r *Reader) Read(id string, m Mounts) *Container {
 	}
 	var conf config
 	var host hostConfig
-	if c.Err = readJSON(filepath.Join(root, id, configFile), &conf); c.Err != nil {
+	if c.Err = readJSON(filepath.Join(c.Dir, configFile), &conf); c.Err != nil {
 		return c
 	}
-	if c.Err = readJSON(filepath.Join(root, id, hostConfigFile), &host); c.Err != nil {
+	if c.Err = readJSON(filepath.Join(c.Dir, hostConfigFile), &host); c.Err != nil {
 		return c
 	}
 	c.Name, c.Domainname = conf.name(), conf.Config.Domainname
-	c.Service, c.Project = conf.compose()
+	image := sync.OnceValues(func() (map[string]string, error) { return conf.imageLabels(filepath.Dir(root), store) })
+	if c.Labels = conf.ownLabels(); c.Labels != nil {
+		labels, err := image()
+		c.ImageLabels, c.ImageKnown = labels, err == nil
+	}
+	if conf.createdByCompose(image) {
+		c.Service, c.Project = conf.compose()
+	}
+	c.HealthCheck, c.ExposedPorts = conf.hasHealthCheck(), slices.Sorted(maps.Keys(conf.Config.ExposedPorts))
 	c.OwnServers, c.Search, c.Options, c.ExtraHosts = len(host.DNS) > 0, host.DNSSearch, host.DNSOptions, host.ExtraHosts
-	var networks []string
-	c.Networked, networks = conf.networks()
-	if len(networks) > 0 {
-		c.PeerNames = r.namesIn(root, networks)
+	if c.Networked, c.Networks = conf.networks(); len(c.Networks) > 0 {
+		c.PeerNames = r.namesIn(root, c.Networks)
 	}
 	return c
 }
@@ -94,8 +103,8 @@ func readConfig(path string, cached cachedConfig) (cachedConfig, error) {
 	if old := cached.file; old != nil && os.SameFile(old, file) && old.ModTime().Equal(file.ModTime()) && old.Size() == file.Size() {
 		return cached, nil
 	}
-	read := cachedConfig{file, new(config)}
-	return read, readJSON(path, read.config)
+	read := cachedConfig{file, new(membership)}
+	return read, readJSON(path, read.membership)
 }
 
 func readJSON(path string, v any) error {
@@ -107,4 +116,12 @@ func readJSON(path string, v any) error {
 		return fmt.Errorf("parse %s: %w", path, err)
 	}
 	return nil
+}
+
+// Removed reports whether the container with this Dir is gone for certain. At boot, Docker's
+// data-root may not be mounted yet.
+func Removed(dir string) bool {
+	_, err := os.Stat(dir)
+	_, parentErr := os.Stat(filepath.Dir(dir))
+	return errors.Is(err, fs.ErrNotExist) && parentErr == nil
 }

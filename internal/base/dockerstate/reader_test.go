@@ -37,6 +37,9 @@ func (s store) mounts(id string) Mounts {
 	return Mounts{Hostname: dir + "/hostname", ResolvConf: dir + "/resolv.conf", Hosts: dir + "/hosts"}
 }
 
+// noImages is the containerd of a Docker that has its own image store.
+func noImages(string, map[string]string) (map[string]string, error) { return nil, ErrNoImage }
+
 func TestRead(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
@@ -58,7 +61,10 @@ func TestRead(t *testing.T) {
 		{"nerdctl", web, Mounts{ResolvConf: "/var/lib/nerdctl/1935db59/containers/default/" + web + "/resolv.conf"}, nil},
 		{"no mounts", web, Mounts{}, nil},
 	} {
-		if d := cmp.Diff(tt.want, new(Reader).Read(tt.id, tt.mounts)); d != "" {
+		if tt.want != nil {
+			tt.want.Dir = filepath.Join(s.root, tt.id)
+		}
+		if d := cmp.Diff(tt.want, new(Reader).Read(tt.id, tt.mounts, noImages)); d != "" {
 			t.Errorf("%s (-want +got):\n%s", tt.name, d)
 		}
 	}
@@ -68,10 +74,10 @@ func TestUnreadable(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
 	missing, broken := strings.Repeat("1", 64), s.add("2", `{"Name":"/web"}`, `{"Dns":`)
-	if c := new(Reader).Read(missing, s.mounts(missing)); !errors.Is(c.Err, fs.ErrNotExist) {
+	if c := new(Reader).Read(missing, s.mounts(missing), noImages); !errors.Is(c.Err, fs.ErrNotExist) {
 		t.Errorf("missing files: %+v", c)
 	}
-	if c := new(Reader).Read(broken, s.mounts(broken)); c.Err == nil || c.Name != "" {
+	if c := new(Reader).Read(broken, s.mounts(broken), noImages); c.Err == nil || c.Name != "" {
 		t.Errorf("a broken file: %+v", c)
 	}
 }
@@ -88,7 +94,7 @@ func TestImageChoosesNoService(t *testing.T) {
 		s := newStore(t)
 		id := s.add("1", fmt.Sprintf(`{"Name":"/%s","Image":"sha256:aa","Config":{"Labels":{%s,
 			"com.docker.compose.project":"shop","com.docker.compose.service":"db"}}}`, tt.container, tt.labels), `{}`)
-		if c := new(Reader).Read(id, s.mounts(id)); c.Err != nil || c.Project+"/"+c.Service != tt.want {
+		if c := new(Reader).Read(id, s.mounts(id), noImages); c.Err != nil || c.Project+"/"+c.Service != tt.want {
 			t.Errorf("%s: %+v, want %s", tt.name, c, tt.want)
 		}
 	}
@@ -107,7 +113,7 @@ func TestPeerNames(t *testing.T) {
 	var r Reader
 	expect := func(want ...string) {
 		t.Helper()
-		if d := cmp.Diff(want, r.Read(app, s.mounts(app)).PeerNames); d != "" {
+		if d := cmp.Diff(want, r.Read(app, s.mounts(app), noImages).PeerNames); d != "" {
 			t.Errorf("(-want +got):\n%s", d)
 		}
 	}

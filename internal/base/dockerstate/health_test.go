@@ -1,0 +1,88 @@
+package dockerstate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// TestHealthWatcher has a stand-in for Docker's API. TestDockerProject in package integration has the real one.
+func TestHealthWatcher(t *testing.T) {
+	t.Parallel()
+	dir, started := t.TempDir(), time.Now()
+	w := NewHealthWatcher(filepath.Join(dir, "d.sock"), func() {})
+	becomes := func(want Health) {
+		t.Helper()
+		wait.Until(t, "the health follows", func() error {
+			if got := w.Health("web", started); got != want {
+				return fmt.Errorf("got %d, want %d", got, want)
+			}
+			return nil
+		})
+	}
+	becomes(HealthUnknown)
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan error)
+	go func() { done <- w.Run(ctx) }()
+	if becomes(Healthy); w.Err() == nil {
+		t.Error("no error without a socket")
+	}
+
+	var requests atomic.Int32
+	events := make(chan string)
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
+		if requests.Add(1); r.URL.Path != "/events" {
+			_, _ = fmt.Fprint(out, `[{"Id":"db"}]`) // the watcher reports a failure
+			return
+		}
+		for event := " "; event != "" && r.Context().Err() == nil; {
+			_, _ = fmt.Fprint(out, event)
+			_ = http.NewResponseController(out).Flush()
+			select {
+			case event = <-events:
+			case <-r.Context().Done():
+			}
+		}
+	}))
+	listener, err := net.Listen("unix", filepath.Join(dir, "d.sock"))
+	if err := errors.Join(err, server.Listener.Close()); err != nil {
+		t.Fatal(err)
+	}
+	server.Listener = listener
+	server.Start()
+	defer server.Close()
+	defer func() { cancel(); <-done }()
+	becomes(Unhealthy)
+	if w.Health("db", started) != Healthy {
+		t.Error("the listed container is not healthy")
+	}
+	for _, action := range []string{"health_status: unhealthy", "die", ""} {
+		events <- `{"Action":"health_status: healthy","Actor":{"ID":"web"}}`
+		if becomes(Healthy); action != "" {
+			events <- `{"Action":"` + action + `","Actor":{"ID":"web"}}`
+			becomes(Unhealthy)
+		}
+	}
+
+	// dockerd stops. A new connection would have systemd start it again.
+	events <- ""
+	for end := time.Now().Add(2 * healthRetry); time.Now().Before(end); time.Sleep(healthRetry / 10) {
+		if got := w.Health("web", started); got != Healthy || requests.Load() != 2 || w.Err() != nil {
+			t.Fatalf("while dockerd is stopped: health %d, %d requests, %v", got, requests.Load(), w.Err())
+		}
+	}
+	if err := os.WriteFile(filepath.Join(dir, "docker.pid"), []byte("42"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	becomes(Unhealthy)
+}
