@@ -47,6 +47,7 @@ overrides:
   rpm:
     recommends: [(containerd >= 1.6 or containerd.io), iproute, nftables]
     scripts:
+      preinstall: packaging/rpm/pre
       postinstall: packaging/rpm/post
       preremove: packaging/rpm/preun
       postremove: packaging/rpm/postun

@@ -2,10 +2,13 @@ package packaging
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"stellar.io/stellar/internal/base/config"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -58,5 +61,22 @@ func TestUnitAddressFamilies(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("RestrictAddressFamilies (-want +got):\n%s", diff)
+	}
+}
+
+// TestUpgradeKeepsIgnoringDocker: an upgrade replaces an unchanged file by the new default, which watches Docker.
+func TestUpgradeKeepsIgnoringDocker(t *testing.T) {
+	t.Parallel()
+	const earlier = `ignore-namespaces = ["k8s.io", "moby", "buildkit"]`
+	for _, script := range []string{"deb/preinst", "rpm/pre"} {
+		for before, want := range map[string]bool{earlier: true, config.DefaultFile(): false} {
+			dest := t.TempDir()
+			cmd := exec.Command("sh", "-ec", `file=$DESTDIR/etc/stellar/config.toml; mkdir -p "${file%/*}"; echo "$1" >"$file"
+				sed "s|=/etc/stellar|=$DESTDIR/etc/stellar|" "$0" | sh -s upgrade 1; echo "$2" >"$file"; ./setup adopt; cat "$file"*`, script, before, config.DefaultFile())
+			cmd.Env = append(os.Environ(), "DESTDIR="+dest)
+			if out, err := cmd.CombinedOutput(); err != nil || strings.Contains(string(out), "\n"+earlier+"\n") != want {
+				t.Errorf("%s, from %.50q: %v\n%s", script, before, err, out)
+			}
+		}
 	}
 }

@@ -20,6 +20,9 @@ import (
 // DefaultPath is where the file is looked for unless one is named.
 const DefaultPath = "/etc/stellar/config.toml"
 
+// WatchDockerHint tells the user how to make the agent attach Docker's containers.
+const WatchDockerHint = `set ignore-namespaces = ["k8s.io", "buildkit"] under [containerd] in ` + DefaultPath + ", then: systemctl restart stellar"
+
 // DefaultPort is the node-to-node port.
 const DefaultPort = 9640
 
@@ -74,6 +77,7 @@ type Config struct {
 	// free; 0: not at all.
 	CoolDown   Duration   `toml:"cool-down"`
 	Containerd Containerd `toml:"containerd"`
+	Docker     Docker     `toml:"docker"`
 	Cluster    Cluster    `toml:"cluster"`
 	Tunnel     Tunnel     `toml:"tunnel"`
 	Routes     Routes     `toml:"routes"`
@@ -108,6 +112,11 @@ type Containerd struct {
 	// IgnoreNamespaces are its namespaces in which no container is looked at;
 	// empty: none are ignored.
 	IgnoreNamespaces []string `toml:"ignore-namespaces"`
+}
+
+// Docker says where dockerd is.
+type Docker struct {
+	Address string `toml:"address"` // path of its socket
 }
 
 // Cluster says how this node takes part.
@@ -177,8 +186,9 @@ func DefaultConfig() Config {
 		Containerd: Containerd{
 			Address:          "/run/containerd/containerd.sock",
 			StateDir:         "/run/containerd",
-			IgnoreNamespaces: []string{"k8s.io", "moby", "buildkit"},
+			IgnoreNamespaces: []string{"k8s.io", "buildkit"},
 		},
+		Docker:  Docker{Address: "/run/docker.sock"},
 		Cluster: Cluster{ContactLimit: Duration{12 * time.Hour}},
 		Hold:    Hold{Enabled: true, Deadline: Duration{2 * time.Second}},
 		DNS:     DNS{Enabled: true, SystemdResolved: true},

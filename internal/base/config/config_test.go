@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -303,5 +304,19 @@ func write(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), fs.FileMode(0o644)); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// A file of an earlier release keeps its meaning, also without the key.
+func TestDockerIsWatchedByNewInstallations(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]bool{DefaultFile(): false, `node-name = "old"`: true, "[containerd]\nignore-namespaces = []": false} {
+		path := filepath.Join(t.TempDir(), "config.toml")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if c, err := Load(Source{File: path}); err != nil || slices.Contains(c.Containerd.IgnoreNamespaces, "moby") != want {
+			t.Errorf("%.40q: ignores %v (%v)", text, c.Containerd.IgnoreNamespaces, err)
+		}
 	}
 }

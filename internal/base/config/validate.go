@@ -41,7 +41,7 @@ func (c Config) Validate() error {
 	}
 	for _, p := range []struct{ key, path string }{
 		{"data-dir", c.DataDir}, {"run-dir", c.RunDir},
-		{"containerd.address", c.Containerd.Address}, {"containerd.state-dir", c.Containerd.StateDir},
+		{"containerd.address", c.Containerd.Address}, {"containerd.state-dir", c.Containerd.StateDir}, {"docker.address", c.Docker.Address},
 	} {
 		if !filepath.IsAbs(p.path) || filepath.Clean(p.path) == "/" {
 			bad(p.key, "%q is not an absolute path", p.path)
