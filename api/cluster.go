@@ -11,6 +11,7 @@ import (
 // 172.16.0.0/12, 22 and private.
 type ClusterSpec struct {
 	Network      netip.Prefix
+	AutoNetwork  bool // without a Network: a /12 that the host does not use
 	SubnetPrefix int
 	AllowFrom    ipam.AllowFrom // of the default network
 	IPv6         bool           // containers get IPv6 addresses too

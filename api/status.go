@@ -26,6 +26,9 @@ const (
 	CheckNetworkFailed = "network-failed"
 	// CheckIPv6 exists while the cluster has IPv6 on. The node is ready whatever it says.
 	CheckIPv6 = "ipv6"
+	// CheckDefaultRange exists, as OK, before the node has a cluster, if the host shares the default
+	// range with Docker or another network.
+	CheckDefaultRange = "default-range"
 )
 
 // Check is one judged property of a node.
@@ -43,6 +46,10 @@ type StatusReport struct {
 	Checks  []Check `json:"checks"`
 	// IPv6Prefix is the cluster's; zero while IPv6 is off.
 	IPv6Prefix netip.Prefix `json:"ipv6Prefix,omitzero"`
+	// DNSAddress is where this node's containers reach the DNS server; zero while it is off.
+	DNSAddress netip.Addr `json:"dnsAddress,omitzero"`
+	// IgnoredNamespaces are the containerd namespaces whose containers the agent ignores.
+	IgnoredNamespaces []string `json:"ignoredNamespaces,omitempty"`
 }
 
 // Worst returns the worst state among the checks, OK when there are none.

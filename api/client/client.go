@@ -187,6 +187,8 @@ func (c *Client) InitCluster(ctx context.Context, s api.ClusterSpec) (api.Cluste
 	}
 	if s.Network.IsValid() {
 		req.Network = s.Network.String()
+	} else if s.AutoNetwork {
+		req.Network = wire.AutoNetwork
 	}
 	m, err := c.agent.ClusterInit(ctx, req)
 	if err != nil {

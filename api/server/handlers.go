@@ -87,8 +87,8 @@ func (h agentHandler) eventQuery(ctx context.Context, m *stellarv1.EventsRequest
 }
 
 func (h agentHandler) ClusterInit(ctx context.Context, m *stellarv1.ClusterInitRequest) (*stellarv1.ClusterInitResponse, error) {
-	spec := api.ClusterSpec{SubnetPrefix: int(m.GetSubnetPrefix()), IPv6: m.GetIpv6()}
-	if m.GetNetwork() != "" {
+	spec := api.ClusterSpec{SubnetPrefix: int(m.GetSubnetPrefix()), IPv6: m.GetIpv6(), AutoNetwork: m.GetNetwork() == wire.AutoNetwork}
+	if m.GetNetwork() != "" && !spec.AutoNetwork {
 		p, err := api.ParseTarget(m.GetNetwork())
 		if err != nil {
 			return nil, rpc.Error(err)

@@ -44,6 +44,8 @@ type app struct {
 
 	args    []string // as typed
 	started bool     // a command's runFunc was reached: what fails now is no wrong usage
+
+	copies map[string]string // see rereadable
 }
 
 // runFunc runs a command. args are what is left of the command line; results go to stdout, all
@@ -180,6 +182,11 @@ func (a *app) debugLog() *slog.Logger {
 		return slog.New(slog.DiscardHandler)
 	}
 	return slog.New(slog.NewTextHandler(a.stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
+}
+
+// warn prints a warning, whose text may come from a file or another program.
+func (a *app) warn(format string, args ...any) {
+	_, _ = fmt.Fprintf(a.stderr, "warning: %s\n", printable(fmt.Sprintf(format, args...))) // nowhere else to say it
 }
 
 // confirm asks before something is destroyed; action completes "Really …?". --yes

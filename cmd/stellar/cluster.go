@@ -4,8 +4,10 @@ import (
 	"context"
 	"io"
 	"net/netip"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
@@ -28,24 +30,25 @@ func (a *app) clusterInitCommand() *cobra.Command {
 		Use: "init", Short: "Create a cluster with this node as its first server", Args: cobra.NoArgs,
 		Long: "Run it once, on the first machine. --network and --subnet-prefix cannot be changed later.\n" +
 			"To change --allow-from later, run `stellar network set default --allow-from SOURCES`.",
-		Example: "  stellar cluster init\n" +
+		Example: "  stellar cluster init --network auto\n" +
 			"  stellar cluster init --network 10.80.0.0/12 --subnet-prefix 24",
 	}
 	f := cmd.Flags()
-	f.StringVar(&networkText, "network", "172.16.0.0/12", "IP range for all containers")
+	f.StringVar(&networkText, "network", "172.16.0.0/12", "IP range for all containers, or auto for a /12 that this host does not use")
 	f.IntVar(&subnetPrefix, "subnet-prefix", 22, "prefix length of each node's subnet")
 	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+" (default private)")
 	f.BoolVar(&ipv6, "ipv6", false, "give containers IPv6 addresses too")
 	f.StringVar(&ipv6Prefix, "ipv6-prefix", "", "with --ipv6: a unique local prefix, such as fd12:3456:789a::/96 (default random)")
 	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
+		auto := strings.EqualFold(networkText, "auto")
 		network, err := netip.ParsePrefix(networkText)
-		if err != nil || network != network.Masked() {
-			return api.Errorf(api.CodeInvalid, "invalid --network %s: use a prefix like 172.16.0.0/12", networkText)
+		if !auto && (err != nil || network != network.Masked()) {
+			return api.Errorf(api.CodeInvalid, "invalid --network %s: use auto, or a prefix like 172.16.0.0/12", networkText)
 		}
-		if subnetPrefix <= 0 || subnetPrefix > network.Addr().BitLen() {
+		if subnetPrefix <= 0 || subnetPrefix > max(network.Addr().BitLen(), 32) {
 			return api.Errorf(api.CodeInvalid, "--subnet-prefix %d is not a valid prefix length", subnetPrefix)
 		}
-		spec := api.ClusterSpec{SubnetPrefix: subnetPrefix, AllowFrom: allowFrom, IPv6: ipv6}
+		spec := api.ClusterSpec{AutoNetwork: auto, SubnetPrefix: subnetPrefix, AllowFrom: allowFrom, IPv6: ipv6}
 		if f.Changed("ipv6-prefix") {
 			if spec.IPv6Prefix, err = parseIPv6Prefix(ipv6Prefix, ipv6); err != nil {
 				return err
@@ -53,6 +56,8 @@ func (a *app) clusterInitCommand() *cobra.Command {
 		}
 		if f.Changed("network") {
 			spec.Network = network
+		} else if err := a.confirmDefaultRange(ctx, cl); err != nil {
+			return err
 		}
 		var got api.Cluster
 		err = a.resettingRemoved(ctx, cl, func() (err error) {
@@ -67,6 +72,20 @@ func (a *app) clusterInitCommand() *cobra.Command {
 			{"Allow from", string(got.AllowFrom)},
 		}, "IPv6 prefix", prefixCell(got.IPv6Prefix)))
 	})
+}
+
+// confirmDefaultRange warns if the host shares the default range, and on a terminal asks whether to go on.
+func (a *app) confirmDefaultRange(ctx context.Context, cl *client.Client) error {
+	status, _ := cl.Status(ctx) // InitCluster reports an agent that does not answer
+	shared, ok := status.Check(api.CheckDefaultRange)
+	if !ok {
+		return nil
+	}
+	a.warn("%s; `stellar cluster init --network auto` picks a free range", shared.Reason)
+	if _, err := unix.IoctlGetTermios(int(a.stdin.Fd()), unix.TCGETS); err == nil {
+		return a.confirm("use the default range, which cannot be changed later")
+	}
+	return nil
 }
 
 // parseIPv6Prefix reads the flag --ipv6-prefix.

@@ -41,7 +41,7 @@ func (a *app) networkCreateCommand() *cobra.Command {
 	f.StringVar(&subnet, "subnet", "", "IP range of the whole network, such as 10.99.0.0/16")
 	f.IntVar(&spec.SubnetPrefix, "subnet-prefix", 0, "prefix length of each node's subnet (default 26: 61 containers per node)")
 	f.BoolVar(&spec.Internal, "internal", false, "block traffic from the network to outside the cluster")
-	f.StringSliceVar(&spec.Namespaces, "allow-namespace", []string{"default"}, "containerd namespaces that may use the network, or \"*\" for all")
+	f.StringSliceVar(&spec.Namespaces, "allow-namespace", nil, "containerd namespaces that may use the network, or \"*\" for all (default: default, and Docker's moby)")
 	addAllowFromFlag(cmd, &spec.AllowFrom, allowFromUsage+" (default private; none with --internal)")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		spec.Name = args[0]

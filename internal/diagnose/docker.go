@@ -5,29 +5,49 @@ import (
 	"context"
 	"slices"
 
+	"stellar.io/stellar/agent"
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/diagnose/check"
+	"stellar.io/stellar/internal/runtime/compose"
+	"stellar.io/stellar/ipam"
 )
 
-// ignoredDocker returns the Docker containers that ask for a network while the agent ignores
-// Docker's namespace. It returns none if containerd does not answer, which is a finding of its own.
-func ignoredDocker(ctx context.Context, cfg config.Containerd) (out []check.IgnoredContainer) {
-	if !slices.Contains(cfg.IgnoreNamespaces, dockerstate.Namespace) {
-		return nil
-	}
-	client, err := events.New(events.Config{Address: cfg.Address, CallTimeout: nowTimeout})
+// dockerFacts describes Docker's running containers. It returns none if containerd does not answer,
+// which is a finding of its own. networks are those in which this node has a subnet.
+func dockerFacts(ctx context.Context, cfg config.Containerd, networks []ipam.Subnet, endpoints []agent.Endpoint) check.Docker {
+	facts := check.Docker{Ignored: slices.Contains(cfg.IgnoreNamespaces, dockerstate.Namespace)}
+	client, err := events.New(events.Config{Address: cfg.Address, CallTimeout: nowTimeout, KeepLabel: labels.Matters})
 	if err != nil {
-		return nil
+		return facts
 	}
 	defer func() { _ = client.Close() }()         // it has only read
 	containers, _ := client.DockerContainers(ctx) // none after an error
 	for _, c := range containers {
-		if network, ok := c.Annotations[labels.Network]; ok && network != "false" && network != "none" {
-			out = append(out, check.IgnoredContainer{Who: c.String(), Name: cmp.Or(labels.Name(&c, labels.Trust{}), c.ID)})
+		network := cmp.Or(labels.OfUser(&c, labels.Trust{}, labels.Network), c.Annotations[labels.Network])
+		fact := check.DockerContainer{
+			Who: c.String(), Name: cmp.Or(labels.Name(&c, labels.Trust{}), c.ID), Asks: network != "" && network != "false" && network != "none",
+		}
+		switch attached := slices.ContainsFunc(endpoints, func(e agent.Endpoint) bool { return e.Key == c.Key }); {
+		case c.Docker == nil || attached:
+		case c.Docker.Err != nil:
+			fact.Unreadable = c.Docker.Err.Error()
+		case network == "" && c.Docker.Service != "":
+			fact.Project, fact.Service, fact.Missing = labels.Printable(c.Docker.Project), labels.Printable(c.Docker.Service), counterparts(c.Docker.Networks, networks)
+		}
+		facts.Containers = append(facts.Containers, fact)
+	}
+	return facts
+}
+
+// counterparts returns those of this node's networks that `stellar compose` puts beside networks of Docker.
+func counterparts(ofDocker []string, networks []ipam.Subnet) (names []string) {
+	for _, n := range ofDocker {
+		if name := compose.NetworkName(n); slices.ContainsFunc(networks, func(s ipam.Subnet) bool { return s.Network == name }) {
+			names = append(names, name)
 		}
 	}
-	return out
+	return names
 }

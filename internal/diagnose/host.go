@@ -137,7 +137,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 			g.ResolvConfs = append(g.ResolvConfs, check.ResolvConf{Who: e.Key.String(), Name: e.Name, Reason: conf.Reason, Remedy: conf.Remedy})
 		}
 	}
-	g.Ignored = ignoredDocker(ctx, b.cfg.Containerd)
+	g.Docker = dockerFacts(ctx, b.cfg.Containerd, p.Networks.Subnets(), endpoints)
 	g.Address, g.Voter = p.Address(), slices.Contains(p.Voters(), b.id.Name)
 	p.View(func(s *ipam.State) {
 		m, _ := s.Node(b.id.ID)

@@ -4,7 +4,9 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"os"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/joining"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose/check"
@@ -50,4 +52,17 @@ func (h machine) Leftovers(ctx context.Context) (out []membership.Leftover, err 
 
 func (h machine) Closed(ctx context.Context, server netip.Addr, at netip.AddrPort) (rule, mend string, err error) {
 	return check.ClosedPort(ctx, server, at)
+}
+
+// reportEarly implements health.Backend.Early.
+func (n *Node) reportEarly(add func(name string, state api.CheckState, reason string)) {
+	n.Report(add)
+	if n.HasCluster() {
+		return
+	}
+	c := n.opts.Config
+	_, err := os.Stat(c.Docker.Address)
+	if reason := joining.DefaultRangeShared(machine{c.Bridge, n.log}, err == nil); reason != "" {
+		add(api.CheckDefaultRange, api.OK, reason)
+	}
 }

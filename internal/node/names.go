@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -78,6 +79,9 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []dns.Endpoint, ch
 			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, e.Names, e.Service, e.Ready
 			out[i].Names.AAAA = e.Names.AAAA && e.IPv6Address.IsValid()
 			out[i].Position = e.Position
+			if e.HealthCheck && e.Service != "" && e.Ready == 0 {
+				out[i].Health = p.dockerHealth.Health(e.Key.ID, e.Created)
+			}
 			for _, a := range e.Resolvers {
 				out[i].Resolvers += a.String() + ","
 			}
@@ -160,4 +164,14 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.State, out.Reason = api.OK, "answering at "+s.Listen.String()
 	}
 	return out
+}
+
+// checkDockerHealth warns while the results of Docker's health checks are not known.
+func (n *Node) checkDockerHealth() []api.Check {
+	if p := n.current(); p != nil {
+		if err := p.dockerHealth.Err(); err != nil {
+			return []api.Check{{Name: cause.DockerHealth, State: api.Warn, Reason: "unhealthy containers stay in DNS answers, because Docker does not answer: " + err.Error()}}
+		}
+	}
+	return nil
 }

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"net/netip"
 	"path/filepath"
 
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/raftstore/holder"
+	"stellar.io/stellar/routes"
 )
 
 // networksFile is inside the data directory: what the cluster last said of its networks.
@@ -15,6 +17,13 @@ func (n *Node) newNetworks(p *parts) *networks.Manager {
 	c := n.opts.Config
 	return networks.New(networks.Config{
 		Node: n.id.ID, File: filepath.Join(c.DataDir, networksFile), Cluster: p.Member, Kernel: p.Net, Logger: n.log, Phase: n.setPhase,
+		HostRanges: func() (out []networks.HostRange, err error) {
+			uses, err := routes.Overlaps(-1, netip.PrefixFrom(netip.IPv4Unspecified(), 0), c.Bridge)
+			for _, u := range uses {
+				out = append(out, networks.HostRange(u))
+			}
+			return out, err
+		},
 		Allocator: holder.Config{
 			Store: p.Store, Cluster: p.ClusterID(), JournalPath: filepath.Join(c.DataDir, "journal"),
 			CommitWait: c.CommitWait.Duration, CoolDown: c.CoolDown.Duration, OnSync: n.meters.Synced,

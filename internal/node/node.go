@@ -25,6 +25,7 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/base/logs"
 	"stellar.io/stellar/internal/cluster"
@@ -86,6 +87,8 @@ type parts struct {
 	monitor  *monitorLink
 	resolved *resolved.Registrar // nil: switched off
 	clients  *clients.Backend
+
+	dockerHealth *dockerstate.HealthWatcher
 
 	wants       atomic.Pointer[routes.Wants]   // by the last advancePaths
 	routesReady atomic.Pointer[routes.Manager] // for the store's own goroutine
@@ -208,6 +211,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	}
 	p.Hold = n.newHold(func(k events.Key, pid int, at time.Time) { p.Agent.Held(k, pid, at) })
 	offers := n.newAnnouncer(p)
+	p.dockerHealth = dockerstate.NewHealthWatcher(n.opts.Config.Docker.Address, offers.Changed)
 	p.offers.Store(offers)
 	p.names.Store(n.newNames(p))
 	n.startHostNames(ctx, g, p)
@@ -249,7 +253,10 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return n.awaitMode(ctx, p) })
 	p.Watcher.ReclaimAlso(p.Networks.Unclaimed)
 	g.Go(func() error { return p.Watcher.Watch(ctx) })
-	p.Networks.OnChange(p.Agent.NetworksChanged)
+	p.Networks.OnChange(func() {
+		p.Agent.NetworksChanged()
+		p.Routes.Changed() // a network may have become available, or unavailable
+	})
 	g.Go(func() error { return p.Networks.Run(ctx) })
 	g.Go(func() error { return p.Net.Run(ctx) })
 	g.Go(func() error { return p.Routes.Run(ctx) })
@@ -259,6 +266,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	runHold(ctx, g, p.Hold)
 	g.Go(func() error { return p.Agent.Run(ctx) })
 	g.Go(func() error { return offers.Run(ctx) })
+	g.Go(func() error { return p.dockerHealth.Run(ctx) })
 	g.Go(func() error { return n.SweepLoans(ctx, p.Agent) })
 	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold}) })
 	return nil

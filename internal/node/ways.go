@@ -50,6 +50,7 @@ func (n *Node) openWays(p *parts) error {
 		Tunnel: tunnel.Config{Name: n.opts.Config.Tunnel.Interface, Port: port, Private: key, Address: source, Logger: n.log},
 
 		Monitored: p.Monitored, Candidates: p.Endpoints, IPv6: p.ipv6InForce,
+		Unavailable: func() []netip.Prefix { return p.Networks.Unavailable() }, // p.Networks is set later
 	}, reachCluster{p.Member})
 	return err
 }

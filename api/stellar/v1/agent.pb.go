@@ -7,12 +7,13 @@
 package stellarv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
-	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -118,9 +119,13 @@ type StatusResponse struct {
 	Cluster string   `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`
 	Checks  []*Check `protobuf:"bytes,3,rep,name=checks,proto3" json:"checks,omitempty"`
 	// The cluster's IPv6 prefix; empty while IPv6 is off. The check "ipv6" judges this node.
-	Ipv6Prefix    string `protobuf:"bytes,4,opt,name=ipv6_prefix,json=ipv6Prefix,proto3" json:"ipv6_prefix,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Ipv6Prefix string `protobuf:"bytes,4,opt,name=ipv6_prefix,json=ipv6Prefix,proto3" json:"ipv6_prefix,omitempty"`
+	// The address at which this node's containers reach the DNS server; empty while it is off.
+	DnsAddress string `protobuf:"bytes,5,opt,name=dns_address,json=dnsAddress,proto3" json:"dns_address,omitempty"`
+	// The containerd namespaces whose containers the agent ignores.
+	IgnoredNamespaces []string `protobuf:"bytes,6,rep,name=ignored_namespaces,json=ignoredNamespaces,proto3" json:"ignored_namespaces,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -179,6 +184,20 @@ func (x *StatusResponse) GetIpv6Prefix() string {
 		return x.Ipv6Prefix
 	}
 	return ""
+}
+
+func (x *StatusResponse) GetDnsAddress() string {
+	if x != nil {
+		return x.DnsAddress
+	}
+	return ""
+}
+
+func (x *StatusResponse) GetIgnoredNamespaces() []string {
+	if x != nil {
+		return x.IgnoredNamespaces
+	}
+	return nil
 }
 
 // Check is one judged property of the node.
@@ -541,7 +560,7 @@ func (x *EventsResponse) GetMessage() string {
 
 type ClusterInitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The address space, e.g. "172.16.0.0/12"; empty: the default.
+	// The address space, e.g. "172.16.0.0/12"; empty: the default; "auto": a /12 that the host does not use.
 	Network string `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
 	// Length of each node's subnet prefix, e.g. 22; 0: the default.
 	SubnetPrefix int32 `protobuf:"varint,2,opt,name=subnet_prefix,json=subnetPrefix,proto3" json:"subnet_prefix,omitempty"`
@@ -712,13 +731,16 @@ const file_stellar_v1_agent_proto_rawDesc = "" +
 	"\n" +
 	"\x16stellar/v1/agent.proto\x12\n" +
 	"stellar.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x0f\n" +
-	"\rStatusRequest\"\x8a\x01\n" +
+	"\rStatusRequest\"\xda\x01\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12)\n" +
 	"\x06checks\x18\x03 \x03(\v2\x11.stellar.v1.CheckR\x06checks\x12\x1f\n" +
 	"\vipv6_prefix\x18\x04 \x01(\tR\n" +
-	"ipv6Prefix\"a\n" +
+	"ipv6Prefix\x12\x1f\n" +
+	"\vdns_address\x18\x05 \x01(\tR\n" +
+	"dnsAddress\x12-\n" +
+	"\x12ignored_namespaces\x18\x06 \x03(\tR\x11ignoredNamespaces\"a\n" +
 	"\x05Check\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12,\n" +
 	"\x05state\x18\x02 \x01(\x0e2\x16.stellar.v1.CheckStateR\x05state\x12\x16\n" +

@@ -60,6 +60,10 @@ const (
 	ContainerNeighbour = "container-neighbour"
 	ContainerResolver  = "container-resolv-conf"
 	DockerIgnored      = "docker-ignored"
+	DockerUnreadable   = "docker-unreadable"
+	DockerHealth       = "docker-health"
+	ComposeOverride    = "compose-override"
+	NetworkOverlap     = "network-overlap"
 	DefaultRoute       = "default-route"
 	NodeAddress        = "node-address"
 	SubnetFull         = "subnet-full"
@@ -105,6 +109,7 @@ var Order = []string{
 	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, ContainerResolver, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 	IPv6Host, IPv6Peer, IPv6Container, IPv4Only, HostNames, NameShadowed, NameShared, DockerIgnored,
+	DockerUnreadable, DockerHealth, ComposeOverride, NetworkOverlap,
 }
 
 // Place is that of a code in Order; one that is missing comes last.

@@ -40,7 +40,7 @@ func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) 
 	j.command = ipam.JoinNode{
 		RegisterNode: ipam.RegisterNode{Node: r.Node, Name: r.Name, MachineID: r.MachineID, Address: r.Address, Version: ipam.Version(r.Version), Mode: mode},
 		TokenID:      r.TokenID, SecretHash: sha256.Sum256(r.Secret[:]), KeyHash: key, Now: now.Unix(),
-		Network: ipam.DefaultNetwork, Replace: r.Replace, HostRanges: r.HostRanges,
+		Network: ipam.DefaultNetwork, Replace: r.Replace,
 	}
 	var known ipam.Node
 	joinedBy := false // the key is the one that the member once joined with
@@ -50,6 +50,7 @@ func (a *Admitter) evaluate(r peerapi.JoinRequest, key [32]byte, now time.Time) 
 				WithHint("install the cluster's version on the joining machine; `stellar node ls` shows the versions")
 			return
 		}
+		j.command.HostRanges = reservable(s, r.HostRanges)
 		j.token, _ = s.Token(r.TokenID)
 		j.command.Role = j.token.Role
 		if r.Hidden {

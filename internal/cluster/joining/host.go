@@ -65,6 +65,18 @@ func (j *Joiner) Unattended() api.ClusterSpec {
 	return api.ClusterSpec{Network: free}
 }
 
+// DefaultRangeShared says who else takes addresses from the default range on a host; "" if nobody is known to.
+func DefaultRangeShared(host Host, hasDocker bool) string {
+	used, _ := host.Ranges(defaultNetwork) // Init reports the error
+	switch {
+	case hasDocker:
+		return fmt.Sprintf("Docker takes its networks from the default range %s, too", defaultNetwork)
+	case len(used) > 0:
+		return fmt.Sprintf("this host uses %s (%s), which overlaps the default range %s", used[0].Prefix, used[0].Device, defaultNetwork)
+	}
+	return ""
+}
+
 // hostRanges are the ranges that this host itself uses.
 func hostRanges(host Host, log *slog.Logger) (out []netip.Prefix) {
 	uses, err := host.Ranges(netip.PrefixFrom(netip.IPv4Unspecified(), 0))

@@ -3,6 +3,7 @@ package joining
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -237,7 +238,21 @@ func (j *Joiner) sendJoin(ctx context.Context, c *peerapi.Client, r peerapi.Join
 			answer, err = retryJoin(ctx, c, r)
 		}
 	}
-	return answer, err
+	return answer, j.nameInterface(err)
+}
+
+// nameInterface adds the interface to the refusal of one of this host's ranges. The leader knows only the range.
+func (j *Joiner) nameInterface(refusal error) error {
+	if !errors.Is(refusal, ipam.ErrSubnetInUse) {
+		return refusal
+	}
+	ranges, _ := j.host.Ranges(netip.PrefixFrom(netip.IPv4Unspecified(), 0)) // none after an error
+	for _, r := range ranges {
+		if strings.Contains(refusal.Error(), " "+r.Prefix.String()+",") {
+			return api.Errorf(api.CodeOf(refusal), "%w", refusal).WithHint(fmt.Sprintf("%s is on the interface %s: remove that network or give it another range, and join again", r.Prefix, r.Device))
+		}
+	}
+	return refusal
 }
 
 // rememberDialBack stores what the leader found before it admitted this node.

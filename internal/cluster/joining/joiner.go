@@ -69,6 +69,11 @@ func (j *Joiner) Init(ctx context.Context, s api.ClusterSpec) error {
 	if err := j.self.Lost(); err != nil {
 		return err
 	}
+	if s.AutoNetwork && !s.Network.IsValid() {
+		if s.Network = inuse.Free(hostRanges(j.host, j.log), j.host.InUse(netip.Prefix{})); !s.Network.IsValid() {
+			return api.Errorf(api.CodeConflict, "this host uses a part of each private /12").WithHint("choose a smaller range with --network")
+		}
+	}
 	chosen := s.Network.IsValid()
 	if !chosen {
 		s.Network = defaultNetwork

@@ -54,6 +54,21 @@ func (a *Admitter) prepare(ctx context.Context, r peerapi.JoinRequest) error {
 	return nil
 }
 
+// reservable returns a joining host's ranges without the named networks in which they overlap a node's
+// subnet. Such a network is unavailable on that host, which joins nevertheless.
+func reservable(s *ipam.State, ranges []netip.Prefix) (out []netip.Prefix) {
+	var unavailable []netip.Prefix
+	for sub := range s.Subnets() {
+		if n, _ := s.Network(sub.Network); !n.First() && sub.State != ipam.SubnetFree && slices.ContainsFunc(ranges, sub.Prefix.Overlaps) {
+			unavailable = append(unavailable, n.Prefixes()...)
+		}
+	}
+	for _, r := range ranges {
+		out = append(out, without(r, unavailable, r.Addr().BitLen())...)
+	}
+	return out
+}
+
 // refuseInUse refuses a host that speaks with addresses of the network by its default
 // route: as a member it would not reach them any more.
 func refuseInUse(r peerapi.JoinRequest, network netip.Prefix) error {

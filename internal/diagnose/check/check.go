@@ -29,7 +29,7 @@ func Judge(f Facts) []api.CheckFinding {
 	}
 	j.f = f
 	j.resolvConfs()
-	j.ignoredContainers()
+	j.docker()
 	j.forwarding()
 	j.routes()
 	j.overlaps()

@@ -49,7 +49,7 @@ type Facts struct {
 	MACs        map[netip.Addr]string // of the containers, as the agent knows them; without one it is not judged
 	Insides     []Inside              // of the containers that run, as far as an agent knows them
 	ResolvConfs []ResolvConf          // containers that should have Stellar's and do not
-	Ignored     []IgnoredContainer
+	Docker      Docker
 	Published   []Published     // ports of the host that lead to containers
 	Shadowed    []Shadowed      // programs that listen there
 	Forwarding  map[string]bool // of the bridge, or the hosts' ends, and the uplinks

@@ -2,17 +2,45 @@ package check
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/config"
 )
 
-// IgnoredContainer is a Docker container that asks for a network in an ignored namespace.
-type IgnoredContainer struct{ Who, Name string }
+// Docker is what is known of Docker's running containers.
+type Docker struct {
+	Ignored    bool // the agent ignores their containerd namespace
+	Containers []DockerContainer
+}
 
-func (j *judgement) ignoredContainers() {
-	for _, c := range j.f.Ignored {
-		j.warn(cause.DockerIgnored, c.Who,
-			fmt.Sprintf("the Docker container %s asks for a network and gets none: the agent ignores the containerd namespace moby", c.Name),
-			`remove "moby" from ignore-namespaces in /etc/stellar/config.toml, then: systemctl restart stellar`)
+// DockerContainer is one of them.
+type DockerContainer struct {
+	Who, Name  string
+	Asks       bool   // for a network of Stellar
+	Unreadable string // why its labels cannot be read; "" if they can, or it has an endpoint
+	// Missing are the networks of its compose Project that this node has, if it has no label for them.
+	Project, Service string
+	Missing          []string
+}
+
+func (j *judgement) docker() {
+	d := j.f.Docker
+	for _, c := range d.Containers {
+		switch {
+		case d.Ignored && c.Asks:
+			j.warn(cause.DockerIgnored, c.Who,
+				fmt.Sprintf("the Docker container %s asks for a network and gets none: the agent ignores the containerd namespace moby", c.Name), config.WatchDockerHint)
+		case !d.Ignored && len(c.Missing) > 0:
+			j.warn(cause.ComposeOverride, c.Who,
+				fmt.Sprintf("the container %s of project %s is not in %s, as after a plain `docker compose up`: other machines do not reach it", c.Name, c.Project, strings.Join(c.Missing, ", ")),
+				"in the project's folder: stellar compose up -d --no-deps "+c.Service+"; to go on with plain docker compose, first: stellar compose override "+c.Service+
+					"; or label the service stellar.io/network=false")
+		}
+	}
+	if i := slices.IndexFunc(d.Containers, func(c DockerContainer) bool { return c.Unreadable != "" }); i >= 0 && !d.Ignored {
+		j.warn(cause.DockerUnreadable, j.f.Node, "the agent cannot read the labels of Docker's containers: "+d.Containers[i].Unreadable,
+			"if Docker's data-root is under /home or /root, set ProtectHome=read-only with `systemctl edit stellar`, and restart stellar")
 	}
 }

@@ -118,6 +118,10 @@ func (j *judgement) agent() {
 			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "remove the cause, and the agent retries by itself; or remove the network: stellar network rm NAME")
 		case c.Name == cause.NetworkFull:
 			j.warn(c.Name, j.f.Node, c.Reason, "the node takes its subnet as soon as there is room; `stellar network inspect NAME` shows which nodes have none")
+		case c.Name == cause.NetworkOverlap:
+			j.warn(c.Name, j.f.Node, c.Reason, "remove that interface, and the agent adds the network by itself; for Docker's br-ID: docker network rm ID")
+		case c.Name == cause.DockerHealth:
+			j.warn(c.Name, j.f.Node, c.Reason, "set Docker's socket as address under [docker] in /etc/stellar/config.toml, then: systemctl restart stellar")
 		case c.Name == cause.NetworkName:
 			j.warn(c.Name, j.f.Node, c.Reason, "move its containers to a network of another name, then: stellar network rm NAME")
 		case c.Name == cause.HostNames:

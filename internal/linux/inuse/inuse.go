@@ -52,10 +52,12 @@ func Cut(uses []Use, p netip.Prefix) []Use {
 }
 
 // candidates are ranges for a cluster, the least likely to be used by others first, each
-// as large as the default network.
+// as large as the default network. The first two avoid the defaults of Azure, Hetzner and Oracle
+// (10.0), nerdctl (10.4), OpenVPN (10.8), k3s (10.42), podman (10.88), Kubernetes (10.96, 10.244)
+// and Google Cloud (10.128.0.0/9).
 func candidates() []netip.Prefix {
 	var out []netip.Prefix
-	for _, second := range []byte{208, 224, 192, 176, 160, 144, 128, 112, 240, 96, 80, 64, 48, 32, 16, 0} {
+	for _, second := range []byte{64, 48, 16, 208, 224, 192, 176, 160, 144, 128, 112, 240, 96, 80, 32, 0} {
 		out = append(out, netip.PrefixFrom(netip.AddrFrom4([4]byte{10, second}), 12))
 	}
 	for _, second := range []byte{112, 96, 80, 64} {

@@ -30,9 +30,9 @@ func TestFree(t *testing.T) {
 		uses   []Use
 		want   string
 	}{
-		{"nothing is used", nil, nil, "10.208.0.0/12"},
-		{"a range", []netip.Prefix{prefix("10.210.0.0/16")}, nil, "10.224.0.0/12"},
-		{"an address", nil, []Use{{Addr: netip.MustParseAddr("10.209.1.1")}}, "10.224.0.0/12"},
+		{"nothing is used", nil, nil, "10.64.0.0/12"},
+		{"a range", []netip.Prefix{prefix("10.66.0.0/16")}, nil, "10.48.0.0/12"},
+		{"an address", nil, []Use{{Addr: netip.MustParseAddr("10.65.1.1")}}, "10.48.0.0/12"},
 		{"all of 10.0.0.0/8", []netip.Prefix{prefix("10.0.0.0/8")}, nil, "100.112.0.0/12"},
 		{"all", []netip.Prefix{prefix("10.0.0.0/8"), prefix("100.64.0.0/10"), prefix("172.16.0.0/12")}, nil, "invalid Prefix"},
 	} {

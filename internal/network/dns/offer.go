@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/ipam"
 )
 
@@ -40,6 +41,8 @@ type Endpoint struct {
 	Names   ipam.LeaseNames
 	Service string // "": its own name alone is answered while it is ready
 	Port    uint16 // ready while it takes connections there; 0: always
+	// Health is its readiness if it has a Service and no Port.
+	Health dockerstate.Health
 	// Position orders the endpoints of one container: 0 for its first network.
 	Position  int
 	Links     string // NAME:ALIAS, joined by commas
@@ -257,6 +260,9 @@ func (a *Announcer) describe(s *ipam.State, e Endpoint) (Host, ipam.Service) {
 	if service.Port != 0 {
 		was, _ := before()
 		service.Ready = was.Port == e.Port && !was.Unready
+	} else if service.Name != "" && e.Health != dockerstate.Healthy {
+		was, _ := before()
+		service.Ready = e.Health == dockerstate.HealthUnknown && len(was.Services) > 0 && !was.Unready
 	}
 	h, _ := NewHost(l, service, e.Names)
 	return h, service

@@ -30,7 +30,7 @@ func (m *Manager) OutboundSubnets() (subnets []netip.Prefix) {
 func (m *Manager) Admits(network, namespace string) bool {
 	p := m.plan.Load()
 	i := slices.IndexFunc(p.Networks, func(n Network) bool { return n.Name == network })
-	return i < 0 || p.Networks[i].Access.Admits(namespace)
+	return i < 0 || p.Networks[i].admits(namespace)
 }
 
 // Internal implements agent.InternalNetworks.

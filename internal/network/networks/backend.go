@@ -12,6 +12,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/ipam"
@@ -65,7 +66,12 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 	}
 	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces), AllowFrom: s.AllowFrom}
 	if len(s.Namespaces) == 0 {
-		c.Namespaces = defaultNamespace
+		c.Namespaces = ipam.JoinNamespaces([]string{defaultNamespace, dockerstate.Namespace})
+		p.View(func(s *ipam.State) {
+			if s.Access(c.Name).Namespaces == defaultNamespace { // the default of earlier releases
+				c.Namespaces = defaultNamespace
+			}
+		})
 	}
 	notice, err := b.create(ctx, p, c)
 	if err != nil {

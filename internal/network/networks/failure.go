@@ -28,9 +28,10 @@ func (m *Manager) Failure() error {
 	problem, failed := m.problem, m.failed
 	m.mu.Unlock()
 	var errs []error
-	for i, name := range slices.Sorted(maps.Keys(failed)) {
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(failed)), func(name string) bool { return errors.Is(failed[name], errOverlap) })
+	for i, name := range names {
 		if i == maxListed {
-			errs = append(errs, fmt.Errorf("%d more networks have failed", len(failed)-i))
+			errs = append(errs, fmt.Errorf("%d more networks have failed", len(names)-i))
 			break
 		}
 		errs = append(errs, networkFailure(name, failed[name]))
@@ -49,7 +50,7 @@ func (m *Manager) Checks() (checks []api.Check) {
 	if err := m.Failure(); err != nil {
 		checks = append(checks, api.Check{Name: api.CheckNetworkFailed, State: api.Err, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})
 	}
-	checks = append(checks, m.checkFull()...)
+	checks = slices.Concat(checks, m.checkFull(), m.checkOverlaps())
 	var reserved []string
 	for _, n := range m.plan.Load().Networks {
 		if reason := ipam.ReservedNetworkName(n.Name); reason != "" {

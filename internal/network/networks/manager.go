@@ -51,6 +51,8 @@ type Config struct {
 	Allocator holder.Config
 	// Phase is told what Start waits for.
 	Phase func(string)
+	// HostRanges lists the ranges that the host uses for something else; nil: there are none.
+	HostRanges func() ([]HostRange, error)
 }
 
 const (
@@ -65,17 +67,18 @@ const (
 // Manager makes this node follow what the cluster says of its networks. Make it with New, call
 // Start before anything is attached, and run it with Run.
 type Manager struct {
-	cfg     Config
-	list    atomic.Pointer[[]*allocator] // see allocators
-	running chan struct{}                // closed by Run
-	wake    chan struct{}
-	logged  string               // the error that was logged last
-	retries int                  // rounds that have failed in a row
-	plan    atomic.Pointer[Plan] // the latest that was followed
-	changed atomic.Pointer[func()]
-	full    atomic.Pointer[map[string]error] // by network, why this node gets no subnet; see claim
-	settled bool                             // the kernel has the plan in force, as a whole
-	ipv6    *netip.Prefix                    // what the kernel was last told; nil: nothing yet
+	cfg      Config
+	list     atomic.Pointer[[]*allocator] // see allocators
+	running  chan struct{}                // closed by Run
+	wake     chan struct{}
+	logged   string               // the error that was logged last
+	retries  int                  // rounds that have failed in a row
+	plan     atomic.Pointer[Plan] // the latest that was followed
+	changed  atomic.Pointer[func()]
+	full     atomic.Pointer[map[string]error] // by network, why this node gets no subnet; see claim
+	settled  bool                             // the kernel has the plan in force, as a whole
+	ipv6     *netip.Prefix                    // what the kernel was last told; nil: nothing yet
+	overlaps overlapTracker
 
 	saving sync.Mutex // guards the file and, after Start, saved; taken before mu
 	saved  saved      // as it is on disk
@@ -91,6 +94,7 @@ type Manager struct {
 // New returns a manager that has the saved plan.
 func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), moved: make(chan struct{}), running: make(chan struct{})}
+	m.overlaps = overlapTracker{cfg: cfg, started: time.Now(), seen: map[netip.Prefix]bool{}}
 	m.load()
 	return m
 }
@@ -169,6 +173,8 @@ func (m *Manager) round(ctx context.Context) (pause time.Duration) {
 		return backoff.Delay(m.retries-1, minRetry, maxRetry)
 	case !caughtUp: // catching up may change nothing, and still ends Ingress.Partial
 		return catchUpInterval
+	case len(m.Unavailable()) > 0: // the host may give the range up
+		return maxRetry
 	}
 	return 0
 }
@@ -197,8 +203,12 @@ func (m *Manager) follow(ctx context.Context, p Plan, caughtUp bool) error {
 	m.retireLost(p)
 	closeErr := m.closeEmpty(ctx) // first: a new network may have their addresses
 	before := *m.plan.Load()
+	p = m.overlaps.mark(p, before)
+	unavailable := p.overlaps()
 	specs, _ := m.specs(p)
-	failed := m.cfg.Kernel.InvalidNetworks(specs)
+	failed := map[string]error{}
+	maps.Copy(failed, m.cfg.Kernel.InvalidNetworks(specs))
+	maps.Copy(failed, unavailable)
 	usable := p.without(failed)
 	err := m.setIngress(ctx, usable)
 	if !m.settled || !p.same(before) {
@@ -223,7 +233,7 @@ func (m *Manager) follow(ctx context.Context, p Plan, caughtUp bool) error {
 	close(m.moved)
 	m.moved = make(chan struct{})
 	m.mu.Unlock()
-	m.settled = err == nil && len(failed) == 0
+	m.settled = err == nil && len(failed) == len(unavailable)
 	if fn := m.changed.Load(); fn != nil && (otherFailures || !before.sameForAgent(p)) {
 		(*fn)()
 	}

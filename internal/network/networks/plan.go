@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -31,6 +32,7 @@ type Network struct {
 	Created   ipam.Revision  `json:"created,omitzero"`
 	Reclaimed bool           `json:"reclaimed,omitempty"` // see ipam.State.Reclaimed
 	Unclaimed bool           `json:"unclaimed,omitempty"` // Subnet is the node's, and a recovered state lacks it
+	Overlap   HostRange      `json:"overlap,omitzero"`    // if set, the network is unavailable on this node
 }
 
 // Mode returns how this node attaches the network's containers. Only the default network can
@@ -53,6 +55,12 @@ func (n Network) Gateway() netip.Addr {
 // partOf reports whether the network is a project's, and this node takes part in it.
 func (n Network) partOf(project string) bool {
 	return project != "" && n.Project.Name == project && n.Subnet.Prefix.IsValid()
+}
+
+// admits reports whether containers of a containerd namespace may use the network. A project of the
+// namespace "default" may run on Docker, too.
+func (n Network) admits(namespace string) bool {
+	return n.Access.Admits(namespace) || namespace == dockerstate.Namespace && n.Project.Name != "" && n.Access.Admits(defaultNamespace)
 }
 
 // lacksSubnet reports whether this node should have a subnet in the network and has none.

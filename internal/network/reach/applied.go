@@ -92,6 +92,9 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 	policy, frozen := a.policy(v)
 	policy.IPv6 = w.IPv6
 	w.Peers, w.Encrypt, w.Router = policy.Peers(s, cfg.Self), policy.Encrypt, netip.Addr{}
+	unavailable := cfg.unavailable()
+	w.Peers = slices.DeleteFunc(w.Peers, func(p routes.Peer) bool { return unavailable(p.Subnet) })
+	w.Others, w.Own = slices.DeleteFunc(w.Others, unavailable), slices.DeleteFunc(w.Own, unavailable)
 	if !policy.Encrypt {
 		w.Router, _ = s.RouterOf(cfg.Self)
 	}

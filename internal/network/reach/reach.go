@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -59,6 +60,17 @@ type Config struct {
 	Candidates func(ipam.NodeID) []netip.Addr
 	// IPv6 returns how far the host has IPv6, without blocking; nil: it is off.
 	IPv6 func() IPv6
+	// Unavailable returns the networks that get no routes on this node, without blocking; nil: there are none.
+	Unavailable func() []netip.Prefix
+}
+
+// unavailable returns a condition that holds for the prefixes in Unavailable.
+func (c Config) unavailable() func(netip.Prefix) bool {
+	var networks []netip.Prefix
+	if c.Unavailable != nil {
+		networks = c.Unavailable()
+	}
+	return func(p netip.Prefix) bool { return slices.ContainsFunc(networks, p.Overlaps) }
 }
 
 // Ways are this node's. Make them with New, run them with Run.

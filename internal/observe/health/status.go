@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/service"
 )
@@ -32,17 +33,20 @@ type Backend struct {
 	Router func() *Router
 	// Early reports what can be said before there are parts.
 	Early func(add func(name string, state api.CheckState, reason string))
-	// Mode, HostNames and DNS are the node's own checks. They are called once there are parts.
+	// Mode, HostNames, Docker and DNS are the node's own checks. They are called once there are parts.
 	Mode      func() api.Check
 	HostNames func() []api.Check
+	Docker    func() []api.Check
 	DNS       func(context.Context) api.Check
+	// Config is the agent's.
+	Config config.Config
 }
 
 type addCheck = func(name string, state api.CheckState, reason string)
 
 // Status implements server.Agent.
 func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
-	r := api.StatusReport{Node: b.Node}
+	r := api.StatusReport{Node: b.Node, IgnoredNamespaces: b.Config.Containerd.IgnoreNamespaces}
 	add := func(name string, state api.CheckState, reason string) {
 		if reason == "" && state != api.OK {
 			reason = "no reason given; see the agent's log" // nobody is left without a next step
@@ -72,7 +76,10 @@ func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 	if r.IPv6Prefix = p.Networks.IPv6(); r.IPv6Prefix.IsValid() {
 		checkIPv6(r.IPv6Prefix, p.Net.IPv6(), p.Routes.Status(), add)
 	}
-	r.Checks = slices.Concat(r.Checks, p.Networks.Checks(), b.HostNames())
+	r.Checks = slices.Concat(r.Checks, p.Networks.Checks(), b.HostNames(), b.Docker())
+	if b.Config.DNS.Enabled {
+		r.DNSAddress = p.Gateway()
+	}
 	dns := b.DNS(ctx)
 	add(dns.Name, dns.State, dns.Reason)
 	return r, nil

@@ -1,0 +1,36 @@
+package dns
+
+import (
+	"net/netip"
+	"testing"
+
+	"stellar.io/stellar/internal/base/dockerstate"
+	"stellar.io/stellar/ipam"
+)
+
+func TestHealthIsReadiness(t *testing.T) {
+	t.Parallel()
+	b := newAgentBed(t)
+	web := Endpoint{
+		Owner: ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "moby", ID: "web", Created: 1, Interface: "eth0"},
+		Addr:  addr("172.16.0.2"), Network: ipam.DefaultNetwork, Attached: true, Known: true, Service: "shop",
+	}
+	report := func(health dockerstate.Health) Host {
+		web.Health = health
+		b.endpoints = []Endpoint{web}
+		b.announcer.refresh(true)
+		return b.announcer.Report().Hosts[web.Addr]
+	}
+	if h := report(dockerstate.HealthUnknown); !h.Unready {
+		t.Error("a new container is ready before Docker has answered")
+	}
+	for _, health := range []dockerstate.Health{dockerstate.Healthy, dockerstate.Unhealthy} {
+		b.restart()
+		h := report(health)
+		b.restart()
+		b.announcer.resume(map[netip.Addr]Host{web.Addr: h})
+		if want, resumed := health == dockerstate.Unhealthy, report(dockerstate.HealthUnknown); h.Unready != want || resumed.Unready != want {
+			t.Errorf("health %d: unready %t, and after a restart of the agent %t", health, h.Unready, resumed.Unready)
+		}
+	}
+}
