@@ -11,19 +11,9 @@ import (
 	"stellar.io/stellar/internal/runtime/compose"
 )
 
-// down removes the containers, and then leaves the networks that no container of this node uses.
-// Without an agent or a leader the networks stay, with a warning.
-func (c *composeCmd) down(ctx context.Context) error {
-	if err := c.addOverride(nil); err != nil {
-		return err
-	}
-	state, err := c.app.runChild(c.path, c.line.Argv(), nil)
-	if err != nil {
-		return err
-	}
-	if !state.Success() {
-		return exitStatusOf(state)
-	}
+// down leaves the networks that no container of this node uses, after the engine has removed some or,
+// with all, all containers. Without an agent or a leader the networks stay, with a warning.
+func (c *projectNetworks) down(ctx context.Context, all bool) error {
 	cl, err := c.app.dial()
 	if err != nil {
 		return err
@@ -33,16 +23,16 @@ func (c *composeCmd) down(ctx context.Context) error {
 	defer cancel()
 	switch kept, err := c.leaveAll(ctx, cl); {
 	case err != nil:
-		c.warn("the containers are removed, but the project's networks remain until the next `stellar compose down`: %v", err)
-	case len(kept) > 0 && len(c.line.Args) == 0:
-		c.warn("keeping %s: containers on this machine still have addresses there; see `stellar endpoint ls`", strings.Join(kept, ", "))
+		c.app.warn("the containers are removed, but the project's networks remain until the next `stellar compose down`: %v", err)
+	case len(kept) > 0 && all:
+		c.app.warn("keeping %s: containers on this machine still have addresses there; see `stellar endpoint ls`", strings.Join(kept, ", "))
 	}
 	return nil
 }
 
 // leaveAll leaves the project's networks, and those of other projects that the file uses. It returns
 // the project's that stay. Those that are closed to the namespace are a namesake's.
-func (c *composeCmd) leaveAll(ctx context.Context, cl *client.Client) (kept []string, err error) {
+func (c *projectNetworks) leaveAll(ctx context.Context, cl *client.Client) (kept []string, err error) {
 	existing, _, err := cl.Networks(ctx)
 	if err != nil {
 		return nil, err
@@ -51,7 +41,7 @@ func (c *composeCmd) leaveAll(ctx context.Context, cl *client.Client) (kept []st
 	byProject := map[string][]string{}
 	for _, have := range existing {
 		shared := slices.ContainsFunc(need.Networks, func(n compose.Network) bool { return n.Name == have.Name && (n.External || n.Named) })
-		if (have.Project == c.plan.Project || have.Project != "" && shared) && admits(have, c.line.Namespace(c.app.getenv)) {
+		if (have.Project == c.plan.Project || have.Project != "" && shared) && admits(have, c.namespace) && !slices.Contains(c.keep, have.Name) {
 			byProject[have.Project] = append(byProject[have.Project], have.Name)
 		}
 	}
@@ -69,10 +59,9 @@ func (c *composeCmd) leaveAll(ctx context.Context, cl *client.Client) (kept []st
 
 // leave takes this node out of networks of a project. It returns those
 // that containers still use, after the agent has caught up with containers that were removed.
-func (c *composeCmd) leave(ctx context.Context, cl *client.Client, project string, networks []string) (kept []string, err error) {
-	var remaining []composeContainer
+func (c *projectNetworks) leave(ctx context.Context, cl *client.Client, project string, networks []string) (kept []string, err error) {
+	var remaining []string
 	listed := false
-	namespace := c.line.Namespace(c.app.getenv)
 	for deadline := time.Now().Add(callTimeout); ; {
 		result, err := cl.DownProject(ctx, project, networks...)
 		if err != nil || len(result.Kept) == 0 || time.Now().After(deadline) {
@@ -90,8 +79,8 @@ func (c *composeCmd) leave(ctx context.Context, cl *client.Client, project strin
 		}
 		inUse := map[string]bool{}
 		for _, e := range endpoints {
-			ours := e.Namespace == namespace && (e.Name == "" || strings.HasPrefix(e.Name, c.plan.Project+"-") || c.plan.ServiceOf(e.Name) != "")
-			if !ours || slices.ContainsFunc(remaining, func(k composeContainer) bool { return k.id == e.Container }) {
+			ours := e.Namespace == c.namespace && (e.Name == "" || strings.HasPrefix(e.Name, c.plan.Project+"-") || c.plan.ServiceOf(e.Name) != "")
+			if !ours || slices.Contains(remaining, e.Container) {
 				inUse[e.Network] = true
 			}
 		}

@@ -3,15 +3,28 @@ package main
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/runtime/compose"
 )
 
-// createNetworks makes this node ready for the networks. It returns those that it has added to
+// projectNetworks are the networks of one compose project on this node, for either engine.
+type projectNetworks struct {
+	app       *app
+	plan      *compose.Plan
+	namespace string // of the project's containers in containerd
+	join      bool
+	// containers lists the ids of the project's containers that may have addresses.
+	containers func(context.Context) ([]string, error)
+	keep       []string // networks that down does not leave
+}
+
+// create makes this node ready for the networks. It returns those that it has added to
 // this node, by the project that owns them, also with an error.
-func (c *composeCmd) createNetworks(ctx context.Context, cl *client.Client, networks []compose.Network) (map[string][]string, error) {
+func (c *projectNetworks) create(ctx context.Context, cl *client.Client, networks []compose.Network) (map[string][]string, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -33,7 +46,7 @@ func (c *composeCmd) createNetworks(ctx context.Context, cl *client.Client, netw
 			return added, err
 		}
 		for _, notice := range result.Notices {
-			c.warn("%s", notice)
+			c.app.warn("%s", notice)
 		}
 		if len(result.Added) > 0 {
 			added[spec.Name] = append(added[spec.Name], result.Added...)
@@ -44,8 +57,11 @@ func (c *composeCmd) createNetworks(ctx context.Context, cl *client.Client, netw
 
 // projectSpecs returns the request for the project's own networks, then one for each network that
 // it shares with another project: only the nodes that take part in that have a subnet of it.
-func (c *composeCmd) projectSpecs(networks []compose.Network, existing []api.Network) ([]api.ProjectSpec, error) {
-	own := api.ProjectSpec{Name: c.plan.Project, Namespace: c.line.Namespace(c.app.getenv), Join: c.line.Switch("join")}
+func (c *projectNetworks) projectSpecs(networks []compose.Network, existing []api.Network) ([]api.ProjectSpec, error) {
+	own := api.ProjectSpec{Name: c.plan.Project, Namespace: c.namespace, Join: c.join}
+	if c.namespace == dockerstate.Namespace {
+		own.Namespace = nerdctlNamespace // so that machines with nerdctl can take part
+	}
 	var shared []api.ProjectSpec
 	for _, n := range networks {
 		have, exists := networkNamed(existing, n.Name)
@@ -61,11 +77,11 @@ func (c *composeCmd) projectSpecs(networks []compose.Network, existing []api.Net
 			return nil, api.Errorf(api.CodeConflict, "network %s is internal in the file, but %s exists already and is not internal", n.Key, n.Name).
 				WithHint("give it another name in the file")
 		default:
-			c.warn("network %s: %s exists and does not belong to this project; using it as if it were external", n.Key, n.Name)
+			c.app.warn("network %s: %s exists and does not belong to this project; using it as if it were external", n.Key, n.Name)
 		}
-		if !admits(have, own.Namespace) {
-			return nil, api.Errorf(api.CodeDenied, "containerd namespace %s may not use network %s", own.Namespace, n.Name).
-				WithHint("add the namespace with `stellar network set " + n.Name + " --allow-namespace LIST`")
+		if !admits(have, c.namespace) {
+			return nil, api.Errorf(api.CodeDenied, "containerd namespace %s may not use network %s", c.namespace, n.Name).
+				WithHint("add the namespace with `stellar network set " + n.Name + " --allow-namespace " + strings.Join(append(have.Namespaces, c.namespace), ",") + "`")
 		}
 		// A network with an ipam subnet is wholly on one node. One that the file names by chance
 		// must not connect two machines unasked.
@@ -95,7 +111,7 @@ func (c *composeCmd) warnIPv6Off(ctx context.Context, cl *client.Client, network
 		return
 	}
 	for _, n := range networks {
-		c.warn("network %s: enable_ipv6 has no effect while IPv6 is off; turn it on with `stellar cluster set ipv6=on`", n.Key)
+		c.app.warn("network %s: enable_ipv6 has no effect while IPv6 is off; turn it on with `stellar cluster set ipv6=on`", n.Key)
 	}
 }
 
@@ -106,7 +122,11 @@ func networkNamed(networks []api.Network, name string) (api.Network, bool) {
 	return api.Network{}, false
 }
 
-// admits reports whether containers of a containerd namespace may use the network.
+const nerdctlNamespace = "default"
+
+// admits reports whether containers of a containerd namespace may use the network. A project of
+// nerdctl's default namespace may run on Docker, too.
 func admits(n api.Network, namespace string) bool {
-	return slices.Contains(n.Namespaces, namespace) || slices.Contains(n.Namespaces, "*")
+	return slices.Contains(n.Namespaces, namespace) || slices.Contains(n.Namespaces, "*") ||
+		namespace == dockerstate.Namespace && n.Project != "" && slices.Contains(n.Namespaces, nerdctlNamespace)
 }

@@ -36,7 +36,7 @@ func (c *composeCmd) up(ctx context.Context) error {
 		return api.Errorf(api.CodeInvalid, "%w", err)
 	}
 	for _, warning := range need.Warnings {
-		c.warn("%s", warning)
+		c.app.warn("%s", warning)
 	}
 	if len(need.Networks) == 0 {
 		return c.exec()
@@ -48,7 +48,7 @@ func (c *composeCmd) up(ctx context.Context) error {
 	defer cl.Close()
 	c.warnIPv6Off(ctx, cl, need.Networks)
 	for _, warning := range c.app.portWarnings(ctx, need.Mappings) {
-		c.warn("%s", warning)
+		c.app.warn("%s", warning)
 	}
 	watch, err := c.watch(ctx, cl)
 	if err != nil {
@@ -58,7 +58,7 @@ func (c *composeCmd) up(ctx context.Context) error {
 	if err := c.checkPorts(ctx, cl, need.Ports, services, before); err != nil {
 		return err
 	}
-	added, err := c.createNetworks(ctx, cl, need.Networks)
+	added, err := c.networks().create(ctx, cl, need.Networks)
 	early := false
 	if err == nil && len(sharers) > 0 {
 		early = true
@@ -156,7 +156,7 @@ func (c *composeCmd) start(ctx context.Context) error {
 	defer cl.Close()
 	watch, err := c.watch(ctx, cl)
 	if api.CodeOf(err) == api.CodeUnreachable {
-		c.warn("the containers have no network until the agent runs: %v", err)
+		c.app.warn("the containers have no network until the agent runs: %v", err)
 		return c.exec()
 	}
 	if err != nil {
@@ -193,10 +193,10 @@ func (c *composeCmd) supervise(ctx context.Context, watch *startwatch.Watch) (ea
 		ids, err := c.runtime().Running(ctx, c.projectFilter())
 		rejected := watch.Finish(ctx, ids...)
 		for _, warning := range watch.Warnings() {
-			c.warn("%s", warning)
+			c.app.warn("%s", warning)
 		}
 		if err != nil {
-			c.warn("cannot tell whether all containers have their networks: %v", err)
+			c.app.warn("cannot tell whether all containers have their networks: %v", err)
 		}
 		return rejected
 	})
@@ -278,11 +278,11 @@ func (c *composeCmd) rollBack(ctx context.Context, cl *client.Client, added map[
 		err = c.removeNew(ctx, before)
 	}
 	for project, networks := range added {
-		_, leaveErr := c.leave(ctx, cl, project, networks)
+		_, leaveErr := c.networks().leave(ctx, cl, project, networks)
 		err = errors.Join(err, leaveErr)
 	}
 	if err != nil {
-		c.warn("the project's networks may remain until `stellar compose down`: %v", err)
+		c.app.warn("the project's networks may remain until `stellar compose down`: %v", err)
 	}
 }
 

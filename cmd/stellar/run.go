@@ -3,11 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -15,13 +15,14 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/runtime/compose"
 	"stellar.io/stellar/internal/runtime/nerdctl"
 	"stellar.io/stellar/internal/runtime/startwatch"
 	"stellar.io/stellar/ipam"
 )
 
-// runCmd runs `nerdctl run`. The exit code, the terminal and the signals are nerdctl's, unless the
-// container cannot get its networks.
+// runCmd runs `nerdctl run` or `docker run`. The exit code, the terminal and the signals are the
+// engine's, unless the container cannot get its networks.
 type runCmd struct {
 	app  *app
 	help func() error
@@ -30,10 +31,11 @@ type runCmd struct {
 func (a *app) runCommand() *cobra.Command {
 	c := &runCmd{app: a}
 	cmd := &cobra.Command{
-		Use: "run [nerdctl's flags] IMAGE [COMMAND…]", Short: "Run a container on a Stellar network",
-		Long: "Runs `nerdctl run`, with all of its flags, and attaches the container to the default network\n" +
-			"or to the networks in --network. -p and -P publish ports. The networks host, none, bridge,\n" +
-			"stellar and container:NAME are passed to nerdctl unchanged.\n\n" +
+		Use: "run [FLAG…] IMAGE [COMMAND…]", Short: "Run a container on a Stellar network",
+		Long: "Runs `nerdctl run`, or without nerdctl `docker run`, with all of its flags, and attaches the\n" +
+			"container to the default network or to the networks in --network. -p and -P publish ports.\n" +
+			"The networks host, none, bridge and container:NAME, and nerdctl's stellar, are passed on\n" +
+			"unchanged. STELLAR_ENGINE=docker uses Docker where nerdctl is installed, too.\n\n" +
 			"If a network cannot be attached, the command prints the reason, removes the container and\n" +
 			"fails. With -l stellar.io/strict=false, the container starts anyway and is attached later.",
 		Example: "  stellar run -d --name web -p 80:80 nginx\n" +
@@ -57,6 +59,19 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 	case r.Image() == "":
 		return api.Errorf(api.CodeInvalid, "no image given").WithHint("type `stellar run IMAGE`, such as `stellar run -d --name web -p 80:80 nginx`")
 	}
+	installed := installedEngines()
+	engine, err := installed.parse(envEngine, c.app.getenv(envEngine))
+	if err != nil {
+		return err
+	}
+	engine, engineArgs := cmp.Or(engine, installed.preferred()), r.WithNetwork()
+	if engine == compose.Docker {
+		r = r.ForDocker()
+		engineArgs = r.DockerArgs()
+		if err := c.refuseIgnored(ctx, r); err != nil {
+			return err
+		}
+	}
 	for _, network := range r.Networks() {
 		// An agent that cannot tell is reported below.
 		if err := c.app.findNetwork(ctx, network); api.CodeOf(err) == api.CodeNotFound {
@@ -66,22 +81,34 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 	for _, warning := range c.app.portWarnings(ctx, r.Mappings()) {
 		_, _ = fmt.Fprintf(stderr, "stellar: warning: %s\n", warning) // nerdctl runs anyway
 	}
-	path, err := exec.LookPath("nerdctl")
-	if err != nil && !errors.Is(err, exec.ErrDot) {
+	path := installed[engine]
+	if path == "" {
 		return withoutNerdctl(ctx, r, stderr)
-	}
-	if err != nil {
-		return err
 	}
 	// nerdctl refuses a --cidfile that exists, and the ID in it is another container's.
 	if !r.Strict() || pathExists(r.CIDFile()) {
-		return execNerdctl(path, append([]string{"run"}, r.WithNetwork()...))
+		return execEngine(path, append([]string{"run"}, engineArgs...))
 	}
-	return c.runStrict(ctx, path, r)
+	return c.runStrict(ctx, path, r, engineArgs)
+}
+
+// refuseIgnored returns an error if a container of Docker would wait for its network in vain.
+func (c *runCmd) refuseIgnored(ctx context.Context, r nerdctl.Run) error {
+	cl, err := c.app.dial()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if status, err := cl.Status(ctx); err == nil && len(r.Networks()) > 0 { // runStrict reports a missing agent
+		return refuseIgnoredDocker(status)
+	}
+	return nil
 }
 
 // runStrict runs a container that must have its networks.
-func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run) error {
+func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run, engineArgs []string) error {
 	cl, err := c.app.dial()
 	if err != nil {
 		return err
@@ -96,14 +123,14 @@ func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run) erro
 	if cid.temporary {
 		args = append(args, "--cidfile", cid.path)
 	}
-	args = append(args, r.WithNetwork()...)
+	args = append(args, engineArgs...)
 	runtime := append(startwatch.Nerdctl{path}, r.Global()...)
 	w, err := startwatch.Start(ctx, cl, runtime, cid.matches)
 	if code := api.CodeOf(err); code == api.CodeUnreachable || code == api.CodeNotInitialized {
 		// Boot scripts may run before the agent, which attaches the container or kills it later.
 		_, _ = fmt.Fprintf(c.app.stderr, "warning: the container has no network until the agent attaches it: %s\n", printable(err.Error())) // nerdctl runs anyway
 		cid.remove()
-		return execNerdctl(path, append([]string{"run"}, r.WithNetwork()...))
+		return execEngine(path, append([]string{"run"}, engineArgs...))
 	}
 	if err != nil {
 		return err
@@ -116,7 +143,7 @@ func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run) erro
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		return execNerdctl(path, args)
+		return execEngine(path, args)
 	}
 	state, err := c.app.runChild(path, args, nil)
 	if err != nil {
@@ -126,9 +153,9 @@ func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run) erro
 	return cmp.Or(c.app.finishWatch(context.WithoutCancel(ctx), w, cid), exitStatusOf(state))
 }
 
-// execNerdctl replaces this process, and returns only if it cannot.
-func execNerdctl(path string, args []string) error {
-	return fmt.Errorf("start %s: %w", path, unix.Exec(path, append([]string{"nerdctl"}, args...), os.Environ()))
+// execEngine replaces this process, and returns only if it cannot.
+func execEngine(path string, args []string) error {
+	return fmt.Errorf("start %s: %w", path, unix.Exec(path, append([]string{filepath.Base(path)}, args...), os.Environ()))
 }
 
 func pathExists(path string) bool {
@@ -162,7 +189,7 @@ func withoutNerdctl(ctx context.Context, r nerdctl.Run, stderr io.Writer) error 
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%w", err)
 	}
-	text := "`stellar run` needs nerdctl, which is not installed here. Get it from\nhttps://github.com/containerd/nerdctl/releases"
+	text := "`stellar run` needs Docker or nerdctl, and neither is installed here. Get nerdctl from\nhttps://github.com/containerd/nerdctl/releases"
 	switch {
 	case ctrErr != nil:
 	case len(obstacles) > 0:

@@ -17,8 +17,8 @@ const (
 	globalFlags = "address/a= host/H= namespace/n= bridge-ip= cdi-spec-dirs= cgroup-manager= cni-netconfpath= cni-path= data-root= " +
 		"host-gateway-ip= hosts-dir= log-file= snapshotter= storage-driver= userns-remap= " +
 		"debug debug-full experimental insecure-registry kube-hide-dupe selinux-enabled"
-	// projectFlags are those of `nerdctl compose`, and Stellar's --join.
-	projectFlags = "project-name/p= file= env-file= profile= project-directory= ipfs-address= help/h join"
+	// projectFlags are those of `nerdctl compose`, and Stellar's --join and --engine.
+	projectFlags = "project-name/p= file= env-file= profile= project-directory= ipfs-address= help/h join engine="
 )
 
 // verbFlags has each verb's flags that take a value or that Stellar reads.
@@ -126,6 +126,7 @@ func (c *Command) add(f option) {
 	_, _, global := lookup(globalFlags, f.name, false)
 	_, _, project := lookup(projectFlags, f.name, false)
 	switch {
+	case f.name == "engine":
 	case f.name == "file":
 		c.Files = append(c.Files, f.value)
 	case f.name == "profile":

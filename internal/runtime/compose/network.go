@@ -24,11 +24,12 @@ const derivedIPv6 = "Stellar derives each IPv6 address from the IPv4 address and
 type Network struct {
 	api.ProjectNetwork
 	Key      string // in the file
+	Source   string // the engine's name for it; "": only Stellar's label names it
 	External bool   // the project does not create it
 	Named    bool   // the file chose its name, so other projects may declare it too
 	IPv6     bool   // enable_ipv6: its services get AAAA records
 
-	mode string // host, none or bridge if it is one of nerdctl's own
+	mode string // host, none or bridge if it is one of the engine's own
 	findings
 }
 
@@ -69,17 +70,19 @@ func NetworkName(name string) string {
 	return fmt.Sprintf("%s-%.4x", strings.TrimRight(stem[:min(len(stem), maxStem)], "-"), sha256.Sum256([]byte(name)))
 }
 
-// planNetworks translates the top-level networks, by key.
-func planNetworks(p *Project) map[string]*Network {
+// planNetworks translates the top-level networks, by key. With Docker, their addresses and options stay Docker's.
+func planNetworks(p *Project, engine Engine) map[string]*Network {
 	networks := map[string]*Network{}
 	sources := map[string]string{} // compose's name by Stellar's
 	for _, key := range slices.Sorted(maps.Keys(p.Networks)) {
 		c := p.Networks[key]
 		generated := p.Name + "_" + key
 		source := cmp.Or(c.Name, generated)
-		n := &Network{Key: key, External: c.External, Named: source != generated, findings: findings{subject: "network " + key}}
+		n := &Network{Key: key, Source: source, External: c.External, Named: source != generated, findings: findings{subject: "network " + key}}
 		n.Name = NetworkName(source)
 		switch {
+		case !c.External && engine == Docker:
+			n.Internal, n.IPv6 = c.Internal, c.EnableIPv6
 		case !c.External:
 			n.Internal, n.IPv6 = c.Internal, c.EnableIPv6
 			n.readPools(c.IPAM.Config)

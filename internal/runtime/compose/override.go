@@ -22,21 +22,27 @@ func (p *Plan) Override(skip []string) []byte {
 	var b bytes.Buffer
 	// A service of a disabled profile would bring `default` back, and nerdctl would create it.
 	b.WriteString("networks: !override {default: {name: none, external: true}}\n")
+	p.writeServices(&b, func(s *service) []string {
+		if slices.Contains(skip, s.name) {
+			return append(s.override(), "profiles: !override ["+skippedProfile+"]")
+		}
+		return s.override()
+	})
+	return b.Bytes()
+}
+
+// writeServices writes the key `services`, with the lines of each service below its name.
+func (p *Plan) writeServices(b *bytes.Buffer, linesOf func(*service) []string) {
 	if len(p.services) > 0 {
 		b.WriteString("services:\n")
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.services)) {
-		lines := p.services[name].override()
-		if slices.Contains(skip, name) {
-			lines = append(lines, "profiles: !override ["+skippedProfile+"]")
+		if lines := linesOf(p.services[name]); len(lines) == 0 {
+			fmt.Fprintf(b, "  %s: {}\n", key(name))
+		} else {
+			fmt.Fprintf(b, "  %s:\n    %s\n", key(name), strings.Join(lines, "\n    "))
 		}
-		if len(lines) == 0 {
-			fmt.Fprintf(&b, "  %s: {}\n", key(name))
-			continue
-		}
-		fmt.Fprintf(&b, "  %s:\n    %s\n", key(name), strings.Join(lines, "\n    "))
 	}
-	return b.Bytes()
 }
 
 // override returns the lines below the service's name.
@@ -85,11 +91,15 @@ func (s *service) override() (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(s.config.DependsOn)) {
 		add("  %s: {condition: %s, required: false}", key(name), value(cmp.Or(s.config.DependsOn[name].Condition, "service_started")))
 	}
-	if len(s.labels) > 0 {
-		add("labels:")
+	return append(lines, labelLines(s.labels)...)
+}
+
+func labelLines(labels map[string]string) (lines []string) {
+	if len(labels) > 0 {
+		lines = append(lines, "labels:")
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.labels)) {
-		add("  %s: %s", key(name), value(s.labels[name]))
+	for _, name := range slices.Sorted(maps.Keys(labels)) {
+		lines = append(lines, fmt.Sprintf("  %s: %s", key(name), value(labels[name])))
 	}
 	return lines
 }

@@ -17,6 +17,7 @@ type OneOff struct {
 	Service      string
 	Name         string   // of its container; empty: nerdctl picks one
 	ServicePorts bool     // publish the file's ports
+	UseAliases   bool     // Docker's --use-aliases: it has the service's names
 	Publish      []string // more ports, in the short syntax, for Stellar's label
 }
 
@@ -28,10 +29,10 @@ type Plan struct {
 	run      *OneOff
 }
 
-// NewPlan translates p. run is nil unless the verb is `run`.
+// NewPlan translates p for nerdctl. run is nil unless the verb is `run`.
 func NewPlan(p *Project, run *OneOff) *Plan {
 	plan := &Plan{Project: p.Name, services: map[string]*service{}, run: run}
-	networks := planNetworks(p)
+	networks := planNetworks(p, Nerdctl)
 	for name := range p.Services {
 		plan.services[name] = planService(p, name, networks, run)
 	}

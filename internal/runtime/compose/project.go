@@ -1,8 +1,9 @@
-// Package compose moves a compose project from nerdctl's networks to Stellar's without changing
-// its files. It reads the command line of `nerdctl compose` and the output of `nerdctl compose
-// config`, and computes the project's networks and an override file with Stellar's labels.
+// Package compose puts a compose project on Stellar's networks without changing its files. It reads
+// the command line and the output of `compose config`, and computes the project's networks and an
+// override file with Stellar's labels. With nerdctl, Stellar's networks replace the engine's. With
+// Docker they are added beside the engine's.
 //
-// The override is deterministic, because nerdctl recreates a container whenever the hash of its
+// The override is deterministic, because an engine recreates a container whenever the hash of its
 // service changes. Only files.go and namespace.go read the file system.
 package compose
 
@@ -14,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Project is the network-related part of what `nerdctl compose config` prints. nerdctl has merged
+// Project is the network-related part of what `compose config` prints. The engine has merged
 // the files, substituted variables, expanded short forms and left out disabled profiles.
 type Project struct {
 	Name     string                   `yaml:"name"`
@@ -105,14 +106,14 @@ func (s *serviceConfig) UnmarshalYAML(node *yaml.Node) error {
 	return nil
 }
 
-// Parse reads the output of `nerdctl compose config`.
+// Parse reads the output of `compose config`.
 func Parse(config []byte) (*Project, error) {
 	var p Project
 	if err := yaml.Unmarshal(config, &p); err != nil {
-		return nil, fmt.Errorf("read the output of nerdctl compose config: %w", err)
+		return nil, fmt.Errorf("read the output of compose config: %w", err)
 	}
 	if p.Name == "" {
-		return nil, errors.New("the output of nerdctl compose config has no project name")
+		return nil, errors.New("the output of compose config has no project name")
 	}
 	return &p, nil
 }

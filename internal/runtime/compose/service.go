@@ -55,7 +55,7 @@ func planService(p *Project, name string, networks map[string]*Network, run *One
 	if s.config.NetworkMode != "" || len(s.config.Networks) == 0 {
 		return s
 	}
-	s.joinNetworks(networks)
+	s.joinNetworks(networks, s.addOptions)
 	if len(s.networks) == 0 {
 		return s
 	}
@@ -66,10 +66,7 @@ func planService(p *Project, name string, networks map[string]*Network, run *One
 		// With nerdctl's --dns the container would not resolve the other services.
 		s.labels[labels.DNS] = strings.Join(s.config.DNS, ",")
 	}
-	// Also while IPv6 is off, so that the switch recreates no container.
-	if s.setting(labels.AAAA) == "" && slices.ContainsFunc(s.networks, func(n *Network) bool { return n.IPv6 }) {
-		s.labels[labels.AAAA] = "true"
-	}
+	s.addAAAA()
 	s.addLinks()
 	if s.mode == "none" {
 		s.splitPorts(run)
@@ -79,6 +76,13 @@ func planService(p *Project, name string, networks map[string]*Network, run *One
 	}
 	s.checkLabels()
 	return s
+}
+
+// addAAAA translates enable_ipv6, also while IPv6 is off, so that the switch recreates no container.
+func (s *service) addAAAA() {
+	if s.setting(labels.AAAA) == "" && slices.ContainsFunc(s.networks, func(n *Network) bool { return n.IPv6 }) {
+		s.labels[labels.AAAA] = "true"
+	}
 }
 
 // dropStdin turns tty and stdin_open off. nerdctl refuses one without the other. With both, even
@@ -110,7 +114,7 @@ func (s *service) extend(key string, more []string) {
 
 // joinNetworks orders the networks as Docker does: the first has the default route, and the one
 // with the highest priority has the service's mac_address.
-func (s *service) joinNetworks(networks map[string]*Network) {
+func (s *service) joinNetworks(networks map[string]*Network, addOptions func(*Network, serviceNetwork)) {
 	of := s.config.Networks
 	order := slices.Sorted(maps.Keys(of))
 	slices.SortStableFunc(order, func(a, b string) int { return cmp.Compare(of[b].Priority, of[a].Priority) })
@@ -131,7 +135,7 @@ func (s *service) joinNetworks(networks map[string]*Network) {
 				options.MACAddress = cmp.Or(options.MACAddress, s.config.MACAddress)
 			}
 			s.networks = append(s.networks, n)
-			s.addOptions(n, options)
+			addOptions(n, options)
 		}
 	}
 	s.addLabelledNetworks()
@@ -160,8 +164,8 @@ func (s *service) addLabelledNetworks() {
 	}
 }
 
-// addOptions translates what the service says about its interface in n.
-func (s *service) addOptions(n *Network, o serviceNetwork) {
+// addAliases translates the service's aliases in n.
+func (s *service) addAliases(n *Network, o serviceNetwork) {
 	var aliases []string
 	for _, alias := range o.Aliases {
 		if labels.ValidName(alias) {
@@ -171,6 +175,11 @@ func (s *service) addOptions(n *Network, o serviceNetwork) {
 		}
 	}
 	s.extend(labels.Aliases+"."+n.Name, aliases)
+}
+
+// addOptions translates what the service says about its interface in n.
+func (s *service) addOptions(n *Network, o serviceNetwork) {
+	s.addAliases(n, o)
 	if o.IPv4Address != "" {
 		s.labels[labels.IP+"."+n.Name] = o.IPv4Address
 		if addr, err := netip.ParseAddr(o.IPv4Address); err == nil && !n.External && len(n.errs) == 0 && !n.Subnet.Contains(addr) {

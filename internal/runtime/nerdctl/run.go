@@ -1,5 +1,6 @@
 // Package nerdctl knows the command line of `nerdctl run`: it finds the flags before the
-// image's name, and makes what they ask for work with Stellar's networks. It is pure.
+// image's name, and makes what they ask for work with Stellar's networks. Docker's has the same
+// syntax. It is pure.
 package nerdctl
 
 import (
@@ -12,7 +13,8 @@ import (
 // switches are the flags of `nerdctl run`, and nerdctl's own, that take no value. All others
 // do, in the next argument unless it is in the same.
 var switches = strings.Fields("detach help init interactive no-healthcheck oom-kill-disable privileged publish-all quiet read-only " +
-	"rm rootfs sig-proxy tty debug debug-full experimental insecure-registry kube-hide-dupe selinux-enabled version")
+	"rm rootfs sig-proxy tty debug debug-full experimental insecure-registry kube-hide-dupe selinux-enabled version " +
+	"disable-content-trust use-api-socket") // Docker's
 
 // globals are nerdctl's own flags, which all its commands take.
 var globals = strings.Fields("address host bridge-ip cdi-spec-dirs cgroup-manager cni-netconfpath cni-path data-root debug debug-full experimental " +

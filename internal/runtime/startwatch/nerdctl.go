@@ -21,7 +21,7 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 )
 
-// Nerdctl is the path of nerdctl, followed by its global flags.
+// Nerdctl is the path of nerdctl, followed by its global flags. Docker has the same commands.
 type Nerdctl []string
 
 var errNoContainer = errors.New("no such container")
@@ -35,10 +35,10 @@ func (n Nerdctl) output(ctx context.Context, args ...string) ([]byte, error) {
 	switch text := strings.TrimSpace(stderr.String()); {
 	case err == nil:
 		return out, nil
-	case strings.Contains(text, errNoContainer.Error()): // nerdctl has one exit code for all errors
+	case strings.Contains(strings.ToLower(text), errNoContainer.Error()): // nerdctl has one exit code for all errors
 		return nil, errNoContainer
 	default:
-		return nil, fmt.Errorf("nerdctl %s: %w: %s", args[0], err, text)
+		return nil, fmt.Errorf("%s %s: %w: %s", filepath.Base(n[0]), args[0], err, text)
 	}
 }
 
