@@ -50,11 +50,24 @@ type composeBed struct {
 // containers when the test ends.
 func newComposeBed(n *node) *composeBed {
 	n.t.Helper()
-	b := &composeBed{node: n, nerdctl: testx.Nerdctl(n.t)}
+	b := newComposeBedFor(n, testx.Nerdctl(n.t))
+	b.removeAtEnd()
+	return b
+}
+
+// newComposeBedFor returns a bed whose method nerd runs the given client.
+func newComposeBedFor(n *node, program string) *composeBed {
+	b := &composeBed{node: n, nerdctl: program}
 	// The agent reads ports from the data root, and does not share containerd's private folders.
 	config := writeConfig(n.t, fmt.Sprintf("address = %q\ndata_root = %q\ncgroup_manager = \"cgroupfs\"", n.containerd.Address, n.t.TempDir()))
 	b.env = append(os.Environ(), raceOptions, "NERDCTL_TOML="+config, "STELLAR_ADDRESS=unix://"+filepath.Join(n.dir, "run", "stellar.sock"),
-		"PATH="+filepath.Dir(b.nerdctl)+":"+os.Getenv("PATH")+":/usr/sbin:/sbin")
+		"PATH="+filepath.Dir(b.nerdctl)+":"+os.Getenv("PATH")+":/usr/sbin:/sbin",
+		"DOCKER_HOST=unix:///run/docker.sock", "DOCKER_CONTEXT=", "STELLAR_ENGINE=") // /run is private
+	return b
+}
+
+func (b *composeBed) removeAtEnd() {
+	n := b.node
 	n.t.Cleanup(func() {
 		if log, err := os.ReadFile(filepath.Join(n.containerd.Dir, "containerd.log")); n.t.Failed() && err == nil {
 			n.t.Logf("%s's containers:\n%v\ncontainerd's log:\n%s", n.name, b.output(b.command("/", b.nerdctl, "ps", "-a")), log[max(0, len(log)-3000):])
@@ -65,7 +78,6 @@ func newComposeBed(n *node) *composeBed {
 			}
 		}
 	})
-	return b
 }
 
 // command prepares a program that runs in dir, in containerd's namespaces. Its process is the program's.

@@ -54,7 +54,7 @@ func TestComposeBadInput(t *testing.T) {
 	b.serves(b.outside, "192.0.2.1:8080", "web")
 
 	withoutNerdctl := good.command(good.path, "env", "PATH="+t.TempDir(), binary, "compose", "up")
-	if r := b.output(withoutNerdctl); r.code != 4 || !strings.Contains(r.stderr, "needs nerdctl") {
+	if r := b.output(withoutNerdctl); r.code != 4 || !strings.Contains(r.stderr, "needs Docker or nerdctl") {
 		t.Errorf("without nerdctl: %v", r)
 	}
 

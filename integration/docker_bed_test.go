@@ -8,10 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -147,32 +144,4 @@ func (b *engineBed) published(port, want string) {
 func (b *engineBed) unknown(name string) {
 	b.t.Helper()
 	b.peer.asker("db").becomes(name + ".default.stellar.internal")
-}
-
-// startDockerd starts dockerd on the node's containerd, as Debian's unit does.
-func (b *engineBed) startDockerd() (stop func()) {
-	b.t.Helper()
-	log, err := os.OpenFile(filepath.Join(b.dir, "dockerd.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	defer func() { _ = log.Close() }() // dockerd has its own descriptor
-	cmd := exec.Command("nsenter", "--target", strconv.Itoa(b.containerd.PID()), "--mount", "--net", "--root", "--wd", "--", "sh", "-c", inOwnFolders, "sh",
-		"/usr/sbin/dockerd", "--config-file", filepath.Join(b.dir, "daemon.json"), "--containerd", b.containerd.Address, "--shutdown-timeout", "1",
-		"--data-root", filepath.Join(b.dir, "docker"), "--cgroup-parent", b.containerd.Cgroup(), "--exec-opt", "native.cgroupdriver=cgroupfs")
-	cmd.Env = append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		b.t.Fatal(err)
-	}
-	stop = sync.OnceFunc(func() {
-		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have ended
-		_ = cmd.Wait()                          // the log says how
-		if text, err := os.ReadFile(log.Name()); err == nil && b.t.Failed() {
-			b.t.Logf("dockerd's log:\n%s", text[max(0, len(text)-4000):])
-		}
-	})
-	b.t.Cleanup(stop)
-	b.eventually("dockerd answers", func() error { _, err := b.within(b.client, "version"); return err })
-	return stop
 }

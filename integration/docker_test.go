@@ -24,8 +24,9 @@ func TestDocker(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "musl-gcc")
 	b := newEngineBed(t, "docker")
-	writeEngineFile(t, filepath.Join(b.dir, "daemon.json"), "{}")
-	stopDockerd := b.startDockerd()
+	daemon := newDockerd(t)
+	daemon.start(b.node)
+	b.flags = []string{"--config", writeConfig(t, "[containerd]\nignore-namespaces = [\"k8s.io\", \"moby\", \"buildkit\"]")} // of an earlier release
 	form([]*node{b.node, b.peer})
 	musl := filepath.Join(t.TempDir(), "musl")
 	if out, err := exec.Command("musl-gcc", "-static", "-o", musl, "testdata/lookup.c").CombinedOutput(); err != nil {
@@ -43,7 +44,7 @@ func TestDocker(t *testing.T) {
 	b.dockerDNSFlags()
 	b.dockerCompose()
 	b.dockerNamedNetwork()
-	b.dockerRestarts(stopDockerd)
+	b.dockerRestarts(daemon)
 }
 
 // enableDocker takes the manual's one step, which `stellar check` asks for.
@@ -62,9 +63,7 @@ func (b *engineBed) enableDocker() {
 	if step == nil {
 		b.t.Fatal("docs/clients.md has no command that changes the configuration")
 	}
-	config := writeConfig(b.t, b.cli("agent", "config", "default"))
-	b.sh("sh", "-c", string(step[1])+` "$0"`, config)
-	b.flags = []string{"--config", config}
+	b.sh("sh", "-c", string(step[1])+` "$0"`, b.flags[1])
 	b.restartAgent()
 	b.await("moby/"+id, "attached")
 	b.calls("early", "db", "db")
@@ -258,7 +257,7 @@ func (b *engineBed) dockerCompose() {
 }
 
 func (b *engineBed) dockerNamedNetwork() {
-	b.cli("network", "create", "staging")
+	b.cli("network", "create", "staging", "--allow-namespace", "default")
 	serveByCtr(b.peer, "staged", map[string]string{"stellar.io/network": "staging"})
 	id := b.serve("guest", "--annotation", "stellar.io/network=staging")
 	if e := b.await("moby/"+id, "rejected"); !strings.Contains(e.Reason, "--allow-namespace") {
@@ -286,7 +285,7 @@ func (b *engineBed) dockerNamedNetwork() {
 	b.engine("rm", "-f", "both")
 }
 
-func (b *engineBed) dockerRestarts(stopDockerd func()) {
+func (b *engineBed) dockerRestarts(daemon *dockerd) {
 	holds := func() {
 		b.t.Helper()
 		for port, name := range map[string]string{"8001": "lone_1", "8002": "web", "8004": "app"} {
@@ -307,13 +306,11 @@ func (b *engineBed) dockerRestarts(stopDockerd func()) {
 	b.awaitReady()
 	holds()
 
-	stopDockerd()
-	writeEngineFile(b.t, filepath.Join(b.dir, "daemon.json"), `{"live-restore": true}`)
-	stopDockerd = b.startDockerd()
-	holds()
-	stopDockerd()
-	b.startDockerd()
-	holds()
+	for range 2 { // the first time the containers stop
+		daemon.stop(syscall.SIGTERM)
+		daemon.start(b.node, "--live-restore")
+		holds()
+	}
 
 	b.engine("rm", "-f", "lone_1", "web", "app", "sibling", "plain")
 	b.eventually("Docker's containers have left", func() error {

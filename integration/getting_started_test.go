@@ -6,10 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -52,22 +51,16 @@ func showsOutput(out, want string) bool {
 	return true
 }
 
-// tutorialPrograms returns a directory with stellar, a sudo for root, and a curl that answers the
-// address of nerdctl's release with the tests' nerdctl and refuses any other.
+// tutorialPrograms returns a directory with stellar, a sudo for root, and an apt that accepts only the
+// packages of the tests' Docker. docker.io brings docker-cli.
 func tutorialPrograms(t *testing.T) string {
 	t.Helper()
-	dir, nerdctl := t.TempDir(), testx.Nerdctl(t)
-	out, err := exec.Command(nerdctl, "--version").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	version := strings.TrimSpace(strings.TrimPrefix(string(out), "nerdctl version "))
-	curl := fmt.Sprintf("#!/bin/sh\n[ \"$2\" = https://github.com/containerd/nerdctl/releases/download/v%[1]s/nerdctl-%[1]s-linux-%s.tar.gz ] && tar -ch -C %q nerdctl | gzip -1\n",
-		version, runtime.GOARCH, filepath.Dir(nerdctl))
+	dir := t.TempDir()
+	apt := fmt.Sprintf("#!/bin/sh\n[ \"$*\" = \"install $(sed 's/^[a-z]* //; s/ docker-cli//' %q)\" ]\n", testx.Unpacked(t, "docker")+"/../packages")
 	if err := errors.Join(
 		os.Symlink(binary, filepath.Join(dir, "stellar")),
 		os.WriteFile(filepath.Join(dir, "sudo"), []byte("#!/bin/sh\nexec \"$@\"\n"), 0o755),
-		os.WriteFile(filepath.Join(dir, "curl"), []byte(curl), 0o755),
+		os.WriteFile(filepath.Join(dir, "apt"), []byte(apt), 0o755),
 	); err != nil {
 		t.Fatal(err)
 	}
@@ -76,18 +69,18 @@ func tutorialPrograms(t *testing.T) string {
 
 // terminal is a user's shell on a machine. It keeps its working directory from step to step.
 type terminal struct {
-	*composeBed
+	*dockerBed
 	home, dir, path string
 }
 
-// newTerminal starts in the checkout. The tests' nerdctl is not in its PATH.
-func newTerminal(m *machine, path string) *terminal {
+// newTerminal starts in the checkout.
+func newTerminal(m *dockerBed, path string) *terminal {
 	m.t.Helper()
 	checkout, err := filepath.Abs("..")
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	return &terminal{composeBed: newComposeBed(m.node), home: m.t.TempDir(), dir: checkout, path: path}
+	return &terminal{dockerBed: m, home: m.t.TempDir(), dir: checkout, path: path}
 }
 
 func (u *terminal) enter(step tutorialStep) {
@@ -109,22 +102,33 @@ func (u *terminal) enter(step tutorialStep) {
 	u.dir = strings.TrimSpace(string(dir))
 }
 
-// TestGettingStarted types the tutorial on a public server and on a machine behind a NAT, with a
-// real sshd. Running agents stand in for the package, whose two commands TestInstall types.
+// update gives the images new versions, as a pull would, and expects `up` to replace every container.
+func (u *terminal) update(images []testx.Image, services string) {
+	u.t.Helper()
+	before := strings.Fields(u.docker("ps", "-q"))
+	for _, img := range images {
+		u.daemon.load(img.WithLabels(img.Name, map[string]string{"version": "next"}))
+	}
+	u.enter(tutorialStep{script: "sudo stellar compose up -d " + services + "\n"})
+	after := strings.Fields(u.docker("ps", "-q"))
+	if len(after) != len(before) || slices.ContainsFunc(after, func(id string) bool { return slices.Contains(before, id) }) {
+		u.t.Errorf("the containers were %v, and after the update are %v", before, after)
+	}
+}
+
+// TestGettingStarted types the tutorial on a public server and on a machine behind a NAT, with real
+// Docker and sshd, through an update and a reboot of each. Running agents stand in for the package, whose two commands TestInstall types.
 func TestGettingStarted(t *testing.T) {
 	t.Parallel()
-	need.Programs(t, "curl", "openssl", "dpkg")
+	need.Programs(t, "curl", "openssl")
 	in, images := newInternet(t), standIns(t)
-	newMachine := func(name string) *machine {
-		m := in.newMachine(withCompose(t, nodeOptions{images: images}))
-		m.name = name
-		return m
-	}
-	server, home := newMachine("server").atPublic(1), newMachine("home").atSite(in.newSite(10), 12)
+	server := in.newDockerBed(nodeOptions{images: images}, func(m *machine) *machine { return m.atPublic(1) })
+	home := in.newDockerBed(nodeOptions{images: images}, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
+	server.name, home.name = "server", "home"
 	server.startAgent()
 	home.startAgent()
-	path := tutorialPrograms(t) + ":/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin"
-	ssh := server.startSSHD("192.0.2.1:22")
+	path := tutorialPrograms(t) + ":" + strings.TrimPrefix(server.daemon.env()[0], "PATH=")
+	ssh := server.machine.startSSHD("192.0.2.1:22")
 	atServer, atHome := newTerminal(server, path), newTerminal(home, ssh.Dir+":"+path)
 	terminals := map[string][]*terminal{"on the server": {atServer}, "at home": {atHome}, "on both machines": {atHome, atServer}}
 
@@ -136,13 +140,17 @@ func TestGettingStarted(t *testing.T) {
 		switch {
 		case step.where == "anywhere":
 			visit = step.script
-			awaitBlog(server, visit)
+			awaitBlog(server.machine, visit)
 		case strings.Contains(step.script, "compose down"): // the page says before it that reboots need no command
-			atServer.powerOff(server)
-			atHome.powerOff(home)
-			atHome.powerOn(home)
-			atServer.powerOn(server)
-			awaitBlog(server, visit)
+			atHome.update(images, "app")
+			awaitBlog(server.machine, visit)
+			atServer.update(images, "--no-deps proxy")
+			awaitBlog(server.machine, visit)
+			server.powerOff()
+			home.powerOff()
+			home.powerOn(true)
+			server.powerOn(false)
+			awaitBlog(server.machine, visit)
 		case terminals[step.where] == nil:
 			t.Fatalf("a block begins with %q, which names no machine", step.where)
 		}
@@ -155,7 +163,7 @@ func TestGettingStarted(t *testing.T) {
 		t.Error("no step visits the blog")
 	}
 	server.cli("raft", "snapshot", "inspect", filepath.Join(atServer.home, "stellar.backup"))
-	if left := atServer.nerd("ps", "-aq") + atHome.nerd("ps", "-aq"); left != "" {
+	if left := server.docker("ps", "-aq") + home.docker("ps", "-aq"); left != "" {
 		t.Errorf("the last step leaves the containers %s", left)
 	}
 }

@@ -3,7 +3,6 @@
 package integration
 
 import (
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -21,8 +20,7 @@ func TestNamesAfterDetachRouted(t *testing.T) {
 func TestNamesAfterDetachDocker(t *testing.T) {
 	t.Parallel()
 	b := newEngineBed(t, "docker")
-	writeEngineFile(t, filepath.Join(b.dir, "daemon.json"), "{}")
-	b.startDockerd()
+	newDockerd(t).start(b.node)
 	b.flags = []string{"--config", writeConfig(t, "[containerd]\nignore-namespaces = []\n")}
 	form([]*node{b.node})
 	b.importImage()

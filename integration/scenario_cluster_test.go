@@ -43,6 +43,7 @@ type scenarioNode struct {
 	hostNumber int          // on its switch
 	neighbor   *testx.NetNS // on its second link, if it has one
 	nerdctl    *nerdctlBed  // if it has that client
+	docker     *dockerd     // likewise
 	project    *composeDir  // once it has run compose
 }
 
@@ -74,6 +75,10 @@ func (c *scenarioCluster) install(node, hostNumber int) {
 		m.nerdctl = &nerdctlBed{nerdctl: testx.Nerdctl(c.t)}
 		o.version, o.through = testx.V2, holdOwnFolders(c.t)
 	}
+	if n.Docker {
+		m.docker = newDockerd(c.t)
+		o.through, o.config = holdOwnFolders(c.t), m.docker.agentConfig()+"\n"+o.config
+	}
 	if n.SecondLink {
 		m.neighbor = testx.NewNetNS(c.t)
 	}
@@ -82,9 +87,31 @@ func (c *scenarioCluster) install(node, hostNumber int) {
 	if n.Nerdctl {
 		m.nerdctl.node = m.node
 	}
+	if n.Docker { // the model knows neither its bridge nor its rules; TestDocker has those
+		m.docker.start(m.node, "--bridge=none", "--iptables=false", "--ip6tables=false", "--ip-forward=false", "--live-restore")
+		m.docker.load(testx.MustProbe(c.t))
+	}
 	c.nodes[node] = m
 	c.configureHost(c.world, node)
 	m.startAgent()
+}
+
+// do runs the node's nerdctl or Docker.
+func (m *scenarioNode) do(args ...string) (string, error) {
+	if m.docker != nil {
+		return m.docker.do(args...)
+	}
+	return m.nerdctl.do(args...)
+}
+
+// pid returns the process of a container of nerdctl or Docker, 0 if it does not run.
+func (m *scenarioNode) pid(name string) int {
+	if m.docker == nil {
+		return m.nerdctl.pid(name)
+	}
+	out, _ := m.docker.do("inspect", "-f", "{{.State.Pid}}", name) // empty after an error
+	pid, _ := strconv.Atoi(out)
+	return pid
 }
 
 // holdOwnFolders keeps the mounts of ownFolders in a process of their own, so that they outlive a

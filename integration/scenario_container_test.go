@@ -81,7 +81,7 @@ func settingsOf(c scenario.Container) (labels map[string]string, ports []string)
 	}
 	switch {
 	case c.Publish == "":
-	case c.Client == scenario.Ctr || c.Client == scenario.NerdctlLabel || c.Publish == scenario.PortPrivate:
+	case c.Client == scenario.Ctr || c.Client == scenario.NerdctlLabel || c.Client == scenario.Docker || c.Publish == scenario.PortPrivate:
 		labels["stellar.io/publish"] = publishValue(c)
 	default:
 		ports = []string{publishValue(c)}
@@ -115,7 +115,8 @@ func (c *scenarioCluster) startContainer(i int) {
 		for key, value := range labels {
 			args = append(args, "--label", key+"="+value)
 		}
-		m.nerdctl.must(slices.Concat(args, []string{testx.ProbeName}, command)...)
+		_, err := m.do(slices.Concat(args, []string{testx.ProbeName}, command)...)
+		c.must(err)
 	}
 	c.containers[i] = scenarioContainer{}
 	c.findContainer(c.world, i)
@@ -184,7 +185,7 @@ func (c *scenarioCluster) findContainer(w *scenario.World, i int) {
 	if container.Client == scenario.Ctr {
 		found.pid = m.pidOf(container.Name)
 	} else {
-		found.pid = m.nerdctl.pid(container.Name)
+		found.pid = m.pid(container.Name)
 	}
 	found.netns = c.netnsAt(fmt.Sprintf("/proc/%d/ns/net", found.pid))
 	m.eventually(container.Name+" has its addresses", func() error {
@@ -236,6 +237,7 @@ func (c *scenarioCluster) removeContainer(i int) {
 		m.containers = slices.DeleteFunc(m.containers, func(name string) bool { return name == container.Name })
 		c.must(m.containerd.Remove("default", container.Name))
 	default:
-		m.nerdctl.must("rm", "-f", container.Name)
+		_, err := m.do("rm", "-f", container.Name)
+		c.must(err)
 	}
 }

@@ -168,20 +168,23 @@ func (c *scenarioCluster) powerOn(node int) {
 		if container := c.world.Containers[i]; container.Client != scenario.Ctr {
 			m.eventually(container.Name+" starts", func() error { // CNI fails until the agent is ready
 				out, err := c.restart(container)
-				if pid := m.nerdctl.pid(container.Name); err == nil && (pid == 0 || pid == c.containers[i].pid) {
+				if pid := m.pid(container.Name); err == nil && (pid == 0 || pid == c.containers[i].pid) {
 					err = fmt.Errorf("it has no new process: %s", out) // containerd had not seen the exit yet
 				}
 				return err
 			})
 		}
+		if c.world.Containers[i].Client == scenario.Docker {
+			c.containers[i].addresses = nil // it gets new ones at each start
+		}
 		c.findContainer(c.world, i)
 	}
 }
 
-// restart starts a container of nerdctl whose process has ended.
+// restart starts a container of nerdctl or Docker whose process has ended.
 func (c *scenarioCluster) restart(container scenario.Container) (string, error) {
 	if container.Client != scenario.Compose {
-		return c.nodes[container.Node].nerdctl.do("start", container.Name)
+		return c.nodes[container.Node].do("start", container.Name)
 	}
 	result := c.project(container.Node).try("start", container.Name)
 	if result.code != 0 {

@@ -3,7 +3,7 @@
 # says so. What is there already is left alone; a second run does nothing.
 #   deps.sh          what any test needs
 #   deps.sh test     what `make test` needs: the distribution's packages alone
-#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins
+#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins, and unpacks Docker
 #   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
 #   deps.sh bench    what the benchmark needs
@@ -24,9 +24,9 @@ case "$what" in
   test | ci | kernels | all) needs+=([gotestsum]=gotestsum [gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
     [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins
     [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client) ;;&
+  ci | all) needs+=([/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring) ;;&
   all) needs+=([crun]=crun [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
-    [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl [openssl]=openssl
-    [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring
+    [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [nginx]=nginx [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl [openssl]=openssl
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
   bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
@@ -65,7 +65,7 @@ if [ "${#missing[@]}" -gt 0 ]; then
   fi
   rm -f "$log"
   # Tests call these programs. Nobody wants their servers at the next boot for that.
-  for package in haproxy caddy bird2 frr; do
+  for package in haproxy caddy nginx bird2 frr; do
     [[ " ${missing[*]} " != *" $package "* ]] || systemctl disable -q "${package%2}" 2>/dev/null || true
   done
 fi
@@ -113,10 +113,12 @@ if [ "$what" = bench ]; then
   exit 0
 fi
 
+# Debian 12's Docker has no `docker compose`.
+./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
+
 [ "$what" = all ] || exit 0
 
-# Docker has annotations since version 24, and Debian 13's podman has no CNI.
-./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
+# Debian 13's podman has no CNI.
 ./internal/testx/unpack-debian.sh .cache/podman bookworm podman conmon golang-github-containers-common \
   libassuan0 libdevmapper1.02.1 libgpgme11 libsubid4
 

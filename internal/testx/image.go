@@ -91,7 +91,7 @@ func (i Image) WriteTar(w io.Writer) error {
 		return err
 	}
 	l := &layout{tar: tar.NewWriter(w), had: make(map[string]bool)}
-	layer, err := i.layer()
+	layer, err := i.Layer()
 	if err != nil {
 		return err
 	}
@@ -171,8 +171,8 @@ func (l *layout) file(name string, data []byte) {
 // epoch is the time of every file, so that images are reproducible.
 var epoch = time.Unix(1_700_000_000, 0).UTC()
 
-// layer makes the one layer of the image.
-func (i Image) layer() ([]byte, error) {
+// Layer makes the one layer of the image.
+func (i Image) Layer() ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	made := map[string]bool{".": true, "/": true}

@@ -10,7 +10,7 @@ import (
 const Events = 10
 
 // FixedSeeds are those that CI runs. Together they have every site, feature, client and event.
-var FixedSeeds = []uint64{1236, 3247, 4265, 8283, 8636, 11111}
+var FixedSeeds = []uint64{1236, 3247, 3325, 4265, 8283, 8636, 11111}
 
 // Scenario is a cluster and what happens to it.
 type Scenario struct {
@@ -23,6 +23,7 @@ func Generate(seed uint64, events int) Scenario {
 	g := generator{rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 6))}
 	s := Scenario{Start: g.world()}
 	w := s.Start
+	w.addDocker(rand.New(rand.NewPCG(seed, dockerStream)))
 	add := func(e Event) { s.Events, w = append(s.Events, e), w.After(e) }
 	for range events {
 		if members := w.Members(); !w.Old && w.Fault.Kind == "" && g.chanceIPv6(map[bool]int{true: 12, false: 25}[w.IPv6]) {
@@ -31,6 +32,21 @@ func Generate(seed uint64, events int) Scenario {
 		add(g.event(w))
 	}
 	return s
+}
+
+// dockerStream selects the source from which Docker's nodes are drawn. They decide nothing else.
+const dockerStream = 1
+
+// addDocker gives Docker the containers of some nodes that would use ctr.
+func (w *World) addDocker(r *rand.Rand) {
+	for i := range w.Nodes {
+		w.Nodes[i].Docker = r.IntN(100) < 30 && !w.Old && !w.Nodes[i].Nerdctl
+	}
+	for i, c := range w.Containers {
+		if w.Nodes[c.Node].Docker {
+			w.Containers[i].Client = Docker
+		}
+	}
 }
 
 // generator draws all that concerns IPv6 from a source of its own. IPv6 decides nothing else.

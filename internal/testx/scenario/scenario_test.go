@@ -47,6 +47,7 @@ func features(s Scenario) map[string]bool {
 	add("encryption", w.Encrypt)
 	for _, e := range s.Events {
 		add(string(e.Kind), true)
+		add("reboot with Docker", slices.Contains([]Kind{Reboot, PowerOff, RebootElsewhere}, e.Kind) && w.Nodes[e.Node].Docker)
 		add("IPv6 is switched off", e.Kind == ToggleIPv6 && w.IPv6)
 		for _, p := range w.Paths() {
 			if !p.IPv6 || !w.IPv6 {

@@ -37,6 +37,7 @@ type Node struct {
 	Firewall   bool   // drops by default, with the rules of firewalls.md
 	SecondLink bool   // to a private LAN with one neighbor
 	Nerdctl    bool   // has containerd 2.x, nerdctl and the CNI plugins
+	Docker     bool   // starts its containers with Docker
 	Follow     bool   // joins with --follow
 
 	Member, Server, Gone bool
@@ -53,6 +54,7 @@ const (
 	Ctr          Client = "ctr"
 	NerdctlLabel Client = "nerdctl-label"
 	NerdctlCNI   Client = "nerdctl-cni"
+	Docker       Client = "docker"  // with labels, and without a network of Docker's
 	Compose      Client = "compose" // a service of the project ProjectName
 )
 

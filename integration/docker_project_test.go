@@ -1,0 +1,144 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+)
+
+const dockerProject = composeServer + `name: shop
+services:
+  edge: {<<: *server, environment: {WHO: edge}, networks: [front]}
+  app:
+    <<: *server
+    environment: {WHO: app}
+    networks: {front: {aliases: [api]}, back: {}}
+    depends_on: {db: {condition: service_started}}
+    volumes: ["${MUSL:-/dev/null}:/bin/musl:ro"]
+    healthcheck: {test: [CMD, test, "!", -e, /tmp/sick], interval: 300ms, retries: 1}
+  db:
+    <<: *server
+    environment: {WHO: db}
+    networks: {back: {ipv4_address: 192.168.77.5}}
+    volumes: ["data:/data"]
+networks:
+  front: {}
+  back: {internal: true, ipam: {config: [{subnet: 192.168.77.0/24}]}}
+volumes: {data: {}}
+`
+
+// TestDockerProject moves a running project of Docker behind a NAT to Stellar, and adds a service
+// with nerdctl on the server. Each step builds on the earlier ones.
+func TestDockerProject(t *testing.T) {
+	t.Parallel()
+	need.Programs(t, "musl-gcc")
+	in := newInternet(t)
+	server := in.newMachine(withCompose(t, nodeOptions{})).atPublic(1)
+	labelled := testx.MustBusybox(t).WithLabels("labelled", map[string]string{"stellar.io/hostname": "db"})
+	home := in.newDockerBed(nodeOptions{images: []testx.Image{labelled}}, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
+	server.startAgent()
+	if out := server.cli("cluster", "init", "--network", "auto"); !strings.Contains(out, "10.64.0.0/12") {
+		t.Errorf("init --network auto:\n%s", out)
+	}
+	server.awaitReady()
+	home.startAgent()
+	home.machine.joinAt(server, "192.0.2.1")
+	atServer, atHome := newComposeBed(server.node).project("a", dockerProject), home.project("b", dockerProject)
+	musl := filepath.Join(t.TempDir(), "musl")
+	if out, err := exec.Command("musl-gcc", "-static", "-o", musl, "testdata/lookup.c").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	atHome.write(".env", "MUSL="+musl+"\n")
+
+	atHome.plain("up", "-d", "db")
+	home.docker("exec", "shop-db-1", "sh", "-c", "echo kept >/data/row")
+	withNerdctl := atHome.composeCommand("up", "-d", "--wait", "app")
+	withNerdctl.Env = append(withNerdctl.Env, home.daemon.env()[0]+":"+filepath.Dir(atServer.nerdctl))
+	if r := atHome.output(withNerdctl); r.code != 0 || strings.Contains(r.stderr, "warning:") {
+		t.Fatalf("up beside nerdctl: %v", r)
+	}
+	if got := home.docker("exec", "shop-db-1", "cat", "/data/row"); got != "kept" {
+		t.Errorf("the volume has %q", got)
+	}
+	atServer.compose("up", "-d", "--join", "edge")
+	atServer.gets("shop-edge-1", map[string]string{"app": "app", "api": "app", "shop-app-1": "app"})
+	atHome.gets("shop-app-1", map[string]string{"edge": "edge", "db": "db", "192.168.77.5": "db"})
+	edge := atServer.endpointsOf("shop-edge-1")[0].Address.String()
+	if out := home.docker("exec", "shop-app-1", "sh", "-c", "nslookup -type=a edge 127.0.0.11; musl edge="+edge+" | head -n 3"); !strings.Contains(out, edge) || strings.Contains(out, "wrong") {
+		t.Errorf("edge at 127.0.0.11 and with musl:\n%s", out)
+	}
+	atServer.silent("shop-edge-1", "db", atHome.endpointsOf("shop-db-1")[0].Address.String())
+	atHome.silent("shop-db-1", "edge", edge, "192.0.2.254")
+
+	home.docker("exec", "shop-app-1", "touch", "/tmp/sick")
+	atServer.eventually("the unhealthy app leaves DNS", func() error {
+		if out, err := atServer.shell("shop-edge-1", "ping -c1 -W1 app 2>&1; true"); !strings.Contains(out, "bad address") {
+			return errors.Join(err, errors.New(out))
+		}
+		return nil
+	})
+	home.docker("exec", "shop-app-1", "rm", "/tmp/sick")
+	atServer.gets("shop-edge-1", map[string]string{"app": "app"})
+
+	dockerOverride(home, atHome, atServer)
+	dockerLabels(home)
+
+	atHome.compose("down")
+	if got := home.projectNetworks("shop"); len(got) != 1 || got[0] != "shop-front" {
+		t.Errorf("after down at home the project has the networks %v", got)
+	}
+}
+
+// silent checks that a container gets no answer to a ping of any of the hosts.
+func (b *composeBed) silent(container string, hosts ...string) {
+	b.t.Helper()
+	script := fmt.Sprintf("for host in %s; do timeout 1 ping -c1 $host >/dev/null 2>&1 && echo $host & done; wait; echo done", strings.Join(hosts, " "))
+	if out, err := b.shell(container, script); err != nil || strings.TrimSpace(out) != "done" {
+		b.t.Errorf("%s reaches %s%v", container, out, err)
+	}
+}
+
+// dockerOverride: check notices a plain `docker compose up`, which is harmless with the saved override.
+func dockerOverride(home *dockerBed, atHome, atServer *composeDir) {
+	t := home.t
+	if out := home.checkOutput(); strings.Contains(out, "compose-override") {
+		t.Errorf("check before the plain up:\n%s", out)
+	}
+	atHome.plain("up", "-d", "--no-deps", "app")
+	if out := home.checkOutput(); !strings.Contains(out, "shop-app-1 of project shop is not in shop-back, shop-front") || strings.Contains(out, "shop-db-1") {
+		t.Errorf("check after the plain up:\n%s", out)
+	}
+	atHome.compose("override", "app")
+	if _, err := os.Stat(filepath.Join(atHome.path, "compose.override.yaml")); err != nil {
+		t.Fatal(err)
+	}
+	atHome.plain("up", "-d", "app")
+	atServer.gets("shop-edge-1", map[string]string{"app": "app"})
+	before := home.docker("ps", "-q")
+	if atHome.compose("up", "-d", "app"); home.docker("ps", "-q") != before {
+		t.Error("`stellar compose up` has recreated what the saved override had started")
+	}
+}
+
+// dockerLabels: the user's labels count, the image's do not, and `endpoint attach` outlasts a restart.
+func dockerLabels(home *dockerBed) {
+	serve := []string{"sh", "-c", "echo $0 >/tmp/index.html; exec httpd -f -h /tmp"}
+	home.docker(append(append([]string{"run", "-d", "--name", "one", "-l", "stellar.io/network=true", "labelled"}, serve...), "one")...)
+	id := home.docker(append(append([]string{"run", "-d", "--name", "two", testx.BusyboxName}, serve...), "two")...)
+	home.eventually("two is attached by hand", func() error { _, err := home.run("endpoint", "attach", "two"); return err })
+	home.docker("restart", "-t", "0", "two")
+	home.await("moby/"+id, "attached")
+	home.gets("two", map[string]string{"one": "one"})
+	home.silent("two", "db")
+	r := home.output(home.command("/", binary, "run", "--rm", testx.BusyboxName, "wget", "-qO-", "http://two/"))
+	if r.code != 0 || r.stdout != "two\n" {
+		home.t.Errorf("stellar run: %v", r)
+	}
+}

@@ -1,0 +1,216 @@
+package integration
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// envDockerFlags adds flags to each dockerd, such as "--feature containerd-snapshotter".
+const envDockerFlags = "STELLAR_DOCKERD_FLAGS"
+
+// dockerd is Debian's Docker on a node's containerd. It runs only in the node's network namespace and
+// private system folders.
+type dockerd struct {
+	t        testing.TB
+	dir      string // has its data-root, socket, pid file, log and daemon.json
+	packages string
+	cmd      *exec.Cmd // nil while it is stopped
+}
+
+func newDockerd(t testing.TB) *dockerd {
+	t.Helper()
+	need.Programs(t, "unshare", "nsenter", "iptables")
+	dir, err := os.MkdirTemp("", "dkr") // short: it holds a socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) }) // a leftover does no harm
+	d := &dockerd{t: t, dir: dir, packages: testx.Unpacked(t, "docker")}
+	if err := errors.Join(
+		os.WriteFile(filepath.Join(dir, "daemon.json"), []byte("{}"), 0o600),
+		os.Symlink(d.packages+"/usr/libexec/docker/cli-plugins", filepath.Join(dir, "cli-plugins")),
+	); err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
+func (d *dockerd) socket() string { return filepath.Join(d.dir, "docker.sock") }
+func (d *dockerd) client() string { return d.packages + "/usr/bin/docker" }
+
+// agentConfig is the configuration of an agent that attaches this Docker's containers.
+func (d *dockerd) agentConfig() string {
+	return fmt.Sprintf("[containerd]\nignore-namespaces = []\n[docker]\naddress = %q", d.socket())
+}
+
+// env leads Docker's programs to each other, and away from any Docker of this machine.
+func (d *dockerd) env() []string {
+	return []string{
+		"PATH=" + d.packages + "/usr/bin:" + d.packages + "/usr/sbin:/usr/bin:/bin:/usr/sbin:/sbin",
+		"DOCKER_HOST=unix://" + d.socket(), "DOCKER_CONFIG=" + d.dir, "DOCKER_CONTEXT=", "HOME=" + d.dir,
+	}
+}
+
+// start starts dockerd as Debian's unit does, and stops it when the test ends.
+func (d *dockerd) start(n *node, flags ...string) {
+	d.t.Helper()
+	log, err := os.OpenFile(filepath.Join(d.dir, "dockerd.log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	defer func() { _ = log.Close() }() // dockerd has its own descriptor
+	d.cmd = exec.Command("nsenter", slices.Concat([]string{
+		"--target", strconv.Itoa(n.containerd.PID()), "--mount", "--net", "--root", "--wd", "--", "sh", "-c", inOwnFolders, "sh",
+		"dockerd", "--config-file", filepath.Join(d.dir, "daemon.json"), "--containerd", n.containerd.Address, "--shutdown-timeout", "1",
+		"--host", "unix://" + d.socket(), "--host", "unix:///run/docker.sock", "--pidfile", filepath.Join(d.dir, "docker.pid"),
+		"--data-root", filepath.Join(d.dir, "data"), "--cgroup-parent", n.containerd.Cgroup(), "--exec-opt", "native.cgroupdriver=cgroupfs",
+	}, flags, strings.Fields(os.Getenv(envDockerFlags)))...)
+	d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr, d.cmd.SysProcAttr = d.env(), log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := d.cmd.Start(); err != nil {
+		d.t.Fatal(err)
+	}
+	d.t.Cleanup(func() {
+		if d.cmd == nil {
+			return
+		}
+		if ids, err := d.do("ps", "-aq"); err == nil && ids != "" {
+			_, _ = d.do(append([]string{"rm", "-f"}, strings.Fields(ids)...)...) // containerd's cleanup kills the rest
+		}
+		d.stop(syscall.SIGTERM)
+		if text, err := os.ReadFile(log.Name()); err == nil && d.t.Failed() {
+			d.t.Logf("dockerd's log:\n%s", text[max(0, len(text)-3000):])
+		}
+	})
+	n.eventually("dockerd answers", func() error { _, err := d.do("ps"); return err })
+}
+
+func (d *dockerd) stop(sig syscall.Signal) {
+	_ = d.cmd.Process.Signal(sig) // it may have ended
+	kill := time.AfterFunc(wait.Timeout, func() { _ = d.cmd.Process.Kill() })
+	_ = d.cmd.Wait() // the log says how
+	kill.Stop()
+	_ = os.Remove(filepath.Join(d.dir, "docker.pid")) // as /run loses it at a reboot
+	d.cmd = nil
+}
+
+// do runs the client, and returns its trimmed output.
+func (d *dockerd) do(args ...string) (string, error) { return d.feed(nil, args...) }
+
+func (d *dockerd) feed(stdin []byte, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*wait.Timeout)
+	defer cancel()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, d.client(), args...)
+	cmd.Env, cmd.Stdin, cmd.Stderr = d.env(), bytes.NewReader(stdin), &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("docker %s: %w: %s", strings.Join(args, " "), err, &stderr)
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+// docker is do for what must succeed.
+func (d *dockerd) docker(args ...string) string {
+	d.t.Helper()
+	out, err := d.do(args...)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return out
+}
+
+// load gives Docker the images.
+func (d *dockerd) load(images ...testx.Image) {
+	d.t.Helper()
+	for _, img := range images {
+		layer, layerErr := img.Layer()
+		command, err := json.Marshal(img.Args)
+		args := []string{"import", "--change", "ENV PATH=/bin", "--change", "CMD " + string(command)}
+		for key, value := range img.Labels {
+			args = append(args, "--change", fmt.Sprintf("LABEL %s=%s", key, value))
+		}
+		_, importErr := d.feed(layer, append(args, "-", img.Name)...)
+		if err := errors.Join(layerErr, err, importErr); err != nil {
+			d.t.Fatal(err)
+		}
+	}
+}
+
+// dockerBed is a machine that has Docker, and no nerdctl in its PATH.
+type dockerBed struct {
+	*composeBed
+	daemon  *dockerd
+	machine *machine
+}
+
+// newDockerBed adds a machine with Docker and busybox to the internet. place wires it. Its agent does not run yet.
+func (in *internet) newDockerBed(o nodeOptions, place func(*machine) *machine) *dockerBed {
+	in.t.Helper()
+	d, images := newDockerd(in.t), append(slices.Clone(o.images), testx.MustBusybox(in.t))
+	o.through, o.config = []string{"unshare", "-m", "sh", "-c", ownFolders, in.t.TempDir()}, d.agentConfig()
+	m := place(in.newMachine(o))
+	b := &dockerBed{composeBed: newComposeBedFor(m.node, d.client()), daemon: d, machine: m}
+	b.env = append(b.env, d.env()...)
+	d.start(m.node)
+	d.load(images...)
+	return b
+}
+
+func (b *dockerBed) docker(args ...string) string {
+	b.t.Helper()
+	return b.daemon.docker(args...)
+}
+
+// powerOff is a power failure.
+func (b *dockerBed) powerOff() {
+	b.t.Helper()
+	b.composeBed.powerOff(b.machine)
+	b.daemon.stop(syscall.SIGKILL)
+}
+
+// powerOn boots the machine, with dockerd before the agent or after it.
+func (b *dockerBed) powerOn(dockerFirst bool) {
+	b.t.Helper()
+	if !dockerFirst {
+		b.composeBed.powerOn(b.machine)
+		b.daemon.start(b.node)
+		return
+	}
+	if err := b.containerd.Start(); err != nil {
+		b.t.Fatal(err)
+	}
+	b.daemon.start(b.node)
+	b.machine.powerOn()
+}
+
+// plain runs `docker compose` without Stellar in the directory.
+func (d *composeDir) plain(args ...string) composeResult {
+	d.t.Helper()
+	r := d.output(d.command(d.path, "docker", append([]string{"compose"}, args...)...))
+	if r.code != 0 {
+		d.t.Fatalf("docker compose %s: %v", strings.Join(args, " "), r)
+	}
+	return r
+}
+
+// checkOutput returns what `stellar check` prints as JSON.
+func (n *node) checkOutput() string {
+	out, _ := n.run("check", "-o", "json") // it fails if it has findings
+	return out
+}

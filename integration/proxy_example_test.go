@@ -1,0 +1,163 @@
+//go:build release
+
+package integration
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
+)
+
+// programImage is busybox with a program of this machine and its libraries.
+func programImage(t *testing.T, name string, args ...string) testx.Image {
+	t.Helper()
+	need.Programs(t, args[0])
+	path, _ := exec.LookPath(args[0])                               // need has found it
+	libraries, _ := exec.Command("ldd", path, "/bin/true").Output() // the second names the loader, even if the first fails
+	img := testx.MustBusybox(t).WithLabels(name, nil)
+	files := map[string]string{"bin/" + filepath.Base(path): path}
+	for _, match := range regexp.MustCompile(`(/\S+) \(0x`).FindAllStringSubmatch(string(libraries), -1) {
+		library := match[1]
+		files["lib/"+filepath.Base(library)] = library
+		if strings.Contains(library, "/ld-") {
+			files[library[1:]] = library
+		}
+	}
+	for inside, source := range files {
+		data, err := os.ReadFile(source)
+		if err != nil {
+			t.Fatal(err)
+		}
+		img.Files = append(img.Files, testx.File{Path: inside, Mode: 0o755, Data: data})
+	}
+	img.Args = append([]string{filepath.Base(path)}, args[1:]...)
+	return img
+}
+
+func proxyFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile("../examples/proxy/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// nginxMain is a main configuration of nginx around the mounted file.
+const nginxMain = "daemon off; user root; pid /tmp/pid; error_log stderr; events {} http { access_log off; " +
+	"client_body_temp_path /tmp; proxy_temp_path /tmp; fastcgi_temp_path /tmp; uwsgi_temp_path /tmp; scgi_temp_path /tmp; include /etc/site.conf; }"
+
+const proxiedServices = composeServer + `name: home
+services:
+  wiki: {<<: *server, environment: {WHO: "${WHO:-wiki}"}, networks: [default, proxy]}
+  git:
+    <<: *server
+    command: [sh, -c, "echo git >/tmp/index.html; exec httpd -f -p 3000 -h /tmp"]
+    labels: {stellar.io/ready: "tcp:3000"}
+    networks: [proxy]
+  db: {<<: *server}
+  mail: {image: nginx, stop_signal: SIGKILL, networks: [proxy], volumes: ["./mail.conf:/etc/site.conf"]}
+networks: {proxy: {external: true}}
+`
+
+// TestProxyExample runs each proxy of examples/proxy on a server, for services behind a NAT.
+func TestProxyExample(t *testing.T) {
+	t.Parallel()
+	need.Programs(t, "curl")
+	nginx := programImage(t, "nginx", "nginx", "-e", "stderr", "-c", "/etc/nginx.conf")
+	nginx.Files = append(nginx.Files, testx.File{Path: "etc/nginx.conf", Mode: 0o644, Data: []byte(nginxMain)})
+	in := newInternet(t)
+	server := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
+	home := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
+	server.daemon.load(nginx, programImage(t, "caddy:2", "caddy", "run", "--config", "/etc/caddy/Caddyfile"))
+	home.daemon.load(nginx)
+	server.startAgent("--init")
+	server.awaitReady()
+	home.startAgent()
+	home.machine.joinAt(server.machine, "192.0.2.1")
+
+	proxy := server.project("proxy", proxyFile(t, "compose.yaml"))
+	proxy.write("Caddyfile", proxyFile(t, "Caddyfile"))
+	proxy.write(".env", "DOMAIN=example.com\nCADDY_OPTION=local_certs\n")
+	proxy.compose("up", "-d")
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(proxy.try("logs", "--tail", "20"))
+		}
+	})
+	services := home.project("home", proxiedServices)
+	services.write("mail.conf", `server { listen 2525 proxy_protocol; return 200 "$proxy_protocol_addr"; }`)
+	services.compose("up", "-d")
+
+	visit := func(url string) (string, error) {
+		out, err := in.lan.Outside.Output("curl", "-fsSLk", "--noproxy", "*", "-m", "10", "--connect-to", "::192.0.2.1:", url)
+		return strings.TrimSpace(out), err
+	}
+	serves := func(url, want string) {
+		t.Helper()
+		server.eventually(url+" answers", func() error {
+			if got, err := visit(url); err != nil || got != want {
+				return fmt.Errorf("got %q, want %q: %w", got, want, err)
+			}
+			return nil
+		})
+	}
+	refuses := func(scheme string, hosts ...string) {
+		t.Helper()
+		for _, host := range append(hosts, "db.example.com", "nothing.example.com", "wiki.example.org", "wiki.x.example.com", "example.com", "192.0.2.1") {
+			if got, err := visit(scheme + "://" + host + "/"); err == nil {
+				t.Errorf("%s://%s is served: %s", scheme, host, got)
+			}
+		}
+	}
+	serves("http://wiki.example.com/", "wiki")
+	serves("https://git.example.com/", "git")
+	refuses("http", "caddy.example.com")
+	refuses("https", "caddy.example.com")
+	if certificates := server.docker("exec", "proxy-caddy-1", "find", "/root", "/data", "-name", "*.example.*.crt"); len(strings.Fields(certificates)) != 2 {
+		t.Errorf("want certificates for wiki and git alone:\n%s", certificates)
+	}
+
+	// Each proxy follows the service through an update.
+	update := func(url, version string) {
+		t.Helper()
+		services.write(".env", "WHO="+version+"\n")
+		services.compose("up", "-d")
+		serves(url, version)
+	}
+	update("https://wiki.example.com/", "v2")
+	replace := func(image, file, target, port string) {
+		t.Helper()
+		proxy.write(file, proxyFile(t, file))
+		proxy.write("compose.yaml", strings.NewReplacer("docker.io/library/caddy:2", image+"\n    stop_signal: SIGKILL", "./Caddyfile:/etc/caddy/Caddyfile", "./"+file+":"+target, "443:443", port+":"+port).
+			Replace(proxyFile(t, "compose.yaml")))
+		proxy.compose("up", "-d")
+	}
+	replace("nginx", "nginx.conf", "/etc/site.conf", "443")
+	serves("http://wiki.example.com/", "v2")
+	refuses("http", "caddy.example.com")
+	update("http://wiki.example.com/", "v3")
+
+	server.daemon.load(programImage(t, "haproxy", "haproxy", "-f", "/etc/haproxy.cfg"))
+	replace("haproxy", "haproxy.cfg", "/etc/haproxy.cfg", "2525")
+	serves("http://example.com:2525/", "192.0.2.254")
+	services.compose("up", "-d", "--force-recreate", "mail")
+	serves("http://example.com:2525/", "192.0.2.254")
+
+	if _, err := exec.LookPath("traefik"); err != nil {
+		t.Log("traefik.yaml is not tested: Debian has no Traefik, and none is in PATH")
+		return
+	}
+	server.daemon.load(programImage(t, "traefik", "traefik", "--providers.file.filename=/etc/routes.yaml", "--global.checknewversion=false"))
+	replace("traefik", "traefik.yaml", "/etc/routes.yaml", "443")
+	serves("http://wiki.example.com/", "v3")
+	refuses("http")
+	update("http://wiki.example.com/", "v4")
+}
