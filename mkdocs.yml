@@ -26,6 +26,7 @@ nav:
       - Clients: clients.md
       - stellar run: run.md
       - Compose: compose.md
+      - One proxy: proxy.md
       - CNI: cni.md
       - stellar-runc: runtime.md
   - Reference:
