@@ -42,10 +42,11 @@ type HealthWatcher struct {
 	changed func()
 	asked   chan struct{}
 
-	mu      sync.Mutex      // guards the block
-	healthy map[string]bool // by id; nil before the first answer
-	err     error           // of the last attempt
-	newest  time.Time       // the latest start that Health was asked about
+	mu       sync.Mutex      // guards the block
+	healthy  map[string]bool // by id; nil before the first answer
+	err      error           // of the last attempt
+	lastCall time.Time       // of Health
+	newest   time.Time       // the latest start that Health was asked about
 }
 
 // NewHealthWatcher returns a watcher for the dockerd at a socket. It calls changed, which must not
@@ -63,7 +64,7 @@ func (w *HealthWatcher) Health(id string, started time.Time) Health {
 	chans.Notify(w.asked)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if started.After(w.newest) {
+	if w.lastCall = time.Now(); started.After(w.newest) {
 		w.newest = started
 	}
 	switch {
@@ -75,11 +76,11 @@ func (w *HealthWatcher) Health(id string, started time.Time) Health {
 	return Unhealthy
 }
 
-// Err says why health checks are ignored, nil if they are not.
+// Err says why health checks are ignored, nil if they are not, or if nobody has asked for one lately.
 func (w *HealthWatcher) Err() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.healthy != nil {
+	if w.healthy != nil || time.Since(w.lastCall) > 5*healthRetry {
 		return nil
 	}
 	return w.err

@@ -61,7 +61,12 @@ func TestHealthWatcher(t *testing.T) {
 	server.Listener = listener
 	server.Start()
 	defer server.Close()
-	defer func() { cancel(); <-done }()
+	defer func() {
+		cancel()
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	}()
 	becomes(Unhealthy)
 	if w.Health("db", started) != Healthy {
 		t.Error("the listed container is not healthy")
