@@ -13,6 +13,7 @@ func TestDockerArgs(t *testing.T) {
 			"--label stellar.io/ip=10.64.0.9 --label stellar.io/aliases=www -d --label stellar.io/publish=80:80 nginx -p 1",
 		"--net front --net bridge -p 80:80 nginx": "--label stellar.io/network=front --network bridge " + strict + "-p 80:80 nginx",
 		"--network stellar nginx":                 "--label stellar.io/network=true --network none " + strict + "nginx",
+		"--use-api-socket --network host nginx":   "--use-api-socket --network host nginx",
 		"--network host -p 80:80 nginx":           "--network host -p 80:80 nginx",
 	} {
 		r, err := ParseRun(strings.Fields(in))

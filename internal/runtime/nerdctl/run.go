@@ -13,8 +13,12 @@ import (
 // switches are the flags of `nerdctl run`, and nerdctl's own, that take no value. All others
 // do, in the next argument unless it is in the same.
 var switches = strings.Fields("detach help init interactive no-healthcheck oom-kill-disable privileged publish-all quiet read-only " +
-	"rm rootfs sig-proxy tty debug debug-full experimental insecure-registry kube-hide-dupe selinux-enabled version " +
-	"disable-content-trust use-api-socket") // Docker's
+	"rm rootfs sig-proxy tty debug debug-full experimental insecure-registry kube-hide-dupe selinux-enabled version")
+
+// isSwitch reports whether a flag of either engine takes no value.
+func isSwitch(name string) bool {
+	return slices.Contains(switches, name) || name == "disable-content-trust" || name == "use-api-socket"
+}
 
 // globals are nerdctl's own flags, which all its commands take.
 var globals = strings.Fields("address host bridge-ip cdi-spec-dirs cgroup-manager cni-netconfpath cni-path data-root debug debug-full experimental " +
@@ -75,7 +79,7 @@ func ParseRun(args []string) (Run, error) {
 func split(arg string) (found []flag, open bool) {
 	if name, ok := strings.CutPrefix(arg, "--"); ok {
 		name, value, given := strings.Cut(name, "=")
-		return []flag{{name, value, []string{arg}}}, !given && !slices.Contains(switches, name)
+		return []flag{{name, value, []string{arg}}}, !given && !isSwitch(name)
 	}
 	for i := 1; i < len(arg); i++ {
 		name := short[arg[i]]
