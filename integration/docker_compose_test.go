@@ -195,10 +195,16 @@ func dockerBesideNerdctl(b *dockerBed, p *composeDir) {
 	if fresh.compose("up", "-d"); b.endpointsOf("fresh-web-1")[0].Namespace != "default" {
 		t.Error("a new project does not use nerdctl")
 	}
-	b.env = append(b.env, "STELLAR_ENGINE=nerdctl")
-	p.refuses(7, "--engine docker", "up", "-d", "web")
-	b.env = append(b.env, "STELLAR_ENGINE=Docker ")
-	fresh.refuses(7, "--engine nerdctl", "up", "-d")
+	fresh.refuses(7, "--engine docker", "override")
+	for engine, project := range map[string]*composeDir{"nerdctl": p, "Docker ": fresh} {
+		b.env = append(b.env, "STELLAR_ENGINE="+engine)
+		if r := project.compose("up", "-d", "web"); !strings.Contains(r.stderr, "stays with") || !strings.Contains(project.compose("ps").stdout, "web-1") {
+			t.Errorf("STELLAR_ENGINE=%s has moved a project: %v", engine, r)
+		}
+	}
+	if len(b.endpointsOf("tools-web-1")) != 1 || len(b.endpointsOf("fresh-web-1")) != 1 {
+		t.Error("a project runs with both engines")
+	}
 	if r := fresh.compose("up", "-d", "--engine", "docker"); !strings.Contains(r.stderr, "does not take over") || b.docker("ps", "-q", "-f", "name=fresh-web") == "" {
 		t.Errorf("a move by the flag: %v", r)
 	}

@@ -98,20 +98,21 @@ func (c *composeCall) engine(ctx context.Context) (compose.Engine, error) {
 	if flagErr != nil || envErr != nil && flag == "" {
 		return "", cmp.Or(flagErr, envErr)
 	}
-	wanted := cmp.Or(flag, env)
+	required := flag // by the command line
 	switch {
 	case c.verb() == compose.OverrideVerb && (c.docker.path == "" || flag == compose.Nerdctl):
 		return "", api.Errorf(api.CodeInvalid, "`stellar compose override` is for Docker").WithHint("with nerdctl, use `stellar compose up`")
 	case c.verb() == compose.OverrideVerb:
-		wanted = compose.Docker
+		required = compose.Docker
 	case len(c.installed) == 0:
 		return "", api.Errorf(api.CodeNotFound, "`stellar compose` needs Docker or nerdctl, and neither is in $PATH").
 			WithHint("on Debian: apt install docker.io docker-compose; or get nerdctl from https://github.com/containerd/nerdctl/releases")
 	case flag == "" && c.needsNerdctl():
-		wanted = compose.Nerdctl
+		required = compose.Nerdctl
 	}
+	wanted := cmp.Or(required, env)
 	creates := c.docker.line.Creates() || c.nerdctl.line.Creates() || c.verb() == compose.OverrideVerb
-	if len(c.installed) == 1 || !creates && wanted != "" || c.docker.line.Switch("help") {
+	if len(c.installed) == 1 || !creates && required != "" || c.docker.line.Switch("help") {
 		return cmp.Or(wanted, c.installed.preferred()), nil
 	}
 	project, homes := c.locate(ctx, wanted)
@@ -121,9 +122,14 @@ func (c *composeCall) engine(ctx context.Context) (compose.Engine, error) {
 	case len(homes) != 1:
 	case wanted == "" || wanted == homes[0]:
 		return homes[0], nil
+	case required == "":
+		if creates {
+			c.app.warn("project %s stays with %s, which has its containers or volumes; --engine %s starts it anew", project, homes[0], wanted)
+		}
+		return homes[0], nil
 	case flag == "":
 		return "", api.Errorf(api.CodeConflict, "project %s has containers or volumes with %s, and %s would start it on empty volumes", project, homes[0], wanted).
-			WithHint("pass --engine " + string(homes[0]) + " to keep them, or --engine " + string(wanted) + " to start anew")
+			WithHint("pass --engine " + string(wanted) + " to do that")
 	default:
 		c.app.warn("project %s has containers or volumes with %s, which %s does not take over", project, homes[0], wanted)
 	}
