@@ -61,7 +61,7 @@ func TestDockerProject(t *testing.T) {
 	home.docker("exec", "shop-db-1", "sh", "-c", "echo kept >/data/row")
 	withNerdctl := atHome.composeCommand("up", "-d", "--wait", "app")
 	withNerdctl.Env = append(withNerdctl.Env, home.daemon.env()[0]+":"+filepath.Dir(atServer.nerdctl))
-	if r := atHome.output(withNerdctl); r.code != 0 || strings.Contains(r.stderr, "warning:") {
+	if r := atHome.output(withNerdctl); r.code != 0 || !strings.Contains(r.stderr, "Using Docker") || strings.Contains(r.stderr, "warning:") {
 		t.Fatalf("up beside nerdctl: %v", r)
 	}
 	if got := home.docker("exec", "shop-db-1", "cat", "/data/row"); got != "kept" {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"slices"
@@ -120,6 +121,9 @@ func (c *composeCall) engine(ctx context.Context) (compose.Engine, error) {
 	case len(homes) == 2 && wanted == "" && creates:
 		c.app.warn("project %s has containers or volumes with both Docker and nerdctl; using nerdctl, unless you pass --engine docker", project)
 	case len(homes) != 1:
+	case wanted == "" && homes[0] == compose.Docker && creates: // although nerdctl is installed
+		_, _ = fmt.Fprintf(c.app.stderr, "Using Docker, which has the project %s.\n", printable(project)) // the verb runs anyway
+		return compose.Docker, nil
 	case wanted == "" || wanted == homes[0]:
 		return homes[0], nil
 	case required == "":
