@@ -27,7 +27,7 @@ func TestInstall(t *testing.T) {
 	if log := b.run("journalctl", "-u", "stellar", "-o", "cat"); strings.Contains(log, "keeps its own resolv.conf") {
 		t.Error("the unit keeps the agent from telling containers where names are")
 	}
-	if status, _ := b.try("stellar", "status"); !strings.Contains(status, "answering at 172.16.0.1") {
+	if status, _ := b.try("stellar", "status"); !strings.Contains(status, "answering at 10.64.0.1") {
 		t.Errorf("the packaged DNS server does not answer:\n%s", status)
 	}
 	b.installed()

@@ -17,7 +17,7 @@ func (b *bed) installed() {
 	if out := b.run("systemctl", "is-enabled", "stellar"); strings.TrimSpace(out) != "enabled" {
 		b.t.Errorf("the unit is %s", out)
 	}
-	if out := b.run("ip", "route", "show", "proto", "stellar"); !strings.Contains(out, "unreachable 172.16.0.0/12") {
+	if out := b.run("ip", "route", "show", "proto", "stellar"); !strings.Contains(out, "unreachable 10.64.0.0/12") {
 		b.t.Errorf("routes of proto stellar: %s", out)
 	}
 	if out := b.run("stat", "-c", "%a %U %G", "/run/stellar/stellar.sock", "/var/lib/stellar", "/run/stellar"); out != "660 root stellar\n700 root root\n755 root root\n" {
@@ -89,7 +89,7 @@ func (b *bed) members() {
 	b.t.Helper()
 	gid := strings.Split(b.run("getent", "group", "stellar"), ":")[2]
 	nobody := []string{"setpriv", "--reuid", "65534", "--regid", "65534"}
-	if out, err := b.try(append(nobody, "--groups", gid, "stellar", "endpoint", "ls")...); err != nil || !strings.Contains(out, "172.16.") {
+	if out, err := b.try(append(nobody, "--groups", gid, "stellar", "endpoint", "ls")...); err != nil || !strings.Contains(out, "10.64.") {
 		b.t.Errorf("a member of group stellar is told %s (%v)", out, err)
 	}
 	if out, err := b.try(append(nobody, "--clear-groups", "stellar", "endpoint", "ls")...); err == nil {
