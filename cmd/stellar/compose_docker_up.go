@@ -41,7 +41,7 @@ func (c *dockerCompose) up(ctx context.Context) error {
 	status, err := c.prepare(ctx, cl)
 	offline := api.CodeOf(err) == api.CodeUnreachable || api.CodeOf(err) == api.CodeNotInitialized
 	if offline {
-		c.app.warn("the project reaches no other machine until you repeat this command with the agent running: %v", err)
+		c.app.warn("the project reaches no other machine until `stellar status` shows ready and you repeat this command: %v", err)
 	} else if err != nil {
 		return err
 	}
