@@ -67,8 +67,8 @@ func (a *attachment) foreignRoute(want containerRoute) error {
 		return err
 	}
 	for _, r := range routes {
-		if r.Protocol == protocol && r.Metric >= gatewayMetric {
-			continue // another endpoint's route by a grant
+		if r.Protocol == protocol && r.Metric >= gatewayMetric || r.Protocol == unix.RTPROT_KERNEL && r.Metric == subnetMetric {
+			continue // another endpoint's route by a grant, or a connected route of ours
 		}
 		if r.Dst == want.dst && (r.Index != a.peer || r.Via != want.via) {
 			return conflict

@@ -175,6 +175,9 @@ func (a *attachment) finish(err error) (Endpoint, error) {
 		ep.hardened, ep.ipv6 = old.hardened, old.ipv6
 	}
 	ep.ipv6 = a.attachIPv6(ep)
+	if err := a.addDockerResolver(); err != nil { // the servers of resolv.conf still answer
+		a.links.log.Warn("no DNS server at 127.0.0.11", "container", a.spec.Owner, "err", err)
+	}
 	a.links.table.put(ep)
 	if !ep.Routed && a.links.node.bridge.ifindex() != a.master { // the bridge was recreated before the table had the endpoint
 		want := a.links.want(ep)
@@ -365,83 +368,4 @@ func (a *attachment) configure() error {
 		return err
 	}
 	return a.inside(want.ipv4.guest)
-}
-
-// noIPv6 reports whether the kernel is to make no link-local addresses for the pair: it would
-// flood each new port's first packets to all others, and 1,000 ports take four times as long.
-func (a *attachment) noIPv6() bool { return a.links.hasIPv6 && a.spec.MTU >= ipv6MinMTU }
-
-// inside configures the container's end. It only adds, so it completes an end that an
-// earlier process has configured in part.
-func (a *attachment) inside(want guestState) error {
-	mark := time.Now()
-	defer func() { a.t.Guest = time.Since(mark) }()
-	// The first interface ever made in a namespace cannot meet a route.
-	if a.peer != firstIndex {
-		if err := a.foreignRoute(want.routes[0]); err != nil {
-			return err
-		}
-	}
-	var requests []nlx.Request
-	if a.noIPv6() {
-		requests = append(requests, disableLinkLocal(a.guest, a.peer))
-	}
-	first := want.routes[0].ipv4(a.peer)
-	if want.addr.Contains(want.gateway) && want.addrFlags == 0 {
-		first.Flags = 0 // not onlink: the address brings a route to the gateway
-	}
-	requests = append(requests, addAddr(a.guest, a.peer, want.addr, want.addrFlags), setUp(a.guest, a.peer), setUp(a.guest, loIndex),
-		setNeighbour(a.guest, a.peer, want.gateway, want.gatewayMAC, false), addRoute(a.guest, first, nil))
-	switch err := nlx.Sequence(requests...); {
-	case errors.Is(err, unix.EEXIST): // only the route fails so
-		if err := a.foreignRoute(want.routes[0]); err != nil {
-			return err
-		}
-	case err != nil:
-		return fmt.Errorf("set up %s: %w", a.spec.Ifname, err)
-	case a.t.Adopted && !a.changesRole():
-		a.links.repaired("container route", a.name)
-	}
-	if err := a.syncRoutes(want); err != nil {
-		return err
-	}
-	if err := failpoint.Err(failpoint.NetInside); err != nil {
-		return err
-	}
-	if err := a.running(); err != nil {
-		return err
-	}
-	return failpoint.Err(failpoint.NetRunning)
-}
-
-// running waits until packets pass. "Up" is not enough: the kernel acts on a new
-// carrier later, on a work queue, and until then drops what is sent. If that is
-// the first address resolution, its sender waits a second before it tries again.
-// A bridge has its carrier from its first port.
-func (a *attachment) running() error {
-	deadline := time.Now().Add(runningLimit)
-	bridge := a.master
-	if bridge != 0 && a.links.table.any(func(ep *endpoint) bool { return !ep.Routed }) {
-		bridge = 0 // another one has waited for it
-	}
-	for _, end := range []struct {
-		c     *nlx.Conn
-		index int
-	}{{a.guest, a.peer}, {a.host, bridge}, {a.host, a.index}} {
-		for end.index != 0 {
-			l, err := end.c.LinkByIndex(end.index)
-			if err != nil {
-				return fmt.Errorf("wait for carrier: %w", err)
-			}
-			if l.Running() || end.index == bridge && !l.Up() { // a bridge that somebody has set down is for Run
-				a.downs = l.CarrierDowns // the host's end is the last
-				break
-			}
-			if time.Now().After(deadline) {
-				return fmt.Errorf("%w: %s", ErrNotRunning, l.Name)
-			}
-			time.Sleep(runningPoll)
-		}
-	}
-	return nil
 }

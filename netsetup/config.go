@@ -199,6 +199,8 @@ type Spec struct {
 	// OwnTable keeps the routes to Stellar's networks out of the main table, for a namespace whose other
 	// network is Docker's. It excludes DefaultRoute.
 	OwnTable bool
+	// DockerResolver makes Stellar's DNS server answer at 127.0.0.11, through this endpoint.
+	DockerResolver bool
 }
 
 // complete fills in the defaults and checks all but the address.

@@ -76,7 +76,9 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 	if r.defaultRoute {
 		add(0, defaultRoute)
 	}
-	if r.needsSourceRule() || w.named { // another network of the container may have a route to all of the cluster
+	// Another network of the container may have a route to all of the cluster, and a routed interface's
+	// connected route must not win over the default route.
+	if r.needsSourceRule() || w.routed {
 		add(0, w.Prefix)
 		add(0, n.networks.prefixesOf(w.Prefix)...)
 	}
@@ -92,9 +94,8 @@ func containerRoutes(n nodeState, r routing, index int) (routes []containerRoute
 		if n.dns != w.gateway { // the bridge's address; another network may take the default route
 			routes = append(routes, containerRoute{dst: single(n.dns), via: w.gateway, table: unix.RT_TABLE_MAIN})
 		}
-		if !r.defaultRoute { // for replies to the host
-			routes = append(routes, containerRoute{dst: single(w.gateway), table: unix.RT_TABLE_MAIN})
-		}
+		// For replies to the host, and for programs that add routes through the gateway, as VPN clients do.
+		routes = append(routes, containerRoute{dst: single(w.gateway), table: unix.RT_TABLE_MAIN})
 	}
 	if !r.needsSourceRule() {
 		return routes

@@ -40,6 +40,7 @@ const (
 	leavingGroup = 1 << 30
 
 	dhcpServerPort = 67
+	dhcpClientPort = 68
 	dnsPort        = 53
 
 	// guardPriority is before connection tracking, br_netfilter and everything that
@@ -177,8 +178,8 @@ func bridgeTable() rules.Table {
 }
 
 // senders accepts IPv4 packets of which hardware address and address are the
-// endpoint's, unless they come from a DHCP server. Of UDP, what has no readable
-// port passes only as a later fragment.
+// endpoint's, unless they go from a DHCP server to a client. A server can still answer a relay
+// at a published port. Of UDP, what has no readable port passes only as a later fragment.
 //
 // IPv6 passes under the same condition. Containers have no neighbour discovery, multicast or
 // link-local address, which also rules out DHCPv6; and on a bridge all of it goes through the host.
@@ -199,6 +200,7 @@ func senders(family rules.Family, set string) []rules.Rule {
 		rules.NewRule("neither IPv4 nor ARP", ethernet, otherType, rules.Count(), rules.Drop()),
 		rules.NewRule("IPv4 that speaks for itself", v4, protocolField.Not(unix.IPPROTO_UDP), sender, rules.Accept()),
 		rules.NewRule("UDP, but no DHCP server", v4, rules.Protocol.Is(unix.IPPROTO_UDP), rules.SourcePort.Not(port16(dhcpServerPort)...), sender, rules.Accept()),
+		rules.NewRule("UDP, but to no DHCP client", v4, rules.Protocol.Is(unix.IPPROTO_UDP), rules.DestPort.Not(port16(dhcpClientPort)...), sender, rules.Accept()),
 		rules.NewRule("later fragments of UDP", v4, protocolField.Is(unix.IPPROTO_UDP), fragment.And([]byte{0x1f, 0xff}, nil).Not(0, 0), sender, rules.Accept()),
 		rules.NewRule("not through the host", v6, rules.NotForHost(), rules.Count(), rules.Drop()),
 		rules.NewRule("multicast", v6, rules.Destination.Within(ipv6Multicast), rules.Count(), rules.Drop()),

@@ -20,6 +20,7 @@ var withoutCounterpart = map[string]string{
 	"by the tunnel or not at all":        "chain uplink-out drops everything to the prefix",
 	"IPv4 that speaks for itself":        `"the endpoint's own source" covers all protocols`,
 	"UDP, but no DHCP server":            "DHCPv6 needs multicast and link-local addresses",
+	"UDP, but to no DHCP client":         "DHCPv6 needs multicast and link-local addresses",
 	"later fragments of UDP":             "no rule before reassembly reads a port",
 	"ARP that speaks for itself":         "containers' neighbour discovery is dropped",
 	"Stellar's DNS":                      "the server has no IPv6 address",

@@ -29,7 +29,7 @@ func TestRouted(t *testing.T) {
 		want []string
 	}{
 		{one.run, []string{"ip", "route"}, []string{"default via 169.254.1.1 dev eth0 proto 147 onlink"}},
-		{one.run, []string{"ip", "address", "show", "dev", "eth0"}, []string{"inet 172.16.0.2/32 scope global eth0"}},
+		{one.run, []string{"ip", "address", "show", "dev", "eth0"}, []string{"inet 172.16.0.2/12 metric 4096 brd 172.31.255.255 scope global eth0"}},
 		{one.run, []string{"ip", "neigh"}, []string{"169.254.1.1 dev eth0 lladdr " + hostMACFor(one.spec.Addr).String() + " PERMANENT"}},
 		{b.hostRun, []string{"ip", "route"}, []string{
 			"172.16.0.2 dev " + one.ep.HostIfname + " proto 147 scope link src 169.254.1.1",

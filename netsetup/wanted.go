@@ -16,11 +16,15 @@ import (
 //	           IPv4, bridge             IPv4, routed                      IPv6
 //	host       FDB entry of MAC         ADDR dev LINK src 169.254.1.1     ADDR6 dev LINK src HOST6
 //	           ADDR lladdr MAC          ADDR lladdr MAC                   ADDR6 lladdr MAC
-//	container  ADDR/SUBNET-BITS         ADDR/32                           ADDR6/128, no link-local one
+//	container  ADDR/SUBNET-BITS         ADDR/NETWORK-BITS metric 4096     ADDR6/128, no link-local one
 //	           GATEWAY lladdr LINK-MAC  169.254.1.1 lladdr LINK-MAC       fe80::1 lladdr LINK-MAC
 //
 // containerRoutes adds the container's routes. All neighbour entries are permanent, so nobody sends
 // ARP or neighbour discovery; learned entries would share one table with room for 1,024.
+
+// subnetMetric is the metric of a routed interface's connected route. Programs read their local subnet
+// from that route and from the address. The route through the gateway has a lower one and carries the traffic.
+const subnetMetric = 4096
 
 // hostMetric6 is the kernel's default.
 const hostMetric6 = 1024
@@ -93,6 +97,7 @@ type guestState struct {
 	index      int
 	addr       netip.Prefix
 	addrFlags  int
+	addrMetric uint32 // of the connected route
 	gateway    netip.Addr
 	gatewayMAC net.HardwareAddr
 	routes     []containerRoute
@@ -113,6 +118,9 @@ func wantedState(n nodeState, ep endpoint, publishes bool) endpointState {
 		link.settings, link.loopback = append(slices.Clip(routedSettings), localnet), publishes
 		host.link, host.route = ep.HostIndex, hostRoute(ep.HostIndex, ep.Addr, RoutedGateway)
 		guest.addr, guest.gatewayMAC = single(ep.Addr), link.mac
+		if !ep.routing.ownTable { // Docker's pools may lie inside the prefix
+			guest.addr, guest.addrMetric = netip.PrefixFrom(ep.Addr, ep.routing.network.Prefix.Bits()), subnetMetric
+		}
 	} else {
 		link.master, link.port, link.loopback = n.bridge, quietPort, n.bridgeFiltered
 		link.port.Hairpin = publishes // with br_netfilter, a connection to its own published port returns by the bridge
@@ -126,7 +134,7 @@ func wantedState(n nodeState, ep endpoint, publishes bool) endpointState {
 	state := endpointState{link: link, ipv4: familyState{host, guest}}
 	if addr := n.prefix.Addr(ep.Addr); addr.IsValid() {
 		state.ipv6.host = hostEntries{addr: addr, mac: ep.MAC, link: host.link, marked: true, route: hostRoute(host.link, addr, n.hostAddr6)}
-		guest.addr, guest.addrFlags, guest.gateway = single(addr), 0, IPv6Gateway
+		guest.addr, guest.addrFlags, guest.addrMetric, guest.gateway = single(addr), 0, 0, IPv6Gateway
 		guest.routes = containerRoutes6(guest.routes, ep.routing, n.prefix, guest.index)
 		state.ipv6.guest = guest
 	}

@@ -93,3 +93,15 @@ func (c *Conn) AddrMark(index int, a netip.Addr) (uint8, error) {
 	}
 	return marks[0], nil
 }
+
+// AddrAddWithMetric adds an IPv4 address whose connected route has a metric. An existing address is unix.EEXIST.
+func (c *Conn) AddrAddWithMetric(index int, p netip.Prefix, metric uint32) error {
+	msg := nl.NewIfAddrmsg(unix.AF_INET)
+	msg.Index, msg.Prefixlen = uint32(index), uint8(p.Bits())
+	broadcast := p.Addr().AsSlice()
+	for i, mask := range IPNet(p).Mask {
+		broadcast[i] |= ^mask
+	}
+	return c.change(unix.RTM_NEWADDR, unix.NLM_F_CREATE|unix.NLM_F_EXCL, msg, nl.NewRtAttr(unix.IFA_LOCAL, p.Addr().AsSlice()),
+		nl.NewRtAttr(unix.IFA_BROADCAST, broadcast), nl.NewRtAttr(unix.IFA_RT_PRIORITY, nl.Uint32Attr(metric)))
+}
