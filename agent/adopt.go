@@ -23,6 +23,9 @@ func (a *Agent) adopt(ctx context.Context) error {
 	if err := a.requests.load(); err != nil {
 		return fmt.Errorf("read saved attach requests: %w", err)
 	}
+	if err := a.history.load(); err != nil {
+		a.log.Warn("cannot read the containers' last addresses; recreated containers get new ones", "err", err)
+	}
 	server, err := a.requests.loadServer()
 	if err != nil {
 		return fmt.Errorf("read the saved containerd server ID: %w", err)

@@ -104,6 +104,7 @@ type Agent struct {
 	// a time change each of them.
 	requests *requests
 	picker   portPicker
+	history  *addressHistory
 	locks    subjectLocks
 	adoption chan struct{} // closed when the agent has adopted what an earlier one left
 
@@ -122,7 +123,7 @@ type Agent struct {
 	doubt      doubt
 	link       linkState
 
-	watchers sync.WaitGroup // one for each watched process
+	watchers sync.WaitGroup // the goroutines besides the workers
 }
 
 type linkState struct {
@@ -149,7 +150,7 @@ func New(cfg Config) *Agent {
 		cfg: cfg, log: cfg.Logger, now: time.Now, queue: newQueue(), events: newEventLog(),
 		requests: newRequests(cfg.Dir, cfg.Boot), adoption: make(chan struct{}), settled: make(chan struct{}),
 		containers: map[subject]*container{}, hints: map[subject]*hint{}, clients: map[subject]*client{}, looking: map[subject]context.CancelFunc{},
-		attaching: map[netsetup.NSID]subject{},
+		attaching: map[netsetup.NSID]subject{}, history: newAddressHistory(cfg.Dir),
 	}
 	a.onExit = a.waitExit
 	return a
@@ -162,6 +163,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		return err
 	}
 	close(a.adoption)
+	a.watchers.Go(func() { a.history.keepSaved(ctx, a.log) })
 	a.queue.run(ctx, a.cfg.Workers, a.work)
 	a.watchers.Wait()
 	a.closeAll()
@@ -207,6 +209,8 @@ type Endpoint struct {
 	Position   int
 	Multihomed bool // its container has other endpoints
 	Down       bool // its CNI client has taken it down
+	// DockerResolver: queries to 127.0.0.11 leave by this endpoint, if the node has a DNS server.
+	DockerResolver bool
 	// IPv6Address is set only while the interface has it. IPv6Reason says why it has none although IPv6 is on.
 	IPv6Address netip.Addr
 	IPv6Reason  string

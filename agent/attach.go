@@ -38,6 +38,7 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 		Owner: rec.owner, Addr: lease.Addr, MAC: rec.config.MAC, MTU: rec.config.MTU,
 		Ifname: rec.owner.Interface, DefaultRoute: rec.role.primary && !p.c.secondary,
 		Multihomed: rec.role.multihomed, Position: rec.role.position, OwnTable: p.c.secondary && p.c.choice.Docker != nil,
+		DockerResolver: p.c.hasDockerResolver(rec),
 	}
 	version := p.agent.networkVersion(rec.shared.network)
 	rec.warning = ""

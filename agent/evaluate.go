@@ -94,6 +94,8 @@ func (in *inspector) update(c *events.Container, seen time.Time) {
 	found, list := in.evaluate(c)
 	in.notePID(livePID(c.Task), c, seen)
 	in.c.hostname, in.c.choice = c.Hostname, chosen(c)
+	in.c.identity = labels.Identity(c, labels.Trust{Prior: in.c.initial.prior})
+	in.c.restart.inspected(c)
 	in.remember(c, found)
 	in.c.known = true
 	// A CNI network that is ours is not another network.
@@ -141,7 +143,11 @@ func (in *inspector) remember(c *events.Container, found *evaluation) {
 	in.c.shared.created, in.c.shared.networkOf = c.Created, in.c.choice.networkOf
 	in.c.shared.labels = maps.Clone(c.Labels)
 	in.c.shared.name = labels.Name(c, labels.Trust{Prior: in.c.initial.prior})
-	in.c.shared.taskPID = livePID(c.Task)
+	if pid := livePID(c.Task); pid != in.c.shared.taskPID && pid != 0 && in.c.shared.name != "" {
+		in.agent.addSidecarsOf(in.c)
+	}
+	in.c.shared.taskPID, in.c.shared.docker = livePID(c.Task), c.Docker != nil
+	in.c.shared.byAgent = in.c.choice.networkOf != "" && in.c.restart.policy.Active
 	in.c.shared.evaluated, in.c.shared.polled = found, c.Docker != nil && found.config != nil
 }
 

@@ -67,6 +67,9 @@ func (a *Agent) work(ctx context.Context, s subject) (failed bool) {
 	rec := p.c.representative()
 	p.hold.update(ctx, rec)
 	p.watchGuest(ctx, rec)
+	if p.inspector.fresh {
+		(&restarter{a, p.c}).update(ctx)
+	}
 	return err != nil
 }
 
@@ -143,6 +146,7 @@ func (p *pass) convergeCurrent(ctx context.Context, rec *record, f facts) error 
 	if err != nil {
 		return err
 	}
+	p.recordAddress(rec)
 	p.reporter.showOutcome(rec, f, next)
 	if next.backoff {
 		return errUnknown

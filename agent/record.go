@@ -62,14 +62,16 @@ type container struct {
 	requested      requestList         // requests by other means than labels
 	noNetSince     time.Time           // since when a strict container's task has run without its network
 	initial        initialState
-	nsByPath       bool            // the spec names the namespace by a path
-	secondary      bool            // the container has, or will have, another network than ours
-	ownNetwork     bool            // its namespace turned out to have another network
-	pidSeen        time.Time       // when the task was first known to have its pid
-	absent         time.Time       // when the container was first seen to be gone
-	deleted        bool            // its delete event was seen since it was last seen present
-	reinspecting   bool            // the last pass ended in errInspectAgain
-	hostname       string          // the spec's
+	nsByPath       bool      // the spec names the namespace by a path
+	secondary      bool      // the container has, or will have, another network than ours
+	ownNetwork     bool      // its namespace turned out to have another network
+	pidSeen        time.Time // when the task was first known to have its pid
+	absent         time.Time // when the container was first seen to be gone
+	deleted        bool      // its delete event was seen since it was last seen present
+	reinspecting   bool      // the last pass ended in errInspectAgain
+	hostname       string    // the spec's
+	identity       string    // see labels.Identity
+	restart        restartState
 	choice         choice          // about resolv.conf and hosts
 	mounted        mountKey        // of the last mount of resolv.conf and hosts
 	foreignIfnames map[string]bool // interface names that turned out to be in use in its namespace
@@ -91,6 +93,10 @@ type containerShared struct {
 	name       string // what nerdctl or Docker calls the container
 	polled     bool   // its names can change without an event: inspect it at each listing
 	taskPID    int
+	restarting bool  // a goroutine restarts the sidecar; it writes this and restartErr
+	restartErr error // of the last restart of a sidecar that should run
+	byAgent    bool  // the agent restarts this sidecar
+	docker     bool
 	evaluated  *evaluation   // nil: not inspected yet
 	repairs    *rate.Limiter // of link repairs; nil before the first
 }
@@ -283,4 +289,10 @@ func (r *record) source() string {
 		return ""
 	}
 	return r.config.Source
+}
+
+// hasDockerResolver reports whether 127.0.0.11 answers through the record's endpoint: in a compose
+// service, unless Docker itself answers there.
+func (c *container) hasDockerResolver(r *record) bool {
+	return r.role.primary && r.config != nil && r.config.Project != "" && c.choice.Docker == nil
 }

@@ -23,6 +23,7 @@ func (rep *reporter) describe(rec *record) Endpoint {
 		Key: rep.c.Key, Owner: rec.owner, Created: rep.c.shared.created, PID: rep.c.shared.taskPID, Grade: rec.grade, Phases: rec.phases, Reason: rec.warning,
 		Name: rep.c.shared.name, Ports: rec.published.ports, ResolvConf: rep.c.shared.resolvConf, Position: rec.role.position, Multihomed: rec.role.multihomed,
 		Strict: rec.strict(), Down: rec.down(), HealthCheck: rep.c.choice.Docker != nil && rep.c.choice.Docker.HealthCheck,
+		DockerResolver: rep.c.hasDockerResolver(rec),
 	}
 	if rec.published.refused != nil {
 		e.Reason = cmp.Or(e.Reason, rec.published.refused.Reason)
@@ -33,6 +34,7 @@ func (rep *reporter) describe(rec *record) Endpoint {
 	if rec.config != nil {
 		e.Network, e.Source, e.Hostname = rec.config.Network, rec.config.Source, rec.config.Hostname
 		e.MTU, e.Service, e.Ready = rec.config.MTU, rec.config.Service, rec.config.Ready
+		e.Reason = cmp.Or(e.Reason, rec.config.Warning)
 	}
 	if lease, ok := rep.agent.cfg.Leases.Lookup(rec.owner); ok {
 		e.Address, e.Network = lease.Addr, lease.Network

@@ -22,21 +22,26 @@ func (m *mounter) isSidecar(rec *record) bool {
 // queueSidecars queues the container's sidecars. The caller holds the agent's lock.
 func (m *mounter) queueSidecars() {
 	if (m.c.choice.ClientResolvConf || m.c.choice.ClientHosts) && m.c.choice.networkOf == "" {
-		m.agent.addEach(func(c *container) bool { return c.shared.networkOf == m.c.ID && c.Namespace == m.c.Namespace })
+		m.agent.addSidecarsOf(m.c)
 	}
 }
 
-// networkOwner returns the container whose network this one joins, nil if it is not known. The
+// addSidecarsOf queues the containers that join the owner's network. The caller holds the agent's lock.
+func (a *Agent) addSidecarsOf(owner *container) {
+	a.addEach(func(c *container) bool { return c.shared.networkOf == owner.ID && c.Namespace == owner.Namespace })
+}
+
+// networkOwner returns the container whose network c joins, nil if it is not known. The
 // caller holds the agent's lock.
-func (m *mounter) networkOwner() *container {
-	return m.agent.containers[subject{Key: events.Key{Namespace: m.c.Namespace, ID: m.c.choice.networkOf}}]
+func (a *Agent) networkOwner(c *container) *container {
+	return a.containers[subject{Key: events.Key{Namespace: c.Namespace, ID: c.shared.networkOf}}]
 }
 
 // sharedWithdrawal returns what the container whose network this one joins has lost of its files.
 func (m *mounter) sharedWithdrawal() withdrawal {
 	m.agent.mu.Lock()
 	defer m.agent.mu.Unlock()
-	if c := m.networkOwner(); c != nil {
+	if c := m.agent.networkOwner(m.c); c != nil {
 		return c.shared.withdrawn
 	}
 	return withdrawNothing
@@ -47,7 +52,7 @@ func (m *mounter) sharedWithdrawal() withdrawal {
 func (m *mounter) sharedFiles() *mountedFiles {
 	m.agent.mu.Lock()
 	defer m.agent.mu.Unlock()
-	c := m.networkOwner()
+	c := m.agent.networkOwner(m.c)
 	if c == nil || c.shared.files == nil {
 		return nil
 	}

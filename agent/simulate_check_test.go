@@ -76,7 +76,8 @@ func (w *world) judgeBind(o ipam.Owner, got holder.Lease, free int) {
 			w.breaks("I1: %s was given to %s, the link of %s carries it", got.Addr, o, l.Owner)
 		}
 	}
-	if r, ok := w.released[got.Addr]; ok && !got.Static && r.by != o && w.now-r.since < time.Minute && w.acked[o] != got.Addr && free > 0 && !w.tried[o] {
+	// A container with the id of its predecessor gets that one's address without a cool-down.
+	if r, ok := w.released[got.Addr]; ok && !got.Static && r.by != o && (o.Kind != ipam.OwnerContainer || subjectOf(r.by) != subjectOf(o)) && w.now-r.since < time.Minute && w.acked[o] != got.Addr && free > 0 && !w.tried[o] {
 		w.breaks("%s was picked for %s %s after its release by %s", got.Addr, o, w.now-r.since, r.by)
 	}
 	w.acked[o] = got.Addr

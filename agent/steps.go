@@ -2,16 +2,11 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/failpoint"
-	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
-	"stellar.io/stellar/raftstore/holder"
 )
 
 // runStep takes one step for the record's owner.
@@ -34,45 +29,6 @@ func (p *pass) runStep(ctx context.Context, rec *record, s step) error {
 		return p.ports.unpublish(ctx, rec)
 	}
 	panic(fmt.Sprintf("agent: unknown step %d", s))
-}
-
-func (p *pass) bind(ctx context.Context, rec *record) error {
-	if err := failpoint.Err(failpoint.AgentBind); err != nil {
-		return err
-	}
-	begin := p.agent.now()
-	lease, err := p.agent.cfg.Leases.Bind(ctx, holder.BindRequest{Owner: rec.owner, Network: rec.config.Network, Want: rec.config.IP, Hostname: rec.config.Hostname})
-	result := okOrError(err)
-	if err == nil && lease.Provisional {
-		result = "provisional"
-	}
-	p.agent.cfg.Metrics.bindTime.WithLabelValues(result).Observe(p.agent.now().Sub(begin).Seconds())
-	p.clock.lap("lease")
-	failpoint.Hit(failpoint.AgentBound)
-	return bindError(err, rec.config.IP)
-}
-
-// bindError says what a failed bind means for its container.
-func bindError(err error, want netip.Addr) error {
-	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, holder.ErrUnresolved):
-		// A former owner has released it, so it will be free in a moment.
-	case errors.Is(err, holder.ErrOwnerElsewhere):
-		return labels.Reject("address", "%v; if this machine is a clone of that node, recreate the container", err)
-	case errors.Is(err, ipam.ErrOutOfSubnet):
-		return labels.Reject("address", "address %s is not in this node's subnet", want)
-	case errors.Is(err, ipam.ErrAddressTaken):
-		return labels.Reject("address-taken", "address %s is taken", want)
-	case errors.Is(err, ipam.ErrAddressReserved):
-		return labels.Reject("address-reserved", "address %s is reserved", want)
-	case errors.Is(err, ipam.ErrNoAvailableSubnets):
-		return labels.Reject("subnet-full", "%v", err)
-	case errors.Is(err, ipam.ErrNoAvailableIP):
-		return labels.Reject("subnet-full", "subnet full: no address is free")
-	}
-	return fmt.Errorf("bind address: %w", err)
 }
 
 // detach removes the owner's endpoint from the kernel.

@@ -15,6 +15,7 @@ import (
 	imagesapi "github.com/containerd/containerd/api/services/images/v1"
 	introspectionapi "github.com/containerd/containerd/api/services/introspection/v1"
 	namespacesapi "github.com/containerd/containerd/api/services/namespaces/v1"
+	snapshotsapi "github.com/containerd/containerd/api/services/snapshots/v1"
 	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 	versionapi "github.com/containerd/containerd/api/services/version/v1"
 	"golang.org/x/sync/semaphore"
@@ -46,6 +47,7 @@ type Client struct {
 	images        imagesapi.ImagesClient
 	introspection introspectionapi.IntrospectionClient
 	namespaces    namespacesapi.NamespacesClient
+	snapshots     snapshotsapi.SnapshotsClient
 	tasks         tasksapi.TasksClient
 	version       versionapi.VersionClient
 
@@ -109,6 +111,7 @@ func New(cfg Config) (*Client, error) {
 	c.images = imagesapi.NewImagesClient(conn)
 	c.introspection = introspectionapi.NewIntrospectionClient(conn)
 	c.namespaces = namespacesapi.NewNamespacesClient(conn)
+	c.snapshots = snapshotsapi.NewSnapshotsClient(conn)
 	c.tasks = tasksapi.NewTasksClient(conn)
 	c.version = versionapi.NewVersionClient(conn)
 	return c, nil

@@ -96,6 +96,8 @@ type Container struct {
 
 	// What follows is filled in by Look only, not in a Listing.
 
+	// ExitStatus is that of a Task that is TaskStopped.
+	ExitStatus uint32
 	// HasImage is false for a container without an image (--rootfs).
 	HasImage bool
 	// ImageLabels is what the image config itself brings; valid if ImageKnown.

@@ -29,9 +29,10 @@ func (c *Client) Look(ctx context.Context, key Key) (Container, error) {
 	defer cancel()
 
 	var task *Task
+	var exitStatus uint32
 	var g errgroup.Group
 	g.Go(func() (err error) {
-		task, err = c.task(ctx, key)
+		task, exitStatus, err = c.taskAndExit(ctx, key)
 		return err
 	})
 	ctr, err := c.recordAndImage(ctx, key)
@@ -41,7 +42,7 @@ func (c *Client) Look(ctx context.Context, key Key) (Container, error) {
 	if err := cmp.Or(err, g.Wait()); err != nil {
 		return Container{}, err
 	}
-	ctr.Task = task
+	ctr.Task, ctr.ExitStatus = task, exitStatus
 	return ctr, ctx.Err()
 }
 
@@ -102,20 +103,25 @@ func (c *Client) withSpec(ctx context.Context, ns string, r *containersapi.Conta
 
 // task reads the task. The only error is the caller's context.
 func (c *Client) task(ctx context.Context, key Key) (*Task, error) {
+	task, _, err := c.taskAndExit(ctx, key)
+	return task, err
+}
+
+func (c *Client) taskAndExit(ctx context.Context, key Key) (*Task, uint32, error) {
 	callCtx, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout)
 	defer cancel()
 	resp, err := c.tasks.Get(callCtx, &tasksapi.GetRequest{ContainerID: key.ID})
 	switch {
 	case err == nil:
 		task := fromProcess(resp.GetProcess())
-		return &task, nil
+		return &task, resp.GetProcess().GetExitStatus(), nil
 	case ctx.Err() != nil:
-		return nil, ctx.Err()
+		return nil, 0, ctx.Err()
 	case status.Code(err) == codes.NotFound && c.connected():
-		return nil, nil
+		return nil, 0, nil
 	}
 	c.log.Debug("task could not be read", "container", key.String(), "error", err)
-	return &Task{Status: TaskUnknown}, nil
+	return &Task{Status: TaskUnknown}, 0, nil
 }
 
 // connected reports whether answers come from the server whose event stream is

@@ -1,10 +1,12 @@
 package events
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/typeurl/v2"
@@ -22,7 +24,11 @@ type spec struct {
 		Destination string `json:"destination"`
 		Source      string `json:"source"`
 	} `json:"mounts"`
+	Process struct {
+		Terminal bool `json:"terminal"`
+	} `json:"process"`
 	Linux *struct {
+		MountLabel string `json:"mountLabel"`
 		Namespaces []struct {
 			Type string `json:"type"`
 			Path string `json:"path"`
@@ -64,6 +70,34 @@ func (c *Container) readSpec(stored typeurl.Any) error {
 		}
 	}
 	return nil
+}
+
+// mountLabel returns the spec's SELinux label for mounts, "" without one.
+func mountLabel(stored typeurl.Any) string {
+	var s spec
+	if json.Unmarshal(stored.GetValue(), &s) != nil || s.Linux == nil {
+		return ""
+	}
+	return s.Linux.MountLabel
+}
+
+func hasTerminal(stored typeurl.Any) bool {
+	var s spec
+	return json.Unmarshal(stored.GetValue(), &s) == nil && s.Process.Terminal
+}
+
+// withNetNS returns a spec that joins the network namespace at path in place of another. It keeps
+// the fields that it does not know.
+func withNetNS(stored typeurl.Any, path string) ([]byte, error) {
+	var c Container
+	if err := c.readSpec(stored); err != nil {
+		return nil, err
+	}
+	old := []byte(strconv.Quote(c.NetNSPath))
+	if c.NetNS != NetNSPath || !bytes.Contains(stored.GetValue(), old) {
+		return nil, errors.New("the container joins no network namespace")
+	}
+	return bytes.ReplaceAll(stored.GetValue(), old, []byte(strconv.Quote(path))), nil
 }
 
 const (

@@ -174,9 +174,6 @@ func (c *scenarioCluster) powerOn(node int) {
 				return err
 			})
 		}
-		if c.world.Containers[i].Client == scenario.Docker {
-			c.containers[i].addresses = nil // it gets new ones at each start
-		}
 		c.findContainer(c.world, i)
 	}
 }

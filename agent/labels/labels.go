@@ -46,6 +46,7 @@ const (
 // Matters reports whether a label, a container's or its image's, matters here.
 func Matters(key string) bool {
 	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlPrefix) || key == composeService || key == composeProject ||
+		key == SidecarRestart || key == explicitlyStopped ||
 		dockerstate.Matters(key)
 }
 
@@ -64,6 +65,9 @@ type Wish struct {
 	Ready    uint16         // it is ready while it takes connections at this port of TCP
 	Publish  []publish.Port // sorted, as publish.Parse returns them
 	Source   string         // "label" or "annotation": where stellar.io/network was found
+
+	// Warning says why Publish may lack ports; "": it does not.
+	Warning string
 
 	PublishAll bool // it asks for its exposed ports, which Parse adds to Publish
 	AAAA       bool // its names also get AAAA records

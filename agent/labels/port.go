@@ -88,6 +88,9 @@ func (w *Wish) addMappings(c *events.Container, t Trust) *RejectError {
 		err = json.Unmarshal([]byte(text), &mappings)
 	} else if dir := OfUser(c, t, nerdctlStateDir); filepath.IsAbs(dir) {
 		mappings, err = mappingsIn(filepath.Join(dir, nerdctlNetFile))
+		if !w.Strict && len(w.Publish) == 0 && hiddenByUnit(dir) { // `stellar run` and `stellar compose` use the label
+			w.Warning = "any ports of nerdctl's -p are not published, because the agent cannot read nerdctl's data_root; use `stellar run`"
+		}
 	}
 	if err != nil {
 		return Reject("publish", "the ports of nerdctl's -p cannot be read")
@@ -110,6 +113,15 @@ func (w *Wish) publish(ports []publish.Port) *RejectError {
 	}
 	w.Publish = all
 	return nil
+}
+
+// hiddenByUnit reports whether ProtectHome hides a directory.
+func hiddenByUnit(dir string) bool {
+	if !strings.HasPrefix(dir, "/home/") && !strings.HasPrefix(dir, "/root/") {
+		return false
+	}
+	_, err := os.Stat(dir)
+	return err != nil
 }
 
 var errNotRegular = errors.New("not a regular file")

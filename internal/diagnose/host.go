@@ -138,6 +138,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 		}
 	}
 	g.Docker = dockerFacts(ctx, b.cfg.Containerd, p.Networks.Subnets(), endpoints)
+	g.Sidecars = sidecarFacts(p.Agent.DetachedSidecars())
 	g.Address, g.Voter = p.Address(), slices.Contains(p.Voters(), b.id.Name)
 	p.View(func(s *ipam.State) {
 		m, _ := s.Node(b.id.ID)

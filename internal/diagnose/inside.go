@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/agent"
+	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/ipam"
@@ -27,7 +28,7 @@ func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out [
 		all := containers[e.Key]
 		in := check.Inside{
 			Who: e.Key.String(), Ifname: e.Ifname, HostIfname: e.HostIfname, Address: e.Address, MAC: e.MAC, Out: e.DefaultRoute, PID: e.PID, NetNS: e.NetNS,
-			Network: e.Network, IPv6Address: e.IPv6Address, SkipDefault: !t.judgesDefault(e, all),
+			Network: e.Network, IPv6Address: e.IPv6Address, SkipDefault: !t.judgesDefault(e, all), DockerResolver: e.DockerResolver && dns.IsValid(),
 		}
 		if len(all) > 1 {
 			for _, o := range all {
@@ -95,4 +96,18 @@ func sampleAddresses(s *ipam.State) map[string][]netip.Addr {
 		}
 	}
 	return samples
+}
+
+func sidecarFacts(list []agent.DetachedSidecar) (out []check.Sidecar) {
+	for _, s := range list {
+		client := "nerdctl"
+		if s.Docker {
+			client = "docker"
+		} else if s.Key.Namespace != "default" {
+			client += " --namespace " + s.Key.Namespace
+		}
+		name := labels.Printable(s.Name)
+		out = append(out, check.Sidecar{Who: s.Key.String(), Name: name, Owner: labels.Printable(s.Owner), Restart: client + " restart " + name, RestartErr: s.RestartErr})
+	}
+	return out
 }

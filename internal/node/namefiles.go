@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -10,9 +11,11 @@ import (
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/internal/base/dockerstate"
+	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/linux/resolvconf"
 	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 )
 
 const hostResolvConf = "/etc/resolv.conf"
@@ -80,6 +83,9 @@ func (f nameFiles) MountAndReport(ctx context.Context, n agent.Named) (agent.Res
 		c.HostSearch = hostSearch()
 	}
 	for _, e := range n.ExtraHosts {
+		if e.Addr == netsetup.RoutedGateway && n.Docker == nil { // plain nerdctl has taken it for host-gateway
+			e.Addr = cmp.Or(hostaddr.ForContainers(), e.Addr)
+		}
 		c.ExtraHosts = append(c.ExtraHosts, resolvconf.HostEntry(e))
 	}
 	if n.UnrecordedDNS {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/ipam"
@@ -27,7 +28,7 @@ var errNext = errors.New("picked address was refused")
 // maxPicks bounds how many picked addresses in a row may be refused.
 const maxPicks = 16
 
-// Bind gives the owner an address: the one it has, r.Want, or the one that was not
+// Bind gives the owner an address: the one it has, r.Want, r.Prefer, or the one that was not
 // used for longest. It returns when the lease is in the journal and either committed
 // or, after Config.CommitWait, provisional. It may be repeated after any error, that
 // of ctx included. Refusals: ipam.ErrAddressTaken (with ErrUnresolved when it may
@@ -73,7 +74,7 @@ func (h *Holder) bindFor(ctx context.Context, r BindRequest) (Lease, error) {
 			}
 			return op.result, op.err
 		}
-		refused = op.err
+		refused, r.Prefer = op.err, netip.Addr{}
 	}
 	return Lease{}, fmt.Errorf("%d addresses in a row: %w", maxPicks, refused)
 }
@@ -170,7 +171,7 @@ func (h *Holder) takeAddress(r BindRequest) (l *lease, wait <-chan struct{}, err
 		}
 		return &lease{addr: a}, nil, nil
 	}
-	if err := h.picker.Take(r.Want); err != nil {
+	if err := h.take(r.Want); err != nil {
 		switch l := h.leases[r.Want]; {
 		case l != nil && l.active:
 			err = fmt.Errorf("%w by %s", err, l.owner)
@@ -182,8 +183,28 @@ func (h *Holder) takeAddress(r BindRequest) (l *lease, wait <-chan struct{}, err
 	return &lease{addr: r.Want}, nil, nil
 }
 
+// take takes a certain address out of the picker. Unresolved commands that only release, mark or free its last
+// lease are no obstacle: they name that owner, and so change nothing for the next. Without a leader they would
+// keep the address from a recreated container. The caller holds h.mu.
+func (h *Holder) take(a netip.Addr) error {
+	if l := h.leases[a]; l != nil && !l.active && l.op == nil && l.proposal != nil && !l.proposal.claims(l) {
+		l.proposal.leases = slices.DeleteFunc(slices.Clone(l.proposal.leases), func(other *lease) bool { return other == l })
+		l.proposal, l.cooling = nil, false
+		h.cool(l)
+	}
+	return h.picker.Take(a)
+}
+
 // pick takes an address of the request's range out of the picker. The caller holds h.mu.
 func (h *Holder) pick(r BindRequest) (netip.Addr, error) {
+	if r.Prefer.IsValid() && r.Prefer != r.Except {
+		if h.take(r.Prefer) == nil {
+			return r.Prefer, nil
+		}
+		if l := h.leases[r.Prefer]; l != nil && !l.active && l.proposal != nil {
+			return netip.Addr{}, fmt.Errorf("%s: %w", r.Prefer, ErrUnresolved)
+		}
+	}
 	if r.Range.IsValid() {
 		return h.picker.PickIn(r.Range, r.Except)
 	}

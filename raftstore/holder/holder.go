@@ -248,8 +248,8 @@ func (h *Holder) cool(l *lease) {
 	h.picker.Release(l.addr, l.released)
 }
 
-// track records that f is under way. The addresses of its leases go to no other owner until
-// untrack. The caller holds h.mu.
+// track records that f is under way. The addresses of its leases are not picked until
+// untrack; see take. The caller holds h.mu.
 func (h *Holder) track(f *proposal) {
 	for _, l := range f.leases {
 		l.proposal = f

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -716,5 +717,43 @@ func TestReservedButInUse(t *testing.T) {
 				t.Errorf("still %+v", r)
 			}
 		})
+	})
+}
+
+// TestPreferredAddress: it skips the cool-down, and is no claim.
+func TestPreferredAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, newFakeStore(t, 24))
+		prefer := func(id string, a netip.Addr) (Lease, error) {
+			return n.Bind(t.Context(), BindRequest{Owner: owner(id), Prefer: a})
+		}
+		x := n.mustBind("x", "")
+		for i, a := range []netip.Addr{x.Addr, addr("172.16.0.1"), addr("172.16.1.9")} { // taken, reserved, foreign
+			if l, err := prefer(strconv.Itoa(i), a); err != nil || l.Addr == a {
+				t.Errorf("prefer %s: %+v, %v", a, l, err)
+			}
+		}
+		n.mustRelease("x")
+		if y, err := prefer("y", x.Addr); err != nil || y.Addr != x.Addr || y.Static || n.store.leases()[x.Addr].Owner != owner("y") {
+			t.Errorf("a cooling address: %+v, %v", y, err)
+		}
+		n.store.setFault(always(late))
+		n.mustRelease("y")
+		time.Sleep(time.Minute)
+		if l, err := prefer("successor", x.Addr); err != nil || l.Addr != x.Addr {
+			t.Errorf("an address whose release is unresolved: %+v, %v", l, err)
+		}
+		n.store.setFault(always(none))
+		time.Sleep(time.Minute)
+		n.store.deliver(rand.New(rand.NewPCG(1, 1)))
+		if l := n.store.leases()[x.Addr]; l.Owner != owner("successor") || l.State == ipam.Cooling {
+			t.Errorf("after the late release, the replica has %+v", l)
+		}
+		n.store.setFault(always(late))
+		z := n.mustBind("z", "")
+		n.mustRelease("z")
+		if _, err := prefer("next", z.Addr); !errors.Is(err, ErrUnresolved) {
+			t.Errorf("an address whose bind may still arrive: %v", err)
+		}
 	})
 }

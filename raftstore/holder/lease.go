@@ -2,6 +2,7 @@ package holder
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/ipam"
@@ -29,6 +30,9 @@ type BindRequest struct {
 	Hostname string
 	Range    netip.Prefix // the holder picks from this part of its subnet; zero: from all of it
 	Except   netip.Addr   // with Range: an address that it does not pick
+	// Prefer is picked first, if it is free or cooling and not Except. Range does not limit it. While its
+	// last owner's bind is unresolved, Bind returns ErrUnresolved.
+	Prefer netip.Addr
 }
 
 // Live is an address that an interface in the kernel carries.
@@ -122,6 +126,11 @@ type proposal struct {
 	leases   []*lease   // whose addresses it is about; lease.proposal is this proposal
 	binds    []binding  // those that it binds
 	reserves netip.Addr // the address that it reserves, or zero
+}
+
+// claims reports whether the proposal may bind or reserve the lease's address.
+func (f *proposal) claims(l *lease) bool {
+	return f.reserves.IsValid() || slices.ContainsFunc(f.binds, func(b binding) bool { return b.lease == l })
 }
 
 // binding is a lease that an envelope binds, and the number of the command that does. The

@@ -132,7 +132,7 @@ func (h *Holder) proposeTogether(ctx context.Context, changes []change) error {
 	}
 	h.track(f)
 	h.mu.Unlock()
-	if len(f.leases) == 0 {
+	if len(f.env.Commands) == 0 {
 		return nil
 	}
 	return h.send(ctx, f, renew)

@@ -39,6 +39,7 @@ type Container struct {
 	ImageKnown  bool
 	// Service and Project are compose's, and never the image's.
 	Service, Project string
+	Replica          string // its number in the Service
 	HealthCheck      bool
 	ExposedPorts     []string // such as 80/tcp, sorted
 	Networks         []string // the user-defined ones, sorted

@@ -59,6 +59,7 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	}
 	if conf.createdByCompose(image) {
 		c.Service, c.Project = conf.compose()
+		c.Replica = conf.Config.Labels[composeNumber]
 	}
 	c.HealthCheck, c.ExposedPorts = conf.hasHealthCheck(), slices.Sorted(maps.Keys(conf.Config.ExposedPorts))
 	c.OwnServers, c.Search, c.Options, c.ExtraHosts = len(host.DNS) > 0, host.DNSSearch, host.DNSOptions, host.ExtraHosts

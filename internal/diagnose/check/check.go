@@ -30,6 +30,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.f = f
 	j.resolvConfs()
 	j.docker()
+	j.sidecars()
 	j.forwarding()
 	j.routes()
 	j.overlaps()

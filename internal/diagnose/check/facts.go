@@ -50,6 +50,7 @@ type Facts struct {
 	Insides     []Inside              // of the containers that run, as far as an agent knows them
 	ResolvConfs []ResolvConf          // containers that should have Stellar's and do not
 	Docker      Docker
+	Sidecars    []Sidecar
 	Published   []Published     // ports of the host that lead to containers
 	Shadowed    []Shadowed      // programs that listen there
 	Forwarding  map[string]bool // of the bridge, or the hosts' ends, and the uplinks
@@ -100,12 +101,16 @@ type Inside struct {
 	SkipDefault bool
 	Siblings    []string // its interfaces in Stellar's other networks
 	Targets     []Target // only beside Siblings
+	// DockerResolver: 127.0.0.11 should answer.
+	DockerResolver bool
 
 	// What was found there.
 	host.Snapshot
 	Own   nlx.Link    // of Ifname
 	Way   *nlx.Lookup // to other containers by the gateway; nil: there are none to be
 	Reply *nlx.Lookup // from Address to outside; nil: it is the only interface, with the default route
+	// LacksResolver: the rules for DockerResolver are missing.
+	LacksResolver bool
 }
 
 // Peer is another node.

@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/netsetup"
 )
 
 // insides looks into the containers. One that has ended meanwhile is left out.
@@ -24,7 +25,7 @@ func (c *collector) insides(ctx context.Context) error {
 	for _, in := range c.g.Containers {
 		way := c.f.elsewhere()
 		if !c.f.Subnet.Contains(in.Address) {
-			way = in.Address.Next() // of another network
+			way = neighbourOf(in.Address) // of another network
 		}
 		there, err := in.look(way)
 		if there && !settled && in.missedTarget()+in.strayReplies() != "" { // the agent may be following a new grant
@@ -42,15 +43,27 @@ func (c *collector) insides(ctx context.Context) error {
 	return nil
 }
 
+// neighbourOf returns an adjacent address that is neither the first nor the last of a's subnet.
+func neighbourOf(a netip.Addr) netip.Addr {
+	if a.As4()[3]%2 == 0 {
+		return a.Prev()
+	}
+	return a.Next()
+}
+
 // look fills in what the container's namespace holds, and how it sends to way; there is
 // false where the process has another namespace now.
 func (in *Inside) look(way netip.Addr) (there bool, err error) {
-	return in.enter(func(_ netns.NsHandle, conn *nlx.Conn) (there bool, err error) {
+	return in.enter(func(ns netns.NsHandle, conn *nlx.Conn) (there bool, err error) {
 		if in.Snapshot, err = host.Read(conn); err != nil {
 			return false, err
 		}
 		if in.Own, there = in.Link(in.Ifname); !there {
 			return false, nil
+		}
+		if in.DockerResolver {
+			has, _ := netsetup.HasDockerResolver(ns) // false on a kernel that cannot have them
+			in.LacksResolver = !has
 		}
 		return true, in.lookupRoutes(conn, way)
 	})

@@ -29,6 +29,9 @@ func (j *judgement) insides() {
 		default:
 			j.multihomed(in, mend)
 			j.defaultsOf(in, mend)
+			if in.LacksResolver {
+				j.warn(cause.ContainerDNS, in.Who, in.Who+" has no DNS server at 127.0.0.11: its nftables table `ip stellar` is missing", mend)
+			}
 		}
 	}
 }
@@ -40,6 +43,8 @@ func (j *judgement) wayOf(in Inside, mend string) (wrong bool) {
 		return false
 	case w.Err != nil:
 		j.error(cause.ContainerRoute, in.Who, fmt.Sprintf("%s has no route to the cluster's network: %v", in.Who, w.Err), mend)
+	case w.Index == in.Own.Index && !w.Via.IsValid():
+		j.error(cause.ContainerRoute, in.Who, fmt.Sprintf("%s lacks the route to its network through the gateway %s", in.Who, j.f.gateway()), mend)
 	case w.Index == in.Own.Index && w.Via != j.f.gateway():
 		j.error(cause.ContainerRoute, in.Who, fmt.Sprintf("%s routes the cluster's network via %s instead of the gateway %s", in.Who, w.Via, j.f.gateway()), mend)
 	default:

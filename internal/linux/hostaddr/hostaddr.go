@@ -132,3 +132,14 @@ func addresses() iter.Seq2[string, netip.Prefix] {
 		}
 	}
 }
+
+// ForContainers is the address for nerdctl's host-gateway: the host's first IPv4 address, as in nerdctl,
+// except for link-local ones. The gateway of routed containers is one, and comes and goes with their networks.
+func ForContainers() netip.Addr {
+	for _, p := range addresses() {
+		if p.Addr().Is4() && p.Addr().IsGlobalUnicast() {
+			return p.Addr()
+		}
+	}
+	return netip.Addr{}
+}

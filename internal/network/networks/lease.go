@@ -83,6 +83,9 @@ func bindFixed(ctx context.Context, a *allocator, n Network, r holder.BindReques
 	}
 	r.Except = cmp.Or(n.Project.Gateway, n.Prefix.Addr().Next())
 	r.Range = cmp.Or(n.Project.IPRange, upperHalf(n.Prefix))
+	if n.Project.IPRange.IsValid() && !r.Range.Contains(r.Prefer) {
+		r.Prefer = netip.Addr{}
+	}
 	l, err := a.Bind(ctx, r)
 	if errors.Is(err, ipam.ErrNoAvailableIP) && !n.Project.IPRange.IsValid() {
 		r.Range = n.Prefix

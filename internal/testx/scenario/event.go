@@ -108,11 +108,6 @@ func (w *World) apply(e Event) {
 		c.Networks = slices.DeleteFunc(slices.Clone(c.Networks), func(n int) bool { return n == e.Network })
 	case Reboot:
 		n.Rebooted, n.Unsynced = w.Fault.Kind != "", !w.Connected(e.Node)
-		for i, c := range w.Containers {
-			if c.Node == e.Node && c.Client == Docker { // it gets a new address at each start
-				w.Containers[i].Recreated = n.Rebooted
-			}
-		}
 		fallthrough
 	case RestartAgent, KillAgent:
 		n.Nameless = n.Server && !w.Connected(e.Node)
@@ -275,10 +270,6 @@ func (w *World) MayChange(e Event, l Lookup) bool {
 		return !slices.Equal(w.candidates(l), w.After(e).candidates(l)) || l.From == Source{FromContainer, e.Container} && strings.Contains(l.Name, ".")
 	}
 	return w.MayInterrupt(e, Path{From: l.From, At: AtInternet}) || slices.ContainsFunc(w.candidates(l), func(c Endpoint) bool {
-		// clients.md: a container of Docker gets a new address at each start.
-		if k := w.Containers[c.Container]; k.Client == Docker && e.Kind == Repair && w.suffers(k.Node, PowerOff) {
-			return true
-		}
 		return w.MayInterrupt(e, Path{From: l.From, To: c.Container, At: AtContainer, Network: c.Network})
 	})
 }

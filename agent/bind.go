@@ -1,0 +1,100 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore/holder"
+)
+
+const (
+	// preferTimeout bounds how long a container waits for the release of its previous address. It
+	// leaves a strict container half of strictTimeout.
+	preferTimeout  = time.Second
+	preferInterval = 10 * time.Millisecond
+)
+
+func (p *pass) bind(ctx context.Context, rec *record) error {
+	if err := failpoint.Err(failpoint.AgentBind); err != nil {
+		return err
+	}
+	begin := p.agent.now()
+	lease, err := p.bindPreferring(ctx, holder.BindRequest{Owner: rec.owner, Network: rec.config.Network, Want: rec.config.IP, Hostname: rec.config.Hostname}, p.identityOf(rec))
+	result := okOrError(err)
+	if err == nil && lease.Provisional {
+		result = "provisional"
+	}
+	p.agent.cfg.Metrics.bindTime.WithLabelValues(result).Observe(p.agent.now().Sub(begin).Seconds())
+	p.clock.lap("lease")
+	failpoint.Hit(failpoint.AgentBound)
+	return bindError(err, rec.config.IP)
+}
+
+// bindPreferring binds the identity's last address if that is free, or about to be.
+func (p *pass) bindPreferring(ctx context.Context, r holder.BindRequest, id identity) (holder.Lease, error) {
+	last := p.agent.history.last(id)
+	if r.Want.IsValid() || !last.Addr.IsValid() {
+		return p.agent.cfg.Leases.Bind(ctx, r)
+	}
+	wait, cancel := context.WithTimeout(ctx, preferTimeout)
+	defer cancel()
+	if _, held := p.agent.cfg.Leases.Lookup(last.Owner); held && subjectOf(last.Owner) != p.c.subject {
+		// If containerd lacks the predecessor, its successor proves that it was deleted, as the event would.
+		deleted := func(h *hint) { h.record, h.deleted = true, p.agent.now() }
+		_, _ = p.agent.workUntil(wait, subjectOf(last.Owner), deleted, firstEndpoint, once) // it may keep its address
+	}
+	for r.Prefer = last.Addr; ; {
+		lease, err := p.agent.cfg.Leases.Bind(ctx, r)
+		if !errors.Is(err, holder.ErrUnresolved) || !r.Prefer.IsValid() {
+			return lease, err
+		}
+		if !chans.Sleep(wait, preferInterval) {
+			r.Prefer = netip.Addr{}
+		}
+	}
+}
+
+// identityOf returns the zero identity for an attachment without a container.
+func (p *pass) identityOf(rec *record) identity {
+	if p.c.identity == "" {
+		return identity{}
+	}
+	return identity{p.c.Namespace, rec.shared.network, p.c.identity}
+}
+
+// recordAddress enters the record's lease into the history.
+func (p *pass) recordAddress(rec *record) {
+	if lease, ok := p.agent.cfg.Leases.Lookup(rec.owner); ok && p.c.identity != "" && !lease.Static && !p.agent.moved(rec) {
+		p.agent.history.record(lastAddress{p.identityOf(rec), lease.Addr, rec.owner})
+	}
+}
+
+// bindError says what a failed bind means for its container.
+func bindError(err error, want netip.Addr) error {
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, holder.ErrUnresolved):
+		// A former owner has released it, so it will be free in a moment.
+	case errors.Is(err, holder.ErrOwnerElsewhere):
+		return labels.Reject("address", "%v; if this machine is a clone of that node, recreate the container", err)
+	case errors.Is(err, ipam.ErrOutOfSubnet):
+		return labels.Reject("address", "address %s is not in this node's subnet", want)
+	case errors.Is(err, ipam.ErrAddressTaken):
+		return labels.Reject("address-taken", "address %s is taken", want)
+	case errors.Is(err, ipam.ErrAddressReserved):
+		return labels.Reject("address-reserved", "address %s is reserved", want)
+	case errors.Is(err, ipam.ErrNoAvailableSubnets):
+		return labels.Reject("subnet-full", "%v", err)
+	case errors.Is(err, ipam.ErrNoAvailableIP):
+		return labels.Reject("subnet-full", "subnet full: no address is free")
+	}
+	return fmt.Errorf("bind address: %w", err)
+}

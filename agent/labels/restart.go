@@ -1,0 +1,32 @@
+package labels
+
+import (
+	"strconv"
+	"strings"
+
+	"stellar.io/stellar/events"
+)
+
+// SidecarRestart holds the restart policy of a container of nerdctl that joins another's network, which
+// the agent then applies. containerd would restart it in the namespace of the other's old PID, which may
+// by then be a process of the host.
+const SidecarRestart = "io.stellar.restart"
+
+// explicitlyStopped is nerdctl's: "false" after a start, "true" after stop or kill, and absent before the first start.
+const explicitlyStopped = "containerd.io/restart.explicitly-stopped"
+
+// RestartPolicy is the value of SidecarRestart.
+type RestartPolicy struct {
+	Active     bool // the container has a policy, and was started and not stopped
+	OnFailure  bool
+	MaxRetries int // with OnFailure; 0: no limit
+}
+
+// RestartPolicyOf reads a container's policy. A malformed one is not active.
+func RestartPolicyOf(c *events.Container) (p RestartPolicy) {
+	name, retries, _ := strings.Cut(OfUser(c, Trust{Prior: true}, SidecarRestart), ":")
+	p.OnFailure = name == "on-failure"
+	p.MaxRetries, _ = strconv.Atoi(retries) // 0 without a number
+	p.Active = (name == "always" || name == "unless-stopped" || p.OnFailure) && c.Labels[explicitlyStopped] == "false" && c.Docker == nil
+	return p
+}

@@ -1,0 +1,29 @@
+package check
+
+import (
+	"fmt"
+
+	"stellar.io/stellar/internal/base/cause"
+)
+
+// Sidecar is a container that should be in another's network, and is not.
+type Sidecar struct {
+	Who, Name  string
+	Owner      string // "": it was removed
+	Restart    string // the command that restarts it
+	RestartErr error  // of the agent's attempt
+}
+
+func (j *judgement) sidecars() {
+	for _, s := range j.f.Sidecars {
+		switch {
+		case s.Owner == "":
+			j.error(cause.Sidecar, s.Who, s.Name+" has no network: the container whose network it shares was removed or stopped",
+				"in its project's folder: stellar compose up -d; without compose, create it again")
+		case s.RestartErr != nil:
+			j.error(cause.Sidecar, s.Who, fmt.Sprintf("%s shares the network of %s, and the agent cannot restart it there: %v", s.Name, s.Owner, s.RestartErr), s.Restart)
+		default:
+			j.error(cause.Sidecar, s.Who, fmt.Sprintf("%s has no network: it shares that of %s, which has restarted without it", s.Name, s.Owner), s.Restart)
+		}
+	}
+}
