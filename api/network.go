@@ -26,6 +26,8 @@ type NetworkChange struct {
 	Namespaces []string
 	AllowFrom  ipam.AllowFrom // empty: unchanged, or none if the network becomes internal
 	AddSubnet  netip.Prefix   // one more prefix for the network
+	// SubnetPrefix is a new prefix length for each node's subnet; 0: unchanged. Running containers are attached anew.
+	SubnetPrefix int
 }
 
 // Network is an address space whose containers others do not reach.

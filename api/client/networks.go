@@ -39,6 +39,9 @@ func (c *Client) SetNetwork(ctx context.Context, n api.NetworkChange) (api.Netwo
 	if err == nil && n.AddSubnet.IsValid() && len(m.GetNetwork().GetSubnets()) == 0 { // it has ignored the field
 		return d, tooOld("--add-subnet")
 	}
+	if err == nil && n.SubnetPrefix != 0 && d.SubnetPrefix != n.SubnetPrefix {
+		return d, tooOld("--subnet-prefix")
+	}
 	return d, c.fail(ctx, err)
 }
 

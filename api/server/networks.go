@@ -73,7 +73,7 @@ func (h networksHandler) Inspect(ctx context.Context, m *stellarv1.NetworksInspe
 }
 
 func (h networksHandler) Set(ctx context.Context, m *stellarv1.NetworksSetRequest) (*stellarv1.NetworksInspectResponse, error) {
-	c := api.NetworkChange{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces()}
+	c := api.NetworkChange{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces(), SubnetPrefix: int(m.GetSubnetPrefix())}
 	var err error
 	if c.AllowFrom, err = parseAllowFrom(m.GetAllowFrom()); err != nil {
 		return nil, rpc.Error(err)

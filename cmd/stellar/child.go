@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -26,6 +27,11 @@ const (
 // because they may still create containers. monitor, which may be nil, runs beside the program and
 // must return once ended is closed; if it returns true, the program gets SIGINT.
 func (a *app) runChild(path string, args []string, monitor func(pid int, ended <-chan struct{}) bool) (*os.ProcessState, error) {
+	return a.runChildTo(a.stderr, path, args, monitor)
+}
+
+// runChildTo is runChild with another standard error.
+func (a *app) runChildTo(stderr io.Writer, path string, args []string, monitor func(pid int, ended <-chan struct{}) bool) (*os.ProcessState, error) {
 	signals := make(chan os.Signal, 4)
 	for _, sig := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
 		if !signal.Ignored(sig) { // as under nohup
@@ -40,7 +46,7 @@ func (a *app) runChild(path string, args []string, monitor func(pid int, ended <
 	defer func() { _ = unix.Close(pipe[0]) }() // nothing is read
 	unix.CloseOnExec(pipe[0])
 	cmd := exec.Command(path, args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = a.stdin, a.stdout, a.stderr
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = a.stdin, a.stdout, stderr, descendantTimeout
 	err := cmd.Start()
 	_ = unix.Close(pipe[1]) // nothing is written
 	if err != nil {
@@ -112,6 +118,14 @@ func exitStatusOf(state *os.ProcessState) error {
 		return exitStatus{status}
 	}
 	return nil
+}
+
+// exitCode returns the error of a command that is to end with a container's exit code; nil for 0.
+func exitCode(code int) error {
+	if code == 0 {
+		return nil
+	}
+	return exitStatus{syscall.WaitStatus(code << 8)}
 }
 
 func (e exitStatus) Error() string { return fmt.Sprintf("exit status %d", e.code()) }

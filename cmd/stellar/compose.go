@@ -19,7 +19,8 @@ import (
 const (
 	composeOwnFlags = "      --join      up, create, run: join a project that runs on another machine\n" +
 		"      --engine    docker or nerdctl (default: $STELLAR_ENGINE, or the one that has the project)\n"
-	composeNerdctlFlags = "      --no-deps   up, create: start only the named services\n"
+	composeNerdctlFlags = "With nerdctl it adds flags of Docker: --no-deps, --no-start, --exit-code-from, -t, -V, --wait and\n" +
+		"--wait-timeout to up; -p, -P, -T and --use-aliases to run; -t to down. It needs nerdctl 2.2 or later.\n"
 )
 
 func (a *app) composeCommand() *cobra.Command {
@@ -28,7 +29,7 @@ func (a *app) composeCommand() *cobra.Command {
 		Long: "Runs `docker compose` or `nerdctl compose`, with all of its commands and flags, and creates a\n" +
 			"Stellar network for each network in the file. The file is not modified. A new project uses\n" +
 			"nerdctl if that is installed, and else Docker. Stellar adds these flags:\n\n" +
-			composeOwnFlags + composeNerdctlFlags + "\n" + composeOverrideHelp,
+			composeOwnFlags + "\n" + composeNerdctlFlags + "\n" + composeOverrideHelp,
 		Example: "  stellar compose up -d\n" +
 			"  stellar compose up -d db                    # on one machine\n" +
 			"  stellar compose up -d --join --no-deps web  # on another\n" +

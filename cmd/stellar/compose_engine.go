@@ -156,7 +156,7 @@ func (c *composeCall) locate(ctx context.Context, wanted compose.Engine) (projec
 		return project, nil
 	}
 	for _, list := range [][]string{{"ps", "--all"}, {"volume", "ls"}} {
-		if out, _ := c.nerdctl.nerdctl(ctx, append(list, "--quiet", "--filter", projectFilter(project))...); out != "" {
+		if out, _ := c.nerdctl.client().Output(ctx, append(list, "--quiet", "--filter", projectFilter(project))...); len(out) > 0 {
 			return project, append(homes, compose.Nerdctl)
 		}
 	}

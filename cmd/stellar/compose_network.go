@@ -68,7 +68,7 @@ func (c *projectNetworks) projectSpecs(networks []compose.Network, existing []ap
 		switch {
 		case n.External && !exists:
 			return nil, api.Errorf(api.CodeNotFound, "the external network %s does not exist", n.Key).
-				WithHint("create it with `stellar network create " + n.Name + "`, or start the project that owns it")
+				WithHint("create it with `stellar network create " + n.Name + "`, or start the project that owns it; for a macvlan network of nerdctl, use `network_mode: " + n.Source + "`")
 		case n.External:
 		case !exists || !n.Named || have.Project == own.Name:
 			own.Networks = append(own.Networks, n.ProjectNetwork)

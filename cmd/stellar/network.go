@@ -185,6 +185,7 @@ func (a *app) networkSetCommand() *cobra.Command {
 	var namespaces []string
 	var allowFrom ipam.AllowFrom
 	var addSubnet string
+	var subnetPrefix int
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Change a network's access rules or size", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNetworks,
 		Long: "Running containers stay in the network, even if their namespace is no longer allowed.\n" +
@@ -197,8 +198,9 @@ func (a *app) networkSetCommand() *cobra.Command {
 	cmd.Flags().StringSliceVar(&namespaces, "allow-namespace", nil, "containerd namespaces that may use the network, or \"*\" for all; replaces the current list")
 	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+"; replaces the current list")
 	cmd.Flags().StringVar(&addSubnet, "add-subnet", "", "add an IP range to a full network that cannot grow automatically, such as 10.98.0.0/16")
+	cmd.Flags().IntVar(&subnetPrefix, "subnet-prefix", 0, "new prefix length of each node's subnet; reconnects this node's containers, and no other node may have any")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
-		change := api.NetworkChange{Name: args[0], Namespaces: namespaces, AllowFrom: allowFrom}
+		change := api.NetworkChange{Name: args[0], Namespaces: namespaces, AllowFrom: allowFrom, SubnetPrefix: subnetPrefix}
 		if cmd.Flags().Changed("internal") {
 			change.Internal = &internal
 		}
@@ -206,8 +208,8 @@ func (a *app) networkSetCommand() *cobra.Command {
 		if change.AddSubnet, err = netip.ParsePrefix(addSubnet); err != nil && addSubnet != "" {
 			return api.Errorf(api.CodeInvalid, "invalid --add-subnet %q: use a prefix like 10.98.0.0/16", addSubnet)
 		}
-		if change.Internal == nil && len(change.Namespaces) == 0 && change.AllowFrom == "" && addSubnet == "" {
-			return api.Errorf(api.CodeInvalid, "nothing to change: give --internal, --allow-namespace, --allow-from or --add-subnet")
+		if change.Internal == nil && len(change.Namespaces) == 0 && change.AllowFrom == "" && addSubnet == "" && subnetPrefix == 0 {
+			return api.Errorf(api.CodeInvalid, "nothing to change: give --internal, --allow-namespace, --allow-from, --add-subnet or --subnet-prefix")
 		}
 		d, err := cl.SetNetwork(ctx, change)
 		if err != nil {

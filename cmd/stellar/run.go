@@ -64,6 +64,7 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 	if err != nil {
 		return err
 	}
+	r.NoIptables = !hasIptables()
 	engine, engineArgs := cmp.Or(engine, installed.preferred()), r.WithNetwork()
 	if engine == compose.Docker {
 		r = r.ForDocker()
@@ -78,12 +79,21 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 			return err
 		}
 	}
-	for _, warning := range c.app.portWarnings(ctx, r.Mappings()) {
-		_, _ = fmt.Fprintf(stderr, "stellar: warning: %s\n", warning) // nerdctl runs anyway
+	warn := func(format string, args ...any) {
+		_, _ = fmt.Fprintf(stderr, "stellar: warning: "+format+"\n", args...) // nerdctl runs anyway
+	}
+	if err := c.app.checkMappings(ctx, r.Mappings(), warn); err != nil {
+		return err
 	}
 	path := installed[engine]
 	if path == "" {
 		return withoutNerdctl(ctx, r, stderr)
+	}
+	if addr := r.Address(); addr.IsValid() && len(r.Networks()) > 0 {
+		err = c.app.makeRoom(ctx, r.Networks()[0], addr)
+	}
+	if err = cmp.Or(err, c.app.setHostGateway()); err != nil {
+		return err
 	}
 	// nerdctl refuses a --cidfile that exists, and the ID in it is another container's.
 	if !r.Strict() || pathExists(r.CIDFile()) {
@@ -124,7 +134,7 @@ func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run, engi
 		args = append(args, "--cidfile", cid.path)
 	}
 	args = append(args, engineArgs...)
-	runtime := append(startwatch.Nerdctl{path}, r.Global()...)
+	runtime := append(nerdctl.Client{path}, r.Global()...)
 	w, err := startwatch.Start(ctx, cl, runtime, cid.matches)
 	if code := api.CodeOf(err); code == api.CodeUnreachable || code == api.CodeNotInitialized {
 		// Boot scripts may run before the agent, which attaches the container or kills it later.

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/runtime/nerdctl"
 	"stellar.io/stellar/internal/runtime/startwatch"
 )
 
@@ -69,7 +70,7 @@ func (f cidFile) remove() {
 }
 
 // startRunWatch starts the watcher for this process, and returns when that watches.
-func (a *app) startRunWatch(nerdctl startwatch.Nerdctl, cid cidFile) error {
+func (a *app) startRunWatch(engine nerdctl.Client, cid cidFile) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -82,7 +83,7 @@ func (a *app) startRunWatch(nerdctl startwatch.Nerdctl, cid cidFile) error {
 	defer func() { _ = pidFD.Close() }() // nothing is written
 	// The shell ends at once, so the watcher is no child of nerdctl, which would never reap it.
 	args := []string{"-c", `"$@" &`, "sh", self, runWatchVerb, fmt.Sprint("--temporary=", cid.temporary), "--", cid.path}
-	cmd := exec.Command("/bin/sh", append(args, nerdctl...)...)
+	cmd := exec.Command("/bin/sh", append(args, engine...)...)
 	cmd.Stderr, cmd.ExtraFiles = a.stderr, []*os.File{pidFD}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of reach of the terminal's signals
 	out, err := cmd.Output()                             // returns when the watcher closes its output
@@ -108,15 +109,15 @@ func (a *app) runWatchCommand() *cobra.Command {
 			return err
 		}
 		defer cl.Close()
-		nerdctl := startwatch.Nerdctl(args[1:])
-		w, err := startwatch.Start(ctx, cl, nerdctl, cid.matches)
+		engine := nerdctl.Client(args[1:])
+		w, err := startwatch.Start(ctx, cl, engine, cid.matches)
 		if err != nil {
 			return err
 		}
 		defer w.Close()
 		signalReady(stdout)
 		a.stderr = rawSafe(stderr)
-		a.watchForeground(ctx, w, nerdctl, cid)
+		a.watchForeground(ctx, w, engine, cid)
 		return nil
 	})
 }
@@ -130,7 +131,7 @@ func signalReady(stdout io.Writer) {
 }
 
 // watchForeground returns when the container has its networks, has ended, or is cleaned up.
-func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, nerdctl startwatch.Nerdctl, cid cidFile) {
+func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, engine nerdctl.Client, cid cidFile) {
 	exited := make(chan struct{})
 	go func() { // ends with the process
 		defer close(exited)
@@ -140,7 +141,7 @@ func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, nerdctl 
 			}
 		}
 	}()
-	awaitContainer(ctx, w, nerdctl, cid, exited)
+	awaitContainer(ctx, w, engine, cid, exited)
 	// A failure is reported before nerdctl ends, and with it the user's command.
 	reported := w.Err()
 	if reported != nil {
@@ -159,7 +160,7 @@ func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, nerdctl 
 
 // awaitContainer returns when the agent has a verdict, the container runs, or nerdctl has ended.
 // Pulling the image may take any time.
-func awaitContainer(ctx context.Context, w *startwatch.Watch, nerdctl startwatch.Nerdctl, cid cidFile, exited <-chan struct{}) {
+func awaitContainer(ctx context.Context, w *startwatch.Watch, engine nerdctl.Client, cid cidFile, exited <-chan struct{}) {
 	for tick := time.Tick(runWatchInterval); ; {
 		select {
 		case <-w.Failed():
@@ -171,7 +172,7 @@ func awaitContainer(ctx context.Context, w *startwatch.Watch, nerdctl startwatch
 			if len(ids) == 0 {
 				continue
 			}
-			if running, err := nerdctl.Running(ctx, "id="+ids[0]); err != nil || len(running) == 0 {
+			if running, err := engine.Running(ctx, "id="+ids[0]); err != nil || len(running) == 0 {
 				continue
 			}
 		}

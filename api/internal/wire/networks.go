@@ -76,6 +76,7 @@ func toNetworkNode(m *stellarv1.NetworkNode) api.NetworkNode {
 func FromNetworkChange(c api.NetworkChange) *stellarv1.NetworksSetRequest {
 	return &stellarv1.NetworksSetRequest{
 		Name: c.Name, Internal: c.Internal, Namespaces: c.Namespaces, AllowFrom: string(c.AllowFrom), AddSubnet: prefixText(c.AddSubnet),
+		SubnetPrefix: int32(c.SubnetPrefix),
 	}
 }
 

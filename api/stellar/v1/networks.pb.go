@@ -7,11 +7,12 @@
 package stellarv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -322,7 +323,9 @@ type NetworksSetRequest struct {
 	// As in NetworksCreateRequest. Empty: unchanged, or "none" if the network becomes internal.
 	AllowFrom string `protobuf:"bytes,4,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	// One more prefix for the network, "10.99.0.0/16"; empty: none.
-	AddSubnet     string `protobuf:"bytes,5,opt,name=add_subnet,json=addSubnet,proto3" json:"add_subnet,omitempty"`
+	AddSubnet string `protobuf:"bytes,5,opt,name=add_subnet,json=addSubnet,proto3" json:"add_subnet,omitempty"`
+	// A new prefix length for each node's subnet; 0: unchanged. Running containers are attached anew.
+	SubnetPrefix  int32 `protobuf:"varint,6,opt,name=subnet_prefix,json=subnetPrefix,proto3" json:"subnet_prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -390,6 +393,13 @@ func (x *NetworksSetRequest) GetAddSubnet() string {
 		return x.AddSubnet
 	}
 	return ""
+}
+
+func (x *NetworksSetRequest) GetSubnetPrefix() int32 {
+	if x != nil {
+		return x.SubnetPrefix
+	}
+	return 0
 }
 
 type NetworksRemoveRequest struct {
@@ -1280,7 +1290,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\anetwork\x18\x01 \x01(\v2\x13.stellar.v1.NetworkR\anetwork\x120\n" +
 	"\x06grants\x18\x02 \x03(\v2\x18.stellar.v1.NetworkGrantR\x06grants\x121\n" +
 	"\amembers\x18\x03 \x03(\v2\x17.stellar.v1.NetworkNodeR\amembers\x12\x16\n" +
-	"\x06notice\x18\x04 \x01(\tR\x06notice\"\xb4\x01\n" +
+	"\x06notice\x18\x04 \x01(\tR\x06notice\"\xd9\x01\n" +
 	"\x12NetworksSetRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\binternal\x18\x02 \x01(\bH\x00R\binternal\x88\x01\x01\x12\x1e\n" +
@@ -1290,7 +1300,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"allow_from\x18\x04 \x01(\tR\tallowFrom\x12\x1d\n" +
 	"\n" +
-	"add_subnet\x18\x05 \x01(\tR\taddSubnetB\v\n" +
+	"add_subnet\x18\x05 \x01(\tR\taddSubnet\x12#\n" +
+	"\rsubnet_prefix\x18\x06 \x01(\x05R\fsubnetPrefixB\v\n" +
 	"\t_internal\"A\n" +
 	"\x15NetworksRemoveRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +

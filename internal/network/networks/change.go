@@ -27,6 +27,11 @@ func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.Netw
 	if err != nil {
 		return api.NetworkDetail{}, err
 	}
+	if c.SubnetPrefix != 0 {
+		if err := b.resize(ctx, p, c.Name, c.SubnetPrefix); err != nil {
+			return api.NetworkDetail{}, err
+		}
+	}
 	if c.AddSubnet.IsValid() {
 		if err := p.addPrefix(ctx, c.Name, c.AddSubnet); err != nil {
 			return api.NetworkDetail{}, err

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"stellar.io/stellar/internal/runtime/nerdctl"
+	"stellar.io/stellar/internal/base/publish"
 )
 
 // Flags in these tables are NAME, then /LETTER if there is a short form, then = if a value
@@ -21,14 +21,21 @@ const (
 	projectFlags = "project-name/p= file= env-file= profile= project-directory= ipfs-address= help/h join engine="
 )
 
-// verbFlags has each verb's flags that take a value or that Stellar reads.
+// verbFlags has each verb's flags of nerdctl that take a value or that Stellar reads.
 var verbFlags = map[string]string{
-	"build": "build-arg= progress=", "config": "hash=", "cp": "index=", "create": "pull=", "down": "",
-	"exec": "env/e= index= user/u= workdir/w=", "images": "format=", "kill": "signal/s=", "logs": "tail=",
+	"build": "build-arg= progress=", "config": "hash=", "cp": "index=", "create": "pull=", "down": "volumes/v",
+	"exec": "env/e= index= user/u= workdir/w=", "images": "format=", "kill": "signal/s=", "logs": "tail/n=",
 	"pause": "", "port": "index= protocol=", "ps": "filter= format= status=", "pull": "", "push": "",
-	"restart": "timeout/t=", "rm": "", "start": "", "stop": "timeout/t=", "top": "", "unpause": "",
-	"run": "detach/d entrypoint= env/e= label/l= name= publish= user/u= volume/v= workdir/w=",
-	"up":  "detach/d pull= scale=", "version": "format/f=",
+	"restart": "", "rm": "", "start": "", "stop": "timeout/t=", "top": "", "unpause": "",
+	"run": "pull=", "up": "pull=", "version": "format/f=",
+}
+
+// ownFlags has each verb's flags that Stellar implements. nerdctl does not get them.
+var ownFlags = map[string]string{
+	"create": "join no-deps remove-orphans scale=", "down": "remove-orphans timeout/t=", "restart": "no-deps timeout/t=",
+	"run": "join no-deps remove-orphans detach/d entrypoint= env/e= interactive/i label/l= name= no-TTY/T no-tty publish= rm " +
+		"service-ports/P tty/t use-aliases user/u= volume/v= workdir/w=",
+	"up": "join no-deps remove-orphans detach/d abort-on-container-exit exit-code-from= no-start renew-anon-volumes/V scale= timeout/t= wait wait-timeout=",
 }
 
 // option is one flag as it is passed on.
@@ -38,7 +45,7 @@ type option struct {
 	text  string
 }
 
-// Command is a command line of `nerdctl compose`, with Stellar's flags --join and `up --no-deps`.
+// Command is a command line of `nerdctl compose`, with the flags that Stellar adds.
 type Command struct {
 	Verb string
 	Args []string // services, or for `run` and `exec` a service and its command
@@ -88,7 +95,7 @@ func lookup(table, name string, letter bool) (long string, valued, ok bool) {
 
 // parseFlag reads a long flag or a group of letters, and returns the arguments that it leaves.
 func (c *Command) parseFlag(arg string, rest []string) ([]string, error) {
-	table := verbFlags[c.Verb] + " " + projectFlags
+	table := ownFlags[c.Verb] + " " + verbFlags[c.Verb] + " " + projectFlags
 	text, isLong := strings.CutPrefix(arg[1:], "-")
 	if c.Verb == "" || isLong {
 		table += " file/f= " + globalFlags
@@ -109,6 +116,12 @@ func (c *Command) parseFlag(arg string, rest []string) ([]string, error) {
 				return nil, fmt.Errorf("%s needs a value", arg)
 			}
 			value, rest = rest[0], rest[1:]
+		}
+		if _, err := strconv.ParseBool(value); known && !valued && given && err != nil {
+			return nil, fmt.Errorf("%s: %q is not true or false", typed, value)
+		}
+		if _, err := publish.Parse(value); c.Verb == "run" && name == "project-name" && !isLong && err == nil {
+			name, typed = "publish", "--publish" // Docker's meaning of -p
 		}
 		if valued || given {
 			c.add(option{name, value, typed + "=" + value})
@@ -145,13 +158,44 @@ func (c *Command) add(f option) {
 }
 
 // Value returns the last value of a global flag or one of the verb, "" without one.
-func (c *Command) Value(name string) (value string) {
+func (c *Command) Value(name string) string {
+	values := append([]string{""}, c.Values(name)...)
+	return values[len(values)-1]
+}
+
+// Values returns all values of a global flag or one of the verb.
+func (c *Command) Values(name string) (values []string) {
 	for _, f := range slices.Concat(c.global, c.flags) {
 		if f.name == name {
-			value = f.value
+			values = append(values, f.value)
 		}
 	}
-	return value
+	return values
+}
+
+// Services returns the services that the command line names.
+func (c *Command) Services() []string {
+	switch c.Verb {
+	case "run", "exec", "port":
+		return c.Args[:min(1, len(c.Args))]
+	case "cp", "config":
+		return nil
+	}
+	return c.Args
+}
+
+// Scale returns the replicas of --scale, by service.
+func (c *Command) Scale() (map[string]int, error) {
+	scale := map[string]int{}
+	for _, text := range c.Values("scale") {
+		service, number, _ := strings.Cut(text, "=")
+		replicas, err := strconv.ParseUint(number, 10, 16)
+		if err != nil {
+			return nil, fmt.Errorf("--scale %q is not SERVICE=NUMBER", text)
+		}
+		scale[service] = int(replicas)
+	}
+	return scale, nil
 }
 
 // Switch reports whether a global switch or one of the verb is on.
@@ -169,34 +213,6 @@ func (c *Command) Known() bool {
 // Creates reports whether the verb creates containers.
 func (c *Command) Creates() bool { return c.Verb == "up" || c.Verb == "create" || c.Verb == "run" }
 
-// OneOff returns what `run` asks for, nil for other verbs. It takes those ports out of --publish
-// that must go into Stellar's label.
-func (c *Command) OneOff() *OneOff {
-	if c.Verb != "run" || len(c.Args) == 0 {
-		return nil
-	}
-	run := &OneOff{Service: c.Args[0], Name: c.Value("name"), ServicePorts: c.Switch("service-ports")}
-	if run.ServicePorts {
-		return run // nerdctl refuses --publish beside it
-	}
-	var flags []option
-	for _, f := range c.flags {
-		if f.name != "publish" {
-			flags = append(flags, f)
-			continue
-		}
-		for mapping := range strings.SplitSeq(f.value, ",") {
-			if nerdctl.NeedsLabel(mapping) {
-				run.Publish = append(run.Publish, mapping)
-			} else {
-				flags = append(flags, option{f.name, mapping, "--publish=" + mapping})
-			}
-		}
-	}
-	c.flags = flags
-	return run
-}
-
 // Global returns nerdctl's global flags.
 func (c *Command) Global() (args []string) {
 	for _, f := range c.global {
@@ -205,24 +221,27 @@ func (c *Command) Global() (args []string) {
 	return args
 }
 
-// ConfigArgv returns the arguments with which nerdctl prints the project.
-func (c *Command) ConfigArgv() []string { return append(c.beforeVerb(), "config") }
-
-// Argv returns nerdctl's arguments, without Stellar's own flags.
-func (c *Command) Argv() []string {
-	args := append(c.beforeVerb(), c.Verb)
+// Flags returns the verb's flags that are nerdctl's.
+func (c *Command) Flags() (args []string) {
 	for _, f := range c.flags {
-		if own := f.name == "join" && c.Creates() || f.name == "no-deps" && (c.Verb == "up" || c.Verb == "create"); !own {
+		if _, _, own := lookup(ownFlags[c.Verb], f.name, false); !own {
 			args = append(args, f.text)
 		}
 	}
+	return args
+}
+
+// Argv returns nerdctl's arguments.
+func (c *Command) Argv() []string {
+	args := append(c.Compose(nil, c.Verb), c.Flags()...)
 	if c.dashes {
 		args = append(args, "--")
 	}
 	return append(args, c.Args...)
 }
 
-func (c *Command) beforeVerb() []string {
+// Compose returns nerdctl's arguments for another verb on the project, with more files.
+func (c *Command) Compose(files []string, verb ...string) []string {
 	args := append(c.Global(), "compose")
 	for _, f := range c.project {
 		args = append(args, f.text)
@@ -237,13 +256,18 @@ func (c *Command) beforeVerb() []string {
 	add("project-directory", c.Directory)
 	add("env-file", c.EnvFile)
 	add("profile", c.Profiles...)
-	for _, file := range c.Files {
+	for _, file := range slices.Concat(c.Files, files) {
 		args = append(args, "--file="+file)
 	}
-	return args
+	return append(args, verb...)
 }
 
 // Namespace returns the containerd namespace that nerdctl will use.
 func (c *Command) Namespace(getenv func(string) string) string {
-	return cmp.Or(c.Value("namespace"), getenv("CONTAINERD_NAMESPACE"), configuredNamespace(getenv), "default")
+	return cmp.Or(c.Value("namespace"), ReadNerdctlConfig(getenv).Namespace)
+}
+
+// Address returns containerd's socket that nerdctl will use.
+func (c *Command) Address(getenv func(string) string) string {
+	return cmp.Or(c.Value("address"), c.Value("host"), ReadNerdctlConfig(getenv).Address)
 }

@@ -3,23 +3,26 @@ package compose
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 func TestParseCommand(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ in, want, args string }{
-		{"up -d", "compose up --detach", ""},
-		{"-f a -fb --file=c -p shop up -d --join --no-deps web", "compose --project-name=shop --file=a --file=b --file=c up --detach", "web"},
+		{"up -d", "compose up", ""},
+		{"-f a -fb --file=c -p shop up -d --join --no-deps web", "compose --project-name=shop --file=a --file=b --file=c up", "web"},
 		{"-n team -H /c.sock --debug up --namespace other", "--namespace=team --host=/c.sock --debug --namespace=other compose up", ""},
-		{"up --profile x web --scale web=2 -dp shop db", "compose --project-name=shop --profile=x up --scale=web=2 --detach", "web db"},
+		{"up --profile x web --scale web=2 -dp shop db", "compose --project-name=shop --profile=x up", "web db"},
 		{"--project-directory d --env-file e config", "compose --project-directory=d --env-file=e config", ""},
 		{"logs -f --tail 5 web", "compose logs -f --tail=5", "web"},
 		{"ps -aq", "compose ps -a -q", ""},
 		{"rm -fsv", "compose rm -f -s -v", ""},
 		{"version -f json", "compose version --format=json", ""},
-		{"run --no-deps --join -i=false -eA=1 web ls -p --join", "compose run --no-deps -i=false --env=A=1", "web ls -p --join"},
+		{"run --no-deps --join -i=false -eA=1 --build web ls -p --join", "compose run --build", "web ls -p --join"},
 		{"exec -T -u 0 web sh -c -- -f", "compose exec -T --user=0", "web sh -c -- -f"},
 		{"stop -t 0 -- web", "compose stop --timeout=0 --", "web"},
 		{"cp - web:/x", "compose cp", "- web:/x"},
@@ -35,25 +38,25 @@ func TestParseCommand(t *testing.T) {
 			t.Errorf("%s:\n got %s, arguments %q\nwant %s", tt.in, got, c.Args, want)
 		}
 	}
-	for _, bad := range []string{"-f", "up --scale", "run -de"} {
+	for _, bad := range []string{"-f", "up --scale", "run -de", "up --wait=maybe"} {
 		if _, err := ParseCommand(strings.Fields(bad)); err == nil {
 			t.Errorf("%s is accepted", bad)
 		}
 	}
 }
 
-func TestOneOffMovesPickedPorts(t *testing.T) {
+func TestOneOffFlags(t *testing.T) {
 	t.Parallel()
-	c, err := ParseCommand(strings.Fields("run --publish 8080:80,81 --publish 53:53/udp --name job web"))
+	c, err := ParseCommand(strings.Fields("run --publish 8080:80,81 -p 53:53/udp -p shop -Te A=1 -l a=b -v /x:/y --name job web ls -l"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	run := c.OneOff()
-	if got := strings.Join(run.Publish, " "); got != "81 53:53/udp" || run.Service != "web" || run.Name != "job" {
-		t.Errorf("OneOff() = %+v", run)
+	want := &OneOff{
+		Service: "web", Name: "job", Command: []string{"ls", "-l"}, Publish: []string{"8080:80,81", "53:53/udp"},
+		Environment: []string{"A=1"}, Labels: map[string]string{"a": "b"}, Volumes: []string{"/x:/y"},
 	}
-	if got := strings.Join(c.Argv(), " "); got != "compose run --publish=8080:80 --name=job web" {
-		t.Errorf("Argv() = %s", got)
+	if diff := cmp.Diff(want, c.OneOff()); diff != "" || !slices.Contains(c.Argv(), "--project-name=shop") {
+		t.Errorf("%v (-want +got):\n%s", c.Argv(), diff)
 	}
 }
 

@@ -83,6 +83,9 @@ func planNetworks(p *Project, engine Engine) map[string]*Network {
 		switch {
 		case !c.External && engine == Docker:
 			n.Internal, n.IPv6 = c.Internal, c.EnableIPv6
+		case !c.External && (c.Driver == "macvlan" || c.Driver == "ipvlan"):
+			// nerdctl refuses to create one for a LAN in which the host has an address.
+			n.fail("driver %s puts containers into a LAN, which Stellar's networks cannot; pass --engine docker, or name a CNI network of your own in network_mode", c.Driver)
 		case !c.External:
 			n.Internal, n.IPv6 = c.Internal, c.EnableIPv6
 			n.readPools(c.IPAM.Config)

@@ -2,7 +2,6 @@ package compose
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,24 +9,17 @@ import (
 	"strings"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/runtime/nerdctl"
 )
 
-// skippedProfile is a profile that nobody enables.
-const skippedProfile = "stellar-skipped"
-
-// Override returns the file that is merged over the user's. nerdctl does not see the services in
-// skip, which is how `up` gets a --no-deps. The other services' part does not depend on skip,
-// so their containers are not recreated.
-func (p *Plan) Override(skip []string) []byte {
+// Override returns the file that is merged over the user's for nerdctl. nerdctl extends each command to the
+// dependencies of its services, so the override keeps only those on the services in ordered. With none,
+// it is the file that the services' hashes are computed with.
+func (p *Plan) Override(ordered []string) []byte {
 	var b bytes.Buffer
 	// A service of a disabled profile would bring `default` back, and nerdctl would create it.
 	b.WriteString("networks: !override {default: {name: none, external: true}}\n")
-	p.writeServices(&b, func(s *service) []string {
-		if slices.Contains(skip, s.name) {
-			return append(s.override(), "profiles: !override ["+skippedProfile+"]")
-		}
-		return s.override()
-	})
+	p.writeServices(&b, func(s *service) []string { return s.override(ordered) })
 	return b.Bytes()
 }
 
@@ -46,7 +38,7 @@ func (p *Plan) writeServices(b *bytes.Buffer, linesOf func(*service) []string) {
 }
 
 // override returns the lines below the service's name.
-func (s *service) override() (lines []string) {
+func (s *service) override(ordered []string) (lines []string) {
 	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	if s.mode != "" {
 		add("network_mode: %s", value(s.mode))
@@ -78,18 +70,23 @@ func (s *service) override() (lines []string) {
 		add("dns: !reset null")
 	}
 	if len(s.networks) > 0 && s.mode == "none" && len(s.config.Ports) > 0 {
-		var ports []string
-		for _, p := range s.ports {
-			ports = append(ports, value(p.String()))
+		if s.unlabelled {
+			add("ports: !override %s", list(s.ports))
+		} else {
+			add("ports: !reset null")
 		}
-		add("ports: !override [%s]", strings.Join(ports, ", "))
 	}
-	// nerdctl has verified the required ones in the user's files. A skipped one must be optional.
-	if len(s.config.DependsOn) > 0 {
-		add("depends_on: !override")
-	}
+	var kept []string
 	for _, name := range slices.Sorted(maps.Keys(s.config.DependsOn)) {
-		add("  %s: {condition: %s, required: false}", key(name), value(cmp.Or(s.config.DependsOn[name].Condition, "service_started")))
+		if slices.Contains(ordered, name) { // nerdctl would warn of any other form
+			kept = append(kept, key(name)+": {condition: "+Started+", required: false}")
+		}
+	}
+	if len(s.config.DependsOn) > 0 {
+		add("depends_on: !override {%s}", strings.Join(kept, ", "))
+	}
+	if test := s.config.Healthcheck.Test; len(test) > 1 && test[0] == "CMD" { // nerdctl would join the words unquoted
+		add("healthcheck: {test: !override [CMD-SHELL, %s]}", value(shellCommand(test[1:])))
 	}
 	return append(lines, labelLines(s.labels)...)
 }
@@ -109,3 +106,20 @@ func key(text string) string { return strconv.QuoteToASCII(text) }
 
 // value quotes text and protects it from compose's substitution of variables, which skips keys.
 func value(text string) string { return key(strings.ReplaceAll(text, "$", "$$")) }
+
+// list is value for a sequence.
+func list(texts []string) string {
+	var items []string
+	for _, text := range texts {
+		items = append(items, value(text))
+	}
+	return "[" + strings.Join(items, ", ") + "]"
+}
+
+func shellCommand(args []string) string {
+	var words []string
+	for _, arg := range args {
+		words = append(words, nerdctl.Quote(arg))
+	}
+	return strings.Join(words, " ")
+}

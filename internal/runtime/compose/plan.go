@@ -1,9 +1,11 @@
 package compose
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,26 +14,18 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 )
 
-// OneOff is what `compose run` changes in a plan.
-type OneOff struct {
-	Service      string
-	Name         string   // of its container; empty: nerdctl picks one
-	ServicePorts bool     // publish the file's ports
-	UseAliases   bool     // Docker's --use-aliases: it has the service's names
-	Publish      []string // more ports, in the short syntax, for Stellar's label
-}
-
 // Plan is a project translated for Stellar. Planning cannot fail, so that a project can always
 // be taken down; Select reports what keeps a service from starting.
 type Plan struct {
 	Project  string
 	services map[string]*service
+	volumes  map[string]struct{}
 	run      *OneOff
 }
 
 // NewPlan translates p for nerdctl. run is nil unless the verb is `run`.
 func NewPlan(p *Project, run *OneOff) *Plan {
-	plan := &Plan{Project: p.Name, services: map[string]*service{}, run: run}
+	plan := &Plan{Project: p.Name, services: map[string]*service{}, volumes: p.Volumes, run: run}
 	networks := planNetworks(p, Nerdctl)
 	for name := range p.Services {
 		plan.services[name] = planService(p, name, networks, run)
@@ -40,7 +34,7 @@ func NewPlan(p *Project, run *OneOff) *Plan {
 }
 
 // Services returns the named services that exist, or all if none is named, sorted. With deps it
-// adds those that they depend on, as nerdctl does. The owner of a shared network namespace is
+// adds those that they depend on. The owner of a shared network namespace is
 // always added.
 func (p *Plan) Services(names []string, deps bool) []string {
 	if len(names) == 0 {
@@ -52,8 +46,8 @@ func (p *Plan) Services(names []string, deps bool) []string {
 		if s == nil || found[s.name] {
 			continue
 		}
-		if owner, _ := p.Owner(s.name); owner != "" {
-			queue = append(queue, owner)
+		if s.owner != "" {
+			queue = append(queue, s.owner)
 		}
 		if found[s.name] = true; deps {
 			queue = slices.AppendSeq(queue, maps.Keys(s.config.DependsOn))
@@ -67,7 +61,9 @@ type Selection struct {
 	Networks []Network // sorted by name
 	Ports    []Port
 	Mappings []string // all that the services publish, as publish.Parse reads them
-	Warnings []string // about options that are ignored
+	// Addresses are the fixed ones, by the name of their network.
+	Addresses map[string][]netip.Addr
+	Warnings  []string // about options that are ignored
 }
 
 // Port is a fixed port of the host.
@@ -79,7 +75,7 @@ type Port struct {
 // Select returns what the services, a result of Services, need. The error names everything in
 // the file that keeps one of them from starting.
 func (p *Plan) Select(services []string) (Selection, error) {
-	var sel Selection
+	sel := Selection{Addresses: map[string][]netip.Addr{}}
 	var errs []error
 	networks := map[string]*Network{}
 	report := func(f findings) { sel.Warnings, errs = append(sel.Warnings, f.warnings...), append(errs, f.errs...) }
@@ -90,6 +86,9 @@ func (p *Plan) Select(services []string) (Selection, error) {
 			if !reported[n] {
 				reported[n] = true
 				report(n.findings)
+			}
+			if addr, err := netip.ParseAddr(s.labels[labels.IP+"."+n.Name]); err == nil {
+				sel.Addresses[n.Name] = append(sel.Addresses[n.Name], addr)
 			}
 			if other := networks[n.Name]; other == nil || other.External {
 				networks[n.Name] = n
@@ -138,22 +137,58 @@ func (p *Plan) Strict(service string) bool {
 	return s != nil && len(s.networks) > 0 && s.setting(labels.Strict) != "false"
 }
 
-// Owner returns the service whose network namespace a service shares, and the value that its
-// containers get for OwnerLabel. Both are empty if it shares none.
-func (p *Plan) Owner(service string) (owner, digest string) {
-	s := p.services[service]
-	if s == nil || s.labels[OwnerLabel] == "" {
-		return "", ""
+// Has reports whether the service exists and its profile is enabled.
+func (p *Plan) Has(service string) bool { return p.services[service] != nil }
+
+// Owner returns the service whose network namespace a service shares, "" for none.
+func (p *Plan) Owner(service string) string {
+	if s := p.services[service]; s != nil {
+		return s.owner
 	}
-	return strings.TrimPrefix(s.config.NetworkMode, "service:"), s.labels[OwnerLabel]
+	return ""
 }
 
-// Profiles returns profiles that enable the services, sorted.
-func (p *Plan) Profiles(services []string) []string {
-	var profiles []string
-	for _, name := range services {
-		profiles = append(profiles, p.services[name].config.Profiles...)
+// Dependencies returns a service's dependencies on those in among, sorted.
+func (p *Plan) Dependencies(service string, among []string) (list []Dependency) {
+	all := p.services[service].config.DependsOn
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if d := all[name]; slices.Contains(among, name) {
+			d.Service = name
+			list = append(list, d)
+		}
 	}
-	slices.Sort(profiles)
-	return slices.Compact(profiles)
+	return list
+}
+
+// Dependents returns the other services that depend on the given ones, also indirectly, by dependencies
+// that match. The result is sorted.
+func (p *Plan) Dependents(services []string, match func(service string, d Dependency) bool) []string {
+	found := slices.Clone(services)
+	for i := 0; i < len(found); i++ {
+		for name := range p.services {
+			if d := p.Dependencies(name, found[i:i+1]); len(d) > 0 && match(name, d[0]) && !slices.Contains(found, name) {
+				found = append(found, name)
+			}
+		}
+	}
+	return slices.Sorted(slices.Values(found[len(services):]))
+}
+
+// Image returns the name of a service's image, as nerdctl does.
+func (p *Plan) Image(service string) string {
+	return cmp.Or(p.services[service].config.Image, p.Project+"-"+service)
+}
+
+// Replicas returns how many containers the file asks for.
+func (p *Plan) Replicas(service string) int {
+	c := p.services[service].config
+	return *cmp.Or(c.Scale, c.Deploy.Replicas, new(1))
+}
+
+// ContainerNames returns the names of so many replicas of a service.
+func (p *Plan) ContainerNames(service string, replicas int) (names []string) {
+	for i := range replicas {
+		names = append(names, containerName(p.Project, service, p.services[service].config, i+1))
+	}
+	return names
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.yaml.in/yaml/v3"
 
+	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/ipam"
 )
 
@@ -47,7 +48,7 @@ func describe(p *Plan) string {
 	if err != nil {
 		fmt.Fprintf(&b, "# error: %s\n", strings.ReplaceAll(err.Error(), "\n", "\n# error: "))
 	}
-	return b.String() + string(p.Override(nil))
+	return b.String() + string(p.Override(p.Services(nil, false)))
 }
 
 func TestGolden(t *testing.T) {
@@ -89,8 +90,8 @@ func TestSelection(t *testing.T) {
 	if err != nil || len(need.Networks) != 1 || need.Networks[0].Name != "shop-back" {
 		t.Errorf("db needs %+v, %v", need.Networks, err)
 	}
-	if got := strings.ReplaceAll(string(p.Override([]string{"db"})), "    profiles: !override ["+skippedProfile+"]\n", ""); got != string(p.Override(nil)) {
-		t.Errorf("skipping db changes other services:\n%s", got)
+	if alone, ordered := string(p.Override(nil)), string(p.Override([]string{"db"})); strings.Contains(alone, Started) || strings.Count(ordered, Started) != 1 {
+		t.Errorf("want no dependency, and then only that on db:\n%s\n%s", alone, ordered)
 	}
 	for container, want := range map[string]string{
 		"shop-app-1": "app", "shop-app-12": "app", "shop-app-run-0123456789ab": "app", "the-db": "db",
@@ -102,27 +103,64 @@ func TestSelection(t *testing.T) {
 	}
 }
 
-// TestSharerFollowsItsOwner: whatever recreates the owner of a network namespace recreates the sharer.
-func TestSharerFollowsItsOwner(t *testing.T) {
+// TestSidecarPolicy: the agent, and never containerd, restarts a container in another's network.
+func TestSidecarPolicy(t *testing.T) {
 	t.Parallel()
-	plan := func(image, network string) *Plan {
-		project, err := Parse([]byte("name: p\nnetworks: {default: {name: " + network + "}}\n" +
-			"services: {vpn: {image: " + image + ", networks: {default: null}}, app: {network_mode: 'service:vpn'}}"))
+	for _, tt := range []struct{ options, mode, policy string }{
+		{"network_mode: 'service:vpn', restart: unless-stopped", "container:p-vpn-1", "unless-stopped"},
+		{"network_mode: 'service:vpn', deploy: {restart_policy: {}}", "container:p-vpn-1", "always"},
+		{"network_mode: 'service:vpn', restart: 'no'", "container:p-vpn-1", ""},
+		{"network_mode: 'container:other', restart: 'on-failure:3'", "", "on-failure:3"},
+		{"network_mode: 'service:host', restart: always", "host", ""},
+	} {
+		project, err := Parse([]byte("name: p\nnetworks: {default: {}}\n" +
+			"services: {vpn: {networks: {default: null}}, host: {network_mode: host}, app: {" + tt.options + "}}"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		return NewPlan(project, nil)
+		p := NewPlan(project, nil)
+		if s := p.services["app"]; s.mode != tt.mode || s.labels[labels.SidecarRestart] != tt.policy || s.noRestart != (tt.policy != "") {
+			t.Errorf("%s: %v", tt.options, s.override(nil))
+		}
+		if got := p.Services([]string{"app"}, false); slices.Contains(got, "vpn") != strings.Contains(tt.mode, "vpn") {
+			t.Errorf("%s: --no-deps app starts %v", tt.options, got)
+		}
 	}
-	digests := map[string]bool{}
-	for _, p := range []*Plan{plan("a", "net"), plan("a", "net"), plan("b", "net"), plan("a", "other")} {
-		_, digest := p.Owner("app")
-		digests[digest] = true
+}
+
+// TestLongPortRange: compose expands a range, and the label must still hold it.
+func TestLongPortRange(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		host  string
+		step  int
+		label string
+	}{{"0.0.0.0", 1, "0.0.0.0:40000-40399:50000-50399/udp"}, {"", 1, "40000-40399:50000-50399/udp"}, {"", 2, ""}} {
+		config := serviceConfig{Networks: map[string]serviceNetwork{"default": {}}}
+		for i := range 400 {
+			config.Ports = append(config.Ports, portConfig{HostIP: tt.host, Published: fmt.Sprint(40000 + i*tt.step), Target: 50000 + i, Protocol: "udp"})
+		}
+		p := NewPlan(&Project{Name: "p", Networks: map[string]networkConfig{"default": {}}, Services: map[string]serviceConfig{"turn": config}}, nil)
+		need, err := p.Select([]string{"turn"})
+		leftToNerdctl := strings.Contains(string(p.Override(nil)), "ports: !override")
+		if got := p.services["turn"].labels[labels.Publish]; err != nil || len(need.Ports) != 400 || got != tt.label || leftToNerdctl != (got == "") {
+			t.Errorf("%+v: label %q, %d ports, %v", tt, got, len(need.Ports), err)
+		}
 	}
-	if len(digests) != 3 {
-		t.Errorf("want three digests, got %v", digests)
-	}
-	if got := plan("a", "net").Services([]string{"app"}, false); !slices.Equal(got, []string{"app", "vpn"}) {
-		t.Errorf("--no-deps app starts %v", got)
+}
+
+func TestMacvlanIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, driver := range []string{"macvlan", "ipvlan"} {
+		project, err := Parse([]byte("name: p\nnetworks: {default: {}, lan: {driver: " + driver + "}}\nservices: {a: {networks: {lan: null}}, b: {networks: {default: null}}}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, inLAN := NewPlan(project, nil).Select([]string{"a"})
+		_, other := NewPlan(project, nil).Select([]string{"b"})
+		if inLAN == nil || other != nil {
+			t.Errorf("%s: its service: %v; another: %v", driver, inLAN, other)
+		}
 	}
 }
 
@@ -189,7 +227,7 @@ func FuzzOverrideKeepsText(f *testing.F) {
 			Networks: map[string]networkConfig{text: {Name: "net"}},
 			Services: map[string]serviceConfig{text: {
 				Networks:  map[string]serviceNetwork{text: {MACAddress: text}},
-				DependsOn: map[string]dependency{text: {Condition: text}},
+				DependsOn: map[string]Dependency{text: {Condition: text}},
 			}},
 		}, nil)
 		var got struct {

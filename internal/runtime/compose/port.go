@@ -3,8 +3,8 @@ package compose
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 
 	"stellar.io/stellar/agent/labels"
@@ -19,7 +19,7 @@ type portConfig struct {
 	Target    int    `yaml:"target"`
 	Protocol  string `yaml:"protocol"`
 
-	count int // of consecutive targets without a host port; 0 means 1
+	count int // of consecutive targets, and of host ports if it has one; 0 means 1
 }
 
 // String is the short syntax.
@@ -27,6 +27,9 @@ func (p portConfig) String() string {
 	text := fmt.Sprint(p.Target)
 	if p.count > 1 {
 		text += fmt.Sprintf("-%d", p.Target+p.count-1)
+		if p.Published != "" {
+			p.Published += fmt.Sprintf("-%d", p.hostPort()+p.count-1)
+		}
 	}
 	if p.Published != "" || p.HostIP != "" {
 		text = p.Published + ":" + text
@@ -39,36 +42,41 @@ func (p portConfig) String() string {
 	return text + "/" + p.Protocol
 }
 
-// splitPorts leaves fixed ports with nerdctl, and moves to Stellar's label those that nerdctl
-// would refuse or pick twice. `compose run` publishes none of the file's unless asked to.
-func (s *service) splitPorts(run *OneOff) {
-	var moved []string
-	if run == nil || run.ServicePorts {
-		var ports []portConfig
-		for _, p := range s.publishable() {
-			if nerdctl.NeedsLabel(p.String()) {
-				ports = append(ports, p)
-			} else {
-				s.ports = append(s.ports, p)
-			}
-			s.mappings = append(s.mappings, p.String())
-			if p.Published != "" && !strings.Contains(p.Published, "-") {
-				s.needPorts(p.String())
-			}
-		}
-		s.mappings = append(s.mappings, s.setting(labels.Publish))
-		for _, p := range mergeRanges(ports) {
-			moved = append(moved, p.String())
-		}
-		s.extend(labels.Publish, moved)
-		if own, err := publish.Parse(s.setting(labels.Publish)); err == nil { // checkLabels reports a bad one
-			s.fixed = append(s.fixed, own...)
+// hostPort is 0 unless it has a fixed one.
+func (p portConfig) hostPort() int {
+	port, _ := strconv.Atoi(p.Published) // 0 for a range, or for none
+	return port
+}
+
+// planPorts puts the ports into Stellar's label. `compose run` publishes none of the file's unless asked to.
+func (s *service) planPorts(run *OneOff) {
+	if run != nil && !run.ServicePorts {
+		s.unset(labels.Publish)
+		if len(run.Publish) > 0 {
+			s.labels[labels.Publish], s.mappings = strings.Join(run.Publish, ","), run.Publish
 		}
 		return
 	}
-	s.unset(labels.Publish)
-	if run.Service == s.name && len(run.Publish) > 0 {
-		s.labels[labels.Publish], s.mappings = strings.Join(run.Publish, ","), run.Publish
+	var all, needed []string
+	for _, p := range mergeRanges(s.publishable()) {
+		mapping := p.String()
+		s.mappings = append(s.mappings, mapping)
+		if p.hostPort() != 0 {
+			s.needPorts(mapping)
+		}
+		if all = append(all, mapping); nerdctl.NeedsLabel(mapping) {
+			needed = append(needed, mapping)
+		} else {
+			s.ports = append(s.ports, mapping)
+		}
+	}
+	s.mappings = append(s.mappings, s.setting(labels.Publish))
+	if s.unlabelled = !nerdctl.FitsLabel(s.mappings); s.unlabelled {
+		all = needed
+	}
+	s.extend(labels.Publish, all)
+	if own, err := publish.Parse(s.setting(labels.Publish)); err == nil { // checkLabels reports a bad one
+		s.fixed = append(s.fixed, own...)
 	}
 }
 
@@ -88,14 +96,11 @@ func (s *service) publishable() (ports []portConfig) {
 		if p.Published == "0" {
 			p.Published = ""
 		}
-		host, _ := netip.ParseAddr(p.HostIP) // zero for all addresses; publish.Parse reports a bad one
 		switch {
 		case !reachable:
 			s.ignore("the port %s: all its networks are internal", p)
-		case host == netip.IPv6Loopback():
-			s.ignore("the port %s: Linux cannot forward from ::1; use 127.0.0.1", p)
 		case p.Protocol != "tcp" && p.Protocol != "udp":
-			s.ignore("the port %s: only tcp and udp are published", p)
+			s.fail("port %s: only tcp and udp can be published; remove it, or pass --engine docker", p)
 		default:
 			ports = append(ports, p)
 		}
@@ -103,15 +108,17 @@ func (s *service) publishable() (ports []portConfig) {
 	return ports
 }
 
-// mergeRanges joins consecutive ports without a host port again, so that the label stays short.
+// mergeRanges joins consecutive ports again, so that the label stays short.
 func mergeRanges(ports []portConfig) (merged []portConfig) {
 	slices.SortStableFunc(ports, func(a, b portConfig) int {
-		return cmp.Or(cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.HostIP, b.HostIP), cmp.Compare(a.Published, b.Published), cmp.Compare(a.Target, b.Target))
+		return cmp.Or(cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.HostIP, b.HostIP), cmp.Compare(a.hostPort(), b.hostPort()),
+			cmp.Compare(a.Published, b.Published), cmp.Compare(a.Target, b.Target))
 	})
 	for _, p := range ports {
 		if len(merged) > 0 {
 			last := &merged[len(merged)-1]
-			if p.Published == "" && last.Published == "" && p.Protocol == last.Protocol && p.HostIP == last.HostIP && p.Target == last.Target+last.count {
+			follows := p.Published == "" && last.Published == "" || last.hostPort() != 0 && p.hostPort() == last.hostPort()+last.count
+			if follows && p.Protocol == last.Protocol && p.HostIP == last.HostIP && p.Target == last.Target+last.count {
 				last.count++
 				continue
 			}

@@ -3,12 +3,11 @@
 // override file with Stellar's labels. With nerdctl, Stellar's networks replace the engine's. With
 // Docker they are added beside the engine's.
 //
-// The override is deterministic, because an engine recreates a container whenever the hash of its
-// service changes. Only files.go and namespace.go read the file system.
+// The override is deterministic, because a container is recreated whenever the hash of its
+// service changes. Only files.go and nerdctl_config.go read the file system.
 package compose
 
 import (
-	"crypto/sha256"
 	"errors"
 	"fmt"
 
@@ -21,13 +20,23 @@ type Project struct {
 	Name     string                   `yaml:"name"`
 	Services map[string]serviceConfig `yaml:"services"`
 	Networks map[string]networkConfig `yaml:"networks"`
+	Volumes  map[string]struct{}      `yaml:"volumes"`
+	// Profiles is the value of COMPOSE_PROFILES, if ProfilesProbe was among the files.
+	Profiles string `yaml:"x-stellar-profiles"`
 }
 
+// ProfilesProbe is a compose file for Project.Profiles. nerdctl ignores that variable, which may come from .env.
+const ProfilesProbe = `x-stellar-profiles: "${COMPOSE_PROFILES:-}"`
+
 type serviceConfig struct {
+	Image         string                    `yaml:"image"`
+	Scale         *int                      `yaml:"scale"`
+	Healthcheck   healthConfig              `yaml:"healthcheck"`
+	Volumes       []mountConfig             `yaml:"volumes"`
 	ContainerName string                    `yaml:"container_name"`
 	Hostname      string                    `yaml:"hostname"`
 	Profiles      []string                  `yaml:"profiles"`
-	DependsOn     map[string]dependency     `yaml:"depends_on"`
+	DependsOn     map[string]Dependency     `yaml:"depends_on"`
 	Labels        map[string]string         `yaml:"labels"`
 	Annotations   map[string]string         `yaml:"annotations"`
 	NetworkMode   string                    `yaml:"network_mode"`
@@ -41,15 +50,33 @@ type serviceConfig struct {
 	TTY           bool                      `yaml:"tty"`
 	StdinOpen     bool                      `yaml:"stdin_open"`
 	Deploy        struct {
-		RestartPolicy *struct{} `yaml:"restart_policy"`
+		Replicas      *int `yaml:"replicas"`
+		RestartPolicy *struct {
+			Condition string `yaml:"condition"`
+		} `yaml:"restart_policy"`
 	} `yaml:"deploy"`
-
-	digest string // of all its attributes, also those that are not decoded
 }
 
-type dependency struct {
+type mountConfig struct {
+	Type   string `yaml:"type"`
+	Source string `yaml:"source"`
+	Target string `yaml:"target"`
+}
+
+// Dependency is an entry of depends_on.
+type Dependency struct {
+	Service   string `yaml:"-"`
 	Condition string `yaml:"condition"`
+	Required  bool   `yaml:"required"`
+	Restart   bool   `yaml:"restart"` // the dependent service restarts with this one
 }
+
+// The conditions of a Dependency.
+const (
+	Started   = "service_started"
+	Healthy   = "service_healthy"
+	Completed = "service_completed_successfully"
+)
 
 type serviceNetwork struct {
 	Aliases         []string          `yaml:"aliases"`
@@ -85,25 +112,6 @@ type ipamPool struct {
 	Gateway      string            `yaml:"gateway"`
 	IPRange      string            `yaml:"ip_range"`
 	AuxAddresses map[string]string `yaml:"aux_addresses"`
-}
-
-// UnmarshalYAML decodes a service and computes its digest.
-func (s *serviceConfig) UnmarshalYAML(node *yaml.Node) error {
-	type plain serviceConfig
-	if err := node.Decode((*plain)(s)); err != nil {
-		return err
-	}
-	h := sha256.New()
-	var add func(*yaml.Node)
-	add = func(n *yaml.Node) {
-		fmt.Fprintf(h, "%q%d;", n.Value, len(n.Content))
-		for _, child := range n.Content {
-			add(child)
-		}
-	}
-	add(node)
-	s.digest = fmt.Sprintf("%.8x", h.Sum(nil))
-	return nil
 }
 
 // Parse reads the output of `compose config`.

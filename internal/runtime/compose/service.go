@@ -2,7 +2,6 @@ package compose
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -14,43 +13,37 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// OwnerLabel holds the digest of the service whose network namespace a service shares. It makes
-// nerdctl recreate both together; otherwise one would stay in a namespace without a network.
-const OwnerLabel = "io.stellar.compose.network-owner"
-
 // service is what the override says about one service.
 type service struct {
 	name   string
 	config serviceConfig
 
-	mode      string     // its new network_mode; empty: unchanged
-	networks  []*Network // Stellar's, in the order of the label
-	labels    map[string]string
-	hostname  string         // empty: unchanged
-	ports     []portConfig   // those that stay with nerdctl, if mode is none
-	fixed     []publish.Port // all host ports that it needs
-	mappings  []string       // all that it publishes
-	noRestart bool
-	noStdin   bool // tty and stdin_open are turned off
+	mode       string     // its new network_mode; empty: unchanged
+	networks   []*Network // Stellar's, in the order of the label
+	labels     map[string]string
+	hostname   string         // empty: unchanged
+	owner      string         // the service whose network namespace it shares
+	ports      []string       // what nerdctl accepts of its ports, if mode is none
+	unlabelled bool           // the label lacks these ports, for want of room
+	fixed      []publish.Port // all host ports that it needs
+	mappings   []string       // all that it publishes
+	noRestart  bool
+	noStdin    bool // tty and stdin_open are turned off
 	findings
 }
 
 // planService translates one service. run is nil unless the verb is `run`.
 func planService(p *Project, name string, networks map[string]*Network, run *OneOff) *service {
 	s := &service{name: name, config: p.Services[name], labels: map[string]string{}, findings: findings{subject: "service " + name}}
-	if owner, ok := strings.CutPrefix(s.config.NetworkMode, "service:"); ok {
-		// nerdctl knows only the form with a container's name.
-		s.mode = "container:" + cmp.Or(p.Services[owner].ContainerName, p.Name+"-"+owner+"-1")
-		sum := sha256.Sum256(fmt.Append(nil, p.Services[owner].digest, planService(p, owner, networks, nil).override()))
-		s.labels[OwnerLabel] = fmt.Sprintf("%.8x", sum)
-		// containerd would restart it in the namespace of the owner's old PID, which may by then
-		// be a process of the host.
-		if s.noRestart = cmp.Or(s.config.Restart, "no") != "no" || s.config.Deploy.RestartPolicy != nil; s.noRestart {
-			s.ignore("its restart policy, because it shares the network of %s: after a reboot or a crash, start it with `stellar compose up -d`", owner)
-		}
+	if run != nil && run.Service != name {
+		run = nil
 	}
-	if run == nil || run.Service != name { // the command line decides for a one-off container
+	s.shareNetwork(p)
+	if run == nil { // the command line decides for a one-off container
 		s.dropStdin()
+	} else {
+		s.noRestart = true
+		delete(s.labels, labels.SidecarRestart)
 	}
 	if s.config.NetworkMode != "" || len(s.config.Networks) == 0 {
 		return s
@@ -69,13 +62,38 @@ func planService(p *Project, name string, networks map[string]*Network, run *One
 	s.addAAAA()
 	s.addLinks()
 	if s.mode == "none" {
-		s.splitPorts(run)
+		s.planPorts(run)
 	}
-	if run != nil && run.Service == name {
+	if run != nil && !run.UseAliases {
 		s.hideFromPeers()
 	}
 	s.checkLabels()
 	return s
+}
+
+// shareNetwork translates a network_mode that names a service or a container.
+func (s *service) shareNetwork(p *Project) {
+	switch owner, ok := strings.CutPrefix(s.config.NetworkMode, "service:"); {
+	case ok && p.Services[owner].NetworkMode == "host":
+		s.mode = "host"
+		return
+	case ok: // nerdctl knows only the form with a container's name
+		s.owner, s.mode = owner, "container:"+containerName(p.Name, owner, p.Services[owner], 1)
+	case !strings.HasPrefix(s.config.NetworkMode, "container:"):
+		return
+	}
+	policy := cmp.Or(s.config.Restart, "no")
+	if deploy := s.config.Deploy.RestartPolicy; deploy != nil {
+		policy = map[string]string{"": "always", "any": "always", "on-failure": "on-failure", "none": "no"}[deploy.Condition]
+	}
+	if s.noRestart = policy != "no"; s.noRestart {
+		s.labels[labels.SidecarRestart] = policy
+	}
+}
+
+// containerName returns the name that nerdctl gives a replica, counted from 1.
+func containerName(project, service string, config serviceConfig, replica int) string {
+	return cmp.Or(config.ContainerName, fmt.Sprintf("%s-%s-%d", project, service, replica))
 }
 
 // addAAAA translates enable_ipv6, also while IPv6 is off, so that the switch recreates no container.

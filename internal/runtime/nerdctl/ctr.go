@@ -47,7 +47,7 @@ func (r Run) Ctr(h Host) (commands, obstacles []string, err error) {
 		obstacles = append(obstacles, "arguments to the image's entrypoint (give the entrypoint with --entrypoint)")
 	}
 	if name := r.name(); !ctrID.MatchString(name) || len(name) > 76 {
-		obstacles = append(obstacles, "the name "+quote(name))
+		obstacles = append(obstacles, "the name "+Quote(name))
 	}
 	if len(obstacles) > 0 {
 		slices.Sort(obstacles)
@@ -73,7 +73,7 @@ func (r Run) ctrNetwork() (args, obstacles []string, err error) {
 	case len(ours) == 0 && slices.Equal(theirs, []string{"host"}):
 		args = append(args, "--net-host")
 	case len(theirs) > 0 && !slices.Equal(theirs, []string{"none"}):
-		obstacles = append(obstacles, "--network "+quote(strings.Join(theirs, ",")))
+		obstacles = append(obstacles, "--network "+Quote(strings.Join(theirs, ",")))
 	case len(ours) > 0:
 		args = append(args, newLabel(labels.Network, strings.Join(ours, ",")).args...)
 	}
@@ -109,7 +109,7 @@ func (r Run) ctrArgs(h Host) (args, obstacles []string) {
 		case !isSwitch:
 			values := ctrValues(f, h)
 			if values == nil {
-				obstacles = append(obstacles, "--"+f.name+" "+quote(f.value))
+				obstacles = append(obstacles, "--"+f.name+" "+Quote(f.value))
 			}
 			for _, value := range values {
 				args = append(args, same, value)
@@ -161,7 +161,7 @@ func bindMount(volume string, h Host) []string {
 func shellLine(parts ...[]string) string {
 	args := slices.Concat(parts...)
 	for i, arg := range args {
-		args[i] = quote(arg)
+		args[i] = Quote(arg)
 	}
 	return strings.Join(args, " ")
 }
@@ -189,8 +189,8 @@ func fullName(image string) string {
 	return image
 }
 
-// quote makes an argument safe to paste into a shell.
-func quote(arg string) string {
+// Quote makes an argument safe to paste into a shell.
+func Quote(arg string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:=,@%+", r)
 	}

@@ -44,7 +44,7 @@ func (r Run) DockerArgs() []string {
 			front = append(front, newLabel(labels.Aliases, strings.Join(aliases, ",")))
 		}
 		r.flags = r.without("ip", "mac-address", "network-alias", "net-alias")
-		r = r.withPublishLabel(func(string) bool { return true }).withPublishAllLabel()
+		r = r.withPublishLabel(func(string) bool { return true }, nil).withPublishAllLabel()
 	}
 	var out []string
 	for _, f := range slices.Concat(front, r.flags) {

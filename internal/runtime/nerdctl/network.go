@@ -2,6 +2,7 @@ package nerdctl
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -75,14 +76,17 @@ func (r Run) WithNetwork() []string {
 	if r.Strict() {
 		front = append(front, newLabel(labels.Strict, "true"))
 	}
+	if policy := r.last("restart"); policy != "" && policy != "no" && len(theirs) == 1 && strings.HasPrefix(theirs[0], "container:") {
+		r.flags = append(r.without("restart"), newLabel(labels.SidecarRestart, policy))
+	}
 	switch wanted := len(ours) > 0 || len(r.Networks()) > 0; {
 	case wanted && slices.Equal(theirs, []string{"none"}):
 		front = append(front, r.addressLabels()...)
-		r = r.withPublishLabel(NeedsLabel).withPublishAllLabel()
+		r = r.withAllPortsInLabel().withPublishAllLabel()
 	case slices.Equal(theirs, []string{"stellar"}):
-		r = r.withPublishLabel(needsLabelWithCNI)
+		r = r.withPublishLabel(needsLabelWithCNI, nil)
 	case wanted || slices.Contains(theirs, "stellar"):
-		r = r.withPublishLabel(hasDNSPort) // nerdctl publishes the others
+		r = r.withPublishLabel(hasDNSPort, nil) // nerdctl publishes the others
 	}
 	var out []string
 	for _, f := range slices.Concat(front, r.flags) {
@@ -104,4 +108,10 @@ func (r Run) addressLabels() (out []flag) {
 		out = append(out, newLabel(labels.MAC, mac))
 	}
 	return out
+}
+
+// Address returns what --ip asks for in the first network, zero for nothing.
+func (r Run) Address() netip.Addr {
+	addr, _ := netip.ParseAddr(cmp.Or(r.setting(labels.IP), r.last("ip"))) // the agent reports a bad one
+	return addr
 }

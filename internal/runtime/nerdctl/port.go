@@ -38,8 +38,28 @@ func hasDNSPort(mapping string) bool {
 	return err == nil && slices.ContainsFunc(ports, func(p publish.Port) bool { return !p.Dynamic() && p.HostPort == publish.DNSPort })
 }
 
-// withPublishLabel moves the mappings that move selects from --publish to Stellar's label.
-func (r Run) withPublishLabel(move func(mapping string) bool) Run {
+// FitsLabel reports whether containerd takes a label with the mappings.
+func FitsLabel(mappings []string) bool {
+	const maxLabel = 4096 // key and value
+	return len(labels.Publish)+len(strings.Join(mappings, ",")) <= maxLabel
+}
+
+// withAllPortsInLabel is for --net none. The agent may not see nerdctl's data root, so the label gets all
+// mappings that Stellar can parse. nerdctl keeps those that it accepts, for `nerdctl port`.
+func (r Run) withAllPortsInLabel() Run {
+	if !FitsLabel(r.Mappings()) {
+		return r.withPublishLabel(NeedsLabel, nil)
+	}
+	valid := func(mapping string) bool {
+		_, err := publish.Parse(mapping)
+		return err == nil
+	}
+	return r.withPublishLabel(valid, func(mapping string) bool { return !r.NoIptables && !NeedsLabel(mapping) })
+}
+
+// withPublishLabel moves the mappings that move selects from --publish to Stellar's label. Those of them
+// that keep selects stay in --publish, too; keep may be nil.
+func (r Run) withPublishLabel(move, keep func(mapping string) bool) Run {
 	var flags []flag
 	var moved []string
 	for _, f := range r.flags {
@@ -48,16 +68,16 @@ func (r Run) withPublishLabel(move func(mapping string) bool) Run {
 			continue
 		}
 		var kept []string
-		before := len(moved)
 		for mapping := range strings.SplitSeq(f.value, ",") {
 			if move(mapping) {
 				moved = append(moved, mapping)
-			} else {
+			}
+			if !move(mapping) || keep != nil && keep(mapping) {
 				kept = append(kept, mapping)
 			}
 		}
 		switch {
-		case len(moved) == before:
+		case strings.Join(kept, ",") == f.value:
 			flags = append(flags, f)
 		case len(kept) > 0:
 			flags = append(flags, newFlag(f.name, strings.Join(kept, ",")))

@@ -1,6 +1,6 @@
 // Package nerdctl knows the command line of `nerdctl run`: it finds the flags before the
 // image's name, and makes what they ask for work with Stellar's networks. Docker's has the same
-// syntax. It is pure.
+// syntax. Only Client starts processes.
 package nerdctl
 
 import (
@@ -45,6 +45,8 @@ func newLabel(key, value string) flag { return newFlag("label", key+"="+value) }
 type Run struct {
 	flags   []flag
 	command []string // the image's name and what follows
+	// NoIptables: nerdctl refuses each --publish, because it looks for conflicts with iptables.
+	NoIptables bool
 }
 
 // ParseRun reads what stands behind `nerdctl run`.

@@ -33,10 +33,11 @@ func TestWithNetwork(t *testing.T) {
 	t.Parallel()
 	wantArgs(t, map[string]string{
 		"nginx": ours + "true" + none + "nginx",
-		"-d --name web -p 80:80 --network staging nginx": ours + "staging" + none + "-d --name web -p 80:80 nginx",
+		"-d --name web -p 80:80 --network staging nginx": ours + "staging" + none + "-d --name web -p 80:80 --label stellar.io/publish=80:80 nginx",
 		"--net=staging -it alpine sh --network x -d":     ours + "staging" + none + "-i -t alpine sh --network x -d",
-		"-dp 80:80 nginx -v":                             ours + "true" + none + "-d -p 80:80 nginx -v",
-		"-p80:80 -e=A=b nginx":                           ours + "true" + none + "-p80:80 -e=A=b nginx",
+		"-dp 80:80 nginx -v":                             ours + "true" + none + "-d -p 80:80 --label stellar.io/publish=80:80 nginx -v",
+		"-p80:80 -e=A=b nginx":                           ours + "true" + none + "-p80:80 -e=A=b --label stellar.io/publish=80:80 nginx",
+		"--network container:vpn --restart always app":   "--network container:vpn --label io.stellar.restart=always app",
 		"--rm=false --init nginx":                        ours + "true" + none + "--rm=false --init nginx",
 		"--entrypoint --network nginx":                   ours + "true" + none + "--entrypoint --network nginx",
 		"-dn prod -H/s -- nginx":                         ours + "true" + none + "-d --namespace prod --address /s nginx",

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/runtime/nerdctl"
 )
 
 const (
@@ -39,7 +40,7 @@ func (w *Watch) Finish(ctx context.Context, ids ...string) error {
 			w.warn(fmt.Sprintf("cannot remove failed container %.12s: %v", id, err))
 		}
 	}
-	if err := w.nerdctl.reportPorts(ctx, up); err != nil {
+	if err := reportPorts(ctx, w.nerdctl, up); err != nil {
 		w.warn(fmt.Sprintf("`nerdctl port` may not show all ports; `stellar endpoint ls -o wide` does: %v", err))
 	}
 	return cmp.Or(w.Err(), err)
@@ -96,23 +97,25 @@ func (w *Watch) await(ctx context.Context, ids []string) (map[string][]api.Endpo
 // isStarting reports whether the container may have a process that was started since Start. An
 // older one is not this command's, and may have been detached on purpose.
 func (w *Watch) isStarting(ctx context.Context, id string) bool {
-	list, err := w.nerdctl.inspect(ctx, id)
+	list, err := w.nerdctl.Inspect(ctx, id)
 	if err != nil {
 		return true
 	}
-	return slices.ContainsFunc(list, func(c container) bool { return c.hasProcess() && !c.startedBefore(w.since) })
+	return slices.ContainsFunc(list, func(c nerdctl.Container) bool {
+		return c.HasProcess() && (c.Started().IsZero() || !c.Started().Before(w.since))
+	})
 }
 
 // discard makes sure that a failed container does not run again by itself. One from before Start
 // may have data, and stays.
 func (w *Watch) discard(ctx context.Context, id string) error {
-	list, err := w.nerdctl.inspect(ctx, id)
+	list, err := w.nerdctl.Inspect(ctx, id)
 	if err != nil || len(list) == 0 {
 		return err
 	}
 	// First in any case: containerd's restart monitor would race with the removal.
-	if _, err = w.nerdctl.output(ctx, "stop", "--time", "0", id); !list[0].Created.Before(w.since) {
-		_, err = w.nerdctl.output(ctx, "rm", "--force", "--volumes", id)
+	if _, err = w.nerdctl.Output(ctx, "stop", "--time", "0", id); !list[0].Created.Before(w.since) {
+		_, err = w.nerdctl.Output(ctx, "rm", "--force", "--volumes", id)
 	}
 	return err
 }

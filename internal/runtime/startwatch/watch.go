@@ -18,6 +18,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/runtime/nerdctl"
 )
 
 const (
@@ -38,7 +39,7 @@ const (
 // Watch follows the containers of one nerdctl command. Make it with Start.
 type Watch struct {
 	agent    *client.Client
-	nerdctl  Nerdctl
+	nerdctl  nerdctl.Client
 	match    func(api.Endpoint) bool
 	since    time.Time
 	failed   chan struct{}
@@ -61,12 +62,12 @@ type failure struct {
 // Start begins to watch; call it before nerdctl. match selects the command's containers by an
 // endpoint's Namespace, Container and Name, and is called concurrently. Start returns the agent's
 // error if that cannot attach containers for some seconds. The caller must call Close.
-func Start(ctx context.Context, agent *client.Client, nerdctl Nerdctl, match func(api.Endpoint) bool) (*Watch, error) {
+func Start(ctx context.Context, agent *client.Client, engine nerdctl.Client, match func(api.Endpoint) bool) (*Watch, error) {
 	if err := AwaitAgent(ctx, agent); err != nil {
 		return nil, err
 	}
 	w := &Watch{
-		agent: agent, nerdctl: nerdctl, match: match, since: time.Now(),
+		agent: agent, nerdctl: engine, match: match, since: time.Now(),
 		failed: make(chan struct{}), attached: make(chan struct{}),
 		known: map[string]api.Endpoint{}, failures: map[string]failure{}, firstUp: map[string]time.Time{},
 	}
