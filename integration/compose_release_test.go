@@ -44,13 +44,13 @@ func TestComposePorts(t *testing.T) {
 	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
 	d := b.project("ports", composeServer+`
 services:
-  fixed: {<<: *server, ports: ["8080:80", "127.0.0.1:8081:80", "9000-9001:80-81", "8080:80/udp", {target: 80, published: 8082, mode: host}, "[::1]:8083:80"]}
+  fixed: {<<: *server, ports: ["8080:80", "127.0.0.1:8081:80", "9000-9001:80-81", "8080:80/udp", {target: 80, published: 8082, mode: host}, "[::1]:8081:80"]}
   any: {<<: *server, ports: [80, "81-83/udp"], deploy: {replicas: 2}}
   local: {<<: *server, ports: ["127.0.0.1::80"]}
   pool: {<<: *server, ports: ["8090-8095:80"]}
   dns: {<<: *server, ports: ["53:80", "53:53/udp"]}
 `)
-	if r := d.compose("up", "-d"); !strings.Contains(r.stderr, "ignoring the port [::1]:8083:80/tcp") {
+	if r := d.compose("up", "-d"); !strings.Contains(r.stderr, "port [::1]:8081:80/tcp is not published") {
 		t.Errorf("no warning: %v", r)
 	}
 	port := func(args ...string) string {
@@ -231,7 +231,7 @@ func TestComposeForeground(t *testing.T) {
 		seen += strings.Count(lines.Text(), "hello")
 	}
 	// A rejection after the start is not this command's: up must neither end nor remove anything.
-	other := b.project("front", composeServer+"services: {web: {<<: *server, labels: {stellar.io/ip: 10.9.9.9}, container_name: front-web-2}}\n")
+	other := b.project("front", composeServer+"services: {extra: {<<: *server, labels: {stellar.io/ip: 10.9.9.9}, container_name: front-web-2}}\n")
 	other.refuses(5, "10.9.9.9", "up", "-d")
 	if err := errors.Join(syscall.Kill(-cmd.Process.Pid, syscall.SIGINT), cmd.Wait()); err != nil {
 		t.Errorf("up in the foreground: %v", err)

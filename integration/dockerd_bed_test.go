@@ -145,6 +145,9 @@ func (d *dockerd) load(images ...testx.Image) {
 		for key, value := range img.Labels {
 			args = append(args, "--change", fmt.Sprintf("LABEL %s=%s", key, value))
 		}
+		for path := range img.Volumes {
+			args = append(args, "--change", "VOLUME "+path)
+		}
 		_, importErr := d.feed(layer, append(args, "-", img.Name)...)
 		if err := errors.Join(layerErr, err, importErr); err != nil {
 			d.t.Fatal(err)

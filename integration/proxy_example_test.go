@@ -6,40 +6,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 )
-
-// programImage is busybox with a program of this machine and its libraries.
-func programImage(t *testing.T, name string, args ...string) testx.Image {
-	t.Helper()
-	need.Programs(t, args[0])
-	path, _ := exec.LookPath(args[0])                               // need has found it
-	libraries, _ := exec.Command("ldd", path, "/bin/true").Output() // the second names the loader, even if the first fails
-	img := testx.MustBusybox(t).WithLabels(name, nil)
-	files := map[string]string{"bin/" + filepath.Base(path): path}
-	for _, match := range regexp.MustCompile(`(/\S+) \(0x`).FindAllStringSubmatch(string(libraries), -1) {
-		library := match[1]
-		files["lib/"+filepath.Base(library)] = library
-		if strings.Contains(library, "/ld-") {
-			files[library[1:]] = library
-		}
-	}
-	for inside, source := range files {
-		data, err := os.ReadFile(source)
-		if err != nil {
-			t.Fatal(err)
-		}
-		img.Files = append(img.Files, testx.File{Path: inside, Mode: 0o755, Data: data})
-	}
-	img.Args = append([]string{filepath.Base(path)}, args[1:]...)
-	return img
-}
 
 func proxyFile(t *testing.T, name string) string {
 	t.Helper()
@@ -49,10 +21,6 @@ func proxyFile(t *testing.T, name string) string {
 	}
 	return string(text)
 }
-
-// nginxMain is a main configuration of nginx around the mounted file.
-const nginxMain = "daemon off; user root; pid /tmp/pid; error_log stderr; events {} http { access_log off; " +
-	"client_body_temp_path /tmp; proxy_temp_path /tmp; fastcgi_temp_path /tmp; uwsgi_temp_path /tmp; scgi_temp_path /tmp; include /etc/site.conf; }"
 
 const proxiedServices = composeServer + `name: home
 services:

@@ -24,9 +24,9 @@ case "$what" in
   test | ci | kernels | all) needs+=([gotestsum]=gotestsum [gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
     [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins
     [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client) ;;&
-  ci | all) needs+=([/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring) ;;&
+  ci | all) needs+=([/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring [nginx]=nginx [redis-server]=redis-server) ;;&
   all) needs+=([crun]=crun [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
-    [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [nginx]=nginx [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl [openssl]=openssl
+    [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl [openssl]=openssl
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
   bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
@@ -65,7 +65,7 @@ if [ "${#missing[@]}" -gt 0 ]; then
   fi
   rm -f "$log"
   # Tests call these programs. Nobody wants their servers at the next boot for that.
-  for package in haproxy caddy nginx bird2 frr; do
+  for package in haproxy caddy nginx redis-server bird2 frr; do
     [[ " ${missing[*]} " != *" $package "* ]] || systemctl disable -q "${package%2}" 2>/dev/null || true
   done
 fi

@@ -18,10 +18,11 @@ import (
 // same, byte for byte, for the same fields.
 type Image struct {
 	// Name is the full reference, such as docker.io/stellar/busybox:test.
-	Name   string
-	Labels map[string]string
-	Files  []File
-	Args   []string // the program that runs unless told otherwise
+	Name    string
+	Labels  map[string]string
+	Files   []File
+	Args    []string            // the program that runs unless told otherwise
+	Volumes map[string]struct{} // the paths of VOLUME
 	// Others are further manifests of the same files in the image's index, for
 	// example for another architecture or a second one for the same. With none
 	// the image has no inner index.
@@ -129,10 +130,14 @@ func tagOf(name string) string { return name[strings.LastIndex(name, ":")+1:] }
 // manifest adds layer, config and manifest of one variant.
 func (i Image) manifest(l *layout, layer []byte, v Variant) descriptor {
 	layerDesc := l.blob(mediaLayer, layer)
+	settings := map[string]any{"Labels": v.Labels, "Cmd": i.Args, "Env": []string{"PATH=/bin:/sbin:/usr/bin:/usr/sbin"}}
+	if len(i.Volumes) > 0 {
+		settings["Volumes"] = i.Volumes
+	}
 	config := l.json(mediaConfig, map[string]any{
 		"architecture": v.Architecture,
 		"os":           "linux",
-		"config":       map[string]any{"Labels": v.Labels, "Cmd": i.Args, "Env": []string{"PATH=/bin:/sbin:/usr/bin:/usr/sbin"}},
+		"config":       settings,
 		"rootfs":       map[string]any{"type": "layers", "diff_ids": []string{layerDesc.Digest}},
 	})
 	d := l.json(mediaManifest, map[string]any{
