@@ -1,6 +1,7 @@
 package netsetup
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -27,7 +28,20 @@ func (s side) match(option string) string {
 }
 
 // accepting returns the rules of our chains for iptables.
-func (ipt *iptables) accepting() exception { return ipt.accept(ipt.sides(), ipt.cfg.Subnet, nil) }
+func (ipt *iptables) accepting() exception {
+	sides := ipt.sides()
+	e := ipt.accept(sides, ipt.cfg.Subnet, nil)
+	if !ipt.cfg.DNS {
+		return e
+	}
+	for _, s := range sides {
+		src, in := s.from()
+		for _, protocol := range []string{"udp", "tcp"} {
+			e.dns = append(e.dns, fmt.Sprintf("%s-d %s/32 %s -p %s -m %[4]s --dport %d -j ACCEPT", src, ipt.cfg.Gateway, in, protocol, dnsPort))
+		}
+	}
+	return e
+}
 
 // acceptingIPv6 returns the same for ip6tables.
 func (ipt *iptables) acceptingIPv6(p ula.Prefix) exception {

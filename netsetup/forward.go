@@ -8,33 +8,35 @@ import (
 )
 
 const (
-	// forwardComment marks the one rule in a chain of someone else.
+	// forwardComment marks our rules in the chains of others.
 	forwardComment = "stellar"
-	// forwardChain is our own chain, which that rule jumps to.
+	// forwardChain accepts what is forwarded from and to containers.
 	forwardChain = "STELLAR"
 	// localChain accepts packets to our links. forwardChain sends those from our links there, so
 	// that the number of rules is linear in the number of networks.
-	localChain   = "STELLAR-LOCAL"
-	chainForward = "FORWARD"
-	chainDocker  = "DOCKER-USER"
+	localChain = "STELLAR-LOCAL"
+	// dnsChain accepts containers' queries to their node's DNS server.
+	dnsChain       = "STELLAR-DNS"
+	chainForward   = "FORWARD"
+	chainHostInput = "INPUT"
+	chainDocker    = "DOCKER-USER"
 )
 
-// The exception for iptables: where the policy of FORWARD is DROP, our packets
-// need someone to accept them there, for an accept in a table of our own does not
-// outweigh a drop in another one.
+// The exception for iptables: where FORWARD or INPUT denies by default, by its policy or by a last
+// rule, our packets must be accepted there, for an accept in a table of our own does not outweigh a
+// drop in another one.
 //
-// One rule of iptables cannot say "to or from containers": its matches are all
-// and-ed. So the one rule, commented `stellar`, jumps to a chain STELLAR with the
-// accepting rules. The rule is in DOCKER-USER, where Docker leaves its user's
-// rules alone, if that chain is in use; there, before a closing RETURN. Otherwise
-// it is at the end of FORWARD. Either way the user's own rules come first.
+// One rule of iptables cannot say "to or from containers": its matches are all and-ed. So one rule,
+// commented `stellar`, jumps to a chain with the accepting rules. It stands behind the user's own
+// rules and before the default; see position. For FORWARD it is in DOCKER-USER, where Docker leaves
+// its user's rules alone, if that chain is in use.
 
-// exception has the rules of forwardChain and localChain, as iptables lists them. localChain exists
-// only while it has rules.
-type exception struct{ forward, local []string }
+// exception has the rules of our chains, as iptables lists them. localChain and dnsChain exist only
+// while they have rules.
+type exception struct{ forward, local, dns []string }
 
 func (e exception) equal(o exception) bool {
-	return slices.Equal(e.forward, o.forward) && slices.Equal(e.local, o.local)
+	return slices.Equal(e.forward, o.forward) && slices.Equal(e.local, o.local) && slices.Equal(e.dns, o.dns)
 }
 
 // ruleset is what `iptables -S` lists.
@@ -61,16 +63,16 @@ func parseRuleset(out string) ruleset {
 	return r
 }
 
-// jump is the one rule, as iptables lists it.
-const jump = "-m comment --comment " + forwardComment + " -j " + forwardChain
+// jumpTo returns the rule that leads to one of our chains, as iptables lists it.
+func jumpTo(chain string) string { return "-m comment --comment " + forwardComment + " -j " + chain }
 
-// ours reports whether a rule is the one rule. It loses its comment in `nft list ruleset`.
-func ours(rule string) bool { return rule == jump || rule == "-j "+forwardChain }
+// isJumpTo also knows the rule without its comment, which it loses in `nft list ruleset`.
+func isJumpTo(chain, rule string) bool { return rule == jumpTo(chain) || rule == "-j "+chain }
 
-// wanted returns the chain that must carry the one rule, "" for none.
-func (r ruleset) wanted() string {
+// forwardFrom returns the chain that must jump to forwardChain, "" for none.
+func (r ruleset) forwardFrom() string {
 	switch {
-	case r.policy[chainForward] != "DROP":
+	case !r.deniesByDefault(chainForward):
 		return ""
 	case slices.ContainsFunc(r.chains[chainForward], func(rule string) bool {
 		return strings.HasSuffix(rule, "-j "+chainDocker)
@@ -84,36 +86,20 @@ func (r ruleset) wanted() string {
 // exception what it must be, "" when nothing is to be done. Pure. With none it
 // removes the exception whatever the policy is.
 func planForward(r ruleset, e exception, none bool) string {
-	want := r.wanted()
-	if none {
-		want = ""
+	var forwardFrom, dnsFrom string
+	if !none {
+		forwardFrom = r.forwardFrom()
 	}
-	var add, remove []string
-	placed := false
-	for _, chain := range slices.Sorted(maps.Keys(r.chains)) {
-		rules := r.chains[chain]
-		for i, rule := range rules {
-			if !ours(rule) {
-				continue
-			}
-			if rule == jump && chain == want && !placed && !afterReturn(rules, i) {
-				placed = true
-				continue
-			}
-			remove = append(remove, fmt.Sprintf("-D %s %s", chain, rule))
-		}
+	if !none && len(e.dns) > 0 && r.deniesByDefault(chainHostInput) {
+		dnsFrom = chainHostInput
 	}
-	if want == "" {
-		e = exception{}
-	} else if !placed {
-		remove = append(remove, place(r.chains[want], want))
-	}
-	var declare []string
+	var declare, add []string
+	remove := slices.Concat(r.planJump(forwardFrom, forwardChain), r.planJump(dnsFrom, dnsChain))
 	for _, chain := range []struct {
 		name   string
 		rules  []string
 		needed bool
-	}{{forwardChain, e.forward, want != ""}, {localChain, e.local, len(e.local) > 0}} {
+	}{{forwardChain, e.forward, forwardFrom != ""}, {localChain, e.local, forwardFrom != "" && len(e.local) > 0}, {dnsChain, e.dns, dnsFrom != ""}} {
 		switch have, exists := r.chains[chain.name]; {
 		case !chain.needed && exists:
 			remove = append(remove, "-F "+chain.name, "-X "+chain.name)
@@ -131,16 +117,28 @@ func planForward(r ruleset, e exception, none bool) string {
 	return "*filter\n" + strings.Join(lines, "\n") + "\nCOMMIT\n"
 }
 
-// place returns the command that adds the one rule behind the user's own, but
-// before a closing unconditional RETURN. It runs after the deletions, whose
-// number in this chain is taken off.
-func place(rules []string, chain string) string {
-	rest := slices.DeleteFunc(slices.Clone(rules), ours)
-	if n := len(rest); n > 0 && rest[n-1] == "-j RETURN" {
-		return fmt.Sprintf("-I %s %d %s", chain, n, jump)
+// planJump returns the commands after which exactly one rule jumps to the chain to, and packets reach
+// it. If from is "", none does.
+func (r ruleset) planJump(from, to string) (commands []string) {
+	placed := from == ""
+	for _, chain := range slices.Sorted(maps.Keys(r.chains)) {
+		rules := r.chains[chain]
+		for i, rule := range rules {
+			switch {
+			case !isJumpTo(to, rule):
+			case rule == jumpTo(to) && chain == from && !placed && i < r.end(rules):
+				placed = true
+			default:
+				commands = append(commands, fmt.Sprintf("-D %s %s", chain, rule))
+			}
+		}
 	}
-	return fmt.Sprintf("-A %s %s", chain, jump)
+	if placed {
+		return commands
+	}
+	rest := slices.DeleteFunc(slices.Clone(r.chains[from]), func(rule string) bool { return isJumpTo(to, rule) })
+	if i := r.position(rest); i < len(rest) {
+		return append(commands, fmt.Sprintf("-I %s %d %s", from, i+1, jumpTo(to)))
+	}
+	return append(commands, fmt.Sprintf("-A %s %s", from, jumpTo(to)))
 }
-
-// afterReturn reports whether an unconditional RETURN makes rule i unreachable.
-func afterReturn(rules []string, i int) bool { return slices.Contains(rules[:i], "-j RETURN") }

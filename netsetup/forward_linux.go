@@ -91,7 +91,7 @@ func lookPath(name string) (string, error) {
 	return path, err
 }
 
-// iptables keeps the exception in the FORWARD chains of other programs: see planForward.
+// iptables keeps the exception in the FORWARD and INPUT chains of other programs: see planForward.
 type iptables struct {
 	*env
 	v6         *ipv6State
@@ -102,7 +102,7 @@ type iptables struct {
 	legacySeen uint64     // the last fingerprint; only Run uses it
 }
 
-// sync makes the exception in the iptables FORWARD chains what it must be.
+// sync makes the exception what it must be.
 func (ipt *iptables) sync(ctx context.Context) error {
 	return ipt.apply(ctx, false)
 }
@@ -160,7 +160,7 @@ func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exceptio
 	list, restore, ok := b.programs(ctx)
 	if !ok {
 		if !b.warned {
-			ipt.log.Warn("an iptables table exists, but the iptables command is missing; a FORWARD policy of DROP would block containers", "backend", b.name, "program", b.program)
+			ipt.log.Warn("an iptables table exists, but the iptables command is missing; a policy of DROP would block containers", "backend", b.name, "program", b.program)
 		}
 		b.warned = true
 		return nil
@@ -187,7 +187,12 @@ func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exceptio
 // Asking the legacy program would create it.
 func (ipt *iptables) active(b *backend) (bool, error) {
 	if b.name == "nft" {
-		return ipt.filters.keeper.HasChain(b.family, "filter", chainForward)
+		for _, chain := range []string{chainForward, chainHostInput} {
+			if has, err := ipt.filters.keeper.HasChain(b.family, "filter", chain); has || err != nil {
+				return has, err
+			}
+		}
+		return false, nil
 	}
 	return ipt.legacyTable(b.xtables, "filter")
 }

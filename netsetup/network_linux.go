@@ -9,7 +9,7 @@
 //
 //	filters        the nftables tables, and the list of networks that they enforce
 //	forwarding     the uplinks: forwarding sysctls and policy routing
-//	iptables       the exception in other programs' FORWARD chains
+//	iptables       the exception in other programs' FORWARD and INPUT chains
 //	publishing     published ports
 //	nodeLinks      the bridge or the gateway address
 //	endpointLinks  attach, detach and repair of endpoints; wanted.go has their kernel state

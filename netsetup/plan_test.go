@@ -165,3 +165,42 @@ func TestBatcher(t *testing.T) {
 		t.Errorf("%d batches", n)
 	}
 }
+
+// jump is our rule in FORWARD or DOCKER-USER.
+var jump = jumpTo(forwardChain)
+
+// TestPlanDefaultDeny: the exceptions stand behind the user's rules, and before what denies or logs the rest.
+func TestPlanDefaultDeny(t *testing.T) {
+	t.Parallel()
+	e := exception{forward: []string{"-j F"}, dns: []string{"-j D"}}
+	const chains = "-N STELLAR\n-A STELLAR -j F\n-N STELLAR-DNS\n-A STELLAR-DNS -j D\n"
+	for _, tt := range []struct {
+		name, rules string // CHAIN is FORWARD, then INPUT
+		want        string // the commands about CHAIN, with JUMP for our rule
+	}{
+		{"open", "-A CHAIN -s 10.0.0.1/32 -j DROP", ""},
+		{"policy", "-P CHAIN DROP|-A CHAIN -s 10.0.0.1/32 -j DROP", "-A CHAIN JUMP"},
+		{"last rule", "-A CHAIN -p tcp -j ACCEPT|-A CHAIN -j REJECT --reject-with icmp-host-prohibited", "-I CHAIN 2 JUMP"},
+		{"last rule with a comment", `-A CHAIN -m comment --comment "all \" -j else" -j DROP`, "-I CHAIN 1 JUMP"},
+		{"behind the last rule", "-P CHAIN DROP|-A CHAIN -j DROP|-A CHAIN JUMP", "-D CHAIN JUMP|-I CHAIN 1 JUMP"},
+		{"before the last rule", "-A CHAIN JUMP|-A CHAIN -j DROP", ""},
+		{"log", "-A CHAIN -s 10.0.0.1/32 -j DROP|-A CHAIN -m limit --limit 3/min -j LOG|-A CHAIN -j DROP", "-I CHAIN 2 JUMP"},
+		{"log before the user's rule", "-A CHAIN -j LOG|-A CHAIN -s 10.0.0.1/32 -j DROP|-A CHAIN -j DROP", "-I CHAIN 3 JUMP"},
+		{"ufw rejects", "-P CHAIN DROP|-A user -s 10.0.0.1/32 -j DROP|-A log -j LOG|-A reject -j REJECT|-N track|-A CHAIN -j user|-A CHAIN -j log|-A CHAIN -j reject|-A CHAIN -j track", "-I CHAIN 2 JUMP"},
+		{"a chain that accepts some", "-A own -p tcp -j ACCEPT|-A own -j DROP|-A CHAIN -j own", "-I CHAIN 1 JUMP"},
+		{"a chain that denies some", "-A own -s 10.0.0.1/32 -j DROP|-A own -j DROP|-A CHAIN -j own", ""},
+	} {
+		for chain, ours := range map[string]string{chainForward: forwardChain, chainHostInput: dnsChain} {
+			expand := strings.NewReplacer("CHAIN", chain, "JUMP", jumpTo(ours), "|", "\n").Replace
+			var got []string
+			for line := range strings.Lines(planForward(parseRuleset(chains+expand(tt.rules)), e, false)) {
+				if strings.Contains(line, " "+chain+" ") {
+					got = append(got, strings.TrimSpace(line))
+				}
+			}
+			if diff := cmp.Diff(expand(tt.want), strings.Join(got, "\n")); diff != "" {
+				t.Errorf("%s, %s: %s", tt.name, chain, diff)
+			}
+		}
+	}
+}

@@ -1,0 +1,80 @@
+package netsetup
+
+import (
+	"regexp"
+	"slices"
+)
+
+// ruleParts splits a rule of `iptables -S` into its matches, without a comment, and its target.
+var ruleParts = regexp.MustCompile(`^(.*?)(?:-m comment --comment (?:"(?:[^"\\]|\\.)*"|\S+) )?-[jg] (\S+)`)
+
+// targetOf returns a rule's target, "" if it has none, and whether all packets match the rule.
+func targetOf(rule string) (target string, always bool) {
+	m := ruleParts.FindStringSubmatch(rule)
+	if m == nil {
+		return "", false
+	}
+	return m[2], m[1] == ""
+}
+
+// deniesByDefault reports whether a built-in chain drops or rejects what no rule has accepted.
+func (r ruleset) deniesByDefault(chain string) bool {
+	return r.policy[chain] == "DROP" || slices.ContainsFunc(r.chains[chain], r.deniesAll)
+}
+
+// deniesAll reports whether a rule drops or rejects all packets, itself or in the chain that it jumps
+// to, as with ufw's `default reject`. A chain that also denies particular packets does not count: an
+// exception before it would override the user's rules.
+func (r ruleset) deniesAll(rule string) bool {
+	target, always := targetOf(rule)
+	if !always || target == "DROP" || target == "REJECT" {
+		return always
+	}
+	for _, inner := range r.chains[target] { // iptables refuses loops
+		if t, _ := targetOf(inner); t != "" && t != "ACCEPT" && !isLog(t) {
+			return r.deniesAll(inner)
+		}
+	}
+	return false
+}
+
+func isLog(target string) bool { return target == "LOG" || target == "NFLOG" }
+
+// end returns the index of the first rule that no packet gets past; len(rules) if there is none.
+func (r ruleset) end(rules []string) int {
+	if i := slices.IndexFunc(rules, func(rule string) bool { return rule == "-j RETURN" || r.deniesAll(rule) }); i >= 0 {
+		return i
+	}
+	return len(rules)
+}
+
+// position returns the index for an exception: behind the user's rules, but before the end and before
+// the rules that log what is about to be denied.
+func (r ruleset) position(rules []string) int {
+	at := r.end(rules)
+	for i, rule := range slices.Backward(rules[:at]) {
+		logs, denies := r.effects(rule)
+		if denies {
+			break
+		}
+		if logs {
+			at = i
+		}
+	}
+	return at
+}
+
+// effects reports whether a rule, or the chain that it jumps to, logs packets, and whether it may do
+// anything else but accept them.
+func (r ruleset) effects(rule string) (logs, denies bool) {
+	target, _ := targetOf(rule)
+	inner, isChain := r.chains[target]
+	if !isChain {
+		return isLog(target), target != "" && target != "ACCEPT" && !isLog(target)
+	}
+	for _, rule := range inner {
+		l, d := r.effects(rule)
+		logs, denies = logs || l, denies || d
+	}
+	return logs, denies
+}
