@@ -164,6 +164,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	close(a.adoption)
 	a.watchers.Go(func() { a.history.keepSaved(ctx, a.log) })
+	a.watchers.Go(func() { a.rewriteRequests(ctx) })
 	a.queue.run(ctx, a.cfg.Workers, a.work)
 	a.watchers.Wait()
 	a.closeAll()

@@ -266,3 +266,32 @@ func (r *Request) idle() string {
 	}
 	return ""
 }
+
+// rewriteInterval is between two attempts to write the requests that the disk has refused.
+const rewriteInterval = time.Second
+
+// rewriteRequests writes the containers' CNI requests again after the disk has refused one, until ctx ends.
+func (a *Agent) rewriteRequests(ctx context.Context) {
+	for chans.Wait(ctx, a.requests.outdated) && chans.Sleep(ctx, rewriteInterval) {
+		for _, r := range a.requests.list(func(r *Request) bool { return r.restarts(*r) }) {
+			if a.rewriteRequest(ctx, r) != nil {
+				chans.Notify(a.requests.outdated)
+				break
+			}
+		}
+	}
+}
+
+func (a *Agent) rewriteRequest(ctx context.Context, r Request) error {
+	release, err := a.locks.lock(ctx, r.subject())
+	if err != nil {
+		return err
+	}
+	defer release()
+	for _, now := range a.requests.of(r.subject()) {
+		if now.Seq == r.Seq {
+			return a.requests.write(now)
+		}
+	}
+	return nil
+}

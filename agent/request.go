@@ -17,6 +17,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/base/publish"
@@ -94,6 +95,12 @@ func (r *Request) outlivesRecord() bool {
 	return r.DockerDir != "" && !dockerstate.Removed(r.DockerDir)
 }
 
+// restarts reports whether r differs from a container's stored CNI request only by a stop or a start.
+func (r Request) restarts(stored Request) bool {
+	stored.NetNS, stored.Boot, stored.Down = r.NetNS, r.Boot, r.Down
+	return r == stored && r.Source == SourceCNI && !r.subject().isAttachment()
+}
+
 // off reports whether the request keeps the container out of its network, or out of all.
 func (r *Request) off() bool { return r != nil && r.Down && r.Source == SourceManual }
 
@@ -101,13 +108,15 @@ func (r *Request) off() bool { return r != nil && r.Down && r.Source == SourceMa
 type requests struct {
 	dir  string // "": memory alone
 	boot string // the present boot's id; "": not known
+	// outdated is filled when a container was stopped or started although the disk refused the write.
+	outdated chan struct{}
 
 	mu  sync.Mutex // guards all
 	all map[subject]requestList
 }
 
 func newRequests(dir, boot string) *requests {
-	return &requests{dir: dir, boot: boot, all: map[subject]requestList{}}
+	return &requests{dir: dir, boot: boot, outdated: make(chan struct{}, 1), all: map[subject]requestList{}}
 }
 
 const requestSuffix = ".json"
@@ -196,6 +205,7 @@ func (s *requests) put(r Request) (written <-chan error) {
 		r.Boot = s.boot
 	}
 	s.mu.Lock()
+	again := slices.ContainsFunc(s.all[r.subject()], r.restarts)
 	changed := s.set(r)
 	s.mu.Unlock()
 	done := make(chan error, 1)
@@ -204,7 +214,14 @@ func (s *requests) put(r Request) (written <-chan error) {
 		done <- nil
 		return done
 	}
-	go func() { done <- s.write(r) }()
+	go func() {
+		err := s.write(r)
+		if again && atomicfile.Unwritable(err) {
+			err = nil
+			chans.Notify(s.outdated)
+		}
+		done <- err
+	}()
 	failpoint.Hit(failpoint.RequestEntered)
 	return done
 }

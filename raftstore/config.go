@@ -40,6 +40,12 @@ type Config struct {
 	// Verified: Open has succeeded before, and nobody else could touch the files since.
 	// It does not read all of them once more.
 	Verified bool
+	// AwaitDisk lets Open succeed on a disk that is full or read-only. Run then waits until the files
+	// can be written. Until then there is no leader, Stats has the error, and View shows the state of
+	// the whole log, whose last entries may not be committed, or a newer one of another server.
+	AwaitDisk bool
+	// ScratchDir is where Peek puts its copy, if it can; otherwise in the temporary directory.
+	ScratchDir string
 
 	// AddressOf says where a node is reached now; false: not known, the address in
 	// Raft's configuration counts. It lets a node move without a change of that

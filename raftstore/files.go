@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"strings"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -43,6 +45,8 @@ func openFiles(cfg Config, dir string, create bool) (f files, err error) {
 	f.snapshots = &snapshotStore{SnapshotStore: inner, dir: filepath.Join(dir, snapshotDir)}
 	if err == nil {
 		err = os.Chmod(filepath.Join(dir, snapshotDir), 0o700)
+	} else if strings.HasSuffix(err.Error(), syscall.ENOSPC.Error()) { // the library tries a write, and keeps only the text
+		err = fmt.Errorf("%s: %w", snapshotDir, syscall.ENOSPC)
 	}
 	switch {
 	case err != nil:

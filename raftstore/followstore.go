@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -30,8 +31,8 @@ import (
 // and a server needs Followers too, whose Accept returns the followers' connections.
 //
 // Many followers may run in one process: each costs the memory of its state (about
-// 300 KB for 1,024 nodes' subnets), one connection and six goroutines, and no file is
-// written more often than every half a minute (see saveSoon), so that no test has to
+// 300 KB for 1,024 nodes' subnets), one connection and six goroutines, and in a cluster of that size no file is
+// written more often than every half a minute (see savePause), so that no test has to
 // share its disk. For a thousand of them:
 //
 //	for i := range 1021 {
@@ -117,7 +118,37 @@ const (
 	saveSoon  = 30 * time.Second
 	saveLate  = 5 * time.Minute
 	saveShare = 50
+	// savePerNode, for each node of the cluster and up to saveSoon, is the pause after changesAccess.
+	savePerNode = 30 * time.Millisecond
 )
+
+// changesAccess reports whether an entry may have removed a node or a client, or ended a grant. A follower
+// that is killed and finds no server must not bring those back.
+func changesAccess(deltas []ipam.Delta) bool {
+	return slices.ContainsFunc(deltas, func(d ipam.Delta) bool {
+		switch d.(type) {
+		case ipam.ClusterPut, ipam.NodePut, ipam.NetworkPut, ipam.NetworkRemoved:
+			return true
+		}
+		return false
+	})
+}
+
+// savePause returns the least time between the last save and the next.
+func (f *follower) savePause() (pause time.Duration) {
+	switch {
+	case f.urgent.Load():
+		f.s.View(func(st *ipam.State) {
+			for range st.Nodes() {
+				pause += savePerNode
+			}
+		})
+		return min(pause, saveSoon)
+	case f.wide.Load():
+		return saveSoon
+	}
+	return saveLate
+}
 
 // keepSaved writes the state to the disk now and then, so that a node that starts
 // without a server knows what it knew.
@@ -125,16 +156,13 @@ func (f *follower) keepSaved(ctx context.Context) {
 	var took time.Duration
 	last, share := time.Time{}, 1.0
 	for chans.Wait(ctx, chans.NextTick(time.Second)) {
-		pause := saveLate
-		if f.wide.Load() {
-			pause = saveSoon
-		}
-		pause = time.Duration(share * float64(pause))
+		pause := time.Duration(share * float64(f.savePause()))
 		if f.s.fsm.index() == f.saved() || time.Since(last) < max(pause, saveShare*took) {
 			continue
 		}
 		begin := time.Now()
 		f.wide.Store(false)
+		f.urgent.Store(false)
 		if err := f.save(); err != nil {
 			f.s.cfg.Logger.Warn("the state cannot be saved, will retry", "error", err)
 			f.wide.Store(true)

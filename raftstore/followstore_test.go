@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"stellar.io/stellar/ipam"
 )
 
 // What a follower and its server say of each other: while the stream lasts, and after.
@@ -80,4 +82,20 @@ func testFollowerIsNotRecovered(t *testing.T) {
 	n.restart()
 	b.waitLeader(n)
 	b.same()
+}
+
+// A change of the members is on disk within seconds, also right after a save.
+func TestFollowerSavesMembers(t *testing.T) { simulate(t, testFollowerSavesMembers) }
+
+func testFollowerSavesMembers(t *testing.T) {
+	b := newBed(t, nil)
+	b.form(1, 1)
+	n := b.followOf(1)
+	for i := 10; i < 12; i++ {
+		if _, err := b.nodes[0].Propose(t.Context(), ipam.Envelope{Commands: []ipam.Command{register(i)}}); err != nil {
+			t.Fatal(err)
+		}
+		index := b.nodes[0].fsm.index()
+		waitIn(t, 3*time.Second, func() bool { return n.Stats().SnapshotIndex >= index })
+	}
 }

@@ -18,7 +18,10 @@ import (
 // written meanwhile.
 func Peek(cfg Config) (*ipam.State, error) {
 	cfg = cfg.withDefaults()
-	dir, err := os.MkdirTemp("", "stellar-peek-")
+	dir, err := os.MkdirTemp(cfg.ScratchDir, "stellar-peek-")
+	if err != nil {
+		dir, err = os.MkdirTemp("", "stellar-peek-")
+	}
 	if err != nil {
 		return nil, fmt.Errorf("copy the store: %w", err)
 	}
@@ -26,7 +29,7 @@ func Peek(cfg Config) (*ipam.State, error) {
 	if err := copyForPeek(cfg.Dir, dir); err != nil {
 		return nil, fmt.Errorf("copy the store: %w", err)
 	}
-	cfg.Dir = dir
+	cfg.Dir, cfg.Verified = dir, false
 	if follows, err := Follows(dir); err == nil && follows {
 		st, err := readState(dir)
 		if errors.Is(err, fs.ErrNotExist) {

@@ -61,7 +61,9 @@ func (s *Store) Stats() Stats {
 	st := Stats{
 		State: "starting", FSMError: s.fsm.err(), LogBytes: logSize(s.cfg.Dir),
 	}
-	st.DiskBusy, st.DiskError = s.files.bolt.condition(now)
+	if st.DiskError = s.openError(); st.DiskError == nil {
+		st.DiskBusy, st.DiskError = s.files.bolt.condition(now)
+	}
 	st.DiskHung = st.DiskBusy >= hangAfter
 	s.mu.Lock()
 	r := s.raft
@@ -140,6 +142,9 @@ func (s *Store) SnapshotSize() (int64, error) {
 			return 0, err
 		}
 		return fi.Size(), nil
+	}
+	if s.openError() != nil {
+		return 0, nil
 	}
 	list, err := s.files.snapshots.List()
 	if err != nil || len(list) == 0 {

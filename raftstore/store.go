@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/ipam"
 )
 
@@ -41,6 +42,7 @@ type Store struct {
 	stopping  bool       // no proposal may begin
 	restoring bool       // no proposal may begin for now
 	ran       bool
+	unopened  error          // why files is not set yet; see Config.AwaitDisk
 	proposals sync.WaitGroup // proposals that have begun; Add only under mu
 
 	started chan struct{} // closed when raft is set or never will be
@@ -60,15 +62,10 @@ func Open(cfg Config) (*Store, error) {
 	if id.Follows {
 		return openFollower(cfg, id)
 	}
-	f, err := openFiles(cfg, cfg.Dir, false)
-	if err != nil {
+	s := newStore(cfg)
+	if err := s.openFiles(id); err != nil && (!cfg.AwaitDisk || !atomicfile.Unwritable(err)) {
 		return nil, fmt.Errorf("open store: %w", err)
 	}
-	if err := errors.Join(finish(f, cfg.Dir, id), sweep(cfg.Dir)); err != nil {
-		return nil, fmt.Errorf("open store: %w", errors.Join(err, f.bolt.Close()))
-	}
-	s := newStore(cfg)
-	s.files = f
 	if cfg.Followers != nil {
 		s.fsm.ring = newRing(cfg.FollowLog, cfg.FollowLogBytes)
 	}
@@ -124,6 +121,9 @@ func (s *Store) closeFiles() error {
 	if s.following != nil {
 		return errors.Join(err, s.following.unlock())
 	}
+	if s.openError() != nil {
+		return err
+	}
 	return errors.Join(err, s.files.bolt.Close())
 }
 
@@ -152,14 +152,24 @@ func (s *Store) Run(ctx context.Context) error {
 	if s.following != nil {
 		return s.runFollower(ctx)
 	}
-	r, err := s.start()
+	var tasks sync.WaitGroup
+	tctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if s.cfg.AwaitDisk {
+		tasks.Go(func() { s.showWithoutRaft(tctx) })
+	}
+	var r *raft.Raft
+	err := s.awaitFiles(ctx)
+	if err == nil {
+		r, err = s.start()
+	}
 	if err != nil {
+		cancel()
+		tasks.Wait()
 		s.stop()
 		close(s.started)
 		return fmt.Errorf("run store: %w", errors.Join(err, s.closeFiles()))
 	}
-	var tasks sync.WaitGroup
-	tctx, cancel := context.WithCancel(ctx)
 	tasks.Go(func() { s.tick(tctx, r) })
 	tasks.Go(func() { s.boundLog(tctx, r) })
 	tasks.Go(func() { s.lead(tctx, r) })
@@ -167,7 +177,6 @@ func (s *Store) Run(ctx context.Context) error {
 	if s.cfg.Followers != nil {
 		tasks.Go(func() { s.serveFollowers(tctx, r) })
 	}
-	defer cancel()
 	select {
 	case <-ctx.Done():
 	case <-s.fsm.stopped:

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/network/dns"
@@ -156,10 +157,13 @@ func startDNS(cfg config.Config) error {
 		return err
 	}
 	dir := filepath.Join(cfg.DataDir, dnsDir)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := os.MkdirAll(dir, 0o700); err != nil && !atomicfile.Unwritable(err) {
 		return err
 	}
 	log, err := os.OpenFile(filepath.Join(dir, dnsLog), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil { // names matter more than the log
+		log, err = os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+	}
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ type dataDir struct {
 
 // openDataDir makes the directory, 0700, if it does not exist, makes sure that
 // it is ours and locks it. It refuses, with the reason, a directory of another
-// user, one that has other people's files, one of a newer format, one that
+// user, one that has other people's files, one of a newer format, a new one that
 // cannot be written, and one that another agent uses. Nothing in a directory that
 // is refused is changed.
 func openDataDir(path string) (*dataDir, error) {
@@ -155,6 +155,12 @@ func markDataDir(path string) error {
 // the process ends, however it ends; the pid in the file is only for people.
 func lockIn(path string, root *os.Root) (*dataDir, error) {
 	f, err := root.OpenFile(lockName, os.O_RDWR|os.O_CREATE, 0o600)
+	readOnly := errors.Is(err, unix.EROFS)
+	if readOnly {
+		if old, unreadable := root.Open(lockName); unreadable == nil {
+			f, err = old, nil
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("data directory %s cannot be written: %w", path, err)
 	}
@@ -164,10 +170,10 @@ func lockIn(path string, root *os.Root) (*dataDir, error) {
 		return nil, api.Errorf(api.CodeConflict, "data directory %s is used by %s", path, holderOf(f)).
 			WithHint("stop that agent with `systemctl stop stellar`, or choose another --data-dir")
 	}
-	if err == nil {
+	if err == nil && !readOnly {
 		err = writePID(f)
 	}
-	if err != nil {
+	if err != nil && !atomicfile.Unwritable(err) {
 		return nil, errors.Join(fmt.Errorf("lock data directory %s: %w", path, err), f.Close())
 	}
 	return &dataDir{lock: f}, nil

@@ -17,7 +17,8 @@ import (
 // all interfaces of the subnet, when the replica has caught up if a leader can be
 // reached at all. With a new journal (the first start, or it was lost) it needs a
 // leader, for the replica is then all that is known of the leases without an
-// interface. Released addresses begin to cool anew.
+// interface. Released addresses begin to cool anew. A full or read-only disk is no error: the
+// holder then serves the leases that exist.
 //
 // An error that wraps ErrConflict or ipam.ErrOutOfSubnet reports interfaces that
 // contradict each other or lie outside the subnet; the holder is open nevertheless.
@@ -44,13 +45,13 @@ func (h *Holder) Adopt(ctx context.Context, live []Live) error {
 		return fmt.Errorf("adopt: %w", err)
 	}
 	m := merge(h.cfg.Subnet, records, live, have, h.cfg.Clock.Now())
-	if err := h.nameBinds(&m); err != nil {
+	if err := h.nameBinds(ctx, &m); err != nil {
 		return fmt.Errorf("adopt: %w", err)
 	}
 	if err := failpoint.Err(failpoint.HolderMerged); err != nil {
 		return fmt.Errorf("adopt: %w", err)
 	}
-	if err := h.journal.Append(ctx, m.changes...); err != nil {
+	if err := h.journal.AppendEventually(ctx, m.changes...); err != nil {
 		return fmt.Errorf("adopt: %w", err)
 	}
 	failpoint.Hit(failpoint.HolderAdopted)
@@ -84,7 +85,7 @@ func (h *Holder) confirmSubnet(ctx context.Context) error {
 
 // nameBinds gives the leases that the journal did not know a request id. Those that
 // are committed get one too: of two binds of one owner the journal counts the later.
-func (h *Holder) nameBinds(m *merged) error {
+func (h *Holder) nameBinds(ctx context.Context, m *merged) error {
 	byAddr := make(map[netip.Addr]*lease)
 	for _, l := range m.leases {
 		byAddr[l.addr] = l
@@ -94,7 +95,7 @@ func (h *Holder) nameBinds(m *merged) error {
 		if r.Op != journal.OpBind || l.request != (ipam.RequestID{}) {
 			continue
 		}
-		id, err := h.seq.next()
+		id, err := h.seq.nextEventually(ctx)
 		if err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/journal"
 )
@@ -48,6 +49,19 @@ func (s *sequence) next() (ipam.RequestID, error) {
 	}
 	s.last++
 	return ipam.RequestID{Node: s.node, Seq: s.last}, nil
+}
+
+// nextEventually is next for an id that is not proposed before the journal can be written again.
+func (s *sequence) nextEventually(ctx context.Context) (ipam.RequestID, error) {
+	id, err := s.next()
+	if !atomicfile.Unwritable(err) {
+		return id, err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.last++
+	s.limit = max(s.limit, s.last)
+	return ipam.RequestID{Node: s.node, Seq: s.last}, s.journal.AppendEventually(ctx, journal.Record{Op: journal.OpSeq, Request: ipam.RequestID{Seq: s.limit}})
 }
 
 // extend sets the next block aside in time, without waiting for it.

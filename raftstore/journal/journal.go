@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 )
@@ -74,7 +75,8 @@ type batch struct {
 }
 
 // Open opens the journal at path, or makes an empty one. It returns ErrCorrupt,
-// ErrForeign or ErrVersion and leaves the file as it is, or an error of the disk.
+// ErrForeign or ErrVersion and leaves the file as it is, or an error of the disk. On a disk that is
+// full or read-only, an existing journal opens as one that has failed.
 func Open(path string, o Options) (*Journal, Recovered, error) {
 	j := &Journal{
 		path: path, fs: o.FS, log: o.Logger, header: o.Header, spawn: o.Go, onSync: o.OnSync,
@@ -102,6 +104,9 @@ func Open(path string, o Options) (*Journal, Recovered, error) {
 		if rec.Torn, err = j.load(data); err == nil {
 			err = j.fs.Remove(path + newSuffix) // of a rotation that a crash ended
 		}
+		if atomicfile.Unwritable(err) { // load has read all
+			_, err = j.fail(err), nil
+		}
 	}
 	if err != nil {
 		if j.file != nil {
@@ -127,10 +132,10 @@ func (j *Journal) load(data []byte) (torn int64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	j.codec, j.size, j.sealed = codec, int64(end), int64(end)
 	if j.file, err = j.fs.OpenAppend(j.path); err != nil {
 		return 0, err
 	}
-	j.codec, j.size, j.sealed = codec, int64(end), int64(end)
 	if torn = int64(len(data) - end); torn > 0 {
 		j.log.Warn("truncated a torn write at the end of the journal", "path", j.path, "at", end, "bytes", torn)
 		if err := j.file.Truncate(int64(end)); err != nil {
@@ -148,6 +153,28 @@ func (j *Journal) load(data []byte) (torn int64, err error) {
 // two the records may or may not become durable.
 func (j *Journal) Append(ctx context.Context, records ...Record) error {
 	return j.Begin(records...).Wait(ctx)
+}
+
+// AppendEventually is Append for records that the next start would find out again. On a disk that is
+// full or read-only it returns nil, and the Compact that ends the failure writes them.
+func (j *Journal) AppendEventually(ctx context.Context, records ...Record) error {
+	for {
+		err := j.Append(ctx, records...)
+		if !atomicfile.Unwritable(err) {
+			return err
+		}
+		j.turn <- struct{}{}
+		failed := j.Failed() != nil
+		for _, r := range records {
+			if failed {
+				j.state.apply(r)
+			}
+		}
+		<-j.turn
+		if failed {
+			return nil
+		}
+	}
 }
 
 // Write is an Append under way. It goes on without a waiter.
@@ -332,6 +359,9 @@ func (j *Journal) Close() error {
 	j.flushers.Wait()
 	j.turn <- struct{}{}
 	defer func() { <-j.turn }()
+	if j.file == nil {
+		return nil
+	}
 	j.seal()
 	if err := j.file.Close(); err != nil {
 		return fmt.Errorf("close journal %s: %w", filepath.Base(j.path), err)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"stellar.io/stellar/internal/base/failpoint"
 )
@@ -142,10 +143,24 @@ func Sweep(dir string) error {
 	}
 	for _, e := range entries {
 		if _, temp := TempTarget(e.Name()); temp && e.Type().IsRegular() {
-			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
+			err = errors.Join(err, Tidy(filepath.Join(dir, e.Name())))
 		}
 	}
 	return err
+}
+
+// Tidy removes a file or a tree that is left over, if it exists. On a disk that cannot be written it
+// stays, without an error.
+func Tidy(path string) error {
+	if err := os.RemoveAll(path); !Unwritable(err) {
+		return err
+	}
+	return nil
+}
+
+// Unwritable reports whether err says that a file system is full or read-only.
+func Unwritable(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EROFS)
 }
 
 // SyncDir makes the names in dir durable.

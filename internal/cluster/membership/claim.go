@@ -181,10 +181,16 @@ func (n *Member) ConfirmSubnet(ctx context.Context) error {
 
 // RememberSubnet stores what the cluster has confirmed, if it is new.
 func (n *Self) RememberSubnet(h Assignment) error {
-	if was, ok := n.Remembered(); ok && was == h {
+	was, known := n.Remembered()
+	if known && was == h {
 		return nil
 	}
-	if err := atomicfile.WriteJSON(n.Path(SubnetFile), h); err != nil {
+	err := atomicfile.WriteJSON(n.Path(SubnetFile), h)
+	if known && was.Subnet.Fence() == h.Subnet.Fence() && was.Subnet.Mode == h.Subnet.Mode && atomicfile.Unwritable(err) {
+		n.log.Warn("cannot update the saved subnet; the next start does", "err", err)
+		return nil
+	}
+	if err != nil {
 		return fmt.Errorf("save subnet: %w", err)
 	}
 	failpoint.Hit(failpoint.NodeRemembered)

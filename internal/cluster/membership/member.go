@@ -59,6 +59,7 @@ func (n *Member) Open(ctx context.Context) (err error) {
 	cfg := n.StoreConfig()
 	n.connect(&cfg)
 	cfg.OnApply, cfg.OnNewGeneration, cfg.Verified = n.applied, n.Hooks.OnNewGeneration, n.verified
+	cfg.AwaitDisk = true
 	if n.Store, err = raftstore.Open(cfg); err != nil {
 		return fmt.Errorf("open store: %w", err)
 	}

@@ -174,7 +174,8 @@ func (n *Self) RaftDir() string { return n.Path("raft") }
 func (n *Self) StoreConfig() raftstore.Config {
 	c := raftstore.DefaultConfig()
 	c.Dir, c.NodeID, c.Logger = n.RaftDir(), n.id.ID, n.log
-	if failpoint.Enabled { // the suite is to see snapshots
+	c.ScratchDir = n.opts.Config.RunDir // in memory: the disk may be full
+	if failpoint.Enabled {              // the suite is to see snapshots
 		c.SnapshotThreshold, c.SnapshotInterval, c.TrailingLogs = 16, time.Second, 16
 	}
 	if n.opts.Meters != nil {

@@ -35,7 +35,11 @@ func (d dir) tighten() ([]string, error) {
 	if err := os.MkdirAll(d.path, 0o700); err != nil {
 		return nil, err
 	}
-	if err := os.Chmod(d.path, 0o700); err != nil {
+	info, err := os.Stat(d.path)
+	if err == nil && info.Mode().Perm() != 0o700 { // the disk may be read-only
+		err = os.Chmod(d.path, 0o700)
+	}
+	if err != nil {
 		return nil, err
 	}
 	var changed []string

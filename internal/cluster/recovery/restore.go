@@ -185,7 +185,7 @@ func (l *Local) restoreWarnings(b *Backup) (out []string) {
 // installRestored moves the files of a committed restore into place, and discards those of an
 // interrupted one. It may be killed and called again.
 func installRestored(dir string) error {
-	if err := os.RemoveAll(filepath.Join(dir, stagingDir)); err != nil {
+	if err := atomicfile.Tidy(filepath.Join(dir, stagingDir)); err != nil {
 		return err
 	}
 	staged := filepath.Join(dir, stagedDir)

@@ -94,6 +94,12 @@ func (a *applied) update(w *routes.Wants, s *ipam.State, cfg Config, alive map[s
 	w.Peers, w.Encrypt, w.Router = policy.Peers(s, cfg.Self), policy.Encrypt, netip.Addr{}
 	unavailable := cfg.unavailable()
 	w.Peers = slices.DeleteFunc(w.Peers, func(p routes.Peer) bool { return unavailable(p.Subnet) })
+	if !v.Overrules(a.Version.position()) { // a node that the older state has, and the file lacks, was removed
+		w.Peers = slices.DeleteFunc(w.Peers, func(p routes.Peer) bool {
+			_, known := a.Peers[p.Node]
+			return !known && !p.Client && !p.Quarantined
+		})
+	}
 	w.Others, w.Own = slices.DeleteFunc(w.Others, unavailable), slices.DeleteFunc(w.Own, unavailable)
 	if !policy.Encrypt {
 		w.Router, _ = s.RouterOf(cfg.Self)

@@ -400,3 +400,20 @@ func TestProbeNamesCutPairs(t *testing.T) {
 		t.Errorf("waiting %t: %s", waiting, got)
 	}
 }
+
+// TestOlderReplicaBringsNoNodeBack: a follower that was killed before it had saved a removal.
+func TestOlderReplicaBringsNoNodeBack(t *testing.T) {
+	f := newFixture(t)
+	f.join("c")
+	before := len(f.log)
+	f.update()
+	f.do(ipam.RemoveNode{Node: nodeID("c"), Force: true})
+	f.update()
+	f.restart()
+	f.replay(before)
+	f.complete = false
+	peers := f.update().Peers
+	if len(peers) == 0 || slices.ContainsFunc(peers, func(p routes.Peer) bool { return p.Node == "c" }) {
+		t.Errorf("peers %+v", peers)
+	}
+}
