@@ -126,11 +126,13 @@ func joinAddress(arg string) (string, error) {
 			WithHint("revoke this token, because other users may have seen it; pass a new one with --token-file FILE")
 	}
 	host, port, err := net.SplitHostPort(arg)
-	if err != nil && !strings.ContainsAny(arg, ":[]") {
+	if a, notIP := api.ParseAddress(strings.TrimSuffix(strings.TrimPrefix(arg, "["), "]")); err != nil && notIP == nil {
+		host, port, err = a.String(), peerPort, nil
+	} else if err != nil && !strings.ContainsAny(arg, ":[]") {
 		host, port, err = arg, peerPort, nil
 	}
 	if n, e := strconv.ParseUint(port, 10, 16); err != nil || host == "" || e != nil || n == 0 {
-		return "", api.Errorf(api.CodeInvalid, "%q is not HOST:PORT", arg)
+		return "", api.Errorf(api.CodeInvalid, "%q is not HOST:PORT", arg).WithHint("give a name or an IP address, with or without a port; IPv6 with a port: [2001:db8::1]:9640")
 	}
 	return net.JoinHostPort(host, port), nil
 }

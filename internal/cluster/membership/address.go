@@ -11,23 +11,30 @@ import (
 	"stellar.io/stellar/internal/linux/hostaddr"
 )
 
-// ListenAddress is where other nodes reach this one: as configured; else where the
-// cluster last confirmed this node, while the host has that address, for a VPN may have
-// taken the default route; else the address by which the host's packets leave it. The
-// zero value: nowhere, for the host has no way out and nothing was configured.
+// ListenAddress is where other nodes reach this one: as configured; else the advertised address, if
+// the host has it; else where the cluster last confirmed this node, while the host has that address,
+// for a VPN may have taken the default route; else the address by which the host's packets leave it.
+// The zero value: nowhere, for the host has no way out and nothing was configured.
 func (n *Self) ListenAddress() netip.AddrPort {
 	if a := n.opts.Config.Listen; a.IsValid() {
 		return a
 	}
-	if before, known := n.Remembered(); known {
-		if at, err := netip.ParseAddrPort(before.Address); err == nil && hostaddr.InterfaceOf(at.Addr()) != "" {
-			return netip.AddrPortFrom(at.Addr(), config.DefaultPort)
-		}
+	if at, err := netip.ParseAddrPort(n.opts.Config.AdvertiseCandidate()); err == nil && hostaddr.InterfaceOf(at.Addr()) != "" {
+		return netip.AddrPortFrom(at.Addr(), config.DefaultPort)
+	}
+	before, _ := n.Remembered()
+	confirmed, _ := netip.ParseAddrPort(before.Address)
+	if confirmed.IsValid() && hostaddr.InterfaceOf(confirmed.Addr()) != "" {
+		return netip.AddrPortFrom(confirmed.Addr(), config.DefaultPort)
 	}
 	if s := n.NATStatus(); s.At.IsValid() && hostaddr.InterfaceOf(s.Own.Addr()) != "" { // it has published another
 		return netip.AddrPortFrom(s.Own.Addr(), config.DefaultPort)
 	}
-	if a := hostaddr.Outward(); a.IsValid() {
+	a := hostaddr.Outward()
+	if !a.IsValid() && !confirmed.Addr().Is4() { // a node that had IPv4 waits for it: at boot, IPv6 may come first
+		a = hostaddr.OutwardIPv6()
+	}
+	if a.IsValid() {
 		return netip.AddrPortFrom(a, config.DefaultPort)
 	}
 	return netip.AddrPort{}
@@ -42,6 +49,9 @@ func (n *Self) LocalAddress() netip.AddrPort {
 	addr := n.NATStatus().Published(at, n.opts.Config.AdvertiseCandidate()).Addr()
 	if hostaddr.InterfaceOf(addr) == "" {
 		addr = cmp.Or(hostaddr.Outward(), addr)
+	}
+	if addr.Is6() && addr.IsUnspecified() {
+		addr = cmp.Or(hostaddr.OutwardIPv6(), addr)
 	}
 	return netip.AddrPortFrom(addr, at.Port())
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -20,7 +21,7 @@ import (
 // Outward is the IPv4 address by which the host's packets leave it. A VPN that has taken them is
 // passed over: it may end at any time, and the others may not be in it.
 func Outward() netip.Addr {
-	a := leaving()
+	a := leaving(net.Dialer{}, "192.0.2.1:9")
 	if name := InterfaceOf(a); name == "" || isWire(name) {
 		return a
 	}
@@ -35,6 +36,20 @@ func Outward() netip.Addr {
 		}
 	}
 	return a
+}
+
+// OutwardIPv6 is the IPv6 address by which the host's packets leave it, but not a temporary one.
+func OutwardIPv6() netip.Addr {
+	const preferPublic = 2 // IPV6_PREFER_SRC_PUBLIC
+	stable := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) {
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IPV6, unix.IPV6_ADDR_PREFERENCES, preferPublic) // only a preference
+		})
+	}}
+	if a := leaving(stable, "[2001:db8::1]:9"); a.IsGlobalUnicast() {
+		return a
+	}
+	return netip.Addr{}
 }
 
 // isWire reports whether an interface has a hardware address, as cards have and VPNs have not.
@@ -57,9 +72,9 @@ func defaultInterfaces() (names []string) {
 }
 
 // leaving is the address that the kernel would take for a packet to somewhere outside.
-func leaving() netip.Addr {
+func leaving(d net.Dialer, outside string) netip.Addr {
 	// Connecting a datagram socket sends nothing; the kernel only picks the address.
-	c, err := net.Dial("udp4", "192.0.2.1:9")
+	c, err := d.Dial("udp", outside)
 	if err != nil {
 		return netip.Addr{}
 	}
