@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Severities of a CheckFinding.
 const (
@@ -34,4 +37,17 @@ type CheckReport struct {
 	Nodes []CheckedNode  `json:"nodes"`
 	// Notes say what could not be learned, and so is not judged.
 	Notes []string `json:"notes"`
+}
+
+// NoteProbes begins the notes of a CheckReport, after the name of another node, that say which probes were not sent.
+const NoteProbes = "probes"
+
+// Unprobed returns the notes about probes that were not sent.
+func (r CheckReport) Unprobed() (notes []string) {
+	for _, note := range r.Notes {
+		if _, rest, _ := strings.Cut(note, ": "); strings.HasPrefix(note, NoteProbes) || strings.HasPrefix(rest, NoteProbes) {
+			notes = append(notes, note)
+		}
+	}
+	return notes
 }

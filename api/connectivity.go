@@ -116,6 +116,7 @@ const (
 	TestContainerToHost = "container-to-host"
 	TestPathMTU         = "path-mtu" // container to container, in one piece
 	TestWayOut          = "way-out"  // container to outside the cluster
+	TestDNS             = "dns"      // container to its node's DNS server
 )
 
 // What came of a test.
@@ -148,6 +149,9 @@ type ConnectivityEndpoint struct {
 	Address   netip.Addr `json:"address"`
 	MTU       int        `json:"mtu"`
 	Own       bool       `json:"own"` // made for the test, and gone after it
+	// Network and IPv6Address are set if Own.
+	Network     string     `json:"network,omitempty"`
+	IPv6Address netip.Addr `json:"ipv6Address,omitzero"`
 }
 
 // Ref returns the full name of e.
@@ -200,6 +204,7 @@ type ConnectivityLoan struct {
 	ID      string
 	Node    ConnectivityNode
 	Gateway netip.Addr // the host's default gateway; zero: it has none
+	DNS     netip.Addr // the node's DNS server; zero: it has none
 }
 
 // ConnectivityProbe is one path to be tried from a node.
@@ -207,7 +212,8 @@ type ConnectivityProbe struct {
 	ID     int
 	From   EndpointRef // zero: the host
 	Target netip.Addr
-	MTU    int // above 0: packets of this size must pass in one piece
+	MTU    int  // above 0: packets of this size must pass in one piece
+	DNS    bool // send DNS queries instead of echo requests
 }
 
 // ConnectivityProbed is what came of a probe.

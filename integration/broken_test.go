@@ -125,8 +125,10 @@ func (b *brokenBed) finds(t *testing.T, s broken.Setup) outcome {
 func (b *brokenBed) ask(t *testing.T, o *outcome) (said string) {
 	t.Helper()
 	s := o.setup
+	var found []api.CheckFinding
 	if slices.Contains(s.Find, "check") {
-		found, err := b.check(b.nodes[s.At])
+		var err error
+		found, err = b.check(b.nodes[s.At])
 		if err != nil {
 			t.Errorf("check: %v", err)
 		}
@@ -149,8 +151,28 @@ func (b *brokenBed) ask(t *testing.T, o *outcome) (said string) {
 		}
 		o.by["trace"] = code
 		said += "trace says: " + text
+		wantSameFix(t, found, text)
 	}
 	return said
+}
+
+// wantSameFix compares the fix of a trace's cause with that of check, if check has found the same cause on the same
+// node. Firewall rules are left out: those of check cover more packets.
+func wantSameFix(t *testing.T, found []api.CheckFinding, traced string) {
+	t.Helper()
+	var trace api.Trace
+	if json.Unmarshal([]byte(traced), &trace) != nil || trace.Cause == nil || strings.Contains(trace.Cause.Mend, "stellar check tells") {
+		return
+	}
+	var fixes []string
+	for _, f := range found {
+		if f.Code == trace.Cause.Code && f.Node == trace.Cause.Node && !strings.Contains(f.Subject, " chain ") {
+			fixes = append(fixes, f.Mend)
+		}
+	}
+	if len(fixes) > 0 && !slices.ContainsFunc(fixes, func(fix string) bool { return strings.HasPrefix(fix, trace.Cause.Mend) }) {
+		t.Errorf("%s: trace advises %q, check %q", trace.Cause.Code, trace.Cause.Mend, fixes)
+	}
 }
 
 // findsNothing types both commands in a healthy set-up.

@@ -89,6 +89,16 @@ func (n *node) namespaces() (count int) {
 	return count
 }
 
+func (n *node) awaitTemporaryEndpoint() {
+	n.t.Helper()
+	n.eventually("a temporary endpoint exists on "+n.name, func() error {
+		if links := n.host.Run(n.t, "ip", "-o", "link"); !strings.Contains(links, lentNetwork) {
+			return errors.New(links)
+		}
+		return nil
+	})
+}
+
 // bare is what a node has when nothing is lent.
 type bare struct{ namespaces, links, used int }
 
@@ -164,7 +174,7 @@ func TestConnectivity(t *testing.T) {
 		n.routed(nodes...)
 	}
 	before := bareAll(nodes)
-	const within, across = 6, 4
+	const within, across = 7, 4
 	r := a.connectivity(0, "--own")
 	wantFailed(t, "throw-away endpoints", r)
 	if len(r.Results) != 3*within+6*across || r.Pairs != 3 || r.AllPairs != 3 || len(r.Nodes) != 3 {
@@ -195,7 +205,7 @@ func TestConnectivity(t *testing.T) {
 	if r := a.connectivity(0, "--sample", "1"); r.Pairs != 1 || r.AllPairs != 3 || len(r.Nodes) != 2 || len(r.Results) != 2*within+2*across {
 		t.Errorf("a sample: %d of %d pairs, %d nodes, %d results", r.Pairs, r.AllPairs, len(r.Nodes), len(r.Results))
 	}
-	if out := a.cli("connectivity", "test"); !strings.Contains(out, "42 paths between 3 nodes: 42 OK, 0 failed, 0 not tried") {
+	if out := a.cli("connectivity", "test"); !strings.Contains(out, "45 paths between 3 nodes: 45 OK, 0 failed, 0 not tried") {
 		t.Errorf("table:\n%s", out)
 	}
 
@@ -272,13 +282,7 @@ func TestConnectivityLeavesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, n := range nodes {
-			n.eventually("endpoints are lent on "+n.name, func() error {
-				es, err := n.list()
-				if err == nil && !slices.ContainsFunc(keys(es), func(id string) bool { return strings.HasPrefix(id, lentNetwork+"/") }) {
-					err = fmt.Errorf("%v", keys(es))
-				}
-				return err
-			})
+			n.awaitTemporaryEndpoint()
 		}
 		return cmd
 	}
@@ -328,13 +332,6 @@ func TestConnectivityLeavesNothing(t *testing.T) {
 		t.Errorf("the loan ended after %s: %v", took, err)
 	}
 	wantBare(t, "never given back", nodes, before)
-}
-
-func keys[V any](m map[string]V) (out []string) {
-	for k := range m {
-		out = append(out, k)
-	}
-	return out
 }
 
 // TestPing (real containerd): containers, nodes and addresses are reached by name,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -20,7 +21,15 @@ func (n *Network) List(ctx context.Context) ([]Endpoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list endpoints: %w", err)
 	}
-	return n.table.endpoints(links), nil
+	return slices.DeleteFunc(n.table.endpoints(links), isProbe), nil
+}
+
+// ProbeNamespace is the Namespace in the owners of the temporary endpoints that send probes. They have
+// no lease and end with their process, so List and Look leave them out.
+const ProbeNamespace = "stellar-connectivity-test"
+
+func isProbe(e Endpoint) bool {
+	return e.Owner.Kind == ipam.OwnerCNI && e.Owner.Namespace == ProbeNamespace
 }
 
 // scan lists the host's links and adds unknown endpoints to the table, except locked ones. It removes

@@ -1,6 +1,8 @@
 package netsetup
 
 import (
+	"slices"
+
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
@@ -19,5 +21,5 @@ func Look(namespace int) ([]Endpoint, error) {
 	if err != nil {
 		return nil, err
 	}
-	return new(table).endpoints(links), nil
+	return slices.DeleteFunc(new(table).endpoints(links), isProbe), nil
 }

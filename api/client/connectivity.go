@@ -2,6 +2,9 @@ package client
 
 import (
 	"context"
+	"time"
+
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/wire"
@@ -43,7 +46,16 @@ func (c *Client) TestConnectivity(ctx context.Context, t api.ConnectivityTest, p
 // LendEndpoints asks the node for endpoints to test with and calls do with them. They
 // are lent until ctx ends.
 func (c *Client) LendEndpoints(ctx context.Context, t api.ConnectivityTest, do func(api.ConnectivityLoan)) error {
-	req := &stellarv1.ConnectivityLendRequest{Own: t.Own, Limit: wire.FromConnectivityTest(t).GetLimit()}
+	return c.lend(ctx, &stellarv1.ConnectivityLendRequest{Own: t.Own, Limit: wire.FromConnectivityTest(t).GetLimit()}, do)
+}
+
+// LendForCheck is LendEndpoints for one temporary endpoint in the default network, and one in another
+// network if the node has a subnet there. Earlier releases lend two in the default network, and only to servers.
+func (c *Client) LendForCheck(ctx context.Context, network string, limit time.Duration, do func(api.ConnectivityLoan)) error {
+	return c.lend(ctx, &stellarv1.ConnectivityLendRequest{Own: true, Limit: durationpb.New(limit), Network: network}, do)
+}
+
+func (c *Client) lend(ctx context.Context, req *stellarv1.ConnectivityLendRequest, do func(api.ConnectivityLoan)) error {
 	return receive(ctx, c, c.connectivity.Lend, req, func(m *stellarv1.ConnectivityLendResponse) error {
 		if m.GetNode() != nil {
 			do(wire.ToConnectivityLoan(m))

@@ -172,9 +172,9 @@ var rules = []Rule{
 
 	// Who may send packets out of other nodes' containers could attach to them, too.
 	servers(v1.ConnectivityPingProcedure),
-	nobody(v1.ConnectivityTestProcedure), // the node that was asked asks the others, once
-	servers(v1.ConnectivityLendProcedure),
-	servers(v1.ConnectivityGiveBackProcedure),
+	nobody(v1.ConnectivityTestProcedure),     // the node that was asked asks the others, once
+	owners(v1.ConnectivityLendProcedure),     // a node borrows temporary endpoints for its own check
+	owners(v1.ConnectivityGiveBackProcedure), // only the borrower knows a loan's id
 	servers(v1.ConnectivityProbeProcedure),
 
 	// Who looks for a fault of an agent is on its machine.

@@ -10,7 +10,9 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/internal/rpc"
 	"stellar.io/stellar/api/internal/wire"
+	"stellar.io/stellar/api/peerapi"
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
+	"stellar.io/stellar/api/stellar/v1/stellarv1connect"
 )
 
 // Connectivity tries paths with packets. What is asked is valid (Validate). The
@@ -31,6 +33,15 @@ type Connectivity interface {
 	// ProbePaths calls send, from one goroutine, once for each.
 	ProbePaths(ctx context.Context, probes []api.ConnectivityProbe, send func(api.ConnectivityProbed) error) error
 }
+
+// CheckLender is an optional part of Connectivity.
+type CheckLender interface {
+	// LendForCheck is LendEndpoints for one temporary endpoint in the default network, and one in network.
+	LendForCheck(ctx context.Context, network string, limit time.Duration, send func(api.ConnectivityLoan) error) error
+}
+
+// maxCheckLoan bounds the loans of a check, for which any member may ask.
+const maxCheckLoan = time.Minute
 
 // maxProbes bounds one request to probe; a node of the largest cluster asks for less.
 const maxProbes = 1 << 16
@@ -80,10 +91,17 @@ func (h connectivityHandler) Lend(ctx context.Context, m *stellarv1.Connectivity
 	if err := (api.ConnectivityTest{Limit: limit}).Validate(); err != nil {
 		return rpc.Error(err)
 	}
+	send := func(l api.ConnectivityLoan) error { return out.Send(wire.FromConnectivityLoan(l)) }
+	if lender, ok := h.backend.(CheckLender); ok && m.GetNetwork() != "" {
+		return streaming(ctx, out, func(ctx context.Context) error {
+			return lender.LendForCheck(ctx, m.GetNetwork(), min(limit, maxCheckLoan), send)
+		})
+	}
+	if c, forwarded := Forwarded(ctx); forwarded && peerapi.CheckOwn(c, stellarv1connect.ConnectivityLendProcedure, "") != nil {
+		return rpc.Error(api.Errorf(api.CodeDenied, "node %s may not run a connectivity test", c.Name))
+	}
 	h.audit(ctx, "temporary endpoints created for a connectivity test", "own", m.GetOwn(), "limit", limit)
-	return streaming(ctx, out, func(ctx context.Context) error {
-		return h.backend.LendEndpoints(ctx, m.GetOwn(), limit, func(l api.ConnectivityLoan) error { return out.Send(wire.FromConnectivityLoan(l)) })
-	})
+	return streaming(ctx, out, func(ctx context.Context) error { return h.backend.LendEndpoints(ctx, m.GetOwn(), limit, send) })
 }
 
 func (h connectivityHandler) GiveBack(ctx context.Context, m *stellarv1.ConnectivityGiveBackRequest) (*stellarv1.ConnectivityGiveBackResponse, error) {

@@ -31,7 +31,7 @@ var findingList = listing[api.CheckFinding]{
 		{head: "NODE", cell: func(f api.CheckFinding) string { return f.Node }},
 		{head: "SUBJECT", cell: func(f api.CheckFinding) string { return f.Subject }},
 		{head: "MESSAGE", wide: true, cell: func(f api.CheckFinding) string { return f.Message }},
-		{head: "MEND", wide: true, cell: func(f api.CheckFinding) string { return f.Mend }},
+		{head: "FIX", wide: true, cell: func(f api.CheckFinding) string { return f.Mend }},
 	},
 }
 
@@ -46,10 +46,13 @@ func (a *app) checkCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check", Short: "Diagnose this host and suggest fixes", Args: cobra.NoArgs,
 		Long: "Inspects the kernel, links, routes, policy rules, firewalls, neighbours, clocks, ports,\n" +
-			"containerd and the data directory. Prints each problem with its evidence and a fix, root\n" +
-			"causes first. Changes nothing. Exit code 5 if there is a problem.\n\n" +
-			"If the agent is down, the command runs the checks itself. In that case run it as root,\n" +
-			"with the same flags as the agent.",
+			"containerd and the data directory. Then it does what a container does: from temporary\n" +
+			"endpoints in the default network and in one named network, it queries the DNS server and\n" +
+			"pings the other nodes' temporary endpoints. It contacts nothing else but the host's resolvers.\n\n" +
+			"Prints each problem with its evidence and a fix, root causes first. Waits up to 6 seconds\n" +
+			"for a change in progress. Leaves nothing behind. Exit code 5 if there is a problem.\n\n" +
+			"If the agent is down, the command runs the checks itself, without probes. In that case run it\n" +
+			"as root, with the same flags as the agent.",
 		Example: "  stellar check\n" +
 			"  stellar check --all-nodes",
 	}
@@ -129,19 +132,19 @@ func (c *checkCmd) print(w io.Writer, r api.CheckReport) error {
 	case c.app.output != formatTable:
 		return findingList.print(c.app, w, r.Items)
 	case len(r.Items) == 0:
-		_, err := fmt.Fprintln(w, "no findings")
+		verdict := "no findings"
+		if len(r.Unprobed()) > 0 {
+			verdict += ", but not all probes were sent"
+		}
+		_, err := fmt.Fprintln(w, verdict)
 		return err
-	}
-	label := "mend" // scripts may depend on it
-	if isTerminal(w) {
-		label = "fix"
 	}
 	for i, f := range r.Items {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
 		text := fmt.Sprintf("%s %s on %s: %s", f.Severity, f.Code, f.Node, f.Message)
-		if _, err := fmt.Fprintf(w, "%s\n  %s: %s\n", printable(text), label, printable(f.Mend)); err != nil {
+		if _, err := fmt.Fprintf(w, "%s\n  fix: %s\n", printable(text), printable(f.Mend)); err != nil {
 			return err
 		}
 	}

@@ -35,7 +35,8 @@ func (a *app) connectivityTestCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "test", Short: "Test every path between containers and hosts", Args: cobra.NoArgs,
 		Long: "Each node sends ICMP echo requests in both directions: between containers on one node and\n" +
-			"on different nodes, and between hosts and containers. It also tests the path MTU and egress.\n\n" +
+			"on different nodes, and between hosts and containers. It also tests the path MTU, egress,\n" +
+			"and a query to each node's DNS server.\n\n" +
 			"The test uses running containers. A node with fewer than two creates temporary endpoints in\n" +
 			"its subnet, each in its own network namespace. It removes them at the end, after Ctrl-C,\n" +
 			"or when the node that started the test disappears.\n\n" +
@@ -168,6 +169,7 @@ var connectivityList = listing[connectivityPair]{
 		{head: "CONTAINER-TO-HOST", cell: func(p connectivityPair) string { return p.cell(api.TestContainerToHost) }},
 		{head: "PATH-MTU", cell: connectivityPair.mtu},
 		{head: "WAY-OUT", cell: func(p connectivityPair) string { return p.cell(api.TestWayOut) }},
+		{head: "DNS", cell: func(p connectivityPair) string { return p.cell(api.TestDNS) }},
 		{head: "RTT", wide: true, cell: connectivityPair.rtt},
 	},
 }

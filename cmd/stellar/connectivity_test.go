@@ -30,7 +30,7 @@ func connectivityReport(what string) api.ConnectivityReport {
 	}
 	for _, from := range []string{"alpha", "beta"} {
 		for _, to := range []string{"alpha", "beta"} {
-			for _, test := range []string{api.TestContainers, api.TestHostToContainer, api.TestContainerToHost, api.TestPathMTU, api.TestWayOut} {
+			for _, test := range []string{api.TestContainers, api.TestHostToContainer, api.TestContainerToHost, api.TestPathMTU, api.TestWayOut, api.TestDNS} {
 				t := api.ConnectivityResult{From: from, To: to, Test: test, State: api.TestOK, Source: endpoints[from], Target: endpoints[to], Sent: 3, Received: 3, RTT: api.Millis(123 * time.Microsecond)}
 				switch test {
 				case api.TestHostToContainer:
@@ -39,6 +39,10 @@ func connectivityReport(what string) api.ConnectivityReport {
 					t.Target = hosts[to]
 				case api.TestPathMTU:
 					t.Sent, t.Received, t.RTT, t.MTU = 0, 0, 0, 1500
+				case api.TestDNS:
+					if t.Target, t.Sent, t.Received = "169.254.1.1", 1, 1; from != to {
+						continue
+					}
 				case api.TestWayOut:
 					if t.Target = "192.0.2.254"; from != to {
 						continue
@@ -104,7 +108,7 @@ func TestMilliseconds(t *testing.T) {
 // A test that could try nothing is no success.
 func TestConnectivityVerdict(t *testing.T) {
 	t.Parallel()
-	for what, want := range map[string]string{"healthy": "", "filtered": "2 of 18 paths failed", "absent": "these nodes did not take part: beta", "nothing": "no path could be tested"} {
+	for what, want := range map[string]string{"healthy": "", "filtered": "2 of 20 paths failed", "absent": "these nodes did not take part: beta", "nothing": "no path could be tested"} {
 		r := connectivityReport(what)
 		if what == "nothing" {
 			r = api.ConnectivityReport{}

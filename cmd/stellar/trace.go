@@ -28,10 +28,11 @@ func (a *app) traceCommand() *cobra.Command {
 			"FROM and TO are IP addresses, NAMESPACE/CONTAINER, or names. Names are matched in this order:\n" +
 			"container ID, node name, nerdctl container name, DNS name (db, db.default), ID prefix.\n" +
 			"TO may be outside the cluster. So may FROM, if TO is a container: the trace then shows\n" +
-			"whether the network accepts that source (--allow-from).\n\n" +
+			"whether the network accepts that source (--allow-from). From a container, the last hop is\n" +
+			"the way to its DNS server.\n\n" +
 			"The trace changes nothing, and sends only an ARP request for the next hop. --probe also sends\n" +
-			"ICMP echo requests from FROM, first small ones and then the largest that fit the path. If they\n" +
-			"are lost, the trace uses interface counters to find where.",
+			"ICMP echo requests from FROM, first small ones and then the largest that fit the path, and a\n" +
+			"DNS query. If the requests are lost, the trace uses interface counters to find where.",
 		Example: "  stellar trace web db\n" +
 			"  stellar trace -6 web db\n" +
 			"  stellar trace web 1.1.1.1 --probe",
@@ -64,7 +65,7 @@ var hopList = listing[api.TraceHop]{
 		{head: "STATE", cell: func(h api.TraceHop) string { return string(h.State) }},
 		{head: "DETAIL", cell: func(h api.TraceHop) string { return h.Detail }},
 		{head: "CODE", wide: true, cell: func(h api.TraceHop) string { return h.Code }},
-		{head: "MEND", wide: true, cell: func(h api.TraceHop) string { return h.Mend }},
+		{head: "FIX", wide: true, cell: func(h api.TraceHop) string { return h.Mend }},
 	},
 }
 

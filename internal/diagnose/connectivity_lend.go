@@ -5,12 +5,9 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -21,30 +18,25 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/linux/nlx"
-	"stellar.io/stellar/internal/linux/nsx"
-	"stellar.io/stellar/internal/service/attachments"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 )
 
 const (
 	// lentEach is how many endpoints a test wants of a node: two can speak to each other.
 	lentEach = 2
-	// maxLoans bounds the tests that a node takes part in at once.
-	maxLoans = 8
-	// takeBackTime is how long the end of a throw-away endpoint may take before it is
-	// left to the next sweep, takeBackRetry how long that is in coming.
+	// maxLoans bounds the tests and checks that a node takes part in at once. With `check --all-nodes`
+	// each other node has one.
+	maxLoans = 1024
+	// takeBackTime bounds the removal of a temporary endpoint. takeBackRetry is between two sweeps.
 	takeBackTime  = 20 * time.Second
 	takeBackRetry = 10 * time.Second
 )
 
-// loans are what this node has lent for tests. A throw-away endpoint has a network
-// namespace that only this process holds, so that nothing of it outlives the process
-// in the kernel; its address is given back by the next sweep then.
+// loans are what this node has lent for tests and checks.
 type loans struct {
-	mu    sync.Mutex // guards all
-	all   map[string]*loan
-	swept chan struct{} // closed when what an earlier process had lent is taken back
-	dirty chan struct{} // filled when something could not be taken back
+	mu  sync.Mutex // guards all
+	all map[string]*loan
 }
 
 type loan struct {
@@ -52,9 +44,7 @@ type loan struct {
 	gone   chan struct{} // closed when nothing is left of it
 }
 
-func newLoans() *loans {
-	return &loans{all: map[string]*loan{}, swept: make(chan struct{}), dirty: make(chan struct{}, 1)}
-}
+func newLoans() *loans { return &loans{all: map[string]*loan{}} }
 
 // begin enters a loan and returns its id and its end.
 func (l *loans) begin(cancel context.CancelFunc) (id string, end func(), err error) {
@@ -76,41 +66,19 @@ func (l *loans) begin(cancel context.CancelFunc) (id string, end func(), err err
 	}, nil
 }
 
-// lives reports whether a throw-away endpoint belongs to a loan of this process.
-func (l *loans) lives(containerID string) bool {
-	id, _, _ := strings.Cut(containerID, "-")
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.all[id] != nil
-}
-
-// SweepLoans takes back what was lent by an earlier process, then what could not be
-// taken back at once. It returns at ctx's end.
+// SweepLoans releases the leases that the temporary endpoints of earlier releases had, if their process
+// was killed. It returns when they are gone, or at ctx's end.
 func (b *Backend) SweepLoans(ctx context.Context, a *agent.Agent) error {
-	for first := true; ; {
-		left, err := a.CollectUnknown(ctx, attachments.ProbeNetwork, false, func(id, _ string) bool { return b.loans.lives(id) })
-		if ctx.Err() != nil {
-			return nil
-		}
+	for {
+		left, err := a.CollectUnknown(ctx, netsetup.ProbeNamespace, false, func(_, _ string) bool { return false })
 		if len(left) > 0 {
 			b.log.Info("removed the temporary endpoints of a connectivity test", "endpoints", left)
 		}
-		if err != nil {
-			b.log.Warn("cannot remove the temporary endpoints of a connectivity test yet", "err", err)
-		} else if first {
-			first = false
-			close(b.loans.swept)
-		}
-		var again <-chan time.Time
-		if err != nil {
-			again = time.After(takeBackRetry)
-		}
-		select {
-		case <-ctx.Done():
+		if err == nil || ctx.Err() != nil {
 			return nil
-		case <-again:
-		case <-b.loans.dirty:
 		}
+		b.log.Warn("cannot remove the temporary endpoints of a connectivity test yet", "err", err)
+		chans.Sleep(ctx, takeBackRetry)
 	}
 }
 
@@ -120,35 +88,81 @@ func (b *Backend) LendEndpoints(ctx context.Context, own bool, limit time.Durati
 	if err != nil {
 		return err
 	}
+	var containers []api.ConnectivityEndpoint
+	if !own {
+		containers = p.lendable(ctx)
+	}
+	var slots []probeSlot
+	for i := range lentEach - len(containers) {
+		slots = append(slots, probeSlot{ipam.DefaultNetwork, i})
+	}
+	return b.lend(ctx, p, containers, slots, limit, send)
+}
+
+// LendForCheck implements server.CheckLender.
+func (b *Backend) LendForCheck(ctx context.Context, network string, limit time.Duration, send func(api.ConnectivityLoan) error) error {
+	p, err := b.parts()
+	if err != nil {
+		return err
+	}
+	return b.lend(ctx, p, nil, p.checkSlots(network), limit, send)
+}
+
+// checkSlots are the default network's first slot and, if this node has a subnet there, another network's.
+func (p *parts) checkSlots(network string) []probeSlot {
+	slots := []probeSlot{{network: ipam.DefaultNetwork}}
+	if slices.ContainsFunc(p.Networks.Subnets()[1:], func(s ipam.Subnet) bool { return s.Network == network }) {
+		slots = append(slots, probeSlot{network: network})
+	}
+	return slots
+}
+
+// lend sends a loan of containers and temporary endpoints, and keeps those until it ends.
+func (b *Backend) lend(ctx context.Context, p *parts, containers []api.ConnectivityEndpoint, slots []probeSlot, limit time.Duration, send func(api.ConnectivityLoan) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	select {
-	case <-b.loans.swept:
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 	id, end, err := b.loans.begin(cancel)
 	if err != nil {
 		return err
 	}
 	defer end()
-	out := api.ConnectivityLoan{ID: id, Node: b.connectivityNode(p), Gateway: defaultGateway()}
-	if !own {
-		out.Node.Endpoints = p.lendable(ctx)
-	}
-	made, err := b.makeEndpoints(ctx, p, id, lentEach-len(out.Node.Endpoints))
-	defer func() { b.takeBack(context.WithoutCancel(ctx), p, made) }()
-	for _, m := range made {
-		out.Node.Endpoints = append(out.Node.Endpoints, m.endpoint)
+	out := api.ConnectivityLoan{ID: id, Node: b.connectivityNode(p), Gateway: defaultGateway(), DNS: p.dnsServer()}
+	out.Node.Endpoints = containers
+	made, err := b.temporaryEndpoints(ctx, p, slots)
+	defer b.probes.release(made)
+	for _, e := range made {
+		out.Node.Endpoints = append(out.Node.Endpoints, e.ConnectivityEndpoint)
 	}
 	if err != nil {
-		out.Node.Error = fmt.Sprintf("cannot create a temporary endpoint: %v", err)
+		out.Node.Error = err.Error()
 	}
 	if err := send(out); err != nil {
 		return err
 	}
 	<-ctx.Done()
 	return nil
+}
+
+// temporaryEndpoints returns the endpoints of the slots that work, and the first error of the others.
+// The caller releases them.
+func (b *Backend) temporaryEndpoints(ctx context.Context, p *parts, slots []probeSlot) (made []*probeEndpoint, first error) {
+	for _, slot := range slots {
+		e, err := b.probes.acquire(ctx, p, slot)
+		if err != nil {
+			first = cmp.Or(first, fmt.Errorf("cannot create a temporary endpoint in network %s: %w", slot.network, err))
+			continue
+		}
+		made = append(made, e)
+	}
+	return made, first
+}
+
+// dnsServer returns the address of this node's DNS server; zero: it is switched off.
+func (p *parts) dnsServer() netip.Addr {
+	if !p.DNS {
+		return netip.Addr{}
+	}
+	return p.Gateway()
 }
 
 // GiveBackEndpoints implements server.Connectivity.
@@ -191,7 +205,7 @@ func (p *parts) lendable(ctx context.Context) []api.ConnectivityEndpoint {
 			break
 		}
 		up := e.State == agent.StateAttached || e.State == agent.StateProvisional
-		if !up || !e.DefaultRoute || e.Key.Namespace == attachments.ProbeNetwork || !p.Subnet.Prefix.Contains(e.Address) {
+		if !up || !e.DefaultRoute || e.Key.Namespace == netsetup.ProbeNamespace || !p.Subnet.Prefix.Contains(e.Address) {
 			continue
 		}
 		x := api.ConnectivityEndpoint{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname, Address: e.Address, MTU: cmp.Or(e.MTU, p.Net.MTU())}
@@ -203,57 +217,6 @@ func (p *parts) lendable(ctx context.Context) []api.ConnectivityEndpoint {
 		out = append(out, x)
 	}
 	return out
-}
-
-// throwAway is an endpoint that was made for a test.
-type throwAway struct {
-	file     *os.File // its namespace
-	request  agent.Request
-	endpoint api.ConnectivityEndpoint
-}
-
-// makeEndpoints makes throw-away endpoints. With an error it returns those that there
-// are; they are the caller's to take back.
-func (b *Backend) makeEndpoints(ctx context.Context, p *parts, loan string, count int) (made []throwAway, err error) {
-	for i := range count {
-		f, err := nsx.New()
-		if err != nil {
-			return made, err
-		}
-		t := throwAway{file: f, request: agent.Request{
-			Network: attachments.ProbeNetwork, ContainerID: fmt.Sprintf("%s-%d", loan, i+1), Ifname: "eth0", NetNS: fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.Fd()),
-		}}
-		e, err := p.Agent.Add(ctx, t.request)
-		if err != nil {
-			f.Close()
-			return made, err
-		}
-		t.endpoint = api.ConnectivityEndpoint{
-			Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname, Address: e.Address, MTU: cmp.Or(e.MTU, p.Net.MTU()), Own: true,
-		}
-		made = append(made, t)
-	}
-	return made, nil
-}
-
-// takeBack removes throw-away endpoints and gives their addresses back. What cannot
-// be taken back now is left to the sweep.
-func (b *Backend) takeBack(ctx context.Context, p *parts, made []throwAway) {
-	ctx, cancel := context.WithTimeout(ctx, takeBackTime)
-	defer cancel()
-	var tasks sync.WaitGroup
-	errs := make([]error, len(made))
-	for i, t := range made {
-		tasks.Go(func() {
-			_, errs[i] = p.Agent.Del(ctx, t.request)
-			t.file.Close()
-		})
-	}
-	tasks.Wait()
-	if err := errors.Join(errs...); err != nil {
-		b.log.Warn("cannot remove the temporary endpoints of a connectivity test yet", "err", err)
-		chans.Notify(b.loans.dirty)
-	}
 }
 
 // defaultGateway returns the next hop of the host's default route with the best

@@ -133,6 +133,21 @@ func (p *planned) within(n *api.ConnectivityLoan, t api.ConnectivityTest) {
 	p.add(api.TestContainerToHost, first, host(n))
 	p.add(api.TestPathMTU, first, second)
 	p.wayOut(n, first, t)
+	p.dns(n, first)
+}
+
+// dns adds the query to a node's DNS server, if it has one.
+func (p *planned) dns(n *api.ConnectivityLoan, from end) {
+	if !n.DNS.IsValid() {
+		return
+	}
+	r := api.ConnectivityResult{From: n.Node.Node, To: n.Node.Node, Test: api.TestDNS, Source: from.String(), Target: n.DNS.String()}
+	if r.Reason = from.why(true); r.Reason != "" {
+		r.State = api.TestSkip
+	} else {
+		p.probe(r.From, api.ConnectivityProbe{From: from.at.Ref(), Target: n.DNS, DNS: true}, len(p.results))
+	}
+	p.results = append(p.results, r)
 }
 
 func (p *planned) between(a, b *api.ConnectivityLoan) {

@@ -8,12 +8,13 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/linux/ping"
+	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/netsetup"
 )
 
 const (
 	// probesAtOnce bounds the sockets of one test on a node.
-	probesAtOnce = 16
+	probesAtOnce = 64
 	// Of each probe.
 	probeCount    = 3
 	probeInterval = 50 * time.Millisecond
@@ -35,7 +36,7 @@ func (b *Backend) ProbePaths(ctx context.Context, probes []api.ConnectivityProbe
 	defer t.close()
 	for _, probe := range probes {
 		if _, ok := t.opened[probe.From]; !ok && probe.From != (api.EndpointRef{}) {
-			ns, err := p.namespace(ctx, probe.From)
+			ns, err := b.probes.namespace(ctx, p, probe.From)
 			t.opened[probe.From] = opened{ns, err}
 		}
 	}
@@ -91,6 +92,9 @@ func (t *trial) close() {
 
 // probe tries one path.
 func (t *trial) probe(ctx context.Context, probe api.ConnectivityProbe) api.ConnectivityProbed {
+	if probe.DNS {
+		return t.query(ctx, probe)
+	}
 	out := api.ConnectivityProbed{ID: probe.ID}
 	s, err := t.socket(probe)
 	if err != nil {
@@ -122,6 +126,27 @@ func (t *trial) probe(ctx context.Context, probe api.ConnectivityProbe) api.Conn
 		out.RTT, out.Problem = api.Millis(sum/time.Duration(out.Received)), ""
 	}
 	return out
+}
+
+// query tries the path to a DNS server.
+func (t *trial) query(ctx context.Context, probe api.ConnectivityProbe) api.ConnectivityProbed {
+	var rtt time.Duration
+	ask := func() (err error) {
+		rtt, err = dns.ProbeServer(ctx, probe.Target)
+		return err
+	}
+	o, inContainer := t.opened[probe.From]
+	err := o.err
+	switch {
+	case !inContainer:
+		err = ask()
+	case err == nil:
+		err = o.ns.Do(ask)
+	}
+	if err != nil {
+		return api.ConnectivityProbed{ID: probe.ID, Sent: 1, Problem: err.Error()}
+	}
+	return api.ConnectivityProbed{ID: probe.ID, Sent: 1, Received: 1, RTT: api.Millis(rtt)}
 }
 
 func (t *trial) socket(probe api.ConnectivityProbe) (*ping.Socket, error) {

@@ -259,13 +259,10 @@ func TestLoans(t *testing.T) {
 	if _, _, err := l.begin(func() {}); api.CodeOf(err) != api.CodeConflict || membership.HintOf(err) == "" {
 		t.Errorf("one too many: %v", err)
 	}
-	if !l.lives(last+"-1") || l.lives("other-1") || l.lives(last[:4]+"-1") {
-		t.Error("what lives is not told from what does not")
-	}
 	for _, end := range ends {
 		end()
 	}
-	if l.lives(last + "-1") {
+	if len(l.all) > 0 {
 		t.Error("a loan outlives its end")
 	}
 	n := &Backend{loans: l}

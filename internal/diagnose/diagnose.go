@@ -20,6 +20,8 @@ import (
 type Node interface {
 	// Status is what the node says of itself, in every state.
 	Status(ctx context.Context) (api.StatusReport, error)
+	// HasCluster reports whether the data directory has a cluster.
+	HasCluster() bool
 	// EndpointsElsewhere returns the endpoints of the nodes that answer.
 	EndpointsElsewhere(ctx context.Context) ([]api.Endpoint, []api.SilentNode, error)
 }
@@ -37,18 +39,20 @@ type Backend struct {
 
 	checking sync.Mutex // one check of the host at a time: it runs programs
 	loans    *loans
+	probes   *probePool
 }
 
 var (
 	_ server.HostChecker  = (*Backend)(nil)
 	_ server.Tracer       = (*Backend)(nil)
 	_ server.Connectivity = (*Backend)(nil)
+	_ server.CheckLender  = (*Backend)(nil)
 )
 
 // New returns the backend of a node. parts says what is missing before there are any.
-// SweepLoans is to run while the node is up.
+// Call SweepLoans when the node is up.
 func New(cfg config.Config, id membership.Identity, log *slog.Logger, node Node, ready service.Ready) *Backend {
-	return &Backend{cfg: cfg, id: id, log: log, node: node, ready: ready, loans: newLoans()}
+	return &Backend{cfg: cfg, id: id, log: log, node: node, ready: ready, loans: newLoans(), probes: &probePool{log: log, open: map[probeSlot]*probeEndpoint{}}}
 }
 
 func (b *Backend) parts() (*parts, error) {

@@ -14,6 +14,7 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/membership"
@@ -24,14 +25,16 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// checkTimeout is how long another node may take to check itself.
-const checkTimeout = 20 * time.Second
+const (
+	// checkTimeout is how long another node may take to check itself.
+	checkTimeout = 25 * time.Second
+	// settleTime is how long a check waits for a change in progress: WireGuard repeats a handshake after 5 s.
+	settleTime, settleInterval = 6 * time.Second, 500 * time.Millisecond
+)
 
 // CheckHost implements server.HostChecker.
 func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport, error) {
-	b.checking.Lock()
-	own, err := b.checkOwnHost(ctx)
-	b.checking.Unlock()
+	own, err := b.checkSettled(ctx)
 	if err != nil {
 		return own, err
 	}
@@ -54,29 +57,51 @@ func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport
 		}
 	}
 	slices.SortFunc(own.Nodes, func(x, y api.CheckedNode) int { return strings.Compare(x.Node, y.Node) })
+	own.Items = check.ExplainAcross(own.Items)
 	return own, nil
 }
 
-// checkOwnHost collects the facts of this host and judges them.
+// checkSettled checks this host, again and again while the findings may be those of a change in
+// progress, until settleTime has passed.
+func (b *Backend) checkSettled(ctx context.Context) (api.CheckReport, error) {
+	for deadline := time.Now().Add(settleTime); ; {
+		_, notYet := b.parts()
+		r, err := b.checkOwnHost(ctx)
+		starting := notYet != nil && b.node.HasCluster()
+		if err != nil || !starting && !check.MaySettle(r.Items) || time.Now().After(deadline) || !chans.Sleep(ctx, settleInterval) {
+			return r, err
+		}
+	}
+}
+
+// checkOwnHost collects the facts of this host, sends the probes, and judges both.
 func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
+	b.checking.Lock()
+	defer b.checking.Unlock()
+	p, notYet := b.parts()
 	status, err := b.node.Status(ctx)
 	if err != nil {
 		return api.CheckReport{}, err
 	}
 	g := given(b.cfg)
-	g.Node, g.Status = b.id.Name, status.Checks
+	g.Node = b.id.Name
 	askContainerd(ctx, &g)
-	if p, err := b.parts(); err == nil {
-		b.known(ctx, p, &g)
-	} else {
-		g.Status = nil // it waits for something, and says so itself
+	if notYet != nil {
+		g.Doubts = append(g.Doubts, api.NoteProbes+": "+notYet.Error())
+		f, err := collect(ctx, b.cfg, g)
+		return report(f), err
 	}
+	g.Status = status.Checks
+	b.known(ctx, p, &g)
+	probes := b.openProbes(ctx, p)
+	defer probes.close()
+	g.Temporary = probes.sources()
+	results, peers := make(chan []check.Probe, 1), slices.Clone(g.Peers) // Collect writes to its own
+	go func() { results <- probes.run(ctx, peers) }()
 	f, err := collect(ctx, b.cfg, g)
-	if err != nil {
-		return api.CheckReport{}, err
-	}
-	f.NameConflicts = b.nameConflicts()
-	return report(f), nil
+	f.Probes, f.NameConflicts = <-results, b.nameConflicts()
+	f.Doubts = append(f.Doubts, probes.notes...)
+	return report(f), err
 }
 
 // given is what a configuration and its data directory say.
@@ -121,12 +146,13 @@ func askContainerd(ctx context.Context, g *check.Given) {
 func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	g.Member, g.Wants, g.Gateway = true, p.Routes.Wants(), p.Subnet.Gateway()
 	g.Routed, g.MACs = p.Subnet.Mode == ipam.ModeRouted, map[netip.Addr]string{}
-	if b.cfg.DNS.Enabled {
-		g.DNS = p.Gateway()
-	}
+	g.DNS = p.dnsServer()
 	endpoints := p.Agent.Endpoints()
 	for _, e := range endpoints {
 		g.MACs[e.Address] = e.MAC
+		if e.State == agent.StateRejected || e.State == agent.StateRetrying {
+			g.Unattached = append(g.Unattached, check.Unattached{Who: e.Key.String(), Name: e.Name, Reason: e.Reason, Retrying: e.State == agent.StateRetrying})
+		}
 		for _, r := range publish.Ranges(e.Ports) {
 			if !r.ServesIPv4() {
 				continue
@@ -139,6 +165,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	}
 	g.Docker = dockerFacts(ctx, b.cfg.Containerd, p.Networks.Subnets(), endpoints)
 	g.Sidecars = sidecarFacts(p.Agent.DetachedSidecars())
+	g.Listen, g.Server = p.ListenAddress(), !p.Store.Follows()
 	g.Address, g.Voter = p.Address(), slices.Contains(p.Voters(), b.id.Name)
 	p.View(func(s *ipam.State) {
 		m, _ := s.Node(b.id.ID)
@@ -159,7 +186,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	var probed monitor.Snapshot
 	g.Peers, probed = b.askPeers(ctx, p, g.Wants)
 	g.Tunnels = p.Ways.Findings(g.Wants.Peers, probed)
-	g.IPv6 = b.knownIPv6(ctx, p, g.Peers)
+	g.IPv6 = b.knownIPv6(p)
 	var silent []string
 	for _, q := range g.Peers {
 		if q.Silent != "" {

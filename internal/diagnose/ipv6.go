@@ -7,12 +7,10 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"time"
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/diagnose/check"
@@ -22,13 +20,8 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-const (
-	// minIPv6MTU is the least MTU that IPv6 allows (RFC 8200).
-	minIPv6MTU = 1280
-	// ipv6Patience is how long check waits for a node that has just switched IPv6 on: WireGuard
-	// repeats a handshake after 5 s. ipv6Interval is how often it looks.
-	ipv6Patience, ipv6Interval = 6 * time.Second, 100 * time.Millisecond
-)
+// minIPv6MTU is the least MTU that IPv6 allows (RFC 8200).
+const minIPv6MTU = 1280
 
 var errIPv6Off = api.Errorf(api.CodeConflict, "IPv6 is off in this cluster").WithHint("turn it on with `stellar cluster set ipv6=on`")
 
@@ -128,24 +121,13 @@ func (b *Backend) ipv6Peers(p *parts, prefix ula.Prefix) (out []check.IPv6Peer) 
 	return out
 }
 
-// knownIPv6 returns what the agent knows of IPv6. It waits for a switch that is in progress, but not
-// for the handshakes of silent peers.
-func (b *Backend) knownIPv6(ctx context.Context, p *parts, peers []check.Peer) check.IPv6 {
-	awaited := func(q check.IPv6Peer) bool {
-		return q.ClosedPort != 0 && slices.ContainsFunc(peers, func(o check.Peer) bool { return o.Name == q.Name && o.Silent == "" })
+// knownIPv6 returns what the agent knows of IPv6.
+func (b *Backend) knownIPv6(p *parts) check.IPv6 {
+	v := check.IPv6{Prefix: p.prefix()}
+	if !v.Prefix.IsValid() {
+		return v
 	}
-	var v check.IPv6
-	for deadline := time.Now().Add(ipv6Patience); ; {
-		if v = (check.IPv6{Prefix: p.prefix()}); !v.Prefix.IsValid() {
-			return v
-		}
-		status := p.Net.IPv6()
-		v.Host, v.Peers = hostProblem(status, v.Prefix), b.ipv6Peers(p, v.Prefix)
-		switching := status.Reason == "" && (v.Host.Code != "" || slices.ContainsFunc(v.Peers, awaited))
-		if !switching || time.Now().After(deadline) || !chans.Sleep(ctx, ipv6Interval) {
-			break
-		}
-	}
+	v.Host, v.Peers = hostProblem(p.Net.IPv6(), v.Prefix), b.ipv6Peers(p, v.Prefix)
 	for _, e := range p.Agent.Endpoints() {
 		if !isUp(e) || e.State == agent.StateShared {
 			continue

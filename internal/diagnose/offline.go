@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore"
 	"stellar.io/stellar/routes"
 )
@@ -28,6 +30,7 @@ import (
 func CheckOffline(ctx context.Context, cfg config.Config, why error) (api.CheckReport, error) {
 	g := given(cfg)
 	g.Node, g.AgentDown = cfg.NodeName, why.Error()
+	g.Doubts = append(g.Doubts, api.NoteProbes+": they need the agent")
 	askContainerd(ctx, &g)
 	self, err := membership.Look(cfg)
 	if err != nil {
@@ -74,6 +77,9 @@ func remembered(ctx context.Context, cfg config.Config, self *membership.Self, g
 		g.Wants = routes.Wants{Network: h.Network.Prefix, Subnet: h.Subnet.Prefix, Node: g.Node, Address: g.Address.Addr()}
 		if !g.Routed {
 			g.Wants.Device = cfg.Bridge
+		}
+		if cfg.DNS.Enabled {
+			g.DNS = cmp.Or(g.Gateway, netsetup.RoutedGateway)
 		}
 	}
 	if err := self.Fenced(); err != nil {

@@ -10,9 +10,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vishvananda/netns"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -260,8 +264,15 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 			return api.TraceSide{}, err
 		}
 	}
+	counters := trace.Counters(f, place) // before the query changes them
+	if f.Queried = s.Probe && f.AsksDNS() && place.NS >= 0; f.Queried {
+		f.Query = nsx.Do(netns.NsHandle(place.NS), func() error {
+			_, err := dns.ProbeServer(ctx, f.DNS)
+			return err
+		})
+	}
 	side := trace.Side(f)
-	side.Counters, side.Probe = trace.Counters(f, place), probe
+	side.Counters, side.Probe = counters, probe
 	return *side, nil
 }
 
@@ -269,7 +280,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 	f := &trace.Facts{
 		Node: b.id.Name, Local: s.Local, Remote: s.Remote, Answering: s.Answering, NextHop: s.NextHop,
-		Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Gateway: p.Gateway(), Masquerade: b.cfg.Masquerade, BridgeName: b.cfg.Bridge,
+		Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Gateway: p.Gateway(), DNS: p.dnsServer(), Masquerade: b.cfg.Masquerade, BridgeName: b.cfg.Bridge,
 		SameNode: s.Remote.Kind != api.TraceOutside && s.Remote.Node == b.id.Name,
 	}
 	b.attached(p, f)

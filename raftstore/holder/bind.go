@@ -38,6 +38,9 @@ const maxPicks = 16
 // ErrNotAdopted, ErrFenced, raftstore.ErrStopped, ErrClosed, journal.ErrFailed.
 func (h *Holder) Bind(ctx context.Context, r BindRequest) (Lease, error) {
 	got, err := h.bindFor(ctx, r)
+	if err == nil {
+		err = h.recall(ctx, got.Addr)
+	}
 	if errors.Is(err, ipam.ErrOwnerHasAddress) {
 		h.cfg.Store.View(func(s *ipam.State) {
 			if l, ok := s.LeaseByOwner(r.Owner); ok && l.Node != h.cfg.Node {

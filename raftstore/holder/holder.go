@@ -47,9 +47,10 @@ type Holder struct {
 	reserving  map[netip.Addr]int      // addresses that a Reserve of unknown outcome is about
 	kept       map[netip.Addr]bool     // reserved in the picker
 	blocked    map[netip.Addr]bool     // an interface in the kernel has it without a right to it
-	looked     time.Duration           // what the last round took to look at all leases
-	recheck    bool                    // look at the reservations at the next round
-	ops        sync.WaitGroup          // Bind and Release at work; Add only under mu
+	borrowed   map[netip.Addr]*borrowing
+	looked     time.Duration  // what the last round took to look at all leases
+	recheck    bool           // look at the reservations at the next round
+	ops        sync.WaitGroup // Bind and Release at work; Add only under mu
 }
 
 // Open opens the journal, or makes it. Call Adopt next, then Run; or Close.
@@ -97,7 +98,7 @@ func newHolder(cfg Config, j *journal.Journal, seq *sequence) *Holder {
 		picker: ipam.NewPicker(cfg.Subnet.Prefix, cfg.CoolDown),
 		leases: make(map[netip.Addr]*lease), owners: make(map[ipam.Owner]*lease), known: make(map[ipam.Owner][]*lease),
 		reserved: make(map[netip.Addr]string), reserving: make(map[netip.Addr]int),
-		kept: make(map[netip.Addr]bool), blocked: make(map[netip.Addr]bool),
+		kept: make(map[netip.Addr]bool), blocked: make(map[netip.Addr]bool), borrowed: make(map[netip.Addr]*borrowing),
 	}
 }
 

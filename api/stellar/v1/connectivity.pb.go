@@ -7,13 +7,14 @@
 package stellarv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -685,7 +686,10 @@ type ConnectivityEndpoint struct {
 	Address   string                 `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
 	Mtu       uint32                 `protobuf:"varint,5,opt,name=mtu,proto3" json:"mtu,omitempty"`
 	// Made for the test, and gone after it.
-	Own           bool `protobuf:"varint,6,opt,name=own,proto3" json:"own,omitempty"`
+	Own bool `protobuf:"varint,6,opt,name=own,proto3" json:"own,omitempty"`
+	// Of an endpoint that was made for the test.
+	Network       string `protobuf:"bytes,7,opt,name=network,proto3" json:"network,omitempty"`
+	Ipv6Address   string `protobuf:"bytes,8,opt,name=ipv6_address,json=ipv6Address,proto3" json:"ipv6_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -762,12 +766,26 @@ func (x *ConnectivityEndpoint) GetOwn() bool {
 	return false
 }
 
+func (x *ConnectivityEndpoint) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *ConnectivityEndpoint) GetIpv6Address() string {
+	if x != nil {
+		return x.Ipv6Address
+	}
+	return ""
+}
+
 type ConnectivityResult struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Names of nodes.
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	To   string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// containers, host-to-container, container-to-host, path-mtu or way-out.
+	// containers, host-to-container, container-to-host, path-mtu, way-out or dns.
 	Test string `protobuf:"bytes,3,opt,name=test,proto3" json:"test,omitempty"`
 	// OK, FAIL or SKIP.
 	State    string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
@@ -895,7 +913,10 @@ type ConnectivityLendRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Own   bool                   `protobuf:"varint,1,opt,name=own,proto3" json:"own,omitempty"`
 	// After this, what was made is taken back in any case.
-	Limit         *durationpb.Duration `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit *durationpb.Duration `protobuf:"bytes,2,opt,name=limit,proto3" json:"limit,omitempty"`
+	// For a check: one temporary endpoint in the default network, and one in this network if
+	// the node has a subnet there. Nodes that are no servers may ask only for that.
+	Network       string `protobuf:"bytes,3,opt,name=network,proto3" json:"network,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -944,13 +965,22 @@ func (x *ConnectivityLendRequest) GetLimit() *durationpb.Duration {
 	return nil
 }
 
+func (x *ConnectivityLendRequest) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
 type ConnectivityLendResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Names the loan for GiveBack.
 	Loan string            `protobuf:"bytes,1,opt,name=loan,proto3" json:"loan,omitempty"`
 	Node *ConnectivityNode `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	// The host's default gateway; empty: it has none.
-	Gateway       string `protobuf:"bytes,3,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	Gateway string `protobuf:"bytes,3,opt,name=gateway,proto3" json:"gateway,omitempty"`
+	// The node's DNS server; empty: it has none.
+	Dns           string `protobuf:"bytes,4,opt,name=dns,proto3" json:"dns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1002,6 +1032,13 @@ func (x *ConnectivityLendResponse) GetNode() *ConnectivityNode {
 func (x *ConnectivityLendResponse) GetGateway() string {
 	if x != nil {
 		return x.Gateway
+	}
+	return ""
+}
+
+func (x *ConnectivityLendResponse) GetDns() string {
+	if x != nil {
+		return x.Dns
 	}
 	return ""
 }
@@ -1138,7 +1175,9 @@ type ConnectivityProbe struct {
 	From   *EndpointRef `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
 	Target string       `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
 	// Above 0: packets of this size must pass in one piece.
-	Mtu           uint32 `protobuf:"varint,4,opt,name=mtu,proto3" json:"mtu,omitempty"`
+	Mtu uint32 `protobuf:"varint,4,opt,name=mtu,proto3" json:"mtu,omitempty"`
+	// Send DNS queries instead of echo requests.
+	Dns           bool `protobuf:"varint,5,opt,name=dns,proto3" json:"dns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1199,6 +1238,13 @@ func (x *ConnectivityProbe) GetMtu() uint32 {
 		return x.Mtu
 	}
 	return 0
+}
+
+func (x *ConnectivityProbe) GetDns() bool {
+	if x != nil {
+		return x.Dns
+	}
+	return false
 }
 
 type ConnectivityProbeResponse struct {
@@ -1340,14 +1386,16 @@ const file_stellar_v1_connectivity_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12>\n" +
 	"\tendpoints\x18\x03 \x03(\v2 .stellar.v1.ConnectivityEndpointR\tendpoints\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\xa8\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\xe5\x01\n" +
 	"\x14ConnectivityEndpoint\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1c\n" +
 	"\tcontainer\x18\x02 \x01(\tR\tcontainer\x12\x16\n" +
 	"\x06ifname\x18\x03 \x01(\tR\x06ifname\x12\x18\n" +
 	"\aaddress\x18\x04 \x01(\tR\aaddress\x12\x10\n" +
 	"\x03mtu\x18\x05 \x01(\rR\x03mtu\x12\x10\n" +
-	"\x03own\x18\x06 \x01(\bR\x03own\"\x99\x02\n" +
+	"\x03own\x18\x06 \x01(\bR\x03own\x12\x18\n" +
+	"\anetwork\x18\a \x01(\tR\anetwork\x12!\n" +
+	"\fipv6_address\x18\b \x01(\tR\vipv6Address\"\x99\x02\n" +
 	"\x12ConnectivityResult\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
@@ -1360,24 +1408,27 @@ const file_stellar_v1_connectivity_proto_rawDesc = "" +
 	"\x03rtt\x18\t \x01(\v2\x19.google.protobuf.DurationR\x03rtt\x12\x10\n" +
 	"\x03mtu\x18\n" +
 	" \x01(\rR\x03mtu\x12\x16\n" +
-	"\x06reason\x18\v \x01(\tR\x06reason\"\\\n" +
+	"\x06reason\x18\v \x01(\tR\x06reason\"v\n" +
 	"\x17ConnectivityLendRequest\x12\x10\n" +
 	"\x03own\x18\x01 \x01(\bR\x03own\x12/\n" +
-	"\x05limit\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05limit\"z\n" +
+	"\x05limit\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x05limit\x12\x18\n" +
+	"\anetwork\x18\x03 \x01(\tR\anetwork\"\x8c\x01\n" +
 	"\x18ConnectivityLendResponse\x12\x12\n" +
 	"\x04loan\x18\x01 \x01(\tR\x04loan\x120\n" +
 	"\x04node\x18\x02 \x01(\v2\x1c.stellar.v1.ConnectivityNodeR\x04node\x12\x18\n" +
-	"\agateway\x18\x03 \x01(\tR\agateway\"1\n" +
+	"\agateway\x18\x03 \x01(\tR\agateway\x12\x10\n" +
+	"\x03dns\x18\x04 \x01(\tR\x03dns\"1\n" +
 	"\x1bConnectivityGiveBackRequest\x12\x12\n" +
 	"\x04loan\x18\x01 \x01(\tR\x04loan\"\x1e\n" +
 	"\x1cConnectivityGiveBackResponse\"Q\n" +
 	"\x18ConnectivityProbeRequest\x125\n" +
-	"\x06probes\x18\x01 \x03(\v2\x1d.stellar.v1.ConnectivityProbeR\x06probes\"z\n" +
+	"\x06probes\x18\x01 \x03(\v2\x1d.stellar.v1.ConnectivityProbeR\x06probes\"\x8c\x01\n" +
 	"\x11ConnectivityProbe\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12+\n" +
 	"\x04from\x18\x02 \x01(\v2\x17.stellar.v1.EndpointRefR\x04from\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\tR\x06target\x12\x10\n" +
-	"\x03mtu\x18\x04 \x01(\rR\x03mtu\"\xb4\x01\n" +
+	"\x03mtu\x18\x04 \x01(\rR\x03mtu\x12\x10\n" +
+	"\x03dns\x18\x05 \x01(\bR\x03dns\"\xb4\x01\n" +
 	"\x19ConnectivityProbeResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04sent\x18\x02 \x01(\rR\x04sent\x12\x1a\n" +

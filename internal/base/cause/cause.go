@@ -1,5 +1,5 @@
 // Package cause lists what keeps packets from containers: the codes by which `stellar
-// check` and `stellar trace` name it. docs/troubleshooting.md says what each means.
+// check` and `stellar trace` name it, and the fixes that both print. docs/troubleshooting.md says what each means.
 package cause
 
 import (
@@ -75,6 +75,7 @@ const (
 	ContainerFilter    = "container-filter"
 	Endpoint           = "endpoint"
 	DNSUpstream        = "dns-upstream"
+	DNSUnreachable     = "dns-unreachable"
 	PacketsLost        = "packets-lost"
 	WireGuard          = "wireguard"
 	UDPFiltered        = "udp-filtered"
@@ -109,9 +110,9 @@ var Order = []string{
 	Kernel, UplinkDown, NodeAddress, AddressDuplicate, BridgeMissing, BridgeDown, GatewayMissing, Forwarding, HostLinkDown, HostLinkBridge, ContainerLinkDown, ContainerAddress, ContainerMAC, ContainerRoute, ContainerNeighbour, HostRoute,
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
 	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, Sidecar, ContainerResolver, ContainerDNS, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
-	"store", "raft", "membership", "certificate", DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
+	"store", "raft", "membership", "certificate", "dns", DNSUnreachable, PacketsLost, DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 	IPv6Host, IPv6Peer, IPv6Container, IPv4Only, HostNames, NameShadowed, NameShared, DockerIgnored,
-	DockerUnreadable, DockerHealth, ComposeOverride, NetworkOverlap,
+	DockerUnreadable, DockerHealth, ComposeOverride, NetworkOverlap, Ptrace, Endpoint,
 }
 
 // Place is that of a code in Order; one that is missing comes last.

@@ -1,6 +1,6 @@
 // Package check finds what keeps packets from containers on one host: facts are
 // collected in one place (Collect), and judged by functions that see nothing else
-// (Judge). It changes nothing.
+// (Judge). It changes nothing. The caller sends the probes, and adds their results to the facts.
 //
 // Two rules make its word worth something. It names causes and not their
 // consequences: a link that is down explains the routes that are missing. And it
@@ -31,6 +31,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.resolvConfs()
 	j.docker()
 	j.sidecars()
+	j.unattached()
 	j.forwarding()
 	j.routes()
 	j.overlaps()
@@ -50,6 +51,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.machine()
 	j.daemons()
 	j.agent()
+	j.probes()
 	found := explain(f.Node, j.found)
 	for i := range found {
 		found[i].Node = f.Node
@@ -89,6 +91,10 @@ func explain(host string, found []api.CheckFinding) []api.CheckFinding {
 		})
 	}
 	return slices.DeleteFunc(slices.Clone(found), func(f api.CheckFinding) bool {
+		sameFix := func(o api.CheckFinding) bool { return o.Code == f.Code && o.Mend == f.Mend }
+		if f.Code == cause.RouteRule && found[slices.IndexFunc(found, sameFix)] != f { // one rule, many routes
+			return true
+		}
 		switch f.Code {
 		case cause.NoLeader: // and to recover would do harm
 			return has(cause.UplinkDown, "") || has(cause.PortFiltered, "") || has(cause.NodeAddress, "")

@@ -24,7 +24,6 @@ type Given struct {
 	// containers. Collect adds the rest.
 	Facts
 	Wants      routes.Wants // zero Network: the node belongs to no cluster yet
-	DNS        netip.Addr   // of Stellar's DNS server; zero: switched off
 	Containers []Inside     // to look into, without Defaults
 	// Needs are the ports that the agent would listen on; nil while it runs.
 	Needs []Port
@@ -57,6 +56,7 @@ func Collect(ctx context.Context, g Given) (Facts, error) {
 	}
 	c.uplinks()
 	c.ways()
+	c.doubt("routes to the outside", c.exits())
 	c.doubt("routes to containers", c.homeward())
 	c.sysctls()
 	c.doubt("filters", c.filters(ctx))
@@ -185,8 +185,8 @@ func (c *collector) ways() {
 	if !c.f.Subnet.IsValid() {
 		return
 	}
-	from := c.f.guests()[0]
-	door, ok := c.f.Link(c.f.door(from))
+	from := c.f.senders()[0]
+	door, ok := c.f.Link(from.door)
 	if !ok {
 		return
 	}
@@ -203,19 +203,47 @@ func (c *collector) ways() {
 	}
 }
 
-// homeward asks how this host sends to its containers, where each has a route.
+// exits asks the kernel about packets of containers to the outside.
+func (c *collector) exits() error {
+	if !c.f.Subnet.IsValid() || !c.f.Masquerade {
+		return nil
+	}
+	for _, from := range c.f.senders() {
+		door, ok := c.f.Link(from.door)
+		if !ok || from.internal {
+			continue
+		}
+		answer, err := c.conn.LookupRoute(nlx.Query{Dst: remoteClient, Src: from.addr, In: door.Index})
+		if err != nil {
+			return err
+		}
+		c.f.Exits = append(c.f.Exits, Exit{from, answer})
+	}
+	return nil
+}
+
+// homeward asks how this host sends to its containers.
 func (c *collector) homeward() error {
 	routed := c.f.Beside
 	if c.f.Routed {
 		routed = c.f.Endpoints
 	}
-	c.f.Homeward = map[netip.Addr]nlx.Lookup{}
+	var addrs []netip.Addr
 	for _, e := range routed {
-		answer, err := c.conn.LookupRoute(nlx.Query{Dst: e.Addr})
+		addrs = append(addrs, e.Addr)
+	}
+	if c.f.Subnet.IsValid() {
+		for _, s := range c.f.senders() {
+			addrs = append(addrs, s.addr)
+		}
+	}
+	c.f.Homeward = map[netip.Addr]nlx.Lookup{}
+	for _, a := range addrs {
+		answer, err := c.conn.LookupRoute(nlx.Query{Dst: a})
 		if err != nil {
 			return err
 		}
-		c.f.Homeward[e.Addr] = answer
+		c.f.Homeward[a] = answer
 	}
 	return nil
 }

@@ -38,6 +38,9 @@ type Facts struct {
 	Gateway    netip.Addr
 	Address    netip.AddrPort // of this host, at which other nodes' connections arrive; zero: not known
 	Advertised netip.AddrPort // that they dial; zero: not known
+	Listen     netip.AddrPort // of the agent; zero: not known
+	DNS        netip.Addr     // of Stellar's DNS server; zero: switched off
+	Server     bool           // this node is a member of Raft
 	Voter      bool           // this node is one
 	Peers      []Peer
 
@@ -51,6 +54,7 @@ type Facts struct {
 	ResolvConfs []ResolvConf          // containers that should have Stellar's and do not
 	Docker      Docker
 	Sidecars    []Sidecar
+	Unattached  []Unattached
 	Published   []Published     // ports of the host that lead to containers
 	Shadowed    []Shadowed      // programs that listen there
 	Forwarding  map[string]bool // of the bridge, or the hosts' ends, and the uplinks
@@ -60,7 +64,11 @@ type Facts struct {
 	Routes     []routes.Status
 	Conditions []routes.Condition
 	Ways       []Way
-	Homeward   map[netip.Addr]nlx.Lookup // how this host sends to its containers that have a route each
+	Homeward   map[netip.Addr]nlx.Lookup // how this host sends to its containers
+
+	Temporary []Source // the endpoints that send the probes
+	Probes    []Probe  // Collect leaves them to its caller
+	Exits     []Exit
 
 	Upstreams []Upstream // of the DNS server; Collect leaves them to its caller
 
@@ -148,17 +156,19 @@ type Way struct {
 
 // Machine is what is no part of the network.
 type Machine struct {
-	Release    string // of the kernel
-	Lacks      []string
-	Containerd Containerd
-	Ptrace     string // why it is not permitted; "": it is
-	HoldOff    bool   // programs are not held: ptrace does not matter
-	DataDir    string
-	Free       uint64 // bytes of its file system
-	FreeKnown  bool
-	DirProblem string
-	Ports      []Port // that other programs have
-	Runtimes   []Runtime
+	Release            string // of the kernel
+	Lacks              []string
+	Containerd         Containerd
+	Ptrace             string // why it is not permitted; "": it is
+	HoldOff            bool   // programs are not held: ptrace does not matter
+	DataDir            string
+	Free               uint64 // bytes of its file system
+	FreeKnown          bool
+	DirProblem         string
+	Mount              string // of that file system
+	ReadOnly, NoInodes bool
+	Ports              []Port // that other programs have
+	Runtimes           []Runtime
 	// NoBridgeFamily is why the kernel takes no nftables rules for bridges; "": it
 	// does, or in routed mode nobody asked.
 	NoBridgeFamily string

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/firewall"
@@ -30,6 +32,7 @@ var (
 	sent    = meeting{[]firewall.Hook{{Family: "bridge", Name: "prerouting"}, {Family: "bridge", Name: "input"}}, cause.BridgeDrop}
 	taken   = meeting{[]firewall.Hook{{Family: "bridge", Name: "output"}, {Family: "bridge", Name: "postrouting"}}, cause.BridgeDrop}
 	crossed = meeting{[]firewall.Hook{{Family: "bridge", Name: "prerouting"}, {Family: "bridge", Name: "forward"}, {Family: "bridge", Name: "postrouting"}}, cause.BridgeDrop}
+	queried = meeting{arrived.hooks, cause.DNSUnreachable}
 	arrived = meeting{[]firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "input"}}, cause.PortFiltered}
 )
 
@@ -52,6 +55,8 @@ func (j *judgement) filters() {
 	if !f.Subnet.IsValid() {
 		return
 	}
+	j.forwarded()
+	j.queries()
 	guests, fars := f.guests(), f.fars()
 	if f.Routed && len(f.Endpoints) == 0 {
 		guests = nil // by which interface their packets would come is not known
@@ -69,6 +74,73 @@ func (j *judgement) filters() {
 	}
 	j.ports()
 	j.others()
+}
+
+// forwarded judges what the host forwards for each sender: to and from other nodes, within its network,
+// and to the outside. One fix covers all that a rule drops.
+func (j *judgement) forwarded() {
+	f := j.f
+	var packets []firewall.Packet
+	for _, s := range f.senders() {
+		if s.door == "" {
+			continue
+		}
+		for _, p := range f.fars() {
+			if f.networkOf(p.addr) == f.networkOf(s.addr) {
+				packets = append(packets, f.packet(s.door, p.device, s.addr, p.addr), f.packet(p.device, s.door, p.addr, s.addr))
+			}
+		}
+		if s.door != f.Bridge {
+			packets = append(packets, f.packet(s.door, s.door, s.addr, s.addr))
+		}
+	}
+	for _, e := range f.Exits {
+		if e.answer.Err != nil || e.answer.Type != unix.RTN_UNICAST {
+			continue
+		}
+		out := f.packet(e.from.door, f.LinkName(e.answer.Index), e.from.addr, remoteClient)
+		out.AnyDestination = true
+		packets = append(packets, out)
+	}
+	j.meetAll(routed, packets, func(p firewall.Packet) string {
+		if p.AnyDestination {
+			return "containers' packets to the outside"
+		}
+		return fmt.Sprintf("packets from %s to %s", p.Src, p.Dst)
+	})
+}
+
+// queries judges the way to the DNS server, unless the probes have passed it.
+func (j *judgement) queries() {
+	f := j.f
+	var probed, failed bool
+	for _, p := range f.Probes {
+		probed, failed = probed || p.Peer == "", failed || p.Peer == "" && p.Problem != ""
+	}
+	if !f.DNS.IsValid() || probed && !failed {
+		return
+	}
+	var packets []firewall.Packet
+	for _, s := range f.senders() {
+		for _, protocol := range []string{"udp", "tcp"} {
+			p := f.packet(s.door, "", s.addr, f.DNS)
+			p.Protocol, p.Port, p.DNS = protocol, 53, true
+			p.Cluster = append([]netip.Prefix{f.Network}, slices.DeleteFunc(slices.Clone(f.Others), f.Network.Overlaps)...)
+			if s.door != "" {
+				packets = append(packets, p)
+			}
+		}
+	}
+	j.meetAll(queried, packets, func(firewall.Packet) string { return fmt.Sprintf("containers' queries to the DNS server at %s", f.DNS) })
+}
+
+// meetAll is meets for packets that share their fixes. what names one in a message.
+func (j *judgement) meetAll(m meeting, packets []firewall.Packet, what func(firewall.Packet) string) {
+	for i, p := range packets {
+		if d, hook, ok := j.drops(m, p); ok {
+			j.error(m.code, d.Where, fmt.Sprintf("%s drops %s: %s", d.Where, what(p), d.Rule), j.f.Filters.Fix(hook, packets[i:]))
+		}
+	}
 }
 
 // guests are the containers; where there is none, one that could be.
@@ -133,21 +205,23 @@ func (j *judgement) neighbours(from, to guest) {
 
 // meets reports what takes the packet away with certainty.
 func (j *judgement) meets(m meeting, p firewall.Packet) {
+	if d, _, ok := j.drops(m, p); ok {
+		j.error(m.code, d.Where, fmt.Sprintf("%s drops packets from %s to %s: %s", d.Where, p.Src, p.Dst, d.Rule), d.Mend)
+	}
+}
+
+// drops returns the first rule that certainly drops the packet, unless its chain is reported already.
+func (j *judgement) drops(m meeting, p firewall.Packet) (firewall.Finding, firewall.Hook, bool) {
 	for _, hook := range m.hooks {
 		for _, d := range j.f.Filters.Judge(hook, p) {
-			if !d.Certain {
-				continue
+			if d.Certain {
+				return d, hook, !slices.ContainsFunc(j.found, func(f api.CheckFinding) bool {
+					return f.Subject == d.Where && (f.Code == m.code || m.code == cause.BrNetfilter)
+				})
 			}
-			message := fmt.Sprintf("%s drops packets from %s to %s: %s", d.Where, p.Src, p.Dst, d.Rule)
-			if slices.ContainsFunc(j.found, func(f api.CheckFinding) bool {
-				return f.Subject == d.Where && (f.Code == m.code || m.code == cause.BrNetfilter)
-			}) {
-				return // told by another packet
-			}
-			j.error(m.code, d.Where, message, d.Mend)
-			return
 		}
 	}
+	return firewall.Finding{}, firewall.Hook{}, false
 }
 
 // ports tries what the other agents send to this one.
@@ -187,12 +261,12 @@ func (j *judgement) others() {
 			side := map[bool]string{true: "ingress", false: "egress"}[t.Ingress]
 			who := e.Owner.Namespace + "/" + e.Owner.ID
 			j.error(cause.TCDrop, who, fmt.Sprintf("another program's tc filter (%s) may drop packets of %s at the %s of %s", t.Kind, who, side, e.HostIfname),
-				fmt.Sprintf("tc filter show dev %s %s; %s", e.HostIfname, side, tcfilter.DeleteCommand(e.HostIfname, side, t.Priority, t.Kind, t.Handle)))
+				tcfilter.DeleteCommand(e.HostIfname, side, t.Priority, t.Kind, t.Handle))
 			break
 		}
 	}
 	if f.FiltersRead && f.Masquerade && !f.masquerades() {
-		j.error(cause.Masquerade, "inet stellar", "the masquerade rule is missing from nftables table inet stellar: containers reach nothing outside the cluster", f.repair(restartMend))
+		j.error(cause.Masquerade, "inet stellar", "the masquerade rule is missing from nftables table inet stellar: containers reach nothing outside the cluster", f.repair(cause.FixRestart))
 	}
 }
 

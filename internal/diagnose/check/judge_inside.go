@@ -18,7 +18,7 @@ import (
 // left alone: a firewall of its own, or a VPN that takes all it sends.
 func (j *judgement) insides() {
 	for _, in := range j.f.Insides {
-		mend := "stellar endpoint repair " + in.Who
+		mend := cause.FixEndpoint(in.Who)
 		mac := in.Own.HardwareAddr.String()
 		switch {
 		case !slices.ContainsFunc(in.Addrs, func(a nlx.Addr) bool { return a.Prefix.Addr() == in.Address }):
@@ -78,7 +78,7 @@ func (f Facts) clearNeighbour(in Inside, mend string) string {
 	if f.Routed {
 		return mend
 	}
-	return fmt.Sprintf("nsenter --target %d --net ip neigh del %s dev %s", in.PID, f.Gateway, in.Ifname)
+	return fmt.Sprintf("nsenter -t %d -n %s", in.PID, cause.FixNeighbour(f.Gateway, in.Ifname))
 }
 
 // defaultsOf judges where the container sends what is for no network that it knows.
@@ -96,6 +96,8 @@ func (j *judgement) defaultsOf(in Inside, mend string) {
 	case len(by) == 0:
 		j.warn(cause.DefaultRoute, in.Who, fmt.Sprintf("%s has no default route: it reaches no address outside of its networks", in.Who),
 			fmt.Sprintf("restart it; or now: nsenter --target %d --net ip route add default via %s dev %s", in.PID, j.f.gateway(), in.Ifname))
+	case len(by) == 1 && by[0] == in.Ifname && j.f.Routed && in.Defaults()[0].Via != netsetup.RoutedGateway: // no other neighbour answers
+		j.error(cause.ContainerRoute, in.Who, fmt.Sprintf("the default route of %s does not lead through the gateway %s", in.Who, netsetup.RoutedGateway), mend)
 	case len(by) > 1:
 		j.error(cause.DefaultRoute, in.Who, fmt.Sprintf("%s has %d default routes, through %s: replies may leave by the wrong interface", in.Who, len(by), strings.Join(by, " and ")),
 			fmt.Sprintf("restart it; or now: nsenter --target %d --net ip route delete default dev %s", in.PID, in.Ifname))

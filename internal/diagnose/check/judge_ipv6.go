@@ -69,12 +69,12 @@ func (j *judgement) kernel6() {
 	guests := f.guests6()
 	for _, name := range f.forwarders6(guests) {
 		if on, known := v.Forwarding[name]; known && !on {
-			j.error(cause.Forwarding, name, "IPv6 forwarding is off on "+name, restartMend)
+			j.error(cause.Forwarding, name, "IPv6 forwarding is off on "+name, cause.FixRestart)
 			break // the fix is the same for all
 		}
 	}
 	for _, in := range v.Insides {
-		switch repair := "stellar endpoint repair " + in.Who; {
+		switch repair := cause.FixEndpoint(in.Who); {
 		case j.hasError(in.Who):
 		case !in.HasAddress:
 			j.error(cause.ContainerAddress, in.Who, fmt.Sprintf("%s lacks its IPv6 address %s", in.Who, in.Address), repair)
@@ -87,7 +87,7 @@ func (j *judgement) kernel6() {
 	for _, g := range guests {
 		repair := "stellar endpoint repair " + g.who()
 		if f.AgentDown != "" {
-			repair = restartMend
+			repair = cause.FixRestart
 		}
 		switch {
 		case j.hasError(g.who()), j.hasError(g.door):
@@ -199,6 +199,6 @@ func (j *judgement) egress6(g guest6, uplink string) {
 		}
 	}
 	if packet.In = ""; len(j.f.Filters.Rewrites(packet)) == 0 && !j.hasError("inet stellar") {
-		j.error(cause.Masquerade, "inet stellar", "the IPv6 masquerade rule is missing: containers reach nothing outside the cluster by IPv6", restartMend)
+		j.error(cause.Masquerade, "inet stellar", "the IPv6 masquerade rule is missing: containers reach nothing outside the cluster by IPv6", cause.FixRestart)
 	}
 }

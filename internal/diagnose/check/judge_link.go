@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -8,11 +9,8 @@ import (
 
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/nlx"
-	"stellar.io/stellar/internal/linux/uplinks"
 	"stellar.io/stellar/netsetup"
 )
-
-const restartMend = "systemctl restart stellar"
 
 // repair is how what the agent keeps right comes to be right again: by itself while
 // the agent runs.
@@ -23,6 +21,14 @@ func (f Facts) repair(byHand string) string {
 	return byHand
 }
 
+// byAgent is repair for a fix that needs the agent.
+func (f Facts) byAgent(fix, byHand string) string {
+	if f.AgentDown != "" {
+		return f.repair(byHand)
+	}
+	return fix
+}
+
 // links judges the interfaces of the host.
 func (j *judgement) links() {
 	f := j.f
@@ -30,14 +36,18 @@ func (j *judgement) links() {
 		switch l, ok := f.Link(name); {
 		case !ok:
 		case !l.Up():
-			j.error(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, is down", name), "ip link set "+name+" up")
+			j.error(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, is down", name), cause.FixLinkDown(name))
 		case !l.Running():
-			j.error(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, has no carrier", name), "check its cable and the switch's port: ip -br link show "+name)
+			j.error(cause.UplinkDown, name, fmt.Sprintf("%s, which leads to the other nodes, has no carrier", name), cause.FixCarrier(name))
 		}
 	}
 	// The snapshot has IPv4 addresses only.
 	if a := f.Address.Addr(); a.Is4() && f.Addrs != nil && !slices.ContainsFunc(f.Addrs, func(o nlx.Addr) bool { return o.Prefix.Addr() == a }) {
 		j.error(cause.NodeAddress, a.String(), fmt.Sprintf("no interface has %s, the address that this node advertises", a), "ip address add "+a.String()+"/PREFIX dev IFACE; or set another address with --advertise")
+	}
+	if a, at := f.Advertised.Addr(), f.Listen.Addr(); at.IsValid() && !at.IsUnspecified() && at != a && slices.ContainsFunc(f.Addrs, func(o nlx.Addr) bool { return o.Prefix.Addr() == a }) {
+		j.error(cause.NodeAddress, a.String(), fmt.Sprintf("this node advertises %s, an address of its own, but listens only at %s", f.Advertised, f.Listen),
+			fmt.Sprintf("listen = %q in /etc/stellar/config.toml, then %s", f.Advertised, cause.FixRestart))
 	}
 	if !f.Subnet.IsValid() || f.Links == nil {
 		return
@@ -45,17 +55,17 @@ func (j *judgement) links() {
 	switch b, ok := f.Link(f.Bridge); {
 	case f.Routed:
 		if !slices.ContainsFunc(f.Addrs, func(a nlx.Addr) bool { return a.Prefix.Addr() == netsetup.RoutedGateway }) {
-			j.error(cause.GatewayMissing, netsetup.RoutedGateway.String(), fmt.Sprintf("the host lacks the gateway address %s, so it has no routes to its containers", netsetup.RoutedGateway), f.repair(restartMend))
+			j.error(cause.GatewayMissing, netsetup.RoutedGateway.String(), fmt.Sprintf("the host lacks the gateway address %s, so it has no routes to its containers", netsetup.RoutedGateway), f.repair(cause.FixRestart))
 		}
 	case !ok:
-		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("the bridge %s does not exist", f.Bridge), f.repair(restartMend))
+		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("the bridge %s does not exist", f.Bridge), f.repair(cause.FixRestart))
 	case b.Kind != "bridge":
 		j.error(cause.BridgeMissing, f.Bridge, fmt.Sprintf("%s exists, but is not a bridge", f.Bridge), "rename that interface, or choose another name: bridge in /etc/stellar/config.toml")
 	case !b.Up():
-		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s is down", f.Bridge), f.repair("ip link set "+f.Bridge+" up"))
+		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s is down", f.Bridge), f.repair(cause.FixLinkDown(f.Bridge)))
 	case !slices.ContainsFunc(f.Addrs, func(a nlx.Addr) bool { return a.Index == b.Index && a.Prefix.Addr() == f.Gateway }):
 		j.error(cause.BridgeDown, f.Bridge, fmt.Sprintf("the bridge %s lacks the gateway's address %s", f.Bridge, f.Gateway),
-			f.repair(fmt.Sprintf("ip address add %s/%d dev %s", f.Gateway, f.Subnet.Bits(), f.Bridge)))
+			f.byAgent(cause.FixRestart, fmt.Sprintf("ip address add %s/%d dev %s", f.Gateway, f.Subnet.Bits(), f.Bridge)))
 	}
 }
 
@@ -71,28 +81,26 @@ func (j *judgement) endpoints() {
 		who := e.Owner.Namespace + "/" + e.Owner.ID
 		switch {
 		case !l.Up():
-			j.error(cause.HostLinkDown, who, fmt.Sprintf("%s, the host interface of %s, is down", l.Name, who), f.repair("ip link set "+l.Name+" up"))
+			j.error(cause.HostLinkDown, who, fmt.Sprintf("%s, the host interface of %s, is down", l.Name, who), f.byAgent(cause.FixEndpoint(who), cause.FixLinkDown(l.Name)))
 		case f.Routed && l.MasterIndex != 0:
-			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host interface of %s, is a port of %s, so its packets do not reach the host", l.Name, who, f.LinkName(l.MasterIndex)), f.repair("ip link set "+l.Name+" nomaster"))
+			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host interface of %s, is a port of %s, so its packets do not reach the host", l.Name, who, f.LinkName(l.MasterIndex)), f.repair(cause.FixEnslaved(l.Name)))
 		case !f.Routed && l.MasterIndex != bridge.Index:
-			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host interface of %s, is not a port of %s", l.Name, who, f.Bridge), f.repair("ip link set "+l.Name+" master "+f.Bridge))
+			j.error(cause.HostLinkBridge, who, fmt.Sprintf("%s, the host interface of %s, is not a port of %s", l.Name, who, f.Bridge), f.byAgent(cause.FixEndpoint(who), "ip link set "+l.Name+" master "+f.Bridge))
 		case !l.Running():
-			j.error(cause.ContainerLinkDown, who, fmt.Sprintf("%s has no carrier: the interface %s inside %s is down", l.Name, e.Ifname, who), "inside the container: ip link set "+e.Ifname+" up; or restart it")
+			j.error(cause.ContainerLinkDown, who, fmt.Sprintf("%s has no carrier: the interface %s inside %s is down", l.Name, e.Ifname, who), f.byAgent(cause.FixEndpoint(who), "inside the container: "+cause.FixLinkDown(e.Ifname)))
 		}
 		if f.Routed {
 			j.routed(e, who)
 		}
-		for _, name := range f.Uplinks {
-			if up, ok := f.Link(name); ok && name != f.Tunnel && up.MTU > 0 && l.MTU > up.MTU {
-				j.error(cause.PathMTU, name, fmt.Sprintf("the MTU of %s is %d, but that of %s is %d: large incoming packets are lost", name, up.MTU, who, l.MTU),
-					fmt.Sprintf("ip link set %s mtu %d, if the network supports it; or restart %s, which then gets %d", name, l.MTU, who, up.MTU))
-				break
-			}
+		if up, ok := f.DefaultLink(); ok && up.MTU > 0 && l.MTU > up.MTU {
+			j.error(cause.PathMTU, up.Name, fmt.Sprintf("the MTU of %s is %d, but that of %s is %d: large incoming packets are lost", up.Name, up.MTU, who, l.MTU),
+				cause.FixUplinkMTU(up.Name, up.MTU, who, l.MTU))
 		}
+		mac := cmp.Or(f.MACs[e.Addr], netsetup.MACFor(e.Addr).String())
 		for _, n := range f.Entries {
-			if n.MasterIndex == bridge.Index && n.State&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0 && n.LinkIndex != l.Index && n.HardwareAddr.String() == netsetup.MACFor(e.Addr).String() {
+			if n.MasterIndex == bridge.Index && n.State&(unix.NUD_PERMANENT|unix.NUD_NOARP) != 0 && n.LinkIndex != l.Index && n.HardwareAddr.String() == mac {
 				j.error(cause.FDB, who, fmt.Sprintf("a static entry of %s sends the frames of %s (%s) to %s instead of %s", f.Bridge, who, n.HardwareAddr, f.LinkName(n.LinkIndex), l.Name),
-					fmt.Sprintf("bridge fdb del %s dev %s master", n.HardwareAddr, f.LinkName(n.LinkIndex)))
+					cause.FixFDB(mac, f.LinkName(n.LinkIndex)))
 			}
 		}
 	}
@@ -101,12 +109,8 @@ func (j *judgement) endpoints() {
 func (j *judgement) forwarding() {
 	doors := j.f.doors()
 	for i, name := range slices.Concat(doors, j.f.forwarders()) {
-		value := 1
-		if i >= len(doors) {
-			value = uplinks.Opened // with 1 the agent would not guard it
-		}
 		if on, known := j.f.Forwarding[name]; known && !on && j.f.Subnet.IsValid() {
-			j.error(cause.Forwarding, name, fmt.Sprintf("IP forwarding is off on %s", name), j.f.repair(fmt.Sprintf("sysctl -w %s=%d", cause.Sysctl(name, "forwarding"), value)))
+			j.error(cause.Forwarding, name, fmt.Sprintf("IP forwarding is off on %s", name), j.f.repair(cause.FixForwarding(name, i >= len(doors))))
 		}
 	}
 }

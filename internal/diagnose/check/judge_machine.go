@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,6 +24,9 @@ const (
 	oldestRuntimeMajor, oldestRuntimeMinor = 1, 0
 )
 
+// statusStore is the status check of the Raft log and the journal.
+const statusStore = "store"
+
 // machine judges what is no part of the network.
 func (j *judgement) machine() {
 	m := j.f.Machine
@@ -35,9 +39,7 @@ func (j *judgement) machine() {
 	if m.NoBridgeFamily != "" && !j.f.Routed {
 		j.error(cause.Kernel, "nftables bridge family", "the kernel lacks the nftables bridge family: "+m.NoBridgeFamily+"; no container gets its network in bridge mode", `install a kernel with CONFIG_NF_TABLES_BRIDGE; or go without a bridge: mode = "routed" in /etc/stellar/config.toml`)
 	}
-	if m.FreeKnown && m.Free < leastFree {
-		j.error(cause.DiskFull, m.DataDir, fmt.Sprintf("the file system of %s has %d MiB left, %d are needed", m.DataDir, m.Free>>20, leastFree>>20), "make room: du -xh --max-depth=1 "+m.DataDir)
-	}
+	j.disk()
 	if m.DirProblem != "" {
 		j.error(cause.DataDir, m.DataDir, m.DirProblem, "chown root:root "+m.DataDir+"; chmod 700 "+m.DataDir)
 	}
@@ -59,6 +61,23 @@ func (j *judgement) machine() {
 	}
 	if m.NeighbourLimit > 0 && need*10 > m.NeighbourLimit*9 {
 		j.warn(cause.NeighbourTable, "net.ipv4.neigh.default.gc_thresh3", fmt.Sprintf("the neighbour table is nearly full: %d containers and nodes, and a limit of %d entries", need, m.NeighbourLimit), "sysctl -w net.ipv4.neigh.default.gc_thresh3=16384 (packaging/systemd/raise-limits does that at each start)")
+	}
+}
+
+// disk judges the file system of the data directory.
+func (j *judgement) disk() {
+	m := j.f.Machine
+	const effect = "once it is full, new containers get no address"
+	switch largest := fmt.Sprintf("du -xh --max-depth=3 %s | sort -h | tail", m.Mount); {
+	case m.ReadOnly:
+		j.error(cause.DataDir, m.DataDir, fmt.Sprintf("the file system of %s is read-only: new containers get no address", m.DataDir),
+			fmt.Sprintf("dmesg | tail shows whether the disk has failed; if it is sound: mount -o remount,rw %s; systemctl restart stellar stellar-dns", m.Mount))
+	case m.FreeKnown && m.Free < leastFree:
+		j.error(cause.DiskFull, m.DataDir, fmt.Sprintf("the file system of %s has %d MiB left, %d are needed; %s", m.DataDir, m.Free>>20, leastFree>>20, effect),
+			"make room, and the agent goes on by itself; the largest directories: "+largest)
+	case m.NoInodes:
+		j.error(cause.DiskFull, m.DataDir, fmt.Sprintf("the file system of %s has no free inode: the agent cannot create files", m.DataDir),
+			"delete files, and the agent goes on by itself; the fullest directories: "+strings.Replace(largest, "du ", "du --inodes ", 1))
 	}
 }
 
@@ -106,8 +125,12 @@ func (j *judgement) agent() {
 	if j.f.AgentDown != "" && j.f.Member {
 		j.error(cause.AgentDown, j.f.Node, fmt.Sprintf("the agent of this node does not answer: %s; running containers keep their networks, new ones get none", j.f.AgentDown), "systemctl restart stellar; journalctl -u stellar -n 50")
 	}
+	m := j.f.Machine
+	badDisk := m.ReadOnly || m.NoInodes || m.FreeKnown && m.Free < leastFree
+	storeFails := slices.ContainsFunc(j.f.Status, func(c api.Check) bool { return c.Name == statusStore && c.State == api.Err })
 	for _, c := range j.f.Status {
 		switch {
+		case badDisk && storeFails && (c.Name == statusStore || c.Name == api.CheckLeader && j.f.Server): // and to recover would do harm
 		case c.Name == api.CheckLeader && c.State != api.OK:
 			j.error(cause.NoLeader, "raft", c.Reason+": the cluster accepts no changes; containers still get addresses from this node's subnet", j.f.leaderMend())
 		case c.Name == "addresses" && c.State == api.Err:

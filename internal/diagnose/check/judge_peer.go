@@ -26,7 +26,7 @@ func (j *judgement) peers() {
 	for _, p := range f.Peers {
 		if p.Passes > 0 {
 			j.error(cause.PathMTU, p.Name, fmt.Sprintf("packets larger than %d bytes do not reach node %s, but the MTU of this node's containers is %d", p.Passes, p.Name, p.Sent),
-				fmt.Sprintf("on every node: mtu = %d in /etc/stellar/config.toml, then systemctl restart stellar, and restart the containers", p.Passes))
+				cause.FixPathMTU(p.Passes))
 		}
 		a := p.Address.Addr()
 		macs, asked := f.Answers[a]
@@ -35,13 +35,13 @@ func (j *judgement) peers() {
 		switch foreign := f.foreign(p, macs); {
 		case asked && len(foreign) > 0:
 			j.error(cause.AddressDuplicate, p.Name, fmt.Sprintf("several machines answer ARP for %s, the address of node %s: %s", a, p.Name, strings.Join(macs, ", ")),
-				fmt.Sprintf("find the other machine by its MAC address and give it another IP address: arping -D -I %s %s", first(f.Uplinks), a))
+				cause.FixDuplicate(a, first(f.Uplinks)))
 		case asked && len(macs) == 1 && pinned != "" && pinned != macs[0]:
 			j.error(cause.Neighbour, p.Name, fmt.Sprintf("a permanent neighbour entry has %s for %s of node %s, which answers as %s", pinned, a, p.Name, macs[0]),
-				fmt.Sprintf("ip neigh del %s dev %s", a, dev))
+				cause.FixNeighbour(a, dev))
 		case asked && len(macs) == 0 && p.Asked && p.Silent != "":
 			j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s (%s) does not answer ARP: %s", p.Name, p.Address, p.Silent),
-				fmt.Sprintf("on node %s: ip -br address; stellar check%s", p.Name, p.movedMend()))
+				cause.FixPeer(p.Name)+p.movedMend())
 		case p.Asked && p.Silent != "":
 			j.silentPeer(p, asked)
 		}
@@ -95,7 +95,7 @@ func (j *judgement) ownAddress() {
 	for _, m := range j.f.Answers[a] {
 		if !slices.ContainsFunc(j.f.Links, func(l nlx.Link) bool { return l.HardwareAddr.String() == m }) {
 			j.error(cause.AddressDuplicate, a.String(), fmt.Sprintf("another machine, %s, answers ARP for this node's address %s", m, a),
-				fmt.Sprintf("find that machine and give it another address: arping -D -I %s %s", first(j.f.Uplinks), a))
+				cause.FixDuplicate(a, first(j.f.Uplinks)))
 		}
 	}
 }

@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -28,41 +29,39 @@ func (j *judgement) routes() {
 		case routes.Missing:
 			if r.Kind == routes.Unreachable {
 				j.warn(cause.RouteMissing, subject, fmt.Sprintf("the unreachable route for unassigned subnets is missing: %s", r.Reason),
-					f.repair(fmt.Sprintf("ip route add unreachable %s metric 4294967295 proto 147", subject)))
+					f.byAgent(cause.FixRoutes, fmt.Sprintf("ip route add unreachable %s metric 4294967295 proto 147", subject)))
 				continue
 			}
 			j.error(cause.RouteMissing, subject, fmt.Sprintf("the route to %s of %s is missing: %s", subject, node, r.Reason),
-				f.repair(fmt.Sprintf("ip route add %s via %s dev %s proto 147", subject, r.Gateway, r.Device)))
+				f.byAgent(cause.FixRoutes, fmt.Sprintf("ip route add %s via %s dev %s proto 147", subject, r.Gateway, r.Device)))
 		case routes.Conflict:
 			if f.overlapped(r.Destination) {
 				continue // told as what it is
 			}
-			j.error(cause.RouteForeign, subject, fmt.Sprintf("the route to %s of %s: %s", subject, node, r.Reason), "ip route show to match "+subject+" and "+"ip route show to root "+subject+" list them; delete the one that is not Stellar's")
+			j.error(cause.RouteForeign, subject, fmt.Sprintf("the route to %s of %s: %s", subject, node, r.Reason), cause.FixForeignRoute(r.Destination))
 		case routes.NotAdjacent:
 			if r.Node == "" {
-				j.error(cause.NotAdjacent, subject, fmt.Sprintf("%s: %s", node, r.Reason), fmt.Sprintf("ip route get %s shows the route; name an address that the router has on a link of this node", r.Gateway))
+				j.error(cause.NotAdjacent, subject, fmt.Sprintf("%s: %s", node, r.Reason), cause.FixRouterNotAdjacent(r.Gateway))
 				continue
 			}
-			j.error(cause.NotAdjacent, r.Node, fmt.Sprintf("node %s with %s: %s", r.Node, subject, r.Reason), fmt.Sprintf("ip route get %s shows the route; let the node advertise an address on a common link (--advertise)", r.Gateway))
+			j.error(cause.NotAdjacent, r.Node, fmt.Sprintf("node %s with %s: %s", r.Node, subject, r.Reason), cause.FixNotAdjacent(r.Gateway))
 		}
 	}
 	for _, c := range f.Conditions {
 		switch c.Name {
 		case "rp_filter":
-			j.error(cause.RPFilter, c.Subject, c.Reason, "sysctl -w "+cause.Sysctl(c.Subject, "rp_filter")+"=2")
+			j.error(cause.RPFilter, c.Subject, c.Reason, cause.FixRPFilter(c.Subject))
 		case "carrier":
 			if !slices.Contains(f.Uplinks, c.Subject) {
-				j.error(cause.UplinkDown, c.Subject, c.Reason, "ip -br link show "+c.Subject)
+				j.error(cause.UplinkDown, c.Subject, c.Reason, cause.FixCarrier(c.Subject))
 			}
 		case "overlap":
 			if p, err := netip.ParsePrefix(c.Subject); err != nil || !slices.ContainsFunc(f.foreignRanges(), func(o nlx.TableRoute) bool { return o.Dst == p }) {
-				j.error(cause.RangeOverlap, c.Subject, c.Reason, overlapMend)
+				j.error(cause.RangeOverlap, c.Subject, c.Reason, cause.FixOverlap)
 			}
 		}
 	}
 }
-
-const overlapMend = "ip route show table all shows what uses it; give that another range, or this node another subnet: stellar cluster leave, and join again"
 
 // foreignRanges are the links of the host, in a table that is asked for every packet,
 // that use addresses of a subnet of the cluster.
@@ -102,7 +101,7 @@ func (j *judgement) overlaps() {
 		if r.Table != unix.RT_TABLE_MAIN {
 			in = fmt.Sprintf(" in table %d", r.Table)
 		}
-		j.error(cause.RangeOverlap, r.Dst.String(), fmt.Sprintf("%s of this host has %s%s, which overlaps %s", j.f.LinkName(r.Index), r.Dst, in, whose), overlapMend)
+		j.error(cause.RangeOverlap, r.Dst.String(), fmt.Sprintf("%s of this host has %s%s, which overlaps %s", j.f.LinkName(r.Index), r.Dst, in, whose), cause.FixOverlap)
 	}
 }
 
@@ -112,10 +111,10 @@ func (j *judgement) rules() {
 	f := j.f
 	for _, w := range f.Ways {
 		i := slices.IndexFunc(f.Routes, func(r routes.Status) bool { return r.Kind == routes.Via && r.Destination == w.Peer.Subnet })
-		if i < 0 || f.Routes[i].State != routes.OK || !f.Forwarding[f.door(f.guests()[0])] || f.overlapped(w.Peer.Subnet) {
+		if i < 0 || f.Routes[i].State != routes.OK || !f.forwards(f.senders()[0].door) || f.overlapped(w.Peer.Subnet) {
 			continue
 		}
-		right := w.Answer.Err == nil && w.Answer.Type == unix.RTN_UNICAST && w.Answer.Via == f.Routes[i].Gateway
+		right := w.Answer.Err == nil && w.Answer.Type == unix.RTN_UNICAST && w.Answer.Via == f.Routes[i].Gateway && f.LinkName(w.Answer.Index) == f.Routes[i].Device
 		if right || w.Answer.Err == nil && w.Answer.Table == unix.RT_TABLE_MAIN {
 			continue
 		}
@@ -124,15 +123,44 @@ func (j *judgement) rules() {
 			what = fmt.Sprintf("sends its packets to %s (table %d)", f.LinkName(w.Answer.Index), w.Answer.Table)
 		}
 		j.error(cause.RouteRule, w.Peer.Subnet.String(), fmt.Sprintf("the route to %s of node %s is right, but a policy rule (%s) %s", w.Peer.Subnet, w.Peer.Name, f.suspects(w.Answer.Table), what),
-			fmt.Sprintf("ip rule show; then before it: ip rule add to %s lookup main pref 10", f.rangeOf(w.Peer.Subnet.Addr())))
+			cause.FixRuleTo(f.rangeOf(w.Peer.Subnet.Addr()), f.firstRule()))
 	}
+	if !f.Subnet.IsValid() {
+		return
+	}
+	for _, s := range f.senders() {
+		w, asked := f.Homeward[s.addr]
+		if asked && w.Err == nil && w.Table != unix.RT_TABLE_MAIN && w.Table != unix.RT_TABLE_LOCAL && s.door != "" && f.LinkName(w.Index) != s.door && !f.overlapped(netip.PrefixFrom(s.addr, 32)) {
+			j.error(cause.RouteRule, f.Node, fmt.Sprintf("a policy rule (%s) sends packets for this node's containers to %s (table %d)", f.suspects(w.Table), f.LinkName(w.Index), w.Table),
+				cause.FixRuleTo(f.rangeOf(s.addr), f.firstRule()))
+		}
+	}
+}
+
+// forwards reports whether forwarding is not known to be off on an interface.
+func (f Facts) forwards(link string) bool {
+	on, known := f.Forwarding[link]
+	return on || !known
+}
+
+// isForeign reports whether a policy rule is neither the kernel's nor Stellar's.
+func isForeign(r nlx.PolicyRule) bool {
+	return r.Priority != 0 && r.Priority < 32766 && r.Protocol != routes.Protocol
+}
+
+// firstRule returns the lowest priority of other programs' policy rules.
+func (f Facts) firstRule() uint32 {
+	if i := slices.IndexFunc(f.Rules, isForeign); i >= 0 {
+		return f.Rules[i].Priority
+	}
+	return math.MaxUint32
 }
 
 // suspects names the rules that may be meant.
 func (f Facts) suspects(table uint32) string {
 	var out []string
 	for _, r := range f.Rules {
-		if r.Priority == 0 || r.Priority >= 32766 || r.Protocol == routes.Protocol || table != 0 && r.Table != table {
+		if !isForeign(r) || table != 0 && r.Table != table {
 			continue
 		}
 		out = append(out, fmt.Sprintf("priority %d", r.Priority))
@@ -146,13 +174,27 @@ func (f Facts) suspects(table uint32) string {
 // wayOut: containers leave the cluster as the host does.
 func (j *judgement) wayOut() {
 	f := j.f
-	if !f.Masquerade || !f.Subnet.IsValid() || f.Tables == nil || slices.ContainsFunc(f.Tables, func(r nlx.TableRoute) bool {
-		return r.Type == unix.RTN_UNICAST && r.Dst.Bits() <= halfOfAll
-	}) {
+	if !f.Masquerade || !f.Subnet.IsValid() || f.Tables == nil {
 		return
 	}
-	j.warn(cause.DefaultRoute, f.Node, "this host has no default route: its containers reach nothing outside of the cluster",
-		"ip route add default via ROUTER; or, where there is nothing outside: masquerade = false in /etc/stellar/config.toml")
+	routed := slices.ContainsFunc(f.Tables, func(r nlx.TableRoute) bool { return r.Type == unix.RTN_UNICAST && r.Dst.Bits() <= halfOfAll })
+	switch onlyIPv6 := f.Address.Addr().Is6(); {
+	case routed:
+	case !onlyIPv6:
+		j.warn(cause.DefaultRoute, f.Node, "this host has no default route: its containers reach nothing outside of the cluster", cause.FixDefaultRoute)
+	case !f.IPv6.Prefix.IsValid():
+		j.warn(cause.DefaultRoute, f.Node, "this host has only IPv6, and its containers only IPv4: they reach nothing outside of the cluster", "stellar cluster set ipv6=on")
+	}
+	_, byMain := f.DefaultLink()
+	for _, e := range f.Exits {
+		// The kernel also refuses a source to which it has no route, and packets that it does not forward.
+		home := f.Homeward[e.from.addr]
+		refused := e.answer.Err != nil || e.answer.Type != unix.RTN_UNICAST
+		if refused && byMain && slices.ContainsFunc(f.Rules, isForeign) && f.forwards(e.from.door) && home.Err == nil && f.LinkName(home.Index) == e.from.door {
+			j.error(cause.RouteRule, f.Node, fmt.Sprintf("the host has a default route, but a policy rule (%s) rejects containers' packets to the outside", f.suspects(0)),
+				cause.FixRuleFrom(f.rangeOf(e.from.addr), f.firstRule()))
+		}
+	}
 }
 
 // halfOfAll: a VPN likes to lead everything to itself by two routes of this length.

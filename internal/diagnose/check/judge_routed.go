@@ -66,7 +66,12 @@ func (f Facts) packet(in, out string, src, dst netip.Addr) firewall.Packet {
 		}
 	}
 	p.Cluster = []netip.Prefix{f.Network}
-	for _, r := range f.Routes { // a network may lie outside the cluster's prefix
+	for _, a := range []netip.Addr{src, dst} { // a network may lie outside the cluster's prefix
+		if r := f.rangeOf(a); !slices.Contains(p.Cluster, r) {
+			p.Cluster = append(p.Cluster, r)
+		}
+	}
+	for _, r := range f.Routes {
 		if !f.Network.Overlaps(r.Destination) && (r.Destination.Contains(src) || r.Destination.Contains(dst)) {
 			p.Cluster = append(p.Cluster, r.Destination)
 		}
@@ -85,21 +90,20 @@ func (j *judgement) routed(e netsetup.Endpoint, who string) {
 				at = append(at, r)
 			}
 		}
-		mend := f.repair(fmt.Sprintf("ip route replace %s dev %s proto 147", e.Addr, e.HostIfname))
+		mend := f.repair(cause.FixHostRoute(e.Addr, e.HostIfname))
 		if len(at) == 0 {
 			j.error(cause.HostRoute, who, fmt.Sprintf("the host has no route to %s of %s by %s", e.Addr, who, e.HostIfname), mend)
 		} else if best := slices.MinFunc(at, func(a, b nlx.TableRoute) int { return cmp.Compare(a.Metric, b.Metric) }); best.Index != e.HostIndex || best.Type != unix.RTN_UNICAST {
 			j.error(cause.HostRoute, who, fmt.Sprintf("the host's route to %s of %s does not use %s: ip route show %s", e.Addr, who, e.HostIfname, e.Addr), mend)
 		} else if w, ok := f.Homeward[e.Addr]; ok && (w.Err != nil || w.Index != e.HostIndex) {
-			j.error(cause.RouteRule, who, fmt.Sprintf("the host's route to %s of %s is right, but a policy rule (%s) leads elsewhere", e.Addr, who, f.suspects(0)),
-				fmt.Sprintf("ip rule show; then before it: ip rule add to %s lookup main pref 10", f.Network))
+			j.error(cause.RouteRule, who, fmt.Sprintf("the host's route to %s of %s is right, but a policy rule (%s) leads elsewhere", e.Addr, who, f.suspects(0)), cause.FixRuleTo(f.rangeOf(e.Addr), f.firstRule()))
 		}
 	}
 	mac := f.MACs[e.Addr]
 	for _, n := range f.Neighbours {
 		if pins(n, e) && mac != "" && n.HardwareAddr.String() != mac {
 			j.error(cause.Neighbour, who, fmt.Sprintf("the host's static neighbour entry for %s of %s is %s, but the container has %s", e.Addr, who, n.HardwareAddr, mac),
-				f.repair(fmt.Sprintf("ip neigh replace %s lladdr %s dev %s nud permanent", e.Addr, mac, e.HostIfname)))
+				f.byAgent(cause.FixEndpoint(who), fmt.Sprintf("ip neigh replace %s lladdr %s dev %s nud permanent", e.Addr, mac, e.HostIfname)))
 		}
 	}
 }

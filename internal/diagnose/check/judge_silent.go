@@ -24,7 +24,7 @@ import (
 func (j *judgement) silentPeer(p Peer, onLink bool) {
 	tunnelDown := j.f.tunnelDown(p)
 	alive := onLink || p.Monitor.State == monitor.Alive && !tunnelDown
-	restart := fmt.Sprintf("on node %s: systemctl restart stellar; stellar check", p.Name)
+	restart := cause.FixPeerAgent(p.Name)
 	switch d, blocked := j.f.blocksCall(p); {
 	case blocked:
 		j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s cuts this node off from node %s at %s (tcp): %s", d.Where, p.Name, p.Address, d.Rule), d.Mend)
@@ -46,9 +46,9 @@ func (j *judgement) silentPeer(p Peer, onLink bool) {
 			what = fmt.Sprintf("answers neither at %s (tcp) nor by the tunnel", p.Address)
 		}
 		j.error(cause.PeerUnreachable, p.Name, fmt.Sprintf("node %s %s: the machine is off or has another address, its uplink is down, or a firewall closes the port%s", p.Name, what, j.f.relayed(p)),
-			fmt.Sprintf("on node %s: stellar check; open the port there, %s%s", p.Name, OpenPort(p.Address.Port()), p.movedMend()))
+			fmt.Sprintf("%s; open the port there, %s%s", cause.FixPeer(p.Name), OpenPort(p.Address.Port()), p.movedMend()))
 	case p.BehindNAT && tunnelDown:
-		mend := fmt.Sprintf("start the machine, or on node %s: stellar check", p.Name)
+		mend := cause.FixPeer(p.Name)
 		if j.f.Advertised.IsValid() && !p.CannotDial {
 			mend += fmt.Sprintf("; if it does not know this node's address, there: stellar cluster join %s", j.f.Advertised)
 		}

@@ -7,11 +7,14 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/procfs"
 	"stellar.io/stellar/netsetup"
+	"stellar.io/stellar/routes"
 )
 
 // machine collects what is no part of the network.
@@ -36,7 +39,7 @@ func (c *collector) machine() {
 			m.Ports = append(m.Ports, p)
 		}
 	}
-	m.Managers = managers(Root())
+	m.Managers = managers(Root(), slices.ContainsFunc(c.f.Rules, func(r nlx.PolicyRule) bool { return r.Protocol == routes.Protocol }))
 }
 
 // modules are the parts of the kernel without which nothing works.
@@ -72,6 +75,7 @@ func (c *collector) dataDir() {
 	var fs unix.Statfs_t
 	if unix.Statfs(m.DataDir, &fs) == nil {
 		m.Free, m.FreeKnown = fs.Bavail*uint64(fs.Bsize), true
+		m.Mount, m.ReadOnly, m.NoInodes = mountPoint(m.DataDir), fs.Flags&unix.ST_RDONLY != 0, fs.Files > 0 && fs.Ffree == 0
 	}
 	var st unix.Stat_t
 	switch err := unix.Stat(m.DataDir, &st); {
@@ -87,10 +91,18 @@ func (c *collector) dataDir() {
 		m.DirProblem = fmt.Sprintf("others may read the data directory %s (mode %#o): it holds keys", m.DataDir, st.Mode&0o777)
 	case int(st.Uid) != os.Geteuid():
 		m.DirProblem = fmt.Sprintf("the data directory %s belongs to uid %d", m.DataDir, st.Uid)
-	default:
-		if fs.Flags&unix.ST_RDONLY != 0 {
-			m.DirProblem = "the file system of " + m.DataDir + " is read-only"
+	}
+}
+
+// mountPoint returns the topmost directory above dir that is on the same file system.
+func mountPoint(dir string) string {
+	for {
+		var own, above unix.Stat_t
+		parent := filepath.Dir(dir)
+		if parent == dir || unix.Stat(dir, &own) != nil || unix.Stat(parent, &above) != nil || own.Dev != above.Dev {
+			return dir
 		}
+		dir = parent
 	}
 }
 

@@ -21,8 +21,9 @@ var (
 // Root is the directory that stands for / where a host's configuration is looked for.
 func Root() string { return os.Getenv(rootEnv) }
 
-// managers finds the network managers that run without our drop-ins, below root.
-func managers(root string) []Manager {
+// managers finds the network managers that run without our drop-ins, below root. hasRules: Stellar
+// has routing rules on this host.
+func managers(root string, hasRules bool) []Manager {
 	if root == "" {
 		root = "/"
 	}
@@ -39,8 +40,11 @@ func managers(root string) []Manager {
 		if !any(networkdDropIns...) {
 			out = append(out, missing(cause.Networkd, "/etc/systemd/network/10-stellar.network"))
 		}
-		if removesRoutes(root) {
-			out = append(out, Manager{cause.Networkd, "removes Stellar's routes whenever it starts: ManageForeignRoutes= of networkd.conf is not no", "/etc/systemd/networkd.conf.d/10-stellar.conf"})
+		const dropIn = "/etc/systemd/networkd.conf.d/10-stellar.conf"
+		if removesForeign(root, "ManageForeignRoutes") {
+			out = append(out, Manager{cause.Networkd, "removes Stellar's routes whenever it starts: ManageForeignRoutes= of networkd.conf is not no", dropIn})
+		} else if hasRules && removesForeign(root, "ManageForeignRoutingPolicyRules") {
+			out = append(out, Manager{cause.Networkd, "removes Stellar's routing rules whenever it starts: ManageForeignRoutingPolicyRules= of networkd.conf is not no", dropIn})
 		}
 	}
 	if any("run/NetworkManager/no-stub-resolv.conf", "run/NetworkManager/NetworkManager.pid", "run/NetworkManager/devices") && !any(nmDropIns...) {
@@ -53,17 +57,17 @@ func missing(code, dropIn string) Manager {
 	return Manager{code, "may change Stellar's links and routes: " + dropIn + " is missing", dropIn}
 }
 
-// removesRoutes reports whether networkd, as it is configured, removes routes that it
+// removesForeign reports whether a setting, which is on by default, lets networkd remove what it
 // did not make: networkd.conf's word, or that of the last drop-in by name that has one;
 // of several drop-ins of one name the first directory's alone counts.
-func removesRoutes(root string) bool {
+func removesForeign(root, setting string) bool {
 	removes, main := true, false
 	dropIns := map[string]string{}
 	for _, dir := range systemdDirs {
 		dir = filepath.Join(root, dir)
 		if text, err := os.ReadFile(filepath.Join(dir, "networkd.conf")); err == nil && !main {
 			main = true
-			removes = managesForeign(string(text), removes)
+			removes = managesForeign(string(text), setting, removes)
 		}
 		found, _ := filepath.Glob(filepath.Join(dir, "networkd.conf.d", "*.conf")) // the pattern is good
 		for _, file := range found {
@@ -74,14 +78,14 @@ func removesRoutes(root string) bool {
 	}
 	for _, name := range slices.Sorted(maps.Keys(dropIns)) {
 		if text, err := os.ReadFile(dropIns[name]); err == nil {
-			removes = managesForeign(string(text), removes)
+			removes = managesForeign(string(text), setting, removes)
 		}
 	}
 	return removes
 }
 
-// managesForeign is ManageForeignRoutes= after a file of networkd's configuration was read.
-func managesForeign(text string, before bool) bool {
+// managesForeign is the setting after a file of networkd's configuration was read.
+func managesForeign(text, setting string, before bool) bool {
 	section := ""
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
@@ -89,7 +93,7 @@ func managesForeign(text string, before bool) bool {
 			section = line
 		}
 		key, value, ok := strings.Cut(line, "=")
-		if !ok || section != "[Network]" || strings.TrimSpace(key) != "ManageForeignRoutes" {
+		if !ok || section != "[Network]" || strings.TrimSpace(key) != setting {
 			continue
 		}
 		switch strings.ToLower(strings.TrimSpace(value)) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"stellar.io/stellar/internal/base/cause"
 )
@@ -33,7 +34,7 @@ func TestManagers(t *testing.T) {
 			}
 		}
 		var got []string
-		for _, m := range managers(root) {
+		for _, m := range managers(root, false) {
 			got = append(got, m.Code)
 		}
 		if !slices.Equal(got, tt.want) {
@@ -74,8 +75,28 @@ func TestManagesForeignRoutes(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := removesRoutes(root); got != tt.removes {
+		if got := removesForeign(root, "ManageForeignRoutes"); got != tt.removes {
 			t.Errorf("%s: %t", tt.name, got)
+		}
+	}
+}
+
+// TestManagesForeignRules: the drop-in of earlier releases keeps the routes, but not the routing rules.
+func TestManagesForeignRules(t *testing.T) {
+	t.Parallel()
+	ours, err := os.ReadFile("../../../packaging/systemd/10-stellar-networkd.conf")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]int{string(ours): 0, "[Network]\nManageForeignRoutes=no\n": 1} {
+		root := t.TempDir()
+		if err := os.CopyFS(root, fstest.MapFS{
+			"run/systemd/netif/state": {}, "etc/systemd/network/10-stellar.network": {}, "etc/systemd/networkd.conf.d/10-stellar.conf": {Data: []byte(text)},
+		}); err != nil {
+			t.Fatal(err)
+		}
+		if with, without := managers(root, true), managers(root, false); len(with) != want || len(without) != 0 {
+			t.Errorf("%q: with rules %v, without %v", text, with, without)
 		}
 	}
 }

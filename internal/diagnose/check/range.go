@@ -20,6 +20,16 @@ func (f Facts) rangeOf(a netip.Addr) netip.Prefix {
 	return f.Network
 }
 
+// networkOf returns the prefix of the named network that has a, else the cluster's range.
+func (f Facts) networkOf(a netip.Addr) netip.Prefix {
+	for _, p := range f.Others {
+		if p.Contains(a) {
+			return p
+		}
+	}
+	return f.Network
+}
+
 // subnetOverlapping describes a node's subnet, of any network, that overlaps p; "": none does.
 func (f Facts) subnetOverlapping(p netip.Prefix) string {
 	for _, subnet := range append([]netip.Prefix{f.Subnet}, f.Own...) {

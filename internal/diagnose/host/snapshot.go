@@ -71,3 +71,12 @@ func (s Snapshot) Defaults() (out []nlx.TableRoute) {
 	slices.SortStableFunc(out, func(a, b nlx.TableRoute) int { return cmp.Compare(a.Metric, b.Metric) })
 	return out
 }
+
+// DefaultLink returns the interface of the preferred default route, whose MTU new containers get. On
+// others, such as a VPN, both ends have the smaller MTU, and the hosts tell the containers.
+func (s Snapshot) DefaultLink() (nlx.Link, bool) {
+	if routes := s.Defaults(); len(routes) > 0 {
+		return s.Link(s.LinkName(routes[0].Index))
+	}
+	return nlx.Link{}, false
+}

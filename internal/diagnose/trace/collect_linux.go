@@ -83,6 +83,9 @@ func Collect(ctx context.Context, f *Facts, p Place) error {
 			f.Host.MACs = append(f.Host.MACs, l.HardwareAddr.String())
 		}
 	}
+	if l, ok := k.DefaultLink(); ok {
+		f.Host.DefaultLink = l.Name
+	}
 	if err := k.ports(); err != nil {
 		return err
 	}
@@ -233,7 +236,7 @@ func (k *collector) routes() (err error) {
 	}
 	h.Main = k.longest(f.Remote.Address)
 	for _, r := range k.Rules {
-		if r.Table != tableLocal && r.Table != tableMain && r.Table != tableDefault {
+		if r.Table != tableLocal && r.Table != tableMain && r.Table != tableDefault && r.Protocol != ourProto {
 			h.Rules = append(h.Rules, Rule{r.Priority, r.Table})
 		}
 	}

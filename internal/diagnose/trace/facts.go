@@ -39,6 +39,10 @@ type Facts struct {
 
 	Network, Subnet netip.Prefix
 	Gateway         netip.Addr // of this node's containers
+	DNS             netip.Addr // their DNS server; zero: switched off
+	// Query is why a query of Local to DNS has failed, nil if it was answered; see Queried.
+	Query   error
+	Queried bool
 	// Routed: there is no bridge, each container has a route and a gateway of its own.
 	Routed     bool
 	Masquerade bool // as configured
@@ -156,8 +160,9 @@ type Host struct {
 	ToNextHop Route
 	Rules     []Rule
 
-	Uplink  Link // that Out leaves by, or else the one with HostIP
-	Arrival Link // that packets from Remote come in by
+	DefaultLink string // see host.Snapshot.DefaultLink
+	Uplink      Link   // that Out leaves by, or else the one with HostIP
+	Arrival     Link   // that packets from Remote come in by
 	// Own has HostIP, and InOwn is as In, by it.
 	Own     Link
 	InOwn   Route

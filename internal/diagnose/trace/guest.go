@@ -12,7 +12,7 @@ import (
 )
 
 // repair is the command that puts an endpoint right.
-func (p *path) repair() string { return "stellar endpoint repair " + p.f.Local.String() }
+func (p *path) repair() string { return cause.FixEndpoint(p.f.Local.String()) }
 
 // inside is a command that is typed in the container's namespace.
 func (p *path) inside(command string) string {
@@ -29,7 +29,7 @@ func (p *path) endpoint() {
 	case !e.Known:
 		p.add(whatEndpoint, name, broken(cause.Endpoint, "stellar endpoint ls", "no container on this node has the address %s", p.f.Local.Address))
 	case !e.Up:
-		p.add(whatEndpoint, name, broken(cause.Endpoint, "stellar endpoint inspect "+name, "%s: %s", e.State, e.Reason))
+		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixUnattached(name), "%s: %s", e.State, e.Reason))
 	case e.Network != "":
 		p.add(whatEndpoint, name, fine("%s, %s in network %s", e.State, p.f.Local.Address, e.Network))
 	default:
@@ -86,7 +86,7 @@ func (p *path) guestRoute() {
 		v = broken(cause.ContainerRoute, p.repair(), "the route to %s by %s is missing: the container sends by %s, which is in another network", f.Remote.Address, f.Guest.Link.Name, r.Dev)
 	case r.Dev != f.Guest.Link.Name:
 		v = broken(cause.ContainerRoute, p.inside(fmt.Sprintf("ip route get %s", f.Remote.Address)), "the container routes %s out of %s instead of %s: %s", f.Remote.Address, r.Dev, f.Guest.Link.Name, r)
-	case f.Network.Contains(f.Remote.Address) && (f.staticGateway() || !f.Subnet.Contains(f.Remote.Address)) && r.Via != f.Gateway:
+	case (f.Routed || f.Network.Contains(f.Remote.Address) && (f.staticGateway() || !f.Subnet.Contains(f.Remote.Address))) && r.Via != f.Gateway:
 		v = broken(cause.ContainerRoute, p.repair(), "the container routes %s via %s instead of the gateway %s", f.Remote.Address, r.Via, f.Gateway)
 	default:
 		v = fine("%s", r)
@@ -118,7 +118,7 @@ func (p *path) guestNeighbour() {
 		want, whose = f.Host.RemoteMAC, f.Remote.String()
 	}
 	n := g.Hop
-	clear := p.inside(fmt.Sprintf("ip neigh del %s dev %s", g.HopAddr, g.Link.Name))
+	clear := p.inside(cause.FixNeighbour(g.HopAddr, g.Link.Name))
 	if f.Routed {
 		want, whose = f.Host.HostEnd.MAC, f.Host.HostEnd.Name
 	}

@@ -23,7 +23,7 @@ func (p *path) hostEnd() {
 	case !l.Up:
 		v = broken(cause.HostLinkDown, p.repair(), "%s is down", l.Name)
 	case f.Routed && l.Master != "":
-		v = broken(cause.HostLinkBridge, fmt.Sprintf("ip link set %s nomaster", l.Name), "%s is a port of %s: the container's packets do not reach the host", l.Name, l.Master)
+		v = broken(cause.HostLinkBridge, cause.FixEnslaved(l.Name), "%s is a port of %s: the container's packets do not reach the host", l.Name, l.Master)
 	case !f.Routed && l.Master != f.BridgeName:
 		v = broken(cause.HostLinkBridge, p.repair(), "%s is not a port of %s", l.Name, f.BridgeName)
 	case !l.Carrier:
@@ -66,13 +66,13 @@ func (p *path) bridge() bool {
 	var v verdict
 	switch has := slices.ContainsFunc(l.Addrs, func(a prefix) bool { return a.Addr() == f.Gateway }); {
 	case !l.Exists:
-		v = broken(cause.BridgeMissing, "systemctl restart stellar", "%s does not exist", f.BridgeName)
+		v = broken(cause.BridgeMissing, cause.FixRestart, "%s does not exist", f.BridgeName)
 	case !l.Up:
-		v = broken(cause.BridgeDown, fmt.Sprintf("ip link set %s up", f.BridgeName), "%s is down", f.BridgeName)
+		v = broken(cause.BridgeDown, cause.FixLinkDown(f.BridgeName), "%s is down", f.BridgeName)
 	case f.IPv6: // no interface has the gateway's address
 		v = fine("up")
 	case !has && !f.Switched:
-		v = broken(cause.BridgeDown, "systemctl restart stellar", "%s lacks the gateway's address %s", f.BridgeName, f.Gateway)
+		v = broken(cause.BridgeDown, cause.FixRestart, "%s lacks the gateway's address %s", f.BridgeName, f.Gateway)
 	default:
 		v = fine("up, %s", f.Gateway)
 	}
@@ -89,7 +89,7 @@ func (p *path) table(mac, port, want string, whose api.TraceEnd) {
 	case port == "":
 		v = fine("%s not learned yet: frames are flooded", mac)
 	case port != want:
-		v = broken(cause.FDB, fmt.Sprintf("bridge fdb del %s dev %s master", mac, port), "the bridge sends frames for %s (%s) to %s instead of %s", whose, mac, port, want)
+		v = broken(cause.FDB, cause.FixFDB(mac, port), "the bridge sends frames for %s (%s) to %s instead of %s", whose, mac, port, want)
 	default:
 		v = fine("%s on port %s", mac, port)
 	}
@@ -142,11 +142,7 @@ func (p *path) forwarding(dev string) {
 	case !known:
 		p.add(whatForwarding, dev, unknown("net.ipv4.conf.%s.forwarding cannot be read", dev))
 	case on != "1":
-		value := "2" // with 1 the agent would not guard an uplink
-		if dev == p.f.door() {
-			value = "1"
-		}
-		p.add(whatForwarding, dev, broken(cause.Forwarding, "sysctl -w "+cause.Sysctl(dev, "forwarding")+"="+value, "IP forwarding is off on %s", dev))
+		p.add(whatForwarding, dev, broken(cause.Forwarding, cause.FixForwarding(dev, dev != p.f.door()), "IP forwarding is off on %s", dev))
 	default:
 		p.add(whatForwarding, dev, fine("on"))
 	}
@@ -155,7 +151,7 @@ func (p *path) forwarding(dev string) {
 // forward are the host's filters for what it sends on from one interface to another.
 func (p *path) forward(in, out string) {
 	pkt := p.packet(in, out)
-	pkt.AnyDestination = p.f.IPv6 && p.f.Remote.Kind == api.TraceOutside && !p.f.Answering
+	pkt.AnyDestination = p.f.Remote.Kind == api.TraceOutside && !p.f.Answering
 	if in != p.f.door() {
 		pkt = p.reply(in, out)
 	}
@@ -199,6 +195,9 @@ func (p *path) xfrm(pkt firewall.Packet, dirs ...string) verdict {
 		if b.Part {
 			return doubt(cause.XfrmDrop, "ip xfrm policy list", "an IPsec policy may block it: %s", b.Text)
 		}
+		if p.f.Network.Contains(pkt.Src) && p.f.Network.Contains(pkt.Dst) {
+			src, dst = p.f.Network, p.f.Network
+		}
 		return broken(cause.XfrmDrop, b.Except(src, dst), "an IPsec policy blocks it: %s", b.Text)
 	}
 	return fine("nothing drops")
@@ -231,7 +230,7 @@ func (p *path) source() {
 	case !f.Masquerade:
 		v = fine("unchanged: masquerade is off in the configuration")
 	default:
-		v = broken(cause.Masquerade, "systemctl restart stellar", "the masquerade rule is missing: packets leave the cluster with the source address %s", f.Local.Address)
+		v = broken(cause.Masquerade, cause.FixRestart, "the masquerade rule is missing: packets leave the cluster with the source address %s", f.Local.Address)
 	}
 	p.add(whatSource, f.Local.String(), v)
 }
@@ -243,8 +242,8 @@ func (p *path) uplink(l Link, hook string) {
 		return
 	}
 	v := linkDown(l)
-	if v.state == api.TraceOK && hook == "egress" && f.Guest != nil && f.Guest.Link.MTU > l.MTU && l.Name != f.Tunnel.Device { // which says what it carries
-		v = broken(cause.PathMTU, fmt.Sprintf("ip link set %s mtu %d", l.Name, f.Guest.Link.MTU),
+	if v.state == api.TraceOK && hook == "egress" && f.Guest != nil && f.Guest.Link.MTU > l.MTU && l.Name == f.Host.DefaultLink {
+		v = broken(cause.PathMTU, cause.FixUplinkMTU(l.Name, l.MTU, f.Local.String(), f.Guest.Link.MTU),
 			"mtu %d is below the container's mtu %d", l.MTU, f.Guest.Link.MTU)
 	}
 	pkt, filters, verb := p.packet("", l.Name), f.Host.TC[l.Name].Egress, "sends"
@@ -260,9 +259,9 @@ func linkDown(l Link) verdict {
 	case !l.Exists:
 		return broken(cause.UplinkDown, "", "%s does not exist", l.Name)
 	case !l.Up:
-		return broken(cause.UplinkDown, fmt.Sprintf("ip link set %s up", l.Name), "%s is down", l.Name)
+		return broken(cause.UplinkDown, cause.FixLinkDown(l.Name), "%s is down", l.Name)
 	case !l.Carrier:
-		return broken(cause.UplinkDown, "ethtool "+l.Name, "%s has no carrier: check cable and switch", l.Name)
+		return broken(cause.UplinkDown, cause.FixCarrier(l.Name), "%s has no carrier", l.Name)
 	}
 	return fine("up, mtu %d", l.MTU)
 }
@@ -270,7 +269,7 @@ func linkDown(l Link) verdict {
 // resident is the host's neighbour entry of the container.
 func (p *path) resident() {
 	f, n := p.f, p.f.Host.Resident
-	clear := fmt.Sprintf("ip neigh del %s dev %s", f.Local.Address, f.door())
+	clear := cause.FixNeighbour(f.Local.Address, f.door())
 	if f.staticGateway() {
 		clear = p.repair()
 	}

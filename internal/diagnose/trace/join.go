@@ -43,11 +43,16 @@ func Join(from, to api.TraceEnd, here, there *api.TraceSide, silent *Silence) ap
 		add(api.TraceThere, there.Enter)
 		add(api.TraceBack, confirm(there, here, from, nil))
 	}
-	add(api.TraceBack, here.Enter)
+	back, names := here.Enter, []api.TraceHop(nil)
+	if n := len(back) - 1; n >= 0 && back[n].What == whatDNS { // last: a broken path comes before names
+		back, names = back[:n], back[n:]
+	}
+	add(api.TraceBack, back)
 	if here.Probe != nil {
 		out.Probe = here.Probe
 		add(api.TraceThere, []api.TraceHop{probed(here, to)})
 	}
+	add(api.TraceThere, names)
 	conclude(&out)
 	return out
 }
@@ -57,17 +62,17 @@ func (s *Silence) hop(node string) api.TraceHop {
 	if s.Dead {
 		h.State, h.Code = api.TraceBroken, cause.AgentDown
 		h.Detail = "the agent of node " + node + " does not answer, so its hops are not checked: " + s.Text
-		h.Mend = "systemctl restart stellar"
+		h.Mend = cause.FixPeerAgent(node)
 	}
 	return h
 }
 
 // explain corrects the hop of a silent tunnel: while the far agent is silent too, more than UDP is missing.
 func (s *Silence) explain(h *api.TraceHop) {
-	h.Code, h.Detail, h.Mend = cause.PeerUnreachable, h.Detail+"; its agent does not answer either: the machine is off or offline", "stellar check"
+	h.Code, h.Detail, h.Mend = cause.PeerUnreachable, h.Detail+"; its agent does not answer either: the machine is off or offline", cause.FixPeer(h.Subject)
 	if s.Dead {
 		h.Code, h.Detail = cause.AgentDown, "the tunnel to node "+h.Subject+" is down, and its agent does not answer: "+s.Text
-		h.Mend = "on node " + h.Subject + ": systemctl restart stellar"
+		h.Mend = cause.FixPeerAgent(h.Subject)
 	}
 }
 
@@ -97,7 +102,7 @@ func confirm(side, other *api.TraceSide, peer api.TraceEnd, silent *Silence) []a
 		case side.Asked && len(side.Answers) == 0 && silent != nil && !silent.Dead && h.State == api.TraceOK:
 			h.State, h.Code = api.TraceBroken, cause.PeerUnreachable
 			h.Detail = "node " + peer.Node + " does not answer ARP: the machine is off or on another link"
-			h.Mend = "stellar node inspect " + peer.Node
+			h.Mend = cause.FixPeer(peer.Node)
 		}
 		return hops
 	}
@@ -152,6 +157,9 @@ func probed(side *api.TraceSide, to api.TraceEnd) api.TraceHop {
 	switch {
 	case r.Received == 0:
 		h.State, h.Code = api.TraceBroken, cause.PacketsLost
+		if to.Node != "" {
+			h.Mend = cause.FixPacketsLost(to.Node)
+		}
 		h.Detail = fmt.Sprintf("none of %d packets was answered", r.Sent)
 		if r.Vanished != "" {
 			h.Detail += "; " + r.Vanished
@@ -160,7 +168,7 @@ func probed(side *api.TraceSide, to api.TraceEnd) api.TraceHop {
 	case r.PathMTU > 0 && r.PathMTU < r.MTU:
 		h.State, h.Code = api.TraceBroken, cause.PathMTU
 		h.Detail = fmt.Sprintf("packets larger than %d bytes are lost, but the sender's MTU is %d", r.PathMTU, r.MTU)
-		h.Mend = fmt.Sprintf("on every node: mtu = %d in /etc/stellar/config.toml, then systemctl restart stellar", r.PathMTU)
+		h.Mend = cause.FixPathMTU(r.PathMTU)
 	case r.Received < r.Sent:
 		h.State, h.Detail = api.TraceWarn, fmt.Sprintf("%d of %d packets were answered", r.Received, r.Sent)
 	default:
@@ -227,7 +235,7 @@ func Vanished(sent int, here, there [2][]api.TraceCounter) string {
 func NoAddress(from, to, end api.TraceEnd, state, reason string) api.Trace {
 	t := api.Trace{From: from, To: to, Hops: []api.TraceHop{{
 		Hop: 1, Direction: api.TraceThere, Node: end.Node, What: whatEndpoint, Subject: end.String(), State: api.TraceBroken,
-		Detail: "the container has no address: " + state + ": " + reason, Code: cause.Endpoint, Mend: "stellar endpoint inspect " + end.String(),
+		Detail: "the container has no address: " + state + ": " + reason, Code: cause.Endpoint, Mend: cause.FixUnattached(end.String()),
 	}}}
 	conclude(&t)
 	return t

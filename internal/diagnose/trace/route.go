@@ -2,6 +2,7 @@ package trace
 
 import (
 	"fmt"
+	"math"
 	"net/netip"
 	"slices"
 	"strings"
@@ -89,19 +90,19 @@ func (p *path) peerRoute(r Route) verdict {
 	case r.Err != "" && f.Local.Kind == api.TraceContainer && f.Host.Forwarding[f.door()] == "0" && mainRight:
 		return unknown("IP forwarding is off on %s", f.door())
 	case r.Invalid && mainRight && !f.Host.Plain.bad() && f.Host.RPFilter[f.door()] == strict:
-		return broken(cause.RPFilter, "sysctl -w "+cause.Sysctl(f.door(), "rp_filter")+"=2", "rp_filter rejects the source address %s on %s", f.Local.Address, f.door())
+		return broken(cause.RPFilter, cause.FixRPFilter(f.door()), "rp_filter rejects the source address %s on %s", f.Local.Address, f.door())
 	case !r.bad() && r.Table != tableMain, r.bad() && mainRight:
-		return p.byRule(r)
+		return p.byRule(r, f.Remote.Address)
 	case f.Tunnel.Device == "" && !f.Host.ToNextHop.bad() && f.Host.ToNextHop.Routed:
 		return p.notAdjacent()
 	case !main.bad() && !main.Ours && main.Dst.Bits() >= f.PeerSubnet.Bits(), main.bad() && main.Err == "" && !main.Ours && main.Dst.Bits() >= f.PeerSubnet.Bits():
-		return broken(cause.RouteForeign, "ip route del "+main.selector(), "another program's route %s overrides %s via %s", main, f.PeerSubnet, f.NextHop)
+		return broken(cause.RouteForeign, cause.FixForeignRoute(f.PeerSubnet), "another program's route %s overrides %s via %s", main, f.PeerSubnet, f.NextHop)
 	case mainRight:
-		return p.byRule(r)
+		return p.byRule(r, f.Remote.Address)
 	case main.Ours && !main.bad():
-		return broken(cause.RouteMissing, "stellar route sync", "the route to %s goes via %s, but node %s now has the address %s", main.Dst, main.Via, f.Remote.Node, f.NextHop)
+		return broken(cause.RouteMissing, cause.FixRoutes, "the route to %s goes via %s, but node %s now has the address %s", main.Dst, main.Via, f.Remote.Node, f.NextHop)
 	}
-	return broken(cause.RouteMissing, "stellar route sync", "no route to %s, the subnet of node %s", f.PeerSubnet, f.Remote.Node)
+	return broken(cause.RouteMissing, cause.FixRoutes, "no route to %s, the subnet of node %s", f.PeerSubnet, f.Remote.Node)
 }
 
 // verdict says whether the other end answers.
@@ -115,35 +116,34 @@ func (t Tunnel) verdict() verdict {
 	return fine("WireGuard; the peer answers")
 }
 
-// selector is what `ip route del` needs to find the route.
-func (r Route) selector() string {
-	s := r.Dst.String()
-	if r.Dst.Bits() == 0 {
-		s = "default"
-	}
-	if r.Via.IsValid() {
-		s += " via " + r.Via.String()
-	} else if r.Dev != "" {
-		s += " dev " + r.Dev
-	}
-	return s
-}
-
 func (p *path) notAdjacent() verdict {
 	f := p.f
 	to := f.Host.ToNextHop
 	if f.Router.IsValid() {
-		return broken(cause.NotAdjacent, "ip route get "+f.Router.String(), "the router %s for node %s is not on a local link: %s", f.Router, f.Remote.Node, to)
+		return broken(cause.NotAdjacent, cause.FixRouterNotAdjacent(f.Router), "the router %s for node %s is not on a local link: %s", f.Router, f.Remote.Node, to)
 	}
-	mend := "ip route get " + f.NextHop.String()
-	if to.Dst.IsSingleIP() {
-		mend = "ip route del " + to.selector()
-	}
-	return broken(cause.NotAdjacent, mend, "node %s (%s) is behind a router: %s; it must be on the same link", f.Remote.Node, f.NextHop, to)
+	return broken(cause.NotAdjacent, cause.FixNotAdjacent(f.NextHop), "node %s (%s) is behind a router: %s; it must be on the same link", f.Remote.Node, f.NextHop, to)
 }
 
-// byRule names the policy rule that leads past the main table.
-func (p *path) byRule(r Route) verdict {
+// rangeOf returns the range of the network, or else the subnet, that has a container's address.
+func (f *Facts) rangeOf(a netip.Addr) netip.Prefix {
+	if f.Network.Contains(a) {
+		return f.Network
+	}
+	return f.Subnet
+}
+
+// byRule names the policy rule that leads past the main table, for packets to an address of the cluster
+// or, if that is zero, to the outside.
+func (p *path) byRule(r Route, containers netip.Addr) verdict {
+	f, first := p.f, uint32(math.MaxUint32)
+	if len(f.Host.Rules) > 0 {
+		first = f.Host.Rules[0].Priority
+	}
+	fix := cause.FixRuleFrom(f.rangeOf(f.Local.Address), first)
+	if containers.IsValid() {
+		fix = cause.FixRuleTo(f.rangeOf(containers), first)
+	}
 	for _, rule := range p.f.Host.Rules {
 		if r.Err == "" && rule.Table != r.Table {
 			continue
@@ -152,9 +152,9 @@ func (p *path) byRule(r Route) verdict {
 			break // which of them refuses is not known
 		}
 		name := fmt.Sprintf("the policy rule of priority %d (table %d)", rule.Priority, rule.Table)
-		return broken(cause.RouteRule, fmt.Sprintf("ip rule del pref %d", rule.Priority), "%s routes %s before the main table is consulted: %s", name, p.f.Remote.Address, r)
+		return broken(cause.RouteRule, fix, "%s routes %s before the main table is consulted: %s", name, p.f.Remote.Address, r)
 	}
-	return broken(cause.RouteRule, "ip rule", "a policy rule routes %s before the main table is consulted: %s", p.f.Remote.Address, r)
+	return broken(cause.RouteRule, fix, "a policy rule routes %s before the main table is consulted: %s", p.f.Remote.Address, r)
 }
 
 // outsideRoute judges the route to what is no container of the cluster.
@@ -166,17 +166,17 @@ func (p *path) outsideRoute(r Route) verdict {
 	case up.state == api.TraceBroken && f.Host.Uplink.Name != "":
 		return unknown("no route to %s: %s", f.Remote.Address, up.detail)
 	case r.Invalid && !f.Host.Plain.bad() && f.Host.RPFilter[f.door()] == strict:
-		return broken(cause.RPFilter, "sysctl -w "+cause.Sysctl(f.door(), "rp_filter")+"=2", "rp_filter rejects the source address %s on %s", f.Local.Address, f.door())
+		return broken(cause.RPFilter, cause.FixRPFilter(f.door()), "rp_filter rejects the source address %s on %s", f.Local.Address, f.door())
 	case f.Host.Forwarding[f.door()] != "1" && f.Local.Kind == api.TraceContainer && !f.Host.Plain.bad():
 		return unknown("IP forwarding is off")
 	case !f.Host.Main.bad():
-		return p.byRule(r)
+		return p.byRule(r, netip.Addr{})
 	}
 	if f.IPv6 {
 		return broken(cause.DefaultRoute, "use IPv4, or connect the host to IPv6; stellar check tells whether it has lost its default route",
 			"the host has no IPv6 uplink: no route to %s", f.Remote.Address)
 	}
-	return broken(cause.DefaultRoute, "ip route add default via ROUTER", "the host has no route to %s: %s", f.Remote.Address, r.Err)
+	return broken(cause.DefaultRoute, cause.FixDefaultRoute, "the host has no route to %s: %s", f.Remote.Address, r.Err)
 }
 
 // linkGone reports whether a host end that is down has taken its route with it.
@@ -214,21 +214,17 @@ func (p *path) toEndpoint(r Route, want string, end api.TraceEnd) verdict {
 	byRule := r.Err == "" && r.Table != tableMain && r.Table != tableLocal
 	switch {
 	case f.IPv6 && end.Kind == api.TraceContainer && !byRule:
-		return broken(cause.HostRoute, "stellar endpoint repair "+end.String(), "the host's IPv6 route to %s through %s is missing or overridden: %s", end, want, r)
+		return broken(cause.HostRoute, cause.FixEndpoint(end.String()), "the host's IPv6 route to %s through %s is missing or overridden: %s", end, want, r)
 	case f.Routed && end.Kind == api.TraceContainer && want != f.BridgeName && !byRule:
-		mend := "ip route replace " + end.Address.String() + " dev " + want + " proto 147"
-		if r.Err == "" && r.Dst.IsSingleIP() && !r.Ours {
-			mend = "ip route del " + r.selector() + "; " + mend
-		}
-		return broken(cause.HostRoute, mend, "the host's route to %s through %s is missing or overridden: %s", end, want, r)
+		return broken(cause.HostRoute, cause.FixHostRoute(end.Address, want), "the host's route to %s through %s is missing or overridden: %s", end, want, r)
 	case byRule:
-		return p.byRule(r)
+		return p.byRule(r, end.Address)
 	case r.Err == "" && r.Dst.Bits() > 0 && !r.Ours:
-		return broken(cause.RangeOverlap, "ip route del "+r.selector(), "the route %s captures packets meant for %s", r, want)
+		return broken(cause.RangeOverlap, cause.FixOverlap, "the route %s captures packets meant for %s", r, want)
 	case r.Err == "":
-		return broken(cause.RouteMissing, "systemctl restart stellar", "the route %s does not lead to %s", r, want)
+		return broken(cause.RouteMissing, cause.FixRestart, "the route %s does not lead to %s", r, want)
 	}
-	return broken(cause.RouteMissing, "systemctl restart stellar", "no route to %s: %s", f.Subnet, r.Err)
+	return broken(cause.RouteMissing, cause.FixRestart, "no route to %s: %s", f.Subnet, r.Err)
 }
 
 // reverse is the host's route to the local end, as a packet from the wire meets it.
@@ -249,12 +245,12 @@ func (p *path) reverse(arrival Link, in Route) {
 	case linkDown(arrival).state == api.TraceBroken:
 		v = unknown("%s is down", dev)
 	case rightBack && (in.Invalid || in.Err != "") && f.Host.RPFilter[dev] == strict:
-		v = broken(cause.RPFilter, "sysctl -w "+cause.Sysctl(dev, "rp_filter")+"=2",
+		v = broken(cause.RPFilter, cause.FixRPFilter(dev),
 			"rp_filter is strict on %s, but the route back to %s uses %s, so its packets are dropped", dev, f.Remote.Address, orNothing(f.Host.Plain.Dev))
 	case rightBack && in.Invalid:
-		v = broken(cause.RangeOverlap, "ip route get "+f.Remote.Address.String(), "the kernel rejects the source address %s on %s: %s", f.Remote.Address, dev, in.Err)
+		v = broken(cause.RangeOverlap, cause.FixOverlap, "the kernel rejects the source address %s on %s: %s", f.Remote.Address, dev, in.Err)
 	case rightBack:
-		v = p.byRule(in)
+		v = p.byRule(in, f.Local.Address)
 	case f.Routed && f.Local.Kind == api.TraceContainer && linkGone(f.Host.HostEnd):
 		v = unknown("%s is down", f.Host.HostEnd.Name)
 	default:
@@ -282,6 +278,9 @@ func (p *path) nextHop(right bool) {
 		return
 	}
 	v := hop(h.HopAddr, h.Uplink.Name, h.Hop, h.Answers, h.Asked)
+	if v.code == cause.PeerUnreachable && subject == f.Remote.Node {
+		v.mend = cause.FixPeer(subject)
+	}
 	if linkDown(h.Uplink).state == api.TraceBroken {
 		v = unknown("no %s request for %s: %s is down", resolution(h.HopAddr), h.HopAddr, h.Uplink.Name)
 	}
@@ -294,7 +293,7 @@ func (p *path) nextHop(right bool) {
 // hop judges a neighbour by the kernel's entry and by who answers for the address.
 // Whether it is the right one only the peer can say: see Join.
 func hop(a netip.Addr, dev string, n Neigh, answers []string, asked bool) verdict {
-	clear := fmt.Sprintf("ip neigh del %s dev %s", a, dev)
+	clear := cause.FixNeighbour(a, dev)
 	list := strings.Join(answers, ", ")
 	switch {
 	case n.Permanent && len(answers) > 0 && !slices.Contains(answers, n.MAC):
@@ -302,9 +301,9 @@ func hop(a netip.Addr, dev string, n Neigh, answers []string, asked bool) verdic
 	case n.MAC == "" && asked && len(answers) == 0, !asked && n.Failed:
 		return broken(cause.PeerUnreachable, "ping "+a.String(), "%s does not answer %s on %s: the machine is off or on another link", a, resolution(a), dev)
 	case len(answers) > 1:
-		return doubt(cause.AddressDuplicate, "arping -I "+dev+" "+a.String(), "%d MAC addresses answer ARP for %s: %s", len(answers), a, list)
+		return doubt(cause.AddressDuplicate, cause.FixDuplicate(a, dev), "%d MAC addresses answer ARP for %s: %s", len(answers), a, list)
 	case n.MAC != "" && len(answers) > 0 && !slices.Contains(answers, n.MAC):
-		return doubt(cause.AddressDuplicate, clear, "the neighbour entry for %s is %s, but %s answers ARP for it", a, n.MAC, list)
+		return doubt(cause.AddressDuplicate, cause.FixDuplicate(a, dev), "the neighbour entry for %s is %s, but %s answers ARP for it", a, n.MAC, list)
 	case n.MAC == "" && len(answers) > 0:
 		return fine("%s at %s", a, answers[0])
 	case n.MAC == "":

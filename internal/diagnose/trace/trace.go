@@ -41,6 +41,7 @@ const (
 	whatReverse    = "reverse path"
 	whatPeer       = "agent"
 	whatProbe      = "probe"
+	whatDNS        = "dns server"
 )
 
 // verdict is what is wrong with a hop.

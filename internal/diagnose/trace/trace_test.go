@@ -76,7 +76,7 @@ func healthy(node string) *Facts {
 	h.Out, h.Plain, h.Main = to, to, to
 	h.In, h.Back = onLink(a+".0/22", "stellar0"), onLink(a+".0/22", "stellar0")
 	h.ToNextHop = onLink("192.0.2.0/24", "eth0")
-	h.Uplink, h.Arrival = up("eth0", uplink), up("eth0", uplink)
+	h.Uplink, h.Arrival, h.DefaultLink = up("eth0", uplink), up("eth0", uplink), "eth0"
 	other := map[string]string{"a": "b", "b": "a"}[node]
 	h.HopAddr, h.Hop = addr(peer), Neigh{Exists: true, MAC: "52:54:00:00:00:" + other + "0", State: "reachable"}
 	h.Answers, h.Asked = []string{h.Hop.MAC}, true

@@ -55,6 +55,11 @@ func exceptions(h Hook, p Packet) []exception {
 	switch {
 	case p.ARP:
 		return []exception{{in: e.in, out: e.out, arp: true}}
+	case p.DNS:
+		e.src, e.dst = p.Cluster, nil // a bridge's address changes with the node's subnet
+		udp, tcp := e, e
+		udp.protocol, tcp.protocol = "udp", "tcp"
+		return []exception{udp, tcp}
 	case p.Published:
 		e.src = nil // Stellar's own rules say who reaches the port
 		e.dst, e.hostPorts = []netip.Prefix{single(p.Dst)}, p.HostPorts

@@ -38,6 +38,8 @@ type Packet struct {
 	// protocols.
 	Protocol string
 	Port     uint16
+	// DNS: it is a container's query to its node, and stands for those of all containers in Cluster, by UDP and TCP.
+	DNS bool
 	// Published: it came to a published port, so its destination has been translated.
 	Published bool
 	// HostPorts are the published ports; it came to the first.
@@ -206,12 +208,7 @@ func (r Ruleset) chain(like *Chain, name string) *Chain {
 func (r Ruleset) Judge(h Hook, p Packet) []Finding {
 	var out []Finding
 	for _, c := range r.at(h, p) {
-		w, begin := walk{rules: r, hook: h, packet: p}, everything
-		if c.Family == "netdev" && len(c.Devices) == 0 {
-			begin = perhaps
-		}
-		w.chain(c, begin)
-		out = append(out, w.found...)
+		out = append(out, r.walk(c, h, p).found...)
 		if slices.ContainsFunc(out, func(f Finding) bool { return f.Certain }) {
 			break
 		}

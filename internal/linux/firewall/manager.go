@@ -47,10 +47,12 @@ func open(manager string, h Hook, c *Chain, list []exception) string {
 			if manager == firewalld {
 				command = e.firewalld(h, c, src)
 			}
-			commands = append(commands, command)
+			if !slices.Contains(commands, command) {
+				commands = append(commands, command)
+			}
 		}
 	}
-	text := strings.Join(slices.Compact(commands), " && ")
+	text := strings.Join(commands, " && ")
 	switch {
 	case text == "" || manager == ufw:
 		return text

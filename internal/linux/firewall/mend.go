@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,6 +20,59 @@ func (c *Chain) where() string {
 
 // policy stands for a chain's policy where the index of a rule is expected.
 const policy = -1
+
+// dropRule is a rule, or a policy, with the exceptions that let packets pass it.
+type dropRule struct {
+	chain      *Chain
+	rule       int
+	exceptions []exception
+}
+
+// fix returns the command that adds the exceptions, by the chain's manager if it has one.
+func (r Ruleset) fix(h Hook, d dropRule) string {
+	return cmp.Or(open(r.manager(d.chain), h, d.chain, d.exceptions), d.chain.except(d.rule, d.exceptions))
+}
+
+// Fix returns one command for the first of the packets and all others that the same rule certainly
+// drops at a hook; "" if none drops the first.
+func (r Ruleset) Fix(h Hook, packets []Packet) string {
+	var all dropRule
+	for i, p := range packets {
+		d := r.firstDrop(h, p)
+		if i == 0 {
+			all.chain, all.rule = d.chain, d.rule
+		}
+		if d.chain != all.chain || d.rule != all.rule {
+			continue
+		}
+		for _, e := range d.exceptions {
+			if !slices.ContainsFunc(all.exceptions, func(o exception) bool { return e.format(all.chain) == o.format(all.chain) }) {
+				all.exceptions = append(all.exceptions, e)
+			}
+		}
+	}
+	if all.chain == nil {
+		return ""
+	}
+	return r.fix(h, all)
+}
+
+// firstDrop returns the zero dropRule if the packet may pass.
+func (r Ruleset) firstDrop(h Hook, p Packet) dropRule {
+	for _, c := range r.at(h, p) {
+		if w := r.walk(c, h, p); len(w.drops) > 0 {
+			return w.drops[0]
+		}
+	}
+	return dropRule{}
+}
+
+func (e exception) format(c *Chain) string {
+	if c.Program == "nft" {
+		return e.nft()
+	}
+	return e.iptables()
+}
 
 // except returns the command that puts exceptions directly before rule i of the chain, or before
 // its policy. So earlier rules keep their effect, and no rule or policy is changed.

@@ -25,9 +25,20 @@ type walk struct {
 	hook     Hook
 	packet   Packet
 	found    []Finding
+	drops    []dropRule // the certain ones of found
 	rewrites []Rewrite
 	steps    int
 	depth    int
+}
+
+// walk sends a packet through a base chain.
+func (r Ruleset) walk(c *Chain, h Hook, p Packet) walk {
+	w, begin := walk{rules: r, hook: h, packet: p}, everything
+	if c.Family == "netdev" && len(c.Devices) == 0 {
+		begin = perhaps
+	}
+	w.chain(c, begin)
+	return w
 }
 
 // chain walks one chain and returns how sure it is that packets go on behind it.
@@ -139,16 +150,15 @@ func (w *walk) report(c *Chain, i int, verdict string, how reach) {
 	if how == nothing {
 		return
 	}
-	list := exceptions(w.hook, w.packet)
-	f := Finding{Certain: how >= rest, Verdict: verdict, Where: c.where(), Rule: "policy drop", Mend: c.except(i, list)}
+	d := dropRule{c, i, exceptions(w.hook, w.packet)}
+	f := Finding{Certain: how >= rest, Verdict: verdict, Where: c.where(), Rule: "policy drop", Mend: w.rules.fix(w.hook, d)}
+	if f.Certain {
+		w.drops = append(w.drops, d)
+	}
 	if i != policy {
 		f.Rule = c.Rules[i].Text
 	}
-	manager := w.rules.manager(c)
-	if mend := open(manager, w.hook, c, list); mend != "" {
-		f.Mend = mend
-	}
-	if !strings.Contains(f.Where, manager) {
+	if manager := w.rules.manager(c); !strings.Contains(f.Where, manager) {
 		f.Where += " (" + manager + ")"
 	}
 	if !slices.Contains(w.found, f) {

@@ -53,25 +53,43 @@ func (m *Manager) byNetwork(name string) *allocator {
 // Bind gives the owner an address of r.Network. It returns ipam.ErrNoAvailableSubnets if this
 // node has no subnet there, and the cause if it cannot program the network.
 func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease, error) {
-	m.mu.Lock()
-	err := m.failed[r.Network]
-	m.mu.Unlock()
-	if err != nil {
-		return holder.Lease{}, networkFailure(r.Network, err)
-	}
-	a, n := m.byNetwork(r.Network), m.plan.Load().network(r.Network)
+	a, n, err := m.usable(r.Network)
 	switch {
-	case a != nil && m.departing(a.network) != nil:
-		return holder.Lease{}, fmt.Errorf("network %s: %w", a.network.Name, errDeparting)
-	case a != nil && n.Project.Fixed:
+	case err != nil:
+		return holder.Lease{}, err
+	case n.Project.Fixed:
 		return bindFixed(ctx, a, n, r)
+	}
+	return a.Bind(ctx, r)
+}
+
+// Borrow is holder.Holder.Borrow in a network, with the errors of Bind.
+func (m *Manager) Borrow(network string, revoke func()) (addr netip.Addr, giveBack func(), err error) {
+	a, n, err := m.usable(network)
+	if err != nil {
+		return netip.Addr{}, nil, err
+	}
+	return a.Borrow(n.Project.Gateway, revoke)
+}
+
+// usable returns a network and its allocator, or why it gives no new address.
+func (m *Manager) usable(network string) (*allocator, Network, error) {
+	m.mu.Lock()
+	err := m.failed[network]
+	m.mu.Unlock()
+	a, n := m.byNetwork(network), m.plan.Load().network(network)
+	switch {
+	case err != nil:
+		return nil, n, networkFailure(network, err)
+	case a != nil && m.departing(a.network) != nil:
+		return nil, n, fmt.Errorf("network %s: %w", a.network.Name, errDeparting)
 	case a != nil:
-		return a.Bind(ctx, r)
+		return a, n, nil
 	case n.Project.Name != "":
-		return holder.Lease{}, fmt.Errorf("network %s belongs to compose project %s, which this node has not joined (see `stellar compose up --join`): %w",
+		return nil, n, fmt.Errorf("network %s belongs to compose project %s, which this node has not joined (see `stellar compose up --join`): %w",
 			n.Name, n.Project.Name, ipam.ErrNoAvailableSubnets)
 	}
-	return holder.Lease{}, fmt.Errorf("this node has no subnet of network %s: %w", r.Network, ipam.ErrNoAvailableSubnets)
+	return nil, n, fmt.Errorf("this node has no subnet of network %s: %w", network, ipam.ErrNoAvailableSubnets)
 }
 
 // bindFixed binds an address in a subnet that a project has named. Such a project has fixed

@@ -22,7 +22,7 @@ import (
 )
 
 // ProbeNetwork is the CNI network name reserved for the endpoints of `stellar connectivity test`.
-const ProbeNetwork = "stellar-connectivity-test"
+const ProbeNetwork = netsetup.ProbeNamespace
 
 // Backend implements server.Attachments.
 type Backend struct {

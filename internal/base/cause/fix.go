@@ -1,0 +1,126 @@
+package cause
+
+import (
+	"fmt"
+	"net/netip"
+)
+
+// This file has the fixes of the causes that both `stellar check` and `stellar trace` find. Those of
+// packet filters come from package firewall, and those of tunnels from package reach.
+
+const (
+	// FixRestart restores what the agent keeps on the host.
+	FixRestart = "systemctl restart stellar"
+	// FixRoutes restores the routes to other nodes.
+	FixRoutes = "stellar route sync"
+	// FixOverlap is for RangeOverlap.
+	FixOverlap = "ip route show table all shows what uses it; give that another range, or this node another subnet: stellar cluster leave, and join again"
+	// FixDNS is for a DNS query that fails without a known cause.
+	FixDNS = "if stellar status warns of the DNS server: systemctl restart stellar-dns; otherwise look for a rule that drops or redirects port 53: nft list ruleset"
+	// FixDefaultRoute is for a host without one.
+	FixDefaultRoute = "ip route add default via ROUTER; or, where there is nothing outside: masquerade = false in /etc/stellar/config.toml"
+)
+
+// FixEndpoint restores a container's link, with its addresses, routes and neighbours on both sides.
+func FixEndpoint(who string) string { return "stellar endpoint repair " + who }
+
+// FixUnattached is for a container that did not get its network.
+func FixUnattached(who string) string {
+	return "remove the cause, or recreate the container with other labels; details: stellar endpoint inspect " + who
+}
+
+// FixLinkDown is for a bridge or an uplink that is down.
+func FixLinkDown(link string) string { return "ip link set " + link + " up" }
+
+// FixCarrier is for an uplink without a carrier.
+func FixCarrier(link string) string {
+	return "check its cable and the switch's port: ip -br link show " + link
+}
+
+// FixEnslaved is for the host end of a routed container that has become a bridge's port.
+func FixEnslaved(link string) string { return "ip link set " + link + " nomaster" }
+
+// FixForwarding switches forwarding on. An uplink gets the value 2: with 1 the agent would not guard it.
+func FixForwarding(link string, uplink bool) string {
+	if uplink {
+		return "sysctl -w " + Sysctl(link, "forwarding") + "=2"
+	}
+	return "sysctl -w " + Sysctl(link, "forwarding") + "=1"
+}
+
+// FixRPFilter makes the reverse path filter loose.
+func FixRPFilter(link string) string { return "sysctl -w " + Sysctl(link, "rp_filter") + "=2" }
+
+// FixFDB deletes a bridge's entry for a MAC address at the wrong port.
+func FixFDB(mac, port string) string {
+	return fmt.Sprintf("bridge fdb del %s dev %s master", mac, port)
+}
+
+// FixNeighbour deletes a wrong neighbour entry.
+func FixNeighbour(a netip.Addr, link string) string {
+	return fmt.Sprintf("ip neigh del %s dev %s", a, link)
+}
+
+// FixHostRoute restores the host's route to a routed container, also in place of another program's.
+func FixHostRoute(a netip.Addr, link string) string {
+	return fmt.Sprintf("ip route replace %s dev %s proto 147", a, link)
+}
+
+// FixForeignRoute is for another program's route that overrides the one to a subnet.
+func FixForeignRoute(subnet netip.Prefix) string {
+	return fmt.Sprintf("ip route show to match %[1]s and ip route show to root %[1]s list them; delete the one that is not Stellar's, or give its network another range", subnet)
+}
+
+// FixRuleTo has the main table route to a range of containers. The other rules stay; first is the
+// lowest of their priorities.
+func FixRuleTo(containers netip.Prefix, first uint32) string { return fixRule("to", containers, first) }
+
+// FixRuleFrom is FixRuleTo for what containers send to the outside.
+func FixRuleFrom(containers netip.Prefix, first uint32) string {
+	return "if containers may bypass that rule: " + fixRule("from", containers, first)
+}
+
+func fixRule(direction string, containers netip.Prefix, first uint32) string {
+	const usual = 10
+	return fmt.Sprintf("ip rule add %s %s lookup main pref %d; repeat that at each boot", direction, containers, min(usual, max(first, 1)-1))
+}
+
+// FixNotAdjacent is for a node that is behind a router.
+func FixNotAdjacent(node netip.Addr) string {
+	return fmt.Sprintf("ip route get %s shows the route; let the node advertise an address on a common link (--advertise)", node)
+}
+
+// FixRouterNotAdjacent is for an infrastructure router that is on no link of this node.
+func FixRouterNotAdjacent(router netip.Addr) string {
+	return fmt.Sprintf("ip route get %s shows the route; name an address that the router has on a link of this node", router)
+}
+
+// FixDuplicate is for an address that several machines have.
+func FixDuplicate(a netip.Addr, link string) string {
+	return fmt.Sprintf("find the other machine by its MAC address and give it another IP address: arping -D -I %s %s", link, a)
+}
+
+// FixPeer is for a node that does not answer at all.
+func FixPeer(node string) string {
+	return fmt.Sprintf("start the machine, or on node %s: stellar check", node)
+}
+
+// FixPeerAgent is for a node whose agent alone does not answer.
+func FixPeerAgent(node string) string {
+	return fmt.Sprintf("on node %s: %s; stellar check", node, FixRestart)
+}
+
+// FixUplinkMTU is for a container whose MTU is above that of the default route's interface.
+func FixUplinkMTU(uplink string, uplinkMTU int, who string, mtu int) string {
+	return fmt.Sprintf("ip link set %s mtu %d, if the network supports it; or restart %s, which then gets %d unless mtu is configured", uplink, mtu, who, uplinkMTU)
+}
+
+// FixPathMTU is for a path between nodes that loses packets above mtu.
+func FixPathMTU(mtu int) string {
+	return fmt.Sprintf("on every node: mtu = %d in /etc/stellar/config.toml, then %s, and restart the containers", mtu, FixRestart)
+}
+
+// FixPacketsLost is for probes to a node that get no answer, without a known cause on this one.
+func FixPacketsLost(node string) string {
+	return fmt.Sprintf("on node %s: stellar check; if that finds no cause, look at the firewalls between the machines, and at a provider's check of source addresses", node)
+}

@@ -1,0 +1,88 @@
+package check
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+)
+
+// Probe is what came of packets from a temporary endpoint.
+type Probe struct {
+	Network string
+	Peer    string // the node whose temporary endpoint has Target; "": Target is the DNS server
+	Target  netip.Addr
+	Problem string // "": it was answered
+}
+
+var (
+	// localCauses keep containers from their own host.
+	localCauses = []string{
+		cause.Kernel, cause.BridgeMissing, cause.BridgeDown, cause.GatewayMissing, cause.BridgeDrop, cause.IngressDrop, cause.RangeOverlap,
+		cause.RouteRule, cause.Connections, cause.NetworkFailed, cause.Guard,
+	}
+	// pathCauses keep containers from other nodes, whatever their subject is.
+	pathCauses = append([]string{
+		cause.UplinkDown, cause.NodeAddress, cause.AddressDuplicate, cause.Forwarding, cause.RouteForeign, cause.RouteMissing, cause.RPFilter, cause.XfrmDrop,
+		cause.BrNetfilter, cause.ForwardDrop, cause.WireGuard, cause.TunnelKey, cause.UDPFiltered, cause.NoRelay, cause.Router,
+	}, localCauses...)
+	// transientCauses are also found while a node starts or wakes, or a change spreads.
+	transientCauses = []string{
+		cause.NoLeader, cause.AgentDown, cause.PeerUnreachable, cause.NotAdjacent, cause.UDPFiltered, cause.TunnelKey, cause.NoRelay, cause.RouteMissing,
+		cause.UplinkDown, cause.IPv6Host, cause.IPv6Peer, cause.IPv6Container, cause.DNSUnreachable, cause.PacketsLost, cause.ContainerdDown, statusDNS,
+	}
+)
+
+// statusDNS is the status check of the DNS server, which is also the code of its finding.
+const statusDNS = "dns"
+
+// MaySettle reports whether a finding may be that of a change in progress.
+func MaySettle(found []api.CheckFinding) bool {
+	return slices.ContainsFunc(found, func(f api.CheckFinding) bool {
+		return slices.Contains(transientCauses, f.Code) || f.Code == cause.Endpoint && f.Severity == api.SeverityWarning
+	})
+}
+
+// probes reports the failed probes that no finding explains. It comes last.
+func (j *judgement) probes() {
+	for _, p := range j.f.Probes {
+		switch {
+		case p.Problem == "":
+		case p.Peer == "":
+			if !j.has(append([]string{cause.DNSUnreachable, statusDNS}, localCauses...), "") {
+				j.error(cause.DNSUnreachable, j.f.Node, fmt.Sprintf("containers of network %s resolve no names: a query to the DNS server at %s failed (%s)%s", p.Network, p.Target, p.Problem, j.f.dnsWarning()),
+					cause.FixDNS)
+			}
+		case !j.has(pathCauses, p.Peer) && !(p.Target.Is6() && j.has([]string{cause.IPv6Host}, "")):
+			j.error(cause.PacketsLost, p.Peer, fmt.Sprintf("containers of network %s do not reach those of node %s: a probe to %s failed (%s)", p.Network, p.Peer, p.Target, p.Problem),
+				cause.FixPacketsLost(p.Peer))
+		}
+	}
+}
+
+// dnsWarning returns what the agent says against its DNS server, as the end of a message.
+func (f Facts) dnsWarning() string {
+	if i := slices.IndexFunc(f.Status, func(c api.Check) bool { return c.Name == statusDNS && c.State == api.Warn }); i >= 0 {
+		return "; " + f.Status[i].Reason
+	}
+	return ""
+}
+
+// has reports whether a finding has one of the codes, or is about the peer and more than its clock.
+func (j *judgement) has(codes []string, peer string) bool {
+	return slices.ContainsFunc(j.found, func(f api.CheckFinding) bool {
+		return slices.Contains(codes, f.Code) || peer != "" && f.Subject == peer && f.Code != cause.Clock
+	})
+}
+
+// ExplainAcross removes, from the findings of several nodes, the lost probes to a node that has found
+// the cause.
+func ExplainAcross(found []api.CheckFinding) []api.CheckFinding {
+	return slices.DeleteFunc(slices.Clone(found), func(f api.CheckFinding) bool {
+		return f.Code == cause.PacketsLost && slices.ContainsFunc(found, func(o api.CheckFinding) bool {
+			return o.Node == f.Subject && slices.Contains(pathCauses, o.Code)
+		})
+	})
+}

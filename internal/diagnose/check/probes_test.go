@@ -1,0 +1,94 @@
+package check
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+)
+
+func codesOf(found []api.CheckFinding) (codes []string) {
+	for _, f := range found {
+		codes = append(codes, f.Code)
+	}
+	return codes
+}
+
+// TestFailedProbes: a failed probe is a finding, unless another names its cause.
+func TestFailedProbes(t *testing.T) {
+	t.Parallel()
+	toPeer := Probe{Network: "default", Peer: "b", Target: netip.MustParseAddr("172.16.7.254"), Problem: "no answer"}
+	toDNS := Probe{Network: "default", Target: netip.MustParseAddr("172.16.0.1"), Problem: "53/udp: no answer"}
+	for name, tt := range map[string]struct {
+		change func(*Facts)
+		want   []string
+	}{
+		"no cause":          {func(*Facts) {}, []string{cause.DNSUnreachable, cause.PacketsLost}},
+		"forwarding is off": {func(f *Facts) { f.Forwarding["eth0"] = false }, []string{cause.Forwarding, cause.DNSUnreachable}},
+		"an unrelated one":  {func(f *Facts) { f.Machine.Ptrace = "denied" }, []string{cause.DNSUnreachable, cause.PacketsLost, cause.Ptrace}},
+	} {
+		f := healthy()
+		f.Probes = []Probe{toPeer, toDNS}
+		tt.change(&f)
+		if got := codesOf(Judge(f)); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+func TestExplainAcross(t *testing.T) {
+	t.Parallel()
+	toB, toC := api.CheckFinding{Node: "a", Code: cause.PacketsLost, Subject: "b"}, api.CheckFinding{Node: "a", Code: cause.PacketsLost, Subject: "c"}
+	onB, onC := api.CheckFinding{Node: "b", Code: cause.ForwardDrop}, api.CheckFinding{Node: "c", Code: cause.DiskFull}
+	if got := ExplainAcross([]api.CheckFinding{toB, toC, onB, onC}); !slices.Equal(got, []api.CheckFinding{toC, onB, onC}) {
+		t.Errorf("%+v", got)
+	}
+}
+
+// TestBridgeEntryOfChosenMAC: the entry is looked for under the container's own MAC address.
+func TestBridgeEntryOfChosenMAC(t *testing.T) {
+	t.Parallel()
+	f := healthy()
+	bridge, _ := f.Link(f.Bridge)
+	uplink, _ := f.Link("eth0")
+	f.MACs = map[netip.Addr]string{f.Endpoints[0].Addr: macX}
+	f.Entries = []netlink.Neigh{{MasterIndex: bridge.Index, LinkIndex: uplink.Index, State: unix.NUD_NOARP, HardwareAddr: mac(macX)}}
+	if found := Judge(f); len(found) != 1 || found[0].Mend != cause.FixFDB(macX, "eth0") {
+		t.Errorf("%+v", found)
+	}
+}
+
+// TestUnwritableDisk: the disk is the one finding. The fix for a missing leader would do harm.
+func TestUnwritableDisk(t *testing.T) {
+	t.Parallel()
+	for want, m := range map[string]Machine{
+		"du -xh --max-depth=3 /srv": {FreeKnown: true},
+		"du --inodes":               {FreeKnown: true, Free: leastFree, NoInodes: true},
+		"remount,rw /srv":           {FreeKnown: true, ReadOnly: true},
+	} {
+		f := healthy()
+		m.DataDir, m.Mount = "/srv/stellar", "/srv"
+		f.Machine, f.Server = m, true
+		f.Status = []api.Check{{Name: api.CheckLeader, State: api.Warn}, {Name: statusStore, State: api.Err}}
+		if found := Judge(f); len(found) != 1 || !strings.Contains(found[0].Mend, want) {
+			t.Errorf("want %s: %+v", want, found)
+		}
+	}
+}
+
+func TestAdvertisesAnotherOwnAddress(t *testing.T) {
+	t.Parallel()
+	for listen, want := range map[string][]string{"198.51.100.1:9640": {cause.NodeAddress}, "0.0.0.0:9640": nil} {
+		f := healthy()
+		f.Advertised, f.Listen = f.Address, netip.MustParseAddrPort(listen)
+		if got := codesOf(Judge(f)); !slices.Equal(got, want) {
+			t.Errorf("listening at %s: %v", listen, got)
+		}
+	}
+}

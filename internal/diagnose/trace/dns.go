@@ -1,0 +1,42 @@
+package trace
+
+import (
+	"net/netip"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/firewall"
+)
+
+// AsksDNS reports whether Local is a container that would look up the other end's name. That takes
+// IPv4, of which a trace of IPv6 has no facts.
+func (f *Facts) AsksDNS() bool {
+	return f.DNS.IsValid() && f.Local.Kind == api.TraceContainer && !f.Answering && !f.IPv6 && f.Host.HostEnd.Exists
+}
+
+// Names judges the way from the local container to its node's DNS server, as one hop. Pure.
+func Names(f *Facts) []api.TraceHop {
+	if !f.AsksDNS() {
+		return nil
+	}
+	p := &path{f: f}
+	v := fine("nothing drops")
+	for _, protocol := range []string{"udp", "tcp"} {
+		query := firewall.Packet{Src: f.Local.Address, Dst: f.DNS, Protocol: protocol, Port: 53, DNS: true, Groups: f.Host.Groups, Cluster: []netip.Prefix{f.Network}}
+		if !f.Network.Contains(f.Local.Address) {
+			query.Cluster = append(query.Cluster, f.Subnet)
+		}
+		hooks := []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "input"}}
+		if w := p.judge(f.Host.Filters, f.door(), query, hooks, cause.DNSUnreachable); w.state == api.TraceBroken {
+			v = worst(v, broken(w.code, w.mend, "the container's queries are dropped: %s", w.detail))
+		}
+	}
+	switch {
+	case f.Queried && f.Query == nil:
+		v = fine("answers by UDP and TCP")
+	case f.Queried && v.state == api.TraceOK:
+		v = broken(cause.DNSUnreachable, cause.FixDNS, "a query failed (%v)", f.Query)
+	}
+	p.add(whatDNS, f.DNS.String(), v)
+	return p.hops
+}
