@@ -44,6 +44,7 @@ type scenarioNode struct {
 	neighbor   *testx.NetNS // on its second link, if it has one
 	nerdctl    *nerdctlBed  // if it has that client
 	docker     *dockerd     // likewise
+	firewalls  *firewalls   // once it has run ufw or iptables
 	project    *composeDir  // once it has run compose
 }
 
@@ -83,6 +84,7 @@ func (c *scenarioCluster) install(node, hostNumber int) {
 		m.neighbor = testx.NewNetNS(c.t)
 	}
 	m.machine = c.internet.newMachine(o)
+	m.ownDisk()
 	m.name, m.resolvConf = n.Name, writeConfig(c.t, "nameserver "+routerAddress)
 	if n.Nerdctl {
 		m.nerdctl.node = m.node

@@ -58,10 +58,14 @@ func (c *scenarioCluster) cause(e scenario.Event, next *scenario.World) {
 	case scenario.Reboot:
 		c.powerOff(e.Node)
 		c.powerOn(e.Node)
+	case scenario.FullDisk, scenario.ReadOnlyDisk:
+		c.powerOff(e.Node)
+		m.spoilDisk(e.Kind == scenario.ReadOnlyDisk)
+		c.powerOn(e.Node)
 	case scenario.FlushFirewall:
 		c.loadFirewall(e.Node)
 	case scenario.RestoreFirewall:
-		m.host.Run(c.t, "nft", "-f", writeConfig(c.t, "flush ruleset\n"+m.host.Run(c.t, "sh", "-c", "nft list ruleset 2>/dev/null")))
+		c.restoreFirewall(e.Node)
 	case scenario.NewLease, scenario.NewPublicAddress, scenario.RebootElsewhere, scenario.Move:
 		c.changeAddress(e, next)
 	case scenario.DamageStore:
@@ -198,6 +202,8 @@ func (c *scenarioCluster) repair(f scenario.Fault) {
 		m.startAgent()
 	case scenario.StopContainerd:
 		c.must(m.containerd.Start())
+	case scenario.FullDisk, scenario.ReadOnlyDisk:
+		m.healDisk()
 	default:
 		c.internet.lan.Outside.Run(c.t, "nft", "delete table inet line")
 	}

@@ -5,9 +5,6 @@ package integration
 import (
 	"fmt"
 	"net"
-	"os"
-	"regexp"
-	"strings"
 
 	"github.com/miekg/dns"
 
@@ -136,25 +133,36 @@ func (c *scenarioCluster) configureHost(w *scenario.World, node int) {
 
 func secondAddress(node int) string { return fmt.Sprintf("10.7.%d.1", node) }
 
-var documentedFirewall = regexp.MustCompile("(?s)```\n(table inet filter .*?)```")
-
-// loadFirewall replaces all rules of a host by its own: none, or those of the manual.
+// loadFirewall replaces all rules of a host by its own: none, or a firewall with those of the manual.
 func (c *scenarioCluster) loadFirewall(node int) {
-	m, rules := c.nodes[node], ""
-	if c.world.Nodes[node].Firewall {
-		page, err := os.ReadFile("../docs/firewalls.md")
-		match := documentedFirewall.FindSubmatch(page)
-		if match == nil {
-			c.t.Fatalf("docs/firewalls.md has no table inet filter: %v", err)
+	m, n, rules := c.nodes[node], c.world.Nodes[node], ""
+	if n.Firewall {
+		rules = m.recipe("nftables", scenarioPrefix)
+	}
+	if n.Iptables != "" && m.firewalls == nil {
+		m.firewalls = m.installFirewalls()
+		if n.Iptables == scenario.Ufw {
+			m.firewalls.sh(m.recipe("ufw", scenarioPrefix) + "ufw --force enable")
+			return
 		}
-		rules = strings.NewReplacer(
-			"ip saddr 192.0.2.0/24 ", "", // nodes behind a NAT call from changing addresses
-			"192.0.2.0/24", "192.168.1.0/24, 198.51.100.0/24, 203.0.113.0/24, 198.18.0.0/24",
-			"stellar-wg", m.wgName,
-			"fd12:3456:789a::/96", scenarioPrefix,
-		).Replace(string(match[1]))
 	}
 	m.host.Run(c.t, "nft", "flush ruleset\n"+rules)
+	switch n.Iptables {
+	case scenario.Ufw:
+		m.firewalls.sh("/lib/ufw/ufw-init start")
+	case scenario.LastReject:
+		m.firewalls.sh(m.recipe("iptables", scenarioPrefix) + rejectByLastRule)
+	}
+}
+
+// restoreFirewall saves and loads all rules, with the program that the host's firewall is made for.
+func (c *scenarioCluster) restoreFirewall(node int) {
+	m := c.nodes[node]
+	if c.world.Nodes[node].Iptables != "" {
+		m.firewalls.sh("iptables-save -t filter >/run/saved; iptables-restore /run/saved")
+		return
+	}
+	m.host.Run(c.t, "nft", "-f", writeConfig(c.t, "flush ruleset\n"+m.host.Run(c.t, "sh", "-c", "nft list ruleset 2>/dev/null")))
 }
 
 // lanAddress returns the address on a node's first link.

@@ -273,6 +273,9 @@ func (c *scenarioCluster) diagnoses() (out []expectation) {
 		out = append(out, expectation{text: "check on " + m.name, probe: func() error {
 			return m.ask(func(ctx context.Context, cl *client.Client) error {
 				report, err := cl.CheckHost(ctx, false)
+				if len(report.Unprobed()) > 0 && c.world.Fault.Kind == "" {
+					err = fmt.Errorf("not checked: %q", report.Notes)
+				}
 				return errors.Join(err, compareFindings(report.Items, d))
 			})
 		}})

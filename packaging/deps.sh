@@ -3,7 +3,7 @@
 # says so. What is there already is left alone; a second run does nothing.
 #   deps.sh          what any test needs
 #   deps.sh test     what `make test` needs: the distribution's packages alone
-#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins, and unpacks Docker
+#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins, and unpacks Docker, ufw and firewalld
 #   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
 #   deps.sh bench    what the benchmark needs
@@ -24,7 +24,8 @@ case "$what" in
   test | ci | kernels | all) needs+=([gotestsum]=gotestsum [gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
     [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins
     [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client) ;;&
-  ci | all) needs+=([/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring [nginx]=nginx [redis-server]=redis-server) ;;&
+  ci | all) needs+=([/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring [nginx]=nginx [redis-server]=redis-server
+    [/usr/lib/python3/dist-packages/dbus]=python3-dbus [/usr/lib/python3/dist-packages/gi]=python3-gi) ;;&
   all) needs+=([crun]=crun [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
     [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl [openssl]=openssl
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
@@ -115,6 +116,8 @@ fi
 
 # Debian 12's Docker has no `docker compose`.
 ./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
+# Installed, these would filter this machine's packets.
+./internal/testx/unpack-debian.sh .cache/firewalls bookworm ufw firewalld python3-firewall python3-nftables
 
 [ "$what" = all ] || exit 0
 

@@ -20,6 +20,12 @@ const (
 
 var faults = []Kind{PowerOff, LineDown, BlockUDP, StopAgent, StopContainerd}
 
+// These events reboot a node with a disk that cannot be written, which is a Fault.
+const (
+	FullDisk     Kind = "reboot with a full disk"
+	ReadOnlyDisk Kind = "reboot with a read-only disk"
+)
+
 // These events are over when their commands return.
 const (
 	Repair            Kind = "repair"
@@ -96,6 +102,8 @@ func (w *World) apply(e Event) {
 	switch e.Kind {
 	case PowerOff, LineDown, BlockUDP, StopAgent, StopContainerd:
 		w.Fault = Fault{e.Kind, e.Node, w.clone()}
+	case FullDisk, ReadOnlyDisk:
+		w.Fault, n.Rebooted = Fault{e.Kind, e.Node, w.clone()}, true
 	case Repair:
 		w.repair()
 	case Recreate:
@@ -284,7 +292,7 @@ func (w *World) disturbed(e Event) []int {
 	switch kind {
 	case LineDown, BlockUDP, NewPublicAddress:
 		return w.Members(func(n int) bool { return w.SameSite(n, e.Node) })
-	case PowerOff, Reboot, RebootElsewhere, NewLease, Move, FlushFirewall, Join, Leave, Remove:
+	case PowerOff, Reboot, FullDisk, ReadOnlyDisk, RebootElsewhere, NewLease, Move, FlushFirewall, Join, Leave, Remove:
 		return []int{e.Node}
 	}
 	return nil

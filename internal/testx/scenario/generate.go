@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Events is the length of a scenario, not counting ToggleIPv6.
+// Events is the length of a scenario, not counting ToggleIPv6 and the faults of disks.
 const Events = 10
 
 // FixedSeeds are those that CI runs. Together they have every site, feature, client and event.
@@ -24,10 +24,16 @@ func Generate(seed uint64, events int) Scenario {
 	s := Scenario{Start: g.world()}
 	w := s.Start
 	w.addDocker(rand.New(rand.NewPCG(seed, dockerStream)))
+	hosts := rand.New(rand.NewPCG(seed, hostStream))
+	w.addIptables(hosts)
 	add := func(e Event) { s.Events, w = append(s.Events, e), w.After(e) }
 	for range events {
 		if members := w.Members(); !w.Old && w.Fault.Kind == "" && g.chanceIPv6(map[bool]int{true: 12, false: 25}[w.IPv6]) {
 			add(Event{Kind: ToggleIPv6, Node: members[g.ipv6.IntN(len(members))]})
+		}
+		if node := hosts.IntN(len(w.Nodes)); hosts.IntN(100) < 8 && w.mayLoseDisk(node) {
+			add(Event{Kind: []Kind{FullDisk, ReadOnlyDisk}[hosts.IntN(2)], Node: node})
+			add(Event{Kind: Repair, Node: node})
 		}
 		add(g.event(w))
 	}
@@ -47,6 +53,23 @@ func (w *World) addDocker(r *rand.Rand) {
 			w.Containers[i].Client = Docker
 		}
 	}
+}
+
+// hostStream selects the source of iptables firewalls and of faults of disks. They decide nothing else.
+const hostStream = 3
+
+func (w *World) addIptables(r *rand.Rand) {
+	for i, n := range w.Nodes {
+		if kind := []IptablesKind{Ufw, LastReject, "", "", ""}[r.IntN(5)]; !n.Firewall && !w.Old {
+			w.Nodes[i].Iptables = kind
+		}
+	}
+}
+
+// mayLoseDisk reports whether a node's containers can start without a write. Docker's get a new lease at
+// each start (reliability.md).
+func (w *World) mayLoseDisk(node int) bool {
+	return !w.Old && w.Fault.Kind == "" && w.Nodes[node].Member && !w.Nodes[node].Docker
 }
 
 // generator draws all that concerns IPv6 from a source of its own. IPv6 decides nothing else.
@@ -215,7 +238,7 @@ var weights = []struct {
 
 // Kinds returns all kinds of events.
 func Kinds() []Kind {
-	kinds := []Kind{Repair, Upgrade, ToggleIPv6}
+	kinds := []Kind{Repair, Upgrade, ToggleIPv6, FullDisk, ReadOnlyDisk}
 	for _, w := range weights {
 		kinds = append(kinds, w.kind)
 	}

@@ -16,8 +16,10 @@ func (w *World) suffers(node int, kinds ...Kind) bool {
 	return slices.Contains(kinds, f.Kind) && node == f.Node
 }
 
-// cutOff reports whether a node's agent cannot talk to other sites.
-func (w *World) cutOff(node int) bool { return w.suffers(node, PowerOff, StopAgent, LineDown) }
+// cutOff reports whether a node's agent cannot talk to other sites, or may take no part in Raft.
+func (w *World) cutOff(node int) bool {
+	return w.suffers(node, PowerOff, StopAgent, LineDown) || w.IsServer(node) && w.suffers(node, FullDisk, ReadOnlyDisk)
+}
 
 // HasLeader reports whether the nodes that are not cut off certainly have a leader. Three servers
 // vote; with fewer, the first one votes alone (operations/nodes.md).
@@ -109,15 +111,18 @@ func (w *World) Diagnoses() (out []Diagnosis) {
 // faultCodes are the codes by which a node reports another that the fault affects.
 var faultCodes = map[Kind]string{PowerOff: "peer-unreachable", LineDown: "peer-unreachable", StopAgent: "agent-down", BlockUDP: "udp-filtered"}
 
+// localCodes are those of the faults that only their own node reports.
+var localCodes = map[Kind]string{StopContainerd: "containerd-down", FullDisk: "disk-full", ReadOnlyDisk: "data-dir"}
+
 // cause returns the finding by which node n must name the fault. Nodes behind a relay or a server
 // that is down get no finding of their own.
 func (w *World) cause(n int) Finding {
 	f := w.Fault
 	switch {
 	case f.Kind == "":
-	case f.Kind == StopContainerd:
+	case localCodes[f.Kind] != "":
 		if n == f.Node {
-			return Finding{Code: "containerd-down"}
+			return Finding{Code: localCodes[f.Kind]}
 		}
 	case w.suffers(n, f.Kind) || w.Nodes[n].Nameless: // it names the silent voters by their ids
 		return Finding{Code: faultCodes[f.Kind]}

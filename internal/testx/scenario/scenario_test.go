@@ -22,6 +22,7 @@ func features(s Scenario) map[string]bool {
 		add("mode "+n.Mode, true)
 		add("small MTU", w.Sites[n.Site].MTU > 0)
 		add("firewall", n.Firewall)
+		add("iptables: "+string(n.Iptables), true)
 		add("second link", n.SecondLink)
 		if w.Kind(i) == Home {
 			homes[n.Site] = true
@@ -48,6 +49,7 @@ func features(s Scenario) map[string]bool {
 	for _, e := range s.Events {
 		add(string(e.Kind), true)
 		add("reboot with Docker", slices.Contains([]Kind{Reboot, PowerOff, RebootElsewhere}, e.Kind) && w.Nodes[e.Node].Docker)
+		add(fmt.Sprint("a disk that cannot be written, on a server: ", w.IsServer(e.Node)), e.Kind == FullDisk || e.Kind == ReadOnlyDisk)
 		add("IPv6 is switched off", e.Kind == ToggleIPv6 && w.IPv6)
 		for _, p := range w.Paths() {
 			if !p.IPv6 || !w.IPv6 {
@@ -103,6 +105,29 @@ func TestGenerate(t *testing.T) {
 				outsider := p.From.Kind == FromStranger || p.From.Kind == FromNeighbor
 				if w.Fault.Kind == "" && w.Reach(p) == Unspecified && !(outsider && w.Nodes[w.Containers[p.To].Node].Firewall) {
 					t.Fatalf("seed %d says nothing of %s", seed, w.DescribePath(p))
+				}
+			}
+		}
+	}
+}
+
+// TestBrokenPathsAreFindings: where a permitted path between containers is down, the model lets no check
+// at its ends say "no findings".
+func TestBrokenPathsAreFindings(t *testing.T) {
+	for seed := range uint64(100) {
+		s := Generate(seed, Events)
+		w := s.Start
+		for _, e := range s.Events {
+			w = w.After(e)
+			diagnoses := w.Diagnoses()
+			for _, p := range w.Paths() {
+				if p.From.Kind != FromContainer || p.At != AtContainer || w.up(p) || w.permits(p, w.Settings) != Allowed {
+					continue
+				}
+				for _, d := range diagnoses {
+					if slices.Contains(w.ends(p), d.Node) && d.Must.Code == "" {
+						t.Fatalf("seed %d: %s is down, and node %d need not say so", seed, w.DescribePath(p), d.Node)
+					}
 				}
 			}
 		}

@@ -33,12 +33,13 @@ type Site struct {
 type Node struct {
 	Name       string
 	Site       int
-	Mode       string // bridge or routed
-	Firewall   bool   // drops by default, with the rules of firewalls.md
-	SecondLink bool   // to a private LAN with one neighbor
-	Nerdctl    bool   // has containerd 2.x, nerdctl and the CNI plugins
-	Docker     bool   // starts its containers with Docker
-	Follow     bool   // joins with --follow
+	Mode       string       // bridge or routed
+	Firewall   bool         // drops by default, with the rules of firewalls.md
+	Iptables   IptablesKind // if it has no Firewall
+	SecondLink bool         // to a private LAN with one neighbor
+	Nerdctl    bool         // has containerd 2.x, nerdctl and the CNI plugins
+	Docker     bool         // starts its containers with Docker
+	Follow     bool         // joins with --follow
 
 	Member, Server, Gone bool
 
@@ -46,6 +47,14 @@ type Node struct {
 	Unsynced bool // rebooted, and possibly without a leader since
 	Nameless bool // a server whose agent has started, and possibly had no leader since
 }
+
+// IptablesKind is a firewall in iptables that denies by default, with the rules of firewalls.md.
+type IptablesKind string
+
+const (
+	Ufw        IptablesKind = "ufw"
+	LastReject IptablesKind = "last REJECT rule"
+)
 
 // Client is how a container is started.
 type Client string
@@ -199,7 +208,7 @@ func (w *World) String() string {
 		for _, flag := range []struct {
 			set  bool
 			text string
-		}{{n.Server, "server"}, {!n.Member, "no member"}, {n.Firewall, "firewall"}, {n.SecondLink, "second link"}} {
+		}{{n.Server, "server"}, {!n.Member, "no member"}, {n.Firewall, "firewall"}, {n.Iptables != "", string(n.Iptables)}, {n.SecondLink, "second link"}} {
 			if flag.set {
 				b.WriteString(", " + flag.text)
 			}
