@@ -50,7 +50,7 @@ func (p *pass) bindPreferring(ctx context.Context, r holder.BindRequest, id iden
 		deleted := func(h *hint) { h.record, h.deleted = true, p.agent.now() }
 		_, _ = p.agent.workUntil(wait, subjectOf(last.Owner), deleted, firstEndpoint, once) // it may keep its address
 	}
-	for r.Prefer = last.Addr; ; {
+	for r.Prefer, r.Predecessor = last.Addr, last.Owner; ; {
 		lease, err := p.agent.cfg.Leases.Bind(ctx, r)
 		if !errors.Is(err, holder.ErrUnresolved) || !r.Prefer.IsValid() {
 			return lease, err

@@ -200,11 +200,14 @@ func (h *Holder) take(a netip.Addr) error {
 
 // pick takes an address of the request's range out of the picker. The caller holds h.mu.
 func (h *Holder) pick(r BindRequest) (netip.Addr, error) {
-	if r.Prefer.IsValid() && r.Prefer != r.Except {
+	last := h.leases[r.Prefer]
+	// Clients may still send to a stranger who had the address meanwhile.
+	strangers := last != nil && last.owner != r.Predecessor && !h.cooled(last, h.now())
+	if r.Prefer.IsValid() && r.Prefer != r.Except && !strangers {
 		if h.take(r.Prefer) == nil {
 			return r.Prefer, nil
 		}
-		if l := h.leases[r.Prefer]; l != nil && !l.active && l.proposal != nil {
+		if last != nil && !last.active && last.proposal != nil {
 			return netip.Addr{}, fmt.Errorf("%s: %w", r.Prefer, ErrUnresolved)
 		}
 	}

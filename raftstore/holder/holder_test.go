@@ -724,23 +724,26 @@ func TestReservedButInUse(t *testing.T) {
 func TestPreferredAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, newFakeStore(t, 24))
-		prefer := func(id string, a netip.Addr) (Lease, error) {
-			return n.Bind(t.Context(), BindRequest{Owner: owner(id), Prefer: a})
+		prefer := func(id, predecessor string, a netip.Addr) (Lease, error) {
+			return n.Bind(t.Context(), BindRequest{Owner: owner(id), Prefer: a, Predecessor: owner(predecessor)})
 		}
 		x := n.mustBind("x", "")
 		for i, a := range []netip.Addr{x.Addr, addr("172.16.0.1"), addr("172.16.1.9")} { // taken, reserved, foreign
-			if l, err := prefer(strconv.Itoa(i), a); err != nil || l.Addr == a {
+			if l, err := prefer(strconv.Itoa(i), "x", a); err != nil || l.Addr == a {
 				t.Errorf("prefer %s: %+v, %v", a, l, err)
 			}
 		}
 		n.mustRelease("x")
-		if y, err := prefer("y", x.Addr); err != nil || y.Addr != x.Addr || y.Static || n.store.leases()[x.Addr].Owner != owner("y") {
+		if l, err := prefer("earlier", "other", x.Addr); err != nil || l.Addr == x.Addr {
+			t.Errorf("an address that cools after a stranger: %+v, %v", l, err)
+		}
+		if y, err := prefer("y", "x", x.Addr); err != nil || y.Addr != x.Addr || y.Static || n.store.leases()[x.Addr].Owner != owner("y") {
 			t.Errorf("a cooling address: %+v, %v", y, err)
 		}
 		n.store.setFault(always(late))
 		n.mustRelease("y")
 		time.Sleep(time.Minute)
-		if l, err := prefer("successor", x.Addr); err != nil || l.Addr != x.Addr {
+		if l, err := prefer("successor", "y", x.Addr); err != nil || l.Addr != x.Addr {
 			t.Errorf("an address whose release is unresolved: %+v, %v", l, err)
 		}
 		n.store.setFault(always(none))
@@ -752,7 +755,7 @@ func TestPreferredAddress(t *testing.T) {
 		n.store.setFault(always(late))
 		z := n.mustBind("z", "")
 		n.mustRelease("z")
-		if _, err := prefer("next", z.Addr); !errors.Is(err, ErrUnresolved) {
+		if _, err := prefer("next", "z", z.Addr); !errors.Is(err, ErrUnresolved) {
 			t.Errorf("an address whose bind may still arrive: %v", err)
 		}
 	})

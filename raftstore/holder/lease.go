@@ -30,9 +30,10 @@ type BindRequest struct {
 	Hostname string
 	Range    netip.Prefix // the holder picks from this part of its subnet; zero: from all of it
 	Except   netip.Addr   // with Range: an address that it does not pick
-	// Prefer is picked first, if it is free or cooling and not Except. Range does not limit it. While its
-	// last owner's bind is unresolved, Bind returns ErrUnresolved.
-	Prefer netip.Addr
+	// Prefer is picked first, if it is not Except, and free or cooling after Predecessor. Range does not limit it.
+	// While its last owner's bind is unresolved, Bind returns ErrUnresolved.
+	Prefer      netip.Addr
+	Predecessor ipam.Owner
 }
 
 // Live is an address that an interface in the kernel carries.
