@@ -12,6 +12,7 @@ package check
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 
 	"stellar.io/stellar/api"
@@ -90,6 +91,11 @@ func explain(host string, found []api.CheckFinding) []api.CheckFinding {
 			return f.Code == code && (subject == "" || f.Subject == subject)
 		})
 	}
+	// A rule that takes containers' packets from the tunnel takes the monitor's probes, too.
+	diverted := slices.ContainsFunc(found, func(f api.CheckFinding) bool {
+		_, notSubnet := netip.ParsePrefix(f.Subject)
+		return f.Code == cause.RouteRule && notSubnet == nil
+	})
 	return slices.DeleteFunc(slices.Clone(found), func(f api.CheckFinding) bool {
 		sameFix := func(o api.CheckFinding) bool { return o.Code == f.Code && o.Mend == f.Mend }
 		if f.Code == cause.RouteRule && found[slices.IndexFunc(found, sameFix)] != f { // one rule, many routes
@@ -110,7 +116,7 @@ func explain(host string, found []api.CheckFinding) []api.CheckFinding {
 			return has(cause.BridgeMissing, "") || has(cause.BridgeDown, "") && f.Code == cause.ContainerLinkDown ||
 				f.Code == cause.ContainerLinkDown && has(cause.HostLinkDown, f.Subject)
 		case cause.UDPFiltered, cause.TunnelKey, cause.NoRelay, cause.WireGuard:
-			return has(cause.UplinkDown, "") || has(cause.NodeAddress, "") || f.Code == cause.UDPFiltered && has(cause.PeerUnreachable, f.Subject)
+			return has(cause.UplinkDown, "") || has(cause.NodeAddress, "") || f.Code == cause.UDPFiltered && (has(cause.PeerUnreachable, f.Subject) || diverted)
 		case cause.DNSUpstream, cause.IPv6Peer:
 			return has(cause.UplinkDown, "")
 		case cause.HostRoute:

@@ -51,6 +51,18 @@ func TestExplainAcross(t *testing.T) {
 	}
 }
 
+func TestRuleExplainsSilentTunnel(t *testing.T) {
+	t.Parallel()
+	rule, tunnel := api.CheckFinding{Code: cause.RouteRule, Subject: ofNode}, api.CheckFinding{Code: cause.UDPFiltered, Subject: "b"}
+	if got := explain("a", []api.CheckFinding{rule, tunnel}); !slices.Equal(got, []api.CheckFinding{rule}) {
+		t.Errorf("%+v", got)
+	}
+	rule.Subject = "eth1" // about the replies of a published port
+	if got := explain("a", []api.CheckFinding{rule, tunnel}); len(got) != 2 {
+		t.Errorf("%+v", got)
+	}
+}
+
 // TestBridgeEntryOfChosenMAC: the entry is looked for under the container's own MAC address.
 func TestBridgeEntryOfChosenMAC(t *testing.T) {
 	t.Parallel()
