@@ -20,7 +20,7 @@ func startRouted(t testing.TB) *node {
 	return startNode(t, nodeOptions{mode: config.ModeRouted})
 }
 
-// TestRouted: containers of a node without a bridge have a /32 each, reach each other,
+// TestRouted: containers of a node without a bridge have their network's prefix length, reach each other,
 // their host and the world, and are reached, under their own addresses.
 func TestRouted(t *testing.T) {
 	t.Parallel()
@@ -30,7 +30,7 @@ func TestRouted(t *testing.T) {
 		t.Errorf("addresses %s and %s: none is kept for a gateway", a.Address, b.Address)
 	}
 	for what, want := range map[string]string{
-		"ip -4 -o address show eth0": "inet " + a.Address + "/32",
+		"ip -4 -o address show eth0": "inet " + a.Address + "/12",
 		"ip route":                   "default via " + routedGateway + " dev eth0",
 		"ip neigh":                   routedGateway + " dev eth0 lladdr",
 	} {
@@ -313,6 +313,10 @@ func TestModeChange(t *testing.T) {
 	n.runContainer(testx.Run{ID: "d", Labels: networked("ip", "172.16.0.1")})
 	if e := n.await("d", "rejected"); !strings.Contains(e.Reason, "reserved") {
 		t.Errorf("the gateway's address: %+v", e)
+	}
+	wantOnly(t, n.checkReport(), "endpoint", "default/d")
+	if err := n.containerd.Remove("default", "d"); err != nil {
+		t.Fatal(err)
 	}
 	e := n.start("e")
 	n.reaches("e", "172.16.0.1")
