@@ -163,18 +163,23 @@ func (j *Journal) AppendEventually(ctx context.Context, records ...Record) error
 		if !atomicfile.Unwritable(err) {
 			return err
 		}
-		j.turn <- struct{}{}
-		failed := j.Failed() != nil
-		for _, r := range records {
-			if failed {
-				j.state.apply(r)
-			}
-		}
-		<-j.turn
-		if failed {
+		if j.stage(records) {
 			return nil
 		}
 	}
+}
+
+// stage leaves records to the next Compact. It reports false if the journal has recovered meanwhile.
+func (j *Journal) stage(records []Record) bool {
+	j.turn <- struct{}{}
+	defer func() { <-j.turn }()
+	if j.Failed() == nil {
+		return false
+	}
+	for _, r := range records {
+		j.state.apply(r)
+	}
+	return true
 }
 
 // Write is an Append under way. It goes on without a waiter.
