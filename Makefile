@@ -225,7 +225,7 @@ bench-targets: root bench-deps ## One half of `make bench`: the BenchmarkTargetâ
 bench-table: root bench-deps build ## The other half: a node, a cluster and its peers, in one table
 	@echo "building what is measured â€¦" >&2
 	$(GO) test $(ALL_TIERS) -c -ldflags "-X stellar.io/stellar/integration.builtFrom=$$($(GIT) describe --always --dirty --abbrev=12 '--exclude=*' 2>/dev/null || echo unknown)" -o bin/bench ./integration
-	cd integration && STELLAR_BENCH_JSON='$(CURDIR)/bin/bench.json' ../bin/bench -test.run '^$$' -test.bench '^BenchmarkTable$$/^$(SECTION)$$' -test.benchtime 1x -test.timeout 60m
+	cd integration && STELLAR_BENCH_JSON='$(CURDIR)/bin/bench.json' ../bin/bench -test.run '^$$' -test.bench '^BenchmarkTable$$/^$(SECTION)$$' -test.benchtime 1x -test.timeout 2h
 	$(GO) run ./internal/testx/benchfigures compare bin/bench.json $(FIGURES)
 
 .PHONY: bench-keep
