@@ -38,6 +38,31 @@ func TestComposeTwentyProjects(t *testing.T) {
 	}
 }
 
+// TestComposeNewServices: services that are created together get their own settings, wait for their dependencies, and
+// leave an existing service the time to release a port.
+func TestComposeNewServices(t *testing.T) {
+	t.Parallel()
+	b := newComposeBed(startNode(t, withCompose(t, nodeOptions{})))
+	d := b.project("new", composeServer+`services: {old: {<<: *server, ports: ["8080:80"]}}`)
+	d.compose("up", "-d")
+	d.write("compose.yaml", composeServer+`
+services:
+  app: {<<: *server, deploy: {replicas: 2}}
+  early: {<<: *server, volumes: ["data:/data"], command: [sh, -c, "cp /data/index.html /tmp && exec httpd -f -h /tmp"],
+    depends_on: {job: {condition: service_completed_successfully}}}
+  job: {<<: *server, volumes: ["data:/data"], command: [sh, -c, "sleep 2; echo migrated >/data/index.html"]}
+  old: {<<: *server}
+  successor: {<<: *server, ports: ["8080:80"]}
+volumes: {data: {}}
+`)
+	d.compose("up", "-d")
+	b.gets("new-app-2", map[string]string{"early": "migrated", "old": "old"})
+	b.serves(b.outside, "192.0.2.1:8080", "successor")
+	if r := d.compose("up", "-d", "app", "old", "successor"); strings.Count(r.stderr, "is up to date") != 3 {
+		t.Errorf("a second up changes a service: %v", r)
+	}
+}
+
 // TestComposePorts: every form of `ports` is published, and `compose port` tells where.
 func TestComposePorts(t *testing.T) {
 	t.Parallel()

@@ -16,7 +16,7 @@ import (
 	"stellar.io/stellar/internal/runtime/startwatch"
 )
 
-// deployment brings services up to date, one at a time. nerdctl alone would not notice a new image, wait
+// deployment brings services up to date. nerdctl alone would not notice a new image, wait
 // for no dependency, kill a container that it replaces, and drop its anonymous volumes. So the deployment decides
 // what happens to each service, and nerdctl creates the containers.
 type deployment struct {
@@ -61,7 +61,7 @@ func (d *deployment) deploy(ctx context.Context) error {
 		err = d.remove(ctx, d.orphans)
 	}
 	if err == nil {
-		err = d.inOrder(ctx, d.update)
+		err = d.inOrder(ctx, d.updateNext)
 	}
 	if err = d.finish(ctx, err); err != nil {
 		d.recover(context.WithoutCancel(ctx))
@@ -116,7 +116,7 @@ func (d *deployment) finish(ctx context.Context, err error) error {
 // getImages has nerdctl check the services and its flags, and pull or build the images. It then reads
 // what the containers are compared with.
 func (d *deployment) getImages(ctx context.Context) error {
-	if err := d.create(ctx, compose.Creation{}, slices.Concat([]string{"up", "--detach"}, d.line.Flags(), []string{"--"}, d.services)...); err != nil {
+	if err := d.runCreations(ctx, nil, slices.Concat([]string{"up", "--detach"}, d.line.Flags(), []string{"--"}, d.services)...); err != nil {
 		return err
 	}
 	var names []string
@@ -143,13 +143,43 @@ func (d *deployment) getImages(ctx context.Context) error {
 	return err
 }
 
-// create runs a verb of nerdctl for a creation.
-func (d *deployment) create(ctx context.Context, c compose.Creation, verb ...string) error {
-	file, err := memoryFile(d.plan.CreationOverride(c))
+// runCreations runs a verb of nerdctl with the override for the creations.
+func (d *deployment) runCreations(ctx context.Context, creations []compose.Creation, verb ...string) error {
+	file, err := memoryFile(d.plan.CreationOverride(creations))
 	if err = cmp.Or(err, ctx.Err()); err != nil {
 		return err
 	}
 	return d.runCompose(d.line.Compose([]string{file}, verb...))
+}
+
+// create creates containers, and starts them unless createOnly is set. recreateFlag says what happens to existing ones.
+func (d *deployment) create(ctx context.Context, recreateFlag string, creations ...compose.Creation) error {
+	args := []string{"up", "--detach"}
+	if d.createOnly {
+		args = []string{"create"}
+	}
+	args = append(args, "--no-build", "--pull=missing", recreateFlag, "--")
+	for _, c := range creations {
+		args = append(args, c.Service)
+	}
+	return d.runCreations(ctx, creations, args...)
+}
+
+// createNew creates the containers of services that have none, in one call of nerdctl.
+func (d *deployment) createNew(ctx context.Context, services []string) error {
+	var creations []compose.Creation
+	for _, service := range services {
+		creations = append(creations, d.creation(service))
+	}
+	if err := d.create(ctx, "--no-recreate", creations...); err != nil {
+		return err
+	}
+	return d.refresh(ctx)
+}
+
+// isNew reports whether a service needs containers and has none. A one-off command is no service.
+func (d *deployment) isNew(service string) bool {
+	return len(replicasOf(d.containers, service)) == 0 && d.creation(service).Replicas > 0 && (d.oneOff == nil || service != d.oneOff.Service)
 }
 
 func (d *deployment) creation(service string) compose.Creation {
@@ -168,7 +198,24 @@ func (d *deployment) keeps(service string) bool {
 	return d.oneOff != nil || slices.Contains(d.followers, service)
 }
 
-// update is the step of up, create and run.
+// updateNext is the step of up, create and run. Each call of nerdctl loads the whole project, so new services that
+// are ready are created together. None of them overtakes an existing service, which may have to release a port first.
+func (d *deployment) updateNext(ctx context.Context, pending []string, next int) (done []string, err error) {
+	for _, service := range pending[next:] {
+		if !d.isNew(service) {
+			break
+		}
+		if ready, _ := d.ready(ctx, service, pending); ready { // an error is reported in the service's own turn
+			done = append(done, service)
+		}
+	}
+	if len(done) > 0 {
+		return done, d.createNew(ctx, done)
+	}
+	return []string{pending[next]}, d.update(ctx, pending[next])
+}
+
+// update brings one service up to date.
 func (d *deployment) update(ctx context.Context, service string) error {
 	if d.oneOff != nil && service == d.oneOff.Service {
 		return d.runOneOff(ctx)
@@ -196,11 +243,7 @@ func (d *deployment) update(ctx context.Context, service string) error {
 	if err := d.stopForRecreation(ctx, leaving); err != nil {
 		return err
 	}
-	verb := []string{"up", "--detach"}
-	if d.createOnly {
-		verb = []string{"create"}
-	}
-	if err := d.create(ctx, c, append(verb, "--no-build", "--pull=missing", flag, "--", service)...); err != nil {
+	if err := d.create(ctx, flag, c); err != nil {
 		return err
 	}
 	d.replaced[service] = len(leaving) > 0

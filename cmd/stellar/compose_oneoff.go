@@ -42,7 +42,7 @@ func (d *deployment) runOneOff(ctx context.Context) error {
 	if len(taken) > 0 && taken[0].Name == d.oneOff.Name {
 		return fmt.Errorf("the container name %s is in use", d.oneOff.Name)
 	}
-	if err = cmp.Or(err, d.create(ctx, c, "create", "--no-build", "--pull=missing", "--", c.Service)); err != nil {
+	if err = cmp.Or(err, d.runCreations(ctx, []compose.Creation{c}, "create", "--no-build", "--pull=missing", "--", c.Service)); err != nil {
 		return err
 	}
 	created, err := d.client().Inspect(context.WithoutCancel(ctx), d.oneOff.Name)

@@ -139,7 +139,9 @@ func (c *composeCmd) start(ctx context.Context) error {
 			return err
 		}
 	}
-	return d.finish(ctx, d.inOrder(ctx, step))
+	return d.finish(ctx, d.inOrder(ctx, func(ctx context.Context, pending []string, next int) ([]string, error) {
+		return []string{pending[next]}, step(ctx, pending[next])
+	}))
 }
 
 // watch follows the project's containers for rejections.

@@ -21,8 +21,11 @@ type conditionError struct{ error }
 
 func (e *conditionError) Unwrap() error { return e.error }
 
+// stepFunc handles pending[next], which is ready, and possibly other pending services. It returns those that it has handled.
+type stepFunc func(ctx context.Context, pending []string, next int) (done []string, err error)
+
 // inOrder takes a step for each service, as soon as its dependencies meet their conditions.
-func (d *deployment) inOrder(ctx context.Context, step func(ctx context.Context, service string) error) error {
+func (d *deployment) inOrder(ctx context.Context, step stepFunc) error {
 	for pending := slices.Clone(d.services); len(pending) > 0; {
 		i, err := d.next(ctx, pending)
 		switch {
@@ -30,8 +33,9 @@ func (d *deployment) inOrder(ctx context.Context, step func(ctx context.Context,
 		case i < 0:
 			err = d.pause(ctx)
 		default:
-			err = step(ctx, pending[i])
-			pending = slices.Delete(pending, i, i+1)
+			var done []string
+			done, err = step(ctx, pending, i)
+			pending = slices.DeleteFunc(pending, func(service string) bool { return slices.Contains(done, service) })
 		}
 		if err == nil && d.watch != nil {
 			err = d.watch.Err()
@@ -46,30 +50,35 @@ func (d *deployment) inOrder(ctx context.Context, step func(ctx context.Context,
 // next returns the index of a pending service that can start now, or -1.
 func (d *deployment) next(ctx context.Context, pending []string) (int, error) {
 	for i, service := range pending {
-		dependencies := d.plan.Dependencies(service, d.services)
-		ready := !slices.ContainsFunc(dependencies, func(dep compose.Dependency) bool { return slices.Contains(pending, dep.Service) })
-		if !ready {
-			continue
-		}
-		for _, dep := range dependencies {
-			if d.createOnly || d.ignoreConditions || dep.Condition == compose.Started || slices.Contains(d.followers, service) {
-				continue
-			}
-			met, err := d.meets(ctx, dep.Service, dep.Condition)
-			if _, failed := errors.AsType[*conditionError](err); failed && !dep.Required {
-				d.health.once("optional "+dep.Service, func() { d.app.warn("starting %s without its optional dependency: %v", service, err) })
-				continue
-			}
-			if err != nil {
-				return 0, fmt.Errorf("service %s is not started: %w", service, err)
-			}
-			ready = ready && met
-		}
-		if ready {
-			return i, nil
+		if ready, err := d.ready(ctx, service, pending); ready || err != nil {
+			return i, err
 		}
 	}
 	return -1, nil
+}
+
+// ready reports whether a service's dependencies meet their conditions. It returns an error if a required one never will.
+func (d *deployment) ready(ctx context.Context, service string, pending []string) (bool, error) {
+	dependencies := d.plan.Dependencies(service, d.services)
+	if slices.ContainsFunc(dependencies, func(dep compose.Dependency) bool { return slices.Contains(pending, dep.Service) }) {
+		return false, nil
+	}
+	ready := true
+	for _, dep := range dependencies {
+		if d.createOnly || d.ignoreConditions || dep.Condition == compose.Started || slices.Contains(d.followers, service) {
+			continue
+		}
+		met, err := d.meets(ctx, dep.Service, dep.Condition)
+		if _, failed := errors.AsType[*conditionError](err); failed && !dep.Required {
+			d.health.once("optional "+dep.Service, func() { d.app.warn("starting %s without its optional dependency: %v", service, err) })
+			continue
+		}
+		if err != nil {
+			return false, fmt.Errorf("service %s is not started: %w", service, err)
+		}
+		ready = ready && met
+	}
+	return ready, nil
 }
 
 func (d *deployment) pause(ctx context.Context) error {

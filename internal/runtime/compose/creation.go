@@ -11,8 +11,7 @@ import (
 	"stellar.io/stellar/internal/runtime/nerdctl"
 )
 
-// Creation is one call of nerdctl that creates the containers of a service. The zero Creation creates
-// none, so that nerdctl only checks the files and gets the images.
+// Creation describes the containers that nerdctl is to create for a service.
 type Creation struct {
 	Service  string
 	Replicas int
@@ -24,14 +23,17 @@ type Creation struct {
 	Iptables bool
 }
 
-// CreationOverride returns the file that follows Override. Nothing in it counts as a change of the service.
-func (p *Plan) CreationOverride(c Creation) []byte {
+// CreationOverride returns the file that follows Override. Nothing in it counts as a change of a service.
+// Services without a creation get no containers, so with none nerdctl only checks the files and gets the images.
+func (p *Plan) CreationOverride(creations []Creation) []byte {
 	var b bytes.Buffer
-	var volumes []string // that the files do not declare
+	var allMounts []string
 	p.writeServices(&b, func(s *service) []string {
-		if s.name != c.Service {
+		i := slices.IndexFunc(creations, func(c Creation) bool { return c.Service == s.name })
+		if i < 0 {
 			return []string{"scale: !reset null", "deploy: {replicas: 0}"}
 		}
+		c := creations[i]
 		lines := []string{"scale: !reset null", fmt.Sprintf("deploy: {replicas: %d}", c.Replicas)}
 		if c.Iptables && len(s.ports) > 0 {
 			lines = append(lines, "ports: !override "+list(s.ports))
@@ -48,11 +50,12 @@ func (p *Plan) CreationOverride(c Creation) []byte {
 			maps.Copy(labels, run.Labels)
 			labels[serviceLabel] = s.name + oneOffSuffix
 		}
-		if volumes = p.undeclared(mounts); len(mounts) > 0 {
+		if allMounts = append(allMounts, mounts...); len(mounts) > 0 {
 			lines = append(lines, "volumes: "+list(mounts))
 		}
 		return append(lines, labelLines(labels)...)
 	})
+	volumes := p.undeclared(allMounts)
 	if len(volumes) > 0 {
 		b.WriteString("volumes:\n")
 	}
