@@ -208,13 +208,14 @@ func TestDifferentialSidecar(t *testing.T) {
 		s.must("up -d")
 		works()
 		s.must("restart vpn")
-		if s.docker != nil { // Docker's compose restarts both at once, and may leave the app in the old namespace
-			s.docker.docker("restart", "p-app-1")
-		}
 		works()
 		s.crash("p-app-1")
 		works()
 		s.reboot()
+		if s.docker != nil { // dockerd gives up on the app if it tries that before the VPN: moby/moby#11777
+			s.docker.docker("start", "p-vpn-1")
+			s.docker.docker("start", "p-app-1")
+		}
 		works()
 		s.crash("p-vpn-1")
 		s.shows("8080/", s.listed("a sidecar after a crash", "", "app"))
