@@ -112,19 +112,19 @@ func (p *plan) planActive(f ipam.Fence, d desired, l ipam.Lease, byOwner map[ipa
 	p.binds = append(p.binds, c)
 }
 
-// planReleased makes the replica take over a release, and later the end of the cool-down.
+// planReleased makes the replica take over a release, and later the end of the cool-down. The
+// replica's lease may be of an earlier owner, whose successor came and went without a leader.
 func (p *plan) planReleased(f ipam.Fence, d desired, l ipam.Lease) {
-	theirs := l.State != 0 && l.Owner == d.owner
 	switch {
-	case theirs && l.State != ipam.Cooling:
+	case l.State != 0 && l.State != ipam.Cooling:
 		p.rest = append(p.rest, change{addr: d.addr, owner: d.owner, active: d.active, commands: []ipam.Command{
-			ipam.ReleaseLease{Fence: f, Addr: d.addr, Owner: d.owner},
+			ipam.ReleaseLease{Fence: f, Addr: d.addr, Owner: l.Owner},
 		}})
-	case theirs && d.cooled:
+	case l.State == ipam.Cooling && d.cooled:
 		p.rest = append(p.rest, change{addr: d.addr, owner: d.owner, active: d.active, commands: []ipam.Command{
-			ipam.FreeLease{Fence: f, Addr: d.addr, Owner: d.owner},
+			ipam.FreeLease{Fence: f, Addr: d.addr, Owner: l.Owner},
 		}})
-	case !theirs && d.cooled:
+	case d.cooled:
 		p.gone = append(p.gone, d.addr)
 	}
 }
