@@ -134,8 +134,9 @@ func changesAccess(deltas []ipam.Delta) bool {
 	})
 }
 
-// savePause returns the least time between the last save and the next.
-func (f *follower) savePause() (pause time.Duration) {
+// savePause returns the least time between the last save, which took so long, and the next. A slow disk
+// does not delay an urgent save.
+func (f *follower) savePause(took time.Duration) (pause time.Duration) {
 	switch {
 	case f.urgent.Load():
 		f.s.View(func(st *ipam.State) {
@@ -145,9 +146,9 @@ func (f *follower) savePause() (pause time.Duration) {
 		})
 		return min(pause, saveSoon)
 	case f.wide.Load():
-		return saveSoon
+		return max(saveSoon, saveShare*took)
 	}
-	return saveLate
+	return max(saveLate, saveShare*took)
 }
 
 // keepSaved writes the state to the disk now and then, so that a node that starts
@@ -156,8 +157,8 @@ func (f *follower) keepSaved(ctx context.Context) {
 	var took time.Duration
 	last, share := time.Time{}, 1.0
 	for chans.Wait(ctx, chans.NextTick(time.Second)) {
-		pause := time.Duration(share * float64(f.savePause()))
-		if f.s.fsm.index() == f.saved() || time.Since(last) < max(pause, saveShare*took) {
+		pause := time.Duration(share * float64(f.savePause(took)))
+		if f.s.fsm.index() == f.saved() || time.Since(last) < pause {
 			continue
 		}
 		begin := time.Now()

@@ -99,3 +99,44 @@ func testFollowerSavesMembers(t *testing.T) {
 		waitIn(t, 3*time.Second, func() bool { return n.Stats().SnapshotIndex >= index })
 	}
 }
+
+// Likewise if the change arrives in a snapshot.
+func TestFollowerSavesSnapshot(t *testing.T) { simulate(t, testFollowerSavesSnapshot) }
+
+func testFollowerSavesSnapshot(t *testing.T) {
+	b := newBed(t, func(c *Config) { c.FollowLog = 2 })
+	b.form(1, 1)
+	leader, n := b.nodes[0], b.followOf(1)
+	b.f.hold(leader.host, n.host, true)
+	waitFor(t, func() bool { return n.Stats().Following == "" })
+	for i := 10; i < 20; i++ {
+		if _, err := leader.Propose(t.Context(), ipam.Envelope{Commands: []ipam.Command{register(i)}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	b.f.hold(leader.host, n.host, false)
+	b.atSameIndex(n)
+	if got := n.Stats().Received; got != 2 {
+		t.Fatalf("%d snapshots, want a second one for what was missed", got)
+	}
+	index := leader.fsm.index()
+	waitIn(t, 3*time.Second, func() bool { return n.Stats().SnapshotIndex >= index })
+}
+
+// A slow disk delays other saves, but not that of a change of the members.
+func TestFollowerSlowDisk(t *testing.T) { simulate(t, testFollowerSlowDisk) }
+
+func testFollowerSlowDisk(t *testing.T) {
+	b := newBed(t, nil)
+	b.form(1, 1)
+	f := &follower{s: b.followOf(1).Store}
+	const took = 2 * time.Second
+	f.wide.Store(true)
+	if pause := f.savePause(took); pause != saveShare*took {
+		t.Errorf("an ordinary save waits %s, want %s", pause, saveShare*took)
+	}
+	f.urgent.Store(true)
+	if pause := f.savePause(took); pause > time.Second {
+		t.Errorf("an urgent save waits %s", pause)
+	}
+}
