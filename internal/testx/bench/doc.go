@@ -26,12 +26,10 @@ func (r Report) Documentation() (Documentation, error) {
 	if err := checkSources(rows); err != nil {
 		return Documentation{}, err
 	}
-	results, err := r.results(targets)
+	results, err := r.results()
 	if err != nil {
 		return Documentation{}, err
 	}
-	newer, _ := r.results(unkeptTargets) // the error names those that the report lacks
-	results = append(results, newer...)
 	return Documentation{Page: tables(r.Machine, rows) + verdictTable(results), Headline: headline(r.Machine, rows), Chart: chart(rows)}, nil
 }
 

@@ -18,6 +18,8 @@ const (
 	readyAlone   = "Ready: network at the first instruction, one by one"
 	idleMemory   = "Node: VmRSS of an idle agent with endpoints"
 	idleCPU      = "Idle: CPU of agent and DNS server, of one core"
+	idleVoter    = "Idle: only voter of a small cluster: CPU of agent and DNS server, of one core"
+	idleFollower = "Idle: follower at home: CPU of agent and DNS server, of one core"
 	smallPackets = "Realistic: small packets"
 	tcpWire      = "Throughput: TCP host to host, link at 10 Gbit/s"
 )
@@ -29,6 +31,7 @@ const (
 	named      = ": in a named network"
 	byHand     = ": by hand, routed"
 	plugins    = ": CNI's plugins"
+	toRelease  = ": CPU / release 87043007"
 	ipv6Port   = "IPv6: TCP to a published port by IPv6, unlimited link, mode bridge"
 	ipv6Attach = "IPv6: netsetup.Attach with IPv6, mode bridge"
 	firstIPv6  = "IPv6: first connections by IPv6 that succeed"
@@ -59,10 +62,22 @@ func local(measure string) figure {
 	return figure{label: "the same on one node", source: source + named, beside: []baseline{{"by hand", source + byHand}, {"CNI", source + plugins}}}
 }
 
+// onFastPath compares the fast path with the default path, the topology by hand and CNI's plugins.
+func onFastPath(label, source string) figure {
+	return figure{label: label, source: source + named + fast,
+		beside: []baseline{{"without it", source + named}, {"by hand", source + byHand}, {"CNI", source + plugins}}}
+}
+
+// idle compares a node's idle CPU with that of containerd on the same node.
+func idle(label, source string) figure {
+	return figure{label: label, source: source, beside: []baseline{{"containerd, without its shims", source + ": its containerd, without the shims"}}}
+}
+
 // headlineRatios are the rows of the README's table: ratios to what a user would run instead.
 var headlineRatios = []struct{ label, source, against string }{
-	{"TCP throughput between containers of two machines on a LAN", tcpStream + twoNodes + toPlugins[0] + " and VXLAN", "a VXLAN overlay"},
-	{"small packets a second, the same way", smallPackets + twoNodes + toPlugins[0] + " and VXLAN", "a VXLAN overlay"},
+	{"TCP throughput between containers of two machines on a LAN", tcpStream + twoNodes + toPlugins[0] + " and VXLAN", "CNI over VXLAN"},
+	{"small packets a second, the same way", smallPackets + twoNodes + toPlugins[0] + " and VXLAN", "CNI over VXLAN"},
+	{"the same with the optional [fast path](docs/fast-path.md)", smallPackets + twoNodes + named + fast + " / CNI's plugins and VXLAN", "CNI over VXLAN"},
 	{"TCP throughput between containers of one machine", tcpStream + oneNode + toPlugins[0], "CNI's bridge, which nerdctl uses"},
 	{"TCP throughput between containers over a line of 500 Mbit/s", "Tunnel: container to container / host to host, by the tunnel, routed", "WireGuard between the hosts"},
 	{"time of `compose up` with ten services (less is better)", "Compose: compose up, Stellar / nerdctl's bridge", "`nerdctl compose`"},
@@ -110,7 +125,14 @@ var page = []struct {
 			beside: []baseline{{"by hand, with bridges", smallPackets + twoNodes + ": by hand, on a bridge"}}},
 		{label: "the same through a grant", source: smallPackets + twoNodes + granted},
 		{label: "the same in a named network, with ten times the networks, grants and ports", source: smallPackets + twoNodes + named + ", tenfold"},
-		{label: "CPU of the idle agent and DNS server, of one core", source: idleCPU},
+	}},
+	{"The fast path", []figure{
+		onFastPath("small packets, between two nodes", smallPackets+twoNodes), onFastPath("the same on one node", smallPackets+oneNode),
+		onFastPath("TCP throughput, between two nodes", tcpStream+twoNodes), onFastPath("the same on one node", tcpStream+oneNode),
+		onFastPath("time of a request and its reply, between two nodes", roundTrips+twoNodes), onFastPath("the same on one node", roundTrips+oneNode),
+		onFastPath("new connections, between two nodes", connections+twoNodes), onFastPath("the same on one node", connections+oneNode),
+		{label: "small packets between two nodes through a grant, which it does not cover", source: smallPackets + twoNodes + granted + fast,
+			beside: []baseline{{"without it", smallPackets + twoNodes + granted}}},
 	}},
 	{"Cluster", []figure{
 		{label: "from `cluster join` until all other nodes, up to 20, route to the new one", source: "Join: cluster join typed → routed on all peers, 1 to 20"},
@@ -124,6 +146,9 @@ var page = []struct {
 		{label: "memory of the agent with {n} endpoints", source: fullMemory},
 		{label: "memory of the DNS server with {n} names", source: dnsMemory, beside: []baseline{{"CoreDNS", dnsMemory + ": CoreDNS"}}},
 		{label: "1,024 nodes: memory of the leader", source: manyNodes + ": memory of the leader"},
+		idle("CPU of the idle agent and DNS server, of one core, with {n} containers", idleCPU),
+		idle("the same on the only voter of two machines, with {n} containers", idleVoter),
+		idle("the same on its follower behind a NAT", idleFollower),
 		{label: "1,024 nodes: CPU of the idle leader, of one core", source: manyNodes + ": at rest: processor time of the leader, of one core"},
 	}},
 }

@@ -19,7 +19,7 @@ type result struct {
 
 // results returns a result for each target whose section is in the report. A row that is
 // missing from such a section, or has no figure, is an error: its floor would pass unchecked.
-func (r Report) results(targets []target) (all []result, err error) {
+func (r Report) results() (all []result, err error) {
 	rows := r.rowsByName()
 	for _, t := range targets {
 		res := result{target: t}
@@ -48,7 +48,7 @@ func (r result) goal() string  { return r.verdict(r.worst.P50, r.Goal, r.worst.U
 // Verdicts prints the floors and goals of the measured sections. The error names each floor
 // that was missed or not measured.
 func (r Report) Verdicts(w io.Writer) error {
-	results, err := r.results(slices.Concat(targets, unkeptTargets))
+	results, err := r.results()
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(tw, "SECTION\tMEASURE\tWORST\tFLOOR\tGOAL")
 	for _, res := range results {

@@ -42,7 +42,7 @@ func TestFloorsAreRatios(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	results, err := kept.results(targets)
+	results, err := kept.results()
 	if err != nil || len(results) != len(targets) {
 		t.Fatalf("%d results for %d targets: %v", len(results), len(targets), err)
 	}
