@@ -42,11 +42,12 @@ func (c *Client) fail(ctx context.Context, err error) error {
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < time.Millisecond {
 		<-ctx.Done()
 	}
-	if d, ok := errors.AsType[*dialError](err); ok && ctx.Err() == nil {
-		return fromDial(d)
-	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return fmt.Errorf("call: %w", context.Canceled)
+	}
+	// An errno is the kernel's answer, also if the deadline has passed since.
+	if d, ok := errors.AsType[*dialError](err); ok && (ctx.Err() == nil || errors.As(d.err, new(syscall.Errno))) {
+		return fromDial(d)
 	}
 	ce, ok := errors.AsType[*connect.Error](err)
 	if !ok {

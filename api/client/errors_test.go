@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -45,5 +46,17 @@ func TestBrokenStreamIsUnreachable(t *testing.T) {
 		if code := api.CodeOf(err); code != api.CodeUnreachable {
 			t.Errorf("%v: code %s, want %s", cause, code, api.CodeUnreachable)
 		}
+	}
+}
+
+// A dial that fails just as the deadline passes still names its cause.
+func TestDialErrorAtDeadline(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	failed := connect.NewError(connect.CodeUnavailable, &dialError{path: "/run/s", err: syscall.ENOENT})
+	err := new(Client).fail(ctx, failed)
+	if api.CodeOf(err) != api.CodeUnreachable || !strings.Contains(err.Error(), "the socket does not exist") {
+		t.Errorf("got %v, want the missing socket", err)
 	}
 }
