@@ -111,14 +111,14 @@ func readState(dir string) (*ipam.State, error) {
 }
 
 const (
-	// saveSoon is the pause between two saves when something that all nodes should know
-	// has come, saveLate when only leases and the time have, each up to a half more; and
-	// never is more than a fiftieth of the time spent with saving. What is saved serves a
-	// node that starts and finds no server; its disk is there for its containers' leases.
+	// saveSoon is the pause between two saves after a change that all nodes should know, and
+	// saveLate after only leases and the time have changed. Both last at least saveShare times
+	// as long as the last save, plus jitter of up to a half. The saved state serves a node that
+	// starts and finds no server; its disk is needed for its containers' leases.
 	saveSoon  = 30 * time.Second
 	saveLate  = 5 * time.Minute
 	saveShare = 50
-	// savePerNode, for each node of the cluster and up to saveSoon, is the pause after changesAccess.
+	// savePerNode, for each node of the cluster and up to saveSoon, is the pause after changesAccess or a snapshot.
 	savePerNode = 30 * time.Millisecond
 )
 
