@@ -9,7 +9,8 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/base/dockerstate"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 // choice is what a container's record says about its resolv.conf and hosts.
@@ -41,13 +42,6 @@ type HostEntry struct {
 	Name string
 }
 
-// The labels in which nerdctl records its flags, as JSON.
-const (
-	nerdctlDNS        = "nerdctl/dns" // --dns, --dns-search and --dns-option; since 2.0.4
-	nerdctlExtraHosts = "nerdctl/extraHosts"
-	nerdctlNetworks   = "nerdctl/networks"
-)
-
 // chosen reads what a container's record says about its resolv.conf and hosts.
 func chosen(c *events.Container) choice {
 	if c.Docker != nil {
@@ -61,7 +55,7 @@ func chosen(c *events.Container) choice {
 	ch := choice{UserRoot: c.UserRoot, declined: label(labels.DNS) == "false"}
 	owner := c.ID
 	var networks []string
-	decode(nerdctlNetworks, &networks)
+	decode(nerdctlstate.Networks, &networks)
 	for _, n := range networks {
 		if id, ok := strings.CutPrefix(n, "container:"); ok && c.NetNS == events.NetNSPath {
 			ch.networkOf, owner = id, id
@@ -76,11 +70,11 @@ func chosen(c *events.Container) choice {
 
 	var dns struct{ DNSServers, DNSResolvConfOptions, DNSSearchDomains []string }
 	if c.ResolvConf != "" {
-		ch.UnrecordedDNS = !decode(nerdctlDNS, &dns) && ch.ClientResolvConf
+		ch.UnrecordedDNS = !decode(nerdctlstate.DNS, &dns) && ch.ClientResolvConf
 	}
 	ch.OwnResolver = len(dns.DNSServers) > 0
 	var extra []string
-	decode(nerdctlExtraHosts, &extra)
+	decode(nerdctlstate.ExtraHosts, &extra)
 	ch.addFlags(dns.DNSSearchDomains, dns.DNSResolvConfOptions, extra)
 	return ch
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 // cniNetworks returns the ADDs of `--net back --net front -p 8080:80`.
@@ -56,7 +57,7 @@ func TestNetworksByCNI(t *testing.T) {
 // TestConcurrentAdds: the order of --net counts, whichever ADD arrives first.
 func TestConcurrentAdds(t *testing.T) {
 	withNetworks(t, nil, func(b *bed, _ *threeNetworks) {
-		asked := map[string]string{nerdctlNetworks: `["front","stellar"]`, labels.IP: "172.16.0.40"}
+		asked := map[string]string{nerdctlstate.Networks: `["front","stellar"]`, labels.IP: "172.16.0.40"}
 		for id, labelled := range map[string]map[string]string{"nerdctl": asked, "other": nil} {
 			x := b.c.create(key(id), labelled, func(x *fakeContainer) { x.CNI = true })
 			b.wait(time.Second)

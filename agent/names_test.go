@@ -15,6 +15,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 func TestChosen(t *testing.T) {
@@ -29,20 +30,20 @@ func TestChosen(t *testing.T) {
 	}{
 		{name: "ctr"},
 		{"--rootfs", events.Container{UserRoot: true}, choice{UserRoot: true}},
-		{"nerdctl", events.Container{ResolvConf: conf, Hosts: hosts, Labels: m{nerdctlDNS: `{"DNSServers":null}`, nerdctlNetworks: `["none"]`}},
+		{"nerdctl", events.Container{ResolvConf: conf, Hosts: hosts, Labels: m{nerdctlstate.DNS: `{"DNSServers":null}`, nerdctlstate.Networks: `["none"]`}},
 			choice{ClientResolvConf: true, ClientHosts: true}},
-		{"--dns", events.Container{ResolvConf: conf, Labels: m{nerdctlDNS: `{"DNSServers":["192.0.2.9"]}`}}, choice{OwnResolver: true, ClientResolvConf: true}},
-		{"--dns-search, --dns-option", events.Container{ResolvConf: conf, Labels: m{nerdctlDNS: `{"DNSSearchDomains":["lan","."],"DNSResolvConfOptions":["ndots:2 rotate"]}`}},
+		{"--dns", events.Container{ResolvConf: conf, Labels: m{nerdctlstate.DNS: `{"DNSServers":["192.0.2.9"]}`}}, choice{OwnResolver: true, ClientResolvConf: true}},
+		{"--dns-search, --dns-option", events.Container{ResolvConf: conf, Labels: m{nerdctlstate.DNS: `{"DNSSearchDomains":["lan","."],"DNSResolvConfOptions":["ndots:2 rotate"]}`}},
 			choice{ClientResolvConf: true, Search: []string{"lan"}, NoHostSearch: true, Options: []string{"ndots:2", "rotate"}}},
-		{"--add-host", events.Container{Hosts: hosts, Labels: m{nerdctlExtraHosts: `["a:2001:db8::1","b:x"]`}},
+		{"--add-host", events.Container{Hosts: hosts, Labels: m{nerdctlstate.ExtraHosts: `["a:2001:db8::1","b:x"]`}},
 			choice{ClientHosts: true, ExtraHosts: []HostEntry{{netip.MustParseAddr("2001:db8::1"), "a"}}}},
 		{"nerdctl before 2.0.4", events.Container{ResolvConf: conf}, choice{ClientResolvConf: true, UnrecordedDNS: true}},
-		{"-v", events.Container{ResolvConf: "/home/me/resolv.conf", Hosts: "/home/me/hosts", Labels: m{nerdctlDNS: `{}`}}, choice{}},
-		{"-v of another container's file", events.Container{ResolvConf: ofDB(conf), Labels: m{nerdctlDNS: `{}`}}, choice{}},
-		{"--network container:db", events.Container{ResolvConf: ofDB(conf), Hosts: ofDB(hosts), NetNS: events.NetNSPath, Labels: m{nerdctlDNS: `{}`, nerdctlNetworks: `["container:db"]`}},
+		{"-v", events.Container{ResolvConf: "/home/me/resolv.conf", Hosts: "/home/me/hosts", Labels: m{nerdctlstate.DNS: `{}`}}, choice{}},
+		{"-v of another container's file", events.Container{ResolvConf: ofDB(conf), Labels: m{nerdctlstate.DNS: `{}`}}, choice{}},
+		{"--network container:db", events.Container{ResolvConf: ofDB(conf), Hosts: ofDB(hosts), NetNS: events.NetNSPath, Labels: m{nerdctlstate.DNS: `{}`, nerdctlstate.Networks: `["container:db"]`}},
 			choice{ClientResolvConf: true, ClientHosts: true, networkOf: "db"}},
-		{"two networks", events.Container{Labels: m{nerdctlNetworks: `["stellar","bridge"]`}}, choice{cniNetworks: []string{"stellar", "bridge"}}},
-		{"the image's labels", events.Container{HasImage: true, Labels: m{nerdctlDNS: `{"DNSServers":["192.0.2.9"]}`, nerdctlExtraHosts: `["a:192.0.2.9"]`}}, choice{}},
+		{"two networks", events.Container{Labels: m{nerdctlstate.Networks: `["stellar","bridge"]`}}, choice{cniNetworks: []string{"stellar", "bridge"}}},
+		{"the image's labels", events.Container{HasImage: true, Labels: m{nerdctlstate.DNS: `{"DNSServers":["192.0.2.9"]}`, nerdctlstate.ExtraHosts: `["a:192.0.2.9"]`}}, choice{}},
 	} {
 		tc.in.Key = key("web")
 		if d := cmp.Diff(tc.want, chosen(&tc.in), cmp.AllowUnexported(choice{}), cmpopts.EquateComparable(netip.Addr{})); d != "" {

@@ -18,9 +18,9 @@ import (
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
 // The sources of requests; a wish can also come from a label or an annotation.

@@ -17,6 +17,7 @@ import (
 	containersapi "github.com/containerd/containerd/api/services/containers/v1"
 	"github.com/google/go-cmp/cmp"
 
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -181,7 +182,7 @@ func TestContainerdLook(t *testing.T) {
 			{ID: "host", HostNet: true},
 			{ID: "path", NetNSPath: ns},
 			{ID: "bare", RootFS: rootfs},
-			{ID: "cni", Labels: map[string]string{nerdctlNetworks: `["bridge"]`}},
+			{ID: "cni", Labels: map[string]string{nerdctlstate.Networks: `["bridge"]`}},
 		} {
 			must(t, ctrd.Create(r))
 		}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"stellar.io/stellar/internal/base/ident"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 func envelope(t testing.TB, ns string, topic Topic, event proto.Message) *types.Envelope {
@@ -120,6 +121,6 @@ func FuzzSpec(f *testing.F) {
 		if (c.NetNSPath != "") != (c.NetNS == NetNSPath) {
 			t.Errorf("%s with path %q", c.NetNS, c.NetNSPath)
 		}
-		hasCNI(map[string]string{nerdctlNetworks: networks}, map[string]*anypb.Any{ctrCNI: {Value: spec}})
+		hasCNI(map[string]string{nerdctlstate.Networks: networks}, map[string]*anypb.Any{ctrCNI: {Value: spec}})
 	})
 }

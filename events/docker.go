@@ -12,7 +12,7 @@ import (
 	containersapi "github.com/containerd/containerd/api/services/containers/v1"
 	imagesapi "github.com/containerd/containerd/api/services/images/v1"
 
-	"stellar.io/stellar/internal/base/dockerstate"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
 // dockerBundle is the one label that dockerd puts on each of its records.

@@ -14,14 +14,12 @@ import (
 	tasksapi "github.com/containerd/containerd/api/services/tasks/v1"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/types/known/fieldmaskpb"
+
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// The labels in which nerdctl keeps how a container is stopped, and where its output goes.
 const (
-	stopSignalLabel  = "io.containerd.image.config.stop-signal"
-	stopTimeoutLabel = "nerdctl/stop-timeout" // seconds
-	logURILabel      = "nerdctl/log-uri"
-
+	stopSignalLabel    = "io.containerd.image.config.stop-signal"
 	defaultStopTimeout = 10 // seconds
 )
 
@@ -67,7 +65,7 @@ func (c *Client) restartSidecar(ctx context.Context, r SidecarRestart) error {
 	if _, err := c.containers.Update(ctx, &containersapi.UpdateContainerRequest{Container: record, UpdateMask: &fieldmaskpb.FieldMask{Paths: []string{"spec"}}}); err != nil {
 		return fmt.Errorf("update spec: %w", err)
 	}
-	output := record.GetLabels()[logURILabel]
+	output := record.GetLabels()[nerdctlstate.LogURI]
 	if output == "none" {
 		output = ""
 	}
@@ -100,7 +98,7 @@ func (c *Client) endTask(ctx context.Context, r SidecarRestart, labels map[strin
 	case int(task.PID) != r.PID:
 		return errWithdrawn
 	default:
-		seconds, err := strconv.Atoi(labels[stopTimeoutLabel])
+		seconds, err := strconv.Atoi(labels[nerdctlstate.StopTimeout])
 		if err != nil {
 			seconds = defaultStopTimeout
 		}

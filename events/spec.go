@@ -11,6 +11,8 @@ import (
 
 	"github.com/containerd/typeurl/v2"
 	"google.golang.org/protobuf/types/known/anypb"
+
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 // spec is the part of the OCI runtime spec that matters here.
@@ -100,12 +102,8 @@ func withNetNS(stored typeurl.Any, path string) ([]byte, error) {
 	return bytes.ReplaceAll(stored.GetValue(), old, []byte(strconv.Quote(path))), nil
 }
 
-const (
-	// nerdctlNetworks is nerdctl's label with a JSON list of networks.
-	nerdctlNetworks = "nerdctl/networks"
-	// ctrCNI is the record extension of `ctr run --cni`.
-	ctrCNI = "ctr.cni-containerd.metadata"
-)
+// ctrCNI is the record extension of `ctr run --cni`.
+const ctrCNI = "ctr.cni-containerd.metadata"
 
 // hasCNI reports whether a CNI client gives the container a network. A label
 // that cannot be read counts as one: then nothing is put in its way.
@@ -116,7 +114,7 @@ func hasCNI(labels map[string]string, extensions map[string]*anypb.Any) bool {
 			return true
 		}
 	}
-	list, ok := labels[nerdctlNetworks]
+	list, ok := labels[nerdctlstate.Networks]
 	if !ok || list == "" {
 		return false
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/anypb"
+
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 func TestReadSpec(t *testing.T) {
@@ -75,7 +77,7 @@ func TestHasCNI(t *testing.T) {
 	} {
 		labels := map[string]string{"other": "x"}
 		if tc.label != "" {
-			labels[nerdctlNetworks] = tc.label
+			labels[nerdctlstate.Networks] = tc.label
 		}
 		var ext map[string]*anypb.Any
 		if tc.extension != "" {

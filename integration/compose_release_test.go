@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"stellar.io/stellar/internal/runtime/compose"
+	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/testx/need"
 )
 

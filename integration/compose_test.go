@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/runtime/compose"
+	"stellar.io/stellar/internal/engine/nerdctl"
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -23,26 +23,26 @@ func TestComposeKnowsNerdctl(t *testing.T) {
 		return string(out)
 	}
 	count := 0
-	check := func(help string, line func(flag string) []string, takesValue func(*compose.Command) bool) {
+	check := func(help string, line func(flag string) []string, takesValue func(*nerdctl.Command) bool) {
 		for _, f := range regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[\w-]+)( \w+)?  `).FindAllStringSubmatch(help, -1) {
 			want := f[3] != "" && f[2] != "--volumes" // whose help quotes a word
 			for _, name := range slices.DeleteFunc(f[1:3], func(s string) bool { return s == "" }) {
 				count++
-				if c, err := compose.ParseCommand(line(name)); err != nil || takesValue(c) != want {
+				if c, err := nerdctl.ParseCommand(line(name)); err != nil || takesValue(c) != want {
 					t.Errorf("%v: takes a value: want %t, error %v", line(name), want, err)
 				}
 			}
 		}
 	}
 	check(help()+help("compose"), func(flag string) []string { return []string{flag, "first", "second"} },
-		func(c *compose.Command) bool { return c.Verb == "second" })
+		func(c *nerdctl.Command) bool { return c.Verb == "second" })
 	verbs := regexp.MustCompile(`(?m)^  ([a-z]+)  `).FindAllStringSubmatch(help("compose"), -1)
 	for _, verb := range verbs {
-		if c, err := compose.ParseCommand(verb[1:]); err != nil || !c.Known() {
+		if c, err := nerdctl.ParseCommand(verb[1:]); err != nil || !c.Known() {
 			t.Errorf("the verb %s is unknown: %v", verb[1], err)
 		}
 		check(help("compose", verb[1]), func(flag string) []string { return []string{verb[1], flag, "first", "second"} },
-			func(c *compose.Command) bool { return len(c.Args) == 1 })
+			func(c *nerdctl.Command) bool { return len(c.Args) == 1 })
 	}
 	if len(verbs) < 20 || count < 150 {
 		t.Errorf("only %d verbs and %d flags were found", len(verbs), count)

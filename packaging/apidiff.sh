@@ -20,7 +20,7 @@ allowed_earlier=(-e '^- \./agent\.\(\*RejectError\)\.Strict: removed$')
 
 # Internal packages whose types occur in the exported API and that have moved, as OLD:NEW below
 # internal/. Other modules cannot name them, so they are moved in the release's tree as well.
-moved=(nsx:linux/nsx publish:base/publish rules:linux/rules)
+moved=(nsx:linux/nsx publish:base/publish rules:linux/rules base/dockerstate:engine/docker/dockerstate)
 
 module=stellar.io/stellar
 version=v0.0.0-20261121134650-e1094eeca1b5

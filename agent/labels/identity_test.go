@@ -4,20 +4,21 @@ import (
 	"testing"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/base/dockerstate"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 func TestIdentity(t *testing.T) {
 	t.Parallel()
 	service := func(name, service string) events.Container {
-		return events.Container{Labels: map[string]string{nerdctlName: name, composeProject: "shop", composeService: service}}
+		return events.Container{Labels: map[string]string{nerdctlstate.Name: name, composeProject: "shop", composeService: service}}
 	}
 	for _, tt := range []struct {
 		in   events.Container
 		want string
 	}{
 		{events.Container{Key: events.Key{ID: "by-ctr"}}, "by-ctr"},
-		{events.Container{Labels: map[string]string{nerdctlName: "web"}}, "web"},
+		{events.Container{Labels: map[string]string{nerdctlstate.Name: "web"}}, "web"},
 		{service("shop-app-2", "app"), "shop/app/2"},
 		{service("the_db", "db"), "shop/db/1"},
 		{service("shop-app-run-0123456789ab", "app"), "shop-app-run-0123456789ab"},

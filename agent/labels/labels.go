@@ -13,8 +13,9 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 // The label contract. The same keys are valid as OCI annotations.
@@ -45,7 +46,7 @@ const (
 
 // Matters reports whether a label, a container's or its image's, matters here.
 func Matters(key string) bool {
-	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlPrefix) || key == composeService || key == composeProject ||
+	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlstate.Prefix) || key == composeService || key == composeProject ||
 		key == SidecarRestart || key == explicitlyStopped ||
 		dockerstate.Matters(key)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 	"stellar.io/stellar/ipam"
 )
 
@@ -63,22 +64,22 @@ func TestParseWish(t *testing.T) {
 		{name: "image removed, annotation says otherwise",
 			in:    events.Container{Labels: m{Network: "true", IP: "172.16.0.66"}, Annotations: m{IP: "172.16.0.7"}, HasImage: true},
 			trust: Trust{Prior: true}, want: &Wish{Network: "default", IP: netip.MustParseAddr("172.16.0.7"), Source: "label"}},
-		{name: "asked of nerdctl", in: image(m{Network: "true", nerdctlNetworks: `["none"]`, nerdctlIP: "172.16.0.9", nerdctlHostname: "web"}, nil),
+		{name: "asked of nerdctl", in: image(m{Network: "true", nerdctlstate.Networks: `["none"]`, nerdctlstate.IP: "172.16.0.9", nerdctlstate.Hostname: "web"}, nil),
 			want: &Wish{Network: "default", IP: netip.MustParseAddr("172.16.0.9"), Hostname: "web", Names: []string{"web"}, Source: "label"}},
-		{name: "a MAC address asked of nerdctl", in: image(m{Network: "true", nerdctlNetworks: `["none"]`, nerdctlMAC: "02:00:00:00:00:09"}, nil),
+		{name: "a MAC address asked of nerdctl", in: image(m{Network: "true", nerdctlstate.Networks: `["none"]`, nerdctlstate.MAC: "02:00:00:00:00:09"}, nil),
 			want: &Wish{Network: "default", MAC: net.HardwareAddr{2, 0, 0, 0, 0, 9}, Source: "label"}},
 		{name: "asked of both", in: image(m{Network: "true", IP: "172.16.0.8", Hostname: "ours",
-			nerdctlNetworks: `["none"]`, nerdctlIP: "172.16.0.9", nerdctlHostname: "web"}, nil),
+			nerdctlstate.Networks: `["none"]`, nerdctlstate.IP: "172.16.0.9", nerdctlstate.Hostname: "web"}, nil),
 			want: &Wish{Network: "default", IP: netip.MustParseAddr("172.16.0.8"), Hostname: "ours", Names: []string{"ours", "web"}, Source: "label"}},
 		{name: "asked of nerdctl for its own network",
-			in:   image(m{Network: "true", nerdctlNetworks: `["bridge"]`, nerdctlIP: "10.4.0.9", nerdctlHostname: "web"}, nil),
+			in:   image(m{Network: "true", nerdctlstate.Networks: `["bridge"]`, nerdctlstate.IP: "10.4.0.9", nerdctlstate.Hostname: "web"}, nil),
 			want: &Wish{Network: "default", Names: []string{"web"}, Source: "label"}},
 		{name: "asked of nerdctl by the image",
-			in:   image(m{Network: "true", nerdctlNetworks: `["none"]`, nerdctlIP: "172.16.0.66"}, m{nerdctlIP: "172.16.0.66"}),
+			in:   image(m{Network: "true", nerdctlstate.Networks: `["none"]`, nerdctlstate.IP: "172.16.0.66"}, m{nerdctlstate.IP: "172.16.0.66"}),
 			want: &Wish{Network: "default", Source: "label"}},
-		{name: "asked of nerdctl, image unreadable", in: events.Container{Labels: m{nerdctlNetworks: `["none"]`, nerdctlIP: "172.16.0.66"},
-			Annotations: m{Network: "true", nerdctlIP: "172.16.0.66"}, HasImage: true}, want: &Wish{Network: "default", Source: "annotation"}},
-		{name: "malformed words for nerdctl", in: image(m{Network: "true", nerdctlNetworks: `["none"]`, nerdctlIP: "fd00::1", nerdctlHostname: "-", nerdctlMAC: "x"}, nil),
+		{name: "asked of nerdctl, image unreadable", in: events.Container{Labels: m{nerdctlstate.Networks: `["none"]`, nerdctlstate.IP: "172.16.0.66"},
+			Annotations: m{Network: "true", nerdctlstate.IP: "172.16.0.66"}, HasImage: true}, want: &Wish{Network: "default", Source: "annotation"}},
+		{name: "malformed words for nerdctl", in: image(m{Network: "true", nerdctlstate.Networks: `["none"]`, nerdctlstate.IP: "fd00::1", nerdctlstate.Hostname: "-", nerdctlstate.MAC: "x"}, nil),
 			want: &Wish{Network: "default", Source: "label"}},
 		{name: "nerdctl's copied keys are not ours", in: events.Container{Annotations: m{"stellar.io/nerdctl/network": "true"}}},
 
@@ -110,7 +111,7 @@ func TestParseWish(t *testing.T) {
 			want: &Wish{Network: "default", Service: "web", Ready: 8080, Source: "label"}},
 		{name: "compose's service", in: image(m{Network: "true", composeService: "my_web"}, nil), want: &Wish{Network: "default", Service: "my_web", Source: "label"}},
 		{name: "compose's project", in: image(m{Network: "true", composeProject: "shop"}, nil), want: &Wish{Network: "default", Project: "shop", Source: "label"}},
-		{name: "the image's names", in: image(m{Network: "true", composeProject: "shop", nerdctlName: "db", nerdctlHostname: "db"}, m{composeProject: "shop", nerdctlName: "db", nerdctlHostname: "db"}),
+		{name: "the image's names", in: image(m{Network: "true", composeProject: "shop", nerdctlstate.Name: "db", nerdctlstate.Hostname: "db"}, m{composeProject: "shop", nerdctlstate.Name: "db", nerdctlstate.Hostname: "db"}),
 			want: &Wish{Network: "default", Source: "label"}},
 		{name: "aliases", in: image(m{Network: "true", Aliases: "sql, my_db,,sql,"}, nil), want: &Wish{Network: "default", Aliases: []string{"sql", "my_db"}, Source: "label"}},
 		{name: "malformed alias", in: image(m{Network: "true", Aliases: "a b"}, nil),

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/input"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 // keys are those of the label contract.
@@ -22,7 +23,7 @@ func Misspelt(c *events.Container, t Trust) *RejectError {
 		return nil
 	}
 	settings.dropImage()
-	if strings.HasPrefix(c.Labels[nerdctlNetworks], `["container:`) || c.Docker != nil && c.Docker.NetworkOf != "" {
+	if strings.HasPrefix(c.Labels[nerdctlstate.Networks], `["container:`) || c.Docker != nil && c.Docker.NetworkOf != "" {
 		delete(settings, DNS) // it gets the files of the container whose network it joins
 	}
 	typed := slices.Sorted(maps.Keys(settings))

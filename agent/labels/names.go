@@ -6,9 +6,8 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
-
-const nerdctlDomainname = nerdctlPrefix + "domainname"
 
 // shortID is how many characters of an id nerdctl uses as the default host name.
 const shortID = 12
@@ -45,14 +44,14 @@ func (w *Wish) addNames(c *events.Container, t Trust) {
 		return
 	}
 	// nerdctl's default is the short id. A container in another's network has that one's host name.
-	hostname := OfUser(c, t, nerdctlHostname)
-	if _, nerdctl := c.Labels[nerdctlNetworks]; !nerdctl && c.NetNS == events.NetNSNew {
+	hostname := OfUser(c, t, nerdctlstate.Hostname)
+	if _, nerdctl := c.Labels[nerdctlstate.Networks]; !nerdctl && c.NetNS == events.NetNSNew {
 		// ctr run --hostname, which no image can set. The id is the client's name and comes first.
 		if hostname = c.Hostname; hostname != "" {
 			w.addName(c.ID)
 		}
 	}
-	w.addHostname(c.ID, hostname, OfUser(c, t, nerdctlDomainname))
+	w.addHostname(c.ID, hostname, OfUser(c, t, nerdctlstate.Domainname))
 	w.addCompose(OfUser(c, t, composeService), OfUser(c, t, composeProject))
 }
 

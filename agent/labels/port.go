@@ -16,17 +16,11 @@ import (
 
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// nerdctl stores the ports of `-p` in a label before its version 2.1, and since then in a file
-// beside the container's state.
-const (
-	nerdctlPorts    = "nerdctl/ports"
-	nerdctlExposed  = "nerdctl/exposed-ports"
-	nerdctlStateDir = "nerdctl/state-dir"
-	nerdctlNetFile  = "network-config.json"
-	maxNetFile      = 1 << 20
-)
+// maxNetFile bounds what is read of nerdctl's file with the ports of `-p`.
+const maxNetFile = 1 << 20
 
 // addPorts adds the ports that nerdctl knows of.
 func (w *Wish) addPorts(c *events.Container, t Trust) *RejectError {
@@ -66,11 +60,11 @@ func exposedPorts(c *events.Container, t Trust) ([]string, *RejectError) {
 	if c.Docker != nil {
 		return c.Docker.ExposedPorts, nil
 	}
-	if OfUser(c, t, nerdctlNetworks) == "" {
+	if OfUser(c, t, nerdctlstate.Networks) == "" {
 		return nil, Reject("label", "%s needs nerdctl or Docker: list the ports in %s, such as 80,443", PublishAll, Publish)
 	}
 	var exposed map[string]struct{}
-	if err := json.Unmarshal([]byte(cmp.Or(OfUser(c, t, nerdctlExposed), "{}")), &exposed); err != nil {
+	if err := json.Unmarshal([]byte(cmp.Or(OfUser(c, t, nerdctlstate.ExposedPorts), "{}")), &exposed); err != nil {
 		return nil, Reject("publish", "the container's exposed ports cannot be read")
 	}
 	return slices.Sorted(maps.Keys(exposed)), nil
@@ -79,15 +73,15 @@ func exposedPorts(c *events.Container, t Trust) ([]string, *RejectError) {
 // addMappings adds the ports of `-p` of a container whose only network is ours: under --net none
 // nerdctl does not publish them.
 func (w *Wish) addMappings(c *events.Container, t Trust) *RejectError {
-	if OfUser(c, t, nerdctlNetworks) != `["none"]` {
+	if OfUser(c, t, nerdctlstate.Networks) != nerdctlstate.NoNetwork {
 		return nil
 	}
 	var mappings []publish.Mapping
 	var err error
-	if text := OfUser(c, t, nerdctlPorts); text != "" {
+	if text := OfUser(c, t, nerdctlstate.Ports); text != "" {
 		err = json.Unmarshal([]byte(text), &mappings)
-	} else if dir := OfUser(c, t, nerdctlStateDir); filepath.IsAbs(dir) {
-		mappings, err = mappingsIn(filepath.Join(dir, nerdctlNetFile))
+	} else if dir := OfUser(c, t, nerdctlstate.StateDir); filepath.IsAbs(dir) {
+		mappings, err = mappingsIn(filepath.Join(dir, nerdctlstate.NetworkFile))
 		if !w.Strict && len(w.Publish) == 0 && hiddenByUnit(dir) { // `stellar run` and `stellar compose` use the label
 			w.Warning = "any ports of nerdctl's -p are not published, because the agent cannot read nerdctl's data_root; use `stellar run`"
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 // Trust is what an earlier look found out about a container's labels and annotations. It is
@@ -57,7 +58,7 @@ func (s settings) wantNetwork() bool {
 
 // isOurs reports whether a key is of the label contract, or is meant to be.
 func isOurs(key string) bool {
-	return strings.HasPrefix(key, labelPrefix) && !strings.Contains(key, nerdctlPrefix)
+	return strings.HasPrefix(key, labelPrefix) && !strings.Contains(key, nerdctlstate.Prefix)
 }
 
 // trustedSettings merges labels over annotations and leaves out what the image brought. It

@@ -97,14 +97,6 @@ func (a *app) connect(ctx context.Context, need stage) (*client.Client, error) {
 	}
 }
 
-// connectOrDial is connect for a command that goes on without an agent that does not come up.
-func (a *app) connectOrDial(ctx context.Context) (*client.Client, error) {
-	if cl, err := a.connect(ctx, stageNode); err == nil {
-		return cl, nil
-	}
-	return a.dial()
-}
-
 // stillStarting says what a starting agent is doing; nil if it has reached the stage, or is not starting.
 func stillStarting(ctx context.Context, cl *client.Client, socket string, need stage) error {
 	var err error

@@ -45,8 +45,6 @@ type app struct {
 
 	args    []string // as typed
 	started bool     // a command's runFunc was reached: what fails now is no wrong usage
-
-	copies map[string]string // see rereadable
 }
 
 // runFunc runs a command. args are what is left of the command line; results go to stdout, all

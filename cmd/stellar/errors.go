@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine"
 )
 
 // Exit codes. They are part of the command line's contract.
@@ -40,8 +41,8 @@ var exitCodes = map[api.Code]int{
 
 // fail reports err once, on stderr, and returns the exit code.
 func (a *app) fail(err error) int {
-	if child, ok := errors.AsType[exitStatus](err); ok {
-		return child.exit()
+	if child, ok := errors.AsType[engine.ExitStatus](err); ok {
+		return child.Exit()
 	}
 	e, ok := errors.AsType[*api.Error](err)
 	switch {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"stellar.io/stellar/internal/runtime/compose"
-	"stellar.io/stellar/internal/runtime/nerdctl"
+	"stellar.io/stellar/internal/engine/nerdctl"
+	"stellar.io/stellar/internal/engine/runline"
 )
 
 // eachCommand calls fn for each of Stellar's own documented commands.
@@ -95,13 +95,13 @@ func exampleCalls(text string) (calls [][]string) {
 func parseExample(args []string) error {
 	switch args[0] {
 	case "run":
-		r, err := nerdctl.ParseRun(args[1:])
+		r, err := runline.Parse(args[1:])
 		if err == nil && r.Image() == "" {
 			return errors.New("no image")
 		}
 		return err
 	case "compose":
-		c, err := compose.ParseCommand(args[1:])
+		c, err := nerdctl.ParseCommand(args[1:])
 		if err == nil && c.Verb == "" {
 			return errors.New("no compose command")
 		}

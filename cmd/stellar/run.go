@@ -5,19 +5,18 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/runtime/compose"
-	"stellar.io/stellar/internal/runtime/nerdctl"
-	"stellar.io/stellar/internal/runtime/startwatch"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/docker"
+	"stellar.io/stellar/internal/engine/nerdctl"
+	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/internal/engine/startwatch"
 	"stellar.io/stellar/ipam"
 )
 
@@ -50,7 +49,7 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 	if len(c.app.args) == 0 || c.app.args[0] != "run" {
 		return api.Errorf(api.CodeInvalid, "`stellar run` takes no flags before `run`").WithHint("put nerdctl's flags after `run`")
 	}
-	r, err := nerdctl.ParseRun(args)
+	r, err := runline.Parse(args)
 	switch {
 	case err != nil:
 		return api.Errorf(api.CodeInvalid, "%w", err).WithHint("`nerdctl run --help` lists the flags")
@@ -59,17 +58,17 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 	case r.Image() == "":
 		return api.Errorf(api.CodeInvalid, "no image given").WithHint("type `stellar run IMAGE`, such as `stellar run -d --name web -p 80:80 nginx`")
 	}
-	installed := installedEngines()
-	engine, err := installed.parse(envEngine, c.app.getenv(envEngine))
+	env, installed := c.app.engineEnv(), engine.Find()
+	name, err := installed.Parse(engine.Variable, c.app.getenv(engine.Variable))
 	if err != nil {
 		return err
 	}
-	r.NoIptables = !hasIptables()
-	engine, engineArgs := cmp.Or(engine, installed.preferred()), r.WithNetwork()
-	if engine == compose.Docker {
-		r = r.ForDocker()
-		engineArgs = r.DockerArgs()
-		if err := c.refuseIgnored(ctx, r); err != nil {
+	name, engineArgs := cmp.Or(name, installed.Preferred()), nerdctl.RunArgs(r, nerdctl.HasIptables())
+	if name == engine.Docker {
+		r = docker.NormalizeRun(r)
+		engineArgs = docker.RunArgs(r)
+		status, _ := env.Status(ctx) // runStrict reports a missing agent
+		if err := docker.RefuseIgnored(status); err != nil && len(r.Networks()) > 0 {
 			return err
 		}
 	}
@@ -82,43 +81,28 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 	warn := func(format string, args ...any) {
 		_, _ = fmt.Fprintf(stderr, "stellar: warning: "+format+"\n", args...) // nerdctl runs anyway
 	}
-	if err := c.app.checkMappings(ctx, r.Mappings(), warn); err != nil {
+	if err := env.CheckMappings(ctx, r.Mappings(), warn); err != nil {
 		return err
 	}
-	path := installed[engine]
+	path := installed[name]
 	if path == "" {
 		return withoutNerdctl(ctx, r, stderr)
 	}
 	if addr := r.Address(); addr.IsValid() && len(r.Networks()) > 0 {
-		err = c.app.makeRoom(ctx, r.Networks()[0], addr)
+		err = env.MakeRoom(ctx, r.Networks()[0], addr)
 	}
-	if err = cmp.Or(err, c.app.setHostGateway()); err != nil {
+	if err = cmp.Or(err, nerdctl.SetHostGateway(c.app.getenv)); err != nil {
 		return err
 	}
 	// nerdctl refuses a --cidfile that exists, and the ID in it is another container's.
-	if !r.Strict() || pathExists(r.CIDFile()) {
-		return execEngine(path, append([]string{"run"}, engineArgs...))
+	if !r.Strict() || engine.Exists(r.CIDFile()) {
+		return engine.Exec(path, append([]string{"run"}, engineArgs...))
 	}
 	return c.runStrict(ctx, path, r, engineArgs)
 }
 
-// refuseIgnored returns an error if a container of Docker would wait for its network in vain.
-func (c *runCmd) refuseIgnored(ctx context.Context, r nerdctl.Run) error {
-	cl, err := c.app.dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
-	defer cancel()
-	if status, err := cl.Status(ctx); err == nil && len(r.Networks()) > 0 { // runStrict reports a missing agent
-		return refuseIgnoredDocker(status)
-	}
-	return nil
-}
-
 // runStrict runs a container that must have its networks.
-func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run, engineArgs []string) error {
+func (c *runCmd) runStrict(ctx context.Context, path string, r runline.Line, engineArgs []string) error {
 	cl, err := c.app.connect(ctx, stageNode)
 	if err != nil {
 		return err
@@ -134,13 +118,13 @@ func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run, engi
 		args = append(args, "--cidfile", cid.path)
 	}
 	args = append(args, engineArgs...)
-	runtime := append(nerdctl.Client{path}, r.Global()...)
+	runtime := append(engine.Client{path}, r.Global()...)
 	w, err := startwatch.Start(ctx, cl, runtime, cid.matches)
 	if code := api.CodeOf(err); code == api.CodeUnreachable || code == api.CodeNotInitialized {
 		// Boot scripts may run before the agent, which attaches the container or kills it later.
 		_, _ = fmt.Fprintf(c.app.stderr, "warning: the container has no network until the agent attaches it: %s\n", printable(err.Error())) // nerdctl runs anyway
 		cid.remove()
-		return execEngine(path, append([]string{"run"}, engineArgs...))
+		return engine.Exec(path, append([]string{"run"}, engineArgs...))
 	}
 	if err != nil {
 		return err
@@ -153,24 +137,14 @@ func (c *runCmd) runStrict(ctx context.Context, path string, r nerdctl.Run, engi
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		return execEngine(path, args)
+		return engine.Exec(path, args)
 	}
-	state, err := c.app.runChild(path, args, nil)
+	state, err := c.app.engineEnv().RunChild(path, args, nil)
 	if err != nil {
 		return err
 	}
 	// After Ctrl-C, too: nerdctl may have started the container.
-	return cmp.Or(c.app.finishWatch(context.WithoutCancel(ctx), w, cid), exitStatusOf(state))
-}
-
-// execEngine replaces this process, and returns only if it cannot.
-func execEngine(path string, args []string) error {
-	return fmt.Errorf("start %s: %w", path, unix.Exec(path, append([]string{filepath.Base(path)}, args...), os.Environ()))
-}
-
-func pathExists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
+	return cmp.Or(c.app.finishWatch(context.WithoutCancel(ctx), w, cid), engine.ExitStatusOf(state))
 }
 
 // findNetwork returns an error with api.CodeNotFound for a network that does not exist, and another
@@ -193,9 +167,9 @@ func (a *app) findNetwork(ctx context.Context, network string) error {
 }
 
 // withoutNerdctl says how to get it, and what does the same without it, if anything does.
-func withoutNerdctl(ctx context.Context, r nerdctl.Run, stderr io.Writer) error {
+func withoutNerdctl(ctx context.Context, r runline.Line, stderr io.Writer) error {
 	help, ctrErr := exec.CommandContext(ctx, "ctr", "run", "--help").Output()
-	commands, obstacles, err := r.Ctr(nerdctl.Host{CtrHelp: string(help), Exists: pathExists})
+	commands, obstacles, err := r.Ctr(runline.Host{CtrHelp: string(help), Exists: engine.Exists})
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%w", err)
 	}

@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/runtime/nerdctl"
-	"stellar.io/stellar/internal/runtime/startwatch"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/startwatch"
 )
 
 // In the foreground, `stellar run` becomes nerdctl, so that the terminal and each signal reach
@@ -70,7 +70,7 @@ func (f cidFile) remove() {
 }
 
 // startRunWatch starts the watcher for this process, and returns when that watches.
-func (a *app) startRunWatch(engine nerdctl.Client, cid cidFile) error {
+func (a *app) startRunWatch(cli engine.Client, cid cidFile) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (a *app) startRunWatch(engine nerdctl.Client, cid cidFile) error {
 	defer func() { _ = pidFD.Close() }() // nothing is written
 	// The shell ends at once, so the watcher is no child of nerdctl, which would never reap it.
 	args := []string{"-c", `"$@" &`, "sh", self, runWatchVerb, fmt.Sprint("--temporary=", cid.temporary), "--", cid.path}
-	cmd := exec.Command("/bin/sh", append(args, engine...)...)
+	cmd := exec.Command("/bin/sh", append(args, cli...)...)
 	cmd.Stderr, cmd.ExtraFiles = a.stderr, []*os.File{pidFD}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of reach of the terminal's signals
 	out, err := cmd.Output()                             // returns when the watcher closes its output
@@ -109,15 +109,15 @@ func (a *app) runWatchCommand() *cobra.Command {
 			return err
 		}
 		defer cl.Close()
-		engine := nerdctl.Client(args[1:])
-		w, err := startwatch.Start(ctx, cl, engine, cid.matches)
+		cli := engine.Client(args[1:])
+		w, err := startwatch.Start(ctx, cl, cli, cid.matches)
 		if err != nil {
 			return err
 		}
 		defer w.Close()
 		signalReady(stdout)
 		a.stderr = rawSafe(stderr)
-		a.watchForeground(ctx, w, engine, cid)
+		a.watchForeground(ctx, w, cli, cid)
 		return nil
 	})
 }
@@ -131,7 +131,7 @@ func signalReady(stdout io.Writer) {
 }
 
 // watchForeground returns when the container has its networks, has ended, or is cleaned up.
-func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, engine nerdctl.Client, cid cidFile) {
+func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, cli engine.Client, cid cidFile) {
 	exited := make(chan struct{})
 	go func() { // ends with the process
 		defer close(exited)
@@ -141,7 +141,7 @@ func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, engine n
 			}
 		}
 	}()
-	awaitContainer(ctx, w, engine, cid, exited)
+	awaitContainer(ctx, w, cli, cid, exited)
 	// A failure is reported before nerdctl ends, and with it the user's command.
 	reported := w.Err()
 	if reported != nil {
@@ -160,7 +160,7 @@ func (a *app) watchForeground(ctx context.Context, w *startwatch.Watch, engine n
 
 // awaitContainer returns when the agent has a verdict, the container runs, or nerdctl has ended.
 // Pulling the image may take any time.
-func awaitContainer(ctx context.Context, w *startwatch.Watch, engine nerdctl.Client, cid cidFile, exited <-chan struct{}) {
+func awaitContainer(ctx context.Context, w *startwatch.Watch, cli engine.Client, cid cidFile, exited <-chan struct{}) {
 	for tick := time.Tick(runWatchInterval); ; {
 		select {
 		case <-w.Failed():
@@ -172,7 +172,7 @@ func awaitContainer(ctx context.Context, w *startwatch.Watch, engine nerdctl.Cli
 			if len(ids) == 0 {
 				continue
 			}
-			if running, err := engine.Running(ctx, "id="+ids[0]); err != nil || len(running) == 0 {
+			if running, err := cli.Running(ctx, "id="+ids[0]); err != nil || len(running) == 0 {
 				continue
 			}
 		}

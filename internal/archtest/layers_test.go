@@ -12,11 +12,12 @@ import (
 var layers = [][]string{
 	{"ipam"},
 	{"internal/base"},
-	{"internal/linux"},
+	// The agent reads the engines' state, so these two stand below their parent folders.
+	{"internal/linux", "internal/engine/docker/dockerstate", "internal/engine/nerdctl/nerdctlstate"},
 	{"events", "raftstore", "netsetup"},
 	{"api"},
 	{"agent", "routes"},
-	{"internal/cluster", "internal/runtime"},
+	{"internal/cluster", "internal/engine", "internal/runtime"},
 	{"internal/network"},
 	{"internal/service"},
 	{"internal/diagnose", "internal/observe"},
@@ -38,7 +39,8 @@ var hidden = map[string][]string{
 	"routes":           {"events/...", "raftstore/...", "netsetup/...", "api/client", "api/server", "api/peerapi"},
 	"internal/cluster": {"events/...", "netsetup/...", "agent/..."},
 	"internal/runtime": {"internal/linux/...", "events/...", "raftstore/...", "netsetup/...", "routes/...", "agent"},
-	"internal/network": {"events/...", "agent/...", "internal/runtime/..."},
+	"internal/engine":  {"raftstore/...", "netsetup/...", "routes/...", "agent"},
+	"internal/network": {"events/...", "agent/...", "internal/runtime/...", "internal/engine", "internal/engine/compose", "internal/engine/docker", "internal/engine/nerdctl"},
 }
 
 // owners lists the only packages that may import a library, by prefix of its import path.
@@ -59,7 +61,7 @@ var owners = map[string][]string{
 	"connectrpc.com/connect":          {"api/..."},
 	"github.com/prometheus/client_":   {"raftstore/telemetry", "agent", "internal/observe/...", "internal/node"},
 	"github.com/spf13/cobra":          {"cmd/stellar/..."},
-	"github.com/pelletier/go-toml/v2": {"internal/base/config", "internal/runtime/compose", "internal/testx/..."},
+	"github.com/pelletier/go-toml/v2": {"internal/base/config", "internal/engine/nerdctl", "internal/testx/..."},
 	"github.com/coreos/go-systemd/":   {"internal/observe/..."},
 	"github.com/containernetworking/": {"internal/runtime/..."},
 	"golang.org/x/text":               {"internal/base/input"},

@@ -9,9 +9,9 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/runtime/compose"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/ipam"
 )
 

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/agent"
-	"stellar.io/stellar/internal/base/dockerstate"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/linux/resolvconf"
 	"stellar.io/stellar/internal/network/dns"

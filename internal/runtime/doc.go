@@ -1,3 +1,3 @@
-// Package runtime groups the code on the container runtime's side: the CNI plugins, their
-// installer and nerdctl. Its packages may know the API and the labels, but not Raft or kernel rules.
+// Package runtime groups the code that a container runtime calls: the CNI plugins, their client of the
+// agent, and their installer. Its packages may know the API and the labels, but not Raft or kernel rules.
 package runtime

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 	"testing"
 
-	"stellar.io/stellar/internal/base/dockerstate"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/ipam"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/base/dockerstate"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
 // clientTimeout bounds the wait for a client's own host, which is looked for every clientInterval.

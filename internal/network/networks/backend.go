@@ -12,9 +12,9 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/api/server"
-	"stellar.io/stellar/internal/base/dockerstate"
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/ipam"
 )
 

@@ -9,7 +9,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"stellar.io/stellar/internal/base/dockerstate"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )

@@ -1,0 +1,153 @@
+package engine
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"os/signal"
+	"regexp"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// The wait for what a killed child leaves running. After SIGINT that is work in progress; after
+// other signals it may be commands that follow logs for ever.
+const (
+	interruptedTimeout = time.Minute
+	descendantTimeout  = 10 * time.Second
+)
+
+// RunChild runs a program on this process's terminal, and passes on the signals that ask it to
+// end. If a signal kills the program, RunChild also waits for the commands that it has started,
+// because they may still create containers. monitor, which may be nil, runs beside the program and
+// must return once ended is closed; if it returns true, the program gets SIGINT.
+func (e *Env) RunChild(path string, args []string, monitor func(pid int, ended <-chan struct{}) bool) (*os.ProcessState, error) {
+	return e.RunChildTo(e.Stderr, path, args, monitor)
+}
+
+// RunChildTo is RunChild with another standard error.
+func (e *Env) RunChildTo(stderr io.Writer, path string, args []string, monitor func(pid int, ended <-chan struct{}) bool) (*os.ProcessState, error) {
+	signals := make(chan os.Signal, 4)
+	for _, sig := range []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
+		if !signal.Ignored(sig) { // as under nohup
+			signal.Notify(signals, sig)
+		}
+	}
+	defer signal.Stop(signals)
+	var pipe [2]int // all descendants inherit the write end
+	if err := unix.Pipe(pipe[:]); err != nil {
+		return nil, fmt.Errorf("create a pipe: %w", err)
+	}
+	defer func() { _ = unix.Close(pipe[0]) }() // nothing is read
+	unix.CloseOnExec(pipe[0])
+	cmd := exec.Command(path, args...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = e.Stdin, e.Stdout, stderr, descendantTimeout
+	err := cmd.Start()
+	_ = unix.Close(pipe[1]) // nothing is written
+	if err != nil {
+		return nil, err
+	}
+	done, ended := make(chan error, 1), make(chan struct{})
+	var group sync.WaitGroup
+	defer group.Wait()
+	group.Go(func() { done <- cmd.Wait(); close(ended) })
+	abort := make(chan struct{}, 1)
+	group.Go(func() {
+		if monitor != nil && monitor(cmd.Process.Pid, ended) {
+			abort <- struct{}{}
+		}
+	})
+	for timeout := descendantTimeout; ; {
+		select {
+		case sig := <-signals:
+			if signalChild(cmd.Process, sig); sig == syscall.SIGINT {
+				timeout = interruptedTimeout
+			}
+		case <-abort:
+			timeout = interruptedTimeout
+			signalChild(cmd.Process, syscall.SIGINT)
+		case err := <-done:
+			if cmd.ProcessState == nil {
+				return nil, err
+			}
+			if !cmd.ProcessState.Exited() {
+				awaitHangup(pipe[0], timeout, signals)
+			}
+			return cmd.ProcessState, nil
+		}
+	}
+}
+
+// sigintIgnored matches /proc/PID/status if SIGINT, the second bit of the mask, is ignored.
+var sigintIgnored = regexp.MustCompile(`(?m)^SigIgn:\s+[0-9a-f]*[2367abef]$`)
+
+func ignoresSIGINT(pid int) bool {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return err == nil && sigintIgnored.Match(status)
+}
+
+// signalChild sends SIGTERM in place of a SIGINT that the child would ignore.
+func signalChild(child *os.Process, sig os.Signal) {
+	if sig == syscall.SIGINT && ignoresSIGINT(child.Pid) {
+		sig = syscall.SIGTERM
+	}
+	_ = child.Signal(sig) // fails if it has ended
+}
+
+// awaitHangup waits until a pipe has no writer, the timeout has passed, or a signal comes.
+func awaitHangup(fd int, timeout time.Duration, signals <-chan os.Signal) {
+	for deadline := time.Now().Add(timeout); len(signals) == 0 && time.Now().Before(deadline); {
+		if n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd)}}, 100); err == nil && n > 0 {
+			return
+		}
+	}
+}
+
+// ExitStatus is the error of a command whose child has failed and has said why. This process
+// ends in the same way, without a message.
+type ExitStatus struct{ status syscall.WaitStatus }
+
+// ExitStatusOf returns nil for a child that has succeeded.
+func ExitStatusOf(state *os.ProcessState) error {
+	if status, ok := state.Sys().(syscall.WaitStatus); ok && !state.Success() {
+		return ExitStatus{status}
+	}
+	return nil
+}
+
+// ExitCode returns the error of a command that is to end with a container's exit code; nil for 0.
+func ExitCode(code int) error {
+	if code == 0 {
+		return nil
+	}
+	return ExitStatus{syscall.WaitStatus(code << 8)}
+}
+
+func (e ExitStatus) Error() string { return fmt.Sprintf("exit status %d", e.code()) }
+
+func (e ExitStatus) code() int {
+	if e.status.Signaled() {
+		return 128 + int(e.status.Signal())
+	}
+	return e.status.ExitStatus()
+}
+
+// Exit returns the exit code. If a signal ended the child it raises that signal first, which is
+// what makes a shell stop its script after Ctrl-C.
+func (e ExitStatus) Exit() int {
+	if sig := e.status.Signal(); slices.Contains([]syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP}, sig) {
+		signal.Reset(sig)
+		if unix.Kill(os.Getpid(), sig) == nil {
+			time.Sleep(time.Second) // another thread may take the signal
+		}
+	}
+	return e.code()
+}
+
+// ErrInterrupted ends the process as Ctrl-C would.
+var ErrInterrupted = ExitStatus{syscall.WaitStatus(syscall.SIGINT)}

@@ -1,0 +1,126 @@
+package compose
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine"
+)
+
+// Engine runs one command line of `stellar compose`.
+type Engine interface {
+	// Line returns the command line as this engine reads it.
+	Line() *Line
+	// HasProject reports whether the engine has containers or volumes of a project; for "", of any.
+	HasProject(ctx context.Context, name string) (bool, error)
+	// Run runs the command, and may replace this process. If the engine's program fails and has said
+	// why, the error is an engine.ExitStatus.
+	Run(ctx context.Context) error
+}
+
+// ProjectFilter returns the filter of `ps` for the containers of a project; for "", of any.
+func ProjectFilter(project string) string {
+	return strings.TrimSuffix("label=com.docker.compose.project="+project, "=")
+}
+
+// HasProject implements Engine.HasProject with commands that both engines have.
+func HasProject(ctx context.Context, cli engine.Client, name string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
+	defer cancel()
+	containers, err := cli.Output(ctx, "ps", "--all", "--quiet", "--filter", ProjectFilter(name))
+	if err != nil || len(containers) > 0 {
+		return err == nil, err
+	}
+	volumes, err := cli.Output(ctx, "volume", "ls", "--quiet", "--filter", ProjectFilter(name))
+	return len(volumes) > 0, err
+}
+
+// Choice chooses the engine for a command line.
+type Choice struct {
+	Env       *engine.Env
+	Installed engine.Installed
+	Engines   map[engine.Name]Engine // both, also one that is not installed
+	// ProjectName returns "" if the files cannot be read. It is called only if Docker may be the engine.
+	ProjectName func(context.Context) string
+}
+
+// Line returns the command line as Docker reads it, unless only nerdctl can.
+func (c Choice) Line() *Line {
+	if line := c.Engines[engine.Nerdctl].Line(); line.Exclusive && c.Installed[engine.Nerdctl] != "" {
+		return line
+	}
+	return c.Engines[engine.Docker].Line()
+}
+
+// Choose returns the engine. Only --engine starts a project on one engine while the other has its
+// containers or volumes.
+func (c Choice) Choose(ctx context.Context) (engine.Name, error) {
+	line := c.Line()
+	flag, flagErr := c.Installed.Parse("--engine", line.Value("engine"))
+	env, envErr := c.Installed.Parse(engine.Variable, c.Env.Getenv(engine.Variable))
+	if flagErr != nil || envErr != nil && flag == "" {
+		return "", cmp.Or(flagErr, envErr)
+	}
+	required := flag // by the command line
+	switch {
+	case line.Verb == OverrideVerb && (c.Installed[engine.Docker] == "" || flag == engine.Nerdctl):
+		return "", api.Errorf(api.CodeInvalid, "`stellar compose override` is for Docker").WithHint("with nerdctl, use `stellar compose up`")
+	case line.Verb == OverrideVerb:
+		required = engine.Docker
+	case len(c.Installed) == 0:
+		return "", api.Errorf(api.CodeNotFound, "`stellar compose` needs Docker or nerdctl, and neither is in $PATH").
+			WithHint("on Debian: apt install docker.io docker-compose; or get nerdctl from https://github.com/containerd/nerdctl/releases")
+	case flag == "" && line.Exclusive:
+		required = engine.Nerdctl
+	}
+	wanted, creates := cmp.Or(required, env), line.Creates() || line.Verb == OverrideVerb
+	if len(c.Installed) == 1 || !creates && required != "" || line.Switch("help") {
+		return cmp.Or(wanted, c.Installed.Preferred()), nil
+	}
+	project, homes := c.locate(ctx, wanted)
+	switch {
+	case len(homes) == 2 && wanted == "" && creates:
+		c.Env.Warn("project %s has containers or volumes with both Docker and nerdctl; using nerdctl, unless you pass --engine docker", project)
+	case len(homes) != 1:
+	case wanted == "" && homes[0] == engine.Docker && creates: // although nerdctl is installed
+		c.Env.Say("Using Docker, which has the project %s.", project)
+		return engine.Docker, nil
+	case wanted == "" || wanted == homes[0]:
+		return homes[0], nil
+	case required == "":
+		if creates {
+			c.Env.Warn("project %s stays with %s, which has its containers or volumes; --engine %s starts it anew", project, homes[0], wanted)
+		}
+		return homes[0], nil
+	case flag == "":
+		return "", api.Errorf(api.CodeConflict, "project %s has containers or volumes with %s, and %s would start it on empty volumes", project, homes[0], wanted).
+			WithHint("pass --engine " + string(wanted) + " to do that")
+	default:
+		c.Env.Warn("project %s has containers or volumes with %s, which %s does not take over", project, homes[0], wanted)
+	}
+	return cmp.Or(wanted, c.Installed.Preferred()), nil
+}
+
+// locate returns the project's name and the engines that have containers or volumes of it. It leaves
+// nerdctl unasked where the answer would change nothing. An engine that does not answer has none.
+func (c Choice) locate(ctx context.Context, wanted engine.Name) (project string, homes []engine.Name) {
+	inUse, err := c.Engines[engine.Docker].HasProject(ctx, "")
+	if err != nil && wanted == "" && c.Line().Creates() {
+		c.Env.Warn("cannot tell whether Docker has this project, so using nerdctl; pass --engine to choose: %v", err)
+	}
+	if !inUse && wanted != engine.Docker {
+		return "", nil
+	}
+	project = c.ProjectName(ctx)
+	for _, name := range []engine.Name{engine.Docker, engine.Nerdctl} {
+		if project == "" || name == engine.Nerdctl && len(homes) == 0 && wanted != engine.Docker {
+			break
+		}
+		if found, _ := c.Engines[name].HasProject(ctx, project); found {
+			homes = append(homes, name)
+		}
+	}
+	return project, homes
+}

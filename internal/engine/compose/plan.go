@@ -1,0 +1,198 @@
+package compose
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/publish"
+)
+
+// Plan is a project translated for Stellar. Planning cannot fail, so that a project can always
+// be taken down; Select reports what keeps a service from starting.
+type Plan struct {
+	Project  string
+	services map[string]*Service
+	run      *OneOff
+}
+
+// NewPlan translates p. run is nil unless the verb is `run`. The functions are the engine's part: network,
+// which may be nil, gets each network that the project creates, and service gets each service.
+func NewPlan(p *Project, run *OneOff, network func(*Network, NetworkConfig), service func(*Service)) *Plan {
+	plan := &Plan{Project: p.Name, services: map[string]*Service{}, run: run}
+	networks := planNetworks(p, network)
+	for name, config := range p.Services {
+		s := &Service{Name: name, Config: config, Labels: map[string]string{}, findings: findings{subject: "service " + name}, declared: networks}
+		if plan.services[name] = s; run != nil && run.Service == name {
+			s.Run = run
+		}
+		if service(s); len(s.Networks) == 0 {
+			continue
+		}
+		if s.Run != nil && !s.Run.UseAliases {
+			s.hideFromPeers()
+		}
+		s.checkLabels()
+	}
+	return plan
+}
+
+// Services returns the named services that exist, or all if none is named, sorted. With deps it
+// adds those that they depend on. The owner of a shared network namespace is
+// always added.
+func (p *Plan) Services(names []string, deps bool) []string {
+	if len(names) == 0 {
+		return slices.Sorted(maps.Keys(p.services))
+	}
+	found := map[string]bool{}
+	for queue := slices.Clone(names); len(queue) > 0; queue = queue[1:] {
+		s := p.services[queue[0]]
+		if s == nil || found[s.Name] {
+			continue
+		}
+		if s.Owner != "" {
+			queue = append(queue, s.Owner)
+		}
+		if found[s.Name] = true; deps {
+			queue = slices.AppendSeq(queue, maps.Keys(s.Config.DependsOn))
+		}
+	}
+	return slices.Sorted(maps.Keys(found))
+}
+
+// Selection is what some services need on this node.
+type Selection struct {
+	Networks []Network // sorted by name
+	Ports    []Port
+	Mappings []string // all that the services publish, as publish.Parse reads them
+	// Addresses are the fixed ones, by the name of their network.
+	Addresses map[string][]netip.Addr
+	Warnings  []string // about options that are ignored
+}
+
+// Port is a fixed port of the host.
+type Port struct {
+	publish.Port
+	Service string
+}
+
+// Select returns what the services, a result of Services, need. The error names everything in
+// the file that keeps one of them from starting.
+func (p *Plan) Select(services []string) (Selection, error) {
+	sel := Selection{Addresses: map[string][]netip.Addr{}}
+	var errs []error
+	networks := map[string]*Network{}
+	report := func(f findings) { sel.Warnings, errs = append(sel.Warnings, f.warnings...), append(errs, f.errs...) }
+	reported := map[*Network]bool{}
+	for _, name := range services {
+		s := p.services[name]
+		for _, n := range s.Networks {
+			if !reported[n] {
+				reported[n] = true
+				report(n.findings)
+			}
+			if addr, err := netip.ParseAddr(s.Labels[labels.IP+"."+n.Name]); err == nil {
+				sel.Addresses[n.Name] = append(sel.Addresses[n.Name], addr)
+			}
+			if other := networks[n.Name]; other == nil || other.External {
+				networks[n.Name] = n
+			}
+		}
+		report(s.findings)
+		sel.Mappings = append(sel.Mappings, s.Mappings...)
+		for _, port := range s.Fixed {
+			i := slices.IndexFunc(sel.Ports, func(other Port) bool { return other.Service != name && other.Overlaps(port) })
+			if i >= 0 {
+				errs = append(errs, fmt.Errorf("the services %s and %s both publish port %d/%s", sel.Ports[i].Service, name, port.HostPort, port.ProtocolName()))
+				break
+			}
+			sel.Ports = append(sel.Ports, Port{port, name})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(networks)) {
+		sel.Networks = append(sel.Networks, *networks[name])
+	}
+	return sel, errors.Join(errs...)
+}
+
+// containerSuffix follows PROJECT-SERVICE in the names that the engines give containers.
+var containerSuffix = regexp.MustCompile(`-(\d+|run-[0-9a-f]+)$`)
+
+// ServiceOf returns the service whose container has this name, "" if there is none.
+func (p *Plan) ServiceOf(container string) string {
+	if p.run != nil && container != "" && container == p.run.Name {
+		return p.run.Service
+	}
+	for name, s := range p.services {
+		if container != "" && s.Config.ContainerName == container {
+			return name
+		}
+	}
+	rest, ok := strings.CutPrefix(container, p.Project+"-")
+	if name := containerSuffix.ReplaceAllString(rest, ""); ok && name != rest && p.services[name] != nil {
+		return name
+	}
+	return ""
+}
+
+// Has reports whether the service exists and its profile is enabled.
+func (p *Plan) Has(service string) bool { return p.services[service] != nil }
+
+// Owner returns the service whose network namespace a service shares, "" for none.
+func (p *Plan) Owner(service string) string {
+	if s := p.services[service]; s != nil {
+		return s.Owner
+	}
+	return ""
+}
+
+// Dependencies returns a service's dependencies on those in among, sorted.
+func (p *Plan) Dependencies(service string, among []string) (list []Dependency) {
+	all := p.services[service].Config.DependsOn
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if d := all[name]; slices.Contains(among, name) {
+			d.Service = name
+			list = append(list, d)
+		}
+	}
+	return list
+}
+
+// Dependents returns the other services that depend on the given ones, also indirectly, by dependencies
+// that match. The result is sorted.
+func (p *Plan) Dependents(services []string, match func(service string, d Dependency) bool) []string {
+	found := slices.Clone(services)
+	for i := 0; i < len(found); i++ {
+		for name := range p.services {
+			if d := p.Dependencies(name, found[i:i+1]); len(d) > 0 && match(name, d[0]) && !slices.Contains(found, name) {
+				found = append(found, name)
+			}
+		}
+	}
+	return slices.Sorted(slices.Values(found[len(services):]))
+}
+
+// Image returns the name of a service's image, as nerdctl does.
+func (p *Plan) Image(service string) string {
+	return cmp.Or(p.services[service].Config.Image, p.Project+"-"+service)
+}
+
+// Replicas returns how many containers the file asks for.
+func (p *Plan) Replicas(service string) int {
+	c := p.services[service].Config
+	return *cmp.Or(c.Scale, c.Deploy.Replicas, new(1))
+}
+
+// ContainerNames returns the names of so many replicas of a service.
+func (p *Plan) ContainerNames(service string, replicas int) (names []string) {
+	for i := range replicas {
+		names = append(names, ContainerName(p.Project, service, p.services[service].Config, i+1))
+	}
+	return names
+}

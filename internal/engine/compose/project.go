@@ -1,0 +1,147 @@
+// Package compose puts a compose project on Stellar's networks without changing its files. It has what
+// does not depend on the engine: the command line, the output of `compose config`, the project's networks,
+// and Stellar's labels for each service. An Engine merges those labels over the user's files as an override.
+//
+// The override is deterministic, because a container is recreated whenever the hash of its service changes.
+package compose
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Project is the network-related part of what `compose config` prints. The engine has merged
+// the files, substituted variables, expanded short forms and left out disabled profiles.
+type Project struct {
+	Name     string                   `yaml:"name"`
+	Services map[string]ServiceConfig `yaml:"services"`
+	Networks map[string]NetworkConfig `yaml:"networks"`
+	Volumes  map[string]struct{}      `yaml:"volumes"`
+	// Profiles is the value of COMPOSE_PROFILES, if a file has put it under this key.
+	Profiles string `yaml:"x-stellar-profiles"`
+}
+
+// ServiceConfig is an entry of `services`.
+type ServiceConfig struct {
+	Image         string                    `yaml:"image"`
+	Scale         *int                      `yaml:"scale"`
+	Healthcheck   HealthConfig              `yaml:"healthcheck"`
+	Volumes       []MountConfig             `yaml:"volumes"`
+	ContainerName string                    `yaml:"container_name"`
+	Hostname      string                    `yaml:"hostname"`
+	Profiles      []string                  `yaml:"profiles"`
+	DependsOn     map[string]Dependency     `yaml:"depends_on"`
+	Labels        map[string]string         `yaml:"labels"`
+	Annotations   map[string]string         `yaml:"annotations"`
+	NetworkMode   string                    `yaml:"network_mode"`
+	Networks      map[string]ServiceNetwork `yaml:"networks"`
+	MACAddress    string                    `yaml:"mac_address"`
+	Links         []string                  `yaml:"links"`
+	ExternalLinks []string                  `yaml:"external_links"`
+	DNS           []string                  `yaml:"dns"`
+	Ports         []PortConfig              `yaml:"ports"`
+	Restart       string                    `yaml:"restart"`
+	TTY           bool                      `yaml:"tty"`
+	StdinOpen     bool                      `yaml:"stdin_open"`
+	Deploy        struct {
+		Replicas      *int `yaml:"replicas"`
+		RestartPolicy *struct {
+			Condition string `yaml:"condition"`
+		} `yaml:"restart_policy"`
+	} `yaml:"deploy"`
+}
+
+// MountConfig is an item of a service's `volumes`.
+type MountConfig struct {
+	Type   string `yaml:"type"`
+	Source string `yaml:"source"`
+	Target string `yaml:"target"`
+}
+
+// Dependency is an entry of depends_on.
+type Dependency struct {
+	Service   string `yaml:"-"`
+	Condition string `yaml:"condition"`
+	Required  bool   `yaml:"required"`
+	Restart   bool   `yaml:"restart"` // the dependent service restarts with this one
+}
+
+// The conditions of a Dependency.
+const (
+	Started   = "service_started"
+	Healthy   = "service_healthy"
+	Completed = "service_completed_successfully"
+)
+
+// ServiceNetwork is an entry of a service's `networks`.
+type ServiceNetwork struct {
+	Aliases         []string          `yaml:"aliases"`
+	Priority        int               `yaml:"priority"`
+	GatewayPriority int               `yaml:"gw_priority"`
+	IPv4Address     string            `yaml:"ipv4_address"`
+	IPv6Address     string            `yaml:"ipv6_address"`
+	MACAddress      string            `yaml:"mac_address"`
+	InterfaceName   string            `yaml:"interface_name"`
+	LinkLocalIPs    []string          `yaml:"link_local_ips"`
+	DriverOpts      map[string]string `yaml:"driver_opts"`
+	UseServiceName  *bool             `yaml:"use_service_name_alias"`
+}
+
+// NetworkConfig is an entry of the top-level `networks`.
+type NetworkConfig struct {
+	Name       string            `yaml:"name"`
+	External   bool              `yaml:"external"`
+	Internal   bool              `yaml:"internal"`
+	Driver     string            `yaml:"driver"`
+	DriverOpts map[string]string `yaml:"driver_opts"`
+	Labels     map[string]string `yaml:"labels"`
+	EnableIPv4 *bool             `yaml:"enable_ipv4"`
+	EnableIPv6 bool              `yaml:"enable_ipv6"`
+	IPAM       struct {
+		Driver  string            `yaml:"driver"`
+		Options map[string]string `yaml:"options"`
+		Config  []Pool            `yaml:"config"`
+	} `yaml:"ipam"`
+}
+
+// Pool is an item of a network's `ipam.config`.
+type Pool struct {
+	Subnet       string            `yaml:"subnet"`
+	Gateway      string            `yaml:"gateway"`
+	IPRange      string            `yaml:"ip_range"`
+	AuxAddresses map[string]string `yaml:"aux_addresses"`
+}
+
+// Parse reads the output of `compose config`.
+func Parse(config []byte) (*Project, error) {
+	var p Project
+	if err := yaml.Unmarshal(config, &p); err != nil {
+		return nil, fmt.Errorf("read the output of compose config: %w", err)
+	}
+	if p.Name == "" {
+		return nil, errors.New("the output of compose config has no project name")
+	}
+	return &p, nil
+}
+
+// HealthConfig is a service's healthcheck, or in JSON the one that nerdctl has read from the image.
+type HealthConfig struct {
+	Test          []string      `yaml:"test"`
+	Disable       bool          `yaml:"disable"`
+	Interval      time.Duration `yaml:"interval"`
+	Timeout       time.Duration `yaml:"timeout"`
+	Retries       int           `yaml:"retries"`
+	StartPeriod   time.Duration `yaml:"start_period"`
+	StartInterval time.Duration `yaml:"start_interval"`
+}
+
+// PortConfig is one item of `ports`. nerdctl has expanded ranges of container ports.
+type PortConfig struct {
+	HostIP    string `yaml:"host_ip"`
+	Published string `yaml:"published"` // a port, a range to pick one from, or empty for any
+	Target    int    `yaml:"target"`
+	Protocol  string `yaml:"protocol"`
+}

@@ -1,0 +1,78 @@
+package docker
+
+import "stellar.io/stellar/internal/engine/compose"
+
+// projectFlags are those of `docker compose` that take a value, in the form of a compose.FlagTable.
+const projectFlags = "file/f= project-name/p= profile= env-file= project-directory= workdir= ansi= progress= parallel="
+
+// verbFlags are the flags that take a value or that Stellar reads, for the verbs whose arguments matter.
+var verbFlags = map[string]string{
+	"up":     "detach/d attach= exit-code-from= no-attach= pull= scale= timeout/t= wait-timeout=",
+	"create": "pull= scale=", "scale": "", "watch": "", "down": "rmi= timeout/t=",
+	"exec": "env/e= index= user/u= workdir/w=",
+	"run": "service-ports/P cap-add= cap-drop= entrypoint= env/e= env-from-file= label/l= name= publish/p= pull= " +
+		"user/u= volume/v= workdir/w=",
+	compose.OverrideVerb: "output/o=",
+}
+
+// command is a command line of `docker compose`. It keeps each argument as it was typed, except
+// Stellar's own flags, so that flags of any version pass through.
+type command struct {
+	*compose.Line
+	// Files and EnvFiles are those of the flags. The caller may replace them.
+	Files, EnvFiles []string
+
+	project []string // the other flags before the verb
+}
+
+func parseCommand(args []string) (*command, error) {
+	line, err := compose.ParseLine(args, func(verb string, _ bool) string {
+		if verb == "" {
+			return "engine= help/h " + projectFlags
+		}
+		return "engine= help/h " + verbFlags[verb]
+	})
+	if err != nil {
+		return nil, err
+	}
+	c := &command{Line: line}
+	for _, f := range line.Flags {
+		switch {
+		case f.Own() || f.AfterVerb:
+		case f.Name == "file":
+			c.Files = append(c.Files, f.Value)
+		case f.Name == "env-file":
+			c.EnvFiles = append(c.EnvFiles, f.Value)
+		default:
+			c.project = append(c.project, f.Typed...)
+		}
+	}
+	return c, nil
+}
+
+// Argv returns Docker's arguments.
+func (c *command) Argv() []string {
+	if c.Verb == "" {
+		return c.With()
+	}
+	return c.With(append([]string{c.Verb}, c.Rest...)...)
+}
+
+// With returns Docker's arguments for another verb on the same project.
+func (c *command) With(verb ...string) []string {
+	args := append([]string{"compose"}, c.project...)
+	for _, file := range c.EnvFiles {
+		args = append(args, "--env-file", file)
+	}
+	for _, file := range c.Files {
+		args = append(args, "--file", file)
+	}
+	return append(args, verb...)
+}
+
+// DefaultDirectory sets the project's directory, unless a flag does.
+func (c *command) DefaultDirectory(dir string) {
+	if c.Value("project-directory")+c.Value("workdir") == "" {
+		c.project, c.Flags = append(c.project, "--project-directory", dir), append(c.Flags, compose.Flag{Name: "project-directory", Value: dir})
+	}
+}

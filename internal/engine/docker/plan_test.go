@@ -1,0 +1,92 @@
+package docker
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+func TestParseCommand(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ in, argv, services, switches string }{
+		{"up -d --join --no-deps web", "up -d --no-deps web", "web", "detach join no-deps"},
+		{"--engine docker --ansi never -fa.yaml -p x up -dt 5 --scale web=2 --new-flag web --engine=docker", "--ansi never -p x --file a.yaml up -dt 5 --scale web=2 --new-flag web", "web", "detach"},
+		{"run -TP -e A=--join -p 80:80 job --join --engine x", "run -TP -e A=--join -p 80:80 job --join --engine x", "job", "service-ports"},
+		{"logs -f -t web", "logs -f -t web", "web", ""},
+		{"--env-file a --env-file=b --dry-run scale web=2 db=1", "--dry-run --env-file a --env-file b scale web=2 db=1", "web db", "dry-run"},
+		{"up --detach=false -- web", "up --detach=false -- web", "web", ""},
+	} {
+		c, err := parseCommand(strings.Fields(tt.in))
+		if err != nil {
+			t.Fatalf("%s: %v", tt.in, err)
+		}
+		var on []string
+		for _, name := range []string{"detach", "dry-run", "join", "no-deps", "service-ports"} {
+			if c.Switch(name) {
+				on = append(on, name)
+			}
+		}
+		got := []string{strings.Join(c.Argv()[1:], " "), strings.Join(c.Services(), " "), strings.Join(on, " ")}
+		if d := cmp.Diff([]string{tt.argv, tt.services, tt.switches}, got); d != "" {
+			t.Errorf("%s (-want +got):\n%s", tt.in, d)
+		}
+	}
+	if _, err := parseCommand([]string{"up", "--engine"}); err == nil {
+		t.Error("no error for a flag without its value")
+	}
+}
+
+const dockerConfig = `name: shop
+services:
+  app:
+    networks: {back: {aliases: [api], ipv4_address: 10.5.0.7}, lan: null}
+    dns: [192.0.2.53]
+    ports: [{target: 80, published: "80"}]
+  web: {networks: {lan: null}, labels: {stellar.io/publish: "8080:80"}}
+  vpn: {network_mode: "service:web"}
+  alone: {networks: {lan: null}, labels: {stellar.io/network: "false"}}
+networks:
+  back: {name: shop_back, internal: true, ipam: {config: [{subnet: 10.5.0.0/24}]}}
+  lan: {name: shop_lan, driver: macvlan}
+`
+
+const dockerOverride = compose.OverrideHeader + `services:
+  "alone": {}
+  "app":
+    labels:
+      "io.stellar.compose.dns": "10.64.0.1,192.0.2.1"
+      "stellar.io/aliases.shop-back": "api"
+      "stellar.io/dns": "192.0.2.53"
+      "stellar.io/network": "shop-back,shop-lan"
+    dns: !override ["10.64.0.1", "192.0.2.53"]
+  "vpn": {}
+  "web":
+    labels:
+      "io.stellar.compose.dns": "10.64.0.1,192.0.2.1"
+      "stellar.io/network": "shop-lan"
+    dns: ["10.64.0.1", "192.0.2.1"]
+`
+
+// Addresses, drivers, ports and network_mode stay Docker's, without a warning.
+func TestPlan(t *testing.T) {
+	t.Parallel()
+	project, err := compose.Parse([]byte(dockerConfig))
+	if err != nil {
+		t.Fatal(err)
+	}
+	plan, servers := newPlan(project, nil), []string{"10.64.0.1", "192.0.2.1"}
+	if d := cmp.Diff(dockerOverride, string(override(plan, servers))); d != "" {
+		t.Errorf("(-want +got):\n%s", d)
+	}
+	need, err := plan.Select(plan.Services(nil, true))
+	if err != nil || len(need.Warnings)+len(need.Ports) > 0 || len(need.Networks) != 2 || !need.Networks[0].Internal || need.Networks[0].Subnet.IsValid() {
+		t.Errorf("the project needs %+v (%v)", need, err)
+	}
+	oneOff := string(override(newPlan(project, &compose.OneOff{Service: "web"}), servers))
+	if !strings.Contains(oneOff, `"stellar.io/publish": ""`) || !strings.Contains(oneOff, `"stellar.io/service": "web-run"`) || !strings.Contains(oneOff, `"api"`) {
+		t.Errorf("for a one-off container of web:\n%s", oneOff)
+	}
+}

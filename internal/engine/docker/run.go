@@ -1,0 +1,40 @@
+package docker
+
+import (
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/engine/runline"
+)
+
+// NormalizeRun returns the command line as Docker has to read it. Docker has no CNI network called
+// stellar, so that name means the default network.
+func NormalizeRun(r runline.Line) runline.Line {
+	r.Flags = slices.Clone(r.Flags)
+	for i, f := range r.Flags {
+		if (f.Name == "network" || f.Name == "net") && f.Value == "stellar" {
+			r.Flags[i] = runline.NewFlag(f.Name, "true")
+		}
+	}
+	return r
+}
+
+// RunArgs returns the arguments of `docker run` by which the container gets Stellar's networks. Under --network none
+// Docker ignores or refuses the flags about ports, addresses and aliases, so they become labels.
+func RunArgs(r runline.Line) []string {
+	r, front, theirs := r.WithNetworkLabels(slices.Clone)
+	if (len(r.Networks()) > 0 || len(front) > 0) && slices.Equal(theirs, []string{"none"}) {
+		front = append(front, r.AddressLabels()...)
+		if aliases := r.Values("network-alias", "net-alias"); len(aliases) > 0 {
+			front = append(front, runline.NewLabel(labels.Aliases, strings.Join(aliases, ",")))
+		}
+		r.Flags = r.Without("ip", "mac-address", "network-alias", "net-alias")
+		r = r.WithPublishLabel(func(string) bool { return true }, nil).WithPublishAllLabel()
+	}
+	var out []string
+	for _, f := range slices.Concat(front, r.Flags) {
+		out = append(out, f.Args...)
+	}
+	return append(out, r.Command...)
+}

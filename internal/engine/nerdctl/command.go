@@ -1,0 +1,206 @@
+package nerdctl
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pelletier/go-toml/v2"
+
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/linux/hostaddr"
+)
+
+// The flags of nerdctl, in the form of a compose.FlagTable.
+const (
+	// globalFlags are nerdctl's own. Their letters are valid before the verb only.
+	globalFlags = "address/a= host/H= namespace/n= bridge-ip= cdi-spec-dirs= cgroup-manager= cni-netconfpath= cni-path= data-root= " +
+		"host-gateway-ip= hosts-dir= log-file= snapshotter= storage-driver= userns-remap= " +
+		"debug debug-full experimental insecure-registry kube-hide-dupe selinux-enabled"
+	// projectFlags are those of `nerdctl compose`, and Stellar's --join and --engine.
+	projectFlags = "project-name/p= file= env-file= profile= project-directory= ipfs-address= help/h join engine="
+)
+
+// verbFlags has each verb's flags of nerdctl that take a value or that Stellar reads.
+var verbFlags = map[string]string{
+	"build": "build-arg= progress=", "config": "hash=", "cp": "index=", "create": "pull=", "down": "volumes/v",
+	"exec": "env/e= index= user/u= workdir/w=", "images": "format=", "kill": "signal/s=", "logs": "tail/n=",
+	"pause": "", "port": "index= protocol=", "ps": "filter= format= status=", "pull": "", "push": "",
+	"restart": "", "rm": "", "start": "", "stop": "timeout/t=", "top": "", "unpause": "",
+	"run": "pull=", "up": "pull=", "version": "format/f=",
+}
+
+// ownFlags has each verb's flags that Stellar implements. nerdctl does not get them.
+var ownFlags = map[string]string{
+	"create": "join no-deps remove-orphans scale=", "down": "remove-orphans timeout/t=", "restart": "no-deps timeout/t=",
+	"run": "join no-deps remove-orphans detach/d entrypoint= env/e= interactive/i label/l= name= no-TTY/T no-tty publish= rm " +
+		"service-ports/P tty/t use-aliases user/u= volume/v= workdir/w=",
+	"up": "join no-deps remove-orphans detach/d abort-on-container-exit exit-code-from= no-start renew-anon-volumes/V scale= timeout/t= wait wait-timeout=",
+}
+
+// Command is a command line of `nerdctl compose`, with the flags that Stellar adds.
+type Command struct {
+	*compose.Line
+	// What selects the project. The caller may replace them before it calls Argv.
+	Files, Profiles    []string
+	Directory, EnvFile string
+
+	// The other flags that nerdctl gets: its global ones, those of `compose`, and those of the verb.
+	global, project, passed []string
+}
+
+// ParseCommand reads what follows `stellar compose`.
+func ParseCommand(args []string) (*Command, error) {
+	line, err := compose.ParseLine(args, func(verb string, long bool) string {
+		table := ownFlags[verb] + " " + verbFlags[verb] + " " + projectFlags
+		if verb == "" || long {
+			table += " file/f= " + globalFlags
+		}
+		return table
+	})
+	if err != nil {
+		return nil, err
+	}
+	c := &Command{Line: line}
+	for i := range line.Flags {
+		f := &line.Flags[i]
+		if _, err := strconv.ParseBool(f.Value); f.Known && f.Switch && err != nil {
+			return nil, fmt.Errorf("--%s: %q is not true or false", f.Name, f.Value)
+		}
+		if _, err := publish.Parse(f.Value); f.AfterVerb && c.Verb == "run" && f.Name == "project-name" && f.Short && err == nil {
+			f.Name = "publish" // Docker's meaning of -p
+		}
+		c.add(*f)
+	}
+	c.Exclusive = len(c.global) > 0
+	return c, nil
+}
+
+func (c *Command) add(f compose.Flag) {
+	in := func(table string) bool { name, _ := compose.Lookup(table, f.Name, false); return name != "" }
+	text := "--" + f.Name
+	if f.Short && !f.Known {
+		text = "-" + f.Name
+	}
+	if !f.Bare {
+		text += "=" + f.Value
+	}
+	switch {
+	case f.Name == "engine":
+	case f.Name == "file":
+		c.Files = append(c.Files, f.Value)
+	case f.Name == "profile":
+		c.Profiles = append(c.Profiles, f.Value)
+	case f.Name == "project-directory":
+		c.Directory = f.Value
+	case f.Name == "env-file":
+		c.EnvFile = f.Value
+	case in(globalFlags):
+		c.global = append(c.global, text)
+	case f.Name != "help" && f.Name != "join" && (in(projectFlags) || !f.AfterVerb):
+		c.project = append(c.project, text)
+	case !in(ownFlags[c.Verb]):
+		c.passed = append(c.passed, text)
+	}
+}
+
+// Scale returns the replicas of --scale, by service.
+func (c *Command) Scale() (map[string]int, error) {
+	scale := map[string]int{}
+	for _, text := range c.Values("scale") {
+		service, number, _ := strings.Cut(text, "=")
+		replicas, err := strconv.ParseUint(number, 10, 16)
+		if err != nil {
+			return nil, fmt.Errorf("--scale %q is not SERVICE=NUMBER", text)
+		}
+		scale[service] = int(replicas)
+	}
+	return scale, nil
+}
+
+// Known reports whether nerdctl has the verb.
+func (c *Command) Known() bool {
+	_, ok := verbFlags[c.Verb]
+	return ok
+}
+
+// Argv returns nerdctl's arguments.
+func (c *Command) Argv() []string {
+	args := append(c.Compose(nil, c.Verb), c.passed...)
+	if c.Dashes {
+		args = append(args, "--")
+	}
+	return append(args, c.Args...)
+}
+
+// Compose returns nerdctl's arguments for another verb on the project, with more files.
+func (c *Command) Compose(files []string, verb ...string) []string {
+	args := slices.Concat(c.global, []string{"compose"}, c.project)
+	add := func(name string, values ...string) {
+		for _, value := range values {
+			if value != "" {
+				args = append(args, "--"+name+"="+value)
+			}
+		}
+	}
+	add("project-directory", c.Directory)
+	add("env-file", c.EnvFile)
+	add("profile", c.Profiles...)
+	for _, file := range slices.Concat(c.Files, files) {
+		args = append(args, "--file="+file)
+	}
+	return append(args, verb...)
+}
+
+// Namespace returns the containerd namespace that nerdctl will use.
+func (c *Command) Namespace(getenv func(string) string) string {
+	return cmp.Or(c.Value("namespace"), readConfig(getenv).Namespace)
+}
+
+// Address returns containerd's socket that nerdctl will use.
+func (c *Command) Address(getenv func(string) string) string {
+	return cmp.Or(c.Value("address"), c.Value("host"), readConfig(getenv).Address)
+}
+
+// config is what nerdctl takes from its environment, or else from nerdctl.toml.
+type config struct {
+	Namespace     string `toml:"namespace"`
+	Address       string `toml:"address"` // of containerd
+	HostGatewayIP string `toml:"host_gateway_ip"`
+}
+
+// hostGatewayVariable sets config.HostGatewayIP.
+const hostGatewayVariable = "NERDCTL_HOST_GATEWAY_IP"
+
+// readConfig leaves it to nerdctl to report a file that cannot be read.
+func readConfig(getenv func(string) string) config {
+	var file config
+	text, err := os.ReadFile(cmp.Or(getenv("NERDCTL_TOML"), "/etc/nerdctl/nerdctl.toml"))
+	if err != nil || toml.Unmarshal(text, &file) != nil {
+		file = config{}
+	}
+	return config{
+		Namespace:     cmp.Or(getenv("CONTAINERD_NAMESPACE"), file.Namespace, "default"),
+		Address:       cmp.Or(getenv("CONTAINERD_ADDRESS"), file.Address, "/run/containerd/containerd.sock"),
+		HostGatewayIP: cmp.Or(getenv(hostGatewayVariable), file.HostGatewayIP),
+	}
+}
+
+// SetHostGateway tells nerdctl the address for host-gateway, unless the user has.
+func SetHostGateway(getenv func(string) string) error {
+	if addr := hostaddr.ForContainers(); addr.IsValid() && readConfig(getenv).HostGatewayIP == "" {
+		return os.Setenv(hostGatewayVariable, addr.String())
+	}
+	return nil
+}
+
+// HasIptables reports whether nerdctl finds iptables, without which it refuses each port.
+func HasIptables() bool {
+	_, err := exec.LookPath("iptables")
+	return err == nil
+}

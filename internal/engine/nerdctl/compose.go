@@ -1,0 +1,250 @@
+// Package nerdctl has what Stellar knows of nerdctl: the engine of `stellar compose`, and the arguments of
+// `stellar run`. With nerdctl, Stellar's networks replace the engine's. Package nerdctlstate below it names
+// what nerdctl records about a container.
+package nerdctl
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// FlagsHelp describes the flags of Docker that Stellar implements for nerdctl.
+const FlagsHelp = "With nerdctl it adds flags of Docker: --no-deps, --no-start, --exit-code-from, -t, -V, --wait and\n" +
+	"--wait-timeout to up; -p, -P, -T and --use-aliases to run; -t to down. It needs nerdctl 2.2 or later.\n"
+
+// Compose is one call of `stellar compose` with nerdctl.
+type Compose struct {
+	env     *engine.Env
+	path    string // of nerdctl
+	line    *Command
+	plan    *plan
+	oneOff  *oneOff // nil unless the verb is run
+	files   int     // how many of line.Files are the user's
+	log     composeLog
+	invalid error // why nerdctl cannot take the command line
+}
+
+// NewCompose reads a command line. path is that of nerdctl. Run reports a malformed line.
+func NewCompose(env *engine.Env, path string, args []string) *Compose {
+	c := &Compose{env: env, path: path, log: composeLog{To: env.Stderr}}
+	if c.line, c.invalid = ParseCommand(args); c.invalid != nil {
+		c.line = &Command{Line: &compose.Line{}}
+	}
+	return c
+}
+
+// Line implements compose.Engine.
+func (c *Compose) Line() *compose.Line { return c.line.Line }
+
+// HasProject implements compose.Engine.
+func (c *Compose) HasProject(ctx context.Context, name string) (bool, error) {
+	return compose.HasProject(ctx, c.client(), name)
+}
+
+// Run implements compose.Engine.
+func (c *Compose) Run(ctx context.Context) error {
+	if c.invalid != nil {
+		return api.Errorf(api.CodeInvalid, "%w", c.invalid).WithHint("`nerdctl compose --help` lists the flags")
+	}
+	verb := c.line.Verb
+	if c.line.Switch("help") && c.line.Creates() {
+		_, _ = fmt.Fprintf(c.env.Stdout, "Stellar's flags:\n%s\n%s\n", compose.OwnFlagsHelp, FlagsHelp) // nerdctl's help follows
+	}
+	if c.line.Switch("help") || !c.line.Known() || verb == "version" || verb == "run" && len(c.line.Args) == 0 {
+		return c.exec()
+	}
+	if err := c.load(ctx); err != nil {
+		return err
+	}
+	switch verb {
+	case "up", "create", "run":
+		return c.up(ctx)
+	case "start", "restart":
+		return c.start(ctx)
+	case "down":
+		return c.down(ctx)
+	case "exec":
+		return c.execIn()
+	case "config":
+		if c.line.Value("hash") == "" {
+			return c.exec()
+		}
+		return c.execWithOverride(nil)
+	case "logs": // nerdctl would wait for ever
+		existing, err := c.containers(ctx)
+		if err = cmp.Or(err, c.requireServices(c.line.Args...)); err != nil || len(replicasOf(existing, c.namedServices()...)) == 0 {
+			return err
+		}
+	case "port":
+		if address := c.publishedPort(ctx); address.IsValid() {
+			_, err := fmt.Fprintln(c.env.Stdout, address)
+			return err
+		}
+	}
+	return c.execWithOverride(c.namedServices())
+}
+
+// namedServices returns those of the command line, or else all.
+func (c *Compose) namedServices() []string {
+	if names := c.line.Services(); len(names) > 0 {
+		return names
+	}
+	return c.plan.Services(nil, false)
+}
+
+// exec replaces this process with nerdctl.
+func (c *Compose) exec() error { return engine.Exec(c.path, c.line.Argv()) }
+
+func (c *Compose) execWithOverride(ordered []string) error {
+	if err := c.addOverride(ordered); err != nil {
+		return err
+	}
+	return c.exec()
+}
+
+// addOverride adds the override to the command line; see compose.Plan.Override.
+func (c *Compose) addOverride(ordered []string) error {
+	override := c.plan.Override(ordered)
+	if c.line.Switch("debug") || c.line.Switch("debug-full") {
+		_, _ = fmt.Fprintf(c.env.Stderr, "# Stellar's override\n%s", override) // the verb runs anyway
+	}
+	path, err := engine.MemoryFile(override)
+	c.line.Files = append(c.line.Files, path)
+	return err
+}
+
+// runCompose runs nerdctl with its log filtered. It keeps Ctrl-C from the commands that nerdctl starts: an
+// interrupted `nerdctl run` can leave its container's name reserved for good. They inherit an ignored
+// SIGINT, and runChild ends nerdctl itself with SIGTERM.
+func (c *Compose) runCompose(args []string) error {
+	interrupts := make(chan os.Signal, 1)
+	signal.Notify(interrupts, syscall.SIGINT)
+	defer signal.Stop(interrupts)
+	defer c.log.Flush()
+	state, err := c.env.RunChildTo(&c.log, "/bin/sh", append([]string{"-c", `trap '' INT; exec "$0" "$@"`, c.path}, args...), nil)
+	if err != nil {
+		return err
+	}
+	if !state.Exited() && len(interrupts) > 0 {
+		return engine.ErrInterrupted
+	}
+	return engine.ExitStatusOf(state)
+}
+
+// execFailure is how nerdctl reports the exit code of `exec`. Its own is always 1.
+var execFailure = regexp.MustCompile(`level=fatal msg="exec failed with exit code (\d+)"\n(time=.*\n)?$`)
+
+// execIn serves `exec`, and ends with the exit code of its command.
+func (c *Compose) execIn() error {
+	stderr := &tailWriter{w: c.env.Stderr}
+	state, err := c.env.RunChildTo(stderr, c.path, c.line.Argv(), nil)
+	if err != nil {
+		return err
+	}
+	if m := execFailure.FindSubmatch(stderr.tail); m != nil && !state.Success() {
+		code, _ := strconv.Atoi(string(m[1])) // the pattern has only digits
+		return engine.ExitCode(code)
+	}
+	return engine.ExitStatusOf(state)
+}
+
+// tailWriter remembers the end of what it passes on.
+type tailWriter struct {
+	w    io.Writer
+	tail []byte
+}
+
+func (t *tailWriter) Write(p []byte) (int, error) {
+	t.tail = append(t.tail, p...)
+	t.tail = slices.Delete(t.tail, 0, max(0, len(t.tail)-512))
+	return t.w.Write(p)
+}
+
+// client runs nerdctl with the user's global flags.
+func (c *Compose) client() engine.Client {
+	return append(engine.Client{c.path}, c.line.global...)
+}
+
+// containers lists the project's containers by name, also stopped ones and orphans.
+func (c *Compose) containers(ctx context.Context) (list []Container, err error) {
+	ids, err := c.containerIDs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found, err := c.client().Inspect(ctx, ids...)
+	for _, k := range found {
+		netNS, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", k.State.Pid)) // empty if it has just ended
+		list = append(list, Container{k, netNS})
+	}
+	slices.SortFunc(list, func(a, b Container) int {
+		return cmp.Or(cmp.Compare(len(a.Name), len(b.Name)), cmp.Compare(a.Name, b.Name)) // replica 10 follows 9
+	})
+	return list, err
+}
+
+func (c *Compose) containerIDs(ctx context.Context) ([]string, error) {
+	out, err := c.client().Output(ctx, "ps", "--all", "--quiet", "--no-trunc", "--filter", compose.ProjectFilter(c.plan.Project))
+	return strings.Fields(string(out)), err
+}
+
+// replicasOf returns the services' containers, without those of `run`.
+func replicasOf(all []Container, services ...string) []Container {
+	return where(all, func(k Container) bool { return slices.Contains(services, k.Service()) && !k.OneOff() })
+}
+
+func where(all []Container, match func(Container) bool) []Container {
+	return slices.DeleteFunc(slices.Clone(all), func(k Container) bool { return !match(k) })
+}
+
+// each runs a command of nerdctl on containers, and announces that with a word such as "Stopping".
+func (c *Compose) each(ctx context.Context, doing string, containers []Container, args ...string) error {
+	var group errgroup.Group
+	for _, k := range containers {
+		c.env.Say("%s container %s", doing, k.Name)
+		group.Go(func() error {
+			_, err := c.client().Output(ctx, append(slices.Clip(args), k.ID)...)
+			return err
+		})
+	}
+	return group.Wait()
+}
+
+// stop ends containers by their stop signal, within their grace period or that of --timeout.
+func (c *Compose) stop(ctx context.Context, containers []Container) error {
+	return c.each(ctx, "Stopping", where(containers, Container.HasProcess), c.withTimeout("stop")...)
+}
+
+func (c *Compose) withTimeout(command string) []string {
+	if seconds := c.line.Value("timeout"); seconds != "" {
+		return []string{command, "--time=" + seconds}
+	}
+	return []string{command}
+}
+
+// remove stops and removes containers. Their volumes stay.
+func (c *Compose) remove(ctx context.Context, containers []Container) error {
+	if err := c.stop(ctx, containers); err != nil {
+		return err
+	}
+	return c.each(ctx, "Removing", containers, "rm", "--force")
+}
+
+// networks returns the project's networks.
+func (c *Compose) networks() *compose.Networks {
+	return &compose.Networks{Env: c.env, Plan: c.plan.Plan, Namespace: c.line.Namespace(c.env.Getenv), Join: c.line.Switch("join"), Containers: c.containerIDs}
+}

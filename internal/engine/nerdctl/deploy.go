@@ -1,0 +1,294 @@
+package nerdctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/engine/startwatch"
+)
+
+// deployment brings services up to date. nerdctl alone would not notice a new image, wait
+// for no dependency, kill a container that it replaces, and drop its anonymous volumes. So the deployment decides
+// what happens to each service, and nerdctl creates the containers.
+type deployment struct {
+	*Compose
+	services         []string    // selected, sorted
+	followers        []string    // those of services that nobody asked for: they only follow a dependency
+	orphans          []Container // to remove
+	scale            map[string]int
+	createOnly       bool
+	ignoreConditions bool
+	watch            *startwatch.Watch // nil: no container needs the agent
+
+	containers []Container       // of the project, as of the last refresh
+	hashes     map[string]string // by service
+	images     map[string]engine.Image
+	replaced   map[string]bool // services that have been recreated or restarted
+	stopped    []Container     // for a recreation
+	surplus    []Container     // stopped; to remove once their successors have their networks
+
+	checks   map[string]*Healthcheck // of the containers that the command waits for, by ID
+	verdicts map[string]error        // of those checks; nil: healthy
+	told     map[string]bool         // see once
+}
+
+func (c *Compose) emptyDeployment() *deployment {
+	return &deployment{Compose: c, replaced: map[string]bool{}, checks: map[string]*Healthcheck{}, verdicts: map[string]error{}, told: map[string]bool{}}
+}
+
+func (d *deployment) refresh(ctx context.Context) (err error) {
+	d.containers, err = d.Compose.containers(ctx)
+	d.containers = slices.DeleteFunc(d.containers, func(k Container) bool {
+		return slices.ContainsFunc(d.surplus, func(old Container) bool { return old.ID == k.ID })
+	})
+	return err
+}
+
+// addFollowers selects the running dependents of the services, by dependencies that match.
+func (d *deployment) addFollowers(match func(service string, dep compose.Dependency) bool) {
+	d.followers = d.plan.Dependents(d.services, func(service string, dep compose.Dependency) bool {
+		return match(service, dep) && slices.ContainsFunc(replicasOf(d.containers, service), Container.HasProcess)
+	})
+	d.services = slices.Sorted(slices.Values(slices.Concat(d.services, d.followers)))
+}
+
+// deploy returns when the containers have their networks, and a one-off command has ended.
+func (d *deployment) deploy(ctx context.Context) error {
+	err := d.getImages(ctx)
+	if err == nil {
+		err = d.remove(ctx, d.orphans)
+	}
+	if err == nil {
+		err = d.inOrder(ctx, d.updateNext)
+	}
+	if err = d.finish(ctx, err); err != nil {
+		d.recover(context.WithoutCancel(ctx))
+		return err
+	}
+	return d.each(ctx, "Removing", d.surplus, "rm", "--force")
+}
+
+// recover starts the containers that were stopped for a recreation that has not happened. It names the
+// volumes of those that are gone without a successor.
+func (d *deployment) recover(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
+	defer cancel()
+	if d.surplus = nil; len(d.stopped) == 0 || d.refresh(ctx) != nil {
+		return
+	}
+	for _, k := range slices.Backward(d.stopped) {
+		successor := func(o Container) bool { return o.ID != k.ID && o.HasProcess() }
+		switch now := replicasOf(d.containers, k.Service()); {
+		case len(now) == 0:
+			for target, name := range k.AnonymousVolumes() {
+				d.env.Warn("the data of service %s at %s is in the volume %s, which no container uses now", k.Service(), target, name)
+			}
+		case !slices.ContainsFunc(now, successor): // two must not run on one volume
+			_, _ = d.client().Output(ctx, "start", k.ID) // fails if it, or its owner, has been replaced
+		}
+	}
+}
+
+// finish waits until the containers have their networks. A rejection takes precedence over err.
+func (d *deployment) finish(ctx context.Context, err error) error {
+	if errors.Is(err, context.Canceled) {
+		err = engine.ErrInterrupted
+	}
+	if d.watch == nil {
+		return err
+	}
+	defer d.watch.Close() // what happens to the containers later is not this command's
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), engine.WaitTimeout)
+	defer cancel()
+	ids, listErr := d.client().Running(ctx, compose.ProjectFilter(d.plan.Project))
+	rejected := d.watch.Finish(ctx, ids...)
+	for _, warning := range d.watch.Warnings() {
+		d.env.Warn("%s", warning)
+	}
+	if listErr != nil {
+		d.env.Warn("cannot tell whether all containers have their networks: %v", listErr)
+	}
+	return cmp.Or(rejected, err)
+}
+
+// getImages has nerdctl check the services and its flags, and pull or build the images. It then reads
+// what the containers are compared with.
+func (d *deployment) getImages(ctx context.Context) error {
+	if err := d.runCreations(ctx, nil, slices.Concat([]string{"up", "--detach"}, d.line.passed, []string{"--"}, d.services)...); err != nil {
+		return err
+	}
+	var names []string
+	for _, service := range d.services {
+		names = append(names, d.plan.Image(service))
+	}
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	images := make([]engine.Image, len(names))
+	var group errgroup.Group
+	group.SetLimit(4)
+	for i, name := range names {
+		group.Go(func() error { images[i] = d.client().Image(ctx, name); return ctx.Err() })
+	}
+	out, err := engine.Client{d.path}.Output(ctx, d.line.Compose(nil, "config", "--hash=*")...)
+	err = cmp.Or(group.Wait(), err)
+	d.hashes, d.images = map[string]string{}, map[string]engine.Image{}
+	for line := range strings.Lines(string(out)) {
+		service, hash, _ := strings.Cut(strings.TrimSpace(line), " ")
+		d.hashes[service] = hash
+	}
+	for i, name := range names {
+		d.images[name] = images[i]
+	}
+	return err
+}
+
+// runCreations runs a verb of nerdctl with the override for the creations.
+func (d *deployment) runCreations(ctx context.Context, creations []Creation, verb ...string) error {
+	file, err := engine.MemoryFile(d.plan.CreationOverride(creations))
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		return err
+	}
+	return d.runCompose(d.line.Compose([]string{file}, verb...))
+}
+
+// create creates containers, and starts them unless createOnly is set. recreateFlag says what happens to existing ones.
+func (d *deployment) create(ctx context.Context, recreateFlag string, creations ...Creation) error {
+	args := []string{"up", "--detach"}
+	if d.createOnly {
+		args = []string{"create"}
+	}
+	args = append(args, "--no-build", "--pull=missing", recreateFlag, "--")
+	for _, c := range creations {
+		args = append(args, c.Service)
+	}
+	return d.runCreations(ctx, creations, args...)
+}
+
+// createNew creates the containers of services that have none, in one call of nerdctl.
+func (d *deployment) createNew(ctx context.Context, services []string) error {
+	var creations []Creation
+	for _, service := range services {
+		creations = append(creations, d.creation(service))
+	}
+	if err := d.create(ctx, "--no-recreate", creations...); err != nil {
+		return err
+	}
+	return d.refresh(ctx)
+}
+
+// isNew reports whether a service needs containers and has none. A one-off command is no service.
+func (d *deployment) isNew(service string) bool {
+	return len(replicasOf(d.containers, service)) == 0 && d.creation(service).Replicas > 0 && (d.oneOff == nil || service != d.oneOff.Service)
+}
+
+func (d *deployment) creation(service string) Creation {
+	replicas, scaled := d.scale[service]
+	if !scaled {
+		replicas = d.plan.Replicas(service)
+	}
+	if d.keeps(service) && len(replicasOf(d.containers, service)) > 0 && !scaled {
+		replicas = len(replicasOf(d.containers, service))
+	}
+	return Creation{Service: service, Replicas: replicas, Hash: d.hashes[service], Image: d.images[d.plan.Image(service)], Iptables: HasIptables()}
+}
+
+// keeps reports whether the service is selected only for the sake of another, and keeps its containers if it can.
+func (d *deployment) keeps(service string) bool {
+	return d.oneOff != nil || slices.Contains(d.followers, service)
+}
+
+// updateNext is the step of up, create and run. Each call of nerdctl loads the whole project, so new services that
+// are ready are created together. None of them overtakes an existing service, which may have to release a port first.
+func (d *deployment) updateNext(ctx context.Context, pending []string, next int) (done []string, err error) {
+	for _, service := range pending[next:] {
+		if !d.isNew(service) {
+			break
+		}
+		if ready, _ := d.ready(ctx, service, pending); ready { // an error is reported in the service's own turn
+			done = append(done, service)
+		}
+	}
+	if len(done) > 0 {
+		return done, d.createNew(ctx, done)
+	}
+	return []string{pending[next]}, d.update(ctx, pending[next])
+}
+
+// update brings one service up to date.
+func (d *deployment) update(ctx context.Context, service string) error {
+	if d.oneOff != nil && service == d.oneOff.Service {
+		return d.runOneOff(ctx)
+	}
+	want := d.creation(service)
+	return d.apply(ctx, want, planUpdate(want, d.containers, d.options(want)))
+}
+
+// startExisting is the step of the verb start.
+func (d *deployment) startExisting(ctx context.Context, service string) error {
+	want := Creation{Service: service}
+	return d.apply(ctx, want, planStart(replicasOf(d.containers, service), d.options(want)))
+}
+
+func (d *deployment) options(want Creation) updateOptions {
+	o := updateOptions{
+		names: d.plan.ContainerNames(want.Service, want.Replicas), createOnly: d.createOnly, renewVolumes: d.line.Switch("renew-anon-volumes"),
+		keep:    d.keeps(want.Service) || d.line.Switch("no-recreate"),
+		force:   d.line.Switch("force-recreate") && slices.Contains(d.namedServices(), want.Service),
+		restart: slices.ContainsFunc(d.plan.Dependencies(want.Service, d.services), func(dep compose.Dependency) bool { return dep.Restart && d.replaced[dep.Service] }),
+	}
+	if owners := replicasOf(d.containers, d.plan.Owner(want.Service)); len(owners) > 0 {
+		o.owner = owners[0]
+	}
+	return o
+}
+
+// apply takes the steps for a service, and stops at the first error.
+func (d *deployment) apply(ctx context.Context, want Creation, steps []step) (err error) {
+	if len(steps) == 0 {
+		if !d.createOnly {
+			d.env.Say("Service %s is up to date", want.Service)
+		}
+		return nil
+	}
+	for _, s := range steps {
+		if want.Inherited = s.inherited; s.losesVolumes {
+			d.env.Warn("service %s: its replicas get new anonymous volumes; with --engine docker they would keep theirs", want.Service)
+		}
+		switch s.action {
+		case actionRemove:
+			err = d.remove(ctx, s.containers)
+		case actionStop:
+			d.stopped = append(d.stopped, s.containers...)
+			err = d.stop(ctx, s.containers)
+		case actionCreate:
+			err = d.create(ctx, "--no-recreate", want)
+		case actionRecreate:
+			d.replaced[want.Service], err = true, d.create(ctx, "--force-recreate", want)
+		case actionRetire:
+			d.replaced[want.Service], d.surplus = true, append(d.surplus, s.containers...)
+		case actionRestart:
+			err = d.each(ctx, "Restarting", s.containers, d.withTimeout("restart")...)
+		case actionStart:
+			command := "start"
+			if d.plan.Owner(want.Service) != "" {
+				command = "restart" // which first keeps the agent from restarting the sidecar, too
+			}
+			err = d.each(ctx, "Starting", s.containers, command)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return d.refresh(ctx)
+}
+
+// restart is the step of the verb restart.
+func (d *deployment) restart(ctx context.Context, service string) error {
+	return d.each(ctx, "Restarting", replicasOf(d.containers, service), d.withTimeout("restart")...)
+}

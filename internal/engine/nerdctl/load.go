@@ -1,0 +1,179 @@
+package nerdctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+var (
+	// minNerdctl is the oldest supported version. Versions before mergeNerdctl cannot read the override at all.
+	minNerdctl   = Version{2, 2}
+	mergeNerdctl = Version{2, 0}
+)
+
+// load lets nerdctl read the project, and plans it. If nerdctl refuses the files, its message and
+// its exit code are the result.
+func (c *Compose) load(ctx context.Context) (err error) {
+	if err := errors.Join(c.checkVersion(ctx), c.line.FindFiles(c.env.Getenv)); err != nil {
+		return err
+	}
+	for i, file := range c.line.Files {
+		if c.line.Files[i], err = c.env.Rereadable(file); err != nil {
+			return err
+		}
+	}
+	if c.line.EnvFile, err = c.env.Rereadable(c.line.EnvFile); err != nil {
+		return err
+	}
+	c.files = len(c.line.Files)
+	project, err := c.readWithProfiles(ctx)
+	if err != nil {
+		return engine.PassOn(err, &c.log)
+	}
+	c.oneOff = c.newOneOff(project.Name)
+	c.plan = newPlan(project, c.oneOff)
+	return nil
+}
+
+func (c *Compose) checkVersion(ctx context.Context) error {
+	const upgrade = "get a newer one from https://github.com/containerd/nerdctl/releases, or pass --engine docker"
+	switch version := c.version(ctx); {
+	case version.Before(mergeNerdctl):
+		return api.Errorf(api.CodeNotFound, "`stellar compose` needs nerdctl %s or later, and %s is %s", minNerdctl, c.path, version).WithHint(upgrade)
+	case version.Before(minNerdctl) && c.line.Creates():
+		c.env.Warn("`stellar compose` supports nerdctl %s or later, and %s is %s: %s", minNerdctl, c.path, version, upgrade)
+	}
+	return nil
+}
+
+// readWithProfiles enables the profiles that Docker would and nerdctl does not: those of COMPOSE_PROFILES,
+// and of the named services.
+func (c *Compose) readWithProfiles(ctx context.Context) (*compose.Project, error) {
+	project, err := c.read(ctx, c.line.Profiles)
+	if err != nil {
+		return nil, err
+	}
+	given := len(c.line.Profiles)
+	if given == 0 {
+		c.line.Profiles = strings.Fields(strings.ReplaceAll(project.Profiles, ",", " "))
+	}
+	if slices.ContainsFunc(c.line.Services(), func(name string) bool { _, ok := project.Services[name]; return !ok }) {
+		if all, err := c.read(ctx, []string{"*"}); err == nil { // else the service is reported as missing
+			for _, name := range c.line.Services() {
+				c.line.Profiles = append(c.line.Profiles, all.Services[name].Profiles...)
+			}
+		}
+	}
+	if len(c.line.Profiles) == given {
+		return project, nil
+	}
+	return c.read(ctx, c.line.Profiles)
+}
+
+// read returns the project of the user's files with some profiles.
+func (c *Compose) read(ctx context.Context, profiles []string) (*compose.Project, error) {
+	line := *c.line
+	line.Profiles, line.Files = profiles, slices.Clone(line.Files[:c.files])
+	if c.files > 0 {
+		probe, err := engine.MemoryFile([]byte(profilesProbe))
+		if err != nil {
+			return nil, err
+		}
+		line.Files = append(line.Files, probe)
+	}
+	config, err := engine.Client{c.path}.Output(ctx, line.Compose(nil, "config")...) // its warnings come again with the verb
+	if err != nil {
+		return nil, err
+	}
+	return compose.Parse(config)
+}
+
+// requireServices returns an error if one of them is not in the project.
+func (c *Compose) requireServices(names ...string) error {
+	for _, name := range names {
+		if !c.plan.Has(name) {
+			return fmt.Errorf("no such service: %s", name)
+		}
+	}
+	return nil
+}
+
+// orphans returns the containers whose service is in no profile of the files, if --remove-orphans asks to remove
+// them. Otherwise it warns of them.
+func (c *Compose) orphans(ctx context.Context, existing []Container) []Container {
+	list := where(existing, func(k Container) bool { return !c.plan.Has(k.Service()) })
+	if len(list) == 0 {
+		return nil
+	}
+	all, err := c.read(ctx, []string{"*"})
+	if err != nil {
+		if c.line.Switch("remove-orphans") {
+			c.env.Warn("removing no orphans, because some profile has an error; see `stellar compose --profile '*' config`")
+		}
+		return nil
+	}
+	list = where(list, func(k Container) bool { _, ok := all.Services[k.Service()]; return !ok })
+	if c.line.Switch("remove-orphans") {
+		return list
+	}
+	for _, k := range list {
+		c.env.Warn("the container %s is an orphan: the files have no service %s; --remove-orphans removes it", k.Name, k.Service())
+	}
+	return nil
+}
+
+// profilesProbe is a compose file for compose.Project.Profiles. nerdctl ignores that variable, which may come from .env.
+const profilesProbe = `x-stellar-profiles: "${COMPOSE_PROFILES:-}"`
+
+// FindFiles fills in Files and Directory as nerdctl would, because it stops looking for files
+// once it is given the override. Files stays empty if there are none.
+func (c *Command) FindFiles(getenv func(string) string) error {
+	start, err := filepath.Abs(c.Directory)
+	if err != nil {
+		return err
+	}
+	if len(c.Files) == 0 {
+		c.Files = compose.DefaultFiles(start, getenv("COMPOSE_FILE"), getenv("COMPOSE_PATH_SEPARATOR"))
+	}
+	if c.Files = slices.DeleteFunc(c.Files, compose.IsOverride); len(c.Files) == 0 {
+		return nil
+	}
+	for _, file := range c.Files {
+		if c.Directory == "" && file != "-" {
+			c.Directory = filepath.Dir(file)
+		}
+	}
+	c.Directory = cmp.Or(c.Directory, start)
+	return nil
+}
+
+// Version is nerdctl's major and minor version.
+type Version [2]int
+
+// Before reports whether v is known and older.
+func (v Version) Before(other Version) bool { return v[0] > 0 && slices.Compare(v[:], other[:]) < 0 }
+
+func (v Version) String() string { return fmt.Sprintf("%d.%d", v[0], v[1]) }
+
+var versionLine = regexp.MustCompile(`version v?(\d+)\.(\d+)`)
+
+// version is zero for a build without one.
+func (c *Compose) version(ctx context.Context) (v Version) {
+	out, _ := engine.Client{c.path}.Output(ctx, "--version") // the next command reports a nerdctl that does not run
+	if m := versionLine.FindStringSubmatch(string(out)); m != nil {
+		v[0], _ = strconv.Atoi(m[1]) // 0 if it is too large
+		v[1], _ = strconv.Atoi(m[2])
+	}
+	return v
+}

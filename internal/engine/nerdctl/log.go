@@ -1,0 +1,61 @@
+package nerdctl
+
+import (
+	"bytes"
+	"io"
+	"regexp"
+
+	"stellar.io/stellar/internal/engine"
+)
+
+// hiddenLog matches the command line of each `nerdctl run`, which has the values of all environment
+// variables, and what is false or needless when `stellar compose` handles one service at a time.
+var hiddenLog = regexp.MustCompile(`^Running \[|^found \d+ orphaned containers|^container \w+ is already running|^Ensuring image|^Ignoring: \[(DisabledServices|Profiles| )+\]`)
+
+// composeLog is the standard error of several calls of `nerdctl compose`. It prints the log without times, and
+// each warning once. Other lines pass unchanged. It is not safe for concurrent use.
+type composeLog struct {
+	To io.Writer
+
+	partial []byte
+	warned  map[string]bool
+}
+
+// Write never fails: nerdctl must finish its work although nobody reads.
+func (l *composeLog) Write(p []byte) (int, error) {
+	l.partial = append(l.partial, p...)
+	for {
+		line, rest, complete := bytes.Cut(l.partial, []byte("\n"))
+		if !complete {
+			return len(p), nil
+		}
+		l.print(string(line))
+		l.partial = rest
+	}
+}
+
+// Flush prints a last line without a newline.
+func (l *composeLog) Flush() {
+	if len(l.partial) > 0 {
+		l.print(string(l.partial))
+		l.partial = nil
+	}
+}
+
+func (l *composeLog) print(line string) {
+	switch level, message := engine.ParseLog(line); {
+	case level == "":
+	case hiddenLog.MatchString(message) || l.warned[message]:
+		return
+	case level == "info":
+		line = message
+	case level == "warning":
+		if l.warned == nil {
+			l.warned = map[string]bool{}
+		}
+		l.warned[message], line = true, "warning: "+message
+	default:
+		line = "nerdctl: " + message
+	}
+	_, _ = io.WriteString(l.To, line+"\n") // see Write
+}

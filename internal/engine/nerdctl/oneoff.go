@@ -1,0 +1,167 @@
+package nerdctl
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// oneOff adds the flags of `compose run` that Stellar applies for nerdctl.
+type oneOff struct {
+	compose.OneOff
+	Publish []string // more ports, in the short syntax, for Stellar's label
+
+	Terminal                                  bool
+	User, Workdir                             string
+	Command, Entrypoint, Environment, Volumes []string
+	Labels                                    map[string]string
+}
+
+// oneOff returns what `run` asks for, nil for other verbs.
+func (c *Command) oneOff() *oneOff {
+	shared := c.OneOff()
+	if shared == nil {
+		return nil
+	}
+	run := &oneOff{
+		OneOff: *shared, Command: c.Args[1:],
+		Publish: c.Values("publish"), User: c.Value("user"), Workdir: c.Value("workdir"), Entrypoint: c.Values("entrypoint"), Environment: c.Values("env"),
+		Labels: map[string]string{},
+	}
+	for _, label := range c.Values("label") {
+		name, text, _ := strings.Cut(label, "=")
+		run.Labels[name] = text
+	}
+	for _, volume := range c.Values("volume") {
+		if source, rest, ok := strings.Cut(volume, ":"); ok && strings.HasPrefix(source, ".") { // not relative to the project
+			if abs, err := filepath.Abs(source); err == nil {
+				volume = abs + ":" + rest
+			}
+		}
+		run.Volumes = append(run.Volumes, volume)
+	}
+	return run
+}
+
+// lines returns what differs from the service, except for volumes and labels.
+func (r *oneOff) lines() []string {
+	lines := []string{"container_name: " + compose.Value(r.Name), fmt.Sprint("tty: ", r.Terminal), fmt.Sprint("stdin_open: ", r.Terminal)}
+	add := func(given bool, line string) {
+		if given {
+			lines = append(lines, line)
+		}
+	}
+	add(r.User != "", "user: "+compose.Value(r.User))
+	add(r.Workdir != "", "working_dir: "+compose.Value(r.Workdir))
+	add(len(r.Environment) > 0, "environment: "+compose.List(r.Environment))
+	add(len(r.Command) > 0 || len(r.Entrypoint) > 0, "command: !override "+compose.List(r.Command))
+	if len(r.Entrypoint) == 1 && r.Entrypoint[0] != "" {
+		return append(lines, "entrypoint: !override "+compose.Value(r.Entrypoint[0])) // compose splits it into words
+	}
+	add(len(r.Entrypoint) > 0, "entrypoint: !override "+compose.List(r.Entrypoint))
+	return lines
+}
+
+// newOneOff returns what `run` asks for, nil for other verbs.
+func (c *Compose) newOneOff(project string) *oneOff {
+	run := c.line.oneOff()
+	if run == nil {
+		return nil
+	}
+	var id [6]byte
+	_, _ = rand.Read(id[:]) // it never fails
+	run.Name = cmp.Or(run.Name, project+"-"+run.Service+"-run-"+hex.EncodeToString(id[:]))
+	run.Terminal = c.env.Terminal && c.interactive() &&
+		!c.line.Switch("no-TTY") && !c.line.Switch("no-tty") && !c.line.Switch("detach")
+	return run
+}
+
+func (c *Compose) interactive() bool {
+	return c.line.Value("interactive") == "" || c.line.Switch("interactive")
+}
+
+// runOneOff creates and runs the container of `run`, and returns its exit code. `nerdctl compose run` needs a
+// terminal, loses the exit code, and starts a second container for each dependency.
+func (d *deployment) runOneOff(ctx context.Context) error {
+	c := d.creation(d.oneOff.Service)
+	c.Replicas = 1
+	taken, err := d.client().Inspect(ctx, d.oneOff.Name)
+	if len(taken) > 0 && taken[0].Name == d.oneOff.Name {
+		return fmt.Errorf("the container name %s is in use", d.oneOff.Name)
+	}
+	if err = cmp.Or(err, d.runCreations(ctx, []Creation{c}, "create", "--no-build", "--pull=missing", "--", c.Service)); err != nil {
+		return err
+	}
+	created, err := d.client().Inspect(context.WithoutCancel(ctx), d.oneOff.Name)
+	if err != nil || len(created) == 0 {
+		return cmp.Or(err, fmt.Errorf("nerdctl has not created the container %s", d.oneOff.Name))
+	}
+	id := created[0].ID
+	if d.line.Switch("detach") {
+		if d.line.Switch("rm") {
+			d.env.Warn("ignoring --rm with --detach; remove the container with `nerdctl rm %s`", d.oneOff.Name)
+		}
+		if _, err = d.client().Output(ctx, "start", id); err == nil {
+			_, err = fmt.Fprintln(d.env.Stdout, id)
+		}
+		return err
+	}
+	err = ctx.Err()
+	if ctx = context.WithoutCancel(ctx); err == nil { // the container gets the signals
+		err = d.attach(ctx, id)
+	}
+	if d.line.Switch("rm") {
+		_, removeErr := d.client().Output(ctx, "rm", "--force", "--volumes", id)
+		err = cmp.Or(err, removeErr)
+	}
+	return err
+}
+
+// attach starts a container on this process's standard streams. Without a terminal `nerdctl start` passes
+// no input and may lose the end of the output, so this process starts the task itself.
+func (d *deployment) attach(ctx context.Context, id string) error {
+	if d.oneOff.Terminal {
+		return d.attachTerminal(ctx, id)
+	}
+	containerd, err := events.New(events.Config{Address: d.line.Address(d.env.Getenv)})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = containerd.Close() }() // all calls have returned
+	signals := make(chan os.Signal, 4)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE)
+	defer signal.Stop(signals)
+	streams := events.Streams{Stdout: d.env.Stdout, Stderr: d.env.Stderr, Signals: signals}
+	if d.interactive() {
+		streams.Stdin = d.env.Stdin
+	}
+	code, err := containerd.RunTask(ctx, events.Key{Namespace: d.line.Namespace(d.env.Getenv), ID: id}, streams)
+	return cmp.Or(err, engine.ExitCode(code))
+}
+
+// attachTerminal returns the container's exit code. nerdctl reports any but 0 as an error of its own.
+func (d *deployment) attachTerminal(ctx context.Context, id string) error {
+	var log bytes.Buffer
+	state, err := d.env.RunChildTo(&log, d.path, append(slices.Clone(d.line.global), "start", "--attach", "--interactive", id), nil)
+	if err != nil || state.Success() {
+		return err
+	}
+	if list, _ := d.client().Inspect(ctx, id); len(list) > 0 && list[0].State.ExitCode != 0 { // none after an error
+		return engine.ExitCode(list[0].State.ExitCode)
+	}
+	_, _ = d.log.Write(log.Bytes()) // it never fails
+	return engine.ExitStatusOf(state)
+}

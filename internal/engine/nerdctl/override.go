@@ -1,0 +1,164 @@
+package nerdctl
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/engine/runline"
+)
+
+// Override returns the file that is merged over the user's for nerdctl. nerdctl extends each command to the
+// dependencies of its services, so the override keeps only those on the services in ordered. With none,
+// it is the file that the services' hashes are computed with.
+func (p *plan) Override(ordered []string) []byte {
+	var b bytes.Buffer
+	// A service of a disabled profile would bring `default` back, and nerdctl would create it.
+	b.WriteString("networks: !override {default: {name: none, external: true}}\n")
+	p.WriteServices(&b, func(s *compose.Service) []string { return p.services[s.Name].override(ordered) })
+	return b.Bytes()
+}
+
+// override returns the lines below the service's name.
+func (s *service) override(ordered []string) (lines []string) {
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
+	if s.Mode != "" {
+		add("network_mode: %s", compose.Value(s.Mode))
+		add("networks: !reset null")
+	}
+	if s.noRestart {
+		add(`restart: "no"`)
+	}
+	if s.noRestart && s.Config.Deploy.RestartPolicy != nil {
+		add("deploy: {restart_policy: !reset null}")
+	}
+	if s.noStdin {
+		add("tty: false")
+		add("stdin_open: false")
+	}
+	if s.Hostname != "" {
+		add("hostname: %s", compose.Value(s.Hostname))
+	}
+	if len(s.Networks) > 0 { // nerdctl would say that it ignores these
+		if len(s.Config.Links)+len(s.Config.ExternalLinks) > 0 {
+			add("links: !reset null")
+			add("external_links: !reset null")
+		}
+		if s.Config.MACAddress != "" {
+			add("mac_address: !reset null")
+		}
+	}
+	if s.Labels[labels.DNS] != "" {
+		add("dns: !reset null")
+	}
+	if len(s.Networks) > 0 && s.Mode == "none" && len(s.Config.Ports) > 0 {
+		if s.unlabelled {
+			add("ports: !override %s", compose.List(s.ports))
+		} else {
+			add("ports: !reset null")
+		}
+	}
+	var kept []string
+	for _, name := range slices.Sorted(maps.Keys(s.Config.DependsOn)) {
+		if slices.Contains(ordered, name) { // nerdctl would warn of any other form
+			kept = append(kept, compose.Key(name)+": {condition: "+compose.Started+", required: false}")
+		}
+	}
+	if len(s.Config.DependsOn) > 0 {
+		add("depends_on: !override {%s}", strings.Join(kept, ", "))
+	}
+	if test := s.Config.Healthcheck.Test; len(test) > 1 && test[0] == "CMD" { // nerdctl would join the words unquoted
+		add("healthcheck: {test: !override [CMD-SHELL, %s]}", compose.Value(shellCommand(test[1:])))
+	}
+	return append(lines, compose.LabelLines(s.Labels)...)
+}
+
+func shellCommand(args []string) string {
+	var words []string
+	for _, arg := range args {
+		words = append(words, runline.Quote(arg))
+	}
+	return strings.Join(words, " ")
+}
+
+// Creation describes the containers that nerdctl is to create for a service.
+type Creation struct {
+	Service  string
+	Replicas int
+	Hash     string // of the service under Override alone
+	Image    engine.Image
+	// Inherited are the anonymous volumes of the container that is replaced, by mount point.
+	Inherited map[string]string
+	// Iptables: nerdctl accepts ports. It then knows them for `nerdctl port`, and Stellar publishes them.
+	Iptables bool
+}
+
+// CreationOverride returns the file that follows Override. Nothing in it counts as a change of a service.
+// Services without a creation get no containers, so with none nerdctl only checks the files and gets the images.
+func (p *plan) CreationOverride(creations []Creation) []byte {
+	var b bytes.Buffer
+	var allMounts []string
+	p.WriteServices(&b, func(planned *compose.Service) []string {
+		s := p.services[planned.Name]
+		i := slices.IndexFunc(creations, func(c Creation) bool { return c.Service == s.Name })
+		if i < 0 {
+			return []string{"scale: !reset null", "deploy: {replicas: 0}"}
+		}
+		c := creations[i]
+		lines := []string{"scale: !reset null", fmt.Sprintf("deploy: {replicas: %d}", c.Replicas)}
+		if c.Iptables && len(s.ports) > 0 {
+			lines = append(lines, "ports: !override "+compose.List(s.ports))
+		}
+		labels := map[string]string{hashLabel: c.Hash, imageLabel: c.Image.ID}
+		var mounts []string
+		for _, target := range slices.Sorted(maps.Keys(c.Inherited)) {
+			if s.mountsAnonymous(target, c.Image) {
+				mounts = append(mounts, c.Inherited[target]+":"+target)
+			}
+		}
+		if run := p.run; run != nil && run.Service == s.Name {
+			lines, mounts = append(lines, run.lines()...), run.Volumes
+			maps.Copy(labels, run.Labels)
+			labels[serviceLabel] = s.Name + oneOffSuffix
+		}
+		if allMounts = append(allMounts, mounts...); len(mounts) > 0 {
+			lines = append(lines, "volumes: "+compose.List(mounts))
+		}
+		return append(lines, compose.LabelLines(labels)...)
+	})
+	volumes := p.undeclared(allMounts)
+	if len(volumes) > 0 {
+		b.WriteString("volumes:\n")
+	}
+	for _, name := range volumes {
+		fmt.Fprintf(&b, "  %s: {name: %s}\n", compose.Key(name), compose.Value(name))
+	}
+	return b.Bytes()
+}
+
+// mountsAnonymous reports whether a new container would get an anonymous volume at target.
+func (s *service) mountsAnonymous(target string, image engine.Image) bool {
+	at := func(other string) bool { return path.Clean(other) == path.Clean(target) }
+	if i := slices.IndexFunc(s.Config.Volumes, func(m compose.MountConfig) bool { return at(m.Target) }); i >= 0 {
+		return s.Config.Volumes[i].Type == "volume" && s.Config.Volumes[i].Source == ""
+	}
+	return image.ID == "" || slices.ContainsFunc(slices.Collect(maps.Keys(image.Config.Volumes)), at)
+}
+
+// undeclared returns the names of the volumes in mounts that are not the project's, sorted.
+func (p *plan) undeclared(mounts []string) (names []string) {
+	for _, mount := range mounts {
+		source, _, hasSource := strings.Cut(mount, ":")
+		if _, declared := p.volumes[source]; hasSource && !declared && !strings.Contains(source, "/") {
+			names = append(names, source)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -1,0 +1,133 @@
+package nerdctl
+
+import (
+	"cmp"
+	"net/netip"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// plan is a project translated for nerdctl.
+type plan struct {
+	*compose.Plan
+	services map[string]*service
+	volumes  map[string]struct{}
+	run      *oneOff // nil unless the verb is run
+}
+
+// service adds what only nerdctl's override says about a service.
+type service struct {
+	*compose.Service
+	ports      []string // what nerdctl accepts of its ports, if Mode is none
+	unlabelled bool     // the label lacks these ports, for want of room
+	noRestart  bool
+	noStdin    bool // tty and stdin_open are turned off
+}
+
+func newPlan(p *compose.Project, run *oneOff) *plan {
+	out := &plan{services: map[string]*service{}, volumes: p.Volumes, run: run}
+	var shared *compose.OneOff
+	if run != nil {
+		shared = &run.OneOff
+	}
+	out.Plan = compose.NewPlan(p, shared, planNetwork, func(planned *compose.Service) {
+		s := &service{Service: planned}
+		out.services[s.Name] = s
+		s.translate(p, run)
+	})
+	return out
+}
+
+func (s *service) translate(p *compose.Project, run *oneOff) {
+	s.shareNetwork(p)
+	if s.Run == nil { // the command line decides for a one-off container
+		run = nil
+		s.dropStdin()
+	} else {
+		s.noRestart = true
+		delete(s.Labels, labels.SidecarRestart)
+	}
+	if !s.Join(s.addOptions) {
+		return
+	}
+	if s.Setting(labels.Strict) == "" {
+		s.Labels[labels.Strict] = "true"
+	}
+	if s.Mode == "none" {
+		s.planPorts(run)
+	}
+}
+
+// shareNetwork translates a network_mode that names a service or a container.
+func (s *service) shareNetwork(p *compose.Project) {
+	switch owner, ok := strings.CutPrefix(s.Config.NetworkMode, "service:"); {
+	case ok && p.Services[owner].NetworkMode == "host":
+		s.Mode = "host"
+		return
+	case ok: // nerdctl knows only the form with a container's name
+		s.Owner, s.Mode = owner, "container:"+compose.ContainerName(p.Name, owner, p.Services[owner], 1)
+	case !strings.HasPrefix(s.Config.NetworkMode, "container:"):
+		return
+	}
+	policy := cmp.Or(s.Config.Restart, "no")
+	if deploy := s.Config.Deploy.RestartPolicy; deploy != nil {
+		policy = map[string]string{"": "always", "any": "always", "on-failure": "on-failure", "none": "no"}[deploy.Condition]
+	}
+	if s.noRestart = policy != "no"; s.noRestart {
+		s.Labels[labels.SidecarRestart] = policy
+	}
+}
+
+// dropStdin turns tty and stdin_open off. nerdctl refuses one without the other. With both, even
+// `up -d` needs a terminal, and stays attached to the container instead of starting the next.
+func (s *service) dropStdin() {
+	var options []string
+	if s.Config.TTY {
+		options = append(options, "tty")
+	}
+	if s.Config.StdinOpen {
+		options = append(options, "stdin_open")
+	}
+	if s.noStdin = len(options) > 0; s.noStdin {
+		s.Ignore("%s, which nerdctl does not support in the background: a program that waits for input, such as a shell, exits", strings.Join(options, " and "))
+	}
+}
+
+// addOptions translates what the service says about its interface in n.
+func (s *service) addOptions(n *compose.Network, o compose.ServiceNetwork) {
+	s.AddAliases(n, o)
+	if o.IPv4Address != "" {
+		s.Labels[labels.IP+"."+n.Name] = o.IPv4Address
+		if addr, err := netip.ParseAddr(o.IPv4Address); err == nil && !n.External && !n.Failed() && !n.Subnet.Contains(addr) {
+			s.Fail("ipv4_address %s is outside the ipam subnets of network %s", addr, n.Key)
+		}
+	}
+	if o.MACAddress != "" {
+		s.Labels[labels.MAC+"."+n.Name] = o.MACAddress
+	}
+	if o.InterfaceName != "" && len(s.Networks) == 1 {
+		s.Labels[labels.Ifname] = o.InterfaceName
+	} else if o.InterfaceName != "" {
+		s.Ignore("interface_name in %s, which is not its first network", n.Key)
+	}
+	if o.IPv6Address != "" {
+		s.Ignore("ipv6_address in %s: %s; set ipv4_address for a static one", n.Key, derivedIPv6)
+	}
+	if len(o.LinkLocalIPs) > 0 {
+		s.Ignore("link_local_ips in %s", n.Key)
+	}
+	if len(o.DriverOpts) > 0 {
+		s.Ignore("driver_opts %s in %s", keys(o.DriverOpts), n.Key)
+	}
+	if o.UseServiceName != nil && !*o.UseServiceName {
+		s.Ignore("use_service_name_alias in %s", n.Key)
+	}
+}
+
+// Strict reports whether the service is in networks of Stellar and must not run without them.
+func (p *plan) Strict(service string) bool {
+	s := p.services[service]
+	return s != nil && len(s.Networks) > 0 && s.Setting(labels.Strict) != "false"
+}

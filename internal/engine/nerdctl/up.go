@@ -1,0 +1,219 @@
+package nerdctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/engine/startwatch"
+)
+
+// up serves the verbs that create containers. Whatever can be checked is checked before a running
+// container is stopped.
+func (c *Compose) up(ctx context.Context) error {
+	d, err := c.newDeployment(ctx)
+	if err != nil {
+		return err
+	}
+	need, err := c.plan.Select(d.services)
+	if err != nil {
+		return api.Errorf(api.CodeInvalid, "%w", err)
+	}
+	for _, warning := range need.Warnings {
+		c.env.Warn("%s", warning)
+	}
+	cl, err := c.env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	before := d.containers
+	var added map[string][]string
+	if len(need.Networks) > 0 {
+		if d.watch, err = c.watch(ctx, cl); err != nil {
+			return err
+		}
+		defer d.watch.Close()
+		added, err = d.prepareNetworks(ctx, cl, need)
+	}
+	if err == nil {
+		err = d.deploy(ctx)
+	}
+	if _, programFailed := errors.AsType[*conditionError](err); err != nil && !programFailed && len(added) > 0 { // else the user needs its logs
+		c.rollBack(context.WithoutCancel(ctx), cl, added, before)
+	}
+	if err != nil || c.line.Verb != "up" || d.createOnly {
+		return err
+	}
+	switch {
+	case c.line.Switch("wait"):
+		return d.awaitServices(ctx)
+	case c.line.Switch("detach"):
+		return nil
+	}
+	return d.follow(ctx)
+}
+
+// newDeployment checks the command line, selects the services, and adds the override.
+func (c *Compose) newDeployment(ctx context.Context) (d *deployment, err error) {
+	d = c.emptyDeployment()
+	d.createOnly = c.line.Verb == "create" || c.line.Switch("no-start")
+	if d.scale, err = c.line.Scale(); err != nil {
+		return nil, api.Errorf(api.CodeInvalid, "%w", err)
+	}
+	for _, flag := range []string{"timeout", "wait-timeout"} {
+		if _, err := strconv.ParseUint(cmp.Or(c.line.Value(flag), "0"), 10, 31); err != nil {
+			return nil, api.Errorf(api.CodeInvalid, "--%s %q is not a number of seconds", flag, c.line.Value(flag))
+		}
+	}
+	switch {
+	case c.abortsOnExit() && (c.line.Switch("detach") || c.line.Switch("wait")):
+		return nil, api.Errorf(api.CodeInvalid, "--abort-on-container-exit and --exit-code-from cannot be combined with --detach or --wait")
+	case c.line.Switch("service-ports") && c.line.Value("publish") != "":
+		return nil, api.Errorf(api.CodeInvalid, "--service-ports cannot be combined with --publish")
+	}
+	if err := c.requireServices(slices.Concat(c.line.Services(), c.line.Values("exit-code-from"), slices.Collect(maps.Keys(d.scale)))...); err != nil {
+		return nil, err
+	}
+	if err := d.refresh(ctx); err != nil {
+		return nil, err
+	}
+	d.services = c.plan.Services(c.line.Services(), !c.line.Switch("no-deps"))
+	if c.oneOff == nil {
+		d.addFollowers(func(service string, dep compose.Dependency) bool { return c.plan.Owner(service) == dep.Service })
+	}
+	d.orphans = c.orphans(ctx, d.containers)
+	return d, errors.Join(c.addOverride(nil), SetHostGateway(c.env.Getenv))
+}
+
+// prepareNetworks returns the networks that it has added to this node, also with an error.
+func (d *deployment) prepareNetworks(ctx context.Context, cl *client.Client, need compose.Selection) (map[string][]string, error) {
+	d.warnIPv6Off(ctx, need.Networks)
+	if err := errors.Join(d.env.CheckMappings(ctx, need.Mappings, d.env.Warn), d.checkPorts(ctx, cl, need.Ports)); err != nil {
+		return nil, err
+	}
+	added, err := d.networks().Create(ctx, cl, need.Networks)
+	for _, n := range need.Networks {
+		if err == nil && (n.External || n.Named) {
+			err = d.env.MakeRoom(ctx, n.Name, need.Addresses[n.Name]...)
+		}
+	}
+	return added, err
+}
+
+// start serves `start` and `restart`. A service without a container may be on another machine.
+func (c *Compose) start(ctx context.Context) error {
+	if flags := c.line.passed; len(flags) > 0 {
+		return api.Errorf(api.CodeInvalid, "unknown flag: %s", flags[0])
+	}
+	d := c.emptyDeployment()
+	d.services = c.plan.Services(c.line.Args, true)
+	if err := cmp.Or(c.requireServices(c.line.Args...), d.refresh(ctx)); err != nil {
+		return err
+	}
+	step := d.startExisting
+	if c.line.Verb == "restart" {
+		d.services, d.ignoreConditions, step = c.namedServices(), true, d.restart
+		d.addFollowers(func(service string, dep compose.Dependency) bool {
+			return dep.Restart && !c.line.Switch("no-deps") || c.plan.Owner(service) == dep.Service
+		})
+	}
+	absent := func(service string) bool { return len(replicasOf(d.containers, service)) == 0 }
+	if i := slices.IndexFunc(c.namedServices(), absent); c.line.Verb == "start" && i >= 0 && (len(c.line.Args) > 0 || len(d.containers) == 0) {
+		return fmt.Errorf("service %s has no container to start", c.namedServices()[i])
+	}
+	if d.services = slices.DeleteFunc(slices.Clone(d.services), absent); slices.ContainsFunc(d.services, c.plan.Strict) {
+		cl, err := c.env.Dial()
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		if d.watch, err = c.watch(ctx, cl); api.CodeOf(err) == api.CodeUnreachable {
+			c.env.Warn("the containers have no network until the agent runs: %v", err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return d.finish(ctx, d.inOrder(ctx, func(ctx context.Context, pending []string, next int) ([]string, error) {
+		return []string{pending[next]}, step(ctx, pending[next])
+	}))
+}
+
+// watch follows the project's containers for rejections.
+func (c *Compose) watch(ctx context.Context, cl *client.Client) (*startwatch.Watch, error) {
+	namespace := c.line.Namespace(c.env.Getenv)
+	return startwatch.Start(ctx, cl, c.client(), func(e api.Endpoint) bool {
+		return e.Namespace == namespace && c.plan.Strict(c.plan.ServiceOf(e.Name))
+	})
+}
+
+// rollBack leaves the networks that this call added. Unless the verb is run, it first removes the
+// containers that the call created; their named volumes stay.
+func (c *Compose) rollBack(ctx context.Context, cl *client.Client, added map[string][]string, before []Container) {
+	ctx, cancel := context.WithTimeout(ctx, 5*engine.WaitTimeout)
+	defer cancel()
+	var err error
+	if c.oneOff == nil {
+		err = c.removeNew(ctx, before)
+	}
+	for project, networks := range added {
+		_, leaveErr := c.networks().Leave(ctx, cl, project, networks)
+		err = errors.Join(err, leaveErr)
+	}
+	if err != nil {
+		c.env.Warn("the project's networks may remain until `stellar compose down`: %v", err)
+	}
+}
+
+func (c *Compose) removeNew(ctx context.Context, before []Container) error {
+	now, err := c.containers(ctx)
+	if err != nil {
+		return err
+	}
+	created := where(now, func(k Container) bool {
+		return !slices.ContainsFunc(before, func(old Container) bool { return old.Name == k.Name })
+	})
+	_ = c.stop(ctx, created) // a database may be initialising its volume; rm kills it if this fails
+	return c.each(ctx, "Removing", created, "rm", "--force", "--volumes")
+}
+
+// down removes the containers, and then leaves the networks that no container of this node uses.
+func (c *Compose) down(ctx context.Context) error {
+	existing, err := c.containers(ctx)
+	if err = cmp.Or(err, c.requireServices(c.line.Args...)); err != nil {
+		return err
+	}
+	services, all := c.namedServices(), len(c.line.Args) == 0
+	if !all { // a sidecar would keep the namespace, and with it the addresses
+		services = slices.Concat(services, c.plan.Dependents(services, func(service string, dep compose.Dependency) bool { return c.plan.Owner(service) == dep.Service }))
+		c.line.Args = services
+	}
+	own := where(existing, func(k Container) bool { return slices.Contains(services, k.Service()) })
+	others := append(c.orphans(ctx, existing), where(own, Container.OneOff)...)
+	if err := errors.Join(c.addOverride(services), c.remove(ctx, others)); err != nil {
+		return err
+	}
+	if seconds := c.line.Value("timeout"); seconds != "" {
+		if err := c.runCompose(append(c.line.Compose(nil, "stop", "--timeout="+seconds, "--"), services...)); err != nil {
+			return err
+		}
+	}
+	if err := c.runCompose(c.line.Argv()); err != nil {
+		return err
+	}
+	for _, k := range slices.Concat(own, others) {
+		if volumes := slices.Collect(maps.Values(k.AnonymousVolumes())); c.line.Switch("volumes") && len(volumes) > 0 {
+			// nerdctl has removed those that the container did not inherit, and refuses one that is in use.
+			_, _ = c.client().Output(ctx, append([]string{"volume", "rm"}, volumes...)...)
+		}
+	}
+	return c.networks().Down(ctx, all)
+}

@@ -1,0 +1,201 @@
+package runline
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/publish"
+)
+
+// Host is what Ctr has to know of the machine.
+type Host struct {
+	CtrHelp string                 // the output of `ctr run --help`: its flags depend on the version
+	Exists  func(path string) bool // whether there is such a file or directory
+}
+
+// ctrFlags are the flags of `ctr run` that mean the same, for the values that ctrValues lets pass.
+var ctrFlags = map[string]string{
+	"env": "--env", "label": "--label", "annotation": "--annotation", "user": "--user", "workdir": "--cwd", "volume": "--mount",
+	"privileged": "--privileged", "read-only": "--read-only", "runtime": "--runtime", "pidfile": "--pid-file", "tty": "--tty", "detach": "--detach", "rm": "--rm",
+	"cap-add": "--cap-add", "cap-drop": "--cap-drop", "device": "--device", "hostname": "--hostname",
+}
+
+// elsewhere are flags that change nothing in what ctr does, or that Ctr translates by itself.
+var elsewhere = strings.Fields("name network net publish ip mac-address entrypoint interactive quiet pull namespace address host")
+
+// ctrID is the form of a container's ID in containerd.
+var ctrID = regexp.MustCompile(`^[A-Za-z0-9]+([._-][A-Za-z0-9]+)*$`)
+
+// Ctr returns the commands that do the same without nerdctl. If there are none, obstacles names
+// what ctr cannot do.
+func (r Line) Ctr(h Host) (commands, obstacles []string, err error) {
+	network, obstacles, err := r.ctrNetwork()
+	if err != nil {
+		return nil, nil, err
+	}
+	flags, missing := r.ctrArgs(h)
+	obstacles = append(obstacles, missing...)
+	entrypoint := slices.DeleteFunc(r.Values("entrypoint"), func(s string) bool { return s == "" })
+	command := slices.Concat(entrypoint, r.Command[1:])
+	// Arguments of ctr replace the image's entrypoint too, which is unknown here.
+	if overridden := len(r.Values("entrypoint")) > 0; overridden != (len(command) > 0) {
+		obstacles = append(obstacles, "arguments to the image's entrypoint (give the entrypoint with --entrypoint)")
+	}
+	if name := r.name(); !ctrID.MatchString(name) || len(name) > 76 {
+		obstacles = append(obstacles, "the name "+Quote(name))
+	}
+	if len(obstacles) > 0 {
+		slices.Sort(obstacles)
+		return nil, slices.Compact(obstacles), nil
+	}
+	ctr, image := []string{"sudo", "ctr"}, fullName(r.Image())
+	if address := r.Last("address", "host"); address != "" {
+		ctr = append(ctr, "--address", strings.TrimPrefix(address, "unix://"))
+	}
+	if namespace := r.Last("namespace"); namespace != "" {
+		ctr = append(ctr, "--namespace", namespace)
+	}
+	if r.Last("pull") != "never" {
+		commands = append(commands, shellLine(ctr, []string{"image", "pull", image}))
+	}
+	return append(commands, shellLine(ctr, []string{"run"}, network, flags, []string{image, r.name()}, command)), nil, nil
+}
+
+// ctrNetwork translates --network, --publish, --ip and --mac-address.
+func (r Line) ctrNetwork() (args, obstacles []string, err error) {
+	ours, theirs := r.SplitNetworks()
+	switch {
+	case len(ours) == 0 && slices.Equal(theirs, []string{"host"}):
+		args = append(args, "--net-host")
+	case len(theirs) > 0 && !slices.Equal(theirs, []string{"none"}):
+		obstacles = append(obstacles, "--network "+Quote(strings.Join(theirs, ",")))
+	case len(ours) > 0:
+		args = append(args, NewLabel(labels.Network, strings.Join(ours, ",")).Args...)
+	}
+	if len(r.Networks()) == 0 {
+		return args, obstacles, nil // nerdctl ignores the other flags, too
+	}
+	for _, f := range r.AddressLabels() {
+		args = append(args, f.Args...)
+	}
+	if ports := r.Values("publish"); len(ports) > 0 {
+		if own := r.Setting(labels.Publish); own != "" {
+			obstacles = append(obstacles, "--publish together with "+labels.Publish)
+		}
+		if _, err := publish.Parse(strings.Join(ports, ",")); err != nil {
+			return nil, nil, fmt.Errorf("--publish %w", err)
+		}
+		args = append(args, NewLabel(labels.Publish, strings.Join(ports, ",")).Args...)
+	}
+	return args, obstacles, nil
+}
+
+// ctrArgs translates the flags of ctrFlags.
+func (r Line) ctrArgs(h Host) (args, obstacles []string) {
+	known := strings.FieldsFunc(h.CtrHelp, func(c rune) bool { return strings.ContainsRune(" ,\t\n", c) })
+	for _, f := range r.Flags {
+		same, isSwitch := ctrFlags[f.Name], slices.Contains(switches, f.Name)
+		switch {
+		case slices.Contains(elsewhere, f.Name):
+		case !slices.Contains(known, same), f.Name == "rm" && r.enabled("rm") && r.Detached():
+			obstacles = append(obstacles, "--"+f.Name)
+		case isSwitch && r.enabled(f.Name):
+			args = append(args, same)
+		case !isSwitch:
+			values := ctrValues(f, h)
+			if values == nil {
+				obstacles = append(obstacles, "--"+f.Name+" "+Quote(f.Value))
+			}
+			for _, value := range values {
+				args = append(args, same, value)
+			}
+		}
+	}
+	return args, obstacles
+}
+
+// ctrValues returns a flag's value as ctr wants it, nil if ctr has nothing like it.
+func ctrValues(f Flag, h Host) []string {
+	ok := true
+	switch f.Name {
+	case "cap-add", "cap-drop":
+		var caps []string
+		for name := range strings.SplitSeq(strings.ToUpper(f.Value), ",") {
+			if name == "ALL" {
+				return nil
+			}
+			caps = append(caps, "CAP_"+strings.TrimPrefix(name, "CAP_"))
+		}
+		return caps
+	case "volume":
+		return bindMount(f.Value, h)
+	case "env", "label", "annotation":
+		ok = strings.Contains(f.Value, "=")
+	case "device":
+		ok = path.IsAbs(f.Value) && !strings.ContainsAny(f.Value, ":,")
+	case "runtime":
+		ok = strings.HasPrefix(f.Value, "io.containerd.")
+	}
+	if !ok {
+		return nil
+	}
+	return []string{f.Value}
+}
+
+// bindMount translates SOURCE:TARGET[:ro|rw]. ctr has no named volumes, and creates no source.
+func bindMount(volume string, h Host) []string {
+	source, target, _ := strings.Cut(volume, ":")
+	target, mode, _ := strings.Cut(target, ":")
+	mode = cmp.Or(mode, "rw")
+	if !path.IsAbs(source) || !path.IsAbs(target) || mode != "ro" && mode != "rw" || strings.ContainsAny(volume, ",=\"\n") || !h.Exists(source) {
+		return nil
+	}
+	return []string{fmt.Sprintf("type=bind,src=%s,dst=%s,options=rbind:%s", source, target, mode)}
+}
+
+func shellLine(parts ...[]string) string {
+	args := slices.Concat(parts...)
+	for i, arg := range args {
+		args[i] = Quote(arg)
+	}
+	return strings.Join(args, " ")
+}
+
+// name is the container's id, which ctr does not choose itself.
+func (r Line) name() string {
+	name, _, _ := strings.Cut(path.Base(r.Image()), "@")
+	name, _, _ = strings.Cut(name, ":")
+	return cmp.Or(r.Last("name"), name)
+}
+
+// fullName is an image's name with registry and tag, which ctr does not add itself.
+func fullName(image string) string {
+	image = strings.TrimPrefix(image, "docker.io/")
+	first, rest, many := strings.Cut(image, "/")
+	switch {
+	case !many:
+		image = "docker.io/library/" + image
+	case !strings.ContainsAny(first, ".:") && first != "localhost":
+		image = "docker.io/" + first + "/" + rest
+	}
+	if !strings.ContainsAny(path.Base(image), ":@") {
+		image += ":latest"
+	}
+	return image
+}
+
+// Quote makes an argument safe to paste into a shell.
+func Quote(arg string) string {
+	plain := func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_./:=,@%+", r)
+	}
+	if arg != "" && !strings.ContainsFunc(arg, func(r rune) bool { return !plain(r) }) {
+		return arg
+	}
+	return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+}

@@ -1,0 +1,121 @@
+package startwatch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/engine"
+)
+
+const (
+	// attachTimeout is how long a container may run without a verdict. An agent that knows the
+	// container kills it much sooner.
+	attachTimeout = 20 * time.Second
+	// cleanupTimeout bounds the removal of failed containers, which goes on after ctx has ended.
+	cleanupTimeout = time.Minute
+	// inspectInterval spaces the calls of nerdctl, each of which is a process.
+	inspectInterval = time.Second
+)
+
+// Finish waits until each container of ids has all its networks, has failed or has ended. Call it
+// once, after nerdctl has started them. It then removes the failed containers that were created
+// since Start, stops the other failed ones, and returns Err. For the rest it makes `nerdctl port`
+// show the published ports.
+func (w *Watch) Finish(ctx context.Context, ids ...string) error {
+	up, err := w.await(ctx, ids)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	eventCtx, cancelEvents := context.WithTimeout(ctx, callTimeout)
+	defer cancelEvents()
+	_ = w.readEvents(eventCtx, false) // those that the follower has not got yet; without an agent there are none
+	for _, id := range w.failedIDs() {
+		delete(up, id)
+		if err := w.discard(ctx, id); err != nil {
+			w.warn(fmt.Sprintf("cannot remove failed container %.12s: %v", id, err))
+		}
+	}
+	if err := reportPorts(ctx, w.cli, up); err != nil {
+		w.warn(fmt.Sprintf("`nerdctl port` may not show all ports; `stellar endpoint ls -o wide` does: %v", err))
+	}
+	return cmp.Or(w.Err(), err)
+}
+
+// Await waits as Finish does, and returns Err. It stops no container, so the caller can report a
+// failure before Finish ends a nerdctl in the foreground.
+func (w *Watch) Await(ctx context.Context, ids ...string) error {
+	_, _ = w.await(ctx, ids) // Finish returns the error of ctx
+	return w.Err()
+}
+
+// await returns the endpoints of those of ids that have all their networks. It records a failure
+// for a container that is rejected, or has no verdict after attachTimeout.
+func (w *Watch) await(ctx context.Context, ids []string) (map[string][]api.Endpoint, error) {
+	up := map[string][]api.Endpoint{}
+	ids = slices.Clone(ids)
+	deadline, nextInspect := time.Now().Add(attachTimeout), time.Now().Add(retryInterval)
+	for attempt := 0; len(ids) > 0; attempt++ {
+		all, agentErr := endpoints(ctx, w.agent)
+		failed, late := w.failedIDs(), time.Now().After(deadline)
+		inspect := late || time.Now().After(nextInspect)
+		ids = slices.DeleteFunc(ids, func(id string) bool {
+			own := slices.DeleteFunc(slices.Clone(all), func(e api.Endpoint) bool { return e.Container != id })
+			i := slices.IndexFunc(own, func(e api.Endpoint) bool { return !e.Up() })
+			switch {
+			case slices.Contains(failed, id):
+			case len(own) > 0 && i < 0:
+				up[id] = own
+			case !inspect:
+				return false
+			case !w.isStarting(ctx, id):
+			case !late:
+				return false
+			case agentErr != nil:
+				w.fail(id, "", agentErr.Error())
+			case len(own) == 0:
+				w.fail(id, "", "the agent does not see the container: the agent uses another containerd, or ignores the namespace")
+			default:
+				w.fail(id, own[i].Name, own[i].State+": "+own[i].Reason)
+			}
+			return true
+		})
+		if inspect {
+			nextInspect = time.Now().Add(inspectInterval)
+		}
+		if len(ids) > 0 && !chans.Sleep(ctx, backoff.Delay(attempt, 5*time.Millisecond, retryInterval)) {
+			return up, ctx.Err()
+		}
+	}
+	return up, nil
+}
+
+// isStarting reports whether the container may have a process that was started since Start. An
+// older one is not this command's, and may have been detached on purpose.
+func (w *Watch) isStarting(ctx context.Context, id string) bool {
+	list, err := w.cli.Inspect(ctx, id)
+	if err != nil {
+		return true
+	}
+	return slices.ContainsFunc(list, func(c engine.Container) bool {
+		return c.HasProcess() && (c.Started().IsZero() || !c.Started().Before(w.since))
+	})
+}
+
+// discard makes sure that a failed container does not run again by itself. One from before Start
+// may have data, and stays.
+func (w *Watch) discard(ctx context.Context, id string) error {
+	list, err := w.cli.Inspect(ctx, id)
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	// First in any case: containerd's restart monitor would race with the removal.
+	if _, err = w.cli.Output(ctx, "stop", "--time", "0", id); !list[0].Created.Before(w.since) {
+		_, err = w.cli.Output(ctx, "rm", "--force", "--volumes", id)
+	}
+	return err
+}

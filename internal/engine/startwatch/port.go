@@ -1,0 +1,83 @@
+package startwatch
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+)
+
+// reportPorts writes the ports that labels have asked for into nerdctl's state of each container,
+// from which `nerdctl port` and `nerdctl ps` read. The agent's sandbox keeps it from doing so.
+func reportPorts(ctx context.Context, n engine.Client, up map[string][]api.Endpoint) error {
+	ports := map[string][]api.PublishedPort{}
+	for id, list := range up {
+		for _, e := range list {
+			if len(e.Ports) > 0 {
+				ports[id] = append(ports[id], e.Ports...)
+			}
+		}
+	}
+	if len(ports) == 0 {
+		return nil
+	}
+	list, err := n.Inspect(ctx, slices.Collect(maps.Keys(ports))...)
+	errs := []error{err}
+	for _, c := range list {
+		// With a network of its own, nerdctl would publish what it finds in the file.
+		if l := c.Config.Labels; l[nerdctlstate.Networks] == nerdctlstate.NoNetwork && filepath.IsAbs(l[nerdctlstate.StateDir]) {
+			errs = append(errs, writePorts(filepath.Join(l[nerdctlstate.StateDir], nerdctlstate.NetworkFile), ports[c.ID]))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// writePorts replaces the reported mappings in nerdctl's file, and keeps all else. nerdctl before
+// 2.1 has no such file, nor has a container that was just removed.
+func writePorts(path string, ports []api.PublishedPort) error {
+	const key = "portMappings"
+	file := map[string]json.RawMessage{}
+	var old []publish.Mapping
+	err := atomicfile.ReadJSON(path, &file)
+	if err == nil && file[key] != nil {
+		err = json.Unmarshal(file[key], &old)
+	}
+	if mappings := withReported(old, ports); err == nil && !slices.Equal(mappings, old) {
+		if file[key], err = json.Marshal(mappings); err == nil {
+			err = atomicfile.WriteJSON(path, file)
+		}
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// withReported returns nerdctl's own mappings, followed by the ports that are not among them.
+func withReported(old []publish.Mapping, ports []api.PublishedPort) []publish.Mapping {
+	own := slices.DeleteFunc(slices.Clone(old), func(m publish.Mapping) bool { return m.Reported })
+	all := slices.Clone(own)
+	for _, p := range ports {
+		host := "0.0.0.0"
+		if p.HostAddress.IsValid() {
+			host = p.HostAddress.String()
+		}
+		for i := range p.Count {
+			m := publish.Mapping{HostPort: p.HostPort + i, ContainerPort: p.ContainerPort + i, Protocol: p.Protocol, HostIP: host}
+			if !slices.Contains(own, m) {
+				m.Reported = true
+				all = append(all, m)
+			}
+		}
+	}
+	return all
+}
