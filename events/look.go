@@ -39,7 +39,8 @@ func (c *Client) Look(ctx context.Context, key Key) (Container, error) {
 	if err != nil {
 		cancel()
 	}
-	if err := cmp.Or(err, g.Wait()); err != nil {
+	taskErr := g.Wait()
+	if err := cmp.Or(err, taskErr); err != nil {
 		return Container{}, err
 	}
 	ctr.Task, ctr.ExitStatus = task, exitStatus

@@ -56,7 +56,10 @@ func (c *Client) restartSidecar(ctx context.Context, r SidecarRestart) error {
 		return err
 	}
 	record := resp.GetContainer()
-	if err := cmp.Or(c.endTask(ctx, r, record.GetLabels()), c.stillWanted(ctx, r)); err != nil {
+	if err := c.endTask(ctx, r, record.GetLabels()); err != nil {
+		return err
+	}
+	if err := c.stillWanted(ctx, r); err != nil {
 		return err
 	}
 	if record.Spec.Value, err = withNetNS(record.GetSpec(), fmt.Sprintf("/proc/%d/ns/net", r.OwnerPID)); err != nil {

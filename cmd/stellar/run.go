@@ -89,9 +89,11 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 		return withoutNerdctl(ctx, r, stderr)
 	}
 	if addr := r.Address(); addr.IsValid() && len(r.Networks()) > 0 {
-		err = env.MakeRoom(ctx, r.Networks()[0], addr)
+		if err := env.MakeRoom(ctx, r.Networks()[0], addr); err != nil {
+			return err
+		}
 	}
-	if err = cmp.Or(err, nerdctl.SetHostGateway(c.app.getenv)); err != nil {
+	if err := nerdctl.SetHostGateway(c.app.getenv); err != nil {
 		return err
 	}
 	// nerdctl refuses a --cidfile that exists, and the ID in it is another container's.

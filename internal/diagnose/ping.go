@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,7 +43,11 @@ func (b *Backend) Ping(ctx context.Context, r api.PingRequest, send func(api.Pin
 		if to.address, err = pingTarget(d.prefix, r.Target, to); err != nil {
 			return err
 		}
-		if err := cmp.Or(b.requireIPv6(ctx, p, from), b.requireIPv6(ctx, p, to)); err != nil {
+		err := b.requireIPv6(ctx, p, from)
+		if err == nil {
+			err = b.requireIPv6(ctx, p, to)
+		}
+		if err != nil {
 			return err
 		}
 	}

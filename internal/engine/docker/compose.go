@@ -152,7 +152,10 @@ func (c *Compose) load(ctx context.Context) error {
 	}
 	if c.line.Files = slices.DeleteFunc(c.line.Files, compose.IsOverride); len(c.line.Files) == 0 {
 		found, err := c.findFiles(ctx)
-		if err := cmp.Or(err, c.setFound(slices.DeleteFunc(found, compose.IsOverride))); err != nil {
+		if err != nil {
+			return err
+		}
+		if err := c.setFound(slices.DeleteFunc(found, compose.IsOverride)); err != nil {
 			return err
 		}
 	}

@@ -73,7 +73,10 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client) (status api.St
 	if status, err = cl.Status(call); len(need.Networks) == 0 {
 		return status, nil
 	}
-	if err = cmp.Or(err, RefuseIgnored(status)); err != nil || c.line.Switch("dry-run") {
+	if err == nil {
+		err = RefuseIgnored(status)
+	}
+	if err != nil || c.line.Switch("dry-run") {
 		return status, err
 	}
 	missing, err := c.matchExternal(call, cl, need.Networks)

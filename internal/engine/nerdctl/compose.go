@@ -86,8 +86,10 @@ func (c *Compose) Run(ctx context.Context) error {
 		}
 		return c.execWithOverride(nil)
 	case "logs": // nerdctl would wait for ever
-		existing, err := c.containers(ctx)
-		if err = cmp.Or(err, c.requireServices(c.line.Args...)); err != nil || len(replicasOf(existing, c.namedServices()...)) == 0 {
+		if err := c.requireServices(c.line.Args...); err != nil {
+			return err
+		}
+		if existing, err := c.containers(ctx); err != nil || len(replicasOf(existing, c.namedServices()...)) == 0 {
 			return err
 		}
 	case "port":

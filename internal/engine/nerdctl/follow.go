@@ -39,7 +39,11 @@ func (d *deployment) follow(ctx context.Context) error {
 		return false
 	}
 	state, err := d.env.RunChild(d.path, d.line.Compose(nil, slices.Concat(args, []string{"--"}, services)...), monitor)
-	if err = cmp.Or(err, d.stopInOrder(ctx, services), d.refresh(ctx)); err != nil {
+	stopErr := d.stopInOrder(ctx, services) // also if the logs could not be shown
+	if err = cmp.Or(err, stopErr); err != nil {
+		return err
+	}
+	if err := d.refresh(ctx); err != nil {
 		return err
 	}
 	if from := d.line.Value("exit-code-from"); from != "" {

@@ -99,10 +99,13 @@ func (d *deployment) runOneOff(ctx context.Context) error {
 	c := d.creation(d.oneOff.Service)
 	c.Replicas = 1
 	taken, err := d.client().Inspect(ctx, d.oneOff.Name)
+	if err != nil {
+		return err
+	}
 	if len(taken) > 0 && taken[0].Name == d.oneOff.Name {
 		return fmt.Errorf("the container name %s is in use", d.oneOff.Name)
 	}
-	if err = cmp.Or(err, d.runCreations(ctx, []Creation{c}, "create", "--no-build", "--pull=missing", "--", c.Service)); err != nil {
+	if err := d.runCreations(ctx, []Creation{c}, "create", "--no-build", "--pull=missing", "--", c.Service); err != nil {
 		return err
 	}
 	created, err := d.client().Inspect(context.WithoutCancel(ctx), d.oneOff.Name)
@@ -149,7 +152,10 @@ func (d *deployment) attach(ctx context.Context, id string) error {
 		streams.Stdin = d.env.Stdin
 	}
 	code, err := containerd.RunTask(ctx, events.Key{Namespace: d.line.Namespace(d.env.Getenv), ID: id}, streams)
-	return cmp.Or(err, engine.ExitCode(code))
+	if err != nil {
+		return err
+	}
+	return engine.ExitCode(code)
 }
 
 // attachTerminal returns the container's exit code. nerdctl reports any but 0 as an error of its own.

@@ -116,7 +116,10 @@ func (c *Compose) start(ctx context.Context) error {
 	}
 	d := c.emptyDeployment()
 	d.services = c.plan.Services(c.line.Args, true)
-	if err := cmp.Or(c.requireServices(c.line.Args...), d.refresh(ctx)); err != nil {
+	if err := c.requireServices(c.line.Args...); err != nil {
+		return err
+	}
+	if err := d.refresh(ctx); err != nil {
 		return err
 	}
 	step := d.startExisting
@@ -187,8 +190,11 @@ func (c *Compose) removeNew(ctx context.Context, before []Container) error {
 
 // down removes the containers, and then leaves the networks that no container of this node uses.
 func (c *Compose) down(ctx context.Context) error {
+	if err := c.requireServices(c.line.Args...); err != nil {
+		return err
+	}
 	existing, err := c.containers(ctx)
-	if err = cmp.Or(err, c.requireServices(c.line.Args...)); err != nil {
+	if err != nil {
 		return err
 	}
 	services, all := c.namedServices(), len(c.line.Args) == 0
@@ -198,7 +204,10 @@ func (c *Compose) down(ctx context.Context) error {
 	}
 	own := where(existing, func(k Container) bool { return slices.Contains(services, k.Service()) })
 	others := append(c.orphans(ctx, existing), where(own, Container.OneOff)...)
-	if err := errors.Join(c.addOverride(services), c.remove(ctx, others)); err != nil {
+	if err := c.addOverride(services); err != nil {
+		return err
+	}
+	if err := c.remove(ctx, others); err != nil {
 		return err
 	}
 	if seconds := c.line.Value("timeout"); seconds != "" {

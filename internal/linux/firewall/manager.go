@@ -71,7 +71,11 @@ func (e exception) ufw(h Hook, c *Chain, src string) string {
 	w.add(true, "allow")
 	w.add(e.in.name != "", "in on %s", e.in.pattern())
 	w.add(e.out.name != "", "out on %s", e.out.pattern())
-	w.add(true, "from %s to %s", cmp.Or(src, "any"), append(addresses(e.dst), "any")[0])
+	dst := "any"
+	if list := addresses(e.dst); len(list) > 0 {
+		dst = list[0]
+	}
+	w.add(true, "from %s to %s", cmp.Or(src, "any"), dst)
 	w.add(e.port != 0, "port %d proto %s", e.port, e.protocol)
 	return w.String()
 }

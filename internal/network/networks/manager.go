@@ -1,7 +1,6 @@
 package networks
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -319,9 +318,12 @@ func (m *Manager) openAll(ctx context.Context, p Plan, saveErr error) map[string
 	for _, n := range p.named() {
 		var err error
 		for _, prefix := range n.Prefixes() {
-			err = cmp.Or(err, m.cfg.Kernel.NetworkFault(prefix))
+			if err = m.cfg.Kernel.NetworkFault(prefix); err != nil {
+				break
+			}
 			if a := m.leftoversIn(prefix); a != nil && prefix.Overlaps(n.Subnet.Prefix) {
-				err = cmp.Or(err, a.errOccupied())
+				err = a.errOccupied()
+				break
 			}
 		}
 		if err == nil && n.Subnet.Prefix.IsValid() && ids[n.Subnet.SubnetKey] != n.ID {
