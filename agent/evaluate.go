@@ -148,6 +148,7 @@ func (in *inspector) remember(c *events.Container, found *evaluation) {
 	}
 	in.c.shared.taskPID, in.c.shared.docker = livePID(c.Task), c.Docker != nil
 	in.c.shared.byAgent = in.c.choice.networkOf != "" && in.c.restart.policy.Active
+	in.c.shared.hasPolicy, in.c.shared.gone = c.Labels[labels.SidecarRestart] != "", false
 	in.c.shared.evaluated, in.c.shared.polled = found, c.Docker != nil && found.config != nil
 }
 

@@ -130,6 +130,9 @@ func (in *inspector) inspectGone(ctx context.Context, rec *record) (facts, error
 	f := facts{containerd: answerGone}
 	if in.c.absent.IsZero() {
 		in.c.absent = in.agent.now()
+		in.agent.mu.Lock()
+		in.c.shared.gone = true
+		in.agent.mu.Unlock()
 	}
 	if !in.c.deleted {
 		f.absence = in.agent.absence(in.c.absent)

@@ -96,6 +96,8 @@ type containerShared struct {
 	restarting bool  // a goroutine restarts the sidecar; it writes this and restartErr
 	restartErr error // of the last restart of a sidecar that should run
 	byAgent    bool  // the agent restarts this sidecar
+	hasPolicy  bool  // it would, if the sidecar were not stopped
+	gone       bool  // containerd has no such container; its endpoint lasts while a sidecar is in the namespace
 	docker     bool
 	evaluated  *evaluation   // nil: not inspected yet
 	repairs    *rate.Limiter // of link repairs; nil before the first

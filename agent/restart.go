@@ -169,11 +169,11 @@ func (a *Agent) DetachedSidecars() (list []DetachedSidecar) {
 	var all []candidate
 	a.mu.Lock()
 	for _, c := range a.containers {
-		if c.shared.networkOf == "" || c.shared.taskPID == 0 && !c.shared.byAgent {
+		if c.shared.networkOf == "" || c.shared.gone || c.shared.taskPID == 0 && !c.shared.hasPolicy {
 			continue
 		}
 		s := candidate{DetachedSidecar{Key: c.Key, Name: cmp.Or(c.shared.name, c.ID), Docker: c.shared.docker, RestartErr: c.shared.restartErr}, c.shared.taskPID, 0, c.shared.byAgent}
-		if owner := a.networkOwner(c); owner != nil {
+		if owner := a.networkOwner(c); owner != nil && !owner.shared.gone {
 			s.Owner, s.ownerPID = cmp.Or(owner.shared.name, owner.ID), owner.shared.taskPID
 		}
 		all = append(all, s)

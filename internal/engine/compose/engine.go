@@ -20,9 +20,12 @@ type Engine interface {
 	Run(ctx context.Context) error
 }
 
+// ProjectLabel has the name of a container's or a volume's project.
+const ProjectLabel = "com.docker.compose.project"
+
 // ProjectFilter returns the filter of `ps` for the containers of a project; for "", of any.
 func ProjectFilter(project string) string {
-	return strings.TrimSuffix("label=com.docker.compose.project="+project, "=")
+	return strings.TrimSuffix("label="+ProjectLabel+"="+project, "=")
 }
 
 // HasProject implements Engine.HasProject with commands that both engines have.

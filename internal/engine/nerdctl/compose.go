@@ -183,11 +183,16 @@ func (c *Compose) client() engine.Client {
 }
 
 // containers lists the project's containers by name, also stopped ones and orphans.
-func (c *Compose) containers(ctx context.Context) (list []Container, err error) {
+func (c *Compose) containers(ctx context.Context) ([]Container, error) {
 	ids, err := c.containerIDs(ctx)
 	if err != nil {
 		return nil, err
 	}
+	return c.inspect(ctx, ids...)
+}
+
+// inspect returns those of the containers that exist, by name.
+func (c *Compose) inspect(ctx context.Context, ids ...string) (list []Container, err error) {
 	found, err := c.client().Inspect(ctx, ids...)
 	for _, k := range found {
 		netNS, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", k.State.Pid)) // empty if it has just ended
@@ -240,6 +245,9 @@ func (c *Compose) withTimeout(command string) []string {
 
 // remove stops and removes containers. Their volumes stay.
 func (c *Compose) remove(ctx context.Context, containers []Container) error {
+	if _, err := c.stopOutsiders(ctx, containers); err != nil {
+		return err
+	}
 	if err := c.stop(ctx, containers); err != nil {
 		return err
 	}

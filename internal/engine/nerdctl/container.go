@@ -3,7 +3,6 @@ package nerdctl
 import (
 	"encoding/json"
 	"regexp"
-	"slices"
 	"strings"
 
 	"stellar.io/stellar/internal/engine"
@@ -44,10 +43,18 @@ func (c Container) Outdated(hash string, image engine.Image) bool {
 	return c.Config.Labels[hashLabel] != hash || image.ID != "" && c.Config.Labels[imageLabel] != image.ID
 }
 
-// Joins reports whether it was created in the network namespace of owner.
-func (c Container) Joins(owner Container) bool {
-	return slices.Contains(c.Networks(), "container:"+owner.ID)
+// OwnerID returns the ID of the container in whose network namespace it was created, "" for none.
+func (c Container) OwnerID() string {
+	for _, name := range c.Networks() {
+		if id, ok := strings.CutPrefix(name, "container:"); ok {
+			return id
+		}
+	}
+	return ""
 }
+
+// Joins reports whether it was created in the network namespace of owner.
+func (c Container) Joins(owner Container) bool { return c.OwnerID() == owner.ID }
 
 // Networks returns nerdctl's: none, container:ID or the names of CNI networks.
 func (c Container) Networks() (names []string) {

@@ -66,6 +66,9 @@ func (d *deployment) deploy(ctx context.Context) error {
 		err = d.remove(ctx, d.orphans)
 	}
 	if err == nil {
+		err = d.stop(ctx, d.stranded())
+	}
+	if err == nil {
 		err = d.inOrder(ctx, d.updateNext)
 	}
 	if err = d.finish(ctx, err); err != nil {
@@ -86,6 +89,8 @@ func (d *deployment) recover(ctx context.Context) {
 	for _, k := range slices.Backward(d.stopped) {
 		successor := func(o Container) bool { return o.ID != k.ID && o.HasProcess() }
 		switch now := replicasOf(d.containers, k.Service()); {
+		case k.Config.Labels[compose.ProjectLabel] != d.plan.Project:
+			_, _ = d.client().Output(ctx, "start", k.ID) // fails if its owner has been replaced
 		case len(now) == 0:
 			for target, name := range k.AnonymousVolumes() {
 				d.env.Warn("the data of service %s at %s is in the volume %s, which no container uses now", k.Service(), target, name)
@@ -218,77 +223,4 @@ func (d *deployment) updateNext(ctx context.Context, pending []string, next int)
 		return done, d.createNew(ctx, done)
 	}
 	return []string{pending[next]}, d.update(ctx, pending[next])
-}
-
-// update brings one service up to date.
-func (d *deployment) update(ctx context.Context, service string) error {
-	if d.oneOff != nil && service == d.oneOff.Service {
-		return d.runOneOff(ctx)
-	}
-	want := d.creation(service)
-	return d.apply(ctx, want, planUpdate(want, d.containers, d.options(want)))
-}
-
-// startExisting is the step of the verb start.
-func (d *deployment) startExisting(ctx context.Context, service string) error {
-	want := Creation{Service: service}
-	return d.apply(ctx, want, planStart(replicasOf(d.containers, service), d.options(want)))
-}
-
-func (d *deployment) options(want Creation) updateOptions {
-	o := updateOptions{
-		names: d.plan.ContainerNames(want.Service, want.Replicas), createOnly: d.createOnly, renewVolumes: d.line.Switch("renew-anon-volumes"),
-		keep:    d.keeps(want.Service) || d.line.Switch("no-recreate"),
-		force:   d.line.Switch("force-recreate") && slices.Contains(d.namedServices(), want.Service),
-		restart: slices.ContainsFunc(d.plan.Dependencies(want.Service, d.services), func(dep compose.Dependency) bool { return dep.Restart && d.replaced[dep.Service] }),
-	}
-	if owners := replicasOf(d.containers, d.plan.Owner(want.Service)); len(owners) > 0 {
-		o.owner = owners[0]
-	}
-	return o
-}
-
-// apply takes the steps for a service, and stops at the first error.
-func (d *deployment) apply(ctx context.Context, want Creation, steps []step) (err error) {
-	if len(steps) == 0 {
-		if !d.createOnly {
-			d.env.Say("Service %s is up to date", want.Service)
-		}
-		return nil
-	}
-	for _, s := range steps {
-		if want.Inherited = s.inherited; s.losesVolumes {
-			d.env.Warn("service %s: its replicas get new anonymous volumes; with --engine docker they would keep theirs", want.Service)
-		}
-		switch s.action {
-		case actionRemove:
-			err = d.remove(ctx, s.containers)
-		case actionStop:
-			d.stopped = append(d.stopped, s.containers...)
-			err = d.stop(ctx, s.containers)
-		case actionCreate:
-			err = d.create(ctx, "--no-recreate", want)
-		case actionRecreate:
-			d.replaced[want.Service], err = true, d.create(ctx, "--force-recreate", want)
-		case actionRetire:
-			d.replaced[want.Service], d.surplus = true, append(d.surplus, s.containers...)
-		case actionRestart:
-			err = d.each(ctx, "Restarting", s.containers, d.withTimeout("restart")...)
-		case actionStart:
-			command := "start"
-			if d.plan.Owner(want.Service) != "" {
-				command = "restart" // which first keeps the agent from restarting the sidecar, too
-			}
-			err = d.each(ctx, "Starting", s.containers, command)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return d.refresh(ctx)
-}
-
-// restart is the step of the verb restart.
-func (d *deployment) restart(ctx context.Context, service string) error {
-	return d.each(ctx, "Restarting", replicasOf(d.containers, service), d.withTimeout("restart")...)
 }

@@ -2,7 +2,9 @@ package nerdctl
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"stellar.io/stellar/agent/labels"
@@ -22,6 +24,7 @@ type service struct {
 	*compose.Service
 	ports      []string // what nerdctl accepts of its ports, if Mode is none
 	unlabelled bool     // the label lacks these ports, for want of room
+	ownerName  string   // of the container whose network it shares, which may be outside the project
 	noRestart  bool
 	noStdin    bool // tty and stdin_open are turned off
 }
@@ -37,7 +40,27 @@ func newPlan(p *compose.Project, run *oneOff) *plan {
 		out.services[s.Name] = s
 		s.translate(p, run)
 	})
+	for _, name := range out.Services(nil, false) {
+		out.findOwner(out.services[name])
+	}
 	return out
+}
+
+// findOwner treats network_mode: container:NAME as service:NAME if the container is a service's. Compose
+// adds the dependency only for the latter.
+func (p *plan) findOwner(s *service) {
+	owner := p.ServiceOf(s.ownerName)
+	switch _, declared := s.Config.DependsOn[owner]; {
+	case owner == "" || s.Owner != "":
+	case slices.Contains(p.Services([]string{owner}, true), s.Name):
+		s.Fail("network_mode %s needs the service %s, which depends on this one", s.Config.NetworkMode, owner)
+	case declared:
+		s.Owner = owner
+	default:
+		dependencies := map[string]compose.Dependency{owner: {Condition: compose.Started, Required: true, Restart: true}}
+		maps.Copy(dependencies, s.Config.DependsOn)
+		s.Owner, s.Config.DependsOn = owner, dependencies
+	}
 }
 
 func (s *service) translate(p *compose.Project, run *oneOff) {
@@ -62,13 +85,17 @@ func (s *service) translate(p *compose.Project, run *oneOff) {
 
 // shareNetwork translates a network_mode that names a service or a container.
 func (s *service) shareNetwork(p *compose.Project) {
-	switch owner, ok := strings.CutPrefix(s.Config.NetworkMode, "service:"); {
-	case ok && p.Services[owner].NetworkMode == "host":
+	kind, target, _ := strings.Cut(s.Config.NetworkMode, ":")
+	switch {
+	case kind == "service" && p.Services[target].NetworkMode == "host":
 		s.Mode = "host"
 		return
-	case ok: // nerdctl knows only the form with a container's name
-		s.Owner, s.Mode = owner, "container:"+compose.ContainerName(p.Name, owner, p.Services[owner], 1)
-	case !strings.HasPrefix(s.Config.NetworkMode, "container:"):
+	case kind == "service": // nerdctl knows only the form with a container's name
+		s.Owner, s.ownerName = target, compose.ContainerName(p.Name, target, p.Services[target], 1)
+		s.Mode = "container:" + s.ownerName
+	case kind == "container":
+		s.ownerName = target
+	default:
 		return
 	}
 	policy := cmp.Or(s.Config.Restart, "no")

@@ -33,6 +33,9 @@ func (d *deployment) checkPorts(ctx context.Context, cl *client.Client, ports []
 	for _, k := range slices.Concat(selected, d.orphans) {
 		replaced[k.ID], unknown = true, unknown || k.HasProcess() && !slices.Equal(k.Networks(), []string{"none"}) && d.plan.Owner(k.Service()) == ""
 	}
+	for _, k := range d.stranded() {
+		replaced[k.OwnerID()] = true
+	}
 	for _, p := range ports {
 		holder := ""
 		if i := slices.IndexFunc(endpoints, func(e api.Endpoint) bool { return publishes(e, p.Port) && !replaced[e.Container] }); i >= 0 {

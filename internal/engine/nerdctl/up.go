@@ -207,6 +207,9 @@ func (c *Compose) down(ctx context.Context) error {
 	if err := c.addOverride(services); err != nil {
 		return err
 	}
+	if _, err := c.stopOutsiders(ctx, own); err != nil {
+		return err
+	}
 	if err := c.remove(ctx, others); err != nil {
 		return err
 	}

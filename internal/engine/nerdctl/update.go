@@ -18,7 +18,7 @@ const (
 // step is one part of a service's update.
 type step struct {
 	action     action
-	containers []Container // none for actionCreate and actionRecreate
+	containers []Container // for actionCreate and actionRecreate, those that the new ones replace
 	// inherited are the anonymous volumes that the new container gets, by mount point.
 	inherited    map[string]string
 	losesVolumes bool // the old containers have anonymous volumes, which several replicas cannot inherit
@@ -53,7 +53,7 @@ func planUpdate(want Creation, have []Container, o updateOptions) (steps []step)
 	if recreate {
 		create.action, leaving = actionRecreate, existing
 	}
-	switch {
+	switch create.containers = leaving; {
 	case o.renewVolumes:
 	case len(existing) == 1 && len(o.names) == 1:
 		create.inherited = existing[0].AnonymousVolumes()

@@ -44,7 +44,9 @@ func describeSteps(steps []step) string {
 	for _, s := range steps {
 		words := []string{string(s.action)}
 		for _, k := range s.containers {
-			words = append(words, k.Name)
+			if s.action != actionCreate && s.action != actionRecreate {
+				words = append(words, k.Name)
+			}
 		}
 		if len(s.inherited) > 0 {
 			words = append(words, fmt.Sprint("inheriting ", slices.Sorted(maps.Keys(s.inherited))))
