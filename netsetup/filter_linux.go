@@ -90,6 +90,7 @@ func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit)
 			rules.NewRule("to containers", toOurs(), notBy(c.Tunnel), rules.Accept()))
 		t.Chains = append(t.Chains, forward)
 	}
+	addDNSSources(&t, elements, i.active)
 	return []rules.Table{t}, elements
 }
 

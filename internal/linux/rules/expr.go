@@ -198,6 +198,11 @@ func (v Value) Has(bits uint32) Expr {
 	return v.And(binary.NativeEndian.AppendUint32(nil, bits), nil).Not(0, 0, 0, 0)
 }
 
+// Lacks matches where none of the bits is set in v.
+func (v Value) Lacks(bits uint32) Expr {
+	return v.And(binary.NativeEndian.AppendUint32(nil, bits), nil).Is(0, 0, 0, 0)
+}
+
 // Is matches where v is data.
 func (v Value) Is(data ...byte) Expr { return v.compare(expr.CmpOpEq, data) }
 

@@ -20,6 +20,14 @@ func NotToHost() Expr {
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: unix.NFT_REG_1, Data: local})
 }
 
+// FromHost matches packets from an address of this host.
+func FromHost() Expr {
+	local := binary.NativeEndian.AppendUint32(nil, unix.RTN_LOCAL)
+	return fixed(
+		&expr.Fib{Register: unix.NFT_REG_1, ResultADDRTYPE: true, FlagSADDR: true},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: local})
+}
+
 // NoRoute matches, in prerouting, packets that the host has no route to forward by. Those to the
 // host's own addresses are among them.
 func NoRoute() Expr {
@@ -45,6 +53,14 @@ func SendToAddr(a netip.Addr) Expr { return translate(expr.NATTypeDestNAT, a) }
 
 // SendAs translates the source.
 func SendAs(a netip.Addr) Expr { return translate(expr.NATTypeSourceNAT, a) }
+
+// SendAsMapped translates the source to the address that a map has for the key; the next rule
+// judges packets for which it has nothing.
+func SendAsMapped(m string, key ...Value) Expr {
+	return append(lookup(expr.Lookup{SetName: m, IsDestRegSet: true, DestRegister: unix.NFT_REG_1}, key), func(b *builder) {
+		b.emit(&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(pick(b, IPv4, IPv6)), RegAddrMin: unix.NFT_REG_1})
+	})
+}
 
 func translate(typ expr.NATType, a netip.Addr) Expr {
 	return Expr{func(b *builder) {
