@@ -5,11 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"time"
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 )
@@ -26,7 +28,11 @@ func (p *pass) bind(ctx context.Context, rec *record) error {
 		return err
 	}
 	begin := p.agent.now()
-	lease, err := p.bindPreferring(ctx, holder.BindRequest{Owner: rec.owner, Network: rec.config.Network, Want: rec.config.IP, Hostname: rec.config.Hostname}, p.identityOf(rec))
+	request := holder.BindRequest{Owner: rec.owner, Network: rec.config.Network, Want: rec.config.IP, Hostname: rec.config.Hostname}
+	if list := p.c.shared.labels[nerdctlstate.AvoidAddresses]; list != "" {
+		request.Avoid = addressList(list)
+	}
+	lease, err := p.bindPreferring(ctx, request, p.identityOf(rec))
 	result := okOrError(err)
 	if err == nil && lease.Provisional {
 		result = "provisional"
@@ -35,6 +41,13 @@ func (p *pass) bind(ctx context.Context, rec *record) error {
 	p.clock.lap("lease")
 	failpoint.Hit(failpoint.AgentBound)
 	return bindError(err, rec.config.IP)
+}
+
+// addressList is addresses joined by commas.
+type addressList string
+
+func (l addressList) Contains(a netip.Addr) bool {
+	return strings.Contains(","+string(l)+",", ","+a.String()+",")
 }
 
 // bindPreferring binds the identity's last address if that is free, or about to be.

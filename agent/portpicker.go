@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 // portPicker remembers the host ports that the agent has picked for dynamic mappings. A container
@@ -77,6 +78,8 @@ func (pub *publisher) publishDynamic(ctx context.Context, rec *record, addr neti
 	}
 	taken, avoid := pub.othersPorts()
 	taken.add(asked...)
+	siblings, _ := publish.Parse(pub.c.shared.labels[nerdctlstate.AvoidPorts]) // none if the label is malformed
+	avoid.add(siblings...)
 	var kept []publish.Port
 	if pick := pub.agent.picker.picks[pub.c.subject]; pick.created == rec.owner.Created {
 		kept = pick.ports

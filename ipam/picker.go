@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"time"
@@ -93,9 +94,15 @@ func (p *Picker) Pick(now int64) (netip.Addr, error) {
 
 // PickIn is Pick among the addresses of a block, but for one. It takes O(n) time.
 func (p *Picker) PickIn(block netip.Prefix, except netip.Addr) (netip.Addr, error) {
+	return p.PickExcept(block, func(a netip.Addr) bool { return a == except })
+}
+
+// PickExcept is PickIn for any number of exceptions. A zero block is the whole subnet.
+func (p *Picker) PickExcept(block netip.Prefix, except func(netip.Addr) bool) (netip.Addr, error) {
+	block = cmp.Or(block, p.prefix)
 	for _, head := range [...]int32{p.head(pickFree), p.head(pickCooling)} {
 		for i := p.slots[head].next; i != head; i = p.slots[i].next {
-			if a := uintToAddr(p.base + uint32(i)); block.Contains(a) && a != except {
+			if a := uintToAddr(p.base + uint32(i)); block.Contains(a) && !except(a) {
 				p.move(i, pickTaken)
 				return a, nil
 			}

@@ -47,7 +47,7 @@ const (
 // Matters reports whether a label, a container's or its image's, matters here.
 func Matters(key string) bool {
 	return strings.HasPrefix(key, labelPrefix) || strings.HasPrefix(key, nerdctlstate.Prefix) || key == composeService || key == composeProject ||
-		key == SidecarRestart || key == explicitlyStopped ||
+		key == nerdctlstate.AvoidAddresses || key == nerdctlstate.AvoidPorts || key == SidecarRestart || key == explicitlyStopped ||
 		dockerstate.Matters(key)
 }
 

@@ -203,7 +203,8 @@ func (h *Holder) pick(r BindRequest) (netip.Addr, error) {
 	last := h.leases[r.Prefer]
 	// Clients may still send to a stranger who had the address meanwhile.
 	strangers := last != nil && last.owner != r.Predecessor && !h.cooled(last, h.now())
-	if r.Prefer.IsValid() && r.Prefer != r.Except && !strangers {
+	excluded := func(a netip.Addr) bool { return a == r.Except || r.Avoid != nil && r.Avoid.Contains(a) }
+	if r.Prefer.IsValid() && !excluded(r.Prefer) && !strangers {
 		if h.take(r.Prefer) == nil {
 			return r.Prefer, nil
 		}
@@ -211,8 +212,8 @@ func (h *Holder) pick(r BindRequest) (netip.Addr, error) {
 			return netip.Addr{}, fmt.Errorf("%s: %w", r.Prefer, ErrUnresolved)
 		}
 	}
-	if r.Range.IsValid() {
-		return h.picker.PickIn(r.Range, r.Except)
+	if r.Range.IsValid() || r.Avoid != nil {
+		return h.picker.PickExcept(r.Range, excluded)
 	}
 	return h.picker.Pick(h.now())
 }

@@ -34,6 +34,8 @@ type BindRequest struct {
 	// While its last owner's bind is unresolved, Bind returns ErrUnresolved.
 	Prefer      netip.Addr
 	Predecessor ipam.Owner
+	// Avoid, unless it is nil, has addresses that the holder does not pick, not even as Prefer.
+	Avoid interface{ Contains(netip.Addr) bool }
 }
 
 // Live is an address that an interface in the kernel carries.

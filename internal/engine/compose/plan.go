@@ -92,12 +92,16 @@ func (p *Plan) Select(services []string) (Selection, error) {
 	reported := map[*Network]bool{}
 	for _, name := range services {
 		s := p.services[name]
-		for _, n := range s.Networks {
+		for i, n := range s.Networks {
 			if !reported[n] {
 				reported[n] = true
 				report(n.findings)
 			}
-			if addr, err := netip.ParseAddr(s.Labels[labels.IP+"."+n.Name]); err == nil {
+			fixed := cmp.Or(s.Labels[labels.IP+"."+n.Name], s.Setting(labels.IP+"."+n.Name))
+			if i == 0 {
+				fixed = cmp.Or(fixed, s.Setting(labels.IP))
+			}
+			if addr, err := netip.ParseAddr(fixed); err == nil {
 				sel.Addresses[n.Name] = append(sel.Addresses[n.Name], addr)
 			}
 			if other := networks[n.Name]; other == nil || other.External {

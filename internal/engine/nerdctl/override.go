@@ -115,7 +115,8 @@ func (p *plan) CreationOverride(creations []Creation) []byte {
 		if c.Iptables && len(s.ports) > 0 {
 			lines = append(lines, "ports: !override "+compose.List(s.ports))
 		}
-		labels := map[string]string{hashLabel: c.Hash, imageLabel: c.Image.ID}
+		labels := p.avoidLabels(s)
+		labels[hashLabel], labels[imageLabel] = c.Hash, c.Image.ID
 		var mounts []string
 		for _, target := range slices.Sorted(maps.Keys(c.Inherited)) {
 			if s.mountsAnonymous(target, c.Image) {

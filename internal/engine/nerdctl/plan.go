@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 // plan is a project translated for nerdctl.
@@ -16,7 +18,8 @@ type plan struct {
 	*compose.Plan
 	services map[string]*service
 	volumes  map[string]struct{}
-	run      *oneOff // nil unless the verb is run
+	run      *oneOff           // nil unless the verb is run
+	fixed    compose.Selection // its Ports and Addresses are those of all services
 }
 
 // service adds what only nerdctl's override says about a service.
@@ -43,7 +46,34 @@ func newPlan(p *compose.Project, run *oneOff) *plan {
 	for _, name := range out.Services(nil, false) {
 		out.findOwner(out.services[name])
 	}
+	if out.fixed, _ = out.Select(out.Services(nil, false)); run != nil { // an error matters only for selected services
+		out.fixed = newPlan(p, nil).fixed // a one-off container has hidden those of its service
+	}
 	return out
+}
+
+// avoidLabels returns the labels that keep the agent from picking an address or a port for s that a service has
+// fixed. The order of the start cannot do that: the service may depend on s, or start with a later command.
+func (p *plan) avoidLabels(s *service) map[string]string {
+	var addresses []string
+	for _, n := range s.Networks {
+		for _, addr := range p.fixed.Addresses[n.Name] {
+			addresses = append(addresses, addr.String())
+		}
+	}
+	var ports []publish.Port
+	picked, _ := publish.Parse(cmp.Or(s.Labels[labels.Publish], s.Setting(labels.Publish))) // Select reports a bad one
+	for _, port := range p.fixed.Ports {
+		inRange := func(r publish.Port) bool {
+			return r.Dynamic() && r.HostPort <= port.HostPort && port.HostPort <= r.Last
+		}
+		if !port.Dynamic() && (slices.ContainsFunc(picked, inRange) || s.Setting(labels.PublishAll) == "true") {
+			ports = append(ports, port.Port)
+		}
+	}
+	avoid := map[string]string{nerdctlstate.AvoidAddresses: strings.Join(addresses, ","), nerdctlstate.AvoidPorts: publish.Text(ports)}
+	maps.DeleteFunc(avoid, func(key, value string) bool { return value == "" || len(key)+len(value) > maxLabel })
+	return avoid
 }
 
 // findOwner treats network_mode: container:NAME as service:NAME if the container is a service's. Compose

@@ -14,6 +14,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -242,5 +243,60 @@ services:
 	}
 	if need, err := plan.Select(plan.Services(nil, true)); err != nil || len(need.Warnings) > 0 || !need.Networks[0].IPv6 || need.Networks[1].IPv6 {
 		t.Errorf("%+v, %v", need, err)
+	}
+}
+
+// TestOwnerByContainerName: network_mode: container:NAME makes the service that has the container a dependency.
+func TestOwnerByContainerName(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		vpn, target, owner string
+		fails              bool
+	}{
+		{"container_name: gluetun", "gluetun", "vpn", false},
+		{"scale: 2", "p-vpn-2", "vpn", false},
+		{"", "outside", "", false},
+		{"depends_on: {app: {}}", "p-vpn-1", "", true},
+		{"", "p-app-1", "", true},
+	} {
+		project, err := compose.Parse([]byte("{name: p, services: {vpn: {" + tt.vpn + "}, app: {network_mode: 'container:" + tt.target + "'}}}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := newPlan(project, nil)
+		_, err = p.Select([]string{"app"})
+		if ordered := len(p.Dependencies("app", []string{"app", "vpn"})) > 0; p.Owner("app") != tt.owner || ordered != (tt.owner != "") || (err != nil) != tt.fails {
+			t.Errorf("%+v: owner %q, ordered %t, error %v", tt, p.Owner("app"), ordered, err)
+		}
+	}
+}
+
+func TestAvoidLabels(t *testing.T) {
+	t.Parallel()
+	project, err := compose.Parse([]byte(`name: p
+networks: {default: {ipam: {config: [{subnet: 10.5.0.0/24}]}}, other: {}}
+services:
+  app: {networks: {default: null}, ports: [{target: 80, published: 8080-8090}]}
+  web: {networks: {default: {ipv4_address: 10.5.0.2}}, ports: [{target: 80, published: "8081"}, {target: 81, published: "9000"}]}
+  labelled: {networks: {default: null}, labels: {stellar.io/ip: 10.5.0.3}}
+  apart: {networks: {other: null}}
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	const addresses = "10.5.0.3,10.5.0.2"
+	for _, tt := range []struct {
+		service string
+		run     *oneOff
+		want    map[string]string
+	}{
+		{"app", nil, map[string]string{nerdctlstate.AvoidAddresses: addresses, nerdctlstate.AvoidPorts: "8081:80/tcp"}},
+		{"apart", nil, map[string]string{}},
+		{"web", &oneOff{OneOff: compose.OneOff{Service: "web"}}, map[string]string{nerdctlstate.AvoidAddresses: addresses}},
+	} {
+		p := newPlan(project, tt.run)
+		if diff := cmp.Diff(tt.want, p.avoidLabels(p.services[tt.service])); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", tt.service, diff)
+		}
 	}
 }

@@ -56,9 +56,11 @@ func hasDNSPort(mapping string) bool {
 	return err == nil && slices.ContainsFunc(ports, func(p publish.Port) bool { return !p.Dynamic() && p.HostPort == publish.DNSPort })
 }
 
+// maxLabel is containerd's limit for the key and the value of a label together.
+const maxLabel = 4096
+
 // fitsLabel reports whether containerd takes a label with the mappings.
 func fitsLabel(mappings []string) bool {
-	const maxLabel = 4096 // key and value
 	return len(labels.Publish)+len(strings.Join(mappings, ",")) <= maxLabel
 }
 

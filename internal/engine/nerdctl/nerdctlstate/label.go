@@ -26,3 +26,10 @@ const NoNetwork = `["none"]`
 
 // NetworkFile is the file in StateDir with the container's ports.
 const NetworkFile = "network-config.json"
+
+// The labels with which `stellar compose` tells the agent what the other services of a project have fixed. The
+// agent picks none of those for this container. They are not below stellar.io/, where an older agent would reject them.
+const (
+	AvoidAddresses = "io.stellar.avoid-addresses" // joined by commas
+	AvoidPorts     = "io.stellar.avoid-ports"     // as publish.Parse reads them
+)
