@@ -56,3 +56,15 @@ func TestReleasedPicks(t *testing.T) {
 		t.Errorf("picked ports = %v", ports)
 	}
 }
+
+// TestReleasedHistory: the containers' last addresses that 6624efa2 stored load.
+func TestReleasedHistory(t *testing.T) {
+	t.Parallel()
+	h := newAddressHistory("../testdata/raft/6624efa2/requests")
+	if err := h.load(); err != nil {
+		t.Fatal(err)
+	}
+	if got := h.last(identity{"default", "staging", "web"}); got.Addr.String() != "10.99.8.2" || got.Owner.Interface != "eth1" {
+		t.Errorf("the last address of web = %+v", got)
+	}
+}

@@ -61,7 +61,7 @@ type release struct {
 
 var (
 	level2Release = release{"2bc412c", 2}
-	releases      = []release{{"2b33d33", 1}, level2Release, {"87043007", 3}}
+	releases      = []release{{"2b33d33", 1}, level2Release, {"87043007", 3}, {"6624efa2", 3}}
 )
 
 // build builds the release's program and returns its path. It skips the test in a checkout

@@ -5,8 +5,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The latest release's API must be intact. Of an earlier release the names must exist.
-latest=87043007106b1777f8b0bf2208d846f7cd45ff2c
-earlier=(2bc412c10be86af6c80aa894226b3c161dae0641 2b33d33fc3b2a01fdbd065c44c481ceb8463e7a5)
+latest=6624efa22bb80ae69dd20e4e1d8246e794e0d40f
+earlier=(87043007106b1777f8b0bf2208d846f7cd45ff2c 2bc412c10be86af6c80aa894226b3c161dae0641 2b33d33fc3b2a01fdbd065c44c481ceb8463e7a5)
 
 # Permitted changes, as patterns for apidiff's report.
 allowed=(

@@ -158,6 +158,54 @@ func testReleasedLevel3(t *testing.T) {
 	})
 }
 
+// TestReleased6624efa2: the store of 6624efa2 holds what that program listed before it stopped.
+func TestReleased6624efa2(t *testing.T) {
+	simulate(t, func(t *testing.T) {
+		want := []string{
+			// From the snapshot.
+			`node a at 192.0.2.1:9640, version 6624efa2, level 3`,
+			`network default 172.16.0.0/12 in /22, internal false, namespaces "*"`,
+			`network default allows private`,
+			`network staging allows 192.0.2.0/24`,
+			`network shop-back 172.31.252.0/22 in /24, internal true, namespaces "default"`,
+			`network shop-back allows none`,
+			`network shop-back of project shop`,
+			`grant staging to default, protocol 6, port 5432`,
+			`record printer: 192.0.2.77`,
+			`lease 172.16.0.2 in 172.16.0.0/22 of ` + laterWeb,
+			`names of 172.16.0.2: host name "web", aliases "www", project "", AAAA false`,
+			`lease 172.31.252.2 in 172.31.252.0/24 of ` + laterDB,
+			`names of 172.31.252.2: host name "shop-db-1", aliases "", project "shop", AAAA false`,
+			`service db at 172.31.252.2, port 0, ready true`,
+			// From the log entries after it.
+			`network staging 10.99.8.0/24 in /24, internal false, namespaces "default moby"`,
+			`lease 10.99.8.2 in 10.99.8.0/24 of ` + laterWeb,
+			`names of 10.99.8.2: host name "web", aliases "www", project "", AAAA false`,
+			`network blog-default 172.31.248.0/22 in /24, internal false, namespaces "default"`,
+			`network blog-default allows private`,
+			`network blog-default of project blog`,
+			`grant blog-default to shop-back, protocol 0, port 0`,
+			`lease 172.31.248.2 in 172.31.248.0/24 of ` + laterApp,
+			`names of 172.31.248.2: host name "blog-app-1", aliases "", project "blog", AAAA false`,
+			`service app at 172.31.248.2, port 0, ready true`,
+			`IPv6 fd00:c::/96`,
+		}
+		runReleased(t, "6624efa2").View(func(st *ipam.State) {
+			got := append(listState(st), listLevel3(st)...)
+			if diff := cmp.Diff(slices.Sorted(slices.Values(want)), slices.Sorted(slices.Values(got))); diff != "" {
+				t.Errorf("state (-want +got):\n%s", diff)
+			}
+		})
+	})
+}
+
+// The ids of the containers in the store of 6624efa2.
+const (
+	laterWeb = "d2a9e8e280de27019d9dabae281ddcf97ee15f716549c00dae49a2a1d97caffc"
+	laterDB  = "0daf6efad4bf2c67e109e6e9ca96fe2da5e7612d46ba2be888d0f3006e1000e5"
+	laterApp = "bb82cbab2919c4f2e649aa9656e3884503e9d3e1585375a3d6744b2fdf714562"
+)
+
 // The ids of the compose containers in the store of 87043007.
 const (
 	shopDB  = "726be9fa6d37ccac5ee3da867e4b6a9819486207e405ea6df338b3f51ab42d80"
@@ -238,6 +286,9 @@ func TestReleasedJournal(t *testing.T) {
 			"172.16.0.2": "laptop", "172.16.0.3": "web", "172.16.0.4": "dynamic", "10.99.0.2": "web", "10.99.0.3": "manual",
 			"172.31.252.2": shopDB, "172.20.0.64": blogApp,
 		}},
+		{"6624efa2", journal.Header{Node: "fca652346e8cd23aae2c775b47798954", Cluster: "a013324c519fa60a0567d80ca1d748f9"}, map[string]string{
+			"172.16.0.2": laterWeb, "10.99.8.2": laterWeb, "172.31.252.2": laterDB, "172.31.248.2": laterApp,
+		}},
 	} {
 		path := filepath.Join(t.TempDir(), "journal")
 		if err := os.WriteFile(path, readReleased(t, tc.version, "journal"), 0o600); err != nil {
@@ -267,7 +318,10 @@ func TestReleasedBackup(t *testing.T) {
 	for _, tc := range []struct {
 		version, cluster string
 		index            uint64
-	}{{"2bc412c", "580778fe2a826de4f67ea840fcb08a55", 20}, {"87043007", "b1e1629811c7269bf8ecc9b916902829", 29}} {
+	}{
+		{"2bc412c", "580778fe2a826de4f67ea840fcb08a55", 20}, {"87043007", "b1e1629811c7269bf8ecc9b916902829", 29},
+		{"6624efa2", "a013324c519fa60a0567d80ca1d748f9", 21},
+	} {
 		data := readReleased(t, tc.version, fmt.Sprintf("raft/backups/before-restore-%020d.snapshot", tc.index))
 		info, err := SnapshotInspect(bytes.NewReader(data))
 		if err != nil || info.Cluster != tc.cluster || info.Index != tc.index {
