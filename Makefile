@@ -33,9 +33,13 @@ GIVE := chown -hR --reference=Makefile
 # How the nodes of the demo and of the fault suite attach containers: bridge, routed; mixed in the suite.
 MODE ?=
 
+# The targets that `make help` shows first.
+DAILY := build|test|lint|demo
+
 .PHONY: help
 help: ## List every target
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "%-18s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {line = sprintf("  %-21s %s\n", $$1, $$2); if ($$1 ~ /^($(DAILY))$$/) daily = daily line; else other = other line} \
+		END {printf "Daily work:\n%s\nCI, releases and the rest:\n%s", daily, other}' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## Build everything in bin
@@ -117,7 +121,8 @@ root:
 # In CI, `make test` adds the race detector and containerd 2, and caches no result.
 ifdef CI
 test-packages: export CGO_ENABLED := 1
-PACKAGE_FLAGS := -race -count 1
+# What the tests build themselves shares the build cache of the programs, which have no cgo.
+PACKAGE_FLAGS := -race -count 1 -exec 'env CGO_ENABLED=0'
 else
 test-packages test-nodes: export STELLAR_TEST_PACKAGED_ONLY := 1
 endif
@@ -155,7 +160,7 @@ test-rest: ci-deps ## What CI adds first: all other whole-node tests without a b
 	@./packaging/gotest.sh testname -count 1 -parallel $$((3 * $$(nproc))) -skip '$(FEATURES)' ./integration
 
 .PHONY: test-faults
-test-faults: ci-deps ## What CI adds then: one fault test per promise and eight random clusters (testdata/README.md); MODE=routed or mixed: in that mode
+test-faults: ci-deps ## What CI adds then: fault tests, an upgrade and three random clusters (testdata/README.md); MODE=routed or mixed: in that mode
 	@STELLAR_TEST_MODE=$(MODE) $(GO) run ./internal/testx/tierrun -tier faults
 
 .PHONY: test-release

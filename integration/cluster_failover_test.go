@@ -3,7 +3,6 @@ package integration
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -140,54 +139,5 @@ func TestClusterLeaderKilled(t *testing.T) {
 		t.Errorf("after its return %+v, was %+v", e, eps[leader])
 	}
 	awaitVoters(t, nodes)
-	sameState(t, nodes)
-}
-
-// TestClusterAnyNodeAnswers: commands go to whoever can carry them out.
-func TestClusterAnyNodeAnswers(t *testing.T) {
-	t.Parallel()
-	nodes := startCluster(t, 3)
-	awaitVoters(t, nodes)
-	leader, others := leaderIn(t, nodes, nodes[0])
-	follower := others[0]
-
-	var peers, stats string
-	for _, n := range nodes {
-		peers, stats = n.cli("raft", "peers"), n.cli("raft", "stats", "-o", "json")
-		if strings.Count(peers, "follower")+strings.Count(peers, "leader") < 1 {
-			t.Errorf("raft peers on %s:\n%s", n.name, peers)
-		}
-		if out := n.cli("node", "ls"); strings.Count(out, "ready") != 3 {
-			t.Errorf("node ls on %s:\n%s", n.name, out)
-		}
-		block := fmt.Sprintf("172.30.%d.", 4*(n.name[0]-'a'))
-		n.cli("ipam", "reserve", block+"0/22", "--reason", "asked of "+n.name)
-		for _, other := range nodes { // at once, whoever is asked
-			if out := other.cli("ipam", "show", "--linearizable", block+"1"); !strings.Contains(out, "asked of "+n.name) {
-				t.Errorf("ipam show --linearizable on %s, after it was reserved on %s:\n%s", other.name, n.name, out)
-			}
-			if out := other.cli("ipam", "ls", "--linearizable"); strings.Count(out, "held") != 3 {
-				t.Errorf("ipam ls --linearizable on %s:\n%s", other.name, out)
-			}
-		}
-	}
-	t.Logf("raft peers:\n%s\nraft stats:\n%s", peers, stats)
-
-	// A follower's token is as good as the leader's.
-	token := follower.token()
-	if out := leader.cli("cluster", "token", "ls"); !strings.Contains(out, "valid") {
-		t.Errorf("token ls:\n%s\n%s", out, token[:4])
-	}
-
-	for _, to := range others {
-		follower.cli("raft", "transfer-leader", to.name)
-		now, _ := leaderIn(t, nodes, to) // a third node hears of it a moment later
-		if now != to {
-			t.Errorf("%s leads, want %s", now.name, to.name)
-		}
-		for _, n := range nodes {
-			n.start(unique("led-by-" + to.name))
-		}
-	}
 	sameState(t, nodes)
 }

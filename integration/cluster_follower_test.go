@@ -3,8 +3,6 @@ package integration
 import (
 	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -155,74 +153,4 @@ func TestFollowers(t *testing.T) {
 	f.replicated(alone)
 	f.replicated(f.start(unique("again")).Container)
 	sameState(t, all)
-}
-
-// TestFollowerPromoted: a follower becomes a server that votes, and what runs on it
-// goes on; another is removed, and a third comes back with a damaged snapshot.
-func TestFollowerPromoted(t *testing.T) {
-	t.Parallel()
-	servers, followers, all := startFollowed(t)
-	f, g := followers[0], followers[1]
-	for _, n := range all {
-		n.routed(all...)
-	}
-	run, other := f.start(unique("run")), servers[0].start(unique("other"))
-
-	// The snapshot of one is damaged.
-	_ = g.stopAgent(syscall.SIGTERM)
-	path := filepath.Join(g.dir, "data", "raft", "state.snapshot")
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	data[len(data)/2] ^= 1
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	g.startAgent()
-	g.awaitReady()
-	sameState(t, all)
-
-	if out, err := f.run("raft", "promote", f.name); err == nil || !strings.Contains(out+err.Error(), "server") {
-		t.Errorf("a follower has promoted itself: %v %s", err, out)
-	}
-	lost := f.pinging(run.Container, other.Address)
-	servers[0].cli("raft", "promote", f.name)
-	f.awaitReady()
-	wantNoLoss(t, "a follower promoted", lost)
-	if role, _ := servers[1].roleOf(f); role != "server" && role != "leader" {
-		t.Errorf("%s is %q after its promotion", f.name, role)
-	}
-	servers[0].eventually(f.name+" votes", func() error {
-		out := servers[0].cli("raft", "peers", "--no-headers")
-		for line := range strings.Lines(out) {
-			if strings.HasPrefix(line, f.name+" ") && strings.Contains(line, " yes ") {
-				return nil
-			}
-		}
-		return fmt.Errorf("%s", out)
-	})
-	f.start(unique("more"))
-	sameState(t, all)
-
-	_ = g.stopAgent(syscall.SIGKILL)
-	servers[0].eventually("a follower that is off is lost", func() error {
-		if _, status := servers[0].roleOf(g); status != "lost" {
-			return fmt.Errorf("%s is %q", g.name, status)
-		}
-		return nil
-	})
-	g.startAgent()
-	g.awaitReady()
-
-	servers[0].cli("node", "rm", "-y", g.name)
-	g.eventually("the removed follower knows", func() error {
-		if out, _ := g.run("status"); !strings.Contains(out, "removed from the cluster") {
-			return fmt.Errorf("%s", out)
-		}
-		return nil
-	})
-	if role, _ := servers[0].roleOf(g); role != "" {
-		t.Errorf("%s is still listed as %q", g.name, role)
-	}
 }

@@ -216,6 +216,9 @@ func TestJoinRefusals(t *testing.T) {
 	refused("nobody there", "cannot be reached", b, &node{name: "x"}, token)
 	refused("a member of another cluster", "already", c, a, token)
 	refused("a revoked token", "revoked", b, a, a.revoked())
+	if _, err := b.poseAs("v0 (level 2)", b, a, token); err == nil || !strings.Contains(err.Error(), "too old") {
+		t.Errorf("a program that cannot read the cluster's state: %v", err)
+	}
 	var taken net.Listener
 	if err := b.host.Do(func() (err error) {
 		taken, err = net.Listen("tcp", b.address())

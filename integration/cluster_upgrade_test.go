@@ -219,11 +219,15 @@ func (n *node) wantListed(text string, args ...string) {
 	})
 }
 
-// TestClusterRollingUpgrade: one node after the other is upgraded from a release while
+// TestClusterRollingUpgrade: one node after the other is upgraded from the latest release while
 // containers are made on all of them. No packet, address or lease is lost. What the release
 // stored stays, and what it does not know is refused until the last node is upgraded.
 func TestClusterRollingUpgrade(t *testing.T) {
 	t.Parallel()
+	upgradeFrom(t, releases[len(releases)-1:])
+}
+
+func upgradeFrom(t *testing.T, releases []release) {
 	need.Root(t)
 	need.Programs(t, "go")
 	next := filepath.Join(t.TempDir(), "stellar-next")
@@ -304,28 +308,4 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	checkLevel2()
 	checkLevel3()
 	sameState(t, nodes)
-}
-
-// TestOldNodeJoinsNewCluster: a new cluster stores its allowed sources, so it refuses a node
-// that could not read them. With --allow-from any it stores none, and the node joins.
-func TestOldNodeJoinsNewCluster(t *testing.T) {
-	t.Parallel()
-	need.Root(t)
-	need.Programs(t, "go")
-	from := level2Release
-	lan := testx.NewLAN(t, 3)
-	restricted, open := newNode(t, lan, 0, nodeOptions{}), newNode(t, lan, 1, nodeOptions{})
-	old := newNode(t, lan, 2, nodeOptions{build: from.build(t)})
-	restricted.startAgent("--init")
-	open.startAgent("--init", "--allow-from", "any")
-	old.startAgent()
-	restricted.awaitReady()
-	open.awaitReady()
-	restricted.wantListed(`"allowFrom": "private"`, "network", "inspect", "default", "-o", "json")
-
-	_, err := old.tryJoin(restricted, restricted.token())
-	if want := "version " + from.commit + " of Stellar is too old for this cluster"; err == nil || !strings.Contains(err.Error(), want) {
-		t.Errorf("join: got %v, want %q", err, want)
-	}
-	old.join(open, open.token())
 }

@@ -34,6 +34,23 @@ networks:
 volumes: {data: {}}
 `
 
+// TestComposeWithDocker: a project's services get their networks and names, and `down` removes the networks.
+func TestComposeWithDocker(t *testing.T) {
+	t.Parallel()
+	b := newInternet(t).newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
+	b.startAgent()
+	b.cli("cluster", "init", "--network", "auto")
+	b.awaitReady()
+	d := b.project("shop", composeServer+"services: {web: {<<: *server, depends_on: [db]}, db: {<<: *server, environment: {WHO: db}}}")
+	if r := d.compose("up", "-d"); strings.Contains(r.stderr, "warning:") {
+		t.Errorf("up: %v", r)
+	}
+	b.gets("shop-web-1", map[string]string{"db": "db", "db.shop-default.stellar.internal": "db"})
+	if d.compose("down"); len(b.projectNetworks("shop")) > 0 {
+		t.Errorf("down leaves the networks %v", b.projectNetworks("shop"))
+	}
+}
+
 // TestDockerProject moves a running project of Docker behind a NAT to Stellar, and adds a service
 // with nerdctl on the server. Each step builds on the earlier ones.
 func TestDockerProject(t *testing.T) {

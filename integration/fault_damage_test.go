@@ -1,9 +1,8 @@
-//go:build faults || release
+//go:build release
 
 package integration
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -14,29 +13,6 @@ import (
 
 	"stellar.io/stellar/internal/testx/faults"
 )
-
-// spoil flips a bit in every place of a file of the data directory that has the text.
-func (n *node) spoil(name, text string) {
-	n.t.Helper()
-	path := filepath.Join(n.dir, "data", name)
-	data, err := os.ReadFile(path)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	found := false
-	for at := range data {
-		if bytes.HasPrefix(data[at:], []byte(text)) {
-			data[at] ^= 1
-			found = true
-		}
-	}
-	if !found {
-		n.t.Fatalf("%s has no %q", name, text)
-	}
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		n.t.Fatal(err)
-	}
-}
 
 // TestFaultDamagedStore: a node whose store is damaged takes no part in anything, says
 // how it can come back, keeps its containers' networks, and comes back as another

@@ -3,24 +3,14 @@
 package integration
 
 import (
-	"context"
 	"encoding/json"
-	"io"
-	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/api/peerapi"
-	"stellar.io/stellar/internal/cluster/peer"
-	"stellar.io/stellar/internal/cluster/pki"
-	"stellar.io/stellar/internal/testx/wait"
-	"stellar.io/stellar/ipam"
 )
 
 // bareCluster makes count agents without containerd; the first members of them are one
@@ -67,47 +57,6 @@ func (n *node) leavesNothing(what string, try func()) {
 	if now := n.raftIndex(); now > index+ticks {
 		n.t.Errorf("%s: %d entries in Raft, of which the clock has made %d at most", what, now-index, ticks)
 	}
-}
-
-// identity is what every member can read of n.
-func (n *node) identity() (id struct {
-	ID      ipam.NodeID
-	Machine string
-}) {
-	n.t.Helper()
-	data, err := os.ReadFile(filepath.Join(n.dir, "data", "node.json"))
-	if err == nil {
-		err = json.Unmarshal(data, &id)
-	}
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	return id
-}
-
-// pose asks at from's host to join as the member n, with a key of its own.
-func (n *node) pose(from, at *node, text string) (peerapi.JoinAnswer, error) {
-	n.t.Helper()
-	token, err := pki.ParseToken(text)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	who := n.identity()
-	id := pki.Identity{Cluster: token.Cluster, Node: who.ID, Name: n.name, Role: pki.RoleServer, Raft: true}
-	_, csr, err := pki.NewKeyAndCSR(id)
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), wait.Timeout)
-	defer cancel()
-	to, stop := from.tunnel(at.address())
-	defer stop()
-	hc := peer.JoinClient(token, to)
-	defer hc.CloseIdleConnections()
-	return peerapi.NewClient(hc, "https://"+to, at.name).Join(ctx, peerapi.JoinRequest{
-		TokenID: token.ID, Secret: [16]byte(token.Secret.Bytes()), CSR: csr, Node: who.ID, Name: n.name, MachineID: who.Machine,
-		Address: n.address(), Version: string(ipam.VersionOf("test")), Mode: ipam.ModeBridge, Time: time.Now(),
-	})
 }
 
 // TestTokenTakesNoLivingMember: an unused token makes a machine a member, and can do
@@ -215,37 +164,4 @@ func TestMemberJoinsAgain(t *testing.T) {
 	if err != nil || got.Subnet != netip.MustParsePrefix(a.subnetOf("b")) || got.Role != api.RoleNode {
 		t.Errorf("with a token that names it: %+v, %v", got, err)
 	}
-}
-
-// tunnel is a port of this machine's loopback that leads to an address as n's host reaches
-// it.
-func (n *node) tunnel(address string) (at string, stop func()) {
-	n.t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	go func() {
-		for {
-			in, err := l.Accept()
-			if err != nil {
-				return
-			}
-			var out net.Conn
-			if err := n.host.Do(func() (err error) {
-				out, err = net.Dial("tcp", address)
-				return err
-			}); err != nil {
-				in.Close()
-				continue
-			}
-			pass := func(to, from net.Conn) {
-				_, _ = io.Copy(to, from)
-				to.Close()
-			}
-			go pass(in, out)
-			go pass(out, in)
-		}
-	}()
-	return l.Addr().String(), func() { l.Close() }
 }

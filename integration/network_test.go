@@ -54,19 +54,14 @@ func (n *node) followed(network string) {
 // reached, and what is revoked is not.
 func TestNetworks(t *testing.T) {
 	t.Parallel()
-	for _, mode := range []string{"bridge", "routed"} {
-		t.Run(mode, func(t *testing.T) { testNetworks(t, startClusterOf(t, 3, nodeOptions{mode: mode})) })
+	lan := testx.NewSites(t, 3)
+	nodes := make([]*node, 3)
+	for i := range nodes {
+		nodes[i] = newSiteNode(t, lan, i, nodeOptions{mode: []string{"bridge", "routed", "bridge"}[i]})
 	}
-	t.Run("tunnel", func(t *testing.T) {
-		lan := testx.NewSites(t, 3)
-		nodes := make([]*node, 3)
-		for i := range nodes {
-			nodes[i] = newSiteNode(t, lan, i, nodeOptions{mode: []string{"bridge", "routed", "bridge"}[i]})
-		}
-		form(nodes)
-		awaitTunnels(nodes)
-		testNetworks(t, nodes)
-	})
+	form(nodes)
+	awaitTunnels(nodes)
+	testNetworks(t, nodes)
 }
 
 func testNetworks(t *testing.T, nodes []*node) {

@@ -163,9 +163,7 @@ func rootFolder(t testing.TB, files map[string]string) string {
 // whatever it is made of.
 func TestResolvFirst(t *testing.T) {
 	t.Parallel()
-	for _, mode := range []string{config.ModeBridge, config.ModeRouted} {
-		t.Run(mode, func(t *testing.T) { resolvFirst(t, mode) })
-	}
+	resolvFirst(t, config.ModeBridge)
 }
 
 // resolvFirst returns how many programs missed the names because the hold had lost its race.

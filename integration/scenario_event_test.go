@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"net"
@@ -337,5 +338,28 @@ func (c *scenarioCluster) upgrade(first int) {
 		if m.startAgent(); c.world.Nodes[node].Member {
 			m.awaitReady()
 		}
+	}
+}
+
+// spoil flips a bit in every place of a file of the data directory that has the text.
+func (n *node) spoil(name, text string) {
+	n.t.Helper()
+	path := filepath.Join(n.dir, "data", name)
+	data, err := os.ReadFile(path)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	found := false
+	for at := range data {
+		if bytes.HasPrefix(data[at:], []byte(text)) {
+			data[at] ^= 1
+			found = true
+		}
+	}
+	if !found {
+		n.t.Fatalf("%s has no %q", name, text)
+	}
+	if err := os.WriteFile(path, data, 0o600); err != nil {
+		n.t.Fatal(err)
 	}
 }

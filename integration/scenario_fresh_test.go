@@ -7,7 +7,12 @@ import (
 	"os"
 	"strconv"
 	"testing"
+
+	"stellar.io/stellar/internal/testx/scenario"
 )
+
+// TestScenarioFixed is TestScenario with the fixed seeds that CI leaves out.
+func TestScenarioFixed(t *testing.T) { runScenarios(t, scenario.FixedSeeds[scenario.SeedsInCI:]) }
 
 // TestScenarioFresh is TestScenario with seeds that nobody has tried: 20, or STELLAR_SEEDS.
 func TestScenarioFresh(t *testing.T) {

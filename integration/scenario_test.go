@@ -23,7 +23,7 @@ import (
 // TestScenario builds random clusters, lets events happen to them, and compares who reaches whom
 // with the model (testdata/README.md). STELLAR_SEED replaces the fixed seeds.
 func TestScenario(t *testing.T) {
-	seeds := scenario.FixedSeeds
+	seeds := scenario.FixedSeeds[:scenario.SeedsInCI]
 	if os.Getenv(faults.EnvSeed) != "" {
 		seeds = nil
 		for text := range strings.SplitSeq(os.Getenv(faults.EnvSeed), ",") {

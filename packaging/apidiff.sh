@@ -1,12 +1,11 @@
 #!/usr/bin/env bash
-# Checks the exported Go API of all packages outside internal/ against the releases
+# Checks the exported Go API of all packages outside internal/ against the latest release
 # (CONTRIBUTING.md, "Compatibility").
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# The latest release's API must be intact. Of an earlier release the names must exist.
+# The latest release's API must be intact. That release has passed this check, so it has the names of all earlier ones.
 latest=6624efa22bb80ae69dd20e4e1d8246e794e0d40f
-earlier=(87043007106b1777f8b0bf2208d846f7cd45ff2c 2bc412c10be86af6c80aa894226b3c161dae0641 2b33d33fc3b2a01fdbd065c44c481ceb8463e7a5)
 
 # Permitted changes, as patterns for apidiff's report.
 allowed=(
@@ -15,12 +14,10 @@ allowed=(
   # A new replicated command raises the level.
   -e '^- \./ipam\.Level: value changed from [0-9]+ to [0-9]+$'
 )
-# Later releases have a field of the same name.
-allowed_earlier=(-e '^- \./agent\.\(\*RejectError\)\.Strict: removed$')
 
 # Internal packages whose types occur in the exported API and that have moved, as OLD:NEW below
 # internal/. Other modules cannot name them, so they are moved in the release's tree as well.
-moved=(nsx:linux/nsx publish:base/publish rules:linux/rules base/dockerstate:engine/docker/dockerstate)
+moved=(base/dockerstate:engine/docker/dockerstate)
 
 module=stellar.io/stellar
 version=v0.0.0-20261121134650-e1094eeca1b5
@@ -30,12 +27,10 @@ apidiff=$cache/apidiff
 # With explicit directories git accepts a checkout of another user.
 repo() { git --git-dir=.git --work-tree=. "$@"; }
 
-for commit in "$latest" "${earlier[@]}"; do
-  repo cat-file -e "$commit^{commit}" 2>/dev/null || {
-    echo "apidiff: release commit ${commit:0:8} is missing. Use a git clone; in a shallow one run: git fetch --unshallow" >&2
-    exit 1
-  }
-done
+repo cat-file -e "$latest^{commit}" 2>/dev/null || {
+  echo "apidiff: release commit ${latest:0:8} is missing. Use a git clone; in a shallow one run: git fetch --unshallow" >&2
+  exit 1
+}
 
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
@@ -71,19 +66,9 @@ breaks() {
 }
 
 "$apidiff" -m -w "$tmp/now.api" "$module"
-status=0
 
 breaks "$latest"
 if grep -vE "${allowed[@]}" "$tmp/breaks"; then
-  echo "apidiff: these changes break programs written against ${latest:0:8}" >&2
-  status=1
+  echo "apidiff: these changes break programs written against ${latest:0:8}; keep a renamed name in the package's deprecated.go" >&2
+  exit 1
 fi
-
-for commit in "${earlier[@]}"; do
-  breaks "$commit"
-  if grep ': removed$' "$tmp/breaks" | grep -vE "${allowed_earlier[@]}"; then
-    echo "apidiff: these names of ${commit:0:8} are missing; keep them in the package's deprecated.go" >&2
-    status=1
-  fi
-done
-exit "$status"

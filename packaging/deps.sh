@@ -2,8 +2,8 @@
 # Installs what a fresh Debian or Ubuntu lacks for building, demo and tests, and
 # says so. What is there already is left alone; a second run does nothing.
 #   deps.sh          what any test needs
-#   deps.sh test     what `make test` needs: the distribution's packages alone
-#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins, and unpacks Docker, ufw and firewalld
+#   deps.sh test     what `make test` needs: Debian's packages alone
+#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins, and unpacks ufw and firewalld
 #   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
 #   deps.sh bench    what the benchmark needs
@@ -23,8 +23,9 @@ what=${1:-all}
 case "$what" in
   test | ci | kernels | all) needs+=([gotestsum]=gotestsum [gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
     [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins
-    [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client) ;;&
-  ci | all) needs+=([/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring [nginx]=nginx [redis-server]=redis-server
+    [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client
+    [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring) ;;&
+  ci | all) needs+=([nginx]=nginx [redis-server]=redis-server
     [/usr/lib/python3/dist-packages/dbus]=python3-dbus [/usr/lib/python3/dist-packages/gi]=python3-gi) ;;&
   all) needs+=([crun]=crun [clang]=clang [llvm-strip]=llvm [/usr/include/bpf/bpf_helpers.h]=libbpf-dev [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
     [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl [openssl]=openssl
@@ -98,6 +99,8 @@ go=$(./packaging/go.sh ready)
 if [ "$what" != bench ]; then
   ./internal/testx/unpack-resolved.sh .cache/systemd-resolved
   ./internal/testx/unpack-sshd.sh .cache/sshd
+  # Debian 12's Docker has no `docker compose`.
+  ./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
 fi
 [ "$what" != test ] || exit 0
 
@@ -114,8 +117,6 @@ if [ "$what" = bench ]; then
   exit 0
 fi
 
-# Debian 12's Docker has no `docker compose`.
-./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
 # Installed, these would filter this machine's packets.
 ./internal/testx/unpack-debian.sh .cache/firewalls bookworm ufw firewalld python3-firewall python3-nftables
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs `go test` once. It prints a line as each package or test ends, and every 20 s how many have.
+# Runs `go test` once. It prints a line as each package or test ends, every 20 s how many have,
+# and at the end the slowest tests.
 # With CI set, a skipped test fails the run: there, nothing may be missing.
 #   gotest.sh pkgname|testname [FLAGS OF GO TEST] PACKAGES
 set -euo pipefail
@@ -26,7 +27,12 @@ export GODEBUG="gotestjsonbuildtext=1${GODEBUG:+,$GODEBUG}"
 # Keeps tests that need root or a program out of Go's test cache: see internal/testx/need.
 export STELLAR_TEST_RUN=$events
 PATH=$PATH:/usr/sbin:/sbin
-gotestsum --format "$format" --jsonfile "$events" -- -vet=off -timeout 45m "$@" {ticker}>&-
+status=0
+gotestsum --format "$format" --jsonfile "$events" -- -vet=off -timeout 45m "$@" {ticker}>&- || status=$?
+echo "slowest tests:"
+sed -nE 's|.*"Package":"[^"]*/([^"/]+)","Test":"([^"/]+)","Elapsed":([0-9]+)[0-9.]*}$|\3 \1.\2|p' "$events" |
+  sort -rn | awk 'NR <= 10 {printf "%6d s  %s\n", $1, $2}'
+[ "$status" = 0 ] || exit "$status"
 
 if [ -n "${CI:-}" ] && grep -q '"Action":"skip".*"Test":' "$events"; then
   echo "gotest: in CI no test may skip; the reasons are listed above" >&2

@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 steps=(gofmt tidy shellcheck vet staticcheck golangci apidiff)
-golangci_version=v2.15.0
+golangci_version=2.12.2
 # golangci-lint and shellcheck check only what is newer than this commit.
 base=$(sed -n 's/^ *new-from-rev: *//p' .golangci.yml)
 
@@ -45,25 +45,29 @@ step_shellcheck() {
   [ ${#scripts[@]} = 0 ] || shellcheck "${scripts[@]}"
 }
 
-# Each tier of tests must compile on its own.
+# Each tier of tests must compile on its own. A tag is tried only on the packages that it can change.
 step_vet() {
-  local tags status=0
-  for tags in hashicorpmetrics,release hashicorpmetrics,faults ''; do
-    echo "go vet -tags='$tags'"
-    go vet -tags="$tags" ./... || status=1
-  done
-  return "$status"
+  local tiered
+  readarray -t tiered < <(repo grep -lE '^//go:build .*(faults|release)' -- '*.go' | sed -E 's|^(.*)/[^/]*$|./\1|' | sort -u)
+  go vet -tags=hashicorpmetrics,release ./... &&
+    go vet -tags=hashicorpmetrics,faults "${tiered[@]}" &&
+    go vet -tags=hashicorpmetrics "${tiered[@]}" &&
+    go vet -tags= ./raftstore/telemetry
 }
 
 step_staticcheck() { go tool staticcheck -tags=hashicorpmetrics,release ./...; }
 
 step_golangci() {
   local dir=$PWD/.cache/golangci-lint-$golangci_version
-  if [ ! -x "$dir/golangci-lint" ]; then
-    echo "building golangci-lint $golangci_version in $dir (a few minutes the first time)"
-    GOBIN=$dir nice go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$golangci_version" || return
+  # conda-forge's build saves some minutes of compiling.
+  if [ ! -x "$dir/bin/golangci-lint" ] && command -v micromamba >/dev/null; then
+    micromamba create --quiet --yes --prefix "$dir" --override-channels --channel conda-forge "golangci-lint=$golangci_version" || true
   fi
-  GIT_DIR=$PWD/.git GIT_WORK_TREE=$PWD "$dir/golangci-lint" run ./...
+  if [ ! -x "$dir/bin/golangci-lint" ]; then
+    echo "building golangci-lint $golangci_version in $dir (a few minutes the first time)"
+    GOBIN=$dir/bin nice go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$golangci_version" || return
+  fi
+  GIT_DIR=$PWD/.git GIT_WORK_TREE=$PWD "$dir/bin/golangci-lint" run ./...
 }
 
 step_apidiff() { packaging/apidiff.sh; }

@@ -9,8 +9,11 @@ import (
 // Events is the length of a scenario, not counting ToggleIPv6 and the faults of disks.
 const Events = 10
 
-// FixedSeeds are those that CI runs. Together they have every site, feature, client and event.
-var FixedSeeds = []uint64{1236, 3247, 3325, 4265, 8283, 8636, 11111, 261917361}
+// FixedSeeds together have every site, feature, client and event. CI runs the first SeedsInCI.
+var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361}
+
+// SeedsInCI is bounded by CI's time. None of those seeds needs the program of an earlier release.
+const SeedsInCI = 3
 
 // Scenario is a cluster and what happens to it.
 type Scenario struct {

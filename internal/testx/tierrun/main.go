@@ -166,12 +166,15 @@ var rounds = map[string]round{
 	"TestFaultBackupRestore":   {runs: 20},
 }
 
+// slow are the tests of CI that take longest. They begin first, so that none runs alone at the end.
+var slow = []string{"TestScenario", "TestFirewallRecipes", "TestClusterRollingUpgrade"}
+
 // takes is how long the unit may take at most.
 func (u unit) takes() time.Duration {
 	switch r := rounds[u.name]; {
 	case r.takes > 0:
 		return r.takes
-	case u.long:
+	case u.long || slices.Contains(slow, u.name):
 		return usualLong
 	}
 	return usual

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
 )
 
@@ -54,6 +56,11 @@ func runAll(units []unit, l *ledger, atOnce int, out io.Writer) error {
 	}
 	defer os.RemoveAll(dir)
 	s := suite{units: units, ledger: l, out: out, dir: dir, built: map[string]string{}, began: time.Now()}
+	if slices.ContainsFunc(units, func(u unit) bool { return u.pkg == "./integration" }) {
+		if err := sharePrograms(dir); err != nil {
+			return err
+		}
+	}
 	var workers sync.WaitGroup
 	for range atOnce {
 		workers.Go(s.work)
@@ -65,6 +72,11 @@ func runAll(units []unit, l *ledger, atOnce int, out io.Writer) error {
 	slices.SortFunc(s.all, func(a, b outcome) int { return a.place - b.place })
 	fmt.Fprintln(out)
 	err = table(out, s.all)
+	fmt.Fprintln(out, "\nslowest tests:")
+	slices.SortFunc(s.all, func(a, b outcome) int { return cmp.Compare(b.took, a.took) })
+	for _, o := range s.all[:min(len(s.all), 10)] {
+		fmt.Fprintf(out, "%6.0f s  %s\n", o.took.Seconds(), o.unit)
+	}
 	_, _ = fmt.Fprintf(out, "\n%d tests, %d failed, %d left, %d finished before; %s\n", len(s.all), s.failed, s.left, s.skipped, time.Since(s.began).Round(time.Second))
 	if s.failed > 0 {
 		err = errors.Join(err, fmt.Errorf("%d tests failed", s.failed))
@@ -73,6 +85,16 @@ func runAll(units []unit, l *ledger, atOnce int, out io.Writer) error {
 		err = errors.Join(err, fmt.Errorf("%d units are left: the same command goes on with them", s.left))
 	}
 	return err
+}
+
+// sharePrograms builds the programs of whole nodes once. Each test's process would link them again.
+func sharePrograms(dir string) error {
+	cmd := exec.Command("go", "build", "-tags", "hashicorpmetrics", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", dir, "./cmd/stellar", "./internal/testx/probe")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("build the programs: %w\n%s", err, out)
+	}
+	return os.Setenv(testx.EnvSharedPrograms, dir)
 }
 
 // suite is a run of all units.
