@@ -25,6 +25,7 @@ var withoutCounterpart = map[string]string{
 	"ARP that speaks for itself":         "containers' neighbour discovery is dropped",
 	"Stellar's DNS":                      "the server has no IPv6 address",
 	"nobody redirects Stellar's DNS":     "the server has no IPv6 address",
+	"the host's queries to containers":   "a container's fixed address, which others name as their resolver, is IPv4",
 	"a local resolver":                   "they have IPv4 addresses",
 	"127.0.0.1 is for the host alone":    "the kernel takes no packet for ::1 from a link",
 	"from 127.0.0.1 to containers":       "::1 is not translated",
