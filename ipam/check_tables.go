@@ -12,7 +12,7 @@ func (t *tables) check() error {
 	if t.cluster.ID == "" {
 		if t.cluster != (clusterRecord{}) || t.networks.len()+t.nodes.len()+t.subnets.len()+t.reservations.len()+
 			t.leases.len()+t.forgotten.len()+t.requests.len()+t.tokens.len()+t.facts.len()+t.settings.len()+t.services.len()+t.clients.len()+t.access.len()+t.grants.len()+t.allowFrom.len()+t.leaseNames.len()+
-			t.revisions.len()+t.tombstones.len()+t.removedClients.len() > 0 {
+			t.revisions.len()+t.tombstones.len()+t.removedClients.len()+t.placements.len() > 0 {
 			return errors.New("there is no cluster, yet the state is not empty")
 		}
 		return nil
@@ -25,6 +25,7 @@ func (t *tables) check() error {
 	}
 	for _, check := range [...]func() error{
 		t.checkNetworks, t.checkNodes, t.checkReservations, t.checkSubnets, t.checkLeases, t.checkRequests, t.checkTokens, t.checkFacts, t.checkSettings, t.checkServices, t.checkClients, t.checkAccess, t.checkGrants, t.checkAllowFrom, t.checkLeaseNames, t.checkRevisions,
+		t.checkPlacements,
 	} {
 		if err := check(); err != nil {
 			return err

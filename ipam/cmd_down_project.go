@@ -4,7 +4,7 @@ import "stellar.io/stellar/ipam/ipampb"
 
 // DownProject frees a node's subnets in networks of a compose project. It passes over a network
 // that is not the project's, in which the node takes no part, or in which it has bound addresses.
-// A network is removed with its last subnet.
+// A network is removed with its last subnet, unless its project is still up on one of several nodes.
 type DownProject struct {
 	Node     NodeID
 	Project  string

@@ -56,6 +56,9 @@ func (t *tx) bury(n Node) {
 	t.putNode(Node{ID: n.ID, Name: n.Name, Removed: true, Joined: n.Joined})
 	t.forgetNode(n.ID)
 	t.facts.delete(n.ID)
+	for _, p := range t.placementsOf(n.ID) {
+		t.placements.delete(p.key())
+	}
 	for name := range t.clientsOf(n.ID) {
 		t.removeClient(name)
 	}

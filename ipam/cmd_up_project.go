@@ -26,6 +26,8 @@ type UpProject struct {
 	Outside    bool
 	Networks   []ProjectNetwork
 	HostRanges []netip.Prefix // no prefix is picked from them
+	// Former has, by network, the subnet that the node gets again if it is free. It needs level 4.
+	Former map[string]netip.Prefix
 }
 
 // projectStep is what an UpProject is going to do about one network.
@@ -89,11 +91,24 @@ func (c UpProject) apply(t *tx) Result {
 			}
 			change.apply(t)
 		}
+		t.claimFormer(SubnetKey{s.Name, c.Former[s.Name]}, node)
 		if _, err := t.claim(s.Name, node); err != nil {
 			return Result{Err: err} // never: plan has made room
 		}
 	}
 	return Result{}
+}
+
+// claimFormer hands a subnet out to a node that has none in the network, if it is free.
+func (t *tx) claimFormer(k SubnetKey, node Node) {
+	n, _ := t.networks.get(k.Network)
+	if _, held := t.SubnetIn(k.Network, node.ID); held || k.Prefix.Bits() != n.SubnetBits || k.Prefix != k.Prefix.Masked() || !n.covers(k.Prefix) {
+		return
+	}
+	sub, known := t.subnets.get(k)
+	if _, blocked := t.blocked(n, k, nil); !blocked && (!known || sub.State == SubnetFree) {
+		t.handOut(k, node)
+	}
 }
 
 // plan decides about all networks before anything changes.
@@ -177,7 +192,7 @@ func (c UpProject) place(t *tx, s projectStep, taken []netip.Prefix, replaced []
 	case t.cluster.Reclaim:
 		err = fmt.Errorf("generation %d: %w", t.cluster.Generation, ErrReclaiming)
 	case !n.Project.Fixed:
-		n.Prefix, n.SubnetBits, err = t.freeProjectPrefix(taken)
+		n.Prefix, n.SubnetBits, err = t.freeProjectPrefix(c.Former[n.Name], taken)
 	case !c.Outside && !t.Default().Prefix.Overlaps(n.Prefix):
 		err = fmt.Errorf("%w: subnet %s of network %s is outside the cluster's range %s", ErrInvalid, n.Prefix, n.Name, t.Default().Prefix)
 	default:
@@ -222,6 +237,7 @@ func (c UpProject) pb() (*ipampb.Command, error) {
 	for _, d := range c.Networks {
 		m.Networks = append(m.Networks, &ipampb.ProjectNetwork{
 			Name: d.Name, Internal: d.Internal, Subnet: prefixToPB(d.Subnet), Gateway: addrToPB(d.Gateway), IpRange: prefixToPB(d.IPRange),
+			Former: prefixToPB(c.Former[d.Name]),
 		})
 	}
 	for _, p := range c.HostRanges {
@@ -236,6 +252,12 @@ func upProjectFromPB(m *ipampb.UpProject) Command {
 		c.Networks = append(c.Networks, ProjectNetwork{
 			Name: d.GetName(), Internal: d.GetInternal(), Subnet: prefixFromPB(d.GetSubnet()), Gateway: addrFromPB(d.GetGateway()), IPRange: prefixFromPB(d.GetIpRange()),
 		})
+		if former := prefixFromPB(d.GetFormer()); former.IsValid() {
+			if c.Former == nil {
+				c.Former = map[string]netip.Prefix{}
+			}
+			c.Former[d.GetName()] = former
+		}
 	}
 	for _, p := range m.GetHostRanges() {
 		c.HostRanges = append(c.HostRanges, prefixFromPB(p))

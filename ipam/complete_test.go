@@ -48,6 +48,9 @@ var codecs = map[reflect.Type]func(any) ([]byte, any, error){
 	reflect.TypeFor[pair[object, Revision]](): codec(
 		func(e *encoder, r pair[object, Revision]) { e.revision(r.Key, r.Value) },
 		func(d *decoder) pair[object, Revision] { o, r := d.revision(); return pair[object, Revision]{o, r} }),
+	reflect.TypeFor[Placement](): codec(
+		func(e *encoder, p Placement) { e.placement(p.key(), p) },
+		func(d *decoder) Placement { _, p := d.placement(); return p }),
 	reflect.TypeFor[Result](): codec((*encoder).result, (*decoder).result),
 }
 
@@ -249,6 +252,8 @@ func contents(v reflect.Value) any {
 	case *tree[string, AllowFrom]:
 		return collect(x)
 	case *tree[object, Revision]:
+		return collect(x)
+	case *tree[placementKey, Placement]:
 		return collect(x)
 	case *tree[Grant, struct{}]:
 		return collect(x)

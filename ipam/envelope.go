@@ -189,6 +189,8 @@ func commandFromPB(p *ipampb.Command) Command {
 		return growNetworkFromPB(k.GrowNetwork)
 	case *ipampb.Command_UpProject:
 		return upProjectFromPB(k.UpProject)
+	case *ipampb.Command_SetPlacement:
+		return setPlacementFromPB(k.SetPlacement)
 	case *ipampb.Command_DownProject:
 		return downProjectFromPB(k.DownProject)
 	case *ipampb.Command_AllowNetwork:

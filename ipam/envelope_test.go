@@ -50,7 +50,8 @@ func everyCommand() []Command {
 		GrowNetwork{nodeID(1), "staging", mustPrefix("10.98.0.0/16")}, DownProject{nodeID(1), "shop", []string{"shop-back"}},
 		UpProject{nodeID(1), "shop", "default", true, true, []ProjectNetwork{
 			{"shop-back", true, mustPrefix("172.20.0.0/16"), mustAddr("172.20.0.254"), mustPrefix("172.20.5.0/24")},
-		}, []netip.Prefix{mustPrefix("172.17.0.0/16")}},
+		}, []netip.Prefix{mustPrefix("172.17.0.0/16")}, map[string]netip.Prefix{"shop-back": mustPrefix("172.20.0.0/16")}},
+		placeCmd(1, "app,db"),
 		ReportRevoked{nodeID(1), Revocation{At: Revision{1, 9}, Member: nodeID(2), Name: "nodec"}},
 	}
 }
@@ -81,7 +82,7 @@ func TestEnvelopeZeroValues(t *testing.T) {
 		MarkLease{}, ReleaseLease{}, FreeLease{}, ReserveAddress{}, UnreserveAddress{}, Tick{},
 		CreateToken{}, RevokeToken{}, JoinNode{}, JoinRouter{}, DrainNode{}, RaiseGeneration{}, EndReclaim{}, ClaimHeld{}, SetFacts{}, Set{}, SetService{}, SetLeaseNames{}, AddClient{}, RemoveClient{},
 		CreateNetwork{}, SetNetwork{}, RemoveNetwork{}, AllowNetwork{}, DenyNetwork{}, ReclaimNetwork{}, ReportRevoked{},
-		GrowNetwork{}, UpProject{}, DownProject{}, SetIPv6{},
+		GrowNetwork{}, UpProject{}, DownProject{}, SetIPv6{}, SetPlacement{},
 	}}
 	data, err := want.Encode()
 	if err != nil {

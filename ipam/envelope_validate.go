@@ -122,6 +122,8 @@ func checkSizes(c Command) error {
 		return c.checkSizes()
 	case UpProject:
 		return c.checkSizes()
+	case SetPlacement:
+		return c.checkSizes()
 	case DownProject:
 		return checkProjectSizes(c.Node, c.Project, c.Networks)
 	case RemoveNetwork:
@@ -140,6 +142,8 @@ func checkContent(c Command) error {
 	case CreateNetwork:
 		return c.validate()
 	case UpProject:
+		return c.validate()
+	case SetPlacement:
 		return c.validate()
 	case DownProject:
 		return checkProjectName(c.Project)

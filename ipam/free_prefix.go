@@ -42,9 +42,16 @@ func (s *State) FreePrefix(subnetBits int, used []netip.Prefix) (netip.Prefix, e
 		free.all, max(size, 0), free.nodes, subnetBits, ErrNoAvailableSubnets)
 }
 
-// freeProjectPrefix is FreePrefix for a network of a project.
-func (s *State) freeProjectPrefix(used []netip.Prefix) (p netip.Prefix, subnetBits int, err error) {
+// freeProjectPrefix is FreePrefix for a network of a project. It prefers the prefix around former, the
+// subnet that a node had in the network before that was removed.
+func (s *State) freeProjectPrefix(former netip.Prefix, used []netip.Prefix) (p netip.Prefix, subnetBits int, err error) {
 	free := s.freeSpace(used)
+	if bits := former.Bits(); bits == projectSubnetBits || bits == smallProjectSubnetBits {
+		p = netip.PrefixFrom(former.Addr(), blockBits(bits, projectNodes)).Masked()
+		if free.all.Contains(p.Addr()) && free.all.Bits() < p.Bits() && free.kept.Less(p.Addr()) && !slices.ContainsFunc(free.used, p.Overlaps) {
+			return p, bits, nil
+		}
+	}
 	if p, ok := free.highest(blockBits(projectSubnetBits, projectNodes), free.middle); ok {
 		return p, projectSubnetBits, nil
 	}

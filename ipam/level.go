@@ -15,7 +15,7 @@ import (
 // cluster to it (Cluster.Level), for good: it is in every member's log.
 
 // Level is what this program can read and write. Level 1 is that of the first programs.
-const Level = 3
+const Level = 4
 
 // since has the level of each field, command and enum value of ipam.proto that is not of
 // level 1, by its full name: a command is a field of message Command. A test fails as
@@ -46,6 +46,9 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.Command.down_project":     growthLevel,
 	"stellar.ipam.v1.Command.set_ipv6":         IPv6Level,
 	"stellar.ipam.v1.SetFacts.no_ipv6":         IPv6Level,
+
+	"stellar.ipam.v1.Command.set_placement": placementLevel,
+	"stellar.ipam.v1.ProjectNetwork.former": placementLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

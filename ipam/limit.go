@@ -11,6 +11,7 @@ import (
 const (
 	MaxNetworks         = 1_000   // besides the first
 	MaxProjectNetworks  = 256     // in which one node takes part
+	MaxPlacements       = 512     // of one node
 	MaxGrants           = 10_000  // between networks
 	MaxSourcePrefixes   = 10_000  // in the AllowFrom of all networks
 	MaxRecords          = 10_000  // names set with SettingName
@@ -112,10 +113,17 @@ func (s *State) Admit(commands ...Command) error {
 	return nil
 }
 
-// admitProjects checks MaxProjectNetworks, which keeps one node from using up MaxNetworks.
+// admitProjects checks MaxProjectNetworks, which keeps one node from using up MaxNetworks, and MaxPlacements.
 func (s *State) admitProjects(commands []Command) error {
-	added := map[NodeID]int{}
+	added, placed := map[NodeID]int{}, map[NodeID]int{}
 	for _, c := range commands {
+		if set, ok := c.(SetPlacement); ok && !set.empty() {
+			if _, exists := s.placements.get(set.key()); !exists {
+				if placed[set.Node]++; len(s.placementsOf(set.Node))+placed[set.Node] > MaxPlacements {
+					return fmt.Errorf("%w: too many compose projects on one node (maximum %d)", ErrLimit, MaxPlacements)
+				}
+			}
+		}
 		up, ok := c.(UpProject)
 		if !ok {
 			continue

@@ -276,6 +276,7 @@ func TestLimitsAreDocumented(t *testing.T) {
 		"bytes in the aliases of a container": MaxNameList,
 		"bytes in the value of a record":      maxNameValue, "bytes in a reason, project name, node address, machine id or version": maxText,
 		"tombstones of clients": MaxTombstones, "tombstones of networks, grants, records and settings": MaxTombstones,
+		"compose projects that one node remembers": MaxPlacements, "bytes in the names of a project's services on one node": maxServiceList,
 		"commands in a Raft entry": MaxCommands, "bytes in a Raft entry": maxEntry,
 	}
 	for _, l := range []*limit{networkLimit, grantLimit, sourceLimit, recordLimit, valueLimit, clientLimit, nodeLimit, incarnationLimit, subnetLimit, reservationLimit, tokenLimit} {

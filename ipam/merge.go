@@ -52,7 +52,7 @@ func (s *State) merge(live *State, life uint32, exact bool) (*State, error) {
 		return nil, err
 	}
 	for _, step := range [...]func() error{
-		m.tombstones, m.nodes, m.networks, m.access, m.grants, m.subnets, m.leases, m.reservations, m.tokens, m.clients, m.services, m.facts, m.settings,
+		m.tombstones, m.nodes, m.networks, m.access, m.grants, m.subnets, m.leases, m.reservations, m.tokens, m.clients, m.services, m.facts, m.settings, m.placements,
 	} {
 		if err := step(); err != nil {
 			return nil, err
@@ -166,6 +166,19 @@ func (m *merger) facts() error {
 			}
 			taken[f.Key] = true
 			m.out.facts.set(id, f)
+		}
+	}
+	return nil
+}
+
+// placements: a member keeps those of the live state, or else those of the backup. Each member
+// corrects its own afterwards.
+func (m *merger) placements() error {
+	for _, s := range m.both() {
+		for k, p := range s.placements.all() {
+			if n, ok := m.out.nodes.get(k.Node); ok && !n.Removed {
+				m.out.placements.set(k, p)
+			}
 		}
 	}
 	return nil

@@ -48,7 +48,7 @@ func newHistory(t *testing.T) history {
 		ok(t, s, followerCmd(n), ClaimSubnet{nodeID(n), DefaultNetwork})
 	}
 	ok(t, s, CreateNetwork{Name: "staging", Prefix: mustPrefix("172.31.0.0/24"), SubnetBits: 27, Namespaces: "default", AllowFrom: AllowPrivate},
-		AllowNetwork{sshGrant}, Set{SettingName + "db", "192.0.2.7"}, tokenCmd(5), factsCmd(2),
+		AllowNetwork{sshGrant}, Set{SettingName + "db", "192.0.2.7"}, tokenCmd(5), factsCmd(2), placeCmd(2, "db"),
 		ReserveAddress{Network: DefaultNetwork, Prefix: mustPrefix("172.17.0.0/16"), Reason: "docker"},
 		AddClient{fence(t, s, 1), mustAddr("172.16.0.9"), Client{"lost", hashOf(20)}},
 		AddClient{fence(t, s, 2), mustAddr("172.16.4.9"), Client{"laptop", hashOf(21)}})
@@ -64,7 +64,7 @@ func newHistory(t *testing.T) history {
 		ReserveAddress{Network: DefaultNetwork, Prefix: mustPrefix("172.18.0.0/16"), Reason: "vpn"},
 		RemoveClient{nodeID(1), "lost"}, ReleaseLease{fence(t, s, 1), mustAddr("172.16.0.9"), ClientOwner("lost")},
 		AddClient{fence(t, s, 1), mustAddr("172.16.0.10"), Client{"phone", hashOf(22)}},
-		tokenCmd(4), e, factsCmd(4), lateCmd())
+		tokenCmd(4), e, factsCmd(4), placeCmd(4, "app"), lateCmd())
 	run(t, s, 4, "late", "job")
 	return history{old, s}
 }
@@ -80,6 +80,9 @@ func reclaim(t *testing.T, s, former *State, nodes ...int) *State {
 		equal(t, "left to reclaim", h.Reclaim(s), []Command(nil))
 		if f, said := former.Facts(nodeID(n)); said {
 			ok(t, s, SetFacts{f})
+		}
+		for _, p := range former.placementsOf(nodeID(n)) {
+			ok(t, s, SetPlacement{p})
 		}
 		for sub := range former.SubnetsOf(nodeID(n)) {
 			for l := range former.Leases(sub.SubnetKey) {
@@ -151,6 +154,7 @@ func tableRows(s *State) map[string][]string {
 		"grants":         rowsOf(&s.grants, func(g Grant, _ struct{}) string { return fmt.Sprint(g.Port) }),
 		"allowFrom":      rowsOf(&s.allowFrom, func(name string, a AllowFrom) string { return name + " " + string(a) }),
 		"leaseNames":     rowsOf(&s.leaseNames, func(_ leaseKey, n LeaseNames) string { return n.Aliases }),
+		"placements":     rowsOf(&s.placements, func(k placementKey, p Placement) string { return node(k.Node) + " " + p.Services }),
 		"revisions":      rowsOf(&s.revisions, objects(kindClient, kindReclaimed)),
 		"tombstones":     rowsOf(&s.tombstones, objects(kindGrant, kindSetting, kindNetwork)),
 		"removedClients": rowsOf(&s.removedClients, objects(kindClient)),
@@ -230,12 +234,12 @@ func procedures() []procedure {
 		want: outcome{"requests": "-c"},
 	}, {
 		name: "join again", sections: []string{"One node's store is damaged"}, do: applying(tokenCmd(9), rejoinCmd(true, true)),
-		want: outcome{"nodes": "+c removed", "tokens": "+9 void", "requests": "-c", "forgotten": "-c"},
+		want: outcome{"nodes": "+c removed", "tokens": "+9 void", "requests": "-c", "forgotten": "-c", "placements": "-c db"}, // the node publishes its own record again
 	}, {
 		name: "replace", sections: []string{"Replacing a machine", "Going back"}, do: applying(tokenCmd(9), rejoinCmd(true, false)),
 		want: outcome{
 			"nodes": "+c removed", "tokens": "+9 void", "requests": "-c", "forgotten": "-c", "facts": "-c", "clients": "-laptop", "revisions": "-key 21",
-			"leases": "-laptop 172.16.4.9 -web 172.31.0.34", "services": "-web", "leaseNames": "-web",
+			"leases": "-laptop 172.16.4.9 -web 172.31.0.34", "services": "-web", "leaseNames": "-web", "placements": "-c db",
 		},
 	}, {
 		name: "add", sections: []string{"Adding a machine", "Moving to a new server", "Adding machines by cloud-init or Ansible"}, do: applying(tokenCmd(9), joinCmd(9)),
@@ -250,7 +254,7 @@ func procedures() []procedure {
 		do: applying(RemoveNode{Node: nodeID(2), Force: true, Dead: true}),
 		want: outcome{
 			"nodes": "-c +c removed", "subnets": "-c 172.16.4.0/22 -c 172.30.0.32/27 -c 172.31.0.32/27", "requests": "-c", "forgotten": "-c", "facts": "-c",
-			"clients": "-laptop", "revisions": "-key 21", "leases": "-laptop 172.16.4.9 -web 172.31.0.34", "services": "-web", "leaseNames": "-web",
+			"clients": "-laptop", "revisions": "-key 21", "leases": "-laptop 172.16.4.9 -web 172.31.0.34", "services": "-web", "leaseNames": "-web", "placements": "-c db",
 		},
 	}, {
 		name: "move or promote", sections: []string{"Changing a machine's address", "Servers, nodes and followers"},

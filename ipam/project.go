@@ -116,14 +116,24 @@ func (t *tx) otherHolders(self NodeID, networks ...Network) string {
 	return strings.Join(slices.Compact(names), ", ")
 }
 
-// removeAbandoned removes the networks of projects in which no subnet is held or quarantined.
+// removeAbandoned removes the networks of projects in which no subnet is held or quarantined. A project
+// on several nodes keeps all its networks, and so their grants, while one of those nodes holds any.
 // During a reclaim the state may not know all holders, so they stay until it ends.
 func (t *tx) removeAbandoned() {
 	if t.cluster.Reclaim {
 		return
 	}
+	joined, up := map[string]bool{}, map[string]bool{}
+	for _, p := range t.placements.all() {
+		joined[p.Project] = joined[p.Project] || p.Joined
+	}
+	for _, p := range t.placements.all() {
+		if joined[p.Project] && slices.ContainsFunc(t.projectNetworksOf(p.Node), func(n Network) bool { return n.Project.Name == p.Project }) {
+			up[p.Project] = true
+		}
+	}
 	for _, n := range t.others() {
-		if n.Project.Name != "" && !slices.ContainsFunc(t.subnetsIn(n), func(sub Subnet) bool { return sub.State != SubnetFree }) {
+		if n.Project.Name != "" && !up[n.Project.Name] && !slices.ContainsFunc(t.subnetsIn(n), func(sub Subnet) bool { return sub.State != SubnetFree }) {
 			RemoveNetwork{Name: n.Name}.apply(t)
 		}
 	}

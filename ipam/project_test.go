@@ -189,7 +189,13 @@ func drawProject(t *rapid.T) Command {
 	if rapid.IntRange(0, 2).Draw(t, "down") == 0 {
 		return DownProject{nodeID(node), project, names}
 	}
+	if rapid.IntRange(0, 3).Draw(t, "place") == 0 {
+		return SetPlacement{Placement{Node: nodeID(node), Project: project, Joined: rapid.Bool().Draw(t, "joined"), Services: rapid.SampledFrom([]string{"", "db"}).Draw(t, "services")}}
+	}
 	c := upCmd(node, project)
+	c.Former = map[string]netip.Prefix{names[0]: rapid.SampledFrom([]netip.Prefix{
+		{}, mustPrefix("192.168.13.0/24"), mustPrefix("192.168.9.64/26"), mustPrefix("192.168.0.0/24"), mustPrefix("192.168.3.16/28"), mustPrefix("10.1.0.0/24"),
+	}).Draw(t, "former")}
 	c.Join, c.Outside = rapid.Bool().Draw(t, "join"), rapid.Bool().Draw(t, "outside")
 	for _, name := range names {
 		subnet := rapid.SampledFrom([]netip.Prefix{{}, {}, {}, mustPrefix("192.168.3.16/28"), mustPrefix("192.168.2.0/24"), mustPrefix("10.1.0.0/16")}).Draw(t, "subnet")
@@ -205,7 +211,8 @@ func TestProjectsStaySound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		s := New()
 		ok(t, s, InitCluster{ClusterID: clusterID, Network: DefaultNetwork, Prefix: mustPrefix("192.168.0.0/20"), SubnetBits: 27, AllowFrom: AllowNone},
-			tokenCmd(1), joinCmd(1), CreateNetwork{Name: "c", Prefix: mustPrefix("192.168.15.0/24"), SubnetBits: 24, Namespaces: "default"})
+			tokenCmd(1), joinCmd(1), CreateNetwork{Name: "c", Prefix: mustPrefix("192.168.15.0/24"), SubnetBits: 24, Namespaces: "default"},
+			placeCmd(1, "app")) // so that no refused entry raises the level
 		backup := restoredFrom(t, s)
 		for range rapid.IntRange(1, 25).Draw(t, "steps") {
 			switch n := rapid.SampledFrom(propNodes).Draw(t, "member"); rapid.IntRange(0, 6).Draw(t, "step") {

@@ -31,6 +31,7 @@ const (
 	tagExtension     = 22
 	tagNoIPv6        = 23
 	tagAAAA          = 24
+	tagPlacement     = 25
 )
 
 func (e *encoder) cluster(c clusterRecord) {

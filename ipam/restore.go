@@ -136,6 +136,8 @@ func (l *loader) record(tag byte, d *decoder) error {
 		return l.markNoIPv6(NodeID(d.text()))
 	case tagAAAA:
 		return l.markAAAA(leaseKey{Net: d.uint32(), Addr: d.uint32()})
+	case tagPlacement:
+		return s.placements.add(d.placement())
 	}
 	return fmt.Errorf("record of unknown kind %d", tag)
 }

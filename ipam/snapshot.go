@@ -31,6 +31,7 @@ func (s *State) Snapshot() *Snapshot {
 		grants:       s.grants.snapshot(),
 		allowFrom:    s.allowFrom.snapshot(),
 		leaseNames:   s.leaseNames.snapshot(),
+		placements:   s.placements.snapshot(),
 
 		revisions:      s.revisions.snapshot(),
 		tombstones:     s.tombstones.snapshot(),
@@ -131,6 +132,7 @@ func (t *tables) encode(piece func([]byte) error) error {
 			w.flush(frameSize)
 		}
 	}
+	encodeTable(w, tagPlacement, &t.placements, w.placement)
 	w.flush(1)
 	return w.err
 }

@@ -33,7 +33,7 @@ func fullState(t fatalizer) *State {
 		CreateNetwork{"staging", mustPrefix("172.31.0.0/20"), 26, true, "default team-a", "private,203.0.113.0/24"},
 		AllowNetwork{Grant{"staging", DefaultNetwork, ProtocolTCP, 5432}},
 		GrowNetwork{Network: "staging", Prefix: mustPrefix("10.98.0.0/16")}, upCmd(1, "shop", ProjectNetwork{Name: "shop-front"}, fixedNetwork()),
-		RaiseGeneration{2}, factsCmd(1), Set{SettingRelay, string(nodeID(1))},
+		placeCmd(1, "app,db"), RaiseGeneration{2}, factsCmd(1), Set{SettingRelay, string(nodeID(1))},
 		SetIPv6{new(true), ulaA}, SetFacts{Facts{Node: nodeID(2), NoIPv6: true}},
 		SetService{f, mustAddr("172.16.0.2"), owner("c0"), Service{"web", 80, true}},
 		SetLeaseNames{f, mustAddr("172.16.0.2"), owner("c0"), LeaseNames{"shop-db-1", "db", "a,b", "shop", "stellar", true}},

@@ -32,6 +32,7 @@ type tables struct {
 	grants       tree[Grant, struct{}]
 	allowFrom    tree[string, AllowFrom] // by network
 	leaseNames   tree[leaseKey, LeaseNames]
+	placements   tree[placementKey, Placement]
 	// See revision.go.
 	revisions      tree[object, Revision]
 	tombstones     tree[object, Revision]
@@ -98,6 +99,7 @@ func newTables() tables {
 		grants:       newTree[Grant, struct{}](compareGrants),
 		allowFrom:    newTree[string, AllowFrom](compareString[string]),
 		leaseNames:   newTree[leaseKey, LeaseNames](compareLeaseKeys),
+		placements:   newTree[placementKey, Placement](comparePlacementKeys),
 
 		revisions:      newTree[object, Revision](compareObjects),
 		tombstones:     newTree[object, Revision](compareObjects),

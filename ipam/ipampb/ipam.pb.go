@@ -381,6 +381,7 @@ type Command struct {
 	//	*Command_DownProject
 	//	*Command_SetIpv6
 	//	*Command_JoinRouter
+	//	*Command_SetPlacement
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -765,6 +766,15 @@ func (x *Command) GetJoinRouter() *JoinRouter {
 	return nil
 }
 
+func (x *Command) GetSetPlacement() *SetPlacement {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_SetPlacement); ok {
+			return x.SetPlacement
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -921,6 +931,10 @@ type Command_JoinRouter struct {
 	JoinRouter *JoinRouter `protobuf:"bytes,40,opt,name=join_router,json=joinRouter,proto3,oneof"`
 }
 
+type Command_SetPlacement struct {
+	SetPlacement *SetPlacement `protobuf:"bytes,41,opt,name=set_placement,json=setPlacement,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Kind() {}
 
 func (*Command_RegisterNode) isCommand_Kind() {}
@@ -996,6 +1010,8 @@ func (*Command_DownProject) isCommand_Kind() {}
 func (*Command_SetIpv6) isCommand_Kind() {}
 
 func (*Command_JoinRouter) isCommand_Kind() {}
+
+func (*Command_SetPlacement) isCommand_Kind() {}
 
 // Prefix is an address block; addr has 4 bytes (IPv4) or 16 (IPv6).
 type Prefix struct {
@@ -3182,6 +3198,7 @@ type ProjectNetwork struct {
 	Subnet        *Prefix                `protobuf:"bytes,3,opt,name=subnet,proto3" json:"subnet,omitempty"`
 	Gateway       []byte                 `protobuf:"bytes,4,opt,name=gateway,proto3" json:"gateway,omitempty"`
 	IpRange       *Prefix                `protobuf:"bytes,5,opt,name=ip_range,json=ipRange,proto3" json:"ip_range,omitempty"`
+	Former        *Prefix                `protobuf:"bytes,6,opt,name=former,proto3" json:"former,omitempty"` // the node's last subnet of it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3247,6 +3264,13 @@ func (x *ProjectNetwork) GetGateway() []byte {
 func (x *ProjectNetwork) GetIpRange() *Prefix {
 	if x != nil {
 		return x.IpRange
+	}
+	return nil
+}
+
+func (x *ProjectNetwork) GetFormer() *Prefix {
+	if x != nil {
+		return x.Former
 	}
 	return nil
 }
@@ -3403,6 +3427,99 @@ func (x *DownProject) GetNetworks() []string {
 	return nil
 }
 
+// SetPlacement replaces the services that a node has of a compose project. Lists are joined by commas.
+type SetPlacement struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Project       string                 `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	Joined        bool                   `protobuf:"varint,3,opt,name=joined,proto3" json:"joined,omitempty"`
+	Services      string                 `protobuf:"bytes,4,opt,name=services,proto3" json:"services,omitempty"`
+	Named         string                 `protobuf:"bytes,5,opt,name=named,proto3" json:"named,omitempty"`
+	Volumes       string                 `protobuf:"bytes,6,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	Uses          string                 `protobuf:"bytes,7,opt,name=uses,proto3" json:"uses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetPlacement) Reset() {
+	*x = SetPlacement{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetPlacement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetPlacement) ProtoMessage() {}
+
+func (x *SetPlacement) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetPlacement.ProtoReflect.Descriptor instead.
+func (*SetPlacement) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *SetPlacement) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *SetPlacement) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *SetPlacement) GetJoined() bool {
+	if x != nil {
+		return x.Joined
+	}
+	return false
+}
+
+func (x *SetPlacement) GetServices() string {
+	if x != nil {
+		return x.Services
+	}
+	return ""
+}
+
+func (x *SetPlacement) GetNamed() string {
+	if x != nil {
+		return x.Named
+	}
+	return ""
+}
+
+func (x *SetPlacement) GetVolumes() string {
+	if x != nil {
+		return x.Volumes
+	}
+	return ""
+}
+
+func (x *SetPlacement) GetUses() string {
+	if x != nil {
+		return x.Uses
+	}
+	return ""
+}
+
 // Grant lets containers of one network open connections to another's.
 type Grant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3416,7 +3533,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3428,7 +3545,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[38]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3441,7 +3558,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{38}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Grant) GetFrom() string {
@@ -3481,7 +3598,7 @@ type AllowNetwork struct {
 
 func (x *AllowNetwork) Reset() {
 	*x = AllowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3493,7 +3610,7 @@ func (x *AllowNetwork) String() string {
 func (*AllowNetwork) ProtoMessage() {}
 
 func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3506,7 +3623,7 @@ func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowNetwork.ProtoReflect.Descriptor instead.
 func (*AllowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AllowNetwork) GetGrant() *Grant {
@@ -3525,7 +3642,7 @@ type DenyNetwork struct {
 
 func (x *DenyNetwork) Reset() {
 	*x = DenyNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3654,7 @@ func (x *DenyNetwork) String() string {
 func (*DenyNetwork) ProtoMessage() {}
 
 func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3667,7 @@ func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyNetwork.ProtoReflect.Descriptor instead.
 func (*DenyNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DenyNetwork) GetGrant() *Grant {
@@ -3570,7 +3687,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3699,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3712,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -3621,7 +3738,7 @@ type RaiseGeneration struct {
 
 func (x *RaiseGeneration) Reset() {
 	*x = RaiseGeneration{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3633,7 +3750,7 @@ func (x *RaiseGeneration) String() string {
 func (*RaiseGeneration) ProtoMessage() {}
 
 func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3646,7 +3763,7 @@ func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseGeneration.ProtoReflect.Descriptor instead.
 func (*RaiseGeneration) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RaiseGeneration) GetGeneration() uint64 {
@@ -3665,7 +3782,7 @@ type EndReclaim struct {
 
 func (x *EndReclaim) Reset() {
 	*x = EndReclaim{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3794,7 @@ func (x *EndReclaim) String() string {
 func (*EndReclaim) ProtoMessage() {}
 
 func (x *EndReclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3807,7 @@ func (x *EndReclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReclaim.ProtoReflect.Descriptor instead.
 func (*EndReclaim) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *EndReclaim) GetGeneration() uint64 {
@@ -3709,7 +3826,7 @@ type ClaimHeld struct {
 
 func (x *ClaimHeld) Reset() {
 	*x = ClaimHeld{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3721,7 +3838,7 @@ func (x *ClaimHeld) String() string {
 func (*ClaimHeld) ProtoMessage() {}
 
 func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3734,7 +3851,7 @@ func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimHeld.ProtoReflect.Descriptor instead.
 func (*ClaimHeld) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ClaimHeld) GetFence() *Fence {
@@ -3755,7 +3872,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3767,7 +3884,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3780,7 +3897,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Revision) GetGeneration() uint64 {
@@ -3819,7 +3936,7 @@ type ReclaimNetwork struct {
 
 func (x *ReclaimNetwork) Reset() {
 	*x = ReclaimNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3831,7 +3948,7 @@ func (x *ReclaimNetwork) String() string {
 func (*ReclaimNetwork) ProtoMessage() {}
 
 func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3844,7 +3961,7 @@ func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReclaimNetwork.ProtoReflect.Descriptor instead.
 func (*ReclaimNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReclaimNetwork) GetNode() string {
@@ -3961,7 +4078,7 @@ type ReportRevoked struct {
 
 func (x *ReportRevoked) Reset() {
 	*x = ReportRevoked{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3973,7 +4090,7 @@ func (x *ReportRevoked) String() string {
 func (*ReportRevoked) ProtoMessage() {}
 
 func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3986,7 +4103,7 @@ func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRevoked.ProtoReflect.Descriptor instead.
 func (*ReportRevoked) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReportRevoked) GetNode() string {
@@ -4048,7 +4165,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xd2\x13\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\x98\x14\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -4101,7 +4218,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\fdown_project\x18% \x01(\v2\x1c.stellar.ipam.v1.DownProjectH\x00R\vdownProject\x125\n" +
 	"\bset_ipv6\x18& \x01(\v2\x18.stellar.ipam.v1.SetIPv6H\x00R\asetIpv6\x12>\n" +
 	"\vjoin_router\x18( \x01(\v2\x1b.stellar.ipam.v1.JoinRouterH\x00R\n" +
-	"joinRouterB\x06\n" +
+	"joinRouter\x12D\n" +
+	"\rset_placement\x18) \x01(\v2\x1d.stellar.ipam.v1.SetPlacementH\x00R\fsetPlacementB\x06\n" +
 	"\x04kind\"0\n" +
 	"\x06Prefix\x12\x12\n" +
 	"\x04addr\x18\x01 \x01(\fR\x04addr\x12\x12\n" +
@@ -4287,13 +4405,14 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\vGrowNetwork\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\anetwork\x18\x02 \x01(\tR\anetwork\x12/\n" +
-	"\x06prefix\x18\x03 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\"\xbf\x01\n" +
+	"\x06prefix\x18\x03 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\"\xf0\x01\n" +
 	"\x0eProjectNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\binternal\x18\x02 \x01(\bR\binternal\x12/\n" +
 	"\x06subnet\x18\x03 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06subnet\x12\x18\n" +
 	"\agateway\x18\x04 \x01(\fR\agateway\x122\n" +
-	"\bip_range\x18\x05 \x01(\v2\x17.stellar.ipam.v1.PrefixR\aipRange\"\xfc\x01\n" +
+	"\bip_range\x18\x05 \x01(\v2\x17.stellar.ipam.v1.PrefixR\aipRange\x12/\n" +
+	"\x06former\x18\x06 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06former\"\xfc\x01\n" +
 	"\tUpProject\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1c\n" +
@@ -4306,7 +4425,15 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\vDownProject\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x1a\n" +
-	"\bnetworks\x18\x03 \x03(\tR\bnetworks\"[\n" +
+	"\bnetworks\x18\x03 \x03(\tR\bnetworks\"\xb4\x01\n" +
+	"\fSetPlacement\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\x12\x16\n" +
+	"\x06joined\x18\x03 \x01(\bR\x06joined\x12\x1a\n" +
+	"\bservices\x18\x04 \x01(\tR\bservices\x12\x14\n" +
+	"\x05named\x18\x05 \x01(\tR\x05named\x12\x18\n" +
+	"\avolumes\x18\x06 \x01(\tR\avolumes\x12\x12\n" +
+	"\x04uses\x18\a \x01(\tR\x04uses\"[\n" +
 	"\x05Grant\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1a\n" +
@@ -4396,7 +4523,7 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(Mode)(0),                // 0: stellar.ipam.v1.Mode
 	(Role)(0),                // 1: stellar.ipam.v1.Role
@@ -4440,16 +4567,17 @@ var file_ipam_ipampb_ipam_proto_goTypes = []any{
 	(*ProjectNetwork)(nil),   // 39: stellar.ipam.v1.ProjectNetwork
 	(*UpProject)(nil),        // 40: stellar.ipam.v1.UpProject
 	(*DownProject)(nil),      // 41: stellar.ipam.v1.DownProject
-	(*Grant)(nil),            // 42: stellar.ipam.v1.Grant
-	(*AllowNetwork)(nil),     // 43: stellar.ipam.v1.AllowNetwork
-	(*DenyNetwork)(nil),      // 44: stellar.ipam.v1.DenyNetwork
-	(*DrainNode)(nil),        // 45: stellar.ipam.v1.DrainNode
-	(*RaiseGeneration)(nil),  // 46: stellar.ipam.v1.RaiseGeneration
-	(*EndReclaim)(nil),       // 47: stellar.ipam.v1.EndReclaim
-	(*ClaimHeld)(nil),        // 48: stellar.ipam.v1.ClaimHeld
-	(*Revision)(nil),         // 49: stellar.ipam.v1.Revision
-	(*ReclaimNetwork)(nil),   // 50: stellar.ipam.v1.ReclaimNetwork
-	(*ReportRevoked)(nil),    // 51: stellar.ipam.v1.ReportRevoked
+	(*SetPlacement)(nil),     // 42: stellar.ipam.v1.SetPlacement
+	(*Grant)(nil),            // 43: stellar.ipam.v1.Grant
+	(*AllowNetwork)(nil),     // 44: stellar.ipam.v1.AllowNetwork
+	(*DenyNetwork)(nil),      // 45: stellar.ipam.v1.DenyNetwork
+	(*DrainNode)(nil),        // 46: stellar.ipam.v1.DrainNode
+	(*RaiseGeneration)(nil),  // 47: stellar.ipam.v1.RaiseGeneration
+	(*EndReclaim)(nil),       // 48: stellar.ipam.v1.EndReclaim
+	(*ClaimHeld)(nil),        // 49: stellar.ipam.v1.ClaimHeld
+	(*Revision)(nil),         // 50: stellar.ipam.v1.Revision
+	(*ReclaimNetwork)(nil),   // 51: stellar.ipam.v1.ReclaimNetwork
+	(*ReportRevoked)(nil),    // 52: stellar.ipam.v1.ReportRevoked
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	5,  // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
@@ -4470,10 +4598,10 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	24, // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
 	25, // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
 	26, // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
-	45, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
-	46, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
-	47, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
-	48, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
+	46, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
+	47, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
+	48, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
+	49, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
 	28, // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
 	29, // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
 	31, // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
@@ -4482,67 +4610,69 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	35, // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
 	36, // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
 	37, // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
-	43, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
-	44, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
+	44, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
+	45, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
 	32, // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
-	50, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
-	51, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
+	51, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
+	52, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
 	38, // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
 	40, // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
 	41, // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
 	30, // 38: stellar.ipam.v1.Command.set_ipv6:type_name -> stellar.ipam.v1.SetIPv6
 	27, // 39: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
-	2,  // 40: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,  // 41: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 42: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 43: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,  // 44: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,  // 45: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,  // 46: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,  // 47: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 48: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 49: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 50: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 51: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,  // 52: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10, // 53: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 54: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 55: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 56: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,  // 57: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 58: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 59: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 60: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,  // 61: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12, // 62: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 63: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12, // 64: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 65: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 66: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 67: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 68: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 69: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 70: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 71: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,  // 72: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,  // 73: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
-	7,  // 74: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	39, // 75: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
-	7,  // 76: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	42, // 77: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	42, // 78: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10, // 79: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 80: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	49, // 81: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
-	10, // 82: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
-	7,  // 83: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	49, // 84: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
-	42, // 85: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
-	86, // [86:86] is the sub-list for method output_type
-	86, // [86:86] is the sub-list for method input_type
-	86, // [86:86] is the sub-list for extension type_name
-	86, // [86:86] is the sub-list for extension extendee
-	0,  // [0:86] is the sub-list for field type_name
+	42, // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
+	2,  // 41: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,  // 42: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 43: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 44: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,  // 45: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,  // 46: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,  // 47: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,  // 48: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 49: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 50: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 51: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 52: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,  // 53: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10, // 54: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 55: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 56: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 57: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,  // 58: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 59: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 60: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 61: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,  // 62: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12, // 63: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 64: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12, // 65: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 66: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 67: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 68: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 69: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 70: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 71: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 72: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,  // 73: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,  // 74: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
+	7,  // 75: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	7,  // 76: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
+	39, // 77: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
+	7,  // 78: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	43, // 79: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	43, // 80: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10, // 81: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 82: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	50, // 83: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
+	10, // 84: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
+	7,  // 85: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	50, // 86: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
+	43, // 87: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
+	88, // [88:88] is the sub-list for method output_type
+	88, // [88:88] is the sub-list for method input_type
+	88, // [88:88] is the sub-list for extension type_name
+	88, // [88:88] is the sub-list for extension extendee
+	0,  // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -4589,6 +4719,7 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_DownProject)(nil),
 		(*Command_SetIpv6)(nil),
 		(*Command_JoinRouter)(nil),
+		(*Command_SetPlacement)(nil),
 	}
 	file_ipam_ipampb_ipam_proto_msgTypes[26].OneofWrappers = []any{}
 	file_ipam_ipampb_ipam_proto_msgTypes[32].OneofWrappers = []any{}
@@ -4598,7 +4729,7 @@ func file_ipam_ipampb_ipam_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   48,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

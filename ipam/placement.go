@@ -1,0 +1,142 @@
+package ipam
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"iter"
+
+	"stellar.io/stellar/ipam/ipampb"
+)
+
+// placementLevel is the Level that introduced Placement and UpProject.Former.
+const placementLevel = 4
+
+// maxServiceList is the maximum length of a list in a Placement, in bytes.
+const maxServiceList = 8192
+
+// Placement says which services of a compose project a node has, whether or not they run. The
+// node's user has chosen them. Its lists are joined by commas. It ends with the node.
+type Placement struct {
+	Node     NodeID `json:"node"`
+	Project  string `json:"project"`
+	Joined   bool   `json:"joined,omitempty"` // the project is, or was, on other nodes too
+	Services string `json:"services,omitempty"`
+	Named    string `json:"named,omitempty"`   // those of Services that the user has named, and that did not come as dependencies
+	Volumes  string `json:"volumes,omitempty"` // those of Services that keep data in a volume
+	Uses     string `json:"uses,omitempty"`    // other projects, whose networks this one uses on the node
+}
+
+type placementKey struct {
+	Node    NodeID
+	Project string
+}
+
+func comparePlacementKeys(a, b placementKey) int {
+	return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Project, b.Project))
+}
+
+func (p Placement) key() placementKey { return placementKey{p.Node, p.Project} }
+
+func (p Placement) empty() bool { return p == Placement{Node: p.Node, Project: p.Project} }
+
+func (p Placement) lists() [4]string { return [...]string{p.Services, p.Named, p.Volumes, p.Uses} }
+
+func (p Placement) validate() error {
+	for _, list := range p.lists() {
+		if !plainText(list, maxServiceList) {
+			return fmt.Errorf("%w: services of project %.64q: use plain names, and at most %d bytes for all", ErrInvalid, p.Project, maxServiceList)
+		}
+	}
+	return checkProjectName(p.Project)
+}
+
+// Placements returns those of all nodes, by node and project.
+func (s *State) Placements() iter.Seq[Placement] {
+	return func(yield func(Placement) bool) {
+		for _, p := range s.placements.all() {
+			if !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// placementsOf returns those of one node.
+func (t *tables) placementsOf(id NodeID) (list []Placement) {
+	for k, p := range t.placements.from(placementKey{Node: id}) {
+		if k.Node != id {
+			break
+		}
+		list = append(list, p)
+	}
+	return list
+}
+
+// SetPlacement replaces a node's Placement of a project. One with only Node and Project removes it.
+type SetPlacement struct{ Placement }
+
+func (c SetPlacement) apply(t *tx) Result {
+	if err := c.validate(); err != nil {
+		return Result{Err: err}
+	}
+	node, err := t.member(c.Node)
+	if err != nil {
+		return Result{Err: err}
+	}
+	switch old, exists := t.placements.get(c.key()); {
+	case old == c.Placement || !exists && c.empty():
+		return Result{}
+	case c.empty():
+		t.placements.delete(c.key())
+	default:
+		t.placements.set(c.key(), c.Placement)
+	}
+	t.emit(NodePut{node})
+	return Result{}
+}
+
+func (c SetPlacement) checkSizes() error {
+	errs := []error{checkProjectSizes(c.Node, c.Project, nil)}
+	for _, list := range c.lists() {
+		errs = append(errs, checkSize("list of services", list, maxServiceList))
+	}
+	return errors.Join(errs...)
+}
+
+// growth returns nothing: the limit is for each node, and State.Admit checks it.
+func (c SetPlacement) growth(*State) []growth { return nil }
+
+func (c SetPlacement) pb() (*ipampb.Command, error) {
+	return &ipampb.Command{Kind: &ipampb.Command_SetPlacement{SetPlacement: &ipampb.SetPlacement{
+		Node: string(c.Node), Project: c.Project, Joined: c.Joined, Services: c.Services, Named: c.Named, Volumes: c.Volumes, Uses: c.Uses,
+	}}}, nil
+}
+
+func setPlacementFromPB(m *ipampb.SetPlacement) Command {
+	return SetPlacement{Placement{NodeID(m.GetNode()), m.GetProject(), m.GetJoined(), m.GetServices(), m.GetNamed(), m.GetVolumes(), m.GetUses()}}
+}
+
+func (e *encoder) placement(_ placementKey, p Placement) {
+	e.text(string(p.Node))
+	e.text(p.Project)
+	e.bool(p.Joined)
+	for _, list := range p.lists() {
+		e.text(list)
+	}
+}
+
+func (d *decoder) placement() (placementKey, Placement) {
+	p := Placement{NodeID(d.text()), d.text(), d.bool(), d.text(), d.text(), d.text(), d.text()}
+	return p.key(), p
+}
+
+// checkPlacements requires a member for each row.
+func (t *tables) checkPlacements() error {
+	for _, p := range t.placements.all() {
+		if n, ok := t.nodes.get(p.Node); !ok || n.Removed || p.empty() || p.validate() != nil || t.cluster.Level < placementLevel {
+			return fmt.Errorf("services of project %.64q on node %.40q at level %d", p.Project, p.Node, t.cluster.Level)
+		}
+	}
+	return nil
+}
