@@ -31,3 +31,33 @@ type ProjectDown struct {
 	Left []string `json:"left"` // networks that this node has left
 	Kept []string `json:"kept"` // networks in which this node still has containers
 }
+
+// Placement is one node's share of a compose project. Its lists are sorted.
+type Placement struct {
+	Project string `json:"project"`
+	Node    string `json:"node,omitempty"`
+	Local   bool   `json:"local,omitempty"` // Node is the one that answers
+	// Recorded is false for a project of an earlier release. Services are then those in Running.
+	Recorded bool `json:"recorded,omitempty"`
+	Joined   bool `json:"joined,omitempty"` // the project is, or was, on other nodes too
+	Up       bool `json:"up,omitempty"`     // the node holds a subnet of one of the project's networks
+
+	Services []string `json:"services,omitempty"` // that the node has, whether or not they run
+	Named    []string `json:"named,omitempty"`    // those of Services that the user has named
+	Volumes  []string `json:"volumes,omitempty"`  // those of Services that keep data in a volume
+	Running  []string `json:"running,omitempty"`  // services whose containers have an address
+	Networks []string `json:"networks,omitempty"` // of those addresses
+	Uses     []string `json:"uses,omitempty"`     // other projects whose networks this one uses
+	Removed  []string `json:"removed,omitempty"`  // if Local: services that the user has removed from the node
+}
+
+// PlacementChange changes this node's Placement of a project.
+type PlacementChange struct {
+	Project string
+	Replace bool // forget the earlier services first
+	Joined  bool // false: unchanged
+	// Add are services to add. Named and Volumes are those of them that belong into these lists.
+	Add, Named, Volumes []string
+	Remove              []string
+	Uses                []string // to add
+}

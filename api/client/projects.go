@@ -29,6 +29,24 @@ func (c *Client) DownProject(ctx context.Context, name string, networks ...strin
 	return api.ProjectDown{Left: m.GetLeft(), Kept: m.GetKept()}, c.fail(ctx, err)
 }
 
+// Placements returns which services of compose projects each node has; none from an agent that is too old.
+func (c *Client) Placements(ctx context.Context) ([]api.Placement, error) {
+	m, err := c.networks.ListPlacements(ctx, &stellarv1.NetworksListPlacementsRequest{})
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return nil, nil
+	}
+	return wire.Each(m.GetPlacements(), wire.ToPlacement), c.fail(ctx, err)
+}
+
+// ChangePlacement changes the services that this node has of a project; see server.Placements.
+func (c *Client) ChangePlacement(ctx context.Context, change api.PlacementChange) error {
+	_, err := c.networks.ChangePlacement(ctx, wire.FromPlacementChange(change))
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return tooOld("recording a project's services")
+	}
+	return c.fail(ctx, err)
+}
+
 // tooOld is the error for a feature that the agent lacks.
 func tooOld(feature string) error {
 	return api.Errorf(api.CodeConflict, "the agent is too old for %s", feature).

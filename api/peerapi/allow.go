@@ -125,6 +125,8 @@ var rules = []Rule{
 	// A node acts for its own projects, with the commands that CheckForward lets through.
 	nobody(v1.NetworksUpProjectProcedure),
 	nobody(v1.NetworksDownProjectProcedure),
+	nobody(v1.NetworksListPlacementsProcedure),
+	nobody(v1.NetworksChangePlacementProcedure),
 
 	members(v1.EndpointsListProcedure),
 	members(v1.EndpointsInspectProcedure),

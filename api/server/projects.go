@@ -60,3 +60,31 @@ func (h networksHandler) DownProject(ctx context.Context, m *stellarv1.NetworksD
 	}
 	return &stellarv1.NetworksDownProjectResponse{Left: down.Left, Kept: down.Kept}, rpc.Error(err)
 }
+
+// Placements is an optional part of Networks: which services of compose projects each node has.
+type Placements interface {
+	// Placements returns those of all nodes, by project and node. It needs no leader.
+	Placements(ctx context.Context) ([]api.Placement, error)
+	// ChangePlacement returns when the change is on this node's disk. The other nodes learn of it
+	// as soon as there is a leader. It is idempotent.
+	ChangePlacement(ctx context.Context, c api.PlacementChange) error
+}
+
+var errNoPlacements = errors.New("this agent does not record the services of compose projects")
+
+func (h networksHandler) ListPlacements(ctx context.Context, _ *stellarv1.NetworksListPlacementsRequest) (*stellarv1.NetworksListPlacementsResponse, error) {
+	p, ok := h.backend.(Placements)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnimplemented, errNoPlacements)
+	}
+	list, err := p.Placements(ctx)
+	return &stellarv1.NetworksListPlacementsResponse{Placements: wire.Each(list, wire.FromPlacement)}, rpc.Error(err)
+}
+
+func (h networksHandler) ChangePlacement(ctx context.Context, m *stellarv1.NetworksChangePlacementRequest) (*stellarv1.NetworksChangePlacementResponse, error) {
+	p, ok := h.backend.(Placements)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnimplemented, errNoPlacements)
+	}
+	return &stellarv1.NetworksChangePlacementResponse{}, rpc.Error(p.ChangePlacement(ctx, wire.ToPlacementChange(m)))
+}

@@ -97,3 +97,33 @@ func fromProjectNetwork(n api.ProjectNetwork) *stellarv1.ProjectNetwork {
 func toProjectNetwork(m *stellarv1.ProjectNetwork) api.ProjectNetwork {
 	return api.ProjectNetwork{Name: m.GetName(), Internal: m.GetInternal(), Subnet: prefix(m.GetSubnet()), Gateway: addr(m.GetGateway()), IPRange: prefix(m.GetIpRange())}
 }
+
+// FromPlacement makes the message.
+func FromPlacement(p api.Placement) *stellarv1.Placement {
+	return &stellarv1.Placement{
+		Project: p.Project, Node: p.Node, Local: p.Local, Recorded: p.Recorded, Joined: p.Joined, Up: p.Up,
+		Services: p.Services, Named: p.Named, Volumes: p.Volumes, Running: p.Running, Networks: p.Networks, Uses: p.Uses, Removed: p.Removed,
+	}
+}
+
+// ToPlacement reads one.
+func ToPlacement(m *stellarv1.Placement) api.Placement {
+	return api.Placement{
+		Project: m.GetProject(), Node: m.GetNode(), Local: m.GetLocal(), Recorded: m.GetRecorded(), Joined: m.GetJoined(), Up: m.GetUp(),
+		Services: m.GetServices(), Named: m.GetNamed(), Volumes: m.GetVolumes(), Running: m.GetRunning(), Networks: m.GetNetworks(), Uses: m.GetUses(), Removed: m.GetRemoved(),
+	}
+}
+
+// FromPlacementChange makes the request.
+func FromPlacementChange(c api.PlacementChange) *stellarv1.NetworksChangePlacementRequest {
+	return &stellarv1.NetworksChangePlacementRequest{
+		Project: c.Project, Replace: c.Replace, Joined: c.Joined, Add: c.Add, Named: c.Named, Volumes: c.Volumes, Remove: c.Remove, Uses: c.Uses,
+	}
+}
+
+// ToPlacementChange reads one.
+func ToPlacementChange(m *stellarv1.NetworksChangePlacementRequest) api.PlacementChange {
+	return api.PlacementChange{
+		Project: m.GetProject(), Replace: m.GetReplace(), Joined: m.GetJoined(), Add: m.GetAdd(), Named: m.GetNamed(), Volumes: m.GetVolumes(), Remove: m.GetRemove(), Uses: m.GetUses(),
+	}
+}

@@ -92,6 +92,8 @@ func TestNothingIsLostOnTheWire(t *testing.T) {
 	roundTrip(t, FromNode, ToNode)
 	roundTrip(t, FromNetworkDetail, ToNetworkDetail)
 	roundTrip(t, FromProjectSpec, ToProjectSpec)
+	roundTrip(t, FromPlacement, ToPlacement)
+	roundTrip(t, FromPlacementChange, ToPlacementChange)
 	roundTrip(t, FromRoute, ToRoute)
 	roundTrip(t, FromSubnet, ToSubnet)
 	roundTrip(t, FromOwner, ToOwner)

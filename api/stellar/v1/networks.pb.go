@@ -7,12 +7,11 @@
 package stellarv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -907,6 +906,377 @@ func (x *NetworksDownProjectResponse) GetKept() []string {
 	return nil
 }
 
+type NetworksListPlacementsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksListPlacementsRequest) Reset() {
+	*x = NetworksListPlacementsRequest{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksListPlacementsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksListPlacementsRequest) ProtoMessage() {}
+
+func (x *NetworksListPlacementsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksListPlacementsRequest.ProtoReflect.Descriptor instead.
+func (*NetworksListPlacementsRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{16}
+}
+
+type NetworksListPlacementsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Placements    []*Placement           `protobuf:"bytes,1,rep,name=placements,proto3" json:"placements,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksListPlacementsResponse) Reset() {
+	*x = NetworksListPlacementsResponse{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksListPlacementsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksListPlacementsResponse) ProtoMessage() {}
+
+func (x *NetworksListPlacementsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksListPlacementsResponse.ProtoReflect.Descriptor instead.
+func (*NetworksListPlacementsResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *NetworksListPlacementsResponse) GetPlacements() []*Placement {
+	if x != nil {
+		return x.Placements
+	}
+	return nil
+}
+
+type NetworksChangePlacementRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Project string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	// Forget the earlier services first.
+	Replace bool `protobuf:"varint,2,opt,name=replace,proto3" json:"replace,omitempty"`
+	// The project is on other nodes too.
+	Joined bool     `protobuf:"varint,3,opt,name=joined,proto3" json:"joined,omitempty"`
+	Add    []string `protobuf:"bytes,4,rep,name=add,proto3" json:"add,omitempty"`
+	// Those of add that the user has named.
+	Named []string `protobuf:"bytes,5,rep,name=named,proto3" json:"named,omitempty"`
+	// Those of add that keep data in a volume.
+	Volumes []string `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	Remove  []string `protobuf:"bytes,7,rep,name=remove,proto3" json:"remove,omitempty"`
+	// Other projects whose networks this one uses.
+	Uses          []string `protobuf:"bytes,8,rep,name=uses,proto3" json:"uses,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksChangePlacementRequest) Reset() {
+	*x = NetworksChangePlacementRequest{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksChangePlacementRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksChangePlacementRequest) ProtoMessage() {}
+
+func (x *NetworksChangePlacementRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksChangePlacementRequest.ProtoReflect.Descriptor instead.
+func (*NetworksChangePlacementRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *NetworksChangePlacementRequest) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *NetworksChangePlacementRequest) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *NetworksChangePlacementRequest) GetJoined() bool {
+	if x != nil {
+		return x.Joined
+	}
+	return false
+}
+
+func (x *NetworksChangePlacementRequest) GetAdd() []string {
+	if x != nil {
+		return x.Add
+	}
+	return nil
+}
+
+func (x *NetworksChangePlacementRequest) GetNamed() []string {
+	if x != nil {
+		return x.Named
+	}
+	return nil
+}
+
+func (x *NetworksChangePlacementRequest) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *NetworksChangePlacementRequest) GetRemove() []string {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+func (x *NetworksChangePlacementRequest) GetUses() []string {
+	if x != nil {
+		return x.Uses
+	}
+	return nil
+}
+
+type NetworksChangePlacementResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksChangePlacementResponse) Reset() {
+	*x = NetworksChangePlacementResponse{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksChangePlacementResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksChangePlacementResponse) ProtoMessage() {}
+
+func (x *NetworksChangePlacementResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksChangePlacementResponse.ProtoReflect.Descriptor instead.
+func (*NetworksChangePlacementResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{19}
+}
+
+// Placement is one node's share of a compose project.
+type Placement struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Project string                 `protobuf:"bytes,1,opt,name=project,proto3" json:"project,omitempty"`
+	Node    string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	// It is that of the node that answers.
+	Local bool `protobuf:"varint,3,opt,name=local,proto3" json:"local,omitempty"`
+	// False for a project of an earlier release: services are then those with an address.
+	Recorded bool `protobuf:"varint,4,opt,name=recorded,proto3" json:"recorded,omitempty"`
+	// The project is, or was, on other nodes too.
+	Joined bool `protobuf:"varint,5,opt,name=joined,proto3" json:"joined,omitempty"`
+	// The node holds a subnet of one of the project's networks.
+	Up       bool     `protobuf:"varint,6,opt,name=up,proto3" json:"up,omitempty"`
+	Services []string `protobuf:"bytes,7,rep,name=services,proto3" json:"services,omitempty"`
+	// Those of services that the user has named.
+	Named []string `protobuf:"bytes,8,rep,name=named,proto3" json:"named,omitempty"`
+	// Those of services that keep data in a volume.
+	Volumes []string `protobuf:"bytes,9,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// Services whose containers have an address, and the networks of those addresses.
+	Running  []string `protobuf:"bytes,10,rep,name=running,proto3" json:"running,omitempty"`
+	Networks []string `protobuf:"bytes,11,rep,name=networks,proto3" json:"networks,omitempty"`
+	// Other projects whose networks this one uses.
+	Uses []string `protobuf:"bytes,12,rep,name=uses,proto3" json:"uses,omitempty"`
+	// If local: services that the user has removed from the node.
+	Removed       []string `protobuf:"bytes,13,rep,name=removed,proto3" json:"removed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Placement) Reset() {
+	*x = Placement{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Placement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Placement) ProtoMessage() {}
+
+func (x *Placement) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Placement.ProtoReflect.Descriptor instead.
+func (*Placement) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Placement) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
+func (x *Placement) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *Placement) GetLocal() bool {
+	if x != nil {
+		return x.Local
+	}
+	return false
+}
+
+func (x *Placement) GetRecorded() bool {
+	if x != nil {
+		return x.Recorded
+	}
+	return false
+}
+
+func (x *Placement) GetJoined() bool {
+	if x != nil {
+		return x.Joined
+	}
+	return false
+}
+
+func (x *Placement) GetUp() bool {
+	if x != nil {
+		return x.Up
+	}
+	return false
+}
+
+func (x *Placement) GetServices() []string {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
+func (x *Placement) GetNamed() []string {
+	if x != nil {
+		return x.Named
+	}
+	return nil
+}
+
+func (x *Placement) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *Placement) GetRunning() []string {
+	if x != nil {
+		return x.Running
+	}
+	return nil
+}
+
+func (x *Placement) GetNetworks() []string {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *Placement) GetUses() []string {
+	if x != nil {
+		return x.Uses
+	}
+	return nil
+}
+
+func (x *Placement) GetRemoved() []string {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
 type ProjectNetwork struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -923,7 +1293,7 @@ type ProjectNetwork struct {
 
 func (x *ProjectNetwork) Reset() {
 	*x = ProjectNetwork{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[16]
+	mi := &file_stellar_v1_networks_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -935,7 +1305,7 @@ func (x *ProjectNetwork) String() string {
 func (*ProjectNetwork) ProtoMessage() {}
 
 func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[16]
+	mi := &file_stellar_v1_networks_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -948,7 +1318,7 @@ func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectNetwork.ProtoReflect.Descriptor instead.
 func (*ProjectNetwork) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{16}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ProjectNetwork) GetName() string {
@@ -1012,7 +1382,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[17]
+	mi := &file_stellar_v1_networks_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1024,7 +1394,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[17]
+	mi := &file_stellar_v1_networks_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1037,7 +1407,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{17}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Network) GetName() string {
@@ -1129,7 +1499,7 @@ type NetworkGrant struct {
 
 func (x *NetworkGrant) Reset() {
 	*x = NetworkGrant{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[18]
+	mi := &file_stellar_v1_networks_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1141,7 +1511,7 @@ func (x *NetworkGrant) String() string {
 func (*NetworkGrant) ProtoMessage() {}
 
 func (x *NetworkGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[18]
+	mi := &file_stellar_v1_networks_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1154,7 +1524,7 @@ func (x *NetworkGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkGrant.ProtoReflect.Descriptor instead.
 func (*NetworkGrant) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{18}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *NetworkGrant) GetFrom() string {
@@ -1194,7 +1564,7 @@ type NetworkNode struct {
 
 func (x *NetworkNode) Reset() {
 	*x = NetworkNode{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[19]
+	mi := &file_stellar_v1_networks_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1576,7 @@ func (x *NetworkNode) String() string {
 func (*NetworkNode) ProtoMessage() {}
 
 func (x *NetworkNode) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[19]
+	mi := &file_stellar_v1_networks_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1589,7 @@ func (x *NetworkNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkNode.ProtoReflect.Descriptor instead.
 func (*NetworkNode) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{19}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NetworkNode) GetNode() string {
@@ -1329,7 +1699,37 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\bnetworks\x18\x02 \x03(\tR\bnetworks\"E\n" +
 	"\x1bNetworksDownProjectResponse\x12\x12\n" +
 	"\x04left\x18\x01 \x03(\tR\x04left\x12\x12\n" +
-	"\x04kept\x18\x02 \x03(\tR\x04kept\"\x8d\x01\n" +
+	"\x04kept\x18\x02 \x03(\tR\x04kept\"\x1f\n" +
+	"\x1dNetworksListPlacementsRequest\"W\n" +
+	"\x1eNetworksListPlacementsResponse\x125\n" +
+	"\n" +
+	"placements\x18\x01 \x03(\v2\x15.stellar.v1.PlacementR\n" +
+	"placements\"\xda\x01\n" +
+	"\x1eNetworksChangePlacementRequest\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x18\n" +
+	"\areplace\x18\x02 \x01(\bR\areplace\x12\x16\n" +
+	"\x06joined\x18\x03 \x01(\bR\x06joined\x12\x10\n" +
+	"\x03add\x18\x04 \x03(\tR\x03add\x12\x14\n" +
+	"\x05named\x18\x05 \x03(\tR\x05named\x12\x18\n" +
+	"\avolumes\x18\x06 \x03(\tR\avolumes\x12\x16\n" +
+	"\x06remove\x18\a \x03(\tR\x06remove\x12\x12\n" +
+	"\x04uses\x18\b \x03(\tR\x04uses\"!\n" +
+	"\x1fNetworksChangePlacementResponse\"\xc3\x02\n" +
+	"\tPlacement\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\tR\aproject\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
+	"\x05local\x18\x03 \x01(\bR\x05local\x12\x1a\n" +
+	"\brecorded\x18\x04 \x01(\bR\brecorded\x12\x16\n" +
+	"\x06joined\x18\x05 \x01(\bR\x06joined\x12\x0e\n" +
+	"\x02up\x18\x06 \x01(\bR\x02up\x12\x1a\n" +
+	"\bservices\x18\a \x03(\tR\bservices\x12\x14\n" +
+	"\x05named\x18\b \x03(\tR\x05named\x12\x18\n" +
+	"\avolumes\x18\t \x03(\tR\avolumes\x12\x18\n" +
+	"\arunning\x18\n" +
+	" \x03(\tR\arunning\x12\x1a\n" +
+	"\bnetworks\x18\v \x03(\tR\bnetworks\x12\x12\n" +
+	"\x04uses\x18\f \x03(\tR\x04uses\x12\x18\n" +
+	"\aremoved\x18\r \x03(\tR\aremoved\"\x8d\x01\n" +
 	"\x0eProjectNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\binternal\x18\x02 \x01(\bR\binternal\x12\x16\n" +
@@ -1363,7 +1763,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\acurrent\x18\x04 \x01(\bR\acurrent\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1f\n" +
 	"\vipv6_subnet\x18\x06 \x01(\tR\n" +
-	"ipv6Subnet2\xc4\x06\n" +
+	"ipv6Subnet2\x99\b\n" +
 	"\bNetworks\x12P\n" +
 	"\x06Create\x12!.stellar.v1.NetworksCreateRequest\x1a#.stellar.v1.NetworksInspectResponse\x12I\n" +
 	"\x04List\x12\x1f.stellar.v1.NetworksListRequest\x1a .stellar.v1.NetworksListResponse\x12R\n" +
@@ -1374,7 +1774,9 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x04Deny\x12\x1f.stellar.v1.NetworksDenyRequest\x1a#.stellar.v1.NetworksInspectResponse\x12R\n" +
 	"\aInForce\x12\".stellar.v1.NetworksInForceRequest\x1a#.stellar.v1.NetworksInForceResponse\x12X\n" +
 	"\tUpProject\x12$.stellar.v1.NetworksUpProjectRequest\x1a%.stellar.v1.NetworksUpProjectResponse\x12^\n" +
-	"\vDownProject\x12&.stellar.v1.NetworksDownProjectRequest\x1a'.stellar.v1.NetworksDownProjectResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\vDownProject\x12&.stellar.v1.NetworksDownProjectRequest\x1a'.stellar.v1.NetworksDownProjectResponse\x12g\n" +
+	"\x0eListPlacements\x12).stellar.v1.NetworksListPlacementsRequest\x1a*.stellar.v1.NetworksListPlacementsResponse\x12j\n" +
+	"\x0fChangePlacement\x12*.stellar.v1.NetworksChangePlacementRequest\x1a+.stellar.v1.NetworksChangePlacementResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_networks_proto_rawDescOnce sync.Once
@@ -1388,63 +1790,73 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_stellar_v1_networks_proto_goTypes = []any{
-	(*NetworksCreateRequest)(nil),       // 0: stellar.v1.NetworksCreateRequest
-	(*NetworksListRequest)(nil),         // 1: stellar.v1.NetworksListRequest
-	(*NetworksListResponse)(nil),        // 2: stellar.v1.NetworksListResponse
-	(*NetworksInspectRequest)(nil),      // 3: stellar.v1.NetworksInspectRequest
-	(*NetworksInspectResponse)(nil),     // 4: stellar.v1.NetworksInspectResponse
-	(*NetworksSetRequest)(nil),          // 5: stellar.v1.NetworksSetRequest
-	(*NetworksRemoveRequest)(nil),       // 6: stellar.v1.NetworksRemoveRequest
-	(*NetworksRemoveResponse)(nil),      // 7: stellar.v1.NetworksRemoveResponse
-	(*NetworksAllowRequest)(nil),        // 8: stellar.v1.NetworksAllowRequest
-	(*NetworksDenyRequest)(nil),         // 9: stellar.v1.NetworksDenyRequest
-	(*NetworksInForceRequest)(nil),      // 10: stellar.v1.NetworksInForceRequest
-	(*NetworksInForceResponse)(nil),     // 11: stellar.v1.NetworksInForceResponse
-	(*NetworksUpProjectRequest)(nil),    // 12: stellar.v1.NetworksUpProjectRequest
-	(*NetworksUpProjectResponse)(nil),   // 13: stellar.v1.NetworksUpProjectResponse
-	(*NetworksDownProjectRequest)(nil),  // 14: stellar.v1.NetworksDownProjectRequest
-	(*NetworksDownProjectResponse)(nil), // 15: stellar.v1.NetworksDownProjectResponse
-	(*ProjectNetwork)(nil),              // 16: stellar.v1.ProjectNetwork
-	(*Network)(nil),                     // 17: stellar.v1.Network
-	(*NetworkGrant)(nil),                // 18: stellar.v1.NetworkGrant
-	(*NetworkNode)(nil),                 // 19: stellar.v1.NetworkNode
+	(*NetworksCreateRequest)(nil),           // 0: stellar.v1.NetworksCreateRequest
+	(*NetworksListRequest)(nil),             // 1: stellar.v1.NetworksListRequest
+	(*NetworksListResponse)(nil),            // 2: stellar.v1.NetworksListResponse
+	(*NetworksInspectRequest)(nil),          // 3: stellar.v1.NetworksInspectRequest
+	(*NetworksInspectResponse)(nil),         // 4: stellar.v1.NetworksInspectResponse
+	(*NetworksSetRequest)(nil),              // 5: stellar.v1.NetworksSetRequest
+	(*NetworksRemoveRequest)(nil),           // 6: stellar.v1.NetworksRemoveRequest
+	(*NetworksRemoveResponse)(nil),          // 7: stellar.v1.NetworksRemoveResponse
+	(*NetworksAllowRequest)(nil),            // 8: stellar.v1.NetworksAllowRequest
+	(*NetworksDenyRequest)(nil),             // 9: stellar.v1.NetworksDenyRequest
+	(*NetworksInForceRequest)(nil),          // 10: stellar.v1.NetworksInForceRequest
+	(*NetworksInForceResponse)(nil),         // 11: stellar.v1.NetworksInForceResponse
+	(*NetworksUpProjectRequest)(nil),        // 12: stellar.v1.NetworksUpProjectRequest
+	(*NetworksUpProjectResponse)(nil),       // 13: stellar.v1.NetworksUpProjectResponse
+	(*NetworksDownProjectRequest)(nil),      // 14: stellar.v1.NetworksDownProjectRequest
+	(*NetworksDownProjectResponse)(nil),     // 15: stellar.v1.NetworksDownProjectResponse
+	(*NetworksListPlacementsRequest)(nil),   // 16: stellar.v1.NetworksListPlacementsRequest
+	(*NetworksListPlacementsResponse)(nil),  // 17: stellar.v1.NetworksListPlacementsResponse
+	(*NetworksChangePlacementRequest)(nil),  // 18: stellar.v1.NetworksChangePlacementRequest
+	(*NetworksChangePlacementResponse)(nil), // 19: stellar.v1.NetworksChangePlacementResponse
+	(*Placement)(nil),                       // 20: stellar.v1.Placement
+	(*ProjectNetwork)(nil),                  // 21: stellar.v1.ProjectNetwork
+	(*Network)(nil),                         // 22: stellar.v1.Network
+	(*NetworkGrant)(nil),                    // 23: stellar.v1.NetworkGrant
+	(*NetworkNode)(nil),                     // 24: stellar.v1.NetworkNode
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
-	17, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
-	18, // 1: stellar.v1.NetworksListResponse.grants:type_name -> stellar.v1.NetworkGrant
-	17, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
-	18, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
-	19, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
-	18, // 5: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
-	18, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
-	16, // 7: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
-	0,  // 8: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 9: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 10: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 11: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 12: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 13: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 14: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 15: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 16: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 17: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	4,  // 18: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 19: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 20: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 21: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 22: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 23: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 24: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 25: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 26: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 27: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	18, // [18:28] is the sub-list for method output_type
-	8,  // [8:18] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	22, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
+	23, // 1: stellar.v1.NetworksListResponse.grants:type_name -> stellar.v1.NetworkGrant
+	22, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
+	23, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
+	24, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
+	23, // 5: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
+	23, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
+	21, // 7: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
+	20, // 8: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
+	0,  // 9: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 10: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 11: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 12: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 13: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 14: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 15: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 16: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 17: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 18: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	16, // 19: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	18, // 20: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	4,  // 21: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 22: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 23: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 24: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 25: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 26: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 27: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 28: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 29: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 30: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	17, // 31: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	19, // 32: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	21, // [21:33] is the sub-list for method output_type
+	9,  // [9:21] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -1459,7 +1871,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,7 +19,7 @@ const (
 
 // keepClaiming gets this node a subnet in each operator's network in which it has none: the
 // network was full and could not grow when the node joined, or a restored state does not know of
-// the node's subnet.
+// the node's subnet. It also publishes the node's services of compose projects.
 func (m *Manager) keepClaiming(ctx context.Context) {
 	for ok := ctx.Err() == nil; ok; ok = chans.Sleep(ctx, claimInterval) {
 		plan, caughtUp := m.read()
@@ -33,6 +33,7 @@ func (m *Manager) keepClaiming(ctx context.Context) {
 			}
 		}
 		m.full.Store(&full)
+		m.publishPlacements(ctx, plan)
 	}
 }
 

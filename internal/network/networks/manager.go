@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -78,6 +79,7 @@ type Manager struct {
 	settled  bool                             // the kernel has the plan in force, as a whole
 	ipv6     *netip.Prefix                    // what the kernel was last told; nil: nothing yet
 	overlaps overlapTracker
+	projects projectRecord
 
 	saving sync.Mutex // guards the file and, after Start, saved; taken before mu
 	saved  saved      // as it is on disk
@@ -95,6 +97,10 @@ func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), moved: make(chan struct{}), running: make(chan struct{})}
 	m.overlaps = overlapTracker{cfg: cfg, started: time.Now(), seen: map[netip.Prefix]bool{}}
 	m.load()
+	m.projects.node, m.projects.dir = cfg.Node, filepath.Dir(cfg.File)
+	if err := m.projects.load(); err != nil {
+		cfg.Logger.Warn("cannot read this node's compose projects; using the cluster's copy", "err", err)
+	}
 	return m
 }
 

@@ -21,6 +21,14 @@ type Plan struct {
 	Networks   []Network    `json:"networks"` // all, by name
 	Grants     []ipam.Grant `json:"grants"`
 	IPv6       netip.Prefix `json:"ipv6,omitzero"` // zero: off
+	// Placements are those of all nodes. They are saved for a `stellar compose up` after a reboot without a leader.
+	Placements []Placement `json:"placements,omitempty"`
+}
+
+// Placement is a node's share of a compose project.
+type Placement struct {
+	ipam.Placement
+	NodeName string `json:"nodeName"`
 }
 
 // Network is one of them, and this node's part of it.
@@ -87,12 +95,17 @@ func PlanOf(s *ipam.State, node ipam.NodeID) Plan {
 			Network: n, Access: s.Access(n.Name), Subnet: sub, AllowFrom: s.AllowFrom(n.Name), Created: s.Created(n), Reclaimed: s.Reclaimed(n.Name),
 		})
 	}
+	for placement := range s.Placements() {
+		node, _ := s.Node(placement.Node)
+		p.Placements = append(p.Placements, Placement{placement, node.Name})
+	}
 	return p
 }
 
 // same reports whether two plans say the same, though one is of a later state.
 func (p Plan) same(o Plan) bool {
-	return p.Generation == o.Generation && p.IPv6 == o.IPv6 && slices.Equal(p.Networks, o.Networks) && slices.Equal(p.Grants, o.Grants)
+	return p.Generation == o.Generation && p.IPv6 == o.IPv6 && slices.Equal(p.Networks, o.Networks) && slices.Equal(p.Grants, o.Grants) &&
+		slices.Equal(p.Placements, o.Placements)
 }
 
 // without returns the plan without some networks. Grants that name them open nothing.
@@ -178,7 +191,8 @@ func (p Plan) fingerprints() map[string]string {
 
 // sameForAgent reports whether containers may ask for the same networks by both, and get the same routes.
 func (p Plan) sameForAgent(o Plan) bool {
-	return slices.Equal(p.Grants, o.Grants) && slices.EqualFunc(p.Networks, o.Networks, func(a, b Network) bool {
+	return slices.Equal(p.Grants, o.Grants) &&
+		slices.Equal(p.Placements, o.Placements) && slices.EqualFunc(p.Networks, o.Networks, func(a, b Network) bool {
 		return a.Network == b.Network && a.Access.Namespaces == b.Access.Namespaces && a.Access.Internal == b.Access.Internal && a.Subnet.Prefix == b.Subnet.Prefix
 	})
 }

@@ -26,6 +26,8 @@ const (
 	releasePoll    = 10 * time.Millisecond
 	// undoTimeout bounds leaving the networks after a failed UpProject.
 	undoTimeout = 3 * time.Second
+	// formerSubnetLevel is the ipam.Level that introduced UpProject.Former.
+	formerSubnetLevel = 4
 )
 
 // UpProject implements server.Projects. What the node has already, it reads from the manager's plan,
@@ -96,7 +98,9 @@ func compareProject(plan Plan, c ipam.UpProject) (up api.ProjectUp, changed []ip
 func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, changed []ipam.ProjectNetwork) error {
 	var clusterRange netip.Prefix
 	var self ipam.Node
+	var cluster ipam.Cluster
 	p.View(func(s *ipam.State) {
+		cluster, _ = s.Cluster()
 		clusterRange = s.Default().Prefix
 		self, _ = s.Node(c.Node)
 	})
@@ -125,7 +129,18 @@ func (p *Parts) proposeUp(ctx context.Context, c ipam.UpProject, plan Plan, chan
 			c.HostRanges = append(c.HostRanges, r)
 		}
 	}
-	if err := p.Propose(ctx, c); err != nil {
+	if cluster.Level >= formerSubnetLevel { // else an older member may be unable to read it
+		c.Former = map[string]netip.Prefix{}
+		for _, k := range p.Manager.projects.read(plan).Former {
+			c.Former[k.Network] = k.Prefix
+		}
+	}
+	err := p.Propose(ctx, c)
+	if errors.Is(err, ipam.ErrProjectElsewhere) && p.Manager.onlyGuestsHold(c.Project) {
+		c.Join = true
+		err = p.Propose(ctx, c)
+	}
+	if err != nil {
 		return err
 	}
 	for _, n := range changed {
@@ -176,6 +191,9 @@ func (b *Backend) DownProject(ctx context.Context, name string, networks ...stri
 	occupied := p.awaitEmpty(ctx, b.ID, own)
 	empty := slices.DeleteFunc(slices.Clone(own), func(n string) bool { return slices.Contains(occupied, n) })
 	if len(empty) > 0 {
+		if err := p.Manager.projects.left(p.Manager.latest(), empty); err != nil {
+			p.Manager.cfg.Logger.Warn("the project may get other subnets at its next start", "project", name, "err", err)
+		}
 		if err := p.proposeDown(ctx, ipam.DownProject{Node: b.ID, Project: name, Networks: empty}); err != nil {
 			return down, err
 		}

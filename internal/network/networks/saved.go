@@ -39,7 +39,7 @@ func (m *Manager) save(p Plan) error {
 	}
 	m.saving.Lock()
 	defer m.saving.Unlock()
-	if len(p.named())+len(now.Leaving)+len(m.saved.Plan.named())+len(m.saved.Leaving) == 0 && !p.limited() && !m.saved.Plan.limited() &&
+	if len(p.named())+len(now.Leaving)+len(m.saved.Plan.named())+len(m.saved.Leaving)+len(p.Placements)+len(m.saved.Plan.Placements) == 0 && !p.limited() && !m.saved.Plan.limited() &&
 		!p.IPv6.IsValid() && !m.saved.Plan.IPv6.IsValid() {
 		return nil
 	}

@@ -53,6 +53,11 @@ const (
 	NetworksUpProjectProcedure = "/stellar.v1.Networks/UpProject"
 	// NetworksDownProjectProcedure is the fully-qualified name of the Networks's DownProject RPC.
 	NetworksDownProjectProcedure = "/stellar.v1.Networks/DownProject"
+	// NetworksListPlacementsProcedure is the fully-qualified name of the Networks's ListPlacements RPC.
+	NetworksListPlacementsProcedure = "/stellar.v1.Networks/ListPlacements"
+	// NetworksChangePlacementProcedure is the fully-qualified name of the Networks's ChangePlacement
+	// RPC.
+	NetworksChangePlacementProcedure = "/stellar.v1.Networks/ChangePlacement"
 )
 
 // NetworksClient is a client for the stellar.v1.Networks service.
@@ -72,6 +77,10 @@ type NetworksClient interface {
 	UpProject(context.Context, *v1.NetworksUpProjectRequest) (*v1.NetworksUpProjectResponse, error)
 	// DownProject makes this node leave those in which it has no container.
 	DownProject(context.Context, *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error)
+	// ListPlacements says which services of compose projects each node has.
+	ListPlacements(context.Context, *v1.NetworksListPlacementsRequest) (*v1.NetworksListPlacementsResponse, error)
+	// ChangePlacement changes the services that this node has of a project. It needs no leader.
+	ChangePlacement(context.Context, *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error)
 }
 
 // NewNetworksClient constructs a client for the stellar.v1.Networks service. By default, it uses
@@ -145,21 +154,35 @@ func NewNetworksClient(httpClient connect.HTTPClient, baseURL string, opts ...co
 			connect.WithSchema(networksMethods.ByName("DownProject")),
 			connect.WithClientOptions(opts...),
 		),
+		listPlacements: connect.NewClient[v1.NetworksListPlacementsRequest, v1.NetworksListPlacementsResponse](
+			httpClient,
+			baseURL+NetworksListPlacementsProcedure,
+			connect.WithSchema(networksMethods.ByName("ListPlacements")),
+			connect.WithClientOptions(opts...),
+		),
+		changePlacement: connect.NewClient[v1.NetworksChangePlacementRequest, v1.NetworksChangePlacementResponse](
+			httpClient,
+			baseURL+NetworksChangePlacementProcedure,
+			connect.WithSchema(networksMethods.ByName("ChangePlacement")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // networksClient implements NetworksClient.
 type networksClient struct {
-	create      *connect.Client[v1.NetworksCreateRequest, v1.NetworksInspectResponse]
-	list        *connect.Client[v1.NetworksListRequest, v1.NetworksListResponse]
-	inspect     *connect.Client[v1.NetworksInspectRequest, v1.NetworksInspectResponse]
-	set         *connect.Client[v1.NetworksSetRequest, v1.NetworksInspectResponse]
-	remove      *connect.Client[v1.NetworksRemoveRequest, v1.NetworksRemoveResponse]
-	allow       *connect.Client[v1.NetworksAllowRequest, v1.NetworksInspectResponse]
-	deny        *connect.Client[v1.NetworksDenyRequest, v1.NetworksInspectResponse]
-	inForce     *connect.Client[v1.NetworksInForceRequest, v1.NetworksInForceResponse]
-	upProject   *connect.Client[v1.NetworksUpProjectRequest, v1.NetworksUpProjectResponse]
-	downProject *connect.Client[v1.NetworksDownProjectRequest, v1.NetworksDownProjectResponse]
+	create          *connect.Client[v1.NetworksCreateRequest, v1.NetworksInspectResponse]
+	list            *connect.Client[v1.NetworksListRequest, v1.NetworksListResponse]
+	inspect         *connect.Client[v1.NetworksInspectRequest, v1.NetworksInspectResponse]
+	set             *connect.Client[v1.NetworksSetRequest, v1.NetworksInspectResponse]
+	remove          *connect.Client[v1.NetworksRemoveRequest, v1.NetworksRemoveResponse]
+	allow           *connect.Client[v1.NetworksAllowRequest, v1.NetworksInspectResponse]
+	deny            *connect.Client[v1.NetworksDenyRequest, v1.NetworksInspectResponse]
+	inForce         *connect.Client[v1.NetworksInForceRequest, v1.NetworksInForceResponse]
+	upProject       *connect.Client[v1.NetworksUpProjectRequest, v1.NetworksUpProjectResponse]
+	downProject     *connect.Client[v1.NetworksDownProjectRequest, v1.NetworksDownProjectResponse]
+	listPlacements  *connect.Client[v1.NetworksListPlacementsRequest, v1.NetworksListPlacementsResponse]
+	changePlacement *connect.Client[v1.NetworksChangePlacementRequest, v1.NetworksChangePlacementResponse]
 }
 
 // Create calls stellar.v1.Networks.Create.
@@ -252,6 +275,24 @@ func (c *networksClient) DownProject(ctx context.Context, req *v1.NetworksDownPr
 	return nil, err
 }
 
+// ListPlacements calls stellar.v1.Networks.ListPlacements.
+func (c *networksClient) ListPlacements(ctx context.Context, req *v1.NetworksListPlacementsRequest) (*v1.NetworksListPlacementsResponse, error) {
+	response, err := c.listPlacements.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
+// ChangePlacement calls stellar.v1.Networks.ChangePlacement.
+func (c *networksClient) ChangePlacement(ctx context.Context, req *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error) {
+	response, err := c.changePlacement.CallUnary(ctx, connect.NewRequest(req))
+	if response != nil {
+		return response.Msg, err
+	}
+	return nil, err
+}
+
 // NetworksHandler is an implementation of the stellar.v1.Networks service.
 type NetworksHandler interface {
 	// Create makes one. Each change returns when the nodes that answer follow it.
@@ -269,6 +310,10 @@ type NetworksHandler interface {
 	UpProject(context.Context, *v1.NetworksUpProjectRequest) (*v1.NetworksUpProjectResponse, error)
 	// DownProject makes this node leave those in which it has no container.
 	DownProject(context.Context, *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error)
+	// ListPlacements says which services of compose projects each node has.
+	ListPlacements(context.Context, *v1.NetworksListPlacementsRequest) (*v1.NetworksListPlacementsResponse, error)
+	// ChangePlacement changes the services that this node has of a project. It needs no leader.
+	ChangePlacement(context.Context, *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error)
 }
 
 // NewNetworksHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -338,6 +383,18 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 		connect.WithSchema(networksMethods.ByName("DownProject")),
 		connect.WithHandlerOptions(opts...),
 	)
+	networksListPlacementsHandler := connect.NewUnaryHandlerSimple(
+		NetworksListPlacementsProcedure,
+		svc.ListPlacements,
+		connect.WithSchema(networksMethods.ByName("ListPlacements")),
+		connect.WithHandlerOptions(opts...),
+	)
+	networksChangePlacementHandler := connect.NewUnaryHandlerSimple(
+		NetworksChangePlacementProcedure,
+		svc.ChangePlacement,
+		connect.WithSchema(networksMethods.ByName("ChangePlacement")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/stellar.v1.Networks/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case NetworksCreateProcedure:
@@ -360,6 +417,10 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 			networksUpProjectHandler.ServeHTTP(w, r)
 		case NetworksDownProjectProcedure:
 			networksDownProjectHandler.ServeHTTP(w, r)
+		case NetworksListPlacementsProcedure:
+			networksListPlacementsHandler.ServeHTTP(w, r)
+		case NetworksChangePlacementProcedure:
+			networksChangePlacementHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -407,4 +468,12 @@ func (UnimplementedNetworksHandler) UpProject(context.Context, *v1.NetworksUpPro
 
 func (UnimplementedNetworksHandler) DownProject(context.Context, *v1.NetworksDownProjectRequest) (*v1.NetworksDownProjectResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.DownProject is not implemented"))
+}
+
+func (UnimplementedNetworksHandler) ListPlacements(context.Context, *v1.NetworksListPlacementsRequest) (*v1.NetworksListPlacementsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.ListPlacements is not implemented"))
+}
+
+func (UnimplementedNetworksHandler) ChangePlacement(context.Context, *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.ChangePlacement is not implemented"))
 }
