@@ -174,6 +174,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	}
 	g.Docker = dockerFacts(ctx, b.cfg.Containerd, p.Networks.Subnets(), endpoints)
 	g.Sidecars = sidecarFacts(p.Agent.DetachedSidecars())
+	g.Placements = p.Networks.Placements()
 	g.Listen, g.Server = p.ListenAddress(), !p.Store.Follows()
 	g.Address, g.Takeover = p.Address(), p.TakeoverHint()
 	p.View(func(s *ipam.State) {

@@ -32,6 +32,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.resolvConfs()
 	j.docker()
 	j.sidecars()
+	j.serviceCopies()
 	j.unattached()
 	j.forwarding()
 	j.routes()

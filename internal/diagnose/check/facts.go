@@ -54,6 +54,7 @@ type Facts struct {
 	ResolvConfs []ResolvConf          // containers that should have Stellar's and do not
 	Docker      Docker
 	Sidecars    []Sidecar
+	Placements  []api.Placement // of the whole cluster
 	Unattached  []Unattached
 	Published   []Published     // ports of the host that lead to containers
 	Shadowed    []Shadowed      // programs that listen there
