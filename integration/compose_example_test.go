@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"regexp"
@@ -96,9 +97,11 @@ func TestComposeExample(t *testing.T) {
 	atServer.serves(in.lan.Outside, "192.0.2.1", answer)
 
 	// Soon after a reboot, down may find no leader yet.
-	atServer.eventually("only the proxy's network is left", func() error {
-		atHome.compose("down")
-		return sameNames(atServer.projectNetworks("blog"), "blog-front")
+	atServer.eventually("the networks stay for the machine at home", func() error {
+		if r := atHome.compose("down"); strings.Contains(r.stderr, "warning:") {
+			return errors.New(r.stderr)
+		}
+		return sameNames(atServer.projectNetworks("blog"), "blog-back", "blog-front")
 	})
 	atHome.eventually("no network is left", func() error {
 		atServer.compose("down")

@@ -109,8 +109,8 @@ func TestDockerProject(t *testing.T) {
 	dockerLabels(home)
 
 	atHome.compose("down")
-	if got := home.projectNetworks("shop"); len(got) != 1 || got[0] != "shop-front" {
-		t.Errorf("after down at home the project has the networks %v", got)
+	if err := sameNames(home.projectNetworks("shop"), "shop-back", "shop-front"); err != nil {
+		t.Errorf("the networks of a project that still runs on the server: %v", err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/engine/docker"
@@ -20,11 +22,13 @@ func (a *app) composeCommand() *cobra.Command {
 		Use: "compose [FLAG…] COMMAND [ARG…]", Short: "Run a compose project on Stellar networks",
 		Long: "Runs `docker compose` or `nerdctl compose`, with all of its commands and flags, and creates a\n" +
 			"Stellar network for each network in the file. The file is not modified. A new project uses\n" +
-			"nerdctl if that is installed, and else Docker. Stellar adds these flags:\n\n" +
+			"nerdctl if that is installed, and else Docker.\n\n" +
+			"Each machine remembers the services that you have named there. Once a project is on several\n" +
+			"machines, a command without names acts on this machine's services. Stellar adds these flags:\n\n" +
 			compose.OwnFlagsHelp + "\n" + nerdctl.FlagsHelp + "\n" + docker.OverrideHelp,
 		Example: "  stellar compose up -d\n" +
-			"  stellar compose up -d db                    # on one machine\n" +
-			"  stellar compose up -d --join --no-deps web  # on another\n" +
+			"  stellar compose up -d db          # on one machine\n" +
+			"  stellar compose up -d --join web  # on another\n" +
 			"  stellar compose down",
 		DisableFlagParsing: true,
 	}
@@ -57,5 +61,15 @@ func (a *app) engineEnv() *engine.Env {
 		Stdin: a.stdin, Stdout: a.stdout, Stderr: a.stderr, Terminal: isTerminal(a.stdin) && isTerminal(a.stdout), Getenv: a.getenv,
 		Say:  func(format string, args ...any) { fmt.Fprintln(a.stderr, printable(fmt.Sprintf(format, args...))) },
 		Warn: a.warn, Dial: a.dial, Connect: func(ctx context.Context) (*client.Client, error) { return a.connect(ctx, stageNode) },
+		Confirm: func(action string) error {
+			if !a.canAsk() || !isTerminal(a.stderr) {
+				return nil
+			}
+			return a.confirm(action)
+		},
+		DataDir: func() string {
+			cfg, _ := config.Load(config.Source{Getenv: a.getenv}) // the agent reports a bad file
+			return cmp.Or(cfg.DataDir, config.DefaultConfig().DataDir)
+		},
 	}
 }

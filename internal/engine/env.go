@@ -31,6 +31,11 @@ type Env struct {
 	Dial    func() (*client.Client, error)
 	Connect func(context.Context) (*client.Client, error)
 
+	// Confirm asks "Really ACTION?" on a terminal, and returns an error for a no. Without a terminal it returns nil.
+	Confirm func(action string) error
+	// DataDir returns the agent's data directory.
+	DataDir func() string
+
 	copies map[string]string // see Rereadable
 }
 

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,22 +12,28 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/ipam"
 )
 
-// Networks are the networks of one compose project on this node, for either engine.
-type Networks struct {
+// Cluster is one compose project in the cluster, for either engine: its networks on this node, and its services here.
+type Cluster struct {
 	Env       *engine.Env
 	Plan      *Plan
 	Namespace string // of the project's containers in containerd
-	Join      bool
+	Line      *Line
 	// Containers lists the ids of the project's containers that may have addresses.
 	Containers func(context.Context) ([]string, error)
-	Keep       []string // networks that Down does not leave
+	// Services lists the services that have containers here, other than one-off ones.
+	Services func(context.Context) ([]string, error)
+	Keep     []string // networks that Down does not leave
+	Share    *Share   // set by Locate
+
+	change api.PlacementChange // what Record saves
 }
 
 // Create makes this node ready for the networks. It returns those that it has added to
 // this node, by the project that owns them, also with an error.
-func (c *Networks) Create(ctx context.Context, cl *client.Client, networks []Network) (map[string][]string, error) {
+func (c *Cluster) Create(ctx context.Context, cl *client.Client, networks []Network) (map[string][]string, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -59,8 +66,8 @@ func (c *Networks) Create(ctx context.Context, cl *client.Client, networks []Net
 
 // projectSpecs returns the request for the project's own networks, then one for each network that
 // it shares with another project: only the nodes that take part in that have a subnet of it.
-func (c *Networks) projectSpecs(networks []Network, existing []api.Network) ([]api.ProjectSpec, error) {
-	own := api.ProjectSpec{Name: c.Plan.Project, Namespace: c.Namespace, Join: c.Join}
+func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]api.ProjectSpec, error) {
+	own := api.ProjectSpec{Name: c.Plan.Project, Namespace: c.Namespace, Join: c.Line.Switch("join") || c.Share.Split()}
 	if c.Namespace == dockerstate.Namespace {
 		own.Namespace = nerdctlNamespace // so that machines with nerdctl can take part
 	}
@@ -88,8 +95,11 @@ func (c *Networks) projectSpecs(networks []Network, existing []api.Network) ([]a
 		// A network with an ipam subnet is wholly on one node. One that the file names by chance
 		// must not connect two machines unasked.
 		if have.Project != "" && have.SubnetPrefix != have.Subnet.Bits() {
+			if have.Project != own.Name {
+				c.change.Uses = append(c.change.Uses, have.Project)
+			}
 			shared = append(shared, api.ProjectSpec{
-				Name: have.Project, Namespace: own.Namespace, Join: own.Join || n.External,
+				Name: have.Project, Namespace: own.Namespace, Join: c.Line.Switch("join") || n.External || slices.Contains(c.Share.own.Uses, have.Project),
 				Networks: []api.ProjectNetwork{{Name: n.Name, Internal: have.Internal}},
 			})
 		}
@@ -117,32 +127,55 @@ func admits(n api.Network, namespace string) bool {
 		namespace == dockerstate.Namespace && n.Project != "" && slices.Contains(n.Namespaces, nerdctlNamespace)
 }
 
-// Down leaves the networks that no container of this node uses, after the engine has removed some or,
-// with all, all containers. Without an agent or a leader the networks stay, with a warning.
-func (c *Networks) Down(ctx context.Context, all bool) error {
-	cl, err := c.Env.ConnectOrDial(ctx)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
+// Down follows the engine's removal of the containers of some services, or of all for none. It takes those services
+// off this machine, and leaves the networks that no container of this node uses. Without an agent or a leader the
+// networks stay, with a warning.
+func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string) {
+	c.forget(ctx, cl, services)
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
-	switch kept, err := c.leaveAll(ctx, cl); {
+	existing, grants, err := cl.Networks(ctx)
+	var kept []string
+	if err == nil {
+		kept, err = c.leaveAll(ctx, cl, existing)
+	}
+	switch {
 	case err != nil:
 		c.Env.Warn("the containers are removed, but the project's networks remain until the next `stellar compose down`: %v", err)
-	case len(kept) > 0 && all:
+		return
+	case len(kept) > 0 && len(services) == 0:
 		c.Env.Warn("keeping %s: containers on this machine still have addresses there; see `stellar endpoint ls`", strings.Join(kept, ", "))
 	}
-	return nil
+	if remaining, _, err := cl.Networks(ctx); err == nil { // the networks are left, whatever this says
+		for _, warning := range endedSettings(existing, remaining, grants) {
+			c.Env.Warn("%s", warning)
+		}
+	}
+}
+
+// endedSettings describes the grants and allowed sources that have ended with their networks, each with the command that restores it.
+func endedSettings(before, after []api.Network, grants []api.NetworkGrant) (list []string) {
+	gone := func(name string) bool { _, exists := NetworkNamed(after, name); return !exists }
+	for _, g := range grants {
+		if gone(g.From) || gone(g.To) {
+			command := "stellar network allow " + g.From + " " + g.To
+			if g.Port != "" {
+				command += " --port " + g.Port
+			}
+			list = append(list, fmt.Sprintf("the grant from %s to %s has ended with the network; after the next `up`, type `%s`", g.From, g.To, command))
+		}
+	}
+	for _, n := range before {
+		if gone(n.Name) && n.AllowFrom != ipam.DefaultAllowFrom(n.Internal) {
+			list = append(list, fmt.Sprintf("the allowed sources of %s have ended with the network; after the next `up`, type `stellar network set %[1]s --allow-from %s`", n.Name, n.AllowFrom))
+		}
+	}
+	return list
 }
 
 // leaveAll leaves the project's networks, and those of other projects that the file uses. It returns
 // the project's that stay. Those that are closed to the namespace are a namesake's.
-func (c *Networks) leaveAll(ctx context.Context, cl *client.Client) (kept []string, err error) {
-	existing, _, err := cl.Networks(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []api.Network) (kept []string, err error) {
 	need, _ := c.Plan.Select(c.Plan.Services(nil, false)) // a file with errors can be taken down
 	byProject := map[string][]string{}
 	for _, have := range existing {
@@ -165,7 +198,7 @@ func (c *Networks) leaveAll(ctx context.Context, cl *client.Client) (kept []stri
 
 // Leave takes this node out of networks of a project. It returns those
 // that containers still use, after the agent has caught up with containers that were removed.
-func (c *Networks) Leave(ctx context.Context, cl *client.Client, project string, networks []string) (kept []string, err error) {
+func (c *Cluster) Leave(ctx context.Context, cl *client.Client, project string, networks []string) (kept []string, err error) {
 	var remaining []string
 	listed := false
 	for deadline := time.Now().Add(engine.CallTimeout); ; {

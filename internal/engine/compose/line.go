@@ -12,7 +12,7 @@ import (
 const OverrideVerb = "override"
 
 // OwnFlagsHelp describes the flags that Stellar adds with both engines.
-const OwnFlagsHelp = "      --join      up, create, run: join a project that runs on another machine\n" +
+const OwnFlagsHelp = "      --join      up, create, run: join a project of another machine; needed once\n" +
 	"      --engine    docker or nerdctl (default: $STELLAR_ENGINE, or the one that has the project)\n"
 
 // Line is what follows `stellar compose`, as one engine reads it.

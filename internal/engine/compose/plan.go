@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -199,4 +200,12 @@ func (p *Plan) ContainerNames(service string, replicas int) (names []string) {
 		names = append(names, ContainerName(p.Project, service, p.services[service].Config, i+1))
 	}
 	return names
+}
+
+// hasVolume reports whether a service can write to a volume, or to a directory of the host. It looks at the file system.
+func (p *Plan) hasVolume(service string) bool {
+	return p.Has(service) && slices.ContainsFunc(p.services[service].Config.Volumes, func(m MountConfig) bool {
+		info, err := os.Stat(m.Source)
+		return !m.ReadOnly && (m.Type == "volume" || m.Type == "bind" && (err != nil || info.IsDir()))
+	})
 }

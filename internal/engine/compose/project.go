@@ -56,9 +56,10 @@ type ServiceConfig struct {
 
 // MountConfig is an item of a service's `volumes`.
 type MountConfig struct {
-	Type   string `yaml:"type"`
-	Source string `yaml:"source"`
-	Target string `yaml:"target"`
+	Type     string `yaml:"type"`
+	Source   string `yaml:"source"`
+	Target   string `yaml:"target"`
+	ReadOnly bool   `yaml:"read_only"`
 }
 
 // Dependency is an entry of depends_on.

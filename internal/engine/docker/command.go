@@ -9,7 +9,8 @@ const projectFlags = "file/f= project-name/p= profile= env-file= project-directo
 var verbFlags = map[string]string{
 	"up":     "detach/d attach= exit-code-from= no-attach= pull= scale= timeout/t= wait-timeout=",
 	"create": "pull= scale=", "scale": "", "watch": "", "down": "rmi= timeout/t=",
-	"exec": "env/e= index= user/u= workdir/w=",
+	"exec": "env/e= index= user/u= workdir/w=", "logs": "index= since= tail/n= until=", "ps": "filter= format= status=", "port": "index= protocol=",
+	"restart": "timeout/t=", "stop": "timeout/t=", "kill": "signal/s=", "pull": "policy=", "build": "build-arg= builder= memory/m= ssh=",
 	"run": "service-ports/P cap-add= cap-drop= entrypoint= env/e= env-from-file= label/l= name= publish/p= pull= " +
 		"user/u= volume/v= workdir/w=",
 	compose.OverrideVerb: "output/o=",

@@ -14,11 +14,9 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
 // fileSeparator separates the paths in the COMPOSE_FILE that Docker gets. No path has it.
@@ -32,8 +30,13 @@ type Compose struct {
 
 	// found are the project's files if no flag names them. Docker gets them in COMPOSE_FILE, because
 	// --file would change which .env it reads.
-	found []string
-	plan  *compose.Plan
+	found  []string
+	saved  string // the override that Stellar has saved among the files; "" for none
+	listed bool   // a flag or COMPOSE_FILE lists the files
+
+	project *compose.Project // as the command sees it
+	plan    *compose.Plan
+	cluster *compose.Cluster
 }
 
 // NewCompose reads a command line. path is that of docker.
@@ -69,6 +72,8 @@ func (c *Compose) Run(ctx context.Context) error {
 		return c.up(ctx)
 	case c.line.Verb == "down" && !c.line.Switch("dry-run"):
 		return c.down(ctx)
+	case slices.Contains(serviceVerbs, c.line.Verb):
+		return c.runOnShare(ctx)
 	}
 	return c.exec()
 }
@@ -114,6 +119,9 @@ func (c *Compose) ProjectName(ctx context.Context) string {
 		return ""
 	}
 	project, err := c.config(ctx, "config")
+	if err != nil && c.dropSaved(ctx) == nil && c.saved != "" {
+		project, err = c.config(ctx, "config")
+	}
 	if err != nil {
 		return ""
 	}
@@ -144,35 +152,53 @@ func (c *Compose) copyPipes() (err error) {
 	return nil
 }
 
-// load lets Docker read the project without a saved override, and plans it. If Docker refuses the
-// files, its message and its exit code are the result.
-func (c *Compose) load(ctx context.Context) error {
+// dropSaved takes a saved override out of the project's files: it may be older than they are. A second call does nothing.
+func (c *Compose) dropSaved(ctx context.Context) (err error) {
+	if c.found != nil || c.listed {
+		return nil
+	}
 	if err := c.copyPipes(); err != nil {
 		return err
 	}
-	if c.line.Files = slices.DeleteFunc(c.line.Files, compose.IsOverride); len(c.line.Files) == 0 {
-		found, err := c.findFiles(ctx)
-		if err != nil {
-			return err
+	drop := func(path string) bool {
+		saved := compose.IsOverride(path)
+		if saved {
+			c.saved = path
 		}
-		if err := c.setFound(slices.DeleteFunc(found, compose.IsOverride)); err != nil {
-			return err
-		}
+		return saved
 	}
-	// A service on the command line enables its profiles. A saved override has to serve all.
+	if c.line.Files = slices.DeleteFunc(c.line.Files, drop); len(c.line.Files) > 0 {
+		c.listed = true
+		return nil
+	}
+	found, err := c.findFiles(ctx)
+	if err != nil {
+		return err
+	}
+	return c.setFound(slices.DeleteFunc(found, drop))
+}
+
+// load lets Docker read the project without a saved override, and plans it. A service on the command line
+// enables its profiles.
+func (c *Compose) load(ctx context.Context) (err error) {
+	if err := c.dropSaved(ctx); err != nil {
+		return err
+	}
 	args := append([]string{"config"}, c.line.Services()...)
 	if c.line.Verb == compose.OverrideVerb || c.line.Verb == "down" {
-		args = []string{"--profile", "*", "config"}
+		args = allProfiles
 	}
-	project, err := c.config(ctx, args...)
-	if err != nil && len(args) > 1 {
-		project, err = c.config(ctx, "config")
+	if c.project, err = c.config(ctx, args...); err != nil && len(args) > 1 {
+		c.project, err = c.config(ctx, "config")
 	}
 	if err == nil {
-		c.plan = newPlan(project, c.line.OneOff())
+		c.plan = newPlan(c.project, c.line.OneOff())
 	}
 	return err
 }
+
+// allProfiles is the command that prints all services. An override has to serve them all.
+var allProfiles = []string{"--profile", "*", "config"}
 
 // findFiles returns the files that Docker reads if no flag names any. Docker itself evaluates
 // COMPOSE_FILE, which may stand in an env file.
@@ -189,6 +215,7 @@ func (c *Compose) findFiles(ctx context.Context) ([]string, error) {
 			list, separator = parseVariables(out)
 		}
 	}
+	c.listed = list != ""
 	return compose.DefaultFiles(dir, list, separator), nil
 }
 
@@ -200,35 +227,6 @@ func (c *Compose) addOverride(override []byte) error {
 	}
 	c.line.Files = append(c.line.Files, path)
 	return err
-}
-
-// networks returns the project's networks.
-func (c *Compose) networks() *compose.Networks {
-	return &compose.Networks{
-		Env: c.env, Plan: c.plan, Namespace: dockerstate.Namespace, Join: c.line.Switch("join"),
-		Containers: func(ctx context.Context) ([]string, error) {
-			out, err := c.docker(ctx, "ps", "--quiet", "--no-trunc", "--filter", compose.ProjectFilter(c.plan.Project))
-			return strings.Fields(out), err
-		},
-	}
-}
-
-// down lets Docker remove the containers, and then leaves the networks that no container names.
-func (c *Compose) down(ctx context.Context) error {
-	if err := c.load(ctx); err != nil { // with the project's name, Docker needs no file
-		c.plan = newPlan(&compose.Project{Name: c.ProjectName(ctx)}, nil)
-	}
-	if err := c.runChild(); err != nil || c.plan.Project == "" {
-		return err
-	}
-	// A stopped container of Docker has no address, and needs its networks at its next start.
-	named, err := c.labelValues(ctx, labels.Network, "ps", "--all")
-	if err != nil {
-		return err
-	}
-	networks := c.networks()
-	networks.Keep = strings.Split(strings.Join(named, ","), ",")
-	return networks.Down(ctx, len(c.line.Args) == 0)
 }
 
 // variablesProbe is a compose file with which `docker compose config` prints the variables that select files.

@@ -78,14 +78,14 @@ func TestPlan(t *testing.T) {
 		t.Fatal(err)
 	}
 	plan, servers := newPlan(project, nil), []string{"10.64.0.1", "192.0.2.1"}
-	if d := cmp.Diff(dockerOverride, string(override(plan, servers))); d != "" {
+	if d := cmp.Diff(dockerOverride, string(override(plan, servers, selection(false, nil)))); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 	need, err := plan.Select(plan.Services(nil, true))
 	if err != nil || len(need.Warnings)+len(need.Ports) > 0 || len(need.Networks) != 2 || !need.Networks[0].Internal || need.Networks[0].Subnet.IsValid() {
 		t.Errorf("the project needs %+v (%v)", need, err)
 	}
-	oneOff := string(override(newPlan(project, &compose.OneOff{Service: "web"}), servers))
+	oneOff := string(override(newPlan(project, &compose.OneOff{Service: "web"}), servers, selection(false, nil)))
 	if !strings.Contains(oneOff, `"stellar.io/publish": ""`) || !strings.Contains(oneOff, `"stellar.io/service": "web-run"`) || !strings.Contains(oneOff, `"api"`) {
 		t.Errorf("for a one-off container of web:\n%s", oneOff)
 	}

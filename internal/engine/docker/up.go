@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,46 +20,17 @@ import (
 	"stellar.io/stellar/internal/linux/resolvconf"
 )
 
-// OverrideHelp describes the verb that only Docker has.
-const OverrideHelp = "With Docker, `stellar compose override [--join] [-o FILE] [SERVICE…]` creates the networks and\n" +
-	"saves Stellar's settings as compose.override.yaml, for deployment by plain `docker compose`."
-
-// attachTimeout is how long `up --detach` waits for the agent to attach the containers.
-const attachTimeout = 3 * time.Second
-
-// up serves the verbs that create containers. Without an agent, the project runs on this machine alone.
-func (c *Compose) up(ctx context.Context) error {
-	if err := c.load(ctx); err != nil {
-		return engine.PassOn(err, c.env.Stderr)
+// selectServices returns the services that the command starts on this machine.
+func (c *Compose) selectServices(ctx context.Context, cl *client.Client) ([]string, error) {
+	if err := c.ask(ctx, cl); err != nil {
+		return nil, err
 	}
-	cl, err := c.env.ConnectOrDial(ctx)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	status, err := c.prepare(ctx, cl)
-	offline := api.CodeOf(err) == api.CodeUnreachable || api.CodeOf(err) == api.CodeNotInitialized
-	if offline {
-		c.env.Warn("the project reaches no other machine until `stellar status` shows ready and you repeat this command: %v", err)
-	} else if err != nil {
-		return err
-	}
-	if err := c.addOverride(override(c.plan, c.nameServers(ctx, status, offline))); err != nil {
-		return err
-	}
-	if detached := c.line.Switch("detach") || c.line.Switch("wait"); c.line.Verb != "up" || !detached || offline || c.line.Switch("dry-run") {
-		return c.exec()
-	}
-	if err := c.runChild(); err != nil {
-		return err
-	}
-	c.warnUnattached(ctx, cl)
-	return nil
+	return c.cluster.Select()
 }
 
-// prepare creates the networks that the selected services need, and returns the agent's status.
-func (c *Compose) prepare(ctx context.Context, cl *client.Client) (status api.StatusReport, err error) {
-	need, err := c.plan.Select(c.plan.Services(c.line.Services(), !c.line.Switch("no-deps")))
+// prepare creates the networks that the services need, records the services, and returns the agent's status.
+func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []string) (status api.StatusReport, err error) {
+	need, err := c.plan.Select(services)
 	if err != nil {
 		return status, api.Errorf(api.CodeInvalid, "%w", err)
 	}
@@ -70,8 +39,11 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client) (status api.St
 	}
 	call, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
-	if status, err = cl.Status(call); len(need.Networks) == 0 {
+	if status, err = cl.Status(call); len(need.Networks) == 0 && (err != nil || c.line.Switch("dry-run")) {
 		return status, nil
+	}
+	if len(need.Networks) == 0 {
+		return status, c.cluster.Record(ctx, cl)
 	}
 	if err == nil {
 		err = RefuseIgnored(status)
@@ -83,7 +55,7 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client) (status api.St
 	if err != nil {
 		return status, err
 	}
-	if _, err := c.networks().Create(ctx, cl, need.Networks); err != nil {
+	if _, err := c.cluster.Create(ctx, cl, need.Networks); err != nil {
 		return status, err
 	}
 	for _, n := range missing {
@@ -91,7 +63,7 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client) (status api.St
 			return status, err
 		}
 	}
-	return status, nil
+	return status, c.cluster.Record(ctx, cl)
 }
 
 // RefuseIgnored returns an error if the agent would attach no container of Docker.
@@ -204,48 +176,4 @@ func unattached(list string, endpoints []api.Endpoint) (problems []string) {
 		}
 	}
 	return problems
-}
-
-// saveOverride creates the networks, and writes the override to a file or, for "-", to standard output.
-func (c *Compose) saveOverride(ctx context.Context) error {
-	if err := c.load(ctx); err != nil {
-		return engine.PassOn(err, c.env.Stderr)
-	}
-	for _, name := range c.line.Args {
-		if !slices.Contains(c.plan.Services(nil, false), name) {
-			return api.Errorf(api.CodeNotFound, "no such service: %s", name)
-		}
-	}
-	path := cmp.Or(c.line.Value("output"), c.overridePath())
-	if path != "-" && engine.Exists(path) && !compose.IsOverride(path) {
-		return api.Errorf(api.CodeConflict, "%s exists, and Stellar has not written it", path).
-			WithHint("choose another file with -o compose.stellar.yaml, and add it to COMPOSE_FILE in .env")
-	}
-	cl, err := c.env.Dial()
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	status, err := c.prepare(ctx, cl)
-	if err != nil {
-		return err
-	}
-	override := override(c.plan, c.nameServers(ctx, status, false))
-	if path == "-" || c.line.Switch("dry-run") {
-		_, err := c.env.Stdout.Write(override)
-		return err
-	}
-	if err := os.WriteFile(path, override, 0o644); err != nil { // it has no secret, and Docker may run as another user
-		return err
-	}
-	_, err = fmt.Fprintf(c.env.Stdout, "Wrote %s. Repeat this command when services or networks change.\n", strings.Trim(strconv.Quote(path), `"`))
-	return err
-}
-
-// overridePath returns where plain `docker compose` finds an override for the project's files.
-func (c *Compose) overridePath() string {
-	if files := slices.Concat(c.line.Files, c.found); len(files) > 0 {
-		return compose.OverrideFile(filepath.Dir(files[0]))
-	}
-	return compose.OverrideFile(".")
 }

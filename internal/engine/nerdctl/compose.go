@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 )
@@ -36,6 +37,7 @@ type Compose struct {
 	oneOff  *oneOff // nil unless the verb is run
 	files   int     // how many of line.Files are the user's
 	log     composeLog
+	cluster *compose.Cluster
 	invalid error // why nerdctl cannot take the command line
 }
 
@@ -71,13 +73,42 @@ func (c *Compose) Run(ctx context.Context) error {
 	if err := c.load(ctx); err != nil {
 		return err
 	}
-	switch verb {
-	case "up", "create", "run":
+	if c.line.Creates() {
 		return c.up(ctx)
+	}
+	dial := func(context.Context) (*client.Client, error) { return c.env.Dial() }
+	if verb == "down" {
+		dial = c.env.ConnectOrDial
+	}
+	cl, err := dial(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	if err := c.locate(ctx, cl); err != nil {
+		return err
+	}
+	if verb != "config" && verb != "cp" {
+		if err := c.cluster.Explain(ctx); err != nil {
+			return err
+		}
+	}
+	return c.runVerb(ctx, cl)
+}
+
+// runVerb runs a verb that creates no containers.
+func (c *Compose) runVerb(ctx context.Context, cl *client.Client) error {
+	switch c.line.Verb {
+	case "pull", "build", "push":
+		if c.cluster.Share.Split() && len(c.line.Args) == 0 {
+			if c.line.Args = slices.DeleteFunc(slices.Clone(c.cluster.Share.Here()), func(name string) bool { return !c.plan.Has(name) }); len(c.line.Args) == 0 {
+				return nil
+			}
+		}
 	case "start", "restart":
 		return c.start(ctx)
 	case "down":
-		return c.down(ctx)
+		return c.down(ctx, cl)
 	case "exec":
 		return c.execIn()
 	case "config":
@@ -254,7 +285,18 @@ func (c *Compose) remove(ctx context.Context, containers []Container) error {
 	return c.each(ctx, "Removing", containers, "rm", "--force")
 }
 
-// networks returns the project's networks.
-func (c *Compose) networks() *compose.Networks {
-	return &compose.Networks{Env: c.env, Plan: c.plan.Plan, Namespace: c.line.Namespace(c.env.Getenv), Join: c.line.Switch("join"), Containers: c.containerIDs}
+// locate finds out which machines have the project.
+func (c *Compose) locate(ctx context.Context, cl *client.Client) error {
+	c.cluster = &compose.Cluster{
+		Env: c.env, Plan: c.plan.Plan, Line: c.line.Line, Namespace: c.line.Namespace(c.env.Getenv), Containers: c.containerIDs,
+		Services: func(ctx context.Context) (services []string, err error) {
+			list, err := c.containers(ctx)
+			for _, k := range where(list, func(k Container) bool { return !k.OneOff() }) {
+				services = append(services, k.Service())
+			}
+			return services, err
+		},
+	}
+	all, offline, _ := compose.Placements(ctx, c.env, cl) // nerdctl creates no container without the agent
+	return c.cluster.Locate(ctx, all, offline)
 }

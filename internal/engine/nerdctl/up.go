@@ -23,6 +23,14 @@ func (c *Compose) up(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	cl, err := c.env.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	if err := d.selectServices(ctx, cl); err != nil || len(d.services) == 0 && c.cluster.Share.Split() {
+		return err
+	}
 	need, err := c.plan.Select(d.services)
 	if err != nil {
 		return api.Errorf(api.CodeInvalid, "%w", err)
@@ -30,11 +38,6 @@ func (c *Compose) up(ctx context.Context) error {
 	for _, warning := range need.Warnings {
 		c.env.Warn("%s", warning)
 	}
-	cl, err := c.env.Connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	before := d.containers
 	var added map[string][]string
 	if len(need.Networks) > 0 {
@@ -43,6 +46,9 @@ func (c *Compose) up(ctx context.Context) error {
 		}
 		defer d.watch.Close()
 		added, err = d.prepareNetworks(ctx, cl, need)
+	}
+	if err == nil {
+		err = c.cluster.Record(ctx, cl)
 	}
 	if err == nil {
 		err = d.deploy(ctx)
@@ -62,7 +68,7 @@ func (c *Compose) up(ctx context.Context) error {
 	return d.follow(ctx)
 }
 
-// newDeployment checks the command line, selects the services, and adds the override.
+// newDeployment checks the command line, and adds the override.
 func (c *Compose) newDeployment(ctx context.Context) (d *deployment, err error) {
 	d = c.emptyDeployment()
 	d.createOnly = c.line.Verb == "create" || c.line.Switch("no-start")
@@ -86,12 +92,19 @@ func (c *Compose) newDeployment(ctx context.Context) (d *deployment, err error) 
 	if err := d.refresh(ctx); err != nil {
 		return nil, err
 	}
-	d.services = c.plan.Services(c.line.Services(), !c.line.Switch("no-deps"))
-	if c.oneOff == nil {
-		d.addFollowers(func(service string, dep compose.Dependency) bool { return c.plan.Owner(service) == dep.Service })
-	}
 	d.orphans = c.orphans(ctx, d.containers)
 	return d, errors.Join(c.addOverride(nil), SetHostGateway(c.env.Getenv))
+}
+
+// selectServices selects this machine's services for the command, and the sidecars that follow them.
+func (d *deployment) selectServices(ctx context.Context, cl *client.Client) (err error) {
+	if err := d.locate(ctx, cl); err != nil {
+		return err
+	}
+	if d.services, err = d.cluster.Select(); err == nil && d.oneOff == nil {
+		d.addFollowers(func(service string, dep compose.Dependency) bool { return d.plan.Owner(service) == dep.Service })
+	}
+	return err
 }
 
 // prepareNetworks returns the networks that it has added to this node, also with an error.
@@ -100,7 +113,7 @@ func (d *deployment) prepareNetworks(ctx context.Context, cl *client.Client, nee
 	if err := errors.Join(d.env.CheckMappings(ctx, need.Mappings, d.env.Warn), d.checkPorts(ctx, cl, need.Ports)); err != nil {
 		return nil, err
 	}
-	added, err := d.networks().Create(ctx, cl, need.Networks)
+	added, err := d.cluster.Create(ctx, cl, need.Networks)
 	for _, n := range need.Networks {
 		if err == nil && (n.External || n.Named) {
 			err = d.env.MakeRoom(ctx, n.Name, need.Addresses[n.Name]...)
@@ -168,7 +181,7 @@ func (c *Compose) rollBack(ctx context.Context, cl *client.Client, added map[str
 		err = c.removeNew(ctx, before)
 	}
 	for project, networks := range added {
-		_, leaveErr := c.networks().Leave(ctx, cl, project, networks)
+		_, leaveErr := c.cluster.Leave(ctx, cl, project, networks)
 		err = errors.Join(err, leaveErr)
 	}
 	if err != nil {
@@ -189,7 +202,7 @@ func (c *Compose) removeNew(ctx context.Context, before []Container) error {
 }
 
 // down removes the containers, and then leaves the networks that no container of this node uses.
-func (c *Compose) down(ctx context.Context) error {
+func (c *Compose) down(ctx context.Context, cl *client.Client) error {
 	if err := c.requireServices(c.line.Args...); err != nil {
 		return err
 	}
@@ -227,5 +240,6 @@ func (c *Compose) down(ctx context.Context) error {
 			_, _ = c.client().Output(ctx, append([]string{"volume", "rm"}, volumes...)...)
 		}
 	}
-	return c.networks().Down(ctx, all)
+	c.cluster.Down(ctx, cl, c.line.Args)
+	return nil
 }

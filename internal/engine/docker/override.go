@@ -1,0 +1,144 @@
+package docker
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// OverrideHelp describes the verb that only Docker has.
+const OverrideHelp = "With Docker, `stellar compose override [--join] [-o FILE] [SERVICE…]` creates the networks and\n" +
+	"saves Stellar's settings as compose.override.yaml, for deployment by plain `docker compose`."
+
+// attachTimeout is how long `up --detach` waits for the agent to attach the containers.
+const attachTimeout = 3 * time.Second
+
+// up serves the verbs that create containers. Without an agent, the project runs on this machine alone.
+func (c *Compose) up(ctx context.Context) error {
+	if err := c.load(ctx); err != nil {
+		return engine.PassOn(err, c.env.Stderr)
+	}
+	cl, err := c.env.ConnectOrDial(ctx)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	services, err := c.selectServices(ctx, cl)
+	if err != nil {
+		return err
+	}
+	status, err := c.prepare(ctx, cl, services)
+	offline := api.CodeOf(err) == api.CodeUnreachable || api.CodeOf(err) == api.CodeNotInitialized
+	if offline {
+		c.env.Warn("the project reaches no other machine until `stellar status` shows ready and you repeat this command: %v", err)
+	} else if err != nil {
+		return err
+	}
+	project, servers, share := c.wholeProject(ctx), c.nameServers(ctx, status, offline), c.cluster.Share
+	if !offline {
+		c.saveSelection(project, servers)
+	}
+	here := slices.Concat(share.Here(), services)
+	if err := c.addOverride(override(newPlan(project, c.line.OneOff()), servers, selection(share.Split(), here))); err != nil {
+		return err
+	}
+	if share.Split() {
+		if len(services) == 0 && len(c.line.Args) == 0 {
+			return nil
+		}
+		if err := c.nameServices(ctx, services, here); err != nil {
+			return engine.PassOn(err, c.env.Stderr)
+		}
+	}
+	if detached := c.line.Switch("detach") || c.line.Switch("wait"); c.line.Verb != "up" || !detached || offline || c.line.Switch("dry-run") {
+		return c.exec()
+	}
+	if err := c.runChild(); err != nil {
+		return err
+	}
+	c.warnUnattached(ctx, cl)
+	return nil
+}
+
+// saveOverride creates the networks, and writes the override to a file or, for "-", to standard output.
+func (c *Compose) saveOverride(ctx context.Context) error {
+	if err := c.load(ctx); err != nil {
+		return engine.PassOn(err, c.env.Stderr)
+	}
+	for _, name := range c.line.Args {
+		if !slices.Contains(c.plan.Services(nil, false), name) {
+			return api.Errorf(api.CodeNotFound, "no such service: %s", name)
+		}
+	}
+	path := cmp.Or(c.line.Value("output"), c.overridePath())
+	if path != "-" && engine.Exists(path) && !compose.IsOverride(path) {
+		return api.Errorf(api.CodeConflict, "%s exists, and Stellar has not written it", path).
+			WithHint("choose another file with -o compose.stellar.yaml, and add it to COMPOSE_FILE in .env")
+	}
+	cl, err := c.env.Dial()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	services, err := c.selectServices(ctx, cl)
+	if err != nil {
+		return err
+	}
+	status, err := c.prepare(ctx, cl, services)
+	if err != nil {
+		return err
+	}
+	override := override(c.plan, c.nameServers(ctx, status, false), selection(c.cluster.Share.Split(), c.cluster.Share.Here()))
+	if path == "-" || c.line.Switch("dry-run") {
+		_, err := c.env.Stdout.Write(override)
+		return err
+	}
+	if err := os.WriteFile(path, override, 0o644); err != nil { // it has no secret, and Docker may run as another user
+		return err
+	}
+	_, err = fmt.Fprintf(c.env.Stdout, "Wrote %s. Repeat this command when services or networks change.\n", strings.Trim(strconv.Quote(path), `"`))
+	return err
+}
+
+// overridePath returns where plain `docker compose` finds an override for the project's files.
+func (c *Compose) overridePath() string {
+	if files := slices.Concat(c.line.Files, c.found); len(files) > 0 {
+		return compose.OverrideFile(filepath.Dir(files[0]))
+	}
+	return compose.OverrideFile(".")
+}
+
+// saveSelection makes a plain `docker compose up` start only this machine's services of a project on several
+// machines. It writes an override only where Docker reads it unasked, and never over a file of the user.
+func (c *Compose) saveSelection(project *compose.Project, servers []string) {
+	share, path := c.cluster.Share, cmp.Or(c.saved, c.overridePath())
+	if !share.Split() || c.line.Switch("dry-run") || c.saved == "" && (c.listed || c.line.Value("project-name") != "") {
+		return
+	}
+	if _, err := os.Lstat(path); c.saved == "" && err == nil {
+		c.env.Warn("%s is yours, so a plain `docker compose up` here would start the services of other machines too; "+
+			"type `stellar compose override -o compose.stellar.yaml`, and add that file to COMPOSE_FILE in .env", path)
+		return
+	}
+	text := override(newPlan(project, nil), servers, selection(true, share.Here()))
+	if old, _ := os.ReadFile(path); bytes.Equal(old, text) { // none is not equal
+		return
+	}
+	if err := atomicfile.Write(path, text, 0o644); err != nil { // it has no secret, and Docker may run as another user
+		c.env.Warn("a plain `docker compose up` here may start the services of other machines: %v", err)
+		return
+	}
+	c.env.Say("Saved this machine's services in %s, for plain `docker compose`.", path)
+}
