@@ -15,6 +15,8 @@ nav:
   - Guides:
       - Getting started: getting-started.md
       - Run your compose files: guides/compose.md
+      - Update a project: guides/update.md
+      - Move a service: guides/move-service.md
       - One proxy for all machines: proxy.md
       - Add a machine: guides/add-machine.md
       - Reach containers from a laptop or a phone: guides/laptop.md

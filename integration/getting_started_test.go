@@ -109,14 +109,14 @@ func (u *terminal) enter(step tutorialStep) {
 	u.dir = strings.TrimSpace(string(dir))
 }
 
-// update gives the images new versions, as a pull would, and expects `up` to replace every container.
-func (u *terminal) update(images []testx.Image, services string) {
+// update gives the images new versions in place of the guide's pull, and expects its `up` to replace every container.
+func (u *terminal) update(images []testx.Image) {
 	u.t.Helper()
 	before := strings.Fields(u.docker("ps", "-q"))
 	for _, img := range images {
 		u.daemon.load(img.WithLabels(img.Name, map[string]string{"version": "next"}))
 	}
-	u.enter(tutorialStep{script: "sudo stellar compose up -d " + services + "\n"})
+	u.enter(tutorialStep{script: strings.TrimPrefix(readGuide(u.t, "guides/update.md")[0].script, "sudo stellar compose pull\n")})
 	after := strings.Fields(u.docker("ps", "-q"))
 	if len(after) != len(before) || slices.ContainsFunc(after, func(id string) bool { return slices.Contains(before, id) }) {
 		u.t.Errorf("the containers were %v, and after the update are %v", before, after)
@@ -162,8 +162,35 @@ func typeSteps(t testing.TB, steps []tutorialStep, terminals map[string][]*termi
 	}
 }
 
-// TestGettingStarted types the tutorial on a public server and on a machine behind a NAT, through an
-// update and a reboot of each. Then it replaces the server by each of the two guides.
+// typeTwice is typeSteps for a user who repeats each step, from the same directory. The repetition must leave
+// the containers and the password as they are.
+func typeTwice(t testing.TB, steps []tutorialStep, terminals map[string][]*terminal) {
+	t.Helper()
+	state := func(u *terminal) string {
+		env, _ := os.ReadFile(filepath.Join(u.home, "blog", ".env")) // the first steps have none
+		return fmt.Sprint(slices.Compact(strings.Fields(string(env))), u.docker("ps", "-aq"))
+	}
+	for _, step := range steps {
+		if terminals[step.where] == nil {
+			t.Fatalf("a block begins with %q, which names no machine", step.where)
+		}
+		for _, u := range terminals[step.where] {
+			dir := u.dir
+			u.enter(step)
+			first := state(u)
+			again := step
+			if u.dir = dir; strings.Contains(step.script, "cluster init") {
+				again.script = strings.TrimSpace(step.script) + " || [ $? = 7 ]\n" // it refuses to make a second cluster
+			}
+			if u.enter(again); state(u) != first {
+				t.Errorf("repeating\n%schanges %s to %s", step.script, first, state(u))
+			}
+		}
+	}
+}
+
+// TestGettingStarted types each step of the tutorial twice, on a public server and on a machine behind a NAT, through an
+// update and a reboot of each. Then it replaces the server by each of the two guides, and moves the database.
 func TestGettingStarted(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "curl", "openssl")
@@ -181,13 +208,13 @@ func TestGettingStarted(t *testing.T) {
 	answersAt := func(u *terminal, address string) {
 		awaitBlog(u.machine, strings.ReplaceAll(steps[visit].script, "192.0.2.1", address))
 	}
-	typeSteps(t, steps[1:visit], terminals)
+	typeTwice(t, steps[1:visit], terminals)
 	answersAt(server, "192.0.2.1")
-	typeSteps(t, steps[visit+1:len(steps)-1], terminals)
+	typeTwice(t, steps[visit+1:len(steps)-1], terminals)
 
-	home.update(r.images, "app")
+	home.update(r.images)
 	answersAt(server, "192.0.2.1")
-	server.update(r.images, "--no-deps proxy")
+	server.update(r.images)
 	answersAt(server, "192.0.2.1")
 	server.powerOff()
 	home.powerOff()
@@ -201,8 +228,10 @@ func TestGettingStarted(t *testing.T) {
 	answersAt(second, "192.0.2.2")
 	third := r.move(second, steps[1])
 	answersAt(third, "192.0.2.3")
+	moveDatabase(home, third)
+	answersAt(third, "192.0.2.3")
 
-	typeSteps(t, steps[len(steps)-1:], map[string][]*terminal{"on both machines": {home, third}})
+	typeTwice(t, steps[len(steps)-1:], map[string][]*terminal{"on both machines": {home, third}})
 	if left := third.docker("ps", "-aq") + home.docker("ps", "-aq"); left != "" {
 		t.Errorf("the last step leaves the containers %s", left)
 	}
@@ -240,6 +269,17 @@ func (r *guideReader) move(old *terminal, install tutorialStep) *terminal {
 	typeSteps(old.t, steps, map[string][]*terminal{"on the new server": {next}, "on the old server": {old}})
 	old.machine.powerOff()
 	return next
+}
+
+// moveDatabase moves the database and a file in its volume to the third server.
+func moveDatabase(home, server *terminal) {
+	t, steps := home.t, readGuide(home.t, "guides/move-service.md")
+	steps[0].script = strings.ReplaceAll(steps[0].script, "192.0.2.1", "192.0.2.3")
+	home.docker("exec", "blog-db-1", "sh", "-c", "echo post >/var/lib/mysql/row")
+	typeSteps(t, steps, map[string][]*terminal{"at home": {home}, "on the server": {server}})
+	if row, left := server.docker("exec", "blog-db-1", "cat", "/var/lib/mysql/row"), home.docker("ps", "-a", "--format", "{{.Names}}"); row != "post" || left != "blog-app-1" {
+		t.Errorf("after the move the database has %q, and home has %s", row, left)
+	}
 }
 
 // awaitBlog runs script on the internet until the answer has come through all three containers.
