@@ -250,3 +250,10 @@ func (b *composeBed) powerOn(m *machine) {
 	}
 	m.powerOn()
 }
+
+func sameNames(got []string, want ...string) error {
+	if !slices.Equal(got, want) {
+		return fmt.Errorf("got %v, want %v", got, want)
+	}
+	return nil
+}

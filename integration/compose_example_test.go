@@ -4,7 +4,6 @@ package integration
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"regexp"
 	"slices"
@@ -107,11 +106,4 @@ func TestComposeExample(t *testing.T) {
 		atServer.compose("down")
 		return sameNames(atHome.projectNetworks("blog"))
 	})
-}
-
-func sameNames(got []string, want ...string) error {
-	if !slices.Equal(got, want) {
-		return fmt.Errorf("got %v, want %v", got, want)
-	}
-	return nil
 }

@@ -81,16 +81,16 @@ func (n *node) tunnel(address string) (at string, stop func()) {
 				out, err = net.Dial("tcp", address)
 				return err
 			}); err != nil {
-				in.Close()
+				_ = in.Close()
 				continue
 			}
 			pass := func(to, from net.Conn) {
 				_, _ = io.Copy(to, from)
-				to.Close()
+				_ = to.Close()
 			}
 			go pass(in, out)
 			go pass(out, in)
 		}
 	}()
-	return l.Addr().String(), func() { l.Close() }
+	return l.Addr().String(), func() { _ = l.Close() }
 }

@@ -85,7 +85,7 @@ func (p *splitProject) holds(step, atCloud, atHome string) {
 	p.home.eventually(step+": the app finds its data", func() error {
 		out, err := p.home.shell("shop-app-1", fmt.Sprintf("timeout 3 redis-cli -h db sadd rows %d >/dev/null && timeout 3 redis-cli -h db scard rows", p.rows))
 		if err != nil || strings.TrimSpace(out) != strconv.Itoa(p.rows+1) {
-			return fmt.Errorf("got %q (%v), want %d rows", out, err, p.rows+1)
+			return errors.Join(fmt.Errorf("got %q, want %d rows", out, p.rows+1), err)
 		}
 		return nil
 	})

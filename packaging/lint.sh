@@ -48,7 +48,7 @@ step_shellcheck() {
 # Each tier of tests must compile on its own. A tag is tried only on the packages that it can change.
 step_vet() {
   local tiered
-  readarray -t tiered < <(repo grep -lE '^//go:build .*(faults|release)' -- '*.go' | sed -E 's|^(.*)/[^/]*$|./\1|' | sort -u)
+  readarray -t tiered < <(repo grep -lE '^//go:build .*(faults|release)' -- '*.go' | sed -E 's|^(.*)/[^/]*$|./\1/...|' | sort -u)
   go vet -tags=hashicorpmetrics,release ./... &&
     go vet -tags=hashicorpmetrics,faults "${tiered[@]}" &&
     go vet -tags=hashicorpmetrics "${tiered[@]}" &&
