@@ -1,12 +1,18 @@
 package firewall
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 )
 
 // priorities of the tables of iptables at their hooks.
 var priorities = map[string]int{"raw": -300, "mangle": -150, "filter": 0, "security": 50, "nat": 100}
+
+// dockerChain accepts the packets of Docker's bridges that Stellar's nftables table has marked.
+const dockerChain = "STELLAR-DOCKER"
+
+var markMatch = regexp.MustCompile(`-m mark --mark \S+ `)
 
 // ParseIptables reads what PROGRAM-save prints; program is iptables-nft, iptables-legacy,
 // ip6tables-nft or ip6tables-legacy.
@@ -42,6 +48,9 @@ func ParseIptables(program, text string) Ruleset {
 			out.Chains = append(out.Chains, c)
 		case strings.HasPrefix(line, "-A "):
 			name, spec, _ := strings.Cut(line[len("-A "):], " ")
+			if name == dockerChain { // the packets that are asked about have that mark
+				spec = markMatch.ReplaceAllString(spec, "")
+			}
 			if c := out.chain(&Chain{Program: program, Family: family, Table: table}, name); c != nil {
 				c.Rules = append(c.Rules, iptablesRule(spec))
 			}

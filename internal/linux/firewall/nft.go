@@ -78,13 +78,13 @@ func ParseNFT(data []byte, text string, skip func(family, table string) bool) (R
 
 // isGuard recognises the tables of netsetup's guard; `inet stellar` is another matter.
 func isGuard(family, table string) bool {
-	return table == "stellar" && family != "inet" || table == "stellar-sources" || table == "stellar-blocked"
+	return table == "stellar" && family != "inet" || table == "stellar-sources" || table == "stellar-blocked" || table == "stellar-dns"
 }
 
 // isWall recognises what keeps networks apart and limits their sources: who asks about it knows the networks. The way
 // out of them is another matter.
 func isWall(c *nftChain) bool {
-	return c.Table == "stellar-networks" && c.Hook != "postrouting" || c.Table == "stellar-ingress"
+	return c.Table == "stellar-networks" && c.Hook != "postrouting" || c.Table == "stellar-ingress" || c.Table == "stellar-docker"
 }
 
 type nftChain struct {

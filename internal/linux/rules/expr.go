@@ -206,6 +206,20 @@ func (v Value) Lacks(bits uint32) Expr {
 // Is matches where v is data.
 func (v Value) Is(data ...byte) Expr { return v.compare(expr.CmpOpEq, data) }
 
+// Constant returns an IPv4 address as a value, for a key of a set.
+func Constant(a netip.Addr) Value {
+	return Value{load: func(b *builder, register uint32) uint32 {
+		b.emit(&expr.Immediate{Register: register, Data: a.AsSlice()})
+		return 4
+	}}
+}
+
+// HasPrefix matches where v, the name of an interface, begins with prefix.
+func (v Value) HasPrefix(prefix string) Expr { return v.Is([]byte(prefix)...) }
+
+// LacksPrefix matches the other names.
+func (v Value) LacksPrefix(prefix string) Expr { return v.Not([]byte(prefix)...) }
+
 // Not matches where v is anything but data.
 func (v Value) Not(data ...byte) Expr { return v.compare(expr.CmpOpNeq, data) }
 
@@ -243,6 +257,24 @@ func (v Value) compare(op expr.CmpOp, data []byte) Expr {
 
 // In matches where the values together are a key of the set.
 func In(set string, values ...Value) Expr { return lookup(expr.Lookup{SetName: set}, values) }
+
+// Refresh adds v to a set with a Timeout, or restarts the timeout of that element.
+func Refresh(set string, v Value) Expr {
+	return Expr{func(b *builder) {
+		v.load(b, unix.NFT_REG_1)
+		b.emit(&expr.Dynset{SrcRegKey: unix.NFT_REG_1, SetName: b.set(set), Operation: unix.NFT_DYNSET_OP_UPDATE})
+	}}
+}
+
+// HasSocket matches the packets for which this host has an ordinary socket.
+func HasSocket() Expr { return socketIs(expr.SocketKeyTransparent, 0) }
+
+// HasWildcardSocket matches those whose socket listens at all addresses.
+func HasWildcardSocket() Expr { return socketIs(expr.SocketKeyWildcard, 1) }
+
+func socketIs(key expr.SocketKey, value byte) Expr {
+	return fixed(&expr.Socket{Key: key, Register: unix.NFT_REG_1}, &expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: []byte{value}})
+}
 
 // NotIn matches where they are none.
 func NotIn(set string, values ...Value) Expr {

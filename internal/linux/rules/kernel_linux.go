@@ -226,6 +226,7 @@ func add(c *nftables.Conn, t *nftables.Table, want Table, elements Elements) err
 			set.IsMap, set.DataType = true, joined(w.Value)
 		}
 		set.Interval = w.Ranges
+		set.Timeout, set.HasTimeout, set.Dynamic = w.Timeout, w.Timeout > 0, w.Timeout > 0
 		if err := c.AddSet(set, nil); err != nil {
 			return fmt.Errorf("write set %s: %w", w.Name, err)
 		}

@@ -22,9 +22,30 @@ func SetMark(mark uint32) Expr {
 		&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: unix.NFT_REG_1})
 }
 
+// LacksMarkBit matches packets whose mark does not have the bit.
+func LacksMarkBit(bit uint32) Expr { return meta(expr.MetaKeyMARK, 4).Lacks(bit) }
+
+// SetMarkBit sets or clears one bit of the packet's mark, and keeps the others.
+func SetMarkBit(bit uint32, set bool) Expr {
+	var xor []byte
+	if set {
+		xor = binary.NativeEndian.AppendUint32(nil, bit)
+	}
+	changed := meta(expr.MetaKeyMARK, 4).And(binary.NativeEndian.AppendUint32(nil, ^bit), xor)
+	return Expr{func(b *builder) {
+		changed.load(b, unix.NFT_REG_1)
+		b.emit(&expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: unix.NFT_REG_1})
+	}}
+}
+
 // HasLabel matches packets whose connection has a conntrack label, from 0 to 127.
 func HasLabel(label int) Expr {
 	return connection(expr.CtKeyLABELS, labelsSize).And(labelBits(label), nil).Not(make([]byte, labelsSize)...)
+}
+
+// LacksLabel matches the other packets that have a connection.
+func LacksLabel(label int) Expr {
+	return connection(expr.CtKeyLABELS, labelsSize).And(labelBits(label), nil).Is(make([]byte, labelsSize)...)
 }
 
 // SetLabel adds a label to those of the packet's connection.

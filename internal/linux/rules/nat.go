@@ -56,16 +56,43 @@ func SendAs(a netip.Addr) Expr { return translate(expr.NATTypeSourceNAT, a) }
 
 // SendAsMapped translates the source to the address that a map has for the key; the next rule
 // judges packets for which it has nothing.
-func SendAsMapped(m string, key ...Value) Expr {
-	return append(lookup(expr.Lookup{SetName: m, IsDestRegSet: true, DestRegister: unix.NFT_REG_1}, key), func(b *builder) {
-		b.emit(&expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(pick(b, IPv4, IPv6)), RegAddrMin: unix.NFT_REG_1})
+func SendAsMapped(m string, key ...Value) Expr { return translateMapped(expr.NATTypeSourceNAT, m, key) }
+
+// SendToMapped is SendAsMapped for the destination address.
+func SendToMapped(m string, key ...Value) Expr { return translateMapped(expr.NATTypeDestNAT, m, key) }
+
+// KeepSource translates the source to itself, so that later NAT chains of the hook do not see the packet.
+func KeepSource() Expr {
+	return Expr{func(b *builder) { Source.load(b, unix.NFT_REG_1) }, translateLoaded(expr.NATTypeSourceNAT)}
+}
+
+func translateMapped(typ expr.NATType, m string, key []Value) Expr {
+	return append(lookup(expr.Lookup{SetName: m, IsDestRegSet: true, DestRegister: unix.NFT_REG_1}, key), translateLoaded(typ))
+}
+
+// translateLoaded translates to the address in the first register.
+func translateLoaded(typ expr.NATType) term {
+	return func(b *builder) {
+		b.emit(&expr.NAT{Type: typ, Family: uint32(pick(b, IPv4, IPv6)), RegAddrMin: unix.NFT_REG_1})
+	}
+}
+
+// SetSourcePort rewrites the port of one packet of TCP or UDP. Unlike NAT, it does not concern the packet's connection.
+func SetSourcePort(protocol byte, port uint16) Expr { return setPort(protocol, 0, port) }
+
+// SetDestPort is SetSourcePort for the destination port.
+func SetDestPort(protocol byte, port uint16) Expr { return setPort(protocol, 2, port) }
+
+func setPort(protocol byte, offset uint32, port uint16) Expr {
+	checksumOffset := map[byte]uint32{unix.IPPROTO_TCP: 16, unix.IPPROTO_UDP: 6}[protocol]
+	return fixed(constant(be16(port)...), &expr.Payload{
+		OperationType: expr.PayloadWrite, SourceRegister: unix.NFT_REG_1, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2,
+		CsumType: expr.CsumTypeInet, CsumOffset: checksumOffset,
 	})
 }
 
 func translate(typ expr.NATType, a netip.Addr) Expr {
-	return Expr{func(b *builder) {
-		b.emit(constant(b.addr(a).AsSlice()...), &expr.NAT{Type: typ, Family: uint32(pick(b, IPv4, IPv6)), RegAddrMin: unix.NFT_REG_1})
-	}}
+	return Expr{func(b *builder) { b.emit(constant(b.addr(a).AsSlice()...)) }, translateLoaded(typ)}
 }
 
 // TakeIn has a bridge hand a frame to the host instead of passing it on. mac is the bridge's.

@@ -12,6 +12,7 @@ package rules
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -52,6 +53,8 @@ type Set struct {
 	// PerFamily: the elements of the IPv6 counterpart are not derived from this set's. The caller
 	// gives them under the name IPv6Set(Name), and again after each SetIPv6.
 	PerFamily bool
+	// Timeout, unless it is zero, is how long an element stays. Only rules add elements then: see Refresh.
+	Timeout time.Duration
 }
 
 // Type is that of a key or a value.
