@@ -22,6 +22,8 @@ type CreateNetwork struct {
 	Internal   bool
 	Namespaces string    // as in Access
 	AllowFrom  AllowFrom // empty: not set, which allows any source
+	// Docker makes each node keep a network of Docker for it. It also applies to an equal network that exists. It needs level 4.
+	Docker bool
 }
 
 func (c CreateNetwork) validate() error {
@@ -51,6 +53,9 @@ func (c CreateNetwork) apply(t *tx) Result {
 		}
 		if n.Prefix == c.Prefix && n.SubnetBits == c.SubnetBits && a.Internal == c.Internal && a.Namespaces == c.Namespaces &&
 			t.sameAllowFrom(c.Name, c.AllowFrom) {
+			if c.Docker && !n.First() {
+				t.setInDocker(c.Name, true)
+			}
 			return Result{}
 		}
 		return Result{Err: fmt.Errorf("%s has %s: %w", c.Name, n.Prefix, ErrNetworkExists)}
@@ -67,6 +72,7 @@ func (c CreateNetwork) apply(t *tx) Result {
 		return Result{Err: fmt.Errorf("%s has %d subnets of /%d for %d nodes: %w", c.Prefix, count, c.SubnetBits, len(members), ErrNoAvailableSubnets)}
 	}
 	t.addNetwork(n, Access{Internal: c.Internal, Namespaces: c.Namespaces}, c.AllowFrom)
+	t.setInDocker(c.Name, c.Docker)
 	t.claimForAll(n)
 	return Result{}
 }
@@ -184,7 +190,7 @@ func (c CreateNetwork) pb() (*ipampb.Command, error) {
 		return nil, fmt.Errorf("%w: subnet prefix /%d", ErrInvalid, c.SubnetBits)
 	}
 	return &ipampb.Command{Kind: &ipampb.Command_CreateNetwork{CreateNetwork: &ipampb.CreateNetwork{
-		Name: c.Name, Prefix: prefixToPB(c.Prefix), SubnetBits: uint32(c.SubnetBits), Internal: c.Internal, Namespaces: c.Namespaces,
+		Name: c.Name, Prefix: prefixToPB(c.Prefix), SubnetBits: uint32(c.SubnetBits), Internal: c.Internal, Namespaces: c.Namespaces, Docker: c.Docker,
 		AllowFrom: string(c.AllowFrom),
 	}}}, nil
 }
@@ -192,6 +198,6 @@ func (c CreateNetwork) pb() (*ipampb.Command, error) {
 func createNetworkFromPB(m *ipampb.CreateNetwork) Command {
 	return CreateNetwork{
 		Name: m.GetName(), Prefix: prefixFromPB(m.GetPrefix()), SubnetBits: int(m.GetSubnetBits()),
-		Internal: m.GetInternal(), Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom()),
+		Internal: m.GetInternal(), Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom()), Docker: m.GetDocker(),
 	}
 }

@@ -78,6 +78,7 @@ func (t *tx) closeNetwork(n Network) {
 	t.removed(networkObject(n))
 	t.access.delete(n.Name)
 	t.allowFrom.delete(n.Name)
+	t.setInDocker(n.Name, false)
 	t.networks.delete(n.Name)
 	delete(t.netNames, n.ID)
 	t.emit(NetworkRemoved{n})

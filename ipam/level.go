@@ -49,6 +49,7 @@ var since = map[protoreflect.FullName]int{
 
 	"stellar.ipam.v1.Command.set_placement": placementLevel,
 	"stellar.ipam.v1.ProjectNetwork.former": placementLevel,
+	"stellar.ipam.v1.CreateNetwork.docker":  placementLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

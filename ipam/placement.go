@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/ipam/ipampb"
 )
 
-// placementLevel is the Level that introduced Placement and UpProject.Former.
+// placementLevel is the Level that introduced Placement, UpProject.Former and CreateNetwork.Docker.
 const placementLevel = 4
 
 // maxServiceList is the maximum length of a list in a Placement, in bytes.

@@ -21,6 +21,9 @@ const (
 	// SettingName begins the settings that are names of DNS: name/printer. The value has
 	// addresses with spaces between them, or one other name.
 	SettingName = "name/"
+
+	// settingDocker begins the settings that record CreateNetwork.Docker: docker/proxy. Their value is "true".
+	settingDocker = "docker/"
 )
 
 // maxNameValue bounds the value of a name: some 60 IPv4 addresses.
@@ -64,6 +67,17 @@ func (t *tx) putSetting(key, value string) {
 		t.setRevision(object{kindSetting, key}, at)
 	}
 	t.emit(ClusterPut{Cluster: t.cluster.outside(), Setting: key})
+}
+
+// InDocker reports whether each node with Docker keeps a network of Docker for the network.
+func (s *State) InDocker(network string) bool { return s.Setting(settingDocker+network) != "" }
+
+func (t *tx) setInDocker(network string, on bool) {
+	value := ""
+	if on {
+		value = "true"
+	}
+	t.putSetting(settingDocker+network, value)
 }
 
 // Names returns the names that were set, with their values.
@@ -113,10 +127,13 @@ func (t *tables) checkSetting(key, value string) error {
 	return nil
 }
 
-// checkStoredSetting is checkSetting, but accepts the keys of SetIPv6 too.
+// checkStoredSetting is checkSetting, but accepts the keys of SetIPv6 and CreateNetwork too.
 func (t *tables) checkStoredSetting(key, value string) error {
 	if key == settingIPv6 || key == settingIPv6Prefix {
 		return t.checkIPv6Setting(key, value)
+	}
+	if network, ok := strings.CutPrefix(key, settingDocker); ok && plainText(network, maxHostname) && (value == "" || value == "true") {
+		return nil
 	}
 	return t.checkSetting(key, value)
 }

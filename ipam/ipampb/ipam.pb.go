@@ -2935,6 +2935,7 @@ type CreateNetwork struct {
 	Internal      bool                   `protobuf:"varint,4,opt,name=internal,proto3" json:"internal,omitempty"`
 	Namespaces    string                 `protobuf:"bytes,5,opt,name=namespaces,proto3" json:"namespaces,omitempty"`                // a space between two
 	AllowFrom     string                 `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"` // canonical; empty: any
+	Docker        bool                   `protobuf:"varint,7,opt,name=docker,proto3" json:"docker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3009,6 +3010,13 @@ func (x *CreateNetwork) GetAllowFrom() string {
 		return x.AllowFrom
 	}
 	return ""
+}
+
+func (x *CreateNetwork) GetDocker() bool {
+	if x != nil {
+		return x.Docker
+	}
+	return false
 }
 
 type SetNetwork struct {
@@ -4377,7 +4385,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\fR\x03key\"6\n" +
 	"\fRemoveClient\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\xd0\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\xe8\x01\n" +
 	"\rCreateNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x06prefix\x18\x02 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\x12\x1f\n" +
@@ -4388,7 +4396,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"namespaces\x18\x05 \x01(\tR\n" +
 	"namespaces\x12\x1d\n" +
 	"\n" +
-	"allow_from\x18\x06 \x01(\tR\tallowFrom\"\x8d\x01\n" +
+	"allow_from\x18\x06 \x01(\tR\tallowFrom\x12\x16\n" +
+	"\x06docker\x18\a \x01(\bR\x06docker\"\x8d\x01\n" +
 	"\n" +
 	"SetNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +

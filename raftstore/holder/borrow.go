@@ -21,12 +21,16 @@ type borrowing struct {
 // one gets this address, it calls revoke, which must not block, and waits for giveBack. Call giveBack
 // once, when no interface has the address.
 func (h *Holder) Borrow(except netip.Addr, revoke func()) (a netip.Addr, giveBack func(), err error) {
+	return h.BorrowIn(h.cfg.Subnet.Prefix, except, revoke)
+}
+
+// BorrowIn is Borrow for a part of the subnet.
+func (h *Holder) BorrowIn(subnet netip.Prefix, except netip.Addr, revoke func()) (a netip.Addr, giveBack func(), err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if err := errors.Join(h.usable(), h.halted); err != nil {
 		return netip.Addr{}, nil, err
 	}
-	subnet := h.cfg.Subnet.Prefix
 	for a = lastAddr(subnet); h.leases[a] != nil || h.kept[a] || h.borrowed[a] != nil || a == except; {
 		if a = a.Prev(); !subnet.Contains(a) {
 			return netip.Addr{}, nil, fmt.Errorf("%w in %s", ipam.ErrNoAvailableIP, subnet)
