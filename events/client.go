@@ -58,8 +58,9 @@ type Client struct {
 	// proven is the number of the connection whose event stream is proven, 0 for none.
 	proven atomic.Uint64
 
-	docker  dockerstate.Reader
-	configs imageCache
+	docker        dockerstate.Reader
+	dockerChanges dockerstate.Watcher
+	configs       imageCache
 	// A container's record and an image may have megabytes of labels, so that few are
 	// read at once.
 	records, readers *semaphore.Weighted
@@ -83,7 +84,7 @@ func New(cfg Config) (*Client, error) {
 	cfg = cfg.withDefaults()
 	c := &Client{cfg: cfg, log: cfg.Logger, ignored: make(map[string]bool)}
 	c.records, c.readers = semaphore.NewWeighted(maxRecords), semaphore.NewWeighted(maxReaders)
-	c.dialSocket = dialUnix
+	c.dialSocket, c.docker.Images.File = dialUnix, cfg.DockerImageFile
 	for _, ns := range cfg.IgnoreNamespaces {
 		c.ignored[ns] = true
 	}
@@ -144,6 +145,7 @@ func (c *Client) Ignored(namespace string) bool { return c.ignored[namespace] }
 // proves the subscription, lists, and starts over with a growing pause when
 // anything of that fails. Sink tells what sink must not do.
 func (c *Client) Run(ctx context.Context, sink Sink) error {
+	defer c.watchDocker(sink)()
 	var (
 		attempt = 0     // retries since the last proven subscription
 		down    = false // an outage was reported

@@ -38,6 +38,9 @@ type Config struct {
 	// KeepLabel says which labels of containers and images are reported: an image may
 	// bring megabytes that nobody reads. nil means all.
 	KeepLabel func(key string) bool
+	// DockerImageFile keeps the labels of the images of Docker's containers, which Docker may delete while a
+	// container exists. Empty: they are kept in memory only.
+	DockerImageFile string
 	// Logger: nil discards.
 	Logger *slog.Logger
 }

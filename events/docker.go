@@ -8,9 +8,11 @@ import (
 	"io"
 	"maps"
 	"strconv"
+	"time"
 
 	containersapi "github.com/containerd/containerd/api/services/containers/v1"
 	imagesapi "github.com/containerd/containerd/api/services/images/v1"
+	namespacesapi "github.com/containerd/containerd/api/services/namespaces/v1"
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
@@ -31,8 +33,11 @@ func (c *Client) readDocker(ctx context.Context, ctr *Container, r *containersap
 			mounts.Hostname = m.Source
 		}
 	}
+	if dir := mounts.Dir(ctr.ID); dir != "" {
+		c.dockerChanges.Add(ctr.Namespace, dir) // before the files are read
+	}
 	d := c.docker.Read(ctr.ID, mounts, func(digest string, container map[string]string) (map[string]string, error) {
-		return c.dockerImageLabels(ctx, digest, container)
+		return c.dockerImageLabels(ctx, ctr.Namespace, digest, container)
 	})
 	if d == nil {
 		return
@@ -45,8 +50,15 @@ func (c *Client) readDocker(ctx context.Context, ctr *Container, r *containersap
 	ctr.Labels = labels
 }
 
+// watchDocker turns the changes that only Docker knows of into hints, until stop is called.
+func (c *Client) watchDocker(sink Sink) (stop func()) {
+	return c.dockerChanges.Start(func(namespace, id string) {
+		sink.Hint(Hint{Key: Key{namespace, id}, Topic: ContainerUpdate, Received: time.Now()})
+	})
+}
+
 // dockerImageLabels implements dockerstate.ImageStore. The image's name may have moved on to a newer one.
-func (c *Client) dockerImageLabels(ctx context.Context, digest string, container map[string]string) (map[string]string, error) {
+func (c *Client) dockerImageLabels(ctx context.Context, namespace, digest string, container map[string]string) (map[string]string, error) {
 	resp, err := c.images.List(ctx, &imagesapi.ListImagesRequest{Filters: []string{"target.digest==" + strconv.Quote(digest)}})
 	if err != nil {
 		return nil, err
@@ -54,28 +66,40 @@ func (c *Client) dockerImageLabels(ctx context.Context, digest string, container
 	if len(resp.GetImages()) == 0 {
 		return nil, dockerstate.ErrNoImage
 	}
-	sets, err := c.readImage(ctx, dockerstate.Namespace, resp.GetImages()[0].GetName())
+	sets, err := c.readImage(ctx, namespace, resp.GetImages()[0].GetName())
 	if err != nil {
 		return nil, err
 	}
 	return sets.merge(container), nil
 }
 
-// DockerContainers returns the records in Docker's namespace with their specs, without
-// tasks, even if that namespace is ignored. dockerd has records of its running containers only.
-func (c *Client) DockerContainers(ctx context.Context) ([]Container, error) {
-	ctx, cancel := context.WithTimeout(inNamespace(ctx, dockerstate.Namespace), c.cfg.CallTimeout)
+// DockerContainers returns the records in Docker's namespaces with their specs, without
+// tasks, even if those namespaces are ignored. dockerd has records of its running containers only.
+func (c *Client) DockerContainers(ctx context.Context) (all []Container, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.CallTimeout)
 	defer cancel()
-	stream, err := c.containers.ListStream(ctx, &containersapi.ListContainersRequest{})
-	var all []Container
-	for err == nil {
-		var msg *containersapi.ListContainerMessage
-		if msg, err = stream.Recv(); err == nil {
-			all = append(all, c.withSpec(ctx, dockerstate.Namespace, msg.GetContainer()))
+	spaces, err := c.namespaces.List(ctx, &namespacesapi.ListNamespacesRequest{})
+	for _, space := range spaces.GetNamespaces() {
+		if name := space.GetName(); err == nil && dockerstate.PlainNamespace(name) == dockerstate.Namespace {
+			all, err = c.appendWithSpecs(inNamespace(ctx, name), all, name)
 		}
 	}
-	if !errors.Is(err, io.EOF) {
+	if err != nil {
 		return nil, fmt.Errorf("list Docker's containers: %w", unreachable(err))
 	}
 	return all, nil
+}
+
+func (c *Client) appendWithSpecs(ctx context.Context, all []Container, namespace string) ([]Container, error) {
+	stream, err := c.containers.ListStream(ctx, &containersapi.ListContainersRequest{})
+	for err == nil {
+		var msg *containersapi.ListContainerMessage
+		if msg, err = stream.Recv(); err == nil {
+			all = append(all, c.withSpec(ctx, namespace, msg.GetContainer()))
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return all, err
 }

@@ -74,7 +74,7 @@ type Hint struct {
 // Sink takes what a Client finds. Its methods are called from the goroutines
 // of Client.Run, Hint from the one that reads the stream, so none may block:
 // containerd queues without limit for a subscriber that does not read.
-// Hint is called concurrently with the other two. Connected(true) comes before
+// Hint is called concurrently with itself and the other two. Connected(true) comes before
 // the first Synced of a connection.
 type Sink interface {
 	Hint(Hint)

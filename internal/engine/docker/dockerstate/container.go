@@ -10,11 +10,27 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/base/publish"
 )
 
 // Namespace is dockerd's containerd namespace.
 const Namespace = "moby"
+
+// remappedNamespace is dockerd's namespace with userns-remap, which ends with the ids of the remapped root.
+var remappedNamespace = regexp.MustCompile(`^` + Namespace + `-\d+\.\d+$`)
+
+// PlainNamespace returns Namespace for any containerd namespace of dockerd, and other namespaces as they are.
+func PlainNamespace(namespace string) string {
+	if strings.HasPrefix(namespace, Namespace+"-") && remappedNamespace.MatchString(namespace) {
+		return Namespace
+	}
+	return namespace
+}
 
 // EmbeddedResolver is Docker's DNS server inside a container on a user-defined network.
 var EmbeddedResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
@@ -41,18 +57,19 @@ type Container struct {
 	Service, Project string
 	Replica          string // its number in the Service
 	HealthCheck      bool
-	ExposedPorts     []string // such as 80/tcp, sorted
-	Networks         []string // the user-defined ones, sorted
+	ExposedPorts     []string            // such as 80/tcp, sorted
+	Networks         []string            // the user-defined ones, sorted
+	Aliases          map[string][]string // by user-defined network, as `--network-alias` or compose has set them
+	Ports            []publish.Port      // that Docker publishes for it
 	// Networked: Docker gives it an interface, which has the default route.
 	Networked bool
 	// PeerNames are the names and aliases of all containers on its user-defined networks, stopped
 	// ones and its own too: sorted, in lower case. Without such a network, and so without the
 	// EmbeddedResolver, there are none.
 	PeerNames []string
-	// OwnServers: --dns. Search and Options are --dns-search and --dns-option.
-	OwnServers      bool
-	Search, Options []string
-	ExtraHosts      []string // --add-host, as NAME:ADDRESS
+	// Servers, Search and Options are --dns, --dns-search and --dns-option.
+	Servers, Search, Options []string
+	ExtraHosts               []string // --add-host, as NAME:ADDRESS
 }
 
 // The labels of compose.
@@ -83,13 +100,20 @@ type config struct {
 	}
 }
 
-// membership is the part of config.v2.json that the other containers of a network depend on.
+// membership is the part of config.v2.json that can change while the container runs.
 type membership struct {
 	Name            string // with a leading slash
 	NetworkSettings struct {
-		Networks map[string]struct{ Aliases []string }
+		Networks map[string]struct {
+			Aliases    []string
+			EndpointID string // changes with each connection to the network
+		}
+		Ports portBindings
 	}
 }
+
+// portBindings are the host's ports by the container's, such as 80/tcp.
+type portBindings map[string][]struct{ HostIP, HostPort string }
 
 // hostConfig is the used part of hostconfig.json.
 type hostConfig struct {
@@ -163,6 +187,38 @@ func (c *membership) networks() (networked bool, userDefined []string) {
 	return networked, userDefined
 }
 
+// aliases returns Container.Aliases.
+func (c *membership) aliases() (all map[string][]string) {
+	for name, endpoint := range c.NetworkSettings.Networks {
+		if len(endpoint.Aliases) > 0 {
+			if all == nil {
+				all = map[string][]string{}
+			}
+			all[name] = endpoint.Aliases
+		}
+	}
+	return all
+}
+
+// ports leaves out SCTP, and the ports that Docker has yet to pick.
+func (p portBindings) ports() []publish.Port {
+	var all []publish.Port
+	for target, bindings := range p {
+		number, name, _ := strings.Cut(target, "/")
+		protocol := map[string]uint8{"tcp": unix.IPPROTO_TCP, "udp": unix.IPPROTO_UDP}[name]
+		for _, b := range bindings {
+			container, containerErr := strconv.ParseUint(number, 10, 16)
+			host, err := strconv.ParseUint(b.HostPort, 10, 16)
+			address, _ := netip.ParseAddr(b.HostIP) // none means all
+			if protocol != 0 && containerErr == nil && err == nil {
+				all = append(all, publish.Port{Protocol: protocol, HostPort: uint16(host), Container: uint16(container)}.WithAddress(address))
+			}
+		}
+	}
+	ports, _ := publish.Merge(all[:min(len(all), publish.MaxPorts)]) // Docker has refused conflicts
+	return ports
+}
+
 // namesIn returns the names under which Docker resolves the container in any of the networks.
 func (c *membership) namesIn(networks []string) (names []string) {
 	for name, endpoint := range c.NetworkSettings.Networks {
@@ -177,6 +233,14 @@ func (c *membership) namesIn(networks []string) (names []string) {
 type Mounts struct{ Hostname, ResolvConf, Hosts string }
 
 var mountSource = regexp.MustCompile(`^(/.*/containers|/containers)/([0-9a-f]{64})/(hostname|resolv\.conf|hosts)$`)
+
+// Dir returns Container.Dir of the container with this id, "" if no mount is Docker's.
+func (m Mounts) Dir(id string) string {
+	if root, _ := m.locate(); root != "" {
+		return filepath.Join(root, id)
+	}
+	return ""
+}
 
 // locate returns the directory of all containers' directories, and the id of the container whose
 // files are mounted; both are "" if no mount is Docker's.

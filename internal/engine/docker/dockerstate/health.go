@@ -3,13 +3,7 @@ package dockerstate
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"net"
-	"net/http"
-	"net/url"
-	"os"
-	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -37,26 +31,25 @@ const (
 // HealthWatcher follows the health checks of Docker's containers through Docker's API, because
 // dockerd keeps their results in memory. It connects only once Health has been called.
 type HealthWatcher struct {
-	socket  string
-	client  *http.Client
+	api     *API
 	changed func()
 	asked   chan struct{}
 
-	mu       sync.Mutex      // guards the block
-	healthy  map[string]bool // by id; nil before the first answer
-	err      error           // of the last attempt
-	lastCall time.Time       // of Health
-	newest   time.Time       // the latest start that Health was asked about
+	mu      sync.Mutex      // guards the block
+	healthy map[string]bool // by id; nil before the first answer
+	// resumed are the containers that were healthy when dockerd stopped, with that time. With live-restore they
+	// go on running, and dockerd calls them "starting" until their next check.
+	resumed  map[string]time.Time
+	paused   map[string]bool
+	err      error     // of the last attempt
+	lastCall time.Time // of Health
+	newest   time.Time // the latest start that Health was asked about
 }
 
 // NewHealthWatcher returns a watcher for the dockerd at a socket. It calls changed, which must not
 // block, when a result may have changed.
 func NewHealthWatcher(socket string, changed func()) *HealthWatcher {
-	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socket)
-	}
-	client := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	return &HealthWatcher{socket: socket, client: client, changed: changed, asked: make(chan struct{}, 1)}
+	return &HealthWatcher{api: NewAPI(socket), changed: changed, asked: make(chan struct{}, 1), resumed: map[string]time.Time{}}
 }
 
 // Health returns the health of a running container that has a health check. It does not block.
@@ -68,12 +61,20 @@ func (w *HealthWatcher) Health(id string, started time.Time) Health {
 		w.newest = started
 	}
 	switch {
-	case w.healthy[id], w.healthy == nil && w.err != nil:
+	case w.healthy[id], started.Before(w.resumed[id]), w.healthy == nil && w.err != nil:
 		return Healthy
 	case w.healthy == nil:
 		return HealthUnknown
 	}
 	return Unhealthy
+}
+
+// Paused reports whether a container is paused. It does not block.
+func (w *HealthWatcher) Paused(id string) bool {
+	chans.Notify(w.asked)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.paused[id]
 }
 
 // Err says why health checks are ignored, nil if they are not, or if nobody has asked for one lately.
@@ -89,11 +90,14 @@ func (w *HealthWatcher) Err() error {
 // Run works until ctx ends. While dockerd restarts, the last results stay.
 func (w *HealthWatcher) Run(ctx context.Context) error {
 	for chans.Wait(ctx, w.asked) {
-		pid := w.daemonPID()
+		pid := w.api.DaemonPID()
 		err := w.follow(ctx)
 		w.mu.Lock()
 		w.err = err
 		answered := w.healthy != nil
+		for id := range w.healthy {
+			w.resumed[id] = time.Now()
+		}
 		w.mu.Unlock()
 		w.changed()
 		for lost := time.Now(); chans.Sleep(ctx, healthRetry); {
@@ -105,26 +109,19 @@ func (w *HealthWatcher) Run(ctx context.Context) error {
 	return nil
 }
 
-// daemonIsBack reports whether dockerd runs, after the connection to the one with this pid was
-// lost. Dialling is no way to find out: through docker.socket it would undo `systemctl stop docker`.
+// daemonIsBack reports whether dockerd runs, after the connection to the one with this pid was lost.
 func (w *HealthWatcher) daemonIsBack(pid string, lost time.Time) bool {
-	now := w.daemonPID()
+	now := w.api.DaemonPID()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.newest.After(lost) || now != "" && (now != pid || time.Since(lost) > maxShutdown)
 }
 
-// daemonPID returns the text of dockerd's pid file, "" if it is not beside the socket.
-func (w *HealthWatcher) daemonPID() string {
-	text, _ := os.ReadFile(filepath.Join(filepath.Dir(w.socket), "docker.pid")) // none while dockerd is stopped
-	return string(text)
-}
-
-// follow lists the healthy containers, and applies the events since before that until the stream ends.
+// follow lists the running containers, and applies the events since before that until the stream ends.
 // It must not list again for an event: those of a shutdown come when only docker.socket still listens.
 func (w *HealthWatcher) follow(ctx context.Context) error {
-	return w.get(ctx, "/events", `{"type":["container"],"event":["health_status","die"]}`, func(events *json.Decoder) error {
-		if err := w.get(ctx, "/containers/json", `{"health":["healthy"],"status":["running"]}`, w.store); err != nil {
+	return w.api.stream(ctx, "/events", `{"type":["container"],"event":["health_status","die","pause","unpause"]}`, func(events *json.Decoder) error {
+		if err := w.api.stream(ctx, "/containers/json", `{"status":["running","paused"]}`, w.store); err != nil {
 			return err
 		}
 		for {
@@ -135,49 +132,50 @@ func (w *HealthWatcher) follow(ctx context.Context) error {
 			if err := events.Decode(&event); err != nil {
 				return err
 			}
-			w.mu.Lock()
-			if delete(w.healthy, event.Actor.ID); event.Action == "health_status: healthy" {
-				w.healthy[event.Actor.ID] = true
-			}
-			w.mu.Unlock()
+			w.apply(event.Actor.ID, event.Action)
 			w.changed()
 		}
 	})
 }
 
-// store reads a listing of the healthy containers.
+// apply takes an event. A container that was healthy before a pause counts as healthy after it.
+func (w *HealthWatcher) apply(id, action string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch action {
+	case "pause":
+		w.paused[id] = true
+	case "unpause":
+		delete(w.paused, id)
+	case "health_status: healthy":
+		w.healthy[id] = true
+	default:
+		delete(w.healthy, id)
+		delete(w.resumed, id)
+		delete(w.paused, id)
+	}
+}
+
+// store reads a listing of the running containers.
 func (w *HealthWatcher) store(body *json.Decoder) error {
-	var list []struct{ ID string }
+	var list []struct{ ID, State, Status string }
 	if err := body.Decode(&list); err != nil {
 		return err
 	}
-	healthy := make(map[string]bool, len(list))
-	for _, c := range list {
-		healthy[c.ID] = true
-	}
+	defer w.changed()
 	w.mu.Lock()
-	w.healthy = healthy
-	w.mu.Unlock()
-	w.changed()
+	defer w.mu.Unlock()
+	before := w.resumed
+	w.healthy, w.paused, w.resumed = map[string]bool{}, map[string]bool{}, map[string]time.Time{}
+	for _, c := range list {
+		switch {
+		case c.State == "paused":
+			w.paused[c.ID] = true
+		case strings.HasSuffix(c.Status, "(healthy)"):
+			w.healthy[c.ID] = true
+		case strings.HasSuffix(c.Status, "starting)"):
+			w.resumed[c.ID] = before[c.ID]
+		}
+	}
 	return nil
-}
-
-// get calls the API in dockerd's own version, and hands the body to read.
-func (w *HealthWatcher) get(ctx context.Context, path, filters string, read func(*json.Decoder) error) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://docker"+path+"?filters="+url.QueryEscape(filters), nil)
-	if err != nil {
-		return err
-	}
-	resp, err := w.client.Do(req)
-	if failed, ok := errors.AsType[*url.Error](err); ok {
-		return failed.Err // without the URL
-	}
-	if err != nil {
-		return err
-	}
-	defer func() { _ = resp.Body.Close() }() // it was only read
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("GET %s at %s: %s", path, w.socket, resp.Status)
-	}
-	return read(json.NewDecoder(resp.Body))
 }

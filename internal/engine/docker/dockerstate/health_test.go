@@ -42,7 +42,7 @@ func TestHealthWatcher(t *testing.T) {
 	events := make(chan string)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(out http.ResponseWriter, r *http.Request) {
 		if requests.Add(1); r.URL.Path != "/events" {
-			_, _ = fmt.Fprint(out, `[{"Id":"db"}]`) // the watcher reports a failure
+			_, _ = fmt.Fprint(out, `[{"Id":"db","Status":"Up 1 minute (healthy)"},{"Id":"web","Status":"Up 1 minute (health: starting)"},{"Id":"job","State":"paused"}]`) // the watcher reports a failure
 			return
 		}
 		for event := " "; event != "" && r.Context().Err() == nil; {
@@ -89,5 +89,20 @@ func TestHealthWatcher(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "docker.pid"), []byte("42"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	becomes(Unhealthy)
+	wait.Until(t, "a container that has started since is not healthy yet", func() error {
+		if w.Health("web", time.Now()) != Unhealthy {
+			return errors.New("it is healthy")
+		}
+		return nil
+	})
+	if w.Health("web", started) != Healthy {
+		t.Error("a container that has outlived dockerd has lost its health")
+	}
+	if !w.Paused("job") || w.Paused("web") {
+		t.Error("the listing's paused container is not the only one")
+	}
+	events <- `{"Action":"unpause","Actor":{"ID":"job"}}{"Action":"pause","Actor":{"ID":"db"}}{"Action":"health_status: unhealthy","Actor":{"ID":"web"}}`
+	if becomes(Unhealthy); w.Paused("job") || !w.Paused("db") {
+		t.Error("the events of pauses have no effect")
+	}
 }

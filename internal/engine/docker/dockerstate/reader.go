@@ -17,6 +17,8 @@ const configFile, hostConfigFile = "config.v2.json", "hostconfig.json"
 
 // Reader reads Docker's files. The zero value is ready, and safe for concurrent use.
 type Reader struct {
+	Images ImageMemory
+
 	mu sync.Mutex // guards peers
 	// peers are the configs that the last search for peers has read, by path. The map is replaced,
 	// never changed.
@@ -54,7 +56,7 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	c.Name, c.Domainname = conf.name(), conf.Config.Domainname
 	image := sync.OnceValues(func() (map[string]string, error) { return conf.imageLabels(filepath.Dir(root), store) })
 	if c.Labels = conf.ownLabels(); c.Labels != nil {
-		labels, err := image()
+		labels, err := r.Images.recall(c.Dir, image)
 		c.ImageLabels, c.ImageKnown = labels, err == nil
 	}
 	if conf.createdByCompose(image) {
@@ -62,7 +64,8 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 		c.Replica = conf.Config.Labels[composeNumber]
 	}
 	c.HealthCheck, c.ExposedPorts = conf.hasHealthCheck(), slices.Sorted(maps.Keys(conf.Config.ExposedPorts))
-	c.OwnServers, c.Search, c.Options, c.ExtraHosts = len(host.DNS) > 0, host.DNSSearch, host.DNSOptions, host.ExtraHosts
+	c.Servers, c.Search, c.Options, c.ExtraHosts = host.DNS, host.DNSSearch, host.DNSOptions, host.ExtraHosts
+	c.Aliases, c.Ports = conf.aliases(), conf.NetworkSettings.Ports.ports()
 	if c.Networked, c.Networks = conf.networks(); len(c.Networks) > 0 {
 		c.PeerNames = r.namesIn(root, c.Networks)
 	}

@@ -54,9 +54,9 @@ func TestRead(t *testing.T) {
 	}{
 		{"default bridge", web, s.mounts(web), &Container{
 			ID: web, ResolvConf: true, Hosts: true, Name: "web", Domainname: "example.test", Networked: true,
-			OwnServers: true, Search: []string{"office.test"}, Options: []string{"ndots:2"}, ExtraHosts: []string{"nas:192.0.2.7"},
+			Servers: []string{"192.0.2.53"}, Search: []string{"office.test"}, Options: []string{"ndots:2"}, ExtraHosts: []string{"nas:192.0.2.7"},
 		}},
-		{"the user's mounts", lone, Mounts{s.mounts(lone).Hostname, "/etc/resolv.conf", "/etc/hosts"}, &Container{ID: lone, Name: "lone"}},
+		{"the user's mounts", lone, Mounts{s.mounts(lone).Hostname, "/etc/resolv.conf", "/etc/hosts"}, &Container{ID: lone, Name: "lone", Servers: []string{}}},
 		{"another's network", sidecar, s.mounts(web), &Container{ID: sidecar, NetworkOf: web, ResolvConf: true, Hosts: true, Name: "sidecar"}},
 		{"nerdctl", web, Mounts{ResolvConf: "/var/lib/nerdctl/1935db59/containers/default/" + web + "/resolv.conf"}, nil},
 		{"no mounts", web, Mounts{}, nil},

@@ -1,0 +1,83 @@
+package dockerstate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+)
+
+// API is a client of dockerd's socket. It uses dockerd's own version of the API.
+type API struct {
+	socket string
+	client *http.Client
+}
+
+// NewAPI returns a client for the dockerd at a socket. It connects to nothing yet.
+func NewAPI(socket string) *API {
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}
+	return &API{socket, &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
+}
+
+// DaemonPID returns the text of dockerd's pid file, "" if it is not beside the socket. A call is no way to find out
+// whether dockerd runs: through docker.socket it would undo `systemctl stop docker`.
+func (a *API) DaemonPID() string {
+	text, _ := os.ReadFile(filepath.Join(filepath.Dir(a.socket), "docker.pid")) // none while dockerd is stopped
+	return string(text)
+}
+
+// Get decodes the answer for a path into result. filters is JSON, or "".
+func (a *API) Get(ctx context.Context, path, filters string, result any) error {
+	return a.stream(ctx, path, filters, func(body *json.Decoder) error { return body.Decode(result) })
+}
+
+// Send calls a method with request as its body, unless that is nil, and ignores the body of the answer.
+func (a *API) Send(ctx context.Context, method, path string, request any) (err error) {
+	var body []byte
+	if request != nil {
+		if body, err = json.Marshal(request); err != nil {
+			return err
+		}
+	}
+	return a.call(ctx, method, path, body, func(*json.Decoder) error { return nil })
+}
+
+// stream hands the body of the answer for a path to read.
+func (a *API) stream(ctx context.Context, path, filters string, read func(*json.Decoder) error) error {
+	if filters != "" {
+		path += "?all=1&filters=" + url.QueryEscape(filters)
+	}
+	return a.call(ctx, http.MethodGet, path, nil, read)
+}
+
+func (a *API) call(ctx context.Context, method, path string, body []byte, read func(*json.Decoder) error) error {
+	req, err := http.NewRequestWithContext(ctx, method, "http://docker"+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	resp, err := a.client.Do(req)
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		return failed.Err // without the URL
+	}
+	if err != nil {
+		return err
+	}
+	defer func() { _ = resp.Body.Close() }() // it was only read
+	answer := json.NewDecoder(resp.Body)
+	if resp.StatusCode/100 != 2 {
+		var refusal struct{ Message string }
+		_ = answer.Decode(&refusal) // the status may have to do
+		return fmt.Errorf("%s %s at %s: %s", method, req.URL.Path, a.socket, cmp.Or(refusal.Message, resp.Status))
+	}
+	return read(answer)
+}
