@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/ula"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
@@ -31,6 +32,14 @@ func (s side) match(option string) string {
 func (ipt *iptables) accepting() exception {
 	sides := ipt.sides()
 	e := ipt.accept(sides, ipt.cfg.Subnet, nil)
+	for _, half := range ipt.docker.state.Load().dockerHalves() {
+		e.raw = append(e.raw, "-d "+half.String()+" -j ACCEPT")
+	}
+	if len(e.raw) > 0 {
+		for _, option := range []string{"-i", "-o"} {
+			e.docker = append(e.docker, fmt.Sprintf("%s %s+ -m mark --mark %#x/%#[3]x -j ACCEPT", option, dockerstate.BridgePrefix, approvedMark))
+		}
+	}
 	if !ipt.cfg.DNS {
 		return e
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
@@ -89,7 +90,11 @@ func (n *Network) Attach(ctx context.Context, spec Spec) (Endpoint, Timing, erro
 	var t Timing
 	var ep Endpoint
 	err := n.prepare(ctx)
-	if err == nil {
+	switch {
+	case err != nil:
+	case dockerstate.IsBridgeName(spec.Owner.Interface):
+		ep, err = n.attachDocker(ctx, spec, &t)
+	default:
 		ep, err = n.links.attach(ctx, spec, &t)
 	}
 	if t.Total = time.Since(start); err != nil {

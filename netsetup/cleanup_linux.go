@@ -13,7 +13,7 @@ import (
 // that we switched on, the nftables tables. It goes on past failures and may be
 // repeated. Containers lose their network. It needs no subnet; Run must not run.
 func (n *Network) Cleanup(ctx context.Context) error {
-	err := errors.Join(n.fast.cleanup(), n.links.cleanup(ctx), n.filters.guard.remove(), n.BlockPlainFrom(nil), n.ports.publisher().Remove(), n.ports.forgetMoved(ctx),
+	err := errors.Join(n.fast.cleanup(), n.docker.cleanup(), n.filters.dnsPort.Remove(), n.links.cleanup(ctx), n.filters.guard.remove(), n.BlockPlainFrom(nil), n.ports.publisher().Remove(), n.ports.forgetMoved(ctx),
 		n.shared(ctx, n.cleanForwarding), n.iptables.apply(ctx, true))
 	n.modeChecked.Store(false)
 	n.loaded.Store(false)

@@ -93,6 +93,8 @@ type Config struct {
 	// audit for an endpoint that needs an Attach to follow the prefix. They must not block. Nil: not called.
 	OnIPv6Status   func()
 	OnIPv6Endpoint func(ipam.Owner)
+	// OnDockerBridges is called when the result of Network.DockerBridges has changed. It must not block. Nil: not called.
+	OnDockerBridges func()
 
 	AuditEvery time.Duration // 0: 10 s
 	Logger     *slog.Logger  // nil: discard
@@ -180,6 +182,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.OnIPv6Endpoint == nil {
 		c.OnIPv6Endpoint = func(ipam.Owner) {}
+	}
+	if c.OnDockerBridges == nil {
+		c.OnDockerBridges = func() {}
 	}
 	if c.ForbiddenPIDs == nil {
 		c.ForbiddenPIDs = func() []int { return nil }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/failpoint"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/ipam"
 )
@@ -36,7 +37,11 @@ const (
 // cost of the deletes. Errors: ErrNotGone, or the kernel's.
 func (n *Network) Detach(ctx context.Context, owner ipam.Owner) error {
 	err := n.load(ctx)
-	if err == nil {
+	switch {
+	case err != nil:
+	case dockerstate.IsBridgeName(owner.Interface):
+		err = n.detachDocker(ctx, owner)
+	default:
 		err = n.links.detach(ctx, owner)
 	}
 	if err != nil {

@@ -28,6 +28,9 @@ type Endpoint struct {
 	// Routed: it has a link of its own to the host, and a route, and is no port of the
 	// bridge. So have all in routed mode, and in bridge mode those that are apart.
 	Routed bool
+	// DockerAddr is set for an endpoint that uses the link that Docker has made. The container has this address, and
+	// the host translates Addr to it.
+	DockerAddr netip.Addr
 }
 
 // Timing says where the time of one Attach went.

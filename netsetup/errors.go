@@ -44,6 +44,9 @@ var (
 	// ErrLocalPort is returned when the kernel cannot keep containers from the host's
 	// 127.0.0.1, so that nothing is published there.
 	ErrLocalPort = errors.New("this kernel lacks the filter that ports on 127.0.0.1 need (modules sch_ingress and cls_bpf)")
+	// ErrNoDockerInterface is returned when an endpoint is to use Docker's interface, and the container has none in
+	// that network. Docker adds it only after the task's creation since version 28.
+	ErrNoDockerInterface = errors.New("the container has no interface of Docker's")
 	// ErrNotGone is returned when a link could not be confirmed to be deleted;
 	// its address must not be reused.
 	ErrNotGone = errors.New("link deletion was not confirmed")

@@ -25,6 +25,7 @@ type filters struct {
 	inet           *rules.Section // see filterTable
 	isolationTable *rules.Section
 	blocked        *rules.Section // see blockedTable
+	dnsPort        *rules.Section // see dnsPortTable
 
 	networks    atomic.Pointer[networkList] // what SetNetworks was given last; never nil
 	isolation   atomic.Pointer[isolation]   // how much of that the kernel enforces; never nil
@@ -49,6 +50,7 @@ func newFilters(env *env, t *table, v6 *ipv6State) *filters {
 	fs.sources.section = fs.section("ip", sourcesName, rules.IPv4)
 	fs.inet = fs.section("inet", tablesName, rules.INet)
 	fs.blocked = fs.section("ip6", blockedName, rules.IPv6)
+	fs.dnsPort = fs.section("ip", dnsPortName, rules.IPv4)
 	fs.keeper.OnIPv6Failure(fs.blocked, blockedTable())
 	return fs
 }

@@ -16,10 +16,13 @@ const (
 	// that the number of rules is linear in the number of networks.
 	localChain = "STELLAR-LOCAL"
 	// dnsChain accepts containers' queries to their node's DNS server.
-	dnsChain       = "STELLAR-DNS"
-	chainForward   = "FORWARD"
-	chainHostInput = "INPUT"
-	chainDocker    = "DOCKER-USER"
+	dnsChain = "STELLAR-DNS"
+	// dockerChain exempts Docker's bridges in networks from Docker's rules, in the tables filter and raw.
+	dockerChain     = "STELLAR-DOCKER"
+	chainPrerouting = "PREROUTING"
+	chainForward    = "FORWARD"
+	chainHostInput  = "INPUT"
+	chainDocker     = "DOCKER-USER"
 )
 
 // The exception for iptables: where FORWARD or INPUT denies by default, by its policy or by a last
@@ -31,12 +34,12 @@ const (
 // rules and before the default; see position. For FORWARD it is in DOCKER-USER, where Docker leaves
 // its user's rules alone, if that chain is in use.
 
-// exception has the rules of our chains, as iptables lists them. localChain and dnsChain exist only
+// exception has the rules of our chains, as iptables lists them. All but forwardChain exist only
 // while they have rules.
-type exception struct{ forward, local, dns []string }
+type exception struct{ forward, local, dns, docker, raw []string }
 
 func (e exception) equal(o exception) bool {
-	return slices.Equal(e.forward, o.forward) && slices.Equal(e.local, o.local) && slices.Equal(e.dns, o.dns)
+	return slices.Equal(e.forward, o.forward) && slices.Equal(e.local, o.local) && slices.Equal(e.dns, o.dns) && slices.Equal(e.raw, o.raw)
 }
 
 // ruleset is what `iptables -S` lists.
@@ -71,12 +74,15 @@ func isJumpTo(chain, rule string) bool { return rule == jumpTo(chain) || rule ==
 
 // forwardFrom returns the chain that must jump to forwardChain, "" for none.
 func (r ruleset) forwardFrom() string {
-	switch {
-	case !r.deniesByDefault(chainForward):
+	if !r.deniesByDefault(chainForward) {
 		return ""
-	case slices.ContainsFunc(r.chains[chainForward], func(rule string) bool {
-		return strings.HasSuffix(rule, "-j "+chainDocker)
-	}):
+	}
+	return r.beforeDocker()
+}
+
+// beforeDocker returns the chain for rules that have to come before Docker's.
+func (r ruleset) beforeDocker() string {
+	if slices.ContainsFunc(r.chains[chainForward], func(rule string) bool { return strings.HasSuffix(rule, "-j "+chainDocker) }) {
 		return chainDocker
 	}
 	return chainForward
@@ -86,20 +92,44 @@ func (r ruleset) forwardFrom() string {
 // exception what it must be, "" when nothing is to be done. Pure. With none it
 // removes the exception whatever the policy is.
 func planForward(r ruleset, e exception, none bool) string {
-	var forwardFrom, dnsFrom string
+	var forwardFrom, dnsFrom, dockerFrom string
 	if !none {
 		forwardFrom = r.forwardFrom()
 	}
 	if !none && len(e.dns) > 0 && r.deniesByDefault(chainHostInput) {
 		dnsFrom = chainHostInput
 	}
-	var declare, add []string
-	remove := slices.Concat(r.planJump(forwardFrom, forwardChain), r.planJump(dnsFrom, dnsChain))
-	for _, chain := range []struct {
-		name   string
-		rules  []string
-		needed bool
-	}{{forwardChain, e.forward, forwardFrom != ""}, {localChain, e.local, forwardFrom != "" && len(e.local) > 0}, {dnsChain, e.dns, dnsFrom != ""}} {
+	if !none && len(e.docker) > 0 { // Docker drops packets whatever the policy is
+		dockerFrom = r.beforeDocker()
+	}
+	return r.plan("filter", slices.Concat(r.planJump(forwardFrom, forwardChain), r.planJump(dnsFrom, dnsChain), r.planJump(dockerFrom, dockerChain)),
+		ownChain{forwardChain, e.forward, forwardFrom != ""}, ownChain{localChain, e.local, forwardFrom != "" && len(e.local) > 0},
+		ownChain{dnsChain, e.dns, dnsFrom != ""}, ownChain{dockerChain, e.docker, dockerFrom != ""})
+}
+
+// planRaw is planForward for the table raw, in which Docker drops all routed packets for a container's address
+// since version 28. Docker appends its rules, so ours stays before them.
+func planRaw(r ruleset, accept []string) string {
+	var jumps []string
+	if len(accept) == 0 {
+		jumps = r.planJump("", dockerChain)
+	} else if !slices.Contains(r.chains[chainPrerouting], jumpTo(dockerChain)) {
+		jumps = append(r.planJump("", dockerChain), "-I "+chainPrerouting+" 1 "+jumpTo(dockerChain))
+	}
+	return r.plan("raw", jumps, ownChain{dockerChain, accept, len(accept) > 0})
+}
+
+// ownChain is one of our chains as it must be.
+type ownChain struct {
+	name   string
+	rules  []string
+	needed bool
+}
+
+// plan returns the input for iptables-restore that writes or deletes the chains, and has the commands about their jumps.
+func (r ruleset) plan(table string, jumps []string, chains ...ownChain) string {
+	var declare, add, remove []string
+	for _, chain := range chains {
 		switch have, exists := r.chains[chain.name]; {
 		case !chain.needed && exists:
 			remove = append(remove, "-F "+chain.name, "-X "+chain.name)
@@ -110,11 +140,11 @@ func planForward(r ruleset, e exception, none bool) string {
 			}
 		}
 	}
-	lines := slices.Concat(declare, add, remove)
+	lines := slices.Concat(declare, add, jumps, remove)
 	if len(lines) == 0 {
 		return ""
 	}
-	return "*filter\n" + strings.Join(lines, "\n") + "\nCOMMIT\n"
+	return "*" + table + "\n" + strings.Join(lines, "\n") + "\nCOMMIT\n"
 }
 
 // planJump returns the commands after which exactly one rule jumps to the chain to, and packets reach

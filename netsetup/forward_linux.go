@@ -47,7 +47,8 @@ type backend struct {
 	name    string // "nft" or "legacy", also the programs' suffix
 	version string // how `iptables -V` names it
 
-	warned bool // that the programs are missing
+	warned   bool // that the programs are missing
+	rawClean bool // the table raw has nothing of ours
 	// Of ip6tables: clean says that it has nothing of ours, and failure what was logged last.
 	clean   bool
 	failure string
@@ -97,6 +98,7 @@ type iptables struct {
 	v6         *ipv6State
 	filters    *filters
 	forwarding *forwarding
+	docker     *dockerBridges
 
 	backends   []*backend // guarded by syncMu
 	legacySeen uint64     // the last fingerprint; only Run uses it
@@ -153,7 +155,7 @@ func (ipt *iptables) applyIPv6(ctx context.Context, b *backend, cleanup bool) er
 func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exception, remove bool) error {
 	ctx, cancel := context.WithTimeout(ctx, iptablesTimeout)
 	defer cancel()
-	active, err := ipt.active(b)
+	active, err := ipt.hasTable(b, "filter", chainForward, chainHostInput)
 	if err != nil || !active {
 		return err
 	}
@@ -164,6 +166,9 @@ func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exceptio
 		}
 		b.warned = true
 		return nil
+	}
+	if err := ipt.applyRaw(ctx, b, list, restore, want.raw, remove); err != nil {
+		return err
 	}
 	out, err := ipt.run(ctx, "", list, "-w", lockWait, "-S")
 	if err != nil {
@@ -183,18 +188,38 @@ func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exceptio
 	return nil
 }
 
-// active reports whether the backend's filter table exists in the host namespace.
+// applyRaw makes accept our rules in the backend's table raw, if that table exists.
+func (ipt *iptables) applyRaw(ctx context.Context, b *backend, list, restore string, accept []string, remove bool) error {
+	if remove {
+		accept = nil
+	}
+	if b.family != rules.IPv4 || len(accept) == 0 && b.rawClean {
+		return nil
+	}
+	exists, err := ipt.hasTable(b, "raw", chainPrerouting)
+	var out string
+	if exists && err == nil {
+		out, err = ipt.run(ctx, "", list, "-w", lockWait, "-t", "raw", "-S")
+	}
+	if input := planRaw(parseRuleset(out), accept); exists && err == nil && input != "" {
+		_, err = ipt.run(ctx, input, restore, "-w", lockWait, "--noflush")
+	}
+	b.rawClean = len(accept) == 0 && err == nil
+	return err
+}
+
+// hasTable reports whether a table of the backend exists in the host namespace, with one of the chains.
 // Asking the legacy program would create it.
-func (ipt *iptables) active(b *backend) (bool, error) {
+func (ipt *iptables) hasTable(b *backend, table string, chains ...string) (bool, error) {
 	if b.name == "nft" {
-		for _, chain := range []string{chainForward, chainHostInput} {
-			if has, err := ipt.filters.keeper.HasChain(b.family, "filter", chain); has || err != nil {
+		for _, chain := range chains {
+			if has, err := ipt.filters.keeper.HasChain(b.family, table, chain); has || err != nil {
 				return has, err
 			}
 		}
 		return false, nil
 	}
-	return ipt.legacyTable(b.xtables, "filter")
+	return ipt.legacyTable(b.xtables, table)
 }
 
 // legacyChanged reports whether legacy iptables' filter table has changed, or with IPv6 that of ip6tables.

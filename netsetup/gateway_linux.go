@@ -30,6 +30,7 @@ type gateway struct {
 	*env
 	table   *table
 	filters *filters
+	docker  *dockerBridges
 
 	known atomic.Bool  // sync has succeeded: what is wrong now is a repair
 	turns atomic.Int64 // counts what may have taken routes along
@@ -47,7 +48,7 @@ func (g *gateway) needed() bool {
 
 // sync adds the gateway address and the last resorts. syncMu is held.
 func (g *gateway) sync(c *nlx.Conn) error {
-	known, subnets := g.known.Load(), g.filters.networks.Load().subnets(true)
+	known, subnets := g.known.Load(), g.docker.state.Load().withoutDockerHalves(g.filters.networks.Load().subnets(true))
 	if !slices.Equal(subnets, g.served) {
 		if err := delLastResorts(c, subnets); err != nil {
 			return fmt.Errorf("remove the routes of earlier subnets: %w", err)

@@ -295,13 +295,14 @@ func agentRules(ports []netip.AddrPort) (list []rules.Rule) {
 // looks like its own node. What is called at an address that is known to be an agent's
 // is dropped here; for the addresses that only the other node knows, see callMark.
 func otherAgents() []rules.Rule {
-	return []rules.Rule{
-		rules.NewRule("to containers", toOurs(), rules.Accept()),
-		rules.NewRule("other agents' ports", rules.IsTCP(), fromOurs(),
-			rules.In(nodeSet, rules.Destination, rules.DestPort), rules.Count(), rules.Drop()),
-		rules.NewRule("ports that some agent has", rules.IsTCP(), fromOurs(),
-			rules.In(nodePortSet, rules.DestPort), rules.SetDSCP(callMark)),
+	list := []rules.Rule{rules.NewRule("to containers", toOurs(), rules.Accept())}
+	for i, from := range []rules.Expr{fromOurs(), append(rules.Only(rules.IPv4), fromDockerBridge()...)} {
+		suffix := []string{"", ", from Docker's bridges"}[i]
+		list = append(list,
+			rules.NewRule("other agents' ports"+suffix, rules.IsTCP(), from, rules.In(nodeSet, rules.Destination, rules.DestPort), rules.Count(), rules.Drop()),
+			rules.NewRule("ports that some agent has"+suffix, rules.IsTCP(), from, rules.In(nodePortSet, rules.DestPort), rules.SetDSCP(callMark)))
 	}
+	return list
 }
 
 // arpTable keeps from the host what did not come through the bridge. In routed

@@ -35,7 +35,8 @@ func (a *attachment) inside(want guestState) error {
 	if want.addr.Contains(want.gateway) && want.addrFlags == 0 {
 		first.Flags = 0 // not onlink: the address brings a route to the gateway
 	}
-	if want.addrMetric == 0 || !a.t.Adopted {
+	wasSingle := a.t.Adopted && a.routing.network.routed
+	if !wasSingle {
 		requests = append(requests, a.addGuestAddr(want))
 	}
 	requests = append(requests, setUp(a.guest, a.peer), setUp(a.guest, loIndex),
@@ -53,7 +54,7 @@ func (a *attachment) inside(want guestState) error {
 	if err := a.syncRoutes(want); err != nil {
 		return err
 	}
-	if want.addrMetric > 0 && a.t.Adopted {
+	if wasSingle {
 		if err := a.replaceSingleAddr(want); err != nil {
 			return fmt.Errorf("set up %s: %w", a.spec.Ifname, err)
 		}

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
@@ -66,10 +67,11 @@ func (in Ingress) validate() error {
 //
 //	chain forward { type filter hook forward priority filter;
 //	    iifgroup 147 accept
-//	    oifgroup != 147 ip daddr != SUBNET ip daddr != @remote accept
+//	    iifname "br-st*" accept
+//	    oifgroup != 147 oifname != "br-st*" ip daddr != SUBNET ip daddr != @remote accept
 //	    ip saddr @members accept
 //	    ct direction reply accept
-//	    ct status dnat accept
+//	    ct status dnat meta mark & APPROVED == 0 accept
 //	    iifname TUNNEL accept
 //	    ct state related accept
 //	    ip daddr @open accept
@@ -86,10 +88,12 @@ func (in Ingress) validate() error {
 func ingressTable(c Config) []rules.Table {
 	list := []rules.Rule{
 		rules.NewRule("from this node's containers", fromOurs(), rules.Accept()),
-		rules.NewRule("not to containers or clients", notToContainers(), rules.Destination.Outside(c.Subnet), rules.NotIn(remoteSet, rules.Destination), rules.Accept()),
+		rules.NewRule("from Docker's bridges in networks", fromDockerBridge(), rules.Accept()),
+		rules.NewRule("not to containers or clients", notToContainers(), rules.OutName.LacksPrefix(dockerstate.BridgePrefix),
+			rules.Destination.Outside(c.Subnet), rules.NotIn(remoteSet, rules.Destination), rules.Accept()),
 		rules.NewRule("from members", rules.In(memberSet, rules.Source), rules.Accept()),
 		rules.NewRule("replies", rules.ConnDirection.Is(1), rules.Accept()),
-		rules.NewRule("published ports", rules.ConnStatus.Has(rules.StatusTranslated), rules.Accept()),
+		rules.NewRule("published ports", toPublishedPort(), rules.Accept()),
 	}
 	if c.Tunnel != "" {
 		list = append(list, rules.NewRule("from the tunnel", rules.InName.Is(rules.Name(c.Tunnel)...), rules.Accept()))

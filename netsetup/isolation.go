@@ -38,7 +38,7 @@ func unconfined(wanted, active *networkList) map[netip.Prefix]bool {
 	failed := map[netip.Prefix]bool{}
 	for _, w := range wanted.named() {
 		have := active.of(w.Prefix.Addr())
-		have.Name, have.PartOf = w.Name, w.PartOf // the kernel keeps neither
+		have.Name, have.PartOf, have.NoDocker, have.NoGuests = w.Name, w.PartOf, w.NoDocker, w.NoGuests // the table has none of these
 		joined := slices.ContainsFunc(active.parts[w.Prefix], func(p netip.Prefix) bool { return !wanted.joins(w.Prefix, p) })
 		if have != w || joined {
 			failed[w.Prefix] = true

@@ -46,7 +46,8 @@ const (
 //	    ip saddr . ip daddr @within accept, if a network has several prefixes
 //	    ip saddr != @others ip daddr != @others accept
 //	    iifname TUNNEL oifname TUNNEL accept
-//	    ct status dnat accept
+//	    ct status dnat meta mark & APPROVED == 0 accept
+//	    iifname "br-st*" oifname "br-st*" ip daddr != @cluster accept
 //	    ip saddr @cluster ip daddr @cluster ip saddr != @node-addresses ip daddr != @node-addresses goto between
 //	    ip saddr @internal ct direction reply accept
 //	    ip saddr @internal drop }
@@ -86,7 +87,8 @@ func isolationTable(c Config, core netip.Prefix, r *networkList) []rules.Table {
 		forward = append(forward, rules.NewRule("from peer to peer", rules.InName.Is(peer...), rules.OutName.Is(peer...), rules.Accept()))
 	}
 	forward = append(forward,
-		rules.NewRule("translated to a published port", rules.ConnStatus.Has(rules.StatusTranslated), rules.Accept()),
+		rules.NewRule("translated to a published port", toPublishedPort(), rules.Accept()),
+		rules.NewRule("multicast inside Docker's bridges", rules.Only(rules.IPv4), fromDockerBridge(), toDockerBridge(), rules.NotIn(clusterSet, rules.Destination), rules.Accept()),
 		rules.NewRule("between networks", rules.In(clusterSet, rules.Source), rules.In(clusterSet, rules.Destination),
 			noNode(rules.Source), noNode(rules.Destination), rules.Goto(chainBetween)),
 		rules.NewRule("answers of internal networks", rules.In(internalSet, rules.Source), rules.ConnDirection.Is(1), rules.Accept()),

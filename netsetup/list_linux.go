@@ -21,7 +21,9 @@ func (n *Network) List(ctx context.Context) ([]Endpoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list endpoints: %w", err)
 	}
-	return slices.DeleteFunc(n.table.endpoints(links), isProbe), nil
+	all := append(slices.DeleteFunc(n.table.endpoints(links), isProbe), dockerEndpoints(links)...)
+	slices.SortStableFunc(all, func(a, b Endpoint) int { return a.Addr.Compare(b.Addr) })
+	return all, nil
 }
 
 // ProbeNamespace is the Namespace in the owners of the temporary endpoints that send probes. They have

@@ -9,6 +9,7 @@
 //
 //	filters        the nftables tables, and the list of networks that they enforce
 //	forwarding     the uplinks: forwarding sysctls and policy routing
+//	dockerBridges  Docker's bridges that are parts of networks, and the translation of their containers' leases
 //	iptables       the exception in other programs' FORWARD and INPUT chains
 //	publishing     published ports
 //	nodeLinks      the bridge or the gateway address
@@ -51,6 +52,7 @@ type Network struct {
 
 	filters    *filters
 	forwarding *forwarding
+	docker     *dockerBridges
 	iptables   *iptables
 	ports      *publishing
 	node       *nodeLinks
@@ -82,9 +84,10 @@ func New(cfg Config) (*Network, error) {
 	bridge := &bridge{env: env, table: n.table, v6: n.v6}
 	n.filters = newFilters(env, n.table, n.v6)
 	n.forwarding = newForwarding(n.filters)
-	n.iptables = &iptables{env: env, v6: n.v6, filters: n.filters, forwarding: n.forwarding, backends: newBackends()}
+	n.docker = newDockerBridges(n.forwarding)
+	n.iptables = &iptables{env: env, docker: n.docker, v6: n.v6, filters: n.filters, forwarding: n.forwarding, backends: newBackends()}
 	n.ports = &publishing{env: env, table: n.table, v6: n.v6, filters: n.filters, forwarding: n.forwarding, bridge: bridge, moved: make(chan struct{}, 1)}
-	n.node = &nodeLinks{env: env, ports: n.ports, bridge: bridge, gateway: &gateway{env: env, table: n.table, filters: n.filters}}
+	n.node = &nodeLinks{env: env, ports: n.ports, bridge: bridge, gateway: &gateway{env: env, table: n.table, filters: n.filters, docker: n.docker}}
 	n.fast = &fastPath{
 		env: env, table: n.table, v6: n.v6, filters: n.filters, ports: n.ports, bridge: bridge, filtered: map[int]bool{}, published: map[netip.Addr][]uint16{},
 	}
@@ -186,7 +189,7 @@ func (n *Network) Ensure(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := errors.Join(n.node.sync(ctx), n.forwarding.sync(ctx), n.iptables.sync(ctx)); err != nil {
+	if err := errors.Join(n.docker.sync(ctx), n.node.sync(ctx), n.forwarding.sync(ctx), n.syncDocker(ctx), n.iptables.sync(ctx)); err != nil {
 		return fmt.Errorf("set up host network: %w", err)
 	}
 	if err := n.load(ctx); err != nil {

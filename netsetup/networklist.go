@@ -18,6 +18,8 @@ type NetworkSpec struct {
 	Subnet   netip.Prefix // this node's; zero: it has none yet
 	Internal bool         // its containers cannot connect to anything outside the cluster
 	PartOf   netip.Prefix // in the spec of a further prefix: the network's first prefix
+	NoDocker bool         // no bridge of Docker can be a part of it
+	NoGuests bool         // the containers on Docker's other bridges open no connection to it, whatever Ingress allows
 }
 
 // Grant lets containers of one network open connections to another's. The networks are

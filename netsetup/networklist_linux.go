@@ -36,7 +36,7 @@ func (n *Network) SetNetworks(ctx context.Context, all []NetworkSpec, grants []G
 	if err := n.filters.dismissLeftovers(r); err != nil {
 		n.log.Debug("leftover endpoints are not dismissed yet", "err", err) // syncGuard writes the whole set
 	}
-	err = errors.Join(n.forwarding.sync(ctx), n.node.sync(ctx), n.filters.syncGuard(ctx))
+	err = errors.Join(n.forwarding.sync(ctx), n.syncDocker(ctx), n.node.sync(ctx), n.filters.syncGuard(ctx))
 	err = errors.Join(err, n.filters.isolation.Load().err)
 	if !before.equal(n.iptables.accepting()) {
 		err = errors.Join(err, n.iptables.sync(ctx))

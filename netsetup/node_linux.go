@@ -130,5 +130,5 @@ func (nd *nodeLinks) currentMTU() int { return int(nd.mtu.Load()) }
 // reset forgets the bridge and the gateway, which are deleted. Nothing else may run meanwhile.
 func (nd *nodeLinks) reset() {
 	*nd.bridge = bridge{env: nd.env, table: nd.bridge.table, v6: nd.bridge.v6}
-	*nd.gateway = gateway{env: nd.env, table: nd.gateway.table, filters: nd.gateway.filters}
+	*nd.gateway = gateway{env: nd.env, table: nd.gateway.table, filters: nd.gateway.filters, docker: nd.gateway.docker}
 }

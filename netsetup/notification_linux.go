@@ -66,6 +66,9 @@ func (w *watcher) link(typ uint16, body []byte) {
 	if w.n.fast.concerns(l.Index) { // its MTU may have changed
 		w.record(func(s *changes) { s.fast = true })
 	}
+	if w.n.docker.concerns(l) {
+		w.record(func(s *changes) { s.docker = true })
+	}
 	ep, ok := w.n.table.at(l.Index)
 	switch {
 	case nl.DeserializeIfInfomsg(body).Family == unix.AF_BRIDGE:
@@ -104,6 +107,9 @@ func (w *watcher) route(deleted bool, body []byte) {
 	}
 	if deleted && r.Dst == w.n.filters.networks.Load().of(r.Dst.Addr()).Subnet { // the bridge's route, or a last resort
 		w.suspectNode()
+	}
+	if deleted && r.Protocol == protocol && r.Index == loIndex && r.Type == unix.RTN_UNICAST { // see syncLeaseRoutes
+		w.record(func(s *changes) { s.docker = true })
 	}
 	if ep, want, ok := w.entriesFor(r.Dst.Addr()); ok && r.Dst.IsSingleIP() && (deleted || !want.isRoute(r)) {
 		w.suspect(ep)

@@ -34,15 +34,20 @@ func (a *attachment) addOwnTableRules() error {
 	if !a.spec.OwnTable {
 		return nil
 	}
-	have, err := a.guest.PolicyRules()
+	return addPolicyRules(a.guest, ownTableRules)
+}
+
+// addPolicyRules adds those of our rules that a container lacks.
+func addPolicyRules(guest *nlx.Conn, list []nlx.PolicyRule) error {
+	have, err := guest.PolicyRules()
 	if err != nil {
 		return err
 	}
-	for _, want := range ownTableRules {
+	for _, want := range list {
 		if slices.ContainsFunc(have, func(r nlx.PolicyRule) bool { return r.Protocol == protocol && r.Priority == want.Priority }) {
 			continue
 		}
-		if err := a.guest.PolicyRuleAdd(want); err != nil {
+		if err := guest.PolicyRuleAdd(want); err != nil {
 			return err
 		}
 	}

@@ -45,7 +45,7 @@ func discardSavedTables(namespace int) error {
 	if err == nil && len(opened) == 0 {
 		err = filter.Remove()
 	}
-	for _, name := range []string{tablesName, isolationName, ingressName, sourcesName, blockedName, ports.TableName, uplinks.ReplyTable} {
+	for _, name := range []string{tablesName, isolationName, ingressName, dockerName, dnsPortName, sourcesName, blockedName, ports.TableName, uplinks.ReplyTable} {
 		err = errors.Join(err, k.Section(name, nil, rules.IPv4, rules.IPv6, rules.ARP, rules.Bridge).Remove())
 	}
 	return err

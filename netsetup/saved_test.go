@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/nftsave"
 	"stellar.io/stellar/internal/testx/wait"
@@ -36,7 +37,8 @@ func newSavedBed(t *testing.T, change ...func(*Config)) *bed {
 
 func newSavedHost(t *testing.T, mode func(*Config)) *savedHost {
 	t.Helper()
-	h := &savedHost{bed: newSavedBed(t, mode, func(c *Config) { c.Uplinks = []string{"eth1"} })}
+	h := &savedHost{bed: newSavedBed(t, mode, func(c *Config) { c.Uplinks, c.DNS = []string{"eth1"}, true })}
+	h.host.Run(t, "ip", "link", "add", dockerstate.BridgeName("left"), "type", "bridge")
 	h.host.Run(t, "iptables-nft", "-P", "FORWARD", "DROP")
 	h.ensure()
 	h.setNetworks([]NetworkSpec{staging, savedInternal},
@@ -51,7 +53,8 @@ func newSavedHost(t *testing.T, mode func(*Config)) *savedHost {
 	h.web = h.publishes("172.16.0.2", ":80", tcp(8080, 80), udp(8080, 80), private, local)
 	h.peer, h.staged, h.db = h.attach("172.16.0.3"), h.attach("172.31.240.2"), h.attach("172.31.224.2")
 	agents := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.254:9640"), netip.MustParseAddrPort("0.0.0.0:9640")}
-	if err := errors.Join(h.n.GuardNodes(agents, savedTunnel), h.n.BlockPlainFrom(savedTunnel[:3])); err != nil {
+	_, err := h.n.RedirectDNS()
+	if err := errors.Join(err, h.n.GuardNodes(agents, savedTunnel), h.n.BlockPlainFrom(savedTunnel[:3])); err != nil {
 		t.Fatal(err)
 	}
 	return h
@@ -205,7 +208,9 @@ func TestSavedRulesetWhileRunning(t *testing.T) {
 		b := newSavedBed(t, mode)
 		b.host.Run(t, "iptables-nft", "-P", "FORWARD", "DROP")
 		b.ensure().setIngress(Ingress{Networks: []NetworkIngress{{Prefix: b.cfg.Network, AllowFrom: prefixes("0.0.0.0/0")}}})
-		if err := b.n.BlockPlainFrom(nil); err != nil {
+		b.setNetworks(nil)
+		_, err := b.n.RedirectDNS()
+		if err := errors.Join(err, b.n.BlockPlainFrom(nil)); err != nil {
 			t.Fatal(err)
 		}
 		c := b.attach("172.16.0.2") // the address of the saved ports

@@ -117,9 +117,11 @@ func wantedState(n nodeState, ep endpoint, publishes bool) endpointState {
 		}
 		link.settings, link.loopback = append(slices.Clip(routedSettings), localnet), publishes
 		host.link, host.route = ep.HostIndex, hostRoute(ep.HostIndex, ep.Addr, RoutedGateway)
-		guest.addr, guest.gatewayMAC = single(ep.Addr), link.mac
-		if !ep.routing.ownTable { // Docker's pools may lie inside the prefix
-			guest.addr, guest.addrMetric = netip.PrefixFrom(ep.Addr, ep.routing.network.Prefix.Bits()), subnetMetric
+		guest.addr, guest.gatewayMAC = netip.PrefixFrom(ep.Addr, ep.routing.network.Prefix.Bits()), link.mac
+		if ep.routing.ownTable { // Docker's pools may lie inside the prefix
+			guest.addrFlags = unix.IFA_F_NOPREFIXROUTE
+		} else {
+			guest.addrMetric = subnetMetric
 		}
 	} else {
 		link.master, link.port, link.loopback = n.bridge, quietPort, n.bridgeFiltered

@@ -87,6 +87,7 @@ type changes struct {
 	node      bool         // what nodeLinks.sync sets up
 	uplinks   bool         // routes, rules, addresses, and which interfaces forward
 	fast      bool         // the fast path's filters or uplinks
+	docker    bool         // Docker's bridges, or our endpoints on them
 	ipv6      bool         // what syncHost sets up
 	endpoints map[int]bool // host ends that looked wrong
 	gone      []int        // host ends that were deleted
@@ -210,7 +211,9 @@ func (w *watcher) handleChanges(ctx context.Context) error {
 		errs = append(errs, w.n.node.sync(ctx))
 	}
 	if s.uplinks {
-		errs = append(errs, w.n.forwarding.sync(ctx), w.n.iptables.sync(ctx))
+		errs = append(errs, w.n.forwarding.sync(ctx), w.n.syncDocker(ctx), w.n.iptables.sync(ctx))
+	} else if s.docker {
+		errs = append(errs, w.n.syncDocker(ctx))
 	}
 	if s.uplinks && w.n.ipv6.linksChanged() {
 		errs = append(errs, w.n.ipv6.sync(ctx))
@@ -299,7 +302,7 @@ func (w *watcher) audit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = errors.Join(w.n.node.sync(ctx), w.n.forwarding.sync(ctx), w.repairRules(ctx), w.n.load(ctx), w.repairEndpoints(ctx), w.n.filters.syncGuard(ctx))
+	err = errors.Join(w.n.node.sync(ctx), w.n.forwarding.sync(ctx), w.n.syncDocker(ctx), w.repairRules(ctx), w.n.load(ctx), w.repairEndpoints(ctx), w.n.filters.syncGuard(ctx))
 	if err == nil {
 		w.n.ensured.Store(true)
 	}

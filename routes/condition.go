@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
@@ -64,6 +65,9 @@ func overlaps(w Wants, goals []goal, have table, name func(index int) string) []
 		r, foreign := firstForeign(rs)
 		if !foreign || !w.within(k.destination) || k.destination.Bits() <= w.rangeOf(k.destination).Bits() {
 			continue
+		}
+		if dockerstate.IsBridgeName(name(r.Index)) {
+			continue // it covers a whole network on purpose, and the agent reports one that is outdated
 		}
 		what := ""
 		if own := w.overlapping(k.destination); own.IsValid() {

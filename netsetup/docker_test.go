@@ -1,0 +1,128 @@
+package netsetup
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"strconv"
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/testx/nftsave"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// The tests here make the links that Docker would. TestDockerNetworks in package integration has the real one.
+
+var (
+	mesh       = NetworkSpec{Name: "mesh", Prefix: netip.MustParsePrefix("172.31.192.0/20"), Subnet: netip.MustParsePrefix("172.31.192.0/24"), NoGuests: true}
+	meshBridge = dockerstate.BridgeName("mesh")
+)
+
+// onBridge returns a container with the lease and a link to the bridge, which is not attached yet.
+func (b *bed) onBridge(lease, own string) *container {
+	b.t.Helper()
+	c := b.container(lease)
+	c.spec.Owner.Interface = meshBridge
+	b.host.Run(b.t, "sh", "-ec", fmt.Sprintf("ip link add veth%[1]d type veth peer name eth0 netns %[1]d; ip link set veth%[1]d master %[2]s up", c.pid, meshBridge))
+	c.run("sh", "-ec", "ip address add "+own+"/20 dev eth0; ip link set eth0 up; ip route add default via 172.31.192.128")
+	return c
+}
+
+// TestDockerBridge: a container on Docker's bridge is reached at both its addresses, sends under its lease, and keeps both
+// through a saved ruleset and a new process. Cleanup leaves Docker's links.
+func TestDockerBridge(t *testing.T) {
+	t.Parallel()
+	inModes(t, func(t *testing.T, mode func(*Config)) {
+		t.Parallel()
+		b := newBed(t, mode).ensure()
+		b.host.Run(t, "sh", "-ec", fmt.Sprintf("ip link add %[1]s type bridge; ip address add 172.31.192.128/20 dev %[1]s; ip link set %[1]s up; sysctl -qw net.ipv4.ip_forward=1", meshBridge))
+		b.setNetworks([]NetworkSpec{mesh})
+		if got, err := b.n.DockerNetwork(t.Context(), "mesh"); got != "mesh" || err != nil {
+			t.Fatalf("the bridge is a part of %q: %v", got, err)
+		}
+		bridged, labelled, other := b.onBridge("172.31.192.2", "172.31.192.129"), b.attach("172.31.192.3"), b.attach("172.16.0.2")
+		if ep, _, err := b.n.Attach(t.Context(), bridged.spec); err != nil || ep.DockerAddr.String() != "172.31.192.129" {
+			t.Fatalf("%+v: %v", ep, err)
+		}
+		serve(t, bridged.in, "bridged", ":80")
+		serve(t, labelled.in, "labelled", ":80")
+		works := func(when string) {
+			t.Helper()
+			for _, tt := range []struct {
+				from     *container
+				to, want string
+			}{
+				{labelled, "172.31.192.2:80", "bridged 172.31.192.3"}, {labelled, "172.31.192.129:80", "bridged 172.31.192.3"}, {bridged, "172.31.192.3:80", "labelled 172.31.192.2"},
+			} {
+				wait.Until(t, when+": "+tt.to, func() error {
+					if got, err := call(tt.from.in, "tcp4", "", tt.to); got != tt.want {
+						return errors.Join(err, fmt.Errorf("got %q, want %q", got, tt.want))
+					}
+					return nil
+				})
+			}
+			for _, to := range []string{"172.31.192.2:80", "172.31.192.129:80"} {
+				if got, err := callClosed(other.in, "tcp4", "", to); err == nil {
+					t.Errorf("%s: another network reaches %s: %s", when, to, got)
+				}
+			}
+		}
+		works("attached")
+		if err := nftsave.RoundTrip(t, b.host); err != nil {
+			t.Error(err)
+		}
+		next := b.nextProcess().ensure()
+		works("before the next process knows the networks")
+		next.setNetworks([]NetworkSpec{mesh})
+		works("in the next process")
+
+		bridged.run("ip", "address", "add", "172.31.193.129/20", "dev", "eth0")
+		if got, err := callClosed(bridged.in, "udp4", "172.31.193.129", "172.31.192.3:80"); err == nil {
+			t.Errorf("the address of another node's container passes: %s", got)
+		}
+		if err := next.n.Cleanup(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		left := b.host.Run(t, "sh", "-c", "ip -d link; ip route; nft list tables")
+		if strings.Contains(left, "stellar") || !strings.Contains(left, "veth"+strconv.Itoa(bridged.pid)) {
+			t.Errorf("after Cleanup:\n%s", left)
+		}
+	})
+}
+
+// TestRedirectDNS: the gateway's port 53 leads to the server's own port, else to an earlier release's, and never to a
+// program that listens at all addresses.
+func TestRedirectDNS(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		listeners map[string]string
+		want      string // "": no answer
+	}{
+		"beside another program": {map[string]string{"own": "172.16.0.1:147", "other": "0.0.0.0:53"}, "own"},
+		"an earlier release":     {map[string]string{"earlier": "172.16.0.1:53"}, "earlier"},
+		"another program alone":  {map[string]string{"other": "0.0.0.0:53"}, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := newBed(t, func(c *Config) { c.DNS = true }).ensure()
+			if port, err := b.n.RedirectDNS(); port != 147 || err != nil {
+				t.Fatal(port, err)
+			}
+			for who, at := range tt.listeners {
+				serve(t, b.host.Do, who, at)
+			}
+			c := b.attach("172.16.0.2")
+			for _, network := range []string{"udp4", "tcp4"} {
+				ask := map[bool]func(func(func() error) error, string, string, string) (string, error){true: callClosed, false: call}[tt.want == ""]
+				if got, err := ask(c.in, network, "", "172.16.0.1:53"); strings.TrimSuffix(got, " 172.16.0.2") != tt.want {
+					t.Errorf("%s: got %q, want %q: %v", network, got, tt.want, err)
+				}
+				if got, err := callClosed(c.in, network, "", "172.16.0.1:147"); err == nil {
+					t.Errorf("%s: the server's own port answers %q", network, got)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,189 @@
+package netsetup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/ipam"
+)
+
+// A container on a bridge of Docker has a route to its network's prefix, and at most one default route. Where that
+// does not cover the other prefixes of the network and the granted ones, they get routes outside the main table,
+// since Docker refuses an address that a route there covers:
+//
+//	32001: lookup main suppress_prefixlength 1
+//	32003: lookup 998
+const dockerRouteTable = ownTable - 1
+
+var dockerRouteRules = []nlx.PolicyRule{ownTableRules[0], {Priority: ownRulePriority + 1, Protocol: protocol, Lookup: true, Table: dockerRouteTable}}
+
+// attachDocker makes an endpoint of the link that Docker has made for the namespace: it writes the lease into
+// the alias of the host's end, from which syncDocker derives the rest.
+func (n *Network) attachDocker(ctx context.Context, spec Spec, t *Timing) (Endpoint, error) {
+	network, err := n.links.placementOf(spec.Addr)
+	if err != nil {
+		return Endpoint{}, err
+	}
+	b, ok := n.docker.state.Load().bridge(spec.Owner.Interface)
+	if !ok || spec.NS == nil || spec.NS.file == nil || b.network.Subnet != network.Subnet {
+		return Endpoint{}, fmt.Errorf("%w: the bridge %s is no part of the network of %s", ErrNoDockerInterface, spec.Owner.Interface, spec.Addr)
+	}
+	if leases, _ := dockerstate.Halves(network.Subnet); !leases.Contains(spec.Addr) {
+		return Endpoint{}, fmt.Errorf("%w: address %s is outside %s, and Docker has the rest of this node's subnet", ErrInvalid, spec.Addr, leases)
+	}
+	guest, err := nlx.Dial(netns.NsHandle(spec.NS.file.Fd()), unix.NETLINK_ROUTE)
+	if err != nil {
+		return Endpoint{}, err
+	}
+	defer guest.Close()
+	var ep Endpoint
+	err = n.withConn(func(host *nlx.Conn) error {
+		link, err := findDockerLink(host, guest, spec.NS, b)
+		if err != nil {
+			return err
+		}
+		alias, err := encodeDockerAlias(mark{owner: spec.Owner, addr: spec.Addr, node: n.cfg.Node.Short(), named: true}, link.addr, link.side)
+		if err != nil {
+			return err
+		}
+		if t.Adopted = link.host.Alias == alias; !t.Adopted {
+			if err := errors.Join(n.docker.clearAliases(host, spec.Owner), nlx.Sequence(setAlias(host, link.host.Index, alias))); err != nil {
+				return err
+			}
+		}
+		link.host.Alias = alias
+		port, _ := dockerPortOf(link.host)
+		ep = port.Endpoint
+		ep.Ifname, ep.MAC, ep.NSID = link.guest.Name, link.guest.HardwareAddr, spec.NS.id
+		return syncDockerRoutes(guest, link.guest.Index, dockerRoutes(n.filters.networks.Load(), b, spec, link.side))
+	})
+	if err == nil && (!t.Adopted || !n.docker.translates(ep)) {
+		err = n.syncDocker(ctx)
+	}
+	return ep, err
+}
+
+// dockerLink is the pair that Docker has made for a container.
+type dockerLink struct {
+	host, guest nlx.Link
+	addr        netip.Addr
+	side        bool // see dockerPort
+}
+
+// findDockerLink returns the namespace's link to a bridge, or ErrNoDockerInterface.
+func findDockerLink(host, guest *nlx.Conn, ns *Namespace, b dockerBridge) (dockerLink, error) {
+	addrs, addrErr := guest.Addrs()
+	routes, routeErr := guest.Routes()
+	id, err := host.GetNetNsIdByFd(int(ns.file.Fd()))
+	if err := errors.Join(addrErr, routeErr, err); err != nil {
+		return dockerLink{}, err
+	}
+	_, half := dockerstate.Halves(b.network.Subnet)
+	side := !slices.ContainsFunc(routes, func(r nlx.Route) bool { return r.Default() && r.Via == b.gateway() })
+	for _, a := range addrs {
+		if !half.Contains(a.Prefix.Addr()) {
+			continue
+		}
+		link := dockerLink{addr: a.Prefix.Addr(), side: side}
+		if link.guest, err = guest.LinkByIndex(a.Index); err == nil && link.guest.ParentIndex > 0 {
+			link.host, err = host.LinkByIndex(link.guest.ParentIndex)
+		}
+		if ignoreErrno(err, unix.ENODEV) != nil {
+			return dockerLink{}, err
+		}
+		if link.guest.Up() && link.host.MasterIndex == b.index && link.host.NetNsID == id {
+			return link, nil
+		}
+	}
+	return dockerLink{}, fmt.Errorf("%w in %s", ErrNoDockerInterface, half)
+}
+
+// dockerRoutes returns the routes of dockerRouteTable for a container's link to a bridge.
+func dockerRoutes(networks *networkList, b dockerBridge, spec Spec, side bool) (routes []containerRoute) {
+	add := func(metric int, dst netip.Prefix) {
+		if dst != b.network.Prefix && !slices.ContainsFunc(routes, func(r containerRoute) bool { return r.dst == dst }) {
+			routes = append(routes, containerRoute{dst, b.gateway(), uint32(metric + spec.Position), dockerRouteTable})
+		}
+	}
+	if !side && !spec.Multihomed {
+		return nil
+	}
+	for _, p := range networks.prefixesOf(b.network.Prefix) {
+		add(gatewayMetric, p)
+	}
+	for _, g := range networks.grants {
+		if g.From == b.network.Prefix {
+			add(outboundMetric, g.To)
+		}
+	}
+	return routes
+}
+
+// syncDockerRoutes makes these the routes of a link in dockerRouteTable.
+func syncDockerRoutes(guest *nlx.Conn, index int, want []containerRoute) error {
+	have, err := routesOf(guest, unix.AF_INET, index)
+	if err != nil {
+		return err
+	}
+	var requests []nlx.Request
+	for _, r := range have {
+		if r.table == dockerRouteTable && !slices.Contains(want, r) {
+			requests = append(requests, deleteRoute(guest, r.ipv4(index)))
+		}
+	}
+	for _, r := range want {
+		if !slices.Contains(have, r) {
+			requests = append(requests, nlx.Request{Op: "add route " + r.dst.String(), Send: func() error { return guest.RouteAppend(r.ipv4(index)) }})
+		}
+	}
+	if err := nlx.Sequence(requests...); err != nil || len(want) == 0 {
+		return err
+	}
+	return addPolicyRules(guest, dockerRouteRules)
+}
+
+// translates reports whether the table has the endpoint's translation.
+func (d *dockerBridges) translates(ep Endpoint) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.translated[string(ep.Addr.AsSlice())] == string(ep.DockerAddr.AsSlice())
+}
+
+// clearAliases takes the owner's endpoint from the links that have it. The links are Docker's, and stay.
+func (d *dockerBridges) clearAliases(c *nlx.Conn, o ipam.Owner) error {
+	known, ok := d.state.Load().port(o)
+	if !ok {
+		return nil
+	}
+	l, err := c.LinkByIndex(known.HostIndex)
+	if p, ok := dockerPortOf(l); err == nil && ok && p.Owner == o {
+		err = nlx.Sequence(setAlias(c, l.Index, ""))
+	}
+	return ignoreErrno(err, unix.ENODEV)
+}
+
+// detachDocker ends the translation of the owner's lease.
+func (n *Network) detachDocker(ctx context.Context, o ipam.Owner) error {
+	if err := n.withConn(func(c *nlx.Conn) error { return n.docker.clearAliases(c, o) }); err != nil {
+		return err
+	}
+	return n.syncDocker(ctx)
+}
+
+// dockerEndpoints returns the endpoints on Docker's bridges among the host's links.
+func dockerEndpoints(links []nlx.Link) (all []Endpoint) {
+	for _, l := range links {
+		if p, ok := dockerPortOf(l); ok {
+			all = append(all, p.Endpoint)
+		}
+	}
+	return all
+}

@@ -1,0 +1,151 @@
+package netsetup
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/ipam"
+)
+
+// dockerAliasMark begins the alias of a port of Docker's bridge that is an endpoint:
+//
+//	stellar1-docker <Docker's address> <default|side> <the alias of an endpoint>
+const dockerAliasMark = "stellar1-docker"
+
+// dockerBridge is a bridge of Docker that is this node's part of a named network.
+type dockerBridge struct {
+	name    string
+	index   int
+	network localNetwork
+}
+
+// gateway is the host's address on the bridge.
+func (b dockerBridge) gateway() netip.Addr {
+	_, half := dockerstate.Halves(b.network.Subnet)
+	return half.Addr()
+}
+
+// dockerPort is an endpoint on such a bridge. Docker has made its link, and the alias of the host's end
+// is all that we keep of it.
+type dockerPort struct {
+	Endpoint
+	bridge int  // index; 0: the bridge is no part of a network any more
+	side   bool // the container's default route does not lead to this bridge
+}
+
+// encodeDockerAlias returns the alias of a port.
+func encodeDockerAlias(m mark, docker netip.Addr, side bool) (string, error) {
+	alias, err := encodeAlias(m)
+	route := "default"
+	if side {
+		route = "side"
+	}
+	return strings.Join([]string{dockerAliasMark, docker.String(), route, alias}, " "), err
+}
+
+// dockerPortOf reads an endpoint from the host's end; ok is false for other links.
+func dockerPortOf(l nlx.Link) (_ dockerPort, ok bool) {
+	f := strings.SplitN(l.Alias, " ", 4)
+	if len(f) != 4 || f[0] != dockerAliasMark {
+		return dockerPort{}, false
+	}
+	docker, err := netip.ParseAddr(f[1])
+	m, ok := parseAlias(f[3])
+	return dockerPort{side: f[2] == "side", Endpoint: Endpoint{
+		Owner: m.owner, Node: m.node, Addr: m.addr, DockerAddr: docker, HostIfname: l.Name, HostIndex: l.Index, Up: l.Up(), Apart: true,
+	}}, ok && err == nil && docker.Is4()
+}
+
+// dockerState is what the host has of Docker at one moment. It is not changed.
+type dockerState struct {
+	present bool           // the host has a bridge with a name like Docker's
+	bridges []dockerBridge // those that are parts of networks
+	// strangers have the name of such a bridge and other addresses: their network was removed, or this node has left it.
+	strangers []string
+	ports     []dockerPort
+}
+
+// observeDocker finds Docker's bridges and our endpoints among the host's links. It is pure.
+func observeDocker(links []nlx.Link, addrs []nlx.Addr, networks *networkList) *dockerState {
+	s := &dockerState{}
+	for _, l := range links {
+		s.present = s.present || isBridge(l) && (l.Name == dockerDefaultBridge || strings.HasPrefix(l.Name, dockerBridgePrefix))
+		if !isBridge(l) || !dockerstate.IsBridgeName(l.Name) {
+			continue
+		}
+		if b, ok := partOf(l, addrs, networks); ok {
+			s.bridges = append(s.bridges, b)
+		} else {
+			s.strangers = append(s.strangers, l.Name)
+		}
+	}
+	for _, l := range links {
+		p, ok := dockerPortOf(l)
+		if !ok {
+			continue
+		}
+		if b, found := s.bridge(p.Owner.Interface); found && b.index == l.MasterIndex && b.network.Subnet.Contains(p.Addr) {
+			p.bridge = b.index
+		}
+		s.ports = append(s.ports, p)
+	}
+	return s
+}
+
+// partOf returns the bridge with its network, if it has the gateway address of one of this node's subnets.
+func partOf(l nlx.Link, addrs []nlx.Addr, networks *networkList) (dockerBridge, bool) {
+	for _, a := range addrs {
+		b := dockerBridge{l.Name, l.Index, networks.of(a.Prefix.Addr())}
+		if a.Index == l.Index && b.network.halvable() && !b.network.NoDocker && a.Prefix == netip.PrefixFrom(b.gateway(), b.network.Prefix.Bits()) {
+			return b, true
+		}
+	}
+	return dockerBridge{}, false
+}
+
+// halvable reports whether a bridge of Docker can have half of this node's subnet.
+func (w localNetwork) halvable() bool {
+	return w.named && w.Subnet.IsValid() && w.Subnet.Bits() <= dockerstate.MaxSubnetBits
+}
+
+func (s *dockerState) bridge(name string) (dockerBridge, bool) {
+	if i := slices.IndexFunc(s.bridges, func(b dockerBridge) bool { return b.name == name }); i >= 0 {
+		return s.bridges[i], true
+	}
+	return dockerBridge{}, false
+}
+
+func (s *dockerState) port(o ipam.Owner) (dockerPort, bool) {
+	if i := slices.IndexFunc(s.ports, func(p dockerPort) bool { return p.Owner == o }); i >= 0 {
+		return s.ports[i], true
+	}
+	return dockerPort{}, false
+}
+
+// sameBridges reports whether both have the same bridges, in the same networks.
+func (s *dockerState) sameBridges(o *dockerState) bool {
+	return slices.Equal(s.bridges, o.bridges) && slices.Equal(s.strangers, o.strangers)
+}
+
+// withoutDockerHalves replaces each subnet that has a bridge by the half of its leases. Docker's own route covers
+// the other half, so that its containers need no route of ours, which a new bridge would lack without an agent.
+func (s *dockerState) withoutDockerHalves(subnets []netip.Prefix) []netip.Prefix {
+	for i, subnet := range subnets {
+		if slices.ContainsFunc(s.bridges, func(b dockerBridge) bool { return b.network.Subnet == subnet }) {
+			subnets[i], _ = dockerstate.Halves(subnet)
+		}
+	}
+	return subnets
+}
+
+// dockerHalves returns the ranges from which Docker picks addresses.
+func (s *dockerState) dockerHalves() (halves []netip.Prefix) {
+	for _, b := range s.bridges {
+		_, half := dockerstate.Halves(b.network.Subnet)
+		halves = append(halves, half)
+	}
+	return halves
+}
