@@ -81,6 +81,7 @@ func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successo
 	})
 	mux.HandleFunc("GET "+pathZone, trusted(s.serveZone))
 	mux.HandleFunc("POST "+pathFeed, trusted(s.takeFeed))
+	mux.HandleFunc("POST "+pathRelay, trusted(s.takeRelay))
 	mux.HandleFunc("POST "+pathPeers, trusted(s.servePeers))
 	mux.HandleFunc("POST "+pathStop, trusted(func(http.ResponseWriter, *http.Request) { stop(0) }))
 	mux.HandleFunc("POST "+pathSucceed, trusted(s.takeSuccessor(stop)))

@@ -15,30 +15,39 @@ import (
 
 // fallback is one call of SetFallback.
 type fallback struct {
-	id    string
-	names []string
+	id        string
+	names     []string
+	resolvers []netip.Addr
 }
 
-// SetFallback sets Host.FallbackNames of the container with this id, whose first address is addr.
-func (a *Announcer) SetFallback(addr netip.Addr, id string, names []string) {
+// SetFallback sets Host.FallbackNames of the container with this id, whose first address is addr. resolvers are its
+// Host.Resolvers, unless a label names others.
+func (a *Announcer) SetFallback(addr netip.Addr, id string, names []string, resolvers ...netip.Addr) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.fallbacks[addr], a.dirty[addr] = fallback{id, names}, true
+	a.fallbacks[addr], a.dirty[addr] = fallback{id, names, resolvers}, true
 	a.Changed()
 }
 
-// fallbackNames returns FallbackNames for an endpoint's host: as set under any address of its
-// container, or else as saved. The caller holds refreshing.
-func (a *Announcer) fallbackNames(h Host, e Endpoint, siblings []Endpoint, set map[netip.Addr]fallback) []string {
-	for _, own := range append([]Endpoint{e}, siblings...) {
-		if f, ok := set[own.Addr]; ok && f.id == e.Owner.ID {
-			return f.names
+// withFallback returns an endpoint's host with what was set under any address of its container, or else
+// with what was saved. The caller holds refreshing.
+func (a *Announcer) withFallback(h Host, e Endpoint, siblings []Endpoint, set map[netip.Addr]fallback) Host {
+	var f fallback
+	if saved := a.saved[e.Addr]; saved.Owner == h.Owner {
+		if f.names = saved.FallbackNames; !e.Known { // else they may be those of a label that is gone
+			f.resolvers = saved.Resolvers
 		}
 	}
-	if saved := a.saved[e.Addr]; saved.Owner == h.Owner {
-		return saved.FallbackNames
+	for _, own := range append([]Endpoint{e}, siblings...) {
+		if have, ok := set[own.Addr]; ok && have.id == e.Owner.ID {
+			f = have
+			break
+		}
 	}
-	return nil
+	if h.FallbackNames = f.names; e.Resolvers == "" && len(f.resolvers) > 0 {
+		h.Resolvers = f.resolvers
+	}
+	return h
 }
 
 // leftToFallback reports whether the client's second name server has to answer instead of a.

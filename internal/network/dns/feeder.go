@@ -45,7 +45,9 @@ type FeederConfig struct {
 	// the machine's service manager had its time.
 	Start      func() error
 	Supervised bool
-	Logger     *slog.Logger
+	// Connected is called before each feed, which may go to a server that knows nothing. It must not block. Nil: not called.
+	Connected func()
+	Logger    *slog.Logger
 }
 
 // Feeder tells the server of this node the zone: the replicated state, or the saved zone while
@@ -173,6 +175,9 @@ func (f *Feeder) Run(ctx context.Context) error {
 		if err == nil {
 			told = nil
 			f.replaceOld(ctx, status)
+			if f.cfg.Connected != nil {
+				f.cfg.Connected()
+			}
 			_ = f.feed(ctx) // why it ended shows in the next status
 			start = f.mayStart()
 		} else if f.cfg.Start != nil && time.Now().After(start) {

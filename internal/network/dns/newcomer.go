@@ -54,7 +54,7 @@ func (n *newcomers) forgetAll() {
 // isPlain reports whether a container that has not started will get the answers of any client in
 // its network. Docker's fallback names are known only at the attach.
 func isPlain(h Host, e Endpoint) bool {
-	return e.Known && !e.Unusable && !e.Multihomed && e.Owner.Namespace != dockerstate.Namespace &&
+	return e.Known && !e.Unusable && !e.Multihomed && dockerstate.PlainNamespace(e.Owner.Namespace) != dockerstate.Namespace &&
 		h.Project == "" && len(h.Networks)+len(h.Links)+len(h.Resolvers)+len(h.FallbackNames) == 0
 }
 

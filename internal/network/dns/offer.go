@@ -232,7 +232,7 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 				next.host, next.service = a.describe(s, *e)
 				next.applyProbe(ready)
 				next.host = a.withView(next.host, *e, all, search)
-				next.host.FallbackNames = a.fallbackNames(next.host, *e, all, fallbacks)
+				next.host = a.withFallback(next.host, *e, all, fallbacks)
 			}
 			o.add(next)
 		}

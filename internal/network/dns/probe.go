@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/linux/dnsrelay"
 )
 
 // serverProbeTimeouts are those of the attempts: the first for a lost packet, the second for a busy machine.
@@ -22,6 +24,12 @@ func ProbeServer(ctx context.Context, server netip.Addr) (rtt time.Duration, err
 		_, err = probeServerBy(ctx, "tcp", server)
 	}
 	return rtt, err
+}
+
+// ProbeRelay is ProbeServer for a container that asks Docker's server, whose queries by UDP a relay must get.
+func ProbeRelay(ctx context.Context) error {
+	_, err := probeServerBy(ctx, "udp", dnsrelay.Resolver.Addr())
+	return err
 }
 
 func probeServerBy(ctx context.Context, protocol string, server netip.Addr) (rtt time.Duration, err error) {

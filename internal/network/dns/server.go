@@ -1,6 +1,7 @@
 package dns
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -17,7 +18,9 @@ import (
 
 // Settings say where the server is asked, and by whom.
 type Settings struct {
-	Listen  netip.Addr     `json:"listen"`  // the containers' gateway
+	Listen netip.Addr `json:"listen"` // the containers' gateway
+	// Port is where the host redirects port 53 of Listen; 0: it does not.
+	Port    uint16         `json:"port,omitempty"`
 	Clients []netip.Prefix `json:"clients"` // the node's own subnets
 	Node    string         `json:"node"`    // the machine's name, for people
 	// Laptops are the addresses of the laptops and phones that call this node.
@@ -56,6 +59,7 @@ type Server struct {
 	process  uint64 // see PeersReply
 	host     *resolver
 	limits   *limits
+	relays   relays
 	settings atomic.Pointer[Settings]
 	changed  chan struct{} // filled when the settings are others
 	dirty    chan struct{} // filled when the zone is to be kept
@@ -72,7 +76,6 @@ type Server struct {
 
 	mu      sync.Mutex // guards what follows
 	sockets *Sockets   // nil: nothing listens
-	pending sync.WaitGroup
 
 	feedMu sync.Mutex // guards feed, and is held while its update is applied
 	feed   *feed      // the latest; nil when that has ended
@@ -94,6 +97,7 @@ func New(cfg Config) *Server {
 	}
 	s := &Server{cfg: cfg, log: cfg.Logger, zone: NewZone(), limits: newLimits(), changed: make(chan struct{}, 1), dirty: make(chan struct{}, 1)}
 	s.urgent = make(chan struct{}, 1)
+	s.relays = relays{added: make(chan struct{}, 1), byOwner: map[string]*relay{}, byLease: map[netip.Addr]*Relay{}}
 	if cfg.Passed != nil {
 		s.handoverEnd = time.Now().Add(handoverTimeout)
 	}
@@ -119,6 +123,12 @@ func (s *Server) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.monitor.Run(ctx) })
 	tasks.Go(func() { s.reportDemand(ctx) })
+	if s.cfg.Passed != nil {
+		for _, r := range s.cfg.Passed.relays {
+			s.relays.add(ctx, s, r.config, r.socket)
+		}
+	}
+	tasks.Go(func() { s.relays.run(ctx, s.zone) })
 	tasks.Go(func() { s.keep(ctx) })
 	tasks.Go(func() { s.host.watch(ctx) })
 	err := s.listen(ctx)
@@ -127,35 +137,40 @@ func (s *Server) Run(ctx context.Context) error {
 	return errors.Join(err, s.save())
 }
 
-// listen has sockets at the address of the settings, and others when that changes.
+// listen has sockets at the address of the settings, and others when that changes. The former ones answer until then.
 func (s *Server) listen(ctx context.Context) error {
-	passed := s.cfg.Passed
-	var at netip.Addr
-	defer s.retire()
+	var retiring sync.WaitGroup
+	defer retiring.Wait()
+	var at netip.AddrPort
+	use := func(sockets *Sockets) {
+		s.mu.Lock()
+		old := s.sockets
+		s.sockets = sockets
+		s.mu.Unlock()
+		if old != nil {
+			retiring.Go(old.retire)
+		}
+		if at = (netip.AddrPort{}); sockets == nil {
+			return
+		}
+		at = sockets.addr()
+		s.serve(ctx, sockets)
+		if s.cfg.Begun != nil {
+			s.cfg.Begun()
+		}
+		s.log.Info("answering", "address", at.Addr())
+	}
+	defer use(nil)
+	use(s.cfg.Passed)
 	for {
 		var retry <-chan time.Time
-		if want := s.settings.Load().Listen; want.IsValid() && want != at {
-			s.retire()
-			sockets, err := passed, error(nil)
-			if passed == nil || passed.Addr() != want {
-				passed.Close()
-				sockets, err = openSockets(ctx, netip.AddrPortFrom(want, s.cfg.Port))
-			}
-			passed = nil
-			s.setProblem(err)
-			if err != nil {
+		settings := s.settings.Load()
+		if want := netip.AddrPortFrom(settings.Listen, cmp.Or(settings.Port, s.cfg.Port)); want.IsValid() && want != at {
+			sockets, err := openSockets(ctx, want)
+			if s.setProblem(err); err != nil {
 				retry = time.After(time.Second)
-			} else {
-				at = want
-				s.mu.Lock()
-				s.sockets = sockets
-				s.mu.Unlock()
-				s.serve(ctx, sockets)
-				if s.cfg.Begun != nil {
-					s.cfg.Begun()
-				}
-				s.log.Info("answering", "address", want)
 			}
+			use(sockets)
 		}
 		select {
 		case <-ctx.Done():
@@ -175,22 +190,6 @@ func (s *Server) setProblem(err error) {
 	if old := s.problem.Swap(&text); old == nil || *old != text {
 		s.log.Error("cannot serve DNS, will retry", "err", err)
 	}
-}
-
-// retire stops to read questions, and closes the sockets when those are answered that were read.
-// What has arrived by then is for whoever has the same sockets, see succeed.
-func (s *Server) retire() {
-	s.mu.Lock()
-	sockets := s.sockets
-	s.sockets = nil
-	s.mu.Unlock()
-	if sockets == nil {
-		return
-	}
-	_ = sockets.udp.SetReadDeadline(time.Unix(1, 0))
-	_ = sockets.tcp.SetDeadline(time.Unix(1, 0))
-	s.pending.Wait()
-	sockets.Close()
 }
 
 // failed tells now and then that the host's resolver does not answer.

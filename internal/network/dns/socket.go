@@ -29,8 +29,10 @@ const (
 
 // Sockets are where questions arrive.
 type Sockets struct {
-	udp *net.UDPConn
-	tcp *net.TCPListener
+	udp     *net.UDPConn
+	tcp     *net.TCPListener
+	relays  []inheritedRelay
+	pending sync.WaitGroup // the goroutines that use them
 }
 
 // openSockets listens at an address that the host may get later only.
@@ -50,7 +52,7 @@ func openSockets(ctx context.Context, at netip.AddrPort) (*Sockets, error) {
 	if err != nil {
 		return nil, errors.Join(hint(err), udp.Close())
 	}
-	return &Sockets{udp.(*net.UDPConn), tcp.(*net.TCPListener)}, nil
+	return &Sockets{udp: udp.(*net.UDPConn), tcp: tcp.(*net.TCPListener)}, nil
 }
 
 func hint(err error) error {
@@ -60,9 +62,18 @@ func hint(err error) error {
 	return err
 }
 
-// Addr is where they listen.
-func (s *Sockets) Addr() netip.Addr {
-	return s.udp.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
+func (s *Sockets) addr() netip.AddrPort {
+	at := s.udp.LocalAddr().(*net.UDPAddr).AddrPort()
+	return netip.AddrPortFrom(at.Addr().Unmap(), at.Port())
+}
+
+// retire stops reading queries, and closes the sockets when those are answered that were read.
+// What has arrived by then is for whoever has the same sockets, see succeed.
+func (s *Sockets) retire() {
+	_ = s.udp.SetReadDeadline(time.Unix(1, 0))
+	_ = s.tcp.SetDeadline(time.Unix(1, 0))
+	s.pending.Wait()
+	s.Close()
 }
 
 // Close may be called of none.
@@ -76,13 +87,14 @@ func (s *Sockets) Close() {
 // serve answers what arrives until the sockets are closed.
 func (s *Server) serve(ctx context.Context, k *Sockets) {
 	for range max(2, runtime.GOMAXPROCS(0)) {
-		s.pending.Go(func() { s.serveUDP(ctx, k.udp) })
+		k.pending.Go(func() { s.serveUDP(ctx, k) })
 	}
-	s.pending.Go(func() { s.serveTCP(ctx, k.tcp) })
+	k.pending.Go(func() { s.serveTCP(ctx, k) })
 }
 
 // serveUDP answers from the zone at once. Who waits for the host's resolver does so apart.
-func (s *Server) serveUDP(ctx context.Context, c *net.UDPConn) {
+func (s *Server) serveUDP(ctx context.Context, k *Sockets) {
+	c := k.udp
 	// A query that is answered at once reuses all three.
 	buffer, replies, q := make([]byte, maxQuestion), make([]byte, maxQuestion), new(query)
 	for {
@@ -111,7 +123,7 @@ func (s *Server) serveUDP(ctx context.Context, c *net.UDPConn) {
 		}
 		waiting := *q
 		waiting.raw, waiting.buffer = slices.Clone(q.raw), nil
-		s.pending.Go(func() {
+		k.pending.Go(func() {
 			defer s.limits.give(&s.limits.pending, client)
 			_, _ = c.WriteToUDPAddrPort(s.forward(context.WithoutCancel(ctx), &waiting), from)
 		})
@@ -148,9 +160,9 @@ func (s *Server) first(q *query) (reply []byte, done bool) {
 	return reply, reply != nil
 }
 
-func (s *Server) serveTCP(ctx context.Context, l *net.TCPListener) {
+func (s *Server) serveTCP(ctx context.Context, k *Sockets) {
 	for {
-		c, err := l.AcceptTCP()
+		c, err := k.tcp.AcceptTCP()
 		if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded) {
 			return
 		}
@@ -163,7 +175,7 @@ func (s *Server) serveTCP(ctx context.Context, l *net.TCPListener) {
 			c.Close()
 			continue
 		}
-		s.pending.Go(func() {
+		k.pending.Go(func() {
 			defer s.limits.give(&s.limits.conns, client)
 			defer c.Close()
 			stop := context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Now()) })

@@ -36,6 +36,9 @@ func Inherited(getenv func(string) string) (*Sockets, func(), error) {
 		return nil, nil, err
 	}
 	sockets, err := passedSockets(os.NewFile(3, "udp"), os.NewFile(4, "tcp"))
+	if err == nil && getenv(relaysEnv) != "" {
+		sockets.relays, err = inheritRelays(), os.Unsetenv(relaysEnv)
+	}
 	ready := os.NewFile(5, "ready")
 	return sockets, func() { ready.Close() }, err
 }
@@ -82,15 +85,24 @@ func (s *Server) succeed(ctx context.Context, program string) (pid int, err erro
 		return 0, err
 	}
 	defer tcp.Close()
+	relays, err := s.relays.export()
+	defer func() {
+		for _, file := range relays {
+			_ = file.Close() // the successor has its own descriptors
+		}
+	}()
+	if err != nil {
+		return 0, err
+	}
 	r, w, err := os.Pipe()
 	if err != nil {
 		return 0, err
 	}
 	defer r.Close()
 	cmd := exec.Command(program, os.Args[1:]...)
-	cmd.Env = append(os.Environ(), successorEnv)
+	cmd.Env = append(os.Environ(), successorEnv, relaysEnv+"=1")
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	cmd.ExtraFiles = []*os.File{udp, tcp, w}
+	cmd.ExtraFiles = append([]*os.File{udp, tcp, w}, relays...)
 	err = cmd.Start()
 	w.Close()
 	if err != nil {
