@@ -215,6 +215,10 @@ type Endpoint struct {
 	// IPv6Address is set only while the interface has it. IPv6Reason says why it has none although IPv6 is on.
 	IPv6Address netip.Addr
 	IPv6Reason  string
+	// DockerAddress is set for a container that uses Docker's interface. It has this address, and the host translates Address to it.
+	DockerAddress netip.Addr
+	// DockerPorts are those that Docker publishes. Only one endpoint of a container has them.
+	DockerPorts []publish.Port
 }
 
 // isUp reports whether the container has its interface.

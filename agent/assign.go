@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -182,8 +183,11 @@ func (c *container) keepsIfname(now *events.Container, a *assignment) bool {
 }
 
 // wantsOtherIfname reports whether a waiting client has asked for another interface name
-// than the owner has. It gets that one now, not with the next task.
+// than the owner has, or Docker has connected the container to another bridge. It gets that one now, not with the next task.
 func (a *assignment) wantsOtherIfname() bool {
+	if a.had != nil && a.config != nil && (a.had.onDockerBridge() || dockerstate.IsBridgeName(a.config.Ifname)) {
+		return a.config.Ifname != a.had.owner.Interface
+	}
 	return a.had != nil && a.refused == nil && a.request != nil && !a.request.Down && a.request.Ifname != "" && a.request.Ifname != a.had.owner.Interface
 }
 

@@ -42,13 +42,16 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	}
 	version := p.agent.networkVersion(rec.shared.network)
 	rec.warning = ""
-	if p.c.secondary && rec.role.primary {
+	if p.c.secondary && rec.role.primary && p.c.choice.Docker == nil {
 		rec.warning = "no default route through Stellar: the container has another network"
 	}
 	p.hold.catchParked()
 	p.clock.lap("prepare")
 	moving := rec.endpoint != nil && rec.nsid != p.task.ns.ID()
 	e, timing, err := p.attachSpec(ctx, rec, spec)
+	if errors.Is(err, netsetup.ErrNoDockerInterface) && p.task.ns.Parked() {
+		return errUnknown // Docker is about to add it
+	}
 	if err != nil {
 		if !errors.Is(err, errInspectAgain) {
 			p.agent.cfg.Metrics.attached(rec.source(), "error", nil)
@@ -60,6 +63,9 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	}
 	parked := p.task.ns.Parked()
 	p.clock.attach(timing)
+	if rec.onDockerBridge() {
+		rec.endpoint = &e // the container's names depend on Docker's address
+	}
 	if p.agent.cfg.NameFiles != nil && p.c.shared.more == 0 {
 		p.files.mountFor(ctx, rec, p.task.ns, rec.owner, lease.Addr)
 		p.clock.lap("names")

@@ -25,9 +25,12 @@ func (in *inspector) evaluate(c *events.Container) (*evaluation, []membership) {
 	}
 	in.c.requested = in.requestsFor(c)
 	trust := labels.Trust{Prior: in.c.initial.prior, Copies: in.c.initial.copies}
+	for _, link := range in.c.dockerLinks {
+		trust.Added = append(trust.Added, link.Network)
+	}
 	wish, err := in.c.requested.parse(c, trust, in.agent.cfg.Networks.Names())
 	list := in.agent.memberships(c.Namespace, wish, in.c.requested)
-	if len(list) == 0 {
+	if useDockerLinks(list, in.c.dockerLinks, c); len(list) == 0 {
 		wish = nil
 	}
 	if first && wish != nil && !c.CNI && in.agent.cfg.ClientCNI != nil {
@@ -82,7 +85,7 @@ func (in *inspector) reset(c *events.Container) {
 		if o.Created != c.Created.UnixNano() {
 			continue
 		}
-		if _, leased := in.agent.cfg.Leases.Lookup(o); leased {
+		if _, leased := in.agent.cfg.Leases.Lookup(o); leased && !r.onDockerBridge() {
 			in.c.initial.prior = true
 		}
 		in.c.ownNetwork = in.c.ownNetwork || numbered(o.Interface, secondaryPrefix) && c.Labels[labels.Ifname] != o.Interface && c.Annotations[labels.Ifname] != o.Interface

@@ -202,6 +202,11 @@ func (in *inspector) inspectEndpoint(ctx context.Context, rec *record, f *facts)
 // inspectPresent updates the records from c, which containerd returned at seen, and gathers the
 // facts of the first one.
 func (in *inspector) inspectPresent(ctx context.Context, c *events.Container, seen time.Time) (facts, error) {
+	links, err := in.agent.dockerLinks(ctx, c)
+	if err != nil {
+		return facts{}, &inspectError{err}
+	}
+	in.c.dockerLinks = links
 	in.update(c, seen)
 	if in.agent.cfg.Hold != nil && slices.ContainsFunc(in.c.order, (*record).attachable) {
 		in.hold.arm() // before the lease: the init may be parked any moment

@@ -69,7 +69,7 @@ func (l requestList) about(network, first string) *Request {
 // parse reads what a container asks for by its labels and requests together; nil: nothing. Ports
 // and the host name belong to the container, whichever request brings them.
 func (l requestList) parse(c *events.Container, t labels.Trust, networks []string) (*labels.Wish, error) {
-	t.Added = l.added()
+	t.Added = slices.Concat(t.Added, l.added())
 	switch base := l.base(); {
 	case base.off() && len(t.Added) == 0:
 		return nil, nil

@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -28,7 +29,7 @@ type mountKey struct {
 	addr         netip.Addr
 	names        string
 	foreignPeers bool
-	dockerPeers  string
+	docker       string // its peers and its links
 }
 
 // mountCurrent gives the record's present process its files, if it has an endpoint or shares one.
@@ -56,7 +57,7 @@ func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner
 		}
 		return true
 	}
-	n := Named{Network: rec.config.Network, Addr: addr, Names: m.c.ownNames(rec), choice: m.c.choice}
+	n := Named{Key: m.c.Key, Network: rec.config.Network, Addr: addr, Names: m.c.ownNames(rec), DockerLinks: m.c.attachedDockerLinks(), choice: m.c.choice}
 	if m.c.choice.networkOf != "" {
 		if files := m.sharedFiles(); files != nil {
 			return m.mount(ctx, proc, files.Named)
@@ -75,7 +76,7 @@ func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner
 
 // mount is mountFor for files that are decided.
 func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) {
-	now := mountKey{proc.PID(), proc.ID(), n.Addr, strings.Join(n.Names, " "), n.ForeignPeers, strings.Join(n.dockerPeers(), " ")}
+	now := mountKey{proc.PID(), proc.ID(), n.Addr, strings.Join(n.Names, " "), n.ForeignPeers, fmt.Sprint(n.dockerPeers(), n.DockerLinks)}
 	if m.c.mounted == now && !m.hint.repair {
 		return true
 	}

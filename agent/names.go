@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/events"
 )
 
 // NameFiles gives a process the files that say where names are, /etc/resolv.conf and its line
@@ -42,6 +43,7 @@ func mountAndReport(ctx context.Context, files NameFiles, n Named) (ResolvConf, 
 
 // Named is a process that has its endpoint, and what decides about its files.
 type Named struct {
+	Key     events.Key // of the container that has the endpoint
 	PID     int
 	Exited  func() bool // then the pid may be another's
 	Network string
@@ -50,6 +52,7 @@ type Named struct {
 	// ClientPeers: nerdctl keeps the peers of a CNI network in its hosts file. ForeignPeers: also
 	// those of a network that is not Stellar's.
 	ClientPeers, ForeignPeers bool
+	DockerLinks               []DockerLink
 	choice
 }
 

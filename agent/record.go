@@ -72,6 +72,7 @@ type container struct {
 	hostname       string    // the spec's
 	identity       string    // see labels.Identity
 	restart        restartState
+	dockerLinks    []DockerLink    // its networks that are Stellar's through Docker, without addresses
 	choice         choice          // about resolv.conf and hosts
 	mounted        mountKey        // of the last mount of resolv.conf and hosts
 	foreignIfnames map[string]bool // interface names that turned out to be in use in its namespace

@@ -28,7 +28,10 @@ func (rep *reporter) describe(rec *record) Endpoint {
 	if rec.published.refused != nil {
 		e.Reason = cmp.Or(e.Reason, rec.published.refused.Reason)
 	}
-	if rep.c.isAttachment() || rep.c.shared.more > 0 {
+	if d := rep.c.choice.Docker; d != nil && rec.role.primary {
+		e.DockerPorts = d.Ports
+	}
+	if rep.c.isAttachment() || rep.c.shared.more > 0 && !rec.onDockerBridge() {
 		e.Ifname = rec.owner.Interface
 	}
 	if rec.config != nil {
@@ -47,7 +50,7 @@ func (rep *reporter) describe(rec *record) Endpoint {
 		e.Resolvers = rec.shared.shown.Resolvers
 	}
 	if rec.endpoint != nil {
-		e.NetNS, e.DefaultRoute = rec.nsid.Ino, rec.routed
+		e.NetNS, e.DefaultRoute, e.DockerAddress = rec.nsid.Ino, rec.routed, rec.endpoint.DockerAddr
 		e.MAC, e.Ifname, e.HostIfname = rec.endpoint.MAC.String(), rec.endpoint.Ifname, rec.endpoint.HostIfname
 		rep.agent.describeIPv6(&e, rec.owner)
 		rep.describeIPv6Ports(rec, &e)

@@ -71,7 +71,7 @@ type Endpoint struct {
 	State      string     `json:"state"`
 	// Ready is the grade: sync, held, early, late or adopted; empty before the attach.
 	Ready string `json:"ready"`
-	// Source is where the wish came from: label, annotation, cni or manual.
+	// Source is where the wish came from: label, annotation, cni, manual or docker.
 	Source string    `json:"source"`
 	Reason string    `json:"reason"`
 	Since  time.Time `json:"since"` // when State was reached
@@ -85,6 +85,9 @@ type Endpoint struct {
 	// IPv6 is on.
 	IPv6Address netip.Addr `json:"ipv6Address,omitzero"`
 	IPv6Reason  string     `json:"ipv6Reason,omitempty"`
+	// DockerAddress is set for a container that uses Docker's interface, and is the address that it has there. Both addresses
+	// lead to it from every machine, but Docker may pick another at its next start.
+	DockerAddress netip.Addr `json:"dockerAddress,omitzero"`
 }
 
 // PublishedPort is one port of the host, or several that follow each other.

@@ -17,6 +17,7 @@ type NetworkSpec struct {
 	Internal     bool
 	Namespaces   []string       // containerd namespaces that may use it, "*" being all
 	AllowFrom    ipam.AllowFrom // empty: ipam.DefaultAllowFrom
+	Docker       bool           // as in Network
 }
 
 // NetworkChange changes a network; what is nil stays as it is.
@@ -44,6 +45,8 @@ type Network struct {
 	Used         int            `json:"used"`      // addresses
 	// IPv6Subnets has the IPv6 prefix of each of Subnets; empty while IPv6 is off.
 	IPv6Subnets []netip.Prefix `json:"ipv6Subnets,omitempty"`
+	// Docker: each node with Docker keeps a network of Docker with this name, which is its part of this one.
+	Docker bool `json:"docker,omitempty"`
 }
 
 // NetworkGrant lets containers of one network open connections to another's.

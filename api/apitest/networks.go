@@ -21,7 +21,7 @@ func (b *Backend) CreateNetwork(_ context.Context, s api.NetworkSpec) (api.Netwo
 		return api.NetworkDetail{}, err
 	}
 	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces)}
-	c.AllowFrom = cmp.Or(s.AllowFrom, ipam.DefaultAllowFrom(s.Internal))
+	c.AllowFrom, c.Docker = cmp.Or(s.AllowFrom, ipam.DefaultAllowFrom(s.Internal)), s.Docker
 	if c.Namespaces == "" {
 		c.Namespaces = "default"
 	}
@@ -48,7 +48,7 @@ func (b *Backend) network(name string) (api.NetworkDetail, error) {
 	a := b.state.Access(name)
 	d := api.NetworkDetail{Network: api.Network{
 		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
-		AllowFrom: b.state.AllowFrom(name), Subnets: n.Prefixes(), Project: n.Project.Name,
+		AllowFrom: b.state.AllowFrom(name), Subnets: n.Prefixes(), Project: n.Project.Name, Docker: b.state.InDocker(name),
 	}}
 	for g := range b.state.Grants() {
 		if g.From == name || g.To == name {

@@ -52,3 +52,9 @@ func tooOld(feature string) error {
 	return api.Errorf(api.CodeConflict, "the agent is too old for %s", feature).
 		WithHint(hintOldAgent)
 }
+
+// SetDockerNetwork makes a network of this node's Docker its part of a network; see server.DockerNetworks.
+func (c *Client) SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNetworkStatus, error) {
+	m, err := c.networks.SetDockerNetwork(ctx, wire.FromDockerNetworkSpec(s))
+	return wire.ToDockerNetworkStatus(m), c.fail(ctx, err)
+}

@@ -127,6 +127,7 @@ var rules = []Rule{
 	nobody(v1.NetworksDownProjectProcedure),
 	nobody(v1.NetworksListPlacementsProcedure),
 	nobody(v1.NetworksChangePlacementProcedure),
+	nobody(v1.NetworksSetDockerNetworkProcedure),
 
 	members(v1.EndpointsListProcedure),
 	members(v1.EndpointsInspectProcedure),

@@ -88,3 +88,19 @@ func (h networksHandler) ChangePlacement(ctx context.Context, m *stellarv1.Netwo
 	}
 	return &stellarv1.NetworksChangePlacementResponse{}, rpc.Error(p.ChangePlacement(ctx, wire.ToPlacementChange(m)))
 }
+
+// DockerNetworks is an optional part of Networks: the networks of this node's Docker that are parts of Stellar's.
+type DockerNetworks interface {
+	// SetDockerNetwork has the node keep such a network for as long as it has a subnet of the other. It is
+	// idempotent, and needs no leader.
+	SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNetworkStatus, error)
+}
+
+func (h networksHandler) SetDockerNetwork(ctx context.Context, m *stellarv1.NetworksSetDockerNetworkRequest) (*stellarv1.NetworksSetDockerNetworkResponse, error) {
+	d, ok := h.backend.(DockerNetworks)
+	if !ok {
+		return nil, connect.NewError(connect.CodeUnimplemented, errors.New("this agent keeps no networks of Docker"))
+	}
+	status, err := d.SetDockerNetwork(ctx, wire.ToDockerNetworkSpec(m))
+	return wire.FromDockerNetworkStatus(status), rpc.Error(err)
+}

@@ -61,6 +61,7 @@ func endpointList(now time.Time, full bool) listing[api.Endpoint] {
 			{head: "PORTS", wide: true, cell: func(e api.Endpoint) string { return portsCell(e.Ports) }},
 			{head: "IPV6", optional: true, cell: func(e api.Endpoint) string { return addrCell(e.IPv6Address) }},
 			{head: "IPV6-REASON", optional: true, wide: true, cell: func(e api.Endpoint) string { return e.IPv6Reason }},
+			{head: "DOCKER-IP", wide: true, optional: true, cell: func(e api.Endpoint) string { return addrCell(e.DockerAddress) }},
 		},
 	}
 }
@@ -247,6 +248,7 @@ func endpointFields(d api.EndpointDetail) []field {
 	}
 	fields = withField(fields, "IPv6 address", addrCell(d.IPv6Address))
 	fields = withField(fields, "No IPv6", d.IPv6Reason)
+	fields = withField(fields, "Docker address", addrCell(d.DockerAddress))
 	if d.ResolvConfReason != "" {
 		fields = append(fields, field{"resolv.conf", d.ResolvConf + ": " + d.ResolvConfReason})
 	} else if d.ResolvConf != "" {

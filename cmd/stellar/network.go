@@ -35,12 +35,14 @@ func (a *app) networkCreateCommand() *cobra.Command {
 			"room for 64 nodes if possible. A network inside that range grows when it is full.",
 		Example: "  stellar network create staging\n" +
 			"  stellar network create backend --internal\n" +
+			"  stellar network create proxy --docker\n" +
 			"  stellar network create lab --subnet 10.99.0.0/16 --subnet-prefix 24",
 	}
 	f := cmd.Flags()
 	f.StringVar(&subnet, "subnet", "", "IP range of the whole network, such as 10.99.0.0/16")
-	f.IntVar(&spec.SubnetPrefix, "subnet-prefix", 0, "prefix length of each node's subnet (default 26: 61 containers per node)")
+	f.IntVar(&spec.SubnetPrefix, "subnet-prefix", 0, "prefix length of each node's subnet (default 26: 61 containers per node; 24 with --docker)")
 	f.BoolVar(&spec.Internal, "internal", false, "block traffic from the network to outside the cluster")
+	f.BoolVar(&spec.Docker, "docker", false, "also create it in Docker on every node, for docker run --network and external: true")
 	f.StringSliceVar(&spec.Namespaces, "allow-namespace", nil, "containerd namespaces that may use the network, or \"*\" for all (default: default, and Docker's moby)")
 	addAllowFromFlag(cmd, &spec.AllowFrom, allowFromUsage+" (default private; none with --internal)")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
@@ -80,6 +82,9 @@ func printNetwork(a *app, stdout io.Writer, d api.NetworkDetail) error {
 		{"Reaches", grantsText(d, true)}, {"Reached by", grantsText(d, false)},
 	}
 	fields = withField(fields, "Project", d.Project)
+	if d.Docker {
+		fields = withField(fields, "Docker", "on every node that runs it")
+	}
 	fields = withField(fields, "IPv6 subnet", subnetsText(d.IPv6Subnets, ", "))
 	return printObject(a, stdout, "Network", d, d.Name, fields)
 }

@@ -37,11 +37,12 @@ type nameFiles struct {
 	*resolvconf.Mounter
 	resolver resolvconf.Resolver
 	offers   *dns.Announcer
+	relays   *dns.RelayKeeper
 }
 
 // nameFiles returns what mounts resolv.conf and hosts, nil where nobody answers names.
-func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, resolver resolvconf.Resolver, offers *dns.Announcer) agent.NameFiles {
-	if servers, _ := resolver(ipam.DefaultNetwork); len(servers) == 0 {
+func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, p *parts) agent.NameFiles {
+	if servers, _ := p.Resolver(ipam.DefaultNetwork); len(servers) == 0 {
 		return nil
 	}
 	m := resolvconf.New()
@@ -51,7 +52,7 @@ func (n *Node) nameFiles(ctx context.Context, g *errgroup.Group, resolver resolv
 		}
 		return nil
 	})
-	return nameFiles{m, resolver, offers}
+	return nameFiles{m, p.Resolver, p.offers.Load(), p.relays}
 }
 
 var _ agent.NameFilesReporter = nameFiles{}
@@ -95,7 +96,13 @@ func (f nameFiles) MountAndReport(ctx context.Context, n agent.Named) (agent.Res
 		if d.Err != nil {
 			return unreadDocker(d), nil
 		}
-		f.keepDockerNames(&c, n)
+		if len(d.Networks) > 0 {
+			f.keepDockerNames(ctx, c, n)
+			return f.relay(ctx, n)
+		}
+		if err := f.useDockerResolvers(ctx, &c, n); err != nil {
+			return relayFailure(err)
+		}
 	}
 	outcome, err := f.Mounter.Mount(ctx, c)
 	if errors.Is(err, resolvconf.ErrNotYet) {
@@ -112,23 +119,6 @@ func (f nameFiles) Withdraw(ctx context.Context, n agent.Named, unmount bool) er
 		return err
 	}
 	return nil
-}
-
-// keepDockerNames makes Docker's embedded resolver the second name server of a container that has
-// it, and tells the DNS server to leave Docker's names and outside names to that one.
-func (f nameFiles) keepDockerNames(c *resolvconf.Container, n agent.Named) {
-	if len(n.Docker.PeerNames) == 0 || n.OwnResolver || !n.ClientResolvConf {
-		f.offers.SetFallback(n.Addr, n.Docker.ID, nil)
-		return
-	}
-	f.offers.SetFallback(n.Addr, n.Docker.ID, n.Docker.PeerNames)
-	c.Fallback = dockerstate.EmbeddedResolver
-	// Docker knows only bare names, so they come first. The server answers them for the container's
-	// networks without a domain; with it, a stopped db of Docker's would become Stellar's db.
-	c.Search, c.Domain = slices.DeleteFunc(c.Search, func(domain string) bool { return domain == c.Domain }), ""
-	if !slices.ContainsFunc(c.Options, func(o string) bool { return strings.HasPrefix(o, "ndots:") }) {
-		c.Options = append([]string{"ndots:0"}, c.Options...)
-	}
 }
 
 // unreadDocker describes a container whose user's choices are not known, so that its files stay.

@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -19,12 +20,16 @@ import (
 // newNames returns what tells this node's DNS server the names, nil where it is switched off.
 func (n *Node) newNames(p *parts) *dns.Feeder {
 	c := n.opts.Config
+	port, err := p.Net.RedirectDNS()
+	if err != nil {
+		n.log.Warn("the DNS server takes port 53 of the gateway, so no other program can listen at port 53 of all addresses", "err", err)
+	}
 	if !c.DNS.Enabled {
 		return nil
 	}
 	return dns.NewFeeder(dns.FeederConfig{
 		Socket:   dns.SocketOf(c.SocketPath()),
-		Settings: dns.Settings{Listen: p.Gateway(), NamedGateway: netsetup.RoutedGateway, Clients: []netip.Prefix{p.Subnet.Prefix}, Node: strings.ToLower(n.id.Name)},
+		Settings: dns.Settings{Listen: p.Gateway(), Port: port, NamedGateway: netsetup.RoutedGateway, Clients: []netip.Prefix{p.Subnet.Prefix}, Node: strings.ToLower(n.id.Name)},
 		Clients: func(s *ipam.State) (own []netip.Prefix) {
 			for sub := range s.SubnetsOf(n.id.ID) {
 				own = append(own, sub.Prefix)
@@ -33,7 +38,7 @@ func (n *Node) newNames(p *parts) *dns.Feeder {
 		},
 		Forwarded: p.Networks.OutboundSubnets,
 		Read:      p.Read, Current: func() bool { return p.Store.QuickStats().Leader != "" },
-		Node: n.id.ID, Own: p.offers.Load(), Fetch: p.FetchHosts,
+		Node: n.id.ID, Own: p.offers.Load(), Fetch: p.FetchHosts, Connected: p.relays.Resend,
 		Version: n.opts.DNSVersion, Start: n.opts.StartDNS, Supervised: os.Getenv("NOTIFY_SOCKET") != "", Logger: n.log,
 	})
 }
@@ -79,7 +84,11 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []dns.Endpoint, ch
 			out[i].Known, out[i].Names, out[i].Service, out[i].Port = true, e.Names, e.Service, e.Ready
 			out[i].Names.AAAA = e.Names.AAAA && e.IPv6Address.IsValid()
 			out[i].Position = e.Position
-			if e.HealthCheck && e.Service != "" && e.Ready == 0 {
+			switch {
+			case e.Service == "" || e.Ready != 0 || dockerstate.PlainNamespace(e.Key.Namespace) != dockerstate.Namespace:
+			case p.dockerHealth.Paused(e.Key.ID):
+				out[i].Health = dockerstate.Unhealthy
+			case e.HealthCheck:
 				out[i].Health = p.dockerHealth.Health(e.Key.ID, e.Created)
 			}
 			for _, a := range e.Resolvers {

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"path/filepath"
 
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/raftstore/holder"
 	"stellar.io/stellar/routes"
@@ -17,6 +18,7 @@ func (n *Node) newNetworks(p *parts) *networks.Manager {
 	c := n.opts.Config
 	return networks.New(networks.Config{
 		Node: n.id.ID, File: filepath.Join(c.DataDir, networksFile), Cluster: p.Member, Kernel: p.Net, Logger: n.log, Phase: n.setPhase,
+		Docker: dockerstate.NewAPI(c.Docker.Address), DockerBridges: p.Net.DockerBridges,
 		HostRanges: func() (out []networks.HostRange, err error) {
 			uses, err := routes.Overlaps(-1, netip.PrefixFrom(netip.IPv4Unspecified(), 0), c.Bridge)
 			for _, u := range uses {

@@ -89,6 +89,7 @@ type parts struct {
 	clients  *clients.Backend
 
 	dockerHealth *dockerstate.HealthWatcher
+	relays       *dns.RelayKeeper
 
 	wants       atomic.Pointer[routes.Wants]   // by the last advancePaths
 	routesReady atomic.Pointer[routes.Manager] // for the store's own goroutine
@@ -214,13 +215,14 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	offers := n.newAnnouncer(p)
 	p.dockerHealth = dockerstate.NewHealthWatcher(n.opts.Config.Docker.Address, offers.Changed)
 	p.offers.Store(offers)
+	p.relays = dns.NewRelayKeeper(dns.SocketOf(n.opts.Config.SocketPath()), n.log)
 	p.names.Store(n.newNames(p))
 	n.startHostNames(ctx, g, p)
 	p.Agent = agent.New(agent.Config{
 		NodeName: n.id.Name, Containers: p.Containerd, Leases: announcedLeases{p.Leases(p.Networks, p.Net.Forget), offers}, Networks: p.Networks, Network: agent.Kernel(p.Net),
 		Logger: n.log, Metrics: agent.NewMetrics(n.reg), Dir: filepath.Join(n.opts.Config.DataDir, requestDir), Boot: membership.BootID(),
 		Hold:             holdOf(p.Hold),
-		NameFiles:        n.nameFiles(ctx, g, p.Resolver, offers),
+		NameFiles:        n.nameFiles(ctx, g, p),
 		Node:             n.id.ID,
 		ClientCNI:        events.CtrCNI,
 		Barred:           p.Removed,
@@ -228,6 +230,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	})
 	if f := p.names.Load(); f != nil {
 		g.Go(func() error { return f.Run(ctx) })
+		g.Go(func() error { return p.relays.Run(ctx) })
 		g.Go(func() error { return n.watchOwnDNS(ctx, p) })
 	}
 	p.monitor = n.newMonitorLink()

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"path/filepath"
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
@@ -11,6 +12,9 @@ import (
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
+
+// dockerImageFile is inside the data directory; see events.Config.
+const dockerImageFile = "docker-images.json"
 
 // netConfig says what the kernel is to have. Repairs and losses go to the
 // agent, once there is one.
@@ -45,6 +49,12 @@ func (n *Node) netConfig(p *parts) netsetup.Config {
 				p.Agent.IPv6Changed(o)
 			}
 		},
+		OnDockerBridges: func() {
+			if p := n.current(); p != nil {
+				p.Agent.DockerChanged()
+				p.Networks.DockerChanged()
+			}
+		},
 		OnLost: func(e netsetup.Endpoint) {
 			if p := n.current(); p != nil {
 				p.Agent.Lost(e.Owner, e.HostIfname+" has disappeared")
@@ -59,7 +69,7 @@ func (n *Node) containerd() (*events.Client, error) {
 	c.Address = n.opts.Config.Containerd.Address
 	c.IgnoreNamespaces = n.opts.Config.Containerd.IgnoreNamespaces
 	c.KeepLabel = labels.Matters
-	c.Logger = n.log
+	c.Logger, c.DockerImageFile = n.log, filepath.Join(n.opts.Config.DataDir, dockerImageFile)
 	if c.IgnoreNamespaces == nil {
 		c.IgnoreNamespaces = []string{}
 	}

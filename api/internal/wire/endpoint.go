@@ -25,7 +25,7 @@ func FromEndpoint(e api.Endpoint) *stellarv1.Endpoint {
 		Ifname: text(e.Ifname), HostIfname: text(e.HostIfname),
 		State: e.State, Ready: e.Ready, Source: e.Source, Reason: text(e.Reason), Since: stamp(e.Since),
 		Name: text(e.Name), DnsName: text(e.DNSName), Ports: Each(e.Ports, fromPort),
-		Ipv6Address: addrText(e.IPv6Address), Ipv6Reason: text(e.IPv6Reason),
+		Ipv6Address: addrText(e.IPv6Address), Ipv6Reason: text(e.IPv6Reason), DockerAddress: addrText(e.DockerAddress),
 	}
 }
 
@@ -51,7 +51,7 @@ func ToEndpoint(m *stellarv1.Endpoint) api.Endpoint {
 		Ifname: m.GetIfname(), HostIfname: m.GetHostIfname(),
 		State: m.GetState(), Ready: m.GetReady(), Source: m.GetSource(), Reason: m.GetReason(), Since: moment(m.GetSince()),
 		Name: m.GetName(), DNSName: m.GetDnsName(), Ports: Each(m.GetPorts(), toPort),
-		IPv6Address: addr(m.GetIpv6Address()), IPv6Reason: m.GetIpv6Reason(),
+		IPv6Address: addr(m.GetIpv6Address()), IPv6Reason: m.GetIpv6Reason(), DockerAddress: addr(m.GetDockerAddress()),
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 func FromNetworkSpec(s api.NetworkSpec) *stellarv1.NetworksCreateRequest {
 	return &stellarv1.NetworksCreateRequest{
 		Name: text(s.Name), Subnet: prefixText(s.Subnet), SubnetPrefix: int32(s.SubnetPrefix), Internal: s.Internal, Namespaces: Each(s.Namespaces, text),
-		AllowFrom: text(string(s.AllowFrom)),
+		AllowFrom: text(string(s.AllowFrom)), Docker: s.Docker,
 	}
 }
 
@@ -18,7 +18,7 @@ func FromNetworkSpec(s api.NetworkSpec) *stellarv1.NetworksCreateRequest {
 func ToNetworkSpec(m *stellarv1.NetworksCreateRequest) api.NetworkSpec {
 	return api.NetworkSpec{
 		Name: m.GetName(), Subnet: prefix(m.GetSubnet()), SubnetPrefix: int(m.GetSubnetPrefix()), Internal: m.GetInternal(), Namespaces: m.GetNamespaces(),
-		AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
+		AllowFrom: ipam.AllowFrom(m.GetAllowFrom()), Docker: m.GetDocker(),
 	}
 }
 
@@ -27,7 +27,7 @@ func FromNetwork(n api.Network) *stellarv1.Network {
 	return &stellarv1.Network{
 		Name: text(n.Name), Subnet: prefixText(n.Subnet), SubnetPrefix: int32(n.SubnetPrefix), Internal: n.Internal,
 		Namespaces: Each(n.Namespaces, text), Nodes: int32(n.Nodes), Used: int32(n.Used), AllowFrom: text(string(n.AllowFrom)),
-		Subnets: Each(n.Subnets, prefixText), Project: text(n.Project), Ipv6Subnets: Each(n.IPv6Subnets, prefixText),
+		Subnets: Each(n.Subnets, prefixText), Project: text(n.Project), Ipv6Subnets: Each(n.IPv6Subnets, prefixText), Docker: n.Docker,
 	}
 }
 
@@ -36,7 +36,7 @@ func ToNetwork(m *stellarv1.Network) api.Network {
 	return api.Network{
 		Name: m.GetName(), Subnet: prefix(m.GetSubnet()), SubnetPrefix: int(m.GetSubnetPrefix()), Internal: m.GetInternal(),
 		Namespaces: Each(m.GetNamespaces(), text), Nodes: int(m.GetNodes()), Used: int(m.GetUsed()), AllowFrom: ipam.AllowFrom(m.GetAllowFrom()),
-		Subnets: Each(m.GetSubnets(), prefix), Project: m.GetProject(), IPv6Subnets: Each(m.GetIpv6Subnets(), prefix),
+		Subnets: Each(m.GetSubnets(), prefix), Project: m.GetProject(), IPv6Subnets: Each(m.GetIpv6Subnets(), prefix), Docker: m.GetDocker(),
 	}
 }
 
@@ -126,4 +126,28 @@ func ToPlacementChange(m *stellarv1.NetworksChangePlacementRequest) api.Placemen
 	return api.PlacementChange{
 		Project: m.GetProject(), Replace: m.GetReplace(), Joined: m.GetJoined(), Add: m.GetAdd(), Named: m.GetNamed(), Volumes: m.GetVolumes(), Remove: m.GetRemove(), Uses: m.GetUses(),
 	}
+}
+
+// FromDockerNetworkSpec makes the request for a network of Docker.
+func FromDockerNetworkSpec(s api.DockerNetworkSpec) *stellarv1.NetworksSetDockerNetworkRequest {
+	return &stellarv1.NetworksSetDockerNetworkRequest{
+		Name: text(s.Name), Network: text(s.Network), Labels: s.Labels, Options: s.Options, Obstacle: text(s.Obstacle), External: s.External,
+	}
+}
+
+// ToDockerNetworkSpec reads one.
+func ToDockerNetworkSpec(m *stellarv1.NetworksSetDockerNetworkRequest) api.DockerNetworkSpec {
+	return api.DockerNetworkSpec{
+		Name: m.GetName(), Network: m.GetNetwork(), Labels: m.GetLabels(), Options: m.GetOptions(), Obstacle: m.GetObstacle(), External: m.GetExternal(),
+	}
+}
+
+// FromDockerNetworkStatus makes the answer to such a request.
+func FromDockerNetworkStatus(s api.DockerNetworkStatus) *stellarv1.NetworksSetDockerNetworkResponse {
+	return &stellarv1.NetworksSetDockerNetworkResponse{Obstacle: text(s.Obstacle), Outdated: s.Outdated, Changed: s.Changed, Subnet: prefixText(s.Subnet)}
+}
+
+// ToDockerNetworkStatus reads one.
+func ToDockerNetworkStatus(m *stellarv1.NetworksSetDockerNetworkResponse) api.DockerNetworkStatus {
+	return api.DockerNetworkStatus{Obstacle: m.GetObstacle(), Outdated: m.GetOutdated(), Changed: m.GetChanged(), Subnet: prefix(m.GetSubnet())}
 }

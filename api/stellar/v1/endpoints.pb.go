@@ -697,7 +697,9 @@ type Endpoint struct {
 	// Only where the interface has it.
 	Ipv6Address string `protobuf:"bytes,17,opt,name=ipv6_address,json=ipv6Address,proto3" json:"ipv6_address,omitempty"`
 	// Why it has none although IPv6 is on.
-	Ipv6Reason    string `protobuf:"bytes,18,opt,name=ipv6_reason,json=ipv6Reason,proto3" json:"ipv6_reason,omitempty"`
+	Ipv6Reason string `protobuf:"bytes,18,opt,name=ipv6_reason,json=ipv6Reason,proto3" json:"ipv6_reason,omitempty"`
+	// Set for a container that uses Docker's interface: the address that it has there.
+	DockerAddress string `protobuf:"bytes,19,opt,name=docker_address,json=dockerAddress,proto3" json:"docker_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -854,6 +856,13 @@ func (x *Endpoint) GetIpv6Address() string {
 func (x *Endpoint) GetIpv6Reason() string {
 	if x != nil {
 		return x.Ipv6Reason
+	}
+	return ""
+}
+
+func (x *Endpoint) GetDockerAddress() string {
+	if x != nil {
+		return x.DockerAddress
 	}
 	return ""
 }
@@ -1230,7 +1239,7 @@ const file_stellar_v1_endpoints_proto_rawDesc = "" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1c\n" +
 	"\tcontainer\x18\x02 \x01(\tR\tcontainer\x12\x16\n" +
 	"\x06ifname\x18\x03 \x01(\tR\x06ifname\x12\x18\n" +
-	"\anetwork\x18\x04 \x01(\tR\anetwork\"\x8b\x04\n" +
+	"\anetwork\x18\x04 \x01(\tR\anetwork\"\xb2\x04\n" +
 	"\bEndpoint\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1c\n" +
 	"\tcontainer\x18\x02 \x01(\tR\tcontainer\x12\x18\n" +
@@ -1252,7 +1261,8 @@ const file_stellar_v1_endpoints_proto_rawDesc = "" +
 	"\x05ports\x18\x10 \x03(\v2\x19.stellar.v1.PublishedPortR\x05ports\x12!\n" +
 	"\fipv6_address\x18\x11 \x01(\tR\vipv6Address\x12\x1f\n" +
 	"\vipv6_reason\x18\x12 \x01(\tR\n" +
-	"ipv6Reason\"\xd2\x01\n" +
+	"ipv6Reason\x12%\n" +
+	"\x0edocker_address\x18\x13 \x01(\tR\rdockerAddress\"\xd2\x01\n" +
 	"\rPublishedPort\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\tR\bprotocol\x12!\n" +
 	"\fhost_address\x18\x02 \x01(\tR\vhostAddress\x12\x1b\n" +

@@ -34,7 +34,9 @@ type NetworksCreateRequest struct {
 	// Sources outside the cluster that may connect to container addresses: "none", "private",
 	// "any", or IPv4 prefixes separated by commas. Empty: "private", or "none" if internal;
 	// "any", with a notice, while a member is too old for the setting.
-	AllowFrom     string `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	AllowFrom string `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
+	// Each node with Docker keeps a network of Docker with this name, which is its part of this one.
+	Docker        bool `protobuf:"varint,7,opt,name=docker,proto3" json:"docker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -109,6 +111,13 @@ func (x *NetworksCreateRequest) GetAllowFrom() string {
 		return x.AllowFrom
 	}
 	return ""
+}
+
+func (x *NetworksCreateRequest) GetDocker() bool {
+	if x != nil {
+		return x.Docker
+	}
+	return false
 }
 
 type NetworksListRequest struct {
@@ -1375,7 +1384,9 @@ type Network struct {
 	// The compose project that owns it; empty: an operator's network.
 	Project string `protobuf:"bytes,10,opt,name=project,proto3" json:"project,omitempty"`
 	// The IPv6 prefix of each of subnets; empty while IPv6 is off.
-	Ipv6Subnets   []string `protobuf:"bytes,11,rep,name=ipv6_subnets,json=ipv6Subnets,proto3" json:"ipv6_subnets,omitempty"`
+	Ipv6Subnets []string `protobuf:"bytes,11,rep,name=ipv6_subnets,json=ipv6Subnets,proto3" json:"ipv6_subnets,omitempty"`
+	// Each node with Docker keeps a network of Docker with this name.
+	Docker        bool `protobuf:"varint,12,opt,name=docker,proto3" json:"docker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1485,6 +1496,13 @@ func (x *Network) GetIpv6Subnets() []string {
 		return x.Ipv6Subnets
 	}
 	return nil
+}
+
+func (x *Network) GetDocker() bool {
+	if x != nil {
+		return x.Docker
+	}
+	return false
 }
 
 type NetworkGrant struct {
@@ -1634,12 +1652,173 @@ func (x *NetworkNode) GetIpv6Subnet() string {
 	return ""
 }
 
+type NetworksSetDockerNetworkRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Docker's name.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The network of which it is to be a part.
+	Network string `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
+	// More labels and options of Docker's network.
+	Labels  map[string]string `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Options map[string]string `protobuf:"bytes,4,rep,name=options,proto3" json:"options,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Why it cannot be a part; empty: it can.
+	Obstacle string `protobuf:"bytes,5,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	// The caller only uses the network: a part that exists stays as it is.
+	External      bool `protobuf:"varint,6,opt,name=external,proto3" json:"external,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksSetDockerNetworkRequest) Reset() {
+	*x = NetworksSetDockerNetworkRequest{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksSetDockerNetworkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksSetDockerNetworkRequest) ProtoMessage() {}
+
+func (x *NetworksSetDockerNetworkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksSetDockerNetworkRequest.ProtoReflect.Descriptor instead.
+func (*NetworksSetDockerNetworkRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *NetworksSetDockerNetworkRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *NetworksSetDockerNetworkRequest) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *NetworksSetDockerNetworkRequest) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
+func (x *NetworksSetDockerNetworkRequest) GetOptions() map[string]string {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
+func (x *NetworksSetDockerNetworkRequest) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+func (x *NetworksSetDockerNetworkRequest) GetExternal() bool {
+	if x != nil {
+		return x.External
+	}
+	return false
+}
+
+type NetworksSetDockerNetworkResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why it is no part; empty: it is, or will be.
+	Obstacle string `protobuf:"bytes,1,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	// Docker has a network of this name that the caller has to remove. Then it repeats the call.
+	Outdated bool `protobuf:"varint,2,opt,name=outdated,proto3" json:"outdated,omitempty"`
+	// The call has created Docker's network, or recorded another obstacle.
+	Changed bool `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Of Docker's network.
+	Subnet        string `protobuf:"bytes,4,opt,name=subnet,proto3" json:"subnet,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksSetDockerNetworkResponse) Reset() {
+	*x = NetworksSetDockerNetworkResponse{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksSetDockerNetworkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksSetDockerNetworkResponse) ProtoMessage() {}
+
+func (x *NetworksSetDockerNetworkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksSetDockerNetworkResponse.ProtoReflect.Descriptor instead.
+func (*NetworksSetDockerNetworkResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *NetworksSetDockerNetworkResponse) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+func (x *NetworksSetDockerNetworkResponse) GetOutdated() bool {
+	if x != nil {
+		return x.Outdated
+	}
+	return false
+}
+
+func (x *NetworksSetDockerNetworkResponse) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *NetworksSetDockerNetworkResponse) GetSubnet() string {
+	if x != nil {
+		return x.Subnet
+	}
+	return ""
+}
+
 var File_stellar_v1_networks_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"\x19stellar/v1/networks.proto\x12\n" +
-	"stellar.v1\"\xc3\x01\n" +
+	"stellar.v1\"\xdb\x01\n" +
 	"\x15NetworksCreateRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -1649,7 +1828,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"namespaces\x18\x05 \x03(\tR\n" +
 	"namespaces\x12\x1d\n" +
 	"\n" +
-	"allow_from\x18\x06 \x01(\tR\tallowFrom\"\x15\n" +
+	"allow_from\x18\x06 \x01(\tR\tallowFrom\x12\x16\n" +
+	"\x06docker\x18\a \x01(\bR\x06docker\"\x15\n" +
 	"\x13NetworksListRequest\"y\n" +
 	"\x14NetworksListResponse\x12/\n" +
 	"\bnetworks\x18\x01 \x03(\v2\x13.stellar.v1.NetworkR\bnetworks\x120\n" +
@@ -1735,7 +1915,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\binternal\x18\x02 \x01(\bR\binternal\x12\x16\n" +
 	"\x06subnet\x18\x03 \x01(\tR\x06subnet\x12\x18\n" +
 	"\agateway\x18\x04 \x01(\tR\agateway\x12\x19\n" +
-	"\bip_range\x18\x05 \x01(\tR\aipRange\"\xb6\x02\n" +
+	"\bip_range\x18\x05 \x01(\tR\aipRange\"\xce\x02\n" +
 	"\aNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -1751,7 +1931,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\asubnets\x18\t \x03(\tR\asubnets\x12\x18\n" +
 	"\aproject\x18\n" +
 	" \x01(\tR\aproject\x12!\n" +
-	"\fipv6_subnets\x18\v \x03(\tR\vipv6Subnets\"F\n" +
+	"\fipv6_subnets\x18\v \x03(\tR\vipv6Subnets\x12\x16\n" +
+	"\x06docker\x18\f \x01(\bR\x06docker\"F\n" +
 	"\fNetworkGrant\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
@@ -1763,7 +1944,25 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\acurrent\x18\x04 \x01(\bR\acurrent\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1f\n" +
 	"\vipv6_subnet\x18\x06 \x01(\tR\n" +
-	"ipv6Subnet2\x99\b\n" +
+	"ipv6Subnet\"\xa3\x03\n" +
+	"\x1fNetworksSetDockerNetworkRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x12O\n" +
+	"\x06labels\x18\x03 \x03(\v27.stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntryR\x06labels\x12R\n" +
+	"\aoptions\x18\x04 \x03(\v28.stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntryR\aoptions\x12\x1a\n" +
+	"\bobstacle\x18\x05 \x01(\tR\bobstacle\x12\x1a\n" +
+	"\bexternal\x18\x06 \x01(\bR\bexternal\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a:\n" +
+	"\fOptionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x01\n" +
+	" NetworksSetDockerNetworkResponse\x12\x1a\n" +
+	"\bobstacle\x18\x01 \x01(\tR\bobstacle\x12\x1a\n" +
+	"\boutdated\x18\x02 \x01(\bR\boutdated\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\x12\x16\n" +
+	"\x06subnet\x18\x04 \x01(\tR\x06subnet2\x88\t\n" +
 	"\bNetworks\x12P\n" +
 	"\x06Create\x12!.stellar.v1.NetworksCreateRequest\x1a#.stellar.v1.NetworksInspectResponse\x12I\n" +
 	"\x04List\x12\x1f.stellar.v1.NetworksListRequest\x1a .stellar.v1.NetworksListResponse\x12R\n" +
@@ -1776,7 +1975,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\tUpProject\x12$.stellar.v1.NetworksUpProjectRequest\x1a%.stellar.v1.NetworksUpProjectResponse\x12^\n" +
 	"\vDownProject\x12&.stellar.v1.NetworksDownProjectRequest\x1a'.stellar.v1.NetworksDownProjectResponse\x12g\n" +
 	"\x0eListPlacements\x12).stellar.v1.NetworksListPlacementsRequest\x1a*.stellar.v1.NetworksListPlacementsResponse\x12j\n" +
-	"\x0fChangePlacement\x12*.stellar.v1.NetworksChangePlacementRequest\x1a+.stellar.v1.NetworksChangePlacementResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\x0fChangePlacement\x12*.stellar.v1.NetworksChangePlacementRequest\x1a+.stellar.v1.NetworksChangePlacementResponse\x12m\n" +
+	"\x10SetDockerNetwork\x12+.stellar.v1.NetworksSetDockerNetworkRequest\x1a,.stellar.v1.NetworksSetDockerNetworkResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_networks_proto_rawDescOnce sync.Once
@@ -1790,33 +1990,37 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_stellar_v1_networks_proto_goTypes = []any{
-	(*NetworksCreateRequest)(nil),           // 0: stellar.v1.NetworksCreateRequest
-	(*NetworksListRequest)(nil),             // 1: stellar.v1.NetworksListRequest
-	(*NetworksListResponse)(nil),            // 2: stellar.v1.NetworksListResponse
-	(*NetworksInspectRequest)(nil),          // 3: stellar.v1.NetworksInspectRequest
-	(*NetworksInspectResponse)(nil),         // 4: stellar.v1.NetworksInspectResponse
-	(*NetworksSetRequest)(nil),              // 5: stellar.v1.NetworksSetRequest
-	(*NetworksRemoveRequest)(nil),           // 6: stellar.v1.NetworksRemoveRequest
-	(*NetworksRemoveResponse)(nil),          // 7: stellar.v1.NetworksRemoveResponse
-	(*NetworksAllowRequest)(nil),            // 8: stellar.v1.NetworksAllowRequest
-	(*NetworksDenyRequest)(nil),             // 9: stellar.v1.NetworksDenyRequest
-	(*NetworksInForceRequest)(nil),          // 10: stellar.v1.NetworksInForceRequest
-	(*NetworksInForceResponse)(nil),         // 11: stellar.v1.NetworksInForceResponse
-	(*NetworksUpProjectRequest)(nil),        // 12: stellar.v1.NetworksUpProjectRequest
-	(*NetworksUpProjectResponse)(nil),       // 13: stellar.v1.NetworksUpProjectResponse
-	(*NetworksDownProjectRequest)(nil),      // 14: stellar.v1.NetworksDownProjectRequest
-	(*NetworksDownProjectResponse)(nil),     // 15: stellar.v1.NetworksDownProjectResponse
-	(*NetworksListPlacementsRequest)(nil),   // 16: stellar.v1.NetworksListPlacementsRequest
-	(*NetworksListPlacementsResponse)(nil),  // 17: stellar.v1.NetworksListPlacementsResponse
-	(*NetworksChangePlacementRequest)(nil),  // 18: stellar.v1.NetworksChangePlacementRequest
-	(*NetworksChangePlacementResponse)(nil), // 19: stellar.v1.NetworksChangePlacementResponse
-	(*Placement)(nil),                       // 20: stellar.v1.Placement
-	(*ProjectNetwork)(nil),                  // 21: stellar.v1.ProjectNetwork
-	(*Network)(nil),                         // 22: stellar.v1.Network
-	(*NetworkGrant)(nil),                    // 23: stellar.v1.NetworkGrant
-	(*NetworkNode)(nil),                     // 24: stellar.v1.NetworkNode
+	(*NetworksCreateRequest)(nil),            // 0: stellar.v1.NetworksCreateRequest
+	(*NetworksListRequest)(nil),              // 1: stellar.v1.NetworksListRequest
+	(*NetworksListResponse)(nil),             // 2: stellar.v1.NetworksListResponse
+	(*NetworksInspectRequest)(nil),           // 3: stellar.v1.NetworksInspectRequest
+	(*NetworksInspectResponse)(nil),          // 4: stellar.v1.NetworksInspectResponse
+	(*NetworksSetRequest)(nil),               // 5: stellar.v1.NetworksSetRequest
+	(*NetworksRemoveRequest)(nil),            // 6: stellar.v1.NetworksRemoveRequest
+	(*NetworksRemoveResponse)(nil),           // 7: stellar.v1.NetworksRemoveResponse
+	(*NetworksAllowRequest)(nil),             // 8: stellar.v1.NetworksAllowRequest
+	(*NetworksDenyRequest)(nil),              // 9: stellar.v1.NetworksDenyRequest
+	(*NetworksInForceRequest)(nil),           // 10: stellar.v1.NetworksInForceRequest
+	(*NetworksInForceResponse)(nil),          // 11: stellar.v1.NetworksInForceResponse
+	(*NetworksUpProjectRequest)(nil),         // 12: stellar.v1.NetworksUpProjectRequest
+	(*NetworksUpProjectResponse)(nil),        // 13: stellar.v1.NetworksUpProjectResponse
+	(*NetworksDownProjectRequest)(nil),       // 14: stellar.v1.NetworksDownProjectRequest
+	(*NetworksDownProjectResponse)(nil),      // 15: stellar.v1.NetworksDownProjectResponse
+	(*NetworksListPlacementsRequest)(nil),    // 16: stellar.v1.NetworksListPlacementsRequest
+	(*NetworksListPlacementsResponse)(nil),   // 17: stellar.v1.NetworksListPlacementsResponse
+	(*NetworksChangePlacementRequest)(nil),   // 18: stellar.v1.NetworksChangePlacementRequest
+	(*NetworksChangePlacementResponse)(nil),  // 19: stellar.v1.NetworksChangePlacementResponse
+	(*Placement)(nil),                        // 20: stellar.v1.Placement
+	(*ProjectNetwork)(nil),                   // 21: stellar.v1.ProjectNetwork
+	(*Network)(nil),                          // 22: stellar.v1.Network
+	(*NetworkGrant)(nil),                     // 23: stellar.v1.NetworkGrant
+	(*NetworkNode)(nil),                      // 24: stellar.v1.NetworkNode
+	(*NetworksSetDockerNetworkRequest)(nil),  // 25: stellar.v1.NetworksSetDockerNetworkRequest
+	(*NetworksSetDockerNetworkResponse)(nil), // 26: stellar.v1.NetworksSetDockerNetworkResponse
+	nil,                                      // 27: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	nil,                                      // 28: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
 	22, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
@@ -1828,35 +2032,39 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	23, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
 	21, // 7: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
 	20, // 8: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
-	0,  // 9: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 10: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 11: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 12: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 13: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 14: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 15: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 16: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 17: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 18: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	16, // 19: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
-	18, // 20: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	4,  // 21: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 22: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 23: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 24: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 25: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 26: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 27: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 28: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 29: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 30: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	17, // 31: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	19, // 32: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	21, // [21:33] is the sub-list for method output_type
-	9,  // [9:21] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	27, // 9: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	28, // 10: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	0,  // 11: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 12: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 13: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 14: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 15: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 16: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 17: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 18: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 19: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 20: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	16, // 21: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	18, // 22: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	25, // 23: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
+	4,  // 24: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 25: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 26: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 27: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 28: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 29: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 30: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 31: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 32: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 33: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	17, // 34: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	19, // 35: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	26, // 36: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
+	24, // [24:37] is the sub-list for method output_type
+	11, // [11:24] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -1871,7 +2079,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   25,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

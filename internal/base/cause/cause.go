@@ -64,6 +64,8 @@ const (
 	DockerIgnored      = "docker-ignored"
 	DockerUnreadable   = "docker-unreadable"
 	DockerHealth       = "docker-health"
+	DockerNetwork      = "docker-network"
+	DockerPort         = "docker-port"
 	ComposeOverride    = "compose-override"
 	ServiceCopies      = "service-copies"
 	NetworkOverlap     = "network-overlap"
@@ -114,7 +116,7 @@ var Order = []string{
 	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, Sidecar, ContainerResolver, ContainerDNS, PathMTU, PortDropped, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", "dns", DNSUnreachable, PacketsLost, DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 	IPv6Host, IPv6Peer, IPv6Container, IPv4Only, HostNames, NameShadowed, NameShared, DockerIgnored,
-	DockerUnreadable, DockerHealth, ComposeOverride, ServiceCopies, NetworkOverlap, Ptrace, FastPath, Endpoint,
+	DockerUnreadable, DockerHealth, DockerNetwork, DockerPort, ComposeOverride, ServiceCopies, NetworkOverlap, Ptrace, FastPath, Endpoint,
 }
 
 // Place is that of a code in Order; one that is missing comes last.

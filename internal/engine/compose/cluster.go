@@ -129,20 +129,20 @@ func admits(n api.Network, namespace string) bool {
 
 // Down follows the engine's removal of the containers of some services, or of all for none. It takes those services
 // off this machine, and leaves the networks that no container of this node uses. Without an agent or a leader the
-// networks stay, with a warning.
-func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string) {
+// networks stay, with a warning. It returns those that it has left.
+func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string) (left []string) {
 	c.forget(ctx, cl, services)
 	ctx, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
 	existing, grants, err := cl.Networks(ctx)
 	var kept []string
 	if err == nil {
-		kept, err = c.leaveAll(ctx, cl, existing)
+		left, kept, err = c.leaveAll(ctx, cl, existing)
 	}
 	switch {
 	case err != nil:
 		c.Env.Warn("the containers are removed, but the project's networks remain until the next `stellar compose down`: %v", err)
-		return
+		return left
 	case len(kept) > 0 && len(services) == 0:
 		c.Env.Warn("keeping %s: containers on this machine still have addresses there; see `stellar endpoint ls`", strings.Join(kept, ", "))
 	}
@@ -151,6 +151,7 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 			c.Env.Warn("%s", warning)
 		}
 	}
+	return left
 }
 
 // endedSettings describes the grants and allowed sources that have ended with their networks, each with the command that restores it.
@@ -174,8 +175,8 @@ func endedSettings(before, after []api.Network, grants []api.NetworkGrant) (list
 }
 
 // leaveAll leaves the project's networks, and those of other projects that the file uses. It returns
-// the project's that stay. Those that are closed to the namespace are a namesake's.
-func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []api.Network) (kept []string, err error) {
+// those that it has left, and the project's that stay. Those that are closed to the namespace are a namesake's.
+func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []api.Network) (left, kept []string, err error) {
 	need, _ := c.Plan.Select(c.Plan.Services(nil, false)) // a file with errors can be taken down
 	byProject := map[string][]string{}
 	for _, have := range existing {
@@ -187,13 +188,14 @@ func (c *Cluster) leaveAll(ctx context.Context, cl *client.Client, existing []ap
 	for project, networks := range byProject {
 		stay, err := c.Leave(ctx, cl, project, networks)
 		if err != nil {
-			return nil, err
+			return left, nil, err
 		}
+		left = append(left, slices.DeleteFunc(networks, func(name string) bool { return slices.Contains(stay, name) })...)
 		if project == c.Plan.Project {
 			kept = stay
 		}
 	}
-	return kept, nil
+	return left, kept, nil
 }
 
 // Leave takes this node out of networks of a project. It returns those
@@ -218,7 +220,7 @@ func (c *Cluster) Leave(ctx context.Context, cl *client.Client, project string, 
 		}
 		inUse := map[string]bool{}
 		for _, e := range endpoints {
-			ours := e.Namespace == c.Namespace && (e.Name == "" || strings.HasPrefix(e.Name, c.Plan.Project+"-") || c.Plan.ServiceOf(e.Name) != "")
+			ours := dockerstate.PlainNamespace(e.Namespace) == c.Namespace && (e.Name == "" || strings.HasPrefix(e.Name, c.Plan.Project+"-") || c.Plan.ServiceOf(e.Name) != "")
 			if !ours || slices.Contains(remaining, e.Container) {
 				inUse[e.Network] = true
 			}

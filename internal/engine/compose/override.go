@@ -9,17 +9,18 @@ import (
 	"strings"
 )
 
-// WriteServices writes the key `services`, with the lines of each service below its name.
+// WriteServices writes the key `services`, with the lines of each service below its name. It leaves out a service
+// without lines, so that the user can remove that from the file.
 func (p *Plan) WriteServices(b *bytes.Buffer, linesOf func(*Service) []string) {
-	if len(p.services) > 0 {
-		b.WriteString("services:\n")
-	}
+	heading := "services:\n"
 	for _, name := range slices.Sorted(maps.Keys(p.services)) {
-		if lines := linesOf(p.services[name]); len(lines) == 0 {
-			fmt.Fprintf(b, "  %s: {}\n", Key(name))
-		} else {
-			fmt.Fprintf(b, "  %s:\n    %s\n", Key(name), strings.Join(lines, "\n    "))
+		if lines := linesOf(p.services[name]); len(lines) > 0 {
+			fmt.Fprintf(b, "%s  %s:\n    %s\n", heading, Key(name), strings.Join(lines, "\n    "))
+			heading = ""
 		}
+	}
+	if heading != "" {
+		b.WriteString("services: {}\n")
 	}
 }
 

@@ -37,6 +37,8 @@ type Compose struct {
 	project *compose.Project // as the command sees it
 	plan    *compose.Plan
 	cluster *compose.Cluster
+	parts   map[string]string // Docker's networks that are parts of Stellar's, with the names of those
+	alone   bool              // the cluster has no other node, or that is not known
 }
 
 // NewCompose reads a command line. path is that of docker.
@@ -45,7 +47,7 @@ func NewCompose(env *engine.Env, path string, args []string) (*Compose, error) {
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "%w", err).WithHint("`stellar compose COMMAND --help` lists the flags")
 	}
-	return &Compose{env: env, path: path, line: line}, nil
+	return &Compose{env: env, path: path, line: line, alone: true}, nil
 }
 
 // Line implements compose.Engine.
@@ -192,7 +194,7 @@ func (c *Compose) load(ctx context.Context) (err error) {
 		c.project, err = c.config(ctx, "config")
 	}
 	if err == nil {
-		c.plan = newPlan(c.project, c.line.OneOff())
+		c.plan = newPlan(c.project, c.line.OneOff(), nil)
 	}
 	return err
 }

@@ -39,19 +39,20 @@ func (c *Compose) up(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	status, err := c.prepare(ctx, cl, services)
+	err = c.prepare(ctx, cl, services)
 	offline := api.CodeOf(err) == api.CodeUnreachable || api.CodeOf(err) == api.CodeNotInitialized
 	if offline {
 		c.env.Warn("the project reaches no other machine until `stellar status` shows ready and you repeat this command: %v", err)
 	} else if err != nil {
 		return err
 	}
-	project, servers, share := c.wholeProject(ctx), c.nameServers(ctx, status, offline), c.cluster.Share
+	c.findParts(ctx)
+	project, share := c.wholeProject(ctx), c.cluster.Share
 	if !offline {
-		c.saveSelection(project, servers)
+		c.saveSelection(project)
 	}
 	here := slices.Concat(share.Here(), services)
-	if err := c.addOverride(override(newPlan(project, c.line.OneOff()), servers, selection(share.Split(), here))); err != nil {
+	if err := c.addOverride(override(project, c.line.OneOff(), c.parts, selection(share.Split(), here))); err != nil {
 		return err
 	}
 	if share.Split() {
@@ -96,11 +97,11 @@ func (c *Compose) saveOverride(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	status, err := c.prepare(ctx, cl, services)
-	if err != nil {
+	if err := c.prepare(ctx, cl, services); err != nil {
 		return err
 	}
-	override := override(c.plan, c.nameServers(ctx, status, false), selection(c.cluster.Share.Split(), c.cluster.Share.Here()))
+	c.findParts(ctx)
+	override := c.savedOverride(c.project)
 	if path == "-" || c.line.Switch("dry-run") {
 		_, err := c.env.Stdout.Write(override)
 		return err
@@ -120,11 +121,35 @@ func (c *Compose) overridePath() string {
 	return compose.OverrideFile(".")
 }
 
-// saveSelection makes a plain `docker compose up` start only this machine's services of a project on several
-// machines. It writes an override only where Docker reads it unasked, and never over a file of the user.
-func (c *Compose) saveSelection(project *compose.Project, servers []string) {
-	share, path := c.cluster.Share, cmp.Or(c.saved, c.overridePath())
-	if !share.Split() || c.line.Switch("dry-run") || c.saved == "" && (c.listed || c.line.Value("project-name") != "") {
+// selects reports whether a plain `docker compose up` must be kept from starting all services. That begins when the user
+// has named some of them in a cluster of several nodes: another machine can start the rest at any time, and
+// nothing on this one could then write the file.
+func (c *Compose) selects(project *compose.Project) bool {
+	share := c.cluster.Share
+	for name, s := range project.Services {
+		if !c.alone && len(s.Profiles) == 0 && len(share.Here()) > 0 && !slices.Contains(share.Here(), name) {
+			return true
+		}
+	}
+	return share.Split()
+}
+
+// savedOverride returns the override for plain `docker compose`.
+func (c *Compose) savedOverride(project *compose.Project) []byte {
+	here := slices.Clone(c.cluster.Share.Here())
+	for name, s := range project.Services {
+		if len(s.Profiles) > 0 && !c.cluster.Share.Split() {
+			here = append(here, name)
+		}
+	}
+	return override(project, nil, c.parts, selection(c.selects(project), here))
+}
+
+// saveSelection makes a plain `docker compose up` start only this machine's services, and updates an override that was saved
+// before. It writes a new one only where Docker reads it unasked, and never over a file of the user.
+func (c *Compose) saveSelection(project *compose.Project) {
+	path := cmp.Or(c.saved, c.overridePath())
+	if c.line.Switch("dry-run") || c.saved == "" && (!c.selects(project) || c.listed || c.line.Value("project-name") != "") {
 		return
 	}
 	if _, err := os.Lstat(path); c.saved == "" && err == nil {
@@ -132,7 +157,7 @@ func (c *Compose) saveSelection(project *compose.Project, servers []string) {
 			"type `stellar compose override -o compose.stellar.yaml`, and add that file to COMPOSE_FILE in .env", path)
 		return
 	}
-	text := override(newPlan(project, nil), servers, selection(true, share.Here()))
+	text := c.savedOverride(project)
 	if old, _ := os.ReadFile(path); bytes.Equal(old, text) { // none is not equal
 		return
 	}

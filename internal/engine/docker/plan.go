@@ -11,42 +11,49 @@ import (
 	"stellar.io/stellar/internal/engine/compose"
 )
 
-// dnsLabel holds the name servers that override was given, joined by commas. A later call
-// repeats them, so that neither a missing agent nor a new resolver of the host recreates containers.
-const dnsLabel = "io.stellar.compose.dns"
-
-// maxServers is how many name servers Docker's embedded resolver forwards to.
-const maxServers = 3
-
-// newPlan sets the labels for what other machines need to know. All else stays Docker's, also the
-// addresses and options of its networks. run is nil unless the verb is `run`.
-func newPlan(p *compose.Project, run *compose.OneOff) *compose.Plan {
+// newPlan sets the labels for what other machines need to know. All else stays Docker's. run is nil unless the verb is
+// `run`. The networks in parts need no labels, so that a plain `docker compose up` finds the containers as it wants them.
+func newPlan(p *compose.Project, run *compose.OneOff, parts map[string]string) *compose.Plan {
 	return compose.NewPlan(p, run, nil, func(s *compose.Service) {
 		if owner, ok := strings.CutPrefix(s.Config.NetworkMode, "service:"); ok {
 			s.Owner = owner
 		}
-		if own := s.Setting(labels.Network); own != "false" && own != "none" && s.Join(s.AddAliases) && s.Run != nil && !s.Run.ServicePorts {
+		if own := s.Setting(labels.Network); own == "false" || own == "none" {
+			return
+		}
+		joined := s.Join(func(n *compose.Network, options compose.ServiceNetwork) {
+			if parts[n.Source] == "" {
+				s.AddAliases(n, options)
+			}
+		})
+		if joined && s.Run != nil && !s.Run.ServicePorts {
 			s.Unset(labels.Publish)
+		}
+		delete(s.Labels, labels.DNS) // Docker's server asks the service's resolvers
+		var labelled []string
+		for _, n := range s.Networks {
+			if parts[n.Source] == "" && !slices.Contains(labelled, n.Name) {
+				labelled = append(labelled, n.Name)
+			}
+		}
+		if s.Labels[labels.Network] = strings.Join(labelled, ","); len(labelled) == 0 || s.Labels[labels.Network] == s.Config.Labels[labels.Network] {
+			delete(s.Labels, labels.Network)
 		}
 	})
 }
 
-// override returns the file that Docker merges over the user's. servers are Stellar's DNS server,
-// followed by those that Docker's resolver asks while that is down; none leaves DNS as it is. more
-// returns further lines for each service.
-func override(p *compose.Plan, servers []string, more func(*compose.Service) []string) []byte {
+// override returns the file that Docker merges over the user's. more returns further lines for each service. The networks
+// in parts become external ones, or compose would warn that it has not created them.
+func override(p *compose.Project, run *compose.OneOff, parts map[string]string, more func(*compose.Service) []string) []byte {
 	b := bytes.NewBufferString(compose.OverrideHeader)
-	if len(p.Services(nil, false)) == 0 {
-		b.WriteString("services: {}\n")
-	}
-	p.WriteServices(b, func(s *compose.Service) []string {
-		if len(servers) == 0 || len(s.Networks) == 0 || s.Setting(labels.DNS) == "false" {
-			return append(more(s), compose.LabelLines(s.Labels)...)
+	newPlan(p, run, parts).WriteServices(b, func(s *compose.Service) []string { return append(more(s), compose.LabelLines(s.Labels)...) })
+	heading := "networks:\n"
+	for _, key := range slices.Sorted(maps.Keys(p.Networks)) {
+		if n := p.Networks[key]; !n.External && parts[n.Name] != "" {
+			fmt.Fprintf(b, "%s  %s: !override {name: %s, external: true}\n", heading, compose.Key(key), compose.Value(n.Name))
+			heading = ""
 		}
-		all := maps.Clone(s.Labels)
-		all[dnsLabel] = strings.Join(servers, ",")
-		return slices.Concat(more(s), compose.LabelLines(all), []string{dnsLine(s, servers)})
-	})
+	}
 	return b.Bytes()
 }
 
@@ -82,19 +89,4 @@ func withoutDependencies(s *compose.Service) []string {
 		return nil
 	}
 	return []string{"depends_on: !reset null"}
-}
-
-// dnsLine puts Stellar's server before the service's own, or else before the other servers.
-func dnsLine(s *compose.Service, servers []string) string {
-	line := "dns: "
-	if len(s.Config.DNS) > 0 {
-		line, servers = "dns: !override ", append([]string{servers[0]}, s.Config.DNS...)
-	}
-	var quoted []string
-	for _, server := range servers {
-		if text := compose.Value(server); len(quoted) < maxServers && !slices.Contains(quoted, text) {
-			quoted = append(quoted, text)
-		}
-	}
-	return line + "[" + strings.Join(quoted, ", ") + "]"
 }

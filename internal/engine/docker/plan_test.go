@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -42,51 +43,74 @@ func TestParseCommand(t *testing.T) {
 const dockerConfig = `name: shop
 services:
   app:
-    networks: {back: {aliases: [api], ipv4_address: 10.5.0.7}, lan: null}
+    networks: {back: {aliases: [api], ipv4_address: 10.5.0.7}, lan: null, front: {aliases: [www]}}
     dns: [192.0.2.53]
     ports: [{target: 80, published: "80"}]
   web: {networks: {lan: null}, labels: {stellar.io/publish: "8080:80"}}
   vpn: {network_mode: "service:web"}
   alone: {networks: {lan: null}, labels: {stellar.io/network: "false"}}
+  plain: {networks: {front: {aliases: [site]}}}
 networks:
   back: {name: shop_back, internal: true, ipam: {config: [{subnet: 10.5.0.0/24}]}}
   lan: {name: shop_lan, driver: macvlan}
+  front: {name: shop_front, labels: {team: web}, driver_opts: {com.docker.network.driver.mtu: "1400"}}
 `
 
 const dockerOverride = compose.OverrideHeader + `services:
-  "alone": {}
   "app":
     labels:
-      "io.stellar.compose.dns": "10.64.0.1,192.0.2.1"
       "stellar.io/aliases.shop-back": "api"
-      "stellar.io/dns": "192.0.2.53"
       "stellar.io/network": "shop-back,shop-lan"
-    dns: !override ["10.64.0.1", "192.0.2.53"]
-  "vpn": {}
   "web":
     labels:
-      "io.stellar.compose.dns": "10.64.0.1,192.0.2.1"
       "stellar.io/network": "shop-lan"
-    dns: ["10.64.0.1", "192.0.2.1"]
+networks:
+  "front": !override {name: "shop_front", external: true}
 `
 
-// Addresses, drivers, ports and network_mode stay Docker's, without a warning.
+// Addresses, drivers, ports, resolvers and network_mode stay Docker's, and a network that is a part of Stellar's needs no label.
 func TestPlan(t *testing.T) {
 	t.Parallel()
 	project, err := compose.Parse([]byte(dockerConfig))
 	if err != nil {
 		t.Fatal(err)
 	}
-	plan, servers := newPlan(project, nil), []string{"10.64.0.1", "192.0.2.1"}
-	if d := cmp.Diff(dockerOverride, string(override(plan, servers, selection(false, nil)))); d != "" {
+	parts := map[string]string{"shop_front": "shop-front"}
+	if d := cmp.Diff(dockerOverride, string(override(project, nil, parts, selection(false, nil)))); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
+	plan := newPlan(project, nil, parts)
 	need, err := plan.Select(plan.Services(nil, true))
-	if err != nil || len(need.Warnings)+len(need.Ports) > 0 || len(need.Networks) != 2 || !need.Networks[0].Internal || need.Networks[0].Subnet.IsValid() {
-		t.Errorf("the project needs %+v (%v)", need, err)
+	if err != nil || len(need.Warnings)+len(need.Ports) > 0 || len(need.Networks) != 3 || !need.Networks[0].Internal || need.Networks[0].Subnet.IsValid() {
+		t.Fatalf("the project needs %+v (%v)", need, err)
 	}
-	oneOff := string(override(newPlan(project, &compose.OneOff{Service: "web"}), servers, selection(false, nil)))
+	obstacles := map[string]string{}
+	for _, n := range need.Networks {
+		obstacles[n.Key] = specFor(project, n).Obstacle
+	}
+	if d := cmp.Diff(map[string]string{"back": "it has its own ipam", "front": "", "lan": "it has the driver macvlan"}, obstacles); d != "" {
+		t.Errorf("obstacles (-want +got):\n%s", d)
+	}
+	oneOff := string(override(project, &compose.OneOff{Service: "web"}, parts, selection(false, nil)))
 	if !strings.Contains(oneOff, `"stellar.io/publish": ""`) || !strings.Contains(oneOff, `"stellar.io/service": "web-run"`) || !strings.Contains(oneOff, `"api"`) {
 		t.Errorf("for a one-off container of web:\n%s", oneOff)
+	}
+}
+
+// A network that the user has created is replaced only if that loses none of the user's choices.
+func TestExternalObstacle(t *testing.T) {
+	t.Parallel()
+	for inspected, want := range map[string]string{
+		`{"Driver":"bridge","IPAM":{"Config":[{"Subnet":"172.19.0.0/16"}]}}`:               "",
+		`{"Driver":"bridge","IPAM":{"Config":[{"Subnet":"192.168.16.0/20"}]}}`:             "",
+		`{"Driver":"bridge","IPAM":{"Config":[{"Subnet":"172.19.0.0/24"}]}}`:               "it has its own subnet",
+		`{"Driver":"bridge","IPAM":{"Config":[{"Subnet":"10.9.0.0/16"}]}}`:                 "it has its own subnet",
+		`{"Driver":"bridge","EnableIPv6":true,"IPAM":{"Config":[{"Subnet":"fd00::/64"}]}}`: "it has IPv6",
+		`{"Driver":"bridge","Options":{"com.docker.network.bridge.enable_icc":"false"}}`:   "it has the option com.docker.network.bridge.enable_icc",
+	} {
+		var n network
+		if err := json.Unmarshal([]byte(inspected), &n); err != nil || n.externalObstacle() != want {
+			t.Errorf("%s: got %q, want %q (%v)", inspected, n.externalObstacle(), want, err)
+		}
 	}
 }

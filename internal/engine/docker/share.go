@@ -3,6 +3,7 @@ package docker
 import (
 	"bytes"
 	"context"
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -43,9 +44,10 @@ func (c *Compose) ask(ctx context.Context, cl *client.Client) error {
 	return c.locate(ctx, all, offline, unreadable)
 }
 
-// wholeProject returns the project with the services of all profiles, if it is on several machines.
+// wholeProject returns the project with the services of all profiles, if an override may be saved for it.
 func (c *Compose) wholeProject(ctx context.Context) *compose.Project {
-	if c.cluster.Share.Split() && c.line.Verb != compose.OverrideVerb && c.line.Verb != "down" {
+	named := !c.alone && len(c.line.Services()) > 0 // the project has only those services then
+	if (c.saved != "" || named || c.selects(c.project)) && c.line.Verb != compose.OverrideVerb && c.line.Verb != "down" {
 		if project, err := c.config(ctx, allProfiles...); err == nil { // a profile that is not in use may have errors
 			return project
 		}
@@ -72,7 +74,7 @@ func (c *Compose) runOnShare(ctx context.Context) error {
 	}
 	if share := c.cluster.Share; share.Split() && slices.Contains([]string{"build", "pull", "push", "start", "restart"}, c.line.Verb) {
 		here := slices.Concat(share.Here(), c.line.Services())
-		if err := c.addOverride(override(c.plan, nil, selection(true, here))); err != nil || !slices.ContainsFunc(here, c.plan.Has) {
+		if err := c.addOverride(override(c.project, nil, nil, selection(true, here))); err != nil || !slices.ContainsFunc(here, c.plan.Has) {
 			return err
 		}
 	}
@@ -97,7 +99,7 @@ func (c *Compose) nameServices(ctx context.Context, services, here []string) err
 func (c *Compose) down(ctx context.Context) error {
 	loaded := c.load(ctx) == nil
 	if !loaded { // with the project's name, Docker needs no file
-		c.plan = newPlan(&compose.Project{Name: c.ProjectName(ctx)}, nil)
+		c.plan = newPlan(&compose.Project{Name: c.ProjectName(ctx)}, nil, nil)
 	}
 	if c.plan.Project == "" {
 		return c.runChild()
@@ -116,23 +118,51 @@ func (c *Compose) down(ctx context.Context) error {
 	services := c.line.Args
 	if len(services) > 0 && loaded && c.cluster.Share.Split() { // the service may be moving, and its dependents stay
 		services = slices.Concat(services, c.plan.Dependents(services, func(service string, dep compose.Dependency) bool { return c.plan.Owner(service) == dep.Service }))
-		if err := c.addOverride(override(c.plan, nil, withoutDependencies)); err != nil {
+		if err := c.addOverride(override(c.project, nil, nil, withoutDependencies)); err != nil {
 			return err
 		}
 	}
-	status, statusErr := c.env.Status(ctx)
-	servers := c.nameServers(ctx, status, statusErr != nil) // while the containers exist
 	if err := c.runChild(); err != nil {
 		return err
 	}
+	if err := c.leaveNetworks(ctx, cl, services); err != nil {
+		return err
+	}
+	if len(services) > 0 && loaded && c.cluster.Share.Split() {
+		c.saveSelection(c.project)
+	}
+	return nil
+}
+
+// leaveNetworks is compose.Cluster.Down, and removes the networks of Docker that were this machine's parts. An external
+// one becomes Docker's own again, because other projects may name it.
+func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services []string) error {
+	inDocker, _ := c.listNetworks(ctx) // the next call reports a dockerd that is down
+	c.parts = partsOf(inDocker)
 	// A stopped container of Docker has no address, and needs its networks at its next start.
-	named, err := c.labelValues(ctx, labels.Network, "ps", "--all")
+	out, err := c.docker(ctx, "ps", "--all", "--format", `{{.Networks}}|{{.Label "`+labels.Network+`"}}`)
 	if err != nil {
 		return err
 	}
-	c.cluster.Keep = strings.Split(strings.Join(named, ","), ",")
-	if c.cluster.Down(ctx, cl, services); len(services) > 0 && loaded {
-		c.saveSelection(c.project, servers)
+	for line := range strings.Lines(out) {
+		networks, labelled, _ := strings.Cut(strings.TrimSpace(line), "|")
+		c.cluster.Keep = append(c.cluster.Keep, strings.Split(labelled, ",")...)
+		for name := range strings.SplitSeq(networks, ",") {
+			c.cluster.Keep = append(c.cluster.Keep, c.parts[name])
+		}
 	}
-	return nil
+	left := c.cluster.Down(ctx, cl, services)
+	need, _ := c.plan.Select(c.plan.Services(nil, false)) // a file with errors can be taken down
+	for name, network := range c.parts {
+		if !slices.Contains(left, network) {
+			continue
+		}
+		err = errors.Join(err, c.removeNetwork(ctx, name))
+		delete(c.parts, name)
+		if i := slices.IndexFunc(need.Networks, func(n compose.Network) bool { return n.Source == name && n.External && n.Name == name }); i >= 0 {
+			need.Networks[i].Internal = inDocker[name].internal
+			err = errors.Join(err, c.createPlain(ctx, need.Networks[i]))
+		}
+	}
+	return err
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/linux/resolvconf"
+	"stellar.io/stellar/ipam"
 )
 
 // selectServices returns the services that the command starts on this machine.
@@ -28,42 +27,50 @@ func (c *Compose) selectServices(ctx context.Context, cl *client.Client) ([]stri
 	return c.cluster.Select()
 }
 
-// prepare creates the networks that the services need, records the services, and returns the agent's status.
-func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []string) (status api.StatusReport, err error) {
+// prepare creates the networks that the services need, and records the services.
+func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []string) error {
 	need, err := c.plan.Select(services)
 	if err != nil {
-		return status, api.Errorf(api.CodeInvalid, "%w", err)
+		return api.Errorf(api.CodeInvalid, "%w", err)
 	}
 	for _, warning := range need.Warnings {
 		c.env.Warn("%s", warning)
 	}
 	call, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
 	defer cancel()
-	if status, err = cl.Status(call); len(need.Networks) == 0 && (err != nil || c.line.Switch("dry-run")) {
-		return status, nil
+	status, err := cl.Status(call)
+	if len(need.Networks) == 0 && (err != nil || c.line.Switch("dry-run")) {
+		return nil
 	}
 	if len(need.Networks) == 0 {
-		return status, c.cluster.Record(ctx, cl)
+		return c.cluster.Record(ctx, cl)
 	}
 	if err == nil {
 		err = RefuseIgnored(status)
 	}
 	if err != nil || c.line.Switch("dry-run") {
-		return status, err
+		return err
 	}
-	missing, err := c.matchExternal(call, cl, need.Networks)
+	existing, _, err := cl.Networks(call)
 	if err != nil {
-		return status, err
+		return err
 	}
-	if _, err := c.cluster.Create(ctx, cl, need.Networks); err != nil {
-		return status, err
+	cluster, _ := compose.NetworkNamed(existing, ipam.DefaultNetwork)
+	c.alone = cluster.Nodes < 2
+	inDocker, err := c.listNetworks(call)
+	if err == nil {
+		err = matchExternal(need.Networks, existing, inDocker)
 	}
-	for _, n := range missing {
-		if _, err := c.docker(ctx, "network", "create", "--internal="+strconv.FormatBool(n.Internal), "--", n.Source); err != nil {
-			return status, err
-		}
+	if err == nil {
+		_, err = c.cluster.Create(ctx, cl, need.Networks)
 	}
-	return status, c.cluster.Record(ctx, cl)
+	if err == nil {
+		err = c.joinNetworks(ctx, cl, need.Networks, inDocker)
+	}
+	if err != nil {
+		return err
+	}
+	return c.cluster.Record(ctx, cl)
 }
 
 // RefuseIgnored returns an error if the agent would attach no container of Docker.
@@ -75,61 +82,41 @@ func RefuseIgnored(status api.StatusReport) error {
 }
 
 // matchExternal pairs each external network of Docker with one of Stellar. One that only Docker has
-// becomes the project's, under its name. It returns those that only Stellar has.
-func (c *Compose) matchExternal(ctx context.Context, cl *client.Client, networks []compose.Network) (missing []compose.Network, err error) {
-	if !slices.ContainsFunc(networks, func(n compose.Network) bool { return n.External }) {
-		return nil, nil
-	}
-	existing, _, err := cl.Networks(ctx)
-	if err != nil {
-		return nil, err
-	}
-	list, err := c.docker(ctx, "network", "ls", "--format", "{{.Name}} {{.Internal}}")
-	if err != nil {
-		return nil, err
-	}
-	internal := map[string]bool{}
-	for line := range strings.Lines(list) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		internal[name] = value == "true"
-	}
+// becomes the project's, under its name.
+func matchExternal(networks []compose.Network, existing []api.Network, inDocker map[string]listedNetwork) error {
 	for i := range networks {
 		n := &networks[i]
 		have, inStellar := compose.NetworkNamed(existing, n.Name)
-		switch isInternal, inDocker := internal[n.Source]; {
-		case !n.External || n.Source == "" || !inDocker && !inStellar:
+		switch d, listed := inDocker[n.Source]; {
+		case !n.External || n.Source == "" || !listed && !inStellar:
 		case !inStellar:
-			n.External, n.Named, n.Internal = false, true, isInternal
-		case !inDocker:
-			n.Internal = have.Internal
-			missing = append(missing, *n)
-		case isInternal != have.Internal:
-			return nil, api.Errorf(api.CodeConflict, "network %s has internal: %t in Docker, and internal: %t in Stellar", n.Source, isInternal, have.Internal).
+			n.External, n.Named, n.Internal = false, true, d.internal
+		case d.internal != have.Internal && listed && d.partOf == "":
+			return api.Errorf(api.CodeConflict, "network %s has internal: %t in Docker, and internal: %t in Stellar", n.Source, d.internal, have.Internal).
 				WithHint("remove Docker's with `docker network rm " + n.Source + "`, and repeat the command")
+		default:
+			n.Internal = have.Internal
 		}
 	}
-	return missing, nil
+	return nil
 }
 
-// nameServers returns Stellar's DNS server, followed by those that Docker would use. It keeps the list
-// of the project's containers while that is still good, or while no agent can tell.
-func (c *Compose) nameServers(ctx context.Context, status api.StatusReport, offline bool) []string {
-	lists, _ := c.labelValues(ctx, dnsLabel, "ps", "--all", "--filter", compose.ProjectFilter(c.plan.Project)) // the verb reports a dockerd that is down
-	for _, list := range lists {
-		if servers := strings.Split(list, ","); offline || status.Node == "" || servers[0] == status.DNSAddress.String() {
-			return servers
+// joinNetworks is joinNetwork for each of the networks. It creates an external one that Docker then still lacks.
+func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, networks []compose.Network, inDocker map[string]listedNetwork) error {
+	for _, n := range networks {
+		if n.Source == "" { // only a label names it
+			continue
+		}
+		d, listed := inDocker[n.Source]
+		created, err := c.joinNetwork(ctx, cl, n, listed && d.partOf == "")
+		if err == nil && !created && !listed && c.project.Networks[n.Key].External {
+			err = c.createPlain(ctx, n)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	if !status.DNSAddress.IsValid() {
-		return nil
-	}
-	servers := []string{status.DNSAddress.String()}
-	for _, server := range resolvconf.NerdctlDefaults("/").Servers { // Docker's rules are the same
-		if server.Is4() {
-			servers = append(servers, server.String())
-		}
-	}
-	return servers
+	return nil
 }
 
 // warnUnattached names the project's running containers that lack one of Stellar's networks.
@@ -139,13 +126,13 @@ func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 	var problems []string
 	for deadline := time.Now().Add(attachTimeout); ; {
 		list, listErr := c.docker(ctx, "ps", "--no-trunc", "--filter", compose.ProjectFilter(c.plan.Project), "--filter", "status=running",
-			"--filter", "label="+labels.Network, "--format", `{{.ID}} {{.Names}} {{.Label "`+labels.Network+`"}}`)
+			"--format", `{{.ID}}|{{.Names}}|{{.Networks}}|{{.Label "`+labels.Network+`"}}`)
 		endpoints, err := cl.Endpoints(ctx, "")
 		if err = cmp.Or(listErr, err); err != nil {
 			c.env.Warn("cannot tell whether all containers have their networks: %v", err)
 			return
 		}
-		if problems = unattached(list, endpoints); len(problems) == 0 || time.Now().After(deadline) || !chans.Sleep(ctx, 200*time.Millisecond) {
+		if problems = unattached(list, c.parts, endpoints); len(problems) == 0 || time.Now().After(deadline) || !chans.Sleep(ctx, 200*time.Millisecond) {
 			break
 		}
 	}
@@ -154,11 +141,14 @@ func (c *Compose) warnUnattached(ctx context.Context, cl *client.Client) {
 	}
 }
 
-// unattached describes the containers, given as lines of id, name and networks, that are not attached.
-func unattached(list string, endpoints []api.Endpoint) (problems []string) {
+// unattached describes the containers that should be attached and are not. list has their ids, names, Docker's networks and labels.
+func unattached(list string, parts map[string]string, endpoints []api.Endpoint) (problems []string) {
 	for line := range strings.Lines(list) {
-		f := strings.Fields(line)
-		if len(f) < 3 || f[2] == "false" || f[2] == "none" {
+		f := strings.SplitN(strings.TrimSpace(line), "|", 4)
+		if len(f) < 4 || f[3] == "false" || f[3] == "none" {
+			continue
+		}
+		if f[3] == "" && !slices.ContainsFunc(strings.Split(f[2], ","), func(name string) bool { return parts[name] != "" }) {
 			continue
 		}
 		reason := "the agent does not see it; Docker must run as root, on the agent's containerd"

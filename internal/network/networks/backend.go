@@ -1,6 +1,7 @@
 package networks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,8 @@ const (
 	// defaultSubnetBits is the subnet of a node in a network that is not asked for another: 61
 	// containers.
 	defaultSubnetBits = 26
+	// dockerSubnetBits is the same with Docker, which gets half of it: 127 containers.
+	dockerSubnetBits = 24
 	// defaultNamespace is where ctr and nerdctl keep containers that are not asked for another.
 	defaultNamespace = "default"
 	// maxPlacements bounds how often a prefix is chosen for one new network.
@@ -64,7 +67,7 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 	if err != nil {
 		return api.NetworkDetail{}, err
 	}
-	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces), AllowFrom: s.AllowFrom}
+	c := ipam.CreateNetwork{Name: s.Name, Prefix: s.Subnet, SubnetBits: s.SubnetPrefix, Internal: s.Internal, Namespaces: ipam.JoinNamespaces(s.Namespaces), AllowFrom: s.AllowFrom, Docker: s.Docker}
 	if len(s.Namespaces) == 0 {
 		c.Namespaces = ipam.JoinNamespaces([]string{defaultNamespace, dockerstate.Namespace})
 		p.View(func(s *ipam.State) {
@@ -78,7 +81,10 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 		return api.NetworkDetail{}, explain(err, c.Name)
 	}
 	d, err := b.detail(ctx, p, s.Name, followWait)
-	d.Notice = notice
+	if d.Notice = notice; s.Docker && err == nil {
+		problem := p.Manager.docker.await(ctx, s.Name)
+		d.Notice = cmp.Or(notice, problem)
+	}
 	return d, err
 }
 
@@ -98,6 +104,9 @@ func (b *Backend) create(ctx context.Context, p *Parts, c ipam.CreateNetwork) (n
 	for attempt := 1; ; attempt++ {
 		placed := c
 		if err := p.place(ctx, &placed); err != nil {
+			return "", err
+		}
+		if err := checkForDocker(placed); err != nil {
 			return "", err
 		}
 		notice, err = proposeCreate(ctx, p, placed)
@@ -130,6 +139,9 @@ func (p *Parts) place(ctx context.Context, c *ipam.CreateNetwork) error {
 				c.SubnetBits = n.SubnetBits
 			}
 			return
+		}
+		if c.SubnetBits == 0 && c.Docker {
+			c.SubnetBits = max(dockerSubnetBits, c.Prefix.Bits())
 		}
 		if c.SubnetBits == 0 {
 			c.SubnetBits = max(defaultSubnetBits, c.Prefix.Bits())
@@ -208,7 +220,7 @@ func describeNodes(s *ipam.State, n ipam.Network) api.NetworkDetail {
 	a := s.Access(n.Name)
 	d := api.NetworkDetail{Network: api.Network{
 		Name: n.Name, Subnet: n.Prefix, SubnetPrefix: n.SubnetBits, Internal: a.Internal, Namespaces: strings.Fields(a.Namespaces),
-		AllowFrom: s.AllowFrom(n.Name), Subnets: n.Prefixes(), Project: n.Project.Name, IPv6Subnets: ipv6Subnets(s, n),
+		AllowFrom: s.AllowFrom(n.Name), Subnets: n.Prefixes(), Project: n.Project.Name, IPv6Subnets: ipv6Subnets(s, n), Docker: s.InDocker(n.Name),
 	}}
 	prefix := ula.From(s.IPv6())
 	for m := range s.Nodes() {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore/holder"
 )
@@ -59,6 +60,8 @@ func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease,
 		return holder.Lease{}, err
 	case n.Project.Fixed:
 		return bindFixed(ctx, a, n, r)
+	case m.docker.halves(n):
+		return bindBesideDocker(ctx, a, n, r)
 	}
 	return a.Bind(ctx, r)
 }
@@ -69,7 +72,11 @@ func (m *Manager) Borrow(network string, revoke func()) (addr netip.Addr, giveBa
 	if err != nil {
 		return netip.Addr{}, nil, err
 	}
-	return a.Borrow(n.Project.Gateway, revoke)
+	part := a.network.Subnet.Prefix
+	if m.docker.halves(n) {
+		part, _ = dockerstate.Halves(part)
+	}
+	return a.BorrowIn(part, n.Project.Gateway, revoke)
 }
 
 // usable returns a network and its allocator, or why it gives no new address.
@@ -100,7 +107,8 @@ func bindFixed(ctx context.Context, a *allocator, n Network, r holder.BindReques
 		return holder.Lease{}, fmt.Errorf("%s is the gateway of network %s: %w", r.Want, n.Name, ipam.ErrAddressReserved)
 	}
 	r.Except = cmp.Or(n.Project.Gateway, n.Prefix.Addr().Next())
-	r.Range = cmp.Or(n.Project.IPRange, upperHalf(n.Prefix))
+	_, upper := dockerstate.Halves(n.Prefix)
+	r.Range = cmp.Or(n.Project.IPRange, upper)
 	if n.Project.IPRange.IsValid() && !r.Range.Contains(r.Prefer) {
 		r.Prefer = netip.Addr{}
 	}
@@ -112,10 +120,16 @@ func bindFixed(ctx context.Context, a *allocator, n Network, r holder.BindReques
 	return l, err
 }
 
-func upperHalf(p netip.Prefix) netip.Prefix {
-	a := p.Addr().As4()
-	a[p.Bits()/8] |= 0x80 >> (p.Bits() % 8)
-	return netip.PrefixFrom(netip.AddrFrom4(a), p.Bits()+1)
+// bindBesideDocker binds an address in the half of the subnet that Docker does not have.
+func bindBesideDocker(ctx context.Context, a *allocator, n Network, r holder.BindRequest) (holder.Lease, error) {
+	var ofDocker netip.Prefix
+	if r.Range, ofDocker = dockerstate.Halves(n.Subnet.Prefix); ofDocker.Contains(r.Want) {
+		return holder.Lease{}, fmt.Errorf("the addresses in %s are Docker's: %w", ofDocker, ipam.ErrAddressReserved)
+	}
+	if ofDocker.Contains(r.Prefer) {
+		r.Prefer = netip.Addr{}
+	}
+	return a.Bind(ctx, r)
 }
 
 // Lookup is holder.Holder.Lookup.

@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore/holder"
@@ -53,6 +54,9 @@ type Config struct {
 	Phase func(string)
 	// HostRanges lists the ranges that the host uses for something else; nil: there are none.
 	HostRanges func() ([]HostRange, error)
+	// Docker is the node's dockerd, and DockerBridges is netsetup.Network.DockerBridges. Nil: the node has no Docker.
+	Docker        *dockerstate.API
+	DockerBridges func() map[string]string
 }
 
 const (
@@ -80,6 +84,7 @@ type Manager struct {
 	ipv6     *netip.Prefix                    // what the kernel was last told; nil: nothing yet
 	overlaps overlapTracker
 	projects projectRecord
+	docker   *dockerKeeper
 
 	saving sync.Mutex // guards the file and, after Start, saved; taken before mu
 	saved  saved      // as it is on disk
@@ -96,6 +101,7 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), moved: make(chan struct{}), running: make(chan struct{})}
 	m.overlaps = overlapTracker{cfg: cfg, started: time.Now(), seen: map[netip.Prefix]bool{}}
+	m.docker = newDockerKeeper(m)
 	m.load()
 	m.projects.node, m.projects.dir = cfg.Node, filepath.Dir(cfg.File)
 	if err := m.projects.load(); err != nil {
@@ -136,11 +142,9 @@ func (m *Manager) Changed() { chans.Notify(m.wake) }
 // Run follows the cluster until ctx ends, and then closes the allocators.
 func (m *Manager) Run(ctx context.Context) error {
 	close(m.running)
-	claims := make(chan struct{})
-	go func() {
-		defer close(claims)
-		m.keepClaiming(ctx)
-	}()
+	var tasks sync.WaitGroup
+	tasks.Go(func() { m.keepClaiming(ctx) })
+	tasks.Go(func() { m.docker.run(ctx) })
 	for pause := m.round(ctx); ctx.Err() == nil; pause = m.round(ctx) {
 		var again <-chan time.Time
 		if pause > 0 {
@@ -152,7 +156,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		case <-again:
 		}
 	}
-	<-claims
+	tasks.Wait()
 	return m.Close()
 }
 
@@ -224,6 +228,9 @@ func (m *Manager) follow(ctx context.Context, p Plan, caughtUp bool) error {
 	err = errors.Join(err, saveErr)
 	maps.Copy(failed, m.openAll(ctx, usable, saveErr))
 	m.plan.Store(&p)
+	if !slices.Equal(p.Networks, before.Networks) {
+		m.DockerChanged()
+	}
 	m.setIPv6(ctx, p.IPv6, caughtUp)
 	if saveErr == nil {
 		m.dropFinishedDepartures(p)

@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/ipam"
 )
 
@@ -44,10 +45,10 @@ func (t *overlapTracker) mark(p, before Plan) Plan {
 		switch n, was := &p.Networks[i], before.network(p.Networks[i].Name); {
 		case n.First():
 		case was.Name == "" || was.ID != n.ID:
-			n.Overlap = t.overSubnet(n.Name, ranges())
+			n.Overlap = t.overSubnet(n.Name, withoutOwnBridge(ranges(), *n))
 		case was.Overlap == HostRange{}:
 		default:
-			n.Overlap = t.remaining(was, ranges())
+			n.Overlap = t.remaining(was, withoutOwnBridge(ranges(), *n))
 		}
 	}
 	return p
@@ -67,6 +68,13 @@ func (t *overlapTracker) hostRanges(p Plan) []HostRange {
 	}
 	cluster := p.network(ipam.DefaultNetwork).Prefix
 	return slices.DeleteFunc(ranges, func(r HostRange) bool { return r.Prefix.Overlaps(cluster) && r.Prefix.Bits() <= cluster.Bits() })
+}
+
+// withoutOwnBridge leaves out the route of a bridge of Docker that was this node's part of the network before, as after a restore.
+func withoutOwnBridge(ranges []HostRange, n Network) []HostRange {
+	return slices.DeleteFunc(slices.Clone(ranges), func(r HostRange) bool {
+		return dockerstate.IsBridgeName(r.Device) && slices.Contains(n.Prefixes(), r.Prefix)
+	})
 }
 
 // overSubnet returns a range that overlaps a node's subnet in the network; zero if none does.

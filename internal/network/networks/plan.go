@@ -40,6 +40,7 @@ type Network struct {
 	Created   ipam.Revision  `json:"created,omitzero"`
 	Reclaimed bool           `json:"reclaimed,omitempty"` // see ipam.State.Reclaimed
 	Unclaimed bool           `json:"unclaimed,omitempty"` // Subnet is the node's, and a recovered state lacks it
+	Docker    bool           `json:"docker,omitempty"`    // see ipam.State.InDocker
 	Overlap   HostRange      `json:"overlap,omitzero"`    // if set, the network is unavailable on this node
 }
 
@@ -68,7 +69,14 @@ func (n Network) partOf(project string) bool {
 // admits reports whether containers of a containerd namespace may use the network. A project of the
 // namespace "default" may run on Docker, too.
 func (n Network) admits(namespace string) bool {
-	return n.Access.Admits(namespace) || namespace == dockerstate.Namespace && n.Project.Name != "" && n.Access.Admits(defaultNamespace)
+	ofDocker := dockerstate.PlainNamespace(namespace) == dockerstate.Namespace
+	return n.Access.Admits(namespace) || ofDocker && (n.Access.Admits(dockerstate.Namespace) || n.Project.Name != "" && n.Access.Admits(defaultNamespace))
+}
+
+// closedToGuests reports whether the containers of Docker's other networks are kept out, as Docker keeps its networks
+// apart. They have private addresses, so only an operator's own list of sources lets them in.
+func (n Network) closedToGuests() bool {
+	return (n.Project.Name != "" || n.Docker) && n.AllowFrom == ipam.AllowPrivate
 }
 
 // lacksSubnet reports whether this node should have a subnet in the network and has none.
@@ -93,6 +101,7 @@ func PlanOf(s *ipam.State, node ipam.NodeID) Plan {
 		n.NextSubnet = 0 // moves, and means nothing here
 		p.Networks = append(p.Networks, Network{
 			Network: n, Access: s.Access(n.Name), Subnet: sub, AllowFrom: s.AllowFrom(n.Name), Created: s.Created(n), Reclaimed: s.Reclaimed(n.Name),
+			Docker: s.InDocker(n.Name),
 		})
 	}
 	for placement := range s.Placements() {
@@ -131,7 +140,7 @@ func (p Plan) named() []Network {
 func (p Plan) specs() (specs []netsetup.NetworkSpec, grants []netsetup.Grant) {
 	for _, n := range p.named() {
 		for i, prefix := range n.Prefixes() {
-			spec := netsetup.NetworkSpec{Name: n.Name, Prefix: prefix, Internal: n.Access.Internal}
+			spec := netsetup.NetworkSpec{Name: n.Name, Prefix: prefix, Internal: n.Access.Internal, NoDocker: !n.admits(dockerstate.Namespace), NoGuests: n.closedToGuests()}
 			if i > 0 {
 				spec.PartOf = n.Prefix
 			}

@@ -48,7 +48,7 @@ func TestPlan(t *testing.T) {
 	s := state(t, staging, ipam.AllowNetwork{Grant: ipam.Grant{From: "staging", To: ipam.DefaultNetwork, Protocol: ipam.ProtocolTCP, Port: 5432}})
 	specs, grants := PlanOf(s, node).specs()
 	same := cmp.Comparer(func(a, b netip.Prefix) bool { return a == b })
-	if diff := cmp.Diff([]netsetup.NetworkSpec{{Name: "staging", Prefix: staging.Prefix, Subnet: netip.MustParsePrefix("172.31.0.0/26"), Internal: true}}, specs, same); diff != "" {
+	if diff := cmp.Diff([]netsetup.NetworkSpec{{Name: "staging", Prefix: staging.Prefix, Subnet: netip.MustParsePrefix("172.31.0.0/26"), Internal: true, NoDocker: true}}, specs, same); diff != "" {
 		t.Error(diff)
 	}
 	want := []netsetup.Grant{{From: staging.Prefix, To: netip.MustParsePrefix("172.16.0.0/12"), Protocol: 6, Port: 5432}}

@@ -69,7 +69,7 @@ func Describe(node string, e agent.Endpoint) api.Endpoint {
 		Node: node, Ifname: e.Ifname, HostIfname: e.HostIfname, State: string(e.State), Ready: string(e.Grade),
 		Source: e.Source, Reason: e.Reason, Since: e.Since, Name: e.Name,
 		IPv6Address: e.IPv6Address, IPv6Reason: e.IPv6Reason,
-		Ports: describePorts(e.Ports, e.IPv6Ports),
+		Ports: append(describePorts(e.Ports, e.IPv6Ports), describePorts(e.DockerPorts, nil)...), DockerAddress: e.DockerAddress,
 	}
 }
 

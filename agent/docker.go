@@ -1,0 +1,106 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/ipam"
+)
+
+// A container on a Docker network that is a part of a Stellar network needs no label, and gets no interface of ours.
+// It has a record like any other, whose owner has the name of Docker's bridge as its interface.
+
+// sourceDocker is the source of a network that a container is in through Docker.
+const sourceDocker = "docker"
+
+// dockerLookup is an optional part of Network. Without it, no network of Docker is a part of one of Stellar.
+type dockerLookup interface {
+	// DockerNetwork returns the network of which Docker's network with this name is a part; "" for none.
+	DockerNetwork(ctx context.Context, name string) (string, error)
+}
+
+// DockerLink is a container's place in a Docker network that is a part of a Stellar network.
+type DockerLink struct {
+	Network, DockerNetwork string
+	Lease, Addr            netip.Addr // Addr is the one that Docker has picked
+}
+
+// dockerLinks returns the names of a container's networks that are Stellar's through Docker. A container can decline
+// them with stellar.io/network=false.
+func (a *Agent) dockerLinks(ctx context.Context, c *events.Container) (links []DockerLink, err error) {
+	lookup, ok := a.cfg.Network.(dockerLookup)
+	if !ok || c.Docker == nil {
+		return nil, nil
+	}
+	if own := cmp.Or(labels.OfUser(c, labels.Trust{Prior: true}, labels.Network), c.Annotations[labels.Network]); own == "false" || own == "none" {
+		return nil, nil
+	}
+	for _, name := range c.Docker.Networks {
+		network, err := lookup.DockerNetwork(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if network != "" {
+			links = append(links, DockerLink{Network: network, DockerNetwork: name})
+		}
+	}
+	return links, nil
+}
+
+// useDockerLinks makes the memberships in these networks use Docker's interface, with the names that Docker has there.
+// A container keeps an interface of ours where it asks for something that only such an interface has.
+func useDockerLinks(list []membership, links []DockerLink, c *events.Container) {
+	for i := range list {
+		m := &list[i]
+		at := slices.IndexFunc(links, func(l DockerLink) bool { return l.Network == m.network })
+		if at < 0 {
+			continue
+		}
+		w, aliases := m.config, c.Docker.Aliases[links[at].DockerNetwork]
+		if w.Source == "" {
+			w.Source = sourceDocker
+		}
+		if w.Service == c.Docker.Service && !slices.Contains(aliases, w.Service) { // `docker network connect` has added the network
+			w.Service = ""
+		}
+		for _, name := range aliases {
+			known := slices.Contains(w.Aliases, name) || slices.Contains(w.Names, name) || name == w.Service || strings.HasPrefix(c.ID, name) && len(name) == shortID
+			if !known && labels.ValidName(name) && len(strings.Join(w.Aliases, ","))+len(name) < ipam.MaxNameList {
+				w.Aliases = append(slices.Clip(w.Aliases), name)
+			}
+		}
+		publishes := len(w.Publish) > 0 && len(links) >= len(list) // else another network has the ports
+		if !publishes && w.MAC == nil && w.Ifname == "" && w.MTU == 0 {
+			w.Ifname = dockerstate.BridgeName(links[at].DockerNetwork)
+		}
+	}
+}
+
+// onDockerBridge reports whether the record's endpoint uses Docker's interface.
+func (r *record) onDockerBridge() bool { return dockerstate.IsBridgeName(r.owner.Interface) }
+
+// attachedDockerLinks returns the container's links that have an endpoint, with their addresses.
+func (c *container) attachedDockerLinks() (attached []DockerLink) {
+	for _, link := range c.dockerLinks {
+		for _, r := range c.order {
+			if r.shared.network == link.Network && r.onDockerBridge() && r.endpoint != nil {
+				link.Lease, link.Addr = r.endpoint.Addr, r.endpoint.DockerAddr
+				attached = append(attached, link)
+			}
+		}
+	}
+	return attached
+}
+
+// DockerChanged queues Docker's containers, because other networks of Docker are parts of Stellar's now.
+func (a *Agent) DockerChanged() {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.addEach(func(c *container) bool { return c.shared.docker })
+}

@@ -1,0 +1,136 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+)
+
+// container is what `docker inspect` prints.
+type container struct {
+	ID, Name, Created string
+	State             struct{ Running bool }
+	Config            struct{ Labels map[string]string }
+	HostConfig        struct {
+		NetworkMode string
+		AutoRemove  bool
+	}
+	NetworkSettings struct {
+		Networks map[string]struct{ Aliases, Links []string }
+	}
+}
+
+func (c container) name() string { return strings.TrimPrefix(c.Name, "/") }
+
+// usersOf returns a network of Docker and its containers, running or not, oldest first.
+func (c *Compose) usersOf(ctx context.Context, name string) (n network, users []container, err error) {
+	if n, err = c.inspectNetwork(ctx, name); err == nil {
+		users, err = c.containers(ctx, "--all", "--filter", "network="+name)
+	}
+	return n, users, err
+}
+
+// containers inspects those that `docker ps` lists with the flags, and returns them oldest first.
+func (c *Compose) containers(ctx context.Context, flags ...string) (list []container, err error) {
+	out, err := c.docker(ctx, append([]string{"ps", "--quiet", "--no-trunc"}, flags...)...)
+	if ids := strings.Fields(out); err == nil && len(ids) > 0 {
+		if out, err = c.docker(ctx, append([]string{"container", "inspect"}, ids...)...); err == nil {
+			err = json.Unmarshal([]byte(out), &list)
+		}
+	}
+	slices.SortFunc(list, func(a, b container) int { return cmp.Compare(a.Created, b.Created) })
+	return list, err
+}
+
+// replaceNetwork moves containers into the network that create makes in place of an old one, whose subnet Docker cannot change.
+// They keep their volumes and files. Those that ran are started again, also after an error.
+func (c *Compose) replaceNetwork(ctx context.Context, old network, users []container, create func() error) (err error) {
+	all, err := c.containers(ctx)
+	if err != nil {
+		return err
+	}
+	var running, startable, names []string
+	for _, candidate := range all { // a sidecar is younger than the container whose network it shares
+		owner, _ := strings.CutPrefix(candidate.HostConfig.NetworkMode, "container:")
+		if !slices.ContainsFunc(users, func(u container) bool { return u.ID == candidate.ID || u.ID == owner }) {
+			continue
+		}
+		if candidate.HostConfig.AutoRemove {
+			return api.Errorf(api.CodeConflict, "network %s has to be replaced, and the stop would remove the container %s", old.Name, candidate.name()).
+				WithHint("repeat the command when that container has ended")
+		}
+		running, names = append(running, candidate.ID), append(names, candidate.name())
+		if !slices.ContainsFunc(users, func(u container) bool {
+			return u.HostConfig.NetworkMode == old.ID && (u.ID == candidate.ID || u.ID == owner)
+		}) {
+			startable = append(startable, candidate.ID)
+		}
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	ctx = context.WithoutCancel(ctx) // a signal must not leave the containers stopped
+	if len(running) > 0 {
+		c.env.Say("Restarting %s in a new network %s.", strings.Join(names, ", "), old.Name)
+		_, err = c.docker(ctx, append([]string{"stop"}, running...)...)
+		defer func() {
+			if len(running) > 0 {
+				_, startErr := c.docker(ctx, append([]string{"start"}, running...)...)
+				err = errors.Join(err, startErr)
+			}
+		}()
+	}
+	if err == nil {
+		err = c.removeNetwork(ctx, old.Name)
+	}
+	if err != nil {
+		return err
+	}
+	running = startable
+	c.recreateBound(old, users)
+	return errors.Join(create(), c.reconnect(ctx, old.Name, users))
+}
+
+// recreateBound has compose create the containers again that name a removed network by its id, as some versions do for an
+// external one. Docker cannot start them.
+func (c *Compose) recreateBound(old network, users []container) {
+	for _, user := range users {
+		service, named := user.Config.Labels["com.docker.compose.service"], c.line.Services()
+		selected := user.Config.Labels[composeProjectLabel] == c.plan.Project && (len(named) == 0 || slices.Contains(named, service))
+		switch {
+		case user.HostConfig.NetworkMode != old.ID:
+		case !selected || c.line.Verb != "up" || slices.Contains(c.line.Rest, "--no-recreate"):
+			c.env.Warn("Docker cannot start %s in the new network %s: create it again, as with `docker compose up -d --force-recreate`", user.name(), old.Name)
+		case !slices.Contains(c.line.Rest, "--force-recreate"):
+			c.line.Rest = append([]string{"--force-recreate"}, c.line.Rest...)
+		}
+	}
+}
+
+// removeNetwork removes a network of Docker, unless the agent has been faster.
+func (c *Compose) removeNetwork(ctx context.Context, name string) error {
+	_, err := c.docker(ctx, "network", "rm", "--force", "--", name)
+	return err
+}
+
+// reconnect connects stopped containers to the network with a name. They know an earlier one by its id, and could not start.
+func (c *Compose) reconnect(ctx context.Context, name string, users []container) (errs error) {
+	for _, user := range users {
+		args, endpoint := []string{"network", "connect"}, user.NetworkSettings.Networks[name]
+		for _, alias := range endpoint.Aliases {
+			args = append(args, "--alias="+alias)
+		}
+		for _, link := range endpoint.Links {
+			args = append(args, "--link="+link)
+		}
+		_, _ = c.docker(ctx, "network", "disconnect", "--force", "--", name, user.ID) // not every version of Docker needs that
+		_, err := c.docker(ctx, append(args, "--", name, user.ID)...)
+		errs = errors.Join(errs, err)
+	}
+	return errs
+}
