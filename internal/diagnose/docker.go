@@ -8,7 +8,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
-	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
@@ -16,9 +16,20 @@ import (
 )
 
 // dockerFacts describes Docker's running containers. It returns none if containerd does not answer,
-// which is a finding of its own. networks are those in which this node has a subnet.
-func dockerFacts(ctx context.Context, cfg config.Containerd, networks []ipam.Subnet, endpoints []agent.Endpoint) check.Docker {
-	facts := check.Docker{Ignored: slices.Contains(cfg.IgnoreNamespaces, dockerstate.Namespace)}
+// which is a finding of its own.
+func (b *Backend) dockerFacts(ctx context.Context, p *parts, endpoints []agent.Endpoint) check.Docker {
+	cfg, networks := b.cfg.Containerd, p.Networks.Subnets()
+	facts := check.Docker{Ignored: slices.Contains(cfg.IgnoreNamespaces, dockerstate.Namespace), Blocked: b.blockedDockerPorts(ctx)}
+	var relayed []agent.Endpoint
+	for _, e := range endpoints {
+		for _, r := range publish.Ranges(e.DockerPorts) {
+			facts.Published = append(facts.Published, check.Published{Who: e.Key.String(), Name: e.Name, Range: r})
+		}
+		bridge := e.Owner.Interface
+		if e.DockerAddress.IsValid() && !slices.ContainsFunc(facts.Senders, func(s check.Source) bool { return s.HostIfname == bridge }) {
+			facts.Senders = append(facts.Senders, check.Source{Network: e.Network, Addr: e.DockerAddress, HostIfname: bridge, Internal: true}) // the way out is Docker's
+		}
+	}
 	client, err := events.New(events.Config{Address: cfg.Address, CallTimeout: nowTimeout, KeepLabel: labels.Matters})
 	if err != nil {
 		return facts
@@ -30,15 +41,26 @@ func dockerFacts(ctx context.Context, cfg config.Containerd, networks []ipam.Sub
 		fact := check.DockerContainer{
 			Who: c.String(), Name: cmp.Or(labels.Name(&c, labels.Trust{}), c.ID), Asks: network != "" && network != "false" && network != "none",
 		}
-		switch attached := slices.ContainsFunc(endpoints, func(e agent.Endpoint) bool { return e.Key == c.Key }); {
-		case c.Docker == nil || attached:
-		case c.Docker.Err != nil:
+		in := func(network string) bool {
+			return slices.ContainsFunc(endpoints, func(e agent.Endpoint) bool { return e.Key == c.Key && (network == "" || e.Network == network) })
+		}
+		switch {
+		case c.Docker == nil:
+		case c.Docker.Err != nil && !in(""):
 			fact.Unreadable = c.Docker.Err.Error()
 		case network == "" && c.Docker.Service != "":
-			fact.Project, fact.Service, fact.Missing = labels.Printable(c.Docker.Project), labels.Printable(c.Docker.Service), counterparts(c.Docker.Networks, networks)
+			fact.Project, fact.Service = labels.Printable(c.Docker.Project), labels.Printable(c.Docker.Service)
+			fact.Missing = slices.DeleteFunc(counterparts(c.Docker.Networks, networks), in)
 		}
 		facts.Containers = append(facts.Containers, fact)
+		i := slices.IndexFunc(endpoints, func(e agent.Endpoint) bool {
+			return e.Key == c.Key && e.State == agent.StateAttached && e.ResolvConf.State == agent.ResolvConfStellar
+		})
+		if i >= 0 && c.Docker != nil && len(c.Docker.Networks) > 0 {
+			relayed = append(relayed, endpoints[i])
+		}
 	}
+	facts.Nameless = p.probeDockerNames(ctx, relayed)
 	return facts
 }
 

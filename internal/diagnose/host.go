@@ -172,7 +172,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 			g.ResolvConfs = append(g.ResolvConfs, check.ResolvConf{Who: e.Key.String(), Name: e.Name, Reason: conf.Reason, Remedy: conf.Remedy})
 		}
 	}
-	g.Docker = dockerFacts(ctx, b.cfg.Containerd, p.Networks.Subnets(), endpoints)
+	g.Docker = b.dockerFacts(ctx, p, endpoints)
 	g.Sidecars = sidecarFacts(p.Agent.DetachedSidecars())
 	g.Placements = p.Networks.Placements()
 	g.Listen, g.Server = p.ListenAddress(), !p.Store.Follows()

@@ -14,6 +14,7 @@ import (
 // insidesOf says what each running container should have in its namespace. dns is zero where names
 // are switched off.
 func insidesOf(s *ipam.State, endpoints []agent.Endpoint, dns netip.Addr) (out []check.Inside) {
+	endpoints = slices.DeleteFunc(slices.Clone(endpoints), func(e agent.Endpoint) bool { return e.DockerAddress.IsValid() }) // Docker has set those up
 	containers := map[events.Key][]agent.Endpoint{}
 	for _, e := range endpoints {
 		if isUp(e) {

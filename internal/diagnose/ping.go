@@ -115,7 +115,7 @@ func socketIn(ns *netsetup.Namespace, target netip.Addr, dontFragment bool) (s *
 }
 
 // namespace opens an endpoint's network namespace: through the gate, and only if the
-// endpoint's own interface leads there. The caller closes it.
+// endpoint's own interface leads there or is Docker's. The caller closes it.
 func (p *parts) namespace(ctx context.Context, ref api.EndpointRef) (*netsetup.Namespace, error) {
 	e, ok := p.findEndpoint(ref)
 	if !ok {
@@ -136,7 +136,7 @@ func (p *parts) namespace(ctx context.Context, ref api.EndpointRef) (*netsetup.N
 		return nil, refusal(fmt.Errorf("%s: %w", ref, err))
 	}
 	all, err := p.Net.EndpointsIn(ctx, ns)
-	if err == nil && !slices.ContainsFunc(all, func(there netsetup.Endpoint) bool { return there.Addr == e.Address }) {
+	if err == nil && !e.DockerAddress.IsValid() && !slices.ContainsFunc(all, func(there netsetup.Endpoint) bool { return there.Addr == e.Address }) {
 		err = api.Errorf(api.CodeConflict, "the interface of %s is not in its network namespace", ref).
 			WithHint("`stellar endpoint repair " + ref.String() + "` restores it")
 	}

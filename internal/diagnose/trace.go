@@ -43,7 +43,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	if ipv6 && !p.prefix().IsValid() {
 		return api.Trace{}, errIPv6Off
 	}
-	from, to, err := b.traceEnds(b.directory(ctx, p), p, s)
+	from, to, err := b.traceEnds(ctx, b.directory(ctx, p), p, s)
 	if err != nil {
 		return api.Trace{}, err
 	}
@@ -287,6 +287,7 @@ func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 		SameNode: s.Remote.Kind != api.TraceOutside && s.Remote.Node == b.id.Name,
 	}
 	b.attached(p, f)
+	p.onDockerBridges(f)
 	p.View(func(st *ipam.State) {
 		if key, ok := st.SubnetOf(s.Remote.Address); ok && !f.SameNode && s.Remote.Kind != api.TraceOutside {
 			f.PeerSubnet = key.Prefix

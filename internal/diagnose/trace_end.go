@@ -2,11 +2,14 @@ package diagnose
 
 import (
 	"cmp"
+	"context"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
@@ -31,7 +34,7 @@ func hostOf(hostPort string) netip.Addr {
 
 // traceEnds finds what an operator has typed: addresses, or names that `stellar ping` takes, too.
 // A container's name stands for its endpoint towards the other end.
-func (b *Backend) traceEnds(d directory, p *parts, s api.TraceSpec) (from, to traceEnd, err error) {
+func (b *Backend) traceEnds(ctx context.Context, d directory, p *parts, s api.TraceSpec) (from, to traceEnd, err error) {
 	find := func(ref string) (place, error) {
 		at, err := d.find(ref)
 		if _, notAddress := api.ParseAddress(ref); notAddress == nil {
@@ -47,16 +50,16 @@ func (b *Backend) traceEnds(d directory, p *parts, s api.TraceSpec) (from, to tr
 		return from, to, err
 	}
 	src, dst := d.pair(d.asker, dst)
-	if from, err = b.traceEnd(p, s.From, src); err == nil {
-		to, err = b.traceEnd(p, s.To, dst)
+	if from, err = b.traceEnd(ctx, p, s.From, src); err == nil {
+		to, err = b.traceEnd(ctx, p, s.To, dst)
 	}
 	return from, to, err
 }
 
 // traceEnd returns the end for ref, which the directory has found at a place.
-func (b *Backend) traceEnd(p *parts, ref string, at place) (out traceEnd, err error) {
+func (b *Backend) traceEnd(ctx context.Context, p *parts, ref string, at place) (out traceEnd, err error) {
 	if a, err := api.ParseAddress(ref); err == nil {
-		return p.endAt(b, a)
+		return p.endAt(ctx, b, a)
 	}
 	p.View(func(s *ipam.State) {
 		if m, ok := s.Node(at.node); ok {
@@ -91,9 +94,9 @@ func isLinkReached(s *ipam.State, self ipam.NodeID, m ipam.Node) bool {
 }
 
 // endAt finds who has an address. For one in the cluster's IPv6 prefix, the end has the IPv4 address.
-func (p *parts) endAt(b *Backend, a netip.Addr) (out traceEnd, err error) {
+func (p *parts) endAt(ctx context.Context, b *Backend, a netip.Addr) (out traceEnd, err error) {
 	if v4, mapped := p.prefix().IPv4(a); mapped {
-		if out, err = p.endAt(b, v4); err == nil && (out.Kind == api.TraceOutside || !p.isClusterAddress(v4)) {
+		if out, err = p.endAt(ctx, b, v4); err == nil && (out.Kind == api.TraceOutside || !p.isClusterAddress(v4)) {
 			err = api.Errorf(api.CodeNotFound, "no container or node has the address %s", a).WithHint("`stellar endpoint ls` lists the containers")
 		}
 		return out, err
@@ -138,10 +141,28 @@ func (p *parts) endAt(b *Backend, a netip.Addr) (out traceEnd, err error) {
 	if e, ok := p.endpointAt(a); ok && err == nil {
 		out.Namespace, out.Container = e.Key.Namespace, e.Key.ID
 	}
+	if err == nil && out.Kind == api.TraceContainer && out.Container == "" && out.id != b.id.ID {
+		out.Namespace, out.Container = p.dockerAddressOwner(ctx, out)
+	}
 	if err == nil && out.Kind == api.TraceContainer && out.Container == "" {
 		return out, api.Errorf(api.CodeNotFound, "no container or node has the address %s", a).WithHint("`stellar ipam show " + a.String() + "` shows its state")
 	}
 	return out, err
+}
+
+// dockerAddressOwner asks an end's node which container has its address from Docker, which is not replicated.
+func (p *parts) dockerAddressOwner(ctx context.Context, end traceEnd) (namespace, container string) {
+	ctx, cancel := context.WithTimeout(ctx, membership.RelayTimeout)
+	defer cancel()
+	c, err := p.Relay(ctx, end.id, end.hostPort)
+	if err != nil {
+		return "", ""
+	}
+	list, _ := c.Endpoints(ctx, "") // none after an error
+	if i := slices.IndexFunc(list, func(e api.Endpoint) bool { return e.DockerAddress == end.Address }); i >= 0 {
+		return list[i].Namespace, list[i].Container
+	}
+	return "", ""
 }
 
 func (p *parts) isClusterAddress(a netip.Addr) bool {
@@ -154,7 +175,7 @@ func (p *parts) endpointAt(a netip.Addr) (agent.Endpoint, bool) {
 	var other agent.Endpoint
 	found := false
 	for _, e := range p.Agent.Endpoints() {
-		if e.Address != a {
+		if e.Address != a && e.DockerAddress != a {
 			continue
 		}
 		if e.PID > 0 && e.State != agent.StateShared {

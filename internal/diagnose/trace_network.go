@@ -36,7 +36,9 @@ func (b *Backend) attached(p *parts, f *trace.Facts) {
 	}
 	f.Routed = !bridged(own)
 	f.Switched = !f.Routed && f.SameNode && f.Remote.Kind == api.TraceContainer && f.Local.Kind == api.TraceContainer && bridged(f.Remote)
-	f.RemoteBridged = f.SameNode && f.Routed && f.Remote.Kind == api.TraceContainer && bridged(f.Remote)
+	if f.SameNode && f.Routed && f.Remote.Kind == api.TraceContainer && bridged(f.Remote) {
+		f.RemoteBridge = f.BridgeName
+	}
 	if f.Routed {
 		f.Gateway = netsetup.RoutedGateway
 	}

@@ -13,7 +13,21 @@ import (
 type Docker struct {
 	Ignored    bool // the agent ignores their containerd namespace
 	Containers []DockerContainer
+	// Senders has one container of each bridge that is a part of a network, with Docker's address and the bridge's name.
+	Senders   []Source
+	Published []Published // by Docker
+	Blocked   []BlockedPort
+	Nameless  []Nameless
 }
+
+// BlockedPort is a port of the host that Docker could not publish for a container, and that a Program of Stellar holds.
+type BlockedPort struct {
+	Name, Program string
+	Port          uint16
+}
+
+// Nameless is a container whose query for a name of the cluster has failed at Docker's address.
+type Nameless struct{ Who, Name, Problem string }
 
 // DockerContainer is one of them.
 type DockerContainer struct {
@@ -27,6 +41,17 @@ type DockerContainer struct {
 
 func (j *judgement) docker() {
 	d := j.f.Docker
+	for _, p := range d.Published {
+		j.exposed(p)
+	}
+	for _, p := range slices.Compact(d.Blocked) {
+		j.error(cause.DockerPort, p.Name, fmt.Sprintf("the Docker container %s does not start, because %s holds the port %d that it publishes", p.Name, p.Program, p.Port),
+			"publish another port or one address of the host, or move Stellar's with `stellar agent config set`; then: docker start "+p.Name)
+	}
+	for _, c := range d.Nameless {
+		j.error(cause.DNSUnreachable, c.Who, fmt.Sprintf("the Docker container %s resolves no names of other machines: a query to 127.0.0.11 failed (%s)%s", c.Name, c.Problem, j.f.dnsWarning()),
+			"if the container has flushed its own nftables rules: docker restart "+c.Name+"; else: systemctl restart stellar-dns")
+	}
 	for _, c := range d.Containers {
 		switch {
 		case d.Ignored && c.Asks:

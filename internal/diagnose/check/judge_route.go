@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/routes"
 )
@@ -71,7 +72,7 @@ func (f Facts) foreignRanges() []nlx.TableRoute {
 	for _, r := range f.Tables {
 		network := f.rangeOf(r.Dst.Addr())
 		if r.Protocol == routes.Protocol || r.Routed || r.Type != unix.RTN_UNICAST || r.Index == bridge.Index || r.Dst.Bits() <= network.Bits() ||
-			!network.Overlaps(r.Dst) {
+			!network.Overlaps(r.Dst) || dockerstate.IsBridgeName(f.LinkName(r.Index)) { // the agent reports such a bridge if it is outdated
 			continue
 		}
 		if f.subnetOverlapping(r.Dst) != "" && f.asked(r.Table, r.Dst.Bits()) {

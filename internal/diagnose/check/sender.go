@@ -43,5 +43,8 @@ func (f Facts) senders() []sender {
 	if len(f.Temporary) == 0 && len(f.Beside) > 0 { // whether its network is internal is not known
 		out = append(out, sender{f.Beside[0].Addr, f.Beside[0].HostIfname, true})
 	}
+	for _, s := range f.Docker.Senders {
+		out = append(out, sender{s.Addr, s.HostIfname, s.Internal})
+	}
 	return out
 }

@@ -2,6 +2,7 @@ package trace
 
 import (
 	"net/netip"
+	"slices"
 	"time"
 
 	"stellar.io/stellar/api"
@@ -33,9 +34,13 @@ type Facts struct {
 	PeerSubnet netip.Prefix // that Remote's address is in; zero outside
 	HostIP     netip.Addr   // of this node, as peers know it
 
-	// RemoteBridged: Remote is a container of this node that is on the bridge, and Local is not.
-	RemoteBridged bool
-	Wall          Wall
+	// RemoteBridge is the bridge of Remote, if that is a container of this node and the host routes to it.
+	RemoteBridge string
+	// Lease is set if Local uses Docker's interface. Local has Docker's address then, and BridgeName is Docker's bridge.
+	Lease netip.Addr
+	// InDocker: a bridge of Docker is this node's part of Local's network.
+	InDocker bool
+	Wall     Wall
 	// Ingress is what the network of Local says of Remote, a source outside the cluster.
 	Ingress Wall
 
@@ -213,8 +218,8 @@ func (f *Facts) door() string {
 // beyond is the interface that a packet to the remote end leaves the host by.
 func (f *Facts) beyond() string {
 	switch {
-	case f.RemoteBridged:
-		return f.BridgeName
+	case f.RemoteBridge != "":
+		return f.RemoteBridge
 	case f.SameNode:
 		return f.Host.RemoteEnd.Name
 	}
@@ -229,4 +234,9 @@ func (g *Guest) Has(a netip.Addr) bool {
 		}
 	}
 	return false
+}
+
+// inOwnSubnet reports whether an address is in the subnet of the container's interface.
+func (f *Facts) inOwnSubnet(a netip.Addr) bool {
+	return slices.ContainsFunc(f.Guest.Link.Addrs, func(p netip.Prefix) bool { return p.Contains(a) })
 }

@@ -12,7 +12,12 @@ import (
 )
 
 // repair is the command that puts an endpoint right.
-func (p *path) repair() string { return cause.FixEndpoint(p.f.Local.String()) }
+func (p *path) repair() string {
+	if p.f.Lease.IsValid() { // the interface is Docker's
+		return "docker restart " + p.f.Local.Container
+	}
+	return cause.FixEndpoint(p.f.Local.String())
+}
 
 // inside is a command that is typed in the container's namespace.
 func (p *path) inside(command string) string {
@@ -30,6 +35,8 @@ func (p *path) endpoint() {
 		p.add(whatEndpoint, name, broken(cause.Endpoint, "stellar endpoint ls", "no container on this node has the address %s", p.f.Local.Address))
 	case !e.Up:
 		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixUnattached(name), "%s: %s", e.State, e.Reason))
+	case p.f.Lease.IsValid():
+		p.add(whatEndpoint, name, fine("%s, %s, which the host translates to Docker's address %s", e.State, p.f.Lease, p.f.Local.Address))
 	case e.Network != "":
 		p.add(whatEndpoint, name, fine("%s, %s in network %s", e.State, p.f.Local.Address, e.Network))
 	default:
@@ -78,6 +85,8 @@ func (p *path) guestRoute() {
 		v = unknown("no route to %s: %s is down", f.Remote.Address, f.Guest.Link.Name)
 	case (r.Err != "" || bySibling) && !f.Guest.Has(f.Local.Address):
 		v = unknown("no route to %s: %s lacks its address", f.Remote.Address, f.Guest.Link.Name)
+	case f.Lease.IsValid() && f.Answering && (r.Err != "" || r.Dev != f.Guest.Link.Name) && !f.inOwnSubnet(f.Remote.Address):
+		v = fine("it answers the gateway %s, to which the host translates %s", f.Gateway, f.Remote.Address)
 	case f.Wall.Mend != "" && !bySibling && r.Dev != f.Guest.Link.Name: // a later hop names the isolation
 		v = unknown("no route to %s by %s: it is outside the container's networks", f.Remote.Address, f.Guest.Link.Name)
 	case r.Err != "":
@@ -88,7 +97,7 @@ func (p *path) guestRoute() {
 		v = broken(cause.ContainerRoute, p.repair(), "the route to %s by %s is missing: the container sends by %s, which is in another network", f.Remote.Address, f.Guest.Link.Name, r.Dev)
 	case r.Dev != f.Guest.Link.Name:
 		v = broken(cause.ContainerRoute, p.inside(fmt.Sprintf("ip route get %s", f.Remote.Address)), "the container routes %s out of %s instead of %s: %s", f.Remote.Address, r.Dev, f.Guest.Link.Name, r)
-	case (f.Routed || f.Network.Contains(f.Remote.Address) && (f.staticGateway() || !f.Subnet.Contains(f.Remote.Address))) && r.Via != f.Gateway:
+	case !f.Lease.IsValid() && (f.Routed || f.Network.Contains(f.Remote.Address) && (f.staticGateway() || !f.Subnet.Contains(f.Remote.Address))) && r.Via != f.Gateway:
 		v = broken(cause.ContainerRoute, p.repair(), "the container routes %s via %s instead of the gateway %s", f.Remote.Address, r.Via, f.Gateway)
 	default:
 		v = fine("%s", r)

@@ -216,6 +216,10 @@ func (p *path) source() {
 	certain := len(rewrites) > 0 && rewrites[len(rewrites)-1].Certain
 	var v verdict
 	switch {
+	case inside && f.Lease.IsValid():
+		v = fine("translated to %s", f.Lease)
+	case inside && f.InDocker: // our rule comes before Docker's
+		v = fine("unchanged")
 	case inside && certain:
 		r := rewrites[len(rewrites)-1]
 		v = doubt(cause.Masquerade, r.Mend, "packets between containers are masqueraded: %s: %s", r.Where, r.Rule)

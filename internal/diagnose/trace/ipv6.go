@@ -19,7 +19,9 @@ func (f *Facts) UseIPv6(prefix ula.Prefix, gateway netip.Addr) {
 		end.Address = cmp.Or(prefix.Addr(end.Address), end.Address)
 	}
 	f.Network, f.Subnet, f.PeerSubnet = prefix.Prefix(), prefix.Subnet(f.Subnet), prefix.Subnet(f.PeerSubnet)
-	f.RemoteBridged, f.Switched = f.RemoteBridged || f.Switched, false
+	if f.Switched {
+		f.RemoteBridge, f.Switched = f.BridgeName, false
+	}
 	f.NextHop, f.Router, f.HostIP = netip.Addr{}, netip.Addr{}, netip.Addr{}
 }
 

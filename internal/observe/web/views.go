@@ -221,7 +221,7 @@ var nodeListing = listing[nodeRow]{
 
 var endpointListing = listing[api.Endpoint]{
 	text: func(e api.Endpoint) []string {
-		return []string{e.Container, e.Name, e.DNSName, e.Namespace, addrText(e.Address), addrText(e.IPv6Address), e.Node, e.State, e.MAC, e.HostIfname, e.Reason, e.Network}
+		return []string{e.Container, e.Name, e.DNSName, e.Namespace, addrText(e.Address), addrText(e.IPv6Address), addrText(e.DockerAddress), e.Node, e.State, e.MAC, e.HostIfname, e.Reason, e.Network}
 	},
 	state:   func(e api.Endpoint) string { return e.State },
 	node:    func(e api.Endpoint) string { return e.Node },

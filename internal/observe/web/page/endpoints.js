@@ -9,6 +9,9 @@ function facts(pairs) {
     .flatMap(([k, v]) => [h('dt', {}, k), h('dd', {}, typeof v === 'object' ? v : text(v))]));
 }
 
+// A remark about an endpoint that works is no error.
+const reasonClass = (e) => (['rejected', 'retrying'].includes(e.state) ? 'reason' : 'reason remark');
+
 function phases(list) {
   const total = list.reduce((sum, p) => sum + p.ms, 0);
   return h('div', { class: 'phases' }, h('h4', {}, `The attach took ${milliseconds(total)}`),
@@ -21,14 +24,14 @@ function phases(list) {
 
 async function details(row, self) {
   const basic = [['Container', row.container], ['Namespace', row.namespace], ['Network', row.network], ['Address', row.address],
-    ['IPv6', row.ipv6Address || row.ipv6Reason], ['DNS', row.dnsName], ['Ports', row.ports?.map(mapping).join(', ')], ['Interface', row.ifname]];
+    ['Address in Docker', row.dockerAddress], ['IPv6', row.ipv6Address || row.ipv6Reason], ['DNS', row.dnsName], ['Ports', row.ports?.map(mapping).join(', ')], ['Interface', row.ifname]];
   if (row.node !== self) {
     return h('div', { class: 'inside' }, facts([...basic, ['MAC', row.mac], ['Host interface', row.hostIfname], ['Ready', row.ready], ['Source', row.source]]),
       h('p', { class: 'help' }, `For more, run on ${printable(row.node)}: `, h('code', {}, `stellar endpoint inspect ${printable(row.namespace)}/${printable(row.container)}`)));
   }
   const { data: d } = await ask(`/api/endpoint?${new URLSearchParams({ namespace: row.namespace, container: row.container, ifname: row.ifname })}`);
   return h('div', { class: 'inside' },
-    d.reason ? h('p', { class: 'reason' }, printable(d.reason)) : null,
+    d.reason ? h('p', { class: reasonClass(d) }, printable(d.reason)) : null,
     facts([...basic, ['MAC', d.mac], ['Host interface', d.hostIfname], ['Gateway', d.gateway], ['MTU', d.mtu], ['Ready', d.ready], ['Source', d.source],
       ['Hostname', d.hostname], ['Lease', d.leaseState], ['Static address', d.static ? 'yes' : ''], ['Strict', d.strict ? 'yes' : ''],
       ['Not replicated yet', d.provisional ? 'yes' : ''], ['PID', d.pid], ['Namespace inode', d.netns], ['Created', d.created ? age(d.created) : '']]),
@@ -46,8 +49,9 @@ export function endpointsView(app, params) {
     empty: () => note('empty', 'No endpoints yet', 'A container with this label gets a network:', command('sudo ctr run -d --label stellar.io/network=true docker.io/library/busybox:latest web sleep 1d')),
     columns: [
       { name: 'container', title: 'Container', cell: (e) => h('span', { title: e.container.length > 12 ? printable(e.container) : null }, text(e.label)) },
-      { name: 'state', title: 'State', cell: (e) => h('span', {}, chip(e.state), e.down ? [' ', chip('dead', 'machine down')] : null, e.reason ? h('span', { class: 'reason' }, printable(e.reason)) : null) },
-      { name: 'address', title: 'Address', cell: (e) => [text(e.address), e.ipv6Address ? h('span', { class: 'sub' }, text(e.ipv6Address)) : null] },
+      { name: 'state', title: 'State', cell: (e) => h('span', {}, chip(e.state), e.down ? [' ', chip('dead', 'machine down')] : null, e.reason ? h('span', { class: reasonClass(e) }, printable(e.reason)) : null) },
+      { name: 'address', title: 'Address', cell: (e) => [h('span', { class: 'address' }, text(e.address)), e.dockerAddress ? h('span', { class: 'sub address' }, `Docker: ${printable(e.dockerAddress)}`) : null,
+        e.ipv6Address ? h('span', { class: 'sub' }, text(e.ipv6Address)) : null] },
       { name: 'network', title: 'Network', cell: (e) => text(e.network) },
       { name: 'node', title: 'Node', cell: (e) => e.node },
       { name: 'namespace', title: 'Namespace', cell: (e) => e.namespace },

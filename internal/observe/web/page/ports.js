@@ -27,7 +27,7 @@ export function portsView(_, params) {
       { name: 'port', title: 'Host port', cell: (p) => [text(`${hostPort(p)}/${p.protocol}`), p.ipv6 ? tag('IPv6') : null] },
       { name: 'node', title: 'Node', cell: (p) => [h('a', { href: href('machines', { from: p.node }) }, text(p.node)), p.nat ? tag('NAT') : null] },
       { name: 'container', title: 'Container', cell: (p) => p.container },
-      { name: 'target', title: 'Forwards to', cell: (p) => join(p.address, range(p.containerPort, p.count)) },
+      { name: 'target', title: 'Forwards to', cell: (p) => h('span', { class: 'address' }, join(p.address, range(p.containerPort, p.count))) },
       { name: 'network', title: 'Network', cell: (p) => p.network },
       { name: 'reach', title: 'Reach', cell: (p) => p.reach },
     ],
