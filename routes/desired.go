@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
@@ -100,7 +101,7 @@ func desired(w Wants) []goal {
 		last := goals[0]
 		last.Destination = o.Masked()
 		goals = append(goals, last)
-		if w.Router.IsValid() {
+		if w.Router.IsValid() && !w.mayBeBridged(o) {
 			way := goals[1]
 			way.Destination = o.Masked()
 			goals = append(goals, way)
@@ -127,7 +128,7 @@ func desired(w Wants) []goal {
 			case g.Path == NoPath:
 				g.state, g.reason = NotAdjacent, g.Why
 			case g.Path == Router:
-				g.Gateway, g.covered = w.Router, true
+				g.Gateway, g.covered = w.Router, !w.mayBeBridged(g.Destination)
 			case g.tunnelled():
 				g.enter(w.Tunnel, p.MTU)
 			}
@@ -136,6 +137,14 @@ func desired(w Wants) []goal {
 	}
 	slices.SortStableFunc(goals, func(a, b goal) int { return order(a.Route, b.Route) })
 	return goals
+}
+
+// mayBeBridged reports whether p is in a network of which a bridge of Docker can be this node's part. Docker's route for
+// the whole network would hide that to a router.
+func (w Wants) mayBeBridged(p netip.Prefix) bool {
+	return slices.ContainsFunc(w.Others, func(network netip.Prefix) bool {
+		return contains(network, p) && slices.ContainsFunc(w.Own, func(own netip.Prefix) bool { return contains(network, own) && own.Bits() <= dockerstate.MaxSubnetBits })
+	})
 }
 
 // overlapping returns the subnet of this node that has some of p, zero for none.

@@ -202,7 +202,7 @@ func compare(w Wants, goals []goal, have table, failed map[key]error, name func(
 
 // routerGoal returns the route of the whole network to the router; zero: there is none.
 func routerGoal(goals []goal) goal {
-	i := slices.IndexFunc(goals, func(g goal) bool { return g.Kind == Via && g.Path == Router && !g.covered })
+	i := slices.IndexFunc(goals, func(g goal) bool { return g.Kind == Via && g.Path == Router && g.Node == "" })
 	if i < 0 {
 		return goal{}
 	}
@@ -241,7 +241,7 @@ func intruders(goals []goal, have table) map[netip.Prefix]nlx.Route {
 	vias := make(map[netip.Prefix]bool, len(goals))
 	shortest := 32
 	for _, g := range goals {
-		if g.Kind == Via && (g.covered || g.Path != Router) { // all else is a part of the whole network
+		if g.Kind == Via && (g.Node != "" || g.Path != Router) { // all else is a part of the whole network
 			vias[g.Destination] = true
 			shortest = min(shortest, g.Destination.Bits())
 		}
