@@ -126,3 +126,19 @@ func TestRedirectDNS(t *testing.T) {
 		})
 	}
 }
+
+// TestExceptionBeforeDocker: the exception for the bridges precedes Docker's isolation, with or without DOCKER-USER.
+func TestExceptionBeforeDocker(t *testing.T) {
+	t.Parallel()
+	const chains = "-P FORWARD ACCEPT\n-N DOCKER-USER\n-N DOCKER-ISOLATION-STAGE-1\n"
+	const isolation, own = "-A FORWARD -j DOCKER-ISOLATION-STAGE-1\n", "-A FORWARD -m comment --comment stellar -j STELLAR-DOCKER\n"
+	for listed, want := range map[string]string{
+		"-A FORWARD -j DOCKER-USER\n" + isolation: "-A DOCKER-USER " + jumpTo(dockerChain),
+		isolation:       "-I FORWARD 1 " + jumpTo(dockerChain),
+		isolation + own: "-I FORWARD 1 " + jumpTo(dockerChain),
+	} {
+		if got := planForward(parseRuleset(chains+listed), exception{docker: []string{"-j ACCEPT"}}, false); !strings.Contains(got, want+"\n") {
+			t.Errorf("for\n%sgot\n%swant %s", listed, got, want)
+		}
+	}
+}

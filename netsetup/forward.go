@@ -147,6 +147,16 @@ func (r ruleset) plan(table string, jumps []string, chains ...ownChain) string {
 	return "*" + table + "\n" + strings.Join(lines, "\n") + "\nCOMMIT\n"
 }
 
+// dockerRulesFrom returns the index of the first of Docker's rules that a jump to one of our chains has to precede, else the
+// number of rules. A dockerd that restores running containers may write its rules without DOCKER-USER.
+func dockerRulesFrom(to string, rules []string) int {
+	i := slices.IndexFunc(rules, func(rule string) bool { return strings.HasPrefix(rule, "-j DOCKER-") })
+	if to != dockerChain || i < 0 {
+		return len(rules)
+	}
+	return i
+}
+
 // planJump returns the commands after which exactly one rule jumps to the chain to, and packets reach
 // it. If from is "", none does.
 func (r ruleset) planJump(from, to string) (commands []string) {
@@ -156,7 +166,7 @@ func (r ruleset) planJump(from, to string) (commands []string) {
 		for i, rule := range rules {
 			switch {
 			case !isJumpTo(to, rule):
-			case rule == jumpTo(to) && chain == from && !placed && i < r.end(rules):
+			case rule == jumpTo(to) && chain == from && !placed && i < min(r.end(rules), dockerRulesFrom(to, rules)):
 				placed = true
 			default:
 				commands = append(commands, fmt.Sprintf("-D %s %s", chain, rule))
@@ -167,7 +177,7 @@ func (r ruleset) planJump(from, to string) (commands []string) {
 		return commands
 	}
 	rest := slices.DeleteFunc(slices.Clone(r.chains[from]), func(rule string) bool { return isJumpTo(to, rule) })
-	if i := r.position(rest); i < len(rest) {
+	if i := min(r.position(rest), dockerRulesFrom(to, rest)); i < len(rest) {
 		return append(commands, fmt.Sprintf("-I %s %d %s", from, i+1, jumpTo(to)))
 	}
 	return append(commands, fmt.Sprintf("-A %s %s", from, jumpTo(to)))
