@@ -94,7 +94,7 @@ func (f Failover) chains() []rules.Chain {
 // addresses, and from no other interface. With a Failover it receives nothing.
 func Open(ctx context.Context, namespace *os.File, f Failover) (socket *net.UDPConn, err error) {
 	keeper := rules.New(int(namespace.Fd()))
-	defer keeper.Close()
+	defer func() { go keeper.Close() }() // after a commit, closing the socket waits some 20 ms for the kernel
 	section := keeper.Section(tableName, func() {}, rules.IPv4)
 	missing, _, err := section.Missing(table(f))
 	if err == nil && len(missing) > 0 {
