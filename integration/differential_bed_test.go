@@ -112,7 +112,7 @@ func (s *engineSide) do(command string, more ...string) composeResult {
 // feed is do with an input.
 func (s *engineSide) feed(stdin, command string, more ...string) composeResult {
 	r := s.run(stdin, append(strings.Fields(command), more...)...)
-	s.transcript = append(s.transcript, fmt.Sprintf("%s: exit %d, orphans %t;%s", command, r.code, strings.Contains(r.stderr, "orphan"), s.changes()))
+	s.transcript = append(s.transcript, fmt.Sprintf("%s: exit %d, orphans %t; %q", command, r.code, strings.Contains(r.stderr, "orphan"), s.changes()))
 	if r.code != 0 {
 		s.t.Logf("%s: exit code %d\n%s", command, r.code, r.stderr)
 	}
@@ -132,7 +132,7 @@ func (s *engineSide) must(command string, more ...string) composeResult {
 var oneOffID = regexp.MustCompile(`-run-[0-9a-f]+$`)
 
 // changes says what has happened to the containers since its last call.
-func (s *engineSide) changes() (text string) {
+func (s *engineSide) changes() (list []string) {
 	now := map[string]containerState{}
 	if ids := strings.Fields(s.nerd("ps", "-aq", "--filter", "label=com.docker.compose.project=p")); len(ids) > 0 {
 		const format = "{{.Name}} {{.ID}} {{.State.Pid}} {{.State.Status}}"
@@ -147,17 +147,17 @@ func (s *engineSide) changes() (text string) {
 		switch was, is := s.containers[name], now[name]; {
 		case slices.Contains(s.excepted, name):
 		case is.id == "":
-			text += " " + name + " removed"
+			list = append(list, name+" removed")
 		case was.id != is.id:
-			text += " " + name + " new and " + is.status
+			list = append(list, name+" new and "+is.status)
 		case was.status != is.status:
-			text += " " + name + " " + is.status
+			list = append(list, name+" "+is.status)
 		case was.pid != is.pid && is.status == "running":
-			text += " " + name + " restarted"
+			list = append(list, name+" restarted")
 		}
 	}
 	s.containers, s.excepted = now, nil
-	return text
+	return list
 }
 
 // sh returns what a script prints in a container.
@@ -210,15 +210,20 @@ func (s *engineSide) is(what, got, want string) {
 // listed returns the side's own of two expected values. The table of differences must have a row that begins with row.
 func (s *engineSide) listed(row, docker, stellar string) string {
 	s.t.Helper()
-	manual, err := os.ReadFile("../docs/compose.md")
-	_, table, _ := strings.Cut(string(manual), differencesHeading)
-	if table, _, _ = strings.Cut(table, "\n#"); err != nil || !strings.Contains(table, "\n| "+row) {
-		s.t.Errorf("docs/compose.md lists no difference %q: %v", row, err)
-	}
-	if s.docker != nil {
+	if wantListed(s.t, differencesHeading, row); s.docker != nil {
 		return docker
 	}
 	return stellar
+}
+
+// wantListed checks that the manual's table after a heading has a row that begins with row.
+func wantListed(t *testing.T, heading, row string) {
+	t.Helper()
+	manual, err := os.ReadFile("../docs/compose.md")
+	_, table, _ := strings.Cut(string(manual), heading)
+	if table, _, _ = strings.Cut(table, "\n#"); err != nil || !strings.Contains(table, "\n| "+row) {
+		t.Errorf("docs/compose.md lists no difference %q: %v", row, err)
+	}
 }
 
 // except leaves containers out of the comparison of the next command, by a row of the table of differences.

@@ -4,7 +4,6 @@ package integration
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -44,11 +43,6 @@ networks:
   shared: {external: true}
   lan: {driver: macvlan, driver_opts: {parent: eth0}, ipam: {config: [{subnet: 192.0.2.0/24, gateway: 192.0.2.254}]}}
 `
-
-// fetches is a script that prints what each host answers, or - for none.
-func fetches(hosts ...string) string {
-	return "echo $(for host in " + strings.Join(hosts, " ") + "; do timeout 2 wget -qO- http://$host 2>/dev/null || echo -; echo; done)"
-}
 
 // TestDifferentialNetworks: the network keys of the Compose specification.
 func TestDifferentialNetworks(t *testing.T) {

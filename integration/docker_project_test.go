@@ -139,14 +139,17 @@ func dockerGuests(home *dockerBed, server *machine) {
 	home.docker("rm", "-f", "guest")
 }
 
-// dockerOverride: check notices a plain `docker compose up`, which is harmless with the saved override.
+// dockerOverride: check notices that a plain `docker compose up` has removed a second interface, which the saved override prevents.
 func dockerOverride(home *dockerBed, atHome, atServer *composeDir) {
 	t := home.t
 	if out := home.checkOutput(); strings.Contains(out, "compose-override") {
 		t.Errorf("check before the plain up:\n%s", out)
 	}
+	if err := os.Remove(filepath.Join(atHome.path, "compose.override.yaml")); err != nil {
+		t.Fatal(err)
+	}
 	atHome.plain("up", "-d", "--no-deps", "app")
-	if out := home.checkOutput(); !strings.Contains(out, "shop-app-1 of project shop is not in shop-back, shop-front") || strings.Contains(out, "shop-db-1") {
+	if out := home.checkOutput(); !strings.Contains(out, "shop-app-1 of project shop is not in shop-back, as after") || strings.Contains(out, "shop-db-1") {
 		t.Errorf("check after the plain up:\n%s", out)
 	}
 	atHome.compose("override", "app")

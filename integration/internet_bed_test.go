@@ -194,14 +194,16 @@ func (m *machine) powerOff() {
 	}
 }
 
-// killDNS kills the DNS server that this node's agent has started.
-func (n *node) killDNS() {
+// killDNS kills this node's DNS server.
+func (n *node) killDNS() { n.signalDNS(syscall.SIGKILL) }
+
+func (n *node) signalDNS(sig syscall.Signal) {
 	files, _ := filepath.Glob("/proc/[0-9]*/cmdline") // the pattern is valid
 	for _, file := range files {
 		cmdline, _ := os.ReadFile(file) // empty if the process has ended
 		if bytes.Contains(cmdline, []byte("\x00dns\x00serve\x00--socket\x00"+n.dir+"/")) {
 			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
-			_ = syscall.Kill(pid, syscall.SIGKILL)
+			_ = syscall.Kill(pid, sig)
 		}
 	}
 }

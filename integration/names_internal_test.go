@@ -91,13 +91,13 @@ func TestNamesOfInternalNetwork(t *testing.T) {
 		})
 	}
 
-	// Another resolver has the gateway's port.
+	// Another resolver has port 53 of all addresses, since before Stellar's started.
 	if err := first.c.WriteMsg(new(dns.Msg).SetQuestion("secret.example.test.", dns.TypeA)); err != nil {
 		t.Fatal(err)
 	}
 	n.reaches("db", "192.0.2.1") // the query has arrived by now, if it does
-	stopSquatter()
 	expect("db", "["+db.Address+"]")
+	stopSquatter()
 	expect("secret.example.test", "NXDOMAIN")
 	// glibc asks for a name with a dot as it is, and then in the search domains.
 	n.cli("dns", "set", "secret.printer", "192.0.2.99")

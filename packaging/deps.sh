@@ -25,7 +25,7 @@ case "$what" in
     [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins
     [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client
     [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring) ;;&
-  ci | all) needs+=([nginx]=nginx [redis-server]=redis-server
+  ci | all) needs+=([nginx]=nginx [redis-server]=redis-server [/usr/lib/postgresql]=postgresql
     [/usr/lib/python3/dist-packages/dbus]=python3-dbus [/usr/lib/python3/dist-packages/gi]=python3-gi) ;;&
   all) needs+=([crun]=crun [clang]=clang [llvm-strip]=llvm [/usr/include/bpf/bpf_helpers.h]=libbpf-dev [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
     [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl [openssl]=openssl
@@ -67,7 +67,7 @@ if [ "${#missing[@]}" -gt 0 ]; then
   fi
   rm -f "$log"
   # Tests call these programs. Nobody wants their servers at the next boot for that.
-  for package in haproxy caddy nginx redis-server bird2 frr; do
+  for package in haproxy caddy nginx redis-server postgresql bird2 frr; do
     [[ " ${missing[*]} " != *" $package "* ]] || systemctl disable -q "${package%2}" 2>/dev/null || true
   done
 fi
@@ -99,9 +99,9 @@ go=$(./packaging/go.sh ready)
 if [ "$what" != bench ]; then
   ./internal/testx/unpack-resolved.sh .cache/systemd-resolved
   ./internal/testx/unpack-sshd.sh .cache/sshd
-  # Debian 12's Docker has no `docker compose`.
-  ./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
 fi
+# Debian 12's Docker has no `docker compose`.
+./internal/testx/unpack-debian.sh .cache/docker trixie docker.io docker-cli docker-compose
 [ "$what" != test ] || exit 0
 
 # So that no distribution's older CNI plugins are what ours are compared with.

@@ -261,6 +261,6 @@ func (b *bed) dnsWithoutUnit() {
 	b.run("systemctl", "stop", "stellar")
 	b.resolves()
 	b.run("systemctl", "start", "stellar-dns", "stellar")
-	b.says("pid="+b.pidOfDNS()+",", "ss", "-lunp", "sport", "53")
+	b.says("pid="+b.pidOfDNS()+",", "ss", "-lunp", "sport", "147")
 	b.resolves()
 }
