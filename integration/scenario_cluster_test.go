@@ -44,6 +44,7 @@ type scenarioNode struct {
 	neighbor   *testx.NetNS // on its second link, if it has one
 	nerdctl    *nerdctlBed  // if it has that client
 	docker     *dockerd     // likewise
+	guest      netnsRef     // on the default bridge of its Docker, if that has one
 	firewalls  *firewalls   // once it has run ufw or iptables
 	project    *composeDir  // once it has run compose
 }
@@ -92,12 +93,16 @@ func (c *scenarioCluster) install(node, hostNumber int) {
 	if n.Nerdctl {
 		m.nerdctl.node = m.node
 	}
-	if n.Docker { // the model knows neither its bridge nor its rules; TestDocker has those
+	if n.Docker && !c.world.Bridges {
 		m.docker.start(m.node, "--bridge=none", "--iptables=false", "--ip6tables=false", "--ip-forward=false", "--live-restore")
 		m.docker.load(testx.MustProbe(c.t))
 	}
 	c.nodes[node] = m
 	c.configureHost(c.world, node)
+	if c.world.HasBridges(node) {
+		m.useResolver(c.t)
+		m.docker.load(testx.MustProbe(c.t))
+	}
 	m.startAgent()
 }
 
@@ -164,7 +169,7 @@ func (c *scenarioCluster) form() {
 		if n.Project {
 			continue
 		}
-		first.cli(append([]string{"network", "create", n.Name, "--internal=" + strconv.FormatBool(n.Internal)}, allowFrom(n)...)...)
+		first.cli(append([]string{"network", "create", n.Name, "--internal=" + strconv.FormatBool(n.Internal), "--docker=" + strconv.FormatBool(w.Bridges)}, allowFrom(n)...)...)
 	}
 	for _, g := range w.Grants {
 		c.changeGrant(first, "allow", g)

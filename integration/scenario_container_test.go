@@ -22,6 +22,8 @@ type scenarioContainer struct {
 	pid       int
 	netns     netnsRef
 	addresses map[int]netip.Addr // by network; replaced, never changed
+	// onInterface has Docker's addresses of a container on its bridges. Those in addresses are the agent's word then.
+	onInterface map[int]netip.Addr
 }
 
 // containersOn returns the indices of a node's containers.
@@ -36,6 +38,7 @@ func (c *scenarioCluster) containersOn(node int) (out []int) {
 
 func (c *scenarioCluster) startContainers(node int) {
 	var installed []string
+	c.startGuest(node)
 	for _, i := range c.containersOn(node) {
 		container := c.world.Containers[i]
 		for _, network := range c.world.NetworkNames(container) {
@@ -95,7 +98,7 @@ func (c *scenarioCluster) startContainer(i int) {
 	m, networks := c.nodes[container.Node], c.world.NetworkNames(container)
 	labels, ports := settingsOf(container)
 	command := append([]string{"/bin/probe"}, respondArgs(container.Name)...)
-	if container.Client != scenario.NerdctlCNI {
+	if container.Client != scenario.NerdctlCNI && container.Client != scenario.DockerBridge {
 		labels["stellar.io/network"], networks = strings.Join(networks, ","), []string{"none"}
 	}
 	switch container.Client {
@@ -107,6 +110,9 @@ func (c *scenarioCluster) startContainer(i int) {
 	default:
 		args := []string{"run", "-d", "--pull=never", "--log-driver", "none", "--name", container.Name}
 		for _, network := range networks {
+			if container.Client == scenario.DockerBridge {
+				m.eventually("Docker has the network", func() error { _, err := m.do("network", "inspect", network); return err })
+			}
 			args = append(args, "--net", strings.Replace(network, "default", "stellar", 1))
 		}
 		for _, port := range ports {
@@ -188,6 +194,10 @@ func (c *scenarioCluster) findContainer(w *scenario.World, i int) {
 		found.pid = m.pid(container.Name)
 	}
 	found.netns = c.netnsAt(fmt.Sprintf("/proc/%d/ns/net", found.pid))
+	if container.Client == scenario.DockerBridge {
+		c.findOnBridges(w, i)
+		return
+	}
 	m.eventually(container.Name+" has its addresses", func() error {
 		addrs, err := found.netns.addresses(netip.Addr.Is4)
 		if err != nil || len(addrs) != len(container.Networks) {

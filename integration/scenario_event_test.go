@@ -46,7 +46,11 @@ func (c *scenarioCluster) cause(e scenario.Event, next *scenario.World) {
 		c.startContainer(e.Container)
 	case scenario.Attach, scenario.Detach:
 		verb, _, _ := strings.Cut(string(e.Kind), " ")
-		m.cli("endpoint", verb, next.Containers[e.Container].Name, "--network", next.Networks[e.Network].Name, "--yes", "--timeout", wait.Timeout.String())
+		if name, network := next.Containers[e.Container].Name, next.Networks[e.Network].Name; next.Containers[e.Container].Client == scenario.DockerBridge {
+			m.docker.docker("network", map[string]string{"attach": "connect", "detach": "disconnect"}[verb], network, name)
+		} else {
+			m.cli("endpoint", verb, name, "--network", network, "--yes", "--timeout", wait.Timeout.String())
+		}
 		c.findContainer(next, e.Container)
 	case scenario.RestartAgent:
 		c.must(m.stopAgent(syscall.SIGTERM))
@@ -158,6 +162,16 @@ func (c *scenarioCluster) promote(server *scenarioNode, node int) {
 
 func (c *scenarioCluster) powerOff(node int) {
 	c.nodes[node].powerOff()
+	if m := c.nodes[node]; c.world.HasBridges(node) {
+		c.must(syscall.Kill(m.pid(guestName), syscall.SIGKILL))
+		defer m.stopDocker()
+		defer m.eventually("Docker has seen its containers end", func() error { // containerd keeps their tasks until then
+			if ids, err := m.do("ps", "--quiet"); err != nil || ids != "" {
+				return errors.Join(err, errors.New(ids))
+			}
+			return nil
+		})
+	}
 	for _, i := range c.containersOn(node) {
 		if c.world.Containers[i].Client != scenario.Ctr {
 			c.must(syscall.Kill(c.containers[i].pid, syscall.SIGKILL))
@@ -169,6 +183,7 @@ func (c *scenarioCluster) powerOn(node int) {
 	m := c.nodes[node]
 	c.configureHost(c.world, node)
 	m.boot()
+	c.startGuest(node)
 	for _, i := range c.containersOn(node) {
 		if container := c.world.Containers[i]; container.Client != scenario.Ctr {
 			m.eventually(container.Name+" starts", func() error { // CNI fails until the agent is ready

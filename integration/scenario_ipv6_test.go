@@ -88,7 +88,7 @@ func (c *scenarioCluster) addressesIPv6() (out []expectation) {
 		found := c.containers[i]
 		var want []netip.Addr
 		for _, address := range found.addresses {
-			if w.IPv6 {
+			if w.IPv6 && container.Client != scenario.DockerBridge {
 				want = append(want, ipv6Of(address))
 			}
 		}

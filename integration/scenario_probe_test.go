@@ -121,12 +121,13 @@ func (r netnsRef) exchangeWithSends(sends int, proto string, to netip.AddrPort, 
 // observation is where the parts of a world are at one moment. It does not change, so probes can
 // use it while an event happens.
 type observation struct {
-	world     *scenario.World
-	sources   map[scenario.Source]netnsRef
-	addresses map[scenario.Endpoint]netip.Addr
-	hosts     []map[scenario.Address]string
-	hostsIPv6 []map[scenario.Address]string
-	laptopDNS netip.Addr
+	world       *scenario.World
+	sources     map[scenario.Source]netnsRef
+	addresses   map[scenario.Endpoint]netip.Addr
+	onInterface map[scenario.Endpoint]netip.Addr // see scenarioContainer
+	hosts       []map[scenario.Address]string
+	hostsIPv6   []map[scenario.Address]string
+	laptopDNS   netip.Addr
 }
 
 // observe also gives the stranger its routes, by the links that it has to nodes.
@@ -134,13 +135,21 @@ func (c *scenarioCluster) observe() *observation {
 	w, router := c.world, c.internet.lan.Outside
 	o := &observation{world: w, addresses: map[scenario.Endpoint]netip.Addr{scenario.Outside: netip.MustParseAddr(outsideAddress)}}
 	o.sources = map[scenario.Source]netnsRef{{Kind: scenario.FromStranger}: c.netnsAt(router.Path)}
+	o.onInterface = map[scenario.Endpoint]netip.Addr{}
 	var routes []string
 	for i, container := range w.Containers {
 		found, node := c.containers[i], container.Node
 		o.sources[scenario.Source{Kind: scenario.FromContainer, Index: i}] = found.netns
 		for network, address := range found.addresses {
 			o.addresses[scenario.Endpoint{Container: i, Network: network}] = address
+			own, bridged := found.onInterface[network]
+			if bridged {
+				o.onInterface[scenario.Endpoint{Container: i, Network: network}] = own
+			}
 			if w.On(node) && w.Kind(node) == scenario.Public {
+				if bridged {
+					routes = append(routes, fmt.Sprintf("route replace %s via %s dev %s onlink table 7", own, c.publicAddress(w, node), c.nodes[node].port))
+				}
 				routes = append(routes, fmt.Sprintf("route replace %s via %s dev %s onlink table 7", address, c.publicAddress(w, node), c.nodes[node].port))
 				if w.Sites[w.Nodes[node].Site].IPv6 {
 					routes = append(routes, fmt.Sprintf("route replace %s via fe80::2 dev %s table 7", ipv6Of(address), c.nodes[node].port))
@@ -151,6 +160,7 @@ func (c *scenarioCluster) observe() *observation {
 	router.Run(c.t, "ip", "-batch", writeConfig(c.t, strings.Join(routes, "\n")))
 	for i, m := range c.nodes {
 		o.sources[scenario.Source{Kind: scenario.FromHost, Index: i}] = c.netnsAt(m.host.Path)
+		o.sources[scenario.Source{Kind: scenario.FromGuest, Index: i}] = m.guest
 		if m.neighbor != nil {
 			o.sources[scenario.Source{Kind: scenario.FromNeighbor, Index: i}] = c.netnsAt(m.neighbor.Path)
 		}
@@ -170,9 +180,13 @@ func (c *scenarioCluster) observe() *observation {
 	return o
 }
 
-func (o *observation) address(e scenario.Endpoint, ipv6 bool) netip.Addr {
-	if ipv6 {
+// address returns the address by which a source knows an endpoint.
+func (o *observation) address(from scenario.Source, e scenario.Endpoint, ipv6 bool) netip.Addr {
+	switch {
+	case ipv6:
 		return ipv6Of(o.addresses[e])
+	case o.world.OnOneBridge(from, e):
+		return o.onInterface[e]
 	}
 	return o.addresses[e]
 }
@@ -185,7 +199,11 @@ func (o *observation) hostAddress(node int, at scenario.Address, ipv6 bool) neti
 }
 
 func (o *observation) target(p scenario.Path) netip.AddrPort {
-	addr := o.address(scenario.Endpoint{Container: p.To, Network: p.Network}, p.IPv6)
+	e := scenario.Endpoint{Container: p.To, Network: p.Network}
+	addr := o.address(p.From, e, p.IPv6)
+	if own, bridged := o.onInterface[e]; bridged && p.Port == scenario.SecondPort { // as if it had announced that address
+		addr = own
+	}
 	if p.At != scenario.AtContainer {
 		addr = o.hostAddress(o.world.Containers[p.To].Node, p.At, p.IPv6)
 	}
@@ -215,11 +233,11 @@ func (o *observation) reachesWithSends(sends int, p scenario.Path, timeout time.
 	case p.At == scenario.AtInternet:
 		want = "internet "
 	case p.At == scenario.AtContainer:
-		if want = container.Name + " " + strconv.Itoa(p.Port) + " "; p.From.Kind == scenario.FromContainer {
-			want += hostOf(o.address(scenario.Endpoint{Container: p.From.Index, Network: o.world.SourceNetwork(p)}, p.IPv6))
+		if want = container.Name + " " + strconv.Itoa(p.Port) + " "; p.From.Kind == scenario.FromContainer && !o.world.SeesGateway(p) {
+			want += hostOf(o.address(scenario.Source{Kind: scenario.FromContainer, Index: p.To}, scenario.Endpoint{Container: p.From.Index, Network: o.world.SourceNetwork(p)}, p.IPv6))
 		}
 	}
-	if p.From.Kind == scenario.FromStranger {
+	if p.From.Kind == scenario.FromStranger && !o.world.SeesGateway(p) {
 		want += hostOf(o.hostAddress(0, scenario.AtInternet, p.IPv6))
 	}
 	if !strings.HasPrefix(reply, want) || p.Proto == "tcp" && len(reply) != largeReply {

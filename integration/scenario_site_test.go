@@ -136,6 +136,10 @@ func secondAddress(node int) string { return fmt.Sprintf("10.7.%d.1", node) }
 // loadFirewall replaces all rules of a host by its own: none, or a firewall with those of the manual.
 func (c *scenarioCluster) loadFirewall(node int) {
 	m, n, rules := c.nodes[node], c.world.Nodes[node], ""
+	if c.world.HasBridges(node) { // Docker writes its rules only when it starts
+		m.stopDocker()
+		defer m.docker.start(m.node, "--live-restore")
+	}
 	if n.Firewall {
 		rules = m.recipe("nftables", scenarioPrefix)
 	}

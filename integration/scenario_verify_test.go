@@ -89,7 +89,7 @@ func invariants(before, now *observation, next *scenario.World, e scenario.Event
 func (o *observation) resolves(l scenario.Lookup, want scenario.Answer) error {
 	addresses := func(endpoints []scenario.Endpoint) (out []string) {
 		for _, e := range endpoints {
-			out = append(out, o.address(e, l.AAAA).String())
+			out = append(out, o.address(l.From, e, l.AAAA).String())
 		}
 		return out
 	}

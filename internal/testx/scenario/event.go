@@ -110,7 +110,9 @@ func (w *World) apply(e Event) {
 		w.Containers[e.Container].Recreated = w.Fault.Kind != ""
 	case Attach:
 		c := &w.Containers[e.Container]
-		c.Networks = append(slices.Clone(c.Networks), e.Network)
+		if c.Networks = append(slices.Clone(c.Networks), e.Network); c.Client == DockerBridge {
+			slices.Sort(c.Networks)
+		}
 	case Detach:
 		c := &w.Containers[e.Container]
 		c.Networks = slices.DeleteFunc(slices.Clone(c.Networks), func(n int) bool { return n == e.Network })

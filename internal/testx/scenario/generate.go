@@ -10,7 +10,7 @@ import (
 const Events = 10
 
 // FixedSeeds together have every site, feature, client and event. CI runs the first SeedsInCI.
-var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361}
+var FixedSeeds = []uint64{1236, 3247, 11111, 3325, 4265, 8283, 8636, 261917361, 19817, 741, 906}
 
 // SeedsInCI is bounded by CI's time. None of those seeds needs the program of an earlier release.
 const SeedsInCI = 3
@@ -27,6 +27,7 @@ func Generate(seed uint64, events int) Scenario {
 	s := Scenario{Start: g.world()}
 	w := s.Start
 	w.addDocker(rand.New(rand.NewPCG(seed, dockerStream)))
+	w.addBridges(rand.New(rand.NewPCG(seed, bridgeStream)))
 	w.addFastPath(rand.New(rand.NewPCG(seed, fastPathStream)))
 	hosts := rand.New(rand.NewPCG(seed, hostStream))
 	w.addIptables(hosts)
@@ -56,6 +57,33 @@ func (w *World) addDocker(r *rand.Rand) {
 		if w.Nodes[c.Node].Docker {
 			w.Containers[i].Client = Docker
 		}
+	}
+}
+
+// bridgeStream selects the source that decides whether a cluster uses Docker's networks.
+const bridgeStream = 7
+
+// addBridges gives Docker all nodes that lack nerdctl. Their containers outside `default` use its networks, and so have neither
+// ports of Stellar nor IPv6.
+func (w *World) addBridges(r *rand.Rand) {
+	if w.Bridges = r.IntN(100) < 15 && !w.Old; !w.Bridges {
+		return
+	}
+	for i, n := range w.Nodes {
+		w.Nodes[i].Docker = !n.Nerdctl
+	}
+	for i := range w.Containers {
+		switch c := &w.Containers[i]; {
+		case !w.Nodes[c.Node].Docker:
+		case slices.Contains(c.Networks, 0):
+			c.Client = Docker
+		default:
+			c.Client, c.Publish, c.AAAA = DockerBridge, "", false
+			slices.Sort(c.Networks) // Docker orders them by name
+		}
+	}
+	if w.Backup != nil { // a network that the backup lacks comes back without --docker
+		w.Backup = new(w.clone())
 	}
 }
 
@@ -350,6 +378,9 @@ func (w *World) possible(e Event) bool {
 func (w *World) mayChangeNetworks(e Event) bool {
 	c := w.Containers[e.Container]
 	if c.Client == NerdctlCNI || c.Client == Compose || slices.Contains(c.Networks, e.Network) != (e.Kind == Detach) {
+		return false
+	}
+	if c.Client == DockerBridge && e.Network == 0 {
 		return false
 	}
 	next := w.After(e)

@@ -21,11 +21,12 @@ const (
 	FromContainer SourceKind = "container"
 	FromHost      SourceKind = "host"
 	FromNeighbor  SourceKind = "neighbor" // a private machine on a node's second link
+	FromGuest     SourceKind = "guest"    // a container on the default bridge of a node's Docker
 	FromLaptop    SourceKind = "laptop"
 	FromStranger  SourceKind = "stranger" // a public machine, with routes to the containers of Public nodes
 )
 
-// Source is a container by its index, a host or neighbor by that of its node, or the laptop by its ID.
+// Source is a container by its index, a host, neighbor or guest by that of its node, or the laptop by its ID.
 type Source struct {
 	Kind  SourceKind
 	Index int
@@ -114,6 +115,9 @@ func (w *World) sources() []Source {
 		if w.Nodes[n].SecondLink {
 			out = append(out, Source{FromNeighbor, n})
 		}
+		if w.HasBridges(n) {
+			out = append(out, Source{FromGuest, n})
+		}
 	}
 	return out
 }
@@ -135,6 +139,8 @@ func (w *World) routesIPv6(p Path) bool {
 	online := func(node int) bool { return node < 0 || w.Sites[w.Nodes[node].Site].IPv6 }
 	from, to := w.NodeOf(p.From), w.Containers[p.To].Node
 	switch {
+	case p.From.Kind == FromGuest, w.Bridged(p.From), p.At == AtContainer && w.Containers[p.To].Client == DockerBridge:
+		return false
 	case p.From.Kind == FromLaptop, !w.IPv6 && (p.From.Kind == FromContainer || p.At == AtContainer):
 		return false
 	case p.At == AtInternet:
@@ -147,7 +153,7 @@ func (w *World) routesIPv6(p Path) bool {
 
 func (w *World) pathsIPv4() (out []Path) {
 	for _, from := range w.sources() {
-		if from.Kind == FromContainer {
+		if from.Kind == FromContainer || from.Kind == FromGuest {
 			out = append(out, Path{From: from, At: AtInternet, Proto: "tcp", Port: FirstPort}, Path{From: from, At: AtInternet, Proto: "udp", Port: FirstPort})
 		}
 		for to, c := range w.Containers {
@@ -184,7 +190,8 @@ func (w *World) pathsIPv4() (out []Path) {
 func (w *World) hostAddresses(from Source, c Container) []Address {
 	node := w.NodeOf(from)
 	switch {
-	case c.Publish == "" || from.Kind == FromLaptop:
+	case c.Publish == "" || from.Kind == FromLaptop || from.Kind == FromGuest:
+	case w.Bridged(from) && w.internal(from): // Docker gives it no route
 	case from.Kind == FromNeighbor:
 		if node == c.Node {
 			return []Address{AtSecondLink}
@@ -234,6 +241,9 @@ func (w *World) permits(p Path, s Settings) Verdict {
 	if p.IPv6 && !s.IPv6 {
 		return Forbidden
 	}
+	if p.At == AtInternet && p.From.Kind == FromGuest && w.Nodes[p.From.Index].Firewall {
+		return Unspecified // the firewall needs a rule for Docker
+	}
 	if p.At == AtInternet {
 		return verdict(!w.internal(p.From))
 	}
@@ -244,6 +254,11 @@ func (w *World) permits(p Path, s Settings) Verdict {
 	switch p.From.Kind {
 	case FromHost:
 		return Allowed
+	case FromGuest: // "Docker's other containers"
+		if allow := s.Networks[p.Network].AllowFrom; allow == "none" || allow == "private" && p.Network != 0 {
+			return Forbidden
+		}
+		return Unspecified // Docker's rules decide
 	case FromStranger, FromNeighbor:
 		if p.IPv6 { // ipv6.md: from outside, only replies and published ports
 			return Forbidden
@@ -326,7 +341,7 @@ func (w *World) describeSource(s Source) string {
 	switch s.Kind {
 	case FromContainer:
 		return w.Containers[s.Index].Name
-	case FromHost, FromNeighbor:
+	case FromHost, FromNeighbor, FromGuest:
 		return string(s.Kind) + " " + w.Nodes[s.Index].Name
 	}
 	return string(s.Kind)

@@ -40,6 +40,10 @@ func features(s Scenario) map[string]bool {
 			add("several networks in mode "+w.Nodes[c.Node].Mode, len(c.Networks) > 1)
 			add("ports in a later network", c.Publish != "" && w.primary(i) != c.Networks[0])
 			add("project on several nodes", c.Client == Compose && slices.ContainsFunc(w.Containers, func(o Container) bool { return o.Client == Compose && o.Node != c.Node }))
+			add("Docker's networks on several nodes", c.Client == DockerBridge && slices.ContainsFunc(w.Containers, func(o Container) bool {
+				return o.Client == DockerBridge && o.Node != c.Node && w.Nodes[o.Node].Member && o.Networks[0] == c.Networks[0]
+			}))
+			add("an internal network of Docker", c.Client == DockerBridge && w.internal(Source{FromContainer, i}))
 			add("project behind a NAT", c.Client == Compose && !w.CanServe(c.Node))
 		}
 	}
@@ -51,6 +55,7 @@ func features(s Scenario) map[string]bool {
 		add(string(e.Kind), true)
 		add("reboot with Docker", slices.Contains([]Kind{Reboot, PowerOff, RebootElsewhere}, e.Kind) && w.Nodes[e.Node].Docker)
 		add(fmt.Sprint("a disk that cannot be written, on a server: ", w.IsServer(e.Node)), e.Kind == FullDisk || e.Kind == ReadOnlyDisk)
+		add("reboot with Docker's networks", e.Kind == Reboot && w.HasBridges(e.Node))
 		add("IPv6 is switched off", e.Kind == ToggleIPv6 && w.IPv6)
 		for _, p := range w.Paths() {
 			if !p.IPv6 || !w.IPv6 {
@@ -104,7 +109,7 @@ func TestGenerate(t *testing.T) {
 			// What the model leaves open is not tested, so without a fault that must be little.
 			for _, p := range w.Paths() {
 				outsider := p.From.Kind == FromStranger || p.From.Kind == FromNeighbor
-				if w.Fault.Kind == "" && w.Reach(p) == Unspecified && !(outsider && w.Nodes[w.Containers[p.To].Node].Firewall) {
+				if w.Fault.Kind == "" && w.Reach(p) == Unspecified && p.From.Kind != FromGuest && !(outsider && w.Nodes[w.Containers[p.To].Node].Firewall) {
 					t.Fatalf("seed %d says nothing of %s", seed, w.DescribePath(p))
 				}
 			}

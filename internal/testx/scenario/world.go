@@ -64,8 +64,9 @@ const (
 	Ctr          Client = "ctr"
 	NerdctlLabel Client = "nerdctl-label"
 	NerdctlCNI   Client = "nerdctl-cni"
-	Docker       Client = "docker"  // with labels, and without a network of Docker's
-	Compose      Client = "compose" // a service of the project ProjectName
+	Docker       Client = "docker"         // with labels, and without a network of Docker's
+	DockerBridge Client = "docker-network" // in networks of `network create --docker`, without a label for them
+	Compose      Client = "compose"        // a service of the project ProjectName
 )
 
 // PortKind is a row of the table in ports.md.
@@ -111,7 +112,7 @@ func (w World) HasNeighbors(node int) bool {
 	seen := map[int]bool{}
 	for _, c := range w.Containers {
 		for _, network := range c.Networks {
-			if c.Node != node || c.Publish != "" {
+			if c.Node != node || c.Publish != "" || c.Client == DockerBridge {
 				break
 			}
 			if seen[network] {
@@ -173,7 +174,9 @@ type World struct {
 	Settings
 	Fault Fault
 
-	Old bool // the agents are those of release 2bc412c, which has level 2
+	// Bridges: the operator's networks but `default` are made with --docker. Each node with Docker has its default bridge, with a guest.
+	Bridges bool
+	Old     bool // the agents are those of release 2bc412c, which has level 2
 	// Reelected: there have been three servers, so node 0 may not be the only voter.
 	Reelected bool
 	Backup    *Settings // the last backup, if node 0 made it as the only server
@@ -208,6 +211,29 @@ func (w *World) IsServer(node int) bool { return w.Nodes[node].Server }
 
 // SameSite reports whether two nodes reach each other without the internet.
 func (w *World) SameSite(a, b int) bool { return w.Nodes[a].Site == w.Nodes[b].Site }
+
+// HasBridges reports whether a node's Docker has its own networks and rules.
+func (w *World) HasBridges(node int) bool { return w.Bridges && w.Nodes[node].Docker }
+
+// Bridged reports whether a source is a container on Docker's bridges.
+func (w *World) Bridged(s Source) bool {
+	return s.Kind == FromContainer && w.Containers[s.Index].Client == DockerBridge
+}
+
+// OnOneBridge reports whether a source is on the same bridge of Docker as an endpoint. They know each other by Docker's addresses (compose.md).
+func (w *World) OnOneBridge(s Source, e Endpoint) bool {
+	if !w.Bridged(s) || e == Outside || !w.Bridged(Source{FromContainer, e.Container}) {
+		return false
+	}
+	return w.NodeOf(s) == w.Containers[e.Container].Node && slices.Contains(w.networksOf(s), e.Network)
+}
+
+// SeesGateway reports whether a path's container sees its gateway as the source: it is on a bridge of Docker that
+// lacks its default route, and the source is outside that network (compose.md).
+func (w *World) SeesGateway(p Path) bool {
+	side := w.primary(p.To) != p.Network || w.Networks[p.Network].Internal
+	return p.At == AtContainer && w.Containers[p.To].Client == DockerBridge && side && (p.From.Kind != FromContainer || w.SourceNetwork(p) != p.Network)
+}
 
 // NetworkNames returns the names of a container's networks.
 func (w *World) NetworkNames(c Container) (names []string) {
