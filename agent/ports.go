@@ -149,6 +149,9 @@ func (rep *reporter) describeIPv6Ports(rec *record, e *Endpoint) {
 // explainTaken says who has the port, by the name that people know.
 func (pub *publisher) explainTaken(e *publish.TakenError) string {
 	port := fmt.Sprintf("%d/%s", e.Port.HostPort, e.Port.ProtocolName())
+	if e.Forwarded {
+		return fmt.Sprintf("host port %s is taken: this node forwards it, see `stellar port ls`", port)
+	}
 	if e.Rule != "" {
 		return fmt.Sprintf("host port %s is taken: a NAT rule in %s forwards it", port, e.Rule)
 	}

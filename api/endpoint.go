@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -103,19 +102,13 @@ type PublishedPort struct {
 
 // String is the port as users write it, and who can reach it.
 func (p PublishedPort) String() string {
-	span := func(first int) string {
-		if p.Count > 1 {
-			return fmt.Sprintf("%d-%d", first, first+p.Count-1)
-		}
-		return strconv.Itoa(first)
-	}
 	host := ""
 	if p.HostAddress.Is6() {
 		host = "[" + p.HostAddress.String() + "]:"
 	} else if p.HostAddress.IsValid() {
 		host = p.HostAddress.String() + ":"
 	}
-	return fmt.Sprintf("%s%s:%s/%s (%s)", host, span(p.HostPort), span(p.ContainerPort), p.Protocol, p.Reach)
+	return fmt.Sprintf("%s%s:%s/%s (%s)", host, portSpan(p.HostPort, p.Count), portSpan(p.ContainerPort, p.Count), p.Protocol, p.Reach)
 }
 
 // Ref returns the full name of e.

@@ -3,11 +3,11 @@
 package integration
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"reflect"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -158,7 +158,7 @@ func (c *scenarioCluster) form() {
 	}
 	first.cli(append([]string{"cluster", "init"}, allowFrom(w.Networks[0])...)...)
 	first.awaitReady()
-	early := w.Backup != nil && !reflect.DeepEqual(*w.Backup, w.Settings)
+	early := w.Backup != nil && !w.Backup.Equal(w.Settings)
 	if early {
 		c.backupFile, c.inBackup = first.backup(), []int{0}
 	}
@@ -185,6 +185,9 @@ func (c *scenarioCluster) form() {
 	}
 	for _, node := range w.Members() {
 		c.startContainers(node)
+	}
+	if w.Forward.Open {
+		c.changeForward(first, w)
 	}
 	c.awaitVoters(w)
 	if w.Backup != nil && !early {
@@ -227,6 +230,19 @@ func (c *scenarioCluster) changeGrant(server *scenarioNode, verb string, g scena
 		args = append(args, "--port", g.Port)
 	}
 	server.cli(args...)
+}
+
+// changeForward adds or removes the forwarded port, as w has it.
+func (c *scenarioCluster) changeForward(server *scenarioNode, w *scenario.World) {
+	f := w.Forward
+	port, node := map[scenario.PortKind]string{
+		scenario.PortUDP: "%d/udp", scenario.PortRange: "%d-" + strconv.Itoa(scenario.SecondPort), scenario.PortPrivate: "private:%d", scenario.PortLoopback: "127.0.0.1:%d",
+	}[f.Kind], "--node="+w.Nodes[f.Node].Name
+	if port = fmt.Sprintf(cmp.Or(port, "%d"), scenario.FirstPort); f.Open {
+		server.forward(port, w.Containers[f.Container].Name, "--network", w.Networks[f.Network].Name, node)
+	} else {
+		server.cli("port", "rm", port, node, "--timeout", wait.Timeout.String())
+	}
 }
 
 func laptopName(w *scenario.World) string { return fmt.Sprint("laptop", w.Laptop.ID) }

@@ -130,6 +130,8 @@ func (c *scenarioCluster) administer(e scenario.Event, next *scenario.World) {
 		server.cli("cluster", "set", map[bool]string{true: "encrypt=always", false: "encrypt=auto"}[next.Encrypt], timeout)
 	case scenario.ToggleIPv6:
 		c.switchIPv6(server, next.IPv6)
+	case scenario.ToggleForward:
+		c.changeForward(server, next)
 	case scenario.AddLaptop:
 		c.addLaptop(next)
 	case scenario.RemoveLaptop:

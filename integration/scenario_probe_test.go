@@ -205,7 +205,7 @@ func (o *observation) target(p scenario.Path) netip.AddrPort {
 		addr = own
 	}
 	if p.At != scenario.AtContainer {
-		addr = o.hostAddress(o.world.Containers[p.To].Node, p.At, p.IPv6)
+		addr = o.hostAddress(o.world.Host(p), p.At, p.IPv6)
 	}
 	return netip.AddrPortFrom(addr, uint16(p.Port))
 }
@@ -230,6 +230,8 @@ func (o *observation) reachesWithSends(sends int, p scenario.Path, timeout time.
 	container := o.world.Containers[p.To]
 	want := fmt.Sprintf("%s %d ", container.Name, scenario.FirstPort+p.Port-container.HostPort)
 	switch {
+	case p.Forwarded:
+		want = container.Name + " " + strconv.Itoa(p.Port) + " "
 	case p.At == scenario.AtInternet:
 		want = "internet "
 	case p.At == scenario.AtContainer:

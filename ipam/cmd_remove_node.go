@@ -11,7 +11,7 @@ import (
 // ErrNodeInUse while addresses are bound or attached, and its subnets become
 // free. With Force they are quarantined, since the node may still run
 // containers; with Force and Dead the operator confirms that it does not, and
-// they become free. The node's clients go with it and do not count. Removing a tombstone with Dead frees what is quarantined;
+// they become free. The node's clients and forwarded ports go with it and do not count. Removing a tombstone with Dead frees what is quarantined;
 // else it does nothing.
 type RemoveNode struct {
 	Node  NodeID
@@ -46,6 +46,7 @@ func (c RemoveNode) apply(t *tx) Result {
 	}
 	if !n.Removed {
 		t.bury(n)
+		t.removePortForwards(n.Name)
 	}
 	t.removeAbandoned()
 	return Result{}

@@ -8,14 +8,15 @@ import (
 )
 
 // Revocation is the end of one credential or grant, as a node saw it before a recovery. Exactly
-// one of Client, Grant, Token and Member is set.
+// one of Client, Grant, Port, Token and Member is set.
 type Revocation struct {
-	At     Revision `json:"at"`
-	Client [32]byte `json:"client,omitzero"` // public key of a removed client
-	Grant  Grant    `json:"grant,omitzero"`  // an ended grant
-	Token  string   `json:"token,omitempty"` // ID of a revoked or used join token
-	Member NodeID   `json:"member,omitempty"`
-	Name   string   `json:"name,omitempty"` // of the removed Member
+	At     Revision   `json:"at"`
+	Client [32]byte   `json:"client,omitzero"` // public key of a removed client
+	Grant  Grant      `json:"grant,omitzero"`  // an ended grant
+	Port   ListenPort `json:"port,omitzero"`   // of a removed PortForward
+	Token  string     `json:"token,omitempty"` // ID of a revoked or used join token
+	Member NodeID     `json:"member,omitempty"`
+	Name   string     `json:"name,omitempty"` // of the removed Member
 }
 
 func (r Revocation) validate() error {
@@ -25,6 +26,8 @@ func (r Revocation) validate() error {
 		one.Client = r.Client
 	case r.Grant.validate() == nil:
 		one.Grant = r.Grant
+	case r.Port.validate() == nil:
+		one.Port = r.Port
 	case validTokenID(r.Token):
 		one.Token = r.Token
 	case r.Member.Valid() && validNodeName(r.Name):
@@ -35,11 +38,11 @@ func (r Revocation) validate() error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: a revocation names one client, grant, token or member, and a revision", ErrInvalid)
+	return fmt.Errorf("%w: a revocation names one client, grant, port, token or member, and a revision", ErrInvalid)
 }
 
 // ReportRevoked repeats a revocation that a recovered state has lost. It only ever takes rights
-// away. It changes nothing if the client or grant is newer than the revocation, if the member is
+// away. It changes nothing if the client, grant or port is newer than the revocation, if the member is
 // Node itself, or if the member is a server and Node is none. A removed member's subnets are
 // quarantined. It is refused with ErrStaleGeneration outside a reclaim.
 type ReportRevoked struct {
@@ -53,6 +56,8 @@ func (c ReportRevoked) missing(s *State) bool {
 	case c.Token != "":
 		k, known := s.tokens.get(c.Token)
 		return known && !k.Revoked && !k.Used()
+	case c.Port != ListenPort{}:
+		return s.Setting(c.Port.key()) != "" && c.At.after(s.revision(object{kindSetting, c.Port.key()}))
 	case c.Member != "":
 		reporter, _ := s.nodes.get(c.Node)
 		m, _ := s.nodes.get(c.Member)
@@ -79,6 +84,8 @@ func (c ReportRevoked) apply(t *tx) Result {
 			return RemoveNode{Node: c.Member, Force: true}.apply(t)
 		}
 		t.putNode(Node{ID: c.Member, Name: c.Name, Removed: true, Joined: t.index})
+	case c.Port != ListenPort{}:
+		return RemovePortForward{c.Port}.apply(t)
 	case c.Client != [32]byte{}:
 		t.removeClient(t.clientWith(c.Client))
 		t.setTombstone(clientObject(c.Client), c.At)
@@ -93,7 +100,7 @@ func (c ReportRevoked) apply(t *tx) Result {
 
 func (c ReportRevoked) checkSizes() error {
 	return errors.Join(checkNodeSize(c.Node), c.Grant.checkSizes(), checkSize("token id", c.Token, maxID), checkNodeSize(c.Member),
-		checkSize("node name", c.Name, maxName))
+		checkSize("node name", c.Name, maxName), checkSize("node name", c.Port.Node, maxName))
 }
 
 func (c ReportRevoked) growth(s *State) []growth {
@@ -106,13 +113,13 @@ func (c ReportRevoked) growth(s *State) []growth {
 func (c ReportRevoked) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_ReportRevoked{ReportRevoked: &ipampb.ReportRevoked{
 		Node: string(c.Node), At: revisionToPB(c.At), Client: keyToPB(c.Client), Grant: grantToPB(c.Grant),
-		Token: c.Token, Member: string(c.Member), Name: c.Name,
+		Token: c.Token, Member: string(c.Member), Name: c.Name, Port: listenPortToPB(c.Port),
 	}}}, nil
 }
 
 func reportRevokedFromPB(m *ipampb.ReportRevoked) Command {
 	return ReportRevoked{NodeID(m.GetNode()), Revocation{
 		At: revisionFromPB(m.GetAt()), Client: hashFromPB(m.GetClient()), Grant: grantFromPB(m.GetGrant()),
-		Token: m.GetToken(), Member: NodeID(m.GetMember()), Name: m.GetName(),
+		Token: m.GetToken(), Member: NodeID(m.GetMember()), Name: m.GetName(), Port: listenPortFromPB(m.GetPort()),
 	}}
 }

@@ -191,6 +191,10 @@ func commandFromPB(p *ipampb.Command) Command {
 		return upProjectFromPB(k.UpProject)
 	case *ipampb.Command_SetPlacement:
 		return setPlacementFromPB(k.SetPlacement)
+	case *ipampb.Command_AddPortForward:
+		return addPortForwardFromPB(k.AddPortForward)
+	case *ipampb.Command_RemovePortForward:
+		return RemovePortForward{listenPortFromPB(k.RemovePortForward.GetListen())}
 	case *ipampb.Command_DownProject:
 		return downProjectFromPB(k.DownProject)
 	case *ipampb.Command_AllowNetwork:

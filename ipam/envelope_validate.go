@@ -124,6 +124,10 @@ func checkSizes(c Command) error {
 		return c.checkSizes()
 	case SetPlacement:
 		return c.checkSizes()
+	case AddPortForward:
+		return c.checkSizes()
+	case RemovePortForward:
+		return checkSize("node name", c.Node, maxName)
 	case DownProject:
 		return checkProjectSizes(c.Node, c.Project, c.Networks)
 	case RemoveNetwork:
@@ -145,6 +149,10 @@ func checkContent(c Command) error {
 		return c.validate()
 	case SetPlacement:
 		return c.validate()
+	case AddPortForward:
+		return asInvalid(c.forward().validate())
+	case RemovePortForward:
+		return asInvalid(c.validate())
 	case DownProject:
 		return checkProjectName(c.Project)
 	case SetNetwork:

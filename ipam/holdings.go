@@ -55,6 +55,8 @@ func (s *State) Holdings(node NodeID) Holdings {
 	for o, at := range s.tombstones.all() {
 		if g, ok := o.grant(); ok {
 			h.Revoked = append(h.Revoked, Revocation{At: at, Grant: g})
+		} else if l, ok := parseListenPort(o.ID); ok && o.Kind == kindSetting {
+			h.Revoked = append(h.Revoked, Revocation{At: at, Port: l})
 		}
 	}
 	return h

@@ -50,6 +50,10 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.Command.set_placement": placementLevel,
 	"stellar.ipam.v1.ProjectNetwork.former": placementLevel,
 	"stellar.ipam.v1.CreateNetwork.docker":  placementLevel,
+
+	"stellar.ipam.v1.Command.add_port_forward":    portForwardLevel,
+	"stellar.ipam.v1.Command.remove_port_forward": portForwardLevel,
+	"stellar.ipam.v1.ReportRevoked.port":          portForwardLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

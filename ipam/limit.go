@@ -16,6 +16,7 @@ const (
 	MaxSourcePrefixes   = 10_000  // in the AllowFrom of all networks
 	MaxRecords          = 10_000  // names set with SettingName
 	MaxRecordValues     = 50_000  // addresses and targets in all records
+	MaxPortForwards     = 256     // in the cluster; a range counts once
 	MaxClients          = 1_000   // in the cluster
 	MaxNodes            = 4_096   // members, routers included
 	MaxNodeIncarnations = 100_000 // members and tombstones
@@ -41,6 +42,7 @@ var (
 	nodeLimit    = &limit{"nodes and routers", MaxNodes, "remove one with `stellar node rm`", func(s *State) int { return len(s.byName) }}
 	subnetLimit  = &limit{"subnets", MaxSubnets, "each node has a subnet in each network, so remove a network or a node", func(s *State) int { return len(s.usage) }}
 
+	portForwardLimit = &limit{"forwarded ports", MaxPortForwards, "remove one with `stellar port rm`", func(s *State) int { return len(s.portForwards()) }}
 	sourceLimit      = &limit{"allow-from prefixes", MaxSourcePrefixes, "shorten a list with `stellar network set NAME --allow-from SOURCES`", (*State).countSourcePrefixes}
 	incarnationLimit = &limit{"nodes that ever joined", MaxNodeIncarnations, "removed nodes stay on record, so start a new cluster", func(s *State) int { return s.nodes.len() }}
 	reservationLimit = &limit{"reservations", MaxReservations, "remove one with `stellar ipam release`", (*State).countReservations}

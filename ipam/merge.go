@@ -15,7 +15,8 @@ import "fmt"
 //   - the hand-out marks, the higher ones, and the networks, but for those that were removed
 //     and whose addresses are others' by now;
 //   - of each grant, record, setting and attribute of a network the version that was changed
-//     last (see Revision). Networks, records and settings that were deleted since come back;
+//     last (see Revision). Networks, records and settings that were deleted since come back, but no
+//     forwarded ports;
 //   - tombstones; members of either side, as live describes them;
 //   - clients of either side, unless one side has removed them;
 //   - reservations, except on subnets that a node has by now;
@@ -52,7 +53,8 @@ func (s *State) merge(live *State, life uint32, exact bool) (*State, error) {
 		return nil, err
 	}
 	for _, step := range [...]func() error{
-		m.tombstones, m.nodes, m.networks, m.access, m.grants, m.subnets, m.leases, m.reservations, m.tokens, m.clients, m.services, m.facts, m.settings, m.placements,
+		m.tombstones, m.nodes, m.networks, m.access, m.grants, m.subnets, m.leases, m.reservations, m.tokens, m.clients, m.services, m.facts, m.settings, m.portForwards,
+		m.placements,
 	} {
 		if err := step(); err != nil {
 			return nil, err

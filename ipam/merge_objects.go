@@ -1,5 +1,7 @@
 package ipam
 
+import "strings"
+
 // newer returns the side with the later history, and the other one. It decides about objects
 // without revisions. A later generation is no proof of a later history: it may have been
 // recovered from an old copy, and then the backup has entries that it never saw.
@@ -64,7 +66,7 @@ func (m *merger) tombstones() error {
 }
 
 // settings keeps the newer version of each record and setting. One that was deleted since the
-// backup comes back: it opens nothing. IPv6 opens published ports, so it stays off. The relay is
+// backup comes back: it opens nothing. The exception is opensPorts. The relay is
 // the leader's choice, not an operator's.
 func (m *merger) settings() error {
 	for i, s := range m.both() {
@@ -82,7 +84,7 @@ func (m *merger) settings() error {
 			case b == "" && !m.exact && m.backup.tombstone(o) == (Revision{}):
 				m.out.setRevision(o, m.live.revision(o))
 			default:
-				value = m.pick(o, versions{inBackup: b != "", inLive: l != "", differ: b != l, undo: l == "" && key != settingIPv6}).Setting(key)
+				value = m.pick(o, versions{inBackup: b != "", inLive: l != "", differ: b != l, undo: l == "" && !opensPorts(key)}).Setting(key)
 			}
 			if value != "" && m.out.checkStoredSetting(key, value) == nil {
 				m.out.settings.set(key, value)
@@ -91,6 +93,9 @@ func (m *merger) settings() error {
 	}
 	return nil
 }
+
+// opensPorts reports whether a setting lets clients in, so that a restore must not undo its removal.
+func opensPorts(key string) bool { return key == settingIPv6 || strings.HasPrefix(key, settingPort) }
 
 // clients keeps those of both sides, each with its lease, unless the other side has removed it
 // since. An exact restore does the same: it neither revives nor revokes a credential.

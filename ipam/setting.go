@@ -127,10 +127,13 @@ func (t *tables) checkSetting(key, value string) error {
 	return nil
 }
 
-// checkStoredSetting is checkSetting, but accepts the keys of SetIPv6 and CreateNetwork too.
+// checkStoredSetting is checkSetting, but accepts the keys of SetIPv6, CreateNetwork and AddPortForward too.
 func (t *tables) checkStoredSetting(key, value string) error {
 	if key == settingIPv6 || key == settingIPv6Prefix {
 		return t.checkIPv6Setting(key, value)
+	}
+	if strings.HasPrefix(key, settingPort) {
+		return t.checkPortSetting(key, value)
 	}
 	if network, ok := strings.CutPrefix(key, settingDocker); ok && plainText(network, maxHostname) && (value == "" || value == "true") {
 		return nil

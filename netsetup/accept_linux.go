@@ -8,6 +8,7 @@ import (
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
@@ -35,10 +36,20 @@ func (ipt *iptables) accepting() exception {
 	for _, half := range ipt.docker.state.Load().dockerHalves() {
 		e.raw = append(e.raw, "-d "+half.String()+" -j ACCEPT")
 	}
+	var marks []int
 	if len(e.raw) > 0 {
+		marks = append(marks, approvedMark)
+	}
+	if len(e.raw) > 0 && !loadOrZero(&ipt.forwarding.ports.applied).Spec.Empty() {
+		marks = append(marks, portforward.DockerMark)
+	}
+	for _, mark := range marks {
 		for _, option := range []string{"-i", "-o"} {
-			e.docker = append(e.docker, fmt.Sprintf("%s %s+ -m mark --mark %#x/%#[3]x -j ACCEPT", option, dockerstate.BridgePrefix, approvedMark))
+			e.docker = append(e.docker, fmt.Sprintf("%s %s+ -m mark --mark %#x/%#[3]x -j ACCEPT", option, dockerstate.BridgePrefix, mark))
 		}
+	}
+	for _, transit := range ipt.forwarding.ports.remotes() {
+		e.forward = append(e.forward, "-d "+transit.String()+" -j ACCEPT", "-s "+transit.String()+" -j ACCEPT")
 	}
 	if !ipt.cfg.DNS {
 		return e

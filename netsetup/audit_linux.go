@@ -45,7 +45,7 @@ func (w *watcher) concernsAudit(typ uint16, body []byte) bool {
 // needsFullAudit reports whether a failure that was only logged waits for a retry, or the host has
 // source routing, whose sysctls only a full audit reads.
 func (n *Network) needsFullAudit() bool {
-	if s := n.v6.current(); s.Reason != "" && !s.Disabled || n.filters.isolation.Load().err != nil || n.filters.outdated() || n.fast.incomplete() {
+	if s := n.v6.current(); s.Reason != "" && !s.Disabled || n.filters.isolation.Load().err != nil || n.filters.outdated() || n.fast.incomplete() || n.PortForwards().Err != nil {
 		return true
 	}
 	n.syncMu.Lock()

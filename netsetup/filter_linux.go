@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
@@ -49,7 +50,7 @@ const (
 // the rule before it lets them through.
 //
 // IPv6 has its own list of such interfaces, which holds whether or not the tables pass IPv6.
-func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit) ([]rules.Table, rules.Elements) {
+func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit, forwardsPorts bool) ([]rules.Table, rules.Elements) {
 	t := rules.Table{Family: rules.INet}
 	if !i.active.isolated() {
 		t.Chains = masqueradeChains(c, slices.Concat(rules.IsIP(), rules.Source.Within(c.Subnet), rules.Destination.Outside(c.Network)))
@@ -83,6 +84,9 @@ func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit)
 				rules.Source.Within(c.Subnet), rules.In(outsideSet, rules.Destination), rules.Accept()),
 			rules.NewRule("from networks outside the range to clients", rules.IsIP(), rules.OutName.Is(tunnel...),
 				rules.In(outsideSet, rules.Source), rules.Destination.Within(c.Subnet), rules.Accept()))
+	}
+	if forwardsPorts && len(opened) > 0 {
+		forward.Rules = slices.Insert(forward.Rules, 0, rules.NewRule("forwarded ports", rules.HasLabel(portforward.ListenerLabel), rules.Accept()))
 	}
 	if len(forward.Rules) > 0 {
 		forward.Rules = slices.Insert(forward.Rules, 0,

@@ -27,11 +27,12 @@ type filters struct {
 	blocked        *rules.Section // see blockedTable
 	dnsPort        *rules.Section // see dnsPortTable
 
-	networks    atomic.Pointer[networkList] // what SetNetworks was given last; never nil
-	isolation   atomic.Pointer[isolation]   // how much of that the kernel enforces; never nil
-	networksSet atomic.Bool                 // SetNetworks was called
-	ownDNS      atomic.Bool                 // what SetOwnDNS was told last
-	nodeAddrs   nodeAddrs
+	networks      atomic.Pointer[networkList] // what SetNetworks was given last; never nil
+	isolation     atomic.Pointer[isolation]   // how much of that the kernel enforces; never nil
+	networksSet   atomic.Bool                 // SetNetworks was called
+	ownDNS        atomic.Bool                 // what SetOwnDNS was told last
+	forwardsPorts atomic.Bool                 // ports of this host lead to other nodes
+	nodeAddrs     nodeAddrs
 
 	savedMu      sync.Mutex // guards savedChecked
 	savedChecked bool       // DiscardSavedTables is done
@@ -112,7 +113,7 @@ func (fs *filters) syncTables(opened []nlx.Link, opened6 ipv6Transit) error {
 	if wanted.isolated() {
 		result.active, result.err = fs.writeIsolation(wanted)
 	}
-	if err := fs.inet.Sync(filterTable(fs.cfg, result, opened, opened6)); err != nil {
+	if err := fs.inet.Sync(filterTable(fs.cfg, result, opened, opened6, fs.forwardsPorts.Load())); err != nil {
 		return err
 	}
 	if !wanted.isolated() {

@@ -232,14 +232,14 @@ func ipTable(c Config, lengths []int) rules.Table {
 		input = append(input, markedCalls())
 	}
 	input = append(input, dnsRules(c.Gateway)...)
-	byTunnel := onlyByTunnel(c, lengths)
 	t.Sets = append(t.Sets, rules.Set{Name: nodeSet, Key: []rules.Type{rules.IPv4Addr, rules.Port}},
 		rules.Set{Name: nodePortSet, Key: []rules.Type{rules.Port}}, rules.Set{Name: nodeAddrSet, Key: []rules.Type{rules.IPv4Addr}})
 	t.Chains = append(t.Chains,
 		rules.Chain{Name: chainAgent, Rules: agentRules(c.AgentPorts)},
 		rules.Chain{Name: chainInput, Type: rules.Filter, Hook: rules.Input, Rules: input},
-		rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: slices.Concat(byTunnel, otherAgents())},
-		rules.Chain{Name: chainOutput, Type: rules.Filter, Hook: rules.Output, Rules: append(noRedirects(c), byTunnel...)})
+		rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: slices.Concat(onlyByTunnel(c, lengths, nil), otherAgents())},
+		// The host's packets to its own forwarded port still have the interface lo here. Package portforward checks them later.
+		rules.Chain{Name: chainOutput, Type: rules.Filter, Hook: rules.Output, Rules: append(noRedirects(c), onlyByTunnel(c, lengths, notNamed(rules.OutName, "lo"))...)})
 	t.Chains = slices.Concat(t.Chains, probeChains(c), ipv6Chains(c))
 	t.Sets = append(t.Sets, rules.Set{Name: tunnelledSet, Key: []rules.Type{rules.IPv4Addr, rules.IPv4Addr}})
 	return t
@@ -247,9 +247,9 @@ func ipTable(c Config, lengths []int) rules.Table {
 
 // onlyByTunnel keeps what is to be encrypted from leaving in plain text when the tunnel or the
 // routes into it are gone. A node that has never had such a peer has no rule, and saves the lookup.
-func onlyByTunnel(c Config, lengths []int) (list []rules.Rule) {
+func onlyByTunnel(c Config, lengths []int, condition rules.Expr) (list []rules.Rule) {
 	for _, bits := range lengths {
-		list = append(list, rules.NewRule("by the tunnel or not at all", notNamed(rules.OutName, c.Tunnel),
+		list = append(list, rules.NewRule("by the tunnel or not at all", notNamed(rules.OutName, c.Tunnel), condition,
 			inTunnelled(rules.Destination, bits), rules.Count(), rules.Drop()))
 	}
 	return list

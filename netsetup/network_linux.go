@@ -8,7 +8,7 @@
 // Network hands the work to parts. Each uses only those above it:
 //
 //	filters        the nftables tables, and the list of networks that they enforce
-//	forwarding     the uplinks: forwarding sysctls and policy routing
+//	forwarding     the uplinks: forwarding sysctls, policy routing, and the ports that are forwarded between nodes
 //	dockerBridges  Docker's bridges that are parts of networks, and the translation of their containers' leases
 //	iptables       the exception in other programs' FORWARD and INPUT chains
 //	publishing     published ports

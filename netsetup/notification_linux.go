@@ -139,6 +139,9 @@ func (w *watcher) neighbour(deleted bool, body []byte) {
 		w.fdb(deleted, e)
 		return
 	}
+	if w.n.forwarding.ports.learns(e) {
+		w.record(func(s *changes) { s.uplinks = true })
+	}
 	if ep, want, ok := w.entriesFor(nlx.IP(e.IP)); ok && e.LinkIndex == want.link && (deleted || !want.isNeighbour(e)) {
 		w.suspect(ep)
 	}
@@ -174,6 +177,12 @@ func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
 		return forwarding && !ours
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
 		r, ok := nlx.ParseRoute(body)
+		if msg := nl.DeserializeRtMsg(body); !ok && msg.Protocol == protocol && msg.Dst_len == 0 {
+			return typ == unix.RTM_DELROUTE // a reply route of forwarded ports
+		}
+		if ok && r.Protocol != protocol && len(w.n.PortForwards().Spec.Targets) > 0 {
+			return true // the LAN may have changed
+		}
 		return ok && (r.Default() || typ == unix.RTM_NEWROUTE && r.Protocol != protocol && r.Scope == unix.RT_SCOPE_LINK && !isUplink(r.Index))
 	}
 	return false

@@ -10,6 +10,7 @@ import (
 
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
@@ -60,23 +61,24 @@ func replyTable(routes []uplinks.SourceRoute, subnets []netip.Prefix) ([]rules.T
 // syncPolicy makes our routing rules and the table for replies what they must be. A kernel
 // without policy routing or conntrack labels still runs containers, so a failure is logged, once,
 // and the next audit tries again. syncMu is held.
-func (fw *forwarding) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link) {
+func (fw *forwarding) syncPolicy(c *nlx.Conn, h *hostState, opened []nlx.Link, replies []portforward.ReplyRoute) {
 	var want []nlx.PolicyRule
-	fw.state.sourceRoutes, want = fw.planPolicy(h, opened, fw.filters.networks.Load().subnets(false))
-	fw.warnPolicy(&fw.state.warned, errors.Join(syncPolicyRules(c, h, want), fw.syncValidMark(h, fw.state.sourceRoutes), fw.syncReplies()))
+	fw.state.sourceRoutes, want = fw.planPolicy(h, opened, fw.filters.networks.Load().subnets(false), fw.ports.remotes())
+	want = append(want, portforward.PolicyRules(replies, h.Rules)...)
+	fw.warnPolicy(&fw.state.warned, errors.Join(syncPolicyRules(c, h, want), fw.syncValidMark(h, fw.state.sourceRoutes, replies), fw.syncReplies()))
 }
 
 // planPolicy returns the source routes and our routing rules for one address family. subnets are this
-// node's, that of the default network first.
-func (fw *forwarding) planPolicy(h *hostState, opened []nlx.Link, subnets []netip.Prefix) ([]uplinks.SourceRoute, []nlx.PolicyRule) {
+// node's, that of the default network first. remotes are the destinations of its forwarded ports on other nodes.
+func (fw *forwarding) planPolicy(h *hostState, opened []nlx.Link, subnets, remotes []netip.Prefix) ([]uplinks.SourceRoute, []nlx.PolicyRule) {
 	isTunnel := func(l nlx.Link) bool { return l.Name == fw.cfg.Tunnel }
 	foreign := slices.DeleteFunc(slices.Clone(h.uplinks), isTunnel)
 	opened = slices.DeleteFunc(slices.Clone(opened), isTunnel)
 	routes := h.SourceRoutes(foreign)
-	want := uplinks.SourceRules(routes, subnets)
+	want := uplinks.SourceRules(routes, slices.Concat(subnets, remotes))
 	// Routing rules slow down every lookup, so a host with a single card goes without.
 	if len(foreign) > 1 || len(opened) > 1 || slices.ContainsFunc(opened, isBridge) {
-		want = append(want, uplinks.TransitRules(uplinks.Names(opened), subnets[0])...)
+		want = slices.Concat(want, uplinks.TransitExceptions(remotes), uplinks.TransitRules(uplinks.Names(opened), subnets[0]))
 	}
 	return routes, want
 }
@@ -96,7 +98,7 @@ func isBridge(l nlx.Link) bool { return l.Kind == "bridge" }
 func (fw *forwarding) syncReplies() error {
 	if routes := slices.Concat(fw.state.sourceRoutes, fw.state.sourceRoutes6); len(routes) > 0 {
 		fw.state.noReplies = false
-		return fw.replies.Sync(replyTable(routes, fw.filters.networks.Load().subnets(false)))
+		return fw.replies.Sync(replyTable(routes, slices.Concat(fw.filters.networks.Load().subnets(false), fw.ports.remotes())))
 	}
 	if fw.state.noReplies {
 		return nil
@@ -123,10 +125,13 @@ func syncPolicyRules(c *nlx.Conn, h *hostState, want []nlx.PolicyRule) error {
 	return nil
 }
 
-// syncValidMark has the reverse path filter use our marks on the interfaces of routes, and
+// syncValidMark has the reverse path filter use our marks on the interfaces of routes and replies, and
 // restores the setting elsewhere. A host that routes by marks of its own is left alone.
-func (fw *forwarding) syncValidMark(h *hostState, routes []uplinks.SourceRoute) error {
+func (fw *forwarding) syncValidMark(h *hostState, routes []uplinks.SourceRoute, replies []portforward.ReplyRoute) error {
 	needed := map[int]bool{}
+	for _, r := range replies {
+		needed[r.Index] = !h.RoutesByMark()
+	}
 	for _, s := range routes {
 		for _, a := range s.Arrivals {
 			needed[a.Link.Index] = !h.RoutesByMark()
@@ -157,7 +162,7 @@ func (fw *forwarding) syncPolicy6(c *nlx.Conn, h *hostState, opened []nlx.Link, 
 	// With all.forwarding, opened also has the interfaces of other programs' guests.
 	opened = slices.DeleteFunc(slices.Clone(opened), func(l nlx.Link) bool { return !hasLink(h.uplinks, l.Index) })
 	var want []nlx.PolicyRule
-	fw.state.sourceRoutes6, want = fw.planPolicy(h, opened, subnets)
+	fw.state.sourceRoutes6, want = fw.planPolicy(h, opened, subnets, nil)
 	for i := range want {
 		want[i].IPv6 = true
 	}

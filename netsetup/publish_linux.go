@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 
 	"stellar.io/stellar/internal/base/chans"
@@ -52,12 +53,46 @@ func (n *Network) Publish(ctx context.Context, o ipam.Owner, addr netip.Addr, li
 }
 
 func (pub *publishing) publish(ctx context.Context, o ipam.Owner, addr netip.Addr, list []publish.Port) error {
+	if err := pub.takenByForward(addr, list); err != nil {
+		return err
+	}
 	if err := pub.takenByRule(ctx, o, addr, list); err != nil {
 		return err
 	}
-	err := pub.publisher().Publish(addr, list)
-	var held *ports.HeldError
-	if errors.As(err, &held) {
+	return pub.nameHolder(func() error { return pub.publisher().Publish(addr, list) })
+}
+
+// PortsFree returns a *publish.TakenError if a container, a program or another program's NAT rule has one of the
+// host's ports. It does not consider forwarded ports, and changes nothing.
+func (n *Network) PortsFree(ctx context.Context, list []publish.Port) error {
+	if err := n.ports.takenByRule(ctx, ipam.Owner{}, netip.Addr{}, list); err != nil {
+		return err
+	}
+	return n.ports.nameHolder(func() error { return n.ports.publisher().Free(list) })
+}
+
+// takenByForward returns a *publish.TakenError if a port that addr does not publish yet is a forwarded one.
+func (pub *publishing) takenByForward(addr netip.Addr, list []publish.Port) error {
+	for _, l := range loadOrZero(&pub.forwarding.ports.wanted).Listeners {
+		for _, p := range list {
+			forwarded := l.Ports.Port.At(p.HostPort)
+			if p.HostPort >= l.Ports.HostPort && int(p.HostPort-l.Ports.HostPort) < l.Ports.Count && p.ServesIPv4() && p.Overlaps(forwarded) &&
+				!slices.ContainsFunc(pub.publisher().Ports(addr), p.Overlaps) {
+				return &publish.TakenError{Port: p, Forwarded: true}
+			}
+		}
+	}
+	return nil
+}
+
+// nameHolder calls try, and turns its *ports.HeldError into a *publish.TakenError.
+func (pub *publishing) nameHolder(try func() error) error {
+	for {
+		err := try()
+		held, ok := errors.AsType[*ports.HeldError](err)
+		if !ok {
+			return err
+		}
 		taken := &publish.TakenError{Port: held.Port, Program: held.Program, Rule: held.Rule}
 		if !held.By.IsValid() {
 			return taken
@@ -70,9 +105,7 @@ func (pub *publishing) publish(ctx context.Context, o ipam.Owner, addr netip.Add
 		if err := pub.publisher().Publish(held.By, nil); err != nil {
 			return err
 		}
-		return pub.publish(ctx, o, addr, list)
 	}
-	return err
 }
 
 // IPv6Ports returns those of the ports published at an endpoint's IPv4 address that are open to

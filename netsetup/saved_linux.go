@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
 	"stellar.io/stellar/netsetup/ports"
@@ -45,7 +46,7 @@ func discardSavedTables(namespace int) error {
 	if err == nil && len(opened) == 0 {
 		err = filter.Remove()
 	}
-	for _, name := range []string{tablesName, isolationName, ingressName, dockerName, dnsPortName, sourcesName, blockedName, ports.TableName, uplinks.ReplyTable} {
+	for _, name := range []string{tablesName, isolationName, ingressName, dockerName, dnsPortName, sourcesName, blockedName, ports.TableName, portforward.TableName, uplinks.ReplyTable} {
 		err = errors.Join(err, k.Section(name, nil, rules.IPv4, rules.IPv6, rules.ARP, rules.Bridge).Remove())
 	}
 	return err

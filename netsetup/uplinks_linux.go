@@ -61,13 +61,14 @@ type forwarding struct {
 	v6      *ipv6State
 	filters *filters
 
+	ports    *portForwards
 	replies  *rules.Section            // see replyTable
 	observed atomic.Pointer[hostState] // by the last sync; nil: none yet
 	state    forwardingState           // guarded by syncMu
 }
 
 func newForwarding(fs *filters) *forwarding {
-	return &forwarding{env: fs.env, table: fs.table, v6: fs.v6, filters: fs, replies: fs.section("ip", uplinks.ReplyTable, rules.IPv4)}
+	return &forwarding{env: fs.env, table: fs.table, v6: fs.v6, filters: fs, ports: newPortForwards(fs), replies: fs.section("ip", uplinks.ReplyTable, rules.IPv4)}
 }
 
 // forwardingState is what forwarding has changed on the uplinks.
@@ -104,10 +105,12 @@ func (fw *forwarding) syncLocked(c *nlx.Conn) error {
 	if err != nil {
 		return err
 	}
+	replies := fw.ports.sync(c, h)
+	fw.filters.forwardsPorts.Store(len(fw.ports.remotes()) > 0)
 	if err := fw.filters.syncTables(opened, fw.state.ipv6); err != nil {
 		return err
 	}
-	fw.syncPolicy(c, h, opened)
+	fw.syncPolicy(c, h, opened, replies)
 	return fw.open(opened)
 }
 
@@ -255,5 +258,5 @@ func (fw *forwarding) closeOpened(c *nlx.Conn) error {
 	if err != nil {
 		return fmt.Errorf("switch off forwarding: %w", err)
 	}
-	return errors.Join(fw.replies.Remove(), fw.syncValidMark(h, nil), syncPolicyRules(c, h, nil))
+	return errors.Join(fw.ports.cleanup(c), fw.replies.Remove(), fw.syncValidMark(h, nil, nil), syncPolicyRules(c, h, nil))
 }

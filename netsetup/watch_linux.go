@@ -239,7 +239,7 @@ func (w *watcher) handleChanges(ctx context.Context) error {
 
 // poll is the cheap check: no lists, no programs unless something has changed.
 func (w *watcher) poll(ctx context.Context) error {
-	errs := []error{w.n.ports.forgetMoved(ctx)} // should it have failed before
+	errs := []error{w.n.ports.forgetMoved(ctx), w.n.forwarding.ports.forgetStale()} // after a failure or a repair
 	if !w.n.ipv6.inSync() {
 		errs = append(errs, w.n.ipv6.sync(ctx))
 	}
@@ -315,7 +315,8 @@ func (w *watcher) audit(ctx context.Context) error {
 
 // checkTables restores all rules at once if a table that isolates networks is gone.
 func (w *watcher) checkTables(ctx context.Context) error {
-	if !w.n.filters.hasUrgentTables() {
+	forwards := !w.n.PortForwards().Spec.Empty()
+	if !forwards && !w.n.filters.hasUrgentTables() {
 		return nil
 	}
 	now, err := w.n.filters.keeper.Others()
@@ -323,6 +324,9 @@ func (w *watcher) checkTables(ctx context.Context) error {
 		return err
 	}
 	gone, err := w.n.filters.urgentTableGone()
+	if err == nil && !gone && forwards {
+		gone, err = w.n.forwarding.ports.section.Gone()
+	}
 	if err != nil {
 		return err
 	}

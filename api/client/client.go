@@ -51,6 +51,7 @@ type Client struct {
 	clients      stellarv1connect.ClientsClient
 	networks     stellarv1connect.NetworksClient
 	backups      stellarv1connect.BackupsClient
+	ports        stellarv1connect.PortsClient
 }
 
 // New returns a client for the agent at address. It does not connect yet.
@@ -94,6 +95,7 @@ func newClient(hc connect.HTTPClient, base string) *Client {
 		trace:        stellarv1connect.NewTraceClient(hc, base, opts...),
 		clients:      stellarv1connect.NewClientsClient(hc, base, opts...),
 		networks:     stellarv1connect.NewNetworksClient(hc, base, opts...),
+		ports:        stellarv1connect.NewPortsClient(hc, base, opts...),
 		backups:      stellarv1connect.NewBackupsClient(hc, base, opts...),
 	}
 }

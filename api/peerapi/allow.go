@@ -114,6 +114,10 @@ var rules = []Rule{
 	servers(v1.ClientsAddProcedure),
 	servers(v1.ClientsRemoveProcedure),
 
+	members(v1.PortsListProcedure),
+	servers(v1.PortsAddProcedure),
+	servers(v1.PortsRemoveProcedure),
+
 	members(v1.NetworksListProcedure),
 	members(v1.NetworksInspectProcedure),
 	members(v1.NetworksInForceProcedure),

@@ -155,7 +155,8 @@ func commandGrant(role string, cmd ipam.Command) (Grant, ipam.NodeID) {
 		return admin, ""
 	// Servers'.
 	case ipam.JoinNode, ipam.JoinRouter, ipam.ReleaseSubnet, ipam.CreateToken, ipam.RevokeToken, ipam.EndReclaim,
-		ipam.CreateNetwork, ipam.SetNetwork, ipam.RemoveNetwork, ipam.AllowNetwork, ipam.DenyNetwork, ipam.SetIPv6:
+		ipam.CreateNetwork, ipam.SetNetwork, ipam.RemoveNetwork, ipam.AllowNetwork, ipam.DenyNetwork, ipam.SetIPv6,
+		ipam.AddPortForward, ipam.RemovePortForward:
 		return admin, ""
 	}
 	// InitCluster, Tick and RaiseGeneration are the leader's own.

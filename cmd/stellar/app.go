@@ -101,7 +101,7 @@ func (a *app) root() *cobra.Command {
 	return withSections(root,
 		titled("Containers", a.runCommand(), a.composeCommand(), a.psCommand(), a.endpointCommand()),
 		titled("Cluster", a.clusterCommand(), a.nodeCommand(), a.clientCommand()),
-		titled("Networking", a.networkCommand(), a.dnsCommand(), a.ipamCommand(), a.routeCommand()),
+		titled("Networking", a.networkCommand(), a.portCommand(), a.dnsCommand(), a.ipamCommand(), a.routeCommand()),
 		titled("Troubleshooting", a.statusCommand(), a.checkCommand(), a.pingCommand(), a.traceCommand(),
 			a.connectivityCommand(), a.eventsCommand(), a.webCommand(), a.bugreportCommand()),
 		titled("Administration", a.agentCommand(), a.cniCommand(), a.raftCommand()),

@@ -29,12 +29,13 @@ func (a *app) traceCommand() *cobra.Command {
 			"container ID, node name, nerdctl container name, DNS name (db, db.default), ID prefix.\n" +
 			"TO may be outside the cluster. So may FROM, if TO is a container: the trace then shows\n" +
 			"whether the network accepts that source (--allow-from). From a container, the last hop is\n" +
-			"the way to its DNS server.\n\n" +
+			"the way to its DNS server. TO may also be a forwarded port, as NODE:PORT[/udp].\n\n" +
 			"The trace changes nothing, and sends only an ARP request for the next hop. --probe also sends\n" +
 			"ICMP echo requests from FROM, first small ones and then the largest that fit the path, and a\n" +
 			"DNS query. If the requests are lost, the trace uses interface counters to find where.",
 		Example: "  stellar trace web db\n" +
 			"  stellar trace -6 web db\n" +
+			"  stellar trace 203.0.113.9 server:2222\n" +
 			"  stellar trace web 1.1.1.1 --probe",
 	}
 	cmd.Flags().BoolVar(&spec.Probe, "probe", false, "also send ICMP echo requests and measure the path MTU")

@@ -24,6 +24,8 @@ type Node interface {
 	HasCluster() bool
 	// EndpointsElsewhere returns the endpoints of the nodes that answer.
 	EndpointsElsewhere(ctx context.Context) ([]api.Endpoint, []api.SilentNode, error)
+	// PortForwards is that of server.Ports.
+	PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error)
 }
 
 // parts are the node's, with the methods of this package.

@@ -105,8 +105,14 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	g.Temporary = probes.sources()
 	results, peers := make(chan []check.Probe, 1), slices.Clone(g.Peers) // Collect writes to its own
 	go func() { results <- probes.run(ctx, peers) }()
+	ports := make(chan []api.PortForward, 1)
+	go func() {
+		all, _ := b.node.PortForwards(ctx, api.PortForwardQuery{Probe: true}) // it fails only before the node has its parts
+		ports <- all
+	}()
 	f, err := collect(ctx, b.cfg, g)
 	f.Probes, f.NameConflicts = <-results, b.nameConflicts()
+	f.PortForwards, f.ForwardedTo = <-ports, p.Net.PortForwards().Spec
 	f.Doubts = append(f.Doubts, probes.notes...)
 	r := report(f)
 	r.Advice = p.Advice(ctx, status)

@@ -36,6 +36,9 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	if err != nil {
 		return api.Trace{}, err
 	}
+	if node, port, ok := splitPort(s.To); ok {
+		return b.tracePort(ctx, p, s.From, node, port)
+	}
 	ipv6, err := usesIPv6(s.IPv6, s.From, s.To)
 	if err != nil {
 		return api.Trace{}, err
@@ -148,7 +151,9 @@ func (w *tracing) inbound(ctx context.Context) (api.Trace, error) {
 	if err != nil {
 		return api.Trace{}, err
 	}
-	return trace.Join(w.from.TraceEnd, w.to.TraceEnd, &api.TraceSide{}, &there, nil), nil
+	t := trace.Join(w.from.TraceEnd, w.to.TraceEnd, &api.TraceSide{}, &there, nil)
+	w.mentionPort(ctx, &t)
+	return t, nil
 }
 
 // probe has packets sent and looks at the counters before and after.

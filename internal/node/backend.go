@@ -25,6 +25,7 @@ import (
 	"stellar.io/stellar/internal/service/endpoints"
 	"stellar.io/stellar/internal/service/feed"
 	"stellar.io/stellar/internal/service/leases"
+	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/internal/service/settings"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -46,6 +47,7 @@ type (
 	clientBackend   = clients.Backend
 	networkBackend  = networks.Backend
 	attachBackend   = attachments.Backend
+	portBackend     = portadmin.Backend
 )
 
 // backends are all of them.
@@ -64,10 +66,12 @@ type backends struct {
 	*clientBackend
 	*networkBackend
 	*attachBackend
+	*portBackend
 }
 
 var (
 	_ server.Backend = (*Node)(nil)
+	_ server.Ports   = (*Node)(nil)
 	_ web.Source     = (*Node)(nil)
 )
 
@@ -87,6 +91,7 @@ func (n *Node) newBackends() backends {
 		diagnoseBackend: diagnose.New(n.opts.Config, n.id, n.log, n, ready),
 		endpointBackend: &endpoints.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
 		eventBackend:    &feed.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
+		portBackend:     &portadmin.Backend{ID: n.id.ID, Name: n.id.Name, Parts: ready},
 		attachBackend:   &attachments.Backend{Name: n.id.Name, Parts: ready},
 		healthBackend: &health.Backend{
 			Node: n.id.Name, Parts: ready, Phase: n.currentPhase, Config: n.opts.Config, Early: n.reportEarly, Router: n.router.Load,

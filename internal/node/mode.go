@@ -50,6 +50,9 @@ func (n *Node) setUpHost(ctx context.Context, p *parts) (err error) {
 		if err := n.presetOwnDNS(ctx, p); err != nil {
 			return err
 		}
+		if err := p.Net.SetPortForwards(ctx, p.Forwards.Resumed(p.Ways.AdmitsOutside())); err != nil {
+			return err
+		}
 		if err = p.Net.Ensure(ctx); !errors.Is(err, netsetup.ErrOtherMode) || p.stated != 0 {
 			return err
 		}

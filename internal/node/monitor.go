@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -103,7 +104,9 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 				p.Ways.Rehandshake(t.Name)
 			}
 		}
-		n.monitored.Store(&snapshot)
+		if n.monitored.Store(&snapshot); !maps.EqualFunc(last, snapshot, func(a, b monitor.Peer) bool { return a.State == b.State }) {
+			p.Forwards.TargetsChanged()
+		}
 	}
 }
 

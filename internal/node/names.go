@@ -13,6 +13,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -38,7 +39,7 @@ func (n *Node) newNames(p *parts) *dns.Feeder {
 		},
 		Forwarded: p.Networks.OutboundSubnets,
 		Read:      p.Read, Current: func() bool { return p.Store.QuickStats().Leader != "" },
-		Node: n.id.ID, Own: p.offers.Load(), Fetch: p.FetchHosts, Connected: p.relays.Resend,
+		Node: n.id.ID, Own: p.offers.Load(), Fetch: p.FetchHosts, Connected: p.relays.Resend, Changed: p.Forwards.TargetsChanged,
 		Version: n.opts.DNSVersion, Start: n.opts.StartDNS, Supervised: os.Getenv("NOTIFY_SOCKET") != "", Logger: n.log,
 	})
 }
@@ -46,7 +47,7 @@ func (n *Node) newNames(p *parts) *dns.Feeder {
 // newAnnouncer returns what observes this node's endpoints and tells the cluster their names.
 func (n *Node) newAnnouncer(p *parts) *dns.Announcer {
 	return dns.NewAnnouncer(dns.AnnouncerConfig{
-		Endpoints: p.namedEndpoints, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Logger: n.log,
+		Endpoints: p.namedEndpoints, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Reported: p.Forwards.TargetsChanged, Logger: n.log,
 	})
 }
 
@@ -103,15 +104,17 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []dns.Endpoint, ch
 	return subnets, out, changed
 }
 
-// announcedLeases tells the announcer when a lease is attached or detached.
+// announcedLeases tells the announcer and the forwarded ports when a lease is attached or detached.
 type announcedLeases struct {
 	agent.Leases
 	announcer *dns.Announcer
+	forwards  *forwards.Keeper
 }
 
 func (l announcedLeases) Attached(o ipam.Owner, attached bool) {
 	l.Leases.Attached(o, attached)
 	l.announcer.Changed()
+	l.forwards.TargetsChanged() // Docker may have given the container another address
 }
 
 func (l announcedLeases) Release(ctx context.Context, o ipam.Owner) error {

@@ -33,6 +33,7 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/resolved"
 	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/internal/observe/metrics"
 	"stellar.io/stellar/internal/service"
@@ -189,6 +190,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	n.cleanFormerCluster(ctx)
 	n.setPhase("opening the store")
 	p := &parts{Parts: service.Parts{DNS: n.opts.Config.DNS.Enabled}, log: n.log, clients: n.clientBackend}
+	p.Forwards = forwards.New(n.id.ID, filepath.Join(n.opts.Config.DataDir, forwards.File), membership.BootID(), n.log)
 	var err error
 	if p.Member, err = n.local.Open(ctx, p.applied); err != nil {
 		return err
@@ -219,7 +221,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	p.names.Store(n.newNames(p))
 	n.startHostNames(ctx, g, p)
 	p.Agent = agent.New(agent.Config{
-		NodeName: n.id.Name, Containers: p.Containerd, Leases: announcedLeases{p.Leases(p.Networks, p.Net.Forget), offers}, Networks: p.Networks, Network: agent.Kernel(p.Net),
+		NodeName: n.id.Name, Containers: p.Containerd, Leases: announcedLeases{p.Leases(p.Networks, p.Net.Forget), offers, p.Forwards}, Networks: p.Networks, Network: agent.Kernel(p.Net),
 		Logger: n.log, Metrics: agent.NewMetrics(n.reg), Dir: filepath.Join(n.opts.Config.DataDir, requestDir), Boot: membership.BootID(),
 		Hold:             holdOf(p.Hold),
 		NameFiles:        n.nameFiles(ctx, g, p),
@@ -267,6 +269,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return p.runWays(ctx) })
 	g.Go(func() error { return n.runMonitor(ctx, p) })
 	g.Go(func() error { return p.clients.Run(ctx) })
+	g.Go(func() error { return n.runForwards(ctx, p) })
 	runHold(ctx, g, p.Hold)
 	g.Go(func() error { return p.Agent.Run(ctx) })
 	g.Go(func() error { return offers.Run(ctx) })

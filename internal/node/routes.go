@@ -42,6 +42,7 @@ func (n *Node) advancePaths(p *parts) {
 	}
 	p.monitor.setTargets(probes)
 	p.wants.Store(&w)
+	p.Forwards.TargetsChanged()
 }
 
 // plainSubnets are the other nodes' subnets whose routes do not lead into the tunnel.
@@ -86,6 +87,7 @@ func (p *parts) applied(deltas []ipam.Delta) {
 		p.clients.Changed()
 		p.Networks.Audit()
 		p.Networks.Changed()
+		p.Forwards.Changed()
 		return
 	}
 	changed := false
@@ -98,9 +100,12 @@ func (p *parts) applied(deltas []ipam.Delta) {
 			changed = changed || !strings.HasPrefix(d.Setting, ipam.SettingName)
 		case ipam.NetworkPut, ipam.NetworkRemoved, ipam.NodePut:
 			changed = true
+		case ipam.LeasePut, ipam.LeaseRemoved, ipam.ServicePut:
+			p.Forwards.TargetsChanged()
 		}
 	}
 	if changed {
+		p.Forwards.Changed()
 		p.Networks.Changed()
 		p.Ways.Changed()
 		m.Changed()

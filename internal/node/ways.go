@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster"
+	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes/tunnel"
@@ -51,6 +52,7 @@ func (n *Node) openWays(p *parts) error {
 
 		Monitored: p.Monitored, Candidates: p.Endpoints, IPv6: p.ipv6InForce,
 		Unavailable: func() []netip.Prefix { return p.Networks.Unavailable() }, // p.Networks is set later
+		Outside:     func() (netip.Addr, []netip.Prefix) { return forwards.Outside(p.Net.PortForwards()) },
 	}, reachCluster{p.Member})
 	return err
 }

@@ -8,6 +8,7 @@ import (
 	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/linux/hold"
 	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
@@ -29,6 +30,7 @@ type Parts struct {
 	Networks   *networks.Manager
 	Routes     *routes.Manager
 	Ways       *reach.Ways
+	Forwards   *forwards.Keeper
 }
 
 // Ready returns the parts, or an error that says what the node still waits for.

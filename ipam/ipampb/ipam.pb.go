@@ -382,6 +382,8 @@ type Command struct {
 	//	*Command_SetIpv6
 	//	*Command_JoinRouter
 	//	*Command_SetPlacement
+	//	*Command_AddPortForward
+	//	*Command_RemovePortForward
 	Kind          isCommand_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -775,6 +777,24 @@ func (x *Command) GetSetPlacement() *SetPlacement {
 	return nil
 }
 
+func (x *Command) GetAddPortForward() *AddPortForward {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_AddPortForward); ok {
+			return x.AddPortForward
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRemovePortForward() *RemovePortForward {
+	if x != nil {
+		if x, ok := x.Kind.(*Command_RemovePortForward); ok {
+			return x.RemovePortForward
+		}
+	}
+	return nil
+}
+
 type isCommand_Kind interface {
 	isCommand_Kind()
 }
@@ -935,6 +955,14 @@ type Command_SetPlacement struct {
 	SetPlacement *SetPlacement `protobuf:"bytes,41,opt,name=set_placement,json=setPlacement,proto3,oneof"`
 }
 
+type Command_AddPortForward struct {
+	AddPortForward *AddPortForward `protobuf:"bytes,42,opt,name=add_port_forward,json=addPortForward,proto3,oneof"`
+}
+
+type Command_RemovePortForward struct {
+	RemovePortForward *RemovePortForward `protobuf:"bytes,43,opt,name=remove_port_forward,json=removePortForward,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Kind() {}
 
 func (*Command_RegisterNode) isCommand_Kind() {}
@@ -1012,6 +1040,10 @@ func (*Command_SetIpv6) isCommand_Kind() {}
 func (*Command_JoinRouter) isCommand_Kind() {}
 
 func (*Command_SetPlacement) isCommand_Kind() {}
+
+func (*Command_AddPortForward) isCommand_Kind() {}
+
+func (*Command_RemovePortForward) isCommand_Kind() {}
 
 // Prefix is an address block; addr has 4 bytes (IPv4) or 16 (IPv6).
 type Prefix struct {
@@ -3528,6 +3560,204 @@ func (x *SetPlacement) GetUses() string {
 	return ""
 }
 
+// ListenPort is a range of ports of the node with this name.
+type ListenPort struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Protocol      uint32                 `protobuf:"varint,2,opt,name=protocol,proto3" json:"protocol,omitempty"`
+	Address       []byte                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"` // empty: all addresses
+	Private       bool                   `protobuf:"varint,4,opt,name=private,proto3" json:"private,omitempty"`
+	Port          uint32                 `protobuf:"varint,5,opt,name=port,proto3" json:"port,omitempty"`
+	Count         uint32                 `protobuf:"varint,6,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListenPort) Reset() {
+	*x = ListenPort{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListenPort) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListenPort) ProtoMessage() {}
+
+func (x *ListenPort) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListenPort.ProtoReflect.Descriptor instead.
+func (*ListenPort) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *ListenPort) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *ListenPort) GetProtocol() uint32 {
+	if x != nil {
+		return x.Protocol
+	}
+	return 0
+}
+
+func (x *ListenPort) GetAddress() []byte {
+	if x != nil {
+		return x.Address
+	}
+	return nil
+}
+
+func (x *ListenPort) GetPrivate() bool {
+	if x != nil {
+		return x.Private
+	}
+	return false
+}
+
+func (x *ListenPort) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *ListenPort) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+// AddPortForward leads ports of a node to a name in a network.
+type AddPortForward struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Listen        *ListenPort            `protobuf:"bytes,1,opt,name=listen,proto3" json:"listen,omitempty"`
+	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
+	Target        string                 `protobuf:"bytes,3,opt,name=target,proto3" json:"target,omitempty"`
+	TargetPort    uint32                 `protobuf:"varint,4,opt,name=target_port,json=targetPort,proto3" json:"target_port,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddPortForward) Reset() {
+	*x = AddPortForward{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddPortForward) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddPortForward) ProtoMessage() {}
+
+func (x *AddPortForward) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddPortForward.ProtoReflect.Descriptor instead.
+func (*AddPortForward) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *AddPortForward) GetListen() *ListenPort {
+	if x != nil {
+		return x.Listen
+	}
+	return nil
+}
+
+func (x *AddPortForward) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *AddPortForward) GetTarget() string {
+	if x != nil {
+		return x.Target
+	}
+	return ""
+}
+
+func (x *AddPortForward) GetTargetPort() uint32 {
+	if x != nil {
+		return x.TargetPort
+	}
+	return 0
+}
+
+type RemovePortForward struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Listen        *ListenPort            `protobuf:"bytes,1,opt,name=listen,proto3" json:"listen,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemovePortForward) Reset() {
+	*x = RemovePortForward{}
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemovePortForward) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemovePortForward) ProtoMessage() {}
+
+func (x *RemovePortForward) ProtoReflect() protoreflect.Message {
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemovePortForward.ProtoReflect.Descriptor instead.
+func (*RemovePortForward) Descriptor() ([]byte, []int) {
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *RemovePortForward) GetListen() *ListenPort {
+	if x != nil {
+		return x.Listen
+	}
+	return nil
+}
+
 // Grant lets containers of one network open connections to another's.
 type Grant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3541,7 +3771,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3553,7 +3783,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[39]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3566,7 +3796,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{39}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Grant) GetFrom() string {
@@ -3606,7 +3836,7 @@ type AllowNetwork struct {
 
 func (x *AllowNetwork) Reset() {
 	*x = AllowNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3618,7 +3848,7 @@ func (x *AllowNetwork) String() string {
 func (*AllowNetwork) ProtoMessage() {}
 
 func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[40]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3631,7 +3861,7 @@ func (x *AllowNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowNetwork.ProtoReflect.Descriptor instead.
 func (*AllowNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{40}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AllowNetwork) GetGrant() *Grant {
@@ -3650,7 +3880,7 @@ type DenyNetwork struct {
 
 func (x *DenyNetwork) Reset() {
 	*x = DenyNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3662,7 +3892,7 @@ func (x *DenyNetwork) String() string {
 func (*DenyNetwork) ProtoMessage() {}
 
 func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[41]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3675,7 +3905,7 @@ func (x *DenyNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DenyNetwork.ProtoReflect.Descriptor instead.
 func (*DenyNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{41}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DenyNetwork) GetGrant() *Grant {
@@ -3695,7 +3925,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3707,7 +3937,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[42]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3720,7 +3950,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{42}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DrainNode) GetNode() string {
@@ -3746,7 +3976,7 @@ type RaiseGeneration struct {
 
 func (x *RaiseGeneration) Reset() {
 	*x = RaiseGeneration{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3758,7 +3988,7 @@ func (x *RaiseGeneration) String() string {
 func (*RaiseGeneration) ProtoMessage() {}
 
 func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[43]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3771,7 +4001,7 @@ func (x *RaiseGeneration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseGeneration.ProtoReflect.Descriptor instead.
 func (*RaiseGeneration) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{43}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RaiseGeneration) GetGeneration() uint64 {
@@ -3790,7 +4020,7 @@ type EndReclaim struct {
 
 func (x *EndReclaim) Reset() {
 	*x = EndReclaim{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3802,7 +4032,7 @@ func (x *EndReclaim) String() string {
 func (*EndReclaim) ProtoMessage() {}
 
 func (x *EndReclaim) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[44]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3815,7 +4045,7 @@ func (x *EndReclaim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReclaim.ProtoReflect.Descriptor instead.
 func (*EndReclaim) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{44}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EndReclaim) GetGeneration() uint64 {
@@ -3834,7 +4064,7 @@ type ClaimHeld struct {
 
 func (x *ClaimHeld) Reset() {
 	*x = ClaimHeld{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3846,7 +4076,7 @@ func (x *ClaimHeld) String() string {
 func (*ClaimHeld) ProtoMessage() {}
 
 func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[45]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3859,7 +4089,7 @@ func (x *ClaimHeld) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimHeld.ProtoReflect.Descriptor instead.
 func (*ClaimHeld) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{45}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ClaimHeld) GetFence() *Fence {
@@ -3880,7 +4110,7 @@ type Revision struct {
 
 func (x *Revision) Reset() {
 	*x = Revision{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +4122,7 @@ func (x *Revision) String() string {
 func (*Revision) ProtoMessage() {}
 
 func (x *Revision) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[46]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +4135,7 @@ func (x *Revision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revision.ProtoReflect.Descriptor instead.
 func (*Revision) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{46}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Revision) GetGeneration() uint64 {
@@ -3944,7 +4174,7 @@ type ReclaimNetwork struct {
 
 func (x *ReclaimNetwork) Reset() {
 	*x = ReclaimNetwork{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3956,7 +4186,7 @@ func (x *ReclaimNetwork) String() string {
 func (*ReclaimNetwork) ProtoMessage() {}
 
 func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[47]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3969,7 +4199,7 @@ func (x *ReclaimNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReclaimNetwork.ProtoReflect.Descriptor instead.
 func (*ReclaimNetwork) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{47}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReclaimNetwork) GetNode() string {
@@ -4080,13 +4310,14 @@ type ReportRevoked struct {
 	Token         string                 `protobuf:"bytes,5,opt,name=token,proto3" json:"token,omitempty"`
 	Member        string                 `protobuf:"bytes,6,opt,name=member,proto3" json:"member,omitempty"`
 	Name          string                 `protobuf:"bytes,7,opt,name=name,proto3" json:"name,omitempty"` // of the member
+	Port          *ListenPort            `protobuf:"bytes,8,opt,name=port,proto3" json:"port,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReportRevoked) Reset() {
 	*x = ReportRevoked{}
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4098,7 +4329,7 @@ func (x *ReportRevoked) String() string {
 func (*ReportRevoked) ProtoMessage() {}
 
 func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
-	mi := &file_ipam_ipampb_ipam_proto_msgTypes[48]
+	mi := &file_ipam_ipampb_ipam_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4111,7 +4342,7 @@ func (x *ReportRevoked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportRevoked.ProtoReflect.Descriptor instead.
 func (*ReportRevoked) Descriptor() ([]byte, []int) {
-	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{48}
+	return file_ipam_ipampb_ipam_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ReportRevoked) GetNode() string {
@@ -4163,6 +4394,13 @@ func (x *ReportRevoked) GetName() string {
 	return ""
 }
 
+func (x *ReportRevoked) GetPort() *ListenPort {
+	if x != nil {
+		return x.Port
+	}
+	return nil
+}
+
 var File_ipam_ipampb_ipam_proto protoreflect.FileDescriptor
 
 const file_ipam_ipampb_ipam_proto_rawDesc = "" +
@@ -4173,7 +4411,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bcommands\x18\x02 \x03(\v2\x18.stellar.ipam.v1.CommandR\bcommands\"1\n" +
 	"\tRequestID\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x10\n" +
-	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\x98\x14\n" +
+	"\x03seq\x18\x02 \x01(\x04R\x03seq\"\xbb\x15\n" +
 	"\aCommand\x12A\n" +
 	"\finit_cluster\x18\x01 \x01(\v2\x1c.stellar.ipam.v1.InitClusterH\x00R\vinitCluster\x12D\n" +
 	"\rregister_node\x18\x02 \x01(\v2\x1d.stellar.ipam.v1.RegisterNodeH\x00R\fregisterNode\x12>\n" +
@@ -4227,7 +4465,9 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bset_ipv6\x18& \x01(\v2\x18.stellar.ipam.v1.SetIPv6H\x00R\asetIpv6\x12>\n" +
 	"\vjoin_router\x18( \x01(\v2\x1b.stellar.ipam.v1.JoinRouterH\x00R\n" +
 	"joinRouter\x12D\n" +
-	"\rset_placement\x18) \x01(\v2\x1d.stellar.ipam.v1.SetPlacementH\x00R\fsetPlacementB\x06\n" +
+	"\rset_placement\x18) \x01(\v2\x1d.stellar.ipam.v1.SetPlacementH\x00R\fsetPlacement\x12K\n" +
+	"\x10add_port_forward\x18* \x01(\v2\x1f.stellar.ipam.v1.AddPortForwardH\x00R\x0eaddPortForward\x12T\n" +
+	"\x13remove_port_forward\x18+ \x01(\v2\".stellar.ipam.v1.RemovePortForwardH\x00R\x11removePortForwardB\x06\n" +
 	"\x04kind\"0\n" +
 	"\x06Prefix\x12\x12\n" +
 	"\x04addr\x18\x01 \x01(\fR\x04addr\x12\x12\n" +
@@ -4442,7 +4682,23 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\bservices\x18\x04 \x01(\tR\bservices\x12\x14\n" +
 	"\x05named\x18\x05 \x01(\tR\x05named\x12\x18\n" +
 	"\avolumes\x18\x06 \x01(\tR\avolumes\x12\x12\n" +
-	"\x04uses\x18\a \x01(\tR\x04uses\"[\n" +
+	"\x04uses\x18\a \x01(\tR\x04uses\"\x9a\x01\n" +
+	"\n" +
+	"ListenPort\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
+	"\bprotocol\x18\x02 \x01(\rR\bprotocol\x12\x18\n" +
+	"\aaddress\x18\x03 \x01(\fR\aaddress\x12\x18\n" +
+	"\aprivate\x18\x04 \x01(\bR\aprivate\x12\x12\n" +
+	"\x04port\x18\x05 \x01(\rR\x04port\x12\x14\n" +
+	"\x05count\x18\x06 \x01(\rR\x05count\"\x98\x01\n" +
+	"\x0eAddPortForward\x123\n" +
+	"\x06listen\x18\x01 \x01(\v2\x1b.stellar.ipam.v1.ListenPortR\x06listen\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x16\n" +
+	"\x06target\x18\x03 \x01(\tR\x06target\x12\x1f\n" +
+	"\vtarget_port\x18\x04 \x01(\rR\n" +
+	"targetPort\"H\n" +
+	"\x11RemovePortForward\x123\n" +
+	"\x06listen\x18\x01 \x01(\v2\x1b.stellar.ipam.v1.ListenPortR\x06listen\"[\n" +
 	"\x05Grant\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1a\n" +
@@ -4489,7 +4745,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\aproject\x18\v \x01(\tR\aproject\x12\x14\n" +
 	"\x05fixed\x18\f \x01(\bR\x05fixed\x12\x18\n" +
 	"\agateway\x18\r \x01(\fR\agateway\x122\n" +
-	"\bip_range\x18\x0e \x01(\v2\x17.stellar.ipam.v1.PrefixR\aipRange\"\xd6\x01\n" +
+	"\bip_range\x18\x0e \x01(\v2\x17.stellar.ipam.v1.PrefixR\aipRange\"\x87\x02\n" +
 	"\rReportRevoked\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12)\n" +
 	"\x02at\x18\x02 \x01(\v2\x19.stellar.ipam.v1.RevisionR\x02at\x12\x16\n" +
@@ -4497,7 +4753,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x05grant\x18\x04 \x01(\v2\x16.stellar.ipam.v1.GrantR\x05grant\x12\x14\n" +
 	"\x05token\x18\x05 \x01(\tR\x05token\x12\x16\n" +
 	"\x06member\x18\x06 \x01(\tR\x06member\x12\x12\n" +
-	"\x04name\x18\a \x01(\tR\x04name*>\n" +
+	"\x04name\x18\a \x01(\tR\x04name\x12/\n" +
+	"\x04port\x18\b \x01(\v2\x1b.stellar.ipam.v1.ListenPortR\x04port*>\n" +
 	"\x04Mode\x12\x14\n" +
 	"\x10MODE_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vMODE_BRIDGE\x10\x01\x12\x0f\n" +
@@ -4532,61 +4789,64 @@ func file_ipam_ipampb_ipam_proto_rawDescGZIP() []byte {
 }
 
 var file_ipam_ipampb_ipam_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_ipam_ipampb_ipam_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_ipam_ipampb_ipam_proto_goTypes = []any{
-	(Mode)(0),                // 0: stellar.ipam.v1.Mode
-	(Role)(0),                // 1: stellar.ipam.v1.Role
-	(OwnerKind)(0),           // 2: stellar.ipam.v1.OwnerKind
-	(LeaseState)(0),          // 3: stellar.ipam.v1.LeaseState
-	(*Envelope)(nil),         // 4: stellar.ipam.v1.Envelope
-	(*RequestID)(nil),        // 5: stellar.ipam.v1.RequestID
-	(*Command)(nil),          // 6: stellar.ipam.v1.Command
-	(*Prefix)(nil),           // 7: stellar.ipam.v1.Prefix
-	(*Epoch)(nil),            // 8: stellar.ipam.v1.Epoch
-	(*Owner)(nil),            // 9: stellar.ipam.v1.Owner
-	(*Fence)(nil),            // 10: stellar.ipam.v1.Fence
-	(*InitCluster)(nil),      // 11: stellar.ipam.v1.InitCluster
-	(*RegisterNode)(nil),     // 12: stellar.ipam.v1.RegisterNode
-	(*UpdateNode)(nil),       // 13: stellar.ipam.v1.UpdateNode
-	(*RemoveNode)(nil),       // 14: stellar.ipam.v1.RemoveNode
-	(*ClaimSubnet)(nil),      // 15: stellar.ipam.v1.ClaimSubnet
-	(*ReleaseSubnet)(nil),    // 16: stellar.ipam.v1.ReleaseSubnet
-	(*BindLease)(nil),        // 17: stellar.ipam.v1.BindLease
-	(*MarkLease)(nil),        // 18: stellar.ipam.v1.MarkLease
-	(*ReleaseLease)(nil),     // 19: stellar.ipam.v1.ReleaseLease
-	(*FreeLease)(nil),        // 20: stellar.ipam.v1.FreeLease
-	(*ReserveAddress)(nil),   // 21: stellar.ipam.v1.ReserveAddress
-	(*UnreserveAddress)(nil), // 22: stellar.ipam.v1.UnreserveAddress
-	(*Tick)(nil),             // 23: stellar.ipam.v1.Tick
-	(*CreateToken)(nil),      // 24: stellar.ipam.v1.CreateToken
-	(*RevokeToken)(nil),      // 25: stellar.ipam.v1.RevokeToken
-	(*JoinNode)(nil),         // 26: stellar.ipam.v1.JoinNode
-	(*JoinRouter)(nil),       // 27: stellar.ipam.v1.JoinRouter
-	(*SetFacts)(nil),         // 28: stellar.ipam.v1.SetFacts
-	(*Set)(nil),              // 29: stellar.ipam.v1.Set
-	(*SetIPv6)(nil),          // 30: stellar.ipam.v1.SetIPv6
-	(*SetService)(nil),       // 31: stellar.ipam.v1.SetService
-	(*SetLeaseNames)(nil),    // 32: stellar.ipam.v1.SetLeaseNames
-	(*AddClient)(nil),        // 33: stellar.ipam.v1.AddClient
-	(*RemoveClient)(nil),     // 34: stellar.ipam.v1.RemoveClient
-	(*CreateNetwork)(nil),    // 35: stellar.ipam.v1.CreateNetwork
-	(*SetNetwork)(nil),       // 36: stellar.ipam.v1.SetNetwork
-	(*RemoveNetwork)(nil),    // 37: stellar.ipam.v1.RemoveNetwork
-	(*GrowNetwork)(nil),      // 38: stellar.ipam.v1.GrowNetwork
-	(*ProjectNetwork)(nil),   // 39: stellar.ipam.v1.ProjectNetwork
-	(*UpProject)(nil),        // 40: stellar.ipam.v1.UpProject
-	(*DownProject)(nil),      // 41: stellar.ipam.v1.DownProject
-	(*SetPlacement)(nil),     // 42: stellar.ipam.v1.SetPlacement
-	(*Grant)(nil),            // 43: stellar.ipam.v1.Grant
-	(*AllowNetwork)(nil),     // 44: stellar.ipam.v1.AllowNetwork
-	(*DenyNetwork)(nil),      // 45: stellar.ipam.v1.DenyNetwork
-	(*DrainNode)(nil),        // 46: stellar.ipam.v1.DrainNode
-	(*RaiseGeneration)(nil),  // 47: stellar.ipam.v1.RaiseGeneration
-	(*EndReclaim)(nil),       // 48: stellar.ipam.v1.EndReclaim
-	(*ClaimHeld)(nil),        // 49: stellar.ipam.v1.ClaimHeld
-	(*Revision)(nil),         // 50: stellar.ipam.v1.Revision
-	(*ReclaimNetwork)(nil),   // 51: stellar.ipam.v1.ReclaimNetwork
-	(*ReportRevoked)(nil),    // 52: stellar.ipam.v1.ReportRevoked
+	(Mode)(0),                 // 0: stellar.ipam.v1.Mode
+	(Role)(0),                 // 1: stellar.ipam.v1.Role
+	(OwnerKind)(0),            // 2: stellar.ipam.v1.OwnerKind
+	(LeaseState)(0),           // 3: stellar.ipam.v1.LeaseState
+	(*Envelope)(nil),          // 4: stellar.ipam.v1.Envelope
+	(*RequestID)(nil),         // 5: stellar.ipam.v1.RequestID
+	(*Command)(nil),           // 6: stellar.ipam.v1.Command
+	(*Prefix)(nil),            // 7: stellar.ipam.v1.Prefix
+	(*Epoch)(nil),             // 8: stellar.ipam.v1.Epoch
+	(*Owner)(nil),             // 9: stellar.ipam.v1.Owner
+	(*Fence)(nil),             // 10: stellar.ipam.v1.Fence
+	(*InitCluster)(nil),       // 11: stellar.ipam.v1.InitCluster
+	(*RegisterNode)(nil),      // 12: stellar.ipam.v1.RegisterNode
+	(*UpdateNode)(nil),        // 13: stellar.ipam.v1.UpdateNode
+	(*RemoveNode)(nil),        // 14: stellar.ipam.v1.RemoveNode
+	(*ClaimSubnet)(nil),       // 15: stellar.ipam.v1.ClaimSubnet
+	(*ReleaseSubnet)(nil),     // 16: stellar.ipam.v1.ReleaseSubnet
+	(*BindLease)(nil),         // 17: stellar.ipam.v1.BindLease
+	(*MarkLease)(nil),         // 18: stellar.ipam.v1.MarkLease
+	(*ReleaseLease)(nil),      // 19: stellar.ipam.v1.ReleaseLease
+	(*FreeLease)(nil),         // 20: stellar.ipam.v1.FreeLease
+	(*ReserveAddress)(nil),    // 21: stellar.ipam.v1.ReserveAddress
+	(*UnreserveAddress)(nil),  // 22: stellar.ipam.v1.UnreserveAddress
+	(*Tick)(nil),              // 23: stellar.ipam.v1.Tick
+	(*CreateToken)(nil),       // 24: stellar.ipam.v1.CreateToken
+	(*RevokeToken)(nil),       // 25: stellar.ipam.v1.RevokeToken
+	(*JoinNode)(nil),          // 26: stellar.ipam.v1.JoinNode
+	(*JoinRouter)(nil),        // 27: stellar.ipam.v1.JoinRouter
+	(*SetFacts)(nil),          // 28: stellar.ipam.v1.SetFacts
+	(*Set)(nil),               // 29: stellar.ipam.v1.Set
+	(*SetIPv6)(nil),           // 30: stellar.ipam.v1.SetIPv6
+	(*SetService)(nil),        // 31: stellar.ipam.v1.SetService
+	(*SetLeaseNames)(nil),     // 32: stellar.ipam.v1.SetLeaseNames
+	(*AddClient)(nil),         // 33: stellar.ipam.v1.AddClient
+	(*RemoveClient)(nil),      // 34: stellar.ipam.v1.RemoveClient
+	(*CreateNetwork)(nil),     // 35: stellar.ipam.v1.CreateNetwork
+	(*SetNetwork)(nil),        // 36: stellar.ipam.v1.SetNetwork
+	(*RemoveNetwork)(nil),     // 37: stellar.ipam.v1.RemoveNetwork
+	(*GrowNetwork)(nil),       // 38: stellar.ipam.v1.GrowNetwork
+	(*ProjectNetwork)(nil),    // 39: stellar.ipam.v1.ProjectNetwork
+	(*UpProject)(nil),         // 40: stellar.ipam.v1.UpProject
+	(*DownProject)(nil),       // 41: stellar.ipam.v1.DownProject
+	(*SetPlacement)(nil),      // 42: stellar.ipam.v1.SetPlacement
+	(*ListenPort)(nil),        // 43: stellar.ipam.v1.ListenPort
+	(*AddPortForward)(nil),    // 44: stellar.ipam.v1.AddPortForward
+	(*RemovePortForward)(nil), // 45: stellar.ipam.v1.RemovePortForward
+	(*Grant)(nil),             // 46: stellar.ipam.v1.Grant
+	(*AllowNetwork)(nil),      // 47: stellar.ipam.v1.AllowNetwork
+	(*DenyNetwork)(nil),       // 48: stellar.ipam.v1.DenyNetwork
+	(*DrainNode)(nil),         // 49: stellar.ipam.v1.DrainNode
+	(*RaiseGeneration)(nil),   // 50: stellar.ipam.v1.RaiseGeneration
+	(*EndReclaim)(nil),        // 51: stellar.ipam.v1.EndReclaim
+	(*ClaimHeld)(nil),         // 52: stellar.ipam.v1.ClaimHeld
+	(*Revision)(nil),          // 53: stellar.ipam.v1.Revision
+	(*ReclaimNetwork)(nil),    // 54: stellar.ipam.v1.ReclaimNetwork
+	(*ReportRevoked)(nil),     // 55: stellar.ipam.v1.ReportRevoked
 }
 var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	5,  // 0: stellar.ipam.v1.Envelope.request:type_name -> stellar.ipam.v1.RequestID
@@ -4607,10 +4867,10 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	24, // 15: stellar.ipam.v1.Command.create_token:type_name -> stellar.ipam.v1.CreateToken
 	25, // 16: stellar.ipam.v1.Command.revoke_token:type_name -> stellar.ipam.v1.RevokeToken
 	26, // 17: stellar.ipam.v1.Command.join_node:type_name -> stellar.ipam.v1.JoinNode
-	46, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
-	47, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
-	48, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
-	49, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
+	49, // 18: stellar.ipam.v1.Command.drain_node:type_name -> stellar.ipam.v1.DrainNode
+	50, // 19: stellar.ipam.v1.Command.raise_generation:type_name -> stellar.ipam.v1.RaiseGeneration
+	51, // 20: stellar.ipam.v1.Command.end_reclaim:type_name -> stellar.ipam.v1.EndReclaim
+	52, // 21: stellar.ipam.v1.Command.claim_held:type_name -> stellar.ipam.v1.ClaimHeld
 	28, // 22: stellar.ipam.v1.Command.set_facts:type_name -> stellar.ipam.v1.SetFacts
 	29, // 23: stellar.ipam.v1.Command.set:type_name -> stellar.ipam.v1.Set
 	31, // 24: stellar.ipam.v1.Command.set_service:type_name -> stellar.ipam.v1.SetService
@@ -4619,69 +4879,74 @@ var file_ipam_ipampb_ipam_proto_depIdxs = []int32{
 	35, // 27: stellar.ipam.v1.Command.create_network:type_name -> stellar.ipam.v1.CreateNetwork
 	36, // 28: stellar.ipam.v1.Command.set_network:type_name -> stellar.ipam.v1.SetNetwork
 	37, // 29: stellar.ipam.v1.Command.remove_network:type_name -> stellar.ipam.v1.RemoveNetwork
-	44, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
-	45, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
+	47, // 30: stellar.ipam.v1.Command.allow_network:type_name -> stellar.ipam.v1.AllowNetwork
+	48, // 31: stellar.ipam.v1.Command.deny_network:type_name -> stellar.ipam.v1.DenyNetwork
 	32, // 32: stellar.ipam.v1.Command.set_lease_names:type_name -> stellar.ipam.v1.SetLeaseNames
-	51, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
-	52, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
+	54, // 33: stellar.ipam.v1.Command.reclaim_network:type_name -> stellar.ipam.v1.ReclaimNetwork
+	55, // 34: stellar.ipam.v1.Command.report_revoked:type_name -> stellar.ipam.v1.ReportRevoked
 	38, // 35: stellar.ipam.v1.Command.grow_network:type_name -> stellar.ipam.v1.GrowNetwork
 	40, // 36: stellar.ipam.v1.Command.up_project:type_name -> stellar.ipam.v1.UpProject
 	41, // 37: stellar.ipam.v1.Command.down_project:type_name -> stellar.ipam.v1.DownProject
 	30, // 38: stellar.ipam.v1.Command.set_ipv6:type_name -> stellar.ipam.v1.SetIPv6
 	27, // 39: stellar.ipam.v1.Command.join_router:type_name -> stellar.ipam.v1.JoinRouter
 	42, // 40: stellar.ipam.v1.Command.set_placement:type_name -> stellar.ipam.v1.SetPlacement
-	2,  // 41: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
-	7,  // 42: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 43: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 44: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
-	0,  // 45: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
-	1,  // 46: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
-	0,  // 47: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
-	7,  // 48: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 49: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 50: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 51: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 52: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
-	3,  // 53: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
-	10, // 54: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 55: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 56: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 57: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
-	7,  // 58: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 59: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	7,  // 60: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
-	8,  // 61: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
-	1,  // 62: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
-	12, // 63: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 64: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	12, // 65: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
-	7,  // 66: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
-	10, // 67: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 68: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 69: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
-	9,  // 70: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
-	10, // 71: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 72: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,  // 73: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	7,  // 74: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
-	7,  // 75: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	7,  // 76: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
-	39, // 77: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
-	7,  // 78: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
-	43, // 79: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	43, // 80: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
-	10, // 81: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
-	7,  // 82: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
-	50, // 83: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
-	10, // 84: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
-	7,  // 85: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
-	50, // 86: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
-	43, // 87: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
-	88, // [88:88] is the sub-list for method output_type
-	88, // [88:88] is the sub-list for method input_type
-	88, // [88:88] is the sub-list for extension type_name
-	88, // [88:88] is the sub-list for extension extendee
-	0,  // [0:88] is the sub-list for field type_name
+	44, // 41: stellar.ipam.v1.Command.add_port_forward:type_name -> stellar.ipam.v1.AddPortForward
+	45, // 42: stellar.ipam.v1.Command.remove_port_forward:type_name -> stellar.ipam.v1.RemovePortForward
+	2,  // 43: stellar.ipam.v1.Owner.kind:type_name -> stellar.ipam.v1.OwnerKind
+	7,  // 44: stellar.ipam.v1.Fence.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 45: stellar.ipam.v1.Fence.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 46: stellar.ipam.v1.InitCluster.prefix:type_name -> stellar.ipam.v1.Prefix
+	0,  // 47: stellar.ipam.v1.RegisterNode.mode:type_name -> stellar.ipam.v1.Mode
+	1,  // 48: stellar.ipam.v1.RegisterNode.role:type_name -> stellar.ipam.v1.Role
+	0,  // 49: stellar.ipam.v1.UpdateNode.mode:type_name -> stellar.ipam.v1.Mode
+	7,  // 50: stellar.ipam.v1.ReleaseSubnet.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 51: stellar.ipam.v1.BindLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 52: stellar.ipam.v1.BindLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 53: stellar.ipam.v1.MarkLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 54: stellar.ipam.v1.MarkLease.owner:type_name -> stellar.ipam.v1.Owner
+	3,  // 55: stellar.ipam.v1.MarkLease.state:type_name -> stellar.ipam.v1.LeaseState
+	10, // 56: stellar.ipam.v1.ReleaseLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 57: stellar.ipam.v1.ReleaseLease.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 58: stellar.ipam.v1.FreeLease.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 59: stellar.ipam.v1.FreeLease.owner:type_name -> stellar.ipam.v1.Owner
+	7,  // 60: stellar.ipam.v1.ReserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 61: stellar.ipam.v1.ReserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	7,  // 62: stellar.ipam.v1.UnreserveAddress.prefix:type_name -> stellar.ipam.v1.Prefix
+	8,  // 63: stellar.ipam.v1.UnreserveAddress.epoch:type_name -> stellar.ipam.v1.Epoch
+	1,  // 64: stellar.ipam.v1.CreateToken.role:type_name -> stellar.ipam.v1.Role
+	12, // 65: stellar.ipam.v1.JoinNode.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 66: stellar.ipam.v1.JoinNode.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	12, // 67: stellar.ipam.v1.JoinRouter.node:type_name -> stellar.ipam.v1.RegisterNode
+	7,  // 68: stellar.ipam.v1.SetIPv6.prefix:type_name -> stellar.ipam.v1.Prefix
+	10, // 69: stellar.ipam.v1.SetService.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 70: stellar.ipam.v1.SetService.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 71: stellar.ipam.v1.SetLeaseNames.fence:type_name -> stellar.ipam.v1.Fence
+	9,  // 72: stellar.ipam.v1.SetLeaseNames.owner:type_name -> stellar.ipam.v1.Owner
+	10, // 73: stellar.ipam.v1.AddClient.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 74: stellar.ipam.v1.CreateNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,  // 75: stellar.ipam.v1.GrowNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	7,  // 76: stellar.ipam.v1.ProjectNetwork.subnet:type_name -> stellar.ipam.v1.Prefix
+	7,  // 77: stellar.ipam.v1.ProjectNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	7,  // 78: stellar.ipam.v1.ProjectNetwork.former:type_name -> stellar.ipam.v1.Prefix
+	39, // 79: stellar.ipam.v1.UpProject.networks:type_name -> stellar.ipam.v1.ProjectNetwork
+	7,  // 80: stellar.ipam.v1.UpProject.host_ranges:type_name -> stellar.ipam.v1.Prefix
+	43, // 81: stellar.ipam.v1.AddPortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	43, // 82: stellar.ipam.v1.RemovePortForward.listen:type_name -> stellar.ipam.v1.ListenPort
+	46, // 83: stellar.ipam.v1.AllowNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	46, // 84: stellar.ipam.v1.DenyNetwork.grant:type_name -> stellar.ipam.v1.Grant
+	10, // 85: stellar.ipam.v1.ClaimHeld.fence:type_name -> stellar.ipam.v1.Fence
+	7,  // 86: stellar.ipam.v1.ReclaimNetwork.prefix:type_name -> stellar.ipam.v1.Prefix
+	53, // 87: stellar.ipam.v1.ReclaimNetwork.created:type_name -> stellar.ipam.v1.Revision
+	10, // 88: stellar.ipam.v1.ReclaimNetwork.holders:type_name -> stellar.ipam.v1.Fence
+	7,  // 89: stellar.ipam.v1.ReclaimNetwork.ip_range:type_name -> stellar.ipam.v1.Prefix
+	53, // 90: stellar.ipam.v1.ReportRevoked.at:type_name -> stellar.ipam.v1.Revision
+	46, // 91: stellar.ipam.v1.ReportRevoked.grant:type_name -> stellar.ipam.v1.Grant
+	43, // 92: stellar.ipam.v1.ReportRevoked.port:type_name -> stellar.ipam.v1.ListenPort
+	93, // [93:93] is the sub-list for method output_type
+	93, // [93:93] is the sub-list for method input_type
+	93, // [93:93] is the sub-list for extension type_name
+	93, // [93:93] is the sub-list for extension extendee
+	0,  // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_ipam_ipampb_ipam_proto_init() }
@@ -4729,6 +4994,8 @@ func file_ipam_ipampb_ipam_proto_init() {
 		(*Command_SetIpv6)(nil),
 		(*Command_JoinRouter)(nil),
 		(*Command_SetPlacement)(nil),
+		(*Command_AddPortForward)(nil),
+		(*Command_RemovePortForward)(nil),
 	}
 	file_ipam_ipampb_ipam_proto_msgTypes[26].OneofWrappers = []any{}
 	file_ipam_ipampb_ipam_proto_msgTypes[32].OneofWrappers = []any{}
@@ -4738,7 +5005,7 @@ func file_ipam_ipampb_ipam_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_ipam_ipampb_ipam_proto_rawDesc), len(file_ipam_ipampb_ipam_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   49,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

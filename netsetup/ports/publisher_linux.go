@@ -204,6 +204,16 @@ func (p *Publisher) free(to netip.Addr, before, ports []publish.Port) error {
 	})
 }
 
+// Free returns a *HeldError if a container or a program has one of the ports for IPv4 clients. It changes nothing.
+func (p *Publisher) Free(ports []publish.Port) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.load(); err != nil {
+		return err
+	}
+	return p.free(netip.Addr{}, nil, ports)
+}
+
 // Ports returns what leads to an address, or is to once that has IPv6.
 func (p *Publisher) Ports(to netip.Addr) []publish.Port {
 	p.mu.Lock()

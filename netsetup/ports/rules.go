@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
@@ -21,11 +20,7 @@ const (
 	beforeOthers   = -300 // on a bridge, before all that look at what a frame carries
 )
 
-// privateNets are those whose clients reach a private port: of RFC 1918, 6598, 3927 and 4193.
-var privateNets = []netip.Prefix{
-	netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("172.16.0.0/12"), netip.MustParsePrefix("192.168.0.0/16"),
-	netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("169.254.0.0/16"), ula.Range,
-}
+var privateNets = publish.PrivateRanges(publish.Both)
 
 var (
 	loopback   = netip.MustParsePrefix("127.0.0.0/8")

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -92,6 +94,18 @@ func (d *Device) Alive(k Key, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.last.peers[k].Alive(now)
+}
+
+// AdmitsOutside reports whether some peer had Peer.Outside at the last look, or at Open.
+func (d *Device) AdmitsOutside() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, h := range d.last.peers {
+		if slices.ContainsFunc(h.subnets, func(s netip.Prefix) bool { return s.Addr() == netip.IPv4Unspecified() }) {
+			return true
+		}
+	}
+	return false
 }
 
 // Err says why the device is not as it should be; nil: it is.

@@ -53,6 +53,10 @@ func plan(self Key, want []Peer, have map[Key]has, attempts map[Key]attempt, now
 		if known && !complete {
 			p.Subnets, p.Used = h.subnets, p.Used && h.keepalive > 0
 		}
+		lacksOutside := slices.ContainsFunc(p.Outside, func(s netip.Prefix) bool { return !slices.Contains(h.subnets, s) })
+		if len(p.Outside) > 0 {
+			p.Subnets = slices.Compact(sorted(slices.Concat(p.Subnets, p.Outside)))
+		}
 		a := attempts[p.Key]
 		if !known {
 			a = attempt{}
@@ -73,7 +77,7 @@ func plan(self Key, want []Peer, have map[Key]has, attempts map[Key]attempt, now
 		case a.due(self, p, h, now):
 			c.anew, c.at = true, a.dial(p, h, now)
 			out = append(out, c)
-		case !complete:
+		case !complete && !lacksOutside:
 		case !slices.Equal(sorted(p.Subnets), sorted(h.subnets)) || p.keepalive() != h.keepalive:
 			c.lessens = slices.ContainsFunc(h.subnets, func(s netip.Prefix) bool { return s.Addr().Is4() && !slices.Contains(p.Subnets, s) })
 			out = append(out, c)

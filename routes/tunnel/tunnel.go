@@ -123,6 +123,9 @@ type Peer struct {
 	At []netip.AddrPort
 	// Subnets is what is reached through it, and whose packets it may send.
 	Subnets []netip.Prefix
+	// Outside are further sources that it may send from: those of clients outside the cluster. The first must
+	// begin at 0.0.0.0. Unlike Subnets, they are added also while the list of peers is incomplete.
+	Outside []netip.Prefix
 	// Behind: this node is behind a NAT, and the peer finds it by what it has sent last.
 	Behind bool
 	// Used: packets go to it by the tunnel, so that the connection is kept up.

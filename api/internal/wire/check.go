@@ -9,9 +9,7 @@ import (
 func FromCheck(r api.CheckReport) *stellarv1.CheckResponse {
 	return &stellarv1.CheckResponse{
 		Node: r.Node, Time: stamp(r.Time),
-		Findings: Each(r.Items, func(f api.CheckFinding) *stellarv1.CheckFinding {
-			return &stellarv1.CheckFinding{Node: f.Node, Code: f.Code, Severity: f.Severity, Subject: text(f.Subject), Message: text(f.Message), Mend: text(f.Mend)}
-		}),
+		Findings: Each(r.Items, fromFinding),
 		Nodes: Each(r.Nodes, func(n api.CheckedNode) *stellarv1.CheckedNode {
 			return &stellarv1.CheckedNode{Node: n.Node, Error: text(n.Error)}
 		}),
@@ -23,12 +21,18 @@ func FromCheck(r api.CheckReport) *stellarv1.CheckResponse {
 func ToCheck(m *stellarv1.CheckResponse) api.CheckReport {
 	return api.CheckReport{
 		Node: m.GetNode(), Time: moment(m.GetTime()),
-		Items: Each(m.GetFindings(), func(f *stellarv1.CheckFinding) api.CheckFinding {
-			return api.CheckFinding{Node: f.GetNode(), Code: f.GetCode(), Severity: f.GetSeverity(), Subject: f.GetSubject(), Message: f.GetMessage(), Mend: f.GetMend()}
-		}),
+		Items: Each(m.GetFindings(), toFinding),
 		Nodes: Each(m.GetNodes(), func(n *stellarv1.CheckedNode) api.CheckedNode {
 			return api.CheckedNode{Node: n.GetNode(), Error: n.GetError()}
 		}),
 		Notes: m.GetNotes(), Advice: m.GetAdvice(),
 	}
+}
+
+func fromFinding(f api.CheckFinding) *stellarv1.CheckFinding {
+	return &stellarv1.CheckFinding{Node: f.Node, Code: f.Code, Severity: f.Severity, Subject: text(f.Subject), Message: text(f.Message), Mend: text(f.Mend)}
+}
+
+func toFinding(m *stellarv1.CheckFinding) api.CheckFinding {
+	return api.CheckFinding{Node: m.GetNode(), Code: m.GetCode(), Severity: m.GetSeverity(), Subject: m.GetSubject(), Message: m.GetMessage(), Mend: m.GetMend()}
 }

@@ -1,7 +1,5 @@
 package publish
 
-import "golang.org/x/sys/unix"
-
 // The host ports of mappings that name none. They are above Linux's ephemeral ports, from which
 // the kernel, Docker and nerdctl allocate without seeing Stellar's ports.
 const (
@@ -25,7 +23,7 @@ func (p Port) Allows(q Port) bool {
 		q.Family = p.Family
 	}
 	return p.HostPort <= q.HostPort && q.HostPort <= p.Last && p.At(q.HostPort) == q &&
-		(q.Protocol != unix.IPPROTO_TCP || reserved[q.HostPort] == "")
+		q.Reserved() == ""
 }
 
 // dynamicString is String for a dynamic port.

@@ -93,8 +93,27 @@ func compare(a, b Port) int {
 		cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Container, b.Container))
 }
 
+// Reserved returns what the host's port is reserved for; "" if it is free for containers.
+func (p Port) Reserved() string {
+	if p.Protocol != unix.IPPROTO_TCP {
+		return ""
+	}
+	return reserved[p.HostPort]
+}
+
 // parseField reads what stands between two commas.
 func parseField(field string) ([]Port, error) {
+	ports, err := ParseUnreserved(field)
+	for _, p := range ports {
+		if whose := p.Reserved(); whose != "" && !p.Dynamic() {
+			return nil, fmt.Errorf("%s: host port %d is reserved for %s: choose another, such as %d:%d", short(field), p.HostPort, whose, p.HostPort+10000, p.Container)
+		}
+	}
+	return ports, err
+}
+
+// ParseUnreserved reads one mapping, and leaves it to the caller to refuse the Reserved ports.
+func ParseUnreserved(field string) ([]Port, error) {
 	if field == "" {
 		return nil, errors.New("a port is missing: type HOST-PORT:CONTAINER-PORT, such as 8080:80")
 	}
@@ -183,9 +202,6 @@ func (p Port) expand(host, container string) ([]Port, error) {
 	ports := make([]Port, 0, last-first+1)
 	for i := range last - first + 1 {
 		p.HostPort, p.Container = uint16(first+i), uint16(to+i)
-		if whose := reserved[p.HostPort]; whose != "" && p.Protocol == unix.IPPROTO_TCP {
-			return nil, fmt.Errorf("host port %d is reserved for %s: choose another, such as %d:%d", p.HostPort, whose, p.HostPort+10000, p.Container)
-		}
 		ports = append(ports, p)
 	}
 	return ports, nil

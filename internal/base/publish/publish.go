@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/base/ula"
 )
 
 // Port is one port of this host that leads to one of a container.
@@ -69,6 +71,24 @@ const (
 	Private = "private" // clients with private addresses
 	Host    = "host"    // programs of the host
 )
+
+// PrivateRanges returns the ranges whose clients reach a private port: those of RFC 1918, 6598, 3927 and 4193.
+func PrivateRanges(f Family) (ranges []netip.Prefix) {
+	if f != IPv6 {
+		for _, text := range []string{"10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "169.254.0.0/16"} {
+			ranges = append(ranges, netip.MustParsePrefix(text))
+		}
+	}
+	if f != IPv4 {
+		ranges = append(ranges, ula.Range)
+	}
+	return ranges
+}
+
+// IsPrivate reports whether an address is in PrivateRanges.
+func IsPrivate(a netip.Addr) bool {
+	return slices.ContainsFunc(PrivateRanges(Both), func(p netip.Prefix) bool { return p.Contains(a) })
+}
 
 // Reach says who can reach the port: Anyone, Private or Host.
 func (p Port) Reach() string {

@@ -53,6 +53,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.machine()
 	j.daemons()
 	j.agent()
+	j.portForwards()
 	j.probes()
 	found := explain(f.Node, j.found)
 	for i := range found {

@@ -55,7 +55,7 @@ func (r Ruleset) ForeignDNAT(call Call, own Container) (DNAT, bool) {
 
 // OwnTable reports whether Stellar writes the nftables table of this name.
 func OwnTable(name string) bool {
-	return slices.Contains([]string{"stellar", "stellar-ports", "stellar-networks", "stellar-docker", "stellar-dns"}, name)
+	return slices.Contains([]string{"stellar", "stellar-ports", "stellar-networks", "stellar-docker", "stellar-dns", "stellar-forward"}, name)
 }
 
 func (r Ruleset) dnats(hook string, p Packet, own Container) []DNAT {

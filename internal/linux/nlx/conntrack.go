@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/cpu"
 	"golang.org/x/sys/unix"
 )
 
@@ -42,7 +43,11 @@ type Flow struct {
 	Replied  bool
 	Protocol uint8
 	TCPState uint8 // nl.TCP_CONNTRACK_…; 0 for other protocols
+	labels   [2]uint64
 }
+
+// HasLabel reports whether the connection has a conntrack label, from 0 to 127.
+func (f Flow) HasLabel(label int) bool { return f.labels[label/64]&(1<<(label%64)) != 0 }
 
 // IncludeIPv6 makes the calls of this file cover both families. Otherwise they see only IPv4,
 // except DeleteFlows, which follows its addresses.
@@ -174,6 +179,13 @@ func parseFlow(b []byte) (f Flow, ok bool) {
 			f.ReplySrc, f.ReplyDst = src, dst.Addr()
 		case nl.CTA_STATUS:
 			f.Replied = len(v) == 4 && binary.BigEndian.Uint32(v)&ipsSeenReply != 0
+		case nl.CTA_LABELS:
+			if len(v) == 16 { // one number in the host's byte order, as package rules sets it
+				f.labels = [2]uint64{binary.NativeEndian.Uint64(v), binary.NativeEndian.Uint64(v[8:])}
+				if cpu.IsBigEndian {
+					slices.Reverse(f.labels[:])
+				}
+			}
 		case nl.CTA_PROTOINFO:
 			f.TCPState = uint8(number(attr(v, 0, nl.CTA_PROTOINFO_TCP, nl.CTA_PROTOINFO_TCP_STATE)))
 		}

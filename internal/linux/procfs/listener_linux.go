@@ -4,9 +4,11 @@ import (
 	"iter"
 	"net/netip"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/nsx"
 )
 
 // Listener is a program that listens at a published port.
@@ -42,4 +44,22 @@ func Listeners[Owner comparable](ports *publish.Table[Owner], resolvers []netip.
 			}
 		}
 	}
+}
+
+// BoundAddresses returns the addresses at which sockets of a network namespace wait at a port. protocol is tcp or udp.
+func BoundAddresses(namespace int, protocol string, port uint16) (addrs []netip.Addr, err error) {
+	err = nsx.Do(netns.NsHandle(namespace), func() error {
+		for _, table := range []string{protocol, protocol + "6"} {
+			for s, err := range Sockets(table) {
+				if err != nil {
+					return err
+				}
+				if s.Local.Port() == port && (protocol == "udp" || s.State == Listening) {
+					addrs = append(addrs, s.Local.Addr())
+				}
+			}
+		}
+		return nil
+	})
+	return addrs, err
 }

@@ -99,8 +99,8 @@ const (
 // Fields of headers. An IPv4 address or prefix that Source or Destination is compared with stands
 // for its image in the IPv6 counterpart. One of IPv6 restricts the rule to IPv6.
 var (
-	Source      = address(12, 8)
-	Destination = address(16, 24)
+	Source      = address(sourceOffset, 8)
+	Destination = address(destinationOffset, 24)
 	SourcePort  = TransportHeader(0, 2)
 	DestPort    = TransportHeader(2, 2)
 	TCPFlags    = TransportHeader(13, 1)
@@ -113,6 +113,9 @@ var RangeProtocol = Value{load: func(b *builder, r uint32) uint32 {
 }}
 
 const ifnameLen = 16
+
+// The offsets of the addresses in the IPv4 header.
+const sourceOffset, destinationOffset = 12, 16
 
 // loadedBy returns a value of a fixed size.
 func loadedBy(size uint32, instruction func(register uint32) expr.Any) Value {
@@ -222,6 +225,17 @@ func (v Value) LacksPrefix(prefix string) Expr { return v.Not([]byte(prefix)...)
 
 // Not matches where v is anything but data.
 func (v Value) Not(data ...byte) Expr { return v.compare(expr.CmpOpNeq, data) }
+
+// Between matches where v, a port, is one of count ports from first on.
+func (v Value) Between(first uint16, count int) Expr {
+	if count == 1 {
+		return v.Is(be16(first)...)
+	}
+	return Expr{func(b *builder) {
+		v.load(b, unix.NFT_REG_1)
+		b.emit(&expr.Range{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, FromData: be16(first), ToData: be16(first + uint16(count-1))})
+	}}
+}
 
 // AtLeast matches where v, a big-endian number, is not below data.
 func (v Value) AtLeast(data ...byte) Expr { return v.compare(expr.CmpOpGte, data) }

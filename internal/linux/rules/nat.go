@@ -2,6 +2,7 @@ package rules
 
 import (
 	"encoding/binary"
+	"net"
 	"net/netip"
 
 	"github.com/google/nftables"
@@ -33,6 +34,13 @@ func FromHost() Expr {
 func NoRoute() Expr {
 	return fixed(
 		&expr.Fib{Register: unix.NFT_REG_1, ResultOIF: true, FlagDADDR: true, FlagMARK: true},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: make([]byte, 4)})
+}
+
+// NoReversePath matches, in prerouting, packets that have not come in by the interface of the route to their source.
+func NoReversePath() Expr {
+	return fixed(
+		&expr.Fib{Register: unix.NFT_REG_1, ResultOIF: true, FlagSADDR: true, FlagIIF: true},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: unix.NFT_REG_1, Data: make([]byte, 4)})
 }
 
@@ -89,6 +97,19 @@ func setPort(protocol byte, offset uint32, port uint16) Expr {
 		OperationType: expr.PayloadWrite, SourceRegister: unix.NFT_REG_1, Base: expr.PayloadBaseTransportHeader, Offset: offset, Len: 2,
 		CsumType: expr.CsumTypeInet, CsumOffset: checksumOffset,
 	})
+}
+
+// SetSource rewrites the IPv4 source address of one packet. Unlike NAT, it does not concern the packet's connection.
+func SetSource(a netip.Addr) Expr { return setAddress(sourceOffset, a) }
+
+// SetDestination is SetSource for the destination address.
+func SetDestination(a netip.Addr) Expr { return setAddress(destinationOffset, a) }
+
+func setAddress(offset uint32, a netip.Addr) Expr {
+	return append(Only(IPv4), fixed(constant(a.AsSlice()...), &expr.Payload{
+		OperationType: expr.PayloadWrite, SourceRegister: unix.NFT_REG_1, Base: expr.PayloadBaseNetworkHeader, Offset: offset, Len: net.IPv4len,
+		CsumType: expr.CsumTypeInet, CsumOffset: ipv4Checksum, CsumFlags: unix.NFT_PAYLOAD_L4CSUM_PSEUDOHDR,
+	})...)
 }
 
 func translate(typ expr.NATType, a netip.Addr) Expr {

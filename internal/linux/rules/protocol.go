@@ -2,6 +2,7 @@ package rules
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
@@ -29,6 +30,15 @@ func FromEthernet() Expr {
 
 // IsTCP matches TCP.
 func IsTCP() Expr { return Protocol.Is(unix.IPPROTO_TCP) }
+
+// ClampMSS lowers the maximum segment size in a TCP SYN to what the routes in both directions carry.
+func ClampMSS() Expr {
+	const syn, optionMSS = 2, 2
+	return slices.Concat(IsTCP(), TCPFlags.And([]byte{syn}, nil).Not(0), fixed(
+		&expr.Rt{Register: unix.NFT_REG_1, Key: expr.RtTCPMSS},
+		&expr.Byteorder{SourceRegister: unix.NFT_REG_1, DestRegister: unix.NFT_REG_1, Op: expr.ByteorderHton, Len: 2, Size: 2},
+		&expr.Exthdr{SourceRegister: unix.NFT_REG_1, Type: optionMSS, Offset: 2, Len: 2, Op: expr.ExthdrOpTcpopt}))
+}
 
 // IsICMP matches ICMP, and ICMPv6 in the counterpart.
 func IsICMP() Expr { return byFamily(Protocol.Is(unix.IPPROTO_ICMP), Protocol.Is(unix.IPPROTO_ICMPV6)) }

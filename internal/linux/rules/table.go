@@ -74,16 +74,17 @@ type Elements map[string]map[string]string
 // Chain is a list of rules. Without a type only other rules lead to it.
 type Chain struct {
 	Name     string
-	Type     nftables.ChainType
+	Type     ChainType
 	Hook     Hook
 	Priority Priority
 	Rules    []Rule
 }
 
-// Hook and Priority say where a base chain is called.
+// ChainType says what a base chain may do, and Hook and Priority where it is called.
 type (
-	Hook     = nftables.ChainHook
-	Priority = nftables.ChainPriority
+	ChainType = nftables.ChainType
+	Hook      = nftables.ChainHook
+	Priority  = nftables.ChainPriority
 )
 
 // Types of chains, and where the kernel calls them.

@@ -13,6 +13,9 @@ import (
 // own rules come first.
 const dropPriority = 32765
 
+// TransitPriority is that of the exceptions to the rule with dropPriority.
+const TransitPriority = dropPriority - 1
+
 // TransitRules returns routing rules that keep the opened interfaces from forwarding to
 // anything but containers, and WireGuard clients in subnet:
 //
@@ -27,10 +30,20 @@ func TransitRules(opened []string, subnet netip.Prefix) []nlx.PolicyRule {
 	var out []nlx.PolicyRule
 	for _, name := range opened {
 		out = append(out,
-			nlx.PolicyRule{Priority: dropPriority - 1, Protocol: Protocol, In: name, Lookup: true, Table: unix.RT_TABLE_LOCAL},
-			nlx.PolicyRule{Priority: dropPriority - 1, Protocol: Protocol, In: name, Lookup: true, Table: unix.RT_TABLE_MAIN, Grouped: true},
-			nlx.PolicyRule{Priority: dropPriority - 1, Protocol: Protocol, In: name, Lookup: true, Table: unix.RT_TABLE_MAIN, Dst: subnet},
+			nlx.PolicyRule{Priority: TransitPriority, Protocol: Protocol, In: name, Lookup: true, Table: unix.RT_TABLE_LOCAL},
+			nlx.PolicyRule{Priority: TransitPriority, Protocol: Protocol, In: name, Lookup: true, Table: unix.RT_TABLE_MAIN, Grouped: true},
+			nlx.PolicyRule{Priority: TransitPriority, Protocol: Protocol, In: name, Lookup: true, Table: unix.RT_TABLE_MAIN, Dst: subnet},
 			nlx.PolicyRule{Priority: dropPriority, Protocol: Protocol, In: name})
+	}
+	return out
+}
+
+// TransitExceptions returns the rules that let all interfaces forward from and to some addresses, in spite of TransitRules.
+func TransitExceptions(addrs []netip.Prefix) (out []nlx.PolicyRule) {
+	for _, p := range addrs {
+		out = append(out,
+			nlx.PolicyRule{Priority: TransitPriority, Protocol: Protocol, Lookup: true, Table: unix.RT_TABLE_MAIN, Dst: p},
+			nlx.PolicyRule{Priority: TransitPriority, Protocol: Protocol, Lookup: true, Table: unix.RT_TABLE_MAIN, Src: p})
 	}
 	return out
 }

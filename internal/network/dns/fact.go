@@ -160,6 +160,11 @@ func (h Host) ownNames() []string { return append([]string{h.Name}, h.Secondary.
 // sharedNames returns the names that are answered only while the host is ready.
 func (h Host) sharedNames() []string { return slices.Concat(h.Services, h.Aliases) }
 
+// IsCalled reports whether name, in lower case, is one of the host's names in its network, whether or not it is ready.
+func (h Host) IsCalled(name string) bool {
+	return h.Name == name || slices.Contains(h.Secondary, name) || slices.Contains(h.Services, name) || slices.Contains(h.Aliases, name)
+}
+
 // FullName returns what a container is reached by, without the last dot; "" if by nothing.
 func FullName(hostname, id, network string) string {
 	name := nameOf(hostname, id)

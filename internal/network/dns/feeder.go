@@ -47,7 +47,9 @@ type FeederConfig struct {
 	Supervised bool
 	// Connected is called before each feed, which may go to a server that knows nothing. It must not block. Nil: not called.
 	Connected func()
-	Logger    *slog.Logger
+	// Changed is called when the result of Hosts may have changed. It must not block. Nil: not called.
+	Changed func()
+	Logger  *slog.Logger
 }
 
 // Feeder tells the server of this node the zone: the replicated state, or the saved zone while
@@ -158,7 +160,24 @@ func (f *Feeder) note(change func(*changes)) {
 	if !none {
 		chans.Notify(f.wake)
 	}
+	if !none && f.cfg.Changed != nil {
+		f.cfg.Changed()
+	}
 }
+
+// Hosts returns the hosts of the zone, which without a leader include what the peers report. ok is false until the
+// saved zone is loaded.
+func (f *Feeder) Hosts() (all []Host, ok bool) {
+	f.zoneMu.Lock()
+	defer f.zoneMu.Unlock()
+	if f.loaded {
+		f.view(func(b base) { all = f.overlay.hosts(b) })
+	}
+	return all, f.loaded
+}
+
+// HostsOf returns the hosts of a state.
+func HostsOf(s *ipam.State) []Host { return new(overlay).hosts(base{state: s}) }
 
 // Run feeds the server until ctx ends, and has one started when there is none.
 func (f *Feeder) Run(ctx context.Context) error {

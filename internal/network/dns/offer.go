@@ -60,7 +60,9 @@ type AnnouncerConfig struct {
 	Node      ipam.NodeID
 	View      func(func(*ipam.State))
 	Propose   func(ctx context.Context, first ipam.Command, more ...ipam.Command) error
-	Logger    *slog.Logger
+	// Reported is called when the Report may have changed. It must not block. Nil: not called.
+	Reported func()
+	Logger   *slog.Logger
 }
 
 // Announcer keeps the Report of this node's endpoints, probes their readiness, and keeps their
@@ -102,6 +104,16 @@ func (a *Announcer) Report() Report {
 		r.Hosts[addr] = e.host
 	}
 	return r
+}
+
+// Observed reports whether the endpoints have been read. Until then the Report is empty.
+func (a *Announcer) Observed() bool { return a.latest.Load().attached != nil }
+
+// Unread reports whether the endpoint with an address is attached and the agent has yet to read its container's labels.
+// Its names in the Report may be incomplete then.
+func (a *Announcer) Unread(addr netip.Addr) bool {
+	e := a.latest.Load().attached[addr]
+	return e != nil && !e.Known
 }
 
 // Applied hears what has changed in the state. It never blocks.
@@ -240,6 +252,9 @@ func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
 	a.latest.Store(o)
 	chans.Notify(a.reported)
 	chans.Notify(a.announce)
+	if a.cfg.Reported != nil {
+		a.cfg.Reported()
+	}
 	return o, changed
 }
 

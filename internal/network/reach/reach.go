@@ -62,6 +62,8 @@ type Config struct {
 	IPv6 func() IPv6
 	// Unavailable returns the networks that get no routes on this node, without blocking; nil: there are none.
 	Unavailable func() []netip.Prefix
+	// Outside returns tunnel.Peer.Outside for the node whose subnet has the address, without blocking; nil: there are none.
+	Outside func() (netip.Addr, []netip.Prefix)
 }
 
 // unavailable returns a condition that holds for the prefixes in Unavailable.
@@ -157,6 +159,9 @@ func (w *Ways) Look() ([]tunnel.Contact, error) {
 	return w.device.Look()
 }
 
+// AdmitsOutside is tunnel.Device.AdmitsOutside.
+func (w *Ways) AdmitsOutside() bool { return w.device != nil && w.device.AdmitsOutside() }
+
 // Rehandshake reports that a probe of the named node by the tunnel went unanswered; see
 // tunnel.Device.Rehandshake.
 func (w *Ways) Rehandshake(node string) {
@@ -207,7 +212,15 @@ func (w *Ways) peers() (out []tunnel.Peer, complete bool) {
 		out, complete = policy.TunnelPeers(v.State, w.cfg.Self), v.CaughtUp
 	})
 	w.addCandidates(out)
+	var listener netip.Addr
+	var outside []netip.Prefix
+	if w.cfg.Outside != nil {
+		listener, outside = w.cfg.Outside()
+	}
 	for i := range out {
+		if slices.ContainsFunc(out[i].Subnets, func(s netip.Prefix) bool { return s.Contains(listener) }) {
+			out[i].Outside = outside
+		}
 		p, isNode := w.applied.Peers[out[i].Node]
 		probed := w.probing > 0 && isNode && len(out[i].At) > 0
 		out[i].Used = out[i].Used || probed || p.Path == routes.Tunnel

@@ -32,6 +32,10 @@ func (f *fake) Names(context.Context) ([]dns.Entry, error) {
 	return answerOf(f, "Names", func() []dns.Entry { return slices.Clone(f.names) })
 }
 
+func (f *fake) PortForwards(context.Context, api.PortForwardQuery) ([]api.PortForward, error) {
+	return answerOf(f, "PortForwards", func() []api.PortForward { return f.forwards })
+}
+
 // PeerEndpoints blocks for a node in f.hanging.
 func (f *fake) PeerEndpoints(ctx context.Context, id string) ([]api.Endpoint, error) {
 	var hangs bool

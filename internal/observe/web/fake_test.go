@@ -28,6 +28,7 @@ type fake struct {
 	networks  []api.Network
 	grants    []api.NetworkGrant
 	names     []dns.Entry
+	forwards  []api.PortForward
 	replies   map[string][]api.Endpoint // of PeerEndpoints, by node id
 	hanging   map[string]bool           // by node id
 	changed   chan struct{}

@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// portRow is a published port, or a range of them.
+// portRow is a published or forwarded port, or a range of them.
 type portRow struct {
 	api.PublishedPort
 	Node      string     `json:"node"`
@@ -20,6 +20,14 @@ type portRow struct {
 	Namespace string     `json:"namespace"`
 	Network   string     `json:"network"`
 	Address   netip.Addr `json:"address"` // the container's
+	// Target is set for a forwarded port, whose Container is that name.
+	Target *forwardTarget `json:"target,omitempty"`
+}
+
+// forwardTarget is where a forwarded port leads, and why it does not answer.
+type forwardTarget struct {
+	Node    string            `json:"node"`
+	Problem *api.CheckFinding `json:"problem,omitempty"`
 }
 
 type portPage struct {
@@ -51,6 +59,16 @@ func (s *Server) ports(ctx context.Context, query url.Values) (portPage, error) 
 				PublishedPort: p, Node: e.Node, NAT: nat[e.Node], Container: containerName(e), Namespace: e.Namespace, Network: e.Network, Address: target,
 			})
 		}
+	}
+	forwarded, err := s.views.forwards.get(ctx)
+	if err != nil {
+		return portPage{}, err
+	}
+	for _, f := range forwarded {
+		rows = append(rows, portRow{
+			PublishedPort: f.PublishedPort, Node: f.Node, NAT: nat[f.Node], Container: f.Target, Network: f.Network, Address: f.Address,
+			Target: &forwardTarget{f.TargetNode, f.Problem},
+		})
 	}
 	p, err := portListing.of(rows, query)
 	return portPage{p, v.coverage}, err

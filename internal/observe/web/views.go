@@ -27,6 +27,7 @@ type views struct {
 	names     *cached[[]nameRow]
 	routes    *cached[routeView]
 	raft      *cached[raftView]
+	forwards  *cached[[]api.PortForward]
 	peers     peerCache
 }
 
@@ -38,6 +39,9 @@ func newViews(src Source) *views {
 	v.rows = newCached(viewTTL, func(ctx context.Context) ([]nodeRow, error) { return nodeRows(ctx, src, v.nodes) })
 	v.endpoints = newCached(viewTTL, src.ClusterEndpoints)
 	v.details = newCached(viewTTL, v.listEndpoints)
+	v.forwards = newCached(peerInterval, func(ctx context.Context) ([]api.PortForward, error) {
+		return src.PortForwards(ctx, api.PortForwardQuery{Probe: true})
+	})
 	v.networks = newCached(viewTTL, func(ctx context.Context) (networkView, error) { return v.listNetworks(ctx, src) })
 	v.names = newCached(viewTTL, func(ctx context.Context) ([]nameRow, error) { return listNames(ctx, src) })
 	v.routes = newCached(viewTTL, func(ctx context.Context) (routeView, error) { return lookAtRoutes(ctx, src) })

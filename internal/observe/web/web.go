@@ -43,6 +43,7 @@ type Source interface {
 	ClusterEndpoints(ctx context.Context) ([]api.Endpoint, error)
 	// PeerEndpoints requests another node's endpoints from its agent.
 	PeerEndpoints(ctx context.Context, nodeID string) ([]api.Endpoint, error)
+	PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error)
 	Topology(ctx context.Context) (Topology, error)
 	Networks(ctx context.Context) ([]api.Network, []api.NetworkGrant, error)
 	// Names returns the zone of this node's DNS server. The caller may modify the result.

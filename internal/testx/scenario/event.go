@@ -50,6 +50,7 @@ const (
 	SetAllowFrom      Kind = "set allow-from"
 	ToggleEncrypt     Kind = "toggle encryption"
 	ToggleIPv6        Kind = "toggle IPv6"
+	ToggleForward     Kind = "add or remove the forwarded port"
 	AddLaptop         Kind = "add laptop"
 	RemoveLaptop      Kind = "remove laptop"
 	DamageStore       Kind = "damage store"
@@ -130,6 +131,7 @@ func (w *World) apply(e Event) {
 	case Leave, Remove:
 		n.Member, n.Server, n.Gone = false, false, e.Kind == Remove
 		w.Laptop.Removed = w.Laptop.Removed || w.Laptop.Via == e.Node
+		w.Forward.Open = w.Forward.Open && w.Forward.Node != e.Node
 	case ChangeGrant:
 		if i := slices.Index(w.Grants, e.Grant); i >= 0 {
 			w.Grants = slices.Delete(w.Grants, i, i+1)
@@ -142,6 +144,8 @@ func (w *World) apply(e Event) {
 		w.Encrypt = !w.Encrypt
 	case ToggleIPv6:
 		w.IPv6 = !w.IPv6
+	case ToggleForward:
+		w.Forward.Open = !w.Forward.Open
 	case AddLaptop:
 		w.Laptop = Laptop{ID: w.Laptop.ID + 1, Via: e.Node}
 	case RemoveLaptop:
@@ -186,6 +190,7 @@ func (w *World) restore() {
 	w.Grants = slices.DeleteFunc(w.Grants, func(g Grant) bool { return !slices.Contains(backup.Grants, g) })
 	w.Encrypt, w.IPv6 = backup.Encrypt, backup.IPv6
 	w.Laptop.Removed = w.Laptop.Removed || w.Laptop.ID != backup.Laptop.ID
+	w.Forward.Open = w.Forward.Open && backup.Forward.Open
 	w.Backup = nil
 }
 
@@ -197,6 +202,7 @@ func (w *World) MayOpen(e Event, p Path) bool {
 	case Restore, RestoreElsewhere: // recovery.md: until a survivor has reported what was revoked
 		backup := w.clone()
 		backup.Grants, backup.Laptop, backup.IPv6 = w.Backup.Grants, w.Backup.Laptop, w.IPv6 || w.Backup.IPv6
+		backup.Forward.Open = w.Backup.Forward.Open
 		return w.permits(p, backup) != Forbidden || w.reroutes(e, p)
 	}
 	return false
@@ -225,11 +231,17 @@ func (w *World) ends(p Path) []int {
 	if p.At == AtInternet {
 		return []int{w.NodeOf(p.From)}
 	}
+	if p.Forwarded {
+		return []int{w.NodeOf(p.From), w.Containers[p.To].Node, w.Forward.Node}
+	}
 	return []int{w.NodeOf(p.From), w.Containers[p.To].Node}
 }
 
 // MayInterrupt reports whether an event may interrupt a path that works before and after it.
 func (w *World) MayInterrupt(e Event, p Path) bool {
+	if p.Forwarded {
+		return w.mayInterruptForwarded(e, p)
+	}
 	if e.Kind == Recreate {
 		return p.From == Source{FromContainer, e.Container} || p.At != AtInternet && p.To == e.Container
 	}

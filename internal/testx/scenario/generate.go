@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// Events is the length of a scenario, not counting ToggleIPv6 and the faults of disks.
+// Events is the length of a scenario, not counting ToggleIPv6, ToggleForward and the faults of disks.
 const Events = 10
 
 // FixedSeeds together have every site, feature, client and event. CI runs the first SeedsInCI.
@@ -31,6 +31,8 @@ func Generate(seed uint64, events int) Scenario {
 	w.addFastPath(rand.New(rand.NewPCG(seed, fastPathStream)))
 	hosts := rand.New(rand.NewPCG(seed, hostStream))
 	w.addIptables(hosts)
+	ports := rand.New(rand.NewPCG(seed, forwardStream))
+	w.addForward(ports)
 	add := func(e Event) { s.Events, w = append(s.Events, e), w.After(e) }
 	for range events {
 		if members := w.Members(); !w.Old && w.Fault.Kind == "" && g.chanceIPv6(map[bool]int{true: 12, false: 25}[w.IPv6]) {
@@ -39,6 +41,9 @@ func Generate(seed uint64, events int) Scenario {
 		if node := hosts.IntN(len(w.Nodes)); hosts.IntN(100) < 8 && w.mayLoseDisk(node) {
 			add(Event{Kind: []Kind{FullDisk, ReadOnlyDisk}[hosts.IntN(2)], Node: node})
 			add(Event{Kind: Repair, Node: node})
+		}
+		if ports.IntN(100) < map[bool]int{true: 8, false: 30}[w.Forward.Open] && w.mayToggleForward() {
+			add(Event{Kind: ToggleForward})
 		}
 		add(g.event(w))
 	}
@@ -279,7 +284,7 @@ var weights = []struct {
 
 // Kinds returns all kinds of events.
 func Kinds() []Kind {
-	kinds := []Kind{Repair, Upgrade, ToggleIPv6, FullDisk, ReadOnlyDisk}
+	kinds := []Kind{Repair, Upgrade, ToggleIPv6, ToggleForward, FullDisk, ReadOnlyDisk}
 	for _, w := range weights {
 		kinds = append(kinds, w.kind)
 	}

@@ -54,6 +54,8 @@ type Path struct {
 	// Network is that of the container's address, with AtContainer.
 	Network int
 	IPv6    bool
+	// Forwarded: it goes to World.Forward, and At is an address of that port's node.
+	Forwarded bool
 }
 
 // NodeOf returns the node that a source runs on or is connected to, and -1 for the stranger.
@@ -137,7 +139,7 @@ func (w *World) Paths() []Path {
 // IPv6 is off, that leaves the ports of the hosts.
 func (w *World) routesIPv6(p Path) bool {
 	online := func(node int) bool { return node < 0 || w.Sites[w.Nodes[node].Site].IPv6 }
-	from, to := w.NodeOf(p.From), w.Containers[p.To].Node
+	from, to := w.NodeOf(p.From), w.Host(p)
 	switch {
 	case p.From.Kind == FromGuest, w.Bridged(p.From), p.At == AtContainer && w.Containers[p.To].Client == DockerBridge:
 		return false
@@ -156,6 +158,7 @@ func (w *World) pathsIPv4() (out []Path) {
 		if from.Kind == FromContainer || from.Kind == FromGuest {
 			out = append(out, Path{From: from, At: AtInternet, Proto: "tcp", Port: FirstPort}, Path{From: from, At: AtInternet, Proto: "udp", Port: FirstPort})
 		}
+		out = append(out, w.forwardedPaths(from)...)
 		for to, c := range w.Containers {
 			if !w.Nodes[c.Node].Member || from == (Source{FromContainer, to}) {
 				continue
@@ -218,7 +221,7 @@ func (w *World) Reach(p Path) Verdict {
 		return Unspecified
 	}
 	v := w.permits(p, w.Settings)
-	if w.missedChanges(w.NodeOf(p.From), w.Containers[p.To].Node) && w.permits(p, w.Fault.Before) != v || v == Allowed && !w.up(p) {
+	if w.missedChanges(w.NodeOf(p.From), w.Containers[p.To].Node, w.Host(p)) && w.permits(p, w.Fault.Before) != v || v == Allowed && !w.up(p) {
 		return Unspecified
 	}
 	return v
@@ -247,8 +250,11 @@ func (w *World) permits(p Path, s Settings) Verdict {
 	if p.At == AtInternet {
 		return verdict(!w.internal(p.From))
 	}
+	if p.Forwarded {
+		return w.permitsForwarded(p, s)
+	}
 	if p.At != AtContainer {
-		return w.permitsPort(p)
+		return w.permitsPort(p, w.Containers[p.To])
 	}
 	c := w.Containers[p.To]
 	switch p.From.Kind {
@@ -279,8 +285,7 @@ func (w *World) permits(p Path, s Settings) Verdict {
 }
 
 // permitsPort is ports.md, "Which port leads where".
-func (w *World) permitsPort(p Path) Verdict {
-	c := w.Containers[p.To]
+func (w *World) permitsPort(p Path, c Container) Verdict {
 	local := w.NodeOf(p.From) == c.Node
 	switch {
 	case p.IPv6 && (c.Publish == PortLoopback || c.Publish == PortAddress): // an IPv4 address stays IPv4
@@ -299,11 +304,13 @@ func (w *World) permitsPort(p Path) Verdict {
 
 // up reports whether everything works that a path needs.
 func (w *World) up(p Path) bool {
-	from, to := w.NodeOf(p.From), w.Containers[p.To].Node
+	from, to := w.NodeOf(p.From), w.Host(p)
 	online := func(n int) bool {
 		return n < 0 || w.On(n) && !w.suffers(n, LineDown) && (p.Proto != "udp" || !w.suffers(n, BlockUDP))
 	}
 	switch {
+	case p.Forwarded && !w.up(w.transit()):
+		return false
 	case p.At == AtInternet:
 		return online(from)
 	case p.At == AtPublic || p.From.Kind == FromStranger:
@@ -331,6 +338,9 @@ func (w *World) DescribePath(p Path) string {
 		return fmt.Sprintf("%s to the internet, %s", w.describeSource(p.From), proto)
 	}
 	at := string(p.At)
+	if p.Forwarded {
+		at += " of node " + w.Nodes[w.Forward.Node].Name
+	}
 	if p.At == AtContainer {
 		at += " in " + w.Networks[p.Network].Name
 	}

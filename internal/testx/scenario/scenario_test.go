@@ -47,6 +47,12 @@ func features(s Scenario) map[string]bool {
 			add("project behind a NAT", c.Client == Compose && !w.CanServe(c.Node))
 		}
 	}
+	if f := w.Forward; f.Open {
+		to := w.Containers[f.Container]
+		add("forwarded port "+string(f.Kind), true)
+		add("forwarded port on one site", to.Node != f.Node && w.SameSite(to.Node, f.Node))
+		add("forwarded port through the tunnel", !w.SameSite(to.Node, f.Node))
+	}
 	add("two homes", len(homes) > 1)
 	add("grant", len(w.Grants) > 0)
 	add("laptop", w.Laptop.ID != 0)
@@ -174,27 +180,27 @@ func TestReach(t *testing.T) {
 		path   Path
 		want   Verdict
 	}{
-		{nil, Path{container(1), 2, AtContainer, "udp", 7001, 0, false}, Allowed},
-		{serverOff, Path{container(1), 2, AtContainer, "udp", 7001, 0, false}, Unspecified},
-		{nil, Path{container(0), 3, AtContainer, "tcp", 7000, 1, false}, Allowed},
-		{nil, Path{container(0), 3, AtContainer, "udp", 7000, 1, false}, Forbidden},
-		{serverOff, Path{container(3), 1, AtContainer, "tcp", 7000, 0, false}, Forbidden},
-		{[]Event{ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1, false}, Forbidden},
-		{[]Event{{Kind: StopAgent, Node: 2}, ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1, false}, Unspecified},
-		{nil, Path{Source{FromHost, 0}, 3, AtContainer, "udp", 7001, 1, false}, Allowed},
-		{nil, Path{container(3), 0, AtInternet, "tcp", 7000, 0, false}, Forbidden},
-		{nil, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000, 0, false}, Forbidden},
-		{nil, Path{container(1), 0, AtPublic, "tcp", 8000, 0, false}, Forbidden},
-		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, false}, Allowed},
-		{dbInBoth, Path{container(3), 0, AtInternet, "tcp", 7000, 0, false}, Allowed},
-		{dbInBoth, Path{container(3), 1, AtContainer, "tcp", 7000, 0, false}, Allowed},
-		{dbInBoth, Path{container(0), 3, AtContainer, "udp", 7000, 1, false}, Forbidden},
-		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, true}, Forbidden},
-		{ipv6, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, true}, Allowed},
-		{ipv6, Path{container(0), 3, AtContainer, "tcp", 7000, 1, true}, Allowed},
-		{ipv6, Path{container(0), 3, AtContainer, "udp", 7000, 1, true}, Forbidden},
-		{open, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000, 0, false}, Allowed},
-		{open, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000, 0, true}, Forbidden},
+		{nil, Path{container(1), 2, AtContainer, "udp", 7001, 0, false, false}, Allowed},
+		{serverOff, Path{container(1), 2, AtContainer, "udp", 7001, 0, false, false}, Unspecified},
+		{nil, Path{container(0), 3, AtContainer, "tcp", 7000, 1, false, false}, Allowed},
+		{nil, Path{container(0), 3, AtContainer, "udp", 7000, 1, false, false}, Forbidden},
+		{serverOff, Path{container(3), 1, AtContainer, "tcp", 7000, 0, false, false}, Forbidden},
+		{[]Event{ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1, false, false}, Forbidden},
+		{[]Event{{Kind: StopAgent, Node: 2}, ended}, Path{container(2), 3, AtContainer, "tcp", 7000, 1, false, false}, Unspecified},
+		{nil, Path{Source{FromHost, 0}, 3, AtContainer, "udp", 7001, 1, false, false}, Allowed},
+		{nil, Path{container(3), 0, AtInternet, "tcp", 7000, 0, false, false}, Forbidden},
+		{nil, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000, 0, false, false}, Forbidden},
+		{nil, Path{container(1), 0, AtPublic, "tcp", 8000, 0, false, false}, Forbidden},
+		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, false, false}, Allowed},
+		{dbInBoth, Path{container(3), 0, AtInternet, "tcp", 7000, 0, false, false}, Allowed},
+		{dbInBoth, Path{container(3), 1, AtContainer, "tcp", 7000, 0, false, false}, Allowed},
+		{dbInBoth, Path{container(0), 3, AtContainer, "udp", 7000, 1, false, false}, Forbidden},
+		{nil, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, true, false}, Forbidden},
+		{ipv6, Path{Source{FromHost, 0}, 0, AtLAN, "tcp", 8000, 0, true, false}, Allowed},
+		{ipv6, Path{container(0), 3, AtContainer, "tcp", 7000, 1, true, false}, Allowed},
+		{ipv6, Path{container(0), 3, AtContainer, "udp", 7000, 1, true, false}, Forbidden},
+		{open, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000, 0, false, false}, Allowed},
+		{open, Path{Source{Kind: FromStranger}, 0, AtContainer, "tcp", 7000, 0, true, false}, Forbidden},
 	} {
 		w := typical()
 		for _, e := range tt.events {

@@ -7,6 +7,7 @@ package scenario
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 )
@@ -152,7 +153,11 @@ type Settings struct {
 	Encrypt  bool
 	IPv6     bool
 	Laptop   Laptop
+	Forward  Forward
 }
+
+// Equal reports whether both say the same.
+func (s Settings) Equal(o Settings) bool { return reflect.DeepEqual(s, o) }
 
 func (s Settings) clone() Settings {
 	s.Networks, s.Grants = slices.Clone(s.Networks), slices.Clone(s.Grants)
@@ -246,7 +251,7 @@ func (w *World) NetworkNames(c Container) (names []string) {
 // String describes the cluster, one line for each node.
 func (w *World) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "networks %v, grants %v, encrypt %t, IPv6 %t, laptop %+v, old release %t", w.Networks, w.Grants, w.Encrypt, w.IPv6, w.Laptop, w.Old)
+	fmt.Fprintf(&b, "networks %v, grants %v, encrypt %t, IPv6 %t, laptop %+v, forwarded port %+v, old release %t", w.Networks, w.Grants, w.Encrypt, w.IPv6, w.Laptop, w.Forward, w.Old)
 	for i, n := range w.Nodes {
 		fmt.Fprintf(&b, "\nnode %s: site %d %v, %s", n.Name, n.Site, w.Sites[n.Site], n.Mode)
 		for _, flag := range []struct {

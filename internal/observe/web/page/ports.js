@@ -1,4 +1,4 @@
-// The published ports of all nodes.
+// The published and forwarded ports of all nodes.
 import { h, text, tag, href, command, card, coverage, note, Filter } from './dom.js';
 import { Table } from './table.js';
 
@@ -10,6 +10,16 @@ const hostPort = (p) => join(p.hostAddress, range(p.hostPort, p.count));
 export const mapping = (p) => `${hostPort(p)}:${range(p.containerPort, p.count)}/${p.protocol} (${p.reach})`;
 
 const REACH = 'Reach: anyone who reaches the node, clients with private addresses, or programs on the host. Behind a NAT, the router must forward the port too.';
+
+// container names the machine of a forwarded port's container, and says why the port does not answer.
+function container({ container: name, target }) {
+  if (!target) return name;
+  const { node, problem } = target;
+  return [
+    text(name), node ? tag(`on ${node}`) : null,
+    problem ? h('span', { class: problem.severity === 'error' ? 'reason' : 'reason remark' }, text(problem.message)) : null,
+  ];
+}
 
 export function portsView(_, params) {
   const filter = new Filter('ports', params, ['node']);
@@ -26,7 +36,7 @@ export function portsView(_, params) {
     columns: [
       { name: 'port', title: 'Host port', cell: (p) => [text(`${hostPort(p)}/${p.protocol}`), p.ipv6 ? tag('IPv6') : null] },
       { name: 'node', title: 'Node', cell: (p) => [h('a', { href: href('machines', { from: p.node }) }, text(p.node)), p.nat ? tag('NAT') : null] },
-      { name: 'container', title: 'Container', cell: (p) => p.container },
+      { name: 'container', title: 'Container', cell: container },
       { name: 'target', title: 'Forwards to', cell: (p) => h('span', { class: 'address' }, join(p.address, range(p.containerPort, p.count))) },
       { name: 'network', title: 'Network', cell: (p) => p.network },
       { name: 'reach', title: 'Reach', cell: (p) => p.reach },

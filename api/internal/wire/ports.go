@@ -1,0 +1,50 @@
+package wire
+
+import (
+	"stellar.io/stellar/api"
+	stellarv1 "stellar.io/stellar/api/stellar/v1"
+)
+
+// FromPortForward makes the message.
+func FromPortForward(f api.PortForward) *stellarv1.PortForward {
+	m := &stellarv1.PortForward{
+		Node: text(f.Node), Port: fromPort(f.PublishedPort), Network: text(f.Network), Target: text(f.Target),
+		TargetNode: text(f.TargetNode), Container: text(f.Container), Address: addrText(f.Address), Path: f.Path,
+	}
+	if f.Problem != nil {
+		m.Problem = fromFinding(*f.Problem)
+	}
+	return m
+}
+
+// ToPortForward reads one.
+func ToPortForward(m *stellarv1.PortForward) api.PortForward {
+	f := api.PortForward{
+		Node: m.GetNode(), PublishedPort: toPort(m.GetPort()), Network: m.GetNetwork(), Target: m.GetTarget(),
+		TargetNode: m.GetTargetNode(), Container: m.GetContainer(), Address: addr(m.GetAddress()), Path: m.GetPath(),
+	}
+	if m.GetProblem() != nil {
+		f.Problem = new(toFinding(m.GetProblem()))
+	}
+	return f
+}
+
+// FromPortForwardSpec makes the message.
+func FromPortForwardSpec(s api.PortForwardSpec) *stellarv1.PortsAddRequest {
+	return &stellarv1.PortsAddRequest{Node: text(s.Node), Port: text(s.Port), Target: text(s.Target), Network: text(s.Network), DryRun: s.DryRun}
+}
+
+// ToPortForwardSpec reads one.
+func ToPortForwardSpec(m *stellarv1.PortsAddRequest) api.PortForwardSpec {
+	return api.PortForwardSpec{Node: m.GetNode(), Port: m.GetPort(), Target: m.GetTarget(), Network: m.GetNetwork(), DryRun: m.GetDryRun()}
+}
+
+// FromPortForwardQuery makes the message.
+func FromPortForwardQuery(q api.PortForwardQuery) *stellarv1.PortsListRequest {
+	return &stellarv1.PortsListRequest{Probe: q.Probe, Client: addrText(q.Client), Index: q.Index}
+}
+
+// ToPortForwardQuery reads one.
+func ToPortForwardQuery(m *stellarv1.PortsListRequest) api.PortForwardQuery {
+	return api.PortForwardQuery{Probe: m.GetProbe(), Client: addr(m.GetClient()), Index: m.GetIndex()}
+}

@@ -1,0 +1,68 @@
+package server
+
+import (
+	"context"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/rpc"
+	"stellar.io/stellar/api/internal/wire"
+	stellarv1 "stellar.io/stellar/api/stellar/v1"
+)
+
+// Ports is an optional part of a Backend. One without it has no forwarded ports, and accepts none.
+type Ports interface {
+	// AddPortForward returns when the port answers, or with the Problem that it has after a few seconds. It is a
+	// conflict if the port is taken, or if the target cannot be reached from there.
+	AddPortForward(ctx context.Context, s api.PortForwardSpec) (api.PortForward, error)
+	// PortForwards lists those of all nodes. For a request of another node it lists only those in which this node
+	// has a part, with the problems that this node finds.
+	PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error)
+	// RemovePortForward returns when the port is closed, or with a Problem; api.CodeNotFound.
+	RemovePortForward(ctx context.Context, node, port string) (api.PortForward, error)
+}
+
+type portsHandler struct{ *Server }
+
+func (h portsHandler) ports() (Ports, error) {
+	if p, ok := h.backend.(Ports); ok {
+		return p, nil
+	}
+	return nil, rpc.Error(api.Errorf(api.CodeConflict, "this agent cannot forward ports"))
+}
+
+func (h portsHandler) Add(ctx context.Context, m *stellarv1.PortsAddRequest) (*stellarv1.PortsAddResponse, error) {
+	p, err := h.ports()
+	if err != nil {
+		return nil, err
+	}
+	f, err := p.AddPortForward(ctx, wire.ToPortForwardSpec(m))
+	if err != nil {
+		return nil, rpc.Error(err)
+	}
+	if !m.GetDryRun() {
+		h.audit(ctx, "port forwarded on request", "node", f.Node, "port", f.Listen(), "network", f.Network, "target", f.Destination())
+	}
+	return &stellarv1.PortsAddResponse{Port: wire.FromPortForward(f)}, nil
+}
+
+func (h portsHandler) List(ctx context.Context, m *stellarv1.PortsListRequest) (*stellarv1.PortsListResponse, error) {
+	p, ok := h.backend.(Ports)
+	if !ok {
+		return &stellarv1.PortsListResponse{}, nil
+	}
+	all, err := p.PortForwards(ctx, wire.ToPortForwardQuery(m))
+	return &stellarv1.PortsListResponse{Ports: wire.Each(all, wire.FromPortForward)}, rpc.Error(err)
+}
+
+func (h portsHandler) Remove(ctx context.Context, m *stellarv1.PortsRemoveRequest) (*stellarv1.PortsRemoveResponse, error) {
+	p, err := h.ports()
+	if err != nil {
+		return nil, err
+	}
+	f, err := p.RemovePortForward(ctx, m.GetNode(), m.GetPort())
+	if err != nil {
+		return nil, rpc.Error(err)
+	}
+	h.audit(ctx, "forwarded port removed on request", "node", f.Node, "port", f.Listen())
+	return &stellarv1.PortsRemoveResponse{Port: wire.FromPortForward(f)}, nil
+}

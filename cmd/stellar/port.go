@@ -1,0 +1,101 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+)
+
+func (a *app) portCommand() *cobra.Command {
+	return group("port", "Forward ports of one node to containers on others", "", a.portAddCommand(), a.portLsCommand(), a.portRmCommand())
+}
+
+func (a *app) portAddCommand() *cobra.Command {
+	var spec api.PortForwardSpec
+	cmd := &cobra.Command{
+		Use: "add PORT TARGET", Short: "Forward a port of this node to a container on any node", Args: cobra.ExactArgs(2),
+		Long: "PORT is [ADDRESS:|private:]PORT[-PORT][/udp], as for published ports. TARGET is NAME[:PORT[-PORT]]:\n" +
+			"a container or a service, and by default the same port. The port follows the name from\n" +
+			"container to container, and the program sees its clients' addresses.\n\n" +
+			"It serves IPv4 clients only. Like a published port it is open in spite of ufw, but a\n" +
+			"provider's firewall must let it through.",
+		Example: "  stellar port add 2222 git:22 --network code-default\n" +
+			"  stellar port add 27015-27020/udp game\n" +
+			"  stellar port add 127.0.0.1:5432 db",
+	}
+	cmd.Flags().StringVar(&spec.Network, "network", "", "network of TARGET (default: the only one that has the name)")
+	cmd.Flags().StringVar(&spec.Node, "node", "", "node that listens (default: this one)")
+	cmd.Flags().BoolVar(&spec.DryRun, "dry-run", false, "only check whether the port would be accepted")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+		spec.Port, spec.Target = args[0], args[1]
+		f, err := cl.AddPortForward(ctx, spec)
+		if err != nil {
+			return err
+		}
+		warnOfPort(stderr, "the port is added, but ", f)
+		return printObject(a, stdout, "PortForward", f, f.Listen(), []field{
+			{"Node", f.Node}, {"Port", f.Listen() + " (" + f.Reach + ", IPv4 only)"}, {"Target", f.Destination()}, {"Network", f.Network}, {"Target node", f.TargetNode},
+		})
+	})
+}
+
+func warnOfPort(stderr io.Writer, prefix string, f api.PortForward) {
+	if f.Problem != nil {
+		fmt.Fprintf(stderr, "warning: %s%s\n  fix: %s\n", prefix, printable(f.Problem.Message), printable(f.Problem.Mend))
+	}
+}
+
+var portList = listing[api.PortForward]{
+	kind: "PortForwardList",
+	name: api.PortForward.Listen,
+	columns: []column[api.PortForward]{
+		{head: "NODE", cell: func(f api.PortForward) string { return f.Node }},
+		{head: "PORT", cell: api.PortForward.Listen},
+		{head: "TARGET", cell: api.PortForward.Destination},
+		{head: "NETWORK", cell: func(f api.PortForward) string { return f.Network }},
+		{head: "TARGET-NODE", cell: func(f api.PortForward) string { return f.TargetNode }},
+		{head: "CONTAINER", wide: true, cell: func(f api.PortForward) string { return subjectCell(f.Container) }},
+		{head: "ADDRESS", wide: true, cell: func(f api.PortForward) string { return addrCell(f.Address) }},
+		{head: "PATH", wide: true, cell: func(f api.PortForward) string { return f.Path }},
+		{head: "STATUS", cell: func(f api.PortForward) string { return cmp.Or(f.Problem, &api.CheckFinding{Message: "ok"}).Message }},
+		{head: "FIX", wide: true, cell: func(f api.PortForward) string { return cmp.Or(f.Problem, &api.CheckFinding{}).Mend }},
+	},
+}
+
+func (a *app) portLsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "ls", Aliases: aliases("ls"), Short: "List the forwarded ports of all nodes", Args: cobra.NoArgs,
+		Long: "STATUS says why a port does not answer, and -o wide adds the fix. TCP ports are probed, in a\n" +
+			"way that their programs do not see. `stellar ps` lists the ports that containers publish.",
+	}
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, _ []string, stdout, _ io.Writer) error {
+		items, err := cl.PortForwards(ctx, api.PortForwardQuery{Probe: true})
+		if err != nil {
+			return err
+		}
+		return portList.print(a, stdout, items)
+	})
+}
+
+func (a *app) portRmCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "rm PORT", Aliases: aliases("rm"), Short: "Remove a forwarded port and cut its open connections", Args: cobra.ExactArgs(1),
+		Long:    "Any port of a range removes the whole range.",
+		Example: "  stellar port rm 2222\n  stellar port rm 27015-27020/udp",
+	}
+	node := cmd.Flags().String("node", "", "node that listens (default: this one)")
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+		f, err := cl.RemovePortForward(ctx, *node, args[0])
+		if err != nil {
+			return err
+		}
+		warnOfPort(stderr, "", f)
+		return printObject(a, stdout, "PortForward", f, f.Listen(), []field{{"Node", f.Node}, {"Port", f.Listen()}, {"Target", f.Destination()}})
+	})
+}

@@ -1,0 +1,82 @@
+package integration
+
+import (
+	"syscall"
+	"testing"
+
+	"stellar.io/stellar/internal/base/cause"
+)
+
+// TestForwardedPortLasts follows a name through replicas, moves, reboots without a leader, and a new home address.
+func TestForwardedPortLasts(t *testing.T) {
+	t.Parallel()
+	in := newInternet(t)
+	leader, server := in.newMachine(nodeOptions{}).atPublic(2), in.newMachine(nodeOptions{}).atPublic(1)
+	site := in.newSite(10)
+	home, client := in.newMachine(nodeOptions{}).atSite(site, 12), in.newVisitor(77)
+	leader.startAgent()
+	leader.cli("cluster", "init")
+	server.startAgent()
+	server.cli("cluster", "join", "192.0.2.2", "--follow", "--token-file", writeConfig(t, leader.token("--role", "node")))
+	home.startAgent()
+	home.joinAt(leader, "192.0.2.2")
+	replica := func(m *machine, id string) {
+		m.launchResponder(id, "service", "game", "ready", "tcp:7000")
+	}
+	remove := func(m *machine, id string) {
+		m.containers = nil
+		if err := m.containerd.Remove("default", id); err != nil {
+			t.Fatal(err)
+		}
+	}
+	answers := func(id string) {
+		t.Helper()
+		client.gets("tcp", "192.0.2.1:2222", id+" 7000")
+		client.gets("udp", "192.0.2.1:2222", id+" 7001")
+	}
+	replica(home, "one")
+	leader.forward("2222", "game:7000", "--node", "b")
+	leader.forward("2222/udp", "game:7001", "--node", "b")
+	leader.refuses(7, "only one such node", "port", "add", "2222", "game:7000")
+	answers("one")
+
+	player, err := client.dial("udp", "192.0.2.1:2222") // it keeps its port through all that follows
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer player.Close()
+	plays := func(id string) {
+		t.Helper()
+		answers(id)
+		server.eventually("the player reaches "+id, func() error { return answeredBy(player, id) })
+	}
+	leader.start("idle", "service", "game", "ready", "tcp:7000") // it never becomes ready
+	replica(leader, "two")
+	plays("one")
+	home.powerOff()
+	plays("two")
+	home.powerOn()
+	remove(leader, "two")
+	plays("one")
+	remove(leader, "idle")
+	site.setPublic(11)
+	plays("one")
+
+	leader.powerOff()
+	remove(home, "one")
+	replica(home, "three")
+	plays("three")
+	for _, m := range []*machine{server, home} {
+		m.powerOff()
+		m.powerOn()
+		plays("three")
+	}
+	remove(home, "three")
+	server.awaitPort("b 2222/tcp", "", cause.PortForward)
+	server.launchResponder("four", "service", "game")
+	plays("four")
+	if err := server.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	plays("four")
+}

@@ -1,0 +1,305 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/sshd"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+const codeProject = `name: code
+x-base: &base {image: ` + testx.ProbeName + `, pull_policy: never, stop_signal: SIGKILL}
+services:
+  git: {<<: *base, command: [/bin/probe, hold], networks: [back, default]}
+  game: {<<: *base, command: [/bin/probe, respond, game, "7000", "7001"]}
+  db: {<<: *base, command: [/bin/probe, hold], networks: [back]}
+networks: {default: {}, back: {internal: true}}
+`
+
+// TestForwardedPort leads ports of a server to sshd and a UDP server in Docker at home, with ufw on both machines.
+func TestForwardedPort(t *testing.T) {
+	t.Parallel()
+	in, images := newInternet(t), nodeOptions{images: []testx.Image{testx.MustProbe(t)}}
+	server := in.newMachine(nodeOptions{}).atPublic(1)
+	site := in.newSite(10)
+	home := in.newDockerBed(images, func(m *machine) *machine { return m.atSite(site, 12) })
+	client := in.newVisitor(77)
+	// The clients' path loses ICMP, so TCP must not depend on it.
+	in.lan.Outside.Run(t, "nft", "table ip blackhole { chain f { type filter hook forward priority 0; icmp type destination-unreachable drop; }; }")
+	server.installFirewalls().sh("ufw allow 9640; ufw --force enable")
+	home.machine.installFirewalls().sh("ufw --force enable")
+	server.startAgent()
+	server.cli("cluster", "init", "--network", "auto")
+	home.startAgent()
+	home.machine.joinAt(server, "192.0.2.1")
+	project := home.project("code", codeProject)
+	project.compose("up", "-d")
+	git := sshd.Start(t, sshd.Config{Netns: "/proc/" + home.docker("inspect", "-f", "{{.State.Pid}}", "code-git-1") + "/ns/net", Listen: ":22"})
+	before := server.host.Run(t, "sh", "-c", "nft list tables | sort; iptables -S; ip rule")
+
+	server.forward("2222", "git:22", "--network", "code-back")
+	server.forward("27015-27016/udp", "game:7000-7001")
+	server.refuses(7, "internal", "port", "add", "5432", "db")
+	client.gets("udp", "192.0.2.1:27016", "game 7001")
+	if git.Connections() != 0 {
+		t.Error("sshd has seen the probes")
+	}
+	session := client.ssh(git, "2222")
+	if log, err := os.ReadFile(git.Dir + "/log"); !strings.Contains(string(log), "Accepted publickey for root from "+client.address+" ") {
+		t.Errorf("the log of sshd lacks the client's address: %v\n%s", err, log)
+	}
+	for _, n := range []*node{server.node, home.node} {
+		n.awaitPort("a 2222/tcp", "b", "")
+		n.awaitNoFindings()
+		n.cli("trace", client.address, "a:2222")
+	}
+	server.refuses(5, "its own LAN", "trace", "192.168.1.7", "192.0.2.1:27015/udp")
+
+	lost := client.keepsAsking("192.0.2.1:27015")
+	for _, n := range []*node{server.node, home.node} {
+		_ = n.stopAgent(syscall.SIGKILL) // the error is the signal
+		n.startAgent()
+		n.awaitReady()
+		server.awaitPort("a 27015-27016/udp", "b", "")
+	}
+	if sent, missing := lost(); missing > 0 || !session.echoes(wait.Timeout) {
+		t.Errorf("restarts of the agents have cut the session, or lost %d of %d datagrams", missing, sent)
+	}
+
+	project.compose("stop", "game")
+	server.awaitPort("a 27015-27016/udp", "", cause.PortForward)
+	project.compose("up", "-d", "--force-recreate", "game")
+	client.gets("udp", "192.0.2.1:27015", "game 7000")
+
+	server.cli("port", "rm", "2222")
+	server.cli("port", "rm", "27016/udp")
+	client.getsNothing("udp", "192.0.2.1:27015")
+	if session.echoes(time.Second) {
+		t.Error("the session outlives its port")
+	}
+	if after := server.host.Run(t, "sh", "-c", "nft list tables | sort; iptables -S; ip rule"); before != after {
+		t.Errorf("before the ports the server had:\n%s\nand after them:\n%s", before, after)
+	}
+	home.eventually("nothing is left at home", func() error {
+		if left := home.host.Run(t, "sh", "-c", "nft list tables; ip rule; ip route show table all"); strings.Contains(left, "stellar-forward") || strings.Contains(left, "table 147") {
+			return errors.New(left)
+		}
+		return nil
+	})
+}
+
+func (n *node) awaitNoFindings() {
+	n.t.Helper()
+	n.eventually("check on "+n.name+" finds nothing", func() error {
+		_, err := n.run("check")
+		return err
+	})
+}
+
+// ssh logs in to a server at a port of 192.0.2.1.
+func (c visitor) ssh(server *sshd.Server, port string) *echoSession {
+	c.t.Helper()
+	cmd, start := c.host.Command(server.Dir+"/ssh", "-p", port, "root@192.0.2.1", "cat")
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr, start()); err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() {
+		_ = cmd.Process.Kill() // it may have ended
+		_ = cmd.Wait()         // the error is the signal
+	})
+	s := newEchoSession(c.t.Context(), in, out)
+	if !s.echoes(wait.Timeout) {
+		c.t.Fatal("ssh gets no session")
+	}
+	return s
+}
+
+// keepsAsking sends datagrams from new ports, one at a time, until the result is called.
+func (c visitor) keepsAsking(to string) (stop func() (sent, missing int)) {
+	done, ended := make(chan struct{}), make(chan struct{})
+	var sent, missing int
+	go func() {
+		defer close(ended)
+		for tick := time.Tick(5 * time.Millisecond); ; sent++ {
+			select {
+			case <-done:
+				return
+			case <-tick:
+			}
+			conn, err := c.dial("udp", to)
+			if err == nil {
+				_, err = askOn(conn, "?")
+				if errors.Is(err, os.ErrDeadlineExceeded) { // a loaded machine may be late
+					_ = conn.SetDeadline(time.Now().Add(10 * time.Second)) // the socket is open
+					_, err = conn.Read(make([]byte, 100))
+				}
+				_ = conn.Close() // nothing is buffered
+			}
+			if err != nil {
+				missing++
+			}
+		}
+	}()
+	return func() (int, int) {
+		close(done)
+		<-ended
+		return sent, missing
+	}
+}
+
+// TestForwardedPortOpensNothingElse has a server forge sources, through the tunnel and on a link.
+func TestForwardedPortOpensNothingElse(t *testing.T) {
+	t.Parallel()
+	in := newInternet(t)
+	rack := in.newSite(1)
+	rack.forwardTo(11)
+	server, peer := in.newMachine(nodeOptions{}).atSite(rack, 11), in.newMachine(nodeOptions{}).atSite(rack, 12)
+	site := in.newSwitch(in.newSite(10).router, "office", "192.168.5")
+	home := in.newMachine(nodeOptions{}).atSite(site, 13)
+	client := in.newVisitor(77)
+	// The peer checks reverse paths strictly, and its default route leads elsewhere.
+	peer.host.Run(t, "sh", "-ec", "ip link add eth1 type veth peer name wan; ip link set eth1 up; ip link set wan up; ip address add 10.9.0.2/24 dev eth1; ip route add 192.0.2.77 via 10.9.0.1; sysctl -qw net.ipv4.conf.all.rp_filter=1")
+	server.startAgent()
+	server.cli("cluster", "init", "--allow-from", "none")
+	for m, at := range map[*machine]string{peer: "192.168.1.11", home: "192.0.2.1"} {
+		m.startAgent()
+		m.joinAt(server, at)
+	}
+	server.respond("here")
+	peer.respond("near")
+	home.respond("far")
+	for port, target := range map[string]string{"8001": "here", "8002": "near", "8003": "far"} {
+		server.forward(port, target+":7000")
+		server.forward(port+"/udp", target+":7000")
+		server.forward("127.0.0.1:1"+port, target+":7001")
+		client.gets("tcp", "192.0.2.1:"+port, target+" 7000")
+		client.gets("udp", "192.0.2.1:"+port, target+" 7000")
+		client.getsNothing("tcp", "192.0.2.1:1"+port)
+		if answer, err := server.host.Output(probe, "call", "127.0.0.1:1"+port); !strings.HasPrefix(answer, target+" 7001 ") {
+			t.Errorf("at 127.0.0.1, port 1%s answers %.40q: %v", port, answer, err)
+		}
+		if answer, err := server.exec("here", "probe", "call", "192.168.1.11:"+port); !strings.HasPrefix(answer, target+" 7000 ") && target != "here" {
+			t.Errorf("to a container, port %s answers %.40q: %v", port, answer, err)
+		}
+	}
+	server.forward("private:8004", "far:7000")
+	client.getsNothing("tcp", "192.0.2.1:8004")
+	visitor{t, rack.router, "192.168.1.1"}.gets("tcp", "192.168.1.11:8004", "far 7000")
+	refusesPorts(server, home)
+
+	far, near := home.await("far", "attached").Address, peer.await("near", "attached").Address
+	homeTransit, peerTransit := transitOf(far), transitOf(near)
+	server.forges(map[string][]string{
+		homeTransit + ":8003":  {"192.168.5.20", "192.168.1.12", far, near, "172.20.0.9"},
+		homeTransit + ":8005":  {client.address},
+		homeTransit + ":18003": {client.address},
+		far + ":7000":          {client.address},
+		peerTransit + ":8002":  {"10.9.0.7", "192.168.5.13", near, far},
+		near + ":7000":         {client.address},
+	})
+	stranger := in.newMachine(nodeOptions{}).atSite(rack, 66)
+	stranger.host.Run(t, "ip", "route", "add", peerTransit, "via", "192.168.1.12")
+	stranger.forges(map[string][]string{peerTransit + ":8002": {client.address, "192.168.1.66"}})
+	client.forges(map[string][]string{"192.0.2.1:8002": {far}, "192.0.2.1:8003": {"192.168.5.20", near}})
+	server.forges(map[string][]string{homeTransit + ":8003": {"198.51.100.9"}, peerTransit + ":8002": {"198.51.100.9"}})
+	for id, m := range map[string]*machine{"far": home, "near": peer} {
+		var got string
+		m.eventually("the genuine datagram arrives", func() error {
+			if got += m.received(id); !strings.Contains(got, "198.51.100.9") {
+				return fmt.Errorf("%s has %q", id, got)
+			}
+			return nil
+		})
+		if strings.Count(got, "from") != 1 {
+			t.Errorf("%s has received forged datagrams: %s", id, got)
+		}
+	}
+	saved := server.host.Run(t, "nft", "list", "ruleset")
+	for _, m := range []*machine{server, peer, home} {
+		m.host.Run(t, "nft", "-c", "-f", writeConfig(t, "flush ruleset\n"+m.host.Run(t, "nft", "list", "ruleset")))
+		m.host.Run(t, "nft", "flush", "ruleset")
+	}
+	client.gets("udp", "192.0.2.1:8002", "near 7000")
+	client.gets("tcp", "192.0.2.1:8003", "far 7000")
+	if !strings.Contains(saved, "stellar-forward") {
+		t.Error("the rules that were loaded again lack the table")
+	}
+}
+
+// refusesPorts tries the ports that must be refused.
+func refusesPorts(server, home *machine) {
+	server.background(server.host, probe, "serve", ":8100")
+	server.start("publisher", "publish", "8101:80")
+	server.eventually("the program listens", func() error { _, err := server.host.Output(probe, "call", "127.0.0.1:8100"); return err })
+	for _, refused := range [][]string{
+		{"reserved", "22"}, {"reserved", "9640/udp"}, {"reserved", "20-25"}, {"probe (pid", "8100"}, {"publisher", "8101"}, {"already", "8000-8001"}, {"no interface", "192.0.2.1:8200"},
+	} {
+		server.refuses(7, refused[0], "port", "add", refused[1], "far")
+	}
+	server.refuses(2, "IPv4", "port", "add", "[::]:8200", "far")
+	if _, err := home.run("port", "add", "8200", "far"); err == nil {
+		server.t.Error("a node that is no server adds a port")
+	}
+	server.runContainer(testx.Run{ID: "late", Labels: networked("publish", "8001:80")})
+	server.await("late", "rejected")
+}
+
+// transitOf returns the transit address of the node with a container's address, in the default plan of subnets.
+func transitOf(container string) string {
+	a := netip.MustParseAddr(container).As4()
+	return netip.AddrFrom4([4]byte{a[0], a[1], a[2] | 3, 255}).String()
+}
+
+func (m *machine) forges(sources map[string][]string) { visitor{t: m.t, host: m.host}.forges(sources) }
+
+// forges sends to each port a datagram from each source, which the responder records.
+func (c visitor) forges(sources map[string][]string) {
+	c.t.Helper()
+	d := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) (err error) {
+		control := raw.Control(func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.SOL_IP, syscall.IP_TRANSPARENT, 1) })
+		return errors.Join(control, err)
+	}}
+	for to, list := range sources {
+		for _, from := range list {
+			d.LocalAddr = &net.UDPAddr{IP: net.ParseIP(from)}
+			if err := c.host.Do(func() error {
+				conn, err := d.Dial("udp4", to)
+				if err == nil {
+					_, err = fmt.Fprintf(conn, "!from %s to %s; ", from, to)
+					err = errors.Join(err, conn.Close())
+				}
+				return err
+			}); err != nil {
+				c.t.Fatal(err)
+			}
+		}
+	}
+}
+
+// received returns the recorded datagrams of `probe respond` since the last call.
+func (m *machine) received(id string) (text string) {
+	inside(m.t, m.pidOf(id), func() error {
+		conn, err := net.Dial("tcp4", "127.0.0.1:7099")
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		if _, err = fmt.Fprintln(conn, "received"); err == nil {
+			text, err = askOn(conn, "")
+		}
+		return err
+	})
+	return text
+}

@@ -1,0 +1,46 @@
+package trace
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+)
+
+// Port returns a client's way through a forwarded port that both of its nodes have inspected. It ends at the
+// node that has found a problem. Pure.
+func Port(client netip.Addr, f api.PortForward) api.Trace {
+	t := api.Trace{From: api.TraceEnd{Kind: api.TraceOutside, Address: client}, To: api.TraceEnd{Kind: api.TraceHost, Node: f.Node}}
+	if namespace, id, ok := strings.Cut(f.Container, "/"); ok {
+		t.To = api.TraceEnd{Kind: api.TraceContainer, Node: f.TargetNode, Namespace: namespace, Container: id, Address: f.Address}
+	}
+	add := func(direction, node, what, subject, format string, args ...any) {
+		t.Hops = append(t.Hops, api.TraceHop{
+			Hop: len(t.Hops) + 1, Direction: direction, Node: node, What: what, Subject: subject, State: api.TraceOK, Detail: fmt.Sprintf(format, args...),
+		})
+	}
+	add(api.TraceThere, f.Node, WhatPort, f.Listen(), "%s of node %s leads to %s in network %s", f.Listen(), f.Node, f.Destination(), f.Network)
+	p := f.Problem
+	if f.Path != "" && (p == nil || p.Node != f.Node || p.Code == cause.PortSilent) {
+		add(api.TraceThere, f.Node, WhatPath, f.TargetNode, "%s, to node %s and back", f.Path, f.TargetNode)
+	}
+	if p == nil || p.Node != f.Node && p.Code != cause.PortSilent {
+		add(api.TraceThere, f.TargetNode, WhatProgram, f.Container, "%s", map[bool]string{true: "answers a probe", false: "is not probed, because UDP has no handshake"}[f.Protocol == "tcp"])
+	}
+	if last := &t.Hops[len(t.Hops)-1]; p != nil {
+		last.Node, last.Code, last.Detail, last.Mend = p.Node, p.Code, p.Message, p.Mend
+		last.State = cmp.Or(map[string]api.TraceState{cause.AgentDown: api.TraceUnknown, cause.PortShadowed: api.TraceWarn}[p.Code], api.TraceBroken)
+	}
+	conclude(&t)
+	return t
+}
+
+// The hops of Port.
+const (
+	WhatPort    = "forwarded port"
+	WhatPath    = "path"
+	WhatProgram = "program"
+)

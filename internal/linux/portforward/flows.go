@@ -1,0 +1,33 @@
+package portforward
+
+import (
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+)
+
+// Stale reports whether a tracked connection has to be deleted, because the kernel translates all its packets as it did
+// the first one. isOwn reports whether the host has an address.
+func (s Spec) Stale(f nlx.Flow, transit netip.Addr, isOwn func(netip.Addr) bool) bool {
+	var d Destination
+	if f.Dst.Addr() == transit {
+		if i := slices.IndexFunc(s.Targets, func(t Target) bool { return t.covers(f) }); i >= 0 {
+			d = s.Targets[i].Destination
+		}
+	} else if i := slices.IndexFunc(s.Listeners, func(l Listener) bool { return l.covers(f) }); i >= 0 {
+		d = s.Listeners[i].Destination
+	}
+	if !f.HasLabel(ListenerLabel) && !f.HasLabel(targetLabel) { // a client's datagrams from before the port was added
+		return d.Addr.IsValid() && f.Protocol == unix.IPPROTO_UDP && f.ReplySrc == f.Dst && (f.Dst.Addr() == transit || isOwn(f.Dst.Addr()))
+	}
+	first := netip.AddrPortFrom(f.ReplySrc.Addr(), f.ReplySrc.Port()-(f.Dst.Port()-d.Ports.HostPort))
+	return first != netip.AddrPortFrom(d.Addr, d.Ports.Container) && (f.Protocol != unix.IPPROTO_TCP || !slices.Contains(d.Others, first))
+}
+
+func (d Destination) covers(f nlx.Flow) bool {
+	r, port := d.Ports, int(f.Dst.Port())
+	return f.Protocol == r.Protocol && port >= int(r.HostPort) && port < int(r.HostPort)+r.Count && (!r.Host.IsValid() || r.Host == f.Dst.Addr())
+}

@@ -1,0 +1,99 @@
+package portforward
+
+import (
+	"cmp"
+	"hash/crc32"
+	"maps"
+	"math"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/uplinks"
+)
+
+const (
+	// MaxListeners is the number of nodes whose ports can lead to one node. Each has a slot, which gives it a conntrack
+	// label, a packet mark and a routing table.
+	MaxListeners = 16
+
+	firstLabel = targetLabel - MaxListeners
+	firstMark  = 0x92 << 24 // below the marks of package uplinks
+	firstTable = 1_470_000
+)
+
+// ReplyRoute is the default route for the replies to one listener. It is the only route of its table.
+type ReplyRoute struct {
+	NextHop
+	Via         netip.Addr // zero: the tunnel
+	MTU         int
+	Mark, Table uint32
+	label       int // of the listener's connections
+}
+
+// IsReplyTable reports whether a routing table may be that of a ReplyRoute.
+func IsReplyTable(table uint32) bool { return table >= firstTable && table < firstTable+MaxListeners }
+
+// ReplyRoutes returns the routes for the listeners that the host reaches, by table.
+func ReplyRoutes(s Spec, h Host) []ReplyRoute {
+	return slices.SortedFunc(maps.Values(replyRoutes(s, h)), func(a, b ReplyRoute) int { return cmp.Compare(a.Table, b.Table) })
+}
+
+// replyRoutes returns them by the listener's transit address. A slot follows from that address unless two collide, so
+// open connections keep their route when other listeners come and go, and when the path changes.
+func replyRoutes(s Spec, h Host) map[netip.Addr]ReplyRoute {
+	routes, seen := map[netip.Addr]ReplyRoute{}, map[netip.Addr]bool{}
+	var used [MaxListeners]bool
+	for _, t := range s.Targets {
+		listener := t.From[0]
+		if seen[listener] || len(seen) == MaxListeners {
+			continue
+		}
+		slot := crc32.ChecksumIEEE(listener.AsSlice()) % MaxListeners
+		for used[slot] {
+			slot = (slot + 1) % MaxListeners
+		}
+		seen[listener], used[slot] = true, true
+		if hop, ok := h.hop(t); ok {
+			routes[listener] = ReplyRoute{hop, t.Via, t.MTU, firstMark + slot, firstTable + slot, firstLabel + int(slot)}
+		}
+	}
+	return routes
+}
+
+// Route returns the route as the kernel lists it.
+func (r ReplyRoute) Route() nlx.TableRoute {
+	route := nlx.Route{
+		Dst: netip.PrefixFrom(netip.IPv4Unspecified(), 0), Type: unix.RTN_UNICAST, Protocol: uplinks.Protocol,
+		Index: r.Index, Via: r.Via, Routed: r.Via.IsValid(), MTU: uint32(r.MTU),
+	}
+	if !route.Routed {
+		route.Scope = unix.RT_SCOPE_LINK
+	}
+	return nlx.TableRoute{Route: route, Table: r.Table}
+}
+
+// PolicyRules returns the routing rules for the marks. They come before the host's own, of which a VPN's would
+// take the replies. Requests are marked, too, because the reverse path filter looks up the reply's route:
+//
+//	32762: fwmark 0x92000000 iif stellar-wg lookup main
+//	32763: fwmark 0x92000000 lookup 1470000
+func PolicyRules(routes []ReplyRoute, have []nlx.PolicyRule) (out []nlx.PolicyRule) {
+	first := uint32(uplinks.TransitPriority)
+	for _, r := range have {
+		if r.Protocol != uplinks.Protocol && r.Priority > 0 {
+			first = min(first, r.Priority)
+		}
+	}
+	first = max(first, 2)
+	for _, r := range routes {
+		rule := nlx.PolicyRule{Protocol: uplinks.Protocol, Mark: r.Mark, Mask: math.MaxUint32, Lookup: true}
+		requests, replies := rule, rule
+		requests.Priority, requests.In, requests.Table = first-2, r.Link, unix.RT_TABLE_MAIN
+		replies.Priority, replies.Table = first-1, r.Table
+		out = append(out, requests, replies)
+	}
+	return out
+}

@@ -1,0 +1,133 @@
+// Package forwards keeps this node's part of the forwarded ports: it resolves each target's name, picks one of its
+// containers, and has the kernel translate. Package portforward describes the packets' way.
+//
+// The listener picks a node, and each node with a container of that name picks one and admits the listener's clients.
+// So neither waits for the other, and a container that is replaced on its node needs no leader.
+package forwards
+
+import (
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/linux/portforward"
+	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
+)
+
+// Directory is what the cluster says of the forwarded ports and their targets.
+type Directory struct {
+	Ports    []ipam.PortForward `json:"ports,omitempty"` // the oldest first
+	Machines []Machine          `json:"machines,omitempty"`
+	Policy   routes.Policy      `json:"policy"`
+	Internal []string           `json:"internal,omitempty"` // the names of the internal networks
+	// Hosts are all addresses of the containers that have a target's name, sorted.
+	Hosts []dns.Host `json:"hosts,omitempty"`
+}
+
+// Machine is a node with a subnet.
+type Machine struct {
+	ID       ipam.NodeID `json:"id"`
+	Name     string      `json:"name"`
+	Transit  netip.Addr  `json:"transit"`
+	Link     netip.Addr  `json:"link,omitzero"`
+	Public   netip.Addr  `json:"public,omitzero"` // zero behind a NAT
+	Side     routes.Side `json:"side"`
+	Draining bool        `json:"draining,omitempty"`
+}
+
+// DirectoryOf returns the directory of a state, without Hosts.
+func DirectoryOf(v replica.View) Directory {
+	d := Directory{Ports: v.PortForwards(), Policy: routes.PolicyOf(v.State)}
+	for n := range v.Nodes() {
+		sub, holds := v.SubnetIn(ipam.DefaultNetwork, n.ID)
+		if !holds || n.Removed {
+			continue
+		}
+		m := Machine{ID: n.ID, Name: n.Name, Transit: portforward.TransitAddress(sub.Prefix), Link: v.LinkOf(n), Side: routes.SideOf(v.State, n.ID), Draining: n.Draining}
+		if at, err := netip.ParseAddrPort(n.Address); err == nil && !m.Side.Hidden {
+			m.Public = at.Addr()
+		}
+		d.Machines = append(d.Machines, m)
+	}
+	c, _ := v.Cluster()
+	for _, n := range c.Networks {
+		if v.Access(n.Name).Internal {
+			d.Internal = append(d.Internal, n.Name)
+		}
+	}
+	return d
+}
+
+// ByName returns the machine with a name; zero if there is none.
+func (d Directory) ByName(name string) Machine {
+	return d.machine(func(m Machine) bool { return m.Name == name })
+}
+
+func (d Directory) byID(id ipam.NodeID) Machine {
+	return d.machine(func(m Machine) bool { return m.ID == id })
+}
+
+func (d Directory) machine(match func(Machine) bool) Machine {
+	if i := slices.IndexFunc(d.Machines, match); i >= 0 {
+		return d.Machines[i]
+	}
+	return Machine{}
+}
+
+// containerKey identifies a container in the cluster.
+type containerKey struct {
+	node  ipam.NodeID
+	owner string
+}
+
+func keyOf(h dns.Host) containerKey { return containerKey{h.Node, h.Owner} }
+
+func isTarget(h dns.Host, f ipam.PortForward) bool {
+	return h.Network == f.Network && h.IsCalled(f.Target)
+}
+
+// SetHosts keeps those of all hosts that belong to the containers of the targets.
+func (d *Directory) SetHosts(all []dns.Host) {
+	wanted := map[containerKey]bool{}
+	for _, h := range all {
+		if slices.ContainsFunc(d.Ports, func(f ipam.PortForward) bool { return isTarget(h, f) }) {
+			wanted[keyOf(h)] = true
+		}
+	}
+	d.Hosts = slices.DeleteFunc(slices.Clone(all), func(h dns.Host) bool { return !wanted[keyOf(h)] })
+	slices.SortFunc(d.Hosts, func(a, b dns.Host) int { return a.Addr.Compare(b.Addr) })
+}
+
+// Container is one replica of a target.
+type Container struct {
+	dns.Host // in the target's network
+	// Leases are its addresses outside internal networks, that of its first network first.
+	Leases []netip.Addr
+}
+
+// Containers returns the replicas of a forward's target.
+func (d Directory) Containers(f ipam.PortForward) (all []Container) {
+	for _, h := range d.Hosts {
+		if !isTarget(h, f) {
+			continue
+		}
+		own := slices.DeleteFunc(slices.Clone(d.Hosts), func(o dns.Host) bool { return keyOf(o) != keyOf(h) || slices.Contains(d.Internal, o.Network) })
+		slices.SortStableFunc(own, func(a, b dns.Host) int {
+			return slices.Index(h.Networks, a.Network) - slices.Index(h.Networks, b.Network)
+		})
+		c := Container{Host: h}
+		for _, o := range own {
+			c.Leases = append(c.Leases, o.Addr)
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// Range returns the ports of a forward as a published range: from the node's ports to the container's.
+func Range(f ipam.PortForward) publish.Range {
+	return publish.Range{Count: int(f.Count), Port: publish.Port{Protocol: f.Protocol, Host: f.Address, Private: f.Private, HostPort: f.Port, Container: f.TargetPort}}
+}

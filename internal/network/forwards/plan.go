@@ -1,0 +1,244 @@
+package forwards
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/portforward"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
+)
+
+// Route is where a forwarded port leads, as one of its two nodes sees it.
+type Route struct {
+	ipam.PortForward
+	Container Container // zero: there is none
+	Machine   Machine   // of the container
+	Path      routes.Path
+	Problem   cause.Finding // why it cannot answer; zero: nothing is known
+	// Target is what the kernel is to have on the container's node; zero on the listener.
+	Target portforward.Target
+}
+
+// Planner turns a Directory into one node's Spec. It is pure.
+type Planner struct {
+	Directory
+	Self ipam.NodeID
+	// Peers are the paths in use. They lag behind those of the directory while a path changes.
+	Peers []routes.Peer
+	// Dead reports whether a machine has stopped answering probes.
+	Dead func(ipam.NodeID) bool
+	// Address is netsetup.Network.ReplyingAddress.
+	Address func(leases []netip.Addr) netip.Addr
+	// Last is the Spec in force: a port keeps its container while no other is better.
+	Last portforward.Spec
+}
+
+// Plan returns the node's Spec, and a Route for each port in which the node has a part.
+func (p Planner) Plan() (spec portforward.Spec, all []Route) {
+	self := p.byID(p.Self)
+	for _, f := range p.Ports {
+		if listener := p.ByName(f.Node); f.Node == self.Name {
+			l, r := p.listener(f)
+			spec.Listeners, all = append(spec.Listeners, l), append(all, r)
+		} else if r, ok := p.target(f, listener); ok {
+			if all = append(all, r); r.Target.Addr.IsValid() {
+				spec.Targets = append(spec.Targets, r.Target)
+			}
+		}
+	}
+	for _, m := range p.Machines {
+		for _, a := range slices.Compact([]netip.Addr{m.Link, m.Public}) {
+			if m.ID != p.Self && a.Is4() && len(spec.Listeners)+len(spec.Targets) > 0 {
+				spec.Members = append(spec.Members, a)
+			}
+		}
+	}
+	return spec, all
+}
+
+// candidate is a container with the address and port by which this node would reach it.
+type candidate struct {
+	Route
+	to   netip.AddrPort // zero: it cannot be used
+	rank int            // the lowest is the best
+}
+
+// The ranks of candidates.
+const (
+	rankReady = iota
+	rankDraining
+	rankUnready
+	rankDead
+	rankUnusable
+)
+
+// candidates returns the containers of a forward, the best first. Of equal ones, that at current comes first.
+func (p Planner) candidates(f ipam.PortForward, current netip.Addr, keep func(Container) bool) (all []candidate) {
+	for _, c := range p.Containers(f) {
+		if keep(c) {
+			all = append(all, p.candidate(f, c))
+		}
+	}
+	moved := func(c candidate) int {
+		if c.to.Addr() == current {
+			return 0
+		}
+		return 1
+	}
+	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Or(a.rank-b.rank, moved(a)-moved(b)) })
+	return all
+}
+
+func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
+	m, listener := p.byID(c.Node), p.ByName(f.Node)
+	out := candidate{Route: Route{PortForward: f, Container: c, Machine: m}, rank: rankUnusable}
+	fail := func(fix, format string, args ...any) candidate {
+		out.Problem = cause.Finding{Code: cause.PortForward, Message: fmt.Sprintf(format, args...), Mend: fix}
+		return out
+	}
+	if len(c.Leases) == 0 {
+		return fail("add the container to a network that is not internal", "%s is only in internal networks", f.Target)
+	}
+	if m.ID != listener.ID {
+		out.Path = p.path(listener, m).Path
+		if message, fix := p.refusePath(f, m, out.Path); message != "" {
+			return fail(fix, "%s", message)
+		}
+	}
+	if out.to = netip.AddrPortFrom(m.Transit, f.TransitPort); m.ID == p.Self {
+		out.to = netip.AddrPortFrom(p.Address(c.Leases), f.TargetPort)
+	}
+	switch {
+	case !out.to.IsValid():
+		return fail("put the container into Stellar's networks only, or give it the label stellar.io/network",
+			"%s cannot answer outside clients: its default route leads to a network of Docker that is not Stellar's", f.Target)
+	case m.ID != p.Self && p.Dead(m.ID):
+		out.rank = rankDead
+		return fail(cause.FixPeer(m.Name), "node %s, which has %s, does not answer", m.Name, f.Target)
+	case c.Unready:
+		out.rank = rankUnready
+	case m.Draining:
+		out.rank = rankDraining
+	default:
+		out.rank = rankReady
+	}
+	return out
+}
+
+// path returns the path between two machines. For the other end of one of this node's it has the address and MTU, too.
+func (p Planner) path(a, b Machine) routes.Peer {
+	if b.ID == p.Self {
+		a, b = b, a
+	}
+	if i := slices.IndexFunc(p.Peers, func(q routes.Peer) bool { return q.Subnet.Contains(b.Transit) && !q.Quarantined }); i >= 0 && a.ID == p.Self {
+		return p.Peers[i]
+	}
+	path, why := routes.Between(a.Side, b.Side, p.Policy)
+	return routes.Peer{Path: path, Why: why, Address: b.Link}
+}
+
+// refusePath says why a path cannot carry a forward to the machine m, and what helps. Replies can be routed back only to
+// a next hop, and WireGuard accepts each source from one peer.
+func (p Planner) refusePath(f ipam.PortForward, m Machine, path routes.Path) (message, fix string) {
+	switch path {
+	case routes.Direct:
+		return "", ""
+	case routes.Tunnel:
+		if first := p.tunnelListener(m); first != f.Node && !f.Address.IsLoopback() {
+			return fmt.Sprintf("node %s already gets the clients of node %s through the tunnel, and can have only one such node", m.Name, first),
+				fmt.Sprintf("add the port on node %s instead, or remove that node's ports; `stellar port ls` lists them", first)
+		}
+		return "", ""
+	case routes.Router:
+		return fmt.Sprintf("the replies of node %s would pass a router, which cannot send them back to node %s", m.Name, f.Node), "stellar cluster set encrypt=always"
+	}
+	return fmt.Sprintf("node %s has neither a link nor a tunnel to node %s", f.Node, m.Name), "add the port on a node with a public address; `stellar node ls -o wide` shows the paths"
+}
+
+// tunnelListener returns the name of the node whose clients m accepts through the tunnel: that with the oldest port.
+func (p Planner) tunnelListener(m Machine) string {
+	for _, f := range p.Ports {
+		here := func(c Container) bool { return c.Node == m.ID && len(c.Leases) > 0 }
+		if f.Node != m.Name && !f.Address.IsLoopback() && slices.ContainsFunc(p.Containers(f), here) && p.path(p.ByName(f.Node), m).Path == routes.Tunnel {
+			return f.Node
+		}
+	}
+	return ""
+}
+
+// destination leads ports to the first of the candidates.
+func destination(ports publish.Range, all []candidate) portforward.Destination {
+	d := portforward.Destination{Ports: ports}
+	if len(all) > 0 && all[0].to.IsValid() {
+		d.Addr, d.Ports.Container = all[0].to.Addr(), all[0].to.Port()
+	}
+	for _, c := range all {
+		if c.to.IsValid() && c.to.Addr() != d.Addr && !slices.Contains(d.Others, c.to) {
+			d.Others = append(d.Others, c.to)
+		}
+	}
+	return d
+}
+
+// listener plans a port of this node.
+func (p Planner) listener(f ipam.PortForward) (l portforward.Listener, r Route) {
+	ports := Range(f)
+	var current netip.Addr
+	if i := slices.IndexFunc(p.Last.Listeners, func(l portforward.Listener) bool { return l.Ports.Overlaps(ports.Port) }); i >= 0 {
+		current = p.Last.Listeners[i].Addr
+	}
+	all := p.candidates(f, current, func(Container) bool { return true })
+	if l.Destination = destination(ports, all); len(all) == 0 {
+		return l, Route{PortForward: f, Problem: cause.Finding{
+			Code: cause.PortForward, Message: fmt.Sprintf("no running container is called %s in network %s", f.Target, f.Network),
+			Mend: "start the container; `stellar dns ls` lists the names",
+		}}
+	}
+	for _, c := range all {
+		if c.to.IsValid() && c.Machine.ID != p.Self && !slices.Contains(l.Remotes, c.to.Addr()) {
+			l.Remotes = append(l.Remotes, c.to.Addr())
+		}
+	}
+	if r = all[0].Route; r.Path == routes.Direct {
+		l.Via = p.path(p.byID(p.Self), r.Machine).Address
+	}
+	return l, r
+}
+
+// target plans a port of another node. ok is false if this node has no container for it.
+func (p Planner) target(f ipam.PortForward, listener Machine) (r Route, ok bool) {
+	ports := publish.Range{Count: int(f.Count), Port: publish.Port{Protocol: f.Protocol, HostPort: f.TransitPort}}
+	var current netip.Addr
+	if i := slices.IndexFunc(p.Last.Targets, func(t portforward.Target) bool { return t.Ports.Overlaps(ports.Port) }); i >= 0 {
+		current = p.Last.Targets[i].Addr
+	}
+	all := p.candidates(f, current, func(c Container) bool { return c.Node == p.Self })
+	if len(all) == 0 || listener.ID == "" {
+		return r, false
+	}
+	r = all[0].Route
+	r.Target = portforward.Target{Destination: destination(ports, all), From: []netip.Addr{listener.Transit}, HostOnly: f.Address.IsLoopback()}
+	if path := p.path(p.byID(p.Self), listener); r.Path == routes.Direct {
+		r.Target.Via = path.Address
+	} else {
+		r.Target.MTU = path.MTU
+	}
+	if source := r.ProbeSource(listener); source.IsValid() {
+		r.Target.From = append(r.Target.From, source)
+	}
+	return r, true
+}
+
+// ProbeSource returns the address from which the listener can probe the way of outside clients: its own, unless
+// that may also be one of the LAN of the container's node. It is zero if there is none.
+func (r Route) ProbeSource(listener Machine) netip.Addr {
+	if r.Address.IsLoopback() || !listener.Link.Is4() || r.Path != routes.Direct && (r.Path != routes.Tunnel || publish.IsPrivate(listener.Link)) {
+		return netip.Addr{}
+	}
+	return listener.Link
+}

@@ -1,0 +1,200 @@
+package portadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/agent"
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/portforward"
+	"stellar.io/stellar/internal/linux/procfs"
+	"stellar.io/stellar/internal/network/forwards"
+	"stellar.io/stellar/internal/service"
+)
+
+// probeTimeout lets a probe repeat its SYN once.
+const probeTimeout = 1500 * time.Millisecond
+
+// inspection finds what this node knows against one port.
+type inspection struct {
+	*service.Parts
+	route    forwards.Route
+	listener forwards.Machine
+	query    api.PortForwardQuery
+}
+
+// ownPart returns the ports in which this node has a part.
+func (b *Backend) ownPart(ctx context.Context, p *service.Parts, q api.PortForwardQuery) []api.PortForward {
+	all, d := p.Forwards.Routes()
+	out := make([]api.PortForward, len(all))
+	var tasks sync.WaitGroup
+	for i, r := range all {
+		tasks.Go(func() {
+			in, listens, hasContainer := inspection{p, r, d.ByName(r.Node), q}, r.Node == b.Name, r.Machine.ID == b.ID
+			found, severity := in.run(ctx, listens, hasContainer)
+			out[i] = describe(r)
+			if out[i].Problem = problem(out[i], b.Name, found); found.Code != "" {
+				out[i].Problem.Severity = severity
+			}
+		})
+	}
+	tasks.Wait()
+	return out
+}
+
+// run returns the first problem on the packets' way, of the steps that concern this node.
+func (in inspection) run(ctx context.Context, listens, hasContainer bool) (found cause.Finding, severity string) {
+	for _, step := range []struct {
+		applies  bool
+		severity string
+		find     func(context.Context) cause.Finding
+	}{
+		{true, api.SeverityError, in.planned},
+		{listens && in.query.Client.IsValid(), api.SeverityError, in.listenerAdmits},
+		{!listens, api.SeverityError, in.targetAdmits},
+		{hasContainer, api.SeverityError, in.socket},
+		{listens && in.query.Probe, api.SeverityError, in.probeTarget},
+		{listens, api.SeverityWarning, in.shadows},
+		{!listens && in.query.Probe, api.SeverityWarning, in.probeFromOutside},
+	} {
+		if !step.applies {
+			continue
+		}
+		if found = step.find(ctx); found.Code != "" {
+			return found, step.severity
+		}
+	}
+	return found, ""
+}
+
+func finding(code, fix, format string, args ...any) cause.Finding {
+	return cause.Finding{Code: code, Message: fmt.Sprintf(format, args...), Mend: fix}
+}
+
+// planned reports why the kernel has no translation.
+func (in inspection) planned(context.Context) cause.Finding {
+	if err := in.Net.PortForwards().Err; err != nil {
+		return finding(cause.PortForward, "journalctl -u stellar shows the details; the kernel needs conntrack labels and policy routing", "%v", err)
+	}
+	return in.route.Problem
+}
+
+func (in inspection) listenerAdmits(context.Context) cause.Finding {
+	if r, client := in.route, in.query.Client; r.Address.IsLoopback() && !client.IsLoopback() || r.Private && !publish.IsPrivate(client) {
+		return finding(cause.AllowFrom, "remove the port, and add it without an address", "the port is not open to %s: its reach is %s", client, forwards.Range(r.PortForward).Reach())
+	}
+	return cause.Finding{}
+}
+
+func (in inspection) targetAdmits(context.Context) cause.Finding {
+	r, kernel, client := in.route, in.Net.PortForwards(), in.query.Client
+	inside := slices.Contains(kernel.Spec.Members, client) || client == r.Machine.Link ||
+		slices.ContainsFunc(kernel.Host.Cluster, func(p netip.Prefix) bool { return p.Contains(client) }) // the listener replaces those
+	switch {
+	case !kernel.Host.Reaches(kernel.Spec, r.Target):
+		return finding(cause.PortSilent, "on node "+r.Machine.Name+": stellar check",
+			"node %s has no route or no MAC address of node %s, or has the ports of %d other nodes", r.Machine.Name, r.Node, portforward.MaxListeners)
+	case client.Is4() && !client.IsLoopback() && !inside && !kernel.Host.Admits(kernel.Spec, r.Target, client):
+		return finding(cause.AllowFrom, "connect from another address, or give one of the two networks another range",
+			"node %s refuses clients with the address %s, which belongs to its own LAN", r.Machine.Name, client)
+	}
+	return cause.Finding{}
+}
+
+// socket looks into the container for a socket at one of the ports. A program may open those of a range on demand.
+func (in inspection) socket(context.Context) cause.Finding {
+	r := in.route
+	all := in.Agent.Endpoints()
+	i := slices.IndexFunc(all, func(e agent.Endpoint) bool { return e.Address == r.Container.Addr && e.PID > 0 })
+	if i < 0 || r.Count > 1 {
+		return cause.Finding{}
+	}
+	ns, err := in.Net.OpenPID(all[i].PID, time.Time{})
+	if err != nil {
+		return cause.Finding{} // the container has ended, and the next round says so
+	}
+	defer ns.Close()
+	ports := forwards.Range(r.PortForward)
+	switch bound, err := procfs.BoundAddresses(ns.FD(), ports.ProtocolName(), r.TargetPort); {
+	case err != nil || slices.ContainsFunc(bound, func(a netip.Addr) bool { return !a.IsLoopback() }):
+		return cause.Finding{}
+	case len(bound) > 0:
+		return finding(cause.PortForward, "let the program listen at 0.0.0.0", "%s listens at port %d only on %s", r.PortForward.Target, r.TargetPort, bound[0])
+	}
+	return finding(cause.PortForward, "look at the container's log, and compare the port with the program's configuration",
+		"no program of %s listens at port %d/%s", r.PortForward.Target, r.TargetPort, ports.ProtocolName())
+}
+
+// shadows reports who has taken the port after it was forwarded.
+func (in inspection) shadows(ctx context.Context) cause.Finding {
+	if holder, _ := holderOf(ctx, in.Parts, in.route.PortForward); holder != "" { // after an error nothing is known
+		return finding(cause.PortShadowed, "give one of the two another port", "%s, but the clients go to %s", holder, in.route.PortForward.Target)
+	}
+	return cause.Finding{}
+}
+
+// probeTarget dials the port as a program of the listener does, and then the container's node as the listener does for
+// an outside client. A refusal proves the way.
+func (in inspection) probeTarget(ctx context.Context) cause.Finding {
+	r := in.route
+	if r.Protocol != unix.IPPROTO_TCP {
+		return cause.Finding{}
+	}
+	err := probe(ctx, netip.Addr{}, netip.AddrPortFrom(cmp.Or(r.Address, netip.AddrFrom4([4]byte{127, 0, 0, 1})), r.Port))
+	if source := r.ProbeSource(in.listener); err == nil && source.IsValid() {
+		err = probe(ctx, source, netip.AddrPortFrom(r.Machine.Transit, r.TransitPort))
+	}
+	if err == nil || errors.Is(err, syscall.ECONNREFUSED) && r.Count > 1 {
+		return cause.Finding{}
+	}
+	return finding(cause.PortSilent, "on node "+r.Machine.Name+": stellar check", "a probe from node %s to %s on node %s fails: %v", r.Node, r.PortForward.Target, r.Machine.Name, err)
+}
+
+// probeFromOutside dials the listener's address from the container's node, which finds a provider's firewall.
+func (in inspection) probeFromOutside(ctx context.Context) cause.Finding {
+	r := in.route
+	if r.Protocol != unix.IPPROTO_TCP || r.Private || r.Address.IsValid() || !in.listener.Public.Is4() {
+		return cause.Finding{}
+	}
+	at := netip.AddrPortFrom(in.listener.Public, r.Port)
+	if err := probe(ctx, netip.Addr{}, at); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
+		return finding(cause.PortSilent, fmt.Sprintf("open port %d/tcp in the firewall of the provider of node %s; then there: stellar check", r.Port, r.Node),
+			"a probe from node %s to %s fails: %v", r.Machine.Name, at, err)
+	}
+	return cause.Finding{}
+}
+
+// probe returns nil if a SYN is answered. It withholds the last ACK and sends a reset, so the program does not see a connection:
+// sshd would log it, and count it against the source.
+func probe(ctx context.Context, from netip.Addr, to netip.AddrPort) error {
+	d := net.Dialer{Timeout: probeTimeout, KeepAlive: -1, Control: func(_, _ string, c syscall.RawConn) error {
+		var optionErr error
+		err := c.Control(func(fd uintptr) {
+			optionErr = errors.Join(unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, 1),
+				unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}))
+		})
+		return errors.Join(err, optionErr)
+	}}
+	if from.IsValid() {
+		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(from, 0))
+	}
+	conn, err := d.DialContext(ctx, "tcp4", to.String())
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
+		return errno
+	} else if err != nil {
+		return fmt.Errorf("no answer within %s", probeTimeout)
+	}
+	return conn.Close()
+}

@@ -1,0 +1,135 @@
+package portadmin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/network/forwards"
+	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/ipam"
+)
+
+// askTimeout is how long a node may take for its part, besides its probes.
+const askTimeout = 2 * time.Second
+
+// PortForwards implements server.Ports.
+func (b *Backend) PortForwards(ctx context.Context, q api.PortForwardQuery) ([]api.PortForward, error) {
+	p, err := b.Parts()
+	if err != nil {
+		return nil, err
+	}
+	if _, forwarded := server.Forwarded(ctx); forwarded {
+		return b.ask(ctx, p, b.Name, q)
+	}
+	if q.Index == 0 {
+		wait, cancel := context.WithTimeout(ctx, askTimeout)
+		defer cancel()
+		_ = p.Forwards.Await(wait, indexOf(p)) // otherwise the last directory has to do
+	}
+	_, d := p.Forwards.Routes()
+	all := b.inspect(ctx, p, d.Ports, q)
+	slices.SortFunc(all, func(a, b api.PortForward) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), a.HostPort-b.HostPort, cmp.Compare(a.Protocol, b.Protocol), a.HostAddress.Compare(b.HostAddress))
+	})
+	return all, nil
+}
+
+// answer is a node's part of the ports.
+type answer func() ([]api.PortForward, error)
+
+// inspect asks each port's listener, and then the node that the listener has picked. It asks each node once.
+func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.PortForward, q api.PortForwardQuery) []api.PortForward {
+	var answers sync.Map // an answer by node name
+	partOf := func(node string, f api.PortForward) api.PortForward {
+		ask, _ := answers.LoadOrStore(node, answer(sync.OnceValues(func() ([]api.PortForward, error) { return b.ask(ctx, p, node, q) })))
+		all, err := ask.(answer)()
+		if i := slices.IndexFunc(all, func(o api.PortForward) bool { return samePort(o, f) }); i >= 0 {
+			return all[i]
+		}
+		f.Problem = problem(f, node, cause.Finding{Code: cause.PortSilent, Message: "node " + node + " has not applied the port yet", Mend: "on node " + node + ": stellar status"})
+		if err != nil { // the kernel goes on forwarding without an agent
+			f.Problem = problem(f, node, cause.Finding{Code: cause.AgentDown, Message: fmt.Sprintf("the agent of node %s does not answer", node), Mend: cause.FixPeerAgent(node)})
+			f.Problem.Severity = api.SeverityWarning
+		}
+		return f
+	}
+	out := make([]api.PortForward, len(ports))
+	var tasks sync.WaitGroup
+	for i, f := range ports {
+		tasks.Go(func() {
+			out[i] = partOf(f.Node, describe(forwards.Route{PortForward: f}))
+			if l := out[i]; l.TargetNode != "" && l.TargetNode != l.Node && (l.Problem == nil || l.Problem.Code == cause.PortSilent) {
+				out[i] = merge(l, partOf(l.TargetNode, l))
+			}
+		})
+	}
+	tasks.Wait()
+	return out
+}
+
+// merge joins the parts of the listener and of the container's node, which knows best why a probe has failed.
+func merge(listener, target api.PortForward) api.PortForward {
+	listener.Container, listener.Address = target.Container, target.Address
+	if listener.Problem == nil || target.Problem != nil && target.Problem.Severity == api.SeverityError {
+		listener.Problem = target.Problem
+	}
+	return listener
+}
+
+// ask returns the part of the node with a name.
+func (b *Backend) ask(ctx context.Context, p *service.Parts, name string, q api.PortForwardQuery) ([]api.PortForward, error) {
+	timeout := askTimeout
+	if q.Probe {
+		timeout += 2 * probeTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if name == b.Name {
+		if err := p.Forwards.Await(ctx, q.Index); err != nil {
+			return nil, err
+		}
+		return b.ownPart(ctx, p, q), nil
+	}
+	var node ipam.Node
+	p.View(func(s *ipam.State) { node, _ = s.NodeByName(name) })
+	c, err := p.Relay(ctx, node.ID, node.Address)
+	if err != nil {
+		return nil, err
+	}
+	return c.PortForwards(ctx, q)
+}
+
+// describe returns a route for the API, without its problem.
+func describe(r forwards.Route) api.PortForward {
+	ports := forwards.Range(r.PortForward)
+	return api.PortForward{
+		Node: r.Node, Network: r.Network, Target: r.PortForward.Target, TargetNode: r.Machine.Name, Container: r.Container.Owner, Address: r.Container.Addr, Path: string(r.Path),
+		PublishedPort: api.PublishedPort{
+			Protocol: ports.ProtocolName(), HostAddress: ports.Host, HostPort: int(ports.HostPort), ContainerPort: int(ports.Container), Count: ports.Count, Reach: ports.Reach(),
+		},
+	}
+}
+
+// Is reports whether both are the same forwarded port.
+func Is(f api.PortForward, stored ipam.PortForward) bool {
+	return samePort(f, describe(forwards.Route{PortForward: stored}))
+}
+
+func samePort(a, b api.PortForward) bool {
+	return a.Node == b.Node && a.PublishedPort == b.PublishedPort
+}
+
+// problem returns what a node has found about a port as an error; nil for the zero finding.
+func problem(f api.PortForward, node string, found cause.Finding) *api.CheckFinding {
+	if found.Code == "" {
+		return nil
+	}
+	return &api.CheckFinding{Severity: api.SeverityError, Code: found.Code, Node: node, Subject: f.Node + ":" + f.Listen(), Message: found.Message, Mend: found.Mend}
+}

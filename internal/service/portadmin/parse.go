@@ -1,0 +1,75 @@
+package portadmin
+
+import (
+	"cmp"
+	"net/netip"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// agentPort is refused for UDP, too: the tunnel has it.
+	agentPort = 9640
+	hintForms = "for example: stellar port add 2222 git:22, or stellar port add 27015-27020/udp game"
+)
+
+// parseListen reads [ADDRESS:|private:]PORT[-PORT][/udp]. The error is api.CodeInvalid.
+func parseListen(node, text string) (ipam.ListenPort, error) {
+	f, err := parseForward(node, text, "any")
+	return f.ListenPort, err
+}
+
+// parseForward reads api.PortForwardSpec.Port and Target. The result has no network.
+func parseForward(node, port, target string) (f ipam.PortForward, err error) {
+	invalid := func(format string, args ...any) (ipam.PortForward, error) {
+		return f, api.Errorf(api.CodeInvalid, format, args...).WithHint(hintForms)
+	}
+	listen, protocol, _ := strings.Cut(strings.ToLower(strings.TrimSpace(port)), "/")
+	target, targetProtocol, _ := strings.Cut(strings.ToLower(strings.TrimSpace(target)), "/")
+	if protocol != "" && targetProtocol != "" && protocol != targetProtocol {
+		return invalid("the port is for %.8q, and the target for %.8q", protocol, targetProtocol)
+	}
+	hostPorts := listen[strings.LastIndexByte(listen, ':')+1:]
+	name, targetPorts, hasPort := strings.Cut(target, ":")
+	if !hasPort {
+		targetPorts = hostPorts
+	}
+	if f.Target, err = dns.ParseName(name); err != nil || strings.Contains(targetPorts, ":") {
+		return invalid("invalid target %.80q: type NAME or NAME:PORT", target)
+	}
+	if _, err := netip.ParseAddr(f.Target); err == nil {
+		return invalid("the target %s is an address: type the name of a container or a service", f.Target)
+	}
+	if strings.Contains(listen+targetPorts+protocol+targetProtocol, ",") {
+		return invalid("add one port or range at a time")
+	}
+	ports, err := publish.ParseUnreserved(listen + ":" + targetPorts + "/" + cmp.Or(protocol, targetProtocol, "tcp"))
+	if err != nil || ports[0].Dynamic() {
+		return invalid("cannot forward %.48q to %.48q: type a port or a range such as 8000-8010, with an optional address and /udp, and as many ports for the target", port, target)
+	}
+	first := ports[0]
+	if !first.ServesIPv4() {
+		return f, api.Errorf(api.CodeInvalid, "forwarded ports serve IPv4 clients only").WithHint("omit the address, or give an IPv4 address of the node")
+	}
+	f.ListenPort = ipam.ListenPort{Node: node, Protocol: first.Protocol, Address: first.Host, Private: first.Private, Port: first.HostPort, Count: uint16(len(ports))}
+	f.TargetPort = first.Container
+	return f, nil
+}
+
+// refuseReserved refuses the ports without which the operator or the cluster loses the node.
+func refuseReserved(ports publish.Range) error {
+	for _, p := range ports.Ports() {
+		use := p.Reserved()
+		if p.HostPort == agentPort {
+			use = "Stellar's agents"
+		}
+		if use != "" {
+			return api.Errorf(api.CodeConflict, "port %d is reserved for %s", p.HostPort, use).WithHint("choose another port of the node, such as 2222")
+		}
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package portadmin
+
+import (
+	"strings"
+	"testing"
+
+	"stellar.io/stellar/internal/network/forwards"
+)
+
+func TestParseForward(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ port, target, want, wantErr string }{
+		{"2222", "git:22", "2222/tcp git:22", ""},
+		{" 2222/TCP ", "Git:22 ", "2222/tcp git:22", ""},
+		{"27015-27020/udp", "game", "27015-27020/udp game:27015-27020", ""},
+		{"53", "dns:5353/udp", "53/udp dns:5353", ""},
+		{"0.0.0.0:80", "web.default.stellar.internal", "80/tcp web.default:80", ""},
+		{"private:5432", "db", "private:5432/tcp db:5432", ""},
+		{"127.0.0.1:8000-8001", "web:80-81", "127.0.0.1:8000-8001/tcp web:80-81", ""},
+		{"[::]:80", "web", "", "IPv4"},
+		{"80/tcp", "web/udp", "", "the target for"},
+		{"80", "172.16.0.2:80", "", "is an address"},
+		{"80", "", "", "invalid target"},
+		{"80,81", "web", "", "one port"},
+		{"0", "web:80", "", "cannot forward"},
+		{"8000-8001", "web:80", "", "as many ports"},
+		{"1-2000", "web", "", "cannot forward"},
+		{"80/sctp", "web", "", "cannot forward"},
+	} {
+		f, err := parseForward("a", tt.port, tt.target)
+		if tt.wantErr != "" || err != nil {
+			if tt.wantErr == "" || err == nil || !strings.Contains(err.Error(), tt.wantErr) {
+				t.Errorf("%q to %q: error %v, want %q", tt.port, tt.target, err, tt.wantErr)
+			}
+			continue
+		}
+		if d := describe(forwards.Route{PortForward: f}); d.Listen()+" "+d.Destination() != tt.want {
+			t.Errorf("%q to %q is %s %s, want %s", tt.port, tt.target, d.Listen(), d.Destination(), tt.want)
+		}
+	}
+}

@@ -1,0 +1,242 @@
+// Package portadmin answers the API for forwarded ports: it adds and removes them, and asks both of their nodes why
+// one does not answer.
+package portadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/linux/hostaddr"
+	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/forwards"
+	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/ipam"
+)
+
+// A new port has settleTime to answer, and is probed every settleInterval.
+const settleTime, settleInterval = 1500 * time.Millisecond, 100 * time.Millisecond
+
+// Backend implements server.Ports for the node with ID and Name.
+type Backend struct {
+	ID    ipam.NodeID
+	Name  string
+	Parts service.Ready
+}
+
+// AddPortForward implements server.Ports. The listener checks the port, and this node proposes it: the listener
+// need not be a server.
+func (b *Backend) AddPortForward(ctx context.Context, s api.PortForwardSpec) (api.PortForward, error) {
+	p, err := b.Parts()
+	if err != nil {
+		return api.PortForward{}, err
+	}
+	f, err := parseForward(cmp.Or(s.Node, b.Name), s.Port, s.Target)
+	if err == nil {
+		err = refuseReserved(forwards.Range(f))
+	}
+	if err != nil {
+		return api.PortForward{}, err
+	}
+	var exists bool
+	p.Read(func(v replica.View) { f, exists, err = accept(v, f, strings.ToLower(strings.TrimSpace(s.Network))) })
+	if err == nil && !exists {
+		err = b.checkListener(ctx, p, f, s)
+	}
+	if err != nil || s.DryRun {
+		return describe(forwards.Route{PortForward: f}), err
+	}
+	if err := p.Propose(ctx, ipam.AddPortForward{ListenPort: f.ListenPort, Network: f.Network, Target: f.Target, TargetPort: f.TargetPort}); err != nil {
+		return api.PortForward{}, err
+	}
+	query := api.PortForwardQuery{Probe: true, Index: indexOf(p)}
+	for deadline := time.Now().Add(settleTime); ; {
+		out := b.inspect(ctx, p, []ipam.PortForward{f}, query)[0]
+		if out.Problem == nil || out.Problem.Code != cause.PortSilent || time.Now().After(deadline) || !chans.Sleep(ctx, settleInterval) {
+			return out, nil
+		}
+	}
+}
+
+func indexOf(p *service.Parts) (index uint64) {
+	p.View(func(s *ipam.State) { index = s.Index() })
+	return index
+}
+
+// accept completes a forward with its network, and refuses what the state speaks against. exists: the state has it.
+func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForward, exists bool, err error) {
+	d, hosts := forwards.DirectoryOf(v), dns.HostsOf(v.State)
+	listener := d.ByName(f.Node)
+	if listener.ID == "" {
+		return f, false, api.Errorf(api.CodeNotFound, "no node %.64q", f.Node).WithHint("`stellar node ls` lists the nodes")
+	}
+	if f.Target, f.Network, err = findNetwork(v.State, hosts, f.Target, network); err != nil {
+		return f, false, err
+	}
+	if i := slices.IndexFunc(d.Ports, func(o ipam.PortForward) bool { return o.Overlaps(f.ListenPort) }); i >= 0 {
+		if f.TransitPort = d.Ports[i].TransitPort; f == d.Ports[i] {
+			return f, true, nil
+		}
+		other := describe(forwards.Route{PortForward: d.Ports[i]})
+		return f, false, api.Errorf(api.CodeConflict, "port %s of node %s is forwarded to %s already", other.Listen(), f.Node, other.Destination()).
+			WithHint(fmt.Sprintf("choose another port, or first: stellar port rm %s --node %s", other.Listen(), f.Node))
+	}
+	d.Ports = append(d.Ports, f)
+	d.SetHosts(hosts)
+	if len(d.Containers(f)) == 0 && slices.Contains(d.Internal, f.Network) {
+		return f, false, api.Errorf(api.CodeConflict, "network %s is internal, and no running container called %s is in another one", f.Network, f.Target).
+			WithHint("add the container to a network that is not internal, and start it")
+	}
+	_, all := forwards.Planner{
+		Directory: d, Self: listener.ID, Dead: func(ipam.NodeID) bool { return false }, Address: func(leases []netip.Addr) netip.Addr { return leases[0] },
+	}.Plan()
+	if r := all[slices.IndexFunc(all, func(r forwards.Route) bool { return r.PortForward == f })]; r.Machine.ID != "" && r.Problem.Code != "" {
+		return f, false, api.Errorf(api.CodeConflict, "%s", r.Problem.Message).WithHint(r.Problem.Mend)
+	}
+	return f, false, nil
+}
+
+// findNetwork returns a target's name and network. Without a given network, the name may end in one, or only one may have it.
+func findNetwork(s *ipam.State, hosts []dns.Host, typed, given string) (name, network string, err error) {
+	if given != "" {
+		if _, exists := s.Network(given); !exists {
+			return "", "", api.Errorf(api.CodeNotFound, "no network %.64q", given).WithHint("`stellar network ls` lists the networks; a compose project has them from its first `up`")
+		}
+		return strings.TrimSuffix(typed, "."+given), given, nil
+	}
+	var networks []string
+	owners := map[string]bool{}
+	for _, h := range hosts {
+		if h.IsCalled(typed) {
+			networks, owners[string(h.Node)+h.Owner] = append(networks, h.Network), true
+		}
+	}
+	slices.Sort(networks)
+	networks = slices.Compact(networks)
+	if open := slices.DeleteFunc(slices.Clone(networks), func(n string) bool { return s.Access(n).Internal }); len(owners) == 1 && len(open) > 0 {
+		networks = open[:1] // all lead to the same container
+	}
+	switch dot := strings.LastIndexByte(typed, '.'); {
+	case len(networks) == 1:
+		return typed, networks[0], nil
+	case len(networks) > 1:
+		return "", "", api.Errorf(api.CodeConflict, "several networks have a container called %s: %s", typed, strings.Join(networks, ", ")).WithHint("name one: --network " + networks[0])
+	case dot > 0:
+		if _, exists := s.Network(typed[dot+1:]); exists {
+			return typed[:dot], typed[dot+1:], nil
+		}
+	}
+	return "", "", api.Errorf(api.CodeNotFound, "no running container is called %s", typed).WithHint("`stellar dns ls` lists the names; for a container that starts later, give --network")
+}
+
+// checkListener asks the listener whether it has the address, and whether the ports are free.
+func (b *Backend) checkListener(ctx context.Context, p *service.Parts, f ipam.PortForward, s api.PortForwardSpec) error {
+	if f.Node != b.Name {
+		var listener ipam.Node
+		p.View(func(st *ipam.State) { listener, _ = st.NodeByName(f.Node) })
+		if listener.Version.Level() < ipam.Level {
+			return nil // it lacks the RPC, and the proposal names it
+		}
+		c, err := p.Relay(ctx, listener.ID, listener.Address)
+		if s.DryRun = true; err == nil {
+			_, err = c.AddPortForward(ctx, s)
+		}
+		return err
+	}
+	if f.Address.IsValid() && !f.Address.IsLoopback() && hostaddr.InterfaceOf(f.Address) == "" {
+		return api.Errorf(api.CodeConflict, "node %s has no interface with the address %s", f.Node, f.Address).
+			WithHint("omit the address; behind a cloud's NAT the public address is on no interface")
+	}
+	taken, err := holderOf(ctx, p, f)
+	if taken != "" {
+		return api.Errorf(api.CodeConflict, "%s", taken).WithHint("choose another port of the node")
+	}
+	return err
+}
+
+// holderOf says who else has one of a forward's ports on this node; "" if nobody does.
+func holderOf(ctx context.Context, p *service.Parts, f ipam.PortForward) (string, error) {
+	err := p.Net.PortsFree(ctx, forwards.Range(f).Ports())
+	taken, ok := errors.AsType[*publish.TakenError](err)
+	if !ok {
+		return "", err
+	}
+	by := taken.Program + " listens there"
+	if taken.Rule != "" {
+		by = "a NAT rule in " + taken.Rule + " forwards it"
+	} else if taken.Program == "" {
+		by = "container " + containerName(p, taken.Owner) + " publishes it"
+	}
+	return fmt.Sprintf("port %d/%s of node %s is taken: %s", taken.Port.HostPort, taken.Port.ProtocolName(), f.Node, by), nil
+}
+
+func containerName(p *service.Parts, o ipam.Owner) string {
+	for _, e := range p.Agent.Endpoints() {
+		if e.Owner == o && e.Name != "" {
+			return e.Name
+		}
+	}
+	return o.Namespace + "/" + o.ID
+}
+
+// RemovePortForward implements server.Ports.
+func (b *Backend) RemovePortForward(ctx context.Context, node, port string) (api.PortForward, error) {
+	p, err := b.Parts()
+	if err != nil {
+		return api.PortForward{}, err
+	}
+	var all []ipam.PortForward
+	p.View(func(s *ipam.State) { all = s.PortForwards() })
+	f, err := Find(all, cmp.Or(node, b.Name), port)
+	if err != nil {
+		return api.PortForward{}, err
+	}
+	if err := p.Propose(ctx, ipam.RemovePortForward{ListenPort: f.ListenPort}); err != nil {
+		return api.PortForward{}, err
+	}
+	out := describe(forwards.Route{PortForward: f})
+	if _, err := b.ask(ctx, p, f.Node, api.PortForwardQuery{Index: indexOf(p)}); err != nil {
+		out.Problem = problem(out, f.Node, cause.Finding{
+			Code: cause.AgentDown, Mend: cause.FixPeerAgent(f.Node),
+			Message: fmt.Sprintf("node %s has not confirmed that the port is closed: %v", f.Node, err),
+		})
+	}
+	return out, nil
+}
+
+// Find returns the forward that has a port of a node. The text need not have its address, or all of its range.
+func Find(all []ipam.PortForward, node, port string) (ipam.PortForward, error) {
+	l, err := parseListen(node, port)
+	if err != nil {
+		return ipam.PortForward{}, err
+	}
+	var found []ipam.PortForward
+	hint := "`stellar port ls` lists the ports"
+	for _, f := range all {
+		elsewhere := l
+		if elsewhere.Node = f.Node; f.ListenPort == l {
+			return f, nil
+		} else if f.Overlaps(l) {
+			found = append(found, f)
+		} else if f.Overlaps(elsewhere) {
+			hint = "node " + f.Node + " has it: add --node " + f.Node
+		}
+	}
+	switch len(found) {
+	case 0:
+		return ipam.PortForward{}, api.Errorf(api.CodeNotFound, "node %.64s does not forward port %.48s", node, port).WithHint(hint)
+	case 1:
+		return found[0], nil
+	}
+	return ipam.PortForward{}, api.Errorf(api.CodeConflict, "node %s has several forwards with port %s", node, port).WithHint("type the port as `stellar port ls` shows it")
+}

@@ -1,0 +1,254 @@
+package netsetup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/portforward"
+	"stellar.io/stellar/internal/linux/rules"
+	"stellar.io/stellar/internal/linux/uplinks"
+)
+
+// portForwards keeps the table and the reply routes of forwarded ports. It is a part of forwarding's sync, because
+// both depend on the host's interfaces.
+type portForwards struct {
+	*env
+	filters *filters
+	section *rules.Section
+	wanted  atomic.Pointer[portforward.Spec]
+	applied atomic.Pointer[PortForwardState] // nil before the first sync
+	sweep   atomic.Bool                      // tracked connections may lead elsewhere than the table does
+}
+
+// PortForwardState is what the kernel has of forwarded ports.
+type PortForwardState struct {
+	Spec portforward.Spec // empty after a failure
+	Host portforward.Host
+	Err  error
+}
+
+func newPortForwards(fs *filters) *portForwards {
+	pf := &portForwards{env: fs.env, filters: fs}
+	pf.section = fs.keeper.Section(portforward.TableName, func() {
+		pf.sweep.Store(true)
+		fs.repaired("filter", "ip "+portforward.TableName)
+	}, rules.IPv4)
+	return pf
+}
+
+// SetPortForwards replaces what this node does for forwarded ports, and ends the connections that no longer belong.
+// Before Ensure it only stores s: without that call, Ensure removes what an earlier process has set up. It is cheap
+// when nothing changes. After an error the audit tries again.
+func (n *Network) SetPortForwards(ctx context.Context, s portforward.Spec) error {
+	pf := n.forwarding.ports
+	var errs []error
+	for _, l := range s.Listeners {
+		errs = append(errs, n.fast.refresh(l.Addr, l.Ports.Ports()))
+	}
+	for _, t := range s.Targets {
+		errs = append(errs, n.fast.refresh(t.Addr, t.Ports.Ports()))
+	}
+	same := reflect.DeepEqual(loadOrZero(&pf.wanted), s)
+	if pf.wanted.Store(&s); n.modeChecked.Load() && (!same || n.PortForwards().Err != nil) {
+		errs = append(errs, n.forwarding.sync(ctx), n.iptables.sync(ctx), pf.forgetStale())
+	}
+	return errors.Join(append(errs, n.PortForwards().Err)...)
+}
+
+// PortForwards returns the result of the last attempt to apply them. It makes no system call.
+func (n *Network) PortForwards() PortForwardState { return loadOrZero(&n.forwarding.ports.applied) }
+
+// ReplyingAddress returns the address at which a container with these leases answers outside clients: a container of
+// Docker has an address of its own, and answers only on the interface with its default route.
+func (n *Network) ReplyingAddress(leases []netip.Addr) netip.Addr {
+	ports := n.docker.state.Load().ports
+	for _, lease := range leases {
+		i := slices.IndexFunc(ports, func(p dockerPort) bool { return p.Addr == lease })
+		if _, attached := n.table.byAddress(lease); i < 0 && attached {
+			return lease
+		}
+		if i >= 0 && ports[i].bridge != 0 && !ports[i].side {
+			return ports[i].DockerAddr
+		}
+	}
+	return netip.Addr{}
+}
+
+// sync writes the reply routes and the table, and returns the routes. A failure concerns forwarded ports alone, so it
+// is only recorded. syncMu is held.
+func (pf *portForwards) sync(c *nlx.Conn, h *hostState) []portforward.ReplyRoute {
+	before := pf.applied.Load()
+	now := &PortForwardState{Spec: loadOrZero(&pf.wanted)}
+	if now.Spec.Empty() && before != nil && before.Spec.Empty() && before.Err == nil {
+		return nil
+	}
+	var replies []portforward.ReplyRoute
+	all, err := c.AllRoutes()
+	if err == nil {
+		now.Host = pf.observe(c, h, all, now.Spec)
+		replies = portforward.ReplyRoutes(now.Spec, now.Host)
+		err = errors.Join(pf.writeTable(now), syncReplyRoutes(c, all, replies))
+	}
+	if err != nil {
+		now.Spec, now.Err = portforward.Spec{}, fmt.Errorf("forwarded ports: %w", err)
+	}
+	if !reflect.DeepEqual(loadOrZero(&pf.applied).Spec, now.Spec) {
+		defer pf.sweep.Store(true)
+	}
+	pf.applied.Store(now)
+	return replies
+}
+
+// writeTable removes a table that it cannot replace, except for the guard of the tunnel: the former one may have removed ports.
+func (pf *portForwards) writeTable(s *PortForwardState) error {
+	if s.Spec.Empty() {
+		return pf.section.Remove()
+	}
+	err := pf.section.Sync(portforward.Table(s.Spec, s.Host))
+	if err != nil {
+		err = errors.Join(err, pf.section.Sync(portforward.Table(portforward.Spec{GuardTunnel: pf.cfg.Tunnel != ""}, s.Host)))
+	}
+	return err
+}
+
+// observe returns what the table depends on. routes are those of all tables.
+func (pf *portForwards) observe(c *nlx.Conn, h *hostState, routes []nlx.TableRoute, s portforward.Spec) portforward.Host {
+	networks := pf.filters.networks.Load()
+	out := portforward.Host{
+		Gateway: pf.cfg.Gateway, Group: group(linkGroup), Uplinks: uplinks.Names(h.uplinks), Tunnel: portforward.NextHop{Link: pf.cfg.Tunnel},
+		NextHops: map[netip.Addr]portforward.NextHop{},
+	}
+	if s.Empty() {
+		return out
+	}
+	out.Transit, out.Cluster = portforward.TransitAddress(pf.cfg.Subnet), append(networks.outside(), networks.clusterRange())
+	if pf.cfg.DNS {
+		out.DNS = pf.cfg.Gateway
+	}
+	if i := slices.IndexFunc(h.Links, func(l nlx.Link) bool { return l.Name == pf.cfg.Tunnel && l.Up() }); i >= 0 {
+		out.Tunnel.Index = h.Links[i].Index
+	}
+	for _, a := range h.Addrs {
+		out.LAN = append(out.LAN, a.Prefix.Masked())
+	}
+	for _, r := range routes {
+		if r.Type == unix.RTN_UNICAST && r.Protocol != protocol && publish.IsPrivate(r.Dst.Addr()) && publish.IsPrivate(lastOf(r.Dst)) {
+			out.LAN = append(out.LAN, r.Dst)
+		}
+	}
+	out.LAN = outermost(out.LAN)
+	for _, via := range viasOf(s) {
+		if hop, ok := pf.nextHop(c, h, via); ok {
+			out.NextHops[via] = hop
+		}
+	}
+	return out
+}
+
+// viasOf returns the addresses of the nodes that share forwarded ports and a link with this one.
+func viasOf(s portforward.Spec) (all []netip.Addr) {
+	for _, l := range s.Listeners {
+		all = append(all, l.Via)
+	}
+	for _, t := range s.Targets {
+		all = append(all, t.Via)
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return slices.DeleteFunc(slices.Compact(all), func(a netip.Addr) bool { return !a.IsValid() })
+}
+
+// nextHop finds a node on a link. Its last MAC address holds while the kernel has none; the nodes probe each other, so
+// the kernel learns it.
+func (pf *portForwards) nextHop(c *nlx.Conn, h *hostState, via netip.Addr) (hop portforward.NextHop, ok bool) {
+	route, err := c.LookupRoute(nlx.Query{Dst: via})
+	i := slices.IndexFunc(h.Links, func(l nlx.Link) bool { return l.Index == route.Index })
+	if err != nil || route.Err != nil || route.Routed || i < 0 {
+		return hop, false
+	}
+	link := h.Links[i]
+	hop = portforward.NextHop{Link: link.Name, Index: link.Index, Ethernet: link.EncapType == "ether", MAC: loadOrZero(&pf.applied).Host.NextHops[via].MAC}
+	if i := slices.IndexFunc(h.Addrs, func(a nlx.Addr) bool { return a.Index == link.Index && a.Prefix.Contains(via) }); i >= 0 {
+		hop.Prefix = h.Addrs[i].Prefix.Masked()
+	}
+	if neighbour, err := c.NeighGet(link.Index, via); err == nil && len(neighbour.HardwareAddr) > 0 {
+		hop.MAC = neighbour.HardwareAddr
+	}
+	return hop, true
+}
+
+// learns reports whether a neighbour is a listener with another MAC address than the table has. It makes no system call.
+func (pf *portForwards) learns(e *netlink.Neigh) bool {
+	hop, known := loadOrZero(&pf.applied).Host.NextHops[nlx.IP(e.IP)]
+	return known && hop.Index == e.LinkIndex && len(e.HardwareAddr) > 0 && !bytes.Equal(hop.MAC, e.HardwareAddr)
+}
+
+// syncReplyRoutes makes the reply routes among all routes exactly the wanted ones.
+func syncReplyRoutes(c *nlx.Conn, all []nlx.TableRoute, wanted []portforward.ReplyRoute) error {
+	inTable := func(r nlx.TableRoute) *netlink.Route {
+		route := r.Netlink()
+		route.Table = int(r.Table)
+		return route
+	}
+	var errs []error
+	for _, w := range wanted {
+		if !slices.Contains(all, w.Route()) {
+			errs = append(errs, c.RouteReplace(inTable(w.Route())))
+		}
+	}
+	for _, r := range all {
+		if r.Protocol == protocol && portforward.IsReplyTable(r.Table) && !slices.ContainsFunc(wanted, func(w portforward.ReplyRoute) bool { return w.Table == r.Table }) {
+			errs = append(errs, ignoreErrno(c.RouteDel(inTable(r)), unix.ESRCH))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// remotes returns the transit addresses of the nodes to which this one forwards.
+func (pf *portForwards) remotes() (prefixes []netip.Prefix) {
+	for _, a := range loadOrZero(&pf.applied).Spec.Remotes() {
+		prefixes = append(prefixes, single(a))
+	}
+	return prefixes
+}
+
+// forgetStale deletes the tracked connections that the table no longer allows, if there may be any.
+func (pf *portForwards) forgetStale() error {
+	if !pf.sweep.Swap(false) {
+		return nil
+	}
+	state, addrs := loadOrZero(&pf.applied), []nlx.Addr(nil)
+	err := pf.withConn(func(c *nlx.Conn) (err error) { addrs, err = c.Addrs(); return err })
+	isOwn := func(a netip.Addr) bool {
+		return slices.ContainsFunc(addrs, func(own nlx.Addr) bool { return own.Prefix.Addr() == a })
+	}
+	c, dialErr := nlx.Dial(pf.hostNS(), unix.NETLINK_NETFILTER)
+	if err = errors.Join(err, dialErr); dialErr == nil {
+		defer c.Close()
+		_, deleteErr := c.DeleteFlowsIf(func(f nlx.Flow) bool { return state.Spec.Stale(f, state.Host.Transit, isOwn) })
+		err = errors.Join(err, deleteErr)
+	}
+	if err != nil {
+		pf.sweep.Store(true)
+	}
+	return err
+}
+
+// cleanup removes the table, the routes and the connections. syncMu is held.
+func (pf *portForwards) cleanup(c *nlx.Conn) error {
+	pf.wanted.Store(nil)
+	pf.applied.Store(nil)
+	pf.sync(c, &hostState{})
+	pf.sweep.Store(true)
+	return errors.Join(pf.applied.Swap(nil).Err, pf.forgetStale())
+}
