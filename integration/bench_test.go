@@ -26,7 +26,8 @@ func BenchmarkTable(b *testing.B) {
 		{"Attach", benchAttachSection}, {"Leases", benchLeaseRate}, {"Node", benchOneNode}, {"Ready", benchReady}, {"Runtime", benchRuntime},
 		{"Join", benchJoin}, {"Node4k", benchFullNode}, {"Cluster", benchCluster}, {"Followers", benchFollowers},
 		{"Throughput", benchThroughput}, {"Realistic", benchRealistic}, {"Idle", benchRealisticIdle}, {"Tunnel", benchTunnel},
-		{"Names", benchNames}, {"Ports", benchPorts}, {"Compose", benchCompose}, {"Docker", benchDocker}, {"IPv6", benchIPv6},
+		{"Names", benchNames}, {"Ports", benchPorts}, {"Compose", benchCompose}, {"Docker", benchDocker},
+		{"Forward", benchForward}, {"IPv6", benchIPv6},
 	} {
 		t.section(b, s.name, s.bench)
 	}

@@ -286,6 +286,9 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		} else if from.level == 2 && i+1 < len(nodes) {
 			wantAllowFromRefused(t, from, n, nodes[i+1])
 		}
+		if i+1 < len(nodes) {
+			n.refuses(7, nodes[i+1].name+" (version "+from.commit+")", "port", "add", "2222", eps[i].Container)
+		}
 	}
 	started := stop()
 	for _, f := range lost {
@@ -307,5 +310,6 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	t.Logf("%d containers were started meanwhile, each has its lease", len(started))
 	checkLevel2()
 	checkLevel3()
+	nodes[0].cli("port", "add", "2222", eps[1].Container)
 	sameState(t, nodes)
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/rules"
@@ -127,7 +128,7 @@ func (pf *portForwards) observe(c *nlx.Conn, h *hostState, routes []nlx.TableRou
 	networks := pf.filters.networks.Load()
 	out := portforward.Host{
 		Gateway: pf.cfg.Gateway, Group: group(linkGroup), Uplinks: uplinks.Names(h.uplinks), Tunnel: portforward.NextHop{Link: pf.cfg.Tunnel},
-		NextHops: map[netip.Addr]portforward.NextHop{},
+		NextHops: map[netip.Addr]portforward.NextHop{}, DockerBridges: dockerstate.BridgePrefix,
 	}
 	if s.Empty() {
 		return out

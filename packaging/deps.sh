@@ -31,7 +31,7 @@ case "$what" in
     [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl [openssl]=openssl
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
-  bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
+  bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [haproxy]=haproxy [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
   docs) needs=([mkdocs]=mkdocs) ;;
   kernels) needs+=([qemu-system-x86_64]=qemu-system-x86 [cpio]=cpio [depmod]=kmod [xz]=xz-utils) ;;
   test | ci | demo) ;;

@@ -167,6 +167,9 @@ cd ../integration
 exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestFastPath$" -test.timeout 12m'
 # These step the machine's clock, which the kernel's command line allows them.
 job[tunnel]='exec "$STELLAR_TEST_PROGRAMS/tunnel.test" -test.v -test.run "^TestKernel" -test.timeout 10m'
+# Forwarded ports, with outside sources through the kernel's WireGuard.
+job[ports]='cd integration
+exec "$STELLAR_TEST_PROGRAMS/job" -test.v -test.run "^TestForwardedPort(OpensNothingElse|Lasts)$" -test.parallel 1 -test.timeout 28m'
 # Whole nodes on a bad line.
 job[sites]='cd integration
 export STELLAR_TEST_NETEM="delay 150ms loss 3%"
@@ -214,6 +217,6 @@ run() {
 
 failed=0
 for release; do
-  for name in ${JOBS:-main ipv6 no-ipv6 fast-path tunnel sites}; do run "$release" "$name"; done
+  for name in ${JOBS:-main ipv6 no-ipv6 fast-path tunnel ports sites}; do run "$release" "$name"; done
 done
 exit "$failed"

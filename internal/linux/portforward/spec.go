@@ -67,8 +67,10 @@ type Host struct {
 	Group   []byte     // of the links that lead to containers
 	Tunnel  NextHop    // zero: the node has no WireGuard
 	Uplinks []string
-	Cluster []netip.Prefix // the ranges of all networks
-	LAN     []netip.Prefix // what the host reaches without its default route
+	// DockerBridges is the prefix of the names of Docker's bridges that belong to networks of the cluster.
+	DockerBridges string
+	Cluster       []netip.Prefix // the ranges of all networks
+	LAN           []netip.Prefix // what the host reaches without its default route
 	// NextHops has an entry for each Via that is on a link of the host.
 	NextHops map[netip.Addr]NextHop
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
@@ -90,7 +89,7 @@ func (b *builder) sharedChains() {
 	var forward, unmark, clamp []rules.Rule
 	for _, label := range []int{ListenerLabel, targetLabel} {
 		for _, link := range []rules.Value{rules.InName, rules.OutName} {
-			bridged := slices.Concat(rules.HasLabel(label), link.HasPrefix(dockerstate.BridgePrefix))
+			bridged := slices.Concat(rules.HasLabel(label), link.HasPrefix(b.host.DockerBridges))
 			forward = append(forward, rules.NewRule("past Docker's rules", bridged, rules.SetMarkBit(DockerMark, true)))
 			unmark = append(unmark, rules.NewRule("past Docker's rules", bridged, rules.SetMarkBit(DockerMark, false)))
 		}

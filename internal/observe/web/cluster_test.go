@@ -171,6 +171,19 @@ type portPage struct {
 	Pending int
 }
 
+func TestForwardedPorts(t *testing.T) {
+	t.Parallel()
+	f := cluster(2, 0)
+	f.forwards = []api.PortForward{
+		{Node: "alpha", PublishedPort: api.PublishedPort{Protocol: "tcp", HostPort: 2222}, Target: "git", TargetNode: "beta"},
+		{Node: "alpha", PublishedPort: api.PublishedPort{Protocol: "udp", HostPort: 27015}, Target: "game", Problem: &api.CheckFinding{Code: "port-forward"}},
+	}
+	got := get[portPage](t, handler(t, f), "/api/ports").column("node", "hostPort", "container", "target")
+	if len(got) != 2 || got[0] != "alpha 2222 git map[node:beta]" || !strings.HasPrefix(got[1], "alpha 27015 game ") || !strings.Contains(got[1], "code:port-forward") {
+		t.Errorf("the page lists %q", got)
+	}
+}
+
 func TestPortsOfOtherNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -84,7 +84,7 @@ func (w *World) permitsForwarded(p Path, s Settings) Verdict {
 	}
 	v := w.permitsPort(p, Container{Node: s.Forward.Node, Publish: s.Forward.Kind})
 	if v == Allowed && !w.mayForward() {
-		return Unspecified
+		return map[bool]Verdict{true: Forbidden, false: Unspecified}[w.Fault.Kind == ""]
 	}
 	return v
 }

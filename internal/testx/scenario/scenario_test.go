@@ -115,7 +115,7 @@ func TestGenerate(t *testing.T) {
 			// What the model leaves open is not tested, so without a fault that must be little.
 			for _, p := range w.Paths() {
 				outsider := p.From.Kind == FromStranger || p.From.Kind == FromNeighbor
-				if w.Fault.Kind == "" && w.Reach(p) == Unspecified && p.From.Kind != FromGuest && !(outsider && w.Nodes[w.Containers[p.To].Node].Firewall) {
+				if w.Fault.Kind == "" && w.Reach(p) == Unspecified && p.From.Kind != FromGuest && !(outsider && (w.Nodes[w.Containers[p.To].Node].Firewall || w.Nodes[w.Host(p)].Firewall)) {
 					t.Fatalf("seed %d says nothing of %s", seed, w.DescribePath(p))
 				}
 			}
