@@ -18,6 +18,7 @@ nav:
       - Update a project: guides/update.md
       - Move a service: guides/move-service.md
       - One proxy for all machines: proxy.md
+      - Forward a port to a container at home: guides/port.md
       - Add a machine: guides/add-machine.md
       - Reach containers from a laptop or a phone: guides/laptop.md
       - Back up and replace the server: guides/replace-server.md
@@ -41,6 +42,7 @@ nav:
           - Networks: networks.md
           - Names: names.md
           - Published ports: ports.md
+          - Forwarded ports: forwarded-ports.md
           - IPv6: ipv6.md
           - Firewalls: firewalls.md
           - Machines in several networks: sites.md

@@ -31,7 +31,6 @@ services:
     labels: {stellar.io/ready: "tcp:3000"}
     networks: [proxy]
   db: {<<: *server}
-  mail: {image: nginx, stop_signal: SIGKILL, networks: [proxy], volumes: ["./mail.conf:/etc/site.conf"]}
 networks: {proxy: {external: true}}
 `
 
@@ -45,7 +44,6 @@ func TestProxyExample(t *testing.T) {
 	server := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
 	home := in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
 	server.daemon.load(nginx, programImage(t, "caddy:2", "caddy", "run", "--config", "/etc/caddy/Caddyfile"))
-	home.daemon.load(nginx)
 	server.startAgent("--init")
 	server.awaitReady()
 	home.startAgent()
@@ -61,7 +59,6 @@ func TestProxyExample(t *testing.T) {
 		}
 	})
 	services := home.project("home", proxiedServices)
-	services.write("mail.conf", `server { listen 2525 proxy_protocol; return 200 "$proxy_protocol_addr"; }`)
 	services.compose("up", "-d")
 
 	visit := func(url string) (string, error) {
@@ -101,30 +98,24 @@ func TestProxyExample(t *testing.T) {
 		serves(url, version)
 	}
 	update("https://wiki.example.com/", "v2")
-	replace := func(image, file, target, port string) {
+	replace := func(image, file, target string) {
 		t.Helper()
 		proxy.write(file, proxyFile(t, file))
-		proxy.write("compose.yaml", strings.NewReplacer("docker.io/library/caddy:2", image+"\n    stop_signal: SIGKILL", "./Caddyfile:/etc/caddy/Caddyfile", "./"+file+":"+target, "443:443", port+":"+port).
+		proxy.write("compose.yaml", strings.NewReplacer("docker.io/library/caddy:2", image+"\n    stop_signal: SIGKILL", "./Caddyfile:/etc/caddy/Caddyfile", "./"+file+":"+target).
 			Replace(proxyFile(t, "compose.yaml")))
 		proxy.compose("up", "-d")
 	}
-	replace("nginx", "nginx.conf", "/etc/site.conf", "443")
+	replace("nginx", "nginx.conf", "/etc/site.conf")
 	serves("http://wiki.example.com/", "v2")
 	refuses("http", "caddy.example.com")
 	update("http://wiki.example.com/", "v3")
-
-	server.daemon.load(programImage(t, "haproxy", "haproxy", "-f", "/etc/haproxy.cfg"))
-	replace("haproxy", "haproxy.cfg", "/etc/haproxy.cfg", "2525")
-	serves("http://example.com:2525/", "192.0.2.254")
-	services.compose("up", "-d", "--force-recreate", "mail")
-	serves("http://example.com:2525/", "192.0.2.254")
 
 	if _, err := exec.LookPath("traefik"); err != nil {
 		t.Log("traefik.yaml is not tested: Debian has no Traefik, and none is in PATH")
 		return
 	}
 	server.daemon.load(programImage(t, "traefik", "traefik", "--providers.file.filename=/etc/routes.yaml", "--global.checknewversion=false"))
-	replace("traefik", "traefik.yaml", "/etc/routes.yaml", "443")
+	replace("traefik", "traefik.yaml", "/etc/routes.yaml")
 	serves("http://wiki.example.com/", "v3")
 	refuses("http")
 	update("http://wiki.example.com/", "v4")
