@@ -19,7 +19,7 @@ type RestoreReport struct {
 // RestoreDifference is an object that is not the same in the snapshot, before the restore and
 // after it. An empty value means that the object does not exist.
 type RestoreDifference struct {
-	Kind     string `json:"kind"` // client, grant, network, node, record, reservation, setting or token
+	Kind     string `json:"kind"` // client, grant, network, node, port, record, reservation, setting or token
 	Name     string `json:"name"`
 	Snapshot string `json:"snapshot"`
 	Before   string `json:"before"`

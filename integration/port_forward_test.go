@@ -64,6 +64,8 @@ func TestForwardedPort(t *testing.T) {
 		n.cli("trace", client.address, "a:2222")
 	}
 	server.refuses(5, "its own LAN", "trace", "192.168.1.7", "192.0.2.1:27015/udp")
+	home.refuses(5, "internal networks", "trace", "code-db-1", "a:2222")
+	home.cli("trace", "code-git-1", "a:2222")
 
 	lost := client.keepsAsking("192.0.2.1:27015")
 	for _, n := range []*node{server.node, home.node} {

@@ -115,7 +115,7 @@ func TestWebCluster(t *testing.T) {
 	p.Eval(`document.querySelector(".machine[data-key=nas]").click()`, nil)
 	p.shows("tbody tr", "pi, direct", "shed, relay", "vps, tunnel")
 	p.open("ports")
-	p.shows(".state", "No published ports")
+	p.shows(".state", "No published or forwarded ports")
 	p.open("networks")
 	p.shows(".state", "No grants")
 	p.pictures("empty")

@@ -13,7 +13,7 @@ import (
 // Difference is an object that is not the same in a snapshot, before its restore and after it.
 // The values are for people; an empty one means that the object does not exist.
 type Difference struct {
-	Kind                    string // client, grant, network, node, record, reservation, setting or token
+	Kind                    string // client, grant, network, node, port, record, reservation, setting or token
 	Name                    string
 	Snapshot, Before, After string
 }
@@ -73,6 +73,8 @@ func (s *State) describe() map[label]string {
 			out[label{"setting", "router of " + n.Name}] = value
 		} else if network, ok := strings.CutPrefix(key, settingDocker); ok {
 			out[label{"network", network + " --docker"}] = value
+		} else if f, ok := parsePortForward(key, value); ok {
+			out[label{"port", f.ListenPort.describe()}] = fmt.Sprintf("%s:%d in network %s", f.Target, f.TargetPort, f.Network)
 		} else if key != SettingRelay {
 			out[label{"setting", key}] = value
 		}
@@ -103,7 +105,7 @@ func (s *State) describe() map[label]string {
 
 func (g Grant) describe() string {
 	text := g.From + " -> " + g.To
-	protocol := cmp.Or(map[uint8]string{ProtocolTCP: "tcp", ProtocolUDP: "udp"}[g.Protocol], fmt.Sprint("protocol ", g.Protocol))
+	protocol := describeProtocol(g.Protocol)
 	switch {
 	case g.Port != 0:
 		return fmt.Sprintf("%s %s/%d", text, protocol, g.Port)
@@ -111,4 +113,21 @@ func (g Grant) describe() string {
 		return text + " " + protocol
 	}
 	return text
+}
+
+func (l ListenPort) describe() string {
+	text := strconv.Itoa(int(l.Port))
+	if l.Count > 1 {
+		text += fmt.Sprint("-", l.Port+l.Count-1)
+	}
+	if l.Address.IsValid() {
+		text = l.Address.String() + ":" + text
+	} else if l.Private {
+		text = "private:" + text
+	}
+	return fmt.Sprintf("%s/%s of node %s", text, describeProtocol(l.Protocol), l.Node)
+}
+
+func describeProtocol(protocol uint8) string {
+	return cmp.Or(map[uint8]string{ProtocolTCP: "tcp", ProtocolUDP: "udp"}[protocol], fmt.Sprint("protocol ", protocol))
 }

@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 )
 
@@ -67,6 +68,15 @@ func TestPortForwardsAfterRestore(t *testing.T) {
 			ok(t, s, live.Holdings(nodeID(2)).Reclaim(s)...)
 		}
 		equal(t, tt.name, forwardRows(s), tt.want)
+		if tt.live != nil {
+			removed := Difference{Kind: "port", Name: "2222/tcp of node " + registerCmd(1).Name, Snapshot: "git:22 in network code"}
+			if tt.name == "exactly" {
+				removed.After = removed.Snapshot
+			}
+			if got := Differences(backup, live, s); !slices.Contains(got, removed) {
+				t.Errorf("%s: the differences %+v lack %+v", tt.name, got, removed)
+			}
+		}
 		if last := s.PortForwards()[len(tt.want)-1]; tt.live != nil && (last.Node == registerCmd(1).Name) != (tt.name == "exactly") {
 			t.Errorf("%s: port 2222 is that of %s", tt.name, last.Node)
 		}

@@ -3,8 +3,8 @@ package netsetup
 import (
 	"slices"
 
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
-	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
@@ -86,7 +86,7 @@ func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit,
 				rules.In(outsideSet, rules.Source), rules.Destination.Within(c.Subnet), rules.Accept()))
 	}
 	if forwardsPorts && len(opened) > 0 {
-		forward.Rules = slices.Insert(forward.Rules, 0, rules.NewRule("forwarded ports", rules.HasLabel(portforward.ListenerLabel), rules.Accept()))
+		forward.Rules = slices.Insert(forward.Rules, 0, rules.NewRule("forwarded ports", rules.HasLabel(publish.ListenerLabel), rules.Accept()))
 	}
 	if len(forward.Rules) > 0 {
 		forward.Rules = slices.Insert(forward.Rules, 0,

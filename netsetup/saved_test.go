@@ -9,7 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/nftsave"
 	"stellar.io/stellar/internal/testx/wait"
@@ -53,6 +55,10 @@ func newSavedHost(t *testing.T, mode func(*Config)) *savedHost {
 	h.web = h.publishes("172.16.0.2", ":80", tcp(8080, 80), udp(8080, 80), private, local)
 	h.peer, h.staged, h.db = h.attach("172.16.0.3"), h.attach("172.31.240.2"), h.attach("172.31.224.2")
 	agents := []netip.AddrPort{netip.MustParseAddrPort("192.0.2.254:9640"), netip.MustParseAddrPort("0.0.0.0:9640")}
+	forwarded := portforward.Destination{Ports: publish.Range{Port: tcp(2222, 22), Count: 1}, Addr: netip.MustParseAddr("172.16.0.3")}
+	if err := h.n.SetPortForwards(t.Context(), portforward.Spec{Listeners: []portforward.Listener{{Destination: forwarded}}}); err != nil {
+		t.Fatal(err)
+	}
 	_, err := h.n.RedirectDNS()
 	if err := errors.Join(err, h.n.GuardNodes(agents, savedTunnel), h.n.BlockPlainFrom(savedTunnel[:3])); err != nil {
 		t.Fatal(err)

@@ -28,16 +28,16 @@ func (a *app) snapshotRestoreCommand() *cobra.Command {
 		Use: "restore FILE", Short: "Restore the cluster's state from a snapshot", Args: cobra.ExactArgs(1),
 		Long: "The snapshot must be from this cluster. For each grant, record, setting and network\n" +
 			"attribute, the most recently changed version wins. Deleted networks, records and settings\n" +
-			"come back. With --exact, the snapshot's versions win, which undoes later changes. Removed\n" +
-			"nodes, removed clients and revoked tokens never come back. The command lists what changes\n" +
-			"and what still differs from the snapshot.\n\n" +
+			"come back; ended grants and removed ports do not. With --exact, the snapshot's versions win,\n" +
+			"which undoes later changes. Removed nodes, removed clients and revoked tokens never come\n" +
+			"back. The command lists what changes and what still differs from the snapshot.\n\n" +
 			"The leader first saves the current state. The cluster starts a new generation, and no new\n" +
 			"subnet is allocated until `stellar cluster end-reclaim`.",
 		Example: "  stellar raft snapshot restore state.snap --dry-run\n" +
 			"  stellar raft snapshot restore state.snap",
 	}
 	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "list the changes and the remaining differences without restoring")
-	cmd.Flags().BoolVar(&c.Exact, "exact", false, "use the snapshot's grants, records, settings and network attributes even if they are older")
+	cmd.Flags().BoolVar(&c.Exact, "exact", false, "use the snapshot's grants, ports, records, settings and network attributes even if they are older")
 	return a.call(cmd, waitTimeout, c.run)
 }
 
@@ -117,6 +117,8 @@ func warnOfWiderAccess(stderr io.Writer, r api.RestoreReport) {
 		switch network, attribute, _ := strings.Cut(d.Name, " "); {
 		case d.Kind == "grant" && d.Before == "" && d.After != "":
 			effect = "adds the grant " + d.Name
+		case d.Kind == "port" && d.After != "" && d.After != d.Before:
+			effect = fmt.Sprintf("forwards port %s to %s", d.Name, d.After)
 		case d.Kind != "network":
 		case attribute == "--internal" && d.Before == "true" && d.After == "false":
 			effect = "lets the internal network " + network + " reach the outside"

@@ -39,11 +39,14 @@ func TestWarnOfWiderAccess(t *testing.T) {
 		{Kind: "network", Name: "b --internal", Before: "false", After: "true"},
 		{Kind: "network", Name: "c --allow-from", Before: "private", After: "203.0.113.0/24"},
 		{Kind: "network", Name: "d --allow-from", Snapshot: "any", Before: "none", After: "none"},
+		{Kind: "port", Name: "25/tcp of node a", Snapshot: "mail:25 in network default"},
+		{Kind: "port", Name: "2222/tcp of node a", After: "git:22 in network code"},
 	}})
 	const want = `warning: the restore adds the grant a -> b tcp/22
 warning: the restore widens --allow-from of network a from none to private
 warning: the restore lets the internal network a reach the outside
 warning: the restore widens --allow-from of network c from private to 203.0.113.0/24
+warning: the restore forwards port 2222/tcp of node a to git:22 in network code
 `
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", out.String(), want)

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -22,11 +23,14 @@ func splitPort(to string) (node, port string, ok bool) {
 
 // tracePort traces a client's way through a forwarded port. node is a name or an address.
 func (b *Backend) tracePort(ctx context.Context, p *parts, from, node, port string) (api.Trace, error) {
+	var at place
 	client, err := api.ParseAddress(from)
 	if err != nil {
-		at, err := b.directory(ctx, p).source(from)
-		if err != nil {
+		if at, err = b.directory(ctx, p).source(from); err != nil {
 			return api.Trace{}, err
+		}
+		if i := slices.IndexFunc(at.endpoints, func(e place) bool { return !p.Networks.Internal(e.network) }); i >= 0 {
+			at = at.endpoints[i]
 		}
 		client = at.address
 	}
@@ -49,7 +53,25 @@ func (b *Backend) tracePort(ctx context.Context, p *parts, from, node, port stri
 		return api.Trace{}, api.Errorf(api.CodeNotFound, "node %.64s does not forward port %.48s", node, port).
 			WithHint("`stellar port ls` lists the forwarded ports; for a published port, trace to its container")
 	}
-	return trace.Port(client, all[i]), nil
+	f := all[i]
+	f.Problem = cmp.Or(containerProblem(at, p.Networks.Internal(at.network), f), f.Problem)
+	return trace.Port(client, f), nil
+}
+
+// containerProblem says why a container does not reach a forwarded port that other clients reach; nil: it does.
+func containerProblem(from place, internal bool, f api.PortForward) *api.CheckFinding {
+	problem := api.CheckFinding{Severity: api.SeverityError, Code: cause.PortForward, Node: f.Node, Subject: from.name}
+	switch {
+	case internal:
+		problem.Message = fmt.Sprintf("%s is only in internal networks, which do not reach the ports of hosts", from.name)
+		problem.Mend = "stellar network set " + from.network + " --internal=false"
+	case from.name == f.Container && f.Node == f.TargetNode:
+		problem.Message = fmt.Sprintf("%s runs on node %s, where it does not reach its own forwarded port", from.name, f.Node)
+		problem.Mend = "let it connect to " + f.Destination()
+	default:
+		return nil
+	}
+	return &problem
 }
 
 // mentionPort adds to a refusal of an outside source that the container has a forwarded port.

@@ -18,11 +18,11 @@ import (
 func (j *judgement) portForwards() {
 	for _, l := range j.f.ForwardedTo.Listeners {
 		if from, outside := outsider[l.Ports.Reach()]; outside && len(j.f.Arrivals) > 0 {
-			j.forwardDropped(l.Destination, j.f.Arrivals[0], from)
+			j.forwardDropped(l.Destination, publish.ListenerLabel, j.f.Arrivals[0], from)
 		}
 	}
 	for _, t := range j.f.ForwardedTo.Targets {
-		j.forwardDropped(t.Destination, j.f.linkTo(t.From[0]), outsider[publish.Anyone])
+		j.forwardDropped(t.Destination, publish.TargetLabel, j.f.linkTo(t.From[0]), outsider[publish.Anyone])
 	}
 	for _, f := range j.f.PortForwards {
 		p := f.Problem
@@ -41,12 +41,14 @@ func (j *judgement) portForwards() {
 }
 
 // forwardDropped reports the rules that drop a client's packets after this node has translated them.
-func (j *judgement) forwardDropped(d portforward.Destination, in string, client netip.Addr) {
+func (j *judgement) forwardDropped(d portforward.Destination, label int, in string, client netip.Addr) {
 	out := j.f.linkTo(d.Addr)
 	if in == "" || out == "" {
 		return
 	}
-	j.dropsPort(d.Ports, j.f.packet(in, out, client, d.Addr), func(where, rule string) string {
+	packet := j.f.packet(in, out, client, d.Addr)
+	packet.Label = label
+	j.dropsPort(d.Ports, packet, func(where, rule string) string {
 		return fmt.Sprintf("%s drops connections to the forwarded port %d/%s: %s", where, d.Ports.HostPort, d.Ports.ProtocolName(), rule)
 	})
 }

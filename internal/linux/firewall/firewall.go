@@ -44,6 +44,8 @@ type Packet struct {
 	Published bool
 	// HostPorts are the published ports; it came to the first.
 	HostPorts PortRange
+	// Label is the conntrack label of a connection to a forwarded port; 0: it has none.
+	Label int
 }
 
 // family returns the packet's nftables family: ip or ip6.

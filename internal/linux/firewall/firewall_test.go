@@ -52,6 +52,8 @@ const (
 	established = `{"match":{"op":"in","left":{"ct":{"key":"state"}},"right":["established","related"]}},`
 	port        = `{"match":{"op":"==","left":{"payload":{"protocol":"tcp","field":"dport"}},"right":443}},`
 	mark        = `{"match":{"op":"==","left":{"meta":{"key":"mark"}},"right":5}},`
+	portLabel   = `{"match":{"op":"in","left":{"ct":{"key":"label"}},"right":94}},`
+	otherLabel  = `{"match":{"op":"in","left":{"ct":{"key":"label"}},"right":5}},`
 	fromSubnet  = `{"match":{"op":"==","left":{"payload":{"protocol":"ip","field":"saddr"}},"right":{"prefix":{"addr":"172.16.0.0","len":22}}}},`
 	fromElse    = `{"match":{"op":"==","left":{"payload":{"protocol":"ip","field":"saddr"}},"right":"10.0.0.1"}},`
 	notSubnet   = `{"match":{"op":"!=","left":{"payload":{"protocol":"ip","field":"saddr"}},"right":{"prefix":{"addr":"172.16.0.0","len":22}}}},`
@@ -75,7 +77,8 @@ func TestJudge(t *testing.T) {
 	t.Parallel()
 	answer := out
 	answer.Established = true
-	grouped, ungrouped := out, out
+	grouped, ungrouped, forwarded := out, out, out
+	forwarded.Label = 94
 	grouped.Groups, ungrouped.Groups = map[string]uint32{out.Out: 147}, map[string]uint32{out.Out: 0}
 	tests := []struct {
 		name   string
@@ -91,6 +94,9 @@ func TestJudge(t *testing.T) {
 		{"a port let through", out, "drop", []string{port + accept}, "DROP"},
 		{"a port dropped", out, "accept", []string{port + drop}, "drop"},
 		{"a mark let through", out, "drop", []string{mark + accept}, "drop"},
+		{"forwarded ports let through", out, "drop", []string{portLabel + accept}, "DROP"},
+		{"a forwarded port's packet", forwarded, "drop", []string{portLabel + accept}, ""},
+		{"another label let through", out, "drop", []string{otherLabel + accept}, "drop"},
 		{"a mark dropped", out, "accept", []string{mark + drop}, "drop"},
 		{"a mark dropped and then all", out, "drop", []string{mark + drop}, "drop DROP"},
 		{"the subnet dropped", out, "accept", []string{fromSubnet + drop}, "DROP"},

@@ -134,6 +134,8 @@ func (p Packet) field(key string) (value, bool) {
 			return word("seen-reply")
 		}
 		return word("none")
+	case "ct label":
+		return value{word: strconv.Itoa(p.Label)}, true
 	case "dst type":
 		if p.Out == "" || p.Out == "lo" {
 			return word("local")

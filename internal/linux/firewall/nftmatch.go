@@ -3,8 +3,11 @@ package firewall
 import (
 	"encoding/json"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
+
+	"stellar.io/stellar/internal/base/publish"
 )
 
 func nftMatch(body json.RawMessage) match {
@@ -29,7 +32,15 @@ func nftMatch(body json.RawMessage) match {
 		return match{}
 	}
 	out.values = valuesOf(m.Right)
+	if out.key == "ct label" && slices.ContainsFunc(out.values, isForeignLabel) {
+		return match{}
+	}
 	return out
+}
+
+// isForeignLabel reports whether a conntrack label is none of forwarded ports. Any packet may have it.
+func isForeignLabel(v value) bool {
+	return v.word != strconv.Itoa(publish.ListenerLabel) && v.word != strconv.Itoa(publish.TargetLabel)
 }
 
 // keyed says what the left side of a match reads.
@@ -55,7 +66,7 @@ func keyed(left json.RawMessage) match {
 		return metaKey(e.Meta.Key)
 	case e.Payload != nil:
 		return payloadKey(e.Payload.Protocol, e.Payload.Field)
-	case e.Ct != nil && (e.Ct.Key == "state" || e.Ct.Key == "status"):
+	case e.Ct != nil && (e.Ct.Key == "state" || e.Ct.Key == "status" || e.Ct.Key == "label"):
 		return match{key: "ct " + e.Ct.Key}
 	case e.Ct != nil && e.Ct.Key == "proto-dst" && e.Ct.Dir == "original":
 		return match{key: "ct original dport", part: true}

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
@@ -20,7 +21,7 @@ func (s Spec) Stale(f nlx.Flow, transit netip.Addr, isOwn func(netip.Addr) bool)
 	} else if i := slices.IndexFunc(s.Listeners, func(l Listener) bool { return l.covers(f) }); i >= 0 {
 		d = s.Listeners[i].Destination
 	}
-	if !f.HasLabel(ListenerLabel) && !f.HasLabel(targetLabel) { // a client's datagrams from before the port was added
+	if !f.HasLabel(publish.ListenerLabel) && !f.HasLabel(publish.TargetLabel) { // a client's datagrams from before the port was added
 		return d.Addr.IsValid() && f.Protocol == unix.IPPROTO_UDP && f.ReplySrc == f.Dst && (f.Dst.Addr() == transit || isOwn(f.Dst.Addr()))
 	}
 	first := netip.AddrPortFrom(f.ReplySrc.Addr(), f.ReplySrc.Port()-(f.Dst.Port()-d.Ports.HostPort))

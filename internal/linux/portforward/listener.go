@@ -32,7 +32,7 @@ func (b *builder) listenerChains() {
 		}
 		outside = append(outside, rules.NewRule("sources in the cluster, from outside", toPorts(l.Ports), rules.In(uplinkSet, rules.InName),
 			rules.InName.Not(rules.Name(b.host.Tunnel.Link)...), rules.In(clusterSet, rules.Source), rules.NotIn(clusterSet, rules.Destination), rules.Count(), rules.Drop()))
-		translate := slices.Concat(toPorts(l.Ports), rules.SetLabel(ListenerLabel), b.translation(l.Destination))
+		translate := slices.Concat(toPorts(l.Ports), rules.SetLabel(publish.ListenerLabel), b.translation(l.Destination))
 		outside, own = append(outside, rules.NewRule(l.Ports.String(), clients, translate)), append(own, rules.NewRule(l.Ports.String(), translate))
 	}
 	b.chain("listen", rules.NAT, rules.Prerouting, dnatPriority, outside...)
@@ -45,7 +45,7 @@ func (b *builder) listenerChains() {
 // refuses sources inside the cluster, so those are replaced. It trusts sources on a link that it shares with this
 // node, so those must have come from there.
 func (b *builder) sourceChains() {
-	listener := rules.HasLabel(ListenerLabel)
+	listener := rules.HasLabel(publish.ListenerLabel)
 	forged := func(what string, source rules.Expr) rules.Rule {
 		return rules.NewRule("forged "+what, listener, request(), source, rules.NoReversePath(), rules.Count(), rules.Drop())
 	}
@@ -82,14 +82,14 @@ func (b *builder) sourceChains() {
 // which would let the uplink's neighbours reach the host's loopback services. So the packets have the gateway's
 // address instead while they are routed, and connection tracking does not see that.
 func (b *builder) loopbackChains(resolvers []rules.Rule) {
-	listener, gateway := rules.HasLabel(ListenerLabel), b.host.Gateway
+	listener, gateway := rules.HasLabel(publish.ListenerLabel), b.host.Gateway
 	requests := slices.Concat([]rules.Rule{
 		rules.NewRule("from other addresses", rules.Source.Not(localhost.AsSlice()...), rules.Accept()),
 		rules.NewRule("to other addresses", rules.Destination.Outside(loopback), rules.Accept()),
 	}, resolvers)
 	for _, l := range b.Listeners {
 		if l.Addr.IsValid() {
-			requests = append(requests, rules.NewRule(l.Ports.String(), rules.ConnState.Has(rules.StateNew), toPorts(l.Ports), rules.SetLabel(ListenerLabel)))
+			requests = append(requests, rules.NewRule(l.Ports.String(), rules.ConnState.Has(rules.StateNew), toPorts(l.Ports), rules.SetLabel(publish.ListenerLabel)))
 		}
 	}
 	b.chain("loopback-requests", rules.Filter, rules.Output, beforeNATPriority, append(requests, rules.NewRule("routable source", listener, request(), rules.SetSource(gateway)))...)

@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+
+	"stellar.io/stellar/internal/base/publish"
 )
 
 func prefixes(texts ...string) (out []netip.Prefix) {
@@ -42,7 +44,7 @@ func TestReplyRoutes(t *testing.T) {
 		t.Fatalf("%d listeners have %d routes", len(s.Targets), len(routes))
 	}
 	for i, r := range routes {
-		if r.Table != firstTable+uint32(i) || r.label >= targetLabel {
+		if r.Table != firstTable+uint32(i) || r.label >= publish.TargetLabel {
 			t.Errorf("route %d is %+v", i, r)
 		}
 	}

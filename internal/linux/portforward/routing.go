@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
@@ -19,7 +20,7 @@ const (
 	// label, a packet mark and a routing table.
 	MaxListeners = 16
 
-	firstLabel = targetLabel - MaxListeners
+	firstLabel = publish.TargetLabel - MaxListeners
 	firstMark  = 0x92 << 24 // below the marks of package uplinks
 	firstTable = 1_470_000
 )

@@ -8,17 +8,11 @@ import (
 
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/rules"
-	"stellar.io/stellar/internal/linux/uplinks"
 )
 
 const (
 	// TableName is that of the nftables table.
 	TableName = "stellar-forward"
-
-	// ListenerLabel is the conntrack label of the connections to a Listener, and targetLabel of those to a Target.
-	// They lie below the labels of package uplinks and that of Docker's leases.
-	ListenerLabel = 126 - uplinks.MaxSourceRoutes
-	targetLabel   = ListenerLabel - 1
 
 	// DockerMark is the bit of the packet mark by which iptables lets the connections into Docker's bridges. It is set
 	// only in the forward hook.
@@ -87,7 +81,7 @@ func Table(s Spec, h Host) ([]rules.Table, rules.Elements) {
 // sharedChains are those for the connections of both labels.
 func (b *builder) sharedChains() {
 	var forward, unmark, clamp []rules.Rule
-	for _, label := range []int{ListenerLabel, targetLabel} {
+	for _, label := range []int{publish.ListenerLabel, publish.TargetLabel} {
 		for _, link := range []rules.Value{rules.InName, rules.OutName} {
 			bridged := slices.Concat(rules.HasLabel(label), link.HasPrefix(b.host.DockerBridges))
 			forward = append(forward, rules.NewRule("past Docker's rules", bridged, rules.SetMarkBit(DockerMark, true)))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/rules"
 )
 
@@ -11,11 +12,11 @@ import (
 // their packets for the route lookup. Every packet is checked, so a removed target admits nothing more.
 func (b *builder) targetChains() {
 	b.prefixSet(lanSet, b.host.LAN)
-	target, toTransit := rules.HasLabel(targetLabel), rules.Destination.Is(b.host.Transit.AsSlice()...)
+	target, toTransit := rules.HasLabel(publish.TargetLabel), rules.Destination.Is(b.host.Transit.AsSlice()...)
 	admit := []rules.Rule{
 		rules.NewRule("replies to this node's own clients", reply(), rules.Accept()),
 		rules.NewRule("ICMP errors", target, rules.ConnState.Has(rules.StateRelated), rules.Accept()),
-		rules.NewRule("broadcasts on the bridge", rules.InGroup.Is(b.host.Group...), rules.LacksLabel(targetLabel), rules.Accept()),
+		rules.NewRule("broadcasts on the bridge", rules.InGroup.Is(b.host.Group...), rules.LacksLabel(publish.TargetLabel), rules.Accept()),
 	}
 	var translate, mark, routed []rules.Rule
 	routes := replyRoutes(b.Spec, b.host)
@@ -48,7 +49,7 @@ func (b *builder) admit(t Target, hop ReplyRoute) (list []rules.Rule) {
 	}
 	add := func(what string, source ...rules.Expr) {
 		list = append(list, rules.NewRule(t.Ports.String()+" from "+what, from, toPorts(t.Ports), slices.Concat(source...),
-			rules.SetLabel(targetLabel), rules.SetLabel(hop.label), rules.Accept()))
+			rules.SetLabel(publish.TargetLabel), rules.SetLabel(hop.label), rules.Accept()))
 	}
 	if !t.HostOnly {
 		outside := slices.Concat(rules.NotIn(clusterSet, rules.Source), rules.NotIn(memberSet, rules.Source))

@@ -35,7 +35,7 @@ var drawn = map[string]string{
 	"machines":  `document.querySelector(".machine") && document.querySelector("tbody tr")`,
 	"networks":  `document.querySelector("[aria-label=networks] tbody tr") && document.querySelector("[aria-label=grants] tbody tr")`,
 	"names":     `document.querySelector(".entries")`,
-	"ports":     `document.querySelector("[aria-label='published ports'] tbody tr")`,
+	"ports":     `document.querySelector("[aria-label='ports'] tbody tr")`,
 	"map":       `document.querySelectorAll(".tiles .tile").length > 0 && document.querySelectorAll("tbody tr").length > 0`,
 	"endpoints": `document.querySelectorAll("tbody tr").length > 0`,
 	"routes":    `document.querySelectorAll("tbody tr").length > 0 && document.querySelector(".verdict .chip")`,
@@ -309,7 +309,7 @@ func TestPageStates(t *testing.T) {
 		t.Error(problem)
 	}
 	p.Save(filepath.Join(pictures, "empty.png"), chromedp.CaptureScreenshot())
-	for view, want := range map[string]string{"routes": "No routes yet", "networks": "No grants", "names": "No names yet", "ports": "No published ports"} {
+	for view, want := range map[string]string{"routes": "No routes yet", "networks": "No grants", "names": "No names yet", "ports": "No published or forwarded ports"} {
 		p.Eval(`location.hash = "#/`+view+`"`, nil)
 		p.Until(timeout, view+" is empty", says(want))
 	}

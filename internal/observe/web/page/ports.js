@@ -26,13 +26,14 @@ export function portsView(_, params) {
   const gaps = h('div', { class: 'gaps' });
   const hint = h('p', { class: 'help hint', hidden: true }, REACH);
   const table = new Table({
-    url: '/api/ports', what: ['published port', 'published ports'], hint: 'port, node, container', states: 'Reach',
+    url: '/api/ports', what: ['port', 'ports'], hint: 'port, node, container', states: 'Reach',
     params: () => filter.values, cleared: () => filter.clear(), key: (p) => `${p.node} ${mapping(p)}`,
     shown: (data) => {
       gaps.replaceChildren(...coverage(data, 'ports published there are not listed'));
       hint.hidden = data.matched === 0;
     },
-    empty: () => note('empty', 'No published ports', 'To make port 80 of a container reachable at port 8080 of its node:', command('sudo stellar run -d -p 8080:80 nginx')),
+    empty: () => note('empty', 'No published or forwarded ports',
+      'To make port 80 of a container reachable at port 8080 of its node:', command('sudo stellar run -d -p 8080:80 nginx')),
     columns: [
       { name: 'port', title: 'Host port', cell: (p) => [text(`${hostPort(p)}/${p.protocol}`), p.ipv6 ? tag('IPv6') : null] },
       { name: 'node', title: 'Node', cell: (p) => [h('a', { href: href('machines', { from: p.node }) }, text(p.node)), p.nat ? tag('NAT') : null] },
@@ -42,5 +43,5 @@ export function portsView(_, params) {
       { name: 'reach', title: 'Reach', cell: (p) => p.reach },
     ],
   });
-  return { title: 'Ports', el: card('ports', 'Published ports', filter.el, gaps, table.el, hint), refresh: () => table.refresh(), leave: () => table.leave() };
+  return { title: 'Ports', el: card('ports', 'Published and forwarded ports', filter.el, gaps, table.el, hint), refresh: () => table.refresh(), leave: () => table.leave() };
 }
