@@ -230,6 +230,11 @@ func (d *Device) round(attempts map[Key]attempt) (alive map[Key]bool, interval t
 	if len(changes) == 0 {
 		interval = nextRound(want, r.peers, attempts, r.at, d.idleInterval)
 	}
+	for _, c := range changes {
+		if err := d.setSourcePort(c); err != nil {
+			d.log.Debug("cannot change the source port of a dial", "node", c.node, "err", err)
+		}
+	}
 	return alive, interval, apply(changes, d.configure)
 }
 

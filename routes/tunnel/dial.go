@@ -140,6 +140,32 @@ func (a *attempt) timeout(p Peer) time.Duration {
 	return lastTimeout
 }
 
+// sourcePort says from which port a dial leaves the host.
+type sourcePort uint8
+
+const (
+	samePort   sourcePort = iota // that of the dial before
+	devicePort                   // Config.Port
+	newPort                      // a random one
+)
+
+// newPortTurn is the share of dials, one in so many, that leave from a new port. It is odd, so
+// that the likeliest endpoint is among them.
+const newPortTurn = 3
+
+// sourcePort returns the port of the latest dial. A router may hold a wrong NAT entry for the flow,
+// which each dial refreshes. So once each endpoint has had its turns, some dials use a new port. The
+// others use the device's, which may be the only one that a firewall on the way lets out.
+func (a *attempt) sourcePort(p Peer) sourcePort {
+	switch {
+	case len(p.At) == 0 || a.tries <= quickTries+2*len(p.At):
+		return samePort
+	case a.tries%newPortTurn == 0:
+		return newPort
+	}
+	return devicePort
+}
+
 // dial counts a try and returns its endpoint; zero: there is none. The likeliest endpoint has
 // every other turn.
 func (a *attempt) dial(p Peer, h has, now time.Time) (at netip.AddrPort) {

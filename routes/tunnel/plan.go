@@ -34,6 +34,7 @@ type change struct {
 	remove bool
 	anew   bool           // what the device knows of the peer's connection is forgotten
 	at     netip.AddrPort // zero: as it is
+	source sourcePort     // of the dial to at
 	peer   Peer
 	// lessens: the peer loses an IPv4 subnet. The kernel takes all away then, and gives it the
 	// others anew: a packet in between is lost.
@@ -76,6 +77,7 @@ func plan(self Key, want []Peer, have map[Key]has, attempts map[Key]attempt, now
 			out = append(out, c)
 		case a.due(self, p, h, now):
 			c.anew, c.at = true, a.dial(p, h, now)
+			c.source = a.sourcePort(p)
 			out = append(out, c)
 		case !complete && !lacksOutside:
 		case !slices.Equal(sorted(p.Subnets), sorted(h.subnets)) || p.keepalive() != h.keepalive:

@@ -9,6 +9,8 @@
 //     caller probes, and calls Device.Rehandshake.
 //   - A peer behind a NAT moves. The kernel follows its packets; an endpoint is set again only
 //     for a peer that does not answer.
+//   - A router that forwards before its NAT rule is loaded keeps that flow untranslated for as
+//     long as packets come. So some dials leave from a new port (sourceport_linux.go).
 //   - The kernel reports handshakes in wall time, and the clock may step (observe.go). It also
 //     rejects handshakes from a peer whose clock has stepped back, until the peer is added again.
 //   - Replacing all peers at once ends what runs. So only what differs is changed.
