@@ -194,6 +194,9 @@ func (a *attachment) finish(err error) (Endpoint, error) {
 	if err := errors.Join(a.links.expose(ep), a.links.fast.refresh(ep.Addr, nil)); err != nil {
 		return Endpoint{}, err
 	}
+	if err := a.links.announceMAC(ep.Endpoint); err != nil { // the neighbours' entries expire
+		a.links.log.Warn("cannot announce the MAC address", "container", a.spec.Owner, "err", err)
+	}
 	return ep.Endpoint, nil
 }
 

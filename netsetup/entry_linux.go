@@ -127,6 +127,7 @@ func (ls *endpointLinks) listEntries(c *nlx.Conn, want []hostEntries, bridged bo
 			have[i].neighbour = &neighbours[k].Neigh
 		case !ok && bridged && e.LinkIndex == bridge && e.State == unix.NUD_PERMANENT && e.Protocol == protocol && !ls.filters.guard.admits(addr):
 			stale = append(stale, addr)
+			ls.table.noteMAC(addr, e.HardwareAddr) // its endpoint may have ended while no agent ran
 		}
 	}
 	for _, e := range fdb {

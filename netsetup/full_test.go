@@ -29,7 +29,7 @@ func TestQuiet(t *testing.T) {
 		"broadcast":       ethernet(broadcastMAC, one.ep.MAC, 0x0800, udp4(one.spec.Addr, netip.MustParseAddr("172.16.3.255"), 9, 9)),
 		"multicast":       ethernet(group, one.ep.MAC, 0x0800, udp4(one.spec.Addr, netip.MustParseAddr("224.0.0.251"), 9, 9)),
 		"unknown address": ethernet(foreignMAC, one.ep.MAC, 0x0800, udp4(one.spec.Addr, nobody, 9, 9)),
-		"ARP request":     ethernet(broadcastMAC, one.ep.MAC, 0x0806, arp(1, one.ep.MAC, one.spec.Addr, make([]byte, 6), nobody)),
+		"ARP request":     ethernet(broadcastMAC, one.ep.MAC, 0x0806, arpPacket(1, one.ep.MAC, one.spec.Addr, make([]byte, 6), nobody)),
 	} {
 		raw.send(t, frame, 100)
 		copy(frame[6:], bridgeMACFor(testNode))
@@ -54,7 +54,7 @@ func TestStolenAddress(t *testing.T) {
 	one, two := b.attach("172.16.0.2"), b.attach("172.16.0.3")
 	foreign := b.foreignPort("172.16.0.5")
 	raw := newPacketSocket(t, foreign.FD, "eth0", 0)
-	raw.send(t, ethernet(broadcastMAC, two.ep.MAC, 0x0806, arp(1, two.ep.MAC, two.spec.Addr, make([]byte, 6), one.spec.Addr)), 100)
+	raw.send(t, ethernet(broadcastMAC, two.ep.MAC, 0x0806, arpPacket(1, two.ep.MAC, two.spec.Addr, make([]byte, 6), one.spec.Addr)), 100)
 	for range 20 {
 		if err := one.pingOnce("172.16.0.3"); err != nil {
 			t.Fatal(err)

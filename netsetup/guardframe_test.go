@@ -58,24 +58,24 @@ func forgedIP(p parties) []forgery {
 		{"802.1ad", ethernet(p.victimMAC, p.mac, 0x88a8, vlan(5, unix.ETH_P_IP, legal))},
 		{"802.1ad, forged", ethernet(p.victimMAC, p.mac, 0x88a8, vlan(5, unix.ETH_P_IP, udp4(p.gateway, p.victim, 1, 1)))},
 		{"two VLANs", ethernet(p.victimMAC, p.mac, 0x88a8, vlan(5, 0x8100, vlan(6, unix.ETH_P_IP, legal)))},
-		{"VLAN with ARP", ethernet(p.victimMAC, p.mac, 0x8100, vlan(5, unix.ETH_P_ARP, arp(2, p.mac, p.gateway, p.victimMAC, p.victim)))},
+		{"VLAN with ARP", ethernet(p.victimMAC, p.mac, 0x8100, vlan(5, unix.ETH_P_ARP, arpPacket(2, p.mac, p.gateway, p.victimMAC, p.victim)))},
 	}
 }
 
 func forgedARP(p parties) []forgery {
 	none := make(net.HardwareAddr, 6)
 	return []forgery{
-		{"ARP reply for the neighbour", ethernet(p.gatewayMAC, p.mac, unix.ETH_P_ARP, arp(2, p.mac, p.victim, p.gatewayMAC, p.gateway))},
-		{"ARP reply for the gateway", ethernet(p.victimMAC, p.mac, unix.ETH_P_ARP, arp(2, p.mac, p.gateway, p.victimMAC, p.victim))},
-		{"ARP request as the neighbour", ethernet(broadcastMAC, p.mac, unix.ETH_P_ARP, arp(1, p.mac, p.victim, none, p.gateway))},
-		{"ARP request as the gateway", ethernet(p.victimMAC, p.mac, unix.ETH_P_ARP, arp(1, p.mac, p.gateway, none, p.victim))},
-		{"gratuitous ARP for the gateway", ethernet(broadcastMAC, p.mac, unix.ETH_P_ARP, arp(1, p.mac, p.gateway, none, p.gateway))},
-		{"gratuitous ARP for the neighbour", ethernet(broadcastMAC, p.mac, unix.ETH_P_ARP, arp(2, p.mac, p.victim, broadcastMAC, p.victim))},
-		{"own ARP with a foreign MAC", ethernet(p.gatewayMAC, p.mac, unix.ETH_P_ARP, arp(2, foreignMAC, p.addr, p.gatewayMAC, p.gateway))},
-		{"own ARP from a foreign MAC", ethernet(p.gatewayMAC, foreignMAC, unix.ETH_P_ARP, arp(2, p.mac, p.addr, p.gatewayMAC, p.gateway))},
-		{"ARP probe", ethernet(broadcastMAC, p.mac, unix.ETH_P_ARP, arp(1, p.mac, netip.IPv4Unspecified(), none, p.victim))},
-		{"ARP of other lengths", ethernet(p.gatewayMAC, p.mac, unix.ETH_P_ARP, append([]byte{0, 1, 8, 0, 8, 4}, arp(2, p.mac, p.addr, p.gatewayMAC, p.gateway)[6:]...))},
-		{"RARP", ethernet(broadcastMAC, p.mac, 0x8035, arp(3, p.mac, p.addr, p.mac, p.addr))},
+		{"ARP reply for the neighbour", ethernet(p.gatewayMAC, p.mac, unix.ETH_P_ARP, arpPacket(2, p.mac, p.victim, p.gatewayMAC, p.gateway))},
+		{"ARP reply for the gateway", ethernet(p.victimMAC, p.mac, unix.ETH_P_ARP, arpPacket(2, p.mac, p.gateway, p.victimMAC, p.victim))},
+		{"ARP request as the neighbour", ethernet(broadcastMAC, p.mac, unix.ETH_P_ARP, arpPacket(1, p.mac, p.victim, none, p.gateway))},
+		{"ARP request as the gateway", ethernet(p.victimMAC, p.mac, unix.ETH_P_ARP, arpPacket(1, p.mac, p.gateway, none, p.victim))},
+		{"gratuitous ARP for the gateway", ethernet(broadcastMAC, p.mac, unix.ETH_P_ARP, arpPacket(1, p.mac, p.gateway, none, p.gateway))},
+		{"gratuitous ARP for the neighbour", ethernet(broadcastMAC, p.mac, unix.ETH_P_ARP, arpPacket(2, p.mac, p.victim, broadcastMAC, p.victim))},
+		{"own ARP with a foreign MAC", ethernet(p.gatewayMAC, p.mac, unix.ETH_P_ARP, arpPacket(2, foreignMAC, p.addr, p.gatewayMAC, p.gateway))},
+		{"own ARP from a foreign MAC", ethernet(p.gatewayMAC, foreignMAC, unix.ETH_P_ARP, arpPacket(2, p.mac, p.addr, p.gatewayMAC, p.gateway))},
+		{"ARP probe", ethernet(broadcastMAC, p.mac, unix.ETH_P_ARP, arpPacket(1, p.mac, netip.IPv4Unspecified(), none, p.victim))},
+		{"ARP of other lengths", ethernet(p.gatewayMAC, p.mac, unix.ETH_P_ARP, append([]byte{0, 1, 8, 0, 8, 4}, arpPacket(2, p.mac, p.addr, p.gatewayMAC, p.gateway)[6:]...))},
+		{"RARP", ethernet(broadcastMAC, p.mac, 0x8035, arpPacket(3, p.mac, p.addr, p.mac, p.addr))},
 	}
 }
 
@@ -108,7 +108,7 @@ func vlan(id, typ uint16, payload []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(nil, id), typ), payload...)
 }
 
-func arp(op uint16, sha net.HardwareAddr, spa netip.Addr, tha net.HardwareAddr, tpa netip.Addr) []byte {
+func arpPacket(op uint16, sha net.HardwareAddr, spa netip.Addr, tha net.HardwareAddr, tpa netip.Addr) []byte {
 	return slices.Concat([]byte{0, 1, 8, 0, 6, 4, 0, byte(op)}, sha, spa.AsSlice(), tha, tpa.AsSlice())
 }
 

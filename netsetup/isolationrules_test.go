@@ -117,7 +117,7 @@ func (p *pair) attempts(from *container, others []*container, passing door) (lis
 	}
 	to := others[0].spec.Addr
 	list = append(list,
-		attempt{"ARP", d, [][]byte{ethernet(broadcastMAC, d.own, unix.ETH_P_ARP, arp(1, d.own, self, broadcastMAC, to))}, false},
+		attempt{"ARP", d, [][]byte{ethernet(broadcastMAC, d.own, unix.ETH_P_ARP, arpPacket(1, d.own, self, broadcastMAC, to))}, false},
 		attempt{"a broadcast", d, [][]byte{ethernet(broadcastMAC, d.own, unix.ETH_P_IP, udp4(self, netip.AddrFrom4([4]byte{255, 255, 255, 255}), 1000, 1000))}, false},
 		attempt{"passed on by a container in both", passing, [][]byte{ethernet(passing.hop, passing.own, unix.ETH_P_IP, udp4(self, to, 1000, 1000))}, false})
 	return list

@@ -10,6 +10,26 @@ import (
 	"testing"
 )
 
+// TestMACChanges: the first packet of a neighbour reaches each successor at an address, whatever its MAC address.
+func TestMACChanges(t *testing.T) {
+	t.Parallel()
+	b := newBed(t).ensure()
+	neighbour := b.attach("172.16.0.2")
+	for _, mac := range []net.HardwareAddr{nil, {2, 0, 0, 0, 0, 0x21}, {2, 0, 0, 0, 0, 0x22}, nil} {
+		c := b.container("172.16.0.3")
+		c.spec.MAC = mac
+		if _, _, err := b.n.Attach(t.Context(), c.spec); err != nil {
+			t.Fatal(err)
+		}
+		if err := neighbour.pingOnce("172.16.0.3"); err != nil {
+			t.Fatalf("MAC address %q: %v", mac, err)
+		}
+		if err := b.n.Detach(t.Context(), c.spec.Owner); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // TestMACTaken: who wants a hardware address that is somebody's is refused, is told
 // whose it is, and takes nobody a packet.
 func TestMACTaken(t *testing.T) {

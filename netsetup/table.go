@@ -43,6 +43,8 @@ type table struct {
 	gone    map[int]chan struct{} // closed when the link's deletion is announced
 	claims  map[ipam.Owner]string // hardware addresses of attaches at work
 	clean   map[netip.Addr]bool   // nobody has had the address since it was forgotten
+	// ownMACs has the addresses whose last endpoint on the bridge had another MAC address than MACFor's.
+	ownMACs map[netip.Addr]net.HardwareAddr
 }
 
 func newTable() *table {
@@ -54,6 +56,7 @@ func newTable() *table {
 		gone:    make(map[int]chan struct{}),
 		claims:  make(map[ipam.Owner]string),
 		clean:   make(map[netip.Addr]bool),
+		ownMACs: make(map[netip.Addr]net.HardwareAddr),
 	}
 }
 

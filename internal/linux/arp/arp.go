@@ -1,5 +1,5 @@
 // Package arp asks on an Ethernet link who has an IPv4 address. Unlike the kernel's
-// neighbour table, the answers are current and show duplicate addresses.
+// neighbour table, the answers are current and show duplicate addresses. It also announces addresses.
 package arp
 
 import (
@@ -91,6 +91,10 @@ func (q Query) request(mac []byte, target netip.Addr) []byte {
 	if from == target || !from.Is4() {
 		from = netip.IPv4Unspecified()
 	}
+	return request(mac, from, target)
+}
+
+func request(mac []byte, from, target netip.Addr) []byte {
 	return slices.Concat([]byte(requestHeader), mac, from.AsSlice(), make([]byte, 6), target.AsSlice())
 }
 

@@ -1,0 +1,34 @@
+package arp
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+)
+
+// Announce broadcasts a gratuitous ARP request on each interface, which says that addr is at mac.
+// Receivers update the entry that they have, and create none. Interfaces that are gone or down are
+// skipped. It needs CAP_NET_RAW, and closing its socket takes some milliseconds.
+func Announce(addr netip.Addr, mac net.HardwareAddr, indexes []int) error {
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return fmt.Errorf("packet socket: %w", err)
+	}
+	defer func() { _ = unix.Close(fd) }() // nothing is buffered
+	packet := request(mac, addr, addr)
+	var errs []error
+	for _, index := range indexes {
+		to := unix.SockaddrLinklayer{
+			Protocol: binary.NativeEndian.Uint16([]byte{0x08, 0x06}), Ifindex: index, Halen: 6, Addr: [8]byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
+		}
+		// A veth whose peer is down refuses the packet with ENOBUFS.
+		if err := unix.Sendto(fd, packet, 0, &to); err != nil && !errors.Is(err, unix.ENXIO) && !errors.Is(err, unix.ENETDOWN) && !errors.Is(err, unix.ENOBUFS) {
+			errs = append(errs, fmt.Errorf("announce %s on interface %d: %w", addr, index, err))
+		}
+	}
+	return errors.Join(errs...)
+}

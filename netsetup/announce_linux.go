@@ -1,0 +1,38 @@
+package netsetup
+
+import (
+	"bytes"
+	"net"
+	"net/netip"
+
+	"stellar.io/stellar/internal/linux/arp"
+)
+
+// announceMAC corrects the ARP caches of the bridge's other containers, if the endpoint's address had
+// another MAC address before. The bridge floods nothing, so each port gets a packet of its own.
+func (ls *endpointLinks) announceMAC(ep Endpoint) error {
+	if ep.Routed || !ls.table.noteMAC(ep.Addr, ep.MAC) {
+		return nil
+	}
+	var ports []int
+	for _, other := range ls.table.all() {
+		if !other.Routed && other.Addr != ep.Addr {
+			ports = append(ports, other.HostIndex)
+		}
+	}
+	return ls.inHost(func() error { return arp.Announce(ep.Addr, ep.MAC, ports) })
+}
+
+// noteMAC records the MAC address that neighbours have cached for an address, and reports whether it has changed.
+func (t *table) noteMAC(a netip.Addr, mac net.HardwareAddr) (changed bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	last, ok := t.ownMACs[a]
+	if !ok {
+		last = MACFor(a)
+	}
+	if t.ownMACs[a] = mac; bytes.Equal(mac, MACFor(a)) {
+		delete(t.ownMACs, a)
+	}
+	return !bytes.Equal(last, mac)
+}
