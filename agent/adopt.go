@@ -20,6 +20,7 @@ import (
 // shows them. Workers then keep those whose container exists as they are, and remove the
 // others once it is proven to be gone.
 func (a *Agent) adopt(ctx context.Context) error {
+	a.started = a.now()
 	if err := a.requests.load(); err != nil {
 		return fmt.Errorf("read saved attach requests: %w", err)
 	}
@@ -50,6 +51,9 @@ func (a *Agent) adopt(ctx context.Context) error {
 	for _, h := range a.cfg.Leases.All() {
 		if !inKernel[h.Owner] {
 			a.adoptOwner(h.Owner, nil)
+			// No agent has heard of a containerd in this data directory. So the lease came from the cluster, as
+			// after a restore, and a missing container was lost with another machine.
+			a.container(subjectOf(h.Owner)).deleted = a.cfg.Dir != "" && server == ""
 		}
 	}
 	failpoint.Hit(failpoint.AgentAdopted)

@@ -107,6 +107,7 @@ type Agent struct {
 	history  *addressHistory
 	locks    subjectLocks
 	adoption chan struct{} // closed when the agent has adopted what an earlier one left
+	started  time.Time     // of the adoption
 
 	networks networkVersions
 
@@ -120,6 +121,7 @@ type Agent struct {
 	ports      publish.Table[ipam.Owner]      // published or about to be; see reservePorts
 	settled    chan struct{}                  // closed when the containers of the first listing have been handled
 	pending    map[subject]bool               // those that have not; nil before the first listing
+	reclaiming map[ipam.Owner]bool            // owners whose address another container waits for
 	doubt      doubt
 	link       linkState
 
@@ -150,7 +152,7 @@ func New(cfg Config) *Agent {
 		cfg: cfg, log: cfg.Logger, now: time.Now, queue: newQueue(), events: newEventLog(),
 		requests: newRequests(cfg.Dir, cfg.Boot), adoption: make(chan struct{}), settled: make(chan struct{}),
 		containers: map[subject]*container{}, hints: map[subject]*hint{}, clients: map[subject]*client{}, looking: map[subject]context.CancelFunc{},
-		attaching: map[netsetup.NSID]subject{}, history: newAddressHistory(cfg.Dir),
+		attaching: map[netsetup.NSID]subject{}, history: newAddressHistory(cfg.Dir), reclaiming: map[ipam.Owner]bool{},
 	}
 	a.onExit = a.waitExit
 	return a

@@ -32,7 +32,7 @@ func (p *pass) bind(ctx context.Context, rec *record) error {
 	if list := p.c.shared.labels[nerdctlstate.AvoidAddresses]; list != "" {
 		request.Avoid = addressList(list)
 	}
-	lease, err := p.bindPreferring(ctx, request, p.identityOf(rec))
+	lease, err := p.bindReclaiming(ctx, rec, request)
 	result := okOrError(err)
 	if err == nil && lease.Provisional {
 		result = "provisional"
@@ -63,6 +63,11 @@ func (p *pass) bindPreferring(ctx context.Context, r holder.BindRequest, id iden
 		deleted := func(h *hint) { h.record, h.deleted = true, p.agent.now() }
 		_, _ = p.agent.workUntil(wait, subjectOf(last.Owner), deleted, firstEndpoint, once) // it may keep its address
 	}
+	return p.bindAfter(ctx, wait, r, last)
+}
+
+// bindAfter binds the address of its last owner if that is free, or becomes free before wait ends, and otherwise any.
+func (p *pass) bindAfter(ctx, wait context.Context, r holder.BindRequest, last lastAddress) (holder.Lease, error) {
 	for r.Prefer, r.Predecessor = last.Addr, last.Owner; ; {
 		lease, err := p.agent.cfg.Leases.Bind(ctx, r)
 		if !errors.Is(err, holder.ErrUnresolved) || !r.Prefer.IsValid() {
@@ -85,7 +90,7 @@ func (p *pass) identityOf(rec *record) identity {
 // recordAddress enters the record's lease into the history.
 func (p *pass) recordAddress(rec *record) {
 	if lease, ok := p.agent.cfg.Leases.Lookup(rec.owner); ok && p.c.identity != "" && !lease.Static && !p.agent.moved(rec) {
-		p.agent.history.record(lastAddress{p.identityOf(rec), lease.Addr, rec.owner})
+		p.agent.history.record(lastAddress{p.identityOf(rec), lease.Addr, rec.owner, rec.shared.finished})
 	}
 }
 

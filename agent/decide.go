@@ -65,6 +65,7 @@ type facts struct {
 	switched bool   // moved, to another network: that does not wait for the next task
 	removed  bool   // the network that the container is in does not exist any more
 	down     bool   // the client that asked for the network took it down, and may ask again
+	yields   bool   // it is finished, and leaves its address to other containers
 	idle     string // why an attachment without a container has an address and no interface
 	task     taskState
 	lease    bool
@@ -196,6 +197,9 @@ func decideRemoved(f facts) plan {
 const reasonDown = "detached by its CNI client"
 
 func decideWanted(f facts) plan {
+	if f.yields {
+		return plan{steps: f.giveBack(), state: StatePending, reason: reasonReclaimed}
+	}
 	if f.down {
 		return plan{steps: f.takeDown(), state: StateBound, reason: reasonDown}
 	}

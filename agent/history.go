@@ -38,6 +38,8 @@ type lastAddress struct {
 	identity
 	Addr  netip.Addr `json:"address"`
 	Owner ipam.Owner `json:"owner"`
+	// Finished is recordShared.finished, for the next agent.
+	Finished time.Time `json:"finished,omitzero"`
 }
 
 // addressHistory remembers which identity had each address last, so that a recreated container can get

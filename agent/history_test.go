@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"testing"
+	"time"
 
 	"stellar.io/stellar/ipam"
 )
@@ -17,7 +18,7 @@ func TestAddressHistory(t *testing.T) {
 	h := newAddressHistory(dir)
 	entry := func(name string, host int) lastAddress {
 		addr := netip.AddrFrom4([4]byte{10, 0, byte(host >> 8), byte(host)})
-		return lastAddress{identity{"default", "net", name}, addr, ipam.Owner{ID: name, Created: int64(host)}}
+		return lastAddress{identity{"default", "net", name}, addr, ipam.Owner{ID: name, Created: int64(host)}, time.Time{}}
 	}
 	for host := range maxHistory + 2 {
 		h.record(entry(fmt.Sprint(host), host))

@@ -134,8 +134,12 @@ func (p *pass) convergeRound(ctx context.Context, first facts, firstRound bool, 
 // convergeCurrent takes the steps for a current record, and shows the outcome unless it fails.
 func (p *pass) convergeCurrent(ctx context.Context, rec *record, f facts) error {
 	rec.addPortFacts(&f)
+	p.addReclaimFacts(rec, &f)
 	next := decide(f)
 	err := p.runPlan(ctx, rec, next)
+	if errors.Is(err, errYields) { // the bind is the last step of a container without a task
+		rec.yields, next, err = true, plan{state: StatePending, reason: reasonReclaimed}, nil
+	}
 	if !next.backoff {
 		p.noteAvailability(rec, err)
 	}

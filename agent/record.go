@@ -131,6 +131,8 @@ type record struct {
 	published published
 	// unavailable: the last attempt got no lease in the network, or its attach was rejected.
 	unavailable bool
+	ran         bool // this agent has seen a task of the container
+	yields      bool // it has no lease until its next task; see reclaim.go
 	// The endpoint has the routes for this role and this Agent.networkVersion.
 	routesFor     role
 	routesVersion uint64
@@ -144,6 +146,7 @@ type recordShared struct {
 	unsettled       bool       // inspect the container at each listing
 	guestOf         ipam.Owner // owner of the other endpoint in the task's namespace
 	waitsForAddress bool       // rejected for want of an address or port that may become free
+	finished        time.Time  // since when its container is finished, as reclaim.go defines it; zero: it is not
 	shown           Endpoint
 }
 

@@ -33,6 +33,8 @@ type restartState struct {
 	policy   labels.RestartPolicy
 	ended    bool      // it has no live task, as of the last inspection
 	failed   bool      // and its exit status is not 0
+	exited   bool      // containerd still has its ended task
+	pending  bool      // containerd is to restart it
 	due      time.Time // of the next restart; zero: none is needed
 	last     time.Time // of the previous one
 	attempts int       // since the last stable run
@@ -42,6 +44,7 @@ type restartState struct {
 // inspected takes containerd's latest answer.
 func (s *restartState) inspected(c *events.Container) {
 	s.policy, s.ended, s.failed = labels.RestartPolicyOf(c), stateOf(c.Task) == taskNone, c.ExitStatus != 0
+	s.exited, s.pending = s.ended && c.Task != nil, labels.RestartedByContainerd(c)
 }
 
 // restarter applies the policy in labels.SidecarRestart. It restarts a sidecar that has ended, as after

@@ -112,10 +112,10 @@ func (a *Agent) workUntil(ctx context.Context, s subject, change func(*hint), pi
 // once is a condition for workUntil that accepts any outcome.
 func once(Endpoint) (bool, error) { return true, nil }
 
-// upOrBound is up for any namespace, and also accepts an address without an endpoint.
+// upOrBound is up for any namespace, and also accepts a container that waits for its task.
 func upOrBound(ifname string) func(Endpoint) (bool, error) {
 	return func(e Endpoint) (bool, error) {
-		if e.State == StateBound {
+		if e.State == StateBound || e.Reason == reasonReclaimed {
 			return true, nil
 		}
 		return up(0, ifname)(e)

@@ -15,6 +15,20 @@ const SidecarRestart = "io.stellar.restart"
 // explicitlyStopped is nerdctl's: "false" after a start, "true" after stop or kill, and absent before the first start.
 const explicitlyStopped = "containerd.io/restart.explicitly-stopped"
 
+// The labels of containerd's restart monitor.
+const (
+	restartStatus = "containerd.io/restart.status"
+	restartPolicy = "containerd.io/restart.policy"
+)
+
+// RestartedByContainerd reports whether containerd's restart monitor starts the container again once it has no task.
+func RestartedByContainerd(c *events.Container) bool {
+	policy := c.Labels[restartPolicy]
+	succeeded := c.Task != nil && c.Task.Status == events.TaskStopped && c.ExitStatus == 0
+	return c.Labels[restartStatus] == "running" && c.Labels[explicitlyStopped] != "true" &&
+		policy != "no" && !(strings.HasPrefix(policy, "on-failure") && succeeded)
+}
+
 // RestartPolicy is the value of SidecarRestart.
 type RestartPolicy struct {
 	Active     bool // the container has a policy, and was started and not stopped

@@ -72,7 +72,7 @@ func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 	checkContainerd(p, add)
 	checkHold(p, add)
 	p.Report(ctx, add)
-	checkAddresses(p.Networks.Usage(), add)
+	checkAddresses(p.Networks.Usage(), p.Agent.Reclaimable, add)
 	r.Checks = append(r.Checks, b.Mode())
 	checkEndpoints(p, add)
 	checkNetwork(p, add)
@@ -126,14 +126,16 @@ func checkHold(p *service.Parts, add addCheck) {
 }
 
 // checkAddresses describes the default network's subnet, and those others that are nearly full.
-// Only the default network's is an error: the node is still ready for other containers.
-func checkAddresses(all []networks.Usage, add addCheck) {
+// Only the default network's is an error: the node is still ready for other containers. The addresses
+// that reclaimable counts are as good as free.
+func checkAddresses(all []networks.Usage, reclaimable func(network string) int, add addCheck) {
 	describe := func(u networks.Usage) string {
 		return fmt.Sprintf("%s: %d used, %d cooling, %d free", u.Subnet, u.Bound+u.Attached, u.Cooling, u.Free)
 	}
 	nearlyFull := func(u networks.Usage) bool {
 		taken := u.Bound + u.Attached + u.Cooling
-		return float64(taken) >= fullAt*float64(taken+u.Free)
+		limit := fullAt * float64(taken+u.Free)
+		return float64(taken) >= limit && float64(taken-reclaimable(u.Network)) >= limit
 	}
 	provisional := 0
 	for _, u := range all {
@@ -143,7 +145,7 @@ func checkAddresses(all []networks.Usage, add addCheck) {
 	switch {
 	case provisional > 0:
 		text += fmt.Sprintf(", %d not replicated yet", provisional)
-	case all[0].Free == 0:
+	case all[0].Free == 0 && reclaimable(all[0].Network) == 0:
 		state, text = api.Err, text+": new containers are rejected"
 	case nearlyFull(all[0]):
 		text += ": nearly full (stellar ipam check finds leaked leases)"

@@ -1,0 +1,157 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/raftstore/holder"
+)
+
+// A container that lacks an address can get that of two kinds of owners:
+//   - a finished container: it has run, has no task and no restart pending, and did not choose its address.
+//     It gives way only in a full subnet, and gets another address when it starts again.
+//   - an owner from before this agent's start whose container containerd does not have, as after a restore.
+//     The request for its address ends the wait for more proof.
+//
+// The owner's own worker releases the lease, after it has inspected the container again.
+
+const (
+	// minFinished is how long a container must have been finished, so that a restart keeps its address.
+	minFinished = 3 * time.Second
+	// reclaimTimeout bounds the wait for other workers. The queue then retries the container.
+	reclaimTimeout = 5 * time.Second
+
+	reasonReclaimed = "the subnet was full: the container gets an address when it starts"
+)
+
+// errYields is returned by the bind of a finished container in a full subnet.
+var errYields = errors.New(reasonReclaimed)
+
+// addReclaimFacts tracks since when the record's container is finished, and whether it goes without an address.
+func (p *pass) addReclaimFacts(rec *record, f *facts) {
+	if f.containerd != answerPresent || f.task == taskUnknown || p.c.isAttachment() {
+		return
+	}
+	finished, last := rec.shared.finished, p.agent.history.last(p.identityOf(rec))
+	switch {
+	case f.task == taskLive || f.inhabited:
+		finished, rec.ran, rec.yields = time.Time{}, true, false
+	case rec.config == nil || rec.config.IP.IsValid() || p.c.restart.pending:
+		finished, rec.yields = time.Time{}, false
+	case !finished.IsZero():
+	case !rec.ran && last.Owner == rec.owner && !last.Finished.IsZero():
+		finished = last.Finished
+	case rec.ran || rec.endpoint != nil || p.c.restart.exited:
+		finished = p.agent.now()
+	case !f.lease && p.c.shared.created.Before(p.agent.started):
+		finished = p.c.shared.created // an earlier agent may have reclaimed its address
+	}
+	p.agent.mu.Lock()
+	defer p.agent.mu.Unlock()
+	rec.shared.finished = finished
+	rec.yields = rec.yields || p.agent.reclaiming[rec.owner] && rec.longFinished(p.agent.now())
+	f.yields = rec.yields
+}
+
+func (r *record) longFinished(now time.Time) bool {
+	return !r.shared.finished.IsZero() && now.Sub(r.shared.finished) >= minFinished
+}
+
+// bindReclaiming binds an address, and reclaims one if that is refused.
+func (p *pass) bindReclaiming(ctx context.Context, rec *record, r holder.BindRequest) (holder.Lease, error) {
+	lease, err := p.bindPreferring(ctx, r, p.identityOf(rec))
+	if errors.Is(err, ipam.ErrNoAvailableIP) && !rec.shared.finished.IsZero() {
+		return lease, errYields
+	}
+	wait, cancel := context.WithTimeout(ctx, reclaimTimeout)
+	defer cancel()
+	for asked := map[ipam.Owner]bool{}; errors.Is(err, ipam.ErrNoAvailableIP) || errors.Is(err, ipam.ErrAddressTaken); {
+		from, ok := p.agent.pickReclaimable(r, asked)
+		if !ok {
+			break
+		}
+		asked[from.Owner] = true
+		if err := p.agent.reclaim(wait, from.Owner); err != nil {
+			return lease, fmt.Errorf("reclaim %s: %w", from.Addr, err)
+		}
+		lease, err = p.bindAfter(ctx, wait, r, lastAddress{Addr: from.Addr, Owner: from.Owner})
+	}
+	return lease, err
+}
+
+// pickReclaimable returns the lease to reclaim for a request, and marks it. Of several it takes that of
+// an absent container, then that of the one that finished first. The caller must call reclaim.
+func (a *Agent) pickReclaimable(r holder.BindRequest, except map[ipam.Owner]bool) (found holder.Lease, ok bool) {
+	leases, now := a.cfg.Leases.All(), a.now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var earliest time.Time
+	for _, l := range leases {
+		suits := l.Network == r.Network && (r.Avoid == nil || !r.Avoid.Contains(l.Addr))
+		if r.Want.IsValid() {
+			suits = l.Addr == r.Want
+		}
+		if !suits || except[l.Owner] || a.reclaiming[l.Owner] || subjectOf(l.Owner) == subjectOf(r.Owner) {
+			continue
+		}
+		if finished, can := a.reclaimable(l, r.Want, now); can && (!ok || finished.Before(earliest)) {
+			found, ok, earliest = l, true, finished
+		}
+	}
+	if ok {
+		a.reclaiming[found.Owner] = true
+	}
+	return found, ok
+}
+
+// reclaimable reports whether a lease may be reclaimed for a container that wants an address (zero: any).
+// finished is zero for a container that may be absent. The caller holds the agent's lock.
+func (a *Agent) reclaimable(l holder.Lease, want netip.Addr, now time.Time) (finished time.Time, ok bool) {
+	c := a.containers[subjectOf(l.Owner)]
+	if c == nil || c.isAttachment() {
+		return time.Time{}, false
+	}
+	if c.shared.created.IsZero() { // containerd has never returned it to this agent
+		return time.Time{}, want.IsValid() || c.shared.gone
+	}
+	for _, r := range c.current() {
+		if r.owner == l.Owner {
+			return r.shared.finished, !want.IsValid() && r.longFinished(now)
+		}
+	}
+	return time.Time{}, false
+}
+
+// reclaim waits for a pass over a marked owner's container, which may keep its lease, and removes the mark.
+func (a *Agent) reclaim(ctx context.Context, o ipam.Owner) error {
+	s := subjectOf(o)
+	_, err := a.workUntil(ctx, s, func(h *hint) {
+		if h.record = true; a.containers[s].shared.created.IsZero() {
+			h.deleted = a.now()
+		}
+	}, firstEndpoint, once)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	delete(a.reclaiming, o)
+	if errors.Is(err, errGone) {
+		return nil
+	}
+	return err
+}
+
+// Reclaimable counts the addresses of a network that new containers get once the subnet is full.
+func (a *Agent) Reclaimable(network string) (n int) {
+	leases, now := a.cfg.Leases.All(), a.now()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, l := range leases {
+		if _, ok := a.reclaimable(l, netip.Addr{}, now); ok && l.Network == network {
+			n++
+		}
+	}
+	return n
+}

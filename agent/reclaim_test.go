@@ -1,0 +1,134 @@
+package agent
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/agent/labels"
+)
+
+// smallSubnet has five addresses for containers.
+const smallSubnet = "172.16.0.0/29"
+
+// job runs a container to its end.
+func (b *bed) job(id string, labels map[string]string) *fakeContainer {
+	b.Helper()
+	x := b.running(id, labels)
+	b.want(x, StateAttached)
+	b.c.exit(x)
+	b.wait(minFinished)
+	return x
+}
+
+// startAgain gives a container a new task.
+func (b *bed) startAgain(x *fakeContainer) {
+	b.c.task(x)
+	b.wait(100 * time.Millisecond)
+	b.c.run(x)
+	b.wait(100 * time.Millisecond)
+}
+
+// TestFinishedContainersGiveWay: in a full subnet the container that finished first loses its address,
+// also after a restart of the agent, and gets another when it starts.
+func TestFinishedContainersGiveWay(t *testing.T) {
+	dir := t.TempDir()
+	withSubnet(t, smallSubnet, func(b *bed) {
+		b.dir = dir
+		b.restart()
+		var jobs []*fakeContainer
+		for i := range 12 {
+			if i == 8 {
+				b.restart()
+			}
+			jobs = append(jobs, b.job(fmt.Sprint("job", i), networked))
+			for k, x := range jobs {
+				if k <= i-5 {
+					b.want(x, StatePending)
+				} else {
+					b.want(x, StateBound)
+				}
+			}
+		}
+		b.startAgain(jobs[0])
+		b.want(jobs[0], StateAttached)
+		b.want(jobs[7], StatePending)
+
+		var burst []*fakeContainer
+		for i := range 4 {
+			burst = append(burst, b.c.create(key(fmt.Sprint("burst", i)), networked))
+		}
+		b.wait(time.Second)
+		for _, x := range burst {
+			b.wantTold(x, "bound")
+		}
+		b.c.remove(burst[0])
+		b.list()
+		b.wait(time.Minute)
+		b.wantLeases(4) // no finished container takes the free address
+	})
+}
+
+// TestOthersKeepTheirAddresses: a full subnet takes nothing from a container that runs, was never
+// started, chose its address, has a restart pending, or is in the middle of a restart.
+func TestOthersKeepTheirAddresses(t *testing.T) {
+	withSubnet(t, smallSubnet, func(b *bed) {
+		kept := []*fakeContainer{
+			b.job("fixed", with(labels.IP, "172.16.0.6")),
+			b.job("policy", with("containerd.io/restart.status", "running")),
+			b.c.create(key("created"), networked),
+		}
+		b.running("runs", networked)
+		restarts := b.job("restarts", networked)
+		b.startAgain(restarts)
+		b.wait(time.Hour)
+		b.c.exit(restarts)
+		late := b.c.create(key("late"), networked)
+		b.wait(time.Second)
+		b.want(late, StateRejected)
+		for _, x := range append(kept, restarts) {
+			b.want(x, StateBound)
+		}
+		b.wait(minFinished)
+		wish := b.c.create(key("wish"), with(labels.IP, b.find(restarts).Address.String()))
+		b.wait(time.Second)
+		b.want(wish, StateRejected)
+	})
+}
+
+// TestLostMachinesAddresses: the leases of containers that a new containerd lacks are free at once in a
+// new data directory, and in a copied one as soon as a container asks for the address.
+func TestLostMachinesAddresses(t *testing.T) {
+	for name, leasesLeft := range map[string]int{"new directory": 0, "copied directory": 2} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			withAgent(t, func(b *bed) {
+				b.dir = dir
+				b.restart()
+				fixed := with(labels.IP, "172.16.0.50", labels.Strict, "true")
+				old := []*fakeContainer{b.running("old", fixed), b.running("other", networked)}
+				b.list()
+				b.wait(time.Second)
+				b.halt()
+				for _, x := range old {
+					b.c.exit(x)
+					b.c.remove(x)
+				}
+				b.wait(time.Second)
+				if b.c.id = "another"; leasesLeft == 0 {
+					if err := os.Remove(filepath.Join(dir, serverFile)); err != nil {
+						t.Fatal(err)
+					}
+				}
+				b.start()
+				b.list()
+				b.wait(time.Second)
+				b.wantLeases(leasesLeft)
+				b.wantTold(b.running("new", fixed), "bound attached")
+				b.wantLeases(max(leasesLeft, 1))
+			})
+		})
+	}
+}
