@@ -184,12 +184,12 @@ func (c JoinNode) plan(t *tx) (p joinPlan, err error) {
 		return p, fmt.Errorf("%w: network %s belongs to a project", ErrInvalid, n.Name)
 	}
 	p.token, _ = t.tokens.get(c.TokenID) // the zero token admits no node
-	again, err := p.token.admit(c.SecretHash, c.KeyHash, c.Node, c.Now)
+	again, err := t.admit(p.token, c.SecretHash, c.KeyHash, c.Node, c.Now)
 	if err != nil {
 		return p, err
 	}
 	if c.Role == RoleServer && p.token.Role != RoleServer {
-		return p, fmt.Errorf("%s is for role %s: %w", c.TokenID, p.token.Role, ErrTokenInvalid)
+		return p, fmt.Errorf("%w: it is for role %s", ErrTokenInvalid, p.token.Role)
 	}
 	p.held, _ = t.SubnetIn(c.Network, c.Node)
 	if p.again = again && p.held.State != 0; p.again {

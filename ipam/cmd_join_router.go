@@ -59,7 +59,7 @@ func (c JoinRouter) plan(t *tx) (token Token, old Node, known, again bool, err e
 		return token, old, false, false, err
 	}
 	token, _ = t.tokens.get(c.TokenID) // the zero token admits nobody
-	if again, err = token.admit(c.SecretHash, c.KeyHash, c.Node, c.Now); err != nil {
+	if again, err = t.admit(token, c.SecretHash, c.KeyHash, c.Node, c.Now); err != nil {
 		return token, old, false, false, err
 	}
 	old, known, err = c.lookup(t, "")

@@ -1,6 +1,9 @@
 package ipam
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // TestJoinRouter: a router is a member with neither a subnet nor a vote, once for each token.
 func TestJoinRouter(t *testing.T) {
@@ -23,7 +26,10 @@ func TestJoinRouter(t *testing.T) {
 	refused(t, s, ErrInvalid, change(func(c *JoinRouter) { c.KeyHash = [32]byte{} }))
 	refused(t, s, ErrInvalid, change(func(c *JoinRouter) { c.Role = RoleServer }))
 	ok(t, s, join, join)
-	refused(t, s, ErrTokenUsed, change(func(c *JoinRouter) { c.Node, c.Name = nodeID(8), "gw2" }))
+	used := refused(t, s, ErrTokenUsed, change(func(c *JoinRouter) { c.Node, c.Name = nodeID(8), "gw2" }))
+	if !strings.Contains(used.Err.Error(), "node gw;") {
+		t.Errorf("the refusal does not name the token's user: %v", used.Err)
+	}
 	m, _ := s.Node(nodeID(7))
 	if _, holds := s.SubnetIn(DefaultNetwork, m.ID); m.Role != RoleRouter || holds {
 		t.Errorf("the router is %+v, with a subnet: %t", m, holds)

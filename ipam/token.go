@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
@@ -49,18 +50,19 @@ func (k Token) Has(secretHash [32]byte) bool {
 // admit tells whether the holder of a secret may join at the given time (seconds
 // since the Unix epoch) as node with the key. again: it has joined already. A
 // wrong secret is refused first, so that a caller without it learns nothing more.
-func (k Token) admit(secretHash, keyHash [32]byte, node NodeID, now int64) (again bool, err error) {
+func (t *tx) admit(k Token, secretHash, keyHash [32]byte, node NodeID, now int64) (again bool, err error) {
 	switch {
 	case !k.Has(secretHash):
 		return false, ErrTokenInvalid
 	case k.Revoked:
-		return false, fmt.Errorf("%s: %w", k.ID, ErrTokenRevoked)
+		return false, fmt.Errorf("%w (id %s)", ErrTokenRevoked, k.ID)
 	case now >= k.Expires:
-		return false, fmt.Errorf("%s: %w", k.ID, ErrTokenExpired)
+		return false, fmt.Errorf("%w (id %s)", ErrTokenExpired, k.ID)
 	case !k.Used():
 		return false, nil
 	case k.UsedBy != node || k.KeyHash != keyHash:
-		return false, fmt.Errorf("%s by %s: %w", k.ID, k.UsedBy.Short(), ErrTokenUsed)
+		user, _ := t.nodes.get(k.UsedBy)
+		return false, fmt.Errorf("%w by node %s; each token admits one machine", ErrTokenUsed, cmp.Or(user.Name, k.UsedBy.Short()))
 	}
 	return true, nil
 }
