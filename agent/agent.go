@@ -191,6 +191,7 @@ type Endpoint struct {
 	Ready        uint16 // it is ready while this port of TCP takes connections; 0: always
 	HealthCheck  bool   // Docker runs a health check in it
 	Reason       string
+	RejectCode   string    // labels.RejectError.Code, in StateRejected
 	Since        time.Time // when State was reached
 	Created      time.Time // the container's creation time
 	PID          int

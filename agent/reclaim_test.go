@@ -88,6 +88,9 @@ func TestOthersKeepTheirAddresses(t *testing.T) {
 		late := b.c.create(key("late"), networked)
 		b.wait(time.Second)
 		b.want(late, StateRejected)
+		if code := b.find(late).RejectCode; code != "subnet-full" {
+			b.Errorf("the rejection has the code %q", code)
+		}
 		for _, x := range append(kept, restarts) {
 			b.want(x, StateBound)
 		}

@@ -149,7 +149,7 @@ func (rep *reporter) reportAttached(rec *record, adopted bool, phases []Phase) {
 // showRejected publishes a refusal: one log line and one event for each reason.
 func (rep *reporter) showRejected(rec *record, why *labels.RejectError) {
 	e := rep.describe(rec)
-	e.State, e.Reason = StateRejected, why.Reason
+	e.State, e.Reason, e.RejectCode = StateRejected, why.Reason, why.Code
 	if rep.c.shared.more > 0 && !strings.Contains(why.Reason, "network "+rec.shared.network) && why.Code != "network" && rec.config != nil {
 		e.Reason = "network " + rec.shared.network + ": " + why.Reason
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
 	"testing"
 	"time"
 )
@@ -93,5 +94,12 @@ func TestParseEndpointRef(t *testing.T) {
 		if got := ParseEndpointRef(in); got != want {
 			t.Errorf("ParseEndpointRef(%q) = %+v, want %+v", in, got, want)
 		}
+	}
+}
+
+func TestIncompleteHint(t *testing.T) {
+	t.Parallel()
+	if e := Errorf(CodeConflict, "no").WithHint("wait; or `ping " + netip.Addr{}.String() + "`"); e.Hint != "wait" {
+		t.Errorf("the hint is %q", e.Hint)
 	}
 }

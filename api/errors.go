@@ -3,6 +3,8 @@ package api
 import (
 	"errors"
 	"fmt"
+
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // Code classifies an error for programs. The words are stable.
@@ -39,10 +41,11 @@ func Errorf(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Err: fmt.Errorf(format, args...)}
 }
 
-// WithHint returns a copy of e that carries the hint.
-func (e *Error) WithHint(hint string) *Error {
+// WithHint returns a copy of e that carries the hint. A command with an invalid address or an
+// empty name is left out.
+func (e *Error) WithHint(text string) *Error {
 	c := *e
-	c.Hint = hint
+	c.Hint = hint.Checked(text)
 	return &c
 }
 

@@ -73,7 +73,7 @@ var (
 	hintOfError   = regexp.MustCompile(`\(hint: (.*)\)\s*$`)
 	quotedCommand = regexp.MustCompile("(?:\\bon ([a-z]): )?`([^`]+)`")
 	placeholder   = regexp.MustCompile(`\b[A-Z][A-Z:@-]+\b`)
-	garbled       = regexp.MustCompile(`invalid (IP|AddrPort|Prefix)\b[^v ]|invalid (IP|AddrPort|Prefix) [^aop]|\b1 (leases|addresses|nodes|endpoints|voters|problems)\b|propose: |leader [0-9a-f]{8}|%!|\b(node|on|of) [:,;]`)
+	garbled       = regexp.MustCompile(`invalid (IP|AddrPort|Prefix)\b[^v ]|invalid (IP|AddrPort|Prefix) [^aop]|\b1 (leases|addresses|nodes|endpoints|voters|problems)\b|propose: |leader [0-9a-f]{8}|%!|command is not known|\b(node|on|of) [:,;]`)
 )
 
 // arrives types a command, follows its hints and repeats it, until it or a hint's variant of it succeeds.

@@ -27,6 +27,7 @@ func TestJourneys(t *testing.T) {
 		"empty data directory":            (*journey).emptyDataDir,
 		"damaged store":                   (*journey).damageStore,
 		"damaged only server":             (*journey).damageOnlyServer,
+		"damaged only voter":              (*journey).damageOnlyVoter,
 		"stolen key":                      (*journey).replaceCA,
 		"web page":                        (*journey).openWebPage,
 		"LAN in the range":                (*journey).lanInRange,
@@ -69,17 +70,22 @@ func (j *journey) loseFirstServer() {
 	all := j.cluster(nil, j.newSite(10))
 	a, b, home := all[0], all[1], all[2]
 	a.serve("proxy")
-	b.eventually("b can take over", func() error {
-		if out, err := j.types(b, "stellar check"); err != nil || strings.Contains(out, "cannot take over") {
-			return errors.Join(err, errors.New(out))
-		}
-		return nil
-	})
+	j.awaitStandby(b)
 	a.powerOff()
 	j.knows = " for good"
 	j.arrives(b, "stellar node rm a")
 	j.followsStatus(b, "reclaim")
 	j.works(b, home)
+}
+
+func (j *journey) awaitStandby(m *machine) {
+	j.t.Helper()
+	m.eventually("it can take over", func() error {
+		if out, err := j.types(m, "stellar check"); err != nil || strings.Contains(out, "cannot take over") {
+			return errors.Join(err, errors.New(out))
+		}
+		return nil
+	})
 }
 
 // loseOnlyServer has the backup that check asks for.
@@ -180,6 +186,27 @@ func (j *journey) damageStore() {
 	all[2].damageStore("192.0.2.1")
 	j.followsStatus(all[2], "store")
 	j.works(all...)
+}
+
+// damageOnlyVoter types each step of the fix that check prints.
+func (j *journey) damageOnlyVoter() {
+	all := j.cluster(nil)
+	a, b := all[0], all[1]
+	a.serve("proxy")
+	j.awaitStandby(b)
+	a.eventually("the standby is saved", func() error {
+		_, err := os.Stat(filepath.Join(a.dir, "data", "standby.json"))
+		return err
+	})
+	a.damageStore("192.0.2.2")
+	j.server = b
+	out, _ := j.types(a, "stellar check") // the finding makes it fail
+	_, fix, _ := strings.Cut(out, "fix: ")
+	fix, _, _ = strings.Cut(fix, "\n")
+	for step := range strings.SplitSeq(fix, "; ") {
+		j.follows(j.choose(a, step))
+	}
+	j.works(a, b)
 }
 
 // damageOnlyServer: a follower is nobody to join.

@@ -34,8 +34,8 @@ type place struct {
 	// endpoints are those of its container that the typed name fits; see byContainer.
 	endpoints []place
 	// Of an endpoint of this node.
-	state, reason string
-	position      int
+	state, reason, rejectCode string
+	position                  int
 }
 
 // directory is what names are looked up in.
@@ -93,7 +93,7 @@ func (b *Backend) names(p *parts, onlyHere bool) directory {
 		at := place{
 			node: b.id.ID, ref: api.EndpointRef{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname}, address: e.Address, name: e.Key.String(), called: e.Name,
 			dnsNames: dnsNames(ipam.Lease{Owner: ipam.Owner{ID: e.Key.ID}, Hostname: e.Hostname, Subnet: ipam.SubnetKey{Network: e.Network}}, e.Names),
-			state:    string(e.State), reason: e.Reason, network: e.Network, project: e.Names.Project, position: e.Position,
+			state:    string(e.State), reason: e.Reason, rejectCode: e.RejectCode, network: e.Network, project: e.Names.Project, position: e.Position,
 		}
 		if !isUp(e) {
 			at.down = string(e.State)

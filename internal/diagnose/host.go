@@ -166,7 +166,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	for _, e := range endpoints {
 		g.MACs[e.Address] = e.MAC
 		if e.State == agent.StateRejected || e.State == agent.StateRetrying {
-			g.Unattached = append(g.Unattached, check.Unattached{Who: e.Key.String(), Name: e.Name, Reason: e.Reason, Retrying: e.State == agent.StateRetrying})
+			g.Unattached = append(g.Unattached, check.Unattached{Who: e.Key.String(), Name: e.Name, Reason: e.Reason, Code: e.RejectCode, Retrying: e.State == agent.StateRetrying})
 		}
 		for _, r := range publish.Ranges(e.Ports) {
 			if !r.ServesIPv4() {

@@ -94,7 +94,7 @@ func ipv6Peer(prefix ula.Prefix, r routes.Peer, planned []routes.Peer, port uint
 	out.Problem = cause.Finding{Code: cause.IPv6Peer, Subject: r.Node, Message: fmt.Sprintf("no IPv6 path to node %s: %s", r.Node, cmp.Or(r.IPv6.Why, "it has no route yet"))}
 	switch possible := slices.ContainsFunc(planned, func(q routes.Peer) bool { return q.Node == r.Node && byTunnel(q.IPv6.Path) }); {
 	case !possible:
-		out.Problem.Mend = "remove that cause; stellar check --all-nodes shows what each node lacks"
+		out.Problem.Mend = "IPv6 between nodes needs a tunnel: stellar check --all-nodes shows what each node lacks"
 	case r.MTU != 0 && r.MTU < minIPv6MTU:
 		out.Problem.Mend = fmt.Sprintf("raise the MTU between the nodes to at least %d: IPv6 needs %d, and WireGuard adds up to %d", minIPv6MTU+wireGuardOverhead, minIPv6MTU, wireGuardOverhead)
 	default:

@@ -62,7 +62,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	}
 	for _, end := range []traceEnd{from, to} {
 		if !end.Address.IsValid() {
-			return trace.NoAddress(from.TraceEnd, to.TraceEnd, end.TraceEnd, end.state, end.reason), nil
+			return trace.NoAddress(from.TraceEnd, to.TraceEnd, end.TraceEnd, trace.Endpoint{State: end.state, Reason: end.reason, RejectCode: end.rejectCode}), nil
 		}
 	}
 	w := tracing{b: b, p: p, from: from, to: to}
@@ -360,7 +360,7 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 		return done
 	}
 	f.Local.Namespace, f.Local.Container = e.Key.Namespace, e.Key.ID
-	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason}
+	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason, RejectCode: e.RejectCode}
 	place.Ifname, place.HostIfname, place.MAC = e.Ifname, e.HostIfname, e.MAC
 	f.Bound = f.Answering
 	if all := p.siblingsOf(e); len(all) > 1 {

@@ -23,7 +23,7 @@ type traceEnd struct {
 	ip       netip.Addr // of the node, on its link
 	byName   bool       // it was named, not given by its address
 	// Of a container without an address: what the agent says of it.
-	state, reason string
+	state, reason, rejectCode string
 }
 
 // hostOf returns the IP address of a node's host:port.
@@ -72,7 +72,7 @@ func (b *Backend) traceEnd(ctx context.Context, p *parts, ref string, at place) 
 		return out, api.Errorf(api.CodeNotFound, "node %s of %q is gone", at.node, ref).WithHint("`stellar node ls` lists the nodes")
 	case at.ref != (api.EndpointRef{}):
 		out.Kind, out.Namespace, out.Container, out.Address = api.TraceContainer, at.ref.Namespace, at.ref.Container, at.address
-		out.state, out.reason = at.state, at.reason
+		out.state, out.reason, out.rejectCode = at.state, at.reason, at.rejectCode
 	case out.id == b.id.ID && !out.Address.IsValid():
 		out.Address = p.Subnet.Gateway()
 	}

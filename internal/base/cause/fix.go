@@ -13,6 +13,8 @@ const (
 	FixRestart = "systemctl restart stellar"
 	// FixRecover makes this server the only voter.
 	FixRecover = "systemctl stop stellar && stellar raft recover && systemctl start stellar"
+	// FirstStep begins a hint whose commands are all needed, in their order.
+	FirstStep = "first, on "
 	// FixRoutes restores the routes to other nodes.
 	FixRoutes = "stellar route sync"
 	// FixOverlap is for RangeOverlap.
@@ -26,9 +28,35 @@ const (
 // FixEndpoint restores a container's link, with its addresses, routes and neighbours on both sides.
 func FixEndpoint(who string) string { return "stellar endpoint repair " + who }
 
-// FixUnattached is for a container that did not get its network.
-func FixUnattached(who string) string {
-	return "remove the cause, or recreate the container with other labels; details: stellar endpoint inspect " + who
+// FixUnattached is for a container that did not get its network. code is that of the agent's
+// rejection; "" if there is none, or if only another node knows it.
+func FixUnattached(who, code string) string {
+	var fix string
+	switch code {
+	case "":
+		return "stellar endpoint inspect " + who + " shows its state; stellar check on its node names the fix"
+	case "subnet-full", "node-full":
+		fix = "delete containers that you do not need, or start this one on another node; stellar ipam check finds leaked addresses"
+	case "address-taken", "address-reserved", "address":
+		fix = "recreate the container with a free address of this node's subnet, or without a fixed one; stellar ipam show IP names an address's owner"
+	case "mac-taken":
+		fix = "recreate the container with another MAC address, or without a fixed one"
+	case "port-taken":
+		fix = "stop the container or program that has the port, or publish another port"
+	case "network", "network-denied":
+		fix = "recreate the container in a network that it may use: stellar network ls; or create the network, or allow the container's namespace in it"
+	case "host-network":
+		fix = "recreate the container without the host's network, or without Stellar's labels"
+	case "runtime":
+		fix = "recreate the container with the runtime runc or crun"
+	case "image-label", "image-unreadable":
+		fix = "recreate the container with that label as an annotation"
+	case "interface", "route":
+		fix = "recreate the container without its other network, or without the interface or route that the message names"
+	default:
+		fix = "recreate the container with a correct value for the label or option that the message names"
+	}
+	return fix + "; details: stellar endpoint inspect " + who
 }
 
 // FixLinkDown is for a bridge or an uplink that is down.
@@ -87,8 +115,12 @@ func fixRule(direction string, containers netip.Prefix, first uint32) string {
 	return fmt.Sprintf("ip rule add %s %s lookup main pref %d; repeat that at each boot", direction, containers, min(usual, max(first, 1)-1))
 }
 
-// FixNotAdjacent is for a node that is behind a router.
+// FixNotAdjacent is for a node that is behind a router. Its address is zero if it has published none,
+// or if the path to it needs a tunnel.
 func FixNotAdjacent(node netip.Addr) string {
+	if !node.IsValid() {
+		return "stellar check --all-nodes shows which node lacks an address or WireGuard"
+	}
 	return fmt.Sprintf("ip route get %s shows the route; let the node advertise an address on a common link, there: stellar agent config set advertise ADDRESS && %s", node, FixRestart)
 }
 

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -113,13 +115,20 @@ func (n *Self) Lost() error {
 // HasCluster reports whether the node belongs to a cluster.
 func (n *Self) HasCluster() bool { return chans.Closed(n.Initialized) }
 
-// ReplaceHint is the command by which a node with a damaged store takes its former place.
+// ReplaceHint is the command by which a node with a damaged store takes its former place. If it was
+// the only voter, nobody can admit it before its standby has taken over.
 func (n *Self) ReplaceHint() string {
+	const rejoin = "rejoin with a new token: `stellar cluster join %s --token-file FILE --replace %s`"
+	var s standbyRecord
+	if err := atomicfile.ReadJSON(n.Path(standbyFile), &s); err == nil && s.Name != "" {
+		takeover := fmt.Sprintf("%s%s: `%s`, unless it has taken over already; on %[2]s: `stellar cluster end-reclaim`", cause.FirstStep, s.Name, cause.FixRecover)
+		return takeover + "; then here, " + fmt.Sprintf(rejoin, cmp.Or(s.Address, "HOST:PORT"), n.id.Name)
+	}
 	at := "HOST:PORT"
 	if list, err := n.readPeers(); err == nil && len(list) > 0 {
 		at = list[0]
 	}
-	return fmt.Sprintf("rejoin with a new token: `stellar cluster join %s --token-file FILE --replace %s`", at, n.id.Name)
+	return fmt.Sprintf(rejoin, at, n.id.Name)
 }
 
 // peersFile is inside the data directory: where the other servers were reached last, voters first. When
@@ -133,6 +142,7 @@ func (n *Self) readPeers() (list []string, err error) {
 
 // rememberPeers notes where the other servers are, if that is new.
 func (n *Member) rememberPeers() {
+	n.rememberStandby()
 	var voters, others []string
 	for _, m := range n.otherNodes() {
 		switch {

@@ -31,6 +31,8 @@ type Member struct {
 	assigned  Assignment    // what the node serves; zero before it has claimed it
 	confirmed atomic.Bool   // the state has caught up since the start
 	recheck   chan struct{} // filled when the members have changed
+
+	savedStandby atomic.Pointer[standbyRecord] // the content of standbyFile; nil before it is read
 }
 
 // Hooks are the calls of a Member into the packages that build on it. All are required.

@@ -2,10 +2,12 @@ package membership
 
 import (
 	"errors"
+	"io/fs"
 	"slices"
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -27,6 +29,34 @@ func (n *Member) Standbys() (standbys []ipam.Node) {
 	}
 	slices.SortFunc(standbys, func(a, b ipam.Node) int { return strings.Compare(a.Name, b.Name) })
 	return standbys
+}
+
+// standbyFile is inside the data directory. It has a standbyRecord, for the time when the store is damaged.
+const standbyFile = "standby.json"
+
+// standbyRecord names the server that can take over from this node; zero: this node is not the only voter, or has no standby.
+type standbyRecord struct {
+	Name    string `json:"name,omitempty"`
+	Address string `json:"address,omitempty"`
+}
+
+// rememberStandby saves this node's standby, if that is new.
+func (n *Member) rememberStandby() {
+	var now standbyRecord
+	if standbys := n.Standbys(); len(standbys) > 0 && n.Votes(n.id.ID) {
+		now = standbyRecord{standbys[0].Name, standbys[0].Address}
+	}
+	if saved := n.savedStandby.Load(); saved != nil && *saved == now {
+		return
+	}
+	var was standbyRecord
+	if err := atomicfile.ReadJSON(n.Path(standbyFile), &was); was != now || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := atomicfile.WriteJSON(n.Path(standbyFile), now); err != nil {
+			n.log.Warn("cannot save the standby's name", "err", err)
+			return
+		}
+	}
+	n.savedStandby.Store(&now)
 }
 
 // MayHoldCAKey reports whether a node is a voter or a standby.

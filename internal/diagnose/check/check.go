@@ -17,6 +17,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // Judge returns the findings, the root causes first. Pure.
@@ -80,7 +81,7 @@ func (j *judgement) warn(code, subject, message, mend string) {
 }
 
 func (j *judgement) add(severity, code, subject, message, mend string) {
-	f := api.CheckFinding{Severity: severity, Code: code, Subject: subject, Message: message, Mend: mend}
+	f := api.CheckFinding{Severity: severity, Code: code, Subject: subject, Message: message, Mend: hint.Checked(mend)}
 	if !slices.Contains(j.found, f) {
 		j.found = append(j.found, f)
 	}

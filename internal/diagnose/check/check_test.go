@@ -16,6 +16,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/diagnose/host"
 	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/nlx"
@@ -78,7 +79,7 @@ func healthy() Facts {
 {"rule":{"family":"inet","table":"stellar","chain":"postrouting","handle":2,"expr":[{"masquerade":null}]}}]}`),
 		FiltersRead: true, BrNetfilter: true,
 		Answers: map[netip.Addr][]string{peer.Address.Addr(): {macB}, netip.MustParseAddr("192.0.2.1"): nil},
-		Machine: Machine{Release: "6.1.0-18-amd64", DataDir: "/var/lib/stellar", Free: 1 << 30, FreeKnown: true, NeighbourLimit: 1024, Containerd: Containerd{Address: "/run/containerd/containerd.sock", Version: "1.6.20~ds1"}},
+		Machine: Machine{Release: "6.1.0-18-amd64", DataDir: "/var/lib/stellar", Mount: "/", Free: 1 << 30, FreeKnown: true, NeighbourLimit: 1024, Containerd: Containerd{Address: "/run/containerd/containerd.sock", Version: "1.6.20~ds1"}},
 	}
 }
 
@@ -303,6 +304,9 @@ func TestJudge(t *testing.T) {
 		{"what the agent says itself", func(f *Facts) {
 			f.Status = append(f.Status, api.Check{Name: "membership", State: api.Err, Reason: "removed"})
 		}, []string{"membership"}},
+		{"a node without an address", func(f *Facts) {
+			f.Routes[0].State, f.Routes[0].Gateway = routes.NotAdjacent, netip.Addr{}
+		}, []string{cause.NotAdjacent}},
 		{"networkd", func(f *Facts) {
 			f.Machine.Managers = []Manager{missing(cause.Networkd, "a.network"), missing(cause.Networkd, "b.conf")}
 		}, []string{cause.Networkd, cause.Networkd}},
@@ -319,7 +323,7 @@ func TestJudge(t *testing.T) {
 			var got []string
 			for _, c := range found {
 				got = append(got, c.Code)
-				if c.Message == "" || c.Mend == "" || c.Node != "a" || c.Subject == "" {
+				if c.Message == "" || c.Mend == "" || c.Mend == hint.Unknown || c.Node != "a" || c.Subject == "" {
 					t.Errorf("incomplete: %+v", c)
 				}
 			}
@@ -327,6 +331,16 @@ func TestJudge(t *testing.T) {
 				t.Errorf("got %v, want %v\n%+v", got, tt.want, found)
 			}
 		})
+	}
+}
+
+// TestIncompleteFix: a fact that lacks a name yields a finding, but no command with a gap.
+func TestIncompleteFix(t *testing.T) {
+	t.Parallel()
+	f := healthy()
+	f.Conditions = []routes.Condition{{Name: "carrier", Reason: "no carrier"}}
+	if found := Judge(f); len(found) != 1 || found[0].Mend != hint.Unknown {
+		t.Errorf("got %+v", found)
 	}
 }
 

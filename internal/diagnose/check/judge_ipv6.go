@@ -59,7 +59,7 @@ func (j *judgement) hasError(subject string) bool {
 func LacksIPv6(c NoIPv6) cause.Finding {
 	return cause.Finding{
 		Code: cause.IPv6Container, Subject: c.Who, Message: fmt.Sprintf("container %s has no IPv6 address: %s", cmp.Or(c.Name, c.Who), c.Reason),
-		Mend: "remove that cause, then: stellar endpoint repair " + c.Who,
+		Mend: "stellar endpoint repair " + c.Who + "; if the container has IPv6 disabled or an MTU below 1280, recreate it without that setting",
 	}
 }
 

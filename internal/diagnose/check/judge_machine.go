@@ -141,7 +141,7 @@ func (j *judgement) agent() {
 		case c.Name == api.CheckEncryption: // Facts.Tunnels has each cause
 		case c.Name == api.CheckIPv6: // Facts.IPv6 has each cause
 		case c.Name == api.CheckNetworkFailed:
-			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "remove the cause, and the agent retries by itself; or remove the network: stellar network rm NAME")
+			j.error(cause.NetworkFailed, j.f.Node, c.Reason, "the agent retries by itself, and journalctl -u stellar -n 50 shows what the kernel refuses; or remove the network: stellar network rm NAME")
 		case c.Name == cause.NetworkFull:
 			j.warn(c.Name, j.f.Node, c.Reason, "the node takes its subnet as soon as there is room; `stellar network inspect NAME` shows which nodes have none")
 		case c.Name == cause.NetworkOverlap:
@@ -151,9 +151,9 @@ func (j *judgement) agent() {
 		case c.Name == cause.NetworkName:
 			j.warn(c.Name, j.f.Node, c.Reason, "move its containers to a network of another name, then: stellar network rm NAME")
 		case c.Name == cause.FastPath && c.State != api.OK:
-			j.warn(c.Name, j.f.Node, c.Reason, "remove the cause, and the agent retries by itself; or switch it off: "+config.SetCommand("fast-path", "false"))
+			j.warn(c.Name, j.f.Node, c.Reason, "the agent retries by itself; or switch the fast path off: "+config.SetCommand("fast-path", "false"))
 		case c.Name == cause.HostNames:
-			j.warn(c.Name, j.f.Node, c.Reason, "remove the cause, and the agent retries by itself; or switch it off: "+config.SetCommand("dns.systemd-resolved", "false"))
+			j.warn(c.Name, j.f.Node, c.Reason, "resolvectl status shows its servers: if it has none, set DNS= in /etc/systemd/resolved.conf; then: systemctl restart systemd-resolved; or do without names on the host: "+config.SetCommand("dns.systemd-resolved", "false"))
 		case c.State == api.Err:
 			j.error(c.Name, c.Name, c.Reason, fixIn(c.Reason))
 		}
@@ -162,8 +162,12 @@ func (j *judgement) agent() {
 
 var quotedCommand = regexp.MustCompile("`([^`]+)`")
 
-// fixIn returns the commands that the reason of a failed status check names.
+// fixIn returns the commands that the reason of a failed status check names. They are alternatives,
+// unless the reason lists steps.
 func fixIn(reason string) string {
+	if i := strings.LastIndex(reason, cause.FirstStep); i >= 0 {
+		return reason[i:]
+	}
 	var commands []string
 	for _, m := range quotedCommand.FindAllStringSubmatch(reason, -1) {
 		commands = append(commands, m[1])

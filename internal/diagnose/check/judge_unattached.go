@@ -9,7 +9,8 @@ import (
 // Unattached is a container that asks for a network and does not get it.
 type Unattached struct {
 	Who, Name, Reason string
-	Retrying          bool // otherwise it is rejected
+	Code              string // of the rejection
+	Retrying          bool   // otherwise it is rejected
 }
 
 func (j *judgement) unattached() {
@@ -19,9 +20,10 @@ func (j *judgement) unattached() {
 			who = fmt.Sprintf("%s (%s)", c.Name, c.Who)
 		}
 		if c.Retrying {
-			j.warn(cause.Endpoint, c.Who, fmt.Sprintf("container %s is not attached yet, and the agent retries: %s", who, c.Reason), cause.FixUnattached(c.Who))
+			j.warn(cause.Endpoint, c.Who, fmt.Sprintf("container %s is not attached yet, and the agent retries: %s", who, c.Reason),
+				"journalctl -u stellar -n 50 shows the attempts; details: stellar endpoint inspect "+c.Who)
 		} else {
-			j.error(cause.Endpoint, c.Who, fmt.Sprintf("container %s is rejected: %s", who, c.Reason), cause.FixUnattached(c.Who))
+			j.error(cause.Endpoint, c.Who, fmt.Sprintf("container %s is rejected: %s", who, c.Reason), cause.FixUnattached(c.Who, c.Code))
 		}
 	}
 }

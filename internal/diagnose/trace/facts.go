@@ -78,10 +78,11 @@ type Tunnel struct {
 
 // Endpoint is what the agent knows of the container.
 type Endpoint struct {
-	Known  bool
-	Up     bool
-	State  string
-	Reason string
+	Known      bool
+	Up         bool
+	State      string
+	Reason     string
+	RejectCode string
 	// Of a container in several networks: that of this endpoint, and the interfaces of all.
 	Network    string
 	Interfaces []string

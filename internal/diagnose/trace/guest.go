@@ -34,7 +34,7 @@ func (p *path) endpoint() {
 	case !e.Known:
 		p.add(whatEndpoint, name, broken(cause.Endpoint, "stellar endpoint ls", "no container on this node has the address %s", p.f.Local.Address))
 	case !e.Up:
-		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixUnattached(name), "%s: %s", e.State, e.Reason))
+		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixUnattached(name, e.RejectCode), "%s: %s", e.State, e.Reason))
 	case p.f.Lease.IsValid():
 		p.add(whatEndpoint, name, fine("%s, %s, which the host translates to Docker's address %s", e.State, p.f.Lease, p.f.Local.Address))
 	case e.Network != "":

@@ -7,6 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 )
 
 // Silence is why the other node has not told its part.
@@ -127,10 +128,12 @@ func confirm(side, other *api.TraceSide, peer api.TraceEnd, silent *Silence) []a
 	return hops
 }
 
-// conclude names the causes: the first broken hop, and each other fault once.
+// conclude names the causes: the first broken hop, and each other fault once. It also checks the fixes.
 func conclude(t *api.Trace) {
 	seen := map[string]bool{}
-	for _, h := range t.Hops {
+	for i := range t.Hops {
+		t.Hops[i].Mend = hint.Checked(t.Hops[i].Mend)
+		h := t.Hops[i]
 		if h.State == api.TraceUnknown && t.Unjudged == "" {
 			t.Unjudged = fmt.Sprintf("hop %d, %s %s: %s", h.Hop, h.What, h.Subject, h.Detail)
 		}
@@ -232,10 +235,10 @@ func Vanished(sent int, here, there [2][]api.TraceCounter) string {
 }
 
 // NoAddress is the trace between ends of which one has no address, and why.
-func NoAddress(from, to, end api.TraceEnd, state, reason string) api.Trace {
+func NoAddress(from, to, end api.TraceEnd, e Endpoint) api.Trace {
 	t := api.Trace{From: from, To: to, Hops: []api.TraceHop{{
 		Hop: 1, Direction: api.TraceThere, Node: end.Node, What: whatEndpoint, Subject: end.String(), State: api.TraceBroken,
-		Detail: "the container has no address: " + state + ": " + reason, Code: cause.Endpoint, Mend: cause.FixUnattached(end.String()),
+		Detail: "the container has no address: " + e.State + ": " + e.Reason, Code: cause.Endpoint, Mend: cause.FixUnattached(end.String(), e.RejectCode),
 	}}}
 	conclude(&t)
 	return t

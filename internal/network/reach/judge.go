@@ -170,7 +170,7 @@ func (k known) tunnels() (out []cause.Finding) {
 	if err := cmp.Or(k.lack, k.trouble); err != nil {
 		f := cause.Finding{Code: cause.WireGuard, Subject: k.self, Message: fmt.Sprintf("no tunnel to %s: %v", strings.Join(beyond, ", "), err), Mend: "modprobe wireguard, then systemctl restart stellar"}
 		if !errors.Is(err, tunnel.ErrUnsupported) {
-			f.Mend = "fix the cause, then systemctl restart stellar"
+			f.Mend = "systemctl restart stellar; if it fails again, journalctl -u stellar -n 50 shows the step"
 		}
 		if errors.Is(err, tunnel.ErrPortTaken) {
 			f.Code, f.Mend = cause.PortTaken, fmt.Sprintf("ss -lnup sport %d names the other program", k.port)

@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
@@ -131,5 +132,5 @@ func problem(f api.PortForward, node string, found cause.Finding) *api.CheckFind
 	if found.Code == "" {
 		return nil
 	}
-	return &api.CheckFinding{Severity: api.SeverityError, Code: found.Code, Node: node, Subject: f.Node + ":" + f.Listen(), Message: found.Message, Mend: found.Mend}
+	return &api.CheckFinding{Severity: api.SeverityError, Code: found.Code, Node: node, Subject: f.Node + ":" + f.Listen(), Message: found.Message, Mend: hint.Checked(found.Mend)}
 }
