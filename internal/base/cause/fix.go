@@ -29,12 +29,12 @@ const (
 func FixEndpoint(who string) string { return "stellar endpoint repair " + who }
 
 // FixUnattached is for a container that did not get its network. code is that of the agent's
-// rejection; "" if there is none, or if only another node knows it.
+// rejection; "" for a container that does not run, or whose attach is retried.
 func FixUnattached(who, code string) string {
 	var fix string
 	switch code {
 	case "":
-		return "stellar endpoint inspect " + who + " shows its state; stellar check on its node names the fix"
+		fix = "start the container if it does not run; otherwise journalctl -u stellar -n 50 shows the attempts"
 	case "subnet-full", "node-full":
 		fix = "delete containers that you do not need, or start this one on another node; stellar ipam check finds leaked addresses"
 	case "address-taken", "address-reserved", "address":
