@@ -18,7 +18,9 @@ var faults = []struct {
 	code string // of the cause; "": none is named
 	t    func() api.Trace
 }{
-	{"endpoint rejected", cause.Endpoint, there(func(f *Facts) { f.Endpoint = Endpoint{Known: true, State: "rejected", Reason: "host network", RejectCode: "host-network"} })},
+	{"endpoint rejected", cause.Endpoint, there(func(f *Facts) {
+		f.Endpoint = Endpoint{Known: true, State: "rejected", Reason: "host network", RejectCode: "host-network"}
+	})},
 	{"endpoint gone", cause.Endpoint, there(func(f *Facts) { f.Endpoint, f.Guest, f.GuestErr = Endpoint{}, nil, "gone" })},
 	{"container not entered", "", there(func(f *Facts) { f.Guest, f.GuestErr = nil, "no process" })},
 	{"container interface missing", cause.ContainerLinkDown, there(func(f *Facts) { f.Guest.Link = Link{Name: "eth0"}; f.Guest.Route = refused("network is unreachable") })},
