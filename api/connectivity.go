@@ -149,9 +149,11 @@ type ConnectivityEndpoint struct {
 	Address   netip.Addr `json:"address"`
 	MTU       int        `json:"mtu"`
 	Own       bool       `json:"own"` // made for the test, and gone after it
-	// Network and IPv6Address are set if Own.
+	// Network and IPv6Address are not set by all earlier releases.
 	Network     string     `json:"network,omitempty"`
 	IPv6Address netip.Addr `json:"ipv6Address,omitzero"`
+	// Listens says that it accepts connections at TCP port 9, and closes them.
+	Listens bool `json:"listens,omitempty"`
 }
 
 // Ref returns the full name of e.
@@ -214,6 +216,8 @@ type ConnectivityProbe struct {
 	Target netip.Addr
 	MTU    int  // above 0: packets of this size must pass in one piece
 	DNS    bool // send DNS queries instead of echo requests
+	// TCP adds a connection to port 9 to the echo requests. A refusal counts as an answer, unless the target Listens.
+	TCP, Listens bool
 }
 
 // ConnectivityProbed is what came of a probe.

@@ -17,6 +17,7 @@ const (
 	TraceContainer = "container"
 	TraceHost      = "host"
 	TraceOutside   = "outside"
+	TraceClient    = "client" // of WireGuard; Container is its name, and Node the one that it connects to
 )
 
 // Ways of a packet.
@@ -27,7 +28,7 @@ const (
 
 // TraceEnd is where a packet begins or ends.
 type TraceEnd struct {
-	Kind      string     `json:"kind"` // container, host or outside
+	Kind      string     `json:"kind"` // container, host, client or outside
 	Node      string     `json:"node"` // "" outside
 	Namespace string     `json:"namespace,omitempty"`
 	Container string     `json:"container,omitempty"`
@@ -41,6 +42,8 @@ func (e TraceEnd) String() string {
 		return e.Namespace + "/" + e.Container
 	case TraceHost:
 		return "node " + e.Node
+	case TraceClient:
+		return "client " + e.Container
 	}
 	return e.Address.String()
 }
@@ -114,6 +117,8 @@ type TraceSideSpec struct {
 	Answering bool
 	// Probe has packets sent from Local to Remote.
 	Probe bool
+	// Handshake asks for one hop only: a TCP connection between temporary endpoints of the two ends' nodes.
+	Handshake bool
 }
 
 // TraceSide is a node's part of the way.

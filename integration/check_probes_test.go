@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -100,6 +101,9 @@ func TestCheckProbes(t *testing.T) {
 	}
 	remove()
 
+	findsOneWayFirewall(t, a)
+	probesFullNetwork(t, a, b)
+
 	remove = a.dropUnreadably("input", "tcp dport 53")
 	if f := wantOnly(t, a.checkReport(), "dns-unreachable", "a"); !strings.Contains(f.Message, "53/tcp") {
 		t.Errorf("%+v", f)
@@ -147,5 +151,32 @@ func TestCheckProbes(t *testing.T) {
 	b.dropUnreadably("input", "udp dport 53")
 	if r := b.checkReport(); !slices.ContainsFunc(r.Items, func(f api.CheckFinding) bool { return f.Code == "dns-unreachable" }) {
 		t.Errorf("%+v", r)
+	}
+}
+
+// findsOneWayFirewall: conntrack on a misses the TCP packets from b's containers. So a SYN of web passes, and its ACK is invalid.
+func findsOneWayFirewall(t *testing.T, a *node) {
+	a.host.Run(t, "nft", `table ip oneway {
+		chain raw { type filter hook prerouting priority raw; ip saddr 172.16.4.0/22 ip protocol tcp notrack; }
+		chain strict { type filter hook forward priority 0; ct state invalid drop; }
+	}`)
+	defer a.host.Run(t, "nft", "delete table ip oneway")
+	var commands sync.WaitGroup
+	defer commands.Wait()
+	commands.Go(func() { a.refuses(5, "packets-lost", "trace", "web", "db") })
+	commands.Go(func() { a.refuses(5, "paths failed", "connectivity", "test") })
+	wantOnly(t, a.checkReport(), "packets-lost", "b")
+}
+
+// probesFullNetwork: a, which reserves a gateway, lends the last address of its subnet. b has room for no further endpoint, so a container stands in.
+func probesFullNetwork(t *testing.T, a, b *node) {
+	a.cli("network", "create", "crowded", "--subnet", "10.78.0.0/24", "--subnet-prefix", "30")
+	a.start("full1", "network", "crowded")
+	b.start("full2", "network", "crowded")
+	b.start("full3", "network", "crowded")
+	b.eventually("check sends all probes", func() error { return clean(b.checkReport("--all-nodes")) })
+	defer a.dropUnreadably("forward", "ip saddr 10.78.0.0/24")()
+	if got, _ := b.trace("full2", "full1"); got.Cause == nil || got.Cause.Code != "packets-lost" { // the error is the cause
+		t.Errorf("trace:\n%s", got)
 	}
 }

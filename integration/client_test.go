@@ -21,6 +21,7 @@ import (
 
 	"stellar.io/stellar/internal/linux/nsx"
 	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/need"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -201,6 +202,7 @@ func startClientSites(t testing.TB) (lan *testx.LAN, a, b *node) {
 // TestClients: a laptop and a phone, each behind a NAT, get in by a member of either mode.
 func TestClients(t *testing.T) {
 	t.Parallel()
+	need.Programs(t, "iptables-nft")
 	lan, a, b := startClientSites(t)
 	ca, cb := a.start("ca"), b.start("cb")
 	a.firstReply("ca", cb.Address)
@@ -230,6 +232,7 @@ func TestClients(t *testing.T) {
 	}
 	one.reaches(a, two.addr)
 	clientsAreNoMore(t, one, a, b, ca.Address)
+	clientsAreDiagnosed(t, one, a, b)
 
 	if out := a.cli("ipam", "check"); strings.Contains(out, one.addr) || strings.Contains(out, two.addr) {
 		t.Errorf("addresses of clients are called wrong:\n%s", out)
@@ -284,6 +287,44 @@ func TestClients(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// clientsAreDiagnosed: trace and check know the paths of the laptop, which connects to a. Its names work behind
+// a firewall that denies by default, and a warning opens that firewall for new nodes.
+func clientsAreDiagnosed(t *testing.T, l *laptop, a, b *node) {
+	for _, args := range [][]string{
+		{"laptop", "ca"}, {"laptop", "cb"}, {"phone", "ca"}, {"phone", "cb"}, {"laptop", "phone"}, {"laptop", "b"},
+		{"ca", l.addr, "--probe"}, {"cb", "laptop", "--probe"}, {"a", "laptop"},
+	} {
+		if got, err := b.trace(args...); err != nil {
+			t.Errorf("trace %v: %v\n%s", args, err, got)
+		}
+	}
+	b.refuses(2, "only IPv4 addresses in the cluster", "trace", "laptop", "192.0.2.254")
+
+	remove := a.filter("input", "iifname != stellar0 udp dport 53 drop")
+	b.refuses(5, "dns-unreachable", "trace", "laptop", "cb")
+	remove()
+
+	a.host.Run(t, "sh", "-ec", "iptables-nft -A INPUT -i lo -j ACCEPT; iptables-nft -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT;"+
+		"iptables-nft -A INPUT -s 192.0.2.0/24 -j ACCEPT; iptables-nft -P INPUT DROP")
+	defer a.host.Run(t, "iptables-nft", "-P", "INPUT", "ACCEPT")
+	a.eventually("the laptop resolves a name", func() error {
+		_, err := l.ask("ca")
+		return err
+	})
+	a.eventually("check finds nothing", func() error { return clean(a.checkReport()) })
+	warning := func() string {
+		var token struct{ Warning string }
+		if err := json.Unmarshal([]byte(a.cli("cluster", "token", "create", "-o", "json")), &token); err != nil {
+			t.Fatal(err)
+		}
+		return token.Warning
+	}
+	_, fix, warned := strings.Cut(warning(), "; on node a: ")
+	if a.host.Run(t, "sh", "-ec", fix); !warned || warning() != "" {
+		t.Errorf("the fix %q leaves the warning %q", fix, warning())
+	}
 }
 
 // clientsAreNoMore than containers: they reach no agent, speak for nobody else, and nothing

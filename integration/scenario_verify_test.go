@@ -276,6 +276,8 @@ func (c *scenarioCluster) diagnoses() (out []expectation) {
 				if len(report.Unprobed()) > 0 && c.world.Fault.Kind == "" {
 					err = fmt.Errorf("not checked: %q", report.Notes)
 				}
+				// During a fault, a node may be unable to lend an endpoint.
+				report.Items = slices.DeleteFunc(report.Items, func(f api.CheckFinding) bool { return f.Code == "not-probed" && c.world.Fault.Kind != "" })
 				return errors.Join(err, compareFindings(report.Items, d))
 			})
 		}})

@@ -54,6 +54,9 @@ func (ipt *iptables) accepting() exception {
 	if !ipt.cfg.DNS {
 		return e
 	}
+	if ipt.cfg.Tunnel != "" { // WireGuard takes this node's subnet as a source only from its clients
+		sides = append(sides, side{ipt.cfg.Tunnel, ipt.cfg.Subnet})
+	}
 	for _, s := range sides {
 		src, in := s.from()
 		for _, protocol := range []string{"udp", "tcp"} {

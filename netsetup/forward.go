@@ -15,7 +15,7 @@ const (
 	// localChain accepts packets to our links. forwardChain sends those from our links there, so
 	// that the number of rules is linear in the number of networks.
 	localChain = "STELLAR-LOCAL"
-	// dnsChain accepts containers' queries to their node's DNS server.
+	// dnsChain accepts containers' and WireGuard clients' queries to their node's DNS server.
 	dnsChain = "STELLAR-DNS"
 	// dockerChain exempts Docker's bridges in networks from Docker's rules, in the tables filter and raw.
 	dockerChain     = "STELLAR-DOCKER"

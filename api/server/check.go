@@ -22,9 +22,19 @@ type HostChecker interface {
 	CheckHost(ctx context.Context, allNodes bool) (api.CheckReport, error)
 }
 
+// PortChecker is an optional part of HostChecker.
+type PortChecker interface {
+	// CheckPorts finds the rule of this server's firewall that closes its ports for new nodes.
+	CheckPorts(ctx context.Context) ([]api.CheckFinding, error)
+}
+
 type checkHandler struct{ *Server }
 
 func (h checkHandler) Check(ctx context.Context, m *stellarv1.CheckRequest) (*stellarv1.CheckResponse, error) {
+	if checker, ok := h.backend.(PortChecker); ok && m.GetOnlyPorts() {
+		found, err := checker.CheckPorts(ctx)
+		return wire.FromCheck(api.CheckReport{Items: found}), rpc.Error(err)
+	}
 	r, err := h.backend.CheckHost(ctx, m.GetAllNodes())
 	return wire.FromCheck(r), rpc.Error(err)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/plural"
 	"stellar.io/stellar/internal/diagnose"
 )
@@ -50,7 +52,8 @@ func (a *app) checkCommand() *cobra.Command {
 		Long: "Inspects the kernel, links, routes, policy rules, firewalls, neighbours, clocks, ports,\n" +
 			"containerd and the data directory. Then it does what a container does: from temporary\n" +
 			"endpoints in the default network and in one named network, it queries the DNS server and\n" +
-			"pings the other nodes' temporary endpoints. It contacts nothing else but the host's resolvers.\n\n" +
+			"reaches the other nodes' temporary endpoints by ping and TCP. A probe that cannot be sent is a\n" +
+			"problem, too. It contacts nothing else but the host's resolvers.\n\n" +
 			"Prints each problem with its evidence and a fix, root causes first. Waits up to 6 seconds\n" +
 			"for a change in progress. Leaves nothing behind. Exit code 5 if there is a problem.\n\n" +
 			"If the agent is down, the command runs the checks itself, without probes. In that case run it\n" +
@@ -150,4 +153,15 @@ func (c *checkCmd) print(w io.Writer, r api.CheckReport) error {
 		}
 	}
 	return nil
+}
+
+// closedPortWarning says how to open this server's firewall for new nodes; "": it is not known to be closed.
+func closedPortWarning(ctx context.Context, cl *client.Client) string {
+	ctx, cancel := context.WithTimeout(ctx, agentPatience)
+	defer cancel()
+	found, _ := cl.CheckPorts(ctx) // a missing warning must not fail the command
+	if i := slices.IndexFunc(found, func(f api.CheckFinding) bool { return f.Code == cause.PortFiltered }); i >= 0 {
+		return fmt.Sprintf("%s; on node %s: %s", found[i].Message, found[i].Node, found[i].Mend)
+	}
+	return ""
 }

@@ -66,6 +66,9 @@ func (a *app) clusterInitCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
+		if closed := closedPortWarning(ctx, cl); closed != "" {
+			a.warn("%s", closed)
+		}
 		return printObject(a, stdout, "Cluster", got, got.Cluster, withField([]field{
 			{"Cluster", got.Cluster}, {"Node", got.Node}, {"Network", got.Network.String()}, {"Subnet", prefixCell(got.Subnet)},
 			{"Allow from", string(got.AllowFrom)},

@@ -90,8 +90,12 @@ func (c *clusterJoin) inspectServer(ctx context.Context, server provision.Machin
 
 func (c *clusterJoin) joinWithNewToken(ctx context.Context, cl *client.Client, server provision.Machine, addresses []string) (api.Joined, error) {
 	var token api.NewToken
-	if err := c.steps.run("Creating a token", func() (err error) { token, err = server.CreateToken(ctx, c.role); return err }); err != nil {
+	var warning string
+	if err := c.steps.run("Creating a token", func() (err error) { token, warning, err = server.CreateToken(ctx, c.role); return err }); err != nil {
 		return api.Joined{}, fmt.Errorf("create a token: %w", err)
+	}
+	if warning != "" {
+		c.steps.say("warning: " + warning)
 	}
 	defer func() {
 		if ctx.Err() != nil {

@@ -52,11 +52,16 @@ func (a *app) tokenCreateCommand() *cobra.Command {
 		if replace != "" {
 			warnOfClients(ctx, cl, stderr, replace, "will be cut off if a new or reset machine replaces that node")
 		}
+		closed := closedPortWarning(ctx, cl)
+		if closed != "" {
+			a.warn("%s", closed)
+		}
 		if a.output == formatJSON {
 			return printJSON(stdout, "Token", struct {
 				api.Token
-				Secret string `json:"token"`
-			}{t.Token, t.Secret.Reveal()})
+				Secret  string `json:"token"`
+				Warning string `json:"warning,omitempty"`
+			}{t.Token, t.Secret.Reveal(), closed})
 		}
 		_, err = fmt.Fprintln(stdout, t.Secret.Reveal())
 		return err

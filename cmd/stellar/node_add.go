@@ -231,6 +231,9 @@ func (c *nodeAdd) join(ctx context.Context, cl *client.Client) (api.Joined, erro
 	if c.facts.Cluster == c.cluster && !c.facts.Fenced {
 		c.replace = "" // an earlier run has done that
 	}
+	if closed := closedPortWarning(ctx, cl); closed != "" {
+		c.steps.say("warning: " + closed)
+	}
 	joined, err := c.tryAddresses(ctx, c.addresses(), token.Secret, c.machine.Join)
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == api.CodeUnreachable {
 		err = e.WithHint("open the server's TCP port in its firewall, or pass an address that the machine can reach with --server")

@@ -26,15 +26,17 @@ func (a *app) traceCommand() *cobra.Command {
 			"(could not be inspected). If a hop is broken, the command prints the first one with a fix,\n" +
 			"and exits with code 5. A terminal gets a summary; -o wide or a pipe gets every hop.\n\n" +
 			"FROM and TO are IP addresses, NAMESPACE/CONTAINER, or names. Names are matched in this order:\n" +
-			"container ID, node name, nerdctl container name, DNS name (db, db.default), ID prefix.\n" +
+			"container ID, node name, nerdctl container name, DNS name (db, db.default), client name, ID prefix.\n" +
 			"TO may be outside the cluster. So may FROM, if TO is a container: the trace then shows\n" +
-			"whether the network accepts that source (--allow-from). From a container, the last hop is\n" +
+			"whether the network accepts that source (--allow-from). From a container, one hop is\n" +
 			"the way to its DNS server. TO may also be a forwarded port, as NODE:PORT[/udp].\n\n" +
-			"The trace changes nothing, and sends only an ARP request for the next hop. --probe also sends\n" +
+			"The trace sends an ARP request for the next hop. Between containers of two nodes, it also opens\n" +
+			"a TCP connection between temporary endpoints there. It leaves nothing behind. --probe also sends\n" +
 			"ICMP echo requests from FROM, first small ones and then the largest that fit the path, and a\n" +
 			"DNS query. If the requests are lost, the trace uses interface counters to find where.",
 		Example: "  stellar trace web db\n" +
 			"  stellar trace -6 web db\n" +
+			"  stellar trace laptop web\n" +
 			"  stellar trace 203.0.113.9 server:2222\n" +
 			"  stellar trace web 1.1.1.1 --probe",
 	}

@@ -19,21 +19,22 @@ type checkProbes struct {
 	b       *Backend
 	p       *parts
 	network string // the named one, or the default network if there is none
-	own     []*probeEndpoint
-	notes   []string // which probes cannot be sent, and why
+	own     []api.ConnectivityEndpoint
+	made    []*probeEndpoint // the temporary ones of own
+	unsent  []check.Unsent
 }
 
 // openProbes attaches this node's temporary endpoints. The caller closes the result.
-func (b *Backend) openProbes(ctx context.Context, p *parts) *checkProbes {
-	c := &checkProbes{b: b, p: p, network: p.probedNetwork()}
+func (b *Backend) openProbes(ctx context.Context, p *parts, network string) *checkProbes {
+	c := &checkProbes{b: b, p: p, network: network}
 	var err error
-	if c.own, err = b.temporaryEndpoints(ctx, p, p.checkSlots(c.network)); err != nil {
-		c.notes = append(c.notes, api.NoteProbes+": "+err.Error())
+	if c.own, c.made, err = b.probeEndpoints(ctx, p, p.checkSlots(network), true); err != nil {
+		c.unsent = append(c.unsent, check.Unsent{Reason: err.Error()})
 	}
 	return c
 }
 
-func (c *checkProbes) close() { c.b.probes.release(c.own) }
+func (c *checkProbes) close() { c.b.probes.release(c.made) }
 
 // probedNetwork returns the named network of this node that has subnets on the most nodes. Internal
 // networks come last: they say nothing about the way out.
@@ -62,7 +63,7 @@ func (p *parts) probedNetwork() string {
 
 // sources describes the temporary endpoints for check.Collect.
 func (c *checkProbes) sources() (out []check.Source) {
-	for _, e := range c.own {
+	for _, e := range c.made {
 		out = append(out, check.Source{Network: e.Network, Addr: e.Address, HostIfname: e.hostIfname, Internal: c.p.Networks.Internal(e.Network)})
 	}
 	return out
@@ -77,23 +78,22 @@ func (c *checkProbes) run(ctx context.Context, peers []check.Peer) []check.Probe
 	defer giveBack()
 	var results []check.Probe
 	var probes []api.ConnectivityProbe
-	add := func(from *probeEndpoint, r check.Probe) {
+	add := func(from api.ConnectivityEndpoint, r check.Probe, listens bool) {
 		if r.Network = from.Network; r.Target.IsValid() {
-			probes = append(probes, api.ConnectivityProbe{ID: len(results), From: from.Ref(), Target: r.Target, DNS: r.Peer == ""})
+			probes = append(probes, api.ConnectivityProbe{ID: len(results), From: from.Ref(), Target: r.Target, DNS: r.Peer == "", TCP: r.Peer != "", Listens: listens})
 			results = append(results, r)
 		}
 	}
 	for _, from := range c.own {
-		add(from, check.Probe{Target: c.p.dnsServer()})
+		add(from, check.Probe{Target: c.p.dnsServer()}, false)
 		for _, l := range loans {
-			// Earlier releases lend endpoints of the default network, and do not say so.
-			i := slices.IndexFunc(l.Endpoints, func(e api.ConnectivityEndpoint) bool { return cmp.Or(e.Network, ipam.DefaultNetwork) == from.Network })
-			if i < 0 {
+			to, ok := endpointIn(l, from.Network)
+			if !ok {
 				continue
 			}
-			add(from, check.Probe{Peer: l.Node, Target: l.Endpoints[i].Address})
+			add(from, check.Probe{Peer: l.Node, Target: to.Address}, to.Listens)
 			if from.IPv6Address.IsValid() {
-				add(from, check.Probe{Peer: l.Node, Target: l.Endpoints[i].IPv6Address})
+				add(from, check.Probe{Peer: l.Node, Target: to.IPv6Address}, to.Listens)
 			}
 		}
 	}
@@ -102,10 +102,20 @@ func (c *checkProbes) run(ctx context.Context, peers []check.Peer) []check.Probe
 		return nil
 	})
 	if err != nil {
-		c.notes = append(c.notes, api.NoteProbes+": "+err.Error())
+		c.unsent = append(c.unsent, check.Unsent{Reason: err.Error()})
 		return nil
 	}
 	return results
+}
+
+// endpointIn returns the endpoint that a node has lent in a network. Earlier releases lend endpoints of the default network, and do not say so.
+func endpointIn(n api.ConnectivityNode, network string) (api.ConnectivityEndpoint, bool) {
+	for _, e := range n.Endpoints {
+		if cmp.Or(e.Network, ipam.DefaultNetwork) == network {
+			return e, true
+		}
+	}
+	return api.ConnectivityEndpoint{}, false
 }
 
 // borrowTargets returns the peers' temporary endpoints, which stay until giveBack.
@@ -113,13 +123,15 @@ func (c *checkProbes) borrowTargets(ctx context.Context, peers []check.Peer) (no
 	var members []ipam.Node
 	c.p.View(func(s *ipam.State) { members = slices.Collect(s.Nodes()) })
 	var testers []tester
+	older := map[string]bool{}
 	for _, q := range peers {
 		i := slices.IndexFunc(members, func(m ipam.Node) bool { return m.Name == q.Name && !m.Removed })
 		switch {
 		case i < 0 || q.Silent != "" || !q.Subnet.IsValid():
 		case !q.Asked:
-			c.skip(q.Name, "it or this node has no address")
+			c.unsent = append(c.unsent, check.Unsent{Peer: q.Name, Reason: "it or this node has no address"})
 		default:
+			older[q.Name] = members[i].Version.Level() < ipam.Level
 			testers = append(testers, c.lender(q.Name, c.p.RelayTo(ctx, members[i].ID, members[i].Address)))
 		}
 	}
@@ -132,7 +144,9 @@ func (c *checkProbes) borrowTargets(ctx context.Context, peers []check.Peer) (no
 	for i := range testers {
 		l := b.loan(i)
 		if l.ID == "" || l.Node.Error != "" {
-			c.skip(l.Node.Node, cmp.Or(l.Node.Error, fmt.Sprintf("no answer within %s", nowTimeout)))
+			c.unsent = append(c.unsent, check.Unsent{
+				Peer: l.Node.Node, Reason: cmp.Or(l.Node.Error, fmt.Sprintf("no answer within %s", nowTimeout)), Excused: older[l.Node.Node] && l.Node.Error != "",
+			})
 		}
 		nodes = append(nodes, l.Node)
 	}
@@ -149,8 +163,4 @@ func (c *checkProbes) lender(name string, peer *client.Client) tester {
 		return peer.LendForCheck(ctx, c.network, t.Limit, send)
 	}
 	return tester{name: name, lend: lend, giveBack: peer.GiveBackEndpoints}
-}
-
-func (c *checkProbes) skip(peer, why string) {
-	c.notes = append(c.notes, fmt.Sprintf("%s to node %s: %s", api.NoteProbes, peer, why))
 }

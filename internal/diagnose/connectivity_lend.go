@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -90,13 +91,13 @@ func (b *Backend) LendEndpoints(ctx context.Context, own bool, limit time.Durati
 	}
 	var containers []api.ConnectivityEndpoint
 	if !own {
-		containers = p.lendable(ctx)
+		containers = p.lendable(ctx, ipam.DefaultNetwork, lentEach)
 	}
 	var slots []probeSlot
 	for i := range lentEach - len(containers) {
 		slots = append(slots, probeSlot{ipam.DefaultNetwork, i})
 	}
-	return b.lend(ctx, p, containers, slots, limit, send)
+	return b.lend(ctx, p, containers, slots, false, limit, send)
 }
 
 // LendForCheck implements server.CheckLender.
@@ -105,7 +106,7 @@ func (b *Backend) LendForCheck(ctx context.Context, network string, limit time.D
 	if err != nil {
 		return err
 	}
-	return b.lend(ctx, p, nil, p.checkSlots(network), limit, send)
+	return b.lend(ctx, p, nil, p.checkSlots(network), true, limit, send)
 }
 
 // checkSlots are the default network's first slot and, if this node has a subnet there, another network's.
@@ -118,7 +119,7 @@ func (p *parts) checkSlots(network string) []probeSlot {
 }
 
 // lend sends a loan of containers and temporary endpoints, and keeps those until it ends.
-func (b *Backend) lend(ctx context.Context, p *parts, containers []api.ConnectivityEndpoint, slots []probeSlot, limit time.Duration, send func(api.ConnectivityLoan) error) error {
+func (b *Backend) lend(ctx context.Context, p *parts, containers []api.ConnectivityEndpoint, slots []probeSlot, standIn bool, limit time.Duration, send func(api.ConnectivityLoan) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	id, end, err := b.loans.begin(cancel)
@@ -127,12 +128,9 @@ func (b *Backend) lend(ctx context.Context, p *parts, containers []api.Connectiv
 	}
 	defer end()
 	out := api.ConnectivityLoan{ID: id, Node: b.connectivityNode(p), Gateway: defaultGateway(), DNS: p.dnsServer()}
-	out.Node.Endpoints = containers
-	made, err := b.temporaryEndpoints(ctx, p, slots)
+	endpoints, made, err := b.probeEndpoints(ctx, p, slots, standIn)
 	defer b.probes.release(made)
-	for _, e := range made {
-		out.Node.Endpoints = append(out.Node.Endpoints, e.ConnectivityEndpoint)
-	}
+	out.Node.Endpoints = append(containers, endpoints...)
 	if err != nil {
 		out.Node.Error = err.Error()
 	}
@@ -143,18 +141,24 @@ func (b *Backend) lend(ctx context.Context, p *parts, containers []api.Connectiv
 	return nil
 }
 
-// temporaryEndpoints returns the endpoints of the slots that work, and the first error of the others.
-// The caller releases them.
-func (b *Backend) temporaryEndpoints(ctx context.Context, p *parts, slots []probeSlot) (made []*probeEndpoint, first error) {
+// probeEndpoints returns an endpoint for each slot that works, and the first error of the others. The caller
+// releases the temporary ones, made. With standIn, a full network gets one of its running containers instead.
+func (b *Backend) probeEndpoints(ctx context.Context, p *parts, slots []probeSlot, standIn bool) (all []api.ConnectivityEndpoint, made []*probeEndpoint, first error) {
 	for _, slot := range slots {
 		e, err := b.probes.acquire(ctx, p, slot)
-		if err != nil {
-			first = cmp.Or(first, fmt.Errorf("cannot create a temporary endpoint in network %s: %w", slot.network, err))
+		if err == nil {
+			all, made = append(all, e.ConnectivityEndpoint), append(made, e)
 			continue
 		}
-		made = append(made, e)
+		if standIn && (errors.Is(err, ipam.ErrNoAvailableIP) || errors.Is(err, netsetup.ErrFull)) {
+			if running := p.lendable(ctx, slot.network, 1); len(running) > 0 {
+				all = append(all, running...)
+				continue
+			}
+		}
+		first = cmp.Or(first, fmt.Errorf("cannot create a temporary endpoint in network %s: %w", slot.network, err))
 	}
-	return made, first
+	return all, made, first
 }
 
 // dnsServer returns the address of this node's DNS server; zero: it is switched off.
@@ -192,23 +196,24 @@ func (b *Backend) connectivityNode(p *parts) api.ConnectivityNode {
 	return node
 }
 
-// lendable are up to two endpoints of the default network that run: those with the lowest addresses among
-// those whose namespaces can be entered, which are asked for the path out.
-func (p *parts) lendable(ctx context.Context) []api.ConnectivityEndpoint {
+// lendable returns up to limit running endpoints of a network: those with the lowest addresses among those whose
+// namespaces can be entered. In the default network they have the default route, for the test of the way out.
+func (p *parts) lendable(ctx context.Context, network string, limit int) []api.ConnectivityEndpoint {
 	list := p.Agent.Endpoints()
 	slices.SortFunc(list, func(a, b agent.Endpoint) int {
 		return cmp.Or(a.Address.Compare(b.Address), cmp.Compare(a.Key.String(), b.Key.String()))
 	})
 	var out []api.ConnectivityEndpoint
 	for _, e := range list {
-		if len(out) == lentEach {
+		if len(out) == limit {
 			break
 		}
 		up := e.State == agent.StateAttached || e.State == agent.StateProvisional
-		if !up || !e.DefaultRoute || e.Key.Namespace == netsetup.ProbeNamespace || !p.Subnet.Prefix.Contains(e.Address) {
+		if !up || e.Key.Namespace == netsetup.ProbeNamespace || cmp.Or(e.Network, ipam.DefaultNetwork) != network || network == ipam.DefaultNetwork && !e.DefaultRoute {
 			continue
 		}
-		x := api.ConnectivityEndpoint{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname, Address: e.Address, MTU: cmp.Or(e.MTU, p.Net.MTU())}
+		x := api.ConnectivityEndpoint{Namespace: e.Key.Namespace, Container: e.Key.ID, Ifname: e.Ifname, Address: e.Address, MTU: cmp.Or(e.MTU, p.Net.MTU()), Network: network}
+		x.IPv6Address, _ = p.Net.EndpointIPv6(e.Owner)
 		ns, err := p.namespace(ctx, x.Ref())
 		if err != nil {
 			continue // on its way out, or somebody else's business

@@ -175,6 +175,9 @@ func (p *planned) add(test string, from, to end) {
 	if test == api.TestPathMTU {
 		probe.MTU = min(from.at.MTU, to.at.MTU)
 	}
+	if test == api.TestContainers {
+		probe.TCP, probe.Listens = true, to.at.Listens
+	}
 	p.results = append(p.results, r)
 	p.probe(r.From, probe, len(p.results)-1)
 }

@@ -125,28 +125,37 @@ func (t *trial) probe(ctx context.Context, probe api.ConnectivityProbe) api.Conn
 	case out.Received > 0:
 		out.RTT, out.Problem = api.Millis(sum/time.Duration(out.Received)), ""
 	}
+	if out.Problem == "" && probe.TCP {
+		if err := t.at(probe.From, func() error { return probeTCP(ctx, probe.Target, probe.Listens) }); err != nil {
+			out.Problem = "ping passes, but TCP does not: " + err.Error()
+		}
+	}
 	return out
 }
 
 // query tries the path to a DNS server.
 func (t *trial) query(ctx context.Context, probe api.ConnectivityProbe) api.ConnectivityProbed {
 	var rtt time.Duration
-	ask := func() (err error) {
+	err := t.at(probe.From, func() (err error) {
 		rtt, err = dns.ProbeServer(ctx, probe.Target)
 		return err
-	}
-	o, inContainer := t.opened[probe.From]
-	err := o.err
-	switch {
-	case !inContainer:
-		err = ask()
-	case err == nil:
-		err = o.ns.Do(ask)
-	}
+	})
 	if err != nil {
 		return api.ConnectivityProbed{ID: probe.ID, Sent: 1, Problem: err.Error()}
 	}
 	return api.ConnectivityProbed{ID: probe.ID, Sent: 1, Received: 1, RTT: api.Millis(rtt)}
+}
+
+// at runs fn in the network namespace of an endpoint, or for the zero ref in the host's.
+func (t *trial) at(ref api.EndpointRef, fn func() error) error {
+	o, inContainer := t.opened[ref]
+	switch {
+	case !inContainer:
+		return fn()
+	case o.err != nil:
+		return o.err
+	}
+	return o.ns.Do(fn)
 }
 
 func (t *trial) socket(probe api.ConnectivityProbe) (*ping.Socket, error) {

@@ -46,6 +46,7 @@ type Backend struct {
 
 var (
 	_ server.HostChecker  = (*Backend)(nil)
+	_ server.PortChecker  = (*Backend)(nil)
 	_ server.Tracer       = (*Backend)(nil)
 	_ server.Connectivity = (*Backend)(nil)
 	_ server.CheckLender  = (*Backend)(nil)

@@ -15,6 +15,7 @@ import (
 	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
 )
 
 // place is what a person named: where packets come from or go to.
@@ -29,6 +30,7 @@ type place struct {
 	down     string          // why the endpoint carries no packets; "": it does
 	network  string          // of the address; "": none
 	project  string          // its compose project
+	client   bool            // a WireGuard client of node
 	// subnetAddress is a host's address in its subnet, from which its IPv6 address follows.
 	subnetAddress netip.Addr
 	// endpoints are those of its container that the typed name fits; see byContainer.
@@ -42,6 +44,7 @@ type place struct {
 type directory struct {
 	nodes     []place // hosts
 	endpoints []place
+	clients   []place
 	nodeName  func(ipam.NodeID) string
 	// elsewhere asks the other nodes what nerdctl calls their containers, which is not
 	// replicated; nil: nobody is asked.
@@ -72,6 +75,9 @@ func (b *Backend) names(p *parts, onlyHere bool) directory {
 	d := directory{nodeName: p.NameOf, prefix: p.prefix()}
 	p.View(func(s *ipam.State) {
 		d.topology = topologyOf(s)
+		for c, l := range s.Clients() {
+			d.clients = append(d.clients, place{node: l.Node, address: l.Addr, name: routes.ClientPeer(c.Name), network: l.Subnet.Network, client: true})
+		}
 		for m := range s.Nodes() {
 			if m.Removed || onlyHere && m.ID != b.id.ID {
 				continue
@@ -82,7 +88,7 @@ func (b *Backend) names(p *parts, onlyHere bool) directory {
 			}
 			for sub := range s.SubnetsOf(m.ID) {
 				for l := range s.Leases(sub.SubnetKey) {
-					if l.State != ipam.Cooling {
+					if l.State != ipam.Cooling && l.Owner.Kind != ipam.OwnerClient {
 						d.endpoints = append(d.endpoints, leasePlace(m, l, s.LeaseNames(l)).withService(s.Service(l).Name))
 					}
 				}
@@ -158,7 +164,7 @@ const hintTarget = "give a container, NAMESPACE/ID, a DNS name, a node or an IP 
 
 // find returns what s means: an address, an endpoint by its id, or else a node by its
 // name, or else an endpoint by the name that nerdctl gave it, or else by what others reach it by, or
-// else by the beginning of a long id; endpoints also after NAMESPACE/. More than one is a
+// else a client, or else an endpoint by the beginning of a long id; endpoints also after NAMESPACE/. More than one is a
 // conflict that names them.
 func (d directory) find(s string) (place, error) {
 	if a, err := api.ParseAddress(s); err == nil {
@@ -198,7 +204,8 @@ func (d directory) find(s string) (place, error) {
 		called = append(called, d.calledElsewhere(want)...)
 	}
 	found := byContainer(exact)
-	for _, next := range [][]place{nodes, d.seenByAsker(called), d.seenByAsker(hosts), byContainer(begins)} {
+	clients := slices.DeleteFunc(slices.Clone(d.clients), func(c place) bool { return c.name != s && c.name != routes.ClientPeer(s) })
+	for _, next := range [][]place{nodes, d.seenByAsker(called), d.seenByAsker(hosts), clients, byContainer(begins)} {
 		if len(found) == 0 {
 			found = next
 		}
@@ -291,6 +298,8 @@ func (d directory) source(s string) (place, error) {
 		return from, err
 	case from.node == "":
 		return from, api.Errorf(api.CodeInvalid, "%s belongs to no container and no node of this cluster", from.name).WithHint(hintTarget)
+	case from.client:
+		return from, api.Errorf(api.CodeInvalid, "cannot send from %s, which has no agent", from.name).WithHint(hintTarget)
 	case from.down != "":
 		return from, api.Errorf(api.CodeConflict, "%s has no network: it is %s", from.name, from.down).WithHint("`stellar endpoint ls -o wide` on its node says why")
 	}

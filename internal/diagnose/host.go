@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -30,6 +31,8 @@ const (
 	checkTimeout = 25 * time.Second
 	// settleTime is how long a check waits for a change in progress: WireGuard repeats a handshake after 5 s.
 	settleTime, settleInterval = 6 * time.Second, 500 * time.Millisecond
+	// startPollInterval is between two looks at a node that is starting.
+	startPollInterval = 20 * time.Millisecond
 )
 
 // CheckHost implements server.HostChecker.
@@ -60,6 +63,36 @@ func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport
 	slices.SortFunc(own.Nodes, func(x, y api.CheckedNode) int { return strings.Compare(x.Node, y.Node) })
 	own.Items, own.Advice = check.ExplainAcross(own.Items), slices.Compact(slices.Sorted(slices.Values(own.Advice)))
 	return own, nil
+}
+
+// CheckPorts implements server.PortChecker. It waits for a node that is starting.
+func (b *Backend) CheckPorts(ctx context.Context) ([]api.CheckFinding, error) {
+	p, err := b.parts()
+	for err != nil && b.node.HasCluster() && chans.Sleep(ctx, startPollInterval) {
+		p, err = b.parts()
+	}
+	if err != nil {
+		return nil, err
+	}
+	f := check.Facts{Node: b.id.Name}
+	b.knownPorts(p, &f)
+	if err := f.CollectFilters(ctx); err != nil {
+		return nil, err
+	}
+	if closed, ok := f.ClosedToNewNodes(); ok {
+		return []api.CheckFinding{closed}, nil
+	}
+	return nil, nil
+}
+
+// knownPorts fills in where other nodes and clients call this node.
+func (b *Backend) knownPorts(p *parts, f *check.Facts) {
+	f.Listen, f.Address, f.Server = p.ListenAddress(), p.Address(), !p.Store.Follows()
+	f.TunnelPort = cmp.Or(b.cfg.Tunnel.Port, f.Listen.Port())
+	p.View(func(s *ipam.State) {
+		m, _ := s.Node(b.id.ID)
+		f.Advertised, _ = netip.ParseAddrPort(m.Address)
+	})
 }
 
 // checkSettled checks this host, again and again while the findings may be those of a change in
@@ -94,13 +127,13 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 		g.Status = slices.DeleteFunc(status.Checks, func(c api.Check) bool {
 			return c.State != api.Err || c.Name != membership.CheckName && c.Name != "store"
 		})
-		g.Doubts = append(g.Doubts, api.NoteProbes+": "+notYet.Error())
+		g.Unsent = []check.Unsent{{Reason: notYet.Error(), Excused: !b.node.HasCluster()}}
 		f, err := collect(ctx, b.cfg, g)
 		return report(f), err
 	}
 	g.Status = status.Checks
 	b.known(ctx, p, &g)
-	probes := b.openProbes(ctx, p)
+	probes := b.openProbes(ctx, p, p.probedNetwork())
 	defer probes.close()
 	g.Temporary = probes.sources()
 	results, peers := make(chan []check.Probe, 1), slices.Clone(g.Peers) // Collect writes to its own
@@ -113,9 +146,12 @@ func (b *Backend) checkOwnHost(ctx context.Context) (api.CheckReport, error) {
 	f, err := collect(ctx, b.cfg, g)
 	f.Probes, f.NameConflicts = <-results, b.nameConflicts()
 	f.PortForwards, f.ForwardedTo = <-ports, p.Net.PortForwards().Spec
-	f.Doubts = append(f.Doubts, probes.notes...)
+	f.Unsent = probes.unsent
 	r := report(f)
 	r.Advice = p.Advice(ctx, status)
+	if closed, ok := f.ClosedToNewNodes(); ok && len(f.Peers) == 0 { // a single machine needs no open port
+		r.Advice = append(r.Advice, closed.Message+"; before a node joins: "+closed.Mend)
+	}
 	return r, err
 }
 
@@ -137,6 +173,9 @@ func given(cfg config.Config) check.Given {
 }
 
 func report(f check.Facts) api.CheckReport {
+	for _, u := range f.Unsent {
+		f.Doubts = append(f.Doubts, u.String())
+	}
 	return api.CheckReport{Node: f.Node, Time: time.Now(), Items: check.Judge(f), Nodes: []api.CheckedNode{{Node: f.Node}}, Notes: f.Doubts}
 }
 
@@ -181,13 +220,9 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	g.Docker = b.dockerFacts(ctx, p, endpoints)
 	g.Sidecars = sidecarFacts(p.Agent.DetachedSidecars())
 	g.Placements = p.Networks.Placements()
-	g.Listen, g.Server = p.ListenAddress(), !p.Store.Follows()
-	g.Address, g.Takeover = p.Address(), p.TakeoverHint()
-	p.View(func(s *ipam.State) {
-		m, _ := s.Node(b.id.ID)
-		g.Advertised, _ = netip.ParseAddrPort(m.Address)
-		g.Containers = insidesOf(s, endpoints, g.DNS)
-	})
+	b.knownPorts(p, &g.Facts)
+	g.Takeover, g.Clients = p.TakeoverHint(), p.clients()
+	p.View(func(s *ipam.State) { g.Containers = insidesOf(s, endpoints, g.DNS) })
 	if up, changed, err := p.Agent.Containerd(); !up && err != nil {
 		g.Machine.Containerd.Down = fmt.Sprintf("%v (for %s)", err, time.Since(changed).Round(time.Second))
 	}

@@ -30,21 +30,22 @@ import (
 func CheckOffline(ctx context.Context, cfg config.Config, why error) (api.CheckReport, error) {
 	g := given(cfg)
 	g.Node, g.AgentDown = cfg.NodeName, why.Error()
-	g.Doubts = append(g.Doubts, api.NoteProbes+": they need the agent")
 	askContainerd(ctx, &g)
 	self, err := membership.Look(cfg)
 	if err != nil {
 		return api.CheckReport{}, err
 	}
+	unsent := check.Unsent{Reason: "they need the agent", Excused: true} // a member gets the finding agent-down
 	if g.Node == "" {
 		g.Node, _ = os.Hostname()
 	}
 	if id := self.Identity(); id.ID != "" {
 		g.Node = id.Name
 		if err := remembered(ctx, cfg, self, &g); err != nil {
-			g.Doubts = append(g.Doubts, "store: "+err.Error())
+			g.Doubts, unsent.Excused = append(g.Doubts, "store: "+err.Error()), false
 		}
 	}
+	g.Unsent = []check.Unsent{unsent}
 	switch pid, running := agentProcess(cfg.DataDir); {
 	case running:
 		g.AgentDown = fmt.Sprintf("its process %s is running but does not respond (%v)", pid, why)

@@ -76,8 +76,10 @@ func (pool *probePool) attach(ctx context.Context, p *parts, e *probeEndpoint) e
 		return err
 	}
 	owner := ipam.Owner{Kind: ipam.OwnerCNI, Namespace: netsetup.ProbeNamespace, ID: strings.ToLower(rand.Text()[:12]), Interface: probeIfname}
+	stopListening := func() {}
 	e.detach = sync.OnceFunc(func() {
 		defer giveBack()
+		stopListening()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), takeBackTime)
 		defer cancel()
 		if err := p.Net.Detach(ctx, owner); err != nil { // the link ends with its namespace
@@ -92,9 +94,20 @@ func (pool *probePool) attach(ctx context.Context, p *parts, e *probeEndpoint) e
 	e.hostIfname = attached.HostIfname
 	e.ConnectivityEndpoint = api.ConnectivityEndpoint{
 		Namespace: owner.Namespace, Container: owner.ID, Ifname: probeIfname, Address: addr, MTU: p.Net.MTU(), Own: true, Network: e.slot.network,
+		Listens: true,
 	}
 	e.IPv6Address, _ = p.Net.EndpointIPv6(owner)
-	return nil
+	err = ns.Do(func() error {
+		stop, err := listenForProbes(e.IPv6Address.IsValid())
+		if err == nil {
+			stopListening = stop
+		}
+		return err
+	})
+	if err != nil {
+		e.detach()
+	}
+	return err
 }
 
 // revoke frees an endpoint's address for a container. Its users' probes fail.

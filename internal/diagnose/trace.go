@@ -66,6 +66,9 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 		}
 	}
 	w := tracing{b: b, p: p, from: from, to: to}
+	if err := w.checkClientEnds(ipv6, s.Probe); err != nil {
+		return api.Trace{}, err
+	}
 	if ipv6 {
 		if err := w.useIPv6(); err != nil {
 			return api.Trace{}, err
@@ -142,7 +145,13 @@ func (w *tracing) run(ctx context.Context, probe bool) (api.Trace, error) {
 			return api.Trace{}, err
 		}
 	}
-	return trace.Join(w.from.TraceEnd, w.to.TraceEnd, &here, there, silent), nil
+	t := trace.Join(w.from.shown(), w.to.shown(), &here, there, silent)
+	if t.Cause != nil || there == nil || w.from.Kind != api.TraceContainer || w.to.Kind != api.TraceContainer || w.from.id == w.to.id {
+		return t, nil
+	}
+	askHere.Handshake = true
+	side, err := w.ask(ctx, w.from, askHere)
+	return trace.WithHandshake(t, side), err
 }
 
 // inbound traces a connection from outside the cluster, from the container's node on.
@@ -244,6 +253,9 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 			return trace.NoIPv6(b.id.Name, s.Local, problem), nil
 		}
 	}
+	if s.Handshake {
+		return b.handshake(ctx, p, s, ipv6).Side(), nil
+	}
 	f := b.sideFacts(p, s)
 	f.FastPath = s.Remote.Kind == api.TraceContainer && p.Net.OnFastPath(s.Local.Address, s.Remote.Address, ipv6)
 	if f.PeerSubnet.IsValid() && !ipv6 {
@@ -253,6 +265,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 		}
 	}
 	place := trace.Place{NS: -1, ArrivalMAC: s.ArrivalMAC}
+	b.placeClients(ctx, p, f, &place)
 	closeNS := b.place(p, f, &place)
 	defer closeNS()
 	if f.Switched || f.SameNode && s.Remote.Kind == api.TraceContainer {
@@ -268,7 +281,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	}
 	var probe *api.TraceProbe
 	if s.Probe {
-		if probe, err = sendProbe(ctx, f, place, p.Routes.Wants()); err != nil {
+		if probe, err = p.sendProbe(ctx, f, place); err != nil {
 			return api.TraceSide{}, err
 		}
 	}
@@ -328,30 +341,10 @@ func (p *parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, r
 	return t, router
 }
 
-func sendProbe(ctx context.Context, f *trace.Facts, place trace.Place, w routes.Wants) (*api.TraceProbe, error) {
-	mtu, from := f.Host.Uplink.MTU, netip.Addr{}
-	if f.SameNode && f.Routed {
-		mtu = f.Host.RemoteEnd.MTU
-	} else if f.SameNode {
-		mtu = f.Host.Bridge.MTU
-	}
-	if f.Local.Kind == api.TraceContainer {
-		if f.Guest == nil {
-			return nil, api.Errorf(api.CodeConflict, "cannot send probes from %s: %s", f.Local, f.GuestErr)
-		}
-		mtu, from = f.Guest.Link.MTU, f.Local.Address
-	}
-	r, err := trace.Probe(ctx, place.NS, from, f.Remote.Address, pathMTU(w, f.Remote.Address, mtu), f.Tunnel.RTT)
-	if err != nil && r.Received == 0 && ctx.Err() == nil && f.Guest != nil && !f.Guest.Has(f.Local.Address) {
-		return &r, nil // without its address nothing can be sent under it
-	}
-	return &r, err
-}
-
 // place finds the local container and enters it. The caller calls the result.
 func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func()) {
 	done = func() {}
-	if f.Local.Kind != api.TraceContainer {
+	if f.Local.Kind != api.TraceContainer || f.Client != nil {
 		return done
 	}
 	e, ok := p.endpointAt(f.Local.Address)

@@ -22,6 +22,7 @@ type traceEnd struct {
 	hostPort string     // of the node's port
 	ip       netip.Addr // of the node, on its link
 	byName   bool       // it was named, not given by its address
+	client   bool       // see clientNamespace
 	// Of a container without an address: what the agent says of it.
 	state, reason, rejectCode string
 }
@@ -60,6 +61,9 @@ func (b *Backend) traceEnds(ctx context.Context, d directory, p *parts, s api.Tr
 func (b *Backend) traceEnd(ctx context.Context, p *parts, ref string, at place) (out traceEnd, err error) {
 	if a, err := api.ParseAddress(ref); err == nil {
 		return p.endAt(ctx, b, a)
+	}
+	if at.client {
+		return p.endAt(ctx, b, at.address)
 	}
 	p.View(func(s *ipam.State) {
 		if m, ok := s.Node(at.node); ok {
@@ -136,6 +140,9 @@ func (p *parts) endAt(ctx context.Context, b *Backend, a netip.Addr) (out traceE
 		}
 		if l, ok := s.Lease(a); ok {
 			out.Namespace, out.Container = l.Owner.Namespace, l.Owner.ID
+			if out.client = l.Owner.Kind == ipam.OwnerClient; out.client {
+				out.Namespace = clientNamespace
+			}
 		}
 	})
 	if e, ok := p.endpointAt(a); ok && err == nil {

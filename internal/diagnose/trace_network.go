@@ -28,7 +28,7 @@ func (p *parts) networkOf(a netip.Addr) (n ipam.Network, ok bool) {
 // others have routes of their own.
 func (b *Backend) attached(p *parts, f *trace.Facts) {
 	bridged := func(e api.TraceEnd) bool {
-		return p.Subnet.Mode == ipam.ModeBridge && (e.Kind != api.TraceContainer || p.Subnet.Prefix.Contains(e.Address))
+		return p.Subnet.Mode == ipam.ModeBridge && (e.Kind != api.TraceContainer || p.Subnet.Prefix.Contains(e.Address) && !p.isClient(e.Address))
 	}
 	own := f.Local
 	if own.Kind != api.TraceContainer && f.SameNode {

@@ -70,9 +70,10 @@ type backends struct {
 }
 
 var (
-	_ server.Backend = (*Node)(nil)
-	_ server.Ports   = (*Node)(nil)
-	_ web.Source     = (*Node)(nil)
+	_ server.Backend     = (*Node)(nil)
+	_ server.Ports       = (*Node)(nil)
+	_ server.PortChecker = (*Node)(nil)
+	_ web.Source         = (*Node)(nil)
 )
 
 // newBackends gives each backend a function that returns the parts once the node has them.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -23,6 +24,8 @@ import (
 type machine struct {
 	bridge string // ours
 	log    *slog.Logger
+	// tunnelPort is as configured; 0: the number of the agent's port.
+	tunnelPort uint16
 }
 
 func (h machine) Ranges(network netip.Prefix) (out []joining.Range, err error) {
@@ -55,7 +58,7 @@ func (h machine) Leftovers(ctx context.Context) (out []membership.Leftover, err 
 }
 
 func (h machine) Closed(ctx context.Context, server netip.Addr, at netip.AddrPort) (rule, mend string, err error) {
-	return check.ClosedPort(ctx, server, at)
+	return check.ClosedPort(ctx, server, at, cmp.Or(h.tunnelPort, at.Port()))
 }
 
 // reportEarly implements health.Backend.Early.
@@ -66,7 +69,7 @@ func (n *Node) reportEarly(add func(name string, state api.CheckState, reason st
 	}
 	c := n.opts.Config
 	_, err := os.Stat(c.Docker.Address)
-	if reason := joining.DefaultRangeShared(machine{c.Bridge, n.log}, err == nil); reason != "" {
+	if reason := joining.DefaultRangeShared(machine{bridge: c.Bridge, log: n.log}, err == nil); reason != "" {
 		add(api.CheckDefaultRange, api.OK, reason)
 	}
 }
@@ -89,7 +92,7 @@ func (n *Node) cleanFormerCluster(ctx context.Context) {
 	if _, held := n.Remembered(); held {
 		return
 	}
-	left, err := machine{n.opts.Config.Bridge, n.log}.Leftovers(ctx)
+	left, err := machine{bridge: n.opts.Config.Bridge, log: n.log}.Leftovers(ctx)
 	if err == nil && len(left) == 0 { // else the node takes over its own former place
 		err = CleanHost(ctx, n.opts.Config)
 	}

@@ -45,5 +45,15 @@ func TestBorrow(t *testing.T) {
 		if _, _, err := n.Borrow(netip.Addr{}, nil); !errors.Is(err, ipam.ErrNoAvailableIP) {
 			t.Errorf("in a full subnet: %v", err)
 		}
+		if a, _, err := n.BorrowBroadcast(); err != nil || a != lastAddr(subnet) {
+			t.Errorf("the broadcast address: %s, %v", a, err)
+		}
+		if a, _, err := n.BorrowBroadcast(); !errors.Is(err, ipam.ErrNoAvailableIP) {
+			t.Errorf("the broadcast address is lent twice: %s, %v", a, err)
+		}
+		n.mustRelease("fixed")
+		if a, _, err := n.Borrow(netip.Addr{}, nil); err != nil || a != highest {
+			t.Errorf("a released address: %s, %v", a, err)
+		}
 	})
 }

@@ -101,7 +101,7 @@ func fromConnectivityNode(n api.ConnectivityNode) *stellarv1.ConnectivityNode {
 	return &stellarv1.ConnectivityNode{Node: n.Node, Address: addrText(n.Address), Error: text(n.Error), Endpoints: Each(n.Endpoints, func(e api.ConnectivityEndpoint) *stellarv1.ConnectivityEndpoint {
 		return &stellarv1.ConnectivityEndpoint{
 			Namespace: text(e.Namespace), Container: text(e.Container), Ifname: text(e.Ifname), Address: addrText(e.Address), Mtu: uint32(e.MTU), Own: e.Own,
-			Network: text(e.Network), Ipv6Address: addrText(e.IPv6Address),
+			Network: text(e.Network), Ipv6Address: addrText(e.IPv6Address), Listens: e.Listens,
 		}
 	})}
 }
@@ -110,7 +110,7 @@ func toConnectivityNode(m *stellarv1.ConnectivityNode) api.ConnectivityNode {
 	return api.ConnectivityNode{Node: m.GetNode(), Address: addr(m.GetAddress()), Error: m.GetError(), Endpoints: Each(m.GetEndpoints(), func(e *stellarv1.ConnectivityEndpoint) api.ConnectivityEndpoint {
 		return api.ConnectivityEndpoint{
 			Namespace: e.GetNamespace(), Container: e.GetContainer(), Ifname: e.GetIfname(), Address: addr(e.GetAddress()), MTU: int(e.GetMtu()), Own: e.GetOwn(),
-			Network: e.GetNetwork(), IPv6Address: addr(e.GetIpv6Address()),
+			Network: e.GetNetwork(), IPv6Address: addr(e.GetIpv6Address()), Listens: e.GetListens(),
 		}
 	})}
 }
@@ -141,7 +141,7 @@ func ToConnectivityLoan(m *stellarv1.ConnectivityLendResponse) api.ConnectivityL
 
 // FromConnectivityProbe makes the message of a probe.
 func FromConnectivityProbe(p api.ConnectivityProbe) *stellarv1.ConnectivityProbe {
-	m := &stellarv1.ConnectivityProbe{Id: uint32(p.ID), Target: addrText(p.Target), Mtu: uint32(p.MTU), Dns: p.DNS}
+	m := &stellarv1.ConnectivityProbe{Id: uint32(p.ID), Target: addrText(p.Target), Mtu: uint32(p.MTU), Dns: p.DNS, Tcp: p.TCP, Listens: p.Listens}
 	if p.From != (api.EndpointRef{}) {
 		m.From = FromRef(p.From)
 	}
@@ -150,7 +150,7 @@ func FromConnectivityProbe(p api.ConnectivityProbe) *stellarv1.ConnectivityProbe
 
 // ToConnectivityProbe reads a probe.
 func ToConnectivityProbe(m *stellarv1.ConnectivityProbe) api.ConnectivityProbe {
-	return api.ConnectivityProbe{ID: int(m.GetId()), From: ToRef(m.GetFrom()), Target: addr(m.GetTarget()), MTU: int(m.GetMtu()), DNS: m.GetDns()}
+	return api.ConnectivityProbe{ID: int(m.GetId()), From: ToRef(m.GetFrom()), Target: addr(m.GetTarget()), MTU: int(m.GetMtu()), DNS: m.GetDns(), TCP: m.GetTcp(), Listens: m.GetListens()}
 }
 
 // FromConnectivityProbed makes the message of what came of a probe.

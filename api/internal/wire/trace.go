@@ -87,6 +87,7 @@ func ToTrace(m *stellarv1.TracePathResponse) api.Trace {
 func FromTraceSideSpec(s api.TraceSideSpec) *stellarv1.TraceSideRequest {
 	return &stellarv1.TraceSideRequest{
 		Local: FromTraceEnd(s.Local), Remote: FromTraceEnd(s.Remote), NextHop: addrText(s.NextHop), ArrivalMac: text(s.ArrivalMAC), Answering: s.Answering,
+		Handshake: s.Handshake,
 	}
 }
 
@@ -94,6 +95,7 @@ func FromTraceSideSpec(s api.TraceSideSpec) *stellarv1.TraceSideRequest {
 func ToTraceSideSpec(m *stellarv1.TraceSideRequest) api.TraceSideSpec {
 	return api.TraceSideSpec{
 		Local: ToTraceEnd(m.GetLocal()), Remote: ToTraceEnd(m.GetRemote()), NextHop: addr(m.GetNextHop()), ArrivalMAC: m.GetArrivalMac(), Answering: m.GetAnswering(),
+		Handshake: m.GetHandshake(),
 	}
 }
 

@@ -25,7 +25,9 @@ const (
 type CheckRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Have every node of the cluster check itself.
-	AllNodes      bool `protobuf:"varint,1,opt,name=all_nodes,json=allNodes,proto3" json:"all_nodes,omitempty"`
+	AllNodes bool `protobuf:"varint,1,opt,name=all_nodes,json=allNodes,proto3" json:"all_nodes,omitempty"`
+	// Only find out whether this host's firewall keeps new nodes from its ports.
+	OnlyPorts     bool `protobuf:"varint,2,opt,name=only_ports,json=onlyPorts,proto3" json:"only_ports,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -63,6 +65,13 @@ func (*CheckRequest) Descriptor() ([]byte, []int) {
 func (x *CheckRequest) GetAllNodes() bool {
 	if x != nil {
 		return x.AllNodes
+	}
+	return false
+}
+
+func (x *CheckRequest) GetOnlyPorts() bool {
+	if x != nil {
+		return x.OnlyPorts
 	}
 	return false
 }
@@ -392,9 +401,11 @@ var File_stellar_v1_check_proto protoreflect.FileDescriptor
 const file_stellar_v1_check_proto_rawDesc = "" +
 	"\n" +
 	"\x16stellar/v1/check.proto\x12\n" +
-	"stellar.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"+\n" +
+	"stellar.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"J\n" +
 	"\fCheckRequest\x12\x1b\n" +
-	"\tall_nodes\x18\x01 \x01(\bR\ballNodes\"\xe6\x01\n" +
+	"\tall_nodes\x18\x01 \x01(\bR\ballNodes\x12\x1d\n" +
+	"\n" +
+	"only_ports\x18\x02 \x01(\bR\tonlyPorts\"\xe6\x01\n" +
 	"\rCheckResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x124\n" +

@@ -687,8 +687,10 @@ type ConnectivityEndpoint struct {
 	// Made for the test, and gone after it.
 	Own bool `protobuf:"varint,6,opt,name=own,proto3" json:"own,omitempty"`
 	// Of an endpoint that was made for the test.
-	Network       string `protobuf:"bytes,7,opt,name=network,proto3" json:"network,omitempty"`
-	Ipv6Address   string `protobuf:"bytes,8,opt,name=ipv6_address,json=ipv6Address,proto3" json:"ipv6_address,omitempty"`
+	Network     string `protobuf:"bytes,7,opt,name=network,proto3" json:"network,omitempty"`
+	Ipv6Address string `protobuf:"bytes,8,opt,name=ipv6_address,json=ipv6Address,proto3" json:"ipv6_address,omitempty"`
+	// It accepts connections at TCP port 9, and closes them.
+	Listens       bool `protobuf:"varint,9,opt,name=listens,proto3" json:"listens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -777,6 +779,13 @@ func (x *ConnectivityEndpoint) GetIpv6Address() string {
 		return x.Ipv6Address
 	}
 	return ""
+}
+
+func (x *ConnectivityEndpoint) GetListens() bool {
+	if x != nil {
+		return x.Listens
+	}
+	return false
 }
 
 type ConnectivityResult struct {
@@ -1176,7 +1185,11 @@ type ConnectivityProbe struct {
 	// Above 0: packets of this size must pass in one piece.
 	Mtu uint32 `protobuf:"varint,4,opt,name=mtu,proto3" json:"mtu,omitempty"`
 	// Send DNS queries instead of echo requests.
-	Dns           bool `protobuf:"varint,5,opt,name=dns,proto3" json:"dns,omitempty"`
+	Dns bool `protobuf:"varint,5,opt,name=dns,proto3" json:"dns,omitempty"`
+	// After the echo requests, connect to TCP port 9. Earlier releases only ping.
+	Tcp bool `protobuf:"varint,6,opt,name=tcp,proto3" json:"tcp,omitempty"`
+	// With tcp: the target listens there, so a refusal is a failure.
+	Listens       bool `protobuf:"varint,7,opt,name=listens,proto3" json:"listens,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1242,6 +1255,20 @@ func (x *ConnectivityProbe) GetMtu() uint32 {
 func (x *ConnectivityProbe) GetDns() bool {
 	if x != nil {
 		return x.Dns
+	}
+	return false
+}
+
+func (x *ConnectivityProbe) GetTcp() bool {
+	if x != nil {
+		return x.Tcp
+	}
+	return false
+}
+
+func (x *ConnectivityProbe) GetListens() bool {
+	if x != nil {
+		return x.Listens
 	}
 	return false
 }
@@ -1385,7 +1412,7 @@ const file_stellar_v1_connectivity_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12>\n" +
 	"\tendpoints\x18\x03 \x03(\v2 .stellar.v1.ConnectivityEndpointR\tendpoints\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\xe5\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\xff\x01\n" +
 	"\x14ConnectivityEndpoint\x12\x1c\n" +
 	"\tnamespace\x18\x01 \x01(\tR\tnamespace\x12\x1c\n" +
 	"\tcontainer\x18\x02 \x01(\tR\tcontainer\x12\x16\n" +
@@ -1394,7 +1421,8 @@ const file_stellar_v1_connectivity_proto_rawDesc = "" +
 	"\x03mtu\x18\x05 \x01(\rR\x03mtu\x12\x10\n" +
 	"\x03own\x18\x06 \x01(\bR\x03own\x12\x18\n" +
 	"\anetwork\x18\a \x01(\tR\anetwork\x12!\n" +
-	"\fipv6_address\x18\b \x01(\tR\vipv6Address\"\x99\x02\n" +
+	"\fipv6_address\x18\b \x01(\tR\vipv6Address\x12\x18\n" +
+	"\alistens\x18\t \x01(\bR\alistens\"\x99\x02\n" +
 	"\x12ConnectivityResult\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
@@ -1421,13 +1449,15 @@ const file_stellar_v1_connectivity_proto_rawDesc = "" +
 	"\x04loan\x18\x01 \x01(\tR\x04loan\"\x1e\n" +
 	"\x1cConnectivityGiveBackResponse\"Q\n" +
 	"\x18ConnectivityProbeRequest\x125\n" +
-	"\x06probes\x18\x01 \x03(\v2\x1d.stellar.v1.ConnectivityProbeR\x06probes\"\x8c\x01\n" +
+	"\x06probes\x18\x01 \x03(\v2\x1d.stellar.v1.ConnectivityProbeR\x06probes\"\xb8\x01\n" +
 	"\x11ConnectivityProbe\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12+\n" +
 	"\x04from\x18\x02 \x01(\v2\x17.stellar.v1.EndpointRefR\x04from\x12\x16\n" +
 	"\x06target\x18\x03 \x01(\tR\x06target\x12\x10\n" +
 	"\x03mtu\x18\x04 \x01(\rR\x03mtu\x12\x10\n" +
-	"\x03dns\x18\x05 \x01(\bR\x03dns\"\xb4\x01\n" +
+	"\x03dns\x18\x05 \x01(\bR\x03dns\x12\x10\n" +
+	"\x03tcp\x18\x06 \x01(\bR\x03tcp\x12\x18\n" +
+	"\alistens\x18\a \x01(\bR\alistens\"\xb4\x01\n" +
 	"\x19ConnectivityProbeResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04sent\x18\x02 \x01(\rR\x04sent\x12\x1a\n" +

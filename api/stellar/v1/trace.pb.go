@@ -187,7 +187,7 @@ func (x *TracePathResponse) GetProbe() *TraceProbe {
 
 type TraceEnd struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// container, host or outside.
+	// container, host, client or outside.
 	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Node          string `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	Namespace     string `protobuf:"bytes,3,opt,name=namespace,proto3" json:"namespace,omitempty"`
@@ -549,7 +549,10 @@ type TraceSideRequest struct {
 	NextHop    string `protobuf:"bytes,3,opt,name=next_hop,json=nextHop,proto3" json:"next_hop,omitempty"`
 	ArrivalMac string `protobuf:"bytes,4,opt,name=arrival_mac,json=arrivalMac,proto3" json:"arrival_mac,omitempty"`
 	// The local end answers to what the remote one has sent.
-	Answering     bool `protobuf:"varint,5,opt,name=answering,proto3" json:"answering,omitempty"`
+	Answering bool `protobuf:"varint,5,opt,name=answering,proto3" json:"answering,omitempty"`
+	// Only try a TCP connection between temporary endpoints of the two ends' nodes, and
+	// answer with that hop. Earlier releases answer with their whole part.
+	Handshake     bool `protobuf:"varint,6,opt,name=handshake,proto3" json:"handshake,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -615,6 +618,13 @@ func (x *TraceSideRequest) GetArrivalMac() string {
 func (x *TraceSideRequest) GetAnswering() bool {
 	if x != nil {
 		return x.Answering
+	}
+	return false
+}
+
+func (x *TraceSideRequest) GetHandshake() bool {
+	if x != nil {
+		return x.Handshake
 	}
 	return false
 }
@@ -845,14 +855,15 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x06rtt_ms\x18\x03 \x01(\x01R\x05rttMs\x12\x19\n" +
 	"\bpath_mtu\x18\x04 \x01(\x05R\apathMtu\x12\x10\n" +
 	"\x03mtu\x18\x05 \x01(\x05R\x03mtu\x12\x1a\n" +
-	"\bvanished\x18\x06 \x01(\tR\bvanished\"\xc6\x01\n" +
+	"\bvanished\x18\x06 \x01(\tR\bvanished\"\xe4\x01\n" +
 	"\x10TraceSideRequest\x12*\n" +
 	"\x05local\x18\x01 \x01(\v2\x14.stellar.v1.TraceEndR\x05local\x12,\n" +
 	"\x06remote\x18\x02 \x01(\v2\x14.stellar.v1.TraceEndR\x06remote\x12\x19\n" +
 	"\bnext_hop\x18\x03 \x01(\tR\anextHop\x12\x1f\n" +
 	"\varrival_mac\x18\x04 \x01(\tR\n" +
 	"arrivalMac\x12\x1c\n" +
-	"\tanswering\x18\x05 \x01(\bR\tanswering\"\xe1\x02\n" +
+	"\tanswering\x18\x05 \x01(\bR\tanswering\x12\x1c\n" +
+	"\thandshake\x18\x06 \x01(\bR\thandshake\"\xe1\x02\n" +
 	"\x11TraceSideResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\x05leave\x18\x02 \x03(\v2\x14.stellar.v1.TraceHopR\x05leave\x12*\n" +

@@ -158,3 +158,8 @@ func FixPathMTU(mtu int) string {
 func FixPacketsLost(node string) string {
 	return fmt.Sprintf("on node %s: stellar check; if that finds no cause, look at the firewalls between the machines, and at a provider's check of source addresses", node)
 }
+
+// FixNotProbed is for a node that cannot make a temporary endpoint.
+func FixNotProbed(node string) string {
+	return fmt.Sprintf("on node %s: stellar status; if a network is full there, remove its stopped containers", node)
+}

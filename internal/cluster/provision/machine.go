@@ -49,15 +49,16 @@ printf 'stellar cluster token revoke -- %s\n' "${id:?}" >"$tmp/atexit"
 printf '%s\n' "$token"`
 
 // CreateToken makes a join token on a server. The server revokes it when the session ends, also if
-// this process is killed.
-func (m Machine) CreateToken(ctx context.Context, role string) (api.NewToken, error) {
+// this process is killed. warning is the server's, about its firewall.
+func (m Machine) CreateToken(ctx context.Context, role string) (_ api.NewToken, warning string, _ error) {
 	var token struct {
 		api.Token
-		Secret string `json:"token"`
+		Secret  string `json:"token"`
+		Warning string `json:"warning"`
 	}
 	out, err := m.Run(ctx, createToken, role, TokenTTL.String())
 	err = m.decode(out, err, &token)
-	return api.NewToken{Token: token.Token, Secret: api.Secret(token.Secret)}, err
+	return api.NewToken{Token: token.Token, Secret: api.Secret(token.Secret)}, token.Warning, err
 }
 
 // RevokeToken revokes the token of CreateToken now.

@@ -42,6 +42,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.uses()
 	j.rules()
 	j.filters()
+	j.clients()
 	j.published()
 	j.sourceRouting()
 	j.guard()
@@ -56,6 +57,7 @@ func Judge(f Facts) []api.CheckFinding {
 	j.agent()
 	j.portForwards()
 	j.probes()
+	j.unsent()
 	found := explain(f.Node, j.found)
 	for i := range found {
 		found[i].Node = f.Node

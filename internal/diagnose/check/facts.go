@@ -43,7 +43,9 @@ type Facts struct {
 	DNS        netip.Addr     // of Stellar's DNS server; zero: switched off
 	Server     bool           // this node is a member of Raft
 	Takeover   string         // what to do if the missing voters never return; "": unknown
+	TunnelPort uint16         // UDP; 0: not known
 	Peers      []Peer
+	Clients    []Client // that connect to this node
 
 	Uplinks  []string // that lead to other nodes, and out
 	Arrivals []string // of them, those by which packets come in
@@ -70,6 +72,7 @@ type Facts struct {
 
 	Temporary []Source // the endpoints that send the probes
 	Probes    []Probe  // Collect leaves them to its caller
+	Unsent    []Unsent // probes; from the caller, too
 	Exits     []Exit
 
 	Upstreams []Upstream // of the DNS server; Collect leaves them to its caller

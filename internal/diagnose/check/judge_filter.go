@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -122,16 +121,21 @@ func (j *judgement) queries() {
 	}
 	var packets []firewall.Packet
 	for _, s := range f.senders() {
-		for _, protocol := range []string{"udp", "tcp"} {
-			p := f.packet(s.door, "", s.addr, f.DNS)
-			p.Protocol, p.Port, p.DNS = protocol, 53, true
-			p.Cluster = append([]netip.Prefix{f.Network}, slices.DeleteFunc(slices.Clone(f.Others), f.Network.Overlaps)...)
-			if s.door != "" {
-				packets = append(packets, p)
-			}
+		if s.door != "" {
+			packets = append(packets, f.queriesFrom(s.door, s.addr)...)
 		}
 	}
 	j.meetAll(queried, packets, func(firewall.Packet) string { return fmt.Sprintf("containers' queries to the DNS server at %s", f.DNS) })
+}
+
+// queriesFrom returns a query to the DNS server by UDP, and one by TCP.
+func (f Facts) queriesFrom(in string, src netip.Addr) []firewall.Packet {
+	udp := f.packet(in, "", src, f.DNS)
+	udp.Protocol, udp.Port, udp.DNS = "udp", 53, true
+	udp.Cluster = append([]netip.Prefix{f.Network}, slices.DeleteFunc(slices.Clone(f.Others), f.Network.Overlaps)...)
+	tcp := udp
+	tcp.Protocol = "tcp"
+	return []firewall.Packet{udp, tcp}
 }
 
 // meetAll is meets for packets that share their fixes. what names one in a message.
@@ -165,7 +169,7 @@ func (f Facts) guests() []guest {
 func (f Facts) fars() []far {
 	var out []far
 	for _, r := range f.Routes {
-		if r.Kind == routes.Via && r.Device != "" && len(out) < samples {
+		if r.Kind == routes.Via && r.Device != "" && !r.Destination.IsSingleIP() && len(out) < samples { // not a client's
 			out = append(out, far{r.Destination.Addr().Next().Next(), r.Device})
 		}
 	}
@@ -222,29 +226,6 @@ func (j *judgement) drops(m meeting, p firewall.Packet) (firewall.Finding, firew
 		}
 	}
 	return firewall.Finding{}, firewall.Hook{}, false
-}
-
-// ports tries what the other agents send to this one.
-func (j *judgement) ports() {
-	f := j.f
-	if !f.Address.IsValid() || len(f.Uplinks) == 0 {
-		return
-	}
-	var first firewall.Finding
-	var dropped []netip.Addr // by the same rule
-	for _, p := range f.Peers {
-		from := cmp.Or(p.Address.Addr(), p.From)
-		if p.CannotDial || !from.Is4() || slices.Contains(dropped, from) {
-			continue
-		}
-		if d, closed := f.arrival(f.Uplinks[0], from, f.Address); closed && (dropped == nil || d.Where == first.Where && d.Rule == first.Rule) {
-			first, dropped = d, append(dropped, from)
-		}
-	}
-	if dropped != nil {
-		d, _ := f.arrival(f.Uplinks[0], dropped[0], f.Address, dropped[1:]...)
-		j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s drops other nodes' connections to %s (tcp): %s", d.Where, f.Address, d.Rule), d.Mend)
-	}
 }
 
 // others judges what is no packet filter by name and drops packets as well.

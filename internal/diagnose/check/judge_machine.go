@@ -43,7 +43,7 @@ func (j *judgement) machine() {
 		j.error(cause.Kernel, "nftables bridge family", "the kernel lacks the nftables bridge family: "+m.NoBridgeFamily+"; no container gets its network in bridge mode", "install a kernel with CONFIG_NF_TABLES_BRIDGE; or go without a bridge: "+config.SetCommand("mode", config.ModeRouted))
 	}
 	j.disk()
-	if m.DirProblem != "" {
+	if m.DirProblem != "" && !m.ReadOnly { // chown would fail
 		j.error(cause.DataDir, m.DataDir, m.DirProblem, "chown root:root "+m.DataDir+"; chmod 700 "+m.DataDir)
 	}
 	for _, p := range m.Ports {

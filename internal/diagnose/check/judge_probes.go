@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -15,6 +16,22 @@ type Probe struct {
 	Peer    string // the node whose temporary endpoint has Target; "": Target is the DNS server
 	Target  netip.Addr
 	Problem string // "": it was answered
+}
+
+// Unsent is why probes could not be sent.
+type Unsent struct {
+	Peer   string // the node that has lent no endpoint; "": the cause is on this node
+	Reason string
+	// Excused: the host is in no cluster, or the peer runs an earlier release, which lends fewer endpoints. That is no finding.
+	Excused bool
+}
+
+// String is the note for api.CheckReport.
+func (u Unsent) String() string {
+	if u.Peer == "" {
+		return api.NoteProbes + ": " + u.Reason
+	}
+	return fmt.Sprintf("%s to node %s: %s", api.NoteProbes, u.Peer, u.Reason)
 }
 
 var (
@@ -32,6 +49,7 @@ var (
 	transientCauses = []string{
 		cause.NoLeader, cause.AgentDown, cause.PeerUnreachable, cause.NotAdjacent, cause.UDPFiltered, cause.TunnelKey, cause.NoRelay, cause.RouteMissing,
 		cause.UplinkDown, cause.IPv6Host, cause.IPv6Peer, cause.IPv6Container, cause.DNSUnreachable, cause.PacketsLost, cause.ContainerdDown, statusDNS,
+		cause.NotProbed,
 	}
 )
 
@@ -45,7 +63,7 @@ func MaySettle(found []api.CheckFinding) bool {
 	})
 }
 
-// probes reports the failed probes that no finding explains. It comes last.
+// probes reports the failed probes that no finding explains. It comes after all other causes.
 func (j *judgement) probes() {
 	for _, p := range j.f.Probes {
 		switch {
@@ -58,6 +76,18 @@ func (j *judgement) probes() {
 		case !j.has(pathCauses, p.Peer) && !(p.Target.Is6() && j.has([]string{cause.IPv6Host}, "")):
 			j.error(cause.PacketsLost, p.Peer, fmt.Sprintf("containers of network %s do not reach those of node %s: a probe to %s failed (%s)", p.Network, p.Peer, p.Target, p.Problem),
 				cause.FixPacketsLost(p.Peer))
+		}
+	}
+}
+
+// unsent reports the probes that were not sent, unless the check has an error, or a finding about the same node.
+func (j *judgement) unsent() {
+	if slices.ContainsFunc(j.found, func(f api.CheckFinding) bool { return f.Severity == api.SeverityError }) {
+		return
+	}
+	for _, u := range j.f.Unsent {
+		if node := cmp.Or(u.Peer, j.f.Node); !u.Excused && !j.has(nil, u.Peer) {
+			j.warn(cause.NotProbed, node, "cannot send "+u.String(), cause.FixNotProbed(node))
 		}
 	}
 }

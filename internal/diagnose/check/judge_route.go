@@ -41,6 +41,9 @@ func (j *judgement) routes() {
 			}
 			j.error(cause.RouteForeign, subject, fmt.Sprintf("the route to %s of %s: %s", subject, node, r.Reason), cause.FixForeignRoute(r.Destination))
 		case routes.NotAdjacent:
+			if f.AgentDown != "" && (r.Path == routes.Tunnel || r.Path == routes.Relay) {
+				continue // only the agent knows its tunnel
+			}
 			if r.Node == "" {
 				j.error(cause.NotAdjacent, subject, fmt.Sprintf("%s: %s", node, r.Reason), cause.FixRouterNotAdjacent(r.Gateway))
 				continue

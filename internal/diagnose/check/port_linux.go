@@ -12,57 +12,40 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/diagnose/host"
-	"stellar.io/stellar/internal/linux/firewall"
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// arrival judges what comes from another node to a port of this one. The command that opens the
-// port does so for others, too.
-func (f Facts) arrival(in string, from netip.Addr, at netip.AddrPort, others ...netip.Addr) (firewall.Finding, bool) {
-	return f.dropsInput(firewall.Packet{In: in, Src: from, Dst: at.Addr(), Protocol: "tcp", Port: at.Port(), OtherSources: others})
-}
-
-// dropsInput returns the rule that certainly drops a packet for this host.
-func (f Facts) dropsInput(packet firewall.Packet) (firewall.Finding, bool) {
-	for _, hook := range arrived.hooks {
-		for _, d := range f.Filters.Judge(hook, packet) {
-			if d.Certain {
-				return d, true
-			}
-		}
-	}
-	return firewall.Finding{}, false
-}
-
-// ClosedPort says what in this network namespace drops what comes from another node to a
-// port of this one, and the command that opens it; both are empty where nothing is known
-// to.
-func ClosedPort(ctx context.Context, from netip.Addr, at netip.AddrPort) (what, mend string, err error) {
+// CollectFilters reads only what the ports of this network namespace are judged by.
+func (f *Facts) CollectFilters(ctx context.Context) error {
 	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {
-		return "", "", err
+		return err
 	}
 	defer conn.Close()
-	var f Facts
 	if f.Snapshot, err = host.Read(conn); err != nil {
-		return "", "", err
+		return err
 	}
 	if some, err := host.FiltersArrivals(ctx); err != nil || !some {
+		return err
+	}
+	f.Filters, err = host.Filters(ctx, -1)
+	return err
+}
+
+// ClosedPort says what in this network namespace drops what comes from another node to a TCP port of this
+// one, and the command that opens that port and the tunnel's; both are empty where nothing is known to.
+func ClosedPort(ctx context.Context, from netip.Addr, at netip.AddrPort, tunnelPort uint16) (what, mend string, err error) {
+	f := Facts{Address: at}
+	if err := f.CollectFilters(ctx); err != nil {
 		return "", "", err
 	}
-	if f.Filters, err = host.Filters(ctx, -1); err != nil {
-		return "", "", err
+	call := f.fromStranger()
+	call.Src, call.AnySource = from, false
+	if f.closed(call, at.Port(), 0).ports == nil {
+		return "", "", nil
 	}
-	in := ""
-	for _, a := range f.Addrs {
-		if a.Prefix.Addr() == at.Addr() {
-			in = f.LinkName(a.Index)
-		}
-	}
-	if d, closed := f.arrival(in, from, at); closed {
-		return fmt.Sprintf("%s: %s", d.Where, d.Rule), d.Mend, nil
-	}
-	return "", "", nil
+	d := f.closed(call, at.Port(), tunnelPort)
+	return fmt.Sprintf("%s: %s", d.Where, d.Rule), d.Mend, nil
 }
 
 const (

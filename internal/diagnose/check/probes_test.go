@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/routes"
 )
 
 func codesOf(found []api.CheckFinding) (codes []string) {
@@ -39,6 +40,40 @@ func TestFailedProbes(t *testing.T) {
 		if got := codesOf(Judge(f)); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
 		}
+	}
+}
+
+// TestUnsentProbes: a probe that was not sent fails a check which has no other error.
+func TestUnsentProbes(t *testing.T) {
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		unsent Unsent
+		change func(*Facts)
+		want   []string
+	}{
+		"on this node":       {Unsent{}, func(*Facts) {}, []string{cause.NotProbed}},
+		"to a peer":          {Unsent{Peer: "b"}, func(*Facts) {}, []string{cause.NotProbed}},
+		"an earlier release": {Unsent{Peer: "b", Excused: true}, func(*Facts) {}, nil},
+		"beside a warning":   {Unsent{}, func(f *Facts) { f.Machine.Ptrace = "denied" }, []string{cause.Ptrace, cause.NotProbed}},
+		"beside an error":    {Unsent{}, func(f *Facts) { f.Forwarding["eth0"] = false }, []string{cause.Forwarding}},
+	} {
+		f := healthy()
+		f.Unsent = []Unsent{tt.unsent}
+		tt.change(&f)
+		if got := codesOf(Judge(f)); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+// TestReadOnlyDiskWithoutAgent: neither the tunnel, which only the agent knows, nor the directory's mode is blamed.
+func TestReadOnlyDiskWithoutAgent(t *testing.T) {
+	t.Parallel()
+	f := healthy()
+	f.AgentDown, f.Machine.ReadOnly, f.Machine.DirProblem = "no socket", true, "others may read it"
+	f.Routes[0].Path, f.Routes[0].State, f.Routes[0].Gateway, f.Ways = routes.Tunnel, routes.NotAdjacent, netip.Addr{}, nil
+	if got := codesOf(Judge(f)); !slices.Equal(got, []string{cause.DataDir, cause.AgentDown}) {
+		t.Error(got)
 	}
 }
 

@@ -313,7 +313,7 @@ func (k *collector) uplinks(out Route) (err error) {
 		}
 	}
 	uplink, arrival := own, own
-	if !out.bad() && out.Dev != f.door() {
+	if !out.bad() && (out.Dev != f.door() || f.Client != nil) {
 		uplink = out.Dev
 	}
 	if f.Remote.Kind == api.TraceOutside {

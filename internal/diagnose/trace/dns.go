@@ -28,7 +28,7 @@ func Names(f *Facts) []api.TraceHop {
 		}
 		hooks := []firewall.Hook{{Family: "ip", Name: "prerouting"}, {Family: "ip", Name: "input"}}
 		if w := p.judge(f.Host.Filters, f.door(), query, hooks, cause.DNSUnreachable); w.state == api.TraceBroken {
-			v = worst(v, broken(w.code, w.mend, "the container's queries are dropped: %s", w.detail))
+			v = worst(v, broken(w.code, w.mend, "the queries of %s are dropped: %s", f.Local, w.detail))
 		}
 	}
 	switch {

@@ -55,6 +55,7 @@ type Facts struct {
 	Masquerade bool // as configured
 	BridgeName string
 
+	Client   *Client // nil: Local is no WireGuard client
 	Endpoint Endpoint
 	Guest    *Guest // nil: Local is the host itself, or the container could not be entered
 	GuestErr string // why it could not be entered

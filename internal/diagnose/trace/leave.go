@@ -13,13 +13,7 @@ func Leave(f *Facts) []api.TraceHop {
 	p := &path{f: f}
 	switch f.Local.Kind {
 	case api.TraceContainer:
-		p.endpoint()
-		if p.guestInterface() {
-			p.guestRoute()
-			p.guestFilter("output")
-			p.guestNeighbour()
-		}
-		p.hostEnd()
+		p.toHost()
 		if !f.Routed && !p.bridge() {
 			return p.hops
 		}
@@ -55,6 +49,21 @@ func Leave(f *Facts) []api.TraceHop {
 	return p.hops
 }
 
+// toHost judges the way from a container or a client to its node.
+func (p *path) toHost() {
+	if p.f.Client != nil {
+		p.client()
+		return
+	}
+	p.endpoint()
+	if p.guestInterface() {
+		p.guestRoute()
+		p.guestFilter("output")
+		p.guestNeighbour()
+	}
+	p.hostEnd()
+}
+
 // Enter judges the way of a packet from the wire, or from the bridge, to the local
 // end. Pure.
 func Enter(f *Facts) []api.TraceHop {
@@ -65,6 +74,10 @@ func Enter(f *Facts) []api.TraceHop {
 	}
 	if f.Local.Kind != api.TraceContainer {
 		p.hostFilter("input")
+		return p.hops
+	}
+	if f.Client != nil {
+		p.client()
 		return p.hops
 	}
 	if f.Routed {

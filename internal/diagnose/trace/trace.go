@@ -43,6 +43,8 @@ const (
 	whatProbe      = "probe"
 	whatFastPath   = "fast path"
 	whatDNS        = "dns server"
+	whatHandshake  = "tcp probe"
+	whatClient     = "client"
 )
 
 // verdict is what is wrong with a hop.

@@ -70,6 +70,9 @@ func exceptions(h Hook, p Packet) []exception {
 		for _, a := range p.OtherSources {
 			e.src = append(e.src, single(a))
 		}
+		if p.AnySource {
+			e.src, e.dst = nil, nil
+		}
 		if p.Port != 0 {
 			e.in = link{} // other nodes may call by any interface
 		}

@@ -30,6 +30,8 @@ type Packet struct {
 	Cluster []netip.Prefix
 	// AnyDestination: Dst stands for all addresses outside the cluster, and so does that command.
 	AnyDestination bool
+	// AnySource: that command opens Port for all sources, at all addresses of the host.
+	AnySource bool
 	// OtherSources are further addresses for which such a command opens Port.
 	OtherSources []netip.Addr
 	// Established: it answers one that went the other way.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/ipam"
@@ -66,7 +67,7 @@ func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease,
 	return a.Bind(ctx, r)
 }
 
-// Borrow is holder.Holder.Borrow in a network, with the errors of Bind.
+// Borrow is holder.Holder.Borrow in a network, with the errors of Bind. A full subnet lends its last address, if that is usable.
 func (m *Manager) Borrow(network string, revoke func()) (addr netip.Addr, giveBack func(), err error) {
 	a, n, err := m.usable(network)
 	if err != nil {
@@ -76,7 +77,26 @@ func (m *Manager) Borrow(network string, revoke func()) (addr netip.Addr, giveBa
 	if m.docker.halves(n) {
 		part, _ = dockerstate.Halves(part)
 	}
-	return a.BorrowIn(part, n.Project.Gateway, revoke)
+	addr, giveBack, err = a.BorrowIn(part, n.Project.Gateway, revoke)
+	if errors.Is(err, ipam.ErrNoAvailableIP) && !m.docker.halves(n) && !n.hasBroadcast() {
+		return a.BorrowBroadcast()
+	}
+	return addr, giveBack, err
+}
+
+// hasBroadcast reports whether containers take the last address of this node's subnet for a broadcast address. Routed
+// ones have the prefix length of the whole network.
+func (n Network) hasBroadcast() bool {
+	subnet := n.Subnet.Prefix
+	i := slices.IndexFunc(n.Prefixes(), subnet.Overlaps)
+	if n.Mode() != ipam.ModeRouted || i < 0 {
+		return true
+	}
+	last := n.Prefixes()[i]
+	for last.Bits() < subnet.Bits() {
+		_, last = dockerstate.Halves(last)
+	}
+	return last == subnet
 }
 
 // usable returns a network and its allocator, or why it gives no new address.

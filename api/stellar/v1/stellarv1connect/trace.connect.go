@@ -46,7 +46,7 @@ type TraceClient interface {
 	// Path is the whole way, there and back. The node asks the others on it for their
 	// parts.
 	Path(context.Context, *v1.TracePathRequest) (*v1.TracePathResponse, error)
-	// Side is the part of the answering node. Nothing is sent but an ARP request.
+	// Side is the part of the answering node. Nothing is sent but an ARP request, or the handshake.
 	Side(context.Context, *v1.TraceSideRequest) (*v1.TraceSideResponse, error)
 	// Probe is Side after a few real packets were sent from the local end to the
 	// remote one.
@@ -124,7 +124,7 @@ type TraceHandler interface {
 	// Path is the whole way, there and back. The node asks the others on it for their
 	// parts.
 	Path(context.Context, *v1.TracePathRequest) (*v1.TracePathResponse, error)
-	// Side is the part of the answering node. Nothing is sent but an ARP request.
+	// Side is the part of the answering node. Nothing is sent but an ARP request, or the handshake.
 	Side(context.Context, *v1.TraceSideRequest) (*v1.TraceSideResponse, error)
 	// Probe is Side after a few real packets were sent from the local end to the
 	// remote one.

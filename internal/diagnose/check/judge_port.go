@@ -1,0 +1,110 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/linux/firewall"
+)
+
+// closedPorts are the ports of this node that its firewall drops.
+type closedPorts struct {
+	firewall.Finding          // of the first port, but Mend opens all of them
+	ports            []string // as 9640/tcp
+}
+
+func (c closedPorts) String() string { return strings.Join(c.ports, " and ") }
+
+// closed judges a packet to this node as TCP for the agent, and as UDP for the tunnel. A port 0 is left out.
+func (f Facts) closed(packet firewall.Packet, tcpPort, udpPort uint16) (out closedPorts) {
+	tcp, udp := packet, packet
+	tcp.Protocol, tcp.Port, udp.Protocol, udp.Port = "tcp", tcpPort, "udp", udpPort
+	for _, p := range []firewall.Packet{tcp, udp} {
+		d, dropped := f.dropsInput(p)
+		switch {
+		case !dropped || p.Port == 0:
+			continue
+		case out.ports == nil:
+			out.Finding = d
+		default:
+			out.Mend += " && " + d.Mend
+		}
+		out.ports = append(out.ports, fmt.Sprintf("%d/%s", p.Port, p.Protocol))
+	}
+	return out
+}
+
+// dropsInput returns the rule that certainly drops a packet for this host.
+func (f Facts) dropsInput(packet firewall.Packet) (firewall.Finding, bool) {
+	for _, hook := range arrived.hooks {
+		for _, d := range f.Filters.Judge(hook, packet) {
+			if d.Certain {
+				return d, true
+			}
+		}
+	}
+	return firewall.Finding{}, false
+}
+
+// ports judges what the other agents send to this one. The fix for the agent's port also opens the tunnel's.
+func (j *judgement) ports() {
+	f := j.f
+	if !f.Address.IsValid() || len(f.Uplinks) == 0 {
+		return
+	}
+	call := firewall.Packet{In: f.Uplinks[0], Dst: f.Address.Addr()}
+	var first closedPorts
+	var dropped []netip.Addr // by the same rule
+	for _, p := range f.Peers {
+		call.Src = cmp.Or(p.Address.Addr(), p.From)
+		if p.CannotDial || !call.Src.Is4() || slices.Contains(dropped, call.Src) {
+			continue
+		}
+		if d := f.closed(call, f.Address.Port(), 0); d.ports != nil && (dropped == nil || d.Where == first.Where && d.Rule == first.Rule) {
+			first, dropped = d, append(dropped, call.Src)
+		}
+	}
+	if dropped != nil {
+		call.Src, call.OtherSources = dropped[0], dropped[1:]
+		d := f.closed(call, f.Address.Port(), f.TunnelPort)
+		j.error(cause.PortFiltered, d.Where, fmt.Sprintf("%s drops other nodes' connections to %s at %s: %s", d.Where, d, call.Dst, d.Rule), d.Mend)
+	}
+}
+
+// fromStranger returns a packet to this node from a machine that it does not know yet: a neighbour if the
+// node advertises a private address, and else one on the internet.
+func (f Facts) fromStranger() firewall.Packet {
+	p := firewall.Packet{Src: remoteClient, Dst: f.Address.Addr(), AnySource: true}
+	if uplink, ok := f.DefaultLink(); ok { // behind a NAT, no interface has the address
+		p.In = uplink.Name
+	}
+	for _, a := range f.Addrs {
+		if a.Prefix.Addr() != p.Dst {
+			continue
+		}
+		p.In = f.LinkName(a.Index)
+		if f.Advertised.Addr().IsPrivate() {
+			if p.Src = p.Dst.Next(); !a.Prefix.Contains(p.Src.Next()) {
+				p.Src = p.Dst.Prev()
+			}
+		}
+	}
+	return p
+}
+
+// ClosedToNewNodes returns the rule of a server's firewall that would fail a join, or the new node's tunnel.
+func (f Facts) ClosedToNewNodes() (api.CheckFinding, bool) {
+	if !f.Server || !f.Address.Addr().Is4() {
+		return api.CheckFinding{}, false
+	}
+	d := f.closed(f.fromStranger(), f.Address.Port(), f.TunnelPort)
+	return api.CheckFinding{
+		Node: f.Node, Code: cause.PortFiltered, Severity: api.SeverityWarning, Subject: d.Where, Mend: d.Mend,
+		Message: fmt.Sprintf("the firewall of node %s closes %s for new nodes (%s: %s)", f.Node, d, d.Where, d.Rule),
+	}, d.ports != nil
+}

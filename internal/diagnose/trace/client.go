@@ -1,0 +1,32 @@
+package trace
+
+import (
+	"time"
+
+	"stellar.io/stellar/internal/base/cause"
+)
+
+// Client is what its node knows of a WireGuard client. The tunnel device is its host end.
+type Client struct {
+	Connected bool
+	Handshake time.Time     // the last one; zero: none
+	Closed    cause.Finding // the rule that drops its handshakes; zero: none
+}
+
+// client is the hop between a client and its node.
+func (p *path) client() {
+	f, c := p.f, p.f.Client
+	v := fine("connected by WireGuard, %s", f.Local.Address)
+	switch {
+	case !f.Host.HostEnd.Up:
+		v = broken(cause.WireGuard, cause.FixRestart, "%s is missing or down", f.Host.HostEnd.Name)
+	case c.Closed.Code != "":
+		v = broken(c.Closed.Code, c.Closed.Mend, "%s", c.Closed.Message)
+	case c.Handshake.IsZero():
+		v = broken(cause.PeerUnreachable, "switch WireGuard on at the client; if `stellar client ls` still shows no handshake, open the UDP port in your provider's firewall",
+			"client %s has not connected to node %s", f.Local.Container, f.Node)
+	case !c.Connected:
+		v = doubt(cause.PeerUnreachable, "", "client %s is idle or switched off: its last handshake was at %s", f.Local.Container, c.Handshake.UTC().Format(time.RFC3339))
+	}
+	p.add(whatClient, f.Local.Container, v)
+}
