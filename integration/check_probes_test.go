@@ -93,7 +93,7 @@ func TestCheckProbes(t *testing.T) {
 	if web := a.start("web"); web.Address != "172.16.0.2" {
 		t.Errorf("after the checks, the first container gets %s", web.Address)
 	}
-	b.start("db")
+	db := b.start("db")
 
 	remove := a.dropUnreadably("forward", "ip saddr 10.77.0.0/16")
 	if f := wantOnly(t, b.checkReport(), "packets-lost", "a"); !strings.Contains(f.Message, "network front") {
@@ -102,6 +102,7 @@ func TestCheckProbes(t *testing.T) {
 	remove()
 
 	findsOneWayFirewall(t, a)
+	ignoresContainersFirewall(a, db.Address)
 	probesFullNetwork(t, a, b)
 
 	remove = a.dropUnreadably("input", "tcp dport 53")
@@ -168,15 +169,28 @@ func findsOneWayFirewall(t *testing.T, a *node) {
 	wantOnly(t, a.checkReport(), "packets-lost", "b")
 }
 
+// ignoresContainersFirewall: a filter for TCP to one container fails no path between the nodes.
+func ignoresContainersFirewall(a *node, container string) {
+	defer a.filter("forward", "ip daddr "+container+" tcp dport 9 reject with icmp type admin-prohibited")()
+	a.connectivity(0)
+}
+
 // probesFullNetwork: a, which reserves a gateway, lends the last address of its subnet. b has room for no further endpoint, so a container stands in.
 func probesFullNetwork(t *testing.T, a, b *node) {
-	a.cli("network", "create", "crowded", "--subnet", "10.78.0.0/24", "--subnet-prefix", "30")
-	a.start("full1", "network", "crowded")
-	b.start("full2", "network", "crowded")
-	b.start("full3", "network", "crowded")
+	a.cli("network", "create", "crowded", "--subnet", "10.78.0.0/24", "--subnet-prefix", "29")
+	fill := func(n *node, count int) (addrs []netip.Addr) {
+		for i := range count {
+			addrs = append(addrs, netip.MustParseAddr(n.start(fmt.Sprint("full-", n.name, i), "network", "crowded").Address))
+		}
+		return addrs
+	}
+	last, standIn := fill(a, 5)[4].Next(), fill(b, 6)[0]
 	b.eventually("check sends all probes", func() error { return clean(b.checkReport("--all-nodes")) })
-	defer a.dropUnreadably("forward", "ip saddr 10.78.0.0/24")()
-	if got, _ := b.trace("full2", "full1"); got.Cause == nil || got.Cause.Code != "packets-lost" { // the error is the cause
-		t.Errorf("trace:\n%s", got)
+	defer a.dropUnreadably("forward", "ip saddr 10.78.0.0/24 ip protocol tcp")()
+	found := fmt.Sprint(a.checkReport("--all-nodes").Items)
+	for _, target := range []netip.Addr{last, standIn} {
+		if !strings.Contains(found, "probe to "+target.String()+" ") {
+			t.Errorf("no lost probe to %s: %s", target, found)
+		}
 	}
 }

@@ -36,9 +36,8 @@ func (a *app) connectivityTestCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "test", Short: "Test every path between containers and hosts", Args: cobra.NoArgs,
 		Long: "Each node sends ICMP echo requests in both directions: between containers on one node and\n" +
-			"on different nodes, and between hosts and containers. It also tests TCP between containers,\n" +
-			"the path MTU, egress, and a query to each node's DNS server. A container whose own firewall\n" +
-			"drops TCP to port 9 fails the test; --own avoids that.\n\n" +
+			"on different nodes, and between hosts and containers. It also tests TCP (port 9) between\n" +
+			"nodes, the path MTU, egress, and a query to each node's DNS server.\n\n" +
 			"The test uses running containers. A node with fewer than two creates temporary endpoints in\n" +
 			"its subnet, each in its own network namespace. It removes them at the end, after Ctrl-C,\n" +
 			"or when the node that started the test disappears.\n\n" +

@@ -175,7 +175,7 @@ func (p *planned) add(test string, from, to end) {
 	if test == api.TestPathMTU {
 		probe.MTU = min(from.at.MTU, to.at.MTU)
 	}
-	if test == api.TestContainers {
+	if test == api.TestContainers && from.node != to.node {
 		probe.TCP, probe.Listens = true, to.at.Listens
 	}
 	p.results = append(p.results, r)

@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/linux/ping"
 	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
 
@@ -32,7 +33,7 @@ func (b *Backend) ProbePaths(ctx context.Context, probes []api.ConnectivityProbe
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	t := trial{opened: map[api.EndpointRef]opened{}}
+	t := trial{b: b, p: p, opened: map[api.EndpointRef]opened{}}
 	defer t.close()
 	for _, probe := range probes {
 		if _, ok := t.opened[probe.From]; !ok && probe.From != (api.EndpointRef{}) {
@@ -74,7 +75,11 @@ func (b *Backend) ProbePaths(ctx context.Context, probes []api.ConnectivityProbe
 }
 
 // trial is one ProbePaths at work.
-type trial struct{ opened map[api.EndpointRef]opened }
+type trial struct {
+	b      *Backend
+	p      *parts
+	opened map[api.EndpointRef]opened
+}
 
 // opened is the namespace of an endpoint, or why it cannot be entered.
 type opened struct {
@@ -126,11 +131,33 @@ func (t *trial) probe(ctx context.Context, probe api.ConnectivityProbe) api.Conn
 		out.RTT, out.Problem = api.Millis(sum/time.Duration(out.Received)), ""
 	}
 	if out.Problem == "" && probe.TCP {
-		if err := t.at(probe.From, func() error { return probeTCP(ctx, probe.Target, probe.Listens) }); err != nil {
+		if err := t.connect(ctx, probe); err != nil {
 			out.Problem = "ping passes, but TCP does not: " + err.Error()
 		}
 	}
 	return out
+}
+
+// connect tries the path by TCP. A container's own firewall may drop port 9, so a failure from or to
+// a container counts only if temporary endpoints of the same nodes and network do not pass either.
+func (t *trial) connect(ctx context.Context, probe api.ConnectivityProbe) error {
+	err := t.at(probe.From, func() error { return probeTCP(ctx, probe.Target, probe.Listens) })
+	if err == nil || probe.Listens && probe.From.Namespace == netsetup.ProbeNamespace {
+		return err
+	}
+	var subnet ipam.Subnet
+	t.p.View(func(s *ipam.State) {
+		if key, ok := s.SubnetOf(probe.Target); ok {
+			subnet, _ = s.Subnet(key)
+		}
+	})
+	if subnet.Node == "" {
+		return err
+	}
+	if h := t.b.handshake(ctx, t.p, t.p.NameOf(subnet.Node), subnet.Network, false); h.Network != subnet.Network || h.Err != nil {
+		return err
+	}
+	return nil
 }
 
 // query tries the path to a DNS server.

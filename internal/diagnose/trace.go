@@ -254,7 +254,8 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 		}
 	}
 	if s.Handshake {
-		return b.handshake(ctx, p, s, ipv6).Side(), nil
+		network, _ := p.networkOf(s.Local.Address)
+		return b.handshake(ctx, p, s.Remote.Node, network.Name, ipv6).Side(), nil
 	}
 	f := b.sideFacts(p, s)
 	f.FastPath = s.Remote.Kind == api.TraceContainer && p.Net.OnFastPath(s.Local.Address, s.Remote.Address, ipv6)

@@ -4,26 +4,24 @@ import (
 	"context"
 	"slices"
 
-	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/ipam"
 )
 
-// handshake connects from a temporary endpoint to one on the node of s.Remote: in the network of s.Local if both nodes
+// handshake connects from a temporary endpoint to one on another node: in the given network if both nodes
 // have it, and else in the default network. It finds what no rule shows, such as a stateful firewall that sees one
 // direction of a flow. Unlike the two containers, temporary endpoints have a known port and no filters of their own.
-func (b *Backend) handshake(ctx context.Context, p *parts, s api.TraceSideSpec, ipv6 bool) trace.Handshake {
-	network, _ := p.networkOf(s.Local.Address)
+func (b *Backend) handshake(ctx context.Context, p *parts, node, network string, ipv6 bool) trace.Handshake {
 	wants := p.Routes.Wants()
 	var peer check.Peer
-	p.View(func(st *ipam.State) { peer = peersOf(st, b.id.ID, wants)[s.Remote.Node] })
+	p.View(func(st *ipam.State) { peer = peersOf(st, b.id.ID, wants)[node] })
 	peer.Asked = true
-	probes := b.openProbes(ctx, p, network.Name)
+	probes := b.openProbes(ctx, p, network)
 	defer probes.close()
 	loans, giveBack := probes.borrowTargets(ctx, []check.Peer{peer})
 	defer giveBack()
-	out := trace.Handshake{Node: b.id.Name, Peer: s.Remote.Node, Unsent: "the two nodes have no temporary endpoints in one network"}
+	out := trace.Handshake{Node: b.id.Name, Peer: node, Unsent: "the two nodes have no temporary endpoints in one network"}
 	for _, u := range probes.unsent {
 		out.Unsent = u.Reason
 	}
