@@ -19,7 +19,9 @@ type FastPathStatus struct {
 	// Loaded: the kernel has accepted the programs.
 	Loaded bool
 	// Reason says why some or all traffic takes the ordinary path; "": nothing has failed.
-	Reason             string
+	Reason string
+	// Excluded names what other programs do with some packets, which therefore take the ordinary path; "": nothing.
+	Excluded           string
 	Endpoints, Subnets int
 	Packets            uint64
 }

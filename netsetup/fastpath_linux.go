@@ -27,7 +27,7 @@ type fastPath struct {
 	ports   *publishing
 	bridge  *bridge
 
-	uplinks atomic.Pointer[[]int] // the links of nextHops, for the watcher
+	uplinks atomic.Pointer[[]int] // the links to the next hops, for the watcher
 
 	mu       sync.Mutex         // guards what follows; taken before the locks of the parts above
 	path     *fastpath.Datapath // nil: off, refused, or not loaded yet
@@ -39,6 +39,7 @@ type fastPath struct {
 	plain     []PlainSubnet // nil: those of an earlier process hold
 	blocked   struct{ from, to []netip.Prefix }
 	nextHops  map[netip.Addr]nlx.Link // the uplinks that have the program
+	foreign   foreignUse
 }
 
 // SetPlainSubnets names the subnets that the fast path may cover. Call it before a route to one of
@@ -63,6 +64,11 @@ func (n *Network) FastPath() FastPathStatus {
 	if s.Loaded {
 		stats, unread := f.path.Stats()
 		s.Endpoints, s.Subnets, s.Packets, err = stats.Endpoints, stats.Subnets, stats.Packets, errors.Join(err, unread)
+		if reasons := f.exclusions(); len(reasons) > 1 {
+			s.Excluded = fmt.Sprintf("%s, and %d more", reasons[0], len(reasons)-1)
+		} else if len(reasons) == 1 {
+			s.Excluded = reasons[0]
+		}
 	}
 	if err != nil {
 		s.Reason = brief(err)
@@ -91,8 +97,12 @@ func (f *fastPath) block(list *[]netip.Prefix, subnets []netip.Prefix) {
 // sync loads and repairs the fast path, or removes that of an earlier process. The table and the
 // guard are loaded.
 func (f *fastPath) sync() {
+	foreign, unread := f.readForeignRules()
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if unread == nil {
+		f.foreign.nat, f.foreign.targets, f.foreign.ipsec = foreign.nat, foreign.targets, foreign.ipsec
+	}
 	err := f.withConn(func(c *nlx.Conn) (err error) {
 		if f.cfg.FastPath && f.path == nil {
 			f.path, err = fastpath.Load(c)
@@ -100,7 +110,7 @@ func (f *fastPath) sync() {
 		if f.path == nil {
 			return errors.Join(err, f.remove(c))
 		}
-		return f.apply(c)
+		return errors.Join(unread, f.apply(c))
 	})
 	f.note(err)
 	f.err = err
@@ -140,13 +150,25 @@ func (f *fastPath) apply(c *nlx.Conn) error {
 			f.plain = append(f.plain, PlainSubnet{Prefix: s.Prefix, Via: s.Via})
 		}
 	}
-	errs := []error{f.attachEndpoints(c, attached), f.attachUplinks(c), f.fill()}
+	errs := []error{f.attachEndpoints(c, attached), f.readForeignLinks(c), f.attachUplinks(c), f.fill()}
 	for index := range attached {
-		if !f.filtered[index] && !f.concerns(index) {
-			errs = append(errs, fastpath.Detach(c, index))
+		if !f.filtered[index] && (!f.concerns(index) || f.foreign.uplinks[index] != "") {
+			errs = append(errs, detachFastPath(c, index))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// detachFastPath removes a link's filter, and leaves an uplink as it was. A host end keeps its qdisc for loopbackFilter.
+func detachFastPath(c *nlx.Conn, index int) error {
+	if err := fastpath.Detach(c, index); err != nil {
+		return err
+	}
+	l, err := c.LinkByIndex(index)
+	if err != nil || l.Group == linkGroup {
+		return ignoreErrno(err, unix.ENODEV)
+	}
+	return fastpath.RemoveEmptyClsact(c, index)
 }
 
 func (f *fastPath) attachEndpoints(c *nlx.Conn, attached map[int]fastpath.ProgramID) (err error) {
@@ -172,7 +194,8 @@ func (f *fastPath) attachEndpoints(c *nlx.Conn, attached map[int]fastpath.Progra
 // attachUplinks finds the interface of each next hop, and attaches the program to it.
 func (f *fastPath) attachUplinks(c *nlx.Conn) (errs error) {
 	links, indexes := map[int]nlx.Link{}, []int{}
-	f.nextHops = map[netip.Addr]nlx.Link{}
+	excluded := f.foreign.uplinks
+	f.nextHops, f.foreign.uplinks = map[netip.Addr]nlx.Link{}, map[int]string{}
 	for _, s := range f.plain {
 		if _, known := f.nextHops[s.Via]; known || !s.Via.Is4() {
 			continue
@@ -183,28 +206,37 @@ func (f *fastPath) attachUplinks(c *nlx.Conn) (errs error) {
 		}
 		link, known := links[route.Index]
 		if !known {
-			link, err = f.attachUplink(c, route.Index)
+			link, err = f.attachUplink(c, route.Index, excluded[route.Index] != "")
 			links[route.Index], errs = link, errors.Join(errs, err)
 		}
-		if f.nextHops[s.Via] = link; !known && link.Index != 0 {
-			indexes = append(indexes, link.Index)
+		if f.nextHops[s.Via] = link; !known && (link.Index != 0 || f.foreign.uplinks[route.Index] != "") {
+			indexes = append(indexes, route.Index)
 		}
 	}
 	f.uplinks.Store(&indexes)
 	return errs
 }
 
-// attachUplink returns the link if it has the program now. It leaves out all but Ethernet interfaces.
-func (f *fastPath) attachUplink(c *nlx.Conn, index int) (nlx.Link, error) {
+// attachUplink returns the link if it has the program now. It leaves out all but Ethernet interfaces, and
+// those on which another program filters or shapes. wasExcluded: that was so the last time.
+func (f *fastPath) attachUplink(c *nlx.Conn, index int, wasExcluded bool) (nlx.Link, error) {
 	l, err := c.LinkByIndex(index)
 	if err != nil || l.EncapType != "ether" || l.Group == linkGroup {
 		return nlx.Link{}, ignoreErrno(err, unix.ENODEV)
+	}
+	qdiscs, err := fastpath.ListQdiscs(c)
+	what, unread := qdiscs.Foreign(c, index, true)
+	if what != "" {
+		f.foreign.uplinks[index] = l.Name + " has " + what
+	}
+	if err = errors.Join(err, unread); err != nil || what != "" {
+		return nlx.Link{}, err
 	}
 	added, err := f.path.AttachUplink(c, index)
 	if err != nil {
 		return nlx.Link{}, fmt.Errorf("%s: %w", l.Name, err)
 	}
-	if added && f.concerns(index) {
+	if added && f.concerns(index) && !wasExcluded {
 		f.repaired("fast path", l.Name)
 	}
 	return l, nil
@@ -239,7 +271,7 @@ func (f *fastPath) remove(c *nlx.Conn) error {
 	}
 	attached, err := fastpath.Attached(c)
 	for index := range attached {
-		err = errors.Join(err, fastpath.Detach(c, index))
+		err = errors.Join(err, detachFastPath(c, index))
 	}
 	if len(attached) > 0 {
 		err = errors.Join(err, f.forgetFlows())

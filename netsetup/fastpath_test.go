@@ -362,7 +362,7 @@ func TestFastPathMTU(t *testing.T) {
 	}
 }
 
-// TestFastPathRefused: an uplink that refuses the filter leaves its subnets to the host, and the status says why.
+// TestFastPathRefused: an uplink where another program has the filter's priority leaves its subnets to the host, and the status says why.
 func TestFastPathRefused(t *testing.T) {
 	p := newFastPair(t, routedMode, false, false)
 	a := p.a
@@ -374,7 +374,7 @@ func TestFastPathRefused(t *testing.T) {
 	p.b.server("172.16.4.2")
 	a.expect(false, client, "172.16.4.2:80")
 	a.expect(true, client, "172.16.0.3:80")
-	if s := a.n.FastPath(); !strings.Contains(s.Reason, "eth0: add tc filter") {
+	if s := a.n.FastPath(); !strings.Contains(s.Excluded, "eth0 has tc filter bpf of priority 146") {
 		t.Errorf("%+v", s)
 	}
 }

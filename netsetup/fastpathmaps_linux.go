@@ -15,14 +15,17 @@ import (
 // fill writes both maps. f.mu is held, and the programs are loaded.
 func (f *fastPath) fill() error {
 	var endpoints []fastpath.Endpoint
+	excluded := false // a running endpoint returns to the ordinary path
 	for _, ep := range f.table.all() {
 		if e, ok := f.entryOf(ep); ok {
 			endpoints = append(endpoints, e)
+		} else if !ep.leaving && f.path.HasEndpoint(ep.Addr) {
+			excluded = true
 		}
 	}
 	removed, err := f.path.SetSubnets(f.subnets())
 	err = errors.Join(err, f.path.SetEndpoints(endpoints))
-	if removed {
+	if removed || excluded {
 		err = errors.Join(err, f.forgetFlows())
 	}
 	return err
@@ -72,7 +75,8 @@ func (f *fastPath) notePublished(addr netip.Addr, ports []publish.Port) {
 func (f *fastPath) entryOf(ep endpoint) (e fastpath.Endpoint, ok bool) {
 	networks := f.filters.networks.Load()
 	admitted := f.filters.guard.admission(ep.HostIndex)
-	if ep.leaving || !f.filtered[ep.HostIndex] || admitted.addr != ep.Addr || admitted.mac == nil || networks.isLeftover(ep) || f.filters.isolationFault(ep.Addr) != nil {
+	if ep.leaving || !f.filtered[ep.HostIndex] || admitted.addr != ep.Addr || admitted.mac == nil || networks.isLeftover(ep) || f.filters.isolationFault(ep.Addr) != nil ||
+		f.foreignUseOf(ep) != "" {
 		return e, false
 	}
 	f.notePublished(ep.Addr, f.ports.publisher().Ports(ep.Addr))
@@ -99,7 +103,7 @@ func (f *fastPath) subnets() (all []fastpath.Subnet) {
 		// A subnet of the default network may contain a named network.
 		whole := network.named && network.Prefix.Bits() <= s.Prefix.Bits() ||
 			!slices.ContainsFunc(wanted.named(), func(w localNetwork) bool { return w.Prefix.Overlaps(s.Prefix) })
-		if !ok || !whole || uplink.Index == 0 || slices.ContainsFunc(blocked, s.Prefix.Overlaps) ||
+		if !ok || !whole || uplink.Index == 0 || slices.ContainsFunc(blocked, s.Prefix.Overlaps) || f.foreign.ofSubnet(s.Prefix, f.bridge.ifindex()) != "" ||
 			s.Router && !f.filters.ingress.admits(s.Via, wanted.prefixesOf(network.Prefix)) {
 			continue
 		}

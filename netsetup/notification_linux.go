@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/tcfilter"
 	"stellar.io/stellar/internal/linux/uplinks"
 )
 
@@ -42,9 +43,23 @@ func (w *watcher) classify(typ uint16, body []byte) {
 	case unix.RTM_DELQDISC, unix.RTM_DELTFILTER: // loopbackFilter may be gone, too
 		index := int(nl.DeserializeTcMsg(body).Ifindex)
 		w.suspectLink(index)
-		if ep, ok := w.n.table.at(index); w.n.cfg.FastPath && (ok && !ep.leaving || w.n.fast.concerns(index)) {
-			w.record(func(s *changes) { s.fast = true })
+		w.suspectFastPath(index)
+	case unix.RTM_NEWQDISC:
+		if msg := nl.DeserializeTcMsg(body); msg.Handle != 0 && msg.Parent != netlink.HANDLE_CLSACT {
+			w.suspectFastPath(int(msg.Ifindex))
 		}
+	case unix.RTM_NEWTFILTER: // each attach adds Stellar's own filters
+		msg := nl.DeserializeTcMsg(body)
+		if priority, _ := netlink.MajorMinor(msg.Info); priority != tcfilter.Priority && priority != tcfilter.FastPathPriority {
+			w.suspectFastPath(int(msg.Ifindex))
+		}
+	}
+}
+
+// suspectFastPath has the fast path synchronized if it depends on a link whose qdiscs or filters have changed.
+func (w *watcher) suspectFastPath(index int) {
+	if ep, ok := w.n.table.at(index); w.n.cfg.FastPath && (ok && !ep.leaving || w.n.fast.concerns(index) || index == w.n.node.bridge.ifindex()) {
+		w.record(func(s *changes) { s.fast = true })
 	}
 }
 

@@ -250,6 +250,9 @@ func (w *watcher) poll(ctx context.Context) error {
 	errs = append(errs, err)
 	if err == nil && now != w.seen {
 		errs = append(errs, w.repairRules(ctx))
+		if w.n.cfg.FastPath && w.n.loaded.Load() { // another program's NAT may concern it
+			w.n.fast.sync()
+		}
 	} else if changed, err := w.n.iptables.legacyChanged(); changed || err != nil {
 		errs = append(errs, err, w.n.iptables.sync(ctx))
 	}

@@ -118,6 +118,12 @@ func (d *Datapath) SetEndpoints(all []Endpoint) error {
 	return err
 }
 
+// HasEndpoint reports whether an address has an entry.
+func (d *Datapath) HasEndpoint(a netip.Addr) bool {
+	_, has := d.endpoints.entries[word(a)]
+	return has
+}
+
 // SetSubnets replaces all subnets, and reports whether any has left. Their uplinks must have the
 // filter of AttachUplink.
 func (d *Datapath) SetSubnets(all []Subnet) (removed bool, err error) {

@@ -97,7 +97,7 @@ func Attached(c *nlx.Conn) (map[int]ProgramID, error) {
 	return found, nil
 }
 
-// Detach removes the filter of a link that Attached has listed. The qdisc stays: others may use it.
+// Detach removes the filter of a link that Attached has listed. The qdisc stays.
 func Detach(c *nlx.Conn, index int) error {
 	err := c.FilterDel(&netlink.BpfFilter{FilterAttrs: filterAttrs(index), Fd: -1})
 	if err != nil && !errors.Is(err, unix.ENODEV) && !errors.Is(err, unix.ENOENT) {

@@ -53,6 +53,40 @@ func (r Ruleset) ForeignDNAT(call Call, own Container) (DNAT, bool) {
 	return found[0], true
 }
 
+// Intercepts returns another program's rule that may change the destination of a connection between two containers,
+// at any port. in is the interface on which it arrives.
+func (r Ruleset) Intercepts(in string, src, dst netip.Addr) (DNAT, bool) {
+	w := natWalk{walk: walk{rules: r, packet: Packet{In: in, Out: "remote", Src: src, Dst: dst}}, anyPort: true}
+	if found := w.hook("prerouting"); len(found) > 0 {
+		return found[0], true
+	}
+	return DNAT{}, false
+}
+
+// DNATTargets returns the addresses to which other programs' rules translate connections, each with one such rule.
+func (r Ruleset) DNATTargets() map[netip.Addr]DNAT {
+	targets := map[netip.Addr]DNAT{}
+	for _, c := range r.Chains {
+		for _, rule := range c.Rules {
+			if rule.verdict.kind != "dnat" || OwnTable(c.Table) {
+				continue
+			}
+			verdicts := []verdict{rule.verdict}
+			if l := rule.lookup; l != nil {
+				for _, e := range slices.Concat(l.entries, c.maps[l.name]) {
+					verdicts = append(verdicts, e.verdict)
+				}
+			}
+			for _, v := range verdicts {
+				if a, err := netip.ParseAddr(v.target); err == nil {
+					targets[a] = DNAT{Where: c.where(), Rule: rule.Text}
+				}
+			}
+		}
+	}
+	return targets
+}
+
 // OwnTable reports whether Stellar writes the nftables table of this name.
 func OwnTable(name string) bool {
 	return slices.Contains([]string{"stellar", "stellar-ports", "stellar-networks", "stellar-docker", "stellar-dns", "stellar-forward"}, name)
@@ -60,7 +94,12 @@ func OwnTable(name string) bool {
 
 func (r Ruleset) dnats(hook string, p Packet, own Container) []DNAT {
 	w := natWalk{walk: walk{rules: r, packet: p}, own: own}
-	for _, c := range r.at(Hook{Family: "ip", Name: hook}, p) {
+	return w.hook(hook)
+}
+
+// hook visits other programs' NAT chains at a hook, and returns the rules that it has found.
+func (w *natWalk) hook(name string) []DNAT {
+	for _, c := range w.rules.at(Hook{Family: "ip", Name: name}, w.packet) {
 		if c.Type == "nat" && !OwnTable(c.Table) {
 			w.visit(c, natPath{certain: true})
 		}
@@ -71,8 +110,9 @@ func (r Ruleset) dnats(hook string, p Packet, own Container) []DNAT {
 // natWalk follows a packet through NAT chains, into every branch that it may take.
 type natWalk struct {
 	walk
-	own   Container
-	dnats []DNAT
+	own     Container
+	anyPort bool // the packet stands for those of all protocols and ports
+	dnats   []DNAT
 }
 
 // natPath describes the rules that have led to a point.
@@ -114,7 +154,7 @@ func (w *natWalk) visit(c *Chain, path natPath) (done bool) {
 			}
 		case "dnat", "redirect":
 			own := next.own || w.own.Addr.IsValid() && v.target == w.own.Addr.String()
-			if !own && (next.port || next.certain && v.kind == "dnat") {
+			if !own && (w.anyPort || next.port || next.certain && v.kind == "dnat") {
 				w.dnats = append(w.dnats, DNAT{Where: c.where(), Rule: r.Text})
 			}
 		}
@@ -159,7 +199,7 @@ func (w *natWalk) test(c *Chain, m match) outcome {
 	switch {
 	case m.key == keyDestinationSet && !m.negate:
 		return no // its members are not listed, and usually other hosts or services
-	case strings.HasSuffix(m.key, " dport") && m.key != "th dport" && m.key != w.packet.Protocol+" dport":
+	case !w.anyPort && strings.HasSuffix(m.key, " dport") && m.key != "th dport" && m.key != w.packet.Protocol+" dport":
 		return no
 	case m.parts != nil:
 		return m.concatenation(c, w.test)

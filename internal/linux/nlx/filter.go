@@ -62,11 +62,29 @@ func (c *Conn) AddClsact(index int) Request {
 	}}
 }
 
-// IngressLinks lists the links that have a clsact or an ingress qdisc. The library's QdiscList
-// fails for the options of some other kinds.
-func (c *Conn) IngressLinks() ([]int, error) {
-	return dump(c, func(b []byte) (int, bool) {
+// Qdisc is a queueing discipline of a link.
+type Qdisc struct {
+	Index int
+	Kind  string
+	// Handle is 0 for one that the kernel has chosen. Parent is netlink.HANDLE_CLSACT for the kinds clsact and ingress.
+	Handle, Parent uint32
+}
+
+// Qdiscs lists the qdiscs of all links. The library's QdiscList fails for the options of some kinds.
+func (c *Conn) Qdiscs() ([]Qdisc, error) {
+	return dump(c, func(b []byte) (Qdisc, bool) {
 		msg := nl.DeserializeTcMsg(b)
-		return int(msg.Ifindex), msg.Parent == netlink.HANDLE_CLSACT
+		return Qdisc{Index: int(msg.Ifindex), Kind: unix.ByteSliceToString(attr(b, msg.Len(), nl.TCA_KIND)), Handle: msg.Handle, Parent: msg.Parent}, true
 	}, unix.RTM_GETQDISC, &nl.TcMsg{})
+}
+
+// IngressLinks lists the links that have a clsact or an ingress qdisc.
+func (c *Conn) IngressLinks() (links []int, err error) {
+	all, err := c.Qdiscs()
+	for _, q := range all {
+		if q.Parent == netlink.HANDLE_CLSACT {
+			links = append(links, q.Index)
+		}
+	}
+	return links, err
 }

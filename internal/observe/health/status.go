@@ -206,6 +206,10 @@ func checkFastPath(s netsetup.FastPathStatus, add addCheck) {
 	case s.Reason != "":
 		add(cause.FastPath, api.Warn, "some traffic takes the ordinary path: "+s.Reason)
 	case s.Enabled:
-		add(cause.FastPath, api.OK, fmt.Sprintf("%s, %s of other nodes, %s", plural.Count(s.Endpoints, "endpoint"), plural.Count(s.Subnets, "subnet"), plural.Count(int(s.Packets), "packet")))
+		text := fmt.Sprintf("%s, %s of other nodes, %s", plural.Count(s.Endpoints, "endpoint"), plural.Count(s.Subnets, "subnet"), plural.Count(int(s.Packets), "packet"))
+		if s.Excluded != "" {
+			text += "; some traffic takes the ordinary path, because " + s.Excluded
+		}
+		add(cause.FastPath, api.OK, text)
 	}
 }

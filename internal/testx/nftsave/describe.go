@@ -167,6 +167,10 @@ func (m *machine) run(e expr.Any) {
 		lookup.Register = 0
 		m.access(fmt.Sprint("fib", lookup), e.Register, false)
 	case *expr.Exthdr:
+		if e.DestRegister == 0 {
+			m.statement("exthdr%d/%d[%d] = %v", e.Op, e.Type, e.Offset, m.at(unix.NFT_REG_1)[:e.Len])
+			return
+		}
 		m.load(e.DestRegister, fmt.Sprintf("exthdr%d/%d/%d", e.Op, e.Type, e.Flags), e.Offset, e.Len)
 	case *expr.Immediate:
 		clear(m.at(e.Register)[:(len(e.Data)+3)&^3])

@@ -1,0 +1,84 @@
+package fastpath
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/linux/tcfilter"
+)
+
+// classifyingQdiscs may sort packets by what netfilter has found: a mark, a class, a translated address.
+var classifyingQdiscs = []string{"cake", "cbq", "drr", "ets", "hfsc", "htb", "prio", "qfq"}
+
+// Qdiscs holds the qdiscs that programs have added, by link.
+type Qdiscs map[int][]nlx.Qdisc
+
+// ListQdiscs reads those of all links.
+func ListQdiscs(c *nlx.Conn) (Qdiscs, error) {
+	all, err := c.Qdiscs()
+	if err != nil {
+		return nil, fmt.Errorf("list qdiscs: %w", err)
+	}
+	byLink := Qdiscs{}
+	for _, q := range all {
+		if q.Handle != 0 {
+			byLink[q.Index] = append(byLink[q.Index], q)
+		}
+	}
+	return byLink, nil
+}
+
+// Foreign names a qdisc or a filter of another program that needs a link's packets on the ordinary path; "" if
+// there is none. Forwarded packets still pass the root qdisc of an uplink, but not that of a host end or a bridge.
+func (all Qdiscs) Foreign(c *nlx.Conn, index int, uplink bool) (string, error) {
+	for _, q := range all[index] {
+		if q.Kind != "clsact" && (!uplink || q.Parent == netlink.HANDLE_CLSACT || slices.Contains(classifyingQdiscs, q.Kind)) {
+			return "qdisc " + q.Kind, nil
+		}
+	}
+	if !all.hasClsact(index) {
+		return "", nil
+	}
+	filters, err := clsactFilters(c, index)
+	for _, f := range filters {
+		if !tcfilter.IsFastPath(f.Priority, f.Name) && !tcfilter.IsOwn(f.Priority, f.Program) {
+			return fmt.Sprintf("tc filter %s of priority %d", f.Kind, f.Priority), nil
+		}
+	}
+	return "", err
+}
+
+func (all Qdiscs) hasClsact(index int) bool {
+	return slices.ContainsFunc(all[index], func(q nlx.Qdisc) bool { return q.Kind == "clsact" })
+}
+
+// clsactFilters lists the filters of both directions.
+func clsactFilters(c *nlx.Conn, index int) ([]nlx.Filter, error) {
+	in, errIn := c.Filters(index, netlink.HANDLE_MIN_INGRESS)
+	out, errOut := c.Filters(index, netlink.HANDLE_MIN_EGRESS)
+	if err := errors.Join(errIn, errOut); err != nil {
+		return nil, fmt.Errorf("list tc filters of link %d: %w", index, err)
+	}
+	return append(in, out...), nil
+}
+
+// RemoveEmptyClsact deletes a link's clsact qdisc if it has no filter. It would keep others from adding an ingress qdisc.
+func RemoveEmptyClsact(c *nlx.Conn, index int) error {
+	all, err := ListQdiscs(c)
+	if err != nil || !all.hasClsact(index) {
+		return err
+	}
+	if filters, err := clsactFilters(c, index); err != nil || len(filters) > 0 {
+		return err
+	}
+	err = c.QdiscDel(&netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}})
+	if err != nil && !errors.Is(err, unix.ENODEV) && !errors.Is(err, unix.ENOENT) {
+		return fmt.Errorf("delete clsact qdisc of link %d: %w", index, err)
+	}
+	return nil
+}

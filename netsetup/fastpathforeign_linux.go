@@ -1,0 +1,111 @@
+package netsetup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/fastpath"
+	"stellar.io/stellar/internal/linux/firewall"
+	"stellar.io/stellar/internal/linux/nlx"
+)
+
+// foreignUse is what other programs do with containers' packets on the host. The fast path would bypass it, often in
+// one direction only, so it leaves those packets to the ordinary path.
+type foreignUse struct {
+	nat     firewall.Ruleset
+	targets map[netip.Addr]firewall.DNAT
+	ipsec   []netlink.XfrmPolicy
+	// links says for host ends and the bridge, and uplinks for those, which qdisc or filter another program has there.
+	links, uplinks map[int]string
+}
+
+// readForeignRules reads NAT rules and IPsec policies. It may run a program, so f.mu is not held.
+func (f *fastPath) readForeignRules() (u foreignUse, err error) {
+	if !f.cfg.FastPath {
+		return u, nil
+	}
+	if u.nat, err = f.ports.foreignNAT(context.Background(), iptables4); err != nil { // it has its own timeout
+		return u, fmt.Errorf("list NAT rules: %w", err)
+	}
+	u.targets = u.nat.DNATTargets()
+	c, err := nlx.Dial(f.hostNS(), unix.NETLINK_XFRM)
+	if err != nil {
+		return u, ignoreErrno(err, unix.EPROTONOSUPPORT) // the kernel has no IPsec
+	}
+	defer c.Close()
+	if u.ipsec, err = nlx.Dump(func() ([]netlink.XfrmPolicy, error) { return c.XfrmPolicyList(unix.AF_INET) }); err != nil {
+		return u, fmt.Errorf("list IPsec policies: %w", err)
+	}
+	return u, nil
+}
+
+// readForeignLinks looks at the host ends and the bridge.
+func (f *fastPath) readForeignLinks(c *nlx.Conn) error {
+	qdiscs, err := fastpath.ListQdiscs(c)
+	names := map[int]string{f.bridge.ifindex(): f.cfg.Bridge}
+	for _, ep := range f.table.all() {
+		names[ep.HostIndex] = ep.HostIfname
+	}
+	f.foreign.links = map[int]string{}
+	for index, name := range names {
+		what, unread := qdiscs.Foreign(c, index, false)
+		if err = errors.Join(err, unread); what != "" {
+			f.foreign.links[index] = name + " has " + what
+		}
+	}
+	return err
+}
+
+// ofEndpoint says why an endpoint must stay on the ordinary path; "": it need not. in is the interface on which the
+// host's rules see its packets.
+func (u foreignUse) ofEndpoint(ep endpoint, in string) string {
+	if rule, found := u.targets[ep.Addr]; found {
+		return fmt.Sprintf("%s leads to %s", rule, ep.Addr)
+	}
+	if rule, found := u.nat.Intercepts(in, ep.Addr, ep.Addr); found {
+		return fmt.Sprintf("%s translates connections between containers", rule)
+	}
+	return u.links[ep.HostIndex]
+}
+
+// ofSubnet says why the traffic with another node's subnet must stay on the ordinary path; "": it need not.
+func (u foreignUse) ofSubnet(subnet netip.Prefix, bridge int) string {
+	for _, a := range slices.SortedFunc(maps.Keys(u.targets), netip.Addr.Compare) {
+		if subnet.Contains(a) {
+			return fmt.Sprintf("%s leads to %s", u.targets[a], a)
+		}
+	}
+	for _, p := range u.ipsec {
+		if p.Dir == netlink.XFRM_DIR_OUT && nlx.Prefix(p.Dst).Overlaps(subnet) {
+			return "an IPsec policy covers " + p.Dst.String()
+		}
+	}
+	return u.links[bridge]
+}
+
+// exclusions returns the reasons for which traffic is left to other programs, sorted. f.mu is held.
+func (f *fastPath) exclusions() []string {
+	reasons := slices.Collect(maps.Values(f.foreign.uplinks))
+	for _, ep := range f.table.all() {
+		reasons = append(reasons, f.foreignUseOf(ep))
+	}
+	for _, s := range f.plain {
+		reasons = append(reasons, f.foreign.ofSubnet(s.Prefix, f.bridge.ifindex()))
+	}
+	slices.Sort(reasons)
+	return slices.DeleteFunc(slices.Compact(reasons), func(s string) bool { return s == "" })
+}
+
+func (f *fastPath) foreignUseOf(ep endpoint) string {
+	if ep.Routed {
+		return f.foreign.ofEndpoint(ep, ep.HostIfname)
+	}
+	return f.foreign.ofEndpoint(ep, f.cfg.Bridge)
+}
