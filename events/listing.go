@@ -40,7 +40,7 @@ func (s *session) list(ctx context.Context) error {
 			s.sink.Synced(listing)
 			pause -= rand.N(pause/10 + 1) // agents of many nodes do not list in step
 		}
-		if !chans.Sleep(ctx, pause) {
+		if !chans.Wait(ctx, chans.TickWithin(pause)) {
 			return ctx.Err()
 		}
 	}

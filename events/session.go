@@ -195,10 +195,9 @@ func (s *session) sameConnection() error {
 // stream owes us something: containerd has changed, and nothing was heard. While nothing
 // happens, an answer is enough.
 func (s *session) watch(ctx context.Context) error {
-	tick := time.Tick(s.c.cfg.ProbeEvery)
 	w := newWitness(s.c.ServerPID())
 	silent, probed := 0, false
-	for chans.Wait(ctx, tick) {
+	for chans.Wait(ctx, chans.TickWithin(s.c.cfg.ProbeEvery)) {
 		heard := s.heard.Swap(false)
 		switch {
 		case heard:

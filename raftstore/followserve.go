@@ -79,6 +79,9 @@ type stream struct {
 	place    place
 	standing *encodedStanding // that was sent
 	buf      []byte
+
+	beatInterval time.Duration
+	beatDue      <-chan time.Time
 }
 
 // nudge lets the stream look for what is new. It does not block.
@@ -242,11 +245,10 @@ func (s *stream) write(b []byte) error {
 
 // run sends what is new until the connection breaks, or ctx ends.
 func (s *stream) run(ctx context.Context) error {
-	beat := time.NewTicker(beatEvery)
-	defer beat.Stop()
+	s.beatInterval = beatEvery
 	s.buf = s.beat(s.buf[:0])
 	for {
-		wake, err := s.send(ctx, beat.C)
+		wake, err := s.send(ctx)
 		if err != nil {
 			return err
 		}
@@ -264,10 +266,9 @@ func (s *stream) run(ctx context.Context) error {
 		select {
 		case <-wake:
 		case <-s.woken:
-		case interval := <-s.pace:
-			beat.Reset(interval)
+		case s.beatInterval = <-s.pace:
 			s.buf = s.beat(s.buf)
-		case <-beat.C:
+		case <-s.beatDue:
 			s.buf = s.beat(s.buf)
 		case <-ctx.Done():
 			return ctx.Err()
@@ -277,7 +278,7 @@ func (s *stream) run(ctx context.Context) error {
 
 // send puts into the buffer what the follower lacks, or sends it a snapshot. wake is
 // closed when there is more.
-func (s *stream) send(ctx context.Context, beat <-chan time.Time) (wake <-chan struct{}, err error) {
+func (s *stream) send(ctx context.Context) (wake <-chan struct{}, err error) {
 	if now := s.f.standing.Load(); now != s.standing {
 		s.buf, s.standing = append(s.buf, now.frame...), now
 	}
@@ -292,13 +293,14 @@ func (s *stream) send(ctx context.Context, beat <-chan time.Time) (wake <-chan s
 		endFrame(s.buf, from)
 	}
 	if !ok {
-		err = s.sendSnapshot(ctx, beat)
+		err = s.sendSnapshot(ctx)
 	}
 	return wake, err
 }
 
-// beat appends a sign of life to b.
+// beat appends a sign of life to b, and schedules the next. One wake-up serves all streams.
 func (s *stream) beat(b []byte) []byte {
+	s.beatDue = chans.NextTick(s.beatInterval)
 	at := len(b)
 	b = beginFrame(b, frameBeat)
 	b = binary.BigEndian.AppendUint64(b, s.f.s.fsm.index())
@@ -309,12 +311,12 @@ func (s *stream) beat(b []byte) []byte {
 
 // sendSnapshot brings the follower to a place in the ring. While others are being sent
 // one it waits, with signs of life.
-func (s *stream) sendSnapshot(ctx context.Context, beat <-chan time.Time) error {
+func (s *stream) sendSnapshot(ctx context.Context) error {
 	for waiting := true; waiting; {
 		select {
 		case s.f.slots <- struct{}{}:
 			waiting = false
-		case <-beat:
+		case <-s.beatDue:
 			s.buf = s.beat(s.buf)
 			if err := s.write(s.buf); err != nil {
 				return err

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // Besides its heartbeats, the library sends each peer an empty AppendEntries with the commit index
@@ -57,7 +59,7 @@ func (p *pipeline) delayRedundant(req *raft.AppendEntriesRequest) {
 	select {
 	case <-signalled:
 	case <-t.ended:
-	case <-time.After(maxIdleDelay):
+	case <-chans.TickWithin(maxIdleDelay):
 	}
 }
 

@@ -17,11 +17,10 @@ import (
 // everything in the state is right to within one tick: one entry of 30 bytes and
 // one fsync in ten seconds.
 func (s *Store) tick(ctx context.Context, r *raft.Raft) {
-	t := time.Tick(s.cfg.TickEvery)
 	var term uint64 // in which this node led at its last look
 	var last time.Time
 	for {
-		now := time.Now()
+		now, next := time.Now(), chans.TickWithin(s.cfg.TickEvery)
 		switch cur := r.CurrentTerm(); {
 		case r.State() != raft.Leader:
 			term = 0
@@ -32,7 +31,7 @@ func (s *Store) tick(ctx context.Context, r *raft.Raft) {
 				last = now
 			}
 		}
-		if !chans.Wait(ctx, t) {
+		if !chans.Wait(ctx, next) {
 			return
 		}
 	}

@@ -189,7 +189,7 @@ func (p *pacer) ended(start time.Time, repaired bool, err error) {
 	} else {
 		pause = backoff.Jitter(backoff.Delay(p.fails-1, retryMin, auditEvery), 0.8, 1.2)
 	}
-	p.next = p.end.Add(pause)
+	p.next = chans.OnTick(p.end, pause)
 }
 
 // Status returns how the routes stood at the last look, this node's own

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/raftstore"
@@ -69,7 +70,7 @@ func (h *Holder) Run(ctx context.Context) error {
 			// make the next error wait for RetryMax.
 			retry = backoff.Delay(1, retry, limit)
 		}
-		timer.Reset(next)
+		timer.Reset(time.Until(chans.OnTick(time.Now(), next)))
 	}
 }
 

@@ -198,7 +198,7 @@ func (d *Device) Run(ctx context.Context, moved func()) error {
 		case <-ctx.Done():
 			return nil
 		case <-d.kick:
-		case <-time.After(interval):
+		case <-chans.TickWithin(interval):
 		}
 	}
 }

@@ -46,6 +46,22 @@ func NextTick(d time.Duration) <-chan time.Time {
 	return time.After(now.Truncate(d).Add(d).Sub(now))
 }
 
+// OnTick returns when to end a pause of at most d that begins at now: at a whole second of the wall clock, like
+// NextTick. A pause of less than two seconds keeps its length. Unlike with NextTick, a long period keeps its
+// phase, so the nodes of a cluster do not all act in the same second.
+func OnTick(now time.Time, d time.Duration) time.Time {
+	end := now.Add(d)
+	if d < 2*time.Second {
+		return end
+	}
+	return end.Add(-time.Duration(end.Nanosecond()))
+}
+
+// TickWithin returns a channel that receives once, at OnTick.
+func TickWithin(d time.Duration) <-chan time.Time {
+	return time.After(time.Until(OnTick(time.Now(), d)))
+}
+
 // Await returns the result of fn, or ctx.Err() if ctx ends first. fn then keeps running on its
 // own goroutine, so Await is for calls that cannot be cancelled.
 func Await[T any](ctx context.Context, fn func() (T, error)) (T, error) {

@@ -76,3 +76,23 @@ func TestNextTick(t *testing.T) {
 		}
 	})
 }
+
+func TestTickWithin(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const work = 300 * time.Millisecond
+		start := time.Now() // midnight
+		for _, step := range []struct{ pause, end time.Duration }{
+			{5 * time.Second, 5 * time.Second},
+			{5 * time.Second, 10 * time.Second},
+			{2 * time.Second, 12 * time.Second},
+			{time.Second, 13*time.Second + work}, // too short to be rounded
+		} {
+			time.Sleep(work)
+			<-TickWithin(step.pause)
+			if got := time.Since(start); got != step.end {
+				t.Errorf("a pause of %s ends at %s, want %s", step.pause, got, step.end)
+			}
+		}
+	})
+}

@@ -143,16 +143,18 @@ func (n *Member) membersChanged(deltas []ipam.Delta) {
 // change without an entry.
 func (n *Member) enforceMembership(ctx context.Context) error {
 	for {
+		changed := false
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-n.recheck:
+			changed = true
 		case <-chans.NextTick(recheckInterval):
 		}
 		if n.Leads() {
 			n.DropRemoved(ctx)
 		}
-		if !chans.Sleep(ctx, dropDelay) {
+		if (changed || len(n.recheck) > 0) && !chans.Sleep(ctx, dropDelay) {
 			return nil
 		}
 		n.Port.Review()

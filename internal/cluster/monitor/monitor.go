@@ -13,8 +13,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// stepInterval is the least time between two rounds of Run, each of which visits all peers.
-const stepInterval = 20 * time.Millisecond
+// Each round of Run visits all peers, so rounds are stepInterval apart. After a quiet time, stepBurst rounds
+// need no pause: a single probe then sets no further timer.
+const stepInterval, stepBurst = 20 * time.Millisecond, 3
 
 // Config is what a Monitor is made of. It is not changed after New.
 type Config struct {
@@ -213,20 +214,25 @@ func (m *Monitor) update(r *record, now time.Time, change func()) {
 func (m *Monitor) Run(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
+	var next time.Time // the next round is not before this time
 	for {
 		due, wait := m.schedule()
 		for r, t := range due {
 			probes.Go(func() { m.finish(r, t, m.probe(ctx, t)) })
 		}
 		m.report()
-		if !chans.Sleep(ctx, stepInterval) {
+		now := time.Now()
+		if oldest := now.Add(-stepBurst * stepInterval); next.Before(oldest) {
+			next = oldest
+		}
+		if next = next.Add(stepInterval); next.After(now) && !chans.Sleep(ctx, next.Sub(now)) {
 			return
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.wake:
-		case <-time.After(wait - stepInterval):
+		case <-time.After(wait - time.Since(now)):
 		}
 	}
 }

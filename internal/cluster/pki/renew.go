@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/backoff"
+	"stellar.io/stellar/internal/base/chans"
 )
 
 // RunRenewal keeps the certificate fresh until ctx ends: it asks for a new one
@@ -110,7 +111,7 @@ func (s *Store) sleepUntil(ctx context.Context, at time.Time) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-s.changed:
-	case <-time.After(pause):
+	case <-chans.TickWithin(pause):
 	}
 	return nil
 }

@@ -69,18 +69,17 @@ func (w *Watcher) Verify(ctx context.Context) { w.ask(ctx, w.member.Others()) }
 // answer Raft nor follow a server, because nodes that a recovery left behind may be enough to elect
 // it.
 func (w *Watcher) Watch(ctx context.Context) error {
-	tick := time.NewTicker(askInterval)
-	defer tick.Stop()
 	select {
 	case <-w.replaced: // that is reviewed now
 	default:
 	}
 	for {
+		tick := chans.TickWithin(askInterval)
 		w.review(ctx)
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-tick:
 		case <-w.replaced: // after a restore what this node holds is claimed at once
 		}
 	}

@@ -85,9 +85,8 @@ func (f *Feeder) fetchOf(id ipam.NodeID) *fetchState {
 func (f *Feeder) runFetches(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	tick := time.Tick(fetchInterval)
 	for wasCurrent := true; ; {
-		if !chans.Wait(ctx, tick) {
+		if !chans.Wait(ctx, chans.NextTick(fetchInterval)) {
 			return
 		}
 		current := f.cfg.Current()

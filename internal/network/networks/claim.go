@@ -21,7 +21,7 @@ const (
 // network was full and could not grow when the node joined, or a restored state does not know of
 // the node's subnet. It also publishes the node's services of compose projects.
 func (m *Manager) keepClaiming(ctx context.Context) {
-	for ok := ctx.Err() == nil; ok; ok = chans.Sleep(ctx, claimInterval) {
+	for ok := ctx.Err() == nil; ok; ok = chans.Wait(ctx, chans.TickWithin(claimInterval)) {
 		plan, caughtUp := m.read()
 		if !caughtUp || m.cfg.Cluster.Barred() != nil {
 			continue

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -133,7 +134,7 @@ func (k *lanKeeper) step(ctx context.Context, v lanView) string {
 
 // next returns when step has to run again.
 func (k *lanKeeper) next() time.Time {
-	next := time.Now().Add(watchInterval)
+	next := chans.OnTick(time.Now(), watchInterval)
 	times := []time.Time{k.nextJoin}
 	for _, m := range k.members {
 		times = append(times, m.next, k.nextWatch)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/ipam"
 )
 
@@ -121,7 +122,7 @@ func (k *lanKeeper) reconnected() {
 func (k *lanKeeper) watch(ctx context.Context, v lanView) (leave bool) {
 	ring := k.syncMembers(v)
 	if now := time.Now(); !now.Before(k.nextWatch) {
-		k.nextWatch = now.Add(watchInterval)
+		k.nextWatch = chans.OnTick(now, watchInterval)
 		m := k.watched(ring)
 		if m != nil && k.probe.resolve(ctx, m.link, m.mac) == nil && k.probe.resolve(ctx, m.link, m.mac) == nil {
 			k.proveAll()

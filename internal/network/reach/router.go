@@ -49,7 +49,7 @@ func (w *Ways) keepRouter(ctx context.Context) error {
 		w.mu.Lock()
 		w.router = found
 		w.mu.Unlock()
-		ok = chans.Sleep(ctx, pause)
+		ok = chans.Wait(ctx, chans.TickWithin(pause))
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (b *Backend) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-b.kick:
-		case <-time.After(settleEvery):
+		case <-chans.TickWithin(settleEvery):
 		}
 		if p, err := b.parts(); err == nil {
 			b.settle(ctx, p)
