@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/chans"
@@ -25,9 +26,7 @@ const (
 	// nobody, such as sysctls. It also compares the rules, if their generation has changed.
 	pollEvery = time.Second
 	// tableCheckInterval is how often the isolation and ingress tables are checked: after
-	// `nft flush ruleset` the networks are open until then. A subscription to nftables would save these
-	// wake-ups, but while anybody listens the kernel allocates a page for each set element that
-	// anybody loads.
+	// `nft flush ruleset` the networks are open until then.
 	tableCheckInterval = 100 * time.Millisecond
 	// straysEvery is the least time between two readings of the table of connections,
 	// which is large on a busy host, where others may change rules all the time.
@@ -50,18 +49,19 @@ func (n *Network) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := &watcher{n: n, wake: make(chan struct{}, 1)}
-	ctx, cancel := context.WithCancel(ctx)
-	reader := make(chan error, 1)
+	defer sub.Close()
+	w := &watcher{n: n, wake: make(chan struct{}, 1), rulesChanged: make(chan struct{}, 1)}
 	n.links.watching.Store(true)
-	go func() {
-		reader <- sub.Run(ctx, w.classify, func() { w.record(func(s *changes) { s.overrun = true }) })
-	}()
-	err = w.loop(ctx, reader)
-	cancel()
-	n.links.watching.Store(false)
-	sub.Close()
-	return err
+	defer n.links.watching.Store(false)
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error {
+		return sub.Run(ctx, w.classify, func() { w.record(func(s *changes) { s.overrun = true }) })
+	})
+	g.Go(func() error {
+		return n.filters.keeper.Watch(ctx, tableCheckInterval, func() { chans.Notify(w.rulesChanged) })
+	})
+	w.loop(ctx)
+	return g.Wait()
 }
 
 // watcher is the state of Run. One goroutine records notifications as pending changes, another handles them.
@@ -73,7 +73,8 @@ type watcher struct {
 	nodeVersion int64  // nodeLinks.version at the last repair of all endpoints
 	strays      bool   // connections may have begun while masquerading was missing
 	straysAt    time.Time
-	wake        chan struct{}
+
+	wake, rulesChanged chan struct{} // capacity 1
 
 	needsAudit  atomic.Bool // since the last full audit began, a change was announced or a step has failed
 	quickAudits int         // since the last full one
@@ -127,16 +128,14 @@ func (w *watcher) take() changes {
 	return taken
 }
 
-func (w *watcher) loop(ctx context.Context, reader <-chan error) error {
+func (w *watcher) loop(ctx context.Context) {
 	poll := chans.NextTick(pollEvery)
-	audit := time.NewTicker(w.n.cfg.AuditEvery)
-	defer audit.Stop()
-	tables := chans.NextTick(tableCheckInterval)
+	audit := chans.TickWithin(w.n.cfg.AuditEvery)
 	w.try(ctx, w.audit)
 	for {
 		select {
-		case err := <-reader:
-			return err
+		case <-ctx.Done():
+			return
 		case <-w.wake:
 			select {
 			case <-time.After(debounce):
@@ -145,8 +144,7 @@ func (w *watcher) loop(ctx context.Context, reader <-chan error) error {
 			w.tryOnceChecked(ctx, w.handleChanges)
 		case <-w.n.ports.moved:
 			w.tryOnceChecked(ctx, w.n.ports.forgetMoved)
-		case <-tables:
-			tables = chans.NextTick(tableCheckInterval)
+		case <-w.rulesChanged:
 			w.tryOnceChecked(ctx, w.checkTables)
 		case <-poll:
 			poll = chans.NextTick(pollEvery)
@@ -156,7 +154,8 @@ func (w *watcher) loop(ctx context.Context, reader <-chan error) error {
 			} else {
 				w.tryOnceChecked(ctx, w.poll)
 			}
-		case <-audit.C:
+		case <-audit:
+			audit = chans.TickWithin(w.n.cfg.AuditEvery)
 			w.try(ctx, w.periodicAudit)
 		}
 	}
