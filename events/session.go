@@ -197,7 +197,8 @@ func (s *session) sameConnection() error {
 func (s *session) watch(ctx context.Context) error {
 	w := newWitness(s.c.ServerPID())
 	silent, probed := 0, false
-	for chans.Wait(ctx, chans.TickWithin(s.c.cfg.ProbeEvery)) {
+	for tick := chans.TickWithin(s.c.cfg.ProbeEvery); chans.Wait(ctx, tick); {
+		tick = chans.TickWithin(s.c.cfg.ProbeEvery) // a slow answer does not delay the next round
 		heard := s.heard.Swap(false)
 		switch {
 		case heard:
