@@ -10,14 +10,19 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// smallContainers is what each machine of the small cluster runs.
-const smallContainers = 10
+const (
+	// smallContainers is what each machine of the small cluster runs.
+	smallContainers = 10
+	// wakeUpTime is for how long wake-ups are counted, and wakeUpGap is the pause that separates two.
+	wakeUpTime = 20 * time.Second
+	wakeUpGap  = 5 * time.Millisecond
+)
 
 // idleRelease is the release that the idle CPU is compared with.
-var idleRelease = releases[2]
+var idleRelease = releases[3]
 
-// benchRealisticIdle measures the CPU time of nodes on which nothing happens, beside the same nodes of
-// idleRelease and their own containerd. All are measured during the same time.
+// benchRealisticIdle measures the CPU time and the wake-ups of nodes on which nothing happens, beside the same
+// nodes of idleRelease and their own containerd. All are measured during the same time.
 func benchRealisticIdle(b *testing.B, t *table) {
 	tell("building release %s …", idleRelease.commit)
 	current, old := startIdleNodes(b, ""), startIdleNodes(b, idleRelease.build(b))
@@ -26,12 +31,17 @@ func benchRealisticIdle(b *testing.B, t *table) {
 		groups = append(groups, n.pids(b), old[i].pids(b), []int{n.containerd.PID()})
 	}
 	used := idleCPUs(b, time.Duration(scaled(int(idleTime))), groups...)
+	// Counting keeps a core awake, which would lower the CPU time.
+	woken := wakeUpRates(b, time.Duration(scaled(int(wakeUpTime))), groups...)
 	for i, what := range []string{"", "only voter of a small cluster: ", "follower at home: "} {
 		count, own, release, containerd := len(current[i].endpoints()), used[3*i], used[3*i+1], used[3*i+2]
 		t.value(what+"CPU of agent and DNS server, of one core", "%", count, own)
 		t.value("  release "+idleRelease.commit, "%", count, release)
 		t.value("  its containerd, without the shims", "%", count, containerd)
 		t.value("  CPU / release "+idleRelease.commit, "×", count, own/release)
+		t.value(what+"wake-ups of agent and DNS server", "wake-ups/s", count, woken[3*i])
+		t.value("  release "+idleRelease.commit, "wake-ups/s", count, woken[3*i+1])
+		t.value("  its containerd, without the shims", "wake-ups/s", count, woken[3*i+2])
 	}
 }
 
@@ -91,4 +101,33 @@ func idleCPUs(b *testing.B, d time.Duration, groups ...[]int) []float64 {
 		used[i] *= 100 / took.Seconds()
 	}
 	return used
+}
+
+// wakeUpRates returns how often a second each group of processes starts to run during d. It reads their CPU
+// time every wakeUpGap, and counts the readings that show progress after one that showed none. So threads
+// and processes that run together count once, as they wake an idle machine once.
+func wakeUpRates(b *testing.B, d time.Duration, groups ...[]int) []float64 {
+	b.Helper()
+	tell("counting wake-ups for %s …", d)
+	rates, last, running := make([]float64, len(groups)), make([]time.Duration, len(groups)), make([]bool, len(groups))
+	start := time.Now()
+	for first := true; time.Since(start) < d; first = false {
+		for i, pids := range groups {
+			var used time.Duration
+			for _, pid := range pids {
+				used += cpuTime(b, pid)
+			}
+			ran := !first && used != last[i]
+			if ran && !running[i] {
+				rates[i]++
+			}
+			last[i], running[i] = used, ran
+		}
+		time.Sleep(wakeUpGap)
+	}
+	took := time.Since(start)
+	for i := range rates {
+		rates[i] /= took.Seconds()
+	}
+	return rates
 }

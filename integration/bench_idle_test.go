@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/internal/testx"
 )
 
@@ -22,9 +24,6 @@ const (
 	// ones for 3 s, and a full audit is due within 10 s.
 	idleSettle  = 12 * time.Second
 	benchAtOnce = 4 // containers that are made or removed at the same time
-	// ticksPerSecond is the unit of /proc/PID/stat: USER_HZ, the same on every
-	// architecture that Go knows.
-	ticksPerSecond = 100
 )
 
 // benchIdle measures an idle agent with endpoints beside one of the baseline release. Both
@@ -96,21 +95,13 @@ func (n *node) remove(id string) error {
 // cpuTime is the user and system time of a process so far.
 func cpuTime(b testing.TB, pid int) time.Duration {
 	b.Helper()
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		b.Fatal(err)
+	// This is the clock of clock_getcpuclockid(3). It counts nanoseconds; /proc/PID/stat has steps of 10 ms.
+	const schedulerClock = 2
+	var used unix.Timespec
+	if err := unix.ClockGettime(int32(^pid<<3|schedulerClock), &used); err != nil {
+		b.Fatalf("CPU time of process %d: %v", pid, err)
 	}
-	// From field 3 on, behind the command in parentheses.
-	f := strings.Fields(string(data[strings.LastIndexByte(string(data), ')')+1:]))
-	if len(f) < 13 {
-		b.Fatalf("/proc/%d/stat: %s", pid, data)
-	}
-	user, err1 := strconv.Atoi(f[11])
-	system, err2 := strconv.Atoi(f[12])
-	if err := errors.Join(err1, err2); err != nil {
-		b.Fatal(err)
-	}
-	return time.Duration(user+system) * time.Second / ticksPerSecond
+	return time.Duration(used.Nano())
 }
 
 func residentMB(b testing.TB, pid int) float64 {

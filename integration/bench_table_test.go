@@ -90,7 +90,7 @@ func betterOf(unit string) string {
 	switch unit {
 	case "/s", "Gbit/s", "k packets/s":
 		return bench.More
-	case "ms", "s", "µs", "MB", "kB/s":
+	case "ms", "s", "µs", "MB", "kB/s", "wake-ups/s":
 		return bench.Less
 	}
 	return ""

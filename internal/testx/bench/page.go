@@ -20,6 +20,7 @@ const (
 	idleCPU      = "Idle: CPU of agent and DNS server, of one core"
 	idleVoter    = "Idle: only voter of a small cluster: CPU of agent and DNS server, of one core"
 	idleFollower = "Idle: follower at home: CPU of agent and DNS server, of one core"
+	idleWakeUps  = "wake-ups of agent and DNS server"
 	smallPackets = "Realistic: small packets"
 	tcpWire      = "Throughput: TCP host to host, link at 10 Gbit/s"
 )
@@ -31,7 +32,7 @@ const (
 	named      = ": in a named network"
 	byHand     = ": by hand, routed"
 	plugins    = ": CNI's plugins"
-	toRelease  = ": CPU / release 87043007"
+	toRelease  = ": CPU / release 6624efa2"
 	ipv6Port   = "IPv6: TCP to a published port by IPv6, unlimited link, mode bridge"
 	ipv6Attach = "IPv6: netsetup.Attach with IPv6, mode bridge"
 	firstIPv6  = "IPv6: first connections by IPv6 that succeed"
