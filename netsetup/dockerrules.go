@@ -153,7 +153,10 @@ func dockerFilterChains(s *dockerState) []rules.Chain {
 // A container answers a source outside its network by its default route. Where that leads to another bridge, or is
 // missing as in an internal network, the source becomes the gateway.
 func dockerNATChains(s *dockerState, r *networkList) []rules.Chain {
-	toDocker := []rules.Rule{rules.NewRule("leases", rules.In(leaseSet, rules.Destination), rules.SetLabel(leaseLabel), rules.SendToMapped(toDockerMap, rules.Destination))}
+	toDocker := []rules.Rule{
+		rules.NewRule("label of leases", rules.In(leaseSet, rules.Destination), rules.SetLabel(leaseLabel)),
+		rules.NewRule("leases", rules.SendToMapped(toDockerMap, rules.Destination)),
+	}
 	toCluster := rules.In(clusterSet, rules.Destination)
 	source := []rules.Rule{rules.NewRule("published ports", notToLease(), rules.Accept())}
 	var keep []rules.Rule

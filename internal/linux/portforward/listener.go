@@ -32,8 +32,10 @@ func (b *builder) listenerChains() {
 		}
 		outside = append(outside, rules.NewRule("sources in the cluster, from outside", toPorts(l.Ports), rules.In(uplinkSet, rules.InName),
 			rules.InName.Not(rules.Name(b.host.Tunnel.Link)...), rules.In(clusterSet, rules.Source), rules.NotIn(clusterSet, rules.Destination), rules.Count(), rules.Drop()))
-		translate := slices.Concat(toPorts(l.Ports), rules.SetLabel(publish.ListenerLabel), b.translation(l.Destination))
-		outside, own = append(outside, rules.NewRule(l.Ports.String(), clients, translate)), append(own, rules.NewRule(l.Ports.String(), translate))
+		for _, statement := range []rules.Expr{rules.SetLabel(publish.ListenerLabel), b.translation(l.Destination)} {
+			outside = append(outside, rules.NewRule(l.Ports.String(), clients, toPorts(l.Ports), statement))
+			own = append(own, rules.NewRule(l.Ports.String(), toPorts(l.Ports), statement))
+		}
 	}
 	b.chain("listen", rules.NAT, rules.Prerouting, dnatPriority, outside...)
 	b.chain("listen-host", rules.NAT, rules.Output, dnatPriority, own...)

@@ -48,7 +48,8 @@ func LacksLabel(label int) Expr {
 	return connection(expr.CtKeyLABELS, labelsSize).And(labelBits(label), nil).Is(make([]byte, labelsSize)...)
 }
 
-// SetLabel adds a label to those of the packet's connection.
+// SetLabel adds a label to those of the packet's connection. No translation may follow in the same rule: after such
+// a line of a saved ruleset, nft 1.0.6 takes names like "label" for keywords, and refuses the file.
 func SetLabel(label int) Expr {
 	return fixed(constant(labelBits(label)...),
 		&expr.Ct{Key: expr.CtKeyLABELS, SourceRegister: true, Register: unix.NFT_REG_1})
