@@ -84,6 +84,24 @@ func (p *pass) attach(ctx context.Context, rec *record) error {
 	return nil
 }
 
+// updateRoutes gives the endpoints of a running container the routes for the present networks and
+// grants. It needs no answer from containerd: the attached process leads to the namespace.
+func (p *pass) updateRoutes(ctx context.Context) (err error) {
+	for _, rec := range p.c.order {
+		settled := rec.endpoint != nil && rec.config != nil && rec.refused == nil && !rec.down() && rec.routesFor == rec.role
+		if !settled || !rec.alive() || p.agent.networkGone(rec) || !p.inspector.routesStale(rec) {
+			continue
+		}
+		p.task.pid = rec.proc.PID()
+		if openErr := p.task.openAt(p.agent.now()); openErr != nil {
+			err = errors.Join(err, openErr)
+		} else if rec.alive() && rec.nsid == p.task.ns.ID() { // the pid was not reused before the open
+			err = errors.Join(err, p.attach(ctx, rec))
+		}
+	}
+	return err
+}
+
 // errInspectAgain ends a pass whose facts have turned out to be wrong. Another pass follows.
 var errInspectAgain = errors.New("the network namespace changed during the attach")
 

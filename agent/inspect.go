@@ -89,7 +89,7 @@ func (in *inspector) queryContainerd(ctx context.Context, rec *record) (events.C
 	return in.agent.cfg.Containers.LookRecord(ctx, in.c.Key)
 }
 
-// inspectError is returned when containerd could not be queried. The agent then changes nothing.
+// inspectError is returned when containerd could not be queried. The agent then changes only routes.
 type inspectError struct{ err error }
 
 func (e *inspectError) Error() string { return "inspect container: " + e.err.Error() }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/events"
 )
 
 // onKernelCall calls f before each operation of the kernel.
@@ -177,6 +178,36 @@ func TestOtherNetworksCostNothing(t *testing.T) {
 				b.Errorf("change of %s: looks at the three containers and attaches are %v, want %v", network, got, want)
 			}
 		}
+	})
+}
+
+// TestRoutesChangeWithoutContainerd: a grant needs routes in the running containers that have several networks.
+func TestRoutesChangeWithoutContainerd(t *testing.T) {
+	withNetworks(t, nil, func(b *bed, _ *threeNetworks) {
+		b.running("web", in("front,back"))
+		b.running("single", in("front"))
+		ended := b.running("ended", in("front,back"))
+		b.c.mu.Lock()
+		b.c.fail = func(events.Key) error { return events.ErrNotConnected }
+		b.c.mu.Unlock()
+		b.c.exit(ended)
+		b.wait(time.Minute)
+
+		for range 2 {
+			before := b.k.attaches.Load()
+			b.a.NetworksChanged()
+			for _, pause := range []time.Duration{time.Second, 5 * time.Minute} { // at once, and not again with each retry
+				b.wait(pause)
+				if got := b.k.attaches.Load() - before; got != 2 {
+					b.Fatalf("%d attaches after %s, want one for each interface of web", got, pause)
+				}
+			}
+		}
+		b.wantIn("web", "front eth0 attached*, back eth1 attached")
+		b.c.mu.Lock()
+		b.c.fail = nil
+		b.c.mu.Unlock()
+		b.wait(2 * time.Minute)
 	})
 }
 

@@ -83,6 +83,9 @@ const maxRounds = 3
 // past a failure, and shows it.
 func (p *pass) converge(ctx context.Context) error {
 	first, err := p.inspector.inspect(ctx, p.c.order[0])
+	if _, unanswered := errors.AsType[*inspectError](err); unanswered {
+		return p.failAll(ctx, errors.Join(err, p.updateRoutes(ctx)))
+	}
 	if err != nil {
 		return p.failAll(ctx, p.retryInspect(err))
 	}
