@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -21,8 +22,11 @@ import (
 //   - The library panics when it cannot read an entry that it is about to apply. The
 //     damage stops the state first, and what the library gets for such an entry is
 //     neither applied nor sent.
+//   - A leader adopts a new configuration although it has failed to store the entry. It
+//     then uses a configuration that no log has, and refuses each later change: see
+//     retryConfiguration.
 type logStore struct {
-	raft.LogStore
+	*sumStore
 	raft    atomic.Pointer[raft.Raft] // nil until the library has been started
 	damaged func(error)               // stops the state; nil before the start
 	stored  func(last uint64)         // called after each append; may be nil
@@ -34,7 +38,12 @@ func (s *logStore) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{
 // StoreLogs implements raft.LogStore.
 func (s *logStore) StoreLogs(l []*raft.Log) error {
 	failpoint.Hit(failpoint.RaftLog)
-	err := s.LogStore.StoreLogs(l)
+	r := s.raft.Load()
+	ownConfiguration := r != nil && r.State() == raft.Leader && len(l) == 1 && l[0].Type == raft.LogConfiguration
+	err := s.sumStore.StoreLogs(l)
+	if err != nil && ownConfiguration {
+		err = s.retryConfiguration(r, l[0], err)
+	}
 	failpoint.Hit(failpoint.RaftLogged)
 	if s.stored != nil && len(l) > 0 {
 		s.stored(l[len(l)-1].Index)
@@ -42,9 +51,21 @@ func (s *logStore) StoreLogs(l []*raft.Log) error {
 	return err
 }
 
+// retryConfiguration repeats the write that has failed with err, until it succeeds or Raft is shut
+// down. Meanwhile the disk counts as hanging, so the other voters elect another leader.
+func (s *logStore) retryConfiguration(r *raft.Raft, entry *raft.Log, err error) error {
+	defer s.busy.start(time.Now())()
+	s.log.Warn("cannot write the raft configuration to disk, will retry", "error", err)
+	for err != nil && r.State() != raft.Shutdown {
+		time.Sleep(termRetry)
+		err = s.sumStore.StoreLog(entry)
+	}
+	return err
+}
+
 // GetLog implements raft.LogStore.
 func (s *logStore) GetLog(index uint64, l *raft.Log) error {
-	err := s.LogStore.GetLog(index, l)
+	err := s.sumStore.GetLog(index, l)
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound) && s.standIn(index, l):
 		return nil

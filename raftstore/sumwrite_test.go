@@ -3,6 +3,7 @@ package raftstore
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 	bolterrors "go.etcd.io/bbolt/errors"
@@ -28,5 +29,33 @@ func TestFailedWriteIsReported(t *testing.T) {
 	}
 	if err := errors.Join(f.bolt.StoreLog(entry), f.bolt.Close()); err != nil {
 		t.Errorf("the next write: %v", err)
+	}
+}
+
+// TestFailedConfigurationWrite: a leader whose disk has refused a change of the configuration can change it later.
+func TestFailedConfigurationWrite(t *testing.T) { simulate(t, testFailedConfigurationWrite) }
+
+func testFailedConfigurationWrite(t *testing.T) {
+	b := newBed(t, nil)
+	b.form(1, 1)
+	l := b.anyLeader()
+	synctest.Wait()
+	if err := l.files.bolt.bolt.Close(); err != nil { // the next write fails, and reopens the file
+		t.Fatal(err)
+	}
+	if err := l.AddServer(t.Context(), l.id, "10.0.1.1:9640"); err != nil {
+		t.Fatal(err)
+	}
+	b.waitLeader(l)
+	shown := servers(l.raft)
+	if err := l.AddServer(t.Context(), idOf(1), "10.0.0.2:9640"); err != nil {
+		t.Errorf("the next change: %v", err)
+	}
+
+	l.stop()
+	l.restart()
+	b.waitLeader(l)
+	if stored := servers(l.raft); stored[0] != shown[0] {
+		t.Errorf("the leader used the configuration %v, but its log has %v", shown, stored)
 	}
 }
