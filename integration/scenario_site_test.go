@@ -116,7 +116,21 @@ func (c *scenarioCluster) connect(w *scenario.World, node int) {
 	c.connectHostIPv6(w, node)
 	// A small MTU is imitated by the length of packets, so they must be segmented.
 	m.host.Run(c.t, "ip", "link", "set", "eth0", "gso_max_segs", "1")
+	if w.Nodes[node].Shaper {
+		m.host.Run(c.t, "sh", "-ec", shaperScript)
+	}
 }
+
+// shaperScript sends all that arrives at a new uplink through a rate limit. The ifb device outlives
+// an uplink, and a running agent may have added its clsact qdisc first.
+const shaperScript = `ip link show shape || ip link add shape type ifb
+	ip link set shape up
+	tc qdisc replace dev shape root tbf rate 1gbit burst 1m latency 100ms
+	tc qdisc add dev eth0 ingress || tc qdisc show dev eth0 | grep -q clsact
+	tc filter add dev eth0 ingress protocol all prio 10 u32 match u32 0 0 action mirred egress redirect dev shape`
+
+// dropInvalidTable stops a TCP connection of which conntrack sees only one direction.
+const dropInvalidTable = "table inet strict { chain forward { type filter hook forward priority 0; ct state invalid drop; }; }"
 
 // configureHost is what a node's own start-up does before the agent: links and firewall.
 func (c *scenarioCluster) configureHost(w *scenario.World, node int) {
@@ -139,6 +153,9 @@ func (c *scenarioCluster) loadFirewall(node int) {
 	if c.world.HasBridges(node) { // Docker writes its rules only when it starts
 		m.stopDocker()
 		defer m.docker.start(m.node, "--live-restore")
+	}
+	if n.Shaper {
+		defer m.host.Run(c.t, "nft", dropInvalidTable)
 	}
 	if n.Firewall {
 		rules = m.recipe("nftables", scenarioPrefix)

@@ -29,6 +29,7 @@ func Generate(seed uint64, events int) Scenario {
 	w.addDocker(rand.New(rand.NewPCG(seed, dockerStream)))
 	w.addBridges(rand.New(rand.NewPCG(seed, bridgeStream)))
 	w.addFastPath(rand.New(rand.NewPCG(seed, fastPathStream)))
+	w.addShapers(rand.New(rand.NewPCG(seed, shaperStream)))
 	hosts := rand.New(rand.NewPCG(seed, hostStream))
 	w.addIptables(hosts)
 	ports := rand.New(rand.NewPCG(seed, forwardStream))
@@ -98,6 +99,15 @@ const fastPathStream = 9
 func (w *World) addFastPath(r *rand.Rand) {
 	for i := range w.Nodes {
 		w.Nodes[i].FastPath = r.IntN(100) < 60 && !w.Old
+	}
+}
+
+// shaperStream selects the source from which the nodes with a shaper are drawn.
+const shaperStream = 21
+
+func (w *World) addShapers(r *rand.Rand) {
+	for i := range w.Nodes {
+		w.Nodes[i].Shaper = r.IntN(100) < 25 && !w.Old
 	}
 }
 

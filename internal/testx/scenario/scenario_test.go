@@ -10,6 +10,9 @@ import (
 	"testing"
 )
 
+// shapedFastPath is the feature in which containers' packets pass a shaper without a tunnel.
+const shapedFastPath = "a direct route to a node with a shaper and the fast path"
+
 // features names what a scenario contains.
 func features(s Scenario) map[string]bool {
 	has := map[string]bool{}
@@ -24,7 +27,7 @@ func features(s Scenario) map[string]bool {
 		add("firewall", n.Firewall)
 		add("iptables: "+string(n.Iptables), true)
 		add("second link", n.SecondLink)
-		add("fast path in mode "+n.Mode, n.FastPath && w.HasNeighbors(i))
+		add("fast path in mode "+n.Mode, n.FastPath && !n.Shaper && w.HasNeighbors(i))
 		if w.Kind(i) == Home {
 			homes[n.Site] = true
 		}
@@ -62,6 +65,11 @@ func features(s Scenario) map[string]bool {
 		add("reboot with Docker", slices.Contains([]Kind{Reboot, PowerOff, RebootElsewhere}, e.Kind) && w.Nodes[e.Node].Docker)
 		add(fmt.Sprint("a disk that cannot be written, on a server: ", w.IsServer(e.Node)), e.Kind == FullDisk || e.Kind == ReadOnlyDisk)
 		add("reboot with Docker's networks", e.Kind == Reboot && w.HasBridges(e.Node))
+		add("reboot with a shaper and the fast path", slices.Contains([]Kind{Reboot, PowerOff, RebootElsewhere}, e.Kind) && w.Nodes[e.Node].Shaper && w.Nodes[e.Node].FastPath)
+		add(shapedFastPath, slices.ContainsFunc(w.Paths(), func(p Path) bool {
+			from, to := w.NodeOf(p.From), w.Containers[p.To].Node
+			return p.From.Kind == FromContainer && p.At == AtContainer && w.Nodes[to].Shaper && w.Nodes[to].FastPath && w.SitePath(from, to) == "direct" && w.Reach(p) == Allowed
+		}))
 		add("IPv6 is switched off", e.Kind == ToggleIPv6 && w.IPv6)
 		for _, p := range w.Paths() {
 			if !p.IPv6 || !w.IPv6 {
@@ -97,6 +105,9 @@ func TestFixedSeedsCoverEverything(t *testing.T) {
 		if !fixed[feature] {
 			t.Errorf("no fixed seed has: %s", feature)
 		}
+	}
+	if !slices.ContainsFunc(FixedSeeds[:SeedsInCI], func(seed uint64) bool { return features(Generate(seed, Events))[shapedFastPath] }) {
+		t.Errorf("no seed of CI has: %s", shapedFastPath)
 	}
 }
 

@@ -41,6 +41,7 @@ type Node struct {
 	Nerdctl    bool         // has containerd 2.x, nerdctl and the CNI plugins
 	Docker     bool         // starts its containers with Docker
 	FastPath   bool         // changes nothing about who reaches whom
+	Shaper     bool         // limits its downloads with tc and drops invalid packets; likewise changes nothing
 	Follow     bool         // joins with --follow
 
 	Member, Server, Gone bool
@@ -257,7 +258,7 @@ func (w *World) String() string {
 		for _, flag := range []struct {
 			set  bool
 			text string
-		}{{n.Server, "server"}, {!n.Member, "no member"}, {n.Firewall, "firewall"}, {n.Iptables != "", string(n.Iptables)}, {n.SecondLink, "second link"}, {n.FastPath, "fast path"}} {
+		}{{n.Server, "server"}, {!n.Member, "no member"}, {n.Firewall, "firewall"}, {n.Iptables != "", string(n.Iptables)}, {n.SecondLink, "second link"}, {n.FastPath, "fast path"}, {n.Shaper, "shaper"}} {
 			if flag.set {
 				b.WriteString(", " + flag.text)
 			}
