@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -79,5 +81,14 @@ func TestFastPathLeavesUplink(t *testing.T) {
 	a.host.Run(t, "sh", "-ec", "tc qdisc del dev eth0 ingress; ip xfrm policy add src 172.16.0.0/22 dst 172.16.4.0/22 dir out tmpl proto esp")
 	if s := restart(true); s.Subnets != 1 || !strings.Contains(s.Excluded, "IPsec") {
 		t.Errorf("beside an IPsec policy for one of two subnets: %+v", s)
+	}
+}
+
+// TestFastPathWithoutForwardTarget: a forwarded port has no address while its container does not run.
+func TestFastPathWithoutForwardTarget(t *testing.T) {
+	a := newFastPair(t, routedMode, true, false).a
+	listener := portforward.Listener{Destination: portforward.Destination{Ports: publish.Range{Port: tcp(2222, 22), Count: 1}}}
+	if err := a.n.SetPortForwards(t.Context(), portforward.Spec{Listeners: []portforward.Listener{listener}}); err != nil {
+		t.Error(err)
 	}
 }

@@ -44,7 +44,7 @@ func (f *fastPath) refill() {
 func (f *fastPath) refresh(addr netip.Addr, publishing []publish.Port) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.path == nil {
+	if f.path == nil || !addr.IsValid() { // a forwarded port has no address while its container does not run
 		return nil
 	}
 	if ep, ok := f.table.byAddress(addr); ok && !ep.leaving {
