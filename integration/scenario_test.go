@@ -129,7 +129,7 @@ func (c *scenarioCluster) wantFastPathUsed() {
 		}
 		check, packets := c.nodes[i].fastPath()
 		c.t.Logf("fast path of %s: %s", w.Nodes[i].Name, check.Reason)
-		if check.State != api.OK || packets == 0 && w.HasNeighbors(i) && !w.Nodes[i].Shaper {
+		if check.State != api.OK || packets == 0 && w.HasNeighbors(i) {
 			c.t.Errorf("the fast path of %s is %s: %s", w.Nodes[i].Name, check.State, check.Reason)
 		}
 	}
