@@ -45,7 +45,8 @@ func benchForward(b *testing.B, t *table) {
 	hears(b, home.host, "nsenter", "-t", strconv.Itoa(pid), "-n")
 	server.forward("192.0.2.1:"+iperfPort, "git")
 	server.cli("port", "add", fmt.Sprint("192.0.2.1:", flowPort), "git") // nothing listens between the samples
-	server.host.Run(b, "ip", "address", "add", "192.0.2.3/24", "dev", "eth0")
+	server.host.Run(b, "ip", "address", "add", "192.0.2.3/32", "dev", "eth0")
+	in.lan.Outside.Run(b, "ip", "route", "add", "192.0.2.3/32", "dev", server.port)
 	server.background(server.host, "haproxy", "-db", "-f", writeConfig(b, fmt.Sprintf(haproxyConfig, target, iperfPort, flowPort)))
 	server.host.Run(b, "tc", "qdisc", "add", "dev", "eth0", "root", "tbf", "rate", "500mbit", "burst", "1mb", "limit", "10mb")
 
@@ -70,7 +71,7 @@ func forwardThroughput(b *testing.B, t *table, forwarded, proxied, tunnel way) {
 			return gbits
 		})
 	}
-	rates := alternate("TCP to a container at home", scaled(3*iperfPairs), sides...)
+	rates := alternate("TCP to a container at home", scaled(iperfPairs), sides...)
 	for i, name := range []string{"by a forwarded port", "by HAProxy", "from the server itself"} {
 		t.spread("TCP to a container at home, "+name, "Gbit/s", rates[i])
 		t.spread("CPU time for a gigabyte, "+name, "s", cpu[i])
@@ -90,7 +91,7 @@ func forwardConnections(b *testing.B, t *table, forwarded, proxied flow) {
 			return (busySeconds(b) - before) * 1e6 / count
 		}
 	}
-	cpu := alternate("connections to a container at home", scaled(15), perConnection(forwarded), perConnection(proxied))
+	cpu := alternate("connections to a container at home", scaled(iperfPairs), perConnection(forwarded), perConnection(proxied))
 	t.spread("CPU time for a connection, by a forwarded port", "µs", cpu[0])
 	t.spread("CPU time for a connection, by HAProxy", "µs", cpu[1])
 	t.pairs("CPU time for a connection, forwarded port / HAProxy", cpu[0], cpu[1])
