@@ -20,7 +20,7 @@ var (
 	badValue = regexp.MustCompile(`invalid (IP|AddrPort|Prefix)\b|<nil>|%!`)
 	// emptyWord matches what an empty string leaves between words, before punctuation or a closing
 	// backquote, and in the name of a sysctl.
-	emptyWord = regexp.MustCompile("\\S  +\\S| $| [:;,]( |$)| `($|[ ;,])|conf\\.\\.")
+	emptyWord = regexp.MustCompile("\\S  +\\S|[^;,.] $| [:;,]( |$)| `($|[ ;,])|conf\\.\\.")
 )
 
 // Checked returns the text if it has no invalid address and no empty name. Otherwise it returns
