@@ -34,10 +34,11 @@ func (s *Socket) PathMTU(ctx context.Context, o MTUOptions) (int, error) {
 }
 
 // search finds the largest size up to expected that passes: the expected one first,
-// then what a router has told, then halves.
+// then what a router has told, then halves. One timeout misleads a binary search, so the smallest
+// size that was lost is probed again at the end. If it passes then, the search starts anew above it.
 func search(ctx context.Context, expected int, try func(size int) (passes bool, told int, err error)) (int, error) {
 	good, bad, claimed := 0, expected+1, 0
-	for next := expected; bad-good > 1 && ctx.Err() == nil; {
+	for next := expected; good < expected && ctx.Err() == nil; {
 		passes, told, err := try(next)
 		if err != nil {
 			return good, err
@@ -45,12 +46,19 @@ func search(ctx context.Context, expected int, try func(size int) (passes bool, 
 		switch {
 		case passes && next == claimed:
 			return next, nil // and the router that said so refuses more
+		case passes && next == bad:
+			good, bad, next = next, expected+1, expected
+			continue
 		case passes:
 			good = next
+		case next == bad:
+			return good, nil
 		default:
 			bad = next
 		}
 		switch {
+		case good > 0 && bad == good+1:
+			next = bad
 		case told > good && told < bad:
 			next, claimed = told, told
 		case good == 0 && bad <= minMTU:

@@ -91,7 +91,8 @@ type request struct {
 
 func (r *run) send(now time.Time, each func(Result) error) error {
 	r.sent++
-	wire := uint16(r.sent)
+	r.socket.seq++
+	wire := r.socket.seq
 	if err := r.socket.send(r.options.Target, wire, r.options.Size); err != nil {
 		return each(Result{Seq: r.sent, Problem: sendProblem(err)})
 	}

@@ -20,6 +20,7 @@ type Socket struct {
 	file   *os.File
 	raw    syscall.RawConn
 	id     uint16
+	seq    uint16 // of the last request of any Run, so that a late reply is not taken for that of a later Run
 	cookie cookie
 	buf    []byte
 	ipv6   bool
