@@ -94,9 +94,10 @@ const defaultWorkers = 128
 type Agent struct {
 	cfg Config
 	log *slog.Logger
-	// now and onExit are time.Now and waitExit, except in a simulation, which has its own
+	// now, waits and onExit are time.Now, realWaits and waitExit, except in a simulation, which has its own
 	// time and no goroutines.
 	now    func() time.Time
+	waits  waits
 	onExit func(ctx context.Context, proc Process, then func())
 	queue  *queue
 	events *eventLog
@@ -154,7 +155,7 @@ func New(cfg Config) *Agent {
 		containers: map[subject]*container{}, hints: map[subject]*hint{}, clients: map[subject]*client{}, looking: map[subject]context.CancelFunc{},
 		attaching: map[netsetup.NSID]subject{}, history: newAddressHistory(cfg.Dir), reclaiming: map[ipam.Owner]bool{},
 	}
-	a.onExit = a.waitExit
+	a.onExit, a.waits = a.waitExit, realWaits{}
 	return a
 }
 

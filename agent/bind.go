@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/agent/labels"
-	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 	"stellar.io/stellar/ipam"
@@ -56,7 +55,7 @@ func (p *pass) bindPreferring(ctx context.Context, r holder.BindRequest, id iden
 	if r.Want.IsValid() || !last.Addr.IsValid() {
 		return p.agent.cfg.Leases.Bind(ctx, r)
 	}
-	wait, cancel := context.WithTimeout(ctx, preferTimeout)
+	wait, cancel := p.agent.waits.WithTimeout(ctx, preferTimeout)
 	defer cancel()
 	if _, held := p.agent.cfg.Leases.Lookup(last.Owner); held && subjectOf(last.Owner) != p.c.subject {
 		// If containerd lacks the predecessor, its successor proves that it was deleted, as the event would.
@@ -73,7 +72,7 @@ func (p *pass) bindAfter(ctx, wait context.Context, r holder.BindRequest, last l
 		if !errors.Is(err, holder.ErrUnresolved) || !r.Prefer.IsValid() {
 			return lease, err
 		}
-		if !chans.Sleep(wait, preferInterval) {
+		if !p.agent.waits.Sleep(wait, preferInterval) {
 			r.Prefer = netip.Addr{}
 		}
 	}

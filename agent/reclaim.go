@@ -67,7 +67,7 @@ func (p *pass) bindReclaiming(ctx context.Context, rec *record, r holder.BindReq
 	if errors.Is(err, ipam.ErrNoAvailableIP) && !rec.shared.finished.IsZero() {
 		return lease, errYields
 	}
-	wait, cancel := context.WithTimeout(ctx, reclaimTimeout)
+	wait, cancel := p.agent.waits.WithTimeout(ctx, reclaimTimeout)
 	defer cancel()
 	for asked := map[ipam.Owner]bool{}; errors.Is(err, ipam.ErrNoAvailableIP) || errors.Is(err, ipam.ErrAddressTaken); {
 		from, ok := p.agent.pickReclaimable(r, asked)

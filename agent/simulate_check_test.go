@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"slices"
 	"time"
@@ -37,6 +38,9 @@ func (s simLeases) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease
 	if err != nil {
 		if free == 0 {
 			s.w.tried[r.Owner] = true
+		}
+		if errors.Is(err, ipam.ErrNoAvailableIP) || errors.Is(err, ipam.ErrAddressTaken) {
+			s.w.neededUntil[r.Want] = s.w.now + reclaimTimeout
 		}
 		return got, err
 	}
@@ -89,22 +93,25 @@ func (w *world) judgeBind(o ipam.Owner, got holder.Lease, free int) {
 const recently = 3 * time.Second
 
 // judgeRelease: an address is let go only when no link carries it, and only on
-// evidence: its container is gone for certain, or does not want it.
+// evidence: its container is gone for certain, does not want it, or does not use it while another needs it.
 func (w *world) judgeRelease(o ipam.Owner) {
 	if w.k.link(o) != nil {
 		w.breaks("%s is released while its link is there", o)
 	}
 	x := w.c.slots[slices.Index(simKeys, keyOf(o))]
 	f, gone := w.c.gone[o.Created]
+	full := w.now < w.neededUntil[netip.Addr{}]
 	switch {
 	case gone && !f.lost:
 	case gone && w.c.newest[keyOf(o)] > f.at: // another container has, or had, its name since
 	case gone && w.now-f.at >= doubtPause:
+	case gone && (full || w.now < w.neededUntil[w.addressOf(o)]): // a request for its address ends the wait for proof
 	case gone:
 		w.breaks("%s is released %s after containerd forgot all it knew", o, w.now-f.at)
 	case x == nil:
 		w.breaks("%s is released, a container that never was", o)
 	case w.now-x.changed < recently, w.unwanted(o, x), w.superseded(o):
+	case full && (x.proc == nil || x.proc.dead) && x.Labels[labels.IP] == "": // a finished container gives way in a full subnet
 	default:
 		w.breaks("%s is released, its container has a record and wants it", o)
 	}

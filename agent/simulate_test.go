@@ -20,7 +20,10 @@ const simSteps = 1000
 
 // regressionSeeds have each found a bug. A change in the calls that the agent makes changes the
 // histories, so each bug has a deterministic test as well.
-var regressionSeeds = []uint64{80, 201, 400, 417, 556, 1213, 1909, 2612, 3193, 3665, 4106, 4874, 4977, 7254, 1003679, 1004632}
+var regressionSeeds = []uint64{
+	80, 201, 400, 417, 556, 1213, 1909, 2612, 3193, 3665, 4106, 4874, 4977, 7254, 1003679, 1004632,
+	53, 660, // an address is reclaimed from a finished container, and from an absent one
+}
 
 // TestSimulate runs a sample of seeded histories of agent, holder, journal and state, in one
 // goroutine each; see world. A seed that breaks a promise prints the command that replays it.

@@ -51,7 +51,9 @@ type world struct {
 	acked    map[ipam.Owner]netip.Addr // reported by Bind, not yet released
 	tried    map[ipam.Owner]bool       // since its last successful Bind, one has failed while no address was free
 	released map[netip.Addr]rest
-	busy     bool // a round of the holder is under way
+	// neededUntil is how long a container waits for an address that it was refused; the zero address stands for any.
+	neededUntil map[netip.Addr]time.Duration
+	busy        bool // a round of the holder is under way
 }
 
 // rest is an address's after its release.
@@ -85,6 +87,7 @@ func newWorld(seed uint64) *world {
 	w := &world{
 		rng: rand.New(rand.NewPCG(seed, 1)), faults: true, trace: newTrace(),
 		networks: map[ipam.Owner]string{}, acked: map[ipam.Owner]netip.Addr{}, tried: map[ipam.Owner]bool{}, released: map[netip.Addr]rest{},
+		neededUntil: map[netip.Addr]time.Duration{},
 	}
 	w.k.init(w)
 	w.c.init(w)
@@ -182,7 +185,7 @@ func (w *world) boot() {
 	a := l.agent
 	a.now, a.queue.now = w.time, w.time
 	a.queue.jitter = func(d time.Duration) time.Duration { return time.Duration(w.rng.Int64N(int64(d))) }
-	a.onExit = w.k.watch(l)
+	a.onExit, a.waits = w.k.watch(l), simWaits{simClock{w, l}}
 	if err := a.adopt(context.Background()); err != nil {
 		w.trace.line("agent does not adopt").text(err.Error()).end(w)
 		return
@@ -267,6 +270,35 @@ func (c simClock) Sleep(ctx context.Context, d time.Duration) error {
 
 func (c simClock) WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return simContext{ctx, c.w, c.w.now + d}, func() {}
+}
+
+// simWaits lets the other workers and the holder work while a worker waits for them.
+type simWaits struct{ simClock }
+
+func (s simWaits) Wait(ctx context.Context, changed <-chan struct{}) bool {
+	w := s.w
+	w.depth++
+	defer func() { w.depth-- }()
+	for ctx.Err() == nil && !s.l.dead {
+		select {
+		case <-changed:
+			return true
+		default:
+		}
+		if _, worked := w.pass(); !worked {
+			w.now += 100 * time.Millisecond
+		}
+	}
+	return false
+}
+
+func (s simWaits) Sleep(ctx context.Context, d time.Duration) bool {
+	if !s.l.dead && (!s.w.faults || s.w.luck(300)) {
+		s.w.depth++
+		s.w.round()
+		s.w.depth--
+	}
+	return s.simClock.Sleep(ctx, d) == nil
 }
 
 // trace is the history as text, of which only the hash is kept unless somebody wants

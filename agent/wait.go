@@ -99,7 +99,7 @@ func (a *Agent) workUntil(ctx context.Context, s subject, change func(*hint), pi
 				return shown, err
 			}
 		}
-		if !chans.Wait(ctx, changed) {
+		if !a.waits.Wait(ctx, changed) {
 			err := context.Cause(ctx)
 			if seen && shown.Reason != "" {
 				err = fmt.Errorf("%w: %s", err, shown.Reason)
@@ -230,3 +230,24 @@ func (a *Agent) Containers() map[events.Key]string {
 	}
 	return out
 }
+
+// waits are the ways in which a worker waits for other workers or for the holder. The simulation has
+// one goroutine and its own time, so it runs their work in place of waiting.
+type waits interface {
+	WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc)
+	// Wait and Sleep return false if ctx ends first.
+	Wait(ctx context.Context, changed <-chan struct{}) bool
+	Sleep(ctx context.Context, d time.Duration) bool
+}
+
+type realWaits struct{}
+
+func (realWaits) WithTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, d)
+}
+
+func (realWaits) Wait(ctx context.Context, changed <-chan struct{}) bool {
+	return chans.Wait(ctx, changed)
+}
+
+func (realWaits) Sleep(ctx context.Context, d time.Duration) bool { return chans.Sleep(ctx, d) }
