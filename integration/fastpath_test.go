@@ -13,10 +13,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/config"
+	"stellar.io/stellar/internal/linux/fastpath"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 )
@@ -138,8 +143,13 @@ func TestFastPath(t *testing.T) {
 	}
 	b.host.Run(t, binary, "agent", "cleanup", "--yes", "--data-dir", b.dir+"/data", "--run-dir", b.dir+"/run")
 	for _, n := range []*node{a, b} {
-		if out := n.host.Run(t, "tc", "filter", "show", "dev", "eth0", "ingress"); out != "" {
-			t.Errorf("%s still has\n%s", n.name, out)
+		c, err := nlx.Dial(netns.NsHandle(n.host.FD), unix.NETLINK_ROUTE)
+		if err != nil {
+			t.Fatal(err)
 		}
+		if attached, err := fastpath.Attached(c); err != nil || len(attached) > 0 {
+			t.Errorf("%s still has programs, by link: %v, %v", n.name, attached, err)
+		}
+		c.Close()
 	}
 }

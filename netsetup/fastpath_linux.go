@@ -159,9 +159,9 @@ func (f *fastPath) apply(c *nlx.Conn) error {
 	return errors.Join(errs...)
 }
 
-// detachFastPath removes a link's filter, and leaves an uplink as it was. A host end keeps its qdisc for loopbackFilter.
+// detachFastPath removes a link's program, and leaves an uplink as it was. A host end keeps its qdisc for loopbackFilter.
 func detachFastPath(c *nlx.Conn, index int) error {
-	if err := fastpath.Detach(c, index); err != nil {
+	if wasFilter, err := fastpath.Detach(c, index); err != nil || !wasFilter {
 		return err
 	}
 	l, err := c.LinkByIndex(index)

@@ -15,9 +15,12 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/linux/fastpath"
+	"stellar.io/stellar/internal/linux/nlx"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/need"
@@ -267,8 +270,18 @@ func TestFastPathLifetime(t *testing.T) {
 
 		a.run()
 		for _, link := range []string{"eth0", client.ep.HostIfname} {
-			a.host.Run(t, "tc", "qdisc", "del", "dev", link, "clsact")
-			wait.Until(t, "the filter is back", func() error { return a.hostSays("stellar-fast-path", "tc", "filter", "show", "dev", link, "ingress") })
+			// A change of a qdisc starts an audit. The kernel reports none for a tcx program, so the uplink needs one.
+			a.onLink(link, func(c *nlx.Conn, index int) error {
+				_, err := fastpath.Detach(c, index)
+				return err
+			})
+			a.host.Run(t, "sh", "-ec", "tc qdisc replace dev "+link+" clsact; tc qdisc del dev "+link+" clsact")
+			wait.Until(t, "the program is back", func() error {
+				if !a.hasFastPath(link) {
+					return errors.New("not on " + link)
+				}
+				return nil
+			})
 		}
 		a.expect(true, client, "172.31.240.66:80")
 
@@ -278,10 +291,38 @@ func TestFastPathLifetime(t *testing.T) {
 		if err := p.b.network().Cleanup(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if out := p.b.host.Run(t, "tc", "filter", "show", "dev", "eth0", "ingress"); out != "" {
-			t.Errorf("after Cleanup: %s", out)
+		if p.b.hasFastPath("eth0") {
+			t.Error("the uplink has the program after Cleanup")
 		}
 	})
+}
+
+// onLink calls fn with a connection to the host, and the index of one of its links.
+func (b *bed) onLink(name string, fn func(c *nlx.Conn, index int) error) {
+	b.t.Helper()
+	c, err := nlx.Dial(netns.NsHandle(b.host.FD), unix.NETLINK_ROUTE)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer c.Close()
+	l, err := c.LinkByName(name)
+	if err == nil {
+		err = fn(c, l.Index)
+	}
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// hasFastPath reports whether a link of the host runs the program, as a tc filter or by tcx.
+func (b *bed) hasFastPath(name string) (has bool) {
+	b.t.Helper()
+	b.onLink(name, func(c *nlx.Conn, index int) error {
+		attached, err := fastpath.Attached(c)
+		has = attached[index] != 0
+		return err
+	})
+	return has
 }
 
 func (b *bed) awaitPackets() (packets uint64) {
@@ -315,8 +356,8 @@ func TestFastPathSwitch(t *testing.T) {
 			if err := echoes(conn, 16<<20); err != nil {
 				t.Fatalf("fast path %t: %v", on, err)
 			}
-			if filters := a.host.Run(t, "tc", "filter", "show", "dev", "eth0", "ingress"); on != (a.n.FastPath().Packets > 0) || on != (filters != "") {
-				t.Errorf("fast path %t: %+v\n%s", on, a.n.FastPath(), filters)
+			if attached := a.hasFastPath("eth0"); on != (a.n.FastPath().Packets > 0) || on != attached {
+				t.Errorf("fast path %t, attached %t: %+v", on, attached, a.n.FastPath())
 			}
 		}
 	})

@@ -42,7 +42,7 @@ func TestFastPathBesideOtherPrograms(t *testing.T) {
 			slow, fast          string
 		}{
 			{
-				"tc filter add dev eth0 ingress protocol all prio 10 u32 match u32 0 0 action mirred egress redirect dev shape",
+				"tc qdisc replace dev eth0 clsact; tc filter add dev eth0 ingress protocol all prio 10 u32 match u32 0 0 action mirred egress redirect dev shape",
 				"tc filter del dev eth0 ingress prio 10", "eth0 has tc filter u32", remote, local,
 			},
 			{"tc qdisc add dev eth0 root htb", "tc qdisc del dev eth0 root", "eth0 has qdisc htb", remote, local},
@@ -75,13 +75,34 @@ func TestFastPathLeavesUplink(t *testing.T) {
 	}
 	restart(false)
 	a.host.Run(t, "tc", "qdisc", "add", "dev", "eth0", "ingress")
-	if s, filters := restart(true), a.host.Run(t, "tc", "filter", "show", "dev", "eth0", "ingress"); s.Subnets != 0 || s.Excluded == "" || filters != "" {
-		t.Errorf("beside an ingress qdisc: %+v\n%s", s, filters)
+	if s := restart(true); s.Subnets != 0 || s.Excluded == "" || a.hasFastPath("eth0") {
+		t.Errorf("beside an ingress qdisc: %+v", s)
 	}
 	a.host.Run(t, "sh", "-ec", "tc qdisc del dev eth0 ingress; ip xfrm policy add src 172.16.0.0/22 dst 172.16.4.0/22 dir out tmpl proto esp")
 	if s := restart(true); s.Subnets != 1 || !strings.Contains(s.Excluded, "IPsec") {
 		t.Errorf("beside an IPsec policy for one of two subnets: %+v", s)
 	}
+}
+
+// TestFastPathBeforeShaper: a shaper script that starts while the fast path is on can add its ingress qdisc. Before
+// Linux 6.6 the kernel refuses that, and the script must add its filter to the fast path's clsact qdisc.
+func TestFastPathBeforeShaper(t *testing.T) {
+	p := newFastPair(t, routedMode, true, false)
+	a := p.a
+	client := a.attach("172.16.0.2")
+	p.b.server("172.16.4.2")
+	a.run()
+	a.expect(true, client, "172.16.4.2:80")
+	script := "tc qdisc add dev eth0 handle ffff: ingress; tc filter add dev eth0 parent ffff:"
+	var major, minor int
+	if _, err := fmt.Sscanf(a.host.Run(t, "uname", "-r"), "%d.%d", &major, &minor); err != nil {
+		t.Fatal(err)
+	} else if major*100+minor < 606 {
+		script = "tc filter add dev eth0 ingress"
+	}
+	a.host.Run(t, "sh", "-ec", "ip link add shape type ifb; ip link set shape up; "+script+" protocol all u32 match u32 0 0 action mirred egress redirect dev shape")
+	a.awaitExcluded("eth0 has ")
+	a.expect(false, client, "172.16.4.2:80")
 }
 
 // TestFastPathWithoutForwardTarget: a forwarded port has no address while its container does not run.

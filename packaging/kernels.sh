@@ -158,7 +158,7 @@ boot[no-ipv6]=ipv6.disable=1
 # The agents have the unit's capabilities and limit of locked memory, which Linux 5.10 applies to BPF.
 job[fast-path]='set -e
 cd netsetup
-"$STELLAR_TEST_PROGRAMS/netsetup.test" -test.v -test.run "^TestFastPath(Covers|PublishedPorts|Sources|Lifetime|MTU)$/^(routed|bridge)$/^true$" -test.parallel 2 -test.timeout 15m
+"$STELLAR_TEST_PROGRAMS/netsetup.test" -test.v -test.run "^TestFastPath(Covers|PublishedPorts|Sources|Lifetime|MTU|BeforeShaper)$/^(routed|bridge)$/^true$" -test.parallel 2 -test.timeout 15m
 unit=../packaging/systemd/stellar.service
 caps=$(sed -n "s/^CapabilityBoundingSet=//p" $unit | tr "A-Z " "a-z," | sed s/cap_/+/g)
 memlock=$(sed -n "s/^LimitMEMLOCK=//p" $unit | numfmt --from=iec)

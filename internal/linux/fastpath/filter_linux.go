@@ -55,13 +55,24 @@ func (d *Datapath) AttachEndpoint(c *nlx.Conn, index int, has ProgramID) error {
 	return d.container.attach(c, index, has)
 }
 
-// AttachUplink runs the program for uplinks on an Ethernet interface, and reports whether that had no filter.
+// AttachUplink runs the program for uplinks on an Ethernet interface, by tcx or else as a tc filter. It
+// reports whether the interface had neither.
 func (d *Datapath) AttachUplink(c *nlx.Conn, index int) (added bool, err error) {
 	has, err := programAt(c, index)
 	if err != nil {
 		return false, err
 	}
-	return has == 0, d.uplink.attach(c, index, has)
+	hook := queryTCX(c, index, ebpf.AttachTCXIngress)
+	if !hook.available {
+		return has == 0, d.uplink.attach(c, index, has)
+	}
+	if hook.own != d.uplink.id {
+		err = attachTCX(c, index, d.objects.FromUplink, hook.own)
+	}
+	if err == nil && has != 0 { // an earlier release has added the filter
+		err = errors.Join(deleteFilter(c, index), RemoveEmptyClsact(c, index))
+	}
+	return has == 0 && hook.own == 0, err
 }
 
 // programAt returns the program of a link's filter; 0: it has none.
@@ -78,7 +89,7 @@ func programAt(c *nlx.Conn, index int) (ProgramID, error) {
 	return 0, nil
 }
 
-// Attached returns the links that have a filter of this package, whichever process has added it.
+// Attached returns the links that run a program of this package, whichever process has attached it.
 func Attached(c *nlx.Conn) (map[int]ProgramID, error) {
 	links, err := c.IngressLinks()
 	if err != nil {
@@ -94,11 +105,24 @@ func Attached(c *nlx.Conn) (map[int]ProgramID, error) {
 			found[index] = id
 		}
 	}
-	return found, nil
+	return found, attachedByTCX(c, found)
 }
 
-// Detach removes the filter of a link that Attached has listed. The qdisc stays.
-func Detach(c *nlx.Conn, index int) error {
+// Detach removes the program of a link that Attached has listed, and reports whether that was a tc filter.
+// The filter's qdisc stays.
+func Detach(c *nlx.Conn, index int) (wasFilter bool, err error) {
+	if id := queryTCX(c, index, ebpf.AttachTCXIngress).own; id != 0 {
+		if err := detachTCX(c, index, id); err != nil {
+			return false, err
+		}
+	}
+	if has, err := programAt(c, index); err != nil || has == 0 {
+		return false, err
+	}
+	return true, deleteFilter(c, index)
+}
+
+func deleteFilter(c *nlx.Conn, index int) error {
 	err := c.FilterDel(&netlink.BpfFilter{FilterAttrs: filterAttrs(index), Fd: -1})
 	if err != nil && !errors.Is(err, unix.ENODEV) && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("delete tc filter of link %d: %w", index, err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -33,12 +34,17 @@ func ListQdiscs(c *nlx.Conn) (Qdiscs, error) {
 	return byLink, nil
 }
 
-// Foreign names a qdisc or a filter of another program that needs a link's packets on the ordinary path; "" if
+// Foreign names a qdisc, a filter or a tcx program of another program that needs a link's packets on the ordinary path; "" if
 // there is none. Forwarded packets still pass the root qdisc of an uplink, but not that of a host end or a bridge.
 func (all Qdiscs) Foreign(c *nlx.Conn, index int, uplink bool) (string, error) {
 	for _, q := range all[index] {
 		if q.Kind != "clsact" && (!uplink || q.Parent == netlink.HANDLE_CLSACT || slices.Contains(classifyingQdiscs, q.Kind)) {
 			return "qdisc " + q.Kind, nil
+		}
+	}
+	for _, direction := range []ebpf.AttachType{ebpf.AttachTCXIngress, ebpf.AttachTCXEgress} {
+		if id := queryTCX(c, index, direction).foreign; id != 0 {
+			return fmt.Sprintf("tcx program %d", id), nil
 		}
 	}
 	if !all.hasClsact(index) {

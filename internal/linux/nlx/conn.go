@@ -36,6 +36,7 @@ const (
 // use. Calls of another protocol would reach the calling thread's namespace instead.
 type Conn struct {
 	*netlink.Handle
+	ns        netns.NsHandle
 	protocol  int
 	raw       *nl.SocketHandle // for nl requests: a Handle does not share its sockets
 	ipv6Flows bool             // see IncludeIPv6
@@ -44,7 +45,7 @@ type Conn struct {
 // Dial opens a connection of a protocol (unix.NETLINK_ROUTE, …) in ns. netns.None() is the
 // calling thread's namespace.
 func Dial(ns netns.NsHandle, protocol int) (*Conn, error) {
-	c := &Conn{protocol: protocol, raw: &nl.SocketHandle{}}
+	c := &Conn{ns: ns, protocol: protocol, raw: &nl.SocketHandle{}}
 	err := in(ns, func() (err error) {
 		if c.Handle, err = netlink.NewHandle(protocol); err != nil {
 			return err
@@ -61,6 +62,10 @@ func Dial(ns netns.NsHandle, protocol int) (*Conn, error) {
 	}
 	return c, nil
 }
+
+// InNamespace runs fn in the namespace that was given to Dial, whose handle must still be open. It is for
+// system calls that take an interface index but no socket.
+func (c *Conn) InNamespace(fn func() error) error { return in(c.ns, fn) }
 
 // in runs open in ns. The library's …At functions ignore a failure to switch the thread back.
 func in(ns netns.NsHandle, open func() error) error {

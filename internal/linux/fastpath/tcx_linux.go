@@ -1,0 +1,107 @@
+package fastpath
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/link"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+)
+
+// From Linux 6.6 on, an uplink runs its program by tcx. That needs no clsact qdisc, beside which the kernel
+// would refuse a shaper's ingress qdisc. The program is attached without a BPF link, so it outlives the process.
+
+// uplinkProgramName is the name by which a process knows the tcx program of an earlier one.
+const uplinkProgramName = "from_uplink"
+
+// tcxHook describes the programs of one direction of a link.
+type tcxHook struct {
+	available bool      // the kernel has tcx, and this process may use it
+	own       ProgramID // 0: none
+	foreign   ProgramID // one of another program; 0: none
+}
+
+func queryTCX(c *nlx.Conn, index int, direction ebpf.AttachType) (hook tcxHook) {
+	var found *link.QueryResult
+	err := c.InNamespace(func() (err error) {
+		found, err = link.QueryPrograms(link.QueryOptions{Target: index, Attach: direction})
+		return err
+	})
+	if hook.available = err == nil; !hook.available {
+		return hook
+	}
+	for _, p := range found.Programs {
+		if programName(p.ID) == uplinkProgramName {
+			hook.own = ProgramID(p.ID)
+		} else {
+			hook.foreign = ProgramID(p.ID)
+		}
+	}
+	return hook
+}
+
+// programName returns "" for a program that cannot be inspected.
+func programName(id ebpf.ProgramID) string {
+	program, err := ebpf.NewProgramFromID(id)
+	if err != nil {
+		return ""
+	}
+	defer func() { _ = program.Close() }() // only opened
+	info, err := program.Info()
+	if err != nil {
+		return ""
+	}
+	return info.Name
+}
+
+// attachTCX adds a program to a link's ingress, or replaces the program has without a gap.
+func attachTCX(c *nlx.Conn, index int, program *ebpf.Program, has ProgramID) error {
+	options := link.RawAttachProgramOptions{Target: index, Program: program, Attach: ebpf.AttachTCXIngress}
+	if has != 0 {
+		earlier, err := ebpf.NewProgramFromID(ebpf.ProgramID(has))
+		if err != nil {
+			return fmt.Errorf("open tcx program %d: %w", has, err)
+		}
+		defer func() { _ = earlier.Close() }() // only opened
+		options.Anchor = link.ReplaceProgram(earlier)
+	}
+	if err := c.InNamespace(func() error { return link.RawAttachProgram(options) }); err != nil {
+		return fmt.Errorf("tcx: %w", err)
+	}
+	return nil
+}
+
+// detachTCX removes the program from a link's ingress. One that has gone meanwhile is no error.
+func detachTCX(c *nlx.Conn, index int, id ProgramID) error {
+	program, err := ebpf.NewProgramFromID(ebpf.ProgramID(id))
+	if err == nil {
+		defer func() { _ = program.Close() }() // only opened
+		err = c.InNamespace(func() error {
+			return link.RawDetachProgram(link.RawDetachProgramOptions{Target: index, Program: program, Attach: ebpf.AttachTCXIngress})
+		})
+	}
+	if err != nil && !errors.Is(err, unix.ENODEV) && !errors.Is(err, unix.ENOENT) {
+		return fmt.Errorf("detach the tcx program of link %d: %w", index, err)
+	}
+	return nil
+}
+
+// attachedByTCX adds the links that have this package's tcx program to found.
+func attachedByTCX(c *nlx.Conn, found map[int]ProgramID) error {
+	links, err := c.LinkList()
+	if err != nil {
+		return fmt.Errorf("list links: %w", err)
+	}
+	for _, l := range links {
+		if found[l.Index] != 0 || l.EncapType != "ether" {
+			continue
+		}
+		if id := queryTCX(c, l.Index, ebpf.AttachTCXIngress).own; id != 0 {
+			found[l.Index] = id
+		}
+	}
+	return nil
+}
