@@ -1,7 +1,7 @@
 # The documentation as a site: `make docs` (mkdocs build --strict). A test of package
 # internal/archtest holds nav against docs, and every link.
 site_name: Stellar
-site_description: Networks for containerd's containers
+site_description: One container network for a few machines
 docs_dir: docs
 site_dir: .cache/site
 use_directory_urls: true
@@ -17,13 +17,14 @@ nav:
       - Run your compose files: guides/compose.md
       - Update a project: guides/update.md
       - Move a service: guides/move-service.md
-      - One proxy for all machines: proxy.md
+      - One proxy for all projects: proxy.md
       - Forward a port to a container at home: guides/port.md
       - Add a machine: guides/add-machine.md
       - Reach containers from a laptop or a phone: guides/laptop.md
       - Back up and replace the server: guides/replace-server.md
       - Move to a new server: guides/move-server.md
-      - Upgrade: guides/upgrade.md
+      - Upgrade Stellar: guides/upgrade.md
+      - Uninstall Stellar: guides/uninstall.md
       - Find out why something is unreachable: guides/diagnose.md
   - Reference:
       - Overview:

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -23,10 +24,14 @@ type tutorialStep struct {
 	output string // the block of type text that follows it, if any
 }
 
+// inFile is where a block with a language goes, such as YAML.
+const inFile = "in a file"
+
 func readGuide(t testing.TB, name string) (steps []tutorialStep) {
 	t.Helper()
-	page, err := os.ReadFile("../docs/" + name)
-	if err != nil {
+	page, readErr := os.ReadFile("../docs/" + name)
+	examples, err := filepath.Abs("../examples") // the package has a copy
+	if err := errors.Join(readErr, err); err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$").FindAllStringSubmatch(string(page), -1) {
@@ -34,7 +39,11 @@ func readGuide(t testing.TB, name string) (steps []tutorialStep) {
 			steps[len(steps)-1].output = m[2]
 			continue
 		}
-		where, script, _ := strings.Cut(m[2], "\n")
+		if m[1] != "" {
+			steps = append(steps, tutorialStep{where: inFile, script: m[2]})
+			continue
+		}
+		where, script, _ := strings.Cut(strings.ReplaceAll(m[2], "/usr/share/stellar/examples", examples), "\n")
 		steps = append(steps, tutorialStep{where: strings.TrimPrefix(where, "# "), script: script})
 	}
 	return steps
@@ -110,13 +119,15 @@ func (u *terminal) enter(step tutorialStep) {
 }
 
 // update gives the images new versions in place of the guide's pull, and expects its `up` to replace every container.
-func (u *terminal) update(images []testx.Image) {
+// program is docker or stellar: the guides allow both.
+func (u *terminal) update(images []testx.Image, program string) {
 	u.t.Helper()
 	before := strings.Fields(u.docker("ps", "-q"))
 	for _, img := range images {
 		u.daemon.load(img.WithLabels(img.Name, map[string]string{"version": "next"}))
 	}
-	u.enter(tutorialStep{script: strings.TrimPrefix(readGuide(u.t, "guides/update.md")[0].script, "sudo stellar compose pull\n")})
+	up := strings.TrimPrefix(readGuide(u.t, "guides/update.md")[0].script, "sudo docker compose pull\n")
+	u.enter(tutorialStep{script: strings.ReplaceAll(up, "docker", program)})
 	after := strings.Fields(u.docker("ps", "-q"))
 	if len(after) != len(before) || slices.ContainsFunc(after, func(id string) bool { return slices.Contains(before, id) }) {
 		u.t.Errorf("the containers were %v, and after the update are %v", before, after)
@@ -124,11 +135,34 @@ func (u *terminal) update(images []testx.Image) {
 }
 
 // guideReader has the machines of the guides: with real Docker, ufw and sshd, and running agents in
-// place of the package, whose two commands TestInstall types.
+// place of the package, which the tests of packaging install.
 type guideReader struct {
 	*internet
 	images          []testx.Image
 	homes, programs string
+}
+
+// newGuideReader starts the two machines of the tutorial.
+func newGuideReader(t *testing.T) (r *guideReader, server, home *terminal) {
+	t.Helper()
+	need.Programs(t, "curl", "openssl")
+	r = &guideReader{internet: newInternet(t), images: standIns(t), homes: t.TempDir()}
+	r.programs = tutorialPrograms(t, r.homes)
+	server, home = r.machine("server", 1), r.machine("home", 0)
+	home.trusts(server, "192.0.2.1")
+	return r, server, home
+}
+
+// readTutorial returns the tutorial's steps without the two that install Stellar, and the index of the visit to the blog.
+// The first two of them install Docker and copy the example.
+func readTutorial(t *testing.T) (steps []tutorialStep, visit int) {
+	t.Helper()
+	steps = readGuide(t, "getting-started.md")
+	visit = slices.IndexFunc(steps, func(s tutorialStep) bool { return s.where == "anywhere" })
+	if visit < 4 || !strings.HasSuffix(steps[1].script, "/install.sh | sudo sh\n") || !strings.HasPrefix(steps[2].script, "make deb\n") {
+		t.Fatalf("the tutorial does not install Stellar after Docker, or never visits the blog: %+v", steps)
+	}
+	return slices.Delete(steps, 1, 3), visit - 2
 }
 
 // machine starts one with a public address, or at home if that is 0.
@@ -190,31 +224,23 @@ func typeTwice(t testing.TB, steps []tutorialStep, terminals map[string][]*termi
 }
 
 // TestGettingStarted types each step of the tutorial twice, on a public server and on a machine behind a NAT, through an
-// update and a reboot of each. Then it replaces the server by each of the two guides, and moves the database.
+// update and a reboot of each. Then it replaces the server by each of the two guides, moves the database,
+// and uninstalls Stellar.
 func TestGettingStarted(t *testing.T) {
 	t.Parallel()
-	need.Programs(t, "curl", "openssl")
-	r := &guideReader{internet: newInternet(t), images: standIns(t), homes: t.TempDir()}
-	r.programs = tutorialPrograms(t, r.homes)
-	server, home := r.machine("server", 1), r.machine("home", 0)
-	home.trusts(server, "192.0.2.1")
+	r, server, home := newGuideReader(t)
 	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}, "on both machines": {home, server}}
-
-	steps := readGuide(t, "getting-started.md")
-	visit := slices.IndexFunc(steps, func(s tutorialStep) bool { return s.where == "anywhere" })
-	if visit < 0 || !strings.HasPrefix(steps[0].script, "make deb\n") {
-		t.Fatalf("the tutorial does not install the package first, or never visits the blog: %+v", steps)
-	}
+	steps, visit := readTutorial(t)
 	answersAt := func(u *terminal, address string) {
 		awaitBlog(u.machine, strings.ReplaceAll(steps[visit].script, "192.0.2.1", address))
 	}
-	typeTwice(t, steps[1:visit], terminals)
+	typeTwice(t, steps[:visit], terminals)
 	answersAt(server, "192.0.2.1")
 	typeTwice(t, steps[visit+1:len(steps)-1], terminals)
 
-	home.update(r.images)
+	home.update(r.images, "docker")
 	answersAt(server, "192.0.2.1")
-	server.update(r.images)
+	server.update(r.images, "stellar")
 	answersAt(server, "192.0.2.1")
 	server.powerOff()
 	home.powerOff()
@@ -224,9 +250,9 @@ func TestGettingStarted(t *testing.T) {
 	}
 	answersAt(server, "192.0.2.1")
 
-	second := r.replace(server, home, steps[1])
+	second := r.replace(server, home, steps[:2])
 	answersAt(second, "192.0.2.2")
-	third := r.move(second, steps[1])
+	third := r.move(second, steps[:2])
 	answersAt(third, "192.0.2.3")
 	moveDatabase(home, third)
 	answersAt(third, "192.0.2.3")
@@ -235,16 +261,53 @@ func TestGettingStarted(t *testing.T) {
 	if left := third.docker("ps", "-aq") + home.docker("ps", "-aq"); left != "" {
 		t.Errorf("the last step leaves the containers %s", left)
 	}
+
+	for _, u := range []*terminal{home, third} {
+		u.enter(tutorialStep{script: "sudo stellar compose up -d\n"})
+	}
+	uninstall(home, third)
+	answersAt(third, "192.0.2.3")
+	if row := third.docker("exec", "blog-db-1", "cat", "/var/lib/mysql/row"); row != "post" {
+		t.Errorf("without Stellar the database has %q", row)
+	}
+}
+
+// uninstall types that guide. Each terminal is in a project's directory.
+func uninstall(home, server *terminal) {
+	terminals := map[string][]*terminal{"on each machine": {home, server}, "on the server": {server}}
+	for _, step := range readGuide(home.t, "guides/uninstall.md") {
+		switch {
+		case step.where == inFile:
+			if err := os.WriteFile(filepath.Join(server.dir, "Caddyfile"), []byte("{\nlocal_certs\n}\n"+step.script), 0o644); err != nil {
+				server.t.Fatal(err)
+			}
+		case step.script == "sudo apt purge stellar\n":
+			home.purge()
+			server.purge()
+		default:
+			typeSteps(home.t, []tutorialStep{step}, terminals)
+		}
+	}
+}
+
+// purge does to the node what the package's scripts do, which TestInstall tests.
+func (u *terminal) purge() {
+	n := u.node
+	if err := n.stopAgent(syscall.SIGTERM); err != nil {
+		n.t.Fatal(err)
+	}
+	n.killDNS()
+	n.host.Run(n.t, binary, slices.Concat([]string{"agent", "cleanup", "--yes", "--data-dir", n.dir + "/data", "--run-dir", n.dir + "/run"}, n.flags)...)
 }
 
 // replace backs the server up, loses it, and returns its replacement.
-func (r *guideReader) replace(server, home *terminal, install tutorialStep) *terminal {
+func (r *guideReader) replace(server, home *terminal, install []tutorialStep) *terminal {
 	steps := readGuide(server.t, "guides/replace-server.md")
 	lost := slices.IndexFunc(steps, func(s tutorialStep) bool { return strings.Contains(s.script, "192.0.2.2") })
 	typeSteps(server.t, steps[:lost], map[string][]*terminal{"on the server": {server}, "at home": {home}})
 	server.powerOff()
 	next := r.machine("second", 2)
-	next.enter(install)
+	typeSteps(next.t, install, map[string][]*terminal{"on both machines": {next}})
 	typeSteps(server.t, steps[lost:], map[string][]*terminal{"on the new server": {next}, "at home": {home}})
 	next.machine.awaitRestored()
 	next.eventually("the lost proxy has left DNS", func() error {
@@ -257,7 +320,7 @@ func (r *guideReader) replace(server, home *terminal, install tutorialStep) *ter
 }
 
 // move returns the server to which the cluster has moved from the second one.
-func (r *guideReader) move(old *terminal, install tutorialStep) *terminal {
+func (r *guideReader) move(old *terminal, install []tutorialStep) *terminal {
 	steps := readGuide(old.t, "guides/move-server.md")
 	confirm := strings.NewReplacer("192.0.2.1", "192.0.2.2", "cluster leave", "cluster leave --yes", "agent reset", "agent reset --yes")
 	for i := range steps {
@@ -265,7 +328,7 @@ func (r *guideReader) move(old *terminal, install tutorialStep) *terminal {
 	}
 	next := r.machine("third", 3)
 	next.trusts(old, "192.0.2.2")
-	next.enter(install)
+	typeSteps(next.t, install, map[string][]*terminal{"on both machines": {next}})
 	typeSteps(old.t, steps, map[string][]*terminal{"on the new server": {next}, "on the old server": {old}})
 	old.machine.powerOff()
 	return next

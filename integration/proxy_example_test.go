@@ -49,6 +49,7 @@ func TestProxyExample(t *testing.T) {
 	home.startAgent()
 	home.machine.joinAt(server.machine, "192.0.2.1")
 
+	server.cli("network", "create", "proxy", "--docker")
 	proxy := server.project("proxy", proxyFile(t, "compose.yaml"))
 	proxy.write("Caddyfile", proxyFile(t, "Caddyfile"))
 	proxy.write(".env", "DOMAIN=example.com\nCADDY_OPTION=local_certs\n")

@@ -94,7 +94,8 @@ func startWebCluster(t *testing.T) webCluster {
 		vps: named("vps", nodeOptions{}).atPublic(1), nas: named("nas", withCompose(t, nodeOptions{})).atSite(home, 12),
 		pi: named("pi", nodeOptions{}).atSite(home, 13), shed: named("shed", nodeOptions{}).atSite(in.newSite(20), 14),
 	}
-	c.vps.startAgent("--init")
+	c.vps.startAgent()
+	c.vps.cli("cluster", "init", "--network", "auto") // the picture has the guides' addresses
 	c.vps.awaitReady()
 	for _, m := range []*machine{c.nas, c.pi, c.shed} {
 		m.startAgent()
@@ -160,7 +161,7 @@ func TestWebCluster(t *testing.T) {
 	p.shows("tbody tr", "web-1, "+prefix.Addr(netip.MustParseAddr(first.Address)).String())
 	p.pictures("ipv6")
 	p.open("networks")
-	p.shows("tbody tr", "default, 172.16.0.0/12, fd12:3456:789a::ac10:0/108")
+	p.shows("tbody tr", "default, 10.64.0.0/12, fd12:3456:789a::a40:0/108")
 
 	home := openWeb(c.pi) // a node behind a NAT sees the whole cluster too
 	home.open("ports")

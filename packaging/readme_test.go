@@ -15,25 +15,27 @@ import (
 )
 
 // readmeCommands are the README's commands from the checkout to a container with an address, as
-// they are typed.
+// they are typed: the block that builds the package, and the block for ctr.
 func readmeCommands(t testing.TB) []string {
 	t.Helper()
 	text, err := os.ReadFile("../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n## Install\n")
-	_, rest, _ := strings.Cut(section, "\n```\n")
-	block, _, found := strings.Cut(rest, "\n```\n")
-	if !found {
-		t.Fatal("README.md has no commands below Install")
-	}
 	var commands []string
-	for line := range strings.Lines(block) {
-		commands = append(commands, strings.TrimSpace(regexp.MustCompile(`\s+# .*`).ReplaceAllString(line, "")))
+	for _, start := range []string{"build the package in a clone", "\n## With ctr and a label\n"} {
+		_, section, _ := strings.Cut(string(text), start)
+		_, rest, _ := strings.Cut(section, "\n```\n")
+		block, _, found := strings.Cut(rest, "\n```\n")
+		if !found {
+			t.Fatalf("README.md has no commands after %q", start)
+		}
+		for line := range strings.Lines(block) {
+			commands = append(commands, strings.TrimSpace(regexp.MustCompile(`\s+# .*`).ReplaceAllString(line, "")))
+		}
 	}
 	if len(commands) != 5 {
-		t.Errorf("README.md speaks of five commands and has %q", commands)
+		t.Errorf("README.md needs other than five commands from the checkout to an address: %q", commands)
 	}
 	return commands
 }

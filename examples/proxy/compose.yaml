@@ -1,4 +1,4 @@
-# One proxy on the public machine for the services of all machines. docs/proxy.md has the commands.
+# One proxy on the server for the services of all machines. README.md leads to the commands.
 name: proxy
 
 services:
@@ -14,7 +14,7 @@ services:
 
 networks:
   proxy:
-    name: proxy
+    external: true # from `stellar network create proxy --docker`
 
 volumes:
   certificates:

@@ -272,16 +272,15 @@ func TestReadmeNamesGo(t *testing.T) {
 	}
 }
 
-// TestFirstCommands: README and the tutorial install the package in the same way;
-// TestInstall types the README's commands.
+// TestFirstCommands: README and the tutorial install Stellar in the same ways, from a release and
+// from a clone; TestInstall types the README's commands for a clone.
 func TestFirstCommands(t *testing.T) {
 	t.Parallel()
-	readme := commandsAfter(t, "README.md", "## Install")
-	if len(readme) != 5 {
-		t.Fatalf("README has %d commands: %q", len(readme), readme)
-	}
-	if page := commandsAfter(t, "docs/getting-started.md", "## 1. Install")[1:]; !slices.Equal(page, readme[:2]) {
-		t.Errorf("docs/getting-started.md begins with\n%q, README with\n%q", page, readme[:2])
+	for inReadme, inTutorial := range map[string]string{"## Install": "Install Stellar.", "ADDRESS is": "Without a release"} {
+		readme := commandsAfter(t, "README.md", inReadme)
+		if page := commandsAfter(t, "docs/getting-started.md", inTutorial)[1:]; !slices.Equal(page, readme) {
+			t.Errorf("docs/getting-started.md installs with\n%q, README with\n%q", page, readme)
+		}
 	}
 }
 

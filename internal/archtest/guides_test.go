@@ -2,6 +2,7 @@ package archtest
 
 import (
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -9,6 +10,9 @@ import (
 
 // maxGuideWords is half an hour of reading, at the pace of text with commands.
 const maxGuideWords = 4500
+
+// otherServer matches the uses of "server" that do not mean the rented machine: a program, or a role in Raft.
+var otherServer = regexp.MustCompile(`(?i)\b(dns|name|game|git|mail|web|only|role) .?server|\bservers\b`)
 
 // linkedPages returns the pages that lines of a document in dir link to, by their path from the root.
 func linkedPages(dir string, lines []string) (pages []string) {
@@ -32,6 +36,9 @@ func TestGuides(t *testing.T) {
 	for _, path := range linkedPages("docs", index[begin:end]) {
 		guide := readDocument(t, path)
 		words += len(strings.Fields(strings.Join(slices.Concat(guide.lines, guide.fenced), " ")))
+		if phrase := otherServer.FindString(strings.Join(guide.lines, " ")); phrase != "" {
+			t.Errorf("%s says %q: in the guides, the server is the rented machine", path, phrase)
+		}
 		if !slices.Contains(readme, path) {
 			t.Errorf("README.md does not link to the guide %s", path)
 		}
