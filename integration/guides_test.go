@@ -108,9 +108,9 @@ func (r *guideReader) awaitSite(server *terminal, name string, expected func(pag
 // forwardPorts types that guide, and connects to the TCP port from the internet before it is removed.
 func (r *guideReader) forwardPorts(server, home *terminal) {
 	steps := readGuide(home.t, "guides/port.md")
-	home.daemon.load(
-		scriptImage(home.t, "docker.io/gitea/gitea:1", "echo git >/tmp/index.html; exec httpd -f -p 22 -h /tmp"),
-		scriptImage(home.t, "docker.io/factoriotools/factorio:stable", "touch /tmp/zone; exec busybox dnsd -c /tmp/zone -p 34197"))
+	game := testx.MustProbe(home.t).WithLabels("docker.io/factoriotools/factorio:stable", nil)
+	game.Args = []string{"probe", "respond", "game", "34197"}
+	home.daemon.load(game, scriptImage(home.t, "docker.io/gitea/gitea:1", "echo git >/tmp/index.html; exec httpd -f -p 22 -h /tmp"))
 	home.saveProject("code", steps[0].script)
 	last := len(steps) - 1
 	terminals := map[string][]*terminal{"on the server": {server}, "at home": {home}}
