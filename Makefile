@@ -55,17 +55,27 @@ deb: build ## Make the Debian package in bin, for this machine's architecture
 
 # The architectures of `make dist`, as GOARCH.
 ARCHS ?= amd64 arm64
+# Where the files of dist will be served. dist/install.sh downloads from there.
+DOWNLOAD_URL ?=
 
 .PHONY: dist
-dist: build ## Make .deb, .rpm and .tar.gz for amd64 and arm64 in dist, with checksums; ARCHS=arm64: for one
+dist: build ## Make .deb, .rpm and .tar.gz for amd64 and arm64 in dist, with checksums and install.sh; ARCHS=arm64: for one
 	@rm -rf dist
 	@for arch in $(ARCHS); do \
 		echo "building the packages for $$arch"; \
 		GOARCH=$$arch $(GO) build -ldflags '$(LDFLAGS)' -o bin/linux-$$arch/ ./cmd/...; \
 		VERSION='$(VERSION)' ARCH=$$arch STELLAR=bin/stellar ./packaging/pack.sh bin/linux-$$arch dist deb rpm tar; \
 	done
-	@cd dist && sha256sum stellar* >SHA256SUMS
+	@./packaging/assets.sh dist '$(DOWNLOAD_URL)'
 	@$(GIVE) bin dist
+
+# A tag with a hyphen is a pre-release, which GitHub does not serve as the latest release.
+.PHONY: release
+release: ## Publish the files of `make dist` as GitHub's release of the tag VERSION (needs gh)
+	@[ -n '$(DOWNLOAD_URL)' ] && grep -qsxF "stamped_url='$(DOWNLOAD_URL:%/=%)'" dist/install.sh || \
+		{ echo "release: run make dist and make release with the same DOWNLOAD_URL (CONTRIBUTING.md)" >&2; exit 1; }
+	gh release create '$(VERSION)' dist/* --verify-tag --title 'Stellar $(VERSION)' $(if $(findstring -,$(VERSION)),--prerelease) \
+		--notes 'To install or upgrade: `curl -fsSL $(DOWNLOAD_URL:%/=%)/install.sh | sudo sh`. CHANGELOG.md lists the changes.'
 
 .PHONY: install
 install: build ## Install the package's files without a package, and start the agent; DESTDIR=DIR: only copy them there

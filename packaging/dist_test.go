@@ -12,7 +12,7 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestDist: `make dist` leaves six packages with checksums, and the programs in each .deb and
+// TestDist: `make dist` leaves six packages and the install script with checksums, and the programs in each .deb and
 // archive are for its architecture. TestNodeAdd installs all three formats.
 func TestDist(t *testing.T) {
 	need.Programs(t, "make", "dpkg-deb", "sha256sum")
@@ -28,7 +28,7 @@ func TestDist(t *testing.T) {
 	shell("..", `git ls-files -z --cached --others --exclude-standard | tar --null -T - -c | tar -x -C "$0"
 		NFPM=$(packaging/nfpm.sh) make -C "$0" dist VERSION=v1.2.3`, checkout)
 	dist := filepath.Join(checkout, "dist")
-	want := "stellar-1.2.3-1.aarch64.rpm stellar-1.2.3-1.x86_64.rpm stellar_1.2.3_amd64.deb stellar_1.2.3_arm64.deb stellar_1.2.3_linux_amd64.tar.gz stellar_1.2.3_linux_arm64.tar.gz"
+	want := "install.sh stellar-1.2.3-1.aarch64.rpm stellar-1.2.3-1.x86_64.rpm stellar_1.2.3_amd64.deb stellar_1.2.3_arm64.deb stellar_1.2.3_linux_amd64.tar.gz stellar_1.2.3_linux_arm64.tar.gz"
 	if got := shell(dist, `LC_ALL=C sha256sum --check SHA256SUMS | cut -d: -f1 | LC_ALL=C sort | xargs`); got != want {
 		t.Errorf("the checksums cover %s, want %s", got, want)
 	}
@@ -42,6 +42,9 @@ func TestDist(t *testing.T) {
 		}
 		if release, err := os.ReadFile(root + "/usr/share/stellar/release"); err != nil || strings.TrimSpace(string(release)) != "1.2.3 "+arch {
 			t.Errorf("%s: release %q: %v", arch, release, err)
+		}
+		if _, err := os.Stat(root + "/usr/share/stellar/examples/blog/compose.yaml"); err != nil {
+			t.Errorf("%s: %v", arch, err)
 		}
 		for _, program := range []string{"bin/stellar", "bin/stellar-runc", "lib/stellar/stellar-cni", "lib/stellar/stellar-cni-ipam"} {
 			file, err := elf.Open(filepath.Join(root, "usr", program))

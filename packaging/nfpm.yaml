@@ -15,31 +15,15 @@ description: |-
   join with a token.
 license: Apache-2.0
 
-contents:
-  - {src: root/usr/, dst: /usr}
-  - {src: root/etc/stellar/config.toml, dst: /etc/stellar/config.toml, type: config|noreplace}
-  - {src: root/etc/iproute2/rt_protos.d/stellar.conf, dst: /etc/iproute2/rt_protos.d/stellar.conf, type: config|noreplace}
-  - {src: packaging/deb/lintian-overrides, dst: /usr/share/lintian/overrides/stellar, packager: deb, file_info: {mode: 0644}}
-  # rpm removes only the directories that a package lists.
-  - {dst: /etc/stellar, type: dir, packager: rpm}
-  - {dst: /usr/lib/stellar, type: dir, packager: rpm}
-  - {dst: /usr/share/stellar, type: dir, packager: rpm}
-  - {dst: /usr/share/stellar/grafana, type: dir, packager: rpm}
-  - {dst: /usr/share/stellar/prometheus, type: dir, packager: rpm}
-  - {dst: /usr/share/doc/stellar, type: dir, packager: rpm}
-  - {dst: /usr/share/doc/stellar/adr, type: dir, packager: rpm}
-  - {dst: /usr/share/doc/stellar/examples, type: dir, packager: rpm}
-  - {dst: /usr/share/doc/stellar/guides, type: dir, packager: rpm}
-  - {dst: /usr/share/doc/stellar/internals, type: dir, packager: rpm}
-  - {dst: /usr/share/doc/stellar/operations, type: dir, packager: rpm}
-
 rpm:
   buildhost: localhost
 
 overrides:
   deb:
     depends: [passwd]
-    recommends: [containerd (>= 1.6) | containerd.io, runc | crun | containerd.io, iproute2, nftables]
+    # No versions: to satisfy one, apt would upgrade Docker's containerd, or replace a package that
+    # only provides containerd, and remove the Docker that depends on it.
+    recommends: [containerd | containerd.io, runc | crun | containerd.io, iproute2, nftables]
     suggests: [iptables]
     scripts:
       preinstall: packaging/deb/preinst
@@ -47,9 +31,16 @@ overrides:
       preremove: packaging/deb/prerm
       postremove: packaging/deb/postrm
   rpm:
-    recommends: [(containerd >= 1.6 or containerd.io), iproute, nftables]
+    recommends: [(containerd or containerd.io), iproute, nftables]
     scripts:
       preinstall: packaging/rpm/pre
       postinstall: packaging/rpm/post
       preremove: packaging/rpm/preun
       postremove: packaging/rpm/postun
+
+# This list stays last: pack.sh appends the directories of the .rpm.
+contents:
+  - {src: root/usr/, dst: /usr}
+  - {src: root/etc/stellar/config.toml, dst: /etc/stellar/config.toml, type: config|noreplace}
+  - {src: root/etc/iproute2/rt_protos.d/stellar.conf, dst: /etc/iproute2/rt_protos.d/stellar.conf, type: config|noreplace}
+  - {src: packaging/deb/lintian-overrides, dst: /usr/share/lintian/overrides/stellar, packager: deb, file_info: {mode: 0644}}

@@ -20,12 +20,17 @@ ln -s "$here" packaging
 read -r version arch <root/usr/share/stellar/release
 SOURCE_DATE_EPOCH=$(stat -c %Y root)
 export SOURCE_DATE_EPOCH PACKAGE_VERSION=$version PACKAGE_ARCH=${arch/%arm/arm7}
+# rpm removes only the directories that a package lists.
+{
+  cat packaging/nfpm.yaml
+  (cd root && find etc/stellar usr/lib/stellar usr/share/stellar usr/share/doc/stellar -type d -printf '  - {dst: "/%p", type: dir, packager: rpm}\n' | sort)
+} >nfpm.yaml
 
 for format; do
   case $format in
   deb | rpm)
     nfpm=$("$here/nfpm.sh")
-    "$nfpm" package --config packaging/nfpm.yaml --packager "$format" --target "$out" | sed -n 's/^created package: //p'
+    "$nfpm" package --config nfpm.yaml --packager "$format" --target "$out" | sed -n 's/^created package: //p'
     ;;
   tar)
     name=stellar_${version}_linux_$arch

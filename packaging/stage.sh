@@ -52,6 +52,11 @@ file 644 packaging/systemd/stellar.sysusers usr/lib/sysusers.d/stellar.conf
 file 644 packaging/systemd/rt_protos.conf etc/iproute2/rt_protos.d/stellar.conf
 file 644 packaging/grafana/stellar.json usr/share/stellar/grafana/stellar.json
 file 644 packaging/prometheus/stellar.rules.yaml usr/share/stellar/prometheus/stellar.rules.yaml
+# Not below /usr/share/doc, which minimal images drop. Files that git does not track may hold passwords.
+{ repo ls-files examples || find examples -type f ! -name .env; } | while read -r f; do
+  file 644 "$f" "usr/share/stellar/$f"
+  [[ $f != *.md ]] || sed -i "s|](\.\./\.\./docs/|](/$doc/|g" "$root/usr/share/stellar/$f"
+done
 "$stellar" agent config default >"$root/config.toml"
 file 644 "$root/config.toml" etc/stellar/config.toml
 file 644 "$root/config.toml" $doc/examples/config.toml
@@ -72,7 +77,7 @@ done
 
 file 644 packaging/deb/copyright $doc/copyright
 # Here the pages of docs are beside the README, and the repository's other files are not.
-sed -E 's/\]\(docs\//](/g; s/\[([^]]+)\]\([A-Z]+\.md\)/\1/g' README.md >"$root/README.md"
+sed -E 's/\]\(docs\//](/g; s|\]\(examples/|](/usr/share/stellar/examples/|g; s/\[([^]]+)\]\([A-Z]+\.md\)/\1/g' README.md >"$root/README.md"
 file 644 "$root/README.md" $doc/README.md
 rm "$root/README.md"
 find docs -name '*.md' -printf '%P\n' | while read -r f; do file 644 "docs/$f" "$doc/$f"; done
