@@ -23,12 +23,12 @@ what=${1:-all}
 case "$what" in
   test | ci | kernels | all) needs+=([gotestsum]=gotestsum [gcc]=gcc [/usr/include/stdlib.h]=libc6-dev [iptables]=iptables [ping]=iputils-ping [conntrack]=conntrack
     [setpriv]=util-linux [unshare]=util-linux [ps]=procps [musl-gcc]=musl-tools [/usr/lib/cni/host-local]=containernetworking-plugins
-    [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client
+    [systemd-analyze]=systemd [dbus-daemon]=dbus-daemon [dnsmasq]=dnsmasq-base [ssh]=openssh-client [curl]=curl [wget]=wget
     [/usr/share/keyrings/debian-archive-keyring.gpg]=debian-archive-keyring) ;;&
   ci | all) needs+=([nginx]=nginx [redis-server]=redis-server [/usr/lib/postgresql]=postgresql
     [/usr/lib/python3/dist-packages/dbus]=python3-dbus [/usr/lib/python3/dist-packages/gi]=python3-gi) ;;&
   all) needs+=([crun]=crun [clang]=clang [llvm-strip]=llvm [/usr/include/bpf/bpf_helpers.h]=libbpf-dev [protoc]=protobuf-compiler [/usr/include/google/protobuf/timestamp.proto]=libprotobuf-dev [iperf3]=iperf3
-    [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [curl]=curl [openssl]=openssl
+    [lintian]=lintian [haproxy]=haproxy [caddy]=caddy [bird]=bird2 [vtysh]=frr [udevadm]=udev [openssl]=openssl
     [chromium]=chromium [debootstrap]=debootstrap [/usr/share/bash-completion/bash_completion]=bash-completion) ;;
   lint) needs=([shellcheck]=shellcheck [curl]=curl) ;;
   bench) needs+=([git]=git [conntrack]=conntrack [iptables]=iptables [ping]=iputils-ping [iperf3]=iperf3 [dnsperf]=dnsperf [haproxy]=haproxy [/usr/lib/cni/host-local]=containernetworking-plugins) ;;
@@ -50,7 +50,8 @@ if [ "${#missing[@]}" -gt 0 ]; then
   command -v apt-get >/dev/null || { echo "deps: apt-get is missing; install these packages by hand: ${missing[*]}" >&2; exit 1; }
   [ "$(id -u)" = 0 ] || { echo "deps: these packages are missing; type: sudo apt-get install --no-install-recommends ${missing[*]}" >&2; exit 1; }
   echo "deps: installing ${missing[*]} (a minute or two)"
-  export DEBIAN_FRONTEND=noninteractive
+  # Ubuntu's needrestart would restart services, Docker's containerd among them.
+  export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
   log=$(mktemp)
   # A package may want to start its service; tests and demo start their own.
   policy=
@@ -59,8 +60,9 @@ if [ "${#missing[@]}" -gt 0 ]; then
   fi
   trap '[ -z "$policy" ] || rm -f /usr/sbin/policy-rc.d' EXIT
   # A source that cannot be read may not be needed. Another installation may be under
-  # way, on a new machine often its own updates.
-  if ! { apt-get update || true; apt-get -o DPkg::Lock::Timeout=600 install -y --no-install-recommends "${missing[@]}"; } >"$log" 2>&1; then
+  # way, on a new machine often its own updates. Debian's containerd and runc conflict with
+  # Docker's containerd.io, so apt may remove nothing.
+  if ! { apt-get update || true; apt-get -o DPkg::Lock::Timeout=600 install -y --no-remove --no-install-recommends "${missing[@]}"; } >"$log" 2>&1; then
     tail -n 20 "$log" >&2
     echo "deps: apt-get failed, see above; fix that and repeat your command" >&2
     exit 1

@@ -179,9 +179,13 @@ install_package() {
 }
 
 next_step() {
+	config=/etc/stellar/config.toml own=/run/docker/containerd
 	# A Docker that was installed without packages starts a containerd of its own.
-	if [ ! -S /run/containerd/containerd.sock ] && has_docker && ! grep -qs '^address *=.*docker' /etc/stellar/config.toml; then
-		warn "no containerd listens at /run/containerd/containerd.sock; if Docker runs its own, see \"Docker without packages\" in /usr/share/doc/stellar/systemd.md"
+	if [ -S $own/containerd.sock ] && grep -qs '^address = "/run/containerd/' $config; then
+		echo "Docker runs its own containerd. First point the agent at it:"
+		echo "  sudo sed -i 's|^address = \"/run/containerd|address = \"$own|; s|^state-dir = .*|state-dir = \"$own/daemon\"|' $config && sudo systemctl restart stellar"
+	elif ! has_containerd && [ ! -S $own/containerd.sock ]; then
+		warn "found no containerd; set its socket as address in the table [containerd] of $config"
 	fi
 	if [ -e /var/lib/stellar/tls/node.crt ]; then
 		echo "Next, before you upgrade another machine:  sudo stellar status --wait"
