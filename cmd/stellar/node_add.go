@@ -182,12 +182,14 @@ func (c *nodeAdd) installMissing(ctx context.Context) error {
 		c.steps.say("warning: without nftables on " + c.destination + ", `stellar check` cannot read its firewall; --yes installs it")
 		return nil
 	}
-	err := c.steps.run("Installing "+names, func() error { return c.machine.InstallPackages(ctx, c.facts, missing) })
+	err := c.steps.run("Installing "+names, func() error { return c.machine.InstallPackages(ctx, c.facts, missing, c.reportLock) })
 	if err != nil {
 		return err
 	}
 	return c.check(ctx) // the distribution's containerd may be too old
 }
+
+func (c *nodeAdd) reportLock(lock string) { c.steps.say("Waiting for apt's lock " + lock) }
 
 // install leaves the machine with a configured agent that runs.
 func (c *nodeAdd) install(ctx context.Context) error {
@@ -199,7 +201,7 @@ func (c *nodeAdd) install(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := c.steps.run("Installing "+c.pkg.Name, func() error { return c.machine.Install(ctx, c.pkg) }); err != nil {
+		if err := c.steps.run("Installing "+c.pkg.Name, func() error { return c.machine.Install(ctx, c.pkg, c.reportLock) }); err != nil {
 			return err
 		}
 	case c.facts.Version == version:

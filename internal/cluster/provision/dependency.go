@@ -2,13 +2,12 @@ package provision
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
-)
 
-// aptInstall waits for the lock, because a new machine often runs its own updates.
-const aptInstall = `DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends --no-remove \
-	-o DPkg::Lock::Timeout=600 -o Dpkg::Options::=--force-confold -o Dpkg::Use-Pty=0`
+	"stellar.io/stellar/internal/cluster/ssh"
+)
 
 // MissingPackages returns the distribution's packages that InstallPackages can add: containerd,
 // which the agent needs, and nftables, with which `stellar check` reads the firewall. It returns none
@@ -27,15 +26,24 @@ func (f Facts) MissingPackages() (names []string) {
 }
 
 // InstallPackages installs packages from the machine's own sources, and starts containerd. It leaves
-// the service nftables alone, which would load a ruleset.
-func (m Machine) InstallPackages(ctx context.Context, f Facts, names []string) error {
-	install := `dnf install -y -q "$@"`
-	if f.programs["apt-get"] {
-		install = "apt-get update -qq || true\n" + aptInstall + ` "$@"` // one broken source must not stop it
-	}
-	const start = `case " $* " in *" containerd "*) systemctl enable --quiet --now containerd ;; esac`
-	if _, err := m.Run(ctx, "exec >&2\n"+install+"\n"+start, names...); err != nil {
+// the service nftables alone, which would load a ruleset. It calls waiting when it waits for a lock of apt.
+func (m Machine) InstallPackages(ctx context.Context, f Facts, names []string, waiting func(lock string)) error {
+	if err := m.installPackages(ctx, f, names, waiting); err != nil {
 		return fmt.Errorf("install %s on %s: %w", strings.Join(names, " and "), f.Host, err)
 	}
 	return nil
+}
+
+func (m Machine) installPackages(ctx context.Context, f Facts, names []string, waiting func(lock string)) error {
+	install := `dnf install -y -q "$@"`
+	if f.programs["apt-get"] {
+		install = aptInstall + ` "$@"`
+		err := m.runUnlocked(ctx, waiting, aptGet+" update")
+		// One broken source must not stop the installation.
+		if _, failed := errors.AsType[*ssh.ExitError](err); err != nil && !failed {
+			return err
+		}
+	}
+	const start = `case " $* " in *" containerd "*) systemctl enable --quiet --now containerd ;; esac`
+	return m.runUnlocked(ctx, waiting, "exec >&2\n"+install+"\n"+start, names...)
 }

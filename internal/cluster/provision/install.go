@@ -62,9 +62,10 @@ func (m Machine) Upload(ctx context.Context, f Facts, p *Package, progress func(
 	return f.checkArch(p.Name, goArch(words[1]))
 }
 
-// Install installs the package of Upload, which starts or restarts the agent.
-func (m Machine) Install(ctx context.Context, p *Package) error {
-	if _, err := m.Run(ctx, p.script("exec >&2\nexport STELLAR_NO_HINT=1\n"+p.format.install)); err != nil {
+// Install installs the package of Upload, which starts or restarts the agent. It calls waiting when
+// it waits for a lock of apt.
+func (m Machine) Install(ctx context.Context, p *Package, waiting func(lock string)) error {
+	if err := m.runUnlocked(ctx, waiting, p.script("exec >&2\nexport STELLAR_NO_HINT=1\n"+p.format.install)); err != nil {
 		return fmt.Errorf("install %s on %s: %w", p.Name, m.Destination(), err)
 	}
 	return nil
