@@ -5,8 +5,9 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-steps=(gofmt tidy shellcheck vet staticcheck golangci apidiff)
+steps=(gofmt tidy shellcheck actionlint vet staticcheck golangci apidiff)
 golangci_version=2.12.2
+actionlint_version=1.7.12
 # golangci-lint and shellcheck check only what is newer than this commit.
 base=$(sed -n 's/^ *new-from-rev: *//p' .golangci.yml)
 
@@ -43,6 +44,12 @@ step_shellcheck() {
     return 1
   }
   [ ${#scripts[@]} = 0 ] || shellcheck "${scripts[@]}"
+}
+
+step_actionlint() {
+  local dir=$PWD/.cache/actionlint-$actionlint_version
+  [ -x "$dir/actionlint" ] || GOBIN=$dir go install "github.com/rhysd/actionlint/cmd/actionlint@v$actionlint_version" || return
+  "$dir/actionlint" .github/workflows/*.yml
 }
 
 # Each tier of tests must compile on its own. A tag is tried only on the packages that it can change.
