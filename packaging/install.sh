@@ -201,7 +201,8 @@ main() {
 	check_machine
 	choose_format
 
-	tmp=$(mktemp -d)
+	# Not /tmp, which systemd empties while the machine boots.
+	tmp=$(mktemp -d "${TMPDIR:-/var/tmp}/stellar.XXXXXX")
 	trap 'rm -rf "$tmp"' EXIT
 	trap 'exit 1' HUP INT TERM
 	chmod 755 "$tmp" # apt reads the package as the user _apt.
