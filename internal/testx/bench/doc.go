@@ -15,9 +15,10 @@ const minTailSamples = 100
 
 // Documentation is what a report contributes to the manual.
 type Documentation struct {
-	Page     string // Markdown for docs/performance.md: chart, machine and tables
-	Headline string // Markdown for README.md
-	Chart    string // docs/images/performance.svg
+	Page       string // Markdown for docs/performance.md: the README's ratios, chart and tables
+	Benchmarks string // Markdown for docs/internals/benchmarks.md: floors and goals
+	Headline   string // Markdown for README.md; each of its figures is in Page
+	Chart      string // docs/images/performance.svg
 }
 
 // Documentation renders the report. A missing or negative figure is an error.
@@ -30,7 +31,9 @@ func (r Report) Documentation() (Documentation, error) {
 	if err != nil {
 		return Documentation{}, err
 	}
-	return Documentation{Page: tables(r.Machine, rows) + verdictTable(results), Headline: headline(r.Machine, rows), Chart: chart(rows)}, nil
+	return Documentation{
+		Page: tables(r.Machine, rows), Benchmarks: verdictTable(results), Headline: headline(r.Machine, rows), Chart: chart(rows),
+	}, nil
 }
 
 // sources returns the names of all rows that the page shows.
@@ -77,10 +80,11 @@ func checkSources(rows map[string]Row) error {
 
 func tables(m Machine, rows map[string]Row) string {
 	var out strings.Builder
-	out.WriteString("![Bar chart of the figures below: Stellar beside CNI's plugins, the hosts, a VXLAN and CoreDNS](images/performance.svg)\n\n")
-	fmt.Fprintf(&out, "Measured on: %s.\n", m)
+	fmt.Fprintf(&out, "Measured on: %s.\n\n| | Stellar | compared with |\n|---|---|---|\n", m)
+	out.WriteString(strings.ReplaceAll(ratioRows(rows), "](docs/", "](")) // links start from the page's directory
+	out.WriteString("\n![Bar chart of the figures below: Stellar beside CNI's plugins, the hosts, a VXLAN and CoreDNS](images/performance.svg)\n")
 	for _, table := range page {
-		fmt.Fprintf(&out, "\n## %s\n\n| | Stellar | p99 | compared with |\n|---|---|---|---|\n", table.title)
+		fmt.Fprintf(&out, "\n## %s\n\n| | Stellar | compared with |\n|---|---|---|\n", table.title)
 		for _, f := range table.figures {
 			row, show := rows[f.source], median
 			if f.share {
@@ -91,8 +95,17 @@ func tables(m Machine, rows map[string]Row) string {
 				beside = append(beside, b.label+": "+show(rows[b.source]))
 			}
 			label := strings.ReplaceAll(f.label, "{n}", thousands(row.N))
-			fmt.Fprintf(&out, "| %s | %s | %s | %s |\n", label, show(row), tail(row), strings.Join(beside, "; "))
+			fmt.Fprintf(&out, "| %s | %s%s | %s |\n", label, show(row), tail(row), strings.Join(beside, "; "))
 		}
+	}
+	return out.String()
+}
+
+// ratioRows returns the table rows that the README and the page share.
+func ratioRows(rows map[string]Row) string {
+	var out strings.Builder
+	for _, r := range headlineRatios {
+		fmt.Fprintf(&out, "| %s | %.2f× | %s |\n", r.label, rows[r.source].P50, r.against)
 	}
 	return out.String()
 }
@@ -101,9 +114,7 @@ func headline(m Machine, rows map[string]Row) string {
 	var out strings.Builder
 	kernel, _, _ := strings.Cut(m.Kernel, "-")
 	fmt.Fprintf(&out, "| measured on %d cores, Linux %s | Stellar | compared with |\n|---|---|---|\n", m.Cores, kernel)
-	for _, r := range headlineRatios {
-		fmt.Fprintf(&out, "| %s | %.2f× | %s |\n", r.label, rows[r.source].P50, r.against)
-	}
+	out.WriteString(ratioRows(rows))
 	memory := rows[idleMemory]
 	fmt.Fprintf(&out, "\nWith %s containers the agent takes %s of memory. Idle, it and the DNS server take %s of a core.\n",
 		thousands(memory.N), median(memory), median(rows[idleCPU]))
@@ -112,12 +123,12 @@ func headline(m Machine, rows map[string]Row) string {
 
 func median(r Row) string { return rounded(r.P50, r.Unit) }
 
-// tail returns the row's p99, or "" if it has too few samples for one.
+// tail returns the row's p99 as a suffix of its median, or "" if it has too few samples for one.
 func tail(r Row) string {
 	if r.P99 == nil || r.N < minTailSamples {
 		return ""
 	}
-	return rounded(*r.P99, r.Unit)
+	return " (p99: " + rounded(*r.P99, r.Unit) + ")"
 }
 
 // share writes a percentage as a count, so that one failure in 2,000 is not rounded away.

@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +15,7 @@ import (
 
 var update = flag.Bool("update", false, "write the figures of README.md and docs anew")
 
-// TestDocumentation: the page, its chart and the README show the figures that were kept.
+// TestDocumentation: the pages, the chart and the README show the figures that were kept.
 func TestDocumentation(t *testing.T) {
 	t.Parallel()
 	const root = "../../.."
@@ -26,7 +27,18 @@ func TestDocumentation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]string{"README.md": doc.Headline, "docs/performance.md": doc.Page, "docs/images/performance.svg": doc.Chart} {
+	figures := regexp.MustCompile(`[\d.,]+(?:×|%| [A-Za-zµ/]*(?:B|s)\b)`).FindAllString(doc.Headline, -1)
+	if len(figures) < len(headlineRatios)+2 {
+		t.Errorf("the README's figures are not all recognized: %q", figures)
+	}
+	for _, figure := range figures {
+		if !strings.Contains(doc.Page, " "+figure) {
+			t.Errorf("the README has the figure %q, and docs/performance.md does not: add its row to page", figure)
+		}
+	}
+	for name, want := range map[string]string{
+		"README.md": doc.Headline, "docs/performance.md": doc.Page, "docs/internals/benchmarks.md": doc.Benchmarks, "docs/images/performance.svg": doc.Chart,
+	} {
 		path := filepath.Join(root, name)
 		got, err := os.ReadFile(path)
 		if err != nil && !*update {
@@ -65,13 +77,15 @@ func TestRender(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, tc := range []struct{ text, want string }{
-		{doc.Page, "| CNI ADD | 100 ms | 2.50 ms | bridge + host-local: 100 ms |"},
+		{doc.Page, "| CNI ADD | 100 ms (p99: 2.50 ms) | bridge + host-local: 100 ms |"},
 		{doc.Page, "with 2,000 containers"},
-		{doc.Page, "| `Names` | DNS queries a second / CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
-		{doc.Page, "| **≤ 0.500 ms: missed** |"},
+		{doc.Benchmarks, "| `Names` | DNS queries a second / CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
+		{doc.Benchmarks, "| **≤ 0.500 ms: missed** |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
 		{doc.Headline, "| DNS queries a second | 99.95× | CoreDNS |"},
-		{doc.Page, "| 1,999 of 2,000 |"},
+		{doc.Page, "| DNS queries a second | 99.95× | CoreDNS |"},
+		{doc.Page, "[fast path](fast-path.md)"},
+		{doc.Page, "| 1,999 of 2,000 (p99: 2.50 ms) |"},
 		{doc.Chart, ">CoreDNS<"},
 	} {
 		if !strings.Contains(tc.text, tc.want) {

@@ -50,23 +50,20 @@ const (
 	manyNodes  = "Followers: 1024 nodes: a follower started, 64 at a time → it has the state"
 )
 
-// across compares containers of two realistic nodes with the same topology by hand, CNI's plugins and a VXLAN.
+// across compares containers of two realistic nodes with the fast path, the same topology by hand, CNI's plugins and a VXLAN.
 func across(label, measure, chart string) figure {
 	source := measure + twoNodes
 	return figure{label: label + ", between two nodes", source: source + named, chart: chart,
-		beside: []baseline{{"by hand", source + byHand}, {"CNI", source + plugins}, {"CNI + VXLAN", source + plugins + " and VXLAN"}}}
+		beside: []baseline{
+			{"fast path", source + named + fast}, {"by hand", source + byHand}, {"CNI", source + plugins}, {"CNI + VXLAN", source + plugins + " and VXLAN"},
+		}}
 }
 
 // local is across for one node.
 func local(measure string) figure {
 	source := measure + oneNode
-	return figure{label: "the same on one node", source: source + named, beside: []baseline{{"by hand", source + byHand}, {"CNI", source + plugins}}}
-}
-
-// onFastPath compares the fast path with the default path, the topology by hand and CNI's plugins.
-func onFastPath(label, source string) figure {
-	return figure{label: label, source: source + named + fast,
-		beside: []baseline{{"without it", source + named}, {"by hand", source + byHand}, {"CNI", source + plugins}}}
+	return figure{label: "the same on one node", source: source + named,
+		beside: []baseline{{"fast path", source + named + fast}, {"by hand", source + byHand}, {"CNI", source + plugins}}}
 }
 
 // idle compares a node's idle CPU with that of containerd on the same node.
@@ -74,7 +71,7 @@ func idle(label, source string) figure {
 	return figure{label: label, source: source, beside: []baseline{{"containerd, without its shims", source + ": its containerd, without the shims"}}}
 }
 
-// headlineRatios are the rows of the README's table: ratios to what a user would run instead.
+// headlineRatios are the rows of the README's table, and of the page's first: ratios to what a user would run instead.
 var headlineRatios = []struct{ label, source, against string }{
 	{"TCP throughput between containers of two machines on a LAN", tcpStream + twoNodes + toPlugins[0] + " and VXLAN", "CNI over VXLAN"},
 	{"small packets a second, the same way", smallPackets + twoNodes + toPlugins[0] + " and VXLAN", "CNI over VXLAN"},
@@ -124,16 +121,9 @@ var page = []struct {
 		across("new connections", connections, ""), local(connections),
 		{label: "small packets between two nodes, in `default`", source: smallPackets + twoNodes + bridged,
 			beside: []baseline{{"by hand, with bridges", smallPackets + twoNodes + ": by hand, on a bridge"}}},
-		{label: "the same through a grant", source: smallPackets + twoNodes + granted},
+		{label: "the same through a grant", source: smallPackets + twoNodes + granted,
+			beside: []baseline{{"with the fast path, which does not cover it", smallPackets + twoNodes + granted + fast}}},
 		{label: "the same in a named network, with ten times the networks, grants and ports", source: smallPackets + twoNodes + named + ", tenfold"},
-	}},
-	{"The fast path", []figure{
-		onFastPath("small packets, between two nodes", smallPackets+twoNodes), onFastPath("the same on one node", smallPackets+oneNode),
-		onFastPath("TCP throughput, between two nodes", tcpStream+twoNodes), onFastPath("the same on one node", tcpStream+oneNode),
-		onFastPath("time of a request and its reply, between two nodes", roundTrips+twoNodes), onFastPath("the same on one node", roundTrips+oneNode),
-		onFastPath("new connections, between two nodes", connections+twoNodes), onFastPath("the same on one node", connections+oneNode),
-		{label: "small packets between two nodes through a grant, which it does not cover", source: smallPackets + twoNodes + granted + fast,
-			beside: []baseline{{"without it", smallPackets + twoNodes + granted}}},
 	}},
 	{"Cluster", []figure{
 		{label: "from `cluster join` until all other nodes, up to 20, route to the new one", source: "Join: cluster join typed → routed on all peers, 1 to 20"},
