@@ -76,6 +76,7 @@ nav:
       - Rules and routes in the kernel: internals/kernel.md
       - Authorization between nodes: authorization.md
       - Tests of promises: internals/promise-tests.md
+      - Benchmarks: internals/benchmarks.md
       - Dependencies: dependencies.md
       - Decisions:
           - Overview: adr/index.md
