@@ -1,7 +1,6 @@
 package peerapi
 
 import (
-	"bytes"
 	"context"
 	"flag"
 	"fmt"
@@ -205,18 +204,41 @@ func TestDocumentation(t *testing.T) {
 	}
 }
 
+// rightsTable is a Markdown table with one row for all names that have the same rights.
+type rightsTable struct {
+	rights []string // the cells after the first of each row, in the order of their first use
+	names  map[string][]string
+}
+
+func (t *rightsTable) add(name string, cells ...string) {
+	key := strings.Join(cells, " | ")
+	if t.names == nil {
+		t.names = map[string][]string{}
+	}
+	if t.names[key] == nil {
+		t.rights = append(t.rights, key)
+	}
+	t.names[key] = append(t.names[key], name)
+}
+
+func (t *rightsTable) markdown(titles ...string) string {
+	text := "| " + strings.Join(titles, " | ") + " |\n|" + strings.Repeat("---|", len(titles)) + "\n"
+	for _, key := range t.rights {
+		text += "| " + strings.Join(t.names[key], ", ") + " | " + key + " |\n"
+	}
+	return text
+}
+
 func procedureTable() string {
-	var b bytes.Buffer
-	row(&b, "asked for", titles()...)
-	row(&b, "---", slices.Repeat([]string{"---"}, len(columns))...)
+	var table rightsTable
 	for _, r := range rules {
 		var cells []string
 		for _, c := range columns {
 			cells = append(cells, c.of(r).String())
 		}
-		row(&b, "`"+strings.TrimPrefix(strings.TrimPrefix(r.Procedure, "/"), "stellar.")+"`", cells...)
+		table.add("`"+strings.TrimPrefix(strings.TrimPrefix(r.Procedure, "/"), "stellar.")+"`", cells...)
 	}
-	return b.String()
+	return table.markdown(append([]string{"asked for"}, titles()...)...)
 }
 
 func titles() []string {
@@ -228,13 +250,11 @@ func titles() []string {
 }
 
 func changeTable() string {
-	var b bytes.Buffer
-	row(&b, "change of Raft", "server", "node")
-	row(&b, "---", "---", "---")
+	var table rightsTable
 	for _, op := range changeOps {
-		row(&b, string(op), changeGrant(api.RoleServer, op).String(), changeGrant(api.RoleNode, op).String())
+		table.add(string(op), changeGrant(api.RoleServer, op).String(), changeGrant(api.RoleNode, op).String())
 	}
-	return b.String()
+	return table.markdown("change of Raft", "server", "node")
 }
 
 var changeOps = []raftstore.ChangeOp{
@@ -242,13 +262,11 @@ var changeOps = []raftstore.ChangeOp{
 }
 
 func commandTable(t *testing.T) string {
-	var b bytes.Buffer
-	row(&b, "command", "server", "node")
-	row(&b, "---", "---", "---")
+	var table rightsTable
 	line := func(title string, cmd ipam.Command) {
 		server, _ := commandGrant(api.RoleServer, cmd)
 		node, _ := commandGrant(api.RoleNode, cmd)
-		row(&b, title, server.String(), node.String())
+		table.add(title, server.String(), node.String())
 	}
 	for _, cmd := range commands(t) {
 		switch name := commandName(cmd); cmd.(type) {
@@ -265,9 +283,5 @@ func commandTable(t *testing.T) string {
 			line(name, cmd)
 		}
 	}
-	return b.String()
-}
-
-func row(b *bytes.Buffer, first string, cells ...string) {
-	fmt.Fprintf(b, "| %s | %s |\n", first, strings.Join(cells, " | "))
+	return table.markdown("command", "server", "node")
 }

@@ -83,13 +83,16 @@ func documented(t *testing.T) map[string]map[string]string {
 	titles, table := cells(rows[0]), map[string]map[string]string{}
 	for _, row := range rows[2:] {
 		c := cells(row)
-		procedure := strings.Trim(c[0], "`")
-		if !strings.HasSuffix(procedure, "/1") {
-			procedure = "/stellar." + procedure
-		}
-		table[procedure] = map[string]string{}
+		rights := map[string]string{}
 		for i, title := range titles[1:] {
-			table[procedure][title] = c[i+1]
+			rights[title] = c[i+1]
+		}
+		for name := range strings.SplitSeq(c[0], ", ") {
+			procedure := strings.Trim(name, "`")
+			if !strings.HasSuffix(procedure, "/1") {
+				procedure = "/stellar." + procedure
+			}
+			table[procedure] = rights
 		}
 	}
 	if len(table) < 60 {
