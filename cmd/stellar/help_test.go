@@ -63,7 +63,7 @@ func TestExamples(t *testing.T) {
 				t.Errorf("%s: example %q: %v", cmd.CommandPath(), line, err)
 			}
 		}
-		if !shown && (strings.Contains(cmd.Use, " ") || len(ownFlags(cmd)) > 0) {
+		if !shown && (strings.Contains(cmd.Use, " ") || len(flagRows(cmd)) > 0) {
 			t.Errorf("%s takes arguments or flags, but has no example", cmd.CommandPath())
 		}
 	})

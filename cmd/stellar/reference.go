@@ -1,14 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"stellar.io/stellar/internal/base/config"
 )
@@ -42,97 +40,6 @@ func referencePages(root *cobra.Command) (map[string]string, error) {
 		return nil, err
 	}
 	return map[string]string{cliPage: cliMarkdown(root), configMDPage: configMarkdown(keys)}, nil
-}
-
-func cliMarkdown(root *cobra.Command) string {
-	var b strings.Builder
-	b.WriteString("# Commands\n\n" + generatedNote)
-	b.WriteString("`stellar COMMAND --help` prints the same text. Exit codes: 0 success; 1 error; 2 wrong usage; 3 agent\n" +
-		"unreachable; 4 not found; 5 unhealthy, or problems found; 6 no leader; 7 conflict; 8 denied; 124 timed out.\n\n")
-	b.WriteString("With `-o json` lists are `{\"apiVersion\": \"stellar/v1\", \"kind\": …, \"items\": […]}`, and an error is\n" +
-		"`{\"error\": {\"code\", \"message\", \"hint\"}}` on standard error.\n\n")
-	commandMarkdown(&b, root)
-	return b.String()
-}
-
-// commandMarkdown adds the section of cmd and of all below it.
-func commandMarkdown(b *strings.Builder, cmd *cobra.Command) {
-	cmd.InitDefaultHelpFlag()
-	fmt.Fprintf(b, "## %s\n\n", cmd.CommandPath())
-	for par := range strings.SplitSeq(cmp.Or(cmd.Long, cmd.Short+"."), "\n\n") {
-		if preformatted(par) {
-			fenced(b, par)
-		} else {
-			b.WriteString(escape(par) + "\n\n")
-		}
-	}
-	var subs []*cobra.Command
-	for _, s := range sectionsOf(cmd) {
-		fmt.Fprintf(b, "| %s | |\n|---|---|\n", cmp.Or(s.title, "command"))
-		for _, sub := range s.commands {
-			// The completions for shells are cobra's own, and the package installs them.
-			if sub.Name() != "completion" {
-				subs = append(subs, sub)
-				fmt.Fprintf(b, "| [`%s`](#%s) | %s |\n", sub.CommandPath(), pageName(sub), cell(sub.Short))
-			}
-		}
-		b.WriteString("\n")
-	}
-	// `stellar agent` holds others and runs, too.
-	if len(subs) == 0 || cmd.HasParent() && len(ownFlags(cmd)) > 0 {
-		fenced(b, cmd.UseLine())
-	}
-	if len(cmd.Aliases) > 0 {
-		fmt.Fprintf(b, "Alias: `%s`.\n\n", strings.Join(cmd.Aliases, "`, `"))
-	}
-	flagsMarkdown(b, cmd.NonInheritedFlags())
-	if cmd.HasExample() {
-		b.WriteString("Examples:\n\n")
-		fenced(b, cmd.Example)
-	}
-	for _, sub := range subs {
-		commandMarkdown(b, sub)
-	}
-}
-
-// fenced adds text as a code block, without the indentation that it has in the help.
-func fenced(b *strings.Builder, text string) {
-	b.WriteString("```" + strings.ReplaceAll("\n"+text, "\n  ", "\n") + "\n```\n\n")
-}
-
-// ownFlags are the names of a command's flags besides those that every command has.
-func ownFlags(cmd *cobra.Command) (names []string) {
-	cmd.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Name != "help" {
-			names = append(names, f.Name)
-		}
-	})
-	return names
-}
-
-func flagsMarkdown(b *strings.Builder, flags *pflag.FlagSet) {
-	var rows strings.Builder
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || f.Name == "help" {
-			return
-		}
-		kind, usage := pflag.UnquoteUsage(f)
-		name := "--" + f.Name
-		if f.Shorthand != "" {
-			name = "-" + f.Shorthand + ", " + name
-		}
-		if kind != "" {
-			name += " " + kind
-		}
-		// The defaults that cobra itself would print; those of the agent's flags stand in their usage.
-		if f.DefValue != "" && f.DefValue != "false" && f.DefValue != "0" && f.DefValue != "0s" && f.DefValue != "[]" {
-			usage += " (default " + f.DefValue + ")"
-		}
-		fmt.Fprintf(&rows, "| `%s` | %s |\n", name, cell(usage))
-	})
-	if rows.Len() > 0 {
-		b.WriteString("| flag | |\n|---|---|\n" + rows.String() + "\n")
-	}
 }
 
 // byFlag and byEnvironment say what sets a key besides the file. A test tries each.

@@ -55,11 +55,29 @@ func TestReferenceHasEverything(t *testing.T) {
 	cli := read(cliPage)
 	for _, want := range []string{
 		"\n## stellar\n", "\n## stellar cluster token create\n", "| `-o, --output string` | output format: table, wide, json or name (default table) |\n",
-		"[`stellar raft snapshot`](#stellar-raft-snapshot)", "stellar cluster join HOST:PORT [flags]", "Alias: `remove`.",
-		"\n| Troubleshooting | |\n", "Examples:\n\n```\nstellar node drain node2\n", "```\nleaked  ",
+		"[`snapshot`](#stellar-raft-snapshot)", "## stellar cluster join\n\nArguments: `HOST:PORT`\n", "Alias: `remove`.",
+		"\n| Troubleshooting | |\n", "```\nstellar node drain home\n", "```\nleaked  ",
 	} {
 		if !strings.Contains(cli, want) {
 			t.Errorf("%s lacks %q", cliPage, want)
+		}
+	}
+	for _, once := range []string{"| `--data-dir string` |", meaningOfContainer} {
+		if n := strings.Count(cli, once); n != 1 {
+			t.Errorf("%s has %q %d times, want once", cliPage, once, n)
+		}
+	}
+	for _, cmd := range commandTree(a.root()) {
+		_, text, _ := strings.Cut(cli, "\n## "+cmd.CommandPath()+"\n")
+		text, _, _ = strings.Cut(text, "\n## ")
+		if text == "" || !strings.Contains(cli, cell(cmd.Short)) && cmd.HasParent() {
+			t.Errorf("%s lacks the section or the summary of %s", cliPage, cmd.CommandPath())
+		}
+		for _, row := range flagRows(cmd) {
+			named := strings.Contains(text, "`"+row.syntax+"`") || strings.Contains(text, "`"+row.name+"`")
+			if !named || !strings.Contains(cli, cell(row.usage)) {
+				t.Errorf("%s does not describe %s of %s", cliPage, row.name, cmd.CommandPath())
+			}
 		}
 	}
 	if got := cell("a|b <c>"); got != `a\|b &lt;c>` {

@@ -1,0 +1,196 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// minSharing is the number of commands from which the page describes a flag or a paragraph only once.
+const minSharing = 3
+
+// cliWriter writes the page of commands. It says once what the help repeats for several commands.
+type cliWriter struct {
+	strings.Builder
+	flagUses      map[flagRow]int
+	paragraphUses map[string]int
+}
+
+// flagRow is a row of a table of flags.
+type flagRow struct{ name, syntax, usage string }
+
+func cliMarkdown(root *cobra.Command) string {
+	w := &cliWriter{flagUses: map[flagRow]int{}, paragraphUses: map[string]int{}}
+	commands := commandTree(root)
+	for _, cmd := range commands {
+		for _, row := range flagRows(cmd) {
+			w.flagUses[row]++
+		}
+		for _, paragraph := range paragraphs(cmd) {
+			w.paragraphUses[paragraph]++
+		}
+	}
+	w.WriteString("# Commands\n\n" + generatedNote)
+	w.WriteString("`stellar COMMAND --help` prints the same text. Exit codes: 0 success; 1 error; 2 wrong usage; 3 agent\n" +
+		"unreachable; 4 not found; 5 unhealthy, or problems found; 6 no leader; 7 conflict; 8 denied; 124 timed out.\n\n")
+	w.WriteString("With `-o json` lists are `{\"apiVersion\": \"stellar/v1\", \"kind\": …, \"items\": […]}`, and an error is\n" +
+		"`{\"error\": {\"code\", \"message\", \"hint\"}}` on standard error.\n\n")
+	w.command(root)
+	w.shared()
+	for _, cmd := range commands[1:] {
+		w.command(cmd)
+	}
+	return strings.TrimSuffix(w.String(), "\n")
+}
+
+// commandTree returns cmd and all commands below it, in the order of the help.
+func commandTree(cmd *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{cmd}
+	for _, s := range listedSections(cmd) {
+		for _, sub := range s.commands {
+			all = append(all, commandTree(sub)...)
+		}
+	}
+	return all
+}
+
+// listedSections is sectionsOf without the completions for shells, which are cobra's own and which the package installs.
+func listedSections(cmd *cobra.Command) []section {
+	sections := sectionsOf(cmd)
+	for i := range sections {
+		sections[i].commands = slices.DeleteFunc(sections[i].commands, func(sub *cobra.Command) bool { return sub.Name() == "completion" })
+	}
+	return sections
+}
+
+// paragraphs returns the description of cmd. Its summary comes first, unless the root's table has it.
+func paragraphs(cmd *cobra.Command) []string {
+	switch {
+	case cmd.Long == "":
+		return []string{cmd.Short + "."}
+	case !cmd.HasParent() || !cmd.Parent().HasParent():
+		return strings.Split(cmd.Long, "\n\n")
+	}
+	return strings.Split(cmd.Short+".\n\n"+cmd.Long, "\n\n")
+}
+
+// shared adds the section of the paragraphs and flags that several commands have.
+func (w *cliWriter) shared() {
+	w.WriteString("## Shared arguments and flags\n\n")
+	for _, paragraph := range slices.Sorted(maps.Keys(w.paragraphUses)) {
+		if w.paragraphUses[paragraph] >= minSharing {
+			w.paragraph(paragraph)
+		}
+	}
+	rows := slices.SortedFunc(maps.Keys(w.flagUses), func(a, b flagRow) int {
+		return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.usage, b.usage))
+	})
+	w.flagTable(slices.DeleteFunc(rows, func(row flagRow) bool { return w.flagUses[row] < minSharing }))
+}
+
+// command adds the section of cmd.
+func (w *cliWriter) command(cmd *cobra.Command) {
+	fmt.Fprintf(w, "## %s\n\n", cmd.CommandPath())
+	if _, arguments, ok := strings.Cut(cmd.Use, " "); ok {
+		fmt.Fprintf(w, "Arguments: `%s`\n\n", arguments)
+	}
+	for _, paragraph := range paragraphs(cmd) {
+		if w.paragraphUses[paragraph] < minSharing {
+			w.paragraph(paragraph)
+		}
+	}
+	w.subcommands(cmd)
+	if len(cmd.Aliases) > 0 {
+		fmt.Fprintf(w, "Alias: `%s`.\n\n", strings.Join(cmd.Aliases, "`, `"))
+	}
+	var own []flagRow
+	var shared []string
+	for _, row := range flagRows(cmd) {
+		if w.flagUses[row] < minSharing {
+			own = append(own, row)
+		} else {
+			shared = append(shared, row.name)
+		}
+	}
+	w.flagTable(own)
+	if len(shared) > 0 {
+		fmt.Fprintf(w, "[Shared flags](#shared-arguments-and-flags): `%s`.\n\n", strings.Join(shared, "`, `"))
+	}
+	// An example that is the bare command repeats the heading.
+	examples := slices.DeleteFunc(strings.Split(cmd.Example, "\n"), func(line string) bool {
+		return line == "" || strings.TrimSpace(line) == cmd.CommandPath()
+	})
+	if len(examples) > 0 {
+		w.fenced(strings.Join(examples, "\n"))
+	}
+}
+
+// subcommands adds links to the commands of cmd: for the root a table with their summaries, and otherwise a line.
+func (w *cliWriter) subcommands(cmd *cobra.Command) {
+	for _, s := range listedSections(cmd) {
+		title := cmp.Or(s.title, "Commands")
+		if cmd.HasParent() {
+			var links []string
+			for _, sub := range s.commands {
+				links = append(links, fmt.Sprintf("[`%s`](#%s)", sub.Name(), pageName(sub)))
+			}
+			fmt.Fprintf(w, "%s: %s.\n\n", title, strings.Join(links, ", "))
+			continue
+		}
+		fmt.Fprintf(w, "| %s | |\n|---|---|\n", title)
+		for _, sub := range s.commands {
+			fmt.Fprintf(w, "| [`%s`](#%s) | %s |\n", sub.Name(), pageName(sub), cell(sub.Short))
+		}
+		w.WriteString("\n")
+	}
+}
+
+func (w *cliWriter) paragraph(text string) {
+	if preformatted(text) {
+		w.fenced(text)
+	} else {
+		w.WriteString(escape(text) + "\n\n")
+	}
+}
+
+// fenced adds text as a code block, without the indentation that it has in the help.
+func (w *cliWriter) fenced(text string) {
+	w.WriteString("```" + strings.ReplaceAll("\n"+text, "\n  ", "\n") + "\n```\n\n")
+}
+
+func (w *cliWriter) flagTable(rows []flagRow) {
+	if len(rows) == 0 {
+		return
+	}
+	w.WriteString("| flag | |\n|---|---|\n")
+	for _, row := range rows {
+		fmt.Fprintf(w, "| `%s` | %s |\n", row.syntax, cell(row.usage))
+	}
+	w.WriteString("\n")
+}
+
+// flagRows returns the visible flags of cmd, without those that it inherits.
+func flagRows(cmd *cobra.Command) (rows []flagRow) {
+	cmd.NonInheritedFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Hidden || f.Name == "help" {
+			return
+		}
+		kind, usage := pflag.UnquoteUsage(f)
+		name := "--" + f.Name
+		syntax := strings.TrimSpace(name + " " + kind)
+		if f.Shorthand != "" {
+			syntax = "-" + f.Shorthand + ", " + syntax
+		}
+		// These are the defaults that cobra itself would print; those of the agent's flags stand in their usage.
+		if !slices.Contains([]string{"", "false", "0", "0s", "[]"}, f.DefValue) {
+			usage += " (default " + f.DefValue + ")"
+		}
+		rows = append(rows, flagRow{name, syntax, usage})
+	})
+	return rows
+}
