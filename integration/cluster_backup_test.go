@@ -48,6 +48,8 @@ func restoreLostServer(t testing.TB) time.Duration {
 	b.startAgent()
 	b.joinAt(server, "192.0.2.1")
 	addresses := map[string]string{"one": b.serve("one", "hostname", "one").Address}
+	gone := server.serve("gone", "hostname", "gone").Address
+	b.asker("one").becomes("gone.default.stellar.internal", gone)
 	laptopHost := testx.NewNetNS(t)
 	in.connect(laptopHost, "eth0", 30)
 	var access string
@@ -83,6 +85,10 @@ func restoreLostServer(t testing.TB) time.Duration {
 	}
 	took := time.Since(began)
 
+	// The backup has the lease and the name of a container that was lost with the server.
+	for id, m := range map[string]*machine{"one": b, "three": fresh} {
+		m.asker(id).becomes("gone.default.stellar.internal")
+	}
 	fresh.awaitRestored()
 	wantNoLoss(t, "between survivors on a direct path", lost)
 	laptop.reaches(fresh.node, addresses["two"])

@@ -55,15 +55,15 @@ func (b *engineBed) enableDocker() {
 	if !strings.Contains(out, "the Docker container early asks for a network") || strings.Contains(out, "plain") {
 		b.t.Errorf("check while moby is ignored:\n%s", out)
 	}
-	page, err := os.ReadFile("../docs/clients.md")
+	page, err := os.ReadFile("../docs/operations/upgrade.md")
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	step := regexp.MustCompile(`(?m)^sudo (sed .*) /etc/stellar/config.toml$`).FindSubmatch(page)
+	step := regexp.MustCompile(`(?m)^sudo stellar (agent config set containerd\..*)$`).FindSubmatch(page)
 	if step == nil {
-		b.t.Fatal("docs/clients.md has no command that changes the configuration")
+		b.t.Fatal("docs/operations/upgrade.md has no command that changes the configuration")
 	}
-	b.sh("sh", "-c", string(step[1])+` "$0"`, b.flags[1])
+	b.cli(append(strings.Fields(string(step[1])), "--config", b.flags[1])...)
 	b.restartAgent()
 	b.await("moby/"+id, "attached")
 	b.calls("early", "db", "db")

@@ -198,7 +198,7 @@ func recovered(t *testing.T, h history) *State {
 func procedures() []procedure {
 	return []procedure{{
 		name: "no command", do: applying(),
-		sections: []string{"Tokens", "Certificates", "Mixed versions", "What a recovery brings back", "If the CA's key was stolen"},
+		sections: []string{"Tokens", "Certificates", "Mixed versions", "After an upgrade", "What a recovery brings back", "If the CA's key was stolen"},
 	}, {
 		name: "save and load", sections: []string{"Back up the cluster", "Save a snapshot", "Save the data directory"},
 		do: func(t *testing.T, h history) *State { return restoredFrom(t, h.now) },
