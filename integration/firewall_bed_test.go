@@ -91,6 +91,7 @@ func (m *machine) recipe(section, prefixIPv6 string) string {
 	}
 	return strings.NewReplacer(
 		"sudo ", "",
+		"10.64.0.0/12", "172.16.0.0/12",
 		"ip saddr 192.0.2.0/24 ", "",
 		"192.0.2.0/24 }", "192.168.1.0/24, 198.51.100.0/24, 203.0.113.0/24, 198.18.0.0/24 }",
 		"192.0.2.0/24", "0.0.0.0/0",

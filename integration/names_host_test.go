@@ -97,7 +97,7 @@ func TestNamesOfHosts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	line := string(regexp.MustCompile(`(?m)^server=.*`).Find(page))
+	line := strings.Replace(string(regexp.MustCompile(`(?m)^server=.*`).Find(page)), "10.64.0.1", "172.16.0.1", 1)
 	a.background(a.host, "dnsmasq", "-k", "-C", "/dev/null", "--pid-file=", "--no-resolv", "--bind-interfaces", "--listen-address=127.0.0.1", "--"+line)
 	a.eventually("dnsmasq answers", func() error {
 		if out, err := a.host.Output("busybox", "nslookup", "-type=a", webB+inDefault, "127.0.0.1"); !strings.Contains(out, there.Address) {

@@ -27,7 +27,7 @@ protocol bgp router1 {
 }
 `
 
-// routersPage returns the block of docs/routers.md that begins with a line, as a file.
+// routersPage returns the block of docs/routers.md that begins with a line, as a file with the test's addresses.
 func routersPage(t *testing.T, dir, first string) string {
 	t.Helper()
 	page, err := os.ReadFile("../docs/routers.md")
@@ -39,6 +39,7 @@ func routersPage(t *testing.T, dir, first string) string {
 	if !found || !ended {
 		t.Fatalf("docs/routers.md has no block that begins with %q", first)
 	}
+	text = strings.NewReplacer("10.64.0.0/12", "172.16.0.0/12", "198.51.100.", "192.0.2.").Replace(text)
 	return fileIn(t, dir, strings.Fields(first)[1], text)
 }
 

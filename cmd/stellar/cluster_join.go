@@ -50,8 +50,8 @@ func (a *app) clusterJoinCommand() *cobra.Command {
 			"of the member that answers there; use it when a server has moved. DNS names are stored\n" +
 			"unresolved.",
 		Example: "  stellar cluster join --ssh admin@vps.example.com\n" +
-			"  stellar cluster join 192.0.2.10 --token-file token\n" +
-			"  stellar cluster join 192.0.2.10 --token-file token --replace node2\n" +
+			"  stellar cluster join 192.0.2.1 --token-file token\n" +
+			"  stellar cluster join 192.0.2.1 --token-file token --replace home\n" +
 			"  stellar cluster join vps.example.com  # on a member: the server has moved",
 	}
 	cmd.Flags().StringVar(&c.tokenFile, "token-file", "", "file with the join token; - reads standard input")

@@ -32,7 +32,7 @@ func (a *app) dnsQueryCommand() *cobra.Command {
 		Example: "  stellar dns query db\n" +
 			"  stellar dns query db --network staging\n" +
 			"  stellar dns query db AAAA\n" +
-			"  stellar dns query 172.16.0.2",
+			"  stellar dns query 10.64.0.2",
 	}
 	cmd.Flags().StringVar(&c.network, "network", ipam.DefaultNetwork, "query as a container in this network")
 	cmd.Flags().StringVar(&c.container, "container", "", "query as this local container, with its networks, links and compose project")

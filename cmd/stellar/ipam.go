@@ -53,7 +53,7 @@ func (a *app) ipamShowCommand() *cobra.Command {
 	var fresh freshness
 	cmd := &cobra.Command{
 		Use: "show IP", Short: "Show the owner of an IP address", Args: cobra.ExactArgs(1),
-		Example: "  stellar ipam show 172.16.0.2",
+		Example: "  stellar ipam show 10.64.0.2",
 	}
 	fresh.add(cmd)
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
@@ -85,8 +85,8 @@ func (a *app) ipamReserveCommand() *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use: "reserve IP|BLOCK", Short: "Exclude an address or block from allocation", Args: cobra.ExactArgs(1),
-		Example: "  stellar ipam reserve 172.16.0.50\n" +
-			"  stellar ipam reserve 172.17.0.0/16 --reason docker0",
+		Example: "  stellar ipam reserve 10.64.0.50\n" +
+			"  stellar ipam reserve 10.65.0.0/16 --reason vpn",
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "note to store with the reservation")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {

@@ -28,7 +28,7 @@ func (a *app) ipamReleaseCommand() *cobra.Command {
 			"A lease cannot be released while an interface has its address.\n\n" +
 			"--from-report releases the leases that `stellar ipam check --report FILE` marked as\n" +
 			"releasable. Each node checks its leases again, and keeps any that are back in use.",
-		Example: "  stellar ipam release 172.16.0.50\n" +
+		Example: "  stellar ipam release 10.64.0.50\n" +
 			"  stellar ipam release --from-report leaks.json",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 || (len(args) == 1) == (c.fromReport != "") {

@@ -96,7 +96,7 @@ func (a *app) nodeInspectCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "inspect NAME", Short: "Show the details of a node", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNodes,
 		Long:    "NAME is a node's name, ID or ID prefix.",
-		Example: "  stellar node inspect node2",
+		Example: "  stellar node inspect home",
 	}
 	fresh.add(cmd)
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {

@@ -41,7 +41,7 @@ func (a *app) nodeAddCommand() *cobra.Command {
 			"apt or dnf; --yes accepts. After a failure, run the command again.\n\n" + aboutDestination + "\n\n" +
 			"If the server cannot reach the machine by ssh, run `stellar cluster join --ssh DESTINATION`\n" +
 			"on the machine.",
-		Example: "  stellar node add admin@192.0.2.11\n" +
+		Example: "  stellar node add admin@192.0.2.2\n" +
 			"  stellar node add ssh://root@db.example.com:2222 --name db --role node\n" +
 			"  stellar node add pi --package dist/stellar_1.0.0_arm64.deb",
 	}

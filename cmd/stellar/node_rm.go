@@ -18,8 +18,8 @@ func (a *app) nodeDrainCommand() *cobra.Command {
 		Use: "drain NAME", Short: "Stop attaching new containers on a node", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNodes,
 		Long: "Running containers keep their networks. New containers get no network until you run the\n" +
 			"command with --off.",
-		Example: "  stellar node drain node2\n" +
-			"  stellar node drain node2 --off",
+		Example: "  stellar node drain home\n" +
+			"  stellar node drain home --off",
 	}
 	cmd.Flags().BoolVar(&off, "off", false, "stop draining: attach new containers again")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
@@ -45,8 +45,8 @@ func (a *app) nodeRmCommand() *cobra.Command {
 			"its subnet, because its containers may still use the addresses.\n\n" +
 			"With --force --dead, you confirm that the machine is switched off, so its subnet can be\n" +
 			"reused. This also ends the quarantine of a node that was removed earlier.",
-		Example: "  stellar node rm node2\n" +
-			"  stellar node rm node2 --force --dead  # the machine is gone",
+		Example: "  stellar node rm home\n" +
+			"  stellar node rm home --force --dead  # the machine is gone",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if c.dead && !c.force {
 				return api.Errorf(api.CodeInvalid, "--dead needs --force").WithHint(api.HintRepeat("--force"))

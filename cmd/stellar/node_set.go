@@ -20,8 +20,8 @@ func (a *app) nodeSetCommand() *cobra.Command {
 			"                  with one route for the whole network\n" +
 			"  router=         keep one route for each other node (default)\n\n" +
 			"Nodes that have a router reach each other through it.",
-		Example: "  stellar node set node2\n" +
-			"  stellar node set node2 router=192.168.2.2",
+		Example: "  stellar node set home\n" +
+			"  stellar node set home router=192.168.2.2",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		n, err := cl.Node(ctx, args[0])

@@ -16,7 +16,7 @@ func (a *app) raftTransferCommand() *cobra.Command {
 		Use: "transfer-leader [NAME]", Short: "Transfer leadership to another voter", Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.completeNodes,
 		Long: "Without NAME, picks the most up-to-date voter. Returns once that voter is the leader.",
 		Example: "  stellar raft transfer-leader\n" +
-			"  stellar raft transfer-leader node2",
+			"  stellar raft transfer-leader server2",
 	}
 	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
 		var to string
@@ -69,7 +69,7 @@ func (a *app) raftMemberCommand(v memberVerb) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use: v.name + " NAME", Short: v.short, Long: v.long, Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNodes,
-		Example: "  stellar raft " + v.name + " node2",
+		Example: "  stellar raft " + v.name + " server2",
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "proceed, if possible, even if quorum would be lost or have no spare voter")
 	return a.call(cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {

@@ -160,7 +160,7 @@ func (a *app) waitRouteCommand() *cobra.Command {
 		Use: "route PREFIX", Short: "Wait until this node has a route to a subnet", Args: cobra.ExactArgs(1),
 		Long: "PREFIX is a subnet as shown by `stellar ipam ls`; it need not be allocated yet. The command\n" +
 			"keeps waiting while the route's state is conflict or not-adjacent.",
-		Example: "  stellar wait route 172.16.4.0/22",
+		Example: "  stellar wait route 10.64.4.0/22",
 	}
 	return a.callAt(stageNone, cmd, waitTimeout, func(ctx context.Context, cl *client.Client, args []string, _, _ io.Writer) error {
 		to, err := api.ParseTarget(args[0])
