@@ -165,7 +165,7 @@ func (r *refFlags) ref(arg string) api.EndpointRef {
 }
 
 // meaningOfContainer is what every command says that takes one.
-const meaningOfContainer = "CONTAINER is a container's ID, nerdctl name or ID prefix. If several containerd\n" +
+const meaningOfContainer = "CONTAINER is a container's ID, name or ID prefix. If several containerd\n" +
 	"namespaces match, use NAMESPACE/CONTAINER."
 
 // endpointsOf returns the endpoints that ref names: without a network or an interface, all of the

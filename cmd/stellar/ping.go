@@ -29,7 +29,7 @@ func (a *app) pingCommand() *cobra.Command {
 			"until you interrupt it or --count is reached. The agents send the packets, so the command\n" +
 			"needs no raw-socket privilege.\n\n" +
 			"TARGET is an IP address, NAMESPACE/CONTAINER, or a name. Names are matched in this order:\n" +
-			"container ID, node name, nerdctl container name, DNS name (db, db.default), ID prefix.\n\n" +
+			"container ID, node name, container name, DNS name (db, db.default), ID prefix.\n\n" +
 			"Exit code 0 if there was a reply, 1 otherwise. With -o json, prints one object per line:\n" +
 			"a PingStart, a PingReply for each request, and PingStatistics.",
 		Example: "  stellar ping db\n" +

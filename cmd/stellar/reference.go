@@ -57,8 +57,8 @@ func configMarkdown(keys []config.Key) string {
 	b.WriteString("The agent reads `" + config.DefaultPath + "`, or the file given with `stellar agent --config FILE`. An omitted key has its\n" +
 		"default. An unknown key is an error, reported with its line number. Flags override the environment, which overrides\n" +
 		"the file. Every command reads the agent's socket address from the file; commands with `--config` also read the other keys.\n" +
-		"`stellar agent config set KEY VALUE` changes one key. Changes take effect when the agent restarts. A restart drops no packets.\n\n" +
-		"`stellar agent config default` prints the file with all defaults, and `stellar agent config validate` validates a file.\n")
+		"Changes take effect when the agent restarts, which drops no packets. [`stellar agent config`](cli.md#stellar-agent-config) prints,\n" +
+		"changes and validates the file.\n")
 	table := "-"
 	for _, k := range keys {
 		if k.Table != table {
@@ -68,19 +68,22 @@ func configMarkdown(keys []config.Key) string {
 			} else {
 				b.WriteString("\n## Top-level keys\n")
 			}
-			b.WriteString("\n| key | meaning | default | flag | environment |\n|---|---|---|---|---|\n")
+			b.WriteString("\n| key | meaning | default |\n|---|---|---|\n")
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | `%s` | %s | %s |\n", k.Name, cell(k.Text), k.Default,
-			code("--", byFlag[k.Path()]), code("", byEnvironment[k.Path()]))
+		fmt.Fprintf(&b, "| `%s` | %s%s | `%s` |\n", k.Name, cell(k.Text), overrides(k.Path()), k.Default)
 	}
 	return b.String()
 }
 
-func code(prefix, s string) string {
-	if s == "" {
-		return ""
+// overrides names the flag and the environment variable that set a key, if it has any.
+func overrides(key string) (text string) {
+	if flag := byFlag[key]; flag != "" {
+		text += " Flag: `--" + flag + "`."
 	}
-	return "`" + prefix + s + "`"
+	if variable := byEnvironment[key]; variable != "" {
+		text += " Environment: `" + variable + "`."
+	}
+	return text
 }
 
 // cell is text that may stand in a table.

@@ -26,7 +26,7 @@ func (a *app) traceCommand() *cobra.Command {
 			"(could not be inspected). If a hop is broken, the command prints the first one with a fix,\n" +
 			"and exits with code 5. A terminal gets a summary; -o wide or a pipe gets every hop.\n\n" +
 			"FROM and TO are IP addresses, NAMESPACE/CONTAINER, or names. Names are matched in this order:\n" +
-			"container ID, node name, nerdctl container name, DNS name (db, db.default), client name, ID prefix.\n" +
+			"container ID, node name, container name, DNS name (db, db.default), client name, ID prefix.\n" +
 			"TO may be outside the cluster. So may FROM, if TO is a container: the trace then shows\n" +
 			"whether the network accepts that source (--allow-from). From a container, one hop is\n" +
 			"the way to its DNS server. TO may also be a forwarded port, as NODE:PORT[/udp].\n\n" +

@@ -26,7 +26,8 @@ import (
 
 // FlagsHelp describes the flags of Docker that Stellar implements for nerdctl.
 const FlagsHelp = "With nerdctl it adds flags of Docker: --no-deps, --no-start, --exit-code-from, -t, -V, --wait and\n" +
-	"--wait-timeout to up; -p, -P, -T and --use-aliases to run; -t to down. It needs nerdctl 2.2 or later.\n"
+	"--wait-timeout to up; -p, -P, -T, --pull and --use-aliases to run; --no-deps and -t to restart;\n" +
+	"-t to down. It needs nerdctl 2.2 or later.\n"
 
 // Compose is one call of `stellar compose` with nerdctl.
 type Compose struct {
