@@ -36,7 +36,7 @@ func cliMarkdown(root *cobra.Command) string {
 		}
 	}
 	w.WriteString("# Commands\n\n" + generatedNote)
-	w.WriteString("`stellar COMMAND --help` prints the same text. Exit codes: 0 success; 1 error; 2 wrong usage; 3 agent\n" +
+	w.WriteString("`stellar COMMAND --help` prints a command's part of this page. Exit codes: 0 success; 1 error; 2 wrong usage; 3 agent\n" +
 		"unreachable; 4 not found; 5 unhealthy, or problems found; 6 no leader; 7 conflict; 8 denied; 124 timed out.\n\n")
 	w.WriteString("With `-o json` lists are `{\"apiVersion\": \"stellar/v1\", \"kind\": …, \"items\": […]}`, and an error is\n" +
 		"`{\"error\": {\"code\", \"message\", \"hint\"}}` on standard error.\n\n")
@@ -71,6 +71,8 @@ func listedSections(cmd *cobra.Command) []section {
 // paragraphs returns the description of cmd. Its summary comes first, unless the root's table has it.
 func paragraphs(cmd *cobra.Command) []string {
 	switch {
+	case cmd.Long == "" && cmd.HasSubCommands() && cmd.Parent() == cmd.Root():
+		return nil
 	case cmd.Long == "":
 		return []string{cmd.Short + "."}
 	case !cmd.HasParent() || !cmd.Parent().HasParent():
@@ -121,13 +123,21 @@ func (w *cliWriter) command(cmd *cobra.Command) {
 	if len(shared) > 0 {
 		fmt.Fprintf(w, "[Shared flags](#shared-arguments-and-flags): `%s`.\n\n", strings.Join(shared, "`, `"))
 	}
-	// An example that is the bare command repeats the heading.
-	examples := slices.DeleteFunc(strings.Split(cmd.Example, "\n"), func(line string) bool {
+	if lines := examples(cmd); len(lines) > 0 {
+		w.fenced(strings.Join(lines, "\n"))
+	}
+}
+
+// examples returns the examples of cmd without those that only repeat its heading and arguments: the bare
+// command, and a sole example with one argument.
+func examples(cmd *cobra.Command) []string {
+	lines := slices.DeleteFunc(strings.Split(cmd.Example, "\n"), func(line string) bool {
 		return line == "" || strings.TrimSpace(line) == cmd.CommandPath()
 	})
-	if len(examples) > 0 {
-		w.fenced(strings.Join(examples, "\n"))
+	if len(lines) == 1 && len(strings.Fields(lines[0])) == len(strings.Fields(cmd.CommandPath()))+1 {
+		return nil
 	}
+	return lines
 }
 
 // subcommands adds links to the commands of cmd: for the root a table with their summaries, and otherwise a line.
