@@ -75,6 +75,13 @@ func restoreLostServer(t testing.TB) time.Duration {
 	began := time.Now()
 	fresh.cli("cluster", "restore", file, "--wait", "0s")
 	fresh.awaitReady()
+	// This comes before the first container, whose start would also end the lease after a minute.
+	fresh.eventually("the lost container's address is released", func() error {
+		if out, err := fresh.run("ps"); err != nil || strings.Contains(out, gone) {
+			return errors.Join(err, errors.New(out))
+		}
+		return nil
+	})
 	addresses["three"] = fresh.serve("three", "hostname", "three").Address
 	for id, m := range map[string]*machine{"one": b, "two": c, "three": fresh} {
 		resolver := m.asker(id)
