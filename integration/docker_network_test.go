@@ -71,6 +71,7 @@ func TestDockerNetworks(t *testing.T) {
 	p.server.cli("network", "create", "mesh", "--docker")
 	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
 	p.stacksMeet()
+	p.firstMove()
 	atServer, atHome := p.server.project("shop", vaultProject), p.home.project("shop", vaultProject)
 	atServer.compose("up", "-d", "web", "db")
 	atHome.compose("up", "-d", "--join", "app")
@@ -115,6 +116,22 @@ func (p *dockerPair) stacksMeet() {
 	}
 	p.server.gets("left-left-1", map[string]string{"right": "right"})
 	p.home.gets("right-right-1", map[string]string{"left": "left"})
+}
+
+// firstMove takes the services off the only machine of a project. A plain `docker compose up` does not start them again.
+func (p *dockerPair) firstMove() {
+	project := p.home.project("whole", composeServer+"services: {stays: {<<: *server}, moves: {<<: *server}}\n")
+	project.compose("up", "-d")
+	running := func() string { return p.home.docker("ps", "--filter", "name=whole-", "--format", "{{.Names}}") }
+	project.compose("down", "moves")
+	if project.plain("up", "-d"); running() != "whole-stays-1" {
+		p.t.Errorf("after `down moves` and a plain up, the machine runs %q", running())
+	}
+	project.compose("down", "stays")
+	if project.output(project.command(project.path, "docker", "compose", "up", "-d")); running() != "" {
+		p.t.Errorf("after `down` of the last service and a plain up, the machine runs %q", running())
+	}
+	project.compose("down")
 }
 
 func (p *dockerPair) toolsSeeThem() {

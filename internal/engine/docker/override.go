@@ -122,12 +122,12 @@ func (c *Compose) overridePath() string {
 }
 
 // selects reports whether a plain `docker compose up` must be kept from starting all services. That begins when the user
-// has named some of them in a cluster of several nodes: another machine can start the rest at any time, and
+// has started or removed some of them by name in a cluster of several nodes: another machine can start the rest at any time, and
 // nothing on this one could then write the file.
 func (c *Compose) selects(project *compose.Project) bool {
 	share := c.cluster.Share
 	for name, s := range project.Services {
-		if !c.alone && len(s.Profiles) == 0 && len(share.Here()) > 0 && !slices.Contains(share.Here(), name) {
+		if !c.alone && len(s.Profiles) == 0 && (len(share.Here()) > 0 || c.line.Verb == "down") && !slices.Contains(share.Here(), name) {
 			return true
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -54,6 +55,9 @@ func (c *Compose) replaceNetwork(ctx context.Context, old network, users []conta
 	if err != nil {
 		return err
 	}
+	if err := c.refuseStranded(old, users); err != nil {
+		return err
+	}
 	var running, startable, names []string
 	for _, candidate := range all { // a sidecar is younger than the container whose network it shares
 		owner, _ := strings.CutPrefix(candidate.HostConfig.NetworkMode, "container:")
@@ -100,16 +104,44 @@ func (c *Compose) replaceNetwork(ctx context.Context, old network, users []conta
 // external one. Docker cannot start them.
 func (c *Compose) recreateBound(old network, users []container) {
 	for _, user := range users {
-		service, named := user.Config.Labels["com.docker.compose.service"], c.line.Services()
-		selected := user.Config.Labels[composeProjectLabel] == c.plan.Project && (len(named) == 0 || slices.Contains(named, service))
 		switch {
 		case user.HostConfig.NetworkMode != old.ID:
-		case !selected || c.line.Verb != "up" || slices.Contains(c.line.Rest, "--no-recreate"):
-			c.env.Warn("Docker cannot start %s in the new network %s: create it again, as with `docker compose up -d --force-recreate`", user.name(), old.Name)
+		case !c.recreates(user):
+			c.env.Warn("Docker cannot start %s in the new network %s; %s", user.name(), old.Name, user.recreateHint())
 		case !slices.Contains(c.line.Rest, "--force-recreate"):
 			c.line.Rest = append([]string{"--force-recreate"}, c.line.Rest...)
 		}
 	}
+}
+
+// recreates reports whether the command line can create a container again.
+func (c *Compose) recreates(user container) bool {
+	service, named := user.Config.Labels["com.docker.compose.service"], c.line.Services()
+	selected := user.Config.Labels[composeProjectLabel] == c.plan.Project && (len(named) == 0 || slices.Contains(named, service))
+	return selected && c.line.Verb == "up" && !slices.Contains(c.line.Rest, "--no-recreate")
+}
+
+// refuseStranded returns an error if a running container would stay down after the replacement of its network.
+func (c *Compose) refuseStranded(old network, users []container) error {
+	var names, hints []string
+	for _, user := range users {
+		if user.State.Running && user.HostConfig.NetworkMode == old.ID && !c.recreates(user) {
+			names, hints = append(names, user.name()), append(hints, user.recreateHint())
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "network %s has to be replaced, and Docker could not start %s in the new one; nothing was stopped", old.Name, strings.Join(names, ", ")).
+		WithHint("type `docker stop " + strings.Join(names, " ") + "`, and repeat this command; then " + strings.Join(slices.Compact(slices.Sorted(slices.Values(hints))), "; "))
+}
+
+// recreateHint says how the user creates the container again.
+func (c container) recreateHint() string {
+	if dir := c.Config.Labels["com.docker.compose.project.working_dir"]; dir != "" {
+		return "type `docker compose up -d --force-recreate` in " + strconv.Quote(dir)
+	}
+	return "create " + c.name() + " again"
 }
 
 // removeNetwork removes a network of Docker, unless the agent has been faster.

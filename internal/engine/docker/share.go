@@ -11,6 +11,7 @@ import (
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
@@ -128,10 +129,22 @@ func (c *Compose) down(ctx context.Context) error {
 	if err := c.leaveNetworks(ctx, cl, services); err != nil {
 		return err
 	}
-	if len(services) > 0 && loaded && c.cluster.Share.Split() {
-		c.saveSelection(c.project)
+	if len(services) > 0 && loaded {
+		c.saveRemaining(ctx, cl)
 	}
 	return nil
+}
+
+// saveRemaining follows `down SERVICE…`, with which a move begins. The project may be on this machine alone so far, and
+// once the service runs elsewhere a plain `docker compose up` must not start it again on its old volume.
+func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
+	if !c.cluster.Share.Split() {
+		ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
+		defer cancel()
+		networks, _, _ := cl.Networks(ctx) // Down has warned of an agent that does not answer
+		c.alone = isAlone(networks)
+	}
+	c.saveSelection(c.project)
 }
 
 // leaveNetworks is compose.Cluster.Down, and removes the networks of Docker that were this machine's parts. An external

@@ -55,8 +55,7 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 	if err != nil {
 		return err
 	}
-	cluster, _ := compose.NetworkNamed(existing, ipam.DefaultNetwork)
-	c.alone = cluster.Nodes < 2
+	c.alone = isAlone(existing)
 	inDocker, err := c.listNetworks(call)
 	if err == nil {
 		err = matchExternal(need.Networks, existing, inDocker)
@@ -166,4 +165,10 @@ func unattached(list string, parts map[string]string, endpoints []api.Endpoint) 
 		}
 	}
 	return problems
+}
+
+// isAlone reports whether a list of the cluster's networks shows no other node.
+func isAlone(networks []api.Network) bool {
+	cluster, _ := compose.NetworkNamed(networks, ipam.DefaultNetwork)
+	return cluster.Nodes < 2
 }
