@@ -96,6 +96,6 @@ func (a *app) portRmCommand() *cobra.Command {
 			return err
 		}
 		warnOfPort(stderr, "", f)
-		return printObject(a, stdout, "PortForward", f, f.Listen(), []field{{"Node", f.Node}, {"Port", f.Listen()}, {"Target", f.Destination()}})
+		return printObject(a, stdout, "PortForward", f, f.Listen(), []field{{"Removed", f.Listen()}, {"Node", f.Node}, {"Target", f.Destination()}})
 	})
 }

@@ -1,10 +1,13 @@
 package portadmin
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/network/forwards"
+	"stellar.io/stellar/ipam"
 )
 
 func TestParseForward(t *testing.T) {
@@ -37,5 +40,18 @@ func TestParseForward(t *testing.T) {
 		if d := describe(forwards.Route{PortForward: f}); d.Listen()+" "+d.Destination() != tt.want {
 			t.Errorf("%q to %q is %s %s, want %s", tt.port, tt.target, d.Listen(), d.Destination(), tt.want)
 		}
+	}
+}
+
+// TestFindOtherProtocol: the refusal of a port without its protocol must not read as if that port were closed.
+func TestFindOtherProtocol(t *testing.T) {
+	t.Parallel()
+	udp, err := parseListen("server", "34197/udp")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = Find([]ipam.PortForward{{ListenPort: udp}}, "server", "34197")
+	if refusal, ok := errors.AsType[*api.Error](err); !ok || refusal.Code != api.CodeNotFound || !strings.Contains(refusal.Hint, "34197/udp") {
+		t.Errorf("got %#v", err)
 	}
 }

@@ -223,13 +223,16 @@ func Find(all []ipam.PortForward, node, port string) (ipam.PortForward, error) {
 	var found []ipam.PortForward
 	hint := "`stellar port ls` lists the ports"
 	for _, f := range all {
-		elsewhere := l
+		elsewhere, otherProtocol := l, l
+		otherProtocol.Protocol = f.Protocol
 		if elsewhere.Node = f.Node; f.ListenPort == l {
 			return f, nil
 		} else if f.Overlaps(l) {
 			found = append(found, f)
 		} else if f.Overlaps(elsewhere) {
 			hint = "node " + f.Node + " has it: add --node " + f.Node
+		} else if f.Overlaps(otherProtocol) {
+			hint = "it forwards " + withProtocol(otherProtocol) + ": type that"
 		}
 	}
 	switch len(found) {
@@ -239,4 +242,9 @@ func Find(all []ipam.PortForward, node, port string) (ipam.PortForward, error) {
 		return found[0], nil
 	}
 	return ipam.PortForward{}, api.Errorf(api.CodeConflict, "node %s has several forwards with port %s", node, port).WithHint("type the port as `stellar port ls` shows it")
+}
+
+// withProtocol returns the first port as 2222/tcp.
+func withProtocol(l ipam.ListenPort) string {
+	return fmt.Sprintf("%d/%s", l.Port, publish.Port{Protocol: l.Protocol}.ProtocolName())
 }
