@@ -169,7 +169,7 @@ func (c *scenarioCluster) form() {
 		if n.Project {
 			continue
 		}
-		first.cli(append([]string{"network", "create", n.Name, "--internal=" + strconv.FormatBool(n.Internal), "--docker=" + strconv.FormatBool(w.Bridges)}, allowFrom(n)...)...)
+		first.cli(append([]string{"network", "create", n.Name, "--internal=" + strconv.FormatBool(n.Internal), "--docker=" + strconv.FormatBool(w.Bridges), "--timeout", wait.Timeout.String()}, allowFrom(n)...)...)
 	}
 	for _, g := range w.Grants {
 		c.changeGrant(first, "allow", g)
