@@ -237,6 +237,7 @@ func TestGettingStarted(t *testing.T) {
 	typeTwice(t, steps[:visit], terminals)
 	answersAt(server, "192.0.2.1")
 	typeTwice(t, steps[visit+1:len(steps)-1], terminals)
+	traceBlog(server, home)
 
 	home.update(r.images, "docker")
 	answersAt(server, "192.0.2.1")
@@ -270,6 +271,25 @@ func TestGettingStarted(t *testing.T) {
 	if row := third.docker("exec", "blog-db-1", "cat", "/var/lib/mysql/row"); row != "post" {
 		t.Errorf("without Stellar the database has %q", row)
 	}
+}
+
+// traceBlog follows the tutorial's advice for a blog that answers with 502. Behind ufw, trace finds nothing while the
+// app runs. For a container that keeps crashing it names that cause alone, with a command that shows why.
+func traceBlog(server, home *terminal) {
+	server.cli("trace", "proxy", "app", "--probe")
+	home.docker("run", "-d", "--name", "crashing", "--restart", "always", "--network", "blog_front", testx.BusyboxName, "sh", "-c", "echo no database; false")
+	var fix string
+	server.eventually("trace finds that the container does not run", func() error {
+		got, err := server.trace("proxy", "crashing")
+		if c := got.Cause; c == nil || c.Code != "endpoint" || c.Node != home.name || len(got.Further) > 0 {
+			return errors.Join(err, errors.New(got.String()))
+		}
+		fix = got.Cause.Mend
+		return nil
+	})
+	logs, _, _ := strings.Cut(fix, " shows why")
+	home.enter(tutorialStep{script: logs + " | grep 'no database'\n"})
+	home.docker("rm", "-f", "crashing")
 }
 
 // uninstall types that guide. Each terminal is in a project's directory.

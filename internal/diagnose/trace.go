@@ -10,13 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vishvananda/netns"
-
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/diagnose/trace"
-	"stellar.io/stellar/internal/linux/nsx"
-	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -287,12 +283,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 		}
 	}
 	counters := trace.Counters(f, place) // before the query changes them
-	if f.Queried = s.Probe && f.AsksDNS() && place.NS >= 0; f.Queried {
-		f.Query = nsx.Do(netns.NsHandle(place.NS), func() error {
-			_, err := dns.ProbeServer(ctx, f.DNS)
-			return err
-		})
-	}
+	queryDNS(ctx, f, place, s.Probe)
 	side := trace.Side(f)
 	side.Counters, side.Probe = counters, probe
 	return *side, nil
@@ -354,7 +345,7 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 		return done
 	}
 	f.Local.Namespace, f.Local.Container = e.Key.Namespace, e.Key.ID
-	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason, RejectCode: e.RejectCode}
+	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason, RejectCode: e.RejectCode, Name: e.Name}
 	place.Ifname, place.HostIfname, place.MAC = e.Ifname, e.HostIfname, e.MAC
 	f.Bound = f.Answering
 	if all := p.siblingsOf(e); len(all) > 1 {

@@ -4,8 +4,12 @@ import (
 	"context"
 	"net/netip"
 
+	"github.com/vishvananda/netns"
+
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/network/dns"
 	"stellar.io/stellar/routes"
 )
 
@@ -31,4 +35,19 @@ func (p *parts) sendProbe(ctx context.Context, f *trace.Facts, place trace.Place
 		return &r, nil // without its address nothing can be sent under it
 	}
 	return &r, err
+}
+
+// queryDNS sends a query from the local container, if probes are wanted. On a bridge of Docker the query does not
+// leave the container, and is always sent.
+func queryDNS(ctx context.Context, f *trace.Facts, place trace.Place, probe bool) {
+	if f.Queried = (probe || f.Lease.IsValid()) && f.AsksDNS() && place.NS >= 0; !f.Queried {
+		return
+	}
+	f.Query = nsx.Do(netns.NsHandle(place.NS), func() error {
+		if f.Lease.IsValid() {
+			return dns.ProbeRelay(ctx)
+		}
+		_, err := dns.ProbeServer(ctx, f.DNS)
+		return err
+	})
 }

@@ -44,7 +44,7 @@ func FixUnattached(who, code string) string {
 	case "port-taken":
 		fix = "stop the container or program that has the port, or publish another port"
 	case "network", "network-denied":
-		fix = "recreate the container in a network that it may use: stellar network ls; or create the network, or allow the container's namespace in it"
+		fix = "recreate the container in a network that it may use: stellar network ls; or create the network, or allow the container's namespace in it; for a compose project: stellar compose up -d"
 	case "host-network":
 		fix = "recreate the container without the host's network, or without Stellar's labels"
 	case "runtime":
@@ -162,4 +162,14 @@ func FixPacketsLost(node string) string {
 // FixNotProbed is for a node that cannot make a temporary endpoint.
 func FixNotProbed(node string) string {
 	return fmt.Sprintf("on node %s: stellar status; if a network is full there, remove its stopped containers", node)
+}
+
+// FixDockerNames is for a container of Docker that gets no answer for the cluster's names.
+func FixDockerNames(container string) string {
+	return "if the container has flushed its own nftables rules: docker restart " + container + "; else: systemctl restart stellar-dns"
+}
+
+// FixDockerStopped is for a container of Docker that has ended, or keeps restarting.
+func FixDockerStopped(container string) string {
+	return "docker logs --tail 20 " + container + " shows why it has ended; to start it: docker start " + container
 }

@@ -50,7 +50,7 @@ func (j *judgement) docker() {
 	}
 	for _, c := range d.Nameless {
 		j.error(cause.DNSUnreachable, c.Who, fmt.Sprintf("the Docker container %s resolves no names of other machines: a query to 127.0.0.11 failed (%s)%s", c.Name, c.Problem, j.f.dnsWarning()),
-			"if the container has flushed its own nftables rules: docker restart "+c.Name+"; else: systemctl restart stellar-dns")
+			cause.FixDockerNames(c.Name))
 	}
 	for _, c := range d.Containers {
 		switch {

@@ -20,6 +20,10 @@ func Names(f *Facts) []api.TraceHop {
 		return nil
 	}
 	p := &path{f: f}
+	if f.Lease.IsValid() {
+		p.add(whatDNS, "127.0.0.11", p.relayedQuery())
+		return p.hops
+	}
 	v := fine("nothing drops")
 	for _, protocol := range []string{"udp", "tcp"} {
 		query := firewall.Packet{Src: f.Local.Address, Dst: f.DNS, Protocol: protocol, Port: 53, DNS: true, Groups: f.Host.Groups, Cluster: []netip.Prefix{f.Network}}
@@ -39,4 +43,16 @@ func Names(f *Facts) []api.TraceHop {
 	}
 	p.add(whatDNS, f.DNS.String(), v)
 	return p.hops
+}
+
+// relayedQuery judges the names of a container on a bridge of Docker. The DNS server has a socket in its
+// namespace, so its queries pass none of the host's filters.
+func (p *path) relayedQuery() verdict {
+	switch {
+	case !p.f.Queried:
+		return unknown("not queried")
+	case p.f.Query != nil:
+		return broken(cause.DNSUnreachable, cause.FixDockerNames(p.f.Local.Container), "a query failed (%v)", p.f.Query)
+	}
+	return fine("answers")
 }

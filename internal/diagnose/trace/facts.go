@@ -84,6 +84,7 @@ type Endpoint struct {
 	State      string
 	Reason     string
 	RejectCode string
+	Name       string // that Docker or nerdctl has given it; "": none
 	// Of a container in several networks: that of this endpoint, and the interfaces of all.
 	Network    string
 	Interfaces []string

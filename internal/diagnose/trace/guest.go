@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
@@ -33,8 +34,11 @@ func (p *path) endpoint() {
 	switch {
 	case !e.Known:
 		p.add(whatEndpoint, name, broken(cause.Endpoint, "stellar endpoint ls", "no container on this node has the address %s", p.f.Local.Address))
+	case !e.Up && e.Reason == "" && p.f.Local.Namespace == dockerstate.Namespace:
+		known := cmp.Or(e.Name, p.f.Local.Container)
+		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixDockerStopped(known), "%s does not run", known))
 	case !e.Up:
-		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixUnattached(name, e.RejectCode), "%s: %s", e.State, e.Reason))
+		p.add(whatEndpoint, name, broken(cause.Endpoint, cause.FixUnattached(name, e.RejectCode), "%s: %s", e.State, cmp.Or(e.Reason, "the container does not run")))
 	case p.f.Lease.IsValid():
 		p.add(whatEndpoint, name, fine("%s, %s, which the host translates to Docker's address %s", e.State, p.f.Lease, p.f.Local.Address))
 	case e.Network != "":

@@ -12,6 +12,11 @@ func Side(f *Facts) *api.TraceSide {
 		Node: f.Node, Leave: Leave(f), Enter: append(Enter(f), Names(f)...), MACs: f.Host.MACs,
 		NextHopMAC: f.Host.Hop.MAC, Static: f.Host.Hop.Permanent, Answers: f.Host.Answers, Asked: f.Host.Asked,
 	}
+	if f.Endpoint.Known && !f.Endpoint.Up { // it has no link and no route, so each other hop would name a false cause
+		p := &path{f: f}
+		p.endpoint()
+		s.Leave, s.Enter = p.hops, p.hops
+	}
 	if f.FastPath {
 		s.Leave = withFastPath(f, s.Leave)
 	}

@@ -41,9 +41,12 @@ func (c *Compose) up(ctx context.Context) error {
 	}
 	err = c.prepare(ctx, cl, services)
 	offline := api.CodeOf(err) == api.CodeUnreachable || api.CodeOf(err) == api.CodeNotInitialized
-	if offline {
+	switch {
+	case api.CodeOf(err) == api.CodeNotInitialized:
+		c.env.Warn("the project reaches no other machine until you have typed `stellar cluster init` or `stellar cluster join`, and repeat this command: %v", err)
+	case offline:
 		c.env.Warn("the project reaches no other machine until `stellar status` shows ready and you repeat this command: %v", err)
-	} else if err != nil {
+	case err != nil:
 		return err
 	}
 	c.findParts(ctx)

@@ -82,9 +82,10 @@ func isGuard(family, table string) bool {
 }
 
 // isWall recognises what keeps networks apart and limits their sources: who asks about it knows the networks. The way
-// out of them is another matter.
+// out of them is another matter. The drops of forwarded ports limit sources too, and concern no other connection.
 func isWall(c *nftChain) bool {
-	return c.Table == "stellar-networks" && c.Hook != "postrouting" || c.Table == "stellar-ingress" || c.Table == "stellar-docker"
+	return c.Table == "stellar-networks" && c.Hook != "postrouting" || c.Table == "stellar-ingress" || c.Table == "stellar-docker" ||
+		c.Table == "stellar-forward" && c.Hook != "postrouting"
 }
 
 type nftChain struct {
