@@ -92,6 +92,36 @@ func TestDockerBridge(t *testing.T) {
 	})
 }
 
+// TestDockerBridgeReplies: a container has its default route on a bridge, and a link in staging with a route for a grant.
+// Replies from the bridge's address keep to the bridge, because the host would drop them on the other link.
+func TestDockerBridgeReplies(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, routedMode).ensure()
+	b.host.Run(t, "sh", "-ec", fmt.Sprintf("ip link add %[1]s type bridge; ip address add 172.31.192.128/20 dev %[1]s; ip link set %[1]s up", meshBridge))
+	b.setNetworks([]NetworkSpec{mesh, staging}, Grant{From: staging.Prefix, To: mesh.Prefix})
+	if _, err := b.n.DockerNetwork(t.Context(), "mesh"); err != nil {
+		t.Fatal(err)
+	}
+	c := b.onBridge("172.31.192.2", "172.31.192.129")
+	c.run("sh", "-ec", fmt.Sprintf(`ip link add eth1 type veth peer name other; ip link set other up; ip link set eth1 up
+		ip address add 172.31.240.2/24 dev eth1; ip route add 172.16.0.0/12 dev eth1 table %[1]d; ip rule add pref %[2]d lookup %[1]d`, dockerRouteTable, dockerRouteRules[1].Priority))
+	for _, tt := range []struct {
+		multihomed bool
+		link       string
+	}{{true, "eth0"}, {false, "eth1"}} {
+		c.spec.Multihomed = tt.multihomed
+		if _, _, err := b.n.Attach(t.Context(), c.spec); err != nil {
+			t.Fatal(err)
+		}
+		for _, peer := range []string{"172.16.4.0", "172.31.240.66"} { // another node's host, and a container in staging
+			reply, first := c.run("ip", "route", "get", peer, "from", "172.31.192.129"), c.run("ip", "route", "get", peer)
+			if !strings.Contains(reply, " dev "+tt.link) || !strings.Contains(first, " dev eth1") {
+				t.Errorf("multihomed %t: a reply takes %s, and a new connection %s", tt.multihomed, reply, first)
+			}
+		}
+	}
+}
+
 // TestRedirectDNS: the gateway's port 53 leads to the server's own port, else to an earlier release's, and never to a
 // program that listens at all addresses.
 func TestRedirectDNS(t *testing.T) {

@@ -19,11 +19,16 @@ import (
 // does not cover the other prefixes of the network and the granted ones, they get routes outside the main table,
 // since Docker refuses an address that a route there covers:
 //
+//	32000: from ADDR lookup 1000+IFINDEX   see dockerReplyRoutes
 //	32001: lookup main suppress_prefixlength 1
-//	32003: lookup 998
-const dockerRouteTable = ownTable - 1
+//	32003: from ADDR lookup main   replies from the link with the default route do not take another link's route for a grant
+//	32004: lookup 998
+const (
+	dockerRouteTable    = ownTable - 1
+	dockerReplyPriority = ownRulePriority + 1
+)
 
-var dockerRouteRules = []nlx.PolicyRule{ownTableRules[0], {Priority: ownRulePriority + 1, Protocol: protocol, Lookup: true, Table: dockerRouteTable}}
+var dockerRouteRules = []nlx.PolicyRule{ownTableRules[0], {Priority: dockerReplyPriority + 1, Protocol: protocol, Lookup: true, Table: dockerRouteTable}}
 
 // attachDocker makes an endpoint of the link that Docker has made for the namespace: it writes the lease into
 // the alias of the host's end, from which syncDocker derives the rest.
@@ -63,7 +68,7 @@ func (n *Network) attachDocker(ctx context.Context, spec Spec, t *Timing) (Endpo
 		port, _ := dockerPortOf(link.host)
 		ep = port.Endpoint
 		ep.Ifname, ep.MAC, ep.NSID = link.guest.Name, link.guest.HardwareAddr, spec.NS.id
-		return syncDockerRoutes(guest, link.guest.Index, dockerRoutes(n.filters.networks.Load(), b, spec, link.side))
+		return link.syncRouting(guest, n.filters.networks.Load(), b, spec)
 	})
 	if err == nil && (!t.Adopted || !n.docker.translates(ep)) {
 		err = n.syncDocker(ctx)
@@ -106,6 +111,33 @@ func findDockerLink(host, guest *nlx.Conn, ns *Namespace, b dockerBridge) (docke
 	return dockerLink{}, fmt.Errorf("%w in %s", ErrNoDockerInterface, half)
 }
 
+// syncRouting gives the container the routes and rules of this link. Of several links, only that with the default
+// route needs rules for its replies: the host masquerades the connections that the others have no route back for.
+func (l dockerLink) syncRouting(guest *nlx.Conn, networks *networkList, b dockerBridge, spec Spec) error {
+	var replies []containerRoute
+	keepsReplies := spec.Multihomed && !l.side
+	if keepsReplies {
+		replies = dockerReplyRoutes(networks, b, l.guest.Index)
+	}
+	return errors.Join(
+		syncDockerReplyRule(guest, l.addr, keepsReplies),
+		syncDockerRoutes(guest, l.guest.Index, slices.Concat(dockerRoutes(networks, b, spec, l.side), replies)),
+		syncSourceRule(guest, l.addr, l.guest.Index, len(replies) > 0))
+}
+
+// dockerReplyRoutes returns the routes for replies to the networks that have a grant to the bridge's. If the container
+// is in such a network too, the reply would leave by that link, and the host would drop it for its source. Docker's
+// routing stays as it is for all other destinations, so a prefix around the bridge's own is left out.
+func dockerReplyRoutes(networks *networkList, b dockerBridge, index int) (routes []containerRoute) {
+	for _, g := range networks.grants {
+		r := containerRoute{dst: g.From, via: b.gateway(), table: sourceTable(index)}
+		if g.To == b.network.Prefix && !g.From.Overlaps(g.To) && !slices.Contains(routes, r) {
+			routes = append(routes, r)
+		}
+	}
+	return routes
+}
+
 // dockerRoutes returns the routes of dockerRouteTable for a container's link to a bridge.
 func dockerRoutes(networks *networkList, b dockerBridge, spec Spec, side bool) (routes []containerRoute) {
 	add := func(metric int, dst netip.Prefix) {
@@ -127,7 +159,7 @@ func dockerRoutes(networks *networkList, b dockerBridge, spec Spec, side bool) (
 	return routes
 }
 
-// syncDockerRoutes makes these the routes of a link in dockerRouteTable.
+// syncDockerRoutes makes these the routes of a link in dockerRouteTable and in its source table.
 func syncDockerRoutes(guest *nlx.Conn, index int, want []containerRoute) error {
 	have, err := routesOf(guest, unix.AF_INET, index)
 	if err != nil {
@@ -135,7 +167,7 @@ func syncDockerRoutes(guest *nlx.Conn, index int, want []containerRoute) error {
 	}
 	var requests []nlx.Request
 	for _, r := range have {
-		if r.table == dockerRouteTable && !slices.Contains(want, r) {
+		if (r.table == dockerRouteTable || r.table == sourceTable(index)) && !slices.Contains(want, r) {
 			requests = append(requests, deleteRoute(guest, r.ipv4(index)))
 		}
 	}
@@ -148,6 +180,19 @@ func syncDockerRoutes(guest *nlx.Conn, index int, want []containerRoute) error {
 		return err
 	}
 	return addPolicyRules(guest, dockerRouteRules)
+}
+
+// syncDockerReplyRule adds or deletes the rule for Docker's address on a link.
+func syncDockerReplyRule(guest *nlx.Conn, addr netip.Addr, needed bool) error {
+	rule := nlx.PolicyRule{Priority: dockerReplyPriority, Protocol: protocol, Lookup: true, Table: unix.RT_TABLE_MAIN, Src: single(addr)}
+	have, err := policyRules(guest, unix.AF_INET)
+	switch {
+	case err != nil || slices.Contains(have, rule) == needed:
+		return err
+	case needed:
+		return guest.PolicyRuleAdd(rule)
+	}
+	return ignoreErrno(guest.PolicyRuleDel(rule), unix.ENOENT)
 }
 
 // translates reports whether the table has the endpoint's translation.
