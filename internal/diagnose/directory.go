@@ -212,7 +212,7 @@ func (d directory) find(s string) (place, error) {
 	}
 	switch len(found) {
 	case 0:
-		return place{}, api.Errorf(api.CodeNotFound, "no container, node or address %.80q", s).WithHint("if that is a container which does not run, start it; or " + hintTarget)
+		return place{}, api.Errorf(api.CodeNotFound, "no container, node or address %.80q", s).WithHint(hintTarget + "; if the container does not run, start it")
 	case 1:
 		return found[0], nil
 	}
