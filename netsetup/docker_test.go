@@ -3,12 +3,17 @@ package netsetup
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/internal/testx/nftsave"
 	"stellar.io/stellar/internal/testx/wait"
 )
@@ -154,6 +159,44 @@ func TestRedirectDNS(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestRedirectDNSWhileReplaced: no query is lost while the table is replaced, as at each start of the agent.
+func TestRedirectDNSWhileReplaced(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, func(c *Config) { c.DNS = true }).ensure()
+	replace := func() error {
+		keeper := rules.New(int(b.n.filters.hostNS()))
+		defer keeper.Close()
+		return keeper.Section(dnsPortName, func() {}, rules.IPv4).Sync(dnsPortTable(b.n.cfg.Gateway), nil)
+	}
+	var client net.Conn
+	serve(t, b.host.Do, "own", "172.16.0.1:147")
+	dial := func() (err error) { client, err = net.Dial("udp4", "172.16.0.1:53"); return err }
+	if err := errors.Join(replace(), b.attach("172.16.0.2").in(dial)); err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+
+	var writer sync.WaitGroup
+	var done atomic.Bool
+	defer writer.Wait()
+	writer.Go(func() {
+		defer done.Store(true)
+		for range 50 {
+			if err := replace(); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	for query, answer := 1, make([]byte, 100); !done.Load(); query++ {
+		_, writeErr := client.Write([]byte("?"))
+		_ = client.SetReadDeadline(time.Now().Add(wait.Timeout))
+		if _, err := client.Read(answer); err != nil || writeErr != nil {
+			t.Fatalf("query %d: %v", query, errors.Join(writeErr, err))
+		}
 	}
 }
 

@@ -72,6 +72,9 @@ var (
 type Elements map[string]map[string]string
 
 // Chain is a list of rules. Without a type only other rules lead to it.
+//
+// While the kernel commits the replacement of a table, a packet passes the new base chain and then the old one.
+// A base chain that changes packets must therefore be idempotent.
 type Chain struct {
 	Name     string
 	Type     ChainType
