@@ -35,6 +35,9 @@ func Misspelt(c *events.Container, t Trust) *RejectError {
 	if len(typed) == 0 || c.CNI && c.Docker == nil {
 		return nil // with CNI the request may be on its way
 	}
+	if c.Docker != nil && c.Docker.Project != "" {
+		return Reject("label", "%s does nothing, because the container is in no network of Stellar: type `stellar compose up -d` in its project's folder", typed[0])
+	}
 	return Reject("label", "%s does nothing without %s=true (containerd drops a label without a value)", typed[0], Network)
 }
 

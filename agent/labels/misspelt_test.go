@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
 func TestMisspelt(t *testing.T) {
@@ -14,13 +15,17 @@ func TestMisspelt(t *testing.T) {
 		in   events.Container
 		want string // how the reason begins; "": left alone
 	}{
-		"nothing of ours":    {events.Container{Labels: m{"app": "web"}}, ""},
-		"said no":            {events.Container{Labels: m{Network: "false", "stellar.io/x": "y"}}, ""},
-		"letters swapped":    {events.Container{Labels: m{"stellar.io/netwrok": "true"}}, "unknown key stellar.io/netwrok: did you mean stellar.io/network?"},
-		"another case":       {events.Container{Labels: m{"stellar.io/Network": "true"}}, "unknown key stellar.io/Network: did you mean stellar.io/network?"},
-		"a longer word":      {events.Container{Labels: m{"stellar.io/networks": "true"}}, "unknown key stellar.io/networks: did you mean stellar.io/network?"},
-		"nothing near":       {events.Container{Labels: m{"stellar.io/colour": "red"}}, "unknown key stellar.io/colour"},
-		"an address alone":   {events.Container{Labels: m{IP: "172.16.0.9"}}, "stellar.io/ip does nothing without stellar.io/network=true"},
+		"nothing of ours":  {events.Container{Labels: m{"app": "web"}}, ""},
+		"said no":          {events.Container{Labels: m{Network: "false", "stellar.io/x": "y"}}, ""},
+		"letters swapped":  {events.Container{Labels: m{"stellar.io/netwrok": "true"}}, "unknown key stellar.io/netwrok: did you mean stellar.io/network?"},
+		"another case":     {events.Container{Labels: m{"stellar.io/Network": "true"}}, "unknown key stellar.io/Network: did you mean stellar.io/network?"},
+		"a longer word":    {events.Container{Labels: m{"stellar.io/networks": "true"}}, "unknown key stellar.io/networks: did you mean stellar.io/network?"},
+		"nothing near":     {events.Container{Labels: m{"stellar.io/colour": "red"}}, "unknown key stellar.io/colour"},
+		"an address alone": {events.Container{Labels: m{IP: "172.16.0.9"}}, "stellar.io/ip does nothing without stellar.io/network=true"},
+		"a project of Docker": {
+			events.Container{Docker: &dockerstate.Container{Project: "wiki", Labels: m{Ready: "80"}, ImageKnown: true}, Labels: m{Ready: "80"}},
+			"stellar.io/ready does nothing, because the container is in no network of Stellar: type `stellar compose up -d`",
+		},
 		"an annotation":      {events.Container{Annotations: m{"stellar.io/netwrok": "true"}}, "unknown key stellar.io/netwrok"},
 		"CNI is to ask":      {events.Container{Labels: m{Hostname: "web"}, CNI: true}, ""},
 		"the image's words":  {events.Container{Labels: m{IP: "172.16.0.9"}, HasImage: true, ImageKnown: true, ImageLabels: m{IP: "172.16.0.9"}}, ""},
