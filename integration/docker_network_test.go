@@ -71,6 +71,7 @@ func TestDockerNetworks(t *testing.T) {
 	p.server.cli("network", "create", "mesh", "--docker")
 	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
 	p.stacksMeet()
+	p.nameIsTaken()
 	p.firstMove()
 	atServer, atHome := p.server.project("shop", vaultProject), p.home.project("shop", vaultProject)
 	atServer.compose("up", "-d", "web", "db")
@@ -116,6 +117,26 @@ func (p *dockerPair) stacksMeet() {
 	}
 	p.server.gets("left-left-1", map[string]string{"right": "right"})
 	p.home.gets("right-right-1", map[string]string{"left": "left"})
+}
+
+// nameIsTaken creates a network whose name another machine's Docker already uses, and follows the hint.
+func (p *dockerPair) nameIsTaken() {
+	p.home.docker("network", "create", "taken")
+	const problem = "Docker's network taken does not reach other machines"
+	if out := p.server.cli("network", "create", "taken", "--docker", "-o", "json"); !strings.Contains(out, `"notice": "On `+p.home.name+", "+problem) {
+		p.t.Errorf("create gives no notice:\n%s", out)
+	}
+	if out := p.home.checkOutput(); !strings.Contains(out, problem) {
+		p.t.Errorf("check reports:\n%s", out)
+	}
+	p.home.docker("network", "rm", "taken")
+	p.home.eventually("the network is Stellar's", func() error {
+		if out := p.server.cli("network", "inspect", "taken"); strings.Contains(out, problem) {
+			return errors.New(out)
+		}
+		return nil
+	})
+	p.server.cli("network", "rm", "taken", "--yes")
 }
 
 // firstMove takes the services off the only machine of a project. A plain `docker compose up` does not start them again.

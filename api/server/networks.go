@@ -26,7 +26,8 @@ type Networks interface {
 	AllowNetwork(ctx context.Context, g ipam.Grant) (api.NetworkDetail, error)
 	DenyNetwork(ctx context.Context, g ipam.Grant) (api.NetworkDetail, error)
 	// NetworksInForce waits until this node follows the state of an index, as long as ctx
-	// lasts. It returns the index that it follows, and why it is an earlier one.
+	// lasts. It returns the index that it follows, and why it is an earlier one, or else
+	// why its Docker lacks the network that has changed.
 	NetworksInForce(ctx context.Context, index uint64) (uint64, string, error)
 }
 

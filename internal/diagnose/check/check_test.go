@@ -304,6 +304,9 @@ func TestJudge(t *testing.T) {
 		{"what the agent says itself", func(f *Facts) {
 			f.Status = append(f.Status, api.Check{Name: "membership", State: api.Err, Reason: "removed"})
 		}, []string{"membership"}},
+		{"a network of Docker in the way", func(f *Facts) {
+			f.Status = append(f.Status, api.Check{Name: cause.DockerNetwork, State: api.Warn, Reason: "type `docker network rm web`"})
+		}, []string{cause.DockerNetwork}},
 		{"a node without an address", func(f *Facts) {
 			f.Routes[0].State, f.Routes[0].Gateway = routes.NotAdjacent, netip.Addr{}
 		}, []string{cause.NotAdjacent}},

@@ -148,6 +148,8 @@ func (j *judgement) agent() {
 			j.warn(c.Name, j.f.Node, c.Reason, "remove that interface, and the agent adds the network by itself; for Docker's br-ID: docker network rm ID")
 		case c.Name == cause.DockerHealth:
 			j.warn(c.Name, j.f.Node, c.Reason, "name Docker's socket: "+config.SetCommand("docker.address", "SOCKET"))
+		case c.Name == cause.DockerNetwork:
+			j.warn(c.Name, j.f.Node, c.Reason, fixIn(c.Reason))
 		case c.Name == cause.NetworkName:
 			j.warn(c.Name, j.f.Node, c.Reason, "move its containers to a network of another name, then: stellar network rm NAME")
 		case c.Name == cause.FastPath && c.State != api.OK:

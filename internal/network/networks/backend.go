@@ -82,10 +82,20 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 	}
 	d, err := b.detail(ctx, p, s.Name, followWait)
 	if d.Notice = notice; s.Docker && err == nil {
-		problem := p.Manager.docker.await(ctx, s.Name)
-		d.Notice = cmp.Or(notice, problem)
+		problem := p.Manager.docker.await(ctx, s.Name) // this node's Docker may take longer than followWait
+		d.Notice = cmp.Or(notice, problem, dockerNotice(d.Members))
 	}
 	return d, err
+}
+
+// dockerNotice names the first node that has applied a network and whose Docker lacks it; "" if there is none.
+func dockerNotice(members []api.NetworkNode) string {
+	for _, m := range members {
+		if m.Current && m.Reason != "" {
+			return "On " + m.Node + ", " + m.Reason
+		}
+	}
+	return ""
 }
 
 // create places a network and proposes it. If another node has taken the chosen prefix
@@ -268,21 +278,21 @@ func (b *Backend) detail(ctx context.Context, p *Parts, name string, wait time.D
 	if err != nil {
 		return d, err
 	}
-	late := b.late(ctx, p, index, wait)
+	late, problems := b.late(ctx, p, index, wait)
 	for i := range d.Members {
 		m := &d.Members[i]
 		if why, is := late[m.Node]; is {
 			m.Reason = why
 		} else {
-			m.Current = true
+			m.Current, m.Reason = true, problems[m.Node]
 		}
 	}
 	return d, nil
 }
 
-// late returns the nodes that do not follow the state of an index in time, and why.
-func (b *Backend) late(ctx context.Context, p *Parts, index uint64, wait time.Duration) map[string]string {
-	late := map[string]string{}
+// late returns the nodes that do not follow the state of an index in time, and why. problems has what the other nodes report about Docker.
+func (b *Backend) late(ctx context.Context, p *Parts, index uint64, wait time.Duration) (late, problems map[string]string) {
+	late, problems = map[string]string{}, map[string]string{}
 	judge := func(node string, at uint64, problem string, err error) {
 		switch {
 		case err != nil:
@@ -291,6 +301,8 @@ func (b *Backend) late(ctx context.Context, p *Parts, index uint64, wait time.Du
 			late[node] = problem
 		case at < index:
 			late[node] = "the node has not received the latest change yet"
+		default:
+			problems[node] = problem
 		}
 	}
 	type answer struct {
@@ -312,7 +324,7 @@ func (b *Backend) late(ctx context.Context, p *Parts, index uint64, wait time.Du
 		name = n.Name
 	})
 	judge(name, at, problem, err)
-	return late
+	return late, problems
 }
 
 // answerTime is left of a caller's patience to hear that the node is late.
@@ -334,5 +346,5 @@ func (b *Backend) NetworksInForce(ctx context.Context, index uint64) (uint64, st
 	if problem != nil {
 		return at, problem.Error(), nil
 	}
-	return at, "", nil
+	return at, p.Manager.docker.problemAt(ctx, index), nil
 }

@@ -208,6 +208,24 @@ func (k *dockerKeeper) await(ctx context.Context, name string) string {
 	return (*k.problems.Load())[name]
 }
 
+// problemAt returns the problem of the network with the flag Docker that was last changed at an index. It returns "" if there is
+// none, or if ctx ends first; the round then goes on.
+func (k *dockerKeeper) problemAt(ctx context.Context, index uint64) string {
+	networks := k.m.plan.Load().Networks
+	i := slices.IndexFunc(networks, func(n Network) bool { return n.Docker && n.Access.Changed == index })
+	if i < 0 {
+		return ""
+	}
+	found := make(chan string, 1)
+	go func() { found <- k.await(context.WithoutCancel(ctx), networks[i].Name) }()
+	select {
+	case problem := <-found:
+		return problem
+	case <-ctx.Done():
+		return ""
+	}
+}
+
 // checks returns the problems of the last round.
 func (k *dockerKeeper) checks() []api.Check {
 	problems := slices.Sorted(maps.Values(*k.problems.Load()))
