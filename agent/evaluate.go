@@ -95,7 +95,7 @@ func (in *inspector) reset(c *events.Container) {
 // update brings the container's records up to date with c.
 func (in *inspector) update(c *events.Container, seen time.Time) {
 	found, list := in.evaluate(c)
-	in.notePID(livePID(c.Task), c, seen)
+	in.notePID(c, seen)
 	in.c.hostname, in.c.choice = c.Hostname, chosen(c)
 	in.c.identity = labels.Identity(c, labels.Trust{Prior: in.c.initial.prior})
 	in.c.restart.inspected(c)
@@ -111,10 +111,15 @@ func (in *inspector) update(c *events.Container, seen time.Time) {
 // reported it, or since the event of its creation, if there was one. An inspection later than the
 // event does not count: the task may have ended unnoticed by containerd, and another process
 // may have its pid. A new task can have the pid of the one before, whose exit was reported.
-func (in *inspector) notePID(pid int, c *events.Container, seen time.Time) {
-	first := pid != in.c.shared.taskPID || !in.c.shared.created.Equal(c.Created) || pid == in.hint.exited && in.hint.exit.After(in.c.pidSeen)
+// An unknown status of the same container's task changes nothing.
+func (in *inspector) notePID(c *events.Container, seen time.Time) {
+	pid, same := livePID(c.Task), in.c.shared.created.Equal(c.Created)
+	if same && stateOf(c.Task) == taskUnknown && in.hint.exited != in.c.pid {
+		return
+	}
+	first := pid != in.c.pid || !same || pid == in.hint.exited && in.hint.exit.After(in.c.pidSeen)
 	if first {
-		in.c.pidSeen = seen
+		in.c.pid, in.c.pidSeen = pid, seen
 	}
 	if pid == 0 || pid != in.hint.pid || in.hint.created.Before(c.Created) {
 		return

@@ -1,10 +1,12 @@
 package agent
 
 import (
+	"sync"
 	"testing"
 	"time"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/events"
 )
 
 // relist hands over a listing and waits for the passes that follow from it.
@@ -43,6 +45,29 @@ func TestSamePIDWithoutEvents(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestReusedPIDAfterUnknownStatus: containerd has missed an exit, and once cannot tell the task's status.
+// The process that has the pid by then is not taken for the task.
+func TestReusedPIDAfterUnknownStatus(t *testing.T) {
+	withAgent(t, func(b *bed) {
+		b.k.sparePIDs = 0
+		x := b.running("web", networked)
+		b.k.kill(x.proc)
+		b.wait(time.Minute)
+		if b.k.fork(b.k.newNS()).pid != x.proc.pid {
+			b.Fatal("the pid was not reused")
+		}
+		b.wait(time.Minute)
+		var first sync.Once
+		b.c.mu.Lock()
+		b.c.change = func(c *events.Container) { first.Do(func() { c.Task = &events.Task{Status: events.TaskUnknown} }) }
+		b.c.mu.Unlock()
+		b.relist()
+		b.relist()
+		b.want(x, StateBound)
+		b.wantLinks(0)
+	})
 }
 
 // TestMissedExitOfRejected: containerd misses the exit of a task whose labels became invalid.

@@ -65,7 +65,8 @@ type container struct {
 	nsByPath       bool      // the spec names the namespace by a path
 	secondary      bool      // the container has, or will have, another network than ours
 	ownNetwork     bool      // its namespace turned out to have another network
-	pidSeen        time.Time // when the task was first known to have its pid
+	pid            int       // of the task, when its status was last known; 0: none runs
+	pidSeen        time.Time // when the task was first known to have that pid
 	absent         time.Time // when the container was first seen to be gone
 	deleted        bool      // its delete event was seen since it was last seen present
 	reinspecting   bool      // the last pass ended in errInspectAgain
