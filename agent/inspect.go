@@ -134,17 +134,26 @@ func (in *inspector) inspectGone(ctx context.Context, rec *record) (facts, error
 		in.c.shared.gone = true
 		in.agent.mu.Unlock()
 	}
-	if !in.c.deleted {
-		f.absence = in.agent.absence(in.c.absent)
-	}
+	f.absence = in.absence(rec)
 	_, f.lease = in.agent.cfg.Leases.Lookup(rec.owner)
 	return f, in.inspectEndpoint(ctx, rec, &f)
+}
+
+// absence returns facts.absence for a record of a container that containerd does not have.
+func (in *inspector) absence(rec *record) time.Duration {
+	if in.c.deleted || in.c.isAttachment() || in.agent.isReclaiming(rec.owner) {
+		return 0
+	}
+	return in.agent.absence(in.c.absent)
 }
 
 // inspectFormer gathers the facts of a former owner's record. The container's present owner, if
 // there is one, proves that the former one is gone.
 func (in *inspector) inspectFormer(ctx context.Context, rec *record, present facts) (facts, error) {
-	f := facts{containerd: answerGone, absence: present.absence}
+	f := facts{containerd: answerGone}
+	if present.containerd == answerGone {
+		f.absence = in.absence(rec)
+	}
 	_, f.lease = in.agent.cfg.Leases.Lookup(rec.owner)
 	err := in.inspectEndpoint(ctx, rec, &f)
 	// A namespace that was never its own belongs to the present container, if there is one.

@@ -15,7 +15,7 @@ import (
 //   - a finished container: it has run, has no task and no restart pending, and did not choose its address.
 //     It gives way only in a full subnet, and gets another address when it starts again.
 //   - an owner from before this agent's start whose container containerd does not have, as after a restore.
-//     The request for its address ends the wait for more proof.
+//     While a request for its address lasts, no more proof is needed for that address.
 //
 // The owner's own worker releases the lease, after it has inspected the container again.
 
@@ -129,11 +129,7 @@ func (a *Agent) reclaimable(l holder.Lease, want netip.Addr, now time.Time) (fin
 // reclaim waits for a pass over a marked owner's container, which may keep its lease, and removes the mark.
 func (a *Agent) reclaim(ctx context.Context, o ipam.Owner) error {
 	s := subjectOf(o)
-	_, err := a.workUntil(ctx, s, func(h *hint) {
-		if h.record = true; a.containers[s].shared.created.IsZero() {
-			h.deleted = a.now()
-		}
-	}, firstEndpoint, once)
+	_, err := a.workUntil(ctx, s, func(h *hint) { h.record = true }, firstEndpoint, once)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.reclaiming, o)
@@ -141,6 +137,13 @@ func (a *Agent) reclaim(ctx context.Context, o ipam.Owner) error {
 		return nil
 	}
 	return err
+}
+
+// isReclaiming reports whether a container waits for the owner's address.
+func (a *Agent) isReclaiming(o ipam.Owner) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.reclaiming[o]
 }
 
 // Reclaimable counts the addresses of a network that new containers get once the subnet is full.

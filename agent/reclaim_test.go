@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/events"
 )
 
 // smallSubnet has five addresses for containers.
@@ -131,6 +132,49 @@ func TestLostMachinesAddresses(t *testing.T) {
 				b.wantLeases(leasesLeft)
 				b.wantTold(b.running("new", fixed), "bound attached")
 				b.wantLeases(max(leasesLeft, 1))
+			})
+		})
+	}
+}
+
+// TestReclaimOfAbsentIsLimited: while containerd's records are in doubt, a request takes only the address
+// that it asks for, and none once it has ended.
+func TestReclaimOfAbsentIsLimited(t *testing.T) {
+	for name, answers := range map[string]bool{"containerd answers": true, "containerd answers too late": false} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			withNetworks(t, nil, func(b *bed, _ *threeNetworks) {
+				b.dir = dir
+				b.restart()
+				old := b.running("old", with(labels.Network, "default,front", labels.IP, "172.16.0.50"))
+				b.relist()
+				b.halt()
+				b.c.exit(old)
+				b.c.remove(old)
+				b.wait(time.Second)
+				b.c.id = "another"
+				b.start()
+				b.relist()
+				b.wantLeases(2)
+
+				late := time.Now().Add(4 * reclaimTimeout)
+				b.c.mu.Lock()
+				b.c.fail = func(key events.Key) error {
+					if key == old.Key && !answers && time.Now().Before(late) {
+						return events.ErrNotConnected
+					}
+					return nil
+				}
+				b.c.mu.Unlock()
+				asker := b.c.create(events.Key{Namespace: "default", ID: "new"}, with(labels.IP, "172.16.0.50"))
+				b.wait(time.Second)
+				if answers {
+					b.want(asker, StateBound)
+				} else {
+					b.c.remove(asker)
+					b.wait(2 * time.Minute)
+				}
+				b.wantLeases(2)
 			})
 		})
 	}

@@ -23,6 +23,8 @@ const simSteps = 1000
 var regressionSeeds = []uint64{
 	80, 201, 400, 417, 556, 1213, 1909, 2612, 3193, 3665, 4106, 4874, 4977, 7254, 1003679, 1004632,
 	53, 660, // an address is reclaimed from a finished container, and from an absent one
+	3344, 9540, // only the requested address is reclaimed, and only during the request
+	7878, // a pid is reused while the task's status is unknown
 }
 
 // TestSimulate runs a sample of seeded histories of agent, holder, journal and state, in one
