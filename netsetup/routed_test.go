@@ -343,3 +343,17 @@ func TestRoutedOwnMAC(t *testing.T) {
 	})
 	b.host.Run(t, "ping", "-n", "-c", "1", "-W", pingTimeout, "172.16.0.2")
 }
+
+// TestRepairMeetsLostGateway: the gateway's address goes after an audit has checked it, and before the endpoints' turn.
+func TestRepairMeetsLostGateway(t *testing.T) {
+	t.Parallel()
+	b := newBed(t, routedMode).ensure()
+	b.attach("172.16.0.2")
+	b.host.Run(t, "ip", "address", "del", "169.254.1.1/32", "dev", "lo")
+	if err := (&watcher{n: b.n}).repairEndpoints(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := b.hostSays("src 169.254.1.1", "ip", "route", "show", "172.16.0.2"); err != nil {
+		t.Error(err)
+	}
+}

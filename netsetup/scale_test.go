@@ -51,7 +51,7 @@ func (w *warnings) Handle(_ context.Context, r slog.Record) error {
 func (w *warnings) besidesOverruns() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(w.all), func(s string) bool { return strings.HasPrefix(s, "notifications lost") })
+	return slices.DeleteFunc(slices.Clone(w.all), func(s string) bool { return strings.Contains(s, "notifications lost") })
 }
 
 func (w *warnings) Enabled(context.Context, slog.Level) bool { return true }

@@ -221,12 +221,7 @@ func (w *watcher) handleChanges(ctx context.Context) error {
 		errs = append(errs, w.repairEndpoints(ctx))
 	} else {
 		suspects := slices.Sorted(maps.Keys(s.endpoints))
-		err := w.n.links.repairSome(ctx, suspects)
-		if err != nil && !s.node {
-			// When an address goes, the kernel announces first that the routes that need it are gone.
-			err = errors.Join(w.n.node.sync(ctx), w.n.links.repairSome(ctx, suspects))
-		}
-		errs = append(errs, err)
+		errs = append(errs, w.retryAfterNode(ctx, func() error { return w.n.links.repairSome(ctx, suspects) }))
 	}
 	if s.fast && w.n.loaded.Load() {
 		w.n.fast.sync()
@@ -270,12 +265,23 @@ func (w *watcher) poll(ctx context.Context) error {
 func (w *watcher) outdated() bool { return w.n.node.version() != w.nodeVersion }
 
 func (w *watcher) repairEndpoints(ctx context.Context) error {
-	version := w.n.node.version()
-	if err := w.n.links.repairAll(ctx); err != nil {
+	return w.retryAfterNode(ctx, func() error {
+		version := w.n.node.version()
+		if err := w.n.links.repairAll(ctx); err != nil {
+			return err
+		}
+		w.nodeVersion = version
+		return nil
+	})
+}
+
+// retryAfterNode repeats a failed repair of endpoints after one of the node's own links and addresses. The endpoints' routes
+// need the gateway's address, and the notification of its loss may not have been handled yet.
+func (w *watcher) retryAfterNode(ctx context.Context, repair func() error) error {
+	if err := repair(); err == nil || errors.Is(err, netlink.ErrDumpInterrupted) {
 		return err
 	}
-	w.nodeVersion = version
-	return nil
+	return errors.Join(w.n.node.sync(ctx), repair())
 }
 
 // repairRules restores the rules, and remembers their generation. Our own iptables commands advance
