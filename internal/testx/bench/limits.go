@@ -51,7 +51,7 @@ var targets = []target{
 	{"speed of CNI ADD / bridge + host-local",
 		[]string{"Node: bridge + host-local v1.9.1 / stellar-cni"}, Limit{Floor: 1.1, Goal: 1.5}},
 	{"memory of the agent with 200 containers / release 2bc412c",
-		[]string{idleMemory + ": memory / release 2bc412c"}, Limit{Floor: 1.35, Goal: 1.1, Less: true}},
+		[]string{idleMemory + ": memory / release 2bc412c"}, Limit{Floor: 1.3, Goal: 1.1, Less: true}},
 	{"network ready at the first instruction, one by one", []string{readyAlone}, Limit{Goal: 100}},
 	{"network ready at the first instruction, 50 at a time", []string{readyAlone + ": in bursts of 50"}, Limit{Goal: 99.9}},
 	{"memory of the agent with 4,093 endpoints", []string{fullMemory}, Limit{Goal: 150, Less: true}},
