@@ -2,7 +2,7 @@
 version: "2"
 
 run:
-  build-tags: [hashicorpmetrics, release, kernels]
+  build-tags: [hashicorpmetrics, grpcnotrace, release, kernels]
   tests: true
 
 linters:

@@ -14,12 +14,12 @@ FOUND := $(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' ./packaging/go.sh 2>/dev/null)
 GO     = $(or $(FOUND),$(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' ./packaging/go.sh)$(error Go is missing))
 export PATH := $(if $(filter /%,$(FOUND)),$(FOUND:%/go=%):)$(PATH)
 
-# hashicorpmetrics: raft's metrics go through a module that is maintained (docs/dependencies.md).
+# docs/dependencies.md explains the tags, and tiers.BuildTags repeats them for the tests' own builds.
 # All use the same flags, so that Go compiles once for them; the user's own stay.
-FLAGS := -buildvcs=false -trimpath -tags=hashicorpmetrics
+FLAGS := -buildvcs=false -trimpath -tags=hashicorpmetrics,grpcnotrace
 export GOFLAGS := $(if $(FOUND),$(strip $(filter-out $(FLAGS),$(shell cd / && $(FOUND) env GOFLAGS)) $(FLAGS)))
 # The tag `release` adds the tests of all tiers (CONTRIBUTING.md).
-ALL_TIERS := -tags=hashicorpmetrics,release
+ALL_TIERS := -tags=hashicorpmetrics,grpcnotrace,release
 # Only the race detector needs a C compiler.
 export CGO_ENABLED := 0
 test-mutations test-mutations-whole: export CGO_ENABLED := 1

@@ -25,6 +25,7 @@ import (
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
 	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/tiers"
 	"stellar.io/stellar/internal/testx/wait"
 )
 
@@ -111,7 +112,7 @@ func buildAgent(path string, flags ...string) error {
 
 // buildBinary builds the program under test.
 func buildBinary(path string, flags ...string) error {
-	args := append([]string{"build", "-tags", "hashicorpmetrics", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", path}, flags...)
+	args := append([]string{"build", "-tags", tiers.BuildTags, "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", path}, flags...)
 	cmd := exec.Command("go", append(args, "stellar.io/stellar/cmd/stellar")...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if slices.Contains(flags, "-race") {

@@ -160,7 +160,7 @@ func writeBrokenDoc(t *testing.T, list broken.List, outcomes []outcome, count ma
 # Broken set-ups
 
 %d set-ups that are broken on purpose, and the first cause that `+"`stellar check` and `stellar trace`"+` name.
-`+"`STELLAR_UPDATE_DOCS=1 go test -tags hashicorpmetrics,release -timeout 30m -run '^TestBroken$' ./integration`"+` makes this page.
+`+"`STELLAR_UPDATE_DOCS=1 go test -tags hashicorpmetrics,grpcnotrace,release -timeout 30m -run '^TestBroken$' ./integration`"+` makes this page.
 
 **%d of %d right, %d silent, %d wrong. %d healthy set-ups: nothing is found in any.**
 

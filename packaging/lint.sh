@@ -56,13 +56,13 @@ step_actionlint() {
 step_vet() {
   local tiered
   readarray -t tiered < <(repo grep -lE '^//go:build .*(faults|release)' -- '*.go' | sed -E 's|^(.*)/[^/]*$|./\1/...|' | sort -u)
-  go vet -tags=hashicorpmetrics,release ./... &&
-    go vet -tags=hashicorpmetrics,faults "${tiered[@]}" &&
-    go vet -tags=hashicorpmetrics "${tiered[@]}" &&
+  go vet -tags=hashicorpmetrics,grpcnotrace,release ./... &&
+    go vet -tags=hashicorpmetrics,grpcnotrace,faults "${tiered[@]}" &&
+    go vet -tags=hashicorpmetrics,grpcnotrace "${tiered[@]}" &&
     go vet -tags= ./raftstore/telemetry
 }
 
-step_staticcheck() { go tool staticcheck -tags=hashicorpmetrics,release ./...; }
+step_staticcheck() { go tool staticcheck -tags=hashicorpmetrics,grpcnotrace,release ./...; }
 
 step_golangci() {
   local dir=$PWD/.cache/golangci-lint-$golangci_version

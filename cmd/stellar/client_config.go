@@ -1,9 +1,8 @@
 package main
 
 import (
-	"bytes"
+	"fmt"
 	"strings"
-	"text/template"
 
 	"github.com/boombuler/barcode/qr"
 
@@ -12,34 +11,22 @@ import (
 	"stellar.io/stellar/routes/tunnel"
 )
 
-// wireguardTemplate is what wg-quick and the apps read. The MTU fits every way; the keepalive
-// holds that through a NAT open.
-var wireguardTemplate = template.Must(template.New("").Parse(`[Interface]
-PrivateKey = {{.Private}}
-Address = {{.Address}}/32
-{{- if .DNS.IsValid}}
-DNS = {{.DNS}}{{range .Search}}, {{.}}{{end}}
-{{- end}}
-MTU = {{.MTU}}
-
-[Peer]
-PublicKey = {{.Public}}
-Endpoint = {{.At}}
-AllowedIPs = {{range $i, $p := .Reaches}}{{if $i}}, {{end}}{{$p}}{{end}}
-PersistentKeepalive = 25
-`))
-
+// wireguardConfig returns the file that wg-quick and the WireGuard apps read. The MTU fits every
+// path, and the keepalive holds a NAT's mapping open.
 func wireguardConfig(a api.ClientAccess, private tunnel.Key, at string) string {
-	var out bytes.Buffer
-	err := wireguardTemplate.Execute(&out, struct {
-		api.ClientAccess
-		Private, Public tunnel.Key
-		At              string
-		MTU             int
-	}{a, private, tunnel.Key(a.Key), at, routes.ClientMTU})
-	if err != nil {
-		panic(err) // a method of the template is missing: a test sees it
+	var out strings.Builder
+	fmt.Fprintf(&out, "[Interface]\nPrivateKey = %s\nAddress = %s/32\n", private, a.Address)
+	if a.DNS.IsValid() {
+		fmt.Fprintf(&out, "DNS = %s\n", strings.Join(append([]string{a.DNS.String()}, a.Search...), ", "))
 	}
+	fmt.Fprintf(&out, "MTU = %d\n\n", routes.ClientMTU)
+
+	allowed := make([]string, len(a.Reaches))
+	for i, prefix := range a.Reaches {
+		allowed[i] = prefix.String()
+	}
+	fmt.Fprintf(&out, "[Peer]\nPublicKey = %s\nEndpoint = %s\nAllowedIPs = %s\nPersistentKeepalive = 25\n",
+		tunnel.Key(a.Key), at, strings.Join(allowed, ", "))
 	return out.String()
 }
 

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/tiers"
 )
 
 const module = "stellar.io/stellar"
@@ -24,7 +25,7 @@ type pkg struct {
 func packages(t *testing.T) []pkg {
 	t.Helper()
 	need.Programs(t, "go")
-	cmd := exec.Command("go", "list", "-tags", "hashicorpmetrics", "-json=ImportPath,Name,Doc,Imports,Deps,GoFiles", module+"/...")
+	cmd := exec.Command("go", "list", "-tags", tiers.BuildTags, "-json=ImportPath,Name,Doc,Imports,Deps,GoFiles", module+"/...")
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +61,7 @@ func TestRequiredLibraries(t *testing.T) {
 		imports[strings.TrimPrefix(p.ImportPath, module+"/")] = p.Imports
 	}
 	need.Programs(t, "go")
-	out, err := exec.Command("go", "list", "-tags", "hashicorpmetrics", "-deps", module+"/cmd/stellar").Output()
+	out, err := exec.Command("go", "list", "-tags", tiers.BuildTags, "-deps", module+"/cmd/stellar").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"stellar.io/stellar/internal/base/failpoint"
 	"stellar.io/stellar/internal/testx/need"
+	"stellar.io/stellar/internal/testx/tiers"
 )
 
 // traces are the failpoints' symbols and names that a program holds.
@@ -54,10 +55,10 @@ func traces(t *testing.T, tags string) (found []string) {
 // TestOffCostsNothing: a program without the tag has no code of a failpoint and not
 // even its name. The one with the tag shows that they would be found.
 func TestOffCostsNothing(t *testing.T) {
-	if found := traces(t, "hashicorpmetrics"); len(found) > 0 {
+	if found := traces(t, tiers.BuildTags); len(found) > 0 {
 		t.Errorf("without the tag: %v", found)
 	}
-	if found := traces(t, "hashicorpmetrics failpoints"); len(found) < 20 {
+	if found := traces(t, tiers.BuildTags+",failpoints"); len(found) < 20 {
 		t.Errorf("with the tag only %v", found)
 	}
 }

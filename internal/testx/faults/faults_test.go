@@ -43,7 +43,7 @@ func TestReplay(t *testing.T) {
 		t.Errorf("seed %d", seed)
 	}
 	t.Setenv(EnvMode, "mixed")
-	want := "replay: STELLAR_SEED=7 STELLAR_FAULT_LONG=1 STELLAR_TEST_MODE=mixed go test -tags hashicorpmetrics,release -v -timeout 60m -run '^TestFaultX$' ./x"
+	want := "replay: STELLAR_SEED=7 STELLAR_FAULT_LONG=1 STELLAR_TEST_MODE=mixed go test -tags hashicorpmetrics,grpcnotrace,release -v -timeout 60m -run '^TestFaultX$' ./x"
 	if got := Replay("TestFaultX/with_a_part", "./x", 7, true); got != want {
 		t.Errorf("%s\nwant\n%s", got, want)
 	}

@@ -18,6 +18,7 @@ import (
 
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/faults"
+	"stellar.io/stellar/internal/testx/tiers"
 )
 
 const (
@@ -89,7 +90,7 @@ func runAll(units []unit, l *ledger, atOnce int, out io.Writer) error {
 
 // sharePrograms builds the programs of whole nodes once. Each test's process would link them again.
 func sharePrograms(dir string) error {
-	cmd := exec.Command("go", "build", "-tags", "hashicorpmetrics", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", dir, "./cmd/stellar", "./internal/testx/probe")
+	cmd := exec.Command("go", "build", "-tags", tiers.BuildTags, "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", dir, "./cmd/stellar", "./internal/testx/probe")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build the programs: %w\n%s", err, out)
@@ -184,7 +185,7 @@ var withoutRace = []string{"./integration", "./packaging", "./internal/observe/w
 // build compiles the tests of a package, of all tiers.
 func build(dir, pkg string) (string, error) {
 	bin := filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(pkg, "./"), "/", "-")+".test")
-	cmd := exec.Command("go", "test", "-tags", "hashicorpmetrics,release", "-vet=off", "-c", "-o", bin, pkg)
+	cmd := exec.Command("go", "test", "-tags", tiers.BuildTags+",release", "-vet=off", "-c", "-o", bin, pkg)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if !slices.Contains(withoutRace, pkg) {
 		cmd.Args = slices.Insert(cmd.Args, 2, "-race")

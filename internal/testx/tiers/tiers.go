@@ -11,6 +11,10 @@ import (
 	"strings"
 )
 
+// BuildTags are the tags with which the Makefile builds everything. A test that builds a program
+// passes them too, so that it tests what is released and shares Go's build cache.
+const BuildTags = "hashicorpmetrics,grpcnotrace"
+
 // Tier says which command runs a test.
 type Tier string
 
@@ -66,7 +70,7 @@ func Find(root string) ([]Test, error) {
 func tierOf(path string) (Tier, error) {
 	for _, tier := range []Tier{Default, Faults, Release} {
 		ctx := build.Default
-		ctx.BuildTags = []string{"hashicorpmetrics", string(tier)}
+		ctx.BuildTags = append(strings.Split(BuildTags, ","), string(tier))
 		match, err := ctx.MatchFile(filepath.Split(path))
 		if err != nil {
 			return "", fmt.Errorf("read build tags of %s: %w", path, err)
