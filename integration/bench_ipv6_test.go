@@ -16,6 +16,7 @@ import (
 const (
 	firstConnections = 1000
 	firstAtOnce      = 4
+	portHosts        = 5
 	portPairs        = 61
 	// firstTimeout ends a connection before its SYN is sent again, so one that stalls counts as failed.
 	firstTimeout = "900ms"
@@ -61,8 +62,22 @@ func benchAttachIPv6(b *testing.B, t *table, mode ipam.Mode) {
 	t.ratio("attach with IPv6 / with IPv4 alone"+in, both, ipv4)
 }
 
-// benchPortIPv6 measures the throughput of one published port in both families, in turns.
+// benchPortIPv6 measures the throughput of a published port in both families. It pools the samples
+// of several new hosts, because the ratio varies by more than 0.1 from one host's series to the next.
 func benchPortIPv6(b *testing.B, t *table, mode ipam.Mode) {
+	var ipv6, ipv4 samples
+	for range portHosts {
+		six, four := samplePortIPv6(b, mode)
+		ipv6, ipv4 = append(ipv6, six...), append(ipv4, four...)
+	}
+	in := fmt.Sprintf(", mode %s", mode)
+	t.spread("TCP to a published port by IPv6, unlimited link"+in, "Gbit/s", ipv6)
+	t.spread("  by IPv4", "Gbit/s", ipv4)
+	t.pairs("published port, IPv6 / IPv4"+in, ipv6, ipv4)
+}
+
+// samplePortIPv6 publishes a port on a new host, and samples its throughput in both families in turns.
+func samplePortIPv6(b *testing.B, mode ipam.Mode) (ipv6, ipv4 samples) {
 	p := newPortBench(b, mode)
 	addUplinkIPv6(b, p.host, p.lan.Outside)
 	if err := p.net.SetIPv6(b.Context(), netip.MustParsePrefix(scenarioPrefix)); err != nil {
@@ -74,11 +89,8 @@ func benchPortIPv6(b *testing.B, t *table, mode ipam.Mode) {
 			return flow{p.lan.Outside, p.web.ns, netip.MustParseAddr(address)}.measure(b, tcpStream)
 		}
 	}
-	in := fmt.Sprintf(", mode %s", mode)
-	rows := alternate("TCP to a published port"+in, scaled(portPairs), at("2001:db8::1"), at("192.0.2.1"))
-	t.spread("TCP to a published port by IPv6, unlimited link"+in, "Gbit/s", rows[0])
-	t.spread("  by IPv4", "Gbit/s", rows[1])
-	t.pairs("published port, IPv6 / IPv4"+in, rows[0], rows[1])
+	rows := alternate(fmt.Sprintf("TCP to a published port, mode %s", mode), scaled(portPairs), at("2001:db8::1"), at("192.0.2.1"))
+	return rows[0], rows[1]
 }
 
 // benchFirstConnections starts programs whose first act is to connect to an outside IPv6 server.
