@@ -38,7 +38,7 @@ var downloads = sync.OnceValues(func() (string, error) {
 		return "", err
 	}
 	const script = `mkdir -p "$0/apt/partial"
-		VERSION=v0.2.0-rc.1 ./pack.sh "$2" "$0/v0.2.0-rc.1" deb; VERSION=v0.2.0 ./pack.sh "$2" "$0/v0.2.0" deb tar
+		VERSION=v0.2.0-rc.1 ./pack.sh "$2" "$0/v0.2.0-rc.1" deb rpm; VERSION=v0.2.0 ./pack.sh "$2" "$0/v0.2.0" deb rpm tar
 		for version in v0.2.0-rc.1 v0.2.0; do ./assets.sh "$0/$version" "$3$version"; done
 		cd "$0/apt"
 		apt-get install -y -qq --download-only --no-install-recommends -o Dir::State::status="$1/var/lib/dpkg/status" -o Dir::Cache::archives="$PWD" -o Debug::NoLocking=1 curl docker.io
@@ -97,6 +97,31 @@ func TestInstallScript(t *testing.T) {
 	b.run("sh", "-ec", "rm /usr/bin/curl /usr/bin/apt-get; cp /var/lib/stellar-bed/busybox /usr/bin/wget")
 	b.typesLogged(0, "wget -qO- "+releasesURL+"v0.2.0/install.sh | sudo sh", "_linux_", "sudo stellar cluster init --network auto")
 	b.types("test -f /usr/share/stellar/examples/blog/compose.yaml; sudo /usr/lib/stellar/setup uninstall --purge; test ! -e /usr/share/stellar")
+}
+
+// TestInstallScriptRPM installs and upgrades with a real rpm that demands signatures, as version 6 does.
+func TestInstallScriptRPM(t *testing.T) {
+	b := bareDebian(t)
+	// The script takes a machine for rpm's if it lacks apt and rpm's database lists rpm itself.
+	dir := t.TempDir()
+	const pack = `echo '{name: rpm, arch: all, version: 6.0.0}' | "$(./nfpm.sh)" package --config - --target "$0/rpm.rpm"`
+	if _, err := run(".", nil, "sh", "-ec", pack, dir); err != nil {
+		t.Fatal(err)
+	}
+	b.run("sh", "-ec", `apt-get update; apt-get install -y containerd nftables; systemctl start containerd; rm /usr/bin/apt-get
+		rpm -i "$0"; mkdir -p /etc/rpm; echo '%_pkgverify_level all' >/etc/rpm/macros.verify`, b.put(dir+"/rpm.rpm"))
+
+	b.typesLogged(0, installCommand("v0.2.0-rc.1"), ".rpm", "sudo stellar cluster init --network auto")
+	b.typesLogged(0, installCommand("v0.2.0-rc.1"), "already installed")
+	b.types("sudo stellar cluster init --network auto; test -f /usr/share/stellar/examples/blog/compose.yaml")
+	agent := b.pidOfAgent()
+	b.typesLogged(0, installCommand("v0.2.0"), "sudo stellar status --wait")
+	b.types("sudo stellar status --wait")
+	b.typesLogged(1, installCommand("v0.2.0-rc.1"), "newer")
+	if got := b.run("rpm", "-q", "--queryformat", "%{VERSION}", "stellar"); got != "0.2.0" || b.pidOfAgent() == agent {
+		t.Errorf("after the upgrade: %q, and the agent %s was %s", got, b.pidOfAgent(), agent)
+	}
+	b.run("sh", "-ec", "/usr/lib/stellar/setup purge; rpm -e stellar; test ! -e /usr/share/stellar")
 }
 
 // typesLocked runs a script while it holds locks of apt. It releases each when the script names it.
