@@ -5,11 +5,12 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine/runline"
 )
 
 // container is what `docker inspect` prints.
@@ -107,7 +108,7 @@ func (c *Compose) recreateBound(old network, users []container) {
 		switch {
 		case user.HostConfig.NetworkMode != old.ID:
 		case !c.recreates(user):
-			c.env.Warn("Docker cannot start %s in the new network %s; %s", user.name(), old.Name, user.recreateHint())
+			c.env.Warn("Docker cannot start %s in the new network %s; %s", user.name(), old.Name, recreateHint(user))
 		case !slices.Contains(c.line.Rest, "--force-recreate"):
 			c.line.Rest = append([]string{"--force-recreate"}, c.line.Rest...)
 		}
@@ -123,25 +124,41 @@ func (c *Compose) recreates(user container) bool {
 
 // refuseStranded returns an error if a running container would stay down after the replacement of its network.
 func (c *Compose) refuseStranded(old network, users []container) error {
-	var names, hints []string
+	var names []string
+	var stranded []container
 	for _, user := range users {
 		if user.State.Running && user.HostConfig.NetworkMode == old.ID && !c.recreates(user) {
-			names, hints = append(names, user.name()), append(hints, user.recreateHint())
+			names, stranded = append(names, user.name()), append(stranded, user)
 		}
 	}
 	if len(names) == 0 {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "network %s has to be replaced, and Docker could not start %s in the new one; nothing was stopped", old.Name, strings.Join(names, ", ")).
-		WithHint("type `docker stop " + strings.Join(names, " ") + "`, and repeat this command; then " + strings.Join(slices.Compact(slices.Sorted(slices.Values(hints))), "; "))
+		WithHint("type `docker stop " + strings.Join(names, " ") + "`, and repeat this command; then " + recreateHint(stranded...))
 }
 
-// recreateHint says how the user creates the container again.
-func (c container) recreateHint() string {
-	if dir := c.Config.Labels["com.docker.compose.project.working_dir"]; dir != "" {
-		return "type `docker compose up -d --force-recreate` in " + strconv.Quote(dir)
+// recreateHint says how the user creates the containers again, with one command for each project. The command
+// names the services, because compose would otherwise skip those with a profile and start those that did not run.
+func recreateHint(containers ...container) string {
+	type project struct{ name, dir string }
+	services := map[project][]string{}
+	var hints []string
+	for _, c := range containers {
+		p := project{c.Config.Labels[composeProjectLabel], c.Config.Labels["com.docker.compose.project.working_dir"]}
+		if p.dir == "" {
+			hints = append(hints, "create "+c.name()+" again")
+			continue
+		}
+		services[p] = append(services[p], runline.Quote(c.Config.Labels["com.docker.compose.service"]))
 	}
-	return "create " + c.name() + " again"
+	for p, names := range services {
+		slices.Sort(names)
+		hints = append(hints, fmt.Sprintf("type `docker compose -p %s up -d --force-recreate --no-deps %s` in %q (with your -f flags, if any)",
+			runline.Quote(p.name), strings.Join(slices.Compact(names), " "), p.dir))
+	}
+	slices.Sort(hints)
+	return strings.Join(hints, "; ")
 }
 
 // removeNetwork removes a network of Docker, unless the agent has been faster.

@@ -41,3 +41,21 @@ func TestRefuseStranded(t *testing.T) {
 		}
 	}
 }
+
+// TestRecreateHint checks that each project gets one command, which names each of its services once.
+func TestRecreateHint(t *testing.T) {
+	t.Parallel()
+	of := func(project, service string) (c container) {
+		c.Config.Labels = map[string]string{
+			composeProjectLabel: project, "com.docker.compose.service": service, "com.docker.compose.project.working_dir": "/srv/app",
+		}
+		return c
+	}
+	const where = ` in "/srv/app" (with your -f flags, if any)`
+	const want = "create plain again" +
+		"; type `docker compose -p live up -d --force-recreate --no-deps db web`" + where +
+		"; type `docker compose -p staging up -d --force-recreate --no-deps web`" + where
+	if got := recreateHint(of("staging", "web"), of("live", "web"), container{Name: "/plain"}, of("live", "db"), of("live", "web")); got != want {
+		t.Errorf("got  %s\nwant %s", got, want)
+	}
+}
