@@ -16,6 +16,7 @@ func TestDockerReplacementHints(t *testing.T) {
 	const file = composeServer + `services:
   web: {<<: *server, environment: {WHO: web}, labels: {stellar.io/ready: "tcp:80"}}
   db: {<<: *server, environment: {WHO: db}, profiles: [data]}
+  backup: {<<: *server, entrypoint: [sleep], command: [infinity], network_mode: "service:db", profiles: [data]}
   app: {<<: *server}
 networks:
   default: {name: shared, external: true}
@@ -24,7 +25,7 @@ networks:
 	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
 	server, project := p.server, p.server.project("wiki", file)
 	server.docker("network", "create", "shared")
-	project.plain("up", "-d", "web", "db")
+	project.plain("up", "-d", "web", "db", "backup")
 	server.eventually("endpoint ls says why the label has no effect", func() error {
 		if r := project.output(project.command(project.path, binary, "endpoint", "ls", "-o", "wide")); !strings.Contains(r.String(), "`stellar compose up -d`") {
 			return fmt.Errorf("endpoint ls: %v", r)
@@ -49,8 +50,13 @@ networks:
 		}
 	}
 	follow(hints[0])
-	project.compose("up", "-d", "web")
+	if r := project.compose("up", "-d", "web"); !strings.Contains(r.stderr, hints[1][0]) {
+		t.Errorf("up does not repeat the hint %s: %v", hints[1][0], r)
+	}
 	follow(hints[1])
+	if got := server.docker("exec", "wiki-backup-1", "ip", "-4", "-o", "address"); !strings.Contains(got, "eth0") {
+		t.Fatalf("the sidecar has no network: %s", got)
+	}
 
 	p.home.project("wiki", file).compose("up", "-d", "--join", "app")
 	p.home.gets("wiki-app-1", map[string]string{"web": "web", "db": "db"})

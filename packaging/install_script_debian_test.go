@@ -102,7 +102,7 @@ func TestInstallScript(t *testing.T) {
 // TestInstallScriptRPM installs and upgrades with a real rpm that demands signatures, as version 6 does.
 func TestInstallScriptRPM(t *testing.T) {
 	b := bareDebian(t)
-	// The script takes a machine for rpm's if it lacks apt and rpm's database lists rpm itself.
+	// The script chooses the .rpm if apt is missing and rpm's database lists rpm itself.
 	dir := t.TempDir()
 	const pack = `echo '{name: rpm, arch: all, version: 6.0.0}' | "$(./nfpm.sh)" package --config - --target "$0/rpm.rpm"`
 	if _, err := run(".", nil, "sh", "-ec", pack, dir); err != nil {

@@ -29,6 +29,17 @@ type container struct {
 
 func (c container) name() string { return strings.TrimPrefix(c.Name, "/") }
 
+// withSidecars returns the container, followed by those of all that share its network namespace.
+func (c container) withSidecars(all []container) []container {
+	group := []container{c}
+	for _, other := range all {
+		if other.HostConfig.NetworkMode == "container:"+c.ID {
+			group = append(group, other)
+		}
+	}
+	return group
+}
+
 // usersOf returns a network of Docker and its containers, running or not, oldest first.
 func (c *Compose) usersOf(ctx context.Context, name string) (n network, users []container, err error) {
 	if n, err = c.inspectNetwork(ctx, name); err == nil {
@@ -52,17 +63,17 @@ func (c *Compose) containers(ctx context.Context, flags ...string) (list []conta
 // replaceNetwork moves containers into the network that create makes in place of an old one, whose subnet Docker cannot change.
 // They keep their volumes and files. Those that ran are started again, also after an error.
 func (c *Compose) replaceNetwork(ctx context.Context, old network, users []container, create func() error) (err error) {
-	all, err := c.containers(ctx)
+	all, err := c.containers(ctx, "--all")
 	if err != nil {
 		return err
 	}
-	if err := c.refuseStranded(old, users); err != nil {
+	if err := c.refuseStranded(old, users, all); err != nil {
 		return err
 	}
 	var running, startable, names []string
 	for _, candidate := range all { // a sidecar is younger than the container whose network it shares
 		owner, _ := strings.CutPrefix(candidate.HostConfig.NetworkMode, "container:")
-		if !slices.ContainsFunc(users, func(u container) bool { return u.ID == candidate.ID || u.ID == owner }) {
+		if !candidate.State.Running || !slices.ContainsFunc(users, func(u container) bool { return u.ID == candidate.ID || u.ID == owner }) {
 			continue
 		}
 		if candidate.HostConfig.AutoRemove {
@@ -97,18 +108,18 @@ func (c *Compose) replaceNetwork(ctx context.Context, old network, users []conta
 		return err
 	}
 	running = startable
-	c.recreateBound(old, users)
+	c.recreateBound(old, users, all)
 	return errors.Join(create(), c.reconnect(ctx, old.Name, users))
 }
 
 // recreateBound has compose create the containers again that name a removed network by its id, as some versions do for an
 // external one. Docker cannot start them.
-func (c *Compose) recreateBound(old network, users []container) {
+func (c *Compose) recreateBound(old network, users, all []container) {
 	for _, user := range users {
 		switch {
 		case user.HostConfig.NetworkMode != old.ID:
 		case !c.recreates(user):
-			c.env.Warn("Docker cannot start %s in the new network %s; %s", user.name(), old.Name, recreateHint(user))
+			c.env.Warn("Docker cannot start %s in the new network %s; %s", user.name(), old.Name, recreateHint(user.withSidecars(all)...))
 		case !slices.Contains(c.line.Rest, "--force-recreate"):
 			c.line.Rest = append([]string{"--force-recreate"}, c.line.Rest...)
 		}
@@ -123,12 +134,17 @@ func (c *Compose) recreates(user container) bool {
 }
 
 // refuseStranded returns an error if a running container would stay down after the replacement of its network.
-func (c *Compose) refuseStranded(old network, users []container) error {
+func (c *Compose) refuseStranded(old network, users, all []container) error {
 	var names []string
 	var stranded []container
 	for _, user := range users {
-		if user.State.Running && user.HostConfig.NetworkMode == old.ID && !c.recreates(user) {
-			names, stranded = append(names, user.name()), append(stranded, user)
+		if !user.State.Running || user.HostConfig.NetworkMode != old.ID || c.recreates(user) {
+			continue
+		}
+		for _, member := range user.withSidecars(all) {
+			if member.State.Running {
+				names, stranded = append(names, member.name()), append(stranded, member)
+			}
 		}
 	}
 	if len(names) == 0 {

@@ -35,7 +35,7 @@ func TestRefuseStranded(t *testing.T) {
 		user.Config.Labels = map[string]string{
 			composeProjectLabel: tt.project, "com.docker.compose.service": "app", "com.docker.compose.project.working_dir": "/srv/app",
 		}
-		refusal, refused := errors.AsType[*api.Error](c.refuseStranded(old, []container{user}))
+		refusal, refused := errors.AsType[*api.Error](c.refuseStranded(old, []container{user}, nil))
 		if refused != tt.refused || refused && (!strings.Contains(refusal.Hint, "docker stop app-1") || !strings.Contains(refusal.Hint, "/srv/app")) {
 			t.Errorf("%+v: %#v", tt, refusal)
 		}
