@@ -70,6 +70,8 @@ type Container struct {
 	// Servers, Search and Options are --dns, --dns-search and --dns-option.
 	Servers, Search, Options []string
 	ExtraHosts               []string // --add-host, as NAME:ADDRESS
+	// OwnServers reports whether --dns has set any Servers. Other modules read it through events.Container.
+	OwnServers bool
 }
 
 // The labels of compose.

@@ -65,6 +65,7 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	}
 	c.HealthCheck, c.ExposedPorts = conf.hasHealthCheck(), slices.Sorted(maps.Keys(conf.Config.ExposedPorts))
 	c.Servers, c.Search, c.Options, c.ExtraHosts = host.DNS, host.DNSSearch, host.DNSOptions, host.ExtraHosts
+	c.OwnServers = len(host.DNS) > 0
 	c.Aliases, c.Ports = conf.aliases(), conf.NetworkSettings.Ports.ports()
 	if c.Networked, c.Networks = conf.networks(); len(c.Networks) > 0 {
 		c.PeerNames = r.namesIn(root, c.Networks)
