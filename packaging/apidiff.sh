@@ -1,11 +1,14 @@
 #!/usr/bin/env bash
-# Checks the exported Go API of all packages outside internal/ against the latest release
-# (CONTRIBUTING.md, "Compatibility").
+# Checks the exported Go API of all packages outside internal/ against the latest release,
+# and the internal types that this API exposes (CONTRIBUTING.md, "Compatibility").
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The latest release's API must be intact. That release has passed this check, so it has the names of all earlier ones.
-latest=6624efa22bb80ae69dd20e4e1d8246e794e0d40f
+latest=690196b6ce98dfd594b36a0db104b4c17f60db2c
+# 690196b6 lacks a field of an internal type that 6624efa2 exposes. This file is the output of
+# packaging/exposed for 6624efa2, which saves a build of that release.
+earlier=packaging/exposed/testdata/6624efa2.txt
 
 # Permitted changes, as patterns for apidiff's report.
 allowed=(
@@ -48,14 +51,38 @@ move_internal() {
   done
 }
 
+# unpack COMMIT puts the tree of COMMIT into $tmp/COMMIT, unless it is there.
+unpack() {
+  [ ! -d "$tmp/$1" ] || return 0
+  mkdir "$tmp/$1"
+  repo archive "$1" | tar -x -C "$tmp/$1"
+  (cd "$tmp/$1" && move_internal)
+}
+
+# check_exposed RELEASE FILE fails unless each line of FILE, an output of packaging/exposed, still holds.
+check_exposed() {
+  local pair script=
+  [ -s "$2" ] || {
+    echo "apidiff: the list of the internal types of $1 is empty or missing" >&2
+    exit 1
+  }
+  for pair in "${moved[@]}"; do
+    script+="s|/internal/${pair%:*}\\.|/internal/${pair#*:}.|g;"
+  done
+  sed "$script" "$2" >"$tmp/release.exposed"
+  if grep -vxFf "$tmp/now.exposed" "$tmp/release.exposed"; then
+    echo "apidiff: the API of $1 exposes these members of internal types, which are gone or changed; restore them" >&2
+    exit 1
+  fi
+}
+
 # breaks COMMIT writes the incompatible changes since COMMIT to $tmp/breaks.
 breaks() {
   local api
   api=$cache/$1-$(go env GOVERSION)-$(cksum <<<"${moved[*]}" | cut -d' ' -f1).api
   if [ ! -f "$api" ]; then
-    mkdir "$tmp/$1"
-    repo archive "$1" | tar -x -C "$tmp/$1"
-    (cd "$tmp/$1" && move_internal && "$apidiff" -m -w "$api.new" "$module")
+    unpack "$1"
+    (cd "$tmp/$1" && "$apidiff" -m -w "$api.new" "$module")
     mv "$api.new" "$api"
   fi
   # apidiff names each internal package on stderr.
@@ -72,3 +99,11 @@ if grep -vE "${allowed[@]}" "$tmp/breaks"; then
   echo "apidiff: these changes break programs written against ${latest:0:8}; keep a renamed name in the package's deprecated.go" >&2
   exit 1
 fi
+
+# apidiff compares an internal type only by its name, so packaging/exposed lists the members.
+go build -o "$tmp/exposed" ./packaging/exposed
+"$tmp/exposed" >"$tmp/now.exposed"
+unpack "$latest"
+(cd "$tmp/$latest" && "$tmp/exposed") >"$tmp/latest.exposed"
+check_exposed "${latest:0:8}" "$tmp/latest.exposed"
+check_exposed "$(basename "$earlier" .txt)" "$earlier"
