@@ -19,7 +19,7 @@ const (
 )
 
 // idleRelease is the release that the idle CPU is compared with.
-var idleRelease = releases[3]
+var idleRelease = level3Release
 
 // benchRealisticIdle measures the CPU time and the wake-ups of nodes on which nothing happens, beside the same
 // nodes of idleRelease and their own containerd. All are measured during the same time.

@@ -8,10 +8,15 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// TestGoingBack takes a member back to the latest release, by the steps of the manual.
+// TestGoingBack takes a member back to the latest release, and to one of a lower level, by the steps of the manual.
 func TestGoingBack(t *testing.T) {
 	need.Root(t)
-	latest := releases[len(releases)-1]
+	for _, to := range []release{level3Release, releases[len(releases)-1]} {
+		t.Run(to.commit, func(t *testing.T) { testGoingBack(t, to) })
+	}
+}
+
+func testGoingBack(t *testing.T, to release) {
 	j := newJourney(t)
 	all := j.cluster(j.newSite(10))
 	server, home := all[0], all[1]
@@ -20,10 +25,10 @@ func TestGoingBack(t *testing.T) {
 	if _, err := j.types(home, "systemctl stop stellar && stellar agent reset"); err != nil {
 		t.Fatal(err)
 	}
-	home.build = latest.build(t)
+	home.build = to.build(t)
 	home.startAgent()
 	home.cli("cluster", "join", "192.0.2.1:9640", "--token-file", writeConfig(t, server.token("--replace", home.name)), "--replace", home.name)
 	home.await("app", "attached")
 	home.awaitPacket("app", proxy.Address)
-	server.wantListed(latest.commit, "node", "ls")
+	server.wantListed(to.commit, "node", "ls")
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -61,7 +62,8 @@ type release struct {
 
 var (
 	level2Release = release{"2bc412c", 2}
-	releases      = []release{{"2b33d33", 1}, level2Release, {"87043007", 3}, {"6624efa2", 3}}
+	level3Release = release{"6624efa2", 3}
+	releases      = []release{{"2b33d33", 1}, level2Release, {"87043007", 3}, level3Release, {"690196b6", 4}}
 )
 
 // build builds the release's program and returns its path. It skips the test in a checkout
@@ -139,6 +141,41 @@ func restrictSources(t *testing.T, nodes []*node) {
 		n.wantListed(`"allowFrom": "private"`, "network", "inspect", "upgraded", "-o", "json")
 		n.wantListed(`"allowFrom": "none"`, "network", "inspect", "default", "-o", "json")
 	}
+}
+
+// useLevel4 sets up what came with level 4: a node's compose services, and a port that is forwarded
+// to another node. The returned function checks that all nodes list both, and that the port answers.
+func useLevel4(t *testing.T, nodes []*node) (check func()) {
+	t.Helper()
+	a, b := nodes[0], nodes[1]
+	b.upProject(projectOf("blog", false, api.ProjectNetwork{Name: "blog-default"}))
+	services := []string{"app", "db"}
+	if err := b.client().ChangePlacement(t.Context(), api.PlacementChange{Project: "blog", Add: services}); err != nil {
+		t.Fatal(err)
+	}
+	isPlacement := func(p api.Placement) bool {
+		return p.Project == "blog" && p.Node == b.name && slices.Equal(p.Services, services)
+	}
+	target := unique("target")
+	b.runContainer(testx.Run{ID: target, Image: testx.ProbeName, Labels: networked(), Args: []string{"probe", "serve", "0.0.0.0:7000"}})
+	b.await(target, "attached")
+	a.forward("2200", target+":7000")
+	check = func() {
+		t.Helper()
+		for _, n := range nodes {
+			n.wantListed(target, "port", "ls", "-o", "json")
+			n.eventually(n.name+" lists the services of "+b.name, func() error {
+				all, err := n.client().Placements(t.Context())
+				if err == nil && !slices.ContainsFunc(all, isPlacement) {
+					err = fmt.Errorf("placements: %+v", all)
+				}
+				return err
+			})
+		}
+		a.answers(a.outside, "192.0.2.1:2200")
+	}
+	check()
+	return check
 }
 
 // useLevel3 sets up what came with level 3: a project's network on two nodes, an alias, allowed
@@ -257,6 +294,10 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 	if from.level >= 3 {
 		checkLevel3 = useLevel3(t, nodes)
 	}
+	checkLevel4 := func() {}
+	if from.level >= 4 {
+		checkLevel4 = useLevel4(t, nodes)
+	}
 	lost := []func() (int, int){
 		nodes[0].pinging(eps[0].Container, eps[1].Address),
 		nodes[1].pinging(eps[1].Container, eps[2].Address),
@@ -286,7 +327,9 @@ func testRollingUpgrade(t *testing.T, from release, next string) {
 		} else if from.level == 2 && i+1 < len(nodes) {
 			wantAllowFromRefused(t, from, n, nodes[i+1])
 		}
-		if i+1 < len(nodes) {
+		if from.level >= 4 {
+			checkLevel4()
+		} else if i+1 < len(nodes) {
 			n.refuses(7, nodes[i+1].name+" (version "+from.commit+")", "port", "add", "2222", eps[i].Container)
 		}
 	}

@@ -226,7 +226,7 @@ func (p *dockerPair) isClosed(when string, web, db []string) {
 // TestDockerProjectMoves: a project of the last release moves machine by machine, and back.
 func TestDockerProjectMoves(t *testing.T) {
 	t.Parallel()
-	old := releases[len(releases)-1].build(t)
+	old := level3Release.build(t)
 	p := newDockerPair(t, old)
 	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
 	atServer, atHome := p.server.project("shop", vaultProject), p.home.project("shop", vaultProject)

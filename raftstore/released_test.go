@@ -289,6 +289,9 @@ func TestReleasedJournal(t *testing.T) {
 		{"6624efa2", journal.Header{Node: "fca652346e8cd23aae2c775b47798954", Cluster: "a013324c519fa60a0567d80ca1d748f9"}, map[string]string{
 			"172.16.0.2": laterWeb, "10.99.8.2": laterWeb, "172.31.252.2": laterDB, "172.31.248.2": laterApp,
 		}},
+		{"690196b6", journal.Header{Node: "996c17c4c3a9fc1acfb3d4caa2f30861", Cluster: "1d2d92b40088470b0b366d740a25e98a"}, map[string]string{
+			"172.31.188.2": level4DB, "172.31.188.3": level4Web, "172.31.188.4": level4App, "172.31.180.2": level4App,
+		}},
 	} {
 		path := filepath.Join(t.TempDir(), "journal")
 		if err := os.WriteFile(path, readReleased(t, tc.version, "journal"), 0o600); err != nil {
@@ -320,7 +323,7 @@ func TestReleasedBackup(t *testing.T) {
 		index            uint64
 	}{
 		{"2bc412c", "580778fe2a826de4f67ea840fcb08a55", 20}, {"87043007", "b1e1629811c7269bf8ecc9b916902829", 29},
-		{"6624efa2", "a013324c519fa60a0567d80ca1d748f9", 21},
+		{"6624efa2", "a013324c519fa60a0567d80ca1d748f9", 21}, {"690196b6", "1d2d92b40088470b0b366d740a25e98a", 24},
 	} {
 		data := readReleased(t, tc.version, fmt.Sprintf("raft/backups/before-restore-%020d.snapshot", tc.index))
 		info, err := SnapshotInspect(bytes.NewReader(data))
