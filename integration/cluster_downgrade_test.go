@@ -10,6 +10,7 @@ import (
 
 // TestGoingBack takes a member back to the latest release, and to one of a lower level, by the steps of the manual.
 func TestGoingBack(t *testing.T) {
+	t.Parallel()
 	need.Root(t)
 	for _, to := range []release{level3Release, releases[len(releases)-1]} {
 		t.Run(to.commit, func(t *testing.T) { testGoingBack(t, to) })
