@@ -27,13 +27,25 @@ const envDockerFlags = "STELLAR_DOCKERD_FLAGS"
 // dockerd is Debian's Docker on a node's containerd. It runs only in the node's network namespace and
 // private system folders.
 type dockerd struct {
-	t        testing.TB
-	dir      string // has its data-root, socket, pid file, log and daemon.json
-	packages string
-	cmd      *exec.Cmd // nil while it is stopped
+	t           testing.TB
+	dir         string // has its data-root, socket, pid file, log and daemon.json
+	packages    string
+	agentSocket string    // where the agent reaches it
+	cmd         *exec.Cmd // nil while it is stopped
 }
 
+// The versions of Docker that packaging/deps.sh unpacks.
+const (
+	debianDocker = "docker"    // Docker 26 with compose 2.26
+	newDocker    = "newdocker" // Docker 28 or later with compose 5
+)
+
 func newDockerd(t testing.TB) *dockerd {
+	t.Helper()
+	return newDockerdOf(t, debianDocker)
+}
+
+func newDockerdOf(t testing.TB, packages string) *dockerd {
 	t.Helper()
 	need.Programs(t, "unshare", "nsenter", "iptables")
 	dir, err := os.MkdirTemp("", "dkr") // short: it holds a socket
@@ -41,14 +53,21 @@ func newDockerd(t testing.TB) *dockerd {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) }) // a leftover does no harm
-	d := &dockerd{t: t, dir: dir, packages: testx.Unpacked(t, "docker")}
-	if err := errors.Join(
-		os.WriteFile(filepath.Join(dir, "daemon.json"), []byte("{}"), 0o600),
-		os.Symlink(d.packages+"/usr/libexec/docker/cli-plugins", filepath.Join(dir, "cli-plugins")),
-	); err != nil {
+	d := &dockerd{t: t, dir: dir, packages: testx.Unpacked(t, packages)}
+	d.agentSocket = d.socket()
+	d.configure("{}")
+	if err := os.Symlink(d.packages+"/usr/libexec/docker/cli-plugins", filepath.Join(dir, "cli-plugins")); err != nil {
 		t.Fatal(err)
 	}
 	return d
+}
+
+// configure writes daemon.json for the next start.
+func (d *dockerd) configure(settings string) {
+	d.t.Helper()
+	if err := os.WriteFile(filepath.Join(d.dir, "daemon.json"), []byte(settings), 0o600); err != nil {
+		d.t.Fatal(err)
+	}
 }
 
 func (d *dockerd) socket() string { return filepath.Join(d.dir, "docker.sock") }
@@ -56,7 +75,7 @@ func (d *dockerd) client() string { return d.packages + "/usr/bin/docker" }
 
 // agentConfig is the configuration of an agent that attaches this Docker's containers.
 func (d *dockerd) agentConfig() string {
-	return fmt.Sprintf("[containerd]\nignore-namespaces = []\n[docker]\naddress = %q", d.socket())
+	return fmt.Sprintf("[containerd]\nignore-namespaces = []\n[docker]\naddress = %q", d.agentSocket)
 }
 
 // env leads Docker's programs to each other, and away from any Docker of this machine.
@@ -165,7 +184,12 @@ type dockerBed struct {
 // newDockerBed adds a machine with Docker and busybox to the internet. place wires it. Its agent does not run yet.
 func (in *internet) newDockerBed(o nodeOptions, place func(*machine) *machine) *dockerBed {
 	in.t.Helper()
-	d, images := newDockerd(in.t), append(slices.Clone(o.images), testx.MustBusybox(in.t))
+	return in.newDockerBedOf(newDockerd(in.t), o, place)
+}
+
+func (in *internet) newDockerBedOf(d *dockerd, o nodeOptions, place func(*machine) *machine) *dockerBed {
+	in.t.Helper()
+	images := append(slices.Clone(o.images), testx.MustBusybox(in.t))
 	o.through, o.config = []string{"unshare", "-m", "sh", "-c", ownFolders, in.t.TempDir()}, d.agentConfig()
 	m := place(in.newMachine(o))
 	b := &dockerBed{composeBed: newComposeBedFor(m.node, d.client()), daemon: d, machine: m}
