@@ -87,6 +87,11 @@ func sweep(log Logger) {
 // everything that belongs to them. It is idempotent and goes on past failures.
 func (c *Containerd) Close() error {
 	problems := []error{c.Kill9()}
+	// With cgroup v1, SIGKILL does not end a paused container until it is thawed.
+	freezers, _ := filepath.Glob("/sys/fs/cgroup/freezer" + c.cgroup + "/*/freezer.state") // The pattern is valid.
+	for _, file := range freezers {
+		_ = os.WriteFile(file, []byte("THAWED"), 0) // The container may have ended meanwhile.
+	}
 	// Containers last started may still fork: look until nothing is found.
 	for range 50 {
 		found := c.remains()
