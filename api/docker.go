@@ -25,3 +25,63 @@ type DockerNetworkStatus struct {
 	Changed bool
 	Subnet  netip.Prefix // of Docker's network, if there is no obstacle
 }
+
+// DockerAction says what a DockerConversion does to its networks.
+type DockerAction string
+
+const (
+	// DockerManage gives each Docker network the addresses of its Stellar network, unless there is an obstacle.
+	// Such a Docker network is called managed, and any other is called plain.
+	DockerManage DockerAction = "manage"
+	// DockerRelease removes managed networks that no container uses. An external network becomes plain instead.
+	DockerRelease DockerAction = "release"
+	// DockerRevert gives managed networks their original settings. Without a list of networks it reverts all.
+	DockerRevert DockerAction = "revert"
+)
+
+// DockerConversion asks the agent to change networks of its node's Docker, and to restart their containers where necessary.
+type DockerConversion struct {
+	Action   DockerAction
+	Networks []DockerNetworkSpec
+	// Declared has, by name, the networks as their compose file declares them, in the JSON of Docker's POST /networks/create.
+	Declared map[string]string
+	// HostNetworkID is the ID of the network "host" of the caller's Docker, which differs between daemons. If it is
+	// set and the agent uses another daemon, the call fails.
+	HostNetworkID string
+	// DryRun predicts the result, and changes nothing.
+	DryRun bool
+}
+
+// DockerConversionResult is the answer to a DockerConversion.
+type DockerConversionResult struct {
+	Networks []DockerNetworkOutcome `json:"networks"`
+	// Failures describe the containers that Docker could not connect or start again.
+	Failures []string `json:"failures,omitempty"`
+	// Placeholders are the names of empty Docker networks. Containers that refer to a replaced network by its ID need them to start.
+	Placeholders []string `json:"placeholders,omitempty"`
+}
+
+// DockerNetworkOutcome describes one Docker network after a DockerConversion.
+type DockerNetworkOutcome struct {
+	Name    string `json:"name"`
+	Managed bool   `json:"managed"`
+	// Changed means that the call has created, replaced or removed the network, or has found another obstacle.
+	Changed bool `json:"changed"`
+	// Obstacle says why the network is plain.
+	Obstacle string `json:"obstacle,omitempty"`
+	// Blocked says why a managed network has stayed as it was, although the call needed its replacement.
+	Blocked string `json:"blocked,omitempty"`
+	// Subnet is the network's subnet after the call, FormerSubnet before the call, and OriginalSubnet before Stellar
+	// converted the network. Each is invalid if it is not known.
+	Subnet         netip.Prefix `json:"subnet,omitzero"`
+	FormerSubnet   netip.Prefix `json:"formerSubnet,omitzero"`
+	OriginalSubnet netip.Prefix `json:"originalSubnet,omitzero"`
+	// Restarts are the containers that the network's replacement stops and starts.
+	Restarts []DockerContainer `json:"restarts,omitempty"`
+}
+
+// DockerContainer names a container of Docker.
+type DockerContainer struct {
+	Name    string `json:"name"`
+	Project string `json:"project,omitempty"` // its compose project
+}

@@ -58,3 +58,20 @@ func (c *Client) SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec) 
 	m, err := c.networks.SetDockerNetwork(ctx, wire.FromDockerNetworkSpec(s))
 	return wire.ToDockerNetworkStatus(m), c.fail(ctx, err)
 }
+
+// ConvertDocker changes networks of this node's Docker, and calls progress for each step; see server.DockerConverter.
+func (c *Client) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(step string)) (result api.DockerConversionResult, err error) {
+	complete := false
+	err = receive(ctx, c, c.networks.ConvertDocker, wire.FromDockerConversion(call), func(m *stellarv1.NetworksConvertDockerResponse) error {
+		if complete = m.GetProgress() == ""; complete {
+			result = wire.ToDockerConversionResult(m)
+		} else {
+			progress(m.GetProgress())
+		}
+		return nil
+	})
+	if err == nil && !complete {
+		err = api.Errorf(api.CodeUnreachable, "%s has stopped before the end of the conversion", c.name)
+	}
+	return result, err
+}

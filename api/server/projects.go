@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"connectrpc.com/connect"
 
@@ -103,4 +104,30 @@ func (h networksHandler) SetDockerNetwork(ctx context.Context, m *stellarv1.Netw
 	}
 	status, err := d.SetDockerNetwork(ctx, wire.ToDockerNetworkSpec(m))
 	return wire.FromDockerNetworkStatus(status), rpc.Error(err)
+}
+
+// DockerConverter is an optional part of Networks: it converts networks of this node's Docker together with their containers.
+type DockerConverter interface {
+	// ConvertDocker returns when the conversion is complete, and calls progress for each step on the caller's goroutine.
+	// A conversion that has begun continues when ctx ends, and after a restart of the agent. The call is idempotent,
+	// and needs no leader.
+	ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(step string)) (api.DockerConversionResult, error)
+}
+
+func (h networksHandler) ConvertDocker(ctx context.Context, m *stellarv1.NetworksConvertDockerRequest, out *connect.ServerStream[stellarv1.NetworksConvertDockerResponse]) error {
+	d, ok := h.backend.(DockerConverter)
+	if !ok {
+		return connect.NewError(connect.CodeUnimplemented, errors.New("this agent does not convert Docker's networks"))
+	}
+	audit := sync.OnceFunc(func() { h.audit(ctx, "conversion of Docker's networks requested", "action", quoted(m.GetAction())) })
+	return streaming(ctx, out, func(ctx context.Context) error {
+		result, err := d.ConvertDocker(ctx, wire.ToDockerConversion(m), func(step string) {
+			audit()
+			_ = out.Send(&stellarv1.NetworksConvertDockerResponse{Progress: step}) // The conversion continues without its caller.
+		})
+		if err != nil {
+			return err
+		}
+		return out.Send(wire.FromDockerConversionResult(result))
+	})
 }

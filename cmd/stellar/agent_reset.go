@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +18,7 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/recovery"
+	"stellar.io/stellar/internal/network/dockernet"
 )
 
 func (a *app) agentResetCommand() *cobra.Command {
@@ -89,9 +91,10 @@ func finishReset(ctx context.Context, cfg config.Config) (bool, error) {
 	if err := cleanupNode(ctx, cfg); err != nil {
 		return true, err
 	}
+	kept := []string{lockName, formatFile, recovery.ResetFile, dockernet.RecordFile, dockernet.ConversionFile}
 	entries, err := os.ReadDir(cfg.DataDir)
 	for _, e := range entries {
-		if name := e.Name(); name != lockName && name != formatFile && name != recovery.ResetFile {
+		if name := e.Name(); !slices.Contains(kept, name) {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(cfg.DataDir, name)))
 		}
 	}

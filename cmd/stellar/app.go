@@ -104,7 +104,7 @@ func (a *app) root() *cobra.Command {
 		titled("Networking", a.networkCommand(), a.portCommand(), a.dnsCommand(), a.ipamCommand(), a.routeCommand()),
 		titled("Troubleshooting", a.statusCommand(), a.checkCommand(), a.pingCommand(), a.traceCommand(),
 			a.connectivityCommand(), a.eventsCommand(), a.webCommand(), a.bugreportCommand()),
-		titled("Administration", a.agentCommand(), a.cniCommand(), a.raftCommand()),
+		titled("Administration", a.agentCommand(), a.cniCommand(), a.dockerCommand(), a.raftCommand()),
 		titled(other, a.waitCommand(), a.versionCommand()))
 }
 

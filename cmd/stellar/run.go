@@ -67,8 +67,13 @@ func (c *runCmd) run(ctx context.Context, args []string, _, stderr io.Writer) er
 	if name == engine.Docker {
 		r = docker.NormalizeRun(r)
 		engineArgs = docker.RunArgs(r)
+	}
+	if name == engine.Docker && len(r.Networks()) > 0 {
 		status, _ := env.Status(ctx) // runStrict reports a missing agent
-		if err := docker.RefuseIgnored(status); err != nil && len(r.Networks()) > 0 {
+		if err := docker.RefuseIgnored(status); err != nil {
+			return err
+		}
+		if err := docker.RefuseOtherDaemon(ctx, env, installed[name]); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/raftstore/holder"
 	"stellar.io/stellar/routes"
@@ -18,7 +19,7 @@ func (n *Node) newNetworks(p *parts) *networks.Manager {
 	c := n.opts.Config
 	return networks.New(networks.Config{
 		Node: n.id.ID, File: filepath.Join(c.DataDir, networksFile), Cluster: p.Member, Kernel: p.Net, Logger: n.log, Phase: n.setPhase,
-		Docker: dockerstate.NewAPI(c.Docker.Address), DockerBridges: p.Net.DockerBridges,
+		Docker: n.docker, DockerBridges: p.Net.DockerBridges,
 		HostRanges: func() (out []networks.HostRange, err error) {
 			uses, err := routes.Overlaps(-1, netip.PrefixFrom(netip.IPv4Unspecified(), 0), c.Bridge)
 			for _, u := range uses {
@@ -29,6 +30,28 @@ func (n *Node) newNetworks(p *parts) *networks.Manager {
 		Allocator: holder.Config{
 			Store: p.Store, Cluster: p.ClusterID(), JournalPath: filepath.Join(c.DataDir, "journal"),
 			CommitWait: c.CommitWait.Duration, CoolDown: c.CoolDown.Duration, OnSync: n.meters.Synced,
+		},
+	})
+}
+
+// newDockerKeeper returns the owner of this node's Docker networks.
+func (n *Node) newDockerKeeper() *dockernet.Keeper {
+	c := n.opts.Config
+	return dockernet.New(dockernet.Config{
+		DataDir: c.DataDir, Docker: dockerstate.NewAPI(c.Docker.Address), Containerd: c.Containerd.Address, Logger: n.log,
+		Cluster: func() (dockernet.Cluster, error) {
+			p, err := n.networkBackend.Parts()
+			if err != nil {
+				return dockernet.Cluster{}, err
+			}
+			return p.Manager.DockerView(), nil
+		},
+		Routes: func() (destinations []netip.Prefix, err error) {
+			uses, err := routes.Overlaps(-1, netip.PrefixFrom(netip.IPv4Unspecified(), 0), c.Bridge)
+			for _, u := range uses {
+				destinations = append(destinations, u.Prefix)
+			}
+			return destinations, err
 		},
 	})
 }

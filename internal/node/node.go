@@ -33,6 +33,7 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/resolved"
 	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/internal/observe/metrics"
@@ -70,6 +71,7 @@ type Node struct {
 	reg    *prometheus.Registry
 	meters *metrics.Meters
 	server *server.Server
+	docker *dockernet.Keeper
 	router atomic.Pointer[health.Router]
 	mode   atomic.Pointer[modeNote] // why the node is not in the mode that it is to have; nil: it is
 
@@ -119,6 +121,7 @@ func New(opts Options) (*Node, error) {
 		return nil, err
 	}
 	n.Self, n.id = n.local.Self, n.local.Identity()
+	n.docker = n.newDockerKeeper()
 	n.backends = n.newBackends()
 	n.server = server.New(n, n.log)
 	return n, nil
@@ -134,6 +137,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return err
 	}
 	g.Go(func() error { return n.Notify(ctx, n.Initialized) })
+	g.Go(func() error { return n.docker.Run(ctx) })
 	g.Go(func() error {
 		if !chans.Wait(ctx, n.Restart) {
 			return nil

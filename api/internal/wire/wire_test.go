@@ -43,6 +43,12 @@ func fill(t *testing.T, v reflect.Value) {
 		v.Set(reflect.MakeSlice(v.Type(), 2, 2))
 		fill(t, v.Index(0))
 		fill(t, v.Index(1))
+	case reflect.Map:
+		key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+		fill(t, key)
+		fill(t, value)
+		v.Set(reflect.MakeMap(v.Type()))
+		v.SetMapIndex(key, value)
 	case reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
 		fill(t, v.Elem())
@@ -97,6 +103,8 @@ func TestNothingIsLostOnTheWire(t *testing.T) {
 	roundTrip(t, FromPortForwardSpec, ToPortForwardSpec)
 	roundTrip(t, FromPortForwardQuery, ToPortForwardQuery)
 	roundTrip(t, FromPlacementChange, ToPlacementChange)
+	roundTrip(t, FromDockerConversion, ToDockerConversion)
+	roundTrip(t, FromDockerConversionResult, ToDockerConversionResult)
 	roundTrip(t, FromRoute, ToRoute)
 	roundTrip(t, FromSubnet, ToSubnet)
 	roundTrip(t, FromOwner, ToOwner)

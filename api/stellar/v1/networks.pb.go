@@ -1813,6 +1813,326 @@ func (x *NetworksSetDockerNetworkResponse) GetSubnet() string {
 	return ""
 }
 
+type NetworksConvertDockerRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "manage" gives each Docker network the addresses of its Stellar network. "release" removes such networks if they
+	// are unused. "revert" restores their original settings, for all of them if networks is empty.
+	Action   string                             `protobuf:"bytes,1,opt,name=action,proto3" json:"action,omitempty"`
+	Networks []*NetworksSetDockerNetworkRequest `protobuf:"bytes,2,rep,name=networks,proto3" json:"networks,omitempty"`
+	// By name, the networks as their compose file declares them, in the JSON of Docker's POST /networks/create.
+	Declared map[string]string `protobuf:"bytes,3,rep,name=declared,proto3" json:"declared,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The ID of the network "host" of the caller's Docker. If it is set and the agent uses another daemon, the call fails.
+	HostNetworkId string `protobuf:"bytes,4,opt,name=host_network_id,json=hostNetworkId,proto3" json:"host_network_id,omitempty"`
+	// Predict the result, and change nothing.
+	DryRun        bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksConvertDockerRequest) Reset() {
+	*x = NetworksConvertDockerRequest{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksConvertDockerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksConvertDockerRequest) ProtoMessage() {}
+
+func (x *NetworksConvertDockerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksConvertDockerRequest.ProtoReflect.Descriptor instead.
+func (*NetworksConvertDockerRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *NetworksConvertDockerRequest) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *NetworksConvertDockerRequest) GetNetworks() []*NetworksSetDockerNetworkRequest {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *NetworksConvertDockerRequest) GetDeclared() map[string]string {
+	if x != nil {
+		return x.Declared
+	}
+	return nil
+}
+
+func (x *NetworksConvertDockerRequest) GetHostNetworkId() string {
+	if x != nil {
+		return x.HostNetworkId
+	}
+	return ""
+}
+
+func (x *NetworksConvertDockerRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+// Each message but the last has only progress. The last message has the other fields.
+type NetworksConvertDockerResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The step that begins, such as "stop shop-db-1".
+	Progress string                  `protobuf:"bytes,1,opt,name=progress,proto3" json:"progress,omitempty"`
+	Networks []*DockerNetworkOutcome `protobuf:"bytes,2,rep,name=networks,proto3" json:"networks,omitempty"`
+	// Descriptions of the containers that Docker could not connect or start again.
+	Failures []string `protobuf:"bytes,3,rep,name=failures,proto3" json:"failures,omitempty"`
+	// Empty Docker networks. Containers that refer to a replaced network by its ID need them to start.
+	Placeholders  []string `protobuf:"bytes,4,rep,name=placeholders,proto3" json:"placeholders,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NetworksConvertDockerResponse) Reset() {
+	*x = NetworksConvertDockerResponse{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NetworksConvertDockerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NetworksConvertDockerResponse) ProtoMessage() {}
+
+func (x *NetworksConvertDockerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NetworksConvertDockerResponse.ProtoReflect.Descriptor instead.
+func (*NetworksConvertDockerResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *NetworksConvertDockerResponse) GetProgress() string {
+	if x != nil {
+		return x.Progress
+	}
+	return ""
+}
+
+func (x *NetworksConvertDockerResponse) GetNetworks() []*DockerNetworkOutcome {
+	if x != nil {
+		return x.Networks
+	}
+	return nil
+}
+
+func (x *NetworksConvertDockerResponse) GetFailures() []string {
+	if x != nil {
+		return x.Failures
+	}
+	return nil
+}
+
+func (x *NetworksConvertDockerResponse) GetPlaceholders() []string {
+	if x != nil {
+		return x.Placeholders
+	}
+	return nil
+}
+
+type DockerNetworkOutcome struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The network has the addresses of a Stellar network.
+	Managed bool `protobuf:"varint,2,opt,name=managed,proto3" json:"managed,omitempty"`
+	// The call has created, replaced or removed the network, or has found another obstacle.
+	Changed bool `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Why the network is not managed.
+	Obstacle string `protobuf:"bytes,4,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	// Why a managed network has stayed as it was, although the call needed its replacement.
+	Blocked string `protobuf:"bytes,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
+	// The subnet after the call, before the call, and before Stellar converted the network. Each is empty if it is not known.
+	Subnet         string `protobuf:"bytes,6,opt,name=subnet,proto3" json:"subnet,omitempty"`
+	FormerSubnet   string `protobuf:"bytes,7,opt,name=former_subnet,json=formerSubnet,proto3" json:"former_subnet,omitempty"`
+	OriginalSubnet string `protobuf:"bytes,8,opt,name=original_subnet,json=originalSubnet,proto3" json:"original_subnet,omitempty"`
+	// The containers that the network's replacement stops and starts.
+	Restarts      []*DockerContainer `protobuf:"bytes,9,rep,name=restarts,proto3" json:"restarts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DockerNetworkOutcome) Reset() {
+	*x = DockerNetworkOutcome{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DockerNetworkOutcome) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DockerNetworkOutcome) ProtoMessage() {}
+
+func (x *DockerNetworkOutcome) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DockerNetworkOutcome.ProtoReflect.Descriptor instead.
+func (*DockerNetworkOutcome) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *DockerNetworkOutcome) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DockerNetworkOutcome) GetManaged() bool {
+	if x != nil {
+		return x.Managed
+	}
+	return false
+}
+
+func (x *DockerNetworkOutcome) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *DockerNetworkOutcome) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+func (x *DockerNetworkOutcome) GetBlocked() string {
+	if x != nil {
+		return x.Blocked
+	}
+	return ""
+}
+
+func (x *DockerNetworkOutcome) GetSubnet() string {
+	if x != nil {
+		return x.Subnet
+	}
+	return ""
+}
+
+func (x *DockerNetworkOutcome) GetFormerSubnet() string {
+	if x != nil {
+		return x.FormerSubnet
+	}
+	return ""
+}
+
+func (x *DockerNetworkOutcome) GetOriginalSubnet() string {
+	if x != nil {
+		return x.OriginalSubnet
+	}
+	return ""
+}
+
+func (x *DockerNetworkOutcome) GetRestarts() []*DockerContainer {
+	if x != nil {
+		return x.Restarts
+	}
+	return nil
+}
+
+type DockerContainer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Its compose project, if any.
+	Project       string `protobuf:"bytes,2,opt,name=project,proto3" json:"project,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DockerContainer) Reset() {
+	*x = DockerContainer{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DockerContainer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DockerContainer) ProtoMessage() {}
+
+func (x *DockerContainer) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DockerContainer.ProtoReflect.Descriptor instead.
+func (*DockerContainer) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *DockerContainer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DockerContainer) GetProject() string {
+	if x != nil {
+		return x.Project
+	}
+	return ""
+}
+
 var File_stellar_v1_networks_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_networks_proto_rawDesc = "" +
@@ -1962,7 +2282,34 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\bobstacle\x18\x01 \x01(\tR\bobstacle\x12\x1a\n" +
 	"\boutdated\x18\x02 \x01(\bR\boutdated\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12\x16\n" +
-	"\x06subnet\x18\x04 \x01(\tR\x06subnet2\x88\t\n" +
+	"\x06subnet\x18\x04 \x01(\tR\x06subnet\"\xd1\x02\n" +
+	"\x1cNetworksConvertDockerRequest\x12\x16\n" +
+	"\x06action\x18\x01 \x01(\tR\x06action\x12G\n" +
+	"\bnetworks\x18\x02 \x03(\v2+.stellar.v1.NetworksSetDockerNetworkRequestR\bnetworks\x12R\n" +
+	"\bdeclared\x18\x03 \x03(\v26.stellar.v1.NetworksConvertDockerRequest.DeclaredEntryR\bdeclared\x12&\n" +
+	"\x0fhost_network_id\x18\x04 \x01(\tR\rhostNetworkId\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x1a;\n" +
+	"\rDeclaredEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb9\x01\n" +
+	"\x1dNetworksConvertDockerResponse\x12\x1a\n" +
+	"\bprogress\x18\x01 \x01(\tR\bprogress\x12<\n" +
+	"\bnetworks\x18\x02 \x03(\v2 .stellar.v1.DockerNetworkOutcomeR\bnetworks\x12\x1a\n" +
+	"\bfailures\x18\x03 \x03(\tR\bfailures\x12\"\n" +
+	"\fplaceholders\x18\x04 \x03(\tR\fplaceholders\"\xb3\x02\n" +
+	"\x14DockerNetworkOutcome\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\amanaged\x18\x02 \x01(\bR\amanaged\x12\x18\n" +
+	"\achanged\x18\x03 \x01(\bR\achanged\x12\x1a\n" +
+	"\bobstacle\x18\x04 \x01(\tR\bobstacle\x12\x18\n" +
+	"\ablocked\x18\x05 \x01(\tR\ablocked\x12\x16\n" +
+	"\x06subnet\x18\x06 \x01(\tR\x06subnet\x12#\n" +
+	"\rformer_subnet\x18\a \x01(\tR\fformerSubnet\x12'\n" +
+	"\x0foriginal_subnet\x18\b \x01(\tR\x0eoriginalSubnet\x127\n" +
+	"\brestarts\x18\t \x03(\v2\x1b.stellar.v1.DockerContainerR\brestarts\"?\n" +
+	"\x0fDockerContainer\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject2\xf0\t\n" +
 	"\bNetworks\x12P\n" +
 	"\x06Create\x12!.stellar.v1.NetworksCreateRequest\x1a#.stellar.v1.NetworksInspectResponse\x12I\n" +
 	"\x04List\x12\x1f.stellar.v1.NetworksListRequest\x1a .stellar.v1.NetworksListResponse\x12R\n" +
@@ -1976,7 +2323,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\vDownProject\x12&.stellar.v1.NetworksDownProjectRequest\x1a'.stellar.v1.NetworksDownProjectResponse\x12g\n" +
 	"\x0eListPlacements\x12).stellar.v1.NetworksListPlacementsRequest\x1a*.stellar.v1.NetworksListPlacementsResponse\x12j\n" +
 	"\x0fChangePlacement\x12*.stellar.v1.NetworksChangePlacementRequest\x1a+.stellar.v1.NetworksChangePlacementResponse\x12m\n" +
-	"\x10SetDockerNetwork\x12+.stellar.v1.NetworksSetDockerNetworkRequest\x1a,.stellar.v1.NetworksSetDockerNetworkResponseB-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\x10SetDockerNetwork\x12+.stellar.v1.NetworksSetDockerNetworkRequest\x1a,.stellar.v1.NetworksSetDockerNetworkResponse\x12f\n" +
+	"\rConvertDocker\x12(.stellar.v1.NetworksConvertDockerRequest\x1a).stellar.v1.NetworksConvertDockerResponse0\x01B-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_networks_proto_rawDescOnce sync.Once
@@ -1990,7 +2338,7 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworksCreateRequest)(nil),            // 0: stellar.v1.NetworksCreateRequest
 	(*NetworksListRequest)(nil),              // 1: stellar.v1.NetworksListRequest
@@ -2019,8 +2367,13 @@ var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworkNode)(nil),                      // 24: stellar.v1.NetworkNode
 	(*NetworksSetDockerNetworkRequest)(nil),  // 25: stellar.v1.NetworksSetDockerNetworkRequest
 	(*NetworksSetDockerNetworkResponse)(nil), // 26: stellar.v1.NetworksSetDockerNetworkResponse
-	nil,                                      // 27: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	nil,                                      // 28: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	(*NetworksConvertDockerRequest)(nil),     // 27: stellar.v1.NetworksConvertDockerRequest
+	(*NetworksConvertDockerResponse)(nil),    // 28: stellar.v1.NetworksConvertDockerResponse
+	(*DockerNetworkOutcome)(nil),             // 29: stellar.v1.DockerNetworkOutcome
+	(*DockerContainer)(nil),                  // 30: stellar.v1.DockerContainer
+	nil,                                      // 31: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	nil,                                      // 32: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	nil,                                      // 33: stellar.v1.NetworksConvertDockerRequest.DeclaredEntry
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
 	22, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
@@ -2032,39 +2385,45 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	23, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
 	21, // 7: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
 	20, // 8: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
-	27, // 9: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	28, // 10: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	0,  // 11: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 12: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 13: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 14: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 15: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 16: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 17: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 18: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 19: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 20: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	16, // 21: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
-	18, // 22: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	25, // 23: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	4,  // 24: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 25: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 26: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 27: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 28: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 29: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 30: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 31: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 32: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 33: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	17, // 34: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	19, // 35: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	26, // 36: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	24, // [24:37] is the sub-list for method output_type
-	11, // [11:24] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	31, // 9: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	32, // 10: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	25, // 11: stellar.v1.NetworksConvertDockerRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	33, // 12: stellar.v1.NetworksConvertDockerRequest.declared:type_name -> stellar.v1.NetworksConvertDockerRequest.DeclaredEntry
+	29, // 13: stellar.v1.NetworksConvertDockerResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
+	30, // 14: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
+	0,  // 15: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 16: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 17: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 18: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 19: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 20: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 21: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 22: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 23: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 24: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	16, // 25: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	18, // 26: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	25, // 27: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
+	27, // 28: stellar.v1.Networks.ConvertDocker:input_type -> stellar.v1.NetworksConvertDockerRequest
+	4,  // 29: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 30: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 31: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 32: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 33: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 34: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 35: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 36: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 37: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 38: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	17, // 39: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	19, // 40: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	26, // 41: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
+	28, // 42: stellar.v1.Networks.ConvertDocker:output_type -> stellar.v1.NetworksConvertDockerResponse
+	29, // [29:43] is the sub-list for method output_type
+	15, // [15:29] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -2079,7 +2438,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   29,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -75,6 +75,10 @@ func (c *Cluster) projectSpecs(networks []Network, existing []api.Network) ([]ap
 	for _, n := range networks {
 		have, exists := NetworkNamed(existing, n.Name)
 		switch {
+		case n.Owner != "" && !exists: // The owner's own `up` would fail if this project owned the network.
+			c.change.Uses = append(c.change.Uses, n.Owner)
+			shared = append(shared, api.ProjectSpec{Name: n.Owner, Namespace: own.Namespace, Join: c.Line.Switch("join"), Networks: []api.ProjectNetwork{n.ProjectNetwork}})
+			continue
 		case n.External && !exists:
 			return nil, api.Errorf(api.CodeNotFound, "the external network %s does not exist", n.Key).
 				WithHint("create it with `stellar network create " + n.Name + "`, or start the project that owns it; for a macvlan network of nerdctl, use `network_mode: " + n.Source + "`")

@@ -24,6 +24,8 @@ type Network struct {
 	External bool   // the project does not create it
 	Named    bool   // the file chose its name, so other projects may declare it too
 	IPv6     bool   // enable_ipv6: its services get AAAA records
+	// Owner is the project whose generated network this project uses as an external one; "" if that is not known.
+	Owner string
 
 	mode string // host, none or bridge if it is one of the engine's own
 	findings
@@ -83,7 +85,7 @@ func planNetworks(p *Project, translate func(*Network, NetworkConfig)) map[strin
 		n.Name = NetworkName(source)
 		switch {
 		case !c.External:
-			if n.Internal, n.IPv6 = c.Internal, c.EnableIPv6; translate != nil {
+			if n.Internal, n.IPv6 = c.Internal, c.HasIPv6(); translate != nil {
 				translate(n, c)
 			}
 		case source == cniNetwork || source == ipam.DefaultNetwork:

@@ -19,7 +19,9 @@ type Project struct {
 	Name     string                   `yaml:"name"`
 	Services map[string]ServiceConfig `yaml:"services"`
 	Networks map[string]NetworkConfig `yaml:"networks"`
-	Volumes  map[string]struct{}      `yaml:"volumes"`
+	Volumes  map[string]SourceConfig  `yaml:"volumes"`
+	Secrets  map[string]SourceConfig  `yaml:"secrets"`
+	Configs  map[string]SourceConfig  `yaml:"configs"`
 	// Profiles is the value of COMPOSE_PROFILES, if a file has put it under this key.
 	Profiles string `yaml:"x-stellar-profiles"`
 }
@@ -30,6 +32,8 @@ type ServiceConfig struct {
 	Scale         *int                      `yaml:"scale"`
 	Healthcheck   HealthConfig              `yaml:"healthcheck"`
 	Volumes       []MountConfig             `yaml:"volumes"`
+	Secrets       []MountConfig             `yaml:"secrets"`
+	Configs       []MountConfig             `yaml:"configs"`
 	ContainerName string                    `yaml:"container_name"`
 	Hostname      string                    `yaml:"hostname"`
 	Profiles      []string                  `yaml:"profiles"`
@@ -54,7 +58,13 @@ type ServiceConfig struct {
 	} `yaml:"deploy"`
 }
 
-// MountConfig is an item of a service's `volumes`.
+// SourceConfig is an entry of the top-level `volumes`, `secrets` or `configs`.
+type SourceConfig struct {
+	Name string `yaml:"name"`
+	File string `yaml:"file"`
+}
+
+// MountConfig is an item of a service's `volumes`, `secrets` or `configs`.
 type MountConfig struct {
 	Type     string `yaml:"type"`
 	Source   string `yaml:"source"`
@@ -100,13 +110,16 @@ type NetworkConfig struct {
 	DriverOpts map[string]string `yaml:"driver_opts"`
 	Labels     map[string]string `yaml:"labels"`
 	EnableIPv4 *bool             `yaml:"enable_ipv4"`
-	EnableIPv6 bool              `yaml:"enable_ipv6"`
+	EnableIPv6 *bool             `yaml:"enable_ipv6"`
 	IPAM       struct {
 		Driver  string            `yaml:"driver"`
 		Options map[string]string `yaml:"options"`
 		Config  []Pool            `yaml:"config"`
 	} `yaml:"ipam"`
 }
+
+// HasIPv6 reports whether the file enables IPv6.
+func (c NetworkConfig) HasIPv6() bool { return c.EnableIPv6 != nil && *c.EnableIPv6 }
 
 // Pool is an item of a network's `ipam.config`.
 type Pool struct {

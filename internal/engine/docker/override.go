@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,7 +14,6 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 )
@@ -27,6 +27,10 @@ const attachTimeout = 3 * time.Second
 
 // up serves the verbs that create containers. Without an agent, the project runs on this machine alone.
 func (c *Compose) up(ctx context.Context) error {
+	detached := c.line.Verb == "up" && (c.line.Switch("detach") || c.line.Switch("wait"))
+	if detached { // Compose stops the containers that it recreates, and a dropped SSH connection must not leave them stopped.
+		c.env.SurviveHangup()
+	}
 	if err := c.load(ctx); err != nil {
 		return engine.PassOn(err, c.env.Stderr)
 	}
@@ -49,13 +53,15 @@ func (c *Compose) up(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
-	c.findParts(ctx)
+	if err := c.findParts(ctx); err != nil {
+		return err
+	}
 	project, share := c.wholeProject(ctx), c.cluster.Share
 	if !offline {
 		c.saveSelection(project)
 	}
 	here := slices.Concat(share.Here(), services)
-	if err := c.addOverride(override(project, c.line.OneOff(), c.parts, selection(share.Split(), here))); err != nil {
+	if err := c.addOverride(override(c.forDryRun(project), c.line.OneOff(), c.parts, selection(share.Split(), here))); err != nil {
 		return err
 	}
 	if share.Split() {
@@ -66,14 +72,29 @@ func (c *Compose) up(ctx context.Context) error {
 			return engine.PassOn(err, c.env.Stderr)
 		}
 	}
-	if detached := c.line.Switch("detach") || c.line.Switch("wait"); c.line.Verb != "up" || !detached || offline || c.line.Switch("dry-run") {
+	if !detached || c.line.Switch("dry-run") {
 		return c.exec()
 	}
-	if err := c.runChild(); err != nil {
+	if err := c.runChild(); err != nil || offline {
 		return err
 	}
 	c.warnUnattached(ctx, cl)
 	return nil
+}
+
+// forDryRun returns the project for which `up` writes its override. A dry run creates no network, so compose would
+// miss a new network that the override declares as external. The override skips networks that are marked external already.
+func (c *Compose) forDryRun(project *compose.Project) *compose.Project {
+	if !c.line.Switch("dry-run") {
+		return project
+	}
+	marked := *project
+	marked.Networks = maps.Clone(project.Networks)
+	for key, n := range marked.Networks {
+		n.External = n.External || c.parts[n.Name] != "" && c.inDocker[n.Name].id == ""
+		marked.Networks[key] = n
+	}
+	return &marked
 }
 
 // saveOverride creates the networks, and writes the override to a file or, for "-", to standard output.
@@ -87,6 +108,9 @@ func (c *Compose) saveOverride(ctx context.Context) error {
 		}
 	}
 	path := cmp.Or(c.line.Value("output"), c.overridePath())
+	if err := refuseSymlink(path); err != nil {
+		return err
+	}
 	if path != "-" && engine.Exists(path) && !compose.IsOverride(path) {
 		return api.Errorf(api.CodeConflict, "%s exists, and Stellar has not written it", path).
 			WithHint("choose another file with -o compose.stellar.yaml, and add it to COMPOSE_FILE in .env")
@@ -103,13 +127,15 @@ func (c *Compose) saveOverride(ctx context.Context) error {
 	if err := c.prepare(ctx, cl, services); err != nil {
 		return err
 	}
-	c.findParts(ctx)
+	if err := c.findParts(ctx); err != nil {
+		return err
+	}
 	override := c.savedOverride(c.project)
 	if path == "-" || c.line.Switch("dry-run") {
 		_, err := c.env.Stdout.Write(override)
 		return err
 	}
-	if err := os.WriteFile(path, override, 0o644); err != nil { // it has no secret, and Docker may run as another user
+	if err := writeProjectFile(path, override); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(c.env.Stdout, "Wrote %s. Repeat this command when services or networks change.\n", strings.Trim(strconv.Quote(path), `"`))
@@ -164,7 +190,7 @@ func (c *Compose) saveSelection(project *compose.Project) {
 	if old, _ := os.ReadFile(path); bytes.Equal(old, text) { // none is not equal
 		return
 	}
-	if err := atomicfile.Write(path, text, 0o644); err != nil { // it has no secret, and Docker may run as another user
+	if err := writeProjectFile(path, text); err != nil {
 		c.env.Warn("a plain `docker compose up` here may start the services of other machines: %v", err)
 		return
 	}

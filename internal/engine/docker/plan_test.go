@@ -1,7 +1,6 @@
 package docker
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 
@@ -94,23 +93,5 @@ func TestPlan(t *testing.T) {
 	oneOff := string(override(project, &compose.OneOff{Service: "web"}, parts, selection(false, nil)))
 	if !strings.Contains(oneOff, `"stellar.io/publish": ""`) || !strings.Contains(oneOff, `"stellar.io/service": "web-run"`) || !strings.Contains(oneOff, `"api"`) {
 		t.Errorf("for a one-off container of web:\n%s", oneOff)
-	}
-}
-
-// A network that the user has created is replaced only if that loses none of the user's choices.
-func TestExternalObstacle(t *testing.T) {
-	t.Parallel()
-	for inspected, want := range map[string]string{
-		`{"Driver":"bridge","IPAM":{"Config":[{"Subnet":"172.19.0.0/16"}]}}`:               "",
-		`{"Driver":"bridge","IPAM":{"Config":[{"Subnet":"192.168.16.0/20"}]}}`:             "",
-		`{"Driver":"bridge","IPAM":{"Config":[{"Subnet":"172.19.0.0/24"}]}}`:               "it has its own subnet",
-		`{"Driver":"bridge","IPAM":{"Config":[{"Subnet":"10.9.0.0/16"}]}}`:                 "it has its own subnet",
-		`{"Driver":"bridge","EnableIPv6":true,"IPAM":{"Config":[{"Subnet":"fd00::/64"}]}}`: "it has IPv6",
-		`{"Driver":"bridge","Options":{"com.docker.network.bridge.enable_icc":"false"}}`:   "it has the option com.docker.network.bridge.enable_icc",
-	} {
-		var n network
-		if err := json.Unmarshal([]byte(inspected), &n); err != nil || n.externalObstacle() != want {
-			t.Errorf("%s: got %q, want %q (%v)", inspected, n.externalObstacle(), want, err)
-		}
 	}
 }

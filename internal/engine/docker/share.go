@@ -3,7 +3,7 @@ package docker
 import (
 	"bytes"
 	"context"
-	"errors"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -147,10 +147,10 @@ func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 	c.saveSelection(c.project)
 }
 
-// leaveNetworks is compose.Cluster.Down, and removes the networks of Docker that were this machine's parts. An external
-// one becomes Docker's own again, because other projects may name it.
+// leaveNetworks is compose.Cluster.Down, and has the agent release the managed networks that this node has left. An
+// external network gets its original settings back, because other projects may name it.
 func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services []string) error {
-	inDocker, _ := c.listNetworks(ctx) // the next call reports a dockerd that is down
+	inDocker, _ := listNetworks(ctx, c.path) // the next call reports a dockerd that is down
 	c.parts = partsOf(inDocker)
 	// A stopped container of Docker has no address, and needs its networks at its next start.
 	out, err := c.docker(ctx, "ps", "--all", "--format", `{{.Networks}}|{{.Label "`+labels.Network+`"}}`)
@@ -165,17 +165,28 @@ func (c *Compose) leaveNetworks(ctx context.Context, cl *client.Client, services
 		}
 	}
 	left := c.cluster.Down(ctx, cl, services)
-	need, _ := c.plan.Select(c.plan.Services(nil, false)) // a file with errors can be taken down
-	for name, network := range c.parts {
-		if !slices.Contains(left, network) {
-			continue
+	call := api.DockerConversion{Action: api.DockerRelease}
+	for _, name := range slices.Sorted(maps.Keys(c.parts)) {
+		if slices.Contains(left, c.parts[name]) {
+			call.Networks = append(call.Networks, api.DockerNetworkSpec{Name: name, Network: c.parts[name], External: c.isExternal(name)})
+			delete(c.parts, name)
 		}
-		err = errors.Join(err, c.removeNetwork(ctx, name))
-		delete(c.parts, name)
-		if i := slices.IndexFunc(need.Networks, func(n compose.Network) bool { return n.Source == name && n.External && n.Name == name }); i >= 0 {
-			need.Networks[i].Internal = inDocker[name].internal
-			err = errors.Join(err, c.createPlain(ctx, need.Networks[i]))
+	}
+	if len(call.Networks) == 0 {
+		return nil
+	}
+	result, err := convert(ctx, c.env, cl, call)
+	for _, n := range result.Networks {
+		if n.Blocked != "" {
+			c.env.Warn("network %s remains, because %s", n.Name, n.Blocked)
 		}
 	}
 	return err
+}
+
+// isExternal reports whether the file declares the Docker network with this name as external.
+func (c *Compose) isExternal(name string) bool {
+	return c.project != nil && slices.ContainsFunc(slices.Collect(maps.Values(c.project.Networks)), func(n compose.NetworkConfig) bool {
+		return n.External && n.Name == name
+	})
 }

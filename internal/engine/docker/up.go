@@ -24,7 +24,11 @@ func (c *Compose) selectServices(ctx context.Context, cl *client.Client) ([]stri
 	if err := c.ask(ctx, cl); err != nil {
 		return nil, err
 	}
-	return c.cluster.Select()
+	services, err := c.cluster.Select()
+	if err != nil || c.line.Verb == compose.OverrideVerb {
+		return services, err
+	}
+	return services, c.guardMounts(ctx, services)
 }
 
 // prepare creates the networks that the services need, and records the services.
@@ -48,7 +52,7 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 	if err == nil {
 		err = RefuseIgnored(status)
 	}
-	if err != nil || c.line.Switch("dry-run") {
+	if err != nil {
 		return err
 	}
 	existing, _, err := cl.Networks(call)
@@ -56,20 +60,33 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 		return err
 	}
 	c.alone = isAlone(existing)
-	inDocker, err := c.listNetworks(call)
-	if err == nil {
-		err = matchExternal(need.Networks, existing, inDocker)
+	if c.inDocker, err = listNetworks(call, c.path); err != nil {
+		return err
 	}
-	if err == nil {
-		_, err = c.cluster.Create(ctx, cl, need.Networks)
+	c.parts = partsOf(c.inDocker)
+	if err := matchExternal(need.Networks, existing, c.inDocker); err != nil {
+		return err
 	}
-	if err == nil {
-		err = c.joinNetworks(ctx, cl, need.Networks, inDocker)
-	}
+	return c.joinNetworks(ctx, cl, need.Networks)
+}
+
+// joinNetworks creates the Stellar networks, and has the agent convert Docker's networks. It changes nothing before the
+// conversion is approved, and records the services first, because the conversion may outlast this command.
+func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, networks []compose.Network) error {
+	call, err := conversionFor(c.project, networks, c.inDocker)
 	if err != nil {
 		return err
 	}
-	return c.cluster.Record(ctx, cl)
+	if call, err = c.approve(ctx, cl, call); err != nil || c.line.Switch("dry-run") {
+		return err
+	}
+	if _, err := c.cluster.Create(ctx, cl, networks); err != nil {
+		return err
+	}
+	if err := c.cluster.Record(ctx, cl); err != nil {
+		return err
+	}
+	return c.convertNetworks(ctx, cl, call)
 }
 
 // RefuseIgnored returns an error if the agent would attach no container of Docker.
@@ -81,13 +98,15 @@ func RefuseIgnored(status api.StatusReport) error {
 }
 
 // matchExternal pairs each external network of Docker with one of Stellar. One that only Docker has
-// becomes the project's, under its name.
+// becomes the project's, under its name, unless compose has generated that name for another project.
 func matchExternal(networks []compose.Network, existing []api.Network, inDocker map[string]listedNetwork) error {
 	for i := range networks {
 		n := &networks[i]
 		have, inStellar := compose.NetworkNamed(existing, n.Name)
 		switch d, listed := inDocker[n.Source]; {
 		case !n.External || n.Source == "" || !listed && !inStellar:
+		case !inStellar && d.project != "" && strings.HasPrefix(n.Source, d.project+"_"):
+			n.Owner, n.Internal = d.project, d.internal
 		case !inStellar:
 			n.External, n.Named, n.Internal = false, true, d.internal
 		case d.internal != have.Internal && listed && d.partOf == "":
@@ -95,24 +114,6 @@ func matchExternal(networks []compose.Network, existing []api.Network, inDocker 
 				WithHint("remove Docker's with `docker network rm " + n.Source + "`, and repeat the command")
 		default:
 			n.Internal = have.Internal
-		}
-	}
-	return nil
-}
-
-// joinNetworks is joinNetwork for each of the networks. It creates an external one that Docker then still lacks.
-func (c *Compose) joinNetworks(ctx context.Context, cl *client.Client, networks []compose.Network, inDocker map[string]listedNetwork) error {
-	for _, n := range networks {
-		if n.Source == "" { // only a label names it
-			continue
-		}
-		d, listed := inDocker[n.Source]
-		created, err := c.joinNetwork(ctx, cl, n, listed && d.partOf == "")
-		if err == nil && !created && !listed && c.project.Networks[n.Key].External {
-			err = c.createPlain(ctx, n)
-		}
-		if err != nil {
-			return err
 		}
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 type plan struct {
 	*compose.Plan
 	services map[string]*service
-	volumes  map[string]struct{}
+	volumes  map[string]compose.SourceConfig
 	run      *oneOff           // nil unless the verb is run
 	fixed    compose.Selection // its Ports and Addresses are those of all services
 }

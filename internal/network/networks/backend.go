@@ -16,6 +16,7 @@ import (
 	"stellar.io/stellar/internal/base/ula"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/ipam"
 )
 
@@ -39,6 +40,8 @@ type Backend struct {
 	ID ipam.NodeID // this node's
 	// Parts says what is missing before there are any.
 	Parts func() (*Parts, error)
+	// Docker works without Parts, so that a node which has left its cluster can revert its Docker networks.
+	Docker *dockernet.Keeper
 
 	creating sync.Mutex // held from the choice of a prefix until its network exists
 }
@@ -82,7 +85,7 @@ func (b *Backend) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Net
 	}
 	d, err := b.detail(ctx, p, s.Name, followWait)
 	if d.Notice = notice; s.Docker && err == nil {
-		problem := p.Manager.docker.await(ctx, s.Name) // this node's Docker may take longer than followWait
+		problem := p.Manager.dockerProblem(ctx, s.Name) // this node's Docker may take longer than followWait
 		d.Notice = cmp.Or(notice, problem, dockerNotice(d.Members))
 	}
 	return d, err
@@ -346,5 +349,5 @@ func (b *Backend) NetworksInForce(ctx context.Context, index uint64) (uint64, st
 	if problem != nil {
 		return at, problem.Error(), nil
 	}
-	return at, p.Manager.docker.problemAt(ctx, index), nil
+	return at, p.Manager.dockerProblemAt(ctx, index), nil
 }

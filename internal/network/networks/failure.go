@@ -50,7 +50,7 @@ func (m *Manager) Checks() (checks []api.Check) {
 	if err := m.Failure(); err != nil {
 		checks = append(checks, api.Check{Name: api.CheckNetworkFailed, State: api.Err, Reason: strings.ReplaceAll(err.Error(), "\n", "; ")})
 	}
-	checks = slices.Concat(checks, m.checkFull(), m.checkOverlaps(), m.docker.checks())
+	checks = slices.Concat(checks, m.checkFull(), m.checkOverlaps(), m.checkDocker())
 	var reserved []string
 	for _, n := range m.plan.Load().Networks {
 		if reason := ipam.ReservedNetworkName(n.Name); reason != "" {

@@ -61,7 +61,7 @@ func (m *Manager) Bind(ctx context.Context, r holder.BindRequest) (holder.Lease,
 		return holder.Lease{}, err
 	case n.Project.Fixed:
 		return bindFixed(ctx, a, n, r)
-	case m.docker.halves(n):
+	case m.sharesWithDocker(n):
 		return bindBesideDocker(ctx, a, n, r)
 	}
 	return a.Bind(ctx, r)
@@ -74,11 +74,11 @@ func (m *Manager) Borrow(network string, revoke func()) (addr netip.Addr, giveBa
 		return netip.Addr{}, nil, err
 	}
 	part := a.network.Subnet.Prefix
-	if m.docker.halves(n) {
+	if m.sharesWithDocker(n) {
 		part, _ = dockerstate.Halves(part)
 	}
 	addr, giveBack, err = a.BorrowIn(part, n.Project.Gateway, revoke)
-	if errors.Is(err, ipam.ErrNoAvailableIP) && !m.docker.halves(n) && !n.hasBroadcast() {
+	if errors.Is(err, ipam.ErrNoAvailableIP) && !m.sharesWithDocker(n) && !n.hasBroadcast() {
 		return a.BorrowBroadcast()
 	}
 	return addr, giveBack, err

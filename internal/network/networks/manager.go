@@ -16,7 +16,7 @@ import (
 	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/replica"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/network/dockernet"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/raftstore/holder"
@@ -54,8 +54,8 @@ type Config struct {
 	Phase func(string)
 	// HostRanges lists the ranges that the host uses for something else; nil: there are none.
 	HostRanges func() ([]HostRange, error)
-	// Docker is the node's dockerd, and DockerBridges is netsetup.Network.DockerBridges. Nil: the node has no Docker.
-	Docker        *dockerstate.API
+	// Docker owns the node's Docker networks, and DockerBridges is netsetup.Network.DockerBridges. Nil: the node has no Docker.
+	Docker        *dockernet.Keeper
 	DockerBridges func() map[string]string
 }
 
@@ -84,7 +84,6 @@ type Manager struct {
 	ipv6     *netip.Prefix                    // what the kernel was last told; nil: nothing yet
 	overlaps overlapTracker
 	projects projectRecord
-	docker   *dockerKeeper
 
 	saving sync.Mutex // guards the file and, after Start, saved; taken before mu
 	saved  saved      // as it is on disk
@@ -101,7 +100,6 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), moved: make(chan struct{}), running: make(chan struct{})}
 	m.overlaps = overlapTracker{cfg: cfg, started: time.Now(), seen: map[netip.Prefix]bool{}}
-	m.docker = newDockerKeeper(m)
 	m.load()
 	m.projects.node, m.projects.dir = cfg.Node, filepath.Dir(cfg.File)
 	if err := m.projects.load(); err != nil {
@@ -144,7 +142,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	close(m.running)
 	var tasks sync.WaitGroup
 	tasks.Go(func() { m.keepClaiming(ctx) })
-	tasks.Go(func() { m.docker.run(ctx) })
+	m.DockerChanged()
 	for pause := m.round(ctx); ctx.Err() == nil; pause = m.round(ctx) {
 		var again <-chan time.Time
 		if pause > 0 {

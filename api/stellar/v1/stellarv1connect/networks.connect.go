@@ -61,6 +61,8 @@ const (
 	// NetworksSetDockerNetworkProcedure is the fully-qualified name of the Networks's SetDockerNetwork
 	// RPC.
 	NetworksSetDockerNetworkProcedure = "/stellar.v1.Networks/SetDockerNetwork"
+	// NetworksConvertDockerProcedure is the fully-qualified name of the Networks's ConvertDocker RPC.
+	NetworksConvertDockerProcedure = "/stellar.v1.Networks/ConvertDocker"
 )
 
 // NetworksClient is a client for the stellar.v1.Networks service.
@@ -86,6 +88,9 @@ type NetworksClient interface {
 	ChangePlacement(context.Context, *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error)
 	// Makes a network of this node's Docker its part of a network, or records why it is none. Needs no leader.
 	SetDockerNetwork(context.Context, *v1.NetworksSetDockerNetworkRequest) (*v1.NetworksSetDockerNetworkResponse, error)
+	// ConvertDocker changes networks of this node's Docker, and restarts their containers where necessary. A conversion
+	// that has begun continues without its caller. It needs no leader.
+	ConvertDocker(context.Context, *v1.NetworksConvertDockerRequest) (*connect.ServerStreamForClient[v1.NetworksConvertDockerResponse], error)
 }
 
 // NewNetworksClient constructs a client for the stellar.v1.Networks service. By default, it uses
@@ -177,6 +182,12 @@ func NewNetworksClient(httpClient connect.HTTPClient, baseURL string, opts ...co
 			connect.WithSchema(networksMethods.ByName("SetDockerNetwork")),
 			connect.WithClientOptions(opts...),
 		),
+		convertDocker: connect.NewClient[v1.NetworksConvertDockerRequest, v1.NetworksConvertDockerResponse](
+			httpClient,
+			baseURL+NetworksConvertDockerProcedure,
+			connect.WithSchema(networksMethods.ByName("ConvertDocker")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
@@ -195,6 +206,7 @@ type networksClient struct {
 	listPlacements   *connect.Client[v1.NetworksListPlacementsRequest, v1.NetworksListPlacementsResponse]
 	changePlacement  *connect.Client[v1.NetworksChangePlacementRequest, v1.NetworksChangePlacementResponse]
 	setDockerNetwork *connect.Client[v1.NetworksSetDockerNetworkRequest, v1.NetworksSetDockerNetworkResponse]
+	convertDocker    *connect.Client[v1.NetworksConvertDockerRequest, v1.NetworksConvertDockerResponse]
 }
 
 // Create calls stellar.v1.Networks.Create.
@@ -314,6 +326,11 @@ func (c *networksClient) SetDockerNetwork(ctx context.Context, req *v1.NetworksS
 	return nil, err
 }
 
+// ConvertDocker calls stellar.v1.Networks.ConvertDocker.
+func (c *networksClient) ConvertDocker(ctx context.Context, req *v1.NetworksConvertDockerRequest) (*connect.ServerStreamForClient[v1.NetworksConvertDockerResponse], error) {
+	return c.convertDocker.CallServerStream(ctx, connect.NewRequest(req))
+}
+
 // NetworksHandler is an implementation of the stellar.v1.Networks service.
 type NetworksHandler interface {
 	// Create makes one. Each change returns when the nodes that answer follow it.
@@ -337,6 +354,9 @@ type NetworksHandler interface {
 	ChangePlacement(context.Context, *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error)
 	// Makes a network of this node's Docker its part of a network, or records why it is none. Needs no leader.
 	SetDockerNetwork(context.Context, *v1.NetworksSetDockerNetworkRequest) (*v1.NetworksSetDockerNetworkResponse, error)
+	// ConvertDocker changes networks of this node's Docker, and restarts their containers where necessary. A conversion
+	// that has begun continues without its caller. It needs no leader.
+	ConvertDocker(context.Context, *v1.NetworksConvertDockerRequest, *connect.ServerStream[v1.NetworksConvertDockerResponse]) error
 }
 
 // NewNetworksHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -424,6 +444,12 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 		connect.WithSchema(networksMethods.ByName("SetDockerNetwork")),
 		connect.WithHandlerOptions(opts...),
 	)
+	networksConvertDockerHandler := connect.NewServerStreamHandlerSimple(
+		NetworksConvertDockerProcedure,
+		svc.ConvertDocker,
+		connect.WithSchema(networksMethods.ByName("ConvertDocker")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/stellar.v1.Networks/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case NetworksCreateProcedure:
@@ -452,6 +478,8 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 			networksChangePlacementHandler.ServeHTTP(w, r)
 		case NetworksSetDockerNetworkProcedure:
 			networksSetDockerNetworkHandler.ServeHTTP(w, r)
+		case NetworksConvertDockerProcedure:
+			networksConvertDockerHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -511,4 +539,8 @@ func (UnimplementedNetworksHandler) ChangePlacement(context.Context, *v1.Network
 
 func (UnimplementedNetworksHandler) SetDockerNetwork(context.Context, *v1.NetworksSetDockerNetworkRequest) (*v1.NetworksSetDockerNetworkResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.SetDockerNetwork is not implemented"))
+}
+
+func (UnimplementedNetworksHandler) ConvertDocker(context.Context, *v1.NetworksConvertDockerRequest, *connect.ServerStream[v1.NetworksConvertDockerResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.ConvertDocker is not implemented"))
 }

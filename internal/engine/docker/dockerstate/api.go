@@ -10,8 +10,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
-	"path/filepath"
 )
 
 // API is a client of dockerd's socket. It uses dockerd's own version of the API.
@@ -28,12 +26,16 @@ func NewAPI(socket string) *API {
 	return &API{socket, &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
 
-// DaemonPID returns the text of dockerd's pid file, "" if it is not beside the socket. A call is no way to find out
-// whether dockerd runs: through docker.socket it would undo `systemctl stop docker`.
-func (a *API) DaemonPID() string {
-	text, _ := os.ReadFile(filepath.Join(filepath.Dir(a.socket), "docker.pid")) // none while dockerd is stopped
-	return string(text)
+// Socket returns the path of dockerd's socket.
+func (a *API) Socket() string { return a.socket }
+
+// StatusError is returned when dockerd answers a call with an HTTP status other than 2xx.
+type StatusError struct {
+	Status  int
+	Message string
 }
+
+func (e *StatusError) Error() string { return e.Message }
 
 // Get decodes the answer for a path into result. filters is JSON, or "".
 func (a *API) Get(ctx context.Context, path, filters string, result any) error {
@@ -77,7 +79,7 @@ func (a *API) call(ctx context.Context, method, path string, body []byte, read f
 	if resp.StatusCode/100 != 2 {
 		var refusal struct{ Message string }
 		_ = answer.Decode(&refusal) // the status may have to do
-		return fmt.Errorf("%s %s at %s: %s", method, req.URL.Path, a.socket, cmp.Or(refusal.Message, resp.Status))
+		return fmt.Errorf("%s %s at %s: %w", method, req.URL.Path, a.socket, &StatusError{resp.StatusCode, cmp.Or(refusal.Message, resp.Status)})
 	}
 	return read(answer)
 }

@@ -1,0 +1,37 @@
+package docker
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// container is the used part of what `docker inspect` prints.
+type container struct {
+	Name    string // with a leading slash
+	Created time.Time
+	Config  struct{ Labels map[string]string }
+	Mounts  []struct{ Name, Source, Destination string } // only a volume has a Name
+}
+
+func (c container) service() string { return c.Config.Labels["com.docker.compose.service"] }
+
+// projectContainers inspects the containers of a project's services, running or not. For "" it inspects all projects.
+func projectContainers(ctx context.Context, docker, project string) (list []container, err error) {
+	cli := engine.Client{docker}
+	out, err := cli.Output(ctx, "ps", "--all", "--quiet", "--filter", compose.ProjectFilter(project), "--filter", "label=com.docker.compose.oneoff=False")
+	ids := strings.Fields(string(out))
+	if err != nil || len(ids) == 0 {
+		return nil, err
+	}
+	// If a container has been removed meanwhile, Docker fails and still prints the others.
+	out, err = cli.Output(ctx, append([]string{"container", "inspect"}, ids...)...)
+	if parseErr := json.Unmarshal(out, &list); err == nil || len(list) > 0 {
+		err = parseErr
+	}
+	return list, err
+}

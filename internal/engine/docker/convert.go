@@ -1,0 +1,171 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// The agent converts Docker's networks. This file states what a project needs, and reports what the agent does.
+
+// conversionFor returns the request that moves a project's networks into Stellar.
+func conversionFor(p *compose.Project, networks []compose.Network, inDocker map[string]listedNetwork) (call api.DockerConversion, err error) {
+	call = api.DockerConversion{Action: api.DockerManage, Declared: map[string]string{}, HostNetworkID: inDocker["host"].id}
+	for _, n := range networks {
+		if n.Source == "" { // Only a label names this network, so Docker has no counterpart.
+			continue
+		}
+		call.Networks = append(call.Networks, specFor(p, n))
+		if p.Networks[n.Key].External {
+			continue
+		}
+		if call.Declared[n.Source], err = declaration(p, n.Key); err != nil {
+			return call, err
+		}
+	}
+	return call, nil
+}
+
+// preview returns what the agent would do for a request.
+func preview(ctx context.Context, env *engine.Env, cl *client.Client, call api.DockerConversion) (api.DockerConversionResult, error) {
+	call.DryRun = true
+	return cl.ConvertDocker(ctx, call, func(step string) { env.Say("  %s", step) })
+}
+
+// convert has the agent serve a request, and prints each step.
+func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.DockerConversion) (api.DockerConversionResult, error) {
+	result, err := cl.ConvertDocker(ctx, call, func(step string) { env.Say("  %s", step) })
+	switch {
+	case ctx.Err() != nil:
+		env.Say("The agent completes a conversion that it has begun, and starts the containers again.")
+		return result, engine.ErrInterrupted
+	case api.CodeOf(err) == api.CodeUnreachable:
+		// With the code for an absent agent, `up` would go on while the networks are half converted.
+		return result, api.Errorf(api.CodeInternal, "the agent has stopped while it was converting Docker's networks").
+			WithHint("when the agent runs again, it completes the conversion and starts the containers; then repeat this command")
+	}
+	return result, err
+}
+
+// blockedHint follows an api.DockerNetworkOutcome.Blocked.
+const blockedHint = "if a container is the cause, remove it, repeat this command, and create the container again"
+
+// approve tells the user which containers a request restarts, and on a terminal asks before it restarts other projects.
+// It returns the request to send. After a dry run, Compose.parts has the predicted networks.
+func (c *Compose) approve(ctx context.Context, cl *client.Client, call api.DockerConversion) (api.DockerConversion, error) {
+	plan, err := preview(ctx, c.env, cl, call)
+	if err != nil {
+		return call, err
+	}
+	dryRun, printsOverride := c.line.Switch("dry-run"), c.line.Verb == compose.OverrideVerb && c.line.Value("output") == "-"
+	var others []api.DockerContainer
+	for _, n := range plan.Networks {
+		switch {
+		case n.Blocked != "":
+			return call, api.Errorf(api.CodeConflict, "network %s needs new settings, but %s; nothing was changed", n.Name, n.Blocked).WithHint(blockedHint)
+		case dryRun:
+			c.sayPrediction(n)
+		case len(n.Restarts) == 0:
+		case printsOverride:
+			c.env.Say("Network %s stays as it is. `stellar compose up -d` converts it, and restarts %s.", n.Name, containerNames(n.Restarts))
+			call.Networks = slices.DeleteFunc(call.Networks, func(s api.DockerNetworkSpec) bool { return s.Name == n.Name })
+		default:
+			c.env.Say("Converting network %s restarts %s.", n.Name, containerNames(n.Restarts))
+			others = append(others, slices.DeleteFunc(n.Restarts, func(d api.DockerContainer) bool { return d.Project == c.plan.Project })...)
+		}
+	}
+	if dryRun {
+		c.updateParts(call, plan)
+	}
+	if len(others) > 0 {
+		return call, c.env.Confirm("restart containers that do not belong to this project (" + containerNames(others) + ")")
+	}
+	return call, nil
+}
+
+// convertNetworks has the agent serve an approved request, and reports each change.
+func (c *Compose) convertNetworks(ctx context.Context, cl *client.Client, call api.DockerConversion) error {
+	result, err := convert(ctx, c.env, cl, call)
+	if err != nil {
+		return err
+	}
+	if len(result.Failures) > 0 {
+		return api.Errorf(api.CodeInternal, "%s", strings.Join(result.Failures, "; "))
+	}
+	c.updateParts(call, result)
+	for _, n := range result.Networks {
+		if n.Blocked != "" {
+			return api.Errorf(api.CodeConflict, "network %s keeps its earlier settings, because %s", n.Name, n.Blocked).WithHint(blockedHint)
+		}
+		c.sayOutcome(n)
+	}
+	return nil
+}
+
+func (c *Compose) updateParts(call api.DockerConversion, result api.DockerConversionResult) {
+	for _, s := range call.Networks {
+		delete(c.parts, s.Name)
+		if slices.ContainsFunc(result.Networks, func(n api.DockerNetworkOutcome) bool { return n.Name == s.Name && n.Managed }) {
+			c.parts[s.Name] = s.Network
+		}
+	}
+}
+
+func (c *Compose) sayPrediction(n api.DockerNetworkOutcome) {
+	if n.Obstacle != "" && n.Changed {
+		c.env.Say("Services in %s would be recreated with a second interface for other machines, because %s.", n.Name, n.Obstacle)
+	}
+	if len(n.Restarts) > 0 || n.Managed && n.Changed {
+		c.env.Say("Network %s would get new addresses, which restarts %s.", n.Name, containerNames(n.Restarts))
+	}
+}
+
+func (c *Compose) sayOutcome(n api.DockerNetworkOutcome) {
+	switch {
+	case !n.Changed:
+	case n.Obstacle != "":
+		c.env.Say("Services in %s get a second interface for other machines, because %s.", n.Name, n.Obstacle)
+	case n.FormerSubnet.IsValid() && n.FormerSubnet != n.Subnet:
+		c.env.Say("Network %s now has addresses in %s, in place of %s. Update the programs and firewall rules that trust addresses, such as a list of proxies.",
+			n.Name, n.Subnet, n.FormerSubnet)
+	default:
+		c.env.Say("Network %s has addresses in %s on all machines.", n.Name, n.Subnet)
+	}
+}
+
+// containerNames lists each container once, for a message.
+func containerNames(containers []api.DockerContainer) string {
+	var names []string
+	for _, c := range containers {
+		names = append(names, c.Name)
+	}
+	slices.Sort(names)
+	return cmp.Or(strings.Join(slices.Compact(names), ", "), "no container")
+}
+
+// RefuseOtherDaemon returns an error if the docker program at path talks to a daemon whose containers the agent does not see.
+// It returns nil if Docker or the agent does not answer, which the caller's next step reports.
+func RefuseOtherDaemon(ctx context.Context, env *engine.Env, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
+	defer cancel()
+	cl, err := env.Dial()
+	if err != nil {
+		return nil
+	}
+	defer cl.Close()
+	inDocker, _ := listNetworks(ctx, path) // The list is empty after an error.
+	if inDocker["host"].id == "" {
+		return nil
+	}
+	_, err = preview(ctx, env, cl, api.DockerConversion{Action: api.DockerManage, HostNetworkID: inDocker["host"].id})
+	if api.CodeOf(err) != api.CodeInvalid {
+		return nil
+	}
+	return err
+}

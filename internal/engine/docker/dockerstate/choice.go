@@ -1,0 +1,41 @@
+package dockerstate
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+)
+
+// Docker's API does not tell an address that the user has chosen from one that Docker has picked. Its files do.
+
+// FixedMACs returns the MAC addresses that the user has chosen for a container, by network.
+func FixedMACs(dataRoot, id string) (map[string]string, error) {
+	var conf struct {
+		NetworkSettings struct {
+			Networks map[string]struct{ DesiredMacAddress string }
+		}
+	}
+	err := readJSON(filepath.Join(dataRoot, "containers", id, configFile), &conf)
+	macs := map[string]string{}
+	for name, endpoint := range conf.NetworkSettings.Networks {
+		if endpoint.DesiredMacAddress != "" {
+			macs[name] = endpoint.DesiredMacAddress
+		}
+	}
+	return macs, err
+}
+
+// chosenSubnet matches a network's JSON record, whose keys are sorted, from its ID to a requested IPv4 subnet.
+var chosenSubnet = regexp.MustCompile(`"id":"([0-9a-f]{64})"(?:,"i\w+":(?:\w+|"[^"]*"|\{[^{}]*\}))*,"ipamV4Config":"\[\{\\"PreferredPool\\":\\"\d`)
+
+// ChosenSubnets returns the IDs of the networks that were created with an explicit IPv4 subnet. The result is empty if
+// Docker's network database cannot be read. dockerd locks that database, so this function searches its bytes. Deleted
+// records that it finds there do no harm, because Docker never reuses an ID.
+func ChosenSubnets(dataRoot string) map[string]bool {
+	data, _ := os.ReadFile(filepath.Join(dataRoot, "network", "files", "local-kv.db"))
+	ids := map[string]bool{}
+	for _, match := range chosenSubnet.FindAllSubmatch(data, -1) {
+		ids[string(match[1])] = true
+	}
+	return ids
+}

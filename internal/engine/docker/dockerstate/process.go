@@ -1,0 +1,36 @@
+package dockerstate
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// DaemonPID returns dockerd's process ID as text, or "" while dockerd is stopped. It makes no call of the API,
+// because systemd's docker.socket would answer a call by starting a dockerd that the user has stopped.
+func (a *API) DaemonPID() string {
+	if text, err := os.ReadFile(filepath.Join(filepath.Dir(a.socket), "docker.pid")); err == nil {
+		return string(text)
+	}
+	if _, err := os.Stat(a.socket); err != nil {
+		return ""
+	}
+	return findDaemon("/proc") // Ubuntu's snap, for example, keeps the pid file in another directory.
+}
+
+// findDaemon returns the ID of a dockerd in this process's network and user namespaces, or "". The namespaces
+// exclude a rootless dockerd, and a dockerd in a container.
+func findDaemon(proc string) string {
+	namespaces := func(pid string) string {
+		network, _ := os.Readlink(filepath.Join(proc, pid, "ns/net")) // A process that has ended matches nothing.
+		user, _ := os.Readlink(filepath.Join(proc, pid, "ns/user"))
+		return network + user
+	}
+	entries, _ := os.ReadDir(proc) // It returns the entries that it could read.
+	for _, e := range entries {
+		name, _ := os.ReadFile(filepath.Join(proc, e.Name(), "comm")) // Other entries than processes have no name.
+		if string(name) == "dockerd\n" && namespaces(e.Name()) == namespaces("thread-self") {
+			return e.Name()
+		}
+	}
+	return ""
+}

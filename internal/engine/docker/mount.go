@@ -1,0 +1,216 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/engine/runline"
+)
+
+// sudo replaces HOME and USER, and drops PWD and the user's own variables. Compose then resolves a mount such
+// as ~/data to another directory, and recreates the container without its data. This file detects that beforehand.
+
+// mountPoint is a path in the containers of a service.
+type mountPoint struct{ service, target string }
+
+// mountSources returns the host path or the volume name of each mount that the file declares.
+func mountSources(p *compose.Project) map[mountPoint]string {
+	sources := map[mountPoint]string{}
+	for name, s := range p.Services {
+		add := func(dir, target, source string) {
+			if !path.IsAbs(target) {
+				target = path.Join(dir, target)
+			}
+			if source != "" { // `compose config` doubles each dollar sign.
+				sources[mountPoint{name, path.Clean(target)}] = strings.ReplaceAll(source, "$$", "$")
+			}
+		}
+		for _, m := range s.Volumes {
+			add("/", m.Target, cmp.Or(p.Volumes[m.Source].Name, m.Source))
+		}
+		for _, m := range s.Secrets {
+			add("/run/secrets", cmp.Or(m.Target, m.Source), p.Secrets[m.Source].File)
+		}
+		for _, m := range s.Configs {
+			add("/", cmp.Or(m.Target, m.Source), p.Configs[m.Source].File)
+		}
+	}
+	return sources
+}
+
+// mountChange is a mount of an existing container that compose would give another source.
+type mountChange struct {
+	mountPoint
+	container container
+	from, to  string
+}
+
+func mountChanges(containers []container, sources map[mountPoint]string) (changes []mountChange) {
+	for _, c := range containers {
+		for _, m := range c.Mounts {
+			point := mountPoint{c.service(), path.Clean(m.Destination)}
+			if from, to := cmp.Or(m.Name, m.Source), sources[point]; to != "" && !sameSource(from, to) {
+				changes = append(changes, mountChange{point, c, from, to})
+			}
+		}
+	}
+	return changes
+}
+
+func sameSource(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	sameFile := errA == nil && errB == nil && os.SameFile(infoA, infoB)
+	return path.Clean(a) == path.Clean(b) || path.IsAbs(a) && sameFile
+}
+
+// guardMounts returns an error if root's environment would change a mount of an existing container of the services.
+// Under sudo it also warns of a new mount in root's home directory.
+func (c *Compose) guardMounts(ctx context.Context, services []string) error {
+	sources := mountSources(c.project)
+	maps.DeleteFunc(sources, func(p mountPoint, _ string) bool { return !slices.Contains(services, p.service) })
+	if os.Geteuid() != 0 || len(sources) == 0 {
+		return nil
+	}
+	containers, err := projectContainers(ctx, c.path, c.plan.Project)
+	if err != nil {
+		return err
+	}
+	if changes := mountChanges(containers, sources); len(changes) > 0 {
+		for _, variable := range c.variables(ctx) {
+			if err := c.refuseChangesBy(ctx, variable, changes); err != nil {
+				return err
+			}
+		}
+	}
+	for _, existing := range containers {
+		for _, m := range existing.Mounts {
+			delete(sources, mountPoint{existing.service(), path.Clean(m.Destination)})
+		}
+	}
+	c.warnOfRootHome(ctx, sources)
+	return ctx.Err()
+}
+
+// refuseChangesBy returns an error for the first change that a variable of the environment may have caused.
+func (c *Compose) refuseChangesBy(ctx context.Context, variable string, changes []mountChange) error {
+	changes = slices.DeleteFunc(slices.Clone(changes), func(m mountChange) bool { return c.isIntended(variable, m) })
+	if len(changes) == 0 {
+		return nil
+	}
+	probed := c.sourcesWithOtherValue(ctx, variable)
+	for _, m := range changes {
+		if source := probed[m.mountPoint]; source == "" || source == m.to {
+			continue
+		}
+		return api.Errorf(api.CodeConflict, "%s mounts %s at %s, and would mount %s instead, because that mount depends on $%s in root's environment; nothing was changed",
+			strings.TrimPrefix(m.container.Name, "/"), m.from, m.target, m.to, variable).
+			WithHint("to keep the mount, begin the command with `sudo " + variable + `="$` + variable + "\"`, or type it without sudo as a member of the group stellar; " +
+				"to change the mount, first type `docker compose -p " + runline.Quote(c.plan.Project) + " rm --stop --force " + runline.Quote(m.service) + "`")
+	}
+	return nil
+}
+
+// identityVariables are the variables to which sudo and su give root's values.
+var identityVariables = []string{"HOME", "USER", "LOGNAME", "USERNAME", "MAIL", "XDG_RUNTIME_DIR"}
+
+// isIntended reports whether the present value of a variable is the user's choice for a mount, and not an effect of sudo.
+func (c *Compose) isIntended(variable string, m mountChange) bool {
+	value := c.env.Getenv(variable)
+	switch {
+	case value == "":
+		return c.assignedSince(variable, m.container.Created)
+	case variable == "HOME": // The container was created with this home directory, so the file has been edited.
+		return isBelow(m.from, value)
+	case slices.Contains(identityVariables, variable):
+		return slices.Contains(strings.Split(m.from, "/"), path.Base(value))
+	}
+	return true
+}
+
+func isBelow(file, dir string) bool { return strings.HasPrefix(file+"/", path.Clean(dir)+"/") }
+
+// assignedSince reports whether an env file assigns the variable, and has been edited after a time.
+func (c *Compose) assignedSince(variable string, since time.Time) bool {
+	assignment := regexp.MustCompile(`(?m)^\x{FEFF}?\s*(export\s+)?` + variable + `\s*[=:]`)
+	return slices.ContainsFunc(c.envFiles(), func(file string) bool {
+		info, err := os.Stat(file)
+		text, _ := os.ReadFile(file) // A missing file assigns nothing.
+		return err == nil && info.ModTime().After(since) && assignment.Match(text)
+	})
+}
+
+// envFiles returns the files from which compose may read variables. They need not exist.
+func (c *Compose) envFiles() []string {
+	if len(c.line.EnvFiles) > 0 {
+		return c.line.EnvFiles
+	}
+	dir := cmp.Or(c.line.Value("project-directory"), filepath.Dir(c.overridePath()))
+	return append(strings.Split(c.env.Getenv("COMPOSE_ENV_FILES"), ","), ".env", filepath.Join(dir, ".env"))
+}
+
+var variableReference = regexp.MustCompile(`\$\{?([A-Za-z_]\w*)`)
+
+// variables returns HOME, which ~ stands for, followed by the variables that the project's files refer to.
+func (c *Compose) variables(ctx context.Context) []string {
+	// This output covers included files. Some versions of compose cannot print it for every project.
+	text, _ := c.docker(ctx, c.line.With("config", "--no-interpolate")...)
+	for _, file := range slices.Concat(c.line.Files, c.found, c.envFiles()) {
+		content, _ := os.ReadFile(file) // A missing file refers to nothing.
+		text += "\n" + string(content)
+	}
+	names := []string{"HOME"}
+	for _, match := range variableReference.FindAllStringSubmatch(text+" $PWD $USER", -1) {
+		if !slices.Contains(names, match[1]) {
+			names = append(names, match[1])
+		}
+	}
+	return names
+}
+
+// sourcesWithOtherValue returns the mount sources that compose computes when a variable has another value. It returns
+// none if compose rejects that value both as a path and as a number.
+func (c *Compose) sourcesWithOtherValue(ctx context.Context, variable string) map[mountPoint]string {
+	dockerConfig := cmp.Or(c.env.Getenv("DOCKER_CONFIG"), filepath.Join(c.env.Getenv("HOME"), ".docker")) // It may have the compose plugin.
+	for _, value := range []string{"/nonexistent", c.env.Getenv(variable) + "1"} {
+		cmd := exec.CommandContext(ctx, c.path, c.line.With(c.loadedBy...)...)
+		cmd.Env = append(os.Environ(), "DOCKER_CONFIG="+dockerConfig, variable+"="+value)
+		out, _ := cmd.Output() // Parse fails after an error.
+		if p, err := compose.Parse(out); err == nil {
+			return mountSources(p)
+		}
+	}
+	return nil
+}
+
+// warnOfRootHome warns of the new mounts that are in root's home directory only because of sudo.
+func (c *Compose) warnOfRootHome(ctx context.Context, sources map[mountPoint]string) {
+	user, home := c.env.Getenv("SUDO_USER"), c.env.Getenv("HOME")
+	maps.DeleteFunc(sources, func(_ mountPoint, source string) bool { return !isBelow(source, home) })
+	homeOwner, _, _ := ownerOf(home) // A missing directory counts as root's.
+	underSudo := user != "" && user != "root"
+	if !underSudo || homeOwner != 0 || len(sources) == 0 {
+		return
+	}
+	var affected []string
+	for point, probed := range c.sourcesWithOtherValue(ctx, "HOME") {
+		if source := sources[point]; source != "" && source != probed {
+			affected = append(affected, point.service+" mounts "+source)
+		}
+	}
+	if slices.Sort(affected); len(affected) > 0 {
+		c.env.Warn("under sudo, ~ and $HOME mean %s, so %s; a later command without sudo would mount the directories of %s instead, so write absolute paths in the file",
+			home, strings.Join(affected, ", "), user)
+	}
+}

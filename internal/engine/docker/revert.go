@@ -1,0 +1,167 @@
+package docker
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// Reversion is the result of `stellar docker revert`.
+type Reversion struct {
+	api.DockerConversionResult
+	DryRun bool `json:"dryRun"`
+	// Overrides are the files that Stellar has saved in the directories of this machine's projects.
+	Overrides []string `json:"overrides,omitempty"`
+	// Elsewhere are the services of this machine's projects that only other machines have.
+	Elsewhere []RemoteServices `json:"elsewhere,omitempty"`
+}
+
+// RemoteServices are the services of a project on another machine. Node and Services are empty if the agent
+// only knows that the project was split.
+type RemoteServices struct {
+	Project  string   `json:"project"`
+	Node     string   `json:"node,omitempty"`
+	Services []string `json:"services,omitempty"`
+}
+
+// Revert has the agent give all managed networks their original settings. On a terminal it asks before it restarts
+// containers. docker is the path of the docker program. Revert changes no file of a project, and does not run compose.
+func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker string, dryRun bool) (r Reversion, err error) {
+	inDocker, err := listNetworks(ctx, docker)
+	if err != nil {
+		return r, err
+	}
+	call := api.DockerConversion{Action: api.DockerRevert, HostNetworkID: inDocker["host"].id}
+	if r.DockerConversionResult, err = preview(ctx, env, cl, call); err != nil {
+		return r, err
+	}
+	containers, err := projectContainers(ctx, docker, "")
+	if err != nil {
+		return r, err
+	}
+	placements, _, err := compose.Placements(ctx, env, cl)
+	if err != nil {
+		env.Warn("cannot tell which services are on other machines: %v", err)
+	}
+	r.DryRun, r.Overrides, r.Elsewhere = dryRun, savedOverrides(containers), remoteServices(placements)
+	if dryRun {
+		return r, nil
+	}
+	var restarts []api.DockerContainer
+	for _, n := range r.Networks {
+		restarts = append(restarts, n.Restarts...)
+	}
+	if len(restarts) > 0 {
+		if err := env.Confirm("restart " + containerNames(restarts) + ", and disconnect them from other machines"); err != nil {
+			return r, err
+		}
+	}
+	r.DockerConversionResult, err = convert(ctx, env, cl, call)
+	return r, err
+}
+
+// savedOverrides finds Stellar's overrides among the containers' compose files, and beside these files.
+func savedOverrides(containers []container) []string {
+	var files []string
+	dirs := map[string]bool{}
+	for _, c := range containers {
+		dirs[c.Config.Labels["com.docker.compose.project.working_dir"]] = true
+		for file := range strings.SplitSeq(c.Config.Labels["com.docker.compose.project.config_files"], ",") {
+			if filepath.IsAbs(file) && !strings.HasPrefix(file, engine.MemoryFiles) {
+				files, dirs[filepath.Dir(file)] = append(files, file), true
+			}
+		}
+	}
+	for dir := range dirs {
+		entries, _ := os.ReadDir(dir) // The directory may be gone, or inside the container of a tool such as Portainer.
+		for _, e := range entries {
+			if extension := strings.ToLower(filepath.Ext(e.Name())); extension == ".yaml" || extension == ".yml" {
+				files = append(files, filepath.Join(dir, e.Name()))
+			}
+		}
+	}
+	slices.Sort(files)
+	return slices.DeleteFunc(slices.Compact(files), func(file string) bool { return !compose.IsOverride(file) })
+}
+
+func remoteServices(placements []api.Placement) (list []RemoteServices) {
+	for _, own := range placements {
+		if !own.Local {
+			continue
+		}
+		peerKnown := false
+		for _, other := range placements {
+			split := own.Joined || own.Up && other.Up
+			if other.Local || other.Project != own.Project || !split {
+				continue
+			}
+			peerKnown = true
+			services := slices.DeleteFunc(slices.Clone(other.Services), func(name string) bool { return slices.Contains(own.Services, name) })
+			if len(services) > 0 {
+				list = append(list, RemoteServices{own.Project, other.Node, services})
+			}
+		}
+		if own.Joined && !peerKnown {
+			list = append(list, RemoteServices{Project: own.Project})
+		}
+	}
+	return list
+}
+
+// Describe passes the result to say, one line at a time.
+func (r Reversion) Describe(say func(format string, args ...any)) {
+	if len(r.Networks) == 0 {
+		say("No network of Docker has Stellar's addresses.")
+	}
+	for _, n := range r.Networks {
+		switch {
+		case n.Managed: // Err reports this network.
+		case r.DryRun:
+			say("Network %s would return to Docker, which restarts %s.", n.Name, containerNames(n.Restarts))
+		case !n.OriginalSubnet.IsValid():
+			say("Network %s has Docker's defaults, with addresses in %s.", n.Name, n.Subnet)
+		case n.OriginalSubnet != n.Subnet:
+			say("Network %s has addresses in %s, because its original subnet %s is taken.", n.Name, n.Subnet, n.OriginalSubnet)
+		default:
+			say("Network %s has its original settings, with addresses in %s.", n.Name, n.Subnet)
+		}
+	}
+	for _, name := range r.Placeholders {
+		say("Keep the empty network %s. Some containers need it to start, until you recreate them.", name)
+	}
+	for _, e := range r.Elsewhere {
+		if e.Node == "" {
+			say("Project %s had services on other machines. This command does not start them here.", e.Project)
+		} else {
+			say("Project %s has services on %s, which this command does not start here: %s.", e.Project, e.Node, strings.Join(e.Services, ", "))
+		}
+	}
+	for _, path := range r.Overrides {
+		say("Stellar has written %s. Once you delete it, `docker compose up` starts all services of its project here.", path)
+	}
+}
+
+// Err describes the networks that were not reverted, and the containers that did not start again.
+func (r Reversion) Err() error {
+	var blocked []string
+	for _, n := range r.Networks {
+		if n.Managed {
+			blocked = append(blocked, "network "+n.Name+" keeps Stellar's addresses, because "+n.Blocked)
+		}
+	}
+	problems := strings.Join(slices.Concat(blocked, r.Failures), "; ")
+	switch {
+	case len(blocked) > 0:
+		return api.Errorf(api.CodeConflict, "%s", problems).WithHint(blockedHint)
+	case len(r.Failures) > 0:
+		return api.Errorf(api.CodeInternal, "%s", problems)
+	}
+	return nil
+}

@@ -1,0 +1,34 @@
+package dockernet
+
+import "net/netip"
+
+// Cluster is what this package needs to know of the node's Stellar networks.
+type Cluster struct {
+	Networks map[string]StellarNetwork // by name
+	Leases   []Lease
+	// Bridges has the bridges of the managed networks on this host. Each maps to the name of the Stellar network
+	// whose addresses it has, or to "" if this node has no such network.
+	Bridges map[string]string
+}
+
+// StellarNetwork is a network of the cluster, as seen from this node.
+type StellarNetwork struct {
+	Name    string
+	Project string       // the compose project that owns it, if any
+	Subnet  netip.Prefix // this node's subnet; invalid if the node has none
+	Prefix  netip.Prefix // the network's prefix that contains Subnet
+	// Everywhere is set by `stellar network create --docker`: each node keeps a managed network of the same name.
+	Everywhere bool
+	Internal   bool
+	// Obstacle says why this node cannot have a managed network for it; "" if it can.
+	Obstacle string
+}
+
+func (s StellarNetwork) usable() bool { return s.Subnet.IsValid() && s.Obstacle == "" }
+
+// Lease is an address that this node has given to a container.
+type Lease struct {
+	Addr      netip.Addr
+	Container string // the ID
+	Docker    bool   // Docker runs the container
+}

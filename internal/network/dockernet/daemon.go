@@ -1,0 +1,171 @@
+package dockernet
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+)
+
+const (
+	readTimeout = 30 * time.Second
+	// stepTimeout is long, because a stop lasts as long as the container's grace period.
+	stepTimeout = 15 * time.Minute
+)
+
+// daemon makes this package's calls of Docker's API.
+type daemon struct{ *dockerstate.API }
+
+// observe lists the networks and the containers.
+func (d daemon) observe(ctx context.Context) (host, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	var networks []network
+	var containers []struct {
+		ID, State, Status string
+		Names             []string
+		Labels            map[string]string
+		HostConfig        struct{ NetworkMode string }
+		NetworkSettings   struct {
+			Networks map[string]struct{ NetworkID string }
+		}
+	}
+	if err := d.Get(ctx, "/networks", "", &networks); err != nil {
+		return host{}, err
+	}
+	if err := d.Get(ctx, "/containers/json?all=1", "", &containers); err != nil {
+		return host{}, err
+	}
+	h := host{networks: map[string]network{}}
+	for _, n := range networks {
+		h.networks[n.Name] = n
+	}
+	for _, listed := range containers {
+		if listed.State == "removing" || listed.State == "dead" {
+			continue
+		}
+		c := container{
+			id: listed.ID, name: listed.ID, labels: listed.Labels, networkMode: listed.HostConfig.NetworkMode, endpoints: map[string]endpoint{},
+			running: listed.State != "created" && listed.State != "exited", paused: listed.State == "paused",
+			healthPending: strings.HasSuffix(listed.Status, "starting)"),
+		}
+		for _, name := range listed.Names {
+			if strings.LastIndex(name, "/") == 0 { // The other names are aliases of legacy links.
+				c.name = name[1:]
+			}
+		}
+		for key, e := range listed.NetworkSettings.Networks {
+			c.endpoints[key] = endpoint{networkID: e.NetworkID}
+		}
+		h.containers = append(h.containers, c)
+	}
+	slices.SortFunc(h.containers, func(a, b container) int { return cmp.Compare(a.name, b.name) })
+	return h, nil
+}
+
+func (d daemon) readInfo(ctx context.Context, h *host) error {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	return d.Get(ctx, "/info", "", &h.info)
+}
+
+// assignedFields are the fields of an endpoint that Docker assigns at each start.
+var assignedFields = strings.Fields("NetworkID EndpointID Gateway IPAddress IPPrefixLen IPv6Gateway GlobalIPv6Address GlobalIPv6PrefixLen MacAddress DNSNames")
+
+// inspect adds the details that the lists lack. It needs the result of readInfo, and makes one call per container.
+func (d daemon) inspect(ctx context.Context, h *host) error {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	h.chosenSubnets = dockerstate.ChosenSubnets(h.info.DockerRootDir)
+	var existing []container
+	for _, c := range h.containers {
+		switch err := d.inspectContainer(ctx, h.info.DockerRootDir, &c); {
+		case statusOf(err) == http.StatusNotFound:
+			continue
+		case statusOf(err) != 0: // A damaged container must not prevent the conversion of other networks.
+			c.unreadable = err
+		case err != nil:
+			return err
+		}
+		existing = append(existing, c)
+	}
+	h.containers = existing
+	return nil
+}
+
+func (d daemon) inspectContainer(ctx context.Context, dataRoot string, c *container) error {
+	var inspected struct {
+		HostConfig struct {
+			AutoRemove       bool
+			PidMode, IpcMode string
+		}
+		NetworkSettings struct{ Networks map[string]endpointSettings }
+	}
+	if err := d.Get(ctx, "/containers/"+c.id+"/json", "", &inspected); err != nil {
+		return err
+	}
+	c.autoRemove, c.otherModes = inspected.HostConfig.AutoRemove, []string{inspected.HostConfig.PidMode, inspected.HostConfig.IpcMode}
+	var macs map[string]string
+	macs, c.unreadable = dockerstate.FixedMACs(dataRoot, c.id)
+	for key, settings := range inspected.NetworkSettings.Networks {
+		var ipam struct{ IPv4Address netip.Addr }
+		_ = json.Unmarshal(settings["IPAMConfig"], &ipam) // Without this field, the endpoint has no fixed address.
+		c.endpoints[key] = endpoint{
+			networkID: c.endpoints[key].networkID, settings: without(settings, assignedFields...),
+			fixedAddress: ipam.IPv4Address, fixedMAC: macs[key] != "",
+		}
+	}
+	return nil
+}
+
+// perform makes the call for one step.
+func (d daemon) perform(ctx context.Context, s step) error {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	switch s.action {
+	case create:
+		return d.Send(ctx, http.MethodPost, "/networks/create", creationOf(s.network))
+	case remove:
+		return d.Send(ctx, http.MethodDelete, "/networks/"+s.network.ID, nil)
+	case connect, disconnect:
+		request := struct {
+			Container      string
+			EndpointConfig endpointSettings `json:",omitempty"`
+		}{s.member.ID, s.member.Endpoints[s.network.Name]}
+		return d.Send(ctx, http.MethodPost, "/networks/"+url.PathEscape(s.network.Name)+"/"+string(s.action), request)
+	}
+	err := d.Send(ctx, http.MethodPost, "/containers/"+s.member.ID+"/"+string(s.action), nil)
+	if statusOf(err) == http.StatusNotModified { // The container is in that state already.
+		return nil
+	}
+	return err
+}
+
+// creationOf returns the request that creates n.
+func creationOf(n network) network {
+	n.IPAM.Driver = cmp.Or(n.IPAM.Driver, "default") // dockerd logs an error for an empty name.
+	// If a request has both the option and the field for an IP version, dockerd drops the option. So the field is omitted.
+	if n.Options[ipv4Option] == "true" {
+		n.EnableIPv4 = nil
+	}
+	if n.Options[ipv6Option] == "false" && !n.hasIPv6() {
+		n.EnableIPv6 = nil
+	}
+	return n
+}
+
+// statusOf returns the HTTP status with which dockerd has rejected a call, or 0 if the error is not an answer of dockerd.
+func statusOf(err error) int {
+	if rejected, ok := errors.AsType[*dockerstate.StatusError](err); ok {
+		return rejected.Status
+	}
+	return 0
+}

@@ -1,0 +1,146 @@
+package dockernet
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/api"
+)
+
+// request asks for a change of one Docker network.
+type request struct {
+	action api.DockerAction
+	spec   api.DockerNetworkSpec
+	// declared is the plain network that the compose file describes. It has no name if the caller has sent none.
+	declared network
+}
+
+// decision is the answer to a request.
+type decision struct {
+	record record
+	// replacement is nil if the Docker network stays as it is.
+	replacement *replacement
+	// blocked says why a managed network stays although the request needs its replacement.
+	blocked string
+}
+
+// revertedObstacle is recorded for a network that the user has taken out of Stellar.
+const revertedObstacle = "it was returned to Docker"
+
+// decide compares a request with the state of Docker and of the cluster. It is pure.
+func decide(q request, all records, c Cluster, h host) decision {
+	current := h.networks[q.spec.Name]
+	current.Name = q.spec.Name // also if the network does not exist
+	var d decision
+	if q.action == api.DockerManage {
+		d = decideManage(q, all, c, h, current)
+	} else {
+		d = decideLeave(q, all[q.spec.Name], c, h, current)
+	}
+	if d.replacement == nil || !current.isManaged() {
+		return d
+	}
+	if blocked := containerObstacle(h, current, d.replacement.target()); blocked != "" {
+		return decision{record: all[q.spec.Name], blocked: blocked}
+	}
+	return d
+}
+
+func decideManage(q request, all records, c Cluster, h host, current network) decision {
+	r, stellar := all.after(q.spec, c), c.Networks[q.spec.Network]
+	requested := defaultNetwork(r.Name).withSpec(r.DockerNetworkSpec)
+	r.Obstacle = cmp.Or(r.Obstacle, settingsObstacle(requested), stellar.Obstacle, daemonObstacle(h))
+	if r.Obstacle == "" && current.satisfies(requested.managedFor(stellar)) {
+		return decision{record: r}
+	}
+	isPlain := current.exists() && !current.isManaged()
+	if r.Obstacle == "" && isPlain {
+		asked := r
+		asked.External = q.spec.External
+		r.Obstacle = cmp.Or(plainObstacle(h, current, asked), containerObstacle(h, current, requested.managedFor(stellar)))
+	}
+	if r.Obstacle == "" {
+		r.Obstacle = addressObstacle(h, c, stellar, current)
+	}
+	if r.Obstacle != "" {
+		return decision{record: r, replacement: toPlain(q, r, c, h, current)}
+	}
+
+	wasManaged := all.wanted(c)[r.Name].Name != ""
+	switch {
+	case isPlain:
+		r.Original = current
+	case !current.exists() && !wasManaged:
+		r.Original = network{} // The saved original describes an earlier network of this name.
+	}
+	if r.Original.exists() {
+		requested = r.Original.withSpec(r.DockerNetworkSpec)
+	}
+	targets := []network{requested.managedFor(stellar)}
+	switch {
+	case current.exists() || wasManaged:
+	case q.spec.External:
+		targets = append(targets, targets[0].plainDefault(""))
+	case q.declared.Name != "":
+		// Docker's API does not tell whether daemon.json gives new networks IPv6, so the conversion tries it.
+		targets[0].EnableIPv6 = q.declared.EnableIPv6
+	}
+	return decision{record: r, replacement: replace(current, targets...)}
+}
+
+// toPlain returns the replacement that a network with an obstacle needs, or nil. Compose creates a missing network,
+// unless that network is external.
+func toPlain(q request, r record, c Cluster, h host, current network) *replacement {
+	fileHasObstacle := r.Declared || settingsObstacle(q.declared) != ""
+	switch {
+	case current.isManaged() && q.declared.Name != "" && fileHasObstacle:
+		return replace(current, q.declared)
+	case current.isManaged():
+		return replace(current, originalTargets(r, c, h, current)...)
+	case !current.exists() && q.spec.External:
+		plain := defaultNetwork(r.Name)
+		plain.Internal = c.Networks[r.Network].Internal
+		return replace(current, plain)
+	}
+	return nil
+}
+
+// decideLeave serves the actions that end a managed network.
+func decideLeave(q request, r record, c Cluster, h host, current network) decision {
+	if !current.exists() && q.spec.External { // A round has removed the network, because no record called it external.
+		return decision{record: r, replacement: replace(current, defaultNetwork(current.Name))}
+	}
+	if !current.isManaged() {
+		return decision{record: r}
+	}
+	release := q.action == api.DockerRelease
+	if members := h.members(current); release && len(members) > 0 {
+		return decision{record: r, blocked: "the container " + members[0].name + " uses it"}
+	}
+	r.Name, r.Network, r.Obstacle = current.Name, current.Labels[managedLabel], revertedObstacle
+	if release && !r.outlastsStellar() && !q.spec.External {
+		return decision{record: r, replacement: replace(current)}
+	}
+	return decision{record: r, replacement: replace(current, originalTargets(r, c, h, current)...)}
+}
+
+// originalTargets returns the plain networks that may replace a managed network, the most faithful one first.
+func originalTargets(r record, c Cluster, h host, managed network) []network {
+	if !r.Original.exists() {
+		project := c.Networks[managed.Labels[managedLabel]].Project
+		for _, member := range h.members(managed) {
+			project = cmp.Or(project, member.labels[composeProjectLabel])
+		}
+		return []network{managed.plainDefault(project)}
+	}
+	// Edits of the compose file since the conversion stay in force.
+	original := r.Original.withSpec(r.DockerNetworkSpec)
+	original.Internal = managed.Internal
+	// Docker checks an explicit subnet only against its own networks, and not against a VPN or a LAN.
+	subnet := original.subnet()
+	if slices.ContainsFunc(h.routes, func(route netip.Prefix) bool { return route.Overlaps(subnet) && route.Bits() >= subnet.Bits() }) {
+		return []network{original.withAnySubnet()}
+	}
+	return []network{original, original.withAnySubnet()}
+}

@@ -1,0 +1,185 @@
+package dockernet
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+)
+
+const (
+	// maxAttempts is how often a step may be rejected, or remain without effect, before the conversion falls back.
+	maxAttempts = 4
+	// stepInterval is the pause after a failed step, and between two polls of dockerd or of a health check.
+	stepInterval = 500 * time.Millisecond
+	// healthTimeout bounds how long the containers of one conversion wait for the health of their dependencies.
+	healthTimeout = 2 * time.Minute
+	maxConcurrent = 16
+)
+
+// execution performs the steps of one conversion.
+type execution struct {
+	*conversion
+	daemon   daemon
+	store    *store
+	log      *slog.Logger
+	progress func(string)
+
+	attempts   map[string]int   // by the step's text
+	rejections map[string]error // dockerd's last error, by the step's text
+	healthWait time.Duration
+}
+
+// run returns Docker's state when the conversion is complete. It outlasts an outage of dockerd, and fails only when ctx ends.
+func (e *execution) run(ctx context.Context) (host, error) {
+	for outage := 0; ; outage++ {
+		h, err := e.attempt(ctx)
+		if err == nil || ctx.Err() != nil {
+			return h, ctx.Err()
+		}
+		if outage == 0 {
+			e.log.Warn("the conversion of Docker's networks continues when dockerd answers", "err", err)
+			e.progress("wait for dockerd, which does not answer")
+		}
+		if !chans.Sleep(ctx, stepInterval) || !e.daemon.awaitProcess(ctx) {
+			return host{}, ctx.Err()
+		}
+	}
+}
+
+// awaitProcess waits until dockerd runs. It returns false if ctx ends first.
+func (d daemon) awaitProcess(ctx context.Context) bool {
+	for d.DaemonPID() == "" {
+		if !chans.Sleep(ctx, stepInterval) {
+			return false
+		}
+	}
+	return true
+}
+
+// attempt performs steps until the conversion is complete or dockerd does not answer.
+func (e *execution) attempt(ctx context.Context) (host, error) {
+	e.forgetProgress()
+	for {
+		h, err := e.observe(ctx)
+		if err != nil {
+			return h, err
+		}
+		steps := e.next(h)
+		if len(steps) == 0 {
+			return h, nil
+		}
+		if steps[0].action == awaitHealth {
+			e.awaitHealth(ctx, steps[0])
+		} else if !e.failExhausted(steps, h) {
+			err = e.perform(ctx, steps)
+		}
+		if err != nil {
+			return h, err
+		}
+	}
+}
+
+func (e *execution) forgetProgress() {
+	e.attempts, e.rejections = map[string]int{}, map[string]error{}
+	for _, m := range e.Members {
+		m.started = false
+	}
+}
+
+// observe reads Docker's state, and adds what is new in it to the conversion.
+func (e *execution) observe(ctx context.Context) (host, error) {
+	h, err := e.daemon.observe(ctx)
+	if err != nil {
+		return h, err
+	}
+	if e.rejectIPv6(h) {
+		e.save()
+	}
+	if e.lacksMembers(h) {
+		if err := errors.Join(e.daemon.readInfo(ctx, &h), e.daemon.inspect(ctx, &h)); err != nil {
+			return h, err
+		}
+		e.addMembers(h)
+		e.save()
+	}
+	return h, nil
+}
+
+// save only logs a failure, because the containers must be started again even if the disk is full.
+func (e *execution) save() {
+	if err := e.store.saveConversion(e.conversion); err != nil {
+		e.log.Warn("cannot save the progress of a conversion", "err", err)
+	}
+}
+
+func (e *execution) awaitHealth(ctx context.Context, s step) {
+	e.count(s)
+	chans.Sleep(ctx, stepInterval)
+	if e.healthWait += stepInterval; e.healthWait >= healthTimeout {
+		for _, m := range e.Members {
+			m.AfterHealthy = nil
+		}
+	}
+}
+
+// count counts an attempt of a step, and reports the first attempt as progress.
+func (e *execution) count(s step) {
+	if e.attempts[s.String()]++; e.attempts[s.String()] == 1 && len(e.Members) > 0 {
+		e.progress(s.String())
+	}
+}
+
+// failExhausted gives up the steps that have no attempt left, and reports whether there were any.
+func (e *execution) failExhausted(steps []step, h host) (failed bool) {
+	for _, s := range steps {
+		if e.attempts[s.String()] < maxAttempts {
+			continue
+		}
+		cause := errors.New("the call has no effect")
+		if rejected, ok := errors.AsType[*dockerstate.StatusError](e.rejections[s.String()]); ok {
+			cause = errors.New(rejected.Message)
+		}
+		e.log.Warn("a step of a conversion has failed", "step", s.String(), "err", cause)
+		e.fail(s, h, cause)
+		failed = true
+	}
+	if failed {
+		e.forgetProgress()
+		e.save()
+	}
+	return failed
+}
+
+// perform runs the steps concurrently. It returns an error only if dockerd does not answer.
+func (e *execution) perform(ctx context.Context, steps []step) error {
+	var group errgroup.Group
+	group.SetLimit(maxConcurrent)
+	results := make([]error, len(steps))
+	for i, s := range steps {
+		retry := e.attempts[s.String()] > 0
+		e.count(s)
+		group.Go(func() error {
+			if retry {
+				chans.Sleep(ctx, stepInterval)
+			}
+			if results[i] = e.daemon.perform(ctx, s); statusOf(results[i]) != 0 {
+				return nil
+			}
+			return results[i]
+		})
+	}
+	err := group.Wait()
+	for i, s := range steps {
+		e.rejections[s.String()] = results[i]
+		if s.action == start || s.action == stop {
+			s.member.started = s.action == start && results[i] == nil
+		}
+	}
+	return err
+}

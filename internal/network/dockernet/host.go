@@ -1,0 +1,138 @@
+package dockernet
+
+import (
+	"encoding/json"
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// host is Docker's state at one moment.
+type host struct {
+	networks   map[string]network // by name
+	containers []container        // running or not, sorted by name
+	info       daemonInfo
+
+	// daemon.inspect fills in the remaining fields, which only the start of a conversion needs.
+	chosenSubnets map[string]bool // the IDs of the networks that were created with an explicit subnet
+	routes        []netip.Prefix  // the destinations of the routes that other programs have added
+}
+
+// daemonInfo is the used part of `docker info`.
+type daemonInfo struct {
+	DockerRootDir       string
+	FirewallBackend     struct{ Driver string }
+	Containerd          struct{ Address string } // since Docker 27
+	DefaultAddressPools []addressPool
+}
+
+// addressPool is a range from which Docker picks subnets with the prefix length Size.
+type addressPool struct {
+	Base string
+	Size int
+}
+
+type container struct {
+	id, name    string
+	labels      map[string]string
+	networkMode string
+	// running includes a container that is paused or waits for its restart policy.
+	running, paused bool
+	healthPending   bool // its health check has no result yet
+	// endpoints are indexed by the network's name. Until its first start, a container may use the network's ID instead.
+	endpoints map[string]endpoint
+
+	// daemon.inspect fills in the remaining fields.
+	autoRemove bool
+	otherModes []string // the PID mode and the IPC mode
+	unreadable error    // why the container's details are incomplete
+}
+
+// endpoint is a container's connection to one network.
+type endpoint struct {
+	networkID string // "" until the container has started in the network
+
+	// daemon.inspect fills in the remaining fields.
+	settings     endpointSettings
+	fixedAddress netip.Addr
+	fixedMAC     bool
+}
+
+// endpointSettings is Docker's JSON for an endpoint, without the fields that Docker assigns at each start.
+type endpointSettings map[string]json.RawMessage
+
+// refersByID reports whether Docker resolves ref to the network with this ID. ref may be an abbreviated ID.
+func (h host) refersByID(ref, id string) bool {
+	named := h.networks[ref]
+	isName := named.exists() && !named.isPlaceholder()
+	return ref != "" && strings.HasPrefix(id, ref) && !isName
+}
+
+// endpointKey returns the index of the container's endpoint in a network, or "" if it has none there.
+func (h host) endpointKey(c container, n network) string {
+	for key := range c.endpoints {
+		if h.refersByID(key, n.ID) {
+			return key
+		}
+	}
+	if _, found := c.endpoints[n.Name]; found {
+		return n.Name
+	}
+	return ""
+}
+
+// members returns the containers that have an endpoint in a network.
+func (h host) members(n network) []container {
+	return slices.DeleteFunc(slices.Clone(h.containers), func(c container) bool { return h.endpointKey(c, n) == "" })
+}
+
+// affected returns the members of a network, followed by the containers that share their namespaces, also indirectly.
+func (h host) affected(n network) []container {
+	list := h.members(n)
+	for i := 0; i < len(list); i++ {
+		for _, c := range h.containers {
+			if c.sharesNamespaceOf(list[i]) && indexOf(list, c.id) < 0 {
+				list = append(list, c)
+			}
+		}
+	}
+	return list
+}
+
+func (c container) sharesNamespaceOf(owner container) bool {
+	return slices.ContainsFunc(append([]string{c.networkMode}, c.otherModes...), func(mode string) bool {
+		return mode == "container:"+owner.id || mode == "container:"+owner.name
+	})
+}
+
+// dependencyOn returns the condition of the container's depends_on for the other container's service, or "" for none.
+func (c container) dependencyOn(other container) string {
+	if c.labels[composeProjectLabel] != other.labels[composeProjectLabel] {
+		return ""
+	}
+	for entry := range strings.SplitSeq(c.labels["com.docker.compose.depends_on"], ",") {
+		fields := strings.Split(entry, ":") // SERVICE:CONDITION:RESTART
+		if len(fields) > 1 && fields[0] == other.labels["com.docker.compose.service"] {
+			return fields[1]
+		}
+	}
+	return ""
+}
+
+// container returns the container with an ID, or the zero value if it was removed.
+func (h host) container(id string) container {
+	if i := indexOf(h.containers, id); i >= 0 {
+		return h.containers[i]
+	}
+	return container{}
+}
+
+func indexOf(list []container, id string) int {
+	return slices.IndexFunc(list, func(c container) bool { return c.id == id })
+}
+
+// needsPlaceholder reports whether some container could not start without the placeholder p.
+func (h host) needsPlaceholder(p network) bool {
+	notReplaced := strings.HasPrefix(h.networks[p.Labels[placeholderLabel]].ID, p.Name)
+	return !notReplaced && slices.ContainsFunc(h.containers, func(c container) bool { return c.networkMode == p.Name })
+}

@@ -1,0 +1,227 @@
+package dockernet
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+)
+
+// retryInterval is the time between two rounds while a Docker network has a problem.
+const retryInterval = 5 * time.Second
+
+// Config is what a Keeper needs.
+type Config struct {
+	DataDir    string
+	Docker     *dockerstate.API
+	Containerd string // the socket of the containerd that the agent watches
+	// Cluster returns an error while the node is starting or has no cluster.
+	Cluster func() (Cluster, error)
+	// Routes returns the destinations of the routes that other programs have added to the host.
+	Routes func() ([]netip.Prefix, error)
+	Logger *slog.Logger
+}
+
+// Keeper makes all changes to Docker's networks, one at a time, on the goroutine of Run. It works without a leader,
+// and it reverts networks without a cluster.
+type Keeper struct {
+	cfg    Config
+	daemon daemon
+	store  store
+	wake   chan struct{}
+	jobs   chan func(context.Context)
+
+	problems   atomic.Pointer[map[string]string] // of the last round, by the name of the network or the ID of the container
+	converting atomic.Pointer[string]            // describes the conversion in progress, if it restarts containers
+
+	// Only the goroutine of Run uses the remaining fields.
+	unfinished *conversion // found at the start
+	stranded   []*member   // the containers that a conversion could not start again
+}
+
+// New reads the saved state. It starts nothing.
+func New(cfg Config) *Keeper {
+	k := &Keeper{cfg: cfg, daemon: daemon{cfg.Docker}, store: store{dir: cfg.DataDir}, wake: make(chan struct{}, 1), jobs: make(chan func(context.Context))}
+	k.problems.Store(&map[string]string{})
+	var err error
+	if k.unfinished, err = k.store.load(); err != nil {
+		cfg.Logger.Warn("cannot read the saved state of Docker's networks; type `stellar compose up -d` in each project", "err", err)
+	}
+	return k
+}
+
+// Run completes an interrupted conversion, and then serves requests and maintains the networks until ctx ends.
+func (k *Keeper) Run(ctx context.Context) error {
+	if k.unfinished != nil {
+		k.announce(k.unfinished)
+		if !k.daemon.awaitProcess(ctx) {
+			return nil
+		}
+		_, _ = k.complete(ctx, k.unfinished, func(string) {}) // It fails only when ctx ends.
+	}
+	var retry <-chan time.Time
+	for k.Changed(); ctx.Err() == nil; {
+		select {
+		case <-ctx.Done():
+		case job := <-k.jobs:
+			job(ctx)
+		case <-retry:
+			k.Changed()
+		case <-k.wake:
+			if retry = nil; !k.round(ctx) {
+				retry = chans.NextTick(retryInterval)
+			}
+		}
+	}
+	return nil
+}
+
+// Changed requests a round, because the cluster's networks or the host's bridges have changed. It never blocks.
+func (k *Keeper) Changed() { chans.Notify(k.wake) }
+
+// progressBuffer is how many messages a slow caller may lag behind. Further messages are dropped.
+const progressBuffer = 1024
+
+// submit runs job on the goroutine of Run, and passes its messages to progress. Once the job has begun,
+// it continues even if ctx ends.
+func submit[T any](ctx context.Context, k *Keeper, progress func(string), job func(context.Context, func(string)) (T, error)) (T, error) {
+	var result, none T
+	var err error
+	messages := make(chan string, progressBuffer)
+	run := func(ctx context.Context) {
+		defer close(messages)
+		result, err = job(ctx, func(message string) {
+			select {
+			case messages <- message:
+			default:
+			}
+		})
+	}
+	if k.converting.Load() != nil {
+		progress("wait for an earlier conversion of Docker's networks")
+	}
+	select {
+	case k.jobs <- run:
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
+	for {
+		select {
+		case message, open := <-messages:
+			if !open {
+				return result, err
+			}
+			progress(message)
+		case <-ctx.Done():
+			return none, ctx.Err()
+		}
+	}
+}
+
+// apply saves the decisions, and performs their replacements. It returns the conversion and Docker's state afterwards.
+func (k *Keeper) apply(ctx context.Context, decisions []decision, h host, progress func(string)) (*conversion, host, error) {
+	c := conversionOf(decisions, h)
+	err := k.store.update(func(all records) {
+		for _, d := range decisions {
+			if d.record.Name != "" {
+				all[d.record.Name] = d.record
+			}
+		}
+	})
+	if err != nil || len(c.Networks) == 0 {
+		return c, h, err
+	}
+	if err := k.store.saveConversion(c); err != nil {
+		return c, h, err
+	}
+	h, err = k.complete(ctx, c, progress)
+	return c, h, err
+}
+
+func conversionOf(decisions []decision, h host) *conversion {
+	c := &conversion{}
+	for _, d := range decisions {
+		if d.replacement != nil {
+			c.Networks = append(c.Networks, d.replacement)
+		}
+	}
+	c.addMembers(h)
+	return c
+}
+
+// complete runs a saved conversion to its end, and records its outcome. It fails only when ctx ends.
+func (k *Keeper) complete(ctx context.Context, c *conversion, progress func(string)) (host, error) {
+	k.announce(c)
+	defer k.converting.Store(nil)
+	e := execution{conversion: c, daemon: k.daemon, store: &k.store, log: k.cfg.Logger, progress: progress}
+	h, err := e.run(ctx)
+	if err != nil {
+		return h, err
+	}
+	k.stranded = append(k.stranded, c.membersWhere(func(m *member) bool { return m.Ran && m.Failure != "" })...)
+	err = k.store.update(func(all records) {
+		for _, r := range c.Networks {
+			name, now := r.From.Name, h.networks[r.From.Name]
+			if now.ID != r.From.ID {
+				k.cfg.Logger.Info("Docker network changed", "network", name, "exists", now.exists(), "managed", now.isManaged())
+			}
+			if saved, known := all[name]; known && !r.Automatic {
+				all[name] = saved.withOutcome(r, now)
+			}
+		}
+	})
+	if err := errors.Join(err, k.store.removeConversion()); err != nil {
+		k.cfg.Logger.Warn("cannot record the end of a conversion", "err", err)
+	}
+	return h, nil
+}
+
+// announce makes Problems report a conversion that restarts containers.
+func (k *Keeper) announce(c *conversion) {
+	var names []string
+	for _, r := range c.Networks {
+		names = append(names, r.From.Name)
+	}
+	if len(c.Members) > 0 {
+		k.converting.Store(new("the agent is converting Docker's networks (" + strings.Join(names, ", ") +
+			"), and starts their containers again afterwards; if dockerd is stopped, type `systemctl start docker`"))
+	}
+}
+
+// Manages reports whether a project has requested a managed network for the Stellar network. It never blocks.
+func (k *Keeper) Manages(network string) bool {
+	for _, r := range k.store.records() {
+		if r.Network == network && r.Obstacle == "" {
+			return true
+		}
+	}
+	return false
+}
+
+// Problems returns the findings for `stellar check`, sorted. It never blocks.
+func (k *Keeper) Problems() []string {
+	if converting := k.converting.Load(); converting != nil {
+		return []string{*converting}
+	}
+	return slices.Sorted(maps.Values(*k.problems.Load()))
+}
+
+// Await runs a round, and returns the problem of the Docker network with this name. It returns "" if there is none,
+// or if ctx ends first.
+func (k *Keeper) Await(ctx context.Context, name string) string {
+	problem, _ := submit(ctx, k, func(string) {}, func(ctx context.Context, _ func(string)) (string, error) {
+		if !k.round(ctx) {
+			k.Changed() // Run schedules the retries.
+		}
+		return (*k.problems.Load())[name], nil
+	})
+	return problem
+}

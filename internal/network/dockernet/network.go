@@ -1,0 +1,194 @@
+package dockernet
+
+import (
+	"encoding/json"
+	"errors"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+)
+
+const (
+	// managedLabel marks a managed network. Its value is the name of the Stellar network.
+	managedLabel = "stellar.io/network"
+	// placeholderLabel marks a placeholder. Its value is the name of the network that was replaced.
+	placeholderLabel = "stellar.io/placeholder-for"
+	// secondInterfaceLabel is the label with which a user keeps a network plain.
+	secondInterfaceLabel = "stellar.io/second-interface"
+
+	composeProjectLabel = "com.docker.compose.project"
+	composeNetworkLabel = "com.docker.compose.network"
+	composeHashLabel    = "com.docker.compose.config-hash"
+
+	bridgeNameOption = "com.docker.network.bridge.name"
+	ipv4Option       = "com.docker.network.enable_ipv4"
+	ipv6Option       = "com.docker.network.enable_ipv6"
+)
+
+// network is a network in the format of Docker's API.
+type network struct {
+	networkFields
+	// all has every field that Docker has sent, so that the fields of later Docker versions survive a conversion.
+	all map[string]json.RawMessage
+}
+
+// networkFields are the fields of a network that this package reads or changes.
+type networkFields struct {
+	ID         string `json:"Id"`
+	Name       string
+	Driver     string
+	Internal   bool
+	ConfigOnly bool
+	// EnableIPv4 and EnableIPv6 are nil where dockerd's default is to apply.
+	EnableIPv4, EnableIPv6 *bool
+	IPAM                   struct {
+		Driver  string
+		Options map[string]string
+		Config  []pool
+	}
+	Options, Labels map[string]string
+}
+
+type pool struct {
+	Subnet, IPRange, Gateway string            `json:",omitempty"`
+	AuxiliaryAddresses       map[string]string `json:",omitempty"`
+}
+
+func (n *network) UnmarshalJSON(data []byte) error {
+	return errors.Join(json.Unmarshal(data, &n.networkFields), json.Unmarshal(data, &n.all))
+}
+
+func (n network) MarshalJSON() ([]byte, error) {
+	known, err := json.Marshal(n.networkFields)
+	if err != nil {
+		return nil, err
+	}
+	all := maps.Clone(n.all)
+	if err := json.Unmarshal(known, &all); err != nil {
+		return nil, err
+	}
+	return json.Marshal(all)
+}
+
+func (n network) exists() bool { return n.ID != "" }
+
+// isManaged reports whether the agent created this Docker network for a Stellar network.
+func (n network) isManaged() bool {
+	return n.Labels[managedLabel] != "" && n.Options[bridgeNameOption] == dockerstate.BridgeName(n.Name)
+}
+
+func (n network) isPlaceholder() bool { return n.ConfigOnly && n.Labels[placeholderLabel] != "" }
+
+func (n network) hasIPv6() bool {
+	if n.EnableIPv6 == nil {
+		return n.Options[ipv6Option] == "true"
+	}
+	return *n.EnableIPv6
+}
+
+// subnet returns the first subnet. The result is invalid if Docker is to pick the subnet.
+func (n network) subnet() (subnet netip.Prefix) {
+	if len(n.IPAM.Config) > 0 {
+		subnet, _ = netip.ParsePrefix(n.IPAM.Config[0].Subnet) // Docker rejects a malformed subnet.
+	}
+	return subnet
+}
+
+// satisfies reports whether the existing network n can serve as target. Any plain network satisfies a plain target.
+// A managed network may have more labels and options than its target, because dockerd adds defaults.
+func (n network) satisfies(target network) bool {
+	if !target.isManaged() {
+		return n.exists() && !n.isManaged()
+	}
+	sameAddresses := slices.EqualFunc(n.IPAM.Config, target.IPAM.Config, func(a, b pool) bool {
+		return a.Subnet == b.Subnet && a.IPRange == b.IPRange && a.Gateway == b.Gateway
+	})
+	options := without(target.Options, ipv4Option, ipv6Option) // Some versions of dockerd drop these options.
+	sameSettings := n.Internal == target.Internal && contains(n.Options, options) && contains(n.Labels, target.Labels)
+	return sameAddresses && sameSettings
+}
+
+// defaultNetwork returns what `docker network create NAME` creates.
+func defaultNetwork(name string) network {
+	return network{networkFields: networkFields{Name: name, Driver: "bridge"}}
+}
+
+// withSpec returns n with the labels and options of a request added.
+func (n network) withSpec(s api.DockerNetworkSpec) network {
+	n.Options, n.Labels = merged(n.Options, s.Options), merged(n.Labels, s.Labels)
+	return n
+}
+
+// managedFor returns the managed network that has the settings of n and the addresses of a Stellar network.
+func (n network) managedFor(s StellarNetwork) network {
+	n.Internal, n.EnableIPv6 = s.Internal, new(false)
+	n.Options = merged(n.Options, map[string]string{bridgeNameOption: dockerstate.BridgeName(n.Name)})
+	// With these two labels, compose would remove or replace the network, and the project would leave the cluster.
+	n.Labels = without(n.Labels, composeProjectLabel, composeHashLabel)
+	n.Labels[managedLabel] = s.Name
+	_, half := dockerstate.Halves(s.Subnet)
+	n.IPAM.Config = []pool{{Subnet: s.Prefix.String(), IPRange: half.String(), Gateway: half.Addr().String()}}
+	return n
+}
+
+// plainDefault returns the plain network for a managed network that has no saved original. If a compose file
+// declares the network, the result belongs to project, or to the project that the network's name begins with.
+func (n network) plainDefault(project string) network {
+	plain := defaultNetwork(n.Name)
+	plain.Internal = n.Internal
+	plain.Options, plain.Labels = without(n.Options, bridgeNameOption), without(n.Labels, managedLabel)
+	key := n.Labels[composeNetworkLabel]
+	if prefix, generated := strings.CutSuffix(n.Name, "_"+key); generated {
+		project = prefix
+	}
+	if key != "" && project != "" {
+		plain.Labels[composeProjectLabel] = project
+	}
+	return plain
+}
+
+// withAnySubnet returns n without its subnet, so that Docker picks one.
+func (n network) withAnySubnet() network {
+	n.IPAM.Config = nil
+	return n
+}
+
+// placeholderFor returns a network without a bridge or addresses whose name is the ID of a replaced network.
+//
+// Some versions of compose store a network's ID as a container's network mode, which Docker cannot change. Docker
+// starts such a container only if some network has that ID or that name. The placeholder passes this check, so the
+// container need not be recreated and keeps its files and logs. `docker network prune` spares a placeholder.
+func placeholderFor(id, replaced string) network {
+	return network{networkFields: networkFields{Name: id, ConfigOnly: true, Labels: map[string]string{placeholderLabel: replaced}}}
+}
+
+// merged returns a new map with the entries of base and overrides.
+func merged(base, overrides map[string]string) map[string]string {
+	all := map[string]string{}
+	maps.Copy(all, base)
+	maps.Copy(all, overrides)
+	return all
+}
+
+// without returns a new map that lacks the keys.
+func without[V any](m map[string]V, keys ...string) map[string]V {
+	rest := map[string]V{}
+	maps.Copy(rest, m)
+	for _, key := range keys {
+		delete(rest, key)
+	}
+	return rest
+}
+
+func contains(m, entries map[string]string) bool {
+	for key, value := range entries {
+		if m[key] != value {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,118 @@
+package dockernet
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+)
+
+// An obstacle is a reason why a Docker network cannot be converted, worded to follow "because".
+// Each function in this file returns "" if it finds none.
+
+// portableOptions are the bridge options that keep their meaning in a managed network.
+var portableOptions = []string{"com.docker.network.driver.mtu", "com.docker.network.bridge.host_binding_ipv4", ipv4Option, ipv6Option}
+
+// settingsObstacle names a setting of a plain network that a managed network cannot have.
+func settingsObstacle(n network) string {
+	switch {
+	case n.Driver != "bridge":
+		return "it has the driver " + n.Driver
+	case n.hasIPv6():
+		return "it has IPv6"
+	case n.IPAM.Driver != "" && n.IPAM.Driver != "default":
+		return "it has its own ipam"
+	}
+	if others := without(n.Options, portableOptions...); len(others) > 0 {
+		return "it has the option " + slices.Min(slices.Collect(maps.Keys(others)))
+	}
+	return ""
+}
+
+// plainObstacle names a choice of the user that the conversion of an existing plain network would lose.
+func plainObstacle(h host, n network, r record) string {
+	if obstacle := settingsObstacle(n); obstacle != "" {
+		return obstacle
+	}
+	if r.External && n.Labels[secondInterfaceLabel] == "true" {
+		return "it has the label " + secondInterfaceLabel
+	}
+	// The agent restores an original with an explicit subnet, which is no choice of the user.
+	restored := r.Original.exists() && r.Original.subnet() == n.subnet()
+	// For a project's own network, the compose file says whether the subnet is chosen.
+	chosen := r.External && h.chosenSubnets[n.ID] || !looksPickedByDocker(h, n)
+	if chosen && !restored {
+		return "it has its own subnet"
+	}
+	return ""
+}
+
+// builtinPools are dockerd's pools without default-address-pools.
+var builtinPools = []addressPool{{"172.16.0.0/12", 16}, {"192.168.0.0/16", 20}}
+
+// looksPickedByDocker reports whether Docker could have picked the network's addresses by itself.
+func looksPickedByDocker(h host, n network) bool {
+	if len(n.IPAM.Config) != 1 {
+		return false
+	}
+	p, subnet := n.IPAM.Config[0], n.subnet()
+	if p.IPRange != "" || len(p.AuxiliaryAddresses) > 0 || p.Gateway != subnet.Addr().Next().String() {
+		return false
+	}
+	return slices.ContainsFunc(slices.Concat(h.info.DefaultAddressPools, builtinPools), func(p addressPool) bool {
+		base, err := netip.ParsePrefix(p.Base)
+		return err == nil && base.Contains(subnet.Addr()) && p.Size == subnet.Bits()
+	})
+}
+
+// daemonObstacle names a setting of dockerd with which other machines reach none of its containers.
+func daemonObstacle(h host) string {
+	if strings.HasPrefix(h.info.FirewallBackend.Driver, "nftables") {
+		return "Docker's firewall backend is nftables"
+	}
+	return ""
+}
+
+// addressObstacle names what uses the addresses that the managed network would get. current is the network that it replaces.
+func addressObstacle(h host, c Cluster, s StellarNetwork, current network) string {
+	for _, name := range slices.Sorted(maps.Keys(h.networks)) {
+		other := h.networks[name]
+		if name != current.Name && !other.ConfigOnly && other.subnet().Overlaps(s.Prefix) {
+			return fmt.Sprintf("Docker's network %s has addresses in %s", name, s.Prefix)
+		}
+	}
+	_, half := dockerstate.Halves(s.Subnet)
+	for _, lease := range c.Leases {
+		if !half.Contains(lease.Addr) {
+			continue
+		}
+		// A Docker container releases its lease when it stops, and a conversion stops all members.
+		owner := h.container(lease.Container)
+		willBeReleased := lease.Docker && (!owner.running || h.endpointKey(owner, current) != "")
+		if !willBeReleased {
+			return fmt.Sprintf("another container has %s, in the half of this machine's subnet that Docker needs", lease.Addr)
+		}
+	}
+	return ""
+}
+
+// containerObstacle names a container that would lose something if target replaced the network current.
+func containerObstacle(h host, current, target network) string {
+	for _, c := range h.affected(current) {
+		e := c.endpoints[h.endpointKey(c, current)]
+		switch {
+		case c.running && c.autoRemove:
+			return fmt.Sprintf("the container %s was started with --rm, so a restart would remove it", c.name)
+		case c.unreadable != nil:
+			return fmt.Sprintf("the agent cannot read the settings of the container %s: %v", c.name, c.unreadable)
+		case e.fixedAddress.IsValid() && !target.subnet().Contains(e.fixedAddress):
+			return fmt.Sprintf("the container %s has a fixed address in it", c.name)
+		case e.fixedMAC: // Docker ignores the MAC address when it connects an existing container.
+			return fmt.Sprintf("the container %s has a fixed MAC address in it", c.name)
+		}
+	}
+	return ""
+}

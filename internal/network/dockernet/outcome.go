@@ -1,0 +1,48 @@
+package dockernet
+
+import (
+	"maps"
+
+	"stellar.io/stellar/api"
+)
+
+// predicted returns the networks that Docker has after the decisions, if no step fails.
+func predicted(decisions []decision, h host) host {
+	h.networks = maps.Clone(h.networks)
+	for _, d := range decisions {
+		if r := d.replacement; r != nil {
+			target := r.target()
+			target.ID = "new"
+			h.networks[r.From.Name] = target
+		}
+	}
+	return h
+}
+
+// outcomeOf describes what a decision has done to a network. saved is the network's record before the decision.
+func outcomeOf(name string, d decision, saved record, before, after host) api.DockerNetworkOutcome {
+	was, now := before.networks[name], after.networks[name]
+	o := api.DockerNetworkOutcome{Name: name, Managed: now.isManaged(), Blocked: d.blocked, FormerSubnet: was.subnet(), OriginalSubnet: d.record.Original.subnet()}
+	if now.subnet() != unassigned {
+		o.Subnet = now.subnet()
+	}
+	r := d.record
+	if d.replacement != nil {
+		r = r.withOutcome(d.replacement, now)
+		if was.isManaged() && now.isManaged() {
+			o.Blocked = d.replacement.Failure
+		}
+	}
+	if d.replacement != nil && was.exists() {
+		for _, c := range before.affected(was) {
+			if c.running {
+				o.Restarts = append(o.Restarts, api.DockerContainer{Name: c.name, Project: c.labels[composeProjectLabel]})
+			}
+		}
+	}
+	if !o.Managed {
+		o.Obstacle = r.Obstacle
+	}
+	o.Changed = now.ID != was.ID || o.Obstacle != saved.Obstacle
+	return o
+}

@@ -1,0 +1,82 @@
+package dockernet
+
+import (
+	"maps"
+
+	"stellar.io/stellar/api"
+)
+
+// record is what the agent stores about one Docker network. It embeds the last request, in which Obstacle is
+// replaced by the obstacle that the agent has found. Without an obstacle, the network is to be managed.
+type record struct {
+	api.DockerNetworkSpec
+	// Declared means that the obstacle is in the compose file that owns the network, so it binds other projects too.
+	Declared bool `json:"declared,omitempty"`
+	// UsedAsExternal means that some project expects the network to outlast `down`.
+	UsedAsExternal bool `json:"usedAsExternal,omitempty"`
+	// Original is the plain network as Docker described it before its conversion.
+	Original network `json:"original,omitzero"`
+}
+
+// records are indexed by the name of the Docker network.
+type records map[string]record
+
+// outlastsStellar reports whether a plain network must remain when this node leaves the Stellar network.
+func (r record) outlastsStellar() bool {
+	createdByUser := r.Original.exists() && r.Original.Labels[composeProjectLabel] == ""
+	return r.External || r.UsedAsExternal || createdByUser
+}
+
+// wanted returns the requests for the networks that are to be managed, by the name of the Docker network.
+func (all records) wanted(c Cluster) map[string]api.DockerNetworkSpec {
+	specs := map[string]api.DockerNetworkSpec{}
+	for name, r := range all {
+		if r.Obstacle == "" && c.Networks[r.Network].usable() {
+			specs[name] = r.DockerNetworkSpec
+		}
+	}
+	for _, n := range c.Networks {
+		if !n.Everywhere || !n.usable() {
+			continue
+		}
+		maps.DeleteFunc(specs, func(name string, s api.DockerNetworkSpec) bool { return s.Network == n.Name && name != n.Name })
+		if specs[n.Name].Network != n.Name {
+			specs[n.Name] = api.DockerNetworkSpec{Name: n.Name, Network: n.Name}
+		}
+	}
+	return specs
+}
+
+// after returns the record that results from a request. A project that only uses a network does not change
+// what the network's owner has requested. Obstacles that the agent found earlier are dropped, to be evaluated again.
+func (all records) after(s api.DockerNetworkSpec, c Cluster) record {
+	r, everywhere := all[s.Name], c.Networks[s.Network].Everywhere
+	r.UsedAsExternal = r.UsedAsExternal || s.External && !everywhere
+	if s.External && r.Declared && r.Network == s.Network {
+		return r
+	}
+	r.DockerNetworkSpec, r.Declared = s, s.Obstacle != "" && !s.External
+	for name, other := range all.wanted(c) {
+		switch {
+		case other.Network != s.Network:
+		case name != s.Name:
+			r.Obstacle = "Docker's network " + name + " already belongs to the same Stellar network"
+		case s.External || everywhere:
+			r.DockerNetworkSpec, r.Declared = other, false
+			r.Labels = merged(other.Labels, s.Labels)
+		}
+	}
+	return r
+}
+
+// withOutcome returns the record after a replacement has left the network now. A record has no obstacle exactly if
+// its network is managed.
+func (r record) withOutcome(done *replacement, now network) record {
+	switch {
+	case now.isManaged():
+		r.Obstacle, r.Declared = "", false
+	case r.Obstacle == "":
+		r.Obstacle = done.Failure
+	}
+	return r
+}

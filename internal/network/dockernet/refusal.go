@@ -1,0 +1,42 @@
+package dockernet
+
+import (
+	"os"
+	"path/filepath"
+
+	"stellar.io/stellar/api"
+)
+
+// errDaemon explains a failed call of dockerd to the user of a command.
+func (k *Keeper) errDaemon(err error) error {
+	return api.Errorf(api.CodeInvalid, "the agent gets no answer from Docker at %s: %w", k.daemon.Socket(), err).WithHint(daemonHint)
+}
+
+const daemonHint = "Docker must run on this machine as root; rootless Docker is not supported. `docker context ls` shows the socket of your docker command. " +
+	"If the agent needs another socket, type `stellar agent config set docker.address PATH` and `systemctl restart stellar`"
+
+// refuseOtherDaemon returns an error if the caller's docker command and the agent talk to different daemons.
+func (k *Keeper) refuseOtherDaemon(call api.DockerConversion, h host) error {
+	if call.HostNetworkID == "" || call.HostNetworkID == h.networks["host"].ID {
+		return nil
+	}
+	return api.Errorf(api.CodeInvalid, "your docker command talks to another Docker daemon than the agent, which uses %s", k.daemon.Socket()).WithHint(daemonHint)
+}
+
+// refuseOtherContainerd returns an error if dockerd is known to run its containers in a containerd that the agent
+// does not watch. The arguments are the paths of the two sockets.
+func refuseOtherContainerd(dockerSocket, agentSocket string) error {
+	docker, dockerErr := os.Stat(dockerSocket)
+	agent, agentErr := os.Stat(agentSocket)
+	if dockerErr != nil || agentErr == nil && os.SameFile(docker, agent) {
+		return nil
+	}
+	// A containerd that dockerd has started keeps its state in the subdirectory "daemon" beside its socket.
+	stateDir := filepath.Join(filepath.Dir(dockerSocket), "daemon")
+	if _, err := os.Stat(stateDir); err != nil {
+		stateDir = filepath.Dir(dockerSocket)
+	}
+	return api.Errorf(api.CodeInvalid, "Docker uses the containerd at %s, and the agent watches the one at %s", dockerSocket, agentSocket).
+		WithHint("to watch Docker's containerd instead, type as root: `stellar agent config set containerd.address " + dockerSocket +
+			" && stellar agent config set containerd.state-dir " + stateDir + " && systemctl restart stellar`")
+}

@@ -1,0 +1,127 @@
+package dockernet
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+)
+
+// round makes the changes that need no command and restart no container: it creates missing managed networks, as after
+// `docker network prune`, and releases the unused networks that this node has left. It reports whether nothing remains to do.
+func (k *Keeper) round(ctx context.Context) (done bool) {
+	cluster, err := k.cfg.Cluster()
+	if err != nil {
+		return true // The node calls Changed when it has started.
+	}
+	problems := map[string]string{}
+	defer k.problems.Store(&problems)
+	wanted := k.store.records().wanted(cluster)
+	if len(wanted)+len(cluster.Bridges)+len(k.store.records()) == 0 {
+		return true
+	}
+	if k.daemon.DaemonPID() == "" {
+		return false
+	}
+	h, err := k.daemon.observe(ctx)
+	if err != nil {
+		return false // dockerd is starting or stopping.
+	}
+	for _, q := range dueRequests(wanted, cluster, h) {
+		problem, err := k.maintain(ctx, q, cluster)
+		if err != nil {
+			problem = fmt.Sprintf("the agent cannot update Docker's network %s: %v", q.spec.Name, err)
+		}
+		if problem != "" {
+			problems[q.spec.Name] = problem
+		}
+	}
+	k.stranded = slices.DeleteFunc(k.stranded, func(m *member) bool { now := h.container(m.ID); return now.id == "" || now.running })
+	for _, m := range k.stranded {
+		problems[m.ID] = m.failureText()
+	}
+	k.removeUnusedPlaceholders(ctx, h)
+	err = k.store.update(func(all records) {
+		maps.DeleteFunc(all, func(name string, r record) bool {
+			current := h.networks[name]
+			describesNetwork := current.isManaged() || current.exists() && r.Original.exists()
+			return !describesNetwork && !cluster.Networks[r.Network].Subnet.IsValid()
+		})
+	})
+	return len(problems) == 0 && err == nil
+}
+
+func (m *member) failureText() string {
+	return fmt.Sprintf("after the conversion of a network, %s; fix the cause, and type `docker start %s`", m.Failure, m.Name)
+}
+
+// dueRequests returns a request for each network that is not as wanted. Releases come first, because they free subnets.
+func dueRequests(wanted map[string]api.DockerNetworkSpec, c Cluster, h host) (due []request) {
+	for name, n := range h.networks {
+		_, isWanted := wanted[name]
+		inCluster := c.Bridges[dockerstate.BridgeName(name)] != "" // This holds without a record too, as after a restore.
+		if n.isManaged() && !isWanted && !inCluster {
+			due = append(due, request{action: api.DockerRelease, spec: api.DockerNetworkSpec{Name: name, Network: n.Labels[managedLabel]}})
+		}
+	}
+	for name, spec := range wanted {
+		if !h.networks[name].satisfies(defaultNetwork(name).withSpec(spec).managedFor(c.Networks[spec.Network])) {
+			due = append(due, request{action: api.DockerManage, spec: spec})
+		}
+	}
+	return due
+}
+
+// maintain serves one request of a round, and describes the problem that remains, if any.
+func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (problem string, err error) {
+	h, err := k.daemon.observe(ctx)
+	if err != nil {
+		return "", err
+	}
+	name, current := q.spec.Name, h.networks[q.spec.Name]
+	needsCommand := current.exists() && (!current.isManaged() || len(h.members(current)) > 0)
+	switch {
+	case needsCommand && q.action == api.DockerRelease:
+		return fmt.Sprintf("Docker's network %s is no part of network %s any more, and its containers reach no other machine: "+
+			"type `stellar compose up -d` in their project, or remove them", name, q.spec.Network), nil
+	case needsCommand:
+		return fmt.Sprintf("Docker's network %s does not reach other machines: it has other settings than network %s needs; "+
+			"type `stellar compose up -d` in a project that uses it, or remove its containers and then `docker network rm %[1]s`", name, q.spec.Network), nil
+	}
+	decisions, err := k.decideAll(ctx, []request{q}, cluster, &h)
+	if err != nil {
+		return "", err
+	}
+	d, obstacle := decisions[0], ""
+	if q.action == api.DockerManage {
+		obstacle = d.record.Obstacle
+	}
+	if obstacle == "" && d.replacement != nil {
+		d.replacement.Automatic = true
+		if _, h, err = k.apply(ctx, []decision{{replacement: d.replacement}}, h, func(string) {}); err != nil {
+			return "", err
+		}
+		if h.networks[name].isManaged() != (q.action == api.DockerManage) {
+			obstacle = cmp.Or(d.replacement.Failure, "another program has changed it")
+		}
+	}
+	if obstacle != "" {
+		return fmt.Sprintf("Docker's network %s does not reach other machines: %s", name, obstacle), nil
+	}
+	return "", nil
+}
+
+func (k *Keeper) removeUnusedPlaceholders(ctx context.Context, h host) {
+	for _, n := range h.networks {
+		if !n.isPlaceholder() || h.needsPlaceholder(n) {
+			continue
+		}
+		if err := k.daemon.perform(ctx, step{action: remove, network: n}); err != nil {
+			k.cfg.Logger.Debug("cannot remove an unused placeholder network", "network", n.Name, "err", err)
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package dockernet
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+)
+
+// Convert implements server.DockerConverter.
+func (k *Keeper) Convert(ctx context.Context, call api.DockerConversion, progress func(string)) (api.DockerConversionResult, error) {
+	return submit(ctx, k, progress, func(ctx context.Context, progress func(string)) (result api.DockerConversionResult, err error) {
+		before := k.store.records()
+		requests, decisions, h, err := k.evaluate(ctx, call)
+		if err != nil {
+			return result, err
+		}
+		c, after := conversionOf(decisions, h), predicted(decisions, h)
+		if !call.DryRun {
+			defer k.Changed() // The problems of the last round may be over.
+			if c, after, err = k.apply(ctx, decisions, h, progress); err != nil {
+				return result, err
+			}
+			k.removeUnusedPlaceholders(ctx, after)
+		}
+		for i, d := range decisions {
+			name := requests[i].spec.Name
+			result.Networks = append(result.Networks, outcomeOf(name, d, before[name], h, after))
+		}
+		for _, m := range c.membersWhere(func(m *member) bool { return m.Failure != "" }) {
+			result.Failures = append(result.Failures, m.failureText())
+		}
+		for _, name := range slices.Sorted(maps.Keys(after.networks)) {
+			if n := after.networks[name]; n.isPlaceholder() && after.needsPlaceholder(n) {
+				result.Placeholders = append(result.Placeholders, name)
+			}
+		}
+		return result, nil
+	})
+}
+
+// Set implements server.DockerNetworks, whose caller stops the containers and removes an outdated network by itself.
+func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNetworkStatus, error) {
+	return submit(ctx, k, func(string) {}, func(ctx context.Context, progress func(string)) (api.DockerNetworkStatus, error) {
+		defer k.Changed()
+		before := k.store.records()[s.Name]
+		_, decisions, h, err := k.evaluate(ctx, api.DockerConversion{Action: api.DockerManage, Networks: []api.DockerNetworkSpec{s}})
+		if api.CodeOf(err) == api.CodeInvalid {
+			return api.DockerNetworkStatus{Obstacle: cmp.Or(s.Obstacle, err.Error()), Changed: true}, nil
+		}
+		if err != nil {
+			return api.DockerNetworkStatus{}, err
+		}
+		d := decisions[0]
+		if d.blocked != "" {
+			return api.DockerNetworkStatus{}, api.Errorf(api.CodeConflict, "network %s cannot be replaced, because %s", s.Name, d.blocked)
+		}
+		status := api.DockerNetworkStatus{Outdated: d.replacement != nil && d.replacement.From.exists(), Subnet: predicted(decisions, h).networks[s.Name].subnet()}
+		// The caller also creates each plain network by itself.
+		if status.Outdated || d.record.Obstacle != "" {
+			d.replacement = nil
+		} else if d.replacement != nil {
+			d.replacement.Targets = d.replacement.Targets[:1]
+		}
+		_, _, err = k.apply(ctx, []decision{d}, h, progress)
+		status.Obstacle, status.Changed = k.store.records()[s.Name].Obstacle, d.replacement != nil
+		if status.Obstacle != "" {
+			status.Subnet, status.Changed = netip.Prefix{}, status.Obstacle != before.Obstacle
+		}
+		return status, err
+	})
+}
+
+// evaluate returns the requests of a call, a decision for each request, and the state of Docker on which they rest.
+func (k *Keeper) evaluate(ctx context.Context, call api.DockerConversion) (requests []request, decisions []decision, h host, err error) {
+	cluster, err := k.cfg.Cluster()
+	if call.Action == api.DockerManage {
+		if err == nil {
+			err = completeCluster(cluster, call)
+		}
+		if err != nil {
+			return nil, nil, h, err
+		}
+	}
+	if h, err = k.daemon.observe(ctx); err != nil {
+		return nil, nil, h, k.errDaemon(err)
+	}
+	if err := k.refuseOtherDaemon(call, h); err != nil {
+		return nil, nil, h, err
+	}
+	if requests, err = requestsOf(call, h); err != nil {
+		return nil, nil, h, err
+	}
+	if decisions, err = k.decideAll(ctx, requests, cluster, &h); err != nil {
+		return nil, nil, h, k.errDaemon(err)
+	}
+	if call.Action == api.DockerManage {
+		err = refuseOtherContainerd(h.info.Containerd.Address, k.cfg.Containerd)
+	}
+	return requests, decisions, h, err
+}
+
+// unassigned stands for the addresses of a Stellar network that a dry run has not created. It is reserved, and so overlaps nothing.
+var unassigned = netip.MustParsePrefix("240.0.0.0/24")
+
+// completeCluster checks that the cluster has the networks of a call. For a dry run it adds the networks that
+// `stellar compose up` would create or join first.
+func completeCluster(c Cluster, call api.DockerConversion) error {
+	for _, s := range call.Networks {
+		n, exists := c.Networks[s.Network]
+		joinable := !exists || n.Project != "" && !n.Subnet.IsValid()
+		if !call.DryRun {
+			if !exists {
+				return api.Errorf(api.CodeNotFound, "network %s does not exist", s.Network).WithHint("`stellar network ls` lists the networks")
+			}
+			continue
+		}
+		if joinable {
+			n.Name, n.Subnet, n.Prefix, n.Obstacle = s.Network, unassigned, unassigned, ""
+		}
+		if declared, err := declaredNetwork(call, s.Name); err == nil && declared.Labels[composeProjectLabel] == n.Project && n.Project != "" {
+			n.Internal = declared.Internal // The command applies an edit of the owner's file to the Stellar network.
+		}
+		c.Networks[s.Network] = n
+	}
+	return nil
+}
+
+func declaredNetwork(call api.DockerConversion, name string) (n network, err error) {
+	if text, sent := call.Declared[name]; sent {
+		err = json.Unmarshal([]byte(text), &n)
+		n.Name = name
+	}
+	return n, err
+}
+
+// maxNameLength bounds the name of a Docker network in a request.
+const maxNameLength = 255
+
+func requestsOf(call api.DockerConversion, h host) (requests []request, err error) {
+	if !slices.Contains([]api.DockerAction{api.DockerManage, api.DockerRelease, api.DockerRevert}, call.Action) {
+		return nil, api.Errorf(api.CodeInvalid, "unknown action %.40q", call.Action)
+	}
+	specs := call.Networks
+	if call.Action == api.DockerRevert && len(specs) == 0 {
+		for _, name := range slices.Sorted(maps.Keys(h.networks)) {
+			if h.networks[name].isManaged() {
+				specs = append(specs, api.DockerNetworkSpec{Name: name})
+			}
+		}
+	}
+	for _, s := range specs {
+		repeated := slices.ContainsFunc(requests, func(q request) bool { return q.spec.Name == s.Name })
+		if repeated || strings.TrimSpace(s.Name) == "" {
+			return nil, api.Errorf(api.CodeInvalid, "the name %.40q of a Docker network is empty or repeated", s.Name)
+		}
+		if len(s.Name) > maxNameLength || strings.ContainsAny(s.Name, "/,|") {
+			s.Obstacle = fmt.Sprintf("its name has more than %d bytes, a slash, a comma or a vertical bar", maxNameLength)
+		}
+		declared, err := declaredNetwork(call, s.Name)
+		if err != nil {
+			return nil, api.Errorf(api.CodeInvalid, "the declaration of network %s: %w", s.Name, err)
+		}
+		requests = append(requests, request{action: call.Action, spec: s, declared: declared})
+	}
+	return requests, nil
+}
+
+// decideAll decides each request. It inspects the containers only if a network may have to be replaced.
+func (k *Keeper) decideAll(ctx context.Context, requests []request, c Cluster, h *host) (decisions []decision, err error) {
+	if err := k.daemon.readInfo(ctx, h); err != nil {
+		return nil, err
+	}
+	each := func() (decisions []decision) {
+		for _, q := range requests {
+			decisions = append(decisions, decide(q, k.store.records(), c, *h))
+		}
+		return decisions
+	}
+	decisions = each()
+	if !slices.ContainsFunc(decisions, func(d decision) bool { return d.replacement != nil && d.replacement.From.exists() }) {
+		return decisions, nil
+	}
+	if err := k.daemon.inspect(ctx, h); err != nil {
+		return nil, err
+	}
+	if h.routes, err = k.cfg.Routes(); err != nil {
+		return nil, err
+	}
+	return each(), nil
+}

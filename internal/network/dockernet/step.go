@@ -1,0 +1,186 @@
+package dockernet
+
+import (
+	"fmt"
+	"slices"
+)
+
+// action is the kind of a step. The values for containers are also the verbs in Docker's API.
+type action string
+
+const (
+	stop        action = "stop"
+	remove      action = "remove"
+	create      action = "create"
+	connect     action = "connect"
+	disconnect  action = "disconnect"
+	awaitHealth action = "wait for the health check of"
+	start       action = "start"
+	pause       action = "pause"
+)
+
+// step is one call of Docker's API, or a wait.
+type step struct {
+	action  action
+	network network // for remove, create, connect and disconnect
+	member  *member // for all actions except remove and create
+}
+
+func (s step) String() string {
+	switch {
+	case s.network.isPlaceholder():
+		return fmt.Sprintf("%s the placeholder for network %s", s.action, s.network.Labels[placeholderLabel])
+	case s.member == nil:
+		return fmt.Sprintf("%s network %s", s.action, s.network.Name)
+	case s.action == connect:
+		return fmt.Sprintf("connect %s to %s", s.member.Name, s.network.Name)
+	case s.action == disconnect:
+		return fmt.Sprintf("disconnect %s from %.12s", s.member.Name, s.network.Name)
+	}
+	return fmt.Sprintf("%s %s", s.action, s.member.Name)
+}
+
+// concerns reports whether the step belongs to the replacement of the network with this name.
+func (s step) concerns(name string) bool {
+	if s.member != nil {
+		return slices.Contains(s.member.Networks, name)
+	}
+	return s.network.Name == name || s.network.Labels[placeholderLabel] == name
+}
+
+// next returns the steps that are due, which may run concurrently. It returns none when the conversion is complete.
+// It is pure, and accepts any state of Docker that an interruption may have left.
+func (c *conversion) next(h host) []step {
+	for _, phase := range []func(host) []step{c.placeholders, c.stops, c.removals, c.creations, c.connections, c.starts, c.pauses} {
+		if steps := phase(h); len(steps) > 0 {
+			return steps
+		}
+	}
+	return nil
+}
+
+// placeholders comes first, so that no container is stopped if Docker rejects a placeholder.
+func (c *conversion) placeholders(h host) []step {
+	for _, r := range c.Networks {
+		if !r.mustRemove(h) {
+			continue
+		}
+		current := h.networks[r.From.Name]
+		for _, bound := range h.containers {
+			if h.refersByID(bound.networkMode, current.ID) && !h.networks[bound.networkMode].exists() {
+				return []step{{action: create, network: placeholderFor(bound.networkMode, current.Name)}}
+			}
+		}
+	}
+	return nil
+}
+
+// stops stops each container before its dependencies, as compose does.
+func (c *conversion) stops(h host) []step {
+	due := c.membersWhere(func(m *member) bool {
+		return h.container(m.ID).running && slices.ContainsFunc(c.Networks, func(r *replacement) bool {
+			return r.mustRemove(h) && slices.Contains(m.Networks, r.From.Name)
+		})
+	})
+	return stepsFor(stop, unblocked(due, func(m, other *member) bool { return slices.Contains(other.After, m.ID) }))
+}
+
+func (c *conversion) removals(h host) []step {
+	for _, r := range c.Networks {
+		if r.mustRemove(h) {
+			return []step{{action: remove, network: h.networks[r.From.Name]}}
+		}
+	}
+	return nil
+}
+
+// creations creates the networks with an explicit subnet first. Docker could otherwise pick that subnet for another network.
+func (c *conversion) creations(h host) []step {
+	for _, explicitSubnet := range []bool{true, false} {
+		for _, r := range c.Networks {
+			missing := len(r.Targets) > 0 && !h.networks[r.From.Name].exists()
+			if missing && r.target().subnet().IsValid() == explicitSubnet {
+				return []step{{action: create, network: r.target()}}
+			}
+		}
+	}
+	return nil
+}
+
+// connections updates the endpoints that refer to a removed network. Connecting a stopped container overwrites its
+// endpoint of the same name, so the container is never without its settings.
+func (c *conversion) connections(h host) (steps []step) {
+	for _, r := range c.Networks {
+		current := h.networks[r.From.Name]
+		if !current.exists() || current.ID == r.From.ID {
+			continue
+		}
+		for _, m := range c.Members {
+			now := h.container(m.ID)
+			if _, hadEndpoint := m.Endpoints[current.Name]; !hadEndpoint || now.id == "" || m.Failure != "" {
+				continue
+			}
+			e, connected := now.endpoints[current.Name]
+			stale := e.networkID != "" && e.networkID != current.ID
+			if key := h.endpointKey(now, r.From); !connected || stale {
+				steps = append(steps, step{action: connect, network: current, member: m})
+			} else if key != current.Name {
+				steps = append(steps, step{action: disconnect, network: defaultNetwork(key), member: m})
+			}
+		}
+	}
+	return steps
+}
+
+// starts starts each container after its dependencies, and waits for their health where the compose file asks for that.
+func (c *conversion) starts(h host) []step {
+	due := c.membersWhere(func(m *member) bool {
+		now := h.container(m.ID)
+		wanted := m.Ran && !m.started && m.Failure == ""
+		return wanted && now.id != "" && !now.running
+	})
+	var ready, awaited []*member
+	for _, m := range unblocked(due, func(m, other *member) bool { return slices.Contains(m.After, other.ID) }) {
+		pending := c.membersWhere(func(other *member) bool {
+			return slices.Contains(m.AfterHealthy, other.ID) && h.container(other.ID).healthPending
+		})
+		if len(pending) == 0 {
+			ready = append(ready, m)
+		}
+		awaited = append(awaited, pending...)
+	}
+	if len(ready) == 0 && len(awaited) > 0 {
+		return stepsFor(awaitHealth, awaited[:1])
+	}
+	return stepsFor(start, ready)
+}
+
+func (c *conversion) pauses(h host) []step {
+	return stepsFor(pause, c.membersWhere(func(m *member) bool {
+		now := h.container(m.ID)
+		wanted := m.Paused && m.Failure == ""
+		return wanted && now.running && !now.paused
+	}))
+}
+
+func (c *conversion) membersWhere(match func(*member) bool) []*member {
+	return slices.DeleteFunc(slices.Clone(c.Members), func(m *member) bool { return !match(m) })
+}
+
+// unblocked returns the members that wait for no other member of the list. If the members wait in a cycle, it returns all.
+func unblocked(list []*member, waitsFor func(m, other *member) bool) []*member {
+	free := slices.DeleteFunc(slices.Clone(list), func(m *member) bool {
+		return slices.ContainsFunc(list, func(other *member) bool { return waitsFor(m, other) })
+	})
+	if len(free) == 0 {
+		return list
+	}
+	return free
+}
+
+func stepsFor(a action, members []*member) (steps []step) {
+	for _, m := range members {
+		steps = append(steps, step{action: a, member: m})
+	}
+	return steps
+}

@@ -1,0 +1,78 @@
+package dockernet
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"sync/atomic"
+
+	"stellar.io/stellar/internal/base/atomicfile"
+)
+
+// The files in the data directory. They describe Docker and not the cluster, so they outlast the node's membership.
+const (
+	RecordFile     = "docker-networks.json"
+	ConversionFile = "docker-conversion.json" // exists only during a conversion
+)
+
+// store keeps the records and the unfinished conversion on disk. One goroutine writes, and any goroutine may call records.
+type store struct {
+	dir     string
+	current atomic.Pointer[records] // the map is replaced, never modified
+}
+
+// load reads both files, and returns the unfinished conversion, if any. A damaged file counts as empty, and is reported.
+func (s *store) load() (*conversion, error) {
+	all, recordErr := readOptional[records](filepath.Join(s.dir, RecordFile))
+	s.current.Store(&all)
+	unfinished, err := readOptional[*conversion](filepath.Join(s.dir, ConversionFile))
+	return unfinished, errors.Join(recordErr, err)
+}
+
+func readOptional[T any](path string) (T, error) {
+	var content, none T
+	switch err := atomicfile.ReadJSON(path, &content); {
+	case errors.Is(err, fs.ErrNotExist):
+		return none, nil
+	case err != nil:
+		return none, err
+	}
+	return content, nil
+}
+
+// records returns a map that the caller must not modify.
+func (s *store) records() records { return *s.current.Load() }
+
+// update applies change to a copy of the records, and saves the copy if it differs.
+func (s *store) update(change func(records)) error {
+	all := records{}
+	maps.Copy(all, s.records())
+	change(all)
+	if maps.EqualFunc(all, s.records(), func(a, b record) bool { return reflect.DeepEqual(a, b) }) {
+		return nil
+	}
+	if err := atomicfile.WriteJSON(filepath.Join(s.dir, RecordFile), all); err != nil {
+		return fmt.Errorf("save the settings of Docker's networks: %w", err)
+	}
+	s.current.Store(&all)
+	return nil
+}
+
+func (s *store) saveConversion(c *conversion) error {
+	if err := atomicfile.WriteJSON(filepath.Join(s.dir, ConversionFile), c); err != nil {
+		return fmt.Errorf("save the conversion of Docker's networks: %w", err)
+	}
+	return nil
+}
+
+// removeConversion is durable. A conversion that reappeared after a power failure would start containers that the user has stopped.
+func (s *store) removeConversion() error {
+	if err := os.Remove(filepath.Join(s.dir, ConversionFile)); err != nil {
+		return err
+	}
+	return atomicfile.SyncDir(s.dir)
+}

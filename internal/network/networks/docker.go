@@ -1,0 +1,131 @@
+package networks
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/network/dockernet"
+	"stellar.io/stellar/ipam"
+)
+
+var (
+	_ server.DockerNetworks  = (*Backend)(nil)
+	_ server.DockerConverter = (*Backend)(nil)
+)
+
+// SetDockerNetwork implements server.DockerNetworks.
+func (b *Backend) SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNetworkStatus, error) {
+	return b.Docker.Set(ctx, s)
+}
+
+// ConvertDocker implements server.DockerConverter.
+func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(string)) (api.DockerConversionResult, error) {
+	return b.Docker.Convert(ctx, call, progress)
+}
+
+// DockerView returns the plan in force and this node's leases, for package dockernet. The caller may modify the result.
+func (m *Manager) DockerView() dockernet.Cluster {
+	view := dockernet.Cluster{Networks: map[string]dockernet.StellarNetwork{}, Bridges: m.cfg.DockerBridges()}
+	for _, n := range m.plan.Load().Networks {
+		view.Networks[n.Name] = dockernet.StellarNetwork{
+			Name: n.Name, Project: n.Project.Name, Subnet: n.Subnet.Prefix, Prefix: n.ownPrefix(),
+			Everywhere: n.Docker, Internal: n.Access.Internal, Obstacle: n.dockerObstacle(),
+		}
+	}
+	for _, l := range m.All() {
+		ofDocker := dockerstate.PlainNamespace(l.Owner.Namespace) == dockerstate.Namespace
+		view.Leases = append(view.Leases, dockernet.Lease{Addr: l.Addr, Container: l.Owner.ID, Docker: ofDocker})
+	}
+	return view
+}
+
+// DockerChanged has Docker's networks compared with the plan. It never blocks.
+func (m *Manager) DockerChanged() {
+	if m.cfg.Docker != nil {
+		m.cfg.Docker.Changed()
+	}
+}
+
+// sharesWithDocker reports whether Docker has, or is to get, half of this node's subnet of a network.
+func (m *Manager) sharesWithDocker(n Network) bool {
+	if m.cfg.Docker == nil || n.dockerObstacle() != "" {
+		return false
+	}
+	return n.Docker || m.cfg.Docker.Manages(n.Name) || slices.Contains(slices.Collect(maps.Values(m.cfg.DockerBridges())), n.Name)
+}
+
+// dockerProblem waits until Docker's networks follow the plan, and returns the problem of one network. It returns ""
+// if there is none, or if ctx ends first.
+func (m *Manager) dockerProblem(ctx context.Context, name string) string {
+	if m.cfg.Docker == nil {
+		return ""
+	}
+	return m.cfg.Docker.Await(ctx, name)
+}
+
+// dockerProblemAt is dockerProblem for the network with the flag Docker that was last changed at a Raft index.
+func (m *Manager) dockerProblemAt(ctx context.Context, index uint64) string {
+	for _, n := range m.plan.Load().Networks {
+		if n.Docker && n.Access.Changed == index {
+			return m.dockerProblem(ctx, n.Name)
+		}
+	}
+	return ""
+}
+
+func (m *Manager) checkDocker() []api.Check {
+	if m.cfg.Docker == nil {
+		return nil
+	}
+	problems := m.cfg.Docker.Problems()
+	if len(problems) == 0 {
+		return nil
+	}
+	return []api.Check{{Name: cause.DockerNetwork, State: api.Warn, Reason: strings.Join(problems[:min(len(problems), maxListed)], "; ")}}
+}
+
+// ownPrefix returns the prefix that has this node's subnet. Docker's subnet cannot grow with the network.
+func (n Network) ownPrefix() netip.Prefix {
+	prefixes := n.Prefixes()
+	return prefixes[max(0, slices.IndexFunc(prefixes, n.Subnet.Prefix.Overlaps))]
+}
+
+// dockerObstacle says why no network of Docker can be this node's part of n; "" if one can.
+func (n Network) dockerObstacle() string {
+	switch {
+	case n.First():
+		return "it is Stellar's default network"
+	case !n.Subnet.Prefix.IsValid() || n.Overlap.Prefix.IsValid():
+		return "this machine has no subnet in it"
+	case n.Project.Fixed:
+		return "it has an ipam subnet"
+	case n.Subnet.Prefix.Bits() > dockerstate.MaxSubnetBits:
+		return fmt.Sprintf("this machine's subnet is a /%d, and Docker needs half of a /%d", n.Subnet.Prefix.Bits(), dockerstate.MaxSubnetBits)
+	case !n.admits(dockerstate.Namespace):
+		return "it is closed to the containerd namespace " + dockerstate.Namespace
+	}
+	return ""
+}
+
+// checkForDocker refuses a network with the flag Docker that could not keep that promise.
+func checkForDocker(c ipam.CreateNetwork) error {
+	switch {
+	case !c.Docker:
+	case c.Name == ipam.DefaultNetwork || c.Name == "bridge":
+		return api.Errorf(api.CodeInvalid, "Docker reserves the name %s", c.Name).WithHint("choose another name")
+	case c.SubnetBits > dockerstate.MaxSubnetBits:
+		return api.Errorf(api.CodeInvalid, "each node's subnet of %s would be a /%d, and Docker needs half of a /%d", c.Name, c.SubnetBits, dockerstate.MaxSubnetBits).
+			WithHint("use --subnet-prefix 24; for a network that exists, first: stellar network set " + c.Name + " --subnet-prefix 24")
+	case !(ipam.Access{Namespaces: c.Namespaces}).Admits(dockerstate.Namespace):
+		return api.Errorf(api.CodeInvalid, "network %s would be closed to Docker's containerd namespace", c.Name).WithHint("add " + dockerstate.Namespace + " to --allow-namespace")
+	}
+	return nil
+}
