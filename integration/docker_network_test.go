@@ -93,8 +93,7 @@ func TestDockerNetworks(t *testing.T) {
 	p.isClosed("without the agent", web, db)
 	p.home.gets("shop-app-1", map[string]string{"web": "web", "db": "db"})
 
-	server.killDNS()
-	server.host.Run(t, binary, slices.Concat([]string{"agent", "cleanup", "--yes", "--data-dir", server.dir + "/data", "--run-dir", server.dir + "/run"}, server.flags)...)
+	server.purge()
 	if left := server.host.Run(t, "sh", "-c", "nft list tables; iptables-save"); strings.Contains(strings.ToLower(left), "stellar") {
 		t.Errorf("cleanup leaves:\n%s", left)
 	}
@@ -223,7 +222,7 @@ func (p *dockerPair) isClosed(when string, web, db []string) {
 	}
 }
 
-// TestDockerProjectMoves: a project of the last release moves machine by machine, and back.
+// TestDockerProjectMoves: a project of release 6624efa2 moves machine by machine, and back.
 func TestDockerProjectMoves(t *testing.T) {
 	t.Parallel()
 	old := level3Release.build(t)
@@ -232,10 +231,10 @@ func TestDockerProjectMoves(t *testing.T) {
 	atServer, atHome := p.server.project("shop", vaultProject), p.home.project("shop", vaultProject)
 	oldUp := func(d *composeDir, args ...string) {
 		if r := d.output(d.command(d.path, old, append([]string{"compose", "up", "-d"}, args...)...)); r.code != 0 {
-			t.Fatalf("up of the last release: %v", r)
+			t.Fatalf("up of release 6624efa2: %v", r)
 		}
 	}
-	p.ufw.sh("ufw allow from 10.64.0.0/12 to any port 53") // only the last release needs that
+	p.ufw.sh("ufw allow from 10.64.0.0/12 to any port 53") // only release 6624efa2 needs that
 	oldUp(atServer, "web", "db")
 	oldUp(atHome, "--join", "app")
 	p.server.docker("exec", "shop-db-1", "sh", "-c", "echo kept >/data/row")
@@ -256,7 +255,7 @@ func TestDockerProjectMoves(t *testing.T) {
 		b.startAgent()
 		b.awaitReady()
 	}
-	works("the last release", 2, 4)
+	works("release 6624efa2", 2, 4)
 	upgrade(p.server)
 	works("the server's upgrade", 2, 4)
 	atServer.compose("up", "-d")

@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	"stellar.io/stellar/internal/testx"
@@ -302,22 +301,12 @@ func uninstall(home, server *terminal) {
 				server.t.Fatal(err)
 			}
 		case step.script == "sudo apt purge stellar\n":
-			home.purge()
-			server.purge()
+			home.node.purge()
+			server.node.purge()
 		default:
 			typeSteps(home.t, []tutorialStep{step}, terminals)
 		}
 	}
-}
-
-// purge does to the node what the package's scripts do, which TestInstall tests.
-func (u *terminal) purge() {
-	n := u.node
-	if err := n.stopAgent(syscall.SIGTERM); err != nil {
-		n.t.Fatal(err)
-	}
-	n.killDNS()
-	n.host.Run(n.t, binary, slices.Concat([]string{"agent", "cleanup", "--yes", "--data-dir", n.dir + "/data", "--run-dir", n.dir + "/run"}, n.flags)...)
 }
 
 // replace backs the server up, loses it, and returns its replacement.

@@ -1,0 +1,203 @@
+package integration
+
+import (
+	"errors"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// adoptionBed is a machine whose projects run on plain Docker before Stellar takes them over.
+type adoptionBed struct {
+	*dockerBed
+	proxy dockerProxy
+}
+
+func newAdoptionBed(t *testing.T, packages string) *adoptionBed {
+	b, d := &adoptionBed{}, newDockerdOf(t, packages)
+	b.proxy.serve(d)
+	b.dockerBed = newInternet(t).newDockerBedOf(d, nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
+	b.initCluster()
+	return b
+}
+
+// TestDockerAdoption covers the ways in which the first `stellar compose` could harm a running project.
+func TestDockerAdoption(t *testing.T) {
+	t.Parallel()
+	newAdoptionBed(t, debianDocker).doesNoHarm()
+}
+
+func (b *adoptionBed) doesNoHarm() {
+	b.downKeepsExternalNetwork()
+	b.sudoKeepsMounts()
+	b.sudoWarnsOfNewMount()
+	b.overrideIsHarmless()
+	b.rejectionRestoresOriginal()
+	b.hangupChangesNothing()
+}
+
+// startTimes identifies the running containers and their last starts.
+func (b *dockerBed) startTimes() string {
+	b.t.Helper()
+	return b.docker(append([]string{"inspect", "--format", "{{.Name}} {{.State.StartedAt}}"}, strings.Fields(b.docker("ps", "--quiet"))...)...)
+}
+
+// wantOutput checks a command's exit code, and that it has printed each text.
+func wantOutput(t testing.TB, r composeResult, code int, texts ...string) {
+	t.Helper()
+	matches := r.code == code
+	for _, text := range texts {
+		matches = matches && strings.Contains(r.stdout+r.stderr, text)
+	}
+	if !matches {
+		t.Fatalf("want exit code %d and %q, got %v", code, texts, r)
+	}
+}
+
+// with runs a program in the project's directory, with more variables.
+func (d *composeDir) with(env []string, program string, args ...string) composeResult {
+	cmd := d.command(d.path, program, args...)
+	cmd.Env = append(cmd.Env, env...)
+	return d.output(cmd)
+}
+
+func (b *adoptionBed) downKeepsExternalNetwork() {
+	b.docker("network", "create", "--label", "owner=me", "proxy_net")
+	settings := func() string {
+		return b.docker("network", "inspect", "--format", "{{.Labels}} {{.IPAM.Config}}", "proxy_net")
+	}
+	before := settings()
+	project := b.project("site", composeServer+"services: {app: {<<: *server, networks: [proxy_net, default]}}\nnetworks: {proxy_net: {external: true}}")
+	wantOutput(b.t, project.try("up", "-d", "--dry-run"), 0, "Network site_default would get new addresses, which restarts no container")
+	for range 2 {
+		if project.compose("up", "-d"); !b.isManaged("proxy_net") {
+			b.t.Error("up has not converted the external network")
+		}
+		project.compose("down")
+		if names := b.docker("network", "ls", "--format", "{{.Name}}"); settings() != before || strings.Contains(names, "site_default") {
+			b.t.Fatalf("after down, the external network has %s, want %s; the networks are:\n%s", settings(), before, names)
+		}
+	}
+}
+
+func (b *adoptionBed) sudoKeepsMounts() {
+	home, rootHome := b.t.TempDir(), b.t.TempDir()
+	project := b.project("mounts", composeServer+`services:
+  app: {<<: *server, volumes: ["~/data:/data", "${MEDIA:-./media}:/media", "cache:/cache", "${LOGS}:/logs"]}
+volumes: {cache: {name: "cache-${USER}"}}`)
+	project.write(".env", "LOGS=./logs\n")
+	user := []string{"HOME=" + home, "MEDIA=" + home + "/films", "USER=ann", "SUDO_USER=ann"}
+	wantOutput(b.t, project.with(user, "docker", "compose", "up", "-d"), 0)
+	before := b.startTimes()
+	for variable, rootValue := range map[string]string{"HOME": rootHome, "MEDIA": "", "USER": "root"} {
+		r := project.with(append(user, variable+"="+rootValue), binary, "compose", "up", "-d")
+		wantOutput(b.t, r, 7, "depends on $"+variable, "`sudo "+variable+`="$`+variable+"\"`")
+	}
+	if b.startTimes() != before || b.isManaged("mounts_default") {
+		b.t.Fatal("a refused up has changed the project")
+	}
+	project.write(".env", "LOGS=./other\n") // This edit is the user's intent.
+	wantOutput(b.t, project.with(user, binary, "compose", "up", "-d"), 0)
+	if mounts := b.docker("inspect", "--format", "{{.Mounts}}", "mounts-app-1"); !strings.Contains(mounts, home+"/data") || !strings.Contains(mounts, "/other") {
+		b.t.Errorf("the mounts are %s", mounts)
+	}
+	root := append(user, "HOME="+rootHome)
+	const hint = "docker compose -p mounts rm --stop --force app"
+	wantOutput(b.t, project.with(root, binary, "compose", "up", "-d"), 7, hint)
+	wantOutput(b.t, project.with(user, "sh", "-c", hint), 0)
+	wantOutput(b.t, project.with(root, binary, "compose", "up", "-d"), 0)
+}
+
+func (b *adoptionBed) sudoWarnsOfNewMount() {
+	rootHome := b.t.TempDir()
+	sudo := []string{"HOME=" + rootHome, "SUDO_USER=ann"}
+	const file = composeServer + `services: {app: {<<: *server, volumes: ["~/data:/data"], secrets: [key], configs: [motd]}}
+secrets: {key: {file: ./compose.yaml}}
+configs: {motd: {file: ./compose.yaml}}`
+	project := b.project("fresh", file)
+	wantOutput(b.t, project.with(sudo, binary, "compose", "up", "-d"), 0, "warning: under sudo", "app mounts "+rootHome+"/data")
+	project.write("compose.yaml", strings.Replace(file, "~/data", "~/moved", 1))
+	if r := project.with(sudo, binary, "compose", "up", "-d"); r.code != 0 || strings.Contains(r.stderr, "warning:") {
+		b.t.Errorf("an edit of a project that root has started: %v", r)
+	}
+}
+
+func (b *adoptionBed) overrideIsHarmless() {
+	project := b.project("saved", composeServer+"services: {app: {<<: *server}}")
+	project.plain("up", "-d")
+	before := b.startTimes()
+	wantOutput(b.t, project.try("override", "-o", "-"), 0, `"stellar.io/network": "saved-default"`)
+
+	const owner = 4321
+	override, target := filepath.Join(project.path, "compose.override.yaml"), filepath.Join(b.t.TempDir(), "target")
+	if err := errors.Join(os.Symlink(target, override), os.Chown(project.path, owner, owner)); err != nil {
+		b.t.Fatal(err)
+	}
+	wantOutput(b.t, project.try("override"), 7, "symbolic link")
+	if _, err := os.Stat(target); err == nil || b.startTimes() != before {
+		b.t.Fatalf("override has followed the link, or has restarted a container: %v", err)
+	}
+	project.compose("override", "-o", "compose.stellar.yaml")
+	var stat syscall.Stat_t
+	if err := syscall.Stat(filepath.Join(project.path, "compose.stellar.yaml"), &stat); err != nil || stat.Uid != owner || stat.Gid != owner {
+		b.t.Errorf("the override belongs to %d:%d (%v)", stat.Uid, stat.Gid, err)
+	}
+}
+
+// rejectionRestoresOriginal publishes a port at the original gateway, so that Docker cannot start the container in a converted network.
+func (b *adoptionBed) rejectionRestoresOriginal() {
+	const file = composeServer + "services: {app: {<<: *server}}"
+	project := b.project("refused", file)
+	project.plain("create")
+	gateway := func() string {
+		return b.docker("network", "inspect", "--format", "{{(index .IPAM.Config 0).Gateway}}", "refused_default")
+	}
+	original := gateway()
+	project.write("compose.yaml", strings.Replace(file, "{<<: *server}", `{<<: *server, ports: ["`+original+`:8080:80"]}`, 1))
+	project.plain("up", "-d")
+	wantOutput(b.t, project.try("up", "-d"), 0, "get a second interface for other machines, because Docker cannot start refused-app-1")
+	if b.docker("exec", "refused-app-1", "true"); gateway() != original {
+		b.t.Fatalf("the gateway is %s, want %s", gateway(), original)
+	}
+	project.write("compose.yaml", file)
+	project.plain("up", "-d")
+	if project.compose("up", "-d"); !b.isManaged("refused_default") {
+		b.t.Error("the next up does not try again")
+	}
+}
+
+// hangupChangesNothing closes the output of `up -d` and sends SIGHUP, as a dropped SSH connection does. The command must still complete.
+func (b *adoptionBed) hangupChangesNothing() {
+	project := b.project("hangup", composeServer+"services: {old: {<<: *server}, new: {<<: *server}}")
+	project.plain("up", "-d", "old")
+	cmd := project.composeCommand("up", "-d")
+	output, err := cmd.StderrPipe()
+	converting, hungUp := make(chan struct{}), make(chan struct{})
+	b.proxy.intercept.Store(new(func(w http.ResponseWriter, r *http.Request, forward http.Handler) {
+		if strings.HasSuffix(r.URL.Path, "/stop") {
+			b.proxy.intercept.Store(nil)
+			close(converting)
+			<-hungUp
+		}
+		forward.ServeHTTP(w, r)
+	}))
+	if err := errors.Join(err, cmd.Start()); err != nil {
+		b.t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	select {
+	case err := <-ended:
+		b.t.Fatalf("up has ended without a conversion: %v", err)
+	case <-converting:
+	}
+	err = errors.Join(output.Close(), cmd.Process.Signal(syscall.SIGHUP))
+	close(hungUp)
+	if err := errors.Join(err, <-ended); err != nil {
+		b.t.Fatal(err)
+	}
+	b.docker("exec", "hangup-new-1", "ping", "-c1", "old")
+}

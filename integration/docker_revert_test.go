@@ -1,0 +1,154 @@
+//go:build release
+
+package integration
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"stellar.io/stellar/internal/testx"
+)
+
+// TestDockerAdoptionWithNewDocker is TestDockerAdoption on Docker 28, whose daemon.json can enable IPv6 for all new networks.
+func TestDockerAdoptionWithNewDocker(t *testing.T) {
+	t.Parallel()
+	b := newAdoptionBed(t, newDocker)
+	b.doesNoHarm()
+	restartWith := func(settings string) {
+		b.daemon.stop(syscall.SIGTERM)
+		b.daemon.configure(settings)
+		b.daemon.start(b.node)
+	}
+	restartWith(`{"default-network-opts": {"bridge": {"com.docker.network.enable_ipv6": "true"}}}`)
+	const file = composeServer + "services: {app: {<<: *server}}\n"
+	running, fresh := b.project("running", file), b.project("unborn", file)
+	running.plain("up", "-d")
+	for name, project := range map[string]*composeDir{"running": running, "unborn": fresh} {
+		wantOutput(t, project.try("up", "-d"), 0, "second interface", "IPv6")
+		if out := b.docker("exec", name+"-app-1", "ip", "-6", "route"); !strings.Contains(out, "default") {
+			t.Errorf("project %s has lost IPv6: %s", name, out)
+		}
+	}
+	if b.project("four", file+"networks: {default: {enable_ipv6: false}}").compose("up", "-d"); !b.isManaged("four_default") {
+		t.Error("a network with enable_ipv6: false is not managed")
+	}
+	restartWith("{}")
+	fresh.plain("down")
+	if fresh.compose("up", "-d"); !b.isManaged("unborn_default") {
+		t.Error("up does not evaluate the network again after a change of daemon.json")
+	}
+}
+
+// TestDockerRevertObstacles covers a power failure, a taken subnet, and containers that a revert cannot restart.
+func TestDockerRevertObstacles(t *testing.T) {
+	t.Parallel()
+	b := newAdoptionBed(t, debianDocker)
+	b.docker("network", "create", "shared_net")
+	subnet := b.docker("network", "inspect", "--format", "{{(index .IPAM.Config 0).Subnet}}", "shared_net")
+	project := b.project("shop", strings.Replace(killedProject, "%s", `"no"`, 1))
+	project.plain("up", "-d")
+	b.powerFailsDuring(project)
+	b.awaitConversion(true)
+
+	b.docker("network", "create", "--subnet", subnet, "squatter")
+	b.project("licensed", composeServer+`services: {app: {<<: *server, networks: {default: {mac_address: "02:11:22:33:44:55"}}}}`).compose("up", "-d")
+	broken := b.project("broken", composeServer+`services: {app: {<<: *server, volumes: [{type: bind, source: ./file, target: /file}]}}`)
+	broken.write("file", "")
+	broken.compose("up", "-d")
+	if err := os.Remove(filepath.Join(broken.path, "file")); err != nil {
+		t.Fatal(err)
+	}
+	wantOutput(t, project.with(nil, binary, "docker", "revert"), 7, "its original subnet "+subnet+" is taken",
+		"licensed_default keeps Stellar's addresses, because the container licensed-app-1 has a fixed MAC address", "`docker start broken-app-1`")
+	b.eventually("check names the stopped container", func() error {
+		if out := b.checkOutput(); !strings.Contains(out, "docker start broken-app-1") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	broken.write("file", "")
+	b.docker("start", "broken-app-1")
+	b.docker("rm", "--force", "licensed-app-1", "broken-app-1")
+	b.docker("network", "prune", "--force")
+	b.docker("restart", "shop-db-1") // This needs the placeholder.
+	project.plain("up", "-d", "--force-recreate")
+	b.revert()
+	b.awaitConversion(false)
+	if left := b.docker("network", "ls", "--quiet", "--filter", "label=stellar.io/placeholder-for"); left != "" {
+		t.Errorf("unused placeholders remain: %s", left)
+	}
+}
+
+// powerFailsDuring cuts the power while the conversion has stopped one of the project's containers, and boots the machine.
+func (b *adoptionBed) powerFailsDuring(project *composeDir) {
+	release, ended := make(chan struct{}), make(chan composeResult, 1)
+	held, cmd := b.proxy.holdAt(2, true, release), project.composeCommand("up", "-d")
+	go func() { ended <- b.output(cmd) }()
+	select {
+	case r := <-ended:
+		b.t.Fatalf("up has ended without a conversion: %v", r)
+	case <-held:
+	}
+	if out := b.checkOutput(); !strings.Contains(out, "converting Docker's networks (shared_net)") {
+		b.t.Errorf("check does not report the conversion:\n%s", out)
+	}
+	b.powerOff()
+	close(release)
+	<-ended
+	b.powerOn(false)
+}
+
+// TestDockerUpgradeAndRevert upgrades a split project of release 690196b6 without a restart. Then it reverts
+// one machine without a leader, and the other machine without a cluster.
+func TestDockerUpgradeAndRevert(t *testing.T) {
+	t.Parallel()
+	old := release{"690196b6", 4}.build(t)
+	p := newDockerPair(t, old)
+	p.home.machine.joinAt(p.server.machine, "192.0.2.1")
+	atServer, atHome := p.server.project("shop", vaultProject), p.home.project("shop", vaultProject)
+	atServer.plain("up", "-d", "web", "db")
+	wantOutput(t, atServer.with(nil, old, "compose", "up", "-d", "web", "db"), 0)
+	wantOutput(t, atHome.with(nil, old, "compose", "up", "-d", "--join", "app"), 0)
+	for b, project := range map[*dockerBed]*composeDir{p.server: atServer, p.home: atHome} {
+		before := b.startTimes()
+		if err := b.stopAgent(syscall.SIGTERM); err != nil {
+			t.Fatal(err)
+		}
+		b.build = ""
+		b.startAgent()
+		b.awaitReady()
+		project.compose("up", "-d")
+		if p.home.gets("shop-app-1", map[string]string{"web": "web", "db": "db"}); b.startTimes() != before {
+			t.Fatalf("the upgrade has restarted a container:\n%s\n%s", before, b.startTimes())
+		}
+	}
+
+	// The release's command still converts a network with the new agent, which saves the original.
+	blog := p.server.project("blog", composeServer+"services: {app: {<<: *server}}")
+	blog.plain("up", "-d")
+	wantOutput(t, blog.with(nil, old, "compose", "up", "-d"), 0, "in place of 172.")
+
+	otherDaemon := []string{"DOCKER_HOST=unix://" + p.home.daemon.socket()}
+	for _, args := range [][]string{{"compose", "up", "-d"}, {"docker", "revert"}, {"run", "--rm", testx.BusyboxName, "true"}} {
+		wantOutput(t, blog.with(otherDaemon, binary, args...), 2, "another Docker daemon", "rootless")
+	}
+
+	if err := p.server.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	wantOutput(t, p.home.revert(), 0, "shop_back has Docker's defaults", "does not start here: db, web.", filepath.Join(atHome.path, "compose.override.yaml"))
+	atHome.plain("up", "-d")
+	running, internal := p.home.docker("ps", "--format", "{{.Names}}"), p.home.docker("network", "inspect", "--format", "{{.Internal}}", "shop_back")
+	if running != "shop-app-1" || internal != "true" {
+		t.Errorf("the home machine runs %q, and its internal network has internal: %s", running, internal)
+	}
+
+	p.server.killDNS()
+	p.server.host.Run(t, binary, append([]string{"agent", "reset", "--yes", "--data-dir", p.server.dir + "/data", "--run-dir", p.server.dir + "/run"}, p.server.flags...)...)
+	p.server.startAgent()
+	wantOutput(t, p.server.revert(), 0, "blog_default has its original settings", "shop_front has Docker's defaults")
+}

@@ -1,0 +1,218 @@
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// homelab is a Docker host that a seed has generated. It says what Stellar must do with each network.
+type homelab struct {
+	rand      *rand.Rand
+	newDocker bool
+
+	settings   map[string]json.RawMessage // daemon.json
+	networks   []*labNetwork
+	projects   []*labProject
+	containers int // counts the services, to give each its own port and MAC address
+}
+
+type labNetwork struct {
+	name string
+	// flags are for `docker network create`, and yaml is for the compose file of the owner.
+	flags    []string
+	yaml     string
+	owner    *labProject // nil if the user has created the network
+	key      string      // in the compose files
+	subnet   string      // the first three bytes of a chosen subnet
+	internal bool
+	// staysPlain means that the network has a setting which a conversion would lose.
+	staysPlain bool
+}
+
+type labProject struct {
+	name     string
+	state    string // running, stopped, or created and never started
+	services []*labService
+	networks []*labNetwork
+	dir      *composeDir
+}
+
+type labService struct {
+	name     string
+	keys     []string // further keys of the compose file
+	networks []*labNetwork
+	needs    *labService // by depends_on or network_mode
+}
+
+func pickOne[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
+
+func (l *homelab) oneIn(n int) bool { return l.rand.IntN(n) == 0 }
+
+func generateHomelab(seed uint64, newDocker bool) *homelab {
+	l := &homelab{rand: rand.New(rand.NewPCG(seed, 0)), newDocker: newDocker, settings: map[string]json.RawMessage{}}
+	for _, setting := range [][2]string{
+		{"live-restore", "true"},
+		{"userland-proxy", "false"},
+		{"bip", `"172.26.0.1/24"`},
+		{"log-driver", `"local"`},
+		{"default-address-pools", `[{"base": "10.200.0.0/16", "size": 24}]`},
+		{"default-network-opts", `{"bridge": {"com.docker.network.driver.mtu": "1420"}}`},
+	} {
+		if l.oneIn(2) {
+			l.settings[setting[0]] = json.RawMessage(setting[1])
+		}
+	}
+	l.networks = []*labNetwork{{
+		name: pickOne(l.rand, "proxy", "proxy_net", "Web.Front", "my_shared_net"), key: "proxy",
+		flags: pickOne(l.rand, nil, []string{"--attachable", "--label", "owner=a b"}, []string{"--opt", "com.docker.network.driver.mtu=1300"}),
+	}, {
+		name: "chosen_net", key: "chosen", subnet: "172.30.0", staysPlain: true,
+		flags: pickOne(l.rand, []string{"--subnet", "172.30.0.0/16"}, []string{"--subnet", "172.30.0.0/16", "--gateway", "172.30.0.1"}),
+	}}
+	names := []string{"shop", "my_app", "2fa", "home-lab", "a-project-with-a-rather-long-name"}
+	l.rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
+	for i, state := range []string{"running", "running", pickOne(l.rand, "stopped", "created")} {
+		l.addProject(names[i], state)
+	}
+	return l
+}
+
+func (l *homelab) addProject(name, state string) {
+	p := &labProject{name: name, state: state}
+	own := &labNetwork{name: name + "_default", key: "default", owner: p}
+	back := l.secondNetwork(p)
+	db := l.addService(p, "db", own, back)
+	db.keys = append(db.keys, `healthcheck: {test: [CMD, "true"], interval: 1h, start_period: 1h, start_interval: 200ms}`)
+	web := l.addService(p, "web", pickOne(l.rand, []*labNetwork{l.networks[0]}, []*labNetwork{l.networks[0], own})...)
+	web.keys = append(web.keys, fmt.Sprintf(`ports: ["%d:80"]`, 8000+l.containers))
+	if l.oneIn(2) {
+		web.needs, web.keys = db, append(web.keys, pickOne(l.rand, "depends_on: {db: {condition: service_healthy}}", `links: ["db:sql"]`))
+	}
+	switch {
+	case len(l.projects) == 0:
+		sidecar := l.addService(p, "sidecar")
+		sidecar.needs, sidecar.keys = web, append(sidecar.keys, `network_mode: "service:web"`, "command: [sleep, infinity]")
+	case l.oneIn(2):
+		l.addService(p, "guest", l.projects[0].networks[0])
+	default:
+		l.addService(p, "legacy", l.networks[1])
+	}
+	l.networks, l.projects = append(l.networks, own, back), append(l.projects, p)
+}
+
+// secondNetwork returns a network of the project with one setting besides the defaults.
+func (l *homelab) secondNetwork(p *labProject) *labNetwork {
+	n := &labNetwork{key: pickOne(l.rand, "back", "Back_End", "z.net"), owner: p}
+	n.name = p.name + "_" + n.key
+	switch index := len(l.projects); l.rand.IntN(8) {
+	case 0:
+		n.subnet, n.staysPlain = fmt.Sprintf("192.168.%d", 70+index), true
+		n.yaml = "ipam: {config: [{subnet: " + n.subnet + ".0/24}]}"
+	case 1:
+		n.yaml, n.staysPlain = fmt.Sprintf(`enable_ipv6: true, ipam: {config: [{subnet: "fd00:%d::/64"}]}`, index+1), true
+	case 2:
+		n.yaml, n.staysPlain = fmt.Sprintf("driver_opts: {com.docker.network.bridge.name: lab%d}", index), true
+	case 3:
+		n.name = fmt.Sprint("Named.", index)
+		n.yaml = "attachable: true, name: " + n.name
+	case 4:
+		n.yaml = `labels: {note: "costs 5 $$"}, driver_opts: {com.docker.network.driver.mtu: "1350"}`
+	case 5, 6:
+		n.yaml, n.internal = "internal: true", true
+	}
+	return n
+}
+
+func (l *homelab) addService(p *labProject, name string, networks ...*labNetwork) *labService {
+	l.containers++
+	s := &labService{name: name, networks: networks, keys: []string{
+		"restart: " + pickOne(l.rand, `"no"`, "unless-stopped", "always"),
+		"volumes: [" + pickOne(l.rand, "/data", "./"+name+":/data", name+":/data") + "]",
+	}}
+	var endpoints []string
+	for i, n := range networks {
+		if !slices.Contains(p.networks, n) {
+			p.networks = append(p.networks, n)
+		}
+		endpoints = append(endpoints, p.keyOf(n)+": {"+strings.Join(l.endpointSettings(p, n, i), ", ")+"}")
+	}
+	if len(endpoints) > 0 {
+		s.keys = append(s.keys, "networks: {"+strings.Join(endpoints, ", ")+"}")
+	}
+	p.services = append(p.services, s)
+	return s
+}
+
+func (l *homelab) endpointSettings(p *labProject, n *labNetwork, position int) []string {
+	settings := []string{fmt.Sprintf("aliases: [alias%d-%d]", l.containers, position)}
+	if n.subnet != "" && l.oneIn(2) {
+		settings = append(settings, fmt.Sprintf("ipv4_address: %s.%d", n.subnet, 100+l.containers))
+	}
+	if l.oneIn(4) {
+		settings = append(settings, fmt.Sprintf("link_local_ips: [169.254.%d.%d]", 10+position, l.containers))
+	}
+	if n.owner == p && l.oneIn(10) {
+		// Compose 2.26 applies a MAC address only in the network with the highest priority.
+		settings = append(settings, fmt.Sprintf(`mac_address: "02:11:22:33:%02d:%02d", priority: %d`, position, l.containers, 10-position))
+		n.staysPlain = true
+	}
+	if l.oneIn(2) && l.newDocker {
+		settings = append(settings, fmt.Sprintf("interface_name: net%d, gw_priority: %d", position, 5+position),
+			`driver_opts: {com.docker.network.endpoint.sysctls: "net.ipv4.conf.IFNAME.log_martians=1"}`)
+	}
+	return settings
+}
+
+// keyOf returns the key of a network in the project's file.
+func (p *labProject) keyOf(n *labNetwork) string {
+	if n.owner != nil && n.owner != p {
+		return "foreign"
+	}
+	return n.key
+}
+
+func (p *labProject) file() string {
+	services, networks, volumes := "services:\n", "networks:\n", "volumes:\n"
+	for _, s := range p.services {
+		services += fmt.Sprintf("  %s: {<<: *server, environment: {WHO: %s-%[1]s}, %[3]s}\n", s.name, p.name, strings.Join(s.keys, ", "))
+		volumes += "  " + s.name + ": {}\n"
+	}
+	for _, n := range p.networks {
+		yaml := n.yaml
+		if n.owner != p {
+			yaml = "external: true, name: " + n.name
+		}
+		networks += fmt.Sprintf("  %s: {%s}\n", p.keyOf(n), yaml)
+	}
+	return composeServer + services + networks + volumes
+}
+
+// recreated reports whether compose may recreate the service, because it or its dependency gets a second interface.
+func (s *labService) recreated() bool {
+	return slices.ContainsFunc(s.networks, func(n *labNetwork) bool { return n.staysPlain }) || s.needs != nil && s.needs.recreated()
+}
+
+// newHost starts a machine with the homelab's version and settings of Docker. Its agent does not run yet.
+// prepare may change the dockerd before it starts.
+func (l *homelab) newHost(t *testing.T, prepare func(*dockerd)) *dockerBed {
+	t.Helper()
+	settings, err := json.Marshal(l.settings)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("daemon.json: %s", settings)
+	packages := debianDocker
+	if l.newDocker {
+		packages = newDocker
+	}
+	d := newDockerdOf(t, packages)
+	d.configure(string(settings))
+	prepare(d)
+	b := newInternet(t).newDockerBedOf(d, nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
+	b.useResolver(hostResolver)
+	return b
+}

@@ -1,0 +1,189 @@
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// hostRecord maps a path such as "container shop-db-1 HostConfig.Binds.0" to its value.
+type hostRecord map[string]string
+
+// add records each leaf of a JSON value. Empty values are left out, because Docker prints null, {} and "" for the same thing.
+func (r hostRecord) add(path string, value json.RawMessage) {
+	var object map[string]json.RawMessage
+	var list []json.RawMessage
+	switch {
+	case json.Unmarshal(value, &object) == nil:
+		for key, field := range object {
+			r.add(path+key+".", field)
+		}
+	case json.Unmarshal(value, &list) == nil:
+		if strings.HasSuffix(path, "Env.") { // Compose builds this list from a map.
+			slices.SortFunc(list, func(a, b json.RawMessage) int { return strings.Compare(string(a), string(b)) })
+		}
+		for i, item := range list {
+			r.add(fmt.Sprint(path, i, "."), item)
+		}
+	case string(value) != `""`:
+		r[strings.TrimSuffix(path, ".")] = strings.Trim(string(value), `"`)
+	}
+}
+
+// dockerObject is the part of `docker inspect` that the recording needs to know.
+type dockerObject struct {
+	ID, Name   string
+	ConfigOnly bool
+	State      struct{ Status string }
+	HostConfig struct {
+		PortBindings map[string][]struct{ HostPort string }
+	}
+	NetworkSettings struct {
+		Networks map[string]struct {
+			IPAddress netip.Addr
+			Aliases   []string
+		}
+	}
+	raw json.RawMessage
+}
+
+func (b *dockerBed) inspectAll(kind string, listFlags ...string) (all []dockerObject) {
+	b.t.Helper()
+	ids := strings.Fields(b.docker(append([]string{kind, "ls", "--quiet"}, listFlags...)...))
+	out := []byte(b.docker(append([]string{kind, "inspect"}, ids...)...))
+	var raw []json.RawMessage
+	if json.Unmarshal(out, &all) != nil || json.Unmarshal(out, &raw) != nil {
+		b.t.Fatalf("docker %s inspect prints %s", kind, out)
+	}
+	for i := range all {
+		all[i].Name, all[i].raw = strings.TrimPrefix(all[i].Name, "/"), raw[i]
+	}
+	return all
+}
+
+// recordSettings records `docker inspect` of all networks and containers.
+func (b *dockerBed) recordSettings() hostRecord {
+	b.t.Helper()
+	r := hostRecord{}
+	var endpointKeys []string // Until its first start, a container may list a network by its ID.
+	for _, n := range b.inspectAll("network") {
+		r.add("network "+n.Name+" ", n.raw)
+		endpointKeys = append(endpointKeys, `"`+n.ID+`": {`, `"`+n.Name+`": {`)
+	}
+	for _, c := range b.inspectAll("container", "--all") {
+		r.add("container "+c.Name+" ", json.RawMessage(strings.NewReplacer(endpointKeys...).Replace(string(c.raw))))
+	}
+	return r
+}
+
+// insideScript prints "KEY VALUE" lines. Its arguments are the servers to fetch from, each as LABEL=HOST.
+const insideScript = `echo volume $(cat /data/mark); echo layer $(cat /mark)
+for arg; do echo "reaches:${arg%=*} $(timeout 2 wget -qO- http://${arg#*=}/ 2>/dev/null)" & done
+timeout 2 ping -c1 ` + hostResolver + ` >/dev/null 2>&1 && echo reaches:internet yes
+default=$(ip route | awk '$1 == "default" {print $5}')
+ip -o -4 address | while read -r _ dev _ address _; do
+  cd /sys/class/net/$dev
+  echo "interface:${address%/*} ${dev#eth[0-9]} mtu=$(cat mtu) mac=$(grep ^02:11:22 address) default=$([ $dev = "$default" ] && echo yes)" \
+    "martians=$(cat /proc/sys/net/ipv4/conf/$dev/log_martians) ipv6=$(ip -o -6 address show dev $dev | grep -c fd00:)"
+done; wait`
+
+// recordBehavior records each running container's data and interfaces, and who reaches whom by name, address and published port.
+func (b *dockerBed) recordBehavior() hostRecord {
+	b.t.Helper()
+	r, running := hostRecord{}, b.inspectAll("container", "--filter", "status=running")
+	targets := []string{"sql=sql"}
+	for _, c := range running {
+		targets = append(targets, c.Name+"="+c.Name)
+		for network, e := range c.NetworkSettings.Networks {
+			targets = append(targets, fmt.Sprintf("%s@%s=%s", c.Name, network, e.IPAddress))
+			if i := slices.IndexFunc(e.Aliases, func(a string) bool { return strings.HasPrefix(a, "alias") }); i >= 0 {
+				targets = append(targets, e.Aliases[i]+"="+e.Aliases[i])
+			}
+		}
+		for _, binding := range c.HostConfig.PortBindings["80/tcp"] {
+			out, _ := b.outside.Output("timeout", "5", "busybox", "wget", "-qO-", "http://192.0.2.1:"+binding.HostPort) // No answer is a result.
+			r["container "+c.Name+" port:"+binding.HostPort] = strings.TrimSpace(out)
+		}
+	}
+	outputs := make([]string, len(running))
+	var group sync.WaitGroup
+	for i, c := range running {
+		group.Go(func() { // After an error, the missing lines show as differences.
+			outputs[i], _ = b.daemon.do(append([]string{"exec", c.Name, "sh", "-c", insideScript, "sh"}, targets...)...)
+		})
+	}
+	group.Wait()
+	var networkOf []string
+	for _, c := range running {
+		for network, e := range c.NetworkSettings.Networks {
+			networkOf = append(networkOf, "interface:"+e.IPAddress.String()+" ", "interface:"+network+" ")
+		}
+	}
+	for i, c := range running {
+		for line := range strings.Lines(strings.NewReplacer(networkOf...).Replace(outputs[i])) {
+			if key, value, _ := strings.Cut(strings.TrimSpace(line), " "); value != "" {
+				r["container "+c.Name+" "+key] = value
+			}
+		}
+	}
+	return r
+}
+
+// allowance is a row of the manual's table of what a conversion changes, with the paths that the row covers.
+type allowance struct{ row, paths string }
+
+var (
+	restartAllowance = allowance{"a restart", `^container \S+ (ExecIDs|State\.(Pid|StartedAt|FinishedAt|Health\.Log)|NetworkSettings\.Sandbox|` +
+		`NetworkSettings\.Networks\..*\.(EndpointID|IPAddress|GlobalIPv6Address|MacAddress|DNSNames\.\d+)$)|^network \S+ (Containers|Status)\.`}
+	networkIDAllowance   = allowance{"the network's ID", `^network \S+ (Id|Created)$|^container \S+ NetworkSettings\.Networks\..*\.NetworkID$`}
+	placeholderAllowance = allowance{"a placeholder network", `^network [0-9a-f]{64} `}
+)
+
+// managedAllowances hold only while a network is in Stellar.
+func managedAllowances(network string) []allowance {
+	name := regexp.QuoteMeta(network)
+	return []allowance{
+		{"addresses", `^network ` + name + ` IPAM\.Config\.0\.|^container \S+ NetworkSettings\.Networks\.` + name + `\.(Gateway|IPPrefixLen)$`},
+		{"the network's labels and bridge", `^network ` + name + ` (Options\.com\.docker\.network\.bridge\.name|Labels\.(stellar\.io/network|com\.docker\.compose\.(project|config-hash)))$`},
+	}
+}
+
+// recreationAllowance covers what differs when compose has recreated a container with Stellar's labels.
+func recreationAllowance(container string) allowance {
+	return allowance{"a second interface", `^container ` + regexp.QuoteMeta(container) + ` (Id|Created|\w+Path|GraphDriver\..*|Config\.Hostname|layer|interface:10\.\d+\.\d+\.\d+|` +
+		`HostConfig\.(NetworkMode|Mounts\..*)|Config\.Labels\.(stellar\.io/.*|com\.docker\.compose\.(config-hash|replace|project\.config_files)))$`}
+}
+
+// unlisted returns an error with the differences that no allowance covers. Each allowance must be in the manual.
+func unlisted(t testing.TB, before, after hostRecord, allowances ...allowance) error {
+	t.Helper()
+	manual, err := os.ReadFile("../docs/docker-networks.md")
+	patterns := []string{"^$"}
+	for _, a := range allowances {
+		if !strings.Contains(string(manual), "\n| "+a.row+" |") {
+			t.Fatalf("docs/docker-networks.md has no row %q: %v", a.row, err)
+		}
+		patterns = append(patterns, a.paths)
+	}
+	allowed := regexp.MustCompile(strings.Join(patterns, "|"))
+	paths := hostRecord{}
+	maps.Copy(paths, before)
+	maps.Copy(paths, after)
+	var lines []string
+	for _, path := range slices.Sorted(maps.Keys(paths)) {
+		if before[path] != after[path] && !allowed.MatchString(path) {
+			lines = append(lines, fmt.Sprintf("%s: was %q, is %q", path, before[path], after[path]))
+		}
+	}
+	if len(lines) > 0 {
+		return fmt.Errorf("differences that the manual does not list:\n%s", strings.Join(lines, "\n"))
+	}
+	return nil
+}

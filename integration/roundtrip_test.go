@@ -1,0 +1,209 @@
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"stellar.io/stellar/internal/testx"
+)
+
+// TestRoundTrip runs one seed of TestRoundTripSeeds.
+func TestRoundTrip(t *testing.T) {
+	t.Parallel()
+	roundTrip(t, 1)
+}
+
+// roundTrip moves a generated Docker host into Stellar and back, on both versions of Docker. A second host with the
+// same settings suffers a kill at each step of a conversion.
+func roundTrip(t *testing.T, seed uint64) {
+	for _, packages := range []string{debianDocker, newDocker} {
+		t.Run(packages+"/compare", func(t *testing.T) {
+			t.Parallel()
+			l := generateHomelab(seed, packages == newDocker)
+			trip := &homelabTrip{homelab: l, dockerBed: l.newHost(t, func(*dockerd) {})}
+			trip.populate()
+			trip.moveIn()
+			trip.moveOut()
+		})
+		t.Run(packages+"/kill", func(t *testing.T) {
+			t.Parallel()
+			killAtEachStep(t, generateHomelab(seed, packages == newDocker))
+		})
+	}
+}
+
+// homelabTrip is a homelab on a machine, with the records from before Stellar.
+type homelabTrip struct {
+	*homelab
+	*dockerBed
+	settingsBefore, behaviorBefore hostRecord
+}
+
+// populate starts the homelab with plain Docker, and records it.
+func (h *homelabTrip) populate() {
+	for _, n := range h.homelab.networks[:2] {
+		h.docker(slices.Concat([]string{"network", "create"}, n.flags, []string{n.name})...)
+	}
+	if h.oneIn(2) { // After a restart, Docker's API shows a gateway for a chosen subnet too.
+		h.daemon.stop(syscall.SIGTERM)
+		h.daemon.start(h.node)
+	}
+	for _, p := range h.projects {
+		h.t.Logf("project %s, %s:\n%s", p.name, p.state, strings.TrimPrefix(p.file(), composeServer))
+		if p.dir = h.project(p.name, p.file()); p.state == "created" {
+			p.dir.plain("create")
+		} else {
+			p.dir.plain("up", "-d", "--wait")
+		}
+	}
+	for _, name := range []string{"by-hand", "frozen"} {
+		h.docker("run", "-d", "--name", name, "--stop-signal", "KILL", "--network", h.homelab.networks[0].name, "-v", "/data",
+			testx.BusyboxName, "sh", "-c", "echo "+name+" >/tmp/index.html; exec httpd -f -h /tmp")
+	}
+	for name := range strings.FieldsSeq(h.docker("ps", "--format", "{{.Names}}")) {
+		h.docker("exec", name, "sh", "-c", "echo "+name+" | tee /mark /data/mark")
+	}
+	h.docker("pause", "frozen")
+	h.projects[2].dir.plain("stop")
+	h.eventually("two recordings of plain Docker agree", func() error {
+		earlier := h.behaviorBefore
+		h.behaviorBefore = h.recordBehavior()
+		return unlisted(h.t, earlier, h.behaviorBefore)
+	})
+	if web := h.projects[0].name + "-web"; h.behaviorBefore["container by-hand reaches:"+web+"-1"] != web {
+		h.t.Fatalf("the recording misses a connection: %v", h.behaviorBefore)
+	}
+	h.settingsBefore = h.recordSettings()
+}
+
+// moveIn types `stellar compose up -d` in the running projects, each after a dry run.
+func (h *homelabTrip) moveIn() {
+	h.initCluster()
+	for _, i := range h.rand.Perm(2) {
+		p := h.projects[i]
+		before, networks := h.recordSettings(), h.cli("network", "ls", "-o", "name")
+		prediction := p.dir.compose("up", "-d", "--dry-run").stderr
+		if err := unlisted(h.t, before, h.recordSettings()); err != nil || networks != h.cli("network", "ls", "-o", "name") {
+			h.t.Fatalf("the dry run has changed Stellar's networks or Docker: %v", err)
+		}
+		h.t.Logf("stellar compose up -d in %s: %v", p.name, p.dir.compose("up", "-d"))
+		h.awaitHealthChecks()
+		h.checkPrediction(prediction, before, h.recordSettings())
+	}
+	var allowances []allowance
+	now := h.recordSettings()
+	for _, n := range h.homelab.networks {
+		want := !n.staysPlain && n.owner != h.projects[2]
+		if managed := now["network "+n.name+" Labels.stellar.io/network"] != ""; managed != want {
+			h.t.Errorf("network %s is managed: %t, want %t", n.name, managed, want)
+		}
+		if want {
+			allowances = append(allowances, managedAllowances(n.name)...)
+		}
+	}
+	h.compare("after the move into Stellar", allowances...)
+	h.projects[0].dir.compose("up", "-d")
+	if err := unlisted(h.t, now, h.recordSettings(), placeholderAllowance); err != nil {
+		h.t.Errorf("a second up: %v", err)
+	}
+	h.cli("check")
+}
+
+func (b *dockerBed) initCluster() {
+	b.t.Helper()
+	b.startAgent()
+	b.cli("cluster", "init", "--network", "auto")
+	b.awaitReady()
+}
+
+func (b *dockerBed) awaitHealthChecks() {
+	b.eventually("each health check has a result", func() error {
+		if names := b.docker("ps", "--filter", "health=starting", "--format", "{{.Names}}"); names != "" {
+			return errors.New(names)
+		}
+		return nil
+	})
+}
+
+// checkPrediction checks that the output of a dry run names exactly the containers that have then restarted.
+func (h *homelabTrip) checkPrediction(output string, before, after hostRecord) {
+	var predicted []string
+	for line := range strings.Lines(output) {
+		if _, names, found := strings.Cut(line, "which restarts "); found {
+			predicted = append(predicted, strings.Split(strings.TrimSuffix(names, ".\n"), ", ")...)
+		}
+	}
+	for path, started := range before {
+		container, found := strings.CutSuffix(path, " State.StartedAt")
+		recreated := before[container+" Id"] != after[container+" Id"]
+		if restarted := started != after[path]; found && !recreated && restarted != slices.Contains(predicted, strings.TrimPrefix(container, "container ")) {
+			h.t.Errorf("%s has restarted: %t, but the dry run said:\n%s", container, restarted, output)
+		}
+	}
+}
+
+// moveOut reverts the machine and removes Stellar. Then each project must work with plain compose.
+func (h *homelabTrip) moveOut() {
+	before, prediction := h.recordSettings(), h.revert("--dry-run").stdout
+	if err := unlisted(h.t, before, h.recordSettings()); err != nil {
+		h.t.Fatalf("the dry run: %v", err)
+	}
+	h.t.Logf("stellar docker revert: %v", h.revert())
+	h.checkPrediction(prediction, before, h.recordSettings())
+	h.purge()
+	h.compare("after the removal of Stellar")
+	h.projects[2].dir.plain("start")
+	for _, p := range slices.Backward(h.projects) {
+		if r := p.dir.plain("up", "-d"); strings.Contains(r.stderr, "not created") {
+			h.t.Errorf("compose does not recognize a network: %v", r)
+		}
+		for _, s := range p.services {
+			name := p.name + "-" + s.name + "-1"
+			if p.state != "created" && h.docker("exec", name, "cat", "/data/mark") != name {
+				h.t.Errorf("%s has lost its data", name)
+			}
+		}
+	}
+}
+
+// revert runs `stellar docker revert`, which must succeed.
+func (b *dockerBed) revert(flags ...string) composeResult {
+	b.t.Helper()
+	r := b.output(b.command("/", binary, append([]string{"docker", "revert"}, flags...)...))
+	if r.code != 0 {
+		b.t.Fatalf("stellar docker revert: %v\n%s", r, b.tail())
+	}
+	return r
+}
+
+// purge does to the node what the package's scripts do, which TestInstall tests.
+func (n *node) purge() {
+	n.t.Helper()
+	if err := n.stopAgent(syscall.SIGTERM); err != nil {
+		n.t.Fatal(err)
+	}
+	n.killDNS()
+	n.host.Run(n.t, binary, slices.Concat([]string{"agent", "cleanup", "--yes", "--data-dir", n.dir + "/data", "--run-dir", n.dir + "/run"}, n.flags)...)
+}
+
+// compare fails for each difference from the time before Stellar that the manual does not list.
+func (h *homelabTrip) compare(when string, allowances ...allowance) {
+	h.t.Helper()
+	allowances = append(allowances, restartAllowance, networkIDAllowance, placeholderAllowance)
+	for _, p := range h.projects[:2] {
+		for _, s := range p.services {
+			if s.recreated() {
+				allowances = append(allowances, recreationAllowance(fmt.Sprintf("%s-%s-1", p.name, s.name)))
+			}
+		}
+	}
+	h.awaitHealthChecks()
+	if err := unlisted(h.t, h.settingsBefore, h.recordSettings(), allowances...); err != nil {
+		h.t.Errorf("%s: %v", when, err)
+	}
+	h.eventually(when, func() error { return unlisted(h.t, h.behaviorBefore, h.recordBehavior(), allowances...) })
+}
