@@ -65,11 +65,11 @@ type DockerConversionResult struct {
 type DockerNetworkOutcome struct {
 	Name    string `json:"name"`
 	Managed bool   `json:"managed"`
-	// Changed means that the call has created, replaced or removed the network, or has found another obstacle.
+	// Changed means that the call has created, replaced or removed the network, or that the obstacle differs from the recorded one.
 	Changed bool `json:"changed"`
 	// Obstacle says why the network is plain.
 	Obstacle string `json:"obstacle,omitempty"`
-	// Blocked says why a managed network has stayed as it was, although the call needed its replacement.
+	// Blocked says why the network has stayed as it was, although the call needed its replacement.
 	Blocked string `json:"blocked,omitempty"`
 	// Subnet is the network's subnet after the call, FormerSubnet before the call, and OriginalSubnet before Stellar
 	// converted the network. Each is invalid if it is not known.

@@ -99,15 +99,17 @@ volumes: {cache: {name: "cache-${USER}"}}`)
 	if b.startTimes() != before || b.isManaged("mounts_default") {
 		b.t.Fatal("a refused up has changed the project")
 	}
-	project.write(".env", "LOGS=./other\n") // This edit is the user's intent.
+	// An edit of .env is the user's intent, unless sudo has dropped a variable that would override it.
+	project.write(".env", "LOGS=./other\nMEDIA=./media\n")
+	wantOutput(b.t, project.with(user, "sh", "-c", `env -u MEDIA "$0" compose up -d; exit`, binary), 7, "depends on $MEDIA")
 	wantOutput(b.t, project.with(user, binary, "compose", "up", "-d"), 0)
 	if mounts := b.docker("inspect", "--format", "{{.Mounts}}", "mounts-app-1"); !strings.Contains(mounts, home+"/data") || !strings.Contains(mounts, "/other") {
 		b.t.Errorf("the mounts are %s", mounts)
 	}
 	root := append(user, "HOME="+rootHome)
-	const hint = "docker compose -p mounts rm --stop --force app"
+	const hint = "docker compose up -d --no-deps app"
 	wantOutput(b.t, project.with(root, binary, "compose", "up", "-d"), 7, hint)
-	wantOutput(b.t, project.with(user, "sh", "-c", hint), 0)
+	wantOutput(b.t, project.with(root, "sh", "-c", hint), 0)
 	wantOutput(b.t, project.with(root, binary, "compose", "up", "-d"), 0)
 }
 

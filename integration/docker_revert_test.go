@@ -3,6 +3,7 @@
 package integration
 
 import (
+	"bufio"
 	"errors"
 	"os"
 	"path/filepath"
@@ -64,6 +65,10 @@ func TestDockerRevertObstacles(t *testing.T) {
 	}
 	wantOutput(t, project.with(nil, binary, "docker", "revert"), 7, "its original subnet "+subnet+" is taken",
 		"licensed_default keeps Stellar's addresses, because the container licensed-app-1 has a fixed MAC address", "`docker start broken-app-1`")
+	if err := b.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	b.startAgent()
 	b.eventually("check names the stopped container", func() error {
 		if out := b.checkOutput(); !strings.Contains(out, "docker start broken-app-1") {
 			return errors.New(out)
@@ -81,6 +86,31 @@ func TestDockerRevertObstacles(t *testing.T) {
 	if left := b.docker("network", "ls", "--quiet", "--filter", "label=stellar.io/placeholder-for"); left != "" {
 		t.Errorf("unused placeholders remain: %s", left)
 	}
+}
+
+// TestDockerCreatesNoNetwork flushes Docker's firewall rules, as the reload of a host firewall may. Docker can then remove
+// a network, but not create one. The conversion must wait for the restart of dockerd that it asks for.
+func TestDockerCreatesNoNetwork(t *testing.T) {
+	t.Parallel()
+	b := newAdoptionBed(t, debianDocker)
+	b.docker("network", "create", "shared_net")
+	project := b.project("shop", strings.Replace(killedProject, "%s", `"no"`, 1))
+	project.plain("up", "-d")
+	b.host.Run(t, "sh", "-ec", "for table in filter nat; do iptables -t $table -F; iptables -t $table -X; done")
+	cmd := project.composeCommand("up", "-d")
+	output, err := cmd.StderrPipe()
+	if err := errors.Join(err, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	for lines := bufio.NewScanner(output); !strings.Contains(lines.Text(), "`systemctl restart docker`"); t.Log(lines.Text()) {
+		if !lines.Scan() {
+			t.Fatal("up has ended without the hint")
+		}
+	}
+	_, _ = cmd.Process.Kill(), cmd.Wait() // The agent must do the rest alone.
+	b.daemon.stop(syscall.SIGTERM)
+	b.daemon.start(b.node)
+	b.awaitConversion(false)
 }
 
 // powerFailsDuring cuts the power while the conversion has stopped one of the project's containers, and boots the machine.

@@ -94,7 +94,8 @@ func (w *walker) visit(t *types.Named) {
 			w.lines = append(w.lines, qualifiedName(t)+": "+kind+" "+fact)
 		}
 	}
-	// A struct may gain fields. An interface is one fact, because a new method breaks its implementations.
+	// Each field of a struct gets its own line, so a new field is compatible. An interface gets a single line,
+	// because a new method breaks its implementations.
 	if s, ok := t.Underlying().(*types.Struct); ok {
 		record("field", w.fields(s)...)
 	} else {

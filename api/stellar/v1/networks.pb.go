@@ -1971,11 +1971,11 @@ type DockerNetworkOutcome struct {
 	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The network has the addresses of a Stellar network.
 	Managed bool `protobuf:"varint,2,opt,name=managed,proto3" json:"managed,omitempty"`
-	// The call has created, replaced or removed the network, or has found another obstacle.
+	// The call has created, replaced or removed the network, or the obstacle differs from the recorded one.
 	Changed bool `protobuf:"varint,3,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Why the network is not managed.
 	Obstacle string `protobuf:"bytes,4,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
-	// Why a managed network has stayed as it was, although the call needed its replacement.
+	// Why the network has stayed as it was, although the call needed its replacement.
 	Blocked string `protobuf:"bytes,5,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	// The subnet after the call, before the call, and before Stellar converted the network. Each is empty if it is not known.
 	Subnet         string `protobuf:"bytes,6,opt,name=subnet,proto3" json:"subnet,omitempty"`

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"strings"
-	"time"
 
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
@@ -12,10 +11,9 @@ import (
 
 // container is the used part of what `docker inspect` prints.
 type container struct {
-	Name    string // with a leading slash
-	Created time.Time
-	Config  struct{ Labels map[string]string }
-	Mounts  []struct{ Name, Source, Destination string } // only a volume has a Name
+	Name   string // with a leading slash
+	Config struct{ Labels map[string]string }
+	Mounts []struct{ Name, Source, Destination string } // only a volume has a Name
 }
 
 func (c container) service() string { return c.Config.Labels["com.docker.compose.service"] }

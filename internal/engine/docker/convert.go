@@ -46,7 +46,7 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 		env.Say("The agent completes a conversion that it has begun, and starts the containers again.")
 		return result, engine.ErrInterrupted
 	case api.CodeOf(err) == api.CodeUnreachable:
-		// With the code for an absent agent, `up` would go on while the networks are half converted.
+		// The error must not have CodeUnreachable, or `up` would continue offline with half-converted networks.
 		return result, api.Errorf(api.CodeInternal, "the agent has stopped while it was converting Docker's networks").
 			WithHint("when the agent runs again, it completes the conversion and starts the containers; then repeat this command")
 	}
@@ -54,7 +54,7 @@ func convert(ctx context.Context, env *engine.Env, cl *client.Client, call api.D
 }
 
 // blockedHint follows an api.DockerNetworkOutcome.Blocked.
-const blockedHint = "if a container is the cause, remove it, repeat this command, and create the container again"
+const blockedHint = "if a container is the cause, repeat this command when it has ended; one with a fixed address must be removed first, and created again afterwards"
 
 // approve tells the user which containers a request restarts, and on a terminal asks before it restarts other projects.
 // It returns the request to send. After a dry run, Compose.parts has the predicted networks.
@@ -77,7 +77,7 @@ func (c *Compose) approve(ctx context.Context, cl *client.Client, call api.Docke
 			call.Networks = slices.DeleteFunc(call.Networks, func(s api.DockerNetworkSpec) bool { return s.Name == n.Name })
 		default:
 			c.env.Say("Converting network %s restarts %s.", n.Name, containerNames(n.Restarts))
-			others = append(others, slices.DeleteFunc(n.Restarts, func(d api.DockerContainer) bool { return d.Project == c.plan.Project })...)
+			others = append(others, c.ofOtherProjects(n.Restarts)...)
 		}
 	}
 	if dryRun {
@@ -131,12 +131,19 @@ func (c *Compose) sayOutcome(n api.DockerNetworkOutcome) {
 	case !n.Changed:
 	case n.Obstacle != "":
 		c.env.Say("Services in %s get a second interface for other machines, because %s.", n.Name, n.Obstacle)
+		if others := c.ofOtherProjects(n.Restarts); len(others) > 0 {
+			c.env.Warn("other machines do not reach %s in %s until you type `stellar compose up -d` in their projects", containerNames(others), n.Name)
+		}
 	case n.FormerSubnet.IsValid() && n.FormerSubnet != n.Subnet:
 		c.env.Say("Network %s now has addresses in %s, in place of %s. Update the programs and firewall rules that trust addresses, such as a list of proxies.",
 			n.Name, n.Subnet, n.FormerSubnet)
 	default:
 		c.env.Say("Network %s has addresses in %s on all machines.", n.Name, n.Subnet)
 	}
+}
+
+func (c *Compose) ofOtherProjects(containers []api.DockerContainer) []api.DockerContainer {
+	return slices.DeleteFunc(slices.Clone(containers), func(d api.DockerContainer) bool { return d.Project == c.plan.Project })
 }
 
 // containerNames lists each container once, for a message.
@@ -150,7 +157,7 @@ func containerNames(containers []api.DockerContainer) string {
 }
 
 // RefuseOtherDaemon returns an error if the docker program at path talks to a daemon whose containers the agent does not see.
-// It returns nil if Docker or the agent does not answer, which the caller's next step reports.
+// It returns nil if this command cannot reach Docker or the agent, which the caller's next step reports.
 func RefuseOtherDaemon(ctx context.Context, env *engine.Env, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
 	defer cancel()

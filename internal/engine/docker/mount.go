@@ -8,10 +8,8 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine/compose"
@@ -117,7 +115,7 @@ func (c *Compose) refuseChangesBy(ctx context.Context, variable string, changes 
 		return api.Errorf(api.CodeConflict, "%s mounts %s at %s, and would mount %s instead, because that mount depends on $%s in root's environment; nothing was changed",
 			strings.TrimPrefix(m.container.Name, "/"), m.from, m.target, m.to, variable).
 			WithHint("to keep the mount, begin the command with `sudo " + variable + `="$` + variable + "\"`, or type it without sudo as a member of the group stellar; " +
-				"to change the mount, first type `docker compose -p " + runline.Quote(c.plan.Project) + " rm --stop --force " + runline.Quote(m.service) + "`")
+				"to change the mount, first type `sudo docker compose up -d --no-deps " + runline.Quote(m.service) + "`, with your -f and -p flags")
 	}
 	return nil
 }
@@ -130,7 +128,7 @@ func (c *Compose) isIntended(variable string, m mountChange) bool {
 	value := c.env.Getenv(variable)
 	switch {
 	case value == "":
-		return c.assignedSince(variable, m.container.Created)
+		return c.inEnvFile(variable) && !wasDropped(variable)
 	case variable == "HOME": // The container was created with this home directory, so the file has been edited.
 		return isBelow(m.from, value)
 	case slices.Contains(identityVariables, variable):
@@ -140,44 +138,6 @@ func (c *Compose) isIntended(variable string, m mountChange) bool {
 }
 
 func isBelow(file, dir string) bool { return strings.HasPrefix(file+"/", path.Clean(dir)+"/") }
-
-// assignedSince reports whether an env file assigns the variable, and has been edited after a time.
-func (c *Compose) assignedSince(variable string, since time.Time) bool {
-	assignment := regexp.MustCompile(`(?m)^\x{FEFF}?\s*(export\s+)?` + variable + `\s*[=:]`)
-	return slices.ContainsFunc(c.envFiles(), func(file string) bool {
-		info, err := os.Stat(file)
-		text, _ := os.ReadFile(file) // A missing file assigns nothing.
-		return err == nil && info.ModTime().After(since) && assignment.Match(text)
-	})
-}
-
-// envFiles returns the files from which compose may read variables. They need not exist.
-func (c *Compose) envFiles() []string {
-	if len(c.line.EnvFiles) > 0 {
-		return c.line.EnvFiles
-	}
-	dir := cmp.Or(c.line.Value("project-directory"), filepath.Dir(c.overridePath()))
-	return append(strings.Split(c.env.Getenv("COMPOSE_ENV_FILES"), ","), ".env", filepath.Join(dir, ".env"))
-}
-
-var variableReference = regexp.MustCompile(`\$\{?([A-Za-z_]\w*)`)
-
-// variables returns HOME, which ~ stands for, followed by the variables that the project's files refer to.
-func (c *Compose) variables(ctx context.Context) []string {
-	// This output covers included files. Some versions of compose cannot print it for every project.
-	text, _ := c.docker(ctx, c.line.With("config", "--no-interpolate")...)
-	for _, file := range slices.Concat(c.line.Files, c.found, c.envFiles()) {
-		content, _ := os.ReadFile(file) // A missing file refers to nothing.
-		text += "\n" + string(content)
-	}
-	names := []string{"HOME"}
-	for _, match := range variableReference.FindAllStringSubmatch(text+" $PWD $USER", -1) {
-		if !slices.Contains(names, match[1]) {
-			names = append(names, match[1])
-		}
-	}
-	return names
-}
 
 // sourcesWithOtherValue returns the mount sources that compose computes when a variable has another value. It returns
 // none if compose rejects that value both as a path and as a number.

@@ -144,7 +144,7 @@ func (r Reversion) Describe(say func(format string, args ...any)) {
 		}
 	}
 	for _, path := range r.Overrides {
-		say("Stellar has written %s. Once you delete it, `docker compose up` starts all services of its project here.", path)
+		say("Stellar's override %s remains. Once you delete it, `docker compose up` starts all services of its project here.", path)
 	}
 }
 

@@ -20,10 +20,13 @@ type replacement struct {
 	Targets []network `json:"targets"`
 	// Failure says why the preferred target was given up.
 	Failure string `json:"failure,omitempty"`
-	// Abandoned means that Docker does not let the agent remove the present network, which therefore stays.
+	// Abandoned means that the current network stays, because a step has failed or its removal would lose something.
 	Abandoned bool `json:"abandoned,omitempty"`
 	// Automatic means that a round has begun the replacement. The next round retries it, so a failure is not recorded as an obstacle.
 	Automatic bool `json:"automatic,omitempty"`
+
+	// stalled is Docker's reason for rejecting every fallback after the network was removed. The execution retries later.
+	stalled string
 }
 
 // member is a container that a conversion affects.
@@ -50,12 +53,17 @@ type member struct {
 // replace returns the replacement of a network by the first target that works. The last fallback is the network as it was.
 func replace(from network, targets ...network) *replacement {
 	if from.exists() && len(targets) > 0 {
-		targets = append(targets, from)
-		if !from.isManaged() {
-			targets = append(targets, from.withAnySubnet())
-		}
+		targets = append(targets, restorationsOf(from)...)
 	}
 	return &replacement{From: from, Targets: targets}
+}
+
+// restorationsOf returns the targets that bring back a removed network.
+func restorationsOf(n network) []network {
+	if n.isManaged() {
+		return []network{n}
+	}
+	return []network{n, n.withAnySubnet()}
 }
 
 // target returns the network to create, or the zero value if there is none.
@@ -66,9 +74,21 @@ func (r *replacement) target() network {
 	return r.Targets[0]
 }
 
-// fallBack gives up the present target.
+// fallBack gives up the present target. A network that existed before the conversion is never given up.
 func (r *replacement) fallBack(reason string) {
 	r.Targets, r.Failure = r.Targets[1:], cmp.Or(r.Failure, reason)
+	if len(r.Targets) == 0 && r.From.exists() {
+		r.Targets, r.stalled = restorationsOf(r.From), reason
+	}
+}
+
+func (r *replacement) abandon(reason string) {
+	r.Abandoned, r.Failure = true, cmp.Or(r.Failure, reason)
+}
+
+// isStalled reports whether a container waits for a network that Docker cannot create at present.
+func (c *conversion) isStalled(m *member) bool {
+	return slices.ContainsFunc(c.Networks, func(r *replacement) bool { return r.stalled != "" && slices.Contains(m.Networks, r.From.Name) })
 }
 
 // mustRemove reports whether Docker has a network of this name that is in the way.
@@ -111,12 +131,12 @@ func (c *conversion) addMembers(h host) {
 			continue
 		}
 		current := h.networks[r.From.Name]
-		obstacle := containerObstacle(h, current, r.target())
+		obstacle := cmp.Or(temporaryObstacle(h, current), containerObstacle(h, current, r.target()))
 		if len(r.Targets) == 0 && len(h.members(current)) > 0 {
 			obstacle = "a container uses it"
 		}
 		if obstacle != "" {
-			r.Abandoned, r.Failure = true, cmp.Or(r.Failure, obstacle)
+			r.abandon(obstacle)
 			continue
 		}
 		for _, affected := range h.affected(current) {
@@ -153,14 +173,23 @@ func (c *conversion) addMember(h host, affected container, n network) {
 	}
 }
 
-// rejectIPv6 gives up each new managed network to which dockerd has added IPv6 by default. Compose then creates
-// a plain network, in which the containers keep IPv6. It reports whether it has changed the conversion.
-func (c *conversion) rejectIPv6(h host) (changed bool) {
+// reviewNewNetworks checks the networks that have been created since the conversion began. It reports whether it has
+// changed the conversion.
+func (c *conversion) reviewNewNetworks(h host) (changed bool) {
 	for _, r := range c.Networks {
-		if created := h.networks[r.From.Name]; r.target().isManaged() && created.isManaged() && created.hasIPv6() {
-			r.fallBack("Docker gives each new network IPv6")
-			changed = true
+		created := h.networks[r.From.Name]
+		usesDefault := r.target().isManaged() && r.target().EnableIPv6 == nil
+		switch {
+		case !created.exists() || created.ID == r.From.ID:
+			continue
+		case !created.isManaged() && r.mustRemove(h):
+			r.abandon("another program has created it during the conversion")
+		case usesDefault && created.isManaged() && created.hasIPv6():
+			r.fallBack("Docker gives each new network IPv6") // Compose then creates a plain network, in which IPv6 works.
+		default:
+			continue
 		}
+		changed = true
 	}
 	return changed
 }
@@ -176,7 +205,7 @@ func (c *conversion) fail(s step, h host, cause error) {
 		switch {
 		case s.action == stop || s.action == remove || s.network.isPlaceholder():
 			if r.mustRemove(h) {
-				r.Abandoned, r.Failure = true, cmp.Or(r.Failure, reason)
+				r.abandon(reason)
 			}
 		case s.action == create:
 			r.fallBack(reason)

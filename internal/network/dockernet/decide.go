@@ -16,12 +16,15 @@ type request struct {
 	declared network
 }
 
+// project returns the compose project that declares the network, or "" for an external network.
+func (q request) project() string { return q.declared.Labels[composeProjectLabel] }
+
 // decision is the answer to a request.
 type decision struct {
 	record record
 	// replacement is nil if the Docker network stays as it is.
 	replacement *replacement
-	// blocked says why a managed network stays although the request needs its replacement.
+	// blocked says why the network stays although the request needs its replacement.
 	blocked string
 }
 
@@ -38,17 +41,17 @@ func decide(q request, all records, c Cluster, h host) decision {
 	} else {
 		d = decideLeave(q, all[q.spec.Name], c, h, current)
 	}
-	if d.replacement == nil || !current.isManaged() {
+	if d.replacement == nil || !current.exists() {
 		return d
 	}
-	if blocked := containerObstacle(h, current, d.replacement.target()); blocked != "" {
+	if blocked := cmp.Or(temporaryObstacle(h, current), containerObstacle(h, current, d.replacement.target())); blocked != "" {
 		return decision{record: all[q.spec.Name], blocked: blocked}
 	}
 	return d
 }
 
 func decideManage(q request, all records, c Cluster, h host, current network) decision {
-	r, stellar := all.after(q.spec, c), c.Networks[q.spec.Network]
+	r, stellar := all.after(q, c), c.Networks[q.spec.Network]
 	requested := defaultNetwork(r.Name).withSpec(r.DockerNetworkSpec)
 	r.Obstacle = cmp.Or(r.Obstacle, settingsObstacle(requested), stellar.Obstacle, daemonObstacle(h))
 	if r.Obstacle == "" && current.satisfies(requested.managedFor(stellar)) {
@@ -56,9 +59,7 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 	}
 	isPlain := current.exists() && !current.isManaged()
 	if r.Obstacle == "" && isPlain {
-		asked := r
-		asked.External = q.spec.External
-		r.Obstacle = cmp.Or(plainObstacle(h, current, asked), containerObstacle(h, current, requested.managedFor(stellar)))
+		r.Obstacle = cmp.Or(plainObstacle(h, current, q, r), containerObstacle(h, current, requested.managedFor(stellar)))
 	}
 	if r.Obstacle == "" {
 		r.Obstacle = addressObstacle(h, c, stellar, current)
@@ -83,7 +84,8 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 	case q.spec.External:
 		targets = append(targets, targets[0].plainDefault(""))
 	case q.declared.Name != "":
-		// Docker's API does not tell whether daemon.json gives new networks IPv6, so the conversion tries it.
+		// Docker's API does not tell whether daemon.json gives new networks IPv6. So the agent creates the network
+		// with dockerd's default, and reviewNewNetworks checks the result.
 		targets[0].EnableIPv6 = q.declared.EnableIPv6
 	}
 	return decision{record: r, replacement: replace(current, targets...)}
@@ -92,7 +94,7 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 // toPlain returns the replacement that a network with an obstacle needs, or nil. Compose creates a missing network,
 // unless that network is external.
 func toPlain(q request, r record, c Cluster, h host, current network) *replacement {
-	fileHasObstacle := r.Declared || settingsObstacle(q.declared) != ""
+	fileHasObstacle := q.spec.Obstacle != "" || settingsObstacle(q.declared) != ""
 	switch {
 	case current.isManaged() && q.declared.Name != "" && fileHasObstacle:
 		return replace(current, q.declared)

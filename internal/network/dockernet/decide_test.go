@@ -37,6 +37,7 @@ func newSituation(t *testing.T) *situation {
 	}
 	s.action, s.declared = api.DockerManage, defaultNetwork("shop_front")
 	s.spec = api.DockerNetworkSpec{Name: "shop_front", Network: "shop-front", Labels: map[string]string{composeNetworkLabel: "front"}}
+	s.declared.Labels = map[string]string{composeProjectLabel: "shop"}
 	s.networks = map[string]network{}
 	s.containers = []container{{id: "db", name: "db", running: true, endpoints: map[string]endpoint{"shop_front": {networkID: "aaaa"}}}}
 	return s
@@ -128,10 +129,28 @@ func TestDecide(t *testing.T) {
 			"keep: Docker's network other has addresses in 10.64.0.0/20"},
 		{"an earlier failure", func(s *situation) { s.saved.DockerNetworkSpec = s.spec; s.saved.Obstacle = "Docker cannot create it" }, "managed"},
 		{"the owner's obstacle binds a guest", func(s *situation) {
-			s.saved = record{DockerNetworkSpec: s.spec, Declared: true}
+			s.saved = record{DockerNetworkSpec: s.spec, ObstacleProject: "shop"}
 			s.saved.Obstacle = "a label"
 			s.external()
 		}, "keep: a label"},
+		{"the owner's obstacle binds a project that declares the same name", func(s *situation) {
+			s.saved = record{DockerNetworkSpec: s.spec, ObstacleProject: "other"}
+			s.saved.Obstacle = "a label"
+		}, "keep: a label"},
+		{"the owner lifts its obstacle", func(s *situation) {
+			s.saved = record{DockerNetworkSpec: s.spec, ObstacleProject: "shop"}
+			s.saved.Obstacle = "a label"
+		}, "managed"},
+		{"a subnet that another project has chosen", func(s *situation) {
+			s.current.Labels[composeProjectLabel], s.chosenSubnets = "other", map[string]bool{"aaaa": true}
+		}, ownSubnet},
+		{"compose run --rm", func(s *situation) {
+			s.containers[0].autoRemove, s.containers[0].labels = true, map[string]string{"com.docker.compose.oneoff": "True"}
+		}, "blocked: the one-off container db is still running"},
+		{"a sidecar of a stopped container", func(s *situation) {
+			s.containers[0].running = false
+			s.containers = append(s.containers, container{id: "side", name: "side", networkMode: "container:db", running: true})
+		}, "blocked: the container side could not start again while db is stopped"},
 		{"a guest's obstacle does not convert back", func(s *situation) { s.converted(); s.external(); s.spec.Obstacle = "a fixed address" }, "keep"},
 		{"a new firewall backend", func(s *situation) { s.converted(); s.info.FirewallBackend.Driver = "nftables" }, original + ": Docker's firewall backend is nftables"},
 		{"a new subnet in the file", func(s *situation) {

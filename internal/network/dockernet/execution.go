@@ -1,6 +1,7 @@
 package dockernet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -35,21 +36,43 @@ type execution struct {
 	healthWait time.Duration
 }
 
-// run returns Docker's state when the conversion is complete. It outlasts an outage of dockerd, and fails only when ctx ends.
+// run returns Docker's state when the conversion is complete. It waits for a dockerd that is down or cannot create
+// networks, and fails only when ctx ends.
 func (e *execution) run(ctx context.Context) (host, error) {
-	for outage := 0; ; outage++ {
+	for reported := ""; ; {
 		h, err := e.attempt(ctx)
-		if err == nil || ctx.Err() != nil {
+		problem, delay := "dockerd does not answer", stepInterval
+		if err == nil {
+			problem, delay = e.resetStalled(), retryInterval
+		}
+		if problem == "" || ctx.Err() != nil {
 			return h, ctx.Err()
 		}
-		if outage == 0 {
-			e.log.Warn("the conversion of Docker's networks continues when dockerd answers", "err", err)
-			e.progress("wait for dockerd, which does not answer")
+		if problem != reported {
+			reported = problem
+			e.log.Warn("the conversion of Docker's networks is waiting for dockerd", "reason", problem, "err", err)
+			e.progress("wait and retry, because " + problem + "; " + restartHint)
 		}
-		if !chans.Sleep(ctx, stepInterval) || !e.daemon.awaitProcess(ctx) {
+		if !chans.Sleep(ctx, delay) || !e.daemon.awaitProcess(ctx) {
 			return host{}, ctx.Err()
 		}
 	}
+}
+
+const restartHint = "if this lasts, type `systemctl restart docker`"
+
+// resetStalled prepares another attempt for the stalled networks, and returns Docker's reason, or "" if none is stalled.
+// The containers of the other networks are done, so later attempts must not start them if the user stops them.
+func (e *execution) resetStalled() (reason string) {
+	for _, m := range e.Members {
+		if !e.isStalled(m) && m.Failure == "" {
+			m.Ran, m.Paused = false, false
+		}
+	}
+	for _, r := range e.Networks {
+		reason, r.stalled = cmp.Or(reason, r.stalled), ""
+	}
+	return reason
 }
 
 // awaitProcess waits until dockerd runs. It returns false if ctx ends first.
@@ -98,7 +121,7 @@ func (e *execution) observe(ctx context.Context) (host, error) {
 	if err != nil {
 		return h, err
 	}
-	if e.rejectIPv6(h) {
+	if e.reviewNewNetworks(h) {
 		e.save()
 	}
 	if e.lacksMembers(h) {
@@ -168,7 +191,8 @@ func (e *execution) perform(ctx context.Context, steps []step) error {
 			if retry {
 				chans.Sleep(ctx, stepInterval)
 			}
-			if results[i] = e.daemon.perform(ctx, s); statusOf(results[i]) != 0 {
+			results[i] = e.daemon.perform(ctx, s)
+			if statusOf(results[i]) != 0 || errors.Is(results[i], context.DeadlineExceeded) {
 				return nil
 			}
 			return results[i]
@@ -177,6 +201,9 @@ func (e *execution) perform(ctx context.Context, steps []step) error {
 	err := group.Wait()
 	for i, s := range steps {
 		e.rejections[s.String()] = results[i]
+		if errors.Is(results[i], context.DeadlineExceeded) { // The other containers must not stay stopped for further attempts.
+			e.attempts[s.String()] = maxAttempts
+		}
 		if s.action == start || s.action == stop {
 			s.member.started = s.action == start && results[i] == nil
 		}

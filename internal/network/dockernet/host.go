@@ -13,7 +13,7 @@ type host struct {
 	containers []container        // running or not, sorted by name
 	info       daemonInfo
 
-	// daemon.inspect fills in the remaining fields, which only the start of a conversion needs.
+	// Keeper.decideAll reads the remaining fields only if a network may have to be replaced.
 	chosenSubnets map[string]bool // the IDs of the networks that were created with an explicit subnet
 	routes        []netip.Prefix  // the destinations of the routes that other programs have added
 }
@@ -98,6 +98,9 @@ func (h host) affected(n network) []container {
 	}
 	return list
 }
+
+// isOneOff reports whether `compose run` has created the container.
+func (c container) isOneOff() bool { return c.labels["com.docker.compose.oneoff"] == "True" }
 
 func (c container) sharesNamespaceOf(owner container) bool {
 	return slices.ContainsFunc(append([]string{c.networkMode}, c.otherModes...), func(mode string) bool {

@@ -42,9 +42,7 @@ type Keeper struct {
 	problems   atomic.Pointer[map[string]string] // of the last round, by the name of the network or the ID of the container
 	converting atomic.Pointer[string]            // describes the conversion in progress, if it restarts containers
 
-	// Only the goroutine of Run uses the remaining fields.
-	unfinished *conversion // found at the start
-	stranded   []*member   // the containers that a conversion could not start again
+	unfinished *conversion // the conversion that an earlier process has left
 }
 
 // New reads the saved state. It starts nothing.
@@ -166,7 +164,6 @@ func (k *Keeper) complete(ctx context.Context, c *conversion, progress func(stri
 	if err != nil {
 		return h, err
 	}
-	k.stranded = append(k.stranded, c.membersWhere(func(m *member) bool { return m.Ran && m.Failure != "" })...)
 	err = k.store.update(func(all records) {
 		for _, r := range c.Networks {
 			name, now := r.From.Name, h.networks[r.From.Name]
@@ -174,6 +171,11 @@ func (k *Keeper) complete(ctx context.Context, c *conversion, progress func(stri
 				k.cfg.Logger.Info("Docker network changed", "network", name, "exists", now.exists(), "managed", now.isManaged())
 			}
 			if saved, known := all[name]; known && !r.Automatic {
+				for _, m := range c.Members {
+					if m.Ran && m.Failure != "" && m.Networks[0] == name {
+						saved.FailedStarts = merged(saved.FailedStarts, map[string]string{m.ID: m.failureText()})
+					}
+				}
 				all[name] = saved.withOutcome(r, now)
 			}
 		}
@@ -192,7 +194,7 @@ func (k *Keeper) announce(c *conversion) {
 	}
 	if len(c.Members) > 0 {
 		k.converting.Store(new("the agent is converting Docker's networks (" + strings.Join(names, ", ") +
-			"), and starts their containers again afterwards; if dockerd is stopped, type `systemctl start docker`"))
+			"), and starts their containers again afterwards; " + restartHint))
 	}
 }
 

@@ -33,17 +33,18 @@ func settingsObstacle(n network) string {
 }
 
 // plainObstacle names a choice of the user that the conversion of an existing plain network would lose.
-func plainObstacle(h host, n network, r record) string {
+func plainObstacle(h host, n network, q request, r record) string {
 	if obstacle := settingsObstacle(n); obstacle != "" {
 		return obstacle
 	}
-	if r.External && n.Labels[secondInterfaceLabel] == "true" {
+	// For a network that the requesting project has created, its compose file has the user's choices.
+	foreign := q.spec.External || q.project() != "" && q.project() != n.Labels[composeProjectLabel]
+	if foreign && n.Labels[secondInterfaceLabel] == "true" {
 		return "it has the label " + secondInterfaceLabel
 	}
-	// The agent restores an original with an explicit subnet, which is no choice of the user.
+	// A revert passes the original subnet to Docker explicitly, so that subnet does not count as chosen by the user.
 	restored := r.Original.exists() && r.Original.subnet() == n.subnet()
-	// For a project's own network, the compose file says whether the subnet is chosen.
-	chosen := r.External && h.chosenSubnets[n.ID] || !looksPickedByDocker(h, n)
+	chosen := foreign && h.chosenSubnets[n.ID] || !looksPickedByDocker(h, n)
 	if chosen && !restored {
 		return "it has its own subnet"
 	}
@@ -104,7 +105,7 @@ func containerObstacle(h host, current, target network) string {
 	for _, c := range h.affected(current) {
 		e := c.endpoints[h.endpointKey(c, current)]
 		switch {
-		case c.running && c.autoRemove:
+		case c.running && c.autoRemove && !c.isOneOff():
 			return fmt.Sprintf("the container %s was started with --rm, so a restart would remove it", c.name)
 		case c.unreadable != nil:
 			return fmt.Sprintf("the agent cannot read the settings of the container %s: %v", c.name, c.unreadable)
@@ -112,6 +113,25 @@ func containerObstacle(h host, current, target network) string {
 			return fmt.Sprintf("the container %s has a fixed address in it", c.name)
 		case e.fixedMAC: // Docker ignores the MAC address when it connects an existing container.
 			return fmt.Sprintf("the container %s has a fixed MAC address in it", c.name)
+		}
+	}
+	return ""
+}
+
+// temporaryObstacle names a running container that cannot be restarted now, in a state that is likely to pass. Such an
+// obstacle blocks the request. The alternative, a second interface, would make compose recreate all services of the network.
+func temporaryObstacle(h host, current network) string {
+	for _, c := range h.affected(current) {
+		if !c.running {
+			continue
+		}
+		if c.autoRemove && c.isOneOff() {
+			return fmt.Sprintf("the one-off container %s is still running", c.name)
+		}
+		for _, owner := range h.containers {
+			if c.sharesNamespaceOf(owner) && !owner.running {
+				return fmt.Sprintf("the container %s could not start again while %s is stopped", c.name, owner.name)
+			}
 		}
 	}
 	return ""

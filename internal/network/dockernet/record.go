@@ -10,12 +10,14 @@ import (
 // replaced by the obstacle that the agent has found. Without an obstacle, the network is to be managed.
 type record struct {
 	api.DockerNetworkSpec
-	// Declared means that the obstacle is in the compose file that owns the network, so it binds other projects too.
-	Declared bool `json:"declared,omitempty"`
+	// ObstacleProject is the project whose compose file causes the obstacle, if any. Other projects cannot lift that obstacle.
+	ObstacleProject string `json:"obstacleProject,omitempty"`
 	// UsedAsExternal means that some project expects the network to outlast `down`.
 	UsedAsExternal bool `json:"usedAsExternal,omitempty"`
 	// Original is the plain network as Docker described it before its conversion.
 	Original network `json:"original,omitzero"`
+	// FailedStarts describes, by ID, the containers that a conversion could not start again.
+	FailedStarts map[string]string `json:"failedStarts,omitempty"`
 }
 
 // records are indexed by the name of the Docker network.
@@ -49,34 +51,55 @@ func (all records) wanted(c Cluster) map[string]api.DockerNetworkSpec {
 
 // after returns the record that results from a request. A project that only uses a network does not change
 // what the network's owner has requested. Obstacles that the agent found earlier are dropped, to be evaluated again.
-func (all records) after(s api.DockerNetworkSpec, c Cluster) record {
+func (all records) after(q request, c Cluster) record {
+	s := q.spec
 	r, everywhere := all[s.Name], c.Networks[s.Network].Everywhere
 	r.UsedAsExternal = r.UsedAsExternal || s.External && !everywhere
-	if s.External && r.Declared && r.Network == s.Network {
+	if r.ObstacleProject != "" && r.ObstacleProject != q.project() && r.Network == s.Network {
 		return r
 	}
-	r.DockerNetworkSpec, r.Declared = s, s.Obstacle != "" && !s.External
+	r.DockerNetworkSpec, r.ObstacleProject = s, ""
+	if s.Obstacle != "" {
+		r.ObstacleProject = q.project()
+	}
 	for name, other := range all.wanted(c) {
 		switch {
 		case other.Network != s.Network:
 		case name != s.Name:
 			r.Obstacle = "Docker's network " + name + " already belongs to the same Stellar network"
 		case s.External || everywhere:
-			r.DockerNetworkSpec, r.Declared = other, false
+			r.DockerNetworkSpec, r.ObstacleProject = other, ""
 			r.Labels = merged(other.Labels, s.Labels)
 		}
 	}
 	return r
 }
 
-// withOutcome returns the record after a replacement has left the network now. A record has no obstacle exactly if
-// its network is managed.
+// withOutcome returns the record after a replacement, whose resulting network is now. The record has an obstacle
+// unless that network is managed.
 func (r record) withOutcome(done *replacement, now network) record {
 	switch {
 	case now.isManaged():
-		r.Obstacle, r.Declared = "", false
+		r.Obstacle, r.ObstacleProject = "", ""
 	case r.Obstacle == "":
 		r.Obstacle = done.Failure
 	}
 	return r
+}
+
+// prune drops the failed starts that the user has dealt with, and the records that neither Docker nor the cluster needs.
+func (all records) prune(c Cluster, h host) {
+	for name, r := range all {
+		for id := range r.FailedStarts {
+			if now := h.container(id); now.id == "" || now.running {
+				r.FailedStarts = without(r.FailedStarts, id)
+			}
+		}
+		all[name] = r
+		current := h.networks[name]
+		describesNetwork := current.isManaged() || current.exists() && r.Original.exists()
+		if !describesNetwork && !c.Networks[r.Network].Subnet.IsValid() {
+			delete(all, name)
+		}
+	}
 }

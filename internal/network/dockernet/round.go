@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
@@ -40,18 +39,11 @@ func (k *Keeper) round(ctx context.Context) (done bool) {
 			problems[q.spec.Name] = problem
 		}
 	}
-	k.stranded = slices.DeleteFunc(k.stranded, func(m *member) bool { now := h.container(m.ID); return now.id == "" || now.running })
-	for _, m := range k.stranded {
-		problems[m.ID] = m.failureText()
-	}
 	k.removeUnusedPlaceholders(ctx, h)
-	err = k.store.update(func(all records) {
-		maps.DeleteFunc(all, func(name string, r record) bool {
-			current := h.networks[name]
-			describesNetwork := current.isManaged() || current.exists() && r.Original.exists()
-			return !describesNetwork && !cluster.Networks[r.Network].Subnet.IsValid()
-		})
-	})
+	err = k.store.update(func(all records) { all.prune(cluster, h) })
+	for _, r := range k.store.records() {
+		maps.Copy(problems, r.FailedStarts)
+	}
 	return len(problems) == 0 && err == nil
 }
 
@@ -63,7 +55,7 @@ func (m *member) failureText() string {
 func dueRequests(wanted map[string]api.DockerNetworkSpec, c Cluster, h host) (due []request) {
 	for name, n := range h.networks {
 		_, isWanted := wanted[name]
-		inCluster := c.Bridges[dockerstate.BridgeName(name)] != "" // This holds without a record too, as after a restore.
+		inCluster := c.Bridges[dockerstate.BridgeName(name)] != "" // The record may be missing, for example after a backup was restored.
 		if n.isManaged() && !isWanted && !inCluster {
 			due = append(due, request{action: api.DockerRelease, spec: api.DockerNetworkSpec{Name: name, Network: n.Labels[managedLabel]}})
 		}
@@ -86,10 +78,10 @@ func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (prob
 	needsCommand := current.exists() && (!current.isManaged() || len(h.members(current)) > 0)
 	switch {
 	case needsCommand && q.action == api.DockerRelease:
-		return fmt.Sprintf("Docker's network %s is no part of network %s any more, and its containers reach no other machine: "+
+		return fmt.Sprintf("Docker's network %s no longer belongs to the Stellar network %s, and its containers reach no other machine: "+
 			"type `stellar compose up -d` in their project, or remove them", name, q.spec.Network), nil
 	case needsCommand:
-		return fmt.Sprintf("Docker's network %s does not reach other machines: it has other settings than network %s needs; "+
+		return fmt.Sprintf("Docker's network %s does not reach other machines: it has other settings than the Stellar network %s needs; "+
 			"type `stellar compose up -d` in a project that uses it, or remove its containers and then `docker network rm %[1]s`", name, q.spec.Network), nil
 	}
 	decisions, err := k.decideAll(ctx, []request{q}, cluster, &h)

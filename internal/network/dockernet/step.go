@@ -99,7 +99,7 @@ func (c *conversion) creations(h host) []step {
 	for _, explicitSubnet := range []bool{true, false} {
 		for _, r := range c.Networks {
 			missing := len(r.Targets) > 0 && !h.networks[r.From.Name].exists()
-			if missing && r.target().subnet().IsValid() == explicitSubnet {
+			if missing && r.stalled == "" && r.target().subnet().IsValid() == explicitSubnet {
 				return []step{{action: create, network: r.target()}}
 			}
 		}
@@ -137,7 +137,8 @@ func (c *conversion) starts(h host) []step {
 	due := c.membersWhere(func(m *member) bool {
 		now := h.container(m.ID)
 		wanted := m.Ran && !m.started && m.Failure == ""
-		return wanted && now.id != "" && !now.running
+		stopped := now.id != "" && !now.running
+		return wanted && stopped && !c.isStalled(m)
 	})
 	var ready, awaited []*member
 	for _, m := range unblocked(due, func(m, other *member) bool { return slices.Contains(m.After, other.ID) }) {

@@ -136,3 +136,16 @@ func TestLateContainer(t *testing.T) {
 		}
 	}
 }
+
+// If the user creates the removed network by hand during an interruption, the conversion uses that network.
+func TestLateNetwork(t *testing.T) {
+	t.Parallel()
+	s := newSituation(t)
+	c := conversionOf([]decision{s.decide()}, s.host)
+	s.simulate(c.next(s.host)[0], 0)
+	s.simulate(step{action: create, network: defaultNetwork("shop_front")}, 1)
+	c.reviewNewNetworks(s.host)
+	if got := fmt.Sprint(c.next(s.host)); got != "[connect db to shop_front]" {
+		t.Errorf("the next steps are %s", got)
+	}
+}

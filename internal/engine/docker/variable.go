@@ -1,0 +1,63 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/internal/linux/procfs"
+)
+
+// envFiles returns the files from which compose may read variables. They need not exist.
+func (c *Compose) envFiles() []string {
+	if len(c.line.EnvFiles) > 0 {
+		return c.line.EnvFiles
+	}
+	dir := cmp.Or(c.line.Value("project-directory"), filepath.Dir(c.overridePath()))
+	return append(strings.Split(c.env.Getenv("COMPOSE_ENV_FILES"), ","), ".env", filepath.Join(dir, ".env"))
+}
+
+var variableReference = regexp.MustCompile(`\$\{?([A-Za-z_]\w*)`)
+
+// variables returns HOME, which ~ stands for, followed by the variables that the project's files refer to.
+func (c *Compose) variables(ctx context.Context) []string {
+	// This output covers included files. Some versions of compose cannot print it for every project.
+	text, _ := c.docker(ctx, c.line.With("config", "--no-interpolate")...)
+	for _, file := range slices.Concat(c.line.Files, c.found, c.envFiles()) {
+		content, _ := os.ReadFile(file) // A missing file refers to nothing.
+		text += "\n" + string(content)
+	}
+	names := []string{"HOME"}
+	for _, match := range variableReference.FindAllStringSubmatch(text+" $PWD $USER", -1) {
+		if !slices.Contains(names, match[1]) {
+			names = append(names, match[1])
+		}
+	}
+	return names
+}
+
+// inEnvFile reports whether an env file of the project assigns the variable.
+func (c *Compose) inEnvFile(variable string) bool {
+	assignment := regexp.MustCompile(`(?m)^\x{FEFF}?\s*(export\s+)?` + variable + `\s*[=:]`)
+	return slices.ContainsFunc(c.envFiles(), func(file string) bool {
+		text, _ := os.ReadFile(file) // A missing file assigns nothing.
+		return assignment.Match(text)
+	})
+}
+
+// wasDropped reports whether an ancestor of this process, such as sudo, was started with a variable that this process
+// lacks. Without sudo, that value would override the project's env files.
+func wasDropped(variable string) bool {
+	for p, err := procfs.ReadStat(os.Getppid()); err == nil; p, err = procfs.ReadStat(p.Parent) {
+		environment, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", p.PID)) // The process may have ended.
+		if strings.Contains("\x00"+string(environment), "\x00"+variable+"=") {
+			return true
+		}
+	}
+	return false
+}
