@@ -176,6 +176,8 @@ func TestDockerUpgradeAndRevert(t *testing.T) {
 	if running != "shop-app-1" || internal != "true" {
 		t.Errorf("the home machine runs %q, and its internal network has internal: %s", running, internal)
 	}
+	atHome.plain("down")
+	wantOutput(t, p.home.revert(), 0, "Project shop has no container here")
 
 	p.server.killDNS()
 	p.server.host.Run(t, binary, append([]string{"agent", "reset", "--yes", "--data-dir", p.server.dir + "/data", "--run-dir", p.server.dir + "/run"}, p.server.flags...)...)

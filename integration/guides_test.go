@@ -61,6 +61,7 @@ func TestGuidesForMoreProjects(t *testing.T) {
 	server.enter(startWiki)
 	server.enter(tutorialStep{script: "cd ~/proxy\n"})
 	uninstall(home, server)
+	proxies = netip.MustParsePrefix("172.16.0.0/12") // The guide gives all networks Docker's addresses again.
 	r.awaitSite(server, "wiki", seesProxy)
 }
 

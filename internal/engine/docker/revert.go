@@ -19,6 +19,8 @@ type Reversion struct {
 	DryRun bool `json:"dryRun"`
 	// Overrides are the files that Stellar has saved in the directories of this machine's projects.
 	Overrides []string `json:"overrides,omitempty"`
+	// Unlocated are the split projects without a container on this machine. They may have an override, in an unknown directory.
+	Unlocated []string `json:"unlocated,omitempty"`
 	// Elsewhere are the services of this machine's projects that only other machines have.
 	Elsewhere []RemoteServices `json:"elsewhere,omitempty"`
 }
@@ -51,6 +53,7 @@ func Revert(ctx context.Context, env *engine.Env, cl *client.Client, docker stri
 		env.Warn("cannot tell which services are on other machines: %v", err)
 	}
 	r.DryRun, r.Overrides, r.Elsewhere = dryRun, savedOverrides(containers), remoteServices(placements)
+	r.Unlocated = unlocatedProjects(placements, containers)
 	if dryRun {
 		return r, nil
 	}
@@ -89,6 +92,16 @@ func savedOverrides(containers []container) []string {
 	}
 	slices.Sort(files)
 	return slices.DeleteFunc(slices.Compact(files), func(file string) bool { return !compose.IsOverride(file) })
+}
+
+func unlocatedProjects(placements []api.Placement, containers []container) (names []string) {
+	for _, p := range placements {
+		hasContainer := slices.ContainsFunc(containers, func(c container) bool { return c.Config.Labels[compose.ProjectLabel] == p.Project })
+		if p.Local && p.Joined && !hasContainer {
+			names = append(names, p.Project)
+		}
+	}
+	return names
 }
 
 func remoteServices(placements []api.Placement) (list []RemoteServices) {
@@ -145,6 +158,9 @@ func (r Reversion) Describe(say func(format string, args ...any)) {
 	}
 	for _, path := range r.Overrides {
 		say("Stellar's override %s remains. Once you delete it, `docker compose up` starts all services of its project here.", path)
+	}
+	for _, name := range r.Unlocated {
+		say("Project %s has no container here. Look for Stellar's compose.override.yaml in its directory.", name)
 	}
 }
 
