@@ -244,5 +244,5 @@ func parseVariables(config []byte) (list, separator string) {
 		return "", ""
 	}
 	values := p.Services["probe"].Labels
-	return strings.ReplaceAll(values["files"], "$$", "$"), values["separator"]
+	return unescape(values["files"]), values["separator"]
 }

@@ -30,8 +30,8 @@ func mountSources(p *compose.Project) map[mountPoint]string {
 			if !path.IsAbs(target) {
 				target = path.Join(dir, target)
 			}
-			if source != "" { // `compose config` doubles each dollar sign.
-				sources[mountPoint{name, path.Clean(target)}] = strings.ReplaceAll(source, "$$", "$")
+			if source != "" {
+				sources[mountPoint{name, path.Clean(target)}] = unescape(source)
 			}
 		}
 		for _, m := range s.Volumes {

@@ -28,8 +28,8 @@ func specFor(p *compose.Project, n compose.Network) api.DockerNetworkSpec {
 	c := p.Networks[n.Key]
 	spec := api.DockerNetworkSpec{Name: n.Source, Network: n.Name, External: c.External}
 	if !c.External {
-		spec.Labels, spec.Options = map[string]string{composeNetworkLabel: n.Key}, c.DriverOpts
-		maps.Copy(spec.Labels, c.Labels)
+		spec.Labels, spec.Options = map[string]string{composeNetworkLabel: n.Key}, unescapeValues(c.DriverOpts)
+		maps.Copy(spec.Labels, unescapeValues(c.Labels))
 	}
 	fixed := slices.ContainsFunc(slices.Collect(maps.Values(p.Services)), func(s compose.ServiceConfig) bool { return s.Networks[n.Key].IPv4Address != "" })
 	switch {
@@ -65,16 +65,27 @@ func declaration(p *compose.Project, key string) (string, error) {
 		}
 	}
 	c := p.Networks[key]
-	n.Driver, n.Internal, n.Options = cmp.Or(c.Driver, "bridge"), c.Internal, c.DriverOpts
+	n.Driver, n.Internal, n.Options = cmp.Or(c.Driver, "bridge"), c.Internal, unescapeValues(c.DriverOpts)
 	n.EnableIPv4, n.EnableIPv6 = c.EnableIPv4, c.EnableIPv6
 	n.Labels = map[string]string{compose.ProjectLabel: p.Name, composeNetworkLabel: key}
-	maps.Copy(n.Labels, c.Labels)
-	n.IPAM.Driver, n.IPAM.Options = c.IPAM.Driver, c.IPAM.Options
+	maps.Copy(n.Labels, unescapeValues(c.Labels))
+	n.IPAM.Driver, n.IPAM.Options = c.IPAM.Driver, unescapeValues(c.IPAM.Options)
 	for _, config := range c.IPAM.Config {
 		n.IPAM.Config = append(n.IPAM.Config, pool(config))
 	}
 	text, err := json.Marshal(n)
 	return string(text), err
+}
+
+// unescape returns a value as Docker gets it. `docker compose config` prints each dollar sign twice.
+func unescape(value string) string { return strings.ReplaceAll(value, "$$", "$") }
+
+func unescapeValues(m map[string]string) map[string]string {
+	m = maps.Clone(m)
+	for key, value := range m {
+		m[key] = unescape(value)
+	}
+	return m
 }
 
 // listedNetwork is a line of `docker network ls`.

@@ -95,3 +95,12 @@ func TestPlan(t *testing.T) {
 		t.Errorf("for a one-off container of web:\n%s", oneOff)
 	}
 }
+
+func TestNetworkLabelWithDollarSign(t *testing.T) {
+	t.Parallel()
+	project := &compose.Project{Networks: map[string]compose.NetworkConfig{"front": {Labels: map[string]string{"price": "5 $$"}}}}
+	declared, err := declaration(project, "front")
+	if got := specFor(project, compose.Network{Key: "front"}).Labels["price"]; got != "5 $" || !strings.Contains(declared, `"5 $"`) {
+		t.Errorf("the label is %q, and the declaration %s (%v)", got, declared, err)
+	}
+}
