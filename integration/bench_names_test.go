@@ -26,7 +26,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"stellar.io/stellar/internal/cluster/replica"
-	names "stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/feeder"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -121,8 +123,8 @@ func compareMemory(b *testing.B, t *table, ours, theirs int, ask func(port strin
 // namedZone is a state with names, and what tells them to a node's DNS server.
 type namedZone struct {
 	b      *testing.B
-	feeder *names.Feeder
-	own    *names.Announcer
+	feeder *feeder.Feeder
+	own    *feeder.Announcer
 	names  []string // below the network
 	addrs  []netip.Addr
 	owners []ipam.Owner
@@ -130,7 +132,7 @@ type namedZone struct {
 
 	mu    sync.Mutex // guards what follows
 	state *ipam.State
-	local []names.Endpoint
+	local []feeder.Endpoint
 }
 
 // fillZone stops the agent of a node, which its DNS server survives, and does what that did:
@@ -139,29 +141,29 @@ func fillZone(b *testing.B, n *node, gateway, client netip.Addr) *namedZone {
 	b.Helper()
 	_ = n.stopAgent(syscall.SIGTERM)
 	z := &namedZone{b: b, state: ipam.New()}
-	socket := names.SocketOf(filepath.Join(n.dir, "run", "stellar.sock"))
-	cl := names.NewClient(socket)
+	socket := control.SocketOf(filepath.Join(n.dir, "run", "stellar.sock"))
+	cl := control.NewClient(socket)
 	defer cl.Close()
 	status, err := cl.Status(b.Context())
 	if err != nil {
 		b.Fatal(err)
 	}
 	subnet := netip.PrefixFrom(client, 22).Masked()
-	z.own = names.NewAnnouncer(names.AnnouncerConfig{
+	z.own = feeder.NewAnnouncer(feeder.AnnouncerConfig{
 		Node: manyID(0), View: z.view, // it proposes nothing: the state lacks the node's leases
-		Endpoints: func() ([]netip.Prefix, []names.Endpoint, <-chan struct{}) {
+		Endpoints: func() ([]netip.Prefix, []feeder.Endpoint, <-chan struct{}) {
 			z.mu.Lock()
 			defer z.mu.Unlock()
 			return []netip.Prefix{subnet}, slices.Clone(z.local), nil
 		},
 	})
-	z.feeder = names.NewFeeder(names.FeederConfig{
+	z.feeder = feeder.NewFeeder(feeder.FeederConfig{
 		Node: manyID(0), Own: z.own,
 		Socket: socket, Version: status.Version, Current: func() bool { return true }, Logger: slog.New(slog.DiscardHandler),
 		Read: func(fn func(replica.View)) {
 			z.view(func(s *ipam.State) { fn(replica.View{State: s, CaughtUp: true}) })
 		},
-		Settings: names.Settings{Listen: gateway, Clients: []netip.Prefix{subnet}, Node: n.name},
+		Settings: zone.Settings{Listen: gateway, Clients: []netip.Prefix{subnet}, Node: n.name},
 	})
 	z.apply(ipam.InitCluster{ClusterID: storeCluster, Network: ipam.DefaultNetwork, Prefix: netip.MustParsePrefix("172.16.0.0/12"), SubnetBits: 22})
 	for i := range zoneNames/zonePerNode + 1 { // the first is the node itself
@@ -211,7 +213,7 @@ func (z *namedZone) fillLocal() {
 	defer z.mu.Unlock()
 	for i := range zoneLocal {
 		name, addr := fmt.Sprint("local-", i), netip.AddrFrom4([4]byte{172, 16, 1, byte(i)})
-		z.local = append(z.local, names.Endpoint{Owner: hashedOwner(name), Addr: addr, Network: ipam.DefaultNetwork, Hostname: name, Attached: true, Known: true})
+		z.local = append(z.local, feeder.Endpoint{Owner: hashedOwner(name), Addr: addr, Network: ipam.DefaultNetwork, Hostname: name, Attached: true, Known: true})
 	}
 }
 
@@ -356,7 +358,7 @@ func startCoreDNS(b *testing.B, n *node, gateway netip.Addr, z *namedZone) (pid 
 // serverPID is the process of a node's DNS server: who listens at its socket.
 func serverPID(b *testing.B, n *node) int {
 	b.Helper()
-	c, err := net.Dial("unix", names.SocketOf(filepath.Join(n.dir, "run", "stellar.sock")))
+	c, err := net.Dial("unix", control.SocketOf(filepath.Join(n.dir, "run", "stellar.sock")))
 	if err != nil {
 		b.Fatal(err)
 	}

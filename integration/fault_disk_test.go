@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/testx/faultfs"
 	"stellar.io/stellar/internal/testx/faults"
 )
@@ -63,7 +63,7 @@ func (n *node) onDisk() *faultfs.Disk {
 // in the agent's data directory.
 func (n *node) stopAll() {
 	n.stopAgent(syscall.SIGTERM)
-	server := dns.NewClient(dns.SocketOf(filepath.Join(n.dir, "run", "stellar.sock")))
+	server := control.NewClient(control.SocketOf(filepath.Join(n.dir, "run", "stellar.sock")))
 	defer server.Close()
 	_ = server.Stop(context.Background())
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/zone"
 )
 
 func (a *app) dnsCommand() *cobra.Command {
@@ -20,12 +21,12 @@ func (a *app) dnsCommand() *cobra.Command {
 }
 
 // names returns a client of this node's DNS server.
-func (a *app) names() (*dns.Client, error) {
+func (a *app) names() (*control.Client, error) {
 	address, err := a.agentAddress()
 	if err != nil {
 		return nil, err
 	}
-	return dns.NewClient(dns.SocketOf(strings.TrimPrefix(address, "unix://"))), nil
+	return control.NewClient(control.SocketOf(strings.TrimPrefix(address, "unix://"))), nil
 }
 
 // noDNS says what an error of the DNS server's socket means.
@@ -37,22 +38,22 @@ func noDNS(err error) error {
 		WithHint("the agent starts the DNS server: check the agent with `stellar status`")
 }
 
-var nameList = listing[dns.Entry]{
+var nameList = listing[zone.Entry]{
 	kind: "NameList",
-	name: func(e dns.Entry) string { return e.Name },
-	columns: []column[dns.Entry]{
-		{head: "NAME", cell: func(e dns.Entry) string { return e.Name }},
-		{head: "TYPE", cell: func(e dns.Entry) string { return e.Type }},
-		{head: "VALUE", cell: func(e dns.Entry) string { return e.Value }},
-		{head: "NODE", cell: func(e dns.Entry) string { return e.Node }},
-		{head: "STATE", cell: func(e dns.Entry) string {
+	name: func(e zone.Entry) string { return e.Name },
+	columns: []column[zone.Entry]{
+		{head: "NAME", cell: func(e zone.Entry) string { return e.Name }},
+		{head: "TYPE", cell: func(e zone.Entry) string { return e.Type }},
+		{head: "VALUE", cell: func(e zone.Entry) string { return e.Value }},
+		{head: "NODE", cell: func(e zone.Entry) string { return e.Node }},
+		{head: "STATE", cell: func(e zone.Entry) string {
 			if e.Shared {
 				return e.State + ", shared"
 			}
 			return e.State
 		}},
-		{head: "SOURCE", wide: true, cell: func(e dns.Entry) string { return e.Source }},
-		{head: "CONTAINER", wide: true, cell: func(e dns.Entry) string { return e.Container }},
+		{head: "SOURCE", wide: true, cell: func(e zone.Entry) string { return e.Source }},
+		{head: "CONTAINER", wide: true, cell: func(e zone.Entry) string { return e.Container }},
 	},
 }
 

@@ -12,7 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"stellar.io/stellar/api"
-	names "stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -20,7 +21,7 @@ type dnsQuery struct {
 	app       *app
 	network   string
 	container string
-	asker     names.Asker // of container
+	asker     zone.Asker // of container
 }
 
 func (a *app) dnsQueryCommand() *cobra.Command {
@@ -55,14 +56,14 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 	}
 	var reply *dns.Msg
 	typed := question.Question[0].Name
-	for _, domain := range append(names.Search(c.network), "") {
-		if question.Question[0].Name = dns.Fqdn(typed + domain); domain != "" && (dns.IsSubDomain(names.Domain, typed) || dns.IsSubDomain("arpa.", typed)) {
+	for _, domain := range append(zone.Search(c.network), "") {
+		if question.Question[0].Name = dns.Fqdn(typed + domain); domain != "" && (dns.IsSubDomain(zone.Domain, typed) || dns.IsSubDomain("arpa.", typed)) {
 			continue
 		}
 		if reply, err = c.ask(ctx, cl, question); err != nil {
 			return err
 		}
-		if reply.Rcode != dns.RcodeNameError || domain+"." == names.Domain && strings.Count(typed, ".") == 1 {
+		if reply.Rcode != dns.RcodeNameError || domain+"." == zone.Domain && strings.Count(typed, ".") == 1 {
 			break // nobody else has a name of one word
 		}
 	}
@@ -85,7 +86,7 @@ func (c *dnsQuery) run(ctx context.Context, args []string, stdout, _ io.Writer) 
 }
 
 // findAsker resolves --container, and takes its first network for the search domain.
-func (c *dnsQuery) findAsker(ctx context.Context, cl *names.Client) error {
+func (c *dnsQuery) findAsker(ctx context.Context, cl *control.Client) error {
 	if c.container == "" {
 		return nil
 	}
@@ -108,7 +109,7 @@ func (c *dnsQuery) findAsker(ctx context.Context, cl *names.Client) error {
 }
 
 // elsewhere returns an error if the name exists only in a network that the asker is not in.
-func (c *dnsQuery) elsewhere(ctx context.Context, cl *names.Client, typed string) error {
+func (c *dnsQuery) elsewhere(ctx context.Context, cl *control.Client, typed string) error {
 	switch other := c.otherNetwork(ctx, cl, typed); {
 	case other == "":
 		return nil
@@ -121,7 +122,7 @@ func (c *dnsQuery) elsewhere(ctx context.Context, cl *names.Client, typed string
 	}
 }
 
-func (c *dnsQuery) ask(ctx context.Context, cl *names.Client, question *dns.Msg) (*dns.Msg, error) {
+func (c *dnsQuery) ask(ctx context.Context, cl *control.Client, question *dns.Msg) (*dns.Msg, error) {
 	raw, err := question.Pack()
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "invalid DNS name %q: %w", question.Question[0].Name, err)
@@ -131,7 +132,7 @@ func (c *dnsQuery) ask(ctx context.Context, cl *names.Client, question *dns.Msg)
 	} else {
 		raw, err = cl.Query(ctx, c.network, raw)
 	}
-	if errors.Is(err, names.ErrNoNetwork) {
+	if errors.Is(err, control.ErrNoNetwork) {
 		return nil, api.Errorf(api.CodeNotFound, "no network %q", c.network).WithHint("`stellar network ls` lists the networks")
 	}
 	if err != nil {
@@ -145,11 +146,11 @@ func (c *dnsQuery) ask(ctx context.Context, cl *names.Client, question *dns.Msg)
 }
 
 // otherNetwork returns another network in which a container has the name or address; "" if none.
-func (c *dnsQuery) otherNetwork(ctx context.Context, cl *names.Client, typed string) string {
+func (c *dnsQuery) otherNetwork(ctx context.Context, cl *control.Client, typed string) string {
 	typed = strings.TrimSuffix(strings.ToLower(typed), ".")
 	entries, _ := cl.Entries(ctx) // only for a hint
 	for _, e := range entries {
-		short := strings.TrimSuffix(e.Name+".", "."+names.Domain)
+		short := strings.TrimSuffix(e.Name+".", "."+zone.Domain)
 		network := short[strings.LastIndexByte(short, '.')+1:]
 		if e.Container != "" && network != c.network && (typed == e.Name || typed == e.Value || typed == short || typed+"."+network == short) {
 			return network

@@ -22,7 +22,8 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
+	dnsserver "stellar.io/stellar/internal/network/dns/server"
 )
 
 const (
@@ -67,10 +68,10 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, stderr io.Writer) err
 		if cfg, err = (&agentFlags{}).resolve(c.app); err != nil {
 			return err
 		}
-		c.socket, c.state = dns.SocketOf(cfg.SocketPath()), filepath.Join(cfg.DataDir, dnsDir, dnsZone)
+		c.socket, c.state = control.SocketOf(cfg.SocketPath()), filepath.Join(cfg.DataDir, dnsDir, dnsZone)
 	}
 	log, _ := newLogger(stderr, cfg, c.app.getenv)
-	passed, begun, err := dns.Inherited(c.app.getenv)
+	passed, begun, err := dnsserver.Inherited(c.app.getenv)
 	if err != nil {
 		return err
 	}
@@ -79,7 +80,7 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, stderr io.Writer) err
 	}
 	debug.SetGCPercent(dnsMaxGCPercent)
 	runtime.MemProfileRate = 0 // this process serves no profiles, and their table takes memory
-	s := dns.New(dns.Config{StateFile: c.state, Version: dnsVersion(), Logger: log, Passed: passed, Begun: begun, Kept: releaseMemory})
+	s := dnsserver.New(dnsserver.Config{StateFile: c.state, Version: dnsVersion(), Logger: log, Passed: passed, Begun: begun, Kept: releaseMemory})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
@@ -91,7 +92,7 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, stderr io.Writer) err
 			return err
 		}
 		defer l.Close()
-		dns.NotifyManager(c.app.getenv, "READY=1")
+		dnsserver.NotifyManager(c.app.getenv, "READY=1")
 		releaseMemory()
 		g.Go(func() error {
 			// The socket goes when Stellar leaves this machine, or another server replaces it.
@@ -102,7 +103,7 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, stderr io.Writer) err
 		})
 		return s.Control(ctx, l, func(successor int) {
 			if successor > 0 {
-				dns.NotifyManager(c.app.getenv, "MAINPID="+strconv.Itoa(successor))
+				dnsserver.NotifyManager(c.app.getenv, "MAINPID="+strconv.Itoa(successor))
 			}
 			cancel()
 		})
@@ -115,7 +116,7 @@ func (c *dnsServe) run(ctx context.Context, _ []string, _, stderr io.Writer) err
 func (c *dnsServe) displace(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, displaceTimeout)
 	defer cancel()
-	cl := dns.NewClient(c.socket)
+	cl := control.NewClient(c.socket)
 	defer cl.Close()
 	_ = cl.Stop(ctx) // usually there is none; listen reports one that stays
 }
@@ -127,7 +128,7 @@ func releaseMemory() {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	debug.SetGCPercent(min(max(int(100*dnsGarbage/m.HeapAlloc), dnsMinGCPercent), dnsMaxGCPercent))
-	dns.ReleaseProgram()
+	dnsserver.ReleaseProgram()
 }
 
 // listen waits for the process before to let the socket go. It does not make the socket's directory:
@@ -168,7 +169,7 @@ func startDNS(cfg config.Config) error {
 		return err
 	}
 	defer log.Close()
-	cmd := exec.Command(program, "dns", "serve", "--socket", dns.SocketOf(cfg.SocketPath()), "--state", filepath.Join(dir, dnsZone))
+	cmd := exec.Command(program, "dns", "serve", "--socket", control.SocketOf(cfg.SocketPath()), "--state", filepath.Join(dir, dnsZone))
 	cmd.Stdout, cmd.Stderr, cmd.Dir = log, log, "/"
 	cmd.Env = append(os.Environ(), notifySocket+"=") // it is not the service that systemd waits for
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}

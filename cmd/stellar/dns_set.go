@@ -10,7 +10,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/client"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 )
 
 func (a *app) dnsSetCommand() *cobra.Command {
@@ -23,7 +23,7 @@ func (a *app) dnsSetCommand() *cobra.Command {
 			"  stellar dns set db.default orders-db.default.stellar.internal",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
-		records, err := dns.ParseRecord(args[0], args[1:])
+		records, err := zone.ParseRecord(args[0], args[1:])
 		if err != nil {
 			return api.Errorf(api.CodeInvalid, "%w", err)
 		}
@@ -44,7 +44,7 @@ func (a *app) dnsRmCommand() *cobra.Command {
 		Example: "  stellar dns rm printer",
 	}
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, _, _ io.Writer) error {
-		name, err := dns.ParseName(args[0])
+		name, err := zone.ParseName(args[0])
 		if err != nil {
 			return api.Errorf(api.CodeInvalid, "%w", err)
 		}

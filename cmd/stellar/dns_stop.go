@@ -19,7 +19,8 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/linux/procfs"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/server"
 )
 
 const (
@@ -32,7 +33,7 @@ const (
 func stopDNS(ctx context.Context, cfg config.Config) error {
 	ctx, cancel := context.WithTimeout(ctx, dnsExitTimeout)
 	defer cancel()
-	zone, socket := filepath.Join(cfg.DataDir, dnsDir, dnsZone), dns.SocketOf(cfg.SocketPath())
+	zone, socket := filepath.Join(cfg.DataDir, dnsDir, dnsZone), control.SocketOf(cfg.SocketPath())
 	// The agent may have been given another socket than this command, so its server is found by
 	// the data directory.
 	pids := dnsServersOf(zone)
@@ -40,7 +41,7 @@ func stopDNS(ctx context.Context, cfg config.Config) error {
 		_ = syscall.Kill(pid, syscall.SIGTERM) // it may have ended
 	}
 	if pid := listenerOf(socket); pid > 0 && !slices.Contains(pids, pid) {
-		server := dns.NewClient(socket)
+		server := control.NewClient(socket)
 		defer server.Close()
 		_ = server.Stop(ctx) // it may end before it answers
 		pids = append(pids, pid)
@@ -52,7 +53,7 @@ func stopDNS(ctx context.Context, cfg config.Config) error {
 			}
 		}
 	}
-	for _, path := range []string{zone, dns.JournalOf(zone)} {
+	for _, path := range []string{zone, server.JournalOf(zone)} {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

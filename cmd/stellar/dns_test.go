@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/server"
+	"stellar.io/stellar/internal/network/dns/zone"
 )
 
 // TestDNSQueryNetworks: `dns query` asks as a container of default, whichever network sorts first,
@@ -23,16 +25,16 @@ func TestDNSQueryNetworks(t *testing.T) {
 	}
 	prefix, addr := netip.MustParsePrefix, netip.MustParseAddr
 	subnets := []netip.Prefix{prefix("172.31.0.0/24"), prefix("172.16.0.0/22")}
-	s := dns.New(dns.Config{ResolvConf: conf})
-	s.Apply(dns.Update{
-		Settings: &dns.Settings{Listen: addr("172.16.0.1"), Clients: subnets, Forwarded: []netip.Prefix{}}, Current: new(true),
-		Networks: []dns.Network{{Name: "back", Prefix: prefix("172.31.0.0/20")}, {Name: "default", Prefix: prefix("172.16.0.0/12")}, {Name: "far", Prefix: prefix("10.9.0.0/16")}},
-		Hosts: []dns.Host{
+	s := server.New(server.Config{ResolvConf: conf})
+	s.Apply(zone.Update{
+		Settings: &zone.Settings{Listen: addr("172.16.0.1"), Clients: subnets, Forwarded: []netip.Prefix{}}, Current: new(true),
+		Networks: []zone.Network{{Name: "back", Prefix: prefix("172.31.0.0/20")}, {Name: "default", Prefix: prefix("172.16.0.0/12")}, {Name: "far", Prefix: prefix("10.9.0.0/16")}},
+		Hosts: []zone.Host{
 			{Addr: addr("172.16.0.2"), Network: "default", Name: "db", Owner: "default/db"}, {Addr: addr("172.31.0.2"), Network: "back", Name: "db", Owner: "default/db"},
 			{Addr: addr("10.9.4.2"), Network: "far", Name: "cache", Owner: "default/cache"},
 		},
 	})
-	l, err := net.Listen("unix", dns.SocketOf(socket))
+	l, err := net.Listen("unix", control.SocketOf(socket))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/linux/ping"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -164,7 +164,7 @@ func (t *trial) connect(ctx context.Context, probe api.ConnectivityProbe) error 
 func (t *trial) query(ctx context.Context, probe api.ConnectivityProbe) api.ConnectivityProbed {
 	var rtt time.Duration
 	err := t.at(probe.From, func() (err error) {
-		rtt, err = dns.ProbeServer(ctx, probe.Target)
+		rtt, err = control.ProbeServer(ctx, probe.Target)
 		return err
 	})
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/ula"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
@@ -132,19 +132,19 @@ func leasePlace(node ipam.Node, l ipam.Lease, named ipam.LeaseNames) place {
 
 // dnsNames returns a container's own names and aliases, in full.
 func dnsNames(l ipam.Lease, named ipam.LeaseNames) (out []string) {
-	h, ok := dns.NewHost(l, ipam.Service{}, named)
+	h, ok := zone.NewHost(l, ipam.Service{}, named)
 	if !ok || h.Network == "" {
 		return nil
 	}
 	for _, name := range slices.Concat([]string{h.Name}, h.Secondary, h.Aliases) {
-		out = append(out, dns.FullName(name, "", h.Network))
+		out = append(out, zone.FullName(name, "", h.Network))
 	}
 	return out
 }
 
 // withService adds the name of an endpoint's service, which may be "".
 func (p place) withService(name string) place {
-	if full := dns.FullName(name, "", p.network); full != "" {
+	if full := zone.FullName(name, "", p.network); full != "" {
 		p.dnsNames = append(p.dnsNames, full)
 	}
 	return p

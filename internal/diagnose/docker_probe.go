@@ -17,7 +17,7 @@ import (
 	"stellar.io/stellar/internal/diagnose/check"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/procfs"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
 )
 
 // blockedDockerPorts returns the ports that Docker could not publish, and that a socket of Stellar holds.
@@ -56,7 +56,7 @@ func (p *parts) probeDockerNames(ctx context.Context, endpoints []agent.Endpoint
 				return // the container has ended, or has a finding of its own
 			}
 			defer func() { _ = ns.Close() }() // it was only entered
-			if err := ns.Do(func() error { return dns.ProbeRelay(ctx) }); err != nil && ctx.Err() == nil {
+			if err := ns.Do(func() error { return control.ProbeRelay(ctx) }); err != nil && ctx.Err() == nil {
 				found[i] = check.Nameless{Who: e.Key.String(), Name: e.Name, Problem: err.Error()}
 			}
 		})

@@ -6,7 +6,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -16,8 +16,8 @@ func (b *Backend) nameConflicts() (out []check.NameConflict) {
 	if err != nil || !b.cfg.DNS.Enabled {
 		return nil
 	}
-	var inventory dns.Inventory
-	p.View(func(s *ipam.State) { inventory = dns.InventoryOf(s) })
+	var inventory zone.Inventory
+	p.View(func(s *ipam.State) { inventory = zone.InventoryOf(s) })
 	for _, c := range inventory.Conflicts() {
 		out = append(out, check.NameConflict(c))
 	}

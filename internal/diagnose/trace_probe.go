@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/linux/nsx"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/routes"
 )
 
@@ -45,9 +45,9 @@ func queryDNS(ctx context.Context, f *trace.Facts, place trace.Place, probe bool
 	}
 	f.Query = nsx.Do(netns.NsHandle(place.NS), func() error {
 		if f.Lease.IsValid() {
-			return dns.ProbeRelay(ctx)
+			return control.ProbeRelay(ctx)
 		}
-		_, err := dns.ProbeServer(ctx, f.DNS)
+		_, err := control.ProbeServer(ctx, f.DNS)
 		return err
 	})
 }

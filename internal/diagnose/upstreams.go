@@ -6,7 +6,7 @@ import (
 
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
 )
 
 // upstreamTimeout is longer than the DNS server waits for an upstream.
@@ -27,7 +27,7 @@ func probeUpstreams(ctx context.Context, cfg config.Config) (out []check.Upstrea
 	}
 	ctx, cancel := context.WithTimeout(ctx, upstreamTimeout)
 	defer cancel()
-	cl := dns.NewClient(dns.SocketOf(cfg.SocketPath()))
+	cl := control.NewClient(control.SocketOf(cfg.SocketPath()))
 	defer cl.Close()
 	list, _ := cl.ProbeUpstreams(ctx) // the status reports a server that is down or too old
 	for _, u := range list {

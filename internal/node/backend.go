@@ -14,7 +14,7 @@ import (
 	"stellar.io/stellar/internal/cluster/recovery"
 	"stellar.io/stellar/internal/diagnose"
 	"stellar.io/stellar/internal/diagnose/check"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/observe/bugreport"
 	"stellar.io/stellar/internal/observe/health"
@@ -112,7 +112,7 @@ func (n *Node) newBackends() backends {
 func clientParts(p *parts) *clients.Parts {
 	out := &clients.Parts{Cluster: p.Member, Subnet: p.Subnet, Leases: p.Leases(p.Holder, p.Net.Forget), Held: p.Holder.All, Look: p.Ways.Look}
 	if p.DNS {
-		out.DNS, out.Search = p.Gateway(), dns.Search(p.Network.Name)
+		out.DNS, out.Search = p.Gateway(), zone.Search(p.Network.Name)
 	}
 	return out
 }

@@ -9,7 +9,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/linux/resolved"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 )
 
 // startHostNames keeps the domain registered with systemd-resolved, or withdraws it if the
@@ -21,7 +21,7 @@ func (n *Node) startHostNames(ctx context.Context, g *errgroup.Group, p *parts) 
 		}
 		return
 	}
-	p.resolved = resolved.New(resolved.Config{Domain: strings.TrimSuffix(dns.Domain, "."), Server: p.Gateway(), Logger: n.log})
+	p.resolved = resolved.New(resolved.Config{Domain: strings.TrimSuffix(zone.Domain, "."), Server: p.Gateway(), Logger: n.log})
 	g.Go(func() error { return p.resolved.Run(ctx) })
 }
 

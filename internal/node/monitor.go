@@ -9,7 +9,7 @@ import (
 
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/monitor"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/routes"
 )
@@ -32,7 +32,7 @@ func (n *Node) peers() monitor.Snapshot {
 // monitorLink connects the agent to the peer monitor: that of the DNS process, or its own while
 // there is none.
 type monitorLink struct {
-	dns  *dns.Client // nil: DNS is off
+	dns  *control.Client // nil: DNS is off
 	own  *monitor.Monitor
 	wake chan struct{} // capacity 1; filled when the targets have changed
 

@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/linux/resolvconf"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -36,8 +36,8 @@ func hostDomains() []string {
 type nameFiles struct {
 	*resolvconf.Mounter
 	resolver resolvconf.Resolver
-	offers   *dns.Announcer
-	relays   *dns.RelayKeeper
+	offers   *feeder.Announcer
+	relays   *feeder.RelayKeeper
 }
 
 // nameFiles returns what mounts resolv.conf and hosts, nil where nobody answers names.

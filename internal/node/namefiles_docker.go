@@ -13,14 +13,14 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/linux/resolvconf"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
 )
 
 // relay gives the cluster's names to a container that has Docker's DNS server.
 func (f nameFiles) relay(ctx context.Context, n agent.Named) (agent.ResolvConf, error) {
-	config := dns.Relay{Owner: n.Key.String(), Client: n.Addr, DockerNames: n.Docker.PeerNames}
+	config := control.Relay{Owner: n.Key.String(), Client: n.Addr, DockerNames: n.Docker.PeerNames}
 	for _, link := range n.DockerLinks {
-		config.Links = append(config.Links, dns.DockerLink(link))
+		config.Links = append(config.Links, control.DockerLink(link))
 	}
 	if err := f.relays.Set(ctx, config, n.PID, n.Exited); err != nil {
 		return relayFailure(err)
@@ -72,5 +72,5 @@ func (f nameFiles) useDockerResolvers(ctx context.Context, c *resolvconf.Contain
 		return nil
 	}
 	failover := dnsrelay.Failover{From: c.Servers[0], To: chosen.Servers[first]}
-	return f.relays.Set(ctx, dns.Relay{Owner: n.Key.String(), Client: n.Addr, Failover: failover}, n.PID, n.Exited)
+	return f.relays.Set(ctx, control.Relay{Owner: n.Key.String(), Client: n.Addr, Failover: failover}, n.PID, n.Exited)
 }

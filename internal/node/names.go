@@ -12,14 +12,16 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/feeder"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
 
 // newNames returns what tells this node's DNS server the names, nil where it is switched off.
-func (n *Node) newNames(p *parts) *dns.Feeder {
+func (n *Node) newNames(p *parts) *feeder.Feeder {
 	c := n.opts.Config
 	port, err := p.Net.RedirectDNS()
 	if err != nil {
@@ -28,9 +30,9 @@ func (n *Node) newNames(p *parts) *dns.Feeder {
 	if !c.DNS.Enabled {
 		return nil
 	}
-	return dns.NewFeeder(dns.FeederConfig{
-		Socket:   dns.SocketOf(c.SocketPath()),
-		Settings: dns.Settings{Listen: p.Gateway(), Port: port, NamedGateway: netsetup.RoutedGateway, Clients: []netip.Prefix{p.Subnet.Prefix}, Node: strings.ToLower(n.id.Name)},
+	return feeder.NewFeeder(feeder.FeederConfig{
+		Socket:   control.SocketOf(c.SocketPath()),
+		Settings: zone.Settings{Listen: p.Gateway(), Port: port, NamedGateway: netsetup.RoutedGateway, Clients: []netip.Prefix{p.Subnet.Prefix}, Node: strings.ToLower(n.id.Name)},
 		Clients: func(s *ipam.State) (own []netip.Prefix) {
 			for sub := range s.SubnetsOf(n.id.ID) {
 				own = append(own, sub.Prefix)
@@ -45,14 +47,14 @@ func (n *Node) newNames(p *parts) *dns.Feeder {
 }
 
 // newAnnouncer returns what observes this node's endpoints and tells the cluster their names.
-func (n *Node) newAnnouncer(p *parts) *dns.Announcer {
-	return dns.NewAnnouncer(dns.AnnouncerConfig{
+func (n *Node) newAnnouncer(p *parts) *feeder.Announcer {
+	return feeder.NewAnnouncer(feeder.AnnouncerConfig{
 		Endpoints: p.namedEndpoints, Node: n.id.ID, View: p.Store.View, Propose: p.Propose, Reported: p.Forwards.TargetsChanged, Logger: n.log,
 	})
 }
 
 // upstreamProblems describes the dead resolvers of the host; "" without any.
-func upstreamProblems(upstreams []dns.Upstream) string {
+func upstreamProblems(upstreams []control.Upstream) string {
 	var problems []string
 	for _, u := range upstreams {
 		if u.Problem != "" {
@@ -62,18 +64,18 @@ func upstreamProblems(upstreams []dns.Upstream) string {
 	return strings.Join(problems, "; ")
 }
 
-// namedEndpoints implements dns.AnnouncerConfig.Endpoints.
-func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []dns.Endpoint, changed <-chan struct{}) {
+// namedEndpoints implements feeder.AnnouncerConfig.Endpoints.
+func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []feeder.Endpoint, changed <-chan struct{}) {
 	_, _, changed = p.Agent.Events(math.MaxUint64) // before the look: what comes later wakes
 	for _, sub := range p.Networks.Subnets() {
 		subnets = append(subnets, sub.Prefix)
 	}
 	// Leases first: the agent shows a container's labels before it marks the lease as attached.
 	leases := p.Networks.All()
-	index, out := make(map[ipam.Owner]int, len(leases)), make([]dns.Endpoint, 0, len(leases))
+	index, out := make(map[ipam.Owner]int, len(leases)), make([]feeder.Endpoint, 0, len(leases))
 	for i, l := range leases {
 		index[l.Owner] = i
-		out = append(out, dns.Endpoint{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached})
+		out = append(out, feeder.Endpoint{Owner: l.Owner, Addr: l.Addr, Network: l.Network, Hostname: l.Hostname, Attached: l.Attached})
 	}
 	p.Agent.EndpointsWith(func(e *agent.Endpoint) bool {
 		i, ok := index[e.Owner]
@@ -107,7 +109,7 @@ func (p *parts) namedEndpoints() (subnets []netip.Prefix, out []dns.Endpoint, ch
 // announcedLeases tells the announcer and the forwarded ports when a lease is attached or detached.
 type announcedLeases struct {
 	agent.Leases
-	announcer *dns.Announcer
+	announcer *feeder.Announcer
 	forwards  *forwards.Keeper
 }
 
@@ -133,7 +135,7 @@ func (n *Node) serveHosts(caller ipam.NodeID, leaderless bool) ([]byte, error) {
 		return p.offers.Load().Report().Encode()
 	}
 	report, err := f.ServeReport(caller, leaderless)
-	if errors.Is(err, dns.ErrStarting) {
+	if errors.Is(err, feeder.ErrStarting) {
 		return nil, api.Errorf(api.CodeNoLeader, "%w", err)
 	}
 	return report, err
@@ -163,7 +165,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 	case s.Protocol == 0:
 		out.State = api.Err
 		out.Reason = "the DNS server is of an earlier version and forwards the queries of internal networks: `systemctl restart stellar-dns`, or end its process"
-	case s.Protocol < dns.ProtocolIPv6:
+	case s.Protocol < control.ProtocolIPv6:
 		out.Reason = "the DNS server is of an earlier version and has no IPv6 records: `systemctl restart stellar-dns`, or end its process"
 	case len(s.Silent) > 0:
 		out.Reason = "containers on these unreachable nodes are left out of answers: " + strings.Join(s.Silent, ", ")

@@ -32,7 +32,8 @@ import (
 	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/resolved"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/feeder"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/internal/observe/metrics"
@@ -90,12 +91,12 @@ type parts struct {
 	clients  *clients.Backend
 
 	dockerHealth *dockerstate.HealthWatcher
-	relays       *dns.RelayKeeper
+	relays       *feeder.RelayKeeper
 
 	wants       atomic.Pointer[routes.Wants]   // by the last advancePaths
 	routesReady atomic.Pointer[routes.Manager] // for the store's own goroutine
-	names       atomic.Pointer[dns.Feeder]     // likewise; nil: switched off
-	offers      atomic.Pointer[dns.Announcer]
+	names       atomic.Pointer[feeder.Feeder]  // likewise; nil: switched off
+	offers      atomic.Pointer[feeder.Announcer]
 }
 
 // New reads or makes the identity in the data directory, which the caller has
@@ -217,7 +218,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	offers := n.newAnnouncer(p)
 	p.dockerHealth = dockerstate.NewHealthWatcher(n.opts.Config.Docker.Address, offers.Changed)
 	p.offers.Store(offers)
-	p.relays = dns.NewRelayKeeper(dns.SocketOf(n.opts.Config.SocketPath()), n.log)
+	p.relays = feeder.NewRelayKeeper(control.SocketOf(n.opts.Config.SocketPath()), n.log)
 	p.names.Store(n.newNames(p))
 	n.startHostNames(ctx, g, p)
 	p.Agent = agent.New(agent.Config{

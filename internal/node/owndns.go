@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/internal/base/chans"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/control"
 )
 
 const (
@@ -16,13 +16,13 @@ const (
 )
 
 // dnsClient returns a client of this node's DNS server. The caller closes it.
-func (n *Node) dnsClient() *dns.Client {
-	return dns.NewClient(dns.SocketOf(n.opts.Config.SocketPath()))
+func (n *Node) dnsClient() *control.Client {
+	return control.NewClient(control.SocketOf(n.opts.Config.SocketPath()))
 }
 
 // ownsDNSPort reports whether the DNS server holds port 53 at the gateway. known is false while
 // the server starts or hands over to its successor.
-func (p *parts) ownsDNSPort(ctx context.Context, cl *dns.Client) (own, known bool) {
+func (p *parts) ownsDNSPort(ctx context.Context, cl *control.Client) (own, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, dnsStatusTimeout)
 	defer cancel()
 	s, err := cl.Status(ctx)

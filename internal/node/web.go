@@ -5,7 +5,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/observe/web"
 	"stellar.io/stellar/ipam"
 )
@@ -20,7 +20,7 @@ func (n *Node) Topology(context.Context) (t web.Topology, err error) {
 }
 
 // Names implements web.Source.
-func (n *Node) Names(ctx context.Context) ([]dns.Entry, error) {
+func (n *Node) Names(ctx context.Context) ([]zone.Entry, error) {
 	if _, err := n.ready(); err != nil {
 		return nil, err
 	}

@@ -7,7 +7,7 @@ import (
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/cluster"
 	"stellar.io/stellar/internal/linux/hold"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/network/networks"
 	"stellar.io/stellar/internal/network/reach"
@@ -50,7 +50,7 @@ func (p *Parts) Resolver(network string) (servers []netip.Addr, search []string)
 	if !p.DNS {
 		return nil, nil
 	}
-	return []netip.Addr{p.Gateway()}, dns.Search(network)
+	return []netip.Addr{p.Gateway()}, zone.Search(network)
 }
 
 // Address is where other nodes' connections arrive; zero: nowhere, and this node dials none.

@@ -5,18 +5,24 @@
 //	          state, or the saved zone → Feeder (in the agent) → socket → Server: Zone, queries
 //	   without a leader, peers' Reports ↗
 //
+// The code is in four packages:
+//   - zone has the names and the lookups, and does no I/O;
+//   - server runs in the process of `stellar dns serve`;
+//   - feeder runs in the agent;
+//   - control has the protocol of the server's local socket, and its client.
+//
 // A node is the authority for the addresses in its subnets, and for no others. Missing knowledge
 // removes nothing: the saved zone gives way only to a state that is at least as new, and an
 // endpoint keeps its names and readiness until its labels are read and its port is probed.
 //
 // The server is a process of its own. It keeps the last zone, on disk too, so that nobody who
 // asks notices that the agent has died, is stopped or is being upgraded. A changed host or record
-// is sent, applied and saved alone: see feed and journal.
+// is sent, applied and saved alone.
 //
 // It promises:
 //   - a name that lives is never denied: NXDOMAIN is said only while the agent tells what is
 //     new. Until then what the zone lacks is REFUSED, and a type that a name lacks is NODATA;
-//   - a short name leads to an address in one of the asker's own networks; see view;
+//   - a short name leads to an address in one of the asker's own networks;
 //   - a container has AAAA records only if it asks for them and has the address;
 //   - TTL 0: nobody keeps an address longer than its container has it;
 //   - the addresses of a machine are left out while the peer monitor, which runs in the

@@ -12,7 +12,7 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/portforward"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -24,7 +24,7 @@ type Directory struct {
 	Policy   routes.Policy      `json:"policy"`
 	Internal []string           `json:"internal,omitempty"` // the names of the internal networks
 	// Hosts are all addresses of the containers that have a target's name, sorted.
-	Hosts []dns.Host `json:"hosts,omitempty"`
+	Hosts []zone.Host `json:"hosts,omitempty"`
 }
 
 // Machine is a node with a subnet.
@@ -83,27 +83,27 @@ type containerKey struct {
 	owner string
 }
 
-func keyOf(h dns.Host) containerKey { return containerKey{h.Node, h.Owner} }
+func keyOf(h zone.Host) containerKey { return containerKey{h.Node, h.Owner} }
 
-func isTarget(h dns.Host, f ipam.PortForward) bool {
+func isTarget(h zone.Host, f ipam.PortForward) bool {
 	return h.Network == f.Network && h.IsCalled(f.Target)
 }
 
 // SetHosts keeps those of all hosts that belong to the containers of the targets.
-func (d *Directory) SetHosts(all []dns.Host) {
+func (d *Directory) SetHosts(all []zone.Host) {
 	wanted := map[containerKey]bool{}
 	for _, h := range all {
 		if slices.ContainsFunc(d.Ports, func(f ipam.PortForward) bool { return isTarget(h, f) }) {
 			wanted[keyOf(h)] = true
 		}
 	}
-	d.Hosts = slices.DeleteFunc(slices.Clone(all), func(h dns.Host) bool { return !wanted[keyOf(h)] })
-	slices.SortFunc(d.Hosts, func(a, b dns.Host) int { return a.Addr.Compare(b.Addr) })
+	d.Hosts = slices.DeleteFunc(slices.Clone(all), func(h zone.Host) bool { return !wanted[keyOf(h)] })
+	slices.SortFunc(d.Hosts, func(a, b zone.Host) int { return a.Addr.Compare(b.Addr) })
 }
 
 // Container is one replica of a target.
 type Container struct {
-	dns.Host // in the target's network
+	zone.Host // in the target's network
 	// Leases are its addresses outside internal networks, that of its first network first.
 	Leases []netip.Addr
 }
@@ -114,8 +114,8 @@ func (d Directory) Containers(f ipam.PortForward) (all []Container) {
 		if !isTarget(h, f) {
 			continue
 		}
-		own := slices.DeleteFunc(slices.Clone(d.Hosts), func(o dns.Host) bool { return keyOf(o) != keyOf(h) || slices.Contains(d.Internal, o.Network) })
-		slices.SortStableFunc(own, func(a, b dns.Host) int {
+		own := slices.DeleteFunc(slices.Clone(d.Hosts), func(o zone.Host) bool { return keyOf(o) != keyOf(h) || slices.Contains(d.Internal, o.Network) })
+		slices.SortStableFunc(own, func(a, b zone.Host) int {
 			return slices.Index(h.Networks, a.Network) - slices.Index(h.Networks, b.Network)
 		})
 		c := Container{Host: h}

@@ -18,7 +18,8 @@ import (
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/portforward"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/feeder"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 	"stellar.io/stellar/routes"
@@ -39,8 +40,8 @@ const (
 // Sources are what a Keeper reads. No function may block.
 type Sources struct {
 	Cluster replica.Reader
-	Own     *dns.Announcer
-	Zone    *dns.Feeder // nil: DNS is off
+	Own     *feeder.Announcer
+	Zone    *feeder.Feeder // nil: DNS is off
 	Net     *netsetup.Network
 	Peers   func() []routes.Peer
 	Dead    func(ipam.NodeID) bool
@@ -189,12 +190,12 @@ func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 	if k.active.Store(len(next.Directory.Ports) > 0); !k.active.Load() {
 		return next, complete
 	}
-	others, fromZone := []dns.Host(nil), false
+	others, fromZone := []zone.Host(nil), false
 	if src.Zone != nil {
 		others, fromZone = src.Zone.Hosts()
 	}
 	if !fromZone && complete {
-		src.Cluster.Read(func(v replica.View) { others = dns.HostsOf(v.State) })
+		src.Cluster.Read(func(v replica.View) { others = feeder.HostsOf(v.State) })
 	} else if !fromZone {
 		others = slices.Clone(last.Directory.Hosts)
 	}
@@ -204,7 +205,7 @@ func (k *Keeper) observe(src Sources, last saved) (next saved, complete bool) {
 			own.Hosts[h.Addr] = h
 		}
 	}
-	others = slices.DeleteFunc(others, func(h dns.Host) bool { return h.Node == k.self })
+	others = slices.DeleteFunc(others, func(h zone.Host) bool { return h.Node == k.self })
 	next.Directory.SetHosts(slices.AppendSeq(others, maps.Values(own.Hosts)))
 	return next, complete
 }

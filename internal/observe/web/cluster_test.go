@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/observe/web"
 )
 
@@ -142,10 +142,10 @@ func TestNetworksAndNames(t *testing.T) {
 	id := strings.Repeat("ab", 32)
 	f.nodes[1].Machine = "dead"
 	f.endpoints = []api.Endpoint{{Container: id, DNSName: "shop-db-1.net-2.stellar.internal", Network: "net-2", Node: "beta", State: api.StateAttached}}
-	replica := func(name, source, container, typ, state string) dns.Entry {
-		return dns.Entry{Name: name + ".net-2.stellar.internal", Source: source, Container: "default/" + container, Type: typ, State: state}
+	replica := func(name, source, container, typ, state string) zone.Entry {
+		return zone.Entry{Name: name + ".net-2.stellar.internal", Source: source, Container: "default/" + container, Type: typ, State: state}
 	}
-	f.names = []dns.Entry{
+	f.names = []zone.Entry{
 		replica("shop-db-1", "host", id, "A", "answered"), replica("db", "service", id, "A", "not ready"),
 		{Name: "alpha.node.stellar.internal", Source: "machine", Type: "A", State: "answered"},
 	}

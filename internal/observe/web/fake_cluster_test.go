@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/observe/web"
 	"stellar.io/stellar/routes"
 )
@@ -28,8 +28,8 @@ func (f *fake) Networks(context.Context) ([]api.Network, []api.NetworkGrant, err
 	return slices.Clone(f.networks), slices.Clone(f.grants), err
 }
 
-func (f *fake) Names(context.Context) ([]dns.Entry, error) {
-	return answerOf(f, "Names", func() []dns.Entry { return slices.Clone(f.names) })
+func (f *fake) Names(context.Context) ([]zone.Entry, error) {
+	return answerOf(f, "Names", func() []zone.Entry { return slices.Clone(f.names) })
 }
 
 func (f *fake) PortForwards(context.Context, api.PortForwardQuery) ([]api.PortForward, error) {
@@ -94,14 +94,14 @@ func (f *fake) addNamesAndPorts() {
 	for _, n := range f.nodes {
 		nodes[n.Name] = n
 	}
-	f.names = []dns.Entry{{Name: "printer.stellar.internal", Type: "A", Value: "192.168.1.7", Source: "record", State: "answered"}}
+	f.names = []zone.Entry{{Name: "printer.stellar.internal", Type: "A", Value: "192.168.1.7", Source: "record", State: "answered"}}
 	f.replies = map[string][]api.Endpoint{}
 	for i, e := range f.endpoints {
 		if e.State != api.StateAttached {
 			continue
 		}
 		node := nodes[e.Node]
-		host := dns.Entry{Name: e.Container + domain, Type: "A", Value: e.Address.String(), Node: e.Node, Source: "host", Container: "default/" + e.Container, State: "answered"}
+		host := zone.Entry{Name: e.Container + domain, Type: "A", Value: e.Address.String(), Node: e.Node, Source: "host", Container: "default/" + e.Container, State: "answered"}
 		if node.Status == api.NodeLost {
 			host.State = "machine does not answer"
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"stellar.io/stellar/api"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/observe/web"
 )
 
@@ -27,7 +27,7 @@ type fake struct {
 	topology  web.Topology
 	networks  []api.Network
 	grants    []api.NetworkGrant
-	names     []dns.Entry
+	names     []zone.Entry
 	forwards  []api.PortForward
 	replies   map[string][]api.Endpoint // of PeerEndpoints, by node id
 	hanging   map[string]bool           // by node id

@@ -7,30 +7,30 @@ import (
 	"slices"
 	"strings"
 
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// answered is the state of a dns.Entry that queries return.
+// answered is the state of a zone.Entry that queries return.
 const answered = "answered"
 
-// nameKinds maps dns.Entry.Source to the page's word.
+// nameKinds maps zone.Entry.Source to the page's word.
 var nameKinds = map[string]string{"host": "container", "service": "service", "record": "record", "machine": "node"}
 
 // nameRow is the DNS entries of one name and kind.
 type nameRow struct {
-	Name     string      `json:"name"`  // in full
-	Short    string      `json:"short"` // without network and domain
-	Kind     string      `json:"kind"`
-	Shared   bool        `json:"shared"`
-	Entries  []dns.Entry `json:"entries"` // the first of Count, those that are not answered first
-	Count    int         `json:"count"`
-	Replicas int         `json:"replicas"` // containers; one can have an A and an AAAA entry
-	Answered int         `json:"answered"` // of Replicas
+	Name     string       `json:"name"`  // in full
+	Short    string       `json:"short"` // without network and domain
+	Kind     string       `json:"kind"`
+	Shared   bool         `json:"shared"`
+	Entries  []zone.Entry `json:"entries"` // the first of Count, those that are not answered first
+	Count    int          `json:"count"`
+	Replicas int          `json:"replicas"` // containers; one can have an A and an AAAA entry
+	Answered int          `json:"answered"` // of Replicas
 
-	all []dns.Entry
+	all []zone.Entry
 }
 
-var domainSuffix = "." + strings.TrimSuffix(dns.Domain, ".")
+var domainSuffix = "." + strings.TrimSuffix(zone.Domain, ".")
 
 // bareName returns NAME of NAME.NETWORK.stellar.internal. NAME may have dots.
 func bareName(full string) string {
@@ -64,7 +64,7 @@ func listNames(ctx context.Context, src Source) ([]nameRow, error) {
 	}
 	for i := range rows {
 		r := &rows[i]
-		slices.SortFunc(r.all, func(a, b dns.Entry) int {
+		slices.SortFunc(r.all, func(a, b zone.Entry) int {
 			return cmp.Or(trueFirst(a.State != answered, b.State != answered), natural(a.Container, b.Container),
 				natural(a.Node, b.Node), strings.Compare(a.Type, b.Type), natural(a.Value, b.Value))
 		})
@@ -73,7 +73,7 @@ func listNames(ctx context.Context, src Source) ([]nameRow, error) {
 	return rows, nil
 }
 
-func (r *nameRow) add(e dns.Entry) {
+func (r *nameRow) add(e zone.Entry) {
 	r.all, r.Shared = append(r.all, e), r.Shared || e.Shared
 	if e.Container != "" && e.Type == "A" {
 		r.Replicas++
@@ -85,7 +85,7 @@ func (r *nameRow) add(e dns.Entry) {
 
 // nameContainers replaces NAMESPACE/ID in each entry by the id or, for a generated id, by the
 // container's longest DNS name.
-func nameContainers(entries []dns.Entry) {
+func nameContainers(entries []zone.Entry) {
 	names := map[string]string{}
 	for _, e := range entries {
 		if name := bareName(e.Name); e.Source == "host" && len(name) > len(names[e.Container]) {

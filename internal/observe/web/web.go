@@ -18,7 +18,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/httpd"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 )
 
 const (
@@ -47,7 +47,7 @@ type Source interface {
 	Topology(ctx context.Context) (Topology, error)
 	Networks(ctx context.Context) ([]api.Network, []api.NetworkGrant, error)
 	// Names returns the zone of this node's DNS server. The caller may modify the result.
-	Names(ctx context.Context) ([]dns.Entry, error)
+	Names(ctx context.Context) ([]zone.Entry, error)
 	// Endpoint returns all about one of this node.
 	Endpoint(ctx context.Context, ref api.EndpointRef) (api.EndpointDetail, error)
 	Routes(ctx context.Context) ([]api.Route, error)

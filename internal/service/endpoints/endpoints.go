@@ -15,7 +15,7 @@ import (
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/membership"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
 )
@@ -62,7 +62,7 @@ func (b *Backend) EndpointsElsewhere(ctx context.Context) (all []api.Endpoint, s
 func Describe(node string, e agent.Endpoint) api.Endpoint {
 	dnsName := ""
 	if e.Address.IsValid() {
-		dnsName = dns.FullName(e.DNSName(), e.Key.ID, e.Network)
+		dnsName = zone.FullName(e.DNSName(), e.Key.ID, e.Network)
 	}
 	return api.Endpoint{
 		DNSName: dnsName, Namespace: e.Key.Namespace, Container: e.Key.ID, Network: e.Network, Address: e.Address, MAC: e.MAC,
@@ -215,7 +215,7 @@ func replicated(s *ipam.State, self ipam.NodeID) []api.Endpoint {
 			e := api.Endpoint{
 				Namespace: l.Owner.Namespace, Container: l.Owner.ID, Network: sub.Network, Address: l.Addr, Node: name,
 				Ifname: l.Owner.Interface, State: api.StateBound,
-				DNSName: dns.FullName(cmp.Or(s.LeaseNames(l).Primary, l.Hostname), l.Owner.ID, sub.Network),
+				DNSName: zone.FullName(cmp.Or(s.LeaseNames(l).Primary, l.Hostname), l.Owner.ID, sub.Network),
 			}
 			if l.State == ipam.Attached {
 				e.State = api.StateAttached

@@ -7,7 +7,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/publish"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -38,7 +38,7 @@ func parseForward(node, port, target string) (f ipam.PortForward, err error) {
 	if !hasPort {
 		targetPorts = hostPorts
 	}
-	if f.Target, err = dns.ParseName(name); err != nil || strings.Contains(targetPorts, ":") {
+	if f.Target, err = zone.ParseName(name); err != nil || strings.Contains(targetPorts, ":") {
 		return invalid("invalid target %.80q: type NAME or NAME:PORT", target)
 	}
 	if _, err := netip.ParseAddr(f.Target); err == nil {

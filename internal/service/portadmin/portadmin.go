@@ -18,7 +18,8 @@ import (
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/hostaddr"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/feeder"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service"
 	"stellar.io/stellar/ipam"
@@ -75,7 +76,7 @@ func indexOf(p *service.Parts) (index uint64) {
 
 // accept completes a forward with its network, and refuses what the state speaks against. exists: the state has it.
 func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForward, exists bool, err error) {
-	d, hosts := forwards.DirectoryOf(v), dns.HostsOf(v.State)
+	d, hosts := forwards.DirectoryOf(v), feeder.HostsOf(v.State)
 	listener := d.ByName(f.Node)
 	if listener.ID == "" {
 		return f, false, api.Errorf(api.CodeNotFound, "no node %.64q", f.Node).WithHint("`stellar node ls` lists the nodes")
@@ -107,7 +108,7 @@ func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForw
 }
 
 // findNetwork returns a target's name and network. Without a given network, the name may end in one, or only one may have it.
-func findNetwork(s *ipam.State, hosts []dns.Host, typed, given string) (name, network string, err error) {
+func findNetwork(s *ipam.State, hosts []zone.Host, typed, given string) (name, network string, err error) {
 	if given != "" {
 		if _, exists := s.Network(given); !exists {
 			return "", "", api.Errorf(api.CodeNotFound, "no network %.64q", given).WithHint("`stellar network ls` lists the networks; a compose project has them from its first `up`")

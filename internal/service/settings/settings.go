@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/api/server"
 	"stellar.io/stellar/internal/base/config"
-	"stellar.io/stellar/internal/network/dns"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 )
 
@@ -65,8 +65,8 @@ func (a Backend) ChangeSetting(ctx context.Context, s api.Setting) error {
 		return err
 	}
 	if name, ok := strings.CutPrefix(s.Key, api.SettingName); ok {
-		if name, err = dns.ParseName(name); err == nil {
-			_, err = dns.ParseRecord(name, strings.Fields(s.Value))
+		if name, err = zone.ParseName(name); err == nil {
+			_, err = zone.ParseRecord(name, strings.Fields(s.Value))
 		}
 		if err != nil {
 			return api.Errorf(api.CodeInvalid, "%w", err)

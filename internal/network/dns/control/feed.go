@@ -1,0 +1,48 @@
+package control
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+
+	"stellar.io/stellar/internal/network/dns/zone"
+)
+
+// Feed sends what next returns for the server's Protocol, until ctx ends, next fails or the server
+// has gone. It always returns an error.
+func (c *Client) Feed(ctx context.Context, next func(ctx context.Context, protocol int) (zone.Update, error)) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c = newClient(c.path, cancel)
+	defer c.Close()
+	// The end of this call's connection ends the feed, so no other process can receive it.
+	status, err := c.Status(ctx)
+	if err != nil {
+		return err
+	}
+	r, w := io.Pipe()
+	ended := make(chan struct{})
+	go func() {
+		_, err := c.call(ctx, http.MethodPost, PathFeed, r)
+		if err == nil {
+			err = errors.New("the server has ended the feed")
+		}
+		r.CloseWithError(err)
+		close(ended)
+		cancel()
+	}()
+	out := json.NewEncoder(w)
+	for seq := uint64(1); ; seq++ {
+		u, err := next(ctx, status.Protocol)
+		if u.Seq = seq; err == nil {
+			err = out.Encode(u)
+		}
+		if err != nil {
+			w.CloseWithError(err)
+			<-ended
+			return err
+		}
+	}
+}

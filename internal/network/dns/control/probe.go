@@ -1,0 +1,55 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/linux/dnsrelay"
+	"stellar.io/stellar/internal/network/dns/zone"
+)
+
+// serverProbeTimeouts are those of the attempts: the first for a lost packet, the second for a busy machine.
+var serverProbeTimeouts = [...]time.Duration{500 * time.Millisecond, 2 * time.Second}
+
+// ProbeServer asks a server for the SOA record of the cluster's domain, by UDP and by TCP, from the
+// network namespace of the calling thread. It returns the round-trip time by UDP.
+func ProbeServer(ctx context.Context, server netip.Addr) (rtt time.Duration, err error) {
+	if rtt, err = probeServerBy(ctx, "udp", server); err == nil {
+		_, err = probeServerBy(ctx, "tcp", server)
+	}
+	return rtt, err
+}
+
+// ProbeRelay is ProbeServer for a container that asks Docker's server, whose queries by UDP a relay must get.
+func ProbeRelay(ctx context.Context) error {
+	_, err := probeServerBy(ctx, "udp", dnsrelay.Resolver.Addr())
+	return err
+}
+
+func probeServerBy(ctx context.Context, protocol string, server netip.Addr) (rtt time.Duration, err error) {
+	for _, timeout := range serverProbeTimeouts {
+		c := dns.Client{Net: protocol, Timeout: timeout}
+		var reply *dns.Msg
+		reply, rtt, err = c.ExchangeContext(ctx, new(dns.Msg).SetQuestion(zone.Domain, dns.TypeSOA), netip.AddrPortFrom(server, 53).String())
+		if err == nil && reply.Rcode != dns.RcodeSuccess {
+			return 0, fmt.Errorf("53/%s: the answer is %s", protocol, dns.RcodeToString[reply.Rcode])
+		}
+		if err == nil {
+			return rtt, nil
+		}
+	}
+	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
+		return 0, fmt.Errorf("53/%s: no answer", protocol)
+	}
+	if e, ok := errors.AsType[*os.SyscallError](err); ok {
+		err = e.Err
+	}
+	return 0, fmt.Errorf("53/%s: %w", protocol, err)
+}

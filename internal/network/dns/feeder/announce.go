@@ -1,0 +1,75 @@
+package feeder
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/ipam"
+)
+
+// replicate proposes what the state lacks or has wrongly, until ctx ends. It blocks while there is
+// no leader.
+func (a *Announcer) replicate(ctx context.Context) {
+	var told error
+	retry := time.AfterFunc(offerRetry, func() { chans.Notify(a.announce) })
+	defer retry.Stop()
+	for chans.Wait(ctx, a.announce) {
+		// Names have entries of their own, because the leader refuses them while a member is
+		// below their level.
+		err := errors.Join(a.propose(ctx, planNames), a.propose(ctx, planService))
+		if err != nil && told == nil && ctx.Err() == nil {
+			a.cfg.Logger.Info("cannot publish container names and services to the cluster yet, will retry", "err", err)
+		}
+		told = err
+		if retry.Stop(); err != nil {
+			retry.Reset(offerRetry)
+		}
+		chans.Sleep(ctx, offerPause)
+	}
+}
+
+// propose sends in batches the commands that plan returns for the latest offers. An offer whose
+// lease is not in the state yet is left out: its arrival wakes replicate.
+func (a *Announcer) propose(ctx context.Context, plan func(*ipam.State, ipam.Lease, *offer) ipam.Command) error {
+	var due []ipam.Command
+	a.cfg.View(func(s *ipam.State) {
+		for _, o := range a.latest.Load().offers {
+			if l, ok := s.Lease(o.Addr); ok && l.Owner == o.Owner && l.Node == a.cfg.Node && l.State != ipam.Cooling {
+				if c := plan(s, l, o); c != nil {
+					due = append(due, c)
+				}
+			}
+		}
+	})
+	for len(due) > 0 {
+		n := min(len(due), ipam.MaxCommands/4)
+		if err := a.cfg.Propose(ctx, due[0], due[1:n]...); err != nil {
+			return err
+		}
+		due = due[n:]
+	}
+	return nil
+}
+
+func planNames(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
+	if !o.Known || s.LeaseNames(l) == o.Names {
+		return nil
+	}
+	return ipam.SetLeaseNames{Fence: fenceOf(s, l), Addr: l.Addr, Owner: l.Owner, Names: o.Names}
+}
+
+func planService(s *ipam.State, l ipam.Lease, o *offer) ipam.Command {
+	stored := s.Service(l)
+	// Without the labels only the readiness is known, and the offer may be from an older state.
+	if stored == o.service || !o.Known && (stored.Name != o.service.Name || stored.Port != o.service.Port) {
+		return nil
+	}
+	return ipam.SetService{Fence: fenceOf(s, l), Addr: l.Addr, Owner: l.Owner, Service: o.service}
+}
+
+func fenceOf(s *ipam.State, l ipam.Lease) ipam.Fence {
+	sub, _ := s.Subnet(l.Subnet)
+	return ipam.Fence{Subnet: l.Subnet, Node: l.Node, Epoch: sub.Epoch}
+}

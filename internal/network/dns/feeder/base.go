@@ -1,0 +1,175 @@
+package feeder
+
+import (
+	"iter"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+// savedZone is the zone that the server had when the agent started.
+type savedZone struct {
+	zone.Update // without Hosts
+	hosts       map[netip.Addr]zone.Host
+}
+
+func newSavedZone(u zone.Update) *savedZone {
+	z := &savedZone{Update: u, hosts: make(map[netip.Addr]zone.Host, len(u.Hosts))}
+	for _, h := range u.Hosts {
+		z.hosts[h.Addr] = h
+	}
+	z.Hosts = nil
+	return z
+}
+
+// base is what the zone has below the nodes' own reports: the replicated state, or the saved
+// zone while that is newer.
+type base struct {
+	state *ipam.State
+	saved *savedZone // nil: the state counts
+}
+
+// host returns the host at addr, the zero Host if there is none.
+func (b base) host(addr netip.Addr) zone.Host {
+	if b.saved != nil {
+		return b.saved.hosts[addr]
+	}
+	l, _ := b.state.Lease(addr)
+	if h, ok := zone.HostOf(b.state, l); ok {
+		return h
+	}
+	return zone.Host{}
+}
+
+// addrs yields every address that may have a host.
+func (b base) addrs() iter.Seq[netip.Addr] {
+	if b.saved != nil {
+		return maps.Keys(b.saved.hosts)
+	}
+	return func(yield func(netip.Addr) bool) {
+		for sub := range b.state.Subnets() {
+			for l := range b.state.Leases(sub.SubnetKey) {
+				if !yield(l.Addr) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// addrsIn yields every address of a subnet that may have a host.
+func (b base) addrsIn(k ipam.SubnetKey) iter.Seq[netip.Addr] {
+	return func(yield func(netip.Addr) bool) {
+		if b.saved != nil {
+			for addr := range b.saved.hosts {
+				if k.Prefix.Contains(addr) && !yield(addr) {
+					return
+				}
+			}
+			return
+		}
+		for l := range b.state.Leases(k) {
+			if !yield(l.Addr) {
+				return
+			}
+		}
+	}
+}
+
+// topology returns the networks and the machines.
+func (b base) topology() ([]zone.Network, []zone.Machine) {
+	if b.saved != nil {
+		return b.saved.Networks, b.saved.Machines
+	}
+	return topologyOf(b.state)
+}
+
+func (b base) records() []zone.Record {
+	if b.saved != nil {
+		return b.saved.Records
+	}
+	return zone.RecordsOf(b.state)
+}
+
+func (b base) ipv6() *zone.IPv6 {
+	if b.saved != nil && b.saved.IPv6 != nil { // earlier releases saved none
+		return b.saved.IPv6
+	}
+	return ipv6Of(b.state)
+}
+
+func (b base) peers(self ipam.NodeID) []zone.Peer {
+	if b.saved != nil && len(b.saved.Origin.Peers) > 0 { // earlier releases saved none
+		return b.saved.Origin.Peers
+	}
+	return peersOf(b.state, self)
+}
+
+func (b base) position() replica.Position {
+	if b.saved != nil {
+		return b.saved.Origin.Position
+	}
+	return replica.PositionOf(b.state)
+}
+
+func ipv6Of(s *ipam.State) *zone.IPv6 {
+	return &zone.IPv6{Prefix: s.IPv6Prefix(), On: s.IPv6().IsValid()}
+}
+
+// laptopsOf returns Settings.Laptops of a node.
+func laptopsOf(s *ipam.State, node ipam.NodeID) (addrs []netip.Addr) {
+	for _, l := range s.Clients() {
+		if l.Node == node {
+			addrs = append(addrs, l.Addr)
+		}
+	}
+	return addrs
+}
+
+// withPaths adds to m what the state knows about reaching it.
+func withPaths(s *ipam.State, m zone.Machine) zone.Machine {
+	f, _ := s.Facts(m.ID)
+	m.LAN, m.Link, m.Hidden = f.LAN, f.Link, f.Hidden
+	for sub := range s.SubnetsOf(m.ID) {
+		switch {
+		case sub.Network != ipam.DefaultNetwork:
+		case sub.Mode != ipam.ModeRouted:
+			m.Overlay = sub.Gateway()
+		case f.Key != [32]byte{}: // in routed mode the tunnel's interface has the address
+			m.Overlay = sub.Prefix.Addr()
+		}
+	}
+	return m
+}
+
+// fetchLevel is the first ipam.Level whose nodes serve their Report.
+const fetchLevel = 3
+
+// peersOf returns the peers of the node self. The result is not nil.
+func peersOf(s *ipam.State, self ipam.NodeID) []zone.Peer {
+	peers := []zone.Peer{}
+	own, _ := s.Facts(self)
+	for n := range s.Nodes() {
+		if n.ID == self || n.Removed {
+			continue
+		}
+		p := zone.Peer{ID: n.ID}
+		for sub := range s.SubnetsOf(n.ID) {
+			p.Subnets = append(p.Subnets, sub.SubnetKey)
+		}
+		if at, err := netip.ParseAddrPort(n.Address); err == nil && n.Version.Level() >= fetchLevel {
+			p.Addrs = []netip.AddrPort{at}
+			if facts, _ := s.Facts(n.ID); facts.LAN == own.LAN { // reachable while the uplink is down
+				p.Addrs = slices.Compact([]netip.AddrPort{netip.AddrPortFrom(s.LinkOf(n), at.Port()), at})
+			}
+		}
+		if len(p.Subnets) > 0 {
+			peers = append(peers, p)
+		}
+	}
+	return peers
+}

@@ -1,0 +1,173 @@
+package feeder
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// Each fetchInterval at most maxFetches peers are asked for their report, in turn.
+	fetchInterval = time.Second
+	maxFetches    = 16
+	fetchTimeout  = 3 * time.Second
+	// overrideTimeout is how long, with a leader, an unreachable peer's doubtful overrides last.
+	// It is longer than a node takes to replicate its journal after an outage.
+	overrideTimeout = 10 * time.Second
+	// leaderlessTimeout is how long a peer counts as leaderless after it said so.
+	leaderlessTimeout = 3 * fetchInterval
+)
+
+// ErrStarting is returned while the agent has not read its saved names.
+var ErrStarting = errors.New("the node is starting")
+
+// fetchState is the progress of fetching from one peer. Feeder.zoneMu guards it.
+type fetchState struct {
+	running    bool
+	answered   bool // the last fetch succeeded
+	started    time.Time
+	addr       int       // counts failures, to try the peer's addresses in turn
+	failing    time.Time // since when fetches fail although there is a leader; zero: they do not
+	leaderless time.Time // when the peer last said that it has no leader
+}
+
+// ServeReport returns this node's encoded Report for a peer. A peer without a leader is fetched
+// from in return, since it cannot replicate.
+func (f *Feeder) ServeReport(caller ipam.NodeID, leaderless bool) ([]byte, error) {
+	f.zoneMu.Lock()
+	loaded := f.loaded
+	if _, known := f.overlay.peers[caller]; known && leaderless {
+		f.fetchOf(caller).leaderless = time.Now()
+	}
+	f.zoneMu.Unlock()
+	if !loaded {
+		return nil, ErrStarting
+	}
+	return f.cfg.Own.Report().Encode()
+}
+
+// Unfetched returns the sorted names of the peers whose containers' names may be out of date: there
+// is no leader, and they do not answer or cannot be asked.
+func (f *Feeder) Unfetched() (nodes []string) {
+	if f.cfg.Current() {
+		return nil
+	}
+	f.zoneMu.Lock()
+	defer f.zoneMu.Unlock()
+	var all []zone.Machine
+	f.view(func(b base) { _, all = b.topology() })
+	for _, m := range all {
+		if _, peer := f.overlay.peers[m.ID]; peer && (f.fetches[m.ID] == nil || !f.fetches[m.ID].answered) {
+			nodes = append(nodes, m.Name)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
+// fetchOf returns the state of a peer's fetches. The caller holds zoneMu.
+func (f *Feeder) fetchOf(id ipam.NodeID) *fetchState {
+	if f.fetches[id] == nil {
+		f.fetches[id] = &fetchState{}
+	}
+	return f.fetches[id]
+}
+
+// runFetches asks peers for their reports until ctx ends: all of them while there is no leader,
+// and afterwards those whose endpoints are not replicated yet.
+func (f *Feeder) runFetches(ctx context.Context) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	for wasCurrent := true; ; {
+		if !chans.Wait(ctx, chans.NextTick(fetchInterval)) {
+			return
+		}
+		current := f.cfg.Current()
+		leaderless := !current && !wasCurrent // an election is no reason
+		wasCurrent = current
+		for p, at := range f.duePeers(leaderless) {
+			tasks.Go(func() { f.fetch(ctx, p, at, leaderless) })
+		}
+	}
+}
+
+// duePeers returns the peers to ask now with their addresses, and marks their fetches as running.
+func (f *Feeder) duePeers(leaderless bool) map[ipam.NodeID]netip.AddrPort {
+	f.zoneMu.Lock()
+	defer f.zoneMu.Unlock()
+	wanted := map[ipam.NodeID]bool{}
+	if leaderless {
+		for id := range f.overlay.peers {
+			wanted[id] = true
+		}
+	}
+	for _, over := range f.overlay.overrides {
+		wanted[over.node] = true
+	}
+	for id, s := range f.fetches {
+		if time.Since(s.leaderless) < leaderlessTimeout {
+			wanted[id] = true
+		} else if !wanted[id] && !s.running {
+			delete(f.fetches, id)
+		}
+	}
+	var ids []ipam.NodeID
+	for id := range wanted {
+		if len(f.overlay.peers[id].Addrs) > 0 && !f.fetchOf(id).running {
+			ids = append(ids, id)
+		}
+	}
+	// Stable, so that peers that were never asked stay in the map's random order.
+	slices.SortStableFunc(ids, func(a, b ipam.NodeID) int { return f.fetches[a].started.Compare(f.fetches[b].started) })
+	due := map[ipam.NodeID]netip.AddrPort{}
+	for _, id := range ids[:min(len(ids), maxFetches)] {
+		s, addrs := f.fetches[id], f.overlay.peers[id].Addrs
+		s.running, s.started = true, time.Now()
+		due[id] = addrs[s.addr%len(addrs)]
+	}
+	return due
+}
+
+// fetch asks one peer and applies its report.
+func (f *Feeder) fetch(ctx context.Context, id ipam.NodeID, at netip.AddrPort, leaderless bool) {
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	data, err := f.cfg.Fetch(ctx, id, at, leaderless)
+	current := f.cfg.Current()
+
+	f.zoneMu.Lock()
+	defer f.zoneMu.Unlock()
+	s, p := f.fetchOf(id), f.overlay.peers[id]
+	s.running = false
+	var r Report
+	if err == nil {
+		r, err = decodeReport(data, p)
+	}
+	if s.answered = err == nil; s.answered || !current {
+		s.failing = time.Time{}
+	} else {
+		s.failing = cmp.Or(s.failing, time.Now())
+	}
+	if err != nil {
+		s.addr++
+		f.cfg.Logger.Debug("a peer's names were not fetched", "node", id.Short(), "address", at, "err", err)
+	}
+	var changed []netip.Addr
+	f.view(func(b base) {
+		switch {
+		case err == nil:
+			changed = f.overlay.setReport(b, p, r, !current || time.Since(s.leaderless) < leaderlessTimeout)
+		case current && time.Since(s.failing) >= overrideTimeout:
+			changed = f.overlay.dropDoubtful(b, id)
+		}
+	})
+	f.note(func(c *changes) { c.lease(changed...) })
+}

@@ -1,0 +1,37 @@
+package feeder
+
+import (
+	"net/netip"
+	"testing"
+
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+func TestHealthIsReadiness(t *testing.T) {
+	t.Parallel()
+	b := newAgentBed(t)
+	web := Endpoint{
+		Owner: ipam.Owner{Kind: ipam.OwnerContainer, Namespace: "moby", ID: "web", Created: 1, Interface: "eth0"},
+		Addr:  addr("172.16.0.2"), Network: ipam.DefaultNetwork, Attached: true, Known: true, Service: "shop",
+	}
+	report := func(health dockerstate.Health) zone.Host {
+		web.Health = health
+		b.endpoints = []Endpoint{web}
+		b.announcer.refresh(true)
+		return b.announcer.Report().Hosts[web.Addr]
+	}
+	if h := report(dockerstate.HealthUnknown); !h.Unready {
+		t.Error("a new container is ready before Docker has answered")
+	}
+	for _, health := range []dockerstate.Health{dockerstate.Healthy, dockerstate.Unhealthy} {
+		b.restart()
+		h := report(health)
+		b.restart()
+		b.announcer.resume(map[netip.Addr]zone.Host{web.Addr: h})
+		if want, resumed := health == dockerstate.Unhealthy, report(dockerstate.HealthUnknown); h.Unready != want || resumed.Unready != want {
+			t.Errorf("health %d: unready %t, and after a restart of the agent %t", health, h.Unready, resumed.Unready)
+		}
+	}
+}

@@ -1,0 +1,187 @@
+package feeder
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+// view calls fn with the base. The caller holds zoneMu.
+func (f *Feeder) view(fn func(base)) {
+	f.cfg.Read(func(v replica.View) { fn(base{v.State, f.saved}) })
+}
+
+// news returns what a server of a Protocol has not been told, from the state as it is now.
+func (f *Feeder) news(protocol int) (out []zone.Update) {
+	led := f.cfg.Current()
+	f.zoneMu.Lock()
+	f.mu.Lock()
+	c := f.untold
+	f.untold = changes{}
+	f.mu.Unlock()
+	f.cfg.Read(func(v replica.View) {
+		current := led && v.CaughtUp
+		same := f.current == current
+		if f.current = current; f.saved != nil && !f.saved.newerThan(v) {
+			f.saved, c.all = nil, true
+		}
+		b := base{v.State, f.saved}
+		if f.loaded && restoredSince(b.state, f.position) {
+			f.loaded = false // the server's zone has what the restored state lacks
+			f.note(func(c *changes) { c.all = true })
+			return
+		}
+		f.followOwn(b, &c)
+		if c.none() && same {
+			return
+		}
+		u := f.update(b, &c)
+		u.Records, u.ChangedRecords = f.recordChanges(b, &c, protocol)
+		if u.Current = &current; c.all || c.rest || len(c.subnets) > 0 || !same {
+			u.Settings = f.settings(v)
+		}
+		out = chunks(u)
+	})
+	f.zoneMu.Unlock()
+	if len(out) > 0 {
+		f.setForwarded(out[0].Settings)
+	}
+	return out
+}
+
+// followOwn takes this node's latest report. The caller holds zoneMu.
+func (f *Feeder) followOwn(b base, c *changes) {
+	if f.cfg.Own == nil {
+		return
+	}
+	latest := f.cfg.Own.latest.Load()
+	if latest == f.observed {
+		return
+	}
+	c.stopped = f.observed == nil || !latest.stopped.Equal(f.observed.stopped)
+	c.plain = latest.pendingSince(f.observed)
+	if was := f.overlay.own.Subnets; !slices.Equal(was, latest.subnets) {
+		for _, p := range slices.Concat(was, latest.subnets) {
+			k, _ := b.state.SubnetOf(p.Addr())
+			c.subnet(ipam.SubnetKey{Network: k.Network, Prefix: p})
+		}
+	}
+	c.lease(f.overlay.setOwn(f.observed, latest)...)
+	f.observed = latest
+}
+
+// update returns the changes as one update, without those of records. The caller holds zoneMu.
+func (f *Feeder) update(b base, c *changes) zone.Update {
+	f.position = b.position()
+	u := zone.Update{Whole: c.all, Origin: zone.Origin{Position: f.position}}
+	if c.all || c.rest {
+		u.Networks, u.Machines = b.topology()
+		u.IPv6 = b.ipv6()
+	}
+	if c.all || c.rest || len(c.subnets) > 0 {
+		u.Origin.Peers = b.peers(f.cfg.Node)
+		c.lease(f.overlay.setPeers(u.Origin.Peers)...)
+	}
+	if f.observed != nil && (c.all || c.stopped) {
+		u.Stopped = f.observed.stopped
+	}
+	if u.Plain = c.plain; f.observed != nil && c.all {
+		u.Plain = f.observed.pending
+	}
+	f.overlay.dropReplicated(b)
+	fetched := slices.AppendSeq([]netip.Addr{}, maps.Keys(f.overlay.overrides))
+	if slices.SortFunc(fetched, netip.Addr.Compare); c.all || !slices.Equal(fetched, f.fetched) {
+		f.fetched, u.Origin.Fetched = fetched, fetched
+	}
+	if c.all {
+		u.Hosts = f.overlay.hosts(b)
+		return u
+	}
+	for k := range c.subnets {
+		for a := range b.addrsIn(k) {
+			c.lease(a)
+		}
+	}
+	for a := range c.addrs {
+		if h := f.overlay.host(b, a); h.Name != "" {
+			u.Hosts = append(u.Hosts, h)
+		} else {
+			u.Gone = append(u.Gone, a)
+		}
+	}
+	return u
+}
+
+// recordChanges returns Update.Records and Update.ChangedRecords. The caller holds zoneMu.
+func (f *Feeder) recordChanges(b base, c *changes, protocol int) (all []zone.Record, changed map[string][]zone.Record) {
+	if !c.all && (len(c.records) == 0 || b.saved != nil) {
+		return nil, nil
+	}
+	for key := range c.records {
+		f.irregular = f.irregular || isIrregular(key)
+	}
+	if c.all || f.irregular || protocol < control.ProtocolRecords {
+		f.irregular = false
+		for key := range b.state.Names() {
+			f.irregular = f.irregular || isIrregular(key)
+		}
+		return b.records(), nil
+	}
+	changed = map[string][]zone.Record{}
+	for key := range c.records {
+		// As in RecordsOf, an invalid value gives no records.
+		changed[key+"."+zone.Domain], _ = zone.ParseRecord(key, strings.Fields(b.state.Setting(ipam.SettingName+key)))
+	}
+	return nil, changed
+}
+
+// isIrregular reports whether the key of a record is another spelling of its name.
+func isIrregular(key string) bool {
+	name, err := zone.ParseName(key)
+	return err == nil && name != key
+}
+
+// chunks splits the whole zone into several updates, and leaves other updates as they are.
+func chunks(u zone.Update) []zone.Update {
+	if !u.Whole {
+		return []zone.Update{u}
+	}
+	hosts := u.Hosts
+	u.Hosts = nil
+	out := []zone.Update{u}
+	for part := range slices.Chunk(hosts, chunk) {
+		out = append(out, zone.Update{Hosts: part})
+	}
+	out[len(out)-1].Done = true
+	return out
+}
+
+// settings are those of the present state. The caller holds zoneMu.
+func (f *Feeder) settings(v replica.View) *zone.Settings {
+	out := f.cfg.Settings
+	out.Laptops = laptopsOf(v.State, f.cfg.Node)
+	if f.cfg.Clients != nil {
+		if own := f.cfg.Clients(v.State); len(own) > 0 { // else the state has not caught up
+			out.Clients = own
+		}
+	}
+	for _, p := range f.overlay.own.Subnets {
+		if !v.CaughtUp && !slices.Contains(out.Clients, p) {
+			out.Clients = append(slices.Clip(out.Clients), p)
+		}
+	}
+	return &out
+}
+
+// setForwarded completes settings, which may be nil.
+func (f *Feeder) setForwarded(s *zone.Settings) {
+	if s != nil && f.cfg.Forwarded != nil {
+		s.Forwarded = append([]netip.Prefix{}, f.cfg.Forwarded()...) // empty is not nil
+	}
+}

@@ -1,0 +1,83 @@
+package feeder
+
+import (
+	"maps"
+	"net/netip"
+	"slices"
+
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+// observation is the node's endpoints at one moment. It is not changed.
+type observation struct {
+	subnets  []netip.Prefix
+	offers   []*offer
+	attached map[netip.Addr]*offer
+	stopped  zone.StoppedServices
+	pending  map[netip.Addr]bool // the leases without an interface; true: see isPlain
+	targets  map[target]bool     // true: attached, and so to be probed
+	ready    map[target]bool     // the probes' results
+}
+
+// add appends an offer to an observation that is not published yet.
+func (o *observation) add(e *offer) {
+	o.offers = append(o.offers, e)
+	if e.host.Port != 0 {
+		o.targets[e.target()] = e.Attached
+	}
+	if e.Attached {
+		o.attached[e.Addr] = e
+	} else {
+		o.stopped.Add(e.host)
+		o.pending[e.Addr] = isPlain(e.host, e.Endpoint)
+	}
+}
+
+// follows reports whether the observation is the one that these facts lead to. Of an endpoint
+// whose labels are not known, that depends on the state.
+func (o *observation) follows(subnets []netip.Prefix, endpoints []Endpoint, ready map[target]bool) bool {
+	return slices.Equal(o.subnets, subnets) && maps.Equal(o.ready, ready) &&
+		slices.EqualFunc(o.offers, endpoints, func(was *offer, e Endpoint) bool { return was.Endpoint == e && (e.Known || !e.Attached) })
+}
+
+// offer is an endpoint with its host, and the service that the state should have for it.
+// Observations share those that have not changed.
+type offer struct {
+	Endpoint
+	siblings []Endpoint
+	host     zone.Host
+	service  ipam.Service
+}
+
+// target returns what decides the readiness of an offer whose host has a port.
+func (o *offer) target() target { return target{o.Owner, netip.AddrPortFrom(o.Addr, o.host.Port)} }
+
+// applyProbe sets the readiness from the probes' results. A detached endpoint is not ready.
+func (o *offer) applyProbe(ready map[target]bool) {
+	if o.host.Port == 0 {
+		return
+	}
+	if is, probed := ready[o.target()]; probed || !o.Attached {
+		o.host.Unready = !is || !o.Attached
+	}
+	if o.service.Port == o.host.Port {
+		o.service.Ready = !o.host.Unready
+	}
+}
+
+// validFor reports whether these inputs would give the same offer again. It is false while the labels
+// or the readiness are unknown, because the offer then depends on the state.
+func (o *offer) validFor(e *Endpoint, siblings []Endpoint, ready map[target]bool, dirty map[netip.Addr]bool) bool {
+	if !e.Known || o.Endpoint != *e || !slices.Equal(o.siblings, siblings) {
+		return false
+	}
+	if dirty[e.Addr] || slices.ContainsFunc(siblings, func(s Endpoint) bool { return dirty[s.Addr] }) {
+		return false
+	}
+	if e.Port == 0 {
+		return true
+	}
+	is, probed := ready[o.target()]
+	return probed && is != o.host.Unready
+}

@@ -1,0 +1,296 @@
+package feeder
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// offerPause collects changes for one proposal; offerRetry is when what did not succeed is
+	// tried again.
+	offerPause, offerRetry = 5 * time.Millisecond, time.Second
+	// Without a notification the endpoints are read every offerRetry, and every offerIdle once
+	// they have not changed for twice as long.
+	offerIdle = 4 * time.Second
+	// Refreshes take at most one part in refreshShare of the time. Unused time counts for
+	// refreshBurst, so that the few changes of one container do not wait.
+	refreshShare, refreshBurst = 10, 20 * time.Millisecond
+)
+
+// Endpoint is a lease of this node, replicated or not, and what its container asks for.
+type Endpoint struct {
+	Owner    ipam.Owner
+	Addr     netip.Addr
+	Network  string
+	Hostname string
+	Attached bool
+	// Unusable: the endpoint is rejected, has failed, or was taken down by its CNI client. It
+	// keeps its lease, and an interface that it already has.
+	Unusable   bool
+	Multihomed bool // its container asks for other networks too
+	// Known says that the agent has read the container's labels. Until then the fields below
+	// are not set, and the endpoint keeps the names and the service that it had.
+	Known   bool
+	Names   ipam.LeaseNames
+	Service string // "": its own name alone is answered while it is ready
+	Port    uint16 // ready while it takes connections there; 0: always
+	// Health is its readiness if it has a Service and no Port.
+	Health dockerstate.Health
+	// Position orders the endpoints of one container: 0 for its first network.
+	Position  int
+	Links     string // NAME:ALIAS, joined by commas
+	Resolvers string // addresses, joined by commas
+}
+
+// AnnouncerConfig is what an Announcer needs.
+type AnnouncerConfig struct {
+	// Endpoints returns the subnets of this node with all their leases, and a channel that
+	// closes when the labels may change. It is not called inside View.
+	Endpoints func() ([]netip.Prefix, []Endpoint, <-chan struct{})
+	Node      ipam.NodeID
+	View      func(func(*ipam.State))
+	Propose   func(ctx context.Context, first ipam.Command, more ...ipam.Command) error
+	// Reported is called when the Report may have changed. It must not block. Nil: not called.
+	Reported func()
+	Logger   *slog.Logger
+}
+
+// Announcer keeps the Report of this node's endpoints, probes their readiness, and keeps their
+// names and services in the replicated state. The report needs no leader. Make it with
+// NewAnnouncer, run it with Run.
+type Announcer struct {
+	cfg      AnnouncerConfig
+	wake     chan struct{}
+	announce chan struct{} // filled when the state may lack something
+	reported chan struct{} // filled when the report may have changed
+	latest   atomic.Pointer[observation]
+
+	refreshing sync.Mutex               // serialises refresh, and guards the block; taken before mu
+	saved      map[netip.Addr]zone.Host // this node's hosts in the saved zone
+
+	mu        sync.Mutex              // guards what follows
+	ready     map[target]bool         // lacks what has not been probed yet
+	search    map[netip.Addr][]string // lacks containers whose resolv.conf has not been read yet
+	fallbacks map[netip.Addr]fallback
+	dirty     map[netip.Addr]bool // keys of search and fallbacks that were set since the last refresh
+}
+
+// NewAnnouncer returns an announcer that does nothing yet.
+func NewAnnouncer(cfg AnnouncerConfig) *Announcer {
+	a := &Announcer{
+		cfg: cfg, wake: make(chan struct{}, 1), announce: make(chan struct{}, 1), reported: make(chan struct{}, 1),
+		ready: map[target]bool{}, search: map[netip.Addr][]string{}, fallbacks: map[netip.Addr]fallback{},
+		dirty: map[netip.Addr]bool{},
+	}
+	a.latest.Store(&observation{})
+	return a
+}
+
+// Report returns this node's endpoints as last observed.
+func (a *Announcer) Report() Report {
+	o := a.latest.Load()
+	r := Report{Subnets: o.subnets, Hosts: make(map[netip.Addr]zone.Host, len(o.attached))}
+	for addr, e := range o.attached {
+		r.Hosts[addr] = e.host
+	}
+	return r
+}
+
+// Observed reports whether the endpoints have been read. Until then the Report is empty.
+func (a *Announcer) Observed() bool { return a.latest.Load().attached != nil }
+
+// Unread reports whether the endpoint with an address is attached and the agent has yet to read its container's labels.
+// Its names in the Report may be incomplete then.
+func (a *Announcer) Unread(addr netip.Addr) bool {
+	e := a.latest.Load().attached[addr]
+	return e != nil && !e.Known
+}
+
+// Applied hears what has changed in the state. It never blocks.
+func (a *Announcer) Applied(deltas []ipam.Delta) {
+	if len(deltas) == 0 {
+		a.Changed()
+		chans.Notify(a.announce)
+	}
+	for _, d := range deltas {
+		switch d := d.(type) {
+		case ipam.LeasePut:
+			if d.Lease.Node == a.cfg.Node {
+				chans.Notify(a.announce)
+			}
+		case ipam.ServicePut: // the endpoint may have changed again since the proposal
+			if (Report{Subnets: a.latest.Load().subnets}).covers(d.Addr) {
+				chans.Notify(a.announce)
+			}
+		}
+	}
+}
+
+// Changed has the endpoints read again. It never blocks.
+func (a *Announcer) Changed() { chans.Notify(a.wake) }
+
+// Run works until ctx ends.
+func (a *Announcer) Run(ctx context.Context) error {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	tasks.Go(func() { a.replicate(ctx) })
+	probes := map[target]context.CancelFunc{}
+	var next time.Time // the earliest time of the next refresh
+	var last *observation
+	var lastChange time.Time
+	for ctx.Err() == nil {
+		began := time.Now()
+		o, changed := a.refresh(false)
+		for t, attached := range o.targets {
+			if attached && probes[t] == nil {
+				probing, stop := context.WithCancel(ctx)
+				probes[t] = stop
+				tasks.Go(func() { a.probe(probing, t) })
+			}
+		}
+		a.endProbes(probes, o.targets)
+		if oldest := began.Add(-refreshBurst); next.Before(oldest) {
+			next = oldest
+		}
+		took := time.Since(began)
+		next = next.Add(took + min((refreshShare-1)*took, probeSoon))
+		if pause := time.Until(next); pause > 0 {
+			chans.Sleep(ctx, pause)
+		}
+		interval := offerRetry
+		if o != last {
+			last, lastChange = o, began
+		} else if began.Sub(lastChange) > 2*offerIdle {
+			interval = offerIdle
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-a.wake:
+		case <-chans.NextTick(interval):
+		}
+	}
+	return nil
+}
+
+// endProbes ends the probes of what is gone or detached. A detached container is not ready, and
+// stays so until a probe of its next task succeeds.
+func (a *Announcer) endProbes(probes map[target]context.CancelFunc, targets map[target]bool) {
+	for t, stop := range probes {
+		if !targets[t] {
+			stop()
+			delete(probes, t)
+		}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.ready, func(t target, _ bool) bool { _, there := targets[t]; return !there })
+	for t, attached := range targets {
+		if !attached {
+			a.ready[t] = false
+		}
+	}
+}
+
+// resume takes this node's hosts from the saved zone, and makes the report from them.
+func (a *Announcer) resume(hosts map[netip.Addr]zone.Host) {
+	a.refreshing.Lock()
+	a.saved = map[netip.Addr]zone.Host{}
+	for addr, h := range hosts {
+		if h.Node == a.cfg.Node {
+			a.saved[addr] = h
+		}
+	}
+	a.refreshing.Unlock()
+	a.refresh(true)
+	a.Changed()
+}
+
+// refresh observes the endpoints and publishes the result. With force it reuses nothing of the last one.
+func (a *Announcer) refresh(force bool) (*observation, <-chan struct{}) {
+	a.refreshing.Lock()
+	defer a.refreshing.Unlock()
+	subnets, endpoints, changed := a.cfg.Endpoints()
+	a.mu.Lock()
+	ready, search, fallbacks, dirty := maps.Clone(a.ready), maps.Clone(a.search), maps.Clone(a.fallbacks), a.dirty
+	a.dirty = map[netip.Addr]bool{}
+	a.mu.Unlock()
+	last := a.latest.Load()
+	if !force && len(dirty) == 0 && last.follows(subnets, endpoints, ready) {
+		return last, changed
+	}
+	o := &observation{
+		subnets: subnets, attached: make(map[netip.Addr]*offer, len(endpoints)),
+		offers: make([]*offer, 0, len(endpoints)), targets: map[target]bool{}, ready: ready, stopped: zone.StoppedServices{},
+		pending: map[netip.Addr]bool{},
+	}
+	several := siblings(endpoints, a.saved)
+	a.cfg.View(func(s *ipam.State) {
+		for i := range endpoints {
+			e := &endpoints[i]
+			next, all := last.attached[e.Addr], several[containerOf(e.Owner)]
+			if force || next == nil || !next.validFor(e, all, ready, dirty) {
+				next = &offer{Endpoint: *e, siblings: all}
+				next.host, next.service = a.describe(s, *e)
+				next.applyProbe(ready)
+				next.host = a.withView(next.host, *e, all, search)
+				next.host = a.withFallback(next.host, *e, all, fallbacks)
+			}
+			o.add(next)
+		}
+	})
+	a.latest.Store(o)
+	chans.Notify(a.reported)
+	chans.Notify(a.announce)
+	if a.cfg.Reported != nil {
+		a.cfg.Reported()
+	}
+	return o, changed
+}
+
+// describe returns an endpoint's host and service before any probe. What is not known yet, the
+// labels or the readiness, stays as the saved zone or else the state has it. The caller holds
+// refreshing.
+func (a *Announcer) describe(s *ipam.State, e Endpoint) (zone.Host, ipam.Service) {
+	l := ipam.Lease{Addr: e.Addr, Owner: e.Owner, Node: a.cfg.Node, Hostname: e.Hostname, Subnet: ipam.SubnetKey{Network: e.Network}}
+	before := func() (h zone.Host, service ipam.Service) {
+		var names ipam.LeaseNames
+		if stored, ok := s.Lease(e.Addr); ok && stored.Owner == e.Owner {
+			service, names = s.Service(stored), s.LeaseNames(stored)
+		}
+		h, _ = zone.NewHost(l, service, names)
+		if saved, ok := a.saved[e.Addr]; ok && saved.Owner == h.Owner {
+			h = saved
+		}
+		return h, service
+	}
+	if !e.Known {
+		return before()
+	}
+	var service ipam.Service
+	if e.Service != "" || e.Port != 0 {
+		if name := cmp.Or(e.Service, zone.NameOf(cmp.Or(e.Names.Primary, e.Hostname), e.Owner.ID)); name != "" {
+			service = ipam.Service{Name: name, Port: e.Port, Ready: true}
+		}
+	}
+	if service.Port != 0 {
+		was, _ := before()
+		service.Ready = was.Port == e.Port && !was.Unready
+	} else if service.Name != "" && e.Health != dockerstate.Healthy {
+		was, _ := before()
+		service.Ready = e.Health == dockerstate.HealthUnknown && len(was.Services) > 0 && !was.Unready
+	}
+	h, _ := zone.NewHost(l, service, e.Names)
+	return h, service
+}

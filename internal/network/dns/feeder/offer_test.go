@@ -1,0 +1,83 @@
+package feeder
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+// TestRefreshEqualsRebuild changes each input of an offer at random. A refresh must give what an
+// announcer without an earlier observation gives.
+func TestRefreshEqualsRebuild(t *testing.T) {
+	t.Parallel()
+	c := &churn{agentBed: newAgentBed(t), Rand: rand.New(rand.NewPCG(1, 0))}
+	a, reused := c.announcer, 0
+	for step := range 10_000 {
+		if len(c.endpoints) == 0 || c.flip() {
+			c.changeEndpoint()
+		} else {
+			c.changeInput(&c.endpoints[c.IntN(len(c.endpoints))])
+		}
+		last := a.latest.Load()
+		got, _ := a.refresh(false)
+		if got == last { // a change of the state alone starts no comparison; any new search list does
+			a.SetSearch(addr("172.16.0.200"), nil)
+			got, _ = a.refresh(false)
+		}
+		fresh := NewAnnouncer(a.cfg)
+		fresh.saved, fresh.ready, fresh.search, fresh.fallbacks = a.saved, a.ready, a.search, a.fallbacks
+		want, _ := fresh.refresh(true)
+		for i, o := range want.offers {
+			if !got.offers[i].host.Equal(o.host) || got.offers[i].service != o.service {
+				t.Fatalf("step %d:\n got %+v\nwant %+v", step, got.offers[i], o)
+			}
+			if got.offers[i] == last.attached[o.Addr] {
+				reused++
+			}
+		}
+	}
+	if reused == 0 {
+		t.Error("no offer was reused")
+	}
+}
+
+// changeInput changes what changeEndpoint does not: fallback names, the saved zone and the state.
+func (c *churn) changeInput(e *Endpoint) {
+	switch c.IntN(4) {
+	case 0:
+		e.Known = c.IntN(4) > 0
+	case 1:
+		c.announcer.SetFallback(e.Addr, pick(c, e.Owner.ID, "other"), []string{c.label()})
+	case 2:
+		saved := zone.Host{Addr: e.Addr, Node: nodeA, Name: c.label(), Owner: "default/" + e.Owner.ID, FallbackNames: []string{c.label()}}
+		c.announcer.resume(map[netip.Addr]zone.Host{e.Addr: saved})
+	default:
+		clear(c.announcer.ready)
+		fence := fenceAt("172.16.0.2")
+		c.try(ipam.BindLease{Fence: fence, Addr: e.Addr, Owner: e.Owner},
+			ipam.SetService{Fence: fence, Addr: e.Addr, Owner: e.Owner, Service: ipam.Service{Name: "db", Port: 80, Ready: c.flip()}})
+	}
+}
+
+// BenchmarkRefresh renames one of a node's 200 containers.
+func BenchmarkRefresh(b *testing.B) {
+	state, endpoints := ipam.New(), make([]Endpoint, 200)
+	a := NewAnnouncer(AnnouncerConfig{
+		Node: nodeA, View: func(fn func(*ipam.State)) { fn(state) },
+		Endpoints: func() ([]netip.Prefix, []Endpoint, <-chan struct{}) { return nil, slices.Clone(endpoints), nil },
+	})
+	for i := range endpoints {
+		endpoints[i] = endpointAt(fmt.Sprintf("%064x", i), fmt.Sprint("172.16.1.", i))
+		a.SetSearch(endpoints[i].Addr, nil)
+	}
+	b.ReportAllocs()
+	for i := 0; b.Loop(); i++ {
+		endpoints[i%len(endpoints)].Names.Primary = fmt.Sprint("renamed-", i)
+		a.refresh(false)
+	}
+}

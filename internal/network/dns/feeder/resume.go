@@ -1,0 +1,95 @@
+package feeder
+
+import (
+	"context"
+	"errors"
+	"net/url"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+func (f *Feeder) readZone(ctx context.Context, node ipam.NodeID) (*savedZone, error) {
+	u, err := f.client.Zone(ctx, node)
+	if err != nil {
+		return nil, err
+	}
+	return newSavedZone(u), nil
+}
+
+// load takes over what the server's zone has and the replicated state may lack. It does so once
+// after the start and after each restore, and before the server is told anything.
+func (f *Feeder) load(ctx context.Context) error {
+	f.zoneMu.Lock()
+	loaded := f.loaded
+	f.zoneMu.Unlock()
+	if loaded {
+		return nil
+	}
+	for {
+		z, err := f.readZone(ctx, f.cfg.Node)
+		if err == nil && f.needsWhole(z) {
+			z, err = f.readZone(ctx, "")
+		}
+		if _, gone := errors.AsType[*url.Error](err); gone {
+			return err
+		}
+		f.cfg.Read(func(v replica.View) {
+			if err != nil && v.CaughtUp { // a server of an earlier version, which was not replaced
+				z, err = newSavedZone(zone.Update{}), nil
+			}
+		})
+		if err == nil {
+			f.resume(z)
+			return nil
+		}
+		if !chans.Sleep(ctx, retryPause) {
+			return ctx.Err()
+		}
+	}
+}
+
+// needsWhole reports whether resume needs the hosts of all nodes.
+func (f *Feeder) needsWhole(z *savedZone) (yes bool) {
+	f.cfg.Read(func(v replica.View) { yes = z.newerThan(v) || restoredSince(v.State, z.Origin.Position) })
+	return yes
+}
+
+// newerThan reports whether the zone may know more than a state. An earlier release's has no position.
+func (z *savedZone) newerThan(v replica.View) bool {
+	at := z.Origin.Position
+	return len(z.Machines) > 0 && (!v.Overrules(at) || at.Cluster == "" && !v.CaughtUp)
+}
+
+// restoredSince reports whether the state was restored after p, and may lack leases that the nodes
+// have not reclaimed yet.
+func restoredSince(s *ipam.State, p replica.Position) bool {
+	c, _ := s.Cluster()
+	return c.Reclaim && c.ID == p.Cluster && replica.PositionOf(s).CompareIncarnation(p) > 0
+}
+
+// resume continues from a saved zone.
+func (f *Feeder) resume(z *savedZone) {
+	if f.cfg.Own != nil {
+		f.cfg.Own.resume(z.hosts)
+	}
+	f.zoneMu.Lock()
+	defer f.zoneMu.Unlock()
+	f.cfg.Read(func(v replica.View) {
+		f.saved = nil
+		if z.newerThan(v) {
+			f.saved = z
+		}
+		b := base{v.State, f.saved}
+		f.loaded, f.position = true, b.position()
+		f.overlay.setPeers(b.peers(f.cfg.Node))
+		for _, addr := range z.Origin.Fetched {
+			f.overlay.keep(z, addr)
+		}
+		if restoredSince(v.State, z.Origin.Position) {
+			f.overlay.keepAll(b, z)
+		}
+	})
+}

@@ -1,0 +1,27 @@
+package feeder
+
+import (
+	"net/netip"
+
+	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/network/dns/zone"
+)
+
+// maxSearchDomains bounds how many of a container's own search domains a query is tried in.
+const maxSearchDomains = 6
+
+// SetSearch records the search list of the container at addr, for its Host.Search.
+func (a *Announcer) SetSearch(addr netip.Addr, domains []string) {
+	var outside []string
+	for _, d := range domains {
+		d = dns.CanonicalName(d)
+		if _, ok := dns.IsDomainName(d); ok && !dns.IsSubDomain(zone.Domain, d) && len(outside) < maxSearchDomains {
+			outside = append(outside, d)
+		}
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.search[addr], a.dirty[addr] = outside, true
+	a.Changed()
+}

@@ -1,0 +1,111 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"slices"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+type peerKey struct{}
+
+// Control serves the local socket until ctx ends, and closes l. stop is called when somebody
+// ends the server, with the process that has taken its place, 0 without one.
+func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successor int)) error {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET "+control.PathNames, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.zone.Entries()) })
+	mux.HandleFunc("GET "+control.PathStatus, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.Status()) })
+	mux.HandleFunc("POST "+control.PathQuery, s.query)
+	mux.HandleFunc("GET "+control.PathAskers, s.askers)
+	mux.HandleFunc("POST "+control.PathProbe, func(w http.ResponseWriter, r *http.Request) {
+		s.host.probeAll(r.Context(), false)
+		writeJSON(w, s.host.report())
+	})
+	mux.HandleFunc("GET "+control.PathZone, trusted(s.serveZone))
+	mux.HandleFunc("POST "+control.PathFeed, trusted(s.takeFeed))
+	mux.HandleFunc("POST "+control.PathRelay, trusted(s.takeRelay))
+	mux.HandleFunc("POST "+control.PathPeers, trusted(s.servePeers))
+	mux.HandleFunc("POST "+control.PathStop, trusted(func(http.ResponseWriter, *http.Request) { stop(0) }))
+	mux.HandleFunc("POST "+control.PathSucceed, trusted(s.takeSuccessor(stop)))
+	h := &http.Server{
+		Handler: mux, ReadHeaderTimeout: idleConn, IdleTimeout: idleConn, MaxHeaderBytes: 1 << 14,
+		BaseContext: func(net.Listener) context.Context { return ctx },
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return context.WithValue(ctx, peerKey{}, mayChange(c))
+		},
+	}
+	done := context.AfterFunc(ctx, func() { h.Close() })
+	defer done()
+	if err := h.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// mayChange reports whether the peer is root or the server's own user.
+func mayChange(c net.Conn) (yes bool) {
+	u, ok := c.(syscall.Conn)
+	if !ok {
+		return false
+	}
+	r, err := u.SyscallConn()
+	if err != nil {
+		return false
+	}
+	_ = r.Control(func(fd uintptr) {
+		cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
+		yes = err == nil && (cred.Uid == 0 || int(cred.Uid) == os.Geteuid())
+	})
+	return yes
+}
+
+func trusted(h http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if r.Context().Value(peerKey{}) != true {
+			http.Error(w, "only root may do that", http.StatusForbidden)
+			return
+		}
+		h(w, r)
+	}
+}
+
+func writeJSON(w http.ResponseWriter, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(v) // who asked has gone
+}
+
+// Status tells about the server.
+func (s *Server) Status() control.Status {
+	out := control.Status{Version: s.cfg.Version, Listen: s.settings.Load().Listen, Questions: s.served.Load(), Refused: s.refused.Load()}
+	out.Upstreams = s.host.report()
+	s.mu.Lock()
+	out.Protocol, out.Bound = control.Protocol, s.sockets != nil
+	s.mu.Unlock()
+	if p := s.problem.Load(); p != nil {
+		out.Problem = *p
+	}
+	out.Current, out.Silent = s.zone.Current(), s.zone.SilentMachines()
+	return out
+}
+
+func (s *Server) serveZone(w http.ResponseWriter, r *http.Request) {
+	u := s.zone.All()
+	if node := ipam.NodeID(r.FormValue("node")); node != "" {
+		u.Hosts = slices.DeleteFunc(u.Hosts, func(h zone.Host) bool {
+			_, fetched := slices.BinarySearchFunc(u.Origin.Fetched, h.Addr, netip.Addr.Compare)
+			return h.Node != node && !fetched
+		})
+	}
+	writeJSON(w, u)
+}

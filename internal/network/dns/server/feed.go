@@ -1,0 +1,93 @@
+package server
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/network/dns/zone"
+)
+
+// A feed is one connection from the agent to the server, with an Update on each line: first the
+// whole zone, then its changes. The server ends a feed at the first update that it cannot apply in
+// order. The agent then opens another, and so sends the whole zone again.
+
+var errFeedReplaced = errors.New("a later feed has replaced this one")
+
+// Feed is the server's side of a feed.
+type Feed struct {
+	received uint64
+	whole    *zone.Zone // being received
+}
+
+// takeFeed applies an agent's updates. Only the latest feed counts; when it ends, the zone stays
+// as it is.
+func (s *Server) takeFeed(w http.ResponseWriter, r *http.Request) {
+	f := s.OpenFeed()
+	defer s.closeFeed(f)
+	for lines := bufio.NewReader(r.Body); ; {
+		line, err := lines.ReadBytes('\n')
+		if err != nil {
+			return // the agent has gone
+		}
+		if err := s.Receive(f, line); err != nil {
+			s.log.Warn("rejected an update of the names: waiting for the whole zone", "err", err)
+			// Otherwise net/http reads on, and the agent would not notice.
+			_ = http.NewResponseController(w).SetReadDeadline(time.Now()) // fails only if the agent has gone
+			http.Error(w, err.Error(), http.StatusConflict)
+			return
+		}
+	}
+}
+
+func (s *Server) OpenFeed() *Feed {
+	s.feedMu.Lock()
+	defer s.feedMu.Unlock()
+	s.feeds.Add(1)
+	s.feed = &Feed{}
+	return s.feed
+}
+
+func (s *Server) closeFeed(f *Feed) {
+	s.feedMu.Lock()
+	defer s.feedMu.Unlock()
+	if s.feeds.Add(-1); s.feed == f {
+		s.feed = nil
+		s.zone.Apply(zone.Update{Current: new(false)})
+	}
+}
+
+// Receive applies the next line of a feed. After an error the feed must be closed.
+func (s *Server) Receive(f *Feed, line []byte) error {
+	var u zone.Update
+	if err := json.Unmarshal(line, &u); err != nil {
+		return fmt.Errorf("decode an update: %w", err)
+	}
+	if f.received++; u.Seq != 0 && u.Seq != f.received {
+		return fmt.Errorf("received update %d instead of %d", u.Seq, f.received)
+	}
+	s.feedMu.Lock()
+	defer s.feedMu.Unlock()
+	if s.feed != f {
+		return errFeedReplaced
+	}
+	if u.Whole {
+		f.whole = zone.NewZone()
+	}
+	if f.whole == nil {
+		s.Apply(u)
+		return nil
+	}
+	f.whole.Apply(u)
+	s.set(u.Settings)
+	if u.Done {
+		s.zone.Replace(f.whole)
+		f.whole = nil
+		chans.Notify(s.dirty)
+	}
+	return nil
+}

@@ -1,0 +1,147 @@
+package server
+
+import (
+	"bufio"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"iter"
+	"os"
+	"path/filepath"
+	"time"
+
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+// keepPause is how long changes are collected before the zone is written: the agent tells a
+// process that has died what it has missed.
+const keepPause = 2 * time.Second
+
+// stateFile is the content of Config.StateFile.
+type stateFile struct {
+	zone.Update
+	// Snapshot is a random id, which the entries of the journal name. Earlier releases write none.
+	Snapshot string        `json:"snapshot,omitempty"`
+	Monitor  monitor.Saved `json:"monitor"`
+	// Silent is where earlier releases saved Monitor.Dead. It is not written: they would never see
+	// a machine behind a NAT return.
+	Silent []ipam.NodeID `json:"silent,omitempty"`
+}
+
+// keep writes the zone after changes until ctx ends.
+func (s *Server) keep(ctx context.Context) {
+	for chans.Wait(ctx, s.dirty) {
+		if !s.AppendChanges() {
+			if err := s.Save(); err != nil {
+				s.log.Warn("cannot save DNS names: after a restart the server must wait for the agent", "err", err)
+			}
+			if s.cfg.Kept != nil {
+				s.cfg.Kept()
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.urgent:
+		case <-time.After(keepPause):
+		}
+	}
+}
+
+// AppendChanges writes the zone's changes to the journal. It reports false if save is needed instead.
+func (s *Server) AppendChanges() bool {
+	s.saveMu.Lock()
+	defer s.saveMu.Unlock()
+	u, ok := s.zone.TakeUnsaved()
+	if ok = ok && s.journal.settings == s.settings.Load() && s.journal.append(u) == nil; !ok { // save reports an error of the disk
+		s.journal = journal{}
+	}
+	return ok
+}
+
+// Save writes the whole zone, once there is one, and starts an empty journal. The agent makes the
+// directory above.
+func (s *Server) Save() error {
+	if s.cfg.StateFile == "" || !s.settings.Load().Listen.IsValid() {
+		return nil
+	}
+	s.saveMu.Lock()
+	defer s.saveMu.Unlock()
+	s.journal = journal{}
+	snapshot := s.zone.SnapshotToSave()
+	head := stateFile{Update: snapshot.WithoutHosts(), Snapshot: rand.Text(), Monitor: s.monitor.Save()}
+	head.Settings = s.settings.Load()
+	if err := os.Mkdir(filepath.Dir(s.cfg.StateFile), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	f, err := atomicfile.Create(s.cfg.StateFile)
+	if err != nil {
+		return err
+	}
+	defer f.Discard()
+	if err := encodeState(f, head, snapshot.Hosts()); err != nil {
+		return err
+	}
+	written, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	if err := f.Commit(); err != nil {
+		return err
+	}
+	if err := os.Remove(JournalOf(s.cfg.StateFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	s.journal = journal{stateFile: s.cfg.StateFile, id: head.Snapshot, snapshot: written, settings: head.Settings}
+	return nil
+}
+
+// encodeState writes head, which has no hosts, with hosts as one JSON object. It encodes one host
+// at a time, so that a save needs little memory.
+func encodeState(to io.Writer, head stateFile, hosts iter.Seq[zone.Host]) error {
+	data, err := json.Marshal(head)
+	if err != nil {
+		return err
+	}
+	w := bufio.NewWriter(to) // Flush returns the errors of all writes
+	_, _ = w.Write(data[:len(data)-len("}")])
+	_, _ = w.WriteString(`,"hosts":[`)
+	out, separator := json.NewEncoder(w), ""
+	var h zone.Host // one for all: it escapes
+	for h = range hosts {
+		_, _ = w.WriteString(separator)
+		if err := out.Encode(&h); err != nil {
+			return err
+		}
+		separator = ","
+	}
+	_, _ = w.WriteString("]}")
+	return w.Flush()
+}
+
+// load reads the snapshot and its journal, and returns the monitor's part. A file that is damaged is as
+// good as none.
+func (s *Server) load() (none monitor.Saved, _ error) {
+	if s.cfg.StateFile == "" {
+		return none, nil
+	}
+	var u stateFile
+	err := atomicfile.ReadJSON(s.cfg.StateFile, &u)
+	if errors.Is(err, fs.ErrNotExist) {
+		return none, nil
+	}
+	if err != nil {
+		return none, err
+	}
+	s.set(u.Settings)
+	s.zone.Apply(u.Update)
+	u.Monitor.Dead = append(u.Monitor.Dead, u.Silent...)
+	return u.Monitor, replayJournal(s.zone, s.cfg.StateFile, u.Snapshot)
+}

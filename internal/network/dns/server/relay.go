@@ -1,0 +1,157 @@
+package server
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/miekg/dns"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/dnsrelay"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/zone"
+)
+
+const (
+	// maxRelayed bounds the size of an answer of Docker's server, and maxAwaited how many are awaited for one container.
+	maxRelayed, maxAwaited = 16 << 10, 1024
+	// pendingTimeout outlasts Docker's attempts with three servers.
+	pendingTimeout = 15 * time.Second
+	headerSize     = 12
+)
+
+// relay serves one container.
+type relay struct {
+	server  *Server
+	socket  *net.UDPConn
+	config  atomic.Pointer[control.Relay]
+	missing time.Time // since when the zone has lacked its host; belongs to relays.run
+
+	mu      sync.Mutex // guards pending
+	pending map[uint16]pendingQuery
+}
+
+// pendingQuery is one that Docker has got under an id of ours.
+type pendingQuery struct {
+	raw   []byte
+	from  netip.AddrPort
+	asked time.Time
+}
+
+// serve reads the container's queries and Docker's answers until the socket is closed.
+func (r *relay) serve(ctx context.Context) {
+	for buffer := make([]byte, maxRelayed); ; {
+		n, from, err := r.socket.ReadFromUDPAddrPort(buffer)
+		from = netip.AddrPortFrom(from.Addr().Unmap(), from.Port())
+		switch {
+		case errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrDeadlineExceeded):
+			return
+		case err != nil || n < headerSize:
+		case from == dnsrelay.Resolver:
+			r.takeAnswer(buffer[:n])
+		default:
+			r.takeQuery(ctx, buffer[:n], from)
+		}
+	}
+}
+
+func (r *relay) takeQuery(ctx context.Context, raw []byte, from netip.AddrPort) {
+	config := r.config.Load()
+	q := &query{raw: raw, client: config.Client, network: "udp"}
+	if final, ok := q.read(); !ok || final != nil {
+		r.askDocker(raw, from)
+		return
+	}
+	r.server.awaitClient(ctx, q)
+	switch a, ours := r.server.answerInDocker(q.msg.Question[0], config); {
+	case !ours:
+		r.askDocker(raw, from)
+	case a.Follow == "":
+		r.reply(q, a, from)
+	case r.server.limits.take(&r.server.limits.pending, q.client): // a record of ours leads to an outside name
+		q.raw, q.local = slices.Clone(raw), true
+		go func() {
+			defer r.server.limits.give(&r.server.limits.pending, q.client)
+			r.send(r.server.forward(ctx, q), dnsrelay.Resolver.Addr(), from)
+		}()
+	}
+}
+
+// reply sends an answer of the zone. One that does not fit lacks the flag for that, because TCP leads to Docker.
+func (r *relay) reply(q *query, a zone.Answer, to netip.AddrPort) {
+	r.server.served.Add(1)
+	message := q.pack(q.reply(a))
+	if len(message) >= headerSize {
+		const truncated = 0x02
+		message[2] &^= truncated
+		r.send(message, dnsrelay.Resolver.Addr(), to)
+	}
+}
+
+// askDocker passes a query on under a random id, since the container's clients do not coordinate theirs. The source address
+// changes each second: conntrack would keep one flow at the port of a Docker daemon that has been restarted.
+func (r *relay) askDocker(raw []byte, from netip.AddrPort) {
+	now := time.Now()
+	r.mu.Lock()
+	id := uint16(rand.Uint32())
+	for r.pending[id].raw != nil {
+		id = uint16(rand.Uint32())
+	}
+	full := len(r.pending) >= maxAwaited
+	if !full {
+		r.pending[id] = pendingQuery{slices.Clone(raw), from, now}
+	}
+	r.mu.Unlock()
+	if !full {
+		binary.BigEndian.PutUint16(raw, id)
+		r.send(raw, netip.AddrFrom4([4]byte{127, 0, 11, byte(now.Unix())}), dnsrelay.Resolver)
+	}
+}
+
+// takeAnswer passes Docker's answer to the client. For a name that does not exist it tries the cluster's search domain,
+// which the container's resolv.conf lacks.
+func (r *relay) takeAnswer(raw []byte) {
+	id := binary.BigEndian.Uint16(raw)
+	r.mu.Lock()
+	p, ok := r.pending[id]
+	delete(r.pending, id)
+	r.mu.Unlock()
+	if !ok {
+		return
+	}
+	if code := raw[3] & 0x0f; code == dns.RcodeNameError || code == dns.RcodeServerFailure {
+		config := r.config.Load()
+		q := &query{raw: p.raw, client: config.Client, network: "udp"}
+		if final, ok := q.read(); ok && final == nil {
+			if a, found := r.server.answerBySearch(q.msg.Question[0], config); found {
+				r.reply(q, a, p.from)
+				return
+			}
+		}
+	}
+	copy(raw, p.raw[:2])
+	r.send(raw, dnsrelay.Resolver.Addr(), p.from)
+}
+
+// send sends a datagram from one of the loopback addresses. A client repeats a query that is lost.
+func (r *relay) send(message []byte, from netip.Addr, to netip.AddrPort) {
+	_, _, _ = r.socket.WriteMsgUDPAddrPort(message, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from.As4()}), to)
+}
+
+// heartbeat keeps the container's queries coming here, and forgets those that Docker has not answered.
+func (r *relay) heartbeat(now time.Time) {
+	r.send(nil, dnsrelay.Resolver.Addr(), dnsrelay.Heartbeat)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.pending, func(_ uint16, p pendingQuery) bool { return now.Sub(p.asked) > pendingTimeout })
+}

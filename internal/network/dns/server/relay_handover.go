@@ -1,0 +1,125 @@
+package server
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/network/dns/control"
+)
+
+// The server has no privileges, so the agent opens each relay's socket and passes it on. A server passes all
+// of them to its successor.
+
+const (
+	maxRelayJSON = 1 << 20
+	// relaysEnv says that descriptor firstRelayFD is a file with the relays as JSON, and that their sockets follow it.
+	relaysEnv    = "STELLAR_DNS_RELAYS"
+	firstRelayFD = 6
+)
+
+// takeRelay serves PathRelay.
+func (s *Server) takeRelay(w http.ResponseWriter, r *http.Request) {
+	config := new(control.Relay)
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRelayJSON))
+	if err == nil {
+		err = json.Unmarshal(body, config)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadRequest)
+		return
+	}
+	if s.relays.update(config) {
+		return
+	}
+	conn, _, err := http.NewResponseController(w).Hijack()
+	if err != nil {
+		return
+	}
+	defer func() { _ = conn.Close() }() // the agent reports a missing confirmation
+	if socket, err := receiveSocket(conn); err == nil {
+		s.relays.add(r.Context(), s, config, socket)
+		_, _ = conn.Write([]byte{0})
+	}
+}
+
+func receiveSocket(conn net.Conn) (*net.UDPConn, error) {
+	local, ok := conn.(interface {
+		ReadMsgUnix(b, oob []byte) (n, oobn, flags int, addr *net.UnixAddr, err error)
+	})
+	if !ok {
+		return nil, errors.New("the connection is not local")
+	}
+	_, err := io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\n\r\n")
+	if err := errors.Join(err, conn.SetDeadline(time.Now().Add(idleConn))); err != nil {
+		return nil, err
+	}
+	control := make([]byte, unix.CmsgSpace(4))
+	_, n, _, _, err := local.ReadMsgUnix(make([]byte, 1), control)
+	messages, parseErr := unix.ParseSocketControlMessage(control[:n])
+	if err := errors.Join(err, parseErr); err != nil || len(messages) != 1 {
+		return nil, errors.Join(err, errors.New("no descriptor has come"))
+	}
+	fds, err := unix.ParseUnixRights(&messages[0])
+	if err != nil || len(fds) == 0 {
+		return nil, errors.Join(err, errors.New("no descriptor has come"))
+	}
+	return udpSocket(os.NewFile(uintptr(fds[0]), "relay"))
+}
+
+// udpSocket turns a descriptor into a socket, and closes it.
+func udpSocket(file *os.File) (*net.UDPConn, error) {
+	defer func() { _ = file.Close() }() // the socket has its own descriptor
+	c, err := net.FilePacketConn(file)
+	if err != nil {
+		return nil, err
+	}
+	if socket, ok := c.(*net.UDPConn); ok {
+		return socket, nil
+	}
+	return nil, errors.Join(errors.New("the descriptor is no UDP socket"), c.Close())
+}
+
+// export returns the files for a successor, from firstRelayFD on. The caller closes them, also after an error.
+func (rs *relays) export() (files []*os.File, err error) {
+	fd, err := unix.MemfdCreate("relays", unix.MFD_CLOEXEC)
+	if err != nil {
+		return nil, err
+	}
+	files = []*os.File{os.NewFile(uintptr(fd), "relays")}
+	var configs []*control.Relay
+	for _, r := range rs.all() {
+		if file, err := r.socket.File(); err == nil { // it may have been closed meanwhile
+			files, configs = append(files, file), append(configs, r.config.Load())
+		}
+	}
+	return files, json.NewEncoder(files[0]).Encode(configs)
+}
+
+// inheritedRelay is one that the process before has served.
+type inheritedRelay struct {
+	config *control.Relay
+	socket *net.UDPConn
+}
+
+// inheritRelays is the inverse of export. The agent passes again those that are lost.
+func inheritRelays() (list []inheritedRelay) {
+	file := os.NewFile(firstRelayFD, "relays")
+	defer func() { _ = file.Close() }() // it was only read
+	var configs []*control.Relay
+	if json.NewDecoder(io.NewSectionReader(file, 0, 1<<30)).Decode(&configs) != nil {
+		return nil
+	}
+	for i, config := range configs {
+		if socket, err := udpSocket(os.NewFile(uintptr(firstRelayFD+1+i), "relay")); err == nil {
+			list = append(list, inheritedRelay{config, socket})
+		}
+	}
+	return list
+}

@@ -1,0 +1,134 @@
+package server
+
+import (
+	"context"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/linux/dnsrelay"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/zone"
+)
+
+// relayGrace is how long a relay outlives its container's host in the zone, which may come a moment after the socket.
+const relayGrace = 3 * time.Second
+
+// relays are those of a server.
+type relays struct {
+	added chan struct{} // wakes run
+
+	mu      sync.RWMutex // guards the maps
+	byOwner map[string]*relay
+	byLease map[netip.Addr]*control.Relay // of all their links
+}
+
+// neighbor returns the container with a lease and Docker's address for it, if that is on one of the client's bridges.
+func (rs *relays) neighbor(lease netip.Addr, client *control.Relay) (*control.Relay, netip.Addr) {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	if peer := rs.byLease[lease]; peer != nil {
+		for _, link := range peer.Links {
+			if link.Lease == lease && slices.ContainsFunc(client.Links, func(own control.DockerLink) bool { return own.DockerNetwork == link.DockerNetwork }) {
+				return peer, link.Addr
+			}
+		}
+	}
+	return nil, netip.Addr{}
+}
+
+// update replaces the description of a relay, and reports whether there is one for that namespace.
+func (rs *relays) update(config *control.Relay) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.byOwner[config.Owner]
+	if r == nil || r.config.Load().Namespace != config.Namespace {
+		return false
+	}
+	rs.unlink(r)
+	rs.link(r, config)
+	return true
+}
+
+// add serves a container at a socket, in place of an earlier task's. The container's next query comes to it.
+func (rs *relays) add(ctx context.Context, s *Server, config *control.Relay, socket *net.UDPConn) {
+	r := &relay{server: s, socket: socket, pending: map[uint16]pendingQuery{}}
+	rs.mu.Lock()
+	if old := rs.byOwner[config.Owner]; old != nil {
+		rs.close(old)
+	}
+	rs.byOwner[config.Owner] = r
+	rs.link(r, config)
+	rs.mu.Unlock()
+	go r.serve(context.WithoutCancel(ctx)) // until run closes the socket
+	r.heartbeat(time.Now())
+	chans.Notify(rs.added)
+}
+
+// link, unlink and close need the lock.
+func (rs *relays) link(r *relay, config *control.Relay) {
+	r.config.Store(config)
+	for _, link := range config.Links {
+		rs.byLease[link.Lease] = config
+	}
+}
+
+func (rs *relays) unlink(r *relay) {
+	config := r.config.Load()
+	for _, link := range config.Links {
+		if rs.byLease[link.Lease] == config {
+			delete(rs.byLease, link.Lease)
+		}
+	}
+}
+
+func (rs *relays) close(r *relay) {
+	rs.unlink(r)
+	delete(rs.byOwner, r.config.Load().Owner)
+	_ = r.socket.Close() // nothing is buffered for sending
+}
+
+func (rs *relays) all() []*relay {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	return slices.Collect(maps.Values(rs.byOwner))
+}
+
+// drop closes a relay, unless another has replaced it.
+func (rs *relays) drop(r *relay) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.byOwner[r.config.Load().Owner] == r {
+		rs.close(r)
+	}
+}
+
+// run sends the heartbeats until ctx ends. It closes the relays of containers that have left the zone, because a
+// socket keeps its namespace alive.
+func (rs *relays) run(ctx context.Context, zone *zone.Zone) {
+	for ctx.Err() == nil {
+		list, now := rs.all(), time.Now()
+		for _, r := range list {
+			switch config := r.config.Load(); {
+			case zone.Host(config.Client).Owner == config.Owner:
+				r.missing = time.Time{}
+			case r.missing.IsZero():
+				r.missing = now
+			case now.Sub(r.missing) > relayGrace:
+				rs.drop(r)
+			}
+			r.heartbeat(now)
+		}
+		if len(list) == 0 {
+			chans.Wait(ctx, rs.added)
+		}
+		chans.Wait(ctx, chans.NextTick(dnsrelay.HeartbeatInterval))
+	}
+	for _, r := range rs.all() {
+		rs.drop(r)
+	}
+}

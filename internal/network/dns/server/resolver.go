@@ -1,0 +1,214 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/linux/resolvconf"
+	"stellar.io/stellar/internal/network/dns/zone"
+)
+
+const (
+	// Steps of a forwarded query, in percent of its timeout, forwardTime.
+	retransmitAfter = 40 // a query by UDP is repeated
+	failoverAfter   = 60 // the second server is asked
+	thirdAfter      = 15 // from then on, until the third is asked
+	denialAfter     = 90 // a later server's negative answer no longer waits for earlier servers
+
+	// lookEvery is how often the host's resolv.conf is compared.
+	lookEvery = time.Second
+
+	maxMessage = 65535
+)
+
+var errNoServer = errors.New("the host has no upstream resolver other than Stellar's")
+
+// resolver asks whom the host asks: the servers of its resolv.conf, in their order, one
+// after the other. Its methods may be called from any goroutine.
+type resolver struct {
+	path string
+	// own reports whether an address is where we listen ourselves.
+	own func(netip.Addr) bool
+	// The servers' port, the timeout of a query and the dialer; tests change them.
+	port    uint16
+	timeout time.Duration
+	dial    func(ctx context.Context, network, address string) (net.Conn, error)
+	// suspected has capacity 1, and is filled when a server is suspect.
+	suspected chan struct{}
+
+	mu      sync.Mutex // guards what follows
+	looked  time.Time
+	file    os.FileInfo
+	servers []netip.AddrPort
+	search  []string
+	health  map[netip.AddrPort]upstreamHealth
+	latest  []byte // the last query that was forwarded by UDP
+	used    bool   // a query has been forwarded
+}
+
+func newResolver(path string, own func(netip.Addr) bool) *resolver {
+	return &resolver{
+		path: path, own: own, port: 53, timeout: forwardTime, dial: new(net.Dialer).DialContext,
+		health: map[netip.AddrPort]upstreamHealth{}, suspected: make(chan struct{}, 1),
+	}
+}
+
+// step returns a percentage of the timeout.
+func (r *resolver) step(percent time.Duration) time.Duration { return r.timeout * percent / 100 }
+
+// config returns the servers to ask, in order but silent ones last, and the domains that the host searches.
+func (r *resolver) config() (servers []netip.AddrPort, search []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now := time.Now(); now.Sub(r.looked) >= lookEvery {
+		r.looked = now
+		r.reread()
+	}
+	for _, s := range r.servers {
+		if !r.own(s.Addr()) && !r.health[s].silent {
+			servers = append(servers, s)
+		}
+	}
+	for _, s := range r.servers { // better late than never
+		if !r.own(s.Addr()) && !slices.Contains(servers, s) {
+			servers = append(servers, s)
+		}
+	}
+	return servers, r.search
+}
+
+// reread takes over the file if it is another one than before. While it is missing or
+// being written, what was read last holds. The caller has locked r.
+func (r *resolver) reread() {
+	info, err := os.Stat(r.path)
+	if err != nil || r.file != nil && os.SameFile(info, r.file) && info.ModTime().Equal(r.file.ModTime()) && info.Size() == r.file.Size() {
+		return
+	}
+	conf, err := resolvconf.Read(r.path)
+	if err != nil {
+		return
+	}
+	r.file = info
+	r.servers, r.search = upstreams(conf, r.port)
+	clear(r.health)
+}
+
+// upstreams returns the servers that libc would ask, and the canonical search domains.
+func upstreams(conf resolvconf.Settings, port uint16) (servers []netip.AddrPort, search []string) {
+	for _, addr := range conf.Servers[:min(len(conf.Servers), zone.MaxServers)] {
+		servers = append(servers, netip.AddrPortFrom(addr.Unmap(), port))
+	}
+	for _, domain := range conf.Search {
+		search = append(search, dns.CanonicalName(domain))
+	}
+	if len(servers) == 0 {
+		servers = []netip.AddrPort{netip.AddrPortFrom(netip.MustParseAddr("127.0.0.1"), port)}
+	}
+	return servers, search
+}
+
+// exchange passes a query on as it is, and returns the reply as it is. If no server has a usable
+// reply, the last one that came counts.
+func (r *resolver) exchange(ctx context.Context, question []byte, network string) (reply []byte, err error) {
+	servers, _ := r.config()
+	r.noteQuery(question, network)
+	return r.askInTurn(ctx, servers, func(ctx context.Context, server netip.AddrPort) ([]byte, error) {
+		reply, err := r.ask(ctx, server, question, network)
+		r.noteReply(server, question, network, reply)
+		return reply, err
+	})
+}
+
+// exchangeWith is exchange with servers that a container has chosen. It records nothing, so the
+// probes of the host's servers never repeat such a query.
+func (r *resolver) exchangeWith(ctx context.Context, chosen []netip.Addr, question []byte, network string) ([]byte, error) {
+	var servers []netip.AddrPort
+	for _, a := range chosen {
+		servers = append(servers, netip.AddrPortFrom(a, r.port))
+	}
+	return r.askInTurn(ctx, servers, func(ctx context.Context, server netip.AddrPort) ([]byte, error) {
+		return r.ask(ctx, server, question, network)
+	})
+}
+
+func (r *resolver) askInTurn(ctx context.Context, servers []netip.AddrPort, try func(context.Context, netip.AddrPort) ([]byte, error)) (reply []byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	switch len(servers) {
+	case 0:
+		return nil, errNoServer
+	case 1:
+		reply, err = try(ctx, servers[0])
+	default:
+		reply, err = r.failover(ctx, servers, try)
+	}
+	if reply == nil {
+		return nil, fmt.Errorf("upstream resolver: %w", err)
+	}
+	return reply, nil
+}
+
+// failover tries the next server when one fails or is late, and keeps listening to the late one.
+// A negative answer waits for the earlier servers, which may know private names.
+func (r *resolver) failover(ctx context.Context, servers []netip.AddrPort, try func(context.Context, netip.AddrPort) ([]byte, error)) (reply []byte, err error) {
+	type result struct {
+		server int
+		reply  []byte
+		err    error
+	}
+	var attempts sync.WaitGroup
+	defer attempts.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan result, len(servers))
+	var pending []bool // of each server that was asked
+	var denial *result
+	startNext := func() {
+		if i := len(pending); i < len(servers) && denial == nil {
+			pending = append(pending, true)
+			attempts.Go(func() {
+				reply, err := try(ctx, servers[i])
+				results <- result{i, reply, err}
+			})
+		}
+	}
+	late, deadline := time.NewTimer(r.step(failoverAfter)), time.After(r.step(denialAfter))
+	for startNext(); slices.Contains(pending, true); {
+		select {
+		case <-late.C:
+			startNext()
+			late.Reset(r.step(thirdAfter))
+		case <-deadline:
+			deadline = nil
+		case got := <-results:
+			pending[got.server] = false
+			switch {
+			case !usable(got.reply):
+				if err = cmp.Or(err, got.err); got.reply != nil {
+					reply = got.reply
+				}
+				if got.server == len(pending)-1 {
+					startNext()
+				}
+			case !negative(got.reply):
+				return got.reply, nil
+			case denial == nil || got.server < denial.server:
+				denial = &got
+			}
+		}
+		if denial != nil && (deadline == nil || !slices.Contains(pending[:denial.server], true)) {
+			return denial.reply, nil
+		}
+	}
+	return reply, err
+}

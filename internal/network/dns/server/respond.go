@@ -1,0 +1,146 @@
+package server
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/network/dns/zone"
+)
+
+const (
+	// maxUDP is the EDNS buffer size of the server's own queries.
+	maxUDP = 4096
+	// forwardTime bounds a question to the host's resolver with all its servers. Clients
+	// time out after 5 s, the default of resolv.conf(5).
+	forwardTime = 4900 * time.Millisecond
+)
+
+// respond answers from the zone; nil: the answer has to wait, see forward.
+func (s *Server) respond(q *query) []byte {
+	if s.mustAwaitClient(q) {
+		return nil
+	}
+	a := s.zone.Resolve(q.msg.Question[0], q.client)
+	if s.leftToFallback(q, a) {
+		return q.refused()
+	}
+	if a.NeedsUpstream() {
+		if s.policyOf(q.client) != clusterOnly {
+			return nil
+		}
+		a = a.WithoutUpstream()
+	}
+	return q.pack(q.reply(a))
+}
+
+// reply makes the message of an answer. The next call overwrites it.
+func (q *query) reply(a zone.Answer) *dns.Msg {
+	q.out = dns.Msg{}
+	m := q.out.SetRcode(&q.msg, a.Code)
+	m.Authoritative, m.RecursionAvailable = true, true
+	m.Answer, m.Extra = a.RRs, a.Extra
+	if a.Ours && len(a.RRs) == 0 && a.Code != dns.RcodeRefused {
+		m.Ns = []dns.RR{zone.Authority()}
+	}
+	return m
+}
+
+// forward answers what the zone alone cannot. No other path leads to the host's resolver.
+func (s *Server) forward(ctx context.Context, q *query) []byte {
+	ctx, cancel := context.WithTimeout(ctx, s.forwardTimeout)
+	defer cancel()
+	s.awaitClient(ctx, q)
+	policy := s.awaitPolicy(ctx, q.client)
+	a := s.zone.Resolve(q.msg.Question[0], q.client)
+	switch {
+	case s.leftToFallback(q, a):
+		return q.refused()
+	case policy == undecided && (!a.Ours || a.Follow != ""):
+		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
+	case policy != forwarded:
+		a = a.WithoutUpstream()
+	case a.Ours && a.Unsure && s.foundBySearch(ctx, q.msg.Question[0].Name, q.client):
+		a.Code = dns.RcodeNameError
+	case a.Ours && a.Follow != "":
+		s.follow(ctx, q, &a)
+	case !a.Ours:
+		reply, err := s.askUpstream(ctx, q.client, q.raw, q.network)
+		if err != nil {
+			s.failed(err)
+			return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
+		}
+		return s.relay(ctx, q, reply)
+	}
+	return q.pack(q.reply(a))
+}
+
+// relay returns an upstream's reply unchanged, unless it is too large for the client or has an
+// alias of a name of the zone, which no upstream can resolve.
+func (s *Server) relay(ctx context.Context, q *query, reply []byte) []byte {
+	fits := len(reply) <= q.maxSize()
+	if fits && !mentionsZone(reply) {
+		return reply
+	}
+	var m dns.Msg
+	if m.Unpack(reply) != nil {
+		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
+	}
+	if a := (zone.Answer{}); s.reenter(q, &a, &m) {
+		s.follow(ctx, q, &a)
+		r := q.reply(a)
+		r.Authoritative = false
+		return q.pack(r)
+	}
+	if fits {
+		return reply
+	}
+	return q.pack(&m)
+}
+
+// askUpstream passes a query to the client's own resolvers, or else to the host's.
+func (s *Server) askUpstream(ctx context.Context, client netip.Addr, question []byte, network string) ([]byte, error) {
+	if servers, chosen := s.zone.ResolversOf(client); chosen {
+		return s.host.exchangeWith(ctx, servers, question, network)
+	}
+	return s.host.exchange(ctx, question, network)
+}
+
+// exchange asks a client's upstream a question of our own, by TCP what does not fit.
+func (s *Server) exchange(ctx context.Context, client netip.Addr, m *dns.Msg) (*dns.Msg, error) {
+	raw, err := m.SetEdns0(maxUDP, false).Pack()
+	if err != nil {
+		return nil, err
+	}
+	out := new(dns.Msg)
+	for _, network := range []string{"udp", "tcp"} {
+		reply, err := s.askUpstream(ctx, client, raw, network)
+		if err != nil {
+			return nil, err
+		}
+		if err := out.Unpack(reply); err != nil {
+			return nil, err
+		}
+		if !out.Truncated {
+			break
+		}
+	}
+	return out, nil
+}
+
+// leftToFallback reports whether the client's second name server has to answer instead of a.
+func (s *Server) leftToFallback(q *query, a zone.Answer) bool {
+	names := s.zone.Host(q.client).FallbackNames
+	if len(names) == 0 || q.local {
+		return false
+	}
+	// After Docker's NXDOMAIN for a stopped container, the resolver appends its search domain.
+	name := strings.TrimSuffix(strings.ToLower(q.msg.Question[0].Name), "."+zone.Domain)
+	return !a.Ours || slices.Contains(names, strings.TrimSuffix(name, "."))
+}
+
+func (q *query) refused() []byte { return q.pack(q.reply(zone.Answer{Code: dns.RcodeRefused})) }

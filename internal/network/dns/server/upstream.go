@@ -1,0 +1,115 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/miekg/dns"
+)
+
+// buffers are for what comes by UDP.
+var buffers = sync.Pool{New: func() any { b := make([]byte, maxMessage); return &b }}
+
+// ask asks one server, by a port and an id that nobody can guess, and waits until ctx ends.
+func (r *resolver) ask(ctx context.Context, server netip.AddrPort, question []byte, network string) ([]byte, error) {
+	c, err := r.dial(ctx, network, server.String())
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
+	sent := slices.Clone(question)
+	binary.BigEndian.PutUint16(sent, uint16(rand.Uint32()))
+	buffer := buffers.Get().(*[]byte)
+	defer buffers.Put(buffer)
+	for err = r.send(c, sent, network); err == nil; {
+		var n int
+		n, err = receive(c, *buffer, network)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			err = r.send(c, sent, network)
+		} else if got := (*buffer)[:n]; err == nil && answers(got, sent) {
+			got = slices.Clone(got)
+			copy(got, question[:2])
+			return got, nil
+		}
+	}
+	return nil, cmp.Or(ctx.Err(), err)
+}
+
+// send writes a query. By UDP, reads time out when the query is due again.
+func (r *resolver) send(c net.Conn, question []byte, network string) error {
+	if network == "tcp" {
+		question = framed(question)
+	} else if err := c.SetReadDeadline(time.Now().Add(r.step(retransmitAfter))); err != nil {
+		return err
+	}
+	_, err := c.Write(question)
+	return err
+}
+
+// framed prefixes a message with its length, for TCP.
+func framed(message []byte) []byte {
+	return append(binary.BigEndian.AppendUint16(nil, uint16(len(message))), message...)
+}
+
+func rcodeOf(reply []byte) int { return int(reply[3] & 15) }
+
+// usable reports whether there is a reply after which libc asks no other server.
+func usable(reply []byte) bool {
+	return reply != nil && !slices.Contains([]int{dns.RcodeServerFailure, dns.RcodeRefused, dns.RcodeNotImplemented}, rcodeOf(reply))
+}
+
+// negative reports whether a reply has an error code or no answer records.
+func negative(reply []byte) bool {
+	return rcodeOf(reply) != dns.RcodeSuccess || binary.BigEndian.Uint16(reply[6:]) == 0
+}
+
+func receive(c net.Conn, b []byte, network string) (int, error) {
+	if network == "udp" {
+		return c.Read(b)
+	}
+	if _, err := io.ReadFull(c, b[:2]); err != nil {
+		return 0, err
+	}
+	return io.ReadFull(c, b[:binary.BigEndian.Uint16(b)])
+}
+
+// answers reports whether got has the id and, if any, the question of sent.
+func answers(got, sent []byte) bool {
+	const head = 12
+	if len(got) < head || got[0] != sent[0] || got[1] != sent[1] || got[2]&0x80 == 0 {
+		return false
+	}
+	if binary.BigEndian.Uint16(got[4:]) == 0 {
+		return true // some say nothing but that they will not
+	}
+	end := questionEnd(sent)
+	return end > 0 && len(got) >= end && strings.EqualFold(string(got[head:end]), string(sent[head:end]))
+}
+
+// questionEnd returns where the first question of a message ends, 0 if it has none.
+func questionEnd(m []byte) int {
+	for i := 12; i < len(m); i += 1 + int(m[i]) {
+		if m[i] >= 0xc0 {
+			return 0
+		}
+		if m[i] == 0 {
+			if i+5 > len(m) {
+				return 0
+			}
+			return i + 5
+		}
+	}
+	return 0
+}

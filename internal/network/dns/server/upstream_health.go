@@ -1,0 +1,145 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/network/dns/control"
+)
+
+// upstreamProbeInterval is the pause between probes of an upstream whose last query failed.
+const upstreamProbeInterval = 2 * time.Second
+
+// upstreamHealth is what is known of a server. A failed query only makes it suspect, because the
+// cause may be one slow or broken domain. A probe decides.
+type upstreamHealth struct {
+	suspect  bool
+	problem  string // as Upstream.Problem
+	silent   bool   // the probe timed out, so other servers are asked first
+	answered []byte // the last query by UDP that got a usable reply
+}
+
+// noteQuery records a forwarded query. The caller does not change it afterwards.
+func (r *resolver) noteQuery(question []byte, network string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.used = true
+	if network == "udp" {
+		r.latest = question
+	}
+}
+
+// noteReply records a server's reply to a query; nil if none came.
+func (r *resolver) noteReply(server netip.AddrPort, question []byte, network string, reply []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := r.health[server]
+	if h.suspect = !usable(reply); h.suspect {
+		chans.Notify(r.suspected)
+	} else {
+		h.problem, h.silent = "", false
+		if network == "udp" {
+			h.answered = question
+		}
+	}
+	r.health[server] = h
+}
+
+// watch probes suspect servers until ctx ends.
+func (r *resolver) watch(ctx context.Context) {
+	for chans.Wait(ctx, r.suspected) && chans.Sleep(ctx, upstreamProbeInterval) {
+		r.probeAll(ctx, true)
+	}
+}
+
+// probeAll probes the servers and waits for the results. A host whose containers have never
+// asked for an outside name may need no resolver, so it sends nothing.
+func (r *resolver) probeAll(ctx context.Context, onlySuspects bool) {
+	servers, _ := r.config()
+	var probes sync.WaitGroup
+	defer probes.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, server := range servers {
+		if h := r.health[server]; r.used && (h.suspect || !onlySuspects) {
+			h.suspect = true
+			r.health[server] = h
+			chans.Notify(r.suspected)
+			latest := r.latest
+			probes.Go(func() { r.probe(ctx, server, h.answered, latest) })
+		}
+	}
+}
+
+// probe asks a server for the root's NS records, and repeats the given queries, because a
+// private server may know nothing else. One usable reply clears the server.
+func (r *resolver) probe(parent context.Context, server netip.AddrPort, questions ...[]byte) {
+	root, _ := new(dns.Msg).SetQuestion(".", dns.TypeNS).Pack() // a valid name
+	questions = slices.DeleteFunc(append(questions, root), func(q []byte) bool { return q == nil })
+	ctx, cancel := context.WithTimeout(parent, r.timeout)
+	defer cancel()
+	problems := make([]string, len(questions))
+	var asks sync.WaitGroup
+	for i, question := range questions {
+		asks.Go(func() {
+			reply, err := r.ask(ctx, server, question, "udp")
+			if usable(reply) {
+				r.noteReply(server, question, "udp", reply)
+				cancel()
+			} else {
+				problems[i] = problemOf(reply, err)
+			}
+		})
+	}
+	asks.Wait()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if h := r.health[server]; h.suspect && parent.Err() == nil && !slices.Contains(problems, "") {
+		h.problem, h.silent = problems[0], !slices.ContainsFunc(problems, func(p string) bool { return p != noReply })
+		r.health[server] = h
+	}
+}
+
+const noReply = "does not answer"
+
+// problemOf describes a failed query, as Upstream.Problem.
+func problemOf(reply []byte, err error) string {
+	if reply != nil {
+		return "answers " + dns.RcodeToString[rcodeOf(reply)]
+	}
+	if e, ok := errors.AsType[net.Error](err); ok && e.Timeout() {
+		return noReply
+	}
+	if e, ok := errors.AsType[*os.SyscallError](err); ok {
+		err = e.Err // without the addresses
+	}
+	return noReply + ": " + err.Error()
+}
+
+// report returns the servers in the host's order, or none before the first forwarded query.
+func (r *resolver) report() (out []control.Upstream) {
+	others, _ := r.config()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.used {
+		return nil
+	}
+	for _, server := range r.servers {
+		switch {
+		case len(others) == 0:
+			out = append(out, control.Upstream{server, "is Stellar's own DNS server"})
+		case slices.Contains(others, server):
+			out = append(out, control.Upstream{server, r.health[server].problem})
+		}
+	}
+	return out
+}

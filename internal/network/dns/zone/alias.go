@@ -1,0 +1,56 @@
+package zone
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/miekg/dns"
+)
+
+// MaxChain bounds the CNAME records of one answer. A longer chain is taken for a loop.
+const MaxChain = 2 * maxAliases
+
+// Resolve is ask, but also looks an alias's target up as the client would: db and db.default
+// are containers if the client has such names, and outside names otherwise.
+func (z *Zone) Resolve(q dns.Question, client netip.Addr) Answer {
+	a := z.ask(q, client)
+	for a.Code == dns.RcodeSuccess && len(a.RRs) > 0 {
+		last, ok := a.RRs[len(a.RRs)-1].(*dns.CNAME)
+		if !ok {
+			break
+		}
+		if len(a.RRs) > MaxChain {
+			return Answer{Ours: true, Code: dns.RcodeServerFailure}
+		}
+		target := z.qualify(last.Target)
+		next := z.ask(dns.Question{Name: target, Qtype: q.Qtype, Qclass: q.Qclass}, client)
+		if !next.Ours || next.Code != dns.RcodeSuccess || next.Follow == last.Target {
+			break
+		}
+		last.Target = target
+		if q.Qtype == dns.TypeCNAME {
+			break
+		}
+		a.RRs, a.Extra, a.Follow = append(a.RRs, next.RRs...), next.Extra, next.Follow
+		if len(next.RRs) == 0 {
+			break
+		}
+	}
+	return a
+}
+
+// qualify appends Domain to NAME.NETWORK and NODE.node, and returns other names unchanged.
+func (z *Zone) qualify(name string) string {
+	rest := strings.TrimSuffix(name, ".")
+	dot := strings.LastIndexByte(rest, '.')
+	last := rest[dot+1:]
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	if dot > 0 && !InZone(name) && (last == machines || slices.ContainsFunc(z.networks, func(n Network) bool { return n.Name == last })) {
+		return name + Domain
+	}
+	return name
+}
+
+func InZone(name string) bool { return dns.IsSubDomain(Domain, name) }

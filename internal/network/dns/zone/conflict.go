@@ -1,0 +1,112 @@
+package zone
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/ipam"
+)
+
+// Conflict is a name that does not lead where its users expect.
+type Conflict struct {
+	Name string // in full, without the last dot
+	// Record is the name of a record that the containers shadow, as `stellar dns set` takes it.
+	// If it is empty, the containers are unrelated and share Name.
+	Record     string
+	Containers []string // "NAMESPACE/ID on NODE", sorted
+}
+
+// Inventory is a copy of the names in a state, so that Conflicts needs no lock.
+type Inventory struct {
+	hosts   []Host
+	records []Record
+	nodes   map[ipam.NodeID]string
+}
+
+// InventoryOf copies the names of a state.
+func InventoryOf(s *ipam.State) Inventory {
+	in := Inventory{records: RecordsOf(s), nodes: map[ipam.NodeID]string{}}
+	for n := range s.Nodes() {
+		in.nodes[n.ID] = n.Name
+	}
+	for sub := range s.Subnets() {
+		for l := range s.Leases(sub.SubnetKey) {
+			if h, ok := HostOf(s, l); ok {
+				in.hosts = append(in.hosts, h)
+			}
+		}
+	}
+	return in
+}
+
+// Conflicts returns the names that unrelated containers share and those that shadow a record,
+// sorted by name.
+func (in Inventory) Conflicts() (out []Conflict) {
+	records := map[string][]Record{}
+	for _, r := range in.records {
+		records[r.Name] = append(records[r.Name], r)
+	}
+	users := map[string][]*Host{}
+	for i := range in.hosts {
+		h := &in.hosts[i]
+		for _, name := range addNames(h.ownNames(), h.sharedNames()) {
+			full := HostName(name, h.Network)
+			users[full] = append(users[full], h)
+		}
+	}
+	for full, hosts := range users {
+		name := strings.TrimSuffix(full, ".")
+		if in.unrelated(hosts) {
+			out = append(out, Conflict{Name: name, Containers: in.describe(hosts)})
+		}
+		for _, record := range shadowed(full, hosts[0].Network) {
+			if slices.ContainsFunc(records[record], func(r Record) bool { return !r.leadsTo(full, hosts) }) {
+				out = append(out, Conflict{Name: name, Record: strings.TrimSuffix(record, "."+Domain), Containers: in.describe(hosts)})
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b Conflict) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Record, b.Record)) })
+	return out
+}
+
+// unrelated reports whether the hosts of one name are neither replicas of one service, nor kept
+// apart by their compose projects.
+func (in Inventory) unrelated(hosts []*Host) bool {
+	// Each role is a service, or a container without one.
+	roles, byProject := map[string]bool{}, map[string]string{}
+	apart := true
+	for _, h := range hosts {
+		role := in.container(h)
+		if len(h.Services) > 0 {
+			role = h.Services[0]
+		}
+		other, seen := byProject[h.Project]
+		apart = apart && h.Project != "" && (!seen || other == role)
+		roles[role], byProject[h.Project] = true, role
+	}
+	return len(roles) > 1 && !apart
+}
+
+// shadowed returns the names of the records that a container's name in a network would shadow:
+// the same name, and the name for all networks. a.printer makes printer exist, too.
+func shadowed(full, network string) []string {
+	name := strings.TrimSuffix(full, "."+network+"."+Domain)
+	return slices.Compact([]string{full, name + "." + Domain, name[strings.LastIndexByte(name, '.')+1:] + "." + Domain})
+}
+
+// leadsTo reports whether the record only gives the containers of full to other networks.
+func (r Record) leadsTo(full string, hosts []*Host) bool {
+	return r.Target == full || r.Target+Domain == full || slices.ContainsFunc(hosts, func(h *Host) bool { return h.Addr == r.Addr })
+}
+
+func (in Inventory) container(h *Host) string { return h.Owner + " on " + in.nodes[h.Node] }
+
+func (in Inventory) describe(hosts []*Host) []string {
+	all := map[string]bool{}
+	for _, h := range hosts {
+		all[in.container(h)] = true
+	}
+	return slices.Sorted(maps.Keys(all))
+}

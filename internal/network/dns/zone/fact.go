@@ -1,0 +1,266 @@
+package zone
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// Domain ends all names of the zone.
+	Domain = "stellar.internal."
+	// machines is where the machines are, beside the networks.
+	machines = "node"
+
+	maxLabel = 63  // RFC 1035
+	maxName  = 253 // without the last dot
+	shortID  = 12  // of a long id, as nerdctl and docker show it
+
+	// MaxServers is how many resolvers every libc uses.
+	MaxServers = 3
+)
+
+// Search returns the domains in which a network's containers look for a name that is not
+// complete, before those of their host: db is a container of their own network, db.staging
+// one of another.
+func Search(network string) []string {
+	domain := strings.TrimSuffix(Domain, ".")
+	return []string{network + "." + domain, domain}
+}
+
+// Host is an address of a container and what it is called.
+type Host struct {
+	Addr    netip.Addr  `json:"addr"`
+	Network string      `json:"network"`
+	Node    ipam.NodeID `json:"node"`
+	Name    string      `json:"name"`  // lower case; below the network's name
+	Owner   string      `json:"owner"` // NAMESPACE/CONTAINER
+	// Services are names that it shares with others, while it is ready; Port is where it is
+	// then, 0 when it has not said.
+	Services []string `json:"services,omitempty"`
+	Port     uint16   `json:"port,omitempty"`
+	Unready  bool     `json:"unready,omitempty"`
+	// AAAA: it asks for AAAA records and has its IPv6 address.
+	AAAA bool `json:"aaaa,omitempty"`
+	// Secondary are its own names besides Name. Aliases are answered as Services are.
+	Secondary []string `json:"secondary,omitempty"`
+	Aliases   []string `json:"aliases,omitempty"`
+	// Project is its compose project, CNINetwork the name of its network in the CNI configuration.
+	Project    string `json:"project,omitempty"`
+	CNINetwork string `json:"cniNetwork,omitempty"`
+
+	// Only its own node knows the following.
+
+	// Search are the domains outside the cluster that its resolv.conf searches.
+	Search []string `json:"search,omitempty"`
+	// Networks are all networks of a container with several addresses, in the order of the search.
+	Networks []string `json:"networks,omitempty"`
+	// Links maps an alias that only this container resolves to the name that it stands for.
+	Links map[string]string `json:"links,omitempty"`
+	// Resolvers answer its queries for outside names; none: the host's do.
+	Resolvers []netip.Addr `json:"resolvers,omitempty"`
+	// FallbackNames are the names, in lower case, of the second name server in its resolv.conf, which
+	// also answers its outside names; none: it has no such server.
+	FallbackNames []string `json:"fallbackNames,omitempty"`
+}
+
+// Record is a name that somebody has set: an address, or another name.
+type Record struct {
+	Name   string     `json:"name"` // in full, lower case, with the last dot
+	Addr   netip.Addr `json:"addr,omitzero"`
+	Target string     `json:"target,omitempty"` // of a CNAME, with the last dot
+}
+
+// Machine is a node of the cluster.
+type Machine struct {
+	ID   ipam.NodeID    `json:"id"`
+	Name string         `json:"name"`
+	At   netip.AddrPort `json:"at"` // where its agent listens for the other nodes
+	// Leaving: it is being drained. Others are answered before its containers.
+	Leaving bool `json:"leaving,omitempty"`
+	// LAN, Link and Hidden are those of ipam.Facts.
+	LAN    string     `json:"lan,omitempty"`
+	Link   netip.Addr `json:"link,omitzero"`
+	Hidden bool       `json:"hidden,omitempty"`
+	// Overlay is its address in its own subnet; zero if it has none.
+	Overlay netip.Addr `json:"overlay,omitzero"`
+}
+
+// Network is one prefix of a network whose addresses the zone knows. A network with several
+// prefixes occurs once for each, which servers of earlier releases understand too.
+type Network struct {
+	Name   string       `json:"name"`
+	Prefix netip.Prefix `json:"prefix"`
+	// Sees are the other networks to which a grant leads: their names are answered.
+	Sees []string `json:"sees,omitempty"`
+}
+
+// HostOf returns what a lease of the state is called; false for one that nobody has at
+// present, or whose node was removed. It is pure.
+func HostOf(s *ipam.State, l ipam.Lease) (Host, bool) {
+	if n, ok := s.Node(l.Node); l.State != ipam.Attached || !ok || n.Removed {
+		return Host{}, false
+	}
+	return NewHost(l, s.Service(l), s.LeaseNames(l))
+}
+
+// NewHost returns all names of a lease, which need not be in the state; false if it has none
+// that DNS permits. It reads the lease's Addr, Owner, Node, Hostname and Subnet.Network.
+func NewHost(l ipam.Lease, svc ipam.Service, names ipam.LeaseNames) (Host, bool) {
+	h := Host{
+		Addr: l.Addr, Network: l.Subnet.Network, Node: l.Node, Owner: l.Owner.ID,
+		Port: svc.Port, Unready: svc.Name != "" && !svc.Ready, AAAA: names.AAAA,
+		Project: names.Project, CNINetwork: strings.ToLower(names.CNINetwork),
+	}
+	own := addNames(nil, slices.Concat([]string{cmp.Or(names.Primary, l.Hostname)}, ipam.SplitNames(names.Secondary), []string{NameOf("", l.Owner.ID)}))
+	all := addNames(own, ipam.SplitNames(names.Aliases))
+	if len(all) == 0 {
+		return Host{}, false
+	}
+	h.Name = all[0]
+	for i, name := range all[1:] {
+		switch {
+		case strings.EqualFold(name, svc.Name): // compose uses the service as the host name
+		case i+1 < len(own):
+			h.Secondary = append(h.Secondary, name)
+		default:
+			h.Aliases = append(h.Aliases, name)
+		}
+	}
+	if name := strings.ToLower(svc.Name); ValidName(name) {
+		h.Services = []string{name}
+	}
+	if l.Owner.Namespace != "" {
+		h.Owner = l.Owner.Namespace + "/" + l.Owner.ID
+	}
+	return h, true
+}
+
+// addNames appends the valid names of more that list lacks, in lower case.
+func addNames(list, more []string) []string {
+	for _, name := range more {
+		if name = strings.ToLower(name); ValidName(name) && !slices.Contains(list, name) {
+			list = append(list, name)
+		}
+	}
+	return list
+}
+
+// hiddenID reports whether full is the name that the host has by a generated id, beside another.
+func (h Host) hiddenID(full string) bool {
+	id := h.Owner[strings.IndexByte(h.Owner, '/')+1:]
+	short := NameOf("", id)
+	return len(short) < len(id) && short != h.Name && full == HostName(short, h.Network)
+}
+
+// ownNames returns Name and Secondary.
+func (h Host) ownNames() []string { return append([]string{h.Name}, h.Secondary...) }
+
+// sharedNames returns the names that are answered only while the host is ready.
+func (h Host) sharedNames() []string { return slices.Concat(h.Services, h.Aliases) }
+
+// IsCalled reports whether name, in lower case, is one of the host's names in its network, whether or not it is ready.
+func (h Host) IsCalled(name string) bool {
+	return h.Name == name || slices.Contains(h.Secondary, name) || slices.Contains(h.Services, name) || slices.Contains(h.Aliases, name)
+}
+
+// FullName returns what a container is reached by, without the last dot; "" if by nothing.
+func FullName(hostname, id, network string) string {
+	name := NameOf(hostname, id)
+	if name == "" || network == "" {
+		return ""
+	}
+	return strings.TrimSuffix(HostName(name, network), ".")
+}
+
+// NameOf returns the host name if DNS can have it, else the id: of one that a machine made,
+// as it is commonly shown.
+func NameOf(hostname, id string) string {
+	if name := strings.ToLower(hostname); ValidName(name) {
+		return name
+	}
+	if len(id) == 64 && strings.Trim(id, "0123456789abcdef") == "" {
+		id = id[:shortID]
+	}
+	if name := strings.ToLower(id); ValidName(name) {
+		return name
+	}
+	return ""
+}
+
+// ValidName reports whether a name can stand below a network's. Underscores may: containers have
+// them. Not at a beginning: such names are those of services' ports.
+func ValidName(name string) bool {
+	if name == "" || len(name) > maxName-maxLabel-len(Domain) {
+		return false
+	}
+	for label := range strings.SplitSeq(name, ".") {
+		if label == "" || len(label) > maxLabel || strings.HasPrefix(label, "_") {
+			return false
+		}
+		for _, c := range []byte(label) {
+			if c != '-' && c != '_' && (c < '0' || c > '9') && (c < 'a' || c > 'z') {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// RecordsOf returns the names that somebody has set. What is wrong in one is left out.
+func RecordsOf(s *ipam.State) []Record {
+	out := []Record{} // none is an answer, too
+	for name, value := range s.Names() {
+		records, _ := ParseRecord(name, strings.Fields(value))
+		out = append(out, records...)
+	}
+	return out
+}
+
+// ParseName reads a name that somebody sets, in full or without the domain. It returns it as the
+// state has it: lower case, without the domain.
+func ParseName(typed string) (string, error) {
+	name := strings.TrimSuffix(strings.ToLower(strings.TrimSpace(typed)), ".")
+	name = strings.TrimSuffix(name, "."+strings.TrimSuffix(Domain, "."))
+	if !ValidName(name) {
+		return "", fmt.Errorf("invalid DNS name %q: use labels of a-z, 0-9, - and _, separated by dots", typed)
+	}
+	return name, nil
+}
+
+// ParseRecord reads what a name stands for: addresses, or one other name.
+func ParseRecord(name string, values []string) ([]Record, error) {
+	name, err := ParseName(name)
+	if err != nil {
+		return nil, err
+	}
+	var out []Record
+	for _, v := range values {
+		r := Record{Name: name + "." + Domain}
+		if a, err := netip.ParseAddr(v); err == nil && a.Zone() == "" {
+			r.Addr = a.Unmap()
+		} else if v = strings.TrimSuffix(strings.ToLower(v), "."); ValidName(v) && strings.Trim(v, "0123456789.") != "" && len(values) == 1 {
+			r.Target = v + "."
+		} else {
+			return nil, fmt.Errorf("%q is not an IP address, and a target name must be the only value", v)
+		}
+		if r.Target == r.Name {
+			return nil, fmt.Errorf("%s cannot point to itself", name)
+		}
+		out = append(out, r)
+	}
+	return out, nil
+}
+
+// MachineOf returns a node as the zone knows it; false for one that was removed.
+func MachineOf(n ipam.Node) (Machine, bool) {
+	m := Machine{ID: n.ID, Name: strings.ToLower(n.Name), Leaving: n.Draining}
+	m.At, _ = netip.ParseAddrPort(n.Address)
+	return m, !n.Removed && m.At.IsValid() && ValidName(m.Name)
+}
+
+func compareMachines(a, b Machine) int { return cmp.Compare(a.Name, b.Name) }

@@ -1,0 +1,33 @@
+package zone
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"stellar.io/stellar/ipam"
+)
+
+// Shareable returns h without what only its own node knows.
+func (h Host) Shareable() Host {
+	h.Search, h.Networks, h.Links, h.Resolvers, h.FallbackNames = nil, nil, nil, nil, nil
+	return h
+}
+
+// WellFormed reports whether the replicated state could hold the host's names and texts.
+func (h Host) WellFormed() bool {
+	names := slices.Concat(h.ownNames(), h.sharedNames())
+	texts := h.Owner + h.Project + h.CNINetwork
+	return !slices.ContainsFunc(names, func(name string) bool { return !ValidName(name) }) &&
+		len(strings.Join(names, ",")) <= 2*ipam.MaxNameList+4*maxName &&
+		len(texts) <= 4*maxName && !strings.ContainsFunc(texts, unicode.IsControl)
+}
+
+func (h Host) Equal(o Host) bool {
+	return h.Addr == o.Addr && h.Network == o.Network && h.Node == o.Node && h.Name == o.Name && h.Owner == o.Owner &&
+		h.Port == o.Port && h.Unready == o.Unready && h.AAAA == o.AAAA && h.Project == o.Project && h.CNINetwork == o.CNINetwork &&
+		slices.Equal(h.Services, o.Services) && slices.Equal(h.Secondary, o.Secondary) && slices.Equal(h.Aliases, o.Aliases) &&
+		slices.Equal(h.Search, o.Search) && slices.Equal(h.Networks, o.Networks) && maps.Equal(h.Links, o.Links) &&
+		slices.Equal(h.Resolvers, o.Resolvers) && slices.Equal(h.FallbackNames, o.FallbackNames)
+}

@@ -1,0 +1,104 @@
+package zone
+
+import (
+	"bytes"
+	"iter"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+	"unique"
+
+	"stellar.io/stellar/ipam"
+)
+
+// hostTable holds the hosts of a zone by their IPv4 address, in a third of the memory that Host
+// values take. Entries are replaced and never changed, so a clone of the map is a snapshot.
+type hostTable map[[4]byte]*packedHost
+
+// packedHost is a Host without its address, in 64 bytes.
+type packedHost struct {
+	group unique.Handle[hostGroup]
+	owner string
+	names []string   // Name, Secondary, Services and Aliases
+	local *localHost // nil for a host of another node
+
+	secondary, services uint16 // their numbers in names
+	port                uint16
+	unready, aaaa       bool
+}
+
+// hostGroup are the fields of Host that many hosts have in common.
+type hostGroup struct {
+	node                         ipam.NodeID
+	network, project, cniNetwork string
+}
+
+// localHost are the fields of Host that only its own node knows.
+type localHost struct {
+	search, networks, fallbackNames []string
+	links                           map[string]string
+	resolvers                       []netip.Addr
+}
+
+// set stores h, whose address is IPv4.
+func (t hostTable) set(h Host) {
+	p := &packedHost{
+		group: unique.Make(hostGroup{h.Node, h.Network, h.Project, h.CNINetwork}), owner: h.Owner,
+		names: slices.Concat([]string{h.Name}, h.Secondary, h.Services, h.Aliases),
+		port:  h.Port, unready: h.Unready, aaaa: h.AAAA,
+		secondary: uint16(len(h.Secondary)), services: uint16(len(h.Services)),
+	}
+	for i, name := range p.names { // a name that is the start of the id needs no memory of its own
+		if id := h.Owner[strings.IndexByte(h.Owner, '/')+1:]; strings.HasPrefix(id, name) {
+			p.names[i] = id[:len(name)]
+		}
+	}
+	if len(h.Search)+len(h.Networks)+len(h.FallbackNames)+len(h.Links)+len(h.Resolvers) > 0 {
+		p.local = &localHost{h.Search, h.Networks, h.FallbackNames, h.Links, h.Resolvers}
+	}
+	t[h.Addr.As4()] = p
+}
+
+func (t hostTable) has(a netip.Addr) bool { return a.Is4() && t[a.As4()] != nil }
+
+// get returns the host at a, the zero Host if there is none. It does not allocate, and the caller
+// does not change the host's lists.
+func (t hostTable) get(a netip.Addr) (h Host) {
+	if !a.Is4() {
+		return h
+	}
+	p := t[a.As4()]
+	if p == nil {
+		return h
+	}
+	g := p.group.Value()
+	h.Addr, h.Node, h.Network, h.Project, h.CNINetwork = a, g.node, g.network, g.project, g.cniNetwork
+	h.Name, h.Owner, h.Port, h.Unready, h.AAAA = p.names[0], p.owner, p.port, p.unready, p.aaaa
+	services := 1 + int(p.secondary)
+	aliases := services + int(p.services)
+	h.Secondary, h.Services, h.Aliases = sublist(p.names, 1, services), sublist(p.names, services, aliases), sublist(p.names, aliases, len(p.names))
+	if l := p.local; l != nil {
+		h.Search, h.Networks, h.FallbackNames, h.Links, h.Resolvers = l.search, l.networks, l.fallbackNames, l.links, l.resolvers
+	}
+	return h
+}
+
+// sublist returns list[from:to] without spare capacity, nil if that is empty.
+func sublist(list []string, from, to int) []string {
+	if from == to {
+		return nil
+	}
+	return list[from:to:to]
+}
+
+// sorted yields the hosts by address.
+func (t hostTable) sorted() iter.Seq[Host] {
+	return func(yield func(Host) bool) {
+		for _, a := range slices.SortedFunc(maps.Keys(t), func(a, b [4]byte) int { return bytes.Compare(a[:], b[:]) }) {
+			if !yield(t.get(netip.AddrFrom4(a))) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package zone
+
+import (
+	"net/netip"
+	"reflect"
+	"testing"
+)
+
+// TestEveryHostField: a field that is added to Host must be added to hostTable and to equal.
+func TestEveryHostField(t *testing.T) {
+	t.Parallel()
+	plain := Host{Addr: addr("172.16.0.2"), Name: "db"}
+	full := Host{
+		Addr: addr("172.16.0.3"), Network: "prod", Node: nodeA, Name: "web-1", Owner: "default/web-1", Services: []string{"web", "www"},
+		Port: 80, Unready: true, AAAA: true, Secondary: []string{"first"}, Aliases: []string{"a", "b", "c"}, Project: "shop",
+		CNINetwork: "stellar", Search: []string{"office.test."}, Networks: []string{"prod", "default"}, Links: map[string]string{"sql": "db"},
+		Resolvers: []netip.Addr{addr("192.0.2.53")}, FallbackNames: []string{"redis"},
+	}
+	hosts := []Host{full}
+	for i := range reflect.TypeFor[Host]().NumField() {
+		h := plain
+		if reflect.ValueOf(&h).Elem().Field(i).Set(reflect.ValueOf(full).Field(i)); h.Equal(plain) || !h.Equal(h) {
+			t.Errorf("equal or this test lacks %s", reflect.TypeFor[Host]().Field(i).Name)
+		}
+		hosts = append(hosts, h)
+	}
+	for _, h := range hosts {
+		table := hostTable{}
+		if table.set(h); !reflect.DeepEqual(table.get(h.Addr), h) {
+			t.Errorf("stored %+v, got %+v", h, table.get(h.Addr))
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package zone
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/base/ula"
+)
+
+const Reverse6 = ".ip6.arpa."
+
+// IPv6 is the cluster's IPv6 setting. The zone stores no IPv6 address of a container: it maps the
+// IPv4 address into Prefix.
+type IPv6 struct {
+	// Prefix stays while IPv6 is off, so that its reverse names are still not forwarded.
+	Prefix netip.Prefix `json:"prefix,omitzero"`
+	On     bool         `json:"on,omitempty"`
+}
+
+// active returns the prefix, zero while IPv6 is off.
+func (c IPv6) active() ula.Prefix {
+	if !c.On {
+		return ula.Prefix{}
+	}
+	return ula.From(c.Prefix)
+}
+
+// aaaaOf returns the address of a host's AAAA records, zero if the client gets none. Laptops have no
+// route to the prefix. The caller has locked z.
+func (z *Zone) aaaaOf(h Host, client netip.Addr) netip.Addr {
+	if !h.AAAA || z.isLaptop(client) {
+		return netip.Addr{}
+	}
+	return z.ipv6.active().Addr(h.Addr)
+}
+
+// addrs6 returns the IPv6 addresses of a name: its records, and those of the containers in its A
+// answer that have AAAA. The caller has locked z.
+func (z *Zone) addrs6(full string, client netip.Addr) (list []netip.Addr) {
+	records := z.records[full]
+	for _, r := range records {
+		if r.Addr.Is6() {
+			list = append(list, r.Addr)
+		}
+	}
+	if !z.ipv6.On {
+		return list
+	}
+	var mapped []netip.Addr
+	for _, a := range z.addrs(full, client) {
+		if v6 := z.aaaaOf(z.hosts.get(a), client); v6.IsValid() && !slices.Contains(records, Record{Name: full, Addr: a}) {
+			mapped = append(mapped, v6)
+		}
+	}
+	return append(list, rotate(mapped, &z.turn6)...)
+}
+
+// pointer6 answers for every name below the reverse zone of the cluster's prefix, and reports false
+// for other names. The caller has locked z.
+func (z *Zone) pointer6(q dns.Question, full string, client netip.Addr) (Answer, bool) {
+	prefix := ula.From(z.ipv6.Prefix)
+	if !prefix.IsValid() || !strings.HasSuffix(full, Reverse6) {
+		return Answer{}, false
+	}
+	const nibbles = 8 // of the IPv4 address
+
+	first, _ := dns.ReverseAddr(prefix.Prefix().Addr().String()) // fails only for an invalid address
+	below, ok := strings.CutSuffix("."+full, first[2*nibbles-1:])
+	if !ok {
+		return Answer{}, false
+	}
+	missing := Answer{Ours: true, Code: dns.RcodeNameError}
+	labels := strings.Split(below, ".")[1:]
+	var v4 [4]byte
+	for i, label := range slices.Backward(labels) {
+		nibble, position := strings.Index("0123456789abcdef", label), len(labels)-1-i
+		if !z.ipv6.On || len(label) != 1 || nibble < 0 || position >= nibbles {
+			return missing, true
+		}
+		v4[position/2] |= byte(nibble) << (4 * (1 - position%2))
+	}
+	if len(labels) < nibbles {
+		return Answer{Ours: true}, true // NXDOMAIN would deny all names below it (RFC 8020)
+	}
+	if a := z.pointer(q, netip.AddrFrom4(v4), client); a.Ours {
+		return a, true
+	}
+	return missing, true
+}
+
+// withAAAA returns the entry of a host's A record, followed by that of its AAAA record if it has one.
+// The caller has locked z.
+func (z *Zone) withAAAA(e Entry, h Host) []Entry {
+	v6 := e
+	if a := z.aaaaOf(h, netip.Addr{}); a.IsValid() {
+		v6.Type, v6.Value = "AAAA", a.String()
+		return []Entry{e, v6}
+	}
+	return []Entry{e}
+}

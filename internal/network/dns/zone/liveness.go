@@ -1,0 +1,118 @@
+package zone
+
+import (
+	"net/netip"
+	"slices"
+	"sync/atomic"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/ipam"
+)
+
+// liveness is the part of a Zone that the peer monitor reads and writes. Zone.mu guards it.
+type liveness struct {
+	silent map[ipam.NodeID]bool // dead machines: their containers are left out
+	// doubtful machines do not answer, possibly for a reason on this side. Their containers are
+	// answered only if a name has no others.
+	doubtful map[ipam.NodeID]bool
+	// asked has a flag for each machine, which queries set without the write lock.
+	asked map[ipam.NodeID]*atomic.Bool
+	// revision counts the changes of hosts.
+	revision uint64
+	demand   chan struct{} // capacity 1; filled when revision changes or a flag of asked is set
+}
+
+// hostsChanged starts a new revision. The caller has locked z.
+func (z *Zone) hostsChanged() {
+	z.revision++
+	chans.Notify(z.demand)
+}
+
+// SetPeers takes the monitor's verdicts.
+func (z *Zone) SetPeers(peers monitor.Snapshot) {
+	silent, doubtful := map[ipam.NodeID]bool{}, map[ipam.NodeID]bool{}
+	for id, p := range peers {
+		switch {
+		case p.Down():
+			silent[id] = true
+		case p.RelayDown, p.Missing:
+			doubtful[id] = true
+		}
+	}
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	z.silent, z.doubtful = silent, doubtful
+	z.unsaved = nil // only a snapshot has the monitor's state
+}
+
+// resetAsked makes a flag for each machine. The caller has locked z.
+func (z *Zone) resetAsked() {
+	asked := make(map[ipam.NodeID]*atomic.Bool, len(z.machines))
+	for id := range z.machines {
+		if asked[id] = z.asked[id]; asked[id] == nil {
+			asked[id] = new(atomic.Bool)
+		}
+	}
+	z.asked = asked
+}
+
+// noteAsked records a query for a container of the machine. The caller has locked z for reading.
+func (z *Zone) noteAsked(id ipam.NodeID) {
+	if flag := z.asked[id]; flag != nil && !flag.Load() {
+		flag.Store(true)
+		chans.Notify(z.demand)
+	}
+}
+
+// TakeAsked returns the machines whose containers were asked for since the last call.
+func (z *Zone) TakeAsked() (ids []ipam.NodeID) {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	for id, flag := range z.asked {
+		if flag.Swap(false) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// Replicated returns the machines that have a container with a name that one on another machine has
+// too. The result is nil if the hosts are still at the revision since.
+func (z *Zone) Replicated(since uint64) (ids map[ipam.NodeID]bool, revision uint64) {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	if z.revision == since {
+		return nil, since
+	}
+	ids = map[ipam.NodeID]bool{}
+	for _, n := range z.names.other {
+		if len(n.hosts)+len(n.ready) < 2 {
+			continue
+		}
+		addrs := slices.Concat(n.hosts, n.ready)
+		first := z.hosts.get(addrs[0]).Node
+		if slices.ContainsFunc(addrs, func(a netip.Addr) bool { return z.hosts.get(a).Node != first }) {
+			for _, a := range addrs {
+				ids[z.hosts.get(a).Node] = true
+			}
+		}
+	}
+	return ids, z.revision
+}
+
+// Demand returns a channel that receives when the result of Replicated or TakeAsked may have changed.
+func (z *Zone) Demand() <-chan struct{} { return z.demand }
+
+// SilentMachines returns the sorted names of the dead machines.
+func (z *Zone) SilentMachines() (names []string) {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	for id := range z.silent {
+		if m, ok := z.machines[id]; ok {
+			names = append(names, m.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}

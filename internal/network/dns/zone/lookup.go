@@ -1,0 +1,309 @@
+package zone
+
+import (
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/miekg/dns"
+)
+
+// Answer is what the zone says to a question.
+type Answer struct {
+	Ours   bool // else the question is for the host's resolver
+	Unsure bool // the name is not known here, and that proves nothing
+	Code   int
+	RRs    []dns.RR
+	Extra  []dns.RR
+	Follow string // the last name of rrs is an alias of this one, which is not ours
+}
+
+const Reverse = ".in-addr.arpa."
+
+// maxAliases bounds how many records of the zone one question follows.
+const maxAliases = 8
+
+// ask answers a question of a container, whose address says which networks' names it may
+// leave unfinished.
+func (z *Zone) ask(q dns.Question, client netip.Addr) Answer {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	a := z.lookup(q, client)
+	if !a.Ours || a.Code != dns.RcodeSuccess { // a container may be called nearest.web
+		if near, ok := z.nearest(q, client); ok {
+			return near
+		}
+	}
+	return a
+}
+
+// lookup is ask without nearest.NAME. The caller has locked z.
+func (z *Zone) lookup(q dns.Question, client netip.Addr) Answer {
+	full := strings.ToLower(q.Name)
+	if a, ok := reverseAddr(full); ok {
+		return z.pointer(q, a, client)
+	}
+	if a, ok := z.pointer6(q, full, client); ok {
+		return a
+	}
+	v := z.viewOf(client)
+	if full = z.expand(full, v); full == "" {
+		return Answer{}
+	}
+	return z.find(q, full, v, client)
+}
+
+// find answers a question for a name of the zone. The caller has locked z.
+func (z *Zone) find(q dns.Question, full string, v view, client netip.Addr) Answer {
+	own := v.source
+	out := Answer{Ours: true}
+	if word, network, _ := strings.Cut(full, "."); !z.exists(full) && strings.Count(network, ".") == 1+strings.Count(Domain, ".") && z.records[word+"."+Domain] != nil {
+		full = word + "." + Domain // set for all networks
+	}
+	owner := q.Name // as it was asked for: some compare
+	for range maxAliases {
+		var alias string
+		for _, r := range z.records[full] {
+			if r.Target != "" {
+				alias = r.Target
+			}
+		}
+		if alias == "" {
+			break
+		}
+		out.RRs = append(out.RRs, &dns.CNAME{Hdr: header(owner, dns.TypeCNAME), Target: alias})
+		if q.Qtype == dns.TypeCNAME {
+			return out
+		}
+		owner, full = alias, alias
+		if !strings.HasSuffix(full, "."+Domain) {
+			out.Follow = full
+			return out
+		}
+	}
+	if addrs, ok := z.nodeAddrs(full, client, own); ok {
+		out.RRs = append(out.RRs, addressRecords(owner, q.Qtype, addrs)...)
+		return out
+	}
+	if z.hidden(full, own) {
+		out.Code = dns.RcodeNameError
+		return out
+	}
+	if !z.exists(full) {
+		if len(out.RRs) > 0 {
+			return out // the alias itself lives
+		}
+		if out.Code = dns.RcodeNameError; !z.current && !z.inNextDomain(full, v) {
+			out.Code, out.Unsure = dns.RcodeRefused, true
+		}
+		return out
+	}
+	switch q.Qtype {
+	case dns.TypeA, dns.TypeANY:
+		for _, a := range z.rotated(z.addrs(full, client)) {
+			out.RRs = append(out.RRs, &dns.A{Hdr: header(owner, dns.TypeA), A: a.AsSlice()})
+		}
+	case dns.TypeAAAA:
+		out.RRs = append(out.RRs, addressRecords(owner, q.Qtype, z.addrs6(full, client))...)
+	case dns.TypeSRV:
+		z.ports(&out, owner, full, client)
+	case dns.TypeSOA:
+		if full == Domain {
+			out.RRs = append(out.RRs, Authority())
+		}
+	}
+	return out
+}
+
+// exists reports whether a name is, or has others below it. So are the names of addresses
+// and those of ports.
+func (z *Zone) exists(full string) bool {
+	if z.names.has(full) || full == Domain {
+		return true
+	}
+	if service, _, ok := portName(full); ok {
+		return z.names.has(service)
+	}
+	if rest, ok := strings.CutPrefix(full, "_tcp."); ok {
+		return z.names.has(rest)
+	}
+	_, ok := z.addrName(full)
+	return ok
+}
+
+// addrs returns the addresses of a name that can be reached.
+func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
+	if h, ok := z.addrName(full); ok {
+		return []netip.Addr{h.Addr}
+	}
+	for _, r := range z.records[full] {
+		if r.Addr.Is4() {
+			list = append(list, r.Addr)
+		}
+	}
+	n := z.names.get(full)
+	all := slices.Concat(n.hosts, n.ready)
+	slices.SortFunc(all, netip.Addr.Compare)
+	var leaving, doubtful []netip.Addr
+	for _, a := range z.preferProject(full, client, slices.Compact(all)) {
+		h := z.hosts.get(a)
+		z.noteAsked(h.Node)
+		switch {
+		case z.silent[h.Node], h.Unready && (slices.Contains(n.ready, a) || slices.Contains(h.Services, h.Name)):
+		case z.doubtful[h.Node]:
+			doubtful = append(doubtful, a)
+		case z.machines[h.Node].Leaving:
+			leaving = append(leaving, a)
+		default:
+			list = append(list, a)
+		}
+	}
+	switch {
+	case len(list) > 0:
+		return list
+	case len(leaving) > 0:
+		return leaving
+	}
+	return doubtful
+}
+
+// ports answers for _PORT._tcp.NAME: where each address of NAME has that port. PORT is a
+// number, or any word for the port that the container itself has named.
+func (z *Zone) ports(out *Answer, owner, full string, client netip.Addr) {
+	name, word, ok := portName(full)
+	if !ok {
+		return
+	}
+	number, err := strconv.ParseUint(word, 10, 16)
+	for _, a := range z.rotated(z.addrs(name, client)) {
+		h, port := z.hosts.get(a), uint16(number)
+		if err != nil {
+			port = h.Port
+		}
+		if h.Name == "" || port == 0 {
+			continue
+		}
+		target := HostName(AddrLabel(a), h.Network)
+		out.RRs = append(out.RRs, &dns.SRV{Hdr: header(owner, dns.TypeSRV), Weight: 1, Port: port, Target: target})
+		out.Extra = append(out.Extra, &dns.A{Hdr: header(target, dns.TypeA), A: a.AsSlice()})
+		out.Extra = append(out.Extra, addressRecords(target, dns.TypeAAAA, []netip.Addr{z.aaaaOf(h, client)})...)
+	}
+}
+
+// portName takes _PORT._tcp.NAME apart.
+func portName(full string) (name, port string, ok bool) {
+	if full == "" || full[0] != '_' {
+		return "", "", false
+	}
+	port, rest, _ := strings.Cut(full[1:], ".")
+	name, ok = strings.CutPrefix(rest, "_tcp.")
+	return name, port, ok
+}
+
+// AddrLabel returns the first label of the name that addrName reads.
+func AddrLabel(a netip.Addr) string { return strings.ReplaceAll(a.String(), ".", "-") }
+
+// addrName finds the host of a name like 172-16-0-2.default.stellar.internal, which is one
+// container's alone: the targets of SRV are called so.
+func (z *Zone) addrName(full string) (Host, bool) {
+	label, rest, _ := strings.Cut(full, ".")
+	if strings.Count(label, "-") != 3 {
+		return Host{}, false
+	}
+	a, err := netip.ParseAddr(strings.ReplaceAll(label, "-", "."))
+	if err != nil {
+		return Host{}, false
+	}
+	h, ok := z.hosts.get(a), z.hosts.has(a)
+	return h, ok && rest == h.Network+"."+Domain
+}
+
+// pointer answers who has an address, if it is one of our networks.
+func (z *Zone) pointer(q dns.Question, a, client netip.Addr) Answer {
+	in := z.network(a)
+	if in.Name == "" {
+		return Answer{}
+	}
+	if name, ok := z.nodeNameOf(a); ok {
+		out := Answer{Ours: true}
+		if q.Qtype == dns.TypePTR || q.Qtype == dns.TypeANY {
+			out.RRs = []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: name}}
+		}
+		return out
+	}
+	if !z.viewOf(client).source.sees(in.Name) {
+		return Answer{Ours: true, Code: dns.RcodeNameError}
+	}
+	h, ok := z.hosts.get(a), z.hosts.has(a)
+	out := Answer{Ours: true}
+	switch {
+	case !ok && z.current:
+		out.Code = dns.RcodeNameError
+	case !ok:
+		out.Code = dns.RcodeRefused
+	case q.Qtype == dns.TypePTR || q.Qtype == dns.TypeANY:
+		out.RRs = []dns.RR{&dns.PTR{Hdr: header(q.Name, dns.TypePTR), Ptr: HostName(h.Name, h.Network)}}
+	}
+	return out
+}
+
+// reverseAddr reads 2.0.16.172.in-addr.arpa.
+func reverseAddr(full string) (netip.Addr, bool) {
+	digits, ok := strings.CutSuffix(full, Reverse)
+	if !ok {
+		return netip.Addr{}, false
+	}
+	parts := strings.Split(digits, ".")
+	slices.Reverse(parts)
+	a, err := netip.ParseAddr(strings.Join(parts, "."))
+	return a, err == nil && a.Is4()
+}
+
+// hidden reports whether a name is of a network that the containers of own do not reach: for
+// them it does not exist.
+func (z *Zone) hidden(full string, own Network) bool {
+	name, ours := strings.CutSuffix(full, "."+Domain)
+	network := name[strings.LastIndexByte(name, '.')+1:]
+	return ours && slices.ContainsFunc(z.networks, func(n Network) bool { return n.Name == network }) && !own.sees(network)
+}
+
+// sees reports whether the names of another network exist for the containers of n. Who is in
+// no network, as the host itself, sees all.
+func (n Network) sees(other string) bool {
+	return n.Name == "" || n.Name == other || slices.Contains(n.Sees, other)
+}
+
+// network returns the network that has an address, the zero one without one. Others lie inside
+// the cluster's own.
+func (z *Zone) network(a netip.Addr) Network {
+	var in Network
+	for _, n := range z.networks {
+		if n.Prefix.Contains(a) && (in.Name == "" || n.Prefix.Bits() > in.Prefix.Bits()) {
+			in = n
+		}
+	}
+	return in
+}
+
+// rotated begins with another one each time.
+func (z *Zone) rotated(list []netip.Addr) []netip.Addr { return rotate(list, &z.turn) }
+
+func rotate(list []netip.Addr, turn *atomic.Uint32) []netip.Addr {
+	if len(list) < 2 {
+		return list
+	}
+	at := int(turn.Add(1) % uint32(len(list)))
+	return append(slices.Clip(list[at:]), list[:at]...)
+}
+
+// header is that of every answer: nobody shall keep it.
+func header(owner string, kind uint16) dns.RR_Header {
+	return dns.RR_Header{Name: owner, Rrtype: kind, Class: dns.ClassINET}
+}
+
+// Authority goes with an answer that has nothing, so that resolvers believe it.
+func Authority() dns.RR {
+	return &dns.SOA{Hdr: header(Domain, dns.TypeSOA), Ns: "ns." + Domain, Mbox: "hostmaster." + Domain, Serial: 1, Refresh: 60, Retry: 60, Expire: 60}
+}

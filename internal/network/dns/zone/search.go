@@ -1,0 +1,40 @@
+package zone
+
+import (
+	"net/netip"
+	"strings"
+
+	"stellar.io/stellar/ipam"
+)
+
+// TrimSearch returns full without the first of the client's search domains that it ends in, and
+// the client's domains outside the cluster.
+func (z *Zone) TrimSearch(full string, client netip.Addr) (short string, outside []string, ok bool) {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	v := z.viewOf(client)
+	if len(v.networks) == 0 {
+		v.networks = []string{ipam.DefaultNetwork}
+	}
+	for _, domain := range Search(v.networks[0]) {
+		if short, ok = strings.CutSuffix(full, "."+domain+"."); ok {
+			return short, v.host.Search, true
+		}
+	}
+	return "", nil, false
+}
+
+// inNextDomain reports whether full is in a client's first search domain and is answered in the
+// second: db.prod, or a container of a later network. The caller has locked z.
+func (z *Zone) inNextDomain(full string, v view) bool {
+	if len(v.networks) == 0 {
+		return false
+	}
+	short, ok := strings.CutSuffix(full, "."+v.networks[0]+"."+Domain)
+	if !ok {
+		return false
+	}
+	typed := short + "." + Domain
+	next := z.expand(typed, v)
+	return (next != typed || strings.Contains(short, ".")) && z.exists(next) && !z.hidden(next, v.source)
+}

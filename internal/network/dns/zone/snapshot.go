@@ -1,0 +1,54 @@
+package zone
+
+import (
+	"iter"
+	"maps"
+	"slices"
+)
+
+// snapshot is a zone at one moment. Taking it only clones two maps, so that sorting and encoding
+// delay no change and no query.
+type snapshot struct {
+	rest    Update // without Hosts and Records
+	hosts   hostTable
+	records map[string][]Record
+}
+
+// snapshot copies the zone. The caller has locked z.
+func (z *Zone) snapshot() snapshot {
+	return snapshot{hosts: maps.Clone(z.hosts), records: maps.Clone(z.records), rest: Update{
+		Whole: true, Done: true, Origin: z.origin, Networks: slices.Clone(z.networks), Stopped: z.stopped, IPv6: new(z.ipv6),
+		Machines: slices.SortedFunc(maps.Values(z.machines), compareMachines),
+	}}
+}
+
+// SnapshotToSave returns a snapshot, from which on TakeUnsaved counts.
+func (z *Zone) SnapshotToSave() snapshot {
+	z.mu.Lock()
+	defer z.mu.Unlock()
+	z.unsaved = newUnsaved()
+	return z.snapshot()
+}
+
+// WithoutHosts returns all but the hosts as one update.
+func (s snapshot) WithoutHosts() Update {
+	u := s.rest
+	u.Records = []Record{}
+	for _, full := range slices.Sorted(maps.Keys(s.records)) {
+		u.Records = append(u.Records, s.records[full]...)
+	}
+	return u
+}
+
+// All returns the zone as one update.
+func (z *Zone) All() Update {
+	z.mu.RLock()
+	s := z.snapshot()
+	z.mu.RUnlock()
+	u := s.WithoutHosts()
+	u.Hosts = slices.AppendSeq(make([]Host, 0, len(s.hosts)), s.hosts.sorted())
+	return u
+}
+
+// Hosts yields the hosts in the order of their addresses.
+func (s snapshot) Hosts() iter.Seq[Host] { return s.hosts.sorted() }
