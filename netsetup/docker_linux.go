@@ -106,7 +106,7 @@ func (d *dockerBridges) sync(ctx context.Context) error {
 		if len(s.ports)+len(before.ports) == 0 && len(s.bridges) == 0 && d.translated != nil {
 			return d.writeTable(s, networks)
 		}
-		return errors.Join(d.writeTable(s, networks), syncLeaseRoutes(c, s), d.answerARP(s, links))
+		return errors.Join(d.writeTable(s, networks), syncLeaseRoutes(c, s), d.answerARP(s, links), enableHairpin(c, links))
 	})
 	if err != nil {
 		return fmt.Errorf("networks of Docker: %w", err)
@@ -194,6 +194,23 @@ func (d *dockerBridges) answerARP(s *dockerState, links []nlx.Link) error {
 	for _, l := range links {
 		if _, ok := s.bridge(l.Name); ok && l.IPv4[nlx.ConfProxyARP] == 0 {
 			errs = append(errs, d.setProxyARP(l.Name, "1"))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// enableHairpin lets each container reach its own lease: with br_netfilter, the translated packet must leave the bridge
+// by the port on which it has arrived. Cleanup leaves the mode on, because Docker needs it without its userland proxy.
+func enableHairpin(c *nlx.Conn, links []nlx.Link) error {
+	var errs []error
+	for _, l := range links {
+		if _, ok := dockerPortOf(l); !ok || l.Port.Hairpin {
+			continue
+		}
+		l.Port.Hairpin = true
+		// Docker may have deleted the link meanwhile, or taken it from the bridge.
+		if err := c.LinkSetBridgePort(l.Index, l.Port); ignoreErrno(err, unix.ENODEV, unix.EOPNOTSUPP) != nil {
+			errs = append(errs, fmt.Errorf("set hairpin mode on %s: %w", l.Name, err))
 		}
 	}
 	return errors.Join(errs...)

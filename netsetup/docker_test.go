@@ -97,6 +97,33 @@ func TestDockerBridge(t *testing.T) {
 	})
 }
 
+// TestDockerBridgeOwnLease: a container reaches itself at its lease, also if it listens only at Docker's address.
+func TestDockerBridgeOwnLease(t *testing.T) {
+	t.Parallel()
+	for _, bridged := range []string{"0", "1"} {
+		t.Run("br_netfilter="+bridged, func(t *testing.T) {
+			t.Parallel()
+			b := newBed(t, routedMode).ensure()
+			setBridgeNetfilter(t, b.host, bridged)
+			b.host.Run(t, "sh", "-ec", fmt.Sprintf("ip link add %[1]s type bridge; ip address add 172.31.192.128/20 dev %[1]s; ip link set %[1]s up; sysctl -qw net.ipv4.ip_forward=1", meshBridge))
+			b.setNetworks([]NetworkSpec{mesh})
+			if _, err := b.n.DockerNetwork(t.Context(), "mesh"); err != nil {
+				t.Fatal(err)
+			}
+			c := b.onBridge("172.31.192.2", "172.31.192.129")
+			if _, _, err := b.n.Attach(t.Context(), c.spec); err != nil {
+				t.Fatal(err)
+			}
+			serve(t, c.in, "self", "172.31.192.129:80")
+			for _, network := range []string{"tcp4", "udp4"} {
+				if got, err := call(c.in, network, "", "172.31.192.2:80"); got != "self 172.31.192.2" {
+					t.Errorf("%s: got %q: %v", network, got, err)
+				}
+			}
+		})
+	}
+}
+
 // TestDockerBridgeReplies: a container has its default route on a bridge, and a link in staging with a route for a grant.
 // Replies from the bridge's address keep to the bridge, because the host would drop them on the other link.
 func TestDockerBridgeReplies(t *testing.T) {
