@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -94,15 +95,7 @@ func TestDockerProject(t *testing.T) {
 	atServer.silent("shop-edge-1", "db", atHome.endpointsOf("shop-db-1")[0].Address.String())
 	atHome.silent("shop-db-1", "edge", edge, "192.0.2.254")
 
-	home.docker("exec", "shop-app-1", "touch", "/tmp/sick")
-	atServer.eventually("the unhealthy app leaves DNS", func() error {
-		if out, err := atServer.shell("shop-edge-1", "ping -c1 -W1 app 2>&1; true"); !strings.Contains(out, "bad address") {
-			return errors.Join(err, errors.New(out))
-		}
-		return nil
-	})
-	home.docker("exec", "shop-app-1", "rm", "/tmp/sick")
-	atServer.gets("shop-edge-1", map[string]string{"app": "app"})
+	dockerHealthChooses(home, atServer)
 
 	dockerGuests(home, server)
 	dockerOverride(home, atHome, atServer)
@@ -178,4 +171,33 @@ func dockerLabels(home *dockerBed) {
 	if r.code != 0 || r.stdout != "two\n" {
 		home.t.Errorf("stellar run: %v", r)
 	}
+}
+
+// dockerHealthChooses: an unhealthy or paused app gives way to a healthy replica, and keeps its name without one.
+func dockerHealthChooses(home *dockerBed, atServer *composeDir) {
+	lookUp := func(name string) string { return "nslookup -type=a " + name + ". | awk '/^Name/ {getline; print $2}'" }
+	leadsTo := func(containers ...string) {
+		atServer.t.Helper()
+		var want []string
+		for _, container := range containers {
+			out, _ := atServer.shell("shop-edge-1", lookUp(container)) // the text is compared
+			want = append(want, strings.TrimSpace(out))
+		}
+		atServer.eventually(fmt.Sprint("api leads to ", containers), func() error {
+			out, err := atServer.shell("shop-edge-1", lookUp("api"))
+			return errors.Join(err, sameNames(slices.Sorted(strings.FieldsSeq(out)), slices.Sorted(slices.Values(want))...))
+		})
+	}
+	home.docker("run", "-d", "--name", "spare", "--network", "shop_front", "--network-alias", "api", "--label", "com.docker.compose.project=shop",
+		"--label", "stellar.io/service=api", testx.BusyboxName, "sh", "-c", "echo spare >/tmp/index.html; exec httpd -f -h /tmp")
+	atServer.gets("shop-edge-1", map[string]string{"spare": "spare"})
+	leadsTo("shop-app-1", "spare")
+	home.docker("exec", "shop-app-1", "touch", "/tmp/sick")
+	leadsTo("spare")
+	atServer.gets("shop-edge-1", map[string]string{"app": "app"})
+	home.docker("pause", "spare")
+	leadsTo("shop-app-1", "spare")
+	home.docker("exec", "shop-app-1", "rm", "/tmp/sick")
+	leadsTo("shop-app-1")
+	home.docker("rm", "-f", "spare")
 }

@@ -136,15 +136,15 @@ func (a *asker) always(name, want string) (stop func() (asked int, worst time.Du
 const inDefault = ".default.stellar.internal"
 
 // TestNames: containers know each other by name on every node, in both modes; the agent's
-// death, absence and upgrade are not noticed; a dead machine's containers leave the answers
-// and come back.
+// death, absence and upgrade are not noticed; a dead machine's containers keep their names,
+// and give way to their replicas until it is back.
 func TestNames(t *testing.T) {
 	t.Parallel()
 	nodes := startClusterOf(t, 3, nodeOptions{})
 	a, b := nodes[0], nodes[1]
 	idA, idB := unique("ask"), unique("answer")
-	a.start(idA)
-	there := b.start(idB)
+	here, there := a.start(idA, "service", "web"), b.start(idB, "service", "web")
+	both := slices.Sorted(slices.Values([]string{here.Address, there.Address}))
 	asks := a.asker(idA)
 	t.Logf("the name of a container on another node: after %s", asks.becomes(idB+inDefault, there.Address))
 	asks.becomes(b.name+".node.stellar.internal", "192.0.2.2")
@@ -176,13 +176,14 @@ func TestNames(t *testing.T) {
 
 	_ = b.stopAgent(syscall.SIGKILL) // takes nothing away: its port refuses
 	time.Sleep(3 * time.Second)
-	if got, err := asks.ask(idB + inDefault); err != nil || !slices.Equal(got, []string{there.Address}) {
-		t.Errorf("with its agent dead %s is %v, %v; want %s", idB, got, err, there.Address)
+	if got, err := asks.ask("web" + inDefault); err != nil || !slices.Equal(got, both) {
+		t.Errorf("with its agent dead web is %v, %v; want %v", got, err, both)
 	}
 	b.host.Run(t, "ip", "link", "set", "eth0", "down")
-	t.Logf("its machine dead: its addresses are gone after %s", asks.becomes(idB+inDefault))
+	t.Logf("its machine dead: its replica is gone after %s", asks.becomes("web"+inDefault, here.Address))
+	asks.becomes(idB+inDefault, there.Address)
 	b.host.Run(t, "ip", "link", "set", "eth0", "up")
-	t.Logf("back after %s", asks.becomes(idB+inDefault, there.Address))
+	t.Logf("back after %s", asks.becomes("web"+inDefault, both...))
 }
 
 // TestNamesRouted: without a bridge the same is answered at 169.254.1.1.

@@ -168,7 +168,7 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 	case s.Protocol < control.ProtocolIPv6:
 		out.Reason = "the DNS server is of an earlier version and has no IPv6 records: `systemctl restart stellar-dns`, or end its process"
 	case len(s.Silent) > 0:
-		out.Reason = "containers on these unreachable nodes are left out of answers: " + strings.Join(s.Silent, ", ")
+		out.Reason = "containers on these unreachable nodes are left out of answers where a reachable replica exists: " + strings.Join(s.Silent, ", ")
 	case upstreamProblems(s.Upstreams) != "":
 		out.Reason = "answering at " + s.Listen.String() + ", but " + upstreamProblems(s.Upstreams)
 	case len(unfetched) > 0: // the check "leader" warns

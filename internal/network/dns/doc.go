@@ -25,8 +25,9 @@
 //   - a short name leads to an address in one of the asker's own networks;
 //   - a container has AAAA records only if it asks for them and has the address;
 //   - TTL 0: nobody keeps an address longer than its container has it;
-//   - the addresses of a machine are left out while the peer monitor, which runs in the
-//     server, finds it dead. An agent that is dead takes nothing away;
+//   - a running container keeps its names. Docker's health status and the peer monitor, which runs
+//     in the server, only choose among replicas; see zone.Rank. A dead agent takes nothing away;
+//   - a service of the asker's compose project hides the namesakes in other projects;
 //   - other names go to the host's own resolver, in its order: a server is asked only when
 //     those before it have failed, are late or are known to be silent;
 //   - no query goes there from a container whose networks are all internal, or are not known;

@@ -9,6 +9,7 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
 	"stellar.io/stellar/internal/linux/portforward"
+	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
@@ -65,17 +66,11 @@ func (p Planner) Plan() (spec portforward.Spec, all []Route) {
 type candidate struct {
 	Route
 	to   netip.AddrPort // zero: it cannot be used
-	rank int            // the lowest is the best
+	rank zone.Rank      // the lowest is the best
 }
 
-// The ranks of candidates.
-const (
-	rankReady = iota
-	rankDraining
-	rankUnready
-	rankDead
-	rankUnusable
-)
+// rankUnusable is the rank of a container to which the port cannot lead.
+const rankUnusable = zone.RankDead + 1
 
 // candidates returns the containers of a forward, the best first. Of equal ones, that at current comes first.
 func (p Planner) candidates(f ipam.PortForward, current netip.Addr, keep func(Container) bool) (all []candidate) {
@@ -90,7 +85,7 @@ func (p Planner) candidates(f ipam.PortForward, current netip.Addr, keep func(Co
 		}
 		return 1
 	}
-	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Or(a.rank-b.rank, moved(a)-moved(b)) })
+	slices.SortStableFunc(all, func(a, b candidate) int { return cmp.Or(cmp.Compare(a.rank, b.rank), moved(a)-moved(b)) })
 	return all
 }
 
@@ -113,19 +108,14 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 	if out.to = netip.AddrPortFrom(m.Transit, f.TransitPort); m.ID == p.Self {
 		out.to = netip.AddrPortFrom(p.Address(c.Leases), f.TargetPort)
 	}
-	switch {
-	case !out.to.IsValid():
+	if !out.to.IsValid() {
 		return fail("put the container into Stellar's networks only, or give it the label stellar.io/network",
 			"%s cannot answer outside clients: its default route leads to a network of Docker that is not Stellar's", f.Target)
-	case m.ID != p.Self && p.Dead(m.ID):
-		out.rank = rankDead
+	}
+	// A withheld replica remains a last resort: the forwarded port may be another one than that of stellar.io/ready.
+	out.rank, _ = zone.RankReplica(&c.Host, zone.MachineState{Draining: m.Draining, Dead: m.ID != p.Self && p.Dead(m.ID)})
+	if out.rank == zone.RankDead {
 		return fail(cause.FixPeer(m.Name), "node %s, which has %s, does not answer", m.Name, f.Target)
-	case c.Unready:
-		out.rank = rankUnready
-	case m.Draining:
-		out.rank = rankDraining
-	default:
-		out.rank = rankReady
 	}
 	return out
 }

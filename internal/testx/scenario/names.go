@@ -27,7 +27,7 @@ type Endpoint struct {
 type Answer struct {
 	Specified bool
 	Must, May []Endpoint
-	// Dead are those of dead machines. They may be answered for some seconds after the first query.
+	// Dead are those of dead machines, if the name has other replicas. They may be answered for some seconds after the first query.
 	Dead []Endpoint
 }
 
@@ -131,6 +131,14 @@ func (w *World) resolveIPv4(l Lookup) Answer {
 			a.Dead = append(a.Dead, e)
 		}
 	}
+	// Without a reachable replica, the name keeps the replicas that were last known to run.
+	switch {
+	case len(a.Must) > 0:
+	case len(a.May) == 0:
+		a.Must, a.Dead = a.Dead, nil
+	default: // the asker may have found the other machines dead, too
+		a.May, a.Dead = append(a.May, a.Dead...), nil
+	}
 	return a
 }
 
@@ -147,7 +155,7 @@ func (w *World) learnsOf(asker, node int) bool {
 	return w.Dialable(node) && !w.cutOff(asker) && !w.cutOff(node)
 }
 
-// knowsDead reports whether the asker leaves a node's containers out of its answers. A machine is
+// knowsDead reports whether the asker knows that a node is dead. A machine is
 // only unknown if its relay is dead, or if it has not answered since the asker's reboot (sites.md,
 // "Dead machines").
 func (w *World) knowsDead(asker, node int) bool {

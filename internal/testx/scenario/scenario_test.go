@@ -232,6 +232,7 @@ func TestResolve(t *testing.T) {
 	}{
 		{nil, 0, "web", "{true [{1 0} {2 0}] [] []}"},
 		{[]Event{{Kind: PowerOff, Node: 2}}, 0, "web", "{true [{1 0}] [] [{2 0}]}"},
+		{[]Event{{Kind: PowerOff, Node: 2}}, 0, "c1", "{true [{2 0}] [] []}"},
 		{[]Event{{Kind: PowerOff}}, 1, "web", "{true [{1 0}] [{2 0}] []}"},
 		{[]Event{{Kind: StopAgent}, {Kind: Recreate, Node: 2, Container: 2}}, 1, "c1", "{false [] [] []}"},
 		{nil, 0, "db.vault.stellar.internal", "{true [{3 1}] [] []}"},

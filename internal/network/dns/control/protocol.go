@@ -22,11 +22,14 @@ const (
 	// PathRelay takes a Relay by POST. A server that lacks its socket answers 101, then reads the
 	// descriptor with one byte, and confirms with another.
 	PathRelay = "/relay"
+	// PathRelayTCP is PathRelay for the descriptors of dnsrelay.OpenTCP. Servers of earlier releases answer 404.
+	PathRelayTCP = "/relay/tcp"
 )
 
 // Protocol is raised when a server must understand more of the feed. A server of protocol 0
 // ignores Settings.Forwarded.
-const Protocol = ProtocolRecords
+// A server before protocol 4 ignores Update.Remote.
+const Protocol = 4
 
 // The first protocols whose servers understand Update.IPv6 and Update.ChangedRecords.
 const ProtocolIPv6, ProtocolRecords = 2, 3
@@ -41,7 +44,7 @@ type Status struct {
 	Problem   string     `json:"problem,omitempty"` // why it does not answer
 	Questions uint64     `json:"questions"`
 	Refused   uint64     `json:"refused"`          // beyond a container's share
-	Silent    []string   `json:"silent,omitempty"` // machines that are left out
+	Silent    []string   `json:"silent,omitempty"` // dead machines
 	// Upstreams are the host's resolvers, as of their last queries and probes.
 	Upstreams []Upstream `json:"upstreams,omitempty"`
 }

@@ -39,6 +39,16 @@ type DockerLink struct {
 	Addr          netip.Addr `json:"addr"` // that Docker has picked
 }
 
+// DockerNetwork returns the container's Docker network that is a part of a Stellar network, or "".
+func (r *Relay) DockerNetwork(network string) string {
+	for _, link := range r.Links {
+		if link.Network == network {
+			return link.DockerNetwork
+		}
+	}
+	return ""
+}
+
 // DockerHas reports whether a name, in lower case and with its last dot, is among the DockerNames.
 func (r *Relay) DockerHas(name string) bool {
 	_, found := slices.BinarySearch(r.DockerNames, strings.TrimSuffix(name, "."))
@@ -52,15 +62,49 @@ var ErrNoServer = errors.New("the DNS server takes no sockets now")
 
 // SetRelay describes a relay to the server. It calls open if the server lacks the socket.
 func (c *Client) SetRelay(ctx context.Context, r Relay, open func() (*net.UDPConn, error)) error {
+	return c.passSockets(ctx, PathRelay, r, func(send func(...int) error) error {
+		socket, err := open()
+		if err != nil {
+			return err
+		}
+		defer func() { _ = socket.Close() }() // the server has its own descriptor
+		raw, err := socket.SyscallConn()
+		if err != nil {
+			return err
+		}
+		controlErr := raw.Control(func(fd uintptr) { err = send(int(fd)) })
+		return errors.Join(controlErr, err)
+	})
+}
+
+// SetRelayTCP follows SetRelay. It calls open if the server lacks the relay's TCP sockets, and closes the descriptors.
+func (c *Client) SetRelayTCP(ctx context.Context, r Relay, open func() ([]int, error)) error {
+	return c.passSockets(ctx, PathRelayTCP, Relay{Owner: r.Owner, Namespace: r.Namespace}, func(send func(...int) error) error {
+		fds, err := open()
+		if err == nil {
+			err = send(fds...)
+		}
+		for _, fd := range fds {
+			err = errors.Join(err, unix.Close(fd))
+		}
+		return err
+	})
+}
+
+// passSockets posts a relay, and calls withSockets if the server asks for descriptors.
+func (c *Client) passSockets(ctx context.Context, path string, r Relay, withSockets func(send func(...int) error) error) error {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://dns"+PathRelay, bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://dns"+path, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: c.path})
+	if errors.Is(err, unix.EAGAIN) { // the server exists, and its backlog is full
+		return err
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNoServer, err)
 	}
@@ -79,17 +123,11 @@ func (c *Client) SetRelay(ctx context.Context, r Relay, open func() (*net.UDPCon
 	if response.StatusCode != http.StatusSwitchingProtocols {
 		return fmt.Errorf("%w: %s", ErrNoServer, response.Status)
 	}
-	socket, err := open()
-	if err != nil {
+	err = withSockets(func(fds ...int) error {
+		_, _, err := conn.WriteMsgUnix([]byte{0}, unix.UnixRights(fds...), nil)
 		return err
-	}
-	defer func() { _ = socket.Close() }() // the server has its own descriptor
-	raw, err := socket.SyscallConn()
+	})
 	if err != nil {
-		return err
-	}
-	controlErr := raw.Control(func(fd uintptr) { _, _, err = conn.WriteMsgUnix([]byte{0}, unix.UnixRights(int(fd)), nil) })
-	if err := errors.Join(controlErr, err); err != nil {
 		return err
 	}
 	_, err = answers.ReadByte()

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/network/dns/zone"
@@ -107,6 +108,27 @@ func (b base) peers(self ipam.NodeID) []zone.Peer {
 		return b.saved.Origin.Peers
 	}
 	return peersOf(b.state, self)
+}
+
+// remoteServices returns the services that split projects have only on other nodes than self. The result is not nil.
+func (b base) remoteServices(self ipam.NodeID) zone.RemoteServices {
+	if b.saved != nil && b.saved.Remote != nil { // earlier releases saved none
+		return b.saved.Remote
+	}
+	remote, local := zone.RemoteServices{}, map[string][]string{}
+	for p := range b.state.Placements() {
+		services := ipam.SplitNames(strings.ToLower(p.Services))
+		if p.Node == self {
+			local[p.Project] = services
+		} else if p.Joined {
+			remote[p.Project] = append(remote[p.Project], services...)
+		}
+	}
+	for project, services := range remote {
+		slices.Sort(services)
+		remote[project] = slices.DeleteFunc(slices.Compact(services), func(name string) bool { return slices.Contains(local[project], name) })
+	}
+	return remote
 }
 
 func (b base) position() replica.Position {

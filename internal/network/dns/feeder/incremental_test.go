@@ -203,7 +203,7 @@ func (c *churn) changeNetworks() {
 
 func (c *churn) changeNodes() {
 	last := ipam.NodeID(fmt.Sprintf("%032x", 0x100+c.nodes))
-	switch id := pick(c, nodeB, last); c.IntN(4) {
+	switch id := pick(c, nodeB, last); c.IntN(5) {
 	case 0:
 		c.nodes++
 		id = ipam.NodeID(fmt.Sprintf("%032x", 0x100+c.nodes))
@@ -215,6 +215,8 @@ func (c *churn) changeNodes() {
 		c.try(ipam.DrainNode{Node: id, Drain: c.flip()})
 	case 2:
 		c.try(ipam.SetFacts{Facts: ipam.Facts{Node: id, LAN: pick(c, "", string(nodeC)), Link: addr("10.0.0.2"), Hidden: c.flip()}})
+	case 3:
+		c.try(ipam.SetPlacement{Placement: ipam.Placement{Node: pick(c, id, nodeA), Project: "shop", Joined: true, Services: c.label()}})
 	default:
 		c.dead = pick(c, nil, monitor.Snapshot{id: {State: monitor.Dead, RelayDown: c.flip()}})
 		c.server.Zone().SetPeers(c.dead)

@@ -12,39 +12,65 @@ import (
 )
 
 // answerInDocker answers a question of a container that has Docker's DNS server, unless that server is to answer it.
-// Docker keeps every name for which the zone knows no other container than Docker does.
+// Docker keeps every name for which the zone knows no other container than Docker does, except for
+// the names of zone.Zone.HidesFromDocker.
 func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer, ours bool) {
-	host := s.zone.Host(r.Client)
-	if host.Owner != r.Owner {
+	if s.zone.Host(r.Client).Owner != r.Owner {
 		return zone.Answer{}, false
 	}
 	name := strings.ToLower(q.Name)
 	if zone.InZone(name) {
 		return s.withDockerAddrs(s.zone.Resolve(q, r.Client), r), true
 	}
-	full := q.Name
+	if a, ok := s.pointerInDocker(q, r); ok {
+		return a, true
+	}
+	full, network := q.Name, ""
 	for _, link := range r.Links { // Docker resolves NAME.NETWORK
 		if short, ok := strings.CutSuffix(name, "."+strings.ToLower(link.DockerNetwork)+"."); ok {
-			name, full = short+".", zone.HostName(short, link.Network)
+			name, full, network = short+".", zone.HostName(short, link.Network), link.Network
 		}
 	}
 	a, addrs := s.resolveAs(q, full, r.Client)
+	isDockerNetwork := func(network string) bool { return r.DockerNetwork(network) != "" }
+	if a.Ours && s.zone.HidesFromDocker(r.Client, strings.TrimSuffix(name, "."), network, isDockerNetwork) {
+		return s.withDockerAddrs(a, r), true
+	}
 	if !a.Ours || a.Code != dns.RcodeSuccess || len(a.RRs)+len(addrs) == 0 {
 		return zone.Answer{}, false
 	}
 	dockerHas := r.DockerHas(name)
-	adds := func(addr netip.Addr) bool {
+	unknownToDocker := func(addr netip.Addr) bool {
 		if peer, _ := s.relays.neighbor(addr, r); peer != nil { // the client's list may be older than the peer
 			return !dockerHas && !peer.DockerHas(name)
 		}
-		h := s.zone.Host(addr)
-		inDockerNetwork := slices.ContainsFunc(r.Links, func(l control.DockerLink) bool { return l.Network == h.Network })
-		return !dockerHas || inDockerNetwork || h.Node != host.Node && h.Project != "" && h.Project == host.Project
+		// For the client's first network, the zone prefers the client's project in a later network.
+		found := s.zone.Host(addr).Network
+		inAskedNetwork := network == "" || network == found
+		return !dockerHas || inAskedNetwork && isDockerNetwork(found)
 	}
-	if len(addrs) > 0 && !slices.ContainsFunc(addrs, adds) || dockerHas && len(a.RRs) == 0 {
+	dockerKnowsAllReplicas := len(addrs) > 0 && !slices.ContainsFunc(addrs, unknownToDocker)
+	onlyDockerHasRecords := dockerHas && len(a.RRs) == 0
+	if dockerKnowsAllReplicas || onlyDockerHasRecords {
 		return zone.Answer{}, false
 	}
 	return s.withDockerAddrs(a, r), true
+}
+
+// pointerInDocker answers a reverse query for a lease in one of the client's Docker networks as Docker
+// does for its own addresses: with CONTAINER.NETWORK.
+func (s *Server) pointerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer, ok bool) {
+	addr, ok := zone.ReverseAddr(strings.ToLower(q.Name))
+	if !ok || q.Qtype != dns.TypePTR {
+		return zone.Answer{}, false
+	}
+	h := s.zone.Host(addr)
+	network := r.DockerNetwork(h.Network)
+	if network == "" {
+		return zone.Answer{}, false
+	}
+	header := dns.RR_Header{Name: q.Name, Rrtype: dns.TypePTR, Class: dns.ClassINET}
+	return zone.Answer{Ours: true, RRs: []dns.RR{&dns.PTR{Hdr: header, Ptr: h.Name + "." + network + "."}}}, true
 }
 
 // answerBySearch answers a question for a name such as db.staging as if Domain were a search domain of the container.

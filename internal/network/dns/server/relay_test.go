@@ -10,6 +10,8 @@ import (
 
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/testx/dnstest"
+	"stellar.io/stellar/ipam"
 )
 
 // TestAnswerInDocker: Docker keeps each name for which the zone knows no other container. TestDockerNames in package integration has the sockets.
@@ -32,7 +34,7 @@ func TestAnswerInDocker(t *testing.T) {
 	})
 	onBridge := func(last int, name string, known ...string) *control.Relay {
 		lease := addr(fmt.Sprint("10.64.0.", last))
-		r := &control.Relay{Owner: name, Client: lease, DockerNames: known, Links: []control.DockerLink{{"shop-default", "shop_default", lease, addr(fmt.Sprint("10.64.0.", 128+last))}}}
+		r := &control.Relay{Owner: name, Client: lease, DockerNames: known, Links: []control.DockerLink{{Network: "shop-default", DockerNetwork: "shop_default", Lease: lease, Addr: addr(fmt.Sprint("10.64.0.", 128+last))}}}
 		s.relays.byLease[lease] = r
 		return r
 	}
@@ -56,7 +58,77 @@ func TestAnswerInDocker(t *testing.T) {
 			t.Errorf("%s: got %v (%t), want %v", name, got, ours, want)
 		}
 	}
+	for name, want := range map[string]string{"3.1.64.10": "db.shop_default.", "131.0.64.10": ""} {
+		a, ours := s.answerInDocker(dns.Question{Name: name + zone.Reverse, Qtype: dns.TypePTR}, app)
+		if got := dnstest.Values(a.RRs); got != want || ours != (want != "") {
+			t.Errorf("PTR %s: got %q (%t), want %q", name, got, ours, want)
+		}
+	}
 	if a, ours := s.answerInDocker(dns.Question{Name: "db.", Qtype: dns.TypeAAAA, Qclass: dns.ClassINET}, app); !ours || a.Code != dns.RcodeSuccess || len(a.RRs) > 0 {
 		t.Errorf("the AAAA query for another machine's name leaves the host: %+v, %t", a, ours)
+	}
+}
+
+// TestOwnServiceInDocker: Docker gets no query that it could answer with another project's db.
+func TestOwnServiceInDocker(t *testing.T) {
+	t.Parallel()
+	db := func(at, project string, node ipam.NodeID) zone.Host {
+		return zone.Host{Addr: addr(at), Network: "default", Node: node, Name: project + "-db", Services: []string{"db"}, Project: project}
+	}
+	app := leaseHost("172.16.0.2", "app", ipam.Service{}, ipam.LeaseNames{Project: "shop"})
+	local, remote, namesake := db("172.16.0.3", "shop", nodeA), db("172.16.4.3", "shop", nodeB), db("172.16.0.4", "blog", nodeA)
+	gone, stopped := []netip.Addr{local.Addr, remote.Addr}, zone.StoppedServices{}
+	stopped.Add(local)
+	const docker = "Docker answers"
+	for _, tt := range []struct {
+		name  string
+		hosts []zone.Host
+		then  zone.Update
+		want  string
+	}{
+		{"elsewhere", []zone.Host{remote}, zone.Update{}, "172.16.4.3"},
+		{"stopped elsewhere", []zone.Host{remote}, zone.Update{Gone: gone}, ""},
+		{"recorded elsewhere", []zone.Host{namesake}, zone.Update{Remote: zone.RemoteServices{"shop": {"db"}}}, ""},
+		{"here", []zone.Host{local}, zone.Update{}, docker},
+		{"stopped here", []zone.Host{local}, zone.Update{Gone: gone, Stopped: stopped}, docker},
+		{"beside a namesake", []zone.Host{local, namesake}, zone.Update{}, "172.16.0.3"},
+		{"stopped beside a namesake", []zone.Host{local, namesake}, zone.Update{Gone: gone, Stopped: stopped}, ""},
+		{"removed beside a namesake", []zone.Host{local, namesake}, zone.Update{Gone: gone}, docker},
+		{"only the namesake", []zone.Host{namesake}, zone.Update{}, docker},
+	} {
+		s := New(Config{})
+		s.zone = zoneOfHosts(append(tt.hosts, app)...)
+		s.Apply(tt.then)
+		for _, h := range []zone.Host{app, local, namesake} {
+			link := control.DockerLink{Network: "default", DockerNetwork: "shared", Lease: h.Addr, Addr: h.Addr}
+			s.relays.byLease[h.Addr] = &control.Relay{Owner: h.Owner, Client: h.Addr, DockerNames: []string{"db"}, Links: []control.DockerLink{link}}
+		}
+		a, ours := s.answerInDocker(dns.Question{Name: "db.", Qtype: dns.TypeA}, s.relays.byLease[app.Addr])
+		_, oursAAAA := s.answerInDocker(dns.Question{Name: "db.", Qtype: dns.TypeAAAA}, s.relays.byLease[app.Addr])
+		got := docker
+		if ours {
+			got = dnstest.Values(a.RRs)
+		}
+		if got != tt.want || oursAAAA != ours {
+			t.Errorf("%s: got %q, want %q; Stellar answers AAAA: %t", tt.name, got, tt.want, oursAAAA)
+		}
+	}
+}
+
+// TestNamesakeByNetwork: NAME.NETWORK still leads to another project's container, also in the client's first network.
+func TestNamesakeByNetwork(t *testing.T) {
+	t.Parallel()
+	db, shop := ipam.Service{Name: "db", Ready: true}, ipam.LeaseNames{Project: "shop"}
+	app, own := leaseHost("172.16.0.2", "app", ipam.Service{}, shop), leaseHost("172.17.0.3", "shop-db", db, shop)
+	app.Networks, own.Node = []string{"default", "dev"}, nodeB
+	s := New(Config{})
+	s.zone = zoneOfHosts(app, own, leaseHost("172.16.0.4", "blog-db", db, ipam.LeaseNames{Project: "blog"}))
+	r := &control.Relay{Owner: app.Owner, Client: app.Addr, DockerNames: []string{"db"}, Links: []control.DockerLink{
+		{Network: "default", DockerNetwork: "shared"}, {Network: "dev", DockerNetwork: "shop_dev"},
+	}}
+	for name, want := range map[string]string{"db.": "172.17.0.3", "db.shop_dev.": "172.17.0.3", "db.shared.": ""} { // "": Docker answers
+		if a, ours := s.answerInDocker(dns.Question{Name: name, Qtype: dns.TypeA}, r); dnstest.Values(a.RRs) != want || ours != (want != "") {
+			t.Errorf("%s: got %v (%t), want %q", name, a.RRs, ours, want)
+		}
 	}
 }

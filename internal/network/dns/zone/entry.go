@@ -2,6 +2,7 @@ package zone
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/miekg/dns"
@@ -35,22 +36,7 @@ func (z *Zone) Entries() []Entry {
 				out = append(out, Entry{Name: shown, Type: Record{Addr: a}.Type(), Value: a.String(), Source: "machine", State: answered})
 			}
 		}
-		for _, a := range n.hosts {
-			if z.hosts.get(a).hiddenID(full) {
-				continue
-			}
-			e := z.entry(shown, z.hosts.get(a), "host")
-			e.Shared = len(n.hosts) > 1
-			out = append(out, z.withAAAA(e, z.hosts.get(a))...)
-		}
-		for _, a := range n.ready {
-			h := z.hosts.get(a)
-			e := z.entry(shown, h, "service")
-			if h.Unready && e.State == answered {
-				e.State = "not ready"
-			}
-			out = append(out, z.withAAAA(e, h)...)
-		}
+		out = z.appendHostEntries(out, full, n)
 		for _, r := range z.records[full] {
 			out = append(out, r.entry(shown))
 		}
@@ -60,13 +46,44 @@ func (z *Zone) Entries() []Entry {
 
 const answered = "answered"
 
-// entry describes a container's name. The caller has locked z.
-func (z *Zone) entry(full string, h Host, source string) Entry {
-	e := Entry{Name: full, Type: "A", Value: h.Addr.String(), Node: z.machines[h.Node].Name, Source: source, Container: h.Owner, State: answered}
-	if z.silent[h.Node] {
-		e.State = "machine does not answer"
+// appendHostEntries appends the entries of a name's containers. Each project chooses among its own
+// replicas. The caller has locked z.
+func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
+	addrs, bestOfProject := slices.Concat(n.hosts, n.ready), map[string]Rank{}
+	for _, a := range addrs {
+		h := z.hosts.get(a)
+		best, seen := bestOfProject[h.Project]
+		if rank, withheld := z.rankAs(n, h); !withheld && (!seen || rank < best) {
+			bestOfProject[h.Project] = rank
+		}
 	}
-	return e
+	for i, a := range addrs {
+		h := z.hosts.get(a)
+		e := Entry{Name: strings.TrimSuffix(full, "."), Type: "A", Value: a.String(), Node: z.machines[h.Node].Name, Source: "service", Container: h.Owner, State: answered}
+		if i < len(n.hosts) {
+			if h.hiddenID(full) {
+				continue
+			}
+			e.Source, e.Shared = "host", len(n.hosts) > 1
+		}
+		if rank, withheld := z.rankAs(n, h); withheld || rank > bestOfProject[h.Project] {
+			e.State = omittedState(rank)
+		}
+		out = append(out, z.withAAAA(e, h)...)
+	}
+	return out
+}
+
+// omittedState returns Entry.State for a replica that answers omit. Draining has no state of its own.
+func omittedState(rank Rank) string {
+	switch rank {
+	case RankDead, RankUnreachable:
+		return "machine does not answer"
+	case RankUnhealthy, RankNotReady:
+		return "not ready"
+	default:
+		return answered
+	}
 }
 
 func (r Record) entry(full string) Entry {

@@ -160,7 +160,7 @@ func (h Host) hiddenID(full string) bool {
 // ownNames returns Name and Secondary.
 func (h Host) ownNames() []string { return append([]string{h.Name}, h.Secondary...) }
 
-// sharedNames returns the names that are answered only while the host is ready.
+// sharedNames returns the names for which the readiness of the host counts; see Rank.
 func (h Host) sharedNames() []string { return slices.Concat(h.Services, h.Aliases) }
 
 // IsCalled reports whether name, in lower case, is one of the host's names in its network, whether or not it is ready.

@@ -12,7 +12,7 @@ import (
 
 // liveness is the part of a Zone that the peer monitor reads and writes. Zone.mu guards it.
 type liveness struct {
-	silent map[ipam.NodeID]bool // dead machines: their containers are left out
+	silent map[ipam.NodeID]bool // dead machines; see Rank
 	// doubtful machines do not answer, possibly for a reason on this side. Their containers are
 	// answered only if a name has no others.
 	doubtful map[ipam.NodeID]bool

@@ -166,7 +166,7 @@ func TestNearest(t *testing.T) {
 	z.SetPeers(monitor.Snapshot{"attic": {State: monitor.Dead}})
 	want(full, dns.TypeA, "172.16.0.6 172.16.4.7")
 	z.Apply(Update{Gone: []netip.Addr{addr("172.16.0.6"), addr("172.16.4.7")}})
-	want(full, dns.TypeA, "")
+	want(full, dns.TypeA, "172.16.12.4") // the last replica that was ready
 
 	for _, name := range []string{"nearest.", "nearest.default.", "nearest.node.", "nearest.nobody.default.", "nearest.db.staging.", "nearest.nearest.web.default."} {
 		if a := askFrom(z, fromContainer, name+Domain, dns.TypeA); a.Code != dns.RcodeNameError {

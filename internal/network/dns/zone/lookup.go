@@ -42,7 +42,7 @@ func (z *Zone) ask(q dns.Question, client netip.Addr) Answer {
 // lookup is ask without nearest.NAME. The caller has locked z.
 func (z *Zone) lookup(q dns.Question, client netip.Addr) Answer {
 	full := strings.ToLower(q.Name)
-	if a, ok := reverseAddr(full); ok {
+	if a, ok := ReverseAddr(full); ok {
 		return z.pointer(q, a, client)
 	}
 	if a, ok := z.pointer6(q, full, client); ok {
@@ -133,7 +133,7 @@ func (z *Zone) exists(full string) bool {
 	return ok
 }
 
-// addrs returns the addresses of a name that can be reached.
+// addrs returns the addresses of a name's records and of its best replicas; see Rank.
 func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
 	if h, ok := z.addrName(full); ok {
 		return []netip.Addr{h.Addr}
@@ -146,27 +146,23 @@ func (z *Zone) addrs(full string, client netip.Addr) (list []netip.Addr) {
 	n := z.names.get(full)
 	all := slices.Concat(n.hosts, n.ready)
 	slices.SortFunc(all, netip.Addr.Compare)
-	var leaving, doubtful []netip.Addr
+	best := RankDead
+	if len(list) > 0 { // a record counts as a preferred replica
+		best = RankPreferred
+	}
 	for _, a := range z.preferProject(full, client, slices.Compact(all)) {
 		h := z.hosts.get(a)
 		z.noteAsked(h.Node)
-		switch {
-		case z.silent[h.Node], h.Unready && (slices.Contains(n.ready, a) || slices.Contains(h.Services, h.Name)):
-		case z.doubtful[h.Node]:
-			doubtful = append(doubtful, a)
-		case z.machines[h.Node].Leaving:
-			leaving = append(leaving, a)
-		default:
-			list = append(list, a)
+		rank, withheld := z.rankAs(n, h)
+		if withheld || rank > best {
+			continue
 		}
+		if rank < best {
+			best, list = rank, list[:0]
+		}
+		list = append(list, a)
 	}
-	switch {
-	case len(list) > 0:
-		return list
-	case len(leaving) > 0:
-		return leaving
-	}
-	return doubtful
+	return list
 }
 
 // ports answers for _PORT._tcp.NAME: where each address of NAME has that port. PORT is a
@@ -249,8 +245,8 @@ func (z *Zone) pointer(q dns.Question, a, client netip.Addr) Answer {
 	return out
 }
 
-// reverseAddr reads 2.0.16.172.in-addr.arpa.
-func reverseAddr(full string) (netip.Addr, bool) {
+// ReverseAddr reads 2.0.16.172.in-addr.arpa.
+func ReverseAddr(full string) (netip.Addr, bool) {
 	digits, ok := strings.CutSuffix(full, Reverse)
 	if !ok {
 		return netip.Addr{}, false

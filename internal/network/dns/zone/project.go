@@ -1,6 +1,7 @@
 package zone
 
 import (
+	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
@@ -19,13 +20,14 @@ const maxProjectServices = 1024
 type project struct {
 	hosts int
 	// services are the full names of all services it has had since its first host. While one is
-	// stopped or being recreated, its name must not lead to another project.
-	services map[string]bool
+	// stopped or being recreated, its name must not lead to another project. The value is the node
+	// on which the service was seen last.
+	services map[string]ipam.NodeID
 }
 
-func (p *project) addService(full string) {
-	if len(p.services) < maxProjectServices {
-		p.services[full] = true
+func (p *project) addService(full string, node ipam.NodeID) {
+	if _, known := p.services[full]; known || len(p.services) < maxProjectServices {
+		p.services[full] = node
 	}
 }
 
@@ -35,12 +37,12 @@ func (z *Zone) joinProject(h Host) {
 	}
 	p := z.projects[h.Project]
 	if p == nil {
-		p = &project{services: map[string]bool{}}
+		p = &project{services: map[string]ipam.NodeID{}}
 		z.projects[h.Project] = p
 	}
 	p.hosts++
 	for _, s := range h.sharedNames() {
-		p.addService(HostName(s, h.Network))
+		p.addService(HostName(s, h.Network), h.Node)
 	}
 }
 
@@ -59,8 +61,10 @@ func (z *Zone) InheritServices(earlier *Zone) {
 	defer earlier.mu.RUnlock()
 	for name, p := range z.projects {
 		if old := earlier.projects[name]; old != nil {
-			for full := range old.services {
-				p.addService(full)
+			for full, node := range old.services {
+				if _, running := p.services[full]; !running {
+					p.addService(full, node)
+				}
 			}
 		}
 	}
@@ -81,21 +85,105 @@ func (s StoppedServices) Equal(other StoppedServices) bool {
 	return maps.EqualFunc(s, other, slices.Equal)
 }
 
-// hasService reports whether a project has a service of that full name, running or not.
-func (z *Zone) hasService(project, full string) bool {
-	p := z.projects[project]
-	return p != nil && p.services[full] || slices.Contains(z.stopped[project], full)
+// RemoteServices are the services that the cluster records only for other nodes, whether or not they
+// run. Each compose project has a sorted list of short names in lower case.
+type RemoteServices map[string][]string
+
+func (r RemoteServices) has(project, short string) bool {
+	_, found := slices.BinarySearch(r[project], short)
+	return found
+}
+
+// setRemote replaces the remote services. A project forgets a service that has left the record and does
+// not run, so that the name is free again. The caller has locked z.
+func (z *Zone) setRemote(next RemoteServices) {
+	for name, p := range z.projects {
+		maps.DeleteFunc(p.services, func(full string, _ ipam.NodeID) bool {
+			short, _ := splitHostName(full)
+			removed := z.remote.has(name, short) && !next.has(name, short)
+			return removed && !z.hasHost(full, func(h Host) bool { return h.Project == name })
+		})
+	}
+	z.remote = next
+}
+
+// splitHostName is the inverse of HostName.
+func splitHostName(full string) (short, network string) {
+	name := strings.TrimSuffix(full, "."+Domain)
+	dot := strings.LastIndexByte(name, '.')
+	return name[:max(dot, 0)], name[dot+1:]
+}
+
+// lastNodeOf returns the node on which a project's service was seen last.
+func (z *Zone) lastNodeOf(project, full string) (node ipam.NodeID, seen bool) {
+	if p := z.projects[project]; p != nil {
+		node, seen = p.services[full]
+	}
+	return node, seen
+}
+
+// hasService reports whether the asker's project has a service of that full name, running or not. The
+// record of a remote service names no network, so it counts for the network that the asker searches first.
+func (z *Zone) hasService(asker *Host, full string) bool {
+	if _, seen := z.lastNodeOf(asker.Project, full); seen || slices.Contains(z.stopped[asker.Project], full) {
+		return true
+	}
+	first := asker.Network
+	if len(asker.Networks) > 0 {
+		first = asker.Networks[0]
+	}
+	short, network := splitHostName(full)
+	return network == first && z.remote.has(asker.Project, short)
+}
+
+// HidesFromDocker reports whether Docker must not get a client's query for a short name, because the name
+// belongs to the client's project and Docker could answer with another project's container. That holds for
+// every service on another machine. A service on this machine stays with Docker, which knows it even without
+// the agent, unless it has a namesake in a network for which isDockerNetwork is true.
+//
+// If network is not empty, the query is for the name in that network alone.
+func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDockerNetwork func(string) bool) bool {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	asker := z.hosts.get(client)
+	if asker.Project == "" {
+		return false
+	}
+	if network == "" && z.remote.has(asker.Project, short) {
+		return true
+	}
+	networks := asker.Networks
+	if network != "" || len(networks) == 0 {
+		networks = []string{cmp.Or(network, asker.Network)}
+	}
+	isOwn := func(h Host) bool { return h.Project == asker.Project }
+	isOwnElsewhere := func(h Host) bool { return isOwn(h) && h.Node != asker.Node }
+	isNamesake := func(h Host) bool { return !isOwn(h) && h.Node == asker.Node && isDockerNetwork(h.Network) }
+	var isLocalService, hasNamesake bool
+	for _, network := range networks {
+		full := HostName(short, network)
+		existsHere := z.hasHost(full, isOwn) || slices.Contains(z.stopped[asker.Project], full)
+		lastNode, seen := z.lastNodeOf(asker.Project, full)
+		stoppedElsewhere := seen && lastNode != asker.Node && !existsHere
+		if stoppedElsewhere || z.hasHost(full, isOwnElsewhere) {
+			return true
+		}
+		isLocalService = isLocalService || existsHere
+		hasNamesake = hasNamesake || z.hasHost(full, isNamesake)
+	}
+	return isLocalService && hasNamesake
 }
 
 // preferProject filters the hosts of a name in place: where the client's compose project has
 // that name, only the project's hosts remain.
 func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
-	name := z.hosts.get(client).Project
+	asker := z.hosts.get(client)
+	name := asker.Project
 	if name == "" {
 		return hosts
 	}
 	member := func(a netip.Addr) bool { return z.hosts.get(a).Project == name }
-	if !z.hasService(name, full) && !slices.ContainsFunc(hosts, member) {
+	if !z.hasService(&asker, full) && !slices.ContainsFunc(hosts, member) {
 		return hosts
 	}
 	return slices.DeleteFunc(hosts, func(a netip.Addr) bool { return !member(a) })
@@ -115,7 +203,7 @@ func (z *Zone) peerName(name string, v view) string {
 		cni := asker.CNINetwork != "" && h.CNINetwork != "" && (h.CNINetwork == asker.CNINetwork || h.Network != asker.Network)
 		return projects && h.Project == asker.Project || h.Node == asker.Node && (cni || projects && h.Network != ipam.DefaultNetwork)
 	}
-	if found := z.search(name, v); z.hasHost(found, related) || z.hasService(asker.Project, found) {
+	if found := z.search(name, v); z.hasHost(found, related) || z.hasService(&asker, found) {
 		return found
 	}
 	dot := strings.LastIndexByte(name, '.')

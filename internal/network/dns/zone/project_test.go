@@ -118,3 +118,27 @@ func TestAllNamesOfAHost(t *testing.T) {
 		wantAddrs(t, z, plain, name, "forwarded")
 	}
 }
+
+// TestRemoteService: a service that is recorded for another machine hides its namesakes, even if this
+// server has never seen it run. Its removal from the record frees the name.
+func TestRemoteService(t *testing.T) {
+	t.Parallel()
+	var none ipam.LeaseNames
+	for networks, app := range map[string]string{"edge": "172.20.0.2", "edge,back": "172.20.0.2", "back,edge": "172.20.2.2"} {
+		z := zoneOfNetworks(memberHosts(2, "shop", "app", networks, none), memberHosts(3, "blog", "db", "edge,data", none))
+		const foreign = "172.20.0.3"
+		z.Apply(Update{Remote: RemoteServices{"shop": {"db"}}})
+		if got := resolveAs(z, app, "db", dns.TypeA); strings.Contains(got, foreign) {
+			t.Errorf("%s: db is %s", networks, got)
+		}
+		wantAddrs(t, z, app, "db.", "")
+		if networks != "edge" { // back has a grant to data
+			wantAddrs(t, z, app, "db.data."+Domain, "172.20.3.3")
+		}
+		own := memberHosts(4, "shop", "db", "edge", none)
+		z.Apply(Update{Hosts: own})
+		wantAddrs(t, z, app, "db.", "172.20.0.4")
+		z.Apply(Update{Gone: []netip.Addr{own[0].Addr}, Remote: RemoteServices{}})
+		wantAddrs(t, z, app, "db.", foreign)
+	}
+}

@@ -15,7 +15,9 @@ func newUnsaved() *unsaved { return &unsaved{hosts: map[netip.Addr]bool{}, recor
 
 // noteUnsaved records what an update changes. The caller has locked z.
 func (z *Zone) noteUnsaved(u Update) {
-	if u.Settings != nil || u.Networks != nil || u.Machines != nil || u.Records != nil || u.IPv6 != nil || u.Origin.Peers != nil {
+	changesNodes := u.Machines != nil || u.Origin.Peers != nil || u.Remote != nil
+	changesNetworks := u.Settings != nil || u.Networks != nil || u.IPv6 != nil
+	if changesNodes || changesNetworks || u.Records != nil {
 		z.unsaved = nil
 	}
 	c := z.unsaved

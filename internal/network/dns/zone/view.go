@@ -121,7 +121,7 @@ func (z *Zone) search(short string, v view) string {
 			if z.hasHost(full, func(h Host) bool { return h.Project == project }) {
 				return full
 			}
-			if stopped == "" && z.hasService(project, full) {
+			if stopped == "" && z.hasService(&v.host, full) {
 				stopped = full
 			}
 		}

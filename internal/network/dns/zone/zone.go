@@ -31,6 +31,7 @@ type Zone struct {
 	local    locality
 	ipv6     IPv6
 	stopped  StoppedServices
+	remote   RemoteServices
 	origin   Origin
 	current  bool // what is new is heard of
 	liveness
@@ -70,6 +71,8 @@ type Update struct {
 	IPv6 *IPv6 `json:"ipv6,omitempty"`
 	// Stopped is all of them; null: as before.
 	Stopped StoppedServices `json:"stopped,omitzero"`
+	// Remote is absent from the zones of earlier releases; null: as before.
+	Remote RemoteServices `json:"remote,omitzero"`
 	// Plain has the node's leases without an interface that are new, changed or ended. True: the
 	// container's first query need not wait for its host. It is not saved.
 	Plain map[netip.Addr]bool `json:"plain,omitempty"`
@@ -116,6 +119,9 @@ func (z *Zone) Apply(u Update) {
 	if u.Stopped != nil {
 		z.stopped = u.Stopped
 	}
+	if u.Remote != nil {
+		z.setRemote(u.Remote)
+	}
 	if u.Current != nil {
 		z.current = *u.Current
 	}
@@ -128,6 +134,7 @@ func (z *Zone) Replace(other *Zone) {
 	defer z.mu.Unlock()
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
 	z.projects = other.projects
+	z.setRemote(other.remote)
 	z.newcomers.forgetAll()
 	z.stopped, z.plain, z.ipv6 = other.stopped, other.plain, other.ipv6
 	z.current, z.origin = other.current, other.origin
@@ -218,7 +225,7 @@ func (z *Zone) setHost(h Host) {
 		z.put(HostName(s, h.Network), func(n *name) { n.hosts = with(n.hosts, h.Addr) })
 	}
 	for _, s := range h.sharedNames() {
-		// An unready one leaves the answers, and its service's name stays.
+		// Readiness is evaluated at each query; see Rank.
 		z.put(HostName(s, h.Network), func(n *name) { n.ready = with(n.ready, h.Addr) })
 	}
 }

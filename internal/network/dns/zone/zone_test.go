@@ -40,7 +40,7 @@ func someZone(current bool) *Zone {
 			{Addr: addr("172.16.4.5"), Network: "default", Node: nodeB, Name: "twin"},
 			{Addr: addr("172.16.0.5"), Network: "default", Node: nodeA, Name: "twin"},
 			{Addr: addr("172.16.0.6"), Network: "default", Node: nodeA, Name: "a.b_c"},
-			{Addr: addr("172.16.0.7"), Network: "default", Node: nodeA, Name: "alone", Services: []string{"alone"}, Unready: true},
+			{Addr: addr("172.16.0.7"), Network: "default", Node: nodeA, Name: "alone", Services: []string{"alone"}, Port: 80, Unready: true},
 			{Addr: addr("172.16.8.2"), Network: "default", Node: nodeC, Name: "db-2", Services: []string{"both", "old"}},
 			{Addr: addr("172.16.0.8"), Network: "default", Node: nodeA, Name: "db-3", Services: []string{"both"}},
 		},
@@ -136,7 +136,7 @@ func TestUnsure(t *testing.T) {
 	}
 }
 
-// TestSilentMachine: its containers' addresses leave the answers and their names stay.
+// TestSilentMachine: its containers give way to their replicas, and keep their own names.
 func TestSilentMachine(t *testing.T) {
 	t.Parallel()
 	z := someZone(true)
@@ -149,7 +149,7 @@ func TestSilentMachine(t *testing.T) {
 	}
 	z.SetPeers(monitor.Snapshot{nodeB: {State: monitor.Dead}})
 	got := []string{ask("web.default"), ask("twin.default"), ask("web-2.default"), ask("beta.node")}
-	if diff := cmp.Diff([]string{"172.16.0.3", "172.16.0.5", "", "192.0.2.2"}, got); diff != "" {
+	if diff := cmp.Diff([]string{"172.16.0.3", "172.16.0.5", "172.16.4.3", "192.0.2.2"}, got); diff != "" {
 		t.Error(diff)
 	}
 	z.SetPeers(nil)

@@ -1,0 +1,58 @@
+package zone
+
+import (
+	"net/netip"
+	"slices"
+)
+
+// Rank orders the running replicas of a name. DNS answers with all replicas of the lowest rank, and a
+// forwarded port leads to one of them. So a name that has a running container always has a target.
+type Rank int
+
+// The ranks, from the best to the worst.
+const (
+	RankPreferred Rank = iota
+	RankDraining
+	RankUnhealthy // Docker's health check has not passed, or the container is paused
+	RankNotReady  // the port of the label stellar.io/ready accepts no connections
+	RankUnreachable
+	RankDead
+)
+
+// MachineState is what this node knows about the machine of a replica.
+type MachineState struct {
+	Draining bool
+	// Unreachable means that the machine does not answer, possibly for a reason on this side.
+	Unreachable bool
+	Dead        bool
+}
+
+// RankReplica ranks a running container. DNS omits a withheld replica even if it is the only one,
+// which only the label stellar.io/ready asks for.
+func RankReplica(h *Host, m MachineState) (rank Rank, withheld bool) {
+	hasReadyLabel := h.Port != 0
+	withheld = h.Unready && hasReadyLabel
+	switch {
+	case m.Dead:
+		rank = RankDead
+	case m.Unreachable:
+		rank = RankUnreachable
+	case withheld:
+		rank = RankNotReady
+	case h.Unready:
+		rank = RankUnhealthy
+	case m.Draining:
+		rank = RankDraining
+	}
+	return rank, withheld
+}
+
+// rankAs ranks a host as a replica of one name. Readiness applies to the host's own names only if it
+// is called like its service. The caller has locked z.
+func (z *Zone) rankAs(n name, h Host) (rank Rank, withheld bool) {
+	if h.Unready {
+		_, isSharedName := slices.BinarySearchFunc(n.ready, h.Addr, netip.Addr.Compare)
+		h.Unready = isSharedName || slices.Contains(h.Services, h.Name)
+	}
+	return RankReplica(&h, MachineState{Draining: z.machines[h.Node].Leaving, Unreachable: z.doubtful[h.Node], Dead: z.silent[h.Node]})
+}

@@ -1,0 +1,35 @@
+package forwards
+
+import (
+	"net/netip"
+	"testing"
+
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/ipam"
+)
+
+// TestPortChoosesReplica: a port ranks replicas as DNS does, and always has a target.
+func TestPortChoosesReplica(t *testing.T) {
+	t.Parallel()
+	healthy, unhealthy, notReady := zone.Host{}, zone.Host{Unready: true}, zone.Host{Unready: true, Port: 80}
+	for name, replicas := range map[string][]zone.Host{ // the last replica is the best
+		"only unhealthy":          {unhealthy},
+		"only not ready":          {notReady},
+		"unhealthy and healthy":   {unhealthy, healthy},
+		"not ready and unhealthy": {notReady, unhealthy},
+	} {
+		p := Planner{Self: "a", Address: func(leases []netip.Addr) netip.Addr { return leases[0] }, Directory: Directory{
+			Machines: []Machine{{ID: "a", Name: "server"}},
+			Ports:    []ipam.PortForward{{ListenPort: ipam.ListenPort{Node: "server", Port: 80, Count: 1}, Network: "default", Target: "web", TargetPort: 80}},
+		}}
+		last := netip.MustParseAddr("172.16.0.1")
+		for _, h := range replicas {
+			last = last.Next()
+			h.Addr, h.Owner, h.Node, h.Network, h.Services = last, last.String(), "a", "default", []string{"web"}
+			p.Hosts = append(p.Hosts, h)
+		}
+		if spec, _ := p.Plan(); spec.Listeners[0].Addr != last {
+			t.Errorf("%s: the port leads to %s, want %s", name, spec.Listeners[0].Addr, last)
+		}
+	}
+}
