@@ -13,6 +13,9 @@
 // The rules rewrite each packet by itself. NAT would keep a client with one lasting socket, such as nginx, at whichever
 // server it had asked first.
 //
+// TCP has the same rules with the set alive-tcp. Only heartbeats from TCPSource refresh that set, so TCP stays with
+// Docker while the holder lacks the sockets of OpenTCP.
+//
 // On Docker's default bridge a container has no such server. It asks Stellar's, and the heartbeats hold back a Failover.
 package dnsrelay
 
@@ -41,8 +44,9 @@ const (
 	// Timeout is how long a heartbeat lasts. It outlasts two of HeartbeatInterval.
 	Timeout, HeartbeatInterval = 950 * time.Millisecond, time.Second / 3
 
-	tableName, aliveSet = "stellar-dns", "alive"
-	dnsPort             = 53
+	tableName             = "stellar-dns"
+	aliveSet, aliveTCPSet = "alive", "alive-tcp"
+	dnsPort               = 53
 )
 
 // Resolver is Docker's DNS server. Heartbeat is where the socket's holder sends its heartbeats, which are empty datagrams.
@@ -62,20 +66,27 @@ func table(f Failover) []rules.Table {
 		rules.NewRule("heartbeats", udp, rules.SourcePort.Is(port(Port)...), rules.DestPort.Is(port(Port)...), rules.Refresh(aliveSet, rules.Destination), rules.Drop()),
 	}}
 	var more []rules.Chain
+	sets := []rules.Set{heartbeatSet(aliveSet)}
 	if f.To.IsValid() {
 		more = f.chains()
 		output.Rules[1] = rules.NewRule("heartbeats", udp, rules.DestPort.Is(port(Port)...), rules.Refresh(aliveSet, rules.Constant(f.From)), rules.Drop())
 	} else { // The container's own filter sees what it would see of Docker's translation.
+		output.Rules = slices.Insert(output.Rules, 1,
+			rules.NewRule("heartbeats for TCP", rules.Source.Is(TCPSource.AsSlice()...), udp, rules.DestPort.Is(port(Port)...), rules.Refresh(aliveTCPSet, rules.Destination)))
 		output.Rules = append(output.Rules,
+			rules.NewRule("TCP queries", rules.IsTCP(), rules.Source.Not(TCPSource.AsSlice()...), rules.DestPort.Is(port(dnsPort)...), rules.In(aliveTCPSet, rules.Destination), rules.SetDestPort(unix.IPPROTO_TCP, Port)),
 			rules.NewRule("queries", udp, rules.SourcePort.Not(port(Port)...), rules.DestPort.Is(port(dnsPort)...), rules.In(aliveSet, rules.Destination), rules.SetDestPort(unix.IPPROTO_UDP, Port)))
 		more = []rules.Chain{{Name: "input", Type: rules.Filter, Hook: rules.Input, Priority: 300, Rules: []rules.Rule{
 			rules.NewRule("answers", rules.Source.Is(resolver...), udp, rules.SourcePort.Is(port(Port)...), rules.SetSourcePort(unix.IPPROTO_UDP, dnsPort)),
+			rules.NewRule("TCP answers", rules.Source.Is(resolver...), rules.IsTCP(), rules.SourcePort.Is(port(Port)...), rules.SetSourcePort(unix.IPPROTO_TCP, dnsPort)),
 		}}}
+		sets = append(sets, heartbeatSet(aliveTCPSet))
 	}
-	return []rules.Table{{
-		Family: rules.IPv4, IPv4Only: true, Chains: append(more, output),
-		Sets: []rules.Set{{Name: aliveSet, Key: []rules.Type{rules.IPv4Addr}, Timeout: Timeout}},
-	}}
+	return []rules.Table{{Family: rules.IPv4, IPv4Only: true, Chains: append(more, output), Sets: sets}}
+}
+
+func heartbeatSet(name string) rules.Set {
+	return rules.Set{Name: name, Key: []rules.Type{rules.IPv4Addr}, Timeout: Timeout}
 }
 
 // chains translate the source too, because the other server is behind another interface.
@@ -93,15 +104,8 @@ func (f Failover) chains() []rules.Chain {
 // Open writes the rules into a container's network namespace, and returns the socket. It receives at all loopback
 // addresses, and from no other interface. With a Failover it receives nothing.
 func Open(ctx context.Context, namespace *os.File, f Failover) (socket *net.UDPConn, err error) {
-	keeper := rules.New(int(namespace.Fd()))
-	defer func() { go keeper.Close() }() // after a commit, closing the socket waits some 20 ms for the kernel
-	section := keeper.Section(tableName, func() {}, rules.IPv4)
-	missing, _, err := section.Missing(table(f))
-	if err == nil && len(missing) > 0 {
-		err = section.Sync(table(f), nil)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("nftables table %s: %w", tableName, err)
+	if err := WriteRules(namespace, f); err != nil {
+		return nil, err
 	}
 	onLoopback := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) (err error) {
 		controlErr := c.Control(func(fd uintptr) { err = unix.BindToDevice(int(fd), "lo") })
@@ -113,4 +117,20 @@ func Open(ctx context.Context, namespace *os.File, f Failover) (socket *net.UDPC
 		return err
 	})
 	return socket, err
+}
+
+// WriteRules writes the table into a container's network namespace, unless it is complete. If it replaces the table
+// of an earlier release, the last heartbeat stays in force.
+func WriteRules(namespace *os.File, f Failover) error {
+	keeper := rules.New(int(namespace.Fd()))
+	defer func() { go keeper.Close() }() // after a commit, closing the socket waits some 20 ms for the kernel
+	section := keeper.Section(tableName, func() {}, rules.IPv4)
+	missing, elements, err := section.Missing(table(f))
+	if err == nil && len(missing) > 0 {
+		err = section.Sync(table(f), rules.Elements{aliveSet: elements[aliveSet]})
+	}
+	if err != nil {
+		return fmt.Errorf("nftables table %s: %w", tableName, err)
+	}
+	return nil
 }

@@ -27,9 +27,9 @@ func ProbeServer(ctx context.Context, server netip.Addr) (rtt time.Duration, err
 	return rtt, err
 }
 
-// ProbeRelay is ProbeServer for a container that asks Docker's server, whose queries by UDP a relay must get.
+// ProbeRelay is ProbeServer for a container that asks Docker's server, whose queries a relay must get.
 func ProbeRelay(ctx context.Context) error {
-	_, err := probeServerBy(ctx, "udp", dnsrelay.Resolver.Addr())
+	_, err := ProbeServer(ctx, dnsrelay.Resolver.Addr())
 	return err
 }
 

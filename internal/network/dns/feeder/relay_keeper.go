@@ -10,13 +10,18 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/base/backoff"
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/network/dns/control"
 )
+
+// maxRelayRetry is the longest pause between two attempts to pass on a container's sockets.
+const maxRelayRetry = 10 * time.Second
 
 // RelayKeeper is the agent's side of the relays. It remembers the running containers, so that a DNS server that has
 // been restarted gets their sockets again. Make it with NewRelayKeeper, run it with Run.
@@ -27,8 +32,9 @@ type RelayKeeper struct {
 
 	sending sync.Mutex // allows one exchange with the server at a time, so that no namespace gets two sockets
 
-	mu      sync.Mutex // guards byOwner
+	mu      sync.Mutex // guards the maps
 	byOwner map[string]*keptRelay
+	unsent  map[string]bool // the owners that Run has to send
 }
 
 // keptRelay is not changed.
@@ -40,11 +46,12 @@ type keptRelay struct {
 
 // NewRelayKeeper returns a keeper for the server at a socket.
 func NewRelayKeeper(socket string, log *slog.Logger) *RelayKeeper {
-	return &RelayKeeper{client: control.NewClient(socket), log: log, wake: make(chan struct{}, 1), byOwner: map[string]*keptRelay{}}
+	return &RelayKeeper{client: control.NewClient(socket), log: log, wake: make(chan struct{}, 1), byOwner: map[string]*keptRelay{}, unsent: map[string]bool{}}
 }
 
 // Set has the server answer the container that the process belongs to. It fills in Relay.Namespace. exited reports whether the
 // pid may be another process's by now. A server that is not running is no error: it gets the socket after Resend.
+// After an error, Run retries.
 func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, exited func() bool) error {
 	r := &keptRelay{config: config, pid: pid, exited: exited}
 	k.mu.Lock()
@@ -54,7 +61,20 @@ func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, ex
 	}
 	k.byOwner[config.Owner] = r
 	k.mu.Unlock()
-	return k.send(ctx, config.Owner)
+	err := k.send(ctx, config.Owner)
+	if err != nil {
+		k.sendLater(config.Owner)
+	}
+	return err
+}
+
+func (k *RelayKeeper) sendLater(owners ...string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, owner := range owners {
+		k.unsent[owner] = true
+	}
+	chans.Notify(k.wake)
 }
 
 // send describes the owner's relay to the server, as it is now.
@@ -76,7 +96,7 @@ func (k *RelayKeeper) send(ctx context.Context, owner string) error {
 	if err == nil && !r.exited() {
 		config := r.config
 		config.Namespace = stat.Ino
-		err = k.client.SetRelay(ctx, config, func() (*net.UDPConn, error) { return dnsrelay.Open(ctx, namespace, config.Failover) })
+		err = k.handOver(ctx, config, namespace)
 	}
 	if errors.Is(err, control.ErrNoServer) || r.exited() {
 		return nil
@@ -84,20 +104,76 @@ func (k *RelayKeeper) send(ctx context.Context, owner string) error {
 	return err
 }
 
-// Resend has all relays described to the server again. It never blocks.
-func (k *RelayKeeper) Resend() { chans.Notify(k.wake) }
-
-// Run serves Resend until ctx ends.
-func (k *RelayKeeper) Run(ctx context.Context) error {
-	for chans.Wait(ctx, k.wake) {
-		k.mu.Lock()
-		owners := slices.Collect(maps.Keys(k.byOwner))
-		k.mu.Unlock()
-		for _, owner := range owners {
-			if err := k.send(ctx, owner); err != nil && ctx.Err() == nil {
-				k.log.Warn("a container of Docker resolves no names of other machines", "container", owner, "err", err)
+// handOver passes the server the sockets that it lacks.
+func (k *RelayKeeper) handOver(ctx context.Context, config control.Relay, namespace *os.File) error {
+	rulesWritten := false
+	err := k.client.SetRelay(ctx, config, func() (*net.UDPConn, error) {
+		rulesWritten = true
+		return dnsrelay.Open(ctx, namespace, config.Failover)
+	})
+	if hasDockerServer := !config.Failover.To.IsValid(); err != nil || !hasDockerServer {
+		return err
+	}
+	return k.client.SetRelayTCP(ctx, config, func() ([]int, error) {
+		if !rulesWritten { // the rules of an earlier release lack TCP
+			if err := dnsrelay.WriteRules(namespace, config.Failover); err != nil {
+				return nil, err
 			}
 		}
+		return dnsrelay.OpenTCP(namespace)
+	})
+}
+
+// Resend has all relays described to the server again. It never blocks.
+func (k *RelayKeeper) Resend() {
+	k.mu.Lock()
+	owners := slices.Collect(maps.Keys(k.byOwner))
+	k.mu.Unlock()
+	k.sendLater(owners...)
+}
+
+// Run serves Resend and repeats failed handovers until ctx ends.
+func (k *RelayKeeper) Run(ctx context.Context) error {
+	var retry <-chan time.Time
+	for failures := 0; ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-k.wake:
+		case <-retry:
+		}
+		err := k.sendUnsent(ctx)
+		if err == nil {
+			failures, retry = 0, nil
+			continue
+		}
+		if failures == 0 && ctx.Err() == nil {
+			k.log.Warn("a container of Docker resolves no names of other machines, will retry", "err", err)
+		}
+		retry = time.After(backoff.Delay(failures, retryPause, maxRelayRetry))
+		failures++
 	}
-	return nil
+}
+
+// sendUnsent tries each unsent relay once. It stops at a timeout, so that a frozen server does not keep Set waiting.
+func (k *RelayKeeper) sendUnsent(ctx context.Context) (failed error) {
+	k.mu.Lock()
+	owners := k.unsent
+	k.unsent = map[string]bool{}
+	k.mu.Unlock()
+	for owner := range owners {
+		err := k.send(ctx, owner)
+		if err == nil {
+			delete(owners, owner)
+			continue
+		}
+		failed = errors.Join(failed, fmt.Errorf("%s: %w", owner, err))
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			break
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	maps.Copy(k.unsent, owners)
+	return failed
 }

@@ -35,7 +35,8 @@ type relay struct {
 	server  *Server
 	socket  *net.UDPConn
 	config  atomic.Pointer[control.Relay]
-	missing time.Time // since when the zone has lacked its host; belongs to relays.run
+	tcp     atomic.Pointer[relayTCP] // nil while TCP leads to Docker
+	missing time.Time                // since when the zone has lacked its host; belongs to relays.run
 
 	mu      sync.Mutex // guards pending
 	pending map[uint16]pendingQuery
@@ -84,16 +85,20 @@ func (r *relay) takeQuery(ctx context.Context, raw []byte, from netip.AddrPort) 
 			defer r.server.limits.give(&r.server.limits.pending, q.client)
 			r.send(r.server.forward(ctx, q), dnsrelay.Resolver.Addr(), from)
 		}()
+	default:
+		r.send(q.failed(), dnsrelay.Resolver.Addr(), from)
 	}
 }
 
-// reply sends an answer of the zone. One that does not fit lacks the flag for that, because TCP leads to Docker.
+// reply sends an answer of the zone. One that does not fit lacks the flag for that, while TCP leads to Docker.
 func (r *relay) reply(q *query, a zone.Answer, to netip.AddrPort) {
 	r.server.served.Add(1)
 	message := q.pack(q.reply(a))
 	if len(message) >= headerSize {
 		const truncated = 0x02
-		message[2] &^= truncated
+		if r.tcp.Load() == nil {
+			message[2] &^= truncated
+		}
 		r.send(message, dnsrelay.Resolver.Addr(), to)
 	}
 }
@@ -107,15 +112,26 @@ func (r *relay) askDocker(raw []byte, from netip.AddrPort) {
 	for r.pending[id].raw != nil {
 		id = uint16(rand.Uint32())
 	}
-	full := len(r.pending) >= maxAwaited
-	if !full {
-		r.pending[id] = pendingQuery{slices.Clone(raw), from, now}
+	if len(r.pending) >= maxAwaited {
+		r.forgetOldest()
 	}
+	r.pending[id] = pendingQuery{slices.Clone(raw), from, now}
 	r.mu.Unlock()
-	if !full {
-		binary.BigEndian.PutUint16(raw, id)
-		r.send(raw, netip.AddrFrom4([4]byte{127, 0, 11, byte(now.Unix())}), dnsrelay.Resolver)
+	binary.BigEndian.PutUint16(raw, id)
+	r.send(raw, netip.AddrFrom4([4]byte{127, 0, 11, byte(now.Unix())}), dnsrelay.Resolver)
+}
+
+// forgetOldest makes room for a query. The oldest one probably waits for a dead resolver, whereas Docker may
+// answer the new one at once. The caller holds mu.
+func (r *relay) forgetOldest() {
+	var oldest uint16
+	var asked time.Time
+	for id, p := range r.pending {
+		if asked.IsZero() || p.asked.Before(asked) {
+			oldest, asked = id, p.asked
+		}
 	}
+	delete(r.pending, oldest)
 }
 
 // takeAnswer passes Docker's answer to the client. For a name that does not exist it tries the cluster's search domain,
@@ -129,7 +145,7 @@ func (r *relay) takeAnswer(raw []byte) {
 	if !ok {
 		return
 	}
-	if code := raw[3] & 0x0f; code == dns.RcodeNameError || code == dns.RcodeServerFailure {
+	if isUnresolved(raw) {
 		config := r.config.Load()
 		q := &query{raw: p.raw, client: config.Client, network: "udp"}
 		if final, ok := q.read(); ok && final == nil {
@@ -143,6 +159,11 @@ func (r *relay) takeAnswer(raw []byte) {
 	r.send(raw, dnsrelay.Resolver.Addr(), p.from)
 }
 
+// isUnresolved reports whether a resolver would try its next search domain after this reply.
+func isUnresolved(reply []byte) bool {
+	return rcodeOf(reply) == dns.RcodeNameError || rcodeOf(reply) == dns.RcodeServerFailure
+}
+
 // send sends a datagram from one of the loopback addresses. A client repeats a query that is lost.
 func (r *relay) send(message []byte, from netip.Addr, to netip.AddrPort) {
 	_, _, _ = r.socket.WriteMsgUDPAddrPort(message, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from.As4()}), to)
@@ -150,7 +171,11 @@ func (r *relay) send(message []byte, from netip.Addr, to netip.AddrPort) {
 
 // heartbeat keeps the container's queries coming here, and forgets those that Docker has not answered.
 func (r *relay) heartbeat(now time.Time) {
-	r.send(nil, dnsrelay.Resolver.Addr(), dnsrelay.Heartbeat)
+	source := dnsrelay.Resolver.Addr()
+	if r.tcp.Load() != nil {
+		source = dnsrelay.TCPSource
+	}
+	r.send(nil, source, dnsrelay.Heartbeat)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.pending, func(_ uint16, p pendingQuery) bool { return now.Sub(p.asked) > pendingTimeout })

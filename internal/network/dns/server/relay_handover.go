@@ -3,6 +3,7 @@ package server
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -11,11 +12,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/linux/dnsrelay"
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
-// The server has no privileges, so the agent opens each relay's socket and passes it on. A server passes all
-// of them to its successor.
+// The server has no privileges, so the agent opens each relay's socket and passes it on. A server passes the UDP
+// sockets to its successor. The successor gets new TCP sockets from the agent, because two processes cannot share a dialer.
 
 const (
 	maxRelayJSON = 1 << 20
@@ -24,32 +26,68 @@ const (
 	firstRelayFD = 6
 )
 
-// takeRelay serves PathRelay.
+// takeRelay serves control.PathRelay.
 func (s *Server) takeRelay(w http.ResponseWriter, r *http.Request) {
-	config := new(control.Relay)
+	config, ok := readRelay(w, r)
+	if !ok || s.relays.update(config) {
+		return
+	}
+	takeSockets(w, 1, func(files []*os.File) error {
+		socket, err := udpSocket(files[0])
+		if err == nil {
+			s.relays.add(r.Context(), s, config, socket)
+		}
+		return err
+	})
+}
+
+// takeRelayTCP serves control.PathRelayTCP.
+func (s *Server) takeRelayTCP(w http.ResponseWriter, r *http.Request) {
+	config, ok := readRelay(w, r)
+	if !ok || s.relays.hasTCP(config.Owner) {
+		return
+	}
+	takeSockets(w, 1+dnsrelay.Dialers, func(files []*os.File) error {
+		sockets, err := newRelayTCP(files)
+		if err != nil {
+			return err
+		}
+		return s.relays.addTCP(r.Context(), config, sockets)
+	})
+}
+
+// readRelay decodes the body of a request, or answers it with an error.
+func readRelay(w http.ResponseWriter, r *http.Request) (config *control.Relay, ok bool) {
+	config = new(control.Relay)
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxRelayJSON))
 	if err == nil {
 		err = json.Unmarshal(body, config)
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
-		return
 	}
-	if s.relays.update(config) {
-		return
-	}
+	return config, err == nil
+}
+
+// takeSockets asks the agent for count descriptors, and confirms them if use succeeds. use owns the files.
+func takeSockets(w http.ResponseWriter, count int, use func([]*os.File) error) {
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
 		return
 	}
 	defer func() { _ = conn.Close() }() // the agent reports a missing confirmation
-	if socket, err := receiveSocket(conn); err == nil {
-		s.relays.add(r.Context(), s, config, socket)
+	if files, err := receiveFiles(conn, count); err == nil && use(files) == nil {
 		_, _ = conn.Write([]byte{0})
 	}
 }
 
-func receiveSocket(conn net.Conn) (*net.UDPConn, error) {
+func closeFiles(files []*os.File) {
+	for _, file := range files {
+		_ = file.Close() // a socket has no data to flush
+	}
+}
+
+func receiveFiles(conn net.Conn, count int) (files []*os.File, _ error) {
 	local, ok := conn.(interface {
 		ReadMsgUnix(b, oob []byte) (n, oobn, flags int, addr *net.UnixAddr, err error)
 	})
@@ -60,17 +98,21 @@ func receiveSocket(conn net.Conn) (*net.UDPConn, error) {
 	if err := errors.Join(err, conn.SetDeadline(time.Now().Add(idleConn))); err != nil {
 		return nil, err
 	}
-	control := make([]byte, unix.CmsgSpace(4))
-	_, n, _, _, err := local.ReadMsgUnix(make([]byte, 1), control)
-	messages, parseErr := unix.ParseSocketControlMessage(control[:n])
+	rights := make([]byte, unix.CmsgSpace(4*count))
+	_, n, _, _, err := local.ReadMsgUnix(make([]byte, 1), rights)
+	messages, parseErr := unix.ParseSocketControlMessage(rights[:n])
 	if err := errors.Join(err, parseErr); err != nil || len(messages) != 1 {
 		return nil, errors.Join(err, errors.New("no descriptor has come"))
 	}
 	fds, err := unix.ParseUnixRights(&messages[0])
-	if err != nil || len(fds) == 0 {
-		return nil, errors.Join(err, errors.New("no descriptor has come"))
+	for _, fd := range fds {
+		files = append(files, os.NewFile(uintptr(fd), "relay"))
 	}
-	return udpSocket(os.NewFile(uintptr(fds[0]), "relay"))
+	if len(files) != count {
+		closeFiles(files)
+		return nil, errors.Join(err, fmt.Errorf("received %d descriptors instead of %d", len(files), count))
+	}
+	return files, nil
 }
 
 // udpSocket turns a descriptor into a socket, and closes it.

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"net"
 	"net/netip"
@@ -69,6 +70,29 @@ func (rs *relays) add(ctx context.Context, s *Server, config *control.Relay, soc
 	chans.Notify(rs.added)
 }
 
+func (rs *relays) hasTCP(owner string) bool {
+	rs.mu.RLock()
+	defer rs.mu.RUnlock()
+	r := rs.byOwner[owner]
+	return r != nil && r.tcp.Load() != nil
+}
+
+// addTCP makes an existing relay serve TCP too. It closes the sockets if no relay lacks them.
+func (rs *relays) addTCP(ctx context.Context, config *control.Relay, sockets *relayTCP) error {
+	rs.mu.Lock()
+	r := rs.byOwner[config.Owner]
+	exists := r != nil && r.config.Load().Namespace == config.Namespace
+	added := exists && r.tcp.CompareAndSwap(nil, sockets)
+	rs.mu.Unlock()
+	if !added {
+		sockets.close()
+		return errors.New("no relay needs the TCP sockets")
+	}
+	go r.serveTCP(context.WithoutCancel(ctx), sockets) // until run closes the sockets
+	r.heartbeat(time.Now())
+	return nil
+}
+
 // link, unlink and close need the lock.
 func (rs *relays) link(r *relay, config *control.Relay) {
 	r.config.Store(config)
@@ -90,6 +114,9 @@ func (rs *relays) close(r *relay) {
 	rs.unlink(r)
 	delete(rs.byOwner, r.config.Load().Owner)
 	_ = r.socket.Close() // nothing is buffered for sending
+	if sockets := r.tcp.Load(); sockets != nil {
+		sockets.close()
+	}
 }
 
 func (rs *relays) all() []*relay {
@@ -109,12 +136,12 @@ func (rs *relays) drop(r *relay) {
 
 // run sends the heartbeats until ctx ends. It closes the relays of containers that have left the zone, because a
 // socket keeps its namespace alive.
-func (rs *relays) run(ctx context.Context, zone *zone.Zone) {
+func (rs *relays) run(ctx context.Context, z *zone.Zone) {
 	for ctx.Err() == nil {
 		list, now := rs.all(), time.Now()
 		for _, r := range list {
 			switch config := r.config.Load(); {
-			case zone.Host(config.Client).Owner == config.Owner:
+			case z.Host(config.Client).Owner == config.Owner:
 				r.missing = time.Time{}
 			case r.missing.IsZero():
 				r.missing = now

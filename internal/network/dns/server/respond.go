@@ -61,7 +61,7 @@ func (s *Server) forward(ctx context.Context, q *query) []byte {
 	case s.leftToFallback(q, a):
 		return q.refused()
 	case policy == undecided && (!a.Ours || a.Follow != ""):
-		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
+		return q.failed()
 	case policy != forwarded:
 		a = a.WithoutUpstream()
 	case a.Ours && a.Unsure && s.foundBySearch(ctx, q.msg.Question[0].Name, q.client):
@@ -72,7 +72,7 @@ func (s *Server) forward(ctx context.Context, q *query) []byte {
 		reply, err := s.askUpstream(ctx, q.client, q.raw, q.network)
 		if err != nil {
 			s.failed(err)
-			return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
+			return q.failed()
 		}
 		return s.relay(ctx, q, reply)
 	}
@@ -88,7 +88,7 @@ func (s *Server) relay(ctx context.Context, q *query, reply []byte) []byte {
 	}
 	var m dns.Msg
 	if m.Unpack(reply) != nil {
-		return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure))
+		return q.failed()
 	}
 	if a := (zone.Answer{}); s.reenter(q, &a, &m) {
 		s.follow(ctx, q, &a)
@@ -144,3 +144,5 @@ func (s *Server) leftToFallback(q *query, a zone.Answer) bool {
 }
 
 func (q *query) refused() []byte { return q.pack(q.reply(zone.Answer{Code: dns.RcodeRefused})) }
+
+func (q *query) failed() []byte { return q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure)) }

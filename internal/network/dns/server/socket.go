@@ -2,10 +2,8 @@ package server
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/netip"
 	"os"
@@ -15,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 )
 
@@ -25,6 +22,8 @@ const (
 	// maxQuestion is what is read of a question by UDP; real ones have some 60 bytes.
 	maxQuestion = 1232
 	readBuffer  = 4 << 20
+	// acceptPause follows a failed accept, which usually means that no descriptor is free.
+	acceptPause = 10 * time.Millisecond
 )
 
 // Sockets are where questions arrive.
@@ -118,7 +117,7 @@ func (s *Server) serveUDP(ctx context.Context, k *Sockets) {
 			continue
 		}
 		if !s.limits.take(&s.limits.pending, client) {
-			_, _ = c.WriteToUDPAddrPort(q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure)), from)
+			_, _ = c.WriteToUDPAddrPort(q.failed(), from)
 			continue
 		}
 		waiting := *q
@@ -167,7 +166,7 @@ func (s *Server) serveTCP(ctx context.Context, k *Sockets) {
 			return
 		}
 		if err != nil {
-			time.Sleep(10 * time.Millisecond) // no descriptors: others will be free
+			time.Sleep(acceptPause)
 			continue
 		}
 		client := c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
@@ -196,13 +195,9 @@ func (s *Server) converse(ctx context.Context, c *net.TCPConn, client netip.Addr
 			_ = c.Close() // ends the reading
 		}
 	}
-	head := make([]byte, 2)
 	for c.SetReadDeadline(time.Now().Add(idleConn)) == nil && ctx.Err() == nil {
-		if _, err := io.ReadFull(c, head); err != nil {
-			return
-		}
-		raw := make([]byte, binary.BigEndian.Uint16(head))
-		if _, err := io.ReadFull(c, raw); err != nil || !s.welcome(client) {
+		raw, err := readFramed(c)
+		if err != nil || !s.welcome(client) {
 			return
 		}
 		q := &query{raw: raw, client: client, network: "tcp"}
@@ -217,7 +212,7 @@ func (s *Server) converse(ctx context.Context, c *net.TCPConn, client netip.Addr
 				send(s.forward(context.WithoutCancel(ctx), q))
 			})
 		default:
-			send(q.pack(new(dns.Msg).SetRcode(&q.msg, dns.RcodeServerFailure)))
+			send(q.failed())
 		}
 	}
 }

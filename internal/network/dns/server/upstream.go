@@ -63,6 +63,17 @@ func framed(message []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(nil, uint16(len(message))), message...)
 }
 
+// readFramed is the inverse of framed.
+func readFramed(r io.Reader) ([]byte, error) {
+	var size uint16
+	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
+		return nil, err
+	}
+	message := make([]byte, size)
+	_, err := io.ReadFull(r, message)
+	return message, err
+}
+
 func rcodeOf(reply []byte) int { return int(reply[3] & 15) }
 
 // usable reports whether there is a reply after which libc asks no other server.

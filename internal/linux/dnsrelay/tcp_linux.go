@@ -1,0 +1,85 @@
+package dnsrelay
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"unsafe"
+
+	"github.com/vishvananda/netns"
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nsx"
+)
+
+// Dialers is how many of one container's TCP queries can wait for Docker's server at a time.
+const Dialers = 8
+
+// TCPSource is the source address of the holder's own connections, which the rules leave to Docker's server.
+var TCPSource = netip.AddrFrom4([4]byte{127, 0, 12, 1})
+
+// OpenTCP returns the descriptors of a listener, followed by those of the Dialers. The caller closes them, also
+// after an error.
+func OpenTCP(namespace *os.File) (fds []int, err error) {
+	bind := func(level, option int, at *unix.SockaddrInet4) error {
+		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		fds = append(fds, fd)
+		// IP_FREEBIND is for a new container, whose loopback interface may still be down.
+		return errors.Join(unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_FREEBIND, 1), unix.SetsockoptInt(fd, level, option, 1), unix.Bind(fd, at))
+	}
+	err = nsx.Do(netns.NsHandle(namespace.Fd()), func() error {
+		// The previous holder may still have its listener or its connections.
+		if err := bind(unix.SOL_SOCKET, unix.SO_REUSEPORT, &unix.SockaddrInet4{Addr: address.As4(), Port: Port}); err != nil {
+			return err
+		}
+		for range Dialers {
+			if err := bind(unix.SOL_IP, unix.IP_BIND_ADDRESS_NO_PORT, &unix.SockaddrInet4{Addr: TCPSource.As4()}); err != nil {
+				return err
+			}
+		}
+		return unix.Listen(fds[0], unix.SOMAXCONN)
+	})
+	if err != nil {
+		return fds, fmt.Errorf("open the TCP sockets for DNS: %w", err)
+	}
+	return fds, nil
+}
+
+// Dialer is a TCP socket in a container's network namespace. Its holder lacks the privilege to create sockets
+// there, so it reuses the socket for one connection after another.
+type Dialer struct{ *os.File }
+
+// Connect starts a connection to Docker's server. The next Write waits for the result.
+func (d Dialer) Connect() error {
+	err := d.control(func(fd uintptr) error {
+		return unix.Connect(int(fd), &unix.SockaddrInet4{Addr: address.As4(), Port: dnsPort})
+	})
+	if errors.Is(err, unix.EINPROGRESS) {
+		return nil
+	}
+	return err
+}
+
+// Disconnect resets the connection and discards unread data, so that Connect works again; see AF_UNSPEC in connect(2).
+func (d Dialer) Disconnect() error {
+	return d.control(func(fd uintptr) error {
+		none := unix.RawSockaddr{Family: unix.AF_UNSPEC}
+		if _, _, errno := unix.Syscall(unix.SYS_CONNECT, fd, uintptr(unsafe.Pointer(&none)), unsafe.Sizeof(none)); errno != 0 {
+			return errno
+		}
+		return nil
+	})
+}
+
+func (d Dialer) control(call func(fd uintptr) error) error {
+	raw, err := d.SyscallConn()
+	if err != nil {
+		return err
+	}
+	controlErr := raw.Control(func(fd uintptr) { err = call(fd) })
+	return errors.Join(controlErr, err)
+}

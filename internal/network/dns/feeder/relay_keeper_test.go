@@ -1,0 +1,56 @@
+package feeder
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+// TestHandoverIsRetried: the server lets a request time out, first one of Set and then one of Resend.
+func TestHandoverIsRetried(t *testing.T) {
+	t.Parallel()
+	socket := filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var requests atomic.Int32
+	mux := http.NewServeMux() // like an earlier release, it lacks PathRelayTCP
+	mux.HandleFunc(control.PathRelay, func(http.ResponseWriter, *http.Request) {
+		if requests.Add(1)%2 == 1 {
+			<-t.Context().Done()
+		}
+	})
+	busy := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}}
+	busy.Start()
+	t.Cleanup(busy.Close)
+	k := NewRelayKeeper(socket, slog.New(slog.DiscardHandler))
+	var tasks sync.WaitGroup
+	tasks.Go(func() { _ = k.Run(t.Context()) }) // always nil
+	t.Cleanup(tasks.Wait)
+	awaitRequests := func(want int32) {
+		wait.Until(t, "the handover is repeated", func() error {
+			if got := requests.Load(); got < want {
+				return fmt.Errorf("%d requests, want %d", got, want)
+			}
+			return nil
+		})
+	}
+	if err := k.Set(t.Context(), control.Relay{Owner: "app"}, os.Getpid(), func() bool { return false }); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Fatalf("Set: %v", err)
+	}
+	awaitRequests(2)
+	k.Resend()
+	awaitRequests(4)
+}

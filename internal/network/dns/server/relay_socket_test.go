@@ -1,0 +1,136 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/miekg/dns"
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/linux/dnsrelay"
+	"stellar.io/stellar/internal/network/dns/control"
+	"stellar.io/stellar/internal/network/dns/feeder"
+	"stellar.io/stellar/internal/network/dns/zone"
+	"stellar.io/stellar/internal/testx"
+	"stellar.io/stellar/internal/testx/dnstest"
+	"stellar.io/stellar/internal/testx/wait"
+	"stellar.io/stellar/ipam"
+)
+
+// relayBed is a container with a relay. Its stand-in for Docker's server answers with the protocol of the
+// query, and never answers dead.test.
+type relayBed struct {
+	t       *testing.T
+	ns      *testx.NetNS
+	stalled chan struct{} // receives for each query for dead.test
+}
+
+const relayReplicas = 127
+
+func newRelayBed(t *testing.T) *relayBed {
+	b := &relayBed{t: t, ns: testx.NewNetNS(t), stalled: make(chan struct{}, 1)}
+	process := exec.CommandContext(t.Context(), "sleep", "infinity")
+	udp, tcp := &dns.Server{Handler: b}, &dns.Server{Handler: b}
+	b.must(b.ns.Do(func() error {
+		var udpErr, tcpErr error
+		udp.PacketConn, udpErr = net.ListenPacket("udp4", dnsrelay.Resolver.String())
+		tcp.Listener, tcpErr = net.Listen("tcp4", dnsrelay.Resolver.String())
+		return errors.Join(udpErr, tcpErr, process.Start())
+	}))
+	hosts := []zone.Host{leaseHost("172.16.0.2", "app", ipam.Service{}, ipam.LeaseNames{})}
+	for i := range relayReplicas {
+		hosts = append(hosts, leaseHost(fmt.Sprint("172.16.4.", 2+i), fmt.Sprint("web-", i), ipam.Service{Name: "web", Ready: true}, ipam.LeaseNames{}))
+	}
+	s, socket := New(Config{}), filepath.Join(t.TempDir(), "s")
+	s.zone = zoneOfHosts(hosts...)
+	l, err := net.Listen("unix", socket)
+	b.must(err)
+	keeper := feeder.NewRelayKeeper(socket, s.log)
+	// All tasks end with the test, and a failure shows as a missing answer.
+	var tasks errgroup.Group
+	tasks.Go(udp.ActivateAndServe)
+	tasks.Go(tcp.ActivateAndServe)
+	tasks.Go(process.Wait)
+	tasks.Go(func() error { return s.Run(t.Context()) })
+	tasks.Go(func() error { return s.Control(t.Context(), l, func(int) {}) })
+	t.Cleanup(func() { _, _, _ = udp.PacketConn.Close(), tcp.Listener.Close(), tasks.Wait() })
+	config := control.Relay{Owner: hosts[0].Owner, Client: hosts[0].Addr, DockerNames: []string{"local"}}
+	wait.Until(t, "the server has the sockets", func() error {
+		return keeper.Set(t.Context(), config, process.Process.Pid, func() bool { return false })
+	})
+	return b
+}
+
+func (b *relayBed) ServeDNS(w dns.ResponseWriter, m *dns.Msg) {
+	if m.Question[0].Name == "dead.test." {
+		chans.Notify(b.stalled)
+		<-b.t.Context().Done()
+		return
+	}
+	_ = w.WriteMsg(says("CNAME " + w.RemoteAddr().Network() + ".")(m)) // the client reports a lost answer
+}
+
+func (b *relayBed) must(err error) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// send writes one query to a new socket, which stays open until the test ends.
+func (b *relayBed) send(network, name string) (c *dns.Conn) {
+	b.t.Helper()
+	b.must(b.ns.Do(func() (err error) { c, err = dns.Dial(network, dnsrelay.Resolver.String()); return err }))
+	b.t.Cleanup(func() { _ = c.Close() }) // nothing is buffered
+	b.must(errors.Join(c.SetDeadline(time.Now().Add(wait.Timeout)), c.WriteMsg(new(dns.Msg).SetQuestion(name, dns.TypeA))))
+	return c
+}
+
+func (b *relayBed) ask(network, name string) *dns.Msg {
+	b.t.Helper()
+	reply, err := b.send(network, name).ReadMsg()
+	b.must(err)
+	return reply
+}
+
+func TestRelayOverTCP(t *testing.T) {
+	t.Parallel()
+	b := newRelayBed(t)
+	wait.Until(t, "the zone answers", func() error { // on a busy machine a heartbeat may be late
+		truncated, replicas := b.ask("udp", "web.").Truncated, len(b.ask("tcp", "web.").Answer)
+		if !truncated || replicas != relayReplicas {
+			return fmt.Errorf("UDP is marked as truncated: %t; TCP has %d of %d replicas", truncated, replicas, relayReplicas)
+		}
+		return nil
+	})
+	for i := range 3 * dnsrelay.Dialers { // each dialer is reused
+		if reply := b.ask("tcp", "www.test."); dnstest.Values(reply.Answer) != "tcp." {
+			t.Fatalf("query %d did not reach Docker by TCP: %v", i, reply)
+		}
+	}
+}
+
+// TestRelayBesideDeadResolver: the first query for a local name is answered while others wait.
+func TestRelayBesideDeadResolver(t *testing.T) {
+	t.Parallel()
+	b := newRelayBed(t)
+	for network, waiting := range map[string]int{"udp": 1500, "tcp": dnsrelay.Dialers - 1} {
+		for i := range waiting {
+			b.send(network, "dead.test.")
+			select {
+			case <-b.stalled:
+			case <-time.After(wait.Timeout):
+				t.Fatalf("%s: query %d has not reached Docker", network, i)
+			}
+		}
+		if reply := b.ask(network, "local."); dnstest.Values(reply.Answer) != network+"." {
+			t.Errorf("%s: %v", network, reply)
+		}
+	}
+}

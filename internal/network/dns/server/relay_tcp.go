@@ -1,0 +1,145 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/internal/linux/dnsrelay"
+)
+
+// maxRelayConns bounds the TCP connections of one container.
+const maxRelayConns = 256
+
+// relayTCP holds the TCP sockets of a relay. Clients use TCP after a truncated answer, or with the option use-vc.
+type relayTCP struct {
+	listener net.Listener
+	dialers  []*os.File
+	// The idle dialers are in two pools, so that a dead resolver does not delay the names of containers.
+	forContainers, forOutside chan dnsrelay.Dialer
+}
+
+// newRelayTCP takes over the descriptors of dnsrelay.OpenTCP.
+func newRelayTCP(files []*os.File) (*relayTCP, error) {
+	listener, err := net.FileListener(files[0])
+	if err != nil {
+		closeFiles(files)
+		return nil, err
+	}
+	closeFiles(files[:1]) // the listener has its own descriptor
+	t := &relayTCP{listener: listener, dialers: files[1:], forContainers: make(chan dnsrelay.Dialer, 1), forOutside: make(chan dnsrelay.Dialer, len(files))}
+	t.forContainers <- dnsrelay.Dialer{File: t.dialers[0]}
+	for _, file := range t.dialers[1:] {
+		t.forOutside <- dnsrelay.Dialer{File: file}
+	}
+	return t, nil
+}
+
+func (t *relayTCP) close() {
+	_ = t.listener.Close() // a listener has no data to flush
+	closeFiles(t.dialers)
+}
+
+// serveTCP answers the container's connections until the sockets are closed. Beyond maxRelayConns, connections wait in
+// the listener's backlog.
+func (r *relay) serveTCP(ctx context.Context, t *relayTCP) {
+	var conns errgroup.Group
+	conns.SetLimit(maxRelayConns)
+	defer func() { _ = conns.Wait() }() // no connection returns an error
+	for {
+		c, err := t.listener.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil {
+			time.Sleep(acceptPause)
+			continue
+		}
+		conns.Go(func() error {
+			r.converse(ctx, t, c)
+			return nil
+		})
+	}
+}
+
+// converse answers the queries of a connection in order, as Docker's server does, and closes it.
+func (r *relay) converse(ctx context.Context, t *relayTCP, c net.Conn) {
+	defer c.Close()
+	for c.SetReadDeadline(time.Now().Add(idleConn)) == nil {
+		raw, err := readFramed(c)
+		if err != nil {
+			return
+		}
+		reply := r.answerTCP(ctx, t, raw)
+		if reply == nil || c.SetWriteDeadline(time.Now().Add(idleConn)) != nil {
+			return
+		}
+		if _, err := c.Write(framed(reply)); err != nil {
+			return
+		}
+	}
+}
+
+// answerTCP returns the reply to a message, or nil if it deserves none. It blocks while Docker is asked.
+func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
+	s, config := r.server, r.config.Load()
+	q := &query{raw: raw, client: config.Client, network: "tcp"}
+	final, ok := q.read()
+	if !ok {
+		return nil
+	}
+	if final != nil {
+		return askDockerTCP(t.forOutside, q)
+	}
+	s.awaitClient(ctx, q)
+	question := q.msg.Question[0]
+	if a, ours := s.answerInDocker(question, config); ours {
+		s.served.Add(1)
+		if a.Follow != "" {
+			q.local = true
+			return s.forward(ctx, q)
+		}
+		return q.pack(q.reply(a))
+	}
+	pool := t.forOutside
+	if config.DockerHas(strings.ToLower(question.Name)) {
+		pool = t.forContainers
+	}
+	reply := askDockerTCP(pool, q)
+	if len(reply) >= headerSize && isUnresolved(reply) {
+		if a, found := s.answerBySearch(question, config); found {
+			return q.pack(q.reply(a))
+		}
+	}
+	return reply
+}
+
+// askDockerTCP returns Docker's reply, or SERVFAIL. UDP would not do: Docker asks its resolvers by the
+// protocol of the query, so a large answer would be truncated again.
+func askDockerTCP(pool chan dnsrelay.Dialer, q *query) []byte {
+	select {
+	case dialer := <-pool:
+		defer func() { pool <- dialer }()
+		if reply, err := exchangeTCP(dialer, q.raw); err == nil {
+			return reply
+		}
+	case <-time.After(forwardTime):
+	}
+	return q.failed()
+}
+
+func exchangeTCP(dialer dnsrelay.Dialer, question []byte) (reply []byte, err error) {
+	defer func() { err = errors.Join(err, dialer.Disconnect()) }()
+	if err := errors.Join(dialer.SetDeadline(time.Now().Add(pendingTimeout)), dialer.Connect()); err != nil {
+		return nil, err
+	}
+	if _, err := dialer.Write(framed(question)); err != nil {
+		return nil, err
+	}
+	return readFramed(dialer)
+}
