@@ -233,11 +233,17 @@ func serveResolvers(t *testing.T, in *internet) *queryLog {
 	in.lan.Outside.Run(t, "ip", "address", "add", otherResolver+"/32", "dev", "lo")
 	for _, address := range []string{hostResolver, otherResolver} {
 		var conn net.PacketConn
-		if err := in.lan.Outside.Do(func() (err error) { conn, err = net.ListenPacket("udp4", address+":53"); return err }); err != nil {
+		var listener net.Listener
+		if err := in.lan.Outside.Do(func() (err error) {
+			if conn, err = net.ListenPacket("udp4", address+":53"); err == nil {
+				listener, err = net.Listen("tcp4", address+":53")
+			}
+			return err
+		}); err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = conn.Close() }) // nothing is buffered
-		server := &dns.Server{PacketConn: conn, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
+		t.Cleanup(func() { _, _ = conn.Close(), listener.Close() }) // nothing is buffered
+		handler := dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
 			reply, q := new(dns.Msg).SetReply(query), query.Question[0]
 			log.mu.Lock()
 			log.seen[address+" "+dns.TypeToString[q.Qtype]+" "+q.Name] = true
@@ -249,8 +255,10 @@ func serveResolvers(t *testing.T, in *internet) *queryLog {
 				reply.Answer = []dns.RR{&dns.A{Hdr: dns.RR_Header{Name: q.Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.ParseIP(address)}}
 			}
 			_ = w.WriteMsg(reply) // the client reports a lost answer
-		})}
-		go func() { _ = server.ActivateAndServe() }() // ends with the socket
+		})
+		for _, server := range []*dns.Server{{PacketConn: conn, Handler: handler}, {Listener: listener, Handler: handler}} {
+			go func() { _ = server.ActivateAndServe() }() // ends with the socket
+		}
 	}
 	return log
 }

@@ -13,7 +13,7 @@ import (
 	"stellar.io/stellar/internal/testx/faults"
 )
 
-// TestDifferentialSplitSeeds lives through a site on ten placements. STELLAR_SEED replaces the seeds.
+// TestDifferentialSplitSeeds lives through a site and through the services of splitNamesFile, each on ten placements. STELLAR_SEED replaces the seeds.
 func TestDifferentialSplitSeeds(t *testing.T) {
 	t.Parallel()
 	seeds := os.Getenv(faults.EnvSeed)
@@ -25,7 +25,16 @@ func TestDifferentialSplitSeeds(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", faults.EnvSeed, err)
 		}
-		t.Run(text, func(t *testing.T) {
+		t.Run(text+"/names", func(t *testing.T) {
+			t.Parallel()
+			splitDifferential(t, seed, splitNamesFile, splitNamesGroups, func(s *splitSide) {
+				healthHidesNoName(s)
+				redisFormsCluster(s)
+				sentinelCountsReplicas(s)
+				namesakeStaysApart(s)
+			})
+		})
+		t.Run(text+"/site", func(t *testing.T) {
 			t.Parallel()
 			splitDifferential(t, seed, splitSiteFile, splitSiteGroups, func(s *splitSide) {
 				siteWorks(s, "first")
@@ -82,11 +91,11 @@ func siteDiffers(s *splitSide) {
 	apart := s.apart("app", "bound")
 	own := s.sh("bound", "hostname -i")
 	s.answers("app", "[ \"$("+resolve("bound")+")\" = "+own+" ]; echo $?", s.listed("the address behind a name", apart, "0", "1"))
-	s.answers("app", "RES_OPTIONS=use-vc timeout 8 /usr/bin/getent ahostsv4 bound >/dev/null && echo found || echo none", s.listed("DNS over TCP", apart, "found", "none"))
+	s.answers("app", "echo $(timeout 8 /usr/bin/getent hosts "+own+" | awk '{print $2}')", s.listed("reverse DNS of Docker's address", apart, "p-bound-1.p_front", ""))
 	s.answers("proxy", "arping -c1 -w1 -I eth0 "+own+" | grep -ci "+s.sh("bound", "cat /sys/class/net/eth0/address"),
 		s.listed("broadcast, multicast and ARP", s.apart("proxy", "bound"), "1", "0"))
 	s.at("bound").must("pause bound")
-	s.answers("app", "[ -n \"$("+resolve("bound")+")\" ]; echo $?", s.listed("an unhealthy or paused service", apart, "0", "1"))
+	s.answers("app", "[ -n \"$("+resolve("bound")+")\" ]; echo $?", "0")
 	s.at("bound").must("unpause bound")
 }
 

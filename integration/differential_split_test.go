@@ -36,7 +36,7 @@ services:
       - |
         chown postgres /data; as="/usr/bin/setpriv --reuid postgres --regid postgres --clear-groups"
         [ -e /data/PG_VERSION ] || $$as initdb --no-sync --no-locale -D /data
-        echo 'host all all samenet trust' >/data/pg_hba.conf; rm -f /data/postmaster.pid
+        printf 'host postgres all samenet trust\nhost template1 all p-app-1.p_back trust\n' >/data/pg_hba.conf; rm -f /data/postmaster.pid
         exec $$as postgres -D /data -h '*' -k /data -c fsync=off -c shared_buffers=8MB
     networks: [back]
     volumes: ["/usr:/usr:ro", "data:/data"]
@@ -92,9 +92,12 @@ func siteWorks(s *splitSide, edition string) {
 	s.answers("app", psql+"'create table if not exists rows (n int)' >/dev/null && echo connected", "connected")
 	s.answers("app", "timeout 3 redis-cli -h cache set edition "+edition+" >/dev/null; timeout 3 redis-cli -h replica get edition", edition)
 	s.answers("app", `timeout 3 redis-cli -h $(timeout 3 redis-cli -h cache role | sed -n 3p) role | head -n 1`, "slave")
+	s.answers("app", psql+"'select 1' template1", "1") // pg_hba.conf names the host
 	s.answers("firewall", "ls /tmp/ready", "/tmp/ready")
 	s.answers("app", fetches("bound", s.sh("bound", "hostname -i"), "guarded", "p-guarded-1", "guarded.p_front"), "bound bound guarded guarded guarded")
 	s.answers("guarded", fetches("app", "api", "bound"), edition+" "+edition+" bound")
+	s.answers("bound", fetches(s.sh("app", resolve("bound"))), "bound")
+	s.answers("app", fetches(s.sh("db", resolve("app"))), edition)
 }
 
 // siteResolves also compares which resolver fetches each query.
@@ -103,10 +106,17 @@ func siteResolves(s *splitSide) {
 	s.answers("app", resolve("of-app.test"), hostResolver)
 	s.answers("bound", resolve("of-bound.test"), otherResolver)
 	s.answers("db", resolve("of-db.test"), "")
-	for _, script := range []string{"for name in bound api p-guarded-1; do /usr/bin/getent ahosts $name; done", "nslookup -type=a db."} {
-		s.sh("proxy", script)
+	overTCP := "export RES_OPTIONS=use-vc; "
+	s.answers("app", overTCP+resolve("over-tcp.test"), hostResolver)
+	for _, name := range []string{"app", "proxy", "db", "cache", "replica", "bound", "guarded"} {
+		s.answers("app", overTCP+resolve(name+"."), s.sh("app", resolve(name+".")))
 	}
+	s.sh("proxy", "for name in bound api p-guarded-1; do /usr/bin/getent ahosts $name; done")
 	s.transcript = append(s.transcript, fmt.Sprint("queries: ", s.queries.take("")))
+
+	s.sh("proxy", "nslookup -type=a db.")
+	forwarded := s.listed("a service that is stopped", s.apart("proxy", "db"), hostResolver+" A db.", "")
+	s.at("proxy").is("queries for a service in another network", strings.Join(s.queries.take(""), ", "), forwarded)
 }
 
 func siteIsUpdated(s *splitSide) {

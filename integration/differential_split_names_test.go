@@ -1,0 +1,109 @@
+//go:build release
+
+package integration
+
+const splitPageService = `
+x-page: &page
+  image: debian
+  pull_policy: never
+  entrypoint: [/bin/debian, /bin/sh, -ec]
+  command: ["echo $$WHO >/tmp/index.html; exec httpd -f -h /tmp"]
+  working_dir: /tmp
+  stop_signal: SIGKILL
+  volumes: ["/usr:/usr:ro"]
+`
+
+// splitNamesFile has services that depend on each other's names and addresses. The settings of Sentinel and
+// of its servers are those of docs/names.md.
+const splitNamesFile = splitPageService + `
+x-shard: &shard
+  <<: *page
+  command: ["exec redis-server --protected-mode no --cluster-enabled yes"]
+x-store: &store
+  <<: *page
+  command: ["exec redis-server --protected-mode no --repl-diskless-sync-delay 0 --replica-announce-ip $$WHO $$FLAGS"]
+services:
+  app: {<<: *page, networks: [default, shared]}
+  db: {<<: *page, environment: {WHO: own}, healthcheck: {test: "true", interval: 1h}}
+  broken: {<<: *page, environment: {WHO: broken}, healthcheck: {test: [CMD, missing], interval: 3s, retries: 1}, networks: {default: {aliases: [pool]}}}
+  sound: {<<: *page, networks: {default: {aliases: [pool]}}}
+  one: {<<: *page, healthcheck: {test: "wget -qO- http://two", interval: 3s}}
+  two: {<<: *page, healthcheck: {test: "wget -qO- http://one", interval: 3s}}
+  shard1: *shard
+  shard2: *shard
+  shard3: *shard
+  store1: {<<: *store, environment: {WHO: store1}}
+  store2: {<<: *store, environment: {WHO: store2, FLAGS: --replicaof store1 6379 --replica-priority 0}}
+  store3: {<<: *store, environment: {WHO: store3, FLAGS: --replicaof store1 6379}}
+  sentinel:
+    <<: *page
+    command:
+      - |
+        printf 'sentinel resolve-hostnames yes\nsentinel announce-hostnames yes\nsentinel monitor store store1 6379 1\n' >sentinel.conf
+        until getent hosts store1; do sleep 0.2; done; exec redis-server sentinel.conf --sentinel --port 6379
+networks: {shared: {}}
+`
+
+// Each group has a shard, so the Redis Cluster always spans both machines.
+var splitNamesGroups = [][]string{
+	{"shard1", "app", "one", "store1", "store2"}, {"shard2", "db", "store3"}, {"shard3", "two", "broken", "sound", "sentinel"},
+}
+
+// healthHidesNoName covers a health check that is slow, one that is broken, and two that need each other.
+func healthHidesNoName(s *splitSide) {
+	for service, want := range map[string]string{"db": "starting", "broken": "unhealthy", "one": "healthy", "two": "healthy"} {
+		m := s.at(service)
+		m.sees("the health of "+service, want, func() string { return m.docker.docker("inspect", "-f", "{{.State.Health.Status}}", "p-"+service+"-1") })
+	}
+	s.answers("app", resolve("pool")+" | wc -w", s.listed("an unhealthy or paused replica", s.apart("app", "broken"), "2", "1"))
+	for _, asker := range []string{"shard1", "shard2", "shard3"} {
+		s.answers(asker, fetches("db", "broken"), "own broken")
+	}
+}
+
+func redisFormsCluster(s *splitSide) {
+	shards := []string{"shard1", "shard2", "shard3"}
+	create := "timeout 60 redis-cli --cluster-yes --cluster create"
+	for _, shard := range shards {
+		s.answers("app", "timeout 3 redis-cli -h "+shard+" ping", "PONG")
+		create += " " + shard + ":6379"
+	}
+	s.at("app").is("the creation of the cluster", s.sh("app", create+" | tail -n 1"), "[OK] All 16384 slots covered.")
+	// The keys are in different shards. A redirection may lead a shard's client to the address that a peer has for that shard.
+	for _, client := range shards {
+		for _, entry := range shards {
+			cli := "timeout 3 redis-cli -c -h " + entry
+			s.answers(client, "echo $(for key in a b c; do "+cli+" set $key $key; "+cli+" get $key; done)", "OK a OK b OK c")
+		}
+		s.answers(client, "redis-cli cluster nodes | grep -cw connected", "3")
+	}
+}
+
+// sentinelCountsReplicas moves the master, which may then see store2 under its other address.
+func sentinelCountsReplicas(s *splitSide) {
+	const replicas = "redis-cli sentinel replicas store"
+	s.answers("sentinel", replicas+" | grep -A1 -x master-link-status | grep -cx ok", "2")
+	s.answers("sentinel", "redis-cli sentinel failover store", "OK")
+	s.answers("store3", "redis-cli info replication | grep -c state=online", "2")
+	// Sentinel learns the replicas from the master's INFO, which it reads every ten seconds.
+	s.sh("store3", "timeout 30 redis-cli monitor | grep -m1 INFO")
+	s.at("sentinel").is("Sentinel's replicas", s.sh("sentinel", "echo $("+replicas+" | sed -n '/^name$/ {n;p}' | sort)"), "store1:6379 store2:6379")
+}
+
+// namesakeStaysApart starts another project with a db, in a network of the app.
+func namesakeStaysApart(s *splitSide) {
+	m := s.at("app")
+	other := m.docker.project("other", splitPageService+`
+services: {db: {<<: *page, environment: {WHO: foreign}}}
+networks: {default: {name: p_shared, external: true}}
+`)
+	m.docker.docker("compose", "--project-directory", other.path, "up", "-d")
+	s.answers("app", fetches("other-db-1", "db.p_shared"), "foreign foreign")
+	m.is("the app's db", s.sh("app", fetches("db", "db", "db")), "own own own")
+
+	s.at("db").must("stop db")
+	s.answers("app", resolve("p-db-1"), "")
+	m.is("the app's stopped db", s.sh("app", fetches("db")), s.listed("a service that is stopped", len(s.machines) > 1, "foreign", "-"))
+	s.at("db").must("start db")
+	s.answers("app", fetches("db"), "own")
+}
