@@ -188,8 +188,11 @@ func dockerHealthChooses(home *dockerBed, atServer *composeDir) {
 			return errors.Join(err, sameNames(slices.Sorted(strings.FieldsSeq(out)), slices.Sorted(slices.Values(want))...))
 		})
 	}
-	home.docker("run", "-d", "--name", "spare", "--network", "shop_front", "--network-alias", "api", "--label", "com.docker.compose.project=shop",
-		"--label", "stellar.io/service=api", testx.BusyboxName, "sh", "-c", "echo spare >/tmp/index.html; exec httpd -f -h /tmp")
+	spare := home.project("shop", composeServer+`
+services: {api: {<<: *server, container_name: spare, environment: {WHO: spare}}}
+networks: {default: {name: shop_front, external: true}}
+`)
+	home.docker("compose", "--project-directory", spare.path, "up", "-d")
 	atServer.gets("shop-edge-1", map[string]string{"spare": "spare"})
 	leadsTo("shop-app-1", "spare")
 	home.docker("exec", "shop-app-1", "touch", "/tmp/sick")

@@ -1,10 +1,12 @@
 package dnsrelay
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,4 +95,25 @@ func isAnsweredBy(want string, server netip.Addr) error {
 		err = fmt.Errorf("%s answers", got[:n])
 	}
 	return err
+}
+
+// TestWriteRulesKeepsHeartbeat: an upgrade adds the rules for TCP, and meanwhile sends no query to Docker.
+func TestWriteRulesKeepsHeartbeat(t *testing.T) {
+	t.Parallel()
+	ns := testx.NewNetNS(t)
+	file, err := os.Open(ns.Path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	wait.Until(t, "the new table has the heartbeat", func() error { // on a busy machine it may expire before it is listed
+		ns.Run(t, "nft", "flush ruleset; table ip stellar-dns { set alive { type ipv4_addr; elements = { 127.0.0.11 }; }; }")
+		if err := WriteRules(file, Failover{}); err != nil {
+			t.Fatal(err)
+		}
+		if got := ns.Run(t, "nft", "list ruleset"); !strings.Contains(got, "TCP queries") || strings.Count(got, "127.0.0.11 expires") != 1 {
+			return errors.New(got)
+		}
+		return nil
+	})
 }
