@@ -46,7 +46,7 @@ func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successo
 			return context.WithValue(ctx, peerKey{}, mayChange(c))
 		},
 	}
-	done := context.AfterFunc(ctx, func() { h.Close() })
+	done := context.AfterFunc(ctx, func() { _ = h.Close() }) // Serve returns the result
 	defer done()
 	if err := h.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err

@@ -44,7 +44,7 @@ func startServer(t testing.TB, state string, servers ...string) *bed {
 		t.Fatal(err)
 	}
 	port := l.Addr().(*net.TCPAddr).Port
-	l.Close()
+	_ = l.Close() // it has accepted nothing
 	b.Server = New(Config{StateFile: state, ResolvConf: b.conf, Port: uint16(port)})
 	b.host.port, b.host.timeout, b.forwardTimeout = b.cfg.Port, 2*wait.Timeout, 2*wait.Timeout
 	b.at = net.JoinHostPort(listen.String(), strconv.Itoa(port))
