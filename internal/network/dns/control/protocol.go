@@ -28,7 +28,7 @@ const (
 
 // Protocol is raised when a server must understand more of the feed. A server of protocol 0
 // ignores Settings.Forwarded.
-// A server before protocol 4 ignores Update.Remote.
+// A server before protocol 4 ignores Update.Placed.
 const Protocol = 4
 
 // The first protocols whose servers understand Update.IPv6 and Update.ChangedRecords.

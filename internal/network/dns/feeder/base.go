@@ -110,25 +110,26 @@ func (b base) peers(self ipam.NodeID) []zone.Peer {
 	return peersOf(b.state, self)
 }
 
-// remoteServices returns the services that split projects have only on other nodes than self. The result is not nil.
-func (b base) remoteServices(self ipam.NodeID) zone.RemoteServices {
-	if b.saved != nil && b.saved.Remote != nil { // earlier releases saved none
-		return b.saved.Remote
+// placedServices returns the services of split projects as the node self sees them. The result is not nil.
+func (b base) placedServices(self ipam.NodeID) zone.PlacedServices {
+	if b.saved != nil && b.saved.Placed != nil { // earlier releases saved none
+		return b.saved.Placed
 	}
-	remote, local := zone.RemoteServices{}, map[string][]string{}
+	placed := zone.PlacedServices{}
 	for p := range b.state.Placements() {
-		services := ipam.SplitNames(strings.ToLower(p.Services))
-		if p.Node == self {
-			local[p.Project] = services
-		} else if p.Joined {
-			remote[p.Project] = append(remote[p.Project], services...)
+		if !p.Joined {
+			continue
+		}
+		if placed[p.Project] == nil {
+			placed[p.Project] = map[string]bool{}
+		}
+		for _, service := range ipam.SplitNames(strings.ToLower(p.Services)) {
+			if _, seen := placed[p.Project][service]; !seen || p.Node == self {
+				placed[p.Project][service] = p.Node != self
+			}
 		}
 	}
-	for project, services := range remote {
-		slices.Sort(services)
-		remote[project] = slices.DeleteFunc(slices.Compact(services), func(name string) bool { return slices.Contains(local[project], name) })
-	}
-	return remote
+	return placed
 }
 
 func (b base) position() replica.Position {

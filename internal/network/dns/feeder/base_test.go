@@ -10,7 +10,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-func TestRemoteServicesSurviveReboot(t *testing.T) {
+func TestPlacedServicesSurviveReboot(t *testing.T) {
 	t.Parallel()
 	b := newAgentBed(t)
 	b.sync()
@@ -27,7 +27,7 @@ func TestRemoteServicesSurviveReboot(t *testing.T) {
 			t.Fatal(err)
 		}
 		saved := server.New(server.Config{StateFile: stateFileOf(b.socket)}).Zone().All()
-		if diff := cmp.Diff(zone.RemoteServices{"shop": {"cache", "db"}}, saved.Remote); diff != "" {
+		if diff := cmp.Diff(zone.PlacedServices{"shop": {"app": false, "worker": false, "cache": true, "db": true}}, saved.Placed); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", when, diff)
 		}
 		b.state, b.led, b.caughtUp = ipam.New(), false, false

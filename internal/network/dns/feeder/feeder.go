@@ -82,7 +82,7 @@ type Feeder struct {
 // what is there now, so their order does not matter, and several of one address are one.
 type changes struct {
 	all     bool                // everything
-	rest    bool                // machines, networks, IPv6 and remote services
+	rest    bool                // machines, networks, IPv6 and placed services
 	stopped bool                // Update.Stopped
 	plain   map[netip.Addr]bool // Update.Plain
 	subnets map[ipam.SubnetKey]struct{}

@@ -82,7 +82,7 @@ func (f *Feeder) update(b base, c *changes) zone.Update {
 	u := zone.Update{Whole: c.all, Origin: zone.Origin{Position: f.position}}
 	if c.all || c.rest {
 		u.Networks, u.Machines = b.topology()
-		u.IPv6, u.Remote = b.ipv6(), b.remoteServices(f.cfg.Node)
+		u.IPv6, u.Placed = b.ipv6(), b.placedServices(f.cfg.Node)
 	}
 	if c.all || c.rest || len(c.subnets) > 0 {
 		u.Origin.Peers = b.peers(f.cfg.Node)

@@ -88,11 +88,12 @@ func TestOwnServiceInDocker(t *testing.T) {
 	}{
 		{"elsewhere", []zone.Host{remote}, zone.Update{}, "172.16.4.3"},
 		{"stopped elsewhere", []zone.Host{remote}, zone.Update{Gone: gone}, ""},
-		{"recorded elsewhere", []zone.Host{namesake}, zone.Update{Remote: zone.RemoteServices{"shop": {"db"}}}, ""},
+		{"recorded elsewhere", []zone.Host{namesake}, zone.Update{Placed: zone.PlacedServices{"shop": {"db": true}}}, ""},
 		{"here", []zone.Host{local}, zone.Update{}, docker},
 		{"stopped here", []zone.Host{local}, zone.Update{Gone: gone, Stopped: stopped}, docker},
 		{"beside a namesake", []zone.Host{local, namesake}, zone.Update{}, "172.16.0.3"},
 		{"stopped beside a namesake", []zone.Host{local, namesake}, zone.Update{Gone: gone, Stopped: stopped}, ""},
+		{"recorded here beside a namesake", []zone.Host{namesake}, zone.Update{Placed: zone.PlacedServices{"shop": {"db": false}}}, ""},
 		{"removed beside a namesake", []zone.Host{local, namesake}, zone.Update{Gone: gone}, docker},
 		{"only the namesake", []zone.Host{namesake}, zone.Update{}, docker},
 	} {

@@ -136,9 +136,9 @@ func (r *resolver) report() (out []control.Upstream) {
 	for _, server := range r.servers {
 		switch {
 		case len(others) == 0:
-			out = append(out, control.Upstream{server, "is Stellar's own DNS server"})
+			out = append(out, control.Upstream{Address: server, Problem: "is Stellar's own DNS server"})
 		case slices.Contains(others, server):
-			out = append(out, control.Upstream{server, r.health[server].problem})
+			out = append(out, control.Upstream{Address: server, Problem: r.health[server].problem})
 		}
 	}
 	return out

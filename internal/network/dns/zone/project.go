@@ -85,26 +85,28 @@ func (s StoppedServices) Equal(other StoppedServices) bool {
 	return maps.EqualFunc(s, other, slices.Equal)
 }
 
-// RemoteServices are the services that the cluster records only for other nodes, whether or not they
-// run. Each compose project has a sorted list of short names in lower case.
-type RemoteServices map[string][]string
+// PlacedServices are the recorded services of the compose projects that span machines, whether or not they run.
+// The keys are the project and the service's name in lower case. The value is true if only other nodes have the service.
+type PlacedServices map[string]map[string]bool
 
-func (r RemoteServices) has(project, short string) bool {
-	_, found := slices.BinarySearch(r[project], short)
+func (p PlacedServices) has(project, short string) bool {
+	_, found := p[project][short]
 	return found
 }
 
-// setRemote replaces the remote services. A project forgets a service that has left the record and does
+func (p PlacedServices) isRemote(project, short string) bool { return p[project][short] }
+
+// setPlaced replaces the placed services. A project forgets a service that has left the record and does
 // not run, so that the name is free again. The caller has locked z.
-func (z *Zone) setRemote(next RemoteServices) {
+func (z *Zone) setPlaced(next PlacedServices) {
 	for name, p := range z.projects {
 		maps.DeleteFunc(p.services, func(full string, _ ipam.NodeID) bool {
 			short, _ := splitHostName(full)
-			removed := z.remote.has(name, short) && !next.has(name, short)
+			removed := z.placed.has(name, short) && !next.has(name, short)
 			return removed && !z.hasHost(full, func(h Host) bool { return h.Project == name })
 		})
 	}
-	z.remote = next
+	z.placed = next
 }
 
 // splitHostName is the inverse of HostName.
@@ -123,7 +125,7 @@ func (z *Zone) lastNodeOf(project, full string) (node ipam.NodeID, seen bool) {
 }
 
 // hasService reports whether the asker's project has a service of that full name, running or not. The
-// record of a remote service names no network, so it counts for the network that the asker searches first.
+// record of a service names no network, so it counts for the network that the asker searches first.
 func (z *Zone) hasService(asker *Host, full string) bool {
 	if _, seen := z.lastNodeOf(asker.Project, full); seen || slices.Contains(z.stopped[asker.Project], full) {
 		return true
@@ -133,7 +135,7 @@ func (z *Zone) hasService(asker *Host, full string) bool {
 		first = asker.Networks[0]
 	}
 	short, network := splitHostName(full)
-	return network == first && z.remote.has(asker.Project, short)
+	return network == first && z.placed.has(asker.Project, short)
 }
 
 // HidesFromDocker reports whether Docker must not get a client's query for a short name, because the name
@@ -149,7 +151,7 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	if asker.Project == "" {
 		return false
 	}
-	if network == "" && z.remote.has(asker.Project, short) {
+	if network == "" && z.placed.isRemote(asker.Project, short) {
 		return true
 	}
 	networks := asker.Networks
@@ -159,7 +161,9 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	isOwn := func(h Host) bool { return h.Project == asker.Project }
 	isOwnElsewhere := func(h Host) bool { return isOwn(h) && h.Node != asker.Node }
 	isNamesake := func(h Host) bool { return !isOwn(h) && h.Node == asker.Node && isDockerNetwork(h.Network) }
-	var isLocalService, hasNamesake bool
+	// A stopped container of Docker has no endpoint, so only the record knows its service.
+	isLocalService := network == "" && z.placed.has(asker.Project, short)
+	hasNamesake := false
 	for _, network := range networks {
 		full := HostName(short, network)
 		existsHere := z.hasHost(full, isOwn) || slices.Contains(z.stopped[asker.Project], full)

@@ -127,7 +127,7 @@ func TestRemoteService(t *testing.T) {
 	for networks, app := range map[string]string{"edge": "172.20.0.2", "edge,back": "172.20.0.2", "back,edge": "172.20.2.2"} {
 		z := zoneOfNetworks(memberHosts(2, "shop", "app", networks, none), memberHosts(3, "blog", "db", "edge,data", none))
 		const foreign = "172.20.0.3"
-		z.Apply(Update{Remote: RemoteServices{"shop": {"db"}}})
+		z.Apply(Update{Placed: PlacedServices{"shop": {"db": true}}})
 		if got := resolveAs(z, app, "db", dns.TypeA); strings.Contains(got, foreign) {
 			t.Errorf("%s: db is %s", networks, got)
 		}
@@ -138,7 +138,7 @@ func TestRemoteService(t *testing.T) {
 		own := memberHosts(4, "shop", "db", "edge", none)
 		z.Apply(Update{Hosts: own})
 		wantAddrs(t, z, app, "db.", "172.20.0.4")
-		z.Apply(Update{Gone: []netip.Addr{own[0].Addr}, Remote: RemoteServices{}})
+		z.Apply(Update{Gone: []netip.Addr{own[0].Addr}, Placed: PlacedServices{}})
 		wantAddrs(t, z, app, "db.", foreign)
 	}
 }

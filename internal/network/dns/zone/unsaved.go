@@ -15,7 +15,7 @@ func newUnsaved() *unsaved { return &unsaved{hosts: map[netip.Addr]bool{}, recor
 
 // noteUnsaved records what an update changes. The caller has locked z.
 func (z *Zone) noteUnsaved(u Update) {
-	changesNodes := u.Machines != nil || u.Origin.Peers != nil || u.Remote != nil
+	changesNodes := u.Machines != nil || u.Origin.Peers != nil || u.Placed != nil
 	changesNetworks := u.Settings != nil || u.Networks != nil || u.IPv6 != nil
 	if changesNodes || changesNetworks || u.Records != nil {
 		z.unsaved = nil

@@ -31,7 +31,7 @@ type Zone struct {
 	local    locality
 	ipv6     IPv6
 	stopped  StoppedServices
-	remote   RemoteServices
+	placed   PlacedServices
 	origin   Origin
 	current  bool // what is new is heard of
 	liveness
@@ -71,8 +71,8 @@ type Update struct {
 	IPv6 *IPv6 `json:"ipv6,omitempty"`
 	// Stopped is all of them; null: as before.
 	Stopped StoppedServices `json:"stopped,omitzero"`
-	// Remote is absent from the zones of earlier releases; null: as before.
-	Remote RemoteServices `json:"remote,omitzero"`
+	// Placed is absent from the zones of earlier releases; null: as before.
+	Placed PlacedServices `json:"placed,omitzero"`
 	// Plain has the node's leases without an interface that are new, changed or ended. True: the
 	// container's first query need not wait for its host. It is not saved.
 	Plain map[netip.Addr]bool `json:"plain,omitempty"`
@@ -119,8 +119,8 @@ func (z *Zone) Apply(u Update) {
 	if u.Stopped != nil {
 		z.stopped = u.Stopped
 	}
-	if u.Remote != nil {
-		z.setRemote(u.Remote)
+	if u.Placed != nil {
+		z.setPlaced(u.Placed)
 	}
 	if u.Current != nil {
 		z.current = *u.Current
@@ -134,7 +134,7 @@ func (z *Zone) Replace(other *Zone) {
 	defer z.mu.Unlock()
 	z.hosts, z.machines, z.networks, z.records, z.names = other.hosts, other.machines, other.networks, other.records, other.names
 	z.projects = other.projects
-	z.setRemote(other.remote)
+	z.setPlaced(other.placed)
 	z.newcomers.forgetAll()
 	z.stopped, z.plain, z.ipv6 = other.stopped, other.plain, other.ipv6
 	z.current, z.origin = other.current, other.origin
