@@ -1,0 +1,110 @@
+package zone
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/miekg/dns"
+)
+
+// Entry is one name and one of the things that it stands for.
+type Entry struct {
+	Name  string `json:"name"`
+	Type  string `json:"type"`  // A, AAAA or CNAME
+	Value string `json:"value"` // an address, or a name
+	Node  string `json:"node,omitempty"`
+	// Source is what gives the name: host, service, machine or record.
+	Source    string `json:"source"`
+	Container string `json:"container,omitempty"` // NAMESPACE/CONTAINER
+	// State is "answered", or why it is not: "not ready" or "machine does not answer".
+	State string `json:"state"`
+	// Shared: others have the same name, and all are answered.
+	Shared bool `json:"shared,omitempty"`
+}
+
+// Entries lists the zone, by name.
+func (z *Zone) Entries() []Entry {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	out := []Entry{}
+	for _, full := range z.names.sorted() {
+		n := z.names.get(full)
+		shown := strings.TrimSuffix(full, ".")
+		if len(n.machines) > 0 {
+			for _, a := range z.machineAddrs(full, netip.Addr{}) {
+				out = append(out, Entry{Name: shown, Type: Record{Addr: a}.Type(), Value: a.String(), Source: "machine", State: answered})
+			}
+		}
+		out = z.appendHostEntries(out, full, n)
+		for _, r := range z.records[full] {
+			out = append(out, r.entry(shown))
+		}
+	}
+	return out
+}
+
+const answered = "answered"
+
+// appendHostEntries appends the entries of a name's containers. Each project chooses among its own
+// replicas. The caller has locked z.
+func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
+	addrs, bestOfProject := slices.Concat(n.hosts, n.ready), map[string]Rank{}
+	for _, a := range addrs {
+		h := z.hosts.get(a)
+		best, seen := bestOfProject[h.Project]
+		if rank, withheld := z.rankAs(n, h); !withheld && (!seen || rank < best) {
+			bestOfProject[h.Project] = rank
+		}
+	}
+	for i, a := range addrs {
+		h := z.hosts.get(a)
+		e := Entry{Name: strings.TrimSuffix(full, "."), Type: "A", Value: a.String(), Node: z.machines[h.Node].Name, Source: "service", Container: h.Owner, State: answered}
+		if i < len(n.hosts) {
+			if h.hiddenID(full) {
+				continue
+			}
+			e.Source, e.Shared = "host", len(n.hosts) > 1
+		}
+		if rank, withheld := z.rankAs(n, h); withheld || rank > bestOfProject[h.Project] {
+			e.State = omittedState(rank)
+		}
+		out = append(out, z.withAAAA(e, h)...)
+	}
+	return out
+}
+
+// omittedState returns Entry.State for a replica that answers omit. Draining has no state of its own.
+func omittedState(rank Rank) string {
+	switch rank {
+	case RankDead, RankUnreachable:
+		return "machine does not answer"
+	case RankUnhealthy, RankNotReady:
+		return "not ready"
+	default:
+		return answered
+	}
+}
+
+func (r Record) entry(full string) Entry {
+	return Entry{Name: full, Type: r.Type(), Value: r.Value(), Source: "record", State: answered}
+}
+
+// Type is A, AAAA or CNAME.
+func (r Record) Type() string {
+	switch {
+	case r.Target != "":
+		return dns.TypeToString[dns.TypeCNAME]
+	case r.Addr.Is6():
+		return dns.TypeToString[dns.TypeAAAA]
+	}
+	return dns.TypeToString[dns.TypeA]
+}
+
+// Value is the address or, without its last dot, the other name.
+func (r Record) Value() string {
+	if r.Target != "" {
+		return strings.TrimSuffix(r.Target, ".")
+	}
+	return r.Addr.String()
+}

@@ -1,0 +1,222 @@
+package zone
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/ipam"
+)
+
+// defaultCNINetwork is what `stellar cni install` calls the default network.
+const defaultCNINetwork = "stellar"
+
+// maxProjectServices bounds the service names that the zone remembers of one project.
+const maxProjectServices = 1024
+
+// project is a compose project with at least one host in the zone.
+type project struct {
+	hosts int
+	// services are the full names of all services it has had since its first host. While one is
+	// stopped or being recreated, its name must not lead to another project. The value is the node
+	// on which the service was seen last.
+	services map[string]ipam.NodeID
+}
+
+func (p *project) addService(full string, node ipam.NodeID) {
+	if _, known := p.services[full]; known || len(p.services) < maxProjectServices {
+		p.services[full] = node
+	}
+}
+
+func (z *Zone) joinProject(h Host) {
+	if h.Project == "" || h.Name == "" {
+		return
+	}
+	p := z.projects[h.Project]
+	if p == nil {
+		p = &project{services: map[string]ipam.NodeID{}}
+		z.projects[h.Project] = p
+	}
+	p.hosts++
+	for _, s := range h.sharedNames() {
+		p.addService(HostName(s, h.Network), h.Node)
+	}
+}
+
+func (z *Zone) leaveProject(h Host) {
+	if p := z.projects[h.Project]; p != nil {
+		if p.hosts--; p.hosts == 0 {
+			delete(z.projects, h.Project)
+		}
+	}
+}
+
+// InheritServices adds to each project the services that it has had in an earlier zone. No other
+// goroutine uses z yet.
+func (z *Zone) InheritServices(earlier *Zone) {
+	earlier.mu.RLock()
+	defer earlier.mu.RUnlock()
+	for name, p := range z.projects {
+		if old := earlier.projects[name]; old != nil {
+			for full, node := range old.services {
+				if _, running := p.services[full]; !running {
+					p.addService(full, node)
+				}
+			}
+		}
+	}
+}
+
+// StoppedServices are the full service names of this node's stopped containers, by compose project.
+type StoppedServices map[string][]string
+
+func (s StoppedServices) Add(h Host) {
+	for _, name := range h.sharedNames() {
+		if full := HostName(name, h.Network); h.Project != "" && !slices.Contains(s[h.Project], full) {
+			s[h.Project] = append(s[h.Project], full)
+		}
+	}
+}
+
+func (s StoppedServices) Equal(other StoppedServices) bool {
+	return maps.EqualFunc(s, other, slices.Equal)
+}
+
+// PlacedServices are the recorded services of the compose projects that span machines, whether or not they run.
+// The keys are the project and the service's name in lower case. The value is true if only other nodes have the service.
+type PlacedServices map[string]map[string]bool
+
+func (p PlacedServices) has(project, short string) bool {
+	_, found := p[project][short]
+	return found
+}
+
+func (p PlacedServices) isRemote(project, short string) bool { return p[project][short] }
+
+// setPlaced replaces the placed services. A project forgets a service that has left the record and does
+// not run, so that the name is free again. The caller has locked z.
+func (z *Zone) setPlaced(next PlacedServices) {
+	for name, p := range z.projects {
+		maps.DeleteFunc(p.services, func(full string, _ ipam.NodeID) bool {
+			short, _ := splitHostName(full)
+			removed := z.placed.has(name, short) && !next.has(name, short)
+			return removed && !z.hasHost(full, func(h Host) bool { return h.Project == name })
+		})
+	}
+	z.placed = next
+}
+
+// splitHostName is the inverse of HostName.
+func splitHostName(full string) (short, network string) {
+	name := strings.TrimSuffix(full, "."+Domain)
+	dot := strings.LastIndexByte(name, '.')
+	return name[:max(dot, 0)], name[dot+1:]
+}
+
+// lastNodeOf returns the node on which a project's service was seen last.
+func (z *Zone) lastNodeOf(project, full string) (node ipam.NodeID, seen bool) {
+	if p := z.projects[project]; p != nil {
+		node, seen = p.services[full]
+	}
+	return node, seen
+}
+
+// hasService reports whether the asker's project has a service of that full name, running or not. The
+// record of a service names no network, so it counts for the network that the asker searches first.
+func (z *Zone) hasService(asker *Host, full string) bool {
+	if _, seen := z.lastNodeOf(asker.Project, full); seen || slices.Contains(z.stopped[asker.Project], full) {
+		return true
+	}
+	first := asker.Network
+	if len(asker.Networks) > 0 {
+		first = asker.Networks[0]
+	}
+	short, network := splitHostName(full)
+	return network == first && z.placed.has(asker.Project, short)
+}
+
+// HidesFromDocker reports whether Docker must not get a client's query for a short name, because the name
+// belongs to the client's project and Docker could answer with another project's container. That holds for
+// every service on another machine. A service on this machine stays with Docker, which knows it even without
+// the agent, unless it has a namesake in a network for which isDockerNetwork is true.
+//
+// If network is not empty, the query is for the name in that network alone.
+func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDockerNetwork func(string) bool) bool {
+	z.mu.RLock()
+	defer z.mu.RUnlock()
+	asker := z.hosts.get(client)
+	if asker.Project == "" {
+		return false
+	}
+	if network == "" && z.placed.isRemote(asker.Project, short) {
+		return true
+	}
+	networks := asker.Networks
+	if network != "" || len(networks) == 0 {
+		networks = []string{cmp.Or(network, asker.Network)}
+	}
+	isOwn := func(h Host) bool { return h.Project == asker.Project }
+	isOwnElsewhere := func(h Host) bool { return isOwn(h) && h.Node != asker.Node }
+	isNamesake := func(h Host) bool { return !isOwn(h) && h.Node == asker.Node && isDockerNetwork(h.Network) }
+	// A stopped container of Docker has no endpoint, so only the record knows its service.
+	isLocalService := network == "" && z.placed.has(asker.Project, short)
+	hasNamesake := false
+	for _, network := range networks {
+		full := HostName(short, network)
+		existsHere := z.hasHost(full, isOwn) || slices.Contains(z.stopped[asker.Project], full)
+		lastNode, seen := z.lastNodeOf(asker.Project, full)
+		stoppedElsewhere := seen && lastNode != asker.Node && !existsHere
+		if stoppedElsewhere || z.hasHost(full, isOwnElsewhere) {
+			return true
+		}
+		isLocalService = isLocalService || existsHere
+		hasNamesake = hasNamesake || z.hasHost(full, isNamesake)
+	}
+	return isLocalService && hasNamesake
+}
+
+// preferProject filters the hosts of a name in place: where the client's compose project has
+// that name, only the project's hosts remain.
+func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
+	asker := z.hosts.get(client)
+	name := asker.Project
+	if name == "" {
+		return hosts
+	}
+	member := func(a netip.Addr) bool { return z.hosts.get(a).Project == name }
+	if !z.hasService(&asker, full) && !slices.ContainsFunc(hosts, member) {
+		return hosts
+	}
+	return slices.DeleteFunc(hosts, func(a netip.Addr) bool { return !member(a) })
+}
+
+// peerName returns the name in the client's networks that a dotted name outside Domain stands for,
+// or "". Such a name hides a public one, so it needs a relation to the client:
+//   - NAME.stellar in the default network;
+//   - NAME.CNI-NETWORK, if the client or a host of that name was attached by that CNI network;
+//   - a name with dots of a host in the client's project, or in its CNI network on its node, or of
+//     another project on its node in a network other than default.
+func (z *Zone) peerName(name string, v view) string {
+	asker := v.host
+	related := func(h Host) bool {
+		projects := asker.Project != "" && h.Project != ""
+		// The asker's CNINetwork is that of the interface that the query has left by.
+		cni := asker.CNINetwork != "" && h.CNINetwork != "" && (h.CNINetwork == asker.CNINetwork || h.Network != asker.Network)
+		return projects && h.Project == asker.Project || h.Node == asker.Node && (cni || projects && h.Network != ipam.DefaultNetwork)
+	}
+	if found := z.search(name, v); z.hasHost(found, related) || z.hasService(&asker, found) {
+		return found
+	}
+	dot := strings.LastIndexByte(name, '.')
+	suffix := name[dot+1:]
+	for _, network := range v.networks {
+		clientUses := suffix == asker.CNINetwork && network == asker.Network || suffix == defaultCNINetwork && network == ipam.DefaultNetwork
+		if full := HostName(name[:dot], network); z.hasHost(full, func(h Host) bool { return clientUses || h.CNINetwork == suffix }) {
+			return full
+		}
+	}
+	return ""
+}
