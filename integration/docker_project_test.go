@@ -47,9 +47,17 @@ func TestComposeWithDocker(t *testing.T) {
 		t.Errorf("up: %v", r)
 	}
 	b.gets("shop-web-1", map[string]string{"db": "db", "db.shop-default.stellar.internal": "db"})
+	d.downOfDeletedService()
 	if d.compose("down"); len(b.projectNetworks("shop")) > 0 {
 		t.Errorf("down leaves the networks %v", b.projectNetworks("shop"))
 	}
+}
+
+// downOfDeletedService deletes the service db from the file. `down db` must still take it off the machine.
+func (d *composeDir) downOfDeletedService() {
+	d.write("compose.yaml", composeServer+"services: {web: {<<: *server}}")
+	d.compose("up", "-d", "--remove-orphans")
+	wantOutput(d.t, d.try("down", "db"), 0, "This machine no longer has db.")
 }
 
 // TestDockerProject moves a running project of Docker behind a NAT to Stellar, and adds a service
@@ -105,6 +113,9 @@ func TestDockerProject(t *testing.T) {
 	if err := sameNames(home.projectNetworks("shop"), "shop-back", "shop-front"); err != nil {
 		t.Errorf("the networks of a project that still runs on the server: %v", err)
 	}
+	withDB := atServer.project("notes", composeServer+"services: {web: {<<: *server}, db: {<<: *server}}")
+	withDB.compose("up", "-d")
+	withDB.downOfDeletedService()
 }
 
 // silent checks that a container gets no answer to a ping of any of the hosts.
@@ -178,12 +189,12 @@ func dockerHealthChooses(home *dockerBed, atServer *composeDir) {
 	lookUp := func(name string) string { return "nslookup -type=a " + name + ". | awk '/^Name/ {getline; print $2}'" }
 	leadsTo := func(containers ...string) {
 		atServer.t.Helper()
-		var want []string
-		for _, container := range containers {
-			out, _ := atServer.shell("shop-edge-1", lookUp(container)) // the text is compared
-			want = append(want, strings.TrimSpace(out))
-		}
 		atServer.eventually(fmt.Sprint("api leads to ", containers), func() error {
+			var want []string
+			for _, container := range containers {
+				out, _ := atServer.shell("shop-edge-1", lookUp(container)) // the text is compared
+				want = append(want, strings.TrimSpace(out))
+			}
 			out, err := atServer.shell("shop-edge-1", lookUp("api"))
 			return errors.Join(err, sameNames(slices.Sorted(strings.FieldsSeq(out)), slices.Sorted(slices.Values(want))...))
 		})

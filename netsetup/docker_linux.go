@@ -200,7 +200,7 @@ func (d *dockerBridges) answerARP(s *dockerState, links []nlx.Link) error {
 }
 
 // enableHairpin lets each container reach its own lease: with br_netfilter, the translated packet must leave the bridge
-// by the port on which it has arrived. Cleanup leaves the mode on, because Docker needs it without its userland proxy.
+// by the port on which it has arrived. Cleanup leaves the mode on, because Docker itself needs hairpin mode when userland-proxy is false.
 func enableHairpin(c *nlx.Conn, links []nlx.Link) error {
 	var errs []error
 	for _, l := range links {

@@ -3,9 +3,7 @@ package node
 import (
 	"context"
 
-	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/forwards"
-	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/routes"
 )
 
@@ -13,7 +11,7 @@ import (
 func (n *Node) runForwards(ctx context.Context, p *parts) error {
 	return p.Forwards.Run(ctx, forwards.Sources{
 		Cluster: p.Member, Own: p.offers.Load(), Zone: p.names.Load(), Net: p.Net, Tunnel: p.Ways,
-		Peers: func() []routes.Peer { return p.wants.Load().Peers },
-		Dead:  func(id ipam.NodeID) bool { return n.peers().Of(id).State == monitor.Dead },
+		Peers:   func() []routes.Peer { return p.wants.Load().Peers },
+		Monitor: n.peers,
 	})
 }

@@ -167,8 +167,10 @@ func (n *Node) checkNames(ctx context.Context) api.Check {
 		out.Reason = "the DNS server is of an earlier version and forwards the queries of internal networks: `systemctl restart stellar-dns`, or end its process"
 	case s.Protocol < control.ProtocolIPv6:
 		out.Reason = "the DNS server is of an earlier version and has no IPv6 records: `systemctl restart stellar-dns`, or end its process"
+	case s.Protocol < control.ProtocolPlaced:
+		out.Reason = "the DNS server is of an earlier version and hides unhealthy services: `systemctl restart stellar-dns`, or end its process"
 	case len(s.Silent) > 0:
-		out.Reason = "containers on these unreachable nodes are left out of answers where a reachable replica exists: " + strings.Join(s.Silent, ", ")
+		out.Reason = "DNS prefers other replicas to the containers on these unreachable nodes: " + strings.Join(s.Silent, ", ")
 	case upstreamProblems(s.Upstreams) != "":
 		out.Reason = "answering at " + s.Listen.String() + ", but " + upstreamProblems(s.Upstreams)
 	case len(unfetched) > 0: // the check "leader" warns

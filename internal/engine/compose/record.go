@@ -139,3 +139,19 @@ func (c *Cluster) Explain(ctx context.Context) error {
 	}
 	return api.Errorf(api.CodeNotFound, "service %s is on %s, not on this machine", remote[0], s.machinesOf(remote[0])).WithHint("type the command there, in the project's folder")
 }
+
+// ForgetDeleted serves `down SERVICE…` for services that this machine has recorded, but that have neither an entry in
+// the file nor a container. The engine would reject their names, and DNS reserves the names while they are recorded.
+// It reports whether it has served the command.
+func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) bool {
+	named := c.Line.Args
+	if len(named) == 0 || slices.ContainsFunc(named, func(name string) bool { return c.Plan.Has(name) || !c.Share.has(name) }) {
+		return false
+	}
+	existing, err := c.Services(ctx)
+	if err != nil || slices.ContainsFunc(named, func(name string) bool { return slices.Contains(existing, name) }) {
+		return false
+	}
+	c.forget(ctx, cl, named)
+	return true
+}

@@ -116,6 +116,9 @@ func (c *Compose) down(ctx context.Context) error {
 	if err := c.cluster.Explain(ctx); err != nil {
 		return err
 	}
+	if loaded && c.cluster.ForgetDeleted(ctx, cl) {
+		return nil
+	}
 	services := c.line.Args
 	if len(services) > 0 && loaded && c.cluster.Share.Split() { // the service may be moving, and its dependents stay
 		services = slices.Concat(services, c.plan.Dependents(services, func(service string, dep compose.Dependency) bool { return c.plan.Owner(service) == dep.Service }))

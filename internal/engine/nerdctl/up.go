@@ -203,6 +203,9 @@ func (c *Compose) removeNew(ctx context.Context, before []Container) error {
 
 // down removes the containers, and then leaves the networks that no container of this node uses.
 func (c *Compose) down(ctx context.Context, cl *client.Client) error {
+	if c.cluster.ForgetDeleted(ctx, cl) {
+		return nil
+	}
 	if err := c.requireServices(c.line.Args...); err != nil {
 		return err
 	}

@@ -119,7 +119,7 @@ func Open(ctx context.Context, namespace *os.File, f Failover) (socket *net.UDPC
 	return socket, err
 }
 
-// WriteRules writes the table into a container's network namespace, unless it is complete. If it replaces the table
+// WriteRules writes the table into a container's network namespace, unless all its rules are already there. If it replaces the table
 // of an earlier release, the last heartbeat stays in force.
 func WriteRules(namespace *os.File, f Failover) error {
 	keeper := rules.New(int(namespace.Fd()))

@@ -16,7 +16,7 @@ import (
 // Dialers is how many of one container's TCP queries can wait for Docker's server at a time.
 const Dialers = 8
 
-// TCPSource is the source address of the holder's own connections, which the rules leave to Docker's server.
+// TCPSource is the source address of the relay's connections to Docker's server. The rules do not redirect them.
 var TCPSource = netip.AddrFrom4([4]byte{127, 0, 12, 1})
 
 // OpenTCP returns the descriptors of a listener, followed by those of the Dialers. The caller closes them, also

@@ -26,7 +26,7 @@
 //   - a container has AAAA records only if it asks for them and has the address;
 //   - TTL 0: nobody keeps an address longer than its container has it;
 //   - a running container keeps its names. Docker's health status and the peer monitor, which runs
-//     in the server, only choose among replicas; see zone.Rank. A dead agent takes nothing away;
+//     in the server, only choose among replicas; see zone.Rank. A stopped agent removes no names;
 //   - a service of the asker's compose project hides the namesakes in other projects;
 //   - other names go to the host's own resolver, in its order: a server is asked only when
 //     those before it have failed, are late or are known to be silent;

@@ -16,6 +16,7 @@ import (
 
 	"stellar.io/stellar/internal/base/atomicfile"
 	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/feeder"
@@ -44,7 +45,7 @@ type Sources struct {
 	Zone    *feeder.Feeder // nil: DNS is off
 	Net     *netsetup.Network
 	Peers   func() []routes.Peer
-	Dead    func(ipam.NodeID) bool
+	Monitor func() monitor.Snapshot
 	// Tunnel is told when Outside may have another result, and knows what WireGuard admits at present.
 	Tunnel interface {
 		Changed()
@@ -159,7 +160,7 @@ func (k *Keeper) round(ctx context.Context, src Sources) (settled bool) {
 	k.mu.Unlock()
 	next, complete := k.observe(src, last)
 	var all []Route
-	next.Spec, all = Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Dead: src.Dead, Address: src.Net.ReplyingAddress, Last: last.Spec}.Plan()
+	next.Spec, all = Planner{Directory: next.Directory, Self: k.self, Peers: src.Peers(), Monitor: src.Monitor, Address: src.Net.ReplyingAddress, Last: last.Spec}.Plan()
 	// WireGuard admits outside sources only behind the table's guard: Outside is empty until the table is written, and the
 	// guard stays until the device has been read without them.
 	next.Spec.GuardTunnel = !next.Spec.TunnelListener().IsValid() && (last.Spec.TunnelListener().IsValid() || src.Tunnel.AdmitsOutside())

@@ -8,6 +8,7 @@ import (
 
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/publish"
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/linux/portforward"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
@@ -31,8 +32,8 @@ type Planner struct {
 	Self ipam.NodeID
 	// Peers are the paths in use. They lag behind those of the directory while a path changes.
 	Peers []routes.Peer
-	// Dead reports whether a machine has stopped answering probes.
-	Dead func(ipam.NodeID) bool
+	// Monitor returns the results of the probes of the other machines. If it is nil, all machines count as reachable.
+	Monitor func() monitor.Snapshot
 	// Address is netsetup.Network.ReplyingAddress.
 	Address func(leases []netip.Addr) netip.Addr
 	// Last is the Spec in force: a port keeps its container while no other is better.
@@ -112,9 +113,14 @@ func (p Planner) candidate(f ipam.PortForward, c Container) candidate {
 		return fail("put the container into Stellar's networks only, or give it the label stellar.io/network",
 			"%s cannot answer outside clients: its default route leads to a network of Docker that is not Stellar's", f.Target)
 	}
-	// A withheld replica remains a last resort: the forwarded port may be another one than that of stellar.io/ready.
-	out.rank, _ = zone.RankReplica(&c.Host, zone.MachineState{Draining: m.Draining, Dead: m.ID != p.Self && p.Dead(m.ID)})
-	if out.rank == zone.RankDead {
+	var peer monitor.Peer
+	if m.ID != p.Self && p.Monitor != nil {
+		peer = p.Monitor().Of(m.ID)
+	}
+	state := zone.MachineStateOf(peer)
+	state.Draining = m.Draining
+	// A withheld replica remains a last resort, because the forwarded port may differ from the port that stellar.io/ready probes.
+	if out.rank, _ = zone.RankReplica(&c.Host, state); peer.State == monitor.Dead {
 		return fail(cause.FixPeer(m.Name), "node %s, which has %s, does not answer", m.Name, f.Target)
 	}
 	return out

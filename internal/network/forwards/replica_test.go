@@ -4,8 +4,10 @@ import (
 	"net/netip"
 	"testing"
 
+	"stellar.io/stellar/internal/cluster/monitor"
 	"stellar.io/stellar/internal/network/dns/zone"
 	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
 )
 
 // TestPortChoosesReplica: a port ranks replicas as DNS does, and always has a target.
@@ -31,5 +33,20 @@ func TestPortChoosesReplica(t *testing.T) {
 		if spec, _ := p.Plan(); spec.Listeners[0].Addr != last {
 			t.Errorf("%s: the port leads to %s, want %s", name, spec.Listeners[0].Addr, last)
 		}
+	}
+}
+
+// After a reboot, a replica on a machine that has not answered yet ranks below an unhealthy replica, as in DNS.
+func TestPortRanksMachineThatHasNotAnswered(t *testing.T) {
+	t.Parallel()
+	transit := netip.MustParseAddr("172.16.4.1")
+	p := Planner{
+		Self: "a", Directory: Directory{Machines: []Machine{{ID: "a", Name: "server"}, {ID: "b", Name: "home", Transit: transit}}},
+		Peers:   []routes.Peer{{Subnet: netip.MustParsePrefix("172.16.4.0/24"), Path: routes.Direct}},
+		Monitor: func() monitor.Snapshot { return monitor.Snapshot{"b": {Missing: true}} },
+	}
+	port := ipam.PortForward{ListenPort: ipam.ListenPort{Node: "server", Port: 80, Count: 1}}
+	if got := p.candidate(port, Container{Host: zone.Host{Node: "b"}, Leases: []netip.Addr{transit.Next()}}); got.rank != zone.RankUnreachable {
+		t.Errorf("got rank %d, want %d: %s", got.rank, zone.RankUnreachable, got.Problem.Message)
 	}
 }

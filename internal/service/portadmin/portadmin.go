@@ -99,7 +99,7 @@ func accept(v replica.View, f ipam.PortForward, network string) (_ ipam.PortForw
 			WithHint("add the container to a network that is not internal, and start it")
 	}
 	_, all := forwards.Planner{
-		Directory: d, Self: listener.ID, Dead: func(ipam.NodeID) bool { return false }, Address: func(leases []netip.Addr) netip.Addr { return leases[0] },
+		Directory: d, Self: listener.ID, Address: func(leases []netip.Addr) netip.Addr { return leases[0] },
 	}.Plan()
 	if r := all[slices.IndexFunc(all, func(r forwards.Route) bool { return r.PortForward == f })]; r.Machine.ID != "" && r.Problem.Code != "" {
 		return f, false, api.Errorf(api.CodeConflict, "%s", r.Problem.Message).WithHint(r.Problem.Mend)

@@ -27,7 +27,7 @@ func ProbeServer(ctx context.Context, server netip.Addr) (rtt time.Duration, err
 	return rtt, err
 }
 
-// ProbeRelay is ProbeServer for a container that asks Docker's server, whose queries a relay must get.
+// ProbeRelay is ProbeServer for a container that asks Docker's server. It fails unless the relay intercepts the queries.
 func ProbeRelay(ctx context.Context) error {
 	_, err := ProbeServer(ctx, dnsrelay.Resolver.Addr())
 	return err

@@ -28,11 +28,10 @@ const (
 
 // Protocol is raised when a server must understand more of the feed. A server of protocol 0
 // ignores Settings.Forwarded.
-// A server before protocol 4 ignores Update.Placed.
 const Protocol = 4
 
-// The first protocols whose servers understand Update.IPv6 and Update.ChangedRecords.
-const ProtocolIPv6, ProtocolRecords = 2, 3
+// The first protocols whose servers understand Update.IPv6, Update.ChangedRecords and Update.Placed.
+const ProtocolIPv6, ProtocolRecords, ProtocolPlaced = 2, 3, 4
 
 // Status is what the server tells about itself.
 type Status struct {

@@ -77,7 +77,7 @@ func (c *Client) SetRelay(ctx context.Context, r Relay, open func() (*net.UDPCon
 	})
 }
 
-// SetRelayTCP follows SetRelay. It calls open if the server lacks the relay's TCP sockets, and closes the descriptors.
+// SetRelayTCP must be called after SetRelay. It calls open if the server lacks the relay's TCP sockets, and closes the descriptors.
 func (c *Client) SetRelayTCP(ctx context.Context, r Relay, open func() ([]int, error)) error {
 	return c.passSockets(ctx, PathRelayTCP, Relay{Owner: r.Owner, Namespace: r.Namespace}, func(send func(...int) error) error {
 		fds, err := open()

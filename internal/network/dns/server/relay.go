@@ -90,7 +90,7 @@ func (r *relay) takeQuery(ctx context.Context, raw []byte, from netip.AddrPort) 
 	}
 }
 
-// reply sends an answer of the zone. One that does not fit lacks the flag for that, while TCP leads to Docker.
+// reply sends an answer of the zone. Without TCP sockets it clears the TC bit, because a retry over TCP would reach Docker.
 func (r *relay) reply(q *query, a zone.Answer, to netip.AddrPort) {
 	r.server.served.Add(1)
 	message := q.pack(q.reply(a))

@@ -44,7 +44,7 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 		if peer, _ := s.relays.neighbor(addr, r); peer != nil { // the client's list may be older than the peer
 			return !dockerHas && !peer.DockerHas(name)
 		}
-		// For the client's first network, the zone prefers the client's project in a later network.
+		// A query for a name in the client's first network can return the project's own container from another network.
 		found := s.zone.Host(addr).Network
 		inAskedNetwork := network == "" || network == found
 		return !dockerHas || inAskedNetwork && isDockerNetwork(found)

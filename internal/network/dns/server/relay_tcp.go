@@ -21,7 +21,7 @@ type relayTCP struct {
 	listener net.Listener
 	dialers  []*os.File
 	// The idle dialers are in two pools, so that a dead resolver does not delay the names of containers.
-	forContainers, forOutside chan dnsrelay.Dialer
+	forContainers, forAll chan dnsrelay.Dialer
 }
 
 // newRelayTCP takes over the descriptors of dnsrelay.OpenTCP.
@@ -32,10 +32,10 @@ func newRelayTCP(files []*os.File) (*relayTCP, error) {
 		return nil, err
 	}
 	closeFiles(files[:1]) // the listener has its own descriptor
-	t := &relayTCP{listener: listener, dialers: files[1:], forContainers: make(chan dnsrelay.Dialer, 1), forOutside: make(chan dnsrelay.Dialer, len(files))}
+	t := &relayTCP{listener: listener, dialers: files[1:], forContainers: make(chan dnsrelay.Dialer, 1), forAll: make(chan dnsrelay.Dialer, len(files))}
 	t.forContainers <- dnsrelay.Dialer{File: t.dialers[0]}
 	for _, file := range t.dialers[1:] {
-		t.forOutside <- dnsrelay.Dialer{File: file}
+		t.forAll <- dnsrelay.Dialer{File: file}
 	}
 	return t, nil
 }
@@ -94,7 +94,7 @@ func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
 		return nil
 	}
 	if final != nil {
-		return askDockerTCP(t.forOutside, q)
+		return t.askDocker(q, false)
 	}
 	s.awaitClient(ctx, q)
 	question := q.msg.Question[0]
@@ -106,11 +106,13 @@ func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
 		}
 		return q.pack(q.reply(a))
 	}
-	pool := t.forOutside
-	if config.DockerHas(strings.ToLower(question.Name)) {
-		pool = t.forContainers
+	name := strings.ToLower(question.Name)
+	for _, link := range config.Links { // Docker also resolves NAME.NETWORK.
+		if short, ok := strings.CutSuffix(name, "."+strings.ToLower(link.DockerNetwork)+"."); ok {
+			name = short + "."
+		}
 	}
-	reply := askDockerTCP(pool, q)
+	reply := t.askDocker(q, config.DockerHas(name))
 	if len(reply) >= headerSize && isUnresolved(reply) {
 		if a, found := s.answerBySearch(question, config); found {
 			return q.pack(q.reply(a))
@@ -119,16 +121,24 @@ func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
 	return reply
 }
 
-// askDockerTCP returns Docker's reply, or SERVFAIL. UDP would not do: Docker asks its resolvers by the
+// askDocker returns Docker's reply, or SERVFAIL. UDP would not do: Docker asks its resolvers by the
 // protocol of the query, so a large answer would be truncated again.
-func askDockerTCP(pool chan dnsrelay.Dialer, q *query) []byte {
+func (t *relayTCP) askDocker(q *query, isContainerName bool) []byte {
+	var reserved chan dnsrelay.Dialer
+	if isContainerName {
+		reserved = t.forContainers
+	}
+	var dialer dnsrelay.Dialer
 	select {
-	case dialer := <-pool:
-		defer func() { pool <- dialer }()
-		if reply, err := exchangeTCP(dialer, q.raw); err == nil {
-			return reply
-		}
+	case dialer = <-reserved:
+		defer func() { reserved <- dialer }()
+	case dialer = <-t.forAll:
+		defer func() { t.forAll <- dialer }()
 	case <-time.After(forwardTime):
+		return q.failed()
+	}
+	if reply, err := exchangeTCP(dialer, q.raw); err == nil {
+		return reply
 	}
 	return q.failed()
 }

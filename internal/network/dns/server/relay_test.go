@@ -94,7 +94,7 @@ func TestOwnServiceInDocker(t *testing.T) {
 		{"beside a namesake", []zone.Host{local, namesake}, zone.Update{}, "172.16.0.3"},
 		{"stopped beside a namesake", []zone.Host{local, namesake}, zone.Update{Gone: gone, Stopped: stopped}, ""},
 		{"recorded here beside a namesake", []zone.Host{namesake}, zone.Update{Placed: zone.PlacedServices{"shop": {"db": false}}}, ""},
-		{"removed beside a namesake", []zone.Host{local, namesake}, zone.Update{Gone: gone}, docker},
+		{"being recreated beside a namesake", []zone.Host{local, namesake}, zone.Update{Gone: gone}, ""},
 		{"only the namesake", []zone.Host{namesake}, zone.Update{}, docker},
 	} {
 		s := New(Config{})

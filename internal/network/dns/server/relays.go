@@ -77,7 +77,7 @@ func (rs *relays) hasTCP(owner string) bool {
 	return r != nil && r.tcp.Load() != nil
 }
 
-// addTCP makes an existing relay serve TCP too. It closes the sockets if no relay lacks them.
+// addTCP makes an existing relay serve TCP too. It closes the sockets if the relay is gone or already serves TCP.
 func (rs *relays) addTCP(ctx context.Context, config *control.Relay, sockets *relayTCP) error {
 	rs.mu.Lock()
 	r := rs.byOwner[config.Owner]

@@ -57,6 +57,11 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 			bestOfProject[h.Project] = rank
 		}
 	}
+	if slices.ContainsFunc(z.records[full], func(r Record) bool { return r.Addr.Is4() }) {
+		for project := range bestOfProject {
+			bestOfProject[project] = RankPreferred // A record counts as a preferred replica.
+		}
+	}
 	for i, a := range addrs {
 		h := z.hosts.get(a)
 		e := Entry{Name: strings.TrimSuffix(full, "."), Type: "A", Value: a.String(), Node: z.machines[h.Node].Name, Source: "service", Container: h.Owner, State: answered}
@@ -74,7 +79,7 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 	return out
 }
 
-// omittedState returns Entry.State for a replica that answers omit. Draining has no state of its own.
+// omittedState returns Entry.State for a replica that is omitted from answers. Draining has no state of its own.
 func omittedState(rank Rank) string {
 	switch rank {
 	case RankDead, RankUnreachable:

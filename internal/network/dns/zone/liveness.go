@@ -33,10 +33,10 @@ func (z *Zone) hostsChanged() {
 func (z *Zone) SetPeers(peers monitor.Snapshot) {
 	silent, doubtful := map[ipam.NodeID]bool{}, map[ipam.NodeID]bool{}
 	for id, p := range peers {
-		switch {
-		case p.Down():
+		switch state := MachineStateOf(p); {
+		case state.Dead:
 			silent[id] = true
-		case p.RelayDown, p.Missing:
+		case state.Unreachable:
 			doubtful[id] = true
 		}
 	}

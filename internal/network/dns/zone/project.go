@@ -23,6 +23,9 @@ type project struct {
 	// stopped or being recreated, its name must not lead to another project. The value is the node
 	// on which the service was seen last.
 	services map[string]ipam.NodeID
+	// removed are the short names of the services that the user has taken off all machines. The project
+	// forgets such a service when its last host leaves the zone.
+	removed map[string]bool
 }
 
 func (p *project) addService(full string, node ipam.NodeID) {
@@ -37,7 +40,7 @@ func (z *Zone) joinProject(h Host) {
 	}
 	p := z.projects[h.Project]
 	if p == nil {
-		p = &project{services: map[string]ipam.NodeID{}}
+		p = &project{services: map[string]ipam.NodeID{}, removed: map[string]bool{}}
 		z.projects[h.Project] = p
 	}
 	p.hosts++
@@ -51,6 +54,26 @@ func (z *Zone) leaveProject(h Host) {
 		if p.hosts--; p.hosts == 0 {
 			delete(z.projects, h.Project)
 		}
+	}
+}
+
+// forgetRemoved frees the names of the removed services of a host that has changed or left the zone.
+func (z *Zone) forgetRemoved(old Host) {
+	p := z.projects[old.Project]
+	if p == nil || len(p.removed) == 0 {
+		return
+	}
+	for _, short := range old.sharedNames() {
+		if p.removed[short] {
+			z.forgetService(old.Project, HostName(short, old.Network))
+		}
+	}
+}
+
+// forgetService frees the name of a project's service, unless the service still has a host.
+func (z *Zone) forgetService(project, full string) {
+	if !z.hasHost(full, func(h Host) bool { return h.Project == project }) {
+		delete(z.projects[project].services, full)
 	}
 }
 
@@ -96,15 +119,17 @@ func (p PlacedServices) has(project, short string) bool {
 
 func (p PlacedServices) isRemote(project, short string) bool { return p[project][short] }
 
-// setPlaced replaces the placed services. A project forgets a service that has left the record and does
-// not run, so that the name is free again. The caller has locked z.
+// setPlaced replaces the placed services. A project forgets a service that is no longer placed on any machine,
+// so that the name is free once its last container has stopped. The caller has locked z.
 func (z *Zone) setPlaced(next PlacedServices) {
 	for name, p := range z.projects {
-		maps.DeleteFunc(p.services, func(full string, _ ipam.NodeID) bool {
-			short, _ := splitHostName(full)
-			removed := z.placed.has(name, short) && !next.has(name, short)
-			return removed && !z.hasHost(full, func(h Host) bool { return h.Project == name })
-		})
+		maps.DeleteFunc(p.removed, func(short string, _ bool) bool { return next.has(name, short) })
+		for full := range p.services {
+			if short, _ := splitHostName(full); z.placed.has(name, short) && !next.has(name, short) {
+				p.removed[short] = true
+				z.forgetService(name, full)
+			}
+		}
 	}
 	z.placed = next
 }
@@ -125,7 +150,7 @@ func (z *Zone) lastNodeOf(project, full string) (node ipam.NodeID, seen bool) {
 }
 
 // hasService reports whether the asker's project has a service of that full name, running or not. The
-// record of a service names no network, so it counts for the network that the asker searches first.
+// placement of a service names no network, so it counts for the network that the asker searches first.
 func (z *Zone) hasService(asker *Host, full string) bool {
 	if _, seen := z.lastNodeOf(asker.Project, full); seen || slices.Contains(z.stopped[asker.Project], full) {
 		return true
@@ -161,18 +186,18 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	isOwn := func(h Host) bool { return h.Project == asker.Project }
 	isOwnElsewhere := func(h Host) bool { return isOwn(h) && h.Node != asker.Node }
 	isNamesake := func(h Host) bool { return !isOwn(h) && h.Node == asker.Node && isDockerNetwork(h.Network) }
-	// A stopped container of Docker has no endpoint, so only the record knows its service.
+	// A stopped container of Docker has no endpoint, so only the placement and project.services know its service.
 	isLocalService := network == "" && z.placed.has(asker.Project, short)
 	hasNamesake := false
 	for _, network := range networks {
 		full := HostName(short, network)
-		existsHere := z.hasHost(full, isOwn) || slices.Contains(z.stopped[asker.Project], full)
+		projectHasName := z.hasHost(full, isOwn) || slices.Contains(z.stopped[asker.Project], full)
 		lastNode, seen := z.lastNodeOf(asker.Project, full)
-		stoppedElsewhere := seen && lastNode != asker.Node && !existsHere
+		stoppedElsewhere := seen && lastNode != asker.Node && !projectHasName
 		if stoppedElsewhere || z.hasHost(full, isOwnElsewhere) {
 			return true
 		}
-		isLocalService = isLocalService || existsHere
+		isLocalService = isLocalService || projectHasName || seen
 		hasNamesake = hasNamesake || z.hasHost(full, isNamesake)
 	}
 	return isLocalService && hasNamesake

@@ -140,5 +140,15 @@ func TestRemoteService(t *testing.T) {
 		wantAddrs(t, z, app, "db.", "172.20.0.4")
 		z.Apply(Update{Gone: []netip.Addr{own[0].Addr}, Placed: PlacedServices{}})
 		wantAddrs(t, z, app, "db.", foreign)
+
+		// The placement may also end before the last report about the container arrives.
+		z.Apply(Update{Placed: PlacedServices{"shop": {"db": true}}})
+		z.Apply(Update{Hosts: own})
+		z.Apply(Update{Placed: PlacedServices{}})
+		own[0].Port++
+		z.Apply(Update{Hosts: own})
+		wantAddrs(t, z, app, "db.", "172.20.0.4")
+		z.Apply(Update{Gone: []netip.Addr{own[0].Addr}})
+		wantAddrs(t, z, app, "db.", foreign)
 	}
 }

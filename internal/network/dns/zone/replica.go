@@ -3,6 +3,8 @@ package zone
 import (
 	"net/netip"
 	"slices"
+
+	"stellar.io/stellar/internal/cluster/monitor"
 )
 
 // Rank orders the running replicas of a name. DNS answers with all replicas of the lowest rank, and a
@@ -27,8 +29,13 @@ type MachineState struct {
 	Dead        bool
 }
 
-// RankReplica ranks a running container. DNS omits a withheld replica even if it is the only one,
-// which only the label stellar.io/ready asks for.
+// MachineStateOf translates the peer monitor's verdict. It leaves Draining to the caller.
+func MachineStateOf(p monitor.Peer) MachineState {
+	return MachineState{Dead: p.Down(), Unreachable: p.RelayDown || p.Missing}
+}
+
+// RankReplica ranks a running container. DNS omits a withheld replica even if it is the only one.
+// A replica is withheld only while the probe of its label stellar.io/ready fails.
 func RankReplica(h *Host, m MachineState) (rank Rank, withheld bool) {
 	hasReadyLabel := h.Port != 0
 	withheld = h.Unready && hasReadyLabel
@@ -48,7 +55,7 @@ func RankReplica(h *Host, m MachineState) (rank Rank, withheld bool) {
 }
 
 // rankAs ranks a host as a replica of one name. Readiness applies to the host's own names only if it
-// is called like its service. The caller has locked z.
+// has the same name as its service. The caller has locked z.
 func (z *Zone) rankAs(n name, h Host) (rank Rank, withheld bool) {
 	if h.Unready {
 		_, isSharedName := slices.BinarySearchFunc(n.ready, h.Addr, netip.Addr.Compare)

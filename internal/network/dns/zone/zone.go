@@ -216,6 +216,7 @@ func (z *Zone) setHost(h Host) {
 		}
 		delete(z.hosts, h.Addr.As4())
 		z.leaveProject(old)
+		defer z.forgetRemoved(old) // The new host, which is added below, may have the same services.
 	}
 	if h.Name == "" {
 		return
