@@ -57,6 +57,7 @@ func (c *Compose) up(ctx context.Context) error {
 		return err
 	}
 	project, share := c.wholeProject(ctx), c.cluster.Share
+	c.leaveLinksToDocker(ctx, project)
 	if !offline {
 		c.saveSelection(project)
 	}
@@ -130,6 +131,7 @@ func (c *Compose) saveOverride(ctx context.Context) error {
 	if err := c.findParts(ctx); err != nil {
 		return err
 	}
+	c.leaveLinksToDocker(ctx, c.project)
 	override := c.savedOverride(c.project)
 	if path == "-" || c.line.Switch("dry-run") {
 		_, err := c.env.Stdout.Write(override)
