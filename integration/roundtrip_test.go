@@ -3,6 +3,7 @@ package integration
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -135,6 +136,12 @@ func (h *homelabTrip) checkPrediction(output string, before, after hostRecord) {
 	for line := range strings.Lines(output) {
 		if _, names, found := strings.Cut(line, "which restarts "); found {
 			predicted = append(predicted, strings.Split(strings.TrimSuffix(names, ".\n"), ", ")...)
+		}
+	}
+	for _, stopped := range regexp.MustCompile(`Container (\S+) +Stopped`).FindAllStringSubmatch(output, -1) { // These lines are compose's own.
+		predicted = append(predicted, stopped[1])
+		if _, rest, found := strings.Cut(output, "If compose restarts "+stopped[1]+", its sidecar "); found {
+			predicted = append(predicted, strings.Fields(rest)[0])
 		}
 	}
 	for path, started := range before {

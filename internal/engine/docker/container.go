@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"strings"
+	"time"
 
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
@@ -11,10 +12,18 @@ import (
 
 // container is the used part of what `docker inspect` prints.
 type container struct {
-	Name   string // with a leading slash
-	Config struct{ Labels map[string]string }
-	Mounts []struct{ Name, Source, Destination string } // only a volume has a Name
+	ID    string
+	Name  string // with a leading slash
+	State struct {
+		Running   bool
+		StartedAt time.Time
+	}
+	HostConfig struct{ NetworkMode string }
+	Config     struct{ Labels map[string]string }
+	Mounts     []struct{ Name, Source, Destination string } // only a volume has a Name
 }
+
+func (c container) name() string { return strings.TrimPrefix(c.Name, "/") }
 
 func (c container) service() string { return c.Config.Labels["com.docker.compose.service"] }
 

@@ -113,7 +113,7 @@ func (c *Compose) refuseChangesBy(ctx context.Context, variable string, changes 
 			continue
 		}
 		return api.Errorf(api.CodeConflict, "%s mounts %s at %s, and would mount %s instead, because that mount depends on $%s in root's environment; nothing was changed",
-			strings.TrimPrefix(m.container.Name, "/"), m.from, m.target, m.to, variable).
+			m.container.name(), m.from, m.target, m.to, variable).
 			WithHint("to keep the mount, begin the command with `sudo " + variable + `="$` + variable + "\"`, or type it without sudo as a member of the group stellar; " +
 				"to change the mount, first type `sudo docker compose up -d --no-deps " + runline.Quote(m.service) + "`, with your -f and -p flags")
 	}

@@ -73,10 +73,17 @@ func (c *Compose) up(ctx context.Context) error {
 			return engine.PassOn(err, c.env.Stderr)
 		}
 	}
+	if detached && c.line.Switch("dry-run") {
+		c.predictSidecarRestarts(ctx)
+	}
 	if !detached || c.line.Switch("dry-run") {
 		return c.exec()
 	}
-	if err := c.runChild(); err != nil || offline {
+	began := time.Now()
+	if err := c.runChild(); err != nil {
+		return err
+	}
+	if err := c.restartDisconnectedSidecars(ctx, began); err != nil || offline {
 		return err
 	}
 	c.warnUnattached(ctx, cl)
