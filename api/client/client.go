@@ -50,6 +50,7 @@ type Client struct {
 	trace        stellarv1connect.TraceClient
 	clients      stellarv1connect.ClientsClient
 	networks     stellarv1connect.NetworksClient
+	docker       stellarv1connect.DockerClient
 	backups      stellarv1connect.BackupsClient
 	ports        stellarv1connect.PortsClient
 }
@@ -95,6 +96,7 @@ func newClient(hc connect.HTTPClient, base string) *Client {
 		trace:        stellarv1connect.NewTraceClient(hc, base, opts...),
 		clients:      stellarv1connect.NewClientsClient(hc, base, opts...),
 		networks:     stellarv1connect.NewNetworksClient(hc, base, opts...),
+		docker:       stellarv1connect.NewDockerClient(hc, base, opts...),
 		ports:        stellarv1connect.NewPortsClient(hc, base, opts...),
 		backups:      stellarv1connect.NewBackupsClient(hc, base, opts...),
 	}

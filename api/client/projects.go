@@ -62,7 +62,7 @@ func (c *Client) SetDockerNetwork(ctx context.Context, s api.DockerNetworkSpec) 
 // ConvertDocker changes networks of this node's Docker, and calls progress for each step; see server.DockerConverter.
 func (c *Client) ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(step string)) (result api.DockerConversionResult, err error) {
 	complete := false
-	err = receive(ctx, c, c.networks.ConvertDocker, wire.FromDockerConversion(call), func(m *stellarv1.NetworksConvertDockerResponse) error {
+	err = receive(ctx, c, c.docker.Convert, wire.FromDockerConversion(call), func(m *stellarv1.DockerConvertResponse) error {
 		if complete = m.GetProgress() == ""; complete {
 			result = wire.ToDockerConversionResult(m)
 		} else {

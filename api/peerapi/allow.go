@@ -132,7 +132,7 @@ var rules = []Rule{
 	nobody(v1.NetworksListPlacementsProcedure),
 	nobody(v1.NetworksChangePlacementProcedure),
 	nobody(v1.NetworksSetDockerNetworkProcedure),
-	nobody(v1.NetworksConvertDockerProcedure),
+	nobody(v1.DockerConvertProcedure),
 
 	members(v1.EndpointsListProcedure),
 	members(v1.EndpointsInspectProcedure),

@@ -114,7 +114,9 @@ type DockerConverter interface {
 	ConvertDocker(ctx context.Context, call api.DockerConversion, progress func(step string)) (api.DockerConversionResult, error)
 }
 
-func (h networksHandler) ConvertDocker(ctx context.Context, m *stellarv1.NetworksConvertDockerRequest, out *connect.ServerStream[stellarv1.NetworksConvertDockerResponse]) error {
+type dockerHandler networksHandler
+
+func (h dockerHandler) Convert(ctx context.Context, m *stellarv1.DockerConvertRequest, out *connect.ServerStream[stellarv1.DockerConvertResponse]) error {
 	d, ok := h.backend.(DockerConverter)
 	if !ok {
 		return connect.NewError(connect.CodeUnimplemented, errors.New("this agent does not convert Docker's networks"))
@@ -123,7 +125,7 @@ func (h networksHandler) ConvertDocker(ctx context.Context, m *stellarv1.Network
 	return streaming(ctx, out, func(ctx context.Context) error {
 		result, err := d.ConvertDocker(ctx, wire.ToDockerConversion(m), func(step string) {
 			audit()
-			_ = out.Send(&stellarv1.NetworksConvertDockerResponse{Progress: step}) // The conversion continues without its caller.
+			_ = out.Send(&stellarv1.DockerConvertResponse{Progress: step}) // The conversion continues without its caller.
 		})
 		if err != nil {
 			return err

@@ -85,6 +85,7 @@ func (s *Server) mux() *http.ServeMux {
 	mux.Handle(stellarv1connect.NewTraceHandler(traceHandler{s}, opts...))
 	mux.Handle(stellarv1connect.NewClientsHandler(clientsHandler{s}, opts...))
 	mux.Handle(stellarv1connect.NewNetworksHandler(networksHandler{s}, opts...))
+	mux.Handle(stellarv1connect.NewDockerHandler(dockerHandler{s}, opts...))
 	mux.Handle(stellarv1connect.NewBackupsHandler(backupsHandler{s}, opts...))
 	mux.Handle(stellarv1connect.NewPortsHandler(portsHandler{s}, opts...))
 	return mux

@@ -5,31 +5,31 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// FromDockerConversion encodes the request of ConvertDocker.
-func FromDockerConversion(c api.DockerConversion) *stellarv1.NetworksConvertDockerRequest {
-	return &stellarv1.NetworksConvertDockerRequest{
+// FromDockerConversion encodes the request of Docker.Convert.
+func FromDockerConversion(c api.DockerConversion) *stellarv1.DockerConvertRequest {
+	return &stellarv1.DockerConvertRequest{
 		Action: text(string(c.Action)), Networks: Each(c.Networks, FromDockerNetworkSpec), Declared: c.Declared,
 		HostNetworkId: text(c.HostNetworkID), DryRun: c.DryRun,
 	}
 }
 
-// ToDockerConversion decodes the request of ConvertDocker.
-func ToDockerConversion(m *stellarv1.NetworksConvertDockerRequest) api.DockerConversion {
+// ToDockerConversion decodes the request of Docker.Convert.
+func ToDockerConversion(m *stellarv1.DockerConvertRequest) api.DockerConversion {
 	return api.DockerConversion{
 		Action: api.DockerAction(m.GetAction()), Networks: Each(m.GetNetworks(), ToDockerNetworkSpec), Declared: m.GetDeclared(),
 		HostNetworkID: m.GetHostNetworkId(), DryRun: m.GetDryRun(),
 	}
 }
 
-// FromDockerConversionResult encodes the last response of ConvertDocker.
-func FromDockerConversionResult(r api.DockerConversionResult) *stellarv1.NetworksConvertDockerResponse {
-	return &stellarv1.NetworksConvertDockerResponse{
+// FromDockerConversionResult encodes the last response of Docker.Convert.
+func FromDockerConversionResult(r api.DockerConversionResult) *stellarv1.DockerConvertResponse {
+	return &stellarv1.DockerConvertResponse{
 		Networks: Each(r.Networks, fromDockerOutcome), Failures: Each(r.Failures, text), Placeholders: Each(r.Placeholders, text),
 	}
 }
 
-// ToDockerConversionResult decodes the last response of ConvertDocker.
-func ToDockerConversionResult(m *stellarv1.NetworksConvertDockerResponse) api.DockerConversionResult {
+// ToDockerConversionResult decodes the last response of Docker.Convert.
+func ToDockerConversionResult(m *stellarv1.DockerConvertResponse) api.DockerConversionResult {
 	return api.DockerConversionResult{Networks: Each(m.GetNetworks(), toDockerOutcome), Failures: m.GetFailures(), Placeholders: m.GetPlaceholders()}
 }
 

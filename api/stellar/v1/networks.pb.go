@@ -1813,7 +1813,7 @@ func (x *NetworksSetDockerNetworkResponse) GetSubnet() string {
 	return ""
 }
 
-type NetworksConvertDockerRequest struct {
+type DockerConvertRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// "manage" gives each Docker network the addresses of its Stellar network. "release" removes such networks if they
 	// are unused. "revert" restores their original settings, for all of them if networks is empty.
@@ -1829,20 +1829,20 @@ type NetworksConvertDockerRequest struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *NetworksConvertDockerRequest) Reset() {
-	*x = NetworksConvertDockerRequest{}
+func (x *DockerConvertRequest) Reset() {
+	*x = DockerConvertRequest{}
 	mi := &file_stellar_v1_networks_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *NetworksConvertDockerRequest) String() string {
+func (x *DockerConvertRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*NetworksConvertDockerRequest) ProtoMessage() {}
+func (*DockerConvertRequest) ProtoMessage() {}
 
-func (x *NetworksConvertDockerRequest) ProtoReflect() protoreflect.Message {
+func (x *DockerConvertRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_stellar_v1_networks_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1854,40 +1854,40 @@ func (x *NetworksConvertDockerRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use NetworksConvertDockerRequest.ProtoReflect.Descriptor instead.
-func (*NetworksConvertDockerRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use DockerConvertRequest.ProtoReflect.Descriptor instead.
+func (*DockerConvertRequest) Descriptor() ([]byte, []int) {
 	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{27}
 }
 
-func (x *NetworksConvertDockerRequest) GetAction() string {
+func (x *DockerConvertRequest) GetAction() string {
 	if x != nil {
 		return x.Action
 	}
 	return ""
 }
 
-func (x *NetworksConvertDockerRequest) GetNetworks() []*NetworksSetDockerNetworkRequest {
+func (x *DockerConvertRequest) GetNetworks() []*NetworksSetDockerNetworkRequest {
 	if x != nil {
 		return x.Networks
 	}
 	return nil
 }
 
-func (x *NetworksConvertDockerRequest) GetDeclared() map[string]string {
+func (x *DockerConvertRequest) GetDeclared() map[string]string {
 	if x != nil {
 		return x.Declared
 	}
 	return nil
 }
 
-func (x *NetworksConvertDockerRequest) GetHostNetworkId() string {
+func (x *DockerConvertRequest) GetHostNetworkId() string {
 	if x != nil {
 		return x.HostNetworkId
 	}
 	return ""
 }
 
-func (x *NetworksConvertDockerRequest) GetDryRun() bool {
+func (x *DockerConvertRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
 	}
@@ -1895,7 +1895,7 @@ func (x *NetworksConvertDockerRequest) GetDryRun() bool {
 }
 
 // Each message but the last has only progress. The last message has the other fields.
-type NetworksConvertDockerResponse struct {
+type DockerConvertResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The step that begins, such as "stop shop-db-1".
 	Progress string                  `protobuf:"bytes,1,opt,name=progress,proto3" json:"progress,omitempty"`
@@ -1908,20 +1908,20 @@ type NetworksConvertDockerResponse struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *NetworksConvertDockerResponse) Reset() {
-	*x = NetworksConvertDockerResponse{}
+func (x *DockerConvertResponse) Reset() {
+	*x = DockerConvertResponse{}
 	mi := &file_stellar_v1_networks_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *NetworksConvertDockerResponse) String() string {
+func (x *DockerConvertResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*NetworksConvertDockerResponse) ProtoMessage() {}
+func (*DockerConvertResponse) ProtoMessage() {}
 
-func (x *NetworksConvertDockerResponse) ProtoReflect() protoreflect.Message {
+func (x *DockerConvertResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_stellar_v1_networks_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1933,33 +1933,33 @@ func (x *NetworksConvertDockerResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use NetworksConvertDockerResponse.ProtoReflect.Descriptor instead.
-func (*NetworksConvertDockerResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use DockerConvertResponse.ProtoReflect.Descriptor instead.
+func (*DockerConvertResponse) Descriptor() ([]byte, []int) {
 	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{28}
 }
 
-func (x *NetworksConvertDockerResponse) GetProgress() string {
+func (x *DockerConvertResponse) GetProgress() string {
 	if x != nil {
 		return x.Progress
 	}
 	return ""
 }
 
-func (x *NetworksConvertDockerResponse) GetNetworks() []*DockerNetworkOutcome {
+func (x *DockerConvertResponse) GetNetworks() []*DockerNetworkOutcome {
 	if x != nil {
 		return x.Networks
 	}
 	return nil
 }
 
-func (x *NetworksConvertDockerResponse) GetFailures() []string {
+func (x *DockerConvertResponse) GetFailures() []string {
 	if x != nil {
 		return x.Failures
 	}
 	return nil
 }
 
-func (x *NetworksConvertDockerResponse) GetPlaceholders() []string {
+func (x *DockerConvertResponse) GetPlaceholders() []string {
 	if x != nil {
 		return x.Placeholders
 	}
@@ -2282,17 +2282,17 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\bobstacle\x18\x01 \x01(\tR\bobstacle\x12\x1a\n" +
 	"\boutdated\x18\x02 \x01(\bR\boutdated\x12\x18\n" +
 	"\achanged\x18\x03 \x01(\bR\achanged\x12\x16\n" +
-	"\x06subnet\x18\x04 \x01(\tR\x06subnet\"\xd1\x02\n" +
-	"\x1cNetworksConvertDockerRequest\x12\x16\n" +
+	"\x06subnet\x18\x04 \x01(\tR\x06subnet\"\xc1\x02\n" +
+	"\x14DockerConvertRequest\x12\x16\n" +
 	"\x06action\x18\x01 \x01(\tR\x06action\x12G\n" +
-	"\bnetworks\x18\x02 \x03(\v2+.stellar.v1.NetworksSetDockerNetworkRequestR\bnetworks\x12R\n" +
-	"\bdeclared\x18\x03 \x03(\v26.stellar.v1.NetworksConvertDockerRequest.DeclaredEntryR\bdeclared\x12&\n" +
+	"\bnetworks\x18\x02 \x03(\v2+.stellar.v1.NetworksSetDockerNetworkRequestR\bnetworks\x12J\n" +
+	"\bdeclared\x18\x03 \x03(\v2..stellar.v1.DockerConvertRequest.DeclaredEntryR\bdeclared\x12&\n" +
 	"\x0fhost_network_id\x18\x04 \x01(\tR\rhostNetworkId\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x1a;\n" +
 	"\rDeclaredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb9\x01\n" +
-	"\x1dNetworksConvertDockerResponse\x12\x1a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb1\x01\n" +
+	"\x15DockerConvertResponse\x12\x1a\n" +
 	"\bprogress\x18\x01 \x01(\tR\bprogress\x12<\n" +
 	"\bnetworks\x18\x02 \x03(\v2 .stellar.v1.DockerNetworkOutcomeR\bnetworks\x12\x1a\n" +
 	"\bfailures\x18\x03 \x03(\tR\bfailures\x12\"\n" +
@@ -2309,7 +2309,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\brestarts\x18\t \x03(\v2\x1b.stellar.v1.DockerContainerR\brestarts\"?\n" +
 	"\x0fDockerContainer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\aproject\x18\x02 \x01(\tR\aproject2\xf0\t\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject2\x88\t\n" +
 	"\bNetworks\x12P\n" +
 	"\x06Create\x12!.stellar.v1.NetworksCreateRequest\x1a#.stellar.v1.NetworksInspectResponse\x12I\n" +
 	"\x04List\x12\x1f.stellar.v1.NetworksListRequest\x1a .stellar.v1.NetworksListResponse\x12R\n" +
@@ -2323,8 +2323,9 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\vDownProject\x12&.stellar.v1.NetworksDownProjectRequest\x1a'.stellar.v1.NetworksDownProjectResponse\x12g\n" +
 	"\x0eListPlacements\x12).stellar.v1.NetworksListPlacementsRequest\x1a*.stellar.v1.NetworksListPlacementsResponse\x12j\n" +
 	"\x0fChangePlacement\x12*.stellar.v1.NetworksChangePlacementRequest\x1a+.stellar.v1.NetworksChangePlacementResponse\x12m\n" +
-	"\x10SetDockerNetwork\x12+.stellar.v1.NetworksSetDockerNetworkRequest\x1a,.stellar.v1.NetworksSetDockerNetworkResponse\x12f\n" +
-	"\rConvertDocker\x12(.stellar.v1.NetworksConvertDockerRequest\x1a).stellar.v1.NetworksConvertDockerResponse0\x01B-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
+	"\x10SetDockerNetwork\x12+.stellar.v1.NetworksSetDockerNetworkRequest\x1a,.stellar.v1.NetworksSetDockerNetworkResponse2Z\n" +
+	"\x06Docker\x12P\n" +
+	"\aConvert\x12 .stellar.v1.DockerConvertRequest\x1a!.stellar.v1.DockerConvertResponse0\x01B-Z+stellar.io/stellar/api/stellar/v1;stellarv1b\x06proto3"
 
 var (
 	file_stellar_v1_networks_proto_rawDescOnce sync.Once
@@ -2367,13 +2368,13 @@ var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworkNode)(nil),                      // 24: stellar.v1.NetworkNode
 	(*NetworksSetDockerNetworkRequest)(nil),  // 25: stellar.v1.NetworksSetDockerNetworkRequest
 	(*NetworksSetDockerNetworkResponse)(nil), // 26: stellar.v1.NetworksSetDockerNetworkResponse
-	(*NetworksConvertDockerRequest)(nil),     // 27: stellar.v1.NetworksConvertDockerRequest
-	(*NetworksConvertDockerResponse)(nil),    // 28: stellar.v1.NetworksConvertDockerResponse
+	(*DockerConvertRequest)(nil),             // 27: stellar.v1.DockerConvertRequest
+	(*DockerConvertResponse)(nil),            // 28: stellar.v1.DockerConvertResponse
 	(*DockerNetworkOutcome)(nil),             // 29: stellar.v1.DockerNetworkOutcome
 	(*DockerContainer)(nil),                  // 30: stellar.v1.DockerContainer
 	nil,                                      // 31: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
 	nil,                                      // 32: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	nil,                                      // 33: stellar.v1.NetworksConvertDockerRequest.DeclaredEntry
+	nil,                                      // 33: stellar.v1.DockerConvertRequest.DeclaredEntry
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
 	22, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
@@ -2387,9 +2388,9 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	20, // 8: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
 	31, // 9: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
 	32, // 10: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	25, // 11: stellar.v1.NetworksConvertDockerRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	33, // 12: stellar.v1.NetworksConvertDockerRequest.declared:type_name -> stellar.v1.NetworksConvertDockerRequest.DeclaredEntry
-	29, // 13: stellar.v1.NetworksConvertDockerResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
+	25, // 11: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	33, // 12: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
+	29, // 13: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
 	30, // 14: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
 	0,  // 15: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
 	1,  // 16: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
@@ -2404,7 +2405,7 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	16, // 25: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
 	18, // 26: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
 	25, // 27: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	27, // 28: stellar.v1.Networks.ConvertDocker:input_type -> stellar.v1.NetworksConvertDockerRequest
+	27, // 28: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
 	4,  // 29: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
 	2,  // 30: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
 	4,  // 31: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
@@ -2418,7 +2419,7 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	17, // 39: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
 	19, // 40: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
 	26, // 41: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	28, // 42: stellar.v1.Networks.ConvertDocker:output_type -> stellar.v1.NetworksConvertDockerResponse
+	28, // 42: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
 	29, // [29:43] is the sub-list for method output_type
 	15, // [15:29] is the sub-list for method input_type
 	15, // [15:15] is the sub-list for extension type_name
@@ -2440,7 +2441,7 @@ func file_stellar_v1_networks_proto_init() {
 			NumEnums:      0,
 			NumMessages:   34,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_stellar_v1_networks_proto_goTypes,
 		DependencyIndexes: file_stellar_v1_networks_proto_depIdxs,

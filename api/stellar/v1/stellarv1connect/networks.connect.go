@@ -23,6 +23,8 @@ const _ = connect.IsAtLeastVersion1_13_0
 const (
 	// NetworksName is the fully-qualified name of the Networks service.
 	NetworksName = "stellar.v1.Networks"
+	// DockerName is the fully-qualified name of the Docker service.
+	DockerName = "stellar.v1.Docker"
 )
 
 // These constants are the fully-qualified names of the RPCs defined in this package. They're
@@ -61,8 +63,8 @@ const (
 	// NetworksSetDockerNetworkProcedure is the fully-qualified name of the Networks's SetDockerNetwork
 	// RPC.
 	NetworksSetDockerNetworkProcedure = "/stellar.v1.Networks/SetDockerNetwork"
-	// NetworksConvertDockerProcedure is the fully-qualified name of the Networks's ConvertDocker RPC.
-	NetworksConvertDockerProcedure = "/stellar.v1.Networks/ConvertDocker"
+	// DockerConvertProcedure is the fully-qualified name of the Docker's Convert RPC.
+	DockerConvertProcedure = "/stellar.v1.Docker/Convert"
 )
 
 // NetworksClient is a client for the stellar.v1.Networks service.
@@ -88,9 +90,6 @@ type NetworksClient interface {
 	ChangePlacement(context.Context, *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error)
 	// Makes a network of this node's Docker its part of a network, or records why it is none. Needs no leader.
 	SetDockerNetwork(context.Context, *v1.NetworksSetDockerNetworkRequest) (*v1.NetworksSetDockerNetworkResponse, error)
-	// ConvertDocker changes networks of this node's Docker, and restarts their containers where necessary. A conversion
-	// that has begun continues without its caller. It needs no leader.
-	ConvertDocker(context.Context, *v1.NetworksConvertDockerRequest) (*connect.ServerStreamForClient[v1.NetworksConvertDockerResponse], error)
 }
 
 // NewNetworksClient constructs a client for the stellar.v1.Networks service. By default, it uses
@@ -182,12 +181,6 @@ func NewNetworksClient(httpClient connect.HTTPClient, baseURL string, opts ...co
 			connect.WithSchema(networksMethods.ByName("SetDockerNetwork")),
 			connect.WithClientOptions(opts...),
 		),
-		convertDocker: connect.NewClient[v1.NetworksConvertDockerRequest, v1.NetworksConvertDockerResponse](
-			httpClient,
-			baseURL+NetworksConvertDockerProcedure,
-			connect.WithSchema(networksMethods.ByName("ConvertDocker")),
-			connect.WithClientOptions(opts...),
-		),
 	}
 }
 
@@ -206,7 +199,6 @@ type networksClient struct {
 	listPlacements   *connect.Client[v1.NetworksListPlacementsRequest, v1.NetworksListPlacementsResponse]
 	changePlacement  *connect.Client[v1.NetworksChangePlacementRequest, v1.NetworksChangePlacementResponse]
 	setDockerNetwork *connect.Client[v1.NetworksSetDockerNetworkRequest, v1.NetworksSetDockerNetworkResponse]
-	convertDocker    *connect.Client[v1.NetworksConvertDockerRequest, v1.NetworksConvertDockerResponse]
 }
 
 // Create calls stellar.v1.Networks.Create.
@@ -326,11 +318,6 @@ func (c *networksClient) SetDockerNetwork(ctx context.Context, req *v1.NetworksS
 	return nil, err
 }
 
-// ConvertDocker calls stellar.v1.Networks.ConvertDocker.
-func (c *networksClient) ConvertDocker(ctx context.Context, req *v1.NetworksConvertDockerRequest) (*connect.ServerStreamForClient[v1.NetworksConvertDockerResponse], error) {
-	return c.convertDocker.CallServerStream(ctx, connect.NewRequest(req))
-}
-
 // NetworksHandler is an implementation of the stellar.v1.Networks service.
 type NetworksHandler interface {
 	// Create makes one. Each change returns when the nodes that answer follow it.
@@ -354,9 +341,6 @@ type NetworksHandler interface {
 	ChangePlacement(context.Context, *v1.NetworksChangePlacementRequest) (*v1.NetworksChangePlacementResponse, error)
 	// Makes a network of this node's Docker its part of a network, or records why it is none. Needs no leader.
 	SetDockerNetwork(context.Context, *v1.NetworksSetDockerNetworkRequest) (*v1.NetworksSetDockerNetworkResponse, error)
-	// ConvertDocker changes networks of this node's Docker, and restarts their containers where necessary. A conversion
-	// that has begun continues without its caller. It needs no leader.
-	ConvertDocker(context.Context, *v1.NetworksConvertDockerRequest, *connect.ServerStream[v1.NetworksConvertDockerResponse]) error
 }
 
 // NewNetworksHandler builds an HTTP handler from the service implementation. It returns the path on
@@ -444,12 +428,6 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 		connect.WithSchema(networksMethods.ByName("SetDockerNetwork")),
 		connect.WithHandlerOptions(opts...),
 	)
-	networksConvertDockerHandler := connect.NewServerStreamHandlerSimple(
-		NetworksConvertDockerProcedure,
-		svc.ConvertDocker,
-		connect.WithSchema(networksMethods.ByName("ConvertDocker")),
-		connect.WithHandlerOptions(opts...),
-	)
 	return "/stellar.v1.Networks/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case NetworksCreateProcedure:
@@ -478,8 +456,6 @@ func NewNetworksHandler(svc NetworksHandler, opts ...connect.HandlerOption) (str
 			networksChangePlacementHandler.ServeHTTP(w, r)
 		case NetworksSetDockerNetworkProcedure:
 			networksSetDockerNetworkHandler.ServeHTTP(w, r)
-		case NetworksConvertDockerProcedure:
-			networksConvertDockerHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -541,6 +517,76 @@ func (UnimplementedNetworksHandler) SetDockerNetwork(context.Context, *v1.Networ
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.SetDockerNetwork is not implemented"))
 }
 
-func (UnimplementedNetworksHandler) ConvertDocker(context.Context, *v1.NetworksConvertDockerRequest, *connect.ServerStream[v1.NetworksConvertDockerResponse]) error {
-	return connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Networks.ConvertDocker is not implemented"))
+// DockerClient is a client for the stellar.v1.Docker service.
+type DockerClient interface {
+	// Convert changes networks of this node's Docker, and restarts their containers where necessary. A conversion
+	// that has begun continues without its caller. It needs no leader.
+	Convert(context.Context, *v1.DockerConvertRequest) (*connect.ServerStreamForClient[v1.DockerConvertResponse], error)
+}
+
+// NewDockerClient constructs a client for the stellar.v1.Docker service. By default, it uses the
+// Connect protocol with the binary Protobuf Codec, asks for gzipped responses, and sends
+// uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the connect.WithGRPC() or
+// connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewDockerClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) DockerClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	dockerMethods := v1.File_stellar_v1_networks_proto.Services().ByName("Docker").Methods()
+	return &dockerClient{
+		convert: connect.NewClient[v1.DockerConvertRequest, v1.DockerConvertResponse](
+			httpClient,
+			baseURL+DockerConvertProcedure,
+			connect.WithSchema(dockerMethods.ByName("Convert")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// dockerClient implements DockerClient.
+type dockerClient struct {
+	convert *connect.Client[v1.DockerConvertRequest, v1.DockerConvertResponse]
+}
+
+// Convert calls stellar.v1.Docker.Convert.
+func (c *dockerClient) Convert(ctx context.Context, req *v1.DockerConvertRequest) (*connect.ServerStreamForClient[v1.DockerConvertResponse], error) {
+	return c.convert.CallServerStream(ctx, connect.NewRequest(req))
+}
+
+// DockerHandler is an implementation of the stellar.v1.Docker service.
+type DockerHandler interface {
+	// Convert changes networks of this node's Docker, and restarts their containers where necessary. A conversion
+	// that has begun continues without its caller. It needs no leader.
+	Convert(context.Context, *v1.DockerConvertRequest, *connect.ServerStream[v1.DockerConvertResponse]) error
+}
+
+// NewDockerHandler builds an HTTP handler from the service implementation. It returns the path on
+// which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewDockerHandler(svc DockerHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	dockerMethods := v1.File_stellar_v1_networks_proto.Services().ByName("Docker").Methods()
+	dockerConvertHandler := connect.NewServerStreamHandlerSimple(
+		DockerConvertProcedure,
+		svc.Convert,
+		connect.WithSchema(dockerMethods.ByName("Convert")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/stellar.v1.Docker/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case DockerConvertProcedure:
+			dockerConvertHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedDockerHandler returns CodeUnimplemented from all methods.
+type UnimplementedDockerHandler struct{}
+
+func (UnimplementedDockerHandler) Convert(context.Context, *v1.DockerConvertRequest, *connect.ServerStream[v1.DockerConvertResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("stellar.v1.Docker.Convert is not implemented"))
 }
