@@ -72,6 +72,10 @@ func invariants(before, now *observation, next *scenario.World, e scenario.Event
 		x.near = w.NodeOf(p.From) == e.Node || w.Containers[p.To].Node == e.Node
 		out = append(out, x)
 	}
+	// A machine that is off keeps the names of its containers. While it boots, it reports them as stopped until they start.
+	boots := func(e scenario.Endpoint) bool {
+		return e != scenario.Outside && !w.On(w.Containers[e.Container].Node) && next.On(w.Containers[e.Container].Node)
+	}
 	asked := next.Lookups()
 	for _, l := range w.Lookups() {
 		a, b := w.Resolve(l), next.Resolve(l)
@@ -79,7 +83,7 @@ func invariants(before, now *observation, next *scenario.World, e scenario.Event
 			continue
 		}
 		either := scenario.Answer{May: slices.Concat(a.Must, a.May, a.Dead, b.Must, b.May, b.Dead)}
-		either.Must = slices.DeleteFunc(a.Must, func(e scenario.Endpoint) bool { return !slices.Contains(b.Must, e) })
+		either.Must = slices.DeleteFunc(a.Must, func(e scenario.Endpoint) bool { return !slices.Contains(b.Must, e) || boots(e) })
 		out = append(out, expectation{text: "uninterrupted: " + w.DescribeLookup(l), near: w.NodeOf(l.From) == e.Node, probe: func() error { return now.resolves(l, either) }})
 	}
 	return out
