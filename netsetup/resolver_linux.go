@@ -55,5 +55,7 @@ func (a *attachment) addDockerResolver() error {
 
 // HasDockerResolver reports whether a container's namespace has the rules of Spec.DockerResolver.
 func HasDockerResolver(ns netns.NsHandle) (bool, error) {
-	return rules.New(int(ns)).HasChain(rules.IPv4, tablesName, chainDNS)
+	keeper := rules.New(int(ns))
+	defer keeper.Close()
+	return keeper.HasChain(rules.IPv4, tablesName, chainDNS)
 }

@@ -27,38 +27,34 @@ const (
 	nfgenmsgSize = 4
 )
 
-// connect returns a connection that opens a socket for each exchange, unless options say otherwise.
-func (k *Keeper) connect(options ...nftables.ConnOption) (*nftables.Conn, error) {
-	options = append(options, nftables.WithSockOptions(func(c *netlink.Conn) error {
-		// Without the privilege to exceed the system's maximum, small transactions still fit.
-		_, _ = c.SetWriteBuffer(nftBuffer), c.SetReadBuffer(nftBuffer)
-		return c.SetDeadline(time.Now().Add(nftTimeout))
-	}))
-	if k.nsfd >= 0 {
-		options = append(options, nftables.WithNetNSFd(k.nsfd))
-	}
-	return nftables.New(options...)
-}
-
-// lastingConn is a connection that keeps its socket.
+// lastingConn is a connection that keeps its socket. Dialling costs more than a transaction. After a transaction,
+// closing any netfilter socket waits for an RCU grace period, and blocks the namespace's other writers meanwhile.
 type lastingConn struct {
 	*nftables.Conn
 	socket *netlink.Conn
 }
 
+func (k *Keeper) connect() (c *lastingConn, err error) {
+	c = &lastingConn{}
+	c.Conn, err = nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(max(k.nsfd, 0)), nftables.WithSockOptions(func(socket *netlink.Conn) error {
+		// Without the privilege to exceed the system's maximum, small transactions still fit.
+		_, _ = socket.SetWriteBuffer(nftBuffer), socket.SetReadBuffer(nftBuffer)
+		c.socket = socket
+		return nil
+	}))
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}
+
 // exchange runs fn with the keeper's connection. After an error the connection is closed,
-// since unread replies may be left in it. k.mu is held.
+// since unsent requests or unread replies may be left in it. k.mu is held.
 func (k *Keeper) exchange(fn func(*lastingConn) error) (err error) {
 	if k.conn == nil {
-		c := &lastingConn{}
-		c.Conn, err = k.connect(nftables.AsLasting(), nftables.WithSockOptions(func(socket *netlink.Conn) error {
-			c.socket = socket
-			return nil
-		}))
-		if err != nil {
+		if k.conn, err = k.connect(); err != nil {
 			return err
 		}
-		k.conn = c
 	}
 	if err = k.conn.socket.SetDeadline(time.Now().Add(nftTimeout)); err == nil {
 		err = fn(k.conn)

@@ -30,16 +30,18 @@ type found struct {
 }
 
 // HasChain reports whether anybody's table has a chain.
-func (k *Keeper) HasChain(family Family, table, chain string) (bool, error) {
-	c, err := k.connect()
-	if err != nil {
-		return false, err
-	}
-	chains, err := c.ListChainsOfTableFamily(family)
+func (k *Keeper) HasChain(family Family, table, chain string) (has bool, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	err = k.exchange(func(c *lastingConn) error {
+		chains, err := c.ListChainsOfTableFamily(family)
+		has = slices.ContainsFunc(chains, func(ch *nftables.Chain) bool { return ch.Table.Name == table && ch.Name == chain })
+		return err
+	})
 	if err != nil {
 		return false, fmt.Errorf("list chains: %w", err)
 	}
-	return slices.ContainsFunc(chains, func(ch *nftables.Chain) bool { return ch.Table.Name == table && ch.Name == chain }), nil
+	return has, nil
 }
 
 // read asks the kernel for the section. That takes several requests, and one fails if another
@@ -50,7 +52,8 @@ func (s *Section) read() (*state, error) {
 		if err != nil {
 			return nil, err
 		}
-		st, readErr := s.readOnce()
+		st := &state{elements: make(Elements)}
+		readErr := s.keeper.exchange(func(c *lastingConn) error { return st.readSection(c.Conn, s) })
 		if readErr == nil {
 			return st, nil
 		}
@@ -61,27 +64,22 @@ func (s *Section) read() (*state, error) {
 	return nil, ErrBusy
 }
 
-func (s *Section) readOnce() (*state, error) {
-	c, err := s.keeper.connect()
-	if err != nil {
-		return nil, err
-	}
+func (st *state) readSection(c *nftables.Conn, s *Section) error {
 	tables, err := c.ListTables()
 	if err != nil {
-		return nil, fmt.Errorf("list tables: %w", err)
+		return fmt.Errorf("list tables: %w", err)
 	}
-	st := &state{elements: make(Elements)}
 	for _, family := range s.families {
 		for _, t := range tables {
 			if t.Name != s.name || t.Family != family {
 				continue
 			}
 			if err := st.readTable(c, t); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
-	return st, nil
+	return nil
 }
 
 func (st *state) readTable(c *nftables.Conn, t *nftables.Table) error {
@@ -173,11 +171,12 @@ func (st *state) missing(name string, tables []Table) (out []Part) {
 }
 
 // replace writes the drafts' tables in place of those that are there, in one transaction.
+// The keeper's lock is held.
 func (k *Keeper) replace(drafts ...draft) error {
-	c, err := k.connect()
-	if err != nil {
-		return err
-	}
+	return k.exchange(func(c *lastingConn) error { return k.replaceOn(c.Conn, drafts) })
+}
+
+func (k *Keeper) replaceOn(c *nftables.Conn, drafts []draft) error {
 	there, err := c.ListTables()
 	if err != nil {
 		return fmt.Errorf("list tables: %w", err)

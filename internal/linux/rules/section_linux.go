@@ -30,7 +30,7 @@ type Keeper struct {
 
 	mu       sync.Mutex // guards everything below, all of the sections, and one exchange with the kernel
 	sections []*Section
-	conn     *lastingConn // kept open: dialling costs more than a transaction
+	conn     *lastingConn // nil until the first exchange, and after an error
 	// own counts our transactions. Each raises the kernel's generation by one, and so
 	// does each of anybody else: the difference changes only when others change rules.
 	own  uint32
@@ -184,16 +184,16 @@ func (s *Section) Gone() (bool, error) {
 	if s.left == nil {
 		return false, nil
 	}
-	c, err := s.keeper.connect()
+	var there []*nftables.Table
+	err := s.keeper.exchange(func(c *lastingConn) (err error) {
+		there, err = c.ListTables()
+		return err
+	})
 	if err != nil {
-		return false, err
+		return false, fmt.Errorf("list tables: %w", err)
 	}
 	for _, want := range s.tables {
-		there, err := c.ListTablesOfFamily(want.Family)
-		if err != nil {
-			return false, fmt.Errorf("list tables: %w", err)
-		}
-		if !slices.ContainsFunc(there, func(t *nftables.Table) bool { return t.Name == s.name }) {
+		if !slices.ContainsFunc(there, func(t *nftables.Table) bool { return t.Name == s.name && t.Family == want.Family }) {
 			return true, nil
 		}
 	}

@@ -145,6 +145,29 @@ func TestElements(t *testing.T) {
 	}
 }
 
+// TestRefusedTransaction: the requests and replies of a failed write do not reach the next one, which shares its connection.
+func TestRefusedTransaction(t *testing.T) {
+	t.Parallel()
+	b := newBed(t)
+	dangling := []Table{{Family: IPv4, Chains: []Chain{{Name: "input", Rules: []Rule{NewRule("to nowhere", Goto("absent"))}}}}}
+	oversized := Elements{"names": {strings.Repeat("x", 1<<16): ""}}
+	refused := b.keeper.Section("refused", nil, IPv4, INet)
+	for name, write := range map[string]func() error{
+		"by the kernel":  func() error { return refused.Sync(dangling, nil) },
+		"by the library": func() error { return refused.Sync(sample(false), oversized) },
+	} {
+		if write() == nil {
+			t.Fatalf("%s: the write has succeeded", name)
+		}
+		if err := errors.Join(b.section.Remove(), b.section.Sync(sample(false), elements())); err != nil {
+			t.Errorf("%s: the next write: %v", name, err)
+		}
+		if rules := b.list(t); strings.Contains(rules, "refused") {
+			t.Errorf("%s: the next write has sent the refused table:\n%s", name, rules)
+		}
+	}
+}
+
 // TestTogether: sections that change at the same time do not take each other for another
 // program.
 func TestTogether(t *testing.T) {
