@@ -52,6 +52,9 @@ type backend struct {
 	// Of ip6tables: clean says that it has nothing of ours, and failure what was logged last.
 	clean   bool
 	failure string
+	// Of nft: the rules that the last listing found complete, and Keeper.Others before that listing.
+	found   *exception
+	foundAt uint32
 }
 
 func newBackends() (list []*backend) {
@@ -110,7 +113,7 @@ func (ipt *iptables) sync(ctx context.Context) error {
 }
 
 // apply goes through both backends. No program is run where the kernel has no
-// such table or where there is nothing to except and nothing of ours.
+// such table, where there is nothing to except and nothing of ours, or where nothing has changed since the last listing.
 func (ipt *iptables) apply(ctx context.Context, remove bool) error {
 	ipt.syncMu.Lock()
 	defer ipt.syncMu.Unlock()
@@ -155,6 +158,13 @@ func (ipt *iptables) applyIPv6(ctx context.Context, b *backend, cleanup bool) er
 func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exception, remove bool) error {
 	ctx, cancel := context.WithTimeout(ctx, iptablesTimeout)
 	defer cancel()
+	others, err := ipt.filters.keeper.Others() // The legacy backend has no such number, and is always listed.
+	tracked := b.name == "nft" && !remove && err == nil
+	unchanged := b.found != nil && b.foundAt == others && b.found.equal(want)
+	if tracked && unchanged {
+		return nil
+	}
+	b.found = nil
 	active, err := ipt.hasTable(b, "filter", chainForward, chainHostInput)
 	if err != nil || !active {
 		return err
@@ -176,6 +186,9 @@ func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exceptio
 	}
 	input := planForward(parseRuleset(out), want, remove)
 	if input == "" {
+		if tracked {
+			b.found, b.foundAt = &want, others
+		}
 		return nil
 	}
 	if _, err := ipt.run(ctx, input, restore, "-w", lockWait, "--noflush"); err != nil {

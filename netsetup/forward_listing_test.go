@@ -1,0 +1,53 @@
+package netsetup
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"stellar.io/stellar/internal/testx/need"
+)
+
+// TestForwardListsOnlyAfterChange: each link that Docker creates leads to a sync, which must start no program
+// unless the kernel's rules or the wanted ones have changed.
+func TestForwardListsOnlyAfterChange(t *testing.T) {
+	need.Programs(t, "iptables-nft")
+	program, err := lookPath("iptables-nft")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	marker := filepath.Join(dir, "ran")
+	if err := os.WriteFile(filepath.Join(dir, "iptables-nft"), []byte("#!/bin/sh\n: >"+marker+"\nexec "+program+` "$@"`), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	b := newBed(t)
+	b.host.Run(t, program, "-P", "FORWARD", "DROP")
+	b.ensure()
+	lists := func() bool {
+		t.Helper()
+		_ = os.Remove(marker) // It may be absent.
+		if err := b.n.iptables.sync(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return os.Remove(marker) == nil
+	}
+	for _, tc := range []struct {
+		name   string
+		change func()
+	}{
+		{"the kernel's rules", func() { b.host.Run(t, program, "-F", "STELLAR") }},
+		{"the wanted rules", func() { b.n.forwarding.observed.Store(nil) }},
+	} {
+		lists() // This listing confirms the last write.
+		if lists() {
+			t.Errorf("before a change of %s, iptables has run", tc.name)
+		}
+		tc.change()
+		lists()
+		if err := b.hostSays(b.n.iptables.accepting().forward[0], program, "-S", "STELLAR"); err != nil {
+			t.Errorf("after a change of %s: %v", tc.name, err)
+		}
+	}
+}
