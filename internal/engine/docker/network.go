@@ -109,12 +109,21 @@ func listNetworks(ctx context.Context, docker string) (map[string]listedNetwork,
 	return list, err
 }
 
+// readNetworks sets Compose.inDocker and Compose.parts. After a success, further calls do nothing.
+func (c *Compose) readNetworks(ctx context.Context) error {
+	if c.inDocker != nil {
+		return nil
+	}
+	list, err := listNetworks(ctx, c.path)
+	if err == nil {
+		c.inDocker, c.parts = list, partsOf(list)
+	}
+	return err
+}
+
 // findParts sets Compose.parts, unless the agent's answer has set it. It needs no agent.
 func (c *Compose) findParts(ctx context.Context) error {
-	if c.parts == nil {
-		list, _ := listNetworks(ctx, c.path) // The verb reports a dockerd that is down.
-		c.parts = partsOf(list)
-	}
+	_ = c.readNetworks(ctx) // The verb reports a dockerd that is down.
 	return ctx.Err()
 }
 

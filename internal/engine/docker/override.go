@@ -11,9 +11,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 )
@@ -31,10 +33,7 @@ func (c *Compose) up(ctx context.Context) error {
 	if detached { // Compose stops the containers that it recreates, and a dropped SSH connection must not leave them stopped.
 		c.env.SurviveHangup()
 	}
-	if err := c.load(ctx); err != nil {
-		return engine.PassOn(err, c.env.Stderr)
-	}
-	cl, err := c.env.ConnectOrDial(ctx)
+	cl, err := c.loadAndConnect(ctx)
 	if err != nil {
 		return err
 	}
@@ -88,6 +87,31 @@ func (c *Compose) up(ctx context.Context) error {
 	}
 	c.warnUnattached(ctx, cl)
 	return nil
+}
+
+// loadAndConnect connects to the agent and lists Docker's networks while compose reads the project, which takes longer than both.
+// The list follows the connection, because an agent that is starting may still change the networks.
+func (c *Compose) loadAndConnect(ctx context.Context) (cl *client.Client, err error) {
+	connecting, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
+	defer cancel()
+	var group sync.WaitGroup
+	group.Go(func() {
+		if cl, err = c.env.ConnectOrDial(connecting); err == nil {
+			_ = c.readNetworks(connecting) // The first step that needs the list tries again.
+		}
+	})
+	loadErr := c.load(ctx)
+	if loadErr != nil {
+		cancel()
+	}
+	group.Wait()
+	if loadErr == nil {
+		return cl, err
+	}
+	if err == nil {
+		cl.Close()
+	}
+	return nil, engine.PassOn(loadErr, c.env.Stderr)
 }
 
 // forDryRun returns the project for which `up` writes its override. A dry run creates no network, so compose would

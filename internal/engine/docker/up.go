@@ -59,10 +59,9 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 		return err
 	}
 	c.alone = isAlone(c.inStellar)
-	if c.inDocker, err = listNetworks(call, c.path); err != nil {
+	if err := c.readNetworks(call); err != nil {
 		return err
 	}
-	c.parts = partsOf(c.inDocker)
 	if err := matchExternal(need.Networks, c.inStellar, c.inDocker); err != nil {
 		return err
 	}
