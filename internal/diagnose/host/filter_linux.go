@@ -25,6 +25,8 @@ func filters(ctx context.Context, ns int, family string) (rules firewall.Ruleset
 			err = e
 		}
 	}
+	// The listings of nft take longest, so they run beside those of iptables.
+	awaitJSON, awaitText := start(ctx, ns, "nft", "-j", "list", "ruleset"), start(ctx, ns, "nft", "-a", "list", "ruleset")
 	var saved firewall.Ruleset
 	managed := map[string]bool{} // tables that iptables-nft has: it alone can list what its extensions do
 	for _, program := range []string{family + "tables-nft", family + "tables-legacy"} {
@@ -32,25 +34,25 @@ func filters(ctx context.Context, ns int, family string) (rules firewall.Ruleset
 		if legacy && !hasLegacyTables(ns, family) {
 			continue // the program would make the tables that it is asked for
 		}
-		text, e := Run(ctx, ns, program+"-save")
+		listing, e := Run(ctx, ns, program+"-save")
 		if missing(e) && !legacy {
 			continue // nobody has used it
 		}
 		problem(e)
-		its := firewall.ParseIptables(program, string(text))
+		its := firewall.ParseIptables(program, string(listing))
 		saved.Append(its)
 		for _, c := range its.Chains {
 			managed[c.Table] = managed[c.Table] || !legacy
 		}
 	}
-	data, e := Run(ctx, ns, "nft", "-j", "list", "ruleset")
-	if e != nil {
-		problem(e)
+	data, dataErr := awaitJSON()
+	text, textErr := awaitText()
+	if dataErr != nil {
+		problem(dataErr)
 		return saved, err
 	}
-	text, e := Run(ctx, ns, "nft", "-a", "list", "ruleset")
-	problem(e) // the rules are shown as JSON
-	rules, e = firewall.ParseNFT(data, string(text), func(of, table string) bool {
+	problem(textErr) // the rules are shown as JSON
+	rules, e := firewall.ParseNFT(data, string(text), func(of, table string) bool {
 		return of == family && managed[table] && !slices.Contains(saved.Partial, table)
 	})
 	problem(e)

@@ -26,6 +26,11 @@ func (m Missing) Error() string { return m.Program + ": " + exec.ErrNotFound.Err
 // Run runs a program that only lists in the namespace ns, -1 is the calling thread's, and
 // returns what it printed. It finds programs also where a service's PATH does not lead.
 func Run(ctx context.Context, ns int, program string, args ...string) ([]byte, error) {
+	return start(ctx, ns, program, args...)()
+}
+
+// start is Run without the wait. The caller must call await once.
+func start(ctx context.Context, ns int, program string, args ...string) (await func() ([]byte, error)) {
 	path := ""
 	for _, dir := range []string{"", "/usr/sbin/", "/sbin/"} {
 		if found, err := exec.LookPath(dir + program); err == nil {
@@ -34,18 +39,24 @@ func Run(ctx context.Context, ns int, program string, args ...string) ([]byte, e
 		}
 	}
 	if path == "" {
-		return nil, Missing{program}
+		return func() ([]byte, error) { return nil, Missing{program} }
 	}
 	ctx, cancel := context.WithTimeout(ctx, programTimeout)
-	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C")
 	var out, problems bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &problems
-	if err := inside(ns, cmd.Run); err != nil { // the child inherits the thread's namespace
-		return nil, fmt.Errorf("%s: %w: %s", program, err, strings.TrimSpace(problems.String()))
+	err := inside(ns, cmd.Start) // the child inherits the thread's namespace
+	return func() ([]byte, error) {
+		defer cancel()
+		if err == nil {
+			err = cmd.Wait()
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w: %s", program, err, strings.TrimSpace(problems.String()))
+		}
+		return out.Bytes(), nil
 	}
-	return out.Bytes(), nil
 }
 
 func inside(ns int, fn func() error) error {
