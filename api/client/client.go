@@ -73,13 +73,13 @@ func New(address string) (*Client, error) {
 		DisableCompression: true,
 	}
 	const base = "http://stellar" // the host means nothing on a socket
-	c := newClient(&http.Client{Transport: t}, base)
+	c := newClient(&http.Client{Transport: t}, base, connect.WithAcceptCompression("gzip", nil, nil)) // on a socket, compression only costs time
 	c.name, c.hint, c.close = "the agent", hintRunning, t.CloseIdleConnections
 	return c, nil
 }
 
-func newClient(hc connect.HTTPClient, base string) *Client {
-	opts := []connect.ClientOption{connect.WithReadMaxBytes(maxResponse)}
+func newClient(hc connect.HTTPClient, base string, opts ...connect.ClientOption) *Client {
+	opts = append(opts, connect.WithReadMaxBytes(maxResponse))
 	return &Client{
 		close:        func() {},
 		agent:        stellarv1connect.NewAgentClient(hc, base, opts...),
