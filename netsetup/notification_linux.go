@@ -2,7 +2,9 @@ package netsetup
 
 import (
 	"bytes"
+	"math"
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netlink/nl"
@@ -80,6 +82,9 @@ func (w *watcher) link(typ uint16, body []byte) {
 	}
 	if w.n.fast.concerns(l.Index) { // its MTU may have changed
 		w.record(func(s *changes) { s.fast = true })
+	}
+	if typ == unix.RTM_NEWLINK && w.awaitsLink(l.Index) && w.mayBeUplink(l, nl.DeserializeIfInfomsg(body)) {
+		w.record(func(s *changes) { s.uplinks = true })
 	}
 	if w.n.docker.concerns(l) {
 		w.record(func(s *changes) { s.docker = true })
@@ -189,7 +194,7 @@ func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
 	case unix.RTM_NEWNETCONF: // also sent when an interface is created or renamed
 		index, forwarding := nlx.ParseNetconf(body)
 		_, ours := w.n.table.at(index)
-		return forwarding && !ours
+		return forwarding && !ours && !w.awaitsLink(index)
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
 		r, ok := nlx.ParseRoute(body)
 		if msg := nl.DeserializeRtMsg(body); !ok && msg.Protocol == protocol && msg.Dst_len == 0 {
@@ -201,6 +206,21 @@ func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
 		return ok && (r.Default() || typ == unix.RTM_NEWROUTE && r.Protocol != protocol && r.Scope == unix.RT_SCOPE_LINK && !isUplink(r.Index))
 	}
 	return false
+}
+
+// awaitsLink reports whether an interface is new, so that its RTM_NEWLINK decides whether to read the host again. Its
+// RTM_NEWNETCONF comes earlier, and does not tell a container's veth from an uplink. With IPv6, each new interface
+// counts, because it may inherit forwarding.
+func (w *watcher) awaitsLink(index int) bool {
+	h := w.n.forwarding.observed.Load()
+	isInterface := index > 0 // the others stand for all interfaces, and for the default
+	return isInterface && h != nil && !hasLink(h.Links, index) && w.n.v6.host.Load() == nil
+}
+
+// mayBeUplink reports whether a new link counts before it has an address or a route, which are announced by themselves.
+func (w *watcher) mayBeUplink(l nlx.Link, msg *nl.IfInfomsg) bool {
+	created := msg.Change == math.MaxUint32
+	return created && l.Kind != "veth" || slices.Contains(w.n.cfg.Uplinks, l.Name)
 }
 
 // joinedBridge reports whether a link makes an uplink of a bridge that is none yet.

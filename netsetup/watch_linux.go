@@ -211,8 +211,8 @@ func (w *watcher) handleChanges(ctx context.Context) error {
 	}
 	if s.uplinks {
 		errs = append(errs, w.n.forwarding.sync(ctx), w.n.syncDocker(ctx), w.n.iptables.sync(ctx))
-	} else if s.docker {
-		errs = append(errs, w.n.syncDocker(ctx))
+	} else if s.docker { // Docker 28 creates the table raw for its first container.
+		errs = append(errs, w.n.syncDocker(ctx), w.n.iptables.sync(ctx))
 	}
 	if s.uplinks && w.n.ipv6.linksChanged() {
 		errs = append(errs, w.n.ipv6.sync(ctx))
