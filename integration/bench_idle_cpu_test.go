@@ -13,17 +13,24 @@ import (
 const (
 	// smallContainers is what each machine of the small cluster runs.
 	smallContainers = 10
-	// wakeUpTime is for how long wake-ups are counted, and wakeUpGap is the pause that separates two.
-	wakeUpTime = 20 * time.Second
-	wakeUpGap  = 5 * time.Millisecond
+	// idleServices and idleReplicas size the compose project of the machines with Docker.
+	idleServices, idleReplicas = 10, 5
+	// idleDockerTime is the period of Go's forced garbage collection, so each process has one.
+	idleDockerTime = 2 * time.Minute
 )
 
 // idleRelease is the release that the idle CPU is compared with.
 var idleRelease = level3Release
 
-// benchRealisticIdle measures the CPU time and the wake-ups of nodes on which nothing happens, beside the same
-// nodes of idleRelease and their own containerd. All are measured during the same time.
+// benchRealisticIdle measures the CPU time of nodes on which nothing happens.
 func benchRealisticIdle(b *testing.B, t *table) {
+	idleWithContainerd(b, t)
+	idleWithDocker(b, t)
+}
+
+// idleWithContainerd compares nodes with the same nodes of idleRelease, and with their own containerd. All are
+// measured during the same time.
+func idleWithContainerd(b *testing.B, t *table) {
 	tell("building release %s …", idleRelease.commit)
 	current, old := startIdleNodes(b, ""), startIdleNodes(b, idleRelease.build(b))
 	var groups [][]int
@@ -31,19 +38,56 @@ func benchRealisticIdle(b *testing.B, t *table) {
 		groups = append(groups, n.pids(b), old[i].pids(b), []int{n.containerd.PID()})
 	}
 	used := idleCPUs(b, time.Duration(scaled(int(idleTime))), groups...)
-	// Counting keeps a core awake, which would lower the CPU time.
-	woken := wakeUpRates(b, time.Duration(scaled(int(wakeUpTime))), groups...)
 	for i, what := range []string{"", "only voter of a small cluster: ", "follower at home: "} {
 		count, own, release, containerd := len(current[i].endpoints()), used[3*i], used[3*i+1], used[3*i+2]
 		t.value(what+"CPU of agent and DNS server, of one core", "%", count, own)
 		t.value("  release "+idleRelease.commit, "%", count, release)
 		t.value("  its containerd, without the shims", "%", count, containerd)
 		t.value("  CPU / release "+idleRelease.commit, "×", count, own/release)
-		t.value(what+"wake-ups of agent and DNS server", "wake-ups/s", count, woken[3*i])
-		t.value("  release "+idleRelease.commit, "wake-ups/s", count, woken[3*i+1])
-		t.value("  its containerd, without the shims", "wake-ups/s", count, woken[3*i+2])
 	}
 }
+
+// idleWithDocker compares a node with the dockerd and containerd of a machine without Stellar. The node's own
+// would flatter the ratio, because they also answer the agent's requests.
+func idleWithDocker(b *testing.B, t *table) {
+	const count = idleServices * idleReplicas
+	with, without := startIdleDocker(b)
+	used := idleCPUs(b, time.Duration(scaled(int(idleDockerTime))), with.pids(b), without.daemonPIDs(), with.daemonPIDs())
+	t.value(fmt.Sprint(count, " Docker containers: CPU of agent and DNS server, of one core"), "%", count, used[0])
+	t.value("  dockerd and containerd, without the shims", "%", count, used[1])
+	t.value("  the same beside Stellar", "%", count, used[2])
+	t.value("  CPU / dockerd and containerd", "×", count, used[0]/used[1])
+}
+
+// startIdleDocker returns a node and a machine without Stellar, which both run the same compose project.
+func startIdleDocker(b *testing.B) (with, without *dockerBed) {
+	b.Helper()
+	in := newInternet(b)
+	site := in.newSite(10)
+	with = in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(site, 11) })
+	without = in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(site, 12) })
+	with.startAgent()
+	with.cli("cluster", "init", "--network", "auto")
+	with.awaitReady()
+	ours, theirs := with.project("idle", ""), without.project("idle", "")
+	file := composeServer + "services:\n"
+	p := newProgress("services", idleServices)
+	for i := range idleServices { // One `up` for all services could exceed a command's timeout.
+		file += fmt.Sprintf("  service%d: {<<: *server, scale: %d}\n", i, idleReplicas)
+		ours.write("compose.yaml", file)
+		ours.compose("up", "-d")
+		theirs.write("compose.yaml", file)
+		theirs.plain("up", "-d")
+		p.done(i)
+	}
+	if got, want := len(with.endpoints()), idleServices*idleReplicas; got != want {
+		b.Fatalf("the node has %d endpoints, want %d", got, want)
+	}
+	return with, without
+}
+
+// daemonPIDs are those of the machine's dockerd and containerd.
+func (b *dockerBed) daemonPIDs() []int { return []int{b.daemon.cmd.Process.Pid, b.containerd.PID()} }
 
 // startIdleNodes returns a realistic node, and the server and the home machine of a small cluster. Their
 // containers are containerd's.
@@ -101,33 +145,4 @@ func idleCPUs(b *testing.B, d time.Duration, groups ...[]int) []float64 {
 		used[i] *= 100 / took.Seconds()
 	}
 	return used
-}
-
-// wakeUpRates returns how often a second each group of processes starts to run during d. It reads their CPU
-// time every wakeUpGap, and counts the readings that show progress after one that showed none. So threads
-// and processes that run together count once, as they wake an idle machine once.
-func wakeUpRates(b *testing.B, d time.Duration, groups ...[]int) []float64 {
-	b.Helper()
-	tell("counting wake-ups for %s …", d)
-	rates, last, running := make([]float64, len(groups)), make([]time.Duration, len(groups)), make([]bool, len(groups))
-	start := time.Now()
-	for first := true; time.Since(start) < d; first = false {
-		for i, pids := range groups {
-			var used time.Duration
-			for _, pid := range pids {
-				used += cpuTime(b, pid)
-			}
-			ran := !first && used != last[i]
-			if ran && !running[i] {
-				rates[i]++
-			}
-			last[i], running[i] = used, ran
-		}
-		time.Sleep(wakeUpGap)
-	}
-	took := time.Since(start)
-	for i := range rates {
-		rates[i] /= took.Seconds()
-	}
-	return rates
 }

@@ -90,7 +90,7 @@ func betterOf(unit string) string {
 	switch unit {
 	case "/s", "Gbit/s", "k packets/s":
 		return bench.More
-	case "ms", "s", "µs", "MB", "kB/s", "wake-ups/s":
+	case "ms", "s", "µs", "MB", "kB/s":
 		return bench.Less
 	}
 	return ""
