@@ -26,6 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type bed struct {
 	hold     Hold     // nil: none
 	networks Networks // nil: default alone
+	kernel   Network  // k, or a wrapper of it
 	*testing.T
 	k       *fakeKernel
 	c       *fakeContainerd
@@ -63,7 +64,7 @@ func withSubnet(t *testing.T, subnet string, test func(*bed)) {
 
 func newBed(t *testing.T, subnet string) *bed {
 	b := &bed{T: t, k: newFakeKernel(), l: newFakeLeases(subnet)}
-	b.c = newFakeContainerd(b.k)
+	b.c, b.kernel = newFakeContainerd(b.k), b.k
 	b.k.held = func(o ipam.Owner) (netip.Addr, bool) {
 		h, ok := b.l.Lookup(o)
 		return h.Addr, ok
@@ -111,7 +112,7 @@ func (b *bed) start() {
 	b.stop, b.reg = stop, prometheus.NewRegistry()
 	b.metrics = NewMetrics(b.reg)
 	b.a = New(Config{
-		NodeName: "n1", Node: "0123456789abcdef0123456789abcdef", Containers: b.c, Leases: b.l, Network: b.k, Metrics: b.metrics,
+		NodeName: "n1", Node: "0123456789abcdef0123456789abcdef", Containers: b.c, Leases: b.l, Network: b.kernel, Metrics: b.metrics,
 		Logger: log, Dir: b.dir, Hold: b.hold, Networks: b.networks, Barred: func() error {
 			if why := b.barred.Load(); why != nil {
 				return *why

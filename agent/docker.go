@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -102,5 +103,66 @@ func (c *container) attachedDockerLinks() (attached []DockerLink) {
 func (a *Agent) DockerChanged() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.addEach(func(c *container) bool { return c.shared.docker })
+	a.addEach(func(c *container) bool { return c.shared.docker != nil })
+}
+
+// dockerChecker is an optional part of Network. Without it, each listing inspects the containers on Docker's bridges.
+type dockerChecker interface {
+	// DockerAttached is that of netsetup.Network.
+	DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool
+}
+
+// dockerUnchanged reports whether a listing may skip a container of Docker, whose names and links change without
+// an event of containerd. The caller holds the agent's lock.
+func (c *container) dockerUnchanged(revision uint64) bool {
+	if c.shared.docker == nil {
+		return true
+	}
+	if c.shared.evaluated.config == nil && len(c.shared.docker.Labels) == 0 {
+		return true // it asks for nothing
+	}
+	if revision == 0 || revision != c.shared.docker.Revision || c.shared.resolvConf.State == ResolvConfFailed {
+		return false
+	}
+	return !slices.ContainsFunc(c.current(), func(r *record) bool {
+		hasOwnRoutes := r.onDockerBridge() && c.shared.more > 0 // only an attach repairs them
+		return hasOwnRoutes || r.shared.shown.State != StateAttached
+	})
+}
+
+// recordLabelsMatch reports whether the labels of containerd's record are those of the last inspection, to which
+// Docker's own were added. The caller holds the agent's lock.
+func (c *container) recordLabelsMatch(record map[string]string) bool {
+	if c.shared.docker == nil || len(c.shared.docker.Labels) == 0 {
+		return maps.Equal(c.shared.labels, record)
+	}
+	all := maps.Collect(maps.All(record))
+	maps.Copy(all, c.shared.docker.Labels)
+	return maps.Equal(c.shared.labels, all)
+}
+
+// bridgedEndpoint is the only endpoint of a container on Docker's bridge.
+type bridgedEndpoint struct {
+	owner ipam.Owner
+	addr  netip.Addr
+	pid   int
+}
+
+// queueDisturbed queues the containers on Docker's bridges whose link or default route has changed, except
+// those that are due anyway.
+func (a *Agent) queueDisturbed(due map[subject]bool) {
+	bridged := map[subject]bridgedEndpoint{}
+	a.mu.Lock()
+	for s, c := range a.containers {
+		if r := c.shared.records[0]; !due[s] && r.onDockerBridge() {
+			bridged[s] = bridgedEndpoint{r.owner, r.shared.shown.Address, c.shared.taskPID}
+		}
+	}
+	a.mu.Unlock()
+	checker, ok := a.cfg.Network.(dockerChecker)
+	for _, s := range inOrder(maps.Keys(bridged)) {
+		if e := bridged[s]; !ok || !checker.DockerAttached(e.owner, e.addr, e.pid) {
+			a.queue.add(s)
+		}
+	}
 }

@@ -154,10 +154,10 @@ func (in *inspector) remember(c *events.Container, found *evaluation) {
 	if pid := livePID(c.Task); pid != in.c.shared.taskPID && pid != 0 && in.c.shared.name != "" {
 		in.agent.addSidecarsOf(in.c)
 	}
-	in.c.shared.taskPID, in.c.shared.docker = livePID(c.Task), c.Docker != nil
+	in.c.shared.taskPID, in.c.shared.docker = livePID(c.Task), c.Docker
 	in.c.shared.byAgent = in.c.choice.networkOf != "" && in.c.restart.policy.Active
 	in.c.shared.hasPolicy, in.c.shared.gone = c.Labels[labels.SidecarRestart] != "", false
-	in.c.shared.evaluated, in.c.shared.polled = found, c.Docker != nil && found.config != nil
+	in.c.shared.evaluated = found
 }
 
 // evaluation is a container's requested configuration at the last inspection.

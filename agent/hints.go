@@ -131,6 +131,7 @@ func (a *Agent) Synced(l events.Listing) {
 	for _, s := range inOrder(maps.Keys(due)) {
 		a.queue.add(s)
 	}
+	a.queueDisturbed(due)
 }
 
 // compare returns the containers that a listing gives reason to look at. The caller holds the
@@ -141,7 +142,7 @@ func (a *Agent) compare(l events.Listing, leases []holder.Lease) map[subject]boo
 	for i := range l.Containers {
 		s := subject{Key: l.Containers[i].Key}
 		seen[s] = true
-		if c := a.containers[s]; c == nil || !c.matches(&l.Containers[i]) {
+		if c := a.containers[s]; c == nil || !c.matches(&l.Containers[i]) || !c.dockerUnchanged(l.DockerRevision) {
 			due[s] = true
 		}
 	}
@@ -200,7 +201,7 @@ func (a *Agent) settleLocked() {
 // holds the agent's lock.
 func (c *container) matches(now *events.Container) bool {
 	unsettled := slices.ContainsFunc(c.current(), func(r *record) bool { return r.shared.unsettled })
-	return !unsettled && !c.shared.polled && c.shared.created.Equal(now.Created) && maps.Equal(c.shared.labels, now.Labels) && c.shared.taskPID == livePID(now.Task)
+	return !unsettled && c.shared.created.Equal(now.Created) && c.recordLabelsMatch(now.Labels) && c.shared.taskPID == livePID(now.Task)
 }
 
 // livePID is the init process of a task that has one, else 0.

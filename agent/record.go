@@ -9,6 +9,7 @@ import (
 
 	"stellar.io/stellar/agent/labels"
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
 )
@@ -93,16 +94,15 @@ type containerShared struct {
 	labels     map[string]string
 	networkOf  string // choice.networkOf, for other containers' passes
 	name       string // what nerdctl or Docker calls the container
-	polled     bool   // its names can change without an event: inspect it at each listing
 	taskPID    int
-	restarting bool  // a goroutine restarts the sidecar; it writes this and restartErr
-	restartErr error // of the last restart of a sidecar that should run
-	byAgent    bool  // the agent restarts this sidecar
-	hasPolicy  bool  // it would, if the sidecar were not stopped
-	gone       bool  // containerd has no such container; its endpoint lasts while a sidecar is in the namespace
-	docker     bool
-	evaluated  *evaluation   // nil: not inspected yet
-	repairs    *rate.Limiter // of link repairs; nil before the first
+	restarting bool                   // a goroutine restarts the sidecar; it writes this and restartErr
+	restartErr error                  // of the last restart of a sidecar that should run
+	byAgent    bool                   // the agent restarts this sidecar
+	hasPolicy  bool                   // it would, if the sidecar were not stopped
+	gone       bool                   // containerd has no such container; its endpoint lasts while a sidecar is in the namespace
+	docker     *dockerstate.Container // nil: it is not Docker's
+	evaluated  *evaluation            // nil: not inspected yet
+	repairs    *rate.Limiter          // of link repairs; nil before the first
 }
 
 // record is the lease and the endpoint of one owner, that is of one interface of a container.

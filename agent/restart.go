@@ -175,7 +175,7 @@ func (a *Agent) DetachedSidecars() (list []DetachedSidecar) {
 		if c.shared.networkOf == "" || c.shared.gone || c.shared.taskPID == 0 && !c.shared.hasPolicy {
 			continue
 		}
-		s := candidate{DetachedSidecar{Key: c.Key, Name: cmp.Or(c.shared.name, c.ID), Docker: c.shared.docker, RestartErr: c.shared.restartErr}, c.shared.taskPID, 0, c.shared.byAgent}
+		s := candidate{DetachedSidecar{Key: c.Key, Name: cmp.Or(c.shared.name, c.ID), Docker: c.shared.docker != nil, RestartErr: c.shared.restartErr}, c.shared.taskPID, 0, c.shared.byAgent}
 		if owner := a.networkOwner(c); owner != nil && !owner.shared.gone {
 			s.Owner, s.ownerPID = cmp.Or(owner.shared.name, owner.ID), owner.shared.taskPID
 		}

@@ -144,6 +144,9 @@ type Listing struct {
 	ServerID string
 	// ServerPID is the process that listens on containerd's socket.
 	ServerPID int
+	// DockerRevision equals the Docker.Revision of an earlier Look if Docker's files
+	// have not changed since. 0 means that it is not known.
+	DockerRevision uint64
 	// At is when the listing began.
 	At time.Time
 	// First is true for the first listing of a connection.

@@ -33,6 +33,11 @@ func TestDockerRecord(t *testing.T) {
 	if len(all) != 1 || all[0].Docker == nil || all[0].Docker.Name != "web" || !all[0].CNI {
 		t.Errorf("Docker's containers: %+v", all)
 	}
+	listing, err := c.list(t.Context(), c.dials.Load())
+	must(t, err)
+	if listing.DockerRevision == 0 || listing.DockerRevision != all[0].Docker.Revision {
+		t.Errorf("the listing has revision %d, and the container %d", listing.DockerRevision, all[0].Docker.Revision)
+	}
 	got, err := c.LookRecord(t.Context(), Key{"default", "imitation"})
 	must(t, err)
 	if got.Docker != nil || got.CNI {

@@ -67,7 +67,7 @@ func (c *Client) list(ctx context.Context, dial uint64) (Listing, error) {
 		}
 		l.Namespaces = append(l.Namespaces, ns.GetName())
 	}
-	l.ServerPID = c.ServerPID()
+	l.ServerPID, l.DockerRevision = c.ServerPID(), c.docker.Revision()
 	if c.dials.Load() != dial {
 		return Listing{}, fmt.Errorf("%w: the connection was replaced", ErrNotConnected)
 	}

@@ -47,6 +47,10 @@ type Container struct {
 	// Err says why the files could not be read. The remaining fields are zero then.
 	Err error
 
+	// Revision is a digest of the names, networks and ports of all containers of its dockerd. While Reader.Revision
+	// returns the same, reading the running container again gives the same. It is 0 if its image could not be read.
+	Revision uint64
+
 	Name, Domainname string
 	// Labels are those below stellar.io/ that have a value. Docker has merged the image's into them.
 	Labels map[string]string

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"io/fs"
 	"maps"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 const configFile, hostConfigFile = "config.v2.json", "hostconfig.json"
@@ -19,15 +21,22 @@ const configFile, hostConfigFile = "config.v2.json", "hostconfig.json"
 type Reader struct {
 	Images ImageMemory
 
-	mu sync.Mutex // guards peers
-	// peers are the configs that the last search for peers has read, by path. The map is replaced,
-	// never changed.
-	peers map[string]cachedConfig
+	last atomic.Pointer[scan] // nil before the first Read
 }
+
+// scan has the memberships of all containers of one dockerd. It is immutable.
+type scan struct {
+	root     string
+	configs  map[string]cachedConfig // by id
+	revision uint64
+}
+
+var digestSeed = maphash.MakeSeed()
 
 type cachedConfig struct {
 	file fs.FileInfo
 	*membership
+	digest uint64 // of the path and the membership
 }
 
 // Read returns the container with this id and these mounts, or nil if they are not Docker's.
@@ -45,6 +54,7 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	if owner != id {
 		c.NetworkOf = owner
 	}
+	all := r.scan(root) // first, so that no Revision is newer than the files read below
 	var conf config
 	var host hostConfig
 	if c.Err = readJSON(filepath.Join(c.Dir, configFile), &conf); c.Err != nil {
@@ -54,10 +64,20 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 		return c
 	}
 	c.Name, c.Domainname = conf.name(), conf.Config.Domainname
-	image := sync.OnceValues(func() (map[string]string, error) { return conf.imageLabels(filepath.Dir(root), store) })
+	c.Revision = all.revision
+	image := sync.OnceValues(func() (map[string]string, error) {
+		labels, err := conf.imageLabels(filepath.Dir(root), store)
+		if err != nil && !errors.Is(err, ErrNoImage) {
+			c.Revision = 0
+		}
+		return labels, err
+	})
 	if c.Labels = conf.ownLabels(); c.Labels != nil {
 		labels, err := r.Images.recall(c.Dir, image)
 		c.ImageLabels, c.ImageKnown = labels, err == nil
+		if !c.ImageKnown {
+			c.Revision = 0
+		}
 	}
 	if conf.createdByCompose(image) {
 		c.Service, c.Project = conf.compose()
@@ -68,33 +88,45 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 	c.OwnServers = len(host.DNS) > 0
 	c.Aliases, c.Ports = conf.aliases(), conf.NetworkSettings.Ports.ports()
 	if c.Networked, c.Networks = conf.networks(); len(c.Networks) > 0 {
-		c.PeerNames = r.namesIn(root, c.Networks)
+		c.PeerNames = all.namesIn(c.Networks)
 	}
 	return c
 }
 
-// namesIn returns the names of all containers in the networks. It skips a container that cannot be
-// read: Docker is creating or removing it.
-func (r *Reader) namesIn(root string, networks []string) (names []string) {
-	r.mu.Lock()
-	before := r.peers
-	r.mu.Unlock()
+// Revision returns the Container.Revision that Read would return now for the dockerd of its last call, and 0 before
+// the first. It reads only the files that Docker has replaced.
+func (r *Reader) Revision() uint64 {
+	if last := r.last.Load(); last != nil {
+		return r.scan(last.root).revision
+	}
+	return 0
+}
+
+// scan skips a container that cannot be read: Docker is creating or removing it.
+func (r *Reader) scan(root string) *scan {
+	var before map[string]cachedConfig
+	if last := r.last.Load(); last != nil && last.root == root {
+		before = last.configs
+	}
 	entries, _ := os.ReadDir(root) // returns what it could read
-	now := make(map[string]cachedConfig, len(entries))
+	now := &scan{root: root, configs: make(map[string]cachedConfig, len(entries))}
 	for _, e := range entries {
-		path := filepath.Join(root, e.Name(), configFile)
-		peer, err := readConfig(path, before[path])
-		if err != nil {
-			continue
+		if config, err := readConfig(filepath.Join(root, e.Name(), configFile), before[e.Name()]); err == nil {
+			now.configs[e.Name()] = config
+			now.revision += config.digest
 		}
-		now[path] = peer
+	}
+	r.last.Store(now)
+	return now
+}
+
+// namesIn returns the names of all containers in the networks.
+func (s *scan) namesIn(networks []string) (names []string) {
+	for _, peer := range s.configs {
 		for _, name := range peer.namesIn(networks) {
 			names = append(names, strings.ToLower(name))
 		}
 	}
-	r.mu.Lock()
-	r.peers = now
-	r.mu.Unlock()
 	slices.Sort(names)
 	return slices.Compact(names)
 }
@@ -108,8 +140,11 @@ func readConfig(path string, cached cachedConfig) (cachedConfig, error) {
 	if old := cached.file; old != nil && os.SameFile(old, file) && old.ModTime().Equal(file.ModTime()) && old.Size() == file.Size() {
 		return cached, nil
 	}
-	read := cachedConfig{file, new(membership)}
-	return read, readJSON(path, read.membership)
+	m := new(membership)
+	if err := readJSON(path, m); err != nil {
+		return cachedConfig{}, err
+	}
+	return cachedConfig{file, m, maphash.String(digestSeed, fmt.Sprintf("%q %q", path, *m))}, nil // fmt sorts maps
 }
 
 func readJSON(path string, v any) error {

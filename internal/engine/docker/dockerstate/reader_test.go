@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
 // store is the directory of Docker's containers. TestDocker in package integration has the real one.
@@ -64,7 +65,7 @@ func TestRead(t *testing.T) {
 		if tt.want != nil {
 			tt.want.Dir = filepath.Join(s.root, tt.id)
 		}
-		if d := cmp.Diff(tt.want, new(Reader).Read(tt.id, tt.mounts, noImages)); d != "" {
+		if d := cmp.Diff(tt.want, new(Reader).Read(tt.id, tt.mounts, noImages), cmpopts.IgnoreFields(Container{}, "Revision")); d != "" {
 			t.Errorf("%s (-want +got):\n%s", tt.name, d)
 		}
 	}
@@ -123,4 +124,33 @@ func TestPeerNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("app", "plain")
+}
+
+// TestRevision: the revision changes with all that a container's endpoints and names depend on, and with nothing else.
+func TestRevision(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	app := s.add("1", `{"Name":"/app","NetworkSettings":{"Networks":{"back":{"EndpointID":"a"}}}}`, `{}`)
+	var r Reader
+	for _, tt := range []struct {
+		name, digit, config string
+		changes             bool
+	}{
+		{"a health check", "1", `{"Name":"/app","State":{"Health":{}},"NetworkSettings":{"Networks":{"back":{"EndpointID":"a"}}}}`, false},
+		{"another link", "1", `{"Name":"/app","NetworkSettings":{"Networks":{"back":{"EndpointID":"b"}}}}`, true},
+		{"a port", "1", `{"Name":"/app","NetworkSettings":{"Networks":{"back":{"EndpointID":"b"}},"Ports":{"80/tcp":[{"HostPort":"80"}]}}}`, true},
+		{"a new peer", "2", `{"Name":"/db","NetworkSettings":{"Networks":{"back":{}}}}`, true},
+		{"a renamed peer", "2", `{"Name":"/store","NetworkSettings":{"Networks":{"back":{}}}}`, true},
+		{"an unreadable peer", "2", `{"Name":`, true},
+	} {
+		before := r.Read(app, s.mounts(app), noImages).Revision
+		s.add(tt.digit, tt.config, `{}`)
+		if now := r.Revision(); before == 0 || (now != before) != tt.changes {
+			t.Errorf("%s: revision %d became %d", tt.name, before, now)
+		}
+	}
+	labelled := s.add("3", `{"Name":"/web","Image":"sha256:aa","Config":{"Labels":{"stellar.io/network":"true"}}}`, `{}`)
+	if c := r.Read(labelled, s.mounts(labelled), noImages); c.ImageKnown || c.Revision != 0 {
+		t.Errorf("a container whose image is unknown has a revision: %+v", c)
+	}
 }

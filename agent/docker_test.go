@@ -1,0 +1,84 @@
+package agent
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/ipam"
+)
+
+// dockerKernel has one network of Docker's, which is a part of the default network.
+type dockerKernel struct {
+	*fakeKernel
+	disturbed atomic.Bool
+}
+
+func (k *dockerKernel) DockerNetwork(context.Context, string) (string, error) {
+	return ipam.DefaultNetwork, nil
+}
+
+func (k *dockerKernel) DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	l, p := k.links[o], k.procs[pid]
+	return !k.disturbed.Load() && l != nil && p != nil && l.Addr == addr && l.ns == p.ns
+}
+
+// TestListingSkipsUnchangedDocker: a listing has a container of Docker inspected only if something may have changed.
+func TestListingSkipsUnchangedDocker(t *testing.T) {
+	t.Parallel()
+	bridged := dockerstate.Container{Revision: 7, Networks: []string{"mesh"}}
+	labelled := dockerstate.Container{Revision: 7, Labels: networked}
+	refused := dockerstate.Container{Revision: 7, Labels: with(labels.IP, "none of ours")}
+	for _, tt := range []struct {
+		name                                    string
+		docker                                  dockerstate.Container
+		revision                                uint64
+		unattached, disturbed, noFiles, inspect bool
+	}{
+		{name: "unchanged on a bridge", docker: bridged, revision: 7},
+		{name: "unchanged with a label", docker: labelled, revision: 7},
+		{name: "Docker's files have changed", docker: labelled, revision: 8, inspect: true},
+		{name: "no revision is known", docker: dockerstate.Container{Labels: networked}, inspect: true},
+		{name: "it asks for nothing", docker: dockerstate.Container{Revision: 7}, revision: 8, unattached: true},
+		{name: "its label is refused", docker: refused, revision: 7, unattached: true, inspect: true},
+		{name: "its link or route has changed", docker: bridged, revision: 7, disturbed: true, inspect: true},
+		{name: "the DNS server has not answered", docker: bridged, revision: 7, noFiles: true, inspect: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				b := newBed(t, bedSubnet)
+				k := &dockerKernel{fakeKernel: b.k}
+				b.kernel = k
+				b.c.change = func(c *events.Container) { c.Docker, c.Labels = &tt.docker, maps.Clone(tt.docker.Labels) }
+				b.start()
+				defer b.halt()
+				b.list()
+				x := b.running("web", nil)
+				if !tt.unattached {
+					b.want(x, StateAttached)
+				}
+				k.disturbed.Store(tt.disturbed)
+				if tt.noFiles {
+					b.a.container(subject{Key: x.Key}).shared.resolvConf.State = ResolvConfFailed
+				}
+				before, listing := b.c.looked(x.Key), b.c.list()
+				listing.DockerRevision = tt.revision
+				b.a.Synced(listing)
+				b.wait(time.Second)
+				if got := b.c.looked(x.Key) > before; got != tt.inspect {
+					t.Errorf("inspected: %t, want %t", got, tt.inspect)
+				}
+			})
+		})
+	}
+}

@@ -1,0 +1,22 @@
+package netsetup
+
+import (
+	"net/netip"
+
+	"stellar.io/stellar/internal/linux/procfs"
+	"stellar.io/stellar/ipam"
+)
+
+// DockerAttached reports whether a container with one endpoint, on a bridge of Docker, needs no Attach: its link has
+// the lease, and the default route of its process leads to the bridge. It costs a fraction of an Attach. It returns
+// false if the default route leads elsewhere, because only Attach checks the routes that the container then needs.
+func (n *Network) DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool {
+	s := n.docker.state.Load()
+	p, found := s.port(o)
+	if !found || p.Addr != addr || p.bridge == 0 || p.side || !n.docker.translates(p.Endpoint) {
+		return false
+	}
+	b, _ := s.bridge(o.Interface)
+	routed, err := procfs.HasDefaultRoute(pid, b.gateway())
+	return routed && err == nil
+}
