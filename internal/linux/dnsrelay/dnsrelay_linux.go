@@ -42,15 +42,15 @@ const (
 	// Port is that of the socket. No program uses it, and it is below the ports that the kernel picks.
 	Port = 147
 	// Timeout is how long a heartbeat lasts. It outlasts two of HeartbeatInterval.
-	Timeout, HeartbeatInterval = 950 * time.Millisecond, time.Second / 3
+	Timeout, HeartbeatInterval = 950 * time.Millisecond, 450 * time.Millisecond
 
 	tableName             = "stellar-dns"
 	aliveSet, aliveTCPSet = "alive", "alive-tcp"
 	dnsPort               = 53
 )
 
-// Resolver is Docker's DNS server. Heartbeat is where the socket's holder sends its heartbeats, which are empty datagrams.
-var Resolver, Heartbeat = netip.AddrPortFrom(address, dnsPort), netip.AddrPortFrom(address, Port)
+// Resolver is Docker's DNS server.
+var Resolver = netip.AddrPortFrom(address, dnsPort)
 
 var address = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/miekg/dns"
@@ -34,6 +35,7 @@ const (
 type relay struct {
 	server  *Server
 	socket  *net.UDPConn
+	raw     syscall.RawConn // of socket
 	config  atomic.Pointer[control.Relay]
 	tcp     atomic.Pointer[relayTCP] // nil while TCP leads to Docker
 	missing time.Time                // since when the zone has lacked its host; belongs to relays.run
@@ -169,13 +171,11 @@ func (r *relay) send(message []byte, from netip.Addr, to netip.AddrPort) {
 	_, _, _ = r.socket.WriteMsgUDPAddrPort(message, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: from.As4()}), to)
 }
 
-// heartbeat keeps the container's queries coming here, and forgets those that Docker has not answered.
-func (r *relay) heartbeat(now time.Time) {
-	source := dnsrelay.Resolver.Addr()
-	if r.tcp.Load() != nil {
-		source = dnsrelay.TCPSource
-	}
-	r.send(nil, source, dnsrelay.Heartbeat)
+// heartbeat keeps the container's queries coming here.
+func (r *relay) heartbeat() { dnsrelay.SendHeartbeat(r.raw, r.tcp.Load() != nil) }
+
+// expire forgets the queries that Docker has not answered.
+func (r *relay) expire(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.pending, func(_ uint16, p pendingQuery) bool { return now.Sub(p.asked) > pendingTimeout })

@@ -116,6 +116,19 @@ func TestRelayOverTCP(t *testing.T) {
 	}
 }
 
+// TestRelayOutlastsHeartbeat: the zone still answers after the heartbeats of the handover have expired.
+func TestRelayOutlastsHeartbeat(t *testing.T) {
+	t.Parallel()
+	b := newRelayBed(t)
+	time.Sleep(2 * dnsrelay.Timeout) // the kernel's clock expires them
+	wait.Until(t, "the zone answers", func() error {
+		if got := len(b.ask("tcp", "web.").Answer); got != relayReplicas {
+			return fmt.Errorf("%d of %d replicas", got, relayReplicas)
+		}
+		return nil
+	})
+}
+
 // TestRelayBesideDeadResolver: the first query for a local name is answered while others wait.
 func TestRelayBesideDeadResolver(t *testing.T) {
 	t.Parallel()

@@ -12,12 +12,17 @@ import (
 
 	"stellar.io/stellar/internal/base/chans"
 	"stellar.io/stellar/internal/linux/dnsrelay"
+	"stellar.io/stellar/internal/linux/quiet"
 	"stellar.io/stellar/internal/network/dns/control"
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// relayGrace is how long a relay outlives its container's host in the zone, which may come a moment after the socket.
-const relayGrace = 3 * time.Second
+const (
+	// relayGrace is how long a relay outlives its container's host in the zone, which may come a moment after the socket.
+	relayGrace = 3 * time.Second
+	// relaySweepInterval is the least time between two checks of all relays against the zone.
+	relaySweepInterval = time.Second
+)
 
 // relays are those of a server.
 type relays struct {
@@ -57,7 +62,8 @@ func (rs *relays) update(config *control.Relay) bool {
 
 // add serves a container at a socket, in place of an earlier task's. The container's next query comes to it.
 func (rs *relays) add(ctx context.Context, s *Server, config *control.Relay, socket *net.UDPConn) {
-	r := &relay{server: s, socket: socket, pending: map[uint16]pendingQuery{}}
+	raw, _ := socket.SyscallConn() // it fails only for a nil socket
+	r := &relay{server: s, socket: socket, raw: raw, pending: map[uint16]pendingQuery{}}
 	rs.mu.Lock()
 	if old := rs.byOwner[config.Owner]; old != nil {
 		rs.close(old)
@@ -66,7 +72,7 @@ func (rs *relays) add(ctx context.Context, s *Server, config *control.Relay, soc
 	rs.link(r, config)
 	rs.mu.Unlock()
 	go r.serve(context.WithoutCancel(ctx)) // until run closes the socket
-	r.heartbeat(time.Now())
+	r.heartbeat()
 	chans.Notify(rs.added)
 }
 
@@ -89,7 +95,7 @@ func (rs *relays) addTCP(ctx context.Context, config *control.Relay, sockets *re
 		return errors.New("no relay needs the TCP sockets")
 	}
 	go r.serveTCP(context.WithoutCancel(ctx), sockets) // until run closes the sockets
-	r.heartbeat(time.Now())
+	r.heartbeat()
 	return nil
 }
 
@@ -134,28 +140,42 @@ func (rs *relays) drop(r *relay) {
 	}
 }
 
-// run sends the heartbeats until ctx ends. It closes the relays of containers that have left the zone, because a
-// socket keeps its namespace alive.
+// run sends the heartbeats until ctx ends, and then closes the relays.
 func (rs *relays) run(ctx context.Context, z *zone.Zone) {
-	for ctx.Err() == nil {
-		list, now := rs.all(), time.Now()
+	var swept time.Time
+	beat := func() (none bool) {
+		list := rs.all()
 		for _, r := range list {
-			switch config := r.config.Load(); {
-			case z.Host(config.Client).Owner == config.Owner:
-				r.missing = time.Time{}
-			case r.missing.IsZero():
-				r.missing = now
-			case now.Sub(r.missing) > relayGrace:
-				rs.drop(r)
-			}
-			r.heartbeat(now)
+			r.heartbeat()
 		}
-		if len(list) == 0 {
-			chans.Wait(ctx, rs.added)
+		if now := time.Now(); now.Sub(swept) >= relaySweepInterval {
+			swept = now
+			rs.sweep(list, z, now)
 		}
-		chans.Wait(ctx, chans.NextTick(dnsrelay.HeartbeatInterval))
+		return len(list) == 0
+	}
+	for chans.Wait(ctx, rs.added) {
+		// Without a descriptor to spare for the timer, the heartbeats must still go on.
+		for quiet.Every(ctx, dnsrelay.HeartbeatInterval, beat) != nil && chans.Wait(ctx, chans.NextTick(dnsrelay.HeartbeatInterval)) {
+			beat()
+		}
 	}
 	for _, r := range rs.all() {
 		rs.drop(r)
+	}
+}
+
+// sweep closes the relays of containers that have left the zone, because a socket keeps its namespace alive.
+func (rs *relays) sweep(list []*relay, z *zone.Zone, now time.Time) {
+	for _, r := range list {
+		switch config := r.config.Load(); {
+		case z.Host(config.Client).Owner == config.Owner:
+			r.missing = time.Time{}
+		case r.missing.IsZero():
+			r.missing = now
+		case now.Sub(r.missing) > relayGrace:
+			rs.drop(r)
+		}
+		r.expire(now)
 	}
 }

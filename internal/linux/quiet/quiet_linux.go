@@ -1,0 +1,57 @@
+// Package quiet runs frequent, short work without waking the Go runtime's monitor thread. A Go timer or an ordinary
+// system call wakes that thread, which costs an idle process several times as much as the work. So the package waits
+// for a timerfd and makes raw system calls, none of which may block.
+package quiet
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+)
+
+// Every calls fn at once and then at the multiples of interval, like chans.NextTick. It returns nil when fn
+// is done, and ctx's error when ctx ends.
+func Every(ctx context.Context, interval time.Duration, fn func() (done bool)) error {
+	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
+		return fmt.Errorf("create timer: %w", err)
+	}
+	file := os.NewFile(uintptr(fd), "timerfd")
+	defer file.Close()
+	now := time.Now()
+	first := now.Truncate(interval).Add(interval).Sub(now)
+	spec := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(first)), Interval: unix.NsecToTimespec(int64(interval))}
+	if err := unix.TimerfdSettime(fd, 0, &spec, nil); err != nil {
+		return fmt.Errorf("set timer: %w", err)
+	}
+	timer, err := file.SyscallConn()
+	if err != nil {
+		return err
+	}
+	defer context.AfterFunc(ctx, func() { _ = file.SetReadDeadline(time.Now()) })()
+	var expirations [8]byte
+	err = timer.Read(func(fd uintptr) (done bool) {
+		Read(fd, expirations[:]) // the timer pauses until it is read
+		return fn()
+	})
+	return cmp.Or(ctx.Err(), err)
+}
+
+// Read reads from a non-blocking descriptor. It returns the number of bytes, which is 0 after an error.
+func Read(fd uintptr, b []byte) int { return transfer(unix.SYS_READ, fd, b) }
+
+// Write is like Read.
+func Write(fd uintptr, b []byte) int { return transfer(unix.SYS_WRITE, fd, b) }
+
+func transfer(call, fd uintptr, b []byte) int {
+	n, _, errno := unix.RawSyscall(call, fd, uintptr(unsafe.Pointer(&b[0])), uintptr(len(b)))
+	if errno != 0 {
+		return 0
+	}
+	return int(n)
+}
