@@ -13,6 +13,8 @@ const (
 	// dnsStartInterval while it is starting.
 	dnsPollInterval, dnsStartInterval = time.Second, 100 * time.Millisecond
 	dnsStatusTimeout                  = time.Second
+	// dnsIdleInterval replaces dnsPollInterval while the server holds its port and no network is internal.
+	dnsIdleInterval = 10 * time.Second
 )
 
 // dnsClient returns a client of this node's DNS server. The caller closes it.
@@ -63,8 +65,23 @@ func (n *Node) watchOwnDNS(ctx context.Context, p *parts) error {
 			}
 			last, applied, logged = own, err == nil, err != nil
 		}
-		if !chans.Wait(ctx, chans.NextTick(interval)) {
+		settled := interval == dnsPollInterval && applied && last
+		if !awaitDNSPoll(ctx, interval, func() bool { return !settled || p.Networks.HasInternal() }) {
 			return nil
 		}
 	}
+}
+
+// awaitDNSPoll waits for the first tick at which the answer is urgent, and for dnsIdleInterval at most.
+// It returns false if ctx ends first.
+func awaitDNSPoll(ctx context.Context, interval time.Duration, urgent func() bool) bool {
+	for range dnsIdleInterval / interval {
+		if !chans.Wait(ctx, chans.NextTick(interval)) {
+			return false
+		}
+		if urgent() {
+			break
+		}
+	}
+	return true
 }

@@ -38,6 +38,11 @@ func (m *Manager) Internal(network string) bool {
 	return slices.ContainsFunc(m.plan.Load().Networks, func(n Network) bool { return n.Name == network && n.Access.Internal })
 }
 
+// HasInternal reports whether any network is internal.
+func (m *Manager) HasInternal() bool {
+	return slices.ContainsFunc(m.plan.Load().Networks, func(n Network) bool { return n.Access.Internal })
+}
+
 // Fingerprints tells the agent which networks a change concerns; see Plan.fingerprints. A network
 // that this node cannot program has none.
 func (m *Manager) Fingerprints() map[string]string {
