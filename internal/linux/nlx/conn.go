@@ -11,6 +11,7 @@
 package nlx
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -135,18 +136,16 @@ func dump[T any](c *Conn, parse func([]byte) (T, bool), typ int, data ...nl.Netl
 }
 
 // attrs iterates over the attributes that follow a header of the given size in b: type,
-// without the nested and byte order flags, and value. Malformed input has none.
+// without the nested and byte order flags, and value. It stops at a malformed attribute, and allocates nothing.
 func attrs(b []byte, header int) iter.Seq2[uint16, []byte] {
 	return func(yield func(uint16, []byte) bool) {
-		// The library slices up to the padded end of the last attribute.
-		if len(b) <= header || len(b)%unix.RTA_ALIGNTO != 0 {
-			return
-		}
-		list, _ := nl.ParseRouteAttr(b[header:])
-		for _, a := range list {
-			if !yield(a.Attr.Type&nl.NLA_TYPE_MASK, a.Value) {
+		for rest := b[min(header, len(b)):]; len(rest) >= unix.SizeofRtAttr; {
+			size, typ := int(binary.NativeEndian.Uint16(rest)), binary.NativeEndian.Uint16(rest[2:])
+			if size < unix.SizeofRtAttr || size > len(rest) || !yield(typ&nl.NLA_TYPE_MASK, rest[unix.SizeofRtAttr:size]) {
 				return
 			}
+			padded := (size + unix.RTA_ALIGNTO - 1) &^ (unix.RTA_ALIGNTO - 1)
+			rest = rest[min(padded, len(rest)):]
 		}
 	}
 }
