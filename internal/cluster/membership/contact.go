@@ -48,12 +48,15 @@ func (m moment) since(earlier moment) (time.Duration, bool) {
 func clocks() moment {
 	m := moment{Wall: time.Now().Round(0)}
 	var ts unix.Timespec
-	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	id, err := readBootID()
 	if err == nil && unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) == nil {
 		m.Boot, m.Up = strings.TrimSpace(string(id)), time.Duration(ts.Nano())
 	}
 	return m
 }
+
+// readBootID reads the file once: no process outlives a boot.
+var readBootID = sync.OnceValues(func() ([]byte, error) { return os.ReadFile("/proc/sys/kernel/random/boot_id") })
 
 // BootID names the machine's present run, "" where that is not known.
 func BootID() string { return clocks().Boot }

@@ -118,7 +118,7 @@ func (w *Watcher) review(ctx context.Context) {
 // ask asks other nodes at once whether this one is a member, and fences it if one denies
 // that. Silence proves nothing.
 func (w *Watcher) ask(ctx context.Context, others map[ipam.NodeID]string) {
-	if w.member.Port == nil {
+	if w.member.Port == nil || len(others) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
