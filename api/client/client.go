@@ -73,7 +73,8 @@ func New(address string) (*Client, error) {
 		DisableCompression: true,
 	}
 	const base = "http://stellar" // the host means nothing on a socket
-	c := newClient(&http.Client{Transport: t}, base, connect.WithAcceptCompression("gzip", nil, nil)) // on a socket, compression only costs time
+	// On a socket, compression only costs time.
+	c := newClient(&http.Client{Transport: t}, base, connect.WithAcceptCompression("gzip", nil, nil))
 	c.name, c.hint, c.close = "the agent", hintRunning, t.CloseIdleConnections
 	return c, nil
 }
