@@ -31,5 +31,5 @@ func benchCompose(b *testing.B, t *table) {
 	}
 	t.spread("stellar compose up, ten services", "ms", ours)
 	t.spread("nerdctl compose up on its bridge, ten services", "ms", bridge)
-	t.pairs("compose up, Stellar / nerdctl's bridge", ours, bridge)
+	t.ratio("compose up, Stellar / nerdctl's bridge", ours, bridge)
 }

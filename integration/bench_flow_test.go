@@ -260,12 +260,12 @@ func countPackets(s *flowSample, fd int) error {
 		if !answered {
 			_, err := uninterrupted(func() (int, error) {
 				n, client, err := unix.Recvfrom(fd, buffer, 0)
-				if err != nil {
+				if err != nil || n == smallPacket { // a VXLAN device can still deliver packets of the previous sample
 					return 0, err
 				}
+				answered = true
 				return n, unix.Sendto(fd, buffer[:n], 0, client)
 			})
-			answered = err == nil
 			return err
 		}
 		_, err := receive(fd, buffer)

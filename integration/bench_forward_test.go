@@ -76,8 +76,8 @@ func forwardThroughput(b *testing.B, t *table, forwarded, proxied, tunnel way) {
 		t.spread("TCP to a container at home, "+name, "Gbit/s", rates[i])
 		t.spread("CPU time for a gigabyte, "+name, "s", cpu[i])
 	}
-	t.pairs("TCP, forwarded port / the tunnel", rates[0], rates[2])
-	t.pairs("CPU time for a gigabyte, forwarded port / HAProxy", cpu[0], cpu[1])
+	t.ratio("TCP, forwarded port / the tunnel", rates[0], rates[2])
+	t.ratio("CPU time for a gigabyte, forwarded port / HAProxy", cpu[0], cpu[1])
 }
 
 // forwardConnections measures the CPU time of connections that carry no data.
@@ -94,7 +94,7 @@ func forwardConnections(b *testing.B, t *table, forwarded, proxied flow) {
 	cpu := alternate("connections to a container at home", scaled(iperfPairs), perConnection(forwarded), perConnection(proxied))
 	t.spread("CPU time for a connection, by a forwarded port", "µs", cpu[0])
 	t.spread("CPU time for a connection, by HAProxy", "µs", cpu[1])
-	t.pairs("CPU time for a connection, forwarded port / HAProxy", cpu[0], cpu[1])
+	t.ratio("CPU time for a connection, forwarded port / HAProxy", cpu[0], cpu[1])
 }
 
 // busySeconds returns the CPU time of the whole machine. The kernel forwards packets in no process's time.

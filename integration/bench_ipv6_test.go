@@ -73,7 +73,7 @@ func benchPortIPv6(b *testing.B, t *table, mode ipam.Mode) {
 	in := fmt.Sprintf(", mode %s", mode)
 	t.spread("TCP to a published port by IPv6, unlimited link"+in, "Gbit/s", ipv6)
 	t.spread("  by IPv4", "Gbit/s", ipv4)
-	t.pairs("published port, IPv6 / IPv4"+in, ipv6, ipv4)
+	t.ratio("published port, IPv6 / IPv4"+in, ipv6, ipv4)
 }
 
 // samplePortIPv6 publishes a port on a new host, and samples its throughput in both families in turns.

@@ -178,24 +178,41 @@ func benchRealistic(b *testing.B, t *table) {
 	}
 }
 
-// compareSides adds the rows of one measure on one path. A ratio above 1 is in Stellar's favor.
-func compareSides(b *testing.B, t *table, m flowMeasure, path int, sides []side) {
+// sideResults are the samples of one measure on one path, by side.
+type sideResults struct {
+	table   *table
+	what    string // begins the names of the rows
+	inverse bool   // the samples are times
+	samples map[string]samples
+}
+
+// measureSides measures the sides in turns, and adds a row for each.
+func measureSides(b *testing.B, t *table, prefix string, m flowMeasure, path int, sides []side) sideResults {
 	var measures []func() float64
 	for _, s := range sides {
 		measures = append(measures, func() float64 { return s.paths[path].measure(b, m) })
 	}
-	what, results := m.name+", "+pathNames[path], map[string]samples{}
-	for i, result := range alternate(what, scaled(flowRounds), measures...) {
-		results[sides[i].name] = result
-		t.spread(what+": "+sides[i].name, m.unit, result)
+	r := sideResults{t, prefix + m.name + ", " + pathNames[path], m.unit == roundTrips.unit, map[string]samples{}}
+	for i, result := range alternate(r.what, scaled(flowRounds), measures...) {
+		r.samples[sides[i].name] = result
+		t.spread(r.what+": "+sides[i].name, m.unit, result)
 	}
-	ratio := func(own, other string) {
-		over, under := results[own], results[other]
-		if m.unit == roundTrips.unit {
-			over, under = under, over
-		}
-		t.pairs(fmt.Sprintf("%s: %s / %s", what, own, other), over, under)
+	return r
+}
+
+// ratio adds the row that compares two sides. It is above 1 if own is faster.
+func (r sideResults) ratio(own, other string) {
+	over, under := r.samples[own], r.samples[other]
+	if r.inverse {
+		over, under = under, over
 	}
+	r.table.ratio(fmt.Sprintf("%s: %s / %s", r.what, own, other), over, under)
+}
+
+// compareSides adds the rows of one measure on one path.
+func compareSides(b *testing.B, t *table, m flowMeasure, path int, sides []side) {
+	results := measureSides(b, t, "", m, path, sides)
+	ratio := results.ratio
 	ratio(sideNamed, sideHandRouted)
 	ratio(sideBridge, sideHandBridged)
 	ratio(sideGranted, sideHandRouted)
@@ -204,7 +221,7 @@ func compareSides(b *testing.B, t *table, m flowMeasure, path int, sides []side)
 	ratio(sideGranted+sideFast, sideGranted)
 	for _, own := range []string{sideNamed, sideBridge, sideNamed + sideFast, sideBridge + sideFast} {
 		ratio(own, sidePlugins)
-		if results[sideVXLAN] != nil {
+		if results.samples[sideVXLAN] != nil {
 			ratio(own, sideVXLAN)
 		}
 	}

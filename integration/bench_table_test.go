@@ -85,6 +85,13 @@ func (t *table) pairs(what string, over, under samples) {
 	t.spread(what, "×", quotients)
 }
 
+// prefixRows puts a prefix before the names of the rows from the given index on.
+func (t *table) prefixRows(from int, prefix string) {
+	for i := from; i < len(t.Rows); i++ {
+		t.Rows[i].What = prefix + t.Rows[i].What
+	}
+}
+
 // betterOf returns the direction in which a figure of that unit is better, if the unit tells.
 func betterOf(unit string) string {
 	switch unit {

@@ -190,7 +190,7 @@ func (in *internet) newDockerBed(o nodeOptions, place func(*machine) *machine) *
 func (in *internet) newDockerBedOf(d *dockerd, o nodeOptions, place func(*machine) *machine) *dockerBed {
 	in.t.Helper()
 	images := append(slices.Clone(o.images), testx.MustBusybox(in.t))
-	o.through, o.config = []string{"unshare", "-m", "sh", "-c", ownFolders, in.t.TempDir()}, d.agentConfig()
+	o.through, o.config = []string{"unshare", "-m", "sh", "-c", ownFolders, in.t.TempDir()}, o.config+"\n"+d.agentConfig()
 	m := place(in.newMachine(o))
 	b := &dockerBed{composeBed: newComposeBedFor(m.node, d.client()), daemon: d, machine: m}
 	b.env = append(b.env, d.env()...)
