@@ -51,9 +51,14 @@ func (ipt *iptables) accepting() exception {
 	for _, bridge := range forwarded.OtherBridges(dockerstate.BridgePrefix) {
 		acceptMarked(bridge, portforward.DockerMark)
 	}
+	var first []string
 	for _, transit := range ipt.forwarding.ports.remotes() {
-		e.forward = append(e.forward, "-d "+transit.String()+" -j ACCEPT", "-s "+transit.String()+" -j ACCEPT")
+		first = append(first, "-d "+transit.String()+" -j ACCEPT", "-s "+transit.String()+" -j ACCEPT")
 	}
+	if len(e.raw) > 0 { // dockerChain accepts the packets of Docker's bridges, so they skip the rules for our own links
+		first = append(first, "-i "+dockerstate.BridgePrefix+"+ -j RETURN", "-o "+dockerstate.BridgePrefix+"+ -j RETURN")
+	}
+	e.forward = append(first, e.forward...)
 	if !ipt.cfg.DNS {
 		return e
 	}

@@ -60,7 +60,7 @@ func toPublishedPort() rules.Expr {
 // Docker has made it, even if somebody restores a saved copy of iptables' rules.
 func dockerTable(s *dockerState, r *networkList, uplinkNames []string) ([]rules.Table, rules.Elements) {
 	addr, name := []rules.Type{rules.IPv4Addr}, []rules.Type{rules.Ifname}
-	t := rules.Table{Family: rules.IPv4, IPv4Only: true, Chains: slices.Concat(dockerFilterChains(s), dockerNATChains(s, r)), Sets: []rules.Set{
+	t := rules.Table{Family: rules.IPv4, IPv4Only: true, Chains: slices.Concat(dockerFilterChains(s, r), dockerNATChains(s, r)), Sets: []rules.Set{
 		{Name: toDockerMap, Key: addr, Value: addr}, {Name: toLeaseMap, Key: addr, Value: addr}, {Name: leaseSet, Key: addr}, {Name: sideSet, Key: addr},
 		{Name: bridgeSet, Key: name}, {Name: passageSet, Key: name},
 		{Name: clusterSet, Key: addr, Ranges: true}, {Name: noGuestSet, Key: addr, Ranges: true},
@@ -98,30 +98,37 @@ func (r *networkList) closedToGuests() (prefixes []netip.Prefix) {
 
 // dockerFilterChains decide which packets get approvedMark. With br_netfilter they also see the frames that
 // stay inside a bridge, and leave those to Docker.
-func dockerFilterChains(s *dockerState) []rules.Chain {
+//
+// The kernel compares an address several times faster than an interface's name. So each bridge's rules for the common
+// packets begin with an address, and stand before the general rules, which would give the same verdicts.
+func dockerFilterChains(s *dockerState, r *networkList) []rules.Chain {
 	original, published := rules.ConnDirection.Is(0), notToLease()
 	toCluster, approve := rules.In(clusterSet, rules.Destination), rules.SetMarkBit(approvedMark, true)
 	guest := func(from rules.Expr) rules.Rule {
 		return rules.NewRule("from Docker's other networks", from, rules.NotIn(passageSet, rules.InName), original, rules.In(noGuestSet, rules.Destination), rules.Count(), rules.Drop())
 	}
-	forward := []rules.Rule{
+	var sent, received, from, gateways []rules.Rule
+	for i, half := range s.dockerHalves() {
+		b := s.bridges[i]
+		name := rules.Name(b.name)
+		in, out := rules.InName.Is(name...), rules.OutName.Is(name...)
+		sent = append(sent,
+			rules.NewRule("between containers of "+b.name, rules.Destination.Within(half), rules.Source.Within(half), in, out, rules.Accept()),
+			rules.NewRule("own addresses of "+b.name, rules.Source.Within(half), in, rules.OutName.Not(name...), rules.Goto(chainLeaving)))
+		received = append(received, rules.NewRule("from uplinks to "+b.name, rules.Destination.Within(half), out, rules.In(passageSet, rules.InName), approve, rules.Accept()))
+		from = append(from, rules.NewRule("inside "+b.name, in, out, rules.Accept()))
+		gateways = append(gateways, rules.NewRule("the gateway of "+b.name+" is for this machine", rules.Destination.Is(b.gateway().AsSlice()...),
+			rules.InName.LacksPrefix(dockerstate.BridgePrefix), rules.In(passageSet, rules.InName), original, rules.Count(), rules.Drop()))
+	}
+	forward := slices.Concat(sent, []rules.Rule{
 		rules.NewRule("from a bridge", fromDockerBridge(), rules.Goto(chainFromBridge)),
 		rules.NewRule("published ports", published, rules.Accept()),
+	}, received, []rules.Rule{
 		rules.NewRule("from containers to a bridge", toDockerBridge(), fromOurs(), rules.Goto(chainApprove)),
 		rules.NewRule("from uplinks to a bridge", toDockerBridge(), rules.In(passageSet, rules.InName), rules.Goto(chainApprove)),
 		rules.NewRule("from other interfaces to a lease", rules.HasLabel(leaseLabel), original, rules.Count(), rules.Drop()),
 		guest(rules.InName.Is(rules.Name(dockerDefaultBridge)...)), guest(rules.InName.HasPrefix(dockerBridgePrefix)),
-	}
-	var from, gateways []rules.Rule
-	for i, half := range s.dockerHalves() {
-		b := s.bridges[i]
-		in := rules.InName.Is(rules.Name(b.name)...)
-		from = append(from,
-			rules.NewRule("inside "+b.name, in, rules.OutName.Is(rules.Name(b.name)...), rules.Accept()),
-			rules.NewRule("own addresses of "+b.name, in, rules.Source.Within(half), rules.Goto(chainLeaving)))
-		gateways = append(gateways, rules.NewRule("the gateway of "+b.name+" is for this machine", rules.Destination.Is(b.gateway().AsSlice()...),
-			rules.InName.LacksPrefix(dockerstate.BridgePrefix), rules.In(passageSet, rules.InName), original, rules.Count(), rules.Drop()))
-	}
+	})
 	from = append(from,
 		rules.NewRule("other sources", rules.In(bridgeSet, rules.InName), rules.Count(), rules.Drop()),
 		rules.NewRule("inside a bridge of no network", toDockerBridge(), rules.NotIn(bridgeSet, rules.OutName), rules.Accept()),
@@ -132,6 +139,7 @@ func dockerFilterChains(s *dockerState) []rules.Chain {
 		{Name: chainFromBridge, Rules: from},
 		{Name: chainLeaving, Rules: []rules.Rule{ // Docker decides about the way out
 			rules.NewRule("published ports", published, rules.Accept()),
+			rules.NewRule("to the cluster's range", rules.Destination.Within(r.clusterRange()), rules.Goto(chainApprove)),
 			rules.NewRule("to the cluster", toCluster, rules.Goto(chainApprove)),
 			rules.NewRule("replies", rules.ConnDirection.Is(1), rules.Goto(chainApprove)),
 		}},
@@ -140,6 +148,7 @@ func dockerFilterChains(s *dockerState) []rules.Chain {
 			rules.NewRule("to containers", toOurs(), approve),
 		}},
 		{Name: "unmark", Type: rules.Filter, Hook: rules.Forward, Priority: 1, Rules: []rules.Rule{
+			rules.NewRule("not marked", rules.LacksMarkBit(approvedMark), rules.Accept()),
 			rules.NewRule("from a bridge", fromDockerBridge(), rules.SetMarkBit(approvedMark, false), rules.Accept()),
 			rules.NewRule("to a bridge", toDockerBridge(), rules.SetMarkBit(approvedMark, false)),
 		}},

@@ -31,9 +31,9 @@ const (
 //	chain forward { type filter hook forward priority filter;
 //	    iifgroup 147 accept
 //	    oifgroup 147 iifname != TUNNEL accept
-//	    iifname TUNNEL ip saddr SUBNET ip daddr @outside accept
-//	    oifname TUNNEL ip saddr @outside ip daddr SUBNET accept
-//	    iifname TUNNEL ip saddr SUBNET ip daddr != NETWORK drop
+//	    ip saddr SUBNET iifname TUNNEL ip daddr @outside accept
+//	    ip daddr SUBNET oifname TUNNEL ip saddr @outside accept
+//	    ip saddr SUBNET ip daddr != NETWORK iifname TUNNEL drop
 //	    iifname TUNNEL oifname TUNNEL accept
 //	    iifname TUNNEL ip saddr SUBNET accept
 //	    oifname TUNNEL ip saddr NETWORK ip daddr SUBNET accept
@@ -47,7 +47,8 @@ const (
 // The first two rules change no verdict: they save containers' packets the rest.
 // The last rule keeps the interfaces that we made forward from forwarding anything but to us.
 // With br_netfilter, frames that cross an opened bridge pass this chain without being routed;
-// the rule before it lets them through.
+// the rule before it lets them through. A host without such interfaces, as most with Docker are, gets only
+// the three rules that begin with an address.
 //
 // IPv6 has its own list of such interfaces, which holds whether or not the tables pass IPv6.
 func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit, forwardsPorts bool) ([]rules.Table, rules.Elements) {
@@ -55,7 +56,11 @@ func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit,
 	if !i.active.isolated() {
 		t.Chains = masqueradeChains(c, slices.Concat(rules.IsIP(), rules.Source.Within(c.Subnet), rules.Destination.Outside(c.Network)))
 	}
-	forward := rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: throughTunnel(c)}
+	forward := rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: confineClients(c)}
+	restricted := len(opened) > 0 || opened6.all || len(opened6.opened) > 0
+	if restricted {
+		forward.Rules = append(forward.Rules, throughTunnel(c)...)
+	}
 	elements := rules.Elements{}
 	restrict := func(set, suffix string, family, from rules.Expr, links []nlx.Link) {
 		t.Sets = append(t.Sets, rules.Set{Name: set, Key: []rules.Type{rules.Ifname}})
@@ -80,18 +85,20 @@ func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit,
 		elements[outsideSet] = rangeKeys(spansOf(outside...))
 		tunnel := rules.Name(c.Tunnel)
 		forward.Rules = slices.Insert(forward.Rules, 0,
-			rules.NewRule("from clients to networks outside the range", rules.IsIP(), rules.InName.Is(tunnel...),
-				rules.Source.Within(c.Subnet), rules.In(outsideSet, rules.Destination), rules.Accept()),
-			rules.NewRule("from networks outside the range to clients", rules.IsIP(), rules.OutName.Is(tunnel...),
-				rules.In(outsideSet, rules.Source), rules.Destination.Within(c.Subnet), rules.Accept()))
+			rules.NewRule("from clients to networks outside the range", rules.IsIP(), rules.Source.Within(c.Subnet),
+				rules.InName.Is(tunnel...), rules.In(outsideSet, rules.Destination), rules.Accept()),
+			rules.NewRule("from networks outside the range to clients", rules.IsIP(), rules.Destination.Within(c.Subnet),
+				rules.OutName.Is(tunnel...), rules.In(outsideSet, rules.Source), rules.Accept()))
 	}
 	if forwardsPorts && len(opened) > 0 {
 		forward.Rules = slices.Insert(forward.Rules, 0, rules.NewRule("forwarded ports", rules.HasLabel(publish.ListenerLabel), rules.Accept()))
 	}
-	if len(forward.Rules) > 0 {
+	if restricted {
 		forward.Rules = slices.Insert(forward.Rules, 0,
 			rules.NewRule("from containers", fromOurs(), rules.Accept()),
 			rules.NewRule("to containers", toOurs(), notBy(c.Tunnel), rules.Accept()))
+	}
+	if len(forward.Rules) > 0 {
 		t.Chains = append(t.Chains, forward)
 	}
 	addDNSSources(&t, elements, i.active)
@@ -118,6 +125,15 @@ func masqueradeChains(c Config, outbound rules.Expr) []rules.Chain {
 	}}
 }
 
+// confineClients keeps WireGuard clients from what the host reaches outside the cluster.
+func confineClients(c Config) []rules.Rule {
+	if c.Tunnel == "" {
+		return nil
+	}
+	return []rules.Rule{rules.NewRule("clients reach the cluster alone", rules.IsIP(), rules.Source.Within(c.Subnet), rules.Destination.Outside(c.Network),
+		rules.InName.Is(rules.Name(c.Tunnel)...), rules.Count(), rules.Drop())}
+}
+
 // throughTunnel is what this node passes on for others: for peers, as a relay, and for its
 // clients.
 func throughTunnel(c Config) []rules.Rule {
@@ -126,7 +142,6 @@ func throughTunnel(c Config) []rules.Rule {
 	}
 	in, out := rules.InName.Is(rules.Name(c.Tunnel)...), rules.OutName.Is(rules.Name(c.Tunnel)...)
 	return []rules.Rule{
-		rules.NewRule("clients reach the cluster alone", rules.IsIP(), in, rules.Source.Within(c.Subnet), rules.Destination.Outside(c.Network), rules.Count(), rules.Drop()),
 		rules.NewRule("from peer to peer", in, out, rules.Accept()),
 		rules.NewRule("from clients", rules.IsIP(), in, rules.Source.Within(c.Subnet), rules.Accept()),
 		rules.NewRule("to clients", rules.IsIP(), out, rules.Source.Within(c.Network), rules.Destination.Within(c.Subnet), rules.Accept()),

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/linux/rules"
 	"stellar.io/stellar/ipam"
 )
@@ -29,6 +30,8 @@ const (
 	chainInput    = "input"
 	chainAgent    = "agent"
 	chainOutput   = "output"
+
+	chainOtherAgents = "other-agents"
 
 	// callMark is the DSCP of what a container sends by TCP to a port that some agent
 	// has, wherever that is: one of those for local use (RFC 2474). An agent's host knows
@@ -237,7 +240,8 @@ func ipTable(c Config, lengths []int) rules.Table {
 	t.Chains = append(t.Chains,
 		rules.Chain{Name: chainAgent, Rules: agentRules(c.AgentPorts)},
 		rules.Chain{Name: chainInput, Type: rules.Filter, Hook: rules.Input, Rules: input},
-		rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: slices.Concat(onlyByTunnel(c, lengths, nil), otherAgents())},
+		rules.Chain{Name: chainGuard, Type: rules.Filter, Hook: rules.Forward, Rules: slices.Concat(onlyByTunnel(c, lengths, nil), fromContainersToAgents())},
+		rules.Chain{Name: chainOtherAgents, Rules: otherAgents()},
 		// The host's packets to its own forwarded port still have the interface lo here. Package portforward checks them later.
 		rules.Chain{Name: chainOutput, Type: rules.Filter, Hook: rules.Output, Rules: append(noRedirects(c), onlyByTunnel(c, lengths, notNamed(rules.OutName, "lo"))...)})
 	t.Chains = slices.Concat(t.Chains, probeChains(c), ipv6Chains(c))
@@ -295,14 +299,19 @@ func agentRules(ports []netip.AddrPort) (list []rules.Rule) {
 // looks like its own node. What is called at an address that is known to be an agent's
 // is dropped here; for the addresses that only the other node knows, see callMark.
 func otherAgents() []rules.Rule {
-	list := []rules.Rule{rules.NewRule("to containers", toOurs(), rules.Accept())}
-	for i, from := range []rules.Expr{fromOurs(), append(rules.Only(rules.IPv4), fromDockerBridge()...)} {
-		suffix := []string{"", ", from Docker's bridges"}[i]
-		list = append(list,
-			rules.NewRule("other agents' ports"+suffix, rules.IsTCP(), from, rules.In(nodeSet, rules.Destination, rules.DestPort), rules.Count(), rules.Drop()),
-			rules.NewRule("ports that some agent has"+suffix, rules.IsTCP(), from, rules.In(nodePortSet, rules.DestPort), rules.SetDSCP(callMark)))
+	return []rules.Rule{
+		rules.NewRule("other agents' ports", rules.IsTCP(), rules.In(nodeSet, rules.Destination, rules.DestPort), rules.Count(), rules.Drop()),
+		rules.NewRule("ports that some agent has", rules.IsTCP(), rules.In(nodePortSet, rules.DestPort), rules.SetDSCP(callMark)),
 	}
-	return list
+}
+
+// fromContainersToAgents sends the packets of this node's containers to chainOtherAgents, unless they stay among those containers.
+func fromContainersToAgents() []rules.Rule {
+	return []rules.Rule{
+		rules.NewRule("to containers", toOurs(), rules.Accept()),
+		rules.NewRule("from containers", fromOurs(), rules.Goto(chainOtherAgents)),
+		rules.NewRule("from Docker's bridges", rules.Only(rules.IPv4), rules.OutName.LacksPrefix(dockerstate.BridgePrefix), fromDockerBridge(), rules.Goto(chainOtherAgents)),
+	}
 }
 
 // arpTable keeps from the host what did not come through the bridge. In routed

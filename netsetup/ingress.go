@@ -68,8 +68,8 @@ func (in Ingress) validate() error {
 //	chain forward { type filter hook forward priority filter;
 //	    iifgroup 147 accept
 //	    iifname "br-st*" accept
-//	    oifgroup != 147 oifname != "br-st*" ip daddr != SUBNET ip daddr != @remote accept
 //	    ip saddr @members accept
+//	    oifgroup != 147 oifname != "br-st*" ip daddr != SUBNET ip daddr != @remote accept
 //	    ct direction reply accept
 //	    ct status dnat meta mark & APPROVED == 0 accept
 //	    iifname TUNNEL accept
@@ -89,9 +89,9 @@ func ingressTable(c Config) []rules.Table {
 	list := []rules.Rule{
 		rules.NewRule("from this node's containers", fromOurs(), rules.Accept()),
 		rules.NewRule("from Docker's bridges in networks", fromDockerBridge(), rules.Accept()),
+		rules.NewRule("from members", rules.In(memberSet, rules.Source), rules.Accept()),
 		rules.NewRule("not to containers or clients", notToContainers(), rules.OutName.LacksPrefix(dockerstate.BridgePrefix),
 			rules.Destination.Outside(c.Subnet), rules.NotIn(remoteSet, rules.Destination), rules.Accept()),
-		rules.NewRule("from members", rules.In(memberSet, rules.Source), rules.Accept()),
 		rules.NewRule("replies", rules.ConnDirection.Is(1), rules.Accept()),
 		rules.NewRule("published ports", toPublishedPort(), rules.Accept()),
 	}

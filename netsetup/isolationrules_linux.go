@@ -104,7 +104,9 @@ func isolationTable(c Config, core netip.Prefix, r *networkList) []rules.Table {
 		{Name: chainAgent, Rules: agentRules(c.AgentPorts)},
 	}}
 	t.Sets = append(t.Sets, rules.Set{Name: nodeAddrSet, Key: []rules.Type{rules.IPv4Addr}})
-	t.Chains = append(t.Chains, internalDNSChains(c.Gateway, core)...)
+	if slices.ContainsFunc(r.named(), func(w localNetwork) bool { return w.Internal }) {
+		t.Chains = append(t.Chains, internalDNSChains(c.Gateway, core)...)
+	}
 	t.Chains = append(t.Chains, masqueradeChains(c, slices.Concat(rules.Destination.Outside(c.Network), rules.In(subnetSet, rules.Source), rules.NotIn(clusterSet, rules.Destination)))...)
 	return []rules.Table{t}
 }
