@@ -27,6 +27,7 @@ type dockerBridges struct {
 	section    *rules.Section
 	state      atomic.Pointer[dockerState] // as last observed; never nil
 	changed    atomic.Bool                 // the bridges have changed, and Network.syncDocker has not followed yet
+	failed     atomic.Bool                 // the last write of the table has failed
 
 	mu         sync.Mutex        // guards what follows, and one sync
 	translated map[string]string // the elements of toDockerMap; nil: those of an earlier process are not read yet
@@ -70,9 +71,10 @@ func (n *Network) DockerBridges() map[string]string {
 	return networks
 }
 
-// syncDocker is dockerBridges.sync, followed by the routes and the rules of iptables that depend on the bridges.
+// syncDocker is dockerBridges.sync, followed by the fast path, and by the routes and the rules of iptables that depend on the bridges.
 func (n *Network) syncDocker(ctx context.Context) error {
 	err := n.docker.sync(ctx)
+	n.fast.syncDocker()
 	if !n.docker.changed.Swap(false) {
 		return err
 	}
@@ -132,6 +134,7 @@ func (d *dockerBridges) writeTable(s *dockerState, networks *networkList) (err e
 	case !d.absent:
 		err = d.section.Remove()
 	}
+	d.failed.Store(err != nil)
 	if d.absent = !needed && err == nil; err != nil {
 		return fmt.Errorf("nftables table %s: %w", dockerName, err)
 	}
@@ -246,5 +249,5 @@ func (d *dockerBridges) cleanup() error {
 
 // concerns reports whether a link is one of the bridges or ports. It makes no system call.
 func (d *dockerBridges) concerns(l nlx.Link) bool {
-	return dockerstate.IsBridgeName(l.Name) || slices.ContainsFunc(d.state.Load().ports, func(p dockerPort) bool { return p.HostIndex == l.Index })
+	return dockerstate.IsBridgeName(l.Name) || d.state.Load().hasLink(l.Index)
 }

@@ -31,7 +31,9 @@ func (b *bed) onBridge(lease, own string) *container {
 	c := b.container(lease)
 	c.spec.Owner.Interface = meshBridge
 	b.host.Run(b.t, "sh", "-ec", fmt.Sprintf("ip link add veth%[1]d type veth peer name eth0 netns %[1]d; ip link set veth%[1]d master %[2]s up", c.pid, meshBridge))
-	c.run("sh", "-ec", "ip address add "+own+"/20 dev eth0; ip link set eth0 up; ip route add default via 172.31.192.128")
+	gateway := netip.MustParseAddr(own).As4()
+	gateway[3] = 128
+	c.run("sh", "-ec", "ip address add "+own+"/20 dev eth0; ip link set eth0 up; ip route add default via "+netip.AddrFrom4(gateway).String())
 	return c
 }
 

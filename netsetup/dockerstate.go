@@ -1,6 +1,7 @@
 package netsetup
 
 import (
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -34,6 +35,10 @@ type dockerPort struct {
 	Endpoint
 	bridge int  // index; 0: the bridge is no part of a network any more
 	side   bool // the container's default route does not lead to this bridge
+
+	guest      guestLink
+	mtu        int
+	gatewayMAC net.HardwareAddr // the bridge's
 }
 
 // encodeDockerAlias returns the alias of a port.
@@ -54,7 +59,7 @@ func dockerPortOf(l nlx.Link) (_ dockerPort, ok bool) {
 	}
 	docker, err := netip.ParseAddr(f[1])
 	m, ok := parseAlias(f[3])
-	return dockerPort{side: f[2] == "side", Endpoint: Endpoint{
+	return dockerPort{side: f[2] == "side", guest: guestLink{l.NetNsID, l.ParentIndex}, mtu: l.MTU, Endpoint: Endpoint{
 		Owner: m.owner, Node: m.node, Addr: m.addr, DockerAddr: docker, HostIfname: l.Name, HostIndex: l.Index, Up: l.Up(), Apart: true,
 	}}, ok && err == nil && docker.Is4()
 }
@@ -70,14 +75,14 @@ type dockerState struct {
 
 // observeDocker finds Docker's bridges and our endpoints among the host's links. It is pure.
 func observeDocker(links []nlx.Link, addrs []nlx.Addr, networks *networkList) *dockerState {
-	s := &dockerState{}
+	s, macs := &dockerState{}, map[int]net.HardwareAddr{}
 	for _, l := range links {
 		s.present = s.present || isBridge(l) && (l.Name == dockerDefaultBridge || strings.HasPrefix(l.Name, dockerBridgePrefix))
 		if !isBridge(l) || !dockerstate.IsBridgeName(l.Name) {
 			continue
 		}
 		if b, ok := partOf(l, addrs, networks); ok {
-			s.bridges = append(s.bridges, b)
+			s.bridges, macs[b.index] = append(s.bridges, b), l.HardwareAddr
 		} else {
 			s.strangers = append(s.strangers, l.Name)
 		}
@@ -88,7 +93,7 @@ func observeDocker(links []nlx.Link, addrs []nlx.Addr, networks *networkList) *d
 			continue
 		}
 		if b, found := s.bridge(p.Owner.Interface); found && b.index == l.MasterIndex && b.network.Subnet.Contains(p.Addr) {
-			p.bridge = b.index
+			p.bridge, p.gatewayMAC = b.index, macs[b.index]
 		}
 		s.ports = append(s.ports, p)
 	}
@@ -123,6 +128,12 @@ func (s *dockerState) port(o ipam.Owner) (dockerPort, bool) {
 		return s.ports[i], true
 	}
 	return dockerPort{}, false
+}
+
+// hasLink reports whether a link is one of the bridges or ports.
+func (s *dockerState) hasLink(index int) bool {
+	return slices.ContainsFunc(s.bridges, func(b dockerBridge) bool { return b.index == index }) ||
+		slices.ContainsFunc(s.ports, func(p dockerPort) bool { return p.HostIndex == index })
 }
 
 // sameBridges reports whether both have the same bridges, in the same networks.

@@ -3,6 +3,7 @@ package netsetup
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -26,6 +27,7 @@ type fastPath struct {
 	filters *filters
 	ports   *publishing
 	bridge  *bridge
+	docker  *dockerBridges
 
 	uplinks atomic.Pointer[[]int] // the links to the next hops, for the watcher
 
@@ -34,6 +36,8 @@ type fastPath struct {
 	removed  bool               // an earlier process's filters are gone
 	err      error
 	filtered map[int]bool // host ends that have the program
+	// dockerMACs has the ports of Docker's bridges that have the program, each with the MAC address of the container's end.
+	dockerMACs map[int]net.HardwareAddr
 	// published only grows while an endpoint lives: conntrack keeps translating a withdrawn port's connections.
 	published map[netip.Addr][]uint16
 	plain     []PlainSubnet // nil: those of an earlier process hold
@@ -150,9 +154,10 @@ func (f *fastPath) apply(c *nlx.Conn) error {
 			f.plain = append(f.plain, PlainSubnet{Prefix: s.Prefix, Via: s.Via})
 		}
 	}
-	errs := []error{f.attachEndpoints(c, attached), f.readForeignLinks(c), f.attachUplinks(c), f.fill()}
+	errs := []error{f.attachEndpoints(c, attached), f.attachDockerPorts(c, nil), f.readForeignLinks(c), f.attachUplinks(c), f.fill()}
 	for index := range attached {
-		if !f.filtered[index] && (!f.concerns(index) || f.foreign.uplinks[index] != "") {
+		onEndpoint := f.filtered[index] || f.dockerMACs[index] != nil
+		if !onEndpoint && (!f.concerns(index) || f.foreign.uplinks[index] != "") {
 			errs = append(errs, detachFastPath(c, index))
 		}
 	}

@@ -1,6 +1,7 @@
 package netsetup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ type foreignUse struct {
 	nat     firewall.Ruleset
 	targets map[netip.Addr]firewall.DNAT
 	ipsec   []netlink.XfrmPolicy
-	// links says for host ends and the bridge, and uplinks for those, which qdisc or filter another program has there.
+	// links says for host ends and bridges, and uplinks for those, which qdisc or filter another program has there.
 	links, uplinks map[int]string
 }
 
@@ -46,12 +47,19 @@ func (f *fastPath) readForeignRules() (u foreignUse, err error) {
 	return u, nil
 }
 
-// readForeignLinks looks at the host ends and the bridge.
+// readForeignLinks looks at the host ends and the bridges.
 func (f *fastPath) readForeignLinks(c *nlx.Conn) error {
 	qdiscs, err := fastpath.ListQdiscs(c)
 	names := map[int]string{f.bridge.ifindex(): f.cfg.Bridge}
 	for _, ep := range f.table.all() {
 		names[ep.HostIndex] = ep.HostIfname
+	}
+	docker := f.docker.state.Load()
+	for _, b := range docker.bridges {
+		names[b.index] = b.name
+	}
+	for _, p := range docker.ports {
+		names[p.HostIndex] = p.HostIfname
 	}
 	f.foreign.links = map[int]string{}
 	for index, name := range names {
@@ -75,6 +83,15 @@ func (u foreignUse) ofEndpoint(ep endpoint, in string) string {
 	return u.links[ep.HostIndex]
 }
 
+// ofDockerPort is ofEndpoint for a port of Docker's bridge. A rule that leads to the container, as that of a published port does,
+// is no reason: the programs leave the connections whose start they have not seen to conntrack.
+func (u foreignUse) ofDockerPort(p dockerPort) string {
+	if rule, found := u.nat.Intercepts(p.Owner.Interface, p.DockerAddr, p.Addr); found {
+		return fmt.Sprintf("%s translates connections between containers", rule)
+	}
+	return cmp.Or(u.links[p.HostIndex], u.links[p.bridge])
+}
+
 // ofSubnet says why the traffic with another node's subnet must stay on the ordinary path; "": it need not.
 func (u foreignUse) ofSubnet(subnet netip.Prefix, bridge int) string {
 	for _, a := range slices.SortedFunc(maps.Keys(u.targets), netip.Addr.Compare) {
@@ -95,6 +112,9 @@ func (f *fastPath) exclusions() []string {
 	reasons := slices.Collect(maps.Values(f.foreign.uplinks))
 	for _, ep := range f.table.all() {
 		reasons = append(reasons, f.foreignUseOf(ep))
+	}
+	for _, p := range f.docker.state.Load().ports {
+		reasons = append(reasons, f.foreign.ofDockerPort(p))
 	}
 	for _, s := range f.plain {
 		reasons = append(reasons, f.foreign.ofSubnet(s.Prefix, f.bridge.ifindex()))

@@ -12,7 +12,7 @@ import (
 	"stellar.io/stellar/internal/linux/nlx"
 )
 
-// fill writes both maps. f.mu is held, and the programs are loaded.
+// fill writes the maps. f.mu is held, and the programs are loaded.
 func (f *fastPath) fill() error {
 	var endpoints []fastpath.Endpoint
 	excluded := false // a running endpoint returns to the ordinary path
@@ -24,7 +24,7 @@ func (f *fastPath) fill() error {
 		}
 	}
 	removed, err := f.path.SetSubnets(f.subnets())
-	err = errors.Join(err, f.path.SetEndpoints(endpoints))
+	err = errors.Join(err, f.path.SetEndpoints(endpoints), f.path.SetDockerPorts(f.dockerPorts()))
 	if removed || excluded {
 		err = errors.Join(err, f.forgetFlows())
 	}
@@ -115,6 +115,9 @@ func (f *fastPath) subnets() (all []fastpath.Subnet) {
 // forgetFlows deletes the conntrack entries of untranslated TCP connections within a network, when
 // some return from the fast path. Their sequence numbers are outdated, so a firewall would drop the
 // next packets as invalid. The kernel picks the connections up again.
+//
+// The entries of connections to this node's Docker addresses stay. The fast path carries no connection of which
+// conntrack has seen the handshake there, and only the entry keeps the replies from getting the lease as their source.
 func (f *fastPath) forgetFlows() error {
 	c, err := nlx.Dial(f.hostNS(), unix.NETLINK_NETFILTER)
 	if err != nil {
@@ -122,14 +125,16 @@ func (f *fastPath) forgetFlows() error {
 	}
 	defer c.Close()
 	networks, prefix := f.filters.networks.Load(), f.v6.rulesPrefix()
+	dockerHalves := f.docker.state.Load().dockerHalves()
 	if prefix.IsValid() {
 		c.IncludeIPv6()
 	}
 	_, err = c.DeleteFlowsIf(func(flow nlx.Flow) bool {
 		from, to := networks.of(unmapped(prefix, flow.Src.Addr())), networks.of(unmapped(prefix, flow.Dst.Addr()))
 		toHost := flow.Src.Addr() == f.cfg.Gateway || flow.Dst.Addr() == f.cfg.Gateway
-		return flow.Protocol == unix.IPPROTO_TCP && flow.ReplySrc == flow.Dst && flow.ReplyDst == flow.Src.Addr() && !toHost &&
-			from.Prefix.IsValid() && networks.joins(from.Prefix, to.Prefix)
+		toDocker := slices.ContainsFunc(dockerHalves, func(half netip.Prefix) bool { return half.Contains(flow.Dst.Addr()) })
+		translated := flow.ReplySrc != flow.Dst || flow.ReplyDst != flow.Src.Addr()
+		return flow.Protocol == unix.IPPROTO_TCP && !translated && !toHost && !toDocker && from.Prefix.IsValid() && networks.joins(from.Prefix, to.Prefix)
 	})
 	return err
 }

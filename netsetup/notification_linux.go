@@ -60,7 +60,9 @@ func (w *watcher) classify(typ uint16, body []byte) {
 
 // suspectFastPath has the fast path synchronized if it depends on a link whose qdiscs or filters have changed.
 func (w *watcher) suspectFastPath(index int) {
-	if ep, ok := w.n.table.at(index); w.n.cfg.FastPath && (ok && !ep.leaving || w.n.fast.concerns(index) || index == w.n.node.bridge.ifindex()) {
+	ep, ok := w.n.table.at(index)
+	own := ok && !ep.leaving || index == w.n.node.bridge.ifindex()
+	if w.n.cfg.FastPath && (own || w.n.fast.concerns(index) || w.n.docker.state.Load().hasLink(index)) {
 		w.record(func(s *changes) { s.fast = true })
 	}
 }

@@ -159,6 +159,8 @@ boot[no-ipv6]=ipv6.disable=1
 job[fast-path]='set -e
 cd netsetup
 "$STELLAR_TEST_PROGRAMS/netsetup.test" -test.v -test.run "^TestFastPath(Covers|PublishedPorts|Sources|Lifetime|MTU|BeforeShaper)$/^(routed|bridge)$/^true$" -test.parallel 2 -test.timeout 15m
+modprobe br_netfilter
+"$STELLAR_TEST_PROGRAMS/netsetup.test" -test.v -test.run "^TestFastPathDocker" -test.parallel 2 -test.timeout 10m
 unit=../packaging/systemd/stellar.service
 caps=$(sed -n "s/^CapabilityBoundingSet=//p" $unit | tr "A-Z " "a-z," | sed s/cap_/+/g)
 memlock=$(sed -n "s/^LimitMEMLOCK=//p" $unit | numfmt --from=iec)

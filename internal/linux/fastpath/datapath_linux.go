@@ -13,10 +13,11 @@ import (
 
 // Datapath is the loaded programs and their maps. It is not safe for concurrent use.
 type Datapath struct {
-	objects           programObjects
-	container, uplink filter
-	endpoints         mirror[uint32, programEndpoint]
-	subnets           mirror[programSubnetKey, programSubnet]
+	objects                   programObjects
+	container, docker, uplink filter
+	endpoints                 mirror[uint32, programEndpoint]
+	dockerPorts               mirror[uint32, programDockerPort] // each by both its addresses
+	subnets                   mirror[programSubnetKey, programSubnet]
 }
 
 // Load loads the programs, with the maps of the filters that an earlier process has left in the
@@ -43,8 +44,8 @@ func Load(c *nlx.Conn) (*Datapath, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load the BPF programs: %w", err)
 	}
-	d.endpoints.kernel, d.subnets.kernel = d.objects.Endpoints1, d.objects.Subnets1
-	err = errors.Join(d.container.init(d.objects.FromContainer), d.uplink.init(d.objects.FromUplink), d.Reread())
+	d.endpoints.kernel, d.dockerPorts.kernel, d.subnets.kernel = d.objects.Endpoints1, d.objects.DockerPorts1, d.objects.Subnets1
+	err = errors.Join(d.container.init(d.objects.FromContainer), d.docker.init(d.objects.FromDocker), d.uplink.init(d.objects.FromUplink), d.Reread())
 	if err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
@@ -100,7 +101,9 @@ func mapsOf(id ProgramID) (maps []*ebpf.Map) {
 func (d *Datapath) Close() error { return d.objects.Close() }
 
 // Reread has the next changes undo what others have done to the maps.
-func (d *Datapath) Reread() error { return errors.Join(d.endpoints.read(), d.subnets.read()) }
+func (d *Datapath) Reread() error {
+	return errors.Join(d.endpoints.read(), d.dockerPorts.read(), d.subnets.read())
+}
 
 // PutEndpoint adds or replaces an endpoint. Its link must have the filter of AttachEndpoint.
 func (d *Datapath) PutEndpoint(e Endpoint) error { return d.endpoints.put(word(e.Addr), e.entry()) }
@@ -115,6 +118,16 @@ func (d *Datapath) SetEndpoints(all []Endpoint) error {
 		want[word(e.Addr)] = e.entry()
 	}
 	_, err := d.endpoints.replace(want)
+	return err
+}
+
+// SetDockerPorts replaces all ports of Docker's bridges. Their links must have the filter of AttachDockerPort.
+func (d *Datapath) SetDockerPorts(all []DockerPort) error {
+	want := make(map[uint32]programDockerPort, 2*len(all))
+	for _, p := range all {
+		want[word(p.Addr)], want[word(p.Lease)] = p.entry(), p.entry()
+	}
+	_, err := d.dockerPorts.replace(want)
 	return err
 }
 
@@ -147,13 +160,30 @@ func (d *Datapath) Subnets() (all []Subnet) {
 
 // Connects reports whether the maps connect an endpoint with another one, or with an address of a subnet.
 func (d *Datapath) Connects(local, remote netip.Addr, ipv6 bool) bool {
+	if port, ok := d.dockerPorts.entries[word(local)]; ok {
+		return !ipv6 && d.connectsDockerPort(port, local, remote)
+	}
 	from, ok := d.endpoints.entries[word(local)]
 	if to, isLocal := d.endpoints.entries[word(remote)]; !ok || isLocal {
 		return ok && local != remote && from.Network == to.Network && (!ipv6 || from.Ipv6Prefix[0] != 0 && to.Ipv6Prefix[0] != 0)
 	}
+	return !ipv6 && d.inPlainSubnet(remote, from.Network)
+}
+
+// connectsDockerPort is Connects for a port of Docker's bridge. Within the bridge the programs cover
+// Docker's addresses, and between nodes the lease.
+func (d *Datapath) connectsDockerPort(from programDockerPort, local, remote netip.Addr) bool {
+	if to, isLocal := d.dockerPorts.entries[word(remote)]; isLocal {
+		return to.Addr == word(remote) && to.Bridge == from.Bridge && to.Ifindex != from.Ifindex
+	}
+	return from.Lease == word(local) && d.inPlainSubnet(remote, from.Network)
+}
+
+// inPlainSubnet reports whether an address is in a subnet of the map that belongs to the network.
+func (d *Datapath) inPlainSubnet(a netip.Addr, network uint32) bool {
 	for _, s := range d.Subnets() {
-		if s.Prefix.Contains(remote) {
-			return !ipv6 && word(s.Network) == from.Network
+		if s.Prefix.Contains(a) {
+			return word(s.Network) == network
 		}
 	}
 	return false
@@ -168,7 +198,7 @@ type Stats struct {
 
 // Stats reads the counter.
 func (d *Datapath) Stats() (Stats, error) {
-	s := Stats{Endpoints: len(d.endpoints.entries), Subnets: len(d.subnets.entries)}
+	s := Stats{Endpoints: len(d.endpoints.entries) + len(d.dockerPorts.entries)/2, Subnets: len(d.subnets.entries)}
 	var perCPU []uint64
 	if err := d.objects.Packets1.Lookup(uint32(0), &perCPU); err != nil {
 		return s, fmt.Errorf("read the packet counter: %w", err)

@@ -1,4 +1,4 @@
-// Package fastpath forwards TCP and UDP between containers of one network in two tc BPF programs
+// Package fastpath forwards TCP and UDP between containers of one network in tc BPF programs
 // (program.c), past the host's bridge, IP stack and netfilter.
 //
 // The programs only shorten the way of a packet between two entries of their maps, and leave all
@@ -34,6 +34,15 @@ type Endpoint struct {
 	Published []uint16
 }
 
+// DockerPort is a container's link to a bridge of Docker on this node.
+type DockerPort struct {
+	Addr, Lease     netip.Addr // Addr is Docker's
+	Network         netip.Addr // as in Endpoint
+	Index, Bridge   int        // of the host's end, and of its bridge
+	MTU             int
+	MAC, GatewayMAC net.HardwareAddr
+}
+
 // Subnet is another node's part of a network, to which a plain route leads.
 type Subnet struct {
 	Prefix  netip.Prefix
@@ -61,6 +70,15 @@ func (e Endpoint) entry() programEndpoint {
 		out.Published[i].First, out.Published[i].Last = r[0], r[1]
 		out.PublishedCount++
 	}
+	return out
+}
+
+func (p DockerPort) entry() programDockerPort {
+	out := programDockerPort{
+		Ifindex: uint32(p.Index), Bridge: uint32(p.Bridge), Addr: word(p.Addr), Lease: word(p.Lease), Network: word(p.Network), Mtu: uint32(p.MTU),
+	}
+	copy(out.Mac[:], p.MAC)
+	copy(out.GatewayMac[:], p.GatewayMAC)
 	return out
 }
 

@@ -55,6 +55,15 @@ func (d *Datapath) AttachEndpoint(c *nlx.Conn, index int, has ProgramID) error {
 	return d.container.attach(c, index, has)
 }
 
+// AttachDockerPort runs the program for Docker's containers on a port of Docker's bridge.
+func (d *Datapath) AttachDockerPort(c *nlx.Conn, index int) error {
+	has, err := programAt(c, index)
+	if err != nil {
+		return err
+	}
+	return d.docker.attach(c, index, has)
+}
+
 // AttachUplink runs the program for uplinks on an Ethernet interface, by tcx or else as a tc filter. It
 // reports whether the interface had neither.
 func (d *Datapath) AttachUplink(c *nlx.Conn, index int) (added bool, err error) {

@@ -13,6 +13,18 @@ import (
 	"github.com/cilium/ebpf"
 )
 
+type programDockerPort struct {
+	_          structs.HostLayout
+	Ifindex    uint32
+	Bridge     uint32
+	Addr       uint32
+	Lease      uint32
+	Network    uint32
+	Mtu        uint32
+	Mac        [6]uint8
+	GatewayMac [6]uint8
+}
+
 type programEndpoint struct {
 	_              structs.HostLayout
 	Ifindex        uint32
@@ -28,6 +40,21 @@ type programEndpoint struct {
 		First uint16
 		Last  uint16
 	}
+}
+
+type programFlow struct {
+	_      structs.HostLayout
+	Since  uint64
+	SynSeq uint32
+	Sent   [2]uint8
+	_      [2]byte
+}
+
+type programFlowKey struct {
+	_        structs.HostLayout
+	Addr     [2]uint32
+	Port     [2]uint16
+	Protocol uint32
 }
 
 type programSubnet struct {
@@ -48,10 +75,13 @@ type programSubnetKey struct {
 //
 // Used for safe lookups in a Collection or CollectionSpec.
 const (
+	programMapDockerPorts1   = "docker_ports1"
 	programMapEndpoints1     = "endpoints1"
+	programMapFlows1         = "flows1"
 	programMapPackets1       = "packets1"
 	programMapSubnets1       = "subnets1"
 	programProgFromContainer = "from_container"
+	programProgFromDocker    = "from_docker"
 	programProgFromUplink    = "from_uplink"
 )
 
@@ -98,6 +128,7 @@ type programSpecs struct {
 // It can be passed ebpf.CollectionSpec.Assign.
 type programProgramSpecs struct {
 	FromContainer *ebpf.ProgramSpec `ebpf:"from_container"`
+	FromDocker    *ebpf.ProgramSpec `ebpf:"from_docker"`
 	FromUplink    *ebpf.ProgramSpec `ebpf:"from_uplink"`
 }
 
@@ -105,9 +136,11 @@ type programProgramSpecs struct {
 //
 // It can be passed ebpf.CollectionSpec.Assign.
 type programMapSpecs struct {
-	Endpoints1 *ebpf.MapSpec `ebpf:"endpoints1"`
-	Packets1   *ebpf.MapSpec `ebpf:"packets1"`
-	Subnets1   *ebpf.MapSpec `ebpf:"subnets1"`
+	DockerPorts1 *ebpf.MapSpec `ebpf:"docker_ports1"`
+	Endpoints1   *ebpf.MapSpec `ebpf:"endpoints1"`
+	Flows1       *ebpf.MapSpec `ebpf:"flows1"`
+	Packets1     *ebpf.MapSpec `ebpf:"packets1"`
+	Subnets1     *ebpf.MapSpec `ebpf:"subnets1"`
 }
 
 // programVariableSpecs contains global variables before they are loaded into the kernel.
@@ -136,14 +169,18 @@ func (o *programObjects) Close() error {
 //
 // It can be passed to loadProgramObjects or ebpf.CollectionSpec.LoadAndAssign.
 type programMaps struct {
-	Endpoints1 *ebpf.Map `ebpf:"endpoints1"`
-	Packets1   *ebpf.Map `ebpf:"packets1"`
-	Subnets1   *ebpf.Map `ebpf:"subnets1"`
+	DockerPorts1 *ebpf.Map `ebpf:"docker_ports1"`
+	Endpoints1   *ebpf.Map `ebpf:"endpoints1"`
+	Flows1       *ebpf.Map `ebpf:"flows1"`
+	Packets1     *ebpf.Map `ebpf:"packets1"`
+	Subnets1     *ebpf.Map `ebpf:"subnets1"`
 }
 
 func (m *programMaps) Close() error {
 	return _ProgramClose(
+		m.DockerPorts1,
 		m.Endpoints1,
+		m.Flows1,
 		m.Packets1,
 		m.Subnets1,
 	)
@@ -160,12 +197,14 @@ type programVariables struct {
 // It can be passed to loadProgramObjects or ebpf.CollectionSpec.LoadAndAssign.
 type programPrograms struct {
 	FromContainer *ebpf.Program `ebpf:"from_container"`
+	FromDocker    *ebpf.Program `ebpf:"from_docker"`
 	FromUplink    *ebpf.Program `ebpf:"from_uplink"`
 }
 
 func (p *programPrograms) Close() error {
 	return _ProgramClose(
 		p.FromContainer,
+		p.FromDocker,
 		p.FromUplink,
 	)
 }

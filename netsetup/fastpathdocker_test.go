@@ -1,0 +1,317 @@
+package netsetup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"stellar.io/stellar/internal/linux/nlx"
+	"stellar.io/stellar/internal/testx/wait"
+)
+
+var meshOnB = NetworkSpec{Name: mesh.Name, Prefix: mesh.Prefix, Subnet: netip.MustParsePrefix("172.31.193.0/24")}
+
+// dockerPair is a fastPair whose nodes have a bridge of Docker in mesh, and a firewall that drops invalid packets.
+type dockerPair struct {
+	*fastPair
+	client, near *container // on a, with the leases 172.31.192.2 and .3, and Docker's addresses .130 and .131
+	far          *container // on b: 172.31.193.2 and .130
+}
+
+func newDockerPair(t *testing.T, onA, onB bool) *dockerPair {
+	t.Helper()
+	p := &dockerPair{fastPair: newFastPair(t, routedMode, onA, onB)}
+	for i, b := range []*bed{p.a, p.b} {
+		b.host.Run(t, "sh", "-ec", fmt.Sprintf(`ip link add %[1]s address 02:42:00:00:00:0%[2]d up type bridge; ip address add 172.31.%[3]d.128/20 dev %[1]s
+			sysctl -qw net.ipv4.ip_forward=1
+			nft 'table inet strict { chain forward { type filter hook forward priority 0; ct state invalid drop; }; }'`, meshBridge, i, 192+i))
+	}
+	p.setUpA()
+	p.b.setNetworks([]NetworkSpec{stagingOnB, meshOnB})
+	p.b.routeTo([]PlainSubnet{{Prefix: mesh.Subnet}, {Prefix: staging.Subnet}}, "192.0.2.1")
+	p.client, p.near, p.far = p.a.dockerServer("172.31.192.2"), p.a.dockerServer("172.31.192.3"), p.b.dockerServer("172.31.193.2")
+	return p
+}
+
+// setUpA tells the process of node a its networks and routes.
+func (p *dockerPair) setUpA() {
+	p.a.setNetworks([]NetworkSpec{staging, mesh})
+	p.a.routeTo([]PlainSubnet{{Prefix: meshOnB.Subnet}, {Prefix: stagingOnB.Subnet}}, "192.0.2.2")
+}
+
+// dockerServer attaches a container on Docker's bridge that answers at port 80. Docker's address is the lease plus 128.
+func (b *bed) dockerServer(lease string) *container {
+	b.t.Helper()
+	own := netip.MustParseAddr(lease).As4()
+	own[3] += 128
+	c := b.onBridge(lease, netip.AddrFrom4(own).String())
+	if _, err := b.n.DockerNetwork(b.t.Context(), mesh.Name); err != nil {
+		b.t.Fatal(err)
+	}
+	var err error
+	if c.ep, _, err = b.n.Attach(b.t.Context(), c.spec); err != nil {
+		b.t.Fatal(err)
+	}
+	serve(b.t, c.in, lease, ":80")
+	return c
+}
+
+// computeChecksums switches a container's checksum offload off. Only then does the receiver verify its packets.
+func (c *container) computeChecksums() {
+	c.t.Helper()
+	err := c.in(func() error {
+		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(fd)
+		request := struct {
+			name  [unix.IFNAMSIZ]byte
+			value *[2]uint32
+			_     [16]byte
+		}{name: [unix.IFNAMSIZ]byte{'e', 't', 'h', '0'}, value: &[2]uint32{unix.ETHTOOL_STXCSUM, 0}}
+		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request))); errno != 0 {
+			return errno
+		}
+		return nil
+	})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// expectAnswer checks the answer to a call by TCP and UDP, and whether the bed's fast path has carried any of it.
+func (b *bed) expectAnswer(fast bool, from *container, to, want string) {
+	b.t.Helper()
+	for _, network := range []string{"udp", "tcp"} {
+		before := b.settledPackets()
+		got, err := call(from.in, network, "", to)
+		if carried := b.settledPackets() - before; err != nil || got != want || fast != (carried > 0) {
+			b.t.Errorf("%s to %s by %s: got %q, %v, with %d packets on the fast path; want %q, and the fast path used = %t",
+				from.spec.Addr, to, network, got, err, carried, want, fast)
+		}
+	}
+}
+
+// TestFastPathDocker: whichever of two nodes has the fast path, every server sees the same client address.
+func TestFastPathDocker(t *testing.T) {
+	t.Parallel()
+	for _, on := range [][2]bool{{false, false}, {true, false}, {true, true}} {
+		t.Run(fmt.Sprint(on), func(t *testing.T) {
+			p := newDockerPair(t, on[0], on[1])
+			a, fast := p.a, on[0]
+			labelled, other := p.b.server("172.31.193.3"), p.b.server("172.31.240.66")
+			a.server("172.31.192.4")
+			for _, offload := range []bool{true, false} {
+				if !offload {
+					p.client.computeChecksums()
+					p.far.computeChecksums()
+				}
+				a.expectAnswer(fast, p.client, "172.31.192.131:80", "172.31.192.3 172.31.192.130")
+				a.expectAnswer(fast, p.client, "172.31.193.2:80", "172.31.193.2 172.31.192.2")
+				a.expectAnswer(fast, p.far, "172.31.192.2:80", "172.31.192.2 172.31.193.2")
+			}
+			a.expectAnswer(fast, p.client, "172.31.193.3:80", "172.31.193.3 172.31.192.2")
+			a.expectAnswer(fast, labelled, "172.31.192.2:80", "172.31.192.2 172.31.193.3")
+			a.expectAnswer(fast, p.client, "172.31.193.130:80", "172.31.193.2 172.31.192.2")
+			a.expectAnswer(false, p.far, "172.31.192.130:80", "172.31.192.2 172.31.193.2")
+			a.expectAnswer(false, p.client, "172.31.192.4:80", "172.31.192.4 172.31.192.2")
+			a.expectClosed(other, "172.31.192.2:80")
+			a.expectClosed(p.client, "172.31.240.66:80")
+			if got := a.n.OnFastPath(p.client.spec.Addr, p.far.spec.Addr, false); got != fast || a.n.OnFastPath(p.client.ep.DockerAddr, p.far.spec.Addr, false) {
+				t.Errorf("OnFastPath = %t", got)
+			}
+
+			p.near.run("ip", "address", "add", "172.31.192.130/32", "dev", "eth0") // its neighbour's
+			before := a.settledPackets()
+			_, _ = callClosed(p.near.in, "tcp", "172.31.192.130", "172.31.193.3:81") // only the counter matters
+			if carried := a.settledPackets() - before; carried > 0 {
+				t.Errorf("the fast path has carried %d packets with another port's source", carried)
+			}
+		})
+	}
+}
+
+// TestFastPathDockerPublishedPorts: the replies of a connection that Docker has translated pass conntrack, although the
+// container's own addresses and ports are those of a connection that the fast path would carry.
+func TestFastPathDockerPublishedPorts(t *testing.T) {
+	p := newDockerPair(t, true, false)
+	setBridgeNetfilter(t, p.a.host, "1")
+	p.a.host.Run(t, "nft", `table ip docker { chain published { type nat hook prerouting priority dstnat;
+		ip daddr { 172.31.192.127, 192.0.2.1 } meta l4proto { tcp, udp } th dport { 7, 80 } dnat to 172.31.192.131; }; }`)
+	p.a.n.fast.sync()
+	p.a.expectAnswer(false, p.client, "192.0.2.1:80", "172.31.192.3 172.31.192.130")
+	p.a.expectAnswer(false, p.far, "172.31.192.127:80", "172.31.192.3 172.31.193.2")
+	p.a.expectAnswer(true, p.far, "172.31.192.3:80", "172.31.192.3 172.31.193.2")
+
+	for port, to := range map[int]string{4000: "172.31.192.127", 4001: "172.31.192.131"} {
+		// An earlier connection with the same ports leaves its entry, because its last packets take the ordinary path.
+		earlier := p.connect(p.far, p.near, "172.31.192.3", port)
+		p.a.n.SetPlainSubnets(nil)
+		earlier.reset()
+		p.setUpA()
+		p.connect(p.far, p.near, to, port).exchange()
+	}
+}
+
+// connection is both ends of a TCP connection.
+type connection struct {
+	t              *testing.T
+	client, server *net.TCPConn
+}
+
+// connect opens a connection to port 7 of a container, at one of its addresses. fromPort may be 0.
+func (p *dockerPair) connect(from, to *container, addr string, fromPort int) connection {
+	p.t.Helper()
+	var listener net.Listener
+	var client, server net.Conn
+	err := to.in(func() (err error) { listener, err = net.Listen("tcp4", ":7"); return err })
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	defer listener.Close()
+	d := net.Dialer{Timeout: wait.Timeout, LocalAddr: &net.TCPAddr{Port: fromPort}}
+	if err = from.in(func() (err error) { client, err = d.Dial("tcp4", addr+":7"); return err }); err == nil {
+		time.AfterFunc(wait.Timeout, func() { listener.Close() })
+		server, err = listener.Accept()
+	}
+	if err != nil {
+		p.t.Fatalf("connect to %s: %v", addr, err)
+	}
+	c := connection{p.t, client.(*net.TCPConn), server.(*net.TCPConn)}
+	p.t.Cleanup(c.reset)
+	return c
+}
+
+// exchange sends a megabyte in each direction. The server begins, so that conntrack would take it for the client.
+func (c connection) exchange() {
+	c.t.Helper()
+	for _, way := range [][2]*net.TCPConn{{c.server, c.client}, {c.client, c.server}} {
+		data := make([]byte, 1<<20)
+		_ = way[1].SetReadDeadline(time.Now().Add(wait.Timeout))
+		go func() { _, _ = way[0].Write(make([]byte, len(data))) }() // the reader reports a failure
+		if _, err := io.ReadFull(way[1], data); err != nil {
+			c.t.Fatalf("from %s to %s: %v", way[0].LocalAddr(), way[1].LocalAddr(), err)
+		}
+	}
+}
+
+// reset closes both ends without TIME_WAIT.
+func (c connection) reset() {
+	for _, end := range []*net.TCPConn{c.client, c.server} {
+		_ = end.SetLinger(0)
+		_ = end.Close()
+	}
+}
+
+// TestFastPathDockerSwitch: connections to a lease and to Docker's address survive a restart, a change of the route, and both switches.
+func TestFastPathDockerSwitch(t *testing.T) {
+	p := newDockerPair(t, true, false)
+	var open []connection
+	restart := func(on bool) func() {
+		return func() {
+			p.a.cfg.FastPath = on
+			p.a.nextProcess().ensure()
+			if s := p.a.n.FastPath(); on && s.Endpoints != 2 {
+				t.Errorf("before it knows the networks, the next process has %+v", s)
+			}
+			p.setUpA()
+		}
+	}
+	for _, step := range []struct {
+		change func()
+		fast   bool
+	}{
+		{p.setUpA, true}, {restart(true), true}, {func() { p.a.n.SetPlainSubnets(nil) }, false}, {p.setUpA, true}, {restart(false), false}, {restart(true), true},
+	} {
+		step.change()
+		for _, c := range open {
+			c.exchange()
+		}
+		before := p.a.settledPackets()
+		open = append(open, p.connect(p.far, p.client, "172.31.192.2", 0), p.connect(p.far, p.client, "172.31.192.130", 0), p.connect(p.client, p.far, "172.31.193.2", 0))
+		for _, c := range open {
+			c.exchange()
+		}
+		if s := p.a.n.FastPath(); step.fast != (s.Packets > before) {
+			t.Errorf("with %d connections: want the fast path used = %t: %+v", len(open), step.fast, s)
+		}
+	}
+	if err := p.a.n.Cleanup(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if left := p.a.host.Run(t, "tc", "qdisc"); strings.Contains(left, "clsact") {
+		t.Errorf("Cleanup leaves:\n%s", left)
+	}
+}
+
+// TestFastPathDockerErrors: an ICMP error ends a connection attempt at once, although conntrack has not seen its SYN.
+func TestFastPathDockerErrors(t *testing.T) {
+	p := newDockerPair(t, true, true)
+	p.far.run("nft", "table ip closed { chain input { type filter hook input priority 0; tcp dport 81 reject with icmp type host-unreachable; }; }")
+	p.b.host.Run(t, "ip", "route", "add", "unreachable", "172.31.193.9")
+	for _, to := range []string{"172.31.193.2:81", "172.31.193.9:80"} {
+		// The timeout is below the second after which a repeated SYN would take the ordinary path.
+		wait.Until(t, "the error of "+to+" arrives", func() error {
+			if _, err := callWithin(900*time.Millisecond, p.client.in, "tcp", "", to); !errors.Is(err, syscall.EHOSTUNREACH) {
+				return fmt.Errorf("got %w", err)
+			}
+			return nil
+		})
+	}
+}
+
+// TestFastPathDockerAsymmetricRoutes: connections work if the replies arrive by a link that has no program.
+func TestFastPathDockerAsymmetricRoutes(t *testing.T) {
+	p := newDockerPair(t, true, false)
+	p.a.host.Run(t, "sh", "-ec", fmt.Sprintf(`ip link add eth1 up type veth peer name eth1 netns %s; ip address add 198.51.100.1/24 dev eth1
+		sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.eth1.rp_filter=0`, p.b.host.Name))
+	p.b.host.Run(t, "sh", "-ec", `ip link set eth1 up; ip address add 198.51.100.2/24 dev eth1; ip route replace 172.31.192.0/24 via 198.51.100.1
+		sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.eth0.rp_filter=0`)
+	p.a.cfg.Uplinks, p.b.cfg.Uplinks = []string{"eth0", "eth1"}, []string{"eth0", "eth1"}
+	p.a.nextProcess().ensure()
+	p.setUpA()
+	p.b.nextProcess().ensure().setNetworks([]NetworkSpec{stagingOnB, meshOnB})
+	p.connect(p.client, p.far, "172.31.193.2", 0).exchange()
+	before := p.a.settledPackets()
+	p.connect(p.client, p.far, "172.31.193.2", 0).exchange()
+	if after := p.a.settledPackets(); before == 0 || after != before {
+		t.Errorf("the fast path has carried %d packets of the first connection and %d of the second; want only the first's SYN", before, after-before)
+	}
+}
+
+// TestFastPathDockerPorts: the entries follow Docker's links, and do no harm while no process follows them.
+func TestFastPathDockerPorts(t *testing.T) {
+	p := newDockerPair(t, true, false)
+	a := p.a
+	a.host.Run(t, "tc", "qdisc", "add", "dev", p.near.ep.HostIfname, "root", "tbf", "rate", "1gbit", "burst", "1mb", "limit", "1mb")
+	a.n.fast.sync()
+	a.expectAnswer(false, p.far, "172.31.192.3:80", "172.31.192.3 172.31.193.2")
+	if s := a.n.FastPath(); !strings.Contains(s.Excluded, p.near.ep.HostIfname+" has qdisc tbf") {
+		t.Errorf("%+v", s)
+	}
+	a.host.Run(t, "tc", "qdisc", "del", "dev", p.near.ep.HostIfname, "root")
+	a.n.fast.sync()
+	a.expectAnswer(true, p.client, "172.31.192.131:80", "172.31.192.3 172.31.192.130")
+
+	// Docker 26 gives a container's successor its address and its MAC address.
+	a.onLink(p.near.ep.HostIfname, func(c *nlx.Conn, index int) error { return c.LinkDel(nlx.ByIndex(index)) })
+	successor := a.onBridge("172.31.192.5", "172.31.192.131")
+	successor.run("ip", "link", "set", "eth0", "address", p.near.ep.MAC.String())
+	serve(t, successor.in, "successor", ":80")
+	a.expectAnswer(false, p.client, "172.31.192.131:80", "successor 172.31.192.130")
+
+	if err := a.n.Detach(t.Context(), p.client.spec.Owner); err != nil || a.n.FastPath().Endpoints != 0 {
+		t.Errorf("%+v: %v", a.n.FastPath(), err)
+	}
+	a.expectClosed(p.far, "172.31.192.2:80")
+}
