@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/miekg/dns"
 
+	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/testx"
 	"stellar.io/stellar/internal/testx/need"
 )
@@ -38,19 +39,26 @@ type splitSide struct {
 	transcript []string
 }
 
-// splitDifferential runs the steps on both sides. Each group of services runs on the machine that the seed draws.
-func splitDifferential(t *testing.T, seed uint64, file string, groups [][]string, steps func(*splitSide)) {
+// splitSetup is what varies between the runs of a split differential test.
+type splitSetup struct {
+	seed uint64 // draws the machine of each group of services
+	// fastPath is the number of machines with the fast path. With any, both machines are on one link, because it covers no tunnel.
+	fastPath int
+}
+
+// splitDifferential runs the steps on both sides.
+func splitDifferential(t *testing.T, setup splitSetup, file string, groups [][]string, steps func(*splitSide)) {
 	t.Helper()
 	image, transcripts := debianPrograms(t), make([][]string, 2)
 	t.Run("sides", func(t *testing.T) {
 		for i, name := range []string{"docker", "stellar"} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				s := newSplitSide(t, i+1, file, image)
-				s.draw(seed, groups)
+				s := newSplitSide(t, i+1, setup.fastPath, file, image)
+				s.draw(setup.seed, groups)
 				defer func() {
 					if transcripts[i] = s.transcript; t.Failed() {
-						t.Logf("seed %d: %v\n%s", seed, s.place, strings.Join(s.transcript, "\n"))
+						t.Logf("seed %d: %v\n%s", setup.seed, s.place, strings.Join(s.transcript, "\n"))
 						for _, m := range s.machines {
 							t.Logf("logs on %s: %v", m.name, m.run("", "logs", "--tail", "5"))
 						}
@@ -58,6 +66,9 @@ func splitDifferential(t *testing.T, seed uint64, file string, groups [][]string
 				}()
 				s.start()
 				steps(s)
+				if len(s.machines) > 1 {
+					s.wantFastPathUsed(setup.fastPath)
+				}
 			})
 		}
 	})
@@ -79,12 +90,20 @@ func debianPrograms(t *testing.T) testx.Image {
 	return withFile(img, "bin/debian", "#!/bin/sh\nPATH="+strings.Join(servers, ":")+":/usr/sbin:/usr/bin:/bin exec \"$@\"\n")
 }
 
-func newSplitSide(t *testing.T, machines int, file string, image testx.Image) *splitSide {
+func newSplitSide(t *testing.T, machines, fastPath int, file string, image testx.Image) *splitSide {
 	in := newInternet(t)
 	site := in.newSite(10)
 	s := &splitSide{t: t, outside: []*testx.NetNS{in.lan.Outside, site.router}, addresses: []string{"192.0.2.1", "192.168.1.12"}, queries: serveResolvers(t, in)}
-	for _, place := range []func(*machine) *machine{func(m *machine) *machine { return m.atPublic(1) }, func(m *machine) *machine { return m.atSite(site, 12) }}[:machines] {
-		b := in.newDockerBed(nodeOptions{images: []testx.Image{image}}, place)
+	places := []func(*machine) *machine{func(m *machine) *machine { return m.atPublic(1) }, func(m *machine) *machine { return m.atSite(site, 12) }}
+	if fastPath > 0 {
+		places[1], s.outside[1], s.addresses[1] = func(m *machine) *machine { return m.atPublic(2) }, in.lan.Outside, "192.0.2.2"
+	}
+	for i, place := range places[:machines] {
+		o := nodeOptions{images: []testx.Image{image}}
+		if i < fastPath {
+			o.config = fastPathConfig
+		}
+		b := in.newDockerBed(o, place)
 		b.useResolver(hostResolver)
 		s.machines = append(s.machines, &engineSide{composeDir: b.project("p", file), t: t, docker: b, machine: b.machine})
 	}
@@ -98,6 +117,16 @@ func newSplitSide(t *testing.T, machines int, file string, image testx.Image) *s
 		home.joinAt(server, "192.0.2.1")
 	}
 	return s
+}
+
+// wantFastPathUsed checks that the first machines have a working fast path, which knows the other machine and has carried packets.
+func (s *splitSide) wantFastPathUsed(machines int) {
+	for _, m := range s.machines[:machines] {
+		check, packets := m.machine.fastPath()
+		if s.t.Logf("fast path of %s: %s", m.name, check.Reason); check.State != api.OK || packets == 0 || strings.Contains(check.Reason, " 0 subnets") {
+			s.t.Errorf("the fast path of %s is %s: %s", m.name, check.State, check.Reason)
+		}
+	}
 }
 
 // useResolver writes the machine's private /etc/resolv.conf.

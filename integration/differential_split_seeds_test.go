@@ -25,28 +25,39 @@ func TestDifferentialSplitSeeds(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", faults.EnvSeed, err)
 		}
-		t.Run(text+"/names", func(t *testing.T) {
-			t.Parallel()
-			splitDifferential(t, seed, splitNamesFile, splitNamesGroups, func(s *splitSide) {
-				healthHidesNoName(s)
-				redisFormsCluster(s)
-				sentinelCountsReplicas(s)
-				namesakeStaysApart(s)
-			})
-		})
-		t.Run(text+"/site", func(t *testing.T) {
-			t.Parallel()
-			splitDifferential(t, seed, splitSiteFile, splitSiteGroups, func(s *splitSide) {
-				siteWorks(s, "first")
-				siteResolves(s)
-				siteIsUpdated(s)
-				siteHasVisitors(s)
-				siteIsClosed(s)
-				siteDiffers(s)
-				siteRestarts(s)
-			})
-		})
+		runSplitDifferentials(t, text, splitSetup{seed: seed})
 	}
+}
+
+// TestDifferentialSplitFastPath takes the same steps with the fast path on one machine, and on both.
+func TestDifferentialSplitFastPath(t *testing.T) {
+	t.Parallel()
+	runSplitDifferentials(t, "one", splitSetup{seed: 1, fastPath: 1})
+	runSplitDifferentials(t, "both", splitSetup{seed: 2, fastPath: 2})
+}
+
+func runSplitDifferentials(t *testing.T, name string, setup splitSetup) {
+	t.Run(name+"/names", func(t *testing.T) {
+		t.Parallel()
+		splitDifferential(t, setup, splitNamesFile, splitNamesGroups, func(s *splitSide) {
+			healthHidesNoName(s)
+			redisFormsCluster(s)
+			sentinelCountsReplicas(s)
+			namesakeStaysApart(s)
+		})
+	})
+	t.Run(name+"/site", func(t *testing.T) {
+		t.Parallel()
+		splitDifferential(t, setup, splitSiteFile, splitSiteGroups, func(s *splitSide) {
+			siteWorks(s, "first")
+			siteResolves(s)
+			siteIsUpdated(s)
+			siteHasVisitors(s)
+			siteIsClosed(s)
+			siteDiffers(s)
+			siteRestarts(s)
+		})
+	})
 }
 
 // siteHasVisitors starts containers that compose's file does not describe, on the proxy's machine.

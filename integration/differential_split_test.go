@@ -72,7 +72,7 @@ var splitSiteGroups = [][]string{{"proxy"}, {"app"}, {"db"}, {"cache"}, {"replic
 // TestDifferentialSplit is the short part of TestDifferentialSplitSeeds.
 func TestDifferentialSplit(t *testing.T) {
 	t.Parallel()
-	splitDifferential(t, 1, splitSiteFile, splitSiteGroups, func(s *splitSide) {
+	splitDifferential(t, splitSetup{seed: 1}, splitSiteFile, splitSiteGroups, func(s *splitSide) {
 		siteWorks(s, "first")
 		siteResolves(s)
 		siteIsUpdated(s)

@@ -51,6 +51,15 @@ func features(s Scenario) map[string]bool {
 			add("project behind a NAT", c.Client == Compose && !w.CanServe(c.Node))
 		}
 	}
+	for _, p := range w.Paths() {
+		from, to := w.NodeOf(p.From), w.Containers[p.To].Node
+		bridged := w.Bridged(p.From) && p.At == AtContainer && w.Containers[p.To].Client == DockerBridge
+		if bridged && from != to && w.SitePath(from, to) == "direct" && w.Reach(p) == Allowed && w.SourceNetwork(p) == p.Network {
+			fastFrom, fastTo := w.Nodes[from].FastPath && !w.Nodes[from].Shaper, w.Nodes[to].FastPath && !w.Nodes[to].Shaper
+			add("Docker's bridges with the fast path on one node", fastFrom != fastTo)
+			add("Docker's bridges with the fast path on both nodes", fastFrom && fastTo)
+		}
+	}
 	if f := w.Forward; f.Open {
 		to := w.Containers[f.Container]
 		add("forwarded port "+string(f.Kind), true)

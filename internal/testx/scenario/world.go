@@ -109,18 +109,23 @@ type Container struct {
 	Recreated bool // during the current fault
 }
 
-// HasNeighbors reports whether two containers of a node share a network, and publish no port.
+// HasNeighbors reports whether two containers of a node share a bridge of Docker, or share a network on Stellar's links and publish no port.
 func (w World) HasNeighbors(node int) bool {
-	seen := map[int]bool{}
+	type segment struct {
+		network int
+		bridged bool
+	}
+	seen := map[segment]bool{}
 	for _, c := range w.Containers {
+		if c.Node != node || c.Publish != "" && c.Client != DockerBridge {
+			continue
+		}
 		for _, network := range c.Networks {
-			if c.Node != node || c.Publish != "" || c.Client == DockerBridge {
-				break
-			}
-			if seen[network] {
+			s := segment{network, c.Client == DockerBridge}
+			if seen[s] {
 				return true
 			}
-			seen[network] = true
+			seen[s] = true
 		}
 	}
 	return false
