@@ -55,8 +55,11 @@ func (ipt *iptables) accepting() exception {
 	for _, transit := range ipt.forwarding.ports.remotes() {
 		first = append(first, "-d "+transit.String()+" -j ACCEPT", "-s "+transit.String()+" -j ACCEPT")
 	}
-	if len(e.raw) > 0 { // dockerChain accepts the packets of Docker's bridges, so they skip the rules for our own links
-		first = append(first, "-i "+dockerstate.BridgePrefix+"+ -j RETURN", "-o "+dockerstate.BridgePrefix+"+ -j RETURN")
+	if len(e.raw) > 0 {
+		// Apart from those of WireGuard clients, dockerChain and Docker's rules decide about the packets of
+		// Docker's bridges. So these packets skip the rules for Stellar's links.
+		clients, bridges := ipt.cfg.Subnet.String(), dockerstate.BridgePrefix+"+"
+		first = append(first, "! -d "+clients+" -i "+bridges+" -j RETURN", "! -s "+clients+" -o "+bridges+" -j RETURN")
 	}
 	e.forward = append(first, e.forward...)
 	if !ipt.cfg.DNS {

@@ -16,8 +16,8 @@ import (
 )
 
 // fastPath keeps package fastpath's maps a subset of what the filters accept: an endpoint or a subnet
-// leaves them before its rules change, and enters them afterwards. Both directions of a connection
-// need the same entries, so conntrack sees all of it or nothing.
+// leaves them before its rules change, and enters them afterwards. On Stellar's own links, both directions of
+// a connection need the same entries, so conntrack sees all of it or nothing.
 //
 // A failure never fails an attach. It is kept for the status, and the next audit tries again.
 type fastPath struct {

@@ -18,7 +18,18 @@ func (f *fastPath) syncDocker() {
 	if f.path == nil {
 		return
 	}
-	err := f.withConn(func(c *nlx.Conn) error { return f.attachDockerPorts(c, f.dockerMACs) })
+	added := map[int]string{}
+	for _, p := range f.docker.state.Load().ports {
+		if p.bridge != 0 && f.dockerMACs[p.HostIndex] == nil {
+			added[p.HostIndex], added[p.bridge] = p.HostIfname, p.Owner.Interface
+		}
+	}
+	err := f.withConn(func(c *nlx.Conn) (err error) {
+		if len(added) > 0 {
+			err = f.noteForeignLinks(c, added)
+		}
+		return errors.Join(err, f.attachDockerPorts(c, f.dockerMACs))
+	})
 	f.note(errors.Join(err, f.path.SetDockerPorts(f.dockerPorts())))
 }
 
@@ -43,7 +54,7 @@ func (f *fastPath) attachDockerPorts(c *nlx.Conn, known map[int]net.HardwareAddr
 	return err
 }
 
-// attachDockerPort returns the MAC address of the container's end.
+// attachDockerPort attaches the program to a port, and returns the container's MAC address.
 func (f *fastPath) attachDockerPort(c *nlx.Conn, p dockerPort) (net.HardwareAddr, error) {
 	guest, err := c.LinkIn(p.guest.nsid, p.guest.index)
 	if err != nil {

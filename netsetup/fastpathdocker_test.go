@@ -25,11 +25,12 @@ type dockerPair struct {
 	*fastPair
 	client, near *container // on a, with the leases 172.31.192.2 and .3, and Docker's addresses .130 and .131
 	far          *container // on b: 172.31.193.2 and .130
+	listeners    map[*container]*net.TCPListener
 }
 
 func newDockerPair(t *testing.T, onA, onB bool) *dockerPair {
 	t.Helper()
-	p := &dockerPair{fastPair: newFastPair(t, routedMode, onA, onB)}
+	p := &dockerPair{fastPair: newFastPair(t, routedMode, onA, onB), listeners: map[*container]*net.TCPListener{}}
 	for i, b := range []*bed{p.a, p.b} {
 		b.host.Run(t, "sh", "-ec", fmt.Sprintf(`ip link add %[1]s address 02:42:00:00:00:0%[2]d up type bridge; ip address add 172.31.%[3]d.128/20 dev %[1]s
 			sysctl -qw net.ipv4.ip_forward=1
@@ -169,19 +170,35 @@ type connection struct {
 	client, server *net.TCPConn
 }
 
+// dialerFrom returns a dialer whose connections may share a source port.
+func dialerFrom(port int, timeout time.Duration) *net.Dialer {
+	return &net.Dialer{Timeout: timeout, LocalAddr: &net.TCPAddr{Port: port}, Control: func(_, _ string, c syscall.RawConn) (err error) {
+		controlErr := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEADDR, 1) })
+		return errors.Join(controlErr, err)
+	}}
+}
+
+// listener returns a container's listener on port 7.
+func (p *dockerPair) listener(c *container) *net.TCPListener {
+	p.t.Helper()
+	if p.listeners[c] == nil {
+		if err := c.in(func() (err error) { p.listeners[c], err = net.ListenTCP("tcp4", &net.TCPAddr{Port: 7}); return err }); err != nil {
+			p.t.Fatal(err)
+		}
+		p.t.Cleanup(func() { p.listeners[c].Close() })
+	}
+	return p.listeners[c]
+}
+
 // connect opens a connection to port 7 of a container, at one of its addresses. fromPort may be 0.
 func (p *dockerPair) connect(from, to *container, addr string, fromPort int) connection {
 	p.t.Helper()
-	var listener net.Listener
+	listener := p.listener(to)
 	var client, server net.Conn
-	err := to.in(func() (err error) { listener, err = net.Listen("tcp4", ":7"); return err })
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	defer listener.Close()
-	d := net.Dialer{Timeout: wait.Timeout, LocalAddr: &net.TCPAddr{Port: fromPort}}
+	var err error
+	d := dialerFrom(fromPort, wait.Timeout)
 	if err = from.in(func() (err error) { client, err = d.Dial("tcp4", addr+":7"); return err }); err == nil {
-		time.AfterFunc(wait.Timeout, func() { listener.Close() })
+		_ = listener.SetDeadline(time.Now().Add(wait.Timeout))
 		server, err = listener.Accept()
 	}
 	if err != nil {
@@ -254,6 +271,40 @@ func TestFastPathDockerSwitch(t *testing.T) {
 	}
 }
 
+// TestFastPathDockerLostFIN: a repeated FIN arrives, although both ends had sent theirs and the data is acknowledged.
+func TestFastPathDockerLostFIN(t *testing.T) {
+	p := newDockerPair(t, true, true)
+	c := p.connect(p.client, p.far, "172.31.193.2", 0)
+	p.client.run("nft", "table ip lossy { chain input { type filter hook input priority 0; tcp flags & fin != 0 drop; tcp flags & psh != 0 drop; }; }")
+	_, writeErr := c.server.Write([]byte("x"))
+	if err := errors.Join(c.client.CloseWrite(), writeErr, c.server.CloseWrite()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.server.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+		t.Fatalf("the client's FIN: %v", err)
+	}
+	p.client.run("nft", "flush table ip lossy")
+	_ = c.client.SetReadDeadline(time.Now().Add(wait.Timeout))
+	if got, err := io.ReadAll(c.client); err != nil || string(got) != "x" {
+		t.Errorf("got %q: %v", got, err)
+	}
+}
+
+// TestFastPathDockerSamePorts: a client uses one source port for both addresses of a server, and the first connection survives.
+func TestFastPathDockerSamePorts(t *testing.T) {
+	p := newDockerPair(t, true, false)
+	direct := p.connect(p.far, p.near, "172.31.192.131", 4000)
+	p.connect(p.far, p.near, "172.31.192.3", 4000).exchange()
+	direct.exchange()
+
+	byLease := p.connect(p.far, p.near, "172.31.192.3", 4001)
+	_ = p.far.in(func() error { // docs/fast-path.md lists that this connection does not open
+		_, err := dialerFrom(4001, 300*time.Millisecond).Dial("tcp4", "172.31.192.131:7")
+		return err
+	})
+	byLease.exchange()
+}
+
 // TestFastPathDockerErrors: an ICMP error ends a connection attempt at once, although conntrack has not seen its SYN.
 func TestFastPathDockerErrors(t *testing.T) {
 	p := newDockerPair(t, true, true)
@@ -272,7 +323,14 @@ func TestFastPathDockerErrors(t *testing.T) {
 
 // TestFastPathDockerAsymmetricRoutes: connections work if the replies arrive by a link that has no program.
 func TestFastPathDockerAsymmetricRoutes(t *testing.T) {
-	p := newDockerPair(t, true, false)
+	t.Parallel()
+	t.Run("on the client's node", func(t *testing.T) { p := newDockerPair(t, true, false); p.testAsymmetricRoutes(p.a) })
+	t.Run("on the server's node", func(t *testing.T) { p := newDockerPair(t, false, true); p.testAsymmetricRoutes(p.b) })
+}
+
+// testAsymmetricRoutes routes the packets of b by a second link. fast is the node that has the fast path.
+func (p *dockerPair) testAsymmetricRoutes(fast *bed) {
+	t := p.t
 	p.a.host.Run(t, "sh", "-ec", fmt.Sprintf(`ip link add eth1 up type veth peer name eth1 netns %s; ip address add 198.51.100.1/24 dev eth1
 		sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.eth1.rp_filter=0`, p.b.host.Name))
 	p.b.host.Run(t, "sh", "-ec", `ip link set eth1 up; ip address add 198.51.100.2/24 dev eth1; ip route replace 172.31.192.0/24 via 198.51.100.1
@@ -282,9 +340,9 @@ func TestFastPathDockerAsymmetricRoutes(t *testing.T) {
 	p.setUpA()
 	p.b.nextProcess().ensure().setNetworks([]NetworkSpec{stagingOnB, meshOnB})
 	p.connect(p.client, p.far, "172.31.193.2", 0).exchange()
-	before := p.a.settledPackets()
+	before := fast.settledPackets()
 	p.connect(p.client, p.far, "172.31.193.2", 0).exchange()
-	if after := p.a.settledPackets(); before == 0 || after != before {
+	if after := fast.settledPackets(); before == 0 || after != before {
 		t.Errorf("the fast path has carried %d packets of the first connection and %d of the second; want only the first's SYN", before, after-before)
 	}
 }
@@ -302,6 +360,12 @@ func TestFastPathDockerPorts(t *testing.T) {
 	a.host.Run(t, "tc", "qdisc", "del", "dev", p.near.ep.HostIfname, "root")
 	a.n.fast.sync()
 	a.expectAnswer(true, p.client, "172.31.192.131:80", "172.31.192.3 172.31.192.130")
+
+	shaped := a.onBridge("172.31.192.6", "172.31.192.134")
+	a.host.Run(t, "tc", "qdisc", "add", "dev", fmt.Sprint("veth", shaped.pid), "root", "tbf", "rate", "1gbit", "burst", "1mb", "limit", "1mb")
+	if _, _, err := a.n.Attach(t.Context(), shaped.spec); err != nil || a.n.FastPath().Endpoints != 2 {
+		t.Errorf("with a port that was shaped before its attach: %+v: %v", a.n.FastPath(), err)
+	}
 
 	// Docker 26 gives a container's successor its address and its MAC address.
 	a.onLink(p.near.ep.HostIfname, func(c *nlx.Conn, index int) error { return c.LinkDel(nlx.ByIndex(index)) })

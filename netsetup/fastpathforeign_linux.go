@@ -49,7 +49,6 @@ func (f *fastPath) readForeignRules() (u foreignUse, err error) {
 
 // readForeignLinks looks at the host ends and the bridges.
 func (f *fastPath) readForeignLinks(c *nlx.Conn) error {
-	qdiscs, err := fastpath.ListQdiscs(c)
 	names := map[int]string{f.bridge.ifindex(): f.cfg.Bridge}
 	for _, ep := range f.table.all() {
 		names[ep.HostIndex] = ep.HostIfname
@@ -61,7 +60,13 @@ func (f *fastPath) readForeignLinks(c *nlx.Conn) error {
 	for _, p := range docker.ports {
 		names[p.HostIndex] = p.HostIfname
 	}
-	f.foreign.links = map[int]string{}
+	clear(f.foreign.links)
+	return f.noteForeignLinks(c, names)
+}
+
+// noteForeignLinks adds what other programs have on some links, which are given by index and name.
+func (f *fastPath) noteForeignLinks(c *nlx.Conn, names map[int]string) error {
+	qdiscs, err := fastpath.ListQdiscs(c)
 	for index, name := range names {
 		what, unread := qdiscs.Foreign(c, index, false)
 		if err = errors.Join(err, unread); what != "" {
@@ -83,8 +88,8 @@ func (u foreignUse) ofEndpoint(ep endpoint, in string) string {
 	return u.links[ep.HostIndex]
 }
 
-// ofDockerPort is ofEndpoint for a port of Docker's bridge. A rule that leads to the container, as that of a published port does,
-// is no reason: the programs leave the connections whose start they have not seen to conntrack.
+// ofDockerPort is ofEndpoint for a port of Docker's bridge. A DNAT rule to the container, such as a published port's, does not
+// exclude the port: the programs leave each translated connection to conntrack.
 func (u foreignUse) ofDockerPort(p dockerPort) string {
 	if rule, found := u.nat.Intercepts(p.Owner.Interface, p.DockerAddr, p.Addr); found {
 		return fmt.Sprintf("%s translates connections between containers", rule)

@@ -116,8 +116,7 @@ func (f *fastPath) subnets() (all []fastpath.Subnet) {
 // some return from the fast path. Their sequence numbers are outdated, so a firewall would drop the
 // next packets as invalid. The kernel picks the connections up again.
 //
-// The entries of connections to this node's Docker addresses stay. The fast path carries no connection of which
-// conntrack has seen the handshake there, and only the entry keeps the replies from getting the lease as their source.
+// It keeps the conntrack entries of connections to this node's Docker addresses. Without its entry, a reply would be translated to the lease.
 func (f *fastPath) forgetFlows() error {
 	c, err := nlx.Dial(f.hostNS(), unix.NETLINK_NETFILTER)
 	if err != nil {

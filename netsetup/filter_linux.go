@@ -47,8 +47,8 @@ const (
 // The first two rules change no verdict: they save containers' packets the rest.
 // The last rule keeps the interfaces that we made forward from forwarding anything but to us.
 // With br_netfilter, frames that cross an opened bridge pass this chain without being routed;
-// the rule before it lets them through. A host without such interfaces, as most with Docker are, gets only
-// the three rules that begin with an address.
+// the rule before it lets them through. If Stellar has enabled forwarding on no interface, as is usual
+// with Docker, the chain has at most the three rules that begin with an address.
 //
 // IPv6 has its own list of such interfaces, which holds whether or not the tables pass IPv6.
 func filterTable(c Config, i *isolation, opened []nlx.Link, opened6 ipv6Transit, forwardsPorts bool) ([]rules.Table, rules.Elements) {

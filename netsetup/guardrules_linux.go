@@ -305,7 +305,8 @@ func otherAgents() []rules.Rule {
 	}
 }
 
-// fromContainersToAgents sends the packets of this node's containers to chainOtherAgents, unless they stay among those containers.
+// fromContainersToAgents sends the packets of this node's containers to chainOtherAgents, except
+// packets to Stellar's links, and packets between Docker's bridges.
 func fromContainersToAgents() []rules.Rule {
 	return []rules.Rule{
 		rules.NewRule("to containers", toOurs(), rules.Accept()),

@@ -90,7 +90,7 @@ func New(cfg Config) (*Network, error) {
 	n.node = &nodeLinks{env: env, ports: n.ports, bridge: bridge, gateway: &gateway{env: env, table: n.table, filters: n.filters, docker: n.docker}}
 	n.fast = &fastPath{
 		env: env, table: n.table, v6: n.v6, filters: n.filters, ports: n.ports, bridge: bridge, docker: n.docker,
-		filtered: map[int]bool{}, published: map[netip.Addr][]uint16{},
+		filtered: map[int]bool{}, published: map[netip.Addr][]uint16{}, foreign: foreignUse{links: map[int]string{}},
 	}
 	n.links = &endpointLinks{env: env, gate: gate, table: n.table, v6: n.v6, filters: n.filters, ports: n.ports, node: n.node, fast: n.fast}
 	n.links.remove, n.links.flush = newBatcher(n.links.deleteLinks), newBatcher(n.links.forgetAddrs)
@@ -164,9 +164,8 @@ func (n *Network) load(ctx context.Context) error {
 		if err := errors.Join(n.filters.syncGuard(ctx), n.ports.withdraw(links)); err != nil {
 			return err
 		}
-		if n.cfg.FastPath { // it would drop the entries of the Docker ports that it does not know
-			_ = n.docker.sync(ctx) // Ensure and the audit report a failure
-		}
+		// fast.sync must know Docker's bridges and ports. Ensure and the audit report a failure to observe them.
+		_ = n.docker.sync(ctx)
 		n.fast.sync() // before an attach or a detach outdates an earlier process's maps
 	}
 	n.loaded.Store(true)

@@ -254,7 +254,11 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 		return b.handshake(ctx, p, s.Remote.Node, network.Name, ipv6).Side(), nil
 	}
 	f := b.sideFacts(p, s)
-	f.FastPath = s.Remote.Kind == api.TraceContainer && p.Net.OnFastPath(s.Local.Address, s.Remote.Address, ipv6)
+	local, remote := s.Local.Address, s.Remote.Address
+	if f.Switched && f.Lease.IsValid() { // within a bridge of Docker, names resolve to Docker's addresses
+		local, remote = f.Local.Address, f.Remote.Address
+	}
+	f.FastPath = s.Remote.Kind == api.TraceContainer && p.Net.OnFastPath(local, remote, ipv6)
 	if f.PeerSubnet.IsValid() && !ipv6 {
 		f.Tunnel, f.Router = p.wayTo(ctx, s.Remote.Node, b.id.Name)
 		if f.Router.IsValid() {

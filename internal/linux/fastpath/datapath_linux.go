@@ -16,7 +16,7 @@ type Datapath struct {
 	objects                   programObjects
 	container, docker, uplink filter
 	endpoints                 mirror[uint32, programEndpoint]
-	dockerPorts               mirror[uint32, programDockerPort] // each by both its addresses
+	dockerPorts               mirror[uint32, programDockerPort] // two entries per port: by Docker's address and by lease
 	subnets                   mirror[programSubnetKey, programSubnet]
 }
 

@@ -44,8 +44,8 @@ static __always_inline int receives(struct __sk_buff *skb, const struct docker_p
 	return p->size <= to->mtu && bpf_fib_lookup(skb, &fib, sizeof fib, BPF_FIB_LOOKUP_DIRECT) != -ENODEV;
 }
 
-// translate replaces the container's address in a packet. It is the source of an outgoing packet, and otherwise
-// the destination. The caller's pointers into the packet are invalid afterwards.
+// translate replaces the source of an outgoing packet, or the destination of an incoming one.
+// The caller's pointers into the packet are invalid afterwards.
 static __always_inline void translate(struct __sk_buff *skb, const struct packet *p, int outgoing, __be32 from, __be32 to)
 {
 	const __u32 src = __builtin_offsetof(struct iphdr, saddr), dst = __builtin_offsetof(struct iphdr, daddr);
@@ -63,8 +63,8 @@ static __always_inline void translate(struct __sk_buff *skb, const struct packet
 	}
 }
 
-// docker_to_uplink sends a packet to another node under its sender's lease. While the next hop's MAC address is
-// unknown, the kernel resolves it: the ordinary path could not translate a SYN-ACK whose SYN it has not seen.
+// docker_to_uplink sends a packet to another node under its sender's lease. If the next hop is unresolved,
+// it uses bpf_redirect_neigh, because conntrack cannot translate a SYN-ACK whose SYN it has not seen.
 static __always_inline int docker_to_uplink(struct __sk_buff *skb, struct packet *p, struct iphdr *ip, const struct docker_port *from)
 {
 	struct bpf_fib_lookup fib;
@@ -113,7 +113,7 @@ static __always_inline int uplink_to_docker(struct __sk_buff *skb, struct packet
 	if (!peer || peer->ifindex != skb->ifindex || peer->network != to->network)
 		return TC_ACT_UNSPEC;
 	if (p->dst != to->lease) {
-		forget_flow(p);
+		forget_udp(p);
 		return TC_ACT_UNSPEC;
 	}
 	p->dst = to->addr;

@@ -114,7 +114,7 @@ static __always_inline int from_container_ipv6(struct __sk_buff *skb)
 	struct packet p = {.eth = pull(skb, sizeof(struct ipv6hdr) + TCP_FLAGS + 1)};
 	struct ipv6hdr *ip = (void *)(p.eth + 1);
 	if ((void *)(ip + 1) > (void *)(long)skb->data_end || ip->version != 6 || ip->hop_limit <= 1 ||
-	    !parse_transport(skb, &p, ip->nexthdr, (void *)(ip + 1), sizeof *ip))
+	    !parse_transport(skb, &p, ip->nexthdr, (void *)(ip + 1), sizeof *ip, sizeof *ip + bpf_ntohs(ip->payload_len)))
 		return TC_ACT_UNSPEC;
 	__be32 dst = ip->daddr.in6_u.u6_addr32[3];
 	p.src = ip->saddr.in6_u.u6_addr32[3];

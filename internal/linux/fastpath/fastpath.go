@@ -3,7 +3,8 @@
 //
 // The programs only shorten the way of a packet between two entries of their maps, and leave all
 // others to the host. So whatever is missing or removed here is still delivered, or refused, as
-// without them. The caller enters only what its rules accept.
+// without them. The caller enters only what its rules accept. On Docker's bridges the programs also
+// translate addresses, and flow.h says how such a connection returns to the host.
 //
 // The tc filters hold the programs, and those the maps, so both outlive the process without a pin.
 // Load adopts the maps of the filters that it finds.

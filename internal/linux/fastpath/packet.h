@@ -20,7 +20,7 @@
 #define DHCP_CLIENT 68
 #define UDP_HEADER 8
 #define TCP_OFFSET 12 // of the header's length
-#define TCP_FLAGS 13  // their offset, the last that is read
+#define TCP_FLAGS 13  // offset of the flags, the last TCP byte that the programs read
 
 #define TCP_FIN 0x01
 #define TCP_SYN 0x02
@@ -37,6 +37,7 @@ struct packet {
 	__u8 flags;     // of TCP; otherwise 0
 	__u8 is_error;  // see parse_icmp_error
 	__u32 seq, ack; // of TCP
+	__u32 data;     // the length after the transport header
 };
 
 // pull makes the first bytes after the Ethernet header directly readable: some drivers leave them in a page.
@@ -48,7 +49,7 @@ static __always_inline struct ethhdr *pull(struct __sk_buff *skb, __u32 bytes)
 	return (void *)(long)skb->data;
 }
 
-static __always_inline int parse_transport(struct __sk_buff *skb, struct packet *p, __u8 protocol, __u8 *header, __u32 ip_header)
+static __always_inline int parse_transport(struct __sk_buff *skb, struct packet *p, __u8 protocol, __u8 *header, __u32 ip_header, __u32 total)
 {
 	void *end = (void *)(long)skb->data_end;
 	__u32 length = UDP_HEADER;
@@ -67,6 +68,7 @@ static __always_inline int parse_transport(struct __sk_buff *skb, struct packet 
 	} else if (protocol != IPPROTO_UDP || (p->sport == DHCP_SERVER && p->dport == DHCP_CLIENT)) {
 		return 0;
 	}
+	p->data = total - ip_header - length;
 	p->size = skb->gso_size ? ip_header + length + skb->gso_size : skb->len - ETH_HLEN;
 	return 1;
 }
@@ -86,7 +88,7 @@ static __always_inline struct iphdr *parse_ipv4(struct __sk_buff *skb, struct pa
 		return 0;
 	p->src = ip->saddr;
 	p->dst = ip->daddr;
-	return parse_transport(skb, p, ip->protocol, (void *)(ip + 1), sizeof *ip) ? ip : 0;
+	return parse_transport(skb, p, ip->protocol, (void *)(ip + 1), sizeof *ip, bpf_ntohs(ip->tot_len)) ? ip : 0;
 }
 
 #define ICMP_UNREACHABLE 3
@@ -101,7 +103,7 @@ struct icmp_error {
 };
 
 // parse_icmp_error returns the outer header of an ICMP error about a TCP packet. It fills p as for the
-// reply to that packet, so p->src is the peer of the connection, whoever has sent the error.
+// reply to that packet, so p->src is the quoted packet's destination, whoever has sent the error.
 static __always_inline struct iphdr *parse_icmp_error(struct __sk_buff *skb, struct packet *p)
 {
 	struct iphdr *ip = (void *)(long)skb->data + ETH_HLEN;

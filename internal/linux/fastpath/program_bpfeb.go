@@ -42,19 +42,10 @@ type programEndpoint struct {
 	}
 }
 
-type programFlow struct {
-	_      structs.HostLayout
-	Since  uint64
-	SynSeq uint32
-	Sent   [2]uint8
-	_      [2]byte
-}
-
 type programFlowKey struct {
-	_        structs.HostLayout
-	Addr     [2]uint32
-	Port     [2]uint16
-	Protocol uint32
+	_    structs.HostLayout
+	Addr [2]uint32
+	Port [2]uint16
 }
 
 type programSubnet struct {
@@ -71,15 +62,36 @@ type programSubnetKey struct {
 	Addr uint32
 }
 
+type programTcpFlow struct {
+	_      structs.HostLayout
+	SynSeq uint32
+	OnHost uint32
+	Side   [2]struct {
+		_        structs.HostLayout
+		FinEnd   uint32
+		FinSent  uint8
+		FinAcked uint8
+		_        [2]byte
+	}
+}
+
+type programTimedFlow struct {
+	_     structs.HostLayout
+	Since uint64
+	Sent  [2]uint8
+	_     [6]byte
+}
+
 // Names of all BPF objects in the ELF.
 //
 // Used for safe lookups in a Collection or CollectionSpec.
 const (
 	programMapDockerPorts1   = "docker_ports1"
 	programMapEndpoints1     = "endpoints1"
-	programMapFlows1         = "flows1"
 	programMapPackets1       = "packets1"
 	programMapSubnets1       = "subnets1"
+	programMapTcpFlows1      = "tcp_flows1"
+	programMapTimedFlows1    = "timed_flows1"
 	programProgFromContainer = "from_container"
 	programProgFromDocker    = "from_docker"
 	programProgFromUplink    = "from_uplink"
@@ -138,9 +150,10 @@ type programProgramSpecs struct {
 type programMapSpecs struct {
 	DockerPorts1 *ebpf.MapSpec `ebpf:"docker_ports1"`
 	Endpoints1   *ebpf.MapSpec `ebpf:"endpoints1"`
-	Flows1       *ebpf.MapSpec `ebpf:"flows1"`
 	Packets1     *ebpf.MapSpec `ebpf:"packets1"`
 	Subnets1     *ebpf.MapSpec `ebpf:"subnets1"`
+	TcpFlows1    *ebpf.MapSpec `ebpf:"tcp_flows1"`
+	TimedFlows1  *ebpf.MapSpec `ebpf:"timed_flows1"`
 }
 
 // programVariableSpecs contains global variables before they are loaded into the kernel.
@@ -171,18 +184,20 @@ func (o *programObjects) Close() error {
 type programMaps struct {
 	DockerPorts1 *ebpf.Map `ebpf:"docker_ports1"`
 	Endpoints1   *ebpf.Map `ebpf:"endpoints1"`
-	Flows1       *ebpf.Map `ebpf:"flows1"`
 	Packets1     *ebpf.Map `ebpf:"packets1"`
 	Subnets1     *ebpf.Map `ebpf:"subnets1"`
+	TcpFlows1    *ebpf.Map `ebpf:"tcp_flows1"`
+	TimedFlows1  *ebpf.Map `ebpf:"timed_flows1"`
 }
 
 func (m *programMaps) Close() error {
 	return _ProgramClose(
 		m.DockerPorts1,
 		m.Endpoints1,
-		m.Flows1,
 		m.Packets1,
 		m.Subnets1,
+		m.TcpFlows1,
+		m.TimedFlows1,
 	)
 }
 
