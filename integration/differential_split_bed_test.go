@@ -96,7 +96,7 @@ func newSplitSide(t *testing.T, machines, fastPath int, file string, image testx
 	s := &splitSide{t: t, outside: []*testx.NetNS{in.lan.Outside, site.router}, addresses: []string{"192.0.2.1", "192.168.1.12"}, queries: serveResolvers(t, in)}
 	places := []func(*machine) *machine{func(m *machine) *machine { return m.atPublic(1) }, func(m *machine) *machine { return m.atSite(site, 12) }}
 	if fastPath > 0 {
-		places[1], s.outside[1], s.addresses[1] = func(m *machine) *machine { return m.atPublic(2) }, in.lan.Outside, "192.0.2.2"
+		places[0], s.outside[0], s.addresses[0] = func(m *machine) *machine { return m.atSite(site, 11) }, site.router, "192.168.1.11"
 	}
 	for i, place := range places[:machines] {
 		o := nodeOptions{images: []testx.Image{image}}
@@ -114,7 +114,7 @@ func newSplitSide(t *testing.T, machines, fastPath int, file string, image testx
 		server.cli("cluster", "init", "--network", "auto")
 		server.awaitReady()
 		home.startAgent()
-		home.joinAt(server, "192.0.2.1")
+		home.joinAt(server, s.addresses[0])
 	}
 	return s
 }
