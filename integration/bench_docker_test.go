@@ -38,6 +38,8 @@ func benchDocker(b *testing.B, t *table) {
 func startDockerMachines(b *testing.B, packages string) (m dockerMachines) {
 	in := newInternet(b)
 	site, host := in.newSite(10), 10
+	// A real switch costs the machines nothing, so this one tracks no connections.
+	site.router.Run(b, "sysctl", "-qew", "net.bridge.bridge-nf-call-iptables=0")
 	add := func(config string) *dockerBed {
 		host++
 		return in.newDockerBedOf(newDockerdOf(b, packages), nodeOptions{config: config}, func(m *machine) *machine { return m.atSite(site, host) })

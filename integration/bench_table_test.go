@@ -75,16 +75,6 @@ func (t *table) ratio(what string, over, under samples) {
 	t.value(what, "×", min(len(over), len(under)), v)
 }
 
-// pairs adds a row of the quotients of what was measured in one turn each: where a turn is
-// long, what else the machine does is the same in a pair and another in the next.
-func (t *table) pairs(what string, over, under samples) {
-	var quotients samples
-	for i := range min(len(over), len(under)) {
-		quotients = append(quotients, over[i]/under[i])
-	}
-	t.spread(what, "×", quotients)
-}
-
 // prefixRows puts a prefix before the names of the rows from the given index on.
 func (t *table) prefixRows(from int, prefix string) {
 	for i := from; i < len(t.Rows); i++ {
