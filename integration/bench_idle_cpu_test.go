@@ -48,7 +48,8 @@ func idleWithContainerd(b *testing.B, t *table) {
 }
 
 // idleWithDocker compares a node with the dockerd and containerd of a machine without Stellar. The node's own
-// would flatter the ratio, because they also answer the agent's requests.
+// would flatter the ratio, because they also answer the agent's requests. The daemons are measured in their first
+// minutes: a dockerd that has idled for a quarter of an hour takes less than half as much.
 func idleWithDocker(b *testing.B, t *table) {
 	const count = idleServices * idleReplicas
 	with, without := startIdleDocker(b)
