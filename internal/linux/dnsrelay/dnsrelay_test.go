@@ -65,10 +65,14 @@ func TestHeartbeats(t *testing.T) {
 				}
 				answer(t, server, who, at)
 			}
+			raw, err := socket.SyscallConn()
+			if err != nil {
+				t.Fatal(err)
+			}
 			for _, want := range []string{"docker", "stellar", "docker"} {
 				wait.Until(t, want+" answers", func() error {
 					if want == "stellar" {
-						_, _, _ = socket.WriteMsgUDPAddrPort(nil, unix.PktInfo4(&unix.Inet4Pktinfo{Spec_dst: address.As4()}), Heartbeat) // a rule drops it
+						SendHeartbeat(raw, false)
 					}
 					return ns.Do(func() error { return isAnsweredBy(want, tt.asked) })
 				})
