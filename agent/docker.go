@@ -108,7 +108,7 @@ func (a *Agent) DockerChanged() {
 
 // dockerChecker is an optional part of Network. Without it, each listing inspects the containers on Docker's bridges.
 type dockerChecker interface {
-	// DockerAttached is that of netsetup.Network.
+	// See netsetup.Network.DockerAttached.
 	DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool
 }
 
@@ -121,7 +121,10 @@ func (c *container) dockerUnchanged(revision uint64) bool {
 	if c.shared.evaluated.config == nil && len(c.shared.docker.Labels) == 0 {
 		return true // it asks for nothing
 	}
-	if revision == 0 || revision != c.shared.docker.Revision || c.shared.resolvConf.State == ResolvConfFailed {
+	if revision == 0 || revision != c.shared.docker.Revision {
+		return false
+	}
+	if c.shared.resolvConf.State == ResolvConfFailed || c.shared.mountTimedOut {
 		return false
 	}
 	return !slices.ContainsFunc(c.current(), func(r *record) bool {
@@ -130,8 +133,8 @@ func (c *container) dockerUnchanged(revision uint64) bool {
 	})
 }
 
-// recordLabelsMatch reports whether the labels of containerd's record are those of the last inspection, to which
-// Docker's own were added. The caller holds the agent's lock.
+// recordLabelsMatch reports whether containerd's labels, merged with Docker's, equal those of the last
+// inspection. The caller holds the agent's lock.
 func (c *container) recordLabelsMatch(record map[string]string) bool {
 	if c.shared.docker == nil || len(c.shared.docker.Labels) == 0 {
 		return maps.Equal(c.shared.labels, record)
@@ -141,7 +144,7 @@ func (c *container) recordLabelsMatch(record map[string]string) bool {
 	return maps.Equal(c.shared.labels, all)
 }
 
-// bridgedEndpoint is the only endpoint of a container on Docker's bridge.
+// bridgedEndpoint is the endpoint of a container whose only network is on a bridge of Docker.
 type bridgedEndpoint struct {
 	owner ipam.Owner
 	addr  netip.Addr

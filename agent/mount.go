@@ -98,6 +98,7 @@ func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) 
 		return true
 	}
 	m.noteFiles(files, conf)
+	m.noteTimeout(errors.Is(err, context.DeadlineExceeded))
 	switch {
 	case conf.State == ResolvConfFailed:
 		m.agent.log.Warn("container keeps its own resolv.conf and hosts", "container", m.c.Key, "err", conf.Reason)
@@ -105,6 +106,13 @@ func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) 
 		m.agent.log.Warn("container keeps its own hosts", "container", m.c.Key, "err", err)
 	}
 	return true
+}
+
+// noteTimeout records whether the mount has timed out, so that the next listing queues the container.
+func (m *mounter) noteTimeout(timedOut bool) {
+	m.agent.mu.Lock()
+	defer m.agent.mu.Unlock()
+	m.c.shared.mountTimedOut = timedOut
 }
 
 // noteFiles publishes the state of the container's files, and queues the containers that share them.

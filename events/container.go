@@ -144,8 +144,8 @@ type Listing struct {
 	ServerID string
 	// ServerPID is the process that listens on containerd's socket.
 	ServerPID int
-	// DockerRevision equals the Docker.Revision of an earlier Look if Docker's files
-	// have not changed since. 0 means that it is not known.
+	// DockerRevision is the current Docker.Revision. If an earlier Look returned the same
+	// value, no container's names, networks or ports have changed. 0 means that it is not known.
 	DockerRevision uint64
 	// At is when the listing began.
 	At time.Time

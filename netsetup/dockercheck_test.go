@@ -42,4 +42,8 @@ func TestDockerAttached(t *testing.T) {
 	expect("with the routes for another default route", false)
 	attach()
 	expect("with the first default route", true)
+	c.run("sh", "-ec", "ip address flush dev eth0; ip address add 172.31.192.140/20 dev eth0; ip route add default via 172.31.192.128")
+	expect("with another address", false)
+	attach()
+	expect("attached with that address", true)
 }

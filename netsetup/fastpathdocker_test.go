@@ -74,7 +74,7 @@ func (c *container) computeChecksums() {
 		if err != nil {
 			return err
 		}
-		defer unix.Close(fd)
+		defer func() { _ = unix.Close(fd) }() // nothing was sent
 		request := struct {
 			name  [unix.IFNAMSIZ]byte
 			value *[2]uint32
@@ -185,7 +185,7 @@ func (p *dockerPair) listener(c *container) *net.TCPListener {
 		if err := c.in(func() (err error) { p.listeners[c], err = net.ListenTCP("tcp4", &net.TCPAddr{Port: 7}); return err }); err != nil {
 			p.t.Fatal(err)
 		}
-		p.t.Cleanup(func() { p.listeners[c].Close() })
+		p.t.Cleanup(func() { _ = p.listeners[c].Close() }) // the test is over
 	}
 	return p.listeners[c]
 }

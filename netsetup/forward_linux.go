@@ -113,7 +113,7 @@ func (ipt *iptables) sync(ctx context.Context) error {
 }
 
 // apply goes through both backends. No program is run where the kernel has no
-// such table, where there is nothing to except and nothing of ours, or where nothing has changed since the last listing.
+// such table, where there is nothing to except and nothing of ours, or, with nft, where nothing has changed since the last listing.
 func (ipt *iptables) apply(ctx context.Context, remove bool) error {
 	ipt.syncMu.Lock()
 	defer ipt.syncMu.Unlock()
@@ -158,7 +158,7 @@ func (ipt *iptables) applyIPv6(ctx context.Context, b *backend, cleanup bool) er
 func (ipt *iptables) applyBackend(ctx context.Context, b *backend, want exception, remove bool) error {
 	ctx, cancel := context.WithTimeout(ctx, iptablesTimeout)
 	defer cancel()
-	others, err := ipt.filters.keeper.Others() // The legacy backend has no such number, and is always listed.
+	others, err := ipt.filters.keeper.Others() // The legacy backend has no generation counter, and is always listed.
 	tracked := b.name == "nft" && !remove && err == nil
 	unchanged := b.found != nil && b.foundAt == others && b.found.equal(want)
 	if tracked && unchanged {

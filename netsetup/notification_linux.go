@@ -210,16 +210,17 @@ func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
 	return false
 }
 
-// awaitsLink reports whether an interface is new, so that its RTM_NEWLINK decides whether to read the host again. Its
-// RTM_NEWNETCONF comes earlier, and does not tell a container's veth from an uplink. With IPv6, each new interface
-// counts, because it may inherit forwarding.
+// awaitsLink reports whether the last reading of the host lacks an interface, so that its RTM_NEWLINK decides whether to
+// read the host again. Its RTM_NEWNETCONF comes earlier, and does not tell a container's veth from an uplink. With IPv6 it
+// returns false: a new interface may inherit forwarding, so each one triggers a reading.
 func (w *watcher) awaitsLink(index int) bool {
 	h := w.n.forwarding.observed.Load()
 	isInterface := index > 0 // the others stand for all interfaces, and for the default
-	return isInterface && h != nil && !hasLink(h.Links, index) && w.n.v6.host.Load() == nil
+	unknown := h != nil && !hasLink(h.Links, index) && index != w.n.node.bridge.ifindex() // the reading omits Stellar's links
+	return isInterface && unknown && w.n.v6.host.Load() == nil
 }
 
-// mayBeUplink reports whether a new link counts before it has an address or a route, which are announced by themselves.
+// mayBeUplink reports whether a new link needs a reading of the host at once. Addresses and routes have their own notifications.
 func (w *watcher) mayBeUplink(l nlx.Link, msg *nl.IfInfomsg) bool {
 	created := msg.Change == math.MaxUint32
 	return created && l.Kind != "veth" || slices.Contains(w.n.cfg.Uplinks, l.Name)

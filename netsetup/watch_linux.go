@@ -211,7 +211,7 @@ func (w *watcher) handleChanges(ctx context.Context) error {
 	}
 	if s.uplinks {
 		errs = append(errs, w.n.forwarding.sync(ctx), w.n.syncDocker(ctx), w.n.iptables.sync(ctx))
-	} else if s.docker { // Docker 28 creates the table raw for its first container.
+	} else if s.docker { // iptables needs a sync too: Docker 28 creates the table raw when its first container starts.
 		errs = append(errs, w.n.syncDocker(ctx), w.n.iptables.sync(ctx))
 	}
 	if s.uplinks && w.n.ipv6.linksChanged() {

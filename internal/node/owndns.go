@@ -72,7 +72,7 @@ func (n *Node) watchOwnDNS(ctx context.Context, p *parts) error {
 	}
 }
 
-// awaitDNSPoll waits for the first tick at which the answer is urgent, and for dnsIdleInterval at most.
+// awaitDNSPoll waits until the next poll is due: at the first tick at which urgent returns true, or after dnsIdleInterval.
 // It returns false if ctx ends first.
 func awaitDNSPoll(ctx context.Context, interval time.Duration, urgent func() bool) bool {
 	for range dnsIdleInterval / interval {

@@ -121,7 +121,7 @@ func (c *Compose) readNetworks(ctx context.Context) error {
 	return err
 }
 
-// findParts sets Compose.parts, unless the agent's answer has set it. It needs no agent.
+// findParts sets Compose.parts, unless the networks are listed already. It needs no agent.
 func (c *Compose) findParts(ctx context.Context) error {
 	_ = c.readNetworks(ctx) // The verb reports a dockerd that is down.
 	return ctx.Err()

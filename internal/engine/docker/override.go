@@ -90,14 +90,16 @@ func (c *Compose) up(ctx context.Context) error {
 }
 
 // loadAndConnect connects to the agent and lists Docker's networks while compose reads the project, which takes longer than both.
-// The list follows the connection, because an agent that is starting may still change the networks.
+// It lists the networks after it has connected, because an agent that is starting may still change the networks.
 func (c *Compose) loadAndConnect(ctx context.Context) (cl *client.Client, err error) {
-	connecting, cancel := context.WithTimeout(ctx, engine.WaitTimeout)
+	connecting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var group sync.WaitGroup
 	group.Go(func() {
 		if cl, err = c.env.ConnectOrDial(connecting); err == nil {
-			_ = c.readNetworks(connecting) // The first step that needs the list tries again.
+			listing, done := context.WithTimeout(connecting, engine.WaitTimeout)
+			defer done()
+			_ = c.readNetworks(listing) // The first step that needs the list tries again.
 		}
 	})
 	loadErr := c.load(ctx)

@@ -17,7 +17,7 @@
 // conntrack's 30 s, so conntrack keeps its entry and translates the flow's ICMP errors.
 #define UDP_LIFETIME (10 * SECOND)
 // BACKOFF is for how long new connections between two containers take the ordinary path after a handshake has failed on
-// the fast path. One direction may be using the tunnel or another interface, where conntrack cannot translate it alone.
+// the fast path. One direction may be using the tunnel or another interface, and conntrack needs to see both.
 #define BACKOFF (60 * SECOND)
 // MAX_SYN_DATA is the most that a SYN carries with TCP Fast Open.
 #define MAX_SYN_DATA 0xffff
@@ -36,8 +36,8 @@ struct tcp_side {
 
 struct tcp_flow {
 	__u32 syn_seq;
-	// on_host: the connection takes the ordinary path. Its entry sends a new connection with the same
-	// addresses and ports there too, where conntrack gives that one another source port.
+	// on_host: the connection takes the ordinary path. A new connection with the same addresses and
+	// ports then takes the ordinary path too, so that conntrack can change its source port.
 	__u32 on_host;
 	struct tcp_side side[2]; // in the order of flow_key
 };

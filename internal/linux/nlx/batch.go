@@ -128,7 +128,7 @@ func (c *Conn) MarkedAddrs(index int, mark uint32) ([]MarkedAddr, error) {
 	return addrs, nil
 }
 
-// HasAddrIn reports whether an interface has an IPv6 address, in the namespace that the
+// HasAddrIn reports whether an interface has an address, in the namespace that the
 // connection's namespace knows as nsid. A namespace that is gone is unix.EINVAL.
 func (c *Conn) HasAddrIn(nsid, index int, a netip.Addr) (bool, error) {
 	// A dump, because the kernel sends the reply about a single address into the other namespace.
@@ -140,6 +140,9 @@ func (c *Conn) HasAddrIn(nsid, index int, a netip.Addr) (bool, error) {
 		return false, fmt.Errorf("list addresses: %w", err)
 	}
 	msg := nl.NewIfAddrmsg(unix.AF_INET6)
+	if a.Is4() {
+		msg.Family = unix.AF_INET
+	}
 	msg.Index = uint32(index)
 	found, err := dump(c, func(b []byte) (struct{}, bool) {
 		return struct{}{}, IP(attr(b, msg.Len(), unix.IFA_ADDRESS)) == a

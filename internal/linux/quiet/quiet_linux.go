@@ -45,7 +45,7 @@ func Every(ctx context.Context, interval time.Duration, fn func() (done bool)) e
 // Read reads from a non-blocking descriptor. It returns the number of bytes, which is 0 after an error.
 func Read(fd uintptr, b []byte) int { return transfer(unix.SYS_READ, fd, b) }
 
-// Write is like Read.
+// Write writes to a non-blocking descriptor. It returns the number of bytes, which is 0 after an error.
 func Write(fd uintptr, b []byte) int { return transfer(unix.SYS_WRITE, fd, b) }
 
 func transfer(call, fd uintptr, b []byte) int {

@@ -47,8 +47,8 @@ type Container struct {
 	// Err says why the files could not be read. The remaining fields are zero then.
 	Err error
 
-	// Revision is a digest of the names, networks and ports of all containers of its dockerd. While Reader.Revision
-	// returns the same, reading the running container again gives the same. It is 0 if its image could not be read.
+	// Revision is a digest of the names, networks and ports of all containers of its dockerd. A running container
+	// needs no new Read while Reader.Revision returns this value. Revision is 0 if the container's image could not be read.
 	Revision uint64
 
 	Name, Domainname string

@@ -155,7 +155,7 @@ func (rs *relays) run(ctx context.Context, z *zone.Zone) {
 		return len(list) == 0
 	}
 	for chans.Wait(ctx, rs.added) {
-		// Without a descriptor to spare for the timer, the heartbeats must still go on.
+		// If the timerfd cannot be created, one round follows a Go timer, and the loop tries again.
 		for quiet.Every(ctx, dnsrelay.HeartbeatInterval, beat) != nil && chans.Wait(ctx, chans.NextTick(dnsrelay.HeartbeatInterval)) {
 			beat()
 		}
