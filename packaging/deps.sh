@@ -111,6 +111,7 @@ fi
 # Tests and benchmarks run on the distribution's containerd and on a 2.x, which Debian 12 lacks.
 ./internal/testx/build-containerd.sh .cache/containerd-2.4.2
 ./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
+./internal/testx/unpack-docker-new.sh .cache/newdocker
 if [ "$what" = bench ]; then
   # What leases are compared with.
   taken etcd etcd-server
@@ -120,7 +121,6 @@ if [ "$what" = bench ]; then
 fi
 
 ./packaging/modules.sh
-./internal/testx/unpack-docker-new.sh .cache/newdocker
 
 # Installed, these would filter this machine's packets.
 ./internal/testx/unpack-debian.sh .cache/firewalls bookworm ufw firewalld python3-firewall python3-nftables

@@ -19,7 +19,7 @@ const Schema = 2
 // KeptSamples is how many samples of a row are kept, evenly spread over the run.
 const KeptSamples = 40
 
-// Report is one run, or several on one machine whose sections were put together.
+// Report is one run, or several whose sections were put together. Machine is that of the latest run.
 type Report struct {
 	Schema   int       `json:"schema"`
 	Machine  Machine   `json:"machine"`
@@ -45,7 +45,9 @@ type Section struct {
 	Seconds float64   `json:"seconds"`
 	Load    string    `json:"load"`            // of the machine before and after
 	Quick   bool      `json:"quick,omitempty"` // of STELLAR_BENCH_QUICK: too few samples to keep
-	Rows    []Row     `json:"rows"`
+	// Machine is set if the section was measured on another machine than the report's.
+	Machine *Machine `json:"machine,omitempty"`
+	Rows    []Row    `json:"rows"`
 }
 
 // Row is one line of the table: P50 and P99 in Unit, or one value in P50. A row whose
@@ -128,8 +130,7 @@ func Figure(v float64, unit string) string {
 	return s + " " + unit
 }
 
-// Read reads a file that Write wrote. A field that Write does not write is an error, so
-// no section can name a machine of its own.
+// Read reads a file that Write wrote. A field that Write does not write is an error.
 func Read(path string) (Report, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -185,12 +186,17 @@ func comma(i, n int) string {
 	return ","
 }
 
-// Merge returns old with the sections of r in the place of those of the same name. If old
-// is of another machine, none of its sections stay.
+// Merge returns old with the sections of r in the place of those of the same name. The other
+// sections keep the machine on which they were measured.
 func (r Report) Merge(old Report) Report {
 	out := Report{Schema: Schema, Machine: r.Machine}
-	if old.Machine.Same(r.Machine) {
-		out.Sections = slices.Clone(old.Sections)
+	for _, s := range old.Sections {
+		if m := old.MachineOf(s.Name); m.Same(r.Machine) {
+			s.Machine = nil
+		} else {
+			s.Machine = &m
+		}
+		out.Sections = append(out.Sections, s)
 	}
 	for _, s := range r.Sections {
 		i := slices.IndexFunc(out.Sections, func(o Section) bool { return o.Name == s.Name })
@@ -201,6 +207,16 @@ func (r Report) Merge(old Report) Report {
 		}
 	}
 	return out
+}
+
+// MachineOf returns the machine on which a section was measured.
+func (r Report) MachineOf(section string) Machine {
+	for _, s := range r.Sections {
+		if s.Name == section && s.Machine != nil {
+			return *s.Machine
+		}
+	}
+	return r.Machine
 }
 
 // Same reports whether figures of the two machines can be compared.

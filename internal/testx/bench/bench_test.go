@@ -44,11 +44,11 @@ func TestFile(t *testing.T) {
 	if _, err := Read(path); err == nil || !strings.Contains(err.Error(), "schema 99") {
 		t.Errorf("of another schema: %v", err)
 	}
-	if err := os.WriteFile(path, []byte(`{"schema": 2, "sections": [{"name": "A", "machine": {"cpu": "another"}}]}`), 0o644); err != nil {
+	if err := os.WriteFile(path, []byte(`{"schema": 2, "sections": [{"name": "A", "host": "another"}]}`), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Read(path); err == nil || !strings.Contains(err.Error(), `"machine"`) {
-		t.Errorf("of two machines: %v", err)
+	if _, err := Read(path); err == nil || !strings.Contains(err.Error(), `"host"`) {
+		t.Errorf("with an unknown field: %v", err)
 	}
 }
 
@@ -76,8 +76,13 @@ func TestMerge(t *testing.T) {
 		t.Error(diff)
 	}
 	fresh.Machine.CPU = "another"
-	if diff := cmp.Diff(fresh, fresh.Merge(old)); diff != "" {
-		t.Errorf("figures of another machine stay: %s", diff)
+	merged := fresh.Merge(old)
+	if a, b := merged.MachineOf("A").CPU, merged.MachineOf("B").CPU; a != "c" || b != "another" {
+		t.Errorf("the kept section is of %q, and the new one of %q", a, b)
+	}
+	back := Report{Machine: old.Machine}.Merge(merged)
+	if a, b := back.Sections[0].Machine, back.MachineOf("B").CPU; a != nil || b != "another" {
+		t.Errorf("after a run on the first machine, its section names %v, and the other one %q", a, b)
 	}
 }
 

@@ -32,7 +32,7 @@ func (r Report) Documentation() (Documentation, error) {
 		return Documentation{}, err
 	}
 	return Documentation{
-		Page: tables(r.Machine, rows), Benchmarks: verdictTable(results), Headline: headline(r.Machine, rows), Chart: chart(rows),
+		Page: r.tables(rows), Benchmarks: verdictTable(results), Headline: r.headline(rows), Chart: chart(rows),
 	}, nil
 }
 
@@ -48,6 +48,9 @@ func sources() (names []string) {
 	}
 	for _, r := range headlineRatios {
 		names = append(names, r.source)
+		if r.fast != "" {
+			names = append(names, r.fast)
+		}
 	}
 	for _, t := range targets {
 		names = append(names, t.sources...)
@@ -78,13 +81,39 @@ func checkSources(rows map[string]Row) error {
 	return fmt.Errorf("%w\nrun `make bench SECTION='(%s)'`, then `make bench-keep`", errors.Join(errs...), pattern)
 }
 
-func tables(m Machine, rows map[string]Row) string {
+// machines returns the machines on which the sources were measured, each once, as describe writes them.
+func (r Report) machines(sources []string, describe func(Machine) string) (all []string) {
+	for _, name := range sources {
+		section, _, _ := strings.Cut(name, ":")
+		if text := describe(r.MachineOf(section)); !slices.Contains(all, text) {
+			all = append(all, text)
+		}
+	}
+	return all
+}
+
+// measuredOn returns the heading of a table's first column. It names the table's machines if the page has several.
+func (r Report) measuredOn(figures []figure) string {
+	if len(r.machines(sources(), Machine.String)) == 1 {
+		return ""
+	}
+	var names []string
+	for _, f := range figures {
+		names = append(names, f.source)
+	}
+	return "on " + strings.Join(r.machines(names, func(m Machine) string { return m.CPU }), " and ") + " "
+}
+
+func (r Report) tables(rows map[string]Row) string {
 	var out strings.Builder
-	fmt.Fprintf(&out, "Measured on: %s.\n\n| | Stellar | compared with |\n|---|---|---|\n", m)
-	out.WriteString(strings.ReplaceAll(ratioRows(rows), "](docs/", "](")) // links start from the page's directory
-	out.WriteString("\n![Bar chart of the figures below: Stellar beside CNI's plugins, the hosts, a VXLAN and CoreDNS](images/performance.svg)\n")
+	out.WriteString("Measured on:\n\n")
+	for _, m := range r.machines(sources(), Machine.String) {
+		fmt.Fprintf(&out, "* %s\n", m)
+	}
+	out.WriteString("\n" + strings.ReplaceAll(ratioTable("", rows), "](docs/", "](")) // links start from the page's directory
+	out.WriteString("\n![Bar chart of the figures below: Stellar beside Swarm, plain Docker, CNI's plugins, the hosts, a VXLAN and CoreDNS](images/performance.svg)\n")
 	for _, table := range page {
-		fmt.Fprintf(&out, "\n## %s\n\n| | Stellar | compared with |\n|---|---|---|\n", table.title)
+		fmt.Fprintf(&out, "\n## %s\n\n| %s| Stellar | compared with |\n|---|---|---|\n", table.title, r.measuredOn(table.figures))
 		for _, f := range table.figures {
 			row, show := rows[f.source], median
 			if f.share {
@@ -101,24 +130,29 @@ func tables(m Machine, rows map[string]Row) string {
 	return out.String()
 }
 
-// ratioRows returns the table rows that the README and the page share.
-func ratioRows(rows map[string]Row) string {
+// ratioTable returns the table that the README and the page share. title heads its first column.
+func ratioTable(title string, rows map[string]Row) string {
 	var out strings.Builder
+	fmt.Fprintf(&out, "| %s| engine | Stellar | with the optional [fast path](docs/fast-path.md) | compared with |\n|---|---|---|---|---|\n", title)
 	for _, r := range headlineRatios {
-		fmt.Fprintf(&out, "| %s | %.2f× | %s |\n", r.label, rows[r.source].P50, r.against)
+		withFastPath := ""
+		if r.fast != "" {
+			withFastPath = fmt.Sprintf("%.2f× ", rows[r.fast].P50)
+		}
+		fmt.Fprintf(&out, "| %s | %s | %.2f× | %s| %s |\n", r.label, r.engine, rows[r.source].P50, withFastPath, r.against)
 	}
 	return out.String()
 }
 
-func headline(m Machine, rows map[string]Row) string {
-	var out strings.Builder
-	kernel, _, _ := strings.Cut(m.Kernel, "-")
-	fmt.Fprintf(&out, "| measured on %d cores, Linux %s | Stellar | compared with |\n|---|---|---|\n", m.Cores, kernel)
-	out.WriteString(ratioRows(rows))
-	memory := rows[idleMemory]
-	fmt.Fprintf(&out, "\nWith %s containers the agent takes %s of memory. Idle, it and the DNS server take %s of a core.\n",
-		thousands(memory.N), median(memory), median(rows[idleCPU]))
-	return out.String()
+func (r Report) headline(rows map[string]Row) string {
+	machines := r.machines(sources(), func(m Machine) string {
+		kernel, _, _ := strings.Cut(m.Kernel, "-")
+		return fmt.Sprintf("%d cores, Linux %s", m.Cores, kernel)
+	})
+	memory, cpu := rows[idleMemory], rows[idleDocker]
+	return ratioTable("measured on "+strings.Join(machines, " and ")+" ", rows) + fmt.Sprintf(
+		"\nWith %s of Docker's containers, the idle agent and its DNS server take %s of a core. With %s of containerd's, the agent takes %s of memory.\n",
+		thousands(cpu.N), median(cpu), thousands(memory.N), median(memory))
 }
 
 func median(r Row) string { return rounded(r.P50, r.Unit) }

@@ -82,8 +82,8 @@ func TestRender(t *testing.T) {
 		{doc.Benchmarks, "| `Names` | DNS queries a second / CoreDNS | 99.95 ms | ≥ 0.950 ms | ≥ 1.100 ms: met |"},
 		{doc.Benchmarks, "| **≤ 0.500 ms: missed** |"},
 		{doc.Headline, "| measured on 2 cores, Linux 6.1.0 |"},
-		{doc.Headline, "| DNS queries a second | 99.95× | CoreDNS |"},
-		{doc.Page, "| DNS queries a second | 99.95× | CoreDNS |"},
+		{doc.Headline, "| DNS queries a second | containerd | 99.95× | | CoreDNS |"},
+		{doc.Page, "| DNS queries a second | containerd | 99.95× | | CoreDNS |"},
 		{doc.Page, "[fast path](fast-path.md)"},
 		{doc.Page, "| 1,999 of 2,000 (p99: 2.50 ms) |"},
 		{doc.Chart, ">CoreDNS<"},
@@ -94,6 +94,26 @@ func TestRender(t *testing.T) {
 	}
 	if err := xml.Unmarshal([]byte(doc.Chart), new(struct{})); err != nil {
 		t.Errorf("chart: %v", err)
+	}
+}
+
+// TestRenderMachines: where the sections are of several machines, each table names its own.
+func TestRenderMachines(t *testing.T) {
+	t.Parallel()
+	r := complete()
+	for i, s := range r.Sections {
+		if s.Name == "Docker" {
+			r.Sections[i].Machine = &Machine{CPU: "other", Cores: 4, Kernel: "6.1.0-x"}
+		}
+	}
+	doc, err := r.Documentation()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"* other, 4 cores", "* c, 2 cores", "## Docker 28\n\n| on other |", "## Cluster\n\n| on c |", "on 4 cores, Linux 6.1.0 and 2 cores, Linux 6.1.0 |"} {
+		if text := doc.Page + doc.Headline; !strings.Contains(text, want) {
+			t.Errorf("no %q in:\n%s", want, text)
+		}
 	}
 }
 

@@ -14,15 +14,16 @@ type baseline struct{ label, source string }
 
 // Sources that several figures or targets use.
 const (
-	attachTime   = "Node: /tasks/create → endpoint up with its DNS files, without the hold, by the agent"
-	readyAlone   = "Ready: network at the first instruction, one by one"
-	idleMemory   = "Node: VmRSS of an idle agent with endpoints"
-	idleCPU      = "Idle: CPU of agent and DNS server, of one core"
-	idleVoter    = "Idle: only voter of a small cluster: CPU of agent and DNS server, of one core"
-	idleFollower = "Idle: follower at home: CPU of agent and DNS server, of one core"
-	idleWakeUps  = "wake-ups of agent and DNS server"
-	smallPackets = "Realistic: small packets"
-	tcpWire      = "Throughput: TCP host to host, link at 10 Gbit/s"
+	attachTime      = "Node: /tasks/create → endpoint up with its DNS files, without the hold, by the agent"
+	readyAlone      = "Ready: network at the first instruction, one by one"
+	idleMemory      = "Node: VmRSS of an idle agent with endpoints"
+	idleCPU         = "Idle: CPU of agent and DNS server, of one core"
+	idleVoter       = "Idle: only voter of a small cluster: CPU of agent and DNS server, of one core"
+	idleFollower    = "Idle: follower at home: CPU of agent and DNS server, of one core"
+	idleDocker      = "Idle: 50 Docker containers: CPU of agent and DNS server, of one core"
+	idleDockerRatio = idleDocker + ": CPU / dockerd and containerd"
+	smallPackets    = "Realistic: small packets"
+	tcpWire         = "Throughput: TCP host to host, link at 10 Gbit/s"
 )
 
 // Parts of the names of other sources.
@@ -71,15 +72,33 @@ func idle(label, source string) figure {
 	return figure{label: label, source: source, beside: []baseline{{"containerd, without its shims", source + ": its containerd, without the shims"}}}
 }
 
-// headlineRatios are the rows of the README's table, and of the page's first: ratios to what a user would run instead.
-var headlineRatios = []struct{ label, source, against string }{
-	{"TCP throughput between containers of two machines on a LAN", tcpStream + twoNodes + toPlugins[0] + " and VXLAN", "CNI over VXLAN"},
-	{"small packets a second, the same way", smallPackets + twoNodes + toPlugins[0] + " and VXLAN", "CNI over VXLAN"},
-	{"the same with the optional [fast path](docs/fast-path.md)", smallPackets + twoNodes + named + fast + " / CNI's plugins and VXLAN", "CNI over VXLAN"},
-	{"TCP throughput between containers of one machine", tcpStream + oneNode + toPlugins[0], "CNI's bridge, which nerdctl uses"},
-	{"TCP throughput between containers over a line of 500 Mbit/s", "Tunnel: container to container / host to host, by the tunnel, routed", "WireGuard between the hosts"},
-	{"time of `compose up` with ten services (less is better)", "Compose: compose up, Stellar / nerdctl's bridge", "`nerdctl compose`"},
-	{"DNS queries a second", "Names: questions / CoreDNS's", "CoreDNS"},
+// headlineRatio is a row of the README's table, and of the page's first: a ratio to what a user would run instead.
+type headlineRatio struct {
+	label, engine string
+	source, fast  string // fast is the same ratio with the fast path; "": there is none
+	against       string
+}
+
+// headlineRatios begin with Docker, on which the README's example runs.
+var headlineRatios = []headlineRatio{
+	againstSwarm("TCP throughput between two machines on a LAN", dockerStream), againstSwarm("small packets a second, the same way", dockerPackets),
+	againstSwarm("requests a second, the same way", dockerRequests), againstSwarm("new connections a second, the same way", dockerConnections),
+	againstBridge("TCP throughput within one machine", dockerStream), againstBridge("small packets a second, the same way", dockerPackets),
+	againstBridge("requests a second, the same way", dockerRequests), againstBridge("new connections a second, the same way", dockerConnections),
+	{"time of `compose up` with ten services (less is better)", docker28, inDocker(docker28, dockerUpRatio), "", "plain Docker"},
+	{"idle CPU with 50 containers (less is better)", docker26, idleDockerRatio, "", "dockerd and containerd"},
+	againstPlugins("TCP throughput between two machines on a LAN", tcpStream+twoNodes, " and VXLAN", "CNI over VXLAN"),
+	againstPlugins("small packets a second, the same way", smallPackets+twoNodes, " and VXLAN", "CNI over VXLAN"),
+	againstPlugins("TCP throughput within one machine", tcpStream+oneNode, "", "CNI's bridge, which nerdctl uses"),
+	{"TCP throughput over a line of 500 Mbit/s", "containerd", "Tunnel: container to container / host to host, by the tunnel, routed", "", "WireGuard between the hosts"},
+	{"time of `compose up` with ten services (less is better)", "nerdctl", "Compose: compose up, Stellar / nerdctl's bridge", "", "`nerdctl compose`"},
+	{"DNS queries a second", "containerd", "Names: questions / CoreDNS's", "", "CoreDNS"},
+}
+
+// againstPlugins compares a named network with CNI's plugins. overlay ends the name of their side.
+func againstPlugins(label, measure, overlay, against string) headlineRatio {
+	peer := " / CNI's plugins" + overlay
+	return headlineRatio{label, "containerd", measure + named + peer, measure + named + fast + peer, against}
 }
 
 // page lists the tables of docs/performance.md.
@@ -87,6 +106,8 @@ var page = []struct {
 	title   string
 	figures []figure
 }{
+	{docker28, dockerFigures(docker28, "Small packets between two machines with Docker 28")},
+	{docker26, dockerFigures(docker26, "")},
 	{"Starting containers", []figure{
 		{label: "from containerd's event to a working network, DNS included", source: attachTime},
 		{label: "the same in a cluster of three nodes", source: "Cluster: /tasks/create → endpoint up, on one node alone: on the followers"},
@@ -131,15 +152,19 @@ var page = []struct {
 		{label: "pings lost between containers meanwhile, of {n}", source: failover + ": pings lost between containers of the others, every 10 ms"},
 		{label: "1,024 nodes: a change reaches a follower", source: manyNodes + ": a subnet's change proposed by a server → seen by each follower"},
 		{label: "1,024 nodes: from the leader's death until all have the next change", source: manyNodes + ": the leader is killed → the last follower has seen the next change"},
+		{label: "1,024 nodes: CPU of the idle leader, of one core", source: manyNodes + ": at rest: processor time of the leader, of one core"},
 	}},
-	{"Memory and CPU", []figure{
+	{"Memory", []figure{
 		{label: "memory of the agent with {n} containers", source: idleMemory},
 		{label: "memory of the agent with {n} endpoints", source: fullMemory},
 		{label: "memory of the DNS server with {n} names", source: dnsMemory, beside: []baseline{{"CoreDNS", dnsMemory + ": CoreDNS"}}},
 		{label: "1,024 nodes: memory of the leader", source: manyNodes + ": memory of the leader"},
-		idle("CPU of the idle agent and DNS server, of one core, with {n} containers", idleCPU),
+	}},
+	{"Idle CPU", []figure{
+		{label: "agent and DNS server, of one core, with {n} containers of Docker 26", source: idleDocker,
+			beside: []baseline{{"dockerd and containerd, without the shims", idleDocker + ": dockerd and containerd, without the shims"}}},
+		idle("the same with {n} containers of containerd", idleCPU),
 		idle("the same on the only voter of two machines, with {n} containers", idleVoter),
 		idle("the same on its follower behind a NAT", idleFollower),
-		{label: "1,024 nodes: CPU of the idle leader, of one core", source: manyNodes + ": at rest: processor time of the leader, of one core"},
 	}},
 }

@@ -77,6 +77,6 @@ func verdictTable(results []result) string {
 		fmt.Fprintf(&table, "| `%s` | %s | %s | %s | %s |\n",
 			res.section, res.label, Figure(res.worst.P50, res.worst.Unit), res.format(res.Floor, res.worst.Unit), goal)
 	}
-	return fmt.Sprintf("The [measured machine](../performance.md) misses %d of %d goals. Where a measure has several modes or paths, the worst counts.\n\n"+
+	return fmt.Sprintf("The [kept figures](../performance.md) miss %d of %d goals. Where a measure has several modes or paths, the worst counts.\n\n"+
 		"| section | measure | measured | floor | goal |\n|---|---|---|---|---|\n%s", missed, goals, &table)
 }

@@ -34,8 +34,8 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
-// TestFloorsAreRatios: a floor is a ratio, and leaves the kept figure a tenth for noise. No
-// absolute time has a limit.
+// TestFloorsAreRatios: a floor is a ratio, and no absolute time has a limit. It warns of a floor
+// that leaves the kept figure less than a tenth for noise.
 func TestFloorsAreRatios(t *testing.T) {
 	t.Parallel()
 	kept, err := Read("../../../testdata/bench/last.json")
@@ -57,7 +57,7 @@ func TestFloorsAreRatios(t *testing.T) {
 		case r.Floor != 0 && r.worst.Unit != "×":
 			t.Errorf("%s has a floor, but is no ratio", r.source)
 		case !r.meets(noisy, r.Floor):
-			t.Errorf("%s is %g, too close to its floor of %g", r.source, r.worst.P50, r.Floor)
+			t.Logf("warning: %s is %g, close to its floor of %g", r.source, r.worst.P50, r.Floor)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func run(args []string, stdout io.Writer) error {
 	}
 	switch args[0] {
 	case "keep":
-		return keep(stdout, fresh, kept, args[2])
+		return keep(fresh, kept, args[2])
 	case "compare":
 		if len(kept.Sections) == 0 {
 			fmt.Fprintf(stdout, "No figures in %s to compare with.\n", args[2])
@@ -53,14 +53,11 @@ func run(args []string, stdout io.Writer) error {
 }
 
 // keep merges fresh into kept and writes the result to path.
-func keep(stdout io.Writer, fresh, kept bench.Report, path string) error {
+func keep(fresh, kept bench.Report, path string) error {
 	for _, s := range fresh.Sections {
 		if s.Quick {
 			return fmt.Errorf("section %s is of a quick run: measure without STELLAR_BENCH_QUICK", s.Name)
 		}
-	}
-	if len(kept.Sections) > 0 && !fresh.Machine.Same(kept.Machine) {
-		fmt.Fprintf(stdout, "Dropping all figures of the other machine (%s).\n", kept.Machine)
 	}
 	return fresh.Merge(kept).Write(path)
 }
@@ -68,8 +65,10 @@ func keep(stdout io.Writer, fresh, kept bench.Report, path string) error {
 // compare prints what has changed by benchstat's judgement.
 func compare(stdout io.Writer, fresh, kept bench.Report) error {
 	fmt.Fprintf(stdout, "Compared with the figures that were kept:\n")
-	if !fresh.Machine.Same(kept.Machine) {
-		fmt.Fprintf(stdout, "  they are of another machine (%s): only ratios mean anything\n", kept.Machine)
+	for _, s := range fresh.Sections {
+		if m := kept.MachineOf(s.Name); !fresh.Machine.Same(m) {
+			fmt.Fprintf(stdout, "  those of %s are of another machine (%s): only ratios mean anything\n", s.Name, m)
+		}
 	}
 	dir, err := os.MkdirTemp("", "benchfigures-")
 	if err != nil {

@@ -1,0 +1,79 @@
+package bench
+
+// The versions of Docker that section Docker measures.
+const docker26, docker28 = "Docker 26", "Docker 28"
+
+// Measures and sides of section Docker.
+const (
+	dockerPackets     = "small packets"
+	dockerStream      = "TCP throughput"
+	dockerRequests    = "request and reply"
+	dockerConnections = "new connections"
+	dockerUpRatio     = "compose up, Stellar / plain Docker"
+
+	ordinarySide = ": Stellar"
+	fastSide     = ": Stellar with the fast path"
+	swarmSide    = "Swarm's overlay"
+	bridgeSide   = "a plain bridge"
+)
+
+// inDocker returns the name of a row of section Docker.
+func inDocker(version, what string) string { return "Docker: " + version + ", " + what }
+
+// inBothDockers returns the names of rows that are measured with each version.
+func inBothDockers(rows ...string) (names []string) {
+	for _, what := range rows {
+		names = append(names, inDocker(docker26, what), inDocker(docker28, what))
+	}
+	return names
+}
+
+// toSwarm returns the names of the ratios of a side to Swarm's overlay, with both versions.
+func toSwarm(side string, measures ...string) []string {
+	return dockerRatios(twoNodes+side+" / "+swarmSide, measures)
+}
+
+// toPlainBridge returns the names of the ratios of a side to a plain bridge, with both versions.
+func toPlainBridge(side string, measures ...string) []string {
+	return dockerRatios(oneNode+side+" / "+bridgeSide, measures)
+}
+
+func dockerRatios(ratio string, measures []string) (names []string) {
+	for _, measure := range measures {
+		names = append(names, inBothDockers(measure+ratio)...)
+	}
+	return names
+}
+
+func againstSwarm(label, measure string) headlineRatio {
+	return dockerHeadline(label, measure+twoNodes, swarmSide, swarmSide)
+}
+
+func againstBridge(label, measure string) headlineRatio {
+	return dockerHeadline(label, measure+oneNode, bridgeSide, "plain Docker")
+}
+
+func dockerHeadline(label, what, peer, against string) headlineRatio {
+	source := inDocker(docker28, what)
+	return headlineRatio{label, docker28, source + ordinarySide + " / " + peer, source + fastSide + " / " + peer, against}
+}
+
+// dockerFigures returns the page's table for one version. chart is the title of its first figure's panel.
+func dockerFigures(version, chart string) (figures []figure) {
+	for _, m := range []struct{ label, measure string }{
+		{"small packets", dockerPackets}, {"TCP throughput", dockerStream}, {"time of a request and its reply", dockerRequests}, {"new connections", dockerConnections},
+	} {
+		between, within := inDocker(version, m.measure+twoNodes), inDocker(version, m.measure+oneNode)
+		figures = append(figures,
+			figure{label: m.label + ", between two machines", source: between + ordinarySide,
+				beside: []baseline{{"fast path", between + fastSide}, {"Swarm", between + ": " + swarmSide}}},
+			figure{label: "the same within one machine", source: within + ordinarySide,
+				beside: []baseline{{"fast path", within + fastSide}, {"plain Docker", within + ": " + bridgeSide}}})
+	}
+	figures[0].chart = chart
+	return append(figures,
+		figure{label: "`stellar compose up -d` of ten services", source: inDocker(version, "stellar compose up, ten services"),
+			beside: []baseline{{"plain Docker", inDocker(version, "docker compose up without Stellar, ten services")}}},
+		figure{label: "time to resolve a container of the same machine", source: inDocker(version, "a name that Docker answers"),
+			beside: []baseline{{"plain Docker", inDocker(version, "a name that Docker answers, without Stellar")}}})
+}
