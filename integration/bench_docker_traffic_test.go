@@ -19,6 +19,9 @@ const (
 	sidePlainDocker = "a plain bridge"
 )
 
+// dockerRounds is above flowRounds, because the README shows these ratios.
+const dockerRounds = 41
+
 // meshNetwork is the network that each side's containers are in.
 const meshNetwork = "mesh"
 
@@ -29,7 +32,7 @@ func dockerTraffic(b *testing.B, t *table, version string, m dockerMachines) {
 	peers := [2]side{{sidePlainDocker, plainBridge(b, m.plain)}, {sideSwarm, swarmOverlay(b, m.swarm)}}
 	for _, measure := range []flowMeasure{smallPackets, tcpStream, roundTrips, connections} {
 		for path, peer := range peers {
-			results := measureSides(b, t, version+", ", measure, path, []side{ordinary, fast, peer})
+			results := measureSides(b, t, version+", ", dockerRounds, measure, path, []side{ordinary, fast, peer})
 			results.ratio(sideStellar, peer.name)
 			results.ratio(sideStellarFast, peer.name)
 		}

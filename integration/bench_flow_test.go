@@ -260,7 +260,7 @@ func countPackets(s *flowSample, fd int) error {
 		if !answered {
 			_, err := uninterrupted(func() (int, error) {
 				n, client, err := unix.Recvfrom(fd, buffer, 0)
-				if err != nil || n == smallPacket { // a VXLAN device can still deliver packets of the previous sample
+				if err != nil || n == smallPacket { // a late packet of the previous sample gets no answer
 					return 0, err
 				}
 				answered = true

@@ -187,13 +187,13 @@ type sideResults struct {
 }
 
 // measureSides measures the sides in turns, and adds a row for each.
-func measureSides(b *testing.B, t *table, prefix string, m flowMeasure, path int, sides []side) sideResults {
+func measureSides(b *testing.B, t *table, prefix string, rounds int, m flowMeasure, path int, sides []side) sideResults {
 	var measures []func() float64
 	for _, s := range sides {
 		measures = append(measures, func() float64 { return s.paths[path].measure(b, m) })
 	}
 	r := sideResults{t, prefix + m.name + ", " + pathNames[path], m.unit == roundTrips.unit, map[string]samples{}}
-	for i, result := range alternate(r.what, scaled(flowRounds), measures...) {
+	for i, result := range alternate(r.what, scaled(rounds), measures...) {
 		r.samples[sides[i].name] = result
 		t.spread(r.what+": "+sides[i].name, m.unit, result)
 	}
@@ -211,7 +211,7 @@ func (r sideResults) ratio(own, other string) {
 
 // compareSides adds the rows of one measure on one path.
 func compareSides(b *testing.B, t *table, m flowMeasure, path int, sides []side) {
-	results := measureSides(b, t, "", m, path, sides)
+	results := measureSides(b, t, "", flowRounds, m, path, sides)
 	ratio := results.ratio
 	ratio(sideNamed, sideHandRouted)
 	ratio(sideBridge, sideHandBridged)

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,7 +102,7 @@ func (d *dockerd) start(n *node, flags ...string) {
 		"--data-root", filepath.Join(d.dir, "data"), "--cgroup-parent", n.containerd.Cgroup(), "--exec-opt", "native.cgroupdriver=cgroupfs",
 	}, flags, strings.Fields(os.Getenv(envDockerFlags)))...)
 	d.cmd.Env, d.cmd.Stdout, d.cmd.Stderr, d.cmd.SysProcAttr = d.env(), log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := d.cmd.Start(); err != nil {
+	if err := startOnLastingThread(d.t, d.cmd); err != nil {
 		d.t.Fatal(err)
 	}
 	d.t.Cleanup(func() {
@@ -117,6 +118,20 @@ func (d *dockerd) start(n *node, flags ...string) {
 		}
 	})
 	n.eventually("dockerd answers", func() error { _, err := d.do("ps"); return err })
+}
+
+// startOnLastingThread starts a command from a thread that lives until the test ends. The kernel sends Pdeathsig
+// when that thread exits, and nsx.OwnThread could otherwise take the thread and end it.
+func startOnLastingThread(t testing.TB, cmd *exec.Cmd) error {
+	started, ended := make(chan error), make(chan struct{})
+	t.Cleanup(func() { close(ended) })
+	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		started <- cmd.Start()
+		<-ended
+	}()
+	return <-started
 }
 
 func (d *dockerd) stop(sig syscall.Signal) {
