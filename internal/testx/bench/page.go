@@ -86,7 +86,7 @@ var headlineRatios = []headlineRatio{
 	againstBridge("TCP throughput within one machine", dockerStream), againstBridge("small packets a second, the same way", dockerPackets),
 	againstBridge("requests a second, the same way", dockerRequests), againstBridge("new connections a second, the same way", dockerConnections),
 	{"time of `compose up` with ten services (less is better)", docker28, inDocker(docker28, dockerUpRatio), "", "plain Docker"},
-	{"idle CPU with 50 containers (less is better)", docker26, idleDockerRatio, "", "dockerd and containerd"},
+	{"idle CPU with 50 containers (less is better)", docker26, idleDockerRatio, "", "dockerd and containerd in their first minutes"},
 	againstPlugins("TCP throughput between two machines on a LAN", tcpStream+twoNodes, " and VXLAN", "CNI over VXLAN"),
 	againstPlugins("small packets a second, the same way", smallPackets+twoNodes, " and VXLAN", "CNI over VXLAN"),
 	againstPlugins("TCP throughput within one machine", tcpStream+oneNode, "", "CNI's bridge, which nerdctl uses"),
