@@ -33,7 +33,7 @@ type scenarioCluster struct {
 
 	exported   string // the routes that the infrastructure router has
 	backupFile string
-	inBackup   []int // the members that it knows
+	inBackup   []int // the members that it knows at their present address
 
 	firstDifference atomic.Pointer[error]
 }

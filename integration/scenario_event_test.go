@@ -263,6 +263,7 @@ func (c *scenarioCluster) renumberRouter(site int) {
 // nextAddress gives a node that is switched off another address: a public one if it has its site
 // to itself, else one on its switch. It returns the node's number on the switch.
 func (c *scenarioCluster) nextAddress(node int) (hostNumber int) {
+	c.inBackup = slices.DeleteFunc(c.inBackup, func(n int) bool { return n == node })
 	kind, site := c.world.Kind(node), c.sites[c.world.Nodes[node].Site]
 	if kind != scenario.Public && kind != scenario.Cloud {
 		return c.newHost()
