@@ -215,7 +215,7 @@ func (w *watcher) uplinksChanged(typ uint16, body []byte) bool {
 // returns false: a new interface may inherit forwarding, so each one triggers a reading.
 func (w *watcher) awaitsLink(index int) bool {
 	h := w.n.forwarding.observed.Load()
-	isInterface := index > 0 // the others stand for all interfaces, and for the default
+	isInterface := index > 0                                                              // the others stand for all interfaces, and for the default
 	unknown := h != nil && !hasLink(h.Links, index) && index != w.n.node.bridge.ifindex() // the reading omits Stellar's links
 	return isInterface && unknown && w.n.v6.host.Load() == nil
 }
