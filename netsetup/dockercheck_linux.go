@@ -14,7 +14,8 @@ import (
 func (n *Network) DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bool {
 	s := n.docker.state.Load()
 	p, found := s.port(o)
-	if !found || p.Addr != addr || p.bridge == 0 || p.side || !n.docker.translates(p.Endpoint) {
+	hasLease := found && p.Addr == addr && p.bridge != 0
+	if !hasLease || p.side || !n.docker.translates(p.Endpoint) {
 		return false
 	}
 	b, _ := s.bridge(o.Interface)

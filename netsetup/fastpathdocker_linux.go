@@ -72,8 +72,9 @@ func (f *fastPath) dockerPorts() (all []fastpath.DockerPort) {
 	for _, p := range f.docker.state.Load().ports {
 		network, ok := fastNetwork(wanted, active, p.Addr)
 		mac := f.dockerMACs[p.HostIndex]
-		inSubnet := wanted.of(p.Addr).Subnet.Contains(p.Addr)
-		if !ok || !inSubnet || p.bridge == 0 || mac == nil || f.filters.isolationFault(p.Addr) != nil || f.foreign.ofDockerPort(p) != "" {
+		inNetwork := ok && p.bridge != 0 && wanted.of(p.Addr).Subnet.Contains(p.Addr)
+		isolated := f.filters.isolationFault(p.Addr) == nil
+		if !inNetwork || !isolated || mac == nil || f.foreign.ofDockerPort(p) != "" {
 			continue
 		}
 		all = append(all, fastpath.DockerPort{
