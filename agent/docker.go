@@ -133,7 +133,7 @@ func (c *container) dockerUnchanged(revision uint64) bool {
 	})
 }
 
-// recordLabelsMatch reports whether containerd's labels, merged with Docker's, equal those of the last
+// recordLabelsMatch reports whether containerd's labels, merged with Docker's, equal the labels of the last
 // inspection. The caller holds the agent's lock.
 func (c *container) recordLabelsMatch(record map[string]string) bool {
 	if c.shared.docker == nil || len(c.shared.docker.Labels) == 0 {
@@ -152,7 +152,7 @@ type bridgedEndpoint struct {
 }
 
 // queueDisturbed queues the containers on Docker's bridges whose link or default route has changed, except
-// those that are due anyway.
+// the containers that are due anyway.
 func (a *Agent) queueDisturbed(due map[subject]bool) {
 	bridged := map[subject]bridgedEndpoint{}
 	a.mu.Lock()

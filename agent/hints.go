@@ -201,7 +201,8 @@ func (a *Agent) settleLocked() {
 // holds the agent's lock.
 func (c *container) matches(now *events.Container) bool {
 	unsettled := slices.ContainsFunc(c.current(), func(r *record) bool { return r.shared.unsettled })
-	return !unsettled && c.shared.created.Equal(now.Created) && c.recordLabelsMatch(now.Labels) && c.shared.taskPID == livePID(now.Task)
+	sameRecord := c.shared.created.Equal(now.Created) && c.recordLabelsMatch(now.Labels)
+	return !unsettled && sameRecord && c.shared.taskPID == livePID(now.Task)
 }
 
 // livePID is the init process of a task that has one, else 0.

@@ -56,8 +56,8 @@ func (ipt *iptables) accepting() exception {
 		first = append(first, "-d "+transit.String()+" -j ACCEPT", "-s "+transit.String()+" -j ACCEPT")
 	}
 	if len(e.raw) > 0 {
-		// Apart from those of WireGuard clients, dockerChain and Docker's rules decide about the packets of
-		// Docker's bridges. So these packets skip the rules for Stellar's links.
+		// dockerChain and Docker's rules decide about the packets of Docker's bridges, so these packets skip the
+		// rules for Stellar's links. The packets of WireGuard clients still need this chain.
 		clients, bridges := ipt.cfg.Subnet.String(), dockerstate.BridgePrefix+"+"
 		first = append(first, "! -d "+clients+" -i "+bridges+" -j RETURN", "! -s "+clients+" -o "+bridges+" -j RETURN")
 	}

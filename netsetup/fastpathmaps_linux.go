@@ -133,7 +133,8 @@ func (f *fastPath) forgetFlows() error {
 		toHost := flow.Src.Addr() == f.cfg.Gateway || flow.Dst.Addr() == f.cfg.Gateway
 		toDocker := slices.ContainsFunc(dockerHalves, func(half netip.Prefix) bool { return half.Contains(flow.Dst.Addr()) })
 		translated := flow.ReplySrc != flow.Dst || flow.ReplyDst != flow.Src.Addr()
-		return flow.Protocol == unix.IPPROTO_TCP && !translated && !toHost && !toDocker && from.Prefix.IsValid() && networks.joins(from.Prefix, to.Prefix)
+		withinNetwork := from.Prefix.IsValid() && networks.joins(from.Prefix, to.Prefix)
+		return flow.Protocol == unix.IPPROTO_TCP && withinNetwork && !translated && !toHost && !toDocker
 	})
 	return err
 }

@@ -25,7 +25,7 @@ func filters(ctx context.Context, ns int, family string) (rules firewall.Ruleset
 			err = e
 		}
 	}
-	// The listings of nft take longest, so they run beside those of iptables.
+	// The listings of nft take longest, so they run concurrently with iptables' listings.
 	awaitJSON, awaitText := start(ctx, ns, "nft", "-j", "list", "ruleset"), start(ctx, ns, "nft", "-a", "list", "ruleset")
 	var saved firewall.Ruleset
 	managed := map[string]bool{} // tables that iptables-nft has: it alone can list what its extensions do

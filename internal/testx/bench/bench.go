@@ -19,7 +19,7 @@ const Schema = 2
 // KeptSamples is how many samples of a row are kept, evenly spread over the run.
 const KeptSamples = 40
 
-// Report is one run, or several whose sections were put together. Machine is that of the latest run.
+// Report is one run, or several whose sections were put together. Machine describes the latest run's machine.
 type Report struct {
 	Schema   int       `json:"schema"`
 	Machine  Machine   `json:"machine"`
@@ -186,7 +186,7 @@ func comma(i, n int) string {
 	return ","
 }
 
-// Merge returns old with the sections of r in the place of those of the same name. The other
+// Merge returns old with r's sections replacing the sections of the same name. The other
 // sections keep the machine on which they were measured.
 func (r Report) Merge(old Report) Report {
 	out := Report{Schema: Schema, Machine: r.Machine}
