@@ -58,6 +58,16 @@ type Placement struct {
 	Networks []string `json:"networks,omitempty"` // of those addresses
 	Uses     []string `json:"uses,omitempty"`     // other projects whose networks this one uses
 	Removed  []string `json:"removed,omitempty"`  // if Local: services that the user has removed from the node
+
+	// Source is set only if Local. It is nil until `stellar compose` has recorded it.
+	Source *ProjectSource `json:"source,omitempty"`
+}
+
+// ProjectSource describes the compose files from which `stellar compose` last started a project. It stays on its node.
+type ProjectSource struct {
+	// Storage maps the project's writable volumes and host directories to a service that mounts each. The key is the
+	// engine's name of a volume, or an absolute path. By that key the agent recognizes a service that was renamed.
+	Storage map[string]string `json:"storage,omitempty"`
 }
 
 // PlacementChange changes this node's Placement of a project.
@@ -68,5 +78,6 @@ type PlacementChange struct {
 	// Add are services to add. Named and Volumes are those of them that belong into these lists.
 	Add, Named, Volumes []string
 	Remove              []string
-	Uses                []string // to add
+	Uses                []string       // to add
+	Source              *ProjectSource // replaces the recorded source, unless it is nil
 }

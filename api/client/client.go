@@ -53,6 +53,7 @@ type Client struct {
 	docker       stellarv1connect.DockerClient
 	backups      stellarv1connect.BackupsClient
 	ports        stellarv1connect.PortsClient
+	services     stellarv1connect.ServicesClient
 }
 
 // New returns a client for the agent at address. It does not connect yet.
@@ -99,6 +100,7 @@ func newClient(hc connect.HTTPClient, base string, opts ...connect.ClientOption)
 		networks:     stellarv1connect.NewNetworksClient(hc, base, opts...),
 		docker:       stellarv1connect.NewDockerClient(hc, base, opts...),
 		ports:        stellarv1connect.NewPortsClient(hc, base, opts...),
+		services:     stellarv1connect.NewServicesClient(hc, base, opts...),
 		backups:      stellarv1connect.NewBackupsClient(hc, base, opts...),
 	}
 }

@@ -118,6 +118,8 @@ var rules = []Rule{
 	servers(v1.PortsAddProcedure),
 	servers(v1.PortsRemoveProcedure),
 
+	members(v1.ServicesListProcedure),
+
 	members(v1.NetworksListProcedure),
 	members(v1.NetworksInspectProcedure),
 	members(v1.NetworksInForceProcedure),

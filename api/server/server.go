@@ -88,6 +88,7 @@ func (s *Server) mux() *http.ServeMux {
 	mux.Handle(stellarv1connect.NewDockerHandler(dockerHandler{s}, opts...))
 	mux.Handle(stellarv1connect.NewBackupsHandler(backupsHandler{s}, opts...))
 	mux.Handle(stellarv1connect.NewPortsHandler(portsHandler{s}, opts...))
+	mux.Handle(stellarv1connect.NewServicesHandler(servicesHandler{s}, opts...))
 	return mux
 }
 

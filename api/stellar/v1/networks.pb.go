@@ -1027,7 +1027,9 @@ type NetworksChangePlacementRequest struct {
 	Volumes []string `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	Remove  []string `protobuf:"bytes,7,rep,name=remove,proto3" json:"remove,omitempty"`
 	// Other projects whose networks this one uses.
-	Uses          []string `protobuf:"bytes,8,rep,name=uses,proto3" json:"uses,omitempty"`
+	Uses []string `protobuf:"bytes,8,rep,name=uses,proto3" json:"uses,omitempty"`
+	// Replaces the recorded source, unless it is missing.
+	Source        *ProjectSource `protobuf:"bytes,9,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1118,6 +1120,13 @@ func (x *NetworksChangePlacementRequest) GetUses() []string {
 	return nil
 }
 
+func (x *NetworksChangePlacementRequest) GetSource() *ProjectSource {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
 type NetworksChangePlacementResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1178,7 +1187,9 @@ type Placement struct {
 	// Other projects whose networks this one uses.
 	Uses []string `protobuf:"bytes,12,rep,name=uses,proto3" json:"uses,omitempty"`
 	// If local: services that the user has removed from the node.
-	Removed       []string `protobuf:"bytes,13,rep,name=removed,proto3" json:"removed,omitempty"`
+	Removed []string `protobuf:"bytes,13,rep,name=removed,proto3" json:"removed,omitempty"`
+	// Set only if local.
+	Source        *ProjectSource `protobuf:"bytes,14,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1304,6 +1315,59 @@ func (x *Placement) GetRemoved() []string {
 	return nil
 }
 
+func (x *Placement) GetSource() *ProjectSource {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
+// ProjectSource describes the compose files from which a node last started a project.
+type ProjectSource struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Maps each writable volume's name and host directory's path to a service that mounts it.
+	Storage       map[string]string `protobuf:"bytes,1,rep,name=storage,proto3" json:"storage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProjectSource) Reset() {
+	*x = ProjectSource{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProjectSource) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProjectSource) ProtoMessage() {}
+
+func (x *ProjectSource) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProjectSource.ProtoReflect.Descriptor instead.
+func (*ProjectSource) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ProjectSource) GetStorage() map[string]string {
+	if x != nil {
+		return x.Storage
+	}
+	return nil
+}
+
 type ProjectNetwork struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1320,7 +1384,7 @@ type ProjectNetwork struct {
 
 func (x *ProjectNetwork) Reset() {
 	*x = ProjectNetwork{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[21]
+	mi := &file_stellar_v1_networks_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1396,7 @@ func (x *ProjectNetwork) String() string {
 func (*ProjectNetwork) ProtoMessage() {}
 
 func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[21]
+	mi := &file_stellar_v1_networks_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1409,7 @@ func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectNetwork.ProtoReflect.Descriptor instead.
 func (*ProjectNetwork) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{21}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ProjectNetwork) GetName() string {
@@ -1411,7 +1475,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[22]
+	mi := &file_stellar_v1_networks_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1423,7 +1487,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[22]
+	mi := &file_stellar_v1_networks_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1436,7 +1500,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{22}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Network) GetName() string {
@@ -1535,7 +1599,7 @@ type NetworkGrant struct {
 
 func (x *NetworkGrant) Reset() {
 	*x = NetworkGrant{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[23]
+	mi := &file_stellar_v1_networks_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1611,7 @@ func (x *NetworkGrant) String() string {
 func (*NetworkGrant) ProtoMessage() {}
 
 func (x *NetworkGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[23]
+	mi := &file_stellar_v1_networks_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1624,7 @@ func (x *NetworkGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkGrant.ProtoReflect.Descriptor instead.
 func (*NetworkGrant) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{23}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NetworkGrant) GetFrom() string {
@@ -1600,7 +1664,7 @@ type NetworkNode struct {
 
 func (x *NetworkNode) Reset() {
 	*x = NetworkNode{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[24]
+	mi := &file_stellar_v1_networks_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1612,7 +1676,7 @@ func (x *NetworkNode) String() string {
 func (*NetworkNode) ProtoMessage() {}
 
 func (x *NetworkNode) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[24]
+	mi := &file_stellar_v1_networks_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1625,7 +1689,7 @@ func (x *NetworkNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkNode.ProtoReflect.Descriptor instead.
 func (*NetworkNode) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{24}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NetworkNode) GetNode() string {
@@ -1689,7 +1753,7 @@ type NetworksSetDockerNetworkRequest struct {
 
 func (x *NetworksSetDockerNetworkRequest) Reset() {
 	*x = NetworksSetDockerNetworkRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[25]
+	mi := &file_stellar_v1_networks_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1701,7 +1765,7 @@ func (x *NetworksSetDockerNetworkRequest) String() string {
 func (*NetworksSetDockerNetworkRequest) ProtoMessage() {}
 
 func (x *NetworksSetDockerNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[25]
+	mi := &file_stellar_v1_networks_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1714,7 +1778,7 @@ func (x *NetworksSetDockerNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksSetDockerNetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworksSetDockerNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{25}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NetworksSetDockerNetworkRequest) GetName() string {
@@ -1775,7 +1839,7 @@ type NetworksSetDockerNetworkResponse struct {
 
 func (x *NetworksSetDockerNetworkResponse) Reset() {
 	*x = NetworksSetDockerNetworkResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[26]
+	mi := &file_stellar_v1_networks_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1851,7 @@ func (x *NetworksSetDockerNetworkResponse) String() string {
 func (*NetworksSetDockerNetworkResponse) ProtoMessage() {}
 
 func (x *NetworksSetDockerNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[26]
+	mi := &file_stellar_v1_networks_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1864,7 @@ func (x *NetworksSetDockerNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksSetDockerNetworkResponse.ProtoReflect.Descriptor instead.
 func (*NetworksSetDockerNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{26}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NetworksSetDockerNetworkResponse) GetObstacle() string {
@@ -1849,7 +1913,7 @@ type DockerConvertRequest struct {
 
 func (x *DockerConvertRequest) Reset() {
 	*x = DockerConvertRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[27]
+	mi := &file_stellar_v1_networks_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1861,7 +1925,7 @@ func (x *DockerConvertRequest) String() string {
 func (*DockerConvertRequest) ProtoMessage() {}
 
 func (x *DockerConvertRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[27]
+	mi := &file_stellar_v1_networks_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1874,7 +1938,7 @@ func (x *DockerConvertRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConvertRequest.ProtoReflect.Descriptor instead.
 func (*DockerConvertRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{27}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DockerConvertRequest) GetAction() string {
@@ -1928,7 +1992,7 @@ type DockerConvertResponse struct {
 
 func (x *DockerConvertResponse) Reset() {
 	*x = DockerConvertResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[28]
+	mi := &file_stellar_v1_networks_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2004,7 @@ func (x *DockerConvertResponse) String() string {
 func (*DockerConvertResponse) ProtoMessage() {}
 
 func (x *DockerConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[28]
+	mi := &file_stellar_v1_networks_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2017,7 @@ func (x *DockerConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConvertResponse.ProtoReflect.Descriptor instead.
 func (*DockerConvertResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{28}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DockerConvertResponse) GetProgress() string {
@@ -2014,7 +2078,7 @@ type DockerNetworkOutcome struct {
 
 func (x *DockerNetworkOutcome) Reset() {
 	*x = DockerNetworkOutcome{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[29]
+	mi := &file_stellar_v1_networks_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2090,7 @@ func (x *DockerNetworkOutcome) String() string {
 func (*DockerNetworkOutcome) ProtoMessage() {}
 
 func (x *DockerNetworkOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[29]
+	mi := &file_stellar_v1_networks_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2103,7 @@ func (x *DockerNetworkOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerNetworkOutcome.ProtoReflect.Descriptor instead.
 func (*DockerNetworkOutcome) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{29}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DockerNetworkOutcome) GetName() string {
@@ -2137,7 +2201,7 @@ type DockerContainer struct {
 
 func (x *DockerContainer) Reset() {
 	*x = DockerContainer{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[30]
+	mi := &file_stellar_v1_networks_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2149,7 +2213,7 @@ func (x *DockerContainer) String() string {
 func (*DockerContainer) ProtoMessage() {}
 
 func (x *DockerContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[30]
+	mi := &file_stellar_v1_networks_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2162,7 +2226,7 @@ func (x *DockerContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerContainer.ProtoReflect.Descriptor instead.
 func (*DockerContainer) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{30}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DockerContainer) GetName() string {
@@ -2252,7 +2316,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x1eNetworksListPlacementsResponse\x125\n" +
 	"\n" +
 	"placements\x18\x01 \x03(\v2\x15.stellar.v1.PlacementR\n" +
-	"placements\"\xda\x01\n" +
+	"placements\"\x8d\x02\n" +
 	"\x1eNetworksChangePlacementRequest\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x18\n" +
 	"\areplace\x18\x02 \x01(\bR\areplace\x12\x16\n" +
@@ -2261,8 +2325,9 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x05named\x18\x05 \x03(\tR\x05named\x12\x18\n" +
 	"\avolumes\x18\x06 \x03(\tR\avolumes\x12\x16\n" +
 	"\x06remove\x18\a \x03(\tR\x06remove\x12\x12\n" +
-	"\x04uses\x18\b \x03(\tR\x04uses\"!\n" +
-	"\x1fNetworksChangePlacementResponse\"\xc3\x02\n" +
+	"\x04uses\x18\b \x03(\tR\x04uses\x121\n" +
+	"\x06source\x18\t \x01(\v2\x19.stellar.v1.ProjectSourceR\x06source\"!\n" +
+	"\x1fNetworksChangePlacementResponse\"\xf6\x02\n" +
 	"\tPlacement\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +
@@ -2277,7 +2342,13 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	" \x03(\tR\arunning\x12\x1a\n" +
 	"\bnetworks\x18\v \x03(\tR\bnetworks\x12\x12\n" +
 	"\x04uses\x18\f \x03(\tR\x04uses\x12\x18\n" +
-	"\aremoved\x18\r \x03(\tR\aremoved\"\x8d\x01\n" +
+	"\aremoved\x18\r \x03(\tR\aremoved\x121\n" +
+	"\x06source\x18\x0e \x01(\v2\x19.stellar.v1.ProjectSourceR\x06source\"\x8d\x01\n" +
+	"\rProjectSource\x12@\n" +
+	"\astorage\x18\x01 \x03(\v2&.stellar.v1.ProjectSource.StorageEntryR\astorage\x1a:\n" +
+	"\fStorageEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x01\n" +
 	"\x0eProjectNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\binternal\x18\x02 \x01(\bR\binternal\x12\x16\n" +
@@ -2391,7 +2462,7 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworksCreateRequest)(nil),            // 0: stellar.v1.NetworksCreateRequest
 	(*NetworksListRequest)(nil),              // 1: stellar.v1.NetworksListRequest
@@ -2414,69 +2485,74 @@ var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworksChangePlacementRequest)(nil),   // 18: stellar.v1.NetworksChangePlacementRequest
 	(*NetworksChangePlacementResponse)(nil),  // 19: stellar.v1.NetworksChangePlacementResponse
 	(*Placement)(nil),                        // 20: stellar.v1.Placement
-	(*ProjectNetwork)(nil),                   // 21: stellar.v1.ProjectNetwork
-	(*Network)(nil),                          // 22: stellar.v1.Network
-	(*NetworkGrant)(nil),                     // 23: stellar.v1.NetworkGrant
-	(*NetworkNode)(nil),                      // 24: stellar.v1.NetworkNode
-	(*NetworksSetDockerNetworkRequest)(nil),  // 25: stellar.v1.NetworksSetDockerNetworkRequest
-	(*NetworksSetDockerNetworkResponse)(nil), // 26: stellar.v1.NetworksSetDockerNetworkResponse
-	(*DockerConvertRequest)(nil),             // 27: stellar.v1.DockerConvertRequest
-	(*DockerConvertResponse)(nil),            // 28: stellar.v1.DockerConvertResponse
-	(*DockerNetworkOutcome)(nil),             // 29: stellar.v1.DockerNetworkOutcome
-	(*DockerContainer)(nil),                  // 30: stellar.v1.DockerContainer
-	nil,                                      // 31: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	nil,                                      // 32: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	nil,                                      // 33: stellar.v1.DockerConvertRequest.DeclaredEntry
+	(*ProjectSource)(nil),                    // 21: stellar.v1.ProjectSource
+	(*ProjectNetwork)(nil),                   // 22: stellar.v1.ProjectNetwork
+	(*Network)(nil),                          // 23: stellar.v1.Network
+	(*NetworkGrant)(nil),                     // 24: stellar.v1.NetworkGrant
+	(*NetworkNode)(nil),                      // 25: stellar.v1.NetworkNode
+	(*NetworksSetDockerNetworkRequest)(nil),  // 26: stellar.v1.NetworksSetDockerNetworkRequest
+	(*NetworksSetDockerNetworkResponse)(nil), // 27: stellar.v1.NetworksSetDockerNetworkResponse
+	(*DockerConvertRequest)(nil),             // 28: stellar.v1.DockerConvertRequest
+	(*DockerConvertResponse)(nil),            // 29: stellar.v1.DockerConvertResponse
+	(*DockerNetworkOutcome)(nil),             // 30: stellar.v1.DockerNetworkOutcome
+	(*DockerContainer)(nil),                  // 31: stellar.v1.DockerContainer
+	nil,                                      // 32: stellar.v1.ProjectSource.StorageEntry
+	nil,                                      // 33: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	nil,                                      // 34: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	nil,                                      // 35: stellar.v1.DockerConvertRequest.DeclaredEntry
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
-	22, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
-	23, // 1: stellar.v1.NetworksListResponse.grants:type_name -> stellar.v1.NetworkGrant
-	22, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
-	23, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
-	24, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
-	23, // 5: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
-	23, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
-	21, // 7: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
+	23, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
+	24, // 1: stellar.v1.NetworksListResponse.grants:type_name -> stellar.v1.NetworkGrant
+	23, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
+	24, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
+	25, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
+	24, // 5: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
+	24, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
+	22, // 7: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
 	20, // 8: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
-	31, // 9: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	32, // 10: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	25, // 11: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	33, // 12: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
-	29, // 13: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
-	30, // 14: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
-	0,  // 15: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 16: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 17: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 18: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 19: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 20: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 21: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 22: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 23: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 24: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	16, // 25: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
-	18, // 26: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	25, // 27: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	27, // 28: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
-	4,  // 29: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 30: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 31: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 32: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 33: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 34: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 35: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 36: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 37: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 38: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	17, // 39: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	19, // 40: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	26, // 41: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	28, // 42: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
-	29, // [29:43] is the sub-list for method output_type
-	15, // [15:29] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	21, // 9: stellar.v1.NetworksChangePlacementRequest.source:type_name -> stellar.v1.ProjectSource
+	21, // 10: stellar.v1.Placement.source:type_name -> stellar.v1.ProjectSource
+	32, // 11: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
+	33, // 12: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	34, // 13: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	26, // 14: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	35, // 15: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
+	30, // 16: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
+	31, // 17: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
+	0,  // 18: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 19: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 20: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 21: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 22: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 23: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 24: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 25: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 26: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 27: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	16, // 28: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	18, // 29: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	26, // 30: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
+	28, // 31: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
+	4,  // 32: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 33: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 34: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 35: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 36: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 37: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 38: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 39: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 40: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 41: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	17, // 42: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	19, // 43: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	27, // 44: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
+	29, // 45: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
+	32, // [32:46] is the sub-list for method output_type
+	18, // [18:32] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -2491,7 +2567,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

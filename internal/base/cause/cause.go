@@ -71,6 +71,10 @@ const (
 	DockerRange        = "docker-range"
 	ComposeOverride    = "compose-override"
 	ServiceCopies      = "service-copies"
+	ServiceCrashed     = "service-crashed"
+	ServiceRestarting  = "service-restarting"
+	ServiceUnhealthy   = "service-unhealthy"
+	ServiceStray       = "service-stray"
 	NetworkOverlap     = "network-overlap"
 	DefaultRoute       = "default-route"
 	NodeAddress        = "node-address"
@@ -117,7 +121,9 @@ func Sysctl(ifname, key string) string {
 var Order = []string{
 	Kernel, UplinkDown, NodeAddress, AddressDuplicate, BridgeMissing, BridgeDown, GatewayMissing, Forwarding, HostLinkDown, HostLinkBridge, ContainerLinkDown, ContainerAddress, ContainerMAC, ContainerRoute, ContainerNeighbour, HostRoute,
 	Neighbour, NotAdjacent, PeerUnreachable, RangeOverlap, RouteRule, RouteForeign, RouteMissing, RPFilter, XfrmDrop, IngressDrop, TCDrop, BridgeDrop,
-	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, Sidecar, ContainerResolver, ContainerDNS, PathMTU, PortForward, PortDropped, PortSilent, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
+	BrNetfilter, ForwardDrop, PortFiltered, WireGuard, TunnelKey, UDPFiltered, NoRelay, Router, NetworkFailed, NetworkFull, NetworkName, NetworkApart, AllowFrom, FDB, Masquerade, Guard, DefaultRoute, Sidecar, ContainerResolver, ContainerDNS, PathMTU,
+	ServiceStray, ServiceCrashed, ServiceRestarting, ServiceUnhealthy,
+	PortForward, PortDropped, PortSilent, PortShadowed, PortOpen, PortTaken, DiskFull, Connections, DataDir, Clock,
 	"store", "raft", "membership", "certificate", "dns", DNSUnreachable, PacketsLost, DNSUpstream, SubnetFull, NoLeader, ContainerdDown, NoRuntime, AgentDown,
 	IPv6Host, IPv6Peer, IPv6Container, IPv4Only, HostNames, NameShadowed, NameShared, DockerIgnored,
 	DockerUnreadable, DockerHealth, DockerNetwork, DockerPort, DockerRange, ComposeOverride, ServiceCopies, NetworkOverlap, Ptrace, FastPath, Endpoint, NotProbed,

@@ -122,6 +122,7 @@ func changedPlacement(p api.Placement, c api.PlacementChange) api.Placement {
 		Project: c.Project, Recorded: true, Joined: p.Joined || c.Joined, Uses: edit(p.Uses, nil, c.Uses),
 		Services: edit(edit(p.Services, nil, c.Add), c.Remove, nil), Named: edit(p.Named, c.Remove, c.Named),
 		Volumes: edit(edit(p.Volumes, c.Add, c.Volumes), c.Remove, nil), Removed: edit(p.Removed, c.Add, c.Remove),
+		Source: cmp.Or(c.Source, p.Source),
 	}
 }
 

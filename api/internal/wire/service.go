@@ -1,0 +1,45 @@
+package wire
+
+import (
+	"stellar.io/stellar/api"
+	stellarv1 "stellar.io/stellar/api/stellar/v1"
+)
+
+// FromServiceList makes the message.
+func FromServiceList(l api.ServiceList) *stellarv1.ServicesListResponse {
+	return &stellarv1.ServicesListResponse{Items: Each(l.Items, fromServiceInstance), Silent: Each(l.Silent, FromSilent)}
+}
+
+// ToServiceList reads the message.
+func ToServiceList(m *stellarv1.ServicesListResponse) api.ServiceList {
+	return api.ServiceList{Items: Each(m.GetItems(), toServiceInstance), Silent: Each(m.GetSilent(), ToSilent)}
+}
+
+func fromServiceInstance(s api.ServiceInstance) *stellarv1.ServiceInstance {
+	m := &stellarv1.ServiceInstance{
+		Project: text(s.Project), Service: text(s.Service), Node: text(s.Node), Local: s.Local,
+		Name: text(s.Name), Namespace: text(s.Namespace), Container: text(s.Container),
+		State: string(s.State), Health: string(s.Health), ExitCode: int32(s.ExitCode), Since: stamp(s.Since), Reason: text(s.Reason), Copy: string(s.Copy),
+		Networks: Each(s.Networks, text), PlainEngine: s.PlainEngine,
+		ExposedPorts: Each(s.ExposedPorts, text), PublishedPorts: Each(s.PublishedPorts, fromPort), ForwardedPorts: Each(s.ForwardedPorts, FromPortForward),
+	}
+	if s.Problem != nil {
+		m.Problem = fromFinding(*s.Problem)
+	}
+	return m
+}
+
+func toServiceInstance(m *stellarv1.ServiceInstance) api.ServiceInstance {
+	s := api.ServiceInstance{
+		Project: m.GetProject(), Service: m.GetService(), Node: m.GetNode(), Local: m.GetLocal(),
+		Name: m.GetName(), Namespace: m.GetNamespace(), Container: m.GetContainer(),
+		State: api.ServiceState(m.GetState()), Health: api.ServiceHealth(m.GetHealth()), ExitCode: int(m.GetExitCode()),
+		Since: moment(m.GetSince()), Reason: m.GetReason(), Copy: api.ServiceCopy(m.GetCopy()),
+		Networks: Each(m.GetNetworks(), text), PlainEngine: m.GetPlainEngine(),
+		ExposedPorts: Each(m.GetExposedPorts(), text), PublishedPorts: Each(m.GetPublishedPorts(), toPort), ForwardedPorts: Each(m.GetForwardedPorts(), ToPortForward),
+	}
+	if m.GetProblem() != nil {
+		s.Problem = new(toFinding(m.GetProblem()))
+	}
+	return s
+}
