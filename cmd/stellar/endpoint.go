@@ -68,10 +68,20 @@ func endpointList(now time.Time, full bool) listing[api.Endpoint] {
 
 // namesFirst is the list for a person. A container without a name goes by its id.
 func namesFirst(l listing[api.Endpoint]) listing[api.Endpoint] {
-	name := column[api.Endpoint]{head: "NAME", cell: func(e api.Endpoint) string { return cmp.Or(e.Name, idCell(e.Container)) }}
+	name := column[api.Endpoint]{head: "NAME", cell: displayName}
 	l.columns = slices.DeleteFunc(l.columns, func(c column[api.Endpoint]) bool { return c.head == name.head })
 	l.columns = slices.Insert(l.columns, 0, name)
 	return l
+}
+
+// displayName returns the container's name, or its ID if it has no name.
+func displayName(e api.Endpoint) string { return cmp.Or(e.Name, idCell(e.Container)) }
+
+// sortByName sorts endpoints by displayName and node. A container's endpoints keep their order.
+func sortByName(items []api.Endpoint) {
+	slices.SortStableFunc(items, func(a, b api.Endpoint) int {
+		return cmp.Or(cmp.Compare(displayName(a), displayName(b)), cmp.Compare(a.Node, b.Node))
+	})
 }
 
 // portsCell lists the published ports, with who can reach each.
@@ -112,8 +122,10 @@ func (c *endpointLs) run(ctx context.Context, cl *client.Client, _ []string, std
 		return err
 	}
 	list := endpointList(time.Now(), c.app.output == formatWide)
-	if isTerminal(stdout) {
+	isTable := c.app.output == formatTable || c.app.output == formatWide
+	if isTable && isTerminal(stdout) {
 		list = namesFirst(endpointList(time.Now(), false))
+		sortByName(items)
 	}
 	if err := list.print(c.app, stdout, items); err != nil {
 		return err

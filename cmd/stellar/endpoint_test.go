@@ -25,3 +25,22 @@ func TestNamesFirst(t *testing.T) {
 		t.Errorf("the first columns are %q, want %q", got, want)
 	}
 }
+
+func TestSortByName(t *testing.T) {
+	t.Parallel()
+	items := []api.Endpoint{
+		{Container: "1", Name: "web", Node: "server"},
+		{Container: "2", Name: "web", Node: "home", Network: "front"},
+		{Container: "2", Name: "web", Node: "home", Network: "back"},
+		{Container: "3", Name: "app", Node: "server"},
+		{Container: "plain"},
+	}
+	sortByName(items)
+	var got []string
+	for _, e := range items {
+		got = append(got, e.Container+e.Network)
+	}
+	if want := []string{"3", "plain", "2front", "2back", "1"}; !slices.Equal(got, want) {
+		t.Errorf("the order is %q, want %q", got, want)
+	}
+}
