@@ -46,6 +46,7 @@ type Backend struct {
 	routes    []api.Route // besides the two that Routes always has
 	snapshot  []byte
 	trace     *api.Trace
+	services  api.ServiceList
 
 	containers  map[api.ContainerRef]api.Asked
 	names       map[api.ContainerRef]string // what nerdctl calls them

@@ -33,6 +33,7 @@ func procedures() []string {
 		stellarv1.File_stellar_v1_routes_proto, stellarv1.File_stellar_v1_attachments_proto, stellarv1.File_stellar_v1_trace_proto,
 		stellarv1.File_stellar_v1_debug_proto, stellarv1.File_stellar_v1_clients_proto, stellarv1.File_stellar_v1_networks_proto,
 		stellarv1.File_stellar_v1_connectivity_proto, stellarv1.File_stellar_v1_backups_proto, stellarv1.File_stellar_v1_ports_proto,
+		stellarv1.File_stellar_v1_services_proto,
 	} {
 		for i := range f.Services().Len() {
 			s := f.Services().Get(i)

@@ -99,7 +99,7 @@ func (a *app) root() *cobra.Command {
 	root.SetHelpCommandGroupID(other)
 	root.SetCompletionCommandGroupID(other)
 	return withSections(root,
-		titled("Containers", a.runCommand(), a.composeCommand(), a.psCommand(), a.endpointCommand()),
+		titled("Containers", a.runCommand(), a.composeCommand(), a.serviceCommand(), a.psCommand(), a.endpointCommand()),
 		titled("Cluster", a.clusterCommand(), a.nodeCommand(), a.clientCommand()),
 		titled("Networking", a.networkCommand(), a.portCommand(), a.dnsCommand(), a.ipamCommand(), a.routeCommand()),
 		titled("Troubleshooting", a.statusCommand(), a.checkCommand(), a.pingCommand(), a.traceCommand(),

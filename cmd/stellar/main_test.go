@@ -130,6 +130,7 @@ func (f *fakeAgent) stop() {
 //	fake followed: by two nodes; fake follow SERVER BEHIND AGE; fake follow: none is reached
 //	fake route DESTINATION VIA|- DEV NODE STATE [REASON]
 //	fake report NAME TEXT: a file of the agent's bug report
+//	fake services FILE: an api.ServiceList in JSON
 //	fake trace ok|broken|unknown
 //	fake snapshot FILE [CLUSTER-ID]: makes one, and has the backend save it
 //	fake drop ADDRESS [PROBLEM]; fake connectivity healthy|filtered|absent PACE
@@ -149,7 +150,7 @@ func runFake(ts *testscript.TestScript, neg bool, args []string) {
 		})
 		return
 	}
-	if args[0] == "snapshot" {
+	if args[0] == "snapshot" || args[0] == "services" {
 		args[1] = ts.MkAbs(args[1])
 	}
 	ts.Check(f.do(args))
@@ -216,6 +217,8 @@ func (f *fakeAgent) do(args []string) error {
 		f.SetRoute(r)
 	case "report":
 		f.SetReport(api.ReportFile{Name: arg(1), Data: []byte(arg(2))})
+	case "services":
+		return f.loadServices(arg(1))
 	case "trace":
 		f.SetTrace(fakeTrace(arg(1)))
 	case "snapshot":

@@ -15,7 +15,7 @@ import (
 var habits = map[string]string{
 	"init": "cluster init", "join": "cluster join", "leave": "cluster leave", "token": "cluster token", "swarm": "cluster",
 	"backup": "cluster backup", "restore": "cluster restore", "reset": "agent reset", "config": "agent config",
-	"up": "compose up", "down": "compose down", "nodes": "node ls", "networks": "network ls", "ls": "ps", "doctor": "check",
+	"up": "compose up", "down": "compose down", "nodes": "node ls", "networks": "network ls", "services": "service ls", "ls": "ps", "doctor": "check",
 }
 
 // usage turns an error that has come before cmd ran into one of the command line's form.

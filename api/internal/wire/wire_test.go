@@ -99,6 +99,7 @@ func TestNothingIsLostOnTheWire(t *testing.T) {
 	roundTrip(t, FromNetworkDetail, ToNetworkDetail)
 	roundTrip(t, FromProjectSpec, ToProjectSpec)
 	roundTrip(t, FromPlacement, ToPlacement)
+	roundTrip(t, FromServiceList, ToServiceList)
 	roundTrip(t, FromPortForward, ToPortForward)
 	roundTrip(t, FromPortForwardSpec, ToPortForwardSpec)
 	roundTrip(t, FromPortForwardQuery, ToPortForwardQuery)

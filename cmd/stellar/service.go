@@ -1,0 +1,153 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+)
+
+func (a *app) serviceCommand() *cobra.Command {
+	return group("service", "Show the services of compose projects on all nodes", "", a.serviceLsCommand())
+}
+
+func (a *app) serviceLsCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use: "ls [PROJECT]", Aliases: aliases("ls"), Short: "List compose services with their node, state and ports",
+		Args: cobra.MaximumNArgs(1), ValidArgsFunction: a.completeProjects,
+		Long: "Lists one line for each container of a service, also if the container does not run.\n\n" +
+			"STATE is created, running, paused, restarting, completed (exit code 0), stopped (by a user),\n" +
+			"crashed, absent (no container on its node) or unknown. A failed program's exit code follows\n" +
+			"in parentheses. COPY marks a container whose service belongs to another node: a replica\n" +
+			"shares the service's clients, and a stray copy gets none because it has its own data.\n\n" +
+			"If a node does not report, its services are unknown and the command warns. The exit code is 0\n" +
+			"whatever the services' states are; `stellar check` fails for a service that is broken.\n" +
+			"-o name prints each service once, as PROJECT/SERVICE.",
+		Example: "  stellar service ls\n  stellar service ls shop -o wide",
+	}
+	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
+		var project string
+		if len(args) > 0 {
+			project = args[0]
+		}
+		done := noteIfSlow(stderr, "waiting for the other nodes' reports")
+		list, err := cl.Services(ctx, project)
+		done()
+		if err != nil {
+			return err
+		}
+		if err := a.printServices(stdout, list); err != nil {
+			return err
+		}
+		a.warnOfServices(stderr, project, list)
+		return nil
+	})
+}
+
+// noteIfSlow prints a note on a terminal unless done is called within two seconds.
+func noteIfSlow(stderr io.Writer, note string) (done func()) {
+	if !isTerminal(stderr) {
+		return func() {}
+	}
+	printed := make(chan struct{})
+	timer := time.AfterFunc(2*time.Second, func() {
+		fmt.Fprintln(stderr, note+" …")
+		close(printed)
+	})
+	return func() {
+		if !timer.Stop() {
+			<-printed
+		}
+	}
+}
+
+// serviceList describes the table of services at the given time.
+func serviceList(now time.Time) listing[api.ServiceInstance] {
+	return listing[api.ServiceInstance]{
+		name: func(s api.ServiceInstance) string { return s.Project + "/" + s.Service },
+		columns: []column[api.ServiceInstance]{
+			{head: "PROJECT", cell: func(s api.ServiceInstance) string { return s.Project }},
+			{head: "SERVICE", cell: func(s api.ServiceInstance) string { return s.Service }},
+			{head: "NODE", cell: func(s api.ServiceInstance) string { return s.Node }},
+			{head: "STATE", cell: serviceStateCell},
+			{head: "HEALTH", cell: func(s api.ServiceInstance) string { return string(s.Health) }},
+			{head: "COPY", cell: func(s api.ServiceInstance) string { return string(s.Copy) }},
+			{head: "PUBLISHED", cell: func(s api.ServiceInstance) string { return portsCell(s.PublishedPorts) }},
+			{head: "FORWARDED", cell: forwardedPortsCell},
+			{head: "EXPOSED", wide: true, cell: func(s api.ServiceInstance) string { return strings.Join(s.ExposedPorts, ",") }},
+			{head: "NAME", wide: true, cell: func(s api.ServiceInstance) string { return s.Name }},
+			{head: "CONTAINER", wide: true, cell: func(s api.ServiceInstance) string { return idCell(s.Container) }},
+			{head: "NETWORKS", wide: true, cell: func(s api.ServiceInstance) string { return strings.Join(s.Networks, ",") }},
+			{head: "SINCE", wide: true, cell: func(s api.ServiceInstance) string { return ageCell(now, s.Since) }},
+			{head: "REASON", wide: true, cell: func(s api.ServiceInstance) string { return s.Reason }},
+		},
+	}
+}
+
+// serviceStateCell returns the state with a failed program's exit code, as one word.
+func serviceStateCell(s api.ServiceInstance) string {
+	failed := s.State == api.ServiceCrashed || s.State == api.ServiceRestarting
+	if failed && s.ExitCode != 0 {
+		return fmt.Sprintf("%s(%d)", s.State, s.ExitCode)
+	}
+	return string(s.State)
+}
+
+// forwardedPortsCell lists each forwarded port after the node that listens.
+func forwardedPortsCell(s api.ServiceInstance) string {
+	var ports []string
+	for _, f := range s.ForwardedPorts {
+		ports = append(ports, f.Node+":"+f.Listen())
+	}
+	return strings.Join(ports, ", ")
+}
+
+func (a *app) printServices(w io.Writer, list api.ServiceList) error {
+	table := serviceList(time.Now())
+	items := nonNil(list.Items)
+	switch a.output {
+	case formatJSON:
+		return printJSON(w, "ServiceList", api.ServiceList{Items: items, Silent: list.Silent})
+	case formatName:
+		items = slices.CompactFunc(items, func(x, y api.ServiceInstance) bool { return table.name(x) == table.name(y) })
+	}
+	return table.print(a, w, items)
+}
+
+// warnOfServices names the silent nodes. Below a table it also prints each problem with its fix.
+func (a *app) warnOfServices(stderr io.Writer, project string, list api.ServiceList) {
+	for _, n := range list.Silent {
+		fmt.Fprintf(stderr, "warning: the services of node %s are unknown: %s\n", printable(n.Node), printable(n.Error))
+	}
+	if a.output == formatJSON || a.output == formatName {
+		return
+	}
+	if project != "" && len(list.Items) == 0 {
+		fmt.Fprintf(stderr, "no node reports a project %q; %s\n", project, a.renderHint("`stellar service ls` lists all projects"))
+	}
+	for _, s := range list.Items {
+		if s.Problem != nil {
+			fmt.Fprintf(stderr, "warning: %s\n  fix: %s\n", printable(s.Problem.Message), printable(a.renderHint(s.Problem.Mend)))
+		}
+	}
+}
+
+// completeProjects offers the names of the compose projects as the first argument.
+func (a *app) completeProjects(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	instances := func(cl *client.Client, ctx context.Context) ([]api.ServiceInstance, error) {
+		list, err := cl.Services(ctx, "")
+		return list.Items, err
+	}
+	projects, directive := complete(a, cmd, instances, func(s api.ServiceInstance) string { return s.Project })
+	return slices.Compact(projects), directive
+}

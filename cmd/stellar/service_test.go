@@ -1,0 +1,22 @@
+package main
+
+import (
+	"encoding/json"
+	"os"
+
+	"stellar.io/stellar/api"
+)
+
+// loadServices has the backend report the api.ServiceList in a JSON file.
+func (f *fakeAgent) loadServices(path string) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	var list api.ServiceList
+	if err := json.Unmarshal(data, &list); err != nil {
+		return err
+	}
+	f.SetServices(list)
+	return nil
+}
