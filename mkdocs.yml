@@ -34,6 +34,7 @@ nav:
           - Performance: performance.md
       - Containers:
           - Compose: compose.md
+          - Services: services.md
           - Converting Docker's networks: docker-networks.md
           - stellar run: run.md
           - Docker, ctr and other clients: clients.md

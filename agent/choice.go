@@ -30,6 +30,8 @@ type choice struct {
 	UserRoot bool
 	// Docker is nil for a container of another client.
 	Docker *dockerstate.Container
+	// Stray is set for a stray copy of a compose service, to which no name may lead.
+	Stray bool
 
 	cniNetworks []string // nerdctl's CNI networks
 	networkOf   string   // the id of --network container:ID

@@ -97,6 +97,7 @@ func (in *inspector) update(c *events.Container, seen time.Time) {
 	found, list := in.evaluate(c)
 	in.notePID(c, seen)
 	in.c.hostname, in.c.choice = c.Hostname, chosen(c)
+	in.c.choice.Stray = in.placeService(c, list)
 	in.c.identity = labels.Identity(c, labels.Trust{Prior: in.c.initial.prior})
 	in.c.restart.inspected(c)
 	in.remember(c, found)

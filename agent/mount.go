@@ -29,7 +29,7 @@ type mountKey struct {
 	addr         netip.Addr
 	names        string
 	foreignPeers bool
-	docker       string // its peers and its links
+	docker       string // its peers, its links, and a stray copy's addresses
 }
 
 // mountCurrent gives the record's present process its files, if it has an endpoint or shares one.
@@ -77,6 +77,9 @@ func (m *mounter) mountFor(ctx context.Context, rec *record, proc Process, owner
 // mount is mountFor for files that are decided.
 func (m *mounter) mount(ctx context.Context, proc Process, n Named) (done bool) {
 	now := mountKey{proc.PID(), proc.ID(), n.Addr, strings.Join(n.Names, " "), n.ForeignPeers, fmt.Sprint(n.dockerPeers(), n.DockerLinks)}
+	if n.Stray && n.Docker != nil {
+		now.docker += fmt.Sprint(n.Docker.Addresses)
+	}
 	if m.c.mounted == now && !m.hint.repair {
 		return true
 	}

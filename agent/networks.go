@@ -116,6 +116,7 @@ func (a *Agent) NetworksChanged() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.addEach(func(c *container) bool {
-		return c.shared.evaluated != nil && c.shared.evaluated.refused != nil || affected(c)
+		isRefused := c.shared.evaluated != nil && c.shared.evaluated.refused != nil
+		return isRefused || c.shared.unplaced || affected(c)
 	})
 }

@@ -104,6 +104,7 @@ type containerShared struct {
 	docker        *dockerstate.Container // nil: it is not Docker's
 	evaluated     *evaluation            // nil: not inspected yet
 	repairs       *rate.Limiter          // of link repairs; nil before the first
+	unplaced      bool                   // its compose service was not recorded for this node at the last inspection
 }
 
 // record is the lease and the endpoint of one owner, that is of one interface of a container.

@@ -117,6 +117,8 @@ type Container struct {
 	NetNS             NetNSKind
 	// NetNSPath is set with NetNSPath alone.
 	NetNSPath string
+	// WritableMounts are the host paths of the volumes and bind mounts in which the container can keep data.
+	WritableMounts []string
 	// Docker is what dockerd keeps to itself; nil for a container of another client.
 	Docker *dockerstate.Container
 }

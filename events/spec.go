@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -22,10 +23,7 @@ type spec struct {
 	Root        struct {
 		Path string `json:"path"`
 	} `json:"root"`
-	Mounts []struct {
-		Destination string `json:"destination"`
-		Source      string `json:"source"`
-	} `json:"mounts"`
+	Mounts  []specMount `json:"mounts"`
 	Process struct {
 		Terminal bool `json:"terminal"`
 	} `json:"process"`
@@ -36,6 +34,23 @@ type spec struct {
 			Path string `json:"path"`
 		} `json:"namespaces"`
 	} `json:"linux"`
+}
+
+type specMount struct {
+	Destination string   `json:"destination"`
+	Source      string   `json:"source"`
+	Type        string   `json:"type"`
+	Options     []string `json:"options"`
+}
+
+// engineMounts are the destinations at which Docker and nerdctl mount their own files.
+var engineMounts = []string{"/etc/resolv.conf", "/etc/hosts", "/etc/hostname", "/dev/shm", "/dev/mqueue"}
+
+// keepsData reports whether the mount is a writable volume or path of the host.
+func (m specMount) keepsData() bool {
+	isBind := m.Type == "bind" || slices.Contains(m.Options, "bind") || slices.Contains(m.Options, "rbind")
+	isReadOnly := slices.Contains(m.Options, "ro") || slices.Contains(m.Options, "rro")
+	return isBind && !isReadOnly && !slices.Contains(engineMounts, filepath.Clean(m.Destination))
 }
 
 // readSpec fills what the spec says. containerd stores it as JSON whatever the
@@ -51,6 +66,9 @@ func (c *Container) readSpec(stored typeurl.Any) error {
 	c.Hostname, c.Annotations = s.Hostname, s.Annotations
 	c.UserRoot = c.UserRoot || filepath.IsAbs(s.Root.Path) // a snapshot's is "rootfs", in the bundle
 	for _, m := range s.Mounts {
+		if m.keepsData() {
+			c.WritableMounts = append(c.WritableMounts, m.Source)
+		}
 		switch filepath.Clean(m.Destination) {
 		case "/etc/resolv.conf":
 			c.ResolvConf = m.Source

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
 // SidecarRestart holds the restart policy of a container of nerdctl that joins another's network, which
@@ -12,8 +13,7 @@ import (
 // by then be a process of the host.
 const SidecarRestart = "io.stellar.restart"
 
-// explicitlyStopped is nerdctl's: "false" after a start, "true" after stop or kill, and absent before the first start.
-const explicitlyStopped = "containerd.io/restart.explicitly-stopped"
+const explicitlyStopped = nerdctlstate.ExplicitlyStopped
 
 // The labels of containerd's restart monitor.
 const (

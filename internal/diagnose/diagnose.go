@@ -19,6 +19,7 @@ import (
 
 // Node is the node that a Backend speaks for.
 type Node interface {
+	server.Services
 	// Status is what the node says of itself, in every state.
 	Status(ctx context.Context) (api.StatusReport, error)
 	// HasCluster reports whether the data directory has a cluster.

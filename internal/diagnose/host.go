@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"stellar.io/stellar/agent"
@@ -37,12 +38,25 @@ const (
 
 // CheckHost implements server.HostChecker.
 func (b *Backend) CheckHost(ctx context.Context, allNodes bool) (api.CheckReport, error) {
+	if _, forwarded := server.Forwarded(ctx); forwarded { // The node that was asked first collects the services.
+		return b.checkSettled(ctx)
+	}
+	var services api.ServiceList
+	var collecting sync.WaitGroup
+	collecting.Go(func() { services, _ = b.node.Services(ctx, "") }) // It fails only while the node is not ready.
+	r, err := b.checkHosts(ctx, allNodes)
+	collecting.Wait()
+	return check.WithServices(r, services.Items), err
+}
+
+// checkHosts checks this host, and with allNodes has the other nodes check theirs.
+func (b *Backend) checkHosts(ctx context.Context, allNodes bool) (api.CheckReport, error) {
 	own, err := b.checkSettled(ctx)
 	if err != nil {
 		return own, err
 	}
 	p, notYet := b.parts()
-	if _, forwarded := server.Forwarded(ctx); !allNodes || forwarded || notYet != nil || p.Removed() != nil {
+	if !allNodes || notYet != nil || p.Removed() != nil {
 		return own, nil
 	}
 	for _, a := range membership.AskPeers(ctx, p, checkTimeout, func(ctx context.Context, c *client.Client) (api.CheckReport, error) { return c.CheckHost(ctx, false) }) {
@@ -219,7 +233,7 @@ func (b *Backend) known(ctx context.Context, p *parts, g *check.Given) {
 	}
 	g.Docker = b.dockerFacts(ctx, p, endpoints)
 	g.Sidecars = sidecarFacts(p.Agent.DetachedSidecars())
-	g.Placements = p.Networks.Placements()
+	g.Placements, g.Adopted = p.Networks.Placements(), p.Networks.Projects().Adopted
 	b.knownPorts(p, &g.Facts)
 	g.Takeover, g.Clients = p.TakeoverHint(), p.clients()
 	p.View(func(s *ipam.State) { g.Containers = insidesOf(s, endpoints, g.DNS) })

@@ -24,12 +24,13 @@ func (b *Backend) nameConflicts() (out []check.NameConflict) {
 	return out
 }
 
-// appendFindings adds another node's findings. Every node finds the same name conflicts, and each
+// appendFindings adds another node's findings. Several nodes find the same name conflicts and copies of services, and each
 // is kept once.
 func appendFindings(all, more []api.CheckFinding) []api.CheckFinding {
 	for _, f := range more {
 		same := func(o api.CheckFinding) bool { return o.Code == f.Code && o.Subject == f.Subject && o.Mend == f.Mend }
-		if f.Code != cause.NameShared && f.Code != cause.NameShadowed || !slices.ContainsFunc(all, same) {
+		isClusterWide := f.Code == cause.NameShared || f.Code == cause.NameShadowed || f.Code == cause.ServiceCopies
+		if !isClusterWide || !slices.ContainsFunc(all, same) {
 			all = append(all, f)
 		}
 	}

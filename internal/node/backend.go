@@ -24,6 +24,7 @@ import (
 	"stellar.io/stellar/internal/service/clients"
 	"stellar.io/stellar/internal/service/endpoints"
 	"stellar.io/stellar/internal/service/feed"
+	"stellar.io/stellar/internal/service/inventory"
 	"stellar.io/stellar/internal/service/leases"
 	"stellar.io/stellar/internal/service/portadmin"
 	"stellar.io/stellar/internal/service/settings"
@@ -33,21 +34,22 @@ import (
 
 // Each part answers the API for what it knows. These are names for fields.
 type (
-	memberAdmin     = admin.Backend
-	tokenAdmin      = joining.Admin
-	recoveryAdmin   = recovery.Admin
-	settingBackend  = settings.Backend
-	routeAdmin      = routes.Admin
-	diagnoseBackend = diagnose.Backend
-	endpointBackend = endpoints.Backend
-	leaseBackend    = leases.Backend
-	eventBackend    = feed.Backend
-	healthBackend   = health.Backend
-	debugBackend    = bugreport.Backend
-	clientBackend   = clients.Backend
-	networkBackend  = networks.Backend
-	attachBackend   = attachments.Backend
-	portBackend     = portadmin.Backend
+	memberAdmin      = admin.Backend
+	tokenAdmin       = joining.Admin
+	recoveryAdmin    = recovery.Admin
+	settingBackend   = settings.Backend
+	routeAdmin       = routes.Admin
+	diagnoseBackend  = diagnose.Backend
+	endpointBackend  = endpoints.Backend
+	leaseBackend     = leases.Backend
+	eventBackend     = feed.Backend
+	healthBackend    = health.Backend
+	debugBackend     = bugreport.Backend
+	clientBackend    = clients.Backend
+	networkBackend   = networks.Backend
+	attachBackend    = attachments.Backend
+	portBackend      = portadmin.Backend
+	inventoryBackend = inventory.Inventory
 )
 
 // backends are all of them.
@@ -67,12 +69,14 @@ type backends struct {
 	*networkBackend
 	*attachBackend
 	*portBackend
+	*inventoryBackend
 }
 
 var (
 	_ server.Backend     = (*Node)(nil)
 	_ server.Ports       = (*Node)(nil)
 	_ server.PortChecker = (*Node)(nil)
+	_ server.Services    = (*Node)(nil)
 	_ web.Source         = (*Node)(nil)
 )
 
@@ -104,8 +108,9 @@ func (n *Node) newBackends() backends {
 		leaseBackend: &leases.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *leases.Parts {
 			return &leases.Parts{Cluster: p.Member, Subnets: p.Networks.Subnets(), Holder: p.Networks, Agent: p.Agent, Kernel: p.Net}
 		})},
-		networkBackend: &networks.Backend{ID: n.id.ID, Docker: n.docker, Parts: of(n, func(p *parts) *networks.Parts { return &networks.Parts{Members: p.Member, Manager: p.Networks} })},
-		clientBackend:  clients.New(n.id.ID, of(n, clientParts)),
+		networkBackend:   &networks.Backend{ID: n.id.ID, Docker: n.docker, Parts: of(n, func(p *parts) *networks.Parts { return &networks.Parts{Members: p.Member, Manager: p.Networks} })},
+		clientBackend:    clients.New(n.id.ID, of(n, clientParts)),
+		inventoryBackend: inventory.New(n.id.Name, n.opts.Config.Docker.Address, ready),
 	}
 }
 

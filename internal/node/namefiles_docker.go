@@ -22,6 +22,12 @@ func (f nameFiles) relay(ctx context.Context, n agent.Named) (agent.ResolvConf, 
 	for _, link := range n.DockerLinks {
 		config.Links = append(config.Links, control.DockerLink(link))
 	}
+	if n.Stray {
+		config.StrayAddrs = slices.Clone(n.Docker.Addresses)
+		for _, link := range n.DockerLinks { // Docker may save the addresses only after the start.
+			config.StrayAddrs = append(config.StrayAddrs, link.Addr)
+		}
+	}
 	if err := f.relays.Set(ctx, config, n.PID, n.Exited); err != nil {
 		return relayFailure(err)
 	}

@@ -21,7 +21,7 @@ const (
 // network was full and could not grow when the node joined, or a restored state does not know of
 // the node's subnet. It also publishes the node's services of compose projects.
 func (m *Manager) keepClaiming(ctx context.Context) {
-	for ok := ctx.Err() == nil; ok; ok = chans.Wait(ctx, chans.TickWithin(claimInterval)) {
+	for ok := ctx.Err() == nil; ok; ok = m.awaitClaim(ctx) {
 		plan, caughtUp := m.read()
 		if !caughtUp || m.cfg.Cluster.Barred() != nil {
 			continue
@@ -35,6 +35,16 @@ func (m *Manager) keepClaiming(ctx context.Context) {
 		m.full.Store(&full)
 		m.publishPlacements(ctx, plan)
 	}
+}
+
+// awaitClaim waits for the next round of keepClaiming. It returns false if ctx ends first.
+func (m *Manager) awaitClaim(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+	case <-m.unpublished:
+	case <-chans.TickWithin(claimInterval):
+	}
+	return ctx.Err() == nil
 }
 
 // claim asks for a subnet of a network. It returns an error only if an operator has to act, and

@@ -84,6 +84,8 @@ type Manager struct {
 	ipv6     *netip.Prefix                    // what the kernel was last told; nil: nothing yet
 	overlaps overlapTracker
 	projects projectRecord
+	// unpublished is filled when the agent has recorded a service that the other nodes do not know yet.
+	unpublished chan struct{}
 
 	saving sync.Mutex // guards the file and, after Start, saved; taken before mu
 	saved  saved      // as it is on disk
@@ -98,7 +100,7 @@ type Manager struct {
 
 // New returns a manager that has the saved plan.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), moved: make(chan struct{}), running: make(chan struct{})}
+	m := &Manager{cfg: cfg, wake: make(chan struct{}, 1), moved: make(chan struct{}), running: make(chan struct{}), unpublished: make(chan struct{}, 1)}
 	m.overlaps = overlapTracker{cfg: cfg, started: time.Now(), seen: map[netip.Prefix]bool{}}
 	m.load()
 	m.projects.node, m.projects.dir = cfg.Node, filepath.Dir(cfg.File)
@@ -133,6 +135,12 @@ func (m *Manager) Start(ctx context.Context, first Network, endpoints []netsetup
 
 // OnChange has fn called when the networks that containers may ask for have changed.
 func (m *Manager) OnChange(fn func()) { m.changed.Store(&fn) }
+
+func (m *Manager) notifyAgent() {
+	if fn := m.changed.Load(); fn != nil {
+		(*fn)()
+	}
+}
 
 // Changed has the plan compared with the state. It never blocks.
 func (m *Manager) Changed() { chans.Notify(m.wake) }
@@ -244,8 +252,8 @@ func (m *Manager) follow(ctx context.Context, p Plan, caughtUp bool) error {
 	m.moved = make(chan struct{})
 	m.mu.Unlock()
 	m.settled = err == nil && len(failed) == len(unavailable)
-	if fn := m.changed.Load(); fn != nil && (otherFailures || !before.sameForAgent(p)) {
-		(*fn)()
+	if otherFailures || !before.sameForAgent(p) {
+		m.notifyAgent()
 	}
 	return errors.Join(m.Failure(), closeErr)
 }

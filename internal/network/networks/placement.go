@@ -32,6 +32,7 @@ func (b *Backend) ChangePlacement(ctx context.Context, c api.PlacementChange) er
 	if err := p.Manager.projects.change(plan, c); err != nil {
 		return err
 	}
+	p.Manager.notifyAgent() // An accepted stray copy gets its names, also without a leader.
 	if caughtUp {
 		p.Manager.publishPlacements(ctx, plan)
 	}

@@ -66,7 +66,7 @@ func (r *projectRecord) update(plan Plan, change func(*projectfile.File) error) 
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	was := r.current(plan)
-	now := projectfile.File{Projects: slices.Clone(was.Projects), Former: slices.Clone(was.Former)}
+	now := was.Clone()
 	if err := change(&now); err != nil {
 		return err
 	}
@@ -81,32 +81,42 @@ func (r *projectRecord) update(plan Plan, change func(*projectfile.File) error) 
 	return nil
 }
 
-// change applies a command's change. Beyond the limit it forgets the oldest project that has
-// never left this machine, and is down.
+// change saves a command's change.
 func (r *projectRecord) change(plan Plan, c api.PlacementChange) error {
 	return r.update(plan, func(f *projectfile.File) error {
-		i, was := slices.IndexFunc(f.Projects, func(p api.Placement) bool { return p.Project == c.Project }), api.Placement{}
-		if i >= 0 {
-			was = f.Projects[i]
-		}
-		now := changedPlacement(was, c)
-		if err := (ipam.Envelope{Commands: []ipam.Command{r.command(now)}}).Validate(); err != nil || reflect.DeepEqual(now, was) {
+		if err := r.apply(f, plan, c); err != nil {
 			return err
 		}
-		f.Projects = slices.DeleteFunc(f.Projects, func(p api.Placement) bool { return p.Project == c.Project })
-		if len(f.Projects) >= ipam.MaxPlacements {
-			i = slices.IndexFunc(f.Projects, func(p api.Placement) bool {
-				return (!p.Joined || len(p.Services) == 0) && !slices.ContainsFunc(plan.Networks, func(n Network) bool { return n.partOf(p.Project) })
-			})
-			if i < 0 {
-				return api.Errorf(api.CodeExhausted, "too many compose projects on this node (maximum %d)", ipam.MaxPlacements).
-					WithHint("remove one with `stellar compose down` and the names of all its services")
-			}
-			f.Projects = slices.Delete(f.Projects, i, i+1)
-		}
-		f.Projects = append(f.Projects, now)
+		f.Strays = slices.DeleteFunc(f.Strays, func(s projectfile.Stray) bool { return s.Project == c.Project && slices.Contains(c.Add, s.Name) })
+		f.Adopted = slices.DeleteFunc(f.Adopted, func(s projectfile.Service) bool {
+			own := f.Project(s.Project)
+			return !slices.Contains(own.Services, s.Name) || slices.Contains(own.Named, s.Name)
+		})
 		return nil
 	})
+}
+
+// apply changes a project's placement in f. Beyond the limit it forgets the oldest project that has
+// never left this machine, and is down.
+func (r *projectRecord) apply(f *projectfile.File, plan Plan, c api.PlacementChange) error {
+	was := f.Project(c.Project)
+	now := changedPlacement(was, c)
+	if err := (ipam.Envelope{Commands: []ipam.Command{r.command(now)}}).Validate(); err != nil || reflect.DeepEqual(now, was) {
+		return err
+	}
+	f.Projects = slices.DeleteFunc(f.Projects, func(p api.Placement) bool { return p.Project == c.Project })
+	if len(f.Projects) >= ipam.MaxPlacements {
+		i := slices.IndexFunc(f.Projects, func(p api.Placement) bool {
+			return (!p.Joined || len(p.Services) == 0) && !slices.ContainsFunc(plan.Networks, func(n Network) bool { return n.partOf(p.Project) })
+		})
+		if i < 0 {
+			return api.Errorf(api.CodeExhausted, "too many compose projects on this node (maximum %d)", ipam.MaxPlacements).
+				WithHint("remove one with `stellar compose down` and the names of all its services")
+		}
+		f.Projects = slices.Delete(f.Projects, i, i+1)
+	}
+	f.Projects = append(f.Projects, now)
+	return nil
 }
 
 // changedPlacement is pure.
@@ -152,12 +162,27 @@ func recordedPlacement(p ipam.Placement) api.Placement {
 	}
 }
 
-// markJoined notes for each project that another node has joined it. That is then known without the agent, too.
-func (r *projectRecord) markJoined(plan Plan) error {
+// markJoined notes for each project whether another node has joined it, or has only joined a namesake. A join is
+// then known without the agent, too. placements is Manager.Placements, which is called only if there is a namesake.
+func (r *projectRecord) markJoined(plan Plan, placements func() []api.Placement) error {
+	var joined, unrelated []string
+	file := r.read(plan)
+	placements = sync.OnceValue(placements)
+	for _, own := range file.Projects {
+		namesakeIsJoined := slices.ContainsFunc(plan.Placements, func(p Placement) bool { return p.Joined && p.Project == own.Project })
+		switch {
+		case own.Joined || !namesakeIsJoined:
+		case len(file.PeersOf(own.Project, placements())) > 0:
+			joined = append(joined, own.Project)
+		default:
+			unrelated = append(unrelated, own.Project)
+		}
+	}
 	return r.update(plan, func(f *projectfile.File) error {
 		for i, own := range f.Projects {
-			f.Projects[i].Joined = own.Joined || slices.ContainsFunc(plan.Placements, func(p Placement) bool { return p.Joined && p.Project == own.Project })
+			f.Projects[i].Joined = own.Joined || slices.Contains(joined, own.Project)
 		}
+		f.Unrelated = unrelated
 		return nil
 	})
 }
@@ -186,7 +211,7 @@ func (r *projectRecord) unpublished(plan Plan) (commands []ipam.Command) {
 func (m *Manager) publishPlacements(ctx context.Context, plan Plan) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
-	err := m.projects.markJoined(plan)
+	err := m.projects.markJoined(plan, m.Placements)
 	for _, c := range m.projects.unpublished(plan) {
 		if proposeErr := m.cfg.Cluster.Propose(ctx, c); proposeErr != nil {
 			err = proposeErr

@@ -69,12 +69,12 @@ func Describe(node string, e agent.Endpoint) api.Endpoint {
 		Node: node, Ifname: e.Ifname, HostIfname: e.HostIfname, State: string(e.State), Ready: string(e.Grade),
 		Source: e.Source, Reason: e.Reason, Since: e.Since, Name: e.Name,
 		IPv6Address: e.IPv6Address, IPv6Reason: e.IPv6Reason,
-		Ports: append(describePorts(e.Ports, e.IPv6Ports), describePorts(e.DockerPorts, nil)...), DockerAddress: e.DockerAddress,
+		Ports: append(DescribePorts(e.Ports, e.IPv6Ports), DescribePorts(e.DockerPorts, nil)...), DockerAddress: e.DockerAddress,
 	}
 }
 
-// describePorts lists ports as ranges. IPv6 clients reach all ports of a range, or none.
-func describePorts(ports, ipv6 []publish.Port) []api.PublishedPort {
+// DescribePorts lists ports as ranges. IPv6 clients reach all ports of a range, or none.
+func DescribePorts(ports, ipv6 []publish.Port) []api.PublishedPort {
 	open := make(map[publish.Port]bool, len(ipv6))
 	for _, p := range ipv6 {
 		open[p] = true

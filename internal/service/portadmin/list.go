@@ -65,7 +65,7 @@ func (b *Backend) inspect(ctx context.Context, p *service.Parts, ports []ipam.Po
 	var tasks sync.WaitGroup
 	for i, f := range ports {
 		tasks.Go(func() {
-			out[i] = partOf(f.Node, describe(forwards.Route{PortForward: f}))
+			out[i] = partOf(f.Node, Describe(f))
 			if l := out[i]; l.TargetNode != "" && l.TargetNode != l.Node && (l.Problem == nil || l.Problem.Code == cause.PortSilent) {
 				out[i] = merge(l, partOf(l.TargetNode, l))
 			}
@@ -119,9 +119,14 @@ func describe(r forwards.Route) api.PortForward {
 	}
 }
 
+// Describe returns a forwarded port without its present target.
+func Describe(stored ipam.PortForward) api.PortForward {
+	return describe(forwards.Route{PortForward: stored})
+}
+
 // Is reports whether both are the same forwarded port.
 func Is(f api.PortForward, stored ipam.PortForward) bool {
-	return samePort(f, describe(forwards.Route{PortForward: stored}))
+	return samePort(f, Describe(stored))
 }
 
 func samePort(a, b api.PortForward) bool {

@@ -1,7 +1,7 @@
 // Package dockerstate reads what a user told Docker about a container. dockerd passes containerd
 // only the OCI spec: the name, the labels and the DNS settings stay in two JSON files in the
 // container's directory. Docker's API is no alternative, because it answers for a container only
-// after the start that the agent is holding up. Only the health status comes from the API.
+// after the start that the agent is holding up. The API gives the health status, and lists stopped containers.
 package dockerstate
 
 import (
@@ -65,6 +65,7 @@ type Container struct {
 	Networks         []string            // the user-defined ones, sorted
 	Aliases          map[string][]string // by user-defined network, as `--network-alias` or compose has set them
 	Ports            []publish.Port      // that Docker publishes for it
+	Addresses        []netip.Addr        // in Docker's networks, sorted
 	// Networked: Docker gives it an interface, which has the default route.
 	Networked bool
 	// PeerNames are the names and aliases of all containers on its user-defined networks, stopped
@@ -111,8 +112,9 @@ type membership struct {
 	Name            string // with a leading slash
 	NetworkSettings struct {
 		Networks map[string]struct {
-			Aliases    []string
-			EndpointID string // changes with each connection to the network
+			Aliases                      []string
+			EndpointID                   string // changes with each connection to the network
+			IPAddress, GlobalIPv6Address string
 		}
 		Ports portBindings
 	}
@@ -203,6 +205,19 @@ func (c *membership) aliases() (all map[string][]string) {
 			all[name] = endpoint.Aliases
 		}
 	}
+	return all
+}
+
+// addresses returns Container.Addresses.
+func (c *membership) addresses() (all []netip.Addr) {
+	for _, endpoint := range c.NetworkSettings.Networks {
+		for _, text := range []string{endpoint.IPAddress, endpoint.GlobalIPv6Address} {
+			if addr, err := netip.ParseAddr(text); err == nil {
+				all = append(all, addr)
+			}
+		}
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
 	return all
 }
 

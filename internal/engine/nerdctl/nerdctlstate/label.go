@@ -16,10 +16,14 @@ const (
 	Ports        = Prefix + "ports"      // before 2.1; since then they are in NetworkFile
 	ExposedPorts = Prefix + "exposed-ports"
 	Healthcheck  = Prefix + "healthcheck"
+	HealthState  = Prefix + "healthstate" // JSON
 	StateDir     = Prefix + "state-dir"
 	StopTimeout  = Prefix + "stop-timeout" // seconds
 	LogURI       = Prefix + "log-uri"
 )
+
+// ExplicitlyStopped is "false" after a start, "true" after stop or kill, and absent before the first start.
+const ExplicitlyStopped = "containerd.io/restart.explicitly-stopped"
 
 // NoNetwork is the value of Networks under --net none, where nerdctl records other flags without applying them.
 const NoNetwork = `["none"]`

@@ -29,6 +29,8 @@ type Relay struct {
 	DockerNames []string          `json:"dockerNames,omitempty"`
 	Links       []DockerLink      `json:"links,omitempty"`
 	Failover    dnsrelay.Failover `json:"-"` // for a container without Docker's server
+	// StrayAddrs are Docker's addresses of a stray copy of a compose service. No other container gets them in an answer.
+	StrayAddrs []netip.Addr `json:"strayAddrs,omitempty"`
 }
 
 // DockerLink is a container's place in a Docker network that is a part of a Stellar network.

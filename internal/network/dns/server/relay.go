@@ -147,8 +147,9 @@ func (r *relay) takeAnswer(raw []byte) {
 	if !ok {
 		return
 	}
+	config := r.config.Load()
+	raw = withoutAddrs(raw, r.server.strayAddrs(config))
 	if isUnresolved(raw) {
-		config := r.config.Load()
 		q := &query{raw: p.raw, client: config.Client, network: "udp"}
 		if final, ok := q.read(); ok && final == nil {
 			if a, found := r.server.answerBySearch(q.msg.Question[0], config); found {

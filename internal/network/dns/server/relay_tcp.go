@@ -112,7 +112,7 @@ func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
 			name = short + "."
 		}
 	}
-	reply := t.askDocker(q, config.DockerHas(name))
+	reply := withoutAddrs(t.askDocker(q, config.DockerHas(name)), s.strayAddrs(config))
 	if len(reply) >= headerSize && isUnresolved(reply) {
 		if a, found := s.answerBySearch(question, config); found {
 			return q.pack(q.reply(a))

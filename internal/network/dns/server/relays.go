@@ -28,9 +28,10 @@ const (
 type relays struct {
 	added chan struct{} // wakes run
 
-	mu      sync.RWMutex // guards the maps
+	mu      sync.RWMutex // guards the block
 	byOwner map[string]*relay
 	byLease map[netip.Addr]*control.Relay // of all their links
+	strays  []*control.Relay              // the relays with StrayAddrs
 }
 
 // neighbor returns the container with a lease and Docker's address for it, if that is on one of the client's bridges.
@@ -102,6 +103,9 @@ func (rs *relays) addTCP(ctx context.Context, config *control.Relay, sockets *re
 // link, unlink and close need the lock.
 func (rs *relays) link(r *relay, config *control.Relay) {
 	r.config.Store(config)
+	if len(config.StrayAddrs) > 0 {
+		rs.strays = append(rs.strays, config)
+	}
 	for _, link := range config.Links {
 		rs.byLease[link.Lease] = config
 	}
@@ -109,6 +113,7 @@ func (rs *relays) link(r *relay, config *control.Relay) {
 
 func (rs *relays) unlink(r *relay) {
 	config := r.config.Load()
+	rs.strays = slices.DeleteFunc(rs.strays, func(stray *control.Relay) bool { return stray == config })
 	for _, link := range config.Links {
 		if rs.byLease[link.Lease] == config {
 			delete(rs.byLease, link.Lease)

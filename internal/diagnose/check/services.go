@@ -1,0 +1,81 @@
+package check
+
+import (
+	"fmt"
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+)
+
+// WithServices adds the problems of all nodes' compose services to a report. One cause gives one finding: replicas that
+// fail alike on one node count once, and a failed service replaces the findings about the ports that lead to it. It is pure.
+func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckReport {
+	r.Items = slices.Clone(r.Items)
+	for _, s := range services {
+		if s.State == api.ServiceUnknown {
+			r.Notes = appendOnce(r.Notes, fmt.Sprintf("the services of project %s on node %s: %s", s.Project, s.Node, s.Reason))
+		}
+		if s.Copy == api.CopyReplica && s.State == api.ServiceRunning {
+			r.Advice = appendOnce(r.Advice, fmt.Sprintf("the service %s of project %s belongs to another machine, and also runs as a replica on %s; "+
+				"there, `stellar compose up -d %[1]s` keeps the replica, and `stellar compose down %[1]s` removes it", s.Service, s.Project, s.Node))
+		}
+		if s.Problem == nil {
+			continue
+		}
+		r.Items = slices.DeleteFunc(r.Items, func(f api.CheckFinding) bool { return followsFrom(f, s, services) })
+		if !slices.ContainsFunc(r.Items, func(f api.CheckFinding) bool { return explainsService(f, s) }) {
+			r.Items = insertFinding(r.Items, *s.Problem)
+		}
+	}
+	return r
+}
+
+// followsFrom reports whether a finding is a consequence of an instance's problem.
+func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceInstance) bool {
+	switch f.Code {
+	case cause.PortForward:
+		isTarget := func(target api.ServiceInstance) bool {
+			return slices.ContainsFunc(target.ForwardedPorts, func(p api.PortForward) bool { return f.Subject == p.Node+":"+p.Listen() })
+		}
+		hasWorkingTarget := slices.ContainsFunc(all, func(other api.ServiceInstance) bool {
+			return isTarget(other) && other.State == api.ServiceRunning && other.Problem == nil
+		})
+		return isTarget(s) && !hasWorkingTarget
+	case cause.ComposeOverride: // The fix of this finding would accept the stray copy.
+		return s.Copy == api.CopyStray && isAbout(f, s)
+	}
+	return false
+}
+
+// explainsService reports whether a finding already names an instance's problem, or the cause of that problem.
+func explainsService(f api.CheckFinding, s api.ServiceInstance) bool {
+	switch f.Code {
+	case s.Problem.Code:
+		return f.Node == s.Node && f.Subject == s.Problem.Subject
+	case cause.DockerPort, cause.Endpoint, cause.Sidecar:
+		return s.Copy != api.CopyStray && isAbout(f, s)
+	}
+	return false
+}
+
+func isAbout(f api.CheckFinding, s api.ServiceInstance) bool {
+	return f.Node == s.Node && (f.Subject == s.Name || f.Subject == s.Namespace+"/"+s.Container)
+}
+
+// insertFinding inserts an error before the first warning or later cause.
+func insertFinding(all []api.CheckFinding, f api.CheckFinding) []api.CheckFinding {
+	for i, other := range all {
+		if other.Severity != api.SeverityError || cause.Place(other.Code) > cause.Place(f.Code) {
+			return slices.Insert(all, i, f)
+		}
+	}
+	return append(all, f)
+}
+
+func appendOnce(list []string, text string) []string {
+	if slices.Contains(list, text) {
+		return list
+	}
+	return append(slices.Clip(list), text)
+}

@@ -1,0 +1,63 @@
+package check
+
+import (
+	"slices"
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/compose/projectfile"
+)
+
+func TestOneFindingForOneFailedService(t *testing.T) {
+	t.Parallel()
+	port := api.PortForward{Node: "server", PublishedPort: api.PublishedPort{Protocol: "tcp", HostPort: 80}}
+	running := api.ServiceInstance{Node: "home", Name: "shop-app-1", State: api.ServiceRunning, ForwardedPorts: []api.PortForward{port}}
+	crashed := running
+	crashed.State, crashed.Problem = api.ServiceCrashed, &api.CheckFinding{Node: "home", Code: cause.ServiceCrashed, Subject: "shop/app"}
+	deadPort := api.CheckFinding{Node: "server", Code: cause.PortForward, Subject: "server:80/tcp"}
+	takenPort := api.CheckFinding{Node: "home", Code: cause.DockerPort, Subject: "shop-app-1"}
+	for _, tt := range []struct {
+		name     string
+		found    api.CheckFinding
+		services []api.ServiceInstance
+		want     []string
+	}{
+		{"all replicas have crashed", deadPort, []api.ServiceInstance{crashed, crashed}, []string{cause.ServiceCrashed}},
+		{"the port fails although a replica runs", deadPort, []api.ServiceInstance{crashed, running}, []string{cause.ServiceCrashed, cause.PortForward}},
+		{"the cause of the crash is known", takenPort, []api.ServiceInstance{crashed}, []string{cause.DockerPort}},
+	} {
+		var got []string
+		for _, f := range WithServices(api.CheckReport{Items: []api.CheckFinding{tt.found}}, tt.services).Items {
+			got = append(got, f.Code)
+		}
+		if !slices.Equal(got, tt.want) {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
+		}
+	}
+}
+
+func TestServiceRecordedByTwoAgents(t *testing.T) {
+	t.Parallel()
+	jobs := []string{"jobs"}
+	adopted := []projectfile.Service{{Project: "shop", Name: "jobs"}}
+	for _, tt := range []struct {
+		name            string
+		adopted         []projectfile.Service
+		recorded, named []string // on the other node
+		want            int
+	}{
+		{"recorded on both at once", adopted, jobs, nil, 1},
+		{"an unrecorded replica", adopted, nil, nil, 0},
+		{"a replica that the user has named", adopted, jobs, jobs, 0},
+		{"replicas of a join without names", nil, jobs, nil, 0},
+	} {
+		j := &judgement{f: Facts{Adopted: tt.adopted, Placements: []api.Placement{
+			{Project: "shop", Node: "home", Local: true, Up: true, Running: jobs, Services: jobs},
+			{Project: "shop", Node: "server", Up: true, Running: jobs, Services: tt.recorded, Named: tt.named},
+		}}}
+		if j.serviceCopies(); len(j.found) != tt.want {
+			t.Errorf("%s: got %v", tt.name, j.found)
+		}
+	}
+}

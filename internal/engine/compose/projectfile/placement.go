@@ -1,0 +1,84 @@
+package projectfile
+
+import (
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/workload"
+)
+
+// Start describes a container of a service that starts on this machine, by any tool.
+type Start struct {
+	RecordedHere      bool
+	RecordedElsewhere bool
+	Writable          bool // The container has a writable mount.
+}
+
+// Classify is the table of placement, which the agent and `stellar compose` both follow.
+func Classify(s Start) workload.Verdict {
+	switch {
+	case s.RecordedHere:
+		return workload.Placed
+	case !s.RecordedElsewhere:
+		return workload.Adopted
+	case !s.Writable:
+		return workload.Replica
+	default:
+		return workload.Stray
+	}
+}
+
+// Peers returns the placements of the other machines that have the same project as own, and not only its name.
+// all are the placements of the cluster.
+func Peers(own api.Placement, all []api.Placement) []api.Placement {
+	var namesakes, members []api.Placement
+	isSplit, isConnected := own.Joined, false
+	for _, p := range all {
+		if p.Local || p.Project != own.Project {
+			continue
+		}
+		namesakes = append(namesakes, p)
+		if p.Joined || p.Up || sharesNetwork(own, p) {
+			members = append(members, p)
+		}
+		isSplit = isSplit || p.Joined
+		isConnected = isConnected || sharesNetwork(own, p)
+	}
+	// A machine that has joined must have joined this one if no third machine has the project.
+	wasJoined := own.Recorded && len(namesakes) == 1
+	switch {
+	case !isSplit:
+		return nil
+	case own.Joined && len(members) == 0: // The joined project is stopped, and its machine has not noticed the join yet.
+		return namesakes
+	case own.Joined, own.Up, isConnected, wasJoined:
+		return members
+	}
+	return nil
+}
+
+// PeersOf is Peers for a project of this node. networks are the networks of a container that has no address yet.
+func (f File) PeersOf(project string, all []api.Placement, networks ...string) []api.Placement {
+	own := f.Project(project)
+	if i := slices.IndexFunc(all, func(p api.Placement) bool { return p.Local && p.Project == project }); i >= 0 {
+		own = all[i]
+	}
+	own.Networks = slices.Concat(own.Networks, networks)
+	// The record of an unrelated project is no evidence of a join, even after the third machine has left.
+	own.Recorded = own.Recorded && !slices.Contains(f.Unrelated, project)
+	return Peers(own, all)
+}
+
+func sharesNetwork(a, b api.Placement) bool {
+	return slices.ContainsFunc(a.Networks, func(network string) bool { return slices.Contains(b.Networks, network) })
+}
+
+// NodesOf returns the names of the nodes whose placements have a service.
+func NodesOf(placements []api.Placement, service string) (nodes []string) {
+	for _, p := range placements {
+		if slices.Contains(p.Services, service) {
+			nodes = append(nodes, p.Node)
+		}
+	}
+	return nodes
+}

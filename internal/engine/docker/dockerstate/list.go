@@ -1,0 +1,118 @@
+package dockerstate
+
+import (
+	"context"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/internal/base/publish"
+)
+
+// Listed is a container in dockerd's listing, which includes stopped containers.
+type Listed struct {
+	ID              string
+	Names           []string // with leading slashes; the names of legacy links have a second slash
+	Image           string
+	Created         int64  // in seconds since 1970
+	State           string // created, running, paused, restarting, removing, exited or dead
+	Status          string // such as "Up 2 hours (healthy)" or "Exited (1) 5 seconds ago"
+	Labels          map[string]string
+	HostConfig      struct{ NetworkMode string }
+	NetworkSettings struct{ Networks map[string]struct{} }
+}
+
+// List returns all containers. Unlike an inspection, it does not wait for a container that is starting.
+func (a *API) List(ctx context.Context) (list []Listed, err error) {
+	err = a.Get(ctx, "/containers/json", "{}", &list)
+	return list, err
+}
+
+// DataRoot returns the directory of dockerd's files.
+func (a *API) DataRoot(ctx context.Context) (string, error) {
+	var info struct{ DockerRootDir string }
+	err := a.Get(ctx, "/info", "", &info)
+	return info.DockerRootDir, err
+}
+
+// Name returns the container's own name.
+func (l Listed) Name() string {
+	for _, name := range l.Names {
+		if strings.LastIndexByte(name, '/') == 0 {
+			return name[1:]
+		}
+	}
+	return l.ID
+}
+
+// Compose returns the container's project and service. A one-off container has no service. `docker compose build`
+// puts both labels on images too, but not the label with the hash.
+func (l Listed) Compose() (project, service string) {
+	switch {
+	case l.Labels[composeHash] == "":
+		return "", ""
+	case strings.EqualFold(l.Labels[composeOneOff], "true"):
+		return l.Labels[composeProject], ""
+	}
+	return l.Labels[composeProject], l.Labels[composeService]
+}
+
+var (
+	healthInStatus   = regexp.MustCompile(`\((?:health: )?(starting|healthy|unhealthy)\)$`)
+	exitCodeInStatus = regexp.MustCompile(`^\w+ \((-?\d+)\)`)
+)
+
+// Health returns starting, healthy or unhealthy, or "" if no health check runs.
+func (l Listed) Health() string {
+	if match := healthInStatus.FindStringSubmatch(l.Status); match != nil {
+		return match[1]
+	}
+	return ""
+}
+
+// ExitCode returns the exit code of an exited or restarting container, and else 0.
+func (l Listed) ExitCode() (code int) {
+	if match := exitCodeInStatus.FindStringSubmatch(l.Status); match != nil {
+		code, _ = strconv.Atoi(match[1]) // The pattern has only digits.
+	}
+	return code
+}
+
+// Details are the facts about a container that dockerd's listing lacks.
+type Details struct {
+	Started, Finished time.Time
+	StoppedByUser     bool // by `docker stop` or `docker kill`; Docker's API does not show this
+	OutOfMemory       bool
+	FailedToStart     bool
+	Restarts          int      // by the restart policy, since a user last started the container
+	Aliases           []string // in all networks
+	ExposedPorts      []string // such as 80/tcp, sorted
+	Ports             []publish.Port
+}
+
+// ReadDetails reads a container's file below dockerd's data root.
+func ReadDetails(dataRoot, id string) (Details, error) {
+	var c struct {
+		config
+		State struct {
+			StartedAt, FinishedAt time.Time
+			OOMKilled             bool
+			Error                 string
+		}
+		RestartCount           int
+		HasBeenManuallyStopped bool
+	}
+	if err := readJSON(filepath.Join(dataRoot, "containers", id, configFile), &c); err != nil {
+		return Details{}, err
+	}
+	_, networks := c.networks()
+	return Details{
+		Started: c.State.StartedAt, Finished: c.State.FinishedAt, Restarts: c.RestartCount,
+		StoppedByUser: c.HasBeenManuallyStopped, OutOfMemory: c.State.OOMKilled, FailedToStart: c.State.Error != "",
+		Aliases: c.namesIn(networks), ExposedPorts: slices.Sorted(maps.Keys(c.Config.ExposedPorts)), Ports: c.NetworkSettings.Ports.ports(),
+	}, nil
+}

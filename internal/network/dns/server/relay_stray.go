@@ -1,0 +1,64 @@
+package server
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/miekg/dns"
+
+	"stellar.io/stellar/internal/network/dns/control"
+)
+
+// A stray copy of a compose service has no names in the zone, but Docker still resolves them on the copy's machine.
+// The relay therefore removes the copy's addresses from Docker's answers.
+
+// strayAddrs returns Docker's addresses of the running stray copies, except the client's own addresses.
+func (s *Server) strayAddrs(client *control.Relay) (addrs []netip.Addr) {
+	s.relays.mu.RLock()
+	strays := slices.Clone(s.relays.strays)
+	s.relays.mu.RUnlock()
+	for _, stray := range strays {
+		// A relay outlives its container for some seconds, in which Docker can give the addresses to another container.
+		isRunning := s.zone.Host(stray.Client).Owner == stray.Owner
+		if isRunning && stray.Owner != client.Owner {
+			addrs = append(addrs, stray.StrayAddrs...)
+		}
+	}
+	return addrs
+}
+
+// withoutAddrs removes the records with certain addresses from a reply. A reply that loses all its records becomes NXDOMAIN.
+func withoutAddrs(reply []byte, addrs []netip.Addr) []byte {
+	if len(addrs) == 0 {
+		return reply
+	}
+	var m dns.Msg
+	if m.Unpack(reply) != nil { // Docker's own answers are well-formed, so this one is from an outside resolver.
+		return reply
+	}
+	before := len(m.Answer)
+	m.Answer = slices.DeleteFunc(m.Answer, func(rr dns.RR) bool { return slices.Contains(addrs, recordAddr(rr)) })
+	if len(m.Answer) == before {
+		return reply
+	}
+	if len(m.Answer) == 0 {
+		m.Rcode = dns.RcodeNameError
+	}
+	m.Compress = true
+	filtered, err := m.Pack()
+	if err != nil {
+		return reply[:headerSize] // The client rejects a bare header, and does not learn the addresses.
+	}
+	return filtered
+}
+
+// recordAddr returns the address of an A or AAAA record, and the zero address for any other record.
+func recordAddr(rr dns.RR) (addr netip.Addr) {
+	switch record := rr.(type) {
+	case *dns.A:
+		addr, _ = netip.AddrFromSlice(record.A)
+	case *dns.AAAA:
+		addr, _ = netip.AddrFromSlice(record.AAAA)
+	}
+	return addr.Unmap()
+}

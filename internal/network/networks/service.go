@@ -1,0 +1,98 @@
+package networks
+
+import (
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/workload"
+	"stellar.io/stellar/internal/engine/compose/projectfile"
+)
+
+// maxStrays bounds the stray copies that a node remembers. The table still hides a forgotten copy for as long as
+// its service is recorded for another machine.
+const maxStrays = 256
+
+// PlaceService applies projectfile.Classify to a container, before the container gets its names. It records a
+// started service that no machine has, and remembers a stray copy. It is idempotent, and needs no leader.
+func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
+	plan := *m.plan.Load()
+	file := m.projects.read(plan)
+	own := file.Project(c.Project)
+	if file.IsStray(c.ID) {
+		return workload.Stray
+	}
+	var peers []api.Placement
+	hasNamesake := slices.ContainsFunc(plan.Placements, func(p Placement) bool { return p.Project == c.Project && p.Node != m.cfg.Node })
+	if hasNamesake && !slices.Contains(own.Services, c.Service) {
+		peers = file.PeersOf(c.Project, m.Placements(), c.Networks...)
+	}
+	verdict := classify(c, own, peers)
+	var err error
+	switch {
+	case verdict == workload.Stray:
+		m.cfg.Logger.Warn("container gets no names, because its service keeps its data on another node; see `stellar check`", "project", c.Project, "service", c.Service, "container", c.ID)
+		err = m.projects.addStray(plan, c)
+	case verdict == workload.Adopted && c.Started && own.Recorded: // Only `stellar compose` begins a project's record.
+		if err = m.projects.adopt(plan, c); err == nil {
+			m.cfg.Logger.Info("service recorded for this node", "project", c.Project, "service", c.Service)
+			chans.Notify(m.unpublished)
+		}
+	}
+	if err != nil {
+		m.cfg.Logger.Warn("cannot record a compose service", "project", c.Project, "service", c.Service, "err", err)
+	}
+	return verdict
+}
+
+// classify is pure. A service under a new name counts as recorded elsewhere if it mounts the storage of a service
+// that only other machines have. Otherwise, renaming a database in the compose file would start an empty one.
+func classify(c workload.Container, own api.Placement, peers []api.Placement) workload.Verdict {
+	// A machine without a record may be the project's first one, deployed by an earlier release or by Portainer.
+	// Its containers have the real data then.
+	if !own.Recorded && len(peers) < 2 {
+		peers = nil
+	}
+	onlyElsewhere := func(service string) bool {
+		return !slices.Contains(own.Services, service) && len(projectfile.NodesOf(peers, service)) > 0
+	}
+	mountsRemoteStorage := own.Source != nil && slices.ContainsFunc(c.WritableMounts, func(source string) bool {
+		return onlyElsewhere(own.Source.Storage[workload.StorageName(source)])
+	})
+	return projectfile.Classify(projectfile.Start{
+		RecordedHere:      slices.Contains(own.Services, c.Service),
+		RecordedElsewhere: onlyElsewhere(c.Service) || mountsRemoteStorage,
+		Writable:          len(c.WritableMounts) > 0,
+	})
+}
+
+// Projects returns this node's record of compose projects. The caller must not modify it.
+func (m *Manager) Projects() projectfile.File { return m.projects.read(*m.plan.Load()) }
+
+// adopt records a container's service for this node.
+func (r *projectRecord) adopt(plan Plan, c workload.Container) error {
+	change := api.PlacementChange{Project: c.Project, Add: []string{c.Service}}
+	if len(c.WritableMounts) > 0 {
+		change.Volumes = change.Add
+	}
+	return r.update(plan, func(f *projectfile.File) error {
+		if service := (projectfile.Service{Project: c.Project, Name: c.Service}); !slices.Contains(f.Adopted, service) {
+			f.Adopted = append(f.Adopted, service)
+		}
+		return r.apply(f, plan, change)
+	})
+}
+
+// addStray remembers a stray copy. The copy stays hidden in this process even if the file cannot be written.
+func (r *projectRecord) addStray(plan Plan, c workload.Container) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	f := r.current(plan)
+	if slices.Contains(f.Project(c.Project).Services, c.Service) { // The user has just accepted the copy.
+		return nil
+	}
+	newest := f.Strays[max(0, len(f.Strays)+1-maxStrays):]
+	f.Strays = append(slices.Clone(newest), projectfile.Stray{Service: projectfile.Service{Project: c.Project, Name: c.Service}, Container: c.ID})
+	r.file = &f
+	return f.Write(r.dir)
+}

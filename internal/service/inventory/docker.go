@@ -1,0 +1,146 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/service/endpoints"
+	"stellar.io/stellar/ipam"
+)
+
+// A container in a restart loop runs for a moment between its crashes. It counts as restarting after loopRestarts
+// restarts, until it has run for stableAfter. After that time Docker, too, resets its restart delay.
+const (
+	loopRestarts = 2
+	stableAfter  = 10 * time.Second
+)
+
+// The exit codes of a program that SIGKILL or SIGTERM has ended.
+const exitKilled, exitTerminated = 137, 143
+
+var errDockerStopped = errors.New("dockerd does not run")
+
+// dockerLister lists Docker's containers through dockerd, because containerd knows only the running ones.
+type dockerLister struct {
+	api    *dockerstate.API
+	daemon atomic.Pointer[dockerDaemon] // nil until a dockerd has answered
+}
+
+type dockerDaemon struct{ pid, dataRoot string }
+
+// list returns errDockerStopped without a call of the API, which would make systemd start dockerd.
+func (d *dockerLister) list(ctx context.Context) (all []dockerstate.Listed, dataRoot string, err error) {
+	pid, daemon := d.api.DaemonPID(), d.daemon.Load()
+	if pid == "" {
+		return nil, "", errDockerStopped
+	}
+	if daemon == nil || daemon.pid != pid {
+		daemon = &dockerDaemon{pid: pid}
+		if daemon.dataRoot, err = d.api.DataRoot(ctx); err != nil {
+			return nil, "", err
+		}
+		d.daemon.Store(daemon)
+	}
+	all, err = d.api.List(ctx)
+	return all, daemon.dataRoot, err
+}
+
+func (d *dockerLister) isInstalled() bool {
+	_, err := os.Stat(d.api.Socket())
+	return err == nil || d.daemon.Load() != nil
+}
+
+func (s *scan) dockerContainers(ctx context.Context, docker *dockerLister) (list []Container, err error) {
+	bridges := s.Net.DockerBridges()
+	usesDocker := docker.isInstalled() || len(bridges) > 0
+	if !usesDocker || s.Containerd.Ignored(dockerstate.Namespace) {
+		return nil, nil
+	}
+	all, dataRoot, err := docker.list(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list Docker's containers: %w", err)
+	}
+	for _, listed := range all {
+		c := fromDockerListing(listed, bridges)
+		if !s.covers(c) {
+			continue
+		}
+		details, err := dockerstate.ReadDetails(dataRoot, listed.ID)
+		if err != nil { // The container was just removed, or `stellar check` reports that the files are unreadable.
+			details.StoppedByUser = listed.ExitCode() == exitKilled || listed.ExitCode() == exitTerminated
+		}
+		c.Status = dockerStatus(listed, details, time.Now())
+		c.Aliases, c.ExposedPorts, c.PublishedPorts = details.Aliases, details.ExposedPorts, endpoints.DescribePorts(details.Ports, nil)
+		list = append(list, s.complete(c))
+	}
+	return list, nil
+}
+
+// fromDockerListing returns a container without its Status. bridges maps the managed bridges to their Stellar networks.
+func fromDockerListing(l dockerstate.Listed, bridges map[string]string) Container {
+	c := Container{Key: events.Key{Namespace: dockerstate.Namespace, ID: l.ID}, Name: l.Name(), Image: l.Image, Created: time.Unix(l.Created, 0), Labels: l.Labels}
+	c.Project, c.Service = l.Compose()
+	if owner, ok := strings.CutPrefix(l.HostConfig.NetworkMode, "container:"); ok {
+		c.NetworkOf = owner
+	}
+	if declines(l.Labels[labels.Network]) {
+		return c
+	}
+	for _, network := range ipam.SplitNames(strings.ReplaceAll(l.Labels[labels.Network], " ", "")) {
+		if network == "true" {
+			network = ipam.DefaultNetwork
+		}
+		c.Networks = append(c.Networks, network)
+	}
+	for name := range l.NetworkSettings.Networks {
+		isBuiltIn := name == "host" || name == "none" || name == "bridge"
+		if network := bridges[dockerstate.BridgeName(name)]; network != "" {
+			c.Networks = append(c.Networks, network)
+		} else if !isBuiltIn {
+			c.PlainEngine = true
+		}
+	}
+	return c
+}
+
+// dockerStatus is pure.
+func dockerStatus(l dockerstate.Listed, d dockerstate.Details, now time.Time) Status {
+	running := Status{State: api.ServiceRunning, Health: api.ServiceHealth(l.Health()), Since: d.Started}
+	ended := Status{ExitCode: l.ExitCode(), Since: d.Finished}
+	if d.OutOfMemory && ended.ExitCode == exitKilled {
+		ended.Reason = "out of memory"
+	}
+	switch {
+	case l.State == "running":
+		if d.Restarts >= loopRestarts && now.Sub(d.Started) < stableAfter {
+			running.State = api.ServiceRestarting
+		}
+		return running
+	case l.State == "paused":
+		running.State = api.ServicePaused
+		return running
+	case l.State == "restarting":
+		ended.State = api.ServiceRestarting
+	case d.FailedToStart: // Docker's message can quote the command or a mount, which must not leave the node.
+		ended.State, ended.Reason = api.ServiceCrashed, cmp.Or(ended.Reason, reasonNotStarted)
+	case l.State == "created":
+		ended.State = api.ServiceCreated
+	case d.StoppedByUser || l.State == "removing":
+		ended.State = api.ServiceStopped
+	case ended.ExitCode == 0:
+		ended.State = api.ServiceCompleted
+	default:
+		ended.State = api.ServiceCrashed
+	}
+	return ended
+}

@@ -1,0 +1,129 @@
+// Package inventory reports a node's containers with their states, and joins all nodes' reports into the view of
+// `stellar service ls`.
+//
+// A report covers only the containers of Stellar's networks and compose projects, stopped ones too. It is collected
+// when somebody asks, and is never replicated by Raft. What a node or an engine does not report is unknown, never stopped.
+package inventory
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/agent"
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/engine/compose/projectfile"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/service/endpoints"
+	"stellar.io/stellar/ipam"
+)
+
+// Container is a container of this node.
+type Container struct {
+	events.Key // The namespace is dockerstate.Namespace for all of Docker's containers.
+	Status
+
+	Name             string
+	Image            string
+	Created          time.Time
+	Project, Service string // A one-off container has no Service.
+	// Labels can hold secrets. A container of nerdctl or ctr has only the labels that the agent reads.
+	Labels map[string]string
+	Stray  bool
+
+	NetworkOf   string                // the ID of the container whose network namespace this sidecar shares
+	Networks    []string              // its Stellar networks, also while it is stopped; sorted
+	Addresses   map[string]netip.Addr // by Stellar network, while it is attached
+	Aliases     []string              // its DNS names besides Name and Service
+	PlainEngine bool                  // See api.ServiceInstance.
+
+	ExposedPorts   []string
+	PublishedPorts []api.PublishedPort
+}
+
+// Status is the part of a Container that changes when its program starts or ends. api.ServiceInstance explains the fields.
+type Status struct {
+	State    api.ServiceState
+	Health   api.ServiceHealth
+	ExitCode int
+	Since    time.Time
+	Reason   string
+}
+
+// Inventory collects the containers of one node. It is safe for concurrent use.
+type Inventory struct {
+	node   string
+	parts  service.Ready
+	docker dockerLister
+}
+
+// New returns the inventory of the node with a name.
+func New(node, dockerSocket string, parts service.Ready) *Inventory {
+	return &Inventory{node: node, parts: parts, docker: dockerLister{api: dockerstate.NewAPI(dockerSocket)}}
+}
+
+var errStarting = errors.New("the agent has not read containerd's containers yet")
+
+// Collect returns the containers whose compose project matches, in no order. The project of a container without
+// compose is "". After an error the list is incomplete, but has the containers of the engines that did answer.
+func (inv *Inventory) Collect(ctx context.Context, match func(project string) bool) ([]Container, error) {
+	p, err := inv.parts()
+	if err != nil {
+		return nil, err
+	}
+	if !chans.Closed(p.Agent.Settled()) {
+		return nil, errStarting
+	}
+	s := &scan{Parts: p, match: match, projects: p.Networks.Projects(), endpoints: map[events.Key][]agent.Endpoint{}}
+	for _, e := range p.Agent.Endpoints() {
+		key := events.Key{Namespace: dockerstate.PlainNamespace(e.Key.Namespace), ID: e.Key.ID}
+		s.endpoints[key] = append(s.endpoints[key], e)
+	}
+	ofContainerd, containerdErr := s.containerdContainers(ctx)
+	ofDocker, dockerErr := s.dockerContainers(ctx, &inv.docker)
+	return append(ofContainerd, ofDocker...), errors.Join(containerdErr, dockerErr)
+}
+
+// scan is one call of Collect.
+type scan struct {
+	*service.Parts
+	match     func(project string) bool
+	projects  projectfile.File
+	endpoints map[events.Key][]agent.Endpoint
+}
+
+// covers reports whether a container belongs into the report.
+func (s *scan) covers(c Container) bool {
+	inNetwork := len(c.Networks) > 0 || len(s.endpoints[c.Key]) > 0
+	ownerInNetwork := len(s.endpoints[events.Key{Namespace: c.Namespace, ID: c.NetworkOf}]) > 0
+	isStellars := inNetwork || ownerInNetwork || s.projects.Project(c.Project).Recorded
+	return isStellars && s.match(c.Project)
+}
+
+// complete adds what the agent knows about a container.
+func (s *scan) complete(c Container) Container {
+	c.Stray, c.Addresses = s.projects.IsStray(c.ID), map[string]netip.Addr{}
+	for _, e := range s.endpoints[c.Key] {
+		if e.Network != "" {
+			c.Networks = append(c.Networks, e.Network)
+		}
+		switch e.State {
+		case agent.StateAttached, agent.StateProvisional, agent.StateShared:
+			c.Addresses[e.Network] = e.Address
+		}
+		c.Aliases = slices.Concat(c.Aliases, []string{e.Hostname, e.Service}, ipam.SplitNames(e.Names.Secondary), ipam.SplitNames(e.Names.Aliases))
+		c.PublishedPorts = append(c.PublishedPorts, endpoints.DescribePorts(e.Ports, e.IPv6Ports)...)
+	}
+	slices.Sort(c.Networks)
+	c.Networks = slices.Compact(c.Networks)
+	c.PlainEngine = c.PlainEngine && len(c.Networks) == 0
+	return c
+}
+
+// declines reports whether a value of the label stellar.io/network keeps a container out of Stellar's networks.
+func declines(label string) bool { return label == "false" || label == "none" }

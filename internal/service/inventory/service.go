@@ -1,0 +1,199 @@
+package inventory
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/engine/compose/projectfile"
+	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/service/portadmin"
+	"stellar.io/stellar/ipam"
+)
+
+const (
+	// collectTimeout bounds the calls of this node's engines. peerTimeout leaves another node time to report that they hang.
+	collectTimeout = 4 * time.Second
+	peerTimeout    = collectTimeout + membership.RelayTimeout
+	// reportLevel is the first ipam.Level whose nodes report their containers.
+	reportLevel = 5
+)
+
+var (
+	errTooOld    = errors.New("the node runs a version of Stellar that does not report services")
+	errNoAnswer  = errors.New("the node's agent does not answer")
+	errNoAddress = errors.New("the node's address is not known until the cluster has a leader")
+)
+
+var _ server.Services = (*Inventory)(nil)
+
+// report is one node's list of its own services.
+type report struct {
+	items []api.ServiceInstance
+	err   error
+}
+
+// Services implements server.Services.
+func (inv *Inventory) Services(ctx context.Context, project string) (api.ServiceList, error) {
+	p, err := inv.parts()
+	if err != nil {
+		return api.ServiceList{}, err
+	}
+	match := func(name string) bool { return name != "" && (project == "" || name == project) }
+	placements := slices.DeleteFunc(p.Networks.Placements(), func(pl api.Placement) bool { return !match(pl.Project) })
+	if _, forwarded := server.Forwarded(ctx); forwarded {
+		return api.ServiceList{Items: inv.ownServices(ctx, p, match, placements)}, nil
+	}
+	var own []api.ServiceInstance
+	var collecting sync.WaitGroup
+	collecting.Go(func() { own = inv.ownServices(ctx, p, match, placements) })
+	reports := askPeers(ctx, p, project, placements)
+	collecting.Wait()
+	return joinReports(own, reports, placements), nil
+}
+
+// ownServices returns this node's report.
+func (inv *Inventory) ownServices(ctx context.Context, p *service.Parts, match func(string) bool, placements []api.Placement) (items []api.ServiceInstance) {
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
+	defer cancel()
+	containers, err := inv.Collect(ctx, match)
+	projects := p.Networks.Projects()
+	_, forwards := p.Forwards.Routes()
+	for _, c := range containers {
+		if c.Service == "" {
+			continue
+		}
+		items = append(items, api.ServiceInstance{
+			Project: c.Project, Service: c.Service, Name: c.Name, Namespace: c.Namespace, Container: c.ID,
+			State: c.State, Health: c.Health, ExitCode: c.ExitCode, Since: c.Since, Reason: c.Reason, Copy: copyOf(c, projects, placements),
+			Networks: c.Networks, PlainEngine: c.PlainEngine,
+			ExposedPorts: c.ExposedPorts, PublishedPorts: c.PublishedPorts, ForwardedPorts: forwardedTo(c, forwards.Ports),
+		})
+	}
+	for _, placement := range placements {
+		if placement.Local {
+			items = append(items, withoutContainer(placement, items, err)...)
+		}
+	}
+	for i := range items {
+		items[i].Node, items[i].Local = inv.node, true
+	}
+	return items
+}
+
+func copyOf(c Container, projects projectfile.File, placements []api.Placement) api.ServiceCopy {
+	switch {
+	case c.Stray:
+		return api.CopyStray
+	case slices.Contains(projects.Project(c.Project).Services, c.Service):
+		return ""
+	case len(projectfile.NodesOf(projects.PeersOf(c.Project, placements, c.Networks...), c.Service)) > 0:
+		return api.CopyReplica
+	}
+	return ""
+}
+
+// forwardedTo returns the forwarded ports whose target is one of a container's names.
+func forwardedTo(c Container, all []ipam.PortForward) (ports []api.PortForward) {
+	if c.Stray {
+		return nil
+	}
+	names := append([]string{c.Name, c.Service}, c.Aliases...)
+	for _, f := range all {
+		hasName := slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, f.Target) })
+		if hasName && slices.Contains(c.Networks, f.Network) {
+			ports = append(ports, portadmin.Describe(f))
+		}
+	}
+	return ports
+}
+
+// withoutContainer returns an instance for each service of a placement that is missing in its node's report.
+// incomplete is why the report may lack containers, or nil.
+func withoutContainer(p api.Placement, reported []api.ServiceInstance, incomplete error) (items []api.ServiceInstance) {
+	if !p.Recorded && incomplete == nil { // The placement's services are only derived from the containers' DNS names.
+		return nil
+	}
+	for _, name := range p.Services {
+		if slices.ContainsFunc(reported, func(s api.ServiceInstance) bool { return s.Project == p.Project && s.Service == name }) {
+			continue
+		}
+		item := api.ServiceInstance{Project: p.Project, Service: name, Node: p.Node, State: api.ServiceAbsent}
+		if incomplete != nil {
+			item.State, item.Reason = api.ServiceUnknown, incomplete.Error()
+		}
+		items = append(items, item)
+	}
+	return items
+}
+
+// askPeers returns the other nodes' reports by node name.
+func askPeers(ctx context.Context, p *service.Parts, project string, placements []api.Placement) map[string]report {
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+	defer cancel()
+	var mu sync.Mutex // guards reports
+	reports := map[string]report{}
+	monitored := p.Monitored()
+	p.EachPeer(func(node ipam.Node) {
+		// A dead machine must not delay the commands of projects in which it has no part.
+		hasPlacement := slices.ContainsFunc(placements, func(pl api.Placement) bool { return pl.Node == node.Name })
+		r := report{err: errNoAnswer}
+		if hasPlacement || !monitored.Of(node.ID).Down() {
+			r.items, r.err = askPeer(ctx, p, node, project)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		reports[node.Name] = r
+	})
+	return reports
+}
+
+func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project string) ([]api.ServiceInstance, error) {
+	if node.Version.Level() < reportLevel {
+		return nil, errTooOld
+	}
+	c, err := p.Relay(ctx, node.ID, node.Address)
+	if err != nil {
+		return nil, errNoAnswer
+	}
+	list, err := c.Services(ctx, project)
+	return list.Items, err
+}
+
+// joinReports is pure. A node reports only for itself, and the commands in the findings are always this node's own text.
+func joinReports(own []api.ServiceInstance, reports map[string]report, placements []api.Placement) api.ServiceList {
+	list := api.ServiceList{Items: own}
+	for node, r := range reports {
+		if r.err != nil {
+			list.Silent = append(list.Silent, api.SilentNode{Node: node, Error: r.err.Error()})
+		}
+		for _, item := range r.items {
+			item.Node, item.Local = node, false
+			list.Items = append(list.Items, item)
+		}
+	}
+	for _, p := range placements {
+		r, wasAsked := reports[p.Node]
+		if !wasAsked {
+			r.err = errNoAddress
+		}
+		if !p.Local && r.err != nil {
+			list.Items = append(list.Items, withoutContainer(p, nil, r.err)...)
+		}
+	}
+	for i, item := range list.Items {
+		list.Items[i].Problem = problemOf(item, placements)
+	}
+	slices.SortFunc(list.Silent, func(a, b api.SilentNode) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(list.Items, func(a, b api.ServiceInstance) int {
+		return cmp.Or(cmp.Compare(a.Project, b.Project), cmp.Compare(a.Service, b.Service), cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name))
+	})
+	return list
+}

@@ -1,0 +1,75 @@
+package inventory
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/hint"
+	"stellar.io/stellar/internal/engine/compose/projectfile"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/engine/runline"
+)
+
+// reasonNotStarted is the Status.Reason of a container that has no logs, because its program never ran.
+const reasonNotStarted = "Docker cannot start it"
+
+// problemOf returns the finding for an instance, or nil. A finished job and a container that a user has stopped have none.
+func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFinding {
+	finding := func(code, predicate, fix string) *api.CheckFinding {
+		return &api.CheckFinding{
+			Node: s.Node, Code: code, Severity: api.SeverityError, Subject: s.Project + "/" + s.Service,
+			Message: fmt.Sprintf("the service %s of project %s %s", s.Service, s.Project, predicate),
+			Mend:    hint.Checked("on node " + s.Node + fix),
+		}
+	}
+	logs := ": " + engineCommand(s, "logs --tail 50")
+	switch {
+	case s.State == api.ServiceStopped, s.State == api.ServiceCompleted, s.State == api.ServiceCreated:
+		return nil
+	case s.Copy == api.CopyStray:
+		return finding(cause.ServiceStray,
+			fmt.Sprintf("has a stray copy on %s, %s; no name or forwarded port leads to the copy, because the data is on %s", s.Node, s.Name, dataNodes(s, placements)),
+			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s; or accept it, with its empty or old data: stellar compose up -d %[1]s", runline.Quote(s.Service)))
+	case s.State == api.ServiceCrashed && s.Reason == reasonNotStarted:
+		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+engineCommand(s, "start"))
+	case s.State == api.ServiceCrashed:
+		return finding(cause.ServiceCrashed, "has crashed on "+s.Node+exitText(s), logs)
+	case s.State == api.ServiceRestarting:
+		return finding(cause.ServiceRestarting, "keeps restarting on "+s.Node+exitText(s), logs)
+	case s.State == api.ServiceRunning && s.Health == api.HealthUnhealthy:
+		return finding(cause.ServiceUnhealthy, "is unhealthy on "+s.Node, logs)
+	}
+	return nil
+}
+
+// dataNodes names the nodes for which a stray copy's service is recorded.
+func dataNodes(s api.ServiceInstance, placements []api.Placement) string {
+	ofProject := slices.DeleteFunc(slices.Clone(placements), func(p api.Placement) bool { return p.Project != s.Project })
+	return cmp.Or(strings.Join(projectfile.NodesOf(ofProject, s.Service), " and "), "another machine")
+}
+
+func exitText(s api.ServiceInstance) string {
+	switch {
+	case s.ExitCode == 0:
+		return ""
+	case s.Reason != "":
+		return fmt.Sprintf(" (exit code %d, %s)", s.ExitCode, s.Reason)
+	}
+	return fmt.Sprintf(" (exit code %d)", s.ExitCode)
+}
+
+// engineCommand returns a command of Docker or nerdctl for the instance's container. It works in any directory.
+func engineCommand(s api.ServiceInstance, verb string) string {
+	program := "nerdctl --namespace " + runline.Quote(s.Namespace)
+	switch s.Namespace {
+	case dockerstate.Namespace:
+		program = "docker"
+	case "default":
+		program = "nerdctl"
+	}
+	return program + " " + verb + " " + runline.Quote(s.Name)
+}
