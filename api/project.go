@@ -68,6 +68,20 @@ type ProjectSource struct {
 	// Storage maps the project's writable volumes and host directories to a service that mounts each. The key is the
 	// engine's name of a volume, or an absolute path. By that key the agent recognizes a service that was renamed.
 	Storage map[string]string `json:"storage,omitempty"`
+	// Hazards are the warnings about the split that the user has accepted. `up` repeats them without asking again.
+	Hazards []string `json:"hazards,omitempty"`
+	// Docker is nil if nerdctl runs the project, or a file has come from a pipe.
+	Docker *ComposeFiles `json:"docker,omitempty"`
+}
+
+// ComposeFiles says where `docker compose` finds a project. All paths are absolute.
+type ComposeFiles struct {
+	Directory string   `json:"directory"`
+	Files     []string `json:"files"`              // the user's compose files
+	EnvFiles  []string `json:"envFiles,omitempty"` // given with --env-file
+	Override  string   `json:"override,omitempty"` // Stellar's saved override; empty if the project has none
+	// Command is a shell command that runs `stellar compose` on the project, without a verb. It is only shown in hints.
+	Command string `json:"command"`
 }
 
 // PlacementChange changes this node's Placement of a project.

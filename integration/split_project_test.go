@@ -119,7 +119,7 @@ func liveSplitProject(t *testing.T, dockerAtHome bool) {
 	p.addService()
 	p.moveDatabase()
 
-	home.compose("down")
+	home.compose("down", "app")
 	cloud.says(0, "stellar network allow default shop-back --port tcp/6379", "down")
 	if left := cloud.projectNetworks("shop"); len(left) > 0 {
 		t.Errorf("the last down leaves the networks %v", left)

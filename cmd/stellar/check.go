@@ -17,6 +17,8 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/base/plural"
 	"stellar.io/stellar/internal/diagnose"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/docker"
 )
 
 const (
@@ -108,7 +110,11 @@ func (c *checkCmd) check(ctx context.Context, cl *client.Client, stderr io.Write
 	_, why := cl.Version(alive)
 	cancel()
 	if why == nil {
-		return cl.CheckHost(ctx, c.allNodes)
+		report, err := cl.CheckHost(ctx, c.allNodes)
+		if err == nil {
+			docker.CheckProjects(ctx, cl, engine.Find()[engine.Docker], &report)
+		}
+		return report, err
 	}
 	if code := api.CodeOf(why); code != api.CodeUnreachable && code != api.CodeTimeout || ctx.Err() != nil {
 		return api.CheckReport{}, why

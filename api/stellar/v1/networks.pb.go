@@ -1326,7 +1326,11 @@ func (x *Placement) GetSource() *ProjectSource {
 type ProjectSource struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Maps each writable volume's name and host directory's path to a service that mounts it.
-	Storage       map[string]string `protobuf:"bytes,1,rep,name=storage,proto3" json:"storage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Storage map[string]string `protobuf:"bytes,1,rep,name=storage,proto3" json:"storage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The warnings about the split that the user has accepted.
+	Hazards []string `protobuf:"bytes,2,rep,name=hazards,proto3" json:"hazards,omitempty"`
+	// Unset if nerdctl runs the project, or a file has come from a pipe.
+	Docker        *ComposeFiles `protobuf:"bytes,3,opt,name=docker,proto3" json:"docker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1368,6 +1372,99 @@ func (x *ProjectSource) GetStorage() map[string]string {
 	return nil
 }
 
+func (x *ProjectSource) GetHazards() []string {
+	if x != nil {
+		return x.Hazards
+	}
+	return nil
+}
+
+func (x *ProjectSource) GetDocker() *ComposeFiles {
+	if x != nil {
+		return x.Docker
+	}
+	return nil
+}
+
+// ComposeFiles says where `docker compose` finds a project. All paths are absolute.
+type ComposeFiles struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Directory string                 `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
+	Files     []string               `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	EnvFiles  []string               `protobuf:"bytes,3,rep,name=env_files,json=envFiles,proto3" json:"env_files,omitempty"`
+	// Stellar's saved override; empty if the project has none.
+	Override string `protobuf:"bytes,4,opt,name=override,proto3" json:"override,omitempty"`
+	// A shell command that runs `stellar compose` on the project, without a verb. It is only shown in hints.
+	Command       string `protobuf:"bytes,5,opt,name=command,proto3" json:"command,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ComposeFiles) Reset() {
+	*x = ComposeFiles{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ComposeFiles) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ComposeFiles) ProtoMessage() {}
+
+func (x *ComposeFiles) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ComposeFiles.ProtoReflect.Descriptor instead.
+func (*ComposeFiles) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ComposeFiles) GetDirectory() string {
+	if x != nil {
+		return x.Directory
+	}
+	return ""
+}
+
+func (x *ComposeFiles) GetFiles() []string {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ComposeFiles) GetEnvFiles() []string {
+	if x != nil {
+		return x.EnvFiles
+	}
+	return nil
+}
+
+func (x *ComposeFiles) GetOverride() string {
+	if x != nil {
+		return x.Override
+	}
+	return ""
+}
+
+func (x *ComposeFiles) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
 type ProjectNetwork struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1384,7 +1481,7 @@ type ProjectNetwork struct {
 
 func (x *ProjectNetwork) Reset() {
 	*x = ProjectNetwork{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[22]
+	mi := &file_stellar_v1_networks_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1493,7 @@ func (x *ProjectNetwork) String() string {
 func (*ProjectNetwork) ProtoMessage() {}
 
 func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[22]
+	mi := &file_stellar_v1_networks_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1506,7 @@ func (x *ProjectNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProjectNetwork.ProtoReflect.Descriptor instead.
 func (*ProjectNetwork) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{22}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ProjectNetwork) GetName() string {
@@ -1475,7 +1572,7 @@ type Network struct {
 
 func (x *Network) Reset() {
 	*x = Network{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[23]
+	mi := &file_stellar_v1_networks_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1584,7 @@ func (x *Network) String() string {
 func (*Network) ProtoMessage() {}
 
 func (x *Network) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[23]
+	mi := &file_stellar_v1_networks_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1597,7 @@ func (x *Network) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Network.ProtoReflect.Descriptor instead.
 func (*Network) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{23}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Network) GetName() string {
@@ -1599,7 +1696,7 @@ type NetworkGrant struct {
 
 func (x *NetworkGrant) Reset() {
 	*x = NetworkGrant{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[24]
+	mi := &file_stellar_v1_networks_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1611,7 +1708,7 @@ func (x *NetworkGrant) String() string {
 func (*NetworkGrant) ProtoMessage() {}
 
 func (x *NetworkGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[24]
+	mi := &file_stellar_v1_networks_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1624,7 +1721,7 @@ func (x *NetworkGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkGrant.ProtoReflect.Descriptor instead.
 func (*NetworkGrant) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{24}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NetworkGrant) GetFrom() string {
@@ -1664,7 +1761,7 @@ type NetworkNode struct {
 
 func (x *NetworkNode) Reset() {
 	*x = NetworkNode{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[25]
+	mi := &file_stellar_v1_networks_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1676,7 +1773,7 @@ func (x *NetworkNode) String() string {
 func (*NetworkNode) ProtoMessage() {}
 
 func (x *NetworkNode) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[25]
+	mi := &file_stellar_v1_networks_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1689,7 +1786,7 @@ func (x *NetworkNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworkNode.ProtoReflect.Descriptor instead.
 func (*NetworkNode) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{25}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NetworkNode) GetNode() string {
@@ -1753,7 +1850,7 @@ type NetworksSetDockerNetworkRequest struct {
 
 func (x *NetworksSetDockerNetworkRequest) Reset() {
 	*x = NetworksSetDockerNetworkRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[26]
+	mi := &file_stellar_v1_networks_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1862,7 @@ func (x *NetworksSetDockerNetworkRequest) String() string {
 func (*NetworksSetDockerNetworkRequest) ProtoMessage() {}
 
 func (x *NetworksSetDockerNetworkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[26]
+	mi := &file_stellar_v1_networks_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1875,7 @@ func (x *NetworksSetDockerNetworkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksSetDockerNetworkRequest.ProtoReflect.Descriptor instead.
 func (*NetworksSetDockerNetworkRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{26}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NetworksSetDockerNetworkRequest) GetName() string {
@@ -1839,7 +1936,7 @@ type NetworksSetDockerNetworkResponse struct {
 
 func (x *NetworksSetDockerNetworkResponse) Reset() {
 	*x = NetworksSetDockerNetworkResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[27]
+	mi := &file_stellar_v1_networks_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1851,7 +1948,7 @@ func (x *NetworksSetDockerNetworkResponse) String() string {
 func (*NetworksSetDockerNetworkResponse) ProtoMessage() {}
 
 func (x *NetworksSetDockerNetworkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[27]
+	mi := &file_stellar_v1_networks_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1864,7 +1961,7 @@ func (x *NetworksSetDockerNetworkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NetworksSetDockerNetworkResponse.ProtoReflect.Descriptor instead.
 func (*NetworksSetDockerNetworkResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{27}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NetworksSetDockerNetworkResponse) GetObstacle() string {
@@ -1913,7 +2010,7 @@ type DockerConvertRequest struct {
 
 func (x *DockerConvertRequest) Reset() {
 	*x = DockerConvertRequest{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[28]
+	mi := &file_stellar_v1_networks_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1925,7 +2022,7 @@ func (x *DockerConvertRequest) String() string {
 func (*DockerConvertRequest) ProtoMessage() {}
 
 func (x *DockerConvertRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[28]
+	mi := &file_stellar_v1_networks_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1938,7 +2035,7 @@ func (x *DockerConvertRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConvertRequest.ProtoReflect.Descriptor instead.
 func (*DockerConvertRequest) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{28}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DockerConvertRequest) GetAction() string {
@@ -1992,7 +2089,7 @@ type DockerConvertResponse struct {
 
 func (x *DockerConvertResponse) Reset() {
 	*x = DockerConvertResponse{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[29]
+	mi := &file_stellar_v1_networks_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2004,7 +2101,7 @@ func (x *DockerConvertResponse) String() string {
 func (*DockerConvertResponse) ProtoMessage() {}
 
 func (x *DockerConvertResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[29]
+	mi := &file_stellar_v1_networks_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2017,7 +2114,7 @@ func (x *DockerConvertResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerConvertResponse.ProtoReflect.Descriptor instead.
 func (*DockerConvertResponse) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{29}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DockerConvertResponse) GetProgress() string {
@@ -2078,7 +2175,7 @@ type DockerNetworkOutcome struct {
 
 func (x *DockerNetworkOutcome) Reset() {
 	*x = DockerNetworkOutcome{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[30]
+	mi := &file_stellar_v1_networks_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2090,7 +2187,7 @@ func (x *DockerNetworkOutcome) String() string {
 func (*DockerNetworkOutcome) ProtoMessage() {}
 
 func (x *DockerNetworkOutcome) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[30]
+	mi := &file_stellar_v1_networks_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2103,7 +2200,7 @@ func (x *DockerNetworkOutcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerNetworkOutcome.ProtoReflect.Descriptor instead.
 func (*DockerNetworkOutcome) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{30}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DockerNetworkOutcome) GetName() string {
@@ -2201,7 +2298,7 @@ type DockerContainer struct {
 
 func (x *DockerContainer) Reset() {
 	*x = DockerContainer{}
-	mi := &file_stellar_v1_networks_proto_msgTypes[31]
+	mi := &file_stellar_v1_networks_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2310,7 @@ func (x *DockerContainer) String() string {
 func (*DockerContainer) ProtoMessage() {}
 
 func (x *DockerContainer) ProtoReflect() protoreflect.Message {
-	mi := &file_stellar_v1_networks_proto_msgTypes[31]
+	mi := &file_stellar_v1_networks_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2323,7 @@ func (x *DockerContainer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DockerContainer.ProtoReflect.Descriptor instead.
 func (*DockerContainer) Descriptor() ([]byte, []int) {
-	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{31}
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DockerContainer) GetName() string {
@@ -2343,12 +2440,20 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\bnetworks\x18\v \x03(\tR\bnetworks\x12\x12\n" +
 	"\x04uses\x18\f \x03(\tR\x04uses\x12\x18\n" +
 	"\aremoved\x18\r \x03(\tR\aremoved\x121\n" +
-	"\x06source\x18\x0e \x01(\v2\x19.stellar.v1.ProjectSourceR\x06source\"\x8d\x01\n" +
+	"\x06source\x18\x0e \x01(\v2\x19.stellar.v1.ProjectSourceR\x06source\"\xd9\x01\n" +
 	"\rProjectSource\x12@\n" +
-	"\astorage\x18\x01 \x03(\v2&.stellar.v1.ProjectSource.StorageEntryR\astorage\x1a:\n" +
+	"\astorage\x18\x01 \x03(\v2&.stellar.v1.ProjectSource.StorageEntryR\astorage\x12\x18\n" +
+	"\ahazards\x18\x02 \x03(\tR\ahazards\x120\n" +
+	"\x06docker\x18\x03 \x01(\v2\x18.stellar.v1.ComposeFilesR\x06docker\x1a:\n" +
 	"\fStorageEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x95\x01\n" +
+	"\fComposeFiles\x12\x1c\n" +
+	"\tdirectory\x18\x01 \x01(\tR\tdirectory\x12\x14\n" +
+	"\x05files\x18\x02 \x03(\tR\x05files\x12\x1b\n" +
+	"\tenv_files\x18\x03 \x03(\tR\benvFiles\x12\x1a\n" +
+	"\boverride\x18\x04 \x01(\tR\boverride\x12\x18\n" +
+	"\acommand\x18\x05 \x01(\tR\acommand\"\x8d\x01\n" +
 	"\x0eProjectNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\binternal\x18\x02 \x01(\bR\binternal\x12\x16\n" +
@@ -2462,7 +2567,7 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworksCreateRequest)(nil),            // 0: stellar.v1.NetworksCreateRequest
 	(*NetworksListRequest)(nil),              // 1: stellar.v1.NetworksListRequest
@@ -2486,73 +2591,75 @@ var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworksChangePlacementResponse)(nil),  // 19: stellar.v1.NetworksChangePlacementResponse
 	(*Placement)(nil),                        // 20: stellar.v1.Placement
 	(*ProjectSource)(nil),                    // 21: stellar.v1.ProjectSource
-	(*ProjectNetwork)(nil),                   // 22: stellar.v1.ProjectNetwork
-	(*Network)(nil),                          // 23: stellar.v1.Network
-	(*NetworkGrant)(nil),                     // 24: stellar.v1.NetworkGrant
-	(*NetworkNode)(nil),                      // 25: stellar.v1.NetworkNode
-	(*NetworksSetDockerNetworkRequest)(nil),  // 26: stellar.v1.NetworksSetDockerNetworkRequest
-	(*NetworksSetDockerNetworkResponse)(nil), // 27: stellar.v1.NetworksSetDockerNetworkResponse
-	(*DockerConvertRequest)(nil),             // 28: stellar.v1.DockerConvertRequest
-	(*DockerConvertResponse)(nil),            // 29: stellar.v1.DockerConvertResponse
-	(*DockerNetworkOutcome)(nil),             // 30: stellar.v1.DockerNetworkOutcome
-	(*DockerContainer)(nil),                  // 31: stellar.v1.DockerContainer
-	nil,                                      // 32: stellar.v1.ProjectSource.StorageEntry
-	nil,                                      // 33: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	nil,                                      // 34: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	nil,                                      // 35: stellar.v1.DockerConvertRequest.DeclaredEntry
+	(*ComposeFiles)(nil),                     // 22: stellar.v1.ComposeFiles
+	(*ProjectNetwork)(nil),                   // 23: stellar.v1.ProjectNetwork
+	(*Network)(nil),                          // 24: stellar.v1.Network
+	(*NetworkGrant)(nil),                     // 25: stellar.v1.NetworkGrant
+	(*NetworkNode)(nil),                      // 26: stellar.v1.NetworkNode
+	(*NetworksSetDockerNetworkRequest)(nil),  // 27: stellar.v1.NetworksSetDockerNetworkRequest
+	(*NetworksSetDockerNetworkResponse)(nil), // 28: stellar.v1.NetworksSetDockerNetworkResponse
+	(*DockerConvertRequest)(nil),             // 29: stellar.v1.DockerConvertRequest
+	(*DockerConvertResponse)(nil),            // 30: stellar.v1.DockerConvertResponse
+	(*DockerNetworkOutcome)(nil),             // 31: stellar.v1.DockerNetworkOutcome
+	(*DockerContainer)(nil),                  // 32: stellar.v1.DockerContainer
+	nil,                                      // 33: stellar.v1.ProjectSource.StorageEntry
+	nil,                                      // 34: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	nil,                                      // 35: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	nil,                                      // 36: stellar.v1.DockerConvertRequest.DeclaredEntry
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
-	23, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
-	24, // 1: stellar.v1.NetworksListResponse.grants:type_name -> stellar.v1.NetworkGrant
-	23, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
-	24, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
-	25, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
-	24, // 5: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
-	24, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
-	22, // 7: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
+	24, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
+	25, // 1: stellar.v1.NetworksListResponse.grants:type_name -> stellar.v1.NetworkGrant
+	24, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
+	25, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
+	26, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
+	25, // 5: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
+	25, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
+	23, // 7: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
 	20, // 8: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
 	21, // 9: stellar.v1.NetworksChangePlacementRequest.source:type_name -> stellar.v1.ProjectSource
 	21, // 10: stellar.v1.Placement.source:type_name -> stellar.v1.ProjectSource
-	32, // 11: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
-	33, // 12: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	34, // 13: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	26, // 14: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	35, // 15: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
-	30, // 16: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
-	31, // 17: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
-	0,  // 18: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 19: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 20: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 21: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 22: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 23: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 24: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 25: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 26: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 27: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	16, // 28: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
-	18, // 29: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	26, // 30: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	28, // 31: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
-	4,  // 32: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 33: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 34: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 35: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 36: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 37: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 38: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 39: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 40: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 41: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	17, // 42: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	19, // 43: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	27, // 44: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	29, // 45: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
-	32, // [32:46] is the sub-list for method output_type
-	18, // [18:32] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	33, // 11: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
+	22, // 12: stellar.v1.ProjectSource.docker:type_name -> stellar.v1.ComposeFiles
+	34, // 13: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	35, // 14: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	27, // 15: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	36, // 16: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
+	31, // 17: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
+	32, // 18: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
+	0,  // 19: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 20: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 21: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 22: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 23: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 24: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 25: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 26: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 27: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 28: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	16, // 29: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	18, // 30: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	27, // 31: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
+	29, // 32: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
+	4,  // 33: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 34: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 35: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 36: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 37: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 38: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 39: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 40: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 41: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 42: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	17, // 43: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	19, // 44: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	28, // 45: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
+	30, // 46: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
+	33, // [33:47] is the sub-list for method output_type
+	19, // [19:33] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -2567,7 +2674,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -26,8 +26,13 @@ type Cluster struct {
 	Containers func(context.Context) ([]string, error)
 	// Services lists the services that have containers here, other than one-off ones.
 	Services func(context.Context) ([]string, error)
-	Keep     []string // networks that Down does not leave
-	Share    *Share   // set by Locate
+	// Remove stops and removes the containers of services that have left the file. Their volumes stay.
+	Remove func(ctx context.Context, services []string) error
+	// ReadWhole plans the services of all profiles, and lists the services that the enabled profiles select.
+	ReadWhole func(context.Context) (whole *Plan, enabled []string, err error)
+
+	Keep  []string // networks that Down does not leave
+	Share *Share   // set by Locate
 
 	change          api.PlacementChange // what Record saves
 	dockerAllowFrom ipam.AllowFrom      // as the agent has reported it to Leave

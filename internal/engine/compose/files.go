@@ -3,6 +3,8 @@ package compose
 import (
 	"bytes"
 	"cmp"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -51,6 +53,20 @@ func IsOverride(path string) bool {
 	}
 	text, err := input.File(path, maxOverride)
 	return err == nil && bytes.HasPrefix(text, []byte(strings.TrimSpace(OverrideHeader)))
+}
+
+// ListedOverride is the name that Stellar suggests for its override if the user has an override too.
+const ListedOverride = "compose.stellar.yaml"
+
+// IsMissing reports whether a path is known not to exist.
+func IsMissing(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// IsOverrideOrLost is IsOverride, and is also true for a ListedOverride that is missing, as after `git clean`.
+func IsOverrideOrLost(path string) bool {
+	return IsOverride(path) || filepath.Base(path) == ListedOverride && IsMissing(path)
 }
 
 // maxOverride bounds what IsOverride reads.

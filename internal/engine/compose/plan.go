@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -20,13 +19,14 @@ import (
 type Plan struct {
 	Project  string
 	services map[string]*Service
+	volumes  map[string]SourceConfig
 	run      *OneOff
 }
 
 // NewPlan translates p. run is nil unless the verb is `run`. The functions are the engine's part: network,
 // which may be nil, gets each network that the project creates, and service gets each service.
 func NewPlan(p *Project, run *OneOff, network func(*Network, NetworkConfig), service func(*Service)) *Plan {
-	plan := &Plan{Project: p.Name, services: map[string]*Service{}, run: run}
+	plan := &Plan{Project: p.Name, services: map[string]*Service{}, volumes: p.Volumes, run: run}
 	networks := planNetworks(p, network)
 	for name, config := range p.Services {
 		s := &Service{Name: name, Config: config, Labels: map[string]string{}, findings: findings{subject: "service " + name}, declared: networks}
@@ -200,12 +200,4 @@ func (p *Plan) ContainerNames(service string, replicas int) (names []string) {
 		names = append(names, ContainerName(p.Project, service, p.services[service].Config, i+1))
 	}
 	return names
-}
-
-// hasVolume reports whether a service can write to a volume, or to a directory of the host. It looks at the file system.
-func (p *Plan) hasVolume(service string) bool {
-	return p.Has(service) && slices.ContainsFunc(p.services[service].Config.Volumes, func(m MountConfig) bool {
-		info, err := os.Stat(m.Source)
-		return !m.ReadOnly && (m.Type == "volume" || m.Type == "bind" && (err != nil || info.IsDir()))
-	})
 }

@@ -34,6 +34,7 @@ type ServiceConfig struct {
 	Scale         *int                      `yaml:"scale"`
 	Healthcheck   HealthConfig              `yaml:"healthcheck"`
 	Volumes       []MountConfig             `yaml:"volumes"`
+	VolumesFrom   []string                  `yaml:"volumes_from"`
 	Secrets       []MountConfig             `yaml:"secrets"`
 	Configs       []MountConfig             `yaml:"configs"`
 	ContainerName string                    `yaml:"container_name"`
@@ -62,8 +63,9 @@ type ServiceConfig struct {
 
 // SourceConfig is an entry of the top-level `volumes`, `secrets` or `configs`.
 type SourceConfig struct {
-	Name string `yaml:"name"`
-	File string `yaml:"file"`
+	Name       string            `yaml:"name"`
+	File       string            `yaml:"file"`
+	DriverOpts map[string]string `yaml:"driver_opts"`
 }
 
 // MountConfig is an item of a service's `volumes`, `secrets` or `configs`.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -12,6 +13,8 @@ import (
 	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose/projectfile"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/ipam"
 )
 
 // Placements asks the agent which services each machine has. Without an answer, offline is set and the list has
@@ -50,41 +53,126 @@ func (c *Cluster) Locate(ctx context.Context, all []api.Placement, offline bool)
 	return err
 }
 
-// Select returns the services that a command which creates containers starts on this machine. It tells the user
-// about the others, and on a terminal asks before it starts a second copy of a service with a volume.
-func (c *Cluster) Select() ([]string, error) {
-	d, err := c.Share.decide()
+// ReadProfiles completes Share with the services of all profiles. A profile that is not in use may have errors, and
+// Share then keeps to the services that the command sees.
+func (c *Cluster) ReadProfiles(ctx context.Context) {
+	if whole, enabled, err := c.ReadWhole(ctx); err == nil {
+		c.Share.whole, c.Share.enabled, c.Share.wholeKnown = whole, enabled, true
+	}
+}
+
+// maySplit reports whether the project is on several machines, or the command may leave services to another machine.
+// Only such a project is worth further calls of compose.
+func (c *Cluster) maySplit(ctx context.Context, cl *client.Client) bool {
+	if c.Share.Split() {
+		return true
+	}
+	// Docker prints only the named services and their dependencies, while nerdctl prints all enabled services.
+	seesOnlyNamed := len(c.Line.Services()) > 0 && c.Namespace == dockerstate.Namespace
+	seesPart := seesOnlyNamed || slices.ContainsFunc(c.Share.enabled, c.Plan.hasProfile)
+	return seesPart && !IsAlone(c.networks(ctx, cl))
+}
+
+// networks returns the cluster's networks, or none if the agent does not answer.
+func (c *Cluster) networks(ctx context.Context, cl *client.Client) []api.Network {
+	if c.Share.offline {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
+	defer cancel()
+	networks, _, _ := cl.Networks(ctx) // The step that creates the networks reports the error.
+	return networks
+}
+
+// IsAlone reports whether a list of the cluster's networks shows no other node.
+func IsAlone(networks []api.Network) bool {
+	cluster, _ := NetworkNamed(networks, ipam.DefaultNetwork)
+	return cluster.Nodes < 2
+}
+
+// Select returns the services that a command which creates containers starts on this machine. It tells the user about
+// the other services, and about what the split breaks. On a terminal it asks before it accepts a new hazard, or a second
+// copy of a service with a volume.
+func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, error) {
+	s := c.Share
+	if c.maySplit(ctx, cl) {
+		c.ReadProfiles(ctx)
+	}
+	if err := c.findLeftovers(ctx); err != nil {
+		return nil, err
+	}
+	d, err := s.decide()
 	if err != nil {
 		return nil, err
 	}
+	if d.change.Project == "" { // The command names a service that does not exist.
+		return d.services, nil
+	}
+	s.own.Services, s.own.Named = union(s.own.Services, d.change.Add), union(s.own.Named, d.change.Named)
+	source := c.Source()
+	if c.Namespace != dockerstate.Namespace { // The project may come from Docker, whose files `check` must not read any more.
+		source.Docker = nil
+	}
+	hazards := slices.Concat(s.fileHazards(d.services), c.plainHazards(ctx, cl))
+	if err := c.announce(d, hazards, source.Hazards); err != nil {
+		return nil, err
+	}
+	stillApplies := func(hazard string) bool { return slices.Contains(s.fileHazards(s.Here()), hazard) }
+	source.Storage, source.Hazards = s.storage(), filter(union(source.Hazards, hazards), stillApplies)
+	d.change.Source, s.own.Source = &source, &source
+	c.change = d.change
+	return d.services, c.acceptExisting(ctx, cl, d.copies)
+}
+
+// announce prints a decision and its hazards, and asks about the hazards that the user has not accepted before.
+func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 	for _, note := range d.notes {
 		c.Env.Say("%s", note)
 	}
-	for _, warning := range d.warnings {
+	for _, warning := range slices.Concat(d.warnings, hazards) {
 		c.Env.Warn("%s", warning)
 	}
-	if len(d.copies) > 0 && !c.Line.Switch("dry-run") {
-		if err := c.Env.Confirm("start a second copy of " + strings.Join(d.copies, ", ")); err != nil {
-			return nil, err
-		}
+	switch {
+	case c.Line.Switch("dry-run"):
+	case len(d.copies) > 0:
+		return c.Env.Confirm("start a second copy of " + strings.Join(d.copies, ", "))
+	case len(without(hazards, accepted)) > 0:
+		return c.Env.Confirm("run " + cmp.Or(strings.Join(d.services, ", "), "the project") + " on this machine")
 	}
-	c.change, c.Share.own.Services = d.change, slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.Share.own.Services, d.change.Add))))
-	return d.services, nil
+	return nil
 }
 
-// Record saves the result of Select, after Create. It warns of a --join that has found nothing.
-func (c *Cluster) Record(ctx context.Context, cl *client.Client) error {
-	if c.Line.Switch("join") && !c.Share.Split() && len(c.change.Uses) == 0 {
-		var others []string
-		for _, p := range c.Share.all {
-			if p.Project != c.Plan.Project && (len(p.Services) > 0 || p.Up) {
-				others = append(others, p.Project+" on "+p.Node)
-			}
-		}
-		c.Env.Warn("--join: no other machine has the project %s, so it is only here. Other projects: %s. A project is named after its folder; -p chooses another name",
-			c.Plan.Project, cmp.Or(strings.Join(others, ", "), "none"))
+// acceptExisting records stray copies at once if they all have containers. Later steps may need a leader, and
+// accepting a copy must not.
+func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies []string) error {
+	if len(copies) == 0 || !c.Share.own.Joined || c.Line.Switch("dry-run") {
+		return nil
 	}
+	existing, err := c.Services(ctx)
+	if err != nil || len(without(copies, existing)) > 0 {
+		return err
+	}
+	return c.Record(ctx, cl)
+}
+
+// Record saves the result of Select, after Create.
+func (c *Cluster) Record(ctx context.Context, cl *client.Client) error {
 	return c.save(ctx, cl, c.change)
+}
+
+// Source returns what this machine has recorded about the project's files.
+func (c *Cluster) Source() api.ProjectSource {
+	return *cmp.Or(c.Share.own.Source, &api.ProjectSource{})
+}
+
+// RecordFiles saves where Docker finds the project, unless that is recorded already.
+func (c *Cluster) RecordFiles(ctx context.Context, cl *client.Client, files *api.ComposeFiles) error {
+	source := c.Source()
+	if reflect.DeepEqual(source.Docker, files) {
+		return nil
+	}
+	source.Docker = files
+	return c.save(ctx, cl, api.PlacementChange{Project: c.Plan.Project, Source: &source})
 }
 
 // save fails only for a project on several machines. Any other works without its record.
@@ -118,6 +206,7 @@ func (c *Cluster) forget(ctx context.Context, cl *client.Client, services []stri
 		c.Env.Warn("this machine still has %s, and the next `up` starts that again; repeat this command when the agent runs: %v", list, err)
 	default:
 		c.Share.own.Services = slices.DeleteFunc(slices.Clone(own.Services), func(name string) bool { return slices.Contains(services, name) })
+		c.Share.own.Removed = union(own.Removed, change.Remove)
 		c.Env.Say("This machine no longer has %s.", list)
 	}
 }
@@ -138,20 +227,4 @@ func (c *Cluster) Explain(ctx context.Context) error {
 		return err
 	}
 	return api.Errorf(api.CodeNotFound, "service %s is on %s, not on this machine", remote[0], s.machinesOf(remote[0])).WithHint("type the command there, in the project's folder")
-}
-
-// ForgetDeleted serves `down SERVICE…` for services that this machine has recorded, but that have neither an entry in
-// the file nor a container. The engine would reject their names, and DNS reserves the names while they are recorded.
-// It reports whether it has served the command.
-func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) bool {
-	named := c.Line.Args
-	if len(named) == 0 || slices.ContainsFunc(named, func(name string) bool { return c.Plan.Has(name) || !c.Share.has(name) }) {
-		return false
-	}
-	existing, err := c.Services(ctx)
-	if err != nil || slices.ContainsFunc(named, func(name string) bool { return slices.Contains(existing, name) }) {
-		return false
-	}
-	c.forget(ctx, cl, named)
-	return true
 }

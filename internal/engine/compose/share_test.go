@@ -2,10 +2,10 @@ package compose
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
-
-	"go.yaml.in/yaml/v3"
 
 	"stellar.io/stellar/api"
 )
@@ -22,11 +22,7 @@ services:
 // or was joined, "-db" means that `down db` has taken it off, and "?" is a machine whose services are not known.
 func TestDecide(t *testing.T) {
 	t.Parallel()
-	var project Project
-	if err := yaml.Unmarshal([]byte(blogConfig), &project); err != nil {
-		t.Fatal(err)
-	}
-	plan := NewPlan(&project, nil, nil, func(s *Service) { s.Networks = []*Network{s.declared["default"]} })
+	plan := mustPlan(t, blogConfig)
 	for _, tt := range []struct{ here, there, line, starts, says string }{
 		{line: "up", starts: "app db proxy"},
 		{here: "db", line: "up", starts: "app db proxy"},
@@ -44,10 +40,7 @@ func TestDecide(t *testing.T) {
 		{here: "+ proxy", there: "?", line: "up proxy", starts: "proxy", says: "Not started here: app"},
 		{here: "+ proxy", there: "app db", line: "up db", starts: "db", says: "type there: stellar compose down db"},
 	} {
-		line, err := ParseLine(strings.Fields(tt.line), func(string, bool) string { return "join" })
-		if err != nil {
-			t.Fatal(err)
-		}
+		line := mustLine(t, tt.line)
 		d, err := newShare(plan, line, append(placement("", tt.here), placement("other", tt.there)...)).decide()
 		if said := fmt.Sprint(d.notes, d.warnings, err); strings.Join(d.services, " ") != tt.starts || !strings.Contains(said, tt.says) {
 			t.Errorf("%+v: starts %v and says %s", tt, d.services, said)
@@ -69,4 +62,99 @@ func placement(node, list string) []api.Placement {
 		return nil
 	}
 	return []api.Placement{p}
+}
+
+// mustPlan plans the output of `compose config`, without the disabled services.
+func mustPlan(t *testing.T, config string, disabled ...string) *Plan {
+	t.Helper()
+	project, err := Parse([]byte(config))
+	if err != nil {
+		t.Fatal(err)
+	}
+	maps.DeleteFunc(project.Services, func(name string, _ ServiceConfig) bool { return slices.Contains(disabled, name) })
+	return NewPlan(project, nil, nil, func(s *Service) { s.Join(func(*Network, ServiceNetwork) {}) })
+}
+
+func mustLine(t *testing.T, text string) *Line {
+	t.Helper()
+	line, err := ParseLine(strings.Fields(text), func(string, bool) string { return "join" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	return line
+}
+
+// mustShare returns a Share that knows all profiles. here and there are lists of TestDecide.
+func mustShare(t *testing.T, config, line, here, there string, disabled ...string) *Share {
+	t.Helper()
+	s := newShare(mustPlan(t, config, disabled...), mustLine(t, line), append(placement("", here), placement("other", there)...))
+	s.whole, s.wholeKnown = mustPlan(t, config), true
+	return s
+}
+
+func wantDecision(t *testing.T, name string, s *Share, starts, says string) {
+	t.Helper()
+	d, err := s.decide()
+	if said := fmt.Sprint(d.notes, d.warnings, err); strings.Join(d.services, " ") != starts || !strings.Contains(said, says) {
+		t.Errorf("%s: starts %v and says %s, want %q and %q", name, d.services, said, starts, says)
+	}
+}
+
+func TestStoppedNamesakeIsUnrelated(t *testing.T) {
+	t.Parallel()
+	plan, line := mustPlan(t, blogConfig), mustLine(t, "up")
+	all := slices.Concat(placement("", "app db proxy"), placement("other", "+ app"))
+	all[0].Up = false
+	wantDecision(t, "on the namesake's machine", newShare(plan, line, all), "", "has services on other")
+
+	all = slices.Concat(placement("third", "app db proxy"), placement("", "+ proxy"), placement("other", "+ db"))
+	all[0].Up = false
+	wantDecision(t, "in the split project", newShare(plan, line, all), "proxy", "No machine has app")
+}
+
+// TestRenamedService has a file whose service db was called pg at the last `up`.
+func TestRenamedService(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ name, line, here, there, leftovers, starts, says, storage string }{
+		{name: "elsewhere", line: "up", here: "+ app", there: "pg", starts: "app", says: "pg, which is on other", storage: "pg"},
+		{name: "as a dependency", line: "up app", here: "+ app", there: "pg", starts: "app", storage: "pg"},
+		{name: "named", line: "up db", here: "+ app", there: "pg", starts: "db", says: "keeps its data on other", storage: "db"},
+		{name: "updated there", line: "up", here: "+ app", there: "db pg", starts: "app", storage: "db"},
+		{name: "here", line: "up", here: "+ pg", there: "app", starts: "db", storage: "db"},
+		{name: "beside the old container", line: "up", here: "+ pg", there: "app", leftovers: "pg", says: "--remove-orphans", storage: "pg"},
+	} {
+		s := mustShare(t, blogConfig, tt.line, tt.here, tt.there)
+		s.own.Source, s.leftovers = &api.ProjectSource{Storage: map[string]string{"data": "pg"}}, strings.Fields(tt.leftovers)
+		wantDecision(t, tt.name, s, tt.starts, tt.says)
+		s.own.Services = union(s.own.Services, strings.Fields(tt.starts))
+		if got := s.storage()["data"]; got != tt.storage {
+			t.Errorf("%s: the volume is recorded for %q, want %q", tt.name, got, tt.storage)
+		}
+	}
+}
+
+const profilesConfig = `name: blog
+services:
+  app: {profiles: [server], depends_on: {job: {condition: service_completed_successfully}}}
+  web: {profiles: [server]}
+  job: {profiles: [home]}
+  db: {profiles: [home], volumes: [{type: volume, source: data}]}
+`
+
+func TestDecideByProfiles(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ name, line, here, there, disabled, starts, says string }{
+		{name: "join", line: "up --join", there: "db job", disabled: "db job", starts: "app web"},
+		{name: "new service", line: "up", here: "+ app", there: "db job", disabled: "db job", starts: "app web"},
+		{name: "replica", line: "up", here: "+ app", there: "db web", disabled: "db job", starts: "app web", says: "web is on other too"},
+		{name: "taken off", line: "up", here: "+ app -web", there: "db job", disabled: "db job", starts: "app"},
+		{name: "no .env", line: "up", here: "+ app", there: "db job", disabled: "app web db job", says: "none of this machine's services"},
+		{name: "join without .env", line: "up --join", there: "db job", disabled: "app web db job", says: "select no service"},
+		{name: "join with a copied .env", line: "up --join", there: "db job", disabled: "app web", says: "keeps its data on other"},
+		{name: "the server's .env at home", line: "up", here: "+ db job", there: "app web", disabled: "db job", says: "none of this machine's services"},
+		{name: "wrong .env, unknown peer", line: "up", here: "+ app", there: "?", disabled: "app web", says: "none of this machine's services"},
+		{name: "all profiles", line: "up", here: "+ app", there: "db job", starts: "app"},
+	} {
+		wantDecision(t, tt.name, mustShare(t, profilesConfig, tt.line, tt.here, tt.there, strings.Fields(tt.disabled)...), tt.starts, tt.says)
+	}
 }

@@ -31,10 +31,14 @@ type Compose struct {
 	// found are the project's files if no flag names them. Docker gets them in COMPOSE_FILE, because
 	// --file would change which .env it reads.
 	found  []string
-	saved  string // the override that Stellar has saved among the files; "" for none
+	saved  string // the override that Stellar has saved among the files, which may be missing now; "" for none
 	listed bool   // a flag or COMPOSE_FILE lists the files
 
+	userFiles []string // the project's files without any override of Stellar
+	typed     string   // see api.ComposeFiles.Command
+
 	project   *compose.Project // as the command sees it
+	whole     *compose.Project // with the services of all profiles; nil until readWhole has succeeded
 	loadedBy  []string         // the compose command that has printed project
 	plan      *compose.Plan
 	cluster   *compose.Cluster
@@ -50,7 +54,7 @@ func NewCompose(env *engine.Env, path string, args []string) (*Compose, error) {
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "%w", err).WithHint("`stellar compose COMMAND --help` lists the flags")
 	}
-	return &Compose{env: env, path: path, line: line, alone: true}, nil
+	return &Compose{env: env, path: path, line: line, typed: typedCommand(line.Line), alone: true}, nil
 }
 
 // Line implements compose.Engine.
@@ -166,7 +170,7 @@ func (c *Compose) dropSaved(ctx context.Context) (err error) {
 		return err
 	}
 	drop := func(path string) bool {
-		saved := compose.IsOverride(path)
+		saved := compose.IsOverrideOrLost(path) || c.isLostOverride(ctx, path)
 		if saved {
 			c.saved = path
 		}
@@ -189,6 +193,7 @@ func (c *Compose) load(ctx context.Context) (err error) {
 	if err := c.dropSaved(ctx); err != nil {
 		return err
 	}
+	c.userFiles = slices.Concat(c.line.Files, c.found)
 	args := append([]string{"config"}, c.line.Services()...)
 	if c.line.Verb == compose.OverrideVerb || c.line.Verb == "down" {
 		args = allProfiles

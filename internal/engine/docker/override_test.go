@@ -22,6 +22,7 @@ func upWith(t *testing.T, script string, connect func(context.Context) (*client.
 		t.Fatal(err)
 	}
 	env := &engine.Env{Stderr: stderr, Connect: connect, Dial: func() (*client.Client, error) { return client.New("unix://" + dir + "/absent.sock") }}
+	env.DataDir = func() string { return dir }
 	c, err := NewCompose(env, path, []string{"--file", filepath.Join(dir, "compose.yaml"), "up"})
 	if err != nil {
 		t.Fatal(err)

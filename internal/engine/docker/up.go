@@ -16,7 +16,6 @@ import (
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/ipam"
 )
 
 // selectServices returns the services that the command starts on this machine.
@@ -24,7 +23,7 @@ func (c *Compose) selectServices(ctx context.Context, cl *client.Client) ([]stri
 	if err := c.ask(ctx, cl); err != nil {
 		return nil, err
 	}
-	services, err := c.cluster.Select()
+	services, err := c.cluster.Select(ctx, cl)
 	if err != nil || c.line.Verb == compose.OverrideVerb {
 		return services, err
 	}
@@ -58,7 +57,7 @@ func (c *Compose) prepare(ctx context.Context, cl *client.Client, services []str
 	if c.inStellar, _, err = cl.Networks(call); err != nil {
 		return err
 	}
-	c.alone = isAlone(c.inStellar)
+	c.alone = compose.IsAlone(c.inStellar)
 	if err := c.readNetworks(call); err != nil {
 		return err
 	}
@@ -164,10 +163,4 @@ func unattached(list string, parts map[string]string, endpoints []api.Endpoint) 
 		}
 	}
 	return problems
-}
-
-// isAlone reports whether a list of the cluster's networks shows no other node.
-func isAlone(networks []api.Network) bool {
-	cluster, _ := compose.NetworkNamed(networks, ipam.DefaultNetwork)
-	return cluster.Nodes < 2
 }

@@ -297,6 +297,14 @@ func (c *Compose) locate(ctx context.Context, cl *client.Client) error {
 			}
 			return services, err
 		},
+		Remove: func(ctx context.Context, services []string) error {
+			list, err := c.containers(ctx)
+			if err != nil {
+				return err
+			}
+			return c.remove(ctx, replicasOf(list, services...))
+		},
+		ReadWhole: c.readWhole,
 	}
 	all, offline, _ := compose.Placements(ctx, c.env, cl) // nerdctl creates no container without the agent
 	return c.cluster.Locate(ctx, all, offline)

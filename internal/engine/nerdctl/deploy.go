@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"stellar.io/stellar/api/client"
 	"stellar.io/stellar/internal/engine"
 	"stellar.io/stellar/internal/engine/compose"
 	"stellar.io/stellar/internal/engine/startwatch"
@@ -60,8 +61,11 @@ func (d *deployment) addFollowers(match func(service string, dep compose.Depende
 }
 
 // deploy returns when the containers have their networks, and a one-off command has ended.
-func (d *deployment) deploy(ctx context.Context) error {
+func (d *deployment) deploy(ctx context.Context, cl *client.Client) error {
 	err := d.getImages(ctx)
+	if err == nil {
+		err = d.awaitOtherMachines(ctx, cl)
+	}
 	if err == nil {
 		err = d.remove(ctx, d.orphans)
 	}
@@ -76,6 +80,24 @@ func (d *deployment) deploy(ctx context.Context) error {
 		return err
 	}
 	return d.each(ctx, "Removing", d.surplus, "rm", "--force")
+}
+
+// awaitOtherMachines waits for the dependencies on other machines.
+func (d *deployment) awaitOtherMachines(ctx context.Context, cl *client.Client) error {
+	selected := d.services
+	requested := slices.DeleteFunc(slices.Clone(selected), func(service string) bool { return slices.Contains(d.followers, service) })
+	err := d.cluster.AwaitDependencies(ctx, cl, requested, func(first []string) error {
+		if err := d.remove(ctx, d.orphans); err != nil {
+			return err
+		}
+		d.services, d.orphans = first, nil
+		defer func() { d.services = selected }()
+		return d.inOrder(ctx, d.updateNext)
+	})
+	if errors.Is(err, compose.ErrDependency) {
+		return &conditionError{err}
+	}
+	return err
 }
 
 // recover starts the containers that were stopped for a recreation that has not happened. It names the

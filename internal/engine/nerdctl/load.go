@@ -99,6 +99,15 @@ func (c *Compose) read(ctx context.Context, profiles []string) (*compose.Project
 	return compose.Parse(config)
 }
 
+// readWhole implements compose.Cluster.ReadWhole.
+func (c *Compose) readWhole(ctx context.Context) (*compose.Plan, []string, error) {
+	project, err := c.read(ctx, []string{"*"})
+	if err != nil {
+		return nil, nil, err
+	}
+	return newPlan(project, nil).Plan, c.plan.Services(nil, false), nil
+}
+
 // requireServices returns an error if one of them is not in the project.
 func (c *Compose) requireServices(names ...string) error {
 	for _, name := range names {
@@ -146,7 +155,7 @@ func (c *Command) FindFiles(getenv func(string) string) error {
 	if len(c.Files) == 0 {
 		c.Files = compose.DefaultFiles(start, getenv("COMPOSE_FILE"), getenv("COMPOSE_PATH_SEPARATOR"))
 	}
-	if c.Files = slices.DeleteFunc(c.Files, compose.IsOverride); len(c.Files) == 0 {
+	if c.Files = slices.DeleteFunc(c.Files, compose.IsOverrideOrLost); len(c.Files) == 0 {
 		return nil
 	}
 	for _, file := range c.Files {

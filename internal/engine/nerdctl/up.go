@@ -28,8 +28,11 @@ func (c *Compose) up(ctx context.Context) error {
 		return err
 	}
 	defer cl.Close()
-	if err := d.selectServices(ctx, cl); err != nil || len(d.services) == 0 && c.cluster.Share.Split() {
+	if err := d.selectServices(ctx, cl); err != nil {
 		return err
+	}
+	if len(d.services) == 0 && c.cluster.Share.Split() {
+		return errors.Join(c.cluster.Record(ctx, cl), c.cluster.UpWithoutServices(ctx, cl))
 	}
 	need, err := c.plan.Select(d.services)
 	if err != nil {
@@ -51,7 +54,8 @@ func (c *Compose) up(ctx context.Context) error {
 		err = c.cluster.Record(ctx, cl)
 	}
 	if err == nil {
-		err = d.deploy(ctx)
+		err = d.deploy(ctx, cl)
+		c.cluster.ForgetDeleted(ctx, cl)
 	}
 	if _, programFailed := errors.AsType[*conditionError](err); err != nil && !programFailed && len(added) > 0 { // else the user needs its logs
 		c.rollBack(context.WithoutCancel(ctx), cl, added, before)
@@ -101,7 +105,7 @@ func (d *deployment) selectServices(ctx context.Context, cl *client.Client) (err
 	if err := d.locate(ctx, cl); err != nil {
 		return err
 	}
-	if d.services, err = d.cluster.Select(); err == nil && d.oneOff == nil {
+	if d.services, err = d.cluster.Select(ctx, cl); err == nil && d.oneOff == nil {
 		d.addFollowers(func(service string, dep compose.Dependency) bool { return d.plan.Owner(service) == dep.Service })
 	}
 	return err
@@ -203,8 +207,11 @@ func (c *Compose) removeNew(ctx context.Context, before []Container) error {
 
 // down removes the containers, and then leaves the networks that no container of this node uses.
 func (c *Compose) down(ctx context.Context, cl *client.Client) error {
-	if c.cluster.ForgetDeleted(ctx, cl) {
-		return nil
+	if served, err := c.cluster.RemoveDeleted(ctx); served || err != nil {
+		if err == nil {
+			c.cluster.Down(ctx, cl, c.line.Args)
+		}
+		return err
 	}
 	if err := c.requireServices(c.line.Args...); err != nil {
 		return err

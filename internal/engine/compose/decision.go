@@ -1,0 +1,216 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/workload"
+	"stellar.io/stellar/internal/engine/compose/projectfile"
+	"stellar.io/stellar/ipam"
+)
+
+// verdict says what a container of a service would be on this machine. The agent applies the same table to the
+// containers that other tools start.
+//
+//	the service is recorded                verdict  `up` starts it, and records it for this machine,
+//	for this machine                       Placed   always
+//	for no machine                         Adopted  if it is named, a named service needs it, or the profiles select it
+//	only elsewhere, no writable mount      Replica  if it is named, or the profiles select it
+//	only elsewhere, with a writable mount  Stray    if it is named, after a warning and a question
+//
+// A renamed service counts as recorded where its former name is. The first --join without names names all services,
+// unless the profiles place them.
+func (s *Share) verdict(service string) workload.Verdict {
+	// The record of another machine may know of a volume that only the image declares.
+	hasVolumeElsewhere := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.Contains(p.Volumes, service) })
+	return projectfile.Classify(projectfile.Start{
+		RecordedHere:      s.has(service),
+		RecordedElsewhere: s.homeOf(service) != "",
+		Writable:          s.whole.hasVolume(service) || hasVolumeElsewhere,
+	})
+}
+
+// homeOf names the other machines that have a service under its present or its former name, "" for none.
+func (s *Share) homeOf(service string) string {
+	if former := s.formerName(service); s.OnlyElsewhere(former) {
+		return cmp.Or(s.machinesOf(service), s.machinesOf(former))
+	}
+	return s.machinesOf(service)
+}
+
+// decision is what a command that creates containers does on this machine.
+type decision struct {
+	services []string // to start, sorted
+	change   api.PlacementChange
+	notes    []string
+	warnings []string
+	copies   []string // new copies of services that have a volume on another machine
+}
+
+func (d *decision) note(format string, args ...any) {
+	d.notes = append(d.notes, fmt.Sprintf(format, args...))
+}
+
+func (d *decision) warn(format string, args ...any) {
+	d.warnings = append(d.warnings, fmt.Sprintf(format, args...))
+}
+
+// decide selects the services of the command, and the change of this machine's record.
+func (s *Share) decide() (d decision, err error) {
+	if err := s.requireJoin(); err != nil {
+		return d, err
+	}
+	named := s.inFile(s.line.Services())
+	if len(named) < len(s.line.Services()) { // The engine reports the unknown service.
+		return decision{services: named}, nil
+	}
+	if len(named) > 0 && s.recordPredatesSplit() {
+		s.own.Services, s.own.Named, d.change.Replace = nil, nil, true
+	}
+	services, skipped, err := s.choose(named)
+	if err != nil {
+		return d, err
+	}
+	d.services = union(services)
+	if line := s.elsewhere(); line != "" && s.line.Verb != "run" {
+		d.note("%s", line)
+	}
+	s.explainSkipped(&d, without(union(skipped), services))
+	s.place(&d, named)
+	return d, nil
+}
+
+// requireJoin refuses to start a project whose name belongs to a split project of other machines.
+func (s *Share) requireJoin() error {
+	i := slices.IndexFunc(s.namesakes, func(p api.Placement) bool { return p.Joined })
+	if i < 0 || s.Split() || !s.hasOwnNetworks() {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "%w: %s has services on %s", ipam.ErrProjectElsewhere, s.plan.Project, s.namesakes[i].Node).
+		WithHint("add --join to run it on this machine too, or give an unrelated project another name with -p")
+}
+
+// recordPredatesSplit reports whether this machine joins with the record of a time when it ran the project alone.
+func (s *Share) recordPredatesSplit() bool {
+	joinsNow := s.line.Switch("join") && !s.own.Joined && s.Split()
+	isDown := !s.own.Up && len(s.own.Running) == 0
+	return joinsNow && s.own.Recorded && isDown
+}
+
+// choose returns the services to start, and the services that the same command might start on a single host.
+func (s *Share) choose(named []string) (services, candidates []string, err error) {
+	joinsNow := !s.own.Joined && (s.line.Switch("join") || !s.hasOwnNetworks())
+	switch {
+	case !s.Split():
+		return s.plan.Services(named, !s.line.Switch("no-deps")), nil, nil
+	case len(named) > 0:
+		return s.chooseNamed(named)
+	case s.ByProfiles():
+		services, err = s.chooseByProfiles()
+		return services, slices.Concat(s.enabled, s.own.Running), err
+	case joinsNow && len(s.own.Services) == 0:
+		return s.plan.Services(nil, false), nil, nil
+	}
+	all := s.plan.Services(nil, false)
+	services = filter(all, func(name string) bool { return s.has(name) || s.succeedsLocal(name) })
+	if len(services) == 0 {
+		err = s.requireLocalProfile()
+	}
+	return services, all, err
+}
+
+// succeedsLocal reports whether a service is a renamed service of this machine whose old container is out of the way.
+func (s *Share) succeedsLocal(service string) bool {
+	former := s.formerName(service)
+	return s.has(former) && !slices.Contains(s.leftovers, former) && s.verdict(service) == workload.Adopted
+}
+
+// chooseNamed returns the named services with the dependencies that belong here, and the other dependencies.
+func (s *Share) chooseNamed(named []string) (services, skipped []string, err error) {
+	services = slices.Clone(named)
+	for i := 0; i < len(services); i++ {
+		for _, dep := range s.plan.Dependencies(services[i], without(s.plan.Services(nil, false), services)) {
+			isOwner := dep.Service == s.plan.Owner(services[i])
+			switch verdict := s.verdict(dep.Service); {
+			case s.line.Switch("no-deps") && !isOwner:
+			case verdict == workload.Placed:
+				services = append(services, dep.Service)
+			case verdict == workload.Adopted && (isOwner || s.mayAdoptUnasked(dep.Service)):
+				services = append(services, dep.Service)
+			case isOwner:
+				return nil, nil, api.Errorf(api.CodeConflict, "service %s shares the network of %s, which is on %s", services[i], dep.Service, s.homeOf(dep.Service)).
+					WithHint(fmt.Sprintf("start it there, or start both here: `stellar compose up -d %s %s`", dep.Service, services[i]))
+			default:
+				skipped = append(skipped, dep.Service)
+			}
+		}
+	}
+	return services, skipped, nil
+}
+
+// mayAdoptUnasked reports whether a dependency that is recorded for no machine may start here.
+func (s *Share) mayAdoptUnasked(service string) bool {
+	// This machine may never have seen the former name of a service, so any deleted service with data may be that name.
+	peerHasDeletedData := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.ContainsFunc(p.Volumes, s.isDeleted) })
+	if peerHasDeletedData && s.whole.hasVolume(service) {
+		return false
+	}
+	return !s.peersUnknown() && !slices.Contains(s.own.Removed, service)
+}
+
+// explainSkipped says how to start the skipped services that no machine would start.
+func (s *Share) explainSkipped(d *decision, skipped []string) {
+	var unplaced []string
+	for _, name := range filter(skipped, s.whole.Has) {
+		switch former := s.formerName(name); {
+		case s.has(name):
+			d.note("The enabled profiles do not select %s, which is on this machine. To take it off, type: stellar compose down %[1]s", name)
+		case s.machinesOf(name) != "":
+		case s.has(former):
+			d.note("Service %s has the data of %s, which has left the file. To replace %[2]s, type: stellar compose up -d --remove-orphans", name, former)
+		case former != "":
+			d.note("Service %s has the data of %s, which is on %s. Update the file there, and type there: stellar compose up -d --remove-orphans", name, former, s.homeOf(name))
+		default:
+			unplaced = append(unplaced, name)
+		}
+	}
+	switch list, args := strings.Join(unplaced, ", "), strings.Join(unplaced, " "); {
+	case len(unplaced) == 0:
+	case s.peersUnknown():
+		d.note("Not started here: %s. If no other machine has that, type: stellar compose up -d %s", list, args)
+	default:
+		d.note("No machine has %s. To start that here, type: stellar compose up -d %s", list, args)
+	}
+}
+
+// place completes a decision with the record of its services, and tells the user about second copies.
+func (s *Share) place(d *decision, named []string) {
+	placed := d.services
+	if run := s.line.OneOff(); run != nil {
+		placed, named = without(placed, []string{run.Service}), nil
+	}
+	for _, name := range placed {
+		const tooNote = "Service %s is on %s too. To move it here, type there: stellar compose down %s"
+		switch home, former := s.homeOf(name), s.formerName(name); s.verdict(name) {
+		case workload.Placed:
+		case workload.Adopted:
+			if slices.Contains(s.leftovers, former) {
+				d.warn("service %s has the data of %s, which has left the file but still has a container; --remove-orphans removes that container", name, former)
+			}
+		case workload.Replica:
+			d.note(tooNote, name, home, name)
+		case workload.Stray:
+			d.note(tooNote, name, home, cmp.Or(former, name))
+			d.warn("service %s keeps its data on %s; this copy starts with an empty or old volume, and shares the name %[1]s", name, home)
+			d.copies = append(d.copies, name)
+		}
+	}
+	if !s.own.Recorded {
+		placed = slices.Concat(placed, s.own.Services)
+	}
+	d.change.Project, d.change.Joined = s.plan.Project, s.Split()
+	d.change.Add, d.change.Named, d.change.Volumes = placed, named, filter(placed, s.whole.hasVolume)
+}

@@ -1,0 +1,83 @@
+package compose
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+)
+
+// A service may leave the compose file while it is recorded for this machine. The engines then reject its name,
+// and DNS reserves the name for as long as it is recorded.
+
+func (s *Share) deleted() []string { return filter(s.own.Services, s.isDeleted) }
+
+// findLeftovers sets Share.leftovers.
+func (c *Cluster) findLeftovers(ctx context.Context) error {
+	if len(c.Share.deleted()) == 0 || c.Line.Switch("remove-orphans") {
+		return nil
+	}
+	existing, err := c.Services(ctx)
+	c.Share.leftovers = filter(c.Share.deleted(), func(name string) bool { return slices.Contains(existing, name) })
+	return err
+}
+
+// ForgetDeleted follows `up`, and forgets the services that have neither an entry in the file nor a container.
+// A renamed service stays until its new name is recorded, because the record tells other machines where the data is.
+func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
+	s, gone := c.Share, c.Share.deleted()
+	for _, name := range s.whole.Services(nil, false) {
+		if len(gone) > 0 && !s.has(name) && s.machinesOf(name) == "" {
+			gone = without(gone, []string{s.formerName(name)})
+		}
+	}
+	changesRecord := c.Line.Verb == "up" && !c.Line.Switch("dry-run") && !s.offline
+	if len(gone) == 0 || !changesRecord {
+		return
+	}
+	existing, err := c.Services(ctx)
+	if gone = without(gone, existing); err != nil || len(gone) == 0 { // After an error, the next `up` tries again.
+		return
+	}
+	// PlacementChange.Remove would count as the user's wish to keep the services off this machine if they return to the file.
+	kept := without(s.own.Services, gone)
+	hasVolume := func(name string) bool {
+		return s.whole.hasVolume(name) || s.isDeleted(name) && slices.Contains(s.own.Volumes, name)
+	}
+	change := api.PlacementChange{Project: c.Plan.Project, Replace: true, Add: kept, Named: without(s.own.Named, gone), Volumes: filter(kept, hasVolume)}
+	if err := c.save(ctx, cl, change); err != nil {
+		c.Env.Warn("cannot take %s off this machine: %v", strings.Join(gone, ", "), err)
+		return
+	}
+	c.Env.Say("This machine no longer has %s, which left the file.", strings.Join(gone, ", "))
+}
+
+// UpWithoutServices replaces the engine's `up` on a machine that has no service of the file.
+func (c *Cluster) UpWithoutServices(ctx context.Context, cl *client.Client) error {
+	if c.Line.Switch("remove-orphans") && !c.Line.Switch("dry-run") {
+		if err := c.Remove(ctx, c.Share.deleted()); err != nil {
+			return err
+		}
+	}
+	if leftovers := c.Share.leftovers; len(leftovers) > 0 {
+		c.Env.Warn("the file no longer has %s; --remove-orphans removes the containers", strings.Join(leftovers, ", "))
+	}
+	c.ForgetDeleted(ctx, cl)
+	return nil
+}
+
+// RemoveDeleted replaces the engine's `down SERVICE…` if all named services have left the file, and are recorded here or
+// have containers here. It reports whether it has done so.
+func (c *Cluster) RemoveDeleted(ctx context.Context) (bool, error) {
+	named := c.Line.Args
+	if len(named) == 0 || slices.ContainsFunc(named, c.Plan.Has) {
+		return false, nil
+	}
+	existing, err := c.Services(ctx)
+	if err != nil || len(without(named, union(existing, c.Share.Here()))) > 0 {
+		return false, err
+	}
+	return true, c.Remove(ctx, named)
+}

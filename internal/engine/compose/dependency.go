@@ -1,0 +1,150 @@
+package compose
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/api"
+)
+
+// remoteDependency is an entry of depends_on whose service this machine does not run.
+type remoteDependency struct {
+	Dependency
+	dependent string
+}
+
+// remoteDependencies returns the dependencies that the engine cannot wait for.
+func (s *Share) remoteDependencies(services []string) (list []remoteDependency) {
+	notHere := without(s.whole.Services(nil, false), union(services, s.inFile(s.Here())))
+	for _, name := range filter(services, s.whole.Has) {
+		for _, dep := range s.whole.Dependencies(name, notHere) {
+			dep.Required = s.isRequired(name, dep)
+			isMissed := dep.Required && !s.has(dep.Service)
+			if isMissed || s.machinesOf(dep.Service) != "" {
+				list = append(list, remoteDependency{dep, name})
+			}
+		}
+	}
+	return list
+}
+
+// outcome says how a dependency stands to its condition. Among replicas, the highest outcome counts.
+type outcome int
+
+const (
+	met outcome = iota
+	uncertain
+	pending
+	failed
+)
+
+// How long `up` waits in a state that is normal for a moment, and may also last for ever.
+const (
+	creationGrace = 10 * time.Second // for a container that does not exist
+	startGrace    = 30 * time.Second // for a container that has not started, or is restarting
+)
+
+// assessment is the outcome of a dependency, with the reason for it.
+type assessment struct {
+	outcome  outcome
+	grace    time.Duration // the dependency counts as pending for this long
+	instance api.ServiceInstance
+	state    string // completes a sentence about the instance
+}
+
+func (a assessment) String() string {
+	if a.instance.Node == "" {
+		return a.instance.Service + " " + a.state
+	}
+	return a.instance.Service + " on " + a.instance.Node + " " + a.state
+}
+
+// assess evaluates a dependency from the reports of the other machines.
+func (s *Share) assess(dep Dependency, instances []api.ServiceInstance) assessment {
+	var all []assessment
+	for _, i := range instances {
+		onPeer := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return p.Node == i.Node })
+		if i.Service != dep.Service || !onPeer || i.Copy != "" {
+			continue
+		}
+		a := assessInstance(i, dep.Condition)
+		a.instance = i
+		if i.State == api.ServiceCreated || i.State == api.ServiceAbsent {
+			a = s.blockerOf(a, instances)
+		}
+		all = append(all, a)
+	}
+	if len(all) > 0 {
+		return slices.MaxFunc(all, func(a, b assessment) int { return cmp.Compare(a.outcome, b.outcome) })
+	}
+	a := assessment{outcome: uncertain, instance: api.ServiceInstance{Service: dep.Service, Node: s.machinesOf(dep.Service)}, state: "is in an unknown state"}
+	if a.instance.Node == "" && !s.peersUnknown() {
+		a.state = "is on no machine yet"
+	}
+	return a
+}
+
+// blockerOf returns the assessment of the dependency that keeps a service from starting on its machine, or else unstarted.
+func (s *Share) blockerOf(unstarted assessment, instances []api.ServiceInstance) assessment {
+	service := unstarted.instance.Service
+	others := filter(instances, func(i api.ServiceInstance) bool { return i.Service != service }) // This ends a cycle.
+	for _, dep := range s.whole.Dependencies(service, s.whole.Services(nil, false)) {
+		if a := s.assess(dep, others); a.outcome >= pending && s.isRequired(service, dep) {
+			return a
+		}
+	}
+	return unstarted
+}
+
+func assessInstance(i api.ServiceInstance, condition string) assessment {
+	onlyStart := condition != Healthy && condition != Completed
+	switch i.State {
+	case api.ServiceRunning:
+		return assessRunning(i.Health, condition)
+	case api.ServiceCrashed:
+		return assessment{outcome: failed, state: fmt.Sprintf("has exited with code %d", i.ExitCode)}
+	case api.ServiceCompleted:
+		if condition == Healthy {
+			return assessment{outcome: failed, state: "has exited with code 0"}
+		}
+		return assessment{outcome: met}
+	case api.ServiceAbsent:
+		if onlyStart {
+			return assessment{outcome: uncertain, state: "has no container"}
+		}
+		return assessment{outcome: uncertain, grace: creationGrace, state: "has no container"}
+	case api.ServiceCreated:
+		if onlyStart {
+			return assessment{outcome: uncertain, grace: creationGrace, state: "has not started"}
+		}
+		return assessment{outcome: failed, grace: startGrace, state: "has not started"}
+	case api.ServiceRestarting:
+		if onlyStart {
+			return assessment{outcome: uncertain, state: "is restarting"}
+		}
+		return assessment{outcome: failed, grace: startGrace, state: "is restarting"}
+	case api.ServiceStopped, api.ServicePaused:
+		if onlyStart {
+			return assessment{outcome: uncertain, state: "is " + string(i.State)}
+		}
+		// An update on the other machine stops the old container shortly before it starts the new one.
+		return assessment{outcome: failed, grace: creationGrace, state: "is " + string(i.State)}
+	}
+	return assessment{outcome: uncertain, state: "is in an unknown state (" + cmp.Or(i.Reason, "no report") + ")"}
+}
+
+func assessRunning(health api.ServiceHealth, condition string) assessment {
+	switch {
+	case condition == Completed:
+		return assessment{outcome: pending, state: "has not completed yet"}
+	case condition != Healthy || health == api.HealthHealthy:
+		return assessment{outcome: met}
+	case health == api.HealthStarting:
+		return assessment{outcome: pending, state: "is not healthy yet"}
+	case health == api.HealthUnhealthy:
+		return assessment{outcome: failed, state: "is unhealthy"}
+	}
+	return assessment{outcome: uncertain, state: "runs, but its health is unknown"}
+}

@@ -1,0 +1,142 @@
+package compose
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/agent/labels"
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+)
+
+// A hazard is something that works on one host, and that the split breaks. Its text names the services and the remedy.
+
+// fileHazards compares services of this machine with the services that only other machines have. The result is sorted.
+func (s *Share) fileHazards(local []string) []string {
+	local, remote := filter(local, s.whole.Has), filter(s.whole.Services(nil, false), s.OnlyElsewhere)
+	remote = without(remote, local) // The service of a one-off container is not recorded here.
+	var hazards []string
+	for _, here := range local {
+		for _, there := range remote {
+			hazards = slices.Concat(hazards, s.sharedData(here, there), s.borrowedVolumes(here, there), s.borrowedVolumes(there, here))
+		}
+		hazards = append(hazards, s.fixedAddresses(here, remote)...)
+	}
+	for _, there := range remote {
+		hazards = append(hazards, s.fixedAddresses(there, local)...)
+	}
+	return union(hazards)
+}
+
+// located names a service with its machine.
+func (s *Share) located(service string) string {
+	if s.OnlyElsewhere(service) && !slices.Contains(s.line.Services(), service) {
+		return service + " on " + s.machinesOf(service)
+	}
+	return service + " on this machine"
+}
+
+func (s *Share) sharedData(here, there string) (hazards []string) {
+	for _, a := range s.whole.dataMounts(here) {
+		for _, b := range s.whole.dataMounts(there) {
+			inner, outer := a, b
+			if len(a.source) < len(b.source) {
+				inner, outer = b, a
+			}
+			overlap := outer.source != "" && isWithin(inner.source, outer.source)
+			written := a.writable || b.writable
+			if overlap && written && !inner.networked {
+				hazards = append(hazards, fmt.Sprintf("%s and %s share the %s, but each machine has its own copy; run both services on one machine, or keep the files on a file server",
+					s.located(here), s.located(there), inner.title))
+			}
+		}
+	}
+	return hazards
+}
+
+func (s *Share) borrowedVolumes(borrower, lender string) []string {
+	for _, entry := range s.whole.services[borrower].Config.VolumesFrom {
+		reference, isContainer := strings.CutPrefix(entry, "container:")
+		name, _, _ := strings.Cut(reference, ":")
+		if isContainer {
+			name = s.whole.ServiceOf(name)
+		}
+		if name == lender {
+			return []string{fmt.Sprintf("%s has volumes_from %s, which cannot work across machines; run both services on one machine", s.located(borrower), s.located(lender))}
+		}
+	}
+	return nil
+}
+
+// fixedAddresses describes a service's fixed addresses in the networks that it shares with clients on the other side of the split.
+func (s *Share) fixedAddresses(service string, clients []string) (hazards []string) {
+	planned := s.whole.services[service]
+	for _, n := range planned.Networks {
+		options := planned.Config.Networks[n.Key]
+		address := cmp.Or(options.IPv4Address, options.IPv6Address)
+		isRouted := n.External && planned.Labels[labels.IP+"."+n.Name] != "" // With nerdctl it is an address of Stellar.
+		var affected []string
+		for _, name := range clients {
+			if slices.Contains(s.whole.services[name].Networks, n) {
+				affected = append(affected, s.located(name))
+			}
+		}
+		if address != "" && !isRouted && len(affected) > 0 {
+			hazards = append(hazards, fmt.Sprintf("%s has the fixed address %s, which %s cannot reach; connect to the name %s instead, or run the services on one machine",
+				s.located(service), address, strings.Join(affected, " and "), service))
+		}
+	}
+	return hazards
+}
+
+// plainHazards describes the parts of the project that other machines run without Stellar's networks.
+func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards []string) {
+	s := c.Share
+	if c.Line.Switch("join") && !s.Split() && !s.offline {
+		return s.nothingToJoin(c.networks(ctx, cl))
+	}
+	// A container on plain Docker has no address of Stellar, so a machine whose services all have addresses needs no query.
+	if !slices.ContainsFunc(s.peers, func(p api.Placement) bool { return len(without(p.Services, p.Running)) > 0 }) {
+		return nil
+	}
+	instances, _ := c.instances(ctx, cl) // Without reports nothing is known.
+	for _, peer := range s.peers {
+		var plain []string
+		for _, i := range instances {
+			needsNetwork := s.whole.Has(i.Service) && len(s.whole.services[i.Service].Networks) > 0
+			isPlain := i.PlainEngine && i.State == api.ServiceRunning
+			if i.Node == peer.Node && isPlain && needsNetwork {
+				plain = append(plain, i.Service)
+			}
+		}
+		if len(plain) > 0 {
+			hazards = append(hazards, fmt.Sprintf("%s runs %s on plain Docker or nerdctl, which this machine cannot reach; in the project's folder there, type `stellar compose up -d --join %s`",
+				peer.Node, strings.Join(union(plain), ", "), strings.Join(filter(union(plain, peer.Services), s.whole.Has), " ")))
+		}
+	}
+	return hazards
+}
+
+// nothingToJoin describes a --join that has found no project, unless the flag serves to join another project's network.
+func (s *Share) nothingToJoin(existing []api.Network) []string {
+	need, _ := s.plan.Select(s.plan.Services(nil, false)) // The engine reports the errors of the selected services.
+	for _, n := range need.Networks {
+		have, _ := NetworkNamed(existing, n.Name)
+		isForeign := have.Project != "" && have.Project != s.plan.Project
+		if isForeign && (!n.External || !s.hasOwnNetworks()) {
+			return nil
+		}
+	}
+	var others []string
+	for _, p := range s.all {
+		if p.Project != s.plan.Project && (len(p.Services) > 0 || p.Up) {
+			others = append(others, p.Project+" on "+p.Node)
+		}
+	}
+	return []string{fmt.Sprintf("--join: no other machine has the project %s, so it is only here. If another machine runs it on plain Docker, this machine cannot reach it "+
+		"until you type `stellar compose up -d --join` there, followed by that machine's services. Other projects: %s. A project is named after its folder; -p chooses another name",
+		s.plan.Project, cmp.Or(strings.Join(others, ", "), "none"))}
+}

@@ -1,0 +1,36 @@
+package compose
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestFileHazards(t *testing.T) {
+	t.Parallel()
+	const config = "name: blog\nnetworks: {a: {}, b: {}}\nvolumes: {nas: {driver_opts: {type: nfs}}}\nservices: {web: {%s}, php: {%s}}"
+	volume := func(source string) string { return "volumes: [{type: volume, source: " + source + "}]" }
+	bind := func(source string) string { return "volumes: [{type: bind, source: " + source + "}]" }
+	const readOnly, fixed = ", read_only: true", "networks: {a: {ipv4_address: 10.5.0.3}}"
+	for _, tt := range []struct{ name, web, php, want string }{
+		{"volume", volume("www" + readOnly), volume("www"), "web on this machine and php on other share the volume www"},
+		{"only readers", volume("www" + readOnly), volume("www" + readOnly), ""},
+		{"anonymous", volume(`""`), volume(`""`), ""},
+		{"file server", volume("nas"), volume("nas"), ""},
+		{"subdirectory", bind("/absent/www/up"), bind("/absent/www"), "directory /absent/www/up"},
+		{"similar names", bind("/absent/www2"), bind("/absent/www"), ""},
+		{"host monitor", bind("/" + readOnly), bind("/absent/www"), ""},
+		{"file", bind("/etc/passwd"), bind("/etc/passwd"), ""},
+		{"socket", bind("/var/run/absent.sock"), bind("/var/run/absent.sock"), ""},
+		{"borrows", `volumes_from: ["php:ro"]`, "", "web on this machine has volumes_from php on other"},
+		{"lends", "", `volumes_from: ["container:blog-web-1"]`, "php on other has volumes_from web"},
+		{"address there", "networks: {a: {}}", fixed, "php on other has the fixed address 10.5.0.3"},
+		{"address here", fixed, "networks: {a: {}}", "which php on other cannot reach"},
+		{"address in another network", fixed, "networks: {b: {}}", ""},
+	} {
+		got := strings.Join(mustShare(t, fmt.Sprintf(config, tt.web, tt.php), "up", "+ web", "php").fileHazards([]string{"web"}), "\n")
+		if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", tt.name, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,97 @@
+package compose
+
+import (
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/workload"
+)
+
+// HasProfiles reports whether any service has a profile.
+func (p *Plan) HasProfiles() bool { return slices.ContainsFunc(p.Services(nil, false), p.hasProfile) }
+
+func (p *Plan) hasProfile(service string) bool { return len(p.profilesOf(service)) > 0 }
+
+// profilesOf returns the profiles of the services, sorted.
+func (p *Plan) profilesOf(services ...string) (profiles []string) {
+	for _, name := range filter(services, p.Has) {
+		profiles = union(profiles, p.services[name].Config.Profiles)
+	}
+	return profiles
+}
+
+// ByProfiles reports whether compose's profiles place the project's services, so that this machine runs what its
+// enabled profiles select. Profiles that only switch optional services on do not count.
+func (s *Share) ByProfiles() bool {
+	disabled := without(s.whole.Services(nil, false), s.enabled)
+	if len(disabled) == 0 || slices.ContainsFunc(s.enabled, s.isExcludedByName) {
+		return false
+	}
+	withProfile := filter(s.enabled, s.whole.hasProfile)
+	allHaveProfiles := len(withProfile) == len(s.enabled)
+	profilesSeparateMachines := len(withProfile) > 0 && slices.ContainsFunc(disabled, s.OnlyElsewhere)
+	return allHaveProfiles || profilesSeparateMachines
+}
+
+// isExcludedByName reports whether the user has kept a service off this machine with `down SERVICE`, or by naming others.
+func (s *Share) isExcludedByName(service string) bool {
+	if s.has(service) {
+		return false
+	}
+	leftToOthers := !s.Split() || s.homeOf(service) != ""
+	return slices.Contains(s.own.Removed, service) || len(s.own.Named) > 0 && leftToOthers
+}
+
+// chooseByProfiles returns the services that the enabled profiles select. It refuses profiles that look like the result
+// of a missing .env, or of another machine's.
+func (s *Share) chooseByProfiles() (services []string, err error) {
+	for _, name := range s.enabled {
+		switch verdict := s.verdict(name); {
+		case verdict == workload.Stray:
+			return nil, api.Errorf(api.CodeConflict, "the enabled profiles select %s, which keeps its data on %s; nothing was changed", name, s.homeOf(name)).
+				WithHint(s.profilesHint() + "; to start a copy on an empty or old volume, type `stellar compose up -d " + name + "`")
+		case verdict == workload.Adopted && s.peersUnknown() && s.whole.hasVolume(name): // It may be a stray copy.
+		default:
+			services = append(services, name)
+		}
+	}
+	if len(s.enabled) == 0 && len(s.own.Services) == 0 {
+		return nil, api.Errorf(api.CodeInvalid, "the enabled profiles select no service").WithHint(s.profilesHint())
+	}
+	isNew := func(name string) bool { return s.verdict(name) == workload.Adopted && !s.peersUnknown() }
+	onlyNew := len(services) > 0 && len(filter(services, isNew)) == len(services)
+	if onlyNew || slices.ContainsFunc(services, s.has) {
+		return services, nil
+	}
+	return services, s.requireLocalProfile()
+}
+
+// requireLocalProfile serves a command that selects none of this machine's services. It returns an error if the file has any.
+func (s *Share) requireLocalProfile() error {
+	local := filter(s.own.Services, s.whole.Has)
+	if len(local) == 0 {
+		return nil
+	}
+	return api.Errorf(api.CodeInvalid, "the enabled profiles select none of this machine's services (%s); nothing was changed", strings.Join(local, ", ")).
+		WithHint(s.profilesHint() + "; to take the services off this machine, type `stellar compose down " + strings.Join(local, " ") + "`")
+}
+
+// profilesHint suggests the profiles that select this machine's services, and no service of another machine.
+func (s *Share) profilesHint() string {
+	foreign := s.whole.profilesOf(filter(s.whole.Services(nil, false), s.OnlyElsewhere)...)
+	if own := without(s.whole.profilesOf(s.own.Services...), foreign); len(own) > 0 {
+		return "restore this machine's .env, with COMPOSE_PROFILES=" + strings.Join(own, ",")
+	}
+	return "set COMPOSE_PROFILES in .env to this machine's profile"
+}
+
+// isRequired reports whether the failure of a dependency keeps a service from starting. Compose demands
+// `required: false` for a dependency in another machine's profile, so that setting says nothing there.
+func (s *Share) isRequired(service string, dep Dependency) bool {
+	if dep.Required || !s.whole.hasProfile(dep.Service) {
+		return dep.Required
+	}
+	crossesProfiles := len(without(s.whole.profilesOf(service), s.whole.profilesOf(dep.Service))) > 0
+	return crossesProfiles || s.ByProfiles() && !slices.Contains(s.enabled, dep.Service)
+}

@@ -1,0 +1,110 @@
+package compose
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// dataMount is a volume or a host directory that a service mounts.
+type dataMount struct {
+	source    string // the engine's name of the volume, or an absolute path; "" for an anonymous volume
+	title     string // for messages, such as "volume data"
+	writable  bool
+	networked bool // the volume is on a file server, so all machines see the same files
+}
+
+// systemDirectories have no data of a project.
+var systemDirectories = []string{"/dev", "/proc", "/run", "/sys", "/var/run"}
+
+func isWithin(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
+
+// dataMounts looks at the file system, because a mounted file or socket does not count.
+func (p *Plan) dataMounts(service string) (mounts []dataMount) {
+	if !p.Has(service) {
+		return nil
+	}
+	for _, m := range p.services[service].Config.Volumes {
+		switch m.Type {
+		case "volume":
+			volume := p.volumes[m.Source]
+			networked := slices.Contains([]string{"nfs", "nfs4", "cifs", "smb3", "ceph"}, volume.DriverOpts["type"])
+			mounts = append(mounts, dataMount{source: cmp.Or(volume.Name, m.Source), title: "volume " + m.Source, writable: !m.ReadOnly, networked: networked})
+		case "bind":
+			path := filepath.Clean(strings.ToValidUTF8(strings.ReplaceAll(m.Source, "$$", "$"), "?"))
+			info, err := os.Stat(path)
+			isDirectory := err != nil || info.IsDir() // The engine creates a missing directory.
+			if isDirectory && !slices.ContainsFunc(systemDirectories, func(dir string) bool { return isWithin(path, dir) }) {
+				mounts = append(mounts, dataMount{source: path, title: "directory " + path, writable: !m.ReadOnly})
+			}
+		}
+	}
+	return mounts
+}
+
+// hasVolume reports whether a service can write to a volume, or to a directory of the host.
+func (p *Plan) hasVolume(service string) bool {
+	return slices.ContainsFunc(p.dataMounts(service), func(m dataMount) bool { return m.writable })
+}
+
+// storageOf returns a service's keys in api.ProjectSource.Storage.
+func (p *Plan) storageOf(service string) (sources []string) {
+	for _, m := range p.dataMounts(service) {
+		if m.writable && m.source != "" {
+			sources = append(sources, m.source)
+		}
+	}
+	return sources
+}
+
+func (s *Share) recordedStorage() map[string]string {
+	if s.own.Source == nil {
+		return nil
+	}
+	return s.own.Source.Storage
+}
+
+// formerName returns the recorded service that has left the file and whose data a service mounts, "" for none.
+// It prefers a service of another machine, because that service's data is not here.
+func (s *Share) formerName(service string) (name string) {
+	for _, source := range s.whole.storageOf(service) {
+		switch former := s.recordedStorage()[source]; {
+		case s.whole.Has(former):
+		case s.OnlyElsewhere(former):
+			return former
+		case s.has(former) && s.isDeleted(former):
+			name = former
+		}
+	}
+	return name
+}
+
+// storage returns the new api.ProjectSource.Storage. Where several services mount one source, a service of this machine
+// comes first, and then a service of another machine. So a former name stays until the new name is recorded somewhere.
+func (s *Share) storage() map[string]string {
+	rank := func(service string) int {
+		switch {
+		case s.has(service):
+			return 2
+		case s.machinesOf(service) != "":
+			return 1
+		}
+		return 0
+	}
+	storage := map[string]string{}
+	maps.Copy(storage, s.recordedStorage())
+	maps.DeleteFunc(storage, func(_, service string) bool {
+		return s.whole.Has(service) || s.isDeleted(service) && rank(service) == 0
+	})
+	for _, service := range s.whole.Services(nil, false) {
+		for _, source := range s.whole.storageOf(service) {
+			if rank(service) >= rank(storage[source]) {
+				storage[source] = service
+			}
+		}
+	}
+	return storage
+}

@@ -1,0 +1,157 @@
+package compose
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/engine"
+)
+
+// ErrDependency is returned when a dependency on another machine has failed, or is not ready within --wait-timeout.
+var ErrDependency = errors.New("dependency failed")
+
+const (
+	pollInterval     = 500 * time.Millisecond
+	progressInterval = 10 * time.Second
+	// silenceGrace is how long a dependency that was starting may be in an unknown state, so that one lost report does not end the wait.
+	silenceGrace = 15 * time.Second
+)
+
+// AwaitDependencies blocks until the dependencies of the services on other machines meet their conditions. If such a
+// dependency itself needs some of the services, it has startFirst start them, or the machines would wait for each other.
+func (c *Cluster) AwaitDependencies(ctx context.Context, cl *client.Client, services []string, startFirst func([]string) error) error {
+	starts := c.Line.Verb != "create" && !c.Line.Switch("no-start") && !c.Line.Switch("dry-run")
+	hasOtherMachines := c.Share.Split() || c.Share.ByProfiles()
+	if !starts || !hasOtherMachines || c.Line.Switch("no-deps") {
+		return nil
+	}
+	w := newWaiter(c.Env, c.Share, startFirst, func(ctx context.Context) ([]api.ServiceInstance, error) { return c.instances(ctx, cl) })
+	return w.await(ctx, services)
+}
+
+// instances returns the project's containers on all machines.
+func (c *Cluster) instances(ctx context.Context, cl *client.Client) ([]api.ServiceInstance, error) {
+	if len(c.Share.peers) == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)
+	defer cancel()
+	progress := time.AfterFunc(2*time.Second, func() { c.Env.Say("Asking the other machines about their services.") })
+	defer progress.Stop()
+	list, err := cl.Services(ctx, c.Plan.Project)
+	return list.Items, err
+}
+
+// waiter is one command's wait for dependencies on other machines.
+type waiter struct {
+	env        *engine.Env
+	share      *Share
+	startFirst func([]string) error
+	list       func(context.Context) ([]api.ServiceInstance, error)
+
+	began       time.Time
+	started     []string             // by startFirst
+	firstSeen   map[string]time.Time // by the text of an assessment
+	lastShown   map[string]time.Time // by the text of an assessment
+	lastPending map[string]time.Time // by service
+}
+
+func newWaiter(env *engine.Env, share *Share, startFirst func([]string) error, list func(context.Context) ([]api.ServiceInstance, error)) *waiter {
+	return &waiter{
+		env: env, share: share, startFirst: startFirst, list: list, began: time.Now(),
+		firstSeen: map[string]time.Time{}, lastShown: map[string]time.Time{}, lastPending: map[string]time.Time{},
+	}
+}
+
+func (w *waiter) await(ctx context.Context, services []string) error {
+	for open := w.share.remoteDependencies(services); len(open) > 0; {
+		instances, _ := w.list(ctx) // Without reports, each state is unknown.
+		if ctx.Err() != nil {
+			return engine.ErrInterrupted
+		}
+		if first := w.prerequisites(open, services, instances); len(first) > 0 {
+			w.started = union(w.started, first)
+			if err := w.await(ctx, first); err != nil {
+				return err
+			}
+			if err := w.startFirst(first); err != nil {
+				return err
+			}
+			continue
+		}
+		var remaining []remoteDependency
+		for _, dep := range open {
+			settled, err := w.settle(dep, w.share.assess(dep.Dependency, instances))
+			if err != nil {
+				return err
+			}
+			if !settled {
+				remaining = append(remaining, dep)
+			}
+		}
+		if open = remaining; len(open) > 0 && !chans.Sleep(ctx, pollInterval) {
+			return engine.ErrInterrupted
+		}
+	}
+	return nil
+}
+
+// prerequisites returns the services of the command that an unmet dependency needs, and that have not been started yet.
+func (w *waiter) prerequisites(open []remoteDependency, services []string, instances []api.ServiceInstance) []string {
+	var needed []string
+	for _, dep := range open {
+		if a := w.share.assess(dep.Dependency, instances); a.outcome >= pending || a.grace > 0 {
+			needed = union(needed, w.share.whole.Services([]string{dep.Service}, true))
+		}
+	}
+	return filter(without(services, w.started), func(name string) bool { return slices.Contains(needed, name) })
+}
+
+// settle reports whether the wait for a dependency is over, and tells the user how the dependency stands.
+func (w *waiter) settle(dep remoteDependency, a assessment) (settled bool, err error) {
+	seconds, _ := strconv.Atoi(w.share.line.Value("wait-timeout")) // The engine reports a bad value.
+	timedOut := seconds > 0 && time.Since(w.began).Seconds() >= float64(seconds)
+	switch result := w.withGrace(dep, a); {
+	case result == met:
+	case result == pending && !timedOut:
+		if time.Since(w.lastShown[a.String()]) >= progressInterval {
+			w.lastShown[a.String()] = time.Now()
+			w.env.Say("Waiting to start %s: %s (%s).", dep.dependent, a, time.Since(w.began).Round(time.Second))
+		}
+		return false, nil
+	case result == uncertain:
+		w.env.Warn("starting %s without waiting for its dependency: %s", dep.dependent, a)
+	case !dep.Required:
+		w.env.Warn("starting %s without its optional dependency: %s", dep.dependent, a)
+	default:
+		return false, api.Errorf(api.CodeInternal, "service %s is not started: %w: %s", dep.dependent, ErrDependency, a).
+			WithHint(fmt.Sprintf("in the project's folder on %s, see `stellar compose logs %s`; to start %s anyway, add --no-deps", a.instance.Node, a.instance.Service, dep.dependent))
+	}
+	return true, nil
+}
+
+// withGrace returns the outcome of an assessment, or pending while the state may still be a passing one.
+func (w *waiter) withGrace(dep remoteDependency, a assessment) outcome {
+	if _, seen := w.firstSeen[a.String()]; !seen {
+		w.firstSeen[a.String()] = time.Now()
+	}
+	if a.outcome == pending {
+		w.lastPending[dep.Service] = time.Now()
+	}
+	mayRecover := len(w.started) > 0 && a.outcome == failed && a.instance.Health == api.HealthUnhealthy
+	if mayRecover {
+		a.grace = startGrace
+	}
+	fellSilent := a.outcome == uncertain && time.Since(w.lastPending[dep.Service]) < silenceGrace
+	if fellSilent || time.Since(w.firstSeen[a.String()]) < a.grace {
+		return pending
+	}
+	return a.outcome
+}

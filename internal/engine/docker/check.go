@@ -1,0 +1,204 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+	"golang.org/x/sync/errgroup"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// CheckProjects compares this machine's compose files with their saved overrides and their networks, and adds the
+// results to a report. The agent cannot do that, because it has no access to home directories. What cannot be read
+// becomes a note, and never a finding. docker is the path of the docker program, "" if there is none.
+func CheckProjects(ctx context.Context, cl *client.Client, docker string, report *api.CheckReport) {
+	all, _ := cl.Placements(ctx) // An agent that is too old, or in no cluster, has no projects.
+	var checks []*projectCheck
+	var group errgroup.Group
+	group.SetLimit(4)
+	for _, p := range all {
+		inUse := len(p.Services) > 0 && (p.Up || p.Joined || len(p.Running) > 0)
+		if files := filesOf(p); files != nil && inUse {
+			k := &projectCheck{cl: cl, docker: docker, own: p, all: all, files: files}
+			checks = append(checks, k)
+			group.Go(func() error { k.err = k.run(ctx); return nil })
+		}
+	}
+	_ = group.Wait() // Each check keeps its own error.
+	for _, k := range checks {
+		for _, f := range k.findings {
+			f.Node = report.Node
+			report.Items = append(report.Items, f)
+		}
+		if k.err != nil {
+			report.Notes = append(report.Notes, fmt.Sprintf("the compose files of project %s: %v", k.own.Project, k.err))
+		}
+	}
+	var others []string
+	for _, n := range report.Nodes {
+		if slices.ContainsFunc(all, func(p api.Placement) bool { return !p.Local && p.Node == n.Node && len(p.Services) > 0 }) {
+			others = append(others, n.Node)
+		}
+	}
+	if len(others) > 0 {
+		report.Notes = append(report.Notes, "the compose files on "+strings.Join(others, ", ")+": `stellar check` reads them only on the machine where you type it")
+	}
+}
+
+// projectCheck is the check of one project.
+type projectCheck struct {
+	cl     *client.Client
+	docker string
+	own    api.Placement
+	all    []api.Placement
+	files  *api.ComposeFiles
+
+	findings []api.CheckFinding
+	err      error // why the check is incomplete
+}
+
+func (k *projectCheck) report(code, subject, format string, args ...any) {
+	fix := k.files.Command + " up -d"
+	if !k.own.Joined && len(k.own.Named) > 0 { // Without names, a project on one machine starts all its services.
+		fix += " " + strings.Join(k.own.Services, " ")
+	}
+	k.findings = append(k.findings, api.CheckFinding{Code: code, Severity: api.SeverityWarning, Subject: subject, Message: fmt.Sprintf(format, args...), Mend: fix})
+}
+
+func (k *projectCheck) run(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*engine.CallTimeout)
+	defer cancel()
+	for _, path := range k.files.Files {
+		if _, err := os.Stat(path); err != nil {
+			return err
+		}
+	}
+	if path := k.files.Override; path != "" && k.own.Joined && compose.IsMissing(path) {
+		k.report(cause.ComposeOverride, k.own.Project, "the override %s of project %s is missing, so a plain `docker compose up` fails or starts the services of other machines", path, k.own.Project)
+	}
+	text, err := k.config(ctx)
+	if err != nil {
+		return err
+	}
+	project, err := compose.Parse(text)
+	if err != nil {
+		return err
+	}
+	plan := newPlan(project, nil, nil)
+	if reason := overrideDefect(k.files.Override, project, compose.ShareOf(plan, k.all)); reason != "" {
+		k.report(cause.ComposeOverride, k.own.Project, "the override %s of project %s is outdated or from another machine: %s", k.files.Override, k.own.Project, reason)
+	}
+	return k.checkNetworks(ctx, project, plan)
+}
+
+// config prints the user's files with all profiles. Its error omits compose's message, which may quote a secret.
+func (k *projectCheck) config(ctx context.Context, flags ...string) ([]byte, error) {
+	if k.docker == "" {
+		return nil, errors.New("docker is not in $PATH")
+	}
+	line := command{Files: k.files.Files, EnvFiles: k.files.EnvFiles, project: []string{"--project-name", k.own.Project, "--project-directory", k.files.Directory}}
+	paths := slices.Concat([]string{k.files.Directory}, k.files.Files, k.files.EnvFiles)
+	cmd := commandAsOwner(ctx, paths, k.docker, line.With(slices.Concat(allProfiles, flags)...)...)
+	cmd.Dir, cmd.Env = k.files.Directory, append(cmd.Env, "PWD="+k.files.Directory)
+	text, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("`docker compose config` fails in %s, perhaps for want of a variable or a permission: %w", k.files.Directory, err)
+	}
+	return text, nil
+}
+
+// overrideDefect says why a saved override makes a plain `docker compose up` do the wrong thing, "" if no reason is known.
+func overrideDefect(path string, project *compose.Project, share *compose.Share) string {
+	if !compose.IsOverride(path) {
+		return ""
+	}
+	var saved compose.Project
+	if text, err := os.ReadFile(path); err != nil || yaml.Unmarshal(text, &saved) != nil {
+		return "it is not valid YAML"
+	}
+	disables := func(name string) bool { return slices.Contains(saved.Services[name].Profiles, elsewhereProfile+name) }
+	for _, name := range slices.Sorted(maps.Keys(project.Services)) {
+		startsEverywhere := len(project.Services[name].Profiles) == 0
+		switch {
+		case disables(name) && slices.Contains(share.Here(), name):
+			return "it disables " + name + ", which is on this machine"
+		case !disables(name) && startsEverywhere && share.OnlyElsewhere(name):
+			return "it does not disable " + name + ", which is on another machine"
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(saved.Services)) {
+		if _, inFile := project.Services[name]; !inFile {
+			return "it has the service " + name + ", which has left the compose file"
+		}
+	}
+	return ""
+}
+
+// checkNetworks reports the networks that `stellar compose up` would change, unless variables may explain the difference:
+// the shell that started the project may have had other values.
+func (k *projectCheck) checkNetworks(ctx context.Context, project *compose.Project, plan *compose.Plan) error {
+	changed, err := k.changedNetworks(ctx, project, plan)
+	if err != nil || len(changed) == 0 {
+		return err
+	}
+	text, err := k.config(ctx, "--no-interpolate")
+	var written struct{ Networks map[string]any }
+	if err = cmp.Or(err, yaml.Unmarshal(text, &written)); err != nil {
+		return err
+	}
+	for _, n := range changed {
+		if variableReference.MatchString(fmt.Sprint(written.Networks[n.Key])) {
+			err = fmt.Errorf("network %s depends on variables; if you have changed it, type `%s up -d`", n.Key, k.files.Command)
+			continue
+		}
+		k.report(cause.DockerNetwork, n.Source, "the network %s no longer matches the compose file of project %s, and a plain `docker compose up` does not apply the change", n.Source, k.own.Project)
+	}
+	return err
+}
+
+// changedNetworks returns the networks of this machine's services that differ from their declarations.
+func (k *projectCheck) changedNetworks(ctx context.Context, project *compose.Project, plan *compose.Plan) (changed []compose.Network, err error) {
+	inDocker, dockerErr := listNetworks(ctx, k.docker)
+	inStellar, _, err := k.cl.Networks(ctx)
+	if err = cmp.Or(dockerErr, err); err != nil {
+		return nil, err
+	}
+	need, _ := plan.Select(plan.Services(k.own.Services, false)) // `up` reports the errors of the file.
+	var managed []compose.Network
+	for _, n := range need.Networks {
+		switch have, exists := compose.NetworkNamed(inStellar, n.Name); {
+		case n.External || inDocker[n.Source].id == "":
+		case !exists && k.own.Joined: // Compose has created a new network of the file, which other machines do not reach.
+			changed = append(changed, n)
+		case have.Project != k.own.Project:
+		case have.Internal != n.Internal:
+			changed = append(changed, n)
+		case inDocker[n.Source].partOf != "":
+			managed = append(managed, n)
+		}
+	}
+	call, err := conversionFor(project, managed, inDocker)
+	if err != nil || len(managed) == 0 {
+		return changed, err
+	}
+	call.DryRun = true
+	result, err := k.cl.ConvertDocker(ctx, call, func(string) {})
+	for _, n := range managed {
+		if slices.ContainsFunc(result.Networks, func(o api.DockerNetworkOutcome) bool { return o.Name == n.Source && (o.Changed || o.Blocked != "") }) {
+			changed = append(changed, n)
+		}
+	}
+	return changed, err
+}

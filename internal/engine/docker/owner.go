@@ -1,0 +1,54 @@
+package docker
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"os/user"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+// nogroup is the group of a file's owner who has no account.
+const nogroup = 65534
+
+// commandAsOwner prepares a program that acts on a user's files. Those files can make git or compose read, write or run
+// anything. So root runs the program as the first other user who owns one of the paths, and without root's environment.
+func commandAsOwner(ctx context.Context, paths []string, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env, cmd.WaitDelay = os.Environ(), time.Second
+	if os.Geteuid() != 0 {
+		return cmd
+	}
+	for _, path := range paths {
+		var link syscall.Stat_t
+		_ = syscall.Lstat(path, &link) // The program reports a missing path.
+		uid := int(link.Uid)
+		if uid == 0 {
+			uid, _, _ = ownerOf(path) // A symbolic link of root may lead to a user's file.
+		}
+		if uid != 0 {
+			credential, home := accountOf(uid)
+			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credential, Setsid: true} // The new session has no access to root's terminal.
+			cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home}
+			break
+		}
+	}
+	return cmd
+}
+
+func accountOf(uid int) (credential *syscall.Credential, home string) {
+	credential = &syscall.Credential{Uid: uint32(uid), Gid: nogroup}
+	account, err := user.LookupId(strconv.Itoa(uid))
+	if err != nil {
+		return credential, "/nonexistent"
+	}
+	groups, _ := account.GroupIds() // The primary group suffices for the user's own files.
+	for _, group := range append(groups, account.Gid) {
+		if gid, err := strconv.ParseUint(group, 10, 32); err == nil {
+			credential.Gid, credential.Groups = uint32(gid), append(credential.Groups, uint32(gid))
+		}
+	}
+	return credential, account.HomeDir
+}

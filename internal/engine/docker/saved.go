@@ -1,0 +1,165 @@
+package docker
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+)
+
+// The saved override makes a plain `docker compose` act like `stellar compose`.
+
+// saveOverride creates the networks, and writes the override to a file or, for "-", to standard output.
+func (c *Compose) saveOverride(ctx context.Context) error {
+	if err := c.load(ctx); err != nil {
+		return engine.PassOn(err, c.env.Stderr)
+	}
+	for _, name := range c.line.Args {
+		if !slices.Contains(c.plan.Services(nil, false), name) {
+			return api.Errorf(api.CodeNotFound, "no such service: %s", name)
+		}
+	}
+	path := cmp.Or(c.line.Value("output"), c.saved, c.overridePath())
+	if err := refuseSymlink(path); err != nil {
+		return err
+	}
+	if path != "-" && engine.Exists(path) && !compose.IsOverride(path) {
+		return api.Errorf(api.CodeConflict, "%s exists, and Stellar has not written it", path).
+			WithHint("choose another file with -o compose.stellar.yaml, and add it to COMPOSE_FILE in .env")
+	}
+	cl, err := c.env.Dial()
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	services, err := c.selectServices(ctx, cl)
+	if err != nil {
+		return err
+	}
+	if err := c.prepare(ctx, cl, services); err != nil {
+		return err
+	}
+	if err := c.findParts(ctx); err != nil {
+		return err
+	}
+	c.leaveLinksToDocker(ctx, c.project)
+	override := c.savedOverride(c.project)
+	if path == "-" || c.line.Switch("dry-run") {
+		_, err := c.env.Stdout.Write(override)
+		return err
+	}
+	if err := writeProjectFile(path, override); err != nil {
+		return err
+	}
+	c.hideFromGit(ctx, path)
+	c.recordFiles(ctx, cl, path)
+	_, err = fmt.Fprintf(c.env.Stdout, "Wrote %s. Repeat this command when services or networks change.\n", strings.Trim(strconv.Quote(path), `"`))
+	return err
+}
+
+// overridePath returns where plain `docker compose` finds an override for the project's files.
+func (c *Compose) overridePath() string {
+	if files := slices.Concat(c.line.Files, c.found); len(files) > 0 {
+		return compose.OverrideFile(filepath.Dir(files[0]))
+	}
+	return compose.OverrideFile(".")
+}
+
+// selects reports whether a plain `docker compose up` must be kept from starting all services. That begins when the user
+// has started or removed some of them by name in a cluster of several nodes: another machine can start the rest at any time, and
+// nothing on this one could then write the file.
+func (c *Compose) selects(project *compose.Project) bool {
+	share := c.cluster.Share
+	for name, s := range project.Services {
+		if !c.alone && len(s.Profiles) == 0 && (len(share.Here()) > 0 || c.line.Verb == "down") && !slices.Contains(share.Here(), name) {
+			return true
+		}
+	}
+	return share.Split()
+}
+
+// savedOverride returns the override for plain `docker compose`.
+func (c *Compose) savedOverride(project *compose.Project) []byte {
+	if c.leavesSelectionToProfiles() {
+		return c.labelsOverride(project)
+	}
+	here := slices.Clone(c.cluster.Share.Here())
+	for name, s := range project.Services {
+		if len(s.Profiles) > 0 && !c.cluster.Share.Split() {
+			here = append(here, name)
+		}
+	}
+	return override(project, nil, c.parts, selection(c.selects(project), here))
+}
+
+// leavesSelectionToProfiles reports whether the profiles replace the override. On a single machine, an override that the user
+// has asked for serves all profiles.
+func (c *Compose) leavesSelectionToProfiles() bool {
+	requested := c.saved != "" || c.line.Verb == compose.OverrideVerb
+	return c.cluster.Share.ByProfiles() && (c.cluster.Share.Split() || !requested)
+}
+
+// labelsOverride returns the override of a project that is placed by profiles. It has only the labels of this machine's
+// services, which need labels for a second interface or a link. Usually it equals emptyOverride.
+func (c *Compose) labelsOverride(project *compose.Project) []byte {
+	local := *project
+	local.Services = maps.Clone(project.Services)
+	maps.DeleteFunc(local.Services, func(name string, _ compose.ServiceConfig) bool { return !slices.Contains(c.cluster.Share.Here(), name) })
+	b := bytes.NewBufferString(compose.OverrideHeader)
+	newPlan(&local, nil, c.parts).WriteServices(b, func(s *compose.Service) []string { return compose.LabelLines(s.Labels) })
+	return b.Bytes()
+}
+
+const emptyOverride = compose.OverrideHeader + "services: {}\n"
+
+// saveSelection makes a plain `docker compose up` start only this machine's services, and updates an override that was saved
+// before. It writes a new one only where Docker reads it unasked, and never over a file of the user. It returns the path
+// of the override that the project needs, or "".
+func (c *Compose) saveSelection(ctx context.Context, project *compose.Project) string {
+	path, isNew := cmp.Or(c.saved, c.overridePath()), c.saved == ""
+	readUnasked := !c.listed && c.line.Value("project-name") == ""
+	wanted := !isNew || readUnasked && c.selects(project)
+	if c.line.Switch("dry-run") || !wanted {
+		return ""
+	}
+	text := c.savedOverride(project)
+	if c.leavesSelectionToProfiles() && string(text) == emptyOverride && !c.listed {
+		c.removeSaved()
+		return ""
+	}
+	if isNew && !compose.IsMissing(path) {
+		c.env.Warn("%s is yours, so a plain `docker compose up` here would start the services of other machines too; "+
+			"type `stellar compose override -o %s`, and add that file to COMPOSE_FILE in .env", path, compose.ListedOverride)
+		return ""
+	}
+	if old, _ := os.ReadFile(path); !bytes.Equal(old, text) { // A missing file is not equal.
+		if err := writeProjectFile(path, text); err != nil {
+			c.env.Warn("a plain `docker compose up` here may start the services of other machines: %v", err)
+			return c.saved
+		}
+		c.env.Say("Saved this machine's services in %s, for plain `docker compose`.", path)
+	}
+	c.hideFromGit(ctx, path)
+	return path
+}
+
+func (c *Compose) removeSaved() {
+	if c.saved == "" {
+		return
+	}
+	if err := os.Remove(c.saved); err != nil {
+		c.env.Warn("an outdated override still overrules the profiles for plain `docker compose`: %v", err)
+		return
+	}
+	c.env.Say("Removed %s, because the profiles place the services.", c.saved)
+}

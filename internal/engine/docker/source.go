@@ -1,0 +1,100 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/client"
+	"stellar.io/stellar/internal/engine"
+	"stellar.io/stellar/internal/engine/compose"
+	"stellar.io/stellar/internal/engine/runline"
+)
+
+// recordFiles tells the agent where the project's files are, for `stellar check`. override is "" if none is saved.
+func (c *Compose) recordFiles(ctx context.Context, cl *client.Client, override string) {
+	hasRecord := len(c.cluster.Share.Here()) > 0
+	if c.line.Switch("dry-run") || !hasRecord {
+		return
+	}
+	if err := c.cluster.RecordFiles(ctx, cl, c.composeFiles(override)); err != nil {
+		c.env.Warn("`stellar check` will not find this project's files: %v", err)
+	}
+}
+
+// composeFiles returns nil if a later command cannot read the files again.
+func (c *Compose) composeFiles(override string) *api.ComposeFiles {
+	isPiped := func(path string) bool { return strings.HasPrefix(path, engine.MemoryFiles) }
+	if len(c.userFiles) == 0 || slices.ContainsFunc(slices.Concat(c.userFiles, c.line.EnvFiles), isPiped) {
+		return nil
+	}
+	dir := cmp.Or(c.line.Value("project-directory"), c.line.Value("workdir"), filepath.Dir(c.userFiles[0]))
+	files := &api.ComposeFiles{Directory: absolute(dir), Command: c.typed}
+	for _, path := range c.userFiles {
+		files.Files = append(files.Files, absolute(path))
+	}
+	for _, path := range c.line.EnvFiles {
+		files.EnvFiles = append(files.EnvFiles, absolute(path))
+	}
+	if override != "" {
+		files.Override = absolute(override)
+	}
+	return files
+}
+
+// typedCommand returns api.ComposeFiles.Command. It must run before Compose changes COMPOSE_FILE.
+func typedCommand(line *compose.Line) string {
+	words := []string{"cd", runline.Quote(absolute(".")), "&&"}
+	for _, name := range []string{"COMPOSE_FILE", "COMPOSE_PATH_SEPARATOR", "COMPOSE_PROJECT_NAME", "COMPOSE_PROFILES", "COMPOSE_ENV_FILES"} {
+		if value := os.Getenv(name); value != "" {
+			words = append(words, name+"="+runline.Quote(value))
+		}
+	}
+	words = append(words, "stellar", "compose")
+	for _, f := range line.Flags {
+		if f.AfterVerb || f.Switch {
+			continue
+		}
+		for _, word := range f.Typed {
+			words = append(words, runline.Quote(word))
+		}
+	}
+	return strings.Join(words, " ")
+}
+
+// isLostOverride reports whether a listed file is missing, and Stellar has written it or is about to write it.
+func (c *Compose) isLostOverride(ctx context.Context, path string) bool {
+	if !compose.IsMissing(path) {
+		return false
+	}
+	if c.line.Verb == compose.OverrideVerb && absolute(c.line.Value("output")) == absolute(path) {
+		return true
+	}
+	cl, err := c.env.Dial()
+	if err != nil {
+		return false
+	}
+	defer cl.Close()
+	all, _, _ := compose.Placements(ctx, c.env, cl) // Without the record, Docker reports the missing file.
+	return slices.ContainsFunc(all, func(p api.Placement) bool { return filesOf(p) != nil && filesOf(p).Override == absolute(path) })
+}
+
+// filesOf returns nil unless the placement is this machine's, and Docker runs the project.
+func filesOf(p api.Placement) *api.ComposeFiles {
+	if p.Source == nil {
+		return nil
+	}
+	return p.Source.Docker
+}
+
+// absolute returns the path unchanged if the working directory is gone.
+func absolute(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		return abs
+	}
+	return path
+}
