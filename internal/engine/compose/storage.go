@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"stellar.io/stellar/internal/base/workload"
 )
 
 // dataMount is a volume or a host directory that a service mounts.
@@ -54,7 +56,7 @@ func (p *Plan) hasVolume(service string) bool {
 func (p *Plan) storageOf(service string) (sources []string) {
 	for _, m := range p.dataMounts(service) {
 		if m.writable && m.source != "" {
-			sources = append(sources, m.source)
+			sources = append(sources, workload.StorageName(m.source))
 		}
 	}
 	return sources

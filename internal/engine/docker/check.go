@@ -154,8 +154,11 @@ func (k *projectCheck) checkNetworks(ctx context.Context, project *compose.Proje
 		return err
 	}
 	text, err := k.config(ctx, "--no-interpolate")
+	if err != nil {
+		return err
+	}
 	var written struct{ Networks map[string]any }
-	if err = cmp.Or(err, yaml.Unmarshal(text, &written)); err != nil {
+	if err := yaml.Unmarshal(text, &written); err != nil {
 		return err
 	}
 	for _, n := range changed {
