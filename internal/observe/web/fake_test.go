@@ -29,6 +29,7 @@ type fake struct {
 	grants    []api.NetworkGrant
 	names     []zone.Entry
 	forwards  []api.PortForward
+	services  api.ServiceList
 	replies   map[string][]api.Endpoint // of PeerEndpoints, by node id
 	hanging   map[string]bool           // by node id
 	changed   chan struct{}
@@ -273,5 +274,6 @@ func cluster(nodes, endpoints int) *fake {
 	f.addSites(2)
 	f.addNetworks(2, 1)
 	f.addNamesAndPorts()
+	f.services = sampleServices()
 	return f
 }

@@ -28,12 +28,13 @@ const pictures = "../../../bin/pictures"
 
 const timeout = wait.Timeout
 
-var viewNames = []string{"machines", "networks", "names", "ports", "endpoints", "map", "routes", "raft", "events"}
+var viewNames = []string{"machines", "services", "networks", "names", "ports", "endpoints", "map", "routes", "raft", "events"}
 
 // drawn is true when a view has its data.
 var drawn = map[string]string{
 	"machines":  `document.querySelector(".machine") && document.querySelector("tbody tr")`,
 	"networks":  `document.querySelector("[aria-label=networks] tbody tr") && document.querySelector("[aria-label=grants] tbody tr")`,
+	"services":  `document.querySelector("[aria-label=services] tbody tr")`,
 	"names":     `document.querySelector(".entries")`,
 	"ports":     `document.querySelector("[aria-label='ports'] tbody tr")`,
 	"map":       `document.querySelectorAll(".tiles .tile").length > 0 && document.querySelectorAll("tbody tr").length > 0`,
@@ -254,6 +255,7 @@ func TestPageUntrusted(t *testing.T) {
 	f.status.Checks[2].Reason = evil
 	f.nodes[0].Name, f.networks[1].Name, f.networks[1].Project, f.grants[0].To = evil+"!", evil, evil, evil
 	f.names[0].Name, f.names[0].Value, f.names[1].Container, f.names[1].Node = evil, evil, evil, evil
+	f.services.Items[0] = api.ServiceInstance{Project: evil, Service: evil, Node: evil, Name: evil, Reason: evil, Problem: &api.CheckFinding{Message: evil, Mend: evil}}
 	f.happen("attach", evil, evil)
 	base, _ := serve(t, f, "127.0.0.1:0")
 	p := open(t, chrome.Start(t, nil, base), base)
@@ -281,7 +283,7 @@ func TestPageStates(t *testing.T) {
 	f := newFake()
 	f.status = api.StatusReport{Node: "alpha", Checks: []api.Check{{Name: api.CheckReady, State: api.Warn, Reason: "waiting for `stellar cluster init`"}}}
 	none := api.Errorf(api.CodeNotInitialized, "this node belongs to no cluster yet").WithHint("make one: stellar cluster init")
-	methods := []string{"Nodes", "Subnets", "ClusterEndpoints", "Routes", "RouteDrift", "RaftStats", "RaftPeers", "Events", "Networks", "Names"}
+	methods := []string{"Nodes", "Subnets", "ClusterEndpoints", "Routes", "RouteDrift", "RaftStats", "RaftPeers", "Events", "Networks", "Names", "Services"}
 	for _, m := range methods {
 		f.fail[m] = none
 	}
@@ -309,7 +311,7 @@ func TestPageStates(t *testing.T) {
 		t.Error(problem)
 	}
 	p.Save(filepath.Join(pictures, "empty.png"), chromedp.CaptureScreenshot())
-	for view, want := range map[string]string{"routes": "No routes yet", "networks": "No grants", "names": "No names yet", "ports": "No published or forwarded ports"} {
+	for view, want := range map[string]string{"services": "No compose projects", "routes": "No routes yet", "networks": "No grants", "names": "No names yet", "ports": "No published or forwarded ports"} {
 		p.Eval(`location.hash = "#/`+view+`"`, nil)
 		p.Until(timeout, view+" is empty", says(want))
 	}

@@ -28,6 +28,7 @@ type views struct {
 	routes    *cached[routeView]
 	raft      *cached[raftView]
 	forwards  *cached[[]api.PortForward]
+	services  *cached[api.ServiceList]
 	peers     peerCache
 }
 
@@ -42,6 +43,7 @@ func newViews(src Source) *views {
 	v.forwards = newCached(peerInterval, func(ctx context.Context) ([]api.PortForward, error) {
 		return src.PortForwards(ctx, api.PortForwardQuery{Probe: true})
 	})
+	v.services = newCached(peerInterval, func(ctx context.Context) (api.ServiceList, error) { return listServices(ctx, src) })
 	v.networks = newCached(viewTTL, func(ctx context.Context) (networkView, error) { return v.listNetworks(ctx, src) })
 	v.names = newCached(viewTTL, func(ctx context.Context) ([]nameRow, error) { return listNames(ctx, src) })
 	v.routes = newCached(viewTTL, func(ctx context.Context) (routeView, error) { return lookAtRoutes(ctx, src) })

@@ -225,13 +225,13 @@ func TestErrorsKeepTheirHint(t *testing.T) {
 	f := newFake()
 	f.status = api.StatusReport{Node: "a", Checks: []api.Check{{Name: api.CheckReady, State: api.Warn, Reason: "waiting"}}}
 	none := api.Errorf(api.CodeNotInitialized, "this node belongs to no cluster yet").WithHint("make one: stellar cluster init")
-	for _, m := range []string{"Nodes", "ClusterEndpoints", "RouteDrift", "Routes", "RaftStats", "Networks", "Names"} {
+	for _, m := range []string{"Nodes", "ClusterEndpoints", "RouteDrift", "Routes", "RaftStats", "Networks", "Names", "Services"} {
 		f.fail[m] = none
 	}
 	h := web.New(f, token, nil).Handler(t.Context())
 	for _, url := range []string{
 		"/api/map", "/api/nodes", "/api/endpoints", "/api/routes", "/api/raft",
-		"/api/topology", "/api/machines", "/api/networks", "/api/grants", "/api/names", "/api/ports",
+		"/api/topology", "/api/machines", "/api/networks", "/api/grants", "/api/names", "/api/ports", "/api/services",
 	} {
 		r := do(t, h, url, nil)
 		got := decode[map[string]map[string]string](t, r)["error"]

@@ -3,6 +3,7 @@
 import { h, text, number, plural, percent, chip, printable, span, grow } from './dom.js';
 import { link, ask, takeToken, useToken, Problem } from './link.js';
 import { machinesView } from './machines.js';
+import { servicesView } from './services.js';
 import { networksView } from './networks.js';
 import { namesView } from './names.js';
 import { portsView } from './ports.js';
@@ -13,7 +14,7 @@ import { raftView } from './raft.js';
 import { eventsView } from './events.js';
 
 const views = {
-  machines: machinesView, networks: networksView, names: namesView, ports: portsView,
+  machines: machinesView, services: servicesView, networks: networksView, names: namesView, ports: portsView,
   endpoints: endpointsView, map: mapView, routes: routesView, raft: raftView, events: eventsView,
 };
 const PERIOD = 5000; // between questions while nothing happens

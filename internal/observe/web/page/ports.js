@@ -4,7 +4,7 @@ import { Table } from './table.js';
 
 const range = (first, count) => (count > 1 ? `${first}-${first + count - 1}` : String(first));
 const join = (address, ports) => (address ? `${address.includes(':') ? `[${address}]` : address}:${ports}` : ports);
-const hostPort = (p) => join(p.hostAddress, range(p.hostPort, p.count));
+export const hostPort = (p) => join(p.hostAddress, range(p.hostPort, p.count));
 
 // mapping is a published port as the command line prints it.
 export const mapping = (p) => `${hostPort(p)}:${range(p.containerPort, p.count)}/${p.protocol} (${p.reach})`;

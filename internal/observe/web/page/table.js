@@ -10,8 +10,9 @@ let serial = 0;
 // element's maker for when there are no rows at all), params (fixed), filters
 // (elements before the search), details(row) (a promise of an element, or nothing).
 // states is the title of the filter by state, or null for none; sort is the initial column.
+// group(row) is the heading above each run of rows for which it is the same.
 // A column: name, title, cell(row), sortable, numeric, wide (shown on wide screens),
-// long (has a line of its own on a phone).
+// long (has a line of its own on a phone), optional (a phone omits the cell if it is empty).
 export class Table {
   #o;
   #query = { q: '', state: '', sort: '', order: 'asc', offset: 0 };
@@ -148,14 +149,23 @@ export class Table {
   #fill(items) {
     const keys = new Set(items.map(this.#o.key));
     for (const key of this.#open.keys()) if (!keys.has(key)) this.#open.delete(key);
-    keepFocus(this.#rows, () => this.#rows.replaceChildren(...items.flatMap((row) => this.#row(row))));
+    keepFocus(this.#rows, () => this.#rows.replaceChildren(...items.flatMap((row, i) => [...this.#heading(row, items[i - 1]), ...this.#row(row)])));
+  }
+
+  // #heading returns the heading of the row's group, unless the previous row is in the same group.
+  #heading(row, previous) {
+    const { group, columns } = this.#o;
+    if (!group) return [];
+    if (previous && group(previous) === group(row)) return [];
+    return [h('tr', { class: 'group' }, h('td', { colspan: columns.length }, h('h3', {}, text(group(row)))))];
   }
 
   #row(row) {
     const key = this.#o.key(row);
     const cells = this.#o.columns.map((c, i) => {
-      const kind = [c.numeric && 'numeric', c.wide && 'wide', c.long && 'long', i === 0 && 'first'].filter(Boolean).join(' ') || null;
       let content = c.cell(row);
+      const blank = c.optional && content === '';
+      const kind = [c.numeric && 'numeric', c.wide && 'wide', c.long && 'long', blank && 'blank', i === 0 && 'first'].filter(Boolean).join(' ') || null;
       if (typeof content === 'string') content = text(content);
       if (i === 0 && this.#o.details) content = this.#opener(row, key, content);
       return h(i === 0 ? 'th' : 'td', { class: kind, scope: i === 0 ? 'row' : null, 'data-title': c.title }, h('div', { class: 'cell' }, content));

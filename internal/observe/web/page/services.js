@@ -1,0 +1,61 @@
+// The services of all compose projects, and their problems.
+import { h, text, number, tag, chip, age, href, command, card, coverage, note } from './dom.js';
+import { Table } from './table.js';
+import { mapping, hostPort } from './ports.js';
+
+const lines = (items) => (items.length ? items.map((item) => h('div', {}, text(item))) : '');
+
+function service(s) {
+  return [
+    text(s.service),
+    s.copy ? tag(s.copy, s.copy === 'stray' ? 'warn' : '') : null,
+    s.plainEngine ? tag('not on Stellar', 'warn') : null,
+    s.name ? h('span', { class: 'sub' }, text(s.name)) : null,
+  ];
+}
+
+function state(s) {
+  const failed = s.state === 'crashed' || s.state === 'restarting';
+  return [
+    h('span', { class: 'states' }, chip(s.state), s.health ? chip(s.health) : null),
+    failed && s.exitCode ? h('span', { class: 'sub' }, `exit code ${s.exitCode}`) : null,
+    s.reason ? h('span', { class: 'sub' }, text(s.reason)) : null,
+  ];
+}
+
+// fix shows one way to solve a problem. Its command follows the first colon.
+function fix(way) {
+  const [, words, line] = /^(.*?: )?(.*)$/s.exec(way);
+  return h('p', { class: 'fix' }, words ? text(words) : 'Type: ', h('code', {}, text(line)));
+}
+
+function problem({ severity, message, mend }) {
+  const ways = mend ? mend.split(/; (?=or )/) : [];
+  return h('li', { class: severity === 'error' ? 'err' : 'warn' }, h('p', {}, text(message)), ways.map(fix));
+}
+
+function problems({ problems: listed, problemCount }) {
+  if (problemCount === 0) return [];
+  const more = problemCount - listed.length;
+  return [h('ul', { class: 'problems', 'aria-label': 'Problems' }, listed.map(problem),
+    more ? h('li', {}, `And ${number(more)} more: `, h('code', {}, 'sudo stellar service ls')) : null)];
+}
+
+export function servicesView() {
+  const notices = h('div', { class: 'gaps' });
+  const table = new Table({
+    url: '/api/services', what: ['service', 'services'], hint: 'project, service, node, port',
+    key: (s) => `${s.project} ${s.service} ${s.node} ${s.container}`, group: (s) => s.project,
+    shown: (data) => notices.replaceChildren(...coverage(data, 'the state of the services there is unknown'), ...problems(data)),
+    empty: () => note('empty', 'No compose projects yet', 'In the directory of a compose file, type:', command('sudo stellar compose up -d')),
+    columns: [
+      { name: 'service', title: 'Service', cell: service },
+      { name: 'node', title: 'Node', cell: (s) => h('a', { href: href('machines', { from: s.node }) }, text(s.node)) },
+      { name: 'state', title: 'State', cell: state },
+      { title: 'Since', sortable: false, wide: true, cell: (s) => age(s.since) },
+      { title: 'Published', sortable: false, optional: true, cell: (s) => lines((s.publishedPorts ?? []).map(mapping)) },
+      { title: 'Forwarded', sortable: false, optional: true, cell: (s) => lines((s.forwardedPorts ?? []).map((f) => `${hostPort(f)}/${f.protocol} on ${f.node}`)) },
+    ],
+  });
+  return { title: 'Services', el: card('services', 'Services by project', null, notices, table.el), refresh: () => table.refresh(), leave: () => table.leave() };
+}

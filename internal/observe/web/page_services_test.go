@@ -1,0 +1,39 @@
+//go:build release
+
+package web_test
+
+import (
+	"testing"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/testx/chrome"
+)
+
+// TestPageServices: the view groups services by project, follows their state, and asks only while it is open.
+func TestPageServices(t *testing.T) {
+	f := cluster(3, 10)
+	base, _ := serve(t, f, "127.0.0.1:0")
+	p := open(t, chrome.Start(t, nil, base), base)
+	texts := func(selector string) (out []string) {
+		p.Eval(`[...document.querySelectorAll("`+selector+`")].map((e) => e.innerText)`, &out)
+		return out
+	}
+	show(p, "ports")
+	wantEqual(t, "requests before the view is opened", f.serviceRequests(), 0)
+
+	show(p, "services")
+	wantEqual(t, "projects", texts("tr.group h3"), []string{"code", "shop"})
+	wantEqual(t, "commands", texts(".problems code"), []string{"docker logs shop-app-1", "stellar compose down db", "stellar compose up -d db"})
+	wantEqual(t, "silent nodes", texts(".notice strong"), []string{"attic"})
+	f.set(func() { f.services = api.ServiceList{Items: f.services.Items[:1]} })
+	p.Until(timeout, "solved problems disappear", `!document.querySelector(".problems, .notice")`)
+
+	show(p, "raft")
+	p.Eval(`performance.clearResourceTimings()`, nil)
+	requests := f.serviceRequests()
+	p.Until(timeout, "the page has refreshed twice", `performance.getEntriesByName(location.origin + "/api/summary").length >= 2`)
+	wantEqual(t, "requests after the view is closed", f.serviceRequests(), requests)
+	if got := p.Problems(); len(got) > 0 {
+		t.Errorf("the console says: %s", got)
+	}
+}

@@ -1,0 +1,120 @@
+package web_test
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/observe/web"
+)
+
+func (f *fake) Services(context.Context, string) (api.ServiceList, error) {
+	return answerOf(f, "Services", func() api.ServiceList { return f.services })
+}
+
+// serviceRequests returns how often the page's server has asked for services.
+func (f *fake) serviceRequests() (n int) {
+	f.set(func() { n = f.asked["Services"] })
+	return n
+}
+
+// sampleServices are two projects with a crashed service, a stray copy and a silent node.
+func sampleServices() api.ServiceList {
+	instance := func(project, service, node string, state api.ServiceState) api.ServiceInstance {
+		return api.ServiceInstance{Project: project, Service: service, Node: node, Name: project + "-" + service + "-1", State: state, Since: time.Now().Add(-time.Hour)}
+	}
+	git := instance("code", "git", "home", api.ServiceRunning)
+	git.ForwardedPorts = []api.PortForward{{Node: "server", PublishedPort: api.PublishedPort{Protocol: "tcp", HostPort: 2222, ContainerPort: 22, Count: 1}}}
+	runner := api.ServiceInstance{Project: "code", Service: "runner", Node: "attic", State: api.ServiceUnknown, Reason: "node attic does not answer"}
+	app := instance("shop", "app", "home", api.ServiceCrashed)
+	app.ExitCode = 3
+	app.Problem = &api.CheckFinding{Severity: api.SeverityError, Message: "service app of project shop has crashed on node home", Mend: "on node home: docker logs shop-app-1"}
+	db := instance("shop", "db", "home", api.ServiceRunning)
+	db.Health = api.HealthHealthy
+	stray := instance("shop", "db", "server", api.ServiceRunning)
+	stray.Copy = api.CopyStray
+	stray.Problem = &api.CheckFinding{
+		Severity: api.SeverityError, Message: "service db of project shop has a stray copy on node server",
+		Mend: "on node server, remove the copy: stellar compose down db; or accept it: stellar compose up -d db",
+	}
+	proxy := instance("shop", "proxy", "server", api.ServiceRunning)
+	proxy.PublishedPorts = []api.PublishedPort{{Protocol: "tcp", HostPort: 443, ContainerPort: 443, Count: 1, Reach: "anyone"}}
+	return api.ServiceList{
+		Items:  []api.ServiceInstance{git, runner, app, db, stray, instance("shop", "migrate", "home", api.ServiceCompleted), proxy},
+		Silent: []api.SilentNode{{Node: "attic", Error: "no answer"}},
+	}
+}
+
+type servicePage struct {
+	rows
+	Silent       []api.SilentNode
+	Problems     []api.CheckFinding
+	ProblemCount int
+}
+
+func TestServices(t *testing.T) {
+	t.Parallel()
+	h := handler(t, cluster(3, 0))
+	for query, want := range map[string][]string{
+		"sort=node":     {"code runner", "code git", "shop app", "shop db", "shop migrate", "shop db", "shop proxy"},
+		"state=crashed": {"shop app"},
+		"q=2222":        {"code git"},
+		"q=shop+443":    {"shop proxy"},
+	} {
+		got := get[servicePage](t, h, "/api/services?"+query)
+		wantEqual(t, query, got.column("project", "service"), want)
+		wantEqual(t, query+": problems and silent nodes", []int{len(got.Problems), len(got.Silent)}, []int{2, 1})
+	}
+}
+
+func TestManyServiceProblems(t *testing.T) {
+	t.Parallel()
+	f := cluster(3, 0)
+	f.services.Items = slices.Repeat(f.services.Items, 20)
+	got := get[servicePage](t, handler(t, f), "/api/services")
+	wantEqual(t, "listed and counted problems", []int{len(got.Problems), got.ProblemCount}, []int{10, 40})
+}
+
+// slowNodes take five seconds to report. Like the agent, it lists a node as silent if the caller gives up earlier.
+type slowNodes struct{ *fake }
+
+func (slowNodes) Services(ctx context.Context, _ string) (api.ServiceList, error) {
+	select {
+	case <-ctx.Done():
+		return api.ServiceList{Silent: []api.SilentNode{{Node: "home"}}}, nil
+	case <-time.After(5 * time.Second):
+		return api.ServiceList{}, nil
+	}
+}
+
+func TestAbortedRequestSilencesNoNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		h := web.New(slowNodes{newFake()}, token, nil).Handler(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		do(t, h, "/api/services", func(r *http.Request) { *r = *r.WithContext(ctx) })
+		wantEqual(t, "silent nodes", len(get[servicePage](t, h, "/api/services").Silent), 0)
+	})
+}
+
+// TestServicesOnDemand: only the view of services makes the nodes report, and several pages share one report.
+func TestServicesOnDemand(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := cluster(3, 5)
+		h := handler(t, f)
+		for _, view := range []string{"summary", "topology", "machines", "networks", "names", "ports", "endpoints"} {
+			get[any](t, h, "/api/"+view)
+		}
+		wantEqual(t, "requests for the other views", f.serviceRequests(), 0)
+		get[any](t, h, "/api/services")
+		get[any](t, h, "/api/services?q=db")
+		time.Sleep(time.Hour)
+		wantEqual(t, "requests an hour after two pages have asked", f.serviceRequests(), 1)
+	})
+}
