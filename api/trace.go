@@ -100,7 +100,7 @@ type TraceProbe struct {
 
 // TraceSpec asks for a trace.
 type TraceSpec struct {
-	From, To string // container, NAMESPACE/CONTAINER, address or node
+	From, To string // container, NAMESPACE/CONTAINER, address or node; To may end in :PORT
 	Probe    bool
 	IPv6     bool // resolve names to IPv6 addresses
 }
@@ -119,6 +119,10 @@ type TraceSideSpec struct {
 	Probe bool
 	// Handshake asks for one hop only: a TCP connection between temporary endpoints of the two ends' nodes.
 	Handshake bool
+	// Port is the TCP port of the end that answers; 0: the trace is about all traffic.
+	Port uint16
+	// Connect asks only for TraceSide.Port, from a TCP connection of Local to Port of Remote. It needs Probe.
+	Connect bool
 }
 
 // TraceSide is a node's part of the way.
@@ -138,6 +142,9 @@ type TraceSide struct {
 	// Counters are packets that have passed, in the order of Leave.
 	Counters []TraceCounter
 	Probe    *TraceProbe
+	// Port is the result of TraceSideSpec.Connect, or says whether an answering container listens on
+	// TraceSideSpec.Port. It is nil if the node has not looked, as with earlier releases.
+	Port *TraceHop
 }
 
 // TraceCounter counts the packets that have passed an interface on the way from the

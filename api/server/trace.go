@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"math"
 	"strings"
 
 	"stellar.io/stellar/api"
@@ -33,7 +34,9 @@ func (h traceHandler) Path(ctx context.Context, m *stellarv1.TracePathRequest) (
 	if err != nil {
 		return nil, rpc.Error(err)
 	}
-	if s.Probe {
+	_, notAddress := api.ParseAddress(s.To)
+	hasPort := notAddress != nil && strings.Contains(s.To, ":")
+	if s.Probe || hasPort {
 		h.audit(ctx, "packets sent on request", "from", t.From.String(), "to", t.To.String())
 	}
 	return wire.FromTrace(t), nil
@@ -55,6 +58,12 @@ func (h traceHandler) side(ctx context.Context, m *stellarv1.TraceSideRequest, p
 	s.Probe = probe
 	if from, to := s.Local.Address, s.Remote.Address; !from.IsValid() || from.BitLen() != to.BitLen() {
 		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "both ends of a trace need an address, of the same family"))
+	}
+	if m.GetPort() > math.MaxUint16 {
+		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "%d is not a TCP port", m.GetPort()))
+	}
+	if s.Connect && !probe { // all members may call Side, but only servers may send from a container
+		return nil, rpc.Error(api.Errorf(api.CodeInvalid, "only a probe may open a connection"))
 	}
 	side, err := h.backend.TraceSide(ctx, s)
 	if err != nil {

@@ -20,7 +20,7 @@ const traceTimeout = 45 * time.Second
 func (a *app) traceCommand() *cobra.Command {
 	var spec api.TraceSpec
 	cmd := &cobra.Command{
-		Use: "trace FROM TO", Short: "Trace a path hop by hop and find where it breaks", Args: cobra.ExactArgs(2),
+		Use: "trace FROM TO[:PORT]", Short: "Trace a path hop by hop and find where it breaks", Args: cobra.ExactArgs(2),
 		Long: "Inspects every hop in both directions: interfaces, bridge, filters, routes and neighbours,\n" +
 			"on both nodes. STATE is OK, BROKEN (drops packets), WARN (may drop some packets) or UNKNOWN\n" +
 			"(could not be inspected). If a hop is broken, the command prints the first one with a fix,\n" +
@@ -29,12 +29,17 @@ func (a *app) traceCommand() *cobra.Command {
 			"container ID, node name, container name, DNS name (db, db.default), client name, ID prefix.\n" +
 			"TO may be outside the cluster. So may FROM, if TO is a container: the trace then shows\n" +
 			"whether the network accepts that source (--allow-from). From a container, one hop is\n" +
-			"the way to its DNS server. TO may also be a forwarded port, as NODE:PORT[/udp].\n\n" +
+			"the way to its DNS server.\n\n" +
+			"A compose service is found even if it does not run, and a service of FROM's project comes before\n" +
+			"other containers. The trace names a crashed, restarting, unhealthy, stopped or stray service.\n\n" +
+			"TO:PORT also opens a TCP connection from FROM to that port, and reports it as open, refused or\n" +
+			"dropped. After a node's name or address, PORT[/udp] is a forwarded port of that node.\n\n" +
 			"The trace sends an ARP request for the next hop. Between containers of two nodes, it also opens\n" +
 			"a TCP connection between temporary endpoints there. It leaves nothing behind. --probe also sends\n" +
 			"ICMP echo requests from FROM, first small ones and then the largest that fit the path, and a\n" +
 			"DNS query. If the requests are lost, the trace uses interface counters to find where.",
 		Example: "  stellar trace web db\n" +
+			"  stellar trace proxy app:8080\n" +
 			"  stellar trace -6 web db\n" +
 			"  stellar trace laptop web\n" +
 			"  stellar trace 203.0.113.9 server:2222\n" +
@@ -42,9 +47,11 @@ func (a *app) traceCommand() *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&spec.Probe, "probe", false, "also send ICMP echo requests and measure the path MTU")
 	cmd.Flags().BoolVarP(&spec.IPv6, "ipv6", "6", false, "use the IPv6 addresses of names; an IPv6 address implies it")
-	return a.call(cmd, traceTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, _ io.Writer) error {
+	return a.call(cmd, traceTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
 		spec.From, spec.To = args[0], args[1]
+		done := noteIfSlow(stderr, "waiting for the nodes and their probes")
 		t, err := cl.Trace(ctx, spec)
+		done()
 		if err != nil {
 			return err
 		}
@@ -134,14 +141,21 @@ func causeText(head string, c api.TraceCause) []string {
 	return out
 }
 
+// fixWithNode returns the cause's fix, beginning with the node on which to type it.
+func fixWithNode(c api.TraceCause) string {
+	if strings.HasPrefix(c.Mend, "on node ") {
+		return c.Mend
+	}
+	return "on node " + c.Node + ": " + c.Mend
+}
+
 // traceOutcome is the command's own verdict.
 func traceOutcome(t api.Trace) error {
 	switch {
 	case t.Cause != nil:
 		e := api.Errorf(api.CodeUnhealthy, "broken at hop %d: %s: %s", t.Cause.Hop, t.Cause.Code, t.Cause.Message)
 		if t.Cause.Mend != "" {
-			where := "on node " + t.Cause.Node + ": "
-			e = e.WithHint(where + strings.TrimPrefix(t.Cause.Mend, where))
+			e = e.WithHint(fixWithNode(*t.Cause))
 		}
 		return e
 	case t.Unjudged != "":

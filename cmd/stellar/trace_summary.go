@@ -38,6 +38,9 @@ func summarizeTrace(w io.Writer, spec api.TraceSpec, t api.Trace) error {
 
 // endLabel names an end as the user has typed it, with its address and node.
 func endLabel(typed string, e api.TraceEnd) string {
+	if !e.Address.IsValid() && e.Kind != api.TraceOutside {
+		return typed + " on " + e.Node
+	}
 	switch e.Kind {
 	case api.TraceOutside:
 		return e.Address.String()
@@ -68,7 +71,7 @@ func pathLines(hops []api.TraceHop) (lines []string) {
 				nodes = append(nodes, h.Node)
 			}
 			interfaces[h.Node] = slices.Compact(append(interfaces[h.Node], h.Subject))
-		case "tunnel", "networks", "allowed sources", "probe", "client", trace.WhatPort, trace.WhatPath, trace.WhatProgram:
+		case "tunnel", "networks", "allowed sources", "probe", "client", trace.WhatPort, trace.WhatPath, trace.WhatProgram, trace.WhatConnection:
 			notes = append(notes, "  "+h.What+": "+h.Detail)
 		case "source address":
 			if strings.HasPrefix(h.Detail, "masqueraded") {
@@ -83,12 +86,13 @@ func pathLines(hops []api.TraceHop) (lines []string) {
 }
 
 // problemLines describes each problem once, although a packet may meet it in both directions. Beside
-// a broken hop it omits warnings and unchecked hops, which mostly follow from that.
+// a broken hop it omits warnings and unchecked hops, which mostly follow from that. It always names a service's problem.
 func problemLines(t api.Trace) (lines []string) {
 	seen := map[[3]string]bool{}
 	for _, h := range t.Hops {
 		key := [3]string{h.Node, h.Code, h.Detail}
-		if h.State == api.TraceOK || t.Cause != nil && h.State != api.TraceBroken || seen[key] {
+		followsFromCause := t.Cause != nil && h.State != api.TraceBroken && h.What != trace.WhatService
+		if h.State == api.TraceOK || followsFromCause || seen[key] {
 			continue
 		}
 		seen[key] = true

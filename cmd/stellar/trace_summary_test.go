@@ -61,3 +61,22 @@ BROKEN at hop 3 of 3 (request), on node beta: forward filter eth0 → stellar0
 		}
 	}
 }
+
+// TestSummaryNamesService: an end needs no address, and a service's warning shows beside the cause.
+func TestSummaryNamesService(t *testing.T) {
+	t.Parallel()
+	end := api.TraceEnd{Kind: api.TraceContainer, Node: "home"}
+	result := api.Trace{From: end, To: end, Cause: &api.TraceCause{Hop: 1}, Hops: []api.TraceHop{
+		{Hop: 1, What: "tcp port", State: api.TraceBroken, Detail: "refused"},
+		{Hop: 2, What: "service", State: api.TraceWarn, Detail: "unhealthy", Mend: "docker logs shop-app-1"},
+	}}
+	var out strings.Builder
+	if err := summarizeTrace(&out, api.TraceSpec{From: "proxy", To: "app:80"}, result); api.CodeOf(err) != api.CodeUnhealthy {
+		t.Errorf("the result is %v", err)
+	}
+	for _, want := range []string{"proxy on home → app:80 on home\n", "fix: docker logs shop-app-1\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the summary lacks %q:\n%s", want, &out)
+		}
+	}
+}

@@ -35,6 +35,8 @@ type place struct {
 	subnetAddress netip.Addr
 	// endpoints are those of its container that the typed name fits; see byContainer.
 	endpoints []place
+	// service is set for a compose service without an endpoint; see findWithServices.
+	service *api.ServiceInstance
 	// Of an endpoint of this node.
 	state, reason, rejectCode string
 	position                  int
@@ -49,6 +51,8 @@ type directory struct {
 	// elsewhere asks the other nodes what nerdctl calls their containers, which is not
 	// replicated; nil: nobody is asked.
 	elsewhere func() []api.Endpoint
+	// services asks all nodes for their compose services, once.
+	services func() []api.ServiceInstance
 	topology
 	prefix ula.Prefix // zero while IPv6 is off
 	// asker is where packets come from. A name that several containers have means the one that it sees.
@@ -60,6 +64,10 @@ type directory struct {
 func (b *Backend) directory(ctx context.Context, p *parts) directory {
 	_, forwarded := server.Forwarded(ctx)
 	d := b.names(p, forwarded)
+	d.services = sync.OnceValue(func() []api.ServiceInstance {
+		list, _ := b.node.Services(ctx, "") // without reports, names still lead to endpoints
+		return list.Items
+	})
 	if !forwarded {
 		d.elsewhere = sync.OnceValue(func() []api.Endpoint {
 			all, _, _ := b.node.EndpointsElsewhere(ctx) // a node that is silent has its names, and no network to reach
@@ -293,17 +301,23 @@ func (d directory) list(places []place) string {
 // source finds what packets are to come from: an endpoint or a node.
 func (d directory) source(s string) (place, error) {
 	from, err := d.find(s)
-	switch {
-	case err != nil:
+	if err != nil {
 		return from, err
-	case from.node == "":
-		return from, api.Errorf(api.CodeInvalid, "%s belongs to no container and no node of this cluster", from.name).WithHint(hintTarget)
-	case from.client:
-		return from, api.Errorf(api.CodeInvalid, "cannot send from %s, which has no agent", from.name).WithHint(hintTarget)
-	case from.down != "":
-		return from, api.Errorf(api.CodeConflict, "%s has no network: it is %s", from.name, from.down).WithHint("`stellar endpoint ls -o wide` on its node says why")
 	}
-	return from, nil
+	return from, from.checkSource()
+}
+
+// checkSource returns an error if no packets can be sent from the place.
+func (p place) checkSource() error {
+	switch {
+	case p.node == "":
+		return api.Errorf(api.CodeInvalid, "%s belongs to no container and no node of this cluster", p.name).WithHint(hintTarget)
+	case p.client:
+		return api.Errorf(api.CodeInvalid, "cannot send from %s, which has no agent", p.name).WithHint(hintTarget)
+	case p.down != "":
+		return api.Errorf(api.CodeConflict, "%s has no network: it is %s", p.name, p.down).WithHint("`stellar endpoint ls -o wide` on its node says why")
+	}
+	return nil
 }
 
 // target finds what packets are to go to.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"net/netip"
 	"slices"
 	"syscall"
 	"time"
@@ -32,8 +31,16 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	if err != nil {
 		return api.Trace{}, err
 	}
-	if node, port, ok := splitPort(s.To); ok {
-		return b.tracePort(ctx, p, s.From, node, port)
+	d := b.directory(ctx, p)
+	var port uint16
+	if host, portText, ok := splitPort(s.To); ok {
+		if node, ok := p.nodeCalled(d, host); ok {
+			return b.tracePort(ctx, p, d, s.From, node, portText)
+		}
+		if port, err = parseTCPPort(portText); err != nil {
+			return api.Trace{}, err
+		}
+		s.To = host
 	}
 	ipv6, err := usesIPv6(s.IPv6, s.From, s.To)
 	if err != nil {
@@ -42,10 +49,24 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 	if ipv6 && !p.prefix().IsValid() {
 		return api.Trace{}, errIPv6Off
 	}
-	from, to, err := b.traceEnds(ctx, b.directory(ctx, p), p, s)
+	from, to, err := b.traceEnds(ctx, d, p, s)
 	if err != nil {
 		return api.Trace{}, err
 	}
+	if down := unavailableServices(to, from); len(down) > 0 {
+		return trace.Unavailable(from.shown(), to.shown(), down...), nil
+	}
+	w := tracing{b: b, p: p, from: from, to: to, port: port}
+	t, err := w.tracePath(ctx, s, ipv6)
+	if err != nil {
+		return api.Trace{}, err
+	}
+	return trace.WithServices(t, from.service, to.service), nil
+}
+
+// tracePath inspects the path between the two ends, or refuses ends that cannot have one.
+func (w *tracing) tracePath(ctx context.Context, s api.TraceSpec, ipv6 bool) (api.Trace, error) {
+	from, to := w.from, w.to
 	switch {
 	case from.Kind == api.TraceOutside && to.Kind != api.TraceContainer:
 		return api.Trace{}, api.Errorf(api.CodeInvalid, "cannot trace from %s, which is outside the cluster: the destination must be a container", from.Address).
@@ -61,7 +82,6 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 			return trace.NoAddress(from.TraceEnd, to.TraceEnd, end.TraceEnd, trace.Endpoint{State: end.state, Reason: end.reason, RejectCode: end.rejectCode}), nil
 		}
 	}
-	w := tracing{b: b, p: p, from: from, to: to}
 	if err := w.checkClientEnds(ipv6, s.Probe); err != nil {
 		return api.Trace{}, err
 	}
@@ -70,7 +90,7 @@ func (b *Backend) Trace(ctx context.Context, s api.TraceSpec) (api.Trace, error)
 			return api.Trace{}, err
 		}
 	} else {
-		p.View(w.placeHosts)
+		w.p.View(w.placeHosts)
 	}
 	if from.Kind == api.TraceOutside {
 		return w.inbound(ctx)
@@ -83,6 +103,7 @@ type tracing struct {
 	b        *Backend
 	p        *parts
 	from, to traceEnd
+	port     uint16 // the destination's TCP port; 0: none is tested
 }
 
 // placeHosts gives hosts the addresses that they have towards the other end: through a tunnel, those
@@ -101,8 +122,8 @@ func (w *tracing) placeHosts(s *ipam.State) {
 
 // specs are the questions to the two nodes.
 func (w *tracing) specs() (here, there api.TraceSideSpec) {
-	here = api.TraceSideSpec{Local: w.from.TraceEnd, Remote: w.to.TraceEnd}
-	there = api.TraceSideSpec{Local: w.to.TraceEnd, Remote: w.from.TraceEnd, Answering: true}
+	here = api.TraceSideSpec{Local: w.from.TraceEnd, Remote: w.to.TraceEnd, Port: w.port}
+	there = api.TraceSideSpec{Local: w.to.TraceEnd, Remote: w.from.TraceEnd, Answering: true, Port: w.port}
 	if w.to.Node != w.from.Node {
 		here.NextHop, there.NextHop = w.to.ip, w.from.ip
 		if w.to.Address.Is4() && !w.p.isClusterAddress(w.to.Address) {
@@ -143,22 +164,25 @@ func (w *tracing) run(ctx context.Context, probe bool) (api.Trace, error) {
 	}
 	t := trace.Join(w.from.shown(), w.to.shown(), &here, there, silent)
 	if t.Cause != nil || there == nil || w.from.Kind != api.TraceContainer || w.to.Kind != api.TraceContainer || w.from.id == w.to.id {
-		return t, nil
+		return w.withConnection(ctx, t, there), nil
 	}
 	askHere.Handshake = true
 	side, err := w.ask(ctx, w.from, askHere)
-	return trace.WithHandshake(t, side), err
+	if err != nil {
+		return api.Trace{}, err
+	}
+	return w.withConnection(ctx, trace.WithHandshake(t, side), there), nil
 }
 
 // inbound traces a connection from outside the cluster, from the container's node on.
 func (w *tracing) inbound(ctx context.Context) (api.Trace, error) {
-	there, err := w.ask(ctx, w.to, api.TraceSideSpec{Local: w.to.TraceEnd, Remote: w.from.TraceEnd, Answering: true})
+	there, err := w.ask(ctx, w.to, api.TraceSideSpec{Local: w.to.TraceEnd, Remote: w.from.TraceEnd, Answering: true, Port: w.port})
 	if err != nil {
 		return api.Trace{}, err
 	}
 	t := trace.Join(w.from.TraceEnd, w.to.TraceEnd, &api.TraceSide{}, &there, nil)
 	w.mentionPort(ctx, &t)
-	return t, nil
+	return w.withConnection(ctx, t, &there), nil
 }
 
 // probe has packets sent and looks at the counters before and after.
@@ -234,139 +258,4 @@ func (b *Backend) hasLeader(ctx context.Context) bool {
 	status, err := b.node.Status(ctx)
 	c, ok := status.Check(api.CheckLeader)
 	return err == nil && ok && c.State == api.OK
-}
-
-// TraceSide implements server.Tracer.
-func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.TraceSide, error) {
-	p, err := b.parts()
-	if err != nil {
-		return api.TraceSide{}, err
-	}
-	prefix, ipv6 := p.prefix(), s.Local.Address.Is6()
-	if ipv6 {
-		s.Local, s.Remote = unmapped(prefix, s.Local), unmapped(prefix, s.Remote)
-		if problem := p.lacksIPv6(prefix, s.Local); problem.Code != "" {
-			return trace.NoIPv6(b.id.Name, s.Local, problem), nil
-		}
-	}
-	if s.Handshake {
-		network, _ := p.networkOf(s.Local.Address)
-		return b.handshake(ctx, p, s.Remote.Node, network.Name, ipv6).Side(), nil
-	}
-	f := b.sideFacts(p, s)
-	local, remote := s.Local.Address, s.Remote.Address
-	if f.Switched && f.Lease.IsValid() { // within a bridge of Docker, names resolve to Docker's addresses
-		local, remote = f.Local.Address, f.Remote.Address
-	}
-	f.FastPath = s.Remote.Kind == api.TraceContainer && p.Net.OnFastPath(local, remote, ipv6)
-	if f.PeerSubnet.IsValid() && !ipv6 {
-		f.Tunnel, f.Router = p.wayTo(ctx, s.Remote.Node, b.id.Name)
-		if f.Router.IsValid() {
-			f.NextHop = f.Router
-		}
-	}
-	place := trace.Place{NS: -1, ArrivalMAC: s.ArrivalMAC}
-	b.placeClients(ctx, p, f, &place)
-	closeNS := b.place(p, f, &place)
-	defer closeNS()
-	if f.Switched || f.SameNode && s.Remote.Kind == api.TraceContainer {
-		if e, ok := p.endpointAt(s.Remote.Address); ok {
-			place.RemoteIfname, place.RemoteMAC = e.HostIfname, e.MAC
-		}
-	}
-	if ipv6 {
-		b.traceIPv6(ctx, p, prefix, f)
-	}
-	if err := trace.Collect(ctx, f, place); err != nil {
-		return api.TraceSide{}, err
-	}
-	var probe *api.TraceProbe
-	if s.Probe {
-		if probe, err = p.sendProbe(ctx, f, place); err != nil {
-			return api.TraceSide{}, err
-		}
-	}
-	counters := trace.Counters(f, place) // before the query changes them
-	queryDNS(ctx, f, place, s.Probe)
-	side := trace.Side(f)
-	side.Counters, side.Probe = counters, probe
-	return *side, nil
-}
-
-// sideFacts returns what the cluster's state says about a side.
-func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
-	f := &trace.Facts{
-		Node: b.id.Name, Local: s.Local, Remote: s.Remote, Answering: s.Answering, NextHop: s.NextHop,
-		Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Gateway: p.Gateway(), DNS: p.dnsServer(), Masquerade: b.cfg.Masquerade, BridgeName: b.cfg.Bridge,
-		SameNode: s.Remote.Kind != api.TraceOutside && s.Remote.Node == b.id.Name,
-	}
-	b.attached(p, f)
-	p.onDockerBridges(f)
-	p.View(func(st *ipam.State) {
-		if key, ok := st.SubnetOf(s.Remote.Address); ok && !f.SameNode && s.Remote.Kind != api.TraceOutside {
-			f.PeerSubnet = key.Prefix
-		}
-		if m, ok := st.Node(b.id.ID); ok {
-			f.HostIP = st.LinkOf(m)
-		}
-	})
-	return f
-}
-
-// wayTo returns the tunnel or the router by which a node is reached, and what is wrong with
-// that; zero: it is reached by a link.
-func (p *parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, router netip.Addr) {
-	w := p.Routes.Wants()
-	probed := p.Monitored().Refresh(ctx, func(q monitor.Peer) bool { return q.Name == node && byTunnel(routes.Path(q.Path)) })
-	peer := probed.ByName(node)
-	t.Relay, t.RTT = peer.Relay, peer.RTT
-	for _, f := range p.Ways.Findings(w.Peers, probed) {
-		if t.Wrong.Code == "" && (f.Subject == node || peer.RelayDown && f.Subject == peer.Relay || f.Subject == self || f.Subject == w.Router.String()) {
-			t.Wrong = f
-		}
-	}
-	i := slices.IndexFunc(w.Peers, func(q routes.Peer) bool { return q.Node == node && !q.Quarantined })
-	switch {
-	case i < 0 || w.Peers[i].Path == routes.Direct && w.Peers[i].SameLAN:
-		return trace.Tunnel{}, router
-	case w.Peers[i].Path == routes.Router:
-		return t, w.Router
-	case w.Peers[i].Path == routes.Tunnel || w.Peers[i].Path == routes.Relay:
-		t.Device = w.Tunnel.Device
-	}
-	return t, router
-}
-
-// place finds the local container and enters it. The caller calls the result.
-func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func()) {
-	done = func() {}
-	if f.Local.Kind != api.TraceContainer || f.Client != nil {
-		return done
-	}
-	e, ok := p.endpointAt(f.Local.Address)
-	if !ok {
-		f.GuestErr = "no endpoint of this node has " + f.Local.Address.String()
-		return done
-	}
-	f.Local.Namespace, f.Local.Container = e.Key.Namespace, e.Key.ID
-	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason, RejectCode: e.RejectCode, Name: e.Name}
-	place.Ifname, place.HostIfname, place.MAC = e.Ifname, e.HostIfname, e.MAC
-	f.Bound = f.Answering
-	if all := p.siblingsOf(e); len(all) > 1 {
-		for _, o := range all {
-			f.Endpoint.Interfaces = append(f.Endpoint.Interfaces, o.Ifname)
-		}
-		f.Endpoint.Network, f.Bound = e.Network, f.Bound || !p.sendsUnbound(e, all, f.Remote.Address)
-	}
-	if e.PID <= 0 {
-		f.GuestErr = "the container has no running process"
-		return done
-	}
-	ns, err := p.Net.OpenPID(e.PID, time.Time{})
-	if err != nil {
-		f.GuestErr = err.Error()
-		return done
-	}
-	place.NS, place.PID = ns.FD(), e.PID
-	return func() { ns.Close() }
 }

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/agent"
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/membership"
+	"stellar.io/stellar/internal/diagnose/trace"
 	"stellar.io/stellar/internal/linux/hostaddr"
 	"stellar.io/stellar/internal/network/reach"
 	"stellar.io/stellar/ipam"
@@ -23,6 +24,8 @@ type traceEnd struct {
 	ip       netip.Addr // of the node, on its link
 	byName   bool       // it was named, not given by its address
 	client   bool       // see clientNamespace
+	// service is the compose service of a container, or nil. If the service has no endpoint, id is empty.
+	service *api.ServiceInstance
 	// Of a container without an address: what the agent says of it.
 	state, reason, rejectCode string
 }
@@ -37,7 +40,7 @@ func hostOf(hostPort string) netip.Addr {
 // A container's name stands for its endpoint towards the other end.
 func (b *Backend) traceEnds(ctx context.Context, d directory, p *parts, s api.TraceSpec) (from, to traceEnd, err error) {
 	find := func(ref string) (place, error) {
-		at, err := d.find(ref)
+		at, err := d.findWithServices(ref)
 		if _, notAddress := api.ParseAddress(ref); notAddress == nil {
 			return at, nil // endAt says what is wrong with it
 		}
@@ -54,6 +57,7 @@ func (b *Backend) traceEnds(ctx context.Context, d directory, p *parts, s api.Tr
 	if from, err = b.traceEnd(ctx, p, s.From, src); err == nil {
 		to, err = b.traceEnd(ctx, p, s.To, dst)
 	}
+	from.service, to.service = d.serviceAt(src), d.serviceAt(dst)
 	return from, to, err
 }
 
@@ -61,6 +65,9 @@ func (b *Backend) traceEnds(ctx context.Context, d directory, p *parts, s api.Tr
 func (b *Backend) traceEnd(ctx context.Context, p *parts, ref string, at place) (out traceEnd, err error) {
 	if a, err := api.ParseAddress(ref); err == nil {
 		return p.endAt(ctx, b, a)
+	}
+	if at.service != nil {
+		return traceEnd{TraceEnd: trace.ServiceEnd(*at.service)}, nil
 	}
 	if at.client {
 		return p.endAt(ctx, b, at.address)

@@ -66,7 +66,7 @@ func wallOf(plan networks.Plan, f *trace.Facts) (w trace.Wall) {
 	if f.Remote.Kind == api.TraceHost || to.Is6() {
 		to = netip.Addr{} // every address of a node is outside the networks
 	}
-	v, err := plan.Wall(f.Local.Address, to)
+	v, err := plan.Wall(f.Local.Address, to, f.Port)
 	if err != nil || v.Reason == netsetup.SameNetwork || v.Reason == netsetup.WayOut {
 		return w
 	}
@@ -74,6 +74,9 @@ func wallOf(plan networks.Plan, f *trace.Facts) (w trace.Wall) {
 	switch v.Reason {
 	case netsetup.NotGranted:
 		w.Mend = "stellar network allow " + v.From + " " + v.To
+		if f.Port != 0 {
+			w.Mend += fmt.Sprintf(" --port tcp/%d", f.Port)
+		}
 	case netsetup.NoWayOut:
 		w.Mend = "stellar network set " + v.From + " --internal=false"
 	}

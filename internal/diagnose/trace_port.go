@@ -1,32 +1,54 @@
 package diagnose
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"net/netip"
+	"net"
 	"slices"
-	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
 	"stellar.io/stellar/internal/diagnose/trace"
-	"stellar.io/stellar/internal/network/forwards"
 	"stellar.io/stellar/internal/service/portadmin"
 )
 
-// splitPort reads NODE:PORT[/udp]. No name of a container has a colon, and an IPv6 address has several.
-func splitPort(to string) (node, port string, ok bool) {
-	node, port, ok = strings.Cut(to, ":")
-	return node, port, ok && !strings.Contains(port, ":")
+// splitPort reads NAME:PORT or [IPV6]:PORT. No name of a container has a colon, and an IPv6 address has several.
+func splitPort(to string) (host, port string, ok bool) {
+	host, port, err := net.SplitHostPort(to)
+	return host, port, err == nil
 }
 
-// tracePort traces a client's way through a forwarded port. node is a name or an address.
-func (b *Backend) tracePort(ctx context.Context, p *parts, from, node, port string) (api.Trace, error) {
+// nodeCalled returns the name of the node that has host as its name, its link's address or its public address.
+func (p *parts) nodeCalled(d directory, host string) (node string, ok bool) {
+	_, forwarding := p.Forwards.Routes()
+	address, err := api.ParseAddress(host)
+	isAddress := err == nil
+	for _, m := range forwarding.Machines {
+		if isAddress && (m.Link == address || m.Public == address) {
+			return m.Name, true
+		}
+	}
+	for _, n := range d.nodes {
+		hasAddress := isAddress && hostOf(n.hostPort) == address
+		if hasAddress || n.name == host {
+			return n.name, true
+		}
+	}
+	return "", false
+}
+
+// tracePort traces a client's way through a forwarded port.
+func (b *Backend) tracePort(ctx context.Context, p *parts, names directory, from, node, port string) (api.Trace, error) {
 	var at place
 	client, err := api.ParseAddress(from)
 	if err != nil {
-		if at, err = b.directory(ctx, p).source(from); err != nil {
+		if at, err = names.findWithServices(from); err != nil {
+			return api.Trace{}, err
+		}
+		if down := unavailableServices(traceEnd{id: at.node, service: names.serviceAt(at)}); len(down) > 0 {
+			return trace.Unavailable(trace.ServiceEnd(down[0]), api.TraceEnd{Kind: api.TraceHost, Node: node}, down...), nil
+		}
+		if err := at.checkSource(); err != nil {
 			return api.Trace{}, err
 		}
 		if i := slices.IndexFunc(at.endpoints, func(e place) bool { return !p.Networks.Internal(e.network) }); i >= 0 {
@@ -42,11 +64,6 @@ func (b *Backend) tracePort(ctx context.Context, p *parts, from, node, port stri
 		return api.Trace{}, err
 	}
 	_, d := p.Forwards.Routes()
-	if a, err := netip.ParseAddr(node); err == nil {
-		if i := slices.IndexFunc(d.Machines, func(m forwards.Machine) bool { return m.Link == a || m.Public == a }); i >= 0 {
-			node = d.Machines[i].Name
-		}
-	}
 	want, err := portadmin.Find(d.Ports, node, port)
 	i := slices.IndexFunc(all, func(f api.PortForward) bool { return portadmin.Is(f, want) })
 	if err != nil || i < 0 {
@@ -54,8 +71,11 @@ func (b *Backend) tracePort(ctx context.Context, p *parts, from, node, port stri
 			WithHint("`stellar port ls` lists the forwarded ports; for a published port, trace to its container")
 	}
 	f := all[i]
-	f.Problem = cmp.Or(containerProblem(at, p.Networks.Internal(at.network), f), f.Problem)
-	return trace.Port(client, f), nil
+	if problem := containerProblem(at, p.Networks.Internal(at.network), f); problem != nil {
+		f.Problem = problem
+		return trace.Port(client, f), nil
+	}
+	return withTargetService(trace.Port(client, f), f, names.services()), nil
 }
 
 // containerProblem says why a container does not reach a forwarded port that other clients reach; nil: it does.

@@ -29,6 +29,20 @@ func toHop(m *stellarv1.TraceHop) api.TraceHop {
 	}
 }
 
+func fromOptionalHop(h *api.TraceHop) *stellarv1.TraceHop {
+	if h == nil {
+		return nil
+	}
+	return fromHop(*h)
+}
+
+func toOptionalHop(m *stellarv1.TraceHop) *api.TraceHop {
+	if m == nil {
+		return nil
+	}
+	return new(toHop(m))
+}
+
 func fromCause(c api.TraceCause) *stellarv1.TraceCause {
 	return &stellarv1.TraceCause{Code: c.Code, Node: text(c.Node), Subject: text(c.Subject), Message: text(c.Message), Mend: text(c.Mend), Hop: int32(c.Hop)}
 }
@@ -87,7 +101,7 @@ func ToTrace(m *stellarv1.TracePathResponse) api.Trace {
 func FromTraceSideSpec(s api.TraceSideSpec) *stellarv1.TraceSideRequest {
 	return &stellarv1.TraceSideRequest{
 		Local: FromTraceEnd(s.Local), Remote: FromTraceEnd(s.Remote), NextHop: addrText(s.NextHop), ArrivalMac: text(s.ArrivalMAC), Answering: s.Answering,
-		Handshake: s.Handshake,
+		Handshake: s.Handshake, Port: uint32(s.Port), Connect: s.Connect,
 	}
 }
 
@@ -95,7 +109,7 @@ func FromTraceSideSpec(s api.TraceSideSpec) *stellarv1.TraceSideRequest {
 func ToTraceSideSpec(m *stellarv1.TraceSideRequest) api.TraceSideSpec {
 	return api.TraceSideSpec{
 		Local: ToTraceEnd(m.GetLocal()), Remote: ToTraceEnd(m.GetRemote()), NextHop: addr(m.GetNextHop()), ArrivalMAC: m.GetArrivalMac(), Answering: m.GetAnswering(),
-		Handshake: m.GetHandshake(),
+		Handshake: m.GetHandshake(), Port: uint16(m.GetPort()), Connect: m.GetConnect(),
 	}
 }
 
@@ -103,7 +117,7 @@ func ToTraceSideSpec(m *stellarv1.TraceSideRequest) api.TraceSideSpec {
 func FromTraceSide(s api.TraceSide) *stellarv1.TraceSideResponse {
 	return &stellarv1.TraceSideResponse{
 		Node: text(s.Node), Leave: Each(s.Leave, fromHop), Enter: Each(s.Enter, fromHop), Macs: s.MACs, NextHopMac: s.NextHopMAC, Answers: s.Answers,
-		Asked: s.Asked, Static: s.Static, Probe: fromProbe(s.Probe),
+		Asked: s.Asked, Static: s.Static, Probe: fromProbe(s.Probe), Port: fromOptionalHop(s.Port),
 		Counters: Each(s.Counters, func(c api.TraceCounter) *stellarv1.TraceCounter {
 			return &stellarv1.TraceCounter{Name: text(c.Name), Leave: c.Leave, Enter: c.Enter}
 		}),
@@ -114,7 +128,7 @@ func FromTraceSide(s api.TraceSide) *stellarv1.TraceSideResponse {
 func ToTraceSide(m *stellarv1.TraceSideResponse) api.TraceSide {
 	return api.TraceSide{
 		Node: m.GetNode(), Leave: Each(m.GetLeave(), toHop), Enter: Each(m.GetEnter(), toHop), MACs: m.GetMacs(), NextHopMAC: m.GetNextHopMac(),
-		Answers: m.GetAnswers(), Asked: m.GetAsked(), Static: m.GetStatic(), Probe: toProbe(m.GetProbe()),
+		Answers: m.GetAnswers(), Asked: m.GetAsked(), Static: m.GetStatic(), Probe: toProbe(m.GetProbe()), Port: toOptionalHop(m.GetPort()),
 		Counters: Each(m.GetCounters(), func(c *stellarv1.TraceCounter) api.TraceCounter {
 			return api.TraceCounter{Name: c.GetName(), Leave: c.GetLeave(), Enter: c.GetEnter()}
 		}),

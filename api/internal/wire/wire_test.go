@@ -123,6 +123,7 @@ func TestNothingIsLostOnTheWire(t *testing.T) {
 	roundTrip(t, FromRaftHash, ToRaftHash)
 	roundTrip(t, FromSnapshot, ToSnapshot)
 	roundTrip(t, FromRestored, ToRestored)
+	roundTrip(t, FromTraceSide, ToTraceSide)
 	roundTrip(t, FromCheck, ToCheck)
 	roundTrip(t, FromRouteChange, ToRouteChange)
 	roundTrip(t, FromPingRequest, ToPingRequest)

@@ -25,7 +25,8 @@ type TracePathRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Container, NAMESPACE/CONTAINER, address or node.
 	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
-	To   string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	// May end in :PORT, which is a forwarded port after a node, and otherwise a TCP port to test.
+	To string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	// Send packets, too.
 	Probe bool `protobuf:"varint,3,opt,name=probe,proto3" json:"probe,omitempty"`
 	// Resolve names to IPv6 addresses.
@@ -552,7 +553,11 @@ type TraceSideRequest struct {
 	Answering bool `protobuf:"varint,5,opt,name=answering,proto3" json:"answering,omitempty"`
 	// Only try a TCP connection between temporary endpoints of the two ends' nodes, and
 	// answer with that hop. Earlier releases answer with their whole part.
-	Handshake     bool `protobuf:"varint,6,opt,name=handshake,proto3" json:"handshake,omitempty"`
+	Handshake bool `protobuf:"varint,6,opt,name=handshake,proto3" json:"handshake,omitempty"`
+	// The TCP port of the end that answers; 0: all traffic.
+	Port uint32 `protobuf:"varint,7,opt,name=port,proto3" json:"port,omitempty"`
+	// Only for Probe: connect from the local end to the port of the remote end, instead of sending echo requests.
+	Connect       bool `protobuf:"varint,8,opt,name=connect,proto3" json:"connect,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -629,18 +634,34 @@ func (x *TraceSideRequest) GetHandshake() bool {
 	return false
 }
 
+func (x *TraceSideRequest) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *TraceSideRequest) GetConnect() bool {
+	if x != nil {
+		return x.Connect
+	}
+	return false
+}
+
 type TraceSideResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
-	Leave         []*TraceHop            `protobuf:"bytes,2,rep,name=leave,proto3" json:"leave,omitempty"`
-	Enter         []*TraceHop            `protobuf:"bytes,3,rep,name=enter,proto3" json:"enter,omitempty"`
-	Macs          []string               `protobuf:"bytes,4,rep,name=macs,proto3" json:"macs,omitempty"`
-	NextHopMac    string                 `protobuf:"bytes,5,opt,name=next_hop_mac,json=nextHopMac,proto3" json:"next_hop_mac,omitempty"`
-	Answers       []string               `protobuf:"bytes,6,rep,name=answers,proto3" json:"answers,omitempty"`
-	Asked         bool                   `protobuf:"varint,7,opt,name=asked,proto3" json:"asked,omitempty"`
-	Static        bool                   `protobuf:"varint,8,opt,name=static,proto3" json:"static,omitempty"`
-	Counters      []*TraceCounter        `protobuf:"bytes,9,rep,name=counters,proto3" json:"counters,omitempty"`
-	Probe         *TraceProbe            `protobuf:"bytes,10,opt,name=probe,proto3" json:"probe,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Node       string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Leave      []*TraceHop            `protobuf:"bytes,2,rep,name=leave,proto3" json:"leave,omitempty"`
+	Enter      []*TraceHop            `protobuf:"bytes,3,rep,name=enter,proto3" json:"enter,omitempty"`
+	Macs       []string               `protobuf:"bytes,4,rep,name=macs,proto3" json:"macs,omitempty"`
+	NextHopMac string                 `protobuf:"bytes,5,opt,name=next_hop_mac,json=nextHopMac,proto3" json:"next_hop_mac,omitempty"`
+	Answers    []string               `protobuf:"bytes,6,rep,name=answers,proto3" json:"answers,omitempty"`
+	Asked      bool                   `protobuf:"varint,7,opt,name=asked,proto3" json:"asked,omitempty"`
+	Static     bool                   `protobuf:"varint,8,opt,name=static,proto3" json:"static,omitempty"`
+	Counters   []*TraceCounter        `protobuf:"bytes,9,rep,name=counters,proto3" json:"counters,omitempty"`
+	Probe      *TraceProbe            `protobuf:"bytes,10,opt,name=probe,proto3" json:"probe,omitempty"`
+	// The result of connect, or whether the answering container listens on the port. Earlier releases omit it.
+	Port          *TraceHop `protobuf:"bytes,11,opt,name=port,proto3" json:"port,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -741,6 +762,13 @@ func (x *TraceSideResponse) GetCounters() []*TraceCounter {
 func (x *TraceSideResponse) GetProbe() *TraceProbe {
 	if x != nil {
 		return x.Probe
+	}
+	return nil
+}
+
+func (x *TraceSideResponse) GetPort() *TraceHop {
+	if x != nil {
+		return x.Port
 	}
 	return nil
 }
@@ -855,7 +883,7 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x06rtt_ms\x18\x03 \x01(\x01R\x05rttMs\x12\x19\n" +
 	"\bpath_mtu\x18\x04 \x01(\x05R\apathMtu\x12\x10\n" +
 	"\x03mtu\x18\x05 \x01(\x05R\x03mtu\x12\x1a\n" +
-	"\bvanished\x18\x06 \x01(\tR\bvanished\"\xe4\x01\n" +
+	"\bvanished\x18\x06 \x01(\tR\bvanished\"\x92\x02\n" +
 	"\x10TraceSideRequest\x12*\n" +
 	"\x05local\x18\x01 \x01(\v2\x14.stellar.v1.TraceEndR\x05local\x12,\n" +
 	"\x06remote\x18\x02 \x01(\v2\x14.stellar.v1.TraceEndR\x06remote\x12\x19\n" +
@@ -863,7 +891,9 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\varrival_mac\x18\x04 \x01(\tR\n" +
 	"arrivalMac\x12\x1c\n" +
 	"\tanswering\x18\x05 \x01(\bR\tanswering\x12\x1c\n" +
-	"\thandshake\x18\x06 \x01(\bR\thandshake\"\xe1\x02\n" +
+	"\thandshake\x18\x06 \x01(\bR\thandshake\x12\x12\n" +
+	"\x04port\x18\a \x01(\rR\x04port\x12\x18\n" +
+	"\aconnect\x18\b \x01(\bR\aconnect\"\x8b\x03\n" +
 	"\x11TraceSideResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12*\n" +
 	"\x05leave\x18\x02 \x03(\v2\x14.stellar.v1.TraceHopR\x05leave\x12*\n" +
@@ -876,7 +906,8 @@ const file_stellar_v1_trace_proto_rawDesc = "" +
 	"\x06static\x18\b \x01(\bR\x06static\x124\n" +
 	"\bcounters\x18\t \x03(\v2\x18.stellar.v1.TraceCounterR\bcounters\x12,\n" +
 	"\x05probe\x18\n" +
-	" \x01(\v2\x16.stellar.v1.TraceProbeR\x05probe\"N\n" +
+	" \x01(\v2\x16.stellar.v1.TraceProbeR\x05probe\x12(\n" +
+	"\x04port\x18\v \x01(\v2\x14.stellar.v1.TraceHopR\x04port\"N\n" +
 	"\fTraceCounter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05leave\x18\x02 \x01(\x04R\x05leave\x12\x14\n" +
@@ -923,17 +954,18 @@ var file_stellar_v1_trace_proto_depIdxs = []int32{
 	3,  // 9: stellar.v1.TraceSideResponse.enter:type_name -> stellar.v1.TraceHop
 	8,  // 10: stellar.v1.TraceSideResponse.counters:type_name -> stellar.v1.TraceCounter
 	5,  // 11: stellar.v1.TraceSideResponse.probe:type_name -> stellar.v1.TraceProbe
-	0,  // 12: stellar.v1.Trace.Path:input_type -> stellar.v1.TracePathRequest
-	6,  // 13: stellar.v1.Trace.Side:input_type -> stellar.v1.TraceSideRequest
-	6,  // 14: stellar.v1.Trace.Probe:input_type -> stellar.v1.TraceSideRequest
-	1,  // 15: stellar.v1.Trace.Path:output_type -> stellar.v1.TracePathResponse
-	7,  // 16: stellar.v1.Trace.Side:output_type -> stellar.v1.TraceSideResponse
-	7,  // 17: stellar.v1.Trace.Probe:output_type -> stellar.v1.TraceSideResponse
-	15, // [15:18] is the sub-list for method output_type
-	12, // [12:15] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	3,  // 12: stellar.v1.TraceSideResponse.port:type_name -> stellar.v1.TraceHop
+	0,  // 13: stellar.v1.Trace.Path:input_type -> stellar.v1.TracePathRequest
+	6,  // 14: stellar.v1.Trace.Side:input_type -> stellar.v1.TraceSideRequest
+	6,  // 15: stellar.v1.Trace.Probe:input_type -> stellar.v1.TraceSideRequest
+	1,  // 16: stellar.v1.Trace.Path:output_type -> stellar.v1.TracePathResponse
+	7,  // 17: stellar.v1.Trace.Side:output_type -> stellar.v1.TraceSideResponse
+	7,  // 18: stellar.v1.Trace.Probe:output_type -> stellar.v1.TraceSideResponse
+	16, // [16:19] is the sub-list for method output_type
+	13, // [13:16] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_trace_proto_init() }

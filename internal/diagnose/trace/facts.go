@@ -25,6 +25,8 @@ type Facts struct {
 	SameNode bool
 	// Answering: Local answers to what Remote has sent.
 	Answering bool
+	// Port is the TCP port of the end that answers; 0: the trace is about all traffic.
+	Port uint16
 	// Bound: the packets have Local's address before they are routed, so source rules apply.
 	Bound bool
 	// NextHop is the address of Remote's node; zero: it has none, or is this one.

@@ -159,8 +159,20 @@ func (p *path) guestNeighbour() {
 	p.add(whatNeighbour, f.Local.String(), v)
 }
 
-// judge asks a ruleset about a packet at several hooks, one after the other.
+// judge evaluates a ruleset for a packet, and for the trace's port if the packet is a request. A rule that
+// drops all ports comes first, because its fix must not be limited to one port.
 func (p *path) judge(rules firewall.Ruleset, dev string, pkt firewall.Packet, hooks []firewall.Hook, code string) verdict {
+	v := p.judgeHooks(rules, dev, pkt, hooks, code)
+	isRequest := !pkt.Established && !pkt.ARP && !pkt.DNS
+	if v.state == api.TraceBroken || p.f.Port == 0 || !isRequest {
+		return v
+	}
+	pkt.Protocol, pkt.Port = "tcp", p.f.Port
+	return p.judgeHooks(rules, dev, pkt, hooks, code)
+}
+
+// judgeHooks asks a ruleset about a packet at several hooks, one after the other.
+func (p *path) judgeHooks(rules firewall.Ruleset, dev string, pkt firewall.Packet, hooks []firewall.Hook, code string) verdict {
 	out := fine("nothing drops")
 	if len(rules.Doubts) > 0 && slices.Contains([]string{cause.ContainerFilter, cause.ForwardDrop, cause.HostFilter}, code) {
 		out = doubt("", "", "%s", rules.Doubts[0]) // said once, not at each hop

@@ -31,10 +31,8 @@ func (h Handshake) Side() api.TraceSide {
 func WithHandshake(t api.Trace, side api.TraceSide) api.Trace {
 	for _, h := range side.Leave {
 		if h.What == whatHandshake {
-			h.Direction, h.Hop = api.TraceThere, len(t.Hops)+1
-			t.Hops = append(t.Hops, h)
+			t = withHop(t, h)
 		}
 	}
-	conclude(&t)
 	return t
 }

@@ -153,6 +153,15 @@ func conclude(t *api.Trace) {
 	}
 }
 
+// withHop appends a hop of the request to a trace, and concludes the trace anew.
+func withHop(t api.Trace, h api.TraceHop) api.Trace {
+	h.Direction, h.Hop = api.TraceThere, len(t.Hops)+1
+	t.Hops = append(slices.Clone(t.Hops), h)
+	t.Cause, t.Further, t.Unjudged = nil, nil, ""
+	conclude(&t)
+	return t
+}
+
 // probed is what real packets tell.
 func probed(side *api.TraceSide, to api.TraceEnd) api.TraceHop {
 	r := side.Probe

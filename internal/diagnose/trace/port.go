@@ -22,7 +22,7 @@ func Port(client netip.Addr, f api.PortForward) api.Trace {
 			Hop: len(t.Hops) + 1, Direction: direction, Node: node, What: what, Subject: subject, State: api.TraceOK, Detail: fmt.Sprintf(format, args...),
 		})
 	}
-	add(api.TraceThere, f.Node, WhatPort, f.Listen(), "%s of node %s leads to %s in network %s", f.Listen(), f.Node, f.Destination(), f.Network)
+	add(api.TraceThere, f.Node, WhatPort, f.Listen(), "%s", describeForward(f))
 	p := f.Problem
 	if f.Path != "" && (p == nil || p.Node != f.Node || p.Code == cause.PortSilent) {
 		add(api.TraceThere, f.Node, WhatPath, f.TargetNode, "%s, to node %s and back", f.Path, f.TargetNode)
@@ -36,6 +36,10 @@ func Port(client netip.Addr, f api.PortForward) api.Trace {
 	}
 	conclude(&t)
 	return t
+}
+
+func describeForward(f api.PortForward) string {
+	return fmt.Sprintf("%s of node %s leads to %s in network %s", f.Listen(), f.Node, f.Destination(), f.Network)
 }
 
 // The hops of Port.

@@ -94,9 +94,11 @@ func (p *path) add(what, subject string, v verdict) {
 	if p.f.IPv6 {
 		v.mend = ipv6Commands.Replace(v.mend)
 	}
-	p.hops = append(p.hops, api.TraceHop{
-		Node: p.f.Node, What: what, Subject: subject, State: v.state, Detail: v.detail, Code: v.code, Mend: v.mend,
-	})
+	p.hops = append(p.hops, v.hop(p.f.Node, what, subject))
+}
+
+func (v verdict) hop(node, what, subject string) api.TraceHop {
+	return api.TraceHop{Node: node, What: what, Subject: subject, State: v.state, Detail: v.detail, Code: v.code, Mend: v.mend}
 }
 
 // key tells one fault from another: the same one is met on the way there and back.

@@ -48,18 +48,29 @@ func Listeners[Owner comparable](ports *publish.Table[Owner], resolvers []netip.
 
 // BoundAddresses returns the addresses at which sockets of a network namespace wait at a port. protocol is tcp or udp.
 func BoundAddresses(namespace int, protocol string, port uint16) (addrs []netip.Addr, err error) {
+	sockets, err := BoundSockets(namespace, protocol)
+	for _, s := range sockets {
+		if s.Port() == port {
+			addrs = append(addrs, s.Addr())
+		}
+	}
+	return addrs, err
+}
+
+// BoundSockets returns the addresses and ports at which sockets of a network namespace wait. protocol is tcp or udp.
+func BoundSockets(namespace int, protocol string) (sockets []netip.AddrPort, err error) {
 	err = nsx.Do(netns.NsHandle(namespace), func() error {
 		for _, table := range []string{protocol, protocol + "6"} {
 			for s, err := range Sockets(table) {
 				if err != nil {
 					return err
 				}
-				if s.Local.Port() == port && (protocol == "udp" || s.State == Listening) {
-					addrs = append(addrs, s.Local.Addr())
+				if protocol == "udp" || s.State == Listening {
+					sockets = append(sockets, s.Local)
 				}
 			}
 		}
 		return nil
 	})
-	return addrs, err
+	return sockets, err
 }

@@ -160,15 +160,18 @@ func (p Plan) specs() (specs []netsetup.NetworkSpec, grants []netsetup.Grant) {
 	return specs, grants
 }
 
-// Wall says which rule decides about connections that one address opens to another. Which
-// port they are for is not asked: a grant of one port is reason enough, and named.
-func (p Plan) Wall(from, to netip.Addr) (netsetup.Verdict, error) {
+// Wall says which rule decides about connections that one address opens to another. With tcpPort 0,
+// a grant of any one port is reason enough, and named.
+func (p Plan) Wall(from, to netip.Addr, tcpPort uint16) (netsetup.Verdict, error) {
 	specs, grants := p.specs()
 	var first netsetup.NetworkSpec
 	for _, n := range p.Networks {
 		if n.First() {
 			first = netsetup.NetworkSpec{Name: n.Name, Prefix: n.Prefix}
 		}
+	}
+	if tcpPort != 0 {
+		return netsetup.Judge(first, specs, grants, from, to, ipam.ProtocolTCP, tcpPort)
 	}
 	v, err := netsetup.Judge(first, specs, grants, from, to, 0, 0)
 	if err != nil || v.Reason != netsetup.NotGranted {

@@ -1,0 +1,186 @@
+package diagnose
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/server"
+	"stellar.io/stellar/internal/network/dns/zone"
+)
+
+// findWithServices is find for a name that may also mean a compose service without an endpoint. Such a place has
+// only its name, project and service. As in DNS, a service of the asker's project hides all other containers of its
+// name, and a service stands for its most usable containers.
+func (d directory) findWithServices(typed string) (place, error) {
+	at, err := d.find(typed)
+	if err == nil && d.needsNoServices(typed, at) {
+		return at, nil
+	}
+	named := filter(d.services(), func(s api.ServiceInstance) bool { return namesService(typed, s) })
+	switch preferred := d.preferredByAsker(typed, named); {
+	case len(preferred) > 0:
+		named = preferred
+		d.endpoints = filter(d.endpoints, func(e place) bool { return d.belongsToAny(e, preferred) })
+	case err == nil:
+		named = filter(named, func(s api.ServiceInstance) bool { return s.Project == at.project })
+	}
+	if len(named) == 0 {
+		return at, err
+	}
+	if slices.ContainsFunc(named, func(s api.ServiceInstance) bool { return !sameService(s, named[0]) }) {
+		if isNotFound(err) {
+			err = ambiguousService(typed, named)
+		}
+		return at, err
+	}
+	return d.findInstance(typed, named)
+}
+
+// preferredByAsker returns the named instances that hide all other containers from the asker: its own project's
+// service, or else the instances in its networks if no endpoint there has the name.
+func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) []api.ServiceInstance {
+	own := filter(named, func(s api.ServiceInstance) bool {
+		return s.Project == d.asker.project && strings.EqualFold(s.Service, typed)
+	})
+	if len(own) > 0 {
+		return own
+	}
+	askerIsIn := func(network string) bool {
+		return slices.ContainsFunc(d.asker.alternatives(), func(e place) bool { return e.network == network })
+	}
+	if slices.ContainsFunc(d.endpoints, func(e place) bool { return askerIsIn(e.network) && e.fit(typed) != server.NoFit }) {
+		return nil
+	}
+	return filter(named, func(s api.ServiceInstance) bool { return slices.ContainsFunc(s.Networks, askerIsIn) })
+}
+
+// needsNoServices reports whether no service can change the meaning of a name, for which find has returned a place.
+func (d directory) needsNoServices(typed string, at place) bool {
+	_, notAddress := api.ParseAddress(typed)
+	isContainer := at.ref != api.EndpointRef{}
+	outsideProjects := at.project == "" && d.asker.project == ""
+	return notAddress == nil || !isContainer || outsideProjects
+}
+
+// findInstance chooses among the instances of the one service that a name means.
+func (d directory) findInstance(typed string, instances []api.ServiceInstance) (place, error) {
+	best := mostUsable(instances)
+	worse := filter(instances, func(s api.ServiceInstance) bool { return usability(s) > usability(best) })
+	d.endpoints = filter(d.endpoints, func(e place) bool { return !d.belongsToAny(e, worse) })
+	at, err := d.find(typed)
+	if isNotFound(err) && best.Container != "" {
+		at, err = d.find(best.Container) // its endpoints lack the name
+	}
+	if isNotFound(err) {
+		return place{name: typed, project: best.Project, service: &best}, nil
+	}
+	return at, err
+}
+
+// serviceAt returns the instance that a place stands for, or nil if no node reports one.
+func (d directory) serviceAt(at place) *api.ServiceInstance {
+	if at.service != nil || at.project == "" {
+		return at.service
+	}
+	for _, s := range d.services() {
+		if s.Container == at.ref.Container && s.Node == d.nodeName(at.node) {
+			return &s
+		}
+	}
+	return nil
+}
+
+// belongsToAny reports whether an endpoint belongs to one of the instances. A silent node reports no
+// container IDs, so the replicated names decide there.
+func (d directory) belongsToAny(e place, instances []api.ServiceInstance) bool {
+	return slices.ContainsFunc(instances, func(s api.ServiceInstance) bool {
+		if s.Container != "" {
+			return s.Container == e.ref.Container
+		}
+		hasName := e.project == s.Project && e.fit(s.Service) != server.NoFit
+		return hasName && s.Node == d.nodeName(e.node)
+	})
+}
+
+// namesService reports whether a user may mean an instance by SERVICE, SERVICE.NETWORK, or its container's name or ID.
+func namesService(typed string, s api.ServiceInstance) bool {
+	want := api.ParseEndpointRef(typed)
+	if want.Namespace != "" && want.Namespace != s.Namespace {
+		return false
+	}
+	if strings.EqualFold(want.Container, s.Service) {
+		return true
+	}
+	var dnsName string
+	if labels := strings.Split(strings.ToLower(want.Container), "."); len(labels) > 1 {
+		network := labels[1]
+		// A service without a container reports no networks. A project's networks begin with the project's name.
+		wasInNetwork := len(s.Networks) == 0 && strings.HasPrefix(network, s.Project+"-")
+		if wasInNetwork || slices.Contains(s.Networks, network) {
+			dnsName = zone.FullName(s.Service, "", network)
+		}
+	}
+	fit := server.FitOf(want.Container, s.Container, s.Name, dnsName)
+	if fit == server.FitBeginning {
+		return len(want.Container) >= shortIDLength // "db" begins one ID in 256
+	}
+	return fit != server.NoFit
+}
+
+// shortIDLength is the number of digits with which engines list a container's ID.
+const shortIDLength = 12
+
+// usability ranks the instances of one service. The lowest rank gets the clients, or explains best why none does.
+func usability(s api.ServiceInstance) int {
+	const (
+		healthy = iota
+		unhealthy
+		unknown
+		failed
+		stopped
+		stray
+		absent
+	)
+	switch {
+	case s.Copy == api.CopyStray:
+		return stray
+	case s.State == api.ServiceRunning && s.Problem == nil:
+		return healthy
+	case s.State == api.ServiceRunning:
+		return unhealthy
+	case s.State == api.ServiceUnknown:
+		return unknown
+	case s.State == api.ServiceAbsent:
+		return absent
+	case s.Problem != nil:
+		return failed
+	}
+	return stopped
+}
+
+// mostUsable returns the first instance of the lowest rank. The list must not be empty.
+func mostUsable(instances []api.ServiceInstance) api.ServiceInstance {
+	return slices.MinFunc(instances, func(a, b api.ServiceInstance) int { return cmp.Compare(usability(a), usability(b)) })
+}
+
+func sameService(a, b api.ServiceInstance) bool {
+	return a.Project == b.Project && a.Service == b.Service
+}
+
+func ambiguousService(typed string, instances []api.ServiceInstance) error {
+	var projects []string
+	for _, s := range instances {
+		projects = append(projects, s.Project)
+	}
+	return api.Errorf(api.CodeConflict, "%q is ambiguous: it is a service of the projects %s", typed, strings.Join(slices.Compact(projects), ", ")).
+		WithHint("give the container's name, which `stellar service ls -o wide` shows")
+}
+
+func isNotFound(err error) bool { return err != nil && api.CodeOf(err) == api.CodeNotFound }
+
+// filter returns a new list of the items to keep.
+func filter[T any](items []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !keep(item) })
+}

@@ -1,0 +1,127 @@
+package trace
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+)
+
+// WhatConnection is the hop for the TCP port of a trace to NAME:PORT.
+const WhatConnection = "tcp port"
+
+// maxListenersNamed bounds the listening sockets in a message.
+const maxListenersNamed = 8
+
+// engineResolver is the address of Docker's DNS server in a container. Its sockets are not the program's.
+var engineResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
+
+// Connection evaluates the result of connecting from the local end to f.Port of the remote end. Pure.
+func Connection(f *Facts, err error) api.TraceHop {
+	target := netip.AddrPortFrom(f.Remote.Address, f.Port)
+	fix := fmt.Sprintf("look for a firewall that blocks port %d/tcp, on the destination or on the way there", f.Port)
+	netErr, isNetErr := errors.AsType[net.Error](err)
+	var v verdict
+	switch {
+	case err == nil:
+		v = fine("%s is open: it accepts a connection", target)
+	case errors.Is(err, syscall.ECONNREFUSED):
+		v = broken(cause.PortClosed, "compare the port with the program's configuration", "%s refuses the connection", target)
+	case isNetErr && netErr.Timeout():
+		v = broken(cause.PacketsLost, fix, "the connection to %s is dropped: it is neither accepted nor refused", target)
+	default:
+		if callErr, ok := errors.AsType[*os.SyscallError](err); ok {
+			err = callErr.Err
+		}
+		v = broken(cause.PacketsLost, fix, "the connection to %s fails: %v", target, err)
+	}
+	return v.hop(f.Node, WhatConnection, fmt.Sprint(f.Port))
+}
+
+// NoConnection is the hop for a port to which no connection could be tried. Pure.
+func NoConnection(node string, port uint16, reason string) api.TraceHop {
+	return unknown("port %d was not tested: %s", port, reason).hop(node, WhatConnection, fmt.Sprint(port))
+}
+
+// Listener evaluates whether one of the local container's listening TCP sockets serves f.Port. Pure.
+func Listener(f *Facts, sockets []netip.AddrPort) api.TraceHop {
+	return listenerVerdict(netip.AddrPortFrom(f.Local.Address, f.Port), sockets).hop(f.Node, WhatConnection, fmt.Sprint(f.Port))
+}
+
+func listenerVerdict(target netip.AddrPort, sockets []netip.AddrPort) verdict {
+	var atPort, atOtherPorts []netip.AddrPort
+	for _, s := range sockets {
+		addr := s.Addr().Unmap()
+		// A socket at :: also accepts IPv4, unless its program has switched that off.
+		isWildcard := addr.IsUnspecified() && (addr.Is6() || target.Addr().Is4())
+		switch s = netip.AddrPortFrom(addr, s.Port()); {
+		case addr == engineResolver:
+		case s.Port() != target.Port():
+			atOtherPorts = append(atOtherPorts, s)
+		case s == target || isWildcard:
+			return fine("a program listens on %s", s)
+		default:
+			atPort = append(atPort, s)
+		}
+	}
+	wildcard := netip.IPv4Unspecified()
+	if target.Addr().Is6() {
+		wildcard = netip.IPv6Unspecified()
+	}
+	listen := "configure the program to listen on " + netip.AddrPortFrom(wildcard, target.Port()).String()
+	switch {
+	case len(atPort) > 0:
+		return broken(cause.PortClosed, listen, "the program listens only on %s", socketList(atPort))
+	case len(atOtherPorts) > 0:
+		return broken(cause.PortClosed, "connect to a port on which the container listens, or "+listen,
+			"the container listens on %s, and not on port %d", socketList(atOtherPorts), target.Port())
+	}
+	return broken(cause.PortClosed, listen, "the container listens on no TCP port")
+}
+
+func socketList(sockets []netip.AddrPort) string {
+	var names []string
+	for i, s := range slices.Compact(slices.SortedFunc(slices.Values(sockets), netip.AddrPort.Compare)) {
+		if i == maxListenersNamed {
+			names = append(names, "…")
+			break
+		}
+		names = append(names, s.String())
+	}
+	return strings.Join(names, ", ")
+}
+
+// WithConnection adds one hop for a port. The connection decides, and the listener explains a refusal. listener is nil
+// if the destination's sockets are unknown, and service is nil if the destination is no compose service. Pure.
+func WithConnection(t api.Trace, connection api.TraceHop, listener *api.TraceHop, service *api.ServiceInstance) api.Trace {
+	h := connection
+	refused := connection.Code == cause.PortClosed
+	untested := connection.State == api.TraceUnknown
+	switch {
+	case listener == nil:
+	case listener.State == api.TraceBroken && refused:
+		h = *listener
+		h.Detail = connection.Detail + ": " + listener.Detail
+	case listener.State == api.TraceBroken && untested:
+		h = *listener
+	case refused:
+		h.Node, h.Detail = listener.Node, h.Detail+", although "+listener.Detail
+		h.Mend = "look for a firewall rule that rejects the port, and for a setting that limits the program to IPv6"
+	case connection.State != api.TraceOK:
+		h.Detail += "; " + listener.Detail
+	}
+	if h.Code == cause.PortClosed && service != nil {
+		if len(service.ExposedPorts) > 0 {
+			h.Detail += "; service " + service.Service + " exposes " + strings.Join(service.ExposedPorts, ", ")
+		}
+		h.Node, h.Mend = service.Node, h.Mend+"; `"+engineCommand(*service, "logs --tail 50")+"` shows its log"
+	}
+	return withHop(t, h)
+}

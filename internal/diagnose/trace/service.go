@@ -1,0 +1,100 @@
+package trace
+
+import (
+	"fmt"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+	"stellar.io/stellar/internal/engine/runline"
+)
+
+// WhatService is the hop for the state of an end that is a compose service.
+const WhatService = "service"
+
+// Unavailable returns the trace between ends whose services have no usable container. The first service is the cause. Pure.
+func Unavailable(from, to api.TraceEnd, services ...api.ServiceInstance) api.Trace {
+	t := api.Trace{From: from, To: to}
+	for _, s := range services {
+		t = withHop(t, serviceHop(s))
+	}
+	return t
+}
+
+// WithServices adds the problems of the running services at the ends of a trace. Either may be nil. Pure.
+//
+// A broken hop makes health checks fail, so it stays the only cause. Otherwise the destination's problem is the cause.
+// The source's problem is a warning, because the source still sends.
+func WithServices(t api.Trace, from, to *api.ServiceInstance) api.Trace {
+	for _, s := range []*api.ServiceInstance{to, from} {
+		if s == nil || s.Problem == nil {
+			continue
+		}
+		h := serviceHop(*s)
+		if t.Cause != nil || s == from {
+			h.State = api.TraceWarn
+		}
+		t = withHop(t, h)
+	}
+	return t
+}
+
+// PortToUnavailable returns the trace through a forwarded port whose service has no usable container. Pure.
+func PortToUnavailable(t api.Trace, f api.PortForward, s api.ServiceInstance) api.Trace {
+	t.Hops, t.To = nil, ServiceEnd(s)
+	t = withHop(t, fine("%s", describeForward(f)).hop(f.Node, WhatPort, f.Listen()))
+	return withHop(t, serviceHop(s))
+}
+
+// ServiceEnd returns the end for a service's container, without an address.
+func ServiceEnd(s api.ServiceInstance) api.TraceEnd {
+	return api.TraceEnd{Kind: api.TraceContainer, Node: s.Node, Namespace: s.Namespace, Container: s.Container}
+}
+
+func serviceHop(s api.ServiceInstance) api.TraceHop {
+	return serviceVerdict(s).hop(s.Node, WhatService, s.Project+"/"+s.Service)
+}
+
+// serviceVerdict explains a service that has a problem, does not run, or has no address.
+func serviceVerdict(s api.ServiceInstance) verdict {
+	if p := s.Problem; p != nil {
+		return broken(p.Code, p.Mend, "%s", p.Message)
+	}
+	who := fmt.Sprintf("the service %s of project %s", s.Service, s.Project)
+	if s.Copy == api.CopyStray {
+		return broken(cause.ServiceStray, "stellar service ls "+runline.Quote(s.Project), "the container of %s on node %s is a stray copy, and is %s", who, s.Node, s.State)
+	}
+	onNode := "on node " + s.Node + ": "
+	up := onNode + "`stellar compose up -d " + runline.Quote(s.Service) + "` in the project's directory"
+	logs := engineCommand(s, "logs --tail 50")
+	switch s.State {
+	case api.ServiceUnknown:
+		return unknown("the state of %s on node %s is unknown: %s", who, s.Node, s.Reason)
+	case api.ServiceAbsent:
+		return broken(cause.ServiceStopped, up, "%s has no container on node %s", who, s.Node)
+	case api.ServiceCreated:
+		return broken(cause.ServiceStopped, up, "%s has never started on node %s", who, s.Node)
+	case api.ServiceCompleted:
+		return broken(cause.ServiceStopped, onNode+logs, "%s has exited with code 0 on node %s", who, s.Node)
+	case api.ServicePaused:
+		return broken(cause.ServiceStopped, onNode+engineCommand(s, "unpause"), "%s is paused on node %s", who, s.Node)
+	case api.ServiceRunning:
+		if s.PlainEngine {
+			return broken(cause.Endpoint, up, "%s runs on node %s, but only in its engine's own networks", who, s.Node)
+		}
+		return broken(cause.Endpoint, onNode+"stellar check", "%s runs on node %s, but has no Stellar address", who, s.Node)
+	}
+	return broken(cause.ServiceStopped, onNode+engineCommand(s, "start"), "%s is %s on node %s, where `%s` shows its log", who, s.State, s.Node, logs)
+}
+
+// engineCommand returns the command of Docker or nerdctl that applies a verb to the service's container.
+func engineCommand(s api.ServiceInstance, verb string) string {
+	engine := "nerdctl --namespace " + runline.Quote(s.Namespace)
+	switch s.Namespace {
+	case dockerstate.Namespace:
+		engine = "docker"
+	case "default":
+		engine = "nerdctl"
+	}
+	return engine + " " + verb + " " + runline.Quote(s.Name)
+}

@@ -1,0 +1,113 @@
+package diagnose
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"strconv"
+	"strings"
+
+	"github.com/vishvananda/netns"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/internal/linux/nsx"
+	"stellar.io/stellar/internal/linux/procfs"
+)
+
+// parseTCPPort reads the PORT[/tcp] of a destination that is no node.
+func parseTCPPort(text string) (uint16, error) {
+	if strings.HasSuffix(text, "/udp") {
+		return 0, api.Errorf(api.CodeInvalid, "cannot test port %.48s, because UDP has no handshake", text).
+			WithHint("trace without the port; for a forwarded port, give the node that listens")
+	}
+	port, err := strconv.ParseUint(strings.TrimSuffix(text, "/tcp"), 10, 16)
+	if err != nil || port == 0 {
+		return 0, api.Errorf(api.CodeInvalid, "%.48q is not a TCP port from 1 to 65535", text)
+	}
+	return uint16(port), nil
+}
+
+// withConnection tests the trace's port, unless it has no port or its path is broken. there may be nil.
+func (w *tracing) withConnection(ctx context.Context, t api.Trace, there *api.TraceSide) api.Trace {
+	if w.port == 0 || t.Cause != nil {
+		return t
+	}
+	var listener *api.TraceHop
+	if there != nil {
+		listener = there.Port
+	}
+	return trace.WithConnection(t, w.requestConnection(ctx), listener, w.to.service)
+}
+
+// requestConnection has the source's node connect to the port.
+func (w *tracing) requestConnection(ctx context.Context) api.TraceHop {
+	if w.from.Kind == api.TraceOutside || w.from.client {
+		return trace.NoConnection(w.to.Node, w.port, "Stellar cannot open a connection from "+w.from.shown().String())
+	}
+	spec, _ := w.specs()
+	spec.Probe, spec.Connect = true, true
+	side, err := w.ask(ctx, w.from, spec)
+	return connectionHop(w.from.Node, w.port, side, err)
+}
+
+// connectionHop reads a node's answer to api.TraceSideSpec.Connect.
+func connectionHop(node string, port uint16, side api.TraceSide, err error) api.TraceHop {
+	switch {
+	case err != nil && api.CodeOf(err) == api.CodeDenied:
+		return trace.NoConnection(node, port, "only servers may send packets from another node, so type the command on node "+node+" or on a server")
+	case err != nil:
+		return trace.NoConnection(node, port, err.Error())
+	case side.Port == nil:
+		return trace.NoConnection(node, port, "the agent of node "+node+" is too old for that, and needs an upgrade")
+	}
+	return *side.Port
+}
+
+// connect opens a TCP connection from the local end to the remote end's port, and closes it without sending data.
+func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHop {
+	// With "tcp", package net could learn the host's IPv6 support from the container's namespace.
+	network := "tcp4"
+	if f.Remote.Address.Is6() {
+		network = "tcp6"
+	}
+	var source netip.AddrPort
+	if f.Bound {
+		source = netip.AddrPortFrom(f.Local.Address, 0)
+	}
+	dial := func() api.TraceHop {
+		c, err := (&net.Dialer{Timeout: tcpProbeTimeout}).DialTCP(ctx, network, source, netip.AddrPortFrom(f.Remote.Address, f.Port))
+		if err == nil {
+			_ = c.Close() // nothing was written
+		}
+		return trace.Connection(f, err)
+	}
+	if f.Local.Kind == api.TraceHost {
+		return dial()
+	}
+	if place.NS < 0 {
+		return trace.NoConnection(f.Node, f.Port, f.GuestErr)
+	}
+	var hop api.TraceHop
+	err := nsx.Do(netns.NsHandle(place.NS), func() error {
+		hop = dial()
+		return nil
+	})
+	if err != nil {
+		return trace.NoConnection(f.Node, f.Port, err.Error())
+	}
+	return hop
+}
+
+// inspectListeners evaluates the sockets of the local container, if that is the destination of a trace with a port.
+// It returns nil otherwise, and if the sockets cannot be read: they only explain the result of the connection.
+func inspectListeners(f *trace.Facts, place trace.Place) *api.TraceHop {
+	if f.Port == 0 || !f.Answering || place.NS < 0 {
+		return nil
+	}
+	sockets, err := procfs.BoundSockets(place.NS, "tcp")
+	if err != nil {
+		return nil
+	}
+	return new(trace.Listener(f, sockets))
+}

@@ -1,0 +1,50 @@
+package diagnose
+
+import (
+	"slices"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/diagnose/trace"
+)
+
+// isUnavailable reports whether an instance is known to serve no clients.
+func isUnavailable(s api.ServiceInstance) bool {
+	mayRun := s.State == api.ServiceRunning || s.State == api.ServiceUnknown
+	return !mayRun || s.Copy == api.CopyStray
+}
+
+// unavailableServices returns the services of the ends that have no path to inspect.
+func unavailableServices(ends ...traceEnd) (services []api.ServiceInstance) {
+	for _, end := range ends {
+		if end.service == nil || end.rejectCode != "" { // a rejected endpoint explains why its container has failed
+			continue
+		}
+		hasEndpoint := end.id != ""
+		if !hasEndpoint || isUnavailable(*end.service) {
+			services = append(services, *end.service)
+		}
+	}
+	return services
+}
+
+// withTargetService adds the state of the service behind a forwarded port to the port's trace.
+func withTargetService(t api.Trace, f api.PortForward, all []api.ServiceInstance) api.Trace {
+	samePort := func(o api.PortForward) bool { return o.Node == f.Node && o.Listen() == f.Listen() }
+	targets := filter(all, func(s api.ServiceInstance) bool {
+		if f.Container != "" {
+			return api.ParseEndpointRef(f.Container).Container == s.Container
+		}
+		return slices.ContainsFunc(s.ForwardedPorts, samePort)
+	})
+	if len(targets) == 0 {
+		return t
+	}
+	target := mostUsable(targets)
+	// A firewall or a silent agent is a fault of its own.
+	serviceExplainsPort := f.Problem == nil || f.Problem.Code == cause.PortForward || f.Problem.Code == cause.PortSilent
+	if isUnavailable(target) && serviceExplainsPort {
+		return trace.PortToUnavailable(t, f, target)
+	}
+	return trace.WithServices(t, nil, &target)
+}

@@ -1,0 +1,152 @@
+package diagnose
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/diagnose/trace"
+	"stellar.io/stellar/ipam"
+	"stellar.io/stellar/routes"
+)
+
+// TraceSide implements server.Tracer.
+func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.TraceSide, error) {
+	p, err := b.parts()
+	if err != nil {
+		return api.TraceSide{}, err
+	}
+	prefix, ipv6 := p.prefix(), s.Local.Address.Is6()
+	if ipv6 {
+		s.Local, s.Remote = unmapped(prefix, s.Local), unmapped(prefix, s.Remote)
+		if problem := p.lacksIPv6(prefix, s.Local); problem.Code != "" {
+			return trace.NoIPv6(b.id.Name, s.Local, problem), nil
+		}
+	}
+	if s.Handshake {
+		network, _ := p.networkOf(s.Local.Address)
+		return b.handshake(ctx, p, s.Remote.Node, network.Name, ipv6).Side(), nil
+	}
+	f := b.sideFacts(p, s)
+	local, remote := s.Local.Address, s.Remote.Address
+	if f.Switched && f.Lease.IsValid() { // within a bridge of Docker, names resolve to Docker's addresses
+		local, remote = f.Local.Address, f.Remote.Address
+	}
+	f.FastPath = s.Remote.Kind == api.TraceContainer && p.Net.OnFastPath(local, remote, ipv6)
+	if f.PeerSubnet.IsValid() && !ipv6 {
+		f.Tunnel, f.Router = p.wayTo(ctx, s.Remote.Node, b.id.Name)
+		if f.Router.IsValid() {
+			f.NextHop = f.Router
+		}
+	}
+	place := trace.Place{NS: -1, ArrivalMAC: s.ArrivalMAC}
+	b.placeClients(ctx, p, f, &place)
+	closeNS := b.place(p, f, &place)
+	defer closeNS()
+	if f.Switched || f.SameNode && s.Remote.Kind == api.TraceContainer {
+		if e, ok := p.endpointAt(s.Remote.Address); ok {
+			place.RemoteIfname, place.RemoteMAC = e.HostIfname, e.MAC
+		}
+	}
+	if ipv6 {
+		b.traceIPv6(ctx, p, prefix, f)
+	}
+	if s.Connect {
+		return api.TraceSide{Node: f.Node, Port: new(connect(ctx, f, place))}, nil
+	}
+	if err := trace.Collect(ctx, f, place); err != nil {
+		return api.TraceSide{}, err
+	}
+	var probe *api.TraceProbe
+	if s.Probe {
+		if probe, err = p.sendProbe(ctx, f, place); err != nil {
+			return api.TraceSide{}, err
+		}
+	}
+	counters := trace.Counters(f, place) // before the query changes them
+	queryDNS(ctx, f, place, s.Probe)
+	side := trace.Side(f)
+	side.Counters, side.Probe, side.Port = counters, probe, inspectListeners(f, place)
+	return *side, nil
+}
+
+// sideFacts returns what the cluster's state says about a side.
+func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
+	f := &trace.Facts{
+		Node: b.id.Name, Local: s.Local, Remote: s.Remote, Answering: s.Answering, NextHop: s.NextHop, Port: s.Port,
+		Network: p.Network.Prefix, Subnet: p.Subnet.Prefix, Gateway: p.Gateway(), DNS: p.dnsServer(), Masquerade: b.cfg.Masquerade, BridgeName: b.cfg.Bridge,
+		SameNode: s.Remote.Kind != api.TraceOutside && s.Remote.Node == b.id.Name,
+	}
+	b.attached(p, f)
+	p.onDockerBridges(f)
+	p.View(func(st *ipam.State) {
+		if key, ok := st.SubnetOf(s.Remote.Address); ok && !f.SameNode && s.Remote.Kind != api.TraceOutside {
+			f.PeerSubnet = key.Prefix
+		}
+		if m, ok := st.Node(b.id.ID); ok {
+			f.HostIP = st.LinkOf(m)
+		}
+	})
+	return f
+}
+
+// wayTo returns the tunnel or the router by which a node is reached, and what is wrong with
+// that; zero: it is reached by a link.
+func (p *parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, router netip.Addr) {
+	w := p.Routes.Wants()
+	probed := p.Monitored().Refresh(ctx, func(q monitor.Peer) bool { return q.Name == node && byTunnel(routes.Path(q.Path)) })
+	peer := probed.ByName(node)
+	t.Relay, t.RTT = peer.Relay, peer.RTT
+	for _, f := range p.Ways.Findings(w.Peers, probed) {
+		if t.Wrong.Code == "" && (f.Subject == node || peer.RelayDown && f.Subject == peer.Relay || f.Subject == self || f.Subject == w.Router.String()) {
+			t.Wrong = f
+		}
+	}
+	i := slices.IndexFunc(w.Peers, func(q routes.Peer) bool { return q.Node == node && !q.Quarantined })
+	switch {
+	case i < 0 || w.Peers[i].Path == routes.Direct && w.Peers[i].SameLAN:
+		return trace.Tunnel{}, router
+	case w.Peers[i].Path == routes.Router:
+		return t, w.Router
+	case w.Peers[i].Path == routes.Tunnel || w.Peers[i].Path == routes.Relay:
+		t.Device = w.Tunnel.Device
+	}
+	return t, router
+}
+
+// place finds the local container and enters it. The caller calls the result.
+func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func()) {
+	done = func() {}
+	if f.Local.Kind != api.TraceContainer || f.Client != nil {
+		return done
+	}
+	e, ok := p.endpointAt(f.Local.Address)
+	if !ok {
+		f.GuestErr = "no endpoint of this node has " + f.Local.Address.String()
+		return done
+	}
+	f.Local.Namespace, f.Local.Container = e.Key.Namespace, e.Key.ID
+	f.Endpoint = trace.Endpoint{Known: true, Up: isUp(e), State: string(e.State), Reason: e.Reason, RejectCode: e.RejectCode, Name: e.Name}
+	place.Ifname, place.HostIfname, place.MAC = e.Ifname, e.HostIfname, e.MAC
+	f.Bound = f.Answering
+	if all := p.siblingsOf(e); len(all) > 1 {
+		for _, o := range all {
+			f.Endpoint.Interfaces = append(f.Endpoint.Interfaces, o.Ifname)
+		}
+		f.Endpoint.Network, f.Bound = e.Network, f.Bound || !p.sendsUnbound(e, all, f.Remote.Address)
+	}
+	if e.PID <= 0 {
+		f.GuestErr = "the container has no running process"
+		return done
+	}
+	ns, err := p.Net.OpenPID(e.PID, time.Time{})
+	if err != nil {
+		f.GuestErr = err.Error()
+		return done
+	}
+	place.NS, place.PID = ns.FD(), e.PID
+	return func() { ns.Close() }
+}
