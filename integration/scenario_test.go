@@ -85,6 +85,8 @@ func runScenario(t *testing.T, seed uint64, s scenario.Scenario, build string) {
 		c.step(e, i+1)
 		t.Logf("%s: %s", steps[i+1], time.Since(began).Round(time.Second))
 	}
+	steps = append(steps, "a stray copy")
+	c.startStrayCopy()
 }
 
 // step lets one event happen while a watcher probes what it must not change.

@@ -168,11 +168,7 @@ func (c *scenarioCluster) verify(before, now *observation, e scenario.Event, ste
 			list = append(list, expectation{text: "forbidden: " + w.DescribePath(p), probe: func() error { return now.isClosed(p, "?") }})
 		}
 	}
-	for _, l := range w.Lookups() {
-		if answer := w.Resolve(l); answer.Specified {
-			list = append(list, expectation{text: w.DescribeLookup(l), probe: func() error { return now.resolves(l, answer) }})
-		}
-	}
+	list = append(list, now.names()...)
 	for _, node := range w.Members(w.Connected) {
 		m := c.nodes[node]
 		list = append(list, expectation{text: m.name + " reaches the leader", probe: func() error {
@@ -189,6 +185,17 @@ func (c *scenarioCluster) verify(before, now *observation, e scenario.Event, ste
 	}
 	c.converge(c.diagnoses())
 	c.must(c.plainText())
+}
+
+// names compares each name with the model.
+func (o *observation) names() (list []expectation) {
+	w := o.world
+	for _, l := range w.Lookups() {
+		if answer := w.Resolve(l); answer.Specified {
+			list = append(list, expectation{text: w.DescribeLookup(l), probe: func() error { return o.resolves(l, answer) }})
+		}
+	}
+	return list
 }
 
 // sitePaths compares the routes between the nodes of each site with the model.

@@ -1,0 +1,63 @@
+package integration
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"stellar.io/stellar/api"
+)
+
+// listedServices returns the items of `stellar service ls`.
+func (n *node) listedServices(project string) []api.ServiceInstance {
+	n.t.Helper()
+	var list api.ServiceList
+	if err := json.Unmarshal([]byte(n.cli("service", "ls", project, "-o", "json")), &list); err != nil {
+		n.t.Fatal(err)
+	}
+	return list.Items
+}
+
+// seesServices waits until the project's services on another node are as given, each as "SERVICE STATE [HEALTH] [COPY]".
+func (n *node) seesServices(project string, on *node, want ...string) {
+	n.t.Helper()
+	n.eventually("the services on "+on.name, func() error {
+		var got []string
+		for _, s := range n.listedServices(project) {
+			if s.Node == on.name {
+				got = append(got, strings.Join(strings.Fields(fmt.Sprintln(s.Service, s.State, s.Health, s.Copy)), " "))
+			}
+		}
+		if !slices.Equal(got, want) {
+			return fmt.Errorf("got %q, want %q", got, want)
+		}
+		return nil
+	})
+}
+
+// findsExactly waits until `stellar check` with some flags has exactly the given findings, each as "CODE SUBJECT".
+func (n *node) findsExactly(flags string, want ...string) (report api.CheckReport) {
+	n.t.Helper()
+	n.eventually("the findings of check", func() error {
+		out, failure := n.run(strings.Fields("check -o json " + flags)...)
+		report = api.CheckReport{}
+		if err := json.Unmarshal([]byte(out), &report); err != nil {
+			return err
+		}
+		var got []string
+		for _, f := range report.Items {
+			got = append(got, f.Code+" "+f.Subject)
+		}
+		if !slices.Equal(got, want) || (failure == nil) != (len(want) == 0) {
+			return fmt.Errorf("want %q, got %s", want, out)
+		}
+		return nil
+	})
+	return report
+}
+
+// servedReports returns how many reports of services this node has sent. It must have sent one.
+func (n *node) servedReports() int {
+	return n.metric(n.t, `stellar_peer_served_total{procedure="stellar.v1.Services/List",result="ok"}`)
+}

@@ -1,0 +1,126 @@
+package integration
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/api"
+)
+
+const serviceStatesFile = composeServer + `name: shop
+volumes: {data: {}}
+services:
+  proxy: {<<: *server}
+  app: {<<: *server, ports: ["8080:80"], command: [sh, -c, 'echo app >/tmp/index.html; httpd -h /tmp; until rm /tmp/crash; do sleep 0.3; done 2>/dev/null; echo last words; exit 3']}
+  db: {<<: *server, container_name: database, environment: {WHO: "${DATA:-real}"}, volumes: ["data:/data"]}
+  job: {<<: *server, command: ["true"]}
+  loop: {<<: *server, command: ["false"], restart: always}
+  sick: {<<: *server, healthcheck: {test: [CMD, "false"], interval: 1s, retries: 1}}
+`
+
+// TestServiceStates has services of Docker behind a NAT, and watches them from a server with nerdctl.
+func TestServiceStates(t *testing.T) {
+	t.Parallel()
+	liveServiceStates(t, true)
+}
+
+func liveServiceStates(t *testing.T, dockerAtHome bool) {
+	in := newInternet(t)
+	cloud := newSplitMachine(t, in, !dockerAtHome, func(m *machine) *machine { return m.atPublic(1) })
+	home := newSplitMachine(t, in, dockerAtHome, func(m *machine) *machine { return m.atSite(in.newSite(10), 12) })
+	cloud.startAgent()
+	cloud.cli("cluster", "init", "--network", "auto")
+	cloud.awaitReady()
+	home.startAgent()
+	home.machine.joinAt(cloud.machine, "192.0.2.1")
+	cloud.write("compose.yaml", serviceStatesFile)
+	home.write("compose.yaml", serviceStatesFile)
+	home.compose("up", "-d", "app", "job")
+	cloud.compose("up", "-d", "--join", "proxy", "db")
+	cloud.gets("shop-proxy-1", map[string]string{"app": "app"})
+	cloud.cli("port", "add", "8000", "app:80")
+	cloud.seesServices("shop", home.node, "app running", "job completed")
+	home.seesServices("shop", cloud.node, "db running", "proxy running")
+	app := cloud.listedServices("shop")[0]
+	isPublished := slices.ContainsFunc(app.PublishedPorts, func(p api.PublishedPort) bool { return p.HostPort == 8080 })
+	if !isPublished || len(app.ForwardedPorts) != 1 || app.ForwardedPorts[0].HostPort != 8000 {
+		t.Errorf("the ports of the app: %+v", app)
+	}
+	cloud.findsExactly("--all-nodes")
+
+	before := home.servedReports() + cloud.servedReports()
+	time.Sleep(6 * time.Second) // longer than the period in which an agent publishes its placements
+	if sent := home.servedReports() + cloud.servedReports() - before; sent != 0 {
+		t.Errorf("the idle cluster has sent %d reports", sent)
+	}
+
+	failServices(cloud, home, dockerAtHome)
+	acceptStrayAfterLoss(cloud, home, dockerAtHome)
+}
+
+// failServices lets services fail at home. The forwarded port of the crashed app must not be a second finding.
+func failServices(cloud, home *splitMachine, dockerAtHome bool) {
+	t := cloud.t
+	home.compose("up", "-d", "loop", "sick")
+	if !dockerAtHome { // Without systemd, nerdctl schedules no health checks.
+		home.output(home.command("/", "nerdctl", "container", "healthcheck", "shop-sick-1"))
+	}
+	_, _ = home.shell("shop-app-1", "echo >/tmp/crash") // The container may end before the shell does.
+	cloud.seesServices("shop", home.node, "app crashed", "job completed", "loop restarting", "sick running unhealthy")
+	t.Log("\n" + cloud.cli("service", "ls"))
+	want := []string{"service-crashed shop/app", "service-restarting shop/loop", "service-unhealthy shop/sick"}
+	home.findsExactly("--all-nodes", want...)
+	crash := cloud.findsExactly("", want...).Items[0]
+	command, namesHome := strings.CutPrefix(crash.Mend, "on node "+home.name+": ")
+	logs := home.output(home.command("/", "sh", "-c", command))
+	if !namesHome || !strings.Contains(crash.Message, "exit code 3") || !strings.Contains(logs.stdout, "last words") {
+		t.Errorf("the finding %+v leads to the logs %v", crash, logs)
+	}
+
+	home.compose("stop", "sick")
+	home.compose("down", "loop")
+	home.compose("start", "app")
+	cloud.seesServices("shop", home.node, "app running", "job completed", "sick stopped")
+	cloud.findsExactly("")
+}
+
+// acceptStrayAfterLoss starts a copy of the server's database at home, and then loses the server, which is the only voter.
+func acceptStrayAfterLoss(cloud, home *splitMachine, dockerAtHome bool) {
+	t := cloud.t
+	cloud.cli("port", "add", "8001", "database:80")
+	home.write(".env", "DATA=empty\n")
+	if dockerAtHome {
+		home.plain("up", "-d", "db")
+	} else {
+		home.write("labels.yaml", "services: {db: {network_mode: none, labels: {stellar.io/network: shop-default}}}\n")
+		if r := home.output(home.command(home.path, "nerdctl", "compose", "-f", "compose.yaml", "-f", "labels.yaml", "up", "-d", "db")); r.code != 0 {
+			t.Fatal(r)
+		}
+	}
+	cloud.findsExactly("", "service-stray shop/db")
+	home.gets("shop-app-1", map[string]string{"db": "real", "database": "real"})
+	cloud.compose("stop", "db")
+	cloud.eventually("the forwarded port has no target", func() error {
+		if out := cloud.cli("port", "ls"); !strings.Contains(out, "no running container is called database") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	const askAllNames = "for name in db database db.shop_default database.shop-default.stellar.internal; do timeout 2 wget -qO- http://$name/ 2>/dev/null & done; wait"
+	for client, m := range map[string]*splitMachine{"shop-app-1": home, "shop-proxy-1": cloud} {
+		if out, err := m.shell(client, askAllNames); err != nil || out != "" {
+			t.Errorf("%s reaches the stray copy: %q, %v", client, out, err)
+		}
+	}
+
+	if err := cloud.stopAgent(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	home.seesServices("shop", cloud.node, "db unknown", "proxy unknown")
+	home.compose("up", "-d", "db")
+	home.gets("shop-app-1", map[string]string{"db": "empty", "database": "empty"})
+}
