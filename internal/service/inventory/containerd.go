@@ -84,7 +84,7 @@ func containerdStatus(c *events.Container) Status {
 	case labels.RestartedByContainerd(c) || restartedByAgent:
 		status.State = api.ServiceRestarting
 	case c.Task == nil: // containerd forgets the task and its exit code at a reboot.
-		status.State = api.ServiceStopped
+		status.State, status.Reason = api.ServiceStopped, "its exit code is not known"
 	case c.ExitStatus == 0:
 		status.State = api.ServiceCompleted
 	default:
