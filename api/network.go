@@ -18,6 +18,7 @@ type NetworkSpec struct {
 	Namespaces   []string       // containerd namespaces that may use it, "*" being all
 	AllowFrom    ipam.AllowFrom // empty: ipam.DefaultAllowFrom; if Docker is set, ipam.AllowNone unless the cluster has an infrastructure router
 	Docker       bool           // as in Network
+	Discovery    bool           // as in Network
 }
 
 // NetworkChange changes a network; what is nil stays as it is.
@@ -29,6 +30,7 @@ type NetworkChange struct {
 	AddSubnet  netip.Prefix   // one more prefix for the network
 	// SubnetPrefix is a new prefix length for each node's subnet; 0: unchanged. Running containers are attached anew.
 	SubnetPrefix int
+	Discovery    *bool // as in Network
 }
 
 // Network is an address space whose containers others do not reach.
@@ -47,6 +49,8 @@ type Network struct {
 	IPv6Subnets []netip.Prefix `json:"ipv6Subnets,omitempty"`
 	// Docker: each node with Docker keeps a network of Docker with this name, which is its part of this one.
 	Docker bool `json:"docker,omitempty"`
+	// Discovery: each node lists the network's containers and their labels at a socket, for proxies.
+	Discovery bool `json:"discovery,omitempty"`
 }
 
 // NetworkGrant lets containers of one network open connections to another's.
@@ -74,6 +78,8 @@ type NetworkDetail struct {
 	Members []NetworkNode  `json:"members"`
 	// Notice tells the operator a consequence of a change that the request did not name.
 	Notice string `json:"notice,omitempty"`
+	// DiscoverySocket is nil while Discovery is off.
+	DiscoverySocket *DiscoverySocket `json:"discoverySocket,omitempty"`
 }
 
 // Late names the nodes that do not follow the latest change yet.

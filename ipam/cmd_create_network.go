@@ -24,6 +24,8 @@ type CreateNetwork struct {
 	AllowFrom  AllowFrom // empty: not set, which allows any source
 	// Docker makes each node keep a network of Docker for it. It also applies to an equal network that exists. It needs level 4.
 	Docker bool
+	// Discovery switches State.Discovery on, also for an equal network that exists. It needs level 5.
+	Discovery bool
 }
 
 func (c CreateNetwork) validate() error {
@@ -56,6 +58,9 @@ func (c CreateNetwork) apply(t *tx) Result {
 			if c.Docker && !n.First() {
 				t.setInDocker(c.Name, true)
 			}
+			if c.Discovery && t.setDiscovery(c.Name, true) {
+				t.touch(a)
+			}
 			return Result{}
 		}
 		return Result{Err: fmt.Errorf("%s has %s: %w", c.Name, n.Prefix, ErrNetworkExists)}
@@ -73,6 +78,7 @@ func (c CreateNetwork) apply(t *tx) Result {
 	}
 	t.addNetwork(n, Access{Internal: c.Internal, Namespaces: c.Namespaces}, c.AllowFrom)
 	t.setInDocker(c.Name, c.Docker)
+	t.setDiscovery(c.Name, c.Discovery)
 	t.claimForAll(n)
 	return Result{}
 }
@@ -191,7 +197,7 @@ func (c CreateNetwork) pb() (*ipampb.Command, error) {
 	}
 	return &ipampb.Command{Kind: &ipampb.Command_CreateNetwork{CreateNetwork: &ipampb.CreateNetwork{
 		Name: c.Name, Prefix: prefixToPB(c.Prefix), SubnetBits: uint32(c.SubnetBits), Internal: c.Internal, Namespaces: c.Namespaces, Docker: c.Docker,
-		AllowFrom: string(c.AllowFrom),
+		AllowFrom: string(c.AllowFrom), Discovery: c.Discovery,
 	}}}, nil
 }
 
@@ -199,5 +205,6 @@ func createNetworkFromPB(m *ipampb.CreateNetwork) Command {
 	return CreateNetwork{
 		Name: m.GetName(), Prefix: prefixFromPB(m.GetPrefix()), SubnetBits: int(m.GetSubnetBits()),
 		Internal: m.GetInternal(), Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom()), Docker: m.GetDocker(),
+		Discovery: m.GetDiscovery(),
 	}
 }

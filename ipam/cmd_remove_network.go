@@ -79,6 +79,7 @@ func (t *tx) closeNetwork(n Network) {
 	t.access.delete(n.Name)
 	t.allowFrom.delete(n.Name)
 	t.setInDocker(n.Name, false)
+	t.setDiscovery(n.Name, false)
 	t.networks.delete(n.Name)
 	delete(t.netNames, n.ID)
 	t.emit(NetworkRemoved{n})

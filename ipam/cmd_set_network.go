@@ -13,6 +13,7 @@ type SetNetwork struct {
 	Internal   *bool     // nil: as it is
 	Namespaces string    // as in Access; empty: as they are
 	AllowFrom  AllowFrom // empty: unchanged
+	Discovery  *bool     // see State.Discovery; nil: unchanged. It needs level 5.
 }
 
 func (c SetNetwork) apply(t *tx) Result {
@@ -44,7 +45,8 @@ func (c SetNetwork) apply(t *tx) Result {
 		t.changed(object{kindNamespaces, c.Name})
 	}
 	confirmed := t.revisions.delete(object{kindReclaimed, c.Name})
-	if t.putAllowFrom(c.Name, c.AllowFrom) || a != was || confirmed {
+	switched := c.Discovery != nil && t.setDiscovery(c.Name, *c.Discovery)
+	if t.putAllowFrom(c.Name, c.AllowFrom) || a != was || confirmed || switched {
 		t.touch(a)
 	}
 	return Result{}
@@ -52,10 +54,10 @@ func (c SetNetwork) apply(t *tx) Result {
 
 func (c SetNetwork) pb() (*ipampb.Command, error) {
 	return &ipampb.Command{Kind: &ipampb.Command_SetNetwork{SetNetwork: &ipampb.SetNetwork{
-		Name: c.Name, Internal: c.Internal, Namespaces: c.Namespaces, AllowFrom: string(c.AllowFrom),
+		Name: c.Name, Internal: c.Internal, Namespaces: c.Namespaces, AllowFrom: string(c.AllowFrom), Discovery: c.Discovery,
 	}}}, nil
 }
 
 func setNetworkFromPB(m *ipampb.SetNetwork) Command {
-	return SetNetwork{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom())}
+	return SetNetwork{Name: m.GetName(), Internal: m.Internal, Namespaces: m.GetNamespaces(), AllowFrom: AllowFrom(m.GetAllowFrom()), Discovery: m.Discovery}
 }

@@ -74,8 +74,10 @@ func (c UpProject) apply(t *tx) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+	hadDiscovery := map[string]bool{} // The switch outlasts a change of the network's addresses.
 	for _, s := range steps {
 		if _, exists := t.networks.get(s.Name); exists && s.create {
+			hadDiscovery[s.Name] = t.Discovery(s.Name)
 			RemoveNetwork{Name: s.Name}.apply(t)
 		}
 	}
@@ -84,6 +86,7 @@ func (c UpProject) apply(t *tx) Result {
 		switch was, _ := t.networks.get(s.Name); {
 		case s.create:
 			t.addNetwork(s.Network, Access{Internal: s.internal, Namespaces: c.Namespace}, DefaultAllowFrom(s.internal || c.Closed))
+			t.setDiscovery(s.Name, hadDiscovery[s.Name])
 		case s.Added != was.Added:
 			t.putPrefixes(s.Network)
 		case s.Network != was:

@@ -32,10 +32,10 @@ func Differences(snapshot, before, after *State) (out []Difference) {
 			continue
 		}
 		// The attributes of a network that comes or goes are left out, except for the allowed
-		// sources of one that comes.
+		// sources and the discovery of one that comes.
 		network, flag, attribute := strings.Cut(k.name, " ")
 		n := label{k.kind, network}
-		opens := flag == "--allow-from" && b[n] == "" && a[n] != ""
+		opens := (flag == "--allow-from" || flag == "--discovery") && b[n] == "" && a[n] != ""
 		if k.kind == "network" && attribute && !opens && (s[k] == a[k] || s[n] == "" || a[n] == "") && (b[k] == a[k] || b[n] == "" || a[n] == "") {
 			continue
 		}
@@ -73,6 +73,8 @@ func (s *State) describe() map[label]string {
 			out[label{"setting", "router of " + n.Name}] = value
 		} else if network, ok := strings.CutPrefix(key, settingDocker); ok {
 			out[label{"network", network + " --docker"}] = value
+		} else if network, ok := strings.CutPrefix(key, settingDiscovery); ok {
+			out[label{"network", network + " --discovery"}] = value
 		} else if f, ok := parsePortForward(key, value); ok {
 			out[label{"port", f.ListenPort.describe()}] = fmt.Sprintf("%s:%d in network %s", f.Target, f.TargetPort, f.Network)
 		} else if key != SettingRelay {

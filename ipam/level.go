@@ -56,6 +56,9 @@ var since = map[protoreflect.FullName]int{
 	"stellar.ipam.v1.ReportRevoked.port":          portForwardLevel,
 
 	"stellar.ipam.v1.UpProject.closed": closedProjectLevel,
+
+	"stellar.ipam.v1.CreateNetwork.discovery": DiscoveryLevel,
+	"stellar.ipam.v1.SetNetwork.discovery":    DiscoveryLevel,
 }
 
 // need is the highest level among what an entry holds, and what needs it.

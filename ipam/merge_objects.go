@@ -75,6 +75,10 @@ func (m *merger) settings() error {
 			if i > 0 && b != "" || m.out.checkStoredSetting(key, "") != nil {
 				continue // done already, or about a removed node
 			}
+			if network, ok := strings.CutPrefix(key, settingDiscovery); ok {
+				m.discovery(network)
+				continue
+			}
 			o, value := object{kindSetting, key}, l
 			switch {
 			case key == SettingRelay:

@@ -138,6 +138,11 @@ func (t *tables) checkStoredSetting(key, value string) error {
 	if network, ok := strings.CutPrefix(key, settingDocker); ok && plainText(network, maxHostname) && (value == "" || value == "true") {
 		return nil
 	}
+	if network, ok := strings.CutPrefix(key, settingDiscovery); ok && (value == "" || value == "true") {
+		if _, exists := t.networks.get(network); exists {
+			return nil
+		}
+	}
 	return t.checkSetting(key, value)
 }
 

@@ -27,6 +27,14 @@ func (c *Client) requireIPv6(ctx context.Context, requested bool) error {
 	return c.requireLevel(ctx, ipam.IPv6Level, "IPv6")
 }
 
+// requireDiscovery refuses a request for discovery that the agent would ignore.
+func (c *Client) requireDiscovery(ctx context.Context, requested bool) error {
+	if !requested {
+		return nil
+	}
+	return c.requireLevel(ctx, ipam.DiscoveryLevel, "--discovery")
+}
+
 func (c *Client) requireLevel(ctx context.Context, level int32, feature string) error {
 	m, err := c.agent.Version(ctx, &stellarv1.VersionRequest{})
 	if err != nil {

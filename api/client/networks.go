@@ -13,6 +13,9 @@ func (c *Client) CreateNetwork(ctx context.Context, s api.NetworkSpec) (api.Netw
 	if err := c.requireAllowFrom(ctx, s.AllowFrom); err != nil {
 		return api.NetworkDetail{}, err
 	}
+	if err := c.requireDiscovery(ctx, s.Discovery); err != nil {
+		return api.NetworkDetail{}, err
+	}
 	m, err := c.networks.Create(ctx, wire.FromNetworkSpec(s))
 	return toNetworkDetail(m), c.fail(ctx, err)
 }
@@ -32,6 +35,9 @@ func (c *Client) Network(ctx context.Context, name string) (api.NetworkDetail, e
 // SetNetwork changes one.
 func (c *Client) SetNetwork(ctx context.Context, n api.NetworkChange) (api.NetworkDetail, error) {
 	if err := c.requireAllowFrom(ctx, n.AllowFrom); err != nil {
+		return api.NetworkDetail{}, err
+	}
+	if err := c.requireDiscovery(ctx, n.Discovery != nil); err != nil {
 		return api.NetworkDetail{}, err
 	}
 	m, err := c.networks.Set(ctx, wire.FromNetworkChange(n))

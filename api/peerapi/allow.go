@@ -88,6 +88,7 @@ var rules = []Rule{
 	routers(members(peerv1connect.PeerWatchSubnetsProcedure)),
 	servers(peerv1connect.PeerHostRangesProcedure), // who leads hands out subnets
 	members(peerv1connect.PeerHostsProcedure),
+	members(peerv1connect.PeerWatchContainersProcedure),
 	itself(peerv1connect.PeerProveLinkProcedure), // packets go to the caller alone
 	itself(peerv1connect.PeerFindMeProcedure),
 	{Procedure: peerv1connect.PeerCAKeyProcedure, ServerRaft: Allow},

@@ -77,6 +77,8 @@ type Config struct {
 	Hosts  HostsFunc
 	Gate   Gate         // of joins that members pass on; nil: no limits
 	Logger *slog.Logger // nil discards
+	// Containers reports this node's containers for discovery; nil: the call is refused.
+	Containers ContainersFunc
 }
 
 // Handler serves members: the Peer service, Join for those who pass it on, and
@@ -84,7 +86,7 @@ type Config struct {
 // api.CodeDenied before its body is read.
 func Handler(cfg Config) http.Handler {
 	h := newHandler(cfg.Backend, cfg.Logger)
-	h.hosts = cfg.Hosts
+	h.hosts, h.containers, h.currentCaller = cfg.Hosts, cfg.Containers, cfg.Caller
 	if cfg.Gate != nil {
 		h.gate = cfg.Gate
 	}
@@ -116,6 +118,9 @@ type handler struct {
 	gate    Gate
 	hosts   HostsFunc
 	log     *slog.Logger
+
+	containers    ContainersFunc
+	currentCaller func(context.Context) (Caller, bool) // Config.Caller
 }
 
 func newHandler(b Backend, log *slog.Logger) *handler {

@@ -35,7 +35,7 @@ func (a *app) networkCreateCommand() *cobra.Command {
 			"room for 64 nodes if possible. A network inside that range grows when it is full.",
 		Example: "  stellar network create staging\n" +
 			"  stellar network create backend --internal\n" +
-			"  stellar network create proxy --docker\n" +
+			"  stellar network create proxy --docker --discovery\n" +
 			"  stellar network create lab --subnet 10.99.0.0/16 --subnet-prefix 24",
 	}
 	f := cmd.Flags()
@@ -43,6 +43,7 @@ func (a *app) networkCreateCommand() *cobra.Command {
 	f.IntVar(&spec.SubnetPrefix, "subnet-prefix", 0, "prefix length of each node's subnet (default 26: 61 containers per node; 24 with --docker)")
 	f.BoolVar(&spec.Internal, "internal", false, "block traffic from the network to outside the cluster")
 	f.BoolVar(&spec.Docker, "docker", false, "also create it in Docker on every node, for docker run --network and external: true")
+	f.BoolVar(&spec.Discovery, "discovery", false, discoveryUsage)
 	f.StringSliceVar(&spec.Namespaces, "allow-namespace", nil, "containerd namespaces that may use the network, or \"*\" for all (default: default, and Docker's moby)")
 	addAllowFromFlag(cmd, &spec.AllowFrom, allowFromUsage+" (default private; none with --internal, and with --docker unless the cluster has a router)")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
@@ -60,7 +61,11 @@ func (a *app) networkCreateCommand() *cobra.Command {
 		if spec.Subnet.IsValid() {
 			noteOutsideRange(ctx, cl, d.Subnet, stderr)
 		}
-		return printNetworkChange(a, stdout, stderr, d)
+		err = printNetworkChange(a, stdout, stderr, d)
+		if spec.Discovery {
+			printDiscoverySetup(stderr, d)
+		}
+		return err
 	})
 }
 
@@ -85,6 +90,7 @@ func printNetwork(a *app, stdout io.Writer, d api.NetworkDetail) error {
 	if d.Docker {
 		fields = withField(fields, "Docker", "on every node that runs it")
 	}
+	fields = withField(fields, "Discovery", discoveryText(d))
 	fields = withField(fields, "IPv6 subnet", subnetsText(d.IPv6Subnets, ", "))
 	return printObject(a, stdout, "Network", d, d.Name, fields)
 }
@@ -186,22 +192,24 @@ func (a *app) networkInspectCommand() *cobra.Command {
 }
 
 func (a *app) networkSetCommand() *cobra.Command {
-	var internal bool
+	var internal, discovery bool
 	var namespaces []string
 	var allowFrom ipam.AllowFrom
 	var addSubnet string
 	var subnetPrefix int
 	cmd := &cobra.Command{
-		Use: "set NAME", Short: "Change a network's access rules or size", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNetworks,
+		Use: "set NAME", Short: "Change a network's access rules, size or discovery", Args: cobra.ExactArgs(1), ValidArgsFunction: a.completeNetworks,
 		Long: "Running containers stay in the network, even if their namespace is no longer allowed.\n" +
 			"--internal also sets --allow-from none, unless you give other sources.",
 		Example: "  stellar network set staging --allow-namespace default,team-a --internal=false\n" +
 			"  stellar network set default --allow-from private,203.0.113.0/24\n" +
+			"  stellar network set proxy --discovery\n" +
 			"  stellar network set big --add-subnet 10.98.0.0/16",
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "block traffic from the network to outside the cluster; --internal=false allows it")
 	cmd.Flags().StringSliceVar(&namespaces, "allow-namespace", nil, "containerd namespaces that may use the network, or \"*\" for all; replaces the current list")
 	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+"; replaces the current list")
+	cmd.Flags().BoolVar(&discovery, "discovery", false, discoveryUsage+"; --discovery=false ends that")
 	cmd.Flags().StringVar(&addSubnet, "add-subnet", "", "add an IP range to a full network that cannot grow automatically, such as 10.98.0.0/16")
 	cmd.Flags().IntVar(&subnetPrefix, "subnet-prefix", 0, "new prefix length of each node's subnet; reconnects this node's containers, and no other node may have any")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {
@@ -209,12 +217,17 @@ func (a *app) networkSetCommand() *cobra.Command {
 		if cmd.Flags().Changed("internal") {
 			change.Internal = &internal
 		}
+		if cmd.Flags().Changed("discovery") {
+			change.Discovery = &discovery
+		}
 		var err error
 		if change.AddSubnet, err = netip.ParsePrefix(addSubnet); err != nil && addSubnet != "" {
 			return api.Errorf(api.CodeInvalid, "invalid --add-subnet %q: use a prefix like 10.98.0.0/16", addSubnet)
 		}
-		if change.Internal == nil && len(change.Namespaces) == 0 && change.AllowFrom == "" && addSubnet == "" && subnetPrefix == 0 {
-			return api.Errorf(api.CodeInvalid, "nothing to change: give --internal, --allow-namespace, --allow-from, --add-subnet or --subnet-prefix")
+		changesAccess := change.Internal != nil || len(change.Namespaces) > 0 || change.AllowFrom != ""
+		changesSize := addSubnet != "" || subnetPrefix != 0
+		if !changesAccess && !changesSize && change.Discovery == nil {
+			return api.Errorf(api.CodeInvalid, "nothing to change: give --internal, --allow-namespace, --allow-from, --discovery, --add-subnet or --subnet-prefix")
 		}
 		d, err := cl.SetNetwork(ctx, change)
 		if err != nil {
@@ -223,7 +236,11 @@ func (a *app) networkSetCommand() *cobra.Command {
 		if addSubnet != "" {
 			noteOutsideRange(ctx, cl, change.AddSubnet, stderr)
 		}
-		return printNetworkChange(a, stdout, stderr, d)
+		err = printNetworkChange(a, stdout, stderr, d)
+		if discovery {
+			printDiscoverySetup(stderr, d)
+		}
+		return err
 	})
 }
 

@@ -2968,6 +2968,7 @@ type CreateNetwork struct {
 	Namespaces    string                 `protobuf:"bytes,5,opt,name=namespaces,proto3" json:"namespaces,omitempty"`                // a space between two
 	AllowFrom     string                 `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"` // canonical; empty: any
 	Docker        bool                   `protobuf:"varint,7,opt,name=docker,proto3" json:"docker,omitempty"`
+	Discovery     bool                   `protobuf:"varint,8,opt,name=discovery,proto3" json:"discovery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3051,12 +3052,20 @@ func (x *CreateNetwork) GetDocker() bool {
 	return false
 }
 
+func (x *CreateNetwork) GetDiscovery() bool {
+	if x != nil {
+		return x.Discovery
+	}
+	return false
+}
+
 type SetNetwork struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Internal      *bool                  `protobuf:"varint,2,opt,name=internal,proto3,oneof" json:"internal,omitempty"`
 	Namespaces    string                 `protobuf:"bytes,3,opt,name=namespaces,proto3" json:"namespaces,omitempty"`                // a space between two; empty: as they are
 	AllowFrom     string                 `protobuf:"bytes,4,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"` // canonical; empty: unchanged
+	Discovery     *bool                  `protobuf:"varint,5,opt,name=discovery,proto3,oneof" json:"discovery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3117,6 +3126,13 @@ func (x *SetNetwork) GetAllowFrom() string {
 		return x.AllowFrom
 	}
 	return ""
+}
+
+func (x *SetNetwork) GetDiscovery() bool {
+	if x != nil && x.Discovery != nil {
+		return *x.Discovery
+	}
+	return false
 }
 
 type RemoveNetwork struct {
@@ -4633,7 +4649,7 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"\x03key\x18\x04 \x01(\fR\x03key\"6\n" +
 	"\fRemoveClient\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\tR\x04name\"\xe8\x01\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x86\x02\n" +
 	"\rCreateNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12/\n" +
 	"\x06prefix\x18\x02 \x01(\v2\x17.stellar.ipam.v1.PrefixR\x06prefix\x12\x1f\n" +
@@ -4645,7 +4661,8 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"namespaces\x12\x1d\n" +
 	"\n" +
 	"allow_from\x18\x06 \x01(\tR\tallowFrom\x12\x16\n" +
-	"\x06docker\x18\a \x01(\bR\x06docker\"\x8d\x01\n" +
+	"\x06docker\x18\a \x01(\bR\x06docker\x12\x1c\n" +
+	"\tdiscovery\x18\b \x01(\bR\tdiscovery\"\xbe\x01\n" +
 	"\n" +
 	"SetNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
@@ -4654,8 +4671,11 @@ const file_ipam_ipampb_ipam_proto_rawDesc = "" +
 	"namespaces\x18\x03 \x01(\tR\n" +
 	"namespaces\x12\x1d\n" +
 	"\n" +
-	"allow_from\x18\x04 \x01(\tR\tallowFromB\v\n" +
-	"\t_internal\"9\n" +
+	"allow_from\x18\x04 \x01(\tR\tallowFrom\x12!\n" +
+	"\tdiscovery\x18\x05 \x01(\bH\x01R\tdiscovery\x88\x01\x01B\v\n" +
+	"\t_internalB\f\n" +
+	"\n" +
+	"_discovery\"9\n" +
 	"\rRemoveNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"l\n" +

@@ -36,7 +36,9 @@ type NetworksCreateRequest struct {
 	// "any", with a notice, while a member is too old for the setting.
 	AllowFrom string `protobuf:"bytes,6,opt,name=allow_from,json=allowFrom,proto3" json:"allow_from,omitempty"`
 	// Each node with Docker keeps a network of Docker with this name, which is its part of this one.
-	Docker        bool `protobuf:"varint,7,opt,name=docker,proto3" json:"docker,omitempty"`
+	Docker bool `protobuf:"varint,7,opt,name=docker,proto3" json:"docker,omitempty"`
+	// Each node lists the network's containers and their labels at a socket, for proxies.
+	Discovery     bool `protobuf:"varint,8,opt,name=discovery,proto3" json:"discovery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -116,6 +118,13 @@ func (x *NetworksCreateRequest) GetAllowFrom() string {
 func (x *NetworksCreateRequest) GetDocker() bool {
 	if x != nil {
 		return x.Docker
+	}
+	return false
+}
+
+func (x *NetworksCreateRequest) GetDiscovery() bool {
+	if x != nil {
+		return x.Discovery
 	}
 	return false
 }
@@ -259,9 +268,11 @@ type NetworksInspectResponse struct {
 	Grants  []*NetworkGrant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
 	Members []*NetworkNode  `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`
 	// For the operator: a consequence of the change that the request did not name.
-	Notice        string `protobuf:"bytes,4,opt,name=notice,proto3" json:"notice,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Notice string `protobuf:"bytes,4,opt,name=notice,proto3" json:"notice,omitempty"`
+	// Absent while discovery is off.
+	DiscoverySocket *DiscoverySocket `protobuf:"bytes,5,opt,name=discovery_socket,json=discoverySocket,proto3" json:"discovery_socket,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *NetworksInspectResponse) Reset() {
@@ -322,6 +333,13 @@ func (x *NetworksInspectResponse) GetNotice() string {
 	return ""
 }
 
+func (x *NetworksInspectResponse) GetDiscoverySocket() *DiscoverySocket {
+	if x != nil {
+		return x.DiscoverySocket
+	}
+	return nil
+}
+
 type NetworksSetRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -334,6 +352,7 @@ type NetworksSetRequest struct {
 	AddSubnet string `protobuf:"bytes,5,opt,name=add_subnet,json=addSubnet,proto3" json:"add_subnet,omitempty"`
 	// A new prefix length for each node's subnet; 0: unchanged. Running containers are attached anew.
 	SubnetPrefix  int32 `protobuf:"varint,6,opt,name=subnet_prefix,json=subnetPrefix,proto3" json:"subnet_prefix,omitempty"`
+	Discovery     *bool `protobuf:"varint,7,opt,name=discovery,proto3,oneof" json:"discovery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -408,6 +427,13 @@ func (x *NetworksSetRequest) GetSubnetPrefix() int32 {
 		return x.SubnetPrefix
 	}
 	return 0
+}
+
+func (x *NetworksSetRequest) GetDiscovery() bool {
+	if x != nil && x.Discovery != nil {
+		return *x.Discovery
+	}
+	return false
 }
 
 type NetworksRemoveRequest struct {
@@ -1565,7 +1591,9 @@ type Network struct {
 	// The IPv6 prefix of each of subnets; empty while IPv6 is off.
 	Ipv6Subnets []string `protobuf:"bytes,11,rep,name=ipv6_subnets,json=ipv6Subnets,proto3" json:"ipv6_subnets,omitempty"`
 	// Each node with Docker keeps a network of Docker with this name.
-	Docker        bool `protobuf:"varint,12,opt,name=docker,proto3" json:"docker,omitempty"`
+	Docker bool `protobuf:"varint,12,opt,name=docker,proto3" json:"docker,omitempty"`
+	// Each node lists the network's containers and their labels at a socket, for proxies.
+	Discovery     bool `protobuf:"varint,13,opt,name=discovery,proto3" json:"discovery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1680,6 +1708,13 @@ func (x *Network) GetIpv6Subnets() []string {
 func (x *Network) GetDocker() bool {
 	if x != nil {
 		return x.Docker
+	}
+	return false
+}
+
+func (x *Network) GetDiscovery() bool {
+	if x != nil {
+		return x.Discovery
 	}
 	return false
 }
@@ -2340,12 +2375,134 @@ func (x *DockerContainer) GetProject() string {
 	return ""
 }
 
+// DiscoverySocket is where the node lists a network's containers in the format of Docker's API.
+type DiscoverySocket struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Path       string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Containers []*DiscoveredContainer `protobuf:"bytes,2,rep,name=containers,proto3" json:"containers,omitempty"`
+	// Why containers are missing from the list, or may be out of date.
+	Problems      []string `protobuf:"bytes,3,rep,name=problems,proto3" json:"problems,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiscoverySocket) Reset() {
+	*x = DiscoverySocket{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiscoverySocket) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiscoverySocket) ProtoMessage() {}
+
+func (x *DiscoverySocket) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiscoverySocket.ProtoReflect.Descriptor instead.
+func (*DiscoverySocket) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *DiscoverySocket) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *DiscoverySocket) GetContainers() []*DiscoveredContainer {
+	if x != nil {
+		return x.Containers
+	}
+	return nil
+}
+
+func (x *DiscoverySocket) GetProblems() []string {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
+type DiscoveredContainer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	State         string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DiscoveredContainer) Reset() {
+	*x = DiscoveredContainer{}
+	mi := &file_stellar_v1_networks_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DiscoveredContainer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DiscoveredContainer) ProtoMessage() {}
+
+func (x *DiscoveredContainer) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_v1_networks_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DiscoveredContainer.ProtoReflect.Descriptor instead.
+func (*DiscoveredContainer) Descriptor() ([]byte, []int) {
+	return file_stellar_v1_networks_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *DiscoveredContainer) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DiscoveredContainer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DiscoveredContainer) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
 var File_stellar_v1_networks_proto protoreflect.FileDescriptor
 
 const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\n" +
 	"\x19stellar/v1/networks.proto\x12\n" +
-	"stellar.v1\"\xdb\x01\n" +
+	"stellar.v1\"\xf9\x01\n" +
 	"\x15NetworksCreateRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -2356,18 +2513,20 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"namespaces\x12\x1d\n" +
 	"\n" +
 	"allow_from\x18\x06 \x01(\tR\tallowFrom\x12\x16\n" +
-	"\x06docker\x18\a \x01(\bR\x06docker\"\x15\n" +
+	"\x06docker\x18\a \x01(\bR\x06docker\x12\x1c\n" +
+	"\tdiscovery\x18\b \x01(\bR\tdiscovery\"\x15\n" +
 	"\x13NetworksListRequest\"y\n" +
 	"\x14NetworksListResponse\x12/\n" +
 	"\bnetworks\x18\x01 \x03(\v2\x13.stellar.v1.NetworkR\bnetworks\x120\n" +
 	"\x06grants\x18\x02 \x03(\v2\x18.stellar.v1.NetworkGrantR\x06grants\",\n" +
 	"\x16NetworksInspectRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xc5\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x8d\x02\n" +
 	"\x17NetworksInspectResponse\x12-\n" +
 	"\anetwork\x18\x01 \x01(\v2\x13.stellar.v1.NetworkR\anetwork\x120\n" +
 	"\x06grants\x18\x02 \x03(\v2\x18.stellar.v1.NetworkGrantR\x06grants\x121\n" +
 	"\amembers\x18\x03 \x03(\v2\x17.stellar.v1.NetworkNodeR\amembers\x12\x16\n" +
-	"\x06notice\x18\x04 \x01(\tR\x06notice\"\xd9\x01\n" +
+	"\x06notice\x18\x04 \x01(\tR\x06notice\x12F\n" +
+	"\x10discovery_socket\x18\x05 \x01(\v2\x1b.stellar.v1.DiscoverySocketR\x0fdiscoverySocket\"\x8a\x02\n" +
 	"\x12NetworksSetRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\binternal\x18\x02 \x01(\bH\x00R\binternal\x88\x01\x01\x12\x1e\n" +
@@ -2378,8 +2537,11 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"allow_from\x18\x04 \x01(\tR\tallowFrom\x12\x1d\n" +
 	"\n" +
 	"add_subnet\x18\x05 \x01(\tR\taddSubnet\x12#\n" +
-	"\rsubnet_prefix\x18\x06 \x01(\x05R\fsubnetPrefixB\v\n" +
-	"\t_internal\"A\n" +
+	"\rsubnet_prefix\x18\x06 \x01(\x05R\fsubnetPrefix\x12!\n" +
+	"\tdiscovery\x18\a \x01(\bH\x01R\tdiscovery\x88\x01\x01B\v\n" +
+	"\t_internalB\f\n" +
+	"\n" +
+	"_discovery\"A\n" +
 	"\x15NetworksRemoveRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x18\n" +
@@ -2459,7 +2621,7 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\binternal\x18\x02 \x01(\bR\binternal\x12\x16\n" +
 	"\x06subnet\x18\x03 \x01(\tR\x06subnet\x12\x18\n" +
 	"\agateway\x18\x04 \x01(\tR\agateway\x12\x19\n" +
-	"\bip_range\x18\x05 \x01(\tR\aipRange\"\xce\x02\n" +
+	"\bip_range\x18\x05 \x01(\tR\aipRange\"\xec\x02\n" +
 	"\aNetwork\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06subnet\x18\x02 \x01(\tR\x06subnet\x12#\n" +
@@ -2476,7 +2638,8 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\aproject\x18\n" +
 	" \x01(\tR\aproject\x12!\n" +
 	"\fipv6_subnets\x18\v \x03(\tR\vipv6Subnets\x12\x16\n" +
-	"\x06docker\x18\f \x01(\bR\x06docker\"F\n" +
+	"\x06docker\x18\f \x01(\bR\x06docker\x12\x1c\n" +
+	"\tdiscovery\x18\r \x01(\bR\tdiscovery\"F\n" +
 	"\fNetworkGrant\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x12\n" +
@@ -2537,7 +2700,17 @@ const file_stellar_v1_networks_proto_rawDesc = "" +
 	"\x0efirewall_rules\x18\f \x03(\tR\rfirewallRules\"?\n" +
 	"\x0fDockerContainer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\aproject\x18\x02 \x01(\tR\aproject2\x88\t\n" +
+	"\aproject\x18\x02 \x01(\tR\aproject\"\x82\x01\n" +
+	"\x0fDiscoverySocket\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12?\n" +
+	"\n" +
+	"containers\x18\x02 \x03(\v2\x1f.stellar.v1.DiscoveredContainerR\n" +
+	"containers\x12\x1a\n" +
+	"\bproblems\x18\x03 \x03(\tR\bproblems\"S\n" +
+	"\x13DiscoveredContainer\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state2\x88\t\n" +
 	"\bNetworks\x12P\n" +
 	"\x06Create\x12!.stellar.v1.NetworksCreateRequest\x1a#.stellar.v1.NetworksInspectResponse\x12I\n" +
 	"\x04List\x12\x1f.stellar.v1.NetworksListRequest\x1a .stellar.v1.NetworksListResponse\x12R\n" +
@@ -2567,7 +2740,7 @@ func file_stellar_v1_networks_proto_rawDescGZIP() []byte {
 	return file_stellar_v1_networks_proto_rawDescData
 }
 
-var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_stellar_v1_networks_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_stellar_v1_networks_proto_goTypes = []any{
 	(*NetworksCreateRequest)(nil),            // 0: stellar.v1.NetworksCreateRequest
 	(*NetworksListRequest)(nil),              // 1: stellar.v1.NetworksListRequest
@@ -2602,10 +2775,12 @@ var file_stellar_v1_networks_proto_goTypes = []any{
 	(*DockerConvertResponse)(nil),            // 30: stellar.v1.DockerConvertResponse
 	(*DockerNetworkOutcome)(nil),             // 31: stellar.v1.DockerNetworkOutcome
 	(*DockerContainer)(nil),                  // 32: stellar.v1.DockerContainer
-	nil,                                      // 33: stellar.v1.ProjectSource.StorageEntry
-	nil,                                      // 34: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	nil,                                      // 35: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	nil,                                      // 36: stellar.v1.DockerConvertRequest.DeclaredEntry
+	(*DiscoverySocket)(nil),                  // 33: stellar.v1.DiscoverySocket
+	(*DiscoveredContainer)(nil),              // 34: stellar.v1.DiscoveredContainer
+	nil,                                      // 35: stellar.v1.ProjectSource.StorageEntry
+	nil,                                      // 36: stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	nil,                                      // 37: stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	nil,                                      // 38: stellar.v1.DockerConvertRequest.DeclaredEntry
 }
 var file_stellar_v1_networks_proto_depIdxs = []int32{
 	24, // 0: stellar.v1.NetworksListResponse.networks:type_name -> stellar.v1.Network
@@ -2613,53 +2788,55 @@ var file_stellar_v1_networks_proto_depIdxs = []int32{
 	24, // 2: stellar.v1.NetworksInspectResponse.network:type_name -> stellar.v1.Network
 	25, // 3: stellar.v1.NetworksInspectResponse.grants:type_name -> stellar.v1.NetworkGrant
 	26, // 4: stellar.v1.NetworksInspectResponse.members:type_name -> stellar.v1.NetworkNode
-	25, // 5: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
-	25, // 6: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
-	23, // 7: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
-	20, // 8: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
-	21, // 9: stellar.v1.NetworksChangePlacementRequest.source:type_name -> stellar.v1.ProjectSource
-	21, // 10: stellar.v1.Placement.source:type_name -> stellar.v1.ProjectSource
-	33, // 11: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
-	22, // 12: stellar.v1.ProjectSource.docker:type_name -> stellar.v1.ComposeFiles
-	34, // 13: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
-	35, // 14: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
-	27, // 15: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
-	36, // 16: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
-	31, // 17: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
-	32, // 18: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
-	0,  // 19: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
-	1,  // 20: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
-	3,  // 21: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
-	5,  // 22: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
-	6,  // 23: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
-	8,  // 24: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
-	9,  // 25: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
-	10, // 26: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
-	12, // 27: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
-	14, // 28: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
-	16, // 29: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
-	18, // 30: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
-	27, // 31: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
-	29, // 32: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
-	4,  // 33: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
-	2,  // 34: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
-	4,  // 35: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 36: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
-	7,  // 37: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
-	4,  // 38: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
-	4,  // 39: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
-	11, // 40: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
-	13, // 41: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
-	15, // 42: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
-	17, // 43: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
-	19, // 44: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
-	28, // 45: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
-	30, // 46: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
-	33, // [33:47] is the sub-list for method output_type
-	19, // [19:33] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	33, // 5: stellar.v1.NetworksInspectResponse.discovery_socket:type_name -> stellar.v1.DiscoverySocket
+	25, // 6: stellar.v1.NetworksAllowRequest.grant:type_name -> stellar.v1.NetworkGrant
+	25, // 7: stellar.v1.NetworksDenyRequest.grant:type_name -> stellar.v1.NetworkGrant
+	23, // 8: stellar.v1.NetworksUpProjectRequest.networks:type_name -> stellar.v1.ProjectNetwork
+	20, // 9: stellar.v1.NetworksListPlacementsResponse.placements:type_name -> stellar.v1.Placement
+	21, // 10: stellar.v1.NetworksChangePlacementRequest.source:type_name -> stellar.v1.ProjectSource
+	21, // 11: stellar.v1.Placement.source:type_name -> stellar.v1.ProjectSource
+	35, // 12: stellar.v1.ProjectSource.storage:type_name -> stellar.v1.ProjectSource.StorageEntry
+	22, // 13: stellar.v1.ProjectSource.docker:type_name -> stellar.v1.ComposeFiles
+	36, // 14: stellar.v1.NetworksSetDockerNetworkRequest.labels:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.LabelsEntry
+	37, // 15: stellar.v1.NetworksSetDockerNetworkRequest.options:type_name -> stellar.v1.NetworksSetDockerNetworkRequest.OptionsEntry
+	27, // 16: stellar.v1.DockerConvertRequest.networks:type_name -> stellar.v1.NetworksSetDockerNetworkRequest
+	38, // 17: stellar.v1.DockerConvertRequest.declared:type_name -> stellar.v1.DockerConvertRequest.DeclaredEntry
+	31, // 18: stellar.v1.DockerConvertResponse.networks:type_name -> stellar.v1.DockerNetworkOutcome
+	32, // 19: stellar.v1.DockerNetworkOutcome.restarts:type_name -> stellar.v1.DockerContainer
+	34, // 20: stellar.v1.DiscoverySocket.containers:type_name -> stellar.v1.DiscoveredContainer
+	0,  // 21: stellar.v1.Networks.Create:input_type -> stellar.v1.NetworksCreateRequest
+	1,  // 22: stellar.v1.Networks.List:input_type -> stellar.v1.NetworksListRequest
+	3,  // 23: stellar.v1.Networks.Inspect:input_type -> stellar.v1.NetworksInspectRequest
+	5,  // 24: stellar.v1.Networks.Set:input_type -> stellar.v1.NetworksSetRequest
+	6,  // 25: stellar.v1.Networks.Remove:input_type -> stellar.v1.NetworksRemoveRequest
+	8,  // 26: stellar.v1.Networks.Allow:input_type -> stellar.v1.NetworksAllowRequest
+	9,  // 27: stellar.v1.Networks.Deny:input_type -> stellar.v1.NetworksDenyRequest
+	10, // 28: stellar.v1.Networks.InForce:input_type -> stellar.v1.NetworksInForceRequest
+	12, // 29: stellar.v1.Networks.UpProject:input_type -> stellar.v1.NetworksUpProjectRequest
+	14, // 30: stellar.v1.Networks.DownProject:input_type -> stellar.v1.NetworksDownProjectRequest
+	16, // 31: stellar.v1.Networks.ListPlacements:input_type -> stellar.v1.NetworksListPlacementsRequest
+	18, // 32: stellar.v1.Networks.ChangePlacement:input_type -> stellar.v1.NetworksChangePlacementRequest
+	27, // 33: stellar.v1.Networks.SetDockerNetwork:input_type -> stellar.v1.NetworksSetDockerNetworkRequest
+	29, // 34: stellar.v1.Docker.Convert:input_type -> stellar.v1.DockerConvertRequest
+	4,  // 35: stellar.v1.Networks.Create:output_type -> stellar.v1.NetworksInspectResponse
+	2,  // 36: stellar.v1.Networks.List:output_type -> stellar.v1.NetworksListResponse
+	4,  // 37: stellar.v1.Networks.Inspect:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 38: stellar.v1.Networks.Set:output_type -> stellar.v1.NetworksInspectResponse
+	7,  // 39: stellar.v1.Networks.Remove:output_type -> stellar.v1.NetworksRemoveResponse
+	4,  // 40: stellar.v1.Networks.Allow:output_type -> stellar.v1.NetworksInspectResponse
+	4,  // 41: stellar.v1.Networks.Deny:output_type -> stellar.v1.NetworksInspectResponse
+	11, // 42: stellar.v1.Networks.InForce:output_type -> stellar.v1.NetworksInForceResponse
+	13, // 43: stellar.v1.Networks.UpProject:output_type -> stellar.v1.NetworksUpProjectResponse
+	15, // 44: stellar.v1.Networks.DownProject:output_type -> stellar.v1.NetworksDownProjectResponse
+	17, // 45: stellar.v1.Networks.ListPlacements:output_type -> stellar.v1.NetworksListPlacementsResponse
+	19, // 46: stellar.v1.Networks.ChangePlacement:output_type -> stellar.v1.NetworksChangePlacementResponse
+	28, // 47: stellar.v1.Networks.SetDockerNetwork:output_type -> stellar.v1.NetworksSetDockerNetworkResponse
+	30, // 48: stellar.v1.Docker.Convert:output_type -> stellar.v1.DockerConvertResponse
+	35, // [35:49] is the sub-list for method output_type
+	21, // [21:35] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_stellar_v1_networks_proto_init() }
@@ -2674,7 +2851,7 @@ func file_stellar_v1_networks_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_v1_networks_proto_rawDesc), len(file_stellar_v1_networks_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   37,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -37,7 +37,7 @@ func (b *Backend) SetNetwork(ctx context.Context, c api.NetworkChange) (api.Netw
 			return api.NetworkDetail{}, err
 		}
 	}
-	notice, err := proposeSet(ctx, p, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces), AllowFrom: c.AllowFrom})
+	notice, err := proposeSet(ctx, p, ipam.SetNetwork{Name: c.Name, Internal: c.Internal, Namespaces: ipam.JoinNamespaces(c.Namespaces), AllowFrom: c.AllowFrom, Discovery: c.Discovery})
 	if err != nil {
 		return api.NetworkDetail{}, explain(err, c.Name)
 	}

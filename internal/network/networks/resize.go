@@ -62,6 +62,7 @@ func resizeCommands(s *ipam.State, self ipam.NodeID, name string, bits int) ([]i
 	}
 	access := s.Access(name)
 	create := ipam.CreateNetwork{Name: name, Prefix: n.Prefix, SubnetBits: bits, Internal: access.Internal, Namespaces: access.Namespaces, Docker: s.InDocker(name)}
+	create.Discovery = s.Discovery(name)
 	if sources := s.AllowFrom(name); sources != ipam.AllowAny { // which is also what an unset one means
 		create.AllowFrom = sources
 	}

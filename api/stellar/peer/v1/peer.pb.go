@@ -1597,6 +1597,95 @@ func (x *CAKeyResponse) GetKey() []byte {
 	return nil
 }
 
+type WatchContainersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchContainersRequest) Reset() {
+	*x = WatchContainersRequest{}
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchContainersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchContainersRequest) ProtoMessage() {}
+
+func (x *WatchContainersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchContainersRequest.ProtoReflect.Descriptor instead.
+func (*WatchContainersRequest) Descriptor() ([]byte, []int) {
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *WatchContainersRequest) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+type WatchContainersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// JSON; it replaces the previous report.
+	Report        []byte `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchContainersResponse) Reset() {
+	*x = WatchContainersResponse{}
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchContainersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchContainersResponse) ProtoMessage() {}
+
+func (x *WatchContainersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_stellar_peer_v1_peer_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchContainersResponse.ProtoReflect.Descriptor instead.
+func (*WatchContainersResponse) Descriptor() ([]byte, []int) {
+	return file_stellar_peer_v1_peer_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *WatchContainersResponse) GetReport() []byte {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
 var File_stellar_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_stellar_peer_v1_peer_proto_rawDesc = "" +
@@ -1694,13 +1783,17 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\x06report\x18\x01 \x01(\fR\x06report\"\x0e\n" +
 	"\fCAKeyRequest\"!\n" +
 	"\rCAKeyResponse\x12\x10\n" +
-	"\x03key\x18\x01 \x01(\fR\x03key*o\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\"2\n" +
+	"\x16WatchContainersRequest\x12\x18\n" +
+	"\anetwork\x18\x01 \x01(\tR\anetwork\"1\n" +
+	"\x17WatchContainersResponse\x12\x16\n" +
+	"\x06report\x18\x01 \x01(\fR\x06report*o\n" +
 	"\n" +
 	"Membership\x12\x1a\n" +
 	"\x16MEMBERSHIP_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11MEMBERSHIP_MEMBER\x10\x01\x12\x16\n" +
 	"\x12MEMBERSHIP_REMOVED\x10\x02\x12\x16\n" +
-	"\x12MEMBERSHIP_UNKNOWN\x10\x032\xb3\b\n" +
+	"\x12MEMBERSHIP_UNKNOWN\x10\x032\x9b\t\n" +
 	"\x04Peer\x12L\n" +
 	"\aForward\x12\x1f.stellar.peer.v1.ForwardRequest\x1a .stellar.peer.v1.ForwardResponse\x12W\n" +
 	"\n" +
@@ -1712,7 +1805,8 @@ const file_stellar_peer_v1_peer_proto_rawDesc = "" +
 	"\x10RenewCertificate\x12(.stellar.peer.v1.RenewCertificateRequest\x1a).stellar.peer.v1.RenewCertificateResponse\x12U\n" +
 	"\n" +
 	"HostRanges\x12\".stellar.peer.v1.HostRangesRequest\x1a#.stellar.peer.v1.HostRangesResponse\x12F\n" +
-	"\x05Hosts\x12\x1d.stellar.peer.v1.HostsRequest\x1a\x1e.stellar.peer.v1.HostsResponse\x12R\n" +
+	"\x05Hosts\x12\x1d.stellar.peer.v1.HostsRequest\x1a\x1e.stellar.peer.v1.HostsResponse\x12f\n" +
+	"\x0fWatchContainers\x12'.stellar.peer.v1.WatchContainersRequest\x1a(.stellar.peer.v1.WatchContainersResponse0\x01\x12R\n" +
 	"\tProveLink\x12!.stellar.peer.v1.ProveLinkRequest\x1a\".stellar.peer.v1.ProveLinkResponse\x12I\n" +
 	"\x06FindMe\x12\x1e.stellar.peer.v1.FindMeRequest\x1a\x1f.stellar.peer.v1.FindMeResponse\x12]\n" +
 	"\fWatchSubnets\x12$.stellar.peer.v1.WatchSubnetsRequest\x1a%.stellar.peer.v1.WatchSubnetsResponse0\x01\x12F\n" +
@@ -1731,7 +1825,7 @@ func file_stellar_peer_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_stellar_peer_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_stellar_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_stellar_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_stellar_peer_v1_peer_proto_goTypes = []any{
 	(Membership)(0),                  // 0: stellar.peer.v1.Membership
 	(*ForwardRequest)(nil),           // 1: stellar.peer.v1.ForwardRequest
@@ -1763,14 +1857,16 @@ var file_stellar_peer_v1_peer_proto_goTypes = []any{
 	(*HostsResponse)(nil),            // 27: stellar.peer.v1.HostsResponse
 	(*CAKeyRequest)(nil),             // 28: stellar.peer.v1.CAKeyRequest
 	(*CAKeyResponse)(nil),            // 29: stellar.peer.v1.CAKeyResponse
-	(*Member)(nil),                   // 30: stellar.peer.v1.Member
+	(*WatchContainersRequest)(nil),   // 30: stellar.peer.v1.WatchContainersRequest
+	(*WatchContainersResponse)(nil),  // 31: stellar.peer.v1.WatchContainersResponse
+	(*Member)(nil),                   // 32: stellar.peer.v1.Member
 }
 var file_stellar_peer_v1_peer_proto_depIdxs = []int32{
 	5,  // 0: stellar.peer.v1.FetchStateResponse.end:type_name -> stellar.peer.v1.StateEnd
 	8,  // 1: stellar.peer.v1.FollowersResponse.followers:type_name -> stellar.peer.v1.Follower
 	0,  // 2: stellar.peer.v1.WhoAmIResponse.membership:type_name -> stellar.peer.v1.Membership
 	23, // 3: stellar.peer.v1.WatchSubnetsResponse.subnets:type_name -> stellar.peer.v1.SubnetAt
-	30, // 4: stellar.peer.v1.WatchSubnetsResponse.servers:type_name -> stellar.peer.v1.Member
+	32, // 4: stellar.peer.v1.WatchSubnetsResponse.servers:type_name -> stellar.peer.v1.Member
 	1,  // 5: stellar.peer.v1.Peer.Forward:input_type -> stellar.peer.v1.ForwardRequest
 	3,  // 6: stellar.peer.v1.Peer.FetchState:input_type -> stellar.peer.v1.FetchStateRequest
 	6,  // 7: stellar.peer.v1.Peer.Followers:input_type -> stellar.peer.v1.FollowersRequest
@@ -1780,25 +1876,27 @@ var file_stellar_peer_v1_peer_proto_depIdxs = []int32{
 	15, // 11: stellar.peer.v1.Peer.RenewCertificate:input_type -> stellar.peer.v1.RenewCertificateRequest
 	24, // 12: stellar.peer.v1.Peer.HostRanges:input_type -> stellar.peer.v1.HostRangesRequest
 	26, // 13: stellar.peer.v1.Peer.Hosts:input_type -> stellar.peer.v1.HostsRequest
-	17, // 14: stellar.peer.v1.Peer.ProveLink:input_type -> stellar.peer.v1.ProveLinkRequest
-	19, // 15: stellar.peer.v1.Peer.FindMe:input_type -> stellar.peer.v1.FindMeRequest
-	21, // 16: stellar.peer.v1.Peer.WatchSubnets:input_type -> stellar.peer.v1.WatchSubnetsRequest
-	28, // 17: stellar.peer.v1.Peer.CAKey:input_type -> stellar.peer.v1.CAKeyRequest
-	2,  // 18: stellar.peer.v1.Peer.Forward:output_type -> stellar.peer.v1.ForwardResponse
-	4,  // 19: stellar.peer.v1.Peer.FetchState:output_type -> stellar.peer.v1.FetchStateResponse
-	7,  // 20: stellar.peer.v1.Peer.Followers:output_type -> stellar.peer.v1.FollowersResponse
-	10, // 21: stellar.peer.v1.Peer.Announce:output_type -> stellar.peer.v1.AnnounceResponse
-	12, // 22: stellar.peer.v1.Peer.WhoAmI:output_type -> stellar.peer.v1.WhoAmIResponse
-	14, // 23: stellar.peer.v1.Peer.Claim:output_type -> stellar.peer.v1.ClaimResponse
-	16, // 24: stellar.peer.v1.Peer.RenewCertificate:output_type -> stellar.peer.v1.RenewCertificateResponse
-	25, // 25: stellar.peer.v1.Peer.HostRanges:output_type -> stellar.peer.v1.HostRangesResponse
-	27, // 26: stellar.peer.v1.Peer.Hosts:output_type -> stellar.peer.v1.HostsResponse
-	18, // 27: stellar.peer.v1.Peer.ProveLink:output_type -> stellar.peer.v1.ProveLinkResponse
-	20, // 28: stellar.peer.v1.Peer.FindMe:output_type -> stellar.peer.v1.FindMeResponse
-	22, // 29: stellar.peer.v1.Peer.WatchSubnets:output_type -> stellar.peer.v1.WatchSubnetsResponse
-	29, // 30: stellar.peer.v1.Peer.CAKey:output_type -> stellar.peer.v1.CAKeyResponse
-	18, // [18:31] is the sub-list for method output_type
-	5,  // [5:18] is the sub-list for method input_type
+	30, // 14: stellar.peer.v1.Peer.WatchContainers:input_type -> stellar.peer.v1.WatchContainersRequest
+	17, // 15: stellar.peer.v1.Peer.ProveLink:input_type -> stellar.peer.v1.ProveLinkRequest
+	19, // 16: stellar.peer.v1.Peer.FindMe:input_type -> stellar.peer.v1.FindMeRequest
+	21, // 17: stellar.peer.v1.Peer.WatchSubnets:input_type -> stellar.peer.v1.WatchSubnetsRequest
+	28, // 18: stellar.peer.v1.Peer.CAKey:input_type -> stellar.peer.v1.CAKeyRequest
+	2,  // 19: stellar.peer.v1.Peer.Forward:output_type -> stellar.peer.v1.ForwardResponse
+	4,  // 20: stellar.peer.v1.Peer.FetchState:output_type -> stellar.peer.v1.FetchStateResponse
+	7,  // 21: stellar.peer.v1.Peer.Followers:output_type -> stellar.peer.v1.FollowersResponse
+	10, // 22: stellar.peer.v1.Peer.Announce:output_type -> stellar.peer.v1.AnnounceResponse
+	12, // 23: stellar.peer.v1.Peer.WhoAmI:output_type -> stellar.peer.v1.WhoAmIResponse
+	14, // 24: stellar.peer.v1.Peer.Claim:output_type -> stellar.peer.v1.ClaimResponse
+	16, // 25: stellar.peer.v1.Peer.RenewCertificate:output_type -> stellar.peer.v1.RenewCertificateResponse
+	25, // 26: stellar.peer.v1.Peer.HostRanges:output_type -> stellar.peer.v1.HostRangesResponse
+	27, // 27: stellar.peer.v1.Peer.Hosts:output_type -> stellar.peer.v1.HostsResponse
+	31, // 28: stellar.peer.v1.Peer.WatchContainers:output_type -> stellar.peer.v1.WatchContainersResponse
+	18, // 29: stellar.peer.v1.Peer.ProveLink:output_type -> stellar.peer.v1.ProveLinkResponse
+	20, // 30: stellar.peer.v1.Peer.FindMe:output_type -> stellar.peer.v1.FindMeResponse
+	22, // 31: stellar.peer.v1.Peer.WatchSubnets:output_type -> stellar.peer.v1.WatchSubnetsResponse
+	29, // 32: stellar.peer.v1.Peer.CAKey:output_type -> stellar.peer.v1.CAKeyResponse
+	19, // [19:33] is the sub-list for method output_type
+	5,  // [5:19] is the sub-list for method input_type
 	5,  // [5:5] is the sub-list for extension type_name
 	5,  // [5:5] is the sub-list for extension extendee
 	0,  // [0:5] is the sub-list for field type_name
@@ -1820,7 +1918,7 @@ func file_stellar_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stellar_peer_v1_peer_proto_rawDesc), len(file_stellar_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

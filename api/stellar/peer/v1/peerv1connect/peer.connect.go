@@ -51,6 +51,8 @@ const (
 	PeerHostRangesProcedure = "/stellar.peer.v1.Peer/HostRanges"
 	// PeerHostsProcedure is the fully-qualified name of the Peer's Hosts RPC.
 	PeerHostsProcedure = "/stellar.peer.v1.Peer/Hosts"
+	// PeerWatchContainersProcedure is the fully-qualified name of the Peer's WatchContainers RPC.
+	PeerWatchContainersProcedure = "/stellar.peer.v1.Peer/WatchContainers"
 	// PeerProveLinkProcedure is the fully-qualified name of the Peer's ProveLink RPC.
 	PeerProveLinkProcedure = "/stellar.peer.v1.Peer/ProveLink"
 	// PeerFindMeProcedure is the fully-qualified name of the Peer's FindMe RPC.
@@ -86,6 +88,9 @@ type PeerClient interface {
 	// Hosts lists the attached endpoints of the answering node with their DNS names, so
 	// that nodes know each other's names without a leader.
 	Hosts(context.Context, *v1.HostsRequest) (*v1.HostsResponse, error)
+	// WatchContainers sends the node's containers in a network with their labels, and again after
+	// each change. It sends nothing while the network's discovery is off in the node's own state.
+	WatchContainers(context.Context, *v1.WatchContainersRequest) (*connect.ServerStreamForClient[v1.WatchContainersResponse], error)
 	// ProveLink has the answering node send packets of its subnet to the caller's by the
 	// link that both may be on, and count those that the caller sends meanwhile.
 	ProveLink(context.Context, *v1.ProveLinkRequest) (*v1.ProveLinkResponse, error)
@@ -163,6 +168,12 @@ func NewPeerClient(httpClient connect.HTTPClient, baseURL string, opts ...connec
 			connect.WithSchema(peerMethods.ByName("Hosts")),
 			connect.WithClientOptions(opts...),
 		),
+		watchContainers: connect.NewClient[v1.WatchContainersRequest, v1.WatchContainersResponse](
+			httpClient,
+			baseURL+PeerWatchContainersProcedure,
+			connect.WithSchema(peerMethods.ByName("WatchContainers")),
+			connect.WithClientOptions(opts...),
+		),
 		proveLink: connect.NewClient[v1.ProveLinkRequest, v1.ProveLinkResponse](
 			httpClient,
 			baseURL+PeerProveLinkProcedure,
@@ -201,6 +212,7 @@ type peerClient struct {
 	renewCertificate *connect.Client[v1.RenewCertificateRequest, v1.RenewCertificateResponse]
 	hostRanges       *connect.Client[v1.HostRangesRequest, v1.HostRangesResponse]
 	hosts            *connect.Client[v1.HostsRequest, v1.HostsResponse]
+	watchContainers  *connect.Client[v1.WatchContainersRequest, v1.WatchContainersResponse]
 	proveLink        *connect.Client[v1.ProveLinkRequest, v1.ProveLinkResponse]
 	findMe           *connect.Client[v1.FindMeRequest, v1.FindMeResponse]
 	watchSubnets     *connect.Client[v1.WatchSubnetsRequest, v1.WatchSubnetsResponse]
@@ -284,6 +296,11 @@ func (c *peerClient) Hosts(ctx context.Context, req *v1.HostsRequest) (*v1.Hosts
 	return nil, err
 }
 
+// WatchContainers calls stellar.peer.v1.Peer.WatchContainers.
+func (c *peerClient) WatchContainers(ctx context.Context, req *v1.WatchContainersRequest) (*connect.ServerStreamForClient[v1.WatchContainersResponse], error) {
+	return c.watchContainers.CallServerStream(ctx, connect.NewRequest(req))
+}
+
 // ProveLink calls stellar.peer.v1.Peer.ProveLink.
 func (c *peerClient) ProveLink(ctx context.Context, req *v1.ProveLinkRequest) (*v1.ProveLinkResponse, error) {
 	response, err := c.proveLink.CallUnary(ctx, connect.NewRequest(req))
@@ -341,6 +358,9 @@ type PeerHandler interface {
 	// Hosts lists the attached endpoints of the answering node with their DNS names, so
 	// that nodes know each other's names without a leader.
 	Hosts(context.Context, *v1.HostsRequest) (*v1.HostsResponse, error)
+	// WatchContainers sends the node's containers in a network with their labels, and again after
+	// each change. It sends nothing while the network's discovery is off in the node's own state.
+	WatchContainers(context.Context, *v1.WatchContainersRequest, *connect.ServerStream[v1.WatchContainersResponse]) error
 	// ProveLink has the answering node send packets of its subnet to the caller's by the
 	// link that both may be on, and count those that the caller sends meanwhile.
 	ProveLink(context.Context, *v1.ProveLinkRequest) (*v1.ProveLinkResponse, error)
@@ -414,6 +434,12 @@ func NewPeerHandler(svc PeerHandler, opts ...connect.HandlerOption) (string, htt
 		connect.WithSchema(peerMethods.ByName("Hosts")),
 		connect.WithHandlerOptions(opts...),
 	)
+	peerWatchContainersHandler := connect.NewServerStreamHandlerSimple(
+		PeerWatchContainersProcedure,
+		svc.WatchContainers,
+		connect.WithSchema(peerMethods.ByName("WatchContainers")),
+		connect.WithHandlerOptions(opts...),
+	)
 	peerProveLinkHandler := connect.NewUnaryHandlerSimple(
 		PeerProveLinkProcedure,
 		svc.ProveLink,
@@ -458,6 +484,8 @@ func NewPeerHandler(svc PeerHandler, opts ...connect.HandlerOption) (string, htt
 			peerHostRangesHandler.ServeHTTP(w, r)
 		case PeerHostsProcedure:
 			peerHostsHandler.ServeHTTP(w, r)
+		case PeerWatchContainersProcedure:
+			peerWatchContainersHandler.ServeHTTP(w, r)
 		case PeerProveLinkProcedure:
 			peerProveLinkHandler.ServeHTTP(w, r)
 		case PeerFindMeProcedure:
@@ -509,6 +537,10 @@ func (UnimplementedPeerHandler) HostRanges(context.Context, *v1.HostRangesReques
 
 func (UnimplementedPeerHandler) Hosts(context.Context, *v1.HostsRequest) (*v1.HostsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("stellar.peer.v1.Peer.Hosts is not implemented"))
+}
+
+func (UnimplementedPeerHandler) WatchContainers(context.Context, *v1.WatchContainersRequest, *connect.ServerStream[v1.WatchContainersResponse]) error {
+	return connect.NewError(connect.CodeUnimplemented, errors.New("stellar.peer.v1.Peer.WatchContainers is not implemented"))
 }
 
 func (UnimplementedPeerHandler) ProveLink(context.Context, *v1.ProveLinkRequest) (*v1.ProveLinkResponse, error) {

@@ -1,0 +1,16 @@
+package api
+
+// DiscoverySocket describes the socket at which a node lists a network's containers in the format of Docker's API.
+type DiscoverySocket struct {
+	Path       string                `json:"path"`
+	Containers []DiscoveredContainer `json:"containers"`
+	// Problems say why containers are missing from the list, or may be out of date.
+	Problems []string `json:"problems,omitempty"`
+}
+
+// DiscoveredContainer is a container that a DiscoverySocket lists.
+type DiscoveredContainer struct {
+	Node  string `json:"node"`
+	Name  string `json:"name"`
+	State string `json:"state"` // as in Docker: running, exited, ...
+}

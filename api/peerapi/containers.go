@@ -1,0 +1,52 @@
+package peerapi
+
+import (
+	"context"
+
+	"connectrpc.com/connect"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/api/internal/rpc"
+	peerv1 "stellar.io/stellar/api/stellar/peer/v1"
+)
+
+// ContainersFunc calls send with the encoded report of this node's containers in a network, and again after each
+// change, until ctx ends or send fails. It sends nothing while the network's discovery is off.
+type ContainersFunc func(ctx context.Context, network string, send func(report []byte) error) error
+
+func (h *handler) WatchContainers(ctx context.Context, m *peerv1.WatchContainersRequest, out *connect.ServerStream[peerv1.WatchContainersResponse]) error {
+	if h.containers == nil {
+		return rpc.Error(api.Errorf(api.CodeConflict, "this node has no containers"))
+	}
+	return rpc.Error(h.containers(ctx, m.GetNetwork(), func(report []byte) error {
+		// The caller may have been removed since it opened the stream.
+		if c, ok := h.currentCaller(ctx); !ok || c.grant(out.Conn().Spec().Procedure) == Deny {
+			return denied(c, "node %q may no longer read containers", c.Name)
+		}
+		return out.Send(&peerv1.WatchContainersResponse{Report: report})
+	}))
+}
+
+// WatchContainers calls each with the other node's reports for a network, until ctx ends, the stream breaks or each
+// fails. It always returns an error. Nodes below level 5 do not have the procedure.
+func (c *Client) WatchContainers(ctx context.Context, network string, each func(report []byte) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := c.peer.WatchContainers(ctx, &peerv1.WatchContainersRequest{Network: network})
+	if err != nil {
+		return c.fail(ctx, err)
+	}
+	defer func() {
+		cancel() // Otherwise Close would wait for the stream's end.
+		_ = stream.Close()
+	}()
+	for stream.Receive() {
+		if err := each(stream.Msg().GetReport()); err != nil {
+			return err
+		}
+	}
+	if err := stream.Err(); err != nil {
+		return c.fail(ctx, err)
+	}
+	return api.Errorf(api.CodeUnreachable, "%s closed the stream", c.name)
+}

@@ -1,0 +1,68 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"stellar.io/stellar/api"
+)
+
+const discoveryUsage = "list the network's containers and their labels on every node, for proxies such as Traefik"
+
+// proxyComposeLines takes the socket's directory.
+const proxyComposeLines = `
+Add these lines to the proxy's compose file, in place of its mount of Docker's socket:
+
+services:
+  traefik:
+    command:
+      - --providers.docker.endpoint=unix:///run/discovery/docker.sock
+      - --providers.docker.exposedbydefault=false
+    volumes: ["%s:/run/discovery:ro"]
+`
+
+const proxyNetworkLines = `    networks: [%[1]q]
+networks:
+  %[1]q: {external: true}
+`
+
+// printDiscoverySetup tells an operator who has switched discovery on what a proxy now sees, and how to connect it.
+func printDiscoverySetup(w io.Writer, d api.NetworkDetail) {
+	socket := d.DiscoverySocket
+	if socket == nil {
+		return
+	}
+	fmt.Fprintf(w, "\nA proxy that reads the socket can publish every container of %s, on any machine.", d.Name)
+	if len(socket.Containers) == 0 {
+		fmt.Fprintln(w, " The socket lists none yet.")
+	} else {
+		fmt.Fprintln(w, " The socket lists:")
+	}
+	for _, c := range socket.Containers {
+		fmt.Fprintln(w, printable(fmt.Sprintf("  %s on %s (%s)", c.Name, c.Node, c.State)))
+	}
+	for _, problem := range socket.Problems {
+		fmt.Fprintln(w, "Warning:", printable(problem))
+	}
+	fmt.Fprintf(w, proxyComposeLines, printable(filepath.Dir(socket.Path)))
+	if d.Project != "" {
+		fmt.Fprintf(w, "\nThe proxy must be in this network of project %s.\n", printable(d.Project))
+		return
+	}
+	fmt.Fprintf(w, proxyNetworkLines, d.Name)
+	if !d.Docker {
+		fmt.Fprintln(w, "\nStart the proxy with `stellar compose up -d`.")
+	}
+}
+
+// discoveryText is the value of the field Discovery; "" while discovery is off.
+func discoveryText(d api.NetworkDetail) string {
+	switch {
+	case d.DiscoverySocket != nil:
+		return d.DiscoverySocket.Path
+	case d.Discovery:
+		return "on"
+	}
+	return ""
+}

@@ -1,0 +1,38 @@
+package ipam
+
+// DiscoveryLevel is the Level that introduced CreateNetwork.Discovery and SetNetwork.Discovery.
+const DiscoveryLevel = 5
+
+// settingDiscovery begins the settings of the networks with discovery: discovery/proxy. Their value is "true".
+const settingDiscovery = "discovery/"
+
+// Discovery reports whether the nodes share the network's containers and their labels, for proxies to read.
+func (s *State) Discovery(network string) bool { return s.Setting(settingDiscovery+network) != "" }
+
+// setDiscovery reports whether it has changed the state.
+func (t *tx) setDiscovery(network string, on bool) bool {
+	was, value := t.Discovery(network), ""
+	if on {
+		value = "true"
+	}
+	t.putSetting(settingDiscovery+network, value)
+	return was != on
+}
+
+// discovery keeps the newer version of a network's switch. Discovery discloses labels, so a restore does not undo
+// switching it off, and does not pass the switch to another network of the same name.
+func (m *merger) discovery(network string) {
+	key := settingDiscovery + network
+	o := object{kindSetting, key}
+	isOn := func(s *State) bool { return s.Discovery(network) && m.speaksOf(s, network) }
+	v := versions{inBackup: isOn(m.backup), inLive: isOn(m.live)}
+	if !v.inBackup && !v.inLive {
+		return
+	}
+	saved, _ := m.backup.networks.get(network)
+	endedWithNetwork := !m.has(m.live, network) && m.live.tombstone(o) == m.live.tombstone(networkObject(saved))
+	v.undo = !v.inLive && endedWithNetwork
+	if isOn(m.pick(o, v)) {
+		m.out.settings.set(key, "true")
+	}
+}
