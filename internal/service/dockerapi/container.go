@@ -1,0 +1,111 @@
+// Package dockerapi serves the read-only part of Docker's API with which proxies find containers. It answers from a
+// List in memory, and has no connection to dockerd.
+package dockerapi
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+)
+
+// The states of a container that this package distinguishes.
+const (
+	Created    = "created"
+	Running    = "running"
+	Paused     = "paused"
+	Restarting = "restarting"
+	Exited     = "exited"
+)
+
+// The results of a health check.
+const (
+	Starting  = "starting"
+	Healthy   = "healthy"
+	Unhealthy = "unhealthy"
+)
+
+// Container is all that the API discloses about a container. Nodes exchange and save its JSON.
+type Container struct {
+	ID       string            `json:"id"` // 64 hexadecimal digits
+	Name     string            `json:"name"`
+	Image    string            `json:"image,omitempty"`
+	Labels   map[string]string `json:"labels,omitempty"`
+	State    string            `json:"state"`
+	Health   string            `json:"health,omitempty"` // empty without a health check
+	ExitCode int               `json:"exitCode,omitempty"`
+	Created  time.Time         `json:"created,omitzero"`
+	Since    time.Time         `json:"since,omitzero"` // when it started or exited; zero if that is unknown
+	Ports    []Port            `json:"ports,omitempty"`
+	// Address is zero for a stopped container, and for a sidecar.
+	Address netip.Addr `json:"address,omitzero"`
+	// NetworkOf is the ID of the container whose network namespace a sidecar shares.
+	NetworkOf string `json:"networkOf,omitempty"`
+}
+
+// Port is an exposed port.
+type Port struct {
+	Number   uint16 `json:"number"`
+	Protocol string `json:"protocol"`
+}
+
+func (p Port) String() string { return fmt.Sprintf("%d/%s", p.Number, p.Protocol) }
+
+// HasProcess reports whether the container is running or paused.
+func (c *Container) HasProcess() bool { return c.State == Running || c.State == Paused }
+
+// active is Docker's State.Running, which selects the containers of a plain `docker ps`.
+func (c *Container) active() bool { return c.HasProcess() || c.State == Restarting }
+
+// sameRoute reports whether a proxy derives the same configuration from both versions of a container.
+func (c *Container) sameRoute(o *Container) bool {
+	sameTarget := c.Address == o.Address && c.NetworkOf == o.NetworkOf && slices.Equal(c.Ports, o.Ports)
+	return sameTarget && maps.Equal(c.Labels, o.Labels)
+}
+
+// status is the column STATUS of `docker ps`.
+func (c *Container) status(now time.Time) string {
+	var age, ago string
+	if !c.Since.IsZero() {
+		age = " " + durationText(now.Sub(c.Since))
+		ago = age + " ago"
+	}
+	switch {
+	case c.State == Created:
+		return "Created"
+	case c.State == Restarting:
+		return fmt.Sprintf("Restarting (%d)%s", c.ExitCode, ago)
+	case c.State == Paused:
+		return "Up" + age + " (Paused)"
+	case c.State != Running:
+		return fmt.Sprintf("Exited (%d)%s", c.ExitCode, ago)
+	case c.Health == Starting:
+		return "Up" + age + " (health: starting)"
+	case c.Health != "":
+		return "Up" + age + " (" + c.Health + ")"
+	}
+	return "Up" + age
+}
+
+// durationText uses the largest unit that fits into d twice.
+func durationText(d time.Duration) string {
+	const day = 24 * time.Hour
+	for _, unit := range []struct {
+		length time.Duration
+		name   string
+	}{{7 * day, "weeks"}, {day, "days"}, {time.Hour, "hours"}, {time.Minute, "minutes"}, {time.Second, "seconds"}} {
+		if d >= 2*unit.length {
+			return fmt.Sprintf("%d %s", d/unit.length, unit.name)
+		}
+	}
+	return "1 second"
+}
+
+// Network is the only network that a List has.
+type Network struct {
+	ID       string         `json:"id"` // 64 hexadecimal digits
+	Name     string         `json:"name"`
+	Internal bool           `json:"internal,omitempty"`
+	Prefixes []netip.Prefix `json:"prefixes"`
+}

@@ -1,0 +1,164 @@
+package dockerapi
+
+import (
+	"net/netip"
+	"time"
+)
+
+// The types of this file have the field names of Docker's API.
+
+const (
+	localScope   = "local"
+	bridgeDriver = "bridge"
+)
+
+// containerSummary is an element of /containers/json.
+type containerSummary struct {
+	ID                   string `json:"Id"`
+	Names                []string
+	Image, State, Status string
+	Created              int64
+	Ports                []summaryPort
+	Labels               map[string]string
+	HostConfig           hostConfig
+	NetworkSettings      struct{ Networks map[string]endpoint }
+}
+
+type summaryPort struct {
+	PrivatePort uint16
+	Type        string
+}
+
+type hostConfig struct{ NetworkMode string }
+
+type endpoint struct {
+	NetworkID   string
+	IPAddress   netip.Addr
+	IPPrefixLen int
+}
+
+// containerDetail is the answer to /containers/ID/json.
+type containerDetail struct {
+	ID         string `json:"Id"`
+	Name       string
+	Created    time.Time
+	State      containerState
+	HostConfig hostConfig
+	Config     struct {
+		Image        string
+		Labels       map[string]string
+		ExposedPorts map[string]struct{} `json:",omitempty"`
+	}
+	NetworkSettings struct {
+		Ports    map[string][]struct{} // The values are null: a host's port means nothing on another machine.
+		Networks map[string]endpoint
+	}
+}
+
+type containerState struct {
+	Status                      string
+	Running, Paused, Restarting bool
+	ExitCode                    int
+	StartedAt, FinishedAt       time.Time               `json:",omitzero"`
+	Health                      struct{ Status string } `json:",omitzero"`
+}
+
+// networkDetail is the answer to /networks/ID, and an element of /networks.
+type networkDetail struct {
+	ID                  string `json:"Id"`
+	Name, Scope, Driver string
+	Internal, Ingress   bool
+	IPAM                struct{ Config []networkRange }
+	Labels              struct{}
+	Containers          map[string]networkMember
+}
+
+type networkRange struct{ Subnet netip.Prefix }
+
+type networkMember struct {
+	Name        string
+	IPv4Address netip.Prefix
+}
+
+// openPorts returns the ports that Docker lists: none for a stopped container or a sidecar.
+func (c *Container) openPorts() []Port {
+	if !c.Address.IsValid() {
+		return nil
+	}
+	return c.Ports
+}
+
+func (n Network) summarize(c *Container, now time.Time) containerSummary {
+	out := containerSummary{
+		ID: c.ID, Names: []string{"/" + c.Name}, Image: c.Image, State: c.State, Status: c.status(now),
+		Created: c.Created.Unix(), Ports: []summaryPort{}, Labels: c.Labels,
+	}
+	out.HostConfig, out.NetworkSettings.Networks = n.attachment(c)
+	for _, p := range c.openPorts() {
+		out.Ports = append(out.Ports, summaryPort{p.Number, p.Protocol})
+	}
+	return out
+}
+
+func (n Network) inspect(c *Container) containerDetail {
+	out := containerDetail{ID: c.ID, Name: "/" + c.Name, Created: c.Created}
+	out.State = containerState{Status: c.State, Running: c.active(), Paused: c.State == Paused, Restarting: c.State == Restarting, ExitCode: c.ExitCode}
+	out.State.Health.Status = c.Health
+	if c.HasProcess() {
+		out.State.StartedAt = c.Since
+	} else {
+		out.State.FinishedAt = c.Since
+	}
+	out.HostConfig, out.NetworkSettings.Networks = n.attachment(c)
+	out.Config.Image, out.Config.Labels = c.Image, c.Labels
+	out.Config.ExposedPorts, out.NetworkSettings.Ports = map[string]struct{}{}, map[string][]struct{}{}
+	for _, p := range c.Ports {
+		out.Config.ExposedPorts[p.String()] = struct{}{}
+	}
+	for _, p := range c.openPorts() {
+		out.NetworkSettings.Ports[p.String()] = nil
+	}
+	return out
+}
+
+// attachment returns a container's network mode and endpoints. As with Docker, a sidecar only names its owner.
+func (n Network) attachment(c *Container) (hostConfig, map[string]endpoint) {
+	if c.NetworkOf != "" {
+		return hostConfig{"container:" + c.NetworkOf}, map[string]endpoint{}
+	}
+	return hostConfig{n.Name}, map[string]endpoint{n.Name: {n.ID, c.Address, n.prefixLength(c.Address)}}
+}
+
+func (n Network) prefixLength(addr netip.Addr) int {
+	for _, p := range n.Prefixes {
+		if p.Contains(addr) {
+			return p.Bits()
+		}
+	}
+	return 0
+}
+
+func (n Network) describe(containers []*Container) networkDetail {
+	out := networkDetail{ID: n.ID, Name: n.Name, Scope: localScope, Driver: bridgeDriver, Internal: n.Internal, Containers: map[string]networkMember{}}
+	for _, p := range n.Prefixes {
+		out.IPAM.Config = append(out.IPAM.Config, networkRange{p})
+	}
+	for _, c := range containers {
+		if c.Address.IsValid() {
+			out.Containers[c.ID] = networkMember{c.Name, netip.PrefixFrom(c.Address, n.prefixLength(c.Address))}
+		}
+	}
+	return out
+}
+
+type versionInfo struct {
+	Platform                         struct{ Name string }
+	APIVersion                       string `json:"ApiVersion"`
+	Version, MinAPIVersion, Os, Arch string
+}
+
+type systemInfo struct {
+	Name, ServerVersion, OSType                                        string
+	Containers, ContainersRunning, ContainersPaused, ContainersStopped int
+	Swarm                                                              struct{ LocalNodeState string }
+}

@@ -1,0 +1,85 @@
+package dockerapi
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+// eventHistory is the number of earlier events that a List keeps beside the events of its latest change.
+const eventHistory = 1024
+
+// List has the containers of one network, and their recent events. Readers never delay Set.
+type List struct {
+	current atomic.Pointer[snapshot]
+	ready   chan struct{} // closed by the first Set
+}
+
+// snapshot is immutable.
+type snapshot struct {
+	network    Network
+	containers []*Container // newest first
+	byID       map[string]*Container
+	byName     map[string]*Container
+	events     []event
+	eventCount int           // of all events so far, including the dropped ones
+	replaced   chan struct{} // closed when a newer snapshot exists
+}
+
+// NewList returns a list whose readers wait for the first Set.
+func NewList() *List { return &List{ready: make(chan struct{})} }
+
+// Set replaces the containers, and derives events from the differences. IDs must be unique. Of several containers
+// with one name, the first running one answers to it. Calls must not overlap, and the arguments must not change later.
+func (l *List) Set(network Network, containers []*Container) {
+	next := &snapshot{
+		network: network, containers: slices.Clone(containers), replaced: make(chan struct{}),
+		byID: make(map[string]*Container, len(containers)), byName: make(map[string]*Container, len(containers)),
+	}
+	for _, c := range containers {
+		next.byID[c.ID] = c
+		if first := next.byName[c.Name]; first == nil || c.active() && !first.active() {
+			next.byName[c.Name] = c
+		}
+	}
+	slices.SortFunc(next.containers, func(a, b *Container) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.ID, b.ID)) })
+	previous := l.current.Load()
+	if previous == nil {
+		l.current.Store(next)
+		close(l.ready)
+		return
+	}
+	next.events, next.eventCount = previous.events, previous.eventCount
+	if added := eventsBetween(previous, next, time.Now()); len(added) > 0 {
+		next.events = slices.Concat(previous.events[max(0, len(previous.events)-eventHistory):], added)
+		next.eventCount += len(added)
+	}
+	l.current.Store(next)
+	close(previous.replaced)
+}
+
+// Ready is closed once the list has its containers.
+func (l *List) Ready() <-chan struct{} { return l.ready }
+
+// find returns the container with an ID, a name or a unique prefix of an ID.
+func (s *snapshot) find(reference string) (*Container, error) {
+	found := cmp.Or(s.byID[reference], s.byName[strings.TrimPrefix(reference, "/")])
+	if found != nil {
+		return found, nil
+	}
+	for _, c := range s.containers {
+		if reference == "" || !strings.HasPrefix(c.ID, reference) {
+			continue
+		}
+		if found != nil {
+			return nil, invalid("several containers have the ID prefix %s", reference)
+		}
+		found = c
+	}
+	if found == nil {
+		return nil, notFound("No such container: %.128s", reference)
+	}
+	return found, nil
+}

@@ -1,0 +1,134 @@
+package dockerapi
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"regexp"
+	"sync/atomic"
+	"time"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/base/httpd"
+)
+
+const (
+	// MaxConnections is the limit of one socket. One more closes an idle connection.
+	MaxConnections = 128
+	// MaxStreams bounds the event streams, which are never idle, so that they leave connections for other calls.
+	MaxStreams = 64
+
+	// apiVersion is the version that clients negotiate down to. The served fields are the same since minAPIVersion,
+	// so a request may name any version.
+	apiVersion    = "1.47"
+	minAPIVersion = "1.24"
+
+	writeTimeout = 30 * time.Second // for a client to take an answer or an event
+	readyTimeout = 15 * time.Second // for the first List.Set
+
+	// Traefik drops the routes of a container that it has listed and then cannot inspect. So a server stops only
+	// after drainPause without a request, or after drainTimeout.
+	drainPause   = 200 * time.Millisecond
+	drainTimeout = 2 * time.Second
+)
+
+// Server serves one List. It logs nothing, because a request's filters may contain labels.
+type Server struct {
+	List    *List
+	Node    string // this machine's name
+	Version string // Stellar's
+}
+
+type handler struct {
+	Server
+	stopped  <-chan struct{}
+	requests atomic.Int64 // counts all requests
+	streams  atomic.Int64 // counts the open event streams
+}
+
+// connection is the state of a client's connection. HTTP/1 serves its requests one at a time.
+type connection struct {
+	hasListed  bool
+	eventCount int // at the last listing
+}
+
+type connectionKey struct{}
+
+func connectionOf(r *http.Request) *connection {
+	return r.Context().Value(connectionKey{}).(*connection)
+}
+
+// Run serves until ctx ends, and closes the listener.
+func (s Server) Run(ctx context.Context, l net.Listener) error {
+	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	h := &handler{Server: s, stopped: serving.Done()}
+	defer context.AfterFunc(ctx, func() {
+		h.drain()
+		stop()
+	})()
+	return httpd.Server{
+		Name: "discovery", Handler: h, Connections: MaxConnections,
+		Caller: func(net.Conn) string { return "" },
+		ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
+			return context.WithValue(ctx, connectionKey{}, new(connection))
+		},
+	}.Run(serving, l)
+}
+
+func (h *handler) drain() {
+	var seen int64
+	for begin := time.Now(); seen != h.requests.Load() && time.Since(begin) < drainTimeout; {
+		seen = h.requests.Load()
+		time.Sleep(drainPause)
+	}
+}
+
+var versionPrefix = regexp.MustCompile(`^/v[0-9]+\.[0-9]+`)
+
+func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h.requests.Add(1)
+	w.Header().Set("Api-Version", apiVersion)
+	w.Header().Set("Ostype", "linux")
+	w.Header().Set("Content-Type", "application/json")
+	if r.ContentLength != 0 { // No call has a body, but net/http would wait for it without a limit.
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout)) // It fails only on a closed connection.
+	}
+	extendDeadline(w)
+	err := h.serve(w, r, r.URL.Path[len(versionPrefix.FindString(r.URL.Path)):])
+	extendDeadline(w) // for the end of an event stream
+	// Any other error means that the client has gone.
+	if refusal, ok := errors.AsType[*statusError](err); ok {
+		w.WriteHeader(refusal.status)
+		_ = writeJSON(w, refusal)
+	}
+}
+
+func (h *handler) serve(w http.ResponseWriter, r *http.Request, path string) error {
+	if path == "/_ping" && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
+		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+		_, err := io.WriteString(w, "OK")
+		return err
+	}
+	answer := h.route(path)
+	if answer == nil || r.Method != http.MethodGet {
+		return forbidden(r)
+	}
+	if !chans.Closed(h.List.ready) {
+		ctx, cancel := context.WithTimeout(r.Context(), readyTimeout)
+		defer cancel()
+		if !chans.Wait(ctx, h.List.ready) {
+			return unavailable("Stellar is still collecting the containers; `stellar check` names the cause if this lasts")
+		}
+	}
+	return answer(w, r, h.List.current.Load())
+}
+
+func extendDeadline(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout)) // It fails only on a closed connection.
+}
+
+func writeJSON(w io.Writer, v any) error { return json.NewEncoder(w).Encode(v) }
