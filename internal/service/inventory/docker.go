@@ -60,7 +60,7 @@ func (d *dockerLister) isInstalled() bool {
 	return err == nil || d.daemon.Load() != nil
 }
 
-func (s *scan) dockerContainers(ctx context.Context, docker *dockerLister) (list []Container, err error) {
+func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list []Container, err error) {
 	bridges := s.Net.DockerBridges()
 	usesDocker := docker.isInstalled() || len(bridges) > 0
 	if !usesDocker || s.Containerd.Ignored(dockerstate.Namespace) {
@@ -79,6 +79,7 @@ func (s *scan) dockerContainers(ctx context.Context, docker *dockerLister) (list
 		if err != nil { // The container was just removed, or `stellar check` reports that the files are unreadable.
 			details.StoppedByUser = listed.ExitCode() == exitKilled || listed.ExitCode() == exitTerminated
 		}
+		c.Created = cmp.Or(details.Created, c.Created) // The listing has whole seconds.
 		c.Status = dockerStatus(listed, details, time.Now())
 		c.Aliases, c.ExposedPorts, c.PublishedPorts = details.Aliases, details.ExposedPorts, endpoints.DescribePorts(details.Ports, nil)
 		list = append(list, s.complete(c))

@@ -32,7 +32,7 @@ type Container struct {
 	Image            string
 	Created          time.Time
 	Project, Service string // A one-off container has no Service.
-	// Labels can hold secrets. A container of nerdctl or ctr has only the labels that the agent reads.
+	// Labels can hold secrets. Outside a Snapshot, a container of nerdctl or ctr has only the labels that the agent reads.
 	Labels map[string]string
 	Stray  bool
 
@@ -57,14 +57,15 @@ type Status struct {
 
 // Inventory collects the containers of one node. It is safe for concurrent use.
 type Inventory struct {
-	node   string
-	parts  service.Ready
-	docker dockerLister
+	node    string
+	parts   service.Ready
+	docker  dockerLister
+	changed chan struct{} // wakes Follow
 }
 
 // New returns the inventory of the node with a name.
 func New(node, dockerSocket string, parts service.Ready) *Inventory {
-	return &Inventory{node: node, parts: parts, docker: dockerLister{api: dockerstate.NewAPI(dockerSocket)}}
+	return &Inventory{node: node, parts: parts, docker: dockerLister{api: dockerstate.NewAPI(dockerSocket)}, changed: make(chan struct{}, 1)}
 }
 
 var errStarting = errors.New("the agent has not read containerd's containers yet")
@@ -79,11 +80,7 @@ func (inv *Inventory) Collect(ctx context.Context, match func(project string) bo
 	if !chans.Closed(p.Agent.Settled()) {
 		return nil, errStarting
 	}
-	s := &scan{Parts: p, match: match, projects: p.Networks.Projects(), endpoints: map[events.Key][]agent.Endpoint{}}
-	for _, e := range p.Agent.Endpoints() {
-		key := events.Key{Namespace: dockerstate.PlainNamespace(e.Key.Namespace), ID: e.Key.ID}
-		s.endpoints[key] = append(s.endpoints[key], e)
-	}
+	s := newScan(p, match)
 	ofContainerd, containerdErr := s.containerdContainers(ctx)
 	ofDocker, dockerErr := s.dockerContainers(ctx, &inv.docker)
 	return append(ofContainerd, ofDocker...), errors.Join(containerdErr, dockerErr)
@@ -95,6 +92,15 @@ type scan struct {
 	match     func(project string) bool
 	projects  projectfile.File
 	endpoints map[events.Key][]agent.Endpoint
+}
+
+func newScan(p *service.Parts, match func(project string) bool) *scan {
+	s := &scan{Parts: p, match: match, projects: p.Networks.Projects(), endpoints: map[events.Key][]agent.Endpoint{}}
+	for _, e := range p.Agent.Endpoints() {
+		key := events.Key{Namespace: dockerstate.PlainNamespace(e.Key.Namespace), ID: e.Key.ID}
+		s.endpoints[key] = append(s.endpoints[key], e)
+	}
+	return s
 }
 
 // covers reports whether a container belongs into the report.

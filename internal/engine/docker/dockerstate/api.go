@@ -39,7 +39,11 @@ func (e *StatusError) Error() string { return e.Message }
 
 // Get decodes the answer for a path into result. filters is JSON, or "".
 func (a *API) Get(ctx context.Context, path, filters string, result any) error {
-	return a.stream(ctx, path, filters, func(body *json.Decoder) error { return body.Decode(result) })
+	return a.stream(ctx, path, filters, func(body *json.Decoder) error {
+		err := body.Decode(result)
+		body.More() // Reading to the end of the body lets a Session keep its connection.
+		return err
+	})
 }
 
 // Send calls a method with request as its body, unless that is nil, and ignores the body of the answer.

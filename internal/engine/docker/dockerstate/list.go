@@ -84,6 +84,7 @@ func (l Listed) ExitCode() (code int) {
 
 // Details are the facts about a container that dockerd's listing lacks.
 type Details struct {
+	Created           time.Time
 	Started, Finished time.Time
 	StoppedByUser     bool // by `docker stop` or `docker kill`; Docker's API does not show this
 	OutOfMemory       bool
@@ -103,6 +104,7 @@ func ReadDetails(dataRoot, id string) (Details, error) {
 			OOMKilled             bool
 			Error                 string
 		}
+		Created                time.Time
 		RestartCount           int
 		HasBeenManuallyStopped bool
 	}
@@ -111,7 +113,7 @@ func ReadDetails(dataRoot, id string) (Details, error) {
 	}
 	_, networks := c.networks()
 	return Details{
-		Started: c.State.StartedAt, Finished: c.State.FinishedAt, Restarts: c.RestartCount,
+		Created: c.Created, Started: c.State.StartedAt, Finished: c.State.FinishedAt, Restarts: c.RestartCount,
 		StoppedByUser: c.HasBeenManuallyStopped, OutOfMemory: c.State.OOMKilled, FailedToStart: c.State.Error != "",
 		Aliases: c.namesIn(networks), ExposedPorts: slices.Sorted(maps.Keys(c.Config.ExposedPorts)), Ports: c.NetworkSettings.Ports.ports(),
 	}, nil

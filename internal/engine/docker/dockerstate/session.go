@@ -1,0 +1,85 @@
+package dockerstate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// ErrSessionEnded is returned when dockerd has closed a connection of a Session.
+var ErrSessionEnded = errors.New("dockerd has closed the connection")
+
+// ErrSessionPending is returned until dockerd answers a new Session.
+var ErrSessionPending = errors.New("dockerd does not answer yet")
+
+// listEvents selects the events that change a listing of the containers.
+const listEvents = `{"type":["container","network"],"event":["create","start","die","destroy","rename","pause","unpause","health_status","connect","disconnect"]}`
+
+// Session is for callers that list the containers after each event. A stopping dockerd still sends events and has its
+// pid file, while a new connection would make systemd's docker.socket start it again. So a Session connects only once.
+type Session struct {
+	// API is for one call at a time.
+	*API
+	err    atomic.Pointer[error]
+	cancel func()
+	reader sync.WaitGroup
+}
+
+// OpenSession subscribes to dockerd's events until ctx ends or Close is called. It calls changed, which must not block,
+// after each event and when the stream ends. The caller has checked DaemonPID. If dockerd does not answer within
+// timeout, the session stays pending, and calls changed when the answer arrives.
+func (a *API) OpenSession(ctx context.Context, timeout time.Duration, changed func()) *Session {
+	var dialed atomic.Bool
+	dialOnce := func(ctx context.Context, _, _ string) (net.Conn, error) {
+		if dialed.Swap(true) {
+			return nil, ErrSessionEnded
+		}
+		return new(net.Dialer).DialContext(ctx, "unix", a.socket)
+	}
+	s := &Session{API: &API{a.socket, &http.Client{Transport: &http.Transport{DialContext: dialOnce, MaxConnsPerHost: 1}}}}
+	ctx, s.cancel = context.WithCancel(ctx)
+	s.err.Store(&ErrSessionPending)
+	pending, answered := context.WithTimeout(ctx, timeout)
+	s.reader.Go(func() {
+		defer answered()
+		err := a.stream(ctx, "/events", listEvents, func(events *json.Decoder) error {
+			s.err.Store(nil)
+			if pending.Err() != nil {
+				changed()
+			}
+			answered()
+			for events.Decode(new(struct{})) == nil {
+				changed()
+			}
+			return ErrSessionEnded
+		})
+		if s.err.Store(&err); errors.Is(err, ErrSessionEnded) && ctx.Err() == nil {
+			changed()
+		}
+	})
+	<-pending.Done()
+	return s
+}
+
+// Err returns nil while the session receives events.
+func (s *Session) Err() error {
+	if err := s.err.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
+// Close ends both connections.
+func (s *Session) Close() {
+	s.cancel()
+	s.reader.Wait()
+	s.client.CloseIdleConnections()
+}
+
+// MayBeStopping reports whether a dockerd that closed a connection at a time may still be shutting down.
+func MayBeStopping(closed time.Time) bool { return time.Since(closed) < maxShutdown }

@@ -1,0 +1,123 @@
+package inventory
+
+import (
+	"context"
+	"errors"
+	"math"
+	"net/netip"
+	"slices"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/service"
+)
+
+const (
+	// After a scan, Follow pauses for as long as the scan took, within these bounds. The pause joins a burst of events.
+	minScanPause, maxScanPause = 20 * time.Millisecond, 250 * time.Millisecond
+	// exitDelay is how long an engine may take to notice an exit that the agent has seen.
+	exitDelay = 300 * time.Millisecond
+	// rescanInterval finds the changes that have no event, such as a pause of nerdctl's.
+	rescanInterval = 30 * time.Second
+	// engineRetry replaces rescanInterval while an engine does not answer.
+	engineRetry = 2 * time.Second
+)
+
+// Snapshot has this node's containers with all their labels. It is immutable.
+type Snapshot struct {
+	// Containers has either all containers of an engine, or none and the engine's error.
+	Containers               []Container
+	DockerErr, ContainerdErr error
+	// Leases are this node's addresses, which the agent knows without an engine.
+	Leases map[netip.Addr]Lease
+}
+
+// Lease says which container has an address.
+type Lease struct {
+	Owner    events.Key
+	Attached bool
+}
+
+// ContainersChanged makes Follow scan again. It does not block.
+func (inv *Inventory) ContainersChanged() { chans.Notify(inv.changed) }
+
+// Follow calls publish once the agent has read its containers, and after each possible change, until ctx ends.
+// The node must have its parts. Calls must not overlap.
+func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
+	p, err := inv.parts()
+	if err != nil || !chans.Wait(ctx, p.Agent.Settled()) {
+		return
+	}
+	docker := &dockerFollower{dockerLister: &inv.docker, changed: inv.ContainersChanged}
+	defer docker.close()
+	for previous := new(Snapshot); ; {
+		_, _, agentEvent := p.Agent.Events(math.MaxUint64)
+		begin := time.Now()
+		now := takeSnapshot(ctx, p, docker)
+		pause := min(max(time.Since(begin), minScanPause), maxScanPause)
+		for now.awaitsExit(previous) && time.Since(begin) < exitDelay && chans.Sleep(ctx, pause) {
+			now = takeSnapshot(ctx, p, docker)
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		publish(now)
+		previous = now
+		interval := rescanInterval
+		if now.DockerErr != nil || now.ContainerdErr != nil {
+			interval = engineRetry
+		}
+		chans.Sleep(ctx, pause)
+		select {
+		case <-ctx.Done():
+			return
+		case <-agentEvent:
+		case <-inv.changed:
+		case <-chans.TickWithin(interval):
+		}
+	}
+}
+
+func takeSnapshot(ctx context.Context, p *service.Parts, docker dockerSource) *Snapshot {
+	s := newScan(p, func(string) bool { return true })
+	now := &Snapshot{Leases: map[netip.Addr]Lease{}}
+	for _, l := range p.Networks.All() {
+		now.Leases[l.Addr] = Lease{events.Key{Namespace: l.Owner.Namespace, ID: l.Owner.ID}, l.Attached}
+	}
+	now.Containers, now.ContainerdErr = s.labelledContainerdContainers(ctx)
+	ofDocker, err := s.dockerContainers(ctx, docker)
+	if now.DockerErr = err; err == nil {
+		now.Containers = append(now.Containers, ofDocker...)
+	}
+	return now
+}
+
+// labelledContainerdContainers is containerdContainers with all labels. It returns no container with an error.
+func (s *scan) labelledContainerdContainers(ctx context.Context) (labelled []Container, err error) {
+	list, err := s.containerdContainers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range list {
+		switch c.Labels, err = s.Containerd.AllLabels(ctx, c.Key); {
+		case err == nil:
+			labelled = append(labelled, c)
+		case !errors.Is(err, events.ErrNotFound):
+			return nil, err
+		}
+	}
+	return labelled, nil
+}
+
+// awaitsExit reports whether a container has just lost its addresses while its engine still calls it running.
+func (s *Snapshot) awaitsExit(previous *Snapshot) bool {
+	wasAttached := map[events.Key]bool{}
+	for _, c := range previous.Containers {
+		wasAttached[c.Key] = len(c.Addresses) > 0
+	}
+	return slices.ContainsFunc(s.Containers, func(c Container) bool {
+		return c.State == api.ServiceRunning && len(c.Addresses) == 0 && wasAttached[c.Key]
+	})
+}

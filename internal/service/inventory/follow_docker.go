@@ -1,0 +1,81 @@
+package inventory
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"stellar.io/stellar/internal/engine/docker/dockerstate"
+)
+
+const (
+	// subscribeTimeout is how long a scan waits for a starting dockerd, which answers only after starting its containers.
+	subscribeTimeout = time.Second
+	listTimeout      = 30 * time.Second
+)
+
+// dockerSource lists Docker's containers for a scan.
+type dockerSource interface {
+	isInstalled() bool
+	list(ctx context.Context) (all []dockerstate.Listed, dataRoot string, err error)
+}
+
+// dockerFollower is a dockerSource that also follows dockerd's events. It never connects to a dockerd that is stopped or stopping.
+type dockerFollower struct {
+	*dockerLister
+	changed func()
+
+	session       *dockerstate.Session // nil: not connected
+	pid, dataRoot string               // of the latest session's dockerd
+	disconnected  time.Time            // when that dockerd closed a working session
+}
+
+func (f *dockerFollower) list(ctx context.Context) (all []dockerstate.Listed, dataRoot string, err error) {
+	if err := f.connect(ctx); err != nil {
+		return nil, "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	if f.dataRoot == "" {
+		f.dataRoot, err = f.session.DataRoot(ctx)
+	}
+	if err == nil {
+		all, err = f.session.List(ctx)
+	}
+	if err != nil {
+		f.close()
+		if _, hasAnswered := errors.AsType[*dockerstate.StatusError](err); !hasAnswered && ctx.Err() == nil {
+			f.disconnected = time.Now()
+		}
+		return nil, "", err
+	}
+	f.daemon.Store(&dockerDaemon{pid: f.pid, dataRoot: f.dataRoot})
+	return all, f.dataRoot, nil
+}
+
+// connect returns nil if the session receives dockerd's events.
+func (f *dockerFollower) connect(ctx context.Context) error {
+	if f.session == nil {
+		pid := f.api.DaemonPID()
+		if isStopping := pid == f.pid && dockerstate.MayBeStopping(f.disconnected); pid == "" || isStopping {
+			return errDockerStopped
+		}
+		f.pid, f.dataRoot, f.disconnected = pid, "", time.Time{}
+		f.session = f.api.OpenSession(ctx, subscribeTimeout, f.changed)
+	}
+	err := f.session.Err()
+	if errors.Is(err, dockerstate.ErrSessionEnded) {
+		f.disconnected = time.Now()
+	}
+	if err != nil && !errors.Is(err, dockerstate.ErrSessionPending) {
+		f.close()
+	}
+	return err
+}
+
+func (f *dockerFollower) close() {
+	if f.session != nil {
+		f.session.Close()
+		f.session = nil
+	}
+}
