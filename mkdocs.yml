@@ -18,6 +18,7 @@ nav:
       - Update a project: guides/update.md
       - Move a service: guides/move-service.md
       - One proxy for all projects: proxy.md
+      - Route by Traefik's labels: guides/traefik.md
       - Forward a port to a container at home: guides/port.md
       - Add a machine: guides/add-machine.md
       - Reach containers from a laptop or a phone: guides/laptop.md
@@ -46,6 +47,7 @@ nav:
           - Names: names.md
           - Published ports: ports.md
           - Forwarded ports: forwarded-ports.md
+          - Discovery: discovery.md
           - IPv6: ipv6.md
           - Firewalls: firewalls.md
           - Machines in several networks: sites.md

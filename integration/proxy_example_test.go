@@ -5,7 +5,6 @@ package integration
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -110,14 +109,4 @@ func TestProxyExample(t *testing.T) {
 	serves("http://wiki.example.com/", "v2")
 	refuses("http", "caddy.example.com")
 	update("http://wiki.example.com/", "v3")
-
-	if _, err := exec.LookPath("traefik"); err != nil {
-		t.Log("traefik.yaml is not tested: Debian has no Traefik, and none is in PATH")
-		return
-	}
-	server.daemon.load(programImage(t, "traefik", "traefik", "--providers.file.filename=/etc/routes.yaml", "--global.checknewversion=false"))
-	replace("traefik", "traefik.yaml", "/etc/routes.yaml")
-	serves("http://wiki.example.com/", "v3")
-	refuses("http")
-	update("http://wiki.example.com/", "v4")
 }

@@ -3,7 +3,7 @@
 # says so. What is there already is left alone; a second run does nothing.
 #   deps.sh          what any test needs
 #   deps.sh test     what `make test` needs: Debian's packages alone
-#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins, unpacks Docker 28, ufw and firewalld, and loads kernel modules
+#   deps.sh ci       what `make test-rest` and `make test-faults` need; builds containerd 2, nerdctl and CNI's plugins, unpacks Docker 28, Traefik, ufw and firewalld, and loads kernel modules
 #   deps.sh lint     what `make lint` needs
 #   deps.sh demo     only what the demo needs
 #   deps.sh bench    what the benchmark needs
@@ -112,6 +112,7 @@ fi
 ./internal/testx/build-containerd.sh .cache/containerd-2.4.2
 ./internal/testx/build-nerdctl.sh .cache/nerdctl-2.4.2
 ./internal/testx/unpack-docker-new.sh .cache/newdocker
+./internal/testx/fetch-traefik.sh .cache/traefik
 if [ "$what" = bench ]; then
   # What leases are compared with.
   taken etcd etcd-server
@@ -135,6 +136,8 @@ fi
 
 # promtool judges the alert rules.
 taken promtool prometheus
+# Prometheus reads the discovery socket.
+./internal/testx/unpack-debian.sh .cache/prometheus bookworm prometheus
 
 # NetworkManager judges its drop-in: itself, and the one library that nothing else here
 # brings.

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/node"
+	"stellar.io/stellar/internal/service/catalog"
 )
 
 // agentGCPercent replaces Go's default of 100 unless GOGC is set. The periodic audits fill the
@@ -47,5 +48,5 @@ func runAgent(ctx context.Context, opts node.Options) (err error) {
 
 // cleanupNode ends the DNS server and cleans the host. It goes on past failures and may be repeated.
 func cleanupNode(ctx context.Context, cfg config.Config) error {
-	return errors.Join(stopDNS(ctx, cfg), node.CleanHost(ctx, cfg))
+	return errors.Join(stopDNS(ctx, cfg), node.CleanHost(ctx, cfg), catalog.Clean(cfg.RunDir, cfg.DataDir))
 }

@@ -118,11 +118,11 @@ type peerBackend struct {
 }
 
 // Serve runs all parts in g until ctx ends. relay and hosts are those of peerapi.Config.
-func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handler, hosts peerapi.HostsFunc) {
+func (m *Member) Serve(ctx context.Context, g *errgroup.Group, relay http.Handler, hosts peerapi.HostsFunc, containers peerapi.ContainersFunc) {
 	if m.Port != nil {
 		log, gate := logs.Collected(m.Logger()), m.admitter.Gate
 		backend := peerBackend{m.Member, m.Watcher.Reclaimer, m.admitter, m.discovery, m.feed}
-		m.HandleAPI(peerapi.Config{Backend: backend, Relay: relay, Hosts: hosts, Gate: gate, Logger: log})
+		m.HandleAPI(peerapi.Config{Backend: backend, Relay: relay, Hosts: hosts, Containers: containers, Gate: gate, Logger: log})
 		m.Port.HandleJoin(peerapi.JoinHandler(m.admitter, gate, log))
 		g.Go(func() error { return m.admitter.KeepCAKey(ctx) })
 	}

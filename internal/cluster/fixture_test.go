@@ -154,7 +154,7 @@ func (s *served) run(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	g, ctx := errgroup.WithContext(ctx)
-	s.p.Serve(ctx, g, http.NotFoundHandler(), nil)
+	s.p.Serve(ctx, g, http.NotFoundHandler(), nil, nil)
 	t.Cleanup(func() {
 		cancel()
 		if err := g.Wait(); err != nil && !errors.Is(err, context.Canceled) {

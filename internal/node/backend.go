@@ -100,7 +100,7 @@ func (n *Node) newBackends() backends {
 		attachBackend:   &attachments.Backend{Name: n.id.Name, Parts: ready},
 		healthBackend: &health.Backend{
 			Node: n.id.Name, Parts: ready, Phase: n.currentPhase, Config: n.opts.Config, Early: n.reportEarly, Router: n.router.Load,
-			Mode: n.checkMode, HostNames: n.checkHostNames, Docker: n.checkDockerHealth, DNS: n.checkNames,
+			Mode: n.checkMode, HostNames: n.checkHostNames, Docker: n.checkDockerHealth, DNS: n.checkNames, Discovery: n.catalog.Checks,
 		},
 		debugBackend: &bugreport.Backend{
 			Node: n.id.Name, ID: n.id.ID, Version: n.opts.Version, Config: n.opts.Config, Logs: n.opts.Logs, Metrics: n.reg, Fenced: n.Fenced, Phase: n.currentPhase, Parts: ready,
@@ -108,7 +108,7 @@ func (n *Node) newBackends() backends {
 		leaseBackend: &leases.Backend{ID: n.id.ID, Name: n.id.Name, Parts: of(n, func(p *parts) *leases.Parts {
 			return &leases.Parts{Cluster: p.Member, Subnets: p.Networks.Subnets(), Holder: p.Networks, Agent: p.Agent, Kernel: p.Net}
 		})},
-		networkBackend:   &networks.Backend{ID: n.id.ID, Docker: n.docker, Parts: of(n, func(p *parts) *networks.Parts { return &networks.Parts{Members: p.Member, Manager: p.Networks} })},
+		networkBackend:   &networks.Backend{ID: n.id.ID, Docker: n.docker, DiscoverySocket: n.catalog.Describe, Parts: of(n, func(p *parts) *networks.Parts { return &networks.Parts{Members: p.Member, Manager: p.Networks} })},
 		clientBackend:    clients.New(n.id.ID, of(n, clientParts)),
 		inventoryBackend: inventory.New(n.id.Name, n.opts.Config.Docker.Address, ready),
 	}

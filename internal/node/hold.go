@@ -49,7 +49,8 @@ const taskDir = "/io.containerd.runtime.v2.task/"
 // containerdSink is the agent, and the hold, which learns by the way where containerd is.
 type containerdSink struct {
 	*agent.Agent
-	hold *hold.Holder
+	hold    *hold.Holder
+	changed func() // tells discovery
 }
 
 // Hint implements events.Sink: the bundle that an event names tells where
@@ -59,6 +60,7 @@ func (s containerdSink) Hint(h events.Hint) {
 		s.hold.Learn(root)
 	}
 	s.Agent.Hint(h)
+	s.changed()
 }
 
 // runHold starts the hold, if there is one.

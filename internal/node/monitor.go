@@ -107,6 +107,9 @@ func (n *Node) runMonitor(ctx context.Context, p *parts) error {
 		if n.monitored.Store(&snapshot); !maps.EqualFunc(last, snapshot, func(a, b monitor.Peer) bool { return a.State == b.State }) {
 			p.Forwards.TargetsChanged()
 		}
+		if !maps.EqualFunc(last, snapshot, func(a, b monitor.Peer) bool { return isUnreachable(a) == isUnreachable(b) }) {
+			p.catalog.Changed()
+		}
 	}
 }
 

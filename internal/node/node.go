@@ -39,6 +39,7 @@ import (
 	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/internal/observe/metrics"
 	"stellar.io/stellar/internal/service"
+	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/internal/service/clients"
 	"stellar.io/stellar/ipam"
 	"stellar.io/stellar/netsetup"
@@ -76,6 +77,7 @@ type Node struct {
 	router atomic.Pointer[health.Router]
 	mode   atomic.Pointer[modeNote] // why the node is not in the mode that it is to have; nil: it is
 
+	catalog   *catalog.Keeper
 	monitored atomic.Pointer[monitor.Snapshot] // see peers
 
 	mu    sync.Mutex // guards what follows
@@ -91,6 +93,7 @@ type parts struct {
 	monitor  *monitorLink
 	resolved *resolved.Registrar // nil: switched off
 	clients  *clients.Backend
+	catalog  *catalog.Keeper
 
 	dockerHealth *dockerstate.HealthWatcher
 	relays       *feeder.RelayKeeper
@@ -123,6 +126,7 @@ func New(opts Options) (*Node, error) {
 	}
 	n.Self, n.id = n.local.Self, n.local.Identity()
 	n.docker = n.newDockerKeeper()
+	n.catalog = n.newCatalog()
 	n.backends = n.newBackends()
 	n.server = server.New(n, n.log)
 	return n, nil
@@ -139,6 +143,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	g.Go(func() error { return n.Notify(ctx, n.Initialized) })
 	g.Go(func() error { return n.docker.Run(ctx) })
+	g.Go(func() error { return n.catalog.Run(ctx, chans.Closed(n.Initialized)) })
 	g.Go(func() error {
 		if !chans.Wait(ctx, n.Restart) {
 			return nil
@@ -194,13 +199,13 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	}
 	n.cleanFormerCluster(ctx)
 	n.setPhase("opening the store")
-	p := &parts{Parts: service.Parts{DNS: n.opts.Config.DNS.Enabled}, log: n.log, clients: n.clientBackend}
+	p := &parts{Parts: service.Parts{DNS: n.opts.Config.DNS.Enabled}, log: n.log, clients: n.clientBackend, catalog: n.catalog}
 	p.Forwards = forwards.New(n.id.ID, filepath.Join(n.opts.Config.DataDir, forwards.File), membership.BootID(), n.log)
 	var err error
 	if p.Member, err = n.local.Open(ctx, p.applied); err != nil {
 		return err
 	}
-	p.Serve(ctx, g, n.server.Relay(), n.serveHosts)
+	p.Serve(ctx, g, n.server.Relay(), n.serveHosts, n.catalog.ServeReports)
 	n.reg.MustRegister(metrics.Raft(p.Store))
 	n.setPhase("waiting for the cluster to confirm this node's subnet")
 	h, later, err := p.AwaitSubnet(ctx)
@@ -266,6 +271,7 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return p.Watcher.Watch(ctx) })
 	p.Networks.OnChange(func() {
 		p.Agent.NetworksChanged()
+		n.ContainersChanged()
 		p.Routes.Changed() // a network may have become available, or unavailable
 	})
 	g.Go(func() error { return p.Networks.Run(ctx) })
@@ -275,12 +281,13 @@ func (n *Node) start(ctx context.Context, g *errgroup.Group) error {
 	g.Go(func() error { return n.runMonitor(ctx, p) })
 	g.Go(func() error { return p.clients.Run(ctx) })
 	g.Go(func() error { return n.runForwards(ctx, p) })
+	g.Go(func() error { return n.connectCatalog(ctx, p) })
 	runHold(ctx, g, p.Hold)
 	g.Go(func() error { return p.Agent.Run(ctx) })
 	g.Go(func() error { return offers.Run(ctx) })
 	g.Go(func() error { return p.dockerHealth.Run(ctx) })
 	g.Go(func() error { return n.SweepLoans(ctx, p.Agent) })
-	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold}) })
+	g.Go(func() error { return p.Containerd.Run(ctx, containerdSink{p.Agent, p.Hold, n.ContainersChanged}) })
 	return nil
 }
 

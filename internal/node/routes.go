@@ -86,6 +86,7 @@ func (p *parts) applied(deltas []ipam.Delta) {
 		m.Changed()
 		p.clients.Changed()
 		p.Networks.Audit()
+		p.catalog.Changed()
 		p.Networks.Changed()
 		p.Forwards.Changed()
 		return
@@ -105,6 +106,7 @@ func (p *parts) applied(deltas []ipam.Delta) {
 		}
 	}
 	if changed {
+		p.catalog.Changed()
 		p.Forwards.Changed()
 		p.Networks.Changed()
 		p.Ways.Changed()

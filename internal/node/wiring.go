@@ -92,6 +92,7 @@ func (n *Node) selfOptions() membership.Options {
 		},
 		Fenced: func(reason error) {
 			if p := n.current(); p != nil {
+				p.catalog.Changed()
 				p.Agent.Record("fenced", n.id.Name, reason.Error())
 			}
 		},

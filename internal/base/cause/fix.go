@@ -15,6 +15,8 @@ const (
 	FixRecover = "systemctl stop stellar && stellar raft recover && systemctl start stellar"
 	// FirstStep begins a hint whose commands are all needed, in their order.
 	FirstStep = "first, on "
+	// FixSeparator divides the reason of a status check into the problem and its fix.
+	FixSeparator = "; fix: "
 	// FixRoutes restores the routes to other nodes.
 	FixRoutes = "stellar route sync"
 	// FixOverlap is for RangeOverlap.

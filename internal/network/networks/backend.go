@@ -42,6 +42,8 @@ type Backend struct {
 	Parts func() (*Parts, error)
 	// Docker works without Parts, so that a node which has left its cluster can revert its Docker networks.
 	Docker *dockernet.Keeper
+	// DiscoverySocket describes this node's socket for a network with discovery.
+	DiscoverySocket func(ctx context.Context, network string) *api.DiscoverySocket
 
 	creating sync.Mutex // held from the choice of a prefix until its network exists
 }
@@ -284,6 +286,9 @@ func (b *Backend) detail(ctx context.Context, p *Parts, name string, wait time.D
 		return d, err
 	}
 	late, problems := b.late(ctx, p, index, wait)
+	if d.Discovery {
+		d.DiscoverySocket = b.DiscoverySocket(ctx, name)
+	}
 	for i := range d.Members {
 		m := &d.Members[i]
 		if why, is := late[m.Node]; is {

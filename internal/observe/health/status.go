@@ -40,6 +40,8 @@ type Backend struct {
 	Mode      func() api.Check
 	HostNames func() []api.Check
 	Docker    func() []api.Check
+	// Discovery has the warnings about the discovery sockets.
+	Discovery func() []api.Check
 	DNS       func(context.Context) api.Check
 	// Config is the agent's.
 	Config config.Config
@@ -80,7 +82,7 @@ func (b *Backend) Status(ctx context.Context) (api.StatusReport, error) {
 	if r.IPv6Prefix = p.Networks.IPv6(); r.IPv6Prefix.IsValid() {
 		checkIPv6(r.IPv6Prefix, p.Net.IPv6(), p.Routes.Status(), add)
 	}
-	r.Checks = slices.Concat(r.Checks, p.Networks.Checks(), b.HostNames(), b.Docker())
+	r.Checks = slices.Concat(r.Checks, p.Networks.Checks(), b.HostNames(), b.Docker(), b.Discovery())
 	if b.Config.DNS.Enabled {
 		r.DNSAddress = p.Gateway()
 	}

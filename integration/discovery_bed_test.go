@@ -1,0 +1,188 @@
+package integration
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/internal/testx"
+)
+
+// discoveryBed has Docker on a public server, and on a machine behind a NAT. Both are in the network public.
+type discoveryBed struct {
+	t            testing.TB
+	in           *internet
+	server, home *dockerBed
+	created      composeResult // of `stellar network create`
+	network      string        // whose sockets the methods read
+}
+
+func newDiscoveryBed(t testing.TB) *discoveryBed {
+	t.Helper()
+	b := &discoveryBed{t: t, in: newInternet(t), network: "public"}
+	b.server = b.in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atPublic(1) })
+	b.home = b.in.newDockerBed(nodeOptions{}, func(m *machine) *machine { return m.atSite(b.in.newSite(10), 12) })
+	b.server.startAgent("--init")
+	b.server.awaitReady()
+	b.home.startAgent()
+	b.home.machine.joinAt(b.server.machine, "192.0.2.1")
+	b.created = b.server.output(b.server.command("/", binary, "network", "create", "public", "--docker", "--discovery"))
+	if b.created.code != 0 {
+		t.Fatal(b.created)
+	}
+	b.home.eventually("Docker has the network", func() error { _, err := b.home.daemon.do("network", "inspect", "public"); return err })
+	return b
+}
+
+func (n *node) discoverySocket(network string) string {
+	return filepath.Join(n.dir, "run", "discovery", network, "docker.sock")
+}
+
+// at runs Docker's client against a node's discovery socket.
+func (b *discoveryBed) at(n *node, args ...string) (string, error) {
+	return b.server.daemon.do(append([]string{"-H", "unix://" + n.discoverySocket(b.network)}, args...)...)
+}
+
+// lists waits until `docker ps` shows exactly these containers, each as NAME@NODE.
+func (b *discoveryBed) lists(n *node, want ...string) {
+	b.t.Helper()
+	slices.Sort(want)
+	n.eventually("the discovery socket lists the containers", func() error {
+		out, err := b.at(n, "ps", "--format", `{{.Names}}@{{.Label "stellar.io/node"}}`)
+		if got := slices.Sorted(strings.FieldsSeq(out)); err != nil || !slices.Equal(got, want) {
+			return fmt.Errorf("got %v, want %v: %w", got, want, err)
+		}
+		return nil
+	})
+}
+
+func traefikExample(t testing.TB, name string) string {
+	t.Helper()
+	text, err := os.ReadFile("../examples/traefik/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// startTraefik runs the example on the server, as an ordinary user. It gets a TCP entry point, and calls no outside service.
+func (b *discoveryBed) startTraefik() {
+	b.t.Helper()
+	file := regexp.MustCompile(`(?m)^.*--certificatesresolvers.*\n`).ReplaceAllString(traefikExample(b.t, "compose.yaml"), "")
+	const nextFlag = "\n      - "
+	proxy := b.server.project("traefik", strings.NewReplacer(
+		"docker.io/library/traefik:3", testx.BusyboxName+"\n    pull_policy: never\n    entrypoint: [/traefik]\n    user: '1000'\n    stop_signal: SIGKILL",
+		"tls.certresolver=letsencrypt", "tls=true"+nextFlag+"--global.checknewversion=false"+nextFlag+"--entrypoints.raw.address=:7000"+
+			nextFlag+"--providers.providersthrottleduration=10ms",
+		`"80:80"`, `"80:80", "7000:7000"`,
+		"/run/stellar", filepath.Join(b.server.dir, "run"),
+		`"certificates:/data"`, `"`+strings.Join(traefikMounts(b.t), `", "`)+`"`,
+	).Replace(file))
+	proxy.plain("up", "-d")
+	b.t.Cleanup(func() {
+		if b.t.Failed() {
+			b.t.Log(proxy.try("logs", "--tail", "20"))
+		}
+	})
+}
+
+// traefikMounts put Traefik and this machine's loader into a container. Importing them as an image would take seconds.
+func traefikMounts(t testing.TB) []string {
+	mounts := []string{testx.Unpacked(t, "traefik") + "/usr/bin/traefik:/traefik:ro"}
+	loaders, _ := filepath.Glob("/lib*/ld-linux*") // The pattern is valid.
+	for _, loader := range loaders {
+		mounts = append(mounts, loader+":"+loader+":ro")
+	}
+	return mounts
+}
+
+// visit requests a URL at the server's address, from the internet. It returns the body, or a status other than 200, or an error's text.
+func (b *discoveryBed) visit(url string) string {
+	dial := func(_ context.Context, _, address string) (conn net.Conn, err error) {
+		err = b.in.lan.Outside.Do(func() (err error) {
+			conn, err = net.DialTimeout("tcp", "192.0.2.1"+address[strings.LastIndexByte(address, ':'):], 10*time.Second)
+			return err
+		})
+		return conn, err
+	}
+	selfSigned := &tls.Config{InsecureSkipVerify: true}
+	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true, TLSClientConfig: selfSigned}}
+	resp, err := client.Get(url)
+	if err != nil {
+		return err.Error()
+	}
+	defer func() { _ = resp.Body.Close() }() // It was only read.
+	body, err := io.ReadAll(resp.Body)
+	switch {
+	case err != nil:
+		return err.Error()
+	case resp.StatusCode != http.StatusOK:
+		return resp.Status
+	}
+	return strings.TrimSpace(string(body))
+}
+
+// serves waits until several visits get exactly these answers, which are sorted.
+func (b *discoveryBed) serves(url string, want ...string) {
+	b.t.Helper()
+	b.server.eventually(url+" answers", func() error {
+		var got []string
+		for range 3 * len(want) {
+			if got = append(got, b.visit(url)); !slices.Contains(want, got[len(got)-1]) {
+				break
+			}
+		}
+		if slices.Sort(got); !slices.Equal(slices.Compact(got), want) {
+			return fmt.Errorf("got %q, want %q", got, want)
+		}
+		return nil
+	})
+}
+
+// underLoad fails the test if a visit gets another answer while do runs.
+func (b *discoveryBed) underLoad(answers map[string]string, do func()) {
+	ctx, stop := context.WithCancel(b.t.Context())
+	var visitors sync.WaitGroup
+	defer visitors.Wait()
+	defer stop()
+	for url, want := range answers {
+		visitors.Go(func() {
+			count := 0
+			for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+				if count++; !b.answers(url, want) {
+					return
+				}
+			}
+			b.t.Logf("%d requests of %s succeeded", count, url)
+		})
+	}
+	do()
+}
+
+func (b *discoveryBed) answers(url, want string) bool {
+	got := b.visit(url)
+	if got != want {
+		b.t.Errorf("%s: %s answers %q, want %q", time.Now().Format(time.StampMilli), url, got, want)
+	}
+	return got == want
+}
+
+// routedApp returns the arguments of `run` for a container that answers with its name at NAME.example.com.
+func routedApp(name string, flags ...string) []string {
+	return slices.Concat([]string{
+		"run", "-d", "--pull", "never", "--name", name, "--network", "public", "--stop-signal", "SIGKILL", "-l", "traefik.enable=true",
+		"-l", fmt.Sprintf("traefik.http.routers.%s.rule=Host(`%[1]s.example.com`)", name),
+		"-l", "traefik.http.services." + name + ".loadbalancer.server.port=80",
+	}, flags, []string{testx.BusyboxName, "sh", "-c", "echo " + name + " >/tmp/index.html; exec httpd -f -h /tmp"})
+}

@@ -1,0 +1,130 @@
+//go:build release
+
+package integration
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"stellar.io/stellar/internal/testx"
+)
+
+// TestDiscoveryLasts loses a machine, a leader and a dockerd, and boots in both orders.
+func TestDiscoveryLasts(t *testing.T) {
+	t.Parallel()
+	b := newDiscoveryBed(t)
+	b.startTraefik()
+	b.startWiki(b.server, "server")
+	b.startWiki(b.home, "home")
+	b.home.docker(routedApp("single", "--restart", "always")...)
+	allRoutes := func() {
+		t.Helper()
+		b.serves(wikiURL, "home", "server")
+		b.serves("https://single.example.com/", "single")
+	}
+	allRoutes()
+
+	b.home.powerOff()
+	b.lists(b.server.node, "traefik-traefik-1@a", "wiki-wiki-1@a", "single@b")
+	b.serves(wikiURL, "server")
+	b.home.powerOn(true)
+	allRoutes()
+
+	for _, dockerFirst := range []bool{true, false} {
+		b.server.powerOff()
+		if err := os.RemoveAll(filepath.Join(b.server.dir, "run", "discovery")); err != nil {
+			t.Fatal(err)
+		}
+		if !dockerFirst { // Home boots without a leader.
+			b.home.powerOff()
+			b.home.powerOn(false)
+			b.home.docker(routedApp("leaderless")...)
+			b.lists(b.home.node, "traefik-traefik-1@a", "wiki-wiki-1@b", "single@b", "leaderless@b")
+		}
+		b.server.powerOn(dockerFirst)
+		allRoutes()
+	}
+	b.serves("https://leaderless.example.com/", "leaderless")
+
+	b.home.daemon.stop(syscall.SIGTERM)
+	b.serves(wikiURL, "server")
+	b.home.daemon.start(b.home.node)
+	allRoutes()
+}
+
+// TestDiscoveryClients lists containers of nerdctl and ctr behind a second NAT, for Prometheus and two versions of Docker's client.
+func TestDiscoveryClients(t *testing.T) {
+	t.Parallel()
+	b := newDiscoveryBed(t)
+	m := b.in.newMachine(withCompose(t, nodeOptions{})).atSite(b.in.newSite(20), 13)
+	third := newComposeBed(m.node)
+	m.startAgent()
+	m.joinAt(b.server.machine, "192.0.2.1")
+	b.startTraefik()
+	apps := third.project("apps", strings.NewReplacer("    expose: [80]\n", "    expose: [80]\n    volumes: ['./a-mount:/mnt']\n", "    healthcheck:", "    x-healthcheck:").Replace(labelledApps))
+	apps.compose("up", "-d", "vault", "raw", "side")
+	serveByCtr(m.node, "plain", map[string]string{"stellar.io/network": "public", "team": "red"})
+	b.lists(b.home.node, "traefik-traefik-1@a", "apps-vault-1@c", "apps-raw-1@c", "apps-side-1@c", "plain@c")
+	b.serves("https://side.example.com/", "side")
+	b.serves(vaultURL, "vault")
+	if out, err := b.at(b.home.node, "inspect", "apps-raw-1", "apps-vault-1"); err != nil || strings.Contains(out, "a-mount") || strings.Contains(out, "nerdctl/") {
+		t.Errorf("inspect discloses nerdctl's own labels: %s, %v", out, err)
+	}
+
+	host := "unix://" + b.home.discoverySocket("public")
+	for _, client := range [][]string{{newDockerdOf(t, newDocker).client()}, {"DOCKER_API_VERSION=1.24", b.home.daemon.client()}} {
+		for _, command := range []string{"ps -f label=team=red", "network inspect public", "events --since 1 --until 0s -f label=team"} {
+			r := b.home.output(b.home.command("/", "env", append(append(client, "-H", host), strings.Fields(command)...)...))
+			if r.code != 0 || !strings.Contains(r.stdout, "plain") {
+				t.Errorf("%v %s: %v", client, command, r)
+			}
+		}
+	}
+
+	config := writeConfig(t, fmt.Sprintf("scrape_configs: [{job_name: apps, docker_sd_configs: [{host: %q, filters: [{name: label, values: [team]}]}]}]", host))
+	b.home.background(b.home.host, testx.Unpacked(t, "prometheus")+"/usr/bin/prometheus",
+		"--config.file", config, "--storage.tsdb.path", t.TempDir(), "--web.listen-address", "127.0.0.1:9090")
+	target := `"instance":"` + m.await("plain", "attached").Address + `:80"`
+	b.home.eventually("Prometheus has the target", func() error {
+		out, err := b.home.host.Output("curl", "-fsS", "--noproxy", "*", "http://127.0.0.1:9090/api/v1/targets")
+		if !strings.Contains(out, target) || !strings.Contains(out, `label_stellar_io_node":"c"`) || !strings.Contains(out, `network_name":"public"`) {
+			return errors.Join(errors.New(out), err)
+		}
+		return nil
+	})
+
+	for _, n := range []*node{b.server.node, m.node} {
+		for name, text := range n.report("report") { // It has the log and the metrics.
+			if strings.Contains(text, passwordHash) {
+				t.Errorf("%s of node %s has a label", name, n.name)
+			}
+		}
+	}
+	apps.compose("stop")
+	b.lists(b.home.node, "traefik-traefik-1@a", "plain@c")
+}
+
+// TestDiscoveryHidesStrayCopy switches discovery on for a project's network.
+func TestDiscoveryHidesStrayCopy(t *testing.T) {
+	t.Parallel()
+	const file = composeServer + "name: shop\nvolumes: {data: {}}\nservices: {web: {<<: *server}, db: {<<: *server, volumes: ['data:/data']}}\n"
+	b := newDiscoveryBed(t)
+	b.home.project("shop", file).compose("up", "-d", "db")
+	onServer := b.server.project("shop", file)
+	onServer.compose("up", "-d", "--join", "web")
+	b.network = "shop-default"
+	b.server.cli("network", "set", b.network, "--discovery")
+	onServer.plain("-f", "compose.yaml", "up", "-d", "db")
+	onServer.plain("up", "-d", "--scale", "web=2", "web")
+	b.lists(b.home.node, "shop-db-1@b", "shop-web-1@a", "shop-web-2@a")
+	if out, err := b.at(b.home.node, "events", "--since", "1", "--until", "0s", "-f", "container=shop-db-1", "-f", "event=start"); err != nil || out != "" {
+		t.Errorf("the copy was listed for a moment: %s, %v", out, err)
+	}
+	onServer.compose("up", "-d", "db")
+	b.lists(b.home.node, "shop-db-1@a", "shop-db-1@b", "shop-web-1@a", "shop-web-2@a")
+}

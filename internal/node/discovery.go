@@ -1,0 +1,37 @@
+package node
+
+import (
+	"context"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/cluster/monitor"
+	"stellar.io/stellar/internal/observe/health"
+	"stellar.io/stellar/internal/service/catalog"
+	"stellar.io/stellar/ipam"
+)
+
+func (n *Node) newCatalog() *catalog.Keeper {
+	c := n.opts.Config
+	return catalog.New(catalog.Config{
+		Node: n.id.ID, Name: n.id.Name, Version: n.opts.Version.Version, RunDir: c.RunDir, DataDir: c.DataDir,
+		Listeners: health.FDStore{}, Logger: n.log,
+	})
+}
+
+// connectCatalog lets discovery follow the cluster. Until then its sockets answer from the saved reports.
+func (n *Node) connectCatalog(ctx context.Context, p *parts) error {
+	n.catalog.Connect(ctx, catalog.Sources{
+		Cluster: p.Member, Follow: n.inventoryBackend.Follow,
+		Removed: func() bool { return p.Removed() != nil },
+		Watch: func(ctx context.Context, node ipam.NodeID, address, network string, each func([]byte) error) error {
+			if p.Port == nil {
+				return api.Errorf(api.CodeUnreachable, "this node has no node-to-node port")
+			}
+			return p.Client(node, address).WatchContainers(ctx, network, each)
+		},
+		Unreachable: func(node ipam.NodeID) bool { return isUnreachable(n.peers().Of(node)) },
+	})
+	return nil
+}
+
+func isUnreachable(p monitor.Peer) bool { return p.State == monitor.Dead || p.Missing }

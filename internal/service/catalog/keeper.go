@@ -1,0 +1,238 @@
+// Package catalog implements `stellar network set --discovery`. For each such network it reports this node's
+// containers to the other nodes, joins their reports, and serves the result at a socket with package dockerapi.
+//
+// A proxy deletes the routes of the containers that a list lacks. So only a newer report replaces a report, and the
+// sockets answer from the saved reports while the agent starts. Labels can hold secrets: no log line, error or
+// finding of this package contains one.
+package catalog
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"net"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/cluster/replica"
+	"stellar.io/stellar/internal/service/dockerapi"
+	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/ipam"
+)
+
+// retryInterval is the pause before a round that finishes what an earlier round had to leave.
+const retryInterval = time.Second
+
+// Config is what a Keeper needs before the node has its parts.
+type Config struct {
+	Node          ipam.NodeID
+	Name, Version string
+	RunDir        string // gets the directory of the sockets
+	DataDir       string // gets the file of the saved reports
+	Listeners     ListenerStore
+	Logger        *slog.Logger
+}
+
+// ListenerStore keeps sockets open while the agent restarts, so that clients wait instead of failing.
+type ListenerStore interface {
+	// Inherited returns the listeners that the previous process has stored, by name. Later calls return none.
+	Inherited() map[string]*net.UnixListener
+	Store(name string, l *net.UnixListener) error
+	Remove(name string) error
+}
+
+// Sources are the node's parts.
+type Sources struct {
+	Cluster replica.Reader
+	// Follow is inventory.Inventory.Follow. It runs only while a network has discovery.
+	Follow func(ctx context.Context, publish func(*inventory.Snapshot))
+	// Watch is peerapi.Client.WatchContainers for the node at an address.
+	Watch func(ctx context.Context, node ipam.NodeID, address, network string, each func(report []byte) error) error
+	// Unreachable reports whether packets to a node's containers get lost. A stopped agent does not count.
+	Unreachable func(ipam.NodeID) bool
+	// Removed reports whether this node was removed from its cluster.
+	Removed func() bool
+}
+
+// Keeper keeps the sockets and reports of one node. Its methods are safe for concurrent use.
+type Keeper struct {
+	cfg       Config
+	wake      chan struct{}
+	sources   atomic.Pointer[Sources]            // nil before Connect
+	local     atomic.Pointer[inventory.Snapshot] // nil until the inventory has answered
+	published atomic.Pointer[outcome]
+
+	// The remaining fields belong to Run.
+	state         state
+	file          stateFile
+	subscriptions map[subscriptionKey]*subscription
+	sockets       *sockets
+	stopFollowing func() // nil while discovery is off
+}
+
+// outcome is what other goroutines see of a round. It is immutable.
+type outcome struct {
+	networks map[string]networkOutcome
+	replaced chan struct{} // closed by the next round; nil once Run has ended
+}
+
+type networkOutcome struct {
+	own        *report // nil until this process has read the containers
+	isListed   bool    // the socket answers
+	containers []*dockerapi.Container
+	problems   []string
+}
+
+// New returns a Keeper that has not started.
+func New(cfg Config) *Keeper {
+	k := &Keeper{cfg: cfg, wake: make(chan struct{}, 1), file: newStateFile(cfg.DataDir), subscriptions: map[subscriptionKey]*subscription{}}
+	// The inherited listeners are taken now, before the agent starts a program that would inherit them too.
+	k.sockets = &sockets{cfg: cfg, open: map[string]*socket{}, inherited: cfg.Listeners.Inherited()}
+	k.published.Store(&outcome{replaced: make(chan struct{})})
+	return k
+}
+
+// Connect gives the Keeper its sources. It returns when the replicated state has caught up, or ctx has ended.
+func (k *Keeper) Connect(ctx context.Context, s Sources) {
+	k.sources.Store(&s)
+	k.Changed()
+	replica.AwaitCatchUp(ctx, s.Cluster)
+	k.Changed()
+}
+
+// Changed says that the networks, the members or their reachability may have changed. It does not block.
+func (k *Keeper) Changed() { chans.Notify(k.wake) }
+
+// Run serves until ctx ends. A node that is no member of a cluster discards its saved reports.
+func (k *Keeper) Run(ctx context.Context, isMember bool) error {
+	saved, err := k.file.load()
+	if err != nil {
+		k.cfg.Logger.Warn("cannot read the saved reports of discovery", "err", err)
+	}
+	if isMember {
+		k.state = saved
+	}
+	for ctx.Err() == nil {
+		var retry <-chan time.Time
+		if finished := k.round(ctx); !finished {
+			retry = time.After(retryInterval)
+		}
+		select {
+		case <-ctx.Done():
+		case <-k.wake:
+		case <-retry:
+		}
+	}
+	for _, s := range k.subscriptions {
+		s.stop()
+	}
+	k.followInventory(ctx, nil, false)
+	if k.file.flush(k.state); k.file.err != nil {
+		k.cfg.Logger.Warn("cannot save the reports of discovery", "err", k.file.err)
+	}
+	k.sockets.stop()
+	close(k.published.Swap(&outcome{}).replaced)
+	return nil
+}
+
+// round brings everything up to date, and reports whether nothing is left to retry.
+func (k *Keeper) round(ctx context.Context) (finished bool) {
+	unreachable := func(ipam.NodeID) bool { return false }
+	if src := k.sources.Load(); src != nil {
+		src.Cluster.Read(func(v replica.View) { k.state.topology = k.state.advance(v, k.cfg.Node) })
+		if src.Removed() {
+			k.state.Networks = nil
+		}
+		k.followInventory(ctx, src, len(k.state.Networks) > 0)
+		k.subscribe(ctx, src)
+		unreachable = src.Unreachable
+	}
+	local := k.local.Load()
+	k.state.Reports = k.latestReports(local)
+	failures := k.sockets.reconcile(ctx, k.state.Networks)
+	next := &outcome{networks: map[string]networkOutcome{}, replaced: make(chan struct{})}
+	for name, n := range k.state.Networks {
+		reports := k.state.Reports[name]
+		out := networkOutcome{problems: k.problems(n, local, failures[name])}
+		if local != nil {
+			out.own = reports[k.cfg.Node]
+		}
+		if s := k.sockets.open[name]; s != nil && k.isListable(n, s) {
+			out.isListed, out.containers = true, merge(n.Members, reports, unreachable)
+			s.list.Set(n.Network, out.containers)
+		}
+		next.networks[name] = out
+	}
+	close(k.published.Swap(next).replaced)
+	return k.file.save(k.state) && len(failures) == 0
+}
+
+// isListable reports whether the socket may answer. Its first answer waits for all members' reports, but only for a
+// moment for a peer that has never reported, because no proxy has routes to that peer.
+func (k *Keeper) isListable(n network, s *socket) bool {
+	if chans.Closed(s.list.Ready()) {
+		return true
+	}
+	for _, m := range n.Members {
+		sub := k.subscriptions[subscriptionKey{n.Name, m.ID}]
+		if isAwaited := sub == nil || !sub.overdue(); isAwaited && k.state.Reports[n.Name][m.ID] == nil {
+			return false
+		}
+	}
+	return true
+}
+
+// latestReports returns the newest report of each member. An unchanged report keeps its pointer.
+func (k *Keeper) latestReports(local *inventory.Snapshot) map[string]map[ipam.NodeID]*report {
+	all := map[string]map[ipam.NodeID]*report{}
+	for name, n := range k.state.Networks {
+		reports := map[ipam.NodeID]*report{}
+		for _, m := range n.Members {
+			reports[m.ID] = k.state.Reports[name][m.ID]
+			var latest *report
+			if sub := k.subscriptions[subscriptionKey{name, m.ID}]; sub != nil {
+				latest = sub.report.Load()
+			} else if m.ID == k.cfg.Node && local != nil {
+				latest = localReport(m.ID, name, local, reports[m.ID])
+			}
+			isOwnAndUnchanged := m.ID == k.cfg.Node && reflect.DeepEqual(latest, reports[m.ID])
+			if latest != nil && !isOwnAndUnchanged {
+				reports[m.ID] = latest
+			}
+		}
+		maps.DeleteFunc(reports, func(_ ipam.NodeID, r *report) bool { return r == nil })
+		all[name] = reports
+	}
+	return all
+}
+
+// followInventory starts or stops following this node's containers.
+func (k *Keeper) followInventory(ctx context.Context, src *Sources, wanted bool) {
+	switch following := k.stopFollowing != nil; {
+	case wanted && !following:
+		k.stopFollowing = spawn(ctx, func(ctx context.Context) {
+			src.Follow(ctx, func(s *inventory.Snapshot) {
+				k.local.Store(s)
+				k.Changed()
+			})
+		})
+	case following && !wanted:
+		k.stopFollowing()
+		k.stopFollowing = nil
+		k.local.Store(nil)
+	}
+}
+
+// spawn runs a task. stop cancels the task and waits for it.
+func spawn(ctx context.Context, task func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { task(ctx) })
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}

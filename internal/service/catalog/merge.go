@@ -1,0 +1,86 @@
+package catalog
+
+import (
+	"maps"
+
+	"stellar.io/stellar/internal/service/dockerapi"
+	"stellar.io/stellar/ipam"
+)
+
+// nodeLabel names a container's node. The node that serves the socket sets it, so no container or peer can forge it.
+const nodeLabel = "stellar.io/node"
+
+// merge joins the members' reports into one list. An unreachable node's containers stay in it, so that a proxy keeps
+// their routes and certificates, unless their service has a replica that can answer. It is pure.
+func merge(members []member, reports map[ipam.NodeID]*report, unreachable func(ipam.NodeID) bool) (list []*dockerapi.Container) {
+	accepted := make([][]entry, len(members))
+	served := map[string]bool{} // by entry.Service
+	for i, m := range members {
+		accepted[i] = m.accept(reports[m.ID], unreachable(m.ID))
+		for _, e := range accepted[i] {
+			if e.Service != "" && e.canAnswer() {
+				served[e.Service] = true
+			}
+		}
+	}
+	taken := map[string]bool{}
+	for i, m := range members {
+		var kept []entry
+		for _, e := range accepted[i] {
+			if !e.Stale || !served[e.Service] {
+				kept = append(kept, e)
+			}
+		}
+		list = append(list, m.publish(kept, taken)...)
+	}
+	return list
+}
+
+func (e entry) canAnswer() bool {
+	isHealthy := e.Health == "" || e.Health == dockerapi.Healthy
+	return e.State == dockerapi.Running && isHealthy && !e.Stale
+}
+
+// owns reports whether the member may report a container's address.
+func (m member) owns(e entry) bool { return !e.Address.IsValid() || m.Subnet.Contains(e.Address) }
+
+// accept returns the entries of a report, which may be nil, without foreign addresses.
+func (m member) accept(r *report, unreachable bool) (entries []entry) {
+	if r == nil {
+		return nil
+	}
+	for _, e := range r.Containers {
+		if m.owns(e) {
+			e.Stale = e.Stale || unreachable
+			entries = append(entries, e)
+		}
+	}
+	return entries
+}
+
+// publish gives a member's containers unique IDs and the nodeLabel, and adds the IDs to taken. It drops a sidecar
+// whose owner is not among the entries, so a sidecar cannot lead to another node's address.
+func (m member) publish(entries []entry, taken map[string]bool) (list []*dockerapi.Container) {
+	ids, owners := make([]string, len(entries)), make(map[string]string, len(entries))
+	for i, e := range entries {
+		for ids[i] = e.ID; taken[ids[i]]; { // A cloned machine has the same containers.
+			ids[i] = derivedID(string(m.ID), ids[i])
+		}
+		taken[ids[i]] = true
+		if e.NetworkOf == "" {
+			owners[e.ID] = ids[i]
+		}
+	}
+	for i, e := range entries {
+		c := e.Container
+		c.ID, c.NetworkOf = ids[i], owners[e.NetworkOf]
+		if e.NetworkOf != "" && c.NetworkOf == "" {
+			continue
+		}
+		c.Labels = make(map[string]string, len(e.Labels)+1)
+		maps.Copy(c.Labels, e.Labels)
+		c.Labels[nodeLabel] = m.Name
+		list = append(list, &c)
+	}
+	return list
+}

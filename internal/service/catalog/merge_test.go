@@ -1,0 +1,111 @@
+package catalog
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/events"
+	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/ipam"
+)
+
+var testMembers = []member{
+	{ID: "a", Name: "a", Subnet: netip.MustParsePrefix("10.1.0.0/24")},
+	{ID: "b", Name: "b", Subnet: netip.MustParsePrefix("10.1.1.0/24")},
+}
+
+// running returns a container of Docker in the network default. Its name is its service.
+func running(name, address string) inventory.Container {
+	return inventory.Container{
+		Key: events.Key{Namespace: "moby", ID: derivedID(name)}, Status: inventory.Status{State: api.ServiceRunning}, Name: name, Service: name,
+		Networks: []string{ipam.DefaultNetwork}, Addresses: map[string]netip.Addr{ipam.DefaultNetwork: netip.MustParseAddr(address)},
+	}
+}
+
+func reportOf(containers ...inventory.Container) *report {
+	return localReport("node", ipam.DefaultNetwork, &inventory.Snapshot{Containers: containers}, nil)
+}
+
+func TestMerge(t *testing.T) {
+	t.Parallel()
+	here, there, db := running("web", "10.1.0.2"), running("web", "10.1.1.2"), running("db", "10.1.1.3")
+	sick, stray, outside, sidecar := here, there, db, running("side", "10.1.1.2")
+	sick.Health, stray.Stray, outside.Networks = api.HealthUnhealthy, true, []string{"private"}
+	sidecar.NetworkOf, sidecar.Networks = there.ID, nil
+	withoutDockerd := func(owner events.Key, attached bool) *report {
+		leases := map[netip.Addr]inventory.Lease{there.Addresses[ipam.DefaultNetwork]: {Owner: owner, Attached: attached}}
+		now := &inventory.Snapshot{DockerErr: errors.New("stopped"), Leases: leases}
+		return localReport("b", ipam.DefaultNetwork, now, reportOf(there, db))
+	}
+	for _, c := range []struct {
+		name        string
+		a, b        *report
+		unreachable ipam.NodeID
+		want        string
+	}{
+		{"replicas with one ID", reportOf(here), reportOf(there, sidecar), "", "side@b web@a web@b"},
+		{"an unreachable node", reportOf(here), reportOf(there, db), "b", "db@b web@a"},
+		{"and an unhealthy replica", reportOf(sick), reportOf(there), "b", "web@a web@b"},
+		{"a stray copy, and another network", nil, reportOf(stray, sidecar, outside), "", ""},
+		{"another node's address", reportOf(here), reportOf(here, sidecar, db), "", "db@b web@a"},
+		{"dockerd restarts beside its containers", reportOf(here), withoutDockerd(there.Key, true), "", "db@b web@a web@b"},
+		{"dockerd has stopped its containers", reportOf(here), withoutDockerd(there.Key, false), "", "db@b web@a"},
+		{"and another container has the address", nil, withoutDockerd(events.Key{ID: "new"}, true), "", "db@b"},
+	} {
+		list := merge(testMembers, map[ipam.NodeID]*report{"a": c.a, "b": c.b}, func(id ipam.NodeID) bool { return id == c.unreachable })
+		var got []string
+		nodes := map[string]string{}
+		for _, listed := range list {
+			nodes[listed.ID] = listed.Labels[nodeLabel]
+			got = append(got, listed.Name+"@"+nodes[listed.ID])
+		}
+		if slices.Sort(got); strings.Join(got, " ") != c.want || len(nodes) != len(list) {
+			t.Errorf("%s: got %v with %d IDs, want %s", c.name, got, len(nodes), c.want)
+		}
+		for _, listed := range list {
+			if listed.NetworkOf != "" && nodes[listed.NetworkOf] != nodes[listed.ID] {
+				t.Errorf("%s: the sidecar leads to another node", c.name)
+			}
+		}
+	}
+}
+
+func TestReportLimits(t *testing.T) {
+	t.Parallel()
+	var containers []inventory.Container
+	for i := range 70 {
+		c := running(fmt.Sprint("c", i), "10.1.0.2")
+		c.Created, c.Labels = time.Unix(int64(i), 0), map[string]string{"auth": strings.Repeat("secret", 10_000)}
+		containers = append(containers, c)
+	}
+	containers[0].Labels["more"] = containers[0].Labels["auth"]
+	data, encodeErr := json.Marshal(reportOf(containers...))
+	r, err := decodeReport(data)
+	if err := errors.Join(encodeErr, err); err != nil {
+		t.Fatal(err)
+	}
+	got := fmt.Sprint(r.problems(testMembers[0]))
+	if len(r.Containers) != 52 || !strings.Contains(got, "leaves out c0, c53, ") || !strings.Contains(got, "and 8 more") || strings.Contains(got, "secret") {
+		t.Errorf("%d containers, and the problems %.500s", len(r.Containers), got)
+	}
+}
+
+func TestMalformedReports(t *testing.T) {
+	t.Parallel()
+	valid := `{"id":"` + derivedID() + `","name":"web"`
+	for _, containers := range []string{
+		`{"id":"web","name":"web"}`, valid + `},` + valid + `}`, valid + `,"ports":[{"number":80}]}`, valid + `,"address":"home"}`,
+		valid + `,"image":"` + strings.Repeat("x", maxContainerBytes) + `"}`,
+	} {
+		if _, err := decodeReport([]byte(`{"containers":[` + containers + `]}`)); !errors.Is(err, errMalformed) {
+			t.Errorf("%.200s: %v", containers, err)
+		}
+	}
+}

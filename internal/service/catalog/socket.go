@@ -1,0 +1,143 @@
+package catalog
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+
+	"stellar.io/stellar/internal/service/dockerapi"
+)
+
+// A socket is RUNDIR/discovery/NETWORK/docker.sock. Only root passes the directory discovery. The network's directory
+// and the socket are open to all users, so a container that mounts that directory may run as any user. The directories
+// are never deleted, because a container would keep the deleted one.
+const (
+	socketsDir = "discovery"
+	socketName = "docker.sock"
+)
+
+func socketPath(runDir, network string) string {
+	return filepath.Join(runDir, socketsDir, network, socketName)
+}
+
+type socket struct {
+	list *dockerapi.List
+	stop func()
+}
+
+// sockets are the open sockets, by network.
+type sockets struct {
+	cfg       Config
+	open      map[string]*socket
+	inherited map[string]*net.UnixListener // until the first reconcile
+}
+
+// reconcile opens and removes sockets, and returns why a network has none.
+func (s *sockets) reconcile(ctx context.Context, networks map[string]network) (failures map[string]error) {
+	failures = map[string]error{}
+	for name := range networks {
+		if s.open[name] != nil {
+			continue
+		}
+		l, err := s.listener(name)
+		if err != nil {
+			failures[name] = err
+			continue
+		}
+		server := dockerapi.Server{List: dockerapi.NewList(), Node: s.cfg.Name, Version: s.cfg.Version}
+		s.open[name] = &socket{list: server.List, stop: spawn(ctx, func(ctx context.Context) {
+			if err := server.Run(ctx, l); err != nil {
+				s.cfg.Logger.Error("discovery socket failed", "network", name, "err", err)
+			}
+		})}
+		s.cfg.Logger.Info("discovery socket opened", "network", name)
+	}
+	for name, open := range s.open {
+		if _, wanted := networks[name]; !wanted {
+			s.remove(name)
+			open.stop()
+			delete(s.open, name)
+		}
+	}
+	for name, l := range s.inherited {
+		s.remove(name)
+		_ = l.Close() // Nothing was accepted from it.
+	}
+	s.inherited = nil
+	return failures
+}
+
+// listener returns the previous process's listener if its socket still exists, and otherwise a new listener.
+func (s *sockets) listener(network string) (*net.UnixListener, error) {
+	path := socketPath(s.cfg.RunDir, network)
+	if l := s.inherited[network]; l != nil {
+		delete(s.inherited, network)
+		if file, err := os.Lstat(path); err == nil && file.Mode().Type() == fs.ModeSocket {
+			return l, nil
+		}
+		_ = l.Close() // No client can reach it.
+	}
+	l, err := listen(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.cfg.Listeners.Store(network, l); err != nil {
+		s.cfg.Logger.Warn("the discovery socket will refuse connections while the agent restarts", "network", network, "err", err)
+	}
+	return l, nil
+}
+
+func (s *sockets) remove(network string) {
+	err := errors.Join(s.cfg.Listeners.Remove(network), ignoreMissing(os.Remove(socketPath(s.cfg.RunDir, network))))
+	if err != nil {
+		s.cfg.Logger.Warn("cannot remove the discovery socket", "network", network, "err", err)
+		return
+	}
+	s.cfg.Logger.Info("discovery socket removed", "network", network)
+}
+
+// stop ends the servers, and leaves the sockets to the next process.
+func (s *sockets) stop() {
+	for _, open := range s.open {
+		open.stop()
+	}
+}
+
+// listen replaces the socket at path. It sets the directories' modes too, because Docker may have created them.
+func listen(path string) (*net.UnixListener, error) {
+	mounted := filepath.Dir(path)
+	private := filepath.Dir(mounted)
+	if err := os.MkdirAll(mounted, 0o755); err != nil {
+		return nil, err
+	}
+	// The socket is prepared where no container can swap it for a link. That path also fits into a socket address.
+	draft := filepath.Join(private, ".new")
+	if err := errors.Join(os.Chmod(private, 0o700), os.Chmod(mounted, 0o755), ignoreMissing(os.Remove(draft))); err != nil {
+		return nil, err
+	}
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Net: "unix", Name: draft})
+	if err != nil {
+		return nil, err
+	}
+	l.SetUnlinkOnClose(false)
+	// Docker creates an empty directory at path if a container mounts the missing socket itself.
+	if err := errors.Join(os.Chmod(draft, 0o666), ignoreMissing(os.Remove(path)), os.Rename(draft, path)); err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return l, nil
+}
+
+// Clean deletes the sockets and the saved reports of a stopped agent.
+func Clean(runDir, dataDir string) error {
+	networks, err := os.ReadDir(filepath.Join(runDir, socketsDir))
+	errs := []error{ignoreMissing(err), ignoreMissing(os.Remove(filepath.Join(dataDir, fileName)))}
+	for _, network := range networks {
+		if network.IsDir() {
+			errs = append(errs, ignoreMissing(os.Remove(socketPath(runDir, network.Name()))))
+		}
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,88 @@
+package catalog
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"time"
+
+	"stellar.io/stellar/internal/base/atomicfile"
+	"stellar.io/stellar/ipam"
+)
+
+// fileName is in the data directory, and exists only while a network has discovery.
+const fileName = "discovery.json"
+
+// state is all that the sockets need to answer. Its maps are replaced, never changed.
+type state struct {
+	topology
+	Reports map[string]map[ipam.NodeID]*report `json:"reports"` // by network and node
+}
+
+// stateFile keeps a state across restarts.
+type stateFile struct {
+	path      string
+	saved     state
+	attempted time.Time // the latest write
+	err       error     // of that write
+}
+
+func newStateFile(dataDir string) stateFile { return stateFile{path: filepath.Join(dataDir, fileName)} }
+
+// load returns an empty state if the file is missing or damaged. It deletes a damaged file.
+func (f *stateFile) load() (s state, err error) {
+	data, err := os.ReadFile(f.path)
+	if err != nil {
+		return state{}, ignoreMissing(err)
+	}
+	if json.Unmarshal(data, &s) != nil { // The parser's error could quote a label.
+		return state{}, errors.Join(fmt.Errorf("%s is damaged", f.path), os.Remove(f.path))
+	}
+	f.saved = s
+	return s, nil
+}
+
+// save writes changed reports at most once per retryInterval, and changed networks at once. It reports whether the
+// file is up to date, and the previous attempt has left no error to withdraw.
+func (f *stateFile) save(s state) bool {
+	hadFailed := f.err != nil
+	if time.Since(f.attempted) >= retryInterval || !reflect.DeepEqual(s.Networks, f.saved.Networks) {
+		f.flush(s)
+	}
+	return f.has(s) && !hadFailed
+}
+
+// flush writes the state if it has changed.
+func (f *stateFile) flush(s state) {
+	if f.has(s) {
+		f.err = nil
+		return
+	}
+	if len(s.Networks) == 0 {
+		f.err = ignoreMissing(os.Remove(f.path))
+	} else {
+		f.err = atomicfile.WriteJSON(f.path, s)
+	}
+	if f.attempted = time.Now(); f.err == nil {
+		f.saved = s
+	}
+}
+
+// has ignores the position, which changes with each log entry.
+func (f *stateFile) has(s state) bool {
+	if len(s.Networks) == 0 {
+		return len(f.saved.Networks) == 0
+	}
+	return reflect.DeepEqual(s.Networks, f.saved.Networks) && reflect.DeepEqual(s.Reports, f.saved.Reports)
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,111 @@
+package catalog
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"stellar.io/stellar/api"
+	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/base/chans"
+	"stellar.io/stellar/internal/service/inventory"
+	"stellar.io/stellar/ipam"
+)
+
+// problems says why a network's list is incomplete or may be out of date.
+func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error) (list []string) {
+	if socketErr != nil {
+		list = append(list, problem("remove that obstacle; the agent retries by itself", "cannot open the socket: %v", socketErr))
+	}
+	if k.file.err != nil {
+		list = append(list, problem("df -h "+k.cfg.DataDir, "a restart of the agent may lose routes: %v", k.file.err))
+	}
+	if local != nil && local.DockerErr != nil {
+		list = append(list, problem("systemctl start docker", "Docker's containers on this node may be out of date: %v", local.DockerErr))
+	}
+	if local != nil && local.ContainerdErr != nil {
+		list = append(list, problem("systemctl start containerd", "the containers on this node may be out of date: %v", local.ContainerdErr))
+	}
+	for _, m := range n.Members {
+		if sub := k.subscriptions[subscriptionKey{n.Name, m.ID}]; sub != nil {
+			list = append(list, sub.problems(m)...)
+		}
+		if r := k.state.Reports[n.Name][m.ID]; r != nil {
+			list = append(list, r.problems(m)...)
+		}
+	}
+	return list
+}
+
+// problem joins a message and its fix. The message can quote a peer, which must not be able to supply a fix.
+func problem(fix, format string, args ...any) string {
+	return strings.ReplaceAll(fmt.Sprintf(format, args...), ";", ",") + cause.FixSeparator + fix
+}
+
+func (s *subscription) problems(m member) []string {
+	hasReported, fix := s.report.Load() != nil, "on node "+m.Name+": stellar check"
+	switch failure := s.failure.Load(); {
+	case hasReported && failure == nil:
+	case m.Version.Level() < ipam.DiscoveryLevel:
+		return []string{problem("upgrade Stellar on node "+m.Name, "node %s (version %s) is too old to report its containers", m.Name, m.Version)}
+	case failure != nil:
+		return []string{problem(fix, "the containers of node %s may be missing or out of date: %v", m.Name, *failure)}
+	case s.overdue():
+		return []string{problem(fix, "node %s has not reported its containers yet", m.Name)}
+	}
+	return nil
+}
+
+func (r *report) problems(m member) (list []string) {
+	if r.Omitted > 0 {
+		names := strings.Join(r.OmittedNames, ", ")
+		if more := r.Omitted - len(r.OmittedNames); more > 0 {
+			names += fmt.Sprintf(" and %d more", more)
+		}
+		list = append(list, problem("shorten the labels, or remove containers from the network",
+			"node %s leaves out %.1500s: the limits are %d KiB for a container with its labels, and %d MiB and %d containers for a node",
+			m.Name, names, maxContainerBytes>>10, maxReportBytes>>20, maxContainers))
+	}
+	if i := slices.IndexFunc(r.Containers, func(e entry) bool { return !m.owns(e) }); i >= 0 {
+		list = append(list, problem("on node "+m.Name+": stellar ipam check",
+			"container %.128s is left out: its address is outside %s, the subnet of node %s", r.Containers[i].Name, m.Subnet, m.Name))
+	}
+	return list
+}
+
+// Checks returns the warnings for `stellar status` and `stellar check`.
+func (k *Keeper) Checks() (checks []api.Check) {
+	networks := k.published.Load().networks
+	for _, name := range slices.Sorted(maps.Keys(networks)) {
+		for _, text := range networks[name].problems {
+			checks = append(checks, api.Check{Name: cause.Discovery, State: api.Warn, Reason: "network " + name + ": " + text})
+		}
+	}
+	return checks
+}
+
+// Describe returns the socket of a network with discovery. It waits for a new socket's first list.
+func (k *Keeper) Describe(ctx context.Context, network string) *api.DiscoverySocket {
+	ctx, cancel := context.WithTimeout(ctx, firstReportTimeout+time.Second)
+	defer cancel()
+	now := k.published.Load()
+	for !now.networks[network].isListed && chans.Wait(ctx, now.replaced) {
+		now = k.published.Load()
+	}
+	n := now.networks[network]
+	out := &api.DiscoverySocket{Path: socketPath(k.cfg.RunDir, network), Problems: slices.Clone(n.problems)}
+	if !n.isListed {
+		out.Problems = append(out.Problems, problem("stellar check", "the socket does not answer yet"))
+	}
+	for _, c := range n.containers {
+		out.Containers = append(out.Containers, api.DiscoveredContainer{Node: c.Labels[nodeLabel], Name: c.Name, State: c.State})
+	}
+	slices.SortFunc(out.Containers, func(a, b api.DiscoveredContainer) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Name, b.Name))
+	})
+	return out
+}
