@@ -63,7 +63,8 @@ type Placement struct {
 	Source *ProjectSource `json:"source,omitempty"`
 }
 
-// ProjectSource describes the compose files from which `stellar compose` last started a project. It stays on its node.
+// ProjectSource describes the compose files from which `stellar compose` last started a project. It is not replicated to
+// other nodes.
 type ProjectSource struct {
 	// Storage maps the project's writable volumes and host directories to a service that mounts each. The key is the
 	// engine's name of a volume, or an absolute path. By that key the agent recognizes a service that was renamed.

@@ -121,7 +121,8 @@ type TraceSideSpec struct {
 	Handshake bool
 	// Port is the TCP port of the end that answers; 0: the trace is about all traffic.
 	Port uint16
-	// Connect asks only for TraceSide.Port, from a TCP connection of Local to Port of Remote. It needs Probe.
+	// Connect makes the node open a TCP connection from Local to Port of Remote, and return only the result, in
+	// TraceSide.Port. Probe must be set too.
 	Connect bool
 }
 

@@ -38,8 +38,9 @@ func (d directory) findWithServices(typed string) (place, error) {
 	return d.findInstance(typed, named)
 }
 
-// preferredByAsker returns the named instances that hide all other containers from the asker: its own project's
-// service, or else the instances in its networks if no endpoint there has the name.
+// preferredByAsker returns the instances that take precedence when the asker resolves a name. These are the instances of
+// the service in the asker's own project. Without such a service they are the instances in the asker's networks, unless
+// an endpoint in those networks has the name.
 func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) []api.ServiceInstance {
 	own := filter(named, func(s api.ServiceInstance) bool {
 		return s.Project == d.asker.project && strings.EqualFold(s.Service, typed)
@@ -56,7 +57,8 @@ func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) [
 	return filter(named, func(s api.ServiceInstance) bool { return slices.ContainsFunc(s.Networks, askerIsIn) })
 }
 
-// needsNoServices reports whether no service can change the meaning of a name, for which find has returned a place.
+// needsNoServices reports whether at, the result of find for a typed name, is final, so that the nodes need not be asked
+// for their compose services.
 func (d directory) needsNoServices(typed string, at place) bool {
 	_, notAddress := api.ParseAddress(typed)
 	isContainer := at.ref != api.EndpointRef{}
@@ -124,7 +126,7 @@ func namesService(typed string, s api.ServiceInstance) bool {
 	}
 	fit := server.FitOf(want.Container, s.Container, s.Name, dnsName)
 	if fit == server.FitBeginning {
-		return len(want.Container) >= shortIDLength // "db" begins one ID in 256
+		return len(want.Container) >= shortIDLength // A short name such as "db" is also a prefix of one in 256 hexadecimal IDs.
 	}
 	return fit != server.NoFit
 }
@@ -132,7 +134,8 @@ func namesService(typed string, s api.ServiceInstance) bool {
 // shortIDLength is the number of digits with which engines list a container's ID.
 const shortIDLength = 12
 
-// usability ranks the instances of one service. The lowest rank gets the clients, or explains best why none does.
+// usability ranks the instances of one service; lower is better. The best instance is the instance that serves the
+// clients or, if the service is down, the instance whose state best explains the outage.
 func usability(s api.ServiceInstance) int {
 	const (
 		healthy = iota

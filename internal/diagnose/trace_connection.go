@@ -66,7 +66,8 @@ func connectionHop(node string, port uint16, side api.TraceSide, err error) api.
 
 // connect opens a TCP connection from the local end to the remote end's port, and closes it without sending data.
 func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHop {
-	// With "tcp", package net could learn the host's IPv6 support from the container's namespace.
+	// Name the address family. With "tcp", package net could probe for IPv6 support inside the container's namespace, and
+	// cache the result for the whole process.
 	network := "tcp4"
 	if f.Remote.Address.Is6() {
 		network = "tcp6"

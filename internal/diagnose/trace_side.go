@@ -117,7 +117,7 @@ func (p *parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, r
 	return t, router
 }
 
-// place finds the local container and enters it. The caller calls the result.
+// place finds the local container and opens its network namespace. The caller must call done to close the namespace.
 func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func()) {
 	done = func() {}
 	if f.Local.Kind != api.TraceContainer || f.Client != nil {

@@ -63,7 +63,8 @@ func isAbout(f api.CheckFinding, s api.ServiceInstance) bool {
 	return f.Node == s.Node && (f.Subject == s.Name || f.Subject == s.Namespace+"/"+s.Container)
 }
 
-// insertFinding inserts an error before the first warning or later cause.
+// insertFinding inserts the error f before the first finding that is not an error, or whose code comes later in
+// cause.Order.
 func insertFinding(all []api.CheckFinding, f api.CheckFinding) []api.CheckFinding {
 	for i, other := range all {
 		if other.Severity != api.SeverityError || cause.Place(other.Code) > cause.Place(f.Code) {

@@ -98,8 +98,10 @@ func socketList(sockets []netip.AddrPort) string {
 	return strings.Join(names, ", ")
 }
 
-// WithConnection adds one hop for a port. The connection decides, and the listener explains a refusal. listener is nil
-// if the destination's sockets are unknown, and service is nil if the destination is no compose service. Pure.
+// WithConnection adds the hop for the traced TCP port. The connection attempt determines the hop's state, and the
+// destination's listening sockets explain a refusal. If no attempt was possible, a missing listener makes the hop
+// broken. listener is nil if the sockets are unknown, and service is nil if the destination is not a compose service.
+// Pure.
 func WithConnection(t api.Trace, connection api.TraceHop, listener *api.TraceHop, service *api.ServiceInstance) api.Trace {
 	h := connection
 	refused := connection.Code == cause.PortClosed

@@ -21,8 +21,8 @@ import (
 //	only elsewhere, no writable mount      Replica  if it is named, or the profiles select it
 //	only elsewhere, with a writable mount  Stray    if it is named, after a warning and a question
 //
-// A renamed service counts as recorded where its former name is. The first --join without names names all services,
-// unless the profiles place them.
+// A renamed service counts as recorded elsewhere if only other machines have its former name. The first --join without
+// service names starts all services, unless the profiles place the services.
 func (s *Share) verdict(service string) workload.Verdict {
 	// The record of another machine may know of a volume that only the image declares.
 	hasVolumeElsewhere := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.Contains(p.Volumes, service) })
@@ -93,7 +93,8 @@ func (s *Share) requireJoin() error {
 		WithHint("add --join to run it on this machine too, or give an unrelated project another name with -p")
 }
 
-// recordPredatesSplit reports whether this machine joins with the record of a time when it ran the project alone.
+// recordPredatesSplit reports whether the command is this machine's first --join, and the machine's record is left over
+// from a standalone run of the project that is now down.
 func (s *Share) recordPredatesSplit() bool {
 	joinsNow := s.line.Switch("join") && !s.own.Joined && s.Split()
 	isDown := !s.own.Up && len(s.own.Running) == 0
@@ -122,7 +123,8 @@ func (s *Share) choose(named []string) (services, candidates []string, err error
 	return services, all, err
 }
 
-// succeedsLocal reports whether a service is a renamed service of this machine whose old container is out of the way.
+// succeedsLocal reports whether service is the new name of one of this machine's services, and can replace that service:
+// no machine has recorded the new name, and the old container is gone or this command removes it.
 func (s *Share) succeedsLocal(service string) bool {
 	former := s.formerName(service)
 	return s.has(former) && !slices.Contains(s.leftovers, former) && s.verdict(service) == workload.Adopted
@@ -153,7 +155,8 @@ func (s *Share) chooseNamed(named []string) (services, skipped []string, err err
 
 // mayAdoptUnasked reports whether a dependency that is recorded for no machine may start here.
 func (s *Share) mayAdoptUnasked(service string) bool {
-	// This machine may never have seen the former name of a service, so any deleted service with data may be that name.
+	// If a peer has a service with a volume that is no longer in the compose file, this service may be its new name.
+	// formerName misses that rename if this machine has never read a file with the old name.
 	peerHasDeletedData := slices.ContainsFunc(s.peers, func(p api.Placement) bool { return slices.ContainsFunc(p.Volumes, s.isDeleted) })
 	if peerHasDeletedData && s.whole.hasVolume(service) {
 		return false
@@ -186,7 +189,8 @@ func (s *Share) explainSkipped(d *decision, skipped []string) {
 	}
 }
 
-// place completes a decision with the record of its services, and tells the user about second copies.
+// place sets d.change, which records the selected services for this machine. It adds the notes and warnings about
+// services that another machine has too.
 func (s *Share) place(d *decision, named []string) {
 	placed := d.services
 	if run := s.line.OneOff(); run != nil {

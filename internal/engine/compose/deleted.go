@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/api/client"
 )
 
-// A service may leave the compose file while it is recorded for this machine. The engines then reject its name,
-// and DNS reserves the name for as long as it is recorded.
+// A user may delete a service from the compose file while the service is still recorded for this machine. The engines
+// then reject the service's name, and DNS reserves the name until the record is removed.
 
 func (s *Share) deleted() []string { return filter(s.own.Services, s.isDeleted) }
 
@@ -24,8 +24,9 @@ func (c *Cluster) findLeftovers(ctx context.Context) error {
 	return err
 }
 
-// ForgetDeleted follows `up`, and forgets the services that have neither an entry in the file nor a container.
-// A renamed service stays until its new name is recorded, because the record tells other machines where the data is.
+// ForgetDeleted is the last step of `up`. It removes from this machine's record the services that have neither an entry
+// in the compose file nor a container. The old name of a renamed service stays until the new name is recorded, because
+// the record tells other machines where the data is.
 func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
 	s, gone := c.Share, c.Share.deleted()
 	for _, name := range s.whole.Services(nil, false) {
@@ -41,7 +42,8 @@ func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
 	if gone = without(gone, existing); err != nil || len(gone) == 0 { // After an error, the next `up` tries again.
 		return
 	}
-	// PlacementChange.Remove would count as the user's wish to keep the services off this machine if they return to the file.
+	// Replace the whole list. PlacementChange.Remove would mark the services as removed by the user, which would keep them
+	// off this machine if the user added them to the compose file again.
 	kept := without(s.own.Services, gone)
 	hasVolume := func(name string) bool {
 		return s.whole.hasVolume(name) || s.isDeleted(name) && slices.Contains(s.own.Volumes, name)

@@ -14,7 +14,8 @@ import (
 
 // A hazard is something that works on one host, and that the split breaks. Its text names the services and the remedy.
 
-// fileHazards compares services of this machine with the services that only other machines have. The result is sorted.
+// fileHazards returns the sorted hazards that the compose file causes between the local services and the services that
+// only other machines have.
 func (s *Share) fileHazards(local []string) []string {
 	local, remote := filter(local, s.whole.Has), filter(s.whole.Services(nil, false), s.OnlyElsewhere)
 	remote = without(remote, local) // The service of a one-off container is not recorded here.

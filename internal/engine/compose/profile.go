@@ -43,8 +43,8 @@ func (s *Share) isExcludedByName(service string) bool {
 	return slices.Contains(s.own.Removed, service) || len(s.own.Named) > 0 && leftToOthers
 }
 
-// chooseByProfiles returns the services that the enabled profiles select. It refuses profiles that look like the result
-// of a missing .env, or of another machine's.
+// chooseByProfiles returns the services that the enabled profiles select. It returns an error if the selection suggests
+// that .env is missing, or was copied from another machine.
 func (s *Share) chooseByProfiles() (services []string, err error) {
 	for _, name := range s.enabled {
 		switch verdict := s.verdict(name); {
@@ -67,7 +67,8 @@ func (s *Share) chooseByProfiles() (services []string, err error) {
 	return services, s.requireLocalProfile()
 }
 
-// requireLocalProfile serves a command that selects none of this machine's services. It returns an error if the file has any.
+// requireLocalProfile returns an error if the compose file still has a service that is recorded for this machine. It is
+// called when a command has selected none of this machine's services.
 func (s *Share) requireLocalProfile() error {
 	local := filter(s.own.Services, s.whole.Has)
 	if len(local) == 0 {
@@ -86,8 +87,8 @@ func (s *Share) profilesHint() string {
 	return "set COMPOSE_PROFILES in .env to this machine's profile"
 }
 
-// isRequired reports whether the failure of a dependency keeps a service from starting. Compose demands
-// `required: false` for a dependency in another machine's profile, so that setting says nothing there.
+// isRequired reports whether the failure of a dependency keeps a service from starting. A dependency in another
+// machine's profile always counts as required, because compose forces the user to mark it `required: false`.
 func (s *Share) isRequired(service string, dep Dependency) bool {
 	if dep.Required || !s.whole.hasProfile(dep.Service) {
 		return dep.Required

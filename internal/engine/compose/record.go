@@ -53,8 +53,8 @@ func (c *Cluster) Locate(ctx context.Context, all []api.Placement, offline bool)
 	return err
 }
 
-// ReadProfiles completes Share with the services of all profiles. A profile that is not in use may have errors, and
-// Share then keeps to the services that the command sees.
+// ReadProfiles loads the services of all profiles into Share. If that fails, as when a disabled profile has errors,
+// Share keeps only the services that were loaded for the command.
 func (c *Cluster) ReadProfiles(ctx context.Context) {
 	if whole, enabled, err := c.ReadWhole(ctx); err == nil {
 		c.Share.whole, c.Share.enabled, c.Share.wholeKnown = whole, enabled, true
@@ -110,7 +110,7 @@ func (c *Cluster) Select(ctx context.Context, cl *client.Client) ([]string, erro
 	}
 	s.own.Services, s.own.Named = union(s.own.Services, d.change.Add), union(s.own.Named, d.change.Named)
 	source := c.Source()
-	if c.Namespace != dockerstate.Namespace { // The project may come from Docker, whose files `check` must not read any more.
+	if c.Namespace != dockerstate.Namespace { // After a move from Docker to nerdctl, `stellar check` must stop checking the files with Docker.
 		source.Docker = nil
 	}
 	hazards := slices.Concat(s.fileHazards(d.services), c.plainHazards(ctx, cl))
@@ -142,8 +142,8 @@ func (c *Cluster) announce(d decision, hazards, accepted []string) error {
 	return nil
 }
 
-// acceptExisting records stray copies at once if they all have containers. Later steps may need a leader, and
-// accepting a copy must not.
+// acceptExisting records the command's services immediately if each service in copies already has a container here.
+// Accepting a stray copy must work without a leader, and the steps before the usual call of Record may need a leader.
 func (c *Cluster) acceptExisting(ctx context.Context, cl *client.Client, copies []string) error {
 	if len(copies) == 0 || !c.Share.own.Joined || c.Line.Switch("dry-run") {
 		return nil

@@ -45,8 +45,8 @@ func newShare(plan *Plan, line *Line, all []api.Placement) *Share {
 // ShareOf returns the Share of a project for a caller that runs no compose command.
 func ShareOf(plan *Plan, all []api.Placement) *Share { return newShare(plan, &Line{}, all) }
 
-// isPeer reports whether a namesake is the same project. A stopped project that was never joined may be unrelated,
-// so it counts only if it is all that --join can have meant.
+// isPeer reports whether another machine's project of the same name is part of this project. A stopped project that was
+// never joined may be unrelated, so it counts for --join only if no other namesake is running or joined.
 func (s *Share) isPeer(p api.Placement) bool {
 	takesPart := func(p api.Placement) bool { return p.Joined || p.Up || len(p.Running) > 0 }
 	switch {

@@ -24,7 +24,8 @@ var systemDirectories = []string{"/dev", "/proc", "/run", "/sys", "/var/run"}
 
 func isWithin(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
 
-// dataMounts looks at the file system, because a mounted file or socket does not count.
+// dataMounts returns the volumes and host directories that a service mounts. It calls stat on each bind mount's source,
+// to omit single files and sockets.
 func (p *Plan) dataMounts(service string) (mounts []dataMount) {
 	if !p.Has(service) {
 		return nil
@@ -69,8 +70,9 @@ func (s *Share) recordedStorage() map[string]string {
 	return s.own.Source.Storage
 }
 
-// formerName returns the recorded service that has left the file and whose data a service mounts, "" for none.
-// It prefers a service of another machine, because that service's data is not here.
+// formerName detects a rename. It returns the recorded service that was deleted from the compose file and whose volume
+// or directory the given service now mounts, or "". Among several such services it prefers a service of another machine,
+// because that service's data is not here.
 func (s *Share) formerName(service string) (name string) {
 	for _, source := range s.whole.storageOf(service) {
 		switch former := s.recordedStorage()[source]; {

@@ -24,8 +24,9 @@ const (
 	silenceGrace = 15 * time.Second
 )
 
-// AwaitDependencies blocks until the dependencies of the services on other machines meet their conditions. If such a
-// dependency itself needs some of the services, it has startFirst start them, or the machines would wait for each other.
+// AwaitDependencies blocks until the remote dependencies of the given local services meet their conditions. If a remote
+// dependency itself depends on some of the local services, AwaitDependencies calls startFirst to start those services.
+// Otherwise the two machines would wait for each other.
 func (c *Cluster) AwaitDependencies(ctx context.Context, cl *client.Client, services []string, startFirst func([]string) error) error {
 	starts := c.Line.Verb != "create" && !c.Line.Switch("no-start") && !c.Line.Switch("dry-run")
 	hasOtherMachines := c.Share.Split() || c.Share.ByProfiles()
@@ -137,7 +138,7 @@ func (w *waiter) settle(dep remoteDependency, a assessment) (settled bool, err e
 	return true, nil
 }
 
-// withGrace returns the outcome of an assessment, or pending while the state may still be a passing one.
+// withGrace returns the outcome of an assessment, or pending while the state may still be transient.
 func (w *waiter) withGrace(dep remoteDependency, a assessment) outcome {
 	if _, seen := w.firstSeen[a.String()]; !seen {
 		w.firstSeen[a.String()] = time.Now()

@@ -103,7 +103,8 @@ func (k *projectCheck) run(ctx context.Context) error {
 	return k.checkNetworks(ctx, project, plan)
 }
 
-// config prints the user's files with all profiles. Its error omits compose's message, which may quote a secret.
+// config returns the output of `docker compose config` for the user's files, with all profiles enabled. Its error omits
+// compose's message, which may quote a secret.
 func (k *projectCheck) config(ctx context.Context, flags ...string) ([]byte, error) {
 	if k.docker == "" {
 		return nil, errors.New("docker is not in $PATH")

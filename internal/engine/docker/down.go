@@ -87,8 +87,9 @@ func (c *Compose) removeServices(ctx context.Context, services []string) error {
 	return nil
 }
 
-// saveRemaining updates the override after `down`. A move begins with `down SERVICE`, and once the service runs elsewhere a
-// plain `docker compose up` must not start it again on its old volume. Compose must also create the networks that are gone.
+// saveRemaining updates the saved override after `down`. A move begins with `down SERVICE`, and once the service runs
+// elsewhere a plain `docker compose up` must not start it again on its old volume. The override also stops declaring the
+// removed networks as external, so that compose can create them again.
 func (c *Compose) saveRemaining(ctx context.Context, cl *client.Client) {
 	if !c.cluster.Share.Split() {
 		ctx, cancel := context.WithTimeout(ctx, engine.CallTimeout)

@@ -149,8 +149,9 @@ func (c *Compose) loadAndConnect(ctx context.Context) (cl *client.Client, err er
 	return nil, engine.PassOn(loadErr, c.env.Stderr)
 }
 
-// withoutAbsentNetworks returns the project for an override that leaves it to compose to create the managed networks that
-// Docker lacks, as in a dry run or after `down`. The override skips networks that are marked external already.
+// withoutAbsentNetworks returns a copy of the project from which to generate an override when Docker lacks some managed
+// networks, as in a dry run or after `down`. The copy marks those networks as external, because the generator skips
+// external networks. The override then does not mention them, and compose creates them itself.
 func (c *Compose) withoutAbsentNetworks(project *compose.Project) *compose.Project {
 	marked := *project
 	marked.Networks = maps.Clone(project.Networks)

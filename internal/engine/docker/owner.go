@@ -14,7 +14,8 @@ import (
 const nogroup = 65534
 
 // commandAsOwner prepares a program that acts on a user's files. Those files can make git or compose read, write or run
-// anything. So root runs the program as the first other user who owns one of the paths, and without root's environment.
+// anything. So if this process is root, the program runs as the owner of the first path that root does not own, and
+// without root's environment.
 func commandAsOwner(ctx context.Context, paths []string, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env, cmd.WaitDelay = os.Environ(), time.Second

@@ -102,8 +102,9 @@ func (c *Compose) savedOverride(project *compose.Project) []byte {
 	return override(project, nil, c.parts, selection(c.selects(project), here))
 }
 
-// leavesSelectionToProfiles reports whether the profiles replace the override. On a single machine, an override that the user
-// has asked for serves all profiles.
+// leavesSelectionToProfiles reports whether the profiles select this machine's services, so that the override need not.
+// It returns false for a project on a single machine whose user has asked for an override, because that override must
+// cover the services of all profiles.
 func (c *Compose) leavesSelectionToProfiles() bool {
 	requested := c.saved != "" || c.line.Verb == compose.OverrideVerb
 	return c.cluster.Share.ByProfiles() && (c.cluster.Share.Split() || !requested)

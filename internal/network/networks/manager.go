@@ -84,7 +84,7 @@ type Manager struct {
 	ipv6     *netip.Prefix                    // what the kernel was last told; nil: nothing yet
 	overlaps overlapTracker
 	projects projectRecord
-	// unpublished is filled when the agent has recorded a service that the other nodes do not know yet.
+	// unpublished wakes keepClaiming when the agent has recorded a service that the other nodes do not know yet.
 	unpublished chan struct{}
 
 	saving sync.Mutex // guards the file and, after Start, saved; taken before mu

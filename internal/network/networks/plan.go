@@ -160,8 +160,8 @@ func (p Plan) specs() (specs []netsetup.NetworkSpec, grants []netsetup.Grant) {
 	return specs, grants
 }
 
-// Wall says which rule decides about connections that one address opens to another. With tcpPort 0,
-// a grant of any one port is reason enough, and named.
+// Wall returns the isolation rule that applies to connections from one address to tcpPort of another. If tcpPort is 0, a
+// grant for any port allows the connection, and the verdict names that grant.
 func (p Plan) Wall(from, to netip.Addr, tcpPort uint16) (netsetup.Verdict, error) {
 	specs, grants := p.specs()
 	var first netsetup.NetworkSpec

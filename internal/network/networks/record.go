@@ -162,8 +162,9 @@ func recordedPlacement(p ipam.Placement) api.Placement {
 	}
 }
 
-// markJoined notes for each project whether another node has joined it, or has only joined a namesake. A join is
-// then known without the agent, too. placements is Manager.Placements, which is called only if there is a namesake.
+// markJoined marks each of this node's projects that another node has joined, so that `stellar compose` knows of the
+// join even without the agent. It lists a project as unrelated if other nodes have joined a different project of the
+// same name. placements is Manager.Placements, which is called only if a joined project has the same name.
 func (r *projectRecord) markJoined(plan Plan, placements func() []api.Placement) error {
 	var joined, unrelated []string
 	file := r.read(plan)

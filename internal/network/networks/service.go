@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/internal/engine/compose/projectfile"
 )
 
-// maxStrays bounds the stray copies that a node remembers. The table still hides a forgotten copy for as long as
-// its service is recorded for another machine.
+// maxStrays bounds the stray copies that a node remembers. classify still finds a forgotten copy to be stray for as long
+// as its service is recorded for another machine.
 const maxStrays = 256
 
 // PlaceService applies projectfile.Classify to a container, before the container gets its names. It records a

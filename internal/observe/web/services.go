@@ -13,7 +13,7 @@ import (
 type servicePage struct {
 	page[api.ServiceInstance]
 	coverage
-	// Problems are the first of ProblemCount problems, whichever rows the query selects.
+	// Problems holds up to maxProblemsListed problems, and ProblemCount is the total. The query's filters affect neither.
 	Problems     []api.CheckFinding `json:"problems"`
 	ProblemCount int                `json:"problemCount"`
 }

@@ -14,7 +14,7 @@ type Start struct {
 	Writable          bool // The container has a writable mount.
 }
 
-// Classify is the table of placement, which the agent and `stellar compose` both follow.
+// Classify decides whether a starting container belongs on this machine. The agent and `stellar compose` both use it.
 func Classify(s Start) workload.Verdict {
 	switch {
 	case s.RecordedHere:
@@ -28,8 +28,8 @@ func Classify(s Start) workload.Verdict {
 	}
 }
 
-// Peers returns the placements of the other machines that have the same project as own, and not only its name.
-// all are the placements of the cluster.
+// Peers returns the placements of the other machines that take part in own's project. It omits unrelated projects of the
+// same name. The parameter all holds the placements of the whole cluster.
 func Peers(own api.Placement, all []api.Placement) []api.Placement {
 	var namesakes, members []api.Placement
 	isSplit, isConnected := own.Joined, false
@@ -44,7 +44,7 @@ func Peers(own api.Placement, all []api.Placement) []api.Placement {
 		isSplit = isSplit || p.Joined
 		isConnected = isConnected || sharesNetwork(own, p)
 	}
-	// A machine that has joined must have joined this one if no third machine has the project.
+	// If only one other machine has a project of this name, a --join there can only have meant this machine's project.
 	wasJoined := own.Recorded && len(namesakes) == 1
 	switch {
 	case !isSplit:
@@ -64,7 +64,8 @@ func (f File) PeersOf(project string, all []api.Placement, networks ...string) [
 		own = all[i]
 	}
 	own.Networks = slices.Concat(own.Networks, networks)
-	// The record of an unrelated project is no evidence of a join, even after the third machine has left.
+	// Peers assumes that a sole namesake has joined this machine's recorded project. Clearing Recorded disables that
+	// assumption for a project that is known to be unrelated, whose namesake had joined a third machine.
 	own.Recorded = own.Recorded && !slices.Contains(f.Unrelated, project)
 	return Peers(own, all)
 }
