@@ -14,7 +14,7 @@ services:
   admin: {<<: *server, networks: [office]}
   app:
     <<: *server
-    expose: [80/tcp]
+    expose: [80]
     command: [sh, -c, 'httpd -h /tmp; httpd -p 127.0.0.1:81; until test -e /tmp/crash; do sleep 1; done; echo last words; exit 3']
     healthcheck: {test: [CMD, test, "!", -e, /tmp/sick], interval: 1s, retries: 1}
 networks: {office: {}}

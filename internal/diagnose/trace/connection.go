@@ -12,6 +12,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/service/inventory"
 )
 
 // WhatConnection is the hop for the TCP port of a trace to NAME:PORT.
@@ -123,7 +124,7 @@ func WithConnection(t api.Trace, connection api.TraceHop, listener *api.TraceHop
 		if len(service.ExposedPorts) > 0 {
 			h.Detail += "; service " + service.Service + " exposes " + strings.Join(service.ExposedPorts, ", ")
 		}
-		h.Node, h.Mend = service.Node, h.Mend+"; `"+engineCommand(*service, "logs --tail 50")+"` shows its log"
+		h.Node, h.Mend = service.Node, h.Mend+"; `"+inventory.EngineCommand(*service, "logs --tail 50")+"` shows its log"
 	}
 	return withHop(t, h)
 }

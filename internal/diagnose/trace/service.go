@@ -5,8 +5,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
-	"stellar.io/stellar/internal/engine/docker/dockerstate"
-	"stellar.io/stellar/internal/engine/runline"
+	"stellar.io/stellar/internal/service/inventory"
 )
 
 // WhatService is the hop for the state of an end that is a compose service.
@@ -66,7 +65,7 @@ func serviceVerdict(s api.ServiceInstance) verdict {
 	}
 	onNode := "on node " + s.Node + ": "
 	up := onNode + "`stellar compose up -d " + runline.Quote(s.Service) + "` in the project's directory"
-	logs := engineCommand(s, "logs --tail 50")
+	logs := inventory.EngineCommand(s, "logs --tail 50")
 	switch s.State {
 	case api.ServiceUnknown:
 		return unknown("the state of %s on node %s is unknown: %s", who, s.Node, s.Reason)
@@ -77,24 +76,12 @@ func serviceVerdict(s api.ServiceInstance) verdict {
 	case api.ServiceCompleted:
 		return broken(cause.ServiceStopped, onNode+logs, "%s has exited with code 0 on node %s", who, s.Node)
 	case api.ServicePaused:
-		return broken(cause.ServiceStopped, onNode+engineCommand(s, "unpause"), "%s is paused on node %s", who, s.Node)
+		return broken(cause.ServiceStopped, onNode+inventory.EngineCommand(s, "unpause"), "%s is paused on node %s", who, s.Node)
 	case api.ServiceRunning:
 		if s.PlainEngine {
 			return broken(cause.Endpoint, up, "%s runs on node %s, but only in its engine's own networks", who, s.Node)
 		}
 		return broken(cause.Endpoint, onNode+"stellar check", "%s runs on node %s, but has no Stellar address", who, s.Node)
 	}
-	return broken(cause.ServiceStopped, onNode+engineCommand(s, "start"), "%s is %s on node %s, where `%s` shows its log", who, s.State, s.Node, logs)
-}
-
-// engineCommand returns the command of Docker or nerdctl that applies a verb to the service's container.
-func engineCommand(s api.ServiceInstance, verb string) string {
-	engine := "nerdctl --namespace " + runline.Quote(s.Namespace)
-	switch s.Namespace {
-	case dockerstate.Namespace:
-		engine = "docker"
-	case "default":
-		engine = "nerdctl"
-	}
-	return engine + " " + verb + " " + runline.Quote(s.Name)
+	return broken(cause.ServiceStopped, onNode+inventory.EngineCommand(s, "start"), "%s is %s on node %s, where `%s` shows its log", who, s.State, s.Node, logs)
 }

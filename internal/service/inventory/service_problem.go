@@ -26,7 +26,7 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 			Mend:    hint.Checked("on node " + s.Node + fix),
 		}
 	}
-	logs := ": " + engineCommand(s, "logs --tail 50")
+	logs := ": " + EngineCommand(s, "logs --tail 50")
 	switch {
 	case s.State == api.ServiceStopped, s.State == api.ServiceCompleted, s.State == api.ServiceCreated:
 		return nil
@@ -35,7 +35,7 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 			fmt.Sprintf("has a stray copy on %s, %s; no name or forwarded port leads to the copy, because the data is on %s", s.Node, s.Name, dataNodes(s, placements)),
 			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s; or accept it, with its empty or old data: stellar compose up -d %[1]s", runline.Quote(s.Service)))
 	case s.State == api.ServiceCrashed && s.Reason == reasonNotStarted:
-		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+engineCommand(s, "start"))
+		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+EngineCommand(s, "start"))
 	case s.State == api.ServiceCrashed:
 		return finding(cause.ServiceCrashed, "has crashed on "+s.Node+exitText(s), logs)
 	case s.State == api.ServiceRestarting:
@@ -62,8 +62,8 @@ func exitText(s api.ServiceInstance) string {
 	return fmt.Sprintf(" (exit code %d)", s.ExitCode)
 }
 
-// engineCommand returns a command of Docker or nerdctl for the instance's container. It works in any directory.
-func engineCommand(s api.ServiceInstance, verb string) string {
+// EngineCommand returns a command of Docker or nerdctl for the instance's container. It works in any directory.
+func EngineCommand(s api.ServiceInstance, verb string) string {
 	program := "nerdctl --namespace " + runline.Quote(s.Namespace)
 	switch s.Namespace {
 	case dockerstate.Namespace:

@@ -174,6 +174,18 @@ func (c *config) compose() (service, project string) {
 	return l[composeService], l[composeProject]
 }
 
+// exposedPorts returns Container.ExposedPorts. Compose passes `expose: [80]` to Docker without a protocol.
+func (c *config) exposedPorts() (ports []string) {
+	for port := range c.Config.ExposedPorts {
+		if !strings.Contains(port, "/") {
+			port += "/tcp"
+		}
+		ports = append(ports, port)
+	}
+	slices.Sort(ports)
+	return slices.Compact(ports)
+}
+
 func (c *config) hasHealthCheck() bool {
 	test := c.Config.Healthcheck.Test
 	return len(test) > 0 && test[0] != "NONE"

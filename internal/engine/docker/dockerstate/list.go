@@ -2,10 +2,8 @@ package dockerstate
 
 import (
 	"context"
-	"maps"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -115,6 +113,6 @@ func ReadDetails(dataRoot, id string) (Details, error) {
 	return Details{
 		Created: c.Created, Started: c.State.StartedAt, Finished: c.State.FinishedAt, Restarts: c.RestartCount,
 		StoppedByUser: c.HasBeenManuallyStopped, OutOfMemory: c.State.OOMKilled, FailedToStart: c.State.Error != "",
-		Aliases: c.namesIn(networks), ExposedPorts: slices.Sorted(maps.Keys(c.Config.ExposedPorts)), Ports: c.NetworkSettings.Ports.ports(),
+		Aliases: c.namesIn(networks), ExposedPorts: c.exposedPorts(), Ports: c.NetworkSettings.Ports.ports(),
 	}, nil
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/maphash"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -83,7 +82,7 @@ func (r *Reader) Read(id string, m Mounts, store ImageStore) *Container {
 		c.Service, c.Project = conf.compose()
 		c.Replica = conf.Config.Labels[composeNumber]
 	}
-	c.HealthCheck, c.ExposedPorts = conf.hasHealthCheck(), slices.Sorted(maps.Keys(conf.Config.ExposedPorts))
+	c.HealthCheck, c.ExposedPorts = conf.hasHealthCheck(), conf.exposedPorts()
 	c.Servers, c.Search, c.Options, c.ExtraHosts = host.DNS, host.DNSSearch, host.DNSOptions, host.ExtraHosts
 	c.OwnServers = len(host.DNS) > 0
 	c.Aliases, c.Ports = conf.aliases(), conf.NetworkSettings.Ports.ports()
