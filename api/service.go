@@ -53,7 +53,7 @@ type ServiceInstance struct {
 	Health   ServiceHealth `json:"health"`
 	ExitCode int           `json:"exitCode"`         // of the last run; 0 while the container runs
 	Since    time.Time     `json:"since,omitzero"`   // when the container last started or exited, if that is known
-	Reason   string        `json:"reason,omitempty"` // why State is ServiceUnknown, or what has ended a crashed program
+	Reason   string        `json:"reason,omitempty"` // why State or ExitCode is unknown, or what has ended a crashed program
 	Copy     ServiceCopy   `json:"copy,omitempty"`
 
 	// Networks are the Stellar networks in which the container has an address.

@@ -138,7 +138,7 @@ type ServiceInstance struct {
 	ExitCode int32  `protobuf:"varint,10,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
 	// When the container last started or exited.
 	Since *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=since,proto3" json:"since,omitempty"`
-	// Why the state is unknown, or what has ended a crashed program.
+	// Why the state or the exit code is unknown, or what has ended a crashed program.
 	Reason string `protobuf:"bytes,12,opt,name=reason,proto3" json:"reason,omitempty"`
 	// replica or stray if the service is not recorded for this node.
 	Copy     string   `protobuf:"bytes,13,opt,name=copy,proto3" json:"copy,omitempty"`

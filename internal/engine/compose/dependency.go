@@ -126,6 +126,9 @@ func assessInstance(i api.ServiceInstance, condition string) assessment {
 		}
 		return assessment{outcome: failed, grace: startGrace, state: "is restarting"}
 	case api.ServiceStopped, api.ServicePaused:
+		if condition == Completed && i.Reason != "" { // After a reboot, nerdctl cannot tell whether a job has succeeded.
+			return assessment{outcome: uncertain, state: "has ended, and " + i.Reason}
+		}
 		if onlyStart {
 			return assessment{outcome: uncertain, state: "is " + string(i.State)}
 		}

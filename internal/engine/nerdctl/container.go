@@ -18,7 +18,7 @@ const (
 
 // oneOffSuffix follows the service in the serviceLabel of a one-off container. nerdctl would take it for
 // a replica: `start` would run its command again, and `exec` might choose it.
-const oneOffSuffix = ":run"
+const oneOffSuffix = nerdctlstate.OneOffSuffix
 
 // Container is a container of a project on nerdctl.
 type Container struct {
@@ -33,10 +33,8 @@ func (c Container) Service() string {
 
 // OneOff reports whether `compose run` has created it. Those of earlier releases show it only by their name.
 func (c Container) OneOff() bool {
-	return strings.HasSuffix(c.Config.Labels[serviceLabel], oneOffSuffix) || oneOffName.MatchString(c.Name)
+	return nerdctlstate.IsOneOff(c.Config.Labels[serviceLabel], c.Name)
 }
-
-var oneOffName = regexp.MustCompile(`-run-[0-9a-f]{12}$`)
 
 // Outdated reports whether it was created from another configuration or image. An unknown image counts as unchanged.
 func (c Container) Outdated(hash string, image engine.Image) bool {
