@@ -28,7 +28,8 @@ const (
 	HealthUnhealthy ServiceHealth = "unhealthy"
 )
 
-// ServiceCopy marks a container whose service is not recorded for the container's node. It is empty for all others.
+// ServiceCopy marks a container whose service is not recorded for the container's node.
+// It is empty if the service is recorded for that node, or for no node.
 type ServiceCopy string
 
 // The kinds of copies.
@@ -66,7 +67,8 @@ type ServiceInstance struct {
 	// ForwardedPorts have this service as their target. Only their listening side, Network and Target are set.
 	ForwardedPorts []PortForward `json:"forwardedPorts"`
 
-	// Problem is the finding of `stellar check` for a crashed, restarting, unhealthy or stray instance.
+	// Problem is the finding of `stellar check` for a crashed, restarting, unhealthy or stray instance, and for a
+	// PlainEngine instance of a split project.
 	Problem *CheckFinding `json:"problem,omitempty"`
 }
 

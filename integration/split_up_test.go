@@ -159,6 +159,12 @@ func (b *upBed) plainHalf() {
 	home.compose("down", "app")
 	const remedy = "stellar compose up -d --join db"
 	wantOutput(b.t, server.try("up", "-d", "--join", "app"), 0, home.name+" runs db on plain Docker", remedy)
+	server.eventually("check names the half on plain Docker", func() error {
+		if out := server.checkOutput(); !strings.Contains(out, "db of project plain runs on "+home.name+" without Stellar's networks") {
+			return errors.New(out)
+		}
+		return nil
+	})
 	wantOutput(b.t, home.typed(remedy), 0)
 	server.hasContainers("app")
 	server.gets("plain-app-1", map[string]string{"db": "db"})
@@ -208,7 +214,7 @@ services:
 		d.write("compose.yaml", composeServer+strings.ReplaceAll(file, "php", "fpm"))
 	}
 	for range 2 {
-		wantOutput(b.t, server.try("up", "-d", "web"), 0, "fpm has the data of php, which is on "+home.name)
+		wantOutput(b.t, server.try("up", "-d", "web"), 0, "fpm looks like the new name of php, whose data is on "+home.name)
 	}
 	server.hasContainers("web")
 	wantOutput(b.t, home.try("down", "cron"), 0, "no longer has cron")

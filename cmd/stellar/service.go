@@ -26,7 +26,7 @@ func (a *app) serviceLsCommand() *cobra.Command {
 			"STATE is created, running, paused, restarting, completed (exit code 0), stopped (by a user),\n" +
 			"crashed, absent (no container on its node) or unknown. A failed program's exit code follows\n" +
 			"in parentheses. COPY marks a container whose service belongs to another node: a replica\n" +
-			"shares the service's clients, and a stray copy gets none because it has its own data.\n\n" +
+			"shares the service's clients, and a stray copy gets no clients because its data is separate.\n\n" +
 			"If a node does not report, its services are unknown and the command warns. The exit code is 0\n" +
 			"whatever the services' states are; `stellar check` fails for a service that is broken.\n" +
 			"-o name prints each service once, as PROJECT/SERVICE.",

@@ -26,8 +26,11 @@ const (
 
 // StorageName returns the volume's name if a mount's source is a volume of Docker or nerdctl, and else the source.
 func StorageName(source string) string {
-	if path.Base(source) == "_data" {
+	if IsVolume(source) {
 		return path.Base(path.Dir(source))
 	}
 	return path.Clean(source)
 }
+
+// IsVolume reports whether a mount's source is a volume of Docker or nerdctl.
+func IsVolume(source string) bool { return path.Base(source) == "_data" }

@@ -3,6 +3,7 @@ package check
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
@@ -52,7 +53,9 @@ func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceIns
 func explainsService(f api.CheckFinding, s api.ServiceInstance) bool {
 	switch f.Code {
 	case s.Problem.Code:
-		return f.Node == s.Node && f.Subject == s.Problem.Subject
+		sameFix := f.Code == cause.ComposeOverride && strings.HasPrefix(f.Subject, s.Project+"/") // One `up` connects the whole project.
+		sameSubject := f.Subject == s.Problem.Subject || isAbout(f, s)
+		return f.Node == s.Node && (sameSubject || sameFix)
 	case cause.DockerPort, cause.Endpoint, cause.Sidecar:
 		return s.Copy != api.CopyStray && isAbout(f, s)
 	}

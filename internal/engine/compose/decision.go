@@ -173,9 +173,9 @@ func (s *Share) explainSkipped(d *decision, skipped []string) {
 			d.note("The enabled profiles do not select %s, which is on this machine. To take it off, type: stellar compose down %[1]s", name)
 		case s.machinesOf(name) != "":
 		case s.has(former):
-			d.note("Service %s has the data of %s, which has left the file. To replace %[2]s, type: stellar compose up -d --remove-orphans", name, former)
+			d.note("Service %s mounts the data of %s, which is no longer in the compose file. To replace %[2]s, type: stellar compose up -d --remove-orphans", name, former)
 		case former != "":
-			d.note("Service %s has the data of %s, which is on %s. Update the file there, and type there: stellar compose up -d --remove-orphans", name, former, s.homeOf(name))
+			d.note("Service %s looks like the new name of %s, whose data is on %s. Update the file there, and type there: stellar compose up -d --remove-orphans", name, former, s.homeOf(name))
 		default:
 			unplaced = append(unplaced, name)
 		}
@@ -202,7 +202,7 @@ func (s *Share) place(d *decision, named []string) {
 		case workload.Placed:
 		case workload.Adopted:
 			if slices.Contains(s.leftovers, former) {
-				d.warn("service %s has the data of %s, which has left the file but still has a container; --remove-orphans removes that container", name, former)
+				d.warn("service %s mounts the data of %s, which is no longer in the compose file but still has a container; --remove-orphans removes that container", name, former)
 			}
 		case workload.Replica:
 			d.note(tooNote, name, home, name)
@@ -216,5 +216,5 @@ func (s *Share) place(d *decision, named []string) {
 		placed = slices.Concat(placed, s.own.Services)
 	}
 	d.change.Project, d.change.Joined = s.plan.Project, s.Split()
-	d.change.Add, d.change.Named, d.change.Volumes = placed, named, filter(placed, s.whole.hasVolume)
+	d.change.Add, d.change.Named, d.change.Volumes = placed, named, filter(placed, s.keepsData)
 }

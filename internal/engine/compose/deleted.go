@@ -45,10 +45,7 @@ func (c *Cluster) ForgetDeleted(ctx context.Context, cl *client.Client) {
 	// Replace the whole list. PlacementChange.Remove would mark the services as removed by the user, which would keep them
 	// off this machine if the user added them to the compose file again.
 	kept := without(s.own.Services, gone)
-	hasVolume := func(name string) bool {
-		return s.whole.hasVolume(name) || s.isDeleted(name) && slices.Contains(s.own.Volumes, name)
-	}
-	change := api.PlacementChange{Project: c.Plan.Project, Replace: true, Add: kept, Named: without(s.own.Named, gone), Volumes: filter(kept, hasVolume)}
+	change := api.PlacementChange{Project: c.Plan.Project, Replace: true, Add: kept, Named: without(s.own.Named, gone), Volumes: filter(kept, s.keepsData)}
 	if err := c.save(ctx, cl, change); err != nil {
 		c.Env.Warn("cannot take %s off this machine: %v", strings.Join(gone, ", "), err)
 		return

@@ -30,7 +30,7 @@ func (s *Share) remoteDependencies(services []string) (list []remoteDependency) 
 	return list
 }
 
-// outcome says how a dependency stands to its condition. Among replicas, the highest outcome counts.
+// outcome says whether a dependency meets its condition. Among replicas, the highest outcome counts.
 type outcome int
 
 const (
@@ -86,7 +86,8 @@ func (s *Share) assess(dep Dependency, instances []api.ServiceInstance) assessme
 	return a
 }
 
-// blockerOf returns the assessment of the dependency that keeps a service from starting on its machine, or else unstarted.
+// blockerOf returns the assessment of the dependency that keeps a service from starting on its machine.
+// It returns the argument unstarted if nothing blocks the service.
 func (s *Share) blockerOf(unstarted assessment, instances []api.ServiceInstance) assessment {
 	service := unstarted.instance.Service
 	others := filter(instances, func(i api.ServiceInstance) bool { return i.Service != service }) // This ends a cycle.

@@ -109,7 +109,8 @@ func (c *Cluster) plainHazards(ctx context.Context, cl *client.Client) (hazards 
 		for _, i := range instances {
 			needsNetwork := s.whole.Has(i.Service) && len(s.whole.services[i.Service].Networks) > 0
 			isPlain := i.PlainEngine && i.State == api.ServiceRunning
-			if i.Node == peer.Node && isPlain && needsNetwork {
+			isRecordedThere := i.Node == peer.Node && i.Copy == "" // The hint must not accept a stray copy.
+			if isPlain && needsNetwork && isRecordedThere {
 				plain = append(plain, i.Service)
 			}
 		}

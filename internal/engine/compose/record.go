@@ -49,7 +49,7 @@ func (c *Cluster) Locate(ctx context.Context, all []api.Placement, offline bool)
 		return nil
 	}
 	existing, err := c.Services(ctx)
-	c.Share.own.Services = slices.Compact(slices.Sorted(slices.Values(existing)))
+	c.Share.own.Services = filter(union(existing), c.Share.inherits)
 	return err
 }
 

@@ -80,6 +80,17 @@ func (s *Share) OnlyElsewhere(service string) bool {
 	return !s.has(service) && s.machinesOf(service) != ""
 }
 
+// inherits reports whether a machine without a record owns a service for which it has a container. A container
+// of another machine's service may be left from a plain `docker compose up`, unless it has run in Stellar's networks.
+func (s *Share) inherits(service string) bool {
+	return s.machinesOf(service) == "" || s.own.Up || slices.Contains(s.own.Running, service)
+}
+
+// keepsData reports whether a service has a volume. The agent also records the volumes that only an image declares.
+func (s *Share) keepsData(service string) bool {
+	return s.whole.hasVolume(service) || slices.Contains(s.own.Volumes, service)
+}
+
 // peersUnknown reports whether another machine may have services that this machine does not know of.
 func (s *Share) peersUnknown() bool {
 	return s.offline || slices.ContainsFunc(s.peers, func(p api.Placement) bool { return len(p.Services) == 0 })

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -156,5 +157,25 @@ func TestDecideByProfiles(t *testing.T) {
 		{name: "all profiles", line: "up", here: "+ app", there: "db job", starts: "app"},
 	} {
 		wantDecision(t, tt.name, mustShare(t, profilesConfig, tt.line, tt.here, tt.there, strings.Fields(tt.disabled)...), tt.starts, tt.says)
+	}
+}
+
+func TestJoinDoesNotInheritLeftoverDatabase(t *testing.T) {
+	t.Parallel()
+	c := &Cluster{Plan: mustPlan(t, blogConfig), Line: mustLine(t, "up --join proxy")}
+	c.Services = func(context.Context) ([]string, error) { return []string{"app", "db", "proxy"}, nil }
+	if err := c.Locate(t.Context(), placement("other", "db"), false); err != nil {
+		t.Fatal(err)
+	}
+	if d, err := c.Share.decide(); err != nil || !slices.Equal(union(d.change.Add), []string{"app", "proxy"}) {
+		t.Errorf("the join records %v: %v", d.change.Add, err)
+	}
+}
+
+func TestJobWithLostExitCodeIsUncertain(t *testing.T) {
+	t.Parallel()
+	job := api.ServiceInstance{State: api.ServiceStopped, Reason: "its exit code is not known"}
+	if a := assessInstance(job, Completed); a.outcome != uncertain {
+		t.Errorf("got %+v", a)
 	}
 }

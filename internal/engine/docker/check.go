@@ -115,7 +115,7 @@ func (k *projectCheck) config(ctx context.Context, flags ...string) ([]byte, err
 	cmd.Dir, cmd.Env = k.files.Directory, append(cmd.Env, "PWD="+k.files.Directory)
 	text, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("`docker compose config` fails in %s, perhaps for want of a variable or a permission: %w", k.files.Directory, err)
+		return nil, fmt.Errorf("`docker compose config` fails in %s, perhaps because a variable is unset or a file is unreadable: %w", k.files.Directory, err)
 	}
 	return text, nil
 }

@@ -28,11 +28,18 @@ func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 		peers = file.PeersOf(c.Project, m.Placements(), c.Networks...)
 	}
 	verdict := classify(c, own, peers)
+	if verdict == workload.Adopted && len(c.WritableMounts) > 0 && file.HasStrayOf(c.Project, c.Service) {
+		verdict = workload.Stray // A recreated stray copy has a new ID and the same empty volume.
+	}
+	hasUnrecordedVolume := slices.ContainsFunc(c.WritableMounts, workload.IsVolume) && !slices.Contains(own.Volumes, c.Service)
 	var err error
 	switch {
 	case verdict == workload.Stray:
 		m.cfg.Logger.Warn("container gets no names, because its service keeps its data on another node; see `stellar check`", "project", c.Project, "service", c.Service, "container", c.ID)
 		err = m.projects.addStray(plan, c)
+	case verdict == workload.Placed && hasUnrecordedVolume:
+		err = m.projects.addVolume(plan, c)
+		chans.Notify(m.unpublished)
 	case verdict == workload.Adopted && c.Started && own.Recorded: // Only `stellar compose` begins a project's record.
 		if err = m.projects.adopt(plan, c); err == nil {
 			m.cfg.Logger.Info("service recorded for this node", "project", c.Project, "service", c.Service)
@@ -80,6 +87,16 @@ func (r *projectRecord) adopt(plan Plan, c workload.Container) error {
 			f.Adopted = append(f.Adopted, service)
 		}
 		return r.apply(f, plan, change)
+	})
+}
+
+// addVolume records that a service has a volume, which `stellar compose` does not see if only the image declares it.
+func (r *projectRecord) addVolume(plan Plan, c workload.Container) error {
+	return r.update(plan, func(f *projectfile.File) error {
+		if !slices.Contains(f.Project(c.Project).Services, c.Service) { // The user has just removed the service.
+			return nil
+		}
+		return r.apply(f, plan, api.PlacementChange{Project: c.Project, Volumes: []string{c.Service}})
 	})
 }
 

@@ -65,9 +65,16 @@ func TestStrayLastsUntilAccepted(t *testing.T) {
 	if got := m.PlaceService(db); got != workload.Stray {
 		t.Errorf("after a restart the verdict is %d", got)
 	}
+	db.ID, db.WritableMounts = "recreated", []string{"/var/lib/docker/volumes/0123/_data"}
+	if got := m.PlaceService(db); got != workload.Stray {
+		t.Errorf("after a recreation the verdict is %d", got)
+	}
 	add("db")
 	if got := m.PlaceService(db); got != workload.Placed {
 		t.Errorf("after the acceptance the verdict is %d", got)
+	}
+	if got := m.Projects().Project("shop").Volumes; !slices.Equal(got, []string{"db"}) {
+		t.Errorf("the services with a volume are %v", got)
 	}
 }
 

@@ -63,7 +63,7 @@ type Inventory struct {
 	changed chan struct{} // wakes Follow
 }
 
-// New returns the inventory of the node with a name.
+// New returns the inventory of the named node.
 func New(node, dockerSocket string, parts service.Ready) *Inventory {
 	return &Inventory{node: node, parts: parts, docker: dockerLister{api: dockerstate.NewAPI(dockerSocket)}, changed: make(chan struct{}, 1)}
 }

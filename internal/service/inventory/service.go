@@ -167,7 +167,8 @@ func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project stri
 	return list.Items, err
 }
 
-// joinReports is pure. A node reports only for itself, and the commands in the findings are always this node's own text.
+// joinReports is pure. It attributes each report to its sender, and generates the findings locally, so that no peer
+// can choose the commands that users are told to type.
 func joinReports(own []api.ServiceInstance, reports map[string]report, placements []api.Placement) api.ServiceList {
 	list := api.ServiceList{Items: own}
 	for node, r := range reports {

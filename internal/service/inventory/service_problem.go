@@ -32,7 +32,7 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 		return nil
 	case s.Copy == api.CopyStray:
 		return finding(cause.ServiceStray,
-			fmt.Sprintf("has a stray copy on %s, %s; no name or forwarded port leads to the copy, because the data is on %s", s.Node, s.Name, dataNodes(s, placements)),
+			fmt.Sprintf("has a stray copy on %s (container %s); no name or forwarded port leads to the copy, because the data is on %s", s.Node, s.Name, dataNodes(s, placements)),
 			fmt.Sprintf(", in the project's folder, remove the copy: stellar compose down %s; or accept it, with its empty or old data: stellar compose up -d %[1]s", runline.Quote(s.Service)))
 	case s.State == api.ServiceCrashed && s.Reason == reasonNotStarted:
 		return finding(cause.ServiceCrashed, "does not start on "+s.Node, ", this prints the cause: "+EngineCommand(s, "start"))
@@ -42,8 +42,26 @@ func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFind
 		return finding(cause.ServiceRestarting, "keeps restarting on "+s.Node+exitText(s), logs)
 	case s.State == api.ServiceRunning && s.Health == api.HealthUnhealthy:
 		return finding(cause.ServiceUnhealthy, "is unhealthy on "+s.Node, logs)
+	case s.State == api.ServiceRunning && s.PlainEngine && isInSplitProject(s, placements):
+		return finding(cause.ComposeOverride, "runs on "+s.Node+" without Stellar's networks, so the project's other machines do not reach it",
+			", in the project's folder: stellar compose up -d")
 	}
 	return nil
+}
+
+// isInSplitProject reports whether an instance's service is recorded for its node, in a project that has services on other nodes too.
+func isInSplitProject(s api.ServiceInstance, placements []api.Placement) bool {
+	isRecorded, hasPeer := false, false
+	for _, p := range placements {
+		switch {
+		case p.Project != s.Project || !p.Joined:
+		case p.Node == s.Node:
+			isRecorded = slices.Contains(p.Services, s.Service)
+		case len(p.Services) > 0:
+			hasPeer = true
+		}
+	}
+	return isRecorded && hasPeer
 }
 
 // dataNodes names the nodes for which a stray copy's service is recorded.

@@ -53,6 +53,11 @@ func (f File) Project(name string) api.Placement {
 	return api.Placement{Project: name}
 }
 
+// HasStrayOf reports whether a service has had a stray copy on this node that no user has accepted.
+func (f File) HasStrayOf(project, service string) bool {
+	return slices.ContainsFunc(f.Strays, func(s Stray) bool { return s.Project == project && s.Name == service })
+}
+
 // IsStray reports whether the container with this ID is a stray copy.
 func (f File) IsStray(container string) bool {
 	return slices.ContainsFunc(f.Strays, func(s Stray) bool { return s.Container == container })
