@@ -117,7 +117,7 @@ func TestStoppedNamesakeIsUnrelated(t *testing.T) {
 func TestRenamedService(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ name, line, here, there, leftovers, starts, says, storage string }{
-		{name: "elsewhere", line: "up", here: "+ app", there: "pg", starts: "app", says: "pg, which is on other", storage: "pg"},
+		{name: "elsewhere", line: "up", here: "+ app", there: "pg", starts: "app", says: "pg, whose data is on other", storage: "pg"},
 		{name: "as a dependency", line: "up app", here: "+ app", there: "pg", starts: "app", storage: "pg"},
 		{name: "named", line: "up db", here: "+ app", there: "pg", starts: "db", says: "keeps its data on other", storage: "db"},
 		{name: "updated there", line: "up", here: "+ app", there: "db pg", starts: "app", storage: "db"},
