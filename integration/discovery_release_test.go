@@ -71,7 +71,12 @@ func TestDiscoveryClients(t *testing.T) {
 	serveByCtr(m.node, "plain", map[string]string{"stellar.io/network": "public", "team": "red"})
 	b.lists(b.home.node, "traefik-traefik-1@a", "apps-vault-1@c", "apps-raw-1@c", "apps-side-1@c", "plain@c")
 	b.serves("https://side.example.com/", "side")
-	b.serves(vaultURL, "vault")
+	if r := third.output(third.command("/", binary, "run", "-d", "--name", "exposed", "--network", "public", "--expose", "80", "-l", "traefik.enable=true",
+		testx.BusyboxName, "sh", "-c", "echo exposed >/tmp/index.html; exec httpd -f -h /tmp")); r.code != 0 {
+		t.Fatal(r)
+	}
+	b.serves("https://exposed/", "exposed") // Traefik derives the rule and the port.
+	third.nerd("rm", "-f", "exposed")
 	if out, err := b.at(b.home.node, "inspect", "apps-raw-1", "apps-vault-1"); err != nil || strings.Contains(out, "a-mount") || strings.Contains(out, "nerdctl/") {
 		t.Errorf("inspect discloses nerdctl's own labels: %s, %v", out, err)
 	}

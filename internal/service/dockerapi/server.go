@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"regexp"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -66,7 +67,9 @@ func (s Server) Run(ctx context.Context, l net.Listener) error {
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	h := &handler{Server: s, stopped: serving.Done()}
+	draining := drainingListener{Listener: l, stopAccepting: sync.OnceValue(l.Close), closed: make(chan struct{})}
 	defer context.AfterFunc(ctx, func() {
+		_ = draining.stopAccepting() // Close returns the same error.
 		h.drain()
 		stop()
 	})()
@@ -76,11 +79,32 @@ func (s Server) Run(ctx context.Context, l net.Listener) error {
 		ConnContext: func(ctx context.Context, _ net.Conn) context.Context {
 			return context.WithValue(ctx, connectionKey{}, new(connection))
 		},
-	}.Run(serving, l)
+	}.Run(serving, draining)
+}
+
+// drainingListener can stop accepting before its server stops. net/http would drop the request of a client that connects
+// at the last moment. Such a client waits for the next process, if systemd keeps the socket.
+type drainingListener struct {
+	net.Listener
+	stopAccepting func() error
+	closed        chan struct{}
+}
+
+func (l drainingListener) Close() error {
+	close(l.closed) // net/http closes a listener once.
+	return l.stopAccepting()
+}
+
+func (l drainingListener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if errors.Is(err, net.ErrClosed) {
+		<-l.closed
+	}
+	return c, err
 }
 
 func (h *handler) drain() {
-	var seen int64
+	seen := int64(-1)
 	for begin := time.Now(); seen != h.requests.Load() && time.Since(begin) < drainTimeout; {
 		seen = h.requests.Load()
 		time.Sleep(drainPause)
