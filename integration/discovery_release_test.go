@@ -42,7 +42,7 @@ func TestDiscoveryLasts(t *testing.T) {
 		}
 		if !dockerFirst { // Home boots without a leader.
 			b.home.powerOff()
-			b.home.powerOn(false)
+			b.bootsHomeWithAgentFirst()
 			b.home.docker(routedApp("leaderless")...)
 			b.lists(b.home.node, "traefik-traefik-1@a", "wiki-wiki-1@b", "single@b", "leaderless@b")
 		}
@@ -55,6 +55,24 @@ func TestDiscoveryLasts(t *testing.T) {
 	b.serves(wikiURL, "server")
 	b.home.daemon.start(b.home.node)
 	allRoutes()
+}
+
+// bootsHomeWithAgentFirst checks that the containers stay listed until dockerd has started.
+func (b *discoveryBed) bootsHomeWithAgentFirst() {
+	if err := os.Remove(b.home.daemon.socket()); err != nil { // as /run loses it
+		b.t.Fatal(err)
+	}
+	b.home.composeBed.powerOn(b.home.machine)
+	b.home.eventually("the agent misses dockerd", func() error {
+		if out, err := b.home.run("status"); !strings.Contains(out, "Docker's containers on this node may be out of date") {
+			return errors.Join(errors.New(out), err)
+		}
+		return nil
+	})
+	if out, err := b.at(b.home.node, "ps"); !strings.Contains(out, "single") {
+		b.t.Errorf("before dockerd starts, the socket lists %s: %v", out, err)
+	}
+	b.home.daemon.start(b.home.node)
 }
 
 // TestDiscoveryClients lists containers of nerdctl and ctr behind a second NAT, for Prometheus and two versions of Docker's client.

@@ -46,13 +46,13 @@ func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, prev
 // unanswered returns the entries whose engine is missing from a snapshot, unless another container has their address now.
 func (r *report) unanswered(self ipam.NodeID, now *inventory.Snapshot) (entries []entry) {
 	for _, e := range r.Containers {
-		engineErr := now.ContainerdErr
+		isUnanswered := now.ContainerdErr != nil
 		if e.Docker {
-			engineErr = now.DockerErr
+			isUnanswered = now.DockerErr != nil || now.DockerMayStart
 		}
 		lease, isLeased := now.Leases[e.Address]
 		isReused := isLeased && containerID(self, lease.Owner) != e.ID
-		if engineErr != nil && !isReused {
+		if isUnanswered && !isReused {
 			e.Stale = e.Address.IsValid() && !lease.Attached
 			entries = append(entries, e)
 		}

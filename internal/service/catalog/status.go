@@ -27,6 +27,11 @@ func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error)
 	if local != nil && local.DockerErr != nil {
 		list = append(list, problem("systemctl start docker", "Docker's containers on this node may be out of date: %v", local.DockerErr))
 	}
+	own := k.state.Reports[n.Name][k.cfg.Node]
+	listsDocker := own != nil && slices.ContainsFunc(own.Containers, func(e entry) bool { return e.Docker })
+	if local != nil && local.DockerMayStart && listsDocker {
+		list = append(list, problem("systemctl start docker", "Docker's containers on this node may be out of date: dockerd has not started"))
+	}
 	if local != nil && local.ContainerdErr != nil {
 		list = append(list, problem("systemctl start containerd", "the containers on this node may be out of date: %v", local.ContainerdErr))
 	}

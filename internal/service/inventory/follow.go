@@ -23,6 +23,8 @@ const (
 	rescanInterval = 30 * time.Second
 	// engineRetry replaces rescanInterval while an engine does not answer.
 	engineRetry = 2 * time.Second
+	// bootTime is how long after the agent a booting machine may start dockerd.
+	bootTime = 5 * time.Minute
 )
 
 // Snapshot has this node's containers with all their labels. It is immutable.
@@ -30,6 +32,8 @@ type Snapshot struct {
 	// Containers has either all containers of an engine, or none and the engine's error.
 	Containers               []Container
 	DockerErr, ContainerdErr error
+	// DockerMayStart: there is no sign of Docker, which early in a boot does not prove that it was uninstalled.
+	DockerMayStart bool
 	// Leases are this node's addresses, which the agent knows without an engine.
 	Leases map[netip.Addr]Lease
 }
@@ -52,6 +56,7 @@ func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 	}
 	docker := &dockerFollower{dockerLister: &inv.docker, changed: inv.ContainersChanged}
 	defer docker.close()
+	started := time.Now()
 	for previous := new(Snapshot); ; {
 		_, _, agentEvent := p.Agent.Events(math.MaxUint64)
 		begin := time.Now()
@@ -63,6 +68,7 @@ func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 		if ctx.Err() != nil {
 			return
 		}
+		now.DockerMayStart = now.DockerMayStart && time.Since(started) < bootTime
 		publish(now)
 		previous = now
 		interval := rescanInterval
@@ -87,6 +93,10 @@ func takeSnapshot(ctx context.Context, p *service.Parts, docker dockerSource) *S
 		now.Leases[l.Addr] = Lease{events.Key{Namespace: l.Owner.Namespace, ID: l.Owner.ID}, l.Attached}
 	}
 	now.Containers, now.ContainerdErr = s.labelledContainerdContainers(ctx)
+	if !docker.isInstalled() && len(p.Net.DockerBridges()) == 0 {
+		now.DockerMayStart = true
+		return now
+	}
 	ofDocker, err := s.dockerContainers(ctx, docker)
 	if now.DockerErr = err; err == nil {
 		now.Containers = append(now.Containers, ofDocker...)
