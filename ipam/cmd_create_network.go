@@ -24,7 +24,7 @@ type CreateNetwork struct {
 	AllowFrom  AllowFrom // empty: not set, which allows any source
 	// Docker makes each node keep a network of Docker for it. It also applies to an equal network that exists. It needs level 4.
 	Docker bool
-	// Discovery switches State.Discovery on, also for an equal network that exists. It needs level 5.
+	// Discovery switches State.Discovery on, even if an identical network already exists. It needs level 5.
 	Discovery bool
 }
 

@@ -3,7 +3,7 @@ package ipam
 // DiscoveryLevel is the Level that introduced CreateNetwork.Discovery and SetNetwork.Discovery.
 const DiscoveryLevel = 5
 
-// settingDiscovery begins the settings of the networks with discovery: discovery/proxy. Their value is "true".
+// settingDiscovery is the prefix of the setting discovery/NETWORK. While discovery is on, its value is "true".
 const settingDiscovery = "discovery/"
 
 // Discovery reports whether the nodes share the network's containers and their labels, for proxies to read.
@@ -19,8 +19,8 @@ func (t *tx) setDiscovery(network string, on bool) bool {
 	return was != on
 }
 
-// discovery keeps the newer version of a network's switch. Discovery discloses labels, so a restore does not undo
-// switching it off, and does not pass the switch to another network of the same name.
+// discovery keeps the newer version of a network's discovery setting. Discovery discloses labels, so a restore neither
+// reverts a later --discovery=false nor applies the setting to a different network of the same name.
 func (m *merger) discovery(network string) {
 	key := settingDiscovery + network
 	o := object{kindSetting, key}

@@ -27,7 +27,7 @@ func (c *Client) requireIPv6(ctx context.Context, requested bool) error {
 	return c.requireLevel(ctx, ipam.IPv6Level, "IPv6")
 }
 
-// requireDiscovery refuses a request for discovery that the agent would ignore.
+// requireDiscovery refuses a request for discovery if the agent is too old, and would ignore the field.
 func (c *Client) requireDiscovery(ctx context.Context, requested bool) error {
 	if !requested {
 		return nil

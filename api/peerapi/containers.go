@@ -27,8 +27,8 @@ func (h *handler) WatchContainers(ctx context.Context, m *peerv1.WatchContainers
 	}))
 }
 
-// WatchContainers calls each with the other node's reports for a network, until ctx ends, the stream breaks or each
-// fails. It always returns an error. Nodes below level 5 do not have the procedure.
+// WatchContainers passes the peer's reports for a network to a callback, until ctx ends, the stream breaks or the
+// callback fails. It always returns an error. Nodes below level 5 do not have the procedure.
 func (c *Client) WatchContainers(ctx context.Context, network string, each func(report []byte) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

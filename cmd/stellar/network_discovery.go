@@ -10,7 +10,7 @@ import (
 
 const discoveryUsage = "list the network's containers and their labels on every node, for proxies such as Traefik"
 
-// proxyComposeLines takes the socket's directory.
+// proxyComposeLines is a format string whose argument is the socket's directory.
 const proxyComposeLines = `
 Add these lines to the proxy's compose file, in place of its mount of Docker's socket:
 

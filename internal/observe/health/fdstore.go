@@ -26,7 +26,7 @@ func (FDStore) Inherited() map[string]*net.UnixListener {
 	return listeners
 }
 
-// Store replaces the listener with a name.
+// Store passes l to systemd, and replaces any listener that is stored under the same name.
 func (s FDStore) Store(name string, l *net.UnixListener) error {
 	raw, err := l.SyscallConn()
 	if err := errors.Join(err, s.Remove(name)); err != nil {

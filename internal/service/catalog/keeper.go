@@ -1,7 +1,7 @@
 // Package catalog implements `stellar network set --discovery`. For each such network it reports this node's
 // containers to the other nodes, joins their reports, and serves the result at a socket with package dockerapi.
 //
-// A proxy deletes the routes of the containers that a list lacks. So only a newer report replaces a report, and the
+// A proxy deletes the routes of the containers that a list lacks. So a node's report never expires, and the
 // sockets answer from the saved reports while the agent starts. Labels can hold secrets: no log line, error or
 // finding of this package contains one.
 package catalog
@@ -23,10 +23,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// retryInterval is the pause before a round that finishes what an earlier round had to leave.
+// retryInterval is the delay before Run retries a socket that failed to open, or a failed or postponed save.
 const retryInterval = time.Second
 
-// Config is what a Keeper needs before the node has its parts.
+// Config has the settings that are known when the agent starts. Connect supplies the Sources later.
 type Config struct {
 	Node          ipam.NodeID
 	Name, Version string
@@ -44,7 +44,7 @@ type ListenerStore interface {
 	Remove(name string) error
 }
 
-// Sources are the node's parts.
+// Sources give the Keeper the replicated state, this node's containers and the peers' reports.
 type Sources struct {
 	Cluster replica.Reader
 	// Follow is inventory.Inventory.Follow. It runs only while a network has discovery.
@@ -170,8 +170,8 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 	return k.file.save(k.state) && len(failures) == 0
 }
 
-// isListable reports whether the socket may answer. Its first answer waits for all members' reports, but only for a
-// moment for a peer that has never reported, because no proxy has routes to that peer.
+// isListable reports whether the socket may answer. The first answer needs a saved or received report of each member.
+// A peer without a report is skipped after firstReportTimeout, on the assumption that no proxy has routes to that peer.
 func (k *Keeper) isListable(n network, s *socket) bool {
 	if chans.Closed(s.list.Ready()) {
 		return true

@@ -43,7 +43,8 @@ func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, prev
 	return newReport(entries)
 }
 
-// unanswered returns the entries whose engine is missing from a snapshot, unless another container has their address now.
+// unanswered returns the entries to keep because their engine has not answered. It drops an entry whose address is now
+// leased to another container.
 func (r *report) unanswered(self ipam.NodeID, now *inventory.Snapshot) (entries []entry) {
 	for _, e := range r.Containers {
 		isUnanswered := now.ContainerdErr != nil
@@ -83,7 +84,8 @@ func newEntry(self ipam.NodeID, c inventory.Container, address netip.Addr) entry
 	return e
 }
 
-// containerID keeps the IDs of Docker and nerdctl. An ID of ctr is a name, which other nodes and namespaces may use too.
+// containerID returns the IDs of Docker and nerdctl unchanged. It hashes an ID of ctr with the node and the namespace,
+// because that ID is a name that is unique only there.
 func containerID(self ipam.NodeID, key events.Key) string {
 	if dockerID.MatchString(key.ID) {
 		return key.ID

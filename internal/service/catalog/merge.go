@@ -44,7 +44,8 @@ func (e entry) canAnswer() bool {
 // owns reports whether the member may report a container's address.
 func (m member) owns(e entry) bool { return !e.Address.IsValid() || m.Subnet.Contains(e.Address) }
 
-// accept returns the entries of a report, which may be nil, without foreign addresses.
+// accept returns a report's entries, except the entries with an address outside the member's subnet. It marks the
+// entries of an unreachable member as stale. r may be nil.
 func (m member) accept(r *report, unreachable bool) (entries []entry) {
 	if r == nil {
 		return nil

@@ -11,8 +11,8 @@ import (
 	"stellar.io/stellar/internal/service/dockerapi"
 )
 
-// The limits of one node in one network. A container over a limit is left out whole, because a missing label could be
-// its authentication.
+// The limits of one node in one network. A container over a limit is left out entirely, because dropping single labels
+// could remove the authentication from its route.
 const (
 	maxContainerBytes = 64 << 10 // of JSON, most of which is labels
 	maxReportBytes    = 3 << 20  // of all containers; a peer's message may have 4 MiB
@@ -23,7 +23,7 @@ const (
 // report has one node's containers in one network. It is immutable.
 type report struct {
 	Containers []entry `json:"containers"` // oldest first
-	// Omitted counts the containers that are over a limit, and OmittedNames names the first of them.
+	// Omitted counts the containers that are over a limit, and OmittedNames names up to maxNamedOmissions of them.
 	Omitted      int      `json:"omitted,omitempty"`
 	OmittedNames []string `json:"omittedNames,omitempty"`
 }
@@ -32,7 +32,8 @@ type entry struct {
 	dockerapi.Container
 	Service string `json:"service,omitempty"` // PROJECT/SERVICE, which all replicas share
 	Docker  bool   `json:"docker,omitempty"`  // dockerd lists it
-	// Stale: the container has lost its address while its engine does not answer, as during a boot.
+	// Stale is set if the container has lost its address while its engine does not answer, as during a boot.
+	// merge also sets it for the containers of an unreachable node.
 	Stale bool `json:"stale,omitempty"`
 }
 

@@ -11,9 +11,9 @@ import (
 	"stellar.io/stellar/internal/service/dockerapi"
 )
 
-// A socket is RUNDIR/discovery/NETWORK/docker.sock. Only root passes the directory discovery. The network's directory
+// A socket is RUNDIR/discovery/NETWORK/docker.sock. Only root can enter RUNDIR/discovery. The network's directory
 // and the socket are open to all users, so a container that mounts that directory may run as any user. The directories
-// are never deleted, because a container would keep the deleted one.
+// are never deleted, because a container's bind mount would still refer to the deleted directory.
 const (
 	socketsDir = "discovery"
 	socketName = "docker.sock"
@@ -113,7 +113,8 @@ func listen(path string) (*net.UnixListener, error) {
 	if err := os.MkdirAll(mounted, 0o755); err != nil {
 		return nil, err
 	}
-	// The socket is prepared where no container can swap it for a link. That path also fits into a socket address.
+	// The socket is created outside the mounted directory, so no container can replace it with a symlink before the
+	// chmod. The temporary path is also short enough for sun_path, whatever the network's name is.
 	draft := filepath.Join(private, ".new")
 	if err := errors.Join(os.Chmod(private, 0o700), os.Chmod(mounted, 0o755), ignoreMissing(os.Remove(draft))); err != nil {
 		return nil, err

@@ -46,8 +46,8 @@ func (f *stateFile) load() (s state, err error) {
 	return s, nil
 }
 
-// save writes changed reports at most once per retryInterval, and changed networks at once. It reports whether the
-// file is up to date, and the previous attempt has left no error to withdraw.
+// save writes changed reports at most once per retryInterval, and changed networks at once. It returns false if
+// another round is needed, either to write the file or to clear the warning about a failed write.
 func (f *stateFile) save(s state) bool {
 	hadFailed := f.err != nil
 	if time.Since(f.attempted) >= retryInterval || !reflect.DeepEqual(s.Networks, f.saved.Networks) {
@@ -72,7 +72,7 @@ func (f *stateFile) flush(s state) {
 	}
 }
 
-// has ignores the position, which changes with each log entry.
+// has reports whether the file already holds s. It ignores Position, which changes with each Raft log entry.
 func (f *stateFile) has(s state) bool {
 	if len(s.Networks) == 0 {
 		return len(f.saved.Networks) == 0

@@ -102,7 +102,7 @@ func durationText(d time.Duration) string {
 	return "1 second"
 }
 
-// Network is the only network that a List has.
+// Network describes the network that all containers of a List are in.
 type Network struct {
 	ID       string         `json:"id"` // 64 hexadecimal digits
 	Name     string         `json:"name"`

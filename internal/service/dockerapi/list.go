@@ -31,8 +31,8 @@ type snapshot struct {
 // NewList returns a list whose readers wait for the first Set.
 func NewList() *List { return &List{ready: make(chan struct{})} }
 
-// Set replaces the containers, and derives events from the differences. IDs must be unique. Of several containers
-// with one name, the first running one answers to it. Calls must not overlap, and the arguments must not change later.
+// Set replaces the containers, and derives events from the differences. IDs must be unique. A duplicate name
+// resolves to its first running container. Calls must not overlap, and the arguments must not change later.
 func (l *List) Set(network Network, containers []*Container) {
 	next := &snapshot{
 		network: network, containers: slices.Clone(containers), replaced: make(chan struct{}),

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// MaxConnections is the limit of one socket. One more closes an idle connection.
+	// MaxConnections limits the connections to one socket. At the limit, a new connection evicts an idle one.
 	MaxConnections = 128
 	// MaxStreams bounds the event streams, which are never idle, so that they leave connections for other calls.
 	MaxStreams = 64
@@ -82,8 +82,8 @@ func (s Server) Run(ctx context.Context, l net.Listener) error {
 	}.Run(serving, draining)
 }
 
-// drainingListener can stop accepting before its server stops. net/http would drop the request of a client that connects
-// at the last moment. Such a client waits for the next process, if systemd keeps the socket.
+// drainingListener stops accepting while its server still serves the open connections. Otherwise net/http would accept
+// a late client and drop its request. If systemd keeps the socket, that client waits in the backlog for the next process.
 type drainingListener struct {
 	net.Listener
 	stopAccepting func() error

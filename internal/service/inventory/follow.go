@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// After a scan, Follow pauses for as long as the scan took, within these bounds. The pause joins a burst of events.
+	// After a scan, Follow pauses for as long as the scan took, within these bounds. The pause coalesces events.
 	minScanPause, maxScanPause = 20 * time.Millisecond, 250 * time.Millisecond
 	// exitDelay is how long an engine may take to notice an exit that the agent has seen.
 	exitDelay = 300 * time.Millisecond
-	// rescanInterval finds the changes that have no event, such as a pause of nerdctl's.
+	// rescanInterval is the period of the scans that find changes without an event, such as `nerdctl pause`.
 	rescanInterval = 30 * time.Second
 	// engineRetry replaces rescanInterval while an engine does not answer.
 	engineRetry = 2 * time.Second
-	// bootTime is how long after the agent a booting machine may start dockerd.
+	// bootTime is the longest expected delay between the agent's start and dockerd's start during a boot.
 	bootTime = 5 * time.Minute
 )
 
@@ -32,7 +32,7 @@ type Snapshot struct {
 	// Containers has either all containers of an engine, or none and the engine's error.
 	Containers               []Container
 	DockerErr, ContainerdErr error
-	// DockerMayStart: there is no sign of Docker, which early in a boot does not prove that it was uninstalled.
+	// DockerMayStart is set if Docker seems not to be installed but bootTime has not passed, so dockerd may still start.
 	DockerMayStart bool
 	// Leases are this node's addresses, which the agent knows without an engine.
 	Leases map[netip.Addr]Lease
@@ -104,7 +104,7 @@ func takeSnapshot(ctx context.Context, p *service.Parts, docker dockerSource) *S
 	return now
 }
 
-// labelledContainerdContainers is containerdContainers with all labels. It returns no container with an error.
+// labelledContainerdContainers is containerdContainers with all labels. If any call fails, it returns only the error.
 func (s *scan) labelledContainerdContainers(ctx context.Context) (labelled []Container, err error) {
 	list, err := s.containerdContainers(ctx)
 	if err != nil {

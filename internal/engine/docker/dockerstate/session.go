@@ -20,8 +20,9 @@ var ErrSessionPending = errors.New("dockerd does not answer yet")
 // listEvents selects the events that change a listing of the containers.
 const listEvents = `{"type":["container","network"],"event":["create","start","die","destroy","rename","pause","unpause","health_status","connect","disconnect"]}`
 
-// Session is for callers that list the containers after each event. A stopping dockerd still sends events and has its
-// pid file, while a new connection would make systemd's docker.socket start it again. So a Session connects only once.
+// Session holds two connections to dockerd: one for events, and one for listing the containers after each event.
+// It never reconnects. A stopping dockerd still sends events and has its pid file, and a new connection at that time
+// would make systemd's docker.socket restart dockerd.
 type Session struct {
 	// API is for one call at a time.
 	*API
@@ -81,5 +82,5 @@ func (s *Session) Close() {
 	s.client.CloseIdleConnections()
 }
 
-// MayBeStopping reports whether a dockerd that closed a connection at a time may still be shutting down.
+// MayBeStopping reports whether dockerd may still be shutting down, given the time when it closed a connection.
 func MayBeStopping(closed time.Time) bool { return time.Since(closed) < maxShutdown }
