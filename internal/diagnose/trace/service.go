@@ -5,6 +5,7 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/base/cause"
+	"stellar.io/stellar/internal/engine/runline"
 	"stellar.io/stellar/internal/service/inventory"
 )
 
