@@ -16,7 +16,7 @@ type ContainersFunc func(ctx context.Context, network string, send func(report [
 
 func (h *handler) WatchContainers(ctx context.Context, m *peerv1.WatchContainersRequest, out *connect.ServerStream[peerv1.WatchContainersResponse]) error {
 	if h.containers == nil {
-		return rpc.Error(api.Errorf(api.CodeConflict, "this node has no containers"))
+		return rpc.Error(api.Errorf(api.CodeConflict, "this node does not report containers"))
 	}
 	return rpc.Error(h.containers(ctx, m.GetNetwork(), func(report []byte) error {
 		// The caller may have been removed since it opened the stream.

@@ -10,6 +10,7 @@ import (
 	"stellar.io/stellar/internal/base/config"
 	"stellar.io/stellar/internal/cluster/membership"
 	"stellar.io/stellar/internal/node"
+	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/internal/service/catalog"
 )
 
@@ -28,6 +29,7 @@ func runAgent(ctx context.Context, opts node.Options) (err error) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(agentGCPercent)
 	}
+	opts.Listeners = health.NewFDStore()
 	for {
 		reset, err := finishReset(ctx, opts.Config)
 		if err != nil {

@@ -209,7 +209,7 @@ func (a *app) networkSetCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&internal, "internal", false, "block traffic from the network to outside the cluster; --internal=false allows it")
 	cmd.Flags().StringSliceVar(&namespaces, "allow-namespace", nil, "containerd namespaces that may use the network, or \"*\" for all; replaces the current list")
 	addAllowFromFlag(cmd, &allowFrom, allowFromUsage+"; replaces the current list")
-	cmd.Flags().BoolVar(&discovery, "discovery", false, discoveryUsage+"; --discovery=false ends that")
+	cmd.Flags().BoolVar(&discovery, "discovery", false, discoveryUsage+"; --discovery=false removes the socket")
 	cmd.Flags().StringVar(&addSubnet, "add-subnet", "", "add an IP range to a full network that cannot grow automatically, such as 10.98.0.0/16")
 	cmd.Flags().IntVar(&subnetPrefix, "subnet-prefix", 0, "new prefix length of each node's subnet; reconnects this node's containers, and no other node may have any")
 	return a.call(cmd, callTimeout, func(ctx context.Context, cl *client.Client, args []string, stdout, stderr io.Writer) error {

@@ -8,10 +8,12 @@ import (
 	"stellar.io/stellar/api"
 )
 
-const discoveryUsage = "list the network's containers and their labels on every node, for proxies such as Traefik"
+const discoveryUsage = "serve a read-only Docker socket on every node with the network's containers and labels, for proxies such as Traefik"
 
 // proxyComposeLines is a format string whose argument is the socket's directory.
 const proxyComposeLines = `
+With the settings below, Traefik publishes only the containers with the label traefik.enable=true.
+If Traefik has a configuration file, it ignores its command line: put both settings into that file.
 Add these lines to the proxy's compose file, in place of its mount of Docker's socket:
 
 services:
@@ -47,7 +49,7 @@ func printDiscoverySetup(w io.Writer, d api.NetworkDetail) {
 	}
 	fmt.Fprintf(w, proxyComposeLines, printable(filepath.Dir(socket.Path)))
 	if d.Project != "" {
-		fmt.Fprintf(w, "\nThe proxy must be in this network of project %s.\n", printable(d.Project))
+		fmt.Fprintf(w, "\nAdd the proxy to the network %s of project %s.\n", d.Name, printable(d.Project))
 		return
 	}
 	fmt.Fprintf(w, proxyNetworkLines, d.Name)

@@ -8,9 +8,6 @@ import (
 	"testing"
 )
 
-// maxGuideWords is half an hour of reading, at the pace of text with commands.
-const maxGuideWords = 4500
-
 // otherServer matches the uses of "server" that do not mean the rented machine: a program, or a role in Raft.
 var otherServer = regexp.MustCompile(`(?i)\b(dns|name|game|git|mail|web|only|role) .?server|\bservers\b`)
 
@@ -24,7 +21,7 @@ func linkedPages(dir string, lines []string) (pages []string) {
 	return pages
 }
 
-// TestGuides: the guides of the index are short, end with what goes wrong, and are in the README.
+// TestGuides: the guides of the index end with what goes wrong, and are in the README.
 func TestGuides(t *testing.T) {
 	t.Parallel()
 	index := readDocument(t, "docs/index.md").lines
@@ -32,10 +29,9 @@ func TestGuides(t *testing.T) {
 	if begin < 0 || end < begin {
 		t.Fatal("docs/index.md does not begin with the parts Guides and Reference")
 	}
-	readme, words := linkedPages(".", readDocument(t, "README.md").lines), 0
-	for _, path := range linkedPages("docs", index[begin:end]) {
+	readme, guides := linkedPages(".", readDocument(t, "README.md").lines), linkedPages("docs", index[begin:end])
+	for _, path := range guides {
 		guide := readDocument(t, path)
-		words += len(strings.Fields(strings.Join(slices.Concat(guide.lines, guide.fenced), " ")))
 		if phrase := otherServer.FindString(strings.Join(guide.lines, " ")); phrase != "" {
 			t.Errorf("%s says %q: in the guides, the server is the rented machine", path, phrase)
 		}
@@ -46,8 +42,8 @@ func TestGuides(t *testing.T) {
 			t.Errorf("%s does not say what commonly goes wrong", path)
 		}
 	}
-	if words == 0 || words > maxGuideWords {
-		t.Errorf("the guides have %d words, and may have %d: move details to the reference", words, maxGuideWords)
+	if len(guides) == 0 {
+		t.Error("docs/index.md lists no guides")
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 
 	"stellar.io/stellar/api"
 	"stellar.io/stellar/internal/cluster/monitor"
-	"stellar.io/stellar/internal/observe/health"
 	"stellar.io/stellar/internal/service/catalog"
 	"stellar.io/stellar/ipam"
 )
@@ -14,7 +13,7 @@ func (n *Node) newCatalog() *catalog.Keeper {
 	c := n.opts.Config
 	return catalog.New(catalog.Config{
 		Node: n.id.ID, Name: n.id.Name, Version: n.opts.Version.Version, RunDir: c.RunDir, DataDir: c.DataDir,
-		Listeners: health.FDStore{}, Logger: n.log,
+		Listeners: n.opts.Listeners, Logger: n.log,
 	})
 }
 

@@ -59,6 +59,8 @@ type Options struct {
 	// does. DNSVersion is that of the server that it starts.
 	StartDNS   func() error
 	DNSVersion string
+	// Listeners keeps the discovery sockets open from one Node to the next. If it is nil, the Node gets its own store.
+	Listeners *health.FDStore
 }
 
 // Node is one node's process. Make it with New, run it with Run.
@@ -112,6 +114,9 @@ func New(opts Options) (*Node, error) {
 	}
 	if opts.Logs == nil {
 		opts.Logs = logs.New(slog.LevelInfo)
+	}
+	if opts.Listeners == nil {
+		opts.Listeners = health.NewFDStore()
 	}
 	dir := opts.Config.DataDir
 	if err := atomicfile.Sweep(filepath.Join(dir, requestDir)); err != nil {

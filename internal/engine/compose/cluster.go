@@ -166,7 +166,7 @@ func (c *Cluster) Down(ctx context.Context, cl *client.Client, services []string
 	return left
 }
 
-// endedSettings describes the grants and allowed sources that have ended with their networks, each with the command that restores it.
+// endedSettings describes the grants, allowed sources and discovery that have ended with their networks, each with the command that restores it.
 func (c *Cluster) endedSettings(before, after []api.Network, grants []api.NetworkGrant) (list []string) {
 	gone := func(name string) bool { _, exists := NetworkNamed(after, name); return !exists }
 	for _, g := range grants {
@@ -179,6 +179,9 @@ func (c *Cluster) endedSettings(before, after []api.Network, grants []api.Networ
 		}
 	}
 	for _, n := range before {
+		if gone(n.Name) && n.Discovery {
+			list = append(list, fmt.Sprintf("discovery has ended with the network %s; after the next `up`, type `stellar network set %[1]s --discovery`", n.Name))
+		}
 		if gone(n.Name) && n.AllowFrom != c.defaultAllowFrom(n) {
 			list = append(list, fmt.Sprintf("the allowed sources of %s have ended with the network; after the next `up`, type `stellar network set %[1]s --allow-from %s`", n.Name, n.AllowFrom))
 		}

@@ -9,35 +9,50 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// FDStore is systemd's file descriptor store, which keeps listeners open while the service restarts. Outside systemd
-// it keeps nothing.
-type FDStore struct{}
+// FDStore keeps listeners open while the agent restarts. systemd's file descriptor store holds them between two
+// processes, and FDStore holds a copy of each for a restart within this process. It is not safe for concurrent use.
+type FDStore struct{ files map[string]*os.File }
 
-// Inherited returns the listeners that systemd has passed to this process, by name. Later calls return none.
-func (FDStore) Inherited() map[string]*net.UnixListener {
-	listeners := map[string]*net.UnixListener{}
+// NewFDStore takes the listeners that systemd has passed to this process. A process calls it once, before it starts a program.
+func NewFDStore() *FDStore {
+	s := &FDStore{files: map[string]*os.File{}}
 	for _, file := range activation.Files(true) {
-		l, _ := net.FileListener(file) // Store passes only listeners.
+		s.files[file.Name()] = file
+	}
+	return s
+}
+
+// Inherited returns new descriptors of the stored listeners, by name. The caller closes them.
+func (s *FDStore) Inherited() map[string]*net.UnixListener {
+	listeners := map[string]*net.UnixListener{}
+	for name, file := range s.files {
+		l, _ := net.FileListener(file) // After an error, the caller creates a new listener.
 		if listener, ok := l.(*net.UnixListener); ok {
-			listeners[file.Name()] = listener
+			listeners[name] = listener
 		}
-		_ = file.Close() // The listener has its own descriptor.
 	}
 	return listeners
 }
 
-// Store passes l to systemd, and replaces any listener that is stored under the same name.
-func (s FDStore) Store(name string, l *net.UnixListener) error {
+// Store replaces the named listener.
+func (s *FDStore) Store(name string, l *net.UnixListener) error {
 	raw, err := l.SyscallConn()
 	if err := errors.Join(err, s.Remove(name)); err != nil {
 		return err
 	}
+	file, err := l.File()
+	if err != nil {
+		return err
+	}
+	s.files[name] = file
 	controlErr := raw.Control(func(fd uintptr) { err = notifyWithRights("FDSTORE=1\nFDNAME="+name, unix.UnixRights(int(fd))) })
 	return errors.Join(controlErr, err)
 }
 
-// Remove makes systemd close its copy of a listener. An unknown name is no error.
-func (FDStore) Remove(name string) error {
+// Remove closes the stored copies of a listener. An unknown name is no error.
+func (s *FDStore) Remove(name string) error {
+	_ = s.files[name].Close() // It fails only for an unknown name.
+	delete(s.files, name)
 	return notifyWithRights("FDSTOREREMOVE=1\nFDNAME="+name, nil)
 }
 

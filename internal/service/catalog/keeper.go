@@ -38,7 +38,7 @@ type Config struct {
 
 // ListenerStore keeps sockets open while the agent restarts, so that clients wait instead of failing.
 type ListenerStore interface {
-	// Inherited returns the listeners that the previous process has stored, by name. Later calls return none.
+	// Inherited returns the listeners that an earlier Keeper has stored, by name.
 	Inherited() map[string]*net.UnixListener
 	Store(name string, l *net.UnixListener) error
 	Remove(name string) error
@@ -71,6 +71,7 @@ type Keeper struct {
 	subscriptions map[subscriptionKey]*subscription
 	sockets       *sockets
 	stopFollowing func() // nil while discovery is off
+	reportsLost   bool   // The saved reports could not be read, so a proxy may have routes that this node does not know.
 }
 
 // outcome is what other goroutines see of a round. It is immutable.
@@ -89,7 +90,6 @@ type networkOutcome struct {
 // New returns a Keeper that has not started.
 func New(cfg Config) *Keeper {
 	k := &Keeper{cfg: cfg, wake: make(chan struct{}, 1), file: newStateFile(cfg.DataDir), subscriptions: map[subscriptionKey]*subscription{}}
-	// The inherited listeners are taken now, before the agent starts a program that would inherit them too.
 	k.sockets = &sockets{cfg: cfg, open: map[string]*socket{}, inherited: cfg.Listeners.Inherited()}
 	k.published.Store(&outcome{replaced: make(chan struct{})})
 	return k
@@ -111,6 +111,7 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 	saved, err := k.file.load()
 	if err != nil {
 		k.cfg.Logger.Warn("cannot read the saved reports of discovery", "err", err)
+		k.reportsLost = true
 	}
 	if isMember {
 		k.state = saved
@@ -160,7 +161,7 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 		if local != nil {
 			out.own = reports[k.cfg.Node]
 		}
-		if s := k.sockets.open[name]; s != nil && k.isListable(n, s) {
+		if s := k.sockets.open[name]; s != nil && k.isListable(n, s, unreachable) {
 			out.isListed, out.containers = true, merge(n.Members, reports, unreachable)
 			s.list.Set(n.Network, out.containers)
 		}
@@ -172,13 +173,16 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 
 // isListable reports whether the socket may answer. The first answer needs a saved or received report of each member.
 // A peer without a report is skipped after firstReportTimeout, on the assumption that no proxy has routes to that peer.
-func (k *Keeper) isListable(n network, s *socket) bool {
+// After a loss of the saved reports, only an unreachable peer is skipped.
+func (k *Keeper) isListable(n network, s *socket, unreachable func(ipam.NodeID) bool) bool {
 	if chans.Closed(s.list.Ready()) {
 		return true
 	}
 	for _, m := range n.Members {
 		sub := k.subscriptions[subscriptionKey{n.Name, m.ID}]
-		if isAwaited := sub == nil || !sub.overdue(); isAwaited && k.state.Reports[n.Name][m.ID] == nil {
+		mayHaveRoutes := k.reportsLost && !unreachable(m.ID)
+		isAwaited := sub == nil || !sub.overdue() || mayHaveRoutes
+		if isAwaited && k.state.Reports[n.Name][m.ID] == nil {
 			return false
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"stellar.io/stellar/internal/cluster/replica"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
@@ -205,5 +206,31 @@ func TestListenAfterDocker(t *testing.T) {
 	cleanErr := errors.Join(l.Close(), Clean(dir, dir))
 	if left, err := os.ReadDir(filepath.Dir(path)); err != nil || cleanErr != nil || len(left) > 0 {
 		t.Errorf("Clean does not leave an empty directory: %v, %v, %v", left, err, cleanErr)
+	}
+}
+
+func TestNoPartialListAfterLostReports(t *testing.T) {
+	t.Parallel()
+	if r := localReport(nodeID("a"), "public", &inventory.Snapshot{DockerErr: errors.New("stopped")}, nil); r != nil {
+		t.Errorf("a first report without Docker's containers: %+v", r)
+	}
+	a, b := newTestNodes(t, ipam.VersionOf("new"))
+	if err := os.WriteFile(filepath.Join(a.cfg.DataDir, fileName), []byte("{"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range []*testNode{a, b} {
+		n.switchOn()
+		n.start()
+	}
+	a.connect(running("proxy", "10.1.0.2"))
+	a.warns("node b has not reported")
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if list, err := dockerstate.NewAPI(socketPath(a.cfg.RunDir, ipam.DefaultNetwork)).List(ctx); err == nil {
+		t.Errorf("the socket answers with %d containers", len(list))
+	}
+	b.connect(running("web", "10.1.1.2"))
+	if got := a.count(); got != 2 {
+		t.Errorf("the first list has %d containers", got)
 	}
 }

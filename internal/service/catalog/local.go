@@ -15,8 +15,11 @@ import (
 )
 
 // localReport returns this node's report for a network. The containers of an engine that does not answer stay as in
-// the previous report, which may be nil. It is pure.
+// the previous report. Without a previous report the result is then nil, because a partial report would delete routes. It is pure.
 func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, previous *report) *report {
+	if isPartial := now.DockerErr != nil || now.ContainerdErr != nil; isPartial && previous == nil {
+		return nil
+	}
 	inNetwork := map[events.Key]bool{}
 	for _, c := range now.Containers {
 		inNetwork[c.Key] = slices.Contains(c.Networks, network) && !c.Stray

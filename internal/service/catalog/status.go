@@ -19,10 +19,10 @@ import (
 // problems says why a network's list is incomplete or may be out of date.
 func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error) (list []string) {
 	if socketErr != nil {
-		list = append(list, problem("remove that obstacle; the agent retries by itself", "cannot open the socket: %v", socketErr))
+		list = append(list, problem("check that "+k.cfg.RunDir+" is writable; the agent retries by itself", "cannot open the socket: %v", socketErr))
 	}
 	if k.file.err != nil {
-		list = append(list, problem("df -h "+k.cfg.DataDir, "a restart of the agent may lose routes: %v", k.file.err))
+		list = append(list, problem("df -h "+k.cfg.DataDir, "cannot save the list of containers, so a proxy may lose routes when the agent restarts: %v", k.file.err))
 	}
 	if local != nil && local.DockerErr != nil {
 		list = append(list, problem("systemctl start docker", "Docker's containers on this node may be out of date: %v", local.DockerErr))
@@ -72,7 +72,7 @@ func (r *report) problems(m member) (list []string) {
 			names += fmt.Sprintf(" and %d more", more)
 		}
 		list = append(list, problem("shorten the labels, or remove containers from the network",
-			"node %s leaves out %.1500s: the limits are %d KiB for a container with its labels, and %d MiB and %d containers for a node",
+			"node %s leaves out %.1500s, because these containers exceed a limit: %d KiB for a container with its labels, and %d MiB and %d containers for a node",
 			m.Name, names, maxContainerBytes>>10, maxReportBytes>>20, maxContainers))
 	}
 	if i := slices.IndexFunc(r.Containers, func(e entry) bool { return !m.owns(e) }); i >= 0 {

@@ -14,11 +14,18 @@ import (
 	"stellar.io/stellar/events"
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
+	"stellar.io/stellar/ipam"
 )
 
 // containerdContainers returns the containers of nerdctl, ctr and other direct clients of containerd.
 func (s *scan) containerdContainers(ctx context.Context) (list []Container, err error) {
-	for key, name := range s.Agent.Containers() {
+	names := s.Agent.Containers()
+	for key, own := range s.endpoints { // A restarted agent knows an endpoint before it has inspected the container.
+		if _, known := names[key]; !known && own[0].Owner.Kind == ipam.OwnerContainer {
+			names[key] = ""
+		}
+	}
+	for key, name := range names {
 		if !s.mayCover(key, name) {
 			continue
 		}
