@@ -148,5 +148,5 @@ func (b *Backend) place(p *parts, f *trace.Facts, place *trace.Place) (done func
 		return done
 	}
 	place.NS, place.PID = ns.FD(), e.PID
-	return func() { ns.Close() }
+	return func() { _ = ns.Close() } // The namespace was only read.
 }
