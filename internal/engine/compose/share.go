@@ -125,7 +125,7 @@ func (s *Share) elsewhere() string {
 	var parts []string
 	for _, p := range s.peers {
 		services := p.Services
-		if known := filter(services, s.whole.Has); len(known) > 0 && s.wholeKnown { // without those that have left the file
+		if known := filter(services, s.whole.Has); len(known) > 0 && s.wholeKnown { // Services that have left the file are omitted.
 			services = known
 		}
 		parts = append(parts, cmp.Or(strings.Join(services, ", "), "stopped services")+" on "+p.Node)

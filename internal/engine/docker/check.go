@@ -29,7 +29,8 @@ func CheckProjects(ctx context.Context, cl *client.Client, docker string, report
 	var group errgroup.Group
 	group.SetLimit(4)
 	for _, p := range all {
-		inUse := len(p.Services) > 0 && (p.Up || p.Joined || len(p.Running) > 0)
+		isDeployed := p.Up || p.Joined || len(p.Running) > 0
+		inUse := len(p.Services) > 0 && isDeployed
 		if files := filesOf(p); files != nil && inUse {
 			k := &projectCheck{cl: cl, docker: docker, own: p, all: all, files: files}
 			checks = append(checks, k)
