@@ -101,7 +101,10 @@ func (p *parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, r
 	peer := probed.ByName(node)
 	t.Relay, t.RTT = peer.Relay, peer.RTT
 	for _, f := range p.Ways.Findings(w.Peers, probed) {
-		if t.Wrong.Code == "" && (f.Subject == node || peer.RelayDown && f.Subject == peer.Relay || f.Subject == self || f.Subject == w.Router.String()) {
+		aboutEnd := f.Subject == node || f.Subject == self
+		aboutDeadRelay := peer.RelayDown && f.Subject == peer.Relay
+		aboutPath := aboutEnd || aboutDeadRelay || f.Subject == w.Router.String()
+		if t.Wrong.Code == "" && aboutPath {
 			t.Wrong = f
 		}
 	}

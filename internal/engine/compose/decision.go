@@ -41,7 +41,7 @@ func (s *Share) homeOf(service string) string {
 	return s.machinesOf(service)
 }
 
-// decision is what a command that creates containers does on this machine.
+// decision lists the services that a command starts on this machine, the change of the record, and the messages.
 type decision struct {
 	services []string // to start, sorted
 	change   api.PlacementChange

@@ -81,7 +81,9 @@ func (c *Compose) overridePath() string {
 func (c *Compose) selects(project *compose.Project) bool {
 	share := c.cluster.Share
 	for name, s := range project.Services {
-		if !c.alone && len(s.Profiles) == 0 && (len(share.Here()) > 0 || c.line.Verb == "down") && !slices.Contains(share.Here(), name) {
+		userHasChosen := len(share.Here()) > 0 || c.line.Verb == "down"
+		wouldStartUnasked := len(s.Profiles) == 0 && !slices.Contains(share.Here(), name)
+		if !c.alone && userHasChosen && wouldStartUnasked {
 			return true
 		}
 	}

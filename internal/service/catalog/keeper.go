@@ -74,7 +74,7 @@ type Keeper struct {
 	reportsLost   bool   // The saved reports could not be read, so a proxy may have routes that this node does not know.
 }
 
-// outcome is what other goroutines see of a round. It is immutable.
+// outcome is the result of a round, which other goroutines read. It is immutable.
 type outcome struct {
 	networks map[string]networkOutcome
 	replaced chan struct{} // closed by the next round; nil once Run has ended
