@@ -14,7 +14,9 @@ nav:
   - Start: index.md
   - Guides:
       - Getting started: getting-started.md
+      - Add Stellar to a Docker host: guides/existing-host.md
       - Run your compose files: guides/compose.md
+      - Split a project with git and profiles: guides/git.md
       - Update a project: guides/update.md
       - Move a service: guides/move-service.md
       - One proxy for all projects: proxy.md
@@ -35,6 +37,8 @@ nav:
           - Performance: performance.md
       - Containers:
           - Compose: compose.md
+          - Compose with Docker: compose-docker.md
+          - Compose with nerdctl: compose-nerdctl.md
           - Services: services.md
           - Converting Docker's networks: docker-networks.md
           - stellar run: run.md

@@ -20,7 +20,7 @@ import (
 // containers. What programs answer is written into the steps, and Docker's side proves it right.
 
 // differencesHeading precedes the manual's table of differences.
-const differencesHeading = "### Differences from Docker"
+const differencesHeading = "## Differences from Docker"
 
 // secretValue is the value of a variable that no output may show.
 const secretValue = "hunter2-s3cret"
@@ -59,7 +59,7 @@ func differential(t *testing.T, file string, images []testx.Image, steps func(*e
 		}
 	})
 	if diff := cmp.Diff(transcripts[0], transcripts[1]); diff != "" {
-		t.Errorf("differences that docs/compose.md does not list (-docker +stellar):\n%s", diff)
+		t.Errorf("differences that docs/compose-nerdctl.md does not list (-docker +stellar):\n%s", diff)
 	}
 }
 
@@ -210,19 +210,19 @@ func (s *engineSide) is(what, got, want string) {
 // listed returns the side's own of two expected values. The table of differences must have a row that begins with row.
 func (s *engineSide) listed(row, docker, stellar string) string {
 	s.t.Helper()
-	if wantListed(s.t, differencesHeading, row); s.docker != nil {
+	if wantListed(s.t, "docs/compose-nerdctl.md", differencesHeading, row); s.docker != nil {
 		return docker
 	}
 	return stellar
 }
 
-// wantListed checks that the manual's table after a heading has a row that begins with row.
-func wantListed(t *testing.T, heading, row string) {
+// wantListed checks that the table under a heading of a manual page has a row that begins with row.
+func wantListed(t *testing.T, page, heading, row string) {
 	t.Helper()
-	manual, err := os.ReadFile("../docs/compose.md")
+	manual, err := os.ReadFile("../" + page)
 	_, table, _ := strings.Cut(string(manual), heading)
 	if table, _, _ = strings.Cut(table, "\n#"); err != nil || !strings.Contains(table, "\n| "+row) {
-		t.Errorf("docs/compose.md lists no difference %q: %v", row, err)
+		t.Errorf("%s lists no difference %q: %v", page, row, err)
 	}
 }
 

@@ -23,7 +23,7 @@ import (
 // a server with ufw, and one behind a NAT. After the first `stellar compose up`, all steps are Docker's commands.
 
 // splitDifferencesHeading precedes the manual's table of differences.
-const splitDifferencesHeading = "### Differences from one Docker host"
+const splitDifferencesHeading = "## Differences from one Docker host"
 
 // The resolvers on the internet's router. The hosts use the first.
 const hostResolver, otherResolver = "192.0.2.254", "192.0.2.253"
@@ -73,7 +73,7 @@ func splitDifferential(t *testing.T, setup splitSetup, file string, groups [][]s
 		}
 	})
 	if diff := cmp.Diff(transcripts[0], transcripts[1]); diff != "" {
-		t.Errorf("differences that docs/compose.md does not list (-docker +stellar):\n%s", diff)
+		t.Errorf("differences that docs/compose-docker.md does not list (-docker +stellar):\n%s", diff)
 	}
 }
 
@@ -235,7 +235,7 @@ func (s *splitSide) shows(service, portAndPath, want string) {
 // listed returns what two services on one machine see, or what those on different ones do. The manual must list that difference.
 func (s *splitSide) listed(row string, apart bool, together, split string) string {
 	s.t.Helper()
-	if wantListed(s.t, splitDifferencesHeading, row); apart {
+	if wantListed(s.t, "docs/compose-docker.md", splitDifferencesHeading, row); apart {
 		return split
 	}
 	return together

@@ -236,7 +236,7 @@ func (w *World) Bridged(s Source) bool {
 	return s.Kind == FromContainer && w.Containers[s.Index].Client == DockerBridge
 }
 
-// OnOneBridge reports whether a source is on the same bridge of Docker as an endpoint. They know each other by Docker's addresses (compose.md).
+// OnOneBridge reports whether a source is on the same bridge of Docker as an endpoint. They know each other by Docker's addresses (compose-docker.md).
 func (w *World) OnOneBridge(s Source, e Endpoint) bool {
 	if !w.Bridged(s) || e == Outside || !w.Bridged(Source{FromContainer, e.Container}) {
 		return false
@@ -245,7 +245,7 @@ func (w *World) OnOneBridge(s Source, e Endpoint) bool {
 }
 
 // SeesGateway reports whether a path's container sees its gateway as the source: it is on a bridge of Docker that
-// lacks its default route, and the source is outside that network (compose.md).
+// lacks its default route, and the source is outside that network (compose-docker.md).
 func (w *World) SeesGateway(p Path) bool {
 	side := w.primary(p.To) != p.Network || w.Networks[p.Network].Internal
 	return p.At == AtContainer && w.Containers[p.To].Client == DockerBridge && side && (p.From.Kind != FromContainer || w.SourceNetwork(p) != p.Network)
