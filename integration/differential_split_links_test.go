@@ -1,0 +1,31 @@
+//go:build release
+
+package integration
+
+import "testing"
+
+const splitLinksFile = splitPageService + `
+services:
+  app: {<<: *page, links: ["db:database"]}
+  other: *page
+  db: {<<: *page, environment: {WHO: db}}
+`
+
+// TestDifferentialSplitLinks checks that an alias in `links` resolves across machines, and only for the service that
+// declares the link. A plain `docker compose up` keeps the alias as long as it reads Stellar's override file.
+func TestDifferentialSplitLinks(t *testing.T) {
+	t.Parallel()
+	groups := [][]string{{"app", "other"}, {"db"}} // With only two groups, every seed separates app from db.
+	splitDifferential(t, splitSetup{seed: 1}, splitLinksFile, groups, func(s *splitSide) {
+		byNameAndAlias := fetches("db", "database")
+		s.answers("app", byNameAndAlias, "db db")
+		s.answers("other", byNameAndAlias, "db -")
+
+		s.settle()
+		s.everywhere("up -d --force-recreate")
+		s.answers("app", byNameAndAlias, "db db")
+
+		s.at("app").must("-f compose.yaml up -d --no-deps app") // With -f, compose does not read the override file.
+		s.answers("app", byNameAndAlias, s.listed("an alias in `links`", s.apart("app", "db"), "db db", "db -"))
+	})
+}
