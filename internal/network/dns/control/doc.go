@@ -1,3 +1,3 @@
-// Package control defines the protocol of the DNS server's local socket. The agent and the commands
-// use its Client and its probes. During an upgrade, the two ends may be of different releases.
+// Package control defines the protocol of the DNS server's local control socket, and provides the Client and the probes
+// that the agent and the CLI use. During an upgrade, the client and the server may run different releases.
 package control

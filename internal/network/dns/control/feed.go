@@ -10,14 +10,15 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// Feed sends what next returns for the server's Protocol, until ctx ends, next fails or the server
-// has gone. It always returns an error.
+// Feed streams zone updates to the DNS server. It gets each update by calling next with the server's protocol version.
+// Feed runs until ctx ends, next fails or the server disconnects, and it always returns an error.
 func (c *Client) Feed(ctx context.Context, next func(ctx context.Context, protocol int) (zone.Update, error)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	c = newClient(c.path, cancel)
 	defer c.Close()
-	// The end of this call's connection ends the feed, so no other process can receive it.
+	// The feed is canceled when the connection of this status request closes. So the updates cannot reach a replacement
+	// server, which might have another protocol version.
 	status, err := c.Status(ctx)
 	if err != nil {
 		return err

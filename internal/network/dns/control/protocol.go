@@ -4,53 +4,54 @@ import (
 	"net/netip"
 )
 
-// The local socket speaks HTTP. Who may open it may read; only the server's own user, whose
-// the agent is, may change.
+// The HTTP paths of the control socket. Any user who can open the socket may query the server. Only root and the
+// server's own user may change the server's state or read PathZone.
 const (
-	PathFeed    = "/feed"    // POST: updates as lines of JSON, for as long as the agent lives
-	PathNames   = "/names"   // GET: []Entry
-	PathQuery   = "/query"   // POST: a question as DNS has it; the answer that containers of ?network= get, or ?client=ADDRESS
-	PathAskers  = "/askers"  // GET: the []Asker of ?name=
-	PathStatus  = "/status"  // GET: Status
-	PathStop    = "/stop"    // POST
-	PathProbe   = "/probe"   // POST: probes the upstream servers; []Upstream
-	PathPeers   = "/peers"   // POST: a monitor.Update; the monitor.Snapshot
-	PathSucceed = "/succeed" // POST: the path of the program
-	// PathZone returns the zone as an Update. With ?node=ID it has only that node's hosts and the
-	// fetched ones.
+	PathFeed    = "/feed"    // POST streams zone updates as JSON lines for as long as the agent runs.
+	PathNames   = "/names"   // GET returns all names as []zone.Entry.
+	PathQuery   = "/query"   // POST answers a wire-format DNS query on behalf of ?client=ADDRESS or ?network=NAME.
+	PathAskers  = "/askers"  // GET returns the []zone.Asker for ?name=NAME.
+	PathStatus  = "/status"  // GET returns the Status.
+	PathStop    = "/stop"    // POST stops the server.
+	PathProbe   = "/probe"   // POST probes the upstream resolvers and returns []Upstream.
+	PathPeers   = "/peers"   // POST applies a monitor.Update and returns a PeersReply.
+	PathSucceed = "/succeed" // POST replaces the server with the executable whose path is in the body.
+	// PathZone returns the zone as a zone.Update. With ?node=ID, the hosts are limited to that node's hosts and the
+	// hosts that were fetched directly from peers.
 	PathZone = "/zone"
-	// PathRelay takes a Relay by POST. A server that lacks its socket answers 101, then reads the
-	// descriptor with one byte, and confirms with another.
+	// PathRelay accepts a Relay by POST. If the server does not have the relay's UDP socket yet, it answers with status
+	// 101. The client then sends one byte with the file descriptor attached, and the server confirms with one byte.
 	PathRelay = "/relay"
-	// PathRelayTCP is PathRelay for the descriptors of dnsrelay.OpenTCP. Servers of earlier releases answer 404.
+	// PathRelayTCP works like PathRelay, but passes the TCP sockets from dnsrelay.OpenTCP. Servers of earlier releases
+	// answer with status 404.
 	PathRelayTCP = "/relay/tcp"
 )
 
-// Protocol is raised when a server must understand more of the feed. A server of protocol 0
-// ignores Settings.Forwarded.
+// Protocol is the version of the zone update format. It is incremented when updates gain content that the server must
+// understand. For example, a server of version 0 ignores Settings.Forwarded.
 const Protocol = 4
 
-// The first protocols whose servers understand Update.IPv6, Update.ChangedRecords and Update.Placed.
+// These protocol versions introduced Update.IPv6, Update.ChangedRecords and Update.Placed, respectively.
 const ProtocolIPv6, ProtocolRecords, ProtocolPlaced = 2, 3, 4
 
-// Status is what the server tells about itself.
+// Status describes the state of the DNS server.
 type Status struct {
 	Version   string     `json:"version"`
 	Protocol  int        `json:"protocol"`
 	Listen    netip.Addr `json:"listen,omitzero"`
-	Bound     bool       `json:"bound"`             // it holds the port at Listen
-	Current   bool       `json:"current"`           // the agent tells what is new
-	Problem   string     `json:"problem,omitempty"` // why it does not answer
+	Bound     bool       `json:"bound"`             // The server has bound its port on the Listen address.
+	Current   bool       `json:"current"`           // The agent is keeping the zone up to date.
+	Problem   string     `json:"problem,omitempty"` // why the server cannot answer queries
 	Questions uint64     `json:"questions"`
-	Refused   uint64     `json:"refused"`          // beyond a container's share
-	Silent    []string   `json:"silent,omitempty"` // dead machines
-	// Upstreams are the host's resolvers, as of their last queries and probes.
+	Refused   uint64     `json:"refused"`          // the number of queries over a container's rate limit
+	Silent    []string   `json:"silent,omitempty"` // the names of the machines that are considered dead
+	// Upstreams lists the host's resolvers, each with the result of its latest query or probe.
 	Upstreams []Upstream `json:"upstreams,omitempty"`
 }
 
 // Upstream is one of the host's resolvers.
 type Upstream struct {
 	Address netip.AddrPort `json:"address"`
-	// Problem says why it resolves nothing, such as "does not answer"; "" if it works.
+	// Problem says why the resolver fails, such as "does not answer". It is empty if the resolver works.
 	Problem string `json:"problem,omitempty"`
 }

@@ -19,29 +19,32 @@ import (
 	"stellar.io/stellar/internal/linux/dnsrelay"
 )
 
-// Relay describes a container of Docker whose queries for 127.0.0.11 come to this server; see package dnsrelay. The server
-// answers the cluster's names, and passes each other query to Docker's server, inside the container's namespace.
+// Relay describes a Docker container whose queries to 127.0.0.11 are redirected to Stellar's DNS server; see package
+// dnsrelay. The server answers queries for the cluster's names. It passes all other queries to Docker's embedded DNS
+// server inside the container's network namespace.
 type Relay struct {
-	Owner     string     `json:"owner"`     // as in Host
-	Namespace uint64     `json:"namespace"` // the inode of its network namespace
-	Client    netip.Addr `json:"client"`    // its first lease
-	// DockerNames are the names that Docker has for it, sorted, in lower case.
+	Owner     string     `json:"owner"`     // NAMESPACE/CONTAINER, as in zone.Host.Owner
+	Namespace uint64     `json:"namespace"` // the inode of the container's network namespace
+	Client    netip.Addr `json:"client"`    // the container's first Stellar address
+	// DockerNames are the names that Docker's DNS server resolves for this container, sorted and in lower case.
 	DockerNames []string          `json:"dockerNames,omitempty"`
 	Links       []DockerLink      `json:"links,omitempty"`
-	Failover    dnsrelay.Failover `json:"-"` // for a container without Docker's server
-	// StrayAddrs are Docker's addresses of a stray copy of a compose service. No other container gets them in an answer.
+	Failover    dnsrelay.Failover `json:"-"` // set only if the container does not use Docker's DNS server
+	// StrayAddrs are the container's Docker-assigned addresses if the container is a stray copy of a compose service
+	// whose data is on another machine. The server omits these addresses from its answers to other containers.
 	StrayAddrs []netip.Addr `json:"strayAddrs,omitempty"`
 }
 
-// DockerLink is a container's place in a Docker network that is a part of a Stellar network.
+// DockerLink describes a container's attachment to a Docker network that belongs to a Stellar network.
 type DockerLink struct {
 	Network       string     `json:"network"`
 	DockerNetwork string     `json:"dockerNetwork"`
 	Lease         netip.Addr `json:"lease"`
-	Addr          netip.Addr `json:"addr"` // that Docker has picked
+	Addr          netip.Addr `json:"addr"` // the address that Docker assigned
 }
 
-// DockerNetwork returns the container's Docker network that is a part of a Stellar network, or "".
+// DockerNetwork returns the name of the Docker network that connects the container to the given Stellar network, or ""
+// if there is none.
 func (r *Relay) DockerNetwork(network string) string {
 	for _, link := range r.Links {
 		if link.Network == network {
@@ -51,7 +54,7 @@ func (r *Relay) DockerNetwork(network string) string {
 	return ""
 }
 
-// DockerHas reports whether a name, in lower case and with its last dot, is among the DockerNames.
+// DockerHas reports whether name is in DockerNames. name must be in lower case, and may end with a dot.
 func (r *Relay) DockerHas(name string) bool {
 	_, found := slices.BinarySearch(r.DockerNames, strings.TrimSuffix(name, "."))
 	return found
@@ -59,10 +62,12 @@ func (r *Relay) DockerHas(name string) bool {
 
 const relayTimeout = time.Second
 
-// ErrNoServer is returned by SetRelay when no server listens, or an earlier version does.
+// ErrNoServer is returned by SetRelay and SetRelayTCP when no DNS server is listening, or when the server rejects the
+// request, as a server of an earlier release does.
 var ErrNoServer = errors.New("the DNS server takes no sockets now")
 
-// SetRelay describes a relay to the server. It calls open if the server lacks the socket.
+// SetRelay sends a relay's configuration to the server. If the server does not have the relay's UDP socket yet,
+// SetRelay calls open and passes the new socket to the server.
 func (c *Client) SetRelay(ctx context.Context, r Relay, open func() (*net.UDPConn, error)) error {
 	return c.passSockets(ctx, PathRelay, r, func(send func(...int) error) error {
 		socket, err := open()
@@ -79,7 +84,8 @@ func (c *Client) SetRelay(ctx context.Context, r Relay, open func() (*net.UDPCon
 	})
 }
 
-// SetRelayTCP must be called after SetRelay. It calls open if the server lacks the relay's TCP sockets, and closes the descriptors.
+// SetRelayTCP passes a relay's TCP sockets to the server, and must be called after SetRelay. It calls open only if the
+// server does not have the sockets yet, and closes the descriptors after sending them.
 func (c *Client) SetRelayTCP(ctx context.Context, r Relay, open func() ([]int, error)) error {
 	return c.passSockets(ctx, PathRelayTCP, Relay{Owner: r.Owner, Namespace: r.Namespace}, func(send func(...int) error) error {
 		fds, err := open()
@@ -110,7 +116,7 @@ func (c *Client) passSockets(ctx context.Context, path string, r Relay, withSock
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNoServer, err)
 	}
-	defer func() { _ = conn.Close() }() // the server's confirmation is what counts
+	defer func() { _ = conn.Close() }() // a failed close does not affect the handover
 	if err := errors.Join(conn.SetDeadline(time.Now().Add(relayTimeout)), request.Write(conn)); err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 
 // savedZone is the zone that the server had when the agent started.
 type savedZone struct {
-	zone.Update // without Hosts
+	zone.Update // Update.Hosts is nil, because the hosts are kept in the map below.
 	hosts       map[netip.Addr]zone.Host
 }
 
@@ -27,14 +27,14 @@ func newSavedZone(u zone.Update) *savedZone {
 	return z
 }
 
-// base is what the zone has below the nodes' own reports: the replicated state, or the saved
-// zone while that is newer.
+// base is the source of the zone's content before the nodes' own reports are applied on top. It reads from the saved
+// zone while that zone is newer than the replicated state, and from the replicated state otherwise.
 type base struct {
 	state *ipam.State
-	saved *savedZone // nil: the state counts
+	saved *savedZone // nil if the replicated state is the source
 }
 
-// host returns the host at addr, the zero Host if there is none.
+// host returns the host at addr, or the zero Host if there is none.
 func (b base) host(addr netip.Addr) zone.Host {
 	if b.saved != nil {
 		return b.saved.hosts[addr]
@@ -97,22 +97,23 @@ func (b base) records() []zone.Record {
 }
 
 func (b base) ipv6() *zone.IPv6 {
-	if b.saved != nil && b.saved.IPv6 != nil { // earlier releases saved none
+	if b.saved != nil && b.saved.IPv6 != nil { // zones saved by earlier releases lack this field
 		return b.saved.IPv6
 	}
 	return ipv6Of(b.state)
 }
 
 func (b base) peers(self ipam.NodeID) []zone.Peer {
-	if b.saved != nil && len(b.saved.Origin.Peers) > 0 { // earlier releases saved none
+	if b.saved != nil && len(b.saved.Origin.Peers) > 0 { // zones saved by earlier releases lack this field
 		return b.saved.Origin.Peers
 	}
 	return peersOf(b.state, self)
 }
 
-// placedServices returns the services of split projects as the node self sees them. The result is not nil.
+// placedServices returns the services of the compose projects that span machines. A service maps to true if it is
+// placed only on nodes other than self. The result is never nil.
 func (b base) placedServices(self ipam.NodeID) zone.PlacedServices {
-	if b.saved != nil && b.saved.Placed != nil { // earlier releases saved none
+	if b.saved != nil && b.saved.Placed != nil { // zones saved by earlier releases lack this field
 		return b.saved.Placed
 	}
 	placed := zone.PlacedServices{}
@@ -143,7 +144,7 @@ func ipv6Of(s *ipam.State) *zone.IPv6 {
 	return &zone.IPv6{Prefix: s.IPv6Prefix(), On: s.IPv6().IsValid()}
 }
 
-// laptopsOf returns Settings.Laptops of a node.
+// laptopsOf returns the addresses of the laptops and phones that connect to the cluster through node.
 func laptopsOf(s *ipam.State, node ipam.NodeID) (addrs []netip.Addr) {
 	for _, l := range s.Clients() {
 		if l.Node == node {
@@ -153,7 +154,7 @@ func laptopsOf(s *ipam.State, node ipam.NodeID) (addrs []netip.Addr) {
 	return addrs
 }
 
-// withPaths adds to m what the state knows about reaching it.
+// withPaths returns m with the fields that describe how to reach the machine filled in from the replicated state.
 func withPaths(s *ipam.State, m zone.Machine) zone.Machine {
 	f, _ := s.Facts(m.ID)
 	m.LAN, m.Link, m.Hidden = f.LAN, f.Link, f.Hidden
@@ -162,14 +163,14 @@ func withPaths(s *ipam.State, m zone.Machine) zone.Machine {
 		case sub.Network != ipam.DefaultNetwork:
 		case sub.Mode != ipam.ModeRouted:
 			m.Overlay = sub.Gateway()
-		case f.Key != [32]byte{}: // in routed mode the tunnel's interface has the address
+		case f.Key != [32]byte{}: // in routed mode, the tunnel interface has the subnet's first address
 			m.Overlay = sub.Prefix.Addr()
 		}
 	}
 	return m
 }
 
-// fetchLevel is the first ipam.Level whose nodes serve their Report.
+// fetchLevel is the lowest feature level (ipam.Level) at which a node serves its Report to peers.
 const fetchLevel = 3
 
 // peersOf returns the peers of the node self. The result is not nil.
@@ -186,7 +187,7 @@ func peersOf(s *ipam.State, self ipam.NodeID) []zone.Peer {
 		}
 		if at, err := netip.ParseAddrPort(n.Address); err == nil && n.Version.Level() >= fetchLevel {
 			p.Addrs = []netip.AddrPort{at}
-			if facts, _ := s.Facts(n.ID); facts.LAN == own.LAN { // reachable while the uplink is down
+			if facts, _ := s.Facts(n.ID); facts.LAN == own.LAN { // the LAN address works while the uplink is down
 				p.Addrs = slices.Compact([]netip.AddrPort{netip.AddrPortFrom(s.LinkOf(n), at.Port()), at})
 			}
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestViewSkipsUnusableEndpoints: a lease without an interface gives its container no network.
+// TestViewSkipsUnusableEndpoints checks that a network is omitted from a container's Host.Networks if the container's
+// endpoint in that network is unusable and has no interface.
 func TestViewSkipsUnusableEndpoints(t *testing.T) {
 	b := newAgentBed(t)
 	b.led = false
@@ -36,7 +37,8 @@ func TestViewSkipsUnusableEndpoints(t *testing.T) {
 	want("accepted again", "default", "back")
 }
 
-// TestWhoseFirstQueryWaits: only a client whose answers may depend on what the server has not heard yet.
+// TestWhoseFirstQueryWaits checks that the server delays a container's first query only if the answer may depend on
+// container settings that the server has not received yet.
 func TestWhoseFirstQueryWaits(t *testing.T) {
 	b := newAgentBed(t)
 	b.led = false
@@ -58,7 +60,8 @@ func TestWhoseFirstQueryWaits(t *testing.T) {
 	} {
 		b.endpoints = nil
 		b.sync()
-		// A late query of the previous container has used up the wait: the clock of synctest is in the past.
+		// Simulate a late query from the previous container at this address. The synctest clock is in the past, so the
+		// timeout that this query starts has already expired.
 		synctest.Test(t, func(*testing.T) { b.server.Zone().AwaitsHost(addr(at)) })
 
 		b.endpoints = []Endpoint{endpointAt("app", at)}
@@ -95,7 +98,8 @@ func TestParseLinks(t *testing.T) {
 	}
 }
 
-// TestViewFollowsLeases: without a leader, and across a restart of the agent.
+// TestViewFollowsLeases checks that a container's networks and links in the zone follow its leases, even without a
+// leader and across a restart of the agent.
 func TestViewFollowsLeases(t *testing.T) {
 	b := newAgentBed(t)
 	b.led = false

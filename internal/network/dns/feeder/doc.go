@@ -1,3 +1,3 @@
-// Package feeder is the agent's side of DNS. The Announcer publishes this node's names, the Feeder sends
-// the cluster's names to the DNS server, and the RelayKeeper passes it the sockets of Docker's containers.
+// Package feeder is the agent's side of DNS. The Announcer publishes this node's names. The Feeder sends the cluster's
+// names to the DNS server. The RelayKeeper passes the DNS sockets of Docker containers to the DNS server.
 package feeder

@@ -7,14 +7,15 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// isPlain reports whether a container that has not started will get the answers of any client in
-// its network. Docker's fallback names are known only at the attach.
+// isPlain reports whether a container that has not started yet will get the same DNS answers as any other client in its
+// network. A Docker container never qualifies, because its fallback names are unknown until it is attached.
 func isPlain(h zone.Host, e Endpoint) bool {
 	return e.Known && !e.Unusable && !e.Multihomed && dockerstate.PlainNamespace(e.Owner.Namespace) != dockerstate.Namespace &&
 		h.Project == "" && len(h.Networks)+len(h.Links)+len(h.Resolvers)+len(h.FallbackNames) == 0
 }
 
-// pendingSince returns Update.Plain for a server that knows an earlier observation, which may be nil.
+// pendingSince returns the entries of o.pending that changed since the earlier observation, for use as Update.Plain. A
+// removed entry maps to false. If earlier is nil, all entries are returned.
 func (o *observation) pendingSince(earlier *observation) map[netip.Addr]bool {
 	if earlier == nil {
 		return o.pending

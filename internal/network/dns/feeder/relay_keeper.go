@@ -20,11 +20,11 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
-// maxRelayRetry is the longest pause between two attempts to pass on a container's sockets.
+// maxRelayRetry is the longest delay between two attempts to pass a container's sockets to the DNS server.
 const maxRelayRetry = 10 * time.Second
 
-// RelayKeeper is the agent's side of the relays. It remembers the running containers, so that a DNS server that has
-// been restarted gets their sockets again. Make it with NewRelayKeeper, run it with Run.
+// RelayKeeper opens DNS sockets inside Docker containers and passes them to the DNS server. It remembers the running
+// containers, so that it can pass new sockets to a restarted server. Create it with NewRelayKeeper, and then call Run.
 type RelayKeeper struct {
 	client *control.Client
 	log    *slog.Logger
@@ -34,29 +34,33 @@ type RelayKeeper struct {
 
 	mu      sync.Mutex // guards the maps
 	byOwner map[string]*keptRelay
-	unsent  map[string]bool // the owners that Run has to send
+	unsent  map[string]bool // the containers, by Relay.Owner, whose relays Run still has to send
 }
 
-// keptRelay is not changed.
+// keptRelay holds a container's relay configuration and identifies a process in the container's network namespace. It
+// is immutable once stored.
 type keptRelay struct {
 	config control.Relay
 	pid    int
 	exited func() bool
 }
 
-// NewRelayKeeper returns a keeper for the server at a socket.
+// NewRelayKeeper returns a RelayKeeper for the DNS server whose control socket is at the given path.
 func NewRelayKeeper(socket string, log *slog.Logger) *RelayKeeper {
 	return &RelayKeeper{client: control.NewClient(socket), log: log, wake: make(chan struct{}, 1), byOwner: map[string]*keptRelay{}, unsent: map[string]bool{}}
 }
 
-// Set has the server answer the container that the process belongs to. It fills in Relay.Namespace. exited reports whether the
-// pid may be another process's by now. A server that is not running is no error: it gets the socket after Resend.
-// After an error, Run retries.
+// Set makes the DNS server answer the queries of the container in which process pid runs. Set fills in
+// config.Namespace. exited must report whether the process has exited, after which pid may be reused.
+//
+// If the server is not running, Set returns nil, and the server gets the sockets after the next Resend. If Set returns
+// an error, Run retries the handover.
 func (k *RelayKeeper) Set(ctx context.Context, config control.Relay, pid int, exited func() bool) error {
 	r := &keptRelay{config: config, pid: pid, exited: exited}
 	k.mu.Lock()
 	maps.DeleteFunc(k.byOwner, func(_ string, old *keptRelay) bool { return old.exited() })
-	if old := k.byOwner[config.Owner]; old != nil { // the caller may be a sidecar, which can end first
+	// Keep the known process, because the new pid may belong to a sidecar that exits before the container does.
+	if old := k.byOwner[config.Owner]; old != nil {
 		r.pid, r.exited = old.pid, old.exited
 	}
 	k.byOwner[config.Owner] = r
@@ -77,7 +81,7 @@ func (k *RelayKeeper) sendLater(owners ...string) {
 	chans.Notify(k.wake)
 }
 
-// send describes the owner's relay to the server, as it is now.
+// send sends the current relay configuration of the container owner to the DNS server.
 func (k *RelayKeeper) send(ctx context.Context, owner string) error {
 	k.sending.Lock()
 	defer k.sending.Unlock()
@@ -90,7 +94,7 @@ func (k *RelayKeeper) send(ctx context.Context, owner string) error {
 	var stat unix.Stat_t
 	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", r.pid))
 	if err == nil {
-		defer func() { _ = namespace.Close() }() // it was only read
+		defer func() { _ = namespace.Close() }() // the file is read-only
 		err = unix.Fstat(int(namespace.Fd()), &stat)
 	}
 	if err == nil && !r.exited() {
@@ -104,7 +108,7 @@ func (k *RelayKeeper) send(ctx context.Context, owner string) error {
 	return err
 }
 
-// handOver passes the server the sockets that it lacks.
+// handOver sends config to the DNS server, and opens and passes any sockets that the server does not have yet.
 func (k *RelayKeeper) handOver(ctx context.Context, config control.Relay, namespace *os.File) error {
 	rulesWritten := false
 	err := k.client.SetRelay(ctx, config, func() (*net.UDPConn, error) {
@@ -115,7 +119,7 @@ func (k *RelayKeeper) handOver(ctx context.Context, config control.Relay, namesp
 		return err
 	}
 	return k.client.SetRelayTCP(ctx, config, func() ([]int, error) {
-		if !rulesWritten { // the rules of an earlier release lack TCP
+		if !rulesWritten { // rules that an earlier release wrote do not redirect TCP
 			if err := dnsrelay.WriteRules(namespace, config.Failover); err != nil {
 				return nil, err
 			}
@@ -124,7 +128,7 @@ func (k *RelayKeeper) handOver(ctx context.Context, config control.Relay, namesp
 	})
 }
 
-// Resend has all relays described to the server again. It never blocks.
+// Resend asks Run to send all relays to the DNS server again. It never blocks.
 func (k *RelayKeeper) Resend() {
 	k.mu.Lock()
 	owners := slices.Collect(maps.Keys(k.byOwner))
@@ -132,7 +136,7 @@ func (k *RelayKeeper) Resend() {
 	k.sendLater(owners...)
 }
 
-// Run serves Resend and repeats failed handovers until ctx ends.
+// Run sends the relays that Resend has queued, and retries failed handovers, until ctx ends.
 func (k *RelayKeeper) Run(ctx context.Context) error {
 	var retry <-chan time.Time
 	for failures := 0; ; {

@@ -17,7 +17,7 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// TestHandoverIsRetried: the server lets a request time out, first one of Set and then one of Resend.
+// TestHandoverIsRetried checks that the RelayKeeper retries a request that timed out, both after Set and after Resend.
 func TestHandoverIsRetried(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(t.TempDir(), "s")
@@ -26,7 +26,7 @@ func TestHandoverIsRetried(t *testing.T) {
 		t.Fatal(err)
 	}
 	var requests atomic.Int32
-	mux := http.NewServeMux() // like an earlier release, it lacks PathRelayTCP
+	mux := http.NewServeMux() // like a server of an earlier release, the mock does not serve PathRelayTCP
 	mux.HandleFunc(control.PathRelay, func(http.ResponseWriter, *http.Request) {
 		if requests.Add(1)%2 == 1 {
 			<-t.Context().Done()
@@ -37,7 +37,7 @@ func TestHandoverIsRetried(t *testing.T) {
 	t.Cleanup(busy.Close)
 	k := NewRelayKeeper(socket, slog.New(slog.DiscardHandler))
 	var tasks sync.WaitGroup
-	tasks.Go(func() { _ = k.Run(t.Context()) }) // always nil
+	tasks.Go(func() { _ = k.Run(t.Context()) }) // Run always returns nil
 	t.Cleanup(tasks.Wait)
 	awaitRequests := func(want int32) {
 		wait.Until(t, "the handover is repeated", func() error {

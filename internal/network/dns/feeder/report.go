@@ -10,18 +10,19 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// Report is what a node says about its own endpoints.
+// Report lists a node's own endpoints. Peers fetch it directly from the node.
 type Report struct {
-	// Subnets are those for which Hosts is complete.
+	// Subnets are the subnets whose hosts are all listed in Hosts.
 	Subnets []netip.Prefix           `json:"subnets"`
 	Hosts   map[netip.Addr]zone.Host `json:"hosts"`
 }
 
-// Encode returns the report as a peer reads it.
+// Encode returns the report as JSON for a peer, without the data that only this node uses.
 func (r Report) Encode() ([]byte, error) {
 	r.Hosts = maps.Clone(r.Hosts)
 	for addr, h := range r.Hosts {
-		if r.Hosts[addr] = h.Shareable(); h.Owner == "" && h.Name == zone.AddrLabel(addr) { // see withView
+		// Omit the placeholder hosts that withView creates for containers without a valid name.
+		if r.Hosts[addr] = h.Shareable(); h.Owner == "" && h.Name == zone.AddrLabel(addr) {
 			delete(r.Hosts, addr)
 		}
 	}
@@ -32,8 +33,8 @@ func (r Report) covers(addr netip.Addr) bool {
 	return slices.ContainsFunc(r.Subnets, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
-// decodeReport reads a peer's report. It keeps only subnets that the peer holds, and the valid
-// hosts inside them; their node and network are what this node knows of the subnet.
+// decodeReport parses a peer's report. It keeps only the subnets that the peer holds, and the valid hosts in these
+// subnets. Each host's node and network are taken from p, not from the report.
 func decodeReport(data []byte, p zone.Peer) (Report, error) {
 	var in Report
 	if err := json.Unmarshal(data, &in); err != nil {

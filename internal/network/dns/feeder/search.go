@@ -8,10 +8,11 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// maxSearchDomains bounds how many of a container's own search domains a query is tried in.
+// maxSearchDomains is the maximum number of search domains outside the cluster that are recorded for one container.
 const maxSearchDomains = 6
 
-// SetSearch records the search list of the container at addr, for its Host.Search.
+// SetSearch records the DNS search domains of the container at addr. The valid domains outside the cluster become the
+// container's Host.Search.
 func (a *Announcer) SetSearch(addr netip.Addr, domains []string) {
 	var outside []string
 	for _, d := range domains {

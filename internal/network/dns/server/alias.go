@@ -10,13 +10,14 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// mentionsZone reports whether an encoded message may have a name of the zone. It saves
-// decoding the others.
+// mentionsZone reports whether a wire-format DNS message may contain a name in the cluster's zone. This cheap test lets
+// the caller avoid decoding all other messages.
 func mentionsZone(raw []byte) bool {
 	return bytes.Contains(bytes.ToLower(raw), []byte("\x07stellar"))
 }
 
-// follow asks upstream for the target of an alias that leaves the zone, if a has one.
+// follow completes an answer that ends in a CNAME to a name outside the zone, by querying the upstream resolvers for
+// that name. It leaves other answers unchanged.
 func (s *Server) follow(ctx context.Context, q *query, a *zone.Answer) {
 	for a.Follow != "" {
 		if len(a.RRs) > zone.MaxChain {
@@ -36,8 +37,8 @@ func (s *Server) follow(ctx context.Context, q *query, a *zone.Answer) {
 	}
 }
 
-// reenter reports whether an upstream's reply has an alias of a name of the zone. If so, it
-// appends the reply's chain up to that alias, and the zone's answer, to a.
+// reenter reports whether an upstream reply contains a CNAME that points into the zone. If so, it extends the answer a
+// with the reply's records up to that CNAME, followed by the zone's records for the CNAME's target.
 func (s *Server) reenter(q *query, a *zone.Answer, reply *dns.Msg) bool {
 	question := q.msg.Question[0]
 	for i, rr := range reply.Answer {

@@ -20,8 +20,8 @@ import (
 
 type peerKey struct{}
 
-// Control serves the local socket until ctx ends, and closes l. stop is called when somebody
-// ends the server, with the process that has taken its place, 0 without one.
+// Control serves the control socket until ctx ends, and closes l. It calls stop when a client stops or replaces the
+// server. The argument of stop is the PID of the replacement server, or 0 if there is none.
 func (s *Server) Control(ctx context.Context, l net.Listener, stop func(successor int)) error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+control.PathNames, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.zone.Entries()) })
@@ -83,10 +83,10 @@ func trusted(h http.HandlerFunc) http.HandlerFunc {
 
 func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(v) // who asked has gone
+	_ = json.NewEncoder(w).Encode(v) // an error means that the client has disconnected
 }
 
-// Status tells about the server.
+// Status returns the server's current state and counters.
 func (s *Server) Status() control.Status {
 	out := control.Status{Version: s.cfg.Version, Listen: s.settings.Load().Listen, Questions: s.served.Load(), Refused: s.refused.Load()}
 	out.Upstreams = s.host.report()

@@ -9,7 +9,8 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
-// TestFeedOfEarlierRelease: its updates have no numbers.
+// TestFeedOfEarlierRelease checks that the server accepts updates without sequence numbers, as earlier releases send
+// them.
 func TestFeedOfEarlierRelease(t *testing.T) {
 	t.Parallel()
 	s := New(Config{})

@@ -9,7 +9,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// leaseHost returns the host of a lease on nodeA; addresses of 172.17.0.0/16 are in "dev".
+// leaseHost returns the zone.Host for a lease on nodeA. The host is in the network "dev" if its address is in
+// 172.17.0.0/16, and in "default" otherwise.
 func leaseHost(at, id string, svc ipam.Service, names ipam.LeaseNames) zone.Host {
 	l := ipam.Lease{Addr: addr(at), Node: nodeA, Owner: ipam.Owner{Namespace: "default", ID: id}, Subnet: ipam.SubnetKey{Network: "default"}}
 	if strings.HasPrefix(at, "172.17.") {
@@ -34,7 +35,8 @@ const (
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// someZone has db and nine replicas of web, so that its snapshot is larger than some journal entries.
+// someZone returns a zone with the host db and nine replicas of web. The replicas make the zone's snapshot larger than
+// a few journal entries.
 func someZone() *zone.Zone {
 	hosts := []zone.Host{leaseHost("172.16.0.2", "db", ipam.Service{}, ipam.LeaseNames{})}
 	for i := range 9 {

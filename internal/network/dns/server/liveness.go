@@ -12,10 +12,10 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// demandInterval is how often at most the monitor learns whose containers matter.
+// demandInterval is the minimum time between two updates that reportDemand sends to the peer monitor.
 const demandInterval = time.Second
 
-// newMonitor makes the server's monitor from what the last process has saved.
+// newMonitor creates the server's peer monitor from the state that the previous server process saved.
 func (s *Server) newMonitor(saved monitor.Saved) {
 	s.monitor = monitor.New(monitor.Config{Logger: s.log, OnChange: func() {
 		s.zone.SetPeers(s.monitor.Snapshot())
@@ -24,7 +24,8 @@ func (s *Server) newMonitor(saved monitor.Saved) {
 	s.zone.SetPeers(s.monitor.Snapshot())
 }
 
-// reportDemand tells the monitor whose containers matter, until ctx ends.
+// reportDemand tells the peer monitor which machines affect DNS answers: the machines that run a replica of a
+// multi-machine service, and the machines whose containers were recently queried. It runs until ctx ends.
 func (s *Server) reportDemand(ctx context.Context) {
 	for revision := uint64(0); ; {
 		var ids map[ipam.NodeID]bool

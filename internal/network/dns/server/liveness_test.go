@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestSavedDeadMachine: a machine that an earlier release has found dead stays dead, through two
-// restarts.
+// TestSavedDeadMachine checks that a machine marked as dead in the state file of an earlier release is still considered
+// dead after two restarts of the server.
 func TestSavedDeadMachine(t *testing.T) {
 	t.Parallel()
 	cfg := Config{StateFile: filepath.Join(t.TempDir(), "zone.json")}

@@ -13,7 +13,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TestAwaitsClientsProject: a container's first query may arrive before its own host does.
+// TestAwaitsClientsProject checks that a query from a container that is not in the zone yet is delayed, so that the
+// answer can prefer the container's own compose project.
 func TestAwaitsClientsProject(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := ipam.Service{Name: "db", Ready: true}

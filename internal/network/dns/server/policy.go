@@ -11,9 +11,9 @@ import (
 type policy int
 
 const (
-	clusterOnly policy = iota // all its networks are internal, or the agent has not named its subnet
+	clusterOnly policy = iota // The client has only internal networks, or the settings omit its subnet.
 	forwarded
-	undecided // settings of protocol 0 do not say whether its network is internal
+	undecided // The settings come from an agent of protocol 0, which does not say which networks are internal.
 )
 
 const (
@@ -22,8 +22,9 @@ const (
 	handoverInterval = 10 * time.Millisecond
 )
 
-// policyOf decides by the settings, not by the zone: they change together with the admitted
-// subnets, while the zone takes an address of a network that it lacks for one of default.
+// policyOf returns the forwarding policy for a client. It relies on the settings, because they change together with the
+// list of subnets that may query the server. The zone is less reliable: it treats an address in a network that it does
+// not know yet as part of the default network.
 func (s *Server) policyOf(client netip.Addr) policy {
 	subnets := s.settings.Load().Forwarded
 	if s.zone.HasOutboundNetwork(client, subnets) {
@@ -34,14 +35,14 @@ func (s *Server) policyOf(client netip.Addr) policy {
 		return forwarded
 	case subnets != nil:
 		return clusterOnly
-	case s.zone.InDefault(client): // which cannot be internal
+	case s.zone.InDefault(client): // the default network cannot be internal
 		return forwarded
 	}
 	return undecided
 }
 
-// awaitPolicy is policyOf, but blocks during a handover while the policy is undecided, so that
-// an upgrade fails no query.
+// awaitPolicy returns the forwarding policy for a client. Just after an upgrade, it waits until the new agent's
+// settings decide the policy or s.handoverEnd passes, so that the upgrade does not make queries fail.
 func (s *Server) awaitPolicy(ctx context.Context, client netip.Addr) policy {
 	for {
 		p := s.policyOf(client)

@@ -10,8 +10,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// query answers as a container on this node would be: the one at the URL's client, or else one of
-// its network, or of default.
+// query answers the DNS query in the request body as if a container on this node had sent it. The URL parameter
+// "client" gives the container's address. Without that parameter, query uses an address in the network that the
+// parameter "network" names, or in the default network.
 func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxQuestion))
 	if err != nil {
@@ -30,7 +31,7 @@ func (s *Server) query(w http.ResponseWriter, r *http.Request) {
 	if !done {
 		reply = s.forward(r.Context(), q)
 	}
-	_, _ = w.Write(reply) // the caller has gone
+	_, _ = w.Write(reply) // an error means that the caller has disconnected
 }
 
 func (s *Server) askers(w http.ResponseWriter, r *http.Request) {

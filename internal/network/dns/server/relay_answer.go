@@ -11,9 +11,9 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// answerInDocker answers a question of a container that has Docker's DNS server, unless that server is to answer it.
-// Docker keeps every name for which the zone knows no other container than Docker does, except for
-// the names of zone.Zone.HidesFromDocker.
+// answerInDocker answers a question from a container that uses Docker's embedded DNS server. It returns false if the
+// question should go to Docker instead. Docker gets the question if it already knows every container that the zone has
+// for the name, unless zone.Zone.HidesFromDocker forbids that.
 func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer, ours bool) {
 	if s.zone.Host(r.Client).Owner != r.Owner {
 		return zone.Answer{}, false
@@ -41,10 +41,12 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	}
 	dockerHas := r.DockerHas(name)
 	unknownToDocker := func(addr netip.Addr) bool {
-		if peer, _ := s.relays.neighbor(addr, r); peer != nil { // the client's list may be older than the peer
+		// Check the peer's DockerNames too, because the client's DockerNames may predate the peer's start.
+		if peer, _ := s.relays.neighbor(addr, r); peer != nil {
 			return !dockerHas && !peer.DockerHas(name)
 		}
-		// A query for a name in the client's first network can return the project's own container from another network.
+		// The address is not always in the queried network: a query in the client's first network can return a
+		// container of the client's project from another network.
 		found := s.zone.Host(addr).Network
 		inAskedNetwork := network == "" || network == found
 		return !dockerHas || inAskedNetwork && isDockerNetwork(found)
@@ -57,8 +59,8 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 	return s.withDockerAddrs(a, r), true
 }
 
-// pointerInDocker answers a reverse query for a lease in one of the client's Docker networks as Docker
-// does for its own addresses: with CONTAINER.NETWORK.
+// pointerInDocker answers a PTR query for a Stellar address in one of the client's Docker networks. The answer has the
+// form CONTAINER.NETWORK, like Docker's own PTR answers.
 func (s *Server) pointerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer, ok bool) {
 	addr, ok := zone.ReverseAddr(strings.ToLower(q.Name))
 	if !ok || q.Qtype != dns.TypePTR {
@@ -73,7 +75,8 @@ func (s *Server) pointerInDocker(q dns.Question, r *control.Relay) (_ zone.Answe
 	return zone.Answer{Ours: true, RRs: []dns.RR{&dns.PTR{Hdr: header, Ptr: h.Name + "." + network + "."}}}, true
 }
 
-// answerBySearch answers a question for a name such as db.staging as if Domain were a search domain of the container.
+// answerBySearch answers a question for a name such as db.staging by appending zone.Domain, as if that domain were in
+// the container's search list.
 func (s *Server) answerBySearch(q dns.Question, r *control.Relay) (_ zone.Answer, found bool) {
 	if strings.Count(q.Name, ".") < 2 || s.zone.Host(r.Client).Owner != r.Owner {
 		return zone.Answer{}, false
@@ -82,8 +85,8 @@ func (s *Server) answerBySearch(q dns.Question, r *control.Relay) (_ zone.Answer
 	return s.withDockerAddrs(a, r), a.Ours && a.Code == dns.RcodeSuccess && a.Follow == "" && len(a.RRs)+len(addrs) > 0
 }
 
-// resolveAs answers a question with the records of another name. It also returns that name's IPv4 addresses, whatever
-// the question's type is.
+// resolveAs looks up name instead of q.Name, and renames the resulting records to q.Name. It also returns the IPv4
+// addresses of name, regardless of the question's type.
 func (s *Server) resolveAs(q dns.Question, name string, client netip.Addr) (a zone.Answer, addrs []netip.Addr) {
 	a = s.zone.Resolve(dns.Question{Name: name, Qtype: q.Qtype, Qclass: q.Qclass}, client)
 	for _, rr := range a.RRs {
@@ -104,7 +107,8 @@ func (s *Server) resolveAs(q dns.Question, name string, client netip.Addr) (a zo
 	return a, addrs
 }
 
-// withDockerAddrs replaces the leases of the containers on the client's own bridges by their addresses there.
+// withDockerAddrs rewrites the A records of containers that share a Docker bridge with the client. It replaces each
+// such container's Stellar address with the address that Docker assigned on the bridge.
 func (s *Server) withDockerAddrs(a zone.Answer, r *control.Relay) zone.Answer {
 	for _, rr := range slices.Concat(a.RRs, a.Extra) {
 		if record, ok := rr.(*dns.A); ok {

@@ -23,12 +23,12 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// relayBed is a container with a relay. Its stand-in for Docker's server answers with the protocol of the
-// query, and never answers dead.test.
+// relayBed is a test fixture that simulates a container with a DNS relay. It also acts as Docker's DNS server: it
+// answers with a CNAME that names the query's transport ("udp." or "tcp."), and never answers queries for dead.test.
 type relayBed struct {
 	t       *testing.T
 	ns      *testx.NetNS
-	stalled chan struct{} // receives for each query for dead.test
+	stalled chan struct{} // signaled when a query for dead.test arrives
 }
 
 const relayReplicas = 127
@@ -116,11 +116,12 @@ func TestRelayOverTCP(t *testing.T) {
 	}
 }
 
-// TestRelayOutlastsHeartbeat: the zone still answers after the heartbeats of the handover have expired.
+// TestRelayOutlastsHeartbeat checks that the server keeps sending heartbeats, so that it still receives the container's
+// queries after the initial heartbeats have expired.
 func TestRelayOutlastsHeartbeat(t *testing.T) {
 	t.Parallel()
 	b := newRelayBed(t)
-	time.Sleep(2 * dnsrelay.Timeout) // the kernel's clock expires them
+	time.Sleep(2 * dnsrelay.Timeout) // heartbeats expire in the kernel, so the test needs real time
 	wait.Until(t, "the zone answers", func() error {
 		if got := len(b.ask("tcp", "web.").Answer); got != relayReplicas {
 			return fmt.Errorf("%d of %d replicas", got, relayReplicas)
@@ -129,7 +130,8 @@ func TestRelayOutlastsHeartbeat(t *testing.T) {
 	})
 }
 
-// TestRelayBesideDeadResolver: the first query for a local name is answered while others wait.
+// TestRelayBesideDeadResolver checks that a query for a local container is answered on the first attempt while many
+// other queries are waiting for an unresponsive upstream resolver.
 func TestRelayBesideDeadResolver(t *testing.T) {
 	t.Parallel()
 	b := newRelayBed(t)

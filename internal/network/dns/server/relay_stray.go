@@ -9,8 +9,9 @@ import (
 	"stellar.io/stellar/internal/network/dns/control"
 )
 
-// A stray copy of a compose service has no names in the zone, but Docker still resolves them on the copy's machine.
-// The relay therefore removes the copy's addresses from Docker's answers.
+// A stray copy is a container of a compose service whose data is on another machine. The zone omits the copy's names,
+// but Docker on the copy's machine still resolves them. The relay therefore removes the copy's addresses from Docker's
+// answers.
 
 // strayAddrs returns Docker's addresses of the running stray copies, except the client's own addresses.
 func (s *Server) strayAddrs(client *control.Relay) (addrs []netip.Addr) {
@@ -27,13 +28,15 @@ func (s *Server) strayAddrs(client *control.Relay) (addrs []netip.Addr) {
 	return addrs
 }
 
-// withoutAddrs removes the records with certain addresses from a reply. A reply that loses all its records becomes NXDOMAIN.
+// withoutAddrs removes the A and AAAA records for addrs from a wire-format reply. A reply that loses all its records
+// becomes NXDOMAIN.
 func withoutAddrs(reply []byte, addrs []netip.Addr) []byte {
 	if len(addrs) == 0 {
 		return reply
 	}
 	var m dns.Msg
-	if m.Unpack(reply) != nil { // Docker's own answers are well-formed, so this one is from an outside resolver.
+	// A malformed reply comes from an upstream resolver and needs no filtering. Docker's own replies are well-formed.
+	if m.Unpack(reply) != nil {
 		return reply
 	}
 	before := len(m.Answer)

@@ -20,11 +20,12 @@ const maxRelayConns = 256
 type relayTCP struct {
 	listener net.Listener
 	dialers  []*os.File
-	// The idle dialers are in two pools, so that a dead resolver does not delay the names of containers.
+	// These two pools hold the idle dialers. forContainers is reserved for queries for container names, so that these
+	// queries are not delayed when all other dialers are waiting for an unresponsive upstream resolver.
 	forContainers, forAll chan dnsrelay.Dialer
 }
 
-// newRelayTCP takes over the descriptors of dnsrelay.OpenTCP.
+// newRelayTCP takes ownership of the sockets from dnsrelay.OpenTCP: a listener, followed by the dialers.
 func newRelayTCP(files []*os.File) (*relayTCP, error) {
 	listener, err := net.FileListener(files[0])
 	if err != nil {
@@ -67,7 +68,8 @@ func (r *relay) serveTCP(ctx context.Context, t *relayTCP) {
 	}
 }
 
-// converse answers the queries of a connection in order, as Docker's server does, and closes it.
+// converse answers the queries on a TCP connection in order, as Docker's DNS server does, and then closes the
+// connection.
 func (r *relay) converse(ctx context.Context, t *relayTCP, c net.Conn) {
 	defer c.Close()
 	for c.SetReadDeadline(time.Now().Add(idleConn)) == nil {
@@ -85,7 +87,8 @@ func (r *relay) converse(ctx context.Context, t *relayTCP, c net.Conn) {
 	}
 }
 
-// answerTCP returns the reply to a message, or nil if it deserves none. It blocks while Docker is asked.
+// answerTCP returns the reply to a DNS message, or nil if the message is to be dropped. It may block while it queries
+// Docker's DNS server.
 func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
 	s, config := r.server, r.config.Load()
 	q := &query{raw: raw, client: config.Client, network: "tcp"}
@@ -121,8 +124,9 @@ func (r *relay) answerTCP(ctx context.Context, t *relayTCP, raw []byte) []byte {
 	return reply
 }
 
-// askDocker returns Docker's reply, or SERVFAIL. UDP would not do: Docker asks its resolvers by the
-// protocol of the query, so a large answer would be truncated again.
+// askDocker sends the query to Docker's DNS server over TCP, and returns the reply, or SERVFAIL after a failure. TCP is
+// required because Docker forwards a query over the transport on which it arrived, and UDP would truncate a large
+// answer again.
 func (t *relayTCP) askDocker(q *query, isContainerName bool) []byte {
 	var reserved chan dnsrelay.Dialer
 	if isContainerName {

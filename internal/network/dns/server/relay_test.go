@@ -14,7 +14,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TestAnswerInDocker: Docker keeps each name for which the zone knows no other container. TestDockerNames in package integration has the sockets.
+// TestAnswerInDocker checks that a query is left to Docker if Docker already knows every container with the queried
+// name. TestDockerNames in package integration tests the same behavior over real sockets.
 func TestAnswerInDocker(t *testing.T) {
 	t.Parallel()
 	s := New(Config{})
@@ -42,7 +43,7 @@ func TestAnswerInDocker(t *testing.T) {
 	onBridge(3, "web-1")
 	onBridge(4, "cache")
 	onBridge(5, "late", "late")
-	for name, want := range map[string][]string{ // nil: Docker answers
+	for name, want := range map[string][]string{ // nil means that the query is left to Docker
 		"cache.": nil, "stopped.": nil, "late.": nil, "www.example.test.": nil, "cache.shop_default.": nil,
 		"db.": {"10.64.1.3"}, "DB.shop_default.": {"10.64.1.3"}, "web.": {"10.64.0.131", "10.64.1.2"},
 		"labelled.": {"10.64.0.132"}, "cache.shop-default.stellar.internal.": {"10.64.0.132"},
@@ -69,7 +70,8 @@ func TestAnswerInDocker(t *testing.T) {
 	}
 }
 
-// TestOwnServiceInDocker: Docker gets no query that it could answer with another project's db.
+// TestOwnServiceInDocker checks that a query for the client's own service db is not passed to Docker if Docker could
+// answer with another project's db.
 func TestOwnServiceInDocker(t *testing.T) {
 	t.Parallel()
 	db := func(at, project string, node ipam.NodeID) zone.Host {
@@ -116,7 +118,8 @@ func TestOwnServiceInDocker(t *testing.T) {
 	}
 }
 
-// TestNamesakeByNetwork: NAME.NETWORK still leads to another project's container, also in the client's first network.
+// TestNamesakeByNetwork checks that a client can reach another project's db as db.NETWORK although its own project has
+// a db too, even if NETWORK is the client's first network.
 func TestNamesakeByNetwork(t *testing.T) {
 	t.Parallel()
 	db, shop := ipam.Service{Name: "db", Ready: true}, ipam.LeaseNames{Project: "shop"}
@@ -127,7 +130,8 @@ func TestNamesakeByNetwork(t *testing.T) {
 	r := &control.Relay{Owner: app.Owner, Client: app.Addr, DockerNames: []string{"db"}, Links: []control.DockerLink{
 		{Network: "default", DockerNetwork: "shared"}, {Network: "dev", DockerNetwork: "shop_dev"},
 	}}
-	for name, want := range map[string]string{"db.": "172.17.0.3", "db.shop_dev.": "172.17.0.3", "db.shared.": ""} { // "": Docker answers
+	// An empty address means that the query is left to Docker.
+	for name, want := range map[string]string{"db.": "172.17.0.3", "db.shop_dev.": "172.17.0.3", "db.shared.": ""} {
 		if a, ours := s.answerInDocker(dns.Question{Name: name, Qtype: dns.TypeA}, r); dnstest.Values(a.RRs) != want || ours != (want != "") {
 			t.Errorf("%s: got %v (%t), want %q", name, a.RRs, ours, want)
 		}

@@ -18,23 +18,25 @@ import (
 )
 
 const (
-	// relayGrace is how long a relay outlives its container's host in the zone, which may come a moment after the socket.
+	// relayGrace is how long a relay stays open while its container is missing from the zone. A new container's socket
+	// may arrive shortly before the zone update that adds the container.
 	relayGrace = 3 * time.Second
 	// relaySweepInterval is the least time between two checks of all relays against the zone.
 	relaySweepInterval = time.Second
 )
 
-// relays are those of a server.
+// relays is the set of a server's DNS relays, one for each Docker container.
 type relays struct {
 	added chan struct{} // wakes run
 
-	mu      sync.RWMutex // guards the block
+	mu      sync.RWMutex // guards the fields below
 	byOwner map[string]*relay
-	byLease map[netip.Addr]*control.Relay // of all their links
+	byLease map[netip.Addr]*control.Relay // indexed by the Lease of each entry in Relay.Links
 	strays  []*control.Relay              // the relays with StrayAddrs
 }
 
-// neighbor returns the container with a lease and Docker's address for it, if that is on one of the client's bridges.
+// neighbor returns the relay configuration and the Docker-assigned address of the container whose Stellar address is
+// lease. It returns nil unless that address is on one of the client's Docker networks.
 func (rs *relays) neighbor(lease netip.Addr, client *control.Relay) (*control.Relay, netip.Addr) {
 	rs.mu.RLock()
 	defer rs.mu.RUnlock()
@@ -48,7 +50,8 @@ func (rs *relays) neighbor(lease netip.Addr, client *control.Relay) (*control.Re
 	return nil, netip.Addr{}
 }
 
-// update replaces the description of a relay, and reports whether there is one for that namespace.
+// update replaces the configuration of an existing relay. It returns false if no relay has the same owner and network
+// namespace as config.
 func (rs *relays) update(config *control.Relay) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -61,7 +64,8 @@ func (rs *relays) update(config *control.Relay) bool {
 	return true
 }
 
-// add serves a container at a socket, in place of an earlier task's. The container's next query comes to it.
+// add starts a relay that answers a container's queries on socket, and closes the container's previous relay, if any.
+// Once add returns, the container's queries reach the new relay.
 func (rs *relays) add(ctx context.Context, s *Server, config *control.Relay, socket *net.UDPConn) {
 	raw, _ := socket.SyscallConn() // it fails only for a nil socket
 	r := &relay{server: s, socket: socket, raw: raw, pending: map[uint16]pendingQuery{}}
@@ -100,7 +104,7 @@ func (rs *relays) addTCP(ctx context.Context, config *control.Relay, sockets *re
 	return nil
 }
 
-// link, unlink and close need the lock.
+// link stores the relay's configuration and adds it to the indexes. Callers of link, unlink and close must hold rs.mu.
 func (rs *relays) link(r *relay, config *control.Relay) {
 	r.config.Store(config)
 	if len(config.StrayAddrs) > 0 {
@@ -136,7 +140,7 @@ func (rs *relays) all() []*relay {
 	return slices.Collect(maps.Values(rs.byOwner))
 }
 
-// drop closes a relay, unless another has replaced it.
+// drop closes a relay, unless a newer relay has already replaced it.
 func (rs *relays) drop(r *relay) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -160,7 +164,8 @@ func (rs *relays) run(ctx context.Context, z *zone.Zone) {
 		return len(list) == 0
 	}
 	for chans.Wait(ctx, rs.added) {
-		// If the timerfd cannot be created, one round follows a Go timer, and the loop tries again.
+		// quiet.Every fails if it cannot create a timerfd. In that case, wait on a Go timer, send one round of
+		// heartbeats, and try quiet.Every again.
 		for quiet.Every(ctx, dnsrelay.HeartbeatInterval, beat) != nil && chans.Wait(ctx, chans.NextTick(dnsrelay.HeartbeatInterval)) {
 			beat()
 		}

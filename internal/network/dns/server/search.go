@@ -9,9 +9,9 @@ import (
 	"github.com/miekg/dns"
 )
 
-// foundBySearch reports whether the client's resolver, which made full by appending one of
-// Stellar's search domains, would find the name further down its search list. It gets there
-// only after NXDOMAIN.
+// foundBySearch reports whether a later entry of the client's search list would resolve the name that the client is
+// looking up. full is that name with one of Stellar's search domains appended. The client's resolver tries the later
+// entries only if it gets NXDOMAIN for full.
 func (s *Server) foundBySearch(ctx context.Context, full string, client netip.Addr) bool {
 	short, own, ok := s.zone.TrimSearch(strings.ToLower(full), client)
 	if !ok {
@@ -23,7 +23,8 @@ func (s *Server) foundBySearch(ctx context.Context, full string, client netip.Ad
 			return true
 		}
 	}
-	// Last comes the name as typed. A single label, such as app, may exist as a top-level domain.
+	// Finally, the resolver tries the name without a search domain. A single label counts only if it has records,
+	// because a label such as app may also exist as a top-level domain.
 	r, err := s.exchange(ctx, client, new(dns.Msg).SetQuestion(short+".", dns.TypeA))
 	return err == nil && r.Rcode == dns.RcodeSuccess && (len(r.Answer) > 0 || strings.Contains(short, "."))
 }

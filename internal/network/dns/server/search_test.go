@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// TestSearchWhileNotCurrent: a resolver stops at REFUSED, so each of Stellar's search domains must
-// deny a name that the resolver would find further down its list.
+// TestSearchWhileNotCurrent checks the replies for unknown names while the zone may be out of date. A resolver stops
+// searching at REFUSED, so the server must reply NXDOMAIN if a later entry of the search list would resolve the name.
 func TestSearchWhileNotCurrent(t *testing.T) {
 	b := startServer(t, "", "127.0.0.2")
 	b.Apply(zone.Update{Networks: []zone.Network{
@@ -30,7 +30,7 @@ func TestSearchWhileNotCurrent(t *testing.T) {
 		for _, domain := range zone.Search(network) {
 			for short, want := range map[string]int{
 				"nas": dns.RcodeNameError, "NAS": dns.RcodeNameError, "nas.lab": dns.RcodeNameError, "router": dns.RcodeNameError,
-				"www.example.org": dns.RcodeNameError, // searched with a higher ndots
+				"www.example.org": dns.RcodeNameError, // with a high ndots, search domains apply to this name too
 				"db":              dns.RcodeRefused, "app": dns.RcodeRefused,
 			} {
 				m, _, err := b.ask(from, short+"."+domain+".", dns.TypeA, "udp")
@@ -43,7 +43,8 @@ func TestSearchWhileNotCurrent(t *testing.T) {
 			}
 		}
 	}
-	for _, want := range []int{dns.RcodeRefused, dns.RcodeNameError} { // without and with the container's own domain
+	// The first query runs before the container has the search domain team.example, and the second query afterwards.
+	for _, want := range []int{dns.RcodeRefused, dns.RcodeNameError} {
 		if m := b.must("wiki.default."+zone.Domain, dns.TypeA, "udp"); m.Rcode != want {
 			t.Errorf("wiki: %s, want %s", dns.RcodeToString[m.Rcode], dns.RcodeToString[want])
 		}

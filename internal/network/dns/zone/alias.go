@@ -8,11 +8,12 @@ import (
 	"github.com/miekg/dns"
 )
 
-// MaxChain bounds the CNAME records of one answer. A longer chain is taken for a loop.
+// MaxChain is the maximum number of CNAME records in one answer. A longer chain is treated as a loop.
 const MaxChain = 2 * maxAliases
 
-// Resolve is ask, but also looks an alias's target up as the client would: db and db.default
-// are containers if the client has such names, and outside names otherwise.
+// Resolve answers a client's question and follows CNAME records within the zone. A short CNAME target, such as db or
+// db.default, refers to a container if the client can resolve that name in the zone. Otherwise the target is treated as
+// an external name.
 func (z *Zone) Resolve(q dns.Question, client netip.Addr) Answer {
 	a := z.ask(q, client)
 	for a.Code == dns.RcodeSuccess && len(a.RRs) > 0 {

@@ -6,8 +6,8 @@ import (
 	"maps"
 )
 
-// Check returns an error if the indexes that Apply maintains differ from those of a zone that is
-// built anew from the same content. Tests call it after random changes, while the zone is at rest.
+// Check verifies the indexes that Apply maintains, by comparing them with the indexes of a new zone with the same
+// content. Tests call it after random changes. The zone must not change during the call.
 func (z *Zone) Check() error {
 	rebuilt := NewZone()
 	rebuilt.Apply(z.All())
@@ -16,7 +16,7 @@ func (z *Zone) Check() error {
 	if got, want := indexOf(z), indexOf(rebuilt); !maps.Equal(got, want) {
 		return fmt.Errorf("the name index is %v, want %v", got, want)
 	}
-	// A project also remembers the services that it has had.
+	// The live index may have more services than the rebuilt index, because a project remembers its former services.
 	covers := func(got, want *project) bool {
 		maps.Copy(want.services, got.services)
 		return got.hosts == want.hosts && maps.Equal(got.services, want.services)
@@ -27,7 +27,7 @@ func (z *Zone) Check() error {
 	return nil
 }
 
-// indexOf describes what each name of a zone stands for.
+// indexOf returns the zone's name index with each entry formatted as text, for comparison.
 func indexOf(z *Zone) map[string]string {
 	index := map[string]string{}
 	for _, full := range z.names.sorted() {

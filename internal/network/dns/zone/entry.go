@@ -8,22 +8,22 @@ import (
 	"github.com/miekg/dns"
 )
 
-// Entry is one name and one of the things that it stands for.
+// Entry is one row in the listing of the zone: a name with one of its addresses, or with its CNAME target.
 type Entry struct {
 	Name  string `json:"name"`
 	Type  string `json:"type"`  // A, AAAA or CNAME
 	Value string `json:"value"` // an address, or a name
 	Node  string `json:"node,omitempty"`
-	// Source is what gives the name: host, service, machine or record.
+	// Source is the origin of the name: "host", "service", "machine" or "record".
 	Source    string `json:"source"`
 	Container string `json:"container,omitempty"` // NAMESPACE/CONTAINER
-	// State is "answered", or why it is not: "not ready" or "machine does not answer".
+	// State is "answered", or the reason why DNS answers omit the entry: "not ready" or "machine does not answer".
 	State string `json:"state"`
-	// Shared: others have the same name, and all are answered.
+	// Shared is true if several containers have this host name, so that the name resolves to all of them.
 	Shared bool `json:"shared,omitempty"`
 }
 
-// Entries lists the zone, by name.
+// Entries returns all entries of the zone, sorted by name.
 func (z *Zone) Entries() []Entry {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -46,8 +46,8 @@ func (z *Zone) Entries() []Entry {
 
 const answered = "answered"
 
-// appendHostEntries appends the entries of a name's containers. Each project chooses among its own
-// replicas. The caller has locked z.
+// appendHostEntries appends the entries of the containers that have the name full. An entry's State depends on how the
+// container ranks among the replicas in its own compose project. The caller has locked z.
 func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 	addrs, bestOfProject := slices.Concat(n.hosts, n.ready), map[string]Rank{}
 	for _, a := range addrs {
@@ -59,7 +59,7 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 	}
 	if slices.ContainsFunc(z.records[full], func(r Record) bool { return r.Addr.Is4() }) {
 		for project := range bestOfProject {
-			bestOfProject[project] = RankPreferred // A record counts as a preferred replica.
+			bestOfProject[project] = RankPreferred // A static A record ranks like a preferred replica.
 		}
 	}
 	for i, a := range addrs {
@@ -79,7 +79,8 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 	return out
 }
 
-// omittedState returns Entry.State for a replica that is omitted from answers. Draining has no state of its own.
+// omittedState returns Entry.State for a replica that is omitted from answers. A replica on a draining machine is still
+// listed as "answered", because no state describes draining.
 func omittedState(rank Rank) string {
 	switch rank {
 	case RankDead, RankUnreachable:
@@ -95,7 +96,7 @@ func (r Record) entry(full string) Entry {
 	return Entry{Name: full, Type: r.Type(), Value: r.Value(), Source: "record", State: answered}
 }
 
-// Type is A, AAAA or CNAME.
+// Type returns "A", "AAAA" or "CNAME".
 func (r Record) Type() string {
 	switch {
 	case r.Target != "":
@@ -106,7 +107,7 @@ func (r Record) Type() string {
 	return dns.TypeToString[dns.TypeA]
 }
 
-// Value is the address or, without its last dot, the other name.
+// Value returns the record's address, or its CNAME target without the trailing dot.
 func (r Record) Value() string {
 	if r.Target != "" {
 		return strings.TrimSuffix(r.Target, ".")

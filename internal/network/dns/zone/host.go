@@ -9,13 +9,13 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Shareable returns h without what only its own node knows.
+// Shareable returns a copy of h for other nodes, without the fields that only the container's own node uses.
 func (h Host) Shareable() Host {
 	h.Search, h.Networks, h.Links, h.Resolvers, h.FallbackNames = nil, nil, nil, nil, nil
 	return h
 }
 
-// WellFormed reports whether the replicated state could hold the host's names and texts.
+// WellFormed reports whether the host's names and other strings are valid and short enough for the replicated state.
 func (h Host) WellFormed() bool {
 	names := slices.Concat(h.ownNames(), h.sharedNames())
 	texts := h.Owner + h.Project + h.CNINetwork

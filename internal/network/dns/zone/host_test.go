@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestEveryHostField: a field that is added to Host must be added to hostTable and to equal.
+// TestEveryHostField checks that hostTable stores every field of Host, and that Host.Equal compares every field.
 func TestEveryHostField(t *testing.T) {
 	t.Parallel()
 	plain := Host{Addr: addr("172.16.0.2"), Name: "db"}

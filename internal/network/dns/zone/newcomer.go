@@ -6,19 +6,21 @@ import (
 	"time"
 )
 
-// ClientTimeout bounds the wait for a client's own host.
+// ClientTimeout is the longest time that a query waits for its client to be added to the zone.
 const ClientTimeout = time.Second
 
-// newcomers are the clients that have asked without having a host in the zone. A container's first
-// query can arrive before the agent's update, and the answer depends on the container's networks,
-// links and project. Every attached container gets a host. Any other client waits once, and again
-// after each change of the address's lease or host. The node's subnets bound their number.
+// newcomers tracks the clients that have sent a query but are not in the zone. Their queries are delayed, because a
+// container's first query can arrive before the agent's update, and the answer depends on the container's networks,
+// links and project.
+//
+// Every attached container is eventually added to the zone. Any other client waits for ClientTimeout once, and again
+// whenever the lease or the Host at its address changes. The size of the node's subnets limits the number of entries.
 type newcomers struct {
 	mu       sync.Mutex // guards deadline
 	deadline map[netip.Addr]time.Time
 }
 
-// waits reports whether ClientTimeout has not passed since the client's first query.
+// waits reports whether the client's first query was less than ClientTimeout ago. The first call starts the timeout.
 func (n *newcomers) waits(client netip.Addr) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -33,21 +35,22 @@ func (n *newcomers) waits(client netip.Addr) bool {
 	return time.Now().Before(deadline)
 }
 
-// forget lets the next container at the address wait again.
+// forget clears the deadline for an address, so that the next container at the address gets a full ClientTimeout.
 func (n *newcomers) forget(client netip.Addr) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	delete(n.deadline, client)
 }
 
-// forgetAll is forget for all clients.
+// forgetAll clears the deadlines of all clients.
 func (n *newcomers) forgetAll() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.deadline)
 }
 
-// setPlain applies Update.Plain. The caller has locked z.
+// setPlain applies Update.Plain, which marks the starting containers whose queries can be answered before the container
+// is in the zone. The caller has locked z.
 func (z *Zone) setPlain(changed map[netip.Addr]bool) {
 	for a, plain := range changed {
 		z.newcomers.forget(a)
@@ -57,7 +60,8 @@ func (z *Zone) setPlain(changed map[netip.Addr]bool) {
 	}
 }
 
-// AwaitsHost reports whether the client's queries have to wait for its host. The first call starts the timeout.
+// AwaitsHost reports whether the client's queries have to wait until the client is added to the zone. The first call
+// for an unknown client starts ClientTimeout.
 func (z *Zone) AwaitsHost(client netip.Addr) bool {
 	return !z.KnowsClient(client) && z.newcomers.waits(client)
 }

@@ -9,8 +9,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// HasOutboundNetwork reports whether a container in several networks is in one that has a
-// forwarded subnet.
+// HasOutboundNetwork reports whether the client is in several networks and at least one of these networks contains a
+// subnet listed in forwarded.
 func (z *Zone) HasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -20,8 +20,9 @@ func (z *Zone) HasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) b
 	})
 }
 
-// ResolversOf returns the resolvers that a client has chosen, and whether it has. The host reaches
-// every network, so those in networks that the client does not see are left out.
+// ResolversOf returns the client's custom upstream resolvers. It omits resolvers in networks that the client may not
+// access, because the server queries them from the host, which reaches every network. chosen is true if the client has
+// custom resolvers, even if all of them are omitted.
 func (z *Zone) ResolversOf(client netip.Addr) (servers []netip.Addr, chosen bool) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -47,9 +48,9 @@ func (z *Zone) InDefault(a netip.Addr) bool {
 // NeedsUpstream reports whether the host's resolver could add to the answer.
 func (a Answer) NeedsUpstream() bool { return !a.Ours || a.Follow != "" || a.Unsure }
 
-// WithoutUpstream completes the answer for a client for which outside names do not exist.
-// NXDOMAIN is the one code on which glibc, musl and Go all go on to the next search domain
-// at once. After REFUSED or SERVFAIL they retry, and wait for their other servers.
+// WithoutUpstream returns the answer for a client that may not resolve external names: such a name gets NXDOMAIN. Only
+// NXDOMAIN makes glibc, musl and Go all try the next search domain immediately. After REFUSED or SERVFAIL, these
+// resolvers retry and wait for their other servers.
 func (a Answer) WithoutUpstream() Answer {
 	if !a.Ours || a.Follow != "" {
 		a.Code = dns.RcodeNameError

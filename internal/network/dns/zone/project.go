@@ -19,9 +19,9 @@ const maxProjectServices = 1024
 // project is a compose project with at least one host in the zone.
 type project struct {
 	hosts int
-	// services are the full names of all services it has had since its first host. While one is
-	// stopped or being recreated, its name must not lead to another project. The value is the node
-	// on which the service was seen last.
+	// services maps the full name of each of the project's services to the node on which the service was last seen. An
+	// entry outlives the service's containers, so that the name of a stopped or recreated service does not resolve to
+	// another project's container.
 	services map[string]ipam.NodeID
 	// removed are the short names of the services that the user has taken off all machines. The project
 	// forgets such a service when its last host leaves the zone.
@@ -57,7 +57,8 @@ func (z *Zone) leaveProject(h Host) {
 	}
 }
 
-// forgetRemoved frees the names of the removed services of a host that has changed or left the zone.
+// forgetRemoved is called after the host old has changed or left the zone. It releases the name of each of old's
+// services that the user has removed from all machines, unless the service still has a container.
 func (z *Zone) forgetRemoved(old Host) {
 	p := z.projects[old.Project]
 	if p == nil || len(p.removed) == 0 {
@@ -77,8 +78,8 @@ func (z *Zone) forgetService(project, full string) {
 	}
 }
 
-// InheritServices adds to each project the services that it has had in an earlier zone. No other
-// goroutine uses z yet.
+// InheritServices copies each project's remembered service names from an earlier zone into z. It must be called before
+// any other goroutine uses z.
 func (z *Zone) InheritServices(earlier *Zone) {
 	earlier.mu.RLock()
 	defer earlier.mu.RUnlock()
@@ -149,8 +150,8 @@ func (z *Zone) lastNodeOf(project, full string) (node ipam.NodeID, seen bool) {
 	return node, seen
 }
 
-// hasService reports whether the asker's project has a service of that full name, running or not. The
-// placement of a service names no network, so it counts for the network that the asker searches first.
+// hasService reports whether the asker's compose project has a service with the name full, running or not. z.placed
+// does not record networks, so a service in z.placed is assumed to be in the asker's first network.
 func (z *Zone) hasService(asker *Host, full string) bool {
 	if _, seen := z.lastNodeOf(asker.Project, full); seen || slices.Contains(z.stopped[asker.Project], full) {
 		return true
@@ -163,12 +164,14 @@ func (z *Zone) hasService(asker *Host, full string) bool {
 	return network == first && z.placed.has(asker.Project, short)
 }
 
-// HidesFromDocker reports whether Docker must not get a client's query for a short name, because the name
-// belongs to the client's project and Docker could answer with another project's container. That holds for
-// every service on another machine. A service on this machine stays with Docker, which knows it even without
-// the agent, unless it has a namesake in a network for which isDockerNetwork is true.
+// HidesFromDocker reports whether a query for a short name must be kept from Docker's DNS server, which could answer
+// with another project's container. The result is true for a service of the client's project in two cases:
+//   - The service is on another machine.
+//   - The service is on this machine, and a local container outside the project has the same name in a network for
+//     which isDockerNetwork is true.
 //
-// If network is not empty, the query is for the name in that network alone.
+// Other local services are left to Docker, which resolves them even while the agent is down. If network is not empty,
+// only the name in that network is considered.
 func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDockerNetwork func(string) bool) bool {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -186,7 +189,7 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	isOwn := func(h Host) bool { return h.Project == asker.Project }
 	isOwnElsewhere := func(h Host) bool { return isOwn(h) && h.Node != asker.Node }
 	isNamesake := func(h Host) bool { return !isOwn(h) && h.Node == asker.Node && isDockerNetwork(h.Network) }
-	// A stopped container of Docker has no endpoint, so only the placement and project.services know its service.
+	// A stopped Docker container has no endpoint, so its service appears only in z.placed and in project.services.
 	isLocalService := network == "" && z.placed.has(asker.Project, short)
 	hasNamesake := false
 	for _, network := range networks {
@@ -203,8 +206,8 @@ func (z *Zone) HidesFromDocker(client netip.Addr, short, network string, isDocke
 	return isLocalService && hasNamesake
 }
 
-// preferProject filters the hosts of a name in place: where the client's compose project has
-// that name, only the project's hosts remain.
+// preferProject filters hosts, the addresses of the name full, in place. If the client's compose project uses that
+// name, only the project's own containers remain.
 func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr) []netip.Addr {
 	asker := z.hosts.get(client)
 	name := asker.Project
@@ -218,17 +221,19 @@ func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr)
 	return slices.DeleteFunc(hosts, func(a netip.Addr) bool { return !member(a) })
 }
 
-// peerName returns the name in the client's networks that a dotted name outside Domain stands for,
-// or "". Such a name hides a public one, so it needs a relation to the client:
-//   - NAME.stellar in the default network;
-//   - NAME.CNI-NETWORK, if the client or a host of that name was attached by that CNI network;
-//   - a name with dots of a host in the client's project, or in its CNI network on its node, or of
-//     another project on its node in a network other than default.
+// peerName maps a dotted name outside Domain to a full name in one of the client's networks, or returns "". A match
+// shadows a public DNS name, so only these forms match:
+//   - NAME.stellar, for a container in the default network;
+//   - NAME.CNI-NETWORK, if the client or the container NAME was attached through that CNI network;
+//   - the dotted name of a container in the client's compose project;
+//   - the dotted name of a container on the client's node, if that container shares a CNI network with the client, or
+//     belongs to another compose project and is in a network other than default.
 func (z *Zone) peerName(name string, v view) string {
 	asker := v.host
 	related := func(h Host) bool {
 		projects := asker.Project != "" && h.Project != ""
-		// The asker's CNINetwork is that of the interface that the query has left by.
+		// asker.CNINetwork describes only the interface that sent the query. In the asker's other networks, any CNI
+		// network counts as shared.
 		cni := asker.CNINetwork != "" && h.CNINetwork != "" && (h.CNINetwork == asker.CNINetwork || h.Network != asker.Network)
 		return projects && h.Project == asker.Project || h.Node == asker.Node && (cni || projects && h.Network != ipam.DefaultNetwork)
 	}

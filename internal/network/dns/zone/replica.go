@@ -16,7 +16,7 @@ const (
 	RankPreferred Rank = iota
 	RankDraining
 	RankUnhealthy // Docker's health check has not passed, or the container is paused
-	RankNotReady  // the port of the label stellar.io/ready accepts no connections
+	RankNotReady  // the port named in the label stellar.io/ready accepts no connections
 	RankUnreachable
 	RankDead
 )
@@ -24,18 +24,18 @@ const (
 // MachineState is what this node knows about the machine of a replica.
 type MachineState struct {
 	Draining bool
-	// Unreachable means that the machine does not answer, possibly for a reason on this side.
+	// Unreachable means that the machine does not answer, although the fault may be in this node's own connectivity.
 	Unreachable bool
 	Dead        bool
 }
 
-// MachineStateOf translates the peer monitor's verdict. It leaves Draining to the caller.
+// MachineStateOf converts the peer monitor's state of a machine to a MachineState. The caller must set Draining.
 func MachineStateOf(p monitor.Peer) MachineState {
 	return MachineState{Dead: p.Down(), Unreachable: p.RelayDown || p.Missing}
 }
 
-// RankReplica ranks a running container. DNS omits a withheld replica even if it is the only one.
-// A replica is withheld only while the probe of its label stellar.io/ready fails.
+// RankReplica returns the rank of a running container. withheld is true while the container fails the readiness probe
+// that its label stellar.io/ready requests. DNS omits a withheld replica even if no other replica exists.
 func RankReplica(h *Host, m MachineState) (rank Rank, withheld bool) {
 	hasReadyLabel := h.Port != 0
 	withheld = h.Unready && hasReadyLabel
@@ -54,8 +54,8 @@ func RankReplica(h *Host, m MachineState) (rank Rank, withheld bool) {
 	return rank, withheld
 }
 
-// rankAs ranks a host as a replica of one name. Readiness applies to the host's own names only if it
-// has the same name as its service. The caller has locked z.
+// rankAs ranks the host h as a replica of the name n. Readiness affects the rank only if n is a service name or an
+// alias, or if the container has the same name as its service. The caller has locked z.
 func (z *Zone) rankAs(n name, h Host) (rank Rank, withheld bool) {
 	if h.Unready {
 		_, isSharedName := slices.BinarySearchFunc(n.ready, h.Addr, netip.Addr.Compare)

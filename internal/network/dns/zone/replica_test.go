@@ -8,7 +8,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TestReplicaChoice has one replica on each of two machines. The list of names agrees with the answers.
+// TestReplicaChoice checks which of two replicas on different machines DNS returns for each pair of states, and that
+// Zone.Entries lists the same replicas as answered.
 func TestReplicaChoice(t *testing.T) {
 	t.Parallel()
 	const first, second, both = "172.16.0.2", "172.16.0.3", "172.16.0.2 172.16.0.3"

@@ -7,8 +7,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TrimSearch returns full without the first of the client's search domains that it ends in, and
-// the client's domains outside the cluster.
+// TrimSearch removes the first matching Stellar search domain of the client from the end of full. It also returns the
+// client's search domains outside the cluster. ok is false if no Stellar search domain matches.
 func (z *Zone) TrimSearch(full string, client netip.Addr) (short string, outside []string, ok bool) {
 	z.mu.RLock()
 	defer z.mu.RUnlock()
@@ -24,8 +24,9 @@ func (z *Zone) TrimSearch(full string, client netip.Addr) (short string, outside
 	return "", nil, false
 }
 
-// inNextDomain reports whether full is in a client's first search domain and is answered in the
-// second: db.prod, or a container of a later network. The caller has locked z.
+// inNextDomain reports whether full ends in the client's first search domain and would resolve with the second search
+// domain instead. Examples are a lookup of db.prod, and a lookup of a container in the client's second network. The
+// caller has locked z.
 func (z *Zone) inNextDomain(full string, v view) bool {
 	if len(v.networks) == 0 {
 		return false

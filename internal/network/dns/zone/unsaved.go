@@ -4,7 +4,7 @@ import (
 	"net/netip"
 )
 
-// unsaved says where a zone has changed since it was saved.
+// unsaved records which parts of a zone have changed since the zone was last saved.
 type unsaved struct {
 	hosts            map[netip.Addr]bool
 	records          map[string]bool
@@ -36,8 +36,8 @@ func (z *Zone) noteUnsaved(u Update) {
 	c.stopped, c.fetched = c.stopped || u.Stopped != nil, c.fetched || u.Origin.Fetched != nil
 }
 
-// TakeUnsaved returns the changes since the last call or snapshot as one update, and false if they
-// need a snapshot.
+// TakeUnsaved returns the changes since the last call or snapshot as one update. It returns false if the caller has to
+// save a full snapshot instead.
 func (z *Zone) TakeUnsaved() (Update, bool) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
