@@ -8,15 +8,15 @@ import "path"
 type Container struct {
 	ID               string
 	Project, Service string
-	Started          bool     // It has, or had, a task.
-	Networks         []string // the Stellar networks that it asks for
-	WritableMounts   []string // paths on the host
+	Started          bool     // The container is running, or has run before.
+	Networks         []string // the Stellar networks that the container requests
+	WritableMounts   []string // the host paths of the container's writable mounts
 }
 
-// Verdict says how a container relates to the machines for which its service is recorded.
+// Verdict says whether a container belongs on this machine, given the machines on which its service is recorded to run.
 type Verdict int
 
-// The verdicts. Package projectfile has the table that chooses among them.
+// The possible verdicts. projectfile.Classify chooses the verdict for a container.
 const (
 	Placed  Verdict = iota // The service is recorded for this machine.
 	Adopted                // The service is recorded for no machine, so this machine may record it.
@@ -24,7 +24,8 @@ const (
 	Stray                  // The service is recorded only for other machines, and the container has its own data.
 )
 
-// StorageName returns the volume's name if a mount's source is a volume of Docker or nerdctl, and else the source.
+// StorageName returns the volume name if source, the host path of a mount, is a Docker or nerdctl volume. Otherwise it
+// returns the cleaned path.
 func StorageName(source string) string {
 	if IsVolume(source) {
 		return path.Base(path.Dir(source))

@@ -6,21 +6,22 @@ import "net/netip"
 type Cluster struct {
 	Networks map[string]StellarNetwork // by name
 	Leases   []Lease
-	// Bridges has the bridges of the managed networks on this host. Each maps to the name of the Stellar network
-	// whose addresses it has, or to "" if this node has no such network.
+	// Bridges maps the bridge of each managed Docker network on this host to the name of the Stellar network whose
+	// addresses the bridge uses. The value is "" if this node has no such Stellar network.
 	Bridges map[string]string
 }
 
 // StellarNetwork is a network of the cluster, as seen from this node.
 type StellarNetwork struct {
 	Name    string
-	Project string       // the compose project that owns it, if any
+	Project string       // the compose project that owns the network, if any
 	Subnet  netip.Prefix // this node's subnet; invalid if the node has none
 	Prefix  netip.Prefix // the network's prefix that contains Subnet
 	// Everywhere is set by `stellar network create --docker`: each node keeps a managed network of the same name.
 	Everywhere bool
 	Internal   bool
-	// Obstacle says why this node cannot have a managed network for it; "" if it can.
+	// Obstacle says why this node cannot create a managed Docker network for the Stellar network. It is empty if
+	// nothing prevents that.
 	Obstacle string
 }
 
@@ -29,6 +30,6 @@ func (s StellarNetwork) usable() bool { return s.Subnet.IsValid() && s.Obstacle 
 // Lease is an address that this node has given to a container.
 type Lease struct {
 	Addr      netip.Addr
-	Container string // the ID
+	Container string // the container's ID
 	Docker    bool   // Docker runs the container
 }

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// conversion replaces some networks together, so that each container restarts once. It is stored as JSON while it lasts.
+// conversion replaces several Docker networks in one operation, so that each container restarts only once. It is saved
+// as JSON until it completes.
 type conversion struct {
 	Networks []*replacement `json:"networks"`
 	Members  []*member      `json:"containers"`
@@ -14,18 +15,22 @@ type conversion struct {
 
 // replacement is the part of a conversion that concerns one network.
 type replacement struct {
-	// From is the network before the conversion. It has only a name if the network did not exist.
+	// From is the network before the conversion. If the network did not exist, only From.Name is set.
 	From network `json:"from"`
-	// Targets begins with the network to create. The others are fallbacks. Without a target, the network is removed.
+	// Targets lists the network to create, followed by fallbacks to try if that fails. If Targets is empty, the old
+	// network is only removed.
 	Targets []network `json:"targets"`
 	// Failure says why the preferred target was given up.
 	Failure string `json:"failure,omitempty"`
-	// Abandoned means that the current network stays, because a step has failed or its removal would lose something.
+	// Abandoned means that the current network is kept, because a step has failed or because removing the network would
+	// harm a container.
 	Abandoned bool `json:"abandoned,omitempty"`
-	// Automatic means that a round has begun the replacement. The next round retries it, so a failure is not recorded as an obstacle.
+	// Automatic means that background maintenance (Keeper.round) started the replacement. A failure is then not
+	// recorded as an obstacle, because the next round retries the replacement.
 	Automatic bool `json:"automatic,omitempty"`
 
-	// stalled is Docker's reason for rejecting every fallback after the network was removed. The execution retries later.
+	// stalled holds Docker's error if the old network is already removed and Docker has refused to create every target.
+	// The creation is retried later.
 	stalled string
 }
 
@@ -35,22 +40,25 @@ type member struct {
 	Name   string `json:"name"`
 	Ran    bool   `json:"ran,omitempty"`
 	Paused bool   `json:"paused,omitempty"`
-	// Networks are the names of the replaced networks that the container uses, also as a sidecar.
+	// Networks are the names of the replaced networks that the container uses, either directly or as a sidecar.
 	Networks []string `json:"networks"`
-	// Endpoints are the container's own settings in these networks.
+	// Endpoints are the container's endpoint settings in the replaced networks, by network name.
 	Endpoints map[string]endpointSettings `json:"endpoints,omitempty"`
-	// After has the IDs of the containers that must start first, and AfterHealthy the IDs of the containers that must be healthy too.
+	// After lists the IDs of the containers that must start before this container. AfterHealthy lists the subset that
+	// must also be healthy first.
 	After        []string `json:"after,omitempty"`
 	AfterHealthy []string `json:"afterHealthy,omitempty"`
 	// Failure says why the conversion has given up on this container.
 	Failure string `json:"failure,omitempty"`
 
-	// started keeps a container that exits by itself from being started again and again. The field is not stored,
-	// because a reboot or a restart of dockerd stops the containers that have been started.
+	// started is set once the conversion has started the container, so that a container that exits by itself is not
+	// restarted in a loop. The field is not saved, because the container must be started again after a reboot or a
+	// restart of dockerd.
 	started bool
 }
 
-// replace returns the replacement of a network by the first target that works. The last fallback is the network as it was.
+// replace returns a replacement that tries the targets in order. If the network from exists and there are targets,
+// restoring that network is added as the last fallback.
 func replace(from network, targets ...network) *replacement {
 	if from.exists() && len(targets) > 0 {
 		targets = append(targets, restorationsOf(from)...)
@@ -74,7 +82,8 @@ func (r *replacement) target() network {
 	return r.Targets[0]
 }
 
-// fallBack gives up the present target. A network that existed before the conversion is never given up.
+// fallBack drops the current target and moves to the next target. If no target is left and the network existed before
+// the conversion, the replacement is marked as stalled, and will try to restore the old network again.
 func (r *replacement) fallBack(reason string) {
 	r.Targets, r.Failure = r.Targets[1:], cmp.Or(r.Failure, reason)
 	if len(r.Targets) == 0 && r.From.exists() {
@@ -91,7 +100,7 @@ func (c *conversion) isStalled(m *member) bool {
 	return slices.ContainsFunc(c.Networks, func(r *replacement) bool { return r.stalled != "" && slices.Contains(m.Networks, r.From.Name) })
 }
 
-// mustRemove reports whether Docker has a network of this name that is in the way.
+// mustRemove reports whether the existing Docker network still has to be removed, because it does not match the target.
 func (r *replacement) mustRemove(h host) bool {
 	current := h.networks[r.From.Name]
 	return current.exists() && !r.Abandoned && !current.satisfies(r.target())
@@ -104,8 +113,8 @@ func (c *conversion) member(id string) *member {
 	return nil
 }
 
-// lacksMembers reports whether a network that must be removed has a container that addMembers has not recorded,
-// or has recorded as stopped. Users may create and start containers during a conversion.
+// lacksMembers reports whether c.Members is out of date, because a user has created or started a container during the
+// conversion. It considers only the networks that still have to be removed.
 func (c *conversion) lacksMembers(h host) bool {
 	for _, r := range c.Networks {
 		if !r.mustRemove(h) {
@@ -124,7 +133,7 @@ func (c *conversion) lacksMembers(h host) bool {
 	return false
 }
 
-// addMembers records the containers of the networks that must be removed. It needs the result of daemon.inspect.
+// addMembers records the containers of the networks that must be removed. daemon.inspect must have filled in h.
 func (c *conversion) addMembers(h host) {
 	for _, r := range c.Networks {
 		if !r.mustRemove(h) {
@@ -173,8 +182,9 @@ func (c *conversion) addMember(h host, affected container, n network) {
 	}
 }
 
-// reviewNewNetworks checks the networks that have been created since the conversion began. It reports whether it has
-// changed the conversion.
+// reviewNewNetworks checks the networks that have been created since the conversion began. It abandons a replacement if
+// another program has created the network, and falls back if Docker has enabled IPv6 in a managed network. It reports
+// whether it has changed the conversion.
 func (c *conversion) reviewNewNetworks(h host) (changed bool) {
 	for _, r := range c.Networks {
 		created := h.networks[r.From.Name]
@@ -194,7 +204,8 @@ func (c *conversion) reviewNewNetworks(h host) (changed bool) {
 	return changed
 }
 
-// fail changes the conversion so that it avoids a step which Docker keeps rejecting.
+// fail handles a step that Docker keeps rejecting. Depending on the step, it abandons the replacement, falls back to
+// the next target, or gives up on the container.
 func (c *conversion) fail(s step, h host, cause error) {
 	reason := fmt.Sprintf("Docker cannot %s: %v", s, cause)
 	rollingBack := false

@@ -17,11 +17,11 @@ import (
 
 const (
 	readTimeout = 30 * time.Second
-	// stepTimeout is long, because a stop lasts as long as the container's grace period.
+	// stepTimeout is long, because stopping a container can take the container's whole grace period.
 	stepTimeout = 15 * time.Minute
 )
 
-// daemon makes this package's calls of Docker's API.
+// daemon wraps the Docker API calls that this package needs.
 type daemon struct{ *dockerstate.API }
 
 // observe lists the networks and the containers.
@@ -80,7 +80,8 @@ func (d daemon) readInfo(ctx context.Context, h *host) error {
 // assignedFields are the fields of an endpoint that Docker assigns at each start.
 var assignedFields = strings.Fields("NetworkID EndpointID Gateway IPAddress IPPrefixLen IPv6Gateway GlobalIPv6Address GlobalIPv6PrefixLen MacAddress DNSNames")
 
-// inspect adds the details that the lists lack. It needs the result of readInfo, and makes one call per container.
+// inspect adds to h the details that Docker's network and container lists omit. It makes one API call per container.
+// readInfo must have been called first.
 func (d daemon) inspect(ctx context.Context, h *host) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -126,7 +127,7 @@ func (d daemon) inspectContainer(ctx context.Context, dataRoot string, c *contai
 	return nil
 }
 
-// perform makes the call for one step.
+// perform executes one conversion step through Docker's API.
 func (d daemon) perform(ctx context.Context, s step) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -152,7 +153,8 @@ func (d daemon) perform(ctx context.Context, s step) error {
 // creationOf returns the request that creates n.
 func creationOf(n network) network {
 	n.IPAM.Driver = cmp.Or(n.IPAM.Driver, "default") // dockerd logs an error for an empty name.
-	// If a request has both the option and the field for an IP version, dockerd drops the option. So the field is omitted.
+	// If a request sets both an enable_ipv4 or enable_ipv6 option and the matching EnableIPv4 or EnableIPv6 field,
+	// dockerd drops the option. Omit the field to preserve the option.
 	if n.Options[ipv4Option] == "true" {
 		n.EnableIPv4 = nil
 	}

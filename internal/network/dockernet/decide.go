@@ -12,7 +12,7 @@ import (
 type request struct {
 	action api.DockerAction
 	spec   api.DockerNetworkSpec
-	// declared is the plain network that the compose file describes. It has no name if the caller has sent none.
+	// declared is the network as the compose file describes it. Its Name is empty if the caller sent no declaration.
 	declared network
 }
 
@@ -24,17 +24,18 @@ type decision struct {
 	record record
 	// replacement is nil if the Docker network stays as it is.
 	replacement *replacement
-	// blocked says why the network stays although the request needs its replacement.
+	// blocked says why the network cannot be replaced now, although the request requires a replacement.
 	blocked string
 }
 
 // revertedObstacle is recorded for a network that the user has taken out of Stellar.
 const revertedObstacle = "it was returned to Docker"
 
-// decide compares a request with the state of Docker and of the cluster. It is pure.
+// decide determines whether a request requires replacing a Docker network, and what to record about the network. It has
+// no side effects.
 func decide(q request, all records, c Cluster, h host) decision {
 	current := h.networks[q.spec.Name]
-	current.Name = q.spec.Name // also if the network does not exist
+	current.Name = q.spec.Name // The name is needed even if the network does not exist.
 	var d decision
 	if q.action == api.DockerManage {
 		d = decideManage(q, all, c, h, current)
@@ -91,8 +92,9 @@ func decideManage(q request, all records, c Cluster, h host, current network) de
 	return decision{record: r, replacement: replace(current, targets...)}
 }
 
-// toPlain returns the replacement that a network with an obstacle needs, or nil. Compose creates a missing network,
-// unless that network is external.
+// toPlain returns the replacement that provides a plain Docker network when an obstacle rules out a managed network. It
+// returns nil if the network is already plain, or if compose will create it. Compose creates every missing network that
+// is not external.
 func toPlain(q request, r record, c Cluster, h host, current network) *replacement {
 	fileHasObstacle := q.spec.Obstacle != "" || settingsObstacle(q.declared) != ""
 	switch {
@@ -108,9 +110,11 @@ func toPlain(q request, r record, c Cluster, h host, current network) *replaceme
 	return nil
 }
 
-// decideLeave serves the actions that end a managed network.
+// decideLeave decides the actions DockerRelease and DockerRevert, which remove a managed network or make it plain
+// again.
 func decideLeave(q request, r record, c Cluster, h host, current network) decision {
-	if !current.exists() && q.spec.External { // A round has removed the network, because no record called it external.
+	// Recreate a missing external network. Keeper.round removes an unused network if no record marks it as external.
+	if !current.exists() && q.spec.External {
 		return decision{record: r, replacement: replace(current, defaultNetwork(current.Name))}
 	}
 	if !current.isManaged() {
@@ -127,7 +131,8 @@ func decideLeave(q request, r record, c Cluster, h host, current network) decisi
 	return decision{record: r, replacement: replace(current, originalTargets(r, c, h, current)...)}
 }
 
-// originalTargets returns the plain networks that may replace a managed network, the most faithful one first.
+// originalTargets returns the plain networks that may replace a managed network, starting with the closest match to the
+// original network.
 func originalTargets(r record, c Cluster, h host, managed network) []network {
 	if !r.Original.exists() {
 		project := c.Networks[managed.Labels[managedLabel]].Project
@@ -136,10 +141,11 @@ func originalTargets(r record, c Cluster, h host, managed network) []network {
 		}
 		return []network{managed.plainDefault(project)}
 	}
-	// Edits of the compose file since the conversion stay in force.
+	// Keep the changes that the user has made in the compose file since the conversion.
 	original := r.Original.withSpec(r.DockerNetworkSpec)
 	original.Internal = managed.Internal
-	// Docker checks an explicit subnet only against its own networks, and not against a VPN or a LAN.
+	// Let Docker pick a new subnet if a VPN or a LAN now uses the original subnet. Docker would not notice that
+	// conflict, because it checks an explicit subnet only against its own networks.
 	subnet := original.subnet()
 	if slices.ContainsFunc(h.routes, func(route netip.Prefix) bool { return route.Overlaps(subnet) && route.Bits() >= subnet.Bits() }) {
 		return []network{original.withAnySubnet()}

@@ -19,7 +19,8 @@ const plainJSON = `{"Id": "aaaa", "Name": "shop_front", "Driver": "bridge", "Ena
 "IPAM": {"Driver": "default", "Config": [{"Subnet": "172.18.0.0/16", "Gateway": "172.18.0.1"}]},
 "Labels": {"com.docker.compose.project": "shop", "com.docker.compose.network": "front", "com.docker.compose.config-hash": "1f"}}`
 
-// situation is the input of decide. It begins as a running project on a plain network, whose `up` asks for a conversion.
+// situation holds the inputs of decide. Initially, a compose project is running on a plain network, and
+// `stellar compose up` requests the conversion of that network.
 type situation struct {
 	request
 	host
@@ -43,7 +44,7 @@ func newSituation(t *testing.T) *situation {
 	return s
 }
 
-// converted makes the situation the result of an earlier conversion.
+// converted changes the situation as if the network had already been converted to a managed network.
 func (s *situation) converted() {
 	s.saved = record{DockerNetworkSpec: s.spec, Original: s.current}
 	s.current = s.current.managedFor(s.stellar)
@@ -59,7 +60,7 @@ func (s *situation) decide() decision {
 	return decide(s.request, records{s.saved.Name: s.saved}, c, s.host)
 }
 
-// summary gives the first target of a decision, and its obstacle.
+// summary formats the decision's first target and the decision's obstacle as one line.
 func (d decision) summary() string {
 	if d.blocked != "" {
 		return "blocked: " + d.blocked
@@ -176,7 +177,8 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// A field of a later Docker version reaches the managed network, the saved record, and the restored network.
+// TestUnknownFieldsSurvive checks that an unknown JSON field from a newer Docker version is preserved in the managed
+// network, the saved record and the restored network.
 func TestUnknownFieldsSurvive(t *testing.T) {
 	t.Parallel()
 	s, disk := newSituation(t), store{dir: t.TempDir()}

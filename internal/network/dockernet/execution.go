@@ -31,13 +31,13 @@ type execution struct {
 	log      *slog.Logger
 	progress func(string)
 
-	attempts   map[string]int   // by the step's text
-	rejections map[string]error // dockerd's last error, by the step's text
+	attempts   map[string]int   // the number of attempts, by step.String()
+	rejections map[string]error // dockerd's last error, by step.String()
 	healthWait time.Duration
 }
 
-// run returns Docker's state when the conversion is complete. It waits for a dockerd that is down or cannot create
-// networks, and fails only when ctx ends.
+// run performs the conversion, and returns Docker's final state. It keeps retrying while dockerd is down or cannot
+// create networks, and fails only when ctx ends.
 func (e *execution) run(ctx context.Context) (host, error) {
 	for reported := ""; ; {
 		h, err := e.attempt(ctx)
@@ -61,8 +61,9 @@ func (e *execution) run(ctx context.Context) (host, error) {
 
 const restartHint = "if this lasts, type `systemctl restart docker`"
 
-// resetStalled prepares another attempt for the stalled networks, and returns Docker's reason, or "" if none is stalled.
-// The containers of the other networks are done, so later attempts must not start them if the user stops them.
+// resetStalled prepares another attempt for the networks that Docker has refused to create. It returns Docker's reason,
+// or "" if there is no such network. It marks the containers of all other networks as finished, so that later attempts
+// do not restart a container that the user stops in the meantime.
 func (e *execution) resetStalled() (reason string) {
 	for _, m := range e.Members {
 		if !e.isStalled(m) && m.Failure == "" {
@@ -115,7 +116,7 @@ func (e *execution) forgetProgress() {
 	}
 }
 
-// observe reads Docker's state, and adds what is new in it to the conversion.
+// observe reads Docker's state, and updates the conversion for any new networks and containers.
 func (e *execution) observe(ctx context.Context) (host, error) {
 	h, err := e.daemon.observe(ctx)
 	if err != nil {
@@ -134,7 +135,8 @@ func (e *execution) observe(ctx context.Context) (host, error) {
 	return h, nil
 }
 
-// save only logs a failure, because the containers must be started again even if the disk is full.
+// save writes the conversion to disk. A failure is only logged, because the containers must be started again even if
+// the disk is full.
 func (e *execution) save() {
 	if err := e.store.saveConversion(e.conversion); err != nil {
 		e.log.Warn("cannot save the progress of a conversion", "err", err)
@@ -201,7 +203,8 @@ func (e *execution) perform(ctx context.Context, steps []step) error {
 	err := group.Wait()
 	for i, s := range steps {
 		e.rejections[s.String()] = results[i]
-		if errors.Is(results[i], context.DeadlineExceeded) { // The other containers must not stay stopped for further attempts.
+		// Do not retry a step that timed out, because the other containers would stay stopped during the retries.
+		if errors.Is(results[i], context.DeadlineExceeded) {
 			e.attempts[s.String()] = maxAttempts
 		}
 		if s.action == start || s.action == stop {

@@ -13,12 +13,12 @@ type host struct {
 	containers []container        // running or not, sorted by name
 	info       daemonInfo
 
-	// Keeper.decideAll reads the remaining fields only if a network may have to be replaced.
+	// Keeper.decideAll fills in the remaining fields only if a network may have to be replaced.
 	chosenSubnets map[string]bool // the IDs of the networks that were created with an explicit subnet
 	routes        []netip.Prefix  // the destinations of the routes that other programs have added
 }
 
-// daemonInfo is the used part of `docker info`.
+// daemonInfo holds the fields of `docker info` that this package uses.
 type daemonInfo struct {
 	DockerRootDir       string
 	FirewallBackend     struct{ Driver string }
@@ -36,9 +36,9 @@ type container struct {
 	id, name    string
 	labels      map[string]string
 	networkMode string
-	// running includes a container that is paused or waits for its restart policy.
+	// running is also true for a container that is paused or is waiting for an automatic restart.
 	running, paused bool
-	healthPending   bool // its health check has no result yet
+	healthPending   bool // the container's health check has no result yet
 	// endpoints are indexed by the network's name. Until its first start, a container may use the network's ID instead.
 	endpoints map[string]endpoint
 
@@ -68,7 +68,7 @@ func (h host) refersByID(ref, id string) bool {
 	return ref != "" && strings.HasPrefix(id, ref) && !isName
 }
 
-// endpointKey returns the index of the container's endpoint in a network, or "" if it has none there.
+// endpointKey returns the key in c.endpoints for the network n, or "" if the container is not connected to n.
 func (h host) endpointKey(c container, n network) string {
 	for key := range c.endpoints {
 		if h.refersByID(key, n.ID) {
@@ -86,7 +86,8 @@ func (h host) members(n network) []container {
 	return slices.DeleteFunc(slices.Clone(h.containers), func(c container) bool { return h.endpointKey(c, n) == "" })
 }
 
-// affected returns the members of a network, followed by the containers that share their namespaces, also indirectly.
+// affected returns the containers that are connected to a network, followed by all containers that directly or
+// indirectly share a namespace with a connected container.
 func (h host) affected(n network) []container {
 	list := h.members(n)
 	for i := 0; i < len(list); i++ {
@@ -108,7 +109,8 @@ func (c container) sharesNamespaceOf(owner container) bool {
 	})
 }
 
-// dependencyOn returns the condition of the container's depends_on for the other container's service, or "" for none.
+// dependencyOn returns the depends_on condition, such as "service_healthy", with which c depends on the service of
+// other. It returns "" if there is no such dependency.
 func (c container) dependencyOn(other container) string {
 	if c.labels[composeProjectLabel] != other.labels[composeProjectLabel] {
 		return ""
@@ -134,7 +136,8 @@ func indexOf(list []container, id string) int {
 	return slices.IndexFunc(list, func(c container) bool { return c.id == id })
 }
 
-// needsPlaceholder reports whether some container could not start without the placeholder p.
+// needsPlaceholder reports whether the placeholder network p is still needed, because a container's network mode refers
+// to the ID of the network that was replaced.
 func (h host) needsPlaceholder(p network) bool {
 	notReplaced := strings.HasPrefix(h.networks[p.Labels[placeholderLabel]].ID, p.Name)
 	return !notReplaced && slices.ContainsFunc(h.containers, func(c container) bool { return c.networkMode == p.Name })

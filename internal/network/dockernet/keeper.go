@@ -16,7 +16,7 @@ import (
 	"stellar.io/stellar/internal/linux/firewall"
 )
 
-// retryInterval is the time between two rounds while a Docker network has a problem.
+// retryInterval is the time between two maintenance rounds while a Docker network has a problem.
 const retryInterval = 5 * time.Second
 
 // Config is what a Keeper needs.
@@ -24,17 +24,17 @@ type Config struct {
 	DataDir    string
 	Docker     *dockerstate.API
 	Containerd string // the socket of the containerd that the agent watches
-	// Cluster returns an error while the node is starting or has no cluster.
+	// Cluster returns the node's Stellar networks and leases. It fails while the node is starting or has no cluster.
 	Cluster func() (Cluster, error)
 	// Routes returns the destinations of the routes that other programs have added to the host.
 	Routes func() ([]netip.Prefix, error)
-	// Firewall reads the host's IPv4 packet filters. With an error, it returns what was readable.
+	// Firewall reads the host's IPv4 packet filters. On an error, it still returns the rules that it could read.
 	Firewall func(context.Context) (firewall.Ruleset, error)
 	Logger   *slog.Logger
 }
 
-// Keeper makes all changes to Docker's networks, one at a time, on the goroutine of Run. It works without a leader,
-// and it reverts networks without a cluster.
+// Keeper makes all changes to Docker's networks, one at a time, on the goroutine of Run. It needs no Raft leader, and
+// it can revert networks even if the node belongs to no cluster.
 type Keeper struct {
 	cfg    Config
 	daemon daemon
@@ -42,10 +42,10 @@ type Keeper struct {
 	wake   chan struct{}
 	jobs   chan func(context.Context)
 
-	problems   atomic.Pointer[map[string]string] // of the last round, by the name of the network or the ID of the container
+	problems   atomic.Pointer[map[string]string] // the last round's problems, by network name or container ID
 	converting atomic.Pointer[string]            // describes the conversion in progress, if it restarts containers
 
-	unfinished *conversion // the conversion that an earlier process has left
+	unfinished *conversion // the conversion that the previous agent process did not complete, if any
 }
 
 // New reads the saved state. It starts nothing.
@@ -85,10 +85,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
-// Changed requests a round, because the cluster's networks or the host's bridges have changed. It never blocks.
+// Changed schedules a maintenance round. Call it when the cluster's networks or the host's bridges have changed. It
+// never blocks.
 func (k *Keeper) Changed() { chans.Notify(k.wake) }
 
-// progressBuffer is how many messages a slow caller may lag behind. Further messages are dropped.
+// progressBuffer is the number of progress messages that are buffered for a slow caller. Further messages are dropped.
 const progressBuffer = 1024
 
 // submit runs job on the goroutine of Run, and passes its messages to progress. Once the job has begun,
@@ -189,7 +190,8 @@ func (k *Keeper) complete(ctx context.Context, c *conversion, progress func(stri
 	return h, nil
 }
 
-// announce makes Problems report a conversion that restarts containers.
+// announce makes Keeper.Problems report that the conversion is in progress, unless the conversion affects no
+// containers.
 func (k *Keeper) announce(c *conversion) {
 	var names []string
 	for _, r := range c.Networks {
@@ -219,8 +221,8 @@ func (k *Keeper) Problems() []string {
 	return slices.Sorted(maps.Values(*k.problems.Load()))
 }
 
-// Await runs a round, and returns the problem of the Docker network with this name. It returns "" if there is none,
-// or if ctx ends first.
+// Await runs a maintenance round, and returns the remaining problem of the named Docker network. It returns "" if there
+// is no problem, or if ctx ends first.
 func (k *Keeper) Await(ctx context.Context, name string) string {
 	problem, _ := submit(ctx, k, func(string) {}, func(ctx context.Context, _ func(string)) (string, error) {
 		if !k.round(ctx) {

@@ -15,9 +15,10 @@ import (
 const (
 	// managedLabel marks a managed network. Its value is the name of the Stellar network.
 	managedLabel = "stellar.io/network"
-	// placeholderLabel marks a placeholder. Its value is the name of the network that was replaced.
+	// placeholderLabel marks a network that stands in for the ID of a replaced network; see placeholderFor. The label's
+	// value is the name of the replaced network.
 	placeholderLabel = "stellar.io/placeholder-for"
-	// secondInterfaceLabel is the label with which a user keeps a network plain.
+	// secondInterfaceLabel is the label that a user sets on a Docker network to prevent its conversion.
 	secondInterfaceLabel = "stellar.io/second-interface"
 
 	composeProjectLabel = "com.docker.compose.project"
@@ -32,7 +33,7 @@ const (
 // network is a network in the format of Docker's API.
 type network struct {
 	networkFields
-	// all has every field that Docker has sent, so that the fields of later Docker versions survive a conversion.
+	// all holds every JSON field that Docker sent, so that fields added by newer Docker versions survive a conversion.
 	all map[string]json.RawMessage
 }
 
@@ -135,8 +136,9 @@ func (n network) managedFor(s StellarNetwork) network {
 	return n
 }
 
-// plainDefault returns the plain network for a managed network that has no saved original. If a compose file
-// declares the network, the result belongs to project, or to the project that the network's name begins with.
+// plainDefault builds a plain network to replace the managed network n when no original was saved. If a compose file
+// declares the network, the result gets compose's project label. The label's value comes from the network's name if
+// that name has the form PROJECT_KEY, and from the argument project otherwise.
 func (n network) plainDefault(project string) network {
 	plain := defaultNetwork(n.Name)
 	plain.Internal = n.Internal
@@ -157,11 +159,12 @@ func (n network) withAnySubnet() network {
 	return n
 }
 
-// placeholderFor returns a network without a bridge or addresses whose name is the ID of a replaced network.
+// placeholderFor returns a placeholder: a network that is named after the ID of a replaced network, and has no bridge
+// or addresses.
 //
 // Some versions of compose store a network's ID as a container's network mode, which Docker cannot change. Docker
 // starts such a container only if some network has that ID or that name. The placeholder passes this check, so the
-// container need not be recreated and keeps its files and logs. `docker network prune` spares a placeholder.
+// container need not be recreated and keeps its files and logs. `docker network prune` does not remove a placeholder.
 func placeholderFor(id, replaced string) network {
 	return network{networkFields: networkFields{Name: id, ConfigOnly: true, Labels: map[string]string{placeholderLabel: replaced}}}
 }
@@ -174,7 +177,7 @@ func merged(base, overrides map[string]string) map[string]string {
 	return all
 }
 
-// without returns a new map that lacks the keys.
+// without returns a copy of m without the given keys.
 func without[V any](m map[string]V, keys ...string) map[string]V {
 	rest := map[string]V{}
 	maps.Copy(rest, m)

@@ -32,12 +32,13 @@ func settingsObstacle(n network) string {
 	return ""
 }
 
-// plainObstacle names a choice of the user that the conversion of an existing plain network would lose.
+// plainObstacle names a user-chosen setting that would be lost if the existing plain network n were converted.
 func plainObstacle(h host, n network, q request, r record) string {
 	if obstacle := settingsObstacle(n); obstacle != "" {
 		return obstacle
 	}
-	// For a network that the requesting project has created, its compose file has the user's choices.
+	// If the requesting project created the network, the user's settings are already known from the compose file. For
+	// any other network, they have to be read from Docker.
 	foreign := q.spec.External || q.project() != "" && q.project() != n.Labels[composeProjectLabel]
 	if foreign && n.Labels[secondInterfaceLabel] == "true" {
 		return "it has the label " + secondInterfaceLabel
@@ -51,7 +52,7 @@ func plainObstacle(h host, n network, q request, r record) string {
 	return ""
 }
 
-// builtinPools are dockerd's pools without default-address-pools.
+// builtinPools are the address pools that dockerd uses if default-address-pools is not configured.
 var builtinPools = []addressPool{{"172.16.0.0/12", 16}, {"192.168.0.0/16", 20}}
 
 // looksPickedByDocker reports whether Docker could have picked the network's addresses by itself.
@@ -69,7 +70,7 @@ func looksPickedByDocker(h host, n network) bool {
 	})
 }
 
-// daemonObstacle names a setting of dockerd with which other machines reach none of its containers.
+// daemonObstacle names a dockerd setting that prevents other machines from reaching Docker's containers.
 func daemonObstacle(h host) string {
 	if strings.HasPrefix(h.info.FirewallBackend.Driver, "nftables") {
 		return "Docker's firewall backend is nftables"
@@ -77,7 +78,8 @@ func daemonObstacle(h host) string {
 	return ""
 }
 
-// addressObstacle names what uses the addresses that the managed network would get. current is the network that it replaces.
+// addressObstacle names a Docker network or a lease that conflicts with the addresses of the new managed network.
+// current is the network to be replaced.
 func addressObstacle(h host, c Cluster, s StellarNetwork, current network) string {
 	for _, name := range slices.Sorted(maps.Keys(h.networks)) {
 		other := h.networks[name]
@@ -90,7 +92,7 @@ func addressObstacle(h host, c Cluster, s StellarNetwork, current network) strin
 		if !half.Contains(lease.Addr) {
 			continue
 		}
-		// A Docker container releases its lease when it stops, and a conversion stops all members.
+		// A Docker container releases its lease when it stops, and the conversion stops all containers of the network.
 		owner := h.container(lease.Container)
 		willBeReleased := lease.Docker && (!owner.running || h.endpointKey(owner, current) != "")
 		if !willBeReleased {
@@ -100,7 +102,8 @@ func addressObstacle(h host, c Cluster, s StellarNetwork, current network) strin
 	return ""
 }
 
-// containerObstacle names a container that would lose something if target replaced the network current.
+// containerObstacle names a container that would be removed or could lose a setting if target replaced the network
+// current.
 func containerObstacle(h host, current, target network) string {
 	for _, c := range h.affected(current) {
 		e := c.endpoints[h.endpointKey(c, current)]
@@ -118,8 +121,9 @@ func containerObstacle(h host, current, target network) string {
 	return ""
 }
 
-// temporaryObstacle names a running container that cannot be restarted now, in a state that is likely to pass. Such an
-// obstacle blocks the request. The alternative, a second interface, would make compose recreate all services of the network.
+// temporaryObstacle names a running container that cannot be restarted now, for a reason that is probably temporary.
+// Such an obstacle blocks the request. Falling back to a second interface in each container would be worse, because
+// compose would recreate all services of the network.
 func temporaryObstacle(h host, current network) string {
 	for _, c := range h.affected(current) {
 		if !c.running {

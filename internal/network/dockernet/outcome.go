@@ -6,7 +6,7 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// predicted returns the networks that Docker has after the decisions, if no step fails.
+// predicted returns h with the networks that Docker will have after the decisions are applied, if no step fails.
 func predicted(decisions []decision, h host) host {
 	h.networks = maps.Clone(h.networks)
 	for _, d := range decisions {

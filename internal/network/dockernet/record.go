@@ -6,17 +6,18 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// record is what the agent stores about one Docker network. It embeds the last request, in which Obstacle is
-// replaced by the obstacle that the agent has found. Without an obstacle, the network is to be managed.
+// record is the state that the agent saves for one Docker network. It embeds the last request, with Obstacle set to the
+// reason why the agent could not convert the network. An empty Obstacle means that the network should be managed.
 type record struct {
 	api.DockerNetworkSpec
 	// ObstacleProject is the project whose compose file causes the obstacle, if any. Other projects cannot lift that obstacle.
 	ObstacleProject string `json:"obstacleProject,omitempty"`
-	// UsedAsExternal means that some project expects the network to outlast `down`.
+	// UsedAsExternal means that some project declares the network as external, so the network must survive
+	// `compose down`.
 	UsedAsExternal bool `json:"usedAsExternal,omitempty"`
 	// Original is the plain network as Docker described it before its conversion.
 	Original network `json:"original,omitzero"`
-	// FailedStarts describes, by ID, the containers that a conversion could not start again.
+	// FailedStarts holds an error message for each container that a conversion could not restart, by container ID.
 	FailedStarts map[string]string `json:"failedStarts,omitempty"`
 }
 
@@ -75,8 +76,9 @@ func (all records) after(q request, c Cluster) record {
 	return r
 }
 
-// withOutcome returns the record after a replacement, whose resulting network is now. The record has an obstacle
-// unless that network is managed.
+// withOutcome returns r updated with the result of a finished replacement. now is the resulting Docker network. If that
+// network is managed, the obstacle is cleared. Otherwise the replacement's failure becomes the obstacle, unless r
+// already has an obstacle.
 func (r record) withOutcome(done *replacement, now network) record {
 	switch {
 	case now.isManaged():
@@ -87,7 +89,8 @@ func (r record) withOutcome(done *replacement, now network) record {
 	return r
 }
 
-// prune drops the failed starts that the user has dealt with, and the records that neither Docker nor the cluster needs.
+// prune drops the FailedStarts entries of containers that are now running or removed. It also deletes the records that
+// are no longer needed for a Docker network or a Stellar network on this node.
 func (all records) prune(c Cluster, h host) {
 	for name, r := range all {
 		for id := range r.FailedStarts {

@@ -7,7 +7,7 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// errDaemon explains a failed call of dockerd to the user of a command.
+// errDaemon wraps the error of a Docker API call in a message and a hint for the user.
 func (k *Keeper) errDaemon(err error) error {
 	return api.Errorf(api.CodeInvalid, "the agent gets no answer from Docker at %s: %w", k.daemon.Socket(), err).WithHint(daemonHint)
 }

@@ -12,8 +12,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// Renumberings compares each managed network that has containers with the plain network whose place it has taken.
-// It only reads, so it does not wait for a conversion.
+// Renumberings returns the address change between each managed network and the plain network that it replaced. Networks
+// without containers are skipped. Renumberings changes nothing, so it does not wait for a running conversion.
 func (k *Keeper) Renumberings(ctx context.Context) (changes []firewall.Renumbering, err error) {
 	cluster, err := k.cfg.Cluster()
 	if err != nil || len(cluster.Bridges) == 0 || k.daemon.DaemonPID() == "" {
@@ -34,8 +34,8 @@ func (k *Keeper) Renumberings(ctx context.Context) (changes []firewall.Renumberi
 	return changes, nil
 }
 
-// predictRenumberings adds the old and new addresses to the outcomes of a dry run, with the firewall rules that
-// the change defeats. decisions and outcomes have the same order.
+// predictRenumberings adds to each outcome of a dry run the old and new address ranges, and the firewall rules that
+// would no longer match after the change. decisions and outcomes have the same order.
 func (k *Keeper) predictRenumberings(ctx context.Context, decisions []decision, h host, outcomes []api.DockerNetworkOutcome) error {
 	var changes []firewall.Renumbering
 	for i, d := range decisions {
@@ -58,7 +58,7 @@ func (k *Keeper) predictRenumberings(ctx context.Context, decisions []decision, 
 	if len(changes) == 0 {
 		return nil
 	}
-	rules, err := k.cfg.Firewall(ctx) // After an error, rules has what was readable.
+	rules, err := k.cfg.Firewall(ctx) // On an error, rules still holds the rules that could be read.
 	for _, rule := range rules.Outdated(changes) {
 		for i := range outcomes {
 			if slices.Contains(rule.Networks, outcomes[i].Name) {
@@ -69,8 +69,9 @@ func (k *Keeper) predictRenumberings(ctx context.Context, decisions []decision, 
 	return err
 }
 
-// renumbering describes the change from the network old to a managed network. If old does not exist, it stands for
-// any network that Docker would have created. If the managed network has no subnet yet, the cluster's range stands for it.
+// renumbering describes the address change from the network old to a managed network. If old does not exist, Docker's
+// first address pool is used as the old range. If the managed network has no subnet yet, the cluster's range is used as
+// the new range.
 func renumbering(old, managed network, c Cluster, h host) firewall.Renumbering {
 	change := firewall.Renumbering{Network: managed.Name, Old: old.segment(), New: managed.segment(), Cluster: c.Networks[ipam.DefaultNetwork].Prefix}
 	if change.New.Subnet == unassigned {
@@ -82,19 +83,21 @@ func renumbering(old, managed network, c Cluster, h host) firewall.Renumbering {
 		change.OldIsShared = true
 	}
 	for name, other := range h.networks {
-		if name != managed.Name && other.subnet().Overlaps(change.Old.Subnet) { // Docker has used the subnet again.
+		// Check whether Docker has given the old addresses to another network.
+		if name != managed.Name && other.subnet().Overlaps(change.Old.Subnet) {
 			change.OldIsShared = true
 		}
 	}
 	return change
 }
 
-// segment returns the network's addresses and bridge. For a network without an ID, the bridge has only the form of Docker's names.
+// segment returns the network's addresses and bridge name. If the network has neither an ID nor a configured bridge
+// name, the result has a dummy name in Docker's format, br-000000000000.
 func (n network) segment() firewall.Segment {
 	const idDigits = 12
 	s := firewall.Segment{Subnet: n.subnet(), Bridge: cmp.Or(n.Options[bridgeNameOption], "br-"+(n.ID + "000000000000")[:idDigits])}
 	if s.Subnet.IsValid() {
-		s.Gateway, _ = netip.ParseAddr(n.IPAM.Config[0].Gateway) // Docker may omit it for a chosen subnet.
+		s.Gateway, _ = netip.ParseAddr(n.IPAM.Config[0].Gateway) // Docker may omit the gateway of a user-chosen subnet.
 	}
 	return s
 }

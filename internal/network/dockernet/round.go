@@ -10,8 +10,9 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
-// round makes the changes that need no command and restart no container: it creates missing managed networks, as after
-// `docker network prune`, and releases the unused networks that this node has left. It reports whether nothing remains to do.
+// round runs one pass of background maintenance, which never restarts a container. It creates missing managed networks,
+// for example after `docker network prune`, and releases unused managed networks whose Stellar network this node has
+// left. It returns false if another round is needed.
 func (k *Keeper) round(ctx context.Context) (done bool) {
 	cluster, err := k.cfg.Cluster()
 	if err != nil {
@@ -51,11 +52,14 @@ func (m *member) failureText() string {
 	return fmt.Sprintf("after the conversion of a network, %s; fix the cause, and type `docker start %s`", m.Failure, m.Name)
 }
 
-// dueRequests returns a request for each network that is not as wanted. Releases come first, because they free subnets.
+// dueRequests returns a request for each Docker network that differs from the wanted state. Release requests come
+// first, because they free subnets.
 func dueRequests(wanted map[string]api.DockerNetworkSpec, c Cluster, h host) (due []request) {
 	for name, n := range h.networks {
 		_, isWanted := wanted[name]
-		inCluster := c.Bridges[dockerstate.BridgeName(name)] != "" // The record may be missing, for example after a backup was restored.
+		// Keep a network whose bridge still belongs to a Stellar network even if its record is missing, for example
+		// after a backup was restored.
+		inCluster := c.Bridges[dockerstate.BridgeName(name)] != ""
 		if n.isManaged() && !isWanted && !inCluster {
 			due = append(due, request{action: api.DockerRelease, spec: api.DockerNetworkSpec{Name: name, Network: n.Labels[managedLabel]}})
 		}
@@ -68,7 +72,7 @@ func dueRequests(wanted map[string]api.DockerNetworkSpec, c Cluster, h host) (du
 	return due
 }
 
-// maintain serves one request of a round, and describes the problem that remains, if any.
+// maintain carries out one request of a maintenance round, and describes the problem that remains, if any.
 func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (problem string, err error) {
 	h, err := k.daemon.observe(ctx)
 	if err != nil {

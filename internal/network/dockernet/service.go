@@ -23,7 +23,7 @@ func (k *Keeper) Convert(ctx context.Context, call api.DockerConversion, progres
 		}
 		c, after := conversionOf(decisions, h), predicted(decisions, h)
 		if !call.DryRun {
-			defer k.Changed() // The problems of the last round may be over.
+			defer k.Changed() // The conversion may have solved the problems that the last round found.
 			if c, after, err = k.apply(ctx, decisions, h, progress); err != nil {
 				return result, err
 			}
@@ -50,7 +50,8 @@ func (k *Keeper) Convert(ctx context.Context, call api.DockerConversion, progres
 	})
 }
 
-// Set implements server.DockerNetworks, whose caller stops the containers and removes an outdated network by itself.
+// Set implements server.DockerNetworks. Unlike Convert, it never replaces an existing network: the client has to stop
+// the containers and remove an outdated network.
 func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNetworkStatus, error) {
 	return submit(ctx, k, func(string) {}, func(ctx context.Context, progress func(string)) (api.DockerNetworkStatus, error) {
 		defer k.Changed()
@@ -67,7 +68,7 @@ func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNe
 			return api.DockerNetworkStatus{}, api.Errorf(api.CodeConflict, "network %s cannot be replaced, because %s", s.Name, d.blocked)
 		}
 		status := api.DockerNetworkStatus{Outdated: d.replacement != nil && d.replacement.From.exists(), Subnet: predicted(decisions, h).networks[s.Name].subnet()}
-		// The caller also creates each plain network by itself.
+		// Create only a missing managed network. The client removes outdated networks and creates plain networks.
 		if status.Outdated || d.record.Obstacle != "" {
 			d.replacement = nil
 		} else if d.replacement != nil {
@@ -82,7 +83,8 @@ func (k *Keeper) Set(ctx context.Context, s api.DockerNetworkSpec) (api.DockerNe
 	})
 }
 
-// evaluate returns the requests of a call, a decision for each request, and the state of Docker on which they rest.
+// evaluate splits a call into one request per network, and decides each request. It also returns the Docker state on
+// which the decisions are based.
 func (k *Keeper) evaluate(ctx context.Context, call api.DockerConversion) (requests []request, decisions []decision, h host, err error) {
 	cluster, err := k.cfg.Cluster()
 	if call.Action == api.DockerManage {
@@ -111,11 +113,12 @@ func (k *Keeper) evaluate(ctx context.Context, call api.DockerConversion) (reque
 	return requests, decisions, h, err
 }
 
-// unassigned stands for the addresses of a Stellar network that a dry run has not created. It is reserved, and so overlaps nothing.
+// unassigned is the dummy prefix that a dry run uses for a Stellar network that has no addresses yet. The prefix is in
+// a reserved range, so it overlaps no real network.
 var unassigned = netip.MustParsePrefix("240.0.0.0/24")
 
-// completeCluster checks that the cluster has the networks of a call. For a dry run it adds the networks that
-// `stellar compose up` would create or join first.
+// completeCluster checks that every Stellar network named in call exists. For a dry run, it instead adds to c the
+// networks that `stellar compose up` would first create or join.
 func completeCluster(c Cluster, call api.DockerConversion) error {
 	for _, s := range call.Networks {
 		n, exists := c.Networks[s.Network]
@@ -130,7 +133,8 @@ func completeCluster(c Cluster, call api.DockerConversion) error {
 			n.Name, n.Subnet, n.Prefix, n.Obstacle = s.Network, unassigned, unassigned, ""
 		}
 		if declared, err := declaredNetwork(call, s.Name); err == nil && declared.Labels[composeProjectLabel] == n.Project && n.Project != "" {
-			n.Internal = declared.Internal // The command applies an edit of the owner's file to the Stellar network.
+			// A real run would copy this setting from the owning project's compose file to the Stellar network.
+			n.Internal = declared.Internal
 		}
 		c.Networks[s.Network] = n
 	}

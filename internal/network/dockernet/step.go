@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// action is the kind of a step. The values for containers are also the verbs in Docker's API.
+// action is the kind of a step. The values stop, start, pause, connect and disconnect are also used in Docker API
+// paths.
 type action string
 
 const (
@@ -59,7 +60,8 @@ func (c *conversion) next(h host) []step {
 	return nil
 }
 
-// placeholders comes first, so that no container is stopped if Docker rejects a placeholder.
+// placeholders returns a step that creates a missing placeholder network; see placeholderFor. This phase runs first, so
+// that no container has been stopped yet if Docker rejects the placeholder.
 func (c *conversion) placeholders(h host) []step {
 	for _, r := range c.Networks {
 		if !r.mustRemove(h) {
@@ -75,7 +77,8 @@ func (c *conversion) placeholders(h host) []step {
 	return nil
 }
 
-// stops stops each container before its dependencies, as compose does.
+// stops returns the steps that stop containers. As in compose, a container stops before the containers that it depends
+// on.
 func (c *conversion) stops(h host) []step {
 	due := c.membersWhere(func(m *member) bool {
 		return h.container(m.ID).running && slices.ContainsFunc(c.Networks, func(r *replacement) bool {
@@ -94,7 +97,8 @@ func (c *conversion) removals(h host) []step {
 	return nil
 }
 
-// creations creates the networks with an explicit subnet first. Docker could otherwise pick that subnet for another network.
+// creations returns the step that creates the next missing network. Networks with an explicit subnet come first,
+// because Docker could otherwise pick that subnet for another network.
 func (c *conversion) creations(h host) []step {
 	for _, explicitSubnet := range []bool{true, false} {
 		for _, r := range c.Networks {
@@ -107,8 +111,8 @@ func (c *conversion) creations(h host) []step {
 	return nil
 }
 
-// connections updates the endpoints that refer to a removed network. Connecting a stopped container overwrites its
-// endpoint of the same name, so the container is never without its settings.
+// connections returns the steps that move containers from a removed network to its replacement. Connecting a stopped
+// container overwrites its old endpoint of the same name, so the endpoint settings are never lost in between.
 func (c *conversion) connections(h host) (steps []step) {
 	for _, r := range c.Networks {
 		current := h.networks[r.From.Name]
@@ -132,7 +136,8 @@ func (c *conversion) connections(h host) (steps []step) {
 	return steps
 }
 
-// starts starts each container after its dependencies, and waits for their health where the compose file asks for that.
+// starts returns the steps that start containers. A container starts after its dependencies, and waits for their health
+// checks if the compose file requires that.
 func (c *conversion) starts(h host) []step {
 	due := c.membersWhere(func(m *member) bool {
 		now := h.container(m.ID)

@@ -119,7 +119,8 @@ func TestSteps(t *testing.T) {
 	}
 }
 
-// A container that a user starts during a conversion is restarted with the others, unless a stop would remove it.
+// TestLateContainer checks that a container started during a conversion is stopped like the other containers. If the
+// container was started with --rm, the conversion is abandoned instead.
 func TestLateContainer(t *testing.T) {
 	t.Parallel()
 	for autoRemove, want := range map[bool]string{false: "[stop late]", true: "[start db]"} {

@@ -13,7 +13,8 @@ import (
 	"stellar.io/stellar/internal/base/atomicfile"
 )
 
-// The files in the data directory. They describe Docker and not the cluster, so they outlast the node's membership.
+// The names of this package's files in the data directory. The files describe Docker's state, so they are kept when the
+// node leaves the cluster.
 const (
 	RecordFile     = "docker-networks.json"
 	ConversionFile = "docker-conversion.json" // exists only during a conversion
@@ -25,7 +26,8 @@ type store struct {
 	current atomic.Pointer[records] // the map is replaced, never modified
 }
 
-// load reads both files, and returns the unfinished conversion, if any. A damaged file counts as empty, and is reported.
+// load reads RecordFile and ConversionFile, and returns the unfinished conversion, if any. A damaged file is treated as
+// empty and reported in the error.
 func (s *store) load() (*conversion, error) {
 	all, recordErr := readOptional[records](filepath.Join(s.dir, RecordFile))
 	s.current.Store(&all)
@@ -69,7 +71,8 @@ func (s *store) saveConversion(c *conversion) error {
 	return nil
 }
 
-// removeConversion is durable. A conversion that reappeared after a power failure would start containers that the user has stopped.
+// removeConversion deletes the conversion file and syncs the directory. If the file reappeared after a power failure,
+// the agent would start containers that the user has since stopped.
 func (s *store) removeConversion() error {
 	if err := os.Remove(filepath.Join(s.dir, ConversionFile)); err != nil {
 		return err

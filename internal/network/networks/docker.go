@@ -31,7 +31,8 @@ func (b *Backend) ConvertDocker(ctx context.Context, call api.DockerConversion, 
 	return b.Docker.Convert(ctx, call, progress)
 }
 
-// DockerView returns the plan in force and this node's leases, for package dockernet. The caller may modify the result.
+// DockerView returns the current networks and this node's leases in the form that package dockernet uses. The caller
+// may modify the result.
 func (m *Manager) DockerView() dockernet.Cluster {
 	view := dockernet.Cluster{Networks: map[string]dockernet.StellarNetwork{}, Bridges: m.cfg.DockerBridges()}
 	for _, n := range m.plan.Load().Networks {
@@ -47,14 +48,15 @@ func (m *Manager) DockerView() dockernet.Cluster {
 	return view
 }
 
-// DockerChanged has Docker's networks compared with the plan. It never blocks.
+// DockerChanged schedules a reconciliation of Docker's networks with the Stellar networks. It never blocks.
 func (m *Manager) DockerChanged() {
 	if m.cfg.Docker != nil {
 		m.cfg.Docker.Changed()
 	}
 }
 
-// sharesWithDocker reports whether Docker has, or is to get, half of this node's subnet of a network.
+// sharesWithDocker reports whether half of this node's subnet in n is reserved for an existing or requested Docker
+// network.
 func (m *Manager) sharesWithDocker(n Network) bool {
 	if m.cfg.Docker == nil || n.dockerObstacle() != "" {
 		return false
@@ -62,8 +64,8 @@ func (m *Manager) sharesWithDocker(n Network) bool {
 	return n.Docker || m.cfg.Docker.Manages(n.Name) || slices.Contains(slices.Collect(maps.Values(m.cfg.DockerBridges())), n.Name)
 }
 
-// dockerProblem waits until Docker's networks follow the plan, and returns the problem of one network. It returns ""
-// if there is none, or if ctx ends first.
+// dockerProblem waits for one reconciliation of Docker's networks, and returns the remaining problem of the named
+// network. It returns "" if there is no problem, or if ctx ends first.
 func (m *Manager) dockerProblem(ctx context.Context, name string) string {
 	if m.cfg.Docker == nil {
 		return ""
@@ -71,7 +73,8 @@ func (m *Manager) dockerProblem(ctx context.Context, name string) string {
 	return m.cfg.Docker.Await(ctx, name)
 }
 
-// dockerProblemAt is dockerProblem for the network with the flag Docker that was last changed at a Raft index.
+// dockerProblemAt calls dockerProblem for the --docker network that was last changed at the given Raft index. It
+// returns "" if there is no such network.
 func (m *Manager) dockerProblemAt(ctx context.Context, index uint64) string {
 	for _, n := range m.plan.Load().Networks {
 		if n.Docker && n.Access.Changed == index {
@@ -92,13 +95,14 @@ func (m *Manager) checkDocker() []api.Check {
 	return []api.Check{{Name: cause.DockerNetwork, State: api.Warn, Reason: strings.Join(problems[:min(len(problems), maxListed)], "; ")}}
 }
 
-// ownPrefix returns the prefix that has this node's subnet. Docker's subnet cannot grow with the network.
+// ownPrefix returns the prefix of n that contains this node's subnet. The Docker network uses only this prefix, because
+// a Docker subnet cannot grow when the Stellar network gains more prefixes.
 func (n Network) ownPrefix() netip.Prefix {
 	prefixes := n.Prefixes()
 	return prefixes[max(0, slices.IndexFunc(prefixes, n.Subnet.Prefix.Overlaps))]
 }
 
-// dockerObstacle says why no network of Docker can be this node's part of n; "" if one can.
+// dockerObstacle returns the reason why this node cannot have a managed Docker network for n, or "" if it can.
 func (n Network) dockerObstacle() string {
 	switch {
 	case n.First():
@@ -115,7 +119,7 @@ func (n Network) dockerObstacle() string {
 	return ""
 }
 
-// checkForDocker refuses a network with the flag Docker that could not keep that promise.
+// checkForDocker returns an error if a network is requested with --docker but has settings that Docker cannot use.
 func checkForDocker(c ipam.CreateNetwork) error {
 	switch {
 	case !c.Docker:

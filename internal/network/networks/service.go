@@ -9,12 +9,13 @@ import (
 	"stellar.io/stellar/internal/engine/compose/projectfile"
 )
 
-// maxStrays bounds the stray copies that a node remembers. classify still finds a forgotten copy to be stray for as long
-// as its service is recorded for another machine.
+// maxStrays is the maximum number of stray containers (see workload.Stray) that a node remembers. A container that
+// drops off the list is still classified as stray as long as its service is recorded for another machine.
 const maxStrays = 256
 
-// PlaceService applies projectfile.Classify to a container, before the container gets its names. It records a
-// started service that no machine has, and remembers a stray copy. It is idempotent, and needs no leader.
+// PlaceService decides whether a compose container belongs on this node, before the container gets its DNS names. If
+// the container has started and its service is recorded for no machine, PlaceService records the service for this node.
+// A Stray verdict is saved too. PlaceService is idempotent, and needs no leader.
 func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	plan := *m.plan.Load()
 	file := m.projects.read(plan)
@@ -40,7 +41,7 @@ func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	case verdict == workload.Placed && hasUnrecordedVolume:
 		err = m.projects.addVolume(plan, c)
 		chans.Notify(m.unpublished)
-	case verdict == workload.Adopted && c.Started && own.Recorded: // Only `stellar compose` begins a project's record.
+	case verdict == workload.Adopted && c.Started && own.Recorded: // Only `stellar compose` creates a project's record.
 		if err = m.projects.adopt(plan, c); err == nil {
 			m.cfg.Logger.Info("service recorded for this node", "project", c.Project, "service", c.Service)
 			chans.Notify(m.unpublished)
@@ -52,11 +53,12 @@ func (m *Manager) PlaceService(c workload.Container) workload.Verdict {
 	return verdict
 }
 
-// classify is pure. A service under a new name counts as recorded elsewhere if it mounts the storage of a service
-// that only other machines have. Otherwise, renaming a database in the compose file would start an empty one.
+// classify returns the verdict for a container, and has no side effects. A container that mounts the storage of a
+// service on another machine is treated as a copy of that service, whatever its own service is called. Otherwise,
+// renaming a database service in the compose file would start an empty database on this machine.
 func classify(c workload.Container, own api.Placement, peers []api.Placement) workload.Verdict {
-	// A machine without a record may be the project's first one, deployed by an earlier release or by Portainer.
-	// Its containers have the real data then.
+	// If this machine has no record of the project and at most one peer has the project, ignore that peer. This machine
+	// may hold the real data, because an earlier release or Portainer may have deployed the project here first.
 	if !own.Recorded && len(peers) < 2 {
 		peers = nil
 	}
@@ -90,7 +92,7 @@ func (r *projectRecord) adopt(plan Plan, c workload.Container) error {
 	})
 }
 
-// addVolume records that a service has a volume, which `stellar compose` does not see if only the image declares it.
+// addVolume records that a service uses a volume. `stellar compose` misses a volume that only the image declares.
 func (r *projectRecord) addVolume(plan Plan, c workload.Container) error {
 	return r.update(plan, func(f *projectfile.File) error {
 		if !slices.Contains(f.Project(c.Project).Services, c.Service) { // The user has just removed the service.
@@ -100,7 +102,8 @@ func (r *projectRecord) addVolume(plan Plan, c workload.Container) error {
 	})
 }
 
-// addStray remembers a stray copy. The copy stays hidden in this process even if the file cannot be written.
+// addStray records a container as a stray copy of its service. If the file cannot be written, the record is still kept
+// in memory, so the container still gets no DNS names.
 func (r *projectRecord) addStray(plan Plan, c workload.Container) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

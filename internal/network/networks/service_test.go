@@ -38,7 +38,8 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-// TestStrayLastsUntilAccepted has no other machine, so only the saved verdict keeps the copy from being adopted.
+// TestStrayLastsUntilAccepted checks that a container stays stray until the user adds its service to this node. The
+// cluster has no other machine, so only the saved verdict prevents the node from adopting the service.
 func TestStrayLastsUntilAccepted(t *testing.T) {
 	t.Parallel()
 	c, dir := &cluster{t: t, state: state(t)}, t.TempDir()
