@@ -1,9 +1,9 @@
-// Package catalog implements `stellar network set --discovery`. For each such network it reports this node's
-// containers to the other nodes, joins their reports, and serves the result at a socket with package dockerapi.
+// Package catalog implements `stellar network set --discovery`. For each network with discovery, it reports this node's
+// containers to the other nodes, merges their reports, and serves the result on a socket with package dockerapi.
 //
-// A proxy deletes the routes of the containers that a list lacks. So a node's report never expires, and the
-// sockets answer from the saved reports while the agent starts. Labels can hold secrets: no log line, error or
-// finding of this package contains one.
+// A reverse proxy deletes the routes of any container that is missing from the served list. So a node's report never
+// expires, and the sockets answer from the saved reports while the agent starts. Container labels can hold secrets, so
+// no log line, error or finding of this package contains a label.
 package catalog
 
 import (
@@ -30,8 +30,8 @@ const retryInterval = time.Second
 type Config struct {
 	Node          ipam.NodeID
 	Name, Version string
-	RunDir        string // gets the directory of the sockets
-	DataDir       string // gets the file of the saved reports
+	RunDir        string // the directory under which the sockets are created
+	DataDir       string // the directory in which the reports are saved
 	Listeners     ListenerStore
 	Logger        *slog.Logger
 }
@@ -47,11 +47,13 @@ type ListenerStore interface {
 // Sources give the Keeper the replicated state, this node's containers and the peers' reports.
 type Sources struct {
 	Cluster replica.Reader
-	// Follow is inventory.Inventory.Follow. It runs only while a network has discovery.
+	// Follow publishes snapshots of this node's containers; see inventory.Inventory.Follow. It runs only while some
+	// network has discovery enabled.
 	Follow func(ctx context.Context, publish func(*inventory.Snapshot))
-	// Watch is peerapi.Client.WatchContainers for the node at an address.
+	// Watch streams a peer's reports for one network; see peerapi.Client.WatchContainers.
 	Watch func(ctx context.Context, node ipam.NodeID, address, network string, each func(report []byte) error) error
-	// Unreachable reports whether packets to a node's containers get lost. A stopped agent does not count.
+	// Unreachable reports whether packets to a node's containers get lost. A node whose agent has merely stopped is
+	// still reachable.
 	Unreachable func(ipam.NodeID) bool
 	// Removed reports whether this node was removed from its cluster.
 	Removed func() bool
@@ -65,7 +67,7 @@ type Keeper struct {
 	local     atomic.Pointer[inventory.Snapshot] // nil until the inventory has answered
 	published atomic.Pointer[outcome]
 
-	// The remaining fields belong to Run.
+	// Only the goroutine of Run accesses the remaining fields.
 	state         state
 	file          stateFile
 	subscriptions map[subscriptionKey]*subscription
@@ -74,15 +76,15 @@ type Keeper struct {
 	reportsLost   bool   // The saved reports could not be read, so a proxy may have routes that this node does not know.
 }
 
-// outcome is the result of a round, which other goroutines read. It is immutable.
+// outcome is the immutable result of one call of Keeper.round, published for other goroutines to read.
 type outcome struct {
 	networks map[string]networkOutcome
 	replaced chan struct{} // closed by the next round; nil once Run has ended
 }
 
 type networkOutcome struct {
-	own        *report // nil until this process has read the containers
-	isListed   bool    // the socket answers
+	own        *report // this node's report; nil until this process has read the local containers
+	isListed   bool    // the network's socket is serving a container list
 	containers []*dockerapi.Container
 	problems   []string
 }
@@ -103,10 +105,12 @@ func (k *Keeper) Connect(ctx context.Context, s Sources) {
 	k.Changed()
 }
 
-// Changed says that the networks, the members or their reachability may have changed. It does not block.
+// Changed notifies the Keeper that the networks, their member nodes or the reachability of these nodes may have
+// changed. It does not block.
 func (k *Keeper) Changed() { chans.Notify(k.wake) }
 
-// Run serves until ctx ends. A node that is no member of a cluster discards its saved reports.
+// Run serves the discovery sockets until ctx ends. If the node is not a member of a cluster, Run discards the saved
+// reports.
 func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 	saved, err := k.file.load()
 	if err != nil {
@@ -139,7 +143,8 @@ func (k *Keeper) Run(ctx context.Context, isMember bool) error {
 	return nil
 }
 
-// round brings everything up to date, and reports whether nothing is left to retry.
+// round updates the subscriptions, the sockets, their container lists and the saved state. It returns false if
+// something has to be retried.
 func (k *Keeper) round(ctx context.Context) (finished bool) {
 	unreachable := func(ipam.NodeID) bool { return false }
 	if src := k.sources.Load(); src != nil {
@@ -171,9 +176,9 @@ func (k *Keeper) round(ctx context.Context) (finished bool) {
 	return k.file.save(k.state) && len(failures) == 0
 }
 
-// isListable reports whether the socket may answer. The first answer needs a saved or received report of each member.
-// A peer without a report is skipped after firstReportTimeout, on the assumption that no proxy has routes to that peer.
-// After a loss of the saved reports, only an unreachable peer is skipped.
+// isListable reports whether the socket may serve the container list. The first list requires a saved or received
+// report from every member node. A peer without a report is skipped after firstReportTimeout, on the assumption that no
+// proxy has routes to that peer. If the saved reports were lost, a peer is skipped only if it is also unreachable.
 func (k *Keeper) isListable(n network, s *socket, unreachable func(ipam.NodeID) bool) bool {
 	if chans.Closed(s.list.Ready()) {
 		return true
@@ -189,7 +194,8 @@ func (k *Keeper) isListable(n network, s *socket, unreachable func(ipam.NodeID) 
 	return true
 }
 
-// latestReports returns the newest report of each member. An unchanged report keeps its pointer.
+// latestReports returns the newest reports, by network and node. If a report has not changed, the result holds the same
+// pointer as before.
 func (k *Keeper) latestReports(local *inventory.Snapshot) map[string]map[ipam.NodeID]*report {
 	all := map[string]map[ipam.NodeID]*report{}
 	for name, n := range k.state.Networks {
@@ -230,7 +236,7 @@ func (k *Keeper) followInventory(ctx context.Context, src *Sources, wanted bool)
 	}
 }
 
-// spawn runs a task. stop cancels the task and waits for it.
+// spawn runs task in a new goroutine. The returned function cancels the task and waits for it to return.
 func spawn(ctx context.Context, task func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

@@ -29,7 +29,7 @@ func (noStore) Inherited() map[string]*net.UnixListener { return nil }
 func (noStore) Store(string, *net.UnixListener) error   { return nil }
 func (noStore) Remove(string) error                     { return nil }
 
-// testNode is node a or b of a cluster, with its own replica of the state.
+// testNode is a node of a two-node test cluster, with its own replica of the state.
 type testNode struct {
 	t       *testing.T
 	cfg     Config
@@ -105,7 +105,7 @@ func (n *testNode) connect(containers ...inventory.Container) {
 	})
 }
 
-// count returns the length of the first list that the socket gives.
+// count waits until the node's discovery socket answers, and returns the number of listed containers.
 func (n *testNode) count() int {
 	var list []dockerstate.Listed
 	wait.Until(n.t, "the socket answers", func() (err error) {

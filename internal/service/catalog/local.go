@@ -14,8 +14,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// localReport returns this node's report for a network. The containers of an engine that does not answer stay as in
-// the previous report. Without a previous report the result is then nil, because a partial report would delete routes. It is pure.
+// localReport builds this node's report for a network, and has no side effects. If Docker or containerd does not
+// answer, that engine's containers are copied from the previous report. If there is no previous report to copy from,
+// the result is nil, because a partial report would make proxies delete routes.
 func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, previous *report) *report {
 	if isPartial := now.DockerErr != nil || now.ContainerdErr != nil; isPartial && previous == nil {
 		return nil
@@ -34,7 +35,8 @@ func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, prev
 			entries = append(entries, e)
 		case inNetwork[c.Key]:
 			e := newEntry(self, c, c.Addresses[network])
-			if e.HasProcess() && !e.Address.IsValid() { // Docker, too, calls a container running only once it has its network.
+			// Like Docker, report a container as running only after its network is set up.
+			if e.HasProcess() && !e.Address.IsValid() {
 				e.State = dockerapi.Created
 			}
 			entries = append(entries, e)
@@ -46,8 +48,8 @@ func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, prev
 	return newReport(entries)
 }
 
-// unanswered returns the entries to keep because their engine has not answered. It drops an entry whose address is now
-// leased to another container.
+// unanswered returns the entries of r whose engine (Docker or containerd) did not answer in the snapshot now. It omits
+// an entry whose address has since been leased to another container.
 func (r *report) unanswered(self ipam.NodeID, now *inventory.Snapshot) (entries []entry) {
 	for _, e := range r.Containers {
 		isUnanswered := now.ContainerdErr != nil
@@ -83,12 +85,12 @@ func newEntry(self ipam.NodeID, c inventory.Container, address netip.Addr) entry
 			e.Ports = append(e.Ports, port)
 		}
 	}
-	e.Ports = slices.Compact(e.Ports) // The image may expose 80/tcp, and compose 80.
+	e.Ports = slices.Compact(e.Ports) // The same port may appear as "80/tcp" and as "80".
 	return e
 }
 
-// containerID returns the IDs of Docker and nerdctl unchanged. It hashes an ID of ctr with the node and the namespace,
-// because that ID is a name that is unique only there.
+// containerID returns a container's ID in Docker's format. Docker and nerdctl IDs are returned unchanged. A ctr ID is a
+// name that is unique only within one namespace on one node, so it is hashed together with the node and the namespace.
 func containerID(self ipam.NodeID, key events.Key) string {
 	if dockerID.MatchString(key.ID) {
 		return key.ID
@@ -105,7 +107,8 @@ func dockerState(state api.ServiceState, attached bool) string {
 	case api.ServiceCreated:
 		return dockerapi.Created
 	case api.ServiceRestarting:
-		if attached { // The inventory also calls a container restarting for some seconds after its latest start.
+		// The inventory still reports "restarting" for some seconds after the container is running again.
+		if attached {
 			return dockerapi.Running
 		}
 		return dockerapi.Restarting
@@ -113,10 +116,10 @@ func dockerState(state api.ServiceState, attached bool) string {
 	return dockerapi.Exited
 }
 
-// engineLabelPrefixes begin the labels in which engines record a container's mounts, commands and paths.
+// engineLabelPrefixes are the key prefixes of the labels in which container engines record mounts, commands and paths.
 var engineLabelPrefixes = []string{"nerdctl/", "containerd.io/", "io.containerd.", "io.cri-containerd."}
 
-// publicLabels returns the labels that may leave the node; nil if there are none.
+// publicLabels returns the labels that may be sent to other nodes, or nil if there are none.
 func publicLabels(all map[string]string) map[string]string {
 	public := make(map[string]string, len(all))
 	for key, value := range all {

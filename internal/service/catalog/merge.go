@@ -7,14 +7,16 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// nodeLabel names a container's node. The node that serves the socket sets it, so no container or peer can forge it.
+// nodeLabel is the label that holds the name of a container's node. The node that serves the socket overwrites the
+// label, so no container or peer can forge it.
 const nodeLabel = "stellar.io/node"
 
-// merge joins the members' reports into one list. An unreachable node's containers stay in it, so that a proxy keeps
-// their routes and certificates, unless their service has a replica that can answer. It is pure.
+// merge joins the members' reports into one container list, and has no side effects. A container on an unreachable node
+// stays in the list, so that a proxy keeps its routes and certificates. Such a container is dropped only if its service
+// has another replica that can answer.
 func merge(members []member, reports map[ipam.NodeID]*report, unreachable func(ipam.NodeID) bool) (list []*dockerapi.Container) {
 	accepted := make([][]entry, len(members))
-	served := map[string]bool{} // by entry.Service
+	served := map[string]bool{} // the services that have a replica that can answer
 	for i, m := range members {
 		accepted[i] = m.accept(reports[m.ID], unreachable(m.ID))
 		for _, e := range accepted[i] {
@@ -41,7 +43,7 @@ func (e entry) canAnswer() bool {
 	return e.State == dockerapi.Running && isHealthy && !e.Stale
 }
 
-// owns reports whether the member may report a container's address.
+// owns reports whether the entry has no address, or an address in the member's subnet.
 func (m member) owns(e entry) bool { return !e.Address.IsValid() || m.Subnet.Contains(e.Address) }
 
 // accept returns a report's entries, except the entries with an address outside the member's subnet. It marks the
@@ -59,12 +61,13 @@ func (m member) accept(r *report, unreachable bool) (entries []entry) {
 	return entries
 }
 
-// publish gives a member's containers unique IDs and the nodeLabel, and adds the IDs to taken. It drops a sidecar
-// whose owner is not among the entries, so a sidecar cannot lead to another node's address.
+// publish converts a member's entries to containers with unique IDs and the nodeLabel, and adds the IDs to taken. It
+// drops a sidecar that shares the network of a container outside entries, so that a sidecar cannot point a proxy to
+// another node's address.
 func (m member) publish(entries []entry, taken map[string]bool) (list []*dockerapi.Container) {
 	ids, owners := make([]string, len(entries)), make(map[string]string, len(entries))
 	for i, e := range entries {
-		for ids[i] = e.ID; taken[ids[i]]; { // A cloned machine has the same containers.
+		for ids[i] = e.ID; taken[ids[i]]; { // IDs can collide if a machine was cloned with its containers.
 			ids[i] = derivedID(string(m.ID), ids[i])
 		}
 		taken[ids[i]] = true

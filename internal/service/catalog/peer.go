@@ -27,8 +27,8 @@ type subscription struct {
 	address string
 	started time.Time
 	stop    func()
-	report  atomic.Pointer[report] // the latest one; nil before the first
-	failure atomic.Pointer[error]  // why the stream has ended; nil after each report
+	report  atomic.Pointer[report] // the latest report; nil until a report arrives
+	failure atomic.Pointer[error]  // why the last stream ended; reset to nil when a report arrives
 }
 
 func (s *subscription) overdue() bool { return time.Since(s.started) >= firstReportTimeout }
@@ -81,7 +81,8 @@ func (s *subscription) run(ctx context.Context, src *Sources, key subscriptionKe
 	}
 }
 
-// ServeReports implements peerapi.ContainersFunc. It never sends a report that this process has only loaded from disk.
+// ServeReports implements peerapi.ContainersFunc: it sends this node's report for a network, and sends it again after
+// each change. It sends nothing until this process has read the local containers, even if a saved report exists.
 func (k *Keeper) ServeReports(ctx context.Context, network string, send func(report []byte) error) error {
 	var sent *report
 	for {

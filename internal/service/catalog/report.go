@@ -11,16 +11,16 @@ import (
 	"stellar.io/stellar/internal/service/dockerapi"
 )
 
-// The limits of one node in one network. A container over a limit is left out entirely, because dropping single labels
-// could remove the authentication from its route.
+// These limits apply to one node's report for one network. A container that exceeds a limit is omitted entirely,
+// because dropping individual labels could remove the authentication from the container's proxy route.
 const (
-	maxContainerBytes = 64 << 10 // of JSON, most of which is labels
-	maxReportBytes    = 3 << 20  // of all containers; a peer's message may have 4 MiB
+	maxContainerBytes = 64 << 10 // the JSON size of one container, which is mostly labels
+	maxReportBytes    = 3 << 20  // the JSON size of all containers; a peer message is limited to 4 MiB
 	maxContainers     = 4096
 	maxNamedOmissions = 10
 )
 
-// report has one node's containers in one network. It is immutable.
+// report lists one node's containers in one network. It is immutable.
 type report struct {
 	Containers []entry `json:"containers"` // oldest first
 	// Omitted counts the containers that are over a limit, and OmittedNames names up to maxNamedOmissions of them.
@@ -31,13 +31,14 @@ type report struct {
 type entry struct {
 	dockerapi.Container
 	Service string `json:"service,omitempty"` // PROJECT/SERVICE, which all replicas share
-	Docker  bool   `json:"docker,omitempty"`  // dockerd lists it
+	Docker  bool   `json:"docker,omitempty"`  // Docker manages the container
 	// Stale is set if the container has lost its address while its engine does not answer, as during a boot.
 	// merge also sets it for the containers of an unreachable node.
 	Stale bool `json:"stale,omitempty"`
 }
 
-// newReport applies the limits. Older containers come first, so that a new container cannot displace them.
+// newReport builds a report from the entries that fit within the size limits. Older containers take priority, so that a
+// new container cannot displace them.
 func newReport(entries []entry) *report {
 	slices.SortFunc(entries, func(a, b entry) int { return cmp.Or(a.Created.Compare(b.Created), cmp.Compare(a.ID, b.ID)) })
 	r, total := new(report), 0
@@ -56,15 +57,17 @@ func newReport(entries []entry) *report {
 	return r
 }
 
-// errMalformed is returned for a report that no agent would send. It has no details, which could quote a label.
+// errMalformed is returned for a report that a correct agent would never send. The error omits details, because they
+// could reveal a secret in a label.
 var errMalformed = errors.New("its report is malformed")
 
 var dockerID = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 // decodeReport parses a peer's report.
 func decodeReport(data []byte) (*report, error) {
-	var counted struct{ Containers, OmittedNames []struct{} } // Counting first bounds the memory.
-	_ = json.Unmarshal(data, &counted)                        // The second pass finds the errors.
+	// Count the elements before decoding them, so that an oversized report cannot exhaust memory.
+	var counted struct{ Containers, OmittedNames []struct{} }
+	_ = json.Unmarshal(data, &counted) // The second Unmarshal below detects any error.
 	tooLong := len(counted.Containers) > maxContainers || len(counted.OmittedNames) > maxNamedOmissions
 	r := new(report)
 	if tooLong || json.Unmarshal(data, r) != nil {
@@ -77,7 +80,7 @@ func decodeReport(data []byte) (*report, error) {
 		if !hasOwnID || e.Name == "" || slices.ContainsFunc(e.Ports, invalidPort) {
 			return nil, errMalformed
 		}
-		// One container that cannot be encoded again would break the whole list.
+		// Reject a container that cannot be encoded as JSON again, because it would break the whole served list.
 		if encoded, err := json.Marshal(e); err != nil || len(encoded) > maxContainerBytes {
 			return nil, errMalformed
 		}

@@ -32,10 +32,11 @@ type socket struct {
 type sockets struct {
 	cfg       Config
 	open      map[string]*socket
-	inherited map[string]*net.UnixListener // until the first reconcile
+	inherited map[string]*net.UnixListener // the previous process's listeners; nil after the first reconcile
 }
 
-// reconcile opens and removes sockets, and returns why a network has none.
+// reconcile opens a socket for each of the networks, and removes all other sockets. It returns the errors of the
+// sockets that could not be opened, by network name.
 func (s *sockets) reconcile(ctx context.Context, networks map[string]network) (failures map[string]error) {
 	failures = map[string]error{}
 	for name := range networks {
@@ -64,7 +65,7 @@ func (s *sockets) reconcile(ctx context.Context, networks map[string]network) (f
 	}
 	for name, l := range s.inherited {
 		s.remove(name)
-		_ = l.Close() // Nothing was accepted from it.
+		_ = l.Close() // This process has accepted no connection on the listener.
 	}
 	s.inherited = nil
 	return failures
@@ -78,7 +79,7 @@ func (s *sockets) listener(network string) (*net.UnixListener, error) {
 		if file, err := os.Lstat(path); err == nil && file.Mode().Type() == fs.ModeSocket {
 			return l, nil
 		}
-		_ = l.Close() // No client can reach it.
+		_ = l.Close() // The socket file is gone, so no client can reach the listener.
 	}
 	l, err := listen(path)
 	if err != nil {
@@ -99,7 +100,7 @@ func (s *sockets) remove(network string) {
 	s.cfg.Logger.Info("discovery socket removed", "network", network)
 }
 
-// stop ends the servers, and leaves the sockets to the next process.
+// stop shuts down the servers, but keeps the socket files for the next agent process.
 func (s *sockets) stop() {
 	for _, open := range s.open {
 		open.stop()

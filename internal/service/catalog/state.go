@@ -14,10 +14,11 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// fileName is in the data directory, and exists only while a network has discovery.
+// fileName is the name of the state file in the data directory. The file exists only while some network has discovery
+// enabled.
 const fileName = "discovery.json"
 
-// state is all that the sockets need to answer. Its maps are replaced, never changed.
+// state holds the data from which the discovery sockets answer requests. Its maps are replaced, never modified.
 type state struct {
 	topology
 	Reports map[string]map[ipam.NodeID]*report `json:"reports"` // by network and node
@@ -27,8 +28,8 @@ type state struct {
 type stateFile struct {
 	path      string
 	saved     state
-	attempted time.Time // the latest write
-	err       error     // of that write
+	attempted time.Time // the time of the latest write attempt
+	err       error     // the error of the latest write attempt
 }
 
 func newStateFile(dataDir string) stateFile { return stateFile{path: filepath.Join(dataDir, fileName)} }
@@ -39,7 +40,7 @@ func (f *stateFile) load() (s state, err error) {
 	if err != nil {
 		return state{}, ignoreMissing(err)
 	}
-	if json.Unmarshal(data, &s) != nil { // The parser's error could quote a label.
+	if json.Unmarshal(data, &s) != nil { // The parser's error is dropped, because it could quote a secret label.
 		return state{}, errors.Join(fmt.Errorf("%s is damaged", f.path), os.Remove(f.path))
 	}
 	f.saved = s

@@ -46,7 +46,8 @@ func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error)
 	return list
 }
 
-// problem joins a message and its fix. The message can quote a peer, which must not be able to supply a fix.
+// problem formats a message and appends a suggested fix. It replaces the semicolons in the message, so that text quoted
+// from a peer cannot imitate cause.FixSeparator and inject another fix.
 func problem(fix, format string, args ...any) string {
 	return strings.ReplaceAll(fmt.Sprintf(format, args...), ";", ",") + cause.FixSeparator + fix
 }
@@ -93,7 +94,8 @@ func (k *Keeper) Checks() (checks []api.Check) {
 	return checks
 }
 
-// Describe returns the socket of a network with discovery. It waits for a new socket's first list.
+// Describe returns the path, the containers and the problems of a network's discovery socket. If the socket is new,
+// Describe waits a few seconds for the first container list.
 func (k *Keeper) Describe(ctx context.Context, network string) *api.DiscoverySocket {
 	ctx, cancel := context.WithTimeout(ctx, firstReportTimeout+time.Second)
 	defer cancel()

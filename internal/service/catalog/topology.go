@@ -23,7 +23,7 @@ type network struct {
 	Members []member `json:"members"` // This node comes first, if it is a member.
 }
 
-// member is a node with a subnet of a network.
+// member is a node that holds a subnet in the network.
 type member struct {
 	ID      ipam.NodeID  `json:"id"`
 	Name    string       `json:"name"`
@@ -36,7 +36,7 @@ func (n network) has(id ipam.NodeID) bool {
 	return slices.ContainsFunc(n.Members, func(m member) bool { return m.ID == id })
 }
 
-// advance returns the topology of a view, or t if the view is older than t.
+// advance builds the topology from a view of the replicated state. It returns t unchanged if the view is older than t.
 func (t topology) advance(v replica.View, self ipam.NodeID) topology {
 	if !v.Overrules(t.Position) {
 		return t
@@ -55,7 +55,8 @@ func (t topology) advance(v replica.View, self ipam.NodeID) topology {
 			Members: membersOf(v.State, n.Name, self),
 		}
 		for _, m := range t.Networks[n.Name].Members {
-			// A restored state lacks the subnets that were claimed after the backup, until their nodes reclaim them.
+			// Keep the known members after a restore from a backup. The restored state lacks the subnets that were
+			// claimed after the backup, until their nodes reclaim them.
 			node, _ := v.Node(m.ID)
 			if mayReturn := cluster.Reclaim && !node.Removed; mayReturn && !out.has(m.ID) {
 				out.Members = append(out.Members, m)

@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// call answers a GET request. It returns a *statusError only if it has written nothing.
+// call is the handler for one GET endpoint. It may return a *statusError only before it has written to the response.
 type call func(http.ResponseWriter, *http.Request, *snapshot) error
 
-// route returns the call for a path without its version, or nil.
+// route returns the handler for an API path, or nil if the path is not supported. path must not have a version prefix.
 func (h *handler) route(path string) call {
 	switch path {
 	case "/version":
@@ -86,7 +86,8 @@ func listContainers(w http.ResponseWriter, r *http.Request, s *snapshot) error {
 	return writeSummaries(w, s.network, selected)
 }
 
-// writeSummaries encodes one container at a time, so that a slow client does not hold a copy of the whole list.
+// writeSummaries writes the containers as a JSON array. It encodes one container at a time, so that the server does not
+// hold the whole encoded list in memory for a slow client.
 func writeSummaries(w http.ResponseWriter, n Network, containers []*Container) error {
 	out, now := bufio.NewWriterSize(w, 32<<10), time.Now()
 	_ = out.WriteByte('[') // Flush returns the first error of a write.

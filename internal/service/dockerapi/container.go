@@ -26,7 +26,7 @@ const (
 	Unhealthy = "unhealthy"
 )
 
-// Container is all that the API discloses about a container. Nodes exchange and save its JSON.
+// Container holds everything that the API discloses about a container. Nodes exchange and save it as JSON.
 type Container struct {
 	ID       string            `json:"id"` // 64 hexadecimal digits
 	Name     string            `json:"name"`
@@ -36,7 +36,7 @@ type Container struct {
 	Health   string            `json:"health,omitempty"` // empty without a health check
 	ExitCode int               `json:"exitCode,omitempty"`
 	Created  time.Time         `json:"created,omitzero"`
-	Since    time.Time         `json:"since,omitzero"` // when it started or exited; zero if that is unknown
+	Since    time.Time         `json:"since,omitzero"` // when the container started or exited; zero if unknown
 	Ports    []Port            `json:"ports,omitempty"`
 	// Address is zero for a stopped container, and for a sidecar.
 	Address netip.Addr `json:"address,omitzero"`
@@ -55,7 +55,7 @@ func (p Port) String() string { return fmt.Sprintf("%d/%s", p.Number, p.Protocol
 // HasProcess reports whether the container is running or paused.
 func (c *Container) HasProcess() bool { return c.State == Running || c.State == Paused }
 
-// active is Docker's State.Running, which selects the containers of a plain `docker ps`.
+// active reports whether `docker ps` without --all lists the container. It corresponds to Docker's State.Running.
 func (c *Container) active() bool { return c.HasProcess() || c.State == Restarting }
 
 // sameRoute reports whether a proxy derives the same configuration from both versions of a container.
@@ -64,7 +64,7 @@ func (c *Container) sameRoute(o *Container) bool {
 	return sameTarget && maps.Equal(c.Labels, o.Labels)
 }
 
-// status is the column STATUS of `docker ps`.
+// status returns the text for the STATUS column of `docker ps`.
 func (c *Container) status(now time.Time) string {
 	var age, ago string
 	if !c.Since.IsZero() {
@@ -88,7 +88,7 @@ func (c *Container) status(now time.Time) string {
 	return "Up" + age
 }
 
-// durationText uses the largest unit that fits into d twice.
+// durationText formats d in the largest unit that gives a count of at least 2, such as "90 minutes" or "2 hours".
 func durationText(d time.Duration) string {
 	const day = 24 * time.Hour
 	for _, unit := range []struct {

@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// statusError is a refusal. Its JSON is Docker's format for errors.
+// statusError is an error response with an HTTP status. It encodes to JSON in Docker's error format.
 type statusError struct {
 	status  int
 	Message string `json:"message"`

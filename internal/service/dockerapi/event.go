@@ -41,8 +41,8 @@ func eventsBetween(previous, next *snapshot, now time.Time) (events []event) {
 	return events
 }
 
-// actionsBetween returns Docker's actions for a change of a container. Traefik reads the list again only after start,
-// die and health_status, so a new address or label counts as a restart.
+// actionsBetween returns the Docker event actions that describe a container's change. A changed address or label is
+// reported as a restart, because Traefik reloads the container list only after start, die and health_status events.
 func actionsBetween(was, is *Container) (actions []string) {
 	if was.Name != is.Name {
 		actions = append(actions, "rename")

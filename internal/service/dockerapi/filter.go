@@ -40,13 +40,14 @@ func parseFilters(text string) (filters map[string][]string, err error) {
 	return filters, nil
 }
 
-// compileFilters combines filters as Docker does: each label must match, and one value of each other filter.
+// compileFilters compiles the `filters` parameter into one predicate. As in Docker, an item must match all values of
+// the label filter, and at least one value of every other filter.
 func compileFilters[T any](text string, compile func(name, value string) (predicate[T], error)) (predicate[T], error) {
 	filters, err := parseFilters(text)
 	if err != nil {
 		return nil, err
 	}
-	var required [][]predicate[T] // Each element lists alternatives.
+	var required [][]predicate[T] // An item must match at least one predicate of each inner slice.
 	for _, name := range slices.Sorted(maps.Keys(filters)) {
 		for i, value := range filters[name] {
 			p, err := compile(name, value)
@@ -193,7 +194,7 @@ func compilePattern(name, value string) (*regexp.Regexp, error) {
 	return pattern, nil
 }
 
-// hasLabel matches KEY or KEY=VALUE.
+// hasLabel reports whether the container's labels match a filter of the form KEY or KEY=VALUE.
 func (c *Container) hasLabel(filter string) bool {
 	key, want, withValue := strings.Cut(filter, "=")
 	value, ok := c.Labels[key]

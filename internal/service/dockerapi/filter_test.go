@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// FuzzFilters: a filter is either refused in Docker's format, or selects the same items in both of its encodings.
+// FuzzFilters checks that a filter is either rejected with a 4xx error, or selects the same items after it is converted
+// to the JSON encoding of older clients.
 func FuzzFilters(f *testing.F) {
 	for _, seed := range []string{
 		``, `null`, `[]`, `{"label":{"caddy=example.com":true,"b":true}}`, `{"name":["^/web","("]}`, `{"expose":["1-80/tcp","9-1"]}`,

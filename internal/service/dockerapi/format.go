@@ -50,7 +50,7 @@ type containerDetail struct {
 		ExposedPorts map[string]struct{} `json:",omitempty"`
 	}
 	NetworkSettings struct {
-		Ports    map[string][]struct{} // The values are null: a host's port means nothing on another machine.
+		Ports    map[string][]struct{} // The values are null, because host ports are useless on other machines.
 		Networks map[string]endpoint
 	}
 }
@@ -121,7 +121,8 @@ func (n Network) inspect(c *Container) containerDetail {
 	return out
 }
 
-// attachment returns a container's network mode and endpoints. As with Docker, a sidecar only names its owner.
+// attachment returns a container's network mode and endpoints. As in Docker, a sidecar has the mode "container:ID" and
+// no endpoints.
 func (n Network) attachment(c *Container) (hostConfig, map[string]endpoint) {
 	if c.NetworkOf != "" {
 		return hostConfig{"container:" + c.NetworkOf}, map[string]endpoint{}

@@ -8,31 +8,32 @@ import (
 	"time"
 )
 
-// eventHistory is the number of earlier events that a List keeps beside the events of its latest change.
+// eventHistory is the number of older events that a List keeps in addition to the events of its latest change.
 const eventHistory = 1024
 
-// List has the containers of one network, and their recent events. Readers never delay Set.
+// List holds the containers of one network and their recent events. Readers never block Set.
 type List struct {
 	current atomic.Pointer[snapshot]
 	ready   chan struct{} // closed by the first Set
 }
 
-// snapshot is immutable.
+// snapshot is the immutable content of a List at one moment.
 type snapshot struct {
 	network    Network
 	containers []*Container // newest first
 	byID       map[string]*Container
 	byName     map[string]*Container
 	events     []event
-	eventCount int           // of all events so far, including the dropped ones
+	eventCount int           // the total number of events so far, including the events dropped from the history
 	replaced   chan struct{} // closed when a newer snapshot exists
 }
 
 // NewList returns a list whose readers wait for the first Set.
 func NewList() *List { return &List{ready: make(chan struct{})} }
 
-// Set replaces the containers, and derives events from the differences. IDs must be unique. A duplicate name
-// resolves to its first running container. Calls must not overlap, and the arguments must not change later.
+// Set replaces the containers, and derives events from the differences. IDs must be unique. If several containers share
+// a name, the name refers to the first running container. Calls must not overlap, and the caller must not modify the
+// arguments afterwards.
 func (l *List) Set(network Network, containers []*Container) {
 	next := &snapshot{
 		network: network, containers: slices.Clone(containers), replaced: make(chan struct{}),
@@ -60,10 +61,10 @@ func (l *List) Set(network Network, containers []*Container) {
 	close(previous.replaced)
 }
 
-// Ready is closed once the list has its containers.
+// Ready returns a channel that is closed by the first call of Set.
 func (l *List) Ready() <-chan struct{} { return l.ready }
 
-// find returns the container with an ID, a name or a unique prefix of an ID.
+// find looks up a container by its ID, its name or a unique prefix of its ID.
 func (s *snapshot) find(reference string) (*Container, error) {
 	found := cmp.Or(s.byID[reference], s.byName[strings.TrimPrefix(reference, "/")])
 	if found != nil {

@@ -19,19 +19,20 @@ import (
 const (
 	// MaxConnections limits the connections to one socket. At the limit, a new connection evicts an idle one.
 	MaxConnections = 128
-	// MaxStreams bounds the event streams, which are never idle, so that they leave connections for other calls.
+	// MaxStreams limits the concurrent event streams. A stream is never evicted as idle, so this limit keeps some
+	// connections free for other requests.
 	MaxStreams = 64
 
-	// apiVersion is the version that clients negotiate down to. The served fields are the same since minAPIVersion,
-	// so a request may name any version.
+	// apiVersion is the Docker API version that the server advertises. A request may name any version, because the
+	// served fields have not changed since minAPIVersion.
 	apiVersion    = "1.47"
 	minAPIVersion = "1.24"
 
-	writeTimeout = 30 * time.Second // for a client to take an answer or an event
-	readyTimeout = 15 * time.Second // for the first List.Set
+	writeTimeout = 30 * time.Second // how long a client may take to read a response or an event
+	readyTimeout = 15 * time.Second // how long a request waits for the first List.Set
 
-	// Traefik drops the routes of a container that it has listed and then cannot inspect. So a server stops only
-	// after drainPause without a request, or after drainTimeout.
+	// A stopping server keeps serving until no request has arrived for drainPause, but no longer than drainTimeout. The
+	// reason is that Traefik drops the routes of a container that it has listed and then cannot inspect.
 	drainPause   = 200 * time.Millisecond
 	drainTimeout = 2 * time.Second
 )
@@ -40,7 +41,7 @@ const (
 type Server struct {
 	List    *List
 	Node    string // this machine's name
-	Version string // Stellar's
+	Version string // Stellar's version
 }
 
 type handler struct {
@@ -50,10 +51,11 @@ type handler struct {
 	streams  atomic.Int64 // counts the open event streams
 }
 
-// connection is the state of a client's connection. HTTP/1 serves its requests one at a time.
+// connection is the state of a client's connection. It needs no lock, because HTTP/1 serves the requests on a
+// connection one at a time.
 type connection struct {
 	hasListed  bool
-	eventCount int // at the last listing
+	eventCount int // snapshot.eventCount when the client last listed the containers
 }
 
 type connectionKey struct{}
@@ -82,8 +84,9 @@ func (s Server) Run(ctx context.Context, l net.Listener) error {
 	}.Run(serving, draining)
 }
 
-// drainingListener stops accepting while its server still serves the open connections. Otherwise net/http would accept
-// a late client and drop its request. If systemd keeps the socket, that client waits in the backlog for the next process.
+// drainingListener can stop accepting new connections while the server still serves the open connections. Without it,
+// net/http would accept a client during shutdown and then drop the request. If systemd keeps the socket open, such a
+// client instead waits in the backlog for the next agent process.
 type drainingListener struct {
 	net.Listener
 	stopAccepting func() error
@@ -118,13 +121,14 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Api-Version", apiVersion)
 	w.Header().Set("Ostype", "linux")
 	w.Header().Set("Content-Type", "application/json")
-	if r.ContentLength != 0 { // No call has a body, but net/http would wait for it without a limit.
+	// No supported request has a body. If a client announces a body anyway, limit how long net/http waits for it.
+	if r.ContentLength != 0 {
 		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(writeTimeout)) // It fails only on a closed connection.
 	}
 	extendDeadline(w)
 	err := h.serve(w, r, r.URL.Path[len(versionPrefix.FindString(r.URL.Path)):])
-	extendDeadline(w) // for the end of an event stream
-	// Any other error means that the client has gone.
+	extendDeadline(w) // The deadline may have passed during an event stream, whose end must still be written.
+	// Only a statusError is sent to the client. Any other error means that the client has disconnected.
 	if refusal, ok := errors.AsType[*statusError](err); ok {
 		w.WriteHeader(refusal.status)
 		_ = writeJSON(w, refusal)

@@ -26,7 +26,7 @@ func testContainer(i int) *Container {
 	}
 }
 
-// pipeServer is a Server on connections in memory, which synctest's clock needs.
+// pipeServer runs a Server over in-memory connections, because synctest's fake clock does not work with real sockets.
 type pipeServer struct {
 	*List
 	t        *testing.T
@@ -71,7 +71,8 @@ func (s *pipeServer) connect() func(request string) *http.Response {
 	s.incoming <- server
 	s.t.Cleanup(func() { _ = client.Close() })
 	return func(request string) *http.Response {
-		_, _ = fmt.Fprintf(client, "%s HTTP/1.1\r\nHost: docker\r\n\r\n", request) // The read fails too.
+		// If the write fails, ReadResponse below fails too.
+		_, _ = fmt.Fprintf(client, "%s HTTP/1.1\r\nHost: docker\r\n\r\n", request)
 		resp, err := http.ReadResponse(bufio.NewReader(client), nil)
 		if err != nil {
 			s.t.Fatalf("%s: %v", request, err)
@@ -139,7 +140,7 @@ func TestEvents(t *testing.T) {
 		s.set()
 		send, c := s.connect(), *testContainer(1)
 		expect(t, send("GET /containers/json"), 200, "[]")
-		s.set(new(c)) // between the listing and the subscription
+		s.set(new(c)) // This change happens after the client has listed the containers and before it subscribes.
 		events := json.NewDecoder(send(`GET /events?filters={"scope":["swarm","local"],"type":["service","container"]}`).Body)
 		gets := func(actions ...string) {
 			t.Helper()
@@ -189,7 +190,7 @@ func TestSlowReadersLoseTheirStreams(t *testing.T) {
 		for i := range eventHistory {
 			s.set(testContainer(i))
 		}
-		expect(t, lagging, 200, "destroy") // It returns because the stream ends.
+		expect(t, lagging, 200, "destroy") // expect reads to EOF, so it returns only if the server ends the stream.
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 // eventQuery has the parameters of /events.
 type eventQuery struct {
 	matches      predicate[event]
-	since, until time.Time // zero: no bound
+	since, until time.Time // A zero time means no limit.
 }
 
 func parseEventQuery(values url.Values) (q eventQuery, err error) {
@@ -61,7 +61,8 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, s *snapsh
 	if !q.since.IsZero() || !q.until.IsZero() {
 		sent = oldest
 	} else if c := connectionOf(r); c.hasListed {
-		// Traefik lists first and subscribes afterwards. It would miss a change between the two calls.
+		// Replay the events since this connection last listed the containers. Traefik lists first and subscribes
+		// afterwards, so it would otherwise miss a change between the two requests.
 		sent = max(oldest, c.eventCount)
 	}
 	ctx := r.Context()
@@ -73,7 +74,7 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, s *snapsh
 	for {
 		pending := s.eventCount - sent
 		if pending > len(s.events) {
-			return nil // The client has missed events. The end of the stream makes it list again.
+			return nil // The client has missed events. Ending the stream makes the client list the containers again.
 		}
 		if !writeEvents(w, s.events[len(s.events)-pending:], q) {
 			return nil
@@ -89,7 +90,7 @@ func (h *handler) streamEvents(w http.ResponseWriter, r *http.Request, s *snapsh
 	}
 }
 
-// writeEvents reports whether the client has taken the events in time.
+// writeEvents sends the events that match q. It returns false if a write fails or times out.
 func writeEvents(w http.ResponseWriter, events []event, q eventQuery) bool {
 	control, encoder := http.NewResponseController(w), json.NewEncoder(w)
 	for _, e := range events {

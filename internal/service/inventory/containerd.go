@@ -43,7 +43,8 @@ func (s *scan) containerdContainers(ctx context.Context) (list []Container, err 
 	return list, nil
 }
 
-// mayCover reports whether a container is worth a call of containerd. name is empty unless nerdctl or Docker created it.
+// mayCover reports whether a container may belong in the report, so that it has to be looked up in containerd. name is
+// empty unless nerdctl or Docker created the container.
 func (s *scan) mayCover(key events.Key, name string) bool {
 	if dockerstate.PlainNamespace(key.Namespace) == dockerstate.Namespace {
 		return false
@@ -74,7 +75,7 @@ func fromContainerd(record *events.Container) Container {
 	return c
 }
 
-// containerdStatus is pure.
+// containerdStatus derives a container's Status from its containerd task and labels. It has no side effects.
 func containerdStatus(c *events.Container) Status {
 	if c.Task != nil && c.Task.Status != events.TaskStopped {
 		return liveTaskStatus(c)

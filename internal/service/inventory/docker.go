@@ -18,8 +18,9 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// A container in a restart loop runs for a moment between its crashes. It counts as restarting after loopRestarts
-// restarts, until it has run for stableAfter. After that time Docker, too, resets its restart delay.
+// A container in a restart loop runs briefly between crashes. So a running container is reported as restarting if it
+// has restarted at least loopRestarts times and has been up for less than stableAfter. Docker resets its restart delay
+// after the same duration.
 const (
 	loopRestarts = 2
 	stableAfter  = 10 * time.Second
@@ -38,7 +39,8 @@ type dockerLister struct {
 
 type dockerDaemon struct{ pid, dataRoot string }
 
-// list returns errDockerStopped without a call of the API, which would make systemd start dockerd.
+// list returns all Docker containers and Docker's data directory. If dockerd is not running, list returns
+// errDockerStopped without connecting to the API socket, because a connection would make systemd start dockerd.
 func (d *dockerLister) list(ctx context.Context) (all []dockerstate.Listed, dataRoot string, err error) {
 	pid, daemon := d.api.DaemonPID(), d.daemon.Load()
 	if pid == "" {
@@ -76,10 +78,12 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 			continue
 		}
 		details, err := dockerstate.ReadDetails(dataRoot, listed.ID)
-		if err != nil { // The container was just removed, or `stellar check` reports that the files are unreadable.
+		// If the details are unreadable, guess from the exit code. Either the container was just removed, or its files
+		// cannot be read, which `stellar check` reports.
+		if err != nil {
 			details.StoppedByUser = listed.ExitCode() == exitKilled || listed.ExitCode() == exitTerminated
 		}
-		c.Created = cmp.Or(details.Created, c.Created) // The listing has whole seconds.
+		c.Created = cmp.Or(details.Created, c.Created) // The listing's time is only precise to a second.
 		c.Status = dockerStatus(listed, details, time.Now())
 		c.Aliases, c.ExposedPorts, c.PublishedPorts = details.Aliases, details.ExposedPorts, endpoints.DescribePorts(details.Ports, nil)
 		list = append(list, s.complete(c))
@@ -87,7 +91,8 @@ func (s *scan) dockerContainers(ctx context.Context, docker dockerSource) (list 
 	return list, nil
 }
 
-// fromDockerListing returns a container without its Status. bridges maps the managed bridges to their Stellar networks.
+// fromDockerListing converts an entry of Docker's container list to a Container, and leaves Status unset. bridges maps
+// the managed bridges to their Stellar networks.
 func fromDockerListing(l dockerstate.Listed, bridges map[string]string) Container {
 	c := Container{Key: events.Key{Namespace: dockerstate.Namespace, ID: l.ID}, Name: l.Name(), Image: l.Image, Created: time.Unix(l.Created, 0), Labels: l.Labels}
 	c.Project, c.Service = l.Compose()
@@ -114,7 +119,7 @@ func fromDockerListing(l dockerstate.Listed, bridges map[string]string) Containe
 	return c
 }
 
-// dockerStatus is pure.
+// dockerStatus derives a Docker container's Status from its list entry and its details. It has no side effects.
 func dockerStatus(l dockerstate.Listed, d dockerstate.Details, now time.Time) Status {
 	running := Status{State: api.ServiceRunning, Health: api.ServiceHealth(l.Health()), Since: d.Started}
 	ended := Status{ExitCode: l.ExitCode(), Since: d.Finished}
@@ -132,7 +137,7 @@ func dockerStatus(l dockerstate.Listed, d dockerstate.Details, now time.Time) St
 		return running
 	case l.State == "restarting":
 		ended.State = api.ServiceRestarting
-	case d.FailedToStart: // Docker's message can quote the command or a mount, which must not leave the node.
+	case d.FailedToStart: // Docker's message is omitted, because it can reveal the command or a mount to other nodes.
 		ended.State, ended.Reason = api.ServiceCrashed, cmp.Or(ended.Reason, reasonNotStarted)
 	case l.State == "created":
 		ended.State = api.ServiceCreated

@@ -19,7 +19,8 @@ const (
 	minScanPause, maxScanPause = 20 * time.Millisecond, 250 * time.Millisecond
 	// exitDelay is how long an engine may take to notice an exit that the agent has seen.
 	exitDelay = 300 * time.Millisecond
-	// rescanInterval is the period of the scans that find changes without an event, such as `nerdctl pause`.
+	// rescanInterval is the time between periodic scans. They detect changes that cause no event, such as
+	// `nerdctl pause`.
 	rescanInterval = 30 * time.Second
 	// engineRetry replaces rescanInterval while an engine does not answer.
 	engineRetry = 2 * time.Second
@@ -27,14 +28,15 @@ const (
 	bootTime = 5 * time.Minute
 )
 
-// Snapshot has this node's containers with all their labels. It is immutable.
+// Snapshot holds this node's containers with all their labels. It is immutable.
 type Snapshot struct {
-	// Containers has either all containers of an engine, or none and the engine's error.
+	// Containers lists all containers of each engine that answered. If an engine failed, none of its containers are
+	// listed, and DockerErr or ContainerdErr is set.
 	Containers               []Container
 	DockerErr, ContainerdErr error
 	// DockerMayStart is set if Docker seems not to be installed but bootTime has not passed, so dockerd may still start.
 	DockerMayStart bool
-	// Leases are this node's addresses, which the agent knows without an engine.
+	// Leases are the addresses that this node has leased to containers. They are known even if no engine answers.
 	Leases map[netip.Addr]Lease
 }
 
@@ -47,8 +49,8 @@ type Lease struct {
 // ContainersChanged makes Follow scan again. It does not block.
 func (inv *Inventory) ContainersChanged() { chans.Notify(inv.changed) }
 
-// Follow calls publish once the agent has read its containers, and after each possible change, until ctx ends.
-// The node must have its parts. Calls must not overlap.
+// Follow calls publish with a snapshot once the agent has read its containers, and again after each possible change,
+// until ctx ends. It returns immediately if the node has not finished starting. Calls must not overlap.
 func (inv *Inventory) Follow(ctx context.Context, publish func(*Snapshot)) {
 	p, err := inv.parts()
 	if err != nil || !chans.Wait(ctx, p.Agent.Settled()) {
@@ -104,7 +106,8 @@ func takeSnapshot(ctx context.Context, p *service.Parts, docker dockerSource) *S
 	return now
 }
 
-// labelledContainerdContainers is containerdContainers with all labels. If any call fails, it returns only the error.
+// labelledContainerdContainers returns the result of containerdContainers with each container's full set of labels. If
+// any containerd call fails, it returns only the error.
 func (s *scan) labelledContainerdContainers(ctx context.Context) (labelled []Container, err error) {
 	list, err := s.containerdContainers(ctx)
 	if err != nil {
@@ -121,7 +124,8 @@ func (s *scan) labelledContainerdContainers(ctx context.Context) (labelled []Con
 	return labelled, nil
 }
 
-// awaitsExit reports whether a container has just lost its addresses while its engine still calls it running.
+// awaitsExit reports whether some container has lost its addresses since the previous snapshot, although its engine
+// still reports the container as running.
 func (s *Snapshot) awaitsExit(previous *Snapshot) bool {
 	wasAttached := map[events.Key]bool{}
 	for _, c := range previous.Containers {

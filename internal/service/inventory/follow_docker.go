@@ -25,8 +25,8 @@ type dockerFollower struct {
 	*dockerLister
 	changed func()
 
-	session       *dockerstate.Session // nil: not connected
-	pid, dataRoot string               // of the latest session's dockerd
+	session       *dockerstate.Session // nil while not connected
+	pid, dataRoot string               // the PID and data directory of the most recently connected dockerd
 	disconnected  time.Time            // when that dockerd closed a working session
 }
 
@@ -53,7 +53,8 @@ func (f *dockerFollower) list(ctx context.Context) (all []dockerstate.Listed, da
 	return all, f.dataRoot, nil
 }
 
-// connect returns nil if the session receives dockerd's events.
+// connect opens a session with dockerd if none is open. It returns nil only if the session is receiving dockerd's
+// events.
 func (f *dockerFollower) connect(ctx context.Context) error {
 	if f.session == nil {
 		pid := f.api.DaemonPID()

@@ -15,7 +15,8 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
-// TestFollowerNeverStartsDockerd: under systemd, the socket outlives dockerd, and each connection would start it.
+// TestFollowerNeverStartsDockerd checks that the follower does not connect to a stopped or stopping dockerd. With
+// systemd's socket activation, any connection would start dockerd again.
 func TestFollowerNeverStartsDockerd(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -27,7 +28,7 @@ func TestFollowerNeverStartsDockerd(t *testing.T) {
 	dockerd := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		calls.Add(1)
 		answers := map[string]string{"/info": `{"DockerRootDir":"/data"}`, "/containers/json": "[" + strings.Repeat(" ", 1<<16) + "]"}
-		_, _ = io.WriteString(w, answers[r.URL.Path]+"\n") // The client reports a failure.
+		_, _ = io.WriteString(w, answers[r.URL.Path]+"\n") // A failed write shows up as an error in the client.
 		_ = http.NewResponseController(w).Flush()
 		if r.URL.Path == "/events" {
 			<-r.Context().Done()

@@ -1,8 +1,9 @@
-// Package inventory reports a node's containers with their states, and joins all nodes' reports into the view of
+// Package inventory reports a node's containers with their states, and merges all nodes' reports for
 // `stellar service ls`.
 //
-// A report covers only the containers of Stellar's networks and compose projects, stopped ones too. It is collected
-// when somebody asks, and is never replicated by Raft. What a node or an engine does not report is unknown, never stopped.
+// A report covers only the containers of Stellar's networks and compose projects, including stopped containers. It is
+// collected on demand, and is never replicated by Raft. If a node or a container engine does not answer, its services
+// are shown as unknown, never as stopped.
 package inventory
 
 import (
@@ -32,15 +33,16 @@ type Container struct {
 	Image            string
 	Created          time.Time
 	Project, Service string // A one-off container has no Service.
-	// Labels can hold secrets. Outside a Snapshot, a container of nerdctl or ctr has only the labels that the agent reads.
+	// Labels can hold secrets. For a nerdctl or ctr container, the labels are complete only in a Snapshot. Elsewhere
+	// the map holds only the labels that the agent itself uses.
 	Labels map[string]string
 	Stray  bool
 
 	NetworkOf   string                // the ID of the container whose network namespace this sidecar shares
-	Networks    []string              // its Stellar networks, also while it is stopped; sorted
-	Addresses   map[string]netip.Addr // by Stellar network, while it is attached
-	Aliases     []string              // its DNS names besides Name and Service
-	PlainEngine bool                  // See api.ServiceInstance.
+	Networks    []string              // the container's Stellar networks, sorted; set even while it is stopped
+	Addresses   map[string]netip.Addr // the container's attached addresses, by Stellar network
+	Aliases     []string              // the container's DNS names besides Name and Service
+	PlainEngine bool                  // The container is only in its engine's own networks.
 
 	ExposedPorts   []string
 	PublishedPorts []api.PublishedPort
@@ -70,8 +72,8 @@ func New(node, dockerSocket string, parts service.Ready) *Inventory {
 
 var errStarting = errors.New("the agent has not read containerd's containers yet")
 
-// Collect returns the containers whose compose project matches, in no order. The project of a container without
-// compose is "". After an error the list is incomplete, but has the containers of the engines that did answer.
+// Collect returns the containers whose compose project satisfies match, in no particular order. For a container outside
+// any project, match is called with "". On an error, the list still holds the containers of the engines that answered.
 func (inv *Inventory) Collect(ctx context.Context, match func(project string) bool) ([]Container, error) {
 	p, err := inv.parts()
 	if err != nil {
@@ -86,7 +88,7 @@ func (inv *Inventory) Collect(ctx context.Context, match func(project string) bo
 	return append(ofContainerd, ofDocker...), errors.Join(containerdErr, dockerErr)
 }
 
-// scan is one call of Collect.
+// scan holds the state of one pass over this node's containers.
 type scan struct {
 	*service.Parts
 	match     func(project string) bool
@@ -103,7 +105,7 @@ func newScan(p *service.Parts, match func(project string) bool) *scan {
 	return s
 }
 
-// covers reports whether a container belongs into the report.
+// covers reports whether a container belongs in the report.
 func (s *scan) covers(c Container) bool {
 	inNetwork := len(c.Networks) > 0 || len(s.endpoints[c.Key]) > 0
 	ownerInNetwork := len(s.endpoints[events.Key{Namespace: c.Namespace, ID: c.NetworkOf}]) > 0
@@ -111,7 +113,7 @@ func (s *scan) covers(c Container) bool {
 	return isStellars && s.match(c.Project)
 }
 
-// complete adds what the agent knows about a container.
+// complete returns c with the agent's data added: its networks, addresses, aliases, published ports and Stray flag.
 func (s *scan) complete(c Container) Container {
 	c.Stray, c.Addresses = s.projects.IsStray(c.ID), map[string]netip.Addr{}
 	for _, e := range s.endpoints[c.Key] {

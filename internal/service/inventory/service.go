@@ -19,10 +19,11 @@ import (
 )
 
 const (
-	// collectTimeout bounds the calls of this node's engines. peerTimeout leaves another node time to report that they hang.
+	// collectTimeout limits the calls to this node's container engines. peerTimeout is longer, so that a peer whose
+	// engines hang still has time to report that failure.
 	collectTimeout = 4 * time.Second
 	peerTimeout    = collectTimeout + membership.RelayTimeout
-	// reportLevel is the first ipam.Level whose nodes report their containers.
+	// reportLevel is the lowest feature level (ipam.Level) at which a node reports its containers.
 	reportLevel = 5
 )
 
@@ -115,10 +116,12 @@ func forwardedTo(c Container, all []ipam.PortForward) (ports []api.PortForward) 
 	return ports
 }
 
-// withoutContainer returns an instance for each service of a placement that is missing in its node's report.
-// incomplete is why the report may lack containers, or nil.
+// withoutContainer returns an instance for each service that p places on a node but the node has not reported.
+// incomplete is the error that made the node's report incomplete, if any. The instances have the state "unknown" after
+// such an error, and "absent" otherwise.
 func withoutContainer(p api.Placement, reported []api.ServiceInstance, incomplete error) (items []api.ServiceInstance) {
-	if !p.Recorded && incomplete == nil { // The placement's services are only derived from the containers' DNS names.
+	// An unrecorded placement only infers its services from DNS names, so it cannot prove that a service is absent.
+	if !p.Recorded && incomplete == nil {
 		return nil
 	}
 	for _, name := range p.Services {
@@ -142,7 +145,8 @@ func askPeers(ctx context.Context, p *service.Parts, project string, placements 
 	reports := map[string]report{}
 	monitored := p.Monitored()
 	p.EachPeer(func(node ipam.Node) {
-		// A dead machine must not delay the commands of projects in which it has no part.
+		// Skip a dead machine unless one of the requested projects is placed on it, so that it does not delay the
+		// command.
 		hasPlacement := slices.ContainsFunc(placements, func(pl api.Placement) bool { return pl.Node == node.Name })
 		r := report{err: errNoAnswer}
 		if hasPlacement || !monitored.Of(node.ID).Down() {
@@ -167,8 +171,9 @@ func askPeer(ctx context.Context, p *service.Parts, node ipam.Node, project stri
 	return list.Items, err
 }
 
-// joinReports is pure. It attributes each report to its sender, and generates the findings locally, so that no peer
-// can choose the commands that users are told to type.
+// joinReports merges this node's services and the peers' reports into one sorted list, and has no side effects. It
+// attributes each report to its sender. It generates the findings locally, so that no peer can choose the commands that
+// users are told to type.
 func joinReports(own []api.ServiceInstance, reports map[string]report, placements []api.Placement) api.ServiceList {
 	list := api.ServiceList{Items: own}
 	for node, r := range reports {

@@ -17,7 +17,8 @@ import (
 // reasonNotStarted is the Status.Reason of a container that has no logs, because its program never ran.
 const reasonNotStarted = "Docker cannot start it"
 
-// problemOf returns the finding for an instance, or nil. A finished job and a container that a user has stopped have none.
+// problemOf returns the `stellar check` finding for a service instance, or nil if the instance has no problem. A
+// finished job or a container that a user has stopped is not a problem.
 func problemOf(s api.ServiceInstance, placements []api.Placement) *api.CheckFinding {
 	finding := func(code, predicate, fix string) *api.CheckFinding {
 		return &api.CheckFinding{
@@ -64,7 +65,8 @@ func isInSplitProject(s api.ServiceInstance, placements []api.Placement) bool {
 	return isRecorded && hasPeer
 }
 
-// dataNodes names the nodes for which a stray copy's service is recorded.
+// dataNodes returns, as text for a message, the nodes that hold the real data of the stray instance s. These are the
+// nodes for which the service is recorded.
 func dataNodes(s api.ServiceInstance, placements []api.Placement) string {
 	ofProject := slices.DeleteFunc(slices.Clone(placements), func(p api.Placement) bool { return p.Project != s.Project })
 	return cmp.Or(strings.Join(projectfile.NodesOf(ofProject, s.Service), " and "), "another machine")
@@ -80,7 +82,8 @@ func exitText(s api.ServiceInstance) string {
 	return fmt.Sprintf(" (exit code %d)", s.ExitCode)
 }
 
-// EngineCommand returns a command of Docker or nerdctl for the instance's container. It works in any directory.
+// EngineCommand returns the docker or nerdctl command line that applies verb to the instance's container. The command
+// works in any directory.
 func EngineCommand(s api.ServiceInstance, verb string) string {
 	program := "nerdctl --namespace " + runline.Quote(s.Namespace)
 	switch s.Namespace {

@@ -13,13 +13,14 @@ import (
 	"stellar.io/stellar/internal/network/forwards"
 )
 
-// The addresses that stand for the clients of a port, if the query names no client.
+// Firewall rules are evaluated with these sample source addresses if the query names no client.
 var (
 	publicClient  = netip.MustParseAddr("198.51.100.77")
 	privateClient = netip.MustParseAddr("192.168.77.77")
 )
 
-// listenerFirewall reports a rule of this node that drops clients' packets on their way to the container or its node.
+// listenerFirewall runs on the node that listens on a forwarded port. It reports a local firewall rule that drops
+// clients' packets on their way to the target container or to that container's node.
 func (in inspection) listenerFirewall(context.Context) cause.Finding {
 	ports, listeners := forwards.Range(in.route.PortForward), in.Net.PortForwards().Spec.Listeners
 	i := slices.IndexFunc(listeners, func(l portforward.Listener) bool { return l.Ports.Overlaps(ports.Port) })
@@ -30,7 +31,8 @@ func (in inspection) listenerFirewall(context.Context) cause.Finding {
 	return in.firewallDrop(listeners[i].Destination, publish.ListenerLabel, client, client)
 }
 
-// targetFirewall reports a rule of this node that drops clients' packets on their way from the listener to the container.
+// targetFirewall runs on the target container's node. It reports a local firewall rule that drops clients' packets on
+// their way from the listening node to the container.
 func (in inspection) targetFirewall(context.Context) cause.Finding {
 	client, outside := in.outsideClient()
 	if !outside {
@@ -39,8 +41,8 @@ func (in inspection) targetFirewall(context.Context) cause.Finding {
 	return in.firewallDrop(in.route.Target.Destination, publish.TargetLabel, client, in.listener.Transit)
 }
 
-// outsideClient returns the client whose packets are evaluated. outside is false if the listener would not forward them
-// with this source address.
+// outsideClient returns the client address with which to evaluate the firewall rules. outside is false if the listening
+// node would not forward packets with that source address.
 func (in inspection) outsideClient() (client netip.Addr, outside bool) {
 	switch client := in.query.Client; {
 	case in.route.Address.IsLoopback():
@@ -53,8 +55,8 @@ func (in inspection) outsideClient() (client netip.Addr, outside bool) {
 	return publicClient, true
 }
 
-// firewallDrop returns the first rule that certainly drops a client's first packet after this node has translated it.
-// The packet arrives on the interface that leads to previousHop.
+// firewallDrop returns a finding for the first firewall rule that is certain to drop a client's first packet after DNAT
+// to d. The packet is assumed to arrive on the interface that leads to previousHop.
 func (in inspection) firewallDrop(d portforward.Destination, label int, client, previousHop netip.Addr) cause.Finding {
 	arrival, arrivalErr := egress.HostRoute(previousHop)
 	departure, departureErr := egress.HostRoute(d.Addr)

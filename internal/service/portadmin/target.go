@@ -5,11 +5,13 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// hintRelay explains the targets that have no address in a network of the cluster. The package installs the page.
+// hintRelay is the hint for a forwarding target that has no address in a cluster network. Stellar's distribution
+// package installs the page that the hint refers to.
 const hintRelay = "a program of a host, a container in host mode or a LAN device needs a relay container: " +
 	"see \"A host or a LAN device\" in /usr/share/doc/stellar/forwarded-ports.md"
 
-// refuseUnknownTarget returns the error for a name that no running container has. It says what else has the name.
+// refuseUnknownTarget returns the error for a target name that matches no running container. If the name belongs to a
+// node or a DNS record, the error says so.
 func refuseUnknownTarget(s *ipam.State, name string) error {
 	if _, isNode := s.NodeByName(name); isNode {
 		return api.Errorf(api.CodeNotFound, "%s is a node, and no running container has that name", name).WithHint(hintRelay)

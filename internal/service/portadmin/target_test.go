@@ -13,7 +13,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// TestTargetOutsideTheNetworks: each way to name a host or a LAN device is refused with the pointer to the relay container.
+// TestTargetOutsideTheNetworks checks that a host or a LAN device is rejected as a forwarding target, however it is
+// named, and that the error suggests a relay container.
 func TestTargetOutsideTheNetworks(t *testing.T) {
 	t.Parallel()
 	const id = ipam.NodeID("00112233445566778899aabbccddeeff")
