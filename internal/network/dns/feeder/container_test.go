@@ -131,7 +131,9 @@ func TestViewFollowsLeases(t *testing.T) {
 		t.Errorf("search domains at the second address:\n%s", diff)
 	}
 	report, err := b.announcer.Report().Encode()
-	if text := string(report); err != nil || strings.Contains(text, "sql") || strings.Contains(text, "networks") || strings.Contains(text, "172.16.0.4") {
+	text := string(report)
+	hasLocalData := strings.Contains(text, "sql") || strings.Contains(text, "networks") || strings.Contains(text, "172.16.0.4")
+	if err != nil || hasLocalData {
 		t.Errorf("the report for peers: %s, %v", report, err)
 	}
 

@@ -10,8 +10,12 @@ import (
 // isPlain reports whether a container that has not started yet will get the same DNS answers as any other client in its
 // network. A Docker container never qualifies, because its fallback names are unknown until it is attached.
 func isPlain(h zone.Host, e Endpoint) bool {
-	return e.Known && !e.Unusable && !e.Multihomed && dockerstate.PlainNamespace(e.Owner.Namespace) != dockerstate.Namespace &&
-		h.Project == "" && len(h.Networks)+len(h.Links)+len(h.Resolvers)+len(h.FallbackNames) == 0
+	if !e.Known || e.Unusable || e.Multihomed {
+		return false
+	}
+	isDocker := dockerstate.PlainNamespace(e.Owner.Namespace) == dockerstate.Namespace
+	hasDNSSettings := len(h.Networks)+len(h.Links)+len(h.Resolvers)+len(h.FallbackNames) > 0
+	return !isDocker && h.Project == "" && !hasDNSSettings
 }
 
 // pendingSince returns the entries of o.pending that changed since the earlier observation, for use as Update.Plain. A

@@ -66,7 +66,9 @@ func mayChange(c net.Conn) (yes bool) {
 	}
 	_ = r.Control(func(fd uintptr) {
 		cred, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED)
-		yes = err == nil && (cred.Uid == 0 || int(cred.Uid) == os.Geteuid())
+		if err == nil {
+			yes = cred.Uid == 0 || int(cred.Uid) == os.Geteuid()
+		}
 	})
 	return yes
 }

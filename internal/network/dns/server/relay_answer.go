@@ -45,11 +45,14 @@ func (s *Server) answerInDocker(q dns.Question, r *control.Relay) (_ zone.Answer
 		if peer, _ := s.relays.neighbor(addr, r); peer != nil {
 			return !dockerHas && !peer.DockerHas(name)
 		}
+		if !dockerHas {
+			return true
+		}
 		// The address is not always in the queried network: a query in the client's first network can return a
 		// container of the client's project from another network.
 		found := s.zone.Host(addr).Network
 		inAskedNetwork := network == "" || network == found
-		return !dockerHas || inAskedNetwork && isDockerNetwork(found)
+		return inAskedNetwork && isDockerNetwork(found)
 	}
 	dockerKnowsAllReplicas := len(addrs) > 0 && !slices.ContainsFunc(addrs, unknownToDocker)
 	onlyDockerHasRecords := dockerHas && len(a.RRs) == 0
@@ -82,7 +85,9 @@ func (s *Server) answerBySearch(q dns.Question, r *control.Relay) (_ zone.Answer
 		return zone.Answer{}, false
 	}
 	a, addrs := s.resolveAs(q, q.Name+zone.Domain, r.Client)
-	return s.withDockerAddrs(a, r), a.Ours && a.Code == dns.RcodeSuccess && a.Follow == "" && len(a.RRs)+len(addrs) > 0
+	resolvedInZone := a.Ours && a.Code == dns.RcodeSuccess && a.Follow == ""
+	hasRecords := len(a.RRs)+len(addrs) > 0
+	return s.withDockerAddrs(a, r), resolvedInZone && hasRecords
 }
 
 // resolveAs looks up name instead of q.Name, and renames the resulting records to q.Name. It also returns the IPv4

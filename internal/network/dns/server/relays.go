@@ -42,7 +42,8 @@ func (rs *relays) neighbor(lease netip.Addr, client *control.Relay) (*control.Re
 	defer rs.mu.RUnlock()
 	if peer := rs.byLease[lease]; peer != nil {
 		for _, link := range peer.Links {
-			if link.Lease == lease && slices.ContainsFunc(client.Links, func(own control.DockerLink) bool { return own.DockerNetwork == link.DockerNetwork }) {
+			sameNetwork := func(own control.DockerLink) bool { return own.DockerNetwork == link.DockerNetwork }
+			if link.Lease == lease && slices.ContainsFunc(client.Links, sameNetwork) {
 				return peer, link.Addr
 			}
 		}

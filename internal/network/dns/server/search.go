@@ -26,5 +26,8 @@ func (s *Server) foundBySearch(ctx context.Context, full string, client netip.Ad
 	// Finally, the resolver tries the name without a search domain. A single label counts only if it has records,
 	// because a label such as app may also exist as a top-level domain.
 	r, err := s.exchange(ctx, client, new(dns.Msg).SetQuestion(short+".", dns.TypeA))
-	return err == nil && r.Rcode == dns.RcodeSuccess && (len(r.Answer) > 0 || strings.Contains(short, "."))
+	if err != nil || r.Rcode != dns.RcodeSuccess {
+		return false
+	}
+	return len(r.Answer) > 0 || strings.Contains(short, ".")
 }

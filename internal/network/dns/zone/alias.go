@@ -48,7 +48,11 @@ func (z *Zone) qualify(name string) string {
 	last := rest[dot+1:]
 	z.mu.RLock()
 	defer z.mu.RUnlock()
-	if dot > 0 && !InZone(name) && (last == machines || slices.ContainsFunc(z.networks, func(n Network) bool { return n.Name == last })) {
+	if dot <= 0 || InZone(name) {
+		return name
+	}
+	matchesLastLabel := func(n Network) bool { return n.Name == last }
+	if last == machines || slices.ContainsFunc(z.networks, matchesLastLabel) {
 		return name + Domain
 	}
 	return name

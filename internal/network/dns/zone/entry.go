@@ -53,7 +53,9 @@ func (z *Zone) appendHostEntries(out []Entry, full string, n name) []Entry {
 	for _, a := range addrs {
 		h := z.hosts.get(a)
 		best, seen := bestOfProject[h.Project]
-		if rank, withheld := z.rankAs(n, h); !withheld && (!seen || rank < best) {
+		rank, withheld := z.rankAs(n, h)
+		isBestSoFar := !seen || rank < best
+		if !withheld && isBestSoFar {
 			bestOfProject[h.Project] = rank
 		}
 	}

@@ -19,15 +19,27 @@ func (h Host) Shareable() Host {
 func (h Host) WellFormed() bool {
 	names := slices.Concat(h.ownNames(), h.sharedNames())
 	texts := h.Owner + h.Project + h.CNINetwork
-	return !slices.ContainsFunc(names, func(name string) bool { return !ValidName(name) }) &&
-		len(strings.Join(names, ",")) <= 2*ipam.MaxNameList+4*maxName &&
-		len(texts) <= 4*maxName && !strings.ContainsFunc(texts, unicode.IsControl)
+	if slices.ContainsFunc(names, func(name string) bool { return !ValidName(name) }) {
+		return false
+	}
+	namesFit := len(strings.Join(names, ",")) <= 2*ipam.MaxNameList+4*maxName
+	textsFit := len(texts) <= 4*maxName
+	return namesFit && textsFit && !strings.ContainsFunc(texts, unicode.IsControl)
 }
 
 func (h Host) Equal(o Host) bool {
-	return h.Addr == o.Addr && h.Network == o.Network && h.Node == o.Node && h.Name == o.Name && h.Owner == o.Owner &&
-		h.Port == o.Port && h.Unready == o.Unready && h.AAAA == o.AAAA && h.Project == o.Project && h.CNINetwork == o.CNINetwork &&
-		slices.Equal(h.Services, o.Services) && slices.Equal(h.Secondary, o.Secondary) && slices.Equal(h.Aliases, o.Aliases) &&
-		slices.Equal(h.Search, o.Search) && slices.Equal(h.Networks, o.Networks) && maps.Equal(h.Links, o.Links) &&
-		slices.Equal(h.Resolvers, o.Resolvers) && slices.Equal(h.FallbackNames, o.FallbackNames)
+	sameLocation := h.Addr == o.Addr && h.Network == o.Network && h.Node == o.Node
+	sameContainer := h.Name == o.Name && h.Owner == o.Owner && h.Project == o.Project
+	if !sameLocation || !sameContainer {
+		return false
+	}
+	sameReadiness := h.Port == o.Port && h.Unready == o.Unready
+	sameAttachment := h.AAAA == o.AAAA && h.CNINetwork == o.CNINetwork
+	if !sameReadiness || !sameAttachment {
+		return false
+	}
+	sameNames := slices.Equal(h.Services, o.Services) && slices.Equal(h.Secondary, o.Secondary) && slices.Equal(h.Aliases, o.Aliases)
+	sameSearch := slices.Equal(h.Search, o.Search) && slices.Equal(h.Networks, o.Networks) && maps.Equal(h.Links, o.Links)
+	sameResolvers := slices.Equal(h.Resolvers, o.Resolvers) && slices.Equal(h.FallbackNames, o.FallbackNames)
+	return sameNames && sameSearch && sameResolvers
 }

@@ -15,8 +15,12 @@ func (z *Zone) HasOutboundNetwork(client netip.Addr, forwarded []netip.Prefix) b
 	z.mu.RLock()
 	defer z.mu.RUnlock()
 	own := z.hosts.get(client).Networks
-	return len(own) > 1 && slices.ContainsFunc(z.networks, func(n Network) bool {
-		return slices.Contains(own, n.Name) && slices.ContainsFunc(forwarded, func(p netip.Prefix) bool { return n.Prefix.Contains(p.Addr()) })
+	if len(own) <= 1 {
+		return false
+	}
+	return slices.ContainsFunc(z.networks, func(n Network) bool {
+		inNetwork := func(p netip.Prefix) bool { return n.Prefix.Contains(p.Addr()) }
+		return slices.Contains(own, n.Name) && slices.ContainsFunc(forwarded, inNetwork)
 	})
 }
 

@@ -231,11 +231,22 @@ func (z *Zone) preferProject(full string, client netip.Addr, hosts []netip.Addr)
 func (z *Zone) peerName(name string, v view) string {
 	asker := v.host
 	related := func(h Host) bool {
-		projects := asker.Project != "" && h.Project != ""
+		bothInProjects := asker.Project != "" && h.Project != ""
+		if bothInProjects && h.Project == asker.Project {
+			return true
+		}
+		if h.Node != asker.Node {
+			return false
+		}
+		if bothInProjects && h.Network != ipam.DefaultNetwork {
+			return true
+		}
+		if asker.CNINetwork == "" || h.CNINetwork == "" {
+			return false
+		}
 		// asker.CNINetwork describes only the interface that sent the query. In the asker's other networks, any CNI
 		// network counts as shared.
-		cni := asker.CNINetwork != "" && h.CNINetwork != "" && (h.CNINetwork == asker.CNINetwork || h.Network != asker.Network)
-		return projects && h.Project == asker.Project || h.Node == asker.Node && (cni || projects && h.Network != ipam.DefaultNetwork)
+		return h.CNINetwork == asker.CNINetwork || h.Network != asker.Network
 	}
 	if found := z.search(name, v); z.hasHost(found, related) || z.hasService(&asker, found) {
 		return found
@@ -243,7 +254,9 @@ func (z *Zone) peerName(name string, v view) string {
 	dot := strings.LastIndexByte(name, '.')
 	suffix := name[dot+1:]
 	for _, network := range v.networks {
-		clientUses := suffix == asker.CNINetwork && network == asker.Network || suffix == defaultCNINetwork && network == ipam.DefaultNetwork
+		namesClientNetwork := suffix == asker.CNINetwork && network == asker.Network
+		namesDefaultNetwork := suffix == defaultCNINetwork && network == ipam.DefaultNetwork
+		clientUses := namesClientNetwork || namesDefaultNetwork
 		if full := HostName(name[:dot], network); z.hasHost(full, func(h Host) bool { return clientUses || h.CNINetwork == suffix }) {
 			return full
 		}

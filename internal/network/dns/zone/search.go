@@ -37,5 +37,6 @@ func (z *Zone) inNextDomain(full string, v view) bool {
 	}
 	typed := short + "." + Domain
 	next := z.expand(typed, v)
-	return (next != typed || strings.Contains(short, ".")) && z.exists(next) && !z.hidden(next, v.source)
+	isQualified := next != typed || strings.Contains(short, ".")
+	return isQualified && z.exists(next) && !z.hidden(next, v.source)
 }
