@@ -140,5 +140,6 @@ func indexOf(list []container, id string) int {
 // to the ID of the network that was replaced.
 func (h host) needsPlaceholder(p network) bool {
 	notReplaced := strings.HasPrefix(h.networks[p.Labels[placeholderLabel]].ID, p.Name)
-	return !notReplaced && slices.ContainsFunc(h.containers, func(c container) bool { return c.networkMode == p.Name })
+	usesPlaceholder := func(c container) bool { return c.networkMode == p.Name }
+	return !notReplaced && slices.ContainsFunc(h.containers, usesPlaceholder)
 }

@@ -39,13 +39,15 @@ func plainObstacle(h host, n network, q request, r record) string {
 	}
 	// If the requesting project created the network, the user's settings are already known from the compose file. For
 	// any other network, they have to be read from Docker.
-	foreign := q.spec.External || q.project() != "" && q.project() != n.Labels[composeProjectLabel]
+	createdOutsideProject := q.project() != "" && q.project() != n.Labels[composeProjectLabel]
+	foreign := q.spec.External || createdOutsideProject
 	if foreign && n.Labels[secondInterfaceLabel] == "true" {
 		return "it has the label " + secondInterfaceLabel
 	}
 	// A revert passes the original subnet to Docker explicitly, so that subnet does not count as chosen by the user.
 	restored := r.Original.exists() && r.Original.subnet() == n.subnet()
-	chosen := foreign && h.chosenSubnets[n.ID] || !looksPickedByDocker(h, n)
+	hasExplicitSubnet := foreign && h.chosenSubnets[n.ID]
+	chosen := hasExplicitSubnet || !looksPickedByDocker(h, n)
 	if chosen && !restored {
 		return "it has its own subnet"
 	}
@@ -94,7 +96,8 @@ func addressObstacle(h host, c Cluster, s StellarNetwork, current network) strin
 		}
 		// A Docker container releases its lease when it stops, and the conversion stops all containers of the network.
 		owner := h.container(lease.Container)
-		willBeReleased := lease.Docker && (!owner.running || h.endpointKey(owner, current) != "")
+		willBeStopped := !owner.running || h.endpointKey(owner, current) != ""
+		willBeReleased := lease.Docker && willBeStopped
 		if !willBeReleased {
 			return fmt.Sprintf("another container has %s, in the half of this machine's subnet that Docker needs", lease.Addr)
 		}

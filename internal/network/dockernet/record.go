@@ -55,7 +55,9 @@ func (all records) wanted(c Cluster) map[string]api.DockerNetworkSpec {
 func (all records) after(q request, c Cluster) record {
 	s := q.spec
 	r, everywhere := all[s.Name], c.Networks[s.Network].Everywhere
-	r.UsedAsExternal = r.UsedAsExternal || s.External && !everywhere
+	if s.External && !everywhere {
+		r.UsedAsExternal = true
+	}
 	if r.ObstacleProject != "" && r.ObstacleProject != q.project() && r.Network == s.Network {
 		return r
 	}
@@ -100,7 +102,8 @@ func (all records) prune(c Cluster, h host) {
 		}
 		all[name] = r
 		current := h.networks[name]
-		describesNetwork := current.isManaged() || current.exists() && r.Original.exists()
+		wasConverted := current.exists() && r.Original.exists()
+		describesNetwork := current.isManaged() || wasConverted
 		if !describesNetwork && !c.Networks[r.Network].Subnet.IsValid() {
 			delete(all, name)
 		}

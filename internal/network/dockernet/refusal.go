@@ -28,7 +28,10 @@ func (k *Keeper) refuseOtherDaemon(call api.DockerConversion, h host) error {
 func refuseOtherContainerd(dockerSocket, agentSocket string) error {
 	docker, dockerErr := os.Stat(dockerSocket)
 	agent, agentErr := os.Stat(agentSocket)
-	if dockerErr != nil || agentErr == nil && os.SameFile(docker, agent) {
+	if dockerErr != nil {
+		return nil
+	}
+	if agentErr == nil && os.SameFile(docker, agent) {
 		return nil
 	}
 	// A containerd that dockerd has started keeps its state in the subdirectory "daemon" beside its socket.

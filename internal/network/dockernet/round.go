@@ -79,7 +79,8 @@ func (k *Keeper) maintain(ctx context.Context, q request, cluster Cluster) (prob
 		return "", err
 	}
 	name, current := q.spec.Name, h.networks[q.spec.Name]
-	needsCommand := current.exists() && (!current.isManaged() || len(h.members(current)) > 0)
+	isPlainOrInUse := !current.isManaged() || len(h.members(current)) > 0
+	needsCommand := current.exists() && isPlainOrInUse
 	switch {
 	case needsCommand && q.action == api.DockerRelease:
 		return fmt.Sprintf("Docker's network %s no longer belongs to the Stellar network %s, and its containers reach no other machine: "+

@@ -122,7 +122,8 @@ var unassigned = netip.MustParsePrefix("240.0.0.0/24")
 func completeCluster(c Cluster, call api.DockerConversion) error {
 	for _, s := range call.Networks {
 		n, exists := c.Networks[s.Network]
-		joinable := !exists || n.Project != "" && !n.Subnet.IsValid()
+		isUnjoinedProjectNetwork := n.Project != "" && !n.Subnet.IsValid()
+		joinable := !exists || isUnjoinedProjectNetwork
 		if !call.DryRun {
 			if !exists {
 				return api.Errorf(api.CodeNotFound, "network %s does not exist", s.Network).WithHint("`stellar network ls` lists the networks")

@@ -81,7 +81,10 @@ func (c *conversion) placeholders(h host) []step {
 // on.
 func (c *conversion) stops(h host) []step {
 	due := c.membersWhere(func(m *member) bool {
-		return h.container(m.ID).running && slices.ContainsFunc(c.Networks, func(r *replacement) bool {
+		if !h.container(m.ID).running {
+			return false
+		}
+		return slices.ContainsFunc(c.Networks, func(r *replacement) bool {
 			return r.mustRemove(h) && slices.Contains(m.Networks, r.From.Name)
 		})
 	})

@@ -65,9 +65,10 @@ func classify(c workload.Container, own api.Placement, peers []api.Placement) wo
 	onlyElsewhere := func(service string) bool {
 		return !slices.Contains(own.Services, service) && len(projectfile.NodesOf(peers, service)) > 0
 	}
-	mountsRemoteStorage := own.Source != nil && slices.ContainsFunc(c.WritableMounts, func(source string) bool {
+	isRemoteStorage := func(source string) bool {
 		return onlyElsewhere(own.Source.Storage[workload.StorageName(source)])
-	})
+	}
+	mountsRemoteStorage := own.Source != nil && slices.ContainsFunc(c.WritableMounts, isRemoteStorage)
 	return projectfile.Classify(projectfile.Start{
 		RecordedHere:      slices.Contains(own.Services, c.Service),
 		RecordedElsewhere: onlyElsewhere(c.Service) || mountsRemoteStorage,
