@@ -163,7 +163,8 @@ func TestSenderDecides(t *testing.T) {
 	a.connect()
 	a.warns("node b has not reported")
 	files, err := os.ReadDir(b.cfg.DataDir)
-	if a.count() != 0 || b.follows.Load() || len(files) > 0 || err != nil {
+	takesPartInDiscovery := a.count() != 0 || b.follows.Load() || len(files) > 0
+	if takesPartInDiscovery || err != nil {
 		t.Errorf("a node without discovery reads, saves or sends its containers: %v, %v", files, err)
 	}
 }

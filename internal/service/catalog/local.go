@@ -18,7 +18,8 @@ import (
 // answer, that engine's containers are copied from the previous report. If there is no previous report to copy from,
 // the result is nil, because a partial report would make proxies delete routes.
 func localReport(self ipam.NodeID, network string, now *inventory.Snapshot, previous *report) *report {
-	if isPartial := now.DockerErr != nil || now.ContainerdErr != nil; isPartial && previous == nil {
+	isPartial := now.DockerErr != nil || now.ContainerdErr != nil
+	if isPartial && previous == nil {
 		return nil
 	}
 	inNetwork := map[events.Key]bool{}

@@ -92,7 +92,8 @@ func TestReportLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := fmt.Sprint(r.problems(testMembers[0]))
-	if len(r.Containers) != 52 || !strings.Contains(got, "leaves out c0, c53, ") || !strings.Contains(got, "and 8 more") || strings.Contains(got, "secret") {
+	namesOmissions := strings.Contains(got, "leaves out c0, c53, ") && strings.Contains(got, "and 8 more")
+	if len(r.Containers) != 52 || !namesOmissions || strings.Contains(got, "secret") {
 		t.Errorf("%d containers, and the problems %.500s", len(r.Containers), got)
 	}
 }

@@ -28,7 +28,8 @@ func (k *Keeper) problems(n network, local *inventory.Snapshot, socketErr error)
 		list = append(list, problem("systemctl start docker", "Docker's containers on this node may be out of date: %v", local.DockerErr))
 	}
 	own := k.state.Reports[n.Name][k.cfg.Node]
-	listsDocker := own != nil && slices.ContainsFunc(own.Containers, func(e entry) bool { return e.Docker })
+	isDocker := func(e entry) bool { return e.Docker }
+	listsDocker := own != nil && slices.ContainsFunc(own.Containers, isDocker)
 	if local != nil && local.DockerMayStart && listsDocker {
 		list = append(list, problem("systemctl start docker", "Docker's containers on this node may be out of date: dockerd has not started"))
 	}

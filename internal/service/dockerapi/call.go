@@ -75,7 +75,8 @@ func listContainers(w http.ResponseWriter, r *http.Request, s *snapshot) error {
 	}
 	var selected []*Container
 	for _, c := range s.containers {
-		if (withStopped || c.active()) && matches(c) {
+		hasWantedState := withStopped || c.active()
+		if hasWantedState && matches(c) {
 			selected = append(selected, c)
 		}
 	}

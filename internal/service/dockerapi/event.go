@@ -47,7 +47,8 @@ func actionsBetween(was, is *Container) (actions []string) {
 	if was.Name != is.Name {
 		actions = append(actions, "rename")
 	}
-	sameRun := was.HasProcess() && is.HasProcess() && was.Since.Equal(is.Since) && was.sameRoute(is)
+	sameProcess := was.HasProcess() && is.HasProcess() && was.Since.Equal(is.Since)
+	sameRun := sameProcess && was.sameRoute(is)
 	if was.HasProcess() && !sameRun {
 		actions = append(actions, "die")
 	}

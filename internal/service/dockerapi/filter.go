@@ -198,7 +198,8 @@ func compilePattern(name, value string) (*regexp.Regexp, error) {
 func (c *Container) hasLabel(filter string) bool {
 	key, want, withValue := strings.Cut(filter, "=")
 	value, ok := c.Labels[key]
-	return ok && (!withValue || value == want)
+	valueMatches := !withValue || value == want
+	return ok && valueMatches
 }
 
 // shortImage removes the default registry and the default tag from an image's name.
@@ -208,5 +209,6 @@ func shortImage(name string) string {
 }
 
 func (n Network) answersTo(reference string) bool {
-	return reference == n.Name || reference != "" && strings.HasPrefix(n.ID, reference)
+	isIDPrefix := reference != "" && strings.HasPrefix(n.ID, reference)
+	return reference == n.Name || isIDPrefix
 }

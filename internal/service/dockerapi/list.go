@@ -41,7 +41,9 @@ func (l *List) Set(network Network, containers []*Container) {
 	}
 	for _, c := range containers {
 		next.byID[c.ID] = c
-		if first := next.byName[c.Name]; first == nil || c.active() && !first.active() {
+		first := next.byName[c.Name]
+		replacesStopped := first != nil && c.active() && !first.active()
+		if first == nil || replacesStopped {
 			next.byName[c.Name] = c
 		}
 	}

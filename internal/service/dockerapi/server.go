@@ -136,7 +136,8 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *handler) serve(w http.ResponseWriter, r *http.Request, path string) error {
-	if path == "/_ping" && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
+	isGetOrHead := r.Method == http.MethodGet || r.Method == http.MethodHead
+	if path == "/_ping" && isGetOrHead {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		_, err := io.WriteString(w, "OK")
 		return err

@@ -58,7 +58,8 @@ func (f *dockerFollower) list(ctx context.Context) (all []dockerstate.Listed, da
 func (f *dockerFollower) connect(ctx context.Context) error {
 	if f.session == nil {
 		pid := f.api.DaemonPID()
-		if isStopping := pid == f.pid && dockerstate.MayBeStopping(f.disconnected); pid == "" || isStopping {
+		isStopping := pid == f.pid && dockerstate.MayBeStopping(f.disconnected)
+		if pid == "" || isStopping {
 			return errDockerStopped
 		}
 		f.pid, f.dataRoot, f.disconnected = pid, "", time.Time{}

@@ -47,7 +47,10 @@ func (inv *Inventory) Services(ctx context.Context, project string) (api.Service
 	if err != nil {
 		return api.ServiceList{}, err
 	}
-	match := func(name string) bool { return name != "" && (project == "" || name == project) }
+	match := func(name string) bool {
+		isRequested := project == "" || name == project
+		return name != "" && isRequested
+	}
 	placements := slices.DeleteFunc(p.Networks.Placements(), func(pl api.Placement) bool { return !match(pl.Project) })
 	if _, forwarded := server.Forwarded(ctx); forwarded {
 		return api.ServiceList{Items: inv.ownServices(ctx, p, match, placements)}, nil
