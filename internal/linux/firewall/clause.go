@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// clause is a rule, or one element of its verdict map or concatenation, in a form that can be compared with others.
-// Its matches refer to no named set, and have no parts.
+// clause is a firewall rule in a normalized form that allows comparisons. Named sets are replaced by their elements. A
+// rule with a verdict map or a concatenation becomes several clauses, one per element.
 type clause struct {
-	index   int // of the rule in its chain
+	index   int // the index of the rule in its chain
 	matches []match
 	verdict verdict
-	// shape is the rule's text without its address matches, comment and counters. It tells whether two rules agree in
-	// the matches and target options that this package does not parse.
+	// shape is the rule's text without its address and interface matches, comment and counters. Two rules with equal
+	// shapes also agree in the matches and target options that this package does not parse.
 	shape string
 }
 
@@ -38,7 +38,8 @@ func clausesOf(c *Chain) (clauses []clause) {
 	return clauses
 }
 
-// expand adds matches to the clause. It returns one clause for each element of a concatenation.
+// expand returns the clause with the given matches added and their named sets resolved. If a match is a concatenation,
+// expand returns a separate clause for each element of the concatenation.
 func (c clause) expand(chain *Chain, matches []match) (clauses []clause) {
 	if len(matches) == 0 {
 		return []clause{c}
@@ -46,7 +47,7 @@ func (c clause) expand(chain *Chain, matches []match) (clauses []clause) {
 	m, remaining := matches[0], matches[1:]
 	m.values = chain.resolve(m.values)
 	if m.parts == nil || m.negate {
-		m.parts = nil // A negated concatenation has no key, and so counts as not parsed.
+		m.parts = nil // A negated concatenation is not expanded. Its key is empty, so it counts as an unparsed match.
 		c.matches = append(slices.Clone(c.matches), m)
 		return c.expand(chain, remaining)
 	}
@@ -75,7 +76,7 @@ func (c *Chain) resolve(values []value) (resolved []value) {
 	return resolved
 }
 
-// isFinal reports whether a packet that matches the clause meets no later rule of the chain.
+// isFinal reports whether the clause's verdict ends the evaluation of the chain for a matching packet.
 func (c clause) isFinal() bool { return c.verdict.kind != "" && c.verdict.kind != "jump" }
 
 func (c clause) denies() bool { return c.verdict.kind == "drop" || c.verdict.kind == "reject" }
@@ -95,7 +96,7 @@ func (c clause) namesAddress() bool {
 	return slices.ContainsFunc(c.matches, func(m match) bool { return m.key == sides[0].address || m.key == sides[1].address })
 }
 
-// subsumes reports whether c certainly matches each packet that other matches.
+// subsumes reports whether every packet that matches the other clause is certain to match c too.
 func (c clause) subsumes(other clause) bool {
 	for _, m := range c.matches {
 		if !m.isExact() && c.shape != other.shape {
@@ -120,7 +121,8 @@ func (c clause) intersects(other clause) bool {
 	return true
 }
 
-// isExact reports whether the key and the values say all about the match.
+// isExact reports whether the match is fully described by its key and values, so that it can be compared with other
+// matches.
 func (m match) isExact() bool {
 	return !slices.Contains([]string{"", keyDestinationSet, keyRate, keyFirstPacket}, m.key)
 }
@@ -149,10 +151,10 @@ func containsAll(outer, inner []value) bool {
 	return true
 }
 
-// contains reports whether one of the match's values contains v. It ignores a negation.
+// contains reports whether one of the match's values contains v. It ignores m.negate.
 func (m match) contains(v value) bool { return containsAll(m.values, []value{v}) }
 
-// overlaps reports whether one of the match's values overlaps v. It ignores a negation.
+// overlaps reports whether one of the match's values overlaps v. It ignores m.negate.
 func (m match) overlaps(v value) bool { return slices.ContainsFunc(m.values, v.overlaps) }
 
 func (v value) contains(other value) bool {
@@ -167,7 +169,7 @@ func (v value) overlaps(other value) bool {
 	return v.contains(other.lowest()) || other.contains(v.lowest())
 }
 
-// lowest returns the first element of a range of addresses or ports, and any other value as it is.
+// lowest returns the first element of an address range or port range. Any other value is returned unchanged.
 func (v value) lowest() value {
 	if first, _ := v.bounds(); first.IsValid() {
 		return value{lo: first, hi: first}

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// TestForwardedPortRules evaluates the first packet of a client of the ports 2222 and 2223, which are translated to 22 and 23.
+// TestForwardedPortRules checks which firewall rules are reported as blocking a client's SYN to a forwarded port, and
+// which fix is suggested. The host ports 2222 and 2223 are forwarded to the container ports 22 and 23.
 func TestForwardedPortRules(t *testing.T) {
 	t.Parallel()
 	const (

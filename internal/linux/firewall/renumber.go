@@ -14,7 +14,7 @@ type Renumbering struct {
 	// OldIsShared means that other networks have addresses in Old.Subnet too. Then a rule concerns this network
 	// only if it covers the whole subnet.
 	OldIsShared bool
-	// Cluster is the cluster's range.
+	// Cluster is the address range of the whole Stellar cluster.
 	Cluster netip.Prefix
 }
 
@@ -27,7 +27,7 @@ type Segment struct {
 
 // OutdatedRule is a rule that treats a network's new addresses or bridge differently from the old ones.
 type OutdatedRule struct {
-	// Description names the rule and its place, in ufw's syntax if it is a rule of ufw.
+	// Description quotes the rule and names its chain. A ufw rule is shown as a ufw command instead.
 	Description string
 	Networks    []string
 	// Fix is a command that extends the rule to the new addresses. It is "" if the user has to edit the rule, for
@@ -37,8 +37,9 @@ type OutdatedRule struct {
 	Volatile bool
 }
 
-// Outdated returns the user's rules that the renumberings defeat, unless their chain has an equivalent rule for the new
-// addresses. The fixes of a chain are ordered so that none changes a rule number that a later one names.
+// Outdated returns the user's rules that no longer have their effect on a network after the renumberings. It omits a
+// rule if its chain already has an equivalent rule for the new addresses. The fixes can be run in the returned order:
+// no fix shifts a rule number that a later fix uses.
 func (r Ruleset) Outdated(changes []Renumbering) (outdated []OutdatedRule) {
 	for _, c := range r.Chains {
 		if !isUsersChain(c) {
@@ -47,7 +48,7 @@ func (r Ruleset) Outdated(changes []Renumbering) (outdated []OutdatedRule) {
 		for _, u := range updatesOf(c, changes) {
 			found := u.describe()
 			isRepeated := slices.ContainsFunc(outdated, func(o OutdatedRule) bool { return o.Description == found.Description })
-			if !isRepeated { // ufw writes one rule for TCP and one for UDP.
+			if !isRepeated { // One ufw rule can appear twice in iptables: once for TCP and once for UDP.
 				outdated = append(outdated, found)
 			}
 		}
@@ -55,7 +56,7 @@ func (r Ruleset) Outdated(changes []Renumbering) (outdated []OutdatedRule) {
 	return outdated
 }
 
-// updatesOf returns the updates that a chain needs, from its end to its beginning.
+// updatesOf returns an update for each outdated rule of the chain, ordered from the end of the chain to its beginning.
 func updatesOf(c *Chain, changes []Renumbering) (updates []update) {
 	clauses := clausesOf(c)
 	for i := range slices.Backward(c.Rules) {
@@ -73,7 +74,7 @@ func updatesOf(c *Chain, changes []Renumbering) (updates []update) {
 			updates = append(updates, u)
 		}
 	}
-	if !isUFWChain(c) { // ufw's fixes name no position.
+	if !isUFWChain(c) { // The ufw commands contain no computed rule numbers, so they need no sorting.
 		slices.SortStableFunc(updates, func(a, b update) int { return b.position - a.position })
 	}
 	return updates
@@ -81,7 +82,8 @@ func updatesOf(c *Chain, changes []Renumbering) (updates []update) {
 
 // isUsersChain reports whether a chain filters IPv4, and may hold rules that the user has asked for.
 func isUsersChain(c *Chain) bool {
-	ofDocker := c.Table == "docker-bridges" || strings.HasPrefix(c.Name, "DOCKER") && c.Name != "DOCKER-USER"
+	managedByDocker := strings.HasPrefix(c.Name, "DOCKER") && c.Name != "DOCKER-USER"
+	ofDocker := c.Table == "docker-bridges" || managedByDocker
 	ofStellar := strings.HasPrefix(c.Table, "stellar") || strings.HasPrefix(c.Name, "STELLAR")
 	onlyLogs := strings.HasPrefix(c.Name, "ufw-user-logging-")
 	if ofDocker || ofStellar || onlyLogs {
@@ -103,8 +105,8 @@ var dockerRules = regexp.MustCompile(`^(` + strings.Join([]string{
 // setsMark matches a rule that marks packets, as for policy routing through a VPN.
 var setsMark = regexp.MustCompile(`-j (CONN)?MARK |\bmark set `)
 
-// isUsersRule reports whether a rule affects packets, and is neither Docker's nor Stellar's, nor a by-product of
-// another rule of ufw or firewalld.
+// isUsersRule reports whether a rule comes from the user and affects packets. It excludes the rules of Docker and
+// Stellar, and the auxiliary rules that ufw and firewalld generate.
 func isUsersRule(c *Chain, r Rule) bool {
 	switch {
 	case r.verdict.kind == "" && !r.vmap:
@@ -121,26 +123,28 @@ func isUsersRule(c *Chain, r Rule) bool {
 	return !dockerRules.MatchString(c.Table + " " + c.Name + " " + r.Text)
 }
 
-// update collects what one rule needs after the renumberings.
+// update collects the changes that make one firewall rule cover the renumbered networks.
 type update struct {
 	chain   *Chain
 	index   int
-	clauses []clause // of the whole chain
+	clauses []clause // the clauses of all rules in the chain
 
 	networks []string
 	// exemptions are added to the rule itself as negated matches, and each element of copies becomes a new rule.
 	exemptions []substitution
 	copies     [][]substitution
-	// position is the index of the rule before which the copies belong.
+	// position is the index in the chain at which the copies must be inserted.
 	position int
-	// mustPrecede means that a later rule could take packets from a copy at the end of the chain.
+	// mustPrecede means that the copies cannot be appended to the chain, because another rule could match their packets
+	// first.
 	mustPrecede bool
-	// lastConflict is the index of the last earlier rule that treats some of a copy's packets differently, or -1.
-	// The copy must stay behind that rule.
+	// lastConflict is the index of the last rule before the original that matches some of a copy's packets and has a
+	// different effect, or -1 if there is no such rule. The copies must be inserted after that rule.
 	lastConflict int
-	// hasShadowedCopy means that the chain has a copy already, behind a rule that takes its packets.
+	// hasShadowedCopy means that the chain already contains a copy for the new addresses, but an earlier rule matches
+	// the copy's packets first.
 	hasShadowedCopy bool
-	// needsEdit means that no command can be derived.
+	// needsEdit means that no fix command can be generated, so the user must edit the rule by hand.
 	needsEdit bool
 }
 
@@ -150,7 +154,8 @@ func (u *update) addNetwork(name string) {
 	}
 }
 
-// addExemptions finds the negated matches that exempt an old network from the rule, and not the new one.
+// addExemptions handles negated matches such as "! -s 172.16.0.0/12". If the clause excludes a network's old addresses
+// or bridge but matches the renumbered network, addExemptions records that the new subnet must be excluded too.
 func (u *update) addExemptions(own clause, changes []Renumbering) {
 	for _, s := range sides {
 		for _, change := range changes {
@@ -172,7 +177,8 @@ func (u *update) addExemptions(own clause, changes []Renumbering) {
 	}
 }
 
-// addCopies finds the combinations of new source and destination for which the chain lacks an equivalent of the clause.
+// addCopies records the copies of the rule that the renumbered networks need: one copy for each combination of source
+// and destination that no existing rule handles in the same way.
 func (u *update) addCopies(own clause, changes []Renumbering) {
 	for _, source := range own.alternatives(sides[0], changes) {
 		for _, destination := range own.alternatives(sides[1], changes) {
@@ -190,8 +196,8 @@ func (u *update) addCopies(own clause, changes []Renumbering) {
 	}
 }
 
-// noteConflicts updates lastConflict for a copy. A rule that takes all the copy's packets does not count, because the
-// copy is meant to precede it.
+// noteConflicts raises lastConflict to the last earlier rule that treats some of the copy's packets differently. It
+// ignores a rule that matches all of the copy's packets, because the copy will be inserted before such a rule.
 func (u *update) noteConflicts(copied clause) {
 	for _, other := range u.clauses {
 		isEarlier := other.index < u.index && isUsersRule(u.chain, u.chain.Rules[other.index])
@@ -202,32 +208,38 @@ func (u *update) noteConflicts(copied clause) {
 	}
 }
 
-// hasEquivalent reports whether the chain already gives the packets that match the clause wanted the verdict of the
-// original clause. If not, it records where a copy has to stand.
+// hasEquivalent reports whether the chain already treats the new addresses like the old addresses, so that no copy of
+// the rule is needed. original is the existing clause, and wanted is the same clause with the new addresses. If a copy
+// is needed, hasEquivalent records in u where it must be inserted.
 func (u *update) hasEquivalent(original, wanted clause) bool {
-	contested := false // a rule behind original takes some of the packets
+	// contested becomes true once a rule after the original gives some of the new addresses' packets a different
+	// verdict.
+	contested := false
 	for i, other := range u.clauses {
 		sameEffect := other.hasEffectOf(wanted)
 		decidesEarlier := other.index < original.index && other.isFinal()
 		switch {
 		case decidesEarlier && other.subsumes(original) && other.subsumes(wanted):
-			return true // An earlier rule decides for the old and the new addresses alike.
+			return true // An earlier rule gives the old and the new addresses the same verdict.
 		case sameEffect && other.subsumes(wanted):
-			// The user's own copy of a permission may stand later than the original. A later denial would leave a gap.
-			if !contested || other.namesAddress() && !wanted.denies() {
+			// If the user has already copied an allow rule, accept the copy even after a conflicting rule. A deny rule
+			// in that position is not enough, because the conflicting rule could let packets through first.
+			isCopiedAllowRule := other.namesAddress() && !wanted.denies()
+			if !contested || isCopiedAllowRule {
 				return true
 			}
 			u.hasShadowedCopy = u.hasShadowedCopy || other.namesAddress()
 		case sameEffect:
 		case other.isFinal() && other.subsumes(wanted):
 			u.position, u.mustPrecede = min(u.position, other.index), true
-			u.hasShadowedCopy = u.hasShadowedCopy || slices.ContainsFunc(u.clauses[i:], func(later clause) bool {
+			isCopy := func(later clause) bool {
 				return later.hasEffectOf(wanted) && later.namesAddress() && later.subsumes(wanted)
-			})
+			}
+			u.hasShadowedCopy = u.hasShadowedCopy || slices.ContainsFunc(u.clauses[i:], isCopy)
 			return false
 		case other.index > original.index && other.verdict.kind != "":
 			contested = contested || other.intersects(wanted)
-			// A rule that intersects original gets a copy too, which must stay behind this copy.
+			// A later rule that overlaps the original rule is copied too, and the two copies must keep the same order.
 			u.mustPrecede = u.mustPrecede || contested || other.intersects(original)
 		}
 	}

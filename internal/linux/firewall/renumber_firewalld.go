@@ -8,10 +8,12 @@ import (
 	"strings"
 )
 
-// firewalldRichChain matches the chains of rich rules. Its groups are "policy_" or "", the zone or policy, and the stage.
+// firewalldRichChain matches the names of the chains that hold firewalld's rich rules. It captures three groups:
+// "policy_" if the chain belongs to a policy, the name of the zone or policy, and the stage (pre, deny, allow or post).
 var firewalldRichChain = regexp.MustCompile(`^(?:filter_)?(?:(?:IN|FWD|OUT)_(policy_)|IN_)(.+)_(pre|deny|allow|post)$`)
 
-// firewalldForwardChain matches the chains in which firewalld repeats a zone's sources and interfaces as destinations.
+// firewalldForwardChain matches the names of firewalld's per-zone forwarding chains. In these chains firewalld
+// generates rules that accept traffic to the zone's own source addresses and interfaces.
 var firewalldForwardChain = regexp.MustCompile(`^(filter_)?FWD_.+_allow$`)
 
 // isFirewalldDispatch reports whether firewalld uses the chain to send packets to their zones and policies.
@@ -19,8 +21,9 @@ func isFirewalldDispatch(c *Chain) bool {
 	return strings.Contains(c.Name, "_ZONES") || strings.Contains(c.Name, "_POLICIES")
 }
 
-// firewalldSourceZone returns the zone to which a dispatch rule assigns a source address, or "". firewalld has
-// several rules for each source, and only the one for the input filter counts.
+// firewalldSourceZone returns the zone to which a firewalld dispatch rule assigns a source address. firewalld generates
+// several rules per source. To report each source once, the function returns "" for all but the rule in the input
+// filter.
 func firewalldSourceZone(r Rule) string {
 	zone, isInput := strings.CutPrefix(strings.TrimPrefix(r.verdict.target, "filter_"), "IN_")
 	bySource := slices.ContainsFunc(r.matches, func(m match) bool { return m.key == sides[0].address })
@@ -30,12 +33,15 @@ func firewalldSourceZone(r Rule) string {
 	return zone
 }
 
-// firewalldCommands returns no command for a rule that it cannot express.
+// firewalldCommands returns the firewall-cmd commands that apply the update, or nil if it cannot generate equivalent
+// rules.
 func (u *update) firewalldCommands() (commands []string) {
-	// The kernel's rules do not show the priorities, so a copy cannot keep its place among other rules that have one.
+	// The kernel's ruleset does not show the priorities of rich rules. A copy of a prioritized rule therefore cannot be
+	// placed correctly if its order relative to other rules matters.
 	hasPriority := strings.HasSuffix(u.chain.Name, "_pre") || strings.HasSuffix(u.chain.Name, "_post")
 	orderMatters := u.mustPrecede || u.lastConflict >= 0
-	if len(u.exemptions) > 0 || hasPriority && orderMatters {
+	needsExactPriority := hasPriority && orderMatters
+	if len(u.exemptions) > 0 || needsExactPriority {
 		return nil
 	}
 	rule := u.chain.Rules[u.index]

@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// describe words the update in the syntax of the program that manages its chain.
+// describe converts the update to an OutdatedRule. The fix uses the program that manages the chain: ufw, firewall-cmd,
+// nft or iptables.
 func (u *update) describe() OutdatedRule {
 	c, rule := u.chain, u.chain.Rules[u.index]
 	found := OutdatedRule{Description: fmt.Sprintf("`%s` in %s", rule.Text, c.where()), Networks: u.networks}
@@ -17,8 +18,10 @@ func (u *update) describe() OutdatedRule {
 		found.Description, commands = "`"+ufwRuleOf(c, rule, nil).command("")+"`", u.ufwCommands()
 	case isFirewalldDispatch(c) || firewalldRichChain.MatchString(c.Name):
 		commands = u.firewalldCommands()
-	case u.lastConflict >= u.position: // No position gives the copy the original's effect.
-	case len(u.exemptions) > 0 && u.position < u.index: // Another fix could shift the rule that this one replaces.
+	case u.lastConflict >= u.position:
+		// Suggest no command: at no position in the chain would the copy have the same effect as the original rule.
+	case len(u.exemptions) > 0 && u.position < u.index:
+		// Suggest no command: the fix would replace the rule by its number, which another fix could have shifted.
 	case c.Program == "nft":
 		commands, found.Volatile = u.nftCommands(), true
 	default:
@@ -43,7 +46,8 @@ func (u *update) describe() OutdatedRule {
 func (u *update) iptablesCommands() (commands []string) {
 	c := u.chain
 	rule := split(c.Rules[u.index].Text)
-	for _, e := range u.exemptions { // A rule can have only one -s and one -d, but any number of ranges.
+	// Use iprange matches, because iptables allows only one -s and one -d per rule, but any number of ranges.
+	for _, e := range u.exemptions {
 		first, last := value{block: e.address}.bounds()
 		rule = slices.Concat([]string{"-m", "iprange", "!", e.side.rangeOption, first.String() + "-" + last.String()}, rule)
 	}
@@ -79,7 +83,8 @@ func substituteIptables(rule []string, substitutions []substitution) []string {
 
 var nftCounter = regexp.MustCompile(`counter packets \d+ bytes \d+`)
 
-// nftCommands returns no command if the addresses are in a named map, or in a named set of concatenations.
+// nftCommands returns the nft commands that apply the update. It returns nil if the old addresses are in a named map or
+// in a named set of concatenations.
 func (u *update) nftCommands() (commands []string) {
 	c := u.chain
 	chain, rule := c.Family+" "+c.Table+" "+c.Name, nftCounter.ReplaceAllString(c.Rules[u.index].Text, "counter")

@@ -24,7 +24,7 @@ var (
 	}
 )
 
-// saved parses lines of the form "[TABLE:]CHAIN RULE".
+// saved builds an iptables ruleset from rules of the form "[TABLE:]CHAIN RULE". The default table is filter.
 func saved(rules ...string) Ruleset {
 	var text strings.Builder
 	declared := map[string]bool{}
@@ -44,7 +44,7 @@ func saved(rules ...string) Ruleset {
 	return ParseIptables("iptables-nft", text.String())
 }
 
-// fixes returns "edit" for a rule without a command.
+// fixes returns the fix command of each rule, or "edit" for a rule that the user must edit by hand.
 func fixes(rules []OutdatedRule) (list []string) {
 	for _, r := range rules {
 		if r.Fix == "" {

@@ -19,13 +19,13 @@ func ufwAction(r Rule) string {
 	return map[string]string{"accept": "allow", "drop": "deny", "reject": "reject"}[r.verdict.kind]
 }
 
-// ufwRule is a rule as ufw's command takes it.
+// ufwRule holds the parts of a rule that are needed to format a ufw command.
 type ufwRule struct {
 	chain, action string
-	options       map[string]string // by the option of iptables
+	options       map[string]string // maps an iptables option, such as "-s", to its value
 }
 
-// ufwRuleOf translates a rule of one of ufw's chains, with the substitutions applied.
+// ufwRuleOf converts an iptables rule in one of ufw's chains to a ufwRule, and applies the substitutions.
 func ufwRuleOf(c *Chain, r Rule, substitutions []substitution) ufwRule {
 	result := ufwRule{chain: c.Name, action: ufwAction(r), options: map[string]string{}}
 	list := substituteIptables(split(r.Text), substitutions)
@@ -34,7 +34,7 @@ func ufwRuleOf(c *Chain, r Rule, substitutions []substitution) ufwRule {
 			result.options[list[i]] = strings.TrimSuffix(list[i+1], "/32")
 		}
 	}
-	// ufw writes a rule without a protocol once for TCP and once for UDP.
+	// ufw expands a rule without a protocol into a TCP rule and a UDP rule. If both exist, omit the protocol.
 	swapProtocol := strings.NewReplacer("-p tcp -m tcp ", "-p udp -m udp ", "-p udp -m udp ", "-p tcp -m tcp ")
 	twin := swapProtocol.Replace(r.Text)
 	hasTwin := slices.ContainsFunc(c.Rules, func(other Rule) bool {
@@ -70,15 +70,17 @@ func (r ufwRule) command(verb string) string {
 	return w.String()
 }
 
-// ufwCommands returns commands that append each copy, or prepend it if a later rule would match its packets first. If
-// neither keeps the order of the rules, the user has to fill in the number for `ufw insert`, which the kernel's rules do not show.
+// ufwCommands returns the ufw commands that add the copies of the rule. A copy is appended, or prepended if another
+// rule would otherwise match its packets first. A copy that belongs between other rules uses `ufw insert NUMBER`. The
+// user must fill in that number, because the kernel's ruleset does not show ufw's numbering.
 func (u *update) ufwCommands() (commands []string) {
 	if u.lastConflict >= u.position {
 		return nil
 	}
 	for _, substitutions := range u.copies {
 		copied := ufwRuleOf(u.chain, u.chain.Rules[u.index], substitutions)
-		if u.hasShadowedCopy { // ufw would skip the rule as a duplicate.
+		// Delete the existing, shadowed copy first. Otherwise ufw would skip the new rule as a duplicate.
+		if u.hasShadowedCopy {
 			commands = append(commands, copied.command("delete"))
 		}
 		switch {
@@ -93,5 +95,5 @@ func (u *update) ufwCommands() (commands []string) {
 	return commands
 }
 
-// ufwNeedsNumber reports whether the copies belong between other rules.
+// ufwNeedsNumber reports whether the copies must be inserted between existing rules, for which ufw needs a rule number.
 func (u *update) ufwNeedsNumber() bool { return u.mustPrecede && u.lastConflict >= 0 }

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// side is the source or the destination of a packet: the keys of its matches, and its options in iptables.
+// side holds the nftables match keys and the iptables options that refer to one side of a packet: its source or its
+// destination.
 type side struct {
 	address, link                          string
 	addressOption, rangeOption, linkOption string
@@ -16,19 +17,22 @@ var sides = [2]side{
 	{address: "ip daddr", link: "oifname", addressOption: "-d", rangeOption: "--dst-range", linkOption: "-o"},
 }
 
-// dockerRange is the range by which settings commonly mean all containers of Docker.
+// dockerRange is the address range that users commonly write into a rule to match all Docker containers.
 var dockerRange = value{block: netip.MustParsePrefix("172.16.0.0/12")}
 
-// substitution makes one side of a rule match a renumbered network.
+// substitution describes how to rewrite the source or the destination of a rule so that it matches a renumbered
+// network.
 type substitution struct {
 	side   side
 	change Renumbering
-	// address and bridge replace the values of the side's matches. A zero field leaves its match as it is.
+	// address and bridge are the new values for the rule's address match and interface match. A zero value leaves the
+	// corresponding match unchanged.
 	address netip.Prefix
 	bridge  string
 	// allContainers means that the rule admits all containers of Docker, so its copy admits the cluster's range.
 	allContainers bool
-	// isGuess means that the copy would not be equivalent, as for a rule that names a single container.
+	// isGuess means that the rewritten rule would not be equivalent to the original, for example because the original
+	// names a single container.
 	isGuess bool
 }
 
@@ -43,11 +47,15 @@ func (s substitution) written() netip.Prefix {
 // concerns reports whether the values of an address match name the old network or a part of it.
 func (r Renumbering) concerns(m match) bool {
 	old := value{block: r.Old.Subnet}
-	return m.contains(old) || m.overlaps(old) && !r.OldIsShared
+	if r.OldIsShared {
+		return m.contains(old)
+	}
+	return m.contains(old) || m.overlaps(old)
 }
 
-// alternatives returns what a side of the clause has to match after the renumberings. A nil element leaves the side
-// unchanged. It is omitted if the side matches only an old network.
+// alternatives returns the variants of the clause's source or destination that are needed after the renumberings, with
+// one variant per affected network. A final nil element stands for the unchanged source or destination. That element is
+// omitted if the clause matches nothing but an old network on this side.
 func (c clause) alternatives(s side, changes []Renumbering) (alternatives [][]substitution) {
 	stillMatches := true
 	for _, change := range changes {
@@ -62,7 +70,8 @@ func (c clause) alternatives(s side, changes []Renumbering) (alternatives [][]su
 	return alternatives
 }
 
-// substitute returns the substitution for a side that matches the old network and not the new one.
+// substitute returns the substitution that makes the clause's source or destination match the renumbered network.
+// needed is false if that side did not match the old network, or already matches the new network.
 func (c clause) substitute(s side, change Renumbering) (result substitution, needed bool) {
 	result = substitution{side: s, change: change}
 	if !c.admitsBridge(s, change.Old.Bridge) {
@@ -75,8 +84,10 @@ func (c clause) substitute(s side, change Renumbering) (result substitution, nee
 	for _, m := range c.matches {
 		switch {
 		case m.key != s.address:
-		case m.negate: // A copy for the new bridge would not exempt the new addresses.
-			result.isGuess = result.isGuess || result.bridge != "" && change.concerns(m)
+		case m.negate:
+			// If the rule excludes the old addresses, its copy for the new bridge would fail to exclude the new addresses.
+			losesExemption := result.bridge != "" && change.concerns(m)
+			result.isGuess = result.isGuess || losesExemption
 		case !change.concerns(m):
 			return result, false
 		case m.contains(newSubnet):
@@ -99,30 +110,34 @@ func (m match) namesOnlyGateway(s Segment) bool {
 	return !slices.ContainsFunc(m.values, func(v value) bool { return v.overlaps(subnet) && !gateway.contains(v) })
 }
 
-// admitsBridge reports whether the side's interface matches hold for a bridge.
+// admitsBridge reports whether the bridge satisfies all of the clause's interface conditions on the given side.
 func (c clause) admitsBridge(s side, bridge string) bool {
 	return !slices.ContainsFunc(c.matches, func(m match) bool { return m.key == s.link && m.contains(value{word: bridge}) == m.negate })
 }
 
-// excludesBridge reports whether a negated interface match of the side names a bridge.
+// excludesBridge reports whether the clause excludes the bridge on the given side with a negated match, such as "! -i
+// BRIDGE".
 func (c clause) excludesBridge(s side, bridge string) bool {
 	return slices.ContainsFunc(c.matches, func(m match) bool { return m.key == s.link && m.negate && m.contains(value{word: bridge}) })
 }
 
-// excludes reports whether a negated match with the key covers a subnet.
+// excludes reports whether the clause excludes the whole subnet with a negated match on the given key, such as "ip
+// saddr != SUBNET".
 func (c clause) excludes(key string, subnet netip.Prefix) bool {
 	return slices.ContainsFunc(c.matches, func(m match) bool { return m.key == key && m.negate && m.contains(value{block: subnet}) })
 }
 
-// isConfinedTo reports whether the side matches no packet of another network than the segment.
+// isConfinedTo reports whether the clause, on the given side, matches only packets of the segment's subnet or bridge.
 func (c clause) isConfinedTo(s side, segment Segment) bool {
 	inSubnet := match{key: s.address, values: []value{{block: segment.Subnet}}}
 	onBridge := match{key: s.link, values: []value{{word: segment.Bridge}}}
 	isDockerRange := value{block: segment.Subnet}.contains(dockerRange)
-	return !isDockerRange && slices.ContainsFunc(c.matches, inSubnet.follows) || slices.ContainsFunc(c.matches, onBridge.follows)
+	confinedToSubnet := !isDockerRange && slices.ContainsFunc(c.matches, inSubnet.follows)
+	return confinedToSubnet || slices.ContainsFunc(c.matches, onBridge.follows)
 }
 
-// exemptsOnlyOld reports whether a negated match of the side exempts the old network from the clause, and none exempts the new one.
+// exemptsOnlyOld reports whether the clause, on the given side, excludes the old network with a negated match but can
+// match the renumbered network.
 func (c clause) exemptsOnlyOld(s side, change Renumbering) bool {
 	newPackets := clause{matches: []match{
 		{key: s.address, values: []value{{block: change.New.Subnet}}},
@@ -152,7 +167,7 @@ func (c clause) with(substitutions []substitution) clause {
 	return c
 }
 
-// restrictedTo returns the clause with one more match, for the address of the substitution.
+// restrictedTo returns a copy of the clause that additionally requires the packet's address to be in s.address.
 func (c clause) restrictedTo(s substitution) clause {
 	c.matches = append(slices.Clone(c.matches), match{key: s.side.address, values: []value{{block: s.address}}})
 	return c
