@@ -10,9 +10,10 @@ import (
 	"stellar.io/stellar/internal/network/dns/zone"
 )
 
-// findWithServices is find for a name that may also mean a compose service without an endpoint. Such a place has
-// only its name, project and service. As in DNS, a service of the asker's project hides all other containers of its
-// name, and a service stands for its most usable containers.
+// findWithServices resolves a name that the user has typed. Unlike find, it also finds compose services that have no
+// endpoint, and then sets only the result's name, project and service. Two rules match DNS: a service in the project of
+// the trace's source (d.asker) wins over other containers with the same name, and a service name resolves to the
+// service's most usable containers.
 func (d directory) findWithServices(typed string) (place, error) {
 	at, err := d.find(typed)
 	if err == nil && d.needsNoServices(typed, at) {
@@ -38,9 +39,9 @@ func (d directory) findWithServices(typed string) (place, error) {
 	return d.findInstance(typed, named)
 }
 
-// preferredByAsker returns the instances that take precedence when the asker resolves a name. These are the instances of
-// the service in the asker's own project. Without such a service they are the instances in the asker's networks, unless
-// an endpoint in those networks has the name.
+// preferredByAsker returns the instances that take precedence when the trace's source (d.asker) resolves a name. The
+// first choice is a service with that name in the source's own project. The second choice is the instances that share a
+// network with the source, but only if no endpoint in the source's networks matches the name.
 func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) []api.ServiceInstance {
 	own := filter(named, func(s api.ServiceInstance) bool {
 		return s.Project == d.asker.project && strings.EqualFold(s.Service, typed)
@@ -57,8 +58,8 @@ func (d directory) preferredByAsker(typed string, named []api.ServiceInstance) [
 	return filter(named, func(s api.ServiceInstance) bool { return slices.ContainsFunc(s.Networks, askerIsIn) })
 }
 
-// needsNoServices reports whether at, the result of find for a typed name, is final, so that the nodes need not be asked
-// for their compose services.
+// needsNoServices reports whether the place that find has returned for the typed name is the final result. If so, the
+// caller can skip asking the nodes for their compose services.
 func (d directory) needsNoServices(typed string, at place) bool {
 	_, notAddress := api.ParseAddress(typed)
 	isContainer := at.ref != api.EndpointRef{}
@@ -66,14 +67,14 @@ func (d directory) needsNoServices(typed string, at place) bool {
 	return notAddress == nil || !isContainer || outsideProjects
 }
 
-// findInstance chooses among the instances of the one service that a name means.
+// findInstance resolves the typed name to the most usable of the instances, which all belong to the same service.
 func (d directory) findInstance(typed string, instances []api.ServiceInstance) (place, error) {
 	best := mostUsable(instances)
 	worse := filter(instances, func(s api.ServiceInstance) bool { return usability(s) > usability(best) })
 	d.endpoints = filter(d.endpoints, func(e place) bool { return !d.belongsToAny(e, worse) })
 	at, err := d.find(typed)
 	if isNotFound(err) && best.Container != "" {
-		at, err = d.find(best.Container) // its endpoints lack the name
+		at, err = d.find(best.Container) // No endpoint matches the typed name, so try the container's ID.
 	}
 	if isNotFound(err) {
 		return place{name: typed, project: best.Project, service: &best}, nil
@@ -81,7 +82,7 @@ func (d directory) findInstance(typed string, instances []api.ServiceInstance) (
 	return at, err
 }
 
-// serviceAt returns the instance that a place stands for, or nil if no node reports one.
+// serviceAt returns the compose service instance for a resolved container, or nil if no node reports such an instance.
 func (d directory) serviceAt(at place) *api.ServiceInstance {
 	if at.service != nil || at.project == "" {
 		return at.service
@@ -94,8 +95,8 @@ func (d directory) serviceAt(at place) *api.ServiceInstance {
 	return nil
 }
 
-// belongsToAny reports whether an endpoint belongs to one of the instances. A silent node reports no
-// container IDs, so the replicated names decide there.
+// belongsToAny reports whether the endpoint belongs to one of the instances. Instances on an unreachable node have no
+// container ID, so they are matched by node, project and service name instead.
 func (d directory) belongsToAny(e place, instances []api.ServiceInstance) bool {
 	return slices.ContainsFunc(instances, func(s api.ServiceInstance) bool {
 		if s.Container != "" {
@@ -106,7 +107,8 @@ func (d directory) belongsToAny(e place, instances []api.ServiceInstance) bool {
 	})
 }
 
-// namesService reports whether a user may mean an instance by SERVICE, SERVICE.NETWORK, or its container's name or ID.
+// namesService reports whether the typed name refers to the instance. The accepted forms are SERVICE, SERVICE.NETWORK,
+// the container's name and the container's ID.
 func namesService(typed string, s api.ServiceInstance) bool {
 	want := api.ParseEndpointRef(typed)
 	if want.Namespace != "" && want.Namespace != s.Namespace {
@@ -118,7 +120,8 @@ func namesService(typed string, s api.ServiceInstance) bool {
 	var dnsName string
 	if labels := strings.Split(strings.ToLower(want.Container), "."); len(labels) > 1 {
 		network := labels[1]
-		// A service without a container reports no networks. A project's networks begin with the project's name.
+		// A service without a container reports no networks. In that case, accept any network of its project, which is
+		// recognized by the prefix "PROJECT-".
 		wasInNetwork := len(s.Networks) == 0 && strings.HasPrefix(network, s.Project+"-")
 		if wasInNetwork || slices.Contains(s.Networks, network) {
 			dnsName = zone.FullName(s.Service, "", network)
@@ -126,7 +129,9 @@ func namesService(typed string, s api.ServiceInstance) bool {
 	}
 	fit := server.FitOf(want.Container, s.Container, s.Name, dnsName)
 	if fit == server.FitBeginning {
-		return len(want.Container) >= shortIDLength // A short name such as "db" is also a prefix of one in 256 hexadecimal IDs.
+		// Require a long ID prefix, because a short name such as "db" happens to be a prefix of one in 256 hexadecimal
+		// IDs.
+		return len(want.Container) >= shortIDLength
 	}
 	return fit != server.NoFit
 }
@@ -163,7 +168,8 @@ func usability(s api.ServiceInstance) int {
 	return stopped
 }
 
-// mostUsable returns the first instance of the lowest rank. The list must not be empty.
+// mostUsable returns the instance with the best usability rank, or the first such instance in a tie. The list must not
+// be empty.
 func mostUsable(instances []api.ServiceInstance) api.ServiceInstance {
 	return slices.MinFunc(instances, func(a, b api.ServiceInstance) int { return cmp.Compare(usability(a), usability(b)) })
 }

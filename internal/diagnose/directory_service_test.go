@@ -8,7 +8,8 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// serviceDirectory has two projects. Its running containers share the network proxy, and node attic is silent.
+// serviceDirectory returns a directory with the projects "blog" and "shop". All running containers are in the network
+// "proxy", and the node "attic" does not report its services.
 func serviceDirectory() directory {
 	instances := []api.ServiceInstance{
 		{Project: "blog", Service: "app", Node: "home", State: api.ServiceRunning},
@@ -38,7 +39,8 @@ func serviceDirectory() directory {
 	return d
 }
 
-// TestCrashedServiceOfSharedNetwork: a proxy means the crashed app of its network, and not a running app that it cannot see.
+// TestCrashedServiceOfSharedNetwork checks that, in a trace from a proxy, the name "app" resolves to the crashed
+// service in the proxy's network and not to a running service in another network.
 func TestCrashedServiceOfSharedNetwork(t *testing.T) {
 	t.Parallel()
 	d := serviceDirectory()

@@ -15,7 +15,7 @@ import (
 	"stellar.io/stellar/internal/linux/procfs"
 )
 
-// parseTCPPort reads the PORT[/tcp] of a destination that is no node.
+// parseTCPPort parses the PORT or PORT/tcp suffix of a trace destination. It is not used if the destination is a node.
 func parseTCPPort(text string) (uint16, error) {
 	if strings.HasSuffix(text, "/udp") {
 		return 0, api.Errorf(api.CodeInvalid, "cannot test port %.48s, because UDP has no handshake", text).
@@ -28,7 +28,9 @@ func parseTCPPort(text string) (uint16, error) {
 	return uint16(port), nil
 }
 
-// withConnection tests the trace's port, unless it has no port or its path is broken. there may be nil.
+// withConnection tests the destination's TCP port and adds the result to the trace. It skips the test if no port was
+// given or the path is already known to be broken. The parameter there is the report of the destination's node, and may
+// be nil.
 func (w *tracing) withConnection(ctx context.Context, t api.Trace, there *api.TraceSide) api.Trace {
 	if w.port == 0 || t.Cause != nil {
 		return t
@@ -40,7 +42,8 @@ func (w *tracing) withConnection(ctx context.Context, t api.Trace, there *api.Tr
 	return trace.WithConnection(t, w.requestConnection(ctx), listener, w.to.service)
 }
 
-// requestConnection has the source's node connect to the port.
+// requestConnection asks the source's node to open a TCP connection to the destination port, and returns the result as
+// a hop.
 func (w *tracing) requestConnection(ctx context.Context) api.TraceHop {
 	if w.from.Kind == api.TraceOutside || w.from.client {
 		return trace.NoConnection(w.to.Node, w.port, "Stellar cannot open a connection from "+w.from.shown().String())
@@ -51,7 +54,7 @@ func (w *tracing) requestConnection(ctx context.Context) api.TraceHop {
 	return connectionHop(w.from.Node, w.port, side, err)
 }
 
-// connectionHop reads a node's answer to api.TraceSideSpec.Connect.
+// connectionHop converts a node's response to a connection request (api.TraceSideSpec.Connect) into a hop.
 func connectionHop(node string, port uint16, side api.TraceSide, err error) api.TraceHop {
 	switch {
 	case err != nil && api.CodeOf(err) == api.CodeDenied:
@@ -100,8 +103,9 @@ func connect(ctx context.Context, f *trace.Facts, place trace.Place) api.TraceHo
 	return hop
 }
 
-// inspectListeners evaluates the sockets of the local container, if that is the destination of a trace with a port.
-// It returns nil otherwise, and if the sockets cannot be read: they only explain the result of the connection.
+// inspectListeners returns a hop that says whether the local container listens on the traced port. It returns nil if
+// the trace has no port or the container is not the destination. It also returns nil if the sockets cannot be read,
+// because the hop only adds detail to the result of the connection attempt.
 func inspectListeners(f *trace.Facts, place trace.Place) *api.TraceHop {
 	if f.Port == 0 || !f.Answering || place.NS < 0 {
 		return nil

@@ -17,7 +17,8 @@ func TestParseTCPPort(t *testing.T) {
 	}
 }
 
-// TestOlderPeerIgnoresPort: an earlier release answers a request to connect with its echo requests, which prove nothing about the port.
+// TestOlderPeerIgnoresPort checks that the port is reported as untested if the peer runs an older release. Such a peer
+// ignores the request to connect and returns only ping results.
 func TestOlderPeerIgnoresPort(t *testing.T) {
 	t.Parallel()
 	answer := api.TraceSide{Leave: []api.TraceHop{{State: api.TraceOK}}, Probe: &api.TraceProbe{Sent: 20, Received: 20}}

@@ -14,10 +14,12 @@ func isUnavailable(s api.ServiceInstance) bool {
 	return !mayRun || s.Copy == api.CopyStray
 }
 
-// unavailableServices returns the services of the ends that have no path to inspect.
+// unavailableServices returns the compose services at the given trace ends that lack an endpoint or serve no clients.
+// For such a service there is no network path to trace.
 func unavailableServices(ends ...traceEnd) (services []api.ServiceInstance) {
 	for _, end := range ends {
-		if end.service == nil || end.rejectCode != "" { // a rejected endpoint explains why its container has failed
+		// Skip an end whose endpoint was rejected, because the rejection already explains why the container has failed.
+		if end.service == nil || end.rejectCode != "" {
 			continue
 		}
 		hasEndpoint := end.id != ""
@@ -41,7 +43,7 @@ func withTargetService(t api.Trace, f api.PortForward, all []api.ServiceInstance
 		return t
 	}
 	target := mostUsable(targets)
-	// A firewall or a silent agent is a fault of its own.
+	// The service's state does not explain other problems of the port, such as a firewall rule or an unreachable agent.
 	serviceExplainsPort := f.Problem == nil || f.Problem.Code == cause.PortForward || f.Problem.Code == cause.PortSilent
 	if isUnavailable(target) && serviceExplainsPort {
 		return trace.PortToUnavailable(t, f, target)

@@ -31,11 +31,7 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 		return b.handshake(ctx, p, s.Remote.Node, network.Name, ipv6).Side(), nil
 	}
 	f := b.sideFacts(p, s)
-	local, remote := s.Local.Address, s.Remote.Address
-	if f.Switched && f.Lease.IsValid() { // within a bridge of Docker, names resolve to Docker's addresses
-		local, remote = f.Local.Address, f.Remote.Address
-	}
-	f.FastPath = s.Remote.Kind == api.TraceContainer && p.Net.OnFastPath(local, remote, ipv6)
+	f.FastPath = p.takesFastPath(s, f, ipv6)
 	if f.PeerSubnet.IsValid() && !ipv6 {
 		f.Tunnel, f.Router = p.wayTo(ctx, s.Remote.Node, b.id.Name)
 		if f.Router.IsValid() {
@@ -46,7 +42,8 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 	b.placeClients(ctx, p, f, &place)
 	closeNS := b.place(p, f, &place)
 	defer closeNS()
-	if f.Switched || f.SameNode && s.Remote.Kind == api.TraceContainer {
+	remoteIsLocalContainer := f.SameNode && s.Remote.Kind == api.TraceContainer
+	if f.Switched || remoteIsLocalContainer {
 		if e, ok := p.endpointAt(s.Remote.Address); ok {
 			place.RemoteIfname, place.RemoteMAC = e.HostIfname, e.MAC
 		}
@@ -66,14 +63,25 @@ func (b *Backend) TraceSide(ctx context.Context, s api.TraceSideSpec) (api.Trace
 			return api.TraceSide{}, err
 		}
 	}
-	counters := trace.Counters(f, place) // before the query changes them
+	counters := trace.Counters(f, place) // Read the interface counters before the DNS query increments them.
 	queryDNS(ctx, f, place, s.Probe)
 	side := trace.Side(f)
 	side.Counters, side.Probe, side.Port = counters, probe, inspectListeners(f, place)
 	return *side, nil
 }
 
-// sideFacts returns what the cluster's state says about a side.
+// takesFastPath reports whether this node's fast path carries the traffic between the two ends of a trace.
+func (p *parts) takesFastPath(s api.TraceSideSpec, f *trace.Facts, ipv6 bool) bool {
+	local, remote := s.Local.Address, s.Remote.Address
+	// Between containers on the same Docker bridge, names resolve to the Docker-assigned addresses instead of the
+	// leases.
+	if f.Switched && f.Lease.IsValid() {
+		local, remote = f.Local.Address, f.Remote.Address
+	}
+	return s.Remote.Kind == api.TraceContainer && p.Net.OnFastPath(local, remote, ipv6)
+}
+
+// sideFacts collects the facts about this node's side of a trace from the configuration and the cluster state.
 func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 	f := &trace.Facts{
 		Node: b.id.Name, Local: s.Local, Remote: s.Remote, Answering: s.Answering, NextHop: s.NextHop, Port: s.Port,
@@ -93,8 +101,8 @@ func (b *Backend) sideFacts(p *parts, s api.TraceSideSpec) *trace.Facts {
 	return f
 }
 
-// wayTo returns the tunnel or the router by which a node is reached, and what is wrong with
-// that; zero: it is reached by a link.
+// wayTo returns the tunnel or the router through which this node reaches the given node. t.Wrong is the first known
+// problem of that path. Both results are zero if the node is reached directly on the same LAN, or is not a known peer.
 func (p *parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, router netip.Addr) {
 	w := p.Routes.Wants()
 	probed := p.Monitored().Refresh(ctx, func(q monitor.Peer) bool { return q.Name == node && byTunnel(routes.Path(q.Path)) })
@@ -110,7 +118,9 @@ func (p *parts) wayTo(ctx context.Context, node, self string) (t trace.Tunnel, r
 	}
 	i := slices.IndexFunc(w.Peers, func(q routes.Peer) bool { return q.Node == node && !q.Quarantined })
 	switch {
-	case i < 0 || w.Peers[i].Path == routes.Direct && w.Peers[i].SameLAN:
+	case i < 0:
+		return trace.Tunnel{}, router
+	case w.Peers[i].Path == routes.Direct && w.Peers[i].SameLAN:
 		return trace.Tunnel{}, router
 	case w.Peers[i].Path == routes.Router:
 		return t, w.Router

@@ -8,8 +8,8 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// renumbered reports the firewall rules that are written for the addresses or bridges that Docker gives its networks,
-// and so miss the networks that have Stellar's addresses.
+// renumbered warns about firewall rules that match a Docker network's original addresses or bridge, and no longer match
+// since Stellar has renumbered the network.
 func (j *judgement) renumbered() {
 	for _, rule := range j.f.Filters.Outdated(j.f.Docker.Renumberings) {
 		var networks []string

@@ -17,8 +17,8 @@ import (
 	"stellar.io/stellar/routes"
 )
 
-// ConfigChange returns an error with a hint if this host would keep the agent from starting with
-// next. It judges only the keys that differ from old, so that each key can be repaired alone.
+// ConfigChange returns an error with a hint if the agent could not start on this host with the configuration next. It
+// checks only the keys that differ from old, so that the user can correct several bad keys one at a time.
 func ConfigChange(old, next config.Config) error {
 	switch {
 	case next.Bridge != old.Bridge:
@@ -34,13 +34,14 @@ func ConfigChange(old, next config.Config) error {
 	return nil
 }
 
-// peerPortOf returns the node-to-node address. Without the key listen, it may be any address of the host.
+// peerPortOf returns the address on which the agent listens for other nodes. If "listen" is not configured, the agent
+// may use any address of the host, so the result is the wildcard address with the default port.
 func peerPortOf(c config.Config) netip.AddrPort {
 	return cmp.Or(c.Listen, netip.AddrPortFrom(netip.IPv6Unspecified(), config.DefaultPort))
 }
 
-// portFree refuses an address that the agent's other listeners or another program occupy.
-// The running agent's sockets do not count, because the restart closes them.
+// portFree returns an error if the wanted address conflicts with one of agentListeners or with another program's
+// socket. It ignores the sockets of the running agent, which are closed when the agent restarts.
 func portFree(want netip.AddrPort, agentListeners ...netip.AddrPort) error {
 	if !want.IsValid() {
 		return nil
@@ -51,23 +52,29 @@ func portFree(want netip.AddrPort, agentListeners ...netip.AddrPort) error {
 		}
 	}
 	_, owner := listener(want)
-	if owner == "" || strings.HasPrefix(owner, "stellar (") { // only root sees the owners of all sockets
+	// Accept the port if no owner is found, although only root can see the owners of all sockets.
+	if owner == "" || strings.HasPrefix(owner, "stellar (") {
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "%s listens on port %d, so the agent would not start", owner, want.Port()).
 		WithHint("choose another port, or stop that program first")
 }
 
-// overlap reports whether two listeners exclude each other. A listener on [::] takes IPv4 too.
+// overlap reports whether listeners on the two addresses would conflict. A listener on [::] also occupies the IPv4
+// port.
 func overlap(a, b netip.AddrPort) bool {
 	covers := func(wide, other netip.Addr) bool {
 		takesFamily := wide.Is6() || other.Is4()
-		return wide == other || wide.IsUnspecified() && takesFamily
+		coversAsWildcard := wide.IsUnspecified() && takesFamily
+		return wide == other || coversAsWildcard
 	}
-	return a.Port() == b.Port() && (covers(a.Addr(), b.Addr()) || covers(b.Addr(), a.Addr()))
+	if a.Port() != b.Port() {
+		return false
+	}
+	return covers(a.Addr(), b.Addr()) || covers(b.Addr(), a.Addr())
 }
 
-// addressOnHost refuses an address to which no socket can be bound.
+// addressOnHost returns an error if binding to the IP address fails because the host does not have that address.
 func addressOnHost(at netip.AddrPort) error {
 	if !at.IsValid() {
 		return nil
@@ -83,8 +90,9 @@ func addressOnHost(at netip.AddrPort) error {
 		WithHint("`ip -brief address` lists this host's addresses")
 }
 
-// bridgeRenamable refuses the name of another program's interface. It also refuses while the bridge
-// exists under its old name, where it would keep the subnet's address and route.
+// bridgeRenamable returns an error if the new bridge name belongs to another program's interface. It also returns an
+// error if Stellar's bridge still exists under the old name, because that bridge would keep the subnet's address and
+// route.
 func bridgeRenamable(from, to string) error {
 	conn, err := nlx.Dial(netns.None(), unix.NETLINK_ROUTE)
 	if err != nil {

@@ -51,7 +51,9 @@ func TestConfigChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		err = host.Do(func() error { return ConfigChange(old, next) })
-		if (err == nil) != (tt.refusal == "") || err != nil && !strings.Contains(err.Error(), tt.refusal) {
+		wrongOutcome := (err == nil) != (tt.refusal == "")
+		wrongMessage := err != nil && !strings.Contains(err.Error(), tt.refusal)
+		if wrongOutcome || wrongMessage {
 			t.Errorf("%s %s: %v; want %q", tt.key, tt.value, err, tt.refusal)
 		}
 	}

@@ -9,8 +9,9 @@ import (
 	"stellar.io/stellar/internal/base/cause"
 )
 
-// WithServices adds the problems of all nodes' compose services to a report. One cause gives one finding: replicas that
-// fail alike on one node count once, and a failed service replaces the findings about the ports that lead to it. It is pure.
+// WithServices returns the report with the problems of all nodes' compose services added. It reports each root cause
+// once: replicas with the same failure on one node share a finding, and a failed service's finding replaces the
+// findings about its forwarded ports. It has no side effects.
 func WithServices(r api.CheckReport, services []api.ServiceInstance) api.CheckReport {
 	r.Items = slices.Clone(r.Items)
 	for _, s := range services {
@@ -43,7 +44,8 @@ func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceIns
 			return isTarget(other) && other.State == api.ServiceRunning && other.Problem == nil
 		})
 		return isTarget(s) && !hasWorkingTarget
-	case cause.ComposeOverride: // The fix of this finding would accept the stray copy.
+	case cause.ComposeOverride:
+		// Hide this finding for a stray copy, because its suggested fix would put the copy into service.
 		return s.Copy == api.CopyStray && isAbout(f, s)
 	}
 	return false
@@ -53,9 +55,11 @@ func followsFrom(f api.CheckFinding, s api.ServiceInstance, all []api.ServiceIns
 func explainsService(f api.CheckFinding, s api.ServiceInstance) bool {
 	switch f.Code {
 	case s.Problem.Code:
-		sameFix := f.Code == cause.ComposeOverride && strings.HasPrefix(f.Subject, s.Project+"/") // One `up` connects the whole project.
+		// A single `stellar compose up` connects all services of a project, so one such finding per project is enough.
+		sameFix := f.Code == cause.ComposeOverride && strings.HasPrefix(f.Subject, s.Project+"/")
 		sameSubject := f.Subject == s.Problem.Subject || isAbout(f, s)
-		return f.Node == s.Node && (sameSubject || sameFix)
+		sameProblem := sameSubject || sameFix
+		return f.Node == s.Node && sameProblem
 	case cause.DockerPort, cause.Endpoint, cause.Sidecar:
 		return s.Copy != api.CopyStray && isAbout(f, s)
 	}
@@ -63,7 +67,8 @@ func explainsService(f api.CheckFinding, s api.ServiceInstance) bool {
 }
 
 func isAbout(f api.CheckFinding, s api.ServiceInstance) bool {
-	return f.Node == s.Node && (f.Subject == s.Name || f.Subject == s.Namespace+"/"+s.Container)
+	namesContainer := f.Subject == s.Name || f.Subject == s.Namespace+"/"+s.Container
+	return f.Node == s.Node && namesContainer
 }
 
 // insertFinding inserts the error f before the first finding that is not an error, or whose code comes later in

@@ -44,7 +44,7 @@ func TestServiceRecordedByTwoAgents(t *testing.T) {
 	for _, tt := range []struct {
 		name            string
 		adopted         []projectfile.Service
-		recorded, named []string // on the other node
+		recorded, named []string // the Services and Named fields of the other node's placement
 		want            int
 	}{
 		{"recorded on both at once", adopted, jobs, nil, 1},

@@ -15,16 +15,18 @@ import (
 	"stellar.io/stellar/internal/service/inventory"
 )
 
-// WhatConnection is the hop for the TCP port of a trace to NAME:PORT.
+// WhatConnection labels the hop that tests the TCP port in a trace to NAME:PORT.
 const WhatConnection = "tcp port"
 
-// maxListenersNamed bounds the listening sockets in a message.
+// maxListenersNamed is the maximum number of listening sockets that a message lists.
 const maxListenersNamed = 8
 
-// engineResolver is the address of Docker's DNS server in a container. Its sockets are not the program's.
+// engineResolver is the address of Docker's embedded DNS server inside a container. Sockets on this address do not
+// belong to the container's program, so the trace ignores them.
 var engineResolver = netip.AddrFrom4([4]byte{127, 0, 0, 11})
 
-// Connection evaluates the result of connecting from the local end to f.Port of the remote end. Pure.
+// Connection returns the hop that describes an attempt to connect to f.Port on the remote end. err is the result of
+// that attempt. Connection has no side effects.
 func Connection(f *Facts, err error) api.TraceHop {
 	target := netip.AddrPortFrom(f.Remote.Address, f.Port)
 	fix := fmt.Sprintf("look for a firewall that blocks port %d/tcp, on the destination or on the way there", f.Port)
@@ -46,12 +48,13 @@ func Connection(f *Facts, err error) api.TraceHop {
 	return v.hop(f.Node, WhatConnection, fmt.Sprint(f.Port))
 }
 
-// NoConnection is the hop for a port to which no connection could be tried. Pure.
+// NoConnection returns a hop that says why the port could not be tested. It has no side effects.
 func NoConnection(node string, port uint16, reason string) api.TraceHop {
 	return unknown("port %d was not tested: %s", port, reason).hop(node, WhatConnection, fmt.Sprint(port))
 }
 
-// Listener evaluates whether one of the local container's listening TCP sockets serves f.Port. Pure.
+// Listener returns a hop that says whether any of the local container's listening TCP sockets accepts connections to
+// f.Port. It has no side effects.
 func Listener(f *Facts, sockets []netip.AddrPort) api.TraceHop {
 	return listenerVerdict(netip.AddrPortFrom(f.Local.Address, f.Port), sockets).hop(f.Node, WhatConnection, fmt.Sprint(f.Port))
 }
@@ -61,7 +64,8 @@ func listenerVerdict(target netip.AddrPort, sockets []netip.AddrPort) verdict {
 	for _, s := range sockets {
 		addr := s.Addr().Unmap()
 		// A socket at :: also accepts IPv4, unless its program has switched that off.
-		isWildcard := addr.IsUnspecified() && (addr.Is6() || target.Addr().Is4())
+		acceptsFamily := addr.Is6() || target.Addr().Is4()
+		isWildcard := addr.IsUnspecified() && acceptsFamily
 		switch s = netip.AddrPortFrom(addr, s.Port()); {
 		case addr == engineResolver:
 		case s.Port() != target.Port():
@@ -102,7 +106,7 @@ func socketList(sockets []netip.AddrPort) string {
 // WithConnection adds the hop for the traced TCP port. The connection attempt determines the hop's state, and the
 // destination's listening sockets explain a refusal. If no attempt was possible, a missing listener makes the hop
 // broken. listener is nil if the sockets are unknown, and service is nil if the destination is not a compose service.
-// Pure.
+// WithConnection has no side effects.
 func WithConnection(t api.Trace, connection api.TraceHop, listener *api.TraceHop, service *api.ServiceInstance) api.Trace {
 	h := connection
 	refused := connection.Code == cause.PortClosed

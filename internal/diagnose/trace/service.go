@@ -9,10 +9,12 @@ import (
 	"stellar.io/stellar/internal/service/inventory"
 )
 
-// WhatService is the hop for the state of an end that is a compose service.
+// WhatService labels the hop that shows the state of a compose service at the source or destination of a trace.
 const WhatService = "service"
 
-// Unavailable returns the trace between ends whose services have no usable container. The first service is the cause. Pure.
+// Unavailable returns the trace for a source or destination whose compose service has no usable container. The trace
+// has one hop per service, and reports the first broken hop as the cause of the failure. Unavailable has no side
+// effects.
 func Unavailable(from, to api.TraceEnd, services ...api.ServiceInstance) api.Trace {
 	t := api.Trace{From: from, To: to}
 	for _, s := range services {
@@ -21,10 +23,12 @@ func Unavailable(from, to api.TraceEnd, services ...api.ServiceInstance) api.Tra
 	return t
 }
 
-// WithServices adds the problems of the running services at the ends of a trace. Either may be nil. Pure.
+// WithServices adds a hop for each running service at the trace's source or destination that has a problem. from and to
+// may be nil. WithServices has no side effects.
 //
-// A broken hop makes health checks fail, so it stays the only cause. Otherwise the destination's problem is the cause.
-// The source's problem is a warning, because the source still sends.
+// The destination's problem becomes the cause of the failure only if the trace has no cause yet, because a broken
+// network path can itself make health checks fail. The source's problem is always just a warning, because the source
+// can still send packets.
 func WithServices(t api.Trace, from, to *api.ServiceInstance) api.Trace {
 	for _, s := range []*api.ServiceInstance{to, from} {
 		if s == nil || s.Problem == nil {
@@ -39,14 +43,15 @@ func WithServices(t api.Trace, from, to *api.ServiceInstance) api.Trace {
 	return t
 }
 
-// PortToUnavailable returns the trace through a forwarded port whose service has no usable container. Pure.
+// PortToUnavailable returns the trace through a forwarded port whose target service has no usable container. It has no
+// side effects.
 func PortToUnavailable(t api.Trace, f api.PortForward, s api.ServiceInstance) api.Trace {
 	t.Hops, t.To = nil, ServiceEnd(s)
 	t = withHop(t, fine("%s", describeForward(f)).hop(f.Node, WhatPort, f.Listen()))
 	return withHop(t, serviceHop(s))
 }
 
-// ServiceEnd returns the end for a service's container, without an address.
+// ServiceEnd describes a service's container as the source or destination of a trace. It leaves the address unset.
 func ServiceEnd(s api.ServiceInstance) api.TraceEnd {
 	return api.TraceEnd{Kind: api.TraceContainer, Node: s.Node, Namespace: s.Namespace, Container: s.Container}
 }
