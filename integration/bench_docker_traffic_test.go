@@ -11,7 +11,7 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// The sides of the traffic between Docker's containers, as they are named in the rows.
+// The network setups that the benchmark compares. These names appear in the rows of the result table.
 const (
 	sideStellar     = "Stellar"
 	sideStellarFast = "Stellar with the fast path"
@@ -19,14 +19,16 @@ const (
 	sidePlainDocker = "a plain bridge"
 )
 
-// dockerRounds is above flowRounds, because the README shows these ratios.
+// dockerRounds is the number of rounds per measurement. It is higher than the usual flowRounds because the README
+// publishes these results.
 const dockerRounds = 41
 
-// meshNetwork is the network that each side's containers are in.
+// meshNetwork is the name of the Docker network that connects the benchmark's containers in every setup.
 const meshNetwork = "mesh"
 
-// dockerTraffic measures Stellar, with and without the fast path, beside a plain bridge on one machine and beside
-// Swarm's overlay between two. Each side has machines of its own, so that none pays for another's rules.
+// dockerTraffic benchmarks traffic between Docker containers on Stellar, with and without the fast path. The baseline
+// is a plain bridge within one machine, and Swarm's overlay between two machines. Each setup runs on separate machines,
+// so that the firewall rules of one setup cannot slow down another.
 func dockerTraffic(b *testing.B, t *table, version string, m dockerMachines) {
 	ordinary, fast := side{sideStellar, stellarMesh(b, m.stellar)}, side{sideStellarFast, stellarMesh(b, m.fast)}
 	peers := [2]side{{sidePlainDocker, plainBridge(b, m.plain)}, {sideSwarm, swarmOverlay(b, m.swarm)}}
@@ -39,8 +41,9 @@ func dockerTraffic(b *testing.B, t *table, version string, m dockerMachines) {
 	}
 }
 
-// stellarMesh returns the flows of a network of Stellar. Each leads to the address that the server's name has for the
-// client: Docker's own on one machine, and the lease between two.
+// stellarMesh starts a client and two servers in a Stellar network, and returns the local and the cross-machine flow.
+// Each flow targets the address that DNS would give the client: the Docker-assigned address of the local server, and
+// the Stellar lease of the remote server.
 func stellarMesh(b *testing.B, beds [2]*dockerBed) paths {
 	beds[0].cli("network", "create", meshNetwork, "--docker")
 	for _, bed := range beds {
@@ -84,7 +87,7 @@ func (b *dockerBed) meshGuest(t *testing.B, name string) guest {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = ns.Close() }) // only opened
+	t.Cleanup(func() { _ = ns.Close() }) // Nothing was written to the file.
 	addr := b.docker("inspect", "-f", "{{.NetworkSettings.Networks."+meshNetwork+".IPAddress}}", name)
 	return guest{&testx.NetNS{Path: ns.Name(), FD: int(ns.Fd())}, netip.MustParseAddr(addr)}
 }

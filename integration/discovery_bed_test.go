@@ -19,13 +19,14 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// discoveryBed has Docker on a public server, and on a machine behind a NAT. Both are in the network public.
+// discoveryBed is a test cluster of two Docker machines: a server with a public address, and a home machine behind a
+// NAT. Both machines are in a Stellar network named "public", which has discovery enabled.
 type discoveryBed struct {
 	t            testing.TB
 	in           *internet
 	server, home *dockerBed
-	created      composeResult // of `stellar network create`
-	network      string        // whose sockets the methods read
+	created      composeResult // the result of `stellar network create`
+	network      string        // the network whose discovery sockets the helper methods query
 }
 
 func newDiscoveryBed(t testing.TB) *discoveryBed {
@@ -76,7 +77,8 @@ func traefikExample(t testing.TB, name string) string {
 	return string(text)
 }
 
-// startTraefik runs the example on the server, as an ordinary user. It gets a TCP entry point, and calls no outside service.
+// startTraefik runs examples/traefik on the server as a non-root user. It edits the example to add a TCP entry point,
+// and to keep Traefik from contacting services on the internet.
 func (b *discoveryBed) startTraefik() {
 	b.t.Helper()
 	file := regexp.MustCompile(`(?m)^.*--certificatesresolvers.*\n`).ReplaceAllString(traefikExample(b.t, "compose.yaml"), "")
@@ -97,7 +99,8 @@ func (b *discoveryBed) startTraefik() {
 	})
 }
 
-// traefikMounts put Traefik and this machine's loader into a container. Importing them as an image would take seconds.
+// traefikMounts returns the bind mounts that put the Traefik binary and the host's dynamic loader into a container.
+// Importing these files as an image would take seconds.
 func traefikMounts(t testing.TB) []string {
 	mounts := []string{testx.Unpacked(t, "traefik") + "/usr/bin/traefik:/traefik:ro"}
 	loaders, _ := filepath.Glob("/lib*/ld-linux*") // The pattern is valid.
@@ -107,7 +110,8 @@ func traefikMounts(t testing.TB) []string {
 	return mounts
 }
 
-// visit requests a URL at the server's address, from the internet. It returns the body, or a status other than 200, or an error's text.
+// visit requests the URL from the server's public address, as a client on the simulated internet. It returns the
+// response body for status 200, the status line for any other status, and the error text if the request fails.
 func (b *discoveryBed) visit(url string) string {
 	dial := func(_ context.Context, _, address string) (conn net.Conn, err error) {
 		err = b.in.lan.Outside.Do(func() (err error) {
@@ -133,7 +137,8 @@ func (b *discoveryBed) visit(url string) string {
 	return strings.TrimSpace(string(body))
 }
 
-// serves waits until several visits get exactly these answers, which are sorted.
+// serves waits until repeated requests for the URL return every answer in want and no other answer. want must be
+// sorted.
 func (b *discoveryBed) serves(url string, want ...string) {
 	b.t.Helper()
 	b.server.eventually(url+" answers", func() error {
@@ -150,7 +155,8 @@ func (b *discoveryBed) serves(url string, want ...string) {
 	})
 }
 
-// underLoad fails the test if a visit gets another answer while do runs.
+// underLoad keeps requesting each URL in answers while the function do runs. The test fails if a response differs from
+// the URL's expected answer.
 func (b *discoveryBed) underLoad(answers map[string]string, do func()) {
 	ctx, stop := context.WithCancel(b.t.Context())
 	var visitors sync.WaitGroup

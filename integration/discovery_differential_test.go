@@ -9,12 +9,14 @@ import (
 	"stellar.io/stellar/internal/engine/docker/dockerstate"
 )
 
-// comparesWithDockerd compares the server's socket with home's dockerd, for the containers of labelledApps.
+// comparesWithDockerd checks that the server's discovery socket describes the containers of labelledApps as the home
+// machine's dockerd does. It also checks that discovery sockets hide environments and commands, and are read-only.
 func (b *discoveryBed) comparesWithDockerd() {
 	b.comparesFields()
 	b.comparesFilters()
 	all, err := b.at(b.server.node, "container", "inspect", "apps-vault-1")
-	if err != nil || strings.Contains(all, "in-the-environment") || strings.Contains(all, "httpd") || strings.Contains(all, "/tmp/sick") {
+	disclosesCommand := strings.Contains(all, "httpd") || strings.Contains(all, "/tmp/sick")
+	if err != nil || strings.Contains(all, "in-the-environment") || disclosesCommand {
 		b.t.Errorf("inspect discloses the environment or a command: %s, %v", all, err)
 	}
 	if _, err := b.at(b.home.node, "kill", "apps-raw-1"); err == nil || !strings.Contains(err.Error(), "only lists containers") {
@@ -33,19 +35,22 @@ func (b *discoveryBed) comparesFields() {
 		flattenJSON("", answer, fields)
 		return fields
 	}
-	// These fields differ on purpose. Traefik's requests test the address.
+	// The discovery socket deliberately differs from dockerd in these fields. The requests through Traefik verify
+	// IPAddress instead.
 	ownFields := regexp.MustCompile(`\.(IPAddress|NetworkID|stellar\.io/node)$`)
 	age := regexp.MustCompile(`(Less than a|About a|\d+) (second|minute)s?`)
 	for _, name := range []string{"apps-vault-1", "apps-raw-1", "apps-side-1", "apps-job-1", "wiki-wiki-1"} {
 		for path, filters := range map[string]string{"/containers/" + name + "/json": "", "/containers/json": `{"name":["` + name + `"]}`} {
 			got, want := get(ours, path, filters), get(dockers, path, filters)
 			for field := range want {
-				if _, served := got[field]; !served && (strings.Contains(field, ".Labels.") || strings.Contains(field, "Ports.")) {
+				required := strings.Contains(field, ".Labels.") || strings.Contains(field, "Ports.")
+				if _, served := got[field]; required && !served {
 					b.t.Errorf("%s of %s lacks %s", path, name, field)
 				}
 			}
 			for field, value := range got {
-				// dockerd has the name or ID of the container's first network there, and the socket its only network.
+				// NetworkMode may differ: dockerd reports the name or ID of the container's first network, whereas the
+				// discovery socket reports the network that it serves.
 				namesNetwork := strings.HasSuffix(field, ".NetworkMode") && value == `"public"` && !strings.Contains(want[field], "container:")
 				if !ownFields.MatchString(field) && !namesNetwork && age.ReplaceAllString(value, "") != age.ReplaceAllString(want[field], "") {
 					b.t.Errorf("%s of %s: %s is %s, and dockerd says %s", path, name, field, value, want[field])
@@ -55,7 +60,8 @@ func (b *discoveryBed) comparesFields() {
 	}
 }
 
-// flattenJSON stores each value under its path. It sorts arrays, because dockerd lists ports in no order.
+// flattenJSON stores each value of a decoded JSON document in fields, keyed by its dotted path. It sorts arrays,
+// because dockerd lists ports in arbitrary order.
 func flattenJSON(path string, value any, fields map[string]string) {
 	switch value := value.(type) {
 	case map[string]any:

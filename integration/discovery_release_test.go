@@ -14,7 +14,8 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// TestDiscoveryLasts loses a machine, a leader and a dockerd, and boots in both orders.
+// TestDiscoveryLasts checks that discovery recovers from outages of a machine, of the Raft leader and of dockerd. It
+// boots machines both with dockerd starting first and with the agent starting first.
 func TestDiscoveryLasts(t *testing.T) {
 	t.Parallel()
 	b := newDiscoveryBed(t)
@@ -40,7 +41,7 @@ func TestDiscoveryLasts(t *testing.T) {
 		if err := os.RemoveAll(filepath.Join(b.server.dir, "run", "discovery")); err != nil {
 			t.Fatal(err)
 		}
-		if !dockerFirst { // Home boots without a leader.
+		if !dockerFirst { // Reboot the home machine while the server, which is the Raft leader, is off.
 			b.home.powerOff()
 			b.bootsHomeWithAgentFirst()
 			b.home.docker(routedApp("leaderless")...)
@@ -57,9 +58,10 @@ func TestDiscoveryLasts(t *testing.T) {
 	allRoutes()
 }
 
-// bootsHomeWithAgentFirst checks that the containers stay listed until dockerd has started.
+// bootsHomeWithAgentFirst boots the home machine and starts its agent before dockerd. It checks that the discovery
+// socket still lists the machine's containers while dockerd is down.
 func (b *discoveryBed) bootsHomeWithAgentFirst() {
-	if err := os.Remove(b.home.daemon.socket()); err != nil { // as /run loses it
+	if err := os.Remove(b.home.daemon.socket()); err != nil { // A real reboot clears /run, including this socket.
 		b.t.Fatal(err)
 	}
 	b.home.composeBed.powerOn(b.home.machine)
@@ -75,7 +77,8 @@ func (b *discoveryBed) bootsHomeWithAgentFirst() {
 	b.home.daemon.start(b.home.node)
 }
 
-// TestDiscoveryClients lists containers of nerdctl and ctr behind a second NAT, for Prometheus and two versions of Docker's client.
+// TestDiscoveryClients checks that Prometheus and two versions of the Docker client can read the discovery socket. The
+// listed containers run under nerdctl and ctr, on a third machine behind its own NAT.
 func TestDiscoveryClients(t *testing.T) {
 	t.Parallel()
 	b := newDiscoveryBed(t)
@@ -93,7 +96,7 @@ func TestDiscoveryClients(t *testing.T) {
 		testx.BusyboxName, "sh", "-c", "echo exposed >/tmp/index.html; exec httpd -f -h /tmp")); r.code != 0 {
 		t.Fatal(r)
 	}
-	b.serves("https://exposed/", "exposed") // Traefik derives the rule and the port.
+	b.serves("https://exposed/", "exposed") // Traefik derives the route from the container's name and exposed port.
 	third.nerd("rm", "-f", "exposed")
 	if out, err := b.at(b.home.node, "inspect", "apps-raw-1", "apps-vault-1"); err != nil || strings.Contains(out, "a-mount") || strings.Contains(out, "nerdctl/") {
 		t.Errorf("inspect discloses nerdctl's own labels: %s, %v", out, err)
@@ -122,7 +125,7 @@ func TestDiscoveryClients(t *testing.T) {
 	})
 
 	for _, n := range []*node{b.server.node, m.node} {
-		for name, text := range n.report("report") { // It has the log and the metrics.
+		for name, text := range n.report("report") { // The report includes the agent's log and metrics.
 			if strings.Contains(text, passwordHash) {
 				t.Errorf("%s of node %s has a label", name, n.name)
 			}
@@ -132,7 +135,8 @@ func TestDiscoveryClients(t *testing.T) {
 	b.lists(b.home.node, "traefik-traefik-1@a", "plain@c")
 }
 
-// TestDiscoveryHidesStrayCopy switches discovery on for a project's network.
+// TestDiscoveryHidesStrayCopy checks that the discovery socket of a project's network omits a stray copy of a database
+// until the user accepts the copy with `stellar compose up`.
 func TestDiscoveryHidesStrayCopy(t *testing.T) {
 	t.Parallel()
 	const file = composeServer + "name: shop\nvolumes: {data: {}}\nservices: {web: {<<: *server}, db: {<<: *server, volumes: ['data:/data']}}\n"

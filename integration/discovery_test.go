@@ -56,7 +56,8 @@ const (
 	noRoute  = "404 Not Found"
 )
 
-// TestDiscoveryWithTraefik runs examples/traefik on a server with ufw, for labelled apps behind a NAT.
+// TestDiscoveryWithTraefik runs examples/traefik on a public server with ufw enabled. It checks that Traefik routes
+// requests to labelled containers on a machine behind a NAT.
 func TestDiscoveryWithTraefik(t *testing.T) {
 	t.Parallel()
 	b := newDiscoveryBed(t)
@@ -94,7 +95,7 @@ func TestDiscoveryWithTraefik(t *testing.T) {
 	b.switchesOffAndOn()
 }
 
-// startWiki starts the example's app, which answers with a text.
+// startWiki starts the wiki project of examples/traefik on m. The wiki answers HTTP requests with the given text.
 func (b *discoveryBed) startWiki(m *dockerBed, text string) *composeDir {
 	file := strings.Replace(traefikExample(b.t, "wiki/compose.yaml"), "image: docker.io/library/nginx:alpine", "<<: *server\n    environment: [WHO]", 1)
 	wiki := m.project("wiki", composeServer+file)
@@ -103,10 +104,10 @@ func (b *discoveryBed) startWiki(m *dockerBed, text string) *composeDir {
 	return wiki
 }
 
-// restartAgents starts the server's agent while home's agent is dead. A new route after each start shows that Traefik
-// has read the list again.
+// restartAgents stops both agents, and then starts the server's agent before the home machine's agent. After each start
+// it runs a new container and waits for its route, which proves that Traefik has reread the container list.
 func (b *discoveryBed) restartAgents() {
-	_ = b.home.stopAgent(syscall.SIGKILL) // The error is the signal.
+	_ = b.home.stopAgent(syscall.SIGKILL) // The error only reports that the agent was killed.
 	if err := b.server.stopAgent(syscall.SIGTERM); err != nil {
 		b.t.Fatal(err)
 	}
@@ -132,7 +133,8 @@ func (b *discoveryBed) leavesOutLargeLabels() {
 	}
 }
 
-// switchesOffAndOn also shows that the running Traefik finds the new socket.
+// switchesOffAndOn checks that disabling discovery deletes the sockets and the saved reports. It then enables discovery
+// again, and checks that Traefik finds the new socket without a restart.
 func (b *discoveryBed) switchesOffAndOn() {
 	b.server.cli("network", "set", "public", "--discovery=false")
 	for _, n := range []*node{b.server.node, b.home.node} {

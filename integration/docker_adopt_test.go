@@ -39,7 +39,7 @@ func (b *adoptionBed) doesNoHarm() {
 	b.hangupChangesNothing()
 }
 
-// startTimes identifies the running containers and their last starts.
+// startTimes returns the name and start time of each running container. Tests compare two results to detect restarts.
 func (b *dockerBed) startTimes() string {
 	b.t.Helper()
 	return b.docker(append([]string{"inspect", "--format", "{{.Name}} {{.State.StartedAt}}"}, strings.Fields(b.docker("ps", "--quiet"))...)...)
@@ -57,7 +57,7 @@ func wantOutput(t testing.TB, r composeResult, code int, texts ...string) {
 	}
 }
 
-// with runs a program in the project's directory, with more variables.
+// with runs a program in the project's directory, with env added to its environment.
 func (d *composeDir) with(env []string, program string, args ...string) composeResult {
 	cmd := d.command(d.path, program, args...)
 	cmd.Env = append(cmd.Env, env...)
@@ -99,7 +99,8 @@ volumes: {cache: {name: "cache-${USER}"}}`)
 	if b.startTimes() != before || b.isManaged("mounts_default") {
 		b.t.Fatal("a refused up has changed the project")
 	}
-	// An edit of .env is the user's intent, unless sudo has dropped a variable that would override it.
+	// Stellar accepts a mount that changes because the user has edited .env (LOGS). It refuses a mount that changes
+	// because sudo has dropped an environment variable that overrode .env (MEDIA).
 	project.write(".env", "LOGS=./other\nMEDIA=./media\n")
 	wantOutput(b.t, project.with(user, "sh", "-c", `env -u MEDIA "$0" compose up -d; exit`, binary), 7, "depends on $MEDIA")
 	wantOutput(b.t, project.with(user, binary, "compose", "up", "-d"), 0)
@@ -149,7 +150,8 @@ func (b *adoptionBed) overrideIsHarmless() {
 	}
 }
 
-// rejectionRestoresOriginal publishes a port at the original gateway, so that Docker cannot start the container in a converted network.
+// rejectionRestoresOriginal checks that Stellar restores the original network if Docker cannot start a container after
+// the conversion. To cause that failure, the container publishes a port on the original gateway address.
 func (b *adoptionBed) rejectionRestoresOriginal() {
 	const file = composeServer + "services: {app: {<<: *server}}"
 	project := b.project("refused", file)

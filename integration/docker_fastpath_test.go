@@ -13,7 +13,8 @@ services:
   db: {<<: *server, environment: {WHO: db}}
 `
 
-// TestDockerFastPath: a split project takes the fast path, also to a port that it publishes, and can be recreated while the agent is stopped.
+// TestDockerFastPath checks that the traffic of a Docker project on two machines takes the fast path, even to a
+// container port that is also published. It also checks that a container can be recreated while the agent is stopped.
 func TestDockerFastPath(t *testing.T) {
 	t.Parallel()
 	in, o := newInternet(t), nodeOptions{config: fastPathConfig}

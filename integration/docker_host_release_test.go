@@ -4,7 +4,8 @@ package integration
 
 import "testing"
 
-// TestUfwDockerRulesWithNewDocker: Docker 28 has other chains, and also filters in the table raw.
+// TestUfwDockerRulesWithNewDocker repeats TestUfwDockerRules with Docker 28, which uses different iptables chains and
+// also filters packets in the raw table.
 func TestUfwDockerRulesWithNewDocker(t *testing.T) {
 	t.Parallel()
 	ufwDockerRules(t, newDocker)

@@ -18,7 +18,7 @@ type dockerHosts struct {
 	client       visitor
 }
 
-// newDockerHosts forms the cluster with a version of Docker.
+// newDockerHosts starts both machines and joins them into a cluster. packages selects the Docker version.
 func newDockerHosts(t *testing.T, packages string) *dockerHosts {
 	in, images := newInternet(t), nodeOptions{images: []testx.Image{testx.MustProbe(t)}}
 	h := &dockerHosts{t: t}
@@ -96,7 +96,8 @@ func ufwDockerRules(t *testing.T, packages string) {
 	}
 }
 
-// openPortsAsListed runs the fixes that `stellar port ls` prints, each in the shell of the node that it names, until there are none.
+// openPortsAsListed runs the ufw commands that `stellar port ls` suggests, each on the node that the suggestion names.
+// It repeats until both forwarded ports are listed as ok.
 func (h *dockerHosts) openPortsAsListed(shells map[string]*firewalls) {
 	fix := regexp.MustCompile(`fix: on node (\S+): (?:sudo )?(ufw .*)`)
 	fixed := map[string]int{}
@@ -116,8 +117,9 @@ func (h *dockerHosts) openPortsAsListed(shells map[string]*firewalls) {
 	}
 }
 
-// TestForwardedPortWithDockerNetworks: a port answers whichever interface has its container's default route, and never
-// leads to another container.
+// TestForwardedPortWithDockerNetworks checks that a forwarded port works regardless of which Docker network provides
+// the target container's default route. It also checks that the port never leads to another container that takes over
+// the target's address.
 func TestForwardedPortWithDockerNetworks(t *testing.T) {
 	t.Parallel()
 	forwardedPortWithDockerNetworks(t, debianDocker)
@@ -146,7 +148,9 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 	gateway := home.docker("inspect", "-f", "{{.NetworkSettings.Networks.proxy.Gateway}}", "inside")
 	for name, port := range ports {
 		client := h.client
-		if name == "macvlan" { // its replies to the client would leave by the LAN's router
+		// The macvlan container would send replies through the LAN's router, so Stellar masquerades the client, and the
+		// container sees the gateway's address.
+		if name == "macvlan" {
 			client.address = gateway
 		}
 		for _, protocol := range []string{"tcp", "udp"} {
@@ -157,7 +161,7 @@ func forwardedPortWithDockerNetworks(t *testing.T, packages string) {
 	home.awaitNoFindings()
 
 	lost := h.client.keepsAsking("192.0.2.1:" + ports["beside"])
-	_ = home.stopAgent(syscall.SIGKILL) // the error is the signal
+	_ = home.stopAgent(syscall.SIGKILL) // The error only reports that the agent was killed.
 	home.startAgent()
 	home.awaitReady()
 	server.awaitPort(server.name+" "+ports["beside"]+"/udp", home.name, "")
@@ -196,7 +200,8 @@ func (b *dockerBed) startResponder(name string, flags ...string) {
 	b.docker(append(run, testx.ProbeName, "/bin/probe", "respond", name, "7000")...)
 }
 
-// giveAddressAway stops a container, and starts another one that gets its address in a network.
+// giveAddressAway stops the named container, and starts a new container to which Docker assigns the freed address in
+// the given network.
 func (b *dockerBed) giveAddressAway(name, network string) {
 	b.t.Helper()
 	addressOf := func(name string) netip.Addr {

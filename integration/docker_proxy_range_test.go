@@ -12,7 +12,8 @@ import (
 	"stellar.io/stellar/internal/testx"
 )
 
-// trustingProject has one service, which answers only to Docker's range. Its arguments are the service and the shared network.
+// trustingProject is a compose file with one service that accepts only clients in Docker's default range,
+// 172.16.0.0/12. It is a format string whose arguments are the names of the service and of the external network.
 const trustingProject = composeServer + `services:
   %[1]s:
     <<: *server
@@ -23,8 +24,9 @@ networks:
   default: {name: %[2]s, external: true}
 `
 
-// TestDockerProxyRange types the command that `up` offers for a shared network. The services then trust each other
-// across machines, beside Docker's default bridge and its ordinary networks.
+// TestDockerProxyRange runs the `stellar network create` command that `stellar compose up` suggests for keeping a
+// shared network in Docker's address range. Services that trust only that range must then reach each other across
+// machines. Containers on Docker's default bridge and in other Docker networks must not reach the services.
 func TestDockerProxyRange(t *testing.T) {
 	t.Parallel()
 	for _, network := range []string{"proxy", "proxy_net"} {

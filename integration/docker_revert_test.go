@@ -44,7 +44,8 @@ func TestDockerAdoptionWithNewDocker(t *testing.T) {
 	}
 }
 
-// TestDockerRevertObstacles covers a power failure, a taken subnet, and containers that a revert cannot restart.
+// TestDockerRevertObstacles checks that a network conversion survives a power failure. It then checks how `stellar
+// docker revert` handles an original subnet that is now in use, and containers that it cannot restart.
 func TestDockerRevertObstacles(t *testing.T) {
 	t.Parallel()
 	b := newAdoptionBed(t, debianDocker)
@@ -79,7 +80,9 @@ func TestDockerRevertObstacles(t *testing.T) {
 	b.docker("start", "broken-app-1")
 	b.docker("rm", "--force", "licensed-app-1", "broken-app-1")
 	b.docker("network", "prune", "--force")
-	b.docker("restart", "shop-db-1") // This needs the placeholder.
+	// The container still refers to the old network ID, so the restart works only if the placeholder network has
+	// survived the prune.
+	b.docker("restart", "shop-db-1")
 	project.plain("up", "-d", "--force-recreate")
 	b.revert()
 	b.awaitConversion(false)
@@ -88,8 +91,9 @@ func TestDockerRevertObstacles(t *testing.T) {
 	}
 }
 
-// TestDockerCreatesNoNetwork flushes Docker's firewall rules, as the reload of a host firewall may. Docker can then remove
-// a network, but not create one. The conversion must wait for the restart of dockerd that it asks for.
+// TestDockerCreatesNoNetwork flushes Docker's firewall rules, as reloading a host firewall can do. In that state Docker
+// can remove networks but cannot create them. The conversion must ask the user to restart dockerd, and wait for the
+// restart.
 func TestDockerCreatesNoNetwork(t *testing.T) {
 	t.Parallel()
 	b := newAdoptionBed(t, debianDocker)
@@ -132,8 +136,9 @@ func (b *adoptionBed) powerFailsDuring(project *composeDir) {
 	b.powerOn(false)
 }
 
-// TestDockerUpgradeAndRevert upgrades a split project of release 690196b6 without a restart. Then it reverts
-// one machine without a leader, and the other machine without a cluster.
+// TestDockerUpgradeAndRevert upgrades two agents from release 690196b6, and checks that no container of their shared
+// project restarts. It then runs `stellar docker revert` on the home machine while the leader is down, and on the
+// server after `stellar agent reset`.
 func TestDockerUpgradeAndRevert(t *testing.T) {
 	t.Parallel()
 	old := release{"690196b6", 4}.build(t)
@@ -157,7 +162,8 @@ func TestDockerUpgradeAndRevert(t *testing.T) {
 		}
 	}
 
-	// The release's command still converts a network with the new agent, which saves the original.
+	// The old CLI can still convert a network through the new agent, and the agent saves the network's original
+	// settings.
 	blog := p.server.project("blog", composeServer+"services: {app: {<<: *server}}")
 	blog.plain("up", "-d")
 	wantOutput(t, blog.with(nil, old, "compose", "up", "-d"), 0, "in place of 172.")

@@ -21,8 +21,9 @@ type renumberedBed struct {
 	oldClient, newClient *testx.NetNS
 }
 
-// TestFixesForRenumberedNetworks gives each firewall a rule that treats the old subnet specially. After the fix, and only
-// then, the new subnet is treated alike and nothing is reported.
+// TestFixesForRenumberedNetworks checks the suggested firewall fixes with real ufw, iptables, nftables and firewalld.
+// Each case installs rules that treat a network's old and new subnet differently. After the fix has run, the firewall
+// must treat both subnets alike, and no rule may be reported as outdated.
 func TestFixesForRenumberedNetworks(t *testing.T) {
 	t.Parallel()
 	b := newRenumberedBed(t)
@@ -102,7 +103,7 @@ func newRenumberedBed(t *testing.T) *renumberedBed {
 	return b
 }
 
-// reach reports which clients get the service's page from their gateway.
+// reach reports whether the clients in the old and in the new subnet can fetch a page from the host's HTTP service.
 func (b *renumberedBed) reach() (old, renumbered bool) {
 	gets := func(client *testx.NetNS, s firewall.Segment) bool {
 		_, err := client.Output("timeout", "2", "busybox", "wget", "-qO-", "http://"+s.Gateway.String())
@@ -127,7 +128,8 @@ func (b *renumberedBed) fix(rules string) {
 		t.Fatalf("%s: the rules treat both subnets alike", rules)
 	}
 	outdated := b.outdated()
-	if written := strings.Count(rules, "from 172."); len(outdated) != max(written, 1) { // Only ufw's cases have several such rules.
+	// Expect one outdated rule, except in the ufw cases, where each "from 172." rule counts.
+	if written := strings.Count(rules, "from 172."); len(outdated) != max(written, 1) {
 		t.Errorf("%s: %+v", rules, outdated)
 	}
 	for _, rule := range outdated {

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// homelab is a Docker host that a seed has generated. It says what Stellar must do with each network.
+// homelab describes a Docker host that is generated randomly from a seed: its daemon settings, networks and compose
+// projects. It also records which networks Stellar is expected to convert.
 type homelab struct {
 	rand      *rand.Rand
 	newDocker bool
@@ -22,20 +23,21 @@ type homelab struct {
 
 type labNetwork struct {
 	name string
-	// flags are for `docker network create`, and yaml is for the compose file of the owner.
+	// flags holds the settings of a network that `docker network create` creates. yaml holds the settings of a network
+	// that a compose file defines.
 	flags    []string
 	yaml     string
 	owner    *labProject // nil if the user has created the network
-	key      string      // in the compose files
-	subnet   string      // the first three bytes of a chosen subnet
+	key      string      // the network's key in the compose files
+	subnet   string      // the first three octets of the subnet, if the user has configured a subnet
 	internal bool
-	// staysPlain means that the network has a setting which a conversion would lose.
+	// staysPlain means that Stellar must not convert the network, because the conversion would lose a setting.
 	staysPlain bool
 }
 
 type labProject struct {
 	name     string
-	state    string // running, stopped, or created and never started
+	state    string // "running", "stopped" or "created" (never started)
 	services []*labService
 	networks []*labNetwork
 	dir      *composeDir
@@ -43,9 +45,9 @@ type labProject struct {
 
 type labService struct {
 	name     string
-	keys     []string // further keys of the compose file
+	keys     []string // additional "key: value" entries of the service in the compose file
 	networks []*labNetwork
-	needs    *labService // by depends_on or network_mode
+	needs    *labService // the service that this service refers to in depends_on, links or network_mode
 }
 
 func pickOne[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
@@ -104,7 +106,7 @@ func (l *homelab) addProject(name, state string) {
 	l.networks, l.projects = append(l.networks, own, back), append(l.projects, p)
 }
 
-// secondNetwork returns a network of the project with one setting besides the defaults.
+// secondNetwork generates an additional network for the project, with randomly chosen settings.
 func (l *homelab) secondNetwork(p *labProject) *labNetwork {
 	n := &labNetwork{key: pickOne(l.rand, "back", "Back_End", "z.net"), owner: p}
 	n.name = p.name + "_" + n.key
@@ -191,9 +193,13 @@ func (p *labProject) file() string {
 	return composeServer + services + networks + volumes
 }
 
-// recreated reports whether compose may recreate the service, because it or its dependency gets a second interface.
+// recreated reports whether compose may recreate the service's container during the move into Stellar. A service in an
+// unconverted network is recreated to get a second interface, and so are the services that depend on it.
 func (s *labService) recreated() bool {
-	return slices.ContainsFunc(s.networks, func(n *labNetwork) bool { return n.staysPlain }) || s.needs != nil && s.needs.recreated()
+	if slices.ContainsFunc(s.networks, func(n *labNetwork) bool { return n.staysPlain }) {
+		return true
+	}
+	return s.needs != nil && s.needs.recreated()
 }
 
 // newHost starts a machine with the homelab's version and settings of Docker. Its agent does not run yet.

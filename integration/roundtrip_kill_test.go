@@ -19,13 +19,14 @@ import (
 	"testing"
 )
 
-// dockerProxy stands between the agent and dockerd. Its socket has no pid file beside it, as with Ubuntu's snap.
+// dockerProxy is an HTTP proxy between the agent and dockerd, with which tests intercept API calls. The directory of
+// its socket contains no pid file, which is also true of Ubuntu's Docker snap.
 type dockerProxy struct {
-	// intercept, if set, gets each call that changes something. forward passes a call on to dockerd.
+	// intercept, if set, handles every request other than GET. It can use forward to pass the request on to dockerd.
 	intercept atomic.Pointer[func(w http.ResponseWriter, r *http.Request, forward http.Handler)]
 }
 
-// serve makes the agent of d's machine use the proxy.
+// serve starts the proxy in front of d, and configures the agent on the same machine to connect to the proxy.
 func (p *dockerProxy) serve(d *dockerd) {
 	d.agentSocket = filepath.Join(d.dir, "proxy", "docker.sock")
 	dirErr := os.Mkdir(filepath.Dir(d.agentSocket), 0o700)
@@ -38,7 +39,8 @@ func (p *dockerProxy) serve(d *dockerd) {
 		Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", d.socket())
 		}},
-		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) }, // A dead dockerd sends no status.
+		// If dockerd is down, drop the connection without an HTTP status, as the agent would see without the proxy.
+		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 		ErrorLog:     log.New(io.Discard, "", 0),
 	}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -48,12 +50,13 @@ func (p *dockerProxy) serve(d *dockerd) {
 		}
 		forward.ServeHTTP(w, r)
 	})}
-	go func() { _ = server.Serve(listener) }() // It ends with Close.
+	go func() { _ = server.Serve(listener) }() // Serve returns when the cleanup closes the server.
 	d.t.Cleanup(func() { _ = server.Close() })
 }
 
-// holdAt holds the agent's call with this number until release is closed, and sends its description to the returned
-// channel. With executed, dockerd gets the call before the hold. In both cases the agent gets no answer.
+// holdAt makes the proxy block one of the agent's modifying requests; number selects the request, counting from 1. If
+// executed is true, dockerd executes the request first. The proxy describes the blocked request on the returned
+// channel, waits until release is closed, and then drops the connection without a response.
 func (p *dockerProxy) holdAt(number int, executed bool, release <-chan struct{}) <-chan string {
 	held := make(chan string, 1)
 	var calls atomic.Int64
@@ -98,7 +101,8 @@ func killAtEachStep(t *testing.T, l *homelab) {
 			if into {
 				cmd = project.composeCommand("up", "-d")
 			}
-			// Call 1 is interrupted twice, because only the very first conversion begins with a placeholder.
+			// Steps 0 and 1 both interrupt the first API call. That call differs between them, because only the very
+			// first conversion begins by creating a placeholder network.
 			release := make(chan struct{})
 			held := proxy.holdAt(max(1, step), l.oneIn(2), release)
 			if killed = b.killWhenHeld(cmd, victims[(turn+kills)%len(victims)], held, release); killed {
@@ -107,7 +111,9 @@ func killAtEachStep(t *testing.T, l *homelab) {
 			b.awaitConversion(into)
 		}
 	}
-	if kills < 14 { // Each direction has two stops, a removal, a creation, a connection and two starts.
+	// A conversion in either direction makes seven calls: it stops two containers, removes and creates the network,
+	// connects a container, and starts two containers.
+	if kills < 14 {
 		t.Errorf("only %d steps were interrupted", kills)
 	}
 	if err := unlisted(t, before, b.recordSettings(), restartAllowance, networkIDAllowance, placeholderAllowance); err != nil {
@@ -115,8 +121,8 @@ func killAtEachStep(t *testing.T, l *homelab) {
 	}
 }
 
-// killWhenHeld runs cmd, and kills the victim when the proxy holds a call. It restarts a killed daemon, as systemd would.
-// It returns false if the command has ended before that call.
+// killWhenHeld runs cmd, waits until the proxy blocks an API call, and then kills the victim: "command", "agent" or
+// "dockerd". It restarts a killed daemon, as systemd would. It returns false if cmd exits before a call is blocked.
 func (b *dockerBed) killWhenHeld(cmd *exec.Cmd, victim string, held <-chan string, release chan<- struct{}) bool {
 	b.t.Helper()
 	var output strings.Builder
@@ -137,21 +143,22 @@ func (b *dockerBed) killWhenHeld(cmd *exec.Cmd, victim string, held <-chan strin
 	}
 	switch victim {
 	case "agent":
-		_ = b.stopAgent(syscall.SIGKILL) // The error names the signal.
+		_ = b.stopAgent(syscall.SIGKILL) // The error only reports that the agent was killed.
 		defer b.awaitReady()
 		defer b.startAgent()
 	case "dockerd":
 		b.daemon.stop(syscall.SIGKILL)
 		defer b.daemon.start(b.node)
 	}
-	// The command dies in each case, so that compose cannot start what the agent has left stopped.
-	_ = cmd.Process.Kill() // It may have ended with the agent.
+	// Always kill the command too. Otherwise compose could start containers that the agent has wrongly left stopped.
+	_ = cmd.Process.Kill() // The command may already have exited when the agent died.
 	<-ended
 	close(release)
 	return true
 }
 
-// awaitConversion waits until the agent has no conversion left, and checks that the project of killAtEachStep works.
+// awaitConversion waits until the agent has finished converting networks, and checks that the containers of
+// killedProject work. managed says whether their network must now be managed by Stellar.
 func (b *dockerBed) awaitConversion(managed bool) {
 	b.t.Helper()
 	b.eventually("the conversion is complete", func() error {

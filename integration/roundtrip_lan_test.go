@@ -10,8 +10,9 @@ import (
 // lanDevice is the private address of a machine on the host's link.
 const lanDevice = "192.168.77.2"
 
-// checkClosedToLAN checks that a LAN device with a route reaches no address of Stellar's networks. It then opens one
-// network, as an earlier release would have left it, and closes it with the command that `stellar check` notes.
+// checkClosedToLAN checks that a device on the LAN cannot reach containers in Stellar's networks, even if it has a
+// route to them. It then opens one network to the LAN, as earlier releases did, and checks that the command suggested
+// by `stellar check` closes the network again.
 func (h *homelabTrip) checkClosedToLAN() {
 	h.outside.Run(h.t, "ip", "address", "add", lanDevice+"/32", "dev", "lo")
 	var addresses []string
@@ -46,7 +47,8 @@ func (h *homelabTrip) checkClosedToLAN() {
 	}
 }
 
-// lanReaches returns the addresses whose port 80 answers the LAN device, one in each line.
+// lanReaches connects from the LAN device to port 80 of each address. It returns the addresses that answer, one per
+// line.
 func (h *homelabTrip) lanReaches(addresses ...string) string {
 	script := fmt.Sprintf(`for address; do
 		ip route replace $address via 192.0.2.1 dev %s onlink src %s || exit

@@ -13,7 +13,8 @@ import (
 	"testing"
 )
 
-// hostRecord maps a path such as "container shop-db-1 HostConfig.Binds.0" to its value.
+// hostRecord is a snapshot of a Docker host for before-and-after comparisons. It maps a path such as "container
+// shop-db-1 HostConfig.Binds.0" to the value at that path.
 type hostRecord map[string]string
 
 // add records each leaf of a JSON value. Empty values are left out, because Docker prints null, {} and "" for the same thing.
@@ -26,7 +27,7 @@ func (r hostRecord) add(path string, value json.RawMessage) {
 			r.add(path+key+".", field)
 		}
 	case json.Unmarshal(value, &list) == nil:
-		if strings.HasSuffix(path, "Env.") { // Compose builds this list from a map.
+		if strings.HasSuffix(path, "Env.") { // Compose builds the environment from a map, so its order is random.
 			slices.SortFunc(list, func(a, b json.RawMessage) int { return strings.Compare(string(a), string(b)) })
 		}
 		for i, item := range list {
@@ -37,7 +38,7 @@ func (r hostRecord) add(path string, value json.RawMessage) {
 	}
 }
 
-// dockerObject is the part of `docker inspect` that the recording needs to know.
+// dockerObject holds the fields of `docker inspect` output that are needed to build a hostRecord.
 type dockerObject struct {
 	ID, Name   string
 	ConfigOnly bool
@@ -72,7 +73,9 @@ func (b *dockerBed) inspectAll(kind string, listFlags ...string) (all []dockerOb
 func (b *dockerBed) recordSettings() hostRecord {
 	b.t.Helper()
 	r := hostRecord{}
-	var endpointKeys []string // Until its first start, a container may list a network by its ID.
+	// A container that has never started may list a network by ID instead of by name. endpointKeys holds the
+	// replacement pairs that turn those IDs into names.
+	var endpointKeys []string
 	for _, n := range b.inspectAll("network") {
 		r.add("network "+n.Name+" ", n.raw)
 		endpointKeys = append(endpointKeys, `"`+n.ID+`": {`, `"`+n.Name+`": {`)
@@ -83,7 +86,8 @@ func (b *dockerBed) recordSettings() hostRecord {
 	return r
 }
 
-// insideScript prints "KEY VALUE" lines. Its arguments are the servers to fetch from, each as LABEL=HOST.
+// insideScript runs in a container, and prints its marker files, reachable servers and interfaces as "KEY VALUE" lines.
+// Its arguments are the HTTP servers to try, each as LABEL=HOST.
 const insideScript = `echo volume $(cat /data/mark); echo layer $(cat /mark)
 for arg; do echo "reaches:${arg%=*} $(timeout 2 wget -qO- http://${arg#*=}/ 2>/dev/null)" & done
 timeout 2 ping -c1 ` + hostResolver + ` >/dev/null 2>&1 && echo reaches:internet yes
@@ -108,14 +112,16 @@ func (b *dockerBed) recordBehavior() hostRecord {
 			}
 		}
 		for _, binding := range c.HostConfig.PortBindings["80/tcp"] {
-			out, _ := b.outside.Output("timeout", "5", "busybox", "wget", "-qO-", "http://192.0.2.1:"+binding.HostPort) // No answer is a result.
+			// A failed request is not a test failure. Its output is recorded like any other.
+			out, _ := b.outside.Output("timeout", "5", "busybox", "wget", "-qO-", "http://192.0.2.1:"+binding.HostPort)
 			r["container "+c.Name+" port:"+binding.HostPort] = strings.TrimSpace(out)
 		}
 	}
 	outputs := make([]string, len(running))
 	var group sync.WaitGroup
 	for i, c := range running {
-		group.Go(func() { // After an error, the missing lines show as differences.
+		// Errors are ignored: a failed script omits lines, which the later comparison reports as differences.
+		group.Go(func() {
 			outputs[i], _ = b.daemon.do(append([]string{"exec", c.Name, "sh", "-c", insideScript, "sh"}, targets...)...)
 		})
 	}
@@ -136,7 +142,8 @@ func (b *dockerBed) recordBehavior() hostRecord {
 	return r
 }
 
-// allowance is a row of the manual's table of what a conversion changes, with the paths that the row covers.
+// allowance is a documented change that a network conversion may cause. row names the change's table row in
+// docs/docker-networks.md, and paths is a regular expression for the hostRecord paths that may differ.
 type allowance struct{ row, paths string }
 
 var (
@@ -146,7 +153,7 @@ var (
 	placeholderAllowance = allowance{"a placeholder network", `^network [0-9a-f]{64} `}
 )
 
-// managedAllowances hold only while a network is in Stellar.
+// managedAllowances returns the differences that are allowed only while Stellar manages the network.
 func managedAllowances(network string) []allowance {
 	name := regexp.QuoteMeta(network)
 	return []allowance{
@@ -161,7 +168,8 @@ func recreationAllowance(container string) allowance {
 		`HostConfig\.(NetworkMode|Mounts\..*)|Config\.Labels\.(stellar\.io/.*|com\.docker\.compose\.(config-hash|replace|project\.config_files)))$`}
 }
 
-// unlisted returns an error with the differences that no allowance covers. Each allowance must be in the manual.
+// unlisted compares two records, and returns an error that lists the differences that no allowance permits. It fails
+// the test if an allowance is not documented in docs/docker-networks.md.
 func unlisted(t testing.TB, before, after hostRecord, allowances ...allowance) error {
 	t.Helper()
 	manual, err := os.ReadFile("../docs/docker-networks.md")

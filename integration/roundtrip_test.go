@@ -18,8 +18,8 @@ func TestRoundTrip(t *testing.T) {
 	roundTrip(t, 1)
 }
 
-// roundTrip moves a generated Docker host into Stellar and back, on both versions of Docker. A second host with the
-// same settings suffers a kill at each step of a conversion.
+// roundTrip moves a generated Docker host into Stellar and back, with both Docker versions. On a second host with the
+// same settings, it kills a process at each step of a network conversion.
 func roundTrip(t *testing.T, seed uint64) {
 	for _, packages := range []string{debianDocker, newDocker} {
 		t.Run(packages+"/compare", func(t *testing.T) {
@@ -37,7 +37,8 @@ func roundTrip(t *testing.T, seed uint64) {
 	}
 }
 
-// homelabTrip is a homelab on a machine, with the records from before Stellar.
+// homelabTrip is a generated homelab running on a test machine. It keeps snapshots of the host's settings and behavior
+// from before Stellar was started.
 type homelabTrip struct {
 	*homelab
 	*dockerBed
@@ -50,7 +51,9 @@ func (h *homelabTrip) populate() {
 	for _, n := range h.homelab.networks[:2] {
 		h.docker(slices.Concat([]string{"network", "create"}, n.flags, []string{n.name})...)
 	}
-	if h.oneIn(2) { // After a restart, Docker's API shows a gateway for a chosen subnet too.
+	// Sometimes restart dockerd, because a restart changes its API output: it then also reports a gateway for networks
+	// with a user-configured subnet.
+	if h.oneIn(2) {
 		h.daemon.stop(syscall.SIGTERM)
 		h.daemon.start(h.node)
 	}
@@ -83,7 +86,8 @@ func (h *homelabTrip) populate() {
 	h.settingsBefore = h.recordSettings()
 }
 
-// moveIn types `stellar compose up -d` in the running projects, each after a dry run.
+// moveIn runs `stellar compose up -d` in each running project, first as a dry run and then for real. It checks that the
+// host changes only in the documented ways.
 func (h *homelabTrip) moveIn() {
 	h.initCluster()
 	for _, i := range h.rand.Perm(2) {
@@ -95,7 +99,9 @@ func (h *homelabTrip) moveIn() {
 		}
 		up := p.dir.compose("up", "-d")
 		h.t.Logf("stellar compose up -d in %s: %v", p.name, up)
-		if strings.Contains(prediction, "would get new addresses") { // The other project may have converted all networks.
+		// Expect warnings only if a network gets converted. The previous project may have converted all networks
+		// already.
+		if strings.Contains(prediction, "would get new addresses") {
 			h.checkTrustWarnings(prediction)
 			h.checkTrustWarnings(up.stderr)
 		}
@@ -119,7 +125,7 @@ func (h *homelabTrip) moveIn() {
 	if err := unlisted(h.t, now, h.recordSettings(), placeholderAllowance); err != nil {
 		h.t.Errorf("a second up: %v", err)
 	}
-	h.checkClosedToLAN() // It also requires that `stellar check` has no finding.
+	h.checkClosedToLAN() // This call also checks that `stellar check` has no findings.
 }
 
 func (b *dockerBed) initCluster() {
@@ -138,7 +144,7 @@ func (b *dockerBed) awaitHealthChecks() {
 	})
 }
 
-// checkPrediction checks that the output of a dry run names exactly the containers that have then restarted.
+// checkPrediction checks that the output of a dry run names exactly the containers that the real run restarted.
 func (h *homelabTrip) checkPrediction(output string, before, after hostRecord) {
 	var predicted []string
 	for line := range strings.Lines(output) {
@@ -146,7 +152,8 @@ func (h *homelabTrip) checkPrediction(output string, before, after hostRecord) {
 			predicted = append(predicted, strings.Split(strings.TrimSuffix(names, ".\n"), ", ")...)
 		}
 	}
-	for _, stopped := range regexp.MustCompile(`Container (\S+) +Stopped`).FindAllStringSubmatch(output, -1) { // These lines are compose's own.
+	// Compose's own dry run prints a "Stopped" line for each container that compose would restart.
+	for _, stopped := range regexp.MustCompile(`Container (\S+) +Stopped`).FindAllStringSubmatch(output, -1) {
 		predicted = append(predicted, stopped[1])
 		if _, rest, found := strings.Cut(output, "If compose restarts "+stopped[1]+", its sidecar "); found {
 			predicted = append(predicted, strings.Fields(rest)[0])
@@ -195,7 +202,8 @@ func (b *dockerBed) revert(flags ...string) composeResult {
 	return r
 }
 
-// purge does to the node what the package's scripts do, which TestInstall tests.
+// purge stops the agent and removes Stellar from the node, imitating the package's removal scripts. TestInstall tests
+// the real scripts.
 func (n *node) purge() {
 	n.t.Helper()
 	if err := n.stopAgent(syscall.SIGTERM); err != nil {
@@ -205,7 +213,8 @@ func (n *node) purge() {
 	n.host.Run(n.t, binary, slices.Concat([]string{"agent", "cleanup", "--yes", "--data-dir", n.dir + "/data", "--run-dir", n.dir + "/run"}, n.flags)...)
 }
 
-// compare fails for each difference from the time before Stellar that the manual does not list.
+// compare checks the host's current settings and behavior against the snapshots from before Stellar. Any undocumented
+// difference fails the test.
 func (h *homelabTrip) compare(when string, allowances ...allowance) {
 	h.t.Helper()
 	allowances = append(allowances, restartAllowance, networkIDAllowance, placeholderAllowance)

@@ -11,9 +11,11 @@ import (
 )
 
 const (
-	// hostPort is that of a service of the host, which the firewall opens only to dockerPools.
+	// hostPort is the port of an HTTP service on the host. The firewall admits only clients in dockerPools to this
+	// port.
 	hostPort = "7070"
-	// trustedProxies is a variable of each generated service. Stellar must never print the secret.
+	// trustedProxies is an environment variable of every generated service. Its value includes proxySecret, which
+	// Stellar must never print.
 	trustedProxies = `TRUSTED_PROXIES: "` + proxySecret + ` 172.16.0.0/12,10.200.0.0/16"`
 	proxySecret    = "s3cret"
 )
@@ -21,7 +23,7 @@ const (
 // dockerPools are the ranges from which a homelab's Docker may pick subnets.
 var dockerPools = []string{"172.16.0.0/12", "10.200.0.0/16"}
 
-// serveOnHost answers HTTP requests at a port of the host with "host".
+// serveOnHost starts an HTTP server on the given port of the host. The server's page is the text "host".
 func (n *node) serveOnHost(port string) {
 	dir := n.t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "index.html"), []byte("host\n"), 0o644); err != nil {
@@ -30,14 +32,16 @@ func (n *node) serveOnHost(port string) {
 	n.background(n.host, "busybox", "httpd", "-f", "-p", port, "-h", dir)
 }
 
-// trustDockerRange opens a service of the host to Docker's addresses alone.
+// trustDockerRange starts an HTTP service on the host, and adds firewall rules that admit only Docker's address ranges
+// to it.
 func (h *homelabTrip) trustDockerRange() {
 	h.serveOnHost(hostPort)
 	h.host.Run(h.t, "iptables", "-A", "INPUT", "-s", strings.Join(dockerPools, ","), "-p", "tcp", "--dport", hostPort, "-j", "ACCEPT")
 	h.host.Run(h.t, "iptables", "-A", "INPUT", "-p", "tcp", "--dport", hostPort, "-j", "REJECT")
 }
 
-// checkTrustWarnings checks the output of a command that converts a network.
+// checkTrustWarnings checks that the output of a network conversion warns about the firewall rule and the environment
+// variable that trust Docker's address range. The output must not reveal the variable's value.
 func (h *homelabTrip) checkTrustWarnings(output string) {
 	h.t.Helper()
 	const rule = "--dport " + hostPort + " -j ACCEPT"
@@ -53,7 +57,8 @@ func (h *homelabTrip) checkTrustWarnings(output string) {
 	}
 }
 
-// extendFirewall types the fix that check prints for the rule of trustDockerRange.
+// extendFirewall runs the command that `stellar check` suggests for extending the firewall rule of trustDockerRange to
+// the new addresses.
 func (h *homelabTrip) extendFirewall() {
 	h.t.Helper()
 	findings := slices.DeleteFunc(h.checkReport().Items, func(f api.CheckFinding) bool { return f.Code != cause.DockerRange })

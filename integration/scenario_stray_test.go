@@ -11,8 +11,9 @@ import (
 	"stellar.io/stellar/internal/testx/scenario"
 )
 
-// startStrayCopy starts a copy of a compose service, with a volume, beside another node's service. The model does not
-// know the copy, so every name must keep its addresses. The step needs a healthy cluster with a split project.
+// startStrayCopy starts a copy of a compose service, with its own volume, on a node to which the service does not
+// belong. It checks that no DNS answer changes: the copy is not added to the scenario's model, which supplies the
+// expected answers. It does nothing unless the cluster is healthy and a project spans several nodes.
 func (c *scenarioCluster) startStrayCopy() {
 	w := c.world
 	original, neighbor, found := splitServices(w)

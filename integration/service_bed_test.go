@@ -19,7 +19,8 @@ func (n *node) listedServices(project string) []api.ServiceInstance {
 	return list.Items
 }
 
-// seesServices waits until the project's services on another node are as given, each as "SERVICE STATE [HEALTH] [COPY]".
+// seesServices waits until `stellar service ls` on n shows exactly the wanted services of the project for the other
+// node. Each element of want has the form "SERVICE STATE [HEALTH] [COPY]".
 func (n *node) seesServices(project string, on *node, want ...string) {
 	n.t.Helper()
 	n.eventually("the services on "+on.name, func() error {
@@ -36,7 +37,8 @@ func (n *node) seesServices(project string, on *node, want ...string) {
 	})
 }
 
-// findsExactly waits until `stellar check` with some flags has exactly the given findings, each as "CODE SUBJECT".
+// findsExactly waits until `stellar check`, run with the given flags, reports exactly the wanted findings. Each element
+// of want has the form "CODE SUBJECT".
 func (n *node) findsExactly(flags string, want ...string) (report api.CheckReport) {
 	n.t.Helper()
 	n.eventually("the findings of check", func() error {
@@ -57,7 +59,8 @@ func (n *node) findsExactly(flags string, want ...string) (report api.CheckRepor
 	return report
 }
 
-// servedReports returns how many reports of services this node has sent. It must have sent one.
+// servedReports returns how many Services.List requests from peers this node has answered. The metric exists only after
+// the first such request.
 func (n *node) servedReports() int {
 	return n.metric(n.t, `stellar_peer_served_total{procedure="stellar.v1.Services/List",result="ok"}`)
 }

@@ -22,7 +22,8 @@ services:
   sick: {<<: *server, healthcheck: {test: [CMD, "false"], interval: 1s, retries: 1}}
 `
 
-// TestServiceStates has services of Docker behind a NAT, and watches them from a server with nerdctl.
+// TestServiceStates runs compose services with Docker on a machine behind a NAT, and checks that a server with nerdctl
+// reports their states.
 func TestServiceStates(t *testing.T) {
 	t.Parallel()
 	liveServiceStates(t, true)
@@ -53,7 +54,7 @@ func liveServiceStates(t *testing.T, dockerAtHome bool) {
 	cloud.findsExactly("--all-nodes")
 
 	before := home.servedReports() + cloud.servedReports()
-	time.Sleep(6 * time.Second) // longer than the period in which an agent publishes its placements
+	time.Sleep(6 * time.Second) // Wait longer than the interval at which an agent publishes its placements.
 	if sent := home.servedReports() + cloud.servedReports() - before; sent != 0 {
 		t.Errorf("the idle cluster has sent %d reports", sent)
 	}
@@ -62,7 +63,8 @@ func liveServiceStates(t *testing.T, dockerAtHome bool) {
 	acceptStrayAfterLoss(cloud, home, dockerAtHome)
 }
 
-// failServices lets services fail at home. The forwarded port of the crashed app must not be a second finding.
+// failServices makes services on the home machine crash, restart in a loop and become unhealthy. `stellar check` must
+// report one finding per service, and no additional finding for the crashed app's forwarded port.
 func failServices(cloud, home *splitMachine, dockerAtHome bool) {
 	t := cloud.t
 	home.compose("up", "-d", "loop", "sick")
@@ -88,7 +90,9 @@ func failServices(cloud, home *splitMachine, dockerAtHome bool) {
 	cloud.findsExactly("")
 }
 
-// acceptStrayAfterLoss starts a copy of the server's database at home, and then loses the server, which is the only voter.
+// acceptStrayAfterLoss starts a stray copy of the server's database on the home machine, and checks that no client
+// reaches the copy. It then stops the server's agent, which is the only Raft voter, and checks that `stellar compose
+// up` can still put the copy into service.
 func acceptStrayAfterLoss(cloud, home *splitMachine, dockerAtHome bool) {
 	t := cloud.t
 	cloud.cli("port", "add", "8001", "database:80")

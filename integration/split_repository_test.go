@@ -32,7 +32,8 @@ x-postgres: &postgres
 services:
 `
 
-// splitRepository is a git repository with an app for the server, and PostgreSQL with its migration for a machine behind a NAT.
+// splitRepository is a git repository with a compose project that is deployed on two machines. The app runs on the
+// server. PostgreSQL and a migration job run on the home machine, behind a NAT.
 type splitRepository struct {
 	t            *testing.T
 	origin       string
@@ -40,12 +41,14 @@ type splitRepository struct {
 	homeBed      *dockerBed
 	byProfiles   bool
 
-	// The next commit's compose file has these values.
-	database, worker, migration string // The file has no worker if its name is empty.
-	release                     int    // of the app and the worker
+	// composeFile generates the compose file of the next commit from the fields below.
+	// database and worker are service names, and an empty worker omits that service. migration is an SQL statement.
+	database, worker, migration string
+	release                     int // the value of $RELEASE in the app and the worker
 }
 
-// TestSplitRepository deploys a project from git. After each step the app has the real data or an error, and never an empty database.
+// TestSplitRepository deploys and updates a project on two machines from git. After each step, the app must either
+// reach the real database or get an error. It must never reach an empty copy of the database.
 func TestSplitRepository(t *testing.T) {
 	t.Parallel()
 	for style, byProfiles := range map[string]bool{"override": false, "profiles": true} {
@@ -118,7 +121,8 @@ func (r *splitRepository) composeFile() string {
 	return file
 }
 
-// commitAndPull gives both machines a new compose file. Stellar must have left nothing that git would add.
+// commitAndPull commits a new compose file and pulls it on both machines. It checks that no file of Stellar shows up in
+// `git status`.
 func (r *splitRepository) commitAndPull() {
 	r.t.Helper()
 	for name, text := range map[string]string{"compose.yaml": r.composeFile(), ".gitignore": ".env\n"} {
@@ -136,14 +140,16 @@ func (r *splitRepository) commitAndPull() {
 	}
 }
 
-// selectProfiles writes a machine's .env, if the project is placed by profiles.
+// selectProfiles sets COMPOSE_PROFILES in a machine's .env file. It does nothing unless the test assigns services to
+// machines by compose profiles.
 func (r *splitRepository) selectProfiles(m *composeDir, profiles string) {
 	if r.byProfiles {
 		m.write(".env", "COMPOSE_PROFILES="+profiles+"\n")
 	}
 }
 
-// appFinds waits until the app gets an answer, "real" or "error", under each name of the database. An empty database fails the test at once.
+// appFinds queries the database from the app under each host name, and waits until every result equals want: "real" for
+// the real data, or "error" for a failed query. Reaching an empty database fails the test at once.
 func (r *splitRepository) appFinds(step, want string, names ...string) {
 	r.t.Helper()
 	if len(names) == 0 {
@@ -200,7 +206,8 @@ func (r *splitRepository) addRenameAndDeleteWorker() {
 	r.home.plain("up", "-d")
 	r.runsRelease(r.home, "worker", r.release)
 	r.server.plain("up", "-d")
-	if !r.byProfiles { // The server's override is older than the worker.
+	// The server's override file predates the worker and does not disable it, so the server has started a replica.
+	if !r.byProfiles {
 		r.home.seesServices("shop", r.server.node, "app running", "worker running replica")
 		r.server.compose("down", "worker")
 	}
@@ -242,7 +249,9 @@ func (r *splitRepository) failMigration() {
 	r.appFinds("the corrected migration", "real")
 }
 
-// cleanAndLoseHome starts all services on the server, because the override is gone, or because the new .env is wrong.
+// cleanAndLoseHome simulates a user who starts all services on the server by mistake, after `git clean` has deleted the
+// override file or with wrong profiles in .env. The app must not reach the server's empty database, even while the home
+// machine is off.
 func (r *splitRepository) cleanAndLoseHome() {
 	r.git(r.server.path, "clean", "-fdx")
 	r.selectProfiles(r.server, "server,home")
@@ -268,7 +277,8 @@ func (r *splitRepository) cleanAndLoseHome() {
 	r.appFinds("the repair", "real")
 }
 
-// renameDatabase updates the server first, where no override and no record knows the new name.
+// renameDatabase renames the database service and deploys the change on the server first. At that point neither the
+// override file nor the cluster state assigns the new name to the home machine.
 func (r *splitRepository) renameDatabase() {
 	r.database = "database"
 	r.commitAndPull()

@@ -10,7 +10,7 @@ func TestSplitUpWithNewDocker(t *testing.T) {
 	newUpBed(t, newDocker).withDocker()
 }
 
-// TestSplitUpWithNerdctl has the cases of TestSplitUp that need no plain Docker.
+// TestSplitUpWithNerdctl uses nerdctl to run the cases of TestSplitUp that do not depend on Docker.
 func TestSplitUpWithNerdctl(t *testing.T) {
 	t.Parallel()
 	newUpBed(t, "").withEitherEngine()

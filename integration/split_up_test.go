@@ -12,13 +12,14 @@ import (
 	"stellar.io/stellar/internal/testx/need"
 )
 
-// upBed is a server and a machine behind a NAT. Each case has its own project there.
+// upBed is a test cluster of a public server and a home machine behind a NAT. The test cases share the cluster, and use
+// separate compose projects.
 type upBed struct {
 	t            *testing.T
 	server, home *composeBed
 }
 
-// newUpBed gives both machines a version of Docker, or nerdctl for "".
+// newUpBed starts the cluster. docker selects the Docker version of both machines; if it is empty, they use nerdctl.
 func newUpBed(t *testing.T, docker string) *upBed {
 	need.Programs(t, "git", "script")
 	in := newInternet(t)
@@ -44,7 +45,7 @@ func (b *upBed) project(name, file string) (server, home *composeDir) {
 	return b.server.project(name, composeServer+file), b.home.project(name, composeServer+file)
 }
 
-// typed runs a line of the shell in the project's directory, with stellar in the PATH.
+// typed runs a shell command line in the project's directory, with stellar in the PATH.
 func (d *composeDir) typed(line string) composeResult {
 	return d.output(d.command(d.path, "sh", "-ec", `PATH=$0:$PATH; `+line, filepath.Dir(binary)))
 }
@@ -63,7 +64,8 @@ func (d *composeDir) hasContainers(services string) {
 	}
 }
 
-// followsFix expects a finding of `stellar check`, and types its fix in another directory.
+// followsFix checks that `stellar check` reports the finding, and runs the suggested fix from outside the project's
+// directory.
 func (d *composeDir) followsFix(finding string) {
 	d.t.Helper()
 	r := d.typed("cd /; stellar check")
@@ -126,7 +128,9 @@ func (b *upBed) overrideIsRepaired(server, home *composeDir) {
 	wantOutput(b.t, server.typed("stellar compose override -o local.yaml; rm local.yaml; stellar compose up -d; docker compose up -d"), 0)
 	server.hasContainers("app files")
 
-	for _, version := range []string{"v1", "v2"} { // Plain Docker starts a new service, and must go on updating it.
+	// Plain `docker compose up` starts a new service (v1). It must still update that service (v2) after `stellar
+	// compose up` has run.
+	for _, version := range []string{"v1", "v2"} {
 		home.write("compose.yaml", composeServer+proxiedFile+"  jobs: {<<: *server, environment: {WHO: "+version+"}}")
 		home.plain("up", "-d")
 		server.gets("shop-app-1", map[string]string{"jobs": version})
@@ -177,7 +181,9 @@ networks: {default: {ipam: {config: [{subnet: 172.30.0.0/24}]}}}`)
 	wantOutput(b.t, server.declines("up -d --join app"), 1, "db on "+home.name+" has the fixed address 172.30.0.3")
 }
 
-// failedMigration has a migration at home, between a database and an app on the server. The file exit/code ends it.
+// failedMigration checks that the app on the server starts only after its migration on the home machine has succeeded.
+// The migration in turn depends on a database on the server. The test ends the migration by writing an exit code to the
+// file exit/code.
 func (b *upBed) failedMigration() {
 	server, home := b.project("chain", `services:
   app: {<<: *server, depends_on: {migrate: {condition: service_completed_successfully}}}
@@ -208,7 +214,7 @@ services:
 	wantOutput(b.t, server.declines("up -d --join web"), 1, hazard)
 	server.hasContainers("")
 	wantOutput(b.t, server.try("up", "-d", "--join", "web"), 0, hazard)
-	wantOutput(b.t, server.declines("up -d"), 0, hazard) // It does not ask again.
+	wantOutput(b.t, server.declines("up -d"), 0, hazard) // A hazard that was accepted once causes no second prompt.
 
 	for _, d := range []*composeDir{server, home} {
 		d.write("compose.yaml", composeServer+strings.ReplaceAll(file, "php", "fpm"))
@@ -222,7 +228,8 @@ services:
 	home.hasContainers("fpm")
 }
 
-// profiles turns a project that is placed by names into one that is placed by profiles.
+// profiles starts a project by naming a machine's services on the command line, and then switches to selecting each
+// machine's services with compose profiles.
 func (b *upBed) profiles() {
 	server, home := b.project("prof", "services: {app: {<<: *server}, db: {<<: *server}}")
 	server.compose("up", "-d", "app")
@@ -251,7 +258,8 @@ func (b *upBed) profiles() {
 	}
 }
 
-// strayCopy removes a stray copy, and accepts another after the loss of the server.
+// strayCopy starts a stray copy of a service on the home machine, and removes it with `stellar compose down`. It then
+// starts the copy again, stops the server's agent, and puts the copy into service with `stellar compose up`.
 func (b *upBed) strayCopy(server, home *composeDir) {
 	home.plain("up", "-d", "files")
 	home.compose("down", "files")

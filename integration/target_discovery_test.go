@@ -22,7 +22,9 @@ import (
 	"stellar.io/stellar/internal/testx/wait"
 )
 
-// BenchmarkTargetDiscovery measures with 200 containers at home. All but ten are only created, which favours dockerd.
+// BenchmarkTargetDiscovery measures how soon Traefik routes to a started container, and compares the time to list
+// containers through the discovery socket and through dockerd. The home machine has 200 containers. Only ten of them
+// are started, which favours dockerd.
 func BenchmarkTargetDiscovery(b *testing.B) {
 	const containers, starts = 200, 10
 	bed := newDiscoveryBed(b)
@@ -55,7 +57,8 @@ func BenchmarkTargetDiscovery(b *testing.B) {
 	bench.Check(b, "discovery / dockerd", ours.Seconds()/dockers.Seconds(), "×", bench.Limit{Floor: 1, Less: true})
 }
 
-// BenchmarkTargetDiscoveryGrowth serves generated containers, because 2,000 real ones do not fit on one machine.
+// BenchmarkTargetDiscoveryGrowth measures how the listing time grows from 200 to 2,000 containers. It uses synthetic
+// container records, because 2,000 real containers do not fit on one machine.
 func BenchmarkTargetDiscoveryGrowth(b *testing.B) {
 	few, many := alternateListings(b, serveGenerated(b, 200), serveGenerated(b, 2000))
 	bench.Time(b, "list and inspect 2,000 containers", many)
@@ -81,18 +84,18 @@ func serveGenerated(b *testing.B, count int) listing {
 		b.Fatal(err)
 	}
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Run(b.Context(), l) }) // The client reports a failure.
+	serving.Go(func() { _ = server.Run(b.Context(), l) }) // If the server fails, the client's requests fail too.
 	b.Cleanup(serving.Wait)
 	return listing{l.Addr().String(), count}
 }
 
-// listing is a socket of Docker's API, and its number of containers.
+// listing is a benchmark target: a socket that serves Docker's API, and the number of containers that it must list.
 type listing struct {
 	socket string
 	count  int
 }
 
-// alternateListings returns the median time of each side.
+// alternateListings measures the two sockets in alternation, and returns the median time of each socket.
 func alternateListings(b *testing.B, first, second listing) (time.Duration, time.Duration) {
 	const rounds = 11
 	var ofFirst, ofSecond []time.Duration

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// tracedProject has an app that listens on port 80, and on port 81 of loopback. Files make it unhealthy or crash it.
+// tracedProject is a compose file whose app listens on port 80 of all addresses and on 127.0.0.1:81. Creating /tmp/sick
+// in the app's container makes it unhealthy, and creating /tmp/crash makes it crash.
 const tracedProject = composeServer + `name: shop
 services:
   proxy: {<<: *server}
@@ -21,7 +22,8 @@ networks: {office: {}}
 volumes: {data: {}}
 `
 
-// TestTraceServices traces a Docker project that is split between a server and a machine behind a NAT, which has the role node.
+// TestTraceServices runs `stellar trace` between the services of a Docker project that spans a server and a machine
+// behind a NAT. The second machine joins with --role node.
 func TestTraceServices(t *testing.T) {
 	t.Parallel()
 	in := newInternet(t)
@@ -41,13 +43,15 @@ func TestTraceServices(t *testing.T) {
 	traceBlockedPorts(server, home)
 	traceServiceStates(server, home)
 
-	atServer.plain("-f", "compose.yaml", "up", "-d", "db") // without the override, which keeps db off this machine
+	// Start a stray copy of db. The -f flag bypasses the override file, which disables db on this machine.
+	atServer.plain("-f", "compose.yaml", "up", "-d", "db")
 	server.awaitTrace("proxy", server.docker("inspect", "-f", "{{.Id}}", "shop-db-1"), "service-stray")
 	server.awaitTrace("proxy", "db:80", "", " there "+home.name+" ")
 }
 
-// awaitTrace waits until a trace has only the cause with this code, or succeeds for "". Its hops must have the texts.
-// It returns the cause's fix, without the node.
+// awaitTrace repeats `stellar trace` until it reports the given code as its only cause or, if code is empty, until it
+// succeeds. The trace's hops must contain each of the texts. awaitTrace returns the suggested fix without its "on node
+// NAME: " prefix.
 func (n *node) awaitTrace(from, to, code string, texts ...string) (fix string) {
 	n.t.Helper()
 	var got traced
@@ -93,7 +97,7 @@ func traceBlockedPorts(server, home *dockerBed) {
 	home.host.Run(home.t, "nft", fmt.Sprintf(table, "tcp dport 80 drop"))
 	home.host.Run(home.t, "sh", "-ec", server.awaitTrace("proxy", "app:80", "forward-drop"))
 	server.awaitTrace("proxy", "app:80", "")
-	// The evaluation of rules knows no source ports, so only the connection finds this rule.
+	// The trace's firewall analysis ignores source ports, so only its real connection attempt detects this rule.
 	home.host.Run(home.t, "nft", fmt.Sprintf(table, "tcp sport 80 drop"))
 	server.awaitTrace("proxy", "app:80", "packets-lost", "is dropped", "a program listens")
 	home.host.Run(home.t, "nft", "delete table ip test")
