@@ -15,7 +15,7 @@ import (
 	"stellar.io/stellar/ipam"
 )
 
-// dockerKernel has one network of Docker's, which is a part of the default network.
+// dockerKernel is a fakeKernel that maps every Docker network to Stellar's default network.
 type dockerKernel struct {
 	*fakeKernel
 	disturbed atomic.Bool
@@ -29,10 +29,14 @@ func (k *dockerKernel) DockerAttached(o ipam.Owner, addr netip.Addr, pid int) bo
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	l, p := k.links[o], k.procs[pid]
-	return !k.disturbed.Load() && l != nil && p != nil && l.Addr == addr && l.ns == p.ns
+	if k.disturbed.Load() || l == nil || p == nil {
+		return false
+	}
+	return l.Addr == addr && l.ns == p.ns
 }
 
-// TestListingSkipsUnchangedDocker: a listing has a container of Docker inspected only if something may have changed.
+// TestListingSkipsUnchangedDocker checks that, after a listing of all containers, the agent inspects a Docker container
+// again only if the container may have changed.
 func TestListingSkipsUnchangedDocker(t *testing.T) {
 	t.Parallel()
 	bridged := dockerstate.Container{Revision: 7, Networks: []string{"mesh"}}

@@ -7,27 +7,31 @@ import (
 	"stellar.io/stellar/internal/engine/nerdctl/nerdctlstate"
 )
 
-// servicePlacer is an optional part of Networks. Without it, every container of a compose service gets its names.
+// servicePlacer is an optional interface that a Networks implementation may provide to detect stray copies of compose
+// services. If it is not implemented, the agent publishes the DNS names of every compose container.
 type servicePlacer interface {
-	// PlaceService decides whether a container belongs on this node. Agent.NetworksChanged has the agent ask again
-	// for each container that was not workload.Placed.
+	// PlaceService decides whether a container belongs on this node. After Agent.NetworksChanged, the agent calls
+	// PlaceService again for each container whose last verdict was not workload.Placed.
 	PlaceService(workload.Container) workload.Verdict
 }
 
-// placeService reports whether the container is a stray copy of a compose service. It removes the names of a stray
-// copy from its memberships, so that they reach neither DNS nor the forwarded ports on any node.
+// placeService reports whether the container is a stray copy: a container with its own data whose compose service
+// belongs to another node. For a stray copy it clears the names in each membership of list, so that no DNS answer and
+// no forwarded port on any node leads to the copy.
 func (in *inspector) placeService(c *events.Container, list []membership) (stray bool) {
 	placer, ok := in.agent.cfg.Networks.(servicePlacer)
 	project, service := composeServiceOf(c, labels.Trust{Prior: in.c.initial.prior})
 	if !ok || project == "" || service == "" {
 		return false
 	}
-	// Docker creates its record in containerd only when it starts the container.
+	// A Docker container always counts as started, because Docker registers a container with containerd only at its
+	// start.
 	w := workload.Container{ID: c.ID, Project: project, Service: service, Started: c.Task != nil || c.Docker != nil, WritableMounts: c.WritableMounts}
 	for _, m := range list {
 		w.Networks = append(w.Networks, m.network)
 	}
-	in.setUnplaced(true) // A change of the placements during the call must queue the container again.
+	// Set the flag before the call, so that a placement change during the call queues the container again.
+	in.setUnplaced(true)
 	verdict := placer.PlaceService(w)
 	in.setUnplaced(verdict != workload.Placed)
 	if verdict != workload.Stray {

@@ -12,5 +12,5 @@ type DiscoverySocket struct {
 type DiscoveredContainer struct {
 	Node  string `json:"node"`
 	Name  string `json:"name"`
-	State string `json:"state"` // as in Docker: running, exited, ...
+	State string `json:"state"` // Docker's name for the state, such as "running" or "exited"
 }

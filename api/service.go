@@ -13,8 +13,8 @@ const (
 	ServiceRestarting ServiceState = "restarting" // The program has exited, and a restart policy starts it again.
 	ServiceCompleted  ServiceState = "completed"  // The program has exited by itself with code 0.
 	ServiceStopped    ServiceState = "stopped"    // A user has stopped the container.
-	ServiceCrashed    ServiceState = "crashed"    // The program has exited with another code than 0, or could not start.
-	ServiceAbsent     ServiceState = "absent"     // The service is recorded for the node, and has no container there.
+	ServiceCrashed    ServiceState = "crashed"    // The program has exited with a non-zero code, or could not start.
+	ServiceAbsent     ServiceState = "absent"     // The service is assigned to the node, but has no container there.
 	ServiceUnknown    ServiceState = "unknown"    // The node or its engine does not report the container.
 )
 
@@ -28,34 +28,39 @@ const (
 	HealthUnhealthy ServiceHealth = "unhealthy"
 )
 
-// ServiceCopy marks a container whose service is not recorded for the container's node.
-// It is empty if the service is recorded for that node, or for no node.
+// ServiceCopy classifies a container whose service is assigned only to other nodes. It is empty if the service is
+// assigned to the container's own node, or is not assigned to any node.
 type ServiceCopy string
 
 // The kinds of copies.
 const (
-	CopyReplica ServiceCopy = "replica" // The copy has no writable mount, and shares the service's clients.
-	CopyStray   ServiceCopy = "stray"   // The copy has a writable mount. No name and no forwarded port leads to it.
+	// CopyReplica is a copy without a writable mount. It receives a share of the service's traffic.
+	CopyReplica ServiceCopy = "replica"
+	// CopyStray is a copy with a writable mount, and thus with separate data. No DNS name or forwarded port leads to
+	// it.
+	CopyStray ServiceCopy = "stray"
 )
 
-// ServiceInstance is one container of a compose service. A service without a known container on its node has one
-// instance without a Container, in the state ServiceAbsent or ServiceUnknown.
+// ServiceInstance is one container of a compose service. If no container is known on the node to which a service is
+// assigned, a placeholder instance represents the service: its Container is empty, and its State is ServiceAbsent or
+// ServiceUnknown.
 type ServiceInstance struct {
 	Project string `json:"project"`
 	Service string `json:"service"`
 	Node    string `json:"node"`
-	Local   bool   `json:"local,omitempty"` // Node is the node that was asked.
+	Local   bool   `json:"local,omitempty"` // The instance is on the node that answered the request.
 
 	Name      string `json:"name"`      // the container's name
-	Namespace string `json:"namespace"` // in containerd; moby for Docker
+	Namespace string `json:"namespace"` // the containerd namespace, which is "moby" for Docker
 	Container string `json:"container"` // the container's ID
 
 	State    ServiceState  `json:"state"`
 	Health   ServiceHealth `json:"health"`
-	ExitCode int           `json:"exitCode"`         // of the last run; 0 while the container runs
-	Since    time.Time     `json:"since,omitzero"`   // when the container last started or exited, if that is known
-	Reason   string        `json:"reason,omitempty"` // why State or ExitCode is unknown, or what has ended a crashed program
-	Copy     ServiceCopy   `json:"copy,omitempty"`
+	ExitCode int           `json:"exitCode"`       // the exit code of the last run; 0 while the container runs
+	Since    time.Time     `json:"since,omitzero"` // when the container last started or exited, if that is known
+	// Reason explains why State or ExitCode is unknown, or why the program crashed.
+	Reason string      `json:"reason,omitempty"`
+	Copy   ServiceCopy `json:"copy,omitempty"`
 
 	// Networks are the Stellar networks in which the container has an address.
 	Networks []string `json:"networks"`
@@ -63,12 +68,13 @@ type ServiceInstance struct {
 	PlainEngine bool `json:"plainEngine,omitempty"`
 
 	ExposedPorts   []string        `json:"exposedPorts"`   // such as 80/tcp
-	PublishedPorts []PublishedPort `json:"publishedPorts"` // on Node
-	// ForwardedPorts have this service as their target. Only their listening side, Network and Target are set.
+	PublishedPorts []PublishedPort `json:"publishedPorts"` // the ports that the container publishes on its own node
+	// ForwardedPorts are the forwarded ports that lead to this service. In each element, only Network, Target and the
+	// fields that describe the listener are set.
 	ForwardedPorts []PortForward `json:"forwardedPorts"`
 
-	// Problem is the finding of `stellar check` for a crashed, restarting, unhealthy or stray instance, and for a
-	// PlainEngine instance of a split project.
+	// Problem is what `stellar check` reports about the instance. It is set if the instance is crashed, restarting,
+	// unhealthy or stray, or if PlainEngine is true although the project spans several nodes.
 	Problem *CheckFinding `json:"problem,omitempty"`
 }
 

@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// AllLabels returns a container's labels, including the labels that Config.KeepLabel drops. They can hold secrets.
-// ErrNotFound has the same meaning as with Look.
+// AllLabels returns all labels of a container, including the labels that Config.KeepLabel filters out. The result may
+// contain secrets. The error wraps ErrNotFound only if containerd is connected and does not know the container.
 func (c *Client) AllLabels(ctx context.Context, key Key) (map[string]string, error) {
 	ctx, cancel := context.WithTimeout(inNamespace(ctx, key.Namespace), c.cfg.CallTimeout)
 	defer cancel()

@@ -11,8 +11,8 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// Services lists a compose project's services on all nodes, or all projects' services for "".
-// The error has api.CodeConflict if the agent is too old.
+// Services lists the services of a compose project on all nodes. An empty project selects all projects. If the agent is
+// too old to report services, the error's code is api.CodeConflict.
 func (c *Client) Services(ctx context.Context, project string) (api.ServiceList, error) {
 	m, err := c.services.List(ctx, &stellarv1.ServicesListRequest{Project: strings.ToValidUTF8(project, "?")})
 	if connect.CodeOf(err) == connect.CodeUnimplemented {

@@ -10,8 +10,9 @@ import (
 	peerv1 "stellar.io/stellar/api/stellar/peer/v1"
 )
 
-// ContainersFunc calls send with the encoded report of this node's containers in a network, and again after each
-// change, until ctx ends or send fails. It sends nothing while the network's discovery is off.
+// ContainersFunc streams encoded reports of this node's containers in a network. It calls send with the current report
+// and again after each change, until ctx ends or send fails. It sends nothing while discovery is disabled for the
+// network.
 type ContainersFunc func(ctx context.Context, network string, send func(report []byte) error) error
 
 func (h *handler) WatchContainers(ctx context.Context, m *peerv1.WatchContainersRequest, out *connect.ServerStream[peerv1.WatchContainersResponse]) error {
@@ -19,7 +20,7 @@ func (h *handler) WatchContainers(ctx context.Context, m *peerv1.WatchContainers
 		return rpc.Error(api.Errorf(api.CodeConflict, "this node does not report containers"))
 	}
 	return rpc.Error(h.containers(ctx, m.GetNetwork(), func(report []byte) error {
-		// The caller may have been removed since it opened the stream.
+		// Authorize each report: the calling node may have been removed from the cluster since it opened the stream.
 		if c, ok := h.currentCaller(ctx); !ok || c.grant(out.Conn().Spec().Procedure) == Deny {
 			return denied(c, "node %q may no longer read containers", c.Name)
 		}
@@ -27,8 +28,9 @@ func (h *handler) WatchContainers(ctx context.Context, m *peerv1.WatchContainers
 	}))
 }
 
-// WatchContainers passes the peer's reports for a network to a callback, until ctx ends, the stream breaks or the
-// callback fails. It always returns an error. Nodes below level 5 do not have the procedure.
+// WatchContainers streams the peer's reports of its containers in a network, and passes every report to the callback.
+// It runs until ctx ends, the stream breaks or the callback fails, and always returns an error. Peers whose ipam.Level
+// is below 5 do not implement this RPC.
 func (c *Client) WatchContainers(ctx context.Context, network string, each func(report []byte) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -12,10 +12,11 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// Services is an optional part of a Backend: the state of compose services.
+// Services is an optional interface that a Backend implements to report the state of compose services.
 type Services interface {
-	// Services lists a project's services on all nodes, or all projects' services for "". For a request of
-	// another node it lists only this node's services. It needs no leader, and a silent node is no error.
+	// Services lists the services of a project on all nodes. An empty project selects all projects. If the caller is
+	// another node, only this node's services are listed. The call works without a Raft leader, and does not fail if a
+	// node is unreachable.
 	Services(ctx context.Context, project string) (api.ServiceList, error)
 }
 

@@ -7,7 +7,8 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// TestOnlyProbeConnects: the procedure that all members may call sends nothing from a container.
+// TestOnlyProbeConnects checks that TraceSide rejects Connect unless Probe is set too. Every member may request a trace
+// without Probe, so such a request must not send packets from a container.
 func TestOnlyProbeConnects(t *testing.T) {
 	_, c, _ := fixture(t)
 	end := api.TraceEnd{Kind: api.TraceContainer, Address: netip.MustParseAddr("172.16.0.2")}

@@ -58,7 +58,8 @@ func printDiscoverySetup(w io.Writer, d api.NetworkDetail) {
 	}
 }
 
-// discoveryText is the value of the field Discovery; "" while discovery is off.
+// discoveryText formats a network's discovery setting for display. It returns the socket's path, "on" if the path is
+// unknown, or "" if discovery is off.
 func discoveryText(d api.NetworkDetail) string {
 	switch {
 	case d.DiscoverySocket != nil:

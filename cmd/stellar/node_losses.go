@@ -19,7 +19,7 @@ type departure struct {
 	force, dead bool
 }
 
-// inventory has the objects of a cluster that may end with a node.
+// inventory lists the cluster objects that the removal of a node may delete.
 type inventory struct {
 	ports      []api.PortForward
 	placements []api.Placement
@@ -30,8 +30,9 @@ type inventory struct {
 	tokens     []api.Token
 }
 
-// warnOfLosses names everything that the cluster loses with the node, besides its subnet in the default network,
-// which the confirmation prompt names. If a list cannot be read, it prints a warning and the removal continues.
+// warnOfLosses prints a warning that lists everything the cluster loses when the node is removed. It omits the node's
+// subnet in the default network, because the confirmation prompt shows that subnet. A failed request to the agent
+// causes only a further warning, and does not stop the removal.
 func (d departure) warnOfLosses(ctx context.Context, cl *client.Client, stderr io.Writer) {
 	if !d.isTombstone() {
 		warnOfClients(ctx, cl, stderr, d.node.Name, "will be cut off")
@@ -45,7 +46,8 @@ func (d departure) warnOfLosses(ctx context.Context, cl *client.Client, stderr i
 	}
 }
 
-// readInventory warns of each list that it cannot read, and leaves that list empty.
+// readInventory fetches the inventory from the agent. If a request fails, it prints a warning and leaves the
+// corresponding list empty.
 func (d departure) readInventory(ctx context.Context, cl *client.Client, stderr io.Writer) (in inventory) {
 	var err error
 	warnOfFailure := func(what string) {
@@ -72,9 +74,11 @@ func (d departure) readInventory(ctx context.Context, cl *client.Client, stderr 
 	return in
 }
 
-// losses returns a line for each object that ends with the node.
+// losses returns one line of text for each object that the node's removal deletes.
 func (d departure) losses(in inventory) []string {
-	if d.isTombstone() { // the ports, services and roles under its name belong to a later member
+	// The node was removed earlier, so any ports, services and roles under its name belong to a newer member that
+	// reuses the name.
+	if d.isTombstone() {
 		return slices.Concat(d.lostSubnets(in), d.lostNetworks(in))
 	}
 	return slices.Concat(d.lostPorts(in), d.lostServices(in), d.lostSubnets(in), d.lostNetworks(in), d.lostSettings(in), d.lostTokens(in))
@@ -96,7 +100,8 @@ func (d departure) lostPorts(in inventory) (lines []string) {
 	return lines
 }
 
-// isSuccessor reports whether other is a port of another node that gives the same clients the same target as f.
+// isSuccessor reports whether the forwarded port other can replace f: it listens on a different node, admits the same
+// clients and leads to the same target.
 func isSuccessor(other, f api.PortForward) bool {
 	sameTarget := other.Network == f.Network && other.Destination() == f.Destination()
 	sameClients := other.Protocol == f.Protocol && other.Reach == f.Reach
@@ -112,7 +117,8 @@ func (d departure) lostServices(in inventory) (lines []string) {
 	return lines
 }
 
-// owns reports whether a subnet is the node's. A member and a tombstone may have the same name.
+// owns reports whether the subnet belongs to the departing node. A current member and a removed node can share a name,
+// so the subnet's state must match too: held for a member, quarantined for a removed node.
 func (d departure) owns(s api.Subnet) bool {
 	state := api.SubnetHeld
 	if d.isTombstone() {
@@ -121,7 +127,7 @@ func (d departure) owns(s api.Subnet) bool {
 	return s.Node == d.node.Name && s.State == state
 }
 
-// frees reports whether the node's subnets become free. Otherwise they are quarantined, or stay so.
+// frees reports whether the removal frees the node's subnets. Subnets that are not freed end up in quarantine.
 func (d departure) frees() bool {
 	if d.isTombstone() {
 		return d.dead
@@ -144,7 +150,8 @@ func (d departure) lostSubnets(in inventory) (lines []string) {
 	return lines
 }
 
-// lostNetworks names the networks of projects that no node uses afterwards, and their grants.
+// lostNetworks returns a line for each project network that no node uses after the removal, and a line for each grant
+// from or to such a network.
 func (d departure) lostNetworks(in inventory) (lines []string) {
 	var lost []string
 	for _, n := range in.networks {
@@ -161,15 +168,17 @@ func (d departure) lostNetworks(in inventory) (lines []string) {
 	return lines
 }
 
-// leavesSubnetIn reports whether a subnet of a network is held or quarantined afterwards.
+// leavesSubnetIn reports whether the network still has a held or quarantined subnet after the removal.
 func (d departure) leavesSubnetIn(in inventory, network string) bool {
 	return slices.ContainsFunc(in.subnets, func(s api.Subnet) bool {
-		freed := s.State == api.SubnetFree || d.owns(s) && d.frees()
+		freedByRemoval := d.owns(s) && d.frees()
+		freed := s.State == api.SubnetFree || freedByRemoval
 		return s.Network == network && !freed
 	})
 }
 
-// leavesSplitProject reports whether a project that spans nodes is up on one of them afterwards. It then keeps all its networks.
+// leavesSplitProject reports whether the project spans several nodes and is still up on at least one node after the
+// removal. Such a project keeps all its networks.
 func (d departure) leavesSplitProject(in inventory, project string) bool {
 	var joined, up bool
 	for _, p := range in.placements {

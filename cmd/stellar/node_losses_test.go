@@ -51,12 +51,13 @@ func TestLosses(t *testing.T) {
 	}
 }
 
-// TestLostNetworksMatchTheState compares the prediction with what ipam.RemoveNode removes, as two nodes go in each way.
+// TestLostNetworksMatchTheState checks that lostNetworks predicts exactly the networks that ipam.RemoveNode deletes. It
+// removes two nodes, with every combination of a normal, a forced and a dead-node removal.
 func TestLostNetworksMatchTheState(t *testing.T) {
 	t.Parallel()
-	ways := []departure{{}, {force: true}, {force: true, dead: true}}
-	for _, first := range ways {
-		for _, second := range ways {
+	removals := []departure{{}, {force: true}, {force: true, dead: true}}
+	for _, first := range removals {
+		for _, second := range removals {
 			s := stateWithProjects(t)
 			first.node, second.node = api.Node{Name: "old"}, api.Node{Name: "home"}
 			burial := departure{node: api.Node{Name: "old", Status: api.NodeRemoved}, force: true, dead: true}
@@ -74,7 +75,8 @@ func TestLostNetworksMatchTheState(t *testing.T) {
 	}
 }
 
-// stateWithProjects has the project solo on node old, and the project split on old and home. Each has a network of split to itself.
+// stateWithProjects returns a cluster state with two projects. Project "solo" runs only on node "old". Project "split"
+// runs on the nodes "old" and "home", and uses a different network on each node.
 func stateWithProjects(t *testing.T) *ipam.State {
 	t.Helper()
 	s := ipam.New()

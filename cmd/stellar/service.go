@@ -68,7 +68,7 @@ func noteIfSlow(stderr io.Writer, note string) (done func()) {
 	}
 }
 
-// serviceList describes the table of services at the given time.
+// serviceList defines the table that `stellar service ls` prints. The SINCE column is relative to now.
 func serviceList(now time.Time) listing[api.ServiceInstance] {
 	return listing[api.ServiceInstance]{
 		name: func(s api.ServiceInstance) string { return s.Project + "/" + s.Service },
@@ -91,7 +91,7 @@ func serviceList(now time.Time) listing[api.ServiceInstance] {
 	}
 }
 
-// serviceStateCell returns the state with a failed program's exit code, as one word.
+// serviceStateCell formats the STATE column. For a failed program it appends the exit code, as in "crashed(3)".
 func serviceStateCell(s api.ServiceInstance) string {
 	failed := s.State == api.ServiceCrashed || s.State == api.ServiceRestarting
 	if failed && s.ExitCode != 0 {
@@ -100,7 +100,8 @@ func serviceStateCell(s api.ServiceInstance) string {
 	return string(s.State)
 }
 
-// forwardedPortsCell lists each forwarded port after the node that listens.
+// forwardedPortsCell formats the FORWARDED column. It prefixes each port with the listening node, as in
+// "server:80/tcp".
 func forwardedPortsCell(s api.ServiceInstance) string {
 	var ports []string
 	for _, f := range s.ForwardedPorts {
@@ -121,7 +122,8 @@ func (a *app) printServices(w io.Writer, list api.ServiceList) error {
 	return table.print(a, w, items)
 }
 
-// warnOfServices names the silent nodes. Below a table it also prints each problem with its fix.
+// warnOfServices prints a warning for each node that did not report its services. If the output format is a table, it
+// also prints each service's problem and the suggested fix.
 func (a *app) warnOfServices(stderr io.Writer, project string, list api.ServiceList) {
 	for _, n := range list.Silent {
 		fmt.Fprintf(stderr, "warning: the services of node %s are unknown: %s\n", printable(n.Node), printable(n.Error))

@@ -7,7 +7,7 @@ import (
 	"stellar.io/stellar/api"
 )
 
-// loadServices has the backend report the api.ServiceList in a JSON file.
+// loadServices reads an api.ServiceList from a JSON file, and makes the fake agent report that list.
 func (f *fakeAgent) loadServices(path string) error {
 	data, err := os.ReadFile(path)
 	if err != nil {

@@ -5,12 +5,12 @@ import (
 	stellarv1 "stellar.io/stellar/api/stellar/v1"
 )
 
-// FromServiceList makes the message.
+// FromServiceList converts a service list to its protobuf message.
 func FromServiceList(l api.ServiceList) *stellarv1.ServicesListResponse {
 	return &stellarv1.ServicesListResponse{Items: Each(l.Items, fromServiceInstance), Silent: Each(l.Silent, FromSilent)}
 }
 
-// ToServiceList reads the message.
+// ToServiceList converts a protobuf message to a service list.
 func ToServiceList(m *stellarv1.ServicesListResponse) api.ServiceList {
 	return api.ServiceList{Items: Each(m.GetItems(), toServiceInstance), Silent: Each(m.GetSilent(), ToSilent)}
 }
